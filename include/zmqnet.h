@@ -7,10 +7,12 @@
  *
  *     zmqnet_peers_load("peers.json", &peers, ...);    names and addresses of all replicas
  *     zmqnet_open(&node, peers, &options, ...);        the replica options.name, or a client
- *     zmqnet_start(node);                              run the node in a thread of its own ...
- *         or zmqnet_fd() + zmqnet_process();           ... or in the caller's event loop
+ *     zmqnet_start(node);                              run the node in a thread of its own
  *     zmqnet_broadcast(node, body, n, NULL, &receipt); the outcome at each replica
  *     zmqnet_close(&node);
+ *
+ * A program with an event loop of its own calls zmqnet_fd() and zmqnet_process() in place of zmqnet_start(). It uses the
+ * _async functions: those that block need zmqnet_start().
  *
  * Threads. Exactly one thread drives a node: the thread that zmqnet_start() makes, or the caller of
  * zmqnet_process(). This thread is called "the loop". Callbacks (handler, completion, progress,
@@ -375,15 +377,15 @@ struct zmqnet_message {
 
 #define ZMQNET_LATER (-1000)  /* the answer comes through zmqnet_answer() */
 #define ZMQNET_CODE_MAX 65535 /* largest code of a refusal */
-/* A replica cannot handle the message now: it has done nothing, or perhaps something. If a client's request is idempotent
- * and may go to any replica, the client asks the next one, and all again until its time is nearly up. So the handler may
- * run again for the same id. */
+/* A replica cannot handle the message now. TRY_ANOTHER: its handler has done nothing. MAYBE_DONE: it may have done something.
+ * If a client's request is idempotent and may go to any replica, the client asks the next one, and all again until its time
+ * is nearly up. So the handler may run again for the same id. */
 #define ZMQNET_CODE_TRY_ANOTHER 65534
 #define ZMQNET_CODE_MAYBE_DONE 65533
 
-/* Handle a message. Runs in the loop, at most once for each request id.
- * Returns 0: success. 1..ZMQNET_CODE_MAX: refused with this code. ZMQNET_LATER: zmqnet_answer()
- * gives the result. Any other value counts as refused with code 1.
+/* Handle a message. Runs in the loop, at most once for an id in one run of the process, except after these two codes.
+ * Returns 0: success. 1..ZMQNET_CODE_MAX: refused with this code; those up to 65532 are free for the program. ZMQNET_LATER:
+ * zmqnet_answer() gives the result. Any other value counts as refused with code 1.
  * The handler may start requests with the _async functions. */
 typedef int (*zmqnet_handler)(zmqnet_node *node, const struct zmqnet_message *message, void *arg);
 
@@ -472,7 +474,7 @@ struct zmqnet_options {
                              * ZMQNET_MESSAGE_MAX */
     zmqnet_handler handler; /* NULL: every message is acked */
     void *handler_arg;
-    zmqnet_log log; /* NULL: no log */
+    zmqnet_log log; /* NULL: no records */
     void *log_arg;
     enum zmqnet_level log_level; /* the lowest level to log */
     zmqnet_on_event on_event;    /* NULL: no events */
@@ -550,8 +552,8 @@ ZMQNET_API const char *zmqnet_node_name(const zmqnet_node *node);
  * the message was sent, else as NEVER_SENT, with the cause REMOVED. Connections stay, except to removed replicas and
  * of removed keys; requests without an answer are sent again on the next connection.
  *
- * Majorities of different files need not meet in a replica. So a replica takes a third file only
- * when no connected peer has the first one any more. A client takes any file.
+ * At most two versions of the peers file may be in use. After a change from A to B, a replica refuses C while a connected
+ * peer still has A: a majority of A and one of C might share no replica. A client takes any file.
  * peers      not NULL; the node keeps its own reference. Lists this replica.
  * key        as in struct zmqnet_options.
  * force      take the file against the rule of majorities.
@@ -674,7 +676,7 @@ enum zmqnet_queue { ZMQNET_QUEUE_MESSAGES, ZMQNET_QUEUE_RESULTS };
 enum zmqnet_item_kind {
     /* Messages. */
     ZMQNET_ITEM_MESSAGE = 1, /* data: struct zmqnet_message; zmqnet_answer() gives the answer */
-    ZMQNET_ITEM_RECORD, /* of the log. data: text, "ID key=value ..."; status: enum zmqnet_level */
+    ZMQNET_ITEM_RECORD, /* a log record. data: text, "ID key=value ..."; status: enum zmqnet_level */
     /* Results. */
     ZMQNET_ITEM_RECEIPT, /* data: zmqnet_receipt; NULL if no memory was left */
     ZMQNET_ITEM_APPLIED, /* data: struct zmqnet_applied (zmqnet_raft.h), as for a receipt */
@@ -766,7 +768,9 @@ struct zmqnet_raft_status {
     uint64_t applied;     /* the last entry that this replica has applied */
     uint64_t disk_bytes;  /* the files of the log at this replica */
     uint32_t sync_p99_us; /* 99 of 100 recent syncs of the disk took at most this; 0: none yet */
-    bool ready; /* this replica votes, counts, has caught up, and knows a leader, or has just lost it */
+    /* A member or an observer: it can write, has caught up, and knows a leader, or has just lost it. A witness: it can write. A
+     * replica that keeps no log, and has term 0: it reaches most members. */
+    bool ready;
     bool healing; /* its folder has lost something: until the others have sent it, this replica does not count */
     enum zmqnet_change change; /* of the members; UNKNOWN unless this replica leads */
     const char *changing;      /* the replica that the change waits for; "": none */

@@ -11,7 +11,7 @@
  *     zmqnet_http_close(&http);                        last, so that open requests get their answers
  *
  * This is a library of its own, `pkg-config --libs zmqnet-http`, which needs libmicrohttpd. It answers in threads of its
- * own, in which all signals are blocked, and asks a node that has a thread, too (zmqnet_start()).
+ * own, in which all signals are blocked. The node needs its own thread (zmqnet_start()).
  */
 #ifndef ZMQNET_HTTP_H
 #define ZMQNET_HTTP_H
@@ -27,13 +27,14 @@ typedef struct zmqnet_http zmqnet_http;
 /* Listen, and answer as soon as the node runs.
  * http        set on success.
  * node        a replica that has not started, and has no observer.
- * log         its ordered log; NULL: none.
+ * log         to which `POST /send?ordered=1` appends; NULL: such requests are refused. Health and metrics cover all logs
+ *             of the node.
  * address     "ADDRESS:PORT": numeric, or localhost.
  * token_file  holds the token that requests need, at least 16 characters, and nobody else may read it. NULL: everybody
  *             who reaches the address may ask; but in a mesh with keys nobody, except for the health.
  * diag        on failure: the problem and the remedy; not NULL.
  * Returns 0, ZMQNET_EINVAL (the address, or the token), ZMQNET_ESECURITY (others can read the token), ZMQNET_EADDRINUSE,
- * ZMQNET_EADDR, ZMQNET_ESTATE, ZMQNET_ESYSTEM, ZMQNET_ENOMEM. A program that becomes a daemon does so before.
+ * ZMQNET_EADDR, ZMQNET_ESTATE, ZMQNET_ESYSTEM, ZMQNET_ENOMEM. Become a daemon before this call.
  * Blocks only to read the file. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_http_open(zmqnet_http **http, zmqnet_node *node,
                                                zmqnet_raft *log, const char *address,

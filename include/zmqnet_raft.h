@@ -8,9 +8,10 @@
  *     zmqnet_raft_append(raft, body, n, 2000, &applied);   at any replica
  *     zmqnet_raft_close(&raft);                        closes the node, too
  *
- * The members of a log are the replicas of the peers file. A log is formed when all of them have started with an empty
- * folder. From then on it works while a majority runs and is connected. Replicas that keep no log (`"log": "none"`), and
- * witnesses, have no state. They append and ask through the members.
+ * The members of a log are the first 7 replicas of the peers file, unless `"log"` there or `members` below says otherwise. A log
+ * is formed when every replica whose role is not "none" has started with an empty folder. From then on it works while a
+ * majority runs and is connected. Replicas with the role "none", and witnesses, have no state. They append and ask through the
+ * members.
  *
  * A node may have several logs with names, each with its own entries, leader and callbacks. They share the connections and the
  * syncs of the disk, so their folders should be on the same one. What one log does is in no order with what another one does.
@@ -18,8 +19,8 @@
  * Threads. The callbacks of a log run one at a time, in a thread of their own, and may block; with `apply_in_loop` most
  * of them run in the node's loop. Only `save` runs beside the others. Any thread may call the functions. Functions that
  * block must not be called from callbacks of the log or of the node, and need a thread that drives the node
- * (zmqnet_start()). The log has no thread before the node runs, so a program may become a daemon in between. A child of
- * a running log can only call zmqnet_raft_close().
+ * (zmqnet_start()). The log has no thread before the node runs, so a program may become a daemon in between. If the
+ * program forks while the log runs, the child may only call zmqnet_raft_close().
  */
 #ifndef ZMQNET_RAFT_H
 #define ZMQNET_RAFT_H
@@ -44,7 +45,8 @@ struct zmqnet_entry {
 
 struct zmqnet_raft_options {
     const char *folder; /* of this log and replica alone; made if missing, in an existing folder */
-    /* Tells the logs of a mesh apart: the same at all replicas, at most 64 of A-Z a-z 0-9 . _ - NULL: "". */
+    /* Tells the logs of a mesh apart: the same at all replicas. At most 64 characters of [A-Za-z0-9._-].
+     * NULL is the same as "". */
     const char *name;
     /* The replicas that vote, as "alpha,bravo,charlie", the same at all replicas; the others keep no log. NULL: the
      * members follow the peers file. */
@@ -78,8 +80,8 @@ struct zmqnet_raft_options {
      * with the number. Runs in zmqnet_raft_open(), and then in order with `apply`. Returns 0, or -1: the log tries again
      * later, or does not open. NULL: the state is in memory. */
     int (*sync)(uint64_t *index, void *arg);
-    /* Replace the whole state by a saved one. Returns 0, or -1: the log stops. After a copy that was made without a leader,
-     * `apply` follows in the same thread. */
+    /* Replace the whole state by a saved one. Returns 0, or -1: the log stops. A backup that was taken while there was no
+     * leader also holds entries that were not applied yet: `apply` then runs for each, in the thread of `load`. */
     int (*load)(FILE *from, void *arg);
     /* What a person should know; diag has the sentence. ZMQNET_ESYSTEM: the log cannot write to its disk, and tries
      * again. ZMQNET_EREFUSED: messages that no correct replica sends. ZMQNET_ECONFIG: a folder is new, damaged, or of
@@ -94,7 +96,8 @@ struct zmqnet_raft_options {
      * end of a leader, writes wait for a second more. Reads may be old if one monotonic clock runs more than four times as
      * fast as another. With false, reads depend on no clock. */
     bool leases;
-    /* The channel of clients, and of replicas that keep no log; below ZMQNET_CHANNEL_REPLICAS. 0: none of them can append. */
+    /* The channel of clients, and of replicas that keep no log; below ZMQNET_CHANNEL_REPLICAS. The same at all replicas,
+     * and another one for each log. 0: none of them can append. */
     unsigned clients;
     /* Answer a question of a client about the state, which has everything that was acknowledged anywhere before the
      * question came. Reply and result as in apply; or ZMQNET_LATER: zmqnet_answer() gives the answer. NULL: clients
@@ -110,20 +113,21 @@ struct zmqnet_raft_options {
     bool stop_on_difference;
 };
 
-/* Refusals on the channel of clients, beside the codes of apply: the entry will never be applied; or it may be. */
-#define ZMQNET_RAFT_NO_LEADER ZMQNET_CODE_TRY_ANOTHER
-#define ZMQNET_RAFT_UNKNOWN ZMQNET_CODE_MAYBE_DONE
-#define ZMQNET_RAFT_CODE_MAX 65532
+/* Refusals on the channel of clients, beside the codes of `apply`. zmqnet_raft_result() turns them into a status. */
+#define ZMQNET_RAFT_NO_LEADER ZMQNET_CODE_TRY_ANOTHER /* this try has appended nothing */
+#define ZMQNET_RAFT_UNKNOWN ZMQNET_CODE_MAYBE_DONE    /* the entry may still be applied */
+#define ZMQNET_RAFT_CODE_MAX 65532                    /* the largest code of `apply` */
 
 /* Open the log of a replica.
  * raft       set on success; free with zmqnet_raft_close().
  * node       a replica that has not started. zmqnet_raft_close() of its last log closes the node, too. The log uses the
  *            channel ZMQNET_CHANNEL_MAX. The limit options.message_max of the node must be at least 4 MiB.
  * options    copied.
- * diag       on failure: the problem and the remedy.
+ * diag       on failure: the problem and the remedy; may be NULL.
  * Returns 0, ZMQNET_EINVAL, ZMQNET_ECONFIG (the folder belongs to another replica or log, is used by another process,
- * or is damaged), ZMQNET_ESYSTEM, ZMQNET_ENOMEM, ZMQNET_ESTATE (also: the node has a log of this name), ZMQNET_EFULL. After
- * an error the node is unchanged.
+ * or has damage that no other replica can repair), ZMQNET_ESYSTEM, ZMQNET_ENOMEM, ZMQNET_ESTATE (the node runs, or has this
+ * name of a log or this channel already), ZMQNET_EFULL. After an error the node is unchanged. Other damage is no error:
+ * `trouble` hears of it, and the others send what is missing.
  * Blocks while the folder is read. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_open(zmqnet_raft **raft, zmqnet_node *node,
                                                const struct zmqnet_raft_options *options,
@@ -135,7 +139,7 @@ struct zmqnet_applied {
                  * ENOQUORUM: there was no leader, and the entry will never be applied. EUNKNOWN: the entry may be
                  * applied later. EREFUSED: the members have no such channel of clients. ECLOSED */
     struct zmqnet_id id;
-    uint64_t index;    /* status 0: of the entry; EUNKNOWN: for a repeat */
+    uint64_t index;    /* status 0: of the entry. Otherwise private: a repeat needs it unchanged */
     int code;          /* status 0: the result of apply */
     const void *reply; /* NULL if reply_bytes is 0 */
     size_t reply_bytes;
@@ -146,7 +150,7 @@ struct zmqnet_applied {
  * timeout_ms 1..ZMQNET_TIMEOUT_MAX_MS.
  * applied    set if the append began, unless there is no memory for the result; free with free(). May be NULL.
  * Returns the status, or, with *applied left NULL, ZMQNET_EINVAL, ZMQNET_ETOOBIG, ZMQNET_EFULL (24576 appends and
- * reads are open), ZMQNET_ECLOSED, ZMQNET_EDEADLK (from a callback), ZMQNET_ESTATE (no thread drives the node),
+ * reads are open), ZMQNET_ECLOSED, ZMQNET_EDEADLK (from a callback), ZMQNET_ESTATE (no zmqnet_start()),
  * ZMQNET_ENOMEM (the entry may have been applied all the same). Blocks for at most timeout_ms, and the time of a callback. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_append(zmqnet_raft *raft, const void *body,
                                                  size_t body_bytes, uint32_t timeout_ms,
@@ -181,7 +185,8 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_submit(zmqnet_node *client, unsigned c
 /* The same without blocking: `done` runs in the loop of the client if, and only if, the function returns 0; NULL:
  * zmqnet_take() gives the result.
  * again      NULL: a new entry. After ZMQNET_EUNKNOWN: the result of the first try, and the same body. The entry keeps
- *            its id, and is applied once. Only the client that made the id can repeat it. */
+ *            its id, and is applied once. Only the client that made the id can repeat it, and the log forgets a
+ *            client when 65536 other ones have appended since its last entry. */
 ZMQNET_API ZMQNET_CHECKED int
 zmqnet_raft_submit_async(zmqnet_node *client, unsigned channel, const struct zmqnet_applied *again,
                          const void *body, size_t body_bytes, uint32_t timeout_ms,
