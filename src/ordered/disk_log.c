@@ -145,7 +145,7 @@ bool zn_disk_wants_room(struct zn_disk *d, size_t n, struct zn_room *room)
     uint64_t bytes = whole_blocks(n), twice = c->fd < 0 ? SEGMENT_MIN : 2 * c->room,
              max = segment_max(d), length = twice < max ? twice : max;
     bool is_half_full = c->fd < 0 || c->bytes + bytes > c->room / 2;
-    if (!is_half_full || takes(&d->next, bytes) || !zn_disk_has_entry(d))
+    if (!is_half_full || takes(&d->next, bytes) || !zn_disk_reserve_segment(d))
         return false;
     length = bytes > length ? bytes : length;
     *room = (struct zn_room){
@@ -415,9 +415,9 @@ int zn_disk_replay(struct zn_disk *d, take_save take, void *arg, struct zmqnet_d
 
 /* ---- entries for late replicas ---- */
 
-bool zn_disk_find(const struct zn_disk *d, uint64_t index, struct zn_segment *found)
+bool zn_disk_find(const struct zn_disk *d, uint64_t index, uint64_t last, struct zn_segment *found)
 {
-    uint64_t end = UINT64_MAX; /* later files have the rest anew */
+    uint64_t end = last + 1; /* or where later files have the rest anew */
     for (size_t i = d->segments_n + 1; i > d->free_n; i--) {
         *found = i > d->segments_n ? d->current : d->segments[i - 1];
         found->end = found->end < end ? found->end : end;
@@ -478,11 +478,10 @@ uint64_t zn_disk_prune(struct zn_disk *d, uint64_t snapshot, uint64_t old_bytes,
 {
     const struct zn_segment *s = d->segments;
     uint64_t max = segment_max(d);
-    size_t n = 0;
-    /* A save replaces what came before, from its first entry on. */
-    while (n < d->segments_n &&
-           (n + 1 < d->segments_n ? s[n + 1] : d->current).first <= snapshot + 1)
-        n++;
+    size_t n = d->segments_n;
+    /* A save replaces what came before, from its first entry on. So the newest file that reaches the snapshot covers all older ones. */
+    while (n > 0 && (n < d->segments_n ? s[n] : d->current).first > snapshot + 1)
+        n--;
     d->covered_n = n;
     for (uint64_t bytes = 0; n > 0 && (bytes += s[n - 1].bytes) <= old_bytes;)
         n--;

@@ -47,7 +47,7 @@ int zn_disk_fail_errno(const struct zn_disk *d, struct zmqnet_diag *diag, const 
                         strerror(error), remedy);
 }
 
-bool zn_disk_has_entry(struct zn_disk *d)
+bool zn_disk_reserve_segment(struct zn_disk *d)
 {
     if (d->segments_n < d->segments_max)
         return true;

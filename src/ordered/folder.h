@@ -41,10 +41,10 @@ struct zn_old_entries {
 };
 
 /* Memory for another one of d->segments. */
-bool zn_disk_has_entry(struct zn_disk *d);
+bool zn_disk_reserve_segment(struct zn_disk *d);
 
-/* The file that has the newest version of this entry. False: there is none. */
-bool zn_disk_find(const struct zn_disk *d, uint64_t index, struct zn_segment *found);
+/* The file that has the newest version of the entry `index`, with its entries up to `last`. False: there is none. */
+bool zn_disk_find(const struct zn_disk *d, uint64_t index, uint64_t last, struct zn_segment *found);
 /* In any thread: reads the entries of this file from old->first on; none if that fails. */
 void zn_disk_read_old(struct zn_disk *d, struct zn_segment s, struct zn_old_entries *old);
 

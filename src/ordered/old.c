@@ -2,7 +2,8 @@
 /*
  * Entries that core has no longer in memory, from the files of the log to late replicas.
  *
- * A worker reads a whole file, and its entries stay in memory until the replica has been sent them all.
+ * A worker reads a whole file, and its entries stay in memory until the replica has been sent them all, or until the next
+ * snapshot. They outlive terms, so they are committed ones only.
  */
 #include <stdlib.h>
 
@@ -11,6 +12,7 @@
 
 struct zn_old {
     struct zn_job job;
+    bool is_read; /* until then, all this belongs to the worker */
     int to;
     struct zn_raft_message message;
     struct zn_segment file;
@@ -55,6 +57,7 @@ static void was_read(struct zn_job *job)
 {
     struct zn_old *o = (struct zn_old *)job;
     struct zmqnet_raft *r = job->raft;
+    o->is_read = true;
     if (r->stopped)
         return;
     zn_ordered_set_line(r, o->to, 0);
@@ -69,9 +72,9 @@ static void was_read(struct zn_job *job)
 void zn_old_send(struct zmqnet_raft *r, const struct zn_raft_action *a)
 {
     int to = zn_ordered_find(r, a->message.to);
-    if (to < 0)
-        return;
-    struct zn_old *o = r->peers[to].old;
+    struct zn_old *o = to < 0 ? NULL : r->peers[to].old;
+    if (to < 0 || (o && !o->is_read))
+        return; /* as if the message were lost */
     uint64_t first = a->message.index + 1;
     if (o && first >= o->old.first && first < o->old.first + o->old.entries.n) {
         send_some(r, to, a->message);
@@ -79,19 +82,21 @@ void zn_old_send(struct zmqnet_raft *r, const struct zn_raft_action *a)
     }
     forget(r, to);
     struct zn_segment file;
-    o = zn_disk_find(r->disk, first, &file) ? malloc(sizeof *o) : NULL;
+    uint64_t committed = zn_ordered_state(r).committed;
+    o = zn_disk_find(r->disk, first, committed, &file) ? malloc(sizeof *o) : NULL;
     if (!o) {
         zn_raft_sent_old(r->core, r->now_us, a->message.to, a->message.index, 0);
         return;
     }
-    *o = (struct zn_old){{0}, to, a->message, file, {.first = first}};
+    *o = (struct zn_old){.to = to, .message = a->message, .file = file, .old.first = first};
     r->peers[to].old = o;
     zn_ordered_set_line(r, to, ZN_LINE_READS);
     zn_worker_put(&r->files, &o->job, r, read_file, was_read);
 }
 
-void zn_old_close(struct zmqnet_raft *r)
+void zn_old_forget(struct zmqnet_raft *r)
 {
     for (int i = 0; i < r->n; i++)
-        forget(r, i);
+        if (r->peers[i].old && r->peers[i].old->is_read)
+            forget(r, i);
 }

@@ -34,7 +34,7 @@ void zn_ordered_send_core(struct zmqnet_raft *r, const struct zn_raft_message *m
         return;
     zn_message_write(at, m, part);
     uint64_t line = zn_node_post_end(r->node);
-    if (zn_node_is_behind(r->node, line))
+    if (r->peers[to].line != ZN_LINE_READS && zn_node_is_behind(r->node, line))
         zn_ordered_set_line(r, to, line);
 }
 

@@ -430,6 +430,17 @@ CASE(old_files_are_written_again)
     assert_last_entry(n + 1);
 }
 
+/* A late replica would have applied entries that a later leader has replaced: they were read with the committed ones. */
+CASE(old_entries_end_with_the_committed_ones)
+{
+    struct zn_disk_found found;
+    struct zn_segment file;
+    write_entries(5);
+    struct zn_disk *d = open_folder(&found);
+    assert_true(zn_disk_find(d, 2, 3, &file) && file.end == 4);
+    zn_disk_close(&d);
+}
+
 /* Batches of many lengths, which fill a segment at once or in part, in several processes. */
 CASE(batches_have_any_length)
 {
