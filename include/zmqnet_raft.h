@@ -233,7 +233,8 @@ ZMQNET_API void zmqnet_raft_hand_over(zmqnet_raft *raft);
 
 /* Hand leadership over, end the log, and set *raft to NULL; *raft may be NULL. Open appends end as EUNKNOWN, or as ECLOSED if
  * no leader has had them. The last log also closes the node, after 100 ms for answers on their way, and only then the
- * folders and the memory of all its logs are free. In a child of fork(), close only the child's copy.
+ * folders and the memory of all its logs are free. After zmqnet_stop(), callbacks may run until then, too.
+ * In a child of fork(), close only the child's copy.
  * Not from a callback. Blocks for a second at most, and the time of a callback, or of a `save` in a thread. */
 ZMQNET_API void zmqnet_raft_close(zmqnet_raft **raft);
 

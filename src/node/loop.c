@@ -14,6 +14,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <sched.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -311,6 +312,14 @@ int zn_node_run(zmqnet_node *node, struct zn_task *task)
 {
     const struct zn_command command = {.type = ZN_CMD_TASK, .task = task};
     return zn_commands_push(&node->commands, &command, zn_node_in_callback(node));
+}
+
+int zn_node_run_waiting(zmqnet_node *node, struct zn_task *task)
+{
+    int rc;
+    while ((rc = zn_node_run(node, task)) == ZMQNET_EFULL)
+        (void)(atomic_load(&node->threaded) ? sched_yield() : zn_node_turn(node, false));
+    return rc;
 }
 
 void zn_node_read_again(zmqnet_node *node)

@@ -44,6 +44,8 @@ int zn_node_keep(zmqnet_node *node, const char *text, size_t bytes);
  * connection, or no room, and the message is lost. Nothing else may be sent in between. end() returns the connection. */
 uint8_t *zn_node_post(zmqnet_node *node, int peer, size_t n);
 uint64_t zn_node_post_end(zmqnet_node *node);
+/* The longest body that the node takes. Any thread. */
+size_t zn_node_message_max(const zmqnet_node *node);
 /* The round trip to a peer, smoothed; 0: not known. */
 uint32_t zn_node_rtt_us(const zmqnet_node *node, int peer);
 /* Do messages wait on this connection? Then a short one would pass the long ones. */
@@ -89,6 +91,8 @@ struct zn_task {
 };
 /* Any thread; also in the loop, where the task runs later. Returns 0, ZMQNET_EFULL, ZMQNET_ECLOSED: the task never runs. */
 int zn_node_run(zmqnet_node *node, struct zn_task *task);
+/* The same, outside of the loop, but waits for room instead of ZMQNET_EFULL. */
+int zn_node_run_waiting(zmqnet_node *node, struct zn_task *task);
 /* Waits for a task that opens the latch. If the program drives the node itself, this function runs the turns. */
 void zn_node_wait(zmqnet_node *node, struct zn_latch *latch);
 

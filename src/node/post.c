@@ -44,6 +44,8 @@ uint64_t zn_node_post_end(zmqnet_node *node)
     return post->to;
 }
 
+size_t zn_node_message_max(const zmqnet_node *node) { return node->message_max; }
+
 uint32_t zn_node_rtt_us(const zmqnet_node *node, int peer)
 {
     return zn_mesh_rtt_us(node->mesh, peer);

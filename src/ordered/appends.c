@@ -91,6 +91,8 @@ static void passed(struct zmqnet_raft *r, const struct zmqnet_message *of, int c
 {
     struct zn_appends *all = &r->appends;
     struct zmqnet_applied applied = {.id = of->id};
+    if (r->stopped)
+        return; /* the last callbacks end all appends, perhaps in their thread */
     uint32_t place = zn_index_find(&all->by_id, of->id.origin, of->id.seq);
     if (place == ZN_INDEX_NONE)
         return;

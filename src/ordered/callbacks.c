@@ -7,6 +7,7 @@
  */
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
@@ -49,7 +50,7 @@ static int apply_new(struct zmqnet_raft *r, uint64_t index, const struct zn_raft
     if (bytes > ZMQNET_ENTRY_MAX)
         bytes = 0;
     *answer = (struct zn_raft_answer){
-        .index = index, .code = code, .reply = reply, .bytes = (uint32_t)bytes};
+        .index = index, .code = code, .reply = bytes ? reply : NULL, .bytes = (uint32_t)bytes};
     r->callbacks.sum += hash_of(c, answer, o->digest ? o->digest(o->arg) : 0);
     return zn_raft_callers_add(r->callbacks.callers, c->id, answer);
 }
@@ -292,9 +293,12 @@ static void take_entries(struct zmqnet_raft *r)
 static bool are_calls_due(struct zmqnet_raft *r)
 {
     struct zn_callbacks *k = &r->callbacks;
-    k->diag = r->trouble;
-    k->stopped = r->stopped;
-    r->trouble.code = 0;
+    k->diag.code = 0;
+    if (r->troubles_n > 0) {
+        k->diag = r->troubles[0];
+        memmove(r->troubles, r->troubles + 1, --r->troubles_n * sizeof *r->troubles);
+    }
+    k->stopped = r->stopped && r->troubles_n == 0;
     k->failed = zn_appends_take_failed(r);
     k->reads = zn_reads_take(r);
     take_entries(r);
@@ -337,7 +341,7 @@ static void run_last(struct zn_job *job)
     struct zn_callbacks *k = &r->callbacks;
     if (k->running)
         done(&k->job);
-    if (is_state_due(r) || are_calls_due(r)) {
+    while (is_state_due(r) || are_calls_due(r)) {
         run(&k->job);
         done(&k->job);
     }

@@ -124,7 +124,9 @@ static int ask(struct zmqnet_raft *r, const struct zmqnet_message *m, const char
     size_t bytes = m->body_bytes - (size_t)(question - (const char *)m->body);
     if (!r->options.answer && !is_for_backup)
         return ZMQNET_CODE_MAX;
-    struct question *q = malloc(sizeof *q + bytes);
+    uint32_t share = zn_node_share(r->node, m->token);
+    bool fits = zn_share_fits(&r->appends.clients, share, ZN_RAFT_CLIENT_BYTES_MAX);
+    struct question *q = fits && bytes <= ZMQNET_ENTRY_MAX ? malloc(sizeof *q + bytes) : NULL;
     if (!q)
         return ZMQNET_RAFT_NO_LEADER;
     *q = (struct question){r, is_for_backup, *m};
@@ -132,7 +134,8 @@ static int ask(struct zmqnet_raft *r, const struct zmqnet_message *m, const char
     q->message.body = bytes > 0 ? q->body : NULL;
     q->message.body_bytes = bytes;
     memcpy(q->body, question, bytes);
-    if (zmqnet_raft_read_async(r, timeout_ms, answer_question, q) == 0)
+    if (zn_read_begin(r, timeout_ms, answer_question, q, share,
+                      ZN_RAFT_CLIENT_APPEND_BYTES + (uint32_t)bytes) == 0)
         return ZMQNET_LATER;
     free(q);
     return ZMQNET_RAFT_NO_LEADER;
@@ -159,8 +162,8 @@ static int copy(struct zmqnet_raft *r, uint64_t token, uint64_t index, uint64_t 
         answer(r, token, 1, "this replica has no entry", NULL, 0);
         return ZMQNET_LATER;
     }
-    if (is_first && (r->latest < index || !zn_save_has_state(r, index > 0 ? r->latest : 0))) {
-        if (r->save_us != UINT64_MAX) {
+    if (is_first && (r->latest < index || !zn_save_ensure_state(r, index > 0 ? r->latest : 0))) {
+        if (r->save_retry_us != UINT64_MAX) {
             answer(r, token, 1, "the state cannot be saved: the log of the replica says why", NULL,
                    0);
             return ZMQNET_LATER;

@@ -221,16 +221,19 @@ int zn_snapshot_restore(struct zn_disk *d, const char *file, struct zmqnet_diag 
     struct zn_raft_snapshot copy = {0}, *latest = &d->found.latest;
     struct stat st;
     off_t at = 0;
-    int from = open(file, O_RDONLY | O_CLOEXEC),
-        to = openat(d->folder_fd, INCOMING, O_CREAT | O_TRUNC | O_WRONLY | O_CLOEXEC, 0600);
-    bool ok = from >= 0 && to >= 0 && fstat(from, &st) == 0;
+    int from = open(file, O_RDONLY | O_CLOEXEC);
+    if (from < 0)
+        return zn_disk_fail(d, diag, ZMQNET_ECONFIG,
+                            "%.200s: %s: restore a file that `zmqnet backup` has made", file,
+                            strerror(errno));
+    int to = openat(d->folder_fd, INCOMING, O_CREAT | O_TRUNC | O_WRONLY | O_CLOEXEC, 0600);
+    bool ok = to >= 0 && fstat(from, &st) == 0;
     while (ok && at < st.st_size)
         ok = sendfile(to, from, &at, (size_t)(st.st_size - at)) > 0;
     int rc = ok ? 0 : zn_disk_fail_errno(d, diag, file);
     if (to >= 0)
         close(to);
-    if (from >= 0)
-        close(from);
+    close(from);
     if (rc == 0 && publish(d, INCOMING, false, &copy, "", diag) == ZMQNET_EPROTO)
         zn_disk_fail(d, diag, ZMQNET_ECONFIG,
                      "%.200s is no whole copy of `zmqnet backup`: use another one", file);
@@ -363,7 +366,7 @@ int zn_files_find(struct zn_disk *d, struct zmqnet_diag *diag)
             unlinkat(d->folder_fd, e->d_name, 0);
         else if (zn_file_number(e->d_name, "snapshot-", &number))
             newest = number > newest ? number : newest;
-        else if (zn_file_number(e->d_name, "log-", &number) && (ok = zn_disk_has_entry(d)))
+        else if (zn_file_number(e->d_name, "log-", &number) && (ok = zn_disk_reserve_segment(d)))
             d->segments[d->segments_n++] =
                 (struct zn_segment){.number = number, .first = UINT64_MAX, .fd = -1};
     }

@@ -128,13 +128,14 @@ void zn_ordered_ask(struct zmqnet_raft *r, int to)
             zn_ordered_send(r, i, ZN_ORDERED_ASK, &number, 1);
 }
 
-/* `ready` says that the receiver may join: 2, the log begins with it; 1, there is a leader to take it in. */
 void zn_ordered_tell(struct zmqnet_raft *r, int to, uint64_t asked)
 {
     struct zn_raft_status s = zn_ordered_state(r);
     bool begins = s.members_index == r->found.formed.behind + 1 && zn_raft_lists(s.members, asked);
     const uint64_t numbers[] = {asked, r->peers[r->self].folder, r->found.formed.copy,
-                                begins ? 2 : s.leader != 0};
+                                begins          ? ZN_JOINS_AS_FOUNDER
+                                : s.leader != 0 ? ZN_JOINS_BY_LEADER
+                                                : ZN_JOINS_NOT};
     zn_ordered_send(r, to, ZN_ORDERED_TELL, numbers, 4);
 }
 
@@ -177,7 +178,7 @@ static void report_lost_majority(struct zmqnet_raft *r)
     bool any = false;
     for (int i = 0; i < r->n; i++) {
         if (i != r->self && r->peers[i].wanted != ZMQNET_ROLE_NONE &&
-            (!r->peers[i].heard || r->peers[i].ready != 0))
+            (!r->peers[i].heard || r->peers[i].joins != ZN_JOINS_NOT))
             return;
         any = any || r->peers[i].log_id != 0;
     }
@@ -195,29 +196,30 @@ void zn_ordered_told(struct zmqnet_raft *r, int from, uint64_t log_id, struct zn
     if (!zn_get_all(&in, n, 4) || r->log_id != 0 || r->forming.goes_on ||
         r->peers[r->self].wanted == ZMQNET_ROLE_NONE || n[0] != r->found.state.number)
         return;
-    uint64_t copy = n[2], ready = n[3];
+    uint64_t copy = n[2], how = n[3];
     p->folder = n[1];
-    bool is_news = !p->heard || p->log_id != log_id || p->copy != copy || p->ready != ready;
+    bool is_news = !p->heard || p->log_id != log_id || p->copy != copy || p->joins != how;
     if (is_news)
         r->lost_us = r->now_us + 2 * ZN_RAFT_ELECTION_US;
     p->heard = true;
-    p->ready = ready;
+    p->joins = how;
     p->log_id = log_id;
-    bool joins = ready == 2 || majority_remembers(r, log_id) ||
-                 (ready == 1 && r->now_us >= r->asked_us + 2 * ZN_RAFT_ELECTION_US);
+    bool joins = how == ZN_JOINS_AS_FOUNDER || majority_remembers(r, log_id) ||
+                 (how == ZN_JOINS_BY_LEADER && r->now_us >= r->asked_us + 2 * ZN_RAFT_ELECTION_US);
     p->copy = copy;
     if (log_id != 0 && own != 0 && copy != own) {
         zn_ordered_stop(r, ZMQNET_ECONFIG,
                         "another replica still has a log: end all replicas, and start each with an "
                         "empty folder and --restore");
     } else if (log_id != 0 ? joins : may_begin(r)) {
-        r->founds = ready == 2;
+        r->founds = how == ZN_JOINS_AS_FOUNDER;
         begin(r, log_id);
     } else if (is_news && log_id == 0 && copy != own) {
-        snprintf(text, sizeof text,
-                 "%s does not begin with the same copy of the state: start all replicas with "
-                 "--restore and the same file",
-                 p->name);
+        snprintf(text, sizeof text, "%s %s: start all replicas with --restore and the same copy",
+                 p->name,
+                 own == 0    ? "begins with a copy of the state, and this replica with none"
+                 : copy == 0 ? "begins with no copy of the state"
+                             : "begins with a different copy of the state");
         zn_ordered_note(r, ZMQNET_ECONFIG, text);
     } else if (r->now_us >= r->lost_us) {
         r->lost_us = UINT64_MAX;

@@ -5,7 +5,8 @@
 #include "ordered/folder.h"
 #include "ordered/replica.h"
 
-#define GRACE_MS 100 /* for answers on their way */
+#define GRACE_MS 100             /* for answers on their way */
+#define MESSAGE_LEAST (4u << 20) /* else the others would drop the longest messages of a leader */
 #define NAME_LETTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-"
 
 /* ---- open ---- */
@@ -64,8 +65,8 @@ static int open_folder(struct zmqnet_raft *r, struct zmqnet_diag *diag)
         rc = zn_disk_open(&r->disk, &o, &r->found, diag);
         if (rc == 0 && r->found.formed.log_id != 0)
             rc = zn_ordered_open_core(r, &r->core, diag);
-        if (diag->code != 0 && r->trouble.code == 0)
-            r->trouble = *diag;
+        if (diag->code != 0 && r->troubles_n == 0)
+            zn_ordered_trouble(r, diag, false);
     } while (rc == ZMQNET_EPROTO);
     if (rc != 0)
         return rc;
@@ -103,7 +104,10 @@ static int parts_open(struct zmqnet_raft *r, struct zmqnet_diag *diag)
         rc = open_channels(r);
     if (rc != 0) {
         *diag = (struct zmqnet_diag){.code = rc};
-        snprintf(diag->text, sizeof diag->text, "%s: %s", r->options.folder, zmqnet_error_text(rc));
+        snprintf(diag->text, sizeof diag->text, "%s: %s", r->options.folder,
+                 rc == ZMQNET_ESTATE ? "open each log before zmqnet_start(), with a name and a "
+                                       "channel of clients of its own"
+                                     : zmqnet_error_text(rc));
     }
     return rc;
 }
@@ -120,7 +124,7 @@ static void end_threads(struct zmqnet_raft *r)
 static void free_log(struct zmqnet_raft *r)
 {
     zn_appends_close(&r->appends);
-    zn_old_close(r);
+    zn_old_forget(r);
     zn_raft_close(&r->core);
     zn_disk_close(&r->disk);
     zn_raft_command_drop(&r->list);
@@ -137,6 +141,9 @@ static int check(const zmqnet_node *node, const struct zmqnet_raft_options *o,
     if (!o->folder || !o->apply || !o->save || !o->load || zmqnet_node_name(node)[0] == '\0')
         snprintf(diag->text, sizeof diag->text,
                  "zmqnet_raft_open: a replica, folder, apply, save and load are needed");
+    else if (zn_node_message_max(node) < MESSAGE_LEAST)
+        snprintf(diag->text, sizeof diag->text,
+                 "zmqnet_raft_open: the node's options.message_max has to be 4 MiB at least");
     else if (o->replace && o->restore)
         snprintf(diag->text, sizeof diag->text,
                  "`replace` prevents a new log, and `restore` begins one: leave one of them out");
@@ -170,6 +177,8 @@ static bool take_options(struct zmqnet_raft *r, const struct zmqnet_raft_options
 int zmqnet_raft_open(zmqnet_raft **out, zmqnet_node *node, const struct zmqnet_raft_options *o,
                      struct zmqnet_diag *diag)
 {
+    struct zmqnet_diag unread;
+    diag = diag ? diag : &unread;
     *out = NULL;
     int rc = check(node, o, diag);
     if (rc != 0)
@@ -183,7 +192,7 @@ int zmqnet_raft_open(zmqnet_raft **out, zmqnet_node *node, const struct zmqnet_r
     r->node = node;
     r->reporter = -1;
     r->catch_up.index = UINT64_MAX;
-    r->save_us = r->install_us = UINT64_MAX;
+    r->save_retry_us = r->install_retry_us = UINT64_MAX;
     r->view.status.name = r->options.name;
     r->view.status.leader = r->view.status.changing = "";
     pthread_mutex_init(&r->view.lock, NULL);

@@ -57,7 +57,8 @@ static void on_answer(zmqnet_node *node, const zmqnet_receipt *receipt, void *ar
     const struct zmqnet_delivery *d = receipt->deliveries_n == 1 ? &receipt->deliveries[0] : NULL;
     int code = ZMQNET_RAFT_UNKNOWN;
     (void)node;
-    if (d && (d->outcome == ZMQNET_OUTCOME_ACKED || d->outcome == ZMQNET_OUTCOME_REFUSED))
+    if (d && d->cause != ZMQNET_CAUSE_REPLY_DROPPED && /* an empty reply would be wrong */
+        (d->outcome == ZMQNET_OUTCOME_ACKED || d->outcome == ZMQNET_OUTCOME_REFUSED))
         code = d->code;
     else if (d && d->outcome == ZMQNET_OUTCOME_NEVER_SENT)
         code = ZMQNET_RAFT_NO_LEADER;
@@ -90,6 +91,7 @@ bool zn_pass_on(struct zmqnet_raft *r, const struct zmqnet_message *m, const cha
     free(p);
     return false;
 }
+
 bool zn_pass_read(const struct zmqnet_message *m, struct zmqnet_message *of_client)
 {
     char head[ID_MAX + 1] = "";

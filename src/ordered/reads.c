@@ -37,6 +37,7 @@ struct zn_read *zn_reads_take(struct zmqnet_raft *r)
             continue;
         }
         read->status = r->stopped ? ZMQNET_ECLOSED : ready ? 0 : ZMQNET_ENOQUORUM;
+        zn_share_give(&r->appends.clients, read->share, read->held);
         *at = read->next;
         read->next = taken;
         taken = read;
@@ -57,8 +58,8 @@ static void begin(struct zn_task *task)
         read->ticket = zn_raft_read(r->core, r->now_us);
 }
 
-int zmqnet_raft_read_async(zmqnet_raft *r, uint32_t timeout_ms, void (*look)(int status, void *arg),
-                           void *arg)
+int zn_read_begin(struct zmqnet_raft *r, uint32_t timeout_ms, void (*look)(int status, void *arg),
+                  void *arg, uint32_t share, uint32_t held)
 {
     if (timeout_ms == 0 || timeout_ms > ZMQNET_TIMEOUT_MAX_MS || !look)
         return ZMQNET_EINVAL;
@@ -69,6 +70,8 @@ int zmqnet_raft_read_async(zmqnet_raft *r, uint32_t timeout_ms, void (*look)(int
                              .raft = r,
                              .index = UINT64_MAX,
                              .deadline_us = zn_clock_us() + timeout_ms * ZN_MS,
+                             .share = share,
+                             .held = held,
                              .look = look,
                              .arg = arg};
     int rc = zn_ordered_call_begin(r);
@@ -76,7 +79,15 @@ int zmqnet_raft_read_async(zmqnet_raft *r, uint32_t timeout_ms, void (*look)(int
         zn_ordered_call_end(r);
     if (rc != 0)
         free(read);
+    else if (held > 0)
+        zn_share_take(&r->appends.clients, share, held);
     return rc;
+}
+
+int zmqnet_raft_read_async(zmqnet_raft *r, uint32_t timeout_ms, void (*look)(int status, void *arg),
+                           void *arg)
+{
+    return zn_read_begin(r, timeout_ms, look, arg, 0, 0);
 }
 
 struct look {

@@ -61,8 +61,8 @@
 #define ZN_ORDERED_HEAD_BYTES (8 + 1 + 8)
 enum zn_ordered_message {
     ZN_ORDERED_CORE = 1, /* zn_message_write() */
-    ZN_ORDERED_ASK,  /* the number of the sender, also for the leader: is there a log already? */
-    ZN_ORDERED_TELL, /* the number from ASK, the sender's, the hash of its copy, whether the log is ready for the receiver */
+    ZN_ORDERED_ASK,     /* the number of the sender, also for the leader: is there a log already? */
+    ZN_ORDERED_TELL,    /* the number from ASK, the sender's, the hash of its copy, enum zn_joins */
     ZN_ORDERED_APPEND,  /* id, since, body: for the leader */
     ZN_ORDERED_OTHER,   /* the receiver has another log */
     ZN_ORDERED_REMOVED, /* the receiver is not in the sender's peers file */
@@ -73,8 +73,12 @@ enum zn_ordered_message {
     ZN_ORDERED_COMPARED, /* the entry, and the sum after it at the sender; 0: not known */
 };
 
-#define ZN_ORDERED_CONTACT_MAX                                                                     \
-    512 /* bytes of a name, an address and two keys, with what is around them */
+/* Bytes of a name, an address and two keys, with what is around them. */
+#define ZN_ORDERED_CONTACT_MAX 512
+#define ZN_RAFT_TROUBLES_MAX 4 /* reports that wait for `trouble`; one more replaces the newest */
+
+/* Not yet; a leader can take the new folder in; or the first list of members has it. */
+enum zn_joins { ZN_JOINS_NOT, ZN_JOINS_BY_LEADER, ZN_JOINS_AS_FOUNDER };
 
 struct zn_ordered_peer {
     char name[ZN_NAME_MAX + 1];
@@ -92,7 +96,7 @@ struct zn_ordered_peer {
     uint64_t folder;              /* new, as the peer told us; 0: not known */
     uint64_t log_id;              /* of the log that the peer remembers; 0: of none */
     uint64_t copy;                /* with which its new log begins, as in struct zn_disk_formed */
-    uint64_t ready;               /* whether a new folder may join, as it has said: form.c */
+    uint64_t joins;               /* how a new folder of ours may join, as it has said */
     bool heard;                   /* has told us these */
     struct zn_old *old;           /* entries that it lacks; NULL: none were read */
     uint64_t line;                /* the connection on which messages wait; 0: none do */
@@ -126,7 +130,7 @@ struct zn_appends {
     uint32_t n;
     struct zn_append *passed; /* those that members have answered */
     struct zn_index by_id;
-    struct zn_shares clients; /* bytes of open appends, by owner */
+    struct zn_shares clients; /* bytes of open appends and questions, by owner */
     uint64_t origin, seq;     /* of the ids of our own appends */
     uint64_t next_us;         /* when one has to be offered again, or has waited too long */
     int leader;               /* who got the offers */
@@ -140,7 +144,8 @@ struct zn_read {
     uint64_t ticket; /* of core; 0: from before the log was formed, and any later one will do */
     uint64_t index;  /* run when this entry is applied; UINT64_MAX: not known yet */
     uint64_t deadline_us;
-    int status; /* for `look` */
+    int status;           /* for `look` */
+    uint32_t share, held; /* of a client: bytes in zn_appends.clients */
     void (*look)(int status, void *arg);
     void *arg;
 };
@@ -167,14 +172,15 @@ struct zn_committed {
 struct zn_callbacks {
     struct zn_job job;
     bool running;
-    struct zn_raft_command *members; /* a part of the state, as the callers */
+    struct zn_raft_command *members; /* the list as of the last applied entry, for snapshots */
     struct zmqnet_diag diag;         /* for `trouble`; code 0: none */
     bool stopped;
     struct zn_append *failed;
     struct zn_read *reads;
     struct zn_committed entries[ZN_RAFT_MESSAGE_ENTRIES_MAX]; /* of the last ACT_APPLY */
     uint64_t first;                                           /* the index of entries[0] */
-    uint32_t given, n; /* so many wait, or are applied now; are applied now: all of them, or none */
+    uint32_t given; /* entries from core that are not applied yet */
+    uint32_t n;     /* how many of them this run applies: all, or 0 */
     enum { ZN_STATE_KEEP, ZN_STATE_SAVE, ZN_STATE_LOAD } state;
     struct zn_raft_snapshot snapshot; /* to load */
     int rc;
@@ -339,7 +345,8 @@ struct zmqnet_raft {
     uint64_t prefer_us;                   /* when it may hand over to a preferred leader */
     uint64_t now_us;                      /* of this turn */
     bool stopped; /* the log has ended at this replica, and core is no longer driven */
-    struct zmqnet_diag trouble; /* that the user has to hear of; code 0: none */
+    struct zmqnet_diag troubles[ZN_RAFT_TROUBLES_MAX]; /* that the user has to hear of, in order */
+    size_t troubles_n;
 
     struct zn_writer writer;
     struct zn_worker files; /* for everything else in the folder */
@@ -357,12 +364,13 @@ struct zmqnet_raft {
     struct zn_install install;
     bool load_due;
     struct zn_raft_snapshot to_load;
-    uint64_t save_us, install_us;  /* when core hears of a failure; UINT64_MAX: of none */
+    uint64_t save_retry_us,
+        install_retry_us;          /* when core hears of a failure; UINT64_MAX: of none */
     uint64_t latest;               /* the last snapshot on disk */
     struct zn_raft_snapshot whole; /* the last one that can be sent, if the state is on disk */
     uint64_t copied, copied_us;    /* the one that a client copies; when it last asked for a part */
     struct zn_raft_snapshot
-        last_copy; /* snapshot-0: the last entry of the log, and the term, by then */
+        unapplied_backup; /* snapshot-0: the last entry of the log, and the term, by then */
 
     /* For the status. */
     int reporter;       /* the leader that has sent the last report; -1: none */
@@ -480,6 +488,9 @@ struct zn_append *zn_appends_take_failed(struct zmqnet_raft *r);
 struct zn_append *zn_append_take(struct zmqnet_raft *r, struct zmqnet_id id);
 
 /* reads.c */
+/* As zmqnet_raft_read_async(). Only the loop may charge `held` bytes to a share. */
+int zn_read_begin(struct zmqnet_raft *r, uint32_t timeout_ms, void (*look)(int status, void *arg),
+                  void *arg, uint32_t share, uint32_t held);
 /* The reads up to this ticket have to see this entry. */
 void zn_reads_confirm(struct zmqnet_raft *r, uint64_t ticket, uint64_t index);
 uint64_t zn_reads_next_us(const struct zmqnet_raft *r);
@@ -512,7 +523,7 @@ void zn_save_prepare(struct zmqnet_raft *r, uint64_t index);
 bool zn_save_is_due(const struct zmqnet_raft *r);
 /* Whether this snapshot has the state; 0: that after all entries of the log, acknowledged or not. If not, the state is
  * saved now: ask again. */
-bool zn_save_has_state(struct zmqnet_raft *r, uint64_t index);
+bool zn_save_ensure_state(struct zmqnet_raft *r, uint64_t index);
 /* As a callback: the state is that after this entry. */
 void zn_save_begin(struct zmqnet_raft *r, uint64_t index, uint64_t term);
 void zn_save_begun(struct zmqnet_raft *r);
@@ -523,7 +534,8 @@ void zn_save_close(struct zmqnet_raft *r);
 /* old.c */
 /* For ACT_SEND_OLD. */
 void zn_old_send(struct zmqnet_raft *r, const struct zn_raft_action *a);
-void zn_old_close(struct zmqnet_raft *r);
+/* Frees the entries that were read. */
+void zn_old_forget(struct zmqnet_raft *r);
 
 /* snapshots.c */
 void zn_snapshots_install(struct zmqnet_raft *r, const struct zn_raft_snapshot *s);

@@ -31,7 +31,7 @@ static void create(struct zn_job *job)
 static void failed(struct zmqnet_raft *r)
 {
     zn_ordered_trouble(r, &r->save.job.diag, false);
-    r->save_us = r->now_us + ZN_RAFT_RETRY_US;
+    r->save_retry_us = r->now_us + ZN_RAFT_RETRY_US;
 }
 
 /* For a copy that is made without a leader: also the entries that are not applied, acknowledged or not. */
@@ -73,13 +73,13 @@ void zn_save_prepare(struct zmqnet_raft *r, uint64_t index)
     zn_worker_put(&r->files, &r->save.job, r, create, created);
 }
 
-bool zn_save_has_state(struct zmqnet_raft *r, uint64_t index)
+bool zn_save_ensure_state(struct zmqnet_raft *r, uint64_t index)
 {
     struct zn_raft_status s = zn_ordered_state(r);
-    bool has_all = r->last_copy.index == s.last && r->last_copy.term == s.term;
+    bool has_all = r->unapplied_backup.index == s.last && r->unapplied_backup.term == s.term;
     if (index == 0 ? has_all : !r->options.sync || index == r->whole.index)
         return true;
-    if (r->save.state == ZN_SAVE_NOT && r->save_us == UINT64_MAX) {
+    if (r->save.state == ZN_SAVE_NOT && r->save_retry_us == UINT64_MAX) {
         r->save.whole = true;
         r->save.has_all = index == 0;
         zn_save_prepare(r, index);
@@ -116,7 +116,7 @@ static void published(struct zn_job *job)
         return;
     }
     if (has_all) {
-        r->last_copy = s->snapshot;
+        r->unapplied_backup = s->snapshot;
         s->whole = false;
         zn_raft_snapshot_saved(r->core, &(struct zn_raft_snapshot){0}); /* core may wait for one */
         return;

@@ -85,7 +85,7 @@ static void load(struct zn_job *job)
         r->to_load = r->install.snapshot;
     } else {
         zn_ordered_trouble(r, &job->diag, false);
-        r->install_us = r->now_us + ZN_RAFT_RETRY_US;
+        r->install_retry_us = r->now_us + ZN_RAFT_RETRY_US;
     }
 }
 
@@ -132,6 +132,6 @@ void zn_snapshots_prune(struct zmqnet_raft *r, const struct zn_raft_snapshot *la
     j->files_n = zn_disk_prune(r->disk, latest->index, old_bytes, &j->first_file);
     j->snapshot = zn_raft_oldest_snapshot(r->core);
     j->copied = r->now_us < r->copied_us + ZN_RAFT_COPY_US ? r->copied : latest->index;
-    r->last_copy.index = 0; /* no other client begins with it */
+    r->unapplied_backup.index = 0; /* no other client begins with it */
     zn_worker_put(&r->files, &j->job, r, remove_some, removed);
 }

@@ -12,7 +12,8 @@ void zn_ordered_trouble(struct zmqnet_raft *r, const struct zmqnet_diag *diag, b
 {
     if (r->stopped)
         return;
-    r->trouble = *diag;
+    r->troubles_n += r->troubles_n < ZN_RAFT_TROUBLES_MAX;
+    r->troubles[r->troubles_n - 1] = *diag;
     r->stopped = stops; /* the open calls end with the next callbacks */
     if (stops)
         atomic_store(&r->closed, true);
@@ -104,10 +105,22 @@ static bool is_behind(const struct zmqnet_raft *r)
     return most > atomic_load(&r->applied);
 }
 
-static bool counts(const struct zmqnet_raft *r)
+/* A member or an observer whose state is not known to be wrong. */
+static bool has_good_state(const struct zmqnet_raft *r)
 {
-    return zn_ordered_state(r).role == ZMQNET_ROLE_MEMBER && !r->stopped &&
+    enum zmqnet_role role = zn_ordered_state(r).role;
+    return (role == ZMQNET_ROLE_MEMBER || role == ZMQNET_ROLE_OBSERVER) && !r->stopped &&
            r->comparison.differs != ZN_DIFFERS_ALONE;
+}
+
+static bool reaches_most_voters(const struct zmqnet_raft *r)
+{
+    int voters = 0, up = 0;
+    for (int i = 0; i < r->n; i++) {
+        voters += zn_raft_votes(r->peers[i].wanted);
+        up += zn_raft_votes(r->peers[i].wanted) && r->peers[i].is_up;
+    }
+    return up > voters / 2;
 }
 
 /* In each turn. A new leader may not know yet what is committed: then the last round counts. */
@@ -126,27 +139,35 @@ static void look_at_round(struct zmqnet_raft *r, const struct zn_raft_status *s)
     c->begun_us = r->now_us;
 }
 
+/* Whether this replica does what its role is for. One that keeps no log only passes messages on. */
 static bool is_ready(const struct zmqnet_raft *r)
 {
-    bool is_witness = zn_ordered_state(r).role == ZMQNET_ROLE_WITNESS && !r->stopped;
-    return (is_witness || (counts(r) && r->catch_up.done && knows_leader(r))) && !disk_error(r);
+    enum zmqnet_role role = zn_ordered_state(r).role;
+    if (r->stopped || disk_error(r))
+        return false;
+    if (role == ZMQNET_ROLE_NONE && r->peers[r->self].wanted == ZMQNET_ROLE_NONE)
+        return reaches_most_voters(r);
+    return role == ZMQNET_ROLE_WITNESS ||
+           (has_good_state(r) && r->catch_up.done && knows_leader(r));
 }
 
 bool zn_ordered_is_useful(const struct zmqnet_raft *r)
 {
     const struct zn_catch_up *c = &r->catch_up;
-    return counts(r) && c->was_done && knows_leader(r) &&
+    return has_good_state(r) && c->was_done && knows_leader(r) &&
            (!disk_error(r) || zn_ordered_leader(r) == r->self || !is_behind(r));
 }
 
-/* Without a log of its own, but others remember one: the folder was lost. */
+/* The replica should keep the log, and the members do not rely on it yet: its folder is new, or has lost something. */
 static bool is_healing(const struct zmqnet_raft *r)
 {
     enum zmqnet_role role = zn_ordered_state(r).role;
     bool others_remember = false;
     for (int i = 0; i < r->n; i++)
         others_remember = others_remember || r->peers[i].log_id != 0;
-    return r->core ? !zn_raft_votes(role) : others_remember;
+    if (r->peers[r->self].wanted == ZMQNET_ROLE_NONE)
+        return false;
+    return r->core ? role == ZMQNET_ROLE_NONE || role == ZMQNET_ROLE_LEARNER : others_remember;
 }
 
 void zn_ordered_publish(struct zmqnet_raft *r)

@@ -156,13 +156,16 @@ static void act(struct zmqnet_raft *r, const struct zn_raft_action *a)
     case ZN_RAFT_ACT_SEND:
         if (a->message.kind != ZN_RAFT_MSG_SNAPSHOT || a->message.bytes == 0)
             zn_ordered_send_core(r, &a->message, NULL);
-        else if (a->message.offset > 0 || zn_save_has_state(r, a->message.index))
+        else if (a->message.offset > 0 || zn_save_ensure_state(r, a->message.index))
             zn_snapshots_send_part(r, &a->message);
         return;
     case ZN_RAFT_ACT_SEND_OLD: zn_old_send(r, a); return;
     case ZN_RAFT_ACT_APPLY: commit(&r->callbacks, a); return;
     case ZN_RAFT_ACT_READ: zn_reads_confirm(r, a->ticket, a->index); return;
-    case ZN_RAFT_ACT_SNAPSHOT: zn_save_prepare(r, a->index); return;
+    case ZN_RAFT_ACT_SNAPSHOT:
+        zn_old_forget(r);
+        zn_save_prepare(r, a->index);
+        return;
     case ZN_RAFT_ACT_INSTALL: zn_snapshots_install(r, &a->snapshot); return;
     }
 }
@@ -198,15 +201,15 @@ static void core_tick(struct zmqnet_raft *r)
 {
     for (int i = 0; i < r->n; i++)
         zn_raft_measured(r->core, r->peers[i].member, zn_node_rtt_us(r->node, r->peers[i].number));
-    if (r->save_us <= r->now_us) {
-        r->save_us = UINT64_MAX;
+    if (r->save_retry_us <= r->now_us) {
+        r->save_retry_us = UINT64_MAX;
         zn_raft_snapshot_saved(r->core, &(struct zn_raft_snapshot){0});
     }
-    if (r->install_us <= r->now_us) {
-        r->install_us = UINT64_MAX;
+    if (r->install_retry_us <= r->now_us) {
+        r->install_retry_us = UINT64_MAX;
         zn_raft_installed(r->core, r->now_us, NULL);
     }
-    if (r->save_us == UINT64_MAX && atomic_load(&r->applied) > r->latest &&
+    if (r->save_retry_us == UINT64_MAX && atomic_load(&r->applied) > r->latest &&
         zn_disk_wants_snapshot(r->disk, FILES_MAX))
         zn_save_prepare(r, r->latest + 1);
     /* Each save of a witness replaces all that came before. */

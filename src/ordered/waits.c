@@ -16,7 +16,7 @@ struct zn_wait {
 static bool is_over(const struct zmqnet_raft *r, const struct zn_wait *w)
 {
     int leader = zn_ordered_leader(r);
-    bool saves = r->save.held && r->save.state == ZN_SAVE_WRITES;
+    bool saves = r->save.state == ZN_SAVE_WRITES && r->save.held;
     if (w->until_us == UINT64_MAX)
         return atomic_load(&r->calls_n) == 0 && !r->callbacks.running && !saves;
     if (r->stopped || r->now_us >= w->until_us)
@@ -53,7 +53,7 @@ static void begin(struct zn_task *task)
 static void wait(struct zmqnet_raft *r, uint64_t until_us)
 {
     struct zn_wait w = {{begin}, r, NULL, until_us, ZN_LATCH_INITIALIZER};
-    if (zn_node_runs(r->node) && zn_node_run(r->node, &w.task) == 0)
+    if (zn_node_runs(r->node) && zn_node_run_waiting(r->node, &w.task) == 0)
         zn_node_wait(r->node, &w.latch);
 }
 

@@ -2,8 +2,8 @@
 /*
  * The members of a log: a list, which is an entry of the log like any other, and a part of each snapshot.
  *
- * A member is known by a number that is random and never used again. Its name is not enough: a new machine under an old
- * name knows nothing of the promises of the old one, and a late vote for one must not count for the other.
+ * A member is known by a number that is never used again; later ones are higher. Its name is not enough: a new machine under an
+ * old name knows nothing of the promises of the old one, and a late vote for one must not count for the other.
  */
 #ifndef ZN_RAFT_MEMBERS_H
 #define ZN_RAFT_MEMBERS_H

@@ -45,6 +45,7 @@ COMMANDS = [
     (2, NONE, "send -n alpha -q 4 hello"),
     (2, NONE, "serve"),
     (2, NONE, "serve -n alpha --listen 999.9.9.9"),
+    (2, NONE, "serve -n alpha --data data --restore missing.copy"),
     (2, NONE, "send -n zulu hello"),
     (2, NONE, "send -n alpha --to zulu hello"),
     (3, TWO, "status"),

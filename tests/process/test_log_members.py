@@ -69,7 +69,8 @@ def test_what_stops_a_change():
 
 
 def test_roles():
-    """Two replicas vote, one only observes, and one keeps no log. alpha leads first, and hands over, as the file wishes."""
+    """Two replicas vote, one only observes, and one keeps no log. alpha leads first, and hands over, as the file wishes.
+    An operator saw the observer refuse all clients, `wait --log` wait for it in vain, and /readyz fail at both for ever."""
     with Log(4) as log:
         parts = {"alpha": {"lead": "last"}, "bravo": {}, "charlie": {"log": "observer"}, "delta": {"log": "none"}}
         log.edit_peers(lambda file: file.update(replicas=[r | parts[r["name"]] for r in file["replicas"]]))
@@ -77,7 +78,11 @@ def test_roles():
         assert log.append("one").code == 0
         wait_until(lambda: log.applied("charlie"), 20, "the observer applies")
         assert members(log) == ["alpha", "bravo"] and not log.applied("delta")
-        assert log.append("through delta", via="delta").code == 0
+        log.wait_complete()
+        for name in "charlie", "delta":
+            assert log.append(f"through {name}", via=name).code == 0
+            assert log.zmqnet("status", "-n", name).code == 0
+        assert "ordered log: kept by other replicas" in log.zmqnet("status", "-n", "delta").out
         wait_until(lambda: log.append("two").json["leader"] == "bravo", 40, "bravo leads")
         parts["charlie"] = {"log": "member"}
         log.edit_peers(lambda file: file.update(replicas=[

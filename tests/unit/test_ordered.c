@@ -529,8 +529,9 @@ LOG(members_and_names_of_logs_are_checked)
     struct zmqnet_raft_options o = {.folder = path, .apply = apply, .save = save, .load = load};
     open_log(ALPHA);
     assert_int_equal(zmqnet_raft_open(&raft, seats[ALPHA].node, &o, &diag), ZMQNET_ESTATE);
+    assert_non_null(strstr(diag.text, "a name and a channel of clients of its own"));
     o.name = "a name";
-    assert_int_equal(zmqnet_raft_open(&raft, seats[ALPHA].node, &o, &diag), ZMQNET_EINVAL);
+    assert_int_equal(zmqnet_raft_open(&raft, seats[ALPHA].node, &o, NULL), ZMQNET_EINVAL);
     o.name = "second";
     o.members = "alpha,charley";
     assert_int_equal(zmqnet_raft_open(&raft, seats[ALPHA].node, &o, &diag), ZMQNET_ECONFIG);
@@ -718,6 +719,12 @@ LOG(a_failed_open_leaves_the_node_unchanged)
     snprintf(path, sizeof path, "%s/alpha", folder);
     const struct zmqnet_raft_options o = {
         .folder = path, .apply = apply, .save = save, .load = load, .clients = CLIENTS};
+    message_max =
+        ZMQNET_ENTRY_MAX; /* the others would drop long entries, and the log would stand still */
+    seat_open(BRAVO);
+    assert_int_equal(zmqnet_raft_open(&members[BRAVO].raft, seats[BRAVO].node, &o, &diag),
+                     ZMQNET_EINVAL);
+    message_max = 0;
     seat_open(ALPHA);
     zmqnet_node *node = seats[ALPHA].node;
     assert_int_equal(zmqnet_open_channel(node, CLIENTS, &service), 0);
@@ -963,6 +970,21 @@ LOG(clients_append_through_any_replica)
         AWAIT(has(i, "one two three!"));
     assert_int_equal(zmqnet_raft_submit(outsider.node, CLIENTS + 1, "x", 1, 20000, NULL),
                      ZMQNET_EREFUSED);
+}
+
+/* An operator would have seen: without a leader, the questions of a single client take gigabytes for five minutes. */
+LOG(questions_of_a_client_have_a_share)
+{
+    static const char question[ZMQNET_ENTRY_MAX] = "? 300000\n";
+    const struct zmqnet_call call = {.channel = CLIENTS, .timeout_ms = 300000, .attempts = 1};
+    start(ALPHA);
+    client_start("alpha");
+    for (int i = 0; i < 33; i++)
+        assert_int_equal(zmqnet_request_async(outsider.node, "alpha", question, sizeof question,
+                                              &call, collect, &done),
+                         0);
+    AWAIT(done.times == 1);
+    assert_int_equal(done.receipt->deliveries[0].code, ZMQNET_RAFT_NO_LEADER);
 }
 
 struct submitted {

@@ -57,12 +57,18 @@ static void put_change(const struct zn_views *v, const struct zmqnet_raft_status
     zn_text_printf(out, "%s %s", log->changing, text);
 }
 
-/* Those that vote, or will; before the log is formed, all replicas of the peers file. */
+/* Votes, or will. */
+static bool is_voter(enum zmqnet_role role)
+{
+    return role != ZMQNET_ROLE_NONE && role != ZMQNET_ROLE_OBSERVER;
+}
+
+/* Before the log is formed, all replicas of the peers file. */
 static size_t members_n(const struct zn_views *v, const zmqnet_status *s)
 {
     size_t n = 0;
     for (size_t i = 0; i < s->peers_n; i++)
-        n += s->peers[i].role != ZMQNET_ROLE_NONE && s->peers[i].role != ZMQNET_ROLE_OBSERVER;
+        n += is_voter(s->peers[i].role);
     return n > 0 ? n : zmqnet_peers_count(v->peers);
 }
 
@@ -156,6 +162,9 @@ static void put_row(const struct zn_views *v, const struct zmqnet_peer_status *p
         zn_text_add(out, p->role == ZMQNET_ROLE_OBSERVER  ? ", observes"
                          : p->role == ZMQNET_ROLE_WITNESS ? ", witness"
                                                           : "");
+    } else if (v->n > 1) { /* it was asked */
+        zn_text_add(out, status_of(v, p->name) ? "\t-\t-\t-\truns without a log"
+                                               : "\t-\t-\t-\tdoes not answer");
     }
     zn_text_add(out, "\n");
 }
@@ -163,9 +172,11 @@ static void put_row(const struct zn_views *v, const struct zmqnet_peer_status *p
 static void put_leader(const struct zmqnet_raft_status *log, struct zn_text *out)
 {
     zn_text_printf(out, "ordered log%s%s: ", log->name[0] ? " " : "", log->name);
-    if (log->term == 0)
+    if (log->term == 0 && log->ready)
+        zn_text_add(out, "kept by other replicas\n");
+    else if (log->term == 0)
         zn_text_add(out, "not formed yet: all members have to start with --data, and with the same "
-                         "copy if any has one\n");
+                         "--restore if any has one; their records name who has not\n");
     else if (log->leader[0] == '\0')
         zn_text_printf(out, "no leader in term %" PRIu64 "\n", log->term);
     else
@@ -183,8 +194,8 @@ static void put_reasons(const struct zn_views *v, const zmqnet_status *s, struct
         const zmqnet_status *own = status_of(v, s->peers[i].name);
         enum zmqnet_role role = s->peers[i].role;
         if (own != NULL && own->logs_n > 0) {
-            write += role != ZMQNET_ROLE_OBSERVER && own->logs->disk_error == 0;
-            healing += own->logs->healing;
+            write += is_voter(role) && own->logs->disk_error == 0;
+            healing += own->logs->healing && role != ZMQNET_ROLE_OBSERVER;
             last = own->logs->last > last->logs->last ? own : last;
         } else if (!has_leader && (role == ZMQNET_ROLE_MEMBER || role == ZMQNET_ROLE_WITNESS)) {
             zn_text_printf(out, "  %s votes, and does not answer: start it\n", s->peers[i].name);
@@ -218,7 +229,7 @@ void zn_log_text(const struct zn_views *v, struct zn_text *out)
     size_t table = out->n;
     zn_text_add(out, "  name\ton disk\tapplied\tfolder\t99% of syncs\tstate\n");
     for (size_t i = 0; i < s->peers_n; i++)
-        if (s->peers[i].role != ZMQNET_ROLE_NONE || log->term == 0)
+        if (s->peers[i].role != ZMQNET_ROLE_NONE || (log->term == 0 && !log->ready))
             put_row(v, &s->peers[i], out);
     zn_text_columns(out, table);
     if (log->changing[0] != '\0') {
