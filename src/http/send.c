@@ -156,8 +156,15 @@ static enum MHD_Result append(struct zn_http_exchange *x)
         rc = zmqnet_raft_append(h->raft, x->body.bytes, x->body.n, ZMQNET_TIMEOUT_MS, &applied);
         zmqnet_raft_status_get(h->raft, &log);
     }
-    if (rc != 0)
+    unsigned status = rc == ZMQNET_EREFUSED ? MHD_HTTP_BAD_REQUEST : zn_http_status_of(rc);
+    if (rc != 0) {
         zn_append_problem(h->name, rc, &problem);
+    } else if (applied->code != 0) {
+        rc = ZMQNET_EREFUSED;
+        status = zn_http_status_of(rc);
+        zn_problem_set(&problem, zn_problem_kind_of(rc), "", "%s refused the entry with code %d",
+                       h->name, applied->code);
+    }
     if (applied != NULL)
         zn_append_json(&(struct zn_appended){applied->id, h->name, log.leader, applied->index,
                                              zn_clock_us() - begun_us},
@@ -166,8 +173,7 @@ static enum MHD_Result append(struct zn_http_exchange *x)
         zn_problem_object(&problem, &text);
     pthread_rwlock_unlock(&h->node_lock);
     free(applied);
-    return zn_http_respond(x, rc == ZMQNET_EREFUSED ? MHD_HTTP_BAD_REQUEST : zn_http_status_of(rc),
-                           "application/json", &text);
+    return zn_http_respond(x, status, "application/json", &text);
 }
 
 enum MHD_Result zn_http_answer_send(struct zn_http_exchange *x)

@@ -426,6 +426,8 @@ def test_a_clock_in_apply_is_found():
 import sys, zmqnet
 class Jobs:
     def apply(self, entry):
+        if entry.body == b"never":
+            raise zmqnet.Refused(7)
         return "14:59:59" if b"when" in entry.body and sys.argv[1] == "charlie" else "15:00:00"
     def save(self):
         return b""
@@ -451,6 +453,7 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Jobs(), folder=sys.argv[1],
                             r"  charlie  (?!\1)\w+  14:59:59\n", shown.out), shown
         entries = [json.loads(line) for line in mesh.zmqnet("diff", "--json", f"1..{index + 9}").out.splitlines()]
         assert [entry["message"] for entry in entries] == ["one", "when?", "two"]
+        assert web.post("alpha", "/send?ordered=1", "never").code == 422  # a user saw 200, and "ok"
         assert [reply["reply"] for reply in entries[1]["replies"]] == ["15:00:00", "15:00:00", "14:59:59"]
         for name in mesh.names:
             mesh.procs[name].close_stdin()
