@@ -134,17 +134,19 @@ static void put_mend(const struct zn_matrix *m, struct zn_text *out)
         return;
     if (zn_set_has(&m->lost, m->mend_to)) {
         /* `zmqnet serve` has no use for the folder of another program. */
-        const char *remedy = cell->differs
-                                 ? "its peers file differs; give all replicas the same file, and "
-                                   "start it again"
-                             : m->has_log && cell->cause == ZMQNET_CAUSE_REFUSED
-                                 ? "start it again, with the same program and folder"
-                                 : ZN_REMEDY(to, cell->cause);
+        const char *remedy =
+            cell->differs ? "its peers file differs; give all replicas the same file, and "
+                            "start it again"
+            : m->has_log && cell->cause == ZMQNET_CAUSE_REFUSED
+                ? "start it with its program and folder; if it ends again, its records say why"
+                : ZN_REMEDY(to, cell->cause);
         zn_text_printf(out, "mend first: %s%s%s\n", to, remedy[0] != '\0' ? ": " : "", remedy);
         return;
     }
     zn_text_printf(out, "mend first: %s -> %s", from, to);
     put_cause(cell->endpoint, cell->cause, out);
+    if (cell->cause == ZMQNET_CAUSE_STRANGER)
+        zn_text_printf(out, ": %s", ZN_REMEDY(to, cell->cause));
     zn_text_add(out, "\n");
 }
 

@@ -176,7 +176,8 @@ void zn_append_problem(const char *via, int status, struct zn_problem *problem)
                        "%s: no majority has chosen a leader in time; the message was not appended",
                        via);
     else if (status == ZMQNET_EUNKNOWN)
-        zn_problem_set(problem, ZN_PROBLEM_UNKNOWN, "look for the message in the log",
+        zn_problem_set(problem, ZN_PROBLEM_UNKNOWN,
+                       "zmqnet status shows whether the ordered log works",
                        "%s: the message was not applied in time, and may be appended later", via);
     else
         zn_problem_set(problem, zn_problem_kind_of(status), "", "%s: %s", via,

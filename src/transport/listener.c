@@ -67,7 +67,7 @@ static int failed(struct zmqnet_diag *diag, const struct zmqnet_replica *self,
     case EADDRINUSE:
         return zn_error_set(diag, ZMQNET_EADDRINUSE,
                             "%s: the port is taken: is another replica %s running? "
-                            "(ss -ltnp shows the process)",
+                            "(ss -tanp shows who has it, also an outgoing connection)",
                             where, self->name);
     case EADDRNOTAVAIL:
         return zn_error_set(

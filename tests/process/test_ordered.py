@@ -126,7 +126,7 @@ def test_without_a_majority():
         assert log.append("one").code == 0
         log.lose("bravo")
         log.lose("charlie")
-        assert "mend first: bravo: start it again, with the same program and folder\n" in log.zmqnet("status").out
+        assert "mend first: bravo: start it with its program and folder;" in log.zmqnet("status").out
         sent = log.zmqnet("send", "--ordered", "--json", "-n", "alpha", "-t", "500ms", "-r", "2", "two")
         assert sent.code in (4, 5), sent  # 5: alpha was the leader, and has the entry
         assert sent.json["ok"] is False and len(sent.err.splitlines()) == 1, sent
@@ -181,7 +181,7 @@ def test_ready():
         for name in log.names[:2]:
             log.begin(name, args=("--http", f"localhost:{web.port[name]}"))
         assert web.get("alpha", "/readyz").code == 503  # there is no log yet
-        assert "the ordered log is ready at 0 of 3 replicas" in wait_until(
+        assert "cannot spare a member: 0 of 3 replicas are ready" in wait_until(
             lambda: (done := waits("500ms")).code == 3 and done.err, 20, "both answer")
         log.begin("charlie")
         assert waits("20s").code == 0

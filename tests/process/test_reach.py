@@ -124,7 +124,7 @@ def test_killed_replica_reaches_nobody():
             return "nobody reaches charlie (connection refused" in done.out and done
         done = wait_until(dead, 2, "status says that nobody reaches charlie")
         assert done.code == 3, done
-        assert "mend first: charlie: start it with zmqnet serve -n charlie\n" in done.out, done
+        assert "mend first: charlie: start it with zmqnet serve -n charlie and its usual options\n" in done.out, done
 
 
 def test_a_lie_about_connections_misleads_only_its_reader():

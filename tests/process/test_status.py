@@ -158,7 +158,7 @@ def test_no_majority_where_nobody_sees_one():
         assert "3/3 replicas answer" in done.out and done.out.count("sees 1/3") == 3, done
         waited = mesh.zmqnet("wait", "-q", "2", "-t", "200ms")
         assert waited.code == 4, waited
-        assert "0 of the 2 wanted replicas see 2/3 up" in waited.err, waited
+        assert "at most 1/3 replicas are up, and 2 are wanted" in waited.err, waited
 
 
 def test_a_replica_with_another_peers_file():

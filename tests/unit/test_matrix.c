@@ -226,7 +226,7 @@ TEST(a_replica_that_nobody_reaches)
            "nobody reaches charlie (connection refused, localhost:3266)\n"
            "largest set in which all reach all: 2/3, alpha, bravo\n"
            "a majority, 2/3, is reached by alpha, bravo\n"
-           "mend first: charlie: start it with zmqnet serve -n charlie\n");
+           "mend first: charlie: start it with zmqnet serve -n charlie and its usual options\n");
     prints_json(
         "{\"matrix\":["
         "{\"from\":\"alpha\",\"source\":\"itself\",\"to\":"
@@ -369,7 +369,7 @@ TEST(rows_are_read_by_name)
            "nobody reaches bravo (one of the two is not in the other's peers file)\n"
            "largest set in which all reach all: 1/3, alpha\n"
            "a majority, 2/3, is reached by alpha\n"
-           "mend first: bravo: give all replicas the same peers file\n");
+           "mend first: bravo: give all replicas the same peers file, then zmqnet reload\n");
     close_mesh();
 }
 

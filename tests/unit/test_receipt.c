@@ -169,7 +169,7 @@ CASE(request_names_the_failing_replica)
         enum zmqnet_cause cause;
         const char *hint;
     } causes[] = {
-        {ZMQNET_CAUSE_REFUSED, "start it with zmqnet serve -n charlie"},
+        {ZMQNET_CAUSE_REFUSED, "start it with zmqnet serve -n charlie and its usual options"},
         {ZMQNET_CAUSE_CONNECTING, "is charlie stopped"},
         {ZMQNET_CAUSE_SILENT, "kill -CONT"},
         {ZMQNET_CAUSE_STRANGER, "the same peers file"},

@@ -71,17 +71,21 @@ static void give_up(struct waiting *w)
     for (size_t i = 0; i < w->views->n; i++)
         best = w->views->views[i].up > best ? w->views->views[i].up : best;
     enum zn_problem_kind kind = best * 2 > w->of ? ZN_PROBLEM_DEGRADED : ZN_PROBLEM_NO_QUORUM;
-    const char *hint = "zmqnet status shows which replicas are missing; --timeout waits longer";
+    const char *hint = "zmqnet status shows why; --timeout waits longer";
     if (w->log.n > 0)
         zn_session_fail(o, kind, "--timeout waits longer",
                         "after %s, the ordered log does not have the members of the peers file: %s",
                         ZN_DURATION(o->timeout_us), zn_text_string(&w->log));
     if (reached >= wanted(w))
+        zn_session_fail(
+            o, kind, hint,
+            "after %s, the ordered log cannot spare a member: %zu of %zu replicas are ready",
+            ZN_DURATION(o->timeout_us), w->log_ready, w->of);
+    if (reached == 0)
         zn_session_fail(o, kind, hint,
-                        "after %s, the ordered log is ready at %zu of %zu replicas, and could not "
-                        "miss another one",
-                        ZN_DURATION(o->timeout_us), w->log_ready, w->of);
-    zn_session_fail(o, kind, hint, "after %s, %zu of the %zu wanted replicas see %zu/%zu up",
+                        "after %s, at most %zu/%zu replicas are up, and %zu are wanted",
+                        ZN_DURATION(o->timeout_us), best, w->of, w->need);
+    zn_session_fail(o, kind, hint, "after %s, only %zu of the %zu wanted replicas see %zu/%zu up",
                     ZN_DURATION(o->timeout_us), reached, wanted(w), w->need, w->of);
 }
 
