@@ -34,7 +34,8 @@ api_driver = static_library('api_driver', 'unit/api_driver.c',
   include_directories: test_inc,
   link_with: ports_lib,
   dependencies: [cmocka_dep, threads_dep])
-wire_driver = static_library('wire_driver', 'unit/wire_driver.c',
+messages = files('fuzz/messages.c')
+wire_driver = static_library('wire_driver', 'unit/wire_driver.c', messages,
   include_directories: test_inc,
   dependencies: cmocka_dep)
 zmtp_driver = static_library('zmtp_driver', 'unit/zmtp_driver.c', include_directories: test_inc)
@@ -110,7 +111,6 @@ endforeach
 
 # build/tests/fuzz_NAME: fuzz/fuzz_NAME.c driven by libFuzzer, or, without it, by the inputs of
 # fuzz/corpus/NAME.txt. What each is linked with, and what it shares with others.
-messages = files('fuzz/messages.c')
 fuzz_targets = {
   'curve': [[layers['keys'], curve_driver], []],
   'envelope': [[layers['transport']], []],

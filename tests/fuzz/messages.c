@@ -38,6 +38,27 @@ static void same_peer(const struct zmqnet_peer_status *a, const struct zmqnet_pe
     assert(a->refused == b->refused && a->unknown == b->unknown);
     assert(a->never_sent == b->never_sent && a->retries == b->retries && a->late == b->late);
     assert(a->config_differs == b->config_differs && a->without_key == b->without_key);
+    assert(a->synced == b->synced && a->role == b->role);
+    assert(a->learned == b->learned && a->learns_s == b->learns_s);
+}
+
+static void same_connections(const struct zmqnet_connection *a, const struct zmqnet_connection *b,
+                             size_t n)
+{
+    for (size_t i = 0; i < n; i++)
+        assert(a[i].state == b[i].state && a[i].cause == b[i].cause);
+}
+
+static void same_log(const struct zmqnet_raft_status *a, const struct zmqnet_raft_status *b)
+{
+    same_text(a->name, b->name);
+    assert(strcmp(a->leader, b->leader) == 0);
+    same_text(a->changing, b->changing);
+    assert(a->term == b->term && a->last == b->last);
+    assert(a->committed == b->committed && a->applied == b->applied);
+    assert(a->disk_bytes == b->disk_bytes && a->sync_p99_us == b->sync_p99_us);
+    assert(a->ready == b->ready && a->healing == b->healing && a->change == b->change);
+    assert(a->differs_since == b->differs_since && a->disk_error == b->disk_error);
 }
 
 static void same_status(const zmqnet_status *a, const zmqnet_status *b)
@@ -54,6 +75,14 @@ static void same_status(const zmqnet_status *a, const zmqnet_status *b)
     for (size_t i = 0; i < a->counters_n; i++) {
         same_text(a->counters[i].name, b->counters[i].name);
         assert(a->counters[i].value == b->counters[i].value);
+    }
+    assert(a->logs_n == b->logs_n && a->heard_n == b->heard_n);
+    for (size_t i = 0; i < a->logs_n; i++)
+        same_log(&a->logs[i], &b->logs[i]);
+    for (size_t i = 0; i < a->heard_n; i++) {
+        same_text(a->heard[i].name, b->heard[i].name);
+        assert(a->heard[i].age_us == b->heard[i].age_us);
+        same_connections(a->heard[i].connections, b->heard[i].connections, a->peers_n);
     }
     assert(a->steps_n == b->steps_n && a->steps_age_us == b->steps_age_us);
     for (size_t i = 0; i < a->steps_n; i++) {
@@ -83,6 +112,8 @@ void same_msg(const struct zn_msg *a, const struct zn_msg *b)
     assert(a->mesh_hash == b->mesh_hash && a->reload == b->reload);
     assert(a->abilities == b->abilities && a->closing == b->closing);
     assert(a->owner == b->owner);
+    assert(a->connections_n == b->connections_n && a->names_hash == b->names_hash);
+    same_connections(a->connections, b->connections, a->connections_n);
     assert(a->deliveries_n == b->deliveries_n);
     for (size_t i = 0; i < a->deliveries_n; i++)
         same_delivery(&a->deliveries[i], &b->deliveries[i]);
