@@ -143,6 +143,21 @@ TEST(test_libzmq_listens)
 
 /* ---- our two sides with each other ---- */
 
+static void shake_hands(struct side *dialer, struct side *listener)
+{
+    curve_begin(dialer, true);
+    curve_begin(listener, false);
+    sides_talk(dialer, listener);
+}
+
+/* Ends the side. */
+static void assert_heard(struct side *s, const char *wanted)
+{
+    char *text = side_heard(s);
+    assert_string_equal(text, wanted);
+    free(text);
+}
+
 TEST(test_both_sides)
 {
     struct side dialer, listener;
@@ -181,9 +196,7 @@ TEST(test_cipher)
 {
     for (int without = 0; without < 2; without++) {
         struct side dialer, listener;
-        curve_begin(&dialer, true);
-        curve_begin(&listener, false);
-        sides_talk(&dialer, &listener);
+        shake_hands(&dialer, &listener);
         assert_int_equal(curve_of(&dialer)->aes.seal != NULL, crypto_aead_aes256gcm_is_available());
         assert_int_equal(curve_of(&listener)->aes.seal != NULL,
                          crypto_aead_aes256gcm_is_available());
@@ -194,11 +207,8 @@ TEST(test_cipher)
         side_write(&dialer, "question");
         side_write(&listener, "answer");
         sides_talk(&dialer, &listener);
-        char *heard[2] = {side_heard(&listener), side_heard(&dialer)};
-        assert_string_equal(heard[0], "open\nframe question\n");
-        assert_string_equal(heard[1], "open\nframe answer\n");
-        free(heard[0]);
-        free(heard[1]);
+        assert_heard(&listener, "open\nframe question\n");
+        assert_heard(&dialer, "open\nframe answer\n");
     }
 }
 
@@ -244,9 +254,7 @@ TEST(test_cipher_without_memory)
         allocations_left = -1;
         assert_int_equal(curve_of(&dialer)->aes.seal != NULL,
                          curve_of(&listener)->aes.open != NULL);
-        char *heard = side_heard(&listener);
-        assert_string_equal(heard, "open\nframe question\n");
-        free(heard);
+        assert_heard(&listener, "open\nframe question\n");
         free(side_end(&dialer));
     }
 }
@@ -262,20 +270,14 @@ TEST(test_repeated)
     free(texts[1]);
     curve_begin(&side, false);
     side_read(&side, wires[0].all, wires[0].bytes);
-    char *text = side_heard(&side);
-    assert_string_equal(text, "failed wrong_key\n");
-    free(text);
+    assert_heard(&side, "failed wrong_key\n");
 
     struct side dialer, listener;
-    curve_begin(&dialer, true);
-    curve_begin(&listener, false);
-    sides_talk(&dialer, &listener);
+    shake_hands(&dialer, &listener);
     side_write(&dialer, "one");
     side_read(&listener, dialer.sent, dialer.sent_bytes);
     side_read(&listener, dialer.sent, dialer.sent_bytes);
-    text = side_heard(&listener);
-    assert_string_equal(text, "open\nframe one\nfailed wrong_key\n");
-    free(text);
+    assert_heard(&listener, "open\nframe one\nfailed wrong_key\n");
     free(side_end(&dialer));
 }
 
@@ -284,17 +286,13 @@ TEST(test_reflected)
 {
     for (int i = 0; i < 4; i++) {
         struct side dialer, listener, *side = i & 1 ? &listener : &dialer;
-        curve_begin(&dialer, true);
-        curve_begin(&listener, false);
-        sides_talk(&dialer, &listener);
+        shake_hands(&dialer, &listener);
         if (i & 2)
             zn_cipher_end(&curve_of(side)->aes);
         curve_of(side)->sent = curve_of(side)->heard; /* the number alone would not fit */
         side_write(side, "one");
         side_read(side, side->sent, side->sent_bytes);
-        char *text = side_heard(side);
-        assert_string_equal(text, "open\nfailed wrong_key\n");
-        free(text);
+        assert_heard(side, "open\nfailed wrong_key\n");
         free(side_end(side == &dialer ? &listener : &dialer));
     }
 }
@@ -305,18 +303,14 @@ TEST(test_removed)
     for (int way = 0; way < 2; way++) {
         struct side dialer, listener, *from = way ? &listener : &dialer,
                                       *to = way ? &dialer : &listener;
-        curve_begin(&dialer, true);
-        curve_begin(&listener, false);
-        sides_talk(&dialer, &listener);
+        shake_hands(&dialer, &listener);
         side_write(from, "one");
         sides_talk(&dialer, &listener);
         side_write(from, "two");
         from->sent_bytes = 0;
         side_write(from, "three");
         sides_talk(&dialer, &listener);
-        char *text = side_heard(to);
-        assert_string_equal(text, "open\nframe one\nfailed wrong_key\n");
-        free(text);
+        assert_heard(to, "open\nframe one\nfailed wrong_key\n");
         free(side_end(from));
     }
 }
@@ -329,12 +323,8 @@ TEST(test_other_listener)
     curve_begin(&listener, false);
     curve_of(&listener)->own = test_keys(true);
     sides_talk(&dialer, &listener);
-    char *text = side_heard(&listener);
-    assert_string_equal(text, "failed wrong_key\n");
-    free(text);
-    text = side_heard(&dialer);
-    assert_string_equal(text, "");
-    free(text);
+    assert_heard(&listener, "failed wrong_key\n");
+    assert_heard(&dialer, "");
 }
 
 /* INITIATE needs the WELCOME of its own connection. */
@@ -348,8 +338,6 @@ TEST(test_out_of_turn)
             curve_begin(&side, dials);
             side_read(&side, greeting, sizeof greeting);
             side_read(&side, names[i], strlen(names[i]));
-            char *text = side_heard(&side);
-            assert_string_equal(text, "failed bad_command\n");
-            free(text);
+            assert_heard(&side, "failed bad_command\n");
         }
 }
