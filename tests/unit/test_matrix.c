@@ -6,7 +6,6 @@
  */
 #include "unit.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "base/rand.h"
@@ -29,6 +28,7 @@ struct mesh {
 
 static struct mesh mesh; /* of the test that runs */
 
+/* Replaces the last mesh. */
 static void open_mesh(size_t n)
 {
     static const char *const few[] = {"alpha", "bravo", "charlie", "delta", "echo"};
@@ -43,17 +43,12 @@ static void open_mesh(size_t n)
         zn_text_printf(&text, "\"address\":\"localhost:%zu\"}", 3264 + i);
     }
     zn_text_add(&text, "]}");
-    mesh.peers = NULL;
+    zn_text_free(&mesh.out);
+    zmqnet_peers_free(&mesh.peers);
     assert_int_equal(zmqnet_peers_parse(text.bytes, text.n, &mesh.peers, NULL, 0, NULL), 0);
     zn_text_free(&text);
     zn_matrix_init(&mesh.m, mesh.peers);
     memset(mesh.answers, 0, n * sizeof *mesh.answers);
-}
-
-static void close_mesh(void)
-{
-    zn_text_free(&mesh.out);
-    zmqnet_peers_free(&mesh.peers);
 }
 
 static enum zmqnet_state state_of(char c)
@@ -148,7 +143,6 @@ TEST(all_reach_all)
            "  bravo    up     -      up\n"
            "  charlie  up     up     -\n"
            "all replicas reach each other\n");
-    close_mesh();
 }
 
 TEST(a_pair_without_a_connection)
@@ -164,7 +158,6 @@ TEST(a_pair_without_a_connection)
            "largest set in which all reach all: 2/3, alpha, charlie\n"
            "a majority, 2/3, is reached by all\n"
            "mend first: alpha -> bravo (connection refused, localhost:3265)\n");
-    close_mesh();
 }
 
 TEST(two_and_two)
@@ -180,7 +173,6 @@ TEST(two_and_two)
            "largest set in which all reach all: 2/4, alpha, bravo\n"
            "a majority, 3/4, is reached by nobody\n"
            "mend first: alpha -> charlie (connection refused, localhost:3266)\n");
-    close_mesh();
 }
 
 /* Broadcasts through the hub reach everybody, though no three replicas reach each other. */
@@ -190,7 +182,6 @@ TEST(a_star_has_a_majority_in_its_hub)
     assert_int_equal(mesh.m.majority.words[0], 1);
     assert_int_equal(mesh.m.connected.words[0], 3);
     mends(1, 2);
-    close_mesh();
 }
 
 TEST(a_suspect_connection_is_neither_up_nor_cut)
@@ -200,7 +191,6 @@ TEST(a_suspect_connection_is_neither_up_nor_cut)
     assert_false(zn_matrix_cut(&mesh.m, 0, 3));
     assert_int_equal(mesh.m.connected.words[0], 7);
     mends(0, 0);
-    close_mesh();
 }
 
 TEST(the_outsider_that_lacks_least_is_mended_first)
@@ -208,7 +198,6 @@ TEST(the_outsider_that_lacks_least_is_mended_first)
     judge((const char *[]){"suudu", "usudu", "uusuu", "dddsu", "uudus"});
     assert_int_equal(mesh.m.connected.words[0], 7); /* alpha, bravo, charlie */
     mends(4, 2);                                    /* echo reaches two of them, delta none */
-    close_mesh();
 }
 
 /* ---- missing answers ---- */
@@ -239,7 +228,6 @@ TEST(a_replica_that_nobody_reaches)
         "\"connected\":[\"alpha\",\"bravo\"],\"exact\":true,"
         "\"majority\":[\"alpha\",\"bravo\"],"
         "\"mend\":{\"from\":\"alpha\",\"to\":\"charlie\",\"cause\":\"connection refused\"}}");
-    close_mesh();
 }
 
 TEST(nobody_answers)
@@ -248,7 +236,6 @@ TEST(nobody_answers)
     zn_matrix_judge(&mesh.m);
     prints("largest set in which all reach all: 0/3, nobody\n"
            "a majority, 2/3, is reached by nobody\n");
-    close_mesh();
 }
 
 TEST(one_answer_shows_the_cut_of_others)
@@ -268,7 +255,6 @@ TEST(one_answer_shows_the_cut_of_others)
            "largest set in which all reach all: 2/3, alpha, charlie\n"
            "a majority, 2/3, is reached by all\n"
            "mend first: alpha -> bravo (connection refused)\n");
-    close_mesh();
 }
 
 /* All reach all, but only one replica says so itself. */
@@ -282,7 +268,6 @@ TEST(the_mesh_is_whole_only_if_all_answer)
     zn_matrix_judge(&mesh.m);
     assert_int_equal(mesh.m.connected.words[0], 7);
     assert_false(zn_matrix_whole(&mesh.m));
-    close_mesh();
 }
 
 /* In both orders of the answers. */
@@ -302,7 +287,6 @@ TEST(the_own_answer_and_then_the_youngest_counts)
         assert_int_equal(mesh.m.connected.words[0], 15);
         assert_int_equal(mesh.m.age_us[2], 100);
         assert_int_equal(mesh.m.age_us[3], 200);
-        close_mesh();
     }
 }
 
@@ -317,7 +301,6 @@ TEST(a_replica_that_is_not_reached_has_no_say)
         zn_matrix_judge(&mesh.m);
         assert_int_equal(mesh.m.known.words[0], 1);
         assert_int_equal(mesh.m.lost.words[0], i < 2 ? 4 : 0);
-        close_mesh();
     }
 }
 
@@ -337,7 +320,6 @@ TEST(a_silent_replica_has_no_say)
            "  charlie  ?      ?      -\n"
            "largest set in which all reach all: 2/3, alpha, bravo\n"
            "a majority, 2/3, is reached by alpha, bravo\n");
-    close_mesh();
 }
 
 /* ---- different peers files ---- */
@@ -370,7 +352,6 @@ TEST(rows_are_read_by_name)
            "largest set in which all reach all: 1/3, alpha\n"
            "a majority, 2/3, is reached by alpha\n"
            "mend first: bravo: give all replicas the same peers file, then zmqnet reload\n");
-    close_mesh();
 }
 
 TEST(addresses_are_those_of_the_answers)
@@ -389,7 +370,6 @@ TEST(addresses_are_those_of_the_answers)
     zn_matrix_text(&mesh.m, &mesh.out);
     assert_non_null(
         strstr(mesh.out.bytes, "alpha, bravo cannot reach charlie (connection refused)\n"));
-    close_mesh();
 }
 
 /* ---- the search ---- */
@@ -437,7 +417,6 @@ TEST(the_set_is_the_largest)
         assert_true(is_connected(&mesh.m.connected));
         assert_int_equal(zn_set_count(&mesh.m.connected), most);
         assert_true(mesh.m.exact);
-        close_mesh();
     }
 }
 
@@ -451,7 +430,6 @@ TEST(the_search_ends)
     assert_false(mesh.m.exact);
     zn_matrix_text(&mesh.m, &mesh.out);
     assert_non_null(strstr(mesh.out.bytes, "\nlargest set in which all reach all: at least "));
-    close_mesh();
 }
 
 /* ---- many ---- */
@@ -479,10 +457,8 @@ TEST(many_replicas_take_a_letter_each)
     assert_non_null(strstr(mesh.out.bytes,
                            "\nlargest set in which all reach all: 63/64, all but r7\n"
                            "a majority, 33/64, is reached by all but r7\n"));
-    close_mesh();
     judge_many(64, 64);
     prints("all replicas reach each other\n");
-    close_mesh();
 }
 
 TEST(very_many_replicas_have_no_table)
@@ -497,5 +473,4 @@ TEST(very_many_replicas_have_no_table)
            "largest set in which all reach all: 255/256, all but r7\n"
            "a majority, 129/256, is reached by all but r7\n"
            "mend first: r0 -> r7 (connection refused, localhost:3271)\n");
-    close_mesh();
 }
