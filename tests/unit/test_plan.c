@@ -3,12 +3,7 @@
  * Holds the way from the members of a log to those of the peers file: stories that a person can check, and every edit of four
  * replicas. After each step a majority is up.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
+#include "unit.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -83,13 +78,12 @@ static struct zn_plan_step go(struct zn_plan_replica *replicas, int n, int leade
     return step;
 }
 
-static void stories_go_their_way(void **state)
+TEST(stories_go_their_way)
 {
     static const char *const ends[] = {[ZMQNET_CHANGE_LEARNS] = "learns",
                                        [ZMQNET_CHANGE_AWAY] = "is away",
                                        [ZMQNET_CHANGE_NEEDED] = "is needed",
                                        [ZMQNET_CHANGE_NONE_STAYS] = "leaves with all others"};
-    (void)state;
     for (size_t s = 0; s < sizeof stories / sizeof stories[0]; s++) {
         const struct story *story = &stories[s];
         struct zn_plan_replica replicas[8] = {0};
@@ -108,7 +102,7 @@ static void stories_go_their_way(void **state)
 }
 
 /* bravo has another address, charlie has lost its folder, and delta goes. */
-static void replicas_with_news_come_first(void **state)
+TEST(replicas_with_news_come_first)
 {
     struct zn_plan_replica replicas[] = {
         {.now = ZMQNET_ROLE_MEMBER, .wanted = ZMQNET_ROLE_MEMBER, .up = true},
@@ -117,7 +111,6 @@ static void replicas_with_news_come_first(void **state)
         {.now = ZMQNET_ROLE_MEMBER, .wanted = ZMQNET_ROLE_NONE, .up = true},
     };
     char way[64] = "";
-    (void)state;
     assert_int_equal(go(replicas, 4, 0, way).what, ZMQNET_CHANGE_COMPLETE);
     assert_string_equal(way, "bM cl cM d.");
 }
@@ -170,9 +163,8 @@ static void check_edit(struct zn_plan_replica *replicas, bool all_up)
     }
 }
 
-static void all_edits_end_and_keep_a_majority(void **state)
+TEST(all_edits_end_and_keep_a_majority)
 {
-    (void)state;
     for (int edit = 0; edit < 12 * 12 * 12 * 12; edit++)
         for (int down = -1; down < N; down++) {
             struct zn_plan_replica replicas[N];
@@ -187,14 +179,4 @@ static void all_edits_end_and_keep_a_majority(void **state)
             if (has_member)
                 check_edit(replicas, down < 0);
         }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(stories_go_their_way),
-        cmocka_unit_test(replicas_with_news_come_first),
-        cmocka_unit_test(all_edits_end_and_keep_a_majority),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }
