@@ -20,15 +20,10 @@ from support.survive import FULL, cases, seconds_until_down, survive
 ALL = ("*>charlie", "charlie>*")
 
 
-def peer_of(mesh, name, other):
-    with mesh.client(name) as client:
-        return next(peer for peer in client.status().peers if peer.name == other)
-
-
 def down(mesh, *causes):
     """alpha sees charlie down, for one of these causes if any are given."""
     def seen():
-        peer = peer_of(mesh, "alpha", "charlie")
+        peer = mesh.wire_peer("alpha", "charlie")
         return peer.state == DOWN and (not causes or wire.cause(peer) in causes)
     return seen
 
@@ -37,7 +32,7 @@ def open_at_alpha(mesh, count):
     """This many requests to charlie are open or queued at alpha, or charlie was too slow even for
     pings."""
     def seen():
-        peer = peer_of(mesh, "alpha", "charlie")
+        peer = mesh.wire_peer("alpha", "charlie")
         return peer.inflight + peer.queue_messages > count or peer.state == DOWN
     return seen
 
@@ -92,10 +87,10 @@ def test_one_way_cut():
     def fault(mesh):
         for link, way in mesh.one_way("charlie", "alpha"):
             link.stall(way)
-        yield lambda: (peer_of(mesh, "alpha", "charlie").state == DOWN
-                       and peer_of(mesh, "charlie", "alpha").state == DOWN)
-        assert peer_of(mesh, "bravo", "charlie").state in (UP, SUSPECT)
-        assert peer_of(mesh, "charlie", "bravo").state in (UP, SUSPECT)
+        yield lambda: (mesh.wire_peer("alpha", "charlie").state == DOWN
+                       and mesh.wire_peer("charlie", "alpha").state == DOWN)
+        assert mesh.wire_peer("bravo", "charlie").state in (UP, SUSPECT)
+        assert mesh.wire_peer("charlie", "bravo").state in (UP, SUSPECT)
         for link, _ in mesh.one_way("charlie", "alpha"):
             link.heal()
     with ProxiedMesh() as mesh:
@@ -121,7 +116,7 @@ def test_killed_host():
     def fault(mesh):
         took = seconds_until_down(mesh, "charlie", lambda: kill(mesh))
         assert not STRICT or max(took.values()) < SILENT_S + 0.1, took
-        yield lambda: peer_of(mesh, "alpha", "charlie").state == DOWN
+        yield lambda: mesh.wire_peer("alpha", "charlie").state == DOWN
         for link in mesh.links(*ALL):
             link.heal()
             link.reset()
@@ -208,7 +203,7 @@ def test_greets_and_drops():
         links = mesh.between("alpha", "charlie")
         before, end = [link.accepted for link in links], time.monotonic() + 1.5
         while time.monotonic() < end:
-            if peer_of(mesh, "alpha", "charlie").state in (UP, SUSPECT):
+            if mesh.wire_peer("alpha", "charlie").state in (UP, SUSPECT):
                 for link in links:
                     link.reset()
         made = [link.accepted - was for link, was in zip(links, before)]

@@ -29,11 +29,6 @@ def majority_is_quick(mesh):
         assert sent.code == 0, sent
 
 
-def state_of(mesh, name, other):
-    with mesh.client(name) as client:
-        return next(peer.state for peer in client.status().peers if peer.name == other)
-
-
 @pytest.mark.limit(90 if FULL else 30)
 @pytest.mark.skipif(not FULL, reason="only `make faults` runs this")
 def test_one_way_cut():
@@ -42,9 +37,9 @@ def test_one_way_cut():
     @contextlib.contextmanager
     def fault(mesh):
         mesh.firewall("alpha", f"ip daddr {mesh.address['charlie']} drop")
-        yield lambda: (state_of(mesh, "alpha", "charlie") == DOWN
-                       and state_of(mesh, "charlie", "alpha") == DOWN)
-        assert {state_of(mesh, "bravo", other) for other in ("alpha", "charlie")} <= set(REACHED)
+        yield lambda: (mesh.wire_peer("alpha", "charlie").state == DOWN
+                       and mesh.wire_peer("charlie", "alpha").state == DOWN)
+        assert {mesh.wire_peer("bravo", other).state for other in ("alpha", "charlie")} <= set(REACHED)
         majority_is_quick(mesh)
         sent = mesh.zmqnet("send", "-n", "alpha", "-t", NEVER, "--json", "hello", at="alpha")
         assert sent.code == 4, sent
@@ -97,8 +92,8 @@ def test_port_that_cannot_be_reached():
     def fault(mesh):
         mesh.firewall("alpha", f"ip daddr {mesh.address['charlie']} tcp dport {netns.PORT} drop")
         yield lambda: (not mesh.has_dialled("alpha", "charlie")
-                       and state_of(mesh, "alpha", "charlie") in REACHED
-                       and state_of(mesh, "charlie", "alpha") in REACHED)
+                       and mesh.wire_peer("alpha", "charlie").state in REACHED
+                       and mesh.wire_peer("charlie", "alpha").state in REACHED)
         majority_is_quick(mesh)
         sent = mesh.zmqnet("send", "-n", "alpha", "-t", "20s", "--json", "hello", at="alpha")
         assert sent.code == 0, sent

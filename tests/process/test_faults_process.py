@@ -24,11 +24,6 @@ def always():
     return True
 
 
-def state_of(mesh, name, other):
-    with mesh.client(name) as client:
-        return next(peer.state for peer in client.status().peers if peer.name == other)
-
-
 # ---- killed, stopped, restarted ----
 
 def kill_9(mesh, victim):
@@ -36,7 +31,7 @@ def kill_9(mesh, victim):
     took = seconds_until_down(mesh, victim, lambda: mesh.kill(victim))
     assert not STRICT or max(took.values()) < 3 * HEARTBEAT_S, took
     for name in took:
-        assert state_of(mesh, name, victim) == DOWN
+        assert mesh.wire_peer(name, victim).state == DOWN
 
 
 @pytest.mark.parametrize("count", [3, 5])

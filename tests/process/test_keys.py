@@ -165,12 +165,7 @@ def test_two_meshes_never_mix():
         staging.edit_peers(lambda file: file["replicas"][1].update(
             address=f"127.0.0.1:{production.port['bravo']}"))
         staging.start("alpha")
-        wait_until(lambda: wire.cause(peer_of(staging, "alpha", "bravo")) == "MESH", 10, "refusal")
+        wait_until(lambda: wire.cause(staging.wire_peer("alpha", "bravo")) == "MESH", 10, "refusal")
         refused = staging.send("a test", via="bravo")
         assert refused.code == 7 and "a different mesh" in refused.err, refused
         assert not production.deliveries("bravo", "a test")
-
-
-def peer_of(mesh, name, other):
-    with mesh.client(name) as client:
-        return {peer.name: peer for peer in client.status().peers}[other]

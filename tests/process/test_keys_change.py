@@ -46,11 +46,6 @@ def rotate(mesh, name):
     read_again(mesh)
 
 
-def wait_for_more(load, count):
-    before = len(load.asked())
-    wait_until(lambda: len(load.asked()) - before >= count, count / 100 + 20, f"{count} broadcasts")
-
-
 def check_all_acked(load, mesh):
     failed = [asked for asked in load.asked()
               if asked.answer is None or not wire.is_complete(asked.answer, mesh.names)]
@@ -65,7 +60,7 @@ def test_rotation():
             wait_until(lambda: all(load.asked(name) for name in COORDINATORS), 20, "the clients are connected")
             for name in mesh.names:
                 rotate(mesh, name)
-                wait_for_more(load, ASKED_LEAST // 3)
+                load.wait_for_more(ASKED_LEAST // 3)
         check_all_acked(load, mesh)
         assert mesh.send("with the new keys").code == 0
 
@@ -86,9 +81,9 @@ def test_conversion():
             mesh.edit_peers(lambda file: file.update(security="moving"))
             mesh.make_keys()
             read_again(mesh)
-            wait_for_more(plain, ASKED_LEAST // 3)
+            plain.wait_for_more(ASKED_LEAST // 3)
             with Load(mesh, COORDINATORS, patience_s=PATIENCE_S) as keyed:
-                wait_for_more(keyed, ASKED_LEAST // 3)
+                keyed.wait_for_more(ASKED_LEAST // 3)
         check_all_acked(plain, mesh)
         check_all_acked(keyed, mesh)
         assert mesh.counters("alpha")["without_key"] > 0
@@ -96,7 +91,7 @@ def test_conversion():
         with Load(mesh, COORDINATORS, patience_s=PATIENCE_S) as keyed:
             mesh.edit_peers(lambda file: file.update(security="required"))
             read_again(mesh)
-            wait_for_more(keyed, ASKED_LEAST // 3)
+            keyed.wait_for_more(ASKED_LEAST // 3)
         check_all_acked(keyed, mesh)
         assert not mesh.peer("alpha", "bravo")["without_key"]
 

@@ -7,7 +7,7 @@ import os
 import signal
 import socket
 
-from support import ports, wire
+from support import ports
 from support.load import Load, MAJORITY
 from support.mesh import Mesh
 from support.survive import FULL
@@ -34,11 +34,6 @@ def move(mesh, name, port, host="127.0.0.1"):
     mesh.edit_peers(lambda file: file["replicas"][mesh.names.index(name)].update(address=f"{host}:{port}", port=port))
 
 
-def wait_for_more(load, count):
-    before = len(load.asked())
-    wait_until(lambda: len(load.asked()) - before >= count, count / 100 + 20, f"{count} calls")
-
-
 def check_none_failed(*loads):
     for load in loads:
         failed = [one for one in load.asked() if one.answer is None or one.answer.code != 0]
@@ -54,13 +49,13 @@ def test_under_load():
         mesh.linked()
         with Load(mesh, COORDINATORS, patience_s=PATIENCE_S, quorum=MAJORITY) as load, \
                 Load(mesh, COORDINATORS, patience_s=PATIENCE_S, target="bravo") as single:
-            wait_for_more(load, ASKED_LEAST // 4)
+            load.wait_for_more(ASKED_LEAST // 4)
 
             mesh.path.write_text(whole)
             mesh.start("delta")
             reload_all(mesh)
             mesh.linked()
-            wait_for_more(load, ASKED_LEAST // 4)
+            load.wait_for_more(ASKED_LEAST // 4)
 
             assert mesh.end("charlie") == 0
             mesh.port["charlie"], = ports.take(1)
@@ -68,12 +63,12 @@ def test_under_load():
             mesh.start("charlie")
             reload_all(mesh)
             mesh.linked()
-            wait_for_more(load, ASKED_LEAST // 4)
+            load.wait_for_more(ASKED_LEAST // 4)
 
             assert mesh.end("delta") == 0
             remove(mesh, "delta")
             reload_all(mesh)
-            wait_for_more(load, ASKED_LEAST // 4)
+            load.wait_for_more(ASKED_LEAST // 4)
         check_none_failed(load, single)
         last = load.asked()[-1].answer
         assert {delivery.name for delivery in last.deliveries} == {"alpha", "bravo", "charlie"}, last
@@ -136,7 +131,7 @@ def test_kill_during_a_reload():
         mesh.start("alpha", "bravo", "charlie")
         mesh.linked()
         with Load(mesh, COORDINATORS, patience_s=PATIENCE_S, quorum=MAJORITY) as load:
-            wait_for_more(load, ASKED_LEAST // 4)
+            load.wait_for_more(ASKED_LEAST // 4)
             mesh.path.write_text(whole)
             mesh.start("delta")
             assert mesh.zmqnet("reload", "-n", "alpha").code == 0
@@ -144,7 +139,7 @@ def test_kill_during_a_reload():
             mesh.kill("charlie")
             assert mesh.zmqnet("reload", "-n", "bravo").code == 0
             mesh.linked()
-            wait_for_more(load, ASKED_LEAST // 4)
+            load.wait_for_more(ASKED_LEAST // 4)
             mesh.start("charlie")
             mesh.linked()
         check_none_failed(load)

@@ -6,6 +6,7 @@ import threading
 import time
 
 from support.env import DEADLINE_SCALE
+from support.wait import wait_until
 
 MAJORITY = -1
 REST_S = 0.001  # pause between messages, for a client that leaves time to others
@@ -53,6 +54,10 @@ class Load:
     def asked(self, *names):
         """The messages of these clients (default: of all), with their answers."""
         return [one for name in names or self._asked for one in self._asked[name]]
+
+    def wait_for_more(self, count):
+        before = len(self.asked())
+        wait_until(lambda: len(self.asked()) - before >= count, count / 100 + 20, f"{count} calls")
 
     def __enter__(self):
         for thread in self._threads:

@@ -237,6 +237,11 @@ class Mesh:
         """The delivery of `of` in the view of `name`."""
         return peers_of(self.view(name))[of]
 
+    def wire_peer(self, name, of):
+        """The same as a message of the wire, without running the command."""
+        with self.client(name) as client:
+            return next(peer for peer in client.status().peers if peer.name == of)
+
     # ---- incarnation ----
 
     def __enter__(self):
