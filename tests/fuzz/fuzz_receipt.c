@@ -8,7 +8,6 @@
 
 #include <jansson.h>
 
-#include "base/limits.h"
 #include "base/parse.h"
 #include "show/receipt.h"
 

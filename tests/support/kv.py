@@ -5,7 +5,7 @@ import subprocess
 import threading
 import time
 
-from support import env, wire
+from support import env
 from support.wait import wait_until
 
 CHANNEL = 1  # as in examples/kv

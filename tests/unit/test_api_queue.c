@@ -3,7 +3,6 @@
 #include "unit.h"
 
 #include <poll.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "api_driver.h"

@@ -6,7 +6,6 @@
 #include "unit.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/histogram.h"
 #include "base/rand.h"

@@ -7,7 +7,6 @@
 
 #include <malloc.h>
 #include <stdbool.h>
-#include <stdlib.h>
 
 #include "base/index.h"
 #include "base/rand.h"

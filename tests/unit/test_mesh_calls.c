@@ -5,8 +5,6 @@
  */
 #include "unit.h"
 
-#include <string.h>
-
 #include "mesh_driver.h"
 
 #define KIB 1024u

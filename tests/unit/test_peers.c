@@ -6,8 +6,6 @@
  */
 #include "unit.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <linux/capability.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -43,10 +41,9 @@ static const char seed_file[] =
     "  ]\n"
     "}\n";
 
-/* Keys of three owners, which libzmq uses in its documentation and tests. */
+/* Keys of two owners, which libzmq uses in its documentation and tests. */
 #define KEY_1 "Yne@$w-vo<fVvi]a<NY6T1ed:M$fCG*[IaLV{hID"
 #define KEY_2 "rq:rM>}U?@Lns47E1%kR.o@n%FcmmsL/@{H8]yf7"
-#define KEY_3 "JTKVSB%%)wK0E.X)V>+}o?pNmC{O&4W4b!Ni{Lh6"
 #define KEYED(name, port, key)                                                                     \
     "{\"name\": \"" name "\", \"address\": \"localhost:" port "\", \"key\": " key "}"
 #define CLIENT(name, key, may)                                                                     \

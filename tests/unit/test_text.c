@@ -4,8 +4,6 @@
  */
 #include "unit.h"
 
-#include <string.h>
-
 #include "show/text.h"
 
 static void gives(struct zn_text *text, const char *want)

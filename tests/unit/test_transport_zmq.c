@@ -2,7 +2,6 @@
 /* Clients that use libzmq, and the REP socket of the legacy program. */
 #include "unit.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <zmq.h>

@@ -6,7 +6,6 @@
 #include "unit.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "allocs.h"
 #include "wire_driver.h"

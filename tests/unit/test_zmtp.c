@@ -6,7 +6,6 @@
 #include "unit.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "zmtp_driver.h"
 

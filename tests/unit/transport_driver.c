@@ -12,7 +12,6 @@
 
 #include "base/clock.h"
 #include "base/limits.h"
-#include "base/rand.h"
 #include "ports.h"
 #include "unit.h"
 

@@ -10,7 +10,6 @@
 #include "model/wire.h"
 
 #define BODY_MAX 100000u
-#define SEED 20240229u
 #define INCARNATION_A 0x8f3c21d09ab4e671u /* alpha's */
 #define INCARNATION_B 0x2b7e151628aed2a6u /* bravo's */
 #define INCARNATION_C 0x00c0ffee00c0ffeeu /* a client's */
