@@ -39,18 +39,10 @@ struct zn_set zn_matrix_all(const struct zn_matrix *m)
 void zn_matrix_init(struct zn_matrix *m, const zmqnet_peers *peers)
 {
     memset(m, 0, sizeof *m);
+    m->peers = peers;
     m->n = (int)zmqnet_peers_count(peers);
     for (int i = 0; i < m->n; i++)
         m->names[i] = zmqnet_peers_get(peers, (size_t)i)->name;
-}
-
-/* m->n: no replica has this name. */
-static int find(const struct zn_matrix *m, const char *name)
-{
-    int i = 0;
-    while (i < m->n && strcmp(m->names[i], name) != 0)
-        i++;
-    return i;
 }
 
 static void begin_row(struct zn_matrix *m, int row, uint64_t age_us)
@@ -69,21 +61,21 @@ void zn_matrix_answer(struct zn_matrix *m, int at, const zmqnet_status *s)
     m->has_log |= s->logs_n > 0;
     for (size_t i = 0; i < s->peers_n; i++) {
         const struct zmqnet_peer_status *p = &s->peers[i];
-        columns[i] = find(m, p->name);
-        if (columns[i] < m->n)
+        columns[i] = zmqnet_peers_find(m->peers, p->name);
+        if (columns[i] >= 0)
             m->cells[at][columns[i]] =
                 (struct zn_matrix_cell){p->state, p->cause, p->endpoint, false, p->config_differs};
     }
     for (size_t k = 0; k < s->heard_n; k++) {
         const struct zmqnet_heard *heard = &s->heard[k];
-        int row = find(m, heard->name);
-        if (row == m->n || zn_set_has(&m->answered, row) || zn_set_has(&m->silent, row) ||
+        int row = zmqnet_peers_find(m->peers, heard->name);
+        if (row < 0 || zn_set_has(&m->answered, row) || zn_set_has(&m->silent, row) ||
             !state_reaches(m->cells[at][row].state) ||
             (zn_set_has(&m->known, row) && heard->age_us >= m->age_us[row]))
             continue;
         begin_row(m, row, heard->age_us);
         for (size_t i = 0; i < s->peers_n; i++)
-            if (columns[i] < m->n)
+            if (columns[i] >= 0)
                 m->cells[row][columns[i]] = (struct zn_matrix_cell){
                     heard->connections[i].state, heard->connections[i].cause, "", false, false};
     }

@@ -22,6 +22,7 @@ struct zn_matrix_cell {
 /* Which replica reaches which: a row for each replica of the peers file. A replica reaches itself.
  */
 struct zn_matrix {
+    const zmqnet_peers *peers;
     int n;
     const char *names[ZN_REPLICAS_MAX];
     struct zn_set answered; /* replicas whose row is their own answer */
