@@ -22,8 +22,7 @@
 
 #define ON(verb) (1u << ZN_VERB_##verb)
 #define AT(field) offsetof(struct zn_options, field)
-#define SECOND_US 1000000ull
-#define DAY_US (24ull * 3600 * SECOND_US)
+#define DAY_US (24ull * 3600 * ZN_SECOND)
 #define YEAR_US (365 * DAY_US)
 
 #define EVERY ZN_EVERY_VERB

@@ -2,7 +2,6 @@
 /* Writes JSON into a text. Scripts may rely on the order of the fields, which is that of the code. */
 #include "show/json.h"
 
-#include <inttypes.h>
 #include <math.h>
 #include <sodium.h>
 #include <stdio.h>

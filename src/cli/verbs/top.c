@@ -7,7 +7,6 @@
  * every second. SIGINT, SIGTERM and the end of the reader end the command.
  */
 #include <math.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>

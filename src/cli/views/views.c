@@ -11,7 +11,6 @@
 #include "cli/views/views.h"
 
 #include "base/clock.h"
-#include "cli/output.h"
 #include "show/matrix.h"
 
 #define LOOK_MS 2
