@@ -108,7 +108,9 @@ int main(int argc, char **argv)
     if (argc != 4 && argc != 5)
         return fprintf(stderr, "use: kv-replica PEERS NAME FOLDER [BACKUP]\n"), 2;
     store = store_new();
-    const struct zmqnet_options options = {.name = argv[2]};
+    /* After `zmqnet reload` the replica reads the peers file again, and the members of the log follow it. */
+    const struct zmqnet_options options = {
+        .name = argv[2], .on_reload = zmqnet_read_again, .reload_arg = argv[1]};
     const struct zmqnet_raft_options log = {.folder = argv[3],
                                             .restore = argv[4], /* NULL: no new log begins */
                                             .apply = apply,

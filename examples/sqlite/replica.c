@@ -72,7 +72,9 @@ int main(int argc, char **argv)
     if (!database)
         return fprintf(stderr, "out of memory\n"), 1;
 
-    const struct zmqnet_options options = {.name = argv[2]};
+    /* After `zmqnet reload` the replica reads the peers file again, and the members of the log follow it. */
+    const struct zmqnet_options options = {
+        .name = argv[2], .on_reload = zmqnet_read_again, .reload_arg = argv[1]};
     const struct zmqnet_raft_options log = {.folder = folder,
                                             .restore = argv[4],
                                             .apply = database_apply,

@@ -15,6 +15,7 @@ import pytest
 
 from support import kv, linear
 from support.linear import UNKNOWN, Op
+from support.mesh import Mesh
 from support.proxied import ProxiedMesh
 from support.survive import FULL
 from support.wait import wait_until
@@ -199,3 +200,22 @@ def test_histories(case):
         kv.start(mesh, *mesh.names)
         for number, fault in case:
             check(mesh, number, fault)
+
+
+@pytest.mark.limit(300 if FULL else 60)
+@pytest.mark.parametrize("case", range(4 if FULL else 1))
+def test_histories_while_members_change(case):
+    """Five replicas get other roles, and a replica is killed, stopped or ended before the change is complete."""
+    draw = random.Random(case)
+    with Mesh(5, run=0) as mesh:
+        def give_roles(history, victim):
+            roles = draw.sample(["member"] * 3 + draw.choices(["member", "observer", "none"], k=2), k=5)
+            mesh.edit_peers(lambda file: [replica.update(log=role) for replica, role in zip(file["replicas"], roles)])
+            wait_until(lambda: mesh.zmqnet("reload").code == 0, 20, "all have the new file")
+            draw.choice((kill, kill_all, end, stop))(history, victim)
+            done = mesh.zmqnet("wait", "--log", "-t", "60s", seconds=70)
+            assert done.code == 0, done
+
+        kv.start(mesh, *mesh.names)
+        for number in range(10 if FULL else 2):
+            check(mesh, 10 * case + number, give_roles)
