@@ -6,6 +6,7 @@
 import { existsSync } from "node:fs";
 import { Socket } from "node:net";
 import { dirname, join } from "node:path";
+import { types } from "node:util";
 import { bytesAt, dup, functions, httpFunctions, read, readAgain, take, textAt } from "./library.js";
 import { CHANNEL, Log } from "./log.js";
 import { MeshError, Refused, answered, failure, readApplied, readReceipt, repeated, toBytes } from "./results.js";
@@ -25,7 +26,7 @@ const ARGUMENTS = {
     timeout: [value => Number.isInteger(value) && value >= 0, "a whole number of milliseconds"],
     quorum: [value => Object.hasOwn(QUORUMS, value) || (Number.isInteger(value) && value > 0), '"all", "majority" or a number'],
     state: [value => ["apply", "save", "load"].every(name => typeof value?.[name] === "function"),
-        "an object with the functions `apply`, `save` and `load`"],
+        "an object with the functions `apply`, `save` and `load`, such as `new State()`"],
 };
 
 /* koffi ends the process when a field of a structure gets a value of another type. An argument may be undefined. */
@@ -35,6 +36,16 @@ function check(values) {
         if (value !== undefined && !isRight(value))
             throw new TypeError(`\`${name}\` has to be ${what}`);
     }
+}
+
+const usedStates = new WeakSet();
+
+function checkState(state) {
+    for (const name of ["apply", "save", "load", "answer"])
+        if (types.isAsyncFunction(state[name]))
+            throw new TypeError(`\`${name}\` of the state is async, and the log awaits nothing: make it a plain function`);
+    if (usedStates.has(state))
+        throw new MeshError("the state has been used, and would get its entries twice: make a new state");
 }
 
 function open(peersPath, name, via, key) {
@@ -215,11 +226,15 @@ export class Replica extends Calls {
     constructor(peers, name, { key, timeout = 6000, state, folder = `${name}.log`, http, httpToken } = {}) {
         super(timeout);
         check({ name: name ?? null, key, state, folder, http, httpToken });
+        if (state)
+            checkState(state);
         const node = open(peers, name, null, key), log = state && new Log(state, folder, node), diag = {};
         const status = http ? httpFunctions().http_open(this.#http, node, log?.raft ?? null, http, httpToken ?? null, diag) : 0;
         if (status !== 0)
             throw new MeshError(diag.text, status);
         this._start(node, log);
+        if (state)
+            usedStates.add(state);
         this.#pipe = watch(node, MESSAGES, (kind, _status, _arg, data) => {
             const message = take(data, address => kind === MESSAGE ? new Message(() => this._node, address)
                 : console.error(textAt(address)));

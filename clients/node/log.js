@@ -4,6 +4,7 @@ import { Kept, bytesAt, callback, forget, functions, read, readFile, writeFile }
 import { MeshError, Refused, failure, idText, toBytes } from "./results.js";
 
 export const CHANNEL = 1; // of clients, as in `zmqnet serve`
+const REPLY_MAX = 1 << 20; // ZMQNET_ENTRY_MAX
 
 export class Log {
     #state; #reply = new Kept(); #saved; #callbacks; #raft = [null];
@@ -13,7 +14,10 @@ export class Log {
         this.#callbacks = {
             apply: callback("apply", (entry, reply, size) => {
                 const e = read(entry, "zmqnet_entry");
-                return this.#give(this.run("apply", { index: e.index, id: idText(e.id), body: bytesAt(e.body, e.body_bytes) }), reply, size);
+                const [code, result] = this.run("apply", { index: e.index, id: idText(e.id), body: bytesAt(e.body, e.body_bytes) });
+                if (result.length > REPLY_MAX)
+                    console.error(`the reply of \`apply\` has ${result.length} bytes, and is lost: the limit is 1 MiB`);
+                return this.#give([code, result], reply, size);
             }),
             answer: callback("answer", (question, reply, size) => {
                 const q = read(question, "zmqnet_message");
@@ -23,7 +27,10 @@ export class Log {
                 this.#saved = toBytes(state.save(), "the result of `save`");
             })),
             save: callback("save", file => writeFile(file, this.#saved) ? 0 : -1),
-            load: callback("load", file => this.#try("load", () => state.load(readFile(file)))),
+            load: callback("load", file => this.#try("load", () => {
+                if (typeof state.load(readFile(file))?.then === "function")
+                    throw new TypeError("`load` has to be done when it returns: the log awaits nothing");
+            })),
             trouble: callback("trouble", diag => console.error(read(diag, "zmqnet_diag").text)),
         };
         const diag = {}, options = { folder, clients: CHANNEL, ...this.#callbacks };

@@ -102,7 +102,7 @@ with replica:
     note(replica.append, "no", timeout=20)
     os.system(sys.argv[1])  # the state is saved
 State.loads = False
-with replica:
+with zmqnet.Replica("peers.json", "alpha", state=State()) as replica:
     while "has ended" not in note(replica.append, "no"):
         said.pop()
 print(json.dumps(said))""", f"{env.ZMQNET} -p peers.json backup copy >&2")
@@ -112,6 +112,44 @@ print(json.dumps(said))""", f"{env.ZMQNET} -p peers.json backup copy >&2")
             "the replicas keep no ordered log, or answer no questions about its state",
             "apply has failed: KeyError", "no such item"]
         assert re.fullmatch("the ordered log has ended: .*the saved state cannot be loaded.*", said[6])
+
+
+PREAMBLES = {python: """
+import asyncio, os, pickle, sys, zmqnet
+def say(call, *args, **more):
+    try:
+        print(call(*args, **more), flush=True)
+    except Exception as error:
+        print(type(error).__name__, error, flush=True)
+def state(**more):
+    return type("State", (), {"apply": lambda s, e: None, "save": lambda s: "", "load": lambda s, f: None, **more})()
+alpha, client = lambda **more: zmqnet.Replica("peers.json", "alpha", **more), zmqnet.Client("peers.json", timeout=20)
+""", node: """
+import { Client, Refused, Replica } from "zmqnet";
+const say = async call => { try { console.log(await call()); } catch (error) { console.log(String(error)); } };
+const state = more => ({ apply() {}, save: () => "", load() {}, ...more });
+const alpha = more => new Replica("peers.json", "alpha", more), client = new Client("peers.json", { timeout: 20000 });
+"""}
+MISTAKES = {  # what a user would have seen: the language, what is said now (output, then errors), the program
+    "entries twice, a lost reply, an empty snapshot": (python, "been used.*been used.*1 MiB.*written nothing", """
+with alpha(state=(used := state(apply=lambda s, e: bytes(2 << 20), save=lambda s: lambda file: "data"))) as replica:
+    client.append("x"), os.system(sys.argv[1])
+say(replica.start), say(alpha(state=used).start)"""),
+    "entries twice, a lost reply, a late load": (node, "been used.*`load` of the state is async.*1 MiB", """
+const used = state({ apply: () => Buffer.alloc(2 << 20) }), replica = alpha({ state: used });
+await client.append("x"); await replica.close();
+for (const wrong of [used, state({ async load() {} })]) await say(() => alpha({ state: wrong }).close());"""),
+}
+
+
+@pytest.mark.parametrize("seen", MISTAKES)
+def test_mistakes(seen):
+    start, said, program = MISTAKES[seen]
+    with Mesh(1, run=0) as mesh:
+        proc = start(mesh, PREAMBLES[start] + program, f"{env.ZMQNET} -p peers.json backup copy >&2")
+        assert proc.wait() == 0, proc.err.text()
+        proc.out.finish(), proc.err.finish()
+        assert re.search(said, proc.out.text() + proc.err.text(), re.S), proc.out.text() + proc.err.text()
 
 
 def test_threads_loops_and_processes_share_a_client():

@@ -3,18 +3,23 @@
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
+import inspect
 import io
 import logging
 import os
 import typing
+import weakref
 
 from . import _library as lib
-from .results import Refused, id_text, to_bytes
+from .results import Error, Refused, id_text, to_bytes
 
 CHANNEL = 1  # of clients, as in `zmqnet serve`
+REPLY_MAX = 1 << 20  # ZMQNET_ENTRY_MAX
 
 logger = logging.getLogger("zmqnet")
+used = weakref.WeakValueDictionary()  # the states that a log has had, by id(): a dict has no hash
 
 
 class Entry(typing.NamedTuple):
@@ -52,6 +57,7 @@ class File(io.RawIOBase):
     def __init__(self, file, writes):
         super().__init__()
         self._file, self._writes = file, writes
+        self.written = 0
 
     def readable(self):
         return not self._writes
@@ -67,6 +73,7 @@ class File(io.RawIOBase):
         data = bytes(data)
         if File._write(data, 1, len(data), self._file) != len(data):
             raise OSError("the state cannot be written")
+        self.written += len(data)
         return len(data)
 
 
@@ -74,15 +81,29 @@ class Log:
     """The callbacks of struct zmqnet_raft_options. None of them ends the log but a failed `load`."""
 
     def __init__(self, state: State, folder: str | os.PathLike):
+        if isinstance(state, type):
+            raise TypeError(f"the state is a class: give an object, state={state.__name__}()")
+        for name in "apply", "save", "load", "answer":
+            if inspect.iscoroutinefunction(getattr(state, name, None)):
+                raise TypeError(f"`{name}` of the state is async, and the log awaits nothing: make it a plain method")
         for name in "apply", "save", "load":
             if not callable(getattr(state, name, None)):
                 raise TypeError(f"the state, {type(state).__name__}, has no method `{name}`")
         self._state, self._saved, self._reply = state, b"", b""
-        self.ended = ""  # why
+        self._used, self.ended = False, ""  # ended: why
         self.options = lib.LogOptions(
             folder=os.fsencode(folder), clients=CHANNEL, apply=lib.APPLY(self._apply), save_begin=lib.BEGIN(self._begin),
             save=lib.FILE(self._save), load=lib.FILE(self._load), trouble=lib.TROUBLE(self._trouble),
             answer=lib.ANSWER(self._answer))
+
+    def check_unused(self):
+        if self._used or id(self._state) in used:
+            raise Error("the state has been used, and would get its entries twice: make a new Replica with a new state")
+
+    def mark_used(self):
+        self._used = True
+        with contextlib.suppress(TypeError):  # a class with __slots__ has no weak references
+            used[id(self._state)] = self._state
 
     def answer(self, question):
         """The code and the reply."""
@@ -106,8 +127,10 @@ class Log:
 
     def _apply(self, entry, reply, reply_bytes, _arg):
         e = entry.contents
-        return self._give(self._run("apply", Entry(e.index, id_text(e.id), lib.memory(e.body, e.body_bytes))), reply,
-                          reply_bytes)
+        code, result = self._run("apply", Entry(e.index, id_text(e.id), lib.memory(e.body, e.body_bytes)))
+        if len(result) > REPLY_MAX:
+            logger.error("the reply of `apply` has %d bytes, and is lost: the limit is 1 MiB", len(result))
+        return self._give((code, result), reply, reply_bytes)
 
     def _answer(self, question, reply, reply_bytes, _arg):
         q = question.contents
@@ -124,11 +147,11 @@ class Log:
         return self._try("save", self._write, file)
 
     def _write(self, file):
-        with io.BufferedWriter(File(file, writes=True)) as out:
-            if callable(self._saved):
-                self._saved(out)
-            else:
-                out.write(self._saved)
+        raw = File(file, writes=True)
+        with io.BufferedWriter(raw) as out:
+            result = self._saved(out) if callable(self._saved) else out.write(self._saved)
+        if not raw.written and result not in (None, 0):  # the log would delete its entries for an empty snapshot
+            raise TypeError("the function that `save` returned has written nothing: it has to write the state to its file")
         self._saved = b""
 
     def _load(self, file, _arg):
@@ -136,7 +159,8 @@ class Log:
 
     def _read(self, file):
         with io.BufferedReader(File(file, writes=False)) as saved:
-            self._state.load(saved)
+            if inspect.isawaitable(self._state.load(saved)):
+                raise TypeError("`load` has to be done when it returns: the log awaits nothing")
 
     @staticmethod
     def _try(name, function, *arguments):

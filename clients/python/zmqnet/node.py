@@ -274,11 +274,16 @@ class Replica(Calls):
         return function
 
     def start(self) -> None:
+        """A replica with a state starts only once."""
+        if self._handle:
+            raise Error("the replica runs already")
         if inspect.iscoroutinefunction(self._deliver):
             self._handler_loop = asyncio.get_running_loop()
         if self._log:
-            self._log.ended = ""
+            self._log.check_unused()
         self._handle = self._open(log=self._log)
+        if self._log:
+            self._log.mark_used()
         self._futures = Futures(self._handle)
         self._futures.begin_thread()
         self._thread = threading.Thread(target=self._serve, args=(self._handle,), daemon=True)
