@@ -9,7 +9,7 @@ import { dirname, join } from "node:path";
 import { types } from "node:util";
 import { bytesAt, dup, functions, httpFunctions, read, readAgain, take, textAt } from "./library.js";
 import { CHANNEL, Log } from "./log.js";
-import { MeshError, Refused, answered, failure, readApplied, readReceipt, repeated, toBytes } from "./results.js";
+import { MeshError, answered, failure, readApplied, readReceipt, refusalOf, repeated, toBytes } from "./results.js";
 
 export { MeshError, NeverSent, NoQuorum, Refused, Unknown } from "./results.js";
 
@@ -210,7 +210,7 @@ class Message {
     }
 
     refuse(code = 1, text = "") {
-        this.#give(code, Buffer.from(text));
+        this.#give(...refusalOf({ code, text }));
     }
 
     #give(code, reply) {

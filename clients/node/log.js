@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* The state behind the ordered log at a replica. The library's threads wait while these functions run here. */
 import { Kept, bytesAt, callback, forget, functions, read, readFile, writeFile } from "./library.js";
-import { MeshError, Refused, failure, idText, toBytes } from "./results.js";
+import { MeshError, Refused, failure, idText, refusalOf, toBytes } from "./results.js";
 
 export const CHANNEL = 1; // of clients, as in `zmqnet serve`
 const REPLY_MAX = 1 << 20; // ZMQNET_ENTRY_MAX
@@ -46,13 +46,21 @@ export class Log {
     /* The code and the reply. */
     run(name, argument) {
         try {
+            return this.#outcome(name, argument);
+        } catch (error) {
+            console.error(`\`${name}\` has failed:`, error);
+            return [1, Buffer.from(typeof error?.name === "string" ? error.name : "Error")]; // the same at every replica
+        }
+    }
+
+    #outcome(name, argument) {
+        try {
             const result = this.#state[name](argument);
             return [0, result === undefined ? Buffer.alloc(0) : toBytes(result, `the result of \`${name}\``)];
         } catch (error) {
             if (error instanceof Refused)
-                return [error.code, Buffer.from(error.text)];
-            console.error(`\`${name}\` has failed:`, error);
-            return [1, Buffer.from(error?.name ?? "Error")]; // the same at every replica
+                return refusalOf(error);
+            throw error;
         }
     }
 

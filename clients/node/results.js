@@ -3,6 +3,7 @@
 import { bytesAt, functions, read, readAll } from "./library.js";
 
 const NO_QUORUM = -14, UNKNOWN = -15, NEVER_SENT = -16, REFUSED = -17;
+const CODE_MAX = 65532; // of a refusal
 
 /* A call has failed. `status`: the error of zmqnet.h. `receipt`: what became of the message or entry; undefined: it never
  * left this program. */
@@ -24,6 +25,9 @@ export class Refused extends MeshError {
     constructor(code = 1, text = "", receipt = undefined) {
         if (!Number.isInteger(code))
             throw new TypeError("the code of Refused has to be a whole number, and its text comes second");
+        if (receipt === undefined && (code < 1 || code > CODE_MAX))
+            throw new RangeError(`the code of a refusal is 1 to ${CODE_MAX}, not ${code}`);
+        text = String(text);
         super(text || `refused with code ${code}`, REFUSED, receipt);
         this.code = code;
         this.text = text;
@@ -39,6 +43,12 @@ export function toBytes(value, what) {
     if (typeof value === "string" || value instanceof Uint8Array)
         return Buffer.from(value);
     throw new TypeError(`${what} is ${value?.constructor?.name ?? value}, not a string or Buffer`);
+}
+
+/* The code and the reply. Checked again: a subclass may have set them, or the library, which has more codes. */
+export function refusalOf({ code, text }) {
+    const valid = new Refused(code, text);
+    return [valid.code, Buffer.from(valid.text)];
 }
 
 export function failure(status, receipt) {

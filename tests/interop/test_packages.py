@@ -139,6 +139,14 @@ say(replica.start), say(alpha(state=used).start)"""),
 const used = state({ apply: () => Buffer.alloc(2 << 20) }), replica = alpha({ state: used });
 await client.append("x"); await replica.close();
 for (const wrong of [used, state({ async load() {} })]) await say(() => alpha({ state: wrong }).close());"""),
+    "a handler is dead after a refusal, which cannot be pickled": (python, "Refused no..Refused no", """
+def refuse(*_):
+    raise pickle.loads(pickle.dumps(zmqnet.Refused(404, ValueError("no" + chr(0xd800)))))
+with alpha(state=state(apply=refuse)) as replica:
+    replica.handler(refuse), say(client.ask, "alpha", "x"), say(client.append, "x")"""),
+    "a refusal is a success, or ends the process": (node, "Refused: RangeError.Refused: .object", """
+const replica = alpha({ state: state({ apply(entry) { throw new Refused(Number(entry.body), { a: 1 }); } }) });
+await say(() => client.append("0")); await say(() => client.append("404")); await replica.close();"""),
 }
 
 

@@ -13,7 +13,7 @@ import typing
 import weakref
 
 from . import _library as lib
-from .results import Error, Refused, id_text, to_bytes
+from .results import Error, Refused, id_text, refusal_of, to_bytes
 
 CHANNEL = 1  # of clients, as in `zmqnet serve`
 REPLY_MAX = 1 << 20  # ZMQNET_ENTRY_MAX
@@ -111,10 +111,11 @@ class Log:
 
     def _run(self, name, argument):
         try:
-            result = getattr(self._state, name)(argument)
+            try:
+                result = getattr(self._state, name)(argument)
+            except Refused as refused:
+                return refusal_of(refused)
             return 0, b"" if result is None else to_bytes(result, f"the result of `{name}`")
-        except Refused as refused:
-            return refused.code, refused.text.encode()
         except BaseException as error:  # the same at every replica, so the text may not differ
             logger.exception("`%s` has failed", name)
             return 1, f"{name} has failed: {type(error).__name__}".encode()

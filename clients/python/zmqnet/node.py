@@ -17,8 +17,8 @@ import typing
 from . import _library as lib
 from .futures import ITEMS_MAX, Futures
 from .log import CHANNEL, Log, State
-from .results import (Applied, Error, Receipt, Refused, checked, failure, repeated, result_of, take_applied, take_receipt,
-                      to_bytes)
+from .results import (Applied, Error, Receipt, Refused, checked, failure, refusal_of, repeated, result_of, take_applied,
+                      take_receipt, to_bytes)
 
 Body = typing.Union[str, bytes, bytearray, memoryview]
 Quorum = typing.Union[int, str]
@@ -376,9 +376,12 @@ def answer(handle, token, result):
 
 def refuse(handle, token, error):
     """A defect of the handler is the sender's to know, and no reason to end."""
-    code, text = (error.code, error.text) if isinstance(error, Refused) else (1, f"{type(error).__name__}: {error}")
     if not isinstance(error, Refused):
         logger.error("the handler has failed", exc_info=error)
-    reply = text.encode()
+    try:
+        code, reply = refusal_of(error if isinstance(error, Refused) else Refused(1, f"{type(error).__name__}: {error}"))
+    except Exception:  # of the exception's own __str__(), for example
+        logger.exception("the handler has raised what cannot be sent")
+        code, reply = 1, type(error).__name__.encode()
     if lib.quick.answer(handle.node, token, code, reply, len(reply)) != 0:
         lib.quick.answer(handle.node, token, 1, b"", 0)  # for which there is always room

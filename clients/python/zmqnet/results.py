@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import copyreg
 import ctypes
 import dataclasses
 import typing
@@ -81,6 +82,10 @@ class Error(Exception):
         super().__init__(text)
         self.status, self.receipt = status, receipt
 
+    def __reduce__(self):
+        """For pickle, which would give the text to __init__() of Refused as its code."""
+        return copyreg.__newobj__, (type(self), *self.args), self.__dict__
+
 
 class NoQuorum(Error):
     """Too few replicas have acked, or the log has no leader."""
@@ -98,9 +103,12 @@ class Refused(Error):
     """A handler raises this to refuse a message, or `apply` an entry, and the caller gets it with the same code, 1 to
     65532, and text."""
 
-    def __init__(self, code: int = 1, text: str = "", receipt: Receipt | Applied | None = None):
+    def __init__(self, code: int = 1, text: object = "", receipt: Receipt | Applied | None = None):
+        if not isinstance(code, int):
+            raise TypeError("the code of Refused has to be a whole number, and its text comes second")
         if receipt is None and not 1 <= code <= CODE_MAX:
             raise ValueError(f"the code of a refusal is 1 to {CODE_MAX}, not {code}")
+        text = str(text)
         super().__init__(text or f"refused with code {code}", REFUSED, receipt)
         self.code, self.text = code, text
 
@@ -123,6 +131,12 @@ def to_bytes(value, what):
     if isinstance(value, str):
         return value.encode()
     raise TypeError(f"{what} is {type(value).__name__}, not bytes or str")
+
+
+def refusal_of(refused):
+    """The code and the reply. Checked again: a subclass may have set them, or the library, which has more codes."""
+    valid = Refused(refused.code, refused.text)
+    return valid.code, valid.text.encode(errors="replace")
 
 
 def failure(status, result=None):
