@@ -9,7 +9,7 @@ import { dirname, join } from "node:path";
 import { types } from "node:util";
 import { bytesAt, dup, functions, httpFunctions, read, readAgain, take, textAt } from "./library.js";
 import { CHANNEL, Log } from "./log.js";
-import { MeshError, answered, failure, readApplied, readReceipt, refusalOf, repeated, toBytes } from "./results.js";
+import { CLOSED, MeshError, answered, failure, readApplied, readReceipt, refusalOf, repeated, toBytes } from "./results.js";
 
 export { MeshError, NeverSent, NoQuorum, Refused, Unknown } from "./results.js";
 
@@ -118,6 +118,12 @@ class Calls {
         this._node = undefined;
     }
 
+    /* The library must never get a node that is freed. */
+    _checkOpen() {
+        if (this._node === undefined)
+            throw new MeshError("it is closed");
+    }
+
     #forget(number) {
         this.#open.delete(number);
         if (this.#open.size === 0)
@@ -126,8 +132,7 @@ class Calls {
 
     #begin(run) {
         return new Promise((resolve, reject) => {
-            if (this._node === undefined)
-                throw new MeshError("it is closed");
+            this._checkOpen();
             const number = ++this.#number;
             const status = run(null, number);
             if (status !== 0)
@@ -170,6 +175,7 @@ class Calls {
     async read(question, { timeout = this.#timeout } = {}) {
         check({ timeout });
         const body = toBytes(question, "the question");
+        this._checkOpen();
         if (this._log)
             return answered(await this._log.read(body, timeout));
         return this.#begin((...done) => functions.raft_ask_async(this._node, CHANNEL, body, body.length, timeout, ...done));
@@ -180,7 +186,13 @@ export class Client extends Calls {
     constructor(peers, { via, key, timeout = 6000 } = {}) {
         super(timeout);
         check({ via, key });
-        this._start(open(peers, null, via, key));
+        const node = open(peers, null, via, key);
+        try {
+            this._start(node);
+        } catch (error) {
+            functions.close([node]);
+            throw error;
+        }
     }
 
     close() {
@@ -213,26 +225,40 @@ class Message {
         this.#give(...refusalOf({ code, text }));
     }
 
+    /* After close() the sender has its outcome already, and the answer is dropped. */
     #give(code, reply) {
-        const status = functions.answer(this.#node(), this.#token, code, reply, reply.length);
-        if (status !== 0)
+        const node = this.#node();
+        const status = node === undefined ? CLOSED : functions.answer(node, this.#token, code, reply, reply.length);
+        if (status !== 0 && status !== CLOSED)
             throw failure(status);
     }
 }
 
 export class Replica extends Calls {
-    #messages = []; #waiting = []; #pipe; #http = [null];
+    #messages = []; #waiting = []; #pipe; #http = [null]; #closed;
 
     constructor(peers, name, { key, timeout = 6000, state, folder = `${name}.log`, http, httpToken } = {}) {
         super(timeout);
         check({ name: name ?? null, key, state, folder, http, httpToken });
         if (state)
             checkState(state);
-        const node = open(peers, name, null, key), log = state && new Log(state, folder, node), diag = {};
-        const status = http ? httpFunctions().http_open(this.#http, node, log?.raft ?? null, http, httpToken ?? null, diag) : 0;
-        if (status !== 0)
-            throw new MeshError(diag.text, status);
-        this._start(node, log);
+        const node = open(peers, name, null, key), diag = {};
+        let log;
+        try {
+            log = state && new Log(state, folder, node);
+            const status = http ? httpFunctions().http_open(this.#http, node, log?.raft ?? null, http, httpToken ?? null, diag) : 0;
+            if (status !== 0)
+                throw new MeshError(diag.text, status);
+            this._start(node, log);
+        } catch (error) { // the program may try again, and needs the ports and the folder
+            if (log)
+                log.discard();
+            else
+                functions.close([node]);
+            if (this.#http[0] !== null)
+                httpFunctions().http_close(this.#http);
+            throw error;
+        }
         if (state)
             usedStates.add(state);
         this.#pipe = watch(node, MESSAGES, (kind, _status, _arg, data) => {
@@ -268,16 +294,19 @@ export class Replica extends Calls {
     /* For the page and /metrics. */
     number(name, value, help = "") {
         check({ name: name ?? null, help });
+        this._checkOpen();
         const status = this.#http[0] === null ? 0 : httpFunctions().http_number(this.#http[0], name, help, value);
         if (status !== 0)
             throw failure(status);
     }
 
-    /* Finish what is open, within a second, and end. */
-    async close() {
+    /* Finish what is open, within a second, and end. All calls get the same promise. */
+    close() {
+        return this.#closed ??= this.#close();
+    }
+
+    async #close() {
         const node = this._node, log = this._log;
-        if (node === undefined)
-            return;
         if (this.#http[0] !== null)
             httpFunctions().http_ready(this.#http[0], false);
         await log?.handOver();

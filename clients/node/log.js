@@ -35,8 +35,10 @@ export class Log {
         };
         const diag = {}, options = { folder, clients: CHANNEL, ...this.#callbacks };
         const status = functions.raft_open(this.#raft, node, options, diag);
-        if (status !== 0)
+        if (status !== 0) {
+            this.discard();
             throw new MeshError(diag.text, status);
+        }
     }
 
     get raft() {
@@ -99,6 +101,12 @@ export class Log {
 
     handOver() {
         return new Promise(resolve => functions.raft_hand_over.async(this.raft, resolve));
+    }
+
+    /* Close a log whose node has not started: no thread waits for a callback. */
+    discard() {
+        functions.raft_close(this.#raft);
+        Object.values(this.#callbacks).forEach(forget);
     }
 
     /* The callbacks run here meanwhile. */

@@ -2,6 +2,7 @@
 /* What became of a message or an entry, and the errors that carry it. */
 import { bytesAt, functions, read, readAll } from "./library.js";
 
+export const CLOSED = -11;
 const NO_QUORUM = -14, UNKNOWN = -15, NEVER_SENT = -16, REFUSED = -17;
 const CODE_MAX = 65532; // of a refusal
 

@@ -147,6 +147,14 @@ with alpha(state=state(apply=refuse)) as replica:
     "a refusal is a success, or ends the process": (node, "Refused: RangeError.Refused: .object", """
 const replica = alpha({ state: state({ apply(entry) { throw new Refused(Number(entry.body), { a: 1 }); } }) });
 await say(() => client.append("0")); await say(() => client.append("404")); await replica.close();"""),
+    "a crash at close, a port in use after a failed start": (node, "nowhere.*is 1 to 65532.*it is closed", """
+for (const wrong of [{ folder: "peers.json/x" }, { http: "nowhere" }]) await say(() => alpha({ state: state(), ...wrong }));
+const replica = alpha({ state: state() });
+client.ask("alpha", "x").catch(() => {});
+for await (const message of replica) {
+    await Promise.all([replica.close(), replica.close()]);
+    message.answer(); await say(() => message.refuse(0)); await say(() => replica.read("x"));
+}"""),
 }
 
 
