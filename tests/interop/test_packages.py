@@ -155,6 +155,23 @@ for await (const message of replica) {
     await Promise.all([replica.close(), replica.close()]);
     message.answer(); await say(() => message.refuse(0)); await say(() => replica.read("x"));
 }"""),
+    "a child hangs, a replica cannot stop itself": (python, r"use a Client there\n0\n.*None(?!.*Traceback)", """
+with alpha(state=state(apply=lambda s, e: replica.close())) as replica:
+    if os.fork() == 0:
+        sys.exit(say(replica.append, "x"))
+    print(os.wait()[1]), say(client.append, "x", timeout=3)
+with alpha() as replica:
+    replica.handler(lambda message: say(replica.stop)), say(client.ask, "alpha", "x", timeout=3)"""),
+    "an async handler keeps the port": (python, "^1.None", """
+async def main():
+    replica, began = alpha(), asyncio.Event()
+    @replica.handler
+    async def wait(message):
+        began.set(), await asyncio.Event().wait()
+    async with replica:
+        client.ask_async("alpha", "x").cancel(), await began.wait()
+    print(len(asyncio.all_tasks())), say(alpha().start)
+asyncio.run(main())"""),
 }
 
 

@@ -12,7 +12,7 @@ import os
 import struct
 
 from . import _library as lib
-from .results import UNKNOWN, Error, failure, result_of, take_applied, take_receipt
+from .results import CLOSED, UNKNOWN, Error, failure, result_of, take_applied, take_receipt
 
 STARTED = -9  # ZMQNET_ESTATE
 ITEMS_MAX = 64
@@ -34,9 +34,10 @@ class Futures:
             self._watch(loop)
         number = next(self._numbers)
         future = self._open[number] = loop.create_future()
-        status = function(*arguments, None, number)
+        handle = self._handle  # another thread may close the node, which must not be freed before the call
+        status = function(*arguments, None, number) if handle else CLOSED
         if status != 0:
-            del self._open[number]
+            del self._open[number], handle
             raise failure(status)
         return future
 

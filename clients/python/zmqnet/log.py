@@ -9,6 +9,7 @@ import inspect
 import io
 import logging
 import os
+import threading
 import typing
 import weakref
 
@@ -19,6 +20,7 @@ CHANNEL = 1  # of clients, as in `zmqnet serve`
 REPLY_MAX = 1 << 20  # ZMQNET_ENTRY_MAX
 
 logger = logging.getLogger("zmqnet")
+this_thread = threading.local()  # has `is_of_log` in the threads of the library
 used = weakref.WeakValueDictionary()  # the states that a log has had, by id(): a dict has no hash
 
 
@@ -110,6 +112,7 @@ class Log:
         return self._run("answer", question)
 
     def _run(self, name, argument):
+        this_thread.is_of_log = True
         try:
             try:
                 result = getattr(self._state, name)(argument)
@@ -165,6 +168,7 @@ class Log:
 
     @staticmethod
     def _try(name, function, *arguments):
+        this_thread.is_of_log = True
         try:
             function(*arguments)
             return 0

@@ -13,12 +13,13 @@ import os
 import pathlib
 import threading
 import typing
+import weakref
 
 from . import _library as lib
-from .futures import ITEMS_MAX, Futures
-from .log import CHANNEL, Log, State
-from .results import (Applied, Error, Receipt, Refused, checked, failure, refusal_of, repeated, result_of, take_applied,
-                      take_receipt, to_bytes)
+from .futures import ITEMS_MAX, Futures, tell
+from .log import CHANNEL, Log, State, this_thread
+from .results import (CLOSED, Applied, Error, Receipt, Refused, checked, failure, refusal_of, repeated, result_of,
+                      take_applied, take_receipt, to_bytes)
 
 Body = typing.Union[str, bytes, bytearray, memoryview]
 Quorum = typing.Union[int, str]
@@ -28,6 +29,7 @@ GRACE_MS = 1000
 INFO, NOTHING = 1, 4          # enum zmqnet_level, and more than all
 
 logger = logging.getLogger("zmqnet")
+running = weakref.WeakSet()  # replicas
 
 
 class Handle:
@@ -36,8 +38,15 @@ class Handle:
 
     def __init__(self, peers, name=None, via=None, key=None, log=None, http=None, http_token=None):
         self.node, self.raft, self.http = ctypes.c_void_p(), ctypes.c_void_p(), ctypes.c_void_p()
-        self._callbacks, self._path = log, ctypes.create_string_buffer(os.fsencode(peers))
-        self.threaded = False
+        self._callbacks, self._process, self.threaded = log, os.getpid(), False
+        try:
+            self._open(peers, name, via, key, log, http, http_token)
+        except BaseException:
+            self.close()  # the traceback refers to this handle
+            raise
+
+    def _open(self, peers, name, via, key, log, http, http_token):
+        self._path = ctypes.create_string_buffer(os.fsencode(peers))
         diag, file = lib.Diag(), ctypes.c_void_p()
         options = lib.Options(name=name and name.encode(), via=via and via.encode(), key=key and os.fsencode(key),
                               queued=True, log_level=INFO if name else NOTHING)
@@ -84,13 +93,16 @@ class Handle:
             lib.blocking.raft_hand_over(self.raft)
         lib.blocking.stop(self.node, grace_ms)
 
-    def __del__(self):
+    def close(self):
         if self.raft:
             lib.blocking.raft_close(self.raft)
+            self.node.value = None  # the log has closed it
         elif self.node:
             lib.blocking.close(self.node)
-        if self.http:
+        if self.http and self._process == os.getpid():
             lib.http().http_close(self.http)
+
+    __del__ = close
 
 
 def to_ms(seconds):
@@ -107,9 +119,10 @@ class Calls:
     Error that has it. The functions with _async begin at once, and return a future of the running event loop."""
 
     _handle: Handle | None = None
-    _futures: Futures
+    _why_closed = "it is closed, or not started"
 
     def __init__(self, timeout):
+        self._futures = Futures(None)
         self._timeout = timeout
 
     def send(self, message: Body, quorum: Quorum = "all", *, idempotent: bool = False, wait_all: bool = False,
@@ -171,7 +184,7 @@ class Calls:
 
     def _use(self):
         if not self._handle:
-            raise Error("it is closed, or not started")
+            raise Error(self._why_closed)
         return self._handle
 
     def _block(self):
@@ -264,7 +277,8 @@ class Replica(Calls):
         self._open = functools.partial(Handle, peers, name, key=key, http=http, http_token=http_token)
         self._log = Log(state, folder or f"{name}.log") if state is not None else None
         self._deliver: Handler = lambda message: None
-        self._thread = self._handler_loop = None
+        self._thread = self._handler_loop = self._inherited = None
+        self._tasks, self._stopping = set(), threading.RLock()  # the runs of an async handler
 
     def handler(self, function: Handler) -> Handler:
         """The decorated function gets each message. Its result, bytes, str or None, is the answer; `raise Refused(...)`
@@ -275,7 +289,7 @@ class Replica(Calls):
 
     def start(self) -> None:
         """A replica with a state starts only once."""
-        if self._handle:
+        if self._handle or self._inherited:
             raise Error("the replica runs already")
         if inspect.iscoroutinefunction(self._deliver):
             self._handler_loop = asyncio.get_running_loop()
@@ -288,14 +302,27 @@ class Replica(Calls):
         self._futures.begin_thread()
         self._thread = threading.Thread(target=self._serve, args=(self._handle,), daemon=True)
         self._thread.start()
+        running.add(self)
         atexit.register(self.stop)
 
     def stop(self) -> None:
-        """Finish what is open, within a second, and end. A handler that runs is waited for."""
-        atexit.unregister(self.stop)
-        self._stop(GRACE_MS)
-        if self._thread:
-            self._thread.join()
+        """Finish what is open, within a second, and end. A handler that runs is waited for; an async one is cancelled.
+        In a plain handler or a method of the state, this only begins the end."""
+        if self._inherited:
+            self._inherited.close()
+        elif threading.current_thread() is self._thread or hasattr(this_thread, "is_of_log"):
+            threading.Thread(target=self.stop, daemon=False).start()  # a thread cannot wait for its own end
+        else:
+            with self._stopping:
+                self._stop(GRACE_MS)
+                if self._thread:
+                    self._thread.join()
+                if self._handler_loop:
+                    tell(self._handler_loop, self._cancel)
+                running.discard(self)
+                atexit.unregister(self.stop)
+
+    close = stop
 
     def read(self, question: Body, *, timeout: float | None = None) -> Applied:
         """Ask the state of this replica, when it has every entry that was acknowledged anywhere before."""
@@ -331,6 +358,18 @@ class Replica(Calls):
 
     async def __aexit__(self, *_):
         await asyncio.get_running_loop().run_in_executor(None, self.stop)
+        if others := self._tasks - {asyncio.current_task()}:
+            await asyncio.wait(others)
+
+    def _cancel(self):
+        for task in self._tasks:
+            task.cancel()
+
+    def _after_fork(self):
+        """The child has none of the threads, so a call would wait for ever."""
+        self._inherited, self._handle = self._handle or self._inherited, None
+        self._stopping, self._tasks, self._handler_loop = threading.RLock(), set(), None
+        self._why_closed = "a replica does not work in a child of fork(): use a Client there"
 
     def _check_log(self):
         if not self._log:
@@ -342,7 +381,7 @@ class Replica(Calls):
 
     def _serve(self, handle):
         items = (lib.Item * ITEMS_MAX)()
-        while (n := lib.blocking.take(handle.node, lib.MESSAGES, items, ITEMS_MAX, -1)) >= 0:
+        while handle.node and (n := lib.blocking.take(handle.node, lib.MESSAGES, items, ITEMS_MAX, -1)) >= 0:
             for item in items[:n]:
                 if item.kind == lib.RECORD:
                     logger.log(10 * (item.status + 1), "%s", ctypes.string_at(item.data).decode())
@@ -354,22 +393,39 @@ class Replica(Calls):
     def _run(self, handle, token, message):
         try:
             if self._handler_loop:
-                asyncio.run_coroutine_threadsafe(self._run_async(handle, token, message), self._handler_loop)
+                self._handler_loop.call_soon_threadsafe(self._begin_task, weakref.ref(handle), token, message)
             else:
                 answer(handle, token, self._deliver(message))
         except BaseException as error:  # also a handler that calls sys.exit()
             refuse(handle, token, error)
 
-    async def _run_async(self, handle, token, message):
+    def _begin_task(self, weak_handle, token, message):
+        task = asyncio.create_task(self._run_async(weak_handle, token, message))
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+
+    async def _run_async(self, weak_handle, token, message):
+        """The reference is weak, so that a task does not keep the port of a replica that has stopped."""
         try:
-            answer(handle, token, await self._deliver(message))
+            result = await self._deliver(message)
+            answer(weak_handle(), token, result)
         except (Exception, asyncio.CancelledError) as error:
-            refuse(handle, token, error)
+            if self._handle or not isinstance(error, asyncio.CancelledError):  # else stop() has cancelled it
+                refuse(weak_handle(), token, error)
+
+
+os.register_at_fork(after_in_child=lambda: [replica._after_fork() for replica in running])
+
+
+def give(handle, token, code, reply):
+    """After the end the sender has its outcome already, and the answer is dropped."""
+    status = lib.quick.answer(handle.node, token, code, reply, len(reply)) if handle and handle.node else CLOSED
+    return 0 if status == CLOSED else status
 
 
 def answer(handle, token, result):
     reply = b"" if result is None else to_bytes(result, "the result of the handler")
-    status = lib.quick.answer(handle.node, token, 0, reply, len(reply))
+    status = give(handle, token, 0, reply)
     if status != 0:
         raise failure(status)
 
@@ -383,5 +439,5 @@ def refuse(handle, token, error):
     except Exception:  # of the exception's own __str__(), for example
         logger.exception("the handler has raised what cannot be sent")
         code, reply = 1, type(error).__name__.encode()
-    if lib.quick.answer(handle.node, token, code, reply, len(reply)) != 0:
-        lib.quick.answer(handle.node, token, 1, b"", 0)  # for which there is always room
+    if give(handle, token, code, reply) != 0:
+        give(handle, token, 1, b"")  # for which there is always room

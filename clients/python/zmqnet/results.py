@@ -10,7 +10,7 @@ import typing
 
 from . import _library as lib
 
-NO_QUORUM, UNKNOWN, NEVER_SENT, REFUSED = -14, -15, -16, -17
+CLOSED, NO_QUORUM, UNKNOWN, NEVER_SENT, REFUSED = -11, -14, -15, -16, -17
 CODE_MAX = 65532  # of a refusal
 
 
