@@ -17,14 +17,17 @@ const MESSAGES = 0, RESULTS = 1;            // enum zmqnet_queue
 const MESSAGE = 1, RECEIPT = 3;             // enum zmqnet_item_kind
 const ITEM_BYTES = 24, ITEMS_MAX = 64;      // struct zmqnet_item: int kind, int status, arg, data
 const INFO = 1, NOTHING = 4;                // enum zmqnet_level, and more than all
-const QUORUMS = { all: 0, majority: -1 }, GRACE_MS = 1000;
+const QUORUMS = { all: 0, majority: -1 }, GRACE_MS = 1000, TIMEOUT_MAX_MS = 300000;
 
 const TEXT = [value => typeof value === "string", "a string"];
 const FLAG = [value => typeof value === "boolean", "true or false"];
 const ARGUMENTS = {
     name: TEXT, via: TEXT, key: TEXT, folder: TEXT, http: TEXT, httpToken: TEXT, help: TEXT, idempotent: FLAG, waitAll: FLAG,
-    timeout: [value => Number.isInteger(value) && value >= 0, "a whole number of milliseconds"],
-    quorum: [value => Object.hasOwn(QUORUMS, value) || (Number.isInteger(value) && value > 0), '"all", "majority" or a number'],
+    timeout: [value => Number.isInteger(value) && value > 0 && value <= TIMEOUT_MAX_MS,
+        `a whole number of milliseconds, 1 to ${TIMEOUT_MAX_MS}`],
+    again: [value => !value || (value instanceof MeshError && value.receipt?.index !== undefined), "the Unknown of an append"],
+    quorum: [value => Object.hasOwn(QUORUMS, value) || (Number.isInteger(value) && value > 0 && value < 2 ** 31),
+        '"all", "majority" or a number of replicas'],
     state: [value => ["apply", "save", "load"].every(name => typeof value?.[name] === "function"),
         "an object with the functions `apply`, `save` and `load`, such as `new State()`"],
 };
@@ -36,6 +39,17 @@ function check(values) {
         if (value !== undefined && !isRight(value))
             throw new TypeError(`\`${name}\` has to be ${what}`);
     }
+}
+
+/* Returns the options of a call, which has those of `names`. One that is misspelt would do nothing. */
+function checked(options = {}, ...names) {
+    if (typeof options !== "object" || options === null)
+        throw new TypeError(`the options have to be an object: { ${names.join(", ")} }`);
+    for (const name of Object.keys(options))
+        if (!names.includes(name))
+            throw new TypeError(`\`${name}\` is no option here; there are ${names.join(", ")}`);
+    check(Object.fromEntries(names.map(name => [name, options[name]])));
+    return options;
 }
 
 const usedStates = new WeakSet();
@@ -81,7 +95,6 @@ class Calls {
     #open = new Map(); #number = 0n; #timeout; #results;
 
     constructor(timeout) {
-        check({ timeout });
         this.#timeout = timeout;
     }
 
@@ -142,26 +155,25 @@ class Calls {
         });
     }
 
-    #call({ quorum = "all", idempotent = false, waitAll = false, timeout = this.#timeout } = {}) {
-        check({ quorum, idempotent, waitAll, timeout });
+    #call({ quorum = "all", idempotent = false, waitAll = false, timeout = this.#timeout }) {
         if (waitAll && this instanceof Client)
             throw new TypeError("`waitAll` is for replicas: a client gets the outcomes that are known when the quorum is reached");
         return { timeout_ms: timeout, quorum: QUORUMS[quorum] ?? quorum, idempotent, follow_up: waitAll };
     }
 
     async send(message, options) {
-        const body = toBytes(message, "the message"), call = this.#call(options);
+        const body = toBytes(message, "the message"), call = this.#call(checked(options, "quorum", "idempotent", "waitAll", "timeout"));
         return this.#begin((...done) => functions.broadcast_async(this._node, body, body.length, call, ...done));
     }
 
     async ask(name, message, options) {
         check({ name: name ?? null });
-        const body = toBytes(message, "the message"), call = this.#call({ ...options, quorum: "all" });
+        const body = toBytes(message, "the message"), call = this.#call(checked(options, "idempotent", "waitAll", "timeout"));
         return this.#begin((...done) => functions.request_async(this._node, name, body, body.length, call, ...done));
     }
 
-    async append(entry, { again, timeout = this.#timeout } = {}) {
-        check({ timeout });
+    async append(entry, options) {
+        const { again, timeout = this.#timeout } = checked(options, "again", "timeout");
         const body = toBytes(entry, "the entry"), first = again ? repeated(again) : null;
         return this.#begin((...done) => {
             const what = [body, body.length, timeout, ...done];
@@ -172,8 +184,8 @@ class Calls {
         });
     }
 
-    async read(question, { timeout = this.#timeout } = {}) {
-        check({ timeout });
+    async read(question, options) {
+        const { timeout = this.#timeout } = checked(options, "timeout");
         const body = toBytes(question, "the question");
         this._checkOpen();
         if (this._log)
@@ -183,9 +195,9 @@ class Calls {
 }
 
 export class Client extends Calls {
-    constructor(peers, { via, key, timeout = 6000 } = {}) {
+    constructor(peers, options) {
+        const { via, key, timeout = 6000 } = checked(options, "via", "key", "timeout");
         super(timeout);
-        check({ via, key });
         const node = open(peers, null, via, key);
         try {
             this._start(node);
@@ -237,9 +249,11 @@ class Message {
 export class Replica extends Calls {
     #messages = []; #waiting = []; #pipe; #http = [null]; #closed;
 
-    constructor(peers, name, { key, timeout = 6000, state, folder = `${name}.log`, http, httpToken } = {}) {
+    constructor(peers, name, options) {
+        const { key, timeout = 6000, state, folder = `${name}.log`, http, httpToken }
+            = checked(options, "key", "timeout", "state", "folder", "http", "httpToken");
         super(timeout);
-        check({ name: name ?? null, key, state, folder, http, httpToken });
+        check({ name: name ?? null });
         if (state)
             checkState(state);
         const node = open(peers, name, null, key), diag = {};

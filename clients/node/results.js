@@ -3,7 +3,7 @@
 import { bytesAt, functions, read, readAll } from "./library.js";
 
 export const CLOSED = -11;
-const NO_QUORUM = -14, UNKNOWN = -15, NEVER_SENT = -16, REFUSED = -17;
+const INVALID = -1, NO_QUORUM = -14, UNKNOWN = -15, NEVER_SENT = -16, REFUSED = -17;
 const CODE_MAX = 65532; // of a refusal
 
 /* A call has failed. `status`: the error of zmqnet.h. `receipt`: what became of the message or entry; undefined: it never
@@ -56,7 +56,8 @@ export function failure(status, receipt) {
     const failed = Object.values(receipt?.deliveries ?? {}).filter(d => d.outcome !== "self" && d.outcome !== "acked");
     if (status === REFUSED && failed[0]?.outcome === "refused")
         return new Refused(failed[0].code, String(failed[0].reply), receipt);
-    const why = failed.map(d => `; ${d.name}: ${d.why || d.outcome}`).join("");
+    const why = status === INVALID && receipt?.deliveries ? ": `quorum` can be at most the number of replicas in the peers file"
+        : failed.map(d => `; ${d.name}: ${d.why || d.outcome}`).join("");
     return new (ERRORS[status] ?? MeshError)(functions.error_text(status) + why, status, receipt);
 }
 

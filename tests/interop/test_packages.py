@@ -172,6 +172,16 @@ async def main():
         client.ask_async("alpha", "x").cancel(), await began.wait()
     print(len(asyncio.all_tasks())), say(alpha().start)
 asyncio.run(main())"""),
+    "invalid argument, and no more": (python, "in seconds.*number of replicas in.*majority.*state=dict", """
+with alpha():
+    say(client.send, "x", timeout=5000), say(client.send, "x", 9), say(client.send, "x", "most"), say(alpha, state=dict)"""),
+    "a wrong option does nothing, or ends the process": (node,
+        "`timeout`.*`quorum`.*`quorum`.*be an object.*`qourum`.*`name`.*`state`.*`http`", """
+const replica = alpha();
+for (const wrong of [{ timeout: "2s" }, { quorum: "half" }, { quorum: 9 }, "majority", { qourum: 1 }])
+    await say(() => client.send("x", wrong));
+await say(() => client.ask(5, "x")); await replica.close();
+for (const wrong of [{ state: { apply() {} } }, { http: 8080 }]) await say(() => alpha(wrong));"""),
 }
 
 
@@ -382,23 +392,6 @@ await mesh.append("nonsense").catch(error => console.log(error.code, error insta
 }
 
 
-def test_wrong_arguments_of_node():
-    """An option of a wrong type rejects the call, and names the option. It once ended the process, which no `try` catches."""
-    with Mesh(run=0) as mesh:
-        proc = node(mesh, """
-import { Client, Replica } from "zmqnet";
-const mesh = new Client("peers.json"), say = error => console.log(/`(\\w+)`/.exec(error.message)[1]);
-for (const wrong of [{ timeout: "2s" }, { quorum: "half" }])
-    await mesh.send("x", wrong).catch(say);
-await mesh.ask(5, "x").catch(say);
-for (const wrong of [{ state: { apply() {} } }, { http: 8080 }])
-    try { new Replica("peers.json", "alpha", wrong); } catch (error) { say(error); }
-""")
-        assert proc.wait() == 0, proc.err.text()
-        proc.out.finish()
-        assert proc.out.all() == ["timeout", "quorum", "name", "state", "http"]
-
-
 @pytest.mark.parametrize("start, program", [(python, """
 import zmqnet
 with zmqnet.Replica("peers.json", "alpha") as alpha:
@@ -442,7 +435,9 @@ def test_client_of_a_log(start):
 def test_a_failed_append_can_be_repeated():
     """Without a majority the outcome is unknown. The same entry, under the same id, is applied once."""
     program = """
-import sys, zmqnet
+import asyncio, sys, zmqnet
+async def append(line):  # in an event loop, a repeat once raised RuntimeError
+    replica.append(line, again=unknown)
 class Lines(list):
     def apply(self, entry):
         self.append(entry.body.decode())
@@ -458,7 +453,7 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Lines(), folder=sys.argv[1]
     print("ready", sys.argv[1], flush=True)
     for line in sys.stdin:
         try:
-            replica.append(line.strip(), again=unknown)
+            asyncio.run(append(line.strip()))
             print(replica.read("").reply.decode(), flush=True)
             unknown = None
         except zmqnet.Unknown as error:

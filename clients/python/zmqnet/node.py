@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import asyncio
 import atexit
+import concurrent.futures
 import ctypes
 import functools
 import inspect
@@ -26,6 +27,7 @@ Quorum = typing.Union[int, str]
 
 QUORUMS = {"all": 0, "majority": -1}
 GRACE_MS = 1000
+TIMEOUT_MAX_S = 300           # ZMQNET_TIMEOUT_MAX_MS
 INFO, NOTHING = 1, 4          # enum zmqnet_level, and more than all
 
 logger = logging.getLogger("zmqnet")
@@ -105,12 +107,17 @@ class Handle:
     __del__ = close
 
 
+@functools.lru_cache(64)
 def to_ms(seconds):
+    if not isinstance(seconds, (int, float)) or not 0 < seconds <= TIMEOUT_MAX_S:
+        raise ValueError(f"`timeout` is in seconds, above 0 and at most {TIMEOUT_MAX_S}, not {seconds!r}")
     return max(1, int(1000 * seconds))
 
 
 @functools.lru_cache(64)
 def how(timeout, quorum, idempotent, wait_all):
+    if quorum not in QUORUMS and not (isinstance(quorum, int) and 0 < quorum < 1 << 31):
+        raise ValueError(f'`quorum` has to be "all", "majority" or a number of replicas, not {quorum!r}')
     return lib.Call(timeout_ms=to_ms(timeout), quorum=QUORUMS.get(quorum, quorum), idempotent=idempotent, follow_up=wait_all)
 
 
@@ -122,6 +129,7 @@ class Calls:
     _why_closed = "it is closed, or not started"
 
     def __init__(self, timeout):
+        to_ms(timeout)  # a wrong one fails here, and not in each call
         self._futures = Futures(None)
         self._timeout = timeout
 
@@ -141,20 +149,21 @@ class Calls:
 
     def ask(self, name: str, message: Body, *, idempotent: bool = False, timeout: float | None = None) -> Receipt:
         """Ask one replica; its answer is the receipt's `reply`."""
-        return self._ask(lib.blocking.request, name.encode(), *self._call(message, 0, idempotent, False, timeout))
+        return self._ask(lib.blocking.request, name.encode(), *self._call(message, "all", idempotent, False, timeout))
 
     def ask_async(self, name: str, message: Body, *, idempotent: bool = False,
                   timeout: float | None = None) -> asyncio.Future[Receipt]:
         return self._futures.begin(lib.quick.request_async, self._use().node, name.encode(),
-                                   *self._call(message, 0, idempotent, False, timeout))
+                                   *self._call(message, "all", idempotent, False, timeout))
 
     def append(self, entry: Body, *, again: Error | None = None, timeout: float | None = None) -> Applied:
         """Append an entry to the ordered log: when this returns, a majority has it on disk, and a replica has applied it.
 
         again  the Unknown that the same append has raised: the entry keeps its id, and is applied once."""
         self._check_log()
-        if again:
-            return asyncio.run(self._again(entry, again, timeout))
+        if again:  # the library repeats only without blocking, and this thread may have an event loop already
+            with concurrent.futures.ThreadPoolExecutor(1) as other:
+                return other.submit(asyncio.run, self._again(entry, again, timeout)).result()
         body, applied = to_bytes(entry, "the entry"), ctypes.c_void_p()
         status = self._block().append(body, len(body), self._ms(timeout), applied)
         return result_of(status, applied, take_applied)

@@ -10,7 +10,7 @@ import typing
 
 from . import _library as lib
 
-CLOSED, NO_QUORUM, UNKNOWN, NEVER_SENT, REFUSED = -11, -14, -15, -16, -17
+INVALID, CLOSED, NO_QUORUM, UNKNOWN, NEVER_SENT, REFUSED = -1, -11, -14, -15, -16, -17
 CODE_MAX = 65532  # of a refusal
 
 
@@ -147,7 +147,9 @@ def failure(status, result=None):
         refusal = next((d for d in failed if d.outcome == "refused"), None)
         if status == REFUSED and refusal:
             return Refused(refusal.code, refusal.reply.decode(errors="replace"), result)
-        if status == NEVER_SENT and not result.via:
+        if status == INVALID:
+            text += ": `quorum` can be at most the number of replicas in the peers file"
+        elif status == NEVER_SENT and not result.via:
             text += f": {result.why}; `zmqnet status` shows why"
         else:
             text += "".join(f"; {d.name}: {d.why or d.outcome}" for d in failed) or (result.why and f"; {result.why}")
@@ -207,6 +209,8 @@ def checked(applied):
 
 def repeated(unknown):
     """An append that has raised Unknown, for the library."""
+    if not isinstance(getattr(unknown, "receipt", None), Applied):
+        raise TypeError("`again` has to be the Unknown that append() has raised")
     origin, _, seq = unknown.receipt.id.partition("-")
     return lib.Applied(id=lib.Id(int(origin, 16), int(seq)), index=unknown.receipt.index)
 
