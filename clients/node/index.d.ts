@@ -66,7 +66,7 @@ export interface CallOptions {
     idempotent?: boolean;
     /** only at a replica: wait for the last outcome everywhere, though the quorum is reached earlier */
     waitAll?: boolean;
-    /** milliseconds */
+    /** milliseconds, 1 to 300000 */
     timeout?: number;
 }
 
@@ -92,10 +92,11 @@ export interface Message {
     readonly origin: string;
     readonly body: Buffer;
     answer(reply?: Body): void;
+    /** code: 1 to 65532 */
     refuse(code?: number, text?: string): void;
 }
 
-/** The same state and entry must give the same result at every replica. */
+/** The same state and entry must give the same result at every replica. No function may be async. */
 export interface State {
     apply(entry: { index: number | bigint; id: string; body: Buffer }): Body | void;
     save(): Body;
