@@ -155,7 +155,7 @@ struct zn_served {
     bool used;
     uint8_t answers; /* ZN_ANSWER_... due */
     bool traced;     /* as the call is, at its coordinator */
-    bool sent_on;    /* the client was told to ask another coordinator, and so is each repeat */
+    bool redirected; /* the client was told to ask another coordinator, and so is each repeat */
     enum zn_handler_state handler;
     enum zn_kind kind; /* of the first message */
     enum zn_type type;

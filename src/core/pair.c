@@ -465,7 +465,7 @@ void zn_pair_bye(struct zn_mesh *m, int peer)
     consider_waiting(m, peer);
 }
 
-/* A client with a fixed coordinator says BYE there. A client without says nothing: after a BYE the
+/* A client that has used only one coordinator says BYE there. Any other client says nothing: after a BYE the
  * replicas would refuse as too old a message still under way between them. */
 void zn_pairs_say_bye(struct zn_mesh *m)
 {

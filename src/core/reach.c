@@ -8,8 +8,8 @@
  * peers files may differ in order and addresses. Rows from a peers file with other names are
  * ignored.
  *
- * No decision looks at a row. A row is forgotten when the next two are overdue. The hash of the names beside a row says
- * which replicas the peer knows (members.c).
+ * A row changes the state of no peer: at most we ping the replicas that it calls down (zn_pair_doubts). A row is forgotten
+ * when the next two are overdue. The hash of the names beside a row says which replicas the peer knows (members.c).
  */
 #include "core/core.h"
 

@@ -237,7 +237,7 @@ static void serve_submit(struct zn_mesh *m, zn_return_address from, struct zn_ms
         refuse_submit(m, from, msg, known);
         return;
     }
-    bool sends_on = target != m->self && is_unlisted(m) && !zn_dedup_was_here(m, id);
+    bool redirects = target != m->self && is_unlisted(m) && !zn_dedup_was_here(m, id);
     uint32_t share = zn_share_of(&m->share_hash, who->owner);
     struct zn_served *s = admit(m, from, msg, id, share);
     if (s && runs_again(m, s, msg)) {
@@ -246,8 +246,8 @@ static void serve_submit(struct zn_mesh *m, zn_return_address from, struct zn_ms
     }
     if (!s)
         return;
-    s->sent_on |= sends_on;
-    if (s->sent_on) {
+    s->redirected |= redirects;
+    if (s->redirected) {
         zn_serve_refuse(m, from, msg, ZMQNET_ECONFIG);
         return;
     }
