@@ -101,8 +101,10 @@ int zn_mesh_open(const struct zn_mesh_config *config, uint64_t now_us, struct zn
     for (int p = 0; p < (int)m->n && rc == 0; p++) {
         const char *name = zn_members_name(m, m->peer_file->replicas[p].owner.name);
         rc = name ? 0 : ZMQNET_ENOMEM;
-        if (name)
+        if (name && *name)
             zn_peer_open(m, p, name);
+        else /* a free slot: after fork() a client begins anew with the slots of its last update */
+            m->peers[p].state = ZMQNET_STATE_DOWN;
     }
     if (rc != 0) {
         zn_mesh_close(&m);

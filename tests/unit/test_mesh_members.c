@@ -59,6 +59,12 @@ TEST(a_late_answer_is_not_for_the_next_replica)
     drive_greet_all(d);
     drive_request(d, 1, id);
     assert_int_equal(take(d, 2, 1), ZN_UPDATE_TAKEN);
+    /* As a client after fork(), whose user would have seen a replica "" in the free slot. */
+    struct zn_mesh_config config = {.peers = d->peers, .self = -1, .via = -1, .incarnation = 1};
+    struct zn_mesh *child;
+    assert_int_equal(zn_mesh_open(&config, 0, &child), 0);
+    assert_int_equal(zn_mesh_status(child, 0)->peers_n, 2);
+    zn_mesh_close(&child);
     assert_int_equal(take(d, 3, 1), ZN_UPDATE_TAKEN);
     drive_tick(d);
     drive_greet(d, 1, 0x9999);
