@@ -247,6 +247,8 @@ static void serve_submit(struct zn_mesh *m, zn_return_address from, struct zn_ms
     if (!s)
         return;
     s->redirected |= redirects;
+    /* A removed replica cannot broadcast, even a message that it has run for another coordinator. */
+    s->redirected |= s->call == ZN_NONE && target < 0 && !zn_is_member(m, m->self);
     if (s->redirected) {
         zn_serve_refuse(m, from, msg, ZMQNET_ECONFIG);
         return;

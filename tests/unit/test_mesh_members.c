@@ -8,7 +8,7 @@
 
 #include "mesh_driver.h"
 
-/* Replica r0, and n others from number `first` on. */
+/* Replica r0, and n others from number `first` on. If we are not r0, an ordered log keeps the last replicas as guests. */
 static enum zn_update_fault take(struct driver *d, int first, int n)
 {
     static char text[ZN_REPLICAS_MAX * 64];
@@ -18,7 +18,7 @@ static enum zn_update_fault take(struct driver *d, int first, int n)
         end += (size_t)snprintf(text + end, sizeof text - end,
                                 ",{\"name\":\"r%d\",\"address\":\"10.0.0.1:%d\"}", i, i + 1);
     end += (size_t)snprintf(text + end, sizeof text - end, "]}");
-    struct zn_update u = {.force = true};
+    struct zn_update u = {.force = true, .guests = d->m->self > 0 ? d->peers : NULL};
     zmqnet_peers *file;
     assert_int_equal(zmqnet_peers_parse(text, end, &file, NULL, 0, NULL), 0);
     u.file = file;
@@ -125,5 +125,19 @@ TEST(only_names_in_use_are_kept)
     for (const struct zn_name *name = d->m->names; name; name = name->next)
         names_n++;
     assert_int_equal(names_n, 4); /* the members, r1, and the one that was removed last */
+    drive_close(&d);
+}
+
+/* A user would have seen: a removed replica aborts when a client repeats there what another coordinator had sent. */
+TEST(a_removed_replica_coordinates_no_repeat)
+{
+    const struct zmqnet_id id = {0xc1, 1};
+    struct driver *d = drive_open(3, 2, (struct zn_mesh_config){.calls_max = 8});
+    drive_greet_all(d);
+    drive_request(d, 0, id);
+    drive_answer(d, 0, NULL);
+    assert_int_equal(take(d, 1, 1), ZN_UPDATE_TAKEN);
+    drive_submit(d, 99, id);
+    assert_int_equal(d->reply.status, ZMQNET_ECONFIG);
     drive_close(&d);
 }
