@@ -670,7 +670,7 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_request_async(zmqnet_node *node, const char
 
 /* For event loops and other languages: with options.queued the loop never waits for the program. The node has its own
  * thread, and the program takes messages and results when it has time, from a queue for each: a handler that takes its
- * time delays no result. */
+ * time delays no result. While 256 MiB of messages wait, the next ones are refused with ZMQNET_CODE_TRY_ANOTHER. */
 enum zmqnet_queue { ZMQNET_QUEUE_MESSAGES, ZMQNET_QUEUE_RESULTS };
 
 enum zmqnet_item_kind {

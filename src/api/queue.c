@@ -3,11 +3,13 @@
 #include <poll.h>
 #include <stdlib.h>
 
+#include "base/clock.h"
 #include "node/node.h"
 
 int zmqnet_queue_fd(zmqnet_node *node, enum zmqnet_queue queue)
 {
-    return zn_node_enter(node) == 0 && queue < ZN_QUEUES ? node->queues[queue].fds[0] : -1;
+    bool has_begun = zn_node_enter(node) == 0 && atomic_load(&node->owner) != 0;
+    return has_begun && queue < ZN_QUEUES ? node->queues[queue].fds[0] : -1;
 }
 
 int zmqnet_take(zmqnet_node *node, enum zmqnet_queue queue, struct zmqnet_item *items, size_t max,
@@ -18,12 +20,16 @@ int zmqnet_take(zmqnet_node *node, enum zmqnet_queue queue, struct zmqnet_item *
         rc = ZMQNET_EINVAL;
     if (rc != 0)
         return rc;
-    struct zn_queue *q = &node->queues[queue];
-    rc = zn_queue_take(q, items, max);
-    if (rc != 0 || timeout_ms == 0)
-        return rc;
-    (void)poll(&(struct pollfd){.fd = q->fds[0], .events = POLLIN}, 1, timeout_ms);
-    return zn_queue_take(q, items, max);
+    uint64_t end_us = timeout_ms > 0 ? zn_clock_us() + (unsigned)timeout_ms * ZN_MS : 0;
+    /* Another thread may take the item first. Before the start there is no pipe: we look again each millisecond. */
+    while ((rc = zn_queue_take(&node->queues[queue], items, max)) == 0 && timeout_ms != 0) {
+        struct pollfd fd = {.fd = zmqnet_queue_fd(node, queue), .events = POLLIN};
+        if (poll(&fd, 1, fd.fd < 0 ? 1 : timeout_ms) < 0)
+            break;
+        if (timeout_ms > 0)
+            timeout_ms = zn_clock_left_ms(end_us);
+    }
+    return rc;
 }
 
 void zmqnet_item_free(struct zmqnet_item *item)

@@ -69,7 +69,9 @@
 /* A call with a long body takes at most so many times its timeout. */
 #define ZN_TIMEOUTS_MAX 10
 
-#define ZN_QUEUED_RECORDS_MAX 1000 /* of the log, which wait for zmqnet_take() */
+#define ZN_QUEUED_RECORDS_MAX 1000       /* of the log, which wait for zmqnet_take() */
+#define ZN_QUEUED_BYTES_MAX (256u << 20) /* of messages that wait there */
+#define ZN_QUEUED_MESSAGE_BYTES 1024     /* how much each of them counts beside its body */
 
 #define ZN_FILES_MAX 65536 /* descriptors that `serve` asks for; half of them are for clients */
 

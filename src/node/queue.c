@@ -15,6 +15,7 @@ struct zn_place {
     struct zn_queue *queue;
     struct zn_place *next;
     struct zmqnet_item item;
+    size_t bytes; /* counted in queue->bytes */
 };
 
 void zn_queue_open(struct zn_queue *q)
@@ -108,13 +109,13 @@ void zn_queue_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *pl
 
 int zn_queue_message(zmqnet_node *node, const struct zmqnet_message *m, void *queue)
 {
+    struct zn_queue *q = queue;
     size_t from_bytes = strlen(m->from) + 1;
-    struct zn_place *p = zn_place_new(queue, NULL);
-    struct zmqnet_message *copy = malloc(sizeof *copy + m->body_bytes + from_bytes);
+    struct zn_place *p = q->bytes < ZN_QUEUED_BYTES_MAX ? zn_place_new(q, NULL) : NULL;
+    struct zmqnet_message *copy = p ? malloc(sizeof *copy + m->body_bytes + from_bytes) : NULL;
     (void)node;
-    if (!p || !copy) {
+    if (!copy) {
         free(p);
-        free(copy);
         return ZMQNET_CODE_TRY_ANOTHER;
     }
     char *body = (char *)(copy + 1);
@@ -122,6 +123,8 @@ int zn_queue_message(zmqnet_node *node, const struct zmqnet_message *m, void *qu
     copy->from = memcpy(body + m->body_bytes, m->from, from_bytes);
     if (m->body_bytes > 0)
         copy->body = memcpy(body, m->body, m->body_bytes);
+    p->bytes = ZN_QUEUED_MESSAGE_BYTES + m->body_bytes;
+    q->bytes += p->bytes;
     zn_place_fill(p, ZMQNET_ITEM_MESSAGE, 0, copy);
     return ZMQNET_LATER;
 }
@@ -155,6 +158,7 @@ int zn_queue_take(struct zn_queue *q, struct zmqnet_item *items, size_t max)
         struct zn_place *p = q->first;
         items[n] = p->item;
         q->records -= p->item.kind == ZMQNET_ITEM_RECORD;
+        q->bytes -= p->bytes;
         q->first = p->next;
         free(p);
     }

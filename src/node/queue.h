@@ -2,13 +2,14 @@
 /*
  * What waits for zmqnet_take(): messages, results and log records. Any thread may put and take.
  *
- * A call allocates the place of its result before it begins, so a result always has room. Open messages are bounded by
- * core, results by the calls of the program, and log records by ZN_QUEUED_RECORDS_MAX.
+ * A call allocates the place of its result before it begins, so a result always has room. Results are bounded by the calls
+ * of the program, log records by ZN_QUEUED_RECORDS_MAX, and messages, which may outlive their calls, by ZN_QUEUED_BYTES_MAX.
  */
 #ifndef ZN_NODE_QUEUE_H
 #define ZN_NODE_QUEUE_H
 
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
 
@@ -19,8 +20,9 @@
 struct zn_queue {
     pthread_mutex_t lock;
     struct zn_place *first, **end;
-    unsigned records; /* of the log, among them */
-    bool ended;       /* the loop puts nothing more */
+    unsigned records;    /* of the log, among them */
+    atomic_size_t bytes; /* of the messages among them */
+    bool ended;          /* the loop puts nothing more */
     /* A pipe, readable while there is an item, or after the end; -1: the node has not begun. The event loop of Node.js can
      * wait for a pipe, but not for an eventfd. */
     int fds[2];

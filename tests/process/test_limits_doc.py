@@ -46,9 +46,11 @@ ROWS = {
     "addresses known to lose large packets": "ZN_SMALL_PATHS_MAX",
     "connections accepted in one turn": "ZN_ACCEPTS_MAX",
     "open channels of a node, beside channel 0": "ZN_CHANNELS_MAX",
+    "messages that a program has not taken from its queue; what each counts beside its body":
+        "ZN_QUEUED_BYTES_MAX B, ZN_QUEUED_MESSAGE_BYTES B",
     "log records that a program has not taken from its queue": "ZN_QUEUED_RECORDS_MAX",
     "replicas that keep an ordered log; with others that one has heard of": "ZN_RAFT_MEMBERS_MAX, ZN_RAFT_PEERS_MAX",
-    "ordered logs of a node. Each has all of the following": "ZN_RAFT_LOGS_MAX",
+    "ordered logs of a node; the next five rows hold for each": "ZN_RAFT_LOGS_MAX",
     "entries of an ordered log in memory; their bytes":
         "ZN_RAFT_LOG_ENTRIES_MAX, ZN_RAFT_LOG_BYTES_MAX B",
     "entries in one message of the log; their bytes":
@@ -113,10 +115,10 @@ def test_the_table_tells_every_maximum():
 
 
 def test_the_page_tells_what_all_tables_take():
-    once = ("CALL", "SERVED", "COMMAND", "CLIENT", "RAFT_LOG", "RAFT_CLIENT", "RAFT_ANSWER")
+    once = ("CALL", "SERVED", "COMMAND", "CLIENT", "QUEUED", "RAFT_LOG", "RAFT_CLIENT", "RAFT_ANSWER")
     for_each_other = ("QUEUE", "UNSENT", "QUEUE")  # messages, written bytes, messages of the log
     total = sum(number(f"ZN_{table}_BYTES_MAX") for table in once + 2 * for_each_other)
-    assert f"replicas with an ordered log would take {round(total / (1 << 30))} GiB" in SECTION
+    assert f"all tables full would take {round(total / (1 << 30))} GiB" in SECTION
 
 
 def test_the_examples_of_the_wire_are_golden_bytes():

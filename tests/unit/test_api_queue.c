@@ -3,6 +3,7 @@
 #include "unit.h"
 
 #include <poll.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -82,6 +83,35 @@ ALONE(test_descriptor)
         assert_int_equal(poll(&fd, 1, 0), i);
     }
     assert_int_equal(zmqnet_take(node, ZMQNET_QUEUE_RESULTS, &item, 1, -1), ZMQNET_ECLOSED);
+}
+
+static void *take_end(void *node)
+{
+    struct zmqnet_item item;
+    return (void *)(intptr_t)zmqnet_take(node, ZMQNET_QUEUE_RESULTS, &item, 1, -1);
+}
+
+/* A user would have seen: a thread that takes before the start hangs for ever; a slow program runs out of memory. */
+ALONE(test_early_taker_and_full_queue)
+{
+    static char body[ZMQNET_MESSAGE_MAX];
+    const struct zmqnet_options o = {.name = "alpha", .queued = true};
+    const struct zmqnet_call call = {.timeout_ms = 1};
+    struct zmqnet_item item;
+    pthread_t thread;
+    assert_int_equal(zmqnet_open(&seats[ALPHA].node, peers, &o, NULL), 0);
+    zmqnet_node *node = seats[ALPHA].node;
+    assert_int_equal(pthread_create(&thread, NULL, take_end, node), 0);
+    assert_int_equal(zmqnet_take(node, ZMQNET_QUEUE_RESULTS, &item, 1, 50), 0);
+    assert_int_equal(zmqnet_start(node), 0);
+    for (int i = 0; i <= 16; i++) { /* 256 MiB, and one message more */
+        zmqnet_receipt *r;
+        (void)!zmqnet_request(node, "alpha", body, sizeof body, &call, &r);
+        assert_int_equal(r->deliveries[0].code, i < 16 ? 0 : ZMQNET_CODE_TRY_ANOTHER);
+        zmqnet_receipt_free(&r);
+    }
+    assert_int_equal(zmqnet_stop(node, 0), 0);
+    pthread_join(thread, NULL);
 }
 
 ALONE(test_only_if_asked)
