@@ -109,7 +109,8 @@ struct zn_listeners {
 
 struct zn_transport {
     struct zn_transport_config config;
-    int epoll_fd; /* -1: not begun */
+    char listen[ZN_ENDPOINT_MAX + 1]; /* config.listen points here: a move reads it again */
+    int epoll_fd;                     /* -1: not begun */
     uint64_t now_us;
     struct zn_rand rand;
     struct zn_heap timers;

@@ -2,6 +2,7 @@
 #include "transport/transport.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -18,6 +19,8 @@
 static int tables_open(struct zn_transport *t, const struct zn_transport_config *config)
 {
     t->config = *config;
+    snprintf(t->listen, sizeof t->listen, "%s", config->listen ? config->listen : "");
+    t->config.listen = config->listen ? t->listen : NULL;
     t->epoll_fd = -1;
     zn_rand_seed(&t->rand, config->seed);
     zn_list_init(&t->free);

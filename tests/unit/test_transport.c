@@ -451,8 +451,14 @@ CASE(test_listen_port)
     peers_make(2);
     snprintf(at, sizeof at, "127.0.0.1:%u", peers.replicas[0].shown.port);
     listen_at = at;
-    host_open(1);
+    struct host *h = host_open(1);
     assert_true(listens("127.0.0.1"));
+    /* A user would have seen: a reload that moves the replica reads options.listen, which is freed. */
+    at[0] = '?';
+    peers.replicas[0].shown.endpoint = "tcp://elsewhere";
+    assert_int_equal(zn_transport_move(h->t, &peers.replicas[0].shown, &(struct zmqnet_diag){0}),
+                     0);
+    zn_transport_stay(h->t);
 }
 
 CASE(test_listen_fails)
