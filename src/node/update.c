@@ -124,7 +124,7 @@ void zn_node_take_guests(zmqnet_node *node)
 {
     struct zmqnet_diag diag;
     struct zn_update_request r = {.file = node->file, .force = true, .diag = &diag};
-    /* With 64 replicas, a slot may be free only after the calls there. */
+    /* If all ZN_REPLICAS_MAX slots are taken, one becomes free only when its calls have ended. */
     node->guests_due = zn_node_update(node, &r) == ZMQNET_EFULL;
 }
 

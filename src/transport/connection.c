@@ -214,7 +214,7 @@ static void moved(struct zn_transport *t, const struct zn_conn *c)
 }
 
 /* A proxy may have taken a long message from the sender at once, and the sender hears nothing until we have read it. */
-void zn_conn_tell(struct zn_transport *t, struct zn_conn *c)
+void zn_conn_report_progress(struct zn_transport *t, struct zn_conn *c)
 {
     if (c->state == ZN_CONN_OPEN && t->now_us - c->pinged_us >= ZN_PING_US) {
         c->pinged_us = t->now_us;

@@ -271,7 +271,7 @@ int zn_transport_join(struct zn_transport *t, zn_connection from, struct zn_msg 
     struct zn_conn *c = zn_conn_find(t, from);
     size_t n = zn_blob_bytes(msg->body);
     if (c && c->pair && (msg->kind == ZN_PART || msg->body_bytes > n)) {
-        zn_conn_tell(t, c);
+        zn_conn_report_progress(t, c);
         struct zn_parts *p = zn_parts_of(c);
         return !p ? ZMQNET_EFULL : msg->kind == ZN_PART ? go_on(p, msg) : begin(p, msg, body_max);
     }

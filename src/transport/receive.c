@@ -190,7 +190,7 @@ static bool receive_held(struct zn_transport *t, struct zn_conn *c, size_t *left
         return false;
     c->held_bytes += n;
     if (c->held_bytes < c->wanted) {
-        zn_conn_tell(t, c);
+        zn_conn_report_progress(t, c);
         return false;
     }
     uint8_t *frame_at = c->held;

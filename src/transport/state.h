@@ -201,7 +201,7 @@ void zn_conn_lost(struct zn_transport *t, struct zn_conn *c);
  * ZN_LEAVE_CONN_US. `silent`: sends nothing during this time. */
 void zn_conn_leave(struct zn_transport *t, struct zn_conn *c, bool silent);
 /* A part of a long message has come: tells the sink, and from time to time the other side. */
-void zn_conn_tell(struct zn_transport *t, struct zn_conn *c);
+void zn_conn_report_progress(struct zn_transport *t, struct zn_conn *c);
 static inline void zn_tell(struct zn_transport *t, struct zn_event event)
 {
     t->config.sink.event(t->config.sink.arg, &event);

@@ -68,7 +68,7 @@ void zn_transport_close(struct zn_transport **t);
  * descriptors. */
 void zn_transport_forget(struct zn_transport **t);
 
-/* Dial this peer, again and again until the sink's dialled(). `at_once`: begin a new round now,
+/* Dial this peer, again and again until the event DIALLED. `at_once`: begin a new round now,
  * unless the last round is less than 100 ms old. Otherwise the call has no effect during
  * dialling. */
 void zn_transport_dial(struct zn_transport *t, int peer, bool at_once);
