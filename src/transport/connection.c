@@ -236,7 +236,7 @@ void zn_conn_refused(struct zn_transport *t, const struct zn_conn *c, enum zn_re
 
 bool zn_conn_charge(struct zn_transport *t, struct zn_conn *c)
 {
-    size_t bytes = c->held_room + c->output.waiting + (c->envelopes.ring ? ZN_ENVELOPES_BYTES : 0);
+    size_t bytes = c->held_room + c->output.memory + (c->envelopes.ring ? ZN_ENVELOPES_BYTES : 0);
     if (c->role == ZN_ROLE_NONE || c->role == ZN_ROLE_REPLICA)
         bytes = 0;
     t->client_bytes += bytes - c->charged;

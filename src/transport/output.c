@@ -25,8 +25,10 @@ uint8_t *zn_output_room(struct zn_output *o, size_t n)
     }
     if (!fits) {
         struct zn_blob *blob;
-        if (zn_blob_make(n > ZN_OUTPUT_BUFFER_BYTES ? n : ZN_OUTPUT_BUFFER_BYTES, &blob) != 0)
+        if (o->memory > ZN_UNSENT_BYTES_MAX ||
+            zn_blob_make(n > ZN_OUTPUT_BUFFER_BYTES ? n : ZN_OUTPUT_BUFFER_BYTES, &blob) != 0)
             return NULL;
+        o->memory += blob->bytes;
         o->pieces[o->n++] = (struct zn_piece){.blob = blob, .own = true};
     }
     return zn_output_end(o);
@@ -61,6 +63,7 @@ static void consume(struct zn_output *o, size_t sent)
             p->from = p->to = 0; /* kept for the next message */
             break;
         }
+        o->memory -= p->own ? p->blob->bytes : 0;
         zn_blob_drop(&p->blob);
     }
     o->n -= done;

@@ -21,11 +21,12 @@ struct zn_output {
     struct zn_piece *pieces;
     size_t n, room;
     size_t waiting; /* unsent bytes */
+    size_t memory;  /* of its own blobs, with the room that messages have left unused */
     bool small;     /* in segments of at most ZN_SMALL_SEGMENT_BYTES */
 };
 
-/* Room for n bytes at the end, and for a reference after them; NULL: out of memory. While bytes of this
- * room are left, further calls for them succeed. */
+/* Room for n bytes at the end, and for a reference after them; NULL: out of memory, or the output holds more than
+ * ZN_UNSENT_BYTES_MAX. While bytes of this room are left, further calls for them succeed. */
 uint8_t *zn_output_room(struct zn_output *o, size_t n);
 /* The place that zn_output_room() has found. zn_output_add() adds the bytes there to the output. */
 static inline uint8_t *zn_output_end(const struct zn_output *o)

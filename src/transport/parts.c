@@ -29,6 +29,7 @@ struct outgoing {
 struct zn_parts {
     struct zn_flow flow;
     struct outgoing *first, **end;
+    size_t n;            /* messages in this queue */
     size_t posted_bytes; /* bodies of messages without an answer */
     uint64_t left_us;    /* when the last part left */
     bool paused;         /* until the timer of the connection */
@@ -53,6 +54,7 @@ static void out_remove(struct zn_parts *p, struct outgoing **at)
 {
     struct outgoing *o = *at;
     p->posted_bytes -= is_posted(o) ? zn_blob_bytes(o->body) : 0;
+    p->n--;
     *at = o->next;
     if (!o->next)
         p->end = at;
@@ -78,7 +80,8 @@ bool zn_parts_queue(struct zn_transport *t, struct zn_conn *c, const struct zn_m
         head.body = NULL;
         head.body_bytes = msg->body->bytes;
     }
-    struct outgoing *o = p ? malloc(sizeof *o + zn_wire_room(&head)) : NULL;
+    bool fits = p && c->output.memory + p->n * ZN_MESSAGE_HEAD_MAX <= ZN_UNSENT_BYTES_MAX;
+    struct outgoing *o = fits ? malloc(sizeof *o + zn_wire_room(&head)) : NULL;
     if (!o) {
         zn_conn_break(c);
         return false;
@@ -87,6 +90,7 @@ bool zn_parts_queue(struct zn_transport *t, struct zn_conn *c, const struct zn_m
     o->head_bytes = zn_wire_write(&head, o->head);
     o->body = head.body ? NULL : zn_blob_ref(msg->body);
     p->posted_bytes += is_posted(o) ? zn_blob_bytes(o->body) : 0;
+    p->n++;
     *p->end = o;
     p->end = &o->next;
     zn_conn_dirty(t, c);

@@ -161,8 +161,7 @@ bool zn_transport_reserve(struct zn_transport *t, zn_return_address to, size_t b
     }
     size_t heads =
         (ZN_ENVELOPE_FRAMES_MAX + 1) * (ZN_FRAME_HEADER_MAX + c->zmtp.mechanism->overhead);
-    bool fits = c->role == ZN_ROLE_REPLICA ? c->output.waiting <= ZN_UNSENT_BYTES_MAX
-                                           : zn_conn_charge(t, c);
+    bool fits = c->role == ZN_ROLE_REPLICA || zn_conn_charge(t, c);
     if (!fits || !zn_output_room(&c->output, heads + frames_bytes + bytes_max)) {
         zn_conn_break(c);
         return false;

@@ -76,6 +76,10 @@ CASE(test_full)
     UNTIL(hosts[1].messages == sent);
     assert_true(zn_transport_has_room(a->t, a->last));
     assert_true(a->moved > moved && hosts[1].moved > 0);
+    /* A user would have seen: unread PONGs to a replica that says it is closing use up the memory. */
+    const struct zn_msg pong = {.type = ZN_BOUNCE, .kind = ZN_PONG, .closing = true};
+    for (int n = 0; zn_transport_send(b, hosts[1].last, &pong); n++)
+        assert_true(n < 1000000);
 }
 
 /* A replica that asks and never reads would otherwise use up the memory. */
@@ -87,7 +91,7 @@ CASE(test_never_read)
     hosts[1].t = NULL; /* is not turned */
     for (; say_bytes(a, a->last, 'x', 1 << 20); sent++)
         turn_all();
-    assert_in_range(sent, ZN_UNSENT_BYTES_MAX >> 20, 400);
+    assert_in_range(sent, (ZN_UNSENT_BYTES_MAX >> 20) - 1, 400);
     UNTIL(a->closed == 1);
     hosts[1].t = b;
 }

@@ -305,6 +305,22 @@ CASE(test_slow_reader)
     close(fd);
 }
 
+/* A user would have seen: unread answers to STATUS, which need less than they reserve, take six times the limit. */
+CASE(test_reserved_room_counts)
+{
+    uint8_t *out;
+    int fd = plain_dealer(0);
+    plain_write(fd, "\0\1x", 3);
+    UNTIL(server->messages == 1);
+    for (unsigned mib = 0; zn_transport_reserve(server->t, server->from, 1 << 20, &out); mib++) {
+        assert_true(mib <= ZN_CLIENT_BYTES_MAX >> 20);
+        zn_transport_commit(server->t, 1000);
+    }
+    close(fd);
+    /* The limit for replicas is that of the output itself, so that PINGs of ZMTP do not pass it. */
+    assert_null(zn_output_room(&(struct zn_output){.room = 2, .memory = SIZE_MAX}, 1));
+}
+
 /* ---- descriptors ---- */
 
 CASE(test_no_files)
