@@ -34,7 +34,7 @@ ROWS = {
     "connections of clients": "ZN_CLIENTS_MAX",
     "connections that have not sent a valid message": "ZN_STRANGERS_MAX",
     "the same, where keys are required": "ZN_UNPROVED_MAX",
-    "connections of replicas, tries included": "ZN_REPLICA_CONNS_MAX",
+    "places kept for connections of replicas, tries included": "ZN_REPLICA_CONNS_MAX",
     "memory of all clients: unfinished messages, unread answers, envelopes; share that each has always":
         "ZN_CLIENT_BYTES_MAX B, ZN_CLIENT_SHARE_BYTES B",
     "answers that a client has not read": "ZN_UNREAD_BYTES_MAX B",

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "transport/state.h"
 #include "transport_driver.h"
 
 enum { SERVER, PEER, CLIENT, STRANGER, OWNERS };
@@ -62,6 +63,10 @@ CASE(test_keys_tell_who_is_there)
     who = principal_of_sender(server, client);
     assert_int_equal(who.proof, ZN_PROOF_CLIENT);
     assert_int_equal(who.may, ZMQNET_RIGHT_SEND);
+    /* A user would have seen: one replica's key opens connections until nobody else finds a slot. */
+    server->t->roles[ZN_ROLE_REPLICA] += ZN_REPLICA_CONNS_MAX / 2;
+    zn_transport_dial(open_as(-1, PEER)->t, 0, false);
+    UNTIL(server->t->roles[ZN_ROLE_CLIENT] == 2);
 }
 
 /* Dials replica 0, which refuses for that reason; the dialer understands it. */
