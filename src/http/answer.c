@@ -114,7 +114,9 @@ static enum MHD_Result answer_status(struct zn_http_exchange *x)
         return MHD_NO;
     }
     zn_matrix_init(m, peers);
-    zn_matrix_answer(m, zmqnet_peers_find(peers, h->name), x->status);
+    int self = zmqnet_peers_find(peers, h->name);
+    if (self >= 0) /* a removed replica has no row */
+        zn_matrix_answer(m, self, x->status);
     zn_matrix_judge(m);
     zn_json_add(&text, "{'v':1,'name':%s", x->status->name);
     zn_status_json(x->status, &text);

@@ -325,7 +325,8 @@ int zmqnet_http_open(zmqnet_http **out, zmqnet_node *node, zmqnet_raft *log, con
     gethostname(h->machine, sizeof h->machine - 1);
     zmqnet_peers *peers = zmqnet_node_peers(node);
     int self = zmqnet_peers_find(peers, name);
-    snprintf(h->host, sizeof h->host, "%s", zmqnet_peers_get(peers, (size_t)self)->host);
+    snprintf(h->host, sizeof h->host, "%s",
+             self < 0 ? "" : zmqnet_peers_get(peers, (size_t)self)->host);
     zmqnet_peers_free(&peers);
     const struct zmqnet_observer observer = {on_log, ZMQNET_LEVEL_INFO, on_event, on_close, h};
     int rc = token_file != NULL ? read_token(h, token_file, diag) : 0;

@@ -97,9 +97,14 @@ def test_append_to_the_ordered_log():
         appended = web.post("alpha", "/send?ordered=1", "second")
         assert appended.code == 200 and list(appended.json) == list(by_command.json), appended
         assert appended.json["index"] > by_command.json["index"], appended
-        wait_until(lambda: len(up.out.matching("apply .* second")) == 3, 5, "all replicas apply it")
+        wait_until(lambda: all(up.out.matching(f'"apply","name":"{name}",.*second') for name in mesh.names), 5,
+                   "each replica applies it, and its line has its name")
         both = web.post("alpha", "/send?ordered=1&quorum=all", "third")
         assert (both.code, both.json["error"]["code"]) == (400, "usage"), both
+        # A user would have seen: a removed replica crashes while its page is open.
+        mesh.edit_peers(lambda file: file["replicas"].pop(0))
+        up.signal(signal.SIGHUP)
+        wait_until(lambda: len(web.get("alpha", "/status").json["peers"]) == 2, 10, "alpha tells the new file")
         up.signal(signal.SIGTERM)
         assert up.wait() == 0
 
