@@ -88,7 +88,7 @@ def test_append_to_the_ordered_log():
     """The answer is that of `send --ordered --json`."""
     with Mesh(run=0) as mesh:
         port = ports.take(1, above=(1, 2))[0]
-        up = mesh.spawn_zmqnet("up", "--data", mesh.dir / "data", "--http", f"localhost:{port}")
+        up = mesh.spawn_zmqnet("up", "--json", "--data", mesh.dir / "data", "--http", f"localhost:{port}")
         wait_until(lambda: up.err.matching("3/3 replicas ready"), 10, "all replicas are ready")
         by_command = mesh.send("--ordered", "first")
         assert by_command.code == 0, by_command

@@ -78,20 +78,21 @@ static void on_ready(struct up *u, struct child *c)
         zn_spool_say(&u->err, "%zu/%zu replicas ready", u->n, u->n);
 }
 
-/* Each line gets the name of the replica; lines of JSON already have it, but for `deliver`. */
+/* Each line of text gets the name of the replica, and so does each event in JSON; `ready` already has it. */
 static void pass_on(struct up *u, struct child *c, bool is_out, const char *line, size_t n)
 {
-    static const char deliver[] = "{\"v\":1,\"event\":\"deliver\",";
+    static const char event[] = "{\"v\":1,\"event\":";
     struct zn_text text = {0};
     bool json = is_out && u->o->json;
     const char *ready = json ? "{\"v\":1,\"event\":\"ready\"" : "ready ";
     bool is_ready = is_out && strncmp(line, ready, strlen(ready)) == 0;
     if (!json) {
         zn_text_add(&text, c->label);
-    } else if (strncmp(line, deliver, strlen(deliver)) == 0) {
-        zn_text_printf(&text, "%s\"name\":\"%s\",", deliver, c->name);
-        line += strlen(deliver);
-        n -= strlen(deliver);
+    } else if (!is_ready && strncmp(line, event, strlen(event)) == 0) {
+        size_t head = strlen(event) + strcspn(line + strlen(event), ",\n");
+        zn_text_printf(&text, "%.*s,\"name\":\"%s\"", (int)head, line, c->name);
+        line += head;
+        n -= head;
     }
     zn_text_bytes(&text, line, n);
     zn_spool_put(is_out ? &u->out : &u->err, &text);
