@@ -11,7 +11,7 @@
 
 #include "allocs.h"
 #include "base/limits.h"
-#include "transport/output.h"
+#include "transport/state.h"
 #include "transport_driver.h"
 
 static struct host *server;
@@ -315,6 +315,7 @@ CASE(test_reserved_room_counts)
     for (unsigned mib = 0; zn_transport_reserve(server->t, server->from, 1 << 20, &out); mib++) {
         assert_true(mib <= ZN_CLIENT_BYTES_MAX >> 20);
         zn_transport_commit(server->t, 1000);
+        assert_true(server->t->client_bytes > (size_t)mib << 20);
     }
     close(fd);
     /* The limit for replicas is that of the output itself, so that PINGs of ZMTP do not pass it. */
