@@ -2,6 +2,7 @@
 #include "transport/transport.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -18,6 +19,8 @@
 static int tables_open(struct zn_transport *t, const struct zn_transport_config *config)
 {
     t->config = *config;
+    snprintf(t->listen, sizeof t->listen, "%s", config->listen ? config->listen : "");
+    t->config.listen = config->listen ? t->listen : NULL;
     t->epoll_fd = -1;
     zn_rand_seed(&t->rand, config->seed);
     zn_list_init(&t->free);
@@ -158,8 +161,7 @@ bool zn_transport_reserve(struct zn_transport *t, zn_return_address to, size_t b
     }
     size_t heads =
         (ZN_ENVELOPE_FRAMES_MAX + 1) * (ZN_FRAME_HEADER_MAX + c->zmtp.mechanism->overhead);
-    bool fits = c->role == ZN_ROLE_REPLICA ? c->output.waiting <= ZN_UNSENT_BYTES_MAX
-                                           : zn_conn_charge(t, c);
+    bool fits = c->role == ZN_ROLE_REPLICA || zn_conn_charge(t, c);
     if (!fits || !zn_output_room(&c->output, heads + frames_bytes + bytes_max)) {
         zn_conn_break(c);
         return false;

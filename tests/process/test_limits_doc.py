@@ -34,7 +34,7 @@ ROWS = {
     "connections of clients": "ZN_CLIENTS_MAX",
     "connections that have not sent a valid message": "ZN_STRANGERS_MAX",
     "the same, where keys are required": "ZN_UNPROVED_MAX",
-    "connections of replicas, tries included": "ZN_REPLICA_CONNS_MAX",
+    "places kept for connections of replicas, tries included": "ZN_REPLICA_CONNS_MAX",
     "memory of all clients: unfinished messages, unread answers, envelopes; share that each has always":
         "ZN_CLIENT_BYTES_MAX B, ZN_CLIENT_SHARE_BYTES B",
     "answers that a client has not read": "ZN_UNREAD_BYTES_MAX B",
@@ -46,6 +46,8 @@ ROWS = {
     "addresses known to lose large packets": "ZN_SMALL_PATHS_MAX",
     "connections accepted in one turn": "ZN_ACCEPTS_MAX",
     "open channels of a node, beside channel 0": "ZN_CHANNELS_MAX",
+    "messages that a program has not taken from its queue; what each counts beside its body":
+        "ZN_QUEUED_BYTES_MAX B, ZN_QUEUED_MESSAGE_BYTES B",
     "log records that a program has not taken from its queue": "ZN_QUEUED_RECORDS_MAX",
     "replicas that keep an ordered log; with others that one has heard of": "ZN_RAFT_MEMBERS_MAX, ZN_RAFT_PEERS_MAX",
     "ordered logs of a node; the next five rows hold for each": "ZN_RAFT_LOGS_MAX",
@@ -113,7 +115,7 @@ def test_the_table_tells_every_maximum():
 
 
 def test_the_page_tells_what_all_tables_take():
-    once = ("CALL", "SERVED", "COMMAND", "CLIENT", "RAFT_LOG", "RAFT_CLIENT", "RAFT_ANSWER")
+    once = ("CALL", "SERVED", "COMMAND", "CLIENT", "QUEUED", "RAFT_LOG", "RAFT_CLIENT", "RAFT_ANSWER")
     for_each_other = ("QUEUE", "UNSENT", "QUEUE")  # messages, written bytes, messages of the log
     total = sum(number(f"ZN_{table}_BYTES_MAX") for table in once + 2 * for_each_other)
     assert f"all tables full would take {round(total / (1 << 30))} GiB" in SECTION
