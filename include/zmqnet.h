@@ -325,7 +325,7 @@ struct zmqnet_delivery {
     uint32_t rtt_us;         /* SELF, ACKED, REFUSED: from first sending to the answer; else 0 */
     int32_t code;            /* REFUSED: the handler's code, > 0; else 0 */
     enum zmqnet_cause cause; /* the reason of UNKNOWN, NEVER_SENT or a missing reply. REFUSED:
-                              * EARLIER if an earlier coordinator had the message too */
+                              * EARLIER if an earlier coordinator or incarnation had the message too */
     const void *reply;       /* the handler's answer; NULL if reply_bytes is 0 */
     size_t reply_bytes;
 };

@@ -62,6 +62,7 @@ struct zn_sending {
     enum zmqnet_cause cause;
     uint16_t sends;    /* how often the request left */
     uint16_t refusals; /* how many of these copies were refused before the handler ran */
+    uint16_t rerun;    /* a client's: how often the handler has refused for now */
     bool not_run;      /* refused before the handler ran: ask again soon */
     bool unfit;        /* a client's: the replica has said that it cannot coordinate the call */
     bool unfit_for_good;
@@ -160,6 +161,7 @@ struct zn_served {
     enum zn_kind kind; /* of the first message */
     enum zn_type type;
     uint32_t generation;
+    uint32_t rerun; /* as in the message that the handler has got */
     uint32_t share;
     uint32_t origin; /* slot of the caller */
     struct zmqnet_id id;

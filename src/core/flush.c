@@ -31,9 +31,11 @@ static uint32_t budget_ms(const struct zn_mesh *m, const struct zn_call *c)
 /* A REQUEST to one replica leaves a client as a SUBMIT with a target, which may be the coordinator
  * itself. A client with several coordinators tells no low watermark: the next coordinator would
  * refuse as too old the requests still under way from the last coordinator. */
-static void fill_in_for_client(struct zn_mesh *m, const struct zn_call *c, struct zn_msg *msg)
+static void fill_in_for_client(struct zn_mesh *m, const struct zn_call *c, int peer,
+                               struct zn_msg *msg)
 {
     const struct zn_call_spec *spec = &c->spec;
+    msg->rerun = zn_call_sending(m, c, peer)->rerun;
     msg->attempts = spec->attempts == ZMQNET_ATTEMPTS ? 0 : spec->attempts; /* 0: the default */
     msg->quorum = spec->quorum;
     msg->low_watermark = m->via_only < 0 ? 0 : zn_own_low_watermark(m);
@@ -57,7 +59,7 @@ static void emit_request(struct zn_mesh *m, struct zn_call *c, int peer)
     a->msg.idempotent = c->spec.idempotent;
     a->msg.channel = c->spec.channel;
     if (client)
-        fill_in_for_client(m, c, &a->msg);
+        fill_in_for_client(m, c, peer, &a->msg);
     else
         a->msg.low_watermark = zn_call_is_own(m, c) ? zn_own_low_watermark(m) : c->low_watermark;
     a->msg.owner = c->owner;
@@ -132,6 +134,7 @@ static void emit_receipt(struct zn_mesh *m, struct zn_served *s)
         &zn_send(m, s->submit_return, ZN_SINGLE, s->kind == ZN_LEGACY ? ZN_LEGACY : ZN_REPLY)->msg;
     msg->id = (struct zmqnet_id){s->client_origin, c->id.seq};
     msg->code = c->status;
+    msg->rerun = s->rerun;
     msg->deliveries = zn_call_receipt(m, c, &msg->deliveries_n);
     msg->need = c->need;
     msg->have = c->have;

@@ -166,6 +166,7 @@ static bool goes_on(struct zn_mesh *m, struct zn_call *c, int peer, const struct
     bool never = code == ZMQNET_CODE_MAX && c->spec.channel > 0;
     bool unfit = code == ZMQNET_CODE_TRY_ANOTHER || code == ZMQNET_CODE_MAYBE_DONE || never;
     t->unfit_for_good |= never;
+    t->rerun += unfit;
     c->ran |= unfit;
     if (peer == c->via)
         return unfit && c->spec.idempotent &&
@@ -193,7 +194,9 @@ static void delivery_answered(struct zn_mesh *m, struct zn_call *c, int peer, st
 {
     struct zmqnet_delivery *r = zn_call_delivery(m, c, peer);
     if (zn_is_client(m) && is_receipt(c, msg)) {
-        if (!goes_on(m, c, peer, msg))
+        if (msg->rerun < zn_call_sending(m, c, peer)->rerun)
+            zn_count(m, ZN_COUNT_late_reply); /* a refusal that we have had already */
+        else if (!goes_on(m, c, peer, msg))
             client_answered(m, c, peer, msg);
     } else if (zn_call_sending(m, c, peer)->state == ZN_DELIVERY_IDLE) {
         late(m, peer, msg); /* the call has left this coordinator */
@@ -209,6 +212,8 @@ static void delivery_answered(struct zn_mesh *m, struct zn_call *c, int peer, st
             msg->body || msg->body_bytes == 0; /* no: the node had no room for the body */
         enum zmqnet_cause cause =
             has_body ? zn_call_keep_reply(m, c, peer, msg->body) : ZMQNET_CAUSE_REPLY_DROPPED;
+        if (msg->code != 0 && zn_call_sending(m, c, peer)->crossed)
+            cause = ZMQNET_CAUSE_EARLIER;
         zn_delivery_settle(m, c, peer,
                            msg->code == 0 ? ZMQNET_OUTCOME_ACKED : ZMQNET_OUTCOME_REFUSED, cause);
     }

@@ -107,6 +107,7 @@ static struct zn_served *admit(struct zn_mesh *m, zn_return_address from, const 
     if (rc == ZN_DEDUP_NEW) {
         s->kind = msg->kind;
         s->type = msg->type;
+        s->rerun = msg->rerun;
         s->expires_us = m->now_us + budget_us(msg);
     }
     return s;
@@ -212,11 +213,13 @@ static bool is_unlisted(const struct zn_mesh *m)
     return 2 * strangers >= m->members_n || !zn_is_member(m, m->self);
 }
 
-/* Our handler could not handle the message when it was here first. */
+/* Our handler could not handle the message, and the client knows that. A mere copy must get the stored answer: the client may
+ * take that answer as the last word. */
 static bool runs_again(const struct zn_mesh *m, const struct zn_served *s, const struct zn_msg *msg)
 {
-    return msg->idempotent && s->call != ZN_NONE && m->calls.at[s->call].spec.ask == ZN_ASK_ONE &&
-           s->handler == ZN_HANDLER_DONE && zn_dedup_is_done(m, s) &&
+    return msg->rerun > s->rerun && msg->idempotent && s->call != ZN_NONE &&
+           m->calls.at[s->call].spec.ask == ZN_ASK_ONE && s->handler == ZN_HANDLER_DONE &&
+           zn_dedup_is_done(m, s) &&
            (s->code == ZMQNET_CODE_TRY_ANOTHER || s->code == ZMQNET_CODE_MAYBE_DONE);
 }
 

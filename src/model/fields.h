@@ -44,7 +44,8 @@
     FIELD(NUMBER,      29, reload)          \
     FIELD(NUMBER,      30, abilities)       \
     FIELD(NUMBER,      31, closing)         \
-    FIELD(FIXED64,     32, owner)
+    FIELD(FIXED64,     32, owner)           \
+    FIELD(NUMBER,      33, rerun)
 
 #define ZN_DELIVERY_FIELDS(FIELD)           \
     FIELD(NAME,         1, name)            \

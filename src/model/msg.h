@@ -72,6 +72,7 @@ struct zn_msg {
     enum zn_reload reload; /* of STATUS */
     uint32_t abilities;    /* of HELLO: ZN_ABILITY_... */
     uint64_t owner;        /* of a client's REQUEST: of the connection to the coordinator */
+    uint32_t rerun; /* of SUBMIT and its REPLY: how many runs the client has seen refused for now */
     /* Of HELLO and PING: the sender ends soon and takes no new requests. PONG repeats it. */
     bool closing;
 };

@@ -63,7 +63,7 @@ static void on_answer(zmqnet_node *node, const zmqnet_receipt *receipt, void *ar
     else if (d && d->outcome == ZMQNET_OUTCOME_NEVER_SENT)
         code = ZMQNET_RAFT_NO_LEADER;
     if (code == ZMQNET_RAFT_NO_LEADER || code == ZMQNET_RAFT_UNKNOWN) {
-        p->may_be_done |= code == ZMQNET_RAFT_UNKNOWN;
+        p->may_be_done |= code == ZMQNET_RAFT_UNKNOWN || d->cause == ZMQNET_CAUSE_EARLIER;
         if (ask_next(p))
             return;
         code = p->may_be_done ? ZMQNET_RAFT_UNKNOWN : ZMQNET_RAFT_NO_LEADER;

@@ -290,7 +290,7 @@ void sim_ghost_ran(struct sim *s, int node, struct zmqnet_id id)
     else if (t->turned_away_n == n->incarnation_n)
         sim_fail(s, "%s ran %s after it had turned it away", n->name, text);
     else if (t->never)
-        sim_fail(s, "%s ran %s, which a receipt had called never_sent", n->name, text);
+        sim_fail(s, "%s ran %s, of which a receipt had said that nothing was done", n->name, text);
 }
 
 void sim_ghost_answered(struct sim *s, int node, struct zmqnet_id id, int code)
@@ -304,6 +304,7 @@ void sim_ghost_answered(struct sim *s, int node, struct zmqnet_id id, int code)
         t->acked_us = s->now_us;
     if (code == 0)
         t->acked_incarnation_n = s->nodes[node].incarnation_n;
+    t->maybe_done |= code == ZMQNET_CODE_MAYBE_DONE;
     t->acked |= code == 0;
     t->refused |= code != 0;
     if (code != 0)

@@ -122,8 +122,13 @@ static void check_delivery(struct sim *s, uint64_t tag, struct zmqnet_id id,
     }
     if (!sim_has_ghost(s, id) || sim_is_liar(s, replica))
         return;
-    struct sim_truth *t = &sim_ghost_of(s, id)->at[replica];
-    if (!delivery_is_true(t, r))
+    struct sim_ghost *g = sim_ghost_of(s, id);
+    struct sim_truth *t = &g->at[replica];
+    /* For an append, this is "will never be applied". */
+    bool did_nothing =
+        g->target && r->code == ZMQNET_CODE_TRY_ANOTHER && r->cause != ZMQNET_CAUSE_EARLIER;
+    t->never |= did_nothing && !g->target_elsewhere;
+    if (!delivery_is_true(t, r) || (did_nothing && (t->acked || t->maybe_done)))
         sim_fail(
             s, "call %" PRIu64 " %s: the delivery of %s says %s, but it ran %" PRIu32 " times%s%s",
             tag, sim_id_text(s, id, text, sizeof text), r->name, zmqnet_outcome_name(r->outcome),

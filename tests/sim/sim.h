@@ -302,7 +302,8 @@ struct sim_truth {
     bool acked, refused;
     uint64_t acked_us;
     int code;
-    bool never;               /* a receipt said never_sent */
+    bool never;               /* a receipt said never_sent, or that the handler has done nothing */
+    bool maybe_done;          /* a run has said so */
     uint32_t turned_away_n;   /* the incarnation that refused the request because of its end */
     enum zmqnet_outcome told; /* to a program under test; 0: nothing yet */
 };

@@ -199,6 +199,8 @@ static void say_question(const struct sim *s, const struct zn_msg *msg)
         fprintf(s->out, " low watermark=%" PRIu64, msg->low_watermark);
     if (msg->idempotent)
         fputs(" idempotent", s->out);
+    if (msg->rerun)
+        fprintf(s->out, " rerun=%" PRIu32, msg->rerun);
     say_blob(s->out, " ", msg->body);
 }
 

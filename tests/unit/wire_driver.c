@@ -381,6 +381,10 @@ const struct golden goldens[GOLDENS] = {
      {.type = ZN_BOUNCE, .kind = ZN_REQUEST, .id = {0xdcd06162b3a25ba8, 1}, .budget_ms = 2000,
       .owner = 0xc0000201},
      "08011a0178200429a85ba2b36261d0dc300140d00f8102010200c000000000"},
+    /* message:"x" kind:SUBMIT origin:0xdcd06162b3a25ba8 seq:1 idempotent:true rerun:1 */
+    {"x",
+     {.kind = ZN_SUBMIT, .id = {0xdcd06162b3a25ba8, 1}, .idempotent = true, .rerun = 1},
+     "1a0178200529a85ba2b36261d0dc30016001880201"},
     /* type:BOUNCE sender:"alpha" kind:BYE origin:0xdcd06162b3a25ba8 */
     {"",
      {.type = ZN_BOUNCE, .sender = "alpha", .kind = ZN_BYE, .id = {0xdcd06162b3a25ba8, 0}},
@@ -526,5 +530,6 @@ void widest(struct zn_msg *msg, enum zn_type type, enum zn_kind kind, struct zn_
         .abilities = UINT32_MAX,
         .closing = true,
         .owner = UINT64_MAX,
+        .rerun = UINT32_MAX,
     };
 }
