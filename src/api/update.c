@@ -42,12 +42,10 @@ int zmqnet_peers_update(zmqnet_node *node, const zmqnet_peers *peers, const char
     if (inside && !node->reloading)
         return ZMQNET_EDEADLK;
     rc = zn_node_read_keys(node, peers, key, &c.request.keys, c.request.diag);
-    if (rc == 0 && inside) {
+    if (rc == 0 && inside)
         rc = zn_node_update(node, &c.request);
-    } else if (rc == 0 && (rc = zn_node_run(node, &c.task)) == 0) {
-        zn_node_wait(node, &c.waiter.latch);
+    else if (rc == 0 && (rc = zn_node_run_and_wait(node, &c.task, &c.waiter.latch)) == 0)
         rc = c.waiter.rc;
-    }
     if (rc != 0)
         zn_key_pair_free(&c.request.keys);
     return rc;

@@ -314,23 +314,20 @@ int zn_node_run(zmqnet_node *node, struct zn_task *task)
     return zn_commands_push(&node->commands, &command, zn_node_in_callback(node));
 }
 
-int zn_node_run_waiting(zmqnet_node *node, struct zn_task *task)
-{
-    int rc;
-    while ((rc = zn_node_run(node, task)) == ZMQNET_EFULL)
-        (void)(atomic_load(&node->threaded) ? sched_yield() : zn_node_turn(node, false));
-    return rc;
-}
-
 void zn_node_read_again(zmqnet_node *node)
 {
     const struct zn_command command = {.type = ZN_CMD_RELOAD};
     (void)!zn_commands_push(&node->commands, &command, zn_node_in_callback(node));
 }
 
-void zn_node_wait(zmqnet_node *node, struct zn_latch *latch)
+int zn_node_run_and_wait(zmqnet_node *node, struct zn_task *task, struct zn_latch *latch)
 {
-    while (!atomic_load(&node->threaded) && !latch->open)
+    int rc;
+    while ((rc = zn_node_run(node, task)) == ZMQNET_EFULL)
+        (void)(atomic_load(&node->threaded) ? sched_yield() : zn_node_turn(node, false));
+    while (rc == 0 && !atomic_load(&node->threaded) && !latch->open)
         (void)zn_node_turn(node, true);
-    zn_latch_wait(latch);
+    if (rc == 0)
+        zn_latch_wait(latch);
+    return rc;
 }

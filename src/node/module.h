@@ -91,9 +91,8 @@ struct zn_task {
 };
 /* Any thread; also in the loop, where the task runs later. Returns 0, ZMQNET_EFULL, ZMQNET_ECLOSED: the task never runs. */
 int zn_node_run(zmqnet_node *node, struct zn_task *task);
-/* The same, outside of the loop, but waits for room instead of ZMQNET_EFULL. */
-int zn_node_run_waiting(zmqnet_node *node, struct zn_task *task);
-/* Waits for a task that opens the latch. If the program drives the node itself, this function runs the turns. */
-void zn_node_wait(zmqnet_node *node, struct zn_latch *latch);
+/* Outside of the loop: waits for room, and then until the task has opened the latch. If the program drives the node itself,
+ * this function runs the turns. Returns 0 or ZMQNET_ECLOSED. */
+int zn_node_run_and_wait(zmqnet_node *node, struct zn_task *task, struct zn_latch *latch);
 
 #endif

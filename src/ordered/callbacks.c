@@ -211,8 +211,8 @@ static void run(struct zn_job *job)
 static void loaded(struct zmqnet_raft *r)
 {
     if (r->callbacks.rc != 0) {
-        zn_ordered_stop(
-            r, ZMQNET_ECONFIG,
+        zn_ordered_say(
+            r, ZN_STOPS, ZMQNET_ECONFIG,
             r->options.sync
                 ? "the program's state is older than the log: give the replica an empty folder, "
                   "and the others send the state"
@@ -239,7 +239,7 @@ static void called_back(struct zmqnet_raft *r)
     k->given -= k->n;
     k->n = 0;
     if (k->rc != 0)
-        zn_ordered_stop(r, k->rc, "out of memory: start the replica again");
+        zn_ordered_say(r, ZN_STOPS, k->rc, "out of memory: start the replica again");
     else if (applied && !r->stopped)
         zn_raft_applied(r->core);
 }

@@ -57,7 +57,6 @@ static void conclude(struct zmqnet_raft *r)
     struct zn_comparison *c = &r->comparison;
     uint64_t own = sum_after(c, c->judged);
     unsigned long long since = c->different;
-    char text[200];
     if (own == 0)
         return;
     enum zn_difference now = since == 0 || own == c->right ? ZN_DIFFERS_NOT
@@ -70,13 +69,11 @@ static void conclude(struct zmqnet_raft *r)
     c->differs = now;
     if (!is_news)
         return;
-    snprintf(text, sizeof text,
-             "since entry %llu the state is not that of %s: zmqnet diff %llu..%llu shows the entry",
-             since, now == ZN_DIFFERS ? "others" : "most replicas", since, since);
-    if (now == ZN_DIFFERS_ALONE && r->options.stop_on_difference)
-        zn_ordered_stop(r, ZMQNET_EDIFFERS, text);
-    else
-        zn_ordered_note(r, ZMQNET_EDIFFERS, text);
+    bool stops = now == ZN_DIFFERS_ALONE && r->options.stop_on_difference;
+    zn_ordered_say(
+        r, stops ? ZN_STOPS : ZN_GOES_ON, ZMQNET_EDIFFERS,
+        "since entry %llu the state is not that of %s: zmqnet diff %llu..%llu shows the entry",
+        since, now == ZN_DIFFERS ? "others" : "most replicas", since, since);
 }
 
 /* ---- the leader ---- */

@@ -11,6 +11,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/errors.h"
 #include "base/file.h"
 #include "base/rand.h"
 #include "ordered/folder.h"
@@ -215,8 +216,9 @@ static int folder_read(struct zn_disk *d, const struct zn_disk_options *o, struc
     if (rc == ZMQNET_ENOPEER)
         rc = d->segments_n == 0 && d->found.latest.index == 0 ? owner_make(d, diag)
                                                               : owner_lost(d, diag);
-    /* A service starts with the same options again. */
-    if (rc == 0 && o->restore && !zn_snapshot_was_restored(d, o->restore))
+    /* A service starts with the same options again, when its log has begun with that copy. */
+    uint64_t copy = d->found.formed.copy;
+    if (rc == 0 && o->restore && (copy == 0 || copy != zn_snapshot_hash(AT_FDCWD, o->restore)))
         return restore(d, o, diag);
     if (rc == 0 && files == ZMQNET_EPROTO) {
         *diag = damage;
@@ -246,21 +248,25 @@ int zn_disk_open(struct zn_disk **out, const struct zn_disk_options *o, struct z
     if (!d || !d->path) {
         free(d);
         *out = NULL;
-        *diag = (struct zmqnet_diag){.code = ZMQNET_ENOMEM, .text = "out of memory"};
-        return ZMQNET_ENOMEM;
+        return zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
     }
     int rc = folder_open(d, diag);
     if (rc == 0)
         rc = folder_read(d, o, diag);
     uint64_t latest = d->found.latest.index;
-    if (rc == 0 && latest > 0 && !(d->found.members = zn_snapshot_members(d, latest)))
+    FILE *state = rc == 0 && latest > 0 ? zn_snapshot_load(d, latest, &d->found.members) : NULL;
+    if (state)
+        fclose(state);
+    else if (rc == 0 && latest > 0)
         rc = zn_disk_fail(d, diag, ZMQNET_ENOMEM, "out of memory");
     if (rc == 0)
         zn_snapshot_find_beginning(d);
     d->found.state = (struct zn_raft_state){.term = d->found.latest.term, .number = d->folder};
     *found = d->found;
     if (found->formed.log_id == 0 && latest > 0) {
-        found->formed.copy = zn_snapshot_hash(d, latest);
+        char name[ZN_FILE_NAME_MAX];
+        snprintf(name, sizeof name, "snapshot-%" PRIu64, latest);
+        found->formed.copy = zn_snapshot_hash(d->folder_fd, name);
         found->formed.behind = latest;
     }
     if (rc != 0)

@@ -145,8 +145,6 @@ uint64_t zn_disk_bytes(struct zn_disk *d);
 
 /* The own state is saved in three steps, each in any thread, and the second one also in a child of fork(). */
 int zn_snapshot_create(struct zn_disk *d, FILE **to, struct zmqnet_diag *diag);
-/* Of this file: the child has to keep it open. */
-int zn_snapshot_fd(const struct zn_disk *d);
 /* Writes and syncs the members and what `save` writes, and allocates nothing: after fork() not every allocator can. Returns
  * 0, even if `save` fails, or the errno of the file. */
 int zn_snapshot_write(const struct zn_disk *d, FILE *to, const struct zn_raft_snapshot *snapshot,
@@ -167,8 +165,6 @@ ssize_t zn_snapshot_read_part(struct zn_disk *d, uint64_t index, uint64_t offset
                               size_t bytes);
 /* The replicated state, and the list of members in front of it. NULL: cannot be read. Any thread, as the next function. */
 FILE *zn_snapshot_load(struct zn_disk *d, uint64_t index, struct zn_raft_command **list);
-/* The list alone. */
-struct zn_raft_command *zn_snapshot_members(struct zn_disk *d, uint64_t index);
 void zn_snapshot_remove(struct zn_disk *d, uint64_t index);
 /* A part of those before `index`, except one that a client copies. Returns whether there is more to remove. */
 bool zn_snapshot_remove_older(struct zn_disk *d, uint64_t index, uint64_t copied);

@@ -140,8 +140,6 @@ int zn_snapshot_create(struct zn_disk *d, FILE **to, struct zmqnet_diag *diag)
     return rc;
 }
 
-int zn_snapshot_fd(const struct zn_disk *d) { return d->saving.fd; }
-
 /* The head is written last, and proves that the file is whole. */
 int zn_snapshot_write(const struct zn_disk *d, FILE *file, const struct zn_raft_snapshot *s,
                       const struct zn_raft_command *members, int (*save)(FILE *to, void *arg),
@@ -247,8 +245,7 @@ int zn_snapshot_restore(struct zn_disk *d, const char *file, struct zmqnet_diag 
     return 0;
 }
 
-/* 0: there is no such file. */
-static uint64_t hash_head(int folder_fd, const char *name)
+uint64_t zn_snapshot_hash(int folder_fd, const char *name)
 {
     uint8_t head[HEAD_BYTES];
     int fd = openat(folder_fd, name, O_RDONLY | O_CLOEXEC);
@@ -256,18 +253,6 @@ static uint64_t hash_head(int folder_fd, const char *name)
     if (fd >= 0)
         close(fd);
     return n == sizeof head ? XXH3_64bits(head, sizeof head) : 0;
-}
-
-uint64_t zn_snapshot_hash(struct zn_disk *d, uint64_t index)
-{
-    char name[ZN_FILE_NAME_MAX];
-    file_name(name, index);
-    return hash_head(d->folder_fd, name);
-}
-
-bool zn_snapshot_was_restored(const struct zn_disk *d, const char *file)
-{
-    return d->found.formed.copy != 0 && hash_head(AT_FDCWD, file) == d->found.formed.copy;
 }
 
 /* ---- reading ---- */
@@ -311,15 +296,6 @@ FILE *zn_snapshot_load(struct zn_disk *d, uint64_t index, struct zn_raft_command
     zn_raft_command_drop(list);
     fclose(file);
     return NULL;
-}
-
-struct zn_raft_command *zn_snapshot_members(struct zn_disk *d, uint64_t index)
-{
-    struct zn_raft_command *list;
-    FILE *file = zn_snapshot_load(d, index, &list);
-    if (file)
-        fclose(file);
-    return list;
 }
 
 /* ---- the files of the folder ---- */

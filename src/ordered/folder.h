@@ -65,10 +65,8 @@ int zn_snapshot_restore(struct zn_disk *d, const char *file, struct zmqnet_diag 
 /* disk_state.c: what has come of a snapshot newer than the latest one. The parts were written in order. If the power has failed,
  * some may be missing in between, and the checksum will tell. */
 void zn_snapshot_find_beginning(struct zn_disk *d);
-/* disk_state.c: a hash of the head, which has the checksum of all else; 0: there is no such snapshot. */
-uint64_t zn_snapshot_hash(struct zn_disk *d, uint64_t index);
-/* disk_state.c: whether the log of this folder has begun with the copy in `file`. */
-bool zn_snapshot_was_restored(const struct zn_disk *d, const char *file);
+/* disk_state.c: a hash of the head, which has the checksum of all else; 0: there is no such file. */
+uint64_t zn_snapshot_hash(int folder_fd, const char *name);
 
 /* The number in a name like "log-12"; false: another name. */
 bool zn_file_number(const char *name, const char *prefix, uint64_t *number);

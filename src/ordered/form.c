@@ -14,6 +14,7 @@
 #include <time.h>
 
 #include "base/clock.h"
+#include "base/errors.h"
 #include "base/rand.h"
 #include "ordered/replica.h"
 
@@ -36,11 +37,8 @@ int zn_ordered_open_core(struct zmqnet_raft *r, struct zn_raft **core, struct zm
         .members = r->found.members,
         .begun = r->found.begun,
     };
-    if (zn_raft_open(core, &o) != 0) {
-        diag->code = ZMQNET_ENOMEM;
-        snprintf(diag->text, sizeof diag->text, "%s: out of memory", r->options.folder);
-        return diag->code;
-    }
+    if (zn_raft_open(core, &o) != 0)
+        return zn_error_set(diag, ZMQNET_ENOMEM, "%s: out of memory", r->options.folder);
     int rc = zn_disk_replay(r->disk, recover, *core, diag);
     if (rc == ZMQNET_EPROTO)
         rc = zn_disk_repair(r->disk, diag);
@@ -93,14 +91,14 @@ static void formed(struct zn_job *job)
         r->core = f->core;
         (void)zn_raft_read(r->core, r->now_us); /* for the reads that wait */
         if (r->found.formed.members || r->founds)
-            zn_ordered_note(r, ZMQNET_ESTATE,
-                            r->found.formed.copy != 0
-                                ? "a new log begins with the state of the copy"
-                                : "a new log begins, since the folders of all replicas are new");
+            zn_ordered_say(r, ZN_GOES_ON, ZMQNET_ESTATE,
+                           r->found.formed.copy != 0
+                               ? "a new log begins with the state of the copy"
+                               : "a new log begins, since the folders of all replicas are new");
         else
-            zn_ordered_note(r, ZMQNET_ECONFIG,
-                            "the folder is new, and the others have a log: they send it, and until "
-                            "then this replica neither votes nor counts");
+            zn_ordered_say(r, ZN_GOES_ON, ZMQNET_ECONFIG,
+                           "the folder is new, and the others have a log: they send it, and until "
+                           "then this replica neither votes nor counts");
     }
 }
 
@@ -111,7 +109,7 @@ static void begin(struct zmqnet_raft *r, uint64_t log_id)
     f->log_id = log_id != 0 ? log_id : zn_rand_incarnation();
     f->members = log_id != 0 ? NULL : zn_ordered_first_list(r);
     if (log_id == 0 && !f->members) {
-        zn_ordered_stop(r, ZMQNET_ENOMEM, "out of memory: start the replica again");
+        zn_ordered_say(r, ZN_STOPS, ZMQNET_ENOMEM, "out of memory: start the replica again");
         return;
     }
     r->forming.goes_on = true;
@@ -183,16 +181,15 @@ static void report_lost_majority(struct zmqnet_raft *r)
         any = any || r->peers[i].log_id != 0;
     }
     if (any)
-        zn_ordered_note(r, ZMQNET_ECONFIG,
-                        "the folder is new, and most other replicas have lost theirs, too: start "
-                        "them with the folders that they had, or restore a backup");
+        zn_ordered_say(r, ZN_GOES_ON, ZMQNET_ECONFIG,
+                       "the folder is new, and most other replicas have lost theirs, too: start "
+                       "them with the folders that they had, or restore a backup");
 }
 
 void zn_ordered_told(struct zmqnet_raft *r, int from, uint64_t log_id, struct zn_reader in)
 {
     struct zn_ordered_peer *p = &r->peers[from];
     uint64_t n[4], own = r->found.formed.copy;
-    char text[200];
     if (!zn_get_all(&in, n, 4) || r->log_id != 0 || r->forming.goes_on ||
         r->peers[r->self].wanted == ZMQNET_ROLE_NONE || n[0] != r->found.state.number)
         return;
@@ -208,19 +205,18 @@ void zn_ordered_told(struct zmqnet_raft *r, int from, uint64_t log_id, struct zn
                  (how == ZN_JOINS_BY_LEADER && r->now_us >= r->asked_us + 2 * ZN_RAFT_ELECTION_US);
     p->copy = copy;
     if (log_id != 0 && own != 0 && copy != own) {
-        zn_ordered_stop(r, ZMQNET_ECONFIG,
-                        "another replica still has a log: end all replicas, and start each with an "
-                        "empty folder and --restore");
+        zn_ordered_say(r, ZN_STOPS, ZMQNET_ECONFIG,
+                       "another replica still has a log: end all replicas, and start each with an "
+                       "empty folder and --restore");
     } else if (log_id != 0 ? joins : may_begin(r)) {
         r->founds = how == ZN_JOINS_AS_FOUNDER;
         begin(r, log_id);
     } else if (is_news && log_id == 0 && copy != own) {
-        snprintf(text, sizeof text, "%s %s: start all replicas with --restore and the same copy",
-                 p->name,
-                 own == 0    ? "begins with a copy of the state, and this replica with none"
-                 : copy == 0 ? "begins with no copy of the state"
-                             : "begins with a different copy of the state");
-        zn_ordered_note(r, ZMQNET_ECONFIG, text);
+        zn_ordered_say(r, ZN_GOES_ON, ZMQNET_ECONFIG,
+                       "%s %s: start all replicas with --restore and the same copy", p->name,
+                       own == 0    ? "begins with a copy of the state, and this replica with none"
+                       : copy == 0 ? "begins with no copy of the state"
+                                   : "begins with a different copy of the state");
     } else if (r->now_us >= r->lost_us) {
         r->lost_us = UINT64_MAX;
         report_lost_majority(r);
@@ -246,19 +242,16 @@ bool zn_ordered_is_ours(struct zmqnet_raft *r, int from, enum zn_ordered_message
     p->is_other = true;
     for (int i = 0; i < r->n; i++)
         others += r->peers[i].is_other;
-    char text[200];
     if (others > r->n / 2) {
-        snprintf(
-            text, sizeof text,
+        zn_ordered_say(
+            r, ZN_STOPS, ZMQNET_ECONFIG,
             "the folder belongs to a different log (%016llx) than those of the others (%016llx), "
             "and is left alone: keep it until you know which log you need",
             (unsigned long long)r->log_id, (unsigned long long)log_id);
-        zn_ordered_stop(r, ZMQNET_ECONFIG, text);
     } else if (!is_known) {
-        snprintf(text, sizeof text,
-                 "%s has the folder of a different log (%016llx), and is ignored", p->name,
-                 (unsigned long long)log_id);
-        zn_ordered_note(r, ZMQNET_ECONFIG, text);
+        zn_ordered_say(r, ZN_GOES_ON, ZMQNET_ECONFIG,
+                       "%s has the folder of a different log (%016llx), and is ignored", p->name,
+                       (unsigned long long)log_id);
     }
     return false;
 }

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: MIT */
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/errors.h"
 #include "ordered/folder.h"
 #include "ordered/replica.h"
 
@@ -30,9 +32,9 @@ static int open_state(struct zmqnet_raft *r, struct zmqnet_diag *diag)
                             "its place");
     if (r->log_id == 0 && *index > 0) {
         r->options.replace = true;
-        zn_ordered_note(r, ZMQNET_ECONFIG,
-                        "the folder is new, but the program's state is not: waiting for the log of "
-                        "the others; to begin a new log, remove the state");
+        zn_ordered_say(r, ZN_GOES_ON, ZMQNET_ECONFIG,
+                       "the folder is new, but the program's state is not: waiting for the log of "
+                       "the others; to begin a new log, remove the state");
     }
     return 0;
 }
@@ -51,10 +53,8 @@ static bool knows_members(const struct zmqnet_raft *r)
 static int open_folder(struct zmqnet_raft *r, struct zmqnet_diag *diag)
 {
     zn_ordered_take_file(r);
-    if (!knows_members(r)) {
-        snprintf(diag->text, sizeof diag->text, "members: the peers file has not all of them");
-        return diag->code = ZMQNET_ECONFIG;
-    }
+    if (!knows_members(r))
+        return zn_error_set(diag, ZMQNET_ECONFIG, "members: the peers file has not all of them");
     r->self = zn_ordered_find_name(r, zmqnet_node_name(r->node));
     const struct zn_disk_options o = {r->options.folder, r->peers[r->self].name, r->n == 1,
                                       r->options.restore};
@@ -102,14 +102,11 @@ static int parts_open(struct zmqnet_raft *r, struct zmqnet_diag *diag)
         rc = zn_callbacks_open(r);
     if (rc == 0)
         rc = open_channels(r);
-    if (rc != 0) {
-        *diag = (struct zmqnet_diag){.code = rc};
-        snprintf(diag->text, sizeof diag->text, "%s: %s", r->options.folder,
-                 rc == ZMQNET_ESTATE ? "open each log before zmqnet_start(), with a name and a "
-                                       "channel of clients of its own"
-                                     : zmqnet_error_text(rc));
-    }
-    return rc;
+    const char *why =
+        rc == ZMQNET_ESTATE
+            ? "open each log before zmqnet_start(), with a name and a channel of clients of its own"
+            : zmqnet_error_text(rc);
+    return rc == 0 ? 0 : zn_disk_fail(r->disk, diag, rc, "%s", why);
 }
 
 /* After the end of the loop, which the threads wake, or before the loop knows the log. */
@@ -134,31 +131,24 @@ static void free_log(struct zmqnet_raft *r)
     free(r);
 }
 
-static int check(const zmqnet_node *node, const struct zmqnet_raft_options *o,
-                 struct zmqnet_diag *diag)
+/* What is wrong with the options; NULL: nothing. */
+static const char *check(const zmqnet_node *node, const struct zmqnet_raft_options *o)
 {
-    *diag = (struct zmqnet_diag){0};
+    static_assert(ZMQNET_CHANNEL_REPLICAS == 128 && ZN_NAME_MAX == 64, "the sentences");
     if (!o->folder || !o->apply || !o->save || !o->load || zmqnet_node_name(node)[0] == '\0')
-        snprintf(diag->text, sizeof diag->text,
-                 "zmqnet_raft_open: a replica, folder, apply, save and load are needed");
-    else if (zn_node_message_max(node) < MESSAGE_LEAST)
-        snprintf(diag->text, sizeof diag->text,
-                 "zmqnet_raft_open: the node's options.message_max has to be 4 MiB at least");
-    else if (o->replace && o->restore)
-        snprintf(diag->text, sizeof diag->text,
-                 "`replace` prevents a new log, and `restore` begins one: leave one of them out");
-    else if (o->sync && !o->save_begin)
-        snprintf(diag->text, sizeof diag->text, "zmqnet_raft_open: sync needs save_begin");
-    else if (o->clients >= ZMQNET_CHANNEL_REPLICAS)
-        snprintf(diag->text, sizeof diag->text,
-                 "zmqnet_raft_open: %u is no channel of clients (1..%d)", o->clients,
-                 ZMQNET_CHANNEL_REPLICAS - 1);
-    else if (o->name &&
-             (strspn(o->name, NAME_LETTERS) != strlen(o->name) || strlen(o->name) > ZN_NAME_MAX))
-        snprintf(diag->text, sizeof diag->text,
-                 "zmqnet_raft_open: the name of a log has at most %d of A-Z a-z 0-9 . _ -",
-                 ZN_NAME_MAX);
-    return diag->code = diag->text[0] != '\0' ? ZMQNET_EINVAL : 0;
+        return "zmqnet_raft_open: a replica, folder, apply, save and load are needed";
+    if (zn_node_message_max(node) < MESSAGE_LEAST)
+        return "zmqnet_raft_open: the node's options.message_max has to be 4 MiB at least";
+    if (o->replace && o->restore)
+        return "`replace` prevents a new log, and `restore` begins one: leave one of them out";
+    if (o->sync && !o->save_begin)
+        return "zmqnet_raft_open: sync needs save_begin";
+    if (o->clients >= ZMQNET_CHANNEL_REPLICAS)
+        return "zmqnet_raft_open: the channel of clients is one of 1..127";
+    if (o->name &&
+        (strspn(o->name, NAME_LETTERS) != strlen(o->name) || strlen(o->name) > ZN_NAME_MAX))
+        return "zmqnet_raft_open: the name of a log has at most 64 of A-Z a-z 0-9 . _ -";
+    return NULL;
 }
 
 /* The copies end with the log. */
@@ -180,14 +170,13 @@ int zmqnet_raft_open(zmqnet_raft **out, zmqnet_node *node, const struct zmqnet_r
     struct zmqnet_diag unread;
     diag = diag ? diag : &unread;
     *out = NULL;
-    int rc = check(node, o, diag);
-    if (rc != 0)
-        return rc;
+    *diag = (struct zmqnet_diag){0};
+    if (check(node, o))
+        return zn_error_set(diag, ZMQNET_EINVAL, "%s", check(node, o));
     struct zmqnet_raft *r = calloc(1, sizeof *r);
     if (!r || !take_options(r, o)) {
         free(r);
-        snprintf(diag->text, sizeof diag->text, "out of memory");
-        return diag->code = ZMQNET_ENOMEM;
+        return zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
     }
     r->node = node;
     r->reporter = -1;
@@ -201,7 +190,7 @@ int zmqnet_raft_open(zmqnet_raft **out, zmqnet_node *node, const struct zmqnet_r
     zn_worker_open(&r->callbacks_thread);
     zn_worker_open(&r->save.thread);
     r->save.child_fd = -1;
-    rc = parts_open(r, diag);
+    int rc = parts_open(r, diag);
     if (rc == 0) {
         *out = r;
         return 0;

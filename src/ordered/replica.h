@@ -575,8 +575,10 @@ void zn_ordered_offer(struct zmqnet_raft *r, int leader, const struct zn_raft_co
 bool zn_ordered_is_useful(const struct zmqnet_raft *r);
 /* The user hears of it; `stops`: the log ends at this replica. */
 void zn_ordered_trouble(struct zmqnet_raft *r, const struct zmqnet_diag *diag, bool stops);
-void zn_ordered_stop(struct zmqnet_raft *r, int code, const char *text);
-void zn_ordered_note(struct zmqnet_raft *r, int code, const char *text); /* the log goes on */
+/* The same, with a sentence behind the name of the folder. */
+enum zn_then { ZN_GOES_ON, ZN_STOPS };
+void zn_ordered_say(struct zmqnet_raft *r, enum zn_then then, int code, const char *format, ...)
+    __attribute__((format(printf, 4, 5)));
 /* Shows the state of core to other threads. */
 void zn_ordered_publish(struct zmqnet_raft *r);
 void zn_ordered_synced(struct zmqnet_raft *r, uint64_t took_us);

@@ -47,7 +47,7 @@ static void add_unapplied(struct zmqnet_raft *r)
         if (zn_save_write(&s->unapplied,
                           &(struct zn_raft_save){
                               .state.number = 1, .first = i, .entries = &e, .entries_n = 1}) != 0)
-            zn_ordered_stop(r, ZMQNET_ENOMEM, "out of memory: start the replica again");
+            zn_ordered_say(r, ZN_STOPS, ZMQNET_ENOMEM, "out of memory: start the replica again");
 }
 
 static void created(struct zn_job *job)
@@ -127,8 +127,9 @@ static void published(struct zn_job *job)
     zn_snapshots_prune(r, &s->snapshot);
 }
 
-static void written(struct zmqnet_raft *r)
+static void written(struct zn_job *job)
 {
+    struct zmqnet_raft *r = job->raft;
     r->save.state = ZN_SAVE_PUBLISHES;
     free(r->save.callers);
     r->save.callers = NULL;
@@ -173,7 +174,7 @@ static void offer_to_oom_killer(void)
  * a signal for the whole group lets the parent end in order. */
 static void run_child(struct zmqnet_raft *r, pid_t parent)
 {
-    unsigned fd = (unsigned)zn_snapshot_fd(r->disk);
+    unsigned fd = (unsigned)r->disk->saving.fd;
     if (fd > STDERR_FILENO + 1)
         close_range(STDERR_FILENO + 1, fd - 1, 0);
     closefrom((int)fd + 1);
@@ -242,16 +243,14 @@ static void write_held(struct zn_job *job)
     zn_ordered_call_back(NULL);
 }
 
-static void held_written(struct zn_job *job) { written(job->raft); }
-
 void zn_save_begun(struct zmqnet_raft *r)
 {
     struct zn_save *s = &r->save;
     s->state = ZN_SAVE_WRITES;
     if (s->held) {
-        zn_worker_put(&s->thread, &s->job, r, write_held, held_written);
+        zn_worker_put(&s->thread, &s->job, r, write_held, written);
     } else if (s->child_fd < 0) {
-        written(r); /* nothing: a failure */
+        written(&s->job); /* nothing: a failure */
     } else {
         (void)!zn_node_watch(r->node, s->child_fd); /* after a failure, the next heartbeat looks */
     }
@@ -273,13 +272,11 @@ static bool has_ended(struct zn_save *s, int flags)
 /* Perhaps for ever: a child waits in vain for a lock that another thread held during fork(). */
 static void report_late(struct zmqnet_raft *r)
 {
-    struct zmqnet_diag diag;
     r->save.is_late = true;
-    zn_disk_fail(
-        r->disk, &diag, ZMQNET_ESYSTEM,
+    zn_ordered_say(
+        r, ZN_GOES_ON, ZMQNET_ESYSTEM,
         "the log gets longer until `save` has ended: check the disk, or whether `save` waits for a "
         "lock (save_begin in zmqnet_raft.h)");
-    zn_ordered_trouble(r, &diag, false);
 }
 
 void zn_save_turn(struct zmqnet_raft *r)
@@ -289,7 +286,7 @@ void zn_save_turn(struct zmqnet_raft *r)
     if (s->state != ZN_SAVE_WRITES || r->stopped)
         return;
     if (s->child_fd >= 0 && has_ended(s, WNOHANG))
-        written(r);
+        written(&s->job);
     else if (!s->is_late && !s->has_all && zn_raft_is_snapshot_due(r->core, s->snapshot.index))
         report_late(r);
 }

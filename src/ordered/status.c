@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* The status of the log. Only the leader knows how far the other replicas are, and reports that to them. */
 #include <errno.h>
+#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -19,21 +20,15 @@ void zn_ordered_trouble(struct zmqnet_raft *r, const struct zmqnet_diag *diag, b
         atomic_store(&r->closed, true);
 }
 
-static void say(struct zmqnet_raft *r, int code, const char *text, bool stops)
+void zn_ordered_say(struct zmqnet_raft *r, enum zn_then then, int code, const char *format, ...)
 {
     struct zmqnet_diag diag = {.code = code};
-    snprintf(diag.text, sizeof diag.text, "%s: %s", r->options.folder, text);
-    zn_ordered_trouble(r, &diag, stops);
-}
-
-void zn_ordered_stop(struct zmqnet_raft *r, int code, const char *text)
-{
-    say(r, code, text, true);
-}
-
-void zn_ordered_note(struct zmqnet_raft *r, int code, const char *text)
-{
-    say(r, code, text, false);
+    int n = snprintf(diag.text, sizeof diag.text, "%.200s: ", r->options.folder);
+    va_list args;
+    va_start(args, format);
+    vsnprintf(diag.text + n, sizeof diag.text - (size_t)n, format, args);
+    va_end(args);
+    zn_ordered_trouble(r, &diag, then == ZN_STOPS);
 }
 
 /* ---- how far each replica is ---- */

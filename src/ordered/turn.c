@@ -151,7 +151,7 @@ static void act(struct zmqnet_raft *r, const struct zn_raft_action *a)
     case ZN_RAFT_ACT_SAVE:
         r->writer.begun_us = zn_clock_us();
         if (zn_batch_make(&r->writer.batch, &a->save) != 0)
-            zn_ordered_stop(r, ZMQNET_ENOMEM, "out of memory: start the replica again");
+            zn_ordered_say(r, ZN_STOPS, ZMQNET_ENOMEM, "out of memory: start the replica again");
         return;
     case ZN_RAFT_ACT_SEND:
         if (a->message.kind != ZN_RAFT_MSG_SNAPSHOT || a->message.bytes == 0)
@@ -243,9 +243,9 @@ static void look_at_number(struct zmqnet_raft *r)
     uint64_t number = zn_ordered_state(r).number;
     if (r->number != 0 && number != r->number) {
         zn_ordered_ask(r, -1);
-        zn_ordered_note(r, ZMQNET_ECONFIG,
-                        "the folder is an old copy: the other replicas send what is missing, and "
-                        "until then this replica neither votes nor counts");
+        zn_ordered_say(r, ZN_GOES_ON, ZMQNET_ECONFIG,
+                       "the folder is an old copy: the other replicas send what is missing, and "
+                       "until then this replica neither votes nor counts");
     }
     r->number = number;
 }

@@ -53,8 +53,8 @@ static void begin(struct zn_task *task)
 static void wait(struct zmqnet_raft *r, uint64_t until_us)
 {
     struct zn_wait w = {{begin}, r, NULL, until_us, ZN_LATCH_INITIALIZER};
-    if (zn_node_runs(r->node) && zn_node_run_waiting(r->node, &w.task) == 0)
-        zn_node_wait(r->node, &w.latch);
+    if (zn_node_runs(r->node))
+        (void)zn_node_run_and_wait(r->node, &w.task, &w.latch);
 }
 
 void zn_wait_for_end(struct zmqnet_raft *r) { wait(r, UINT64_MAX); }

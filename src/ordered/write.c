@@ -90,12 +90,10 @@ void zn_write_begin(struct zmqnet_raft *r)
 static void report_late(struct zmqnet_raft *r)
 {
     struct zn_writer *w = &r->writer;
-    struct zmqnet_diag diag;
     if (w->state == ZN_WRITE_IDLE || w->is_late || r->now_us < w->begun_us + LATE_US)
         return;
     w->is_late = true;
-    zn_disk_fail(r->disk, &diag, ZMQNET_ESYSTEM, "a write takes longer than 5 s: check the disk");
-    zn_ordered_trouble(r, &diag, false);
+    zn_ordered_say(r, ZN_GOES_ON, ZMQNET_ESYSTEM, "a write takes longer than 5 s: check the disk");
 }
 
 void zn_write_turn(struct zmqnet_raft *r)
@@ -118,7 +116,7 @@ void zn_write_turn(struct zmqnet_raft *r)
     w->write_us = 0;
     if (w->failed != 0 && w->room_us == 0) {
         w->failed = 0;
-        zn_ordered_note(r, ZMQNET_ESYSTEM, "the disk works again");
+        zn_ordered_say(r, ZN_GOES_ON, ZMQNET_ESYSTEM, "the disk works again");
     }
     zn_ordered_synced(r, zn_clock_us() - w->begun_us);
     zn_disk_written(r->disk, &w->batch);

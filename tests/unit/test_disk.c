@@ -611,7 +611,7 @@ CASE(a_large_snapshot_goes_in_steps)
     cut("snapshot-1", 20 << 20); /* makes it longer */
     assert_true(zn_snapshot_remove_older(d, 2, 0) && zn_snapshot_remove_older(d, 2, 0));
     assert_false(zn_snapshot_remove_older(d, 2, 0));
-    assert_null(zn_snapshot_members(d, 1));
+    assert_null(zn_snapshot_load(d, 1, &(struct zn_raft_command *){NULL}));
     assert_int_equal(snapshot_state(d, 2), 2);
     zn_disk_close(&d);
 }

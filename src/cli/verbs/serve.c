@@ -26,6 +26,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/errors.h"
 #include "base/limits.h"
 #include "base/parse.h"
 #include "cli/keys.h"
@@ -230,10 +231,8 @@ static int open_http(struct server *s, struct zmqnet_diag *diag)
     struct zmqnet_diag why;
     char text[ZN_HOST_MAX + 64];
     int rc = zmqnet_http_open(&s->http, s->node, s->raft, s->o->http, s->o->http_token, &why);
-    if (rc != 0) {
-        snprintf(diag->text, sizeof diag->text, "--http: %s", why.text);
-        return diag->code = rc;
-    }
+    if (rc != 0)
+        return zn_error_set(diag, rc, "--http: %s", why.text);
     snprintf(text, sizeof text, "url=http://%s/", s->o->http);
     put_record(s, ZMQNET_LEVEL_INFO, "http.ready", text);
     return 0;
@@ -246,9 +245,9 @@ static int read_peers(const char *path, zmqnet_peers **peers, struct zmqnet_diag
     *peers = NULL;
     if (stat(path, &file) != 0 || S_ISREG(file.st_mode))
         return zmqnet_peers_load(path, peers, diag, 1, NULL);
-    snprintf(diag->text, sizeof diag->text,
-             "%.300s: a running replica reads its peers file only from a regular file", path);
-    return diag->code = ZMQNET_ECONFIG;
+    return zn_error_set(diag, ZMQNET_ECONFIG,
+                        "%.300s: a running replica reads its peers file only from a regular file",
+                        path);
 }
 
 /* Runs in the node's loop, after SIGHUP and for `zmqnet reload`, so that two reloads never overlap. */
