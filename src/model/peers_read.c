@@ -264,12 +264,9 @@ static void check_members(const struct reader *r)
         members_n += r->peers->replicas[i].shown.role == ZMQNET_ROLE_MEMBER;
         witnesses_n += r->peers->replicas[i].shown.role == ZMQNET_ROLE_WITNESS;
     }
-    if (witnesses_n > 1)
-        zn_diags_add(
-            r->diags, ZMQNET_ECONFIG, 0, 0,
-            "replicas: %zu witnesses of the ordered log; write \"log\": \"witness\" for one "
-            "at most",
-            witnesses_n);
+    if (witnesses_n > (members_n >= 2))
+        zn_diags_add(r->diags, ZMQNET_ECONFIG, 0, 0,
+                     "replicas: keep one \"witness\" at most, and only beside two members or more");
     if (r->diags->errors_n == 0 && (log_n > ZN_RAFT_MEMBERS_MAX || (log_n > 0 && members_n == 0)))
         zn_diags_add(r->diags, ZMQNET_ECONFIG, 0, 0,
                      "replicas: %zu members and %zu observers of the ordered log; write \"log\": "

@@ -80,7 +80,7 @@ struct zn_plan_step zn_plan_next(const struct zn_plan_replica *replicas, int n, 
             return (struct zn_plan_step){ZMQNET_CHANGE_BEGUN, i, role};
         } else if (!p->caught_up && role != ZMQNET_ROLE_WITNESS) {
             waits = (struct zn_plan_step){ZMQNET_CHANGE_LEARNS, i, role};
-        } else if (joins < 0) {
+        } else if (joins < 0 || replicas[joins].wanted == ZMQNET_ROLE_WITNESS) {
             joins = i;
         }
     }

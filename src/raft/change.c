@@ -63,7 +63,7 @@ int zn_raft_change(struct zn_raft *r, uint64_t now_us, struct zn_raft_command *m
     int rc = find_voters(r, &next, &voters);
     if (rc != 0)
         return rc;
-    heard |= voters & ~before; /* a new witness, which the driver has heard */
+    /* A new witness has not answered yet, and may be taking another number: the others have to be a majority without it. */
     for (int i = 1; i < r->n; i++)
         heard |= is_heard(r, i) ? zn_raft_bit(i) : 0;
     if (!zn_raft_majority(voters, heard))

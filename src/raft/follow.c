@@ -136,7 +136,7 @@ void zn_raft_witness(struct zn_raft *r, const struct zn_raft_message *m)
     /* It may have been a member before, and have applied entries. Or it is one already, and this message is late. */
     if (r->matched > 0 || r->commit != r->snapshot.index || r->log.base != r->snapshot.index)
         return;
-    zn_raft_log_clear(&r->log, m->entries_n > 0 ? m->entries[0].command : r->log.members);
+    zn_raft_become_witness(r, m->entries_n > 0 ? m->entries[0].command : r->log.members);
     zn_raft_use_log(r);
 }
 

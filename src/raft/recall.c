@@ -72,7 +72,7 @@ void zn_raft_take_part(struct zn_raft *r)
     r->recall = r->recall_ask = 0;
     /* A later list will come from the leader, but not again to a witness that was a member and still has that log. */
     if (r->list != r->log.members && zn_raft_has(r->witnesses, ZN_RAFT_SELF)) {
-        zn_raft_log_clear(&r->log, r->list);
+        zn_raft_become_witness(r, r->list);
         r->state_changed = true;
     }
     zn_raft_use_log(r);

@@ -13,6 +13,17 @@ bool zn_raft_is_empty_witness(const struct zn_raft *r)
     return zn_raft_has(r->witnesses, ZN_RAFT_SELF) && r->log.last == r->snapshot.index;
 }
 
+void zn_raft_become_witness(struct zn_raft *r, struct zn_raft_command *list)
+{
+    struct zn_raft_state *s = &r->state;
+    uint64_t term = zn_raft_log_term(&r->log, r->log.last);
+    if (term > s->witnessed_term || (term == s->witnessed_term && r->log.last > s->witnessed)) {
+        s->witnessed = r->log.last;
+        s->witnessed_term = term;
+    }
+    zn_raft_log_clear(&r->log, list);
+}
+
 void zn_raft_make_room(struct zn_raft *r)
 {
     struct zn_raft_log *l = &r->log;

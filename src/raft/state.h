@@ -220,6 +220,8 @@ void zn_raft_use_log(struct zn_raft *r);
 bool zn_raft_state_is_saved(const struct zn_raft *r);
 /* Whether this replica has no log, but the list of members. */
 bool zn_raft_is_empty_witness(const struct zn_raft *r);
+/* A former member becomes a witness with this list. It forgets its entries, but still refuses candidates that lack them. */
+void zn_raft_become_witness(struct zn_raft *r, struct zn_raft_command *list);
 /* If the log is nearly full, drops the oldest entries from memory: they are on disk, and applied. */
 void zn_raft_make_room(struct zn_raft *r);
 /* Whether a leader takes another command. */

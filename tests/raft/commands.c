@@ -339,8 +339,8 @@ static const char *obey_all(struct sim *s, char **words, int n)
             s->witnesses = set & s->voters;
         else if (set && !sim_has_lost(s)) /* else the log might stop half-way */
             s->voters = set, s->observers &= ~set, s->witnesses &= set;
-        if (s->voters == s->witnesses)
-            s->witnesses = 0; /* somebody has to keep the log */
+        if (__builtin_popcountll(s->voters & ~s->witnesses) < 2)
+            s->witnesses = 0; /* as in a peers file */
     } else if (strcmp(verb, "heal") == 0) {
         only(s, ALL);
     } else if (strcmp(verb, "loss") == 0) {

@@ -129,7 +129,8 @@ static bool next_list(const struct sim *s, const struct zn_raft *r, struct zn_ra
     }
     for (int i = 0; i < s->n; i++) {
         enum zmqnet_role role = wanted_role(s, i);
-        bool waits = role == ZMQNET_ROLE_WITNESS && !s->nodes[i].up;
+        bool waits =
+            role == ZMQNET_ROLE_WITNESS && (!s->nodes[i].up || __builtin_popcountll(r->voters) < 2);
         if (sim_has(wanted & ~in, i) && s->nodes[i].number && !waits) {
             add(list, s->nodes[i].number, role == ZMQNET_ROLE_MEMBER ? ZMQNET_ROLE_LEARNER : role,
                 i);
@@ -255,6 +256,8 @@ bool sim_may_lose(const struct sim *s, int node)
     struct named now = concerned(s);
     int least = __builtin_popcountll(s->voters), committed = __builtin_popcountll(now.voters);
     least = committed < least ? committed : least;
+    least -= (now.witnesses & s->voters & ~s->witnesses) ||
+             (now.voters & ~now.witnesses & s->witnesses); /* leaves, and comes back */
     for (int i = 0; i < s->n; i++) {
         int voters = __builtin_popcountll(named_by(s, s->nodes[i].list).voters);
         if (sim_has(now.all, i) && voters > 0 && voters < least)

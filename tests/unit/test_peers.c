@@ -115,11 +115,11 @@ static const struct row rows[] = {
       "or remove it"}},
     {R("{\"name\": \"a\", \"address\": \"h:1\"}, {\"name\": \"b\", \"address\": \"h:2\", \"log\": "
        "\"witness\"}"),
-     {0}},
+     {"replicas: keep one \"witness\" at most, and only beside two members or more"}},
     {R("{\"name\": \"a\", \"address\": \"h:1\"}, {\"name\": \"b\", \"address\": \"h:2\", \"log\": "
        "\"witness\"}, "
-       "{\"name\": \"c\", \"address\": \"h:3\", \"log\": \"witness\"}"),
-     {"replicas: 2 witnesses of the ordered log; write \"log\": \"witness\" for one at most"}},
+       "{\"name\": \"c\", \"address\": \"h:3\"}"),
+     {0}},
     {R("{\"name\": \"a\", \"address\": \"h:1\", \"log\": \"observer\"}"),
      {"replicas: 0 members and 1 observers of the ordered log; write \"log\": \"member\" for at "
       "least one, and \"none\" for all above 56"}},

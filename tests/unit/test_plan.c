@@ -40,6 +40,7 @@ static const struct story stories[] = {
     {"MMMl", "MMM.", "", "d.", ""},
     /* two machines and a witness, which comes when both vote */
     {"M..", "MMW", "", "bl bM cW", ""},
+    {"M.l", "MWM", "", "cM bW", ""},
     {"M..", "MMW", "b", "", "b is away"},
     {"MMW.", "M.WM", "b", "dl dM b.", ""},
     {"MMM", "MMW", "", "c. cW", ""},
@@ -92,6 +93,7 @@ TEST(stories_go_their_way)
         for (int i = 0; i < n; i++)
             replicas[i] = (struct zn_plan_replica){.now = role_of(story->now[i]),
                                                    .wanted = role_of(story->wanted[i]),
+                                                   .caught_up = true,
                                                    .up = !strchr(story->down, 'a' + i)};
         struct zn_plan_step step = go(replicas, n, 0, way);
         if (step.what != ZMQNET_CHANGE_COMPLETE)
