@@ -51,10 +51,8 @@ static void sift_down(struct zn_heap *h, uint32_t pos, struct zn_timer *t)
 
 static void settle(struct zn_heap *h, uint32_t pos, struct zn_timer *t)
 {
-    if (pos > 0 && t->at_us < h->slots[(pos - 1) / 2]->at_us)
-        sift_up(h, pos, t);
-    else
-        sift_down(h, pos, t);
+    sift_up(h, pos, t);
+    sift_down(h, t->pos, t);
 }
 
 int zn_heap_init(struct zn_heap *h, uint32_t max)

@@ -24,6 +24,31 @@
 #include "base/rand.h"
 #include "keys/pair.h"
 
+/* Counts the calls of fork(). getpid() would cost a system call for each call of the user. */
+static atomic_uint generation = 1;
+/* Held while a client begins anew, and during fork(), so that a child of the child finds it whole. */
+static pthread_mutex_t renewal = PTHREAD_MUTEX_INITIALIZER;
+
+static void before_fork(void) { pthread_mutex_lock(&renewal); }
+
+static void after_fork(void) { pthread_mutex_unlock(&renewal); }
+
+static void generation_begins(void)
+{
+    atomic_fetch_add(&generation, 1);
+    after_fork();
+}
+
+static void generations_count(void) { pthread_atfork(before_fork, after_fork, generation_begins); }
+
+/* A number of this process, which a child of fork() does not have. */
+static unsigned this_generation(void)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once(&once, generations_count);
+    return atomic_load(&generation);
+}
+
 static rlim_t files_max(void)
 {
     struct rlimit files = {0};
@@ -212,7 +237,7 @@ int zn_node_open(zmqnet_node **out, const zmqnet_peers *peers, const struct zmqn
         zn_node_free(&node);
         return rc;
     }
-    atomic_store(&node->opened, zn_node_generation());
+    atomic_store(&node->opened, this_generation());
     zn_node_warn_if_open(node);
     *out = node;
     return 0;
@@ -262,32 +287,6 @@ uint64_t zn_node_origin(zmqnet_node *node)
     return zn_node_enter(node) == 0 ? node->incarnation : 0;
 }
 
-/* ---- processes ---- */
-
-/* Counts the calls of fork(). getpid() would cost a system call for each call of the user. */
-static atomic_uint generation = 1;
-/* Held while a client begins anew, and during fork(), so that a child of the child finds it whole. */
-static pthread_mutex_t renewal = PTHREAD_MUTEX_INITIALIZER;
-
-static void before_fork(void) { pthread_mutex_lock(&renewal); }
-
-static void after_fork(void) { pthread_mutex_unlock(&renewal); }
-
-static void generation_begins(void)
-{
-    atomic_fetch_add(&generation, 1);
-    after_fork();
-}
-
-static void generations_count(void) { pthread_atfork(before_fork, after_fork, generation_begins); }
-
-unsigned zn_node_generation(void)
-{
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
-    pthread_once(&once, generations_count);
-    return atomic_load(&generation);
-}
-
 static int loop_open(zmqnet_node *node)
 {
     int rc = zn_commands_begin(&node->commands);
@@ -315,7 +314,7 @@ int zn_node_begin(zmqnet_node *node, bool thread)
     pthread_mutex_lock(&node->lock);
     int rc = atomic_load(&node->owner) == 0 ? loop_open(node) : 0;
     if (rc == 0)
-        atomic_store(&node->owner, zn_node_generation());
+        atomic_store(&node->owner, this_generation());
     if (rc == 0 && thread)
         rc = atomic_load(&node->threaded) ? ZMQNET_ESTATE : zn_node_start(node);
     pthread_mutex_unlock(&node->lock);

@@ -139,8 +139,6 @@ void zn_node_free(zmqnet_node **node);
 /* Makes the loop's descriptors, unless they are there, and its thread if wanted. In the process that will run the loop.
  * Returns 0, ZMQNET_ENOFILE, ZMQNET_ESYSTEM, ZMQNET_ESTATE (there is a thread). */
 int zn_node_begin(zmqnet_node *node, bool thread);
-/* A number of this process, which a child of fork() does not have. */
-unsigned zn_node_generation(void);
 /* For such a child: closes the descriptors, but does not free the memory: another thread may have
  * been changing the memory during fork(). */
 void zn_node_forget(zmqnet_node *node);

@@ -29,12 +29,11 @@ static void report_refused(struct zmqnet_raft *r)
         return;
     int from = zn_ordered_find(r, refused.from);
     const char *name = from < 0 ? "?" : r->peers[from].name;
-    struct zmqnet_diag diag = {.code = ZMQNET_EREFUSED};
-    snprintf(diag.text, sizeof diag.text,
-             "refused %llu messages that no correct replica sends, the last one from %s: %s. If %s "
-             "runs the right program, somebody else has its key: give it a new one",
-             (unsigned long long)refused.count, name, reasons[refused.why], name);
-    zn_ordered_trouble(r, &diag, false);
+    zn_ordered_say(
+        r, ZN_GOES_ON, ZMQNET_EREFUSED,
+        "refused %llu messages that no correct replica sends, the last one from %s: %s. If %s "
+        "runs the right program, somebody else has its key: give it a new one",
+        (unsigned long long)refused.count, name, reasons[refused.why], name);
 }
 
 static void receive_core(struct zmqnet_raft *r, int from, struct zn_reader in)
