@@ -308,7 +308,8 @@ static void check_request(struct sim *s, const struct sim_call *c, const struct 
     const zmqnet_receipt *d = &a->done;
     int target = c->spec.target >= 0 ? c->spec.target : a->peer;
     for (int i = 0; i < s->replicas_n && sim_has_ghost(s, d->id); i++)
-        if (d->status == ZMQNET_ENEVERSENT && sim_ghost_of(s, d->id)->at[i].runs > 0)
+        if (d->status == ZMQNET_ENEVERSENT && sim_ghost_of(s, d->id)->at[i].runs > 0 &&
+            !sim_is_liar(s, i))
             sim_fail(s, "call %" PRIu64 ": never sent, but %s ran it", a->tag, s->nodes[i].name);
     if (target < 0 && d->deliveries_n == 0 && d->status == ZMQNET_ENEVERSENT)
         return;
