@@ -21,8 +21,8 @@ static void place(struct zn_heap *h, uint32_t pos, struct zn_timer *t)
     t->pos = pos;
 }
 
-/* Move t from the free place pos towards the root. */
-static void sift_up(struct zn_heap *h, uint32_t pos, struct zn_timer *t)
+/* Moves t from the free place pos towards the root, or else towards the leaves, until it fits. */
+static void settle(struct zn_heap *h, uint32_t pos, struct zn_timer *t)
 {
     while (pos > 0) {
         uint32_t parent = (pos - 1) / 2;
@@ -31,12 +31,6 @@ static void sift_up(struct zn_heap *h, uint32_t pos, struct zn_timer *t)
         place(h, pos, h->slots[parent]);
         pos = parent;
     }
-    place(h, pos, t);
-}
-
-/* Move t from the free place pos towards the leaves. */
-static void sift_down(struct zn_heap *h, uint32_t pos, struct zn_timer *t)
-{
     while (pos < h->n / 2) {
         uint32_t child = 2 * pos + 1;
         if (child + 1 < h->n && h->slots[child + 1]->at_us < h->slots[child]->at_us)
@@ -47,12 +41,6 @@ static void sift_down(struct zn_heap *h, uint32_t pos, struct zn_timer *t)
         pos = child;
     }
     place(h, pos, t);
-}
-
-static void settle(struct zn_heap *h, uint32_t pos, struct zn_timer *t)
-{
-    sift_up(h, pos, t);
-    sift_down(h, t->pos, t);
 }
 
 int zn_heap_init(struct zn_heap *h, uint32_t max)
@@ -82,7 +70,7 @@ void zn_timer_set(struct zn_heap *h, struct zn_timer *t, uint64_t at_us)
         return;
     }
     assert(h->n < h->max);
-    sift_up(h, h->n++, t);
+    settle(h, h->n++, t);
 }
 
 void zn_timer_clear(struct zn_heap *h, struct zn_timer *t)
