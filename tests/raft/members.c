@@ -272,7 +272,8 @@ bool sim_knows_members(const struct sim *s, int node)
     struct zn_raft_members list;
     zn_raft_members_unpack(s->nodes[node].raft->list, &list);
     for (int i = 0; i < list.n; i++)
-        if (node_of(&list.at[i]) != node && zn_raft_lists(s->members, list.at[i].number))
+        if (node_of(&list.at[i]) != node && zn_raft_lists(s->members, list.at[i].number) &&
+            sim_has(named_by(s, s->members).voters, node_of(&list.at[i])))
             return true;
     return false;
 }
