@@ -166,7 +166,7 @@ ssize_t zn_snapshot_read_part(struct zn_disk *d, uint64_t index, uint64_t offset
 /* The replicated state, and the list of members in front of it. NULL: cannot be read. Any thread, as the next function. */
 FILE *zn_snapshot_load(struct zn_disk *d, uint64_t index, struct zn_raft_command **list);
 void zn_snapshot_remove(struct zn_disk *d, uint64_t index);
-/* A part of those before `index`, except one that a client copies. Returns whether there is more to remove. */
-bool zn_snapshot_remove_older(struct zn_disk *d, uint64_t index, uint64_t copied);
+/* A part of those before kept[0], except the others of `kept`. Returns whether there is more to remove. */
+bool zn_snapshot_remove_older(struct zn_disk *d, const uint64_t *kept, int kept_n);
 
 #endif

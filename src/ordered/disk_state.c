@@ -364,7 +364,7 @@ int zn_files_find(struct zn_disk *d, struct zmqnet_diag *diag)
         zn_disk_fail_errno(d, diag, name);
     if (fd >= 0)
         close(fd);
-    while (rc == 0 && zn_snapshot_remove_older(d, newest, newest))
+    while (rc == 0 && zn_snapshot_remove_older(d, &newest, 1))
         ;
     if (rc != ZMQNET_EPROTO)
         return rc;
@@ -385,14 +385,17 @@ static bool remove_end(const struct zn_disk *d, const char *name)
     return more;
 }
 
-bool zn_snapshot_remove_older(struct zn_disk *d, uint64_t index, uint64_t copied)
+bool zn_snapshot_remove_older(struct zn_disk *d, const uint64_t *kept, int kept_n)
 {
     bool more = false;
     uint64_t number;
     DIR *files = open_files(d);
-    for (struct dirent *e; files && (e = readdir(files)) != NULL;)
-        if (zn_file_number(e->d_name, "snapshot-", &number) && number < index && number != copied)
-            more |= remove_end(d, e->d_name);
+    for (struct dirent *e; files && (e = readdir(files)) != NULL;) {
+        bool goes = zn_file_number(e->d_name, "snapshot-", &number) && number < kept[0];
+        for (int i = 1; i < kept_n; i++)
+            goes = goes && number != kept[i];
+        more |= goes && remove_end(d, e->d_name);
+    }
     if (files)
         closedir(files);
     return more;

@@ -100,7 +100,7 @@ void zn_snapshots_install(struct zmqnet_raft *r, const struct zn_raft_snapshot *
 struct prune_job {
     struct zn_job job;
     uint64_t first_file, files_n;
-    uint64_t snapshot, copied; /* the oldest one that stays, and another one */
+    uint64_t kept[ZN_RAFT_PEERS_MAX + 1]; /* snapshots: those of core, and one for a client */
 };
 
 static void remove_some(struct zn_job *job)
@@ -108,7 +108,7 @@ static void remove_some(struct zn_job *job)
     struct prune_job *j = (struct prune_job *)job;
     struct zn_disk *d = job->raft->disk;
     zn_disk_remove(d, j->first_file, j->files_n);
-    job->rc = zn_snapshot_remove_older(d, j->snapshot, j->copied);
+    job->rc = zn_snapshot_remove_older(d, j->kept, ZN_RAFT_PEERS_MAX + 1);
     atomic_store(&job->raft->disk_bytes, zn_disk_bytes(d));
 }
 
@@ -130,8 +130,8 @@ void zn_snapshots_prune(struct zmqnet_raft *r, const struct zn_raft_snapshot *la
     /* The entries that come while the state travels have fewer bytes, if the line is faster than they come. */
     uint64_t old_bytes = latest->bytes > r->whole.bytes ? latest->bytes : r->whole.bytes;
     j->files_n = zn_disk_prune(r->disk, latest->index, old_bytes, &j->first_file);
-    j->snapshot = zn_raft_oldest_snapshot(r->core);
-    j->copied = r->now_us < r->copied_us + ZN_RAFT_COPY_US ? r->copied : latest->index;
+    zn_raft_used_snapshots(r->core, j->kept);
+    j->kept[ZN_RAFT_PEERS_MAX] = r->now_us < r->copied_us + ZN_RAFT_COPY_US ? r->copied : r->latest;
     r->unapplied_backup.index = 0; /* no other client begins with it */
     zn_worker_put(&r->files, &j->job, r, remove_some, removed);
 }

@@ -568,12 +568,11 @@ struct zn_raft_command *zn_raft_next_command(const struct zn_raft *r, uint64_t *
     return NULL;
 }
 
-uint64_t zn_raft_oldest_snapshot(const struct zn_raft *r)
+void zn_raft_used_snapshots(const struct zn_raft *r, uint64_t used[ZN_RAFT_PEERS_MAX])
 {
-    uint64_t oldest = r->snapshot.index;
-    for (int i = 0; i < r->n && r->role == ZN_RAFT_ROLE_LEADER; i++)
-        if (zn_raft_has(r->members, i) && r->peers[i].flow == ZN_RAFT_FLOW_SNAPSHOT &&
-            r->peers[i].snapshot.index < oldest)
-            oldest = r->peers[i].snapshot.index;
-    return oldest;
+    for (int i = 0; i < ZN_RAFT_PEERS_MAX; i++) {
+        bool sends = r->role == ZN_RAFT_ROLE_LEADER && zn_raft_has(r->members, i) &&
+                     r->peers[i].flow == ZN_RAFT_FLOW_SNAPSHOT;
+        used[i] = sends ? r->peers[i].snapshot.index : r->snapshot.index;
+    }
 }

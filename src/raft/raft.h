@@ -333,7 +333,7 @@ struct zn_raft_progress {
 };
 /* Of a member, as its leader knows; all zero at the others. The own `match` is known everywhere. */
 struct zn_raft_progress zn_raft_progress(const struct zn_raft *r, uint64_t member);
-/* The oldest snapshot that is still being sent, or the last one on disk. The driver keeps those from here on. */
-uint64_t zn_raft_oldest_snapshot(const struct zn_raft *r);
+/* The last snapshot on disk comes first, then those that peers are being sent. The driver needs no other older one. */
+void zn_raft_used_snapshots(const struct zn_raft *r, uint64_t used[ZN_RAFT_PEERS_MAX]);
 
 #endif

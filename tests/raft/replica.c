@@ -77,10 +77,15 @@ static void disk_add_snapshot(const struct sim *s, struct sim_node *n, struct si
 {
     struct sim_stored kept[SIM_SNAPSHOTS_MAX] = {stored};
     int kept_n = 1;
+    uint64_t used[ZN_RAFT_PEERS_MAX] = {UINT64_MAX};
+    if (n->up)
+        zn_raft_used_snapshots(n->raft, used);
     for (int i = 0; i < SIM_SNAPSHOTS_MAX; i++) {
         struct sim_stored *old = &n->snapshots[i];
-        if (old->bytes && n->up && kept_n < SIM_SNAPSHOTS_MAX &&
-            old->at.index >= zn_raft_oldest_snapshot(n->raft))
+        bool is_used = old->at.index >= used[0];
+        for (int peer = 0; peer < ZN_RAFT_PEERS_MAX; peer++)
+            is_used |= old->at.index == used[peer];
+        if (old->bytes && is_used && kept_n < SIM_SNAPSHOTS_MAX)
             kept[kept_n++] = *old;
         else
             sim_bytes_drop(&old->bytes);

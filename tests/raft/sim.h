@@ -301,7 +301,7 @@ bool sim_may_go_on(const struct sim *s, uint64_t set);
 bool sim_has_lost(const struct sim *s);
 /* Whether the log survives if this replica loses its promises now. */
 bool sim_may_lose(const struct sim *s, int node);
-/* Whether a member, other than this replica, is in the list that this replica has. */
+/* Whether a voter, other than this replica, is in the list that this replica has. */
 bool sim_knows_members(const struct sim *s, int node);
 /* Whether the list has everybody that it should have. */
 bool sim_is_list_done(const struct sim *s);

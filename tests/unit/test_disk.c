@@ -609,8 +609,10 @@ CASE(a_large_snapshot_goes_in_steps)
     for (uint64_t i = 1; i <= 2; i++)
         assert_int_equal(snapshot(d, &(struct zn_raft_snapshot){.index = i, .term = 1}, &diag), 0);
     cut("snapshot-1", 20 << 20); /* makes it longer */
-    assert_true(zn_snapshot_remove_older(d, 2, 0) && zn_snapshot_remove_older(d, 2, 0));
-    assert_false(zn_snapshot_remove_older(d, 2, 0));
+    const uint64_t kept[] = {2, 1};
+    assert_false(zn_snapshot_remove_older(d, kept, 2));
+    assert_true(zn_snapshot_remove_older(d, kept, 1) && zn_snapshot_remove_older(d, kept, 1));
+    assert_false(zn_snapshot_remove_older(d, kept, 1));
     assert_null(zn_snapshot_load(d, 1, &(struct zn_raft_command *){NULL}));
     assert_int_equal(snapshot_state(d, 2), 2);
     zn_disk_close(&d);
@@ -639,7 +641,7 @@ static void live(struct shared *shared, int calls)
             uint64_t first, n = zn_disk_prune(d, i, 0, &first);
             zn_disk_remove(d, first, n);
             if (shared->snapshot != 0)
-                zn_snapshot_remove_older(d, i, i);
+                zn_snapshot_remove_older(d, &i, 1);
             shared->snapshot = i;
         }
     }

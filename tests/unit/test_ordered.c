@@ -114,6 +114,8 @@ int pthread_create(pthread_t *thread, const pthread_attr_t *attr, void *(*run)(v
 
 #define FAULT "what time is it? "
 
+#define PADDING_BYTES 1000003 /* of an entry that only fills the log */
+
 static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *reply_bytes,
                  void *arg)
 {
@@ -121,6 +123,8 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
     enter();
     m->applies++;
     leave();
+    if (entry->body_bytes == PADDING_BYTES)
+        return 0;
     pthread_mutex_lock(&m->gate);
     pthread_mutex_unlock(&m->gate);
     enter();
@@ -1710,14 +1714,27 @@ ON_DISK(states_on_disk_are_compared_after_restarts)
 
 #define ENTRIES 70000 /* more than the log has in memory */
 
-static bool has_snapshot(const char *name)
+static size_t snapshots_n(const char *name)
 {
     char pattern[128];
     glob_t found;
     snprintf(pattern, sizeof pattern, "%s/%s/snapshot-*", folder, name);
-    int rc = glob(pattern, 0, NULL, &found);
+    size_t n = glob(pattern, 0, NULL, &found) == 0 ? found.gl_pathc : 0;
     globfree(&found);
-    return rc == 0;
+    return n;
+}
+
+/* A user would have seen: while one replica is down, the disk of the leader fills up with every snapshot that it makes. */
+LOG(a_dead_replica_holds_back_one_snapshot)
+{
+    static char padding[PADDING_BYTES];
+    start_all();
+    append(ALPHA, "one ");
+    stop(CHARLIE);
+    for (int i = 0; i < 330; i++) /* a snapshot for each 64 MiB */
+        assert_int_equal(
+            zmqnet_raft_append(members[ALPHA].raft, padding, sizeof padding, 60000, NULL), 0);
+    AWAIT(snapshots_n("alpha") <= 2 && snapshots_n("bravo") <= 2);
 }
 
 /* A user would have seen: no append, while the state is being saved; and then a snapshot for each late replica. */
@@ -1741,7 +1758,7 @@ LOG(a_late_replica_gets_a_snapshot)
     append(ALPHA, "one ");
     stop(CHARLIE);
     append_empty(ENTRIES);
-    AWAIT(has_snapshot("alpha") && has_snapshot("bravo"));
+    AWAIT(snapshots_n("alpha") > 0 && snapshots_n("bravo") > 0);
     stop(ALPHA);
     stop(BRAVO);
     start_all();
