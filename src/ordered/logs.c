@@ -63,6 +63,8 @@ static void messages_left(void *arg)
 {
     struct zn_logs *logs = arg;
     bool may_write = logs->ring.writes_n == 0;
+    if (may_write)
+        logs->writes_us = logs->at[0]->now_us;
     for (int k = 0, first = logs->writes_next; k < logs->n; k++) {
         int i = (first + k) % logs->n;
         unsigned writes_n = logs->ring.writes_n;

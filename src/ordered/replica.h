@@ -254,7 +254,7 @@ struct zn_making_room {
 };
 
 struct zn_writer {
-    struct zn_batch batch; /* of the last ACT_SAVE, until it is durable; no bytes: there is none */
+    struct zn_batch batch; /* of the last save, until it is durable; no bytes: there is none */
     enum { ZN_WRITE_IDLE, ZN_WRITE_RUNS, ZN_WRITE_ENDED } state;
     struct zn_disk_write write;
     int error;               /* ENDED: 0, or an errno */
@@ -296,8 +296,9 @@ struct zn_logs {
     int n;
     atomic_int open_n;
     struct zn_ring ring;
-    int writes_next; /* the log that writes first, the next time */
-    char *kept;      /* what zn_node_keep() got last; NULL: nothing */
+    int writes_next;    /* the log that writes first, the next time */
+    uint64_t writes_us; /* when the writes in the ring have begun */
+    char *kept;         /* what zn_node_keep() got last; NULL: nothing */
 };
 
 /* ---- a log ---- */

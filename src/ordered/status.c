@@ -79,7 +79,9 @@ uint64_t zn_ordered_synced_at(const struct zmqnet_raft *r, int i)
 static int disk_error(const struct zmqnet_raft *r)
 {
     const struct zn_writer *w = &r->writer;
-    if (w->batch.bytes.n == 0 || r->now_us < w->begun_us + ZN_RAFT_ELECTION_US)
+    bool waits = w->batch.bytes.n > 0 || r->logs->ring.writes_n > 0; /* for other logs, perhaps */
+    uint64_t begun_us = w->batch.bytes.n > 0 ? w->begun_us : r->logs->writes_us;
+    if (!waits || r->now_us < begun_us + ZN_RAFT_ELECTION_US)
         return 0;
     return w->failed != 0 ? w->failed : ETIMEDOUT;
 }

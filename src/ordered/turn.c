@@ -147,11 +147,6 @@ static void commit(struct zn_callbacks *k, const struct zn_raft_action *a)
 static void act(struct zmqnet_raft *r, const struct zn_raft_action *a)
 {
     switch (a->type) {
-    case ZN_RAFT_ACT_SAVE:
-        r->writer.begun_us = zn_clock_us();
-        if (zn_batch_make(&r->writer.batch, &a->save) != 0)
-            zn_ordered_say(r, ZN_STOPS, ZMQNET_ENOMEM, "out of memory: start the replica again");
-        return;
     case ZN_RAFT_ACT_SEND:
         if (a->message.kind != ZN_RAFT_MSG_SNAPSHOT || a->message.bytes == 0)
             zn_ordered_send_core(r, &a->message, NULL);

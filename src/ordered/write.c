@@ -76,6 +76,12 @@ void zn_write_ended(struct zmqnet_raft *r, int result)
 void zn_write_begin(struct zmqnet_raft *r)
 {
     struct zn_writer *w = &r->writer;
+    struct zn_raft_save save;
+    if (r->core && !r->stopped && zn_raft_next_save(r->core, &save)) {
+        w->begun_us = zn_clock_us();
+        if (zn_batch_make(&w->batch, &save) != 0)
+            zn_ordered_say(r, ZN_STOPS, ZMQNET_ENOMEM, "out of memory: start the replica again");
+    }
     if (r->stopped || w->state != ZN_WRITE_IDLE || w->write_us > r->now_us || w->batch.bytes.n == 0)
         return;
     if (zn_disk_place(r->disk, &w->batch, &w->write)) {

@@ -384,11 +384,11 @@ uint64_t zn_raft_read(struct zn_raft *r, uint64_t now_us)
 
 /* ---- actions ---- */
 
-static bool next_save(struct zn_raft *r, struct zn_raft_action *a)
+bool zn_raft_next_save(struct zn_raft *r, struct zn_raft_save *save)
 {
     uint64_t first = r->log.unsaved, n = r->log.last + 1 - first;
     bool remembers = r->remember_us && r->now_us >= r->remember_us;
-    if (r->saving ||
+    if (r->saving || r->recall ||
         (!r->state_changed && !remembers && n == 0 && r->witness != ZN_RAFT_WITNESS_NEW))
         return false;
     n = n < r->limits.log_entries ? n : r->limits.log_entries; /* more only after a start */
@@ -399,8 +399,7 @@ static bool next_save(struct zn_raft *r, struct zn_raft_action *a)
     r->state_changed = false;
     if (r->witness == ZN_RAFT_WITNESS_NEW)
         r->witness = ZN_RAFT_WITNESS_SAVING;
-    a->type = ZN_RAFT_ACT_SAVE;
-    a->save = (struct zn_raft_save){
+    *save = (struct zn_raft_save){
         .state = r->state,
         .promises = r->promises,
         .promises_n = (uint32_t)r->n,
@@ -411,8 +410,8 @@ static bool next_save(struct zn_raft *r, struct zn_raft_action *a)
     };
     if (zn_raft_is_empty_witness(r)) {
         r->entries[0] = zn_raft_log_entry(&r->log, r->log.base);
-        a->save.first = r->snapshot.index;
-        a->save.entries_n = 1;
+        save->first = r->snapshot.index;
+        save->entries_n = 1;
     }
     return true;
 }
@@ -517,8 +516,7 @@ bool zn_raft_next(struct zn_raft *r, uint64_t now_us, struct zn_raft_action *a)
         r->commits_us = now_us + ZN_RAFT_ELECTION_US;
     for (;;) {
         /* A replica that starts does nothing but ask and answer. */
-        found = (!r->recall &&
-                 (next_save(r, a) || next_apply(r, a) || next_snapshot(r, a) || next_read(r, a))) ||
+        found = (!r->recall && (next_apply(r, a) || next_snapshot(r, a) || next_read(r, a))) ||
                 next_message(r, a);
         if (!found || (a->type != ZN_RAFT_ACT_SEND && a->type != ZN_RAFT_ACT_SEND_OLD))
             return found;

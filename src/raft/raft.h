@@ -6,7 +6,6 @@
  * zn_raft_open(). After each event, or after several, the driver carries out the actions:
  *
  *     while (zn_raft_next(r, now_us, &action))
- *         SAVE      write to the disk, durably; then zn_raft_saved()
  *         SEND      send over the network, which may lose, delay, repeat and reorder messages. But
  *                   messages of an earlier run of a process never arrive after those of a later run
  *         SEND_OLD  the same, with entries from the disk; then zn_raft_sent_old()
@@ -14,9 +13,11 @@
  *         READ      run the reads of these tickets when the state has applied up to this index
  *         SNAPSHOT  save the replicated state as of any applied entry; then zn_raft_snapshot_saved()
  *         INSTALL   sync the received parts of the snapshot, load the snapshot; then zn_raft_installed()
+ *     if (the disk is free && zn_raft_next_save(r, &save))
+ *         write it, durably; then zn_raft_saved()
  *
  * Messages with a promise become due only after zn_raft_saved() for the promised entries, so the driver may reorder
- * actions, and a leader sends entries while its own disk writes them. There is one SAVE at a time, and one APPLY: the next one
+ * actions, and a leader sends entries while its own disk writes them. There is one save at a time, and one APPLY: the next one
  * has all that has come meanwhile. The pointers in an action are valid until the next call.
  */
 #ifndef ZN_RAFT_RAFT_H
@@ -169,8 +170,7 @@ struct zn_raft_save {
 /* ---- actions ---- */
 
 enum zn_raft_action_type {
-    ZN_RAFT_ACT_SAVE = 1, /* save; once, until zn_raft_saved() */
-    ZN_RAFT_ACT_SEND,     /* message */
+    ZN_RAFT_ACT_SEND = 1, /* message */
     ZN_RAFT_ACT_SEND_OLD, /* message; without index_term and entries: the disk has them */
     /* entries, entries_n; index of the first entry; once, until zn_raft_applied(). A list of members is a part of the state */
     ZN_RAFT_ACT_APPLY,
@@ -183,7 +183,6 @@ struct zn_raft_action {
     enum zn_raft_action_type type;
     uint64_t index, ticket;
     struct zn_raft_message message;
-    struct zn_raft_save save;
     struct zn_raft_snapshot snapshot;
     const struct zn_raft_entry *entries;
     uint32_t entries_n;
@@ -192,6 +191,8 @@ struct zn_raft_action {
 /* The next action; false: none until the next event. Events may carry an old time, as that of the driver's turn. But
  * now_us is read after all events so far, since a lease may have ended before a read came. */
 bool zn_raft_next(struct zn_raft *r, uint64_t now_us, struct zn_raft_action *action);
+/* All that the disk lacks; false: nothing, or the last save goes on. The later the driver asks, the fewer writes it needs. */
+bool zn_raft_next_save(struct zn_raft *r, struct zn_raft_save *save);
 
 /* ---- start and end ---- */
 
@@ -260,7 +261,7 @@ void zn_raft_gone(struct zn_raft *r, uint64_t now_us, uint64_t peer);
  * snapshot there: they would only wait, and cannot be lost yet. */
 void zn_raft_line(struct zn_raft *r, uint64_t now_us, uint64_t peer, bool busy);
 
-/* After ACT_SAVE: all of it is on disk. */
+/* After zn_raft_next_save(): all of it is on disk. */
 void zn_raft_saved(struct zn_raft *r, uint64_t now_us);
 /* After ACT_APPLY: the state has applied the entries. Only then a leader tells the others of the commit. Callers have often
  * appended more by then, and the new entries carry the commit index along. */

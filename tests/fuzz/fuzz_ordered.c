@@ -111,13 +111,10 @@ static void start(struct session *s)
 static void act(struct session *s)
 {
     struct zn_raft_action a;
+    struct zn_raft_save save;
     for (int n = 0; zn_raft_next(s->r, s->now_us, &a); n++) {
         assert(n < ACTIONS_MAX);
-        if (a.type == ZN_RAFT_ACT_SAVE) {
-            assert(a.save.state.term >= s->term);
-            s->term = a.save.state.term;
-            assert(zn_save_write(&s->disk, &a.save) == 0);
-        } else if (a.type == ZN_RAFT_ACT_APPLY) {
+        if (a.type == ZN_RAFT_ACT_APPLY) {
             assert(a.index == s->applied + 1);
             s->applied += a.entries_n;
             zn_raft_applied(s->r);
@@ -127,6 +124,11 @@ static void act(struct session *s)
             assert(a.message.offset <= a.message.total);
             assert(a.message.bytes <= a.message.total - a.message.offset);
         }
+    }
+    if (zn_raft_next_save(s->r, &save)) {
+        assert(save.state.term >= s->term);
+        s->term = save.state.term;
+        assert(zn_save_write(&s->disk, &save) == 0);
     }
     assert(zn_raft_log_bytes(&s->r->log, s->r->log.base, s->r->log.last) <=
            2 * LOG_BYTES + BODY_MAX);

@@ -2,10 +2,12 @@
 """The members of an ordered log follow the peers file, and no append fails meanwhile."""
 
 import concurrent.futures
+import json
 import threading
 
 import pytest
 
+from support import env
 from support.ordered import BusyLog, Log, grow_and_shrink, replace_each_machine
 from support.survive import FULL
 from support.wait import wait_until
@@ -114,3 +116,16 @@ def test_no_append_fails(change):
     with BusyLog(1024 if FULL else 1) as log:
         for _ in range(5 if FULL and change is grow_and_shrink else 1):
             change(log)
+
+
+def test_sixteen_logs_share_a_mesh():
+    """64 clients append to 16 logs, whose leaders are spread. No append fails when a replica is killed."""
+    program = env.BUILD / "bench" / "log_several"
+    with Log() as log:
+        replicas = [log.spawn(program, log.path, name, log.dir / name, 16) for name in log.names]
+        clients = log.spawn(program, log.path, 64, 0, 16)
+        wait_until(lambda: len(clients.out.all()) > 1 or clients.code is not None, 60, "appends go on")
+        replicas[0].kill()
+        end = len(clients.out.all()) + (15 if FULL else 3)  # an append that gets no answer fails after 10 s
+        wait_until(lambda: len(clients.out.all()) > end or clients.code is not None, 60, "appends go on")
+        assert clients.code is None and json.loads(clients.out.all()[-1])["rate"] > 0, clients.err.text()

@@ -69,6 +69,8 @@ static void check_committed(struct sim *s, int node)
             if (zn_raft_is_members(e.command)) {
                 zn_raft_command_drop(&s->members);
                 s->members = zn_raft_command_ref(e.command);
+                for (int i = 0; i < s->n; i++)
+                    s->nodes[i].stays &= zn_raft_lists(s->members, s->nodes[i].number);
             }
         } else if (t->term != e.term || t->write != write_of(e.command)) {
             log_fail(
@@ -133,6 +135,23 @@ static void check_term(struct sim *s, int node)
         log_fail(s, "%s has an entry of a later term than its own", sim_names[node]);
 }
 
+/* Two rules that the others rest on. A broken one seldom costs an entry, so they are checked for themselves: a vote that a
+ * candidate has counted stays, and no leader may commit while an earlier one has a lease. */
+static void check_against(struct sim *s, int node, int other)
+{
+    const struct zn_raft *r = s->nodes[node].raft, *o = s->nodes[other].raft;
+    int place = zn_raft_find(o, r->state.number);
+    const struct zn_raft_promise *p = place > 0 ? &o->promises[place] : NULL;
+    if (p && !r->recall && !s->liars && p->term == r->state.term && p->vote &&
+        p->vote != r->state.vote)
+        log_fail(s, "%s has forgotten its vote in term %lu, which %s has counted", sim_names[node],
+                 (unsigned long)p->term, sim_names[other]);
+    if (r->role == ZN_RAFT_ROLE_LEADER && log_clock(s, node) >= r->commits_us &&
+        o->role == ZN_RAFT_ROLE_LEADER && o->state.term < r->state.term &&
+        log_clock(s, other) < o->leased_us)
+        log_fail(s, "%s may commit, but %s still has a lease", sim_names[node], sim_names[other]);
+}
+
 void sim_check(struct sim *s, int node)
 {
     if (s->betrayed)
@@ -141,6 +160,9 @@ void sim_check(struct sim *s, int node)
     check_refused(s, node);
     check_leader(s, node);
     check_committed(s, node);
+    for (int i = 0; i < s->n; i++)
+        if (i != node && s->nodes[i].up)
+            check_against(s, node, i), check_against(s, i, node);
 }
 
 /* ---- the program ---- */

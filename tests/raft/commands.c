@@ -17,7 +17,7 @@
  *     reads TIME                   at every replica, again and again
  *     kill, start REPLICA
  *     lose, damage REPLICA         the folder, or the end of its log; not if a majority would have forgotten
- *     copy REPLICA                 its folder
+ *     copy REPLICA [voteless]      its folder; as if the term had come to the disk before the vote
  *     restore REPLICA              the old copy takes the place of the folder while all others run
  *     swap REPLICA                 the same at any time, and nobody may notice it
  *     pause REPLICA TIME           the process stands still
@@ -163,7 +163,7 @@ static bool is_known(const struct sim *s, int node)
     return place >= 0 && leader->promises[place].term == r->state.term;
 }
 
-/* An old copy is noticed by the others, so they are there until it is. */
+/* An old copy is noticed by the others, so they are there until the disk has noted that. */
 static void restore(struct sim *s, int node)
 {
     uint64_t until_us = s->now_us + 3 * ZN_SECOND;
@@ -177,7 +177,8 @@ static void restore(struct sim *s, int node)
     sim_restore(s, node);
     log_start(s, node);
     s->betrayed = !sim_knows_members(s, node); /* it has nobody to ask: docs/raft.md */
-    while (!s->failed && s->nodes[node].raft->recall && s->now_us < until_us)
+    const struct zn_raft *r = s->nodes[node].raft;
+    while (!s->failed && (r->recall || !zn_raft_state_is_saved(r)) && s->now_us < until_us)
         sim_step(s, until_us);
 }
 
@@ -275,7 +276,7 @@ static const char *obey_replica(struct sim *s, char **words, int node)
     } else if (strcmp(verb, "lose") == 0 || strcmp(verb, "damage") == 0) {
         lose(s, node, verb[0] == 'l');
     } else if (strcmp(verb, "copy") == 0) {
-        sim_copy(s, node);
+        sim_copy(s, node, words[2] != NULL);
     } else if (strcmp(verb, "restore") == 0) {
         restore(s, node);
     } else if (strcmp(verb, "swap") == 0) {

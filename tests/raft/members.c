@@ -27,6 +27,10 @@ void sim_note_number(struct sim *s, int node, uint64_t number)
 {
     if (number == s->nodes[node].number)
         return;
+    /* Beside a witness a single member may know that a removed replica learns again. It can begin anew without harm. */
+    if (s->nodes[node].stays && !s->liars && !s->witnesses)
+        log_fail(s, "%s gives up its number, though it is a member and has lost nothing",
+                 sim_names[node]);
     s->nodes[node].number = number;
     int owner = log_find(s, number);
     if (owner >= 0) {

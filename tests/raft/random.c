@@ -95,34 +95,65 @@ static void add_copy(struct schedule *l, struct zn_rand *r, int n, const char *n
     add(l, "run %dms", (int)zn_rand_below(r, 2000));
 }
 
-/* A leader stands still while others write. Then it is the first thing for it to answer a read. */
-static void add_late_read(struct schedule *l, int n)
+/* A copy has the term and all entries, and lacks only the vote. */
+static void add_voteless(struct schedule *l, const char *name)
 {
-    add(l, "pause leader 4s");
-    add(l, "run 3s");
-    add(l, "write 4");
-    add(l, "run 900ms");
-    for (int i = 0; i < n; i++)
-        add(l, "read %s", sim_names[i]);
-    add(l, "run 200ms");
+    add(l, "heal");
+    add(l, "run 2s"); /* those that know the vote answer in time */
+    add(l, "copy %s voteless", name);
+    add(l, "restore %s", name);
 }
 
-/* A leader is cut off, and does not know yet that another one was elected at once. */
+/* The leader is cut off, and does not know yet that the others elect another one at once. */
+static void add_deposed(struct schedule *l, int n)
+{
+    add(l, "gone leader");
+    for (int i = 0; i < n; i++) {
+        add(l, "cut %s leader", sim_names[i]);
+        add(l, "cut leader %s", sim_names[i]);
+    }
+}
+
+/* A leader stands still while others write. Then it is the first thing for it to take old answers, or a read. */
+static void add_late_read(struct schedule *l, struct zn_rand *r, int n)
+{
+    add(l, "pause leader 3s");
+    add(l, "run 150ms");
+    add_deposed(l, n);
+    add(l, "write 4");
+    add(l, "run 2849ms");
+    add(l, zn_rand_below(r, 2) ? "heal" : "write");
+    add(l, "reads 20ms");
+}
+
 static void add_deposed_read(struct schedule *l, struct zn_rand *r, int n, const char *liar)
 {
     if (zn_rand_below(r, 2))
         add(l, "lie %s 20", liar);
-    add(l, "gone leader");
-    for (int i = 0; i < n; i++) {
-        add(l, "cut leader %s", sim_names[i]);
-        add(l, "cut %s leader", sim_names[i]);
-    }
+    add_deposed(l, n);
     add(l, "write 8");
     add(l, "run %dms", 100 + (int)zn_rand_below(r, 600));
-    for (int i = 0; i < n; i++)
-        add(l, "read %s", sim_names[i]);
-    add(l, "run 100ms");
+    add(l, "reads 10ms");
     add(l, "heal");
+}
+
+/* Leaders follow each other within the time of a lease. The first one may not have reached all others yet. */
+static void add_successors(struct schedule *l, struct zn_rand *r, int n)
+{
+    static const char *const steps[] = {"lead", "transfer", "gone leader", "pause %s 250ms"};
+    add(l, "heal");
+    add(l, "run 2s");
+    if (zn_rand_below(r, 2)) {
+        add(l, "line 10");
+        add(l, "gone leader");
+        add(l, "run 150ms");
+    }
+    add_deposed(l, n);
+    for (int i = 0; i < 5; i++) {
+        add(l, "run %dms", 1 << zn_rand_below(r, 5));
+        add(l, steps[zn_rand_below(r, 4)], any(r, n));
+    }
+    add(l, "run 600ms");
 }
 
 /* Replicas elect another leader at once, while the last one may have a lease, and perhaps one of them stands still. */
@@ -216,7 +247,21 @@ static void add_half_changes(struct schedule *l, struct zn_rand *r, int n)
     }
 }
 
-#define FAULTS 47
+/* A replica is removed and added again while it is down, and another one has missed the second change. */
+static void add_return(struct schedule *l, struct zn_rand *r, int n)
+{
+    uint64_t away = zn_rand_below(r, (uint64_t)n), all = (1ull << n) - 1;
+    add(l, "kill %s", sim_names[away]);
+    add_set(l, "members", all & ~(1ull << away));
+    add(l, "run 1s");
+    add_only(l, r, n);
+    add_set(l, "members", all);
+    add(l, "run 1s");
+    add(l, "heal");
+    add(l, "start %s", sim_names[away]);
+}
+
+#define FAULTS 49
 
 static void add_fault(struct schedule *l, struct zn_rand *r, int n, uint64_t which)
 {
@@ -246,7 +291,7 @@ static void add_fault(struct schedule *l, struct zn_rand *r, int n, uint64_t whi
     case 20:
     case 21: add_loss(l, r, n, a); break;
     case 22: add_contest(l, r, n); break;
-    case 23: add_late_read(l, n); break;
+    case 23: add_late_read(l, r, n); break;
     case 24: add_race(l, r, n, a); break;
     case 25: add_stale(l, r, n); break;
     case 26: add(l, "far %dms", (int)zn_rand_below(r, 150)); break;
@@ -261,14 +306,16 @@ static void add_fault(struct schedule *l, struct zn_rand *r, int n, uint64_t whi
     case 35: add_sick_disks(l, r, n); break;
     case 36:
     case 37:
-    case 44:
+    case 44: add_lease(l, r, n); break;
     case 45:
-    case 46: add_lease(l, r, n); break;
+    case 46: add_successors(l, r, n); break;
     case 39:
     case 40:
     case 41: add_members(l, r, n); break;
     case 42:
     case 43: add_half_changes(l, r, n); break;
+    case 47: add_voteless(l, b); break;
+    case 48: add_return(l, r, n); break;
     default: add(l, "gone %s", a);
     }
 }

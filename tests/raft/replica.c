@@ -166,6 +166,8 @@ void log_start(struct sim *s, int node)
     }
     if (sim_has(s->founders, node) && n->healing == 0 && n->records_n == 0 && o.snapshot.index == 0)
         zn_raft_form(n->raft, s->first);
+    n->stays =
+        !n->is_copy && n->raft->state.number == n->number && zn_raft_lists(s->members, n->number);
     zn_raft_heal(n->raft, n->healing);
     sim_act(s, node);
 }
@@ -207,7 +209,7 @@ void sim_lose(struct sim *s, int node, bool all)
     n->healing = sim_new_number(s, node);
 }
 
-void sim_copy(struct sim *s, int node)
+void sim_copy(struct sim *s, int node, bool voteless)
 {
     const struct sim_node *n = &s->nodes[node];
     struct sim_node *copy = &s->copies[node];
@@ -221,6 +223,7 @@ void sim_copy(struct sim *s, int node)
         struct zn_raft_save save = n->records[copy->synced_n].save;
         save.entries = n->records[copy->synced_n].entries;
         save.promises = n->records[copy->synced_n].promises;
+        save.state.vote = voteless ? 0 : save.state.vote;
         disk_write(copy, &save);
     }
 }
@@ -232,6 +235,7 @@ void sim_restore(struct sim *s, int node)
         stop(s, node);
     sim_disk_free(n);
     n->syncing = false;
+    n->is_copy = true;
     n->kept = copy->kept;
     n->healing = copy->healing;
     n->records = copy->records;
@@ -430,6 +434,7 @@ void sim_act(struct sim *s, int node)
 {
     struct sim_node *n = &s->nodes[node];
     struct zn_raft_action a;
+    struct zn_raft_save due;
     struct sim_event later = {.node = node, .life = n->life};
     n->looked_us = 0;
     sim_change(s, node);
@@ -438,7 +443,6 @@ void sim_act(struct sim *s, int node)
         sim_note_number(s, node, n->raft->state.number);
         sim_check(s, node);
         switch (a.type) {
-        case ZN_RAFT_ACT_SAVE: disk_write(n, &a.save); break;
         case ZN_RAFT_ACT_SEND:
             if (s->on_disk && needs_state(n, &a.message)) {
                 save(s, node, true);
@@ -465,6 +469,9 @@ void sim_act(struct sim *s, int node)
             break;
         }
     }
+    sim_note_number(s, node, n->raft->state.number);
+    if (zn_raft_next_save(n->raft, &due))
+        disk_write(n, &due);
     disk_sync(s, node);
     if (!s->failed)
         sim_check(s, node);

@@ -100,6 +100,8 @@ struct sim_node {
     uint64_t speed;     /* of its clock: 1, 2 or 4; 2 is right */
     struct zn_raft *raft;
     uint64_t number;    /* of the member that it is, or was last; 0: it has lost its promises */
+    bool stays;         /* that number has been in each committed list since the process began */
+    bool is_copy;       /* its folder was replaced by an old copy at some time */
     uint64_t change_us; /* when it looks at the members again, as a leader */
     struct zn_raft_command *list; /* in its log, or was there when it ended */
     struct sim_state state;
@@ -246,7 +248,7 @@ void sim_crash(struct sim *s, int node);
 /* The end of the log on disk is lost, or all of the folder. */
 void sim_lose(struct sim *s, int node, bool all);
 /* Copies the folder; ends the process, and puts the copy in the place of the folder. */
-void sim_copy(struct sim *s, int node);
+void sim_copy(struct sim *s, int node, bool voteless);
 void sim_restore(struct sim *s, int node);
 void sim_disk_free(struct sim_node *node);
 /* What its clock shows now; what it showed at the beginning of this turn; and when it shows this. */
