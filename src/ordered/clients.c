@@ -158,7 +158,7 @@ static void send_part(struct zn_job *job)
 static int copy(struct zmqnet_raft *r, uint64_t token, uint64_t index, uint64_t offset)
 {
     bool is_first = offset == 0;
-    if (index == 0 && zn_ordered_state(r).last == 0) {
+    if (r->peers[r->self].wanted == ZMQNET_ROLE_WITNESS || zn_ordered_state(r).last == 0) {
         answer(r, token, 1, "this replica has no entry", NULL, 0);
         return ZMQNET_LATER;
     }
@@ -195,9 +195,11 @@ static int on_client(zmqnet_node *node, const struct zmqnet_message *m, void *ar
     uint64_t index, offset;
     struct head h = {0};
     (void)node;
+    /* All parts of a backup have to come from one replica, so "!" and "COPY" are not passed on. */
+    bool stays = m->body_bytes > 0 && memchr("!C", *(const char *)m->body, 2);
     if (zn_pass_read(m, &of_client))
         m = &of_client;
-    else if (zn_ordered_passes(r))
+    else if (zn_ordered_passes(r) && !stays)
         return zn_pass_on(r, m, "", passed) ? ZMQNET_LATER : ZMQNET_RAFT_NO_LEADER;
     if (m->body_bytes == 0) {
         snprintf(head, sizeof head, "%" PRIu64 "\n", zn_ordered_state(r).committed);

@@ -42,6 +42,16 @@ def test_either_machine_may_end():
         assert log.append("through the witness", via="charlie").code == 0
 
 
+def test_a_backup_comes_from_one_machine():
+    """The witness passed on each part by itself, so a copy could be made of the parts of two machines."""
+    with Pair() as log:
+        log.leader()
+        done = log.zmqnet("backup", "-n", "charlie", log.dir / "copy")
+        assert done.code != 0 and "this replica has no entry" in done.err, done
+        for _ in range(10):
+            assert log.zmqnet("backup", "--json", log.dir / "copy").json["via"] != "charlie"
+
+
 def test_the_witness_hears_nothing():
     """While both machines are well, the witness only gets pings, and the questions of this test."""
     with Pair() as log:
