@@ -54,7 +54,9 @@ static int open_folder(struct zmqnet_raft *r, struct zmqnet_diag *diag)
 {
     zn_ordered_take_file(r);
     if (!knows_members(r))
-        return zn_error_set(diag, ZMQNET_ECONFIG, "members: the peers file has not all of them");
+        return zn_error_set(diag, ZMQNET_ECONFIG,
+                            "members: the peers file lacks one of %.*s: correct the name",
+                            (int)strlen(r->options.members) - 2, r->options.members + 1);
     r->self = zn_ordered_find_name(r, zmqnet_node_name(r->node));
     const struct zn_disk_options o = {r->options.folder, r->peers[r->self].name, r->n == 1,
                                       r->options.restore};

@@ -188,7 +188,7 @@ def test_reload_with_dead_replicas():
     """Each dead replica is named, with the remedy, and the others are reloaded. No dead replica is waited for."""
     with Mesh(12, run=2) as mesh:
         done = mesh.zmqnet("reload")
-        assert done.code == 6 and done.out.count("has the peers file") == 2, done
+        assert done.code == 6 and done.out.count("with 12 replicas; before: ") == 2, done
         for name in mesh.names[2:]:
             assert f"{name}: no answer: connection refused" in done.err, done
             assert f"zmqnet serve -n {name}" in done.err, done

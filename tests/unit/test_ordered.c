@@ -539,6 +539,7 @@ LOG(members_and_names_of_logs_are_checked)
     o.name = "second";
     o.members = "alpha,charley";
     assert_int_equal(zmqnet_raft_open(&raft, seats[ALPHA].node, &o, &diag), ZMQNET_ECONFIG);
+    assert_non_null(strstr(diag.text, "lacks one of alpha,charley"));
     o.members = "alpha,charlie";
     assert_int_equal(zmqnet_raft_open(&raft, seats[ALPHA].node, &o, &diag), 0);
     zmqnet_raft_close(&raft);

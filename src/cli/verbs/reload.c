@@ -37,9 +37,10 @@ static int reload(const struct zn_views *v, const struct zn_view *view)
         zn_json_add(&out, "{'v':1,'ok':true,'name':%s,'peers_hash':%s,'replicas':%zu}\n", name,
                     ZN_HASH(status->peers_hash), status->peers_n);
     else
-        zn_text_printf(&out, "%-*s  has the peers file %s with %zu replica%s\n",
-                       zn_session_names_width(v->peers), name, ZN_HASH(status->peers_hash),
-                       status->peers_n, zn_text_s(status->peers_n));
+        zn_text_printf(
+            &out, "%-*s  has the peers file %s with %zu replica%s; before: %s with %zu\n",
+            zn_session_names_width(v->peers), name, ZN_HASH(status->peers_hash), status->peers_n,
+            zn_text_s(status->peers_n), ZN_HASH(view->status->peers_hash), view->status->peers_n);
     zmqnet_status_free(&status);
     zn_output_text(&out);
     return 0;
