@@ -19,14 +19,14 @@ ROWS = {
     "`message_max` of a replica; of a client": "ZN_MESSAGE_MAX_MAX B, ZN_CLIENT_MESSAGE_MAX_MAX B",
     "entry of an ordered log; reply to it": "ZMQNET_ENTRY_MAX B",
     "replies of one receipt, together": "",
-    "envelope, routing id and delimiter counted": "ZN_ENVELOPE_FRAMES_MAX, ZN_ENVELOPE_BYTES_MAX B",
-    "fields of one message that we take": "ZN_MESSAGE_FIELDS_MAX",
+    "ZeroMQ envelope, with routing id and delimiter": "ZN_ENVELOPE_FRAMES_MAX, ZN_ENVELOPE_BYTES_MAX B",
+    "fields in one incoming message": "ZN_MESSAGE_FIELDS_MAX",
     "request table: open calls, and receipts kept for repeats": "ZN_CALLS_MAX",
     "its bodies and replies": "ZN_CALL_BYTES_MAX B",
     "dedup table: requests served, and stored answers": "ZN_SERVED_MAX",
     "its answers": "ZN_SERVED_BYTES_MAX B",
     "callers remembered": "ZN_ORIGINS_MAX, ZN_ORIGIN_KEEP_US s",
-    "steps of messages remembered; told of one message": "ZN_TRACE_MAX, ZN_STEPS_MAX",
+    "steps of messages kept for `zmqnet trace`; reported for one message": "ZN_TRACE_MAX, ZN_STEPS_MAX",
     "queue of a peer: not sent": "ZN_QUEUE_MESSAGES_MAX, ZN_QUEUE_BYTES_MAX B",
     "in flight to a peer: sent, not answered": "ZN_INFLIGHT_MESSAGES_MAX",
     "calls and answers of other threads that the loop has not taken":
@@ -34,8 +34,8 @@ ROWS = {
     "connections of clients": "ZN_CLIENTS_MAX",
     "connections that have not sent a valid message": "ZN_STRANGERS_MAX",
     "the same, where keys are required": "ZN_UNPROVED_MAX",
-    "places kept for connections of replicas, tries included": "ZN_REPLICA_CONNS_MAX",
-    "memory of all clients: unfinished messages, unread answers, envelopes; share that each has always":
+    "slots reserved for connections of replicas, also those being set up": "ZN_REPLICA_CONNS_MAX",
+    "memory of all clients: unfinished messages, unread answers, envelopes; the minimum that each client is sure of":
         "ZN_CLIENT_BYTES_MAX B, ZN_CLIENT_SHARE_BYTES B",
     "answers that a client has not read": "ZN_UNREAD_BYTES_MAX B",
     "bytes not sent to a replica": "ZN_UNSENT_BYTES_MAX B",
@@ -46,17 +46,17 @@ ROWS = {
     "addresses known to lose large packets": "ZN_SMALL_PATHS_MAX",
     "connections accepted in one turn": "ZN_ACCEPTS_MAX",
     "open channels of a node, beside channel 0": "ZN_CHANNELS_MAX",
-    "messages that a program has not taken from its queue; what each counts beside its body":
+    "messages that wait for `zmqnet_take()`; overhead charged for each":
         "ZN_QUEUED_BYTES_MAX B, ZN_QUEUED_MESSAGE_BYTES B",
     "log records that a program has not taken from its queue": "ZN_QUEUED_RECORDS_MAX",
-    "replicas that keep an ordered log; with others that one has heard of": "ZN_RAFT_MEMBERS_MAX, ZN_RAFT_PEERS_MAX",
+    "replicas that keep an ordered log; with former and joining members": "ZN_RAFT_MEMBERS_MAX, ZN_RAFT_PEERS_MAX",
     "ordered logs of a node; the next five rows hold for each": "ZN_RAFT_LOGS_MAX",
     "entries of an ordered log in memory; their bytes":
         "ZN_RAFT_LOG_ENTRIES_MAX, ZN_RAFT_LOG_BYTES_MAX B",
     "entries in one message of the log; their bytes":
         "ZN_RAFT_MESSAGE_ENTRIES_MAX, ZN_RAFT_MESSAGE_BYTES_MAX B",
     "open appends of a replica, and open reads": "ZN_RAFT_APPENDS_MAX",
-    "bytes of open appends and questions of clients; the shortest one counts as":
+    "bytes of open submits and asks of clients; minimum charged for each":
         "ZN_RAFT_CLIENT_BYTES_MAX B, ZN_RAFT_CLIENT_APPEND_BYTES B",
     "answers of the log, kept for repeats; their bytes":
         "ZN_RAFT_ANSWERS_MAX, ZN_RAFT_ANSWER_BYTES_MAX B",
@@ -64,7 +64,7 @@ ROWS = {
     "body in a line of `serve`; with `--json`": "ZN_PRINTED_MAX B, ZN_PRINTED_JSON_MAX B",
     "connections of `serve --http`": "ZN_HTTP_CONNECTIONS_MAX",
     "bodies of its requests": "ZN_HTTP_BODIES_MAX B",
-    "numbers of the program, for HTTP": "ZN_HTTP_NUMBERS_MAX",
+    "metrics that the program adds to HTTP": "ZN_HTTP_NUMBERS_MAX",
 }
 
 # Follow from other numbers, or bound no memory that others can make a replica use.
