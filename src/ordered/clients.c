@@ -158,14 +158,14 @@ static void send_part(struct zn_job *job)
 static int copy(struct zmqnet_raft *r, uint64_t token, uint64_t index, uint64_t offset)
 {
     bool is_first = offset == 0;
-    if (r->peers[r->self].wanted == ZMQNET_ROLE_WITNESS || zn_ordered_state(r).last == 0) {
-        answer(r, token, 1, "this replica has no entry", NULL, 0);
+    /* A former member still has the state of the day when it left. */
+    if (zn_ordered_passes(r) || zn_ordered_state(r).last == 0) {
+        answer(r, token, 1, "this replica keeps no entries: ask a member", NULL, 0);
         return ZMQNET_LATER;
     }
     if (is_first && (r->latest < index || !zn_save_ensure_state(r, index > 0 ? r->latest : 0))) {
         if (r->save_retry_us != UINT64_MAX) {
-            answer(r, token, 1, "the state cannot be saved: the log of the replica says why", NULL,
-                   0);
+            answer(r, token, 1, "the state cannot be saved: see the replica's log", NULL, 0);
             return ZMQNET_LATER;
         }
         if (r->latest < index && index <= atomic_load(&r->applied))
@@ -196,11 +196,11 @@ static int on_client(zmqnet_node *node, const struct zmqnet_message *m, void *ar
     struct head h = {0};
     (void)node;
     /* All parts of a backup have to come from one replica, so "!" and "COPY" are not passed on. */
-    bool stays = m->body_bytes > 0 && memchr("!C", *(const char *)m->body, 2);
+    int first = m->body_bytes > 0 ? *(const char *)m->body : 0;
     if (zn_pass_read(m, &of_client))
         m = &of_client;
-    else if (zn_ordered_passes(r) && !stays)
-        return zn_pass_on(r, m, "", passed) ? ZMQNET_LATER : ZMQNET_RAFT_NO_LEADER;
+    else if (zn_ordered_passes(r) && first != 'C')
+        return first != '!' && zn_pass_on(r, m, "", passed) ? ZMQNET_LATER : ZMQNET_RAFT_NO_LEADER;
     if (m->body_bytes == 0) {
         snprintf(head, sizeof head, "%" PRIu64 "\n", zn_ordered_state(r).committed);
         answer(r, m->token, 0, head, NULL, 0);

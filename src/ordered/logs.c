@@ -59,12 +59,11 @@ static uint64_t turn(void *arg, uint64_t now_us)
     return next_us;
 }
 
+/* A log that may not write now gets its turn later, since the end of the other writes wakes the loop. */
 static void messages_left(void *arg)
 {
     struct zn_logs *logs = arg;
     bool may_write = logs->ring.writes_n == 0;
-    if (may_write)
-        logs->writes_us = logs->at[0]->now_us;
     for (int k = 0, first = logs->writes_next; k < logs->n; k++) {
         int i = (first + k) % logs->n;
         unsigned writes_n = logs->ring.writes_n;

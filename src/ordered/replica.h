@@ -296,9 +296,8 @@ struct zn_logs {
     int n;
     atomic_int open_n;
     struct zn_ring ring;
-    int writes_next;    /* the log that writes first, the next time */
-    uint64_t writes_us; /* when the writes in the ring have begun */
-    char *kept;         /* what zn_node_keep() got last; NULL: nothing */
+    int writes_next; /* the log that writes first, the next time */
+    char *kept;      /* what zn_node_keep() got last; NULL: nothing */
 };
 
 /* ---- a log ---- */

@@ -6,6 +6,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/limits.h"
 #include "node/module.h"
 
@@ -46,6 +47,7 @@ bool zn_ring_write(struct zn_ring *r, zmqnet_node *node, zmqnet_raft *log,
     io_uring_sqe_set_data(e, log);
     if (io_uring_submit(&r->uring) > 0 || r->writes_n > 0) {
         r->writes_n++;
+        r->begun_us = zn_clock_us();
         return true;
     }
     zn_ring_close(r); /* forgets the write */

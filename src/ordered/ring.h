@@ -22,6 +22,7 @@ struct zn_ring {
     struct io_uring uring;
     int done_fd;       /* an eventfd: a write has ended */
     unsigned writes_n; /* on their way */
+    uint64_t begun_us; /* of the last one */
 };
 
 /* From the loop, like all functions here. The first call opens the ring. Each log has one write at a time. Returns false where

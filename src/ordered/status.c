@@ -79,11 +79,11 @@ uint64_t zn_ordered_synced_at(const struct zmqnet_raft *r, int i)
 static int disk_error(const struct zmqnet_raft *r)
 {
     const struct zn_writer *w = &r->writer;
-    bool waits = w->batch.bytes.n > 0 || r->logs->ring.writes_n > 0; /* for other logs, perhaps */
-    uint64_t begun_us = w->batch.bytes.n > 0 ? w->begun_us : r->logs->writes_us;
-    if (!waits || r->now_us < begun_us + ZN_RAFT_ELECTION_US)
-        return 0;
-    return w->failed != 0 ? w->failed : ETIMEDOUT;
+    const struct zn_ring *ring = &r->logs->ring; /* the writes of other logs hold up this one */
+    if (w->batch.bytes.n > 0 && r->now_us >= w->begun_us + ZN_RAFT_ELECTION_US)
+        return w->failed != 0 ? w->failed : ETIMEDOUT;
+    bool waits = r->core && ring->writes_n > 0;
+    return waits && r->now_us >= ring->begun_us + ZN_RAFT_ELECTION_US ? ETIMEDOUT : 0;
 }
 
 /* An election is no reason to send clients elsewhere. */
@@ -95,11 +95,10 @@ static bool knows_leader(const struct zmqnet_raft *r)
 /* Another disk has entries that did not even reach this replica. */
 static bool is_behind(const struct zmqnet_raft *r)
 {
-    uint64_t most = 0;
     for (int i = 0; i < r->n; i++)
-        most =
-            i != r->self && zn_ordered_synced_at(r, i) > most ? zn_ordered_synced_at(r, i) : most;
-    return most > atomic_load(&r->applied);
+        if (i != r->self && zn_ordered_synced_at(r, i) > atomic_load(&r->applied))
+            return true;
+    return false;
 }
 
 /* A member or an observer whose state is not known to be wrong. */
@@ -142,7 +141,8 @@ static bool is_ready(const struct zmqnet_raft *r)
     enum zmqnet_role role = zn_ordered_state(r).role;
     if (r->stopped || disk_error(r))
         return false;
-    if (role == ZMQNET_ROLE_NONE && r->peers[r->self].wanted == ZMQNET_ROLE_NONE)
+    bool is_out = role == ZMQNET_ROLE_NONE || !knows_leader(r); /* a removed member hears none */
+    if (is_out && r->peers[r->self].wanted == ZMQNET_ROLE_NONE)
         return reaches_most_voters(r);
     return role == ZMQNET_ROLE_WITNESS ||
            (has_good_state(r) && r->catch_up.done && knows_leader(r));

@@ -47,9 +47,20 @@ def test_a_backup_comes_from_one_machine():
     with Pair() as log:
         log.leader()
         done = log.zmqnet("backup", "-n", "charlie", log.dir / "copy")
-        assert done.code != 0 and "this replica has no entry" in done.err, done
+        assert done.code != 0 and "keeps no entries: ask a member" in done.err, done
         for _ in range(10):
             assert log.zmqnet("backup", "--json", log.dir / "copy").json["via"] != "charlie"
+
+
+def test_a_former_member():
+    """Its old state must not replace a good backup. And its /readyz failed for good, though it served its clients."""
+    with Log() as log:
+        log.begin(*log.names)
+        assert log.append("old").code == 0
+        log.edit_peers(lambda file: file["replicas"][2].update(log="none"))
+        log.reload()
+        assert "ask a member" in log.zmqnet("backup", "-n", "charlie", log.dir / "copy").err
+        wait_until(lambda: (own := log.zmqnet("status", "-n", "charlie", "--json").json["log"])["ready"] and not own["leader"], 20, "ready")
 
 
 def test_the_witness_hears_nothing():
