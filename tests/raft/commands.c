@@ -6,6 +6,7 @@
  *               [leases=1]           and clocks of different speeds
  *               [members=N]          the first N replicas form the log; left out: all
  *               [witness=1]          the last one of them is a witness
+ *               [shared=1]           saves wait for those of other logs
  *     members REPLICA...           the log shall have these members from now on
  *     observers REPLICA...         and these observers
  *     witness REPLICA              this member shall be the witness
@@ -75,10 +76,17 @@ static const char *open_cluster(struct sim *s, char **words, int n)
     const struct {
         const char *name;
         uint64_t *value;
-    } options[] = {{"seed", &seed},          {"log", &log},         {"message", &message},
-                   {"bytes", &bytes},        {"answers", &answers}, {"on_disk", &on_disk},
-                   {"old", &s->old_entries}, {"leases", &leases},   {"members", &members},
-                   {"witness", &witness}};
+    } options[] = {{"seed", &seed},
+                   {"log", &log},
+                   {"message", &message},
+                   {"bytes", &bytes},
+                   {"answers", &answers},
+                   {"on_disk", &on_disk},
+                   {"old", &s->old_entries},
+                   {"leases", &leases},
+                   {"members", &members},
+                   {"witness", &witness},
+                   {"shared", &s->shares_disk}};
     const size_t options_n = sizeof options / sizeof *options;
     uint64_t replicas = n > 1 ? strtoull(words[1], NULL, 10) : 0;
     if (replicas < 1 || replicas > SIM_REPLICAS_MAX)

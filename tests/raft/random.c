@@ -150,8 +150,9 @@ static void add_successors(struct schedule *l, struct zn_rand *r, int n)
     }
     add_deposed(l, n);
     for (int i = 0; i < 5; i++) {
+        const char *name = any(r, n);
         add(l, "run %dms", 1 << zn_rand_below(r, 5));
-        add(l, steps[zn_rand_below(r, 4)], any(r, n));
+        add(l, steps[zn_rand_below(r, 4)], name);
     }
     add(l, "run 600ms");
 }
@@ -366,11 +367,11 @@ struct schedule log_schedule(uint64_t seed, bool hour)
         faults[i] = zn_rand_below(&r, FAULTS);
     int members = zn_rand_below(&r, 4) ? n : 1 + (int)zn_rand_below(&r, (uint64_t)n);
     add(l,
-        "cluster %d seed=%" PRIu64
-        " log=%d message=%d bytes=%d answers=%d on_disk=%d old=%d leases=%d members=%d witness=%d",
+        "cluster %d seed=%" PRIu64 " log=%d message=%d bytes=%d answers=%d on_disk=%d old=%d "
+        "leases=%d members=%d witness=%d shared=%d",
         n, seed, log, 1 << zn_rand_below(&r, 4), 64 << zn_rand_below(&r, 4),
         4 << zn_rand_below(&r, 5), zn_rand_below(&r, 4) == 0, (int)zn_rand_below(&r, 200),
-        (int)(seed % 2), members, members > 1 && seed % 8 < 2);
+        (int)(seed % 2), members, members > 1 && seed % 8 < 2, seed % 5 == 0);
     for (int steps = 5 + (int)zn_rand_below(&r, 25); steps > 0; steps--) {
         const char *name = any(&r, n);
         switch (zn_rand_below(&r, 8)) {

@@ -470,7 +470,10 @@ void sim_act(struct sim *s, int node)
         }
     }
     sim_note_number(s, node, n->raft->state.number);
-    if (zn_raft_next_save(n->raft, &due))
+    if (s->shares_disk && zn_rand_below(&s->rand, 2))
+        sim_later(s, sim_jitter(s, 20 * ZN_MS),
+                  (struct sim_event){.what = SIM_TURN, .node = node, .life = n->life});
+    else if (zn_raft_next_save(n->raft, &due))
         disk_write(n, &due);
     disk_sync(s, node);
     if (!s->failed)

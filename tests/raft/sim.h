@@ -170,6 +170,7 @@ struct sim {
     uint32_t answers_max;
     bool on_disk;         /* a snapshot has the state only if another replica needs it */
     uint64_t old_entries; /* stay on the disk behind a snapshot */
+    uint64_t shares_disk; /* 1: with other logs */
     bool leases;
     struct sim_node nodes[SIM_REPLICAS_MAX];
     struct sim_node copies[SIM_REPLICAS_MAX]; /* of their disks */
