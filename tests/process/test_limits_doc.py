@@ -41,14 +41,14 @@ ROWS = {
     "bytes not sent to a replica": "ZN_UNSENT_BYTES_MAX B",
     "messages of an ordered log, not sent to a replica": "ZN_QUEUE_BYTES_MAX B",
     "envelopes kept for the answers of one connection": "ZN_ENVELOPES_BYTES B",
-    "read from a replica's connection in one turn; from any other":
+    "bytes read in one turn of the loop, from a replica; from anybody else":
         "ZN_READ_BYTES B, ZN_READ_CLIENT_BYTES B",
-    "addresses known to lose large packets": "ZN_SMALL_PATHS_MAX",
+    "addresses that get smaller packets, since their route drops large ones": "ZN_SMALL_PATHS_MAX",
     "connections accepted in one turn": "ZN_ACCEPTS_MAX",
     "open channels of a node, beside channel 0": "ZN_CHANNELS_MAX",
     "messages that wait for `zmqnet_take()`; overhead charged for each":
         "ZN_QUEUED_BYTES_MAX B, ZN_QUEUED_MESSAGE_BYTES B",
-    "log records that a program has not taken from its queue": "ZN_QUEUED_RECORDS_MAX",
+    "diagnostic records that a program has not taken from its queue": "ZN_QUEUED_RECORDS_MAX",
     "replicas that keep an ordered log; with former and joining members": "ZN_RAFT_MEMBERS_MAX, ZN_RAFT_PEERS_MAX",
     "ordered logs of a node; the next five rows hold for each": "ZN_RAFT_LOGS_MAX",
     "entries of an ordered log in memory; their bytes":
