@@ -19,9 +19,7 @@ static bool is_over(const struct zmqnet_raft *r, const struct zn_wait *w)
     bool saves = r->save.state == ZN_SAVE_WRITES && r->save.held;
     if (w->until_us == UINT64_MAX)
         return atomic_load(&r->calls_n) == 0 && !r->callbacks.running && !saves;
-    if (r->stopped || r->now_us >= w->until_us)
-        return true;
-    return leader >= 0 && leader != r->self;
+    return r->stopped || r->now_us >= w->until_us || (leader >= 0 && leader != r->self);
 }
 
 void zn_waits_turn(struct zmqnet_raft *r, bool is_last)

@@ -249,6 +249,8 @@ static void run_until(struct load *l, const uint64_t *until_us, bool drains)
         const struct timespec timeout = {.tv_sec = (time_t)(left_us / ZN_SECOND),
                                          .tv_nsec = (long)(left_us % ZN_SECOND * 1000)};
         int n = epoll_pwait2(l->epoll_fd, events, EVENTS_MAX, &timeout, NULL);
+        if (n < 0 && errno != EINTR) /* before Linux 5.11, and under valgrind */
+            n = epoll_wait(l->epoll_fd, events, EVENTS_MAX, (int)((left_us + 999) / 1000));
         assert(n >= 0 || errno == EINTR);
         for (int i = 0; i < n; i++)
             if (events[i].data.u32 == SIGNALS)
