@@ -219,11 +219,11 @@ static bool has_lease(const struct zn_raft *r)
 /*
  * A majority has answered a round, so each later leader is elected after the round has begun, by one of them, which knows
  * of leases. That leader waits four times as long as this lease takes. So the lease holds while no clock runs more than
- * four times as fast as another.
+ * four times as fast as another. A sole voter does not wait, so a leader without a vote takes no lease.
  */
 static void prolong_lease(struct zn_raft *r)
 {
-    if (!r->leases || !is_confirmed(r, r->lease_round))
+    if (!r->leases || !zn_raft_has(r->voters, ZN_RAFT_SELF) || !is_confirmed(r, r->lease_round))
         return;
     r->leased_us = r->lease_begun_us + ZN_RAFT_LEASE_US;
     r->lease_round = 0;
