@@ -135,9 +135,28 @@ static void check_term(struct sim *s, int node)
         log_fail(s, "%s has an entry of a later term than its own", sim_names[node]);
 }
 
-/* Two rules that the others rest on. A broken one seldom costs an entry, so they are checked for themselves: a vote that a
- * candidate has counted stays, and no leader may commit while an earlier one has a lease. */
-static void check_against(struct sim *s, int node, int other)
+/* No leader may commit before the leases of earlier ones end. A lease counts even if its leader has ended or knows of a
+ * successor, since that one cannot tell. */
+static void check_lease(struct sim *s, int node)
+{
+    struct sim_node *n = &s->nodes[node];
+    if (n->raft->role != ZN_RAFT_ROLE_LEADER)
+        return;
+    uint64_t commits_us = n->raft->commits_us;
+    if (n->lease_term != n->raft->state.term && commits_us &&
+        commits_us < log_clock(s, node) + 4 * ZN_RAFT_LEASE_US)
+        log_fail(s, "%s waits too little for a lease on a slow clock", sim_names[node]);
+    n->lease_term = n->raft->state.term;
+    n->lease_us = sim_when(s, node, n->raft->leased_us);
+    for (const struct sim_node *a = s->nodes; a < s->nodes + s->n; a++)
+        if (a->lease_term < n->lease_term && a->lease_us > s->now_us &&
+            a->lease_us > sim_when(s, node, commits_us))
+            log_fail(s, "%s may commit, but %s still has a lease", sim_names[node],
+                     sim_names[a - s->nodes]);
+}
+
+/* A vote that a candidate has counted stays. A forgotten one seldom costs an entry, so this is checked for itself. */
+static void check_vote(struct sim *s, int node, int other)
 {
     const struct zn_raft *r = s->nodes[node].raft, *o = s->nodes[other].raft;
     int place = zn_raft_find(o, r->state.number);
@@ -146,10 +165,6 @@ static void check_against(struct sim *s, int node, int other)
         p->vote != r->state.vote)
         log_fail(s, "%s has forgotten its vote in term %lu, which %s has counted", sim_names[node],
                  (unsigned long)p->term, sim_names[other]);
-    if (r->role == ZN_RAFT_ROLE_LEADER && log_clock(s, node) >= r->commits_us &&
-        o->role == ZN_RAFT_ROLE_LEADER && o->state.term < r->state.term &&
-        log_clock(s, other) < o->leased_us)
-        log_fail(s, "%s may commit, but %s still has a lease", sim_names[node], sim_names[other]);
 }
 
 void sim_check(struct sim *s, int node)
@@ -161,8 +176,8 @@ void sim_check(struct sim *s, int node)
     check_leader(s, node);
     check_committed(s, node);
     for (int i = 0; i < s->n; i++)
-        if (i != node && s->nodes[i].up)
-            check_against(s, node, i), check_against(s, i, node);
+        if (s->nodes[i].up)
+            check_lease(s, i), check_vote(s, node, i), check_vote(s, i, node);
 }
 
 /* ---- the program ---- */

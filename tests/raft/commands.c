@@ -19,7 +19,7 @@
  *     kill, start REPLICA
  *     lose, damage REPLICA         the folder, or the end of its log; not if a majority would have forgotten
  *     copy REPLICA [voteless]      its folder; as if the term had come to the disk before the vote
- *     restore REPLICA              the old copy takes the place of the folder while all others run
+ *     restore REPLICA [outage]     the old copy takes the place of the folder while all others run, or start anew
  *     swap REPLICA                 the same at any time, and nobody may notice it
  *     pause REPLICA TIME           the process stands still
  *     disk REPLICA TIME            how long a sync takes
@@ -171,16 +171,21 @@ static bool is_known(const struct sim *s, int node)
     return place >= 0 && leader->promises[place].term == r->state.term;
 }
 
-/* An old copy is noticed by the others, so they are there until the disk has noted that. */
-static void restore(struct sim *s, int node)
+/* An old copy is noticed by the others, so they are there until the disk has noted that. outage: all those start anew whose
+ * disks have everything that they know. */
+static void restore(struct sim *s, int node, bool outage)
 {
     uint64_t until_us = s->now_us + 3 * ZN_SECOND;
     if (s->copies[node].records_n == 0 || s->betrayed || !sim_may_lose(s, node) ||
         !is_known(s, node) || !sim_is_list_done(s))
         return;
     s->loss_ppm = 0;
-    for (int i = 0; i < s->n; i++)
+    for (int i = 0; i < s->n; i++) {
+        const struct sim_node *n = &s->nodes[i];
         s->cut[i][node] = s->cut[node][i] = false;
+        if (outage && n->raft->remember_us == 0 && n->synced_n == n->records_n)
+            log_kill(s, i), log_start(s, i);
+    }
     sim_trace(s, "%s starts with an old copy of its folder", sim_names[node]);
     sim_restore(s, node);
     log_start(s, node);
@@ -286,7 +291,7 @@ static const char *obey_replica(struct sim *s, char **words, int node)
     } else if (strcmp(verb, "copy") == 0) {
         sim_copy(s, node, words[2] != NULL);
     } else if (strcmp(verb, "restore") == 0) {
-        restore(s, node);
+        restore(s, node, words[2] != NULL);
     } else if (strcmp(verb, "swap") == 0) {
         sim_restore(s, node);
     } else if (strcmp(verb, "pause") == 0 || strcmp(verb, "disk") == 0) {

@@ -87,7 +87,10 @@ static void add_copy(struct schedule *l, struct zn_rand *r, int n, const char *n
         add(l, "write 2");
         add(l, "run %dms", (int)zn_rand_below(r, 500));
     }
-    add(l, "restore %s", name);
+    bool outage = zn_rand_below(r, 3) == 0;
+    if (outage)
+        add(l, "run 2s");
+    add(l, "restore %s%s", name, outage ? " outage" : "");
     add_only(l, r, n);
     add(l, "gone leader");
     for (int i = 0; i < n; i++)

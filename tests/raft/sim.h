@@ -109,6 +109,7 @@ struct sim_node {
     struct zn_raft_beginning begun;   /* how much of it has come */
     uint32_t heard[SIM_REPLICAS_MAX]; /* the last life of each other process that sent something */
     uint64_t checked;                 /* committed entries that check.c has seen */
+    uint64_t lease_term, lease_us;    /* its last lease, and when that ends by the true time */
 
     /* disk */
     struct zn_raft_state kept; /* before the records */
