@@ -113,7 +113,7 @@ CASES = (
     Case("30 ms away: ordered log, entries of 64 KiB", "at least", 0.7, "x raw_tcp", large_entries),
     Case(f"{PAUSE_RTT_MS} ms away: pause of writes after kill -9 of the leader", "under", 4 * PAUSE_RTT_MS + 100, "ms",
          end_of_leader),
-    Case("a client elsewhere, through any replica: median", "under", 1.1, "x the best replica", client_elsewhere),
+    Case("median time of a broadcast when a far client chooses the replica", "under", 1.1, "x the best replica", client_elsewhere),
 )
 
 

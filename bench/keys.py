@@ -21,9 +21,9 @@ Comparison = collections.namedtuple("Comparison", "title load figure change besi
 COMPARISONS = [Comparison(f"with keys: {load}", load, "throughput (msg/sec)", "keys", "without keys", "at least", goal)
                for load, goal in (("27 at one", 0.8), ("27 x 64 KiB at one", 0.35))]
 COMPARISONS.append(Comparison(f"with keys and {HANDSHAKES_PER_SECOND} handshakes of strangers a second: 99 of 100 within",
-                              "1 client", "p99_us", "strangers", "with the strangers elsewhere", "under", 1.2))
-COMPARISONS += [Comparison(f"beside a flood of {flood}: median", "1 client", "p50_us", flood, "with the flood at another mesh",
-                           "under", 2) for flood in strangers.FLOODS]
+                              "1 client", "p99_us", "strangers", "the time when strangers call an unused port", "under", 1.2))
+COMPARISONS += [Comparison(f"median time of a broadcast while others flood the replica with {flood}", "1 client", "p50_us", flood,
+                           "the time when they flood another mesh", "under", 2) for flood in strangers.FLOODS]
 COMPARISONS.append(Comparison("one asyncio client with 27 calls open", "27 open", "throughput (msg/sec)", "asyncio",
                               "one C client", "at least", 0.25))
 

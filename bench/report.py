@@ -90,9 +90,10 @@ def summary(results):
 
     us, rate, dead = figures("1 client", MEDIAN), figures("27 at one"), figures("27 at one", dead=True)
     return f"""\
-A client waits {us[0]} us until all three replicas have its message: {us[1]} us with `{pattern}`, the fastest of three \
-patterns on plain libzmq, and {us[2]} us on plain TCP without retries and receipts. 27 clients get {rate[0]} broadcasts \
-a second ({rate[1]}, and {rate[2]}), and {dead[0]} ({dead[1]}, and {dead[2]}) while one of the replicas is dead."""
+With zmqnet, a client waits {us[0]} us until all three replicas have its message. It waits {us[1]} us with `{pattern}`, the \
+fastest of three patterns on plain libzmq, and {us[2]} us on plain TCP without retries and receipts. 27 clients get {rate[0]} \
+broadcasts a second with zmqnet, {rate[1]} with `{pattern}`, and {rate[2]} on plain TCP. While one replica is dead, they get \
+{dead[0]} with zmqnet, {dead[1]} with `{pattern}`, and {dead[2]} on plain TCP."""
 
 
 def picture(results):
@@ -146,7 +147,7 @@ def goals(results):
                  (f"{name}, the largest", "under", IDLE_MIB_MAX, idle and idle["bytes"] / MIB, "MiB")]
     rows += [("27 at one of 128 replicas", "at least", LARGE_MESH,
               sizes[128]["rate"] / sizes[64]["rate"] if {64, 128} <= sizes.keys() else None,
-              "x 27 at one of 64"),
+              "x the rate with 64 replicas"),
              ("rolling restart of 5, the longest call", "under", RESTART_MS_MAX,
               max((r["longest_us"] / 1000 for r in results.restarts), default=None), "ms")]
     return rows + keys.goals(results) + report_logs.goals(results) + far.goals(results) + schedules.goals(results)
@@ -200,12 +201,12 @@ def page(results):
 three replicas dead, for zmqnet and three patterns of plain libzmq](bench.svg)
 
 `reqrep`, `router` and `pubsub` are the programs of [examples/patterns](../examples/patterns). \
-[patterns.md](patterns.md) says which of the four to take.
+[patterns.md](patterns.md) says when to take one of them, and when zmqnet.
 
 ## Three replicas
 
-Broadcasts a second, in brackets the ratio to `{FLOOR}` in the same round. A broadcast has 32 bytes if not said \
-otherwise, and counts when all living replicas have it. "At one": all clients at the same replica.
+The figures are broadcasts a second, the median of all rounds. In brackets is the median of each round's ratio to `{FLOOR}`, \
+which can differ from the ratio of the two figures shown. A broadcast has 32 bytes if not said otherwise, and counts when all living replicas have it. "At one": all clients at the same replica.
 
 {loads_table(results)}
 {failures(results)}
@@ -213,15 +214,15 @@ otherwise, and counts when all living replicas have it. "At one": all clients at
 `raw_tcp` ([source](../bench/raw_tcp.c)) does the same broadcasts on plain TCP, without retries, \
 deduplication or receipts: the floor of this machine. `raw_zmq` ([source](../bench/raw_zmq.c)) does \
 them on libzmq. The clients of these two and of zmqnet are driven by the same code, `zmqnet bench`. The \
-clients of the pattern programs are their own, and have no option for the loads marked "–", and no warm-up.
+pattern programs use their own clients, which do not warm up and cannot produce the loads marked "–".
 
 ## The ordered log
 
 Entries of 32 bytes on the disks of a majority of three replicas, in brackets the ratio to libraft.
 
 {table(*report_logs.rates_rows(results, number))}{report_logs.left_out(results)}
-`libraft` is Debian's libraft with its own disk and TCP ([source](../bench/log_raft.c)). Entries of zmqnet, libraft and \
-PySyncObj begin at the leader, while clients ask `etcd` through HTTP, and NATS for a place in a JetStream. NATS and PySyncObj answer \
+`libraft` is Debian's libraft with its own disk and TCP ([source](../bench/log_raft.c)). With zmqnet, libraft and \
+PySyncObj, the leader's own process appends the entries. With `etcd`, clients send them over HTTP; with NATS, they publish them to a stream. NATS and PySyncObj answer \
 when a majority has the entry in memory: they write without waiting for the disk. The next table has the longest time in which no write of six clients of \
 [examples/kv](../examples/kv/README.md) was acknowledged.
 

@@ -65,8 +65,8 @@ def goals(results):
     """Rows for the table of goals."""
     rows = [(f"ordered log, {open_} open, `apply` in {where}", "at least", goal, ratio(results, log, open_), "x libraft")
             for log, where in ((IN_LOOP, "the loop"), (IN_THREAD, "a thread")) for open_, goal in RATIO_GOALS[log].items()]
-    rows += [(f"a broadcast beside an open entry, `apply` in the {apply}", "under", goal, beside(results, apply),
-              "x one without") for apply, goal in BESIDE_GOALS.items()]
+    rows += [(f"time of a broadcast during appends, `apply` in the {apply}", "under", goal, beside(results, apply),
+              "x the time without appends") for apply, goal in BESIDE_GOALS.items()]
     for r in results.of("large"):
         state = f"{r['mib']} MiB of state, 5000 writes a second"
         rows += [(f"{state}: longest pause while replicas save (longest sync of the disk: {r['sync_ms']:.0f} ms)", "under", 50, r["pause_ms"], "ms"),
