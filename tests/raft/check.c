@@ -136,21 +136,24 @@ static void check_term(struct sim *s, int node)
 }
 
 /* No leader may commit before the leases of earlier ones end. A lease counts even if its leader has ended or knows of a
- * successor, since that one cannot tell. */
+ * successor, since that one cannot tell. But it is of no use before its leader has committed an entry of its term. */
 static void check_lease(struct sim *s, int node)
 {
     struct sim_node *n = &s->nodes[node];
-    if (n->raft->role != ZN_RAFT_ROLE_LEADER)
+    const struct zn_raft *r = n->raft;
+    if (r->role != ZN_RAFT_ROLE_LEADER)
         return;
-    uint64_t commits_us = n->raft->commits_us;
-    if (n->lease_term != n->raft->state.term && commits_us &&
-        commits_us < log_clock(s, node) + 4 * ZN_RAFT_LEASE_US)
+    if (n->lease_term != r->state.term && r->commits_us &&
+        r->commits_us < log_clock(s, node) + 4 * ZN_RAFT_LEASE_US)
         log_fail(s, "%s waits too little for a lease on a slow clock", sim_names[node]);
-    n->lease_term = n->raft->state.term;
-    n->lease_us = sim_when(s, node, n->raft->leased_us);
+    if (r->leased_us && !zn_raft_has(r->voters, ZN_RAFT_SELF))
+        log_fail(s, "%s has a lease without a vote: a sole voter would not wait", sim_names[node]);
+    n->lease_term = r->state.term;
+    bool has_committed = zn_raft_log_term(&r->log, r->commit) == r->state.term;
+    n->lease_us = has_committed ? sim_when(s, node, r->leased_us) : 0;
     for (const struct sim_node *a = s->nodes; a < s->nodes + s->n; a++)
         if (a->lease_term < n->lease_term && a->lease_us > s->now_us &&
-            a->lease_us > sim_when(s, node, commits_us))
+            a->lease_us > sim_when(s, node, r->commits_us))
             log_fail(s, "%s may commit, but %s still has a lease", sim_names[node],
                      sim_names[a - s->nodes]);
 }
