@@ -13,8 +13,8 @@ struct zn_raft_slot {
 
 /*
  * The end of the log, in memory: entries base + 1 .. last. The disk has those behind `whole`, or a snapshot that covers
- * them. Up to `whole` it may have others in their places: a snapshot of a leader has replaced the log, or the own one came
- * before the entries were saved.
+ * them. Up to `whole` it may have others in their places: a snapshot of a leader has replaced the log, the own one came
+ * before the entries were saved, or the replica has saved its list of members there, as a witness.
  *
  *     base <= synced < unsaved <= last + 1
  *

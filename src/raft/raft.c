@@ -409,8 +409,8 @@ bool zn_raft_next_save(struct zn_raft *r, struct zn_raft_save *save)
         .entries_n = (uint32_t)n,
     };
     if (zn_raft_is_empty_witness(r)) {
-        r->entries[0] = zn_raft_log_entry(&r->log, r->log.base);
-        save->first = r->snapshot.index;
+        r->entries[0] = (struct zn_raft_entry){r->snapshot.term, r->log.members};
+        save->first = r->log.whole = r->snapshot.index;
         save->entries_n = 1;
     }
     return true;

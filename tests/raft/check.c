@@ -83,6 +83,18 @@ static void check_committed(struct sim *s, int node)
     }
 }
 
+/* Late replicas get entries from the disk, so a false one there would make their state differ. */
+void sim_check_save(struct sim *s, int node, const struct zn_raft_save *save)
+{
+    const struct zn_raft *r = s->nodes[node].raft;
+    for (uint64_t i = 0, index = save->first; i < save->entries_n; i++, index++)
+        if (index > r->log.whole && index <= s->nodes[node].checked &&
+            (truth_at(s, index)->term != save->entries[i].term ||
+             truth_at(s, index)->write != write_of(save->entries[i].command)))
+            log_fail(s, "%s saves a false entry %lu, which it may send to a late replica",
+                     sim_names[node], (unsigned long)index);
+}
+
 /* The first one that led this term; this node if it is the first. */
 static const struct sim_leader *leader_of(struct sim *s, int node, uint64_t term)
 {

@@ -474,7 +474,7 @@ void sim_act(struct sim *s, int node)
         sim_later(s, sim_jitter(s, 20 * ZN_MS),
                   (struct sim_event){.what = SIM_TURN, .node = node, .life = n->life});
     else if (zn_raft_next_save(n->raft, &due))
-        disk_write(n, &due);
+        disk_write(n, &due), sim_check_save(s, node, &due);
     disk_sync(s, node);
     if (!s->failed)
         sim_check(s, node);

@@ -314,6 +314,7 @@ bool sim_is_list_done(const struct sim *s);
 
 void log_fail(struct sim *s, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void sim_check(struct sim *s, int node);
+void sim_check_save(struct sim *s, int node, const struct zn_raft_save *save);
 /* is_new: the entry was just applied, not repeated. */
 void sim_check_answer(struct sim *s, int node, struct sim_write *w, const struct zn_raft_answer *a,
                       bool is_new);
