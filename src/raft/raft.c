@@ -63,8 +63,8 @@ static void recover_state(struct zn_raft *r, const struct zn_raft_save *save)
     }
 }
 
-/* A save replaces the log from `first` on. Entries up to the snapshot are only compared with the snapshot. If
- * they differ, the later entries of this save and of the next saves belong to another log. */
+/* A save replaces the log from `first` on. Entries up to the snapshot are only compared with the snapshot. Entries that do
+ * not fit the one before belong to another log: a leader's snapshot came between, and may have been lost since. */
 static int recover_log(struct zn_raft *r, const struct zn_raft_save *save)
 {
     struct zn_raft_log *l = &r->log;
@@ -75,12 +75,11 @@ static int recover_log(struct zn_raft *r, const struct zn_raft_save *save)
     zn_raft_log_truncate(l, first > base ? first : base + 1);
     if (end <= base)
         return 0;
-    if (first == base && end == base + 1 && zn_raft_is_members(entries[0].command) &&
-        entries[0].term == zn_raft_log_term(l, l->base))
-        zn_raft_log_clear(l, entries[0].command);
     uint64_t term = first > base ? save->before_term : entries[base - first].term;
-    if (first <= base + 1 && term != zn_raft_log_term(l, l->base))
+    if (term != zn_raft_log_term(l, l->last))
         return 0;
+    if (first == base && end == base + 1 && zn_raft_is_members(entries[0].command))
+        zn_raft_log_clear(l, entries[0].command);
     for (uint64_t i = first > base ? first : base + 1; i < end; i++) {
         if (zn_raft_log_room(l) == 0 && zn_raft_log_grow(l) != 0)
             return ZMQNET_ENOMEM;
@@ -411,6 +410,7 @@ bool zn_raft_next_save(struct zn_raft *r, struct zn_raft_save *save)
     if (zn_raft_is_empty_witness(r)) {
         r->entries[0] = (struct zn_raft_entry){r->snapshot.term, r->log.members};
         save->first = r->log.whole = r->snapshot.index;
+        save->before_term = UINT64_MAX; /* if the snapshot is lost, this passes for no entry */
         save->entries_n = 1;
     }
     return true;

@@ -17,10 +17,9 @@
  *     read REPLICA
  *     reads TIME                   at every replica, again and again
  *     kill, start REPLICA
- *     lose, damage REPLICA         the folder, or the end of its log; not if a majority would have forgotten
+ *     lose, damage REPLICA         the folder; or the end of its log, or its snapshots; not if a majority would have forgotten
  *     copy REPLICA [voteless]      its folder; as if the term had come to the disk before the vote
  *     restore REPLICA [outage]     the old copy takes the place of the folder while all others run, or start anew
- *     swap REPLICA                 the same at any time, and nobody may notice it
  *     pause REPLICA TIME           the process stands still
  *     disk REPLICA TIME            how long a sync takes
  *     hang REPLICA                 its disk is full, or hangs
@@ -148,7 +147,7 @@ static uint64_t connected(const struct sim *s)
 static void lose(struct sim *s, int node, bool all)
 {
     if (sim_may_lose(s, node)) {
-        sim_trace(s, "%s has lost %s", sim_names[node], all ? "its folder" : "the end of its log");
+        sim_trace(s, "%s has lost %s", sim_names[node], all ? "its folder" : "some files");
         sim_lose(s, node, all);
     }
 }
@@ -292,8 +291,6 @@ static const char *obey_replica(struct sim *s, char **words, int node)
         sim_copy(s, node, words[2] != NULL);
     } else if (strcmp(verb, "restore") == 0) {
         restore(s, node, words[2] != NULL);
-    } else if (strcmp(verb, "swap") == 0) {
-        sim_restore(s, node);
     } else if (strcmp(verb, "pause") == 0 || strcmp(verb, "disk") == 0) {
         if (!read_time(words[2], &us))
             return "how long?";

@@ -186,8 +186,8 @@ static void add_race(struct schedule *l, struct zn_rand *r, int n, const char *n
     add_only(l, r, n);
 }
 
-/* A leader alone appends entries that are replaced, and then covered by a snapshot. */
-static void add_stale(struct schedule *l, struct zn_rand *r, int n)
+/* A leader alone appends entries that are replaced, and then covered by a snapshot, which may be damaged later. */
+static void add_stale(struct schedule *l, struct zn_rand *r, int n, const char *name)
 {
     add(l, "only leader");
     for (int i = 0; i < 12; i++)
@@ -199,6 +199,8 @@ static void add_stale(struct schedule *l, struct zn_rand *r, int n)
     add_restart(l, r, n, n);
     add(l, "heal");
     add(l, "run 2s");
+    add(l, "damage %s", name);
+    add(l, "start %s", name);
 }
 
 /* One leader after the other, each cut off soon. */
@@ -297,7 +299,7 @@ static void add_fault(struct schedule *l, struct zn_rand *r, int n, uint64_t whi
     case 22: add_contest(l, r, n); break;
     case 23: add_late_read(l, r, n); break;
     case 24: add_race(l, r, n, a); break;
-    case 25: add_stale(l, r, n); break;
+    case 25: add_stale(l, r, n, b); break;
     case 26: add(l, "far %dms", (int)zn_rand_below(r, 150)); break;
     case 27: add(l, "lie %s %d", b, 1 + (int)zn_rand_below(r, 100)); break;
     case 31: add(l, "line %d", 100 + (int)zn_rand_below(r, 20000)); break;

@@ -195,10 +195,14 @@ void sim_lose(struct sim *s, int node, bool all)
     struct sim_node *n = &s->nodes[node];
     if (n->up)
         stop(s, node);
-    uint32_t left = all ? 0 : (uint32_t)zn_rand_below(&s->rand, n->synced_n + 1u);
-    while (n->records_n > left)
+    uint32_t left = all ? 0 : (uint32_t)zn_rand_below(&s->rand, 2 * n->synced_n + 1u);
+    for (int i = 0; i < SIM_SNAPSHOTS_MAX && left > n->synced_n; i++) {
+        sim_bytes_drop(&n->snapshots[i].bytes);
+        n->snapshots[i] = (struct sim_stored){0};
+    }
+    n->synced_n = left < n->synced_n ? left : n->synced_n;
+    while (n->records_n > n->synced_n)
         record_drop(&n->records[--n->records_n]);
-    n->synced_n = left;
     n->syncing = false;
     if (all) {
         play_lose_folder(sim_names[node]);

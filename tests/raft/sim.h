@@ -247,7 +247,7 @@ void sim_trace(struct sim *s, const char *format, ...) __attribute__((format(pri
 void log_start(struct sim *s, int node);
 /* The process ends at once; the disk keeps what was synced, and a part of the rest. */
 void sim_crash(struct sim *s, int node);
-/* The end of the log on disk is lost, or all of the folder. */
+/* The end of the log on disk is lost, or the snapshots, or all of the folder. */
 void sim_lose(struct sim *s, int node, bool all);
 /* Copies the folder; ends the process, and puts the copy in the place of the folder. */
 void sim_copy(struct sim *s, int node, bool voteless);
