@@ -225,7 +225,7 @@ int zn_raft_recover(struct zn_raft *r, const struct zn_raft_save *save);
  * joins a log begins without one, and gets everything from the leader. */
 void zn_raft_form(struct zn_raft *r, struct zn_raft_command *members);
 /* After zn_raft_recover(): the folder has lost entries or votes. `loss` is a number for this loss, above the one that the
- * replica had; 0: there was none. It becomes the number of the replica, which is no member until the leader has put the new
+ * replica had; 0: there was none. The replica takes a number above it, and is no member until the leader has put the new
  * number in the place of the old one. Does nothing if the saves already know of this loss. */
 void zn_raft_heal(struct zn_raft *r, uint64_t loss);
 void zn_raft_close(struct zn_raft **r);

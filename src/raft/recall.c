@@ -81,9 +81,12 @@ void zn_raft_take_part(struct zn_raft *r)
         r->now_us + ZN_RAFT_HEARTBEAT_US + zn_rand_below(&r->rand, ZN_RAFT_ELECTION_US);
 }
 
-/* Nobody knows anything about the new number, so there is nothing to ask. */
-static void take_number(struct zn_raft *r, uint64_t number)
+/* Later numbers of a replica are higher, as those of new folders. Nobody knows anything about the new number, so there is
+ * nothing to ask. */
+static void begin_anew(struct zn_raft *r, uint64_t above)
 {
+    uint64_t now = (r->unix_us + r->now_us) / ZN_MS << 22;
+    uint64_t number = (now > above ? now : above + 1) + zn_rand_below(&r->rand, 1u << 22);
     uint64_t last_term = zn_raft_log_term(&r->log, r->log.last); /* of the snapshot, perhaps */
     zn_raft_follow(r, r->state.term > last_term ? r->state.term : last_term, -1);
     r->state.number = r->promises[ZN_RAFT_SELF].number = number;
@@ -93,19 +96,12 @@ static void take_number(struct zn_raft *r, uint64_t number)
     zn_raft_take_part(r);
 }
 
-/* Later numbers of a replica are higher, as those of new folders. */
-static void begin_anew(struct zn_raft *r, uint64_t above)
-{
-    uint64_t now = (r->unix_us + r->now_us) / ZN_MS << 22;
-    take_number(r, (now > above ? now : above + 1) + zn_rand_below(&r->rand, 1u << 22));
-}
-
 void zn_raft_heal(struct zn_raft *r, uint64_t loss)
 {
     if (loss == 0 || loss == r->state.loss)
         return;
     r->state.loss = loss;
-    take_number(r, loss);
+    begin_anew(r, loss); /* not under `loss` itself: a copy of this folder would take it again */
 }
 
 /* Without a list, this replica waits until somebody calls who may have one. */

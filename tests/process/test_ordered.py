@@ -8,6 +8,7 @@ import shutil
 import signal
 import threading
 
+import pytest
 from support import env, ports, strangers
 from support.browser import Browser
 from support.mesh import Mesh, peers_text
@@ -196,16 +197,22 @@ def test_ready():
         assert "charlie votes, and does not answer: start it" in log.zmqnet("status").out
 
 
-def test_lost_folder():
+@pytest.mark.parametrize("old_copy", [False, True])
+def test_lost_folder(old_copy):
+    """With a copy from before the log began, a user would have seen: bravo votes without its entries, and never gets them."""
     with Log() as log:
-        log.begin(*log.names)
-        assert log.append("one").code == 0
+        log.begin("bravo")
+        shutil.copytree(log.dir / "bravo", log.dir / "copy")
+        log.begin("alpha", "charlie")
+        assert log.append("one").code == log.zmqnet("wait", "-t", "20s").code == 0
         log.end("bravo")
         shutil.rmtree(log.dir / "bravo")
+        if old_copy:
+            (log.dir / "copy").rename(log.dir / "bravo")
         log.begin("bravo")
         assert log.append("two", via="bravo").code == 0
         assert texts(log.wait_equal(2)) == ["one", "two"]
-        assert log.procs["bravo"].err.matching("log.folder .*the folder is new, and the others have a log")
+        assert old_copy or log.procs["bravo"].err.matching("log.folder .*the folder is new, and the others have a log")
         assert log.zmqnet("wait", "-t", "20s").code == 0
         log.end("charlie")  # the new folder counts like the others
         assert log.append("three", "-t", "20s").code == 0
