@@ -3,7 +3,7 @@
  * The fields of all messages of proto/zmqnet.proto: FIELD(type, number, member of the struct). wire.c writes and reads by
  * these lists. The numbers begin with 1 and have no gap.
  *
- * NUMBER, CAUSE    any integer, bool or enum; an enum that protobuf sees as signed
+ * NUMBER, ENUM     any integer, bool or enum; an enum that protobuf sees as signed
  * SIGNED, FIXED64  as in protobuf
  * NAME, ENDPOINT   texts with the limits of base/limits.h
  * LIST, MESSAGE    messages in the message: an array with `member`_n of them; a pointer to one, or NULL
@@ -52,7 +52,7 @@
     FIELD(NUMBER,       2, outcome)         \
     FIELD(NUMBER,       3, rtt_us)          \
     FIELD(SIGNED,       4, code)            \
-    FIELD(CAUSE,        5, cause)           \
+    FIELD(ENUM,         5, cause)           \
     FIELD(REPLY,        6, reply)
 
 #define ZN_STATUS_FIELDS(FIELD)             \
@@ -72,7 +72,7 @@
     FIELD(ENDPOINT,     2, endpoint)        \
     FIELD(NUMBER,       3, state)           \
     FIELD(NUMBER,       4, since_us)        \
-    FIELD(CAUSE,        5, cause)           \
+    FIELD(ENUM,         5, cause)           \
     FIELD(NUMBER,       6, rtt_us)          \
     FIELD(NUMBER,       7, queue_messages)  \
     FIELD(NUMBER,       8, queue_bytes)     \
@@ -105,8 +105,8 @@
     FIELD(PEER,         2, peer)            \
     FIELD(NUMBER,       3, age_us)          \
     FIELD(NUMBER,       4, took_us)         \
-    FIELD(NUMBER,       5, outcome)         \
-    FIELD(CAUSE,        6, cause)           \
+    FIELD(ENUM,         5, outcome)         \
+    FIELD(ENUM,         6, cause)           \
     FIELD(SIGNED,       7, code)
 
 #define ZN_LOG_FIELDS(FIELD)                \

@@ -57,7 +57,7 @@ ZN_PROTO_INLINE void put_text(struct zn_out *o, unsigned field, const char *s, s
 /* Each writes a member of *m to *o. */
 #define PUT(type, number, member) PUT_##type(number, member);
 #define PUT_NUMBER(number, member) zn_put_number(o, number, (uint64_t)m->member)
-#define PUT_CAUSE(number, member) zn_put_number(o, number, (uint64_t)(int32_t)m->member)
+#define PUT_ENUM(number, member) zn_put_number(o, number, (uint64_t)(int32_t)m->member)
 #define PUT_PEER(number, member) zn_put_number(o, number, (uint64_t)(m->member + 1))
 #define PUT_SIGNED(number, member) zn_put_sint32(o, number, m->member)
 #define PUT_FIXED64(number, member) zn_put_fixed64(o, number, m->member)
@@ -234,7 +234,7 @@ static struct zn_span skip_unknown(struct zn_span in, uint64_t tag, unsigned n)
         read;                                                                                      \
         break
 #define READ_NUMBER(number, member) READ_VARINT(number, member, zn_take_number(&in))
-#define READ_CAUSE(number, member) READ_VARINT(number, member, zn_take_number(&in))
+#define READ_ENUM(number, member) READ_VARINT(number, member, zn_take_number(&in))
 #define READ_PEER(number, member) READ_VARINT(number, member, zn_take_number(&in) - 1)
 #define READ_SIGNED(number, member) READ_VARINT(number, member, zn_take_sint32(&in))
 #define READ_FIXED64(number, member)                                                               \
