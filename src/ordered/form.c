@@ -39,8 +39,8 @@ int zn_ordered_open_core(struct zmqnet_raft *r, struct zn_raft **core, struct zm
     };
     if (zn_raft_open(core, &o) != 0)
         return zn_error_set(diag, ZMQNET_ENOMEM, "%s: out of memory", r->options.folder);
-    if (!r->found.formed.members) /* a folder without saves may be an old copy, too: core asks */
-        (void)!zn_raft_recover(*core, &(struct zn_raft_save){.state = r->found.state});
+    /* A folder without saves may be an old copy, too. After this empty one, core asks the others. */
+    (void)!zn_raft_recover(*core, &(struct zn_raft_save){.state = r->found.state});
     int rc = zn_disk_replay(r->disk, recover, *core, diag);
     if (rc == ZMQNET_EPROTO)
         rc = zn_disk_repair(r->disk, diag);

@@ -152,6 +152,8 @@ static void hear_list(struct zn_raft *r, const struct zn_raft_message *m)
         return;
     if (r->recall == 0)
         return;
+    if (r->voters == 0) /* only now can all be asked */
+        r->recall_until_us = r->now_us + MAJORITY_US;
     r->told = known;
     zn_raft_use_list(r, list, 0);
 }
