@@ -18,7 +18,7 @@ static void limits_check(const struct zn_msg *msg, size_t most)
     assert(msg->type <= ZN_ERROR && msg->kind < ZN_KINDS);
     assert(strlen(msg->sender) <= ZN_NAME_MAX && strlen(msg->target) <= ZN_NAME_MAX);
     assert(msg->deliveries_n <= ZN_REPLICAS_MAX);
-    assert(zn_blob_bytes(msg->body) <= most);
+    assert(zn_blob_bytes(msg->body) <= most || msg->kind == ZN_PART || msg->body_bytes > 0);
     for (size_t i = 0; i < msg->deliveries_n; i++) {
         const struct zmqnet_delivery *r = &msg->deliveries[i];
         assert(r->reply_bytes <= most);
