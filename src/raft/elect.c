@@ -15,18 +15,33 @@ static void ask_all(struct zn_raft *r, enum zn_raft_role role)
     zn_raft_count_votes(r);
 }
 
+/* Whether a log that ends like that of the candidate has everything up to this entry. */
+static bool reaches(const struct zn_raft_message *m, uint64_t index, uint64_t term)
+{
+    return m->index_term > term || (m->index_term == term && m->index >= index);
+}
+
+/* Whether the candidate has everything that this replica may have helped to commit. */
+static bool has_enough(const struct zn_raft *r, const struct zn_raft_message *m)
+{
+    return reaches(m, r->log.last, zn_raft_log_term(&r->log, r->log.last)) &&
+           reaches(m, r->state.witnessed, r->state.witnessed_term);
+}
+
 /*
  * Not while the state is being replaced, nor without room for the first entry.
  *
  * Usually voters lead. But if the only voter with the last entries is lost, and a learner has them, then nobody else can win
  * (dissertation, 4.2.2). It hands over as soon as a voter has everything.
  *
- * A witness has no log to lead with, nor has a member that a false leader took for one.
+ * A witness has no log to lead with. A former one learns the log anew: it votes for itself by the same rule as for others.
  */
 static bool may_lead(const struct zn_raft *r)
 {
+    struct zn_raft_message own = {.index = r->log.last};
+    own.index_term = zn_raft_log_term(&r->log, own.index);
     return (r->is_needed || zn_raft_has(r->voters, ZN_RAFT_SELF)) &&
-           !zn_raft_has(r->witnesses, ZN_RAFT_SELF) && r->log.last > 0 &&
+           !zn_raft_has(r->witnesses, ZN_RAFT_SELF) && has_enough(r, &own) &&
            r->install == ZN_RAFT_INSTALL_NOT && zn_raft_log_room(&r->log) > 0;
 }
 
@@ -62,20 +77,6 @@ void zn_raft_count_votes(struct zn_raft *r)
         zn_raft_lead(r);
     else if (r->role == ZN_RAFT_ROLE_PRECANDIDATE && zn_raft_majority(r->voters, r->consents))
         zn_raft_campaign(r);
-}
-
-/* Whether a log that ends like that of the candidate has everything up to this entry. */
-static bool reaches(const struct zn_raft_message *m, uint64_t index, uint64_t term)
-{
-    return m->index_term > term || (m->index_term == term && m->index >= index);
-}
-
-/* Whether the candidate has everything that this replica knows to be committed, or may have helped to
- * commit. */
-static bool has_enough(const struct zn_raft *r, const struct zn_raft_message *m)
-{
-    return reaches(m, r->log.last, zn_raft_log_term(&r->log, r->log.last)) &&
-           reaches(m, r->state.witnessed, r->state.witnessed_term);
 }
 
 void zn_raft_prevote(struct zn_raft *r, int from, const struct zn_raft_message *m)

@@ -510,14 +510,13 @@ static bool next_message(struct zn_raft *r, struct zn_raft_action *a)
 bool zn_raft_next(struct zn_raft *r, uint64_t now_us, struct zn_raft_action *a)
 {
     *a = (struct zn_raft_action){0};
-    bool found;
     r->now_us = now_us;
     if (r->commits_us == UINT64_MAX)
         r->commits_us = now_us + ZN_RAFT_ELECTION_US;
     for (;;) {
         /* A replica that starts does nothing but ask and answer. */
-        found = (!r->recall && (next_apply(r, a) || next_snapshot(r, a) || next_read(r, a))) ||
-                next_message(r, a);
+        bool found = (!r->recall && (next_apply(r, a) || next_snapshot(r, a) || next_read(r, a))) ||
+                     next_message(r, a);
         if (!found || (a->type != ZN_RAFT_ACT_SEND && a->type != ZN_RAFT_ACT_SEND_OLD))
             return found;
         if (a->message.term == 0)

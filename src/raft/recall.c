@@ -56,7 +56,7 @@ void zn_raft_note_promise(struct zn_raft *r, int from, const struct zn_raft_mess
 static bool had_entry(const struct zn_raft *r, uint64_t index, uint64_t term)
 {
     return index <= r->log.base || zn_raft_log_has(&r->log, index, term) ||
-           (term == r->state.witnessed_term && index <= r->state.witnessed);
+           (term <= r->state.witnessed_term && index <= r->state.witnessed);
 }
 
 static bool is_old(const struct zn_raft *r, const struct zn_raft_message *m)
