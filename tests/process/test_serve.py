@@ -54,20 +54,6 @@ def test_second_replica_of_a_name_ends():
         assert mesh.wait_delivered("alpha", "hello")
 
 
-def test_other_peers_file_is_reported():
-    """A replica knows the others under the same names, but has another file."""
-    with Mesh(run=2) as mesh:
-        ports_plus = dict(mesh.port)
-        ports_plus["delta"], = ports.take(1)
-        other = mesh.dir / "more.json"
-        other.write_text(peers_text(ports_plus))
-        mesh.start("charlie", argv=[env.ZMQNET, "-p", other, "serve", "-n", "charlie"])
-        mesh.linked()
-        assert mesh.peer("alpha", "charlie")["config_differs"] is True
-        assert mesh.counters("alpha")["config_differs"] >= 1
-        assert mesh.send("hello").code == 0
-
-
 def test_too_few_descriptors():
     with Mesh(run=0) as mesh:
         proc = mesh.spawn_zmqnet("serve", "-n", "alpha", limits=[(resource.RLIMIT_NOFILE, 20)])

@@ -169,6 +169,8 @@ def test_a_replica_with_another_peers_file():
         path.write_text(peers_text(more))
         mesh.start("charlie", argv=[env.ZMQNET, "-p", path, "serve", "-n", "charlie"])
         mesh.linked()
+        assert mesh.peer("alpha", "charlie")["config_differs"] is True
+        assert mesh.counters("alpha")["config_differs"] >= 1 and mesh.send("hello").code == 0
         done = mesh.zmqnet("status")
         assert done.code == 3, done
         assert re.search("^charlie +up +sees 3/4 .*its peers file differs", done.out, re.M), done

@@ -14,5 +14,7 @@ void files_fail(int n, int error);
 void files_exit(int n);
 /* No call fails from now on. Returns whether one has failed. */
 bool files_end(void);
+/* With its files. Returns what rmdir() does. */
+int files_remove_folder(const char *path);
 
 #endif

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: MIT */
 /* The folder of an ordered log: all that was synced comes back, damage is noticed, and a wrong folder is refused. */
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -27,20 +26,10 @@ static int begin(void **state)
     return mkdtemp(folder) ? 0 : -1;
 }
 
-static int remove_files(const char *path)
-{
-    DIR *d = opendir(path);
-    for (struct dirent *e; d && (e = readdir(d)) != NULL;)
-        unlinkat(dirfd(d), e->d_name, 0);
-    if (d)
-        closedir(d);
-    return rmdir(path);
-}
-
 static int remove_all(void **state)
 {
     (void)state;
-    return remove_files(folder);
+    return files_remove_folder(folder);
 }
 
 #define CASE(name) TEST_WITH(name, begin, remove_all)
@@ -689,7 +678,7 @@ CASE(a_new_folder_is_synced_in_the_folder_above)
     assert_int_equal(zn_disk_open(&d, &o, &found, &diag), 0);
     zn_disk_close(&d);
     assert_true(watched_sync);
-    remove_files(path);
+    files_remove_folder(path);
 }
 
 /* ---- what later versions have to understand ---- */

@@ -26,6 +26,7 @@
 #include "api_driver.h"
 #include "base/clock.h"
 #include "base/limits.h"
+#include "files.h"
 #include "node/module.h"
 #include "ordered/disk.h"
 #include "small_log.h"
@@ -289,21 +290,11 @@ static void start_all(void)
         start(i);
 }
 
-static void remove_folder(const char *path)
-{
-    DIR *d = opendir(path);
-    for (struct dirent *e; d && (e = readdir(d)) != NULL;)
-        unlinkat(dirfd(d), e->d_name, 0);
-    if (d)
-        closedir(d);
-    rmdir(path);
-}
-
 static void lose_folder_named(const char *name)
 {
     char path[128];
     snprintf(path, sizeof path, "%s/%s", folder, name);
-    remove_folder(path);
+    files_remove_folder(path);
 }
 
 static void lose_folder(int i) { lose_folder_named(names[i]); }
@@ -353,7 +344,7 @@ static int end_all(void **state)
         lose_folder_named(second);
     }
     voters = NULL;
-    remove_folder(folder);
+    files_remove_folder(folder);
     munmap(shared, sizeof *shared);
     apply_in_loop = save_in_thread = state_on_disk = stop_on_difference = false;
     memset(members, 0, sizeof members);

@@ -19,12 +19,18 @@ struct row {
     uint64_t value; /* BAD: refused */
 };
 
-static void check(const struct row *row, int rc, uint64_t out)
+static void check(int (*parse)(const char *, uint64_t *), const struct row *rows, size_t n)
 {
-    if (rc != (row->value == BAD ? ZMQNET_EINVAL : 0) ||
-        out != (row->value == BAD ? UNTOUCHED : row->value))
-        fail_msg("\"%s\": rc %d, value %llu", row->text, rc, (unsigned long long)out);
+    for (const struct row *row = rows; row < rows + n; row++) {
+        uint64_t out = UNTOUCHED;
+        int rc = parse(row->text, &out);
+        if (rc != (row->value == BAD ? ZMQNET_EINVAL : 0) ||
+            out != (row->value == BAD ? UNTOUCHED : row->value))
+            fail_msg("\"%s\": rc %d, value %llu", row->text, rc, (unsigned long long)out);
+    }
 }
+
+static int parse_port(const char *text, uint64_t *out) { return zn_parse_u64(text, 1, 65535, out); }
 
 TEST(numbers)
 {
@@ -47,11 +53,7 @@ TEST(numbers)
         {"99999999999999999999999", BAD},
         {"18446744073709551617", BAD},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
-        uint64_t out = UNTOUCHED;
-        int rc = zn_parse_u64(rows[i].text, 1, 65535, &out);
-        check(&rows[i], rc, out);
-    }
+    check(parse_port, rows, sizeof rows / sizeof *rows);
 }
 
 TEST(largest_number_fits)
@@ -92,11 +94,7 @@ TEST(durations)
         {"18446744073709551615s", BAD},
         {"1s18446744073709551615us", BAD},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
-        uint64_t out = UNTOUCHED;
-        int rc = zn_parse_duration_us(rows[i].text, &out);
-        check(&rows[i], rc, out);
-    }
+    check(zn_parse_duration_us, rows, sizeof rows / sizeof *rows);
 }
 
 TEST(sizes)
@@ -118,11 +116,7 @@ TEST(sizes)
         {"18446744073709551615K", BAD},
         {"17179869184G", BAD},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
-        uint64_t out = UNTOUCHED;
-        int rc = zn_parse_size(rows[i].text, &out);
-        check(&rows[i], rc, out);
-    }
+    check(zn_parse_size, rows, sizeof rows / sizeof *rows);
 }
 
 /* The good prefix of each text is what stands before its '|', which is left out. */
