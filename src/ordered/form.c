@@ -46,14 +46,14 @@ int zn_ordered_open_core(struct zmqnet_raft *r, struct zn_raft **core, struct zm
         rc = zn_disk_repair(r->disk, diag);
     struct zn_raft_status s;
     zn_raft_status(*core, &s);
-    if (r->found.formed.members && r->found.healing == 0 && s.last == r->found.formed.behind)
+    if (r->found.formed.members && r->found.healing == 0 && s.last == r->found.formed.behind &&
+        s.term == o.snapshot.term) /* a later term: the founder is the witness now */
         zn_raft_form(*core, r->found.formed.members); /* it never reached the disk */
     zn_raft_heal(*core, r->found.healing);
     return rc;
 }
 
-/* A new folder gets the first file of the log before it notes which log that is, so a formed log without files has lost
- * them. Nothing else uses the disk yet. */
+/* Runs alone, before the folder notes which log this is: so a formed log without files has lost them. */
 static int begin_log(struct zn_disk *d, struct zmqnet_diag *diag)
 {
     struct zn_room room;

@@ -87,10 +87,10 @@ def wait_with_one_missing(mesh):
 
 # ---- 5: unknown ----
 
-def send_to_a_stopped_peer(mesh):
+def send_to_a_stopped_peer(mesh, way=("-n", "alpha", "--to", "charlie")):
     """charlie is stopped when the message is there. A charlie that is stopped before may be down already."""
     _with_replica_program(mesh)
-    send = mesh.spawn_zmqnet("send", "-n", "alpha", "--to", "charlie", "-t", "2s", "-r", "1", "hold")
+    send = mesh.spawn_zmqnet("send", *way, "-t", "2s", "-r", "1", "hold")
     mesh.wait_delivered("charlie", "hold")
     mesh.pause("charlie")
     send.wait()
@@ -98,12 +98,7 @@ def send_to_a_stopped_peer(mesh):
 
 
 def send_while_the_coordinator_stops(mesh):
-    _with_replica_program(mesh)
-    send = mesh.spawn_zmqnet("send", "-n", "charlie", "-t", "2s", "-r", "1", "hold")
-    mesh.wait_delivered("charlie", "hold")
-    mesh.pause("charlie")
-    send.wait()
-    return send
+    return send_to_a_stopped_peer(mesh, ("-n", "charlie"))
 
 
 # ---- 6: never sent ----

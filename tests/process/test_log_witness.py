@@ -80,20 +80,23 @@ def test_the_witness_hears_nothing():
 
 def test_a_member_becomes_the_witness():
     """A user would have seen: after a restart of the witness, `wait` waits in vain until the leader restarts, too. And a
-    witness that takes half a core, because it tries for ever to remove the files that it had as a member."""
+    witness that takes half a core, because it tries for ever to remove the files that it had as a member. And a founder
+    that begins the log once more after its second restart, as its only member."""
     with Log() as log:
+        log.edit_peers(lambda file: [replica.update(log="none") for replica in file["replicas"][1:]])
         log.begin(*log.names)
         assert log.append("one").code == 0
-        log.end("charlie")
-        log.begin("charlie")
-        assert log.append("two", via="charlie").code == 0
-        log.edit_peers(lambda file: file["replicas"][2].update(log="witness"))
+        log.end("alpha")
+        log.begin("alpha")
+        assert log.append("two").code == 0
+        log.edit_peers(lambda file: [r.update(log="witness" if r["name"] == "alpha" else "member") for r in file["replicas"]])
         assert log.zmqnet("reload").code == 0 and log.zmqnet("wait", "--log", "-t", "60s").code == 0
-        log.end("charlie")
-        log.begin("charlie")
-        assert log.zmqnet("wait", "-t", "60s").code == 0
-        assert re.search(r"charlie +\d+ +- .* ready, witness", log.zmqnet("status").out)
-        wait_until(lambda: not (log.dir / "charlie" / "log-1").exists(), 20, "the first file is removed")
+        for _ in range(2):
+            log.end("alpha")
+            log.begin("alpha")
+            assert log.zmqnet("wait", "-t", "60s").code == 0
+            wait_until(lambda: not (log.dir / "alpha" / "log-1").exists(), 20, "the first file is removed")
+        assert re.search(r"alpha +\d+ +- .* ready, witness", log.zmqnet("status").out)
 
 
 def test_missing_entries_are_named():
