@@ -18,14 +18,15 @@ from systems import LOADS, Load, Mesh
 HANDSHAKES_PER_SECOND = 500
 
 Comparison = collections.namedtuple("Comparison", "title load figure change beside bound goal")
-COMPARISONS = [Comparison(f"with keys: {load}", load, "throughput (msg/sec)", "keys", "without keys", "at least", goal)
-               for load, goal in (("27 at one", 0.8), ("27 x 64 KiB at one", 0.35))]
-COMPARISONS.append(Comparison(f"with keys and {HANDSHAKES_PER_SECOND} handshakes of strangers a second: 99 of 100 within",
-                              "1 client", "p99_us", "strangers", "the time when strangers call an unused port", "under", 1.2))
-COMPARISONS += [Comparison(f"median time of a broadcast while others flood the replica with {flood}", "1 client", "p50_us", flood,
-                           "the time when they flood another mesh", "under", 2) for flood in strangers.FLOODS]
-COMPARISONS.append(Comparison("one asyncio client with 27 calls open", "27 open", "throughput (msg/sec)", "asyncio",
-                              "one C client", "at least", 0.25))
+COMPARISONS = [Comparison(f"with encryption: {load}", load, "throughput (msg/sec)", "keys", "the rate without encryption", "at least", goal)
+               for load, goal in (("27 clients at one replica", 0.8), ("27 clients at one replica, messages of 64 KiB", 0.35))]
+COMPARISONS.append(Comparison(f"99th percentile of a broadcast's time, while strangers begin {HANDSHAKES_PER_SECOND} encrypted handshakes a second",
+                              "1 client", "p99_us", "strangers", "the same with the strangers at an unused port", "under", 1.2))
+FLOOD_NAMES = {"statuses": "status requests", "callers": "messages under ever new client ids", "bodies": "messages of 16 MiB"}
+COMPARISONS += [Comparison(f"median time of a broadcast, while others flood the replica with {FLOOD_NAMES[flood]}", "1 client", "p50_us", flood,
+                           "the same with the flood at another mesh", "under", 2) for flood in strangers.FLOODS]
+COMPARISONS.append(Comparison("one Python client (asyncio) with 27 broadcasts in flight", "27 open", "throughput (msg/sec)", "asyncio",
+                              "the rate of such a client in C", "at least", 0.25))
 
 
 @contextlib.contextmanager

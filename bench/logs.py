@@ -32,8 +32,8 @@ CLIENTS = 6  # of the key-value store, for the pauses
 WRITES = 5000  # a second, with a large state
 LARGE_SECONDS = 120  # at most until all replicas have saved a large state
 WAYS = {"kill -9": Mesh.kill, "SIGTERM": Mesh.end}
-CHANGES = {"3 to 5 to 3 replicas": grow_and_shrink, "each of three machines is replaced": replace_each_machine,
-           "`kill -9` of either machine beside a witness": end_either_machine}
+CHANGES = {"growing from 3 replicas to 5 and back": grow_and_shrink, "replacing each of three machines": replace_each_machine,
+           "`kill -9` of each of two members that have a witness": end_either_machine}
 
 
 def missing(log):

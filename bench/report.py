@@ -21,8 +21,8 @@ RATE, MEDIAN, P99 = "throughput (msg/sec)", "p50_us", "p99_us"
 OTHER_CORES_MAX = 0.1  # above this, other work has disturbed the run
 MIB = 1 << 20
 
-GOALS = (("1 client", 0.85), ("27 at one", 0.75), ("27 spread", 0.85),
-         ("1 with 256 in flight", 0.28), ("27 x 64 KiB at one", 0.9))
+GOALS = (("1 client", 0.85), ("27 clients at one replica", 0.75), ("27 clients spread over the replicas", 0.85),
+         ("1 client with 256 broadcasts in flight", 0.28), ("27 clients at one replica, messages of 64 KiB", 0.9))
 RESTART_MS_MAX = 100
 IDLE_CORES_MAX = {64: 0.03, 128: 0.05}  # by the number of replicas
 IDLE_MIB_MAX = 10
@@ -83,12 +83,12 @@ def table(head, rows):
 
 def summary(results):
     """zmqnet, the fastest pattern of plain libzmq, and the floor."""
-    pattern = max(PATTERNS, key=lambda system: results.median(system, "27 at one") or 0)
+    pattern = max(PATTERNS, key=lambda system: results.median(system, "27 clients at one replica") or 0)
 
     def figures(*what, **more):
         return [number(results.median(system, *what, **more)) for system in ("zmqnet", pattern, FLOOR)]
 
-    us, rate, dead = figures("1 client", MEDIAN), figures("27 at one"), figures("27 at one", dead=True)
+    us, rate, dead = figures("1 client", MEDIAN), figures("27 clients at one replica"), figures("27 clients at one replica", dead=True)
     return f"""\
 With zmqnet, a client waits {us[0]} us until all three replicas have its message. It waits {us[1]} us with `{pattern}`, the \
 fastest of three patterns on plain libzmq, and {us[2]} us on plain TCP without retries and receipts. 27 clients get {rate[0]} \
@@ -103,8 +103,8 @@ def picture(results):
                              for system, value in medians]
     return plot.svg([
         panel("One client waits for a broadcast", "median; less is better", " us", "1 client", MEDIAN),
-        panel("27 clients, broadcasts a second", "more is better", "", "27 at one"),
-        panel("The same, one of three replicas dead", "more is better", "", "27 at one", dead=True),
+        panel("27 clients, broadcasts a second", "more is better", "", "27 clients at one replica"),
+        panel("The same, one of three replicas dead", "more is better", "", "27 clients at one replica", dead=True),
     ])
 
 
@@ -122,8 +122,8 @@ def loads_table(results):
         return text
 
     rows = [row(load, rate(load)) for load in LOADS]
-    rows.append(row("27 at one, a replica dead", rate("27 at one", dead=True)))
-    for title, key in (("1 client: median, us", MEDIAN), ("1 client: 99 of 100 within, us", P99)):
+    rows.append(row("27 clients at one replica, another replica dead", rate("27 clients at one replica", dead=True)))
+    for title, key in (("1 client: median time, us", MEDIAN), ("1 client: 99th percentile, us", P99)):
         rows.append(row(title, lambda s, key=key: number(results.median(s, "1 client", key))))
     return table(["", *SYSTEMS], rows)
 
@@ -136,19 +136,18 @@ def failures(results):
 
 
 def goals(results):
-    rows = [(load, "at least", goal, results.ratio("zmqnet", load), f"x {FLOOR}")
+    rows = [(load, "at least", goal, results.ratio("zmqnet", load), f"x the rate of {FLOOR}")
             for load, goal in GOALS]
     sizes = {r["replicas"]: r for r in results.sizes}
     for count, cores_max in IDLE_CORES_MAX.items():
         idle = sizes.get(count)
-        name = f"{count} replicas idle"
-        rows += [(f"{name}, all together", "under", 100 * cores_max,
+        rows += [(f"CPU use of {count} idle replicas, in total", "under", 100 * cores_max,
                   idle and 100 * idle["idle_cores"], "% of a core"),
-                 (f"{name}, the largest", "under", IDLE_MIB_MAX, idle and idle["bytes"] / MIB, "MiB")]
-    rows += [("27 at one of 128 replicas", "at least", LARGE_MESH,
+                 (f"memory of the largest of {count} idle replicas", "under", IDLE_MIB_MAX, idle and idle["bytes"] / MIB, "MiB")]
+    rows += [("rate of 27 clients at one replica, in a mesh of 128", "at least", LARGE_MESH,
               sizes[128]["rate"] / sizes[64]["rate"] if {64, 128} <= sizes.keys() else None,
               "x the rate with 64 replicas"),
-             ("rolling restart of 5, the longest call", "under", RESTART_MS_MAX,
+             ("slowest broadcast while 5 replicas restart in turn", "under", RESTART_MS_MAX,
               max((r["longest_us"] / 1000 for r in results.restarts), default=None), "ms")]
     return rows + keys.goals(results) + report_logs.goals(results) + far.goals(results) + schedules.goals(results)
 
@@ -158,14 +157,14 @@ def goals_table(rows):
         if value is None:
             return "not measured"
         return "yes" if (value >= goal if bound == "at least" else value < goal) else "**no**"
-    return table(["load", "must reach", "measured", "reached"],
+    return table(["what is measured", "goal", "result, in the unit of the goal", "reached"],
                  [[what, f"{bound} {goal:g} {unit}", number(value, 3 if value and value < 10 else 1), reached(bound, goal, value)]
                   for what, bound, goal, value, unit in rows])
 
 
 def sizes_table(results):
-    return table(["replicas", "1 client: median, us", "27 at one: broadcasts/s",
-                  "idle, % of a core in all", "largest replica, MiB"],
+    return table(["replicas", "1 client: median time, us", "27 clients: broadcasts a second",
+                  "CPU use of all when idle, % of a core", "memory of the largest, MiB"],
                  [[str(r["replicas"]), number(r["p50_us"]), number(r["rate"]),
                    number(100 * r["idle_cores"], 1), number(r["bytes"] / MIB, 1)]
                   for r in results.sizes])
@@ -205,42 +204,50 @@ three replicas dead, for zmqnet and three patterns of plain libzmq](bench.svg)
 
 ## Three replicas
 
-The figures are broadcasts a second, the median of all rounds. In brackets is the median of each round's ratio to `{FLOOR}`, \
-which can differ from the ratio of the two figures shown. A broadcast has 32 bytes if not said otherwise, and counts when all living replicas have it. "At one": all clients at the same replica.
+A broadcast counts when all living replicas have it, and has 32 bytes unless the row says otherwise. The last two rows show \
+times, and the others broadcasts a second. Each load runs in several rounds, and the table shows the median. In brackets \
+is the ratio to `{FLOOR}` (plain TCP). It is computed within each round, so dividing the figures shown can give another result.
 
 {loads_table(results)}
 {failures(results)}
 
 `raw_tcp` ([source](../bench/raw_tcp.c)) does the same broadcasts on plain TCP, without retries, \
-deduplication or receipts: the floor of this machine. `raw_zmq` ([source](../bench/raw_zmq.c)) does \
-them on libzmq. The clients of these two and of zmqnet are driven by the same code, `zmqnet bench`. The \
+deduplication or receipts. It shows what this machine can do without that work. `raw_zmq` ([source](../bench/raw_zmq.c)) is like \
+`raw_tcp`, but uses libzmq. The clients of these two and of zmqnet are driven by the same code, `zmqnet bench`. The \
 pattern programs use their own clients, which do not warm up and cannot produce the loads marked "–".
 
 ## The ordered log
 
-Entries of 32 bytes on the disks of a majority of three replicas, in brackets the ratio to libraft.
+An entry has 32 bytes, and counts when two of the three replicas have it on disk. NATS and PySyncObj are the exceptions: they \
+answer when the entry is in memory, without waiting for the disk. In brackets is the ratio to libraft. In the first column, \
+zmqnet calls `apply` in its event loop (`apply_in_loop`). The second column shows the default, a thread for `apply`.
 
 {table(*report_logs.rates_rows(results, number))}{report_logs.left_out(results)}
-`libraft` is Debian's libraft with its own disk and TCP ([source](../bench/log_raft.c)). With zmqnet, libraft and \
-PySyncObj, the leader's own process appends the entries. With `etcd`, clients send them over HTTP; with NATS, they publish them to a stream. NATS and PySyncObj answer \
-when a majority has the entry in memory: they write without waiting for the disk. The next table has the longest time in which no write of six clients of \
-[examples/kv](../examples/kv/README.md) was acknowledged.
+`libraft` is Debian's libraft with its built-in storage and transport ([source](../bench/log_raft.c)). With zmqnet, libraft and \
+PySyncObj, the leader's own process appends the entries. With `etcd`, clients send them over HTTP; with NATS, they publish \
+them to a stream.
+
+For the next table, six clients write to [examples/kv](../examples/kv/README.md), and a signal ends its leader. The pause of \
+such a trial is the longest time without an acknowledged write.
 
 {table(*report_logs.pauses_rows(results, number))}
 ## Goals of zmqnet
 
+The rows that name a round trip, and the row of the distant client, use emulated network links. A witness is a replica that \
+votes but keeps no entries ([raft.md](raft.md#a-witness)).
+
 {goals_table(goals(results))}
 ## More replicas
 
-zmqnet, all replicas on this machine.
+These are meshes of zmqnet, with all replicas on this machine. The clients send to one replica.
 
 {sizes_table(results)}
 ## How this was measured
 
 `{command}` wrote this page on {m["date"]} in {results.end["seconds"] / 60:.0f} minutes: \
-{m["cpu"]}, {m["cores"]} cores, {m["kernel"]}. {pinning(results)} Each load ran for \
-{m["load_seconds"]:g} s in each of {m["rounds"]} rounds, in which the systems took turns, after a second of \
-warm-up. A figure is the median of the rounds, and a ratio the median of the ratios within them. The files of all \
+{m["cpu"]}, {m["cores"]} cores, {m["kernel"]}. {pinning(results)} There were {m["rounds"]} rounds. In each, the systems \
+took turns to run each load for {m["load_seconds"]:g} s, after a second of warm-up (none for the pattern programs). \
+The files of all \
 replicas and logs are on one disk: {m["disk"]}.
 """
 

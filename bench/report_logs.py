@@ -48,7 +48,7 @@ def rates_rows(results, number):
         of = ratio(results, log, open_)
         return number(statistics.median(rates(results, log, open_).values() or [0]) or None) + \
             (f" ({of:.2f})" if of else "")
-    return ["commits a second", *LOGS], [[f"{open_} open", *(text(log, open_) for log in LOGS)]
+    return ["commits a second", *LOGS], [[f"{open_} in flight", *(text(log, open_) for log in LOGS)]
                                          for open_ in OPEN]
 
 
@@ -58,30 +58,33 @@ def pauses_rows(results, number):
         times = pauses(results, way) or [None]
         median = statistics.median(times) if times[0] is not None else None
         rows.append([way, str(len(pauses(results, way))), number(median), number(times[-1])])
-    return ["the leader ends by", "times", "median pause, ms", "longest, ms"], rows
+    return ["signal", "trials", "median pause, ms", "longest pause, ms"], rows
 
 
 def goals(results):
     """Rows for the table of goals."""
-    rows = [(f"ordered log, {open_} open, `apply` in {where}", "at least", goal, ratio(results, log, open_), "x libraft")
+    rows = [(f"commits with {open_} in flight, `apply` in {where}", "at least", goal, ratio(results, log, open_), "x the rate of libraft")
             for log, where in ((IN_LOOP, "the loop"), (IN_THREAD, "a thread")) for open_, goal in RATIO_GOALS[log].items()]
     rows += [(f"time of a broadcast during appends, `apply` in the {apply}", "under", goal, beside(results, apply),
               "x the time without appends") for apply, goal in BESIDE_GOALS.items()]
     for r in results.of("large"):
         state = f"{r['mib']} MiB of state, 5000 writes a second"
-        rows += [(f"{state}: longest pause while replicas save (longest sync of the disk: {r['sync_ms']:.0f} ms)", "under", 50, r["pause_ms"], "ms"),
-                 (f"{state}: writes that take 10 ms more than a sync", "under", 0.1, 100 * r["late"], "%"),
-                 (f"{state}: a lost folder is back", "under", 20, r["back_seconds"], "s"),
-                 (f"{state}: longest pause meanwhile", "under", 50, r["back_pause_ms"], "ms")]
+        rows += [(f"{state}: longest pause of writes during snapshots (the slowest sync of the disk took {r['sync_ms']:.0f} ms)",
+                  "under", 50, r["pause_ms"], "ms"),
+                 (f"{state}: share of writes that take longer than 10 ms plus twice the slowest sync during the write",
+                  "under", 0.1, 100 * r["late"], "%"),
+                 (f"{state}: time until a follower has recovered from the loss of its folder", "under", 20, r["back_seconds"], "s"),
+                 (f"{state}: longest pause of writes during that recovery", "under", 50, r["back_pause_ms"], "ms")]
     rows += [(f"{r['change']}, {r['mib']} MiB of state: longest pause of writes", "under",
               150 if "witness" in r["change"] else 100, r["pause_ms"], "ms") for r in results.of("members")]
     rows += [(f"pause of writes when the disk of the leader is {r['how']}", "under", 1000, r["pause_ms"], "ms")
              for r in results.of("sick disk")]
-    rows.append(("reads of a leader with a lease, from one thread", "at least", 500_000,
+    rows.append(("reads by one thread, at a leader with a lease", "at least", 500_000,
                  statistics.median([r["rate"] for r in results.of("reads")] or [0]) or None, "a second"))
-    rows.append(("the hash with which replicas compare their states", "under", 1,
-                 100 * statistics.median([r["share"] for r in results.of("hash")] or [0]) or None, "% of a commit"))
-    rows.append(("16 logs on one mesh, with 4 clients each", "at least", 0.5, several(results), "x one with 64 clients"))
+    rows.append(("time for the hash with which replicas compare their states", "under", 1,
+                 100 * statistics.median([r["share"] for r in results.of("hash")] or [0]) or None, "% of the time of a commit"))
+    rows.append(("total commits of 16 logs on one mesh, with 4 clients each", "at least", 0.5, several(results),
+                 "x the rate of one log with 64 clients"))
     for wanted, kind, choose in ((MEDIAN_GOALS_MS, "median", statistics.median), (LONGEST_GOALS_MS, "longest", max)):
         for way, goal in wanted.items():
             times = pauses(results, way)

@@ -23,6 +23,6 @@ def measure():
 
 def goals(results):
     found = results.of("schedules")
-    return [("1000 random schedules of examples/kv", "under", 1, found[0]["passes_s"] if found else None, "s of a core"),
-            ("a planted fault in an example is found, at the latest", "under", 10,
-             max(found[0]["faults_s"]) if found else None, "s of a core")]
+    return [("CPU time for 1000 random runs of examples/kv in the simulator", "under", 1, found[0]["passes_s"] if found else None, "s"),
+            ("longest CPU time to compile an example with a planted bug, and find the bug in the simulator", "under", 10,
+             max(found[0]["faults_s"]) if found else None, "s")]

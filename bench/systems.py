@@ -20,12 +20,12 @@ SYSTEMS = ("zmqnet", *PATTERNS, "raw_zmq", "raw_tcp")
 Load = collections.namedtuple("Load", "clients inflight bytes spread", defaults=(1, 32, False))
 LOADS = {
     "1 client": Load(1),
-    "27 at one": Load(27),
-    "27 spread": Load(27, spread=True),
-    "1 with 256 in flight": Load(1, inflight=256),
-    "27 x 64 KiB at one": Load(27, bytes=65536),
+    "27 clients at one replica": Load(27),
+    "27 clients spread over the replicas": Load(27, spread=True),
+    "1 client with 256 broadcasts in flight": Load(1, inflight=256),
+    "27 clients at one replica, messages of 64 KiB": Load(27, bytes=65536),
 }
-PATTERN_LOADS = ("1 client", "27 at one")  # the clients of zmqnet-pattern have no other loads
+PATTERN_LOADS = ("1 client", "27 clients at one replica")  # the clients of zmqnet-pattern have no other loads
 
 START_SECONDS = 60
 LOAD_EXTRA_SECONDS = 20  # a load above its time by this much is killed
