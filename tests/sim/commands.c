@@ -580,6 +580,8 @@ static const char *do_handler(struct sim *s, char **w, int n)
     }
     if (next < n && strncmp(w[next], "code=", 5) != 0)
         snprintf(h.text, sizeof h.text, "%s", w[next]);
+    for (uint64_t t = 1; t <= s->calls_n && node < s->replicas_n; t++)
+        s->calls[t].well &= ~(1ull << node); /* unanswered requests make later ones wait */
     s->faults++;
     s->nodes[node].handler = h;
     return NULL;
