@@ -222,7 +222,7 @@ static void check_row_age(struct sim *s, int node, const struct zmqnet_heard *ro
     int peer = sim_find(s, row->name);
     const struct sim_node *n = &s->nodes[node];
     uint64_t mute_us = mute_since_us(s, node, peer), heard_us = s->now_us - row->age_us;
-    if (row->age_us > 2 * idle_us(s) + ZN_REACH_US) /* the next two are overdue */
+    if (row->age_us > 2 * zn_idle_us(n->mesh->n) + ZN_REACH_US) /* the next two are overdue */
         sim_fail(s, "%s tells what %s said %" PRIu64 "us ago", s->nodes[node].name, row->name,
                  row->age_us);
     if (mute_us != UINT64_MAX && sim_is_whole(s) && !s->lost_us[peer][node] &&
