@@ -175,6 +175,7 @@ static void check_dead(struct sim *s, int node, int peer, const struct zmqnet_pe
     uint64_t since_us = dead_since_us(s, node, peer);
     bool heard =
         mute_since_us(s, node, peer) > since_us; /* then the peer has to give us up first */
+    since_us = heard ? later(since_us, s->nodes[peer].resumed_us) : since_us; /* a late HELLO */
     bool up = p->state == ZMQNET_STATE_UP || p->state == ZMQNET_STATE_SUSPECT;
     if (up && !s->nodes[peer].next_legacy && n->where[peer] == peer && since_us != UINT64_MAX &&
         s->now_us > last_come_us(s, node, peer, since_us) + (heard ? 2 : 1) * dead_us(s, peer))
