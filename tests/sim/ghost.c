@@ -140,6 +140,7 @@ void sim_ghost_left(struct sim *s, int node, int peer, uint32_t incarnation_n,
     if (msg->kind != ZN_STATUS)
         check_copy(s, g, peer, msg);
     check_one_coordinator(s, k, peer, msg);
+    g->coordinators |= msg->kind == ZN_SUBMIT ? 1ull << peer : 0;
     int self = s->nodes[node].self;
     if (self >= 0 && g->at[self].refused && !g->at[self].acked)
         sim_fail(s, "%s leaves for %s, but its coordinator has refused it",
@@ -283,9 +284,10 @@ void sim_ghost_ran(struct sim *s, int node, struct zmqnet_id id)
     t->incarnation_n = n->incarnation_n;
     t->runs++;
     t->runs_in_incarnation++;
-    if (t->runs_in_incarnation > 1 && (n->mesh || !g->idempotent))
+    bool may_repeat = g->idempotent || (g->coordinators & s->liars) != 0;
+    if (t->runs_in_incarnation > 1 && (n->mesh || !may_repeat))
         sim_fail(s, "%s ran %s twice in one incarnation", n->name, text);
-    else if (t->runs > 1 && !g->idempotent)
+    else if (t->runs > 1 && !may_repeat)
         sim_fail(s, "%s ran %s in two incarnations", n->name, text);
     else if (t->turned_away_n == n->incarnation_n)
         sim_fail(s, "%s ran %s after it had turned it away", n->name, text);

@@ -323,6 +323,7 @@ struct sim_ghost {
     struct sim_ghost *next;
     struct zmqnet_id id;
     bool idempotent;
+    uint64_t coordinators; /* a set. A false one may turn a request away, and then carry it out, too */
     uint64_t says[2]; /* a hash of the fields common to all REQUESTs, and to all SUBMITs; 0: none */
     uint64_t target;  /* a hash of the target of the last SUBMIT; 0: none */
     bool target_changed, target_elsewhere; /* elsewhere: another replica than the coordinator */

@@ -22,10 +22,10 @@ static zmqnet_receipt receipt_of(const struct zmqnet_delivery *deliveries, size_
 
 static struct zn_bench bench;
 
-static void record(const zmqnet_receipt *receipt)
+static void record(zmqnet_receipt receipt)
 {
     memset(&bench, 0, sizeof bench);
-    zn_bench_record(&bench, "a", receipt, 1000);
+    zn_bench_record(&bench, "a", &receipt, 1000);
 }
 
 TEST(acks_of_all)
@@ -37,8 +37,7 @@ TEST(acks_of_all)
         {.name = "d", .outcome = ZMQNET_OUTCOME_ACKED, .rtt_us = 900},
         {.name = "e", .outcome = ZMQNET_OUTCOME_ACKED, .rtt_us = 300},
     };
-    zmqnet_receipt receipt = receipt_of(deliveries, COUNT(deliveries), 0);
-    record(&receipt);
+    record(receipt_of(deliveries, COUNT(deliveries), 0));
     assert_int_equal(bench.first_ack_us.max, 200);
     assert_int_equal(bench.majority_us.max, 300);
     assert_int_equal(bench.all_us.max, 900);
@@ -51,8 +50,7 @@ TEST(acks_of_a_majority)
         {.name = "b", .outcome = ZMQNET_OUTCOME_UNKNOWN},
         {.name = "c", .outcome = ZMQNET_OUTCOME_ACKED, .rtt_us = 200},
     };
-    zmqnet_receipt receipt = receipt_of(deliveries, COUNT(deliveries), 0);
-    record(&receipt);
+    record(receipt_of(deliveries, COUNT(deliveries), 0));
     assert_int_equal(bench.first_ack_us.max, 200);
     assert_int_equal(bench.majority_us.max, 200);
     assert_int_equal(bench.all_us.count, 0);
@@ -62,8 +60,7 @@ TEST(acks_of_one_alone)
 {
     static const struct zmqnet_delivery deliveries[] = {
         {.name = "a", .outcome = ZMQNET_OUTCOME_SELF, .rtt_us = 9}};
-    zmqnet_receipt receipt = receipt_of(deliveries, 1, 0);
-    record(&receipt);
+    record(receipt_of(deliveries, 1, 0));
     assert_int_equal(bench.first_ack_us.count, 0);
     assert_int_equal(bench.majority_us.max, 0);
     assert_int_equal(bench.all_us.max, 0);
