@@ -21,10 +21,10 @@ Comparison = collections.namedtuple("Comparison", "title load figure change besi
 COMPARISONS = [Comparison(f"with encryption: {load}", load, "throughput (msg/sec)", "keys", "the rate without encryption", "at least", goal)
                for load, goal in (("27 clients at one replica", 0.8), ("27 clients at one replica, messages of 64 KiB", 0.35))]
 COMPARISONS.append(Comparison(f"99th percentile of a broadcast's time, while strangers begin {HANDSHAKES_PER_SECOND} encrypted handshakes a second",
-                              "1 client", "p99_us", "strangers", "the same with the strangers at an unused port", "under", 1.2))
+                              "1 client", "p99_us", "strangers", "the time in a control run (strangers at an unused port)", "under", 1.2))
 FLOOD_NAMES = {"statuses": "status requests", "callers": "messages under ever new client ids", "bodies": "messages of 16 MiB"}
 COMPARISONS += [Comparison(f"median time of a broadcast, while others flood the replica with {FLOOD_NAMES[flood]}", "1 client", "p50_us", flood,
-                           "the same with the flood at another mesh", "under", 2) for flood in strangers.FLOODS]
+                           "the time in a control run (flood at another mesh)", "under", 2) for flood in strangers.FLOODS]
 COMPARISONS.append(Comparison("one Python client (asyncio) with 27 broadcasts in flight", "27 open", "throughput (msg/sec)", "asyncio",
                               "the rate of such a client in C", "at least", 0.25))
 

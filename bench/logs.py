@@ -33,7 +33,7 @@ WRITES = 5000  # a second, with a large state
 LARGE_SECONDS = 120  # at most until all replicas have saved a large state
 WAYS = {"kill -9": Mesh.kill, "SIGTERM": Mesh.end}
 CHANGES = {"growing from 3 replicas to 5 and back": grow_and_shrink, "replacing each of three machines": replace_each_machine,
-           "`kill -9` of each of two members that have a witness": end_either_machine}
+           "two members and a witness, `kill -9` of one member at a time": end_either_machine}
 
 
 def missing(log):

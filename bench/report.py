@@ -234,7 +234,8 @@ such a trial is the longest time without an acknowledged write.
 ## Goals of zmqnet
 
 The rows that name a round trip, and the row of the distant client, use emulated network links. A witness is a replica that \
-votes but keeps no entries ([raft.md](raft.md#a-witness)).
+votes but keeps no entries ([raft.md](raft.md#a-witness)). Each write has an allowance: 10 ms, plus twice the time of the slowest \
+disk sync that overlapped with it. A write that takes longer is late.
 
 {goals_table(goals(results))}
 ## More replicas

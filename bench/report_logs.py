@@ -71,7 +71,7 @@ def goals(results):
         state = f"{r['mib']} MiB of state, 5000 writes a second"
         rows += [(f"{state}: longest pause of writes during snapshots (the slowest sync of the disk took {r['sync_ms']:.0f} ms)",
                   "under", 50, r["pause_ms"], "ms"),
-                 (f"{state}: share of writes that take longer than 10 ms plus twice the slowest sync during the write",
+                 (f"{state}: share of late writes",
                   "under", 0.1, 100 * r["late"], "%"),
                  (f"{state}: time until a follower has recovered from the loss of its folder", "under", 20, r["back_seconds"], "s"),
                  (f"{state}: longest pause of writes during that recovery", "under", 50, r["back_pause_ms"], "ms")]
