@@ -125,27 +125,16 @@ def test_killed_host():
         survive(mesh, fault)
 
 
-def test_a_large_body_on_a_slow_link():
-    """The body takes four seconds, and a ping waits behind the body for longer than the timeout.
+@pytest.mark.parametrize("large", ["body", "reply"])
+def test_a_large_message_on_a_slow_link(large):
+    """It takes four seconds, and pings or their answers wait behind it for longer than the timeout.
     The connection stays, and the request succeeds."""
-    body = b"x" * (10 << 20)
-    with ProxiedMesh() as mesh:
-        for link, way in mesh.one_way("alpha", "charlie"):
+    ends, args, body = {"body": (("alpha", "charlie"), ("--quorum", "all"), b"x" * (10 << 20)),
+                        "reply": (("charlie", "alpha"), ("--to", "charlie"), b"reply %d" % (10 << 20))}[large]
+    with ProxiedMesh(obedient=["charlie"] if large == "reply" else []) as mesh:
+        for link, way in mesh.one_way(*ends):
             link.throttle(2_500_000, way)
-        sent = mesh.send("--quorum", "all", "--timeout", "20s", "-", via="alpha", stdin=body,
-                         seconds=25)
-        assert sent.code == 0, sent.err
-        assert not STRICT or not mesh.procs["alpha"].err.matching("peer.down .*silent")
-        mesh.finish()
-
-
-def test_a_large_reply_on_a_slow_link():
-    """The reply takes four seconds, and no other message comes from charlie in this time."""
-    with ProxiedMesh(obedient=["charlie"]) as mesh:
-        for link, way in mesh.one_way("charlie", "alpha"):
-            link.throttle(2_500_000, way)
-        sent = mesh.send("--to", "charlie", "--timeout", "20s", f"reply {10 << 20}", via="alpha",
-                         seconds=25)
+        sent = mesh.send(*args, "--timeout", "20s", "-", via="alpha", stdin=body, seconds=25)
         assert sent.code == 0, sent.err
         assert not STRICT or not mesh.procs["alpha"].err.matching("peer.down .*silent")
         mesh.finish()

@@ -6,6 +6,7 @@ correct HELLO and PONGs; each REQUEST is acked, unless the test replaces `on_req
 also send any message on the same connection.
 """
 
+import contextlib
 import itertools
 import queue
 import threading
@@ -19,7 +20,7 @@ TURN_MS = 5
 VERSION = 1
 
 
-class FakeReplica:
+class FakeReplica(contextlib.AbstractContextManager):
     """A thread owns the socket. `requests` and `answers` hold the received messages."""
 
     def __init__(self, mesh, name):
@@ -72,9 +73,6 @@ class FakeReplica:
         self._stop = True
         self._thread.join()
         self._context.destroy(linger=0)
-
-    def __enter__(self):
-        return self
 
     def __exit__(self, *_):
         self.close()

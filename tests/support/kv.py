@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The key-value store of examples/kv: its replicas as a mesh, and its clients."""
 
+import contextlib
 import subprocess
 import threading
 import time
@@ -36,7 +37,7 @@ def leader(mesh, among=None):
     return wait_until(ask, START_SECONDS, "a leader")
 
 
-class Client:
+class Client(contextlib.AbstractContextManager):
     """A process of kv-client, at any replica or at a single one. Not for several threads at once."""
 
     def __init__(self, mesh, name=None):
@@ -56,9 +57,6 @@ class Client:
     def close(self):
         self._proc.kill()
         self._proc.communicate()
-
-    def __enter__(self):
-        return self
 
     def __exit__(self, *_):
         self.close()

@@ -48,7 +48,7 @@ def random_faults(seed, links, count, every_ms=100):
     return steps
 
 
-class Proxy:
+class Proxy(contextlib.AbstractContextManager):
     """The links, and the thread that runs all links."""
 
     def __init__(self):
@@ -96,9 +96,6 @@ class Proxy:
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
-
-    def __enter__(self):
-        return self
 
     def __exit__(self, *_):
         self.close()

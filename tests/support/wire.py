@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Clients that speak the wire format through pyzmq and protobuf, without our library."""
 
+import contextlib
 import functools
 import importlib
 import random
@@ -46,7 +47,7 @@ def cause(row):
     return proto().Delivery.Cause.Name(row.cause)
 
 
-class Client:
+class Client(contextlib.AbstractContextManager):
     """A client at one replica. `sort` is the form of the envelope:
 
     req         a plain REQ socket
@@ -120,9 +121,6 @@ class Client:
 
     def close(self):
         self._context.destroy(linger=0)
-
-    def __enter__(self):
-        return self
 
     def __exit__(self, *_):
         self.close()
