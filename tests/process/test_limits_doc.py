@@ -63,7 +63,7 @@ ROWS = {
     "output of `serve` that nobody reads": "ZN_SPOOL_MAX B",
     "body in a line of `serve`; with `--json`": "ZN_PRINTED_MAX B, ZN_PRINTED_JSON_MAX B",
     "connections of `serve --http`": "ZN_HTTP_CONNECTIONS_MAX",
-    "bodies of its requests": "ZN_HTTP_BODIES_MAX B",
+    "bodies of all open HTTP requests, together": "ZN_HTTP_BODIES_MAX B",
     "metrics that the program adds to HTTP": "ZN_HTTP_NUMBERS_MAX",
 }
 
