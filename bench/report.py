@@ -205,7 +205,7 @@ three replicas dead, for zmqnet and three patterns of plain libzmq](bench.svg)
 ## Three replicas
 
 A broadcast counts when all living replicas have it, and has 32 bytes unless the row says otherwise. The last two rows show \
-times, and the others broadcasts a second. Each load runs in several rounds, and the table shows the median. In brackets \
+times. The other rows show rates, in broadcasts a second. Each load runs in several rounds, and the table shows the median. In brackets \
 is the ratio to `{FLOOR}` (plain TCP). It is computed within each round, so dividing the figures shown can give another result.
 
 {loads_table(results)}
@@ -234,8 +234,8 @@ such a trial is the longest time without an acknowledged write.
 ## Goals of zmqnet
 
 The rows that name a round trip, and the row of the distant client, use emulated network links. A witness is a replica that \
-votes but keeps no entries ([raft.md](raft.md#a-witness)). Each write has an allowance: 10 ms, plus twice the time of the slowest \
-disk sync that overlapped with it. A write that takes longer is late.
+votes but keeps no entries ([raft.md](raft.md#a-witness)). In the row "share of late writes", each write has an allowance: 10 ms, plus \
+twice the time of the slowest disk sync that overlapped with it. A write that takes longer is late.
 
 {goals_table(goals(results))}
 ## More replicas
