@@ -27,7 +27,7 @@ ROWS = {
     "its answers": "ZN_SERVED_BYTES_MAX B",
     "callers remembered": "ZN_ORIGINS_MAX, ZN_ORIGIN_KEEP_US s",
     "steps of messages kept for `zmqnet trace`; reported for one message": "ZN_TRACE_MAX, ZN_STEPS_MAX",
-    "queue of a peer: not sent": "ZN_QUEUE_MESSAGES_MAX, ZN_QUEUE_BYTES_MAX B",
+    "unsent requests in the queue of a peer; their bodies": "ZN_QUEUE_MESSAGES_MAX, ZN_QUEUE_BYTES_MAX B",
     "in flight to a peer: sent, not answered": "ZN_INFLIGHT_MESSAGES_MAX",
     "calls and answers of other threads that the loop has not taken":
         "ZN_COMMANDS_MAX, ZN_COMMAND_BYTES_MAX B",
