@@ -110,7 +110,7 @@ Case = collections.namedtuple("Case", "title bound goal unit measure")
 CASES = (
     Case("round trip of 30 ms: a broadcast of 10 MB", "under", 1.3, "x the time of raw_tcp", large_body),
     Case("round trip of 150 ms: 4000 broadcasts in flight, and none may fail", "at least", 0.8, "x the rate of raw_tcp", many_in_flight),
-    Case("round trip of 30 ms: commits of entries of 64 KiB", "at least", 0.7, "x raw_tcp's rate of such broadcasts", large_entries),
+    Case("round trip of 30 ms: commits of entries of 64 KiB", "at least", 0.7, "x the rate of raw_tcp with messages of 64 KiB", large_entries),
     Case(f"round trip of {PAUSE_RTT_MS} ms: pause of writes after kill -9 of the leader", "under", 4 * PAUSE_RTT_MS + 100, "ms",
          end_of_leader),
     Case("median time of a broadcast, if a distant client chooses its coordinator itself", "under", 1.1,

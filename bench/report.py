@@ -204,7 +204,7 @@ three replicas dead, for zmqnet and three patterns of plain libzmq](bench.svg)
 
 ## Three replicas
 
-A broadcast counts when all living replicas have it, and has 32 bytes unless the row says otherwise. The last two rows show \
+A broadcast has 32 bytes unless the row says otherwise. It counts when all living replicas have it. The last two rows show \
 times. The other rows show rates, in broadcasts a second. Each load runs in several rounds, and the table shows the median. In brackets \
 is the ratio to `{FLOOR}` (plain TCP). It is computed within each round, so dividing the figures shown can give another result.
 
