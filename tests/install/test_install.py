@@ -231,3 +231,9 @@ def test_program_of_the_page_about_tests(installed, tmp_path):
     assert done.returncode == 1 and "which has loaded the state after entry" in done.stdout, done
     done = test(text.replace("&s->goods, sizeof s->goods, 1", "s, sizeof *s, 1"))
     assert (done.returncode, done.stdout) == (0, "1000 passed, 0 failed\n")
+
+
+def test_bootstrap_installs_nothing_twice(tmp_path):
+    """A user would have seen: `make demo` asks for root, although no package is missing."""
+    (tmp_path / "apt-get").symlink_to("/bin/false")
+    run("env", f"PATH={tmp_path}:{os.environ['PATH']}", env.ROOT / "scripts" / "bootstrap", "build")

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """replica.py, which knows docs/wire.md and nothing else, as a full peer in a mesh with ours."""
 
+import contextlib
 import itertools
 import pathlib
 import signal
@@ -169,7 +170,7 @@ def _asked(request):
         yield asker
 
 
-class Asker:
+class Asker(contextlib.AbstractContextManager):
     """alpha, as seen by bravo: a port where alpha hears the secret of bravo, and a connection to bravo.
 
     alpha never answers the HELLO that comes to the port. Since alpha is the first name, the connection
@@ -182,9 +183,6 @@ class Asker:
         self.port.linger = 0
         self.port.bind(mesh.endpoint("alpha"))
         self.client = mesh.client("bravo", "bare")
-
-    def __enter__(self):
-        return self
 
     def __exit__(self, *_):
         self.port.close()

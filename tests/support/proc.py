@@ -60,7 +60,7 @@ def _child(limits):
     return prepare
 
 
-class Proc:
+class Proc(contextlib.AbstractContextManager):
     """A process in its own session. The process dies with the main thread."""
 
     def __init__(self, argv, cwd=None, extra_env=None, limits=(), stdout=subprocess.PIPE):
@@ -129,9 +129,6 @@ class Proc:
 
     def __str__(self):
         return " ".join(self.argv)
-
-    def __enter__(self):
-        return self
 
     def __exit__(self, kind, _value, _trace):
         self.kill()
