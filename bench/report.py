@@ -240,7 +240,8 @@ twice the time of the slowest disk sync that overlapped with it. A write that ta
 {goals_table(goals(results))}
 ## More replicas
 
-These are meshes of zmqnet, with all replicas on this machine. The clients send to one replica.
+These are meshes of zmqnet, with all replicas on this machine. The clients send to one replica. These runs are \
+separate from those above, so the figures for three replicas differ.
 
 {sizes_table(results)}
 ## How this was measured
