@@ -35,7 +35,7 @@ ROWS = {
     "connections that have not sent a valid message": "ZN_STRANGERS_MAX",
     "the same, where keys are required": "ZN_UNPROVED_MAX",
     "slots reserved for connections of replicas, also those being set up": "ZN_REPLICA_CONNS_MAX",
-    "memory of all clients: unfinished messages, unread answers, envelopes; the minimum that each client is sure of":
+    "memory of all clients together: unfinished messages, unread answers, envelopes":
         "ZN_CLIENT_BYTES_MAX B, ZN_CLIENT_SHARE_BYTES B",
     "answers that a client has not read": "ZN_UNREAD_BYTES_MAX B",
     "bytes not sent to a replica": "ZN_UNSENT_BYTES_MAX B",
