@@ -131,7 +131,7 @@ static void act(struct session *s)
         assert(zn_save_write(&s->disk, &save) == 0);
     }
     assert(zn_raft_log_bytes(&s->r->log, s->r->log.base, s->r->log.last) <=
-           2 * LOG_BYTES + BODY_MAX);
+           2 * LOG_BYTES + s->members->bytes); /* one entry more; a list is the longest */
 }
 
 /* Mostly a number that core knows, or a neighbour. */
