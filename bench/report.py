@@ -177,7 +177,7 @@ def disturbed(results):
     cores = results.end["other_cores"]
     if cores <= OTHER_CORES_MAX:
         return ""
-    return (f"Other work took {cores:.1f} of the {results.machine['cores']} cores during this run, so "
+    return (f"Other work took {cores:.1f} cores during this run (the machine has {results.machine['cores']}), so "
             "the figures are not reliable: repeat the run on a quiet machine.")
 
 
