@@ -49,7 +49,7 @@ ROWS = {
     "messages that wait for `zmqnet_take()`; overhead charged for each":
         "ZN_QUEUED_BYTES_MAX B, ZN_QUEUED_MESSAGE_BYTES B",
     "diagnostic records that a program has not taken from its queue": "ZN_QUEUED_RECORDS_MAX",
-    "replicas that keep an ordered log; the same, counting also former and joining members": "ZN_RAFT_MEMBERS_MAX, ZN_RAFT_PEERS_MAX",
+    "replicas that keep an ordered log; the same, counting also those that are still leaving or joining": "ZN_RAFT_MEMBERS_MAX, ZN_RAFT_PEERS_MAX",
     "ordered logs of a node (the next five rows apply to each log)": "ZN_RAFT_LOGS_MAX",
     "entries of an ordered log in memory; their bytes":
         "ZN_RAFT_LOG_ENTRIES_MAX, ZN_RAFT_LOG_BYTES_MAX B",
