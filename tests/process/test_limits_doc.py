@@ -46,7 +46,7 @@ ROWS = {
     "addresses that get smaller packets, since their route drops large ones": "ZN_SMALL_PATHS_MAX",
     "connections accepted in one turn": "ZN_ACCEPTS_MAX",
     "open channels of a node, beside channel 0": "ZN_CHANNELS_MAX",
-    "messages that wait for `zmqnet_take()`; overhead charged for each":
+    "bytes of the messages that wait until the program fetches them (`zmqnet_take()`); overhead charged for each":
         "ZN_QUEUED_BYTES_MAX B, ZN_QUEUED_MESSAGE_BYTES B",
     "diagnostic records that a program has not taken from its queue": "ZN_QUEUED_RECORDS_MAX",
     "replicas that keep an ordered log; the same, counting also those that are still leaving or joining": "ZN_RAFT_MEMBERS_MAX, ZN_RAFT_PEERS_MAX",
