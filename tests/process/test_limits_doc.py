@@ -38,8 +38,8 @@ ROWS = {
     "memory of all clients together: unfinished messages, unread answers, envelopes":
         "ZN_CLIENT_BYTES_MAX B, ZN_CLIENT_SHARE_BYTES B",
     "answers that a client has not read": "ZN_UNREAD_BYTES_MAX B",
-    "bytes not sent to a replica": "ZN_UNSENT_BYTES_MAX B",
-    "messages of an ordered log, not sent to a replica": "ZN_QUEUE_BYTES_MAX B",
+    "bytes that wait to be sent to one replica": "ZN_UNSENT_BYTES_MAX B",
+    "messages of an ordered log that wait to be sent to one replica": "ZN_QUEUE_BYTES_MAX B",
     "envelopes kept for the answers of one connection": "ZN_ENVELOPES_BYTES B",
     "bytes read in one turn of the loop, from a replica; from anybody else":
         "ZN_READ_BYTES B, ZN_READ_CLIENT_BYTES B",
