@@ -7,7 +7,6 @@
 #include "base/id.h"
 
 #include <assert.h>
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 

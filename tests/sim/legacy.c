@@ -12,7 +12,6 @@
 #include "sim.h"
 
 #include <assert.h>
-#include <inttypes.h>
 #include <string.h>
 
 #include "base/parse.h"

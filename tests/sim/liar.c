@@ -14,7 +14,6 @@
 #include "sim.h"
 
 #include <assert.h>
-#include <inttypes.h>
 #include <string.h>
 
 #define PAUSE_US (20 * ZN_MS)
