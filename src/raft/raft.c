@@ -81,7 +81,7 @@ static int recover_log(struct zn_raft *r, const struct zn_raft_save *save)
     if (first == base && end == base + 1 && zn_raft_is_members(entries[0].command))
         zn_raft_log_clear(l, entries[0].command);
     for (uint64_t i = first > base ? first : base + 1; i < end; i++) {
-        if (zn_raft_log_room(l) == 0 && zn_raft_log_grow(l) != 0)
+        if (zn_raft_log_room(l) <= l->max / ZN_RAFT_LOG_PARTS && zn_raft_log_grow(l) != 0)
             return ZMQNET_ENOMEM;
         zn_raft_log_append(l, entries[i - first]);
     }
@@ -95,6 +95,7 @@ int zn_raft_recover(struct zn_raft *r, const struct zn_raft_save *save)
     recover_state(r, save);
     r->recall = zn_rand_u64(&r->rand) | 1;
     int rc = recover_log(r, save);
+    r->recovered_bytes = zn_raft_log_bytes(&r->log, r->log.base, r->log.last);
     uint64_t last_term = zn_raft_log_term(&r->log, r->log.last);
     /* A snapshot was on the disk before the next save. */
     if (r->state.term < last_term) {

@@ -94,6 +94,7 @@ struct zn_raft {
     uint64_t unix_us; /* the time of day is that much later than now_us */
     struct zn_rand rand;
     struct zn_raft_limits limits;
+    uint64_t recovered_bytes; /* of the entries that the start has loaded */
 
     struct zn_raft_state state;
     bool state_changed;        /* since the last save */

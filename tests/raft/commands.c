@@ -2,7 +2,7 @@
 /*
  * Commands, a line each. REPLICA is a name, or `leader` for the last one that was elected.
  *
- *     cluster N [seed=S] [log=ENTRIES] [message=ENTRIES] [bytes=BYTES] [answers=N] [on_disk=1] [old=ENTRIES]
+ *     cluster N [seed=S] [log=ENTRIES] [message=ENTRIES] [bytes=BYTES] [memory=BYTES] [answers=N] [on_disk=1] [old=ENTRIES]
  *               [leases=1]           and clocks of different speeds
  *               [members=N]          the first N replicas form the log; left out: all
  *               [witness=1]          the last one of them is a witness
@@ -70,15 +70,16 @@ static int find_replica(const struct sim *s, const char *name)
 
 static const char *open_cluster(struct sim *s, char **words, int n)
 {
-    uint64_t seed = 1, log = 0, message = 0, bytes = 0, answers = 0, on_disk = 0, leases = 0,
-             members = 0, witness = 0;
+    uint64_t seed = 1, log = 0, message = 0, answers = 0, on_disk = 0, leases = 0, members = 0,
+             witness = 0;
     const struct {
         const char *name;
         uint64_t *value;
     } options[] = {{"seed", &seed},
                    {"log", &log},
                    {"message", &message},
-                   {"bytes", &bytes},
+                   {"bytes", &s->limits.message_bytes},
+                   {"memory", &s->limits.log_bytes},
                    {"answers", &answers},
                    {"on_disk", &on_disk},
                    {"old", &s->old_entries},
@@ -99,8 +100,8 @@ static const char *open_cluster(struct sim *s, char **words, int n)
             return "unknown option";
         *options[o].value = strtoull(words[i] + length + 1, NULL, 10);
     }
-    s->limits = (struct zn_raft_limits){
-        .log_entries = (uint32_t)log, .message_entries = (uint32_t)message, .message_bytes = bytes};
+    s->limits.log_entries = (uint32_t)log;
+    s->limits.message_entries = (uint32_t)message;
     s->answers_max = (uint32_t)answers;
     s->on_disk = on_disk;
     s->leases = leases;

@@ -5,9 +5,7 @@
  */
 #include "sim.h"
 
-#include <assert.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/limits.h"
 #include "raft/state.h"

@@ -4,7 +4,6 @@
  * have applied the same ones in the same order.
  */
 #include <stdlib.h>
-#include <string.h>
 
 #include "zmqnet_test.h"
 

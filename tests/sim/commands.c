@@ -8,7 +8,6 @@
  */
 #include "sim.h"
 
-#include <assert.h>
 #include <ctype.h>
 #include <inttypes.h>
 #include <stdlib.h>

@@ -13,7 +13,6 @@
 #include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "core/core.h"
 #include "sim/tables.h"
