@@ -5,7 +5,7 @@
  * Each replica adds up a hash of every entry that it applies, with the reply of `apply` and the program's digest. After the
  * same entry all have the same sum, unless their states differ, or have differed before. A replica that has not applied all
  * entries since its start goes on with the sum of the others. If a new version of the program replies differently, those
- * that got it early may keep a sum of the old one. That looks like a real difference, so it stays until they start again.
+ * that got it early may keep a sum of the old one. That looks like a real difference, so it stays until they load a snapshot.
  *
  * Each second the leader asks for the sum after one of the last entries. If sums differ, it asks for sums in between, until
  * it knows the first entry that has made a difference. Each question also has the result of the last round.
