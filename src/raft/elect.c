@@ -36,10 +36,11 @@ static bool has_enough(const struct zn_raft *r, const struct zn_raft_message *m)
  *
  * A witness has no log to lead with. A former one learns the log anew: it votes for itself by the same rule as for others.
  */
-static bool may_lead(const struct zn_raft *r)
+static bool may_lead(struct zn_raft *r)
 {
     struct zn_raft_message own = {.index = r->log.last};
     own.index_term = zn_raft_log_term(&r->log, own.index);
+    zn_raft_make_room(r);
     return (r->is_needed || zn_raft_has(r->voters, ZN_RAFT_SELF)) &&
            !zn_raft_has(r->witnesses, ZN_RAFT_SELF) && has_enough(r, &own) &&
            r->install == ZN_RAFT_INSTALL_NOT && zn_raft_log_room(&r->log) > 0;

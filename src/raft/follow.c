@@ -28,10 +28,9 @@ static uint64_t add_entries(struct zn_raft *r, const struct zn_raft_message *m)
             assert(index + 1 > r->matched);
             zn_raft_log_truncate(l, index + 1);
         }
-        /* The bytes bound the memory that a false leader can fill. Recovered entries come on top: they cannot leave
-         * before a commit, and after a restart of all replicas that needs a new entry. */
+        /* The bytes bound the memory that a false leader can fill. A correct one has fewer uncommitted. */
         if (zn_raft_log_room(l) == 0 ||
-            zn_raft_log_bytes(l, l->base, l->last) >= 2 * r->limits.log_bytes + r->recovered_bytes)
+            zn_raft_log_bytes(l, l->base, l->last) >= 2 * r->limits.log_bytes)
             break;
         zn_raft_log_append(l, m->entries[i]);
     }
@@ -167,6 +166,7 @@ bool zn_raft_next_answer(struct zn_raft *r, struct zn_raft_message *m)
     if (r->refuse_due) {
         m->refused = true;
         m->index = r->refused;
+        m->commit = r->commit;
         m->hint = r->hint;
         m->index_term = r->hint_term;
         r->refuse_due = r->answer_due = false;

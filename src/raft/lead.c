@@ -169,6 +169,7 @@ void zn_raft_lead(struct zn_raft *r)
     r->state.leases |= r->leases;
     for (int i = 0; i < r->n; i++)
         zn_raft_begin_peer(r, i);
+    zn_raft_infer_commit(r);
     zn_raft_log_append(&r->log, (struct zn_raft_entry){.term = r->state.term});
     zn_raft_beat(r);
 }
@@ -274,6 +275,9 @@ static void refused(struct zn_raft *r, struct zn_raft_peer *p, const struct zn_r
     if (p->flow == ZN_RAFT_FLOW_SNAPSHOT || m->index <= p->match || m->index >= p->next)
         return;
     uint64_t agree = zn_raft_log_not_above(&r->log, m->hint, m->index_term);
+    /* The terms of entries that have left the memory are not known here. But what the peer has committed agrees. */
+    if (agree >= m->index)
+        agree = m->commit < m->index ? m->commit : m->index - 1;
     p->next = agree > p->match ? agree + 1 : p->match + 1;
     p->flow = ZN_RAFT_FLOW_PROBE;
     p->waiting = false;

@@ -95,7 +95,6 @@ int zn_raft_recover(struct zn_raft *r, const struct zn_raft_save *save)
     recover_state(r, save);
     r->recall = zn_rand_u64(&r->rand) | 1;
     int rc = recover_log(r, save);
-    r->recovered_bytes = zn_raft_log_bytes(&r->log, r->log.base, r->log.last);
     uint64_t last_term = zn_raft_log_term(&r->log, r->log.last);
     /* A snapshot was on the disk before the next save. */
     if (r->state.term < last_term) {

@@ -47,7 +47,7 @@ struct zn_raft;
  * APPEND              index, index_term: the entry before `entries`; commit; round; hint: the last entry on
  *                     the leader's disk
  * APPENDED            index: equal to the leader's log up to here, and synced; round.
- *                     refused: `index` is that of the APPEND, and the entry at `hint` has the term index_term
+ *                     refused: `index` is that of the APPEND, and the entry at `hint` has the term index_term; commit
  * SNAPSHOT            index, index_term: the last entry in the snapshot; offset, bytes: this part; total:
  *                     the size of the snapshot; round
  * SNAPSHOT_TAKEN      index; offset: where the next part begins; round

@@ -33,11 +33,31 @@ void zn_raft_make_room(struct zn_raft *r)
         zn_raft_log_compact(l, l->base + 1 + (done - l->base) / ZN_RAFT_LOG_PARTS);
 }
 
+_Static_assert(ZN_RAFT_LOG_ENTRIES_MAX / ZN_RAFT_LOG_PARTS == 65536 &&
+                   ZN_RAFT_LOG_BYTES_MAX == 256u << 20,
+               "all versions infer commits from the size of the pipeline: keep it as it is");
+
+/* The pipeline: the entries of a leader that are not committed yet. */
+static bool is_pipeline_full(const struct zn_raft *r, uint64_t commit, uint64_t last)
+{
+    return last - commit >= r->limits.log_entries / ZN_RAFT_LOG_PARTS ||
+           zn_raft_log_bytes(&r->log, commit, last) >= r->limits.log_bytes;
+}
+
+void zn_raft_infer_commit(struct zn_raft *r)
+{
+    uint64_t last = r->log.last;
+    while (last > r->commit && !zn_raft_log_entry(&r->log, last).command)
+        last--;
+    while (last > r->commit && is_pipeline_full(r, r->commit, last - 1))
+        r->commit++;
+}
+
 bool zn_raft_has_room(struct zn_raft *r)
 {
     const struct zn_raft_log *l = &r->log;
     zn_raft_make_room(r);
-    return l->last - r->commit < l->max / ZN_RAFT_LOG_PARTS &&
+    return !is_pipeline_full(r, r->commit, l->last) &&
            zn_raft_log_room(l) > l->max / ZN_RAFT_LOG_PARTS &&
            zn_raft_log_bytes(l, l->base, l->last) < r->limits.log_bytes;
 }

@@ -94,7 +94,6 @@ struct zn_raft {
     uint64_t unix_us; /* the time of day is that much later than now_us */
     struct zn_rand rand;
     struct zn_raft_limits limits;
-    uint64_t recovered_bytes; /* of the entries that the start has loaded */
 
     struct zn_raft_state state;
     bool state_changed;        /* since the last save */
@@ -227,6 +226,9 @@ void zn_raft_become_witness(struct zn_raft *r, struct zn_raft_command *list);
 void zn_raft_make_room(struct zn_raft *r);
 /* Whether a leader takes another command. */
 bool zn_raft_has_room(struct zn_raft *r);
+/* The commit index is not on disk. But whoever appended the last command had room for it, and so had committed all but one
+ * pipeline of the entries before. A new leader needs that: a follower cannot hold much more than a pipeline uncommitted. */
+void zn_raft_infer_commit(struct zn_raft *r);
 /* At most n entries from `first` on, as the next action carries them. */
 const struct zn_raft_entry *zn_raft_copy(struct zn_raft *r, uint64_t first, uint64_t n);
 

@@ -63,7 +63,7 @@ static void read_saves(struct zn_reader r)
 struct session {
     struct fuzz_in in;
     struct zn_raft *r;
-    uint64_t now_us, applied, term;
+    uint64_t now_us, recovered_bytes, applied, term;
     struct zn_bytes disk; /* saves */
     struct zn_raft_snapshot snapshot, incoming;
     struct zn_raft_command *members;
@@ -106,6 +106,7 @@ static void start(struct session *s)
         zn_raft_form(s->r, s->members);
     assert(s->r->state.term >= s->term);
     s->applied = s->snapshot.index;
+    s->recovered_bytes = zn_raft_log_bytes(&s->r->log, s->r->log.base, s->r->log.last);
 }
 
 static void act(struct session *s)
@@ -130,9 +131,9 @@ static void act(struct session *s)
         s->term = save.state.term;
         assert(zn_save_write(&s->disk, &save) == 0);
     }
-    /* One entry more than the limit; a list is the longest. */
-    assert(zn_raft_log_bytes(&s->r->log, s->r->log.base, s->r->log.last) <=
-           2 * LOG_BYTES + s->r->recovered_bytes + s->members->bytes);
+    /* Messages exceed the limit by one entry at most; a list is the longest. A start loads all entries behind the snapshot. */
+    uint64_t bytes = zn_raft_log_bytes(&s->r->log, s->r->log.base, s->r->log.last);
+    assert(bytes <= 2 * LOG_BYTES + s->members->bytes || bytes <= s->recovered_bytes);
 }
 
 /* Mostly a number that core knows, or a neighbour. */

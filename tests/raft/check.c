@@ -121,6 +121,8 @@ static void check_leader(struct sim *s, int node)
     if (leader->node != node || leader->life != n->life)
         log_fail(s, "%s and %s lead term %lu", sim_names[leader->node], sim_names[node],
                  (unsigned long)term);
+    if (r->commit > s->truth_n && zn_raft_log_term(&r->log, r->commit) != term)
+        log_fail(s, "%s is the first to commit an entry of an earlier term", sim_names[node]);
     const struct sim_truth *last = truth_at(s, s->truth_n);
     if (s->truth_n && last->term <= term && r->log.base < s->truth_n &&
         !zn_raft_log_has(&r->log, s->truth_n, last->term))

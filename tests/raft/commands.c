@@ -7,6 +7,7 @@
  *               [members=N]          the first N replicas form the log; left out: all
  *               [witness=1]          the last one of them is a witness
  *               [shared=1]           saves wait for those of other logs
+ *               [save_hangs=1]       no snapshot is ever finished
  *     members REPLICA...           the log shall have these members from now on
  *     observers REPLICA...         and these observers
  *     witness REPLICA              this member shall be the witness
@@ -48,7 +49,7 @@
 #include "base/parse.h"
 #include "raft/state.h"
 
-#define WORDS_MAX 12
+#define WORDS_MAX 16
 #define ALL ((1ull << SIM_REPLICAS_MAX) - 1)
 #define LEAD_US (5 * ZN_SECOND)
 #define WAIT_US (20 * ZN_SECOND)
@@ -86,6 +87,7 @@ static const char *open_cluster(struct sim *s, char **words, int n)
                    {"leases", &leases},
                    {"members", &members},
                    {"witness", &witness},
+                   {"save_hangs", &s->save_hangs},
                    {"shared", &s->shares_disk}};
     const size_t options_n = sizeof options / sizeof *options;
     uint64_t replicas = n > 1 ? strtoull(words[1], NULL, 10) : 0;
@@ -392,8 +394,8 @@ const char *log_obey(struct sim *s, const char *line)
     snprintf(text, sizeof text, "%s", line);
     for (char *w = strtok_r(text, " ", &rest); w && n < WORDS_MAX; w = strtok_r(NULL, " ", &rest))
         words[n++] = w;
-    if (n == 0)
-        return NULL;
+    if (n == 0 || n == WORDS_MAX)
+        return n ? "too many words" : NULL;
     if (strcmp(words[0], "cluster") == 0)
         return s->n ? "there is one" : open_cluster(s, words, n);
     if (s->n == 0)

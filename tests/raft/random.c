@@ -267,7 +267,21 @@ static void add_return(struct schedule *l, struct zn_rand *r, int n)
     add(l, "start %s", sim_names[away]);
 }
 
-#define FAULTS 49
+/* More entries than the memory holds, with a disk that hangs; then the leader ends, or all replicas. */
+static void add_backlog(struct schedule *l, struct zn_rand *r, int n, const char *name)
+{
+    add(l, "hang %s", name);
+    add(l, "write %d", 40 + (int)zn_rand_below(r, 30));
+    add(l, "run 1s");
+    add(l, "cut leader %s", any(r, n));
+    add(l, "write 30");
+    add(l, "run 800ms");
+    zn_rand_below(r, 2) ? add(l, "kill leader") : add_restart(l, r, n, n);
+    add(l, "heal");
+    add(l, "expect");
+}
+
+#define FAULTS 50
 
 static void add_fault(struct schedule *l, struct zn_rand *r, int n, uint64_t which)
 {
@@ -322,6 +336,7 @@ static void add_fault(struct schedule *l, struct zn_rand *r, int n, uint64_t whi
     case 43: add_half_changes(l, r, n); break;
     case 47: add_voteless(l, b); break;
     case 48: add_return(l, r, n); break;
+    case 49: add_backlog(l, r, n, b); break;
     default: add(l, "gone %s", a);
     }
 }
@@ -373,10 +388,11 @@ struct schedule log_schedule(uint64_t seed, bool hour)
     int members = zn_rand_below(&r, 4) ? n : 1 + (int)zn_rand_below(&r, (uint64_t)n);
     add(l,
         "cluster %d seed=%" PRIu64 " log=%d message=%d bytes=%d answers=%d on_disk=%d old=%d "
-        "leases=%d members=%d witness=%d shared=%d",
+        "leases=%d members=%d witness=%d shared=%d memory=%d save_hangs=%d",
         n, seed, log, 1 << zn_rand_below(&r, 4), 64 << zn_rand_below(&r, 4),
         4 << zn_rand_below(&r, 5), zn_rand_below(&r, 4) == 0, (int)zn_rand_below(&r, 200),
-        (int)(seed % 2), members, members > 1 && seed % 8 < 2, seed % 5 == 0);
+        (int)(seed % 2), members, members > 1 && seed % 8 < 2, seed % 5 == 0, seed % 3 ? 0 : 32 * n,
+        seed % 7 == 0);
     for (int steps = 5 + (int)zn_rand_below(&r, 25); steps > 0; steps--) {
         const char *name = any(&r, n);
         switch (zn_rand_below(&r, 8)) {

@@ -380,7 +380,7 @@ static void save(struct sim *s, int node, bool whole)
         sim_program_sync(s, node);
     else if (play_program->log.save_begin)
         sim_program_save_begin(s, node);
-    sim_later(s, sim_jitter(s, 20 * ZN_MS), later);
+    sim_later(s, s->save_hangs ? UINT64_MAX / 4 : sim_jitter(s, 20 * ZN_MS), later);
 }
 
 /* The first part of a snapshot without the state. */

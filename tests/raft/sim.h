@@ -170,6 +170,7 @@ struct sim {
     struct zn_raft_limits limits;
     uint32_t answers_max;
     bool on_disk;         /* a snapshot has the state only if another replica needs it */
+    uint64_t save_hangs;  /* no snapshot is ever finished */
     uint64_t old_entries; /* stay on the disk behind a snapshot */
     uint64_t shares_disk; /* 1: with other logs */
     bool leases;
