@@ -78,22 +78,20 @@ static enum MHD_Result answer_live(struct zn_http_exchange *x)
 static enum MHD_Result answer_ready(struct zn_http_exchange *x)
 {
     const zmqnet_status *s = x->status;
-    const struct zmqnet_raft_status *log = s->logs, *end = log + s->logs_n;
+    const struct zmqnet_raft_status *log = zn_status_unready(s);
     size_t reached = zn_status_reached(s);
     bool serves = atomic_load(&x->http->ready);
     struct zn_text line = {0};
-    while (log < end && log->ready)
-        log++;
-    bool ready = serves && log == end && (s->logs_n > 0 || reached * 2 > s->peers_n);
+    bool ready = serves && !log && (s->logs_n > 0 || reached * 2 > s->peers_n);
     zn_text_add(&line, ready ? "ready: " : "not ready: ");
     if (!serves)
         zn_text_add(&line, "the replica is starting or ending\n");
-    else if (log < end && log->disk_error != 0)
+    else if (log && log->disk_error != 0)
         zn_text_printf(&line, "cannot write to the disk: %s\n", strerror((int)log->disk_error));
-    else if (log < end && log->differs_since != 0)
+    else if (log && log->differs_since != 0)
         zn_text_printf(&line, "a different state than the others since entry %ju\n",
                        log->differs_since);
-    else if (log < end && log->leader[0] == '\0')
+    else if (log && log->leader[0] == '\0')
         zn_text_add(&line, "the ordered log has no leader\n");
     else if (s->logs_n > 0)
         zn_text_printf(&line, "the ordered log has %scaught up\n", ready ? "" : "not ");

@@ -26,6 +26,14 @@ size_t zn_status_reached(const zmqnet_status *status)
     return n;
 }
 
+const struct zmqnet_raft_status *zn_status_unready(const zmqnet_status *status)
+{
+    for (size_t i = 0; i < status->logs_n; i++)
+        if (!status->logs[i].ready)
+            return &status->logs[i];
+    return NULL;
+}
+
 struct zn_set zn_matrix_all(const struct zn_matrix *m)
 {
     struct zn_set all = {0};

@@ -44,6 +44,8 @@ struct zn_matrix {
 
 /* How many replicas a replica reaches by its own view, itself counted. */
 size_t zn_status_reached(const zmqnet_status *status);
+/* The first of its ordered logs that is not ready; NULL: none. */
+const struct zmqnet_raft_status *zn_status_unready(const zmqnet_status *status);
 
 void zn_matrix_init(struct zn_matrix *m, const zmqnet_peers *peers);
 /* Add the answer of replica `at`, which must outlive the matrix. */

@@ -6,7 +6,9 @@ import threading
 
 import pytest
 
-from support import env
+from support import env, wire
+from support.fake import FakeReplica
+from support.mesh import Mesh
 from support.ordered import BusyLog, Log, grow_and_shrink, replace_each_machine
 from support.survive import FULL
 from support.wait import wait_until
@@ -128,3 +130,14 @@ def test_sixteen_logs_share_a_mesh():
         end = len(clients.out.all()) + 11  # a line a second; an append that gets no answer fails after 10 s
         wait_until(lambda: len(clients.out.all()) > end or clients.code is not None, 60, "appends go on")
         assert clients.code is None, clients.err.text()
+
+
+@pytest.mark.parametrize("ready", [True, False])
+def test_wait_looks_at_every_log(ready):
+    """A user would have seen: a rolling restart goes on, while the second log cannot spare a member."""
+    with Mesh(1, run=0) as mesh, FakeReplica(mesh, "alpha") as fake:
+        fake.status = wire.proto().StatusView(
+            name="alpha", incarnation=7, peers=[{"name": "alpha", "state": 4, "role": 1}],
+            logs=[{"leader": "alpha", "term": 1, "change": 1, "ready": one} for one in (True, ready)])
+        for verb in ["wait", "-t", "20s" if ready else "1s"], ["status", "-n", "alpha"]:
+            assert (mesh.zmqnet(*verb).code == 0) == ready

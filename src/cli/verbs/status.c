@@ -83,8 +83,7 @@ static int status_of_one(const struct zn_views *v)
         zn_log_text(v, &out);
     }
     zn_output_text(&out);
-    if (view->up == view->status->peers_n &&
-        (view->status->logs_n == 0 || view->status->logs->ready))
+    if (view->up == view->status->peers_n && !zn_status_unready(view->status))
         return 0;
     return view->up * 2 > view->status->peers_n ? ZN_EXIT_DEGRADED : ZN_EXIT_NO_QUORUM;
 }

@@ -8,6 +8,8 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "show/matrix.h"
+
 /* The answer that knows most: the leader's own, or that of a replica which has a leader; of several the newest. NULL: no
  * log. */
 static const zmqnet_status *newest(const struct zn_views *v)
@@ -41,6 +43,12 @@ static const struct zmqnet_raft_status *log_of(const struct zn_views *v, const c
 {
     const zmqnet_status *s = status_of(v, name);
     return s != NULL && s->logs_n > 0 ? s->logs : NULL;
+}
+
+/* With all of its logs. */
+static bool is_ready(const struct zn_views *v, const char *name)
+{
+    return log_of(v, name) != NULL && !zn_status_unready(status_of(v, name));
 }
 
 /* Why the members are not those of the file. The leader cannot tell a replica without a log from one that is down. */
@@ -79,7 +87,7 @@ bool zn_log_can_miss_one(const struct zn_views *v, size_t *ready)
     for (size_t i = 0; best != NULL && i < best->peers_n && best->logs->leader[0] != '\0'; i++) {
         const struct zmqnet_raft_status *log = log_of(v, best->peers[i].name);
         enum zmqnet_role role = best->peers[i].role;
-        *ready += log != NULL && log->ready &&
+        *ready += is_ready(v, best->peers[i].name) &&
                   (role == ZMQNET_ROLE_WITNESS ||
                    (role == ZMQNET_ROLE_MEMBER && strcmp(log->leader, best->logs->leader) == 0));
     }
@@ -114,11 +122,9 @@ bool zn_log_is_complete(const struct zn_views *v, struct zn_text *why)
             if (strcmp(s->peers[i].name, s->logs->changing) == 0)
                 put_progress(&s->peers[i], why);
     }
-    for (size_t i = 0; s != NULL && why->n == 0 && i < s->peers_n; i++) {
-        const struct zmqnet_raft_status *log = log_of(v, s->peers[i].name);
-        if (s->peers[i].role != ZMQNET_ROLE_NONE && (log == NULL || !log->ready))
+    for (size_t i = 0; s != NULL && why->n == 0 && i < s->peers_n; i++)
+        if (s->peers[i].role != ZMQNET_ROLE_NONE && !is_ready(v, s->peers[i].name))
             zn_text_printf(why, "%s has not caught up", s->peers[i].name);
-    }
     return why->n == 0;
 }
 
