@@ -3,10 +3,18 @@
 #define ZN_BASE_CLOCK_H
 
 #include <stdint.h>
+#include <time.h>
 
 /* Monotonic microseconds since an unspecified start. Any thread. */
 uint64_t zn_clock_us(void);
+/* Microseconds of any clock, like CLOCK_REALTIME. */
+uint64_t zn_clock_read_us(clockid_t clock);
 /* Timeout for poll() until at_us: milliseconds, rounded up; -1 if at_us is UINT64_MAX. */
 int zn_clock_left_ms(uint64_t at_us);
+
+static inline struct timespec zn_timespec(uint64_t us)
+{
+    return (struct timespec){(time_t)(us / 1000000), (long)(us % 1000000 * 1000)};
+}
 
 #endif

@@ -34,20 +34,16 @@ sigset_t zn_output_ending_signals(void)
 }
 
 /* A full pipe may block, so SIGINT and SIGTERM are unblocked meanwhile. */
-static void write_all(int fd, const char *bytes, size_t n)
+static void write_all(const struct zn_text *t)
 {
     sigset_t ending = zn_output_ending_signals(), before;
     pthread_sigmask(SIG_UNBLOCK, &ending, &before);
-    while (n > 0) {
-        ssize_t done = write(fd, bytes, n);
-        if (done < 0 && errno != EINTR) {
+    for (size_t done = 0; done < t->n && !zn_output_gone();) {
+        ssize_t n = write(STDOUT_FILENO, t->bytes + done, t->n - done);
+        if (n >= 0)
+            done += (size_t)n;
+        else if (errno != EINTR)
             zn_output_failed(errno);
-            break;
-        }
-        if (done > 0) {
-            bytes += done;
-            n -= (size_t)done;
-        }
     }
     pthread_sigmask(SIG_SETMASK, &before, NULL);
 }
@@ -57,7 +53,7 @@ void zn_output_text(struct zn_text *t)
     if (t->failed)
         zn_output_failed(ENOMEM);
     if (!zn_output_gone())
-        write_all(STDOUT_FILENO, t->bytes, t->n);
+        write_all(t);
     zn_text_free(t);
 }
 

@@ -10,6 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "cli/keys.h"
@@ -39,15 +40,15 @@ int zn_session_report(const struct zn_options *o, struct zn_problem *problem)
     return problem->exit;
 }
 
-void zn_session_fail(const struct zn_options *o, enum zn_problem_kind kind, const char *hint,
-                     const char *format, ...)
+int zn_session_problem(const struct zn_options *o, enum zn_problem_kind kind, const char *hint,
+                       const char *format, ...)
 {
     struct zn_problem problem;
     va_list args;
     va_start(args, format);
     zn_problem_vset(&problem, kind, hint, format, args);
     va_end(args);
-    zn_session_end(zn_session_report(o, &problem));
+    return zn_session_report(o, &problem);
 }
 
 /* ---- the peers file ----------------------------------------------------------------------- */
@@ -66,18 +67,16 @@ zmqnet_peers *zn_session_read_peers(const struct zn_options *o,
 zmqnet_peers *zn_session_peers(const struct zn_options *o, bool warnings)
 {
     static struct zmqnet_diag found[ZN_DIAGS_MAX];
-    struct zn_problem problem = {.exit = 0}; /* the first error, which JSON has */
+    int code = 0; /* of the first error, which JSON has */
     size_t n;
     zmqnet_peers *peers = zn_session_read_peers(o, found, &n);
     for (size_t i = 0; i < n; i++)
-        if (found[i].code != 0 && problem.exit == 0) {
-            zn_problem_set(&problem, ZN_PROBLEM_CONFIG, "", "%s", found[i].text);
-            zn_session_report(o, &problem);
-        } else if (peers == NULL || (warnings && !o->quiet)) {
+        if (found[i].code != 0 && code == 0)
+            code = zn_session_problem(o, ZN_PROBLEM_CONFIG, "", "%s", found[i].text);
+        else if (peers == NULL || (warnings && !o->quiet))
             zn_output_complain("%s", found[i].text);
-        }
     if (peers == NULL)
-        zn_session_end(problem.exit);
+        zn_session_end(code);
     if (o->name != NULL)
         zn_session_check_name(o, peers, o->name);
     if (o->to != NULL)
@@ -234,7 +233,7 @@ int zn_session_signal_fd(const struct zn_options *o, int also)
 int zn_session_signal(unsigned timeout_ms)
 {
     sigset_t set = zn_output_ending_signals();
-    struct timespec timeout = {timeout_ms / 1000, (long)(timeout_ms % 1000) * 1000000};
+    struct timespec timeout = zn_timespec(timeout_ms * ZN_MS);
     int signal = signal_came == 0 ? sigtimedwait(&set, NULL, &timeout) : 0;
     signal_came = signal > 0 ? signal : signal_came;
     return signal_came;

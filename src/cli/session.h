@@ -16,10 +16,11 @@
 _Noreturn void zn_session_end(int code);
 /* Tell a problem on stderr, and with --json also on stdout. Returns its exit code, which is that of the signal that came. */
 int zn_session_report(const struct zn_options *o, struct zn_problem *problem);
-/* Report a problem, and end the process with its exit code. */
-_Noreturn void zn_session_fail(const struct zn_options *o, enum zn_problem_kind kind,
-                               const char *hint, const char *format, ...)
-    __attribute__((format(printf, 4, 5)));
+/* The same, with the arguments of zn_problem_set(). */
+int zn_session_problem(const struct zn_options *o, enum zn_problem_kind kind, const char *hint,
+                       const char *format, ...) __attribute__((format(printf, 4, 5)));
+/* Report such a problem, and end the process with its exit code. */
+#define zn_session_fail(...) zn_session_end(zn_session_problem(__VA_ARGS__))
 
 /* Read options->peers, and fill in the errors and warnings. Returns NULL if there are errors. */
 zmqnet_peers *zn_session_read_peers(const struct zn_options *o,

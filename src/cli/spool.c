@@ -148,9 +148,7 @@ static bool wait_for_reader(struct zn_spool *s)
 {
     size_t left = unwritten(s);
     for (int silences = 0; left > 0 && silences < SILENCES_MAX; silences++) {
-        uint64_t until_us = zn_clock_us() + SILENCE_US;
-        const struct timespec until = {(time_t)(until_us / ZN_SECOND),
-                                       (long)(until_us % ZN_SECOND * 1000)};
+        const struct timespec until = zn_timespec(zn_clock_us() + SILENCE_US);
         pthread_cond_clockwait(&s->changed, &s->lock, CLOCK_MONOTONIC, &until);
         if (unwritten(s) < left)
             silences = -1;

@@ -12,6 +12,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/clock.h"
 #include "base/log.h"
 #include "base/parse.h"
 #include "show/json.h"
@@ -43,9 +44,7 @@ static void make_room(struct zn_http_events *e)
 /* `more` has the members of the event behind its time, and is freed. */
 static void add(struct zn_http_events *e, const char *kind, const char *event, struct zn_text *more)
 {
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    uint64_t id = (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
+    uint64_t id = zn_clock_read_us(CLOCK_REALTIME);
     pthread_mutex_lock(&e->lock);
     if (e->n > 0 && id <= e->at[e->n - 1].id)
         id = e->at[e->n - 1].id + 1;
@@ -90,11 +89,9 @@ static void next_event(void *stream, struct zn_text *part)
 {
     struct reader *r = stream;
     struct zn_http_events *e = r->e;
-    struct timespec until;
+    const struct timespec until = zn_timespec(zn_clock_us() + ZN_SECOND);
     size_t i = 0;
     int rc = 0;
-    clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_sec++;
     pthread_mutex_lock(&e->lock);
     while (!e->ended && rc == 0 && (e->n == 0 || e->at[e->n - 1].id <= r->last))
         rc = pthread_cond_clockwait(&e->changed, &e->lock, CLOCK_MONOTONIC, &until);

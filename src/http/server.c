@@ -31,7 +31,7 @@
 
 #define TOKEN_MIN 16
 #define BACKLOG 128
-#define LINGER_S 1 /* of the end, for open requests */
+#define LINGER_US ZN_SECOND /* of the end, for open requests */
 
 /* ---- requests ----------------------------------------------------------------------------- */
 
@@ -393,9 +393,7 @@ void zmqnet_http_close(zmqnet_http **http)
     assert(h->node == NULL); /* so the open requests have their results */
     zn_http_events_end(&h->events);
     if (h->daemon != NULL) {
-        struct timespec until;
-        clock_gettime(CLOCK_MONOTONIC, &until);
-        until.tv_sec += LINGER_S;
+        const struct timespec until = zn_timespec(zn_clock_us() + LINGER_US);
         pthread_mutex_lock(&h->lock);
         while (h->open > 0 &&
                pthread_cond_clockwait(&h->changed, &h->lock, CLOCK_MONOTONIC, &until) == 0) {
@@ -403,8 +401,7 @@ void zmqnet_http_close(zmqnet_http **http)
         pthread_mutex_unlock(&h->lock);
         MHD_stop_daemon(h->daemon);
     }
-    if (h->fd >= 0)
-        close(h->fd);
+    zn_fd_close(&h->fd);
     zn_http_events_close(&h->events);
     if (h->locale != (locale_t)0)
         freelocale(h->locale);

@@ -144,10 +144,7 @@ static void timer_arm(zmqnet_node *node)
         return;
     if (next_us == 0)
         next_us = 1; /* zero disarms */
-    struct itimerspec at = {
-        .it_value = {.tv_sec = (time_t)(next_us / ZN_SECOND),
-                     .tv_nsec = (long)(next_us % ZN_SECOND * 1000)},
-    };
+    struct itimerspec at = {.it_value = zn_timespec(next_us)};
     int rc = timerfd_settime(node->timer_fd, TFD_TIMER_ABSTIME, &at, NULL);
     assert(rc == 0);
     node->armed_us = next_us;

@@ -16,10 +16,10 @@
 #include <sys/epoll.h>
 #include <sys/resource.h>
 #include <sys/timerfd.h>
-#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/errors.h"
+#include "base/file.h"
 #include "base/id.h"
 #include "base/rand.h"
 #include "keys/pair.h"
@@ -266,12 +266,9 @@ int zn_node_watch(zmqnet_node *node, int fd)
 
 static void loop_close(zmqnet_node *node)
 {
-    int *fds[] = {&node->timer_fd, &node->epoll_fd, &node->commands.wake_fd};
-    for (size_t i = 0; i < sizeof fds / sizeof fds[0]; i++) {
-        if (*fds[i] >= 0)
-            close(*fds[i]);
-        *fds[i] = -1;
-    }
+    zn_fd_close(&node->timer_fd);
+    zn_fd_close(&node->epoll_fd);
+    zn_fd_close(&node->commands.wake_fd);
     for (int i = 0; i < ZN_QUEUES; i++)
         zn_queue_forget(&node->queues[i]);
 }

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/file.h"
 #include "base/limits.h"
 
 struct zn_place {
@@ -43,11 +44,8 @@ int zn_queue_begin(struct zn_queue *q)
 
 void zn_queue_forget(struct zn_queue *q)
 {
-    for (int i = 0; i < 2; i++) {
-        if (q->fds[i] >= 0)
-            close(q->fds[i]);
-        q->fds[i] = -1;
-    }
+    zn_fd_close(&q->fds[0]);
+    zn_fd_close(&q->fds[1]);
 }
 
 void zn_queue_end(struct zn_queue *q)

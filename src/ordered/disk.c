@@ -11,6 +11,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/errors.h"
 #include "base/file.h"
 #include "base/rand.h"
@@ -47,8 +48,7 @@ static int owner_write(struct zn_disk *d, struct zmqnet_diag *diag)
         fd >= 0 && zn_write_all(fd, text, (size_t)n + list_bytes, 0) == 0 && fdatasync(fd) == 0 &&
         renameat(d->folder_fd, "owner.new", d->folder_fd, "owner") == 0 && fsync(d->folder_fd) == 0;
     int rc = ok ? 0 : zn_disk_fail_errno(d, diag, "owner");
-    if (fd >= 0)
-        close(fd);
+    zn_fd_close(&fd);
     return rc;
 }
 
@@ -91,17 +91,14 @@ static int owner_read(struct zn_disk *d, struct zmqnet_diag *diag)
     ssize_t n = fd < 0 ? -1 : pread(fd, text, sizeof text - 1, 0);
     int rc = n < 0 ? zn_disk_fail_errno(d, diag, "owner") : 0;
     text[n < 0 ? 0 : n] = '\0';
-    if (fd >= 0)
-        close(fd);
+    zn_fd_close(&fd);
     return rc == 0 ? owner_parse(d, text, (size_t)n, diag) : rc;
 }
 
 /* Later folders have higher numbers, unless the clock was set back. */
 static uint64_t new_number(uint64_t above)
 {
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    uint64_t ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+    uint64_t ms = zn_clock_read_us(CLOCK_REALTIME) / ZN_MS;
     uint64_t random = zn_rand_incarnation();
     uint64_t number = ms << 22 | random >> 42;
     return number > above ? number : above + 1 + (random >> 42);
@@ -113,8 +110,7 @@ static int owner_make(struct zn_disk *d, struct zmqnet_diag *diag)
     int fd = openat(d->folder_fd, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     bool ok = fd < 0 ? errno == EACCES : fsync(fd) == 0;
     int rc = ok ? 0 : zn_disk_fail_errno(d, diag, "..");
-    if (fd >= 0)
-        close(fd);
+    zn_fd_close(&fd);
     d->folder = new_number(0);
     return rc == 0 ? owner_write(d, diag) : rc;
 }
@@ -238,18 +234,15 @@ int zn_disk_open(struct zn_disk **out, const struct zn_disk_options *o, struct z
 {
     struct zn_disk *d = calloc(1, sizeof *d);
     *found = (struct zn_disk_found){0};
-    *out = d;
-    if (d) {
-        d->folder_fd = d->lock_fd = d->current.fd = d->next.fd = -1;
-        d->path = strdup(o->folder);
-        d->name = o->name;
-        d->alone = o->alone;
-    }
-    if (!d || !d->path) {
+    *out = NULL;
+    if (!d || !(d->path = strdup(o->folder))) {
         free(d);
-        *out = NULL;
         return zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
     }
+    *out = d;
+    d->folder_fd = d->lock_fd = d->current.fd = d->next.fd = -1;
+    d->name = o->name;
+    d->alone = o->alone;
     int rc = folder_open(d, diag);
     if (rc == 0)
         rc = folder_read(d, o, diag);
@@ -276,10 +269,10 @@ int zn_disk_open(struct zn_disk **out, const struct zn_disk_options *o, struct z
 
 void zn_disk_forget(struct zn_disk *d)
 {
-    int fds[] = {d->current.fd, d->next.fd, d->lock_fd, d->folder_fd};
-    for (size_t i = 0; i < sizeof fds / sizeof fds[0]; i++)
-        if (fds[i] >= 0)
-            close(fds[i]);
+    zn_fd_close(&d->current.fd);
+    zn_fd_close(&d->next.fd);
+    zn_fd_close(&d->lock_fd);
+    zn_fd_close(&d->folder_fd);
 }
 
 void zn_disk_close(struct zn_disk **disk)

@@ -21,6 +21,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
+#include "base/file.h"
 #include "ordered/folder.h"
 
 /* After a start each segment is twice as long as the one before, up to a part of the disk. Only a segment with a single
@@ -75,8 +76,7 @@ bool zn_disk_place(struct zn_disk *d, struct zn_batch *b, struct zn_disk_write *
 {
     size_t bytes = whole_blocks(b->bytes.n);
     if (!takes(&d->current, bytes) && takes(&d->next, bytes)) {
-        if (d->current.fd >= 0)
-            close(d->current.fd);
+        zn_fd_close(&d->current.fd);
         if (d->current.number > 0) /* zn_disk_wants_room() has made the entry */
             d->segments[d->segments_n++] = d->current;
         d->current = d->next;
@@ -150,10 +150,7 @@ bool zn_disk_wants_room(struct zn_disk *d, size_t n, struct zn_room *room)
     length = bytes > length ? bytes : length;
     *room = (struct zn_room){
         .segment = {.number = c->number + 1, .first = UINT64_MAX, .room = length, .fd = -1}};
-    if (d->next.fd >= 0) { /* too short for this batch, and replaced by a file of the same name */
-        close(d->next.fd);
-        d->next.fd = -1;
-    }
+    zn_fd_close(&d->next.fd); /* too short for this batch, and replaced by a file of the same name */
     if (d->free_n > 0 && d->segments[0].room == length) {
         room->recycled = d->segments[0].number;
         memmove(d->segments, d->segments + 1, --d->segments_n * sizeof *d->segments);
@@ -194,8 +191,7 @@ int zn_room_make(struct zn_disk *d, struct zn_room *room, struct zmqnet_diag *di
     } else {
         int fd = open_direct(d, from, O_CREAT | O_TRUNC, &s->direct);
         ok = fd >= 0 && write_zeros(fd, s->room);
-        if (fd >= 0)
-            close(fd);
+        zn_fd_close(&fd);
     }
     if (ok && renameat(d->folder_fd, from, d->folder_fd, name) == 0 && fsync(d->folder_fd) == 0)
         s->fd = open_direct(d, name, O_DSYNC, &s->direct);
@@ -271,8 +267,7 @@ static int file_read(struct zn_disk *d, uint64_t number, struct log_bytes *log,
         else if (zn_read_all(fd, log->data, log->n, 0) != 0)
             rc = errno == EIO ? damaged(d, number, 0, diag) : zn_disk_fail_errno(d, diag, name);
     }
-    if (fd >= 0)
-        close(fd);
+    zn_fd_close(&fd);
     return rc;
 }
 
@@ -334,8 +329,7 @@ static int repeat_last(struct zn_disk *d, const struct zn_segment *file,
     bool ok = fd >= 0 && zn_write_all(fd, log->data + last, file->bytes - last, last) == 0 &&
               fdatasync(fd) == 0;
     int rc = ok ? 0 : zn_disk_fail_errno(d, diag, name);
-    if (fd >= 0)
-        close(fd);
+    zn_fd_close(&fd);
     return rc;
 }
 

@@ -16,6 +16,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
+#include "base/file.h"
 #include "base/le64.h"
 #include "ordered/folder.h"
 #include "zmqnet_raft.h"
@@ -99,8 +100,7 @@ static int publish(struct zn_disk *d, const char *file, bool is_copy, struct zn_
         zn_disk_fail_errno(d, diag, file);
     else
         *s = found;
-    if (fd >= 0)
-        close(fd);
+    zn_fd_close(&fd);
     return rc;
 }
 
@@ -135,8 +135,8 @@ int zn_snapshot_create(struct zn_disk *d, FILE **to, struct zmqnet_diag *diag)
     int rc = zn_disk_fail_errno(d, diag, OWN);
     if (*to)
         fclose(*to);
-    else if (fd >= 0)
-        close(fd);
+    else
+        zn_fd_close(&fd);
     return rc;
 }
 
@@ -229,8 +229,7 @@ int zn_snapshot_restore(struct zn_disk *d, const char *file, struct zmqnet_diag 
     while (ok && at < st.st_size)
         ok = sendfile(to, from, &at, (size_t)(st.st_size - at)) > 0;
     int rc = ok ? 0 : zn_disk_fail_errno(d, diag, file);
-    if (to >= 0)
-        close(to);
+    zn_fd_close(&to);
     close(from);
     if (rc == 0 && publish(d, INCOMING, false, &copy, "", diag) == ZMQNET_EPROTO)
         zn_disk_fail(d, diag, ZMQNET_ECONFIG,
@@ -250,8 +249,7 @@ uint64_t zn_snapshot_hash(int folder_fd, const char *name)
     uint8_t head[HEAD_BYTES];
     int fd = openat(folder_fd, name, O_RDONLY | O_CLOEXEC);
     ssize_t n = fd < 0 ? -1 : pread(fd, head, sizeof head, 0);
-    if (fd >= 0)
-        close(fd);
+    zn_fd_close(&fd);
     return n == sizeof head ? XXH3_64bits(head, sizeof head) : 0;
 }
 
@@ -269,8 +267,7 @@ ssize_t zn_snapshot_read_part(struct zn_disk *d, uint64_t index, uint64_t offset
 {
     int fd = open_snapshot(d, index);
     ssize_t n = fd < 0 ? -1 : pread(fd, part, bytes, (off_t)offset);
-    if (fd >= 0)
-        close(fd);
+    zn_fd_close(&fd);
     return n;
 }
 
@@ -282,8 +279,7 @@ FILE *zn_snapshot_load(struct zn_disk *d, uint64_t index, struct zn_raft_command
     FILE *file = fd < 0 ? NULL : fdopen(fd, "r");
     *list = NULL;
     if (!file) {
-        if (fd >= 0)
-            close(fd);
+        zn_fd_close(&fd);
         return NULL;
     }
     if (fseek(file, HEAD_BYTES, SEEK_SET) == 0 && fread(length, sizeof length, 1, file) == 1 &&
@@ -362,8 +358,7 @@ int zn_files_find(struct zn_disk *d, struct zmqnet_diag *diag)
         rc = ZMQNET_EPROTO;
     if (rc == ZMQNET_ESYSTEM)
         zn_disk_fail_errno(d, diag, name);
-    if (fd >= 0)
-        close(fd);
+    zn_fd_close(&fd);
     while (rc == 0 && zn_snapshot_remove_older(d, &newest, 1))
         ;
     if (rc != ZMQNET_EPROTO)
@@ -380,8 +375,7 @@ static bool remove_end(const struct zn_disk *d, const char *name)
     bool more = bytes > 0 && ftruncate(fd, bytes) == 0 && fdatasync(fd) == 0;
     if (!more)
         unlinkat(d->folder_fd, name, 0);
-    if (fd >= 0)
-        close(fd);
+    zn_fd_close(&fd);
     return more;
 }
 

@@ -68,15 +68,16 @@ enum zn_problem_kind zn_problem_kind_for(int zmqnet_code, enum zmqnet_cause caus
 const char *zn_problem_code(enum zn_problem_kind kind) { return kinds[kind].code; }
 unsigned zn_problem_http(enum zn_problem_kind kind) { return kinds[kind].http; }
 
-void zn_problem_json(const struct zn_problem *p, struct zn_text *out)
+void zn_problem_json_end(const struct zn_problem *p, struct zn_text *out)
 {
-    zn_json_add(out, "'error':{'code':%s,'exit':%d,'message':%s,'hint':%s}", kinds[p->kind].code,
-                p->exit, p->message, p->hint);
+    if (p != NULL)
+        zn_json_add(out, "'error':{'code':%s,'exit':%d,'message':%s,'hint':%s}",
+                    kinds[p->kind].code, p->exit, p->message, p->hint);
+    zn_json_add(out, "}\n");
 }
 
 void zn_problem_object(const struct zn_problem *p, struct zn_text *out)
 {
     zn_json_add(out, "{'v':1,'ok':%hhd", false);
-    zn_problem_json(p, out);
-    zn_json_add(out, "}\n");
+    zn_problem_json_end(p, out);
 }

@@ -60,8 +60,8 @@ enum zn_problem_kind zn_problem_kind_for(int zmqnet_code, enum zmqnet_cause caus
 /* "no_quorum" */
 const char *zn_problem_code(enum zn_problem_kind kind);
 unsigned zn_problem_http(enum zn_problem_kind kind);
-/* Add the member "error". */
-void zn_problem_json(const struct zn_problem *p, struct zn_text *out);
+/* End the object and the line of a result: with the member "error", unless p is NULL. */
+void zn_problem_json_end(const struct zn_problem *p, struct zn_text *out);
 /* A line with an object for the problem alone. */
 void zn_problem_object(const struct zn_problem *p, struct zn_text *out);
 

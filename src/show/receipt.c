@@ -21,7 +21,6 @@ static const char *endpoint_of(const zmqnet_receipt *r, const zmqnet_peers *peer
 static void describe_deliveries(const zmqnet_receipt *r, const zmqnet_peers *peers,
                                 struct zn_text *out)
 {
-    const char *separator = "";
     for (size_t i = 0; i < r->deliveries_n; i++) {
         const struct zmqnet_delivery *delivery = &r->deliveries[i];
         bool answered =
@@ -29,8 +28,7 @@ static void describe_deliveries(const zmqnet_receipt *r, const zmqnet_peers *pee
         bool follows = r->status == ZMQNET_EREFUSED && delivery->outcome != ZMQNET_OUTCOME_REFUSED;
         if (answered || follows)
             continue;
-        zn_text_printf(out, "%s%s ", separator, delivery->name);
-        separator = ", ";
+        zn_text_printf(out, "%s%s ", out->n > 0 ? ", " : "", delivery->name);
         if (delivery->outcome == ZMQNET_OUTCOME_REFUSED) {
             zn_text_printf(out, "refused with code %" PRId32 "%s", delivery->code,
                            delivery->reply_bytes > 0 ? ": " : "");
@@ -161,9 +159,7 @@ void zn_receipt_json(const zmqnet_receipt *r, const char *via, const struct zn_p
     for (size_t i = 0; i < r->deliveries_n; i++)
         zn_delivery_json(&r->deliveries[i], out);
     zn_json_add(out, "]");
-    if (r->status != 0)
-        zn_problem_json(problem, out);
-    zn_json_add(out, "}\n");
+    zn_problem_json_end(r->status != 0 ? problem : NULL, out);
 }
 
 void zn_append_problem(const char *via, int status, struct zn_problem *problem)
@@ -192,7 +188,5 @@ void zn_append_json(const struct zn_appended *append, const struct zn_problem *p
     if (problem == NULL)
         zn_json_add(out, "'leader':%s,'index':%ju", append->leader, append->index);
     zn_json_add(out, "'elapsed_us':%ju", append->elapsed_us);
-    if (problem != NULL)
-        zn_problem_json(problem, out);
-    zn_json_add(out, "}\n");
+    zn_problem_json_end(problem, out);
 }

@@ -114,10 +114,8 @@ void zn_text_add(struct zn_text *t, const char *s)
 static size_t count_breaks(const char *s)
 {
     size_t n = 0;
-    while (*(s += strcspn(s, "\t\n")) != '\0') {
-        s++;
-        n++;
-    }
+    for (; *s != '\0'; s++)
+        n += *s == '\t' || *s == '\n';
     return n;
 }
 

@@ -193,13 +193,6 @@ static bool begin_due(struct load *l, uint64_t now)
 
 /* ---- the loop ----------------------------------------------------------------------------- */
 
-static uint64_t own_cpu_us(void)
-{
-    struct timespec used;
-    clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &used);
-    return (uint64_t)used.tv_sec * ZN_SECOND + (uint64_t)used.tv_nsec / 1000;
-}
-
 static void tell_second(struct load *l, uint64_t now)
 {
     const struct zn_histogram *h = &l->second_us;
@@ -246,8 +239,7 @@ static void run_until(struct load *l, const uint64_t *until_us, bool drains)
         uint64_t due_us = next_due_us(l), next_us = *until_us < second_us ? *until_us : second_us;
         next_us = due_us < next_us && due_us < l->end_us ? due_us : next_us;
         uint64_t left_us = !more && next_us > now ? next_us - now : 0;
-        const struct timespec timeout = {.tv_sec = (time_t)(left_us / ZN_SECOND),
-                                         .tv_nsec = (long)(left_us % ZN_SECOND * 1000)};
+        const struct timespec timeout = zn_timespec(left_us);
         int n = epoll_pwait2(l->epoll_fd, events, EVENTS_MAX, &timeout, NULL);
         if (n < 0 && errno != EINTR) /* before Linux 5.11, and under valgrind */
             n = epoll_wait(l->epoll_fd, events, EVENTS_MAX, (int)((left_us + 999) / 1000));
@@ -272,14 +264,14 @@ static void run(struct load *l)
         (void)!l->system->process(l->clients[i].node);
     }
     run_until(l, &l->measure_us, false);
-    uint64_t cpu_us = own_cpu_us();
+    uint64_t cpu_us = zn_clock_read_us(CLOCK_PROCESS_CPUTIME_ID);
     run_until(l, &l->end_us, false);
     if (l->b.signal == 0)
         l->give_up_us = zn_clock_us() + l->b.call.timeout_ms * ZN_MS + LATE_US;
     run_until(l, &l->give_up_us, true);
     uint64_t until_us = l->last_ok_us > l->end_us ? l->last_ok_us : l->end_us;
     l->b.duration_us = until_us - l->measure_us;
-    l->b.cpu_us = own_cpu_us() - cpu_us;
+    l->b.cpu_us = zn_clock_read_us(CLOCK_PROCESS_CPUTIME_ID) - cpu_us;
 }
 
 /* ---- opening, reporting ------------------------------------------------------------------- */
@@ -294,10 +286,8 @@ static void watch(struct load *l, int fd, uint32_t token)
 /* Returns the exit code. */
 static int cannot_write(const struct load *l, enum zn_problem_kind kind, int error)
 {
-    struct zn_problem problem;
-    zn_problem_set(&problem, kind, "--results names another file, -X writes none",
-                   "%s cannot be written: %s", l->b.o->results, strerror(error));
-    return zn_session_report(l->b.o, &problem);
+    return zn_session_problem(l->b.o, kind, "--results names another file, -X writes none",
+                              "%s cannot be written: %s", l->b.o->results, strerror(error));
 }
 
 static void open_load(struct load *l)

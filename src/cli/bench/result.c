@@ -40,7 +40,7 @@ static void record_acks(struct zn_bench *b, const zmqnet_receipt *receipt)
         zn_histogram_record(&b->first_ack_us, times_us[own]);
     if (n >= majority)
         zn_histogram_record(&b->majority_us, times_us[majority - 1]);
-    if (n > 0 && n == receipt->deliveries_n)
+    if (n > 0 && n == receipt->deliveries_n) /* a baseline has none */
         zn_histogram_record(&b->all_us, times_us[n - 1]);
 }
 
@@ -50,8 +50,7 @@ void zn_bench_record(struct zn_bench *b, const char *via, const zmqnet_receipt *
     if (receipt->status == 0) {
         b->ok++;
         zn_histogram_record(&b->latency_us, latency_us);
-        if (receipt->deliveries_n > 0) /* a baseline has none */
-            record_acks(b, receipt);
+        record_acks(b, receipt);
         return;
     }
     b->failed++;

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/errors.h"
 #include "cli/keys.h"
 #include "cli/output.h"
 #include "cli/session.h"
@@ -26,12 +27,10 @@ static size_t warn_of_range(const struct zn_options *o, const zmqnet_peers *peer
         const struct zmqnet_replica *r = zmqnet_peers_get(peers, i);
         if (r->port < low || r->port > high)
             continue;
-        found[n] = (struct zmqnet_diag){0};
-        snprintf(found[n].text, sizeof found[n].text,
-                 "%.200s: warning: replica %s: port %u is in the range of outgoing connections "
-                 "(%u..%u), and one of these may take the port; choose a lower port",
-                 o->peers, r->name, r->port, low, high);
-        n++;
+        zn_error_set(&found[n++], 0,
+                     "%.200s: warning: replica %s: port %u is in the range of outgoing connections "
+                     "(%u..%u), and one of these may take the port; choose a lower port",
+                     o->peers, r->name, r->port, low, high);
     }
     return n;
 }
@@ -93,10 +92,8 @@ int zn_cmd_check(const struct zn_options *o)
         zn_problem_set(&problem, ZN_PROBLEM_CONFIG, "correct the file and check it again",
                        "%s has errors", o->peers);
     (o->json ? put_json : put_text)(o, peers, found, n, &out);
-    if (o->json && peers == NULL)
-        zn_problem_json(&problem, &out);
     if (o->json)
-        zn_json_add(&out, "}\n");
+        zn_problem_json_end(peers == NULL ? &problem : NULL, &out);
     zn_output_text(&out);
     if (peers == NULL)
         zn_problem_complain(&problem);

@@ -17,7 +17,6 @@ static int reload(const struct zn_views *v, const struct zn_view *view)
 {
     const char *name = view->replica->name;
     struct zn_text out = {0};
-    struct zn_problem problem;
     enum zmqnet_cause cause;
     struct zmqnet_diag diag;
     zmqnet_status *status;
@@ -26,12 +25,12 @@ static int reload(const struct zn_views *v, const struct zn_view *view)
     int rc = zmqnet_reload(v->node, name, v->o->force, TIMEOUT_MS, &status, &cause, &diag);
     if (rc != 0) {
         bool rejected = cause == ZMQNET_CAUSE_REJECTED;
-        zn_problem_set(&problem, rejected ? ZN_PROBLEM_CONFIG : zn_problem_kind_for(rc, cause), "",
-                       "%s: %s", name,
-                       rejected                     ? diag.text
-                       : cause != ZMQNET_CAUSE_NONE ? ZN_CAUSE(view->replica->endpoint, cause)
-                                                    : zmqnet_error_text(rc));
-        return zn_session_report(v->o, &problem);
+        enum zn_problem_kind kind = rejected ? ZN_PROBLEM_CONFIG : zn_problem_kind_for(rc, cause);
+        return zn_session_problem(v->o, kind, "", "%s: %s", name,
+                                  rejected ? diag.text
+                                  : cause != ZMQNET_CAUSE_NONE
+                                      ? ZN_CAUSE(view->replica->endpoint, cause)
+                                      : zmqnet_error_text(rc));
     }
     if (v->o->json)
         zn_json_add(&out, "{'v':1,'ok':true,'name':%s,'peers_hash':%s,'replicas':%zu}\n", name,

@@ -188,11 +188,9 @@ static int report(struct sender *s)
 /* `rc` 0: a signal came before. */
 static int report_not_sent(const struct sender *s, int number, int rc)
 {
-    struct zn_problem problem;
-    zn_problem_set(&problem, rc != 0 ? zn_problem_kind_of(rc) : ZN_PROBLEM_NEVER_SENT, "",
-                   "message %d not sent: %s", number,
-                   rc != 0 ? zmqnet_error_text(rc) : "interrupted");
-    return zn_session_report(s->o, &problem);
+    return zn_session_problem(s->o, rc != 0 ? zn_problem_kind_of(rc) : ZN_PROBLEM_NEVER_SENT, "",
+                              "message %d not sent: %s", number,
+                              rc != 0 ? zmqnet_error_text(rc) : "interrupted");
 }
 
 static int begin_append(struct sender *s, struct zn_text body)

@@ -296,12 +296,9 @@ static int open_node(struct server *s)
         rc = open_http(s, &diag);
     if (rc == 0)
         rc = zmqnet_start(s->node);
-    if (rc != 0) {
-        struct zn_problem problem;
-        zn_problem_set(&problem, zn_problem_kind_of(rc), "", "%s: %s", o->name,
-                       zn_diag_text(&diag, rc));
-        return zn_session_report(o, &problem);
-    }
+    if (rc != 0)
+        return zn_session_problem(o, zn_problem_kind_of(rc), "", "%s: %s", o->name,
+                                  zn_diag_text(&diag, rc));
     if (s->raft == NULL || zmqnet_peers_count(s->peers) == 1)
         put_ready(s);
     return 0;
@@ -314,7 +311,6 @@ static void wait_for_end(struct server *s, int signal_fd)
     uint64_t end_us = s->o->uptime_us > 0 ? zn_clock_us() + s->o->uptime_us : UINT64_MAX;
     struct signalfd_siginfo info;
     zmqnet_status *status;
-    eventfd_t count;
     while (!s->ends && atomic_load(&s->out.error) == 0 && zn_clock_us() < end_us) {
         struct pollfd fds[] = {
             {s->out.wake_fd, POLLIN, 0},
@@ -325,7 +321,6 @@ static void wait_for_end(struct server *s, int signal_fd)
             continue;
         if (fds[2].revents != 0)
             return;
-        (void)!eventfd_read(s->out.wake_fd, &count);
         while (read(signal_fd, &info, sizeof info) == sizeof info)
             if (info.ssi_signo != SIGHUP)
                 return;

@@ -124,10 +124,9 @@ static void findings_text(const struct zn_views *v, const struct zn_matrix *m, s
     }
 }
 
-static void all_json(const struct zn_views *v, size_t answer, const struct zn_matrix *m,
-                     struct zn_text *out)
+static void all_json(const struct zn_views *v, const struct zn_matrix *m, struct zn_text *out)
 {
-    zn_json_add(out, "{'v':1,'answer':%zu,'of':%zu,'replicas':[", answer, v->n);
+    zn_json_add(out, "{'v':1,'answer':%zu,'of':%zu,'replicas':[", v->answered, v->n);
     for (size_t i = 0; i < v->n; i++) {
         const struct zn_view *view = &v->views[i];
         zn_json_add(out, "{'name':%s,'endpoint':%s,'state':%s,'sees':%zu", view->replica->name,
@@ -148,7 +147,7 @@ static int status_of_all(const struct zn_views *v)
 {
     struct zn_text out = {0};
     static struct zn_matrix m; /* too large for the stack */
-    size_t answer = 0, whole = 0, ready;
+    size_t whole = 0, ready;
     zn_matrix_init(&m, v->peers);
     for (size_t i = 0; i < v->n; i++)
         if (strcmp(v->views[i].state, "unknown") == 0)
@@ -156,15 +155,14 @@ static int status_of_all(const struct zn_views *v)
     for (size_t i = 0; i < v->n; i++) {
         if (v->views[i].status != NULL)
             zn_matrix_answer(&m, (int)i, v->views[i].status);
-        answer += v->views[i].status != NULL;
         whole += v->views[i].whole;
     }
     zn_matrix_judge(&m);
     if (v->o->json) {
-        all_json(v, answer, &m, &out);
+        all_json(v, &m, &out);
     } else {
         replicas_text(v, &out);
-        zn_text_printf(&out, "%zu/%zu replicas answer\n", answer, v->n);
+        zn_text_printf(&out, "%zu/%zu replicas answer\n", v->answered, v->n);
         zn_matrix_text(&m, &out);
         findings_text(v, &m, &out);
         zn_log_text(v, &out);

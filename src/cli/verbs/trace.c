@@ -51,10 +51,7 @@ static void replicas_json(const struct zn_views *v, struct zn_text *out)
 static int report_nothing(const struct zn_views *v, const char *id)
 {
     struct zn_text replicas = {0};
-    bool answered = false;
-    for (size_t i = 0; i < v->n; i++)
-        answered |= v->views[i].status != NULL;
-    if (!answered)
+    if (v->answered == 0)
         return zn_view_report(v, &v->views[0]);
     if (!v->o->json)
         replicas_text(v, &replicas);

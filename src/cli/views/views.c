@@ -101,15 +101,13 @@ static void judge(const struct zn_views *v, struct zn_view *view, bool late)
 
 int zn_view_report(const struct zn_views *v, const struct zn_view *view)
 {
-    struct zn_problem problem;
     const char *name = view->replica->name;
     const char *hint =
         view->code == ZMQNET_EUNKNOWN
             ? "the replica was reached but did not answer: is its process stopped (kill -CONT)?"
             : ZN_REMEDY(name, view->cause);
-    zn_problem_set(&problem, zn_problem_kind_for(view->code, view->cause), hint,
-                   "%s: no answer: %s", name, ZN_VIEW_CAUSE(view));
-    return zn_session_report(v->o, &problem);
+    return zn_session_problem(v->o, zn_problem_kind_for(view->code, view->cause), hint,
+                              "%s: no answer: %s", name, ZN_VIEW_CAUSE(view));
 }
 
 /* If no replica answers, and at least one refuses our key or our mesh, nothing helps but another key. */
@@ -118,8 +116,6 @@ static void end_if_refused(const struct zn_views *v)
     const struct zn_view *refusing = NULL;
     for (size_t i = 0; i < v->n; i++) {
         const struct zn_view *view = &v->views[i];
-        if (view->code == 0)
-            return;
         if (zn_problem_kind_for(view->code, view->cause) == ZN_PROBLEM_SECURITY)
             refusing = view;
     }
@@ -131,7 +127,7 @@ void zn_views_ask(struct zn_views *v, uint32_t timeout_ms, uint64_t end_us)
 {
     uint64_t near_us = zn_clock_us() + 1000ull * timeout_ms;
     bool late[ZN_REPLICAS_MAX]; /* not connected in time, and not known to be down */
-    v->far_us = 0;
+    v->far_us = v->answered = 0;
     for (size_t i = 0; i < v->n; i++) {
         zmqnet_status_free(&v->views[i].status);
         v->views[i].asked = false;
@@ -147,7 +143,8 @@ void zn_views_ask(struct zn_views *v, uint32_t timeout_ms, uint64_t end_us)
     for (size_t i = 0; i < v->n; i++) {
         zn_latch_wait(&v->views[i].settled);
         judge(v, &v->views[i], late[i]);
+        v->answered += v->views[i].status != NULL;
     }
-    if (zn_session_signal(0) == 0)
+    if (v->answered == 0 && zn_session_signal(0) == 0)
         end_if_refused(v);
 }

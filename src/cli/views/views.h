@@ -34,6 +34,7 @@ struct zn_views {
     uint64_t far_us; /* what the connection to the farthest replica, and its answer, take on the way */
     struct zn_view views[ZN_REPLICAS_MAX]; /* of the replicas that are asked, first options->name */
     size_t n, all;                         /* asked; all of the peers file */
+    size_t answered;                       /* of those that were asked last */
 };
 
 /* Load the peers file and open the client. Each replica is asked, or options->name only, until the caller sets n to
