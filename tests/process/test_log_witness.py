@@ -3,7 +3,7 @@
 
 import re
 
-from support.ordered import Log, texts
+from support.ordered import Log, log_with, texts
 from support.wait import wait_until
 
 APPENDS = 40
@@ -54,9 +54,7 @@ def test_a_backup_comes_from_one_machine():
 
 def test_a_former_member():
     """Its old state must not replace a good backup. And its /readyz failed for good, though it served its clients."""
-    with Log() as log:
-        log.begin(*log.names)
-        assert log.append("old").code == 0
+    with log_with("old") as log:
         log.edit_peers(lambda file: file["replicas"][2].update(log="none"))
         log.reload()
         assert "ask a member" in log.zmqnet("backup", "-n", "charlie", log.dir / "copy").err

@@ -12,7 +12,7 @@ import pytest
 from support import env, ports, strangers
 from support.browser import Browser
 from support.mesh import Mesh, peers_text
-from support.ordered import Log, texts
+from support.ordered import Log, log_with, texts
 from support.proc import children
 from support.wait import wait_until
 from support.web import Web
@@ -122,9 +122,7 @@ def test_all_killed_while_clients_append():
 
 
 def test_without_a_majority():
-    with Log() as log:
-        log.begin(*log.names)
-        assert log.append("one").code == 0
+    with log_with("one") as log:
         log.lose("bravo")
         log.lose("charlie")
         assert "mend first: bravo: start it with its program and folder;" in log.zmqnet("status").out
@@ -136,9 +134,7 @@ def test_without_a_majority():
 def test_crowd_of_appends_keeps_nobody_out():
     """While there is no majority, one client has thousands of appends wait whose answers it does not want. The append of
     another one waits too, and is applied when there is a majority."""
-    with Log() as log:
-        log.begin(*log.names)
-        assert log.append("first").code == 0
+    with log_with("first") as log:
         log.lose("bravo")
         log.lose("charlie")
         with strangers.connect(log.port["alpha"], "127.0.0.5") as crowd, log.client("alpha") as client:
@@ -154,9 +150,7 @@ def test_crowd_of_appends_keeps_nobody_out():
 
 def test_one_replica_is_cut_off():
     """bravo has other ports for the others, and they have another one for bravo. Clients reach all three."""
-    with Log() as log:
-        log.begin(*log.names)
-        assert log.append("first").code == 0
+    with log_with("first") as log:
         log.end("bravo")
         cut = log.dir / "cut.json"
         log.port["bravo"], *elsewhere = ports.take(3)
@@ -220,9 +214,7 @@ def test_lost_folder(old_copy):
 
 def test_two_lost_folders():
     """A user would have seen: no leader for ever, and no reason."""
-    with Log() as log:
-        log.begin(*log.names)
-        assert log.append("one").code == 0
+    with log_with("one") as log:
         for name in log.names[1:]:
             log.end(name)
             (log.dir / name).rename(log.dir / f"{name}.volume")
@@ -239,9 +231,7 @@ def test_two_lost_folders():
 def test_damaged_file():
     """A user would have seen: the replica does not start, and asks for a new folder. Nobody takes an emptied log for the
     work of a crash, since acknowledged entries would be missing."""
-    with Log() as log:
-        log.begin(*log.names)
-        assert log.append("one").code == 0
+    with log_with("one") as log:
         log.lose("bravo")
         (log.dir / "bravo" / "log-1").write_bytes(b"")
         log.begin("bravo")
@@ -252,9 +242,7 @@ def test_damaged_file():
 
 def test_all_volumes_are_missing():
     """A user would have seen: an empty log after a power cut, without a word, and then the advice to remove the volumes."""
-    with Log() as log:
-        log.begin(*log.names)
-        assert log.append("one").code == 0
+    with log_with("one") as log:
         for name in log.names:
             log.end(name)
             (log.dir / name).rename(log.dir / f"{name}.volume")
@@ -271,14 +259,10 @@ def test_all_volumes_are_missing():
 
 def test_folder_of_another_log(tmp_path):
     """Two meshes may have the same names. Their entries never mix."""
-    with Log() as other:
-        other.begin(*other.names)
-        assert other.append("other").code == 0
+    with log_with("other") as other:
         other.end("alpha")
         shutil.copytree(other.dir / "alpha", tmp_path / "alpha")
-    with Log() as log:
-        log.begin(*log.names)
-        assert log.append("one").code == 0
+    with log_with("one") as log:
         log.end("alpha")
         (log.dir / "alpha").rename(log.dir / "own")
         shutil.copytree(tmp_path / "alpha", log.dir / "alpha")
@@ -295,12 +279,9 @@ def test_folder_of_another_log(tmp_path):
 
 def test_replica_that_forgot_its_log():
     """A user would have seen: most messages fail, though a majority keeps the log."""
-    with Log() as log:
-        log.begin(*log.names)
-        assert log.append("one").code == 0
+    with log_with("one") as log:
         log.end("alpha")
-        log.adopt("alpha", log.spawn_zmqnet("serve", "-n", "alpha"))
-        log.wait_ready("alpha")
+        log.start("alpha")
         for _ in range(6):
             assert log.append("two").code == 0
 

@@ -227,7 +227,7 @@ class Mesh:
         return wait_until(answered, 5, f"{name} answers status")
 
     def counters(self, name):
-        return counters_of(self.view(name))
+        return self.view(name)["counters"]
 
     def wait_counted(self, name, counter, at_least=1):
         return wait_until(lambda: self.counters(name)[counter] >= at_least, 5,
@@ -284,10 +284,6 @@ class Mesh:
 def _deliveries(proc):
     split = (line.split(" ", 3) for line in proc.out.matching("^deliver ")) if proc.out else ()
     return [Delivery(*(parts[1:] + [""])[:3]) for parts in split]
-
-
-def counters_of(view):
-    return view["counters"]
 
 
 def peers_of(view):

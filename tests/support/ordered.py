@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """A mesh whose replicas keep an ordered log."""
 
+import contextlib
 import json
 
 from support import env
@@ -51,6 +52,15 @@ class Log(Mesh):
     def wait_equal(self, n):
         """Return the lines when all replicas have printed the same n."""
         return wait_until(lambda: len(lines := self.equal()) == n and lines, 20, f"{n} equal lines")
+
+
+@contextlib.contextmanager
+def log_with(text):
+    """Three replicas run, and have acknowledged this entry."""
+    with Log() as log:
+        log.begin(*log.names)
+        assert log.append(text).code == 0
+        yield log
 
 
 class BusyLog(Log):

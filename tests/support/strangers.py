@@ -70,14 +70,11 @@ def crowd(port, count, words=GREETING + READY_DEALER):
             connection.close()
 
 
-@contextlib.contextmanager
 def flood(port):
     """Connect and disconnect, as fast as possible."""
-    with _repeat(port, lambda connection: None, 1, rest_s=0) as come:
-        yield come
+    return _repeat(port, lambda connection: None, 1, rest_s=0)
 
 
-@contextlib.contextmanager
 def garbage(port):
     """Bytes that are not ZMTP: from the start, after the handshake, or from a random place."""
     draw = random.Random(5)
@@ -89,11 +86,9 @@ def garbage(port):
         connection.shutdown(socket.SHUT_WR)
         while connection.recv(65536):
             pass
-    with _repeat(port, say, 2) as come:
-        yield come
+    return _repeat(port, say, 2)
 
 
-@contextlib.contextmanager
 def malformed(port):
     """Good ZMTP, whose messages are no messages of ours."""
     draw = random.Random(6)
@@ -107,11 +102,9 @@ def malformed(port):
         connection.shutdown(socket.SHUT_WR)
         while connection.recv(65536):
             pass
-    with _repeat(port, say, 1) as come:
-        yield come
+    return _repeat(port, say, 1)
 
 
-@contextlib.contextmanager
 def huge(port):
     """Frames above the limit: some are only announced, some are sent until the replica stops
     reading."""
@@ -123,11 +116,9 @@ def huge(port):
         connection.sendall(bytes([LONG]) + struct.pack(">Q", size))
         for _ in range(20):
             connection.sendall(bytes(1 << 20))
-    with _repeat(port, say, 1, rest_s=0.05) as come:
-        yield come
+    return _repeat(port, say, 1, rest_s=0.05)
 
 
-@contextlib.contextmanager
 def large(port, wrong_incarnation=1):
     """Messages of 12 MiB, a few at a time; the replica understands and refuses them."""
     body = wire.body(type=wire.proto().SINGLE, kind=wire.proto().SUBMIT, origin=1, seq=1,
@@ -138,8 +129,7 @@ def large(port, wrong_incarnation=1):
         shake_hands(connection)
         connection.sendall(words)
         connection.recv(4096)
-    with _repeat(port, say, 8, rest_s=0.3) as come:
-        yield come
+    return _repeat(port, say, 8, rest_s=0.3)
 
 
 # ---- clients that ask without a pause ----

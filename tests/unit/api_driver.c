@@ -14,6 +14,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include "ports.h"
 
@@ -69,6 +71,19 @@ uint64_t now_ms(void)
     struct timespec t;
     clock_gettime(CLOCK_MONOTONIC, &t);
     return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
+}
+
+int in_child(int (*work)(void))
+{
+    int status = -1;
+    pid_t child = fork();
+    if (child == 0) {
+        alarm(DEADLINE_S);
+        _exit(work());
+    }
+    assert_int_equal(waitpid(child, &status, 0), child);
+    assert_true(WIFEXITED(status));
+    return WEXITSTATUS(status);
 }
 
 /* ---- a mesh of three ---- */
@@ -180,6 +195,14 @@ void on_message_all(zmqnet_handler handler)
 {
     for (int i = 0; i < SEATS; i++)
         on_message(i, handler);
+}
+
+void ask_silent(int i, const struct zmqnet_call *call)
+{
+    on_message(i, never_answer);
+    assert_int_equal(
+        zmqnet_request_async(seats[ALPHA].node, names[i], "x", 1, call, collect, &done), 0);
+    AWAIT(seats[i].handled == 1);
 }
 
 size_t peers_text(char *text, size_t max)

@@ -30,6 +30,8 @@ void leave(void);
 bool wait_change(void);
 struct timespec deadline(void);
 uint64_t now_ms(void);
+/* The result of what a child of fork() does. */
+int in_child(int (*work)(void));
 
 #define AWAIT(condition)                                                                           \
     do {                                                                                           \
@@ -107,6 +109,8 @@ bool sees(const struct seat *s, int peer, enum zmqnet_state state);
 bool all_up(void);
 void on_message(int i, zmqnet_handler handler);
 void on_message_all(zmqnet_handler handler);
+/* Returns when replica i has a request of alpha, which it leaves open. It completes into `done`. */
+void ask_silent(int i, const struct zmqnet_call *call);
 
 /* ---- handlers ---- */
 

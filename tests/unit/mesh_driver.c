@@ -60,6 +60,13 @@ struct driver *drive_open(int n, int self, struct zn_mesh_config config)
     return d;
 }
 
+struct driver *drive_open_greeted(int n, int self, struct zn_mesh_config config)
+{
+    struct driver *d = drive_open(n, self, config);
+    drive_greet_all(d);
+    return d;
+}
+
 void drive_close(struct driver **driver)
 {
     struct driver *d = *driver;

@@ -53,9 +53,16 @@ struct driver {
 /* The incarnation of replica p when it was first started. */
 static inline uint64_t incarnation_of(int p) { return 0x1000u + (uint64_t)p; }
 
+static inline uint64_t counted(const struct driver *d, enum zn_counter c)
+{
+    return d->m->counts.at[c];
+}
+
 /* Replicas are r0, r1, ... self -1: a client. Of the config only what is not 0 differs from the
  * default; via counts for clients alone. */
 struct driver *drive_open(int n, int self, struct zn_mesh_config config);
+/* The same after drive_greet_all(). */
+struct driver *drive_open_greeted(int n, int self, struct zn_mesh_config config);
 void drive_close(struct driver **d);
 struct zn_blob *drive_blob(size_t bytes);
 

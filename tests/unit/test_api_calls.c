@@ -122,10 +122,7 @@ MESH(test_peer_refuses)
 
 MESH(test_answer_from_another_thread)
 {
-    on_message(BRAVO, never_answer);
-    assert_int_equal(zmqnet_request_async(seats[ALPHA].node, "bravo", "x", 1, NULL, collect, &done),
-                     0);
-    AWAIT(seats[BRAVO].handled == 1);
+    ask_silent(BRAVO, NULL);
     assert_int_equal(zmqnet_answer(seats[BRAVO].node, seats[BRAVO].token, 0, "late", 4), 0);
     AWAIT(done.times == 1);
     assert_int_equal(done.receipt->status, 0);
@@ -228,10 +225,7 @@ MESH(test_follow_up)
 static void restart_charlie(bool idempotent)
 {
     const struct zmqnet_call call = {.timeout_ms = 10000, .attempts = 20, .idempotent = idempotent};
-    on_message(CHARLIE, never_answer);
-    assert_int_equal(
-        zmqnet_request_async(seats[ALPHA].node, "charlie", "x", 1, &call, collect, &done), 0);
-    AWAIT(seats[CHARLIE].handled == 1);
+    ask_silent(CHARLIE, &call);
     zmqnet_close(&seats[CHARLIE].node);
     seat_start(CHARLIE);
     AWAIT(done.times == 1);

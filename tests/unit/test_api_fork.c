@@ -2,24 +2,7 @@
 /* Nodes and fork(): a replica belongs to the process that starts it, and a client works in every process. */
 #include "unit.h"
 
-#include <sys/wait.h>
-#include <unistd.h>
-
 #include "api_driver.h"
-
-/* The result of what a child of fork() does. */
-static int in_child(int (*work)(void))
-{
-    int status = -1;
-    pid_t child = fork();
-    if (child == 0) {
-        alarm(DEADLINE_S);
-        _exit(work());
-    }
-    assert_int_equal(waitpid(child, &status, 0), child);
-    assert_true(WIFEXITED(status));
-    return WEXITSTATUS(status);
-}
 
 static void broadcast_is_acked(int i)
 {

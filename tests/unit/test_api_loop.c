@@ -116,10 +116,7 @@ MESH(test_stop_finishes_open_requests)
 {
     pthread_t thread;
     void *rc = NULL;
-    on_message(BRAVO, never_answer);
-    assert_int_equal(zmqnet_request_async(seats[ALPHA].node, "bravo", "x", 1, NULL, collect, &done),
-                     0);
-    AWAIT(seats[BRAVO].handled == 1);
+    ask_silent(BRAVO, NULL);
     assert_int_equal(pthread_create(&thread, NULL, answer_when_draining, NULL), 0);
     uint64_t start_ms = now_ms();
     assert_int_equal(zmqnet_stop(seats[ALPHA].node, 10000), 0);
@@ -133,10 +130,7 @@ MESH(test_stop_finishes_open_requests)
 
 MESH(test_stop_fails_what_is_open_after_grace)
 {
-    on_message(BRAVO, never_answer);
-    assert_int_equal(zmqnet_request_async(seats[ALPHA].node, "bravo", "x", 1, NULL, collect, &done),
-                     0);
-    AWAIT(seats[BRAVO].handled == 1);
+    ask_silent(BRAVO, NULL);
     uint64_t start_ms = now_ms();
     assert_int_equal(zmqnet_stop(seats[ALPHA].node, 100), 0);
     assert_in_range(now_ms() - start_ms, 90, 5000);
@@ -155,10 +149,7 @@ static void *stop_thread(void *arg)
 MESH(test_second_stop_waits_too)
 {
     pthread_t first, answering;
-    on_message(BRAVO, never_answer);
-    assert_int_equal(zmqnet_request_async(seats[ALPHA].node, "bravo", "x", 1, NULL, collect, &done),
-                     0);
-    AWAIT(seats[BRAVO].handled == 1);
+    ask_silent(BRAVO, NULL);
     assert_int_equal(pthread_create(&first, NULL, stop_thread, NULL), 0);
     await_draining(seats[ALPHA].node);
     assert_int_equal(pthread_create(&answering, NULL, answer_when_draining, NULL), 0);

@@ -9,8 +9,6 @@
 
 #define KIB 1024u
 
-static uint64_t counted(const struct driver *d, enum zn_counter c) { return d->m->counts.at[c]; }
-
 /* ---- silence ---- */
 
 /* All peers go silent in one tick, under a full table of broadcasts that ask each of them; later
@@ -19,8 +17,7 @@ static void full_table_of_broadcasts_check(int n, struct zn_mesh_config config)
 {
     size_t calls = config.calls_max, in_flight = (config.inflight_messages_max + 3) / 4;
     config.queue_messages_max = config.calls_max;
-    struct driver *d = drive_open(n, 0, config);
-    drive_greet_all(d);
+    struct driver *d = drive_open_greeted(n, 0, config);
     d->alive = (struct zn_set){{0}};
     for (size_t i = 0; i < calls; i++) {
         drive_call(d, (struct zn_call_spec){.timeout_us = 60 * ZN_SECOND, .progress = true});
@@ -55,8 +52,7 @@ TEST(tick_holds_what_many_peers_have_to_say)
 /* A round trip of 150 ms leaves time for many messages, which would wait in the queue without use. */
 TEST(far_peer_has_more_in_flight)
 {
-    struct driver *d = drive_open(2, 0, (struct zn_mesh_config){0});
-    drive_greet_all(d);
+    struct driver *d = drive_open_greeted(2, 0, (struct zn_mesh_config){0});
     d->alive = (struct zn_set){{0}};
     for (int i = 0; i < 2000; i++) {
         drive_call(d, (struct zn_call_spec){.timeout_us = 60 * ZN_SECOND});
@@ -73,8 +69,7 @@ TEST(far_peer_has_more_in_flight)
 /* Majorities need r1 only; r2 answers pings and nothing else. */
 TEST(stragglers_do_not_fill_the_table)
 {
-    struct driver *d = drive_open(3, 0, (struct zn_mesh_config){0});
-    drive_greet_all(d);
+    struct driver *d = drive_open_greeted(3, 0, (struct zn_mesh_config){0});
     for (size_t i = 1; i <= 10000; i++) {
         drive_call(d, (struct zn_call_spec){.quorum = ZMQNET_QUORUM_MAJORITY,
                                             .timeout_us = 6 * ZN_SECOND});
@@ -93,8 +88,7 @@ TEST(stragglers_do_not_fill_the_table)
 /* So do those of clients, whose receipts would else be kept. */
 TEST(stragglers_of_clients_give_way_in_a_small_table)
 {
-    struct driver *d = drive_open(3, 0, (struct zn_mesh_config){.calls_max = 64});
-    drive_greet_all(d);
+    struct driver *d = drive_open_greeted(3, 0, (struct zn_mesh_config){.calls_max = 64});
     for (uint64_t seq = 1; seq <= 500; seq++) {
         struct zn_msg msg = drive_msg(ZN_SINGLE, ZN_SUBMIT, "");
         msg.id = (struct zmqnet_id){INCARNATION_OF_CLIENT, seq};
@@ -120,8 +114,7 @@ static void ask_and_answer(struct driver *d)
 /* The id whose place in the table is taken is left out. */
 TEST(ids_pass_a_call_that_stays_open)
 {
-    struct driver *d = drive_open(2, 0, (struct zn_mesh_config){0});
-    drive_greet_all(d);
+    struct driver *d = drive_open_greeted(2, 0, (struct zn_mesh_config){0});
     drive_ask(d, 1);
     drive_flush(d);
     const struct zmqnet_id first = d->to[1].id;
@@ -153,9 +146,8 @@ static void submit_with_replies(struct driver *d, uint64_t seq, struct zn_blob *
 TEST(replies_are_counted_and_bounded)
 {
     struct zn_blob *reply = drive_blob(4 * KIB);
-    struct driver *d = drive_open(
+    struct driver *d = drive_open_greeted(
         3, 0, (struct zn_mesh_config){.call_bytes_max = 64 * KIB, .served_bytes_max = 64 * KIB});
-    drive_greet_all(d);
     for (uint64_t i = 1; i <= 300; i++) {
         submit_with_replies(d, i, reply);
         assert_int_equal(d->replies, i);
@@ -172,8 +164,8 @@ TEST(replies_are_counted_and_bounded)
 TEST(kept_receipts_make_room_for_new_replies)
 {
     struct zn_blob *reply = drive_blob(4 * KIB);
-    struct driver *d = drive_open(3, 0, (struct zn_mesh_config){.call_bytes_max = 64 * KIB});
-    drive_greet_all(d);
+    struct driver *d =
+        drive_open_greeted(3, 0, (struct zn_mesh_config){.call_bytes_max = 64 * KIB});
     for (uint64_t i = 1; i <= 30; i++)
         submit_with_replies(d, i, reply);
     assert_int_equal(d->reply.reply_bytes, 8 * KIB);
@@ -185,8 +177,7 @@ TEST(receipt_fits_one_message)
 {
     struct zn_blob *reply = drive_blob(40 * KIB);
     struct driver *d =
-        drive_open(3, 0, (struct zn_mesh_config){.calls_max = 8, .message_max = 64 * KIB});
-    drive_greet_all(d);
+        drive_open_greeted(3, 0, (struct zn_mesh_config){.calls_max = 8, .message_max = 64 * KIB});
     submit_with_replies(d, 1, reply);
     assert_int_equal(d->reply.deliveries_n, 3);
     assert_int_equal(d->reply.reply_bytes, 40 * KIB);

@@ -7,9 +7,7 @@
 
 static struct driver *open_of(int n, int self)
 {
-    struct driver *d = drive_open(n, self, (struct zn_mesh_config){.calls_max = 8});
-    drive_greet_all(d);
-    return d;
+    return drive_open_greeted(n, self, (struct zn_mesh_config){.calls_max = 8});
 }
 
 TEST(a_broadcast_has_an_answer_of_each)
@@ -48,8 +46,7 @@ TEST(a_small_mesh_and_a_client_watch_nobody)
     struct driver *d = open_of(14, 0);
     assert_true(zn_set_is_empty(&d->m->watched));
     drive_close(&d);
-    d = drive_open(20, -1, (struct zn_mesh_config){.via = -1});
-    drive_greet_all(d);
+    d = drive_open_greeted(20, -1, (struct zn_mesh_config){.via = -1});
     assert_true(zn_set_is_empty(&d->m->watched));
     drive_close(&d);
 }

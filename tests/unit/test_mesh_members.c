@@ -55,8 +55,7 @@ TEST(all_others_are_replaced)
 TEST(a_late_answer_is_not_for_the_next_replica)
 {
     const struct zmqnet_id id = {incarnation_of(1), 1};
-    struct driver *d = drive_open(2, 0, (struct zn_mesh_config){.calls_max = 8});
-    drive_greet_all(d);
+    struct driver *d = drive_open_greeted(2, 0, (struct zn_mesh_config){.calls_max = 8});
     drive_request(d, 1, id);
     assert_int_equal(take(d, 2, 1), ZN_UPDATE_TAKEN);
     /* As a client after fork(), whose user would have seen a replica "" in the free slot. */
@@ -84,8 +83,7 @@ TEST(a_late_answer_is_not_for_the_next_replica)
 TEST(a_replica_that_returns_has_its_ids)
 {
     const struct zmqnet_id id = {incarnation_of(1), 1};
-    struct driver *d = drive_open(3, 0, (struct zn_mesh_config){.calls_max = 8});
-    drive_greet_all(d);
+    struct driver *d = drive_open_greeted(3, 0, (struct zn_mesh_config){.calls_max = 8});
     drive_request(d, 1, id);
     drive_answer(d, 0, NULL);
     drive_flush(d);
@@ -108,9 +106,8 @@ TEST(a_replica_that_returns_has_its_ids)
 TEST(only_names_in_use_are_kept)
 {
     const struct zmqnet_id id = {0xc1, 1};
-    struct driver *d = drive_open(2, 0, (struct zn_mesh_config){.calls_max = 8});
+    struct driver *d = drive_open_greeted(2, 0, (struct zn_mesh_config){.calls_max = 8});
     int names_n = 0;
-    drive_greet_all(d);
     drive_submit(d, 99, id);
     drive_answer(d, 0, NULL);
     drive_flush(d);
@@ -132,8 +129,7 @@ TEST(only_names_in_use_are_kept)
 TEST(a_removed_replica_coordinates_no_repeat)
 {
     const struct zmqnet_id id = {0xc1, 1};
-    struct driver *d = drive_open(3, 2, (struct zn_mesh_config){.calls_max = 8});
-    drive_greet_all(d);
+    struct driver *d = drive_open_greeted(3, 2, (struct zn_mesh_config){.calls_max = 8});
     drive_request(d, 0, id);
     drive_answer(d, 0, NULL);
     assert_int_equal(take(d, 1, 1), ZN_UPDATE_TAKEN);

@@ -13,13 +13,9 @@
 #define CLIENT 0xc1u
 #define NEXT_INCARNATION 0x2001u /* of r1 */
 
-static uint64_t counted(const struct driver *d, enum zn_counter c) { return d->m->counts.at[c]; }
-
 static struct driver *open_greeted(int n)
 {
-    struct driver *d = drive_open(n, 0, (struct zn_mesh_config){.calls_max = 8, .served_max = 16});
-    drive_greet_all(d);
-    return d;
+    return drive_open_greeted(n, 0, (struct zn_mesh_config){.calls_max = 8, .served_max = 16});
 }
 
 static void assert_done(const struct driver *d, size_t dones, int status)

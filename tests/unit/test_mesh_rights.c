@@ -47,8 +47,7 @@ static void assert_refused(struct driver *d, struct zn_principal who, struct zn_
 
 TEST(clients_do_what_they_may)
 {
-    struct driver *d = drive_open(3, 0, (struct zn_mesh_config){0});
-    drive_greet_all(d);
+    struct driver *d = drive_open_greeted(3, 0, (struct zn_mesh_config){0});
     assert_refused(d, client(ZMQNET_RIGHT_STATUS), submit(1));
     assert_int_equal(d->reply.status, ZMQNET_ESECURITY);
     assert_refused(d, client(ZMQNET_RIGHT_STATUS), drive_msg(ZN_SINGLE, ZN_LEGACY, ""));
@@ -114,8 +113,7 @@ TEST(clients_never_speak_as_replicas)
 {
     static const enum zn_kind kinds[] = {ZN_HELLO, ZN_PING,   ZN_REQUEST, ZN_SUBMIT,
                                          ZN_BYE,   ZN_STATUS, ZN_LEGACY};
-    struct driver *d = drive_open(3, 0, (struct zn_mesh_config){0});
-    drive_greet_all(d);
+    struct driver *d = drive_open_greeted(3, 0, (struct zn_mesh_config){0});
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
         struct zn_msg msg = drive_msg(ZN_BOUNCE, kinds[i], "r1");
         msg.incarnation = incarnation_of(1);
@@ -142,8 +140,7 @@ TEST(replicas_speak_in_their_own_name)
 
 TEST(handlers_learn_who_has_asked)
 {
-    struct driver *d = drive_open(3, 0, (struct zn_mesh_config){0});
-    drive_greet_all(d);
+    struct driver *d = drive_open_greeted(3, 0, (struct zn_mesh_config){0});
     drive_request(d, 1, (struct zmqnet_id){incarnation_of(1), 1});
     assert_int_equal(d->sender, ZMQNET_SENDER_REPLICA);
     drive_request(d, 1, (struct zmqnet_id){INCARNATION_OF_CLIENT, 1});
@@ -156,8 +153,7 @@ TEST(handlers_learn_who_has_asked)
 /* The ids of a client stand in logs and receipts. Whoever has read them there has no power over them. */
 TEST(an_id_is_its_clients)
 {
-    struct driver *d = drive_open(3, 0, (struct zn_mesh_config){0});
-    drive_greet_all(d);
+    struct driver *d = drive_open_greeted(3, 0, (struct zn_mesh_config){0});
     struct zn_msg greeting = hello("", zn_id_proved(7)), bye = drive_msg(ZN_BOUNCE, ZN_BYE, "");
     greeting.secret = 8;
     says(d, client(ZMQNET_RIGHT_SEND), greeting);

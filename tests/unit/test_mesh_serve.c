@@ -12,14 +12,10 @@
 #define CLIENTS 0x100000u /* origins of clients count up from here */
 #define ORIGINS_MAX 128u
 
-static uint64_t counted(const struct driver *d, enum zn_counter c) { return d->m->counts.at[c]; }
-
 /* Replica 0 of three, connected to all. */
 static struct driver *server_open(struct zn_mesh_config config)
 {
-    struct driver *d = drive_open(3, 0, config);
-    drive_greet_all(d);
-    return d;
+    return drive_open_greeted(3, 0, config);
 }
 
 static void request_of_b(struct driver *d, uint64_t seq)
@@ -117,8 +113,7 @@ TEST(channels_of_replicas_are_closed_to_others)
 /* The first client's handler never answers; then others of the same owner come until it has as many as are free. */
 TEST(a_crowd_of_callers_keeps_no_other_owner_out)
 {
-    struct driver *d = drive_open(3, 0, (struct zn_mesh_config){.origins_max = ORIGINS_MAX});
-    drive_greet_all(d);
+    struct driver *d = server_open((struct zn_mesh_config){.origins_max = ORIGINS_MAX});
     drive_submit(d, 5, (struct zmqnet_id){CLIENTS, 1});
     uint64_t next = CLIENTS + 1;
     while (submit_runs(d, next, 1))
@@ -142,8 +137,8 @@ TEST(a_crowd_of_callers_keeps_no_other_owner_out)
 /* At the coordinator, and at the replicas that hear of the end from the coordinator. */
 TEST(bye_frees_the_place_of_a_caller)
 {
-    struct driver *d = drive_open(2, 0, (struct zn_mesh_config){.origins_max = ORIGINS_MAX});
-    drive_greet_all(d);
+    struct driver *d =
+        drive_open_greeted(2, 0, (struct zn_mesh_config){.origins_max = ORIGINS_MAX});
     for (uint64_t i = 0; i < 3 * ORIGINS_MAX; i++) {
         assert_true(submit_runs(d, CLIENTS + i, 1));
         drive_bye_from(d, 5, "", CLIENTS + i);
@@ -322,8 +317,7 @@ TEST(stored_answers_are_bounded_behind_hung_handlers)
 TEST(stored_answers_of_open_broadcasts_are_bounded)
 {
     struct zn_blob *reply = drive_blob(500);
-    struct driver *d = drive_open(2, 0, (struct zn_mesh_config){.served_bytes_max = 1000});
-    drive_greet_all(d);
+    struct driver *d = drive_open_greeted(2, 0, (struct zn_mesh_config){.served_bytes_max = 1000});
     for (uint64_t seq = 1; seq <= 20; seq++) {
         uint64_t deliveries = d->deliveries;
         drive_submit(d, 5, (struct zmqnet_id){INCARNATION_OF_CLIENT, seq});
@@ -382,8 +376,7 @@ TEST(receipts_that_are_due_can_fill_the_table)
 /* The one who asks again while we drain has asked before: it gets its receipt, where it is now. */
 TEST(drain_answers_repeats)
 {
-    struct driver *d = drive_open(2, 0, (struct zn_mesh_config){.calls_max = 4});
-    drive_greet_all(d);
+    struct driver *d = drive_open_greeted(2, 0, (struct zn_mesh_config){.calls_max = 4});
     drive_submit(d, 5, (struct zmqnet_id){INCARNATION_OF_CLIENT, 1});
     drive_answer(d, 0, NULL);
     drive_flush(d);
@@ -458,8 +451,7 @@ static void submit(struct driver *d, uint64_t seq, uint64_t low_watermark)
 TEST(a_low_watermark_spares_what_is_under_way)
 {
     for (int disordered = 0; disordered < 2; disordered++) {
-        struct driver *d = drive_open(2, 0, (struct zn_mesh_config){0});
-        drive_greet_all(d);
+        struct driver *d = drive_open_greeted(2, 0, (struct zn_mesh_config){0});
         for (uint64_t i = 1; i <= 200; i++) {
             uint64_t seq = disordered ? 201 - i : i;
             submit(d, seq, 0);
@@ -476,8 +468,7 @@ TEST(a_low_watermark_spares_what_is_under_way)
 /* Nor is it kept from saying that all is finished by what came later. */
 TEST(a_low_watermark_is_passed_on_while_much_is_open)
 {
-    struct driver *d = drive_open(2, 0, (struct zn_mesh_config){0});
-    drive_greet_all(d);
+    struct driver *d = drive_open_greeted(2, 0, (struct zn_mesh_config){0});
     submit(d, 1, 0);
     drive_reply_from(d, 1, (struct zmqnet_id){CLIENTS, 1}, 0, NULL);
     for (uint64_t seq = 2; seq <= 200; seq++)

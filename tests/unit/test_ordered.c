@@ -290,6 +290,13 @@ static void start_all(void)
         start(i);
 }
 
+static void stop_all(void)
+{
+    for (int i = 0; i < SECOND + SEATS; i++)
+        if (members[i].raft)
+            stop(i);
+}
+
 static void lose_folder_named(const char *name)
 {
     char path[128];
@@ -335,9 +342,7 @@ static int with_state_on_disk(void **state)
 static int end_all(void **state)
 {
     char second[32];
-    for (int i = 0; i < SECOND + SEATS; i++)
-        if (members[i].raft)
-            stop(i);
+    stop_all();
     for (int i = 0; i < SEATS; i++) {
         snprintf(second, sizeof second, "%s-second", names[i]);
         lose_folder(i);
@@ -369,6 +374,28 @@ static bool has(int i, const char *text)
     return members[i].n == strlen(text) && memcmp(members[i].text, text, members[i].n) == 0;
 }
 
+static bool all_have(const char *text)
+{
+    return has(ALPHA, text) && has(BRAVO, text) && has(CHARLIE, text);
+}
+
+static struct zmqnet_raft_status status_of(int i)
+{
+    struct zmqnet_raft_status status;
+    zmqnet_raft_status_get(members[i].raft, &status);
+    return status;
+}
+
+/* Of the log of this replica, as the replica knows; -1: none. */
+static int leader_of(int i)
+{
+    const struct zmqnet_raft_status status = status_of(i);
+    for (int leader = 0; leader < SEATS; leader++)
+        if (strcmp(status.leader, names[leader]) == 0)
+            return leader;
+    return -1;
+}
+
 /* ---- tests ---- */
 
 #define LOG(name) TEST_WITH(name, with_folder, end_all)
@@ -380,14 +407,11 @@ LOG(all_replicas_apply_the_same)
     append(ALPHA, "one ");
     append(BRAVO, "two ");
     append(CHARLIE, "3");
-    for (int i = 0; i < SEATS; i++)
-        AWAIT(has(i, "one two 3"));
-    for (int i = 0; i < SEATS; i++)
-        stop(i);
+    AWAIT(all_have("one two 3"));
+    stop_all();
     start_all();
     append(BRAVO, " four");
-    for (int i = 0; i < SEATS; i++)
-        AWAIT(has(i, "one two 3 four"));
+    AWAIT(all_have("one two 3 four"));
 }
 
 static void look(void *arg)
@@ -400,14 +424,11 @@ static void look_at_nothing(void *arg) { (void)arg; }
 
 static int find_leader(void)
 {
-    struct zmqnet_raft_status status;
+    int leader;
     do { /* on a busy machine, a leader may just have stepped down */
         assert_int_equal(zmqnet_raft_read(members[ALPHA].raft, look_at_nothing, NULL, 20000), 0);
-        zmqnet_raft_status_get(members[ALPHA].raft, &status);
-    } while (status.leader[0] == '\0');
-    int leader = 0;
-    while (strcmp(status.leader, names[leader]) != 0)
-        leader++;
+        leader = leader_of(ALPHA);
+    } while (leader < 0);
     return leader;
 }
 
@@ -421,15 +442,13 @@ LOG(a_majority_goes_on)
     append(other, "two ");
     start(leader);
     append(leader, "three");
-    for (int i = 0; i < SEATS; i++)
-        AWAIT(has(i, "one two three"));
+    AWAIT(all_have("one two three"));
 }
 
 static bool follows_another(int i)
 {
-    struct zmqnet_raft_status status;
-    zmqnet_raft_status_get(members[i].raft, &status);
-    return status.leader[0] != '\0' && strcmp(status.leader, names[i]) != 0;
+    int leader = leader_of(i);
+    return leader >= 0 && leader != i;
 }
 
 /* ---- several logs ---- */
@@ -441,17 +460,6 @@ static void start_both(void)
         open_log(SECOND + i);
         assert_int_equal(zmqnet_start(seats[i].node), 0);
     }
-}
-
-/* Of the log of this replica, as the replica knows; -1: none. */
-static int leader_of(int i)
-{
-    struct zmqnet_raft_status status;
-    zmqnet_raft_status_get(members[i].raft, &status);
-    for (int leader = 0; leader < SEATS; leader++)
-        if (strcmp(status.leader, names[leader]) == 0)
-            return leader;
-    return -1;
 }
 
 /* Two logs on one mesh: each has its own entries and leader, and one ends at a replica while the other goes on. */
@@ -480,9 +488,7 @@ LOG(two_logs_share_a_mesh)
         AWAIT(has(i, "one two "));
         AWAIT(i == leader || has(SECOND + i, "first second "));
     }
-    for (int i = 0; i < SECOND + SEATS; i++)
-        if (members[i].raft)
-            stop(i);
+    stop_all();
     start_both();
     append(ALPHA, "three");
     append(SECOND + ALPHA, "third");
@@ -551,14 +557,13 @@ LOG(a_leader_hands_over)
  * elected while `apply` did not return at the leader. */
 static bool goes_on_without_apply(void)
 {
-    struct zmqnet_raft_status before, after;
     int leader = find_leader();
-    zmqnet_raft_status_get(members[leader].raft, &before);
+    const struct zmqnet_raft_status before = status_of(leader);
     pthread_mutex_lock(&members[leader].gate);
     for (uint64_t end_us = zn_clock_us() + 2 * ZN_RAFT_ELECTION_US + ZN_SECOND / 2;
          zn_clock_us() < end_us;)
         append((leader + 1) % SEATS, "xx");
-    zmqnet_raft_status_get(members[leader].raft, &after);
+    const struct zmqnet_raft_status after = status_of(leader);
     pthread_mutex_unlock(&members[leader].gate);
     assert_true(after.applied < after.committed);
     assert_true(after.committed > before.committed + 2);
@@ -595,15 +600,7 @@ LOG(a_stopped_disk_delays_only_the_log)
     assert_int_equal(appended, 0);
     assert_int_equal(sent, 0);
     assert_true(waits);
-    for (int i = 0; i < SEATS; i++)
-        AWAIT(has(i, "one two"));
-}
-
-static bool is_ready(int i)
-{
-    struct zmqnet_raft_status status;
-    zmqnet_raft_status_get(members[i].raft, &status);
-    return status.ready;
+    AWAIT(all_have("one two"));
 }
 
 LOG(a_full_disk_delays_entries)
@@ -614,11 +611,11 @@ LOG(a_full_disk_delays_entries)
     disk_is_full = true;
     int rc = zmqnet_raft_append_async(members[ALPHA].raft, "two", 3, 20000, ignore, NULL);
     for (int i = 0; i < SEATS; i++)
-        AWAIT(members[i].why[0] != '\0' && !is_ready(i));
+        AWAIT(members[i].why[0] != '\0' && !status_of(i).ready);
     disk_is_full = false;
     assert_int_equal(rc, 0);
     for (int i = 0; i < SEATS; i++)
-        AWAIT(has(i, "one two") && is_ready(i));
+        AWAIT(has(i, "one two") && status_of(i).ready);
 }
 
 /* The handler of the program answers nothing, so the requests behind wait for room. A long entry takes another way than
@@ -676,13 +673,6 @@ static void note_and_wait(const struct zmqnet_applied *applied, void *status)
     pthread_mutex_unlock(&members[ALPHA].gate);
 }
 
-static bool has_no_leader(int i)
-{
-    struct zmqnet_raft_status status;
-    zmqnet_raft_status_get(members[i].raft, &status);
-    return status.leader[0] == '\0';
-}
-
 /* The callback that hears of it takes long, and meanwhile there is a leader again. */
 LOG(an_append_that_has_failed_is_never_applied)
 {
@@ -692,13 +682,13 @@ LOG(an_append_that_has_failed_is_never_applied)
     append(ALPHA, "one ");
     stop(BRAVO);
     stop(CHARLIE);
-    while (!has_no_leader(ALPHA))
+    while (leader_of(ALPHA) >= 0)
         sched_yield();
     pthread_mutex_lock(&members[ALPHA].gate);
     int rc = zmqnet_raft_append_async(members[ALPHA].raft, "two ", 4, 1, note_and_wait, &status);
     AWAIT(rc != 0 || status != 0);
     start(BRAVO);
-    while (has_no_leader(ALPHA))
+    while (leader_of(ALPHA) < 0)
         sched_yield();
     pthread_mutex_unlock(&members[ALPHA].gate);
     assert_int_equal(rc, 0);
@@ -798,8 +788,7 @@ LOG(a_failure_while_the_log_is_formed_harms_nothing)
     AWAIT(strstr(members[ALPHA].why, "owner"));
     assert_int_equal(rmdir(path), 0);
     append(ALPHA, "one");
-    for (int i = 0; i < SEATS; i++)
-        stop(i);
+    stop_all();
     start(ALPHA);
     for (uint64_t end_us = zn_clock_us() + DEADLINE_S * ZN_SECOND;
          status.term == 0 && zn_clock_us() < end_us;)
@@ -810,9 +799,9 @@ LOG(a_failure_while_the_log_is_formed_harms_nothing)
 /* Its status changes without a callback. */
 static void await_ready(int i)
 {
-    for (uint64_t end_ms = now_ms() + DEADLINE_S * 1000; !is_ready(i) && now_ms() < end_ms;)
+    for (uint64_t end_ms = now_ms() + DEADLINE_S * 1000; !status_of(i).ready && now_ms() < end_ms;)
         append(i, "");
-    assert_true(is_ready(i));
+    assert_true(status_of(i).ready);
 }
 
 LOG(a_lost_folder_heals)
@@ -962,8 +951,7 @@ LOG(clients_append_through_any_replica)
     assert_int_equal(zmqnet_raft_ask(outsider.node, CLIENTS, NULL, 0, 20000, &a), 0);
     assert_int_equal(a->code, REFUSAL);
     free(a);
-    for (int i = 0; i < SEATS; i++)
-        AWAIT(has(i, "one two three!"));
+    AWAIT(all_have("one two three!"));
     assert_int_equal(zmqnet_raft_submit(outsider.node, CLIENTS + 1, "x", 1, 20000, NULL),
                      ZMQNET_EREFUSED);
 }
@@ -1032,8 +1020,7 @@ LOG(an_append_can_be_repeated)
     AWAIT(again.times == 2);
     assert_int_equal(again.applied.status, 0);
     append(CHARLIE, "three");
-    for (int i = 0; i < SEATS; i++)
-        AWAIT(has(i, "one two three"));
+    AWAIT(all_have("one two three"));
 }
 
 /* A user would have seen: the repeat says that the entry will never be applied, and the first try is applied later. */
@@ -1047,7 +1034,7 @@ LOG(a_repeat_without_a_leader_is_unknown)
     AWAIT(first.times == 1);
     stop(BRAVO);
     stop(CHARLIE);
-    AWAIT(has_no_leader(ALPHA));
+    AWAIT(leader_of(ALPHA) < 0);
     assert_int_equal(zmqnet_raft_append_again(members[ALPHA].raft, &first.applied, "one ", 4, 50,
                                               note_applied, &again),
                      0);
@@ -1211,12 +1198,10 @@ LOG(a_child_closes_only_its_copy)
     append(BRAVO, "two ");
     assert_int_equal(read(bell[0], &byte, 1), 1);
     append(CHARLIE, "three ");
-    for (int i = 0; i < SEATS; i++)
-        stop(i);
+    stop_all();
     start_all(); /* while the child still runs */
     append(ALPHA, "four");
-    for (int i = 0; i < SEATS; i++)
-        AWAIT(has(i, "one two three four"));
+    AWAIT(all_have("one two three four"));
     close(bell[0]);
     assert_int_equal(waitpid(child, &status, 0), child);
     assert_int_equal(status, 0);
@@ -1224,7 +1209,6 @@ LOG(a_child_closes_only_its_copy)
 
 static int start_opened(void)
 {
-    alarm(DEADLINE_S);
     for (int i = 0; i < SEATS; i++)
         if (zmqnet_start(seats[i].node) != 0)
             return 1;
@@ -1237,19 +1221,12 @@ static int start_opened(void)
 /* As a daemon does: the parent opens, and so can say what is wrong; the child goes on. */
 LOG(a_child_starts_what_the_parent_opened)
 {
-    int status = 0;
     for (int i = 0; i < SEATS; i++)
         open_log(i);
-    pid_t child = fork();
-    if (child == 0)
-        _exit(start_opened());
-    assert_int_equal(waitpid(child, &status, 0), child);
-    assert_int_equal(status, 0);
-    for (int i = 0; i < SEATS; i++)
-        stop(i);
+    assert_int_equal(in_child(start_opened), 0);
+    stop_all();
     start_all();
-    for (int i = 0; i < SEATS; i++)
-        AWAIT(has(i, "one"));
+    AWAIT(all_have("one"));
 }
 
 /* The log has a single member, and is formed without others. */
@@ -1265,7 +1242,6 @@ static void only_alpha(void)
 
 static int start_alone(void)
 {
-    alarm(DEADLINE_S);
     if (zmqnet_start(seats[ALPHA].node) != 0)
         return 1;
     append(ALPHA, "one");
@@ -1275,14 +1251,9 @@ static int start_alone(void)
 
 LOG(a_child_starts_a_log_of_one)
 {
-    int status = 0;
     only_alpha();
     open_log(ALPHA);
-    pid_t child = fork();
-    if (child == 0)
-        _exit(start_alone());
-    assert_int_equal(waitpid(child, &status, 0), child);
-    assert_int_equal(status, 0);
+    assert_int_equal(in_child(start_alone), 0);
 }
 
 static int take_last(const struct zn_raft_save *save, void *last)
@@ -1316,13 +1287,6 @@ static void save_and_end(const char *path)
     zn_disk_close(&d);
 }
 
-static bool has_few_files(void)
-{
-    struct zmqnet_raft_status status;
-    zmqnet_raft_status_get(members[ALPHA].raft, &status);
-    return status.disk_bytes < 20 * (256u << 10);
-}
-
 /* A program that ends at once may be started again and again. A user would have seen: a full disk. */
 LOG(many_starts_do_not_fill_the_disk)
 {
@@ -1338,7 +1302,7 @@ LOG(many_starts_do_not_fill_the_disk)
         for (int i = 0; i < 40; i++)
             save_and_end(path);
         start(ALPHA);
-        AWAIT(has_few_files());
+        AWAIT(status_of(ALPHA).disk_bytes < 20 * (256u << 10));
         stop(ALPHA);
     }
 }
@@ -1409,7 +1373,6 @@ static void post_vote(struct zn_task *task)
 /* Charlie has no log any more, but its name, and votes for the last of all terms. */
 LOG(a_false_replica_is_refused_and_named)
 {
-    struct zmqnet_raft_status status;
     struct zn_task task = {post_vote};
     start_all();
     append(ALPHA, "one ");
@@ -1419,8 +1382,7 @@ LOG(a_false_replica_is_refused_and_named)
     assert_int_equal(zn_node_run(seats[CHARLIE].node, &task), 0);
     AWAIT(strstr(members[ALPHA].why, "charlie: its term is higher than elections can explain"));
     append(ALPHA, "two");
-    zmqnet_raft_status_get(members[ALPHA].raft, &status);
-    assert_true(status.term < 1000);
+    assert_true(status_of(ALPHA).term < 1000);
 }
 
 #define OPEN_MAX 2000
@@ -1474,15 +1436,13 @@ LOG(entries_are_applied_while_the_state_is_saved)
     append_empty(SAVED_AFTER / 3 * 2);
     await_saves(SAVE_WAITS, SEATS);
     append(BRAVO, "two ");
-    for (int i = 0; i < SEATS; i++)
-        AWAIT(has(i, "one two "));
+    AWAIT(all_have("one two "));
     append_empty(SAVED_AFTER / 2);
     AWAIT(somebody_says("the log gets longer"));
     shared->way = SAVE_WORKS;
     for (int i = 0; i < SEATS && save_in_thread; i++) /* a child is killed */
         sem_post(&shared->go_on);
-    for (int i = 0; i < SEATS; i++)
-        stop(i);
+    stop_all();
     start_all(); /* with more entries behind the snapshot than between two snapshots */
     append(CHARLIE, "three");
     for (int i = 0; i < SEATS; i++) {
@@ -1541,15 +1501,12 @@ ON_DISK(a_state_on_disk_gets_each_entry_once)
     for (int i = 0; i < SEATS; i++)
         AWAIT(members[i].syncs > 1);
     append(BRAVO, "two ");
-    for (int i = 0; i < SEATS; i++)
-        AWAIT(has(i, "one two "));
-    for (int i = 0; i < SEATS; i++)
-        stop(i);
+    AWAIT(all_have("one two "));
+    stop_all();
     lose_power(BRAVO);
     start_all();
     append(CHARLIE, "three");
-    for (int i = 0; i < SEATS; i++)
-        AWAIT(has(i, "one two three"));
+    AWAIT(all_have("one two three"));
     assert_int_equal(members[ALPHA].applies, 1);
     assert_in_range(members[BRAVO].applies, 2, SAVED_AFTER);
     sem_getvalue(&shared->begun[SAVE_WORKS], &saves);
@@ -1624,17 +1581,10 @@ static bool is_different(int i)
     return is;
 }
 
-static uint64_t differs_since(int i)
-{
-    struct zmqnet_raft_status status;
-    zmqnet_raft_status_get(members[i].raft, &status);
-    return status.differs_since;
-}
-
 static void await_difference(int i, uint64_t index)
 {
     AWAIT(strstr(members[i].why, "the state is not that of"));
-    assert_int_equal(differs_since(i), index);
+    assert_int_equal(status_of(i).differs_since, index);
 }
 
 /* A user would have seen: the answer depends on the replica that is asked, for months. */
@@ -1647,7 +1597,7 @@ LOG(a_replica_with_another_state_is_named)
     uint64_t index = append_fault(ALPHA);
     append(CHARLIE, "three ");
     await_difference(CHARLIE, index);
-    assert_false(is_ready(CHARLIE));
+    assert_false(status_of(CHARLIE).ready);
     await_ready(ALPHA);
     await_ready(BRAVO);
     stop(CHARLIE);
@@ -1674,7 +1624,7 @@ LOG(of_two_replicas_both_are_named)
     append(CHARLIE, "three");
     await_difference(BRAVO, index);
     await_difference(CHARLIE, index);
-    assert_true(is_ready(BRAVO) && is_ready(CHARLIE));
+    assert_true(status_of(BRAVO).ready && status_of(CHARLIE).ready);
     start(ALPHA);
     AWAIT(members[BRAVO].trouble == ZMQNET_EDIFFERS);
 }
@@ -1691,8 +1641,7 @@ ON_DISK(states_on_disk_are_compared_after_restarts)
         start(i);
         await_ready(i);
     }
-    for (int i = 0; i < SEATS; i++)
-        stop(i);
+    stop_all();
     start_all();
     uint64_t before = append_fault(ALPHA);
     AWAIT(members[BRAVO].index >= before);
@@ -1701,7 +1650,7 @@ ON_DISK(states_on_disk_are_compared_after_restarts)
     leave();
     while (!is_different(BRAVO))
         append_fault(ALPHA);
-    assert_true(differs_since(BRAVO) > before);
+    assert_true(status_of(BRAVO).differs_since > before);
 }
 
 #define ENTRIES 70000 /* more than the log has in memory */

@@ -43,12 +43,17 @@ static void *make(int type)
     return socket;
 }
 
+static const char *endpoint_of(int replica)
+{
+    static char text[40];
+    snprintf(text, sizeof text, "tcp://127.0.0.1:%u", peers.replicas[replica].shown.port);
+    return text;
+}
+
 static void *dial(int type)
 {
-    char endpoint[40];
     void *socket = make(type);
-    snprintf(endpoint, sizeof endpoint, "tcp://127.0.0.1:%u", peers.replicas[0].shown.port);
-    assert_int_equal(zmq_connect(socket, endpoint), 0);
+    assert_int_equal(zmq_connect(socket, endpoint_of(0)), 0);
     return socket;
 }
 
@@ -80,12 +85,10 @@ static void send_frames(void *socket, const char *const *frames)
 CASE(test_clients)
 {
     void *req = dial(ZMQ_REQ), *correlated = make(ZMQ_REQ), *dealer = dial(ZMQ_DEALER);
-    char endpoint[40];
     int one = 1;
-    snprintf(endpoint, sizeof endpoint, "tcp://127.0.0.1:%u", peers.replicas[0].shown.port);
     zmq_setsockopt(correlated, ZMQ_REQ_CORRELATE, &one, sizeof one);
     zmq_setsockopt(correlated, ZMQ_REQ_RELAXED, &one, sizeof one);
-    zmq_connect(correlated, endpoint);
+    zmq_connect(correlated, endpoint_of(0));
     for (int i = 0; i < 1000; i++) {
         SEND(req, "plain");
         SEND(correlated, "lost");
@@ -149,10 +152,8 @@ CASE(test_proxy)
 /* The first message has a delimiter, without which a REP cannot answer; its answer repeats it. */
 CASE(test_rep)
 {
-    char endpoint[40];
     void *rep = make(ZMQ_REP);
-    snprintf(endpoint, sizeof endpoint, "tcp://127.0.0.1:%u", peers.replicas[1].shown.port);
-    assert_int_equal(zmq_bind(rep, endpoint), 0);
+    assert_int_equal(zmq_bind(rep, endpoint_of(1)), 0);
     zn_transport_dial(server->t, 1, false);
     UNTIL(server->dialled == 1);
     server->echo = false;
@@ -189,12 +190,10 @@ CASE(test_comes_back)
 CASE(test_heartbeat)
 {
     int ms = 20, timeout_ms = 1000;
-    char endpoint[40];
     void *dealer = make(ZMQ_DEALER);
-    snprintf(endpoint, sizeof endpoint, "tcp://127.0.0.1:%u", peers.replicas[0].shown.port);
     zmq_setsockopt(dealer, ZMQ_HEARTBEAT_IVL, &ms, sizeof ms);
     zmq_setsockopt(dealer, ZMQ_HEARTBEAT_TIMEOUT, &timeout_ms, sizeof timeout_ms);
-    zmq_connect(dealer, endpoint);
+    zmq_connect(dealer, endpoint_of(0));
     for (int i = 0; i < 100; i++) {
         SEND(dealer, "x");
         assert_string_equal(heard(dealer), "x");
