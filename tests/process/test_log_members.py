@@ -134,10 +134,12 @@ def test_sixteen_logs_share_a_mesh():
 
 @pytest.mark.parametrize("ready", [True, False])
 def test_wait_looks_at_every_log(ready):
-    """A user would have seen: a rolling restart goes on, while the second log cannot spare a member."""
-    with Mesh(1, run=0) as mesh, FakeReplica(mesh, "alpha") as fake:
-        fake.status = wire.proto().StatusView(
-            name="alpha", incarnation=7, peers=[{"name": "alpha", "state": 4, "role": 1}],
-            logs=[{"leader": "alpha", "term": 1, "change": 1, "ready": one} for one in (True, ready)])
-        for verb in ["wait", "-t", "20s" if ready else "1s"], ["status", "-n", "alpha"]:
+    """A user would have seen: a rolling restart goes on, while a replica that is only in the second log still heals."""
+    peers = [{"name": "alpha", "state": 2, "role": 1}, {"name": "bravo", "state": 2, "role": 0}]
+    log = {"leader": "alpha", "term": 1, "change": 1, "ready": True}
+    with Mesh(2, run=0) as mesh, FakeReplica(mesh, "alpha") as alpha, FakeReplica(mesh, "bravo") as bravo:
+        alpha.status = wire.proto().StatusView(name="alpha", peers=peers, logs=[log, {**log, "name": "paris"}])
+        bravo.status = wire.proto().StatusView(name="bravo", peers=peers, logs=[log, {**log, "name": "paris", "ready": ready}])
+        for verb in ["wait", "-t", "20s" if ready else "1s"], ["status", "-n", "bravo"]:
             assert (mesh.zmqnet(*verb).code == 0) == ready
+        assert ("bravo is not ready in log paris" in mesh.zmqnet("status").out) != ready

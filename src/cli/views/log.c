@@ -45,12 +45,6 @@ static const struct zmqnet_raft_status *log_of(const struct zn_views *v, const c
     return s != NULL && s->logs_n > 0 ? s->logs : NULL;
 }
 
-/* With all of its logs. */
-static bool is_ready(const struct zn_views *v, const char *name)
-{
-    return log_of(v, name) != NULL && !zn_status_unready(status_of(v, name));
-}
-
 /* Why the members are not those of the file. The leader cannot tell a replica without a log from one that is down. */
 static void put_change(const struct zn_views *v, const struct zmqnet_raft_status *log,
                        struct zn_text *out)
@@ -83,11 +77,17 @@ static size_t members_n(const struct zn_views *v, const zmqnet_status *s)
 bool zn_log_can_miss_one(const struct zn_views *v, size_t *ready)
 {
     const zmqnet_status *best = newest(v);
+    /* The roles are those of the first log. A further one may need any replica. */
+    *ready = 0;
+    for (size_t i = 0; i < v->n; i++)
+        *ready += v->views[i].status != NULL && !zn_status_unready(v->views[i].status);
+    if (best != NULL && best->logs_n > 1 && *ready < v->n)
+        return false;
     *ready = 0;
     for (size_t i = 0; best != NULL && i < best->peers_n && best->logs->leader[0] != '\0'; i++) {
         const struct zmqnet_raft_status *log = log_of(v, best->peers[i].name);
         enum zmqnet_role role = best->peers[i].role;
-        *ready += is_ready(v, best->peers[i].name) &&
+        *ready += log != NULL && log->ready &&
                   (role == ZMQNET_ROLE_WITNESS ||
                    (role == ZMQNET_ROLE_MEMBER && strcmp(log->leader, best->logs->leader) == 0));
     }
@@ -122,9 +122,11 @@ bool zn_log_is_complete(const struct zn_views *v, struct zn_text *why)
             if (strcmp(s->peers[i].name, s->logs->changing) == 0)
                 put_progress(&s->peers[i], why);
     }
-    for (size_t i = 0; s != NULL && why->n == 0 && i < s->peers_n; i++)
-        if (s->peers[i].role != ZMQNET_ROLE_NONE && !is_ready(v, s->peers[i].name))
+    for (size_t i = 0; s != NULL && why->n == 0 && i < s->peers_n; i++) {
+        const struct zmqnet_raft_status *log = log_of(v, s->peers[i].name);
+        if (s->peers[i].role != ZMQNET_ROLE_NONE && (log == NULL || !log->ready))
             zn_text_printf(why, "%s has not caught up", s->peers[i].name);
+    }
     return why->n == 0;
 }
 
@@ -245,4 +247,10 @@ void zn_log_text(const struct zn_views *v, struct zn_text *out)
     }
     for (size_t i = 1; i < s->logs_n; i++)
         put_leader(&s->logs[i], out);
+    for (size_t i = 0; i < v->n; i++) {
+        const zmqnet_status *own = v->views[i].status;
+        for (size_t k = 1; own != NULL && k < own->logs_n; k++)
+            if (!own->logs[k].ready)
+                zn_text_printf(out, "  %s is not ready in log %s\n", own->name, own->logs[k].name);
+    }
 }
