@@ -178,6 +178,8 @@ static void check_vote(struct sim *s, int node, int other)
     const struct zn_raft *r = s->nodes[node].raft, *o = s->nodes[other].raft;
     int place = zn_raft_find(o, r->state.number);
     const struct zn_raft_promise *p = place > 0 ? &o->promises[place] : NULL;
+    if (s->nodes[node].is_copy && !zn_raft_lists(s->members, o->state.number))
+        return; /* an old copy does not ask former members */
     if (p && !r->recall && !s->liars && p->term == r->state.term && p->vote &&
         p->vote != r->state.vote)
         log_fail(s, "%s has forgotten its vote in term %lu, which %s has counted", sim_names[node],
@@ -343,7 +345,8 @@ static bool are_equal(const struct sim *s)
 void log_check_end(struct sim *s)
 {
     sim_expect(s, UINT64_MAX);
-    for (uint64_t until_us = s->now_us + EXPECT_US; !s->failed && !s->betrayed && !are_equal(s);) {
+    uint64_t until_us = s->now_us + EXPECT_US + s->writes_n * 2 * s->far_us; /* a round trip each */
+    while (!s->failed && !s->betrayed && !are_equal(s)) {
         if (s->now_us >= until_us)
             log_fail(s, sim_is_list_done(s)
                             ? "not all members have the same entries, or some write has no answer"
