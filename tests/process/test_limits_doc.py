@@ -26,7 +26,7 @@ ROWS = {
     "dedup table: requests served, and stored answers": "ZN_SERVED_MAX",
     "its answers": "ZN_SERVED_BYTES_MAX B",
     "callers remembered": "ZN_ORIGINS_MAX, ZN_ORIGIN_KEEP_US s",
-    "steps of messages kept for `zmqnet trace`; reported for one message": "ZN_TRACE_MAX, ZN_STEPS_MAX",
+    "steps that a replica keeps for `zmqnet trace`; steps that it reports for one message": "ZN_TRACE_MAX, ZN_STEPS_MAX",
     "unsent requests in the queue of a peer; their bodies": "ZN_QUEUE_MESSAGES_MAX, ZN_QUEUE_BYTES_MAX B",
     "in flight to a peer: sent, not answered": "ZN_INFLIGHT_MESSAGES_MAX",
     "calls and answers of other threads that the loop has not taken; their bytes":
