@@ -124,7 +124,7 @@ struct zmqnet_raft_options {
  *            channel ZMQNET_CHANNEL_MAX. The limit options.message_max of the node must be at least 4 MiB.
  * options    copied.
  * diag       on failure: the problem and the remedy; may be NULL.
- * Returns 0, ZMQNET_EINVAL, ZMQNET_ECONFIG (the folder belongs to another replica or log, is used by another process,
+ * Returns 0, ZMQNET_EINVAL, ZMQNET_ECONFIG (the folder belongs to another replica, is used by another process, does not fit `restore`,
  * or has damage that no other replica can repair), ZMQNET_ESYSTEM, ZMQNET_ENOMEM, ZMQNET_ESTATE (the node runs, or has this
  * name of a log or this channel already), ZMQNET_EFULL. After an error the node is unchanged. Other damage is no error:
  * `trouble` hears of it, and the others send what is missing.
