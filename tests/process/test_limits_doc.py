@@ -55,7 +55,7 @@ ROWS = {
         "ZN_RAFT_LOG_ENTRIES_MAX, ZN_RAFT_LOG_BYTES_MAX B",
     "entries in one message of the log; their bytes":
         "ZN_RAFT_MESSAGE_ENTRIES_MAX, ZN_RAFT_MESSAGE_BYTES_MAX B",
-    "open appends and open reads of a replica, together": "ZN_RAFT_APPENDS_MAX",
+    "open appends plus open reads of a log, at one replica": "ZN_RAFT_APPENDS_MAX",
     "bytes of the open appends and reads of clients; minimum charged for each":
         "ZN_RAFT_CLIENT_BYTES_MAX B, ZN_RAFT_CLIENT_APPEND_BYTES B",
     "answers of the log, kept for repeats; their bytes":
