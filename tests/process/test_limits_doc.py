@@ -41,7 +41,7 @@ ROWS = {
     "bytes that wait to be sent to one replica": "ZN_UNSENT_BYTES_MAX B",
     "messages of an ordered log that wait to be sent to one replica": "ZN_QUEUE_BYTES_MAX B",
     "envelopes kept for the answers of one connection": "ZN_ENVELOPES_BYTES B",
-    "bytes read in one turn of the loop, from a replica; from anybody else":
+    "bytes read at a time, from a replica; from anybody else":
         "ZN_READ_BYTES B, ZN_READ_CLIENT_BYTES B",
     "addresses that get smaller packets, since their route drops large ones": "ZN_SMALL_PATHS_MAX",
     "connections accepted in one turn": "ZN_ACCEPTS_MAX",
@@ -49,7 +49,7 @@ ROWS = {
     "bytes of the messages that wait until the program fetches them (`zmqnet_take()`); overhead charged for each":
         "ZN_QUEUED_BYTES_MAX B, ZN_QUEUED_MESSAGE_BYTES B",
     "diagnostic records that a program has not taken from its queue": "ZN_QUEUED_RECORDS_MAX",
-    "replicas that keep an ordered log; the same, counting also those that are still leaving or joining": "ZN_RAFT_MEMBERS_MAX, ZN_RAFT_PEERS_MAX",
+    "replicas that keep an ordered log": "ZN_RAFT_MEMBERS_MAX",
     "ordered logs of a node (the next five rows apply to each log)": "ZN_RAFT_LOGS_MAX",
     "entries of an ordered log in memory; their bytes":
         "ZN_RAFT_LOG_ENTRIES_MAX, ZN_RAFT_LOG_BYTES_MAX B",
