@@ -614,11 +614,10 @@ typedef void (*zmqnet_progress)(zmqnet_node *node, struct zmqnet_id id,
 typedef void (*zmqnet_done)(zmqnet_node *node, const zmqnet_receipt *receipt, void *arg);
 
 struct zmqnet_call {
-    uint32_t
-        timeout_ms; /* all attempts together, 1..ZMQNET_TIMEOUT_MAX_MS; 0: the default. At a replica
-                          * it starts again while a body above 16 KiB moves: the call then takes
+    uint32_t timeout_ms; /* all attempts together, 1..ZMQNET_TIMEOUT_MAX_MS; 0: the default. Starts
+                          * again (not at a client) while a body above 16 KiB moves: the call then takes
                           * at most ten times as long, and never more than ZMQNET_TIMEOUT_MAX_MS */
-    uint32_t attempts; /* 1..ZMQNET_ATTEMPTS_MAX, in equal parts of the time; 0: the default */
+    uint32_t attempts;   /* 1..ZMQNET_ATTEMPTS_MAX, in equal parts of the time; 0: the default */
     int quorum;       /* broadcast: ZMQNET_QUORUM_..., or a number of replicas, from 1. If the peers
                           * file lists fewer, the receipt has the status ZMQNET_EINVAL */
     bool idempotent;  /* a second run does no harm: retry after a restart of a replica too. A

@@ -18,7 +18,7 @@ ROWS = {
     "body of a message, if the program does not set `message_max`": "ZMQNET_MESSAGE_MAX B",
     "`message_max` of a replica; of a client": "ZN_MESSAGE_MAX_MAX B, ZN_CLIENT_MESSAGE_MAX_MAX B",
     "entry of an ordered log; reply to it": "ZMQNET_ENTRY_MAX B",
-    "replies of one receipt, together": "",
+    "replies of one receipt, together": "ZN_CLIENT_MESSAGE_MAX_MAX B",
     "ZeroMQ envelope, with routing id and delimiter": "ZN_ENVELOPE_FRAMES_MAX, ZN_ENVELOPE_BYTES_MAX B",
     "fields in one incoming message": "ZN_MESSAGE_FIELDS_MAX",
     "request table: open calls, and receipts kept for repeats": "ZN_CALLS_MAX",
