@@ -33,7 +33,7 @@ ROWS = {
         "ZN_COMMANDS_MAX, ZN_COMMAND_BYTES_MAX B",
     "connections of clients": "ZN_CLIENTS_MAX",
     "connections that have not sent a valid message": "ZN_STRANGERS_MAX",
-    "the same, where keys are required": "ZN_UNPROVED_MAX",
+    "where keys are required: connections that have not proved a key": "ZN_UNPROVED_MAX",
     "slots reserved for connections of replicas, also those being set up": "ZN_REPLICA_CONNS_MAX",
     "memory of all clients together: unfinished messages, unread answers, envelopes":
         "ZN_CLIENT_BYTES_MAX B, ZN_CLIENT_SHARE_BYTES B",
