@@ -143,3 +143,15 @@ def test_wait_looks_at_every_log(ready):
         for verb in ["wait", "-t", "20s" if ready else "1s"], ["status", "-n", "bravo"]:
             assert (mesh.zmqnet(*verb).code == 0) == ready
         assert ("bravo is not ready in log paris" in mesh.zmqnet("status").out) != ready
+
+
+def test_wait_for_the_members_of_every_log():
+    """A user would have seen: `wait --log` allows stopping an old machine, which a second log still needs."""
+    with Mesh(1, run=0) as mesh, FakeReplica(mesh, "alpha") as alpha:
+        log = {"leader": "alpha", "term": 1, "change": 1, "ready": True}
+        for change, timeout in (3, "2s"), (1, "20s"):  # learns, complete
+            alpha.status = wire.proto().StatusView(
+                name="alpha", peers=[{"name": "alpha", "state": 2, "role": 1}],
+                logs=[log, {**log, "name": "paris", "change": change}])
+            done = mesh.zmqnet("wait", "--log", "-t", timeout)
+            assert (done.code == 0) == (change == 1), done
