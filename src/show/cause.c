@@ -19,7 +19,8 @@ static const char *const remedies[] = {
     [ZMQNET_CAUSE_STRANGER] = "give all replicas the same peers file, then zmqnet reload",
     [ZMQNET_CAUSE_MESH] = "check its address, and `mesh` in its peers file",
     [ZMQNET_CAUSE_SECURITY] = "use the peers file that %s uses",
-    [ZMQNET_CAUSE_ITS_KEY] = "use the peers file that %s uses",
+    [ZMQNET_CAUSE_ITS_KEY] = "if you have revoked that key, give %s the new one; otherwise use its "
+                             "peers file",
     [ZMQNET_CAUSE_OUR_KEY] = "put its public key into the peers file of %s, or give --key",
 };
 

@@ -144,6 +144,7 @@ def test_key_that_does_not_fit():
         other.write_text(mesh.path.read_text().replace(mesh.public_key("alpha"), stranger))
         refused = zmqnet("-p", other, "send", "-n", "alpha", "hello", cwd=mesh.dir)
         assert refused.code == 7 and "its key is not the one in the peers file" in refused.err, refused
+        assert "if you have revoked" in refused.err, "the old peers file would make a stolen key valid again"
         for verb in (["send", "hello"], ["send", "--ordered", "hello"], ["status"], ["status", "-n", "alpha"],
                      ["wait", "-t", "1h"], ["reload"], ["top"], ["bench", "-X"],
                      ["trace", "8f3c21d09ab4e671-1"]):
