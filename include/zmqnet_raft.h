@@ -84,9 +84,9 @@ struct zmqnet_raft_options {
      * leader also holds entries that were not applied yet: `apply` then runs for each, in the thread of `load`. */
     int (*load)(FILE *from, void *arg);
     /* What a person should know; diag has the sentence. ZMQNET_ESYSTEM: the log cannot write to its disk, and tries
-     * again. ZMQNET_EREFUSED: messages that no correct replica sends. ZMQNET_ECONFIG: a folder is new, damaged, or of
-     * another log. ZMQNET_ESTATE: a new log begins. ZMQNET_EDIFFERS: replicas have different states. With `stopped`, the
-     * log has ended at this replica, which should be stopped. May be NULL. */
+     * again. 0: the disk works again. ZMQNET_EREFUSED: messages that no correct replica sends. ZMQNET_ECONFIG: a folder is
+     * new, damaged, or of another log. ZMQNET_ESTATE: a new log begins. ZMQNET_EDIFFERS: replicas have different states.
+     * With `stopped`, the log has ended at this replica, which should be stopped. May be NULL. */
     void (*trouble)(const struct zmqnet_diag *diag, bool stopped, void *arg);
     void *arg;
     /* Run `apply`, `answer` and the callbacks of the calls below in the node's loop, which saves two changes of threads for each

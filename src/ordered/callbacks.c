@@ -197,7 +197,7 @@ static void run(struct zn_job *job)
     if (k->state == ZN_STATE_LOAD)
         load(r);
     if (k->state == ZN_STATE_KEEP) {
-        if (k->diag.code != 0 && r->options.trouble)
+        if (k->diag.text[0] && r->options.trouble)
             r->options.trouble(&k->diag, k->stopped, r->options.arg);
         end_failed(k);
         run_reads(r);
@@ -293,7 +293,7 @@ static void take_entries(struct zmqnet_raft *r)
 static bool are_calls_due(struct zmqnet_raft *r)
 {
     struct zn_callbacks *k = &r->callbacks;
-    k->diag.code = 0;
+    k->diag.text[0] = '\0';
     if (r->troubles_n > 0) {
         k->diag = r->troubles[0];
         memmove(r->troubles, r->troubles + 1, --r->troubles_n * sizeof *r->troubles);
@@ -302,7 +302,7 @@ static bool are_calls_due(struct zmqnet_raft *r)
     k->failed = zn_appends_take_failed(r);
     k->reads = zn_reads_take(r);
     take_entries(r);
-    return k->diag.code != 0 || k->failed || k->reads || k->n > 0;
+    return k->diag.text[0] || k->failed || k->reads || k->n > 0;
 }
 
 bool zn_callbacks_turn(struct zmqnet_raft *r)

@@ -173,7 +173,7 @@ struct zn_callbacks {
     struct zn_job job;
     bool running;
     struct zn_raft_command *members; /* the list as of the last applied entry, for snapshots */
-    struct zmqnet_diag diag;         /* for `trouble`; code 0: none */
+    struct zmqnet_diag diag;         /* for `trouble`; without a text: none */
     bool stopped;
     struct zn_append *failed;
     struct zn_read *reads;

@@ -122,7 +122,7 @@ void zn_write_turn(struct zmqnet_raft *r)
     w->write_us = 0;
     if (w->failed != 0 && w->room_us == 0) {
         w->failed = 0;
-        zn_ordered_say(r, ZN_GOES_ON, ZMQNET_ESYSTEM, "the disk works again");
+        zn_ordered_say(r, ZN_GOES_ON, 0, "the disk works again");
     }
     zn_ordered_synced(r, zn_clock_us() - w->begun_us);
     zn_disk_written(r->disk, &w->batch);

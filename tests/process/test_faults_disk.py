@@ -59,7 +59,7 @@ def test_full_disk():
             assert log.append("too much", "-t", "1s").code == 5
             assert "nothing is appended: only 1 of 3 members can write" in log.zmqnet("status").out
             log.begin("charlie")
-        wait_until(lambda: "the disk works again" in bravo.err.text(), 20, "bravo says so")
+        wait_until(lambda: bravo.err.matching("info +log.disk .*the disk works again"), 20, "good news is no error")
         wait_until(lambda: len(log.applied("bravo")) > len(entries), 20, "bravo applies all")
 
 

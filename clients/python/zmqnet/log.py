@@ -180,4 +180,5 @@ class Log:
         text = diag.contents.text.decode()
         if stopped:
             self.ended = text
-        logger.log(logging.CRITICAL if stopped else logging.WARNING, "%s", text)
+        level = logging.WARNING if diag.contents.code else logging.INFO
+        logger.log(logging.CRITICAL if stopped else level, "%s", text)

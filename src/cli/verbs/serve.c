@@ -176,6 +176,7 @@ static void on_trouble(const struct zmqnet_diag *diag, bool stopped, void *arg)
     struct zn_problem problem;
     if (!stopped) {
         switch (diag->code) {
+        case 0: put_record(s, ZMQNET_LEVEL_INFO, "log.disk", diag->text); return;
         case ZMQNET_EREFUSED: put_record(s, ZMQNET_LEVEL_ERROR, "log.refused", diag->text); return;
         case ZMQNET_ECONFIG: put_record(s, ZMQNET_LEVEL_WARN, "log.folder", diag->text); return;
         case ZMQNET_ESTATE: put_record(s, ZMQNET_LEVEL_WARN, "log.formed", diag->text); return;
