@@ -17,13 +17,11 @@ static int begin_request(zmqnet_node *node, const char *peer, uint32_t timeout_m
                                                                 : ZN_CMD_SNAPSHOT,
                                        .force = p->call.reload == ZN_RELOAD_FORCED};
     char text[ZN_ID_TEXT_MAX] = "";
-    if (!p->got_status)
+    if (!p->got_status || timeout_ms > ZMQNET_TIMEOUT_MAX_MS)
         return ZMQNET_EINVAL;
     int rc = zn_node_enter(node);
     if (rc != 0)
         return rc;
-    if (timeout_ms > ZMQNET_TIMEOUT_MAX_MS)
-        return ZMQNET_EINVAL;
     if (peer && (!*peer || strlen(peer) > ZN_NAME_MAX))
         return ZMQNET_ENOPEER;
     if (peer ? node->self >= 0 : p->call.reload && node->self < 0)

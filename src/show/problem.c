@@ -16,8 +16,8 @@ static const struct {
 #undef ZN_PROBLEM_ROW
 };
 
-int zn_problem_vset(struct zn_problem *p, enum zn_problem_kind kind, const char *hint,
-                    const char *format, va_list args)
+void zn_problem_vset(struct zn_problem *p, enum zn_problem_kind kind, const char *hint,
+                     const char *format, va_list args)
 {
     p->kind = kind;
     p->exit = kinds[kind].exit;
@@ -25,7 +25,6 @@ int zn_problem_vset(struct zn_problem *p, enum zn_problem_kind kind, const char 
     snprintf(p->hint, sizeof p->hint, "%s", hint);
     zn_make_printable(p->message);
     zn_make_printable(p->hint);
-    return p->exit;
 }
 
 int zn_problem_set(struct zn_problem *p, enum zn_problem_kind kind, const char *hint,

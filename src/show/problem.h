@@ -51,8 +51,8 @@ struct zn_problem {
 /* Control characters, and bytes that are not UTF-8, become '?'. Returns the exit code. */
 int zn_problem_set(struct zn_problem *p, enum zn_problem_kind kind, const char *hint,
                    const char *format, ...) __attribute__((format(printf, 4, 5)));
-int zn_problem_vset(struct zn_problem *p, enum zn_problem_kind kind, const char *hint,
-                    const char *format, va_list args);
+void zn_problem_vset(struct zn_problem *p, enum zn_problem_kind kind, const char *hint,
+                     const char *format, va_list args);
 /* The kind of an error of the library. */
 enum zn_problem_kind zn_problem_kind_of(int zmqnet_code);
 /* The same for an unreachable replica: security if the cause is about keys. */

@@ -71,9 +71,7 @@ static void put_json(const struct zn_options *o, const zmqnet_peers *peers,
     for (size_t i = 0; i < n; i++) {
         zn_json_add(out, "{'level':%s", found[i].code != 0 ? "error" : "warning");
         if (found[i].line > 0)
-            zn_json_add(out, "'line':%d", found[i].line);
-        if (found[i].column > 0)
-            zn_json_add(out, "'column':%d", found[i].column);
+            zn_json_add(out, "'line':%d,'column':%d", found[i].line, found[i].column);
         zn_json_add(out, "'text':%s}", found[i].text);
     }
     zn_json_add(out, "]");

@@ -113,14 +113,9 @@ int zn_view_report(const struct zn_views *v, const struct zn_view *view)
 /* If no replica answers, and at least one refuses our key or our mesh, nothing helps but another key. */
 static void end_if_refused(const struct zn_views *v)
 {
-    const struct zn_view *refusing = NULL;
-    for (size_t i = 0; i < v->n; i++) {
-        const struct zn_view *view = &v->views[i];
-        if (zn_problem_kind_for(view->code, view->cause) == ZN_PROBLEM_SECURITY)
-            refusing = view;
-    }
-    if (refusing != NULL)
-        zn_session_end(zn_view_report(v, refusing));
+    for (size_t i = 0; i < v->n; i++)
+        if (zn_problem_kind_for(v->views[i].code, v->views[i].cause) == ZN_PROBLEM_SECURITY)
+            zn_session_end(zn_view_report(v, &v->views[i]));
 }
 
 void zn_views_ask(struct zn_views *v, uint32_t timeout_ms, uint64_t end_us)
