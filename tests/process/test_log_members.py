@@ -145,13 +145,16 @@ def test_wait_looks_at_every_log(ready):
         assert ("bravo is not ready in log paris" in mesh.zmqnet("status").out) != ready
 
 
-def test_wait_for_the_members_of_every_log():
+@pytest.mark.parametrize("change, other_file, why", [
+    (1, False, ""), (3, False, "in log paris, alpha learns"), (1, True, "log paris has no leader with this peers file")])
+def test_wait_for_the_members_of_every_log(change, other_file, why):
     """A user would have seen: `wait --log` allows stopping an old machine, which a second log still needs."""
-    with Mesh(1, run=0) as mesh, FakeReplica(mesh, "alpha") as alpha:
-        log = {"leader": "alpha", "term": 1, "change": 1, "ready": True}
-        for change, timeout in (3, "2s"), (1, "20s"):  # learns, complete
-            alpha.status = wire.proto().StatusView(
-                name="alpha", peers=[{"name": "alpha", "state": 2, "role": 1}],
-                logs=[log, {**log, "name": "paris", "change": change}])
-            done = mesh.zmqnet("wait", "--log", "-t", timeout)
-            assert (done.code == 0) == (change == 1), done
+    peers = [{"name": name, "state": 2, "role": 1} for name in ("alpha", "bravo")]
+    first = {"leader": "alpha", "term": 1, "ready": True}
+    paris = {**first, "name": "paris", "leader": "bravo"}
+    with Mesh(2, run=0) as mesh, FakeReplica(mesh, "alpha") as alpha, FakeReplica(mesh, "bravo") as bravo:
+        alpha.status = wire.proto().StatusView(name="alpha", peers=peers, logs=[{**first, "change": 1}, paris])
+        bravo.status = wire.proto().StatusView(name="bravo", peers=peers, peers_hash=int(other_file),
+                                               logs=[first, {**paris, "change": change, "changing": "alpha"}])
+        wait_until(lambda: (done := mesh.zmqnet("wait", "--log", "-t", "1s")).code == (3 if why else 0) and why in done.err,
+                   20, why or "wait returns")

@@ -105,7 +105,7 @@ class FakeReplica(contextlib.AbstractContextManager):
             self.requests.append(message)
             return self.on_request(message)
         if message.kind == kinds.STATUS and self.status:
-            self.status.peers_hash = self._peers_hash
+            self.status.peers_hash = self.status.peers_hash or self._peers_hash
             return [self.reply(message, status=self.status)]
         if message.kind in (kinds.REPLY, kinds.PONG):
             self.answers.append(message)

@@ -107,16 +107,16 @@ static void put_progress(const struct zmqnet_peer_status *p, struct zn_text *out
         zn_text_printf(out, ", about %" PRIu32 " s", p->learns_s);
 }
 
-/* Each log has its own leader, and only that one knows whether the members are those of its peers file. */
-static bool leader_says_complete(const struct zn_views *v, const char *log)
+/* Each log has its own leader, and only that one knows the state of a change. NULL: no leader with our peers file answers. */
+static const struct zmqnet_raft_status *at_leader(const struct zn_views *v, const char *log)
 {
     for (size_t i = 0; i < v->n; i++) {
-        const zmqnet_status *s = v->views[i].status;
+        const zmqnet_status *s = v->views[i].differs ? NULL : v->views[i].status;
         for (size_t k = 0; s != NULL && k < s->logs_n; k++)
-            if (strcmp(s->logs[k].name, log) == 0 && s->logs[k].change == ZMQNET_CHANGE_COMPLETE)
-                return s->peers_hash == zmqnet_peers_hash(v->peers);
+            if (strcmp(s->logs[k].name, log) == 0 && strcmp(s->logs[k].leader, s->name) == 0)
+                return &s->logs[k];
     }
-    return false;
+    return NULL;
 }
 
 bool zn_log_is_complete(const struct zn_views *v, struct zn_text *why)
@@ -139,9 +139,14 @@ bool zn_log_is_complete(const struct zn_views *v, struct zn_text *why)
         if (s->peers[i].role != ZMQNET_ROLE_NONE && (log == NULL || !log->ready))
             zn_text_printf(why, "%s has not caught up", s->peers[i].name);
     }
-    for (size_t k = 1; s != NULL && why->n == 0 && k < s->logs_n; k++)
-        if (!leader_says_complete(v, s->logs[k].name))
-            zn_text_printf(why, "log %s has not finished the change", s->logs[k].name);
+    for (size_t k = 1; s != NULL && why->n == 0 && k < s->logs_n; k++) {
+        const struct zmqnet_raft_status *log = at_leader(v, s->logs[k].name);
+        if (log == NULL)
+            zn_text_printf(why, "log %s has no leader with this peers file", s->logs[k].name);
+        else if (log->change != ZMQNET_CHANGE_COMPLETE)
+            zn_text_printf(why, "in log %s, %s %s", log->name, log->changing,
+                           zmqnet_change_text(log->change));
+    }
     return why->n == 0;
 }
 
