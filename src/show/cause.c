@@ -21,7 +21,8 @@ static const char *const remedies[] = {
     [ZMQNET_CAUSE_SECURITY] = "use the peers file that %s uses",
     [ZMQNET_CAUSE_ITS_KEY] = "if you have revoked that key, give %s the new one; otherwise use its "
                              "peers file",
-    [ZMQNET_CAUSE_OUR_KEY] = "put its public key into the peers file of %s, or give --key",
+    [ZMQNET_CAUSE_OUR_KEY] = "give --key; or, unless you have revoked this key, put its public key "
+                             "into the peers file of %s",
 };
 
 const char *zn_endpoint_of(const zmqnet_peers *peers, const char *name)

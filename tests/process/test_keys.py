@@ -138,7 +138,7 @@ def test_key_that_does_not_fit():
     with Mesh(2, keyed=True) as mesh:
         assert mesh.zmqnet("keys", "new", "stranger").code == 0
         refused = mesh.send("hello", "--key", mesh.key_of("stranger"), via="alpha")
-        assert refused.code == 7 and "does not know the key" in refused.err, refused
+        assert refused.code == 7 and "does not know the key" in refused.err and "revoked" in refused.err, refused
         stranger = zmqnet("keys", "new", "other", "--json", cwd=mesh.dir).json["key"]
         other = mesh.dir / "other.json"
         other.write_text(mesh.path.read_text().replace(mesh.public_key("alpha"), stranger))
