@@ -180,5 +180,4 @@ class Log:
         text = diag.contents.text.decode()
         if stopped:
             self.ended = text
-        level = logging.WARNING if diag.contents.code else logging.INFO
-        logger.log(logging.CRITICAL if stopped else level, "%s", text)
+        logger.log(logging.CRITICAL if stopped else logging.WARNING, "%s", text)
