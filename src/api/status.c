@@ -70,21 +70,17 @@ static int request_and_wait(zmqnet_node *node, const char *peer, uint32_t timeou
     struct answer a = {.waiter = ZN_WAITER_INITIALIZER};
     if (!status)
         return ZMQNET_EINVAL;
-    *status = NULL;
-    if (cause)
-        *cause = ZMQNET_CAUSE_NONE;
     p.got_status = wake;
     p.arg = &a;
     int rc = zn_node_may_block(node);
     if (rc == 0)
         rc = begin_request(node, peer, timeout_ms, (struct zmqnet_id){0}, &p);
-    if (rc != 0)
-        return rc;
-    zn_latch_wait(&a.waiter.latch);
+    if (rc == 0)
+        zn_latch_wait(&a.waiter.latch);
     *status = a.waiter.result;
     if (cause)
         *cause = a.cause;
-    return a.waiter.rc;
+    return rc == 0 ? a.waiter.rc : rc;
 }
 
 int zmqnet_status_get(zmqnet_node *node, const char *peer, uint32_t timeout_ms,

@@ -41,11 +41,7 @@ struct backup {
 
 static char unfinished[PATH_MAX]; /* "": there is no such file */
 
-static void remove_unfinished(void)
-{
-    if (unfinished[0] != '\0')
-        unlink(unfinished);
-}
+static void remove_unfinished(void) { unlink(unfinished); }
 
 static void end_by_signal(int signal)
 {
