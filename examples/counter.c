@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A counter with the same value on all replicas.
+ * A counter on all replicas that are up.
  *
  *     cc counter.c $(pkg-config --cflags --libs zmqnet) -o counter
  *     ./counter peers.json alpha          one terminal for each replica of the file

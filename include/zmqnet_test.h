@@ -74,7 +74,7 @@ ZMQNET_API uint32_t zmqnet_test_random(uint32_t n);
  * argc, argv   those of the program. Without arguments: 1000 schedules, or up to the first that fails.
  *              docs/testing.md has the others.
  * Returns the exit code of the program: 0, 1 (a schedule failed), 2 (wrong arguments). Prints for each failure the seed,
- * the shortest schedule that fails, and the first entry at which two replicas differ, or the first message after which
+ * a shortened schedule that fails, and the first entry at which two replicas differ, or the first message after which
  * `check` found something. Blocks, and starts processes; the callbacks run there, in one thread. */
 ZMQNET_API int zmqnet_test_main(int argc, char **argv, const struct zmqnet_test *test);
 
