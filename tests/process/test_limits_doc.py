@@ -29,7 +29,7 @@ ROWS = {
     "steps that a replica keeps for `zmqnet trace`; steps that it reports for one message": "ZN_TRACE_MAX, ZN_STEPS_MAX",
     "unsent requests in the queue of a peer; their bodies": "ZN_QUEUE_MESSAGES_MAX, ZN_QUEUE_BYTES_MAX B",
     "in flight to a peer: sent, not answered": "ZN_INFLIGHT_MESSAGES_MAX",
-    "calls and answers (`zmqnet_answer()`) of other threads that the loop has not taken; their bytes":
+    "calls and answers (`zmqnet_answer()`) that other threads have queued for the loop; their bytes":
         "ZN_COMMANDS_MAX, ZN_COMMAND_BYTES_MAX B",
     "connections of clients": "ZN_CLIENTS_MAX",
     "connections that have not sent a valid message": "ZN_STRANGERS_MAX",
