@@ -56,7 +56,7 @@ ROWS = {
     "entries in one message of the log; their bytes":
         "ZN_RAFT_MESSAGE_ENTRIES_MAX, ZN_RAFT_MESSAGE_BYTES_MAX B",
     "open appends plus open reads of a log, at one replica": "ZN_RAFT_APPENDS_MAX",
-    "bytes of the open appends and reads of clients; minimum charged for each":
+    "bytes of the open appends and reads of clients; minimum charged for each append or read":
         "ZN_RAFT_CLIENT_BYTES_MAX B, ZN_RAFT_CLIENT_APPEND_BYTES B",
     "answers of the log, kept for repeats; their bytes":
         "ZN_RAFT_ANSWERS_MAX, ZN_RAFT_ANSWER_BYTES_MAX B",
