@@ -235,7 +235,8 @@ such a trial is the longest time without an acknowledged write.
 
 The rows that name a round trip, and the row of the distant client, use emulated network links. A witness is a replica that \
 votes but keeps no entries ([raft.md](raft.md#a-witness)). In the row "share of late writes", each write has an allowance: 10 ms, plus \
-twice the time of the slowest disk sync that overlapped with it. A write that takes longer is late.
+twice the time of the slowest disk sync that overlapped with it. A write that takes longer is late. In the rows "time of a broadcast \
+during appends", a result below 1 means that broadcasts were faster with appends than without.
 
 {goals_table(goals(results))}
 ## More replicas
