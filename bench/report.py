@@ -204,9 +204,9 @@ three replicas dead, for zmqnet and three patterns of plain libzmq](bench.svg)
 
 ## Three replicas
 
-A broadcast has 32 bytes unless the row says otherwise. It counts when all living replicas have it. The last two rows show \
+A broadcast has 32 bytes unless the row says otherwise. A broadcast is done when all living replicas have the message. The last two rows show \
 times. The other rows show rates, in broadcasts a second. Each load runs in several rounds, and the table shows the median. In brackets \
-is the ratio to `{FLOOR}` (plain TCP). It is computed within each round, so dividing the figures shown can give another result.
+is the ratio to `{FLOOR}` (plain TCP). This ratio is computed within each round, so dividing the figures shown can give another result.
 
 {loads_table(results)}
 {failures(results)}
