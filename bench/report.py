@@ -219,7 +219,10 @@ pattern programs use their own clients, which do not warm up and cannot produce 
 ## The ordered log
 
 An entry has 32 bytes, and counts when two of the three replicas have it on disk. NATS and PySyncObj are the exceptions: they \
-answer when the entry is in memory, without waiting for the disk. In brackets is the ratio to libraft. In the first column, \
+answer when the entry is in memory, without waiting for the disk. In brackets is the ratio to libraft. This ratio is \
+computed within each round, and the table shows the median of these ratios. When the speed of the disk varies between rounds, \
+a rate above that of libraft can therefore stand beside a ratio below 1, and a lower rate beside a ratio above 1. \
+In the first column, \
 zmqnet calls `apply` in its event loop (`apply_in_loop`). The second column shows the default, a thread for `apply`.
 
 {table(*report_logs.rates_rows(results, number))}{report_logs.left_out(results)}
