@@ -33,12 +33,13 @@ uint64_t now_ms(void);
 /* The result of what a child of fork() does. */
 int in_child(int (*work)(void));
 
+/* Ends as soon as the condition holds: the status of a node may change again without the lock. */
 #define AWAIT(condition)                                                                           \
     do {                                                                                           \
+        bool met, in_time = true;                                                                  \
         enter();                                                                                   \
-        while (!(condition) && wait_change()) {                                                    \
-        }                                                                                          \
-        bool met = (condition);                                                                    \
+        while (!(met = (condition)) && in_time)                                                    \
+            in_time = wait_change();                                                               \
         leave();                                                                                   \
         if (!met)                                                                                  \
             fail_msg("in vain: %s", #condition);                                                   \

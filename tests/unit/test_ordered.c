@@ -603,15 +603,21 @@ LOG(a_stopped_disk_delays_only_the_log)
     AWAIT(all_have("one two"));
 }
 
+static bool is_full(int i)
+{
+    const struct zmqnet_raft_status s = status_of(i);
+    return strstr(members[i].why, strerror(ENOSPC)) && s.disk_error == ENOSPC && !s.ready;
+}
+
 LOG(a_full_disk_delays_entries)
 {
     ring_refused = true;
     start_all();
     append(ALPHA, "one ");
+    AWAIT(all_have("one "));
     disk_is_full = true;
     int rc = zmqnet_raft_append_async(members[ALPHA].raft, "two", 3, 20000, ignore, NULL);
-    for (int i = 0; i < SEATS; i++)
-        AWAIT(members[i].why[0] != '\0' && !status_of(i).ready);
+    AWAIT(is_full(ALPHA) + is_full(BRAVO) + is_full(CHARLIE) >= 2 && all_have("one "));
     disk_is_full = false;
     assert_int_equal(rc, 0);
     for (int i = 0; i < SEATS; i++)
