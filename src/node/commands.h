@@ -22,9 +22,6 @@ enum zn_command_type {
     ZN_CMD_TASK
 };
 
-struct zn_pending;
-struct zn_task;
-
 struct zn_command {
     enum zn_command_type type;
     int code;                   /* ANSWER */

@@ -3,7 +3,6 @@
 #ifndef ZN_ORDERED_BYTES_H
 #define ZN_ORDERED_BYTES_H
 
-#include "base/limits.h"
 #include "raft/raft.h"
 
 #define ZN_BLOCK_BYTES                                                                             \

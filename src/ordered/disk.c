@@ -16,7 +16,6 @@
 #include "base/file.h"
 #include "base/rand.h"
 #include "ordered/folder.h"
-#include "zmqnet_raft.h"
 
 #define OWNER_MAX (64u << 10) /* with the longest list of members */
 

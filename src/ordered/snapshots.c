@@ -3,7 +3,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "ordered/folder.h"
 #include "ordered/replica.h"
 
 /* False: out of memory, as if the message were lost. */

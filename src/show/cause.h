@@ -3,7 +3,6 @@
 #ifndef ZN_SHOW_CAUSE_H
 #define ZN_SHOW_CAUSE_H
 
-#include "show/text.h"
 #include "zmqnet.h"
 
 #define ZN_CAUSE_MAX 384

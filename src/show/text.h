@@ -9,7 +9,6 @@
 #include <string.h>
 
 #include "base/id.h"
-#include "zmqnet.h"
 
 /* A growing byte buffer; all zero is empty. When memory runs out `failed` is set, and later calls
  * add nothing. So only the code that writes the text has to check. */
