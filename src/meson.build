@@ -29,6 +29,9 @@ foreach layer : [
     'base/share.c',
     'base/thread.c',
   )],
+  ['os', [], [], files(
+    'os/fs.c',
+  )],
   ['model', ['base'], [jansson_dep], files(
     'model/blob.c',
     'model/diag.c',

@@ -1,0 +1,97 @@
+/* SPDX-License-Identifier: MIT */
+#include "os/fs.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+int zn_fs_open(int dir, const char *name, int flags)
+{
+    return openat(dir, name, flags | O_CLOEXEC | O_NOCTTY, 0600);
+}
+
+void zn_fs_close(int *fd)
+{
+    int error = errno;
+    if (*fd >= 0)
+        close(*fd);
+    *fd = -1;
+    errno = error;
+}
+
+ssize_t zn_fs_read(int fd, void *data, size_t bytes) { return read(fd, data, bytes); }
+
+ssize_t zn_fs_pread(int fd, void *data, size_t bytes, uint64_t offset)
+{
+    return pread(fd, data, bytes, (off_t)offset);
+}
+
+ssize_t zn_fs_pwrite(int fd, const void *data, size_t bytes, uint64_t offset)
+{
+    return pwrite(fd, data, bytes, (off_t)offset);
+}
+
+int zn_fs_fsync(int fd) { return fsync(fd); }
+
+int zn_fs_fdatasync(int fd) { return fdatasync(fd); }
+
+int zn_fs_ftruncate(int fd, uint64_t bytes) { return ftruncate(fd, (off_t)bytes); }
+
+int zn_fs_fstat(int fd, struct stat *attributes) { return fstat(fd, attributes); }
+
+int zn_fs_lock(int fd) { return flock(fd, LOCK_EX | LOCK_NB); }
+
+void zn_fs_drop_cache(int fd) { (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED); }
+
+int zn_fs_mkdir(const char *path) { return mkdir(path, 0700); }
+
+int zn_fs_lstat(int dir, const char *name, struct stat *attributes)
+{
+    return fstatat(dir, name, attributes, AT_SYMLINK_NOFOLLOW);
+}
+
+int zn_fs_rename(int dir, const char *from, const char *to) { return renameat(dir, from, dir, to); }
+
+int zn_fs_unlink(int dir, const char *name) { return unlinkat(dir, name, 0); }
+
+int zn_fs_list(int dir, void (*visit)(const char *name, void *arg), void *arg)
+{
+    /* A descriptor of its own, since the position in a directory is shared by all users of one. */
+    int fd = openat(dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0)
+        return -1;
+    DIR *stream = fdopendir(fd);
+    if (!stream) {
+        zn_fs_close(&fd);
+        return -1;
+    }
+    for (;;) {
+        errno = 0;
+        const struct dirent *entry = readdir(stream);
+        if (!entry)
+            break;
+        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
+            visit(entry->d_name, arg);
+    }
+    int error = errno;
+    closedir(stream);
+    errno = error;
+    return error == 0 ? 0 : -1;
+}
+
+int zn_fs_free_bytes(int dir, uint64_t *bytes)
+{
+    struct statvfs disk;
+    if (fstatvfs(dir, &disk) != 0)
+        return -1;
+    if (disk.f_blocks == 0) {
+        errno = ENOSYS;
+        return -1;
+    }
+    *bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
+    return 0;
+}

@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The file system. Each function is the system call that its comment names, with that call's
+ * arguments, result and errno. So whoever replaces this file at link time sees, and can fail,
+ * every access to a file. Any thread; every call may block.
+ *
+ * `dir` is the descriptor of a directory, or AT_FDCWD.
+ */
+#ifndef ZN_OS_FS_H
+#define ZN_OS_FS_H
+
+#include <fcntl.h>
+#include <stdint.h>
+#include <sys/stat.h>
+#include <sys/types.h>
+
+/* openat() with O_CLOEXEC and O_NOCTTY. A new file gets the mode 0600. */
+int zn_fs_open(int dir, const char *name, int flags);
+/* Closes *fd unless it is -1, and sets it to -1. Keeps errno. */
+void zn_fs_close(int *fd);
+
+ssize_t zn_fs_read(int fd, void *data, size_t bytes);
+ssize_t zn_fs_pread(int fd, void *data, size_t bytes, uint64_t offset);
+ssize_t zn_fs_pwrite(int fd, const void *data, size_t bytes, uint64_t offset);
+int zn_fs_fsync(int fd);
+int zn_fs_fdatasync(int fd);
+int zn_fs_ftruncate(int fd, uint64_t bytes);
+int zn_fs_fstat(int fd, struct stat *attributes);
+/* flock() with LOCK_EX and LOCK_NB. */
+int zn_fs_lock(int fd);
+/* posix_fadvise() with POSIX_FADV_DONTNEED, for the whole file. Only a hint. */
+void zn_fs_drop_cache(int fd);
+
+/* mkdir() with the mode 0700. */
+int zn_fs_mkdir(const char *path);
+/* fstatat() with AT_SYMLINK_NOFOLLOW. */
+int zn_fs_lstat(int dir, const char *name, struct stat *attributes);
+/* renameat() within one directory. */
+int zn_fs_rename(int dir, const char *from, const char *to);
+/* unlinkat() of a file. */
+int zn_fs_unlink(int dir, const char *name);
+/* readdir(): calls `visit` with each name but "." and "..", in any order. `visit` changes no name.
+ * Returns 0, or -1 if the list may be incomplete. */
+int zn_fs_list(int dir, void (*visit)(const char *name, void *arg), void *arg);
+/* fstatvfs(): what this user may still write. Fails with ENOSYS where nobody knows. */
+int zn_fs_free_bytes(int dir, uint64_t *bytes);
+
+#endif
