@@ -120,7 +120,7 @@ foreach layer : [
     'api/status.c',
     'api/update.c',
   )],
-  ['ordered', ['raft', 'api'], [threads_dep, uring_dep, xxhash_dep], files(
+  ['ordered', ['os', 'raft', 'api'], [threads_dep, uring_dep, xxhash_dep], files(
     'ordered/appends.c',
     'ordered/bytes.c',
     'ordered/callbacks.c',

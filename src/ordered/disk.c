@@ -42,12 +42,12 @@ static int owner_write(struct zn_disk *d, struct zmqnet_diag *diag)
     assert(list_bytes < sizeof text - (size_t)n);
     if (list_bytes > 0)
         memcpy(text + n, f->members->body, list_bytes);
-    int fd = openat(d->folder_fd, "owner.new", O_CREAT | O_TRUNC | O_WRONLY | O_CLOEXEC, 0600);
-    bool ok =
-        fd >= 0 && zn_write_all(fd, text, (size_t)n + list_bytes, 0) == 0 && fdatasync(fd) == 0 &&
-        renameat(d->folder_fd, "owner.new", d->folder_fd, "owner") == 0 && fsync(d->folder_fd) == 0;
+    int fd = zn_fs_open(d->folder_fd, "owner.new", O_CREAT | O_TRUNC | O_WRONLY);
+    bool ok = fd >= 0 && zn_write_all(fd, text, (size_t)n + list_bytes, 0) == 0 &&
+              zn_fs_fdatasync(fd) == 0 && zn_fs_rename(d->folder_fd, "owner.new", "owner") == 0 &&
+              zn_fs_fsync(d->folder_fd) == 0;
     int rc = ok ? 0 : zn_disk_fail_errno(d, diag, "owner");
-    zn_fd_close(&fd);
+    zn_fs_close(&fd);
     return rc;
 }
 
@@ -84,13 +84,13 @@ static int owner_parse(struct zn_disk *d, const char *text, size_t n, struct zmq
 static int owner_read(struct zn_disk *d, struct zmqnet_diag *diag)
 {
     char text[OWNER_MAX];
-    int fd = openat(d->folder_fd, "owner", O_RDONLY | O_CLOEXEC);
+    int fd = zn_fs_open(d->folder_fd, "owner", O_RDONLY);
     if (fd < 0 && errno == ENOENT)
         return ZMQNET_ENOPEER;
-    ssize_t n = fd < 0 ? -1 : pread(fd, text, sizeof text - 1, 0);
+    ssize_t n = fd < 0 ? -1 : zn_fs_pread(fd, text, sizeof text - 1, 0);
     int rc = n < 0 ? zn_disk_fail_errno(d, diag, "owner") : 0;
     text[n < 0 ? 0 : n] = '\0';
-    zn_fd_close(&fd);
+    zn_fs_close(&fd);
     return rc == 0 ? owner_parse(d, text, (size_t)n, diag) : rc;
 }
 
@@ -106,10 +106,10 @@ static uint64_t new_number(uint64_t above)
 /* The folder itself may be new. If this user cannot read the folder above, another user has made both. */
 static int owner_make(struct zn_disk *d, struct zmqnet_diag *diag)
 {
-    int fd = openat(d->folder_fd, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    bool ok = fd < 0 ? errno == EACCES : fsync(fd) == 0;
+    int fd = zn_fs_open(d->folder_fd, "..", O_RDONLY | O_DIRECTORY);
+    bool ok = fd < 0 ? errno == EACCES : zn_fs_fsync(fd) == 0;
     int rc = ok ? 0 : zn_disk_fail_errno(d, diag, "..");
-    zn_fd_close(&fd);
+    zn_fs_close(&fd);
     d->folder = new_number(0);
     return rc == 0 ? owner_write(d, diag) : rc;
 }
@@ -154,7 +154,7 @@ int zn_disk_repair(struct zn_disk *d, struct zmqnet_diag *diag)
     if (rc != ZMQNET_EPROTO)
         return rc;
     zn_disk_remove(d, d->damaged, d->damaged_n);
-    return fsync(d->folder_fd) == 0 ? rc : zn_disk_fail_errno(d, diag, "");
+    return zn_fs_fsync(d->folder_fd) == 0 ? rc : zn_disk_fail_errno(d, diag, "");
 }
 
 /* ---- open and close ---- */
@@ -170,21 +170,21 @@ static int in_use(struct zn_disk *d, struct zmqnet_diag *diag)
 
 static int folder_open(struct zn_disk *d, struct zmqnet_diag *diag)
 {
-    if (mkdir(d->path, 0700) != 0 && errno != EEXIST)
+    if (zn_fs_mkdir(d->path) != 0 && errno != EEXIST)
         return zn_disk_fail_errno(d, diag, "");
-    d->folder_fd = open(d->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    d->folder_fd = zn_fs_open(AT_FDCWD, d->path, O_RDONLY | O_DIRECTORY);
     if (d->folder_fd < 0)
         return zn_disk_fail_errno(d, diag, "");
     struct stat folder;
     char fault[ZN_FILE_FAULT_MAX];
-    if (fstat(d->folder_fd, &folder) != 0)
+    if (zn_fs_fstat(d->folder_fd, &folder) != 0)
         return zn_disk_fail_errno(d, diag, "");
     if (zn_file_fault(&folder, d->path, ZN_FILE_FOLDER, fault))
         return zn_disk_fail(d, diag, ZMQNET_ECONFIG, "%s", fault);
-    d->lock_fd = openat(d->folder_fd, "lock", O_CREAT | O_RDWR | O_CLOEXEC, 0600);
+    d->lock_fd = zn_fs_open(d->folder_fd, "lock", O_CREAT | O_RDWR);
     if (d->lock_fd < 0)
         return zn_disk_fail_errno(d, diag, "lock");
-    if (flock(d->lock_fd, LOCK_EX | LOCK_NB) == 0)
+    if (zn_fs_lock(d->lock_fd) == 0)
         return 0;
     return errno == EWOULDBLOCK ? in_use(d, diag) : zn_disk_fail_errno(d, diag, "lock");
 }
@@ -268,10 +268,10 @@ int zn_disk_open(struct zn_disk **out, const struct zn_disk_options *o, struct z
 
 void zn_disk_forget(struct zn_disk *d)
 {
-    zn_fd_close(&d->current.fd);
-    zn_fd_close(&d->next.fd);
-    zn_fd_close(&d->lock_fd);
-    zn_fd_close(&d->folder_fd);
+    zn_fs_close(&d->current.fd);
+    zn_fs_close(&d->next.fd);
+    zn_fs_close(&d->lock_fd);
+    zn_fs_close(&d->folder_fd);
 }
 
 void zn_disk_close(struct zn_disk **disk)

@@ -76,7 +76,7 @@ bool zn_disk_place(struct zn_disk *d, struct zn_batch *b, struct zn_disk_write *
 {
     size_t bytes = whole_blocks(b->bytes.n);
     if (!takes(&d->current, bytes) && takes(&d->next, bytes)) {
-        zn_fd_close(&d->current.fd);
+        zn_fs_close(&d->current.fd);
         if (d->current.number > 0) /* zn_disk_wants_room() has made the entry */
             d->segments[d->segments_n++] = d->current;
         d->current = d->next;
@@ -134,9 +134,8 @@ static uint64_t segment_max(const struct zn_disk *d)
 /* Some file systems do not know. */
 static uint64_t free_bytes(const struct zn_disk *d)
 {
-    struct statvfs disk;
-    bool known = fstatvfs(d->folder_fd, &disk) == 0 && disk.f_blocks > 0;
-    return known ? (uint64_t)disk.f_bavail * disk.f_frsize : UINT64_MAX / 2;
+    uint64_t bytes;
+    return zn_fs_free_bytes(d->folder_fd, &bytes) == 0 ? bytes : UINT64_MAX / 2;
 }
 
 bool zn_disk_wants_room(struct zn_disk *d, size_t n, struct zn_room *room)
@@ -150,7 +149,7 @@ bool zn_disk_wants_room(struct zn_disk *d, size_t n, struct zn_room *room)
     length = bytes > length ? bytes : length;
     *room = (struct zn_room){
         .segment = {.number = c->number + 1, .first = UINT64_MAX, .room = length, .fd = -1}};
-    zn_fd_close(&d->next.fd); /* too short for this batch, and replaced by a file of the same name */
+    zn_fs_close(&d->next.fd); /* too short for this batch, and replaced by a file of the same name */
     if (d->free_n > 0 && d->segments[0].room == length) {
         room->recycled = d->segments[0].number;
         memmove(d->segments, d->segments + 1, --d->segments_n * sizeof *d->segments);
@@ -163,10 +162,10 @@ bool zn_disk_wants_room(struct zn_disk *d, size_t n, struct zn_room *room)
 /* Some file systems know no direct writes. */
 static int open_direct(const struct zn_disk *d, const char *name, int flags, bool *direct)
 {
-    flags |= O_WRONLY | O_CLOEXEC;
-    int fd = openat(d->folder_fd, name, flags | O_DIRECT, 0600);
+    flags |= O_WRONLY;
+    int fd = zn_fs_open(d->folder_fd, name, flags | O_DIRECT);
     *direct = fd >= 0 || errno != EINVAL;
-    return *direct ? fd : openat(d->folder_fd, name, flags, 0600);
+    return *direct ? fd : zn_fs_open(d->folder_fd, name, flags);
 }
 
 static bool write_zeros(int fd, uint64_t bytes)
@@ -177,7 +176,7 @@ static bool write_zeros(int fd, uint64_t bytes)
         if (zn_write_all(fd, zeros, n, at) != 0)
             return false;
     }
-    return fsync(fd) == 0;
+    return zn_fs_fsync(fd) == 0;
 }
 
 int zn_room_make(struct zn_disk *d, struct zn_room *room, struct zmqnet_diag *diag)
@@ -191,9 +190,9 @@ int zn_room_make(struct zn_disk *d, struct zn_room *room, struct zmqnet_diag *di
     } else {
         int fd = open_direct(d, from, O_CREAT | O_TRUNC, &s->direct);
         ok = fd >= 0 && write_zeros(fd, s->room);
-        zn_fd_close(&fd);
+        zn_fs_close(&fd);
     }
-    if (ok && renameat(d->folder_fd, from, d->folder_fd, name) == 0 && fsync(d->folder_fd) == 0)
+    if (ok && zn_fs_rename(d->folder_fd, from, name) == 0 && zn_fs_fsync(d->folder_fd) == 0)
         s->fd = open_direct(d, name, O_DSYNC, &s->direct);
     if (s->fd < 0)
         return zn_disk_fail_errno(d, diag, name);
@@ -254,8 +253,8 @@ static int file_read(struct zn_disk *d, uint64_t number, struct log_bytes *log,
     char name[ZN_FILE_NAME_MAX];
     struct stat st;
     file_name(name, number);
-    int fd = openat(d->folder_fd, name, O_RDONLY | O_CLOEXEC), rc = 0;
-    if (fd < 0 || fstat(fd, &st) != 0)
+    int fd = zn_fs_open(d->folder_fd, name, O_RDONLY), rc = 0;
+    if (fd < 0 || zn_fs_fstat(fd, &st) != 0)
         rc = zn_disk_fail_errno(d, diag, name);
     else if (st.st_size < SEGMENT_MIN)
         rc = lost_end(d, number, diag);
@@ -267,7 +266,7 @@ static int file_read(struct zn_disk *d, uint64_t number, struct log_bytes *log,
         else if (zn_read_all(fd, log->data, log->n, 0) != 0)
             rc = errno == EIO ? damaged(d, number, 0, diag) : zn_disk_fail_errno(d, diag, name);
     }
-    zn_fd_close(&fd);
+    zn_fs_close(&fd);
     return rc;
 }
 
@@ -325,11 +324,11 @@ static int repeat_last(struct zn_disk *d, const struct zn_segment *file,
 {
     char name[ZN_FILE_NAME_MAX];
     file_name(name, file->number);
-    int fd = openat(d->folder_fd, name, O_WRONLY | O_CLOEXEC);
+    int fd = zn_fs_open(d->folder_fd, name, O_WRONLY);
     bool ok = fd >= 0 && zn_write_all(fd, log->data + last, file->bytes - last, last) == 0 &&
-              fdatasync(fd) == 0;
+              zn_fs_fdatasync(fd) == 0;
     int rc = ok ? 0 : zn_disk_fail_errno(d, diag, name);
-    zn_fd_close(&fd);
+    zn_fs_close(&fd);
     return rc;
 }
 
@@ -496,6 +495,6 @@ void zn_disk_remove(struct zn_disk *d, uint64_t first, uint64_t n)
     char name[ZN_FILE_NAME_MAX];
     for (uint64_t i = 0; i < n; i++) {
         file_name(name, first + i);
-        unlinkat(d->folder_fd, name, 0);
+        zn_fs_unlink(d->folder_fd, name);
     }
 }

@@ -33,6 +33,12 @@ static void file_name(char *name, uint64_t index)
     snprintf(name, ZN_FILE_NAME_MAX, "snapshot-%" PRIu64, index);
 }
 
+static off_t length_of(int fd)
+{
+    struct stat st;
+    return zn_fs_fstat(fd, &st) == 0 ? st.st_size : 0;
+}
+
 static int checksum(int fd, uint64_t bytes, uint64_t *sum)
 {
     uint8_t buffer[READ_BYTES];
@@ -55,7 +61,7 @@ static int read_head(int fd, struct zn_raft_snapshot *s, uint64_t *sum)
     uint8_t head[HEAD_BYTES];
     uint64_t n[4];
     struct stat st;
-    if (fstat(fd, &st) != 0)
+    if (zn_fs_fstat(fd, &st) != 0)
         return ZMQNET_ESYSTEM;
     if (st.st_size <= HEAD_BYTES)
         return ZMQNET_EPROTO;
@@ -85,14 +91,14 @@ static int publish(struct zn_disk *d, const char *file, bool is_copy, struct zn_
     struct zn_raft_snapshot found = {0};
     char name[ZN_FILE_NAME_MAX];
     uint64_t sum;
-    int fd = openat(d->folder_fd, file, O_RDWR | O_CLOEXEC), rc = ZMQNET_ESYSTEM;
+    int fd = zn_fs_open(d->folder_fd, file, O_RDWR), rc = ZMQNET_ESYSTEM;
     if (fd >= 0) /* a whole head proves that the own file is whole */
         rc = strcmp(file, OWN) == 0 ? read_head(fd, &found, &sum) : check(fd, &found);
     if (rc == 0 && s->index != 0 && (found.index != s->index || found.term != s->term))
         rc = ZMQNET_EPROTO;
     file_name(name, is_copy ? 0 : found.index);
-    if (rc == 0 && (fdatasync(fd) != 0 || renameat(d->folder_fd, file, d->folder_fd, name) != 0 ||
-                    fsync(d->folder_fd) != 0))
+    if (rc == 0 && (zn_fs_fdatasync(fd) != 0 || zn_fs_rename(d->folder_fd, file, name) != 0 ||
+                    zn_fs_fsync(d->folder_fd) != 0))
         rc = ZMQNET_ESYSTEM;
     if (rc == ZMQNET_EPROTO)
         zn_disk_fail(d, diag, rc, "%s", not_whole);
@@ -100,7 +106,7 @@ static int publish(struct zn_disk *d, const char *file, bool is_copy, struct zn_
         zn_disk_fail_errno(d, diag, file);
     else
         *s = found;
-    zn_fd_close(&fd);
+    zn_fs_close(&fd);
     return rc;
 }
 
@@ -115,19 +121,24 @@ static ssize_t write_in_steps(void *arg, const char *data, size_t bytes)
         if (zn_write_all(s->fd, data + at, n, s->bytes) != 0)
             return 0;
         s->bytes += n;
-        if (n == step && fdatasync(s->fd) != 0)
+        if (n == step && zn_fs_fdatasync(s->fd) != 0)
             return 0;
     }
     return (ssize_t)bytes;
 }
 
-static int close_saving(void *arg) { return close(((struct zn_saving *)arg)->fd); }
+static int close_saving(void *arg)
+{
+    int fd = ((struct zn_saving *)arg)->fd;
+    zn_fs_close(&fd);
+    return 0;
+}
 
 int zn_snapshot_create(struct zn_disk *d, FILE **to, struct zmqnet_diag *diag)
 {
     static const uint8_t head[HEAD_BYTES];
     const cookie_io_functions_t io = {.write = write_in_steps, .close = close_saving};
-    int fd = openat(d->folder_fd, OWN, O_CREAT | O_TRUNC | O_RDWR | O_CLOEXEC, 0600);
+    int fd = zn_fs_open(d->folder_fd, OWN, O_CREAT | O_TRUNC | O_RDWR);
     d->saving = (struct zn_saving){.fd = fd};
     *to = fd < 0 ? NULL : fopencookie(&d->saving, "w", io);
     if (*to && fwrite(head, sizeof head, 1, *to) == 1 && fflush(*to) == 0)
@@ -136,7 +147,7 @@ int zn_snapshot_create(struct zn_disk *d, FILE **to, struct zmqnet_diag *diag)
     if (*to)
         fclose(*to);
     else
-        zn_fd_close(&fd);
+        zn_fs_close(&fd);
     return rc;
 }
 
@@ -157,7 +168,7 @@ int zn_snapshot_write(const struct zn_disk *d, FILE *file, const struct zn_raft_
         return 0;
     if (ok && checksum(to->fd, to->bytes, &sum) == 0) {
         zn_put_all(&at, (uint64_t[]){s->index, s->term, to->bytes, sum}, 4);
-        if (zn_write_all(to->fd, head, sizeof head, 0) == 0 && fdatasync(to->fd) == 0)
+        if (zn_write_all(to->fd, head, sizeof head, 0) == 0 && zn_fs_fdatasync(to->fd) == 0)
             return 0;
     }
     return errno ? errno : EIO;
@@ -171,7 +182,7 @@ int zn_snapshot_publish(struct zn_disk *d, bool is_copy, int error, struct zn_ra
                         : publish(d, OWN, is_copy, s,
                                   "the state is not saved: `save` has failed, or was killed", diag);
     if (rc != 0)
-        unlinkat(d->folder_fd, OWN, 0);
+        zn_fs_unlink(d->folder_fd, OWN);
     return rc;
 }
 
@@ -179,14 +190,14 @@ int zn_snapshot_publish(struct zn_disk *d, bool is_copy, int error, struct zn_ra
 
 void zn_snapshot_take_part(struct zn_disk *d, uint64_t offset, const void *part, size_t bytes)
 {
-    int flags = O_CREAT | O_WRONLY | O_CLOEXEC | (offset == 0 ? O_TRUNC : 0);
-    int fd = openat(d->folder_fd, INCOMING, flags, 0600);
+    int flags = O_CREAT | O_WRONLY | (offset == 0 ? O_TRUNC : 0);
+    int fd = zn_fs_open(d->folder_fd, INCOMING, flags);
     if (fd < 0)
         return;
     if (zn_write_all(fd, part, bytes, offset) == 0 &&
         (offset + bytes) / SYNC_BYTES > offset / SYNC_BYTES)
-        (void)!fdatasync(fd);
-    close(fd);
+        (void)!zn_fs_fdatasync(fd);
+    zn_fs_close(&fd);
 }
 
 int zn_snapshot_install(struct zn_disk *d, struct zn_raft_snapshot *s, struct zmqnet_diag *diag)
@@ -202,14 +213,14 @@ void zn_snapshot_find_beginning(struct zn_disk *d)
 {
     struct zn_raft_beginning *begun = &d->found.begun;
     uint64_t sum;
-    int fd = openat(d->folder_fd, INCOMING, O_RDONLY | O_CLOEXEC);
+    int fd = zn_fs_open(d->folder_fd, INCOMING, O_RDONLY);
     if (fd < 0)
         return;
     if (read_head(fd, &begun->of, &sum) == ZMQNET_EPROTO && begun->of.index > d->found.latest.index)
-        begun->bytes = (uint64_t)lseek(fd, 0, SEEK_END);
+        begun->bytes = (uint64_t)length_of(fd);
     else
-        unlinkat(d->folder_fd, INCOMING, 0);
-    close(fd);
+        zn_fs_unlink(d->folder_fd, INCOMING);
+    zn_fs_close(&fd);
 }
 
 /* ---- a backup ---- */
@@ -219,23 +230,27 @@ int zn_snapshot_restore(struct zn_disk *d, const char *file, struct zmqnet_diag 
     struct zn_raft_snapshot copy = {0}, *latest = &d->found.latest;
     struct stat st;
     off_t at = 0;
-    int from = open(file, O_RDONLY | O_CLOEXEC);
+    int from = zn_fs_open(AT_FDCWD, file, O_RDONLY);
     if (from < 0)
         return zn_disk_fail(d, diag, ZMQNET_ECONFIG,
                             "%.200s: %s: restore a file that `zmqnet backup` has made", file,
                             strerror(errno));
-    int to = openat(d->folder_fd, INCOMING, O_CREAT | O_TRUNC | O_WRONLY | O_CLOEXEC, 0600);
-    bool ok = to >= 0 && fstat(from, &st) == 0;
-    while (ok && at < st.st_size)
-        ok = sendfile(to, from, &at, (size_t)(st.st_size - at)) > 0;
+    int to = zn_fs_open(d->folder_fd, INCOMING, O_CREAT | O_TRUNC | O_WRONLY);
+    bool ok = to >= 0 && zn_fs_fstat(from, &st) == 0;
+    while (ok && at < st.st_size) {
+        uint8_t chunk[ZN_BLOCK_BYTES];
+        ssize_t n = zn_fs_pread(from, chunk, sizeof chunk, (uint64_t)at);
+        ok = n > 0 && zn_write_all(to, chunk, (size_t)n, (uint64_t)at) == 0;
+        at += n;
+    }
     int rc = ok ? 0 : zn_disk_fail_errno(d, diag, file);
-    zn_fd_close(&to);
-    close(from);
+    zn_fs_close(&to);
+    zn_fs_close(&from);
     if (rc == 0 && publish(d, INCOMING, false, &copy, "", diag) == ZMQNET_EPROTO)
         zn_disk_fail(d, diag, ZMQNET_ECONFIG,
                      "%.200s is no whole copy of `zmqnet backup`: use another one", file);
     if (copy.index == 0) {
-        unlinkat(d->folder_fd, INCOMING, 0);
+        zn_fs_unlink(d->folder_fd, INCOMING);
         return diag->code;
     }
     if (latest->index != 0 && latest->index != copy.index)
@@ -247,9 +262,9 @@ int zn_snapshot_restore(struct zn_disk *d, const char *file, struct zmqnet_diag 
 uint64_t zn_snapshot_hash(int folder_fd, const char *name)
 {
     uint8_t head[HEAD_BYTES];
-    int fd = openat(folder_fd, name, O_RDONLY | O_CLOEXEC);
-    ssize_t n = fd < 0 ? -1 : pread(fd, head, sizeof head, 0);
-    zn_fd_close(&fd);
+    int fd = zn_fs_open(folder_fd, name, O_RDONLY);
+    ssize_t n = fd < 0 ? -1 : zn_fs_pread(fd, head, sizeof head, 0);
+    zn_fs_close(&fd);
     return n == sizeof head ? XXH3_64bits(head, sizeof head) : 0;
 }
 
@@ -259,16 +274,62 @@ static int open_snapshot(struct zn_disk *d, uint64_t index)
 {
     char name[ZN_FILE_NAME_MAX];
     file_name(name, index);
-    return openat(d->folder_fd, name, O_RDONLY | O_CLOEXEC);
+    return zn_fs_open(d->folder_fd, name, O_RDONLY);
 }
 
 ssize_t zn_snapshot_read_part(struct zn_disk *d, uint64_t index, uint64_t offset, void *part,
                               size_t bytes)
 {
     int fd = open_snapshot(d, index);
-    ssize_t n = fd < 0 ? -1 : pread(fd, part, bytes, (off_t)offset);
-    zn_fd_close(&fd);
+    ssize_t n = fd < 0 ? -1 : zn_fs_pread(fd, part, bytes, offset);
+    zn_fs_close(&fd);
     return n;
+}
+
+struct stream {
+    int fd;
+    off_t at;
+};
+
+static ssize_t stream_read(void *arg, char *data, size_t bytes)
+{
+    struct stream *s = arg;
+    ssize_t n = zn_fs_pread(s->fd, data, bytes, (uint64_t)s->at);
+    if (n > 0)
+        s->at += n;
+    return n;
+}
+
+static int stream_seek(void *arg, off_t *offset, int whence)
+{
+    struct stream *s = arg;
+    if (whence == SEEK_CUR)
+        *offset += s->at;
+    if (whence == SEEK_END)
+        *offset += length_of(s->fd);
+    s->at = *offset;
+    return 0;
+}
+
+static int stream_close(void *arg)
+{
+    struct stream *s = arg;
+    zn_fs_close(&s->fd);
+    free(s);
+    return 0;
+}
+
+static FILE *stream_open(int fd)
+{
+    const cookie_io_functions_t io = {
+        .read = stream_read, .seek = stream_seek, .close = stream_close};
+    struct stream *s = calloc(1, sizeof *s);
+    FILE *file = s ? fopencookie(s, "r", io) : NULL;
+    if (file)
+        s->fd = fd;
+    else
+        free(s);
+    return file;
 }
 
 FILE *zn_snapshot_load(struct zn_disk *d, uint64_t index, struct zn_raft_command **list)
@@ -276,10 +337,10 @@ FILE *zn_snapshot_load(struct zn_disk *d, uint64_t index, struct zn_raft_command
     struct zn_raft_members members;
     uint8_t length[8];
     int fd = open_snapshot(d, index);
-    FILE *file = fd < 0 ? NULL : fdopen(fd, "r");
+    FILE *file = fd < 0 ? NULL : stream_open(fd);
     *list = NULL;
     if (!file) {
-        zn_fd_close(&fd);
+        zn_fs_close(&fd);
         return NULL;
     }
     if (fseek(file, HEAD_BYTES, SEEK_SET) == 0 && fread(length, sizeof length, 1, file) == 1 &&
@@ -296,25 +357,33 @@ FILE *zn_snapshot_load(struct zn_disk *d, uint64_t index, struct zn_raft_command
 
 /* ---- the files of the folder ---- */
 
-static DIR *open_files(const struct zn_disk *d)
+static void add_name(const char *name, void *stream) { fwrite(name, strlen(name) + 1, 1, stream); }
+
+/* Each name with its NUL, then an empty one; to be freed. NULL: see errno. */
+static char *open_files(const struct zn_disk *d)
 {
-    int fd = openat(d->folder_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *files = fd < 0 ? NULL : fdopendir(fd);
-    if (!files && fd >= 0)
-        close(fd);
-    return files;
+    char *names = NULL;
+    size_t bytes;
+    FILE *stream = open_memstream(&names, &bytes);
+    if (!stream)
+        return NULL;
+    int rc = zn_fs_list(d->folder_fd, add_name, stream);
+    if (fclose(stream) == 0 && rc == 0)
+        return names;
+    free(names);
+    return NULL;
 }
 
 uint64_t zn_disk_bytes(struct zn_disk *d)
 {
     uint64_t sum = 0;
     struct stat st;
-    DIR *files = open_files(d);
-    for (struct dirent *e; files && (e = readdir(files)) != NULL;)
-        if (fstatat(d->folder_fd, e->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(st.st_mode))
+    char *files = open_files(d);
+    for (const char *e = files; files && *e; e += strlen(e) + 1)
+        if (zn_fs_lstat(d->folder_fd, e, &st) == 0 && S_ISREG(st.st_mode))
             sum += (uint64_t)st.st_blocks * 512;
     if (files)
-        closedir(files);
+        free(files);
     return sum;
 }
 
@@ -329,20 +398,20 @@ int zn_files_find(struct zn_disk *d, struct zmqnet_diag *diag)
     struct zn_raft_snapshot *latest = &d->found.latest;
     uint64_t newest = 0, number;
     bool ok = true;
-    DIR *files = open_files(d);
+    char *files = open_files(d);
     if (!files)
         return zn_disk_fail_errno(d, diag, "");
-    for (struct dirent *e; ok && (e = readdir(files)) != NULL;) {
-        const char *end = strrchr(e->d_name, '.');
-        if (end && strcmp(end, ".new") == 0 && strcmp(e->d_name, INCOMING) != 0)
-            unlinkat(d->folder_fd, e->d_name, 0);
-        else if (zn_file_number(e->d_name, "snapshot-", &number))
+    for (const char *e = files; ok && *e; e += strlen(e) + 1) {
+        const char *end = strrchr(e, '.');
+        if (end && strcmp(end, ".new") == 0 && strcmp(e, INCOMING) != 0)
+            zn_fs_unlink(d->folder_fd, e);
+        else if (zn_file_number(e, "snapshot-", &number))
             newest = number > newest ? number : newest;
-        else if (zn_file_number(e->d_name, "log-", &number) && (ok = zn_disk_reserve_segment(d)))
+        else if (zn_file_number(e, "log-", &number) && (ok = zn_disk_reserve_segment(d)))
             d->segments[d->segments_n++] =
                 (struct zn_segment){.number = number, .first = UINT64_MAX, .fd = -1};
     }
-    closedir(files);
+    free(files);
     if (!ok)
         return zn_disk_fail(d, diag, ZMQNET_ENOMEM, "out of memory");
     if (d->segments_n > 1)
@@ -358,7 +427,7 @@ int zn_files_find(struct zn_disk *d, struct zmqnet_diag *diag)
         rc = ZMQNET_EPROTO;
     if (rc == ZMQNET_ESYSTEM)
         zn_disk_fail_errno(d, diag, name);
-    zn_fd_close(&fd);
+    zn_fs_close(&fd);
     while (rc == 0 && zn_snapshot_remove_older(d, &newest, 1))
         ;
     if (rc != ZMQNET_EPROTO)
@@ -370,12 +439,12 @@ int zn_files_find(struct zn_disk *d, struct zmqnet_diag *diag)
 /* Returns whether something is left. */
 static bool remove_end(const struct zn_disk *d, const char *name)
 {
-    int fd = openat(d->folder_fd, name, O_WRONLY | O_CLOEXEC);
-    off_t bytes = fd < 0 ? 0 : lseek(fd, 0, SEEK_END) - FREE_BYTES;
-    bool more = bytes > 0 && ftruncate(fd, bytes) == 0 && fdatasync(fd) == 0;
+    int fd = zn_fs_open(d->folder_fd, name, O_WRONLY);
+    off_t bytes = fd < 0 ? 0 : length_of(fd) - FREE_BYTES;
+    bool more = bytes > 0 && zn_fs_ftruncate(fd, (uint64_t)bytes) == 0 && zn_fs_fdatasync(fd) == 0;
     if (!more)
-        unlinkat(d->folder_fd, name, 0);
-    zn_fd_close(&fd);
+        zn_fs_unlink(d->folder_fd, name);
+    zn_fs_close(&fd);
     return more;
 }
 
@@ -383,15 +452,15 @@ bool zn_snapshot_remove_older(struct zn_disk *d, const uint64_t *kept, int kept_
 {
     bool more = false;
     uint64_t number;
-    DIR *files = open_files(d);
-    for (struct dirent *e; files && (e = readdir(files)) != NULL;) {
-        bool goes = zn_file_number(e->d_name, "snapshot-", &number) && number < kept[0];
+    char *files = open_files(d);
+    for (const char *e = files; files && *e; e += strlen(e) + 1) {
+        bool goes = zn_file_number(e, "snapshot-", &number) && number < kept[0];
         for (int i = 1; i < kept_n; i++)
             goes = goes && number != kept[i];
-        more |= goes && remove_end(d, e->d_name);
+        more |= goes && remove_end(d, e);
     }
     if (files)
-        closedir(files);
+        free(files);
     return more;
 }
 
@@ -399,5 +468,5 @@ void zn_snapshot_remove(struct zn_disk *d, uint64_t index)
 {
     char name[ZN_FILE_NAME_MAX];
     file_name(name, index);
-    unlinkat(d->folder_fd, name, 0);
+    zn_fs_unlink(d->folder_fd, name);
 }

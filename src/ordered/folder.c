@@ -31,7 +31,7 @@ int zn_disk_fail_errno(const struct zn_disk *d, struct zmqnet_diag *diag, const 
         remedy = "make room on the disk";
     else if (error == EACCES || error == EPERM || error == EROFS)
         remedy = "let this user write there";
-    else if (fstat(d->folder_fd, &st) == 0 && st.st_nlink == 0)
+    else if (zn_fs_fstat(d->folder_fd, &st) == 0 && st.st_nlink == 0)
         remedy =
             "the folder was removed while the replica ran: restart the replica, and the others "
             "send what is missing";
@@ -64,9 +64,9 @@ bool zn_disk_reserve_segment(struct zn_disk *d)
 static int transfer(int fd, uint8_t *data, size_t bytes, uint64_t offset, bool writes)
 {
     for (size_t at = 0; at < bytes;) {
-        off_t place = (off_t)(offset + at);
-        ssize_t n = writes ? pwrite(fd, data + at, bytes - at, place)
-                           : pread(fd, data + at, bytes - at, place);
+        uint64_t place = offset + at;
+        ssize_t n = writes ? zn_fs_pwrite(fd, data + at, bytes - at, place)
+                           : zn_fs_pread(fd, data + at, bytes - at, place);
         if (n < 0 && errno == EINTR)
             continue;
         if (n == 0 && !writes)

@@ -4,6 +4,7 @@
 #define ZN_ORDERED_FOLDER_H
 
 #include "ordered/disk.h"
+#include "os/fs.h"
 
 #define ZN_FILE_NAME_MAX 40
 
