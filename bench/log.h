@@ -8,9 +8,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/clock.h"
 #include "base/limits.h"
 #include "base/parse.h"
+#include "os/clock.h"
 
 #define LOG_ENTRY_BYTES 32
 #define LOG_HASHES 1000 /* bench/logs.py has it too */

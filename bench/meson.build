@@ -14,26 +14,26 @@ executable('raw_zmq', 'load.c', 'raw.c', 'raw_zmq.c',
 # Replicated logs, each with its own disk and connections.
 executable('log_zmqnet', 'log_zmqnet.c',
   include_directories: inc,
-  link_with: [zmqnet_so, layers['base']],
+  link_with: [zmqnet_so, layers['os']],
   dependencies: xxhash_dep)
 
 executable('log_several', 'log_several.c',
   include_directories: inc,
-  link_with: [zmqnet_so, layers['base']])
+  link_with: [zmqnet_so, layers['os']])
 
 executable('log_large', 'log_large.c',
   include_directories: inc,
-  link_with: [zmqnet_so, layers['base']])
+  link_with: [zmqnet_so, layers['os']])
 
 executable('log_clients', 'log_clients.c', 'raw.c', 'tcp.c',
   include_directories: inc,
-  link_with: layers['base'])
+  link_with: layers['os'])
 
 raft_dep = dependency('raft', required: false)
 uv_dep = dependency('libuv', required: false)
 if raft_dep.found() and uv_dep.found()
   executable('log_raft', 'log_raft.c',
     include_directories: inc,
-    link_with: layers['base'],
+    link_with: layers['os'],
     dependencies: [raft_dep, uv_dep])
 endif

@@ -13,10 +13,7 @@ zmqnet_objects = []
 # The layers of libzmqnet: the name, the layers and the libraries that it links with, its files.
 foreach layer : [
   ['base', [], [sodium_dep], files(
-    'base/address.c',
-    'base/clock.c',
     'base/errors.c',
-    'base/file.c',
     'base/heap.c',
     'base/histogram.c',
     'base/id.c',
@@ -27,12 +24,15 @@ foreach layer : [
     'base/parse.c',
     'base/rand.c',
     'base/share.c',
-    'base/thread.c',
   )],
-  ['os', [], [], files(
+  ['os', ['base'], [sodium_dep, threads_dep], files(
+    'os/address.c',
+    'os/clock.c',
+    'os/file.c',
     'os/fs.c',
+    'os/thread.c',
   )],
-  ['model', ['base'], [jansson_dep], files(
+  ['model', ['os'], [jansson_dep], files(
     'model/blob.c',
     'model/diag.c',
     'model/peers.c',
@@ -83,7 +83,7 @@ foreach layer : [
     'zmtp/null.c',
     'zmtp/zmtp.c',
   )],
-  ['keys', ['zmtp'], [crypto_dep, sodium_dep], files(
+  ['keys', ['os', 'zmtp'], [crypto_dep, sodium_dep], files(
     'keys/cipher.c',
     'keys/curve.c',
     'keys/pair.c',
@@ -186,7 +186,7 @@ show_lib = static_library('show',
   'show/receipt.c',
   'show/status.c',
   'show/text.c',
-  link_with: layers['base'],
+  link_with: layers['os'],
   kwargs: hidden)
 
 # The page as an array.

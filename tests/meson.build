@@ -6,7 +6,8 @@ cmocka_dep = dependency('cmocka')
 test_inc = [inc, include_directories('.')]
 
 unit_tests = {
-  'base': ['address', 'errors', 'file', 'heap', 'histogram', 'id', 'index', 'key', 'list', 'nearest', 'parse', 'rand'],
+  'base': ['errors', 'heap', 'histogram', 'id', 'index', 'key', 'list', 'nearest', 'parse'],
+  'os': ['address', 'file', 'rand'],
   'model': ['blob', 'peers', 'wire', 'wire_bad', 'wire_limits'],
   'core': ['detector', 'mesh_calls', 'mesh_many', 'mesh_members', 'mesh_rare', 'mesh_rights', 'mesh_serve'],
   'raft': ['raft_callers'],

@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/latch.h"
 #include "node/node.h"
+#include "os/latch.h"
 
 /* ---- queueing ---- */
 

@@ -3,8 +3,8 @@
 #include <poll.h>
 #include <stdlib.h>
 
-#include "base/clock.h"
 #include "node/node.h"
+#include "os/clock.h"
 
 int zmqnet_queue_fd(zmqnet_node *node, enum zmqnet_queue queue)
 {

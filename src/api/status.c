@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "base/id.h"
-#include "base/latch.h"
 #include "node/node.h"
+#include "os/latch.h"
 
 /* `p` says what is wanted beside the status. peer NULL: of this node. */
 static int begin_request(zmqnet_node *node, const char *peer, uint32_t timeout_ms,

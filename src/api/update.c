@@ -7,8 +7,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/latch.h"
 #include "node/node.h"
+#include "os/latch.h"
 
 /* Exists until the loop has answered. */
 struct change {

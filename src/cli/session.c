@@ -10,12 +10,12 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/clock.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "cli/keys.h"
 #include "cli/notify.h"
 #include "cli/output.h"
+#include "os/clock.h"
 
 static zmqnet_node *client; /* of this command; NULL: none */
 static int signal_came;     /* 0: none */

@@ -17,9 +17,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/clock.h"
-#include "base/thread.h"
 #include "cli/output.h"
+#include "os/clock.h"
+#include "os/thread.h"
 
 #define SILENCES_MAX 10 /* in a row, at the end; so a machine that stands still counts as one */
 #define SILENCE_US (100 * ZN_MS)

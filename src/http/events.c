@@ -12,9 +12,9 @@
 #include <string.h>
 #include <time.h>
 
-#include "base/clock.h"
 #include "base/log.h"
 #include "base/parse.h"
+#include "os/clock.h"
 #include "show/json.h"
 
 void zn_http_events_open(struct zn_http_events *e)

@@ -7,9 +7,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/clock.h"
 #include "base/parse.h"
 #include "http/exchange.h"
+#include "os/clock.h"
 #include "show/receipt.h"
 
 struct query {

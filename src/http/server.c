@@ -20,14 +20,14 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/address.h"
-#include "base/clock.h"
 #include "base/errors.h"
-#include "base/file.h"
 #include "base/limits.h"
 #include "base/parse.h"
 #include "http/exchange.h"
 #include "http/guard.h"
+#include "os/address.h"
+#include "os/clock.h"
+#include "os/file.h"
 
 #define TOKEN_MIN 16
 #define BACKLOG 128

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "base/errors.h"
-#include "base/file.h"
+#include "os/file.h"
 
 #define FILE_MAX 4096
 

@@ -14,10 +14,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/file.h"
 #include "base/le64.h"
 #include "model/diag.h"
 #include "model/peers_read.h"
+#include "os/file.h"
 
 /* ---- hashes, as docs/wire.md has them ---- */
 

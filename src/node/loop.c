@@ -20,8 +20,8 @@
 #include <sys/epoll.h>
 #include <sys/timerfd.h>
 
-#include "base/clock.h"
-#include "base/thread.h"
+#include "os/clock.h"
+#include "os/thread.h"
 
 #define EVENTS_MAX 1024     /* a crowd of clients does not hide a replica */
 #define COMMANDS_AT_ONCE 16 /* between two looks at the clock */

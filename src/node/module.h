@@ -8,8 +8,8 @@
 #ifndef ZN_NODE_MODULE_H
 #define ZN_NODE_MODULE_H
 
-#include "base/latch.h"
 #include "base/limits.h"
+#include "os/latch.h"
 #include "zmqnet.h"
 
 struct zn_module {

@@ -17,12 +17,12 @@
 #include <sys/resource.h>
 #include <sys/timerfd.h>
 
-#include "base/clock.h"
 #include "base/errors.h"
-#include "base/file.h"
 #include "base/id.h"
 #include "base/rand.h"
 #include "keys/pair.h"
+#include "os/clock.h"
+#include "os/file.h"
 
 /* Counts the calls of fork(). getpid() would cost a system call for each call of the user. */
 static atomic_uint generation = 1;

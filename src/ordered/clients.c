@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/clock.h"
 #include "ordered/replica.h"
+#include "os/clock.h"
 
 #define HEAD_MAX 72 /* four numbers, three spaces and a newline */
 

@@ -11,11 +11,11 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/clock.h"
 #include "base/errors.h"
-#include "base/file.h"
 #include "base/rand.h"
 #include "ordered/folder.h"
+#include "os/clock.h"
+#include "os/file.h"
 
 #define OWNER_MAX (64u << 10) /* with the longest list of members */
 

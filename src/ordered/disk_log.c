@@ -21,8 +21,8 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#include "base/file.h"
 #include "ordered/folder.h"
+#include "os/file.h"
 
 /* After a start each segment is twice as long as the one before, up to a part of the disk. Only a segment with a single
  * batch is longer. */

@@ -16,9 +16,9 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#include "base/file.h"
 #include "base/le64.h"
 #include "ordered/folder.h"
+#include "os/file.h"
 #include "zmqnet_raft.h"
 
 #define HEAD_BYTES (4 * 8) /* index, term, bytes of the whole file, checksum of what follows */

@@ -13,10 +13,10 @@
 #include <string.h>
 #include <time.h>
 
-#include "base/clock.h"
 #include "base/errors.h"
 #include "base/rand.h"
 #include "ordered/replica.h"
+#include "os/clock.h"
 
 /* ---- the beginning of core ---- */
 

@@ -10,8 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/clock.h"
 #include "ordered/replica.h"
+#include "os/clock.h"
 
 #define ID_MAX 48               /* "= ORIGIN SEQ\n" */
 #define TRY_MS 1000             /* before a member that is silent is left */

@@ -7,8 +7,8 @@
  */
 #include <stdlib.h>
 
-#include "base/clock.h"
 #include "ordered/replica.h"
+#include "os/clock.h"
 
 void zn_reads_confirm(struct zmqnet_raft *r, uint64_t ticket, uint64_t index)
 {

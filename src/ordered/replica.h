@@ -46,13 +46,13 @@
 #include <stdatomic.h>
 
 #include "base/index.h"
-#include "base/latch.h"
 #include "base/limits.h"
 #include "base/share.h"
 #include "node/module.h"
 #include "ordered/disk.h"
 #include "ordered/ring.h"
 #include "ordered/worker.h"
+#include "os/latch.h"
 #include "raft/callers.h"
 #include "zmqnet_raft.h"
 

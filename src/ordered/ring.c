@@ -6,9 +6,9 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#include "base/clock.h"
 #include "base/limits.h"
 #include "node/module.h"
+#include "os/clock.h"
 
 /* With DEFER_TASKRUN (Linux 6.1), the end of a write interrupts neither epoll_wait() nor callbacks. */
 static int init(struct io_uring *uring)

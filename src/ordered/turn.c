@@ -6,8 +6,8 @@
  * which may append more. When the messages have left, the saves go to the disk, so that the other replicas write at the
  * same time.
  */
-#include "base/clock.h"
 #include "ordered/replica.h"
+#include "os/clock.h"
 
 #define ASK_US (100 * ZN_MS)     /* between questions whether there is a log */
 #define CALLBACKS_US (5 * ZN_MS) /* in the loop; then the next turn goes on */

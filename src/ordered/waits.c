@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* Threads of the user that wait for a state of the log: for another leader, or for the end. */
-#include "base/clock.h"
 #include "ordered/replica.h"
+#include "os/clock.h"
 
 #define TRANSFER_US (500 * ZN_MS)
 

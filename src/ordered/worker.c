@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-#include "base/thread.h"
 #include "ordered/replica.h"
+#include "os/thread.h"
 
 static void *run(void *arg)
 {

@@ -4,9 +4,9 @@
  */
 #include <errno.h>
 
-#include "base/clock.h"
 #include "ordered/folder.h"
 #include "ordered/replica.h"
+#include "os/clock.h"
 
 #define LATE_US (5 * ZN_SECOND)
 

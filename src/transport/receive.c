@@ -9,7 +9,7 @@
 #include <string.h>
 #include <sys/socket.h>
 
-#include "base/clock.h"
+#include "os/clock.h"
 #include "transport/state.h"
 
 /* A refused socket of libzmq connects again only after a silence and a plain close. Our own dialers are

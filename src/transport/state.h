@@ -14,12 +14,12 @@
 #ifndef ZN_TRANSPORT_STATE_H
 #define ZN_TRANSPORT_STATE_H
 
-#include "base/address.h"
 #include "base/heap.h"
 #include "base/list.h"
 #include "base/rand.h"
 #include "base/share.h"
 #include "keys/curve.h"
+#include "os/address.h"
 #include "transport/envelope.h"
 #include "transport/output.h"
 #include "transport/transport.h"

@@ -7,9 +7,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/clock.h"
 #include "base/errors.h"
 #include "model/wire.h"
+#include "os/clock.h"
 #include "transport/state.h"
 
 #define READS_AT_END 16

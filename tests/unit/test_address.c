@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* Addresses as people write them. */
-#include "base/address.h"
+#include "os/address.h"
 #include "unit.h"
 
 /* The first address of `text`, as text again; "": none. */

@@ -24,11 +24,11 @@
 #include <unistd.h>
 
 #include "api_driver.h"
-#include "base/clock.h"
 #include "base/limits.h"
 #include "files.h"
 #include "node/module.h"
 #include "ordered/disk.h"
+#include "os/clock.h"
 #include "small_log.h"
 #include "unit.h"
 #include "zmqnet_raft.h"

@@ -4,8 +4,8 @@
  * bounded numbers are in range and even, incarnations differ. Also that the clock does not run
  * backwards.
  */
-#include "base/clock.h"
 #include "base/rand.h"
+#include "os/clock.h"
 #include "unit.h"
 
 /* With the state 1 2 3 4 the first numbers of xoshiro256** follow from its definition by hand. */

@@ -10,8 +10,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/clock.h"
 #include "base/limits.h"
+#include "os/clock.h"
 #include "transport_driver.h"
 
 #define CASE(name) TEST_WITH(name, NULL, teardown)

@@ -29,9 +29,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/clock.h"
 #include "cli/output.h"
 #include "cli/session.h"
+#include "os/clock.h"
 
 #define MESSAGE_OVERHEAD 512 /* bytes of an open message without its body */
 #define EVENTS_MAX 64

@@ -16,11 +16,11 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/clock.h"
 #include "base/le64.h"
 #include "cli/output.h"
 #include "cli/session.h"
 #include "cli/verbs/verbs.h"
+#include "os/clock.h"
 #include "show/receipt.h"
 #include "zmqnet_raft.h"
 

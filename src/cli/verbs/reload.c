@@ -3,10 +3,10 @@
  * `zmqnet reload`: each replica, or the replica of -n, reads its peers file and its key again, one after the other.
  * A replica that refuses the new files changes nothing. Replicas that do not answer are named, and left out.
  */
-#include "base/clock.h"
 #include "cli/output.h"
 #include "cli/verbs/verbs.h"
 #include "cli/views/log.h"
+#include "os/clock.h"
 
 #define TIMEOUT_MS 5000
 #define LOG_US 1000000 /* a change that takes longer is reported as it is */

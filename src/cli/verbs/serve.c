@@ -24,7 +24,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/clock.h"
 #include "base/errors.h"
 #include "base/limits.h"
 #include "base/parse.h"
@@ -34,6 +33,7 @@
 #include "cli/session.h"
 #include "cli/spool.h"
 #include "cli/verbs/verbs.h"
+#include "os/clock.h"
 #include "zmqnet_http.h"
 
 #define GRACE_MS 1000

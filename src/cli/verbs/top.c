@@ -12,10 +12,10 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-#include "base/clock.h"
 #include "cli/output.h"
 #include "cli/verbs/verbs.h"
 #include "cli/views/views.h"
+#include "os/clock.h"
 
 #define INTERVAL_US 1000000ull
 #define ASK_MS 900

@@ -9,11 +9,11 @@
 #include <string.h>
 #include <time.h>
 
-#include "base/clock.h"
 #include "base/id.h"
 #include "cli/output.h"
 #include "cli/verbs/verbs.h"
 #include "cli/views/timeline.h"
+#include "os/clock.h"
 
 #define ASK_MS 1000
 #define ROWS_MAX 64

@@ -23,7 +23,6 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/clock.h"
 #include "base/limits.h"
 #include "base/parse.h"
 #include "cli/notify.h"
@@ -31,6 +30,7 @@
 #include "cli/session.h"
 #include "cli/spool.h"
 #include "cli/verbs/verbs.h"
+#include "os/clock.h"
 
 #define STOP_US (3 * ZN_SECOND)
 #define RESTART_US ZN_SECOND /* the pause before a restart */

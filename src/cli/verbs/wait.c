@@ -9,11 +9,11 @@
  * sees a majority up; 4: no replica does; 7, at once: no replica answers, and one refuses our key; 130 or
  * 143 after a signal.
  */
-#include "base/clock.h"
 #include "cli/output.h"
 #include "cli/verbs/verbs.h"
 #include "cli/views/log.h"
 #include "cli/views/views.h"
+#include "os/clock.h"
 
 #define INTERVAL_MS 20
 #define ASK_MS 250 /* a stopped replica delays the others' next question by this much */

@@ -10,7 +10,7 @@
  */
 #include "cli/views/views.h"
 
-#include "base/clock.h"
+#include "os/clock.h"
 #include "show/matrix.h"
 
 #define LOOK_MS 2

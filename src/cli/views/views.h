@@ -2,8 +2,8 @@
 #ifndef ZN_CLI_VIEWS_VIEWS_H
 #define ZN_CLI_VIEWS_VIEWS_H
 
-#include "base/latch.h"
 #include "cli/session.h"
+#include "os/latch.h"
 
 /* The view of one replica. */
 struct zn_view {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-#ifndef ZN_BASE_THREAD_H
-#define ZN_BASE_THREAD_H
+#ifndef ZN_OS_THREAD_H
+#define ZN_OS_THREAD_H
 
 #include <pthread.h>
 #include <stdbool.h>

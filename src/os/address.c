@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "base/address.h"
+#include "os/address.h"
 
 #include <fcntl.h>
 #include <netdb.h>
@@ -11,7 +11,7 @@
 
 #include "base/limits.h"
 #include "base/parse.h"
-#include "base/thread.h"
+#include "os/thread.h"
 
 socklen_t zn_address_bytes(const union zn_address *a)
 {

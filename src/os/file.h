@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-#ifndef ZN_BASE_FILE_H
-#define ZN_BASE_FILE_H
+#ifndef ZN_OS_FILE_H
+#define ZN_OS_FILE_H
 
 #include <stddef.h>
 #include <sys/stat.h>

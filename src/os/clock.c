@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "base/clock.h"
+#include "os/clock.h"
 
 #include <assert.h>
 #include <limits.h>

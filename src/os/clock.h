@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-#ifndef ZN_BASE_CLOCK_H
-#define ZN_BASE_CLOCK_H
+#ifndef ZN_OS_CLOCK_H
+#define ZN_OS_CLOCK_H
 
 #include <stdint.h>
 #include <time.h>

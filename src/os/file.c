@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* Reads files of settings, and says which are trusted. No state; any thread. */
-#include "base/file.h"
+#include "os/file.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* TCP addresses, and the look-up of names. */
-#ifndef ZN_BASE_ADDRESS_H
-#define ZN_BASE_ADDRESS_H
+#ifndef ZN_OS_ADDRESS_H
+#define ZN_OS_ADDRESS_H
 
 #include <netinet/in.h>
 #include <stdbool.h>

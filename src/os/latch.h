@@ -3,8 +3,8 @@
  * A latch: threads wait until another thread opens the latch. The latch works once, and mostly belongs to a single waiter.
  * The waiters see all writes that came before the opening.
  */
-#ifndef ZN_BASE_LATCH_H
-#define ZN_BASE_LATCH_H
+#ifndef ZN_OS_LATCH_H
+#define ZN_OS_LATCH_H
 
 #include <pthread.h>
 #include <stdbool.h>

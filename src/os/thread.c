@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "base/thread.h"
+#include "os/thread.h"
 
 #include <signal.h>
 
