@@ -28,8 +28,12 @@ foreach layer : [
   ['os', ['base'], [sodium_dep, threads_dep], files(
     'os/address.c',
     'os/clock.c',
+    'os/entropy.c',
     'os/file.c',
     'os/fs.c',
+    'os/poller.c',
+    'os/resolver.c',
+    'os/socket.c',
     'os/thread.c',
   )],
   ['model', ['os'], [jansson_dep], files(

@@ -1,18 +1,16 @@
 /* SPDX-License-Identifier: MIT */
 /* Making keys: for a whole mesh, whose peers file is replaced in one step, or one alone. */
 #include <errno.h>
-#include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "base/errors.h"
 #include "keys/pair.h"
 #include "model/peers.h"
 #include "model/peers_read.h"
+#include "os/fs.h"
 
 static int fail(struct zmqnet_diag *diag, const char *path)
 {
@@ -42,7 +40,7 @@ static int add_key(json_t *owner, const char *dir, struct zmqnet_diag *diag)
     if (json_object_get(owner, "key") || !zn_name_valid(name))
         return 0;
     snprintf(path, sizeof path, "%s/%s.key", dir, name);
-    int rc = access(path, F_OK) == 0 ? zn_key_file_read(path, &keys, diag)
+    int rc = zn_fs_access(path) == 0 ? zn_key_file_read(path, &keys, diag)
                                      : zn_key_file_make(path, &keys, diag);
     if (rc == 0)
         zn_key_write(keys.public_key, text);
@@ -74,21 +72,21 @@ static int replace(const char *path, const char *text, const struct stat *before
                    struct zmqnet_diag *diag)
 {
     char real[PATH_MAX], made[PATH_MAX + 8];
-    if (!realpath(path, real))
+    if (!zn_fs_realpath(path, real))
         return fail(diag, path);
     snprintf(made, sizeof made, "%s.new", real);
-    int fd = open(made, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
+    int fd = zn_fs_open(AT_FDCWD, made, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW);
     if (fd < 0)
         return fail(diag, made);
     size_t n = strlen(text);
-    bool done = write(fd, text, n) == (ssize_t)n && write(fd, "\n", 1) == 1;
-    if (geteuid() == 0)
-        done = done && fchown(fd, before->st_uid, before->st_gid) == 0;
-    done = done && fchmod(fd, before->st_mode & 0755) == 0 && fsync(fd) == 0;
-    int rc = done && rename(made, real) == 0 ? 0 : fail(diag, made);
-    close(fd);
+    bool done = zn_fs_pwrite(fd, text, n, 0) == (ssize_t)n && zn_fs_pwrite(fd, "\n", 1, n) == 1;
+    if (zn_fs_user() == 0)
+        done = done && zn_fs_fchown(fd, before->st_uid, before->st_gid) == 0;
+    done = done && zn_fs_fchmod(fd, before->st_mode & 0755) == 0 && zn_fs_fsync(fd) == 0;
+    int rc = done && zn_fs_rename(AT_FDCWD, made, real) == 0 ? 0 : fail(diag, made);
+    zn_fs_close(&fd);
     if (rc != 0)
-        unlink(made);
+        zn_fs_unlink(AT_FDCWD, made);
     return rc;
 }
 
@@ -115,7 +113,7 @@ int zmqnet_keys_init(const char *peers_path, const char *dir, struct zmqnet_diag
     json_t *root = NULL;
     char *text, *with_keys = NULL;
     int rc = zn_peers_text(peers_path, &text, &n, &file, &diags);
-    if (rc == 0 && mkdir(dir, 0700) != 0 && errno != EEXIST)
+    if (rc == 0 && zn_fs_mkdir(dir) != 0 && errno != EEXIST)
         rc = fail(diag, dir);
     if (rc == 0)
         rc = zn_peers_json(text, n, &diags, &root);

@@ -7,6 +7,7 @@
 
 #include "base/errors.h"
 #include "node/node.h"
+#include "os/thread.h"
 
 int zmqnet_open(zmqnet_node **node, const zmqnet_peers *peers, const struct zmqnet_options *options,
                 struct zmqnet_diag *diag)
@@ -89,9 +90,9 @@ int zmqnet_stop(zmqnet_node *node, uint32_t grace_ms)
         return ZMQNET_EINVAL;
     if (zn_node_is_inherited(node))
         return ZMQNET_ESTATE;
-    pthread_mutex_lock(&node->lock); /* the thread may just be starting */
+    zn_mutex_lock(&node->lock); /* the thread may just be starting */
     bool threaded = atomic_load(&node->threaded);
-    pthread_mutex_unlock(&node->lock);
+    zn_mutex_unlock(&node->lock);
     if (threaded && zn_node_in_callback(node))
         return ZMQNET_EDEADLK;
     zn_commands_stop(&node->commands, grace_ms);

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 /* Messages and results without callbacks: the program takes them from the queues of the node. */
-#include <poll.h>
 #include <stdlib.h>
 
 #include "node/node.h"
 #include "os/clock.h"
+#include "os/poller.h"
 
 int zmqnet_queue_fd(zmqnet_node *node, enum zmqnet_queue queue)
 {
@@ -23,8 +23,8 @@ int zmqnet_take(zmqnet_node *node, enum zmqnet_queue queue, struct zmqnet_item *
     uint64_t end_us = timeout_ms > 0 ? zn_clock_us() + (unsigned)timeout_ms * ZN_MS : 0;
     /* Another thread may take the item first. Before the start there is no pipe: we look again each millisecond. */
     while ((rc = zn_queue_take(&node->queues[queue], items, max)) == 0 && timeout_ms != 0) {
-        struct pollfd fd = {.fd = zmqnet_queue_fd(node, queue), .events = POLLIN};
-        if (poll(&fd, 1, fd.fd < 0 ? 1 : timeout_ms) < 0)
+        int fd = zmqnet_queue_fd(node, queue);
+        if (zn_poll_readable(fd, fd < 0 ? 1 : timeout_ms) < 0)
             break;
         if (timeout_ms > 0)
             timeout_ms = zn_clock_left_ms(end_us);

@@ -5,10 +5,11 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "node/node.h"
+#include "os/fs.h"
 #include "os/latch.h"
+#include "os/thread.h"
 
 /* Exists until the loop has answered. */
 struct change {
@@ -60,7 +61,7 @@ int zmqnet_read_again(zmqnet_node *node, bool force, struct zmqnet_diag *diag, v
     bool fits = snprintf(key, sizeof key, "%.*skeys/%s.key", folder, file, node->name) < PATH_MAX;
     int rc = zmqnet_peers_load(file, &peers, diag, 1, NULL);
     if (rc == 0)
-        rc = zmqnet_peers_update(node, peers, fits && access(key, F_OK) == 0 ? key : NULL, force,
+        rc = zmqnet_peers_update(node, peers, fits && zn_fs_access(key) == 0 ? key : NULL, force,
                                  diag);
     zmqnet_peers_free(&peers);
     return rc;
@@ -69,8 +70,8 @@ int zmqnet_read_again(zmqnet_node *node, bool force, struct zmqnet_diag *diag, v
 /* Only the number of references changes, so the cast is allowed. */
 zmqnet_peers *zmqnet_node_peers(zmqnet_node *node)
 {
-    pthread_mutex_lock(&node->lock);
+    zn_mutex_lock(&node->lock);
     const zmqnet_peers *file = zn_peers_ref(node->file);
-    pthread_mutex_unlock(&node->lock);
+    zn_mutex_unlock(&node->lock);
     return (zmqnet_peers *)file;
 }

@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Random numbers of two kinds. For jitter and simulation a seeded generator (xoshiro256**), owned
- * by the caller: the same seed gives the same numbers on every machine. For incarnations,
- * origins and secrets 64 bits from the kernel, which nobody can guess; any thread.
+ * A seeded generator (xoshiro256**) for jitter and simulation, owned by the caller: the same seed
+ * gives the same numbers on every machine. Secrets come from os/entropy.h.
  */
 #include "base/rand.h"
 
 #include <assert.h>
-#include <sodium.h>
 
 static uint64_t rotate(uint64_t x, unsigned by) { return (x << by) | (x >> (64 - by)); }
 
@@ -59,13 +57,4 @@ struct zn_hash zn_hash_new(struct zn_rand *r)
         h.factors[i] = zn_rand_u64(r);
     h.offset = zn_rand_u64(r);
     return h;
-}
-
-uint64_t zn_rand_incarnation(void)
-{
-    uint64_t x;
-    do
-        randombytes_buf(&x, sizeof x);
-    while (x == 0);
-    return x;
 }

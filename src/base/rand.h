@@ -30,7 +30,4 @@ static inline uint32_t zn_hash(const struct zn_hash *h, uint64_t a, uint64_t b)
     return (uint32_t)((sum + h->offset) >> 32);
 }
 
-/* 64 bits from the kernel, never 0: incarnations, origins and secrets. */
-uint64_t zn_rand_incarnation(void);
-
 #endif

@@ -28,6 +28,7 @@
 #include "os/address.h"
 #include "os/clock.h"
 #include "os/file.h"
+#include "os/poller.h"
 
 #define TOKEN_MIN 16
 #define BACKLOG 128

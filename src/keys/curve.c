@@ -22,6 +22,8 @@
 #include <sodium.h>
 #include <string.h>
 
+#include "os/entropy.h"
+
 /* ---- commands, behind their names ---- */
 
 #define MAC crypto_box_MACBYTES
@@ -106,7 +108,7 @@ static struct nonce nonce_of(const char *purpose, const uint8_t *tail, size_t ta
 
 static struct nonce nonce_random(const char *purpose, uint8_t random[RANDOM_BYTES])
 {
-    randombytes_buf(random, RANDOM_BYTES);
+    zn_entropy(random, RANDOM_BYTES);
     return nonce_of(purpose, random, RANDOM_BYTES);
 }
 
@@ -137,7 +139,7 @@ static enum zn_refusal hello_write(struct zn_curve *c, struct zn_shake *step)
     struct hello *h = (struct hello *)(step->out + step->out_bytes);
     step->out_bytes += sizeof *h;
     *h = (struct hello){.version = {1, 0}};
-    crypto_box_keypair(h->dialer, c->secret_key);
+    zn_key_pair_generate(h->dialer, c->secret_key);
     struct nonce n = nonce_next(c, "CurveZMQHELLO---", h->number);
     int rc = crypto_box_easy(h->box, zeros, sizeof zeros, n.bytes, c->their_key, c->secret_key);
     return rc == 0 ? ZN_REFUSED_NOT : ZN_REFUSED_wrong_key;
@@ -215,8 +217,8 @@ static enum zn_refusal welcome_write(struct zn_curve *c, struct zn_shake *step)
 
     memcpy(c->their_key, c->own->public_key, ZN_KEY_BYTES);
     memcpy(keys.dialer, h->dialer, ZN_KEY_BYTES);
-    crypto_box_keypair(offer.listener, keys.listener_secret);
-    randombytes_buf(c->secret_key, ZN_KEY_BYTES);
+    zn_key_pair_generate(offer.listener, keys.listener_secret);
+    zn_entropy(c->secret_key, ZN_KEY_BYTES);
     n = nonce_random("COOKIE--", offer.cookie.random);
     crypto_secretbox_easy(offer.cookie.box, (uint8_t *)&keys, sizeof keys, n.bytes, c->secret_key);
     sodium_memzero(&keys, sizeof keys);

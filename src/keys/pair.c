@@ -2,14 +2,14 @@
 #include "keys/pair.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/errors.h"
+#include "os/entropy.h"
 #include "os/file.h"
+#include "os/fs.h"
 
 #define FILE_MAX 4096
 
@@ -24,6 +24,12 @@ void zn_key_pair_free(struct zn_key_pair **keys)
 {
     sodium_free(*keys);
     *keys = NULL;
+}
+
+void zn_key_pair_generate(uint8_t public_key[ZN_KEY_BYTES], uint8_t secret_key[ZN_KEY_BYTES])
+{
+    zn_entropy(secret_key, ZN_KEY_BYTES);
+    crypto_scalarmult_base(public_key, secret_key);
 }
 
 void zn_secret_wipe(void *secret, size_t bytes) { sodium_memzero(secret, bytes); }
@@ -85,7 +91,7 @@ static bool file_write(int fd, const struct zn_key_pair *keys)
                      "    public-key = \"%s\"\n"
                      "    secret-key = \"%s\"\n",
                      public_key, secret_key);
-    bool done = write(fd, text, (size_t)n) == n && fsync(fd) == 0;
+    bool done = zn_fs_pwrite(fd, text, (size_t)n, 0) == n && zn_fs_fsync(fd) == 0;
     zn_secret_wipe(text, sizeof text);
     zn_secret_wipe(secret_key, sizeof secret_key);
     return done;
@@ -93,19 +99,19 @@ static bool file_write(int fd, const struct zn_key_pair *keys)
 
 int zn_key_file_make(const char *path, struct zn_key_pair *keys, struct zmqnet_diag *diag)
 {
-    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    int fd = zn_fs_open(AT_FDCWD, path, O_WRONLY | O_CREAT | O_EXCL);
     if (fd < 0 && errno == EEXIST)
         return zn_error_set(diag, ZMQNET_ESTATE,
                             "%s: this key exists, and is not overwritten; move it away first",
                             path);
     if (fd < 0)
         return zn_error_set(diag, ZMQNET_ESYSTEM, "%s: %s", path, strerror(errno));
-    crypto_box_keypair(keys->public_key, keys->secret_key);
+    zn_key_pair_generate(keys->public_key, keys->secret_key);
     bool done = file_write(fd, keys);
     int error = errno;
-    close(fd);
+    zn_fs_close(&fd);
     if (done)
         return 0;
-    unlink(path);
+    zn_fs_unlink(AT_FDCWD, path);
     return zn_error_set(diag, ZMQNET_ESYSTEM, "%s: %s", path, strerror(error));
 }

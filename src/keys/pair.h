@@ -20,6 +20,8 @@ struct zn_key_pair {
  * none. */
 struct zn_key_pair *zn_key_pair_new(void);
 void zn_key_pair_free(struct zn_key_pair **keys);
+/* What crypto_box_keypair() does, with the entropy of os/entropy.h. */
+void zn_key_pair_generate(uint8_t public_key[ZN_KEY_BYTES], uint8_t secret_key[ZN_KEY_BYTES]);
 /* Not removed by a compiler that sees no later use. */
 void zn_secret_wipe(void *secret, size_t bytes);
 

@@ -17,7 +17,9 @@
 
 #include <assert.h>
 #include <stdlib.h>
-#include <sys/eventfd.h>
+
+#include "os/poller.h"
+#include "os/thread.h"
 
 int zn_commands_open(struct zn_commands *c)
 {
@@ -31,10 +33,10 @@ int zn_commands_open(struct zn_commands *c)
 
 int zn_commands_begin(struct zn_commands *c)
 {
-    int fd = eventfd(1, EFD_NONBLOCK | EFD_CLOEXEC);
-    pthread_mutex_lock(&c->lock);
+    int fd = zn_wakeup_open();
+    zn_mutex_lock(&c->lock);
     c->wake_fd = fd;
-    pthread_mutex_unlock(&c->lock);
+    zn_mutex_unlock(&c->lock);
     return fd >= 0 ? 0 : ZMQNET_ESYSTEM;
 }
 
@@ -51,7 +53,7 @@ void zn_commands_close(struct zn_commands *c)
 /* The loop watches the eventfd for edges and never reads from it. */
 void zn_commands_wake(int fd)
 {
-    ssize_t n = fd >= 0 ? eventfd_write(fd, 1) : 0;
+    ssize_t n = fd >= 0 ? zn_wakeup_send(fd) : 0;
     assert(n == 0);
 }
 
@@ -60,7 +62,7 @@ int zn_commands_push(struct zn_commands *c, const struct zn_command *command, bo
     size_t bytes = zn_blob_bytes(command->body);
     uint32_t max = command->type == ZN_CMD_ANSWER ? ZN_RING_MAX : ZN_COMMANDS_MAX;
     int rc = 0;
-    pthread_mutex_lock(&c->lock);
+    zn_mutex_lock(&c->lock);
     bool first = c->n == 0;
     if (c->closed || (c->stopping && command->type != ZN_CMD_ANSWER)) {
         rc = ZMQNET_ECLOSED;
@@ -72,7 +74,7 @@ int zn_commands_push(struct zn_commands *c, const struct zn_command *command, bo
         c->bytes += bytes;
     }
     int fd = c->wake_fd;
-    pthread_mutex_unlock(&c->lock);
+    zn_mutex_unlock(&c->lock);
     if (rc == 0 && first && !quiet)
         zn_commands_wake(fd);
     return rc;
@@ -82,7 +84,7 @@ size_t zn_commands_take(struct zn_commands *c, struct zn_command *out, size_t ma
 {
     if (!zn_commands_waiting(c))
         return 0;
-    pthread_mutex_lock(&c->lock);
+    zn_mutex_lock(&c->lock);
     size_t n = c->n < max ? c->n : max;
     for (size_t i = 0; i < n; i++) {
         out[i] = c->ring[(c->head + i) % ZN_RING_MAX];
@@ -90,24 +92,24 @@ size_t zn_commands_take(struct zn_commands *c, struct zn_command *out, size_t ma
     }
     c->n -= (unsigned)n;
     c->head = c->n > 0 ? (c->head + (uint32_t)n) % ZN_RING_MAX : 0;
-    pthread_mutex_unlock(&c->lock);
+    zn_mutex_unlock(&c->lock);
     return n;
 }
 
 void zn_commands_shut(struct zn_commands *c)
 {
-    pthread_mutex_lock(&c->lock);
+    zn_mutex_lock(&c->lock);
     c->closed = true;
-    pthread_mutex_unlock(&c->lock);
+    zn_mutex_unlock(&c->lock);
 }
 
 void zn_commands_stop(struct zn_commands *c, uint32_t grace_ms)
 {
-    pthread_mutex_lock(&c->lock);
+    zn_mutex_lock(&c->lock);
     if (!c->stopping)
         c->grace_ms = grace_ms;
     c->stopping = true;
     int fd = c->wake_fd;
-    pthread_mutex_unlock(&c->lock);
+    zn_mutex_unlock(&c->lock);
     zn_commands_wake(fd);
 }

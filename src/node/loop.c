@@ -14,13 +14,11 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <sched.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/epoll.h>
-#include <sys/timerfd.h>
 
 #include "os/clock.h"
+#include "os/poller.h"
 #include "os/thread.h"
 
 #define EVENTS_MAX 1024     /* a crowd of clients does not hide a replica */
@@ -35,10 +33,7 @@ static void state_move(zmqnet_node *node, enum zn_node_state to)
             zn_queue_end(&node->queues[i]);
 }
 
-/* The node whose turn this thread is running; set during callbacks too. */
-static _Thread_local const zmqnet_node *turning;
-
-bool zn_node_in_callback(const zmqnet_node *node) { return turning == node; }
+bool zn_node_in_callback(const zmqnet_node *node) { return zn_this_thread.node == node; }
 
 /* ---- sending ---- */
 
@@ -144,8 +139,7 @@ static void timer_arm(zmqnet_node *node)
         return;
     if (next_us == 0)
         next_us = 1; /* zero disarms */
-    struct itimerspec at = {.it_value = zn_timespec(next_us)};
-    int rc = timerfd_settime(node->timer_fd, TFD_TIMER_ABSTIME, &at, NULL);
+    int rc = zn_alarm_set(node->timer_fd, next_us);
     assert(rc == 0);
     node->armed_us = next_us;
 }
@@ -206,7 +200,7 @@ static void turn(zmqnet_node *node, const struct epoll_event *events, int events
 int zn_node_turn(zmqnet_node *node, bool wait)
 {
     struct epoll_event events[EVENTS_MAX];
-    const zmqnet_node *outer = turning;
+    const zmqnet_node *outer = zn_this_thread.node;
     if (node->state == ZN_NODE_ENDED)
         return ZMQNET_ECLOSED;
     bool busy = atomic_exchange(&node->in_turn, true);
@@ -214,12 +208,12 @@ int zn_node_turn(zmqnet_node *node, bool wait)
     wait = wait && !zn_commands_waiting(&node->commands);
     int n = !wait && zn_transport_expect(node->transport, events)
                 ? 1
-                : epoll_wait(node->epoll_fd, events, EVENTS_MAX, wait ? -1 : 0);
+                : zn_poller_wait(node->epoll_fd, events, EVENTS_MAX, wait ? -1 : 0);
     assert(n >= 0 || errno == EINTR);
     node->now_us = zn_clock_us();
-    turning = node;
+    zn_this_thread.node = node;
     turn(node, events, n);
-    turning = outer;
+    zn_this_thread.node = outer;
     atomic_store(&node->in_turn, false);
     if (node->state == ZN_NODE_ENDED)
         return ZMQNET_ECLOSED;
@@ -235,13 +229,13 @@ bool zn_node_runs(zmqnet_node *node) { return atomic_load(&node->owner) != 0; }
 /* Completes all calls of a node that has never run. */
 static void end_unused(zmqnet_node *node)
 {
-    const zmqnet_node *outer = turning;
-    turning = node;
+    const zmqnet_node *outer = zn_this_thread.node;
+    zn_this_thread.node = node;
     node->now_us = zn_clock_us();
     state_move(node, ZN_NODE_DRAINING);
     leave(node);
     state_move(node, ZN_NODE_ENDED);
-    turning = outer;
+    zn_this_thread.node = outer;
 }
 
 void zn_node_finish(zmqnet_node *node)
@@ -320,8 +314,12 @@ void zn_node_read_again(zmqnet_node *node)
 int zn_node_run_and_wait(zmqnet_node *node, struct zn_task *task, struct zn_latch *latch)
 {
     int rc;
-    while ((rc = zn_node_run(node, task)) == ZMQNET_EFULL)
-        (void)(atomic_load(&node->threaded) ? sched_yield() : zn_node_turn(node, false));
+    while ((rc = zn_node_run(node, task)) == ZMQNET_EFULL) {
+        if (atomic_load(&node->threaded))
+            zn_thread_yield();
+        else
+            (void)zn_node_turn(node, false);
+    }
     while (rc == 0 && !atomic_load(&node->threaded) && !latch->open)
         (void)zn_node_turn(node, true);
     if (rc == 0)

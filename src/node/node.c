@@ -13,25 +13,23 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/epoll.h>
-#include <sys/resource.h>
-#include <sys/timerfd.h>
 
 #include "base/errors.h"
 #include "base/id.h"
-#include "base/rand.h"
 #include "keys/pair.h"
 #include "os/clock.h"
-#include "os/file.h"
+#include "os/entropy.h"
+#include "os/poller.h"
+#include "os/thread.h"
 
 /* Counts the calls of fork(). getpid() would cost a system call for each call of the user. */
 static atomic_uint generation = 1;
 /* Held while a client begins anew, and during fork(), so that a child of the child finds it whole. */
 static pthread_mutex_t renewal = PTHREAD_MUTEX_INITIALIZER;
 
-static void before_fork(void) { pthread_mutex_lock(&renewal); }
+static void before_fork(void) { zn_mutex_lock(&renewal); }
 
-static void after_fork(void) { pthread_mutex_unlock(&renewal); }
+static void after_fork(void) { zn_mutex_unlock(&renewal); }
 
 static void generation_begins(void)
 {
@@ -49,31 +47,24 @@ static unsigned this_generation(void)
     return atomic_load(&generation);
 }
 
-static rlim_t files_max(void)
-{
-    struct rlimit files = {0};
-    getrlimit(RLIMIT_NOFILE, &files);
-    return files.rlim_cur;
-}
-
 /* Clients get half of the descriptors and strangers a quarter. Replicas and the program itself
  * share the rest. */
-static uint32_t connections_max(rlim_t divisor, uint32_t max)
+static uint32_t connections_max(uint64_t divisor, uint32_t max)
 {
-    rlim_t share = files_max() / divisor + 1;
+    uint64_t share = zn_fd_limit() / divisor + 1;
     return share < max ? (uint32_t)share : max;
 }
 
 /* Connections with all peers, the loop's own descriptors, and some for the program. */
 static int files_check(const zmqnet_node *node, struct zmqnet_diag *diag)
 {
-    rlim_t needed = (node->self < 0 ? 1 : 2) * node->peers->n + 16;
-    if (files_max() >= needed)
+    uint64_t needed = (node->self < 0 ? 1 : 2) * node->peers->n + 16;
+    if (zn_fd_limit() >= needed)
         return 0;
     return zn_error_set(
         diag, ZMQNET_ENOFILE,
         "%llu file descriptors are allowed and %llu are needed: raise the limit (ulimit -n)",
-        (unsigned long long)files_max(), (unsigned long long)needed);
+        (unsigned long long)zn_fd_limit(), (unsigned long long)needed);
 }
 
 int zn_node_read_keys(const zmqnet_node *node, const zmqnet_peers *peers, const char *path,
@@ -261,7 +252,7 @@ int zn_node_watch(zmqnet_node *node, int fd)
 {
     /* The transport skips events with data of 1 << 32 and above. */
     struct epoll_event ev = {.events = EPOLLIN | EPOLLET, .data.u64 = (1ull << 32) | (uint32_t)fd};
-    return epoll_ctl(node->epoll_fd, EPOLL_CTL_ADD, fd, &ev) == 0 ? 0 : ZMQNET_ESYSTEM;
+    return zn_poller_control(node->epoll_fd, EPOLL_CTL_ADD, fd, &ev) == 0 ? 0 : ZMQNET_ESYSTEM;
 }
 
 static void loop_close(zmqnet_node *node)
@@ -289,8 +280,8 @@ static int loop_open(zmqnet_node *node)
     int rc = zn_commands_begin(&node->commands);
     for (int i = 0; i < ZN_QUEUES && rc == 0 && node->options.queued; i++)
         rc = zn_queue_begin(&node->queues[i]);
-    node->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
-    node->timer_fd = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
+    node->epoll_fd = zn_poller_open();
+    node->timer_fd = zn_alarm_open();
     node->armed_us = UINT64_MAX;
     if (rc == 0 && (node->epoll_fd < 0 || node->timer_fd < 0))
         rc = ZMQNET_ESYSTEM;
@@ -308,13 +299,13 @@ static int loop_open(zmqnet_node *node)
 
 int zn_node_begin(zmqnet_node *node, bool thread)
 {
-    pthread_mutex_lock(&node->lock);
+    zn_mutex_lock(&node->lock);
     int rc = atomic_load(&node->owner) == 0 ? loop_open(node) : 0;
     if (rc == 0)
         atomic_store(&node->owner, this_generation());
     if (rc == 0 && thread)
         rc = atomic_load(&node->threaded) ? ZMQNET_ESTATE : zn_node_start(node);
-    pthread_mutex_unlock(&node->lock);
+    zn_mutex_unlock(&node->lock);
     return rc;
 }
 
@@ -366,19 +357,17 @@ int zn_node_enter(zmqnet_node *node)
         return 0;
     if (node->self >= 0)
         return ZMQNET_ESTATE;
-    pthread_mutex_lock(&renewal);
+    zn_mutex_lock(&renewal);
     int rc = zn_node_is_inherited(node) ? begin_anew(node) : 0;
-    pthread_mutex_unlock(&renewal);
+    zn_mutex_unlock(&renewal);
     return rc;
 }
 
 void zn_node_free(zmqnet_node **handle)
 {
     zmqnet_node *node = *handle;
-    if (atomic_load(&node->threaded)) {
-        int rc = pthread_join(node->thread, NULL);
-        assert(rc == 0);
-    }
+    if (atomic_load(&node->threaded))
+        zn_thread_join(node->thread);
     parts_close(node);
     loop_close(node);
     for (int i = 0; i < ZN_QUEUES; i++)

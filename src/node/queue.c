@@ -3,14 +3,13 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/limits.h"
-#include "os/file.h"
+#include "os/poller.h"
+#include "os/thread.h"
 
 struct zn_place {
     struct zn_queue *queue;
@@ -28,17 +27,17 @@ void zn_queue_open(struct zn_queue *q)
 /* The caller holds the lock. */
 static void wake(struct zn_queue *q)
 {
-    ssize_t n = q->fds[1] >= 0 ? write(q->fds[1], "", 1) : 1;
+    ssize_t n = q->fds[1] >= 0 ? zn_pipe_write(q->fds[1], "", 1) : 1;
     assert(n == 1 || errno == EAGAIN);
 }
 
 int zn_queue_begin(struct zn_queue *q)
 {
-    pthread_mutex_lock(&q->lock);
-    int rc = pipe2(q->fds, O_NONBLOCK | O_CLOEXEC);
+    zn_mutex_lock(&q->lock);
+    int rc = zn_pipe_open(q->fds);
     if (rc == 0 && q->first)
         wake(q);
-    pthread_mutex_unlock(&q->lock);
+    zn_mutex_unlock(&q->lock);
     return rc == 0 ? 0 : ZMQNET_ESYSTEM;
 }
 
@@ -50,10 +49,10 @@ void zn_queue_forget(struct zn_queue *q)
 
 void zn_queue_end(struct zn_queue *q)
 {
-    pthread_mutex_lock(&q->lock);
+    zn_mutex_lock(&q->lock);
     q->ended = true;
     wake(q);
-    pthread_mutex_unlock(&q->lock);
+    zn_mutex_unlock(&q->lock);
 }
 
 void zn_queue_close(struct zn_queue *q)
@@ -83,13 +82,13 @@ void zn_place_fill(struct zn_place *p, enum zmqnet_item_kind kind, int status, v
     p->item.kind = kind;
     p->item.status = status;
     p->item.data = data;
-    pthread_mutex_lock(&q->lock);
+    zn_mutex_lock(&q->lock);
     if (!q->first)
         wake(q);
     *q->end = p;
     q->end = &p->next;
     q->records += kind == ZMQNET_ITEM_RECORD;
-    pthread_mutex_unlock(&q->lock);
+    zn_mutex_unlock(&q->lock);
 }
 
 /* The place of the call is for its last receipt. */
@@ -132,9 +131,9 @@ void zn_queue_record(enum zmqnet_level level, const char *id, const char *text, 
 {
     struct zn_queue *q = queue;
     size_t bytes = strlen(id) + strlen(text) + 2;
-    pthread_mutex_lock(&q->lock);
+    zn_mutex_lock(&q->lock);
     bool fits = q->records < ZN_QUEUED_RECORDS_MAX;
-    pthread_mutex_unlock(&q->lock);
+    zn_mutex_unlock(&q->lock);
     struct zn_place *p = fits ? zn_place_new(q, NULL) : NULL;
     char *copy = p ? malloc(bytes) : NULL;
     if (!copy) {
@@ -151,7 +150,7 @@ int zn_queue_take(struct zn_queue *q, struct zmqnet_item *items, size_t max)
 {
     char byte;
     size_t n = 0;
-    pthread_mutex_lock(&q->lock);
+    zn_mutex_lock(&q->lock);
     for (; n < max && q->first; n++) {
         struct zn_place *p = q->first;
         items[n] = p->item;
@@ -164,8 +163,8 @@ int zn_queue_take(struct zn_queue *q, struct zmqnet_item *items, size_t max)
     if (!q->first) {
         q->end = &q->first;
         if (!q->ended && n > 0 && q->fds[0] >= 0)
-            (void)!read(q->fds[0], &byte, 1);
+            (void)zn_pipe_read(q->fds[0], &byte, 1);
     }
-    pthread_mutex_unlock(&q->lock);
+    zn_mutex_unlock(&q->lock);
     return ended ? ZMQNET_ECLOSED : (int)n;
 }

@@ -9,6 +9,7 @@
 
 #include "base/errors.h"
 #include "node/node.h"
+#include "os/thread.h"
 
 static int refuse_for(const zmqnet_node *node, enum zn_update_fault fault, const char *name,
                       struct zmqnet_diag *diag)
@@ -71,9 +72,9 @@ static void take(zmqnet_node *node, struct zn_update_request *r, const zmqnet_pe
     node->peers = zn_peers_ref(placed);
     if (r->keys)
         node->keys = r->keys;
-    pthread_mutex_lock(&node->lock);
+    zn_mutex_lock(&node->lock);
     node->file = zn_peers_ref(r->file);
-    pthread_mutex_unlock(&node->lock);
+    zn_mutex_unlock(&node->lock);
     zn_peers_drop(&last_file);
     zn_transport_update(node->transport, node->peers, node->keys);
     log_change(node, last);

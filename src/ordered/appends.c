@@ -9,9 +9,9 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "base/rand.h"
 #include "ordered/replica.h"
 #include "os/clock.h"
+#include "os/entropy.h"
 
 /* ---- the table ---- */
 

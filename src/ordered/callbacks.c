@@ -13,8 +13,8 @@
 #include <xxhash.h>
 
 #include "base/le64.h"
-#include "base/rand.h"
 #include "ordered/replica.h"
+#include "os/entropy.h"
 
 #define HASHED_MAX (16u << 10)
 

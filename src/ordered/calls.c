@@ -4,19 +4,18 @@
 #include <string.h>
 
 #include "ordered/replica.h"
+#include "os/thread.h"
 
-static _Thread_local const struct zmqnet_raft *calling_back;
-
-void zn_ordered_call_back(const struct zmqnet_raft *r) { calling_back = r; }
+void zn_ordered_call_back(const struct zmqnet_raft *r) { zn_this_thread.log = r; }
 
 bool zn_ordered_is_inside(const struct zmqnet_raft *r)
 {
-    return calling_back == r && zn_node_may_block(r->node) == ZMQNET_EDEADLK;
+    return zn_this_thread.log == r && zn_node_may_block(r->node) == ZMQNET_EDEADLK;
 }
 
 int zn_ordered_may_block(const struct zmqnet_raft *r)
 {
-    return calling_back == r ? ZMQNET_EDEADLK : zn_node_may_block(r->node);
+    return zn_this_thread.log == r ? ZMQNET_EDEADLK : zn_node_may_block(r->node);
 }
 
 int zn_ordered_call_begin(struct zmqnet_raft *r)

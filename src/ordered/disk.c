@@ -12,10 +12,11 @@
 #include <unistd.h>
 
 #include "base/errors.h"
-#include "base/rand.h"
 #include "ordered/folder.h"
 #include "os/clock.h"
+#include "os/entropy.h"
 #include "os/file.h"
+#include "os/poller.h"
 
 #define OWNER_MAX (64u << 10) /* with the longest list of members */
 

@@ -22,7 +22,7 @@
 #include <xxhash.h>
 
 #include "ordered/folder.h"
-#include "os/file.h"
+#include "os/poller.h"
 
 /* After a start each segment is twice as long as the one before, up to a part of the disk. Only a segment with a single
  * batch is longer. */

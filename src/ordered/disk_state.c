@@ -19,6 +19,7 @@
 #include "base/le64.h"
 #include "ordered/folder.h"
 #include "os/file.h"
+#include "os/poller.h"
 #include "zmqnet_raft.h"
 
 #define HEAD_BYTES (4 * 8) /* index, term, bytes of the whole file, checksum of what follows */

@@ -11,12 +11,11 @@
  * nobody votes without the copy, and members of the old log are members of another log.
  */
 #include <string.h>
-#include <time.h>
 
 #include "base/errors.h"
-#include "base/rand.h"
 #include "ordered/replica.h"
 #include "os/clock.h"
+#include "os/entropy.h"
 
 /* ---- the beginning of core ---- */
 
@@ -30,7 +29,7 @@ int zn_ordered_open_core(struct zmqnet_raft *r, struct zn_raft **core, struct zm
     const struct zn_raft_options o = {
         .seed = zn_rand_incarnation(),
         .now_us = zn_clock_us(),
-        .unix_us = (uint64_t)time(NULL) * ZN_SECOND,
+        .unix_us = zn_clock_read_us(CLOCK_REALTIME),
         .leases = r->options.leases,
         .state = r->found.state,
         .snapshot = r->found.latest,

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "ordered/replica.h"
+#include "os/thread.h"
 
 /* ---- trouble ---- */
 
@@ -189,25 +190,25 @@ void zn_ordered_publish(struct zmqnet_raft *r)
     /* Only the loop writes. */
     if (memcmp(&status, &r->view.status, sizeof status) == 0)
         return;
-    pthread_mutex_lock(&r->view.lock);
+    zn_mutex_lock(&r->view.lock);
     r->view.status = status;
-    pthread_mutex_unlock(&r->view.lock);
+    zn_mutex_unlock(&r->view.lock);
 }
 
 const char *zn_ordered_leader_name(struct zmqnet_raft *r)
 {
-    pthread_mutex_lock(&r->view.lock);
+    zn_mutex_lock(&r->view.lock);
     const char *name = r->view.status.leader;
-    pthread_mutex_unlock(&r->view.lock);
+    zn_mutex_unlock(&r->view.lock);
     return name;
 }
 
 void zn_ordered_synced(struct zmqnet_raft *r, uint64_t took_us)
 {
-    pthread_mutex_lock(&r->view.lock);
+    zn_mutex_lock(&r->view.lock);
     r->view.syncs_us[r->view.syncs_n++ % ZN_RAFT_SYNCS_KEPT] =
         took_us < UINT32_MAX ? (uint32_t)took_us : UINT32_MAX;
-    pthread_mutex_unlock(&r->view.lock);
+    zn_mutex_unlock(&r->view.lock);
 }
 
 static int by_length(const void *a, const void *b)
@@ -219,11 +220,11 @@ static int by_length(const void *a, const void *b)
 void zmqnet_raft_status_get(zmqnet_raft *r, struct zmqnet_raft_status *status)
 {
     uint32_t syncs_us[ZN_RAFT_SYNCS_KEPT];
-    pthread_mutex_lock(&r->view.lock);
+    zn_mutex_lock(&r->view.lock);
     *status = r->view.status;
     size_t n = r->view.syncs_n < ZN_RAFT_SYNCS_KEPT ? r->view.syncs_n : ZN_RAFT_SYNCS_KEPT;
     memcpy(syncs_us, r->view.syncs_us, n * sizeof *syncs_us);
-    pthread_mutex_unlock(&r->view.lock);
+    zn_mutex_unlock(&r->view.lock);
     status->applied = atomic_load(&r->applied);
     qsort(syncs_us, n, sizeof *syncs_us, by_length);
     status->sync_p99_us = n == 0 ? 0 : syncs_us[(n * 99 + 99) / 100 - 1];

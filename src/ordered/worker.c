@@ -5,21 +5,21 @@
 static void *run(void *arg)
 {
     struct zn_worker *w = arg;
-    pthread_mutex_lock(&w->lock);
+    zn_mutex_lock(&w->lock);
     while (w->next || !w->ending) {
         struct zn_job *job = w->next;
         if (!job) {
-            pthread_cond_wait(&w->due, &w->lock);
+            zn_cond_wait(&w->due, &w->lock);
             continue;
         }
-        pthread_mutex_unlock(&w->lock);
+        zn_mutex_unlock(&w->lock);
         job->work(job);
-        pthread_mutex_lock(&w->lock);
+        zn_mutex_lock(&w->lock);
         w->next = job->next;
         if (!atomic_exchange(&job->raft->jobs_ended, true))
             zn_node_wake(job->raft->node);
     }
-    pthread_mutex_unlock(&w->lock);
+    zn_mutex_unlock(&w->lock);
     return NULL;
 }
 
@@ -40,25 +40,25 @@ void zn_worker_put(struct zn_worker *w, struct zn_job *job, zmqnet_raft *raft,
                    void (*work)(struct zn_job *job), void (*done)(struct zn_job *job))
 {
     *job = (struct zn_job){.raft = raft, .work = work, .done = done};
-    pthread_mutex_lock(&w->lock);
+    zn_mutex_lock(&w->lock);
     if (w->first)
         w->last->next = job;
     else
         w->first = job;
     w->last = job;
     w->next = w->next ? w->next : job;
-    pthread_cond_signal(&w->due);
-    pthread_mutex_unlock(&w->lock);
+    zn_cond_signal(&w->due);
+    zn_mutex_unlock(&w->lock);
     start(w);
 }
 
 static struct zn_job *take_ended(struct zn_worker *w)
 {
-    pthread_mutex_lock(&w->lock);
+    zn_mutex_lock(&w->lock);
     struct zn_job *job = w->first == w->next ? NULL : w->first;
     if (job)
         w->first = job->next;
-    pthread_mutex_unlock(&w->lock);
+    zn_mutex_unlock(&w->lock);
     return job;
 }
 
@@ -78,12 +78,12 @@ void zn_worker_turn(struct zn_worker *w)
 
 void zn_worker_close(struct zn_worker *w)
 {
-    pthread_mutex_lock(&w->lock);
+    zn_mutex_lock(&w->lock);
     w->ending = true;
-    pthread_cond_signal(&w->due);
-    pthread_mutex_unlock(&w->lock);
+    zn_cond_signal(&w->due);
+    zn_mutex_unlock(&w->lock);
     if (w->started)
-        pthread_join(w->thread, NULL);
+        zn_thread_join(w->thread);
     else
         (void)run(w);
     end_jobs(w);

@@ -1,16 +1,14 @@
 /* SPDX-License-Identifier: MIT */
 #include "os/address.h"
 
-#include <fcntl.h>
 #include <netdb.h>
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/limits.h"
 #include "base/parse.h"
+#include "os/poller.h"
 #include "os/thread.h"
 
 socklen_t zn_address_bytes(const union zn_address *a)
@@ -31,23 +29,6 @@ uint64_t zn_address_owner(const union zn_address *a)
     if (network != 0)
         return network;
     return v4 >> 24 == IN_LOOPBACKNET ? v4 | 1ull << 63 : v4;
-}
-
-int zn_address_find(const char *host, uint16_t port, bool numeric, union zn_address *out)
-{
-    struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
-    struct addrinfo *list = NULL;
-    char service[8];
-    int n = 0;
-    hints.ai_flags = AI_NUMERICSERV | (numeric ? AI_NUMERICHOST : 0);
-    snprintf(service, sizeof service, "%u", (unsigned)port);
-    if (getaddrinfo(host, service, &hints, &list) != 0)
-        return 0;
-    for (const struct addrinfo *a = list; a && n < ZN_ADDRESSES_MAX; a = a->ai_next)
-        if (a->ai_family == AF_INET || a->ai_family == AF_INET6)
-            memcpy(&out[n++], a->ai_addr, a->ai_addrlen);
-    freeaddrinfo(list);
-    return n;
 }
 
 int zn_address_parse(const char *text, uint16_t port, union zn_address *out)
@@ -97,8 +78,8 @@ static void *lookup_main(void *arg)
     struct lookup *l = arg;
     struct found found = {0};
     found.n = zn_address_find(l->host, l->port, false, found.at);
-    (void)!write(l->fd, &found, sizeof found);
-    close(l->fd);
+    (void)zn_pipe_write(l->fd, &found, sizeof found);
+    zn_fd_close(&l->fd);
     free(l);
     return NULL;
 }
@@ -108,7 +89,7 @@ int zn_lookup_begin(const char *host, uint16_t port)
     struct lookup *l = calloc(1, sizeof *l);
     int fds[2];
     pthread_t thread;
-    if (!l || pipe2(fds, O_NONBLOCK | O_CLOEXEC) != 0) {
+    if (!l || zn_pipe_open(fds) != 0) {
         free(l);
         return -1;
     }
@@ -116,11 +97,11 @@ int zn_lookup_begin(const char *host, uint16_t port)
     l->port = port;
     snprintf(l->host, sizeof l->host, "%s", host);
     if (zn_thread_start(&thread, lookup_main, l)) {
-        pthread_detach(thread);
+        zn_thread_detach(thread);
         return fds[0];
     }
-    close(fds[0]);
-    close(fds[1]);
+    zn_fd_close(&fds[0]);
+    zn_fd_close(&fds[1]);
     free(l);
     return -1;
 }
@@ -128,7 +109,7 @@ int zn_lookup_begin(const char *host, uint16_t port)
 int zn_lookup_result(int fd, union zn_address *out)
 {
     struct found found;
-    if (read(fd, &found, sizeof found) != sizeof found)
+    if (zn_pipe_read(fd, &found, sizeof found) != sizeof found)
         return -1;
     memcpy(out, found.at, sizeof found.at);
     return found.n;

@@ -2,6 +2,7 @@
 #ifndef ZN_OS_CLOCK_H
 #define ZN_OS_CLOCK_H
 
+#include <limits.h>
 #include <stdint.h>
 #include <time.h>
 
@@ -9,8 +10,16 @@
 uint64_t zn_clock_us(void);
 /* Microseconds of any clock, like CLOCK_REALTIME. */
 uint64_t zn_clock_read_us(clockid_t clock);
+
 /* Timeout for poll() until at_us: milliseconds, rounded up; -1 if at_us is UINT64_MAX. */
-int zn_clock_left_ms(uint64_t at_us);
+static inline int zn_clock_left_ms(uint64_t at_us)
+{
+    uint64_t now = zn_clock_us();
+    uint64_t left_ms = at_us > now ? (at_us - now + 999) / 1000 : 0;
+    if (at_us == UINT64_MAX)
+        return -1;
+    return left_ms < INT_MAX ? (int)left_ms : INT_MAX;
+}
 
 static inline struct timespec zn_timespec(uint64_t us)
 {

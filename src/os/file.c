@@ -3,23 +3,28 @@
 #include "os/file.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <limits.h>
 #include <stdbool.h>
 #include <stdio.h>
-#include <unistd.h>
+
+#include "os/fs.h"
 
 int zn_file_read(const char *path, int flags, char *text, size_t max, size_t *text_bytes,
                  struct stat *file)
 {
-    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | flags);
-    FILE *f = fd < 0 ? NULL : fdopen(fd, "r");
-    if (!f)
+    int fd = zn_fs_open(AT_FDCWD, path, O_RDONLY | flags);
+    if (fd < 0)
         return errno;
-    setvbuf(f, NULL, _IONBF, 0); /* no copy of a secret stays there */
-    *text_bytes = fread(text, 1, max, f);
-    int error = ferror(f) || fstat(fileno(f), file) != 0 ? errno : *text_bytes == max ? EFBIG : 0;
-    fclose(f);
+    ssize_t got = 0;
+    *text_bytes = 0;
+    while (*text_bytes < max && (got = zn_fs_read(fd, text + *text_bytes, max - *text_bytes)) > 0)
+        *text_bytes += (size_t)got;
+    int error = 0;
+    if (got < 0 || zn_fs_fstat(fd, file) != 0)
+        error = errno;
+    else if (*text_bytes == max)
+        error = EFBIG;
+    zn_fs_close(&fd);
     return error;
 }
 
@@ -30,11 +35,15 @@ int zn_file_read(const char *path, int flags, char *text, size_t max, size_t *te
 static bool is_from_outside(uid_t owner)
 {
     unsigned inside, outside, count;
-    FILE *map = owner == OVERFLOW_UID ? fopen("/proc/self/uid_map", "re") : NULL;
-    if (!map)
+    char map[64] = ""; /* the first line is enough */
+    if (owner != OVERFLOW_UID)
         return false;
-    bool every_user = fscanf(map, "%u %u %u", &inside, &outside, &count) == 3 && count == UINT_MAX;
-    fclose(map);
+    int fd = zn_fs_open(AT_FDCWD, "/proc/self/uid_map", O_RDONLY);
+    if (fd < 0)
+        return false;
+    (void)zn_fs_read(fd, map, sizeof map - 1);
+    zn_fs_close(&fd);
+    bool every_user = sscanf(map, "%u %u %u", &inside, &outside, &count) == 3 && count == UINT_MAX;
     return !every_user;
 }
 
@@ -50,7 +59,7 @@ const char *zn_file_fault(const struct stat *file, const char *path, enum zn_fil
         [ZN_FILE_SECRET] = {077, 037, "other users can read this secret", "600"},
         [ZN_FILE_FOLDER] = {002, 002, "every user can change this folder", "o-w"},
     };
-    const uid_t self = geteuid();
+    const uid_t self = zn_fs_user();
     bool root = file->st_uid == 0 || is_from_outside(file->st_uid);
     if (!root && file->st_uid != self)
         snprintf(text, ZN_FILE_FAULT_MAX,

@@ -4,15 +4,6 @@
 
 #include <stddef.h>
 #include <sys/stat.h>
-#include <unistd.h>
-
-/* Closes a descriptor if it is open, and sets it to -1. */
-static inline void zn_fd_close(int *fd)
-{
-    if (*fd >= 0)
-        close(*fd);
-    *fd = -1;
-}
 
 /* Reads a whole file, of less than `max` bytes, and its attributes. flags: O_NONBLOCK, to wait for no writer of a pipe; or 0.
  * Returns 0 or an errno. */

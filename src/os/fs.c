@@ -4,6 +4,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/statvfs.h>
@@ -95,3 +96,13 @@ int zn_fs_free_bytes(int dir, uint64_t *bytes)
     *bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
     return 0;
 }
+
+int zn_fs_access(const char *path) { return access(path, F_OK); }
+
+char *zn_fs_realpath(const char *path, char *resolved) { return realpath(path, resolved); }
+
+int zn_fs_fchown(int fd, uid_t owner, gid_t group) { return fchown(fd, owner, group); }
+
+int zn_fs_fchmod(int fd, mode_t mode) { return fchmod(fd, mode); }
+
+uid_t zn_fs_user(void) { return geteuid(); }

@@ -45,4 +45,12 @@ int zn_fs_list(int dir, void (*visit)(const char *name, void *arg), void *arg);
 /* fstatvfs(): what this user may still write. Fails with ENOSYS where nobody knows. */
 int zn_fs_free_bytes(int dir, uint64_t *bytes);
 
+/* For files of settings and keys. access() with F_OK; realpath(), into PATH_MAX bytes. */
+int zn_fs_access(const char *path);
+char *zn_fs_realpath(const char *path, char *resolved);
+int zn_fs_fchown(int fd, uid_t owner, gid_t group);
+int zn_fs_fchmod(int fd, mode_t mode);
+/* geteuid(): who owns new files. */
+uid_t zn_fs_user(void);
+
 #endif

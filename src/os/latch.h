@@ -9,6 +9,8 @@
 #include <pthread.h>
 #include <stdbool.h>
 
+#include "os/thread.h"
+
 struct zn_latch {
     pthread_mutex_t lock;
     pthread_cond_t opened;
@@ -23,18 +25,18 @@ struct zn_latch {
 /* The waiter may have freed the latch when this function returns. */
 static inline void zn_latch_open(struct zn_latch *l)
 {
-    pthread_mutex_lock(&l->lock);
+    zn_mutex_lock(&l->lock);
     l->open = true;
-    pthread_cond_broadcast(&l->opened);
-    pthread_mutex_unlock(&l->lock);
+    zn_cond_broadcast(&l->opened);
+    zn_mutex_unlock(&l->lock);
 }
 
 static inline void zn_latch_wait(struct zn_latch *l)
 {
-    pthread_mutex_lock(&l->lock);
+    zn_mutex_lock(&l->lock);
     while (!l->open)
-        pthread_cond_wait(&l->opened, &l->lock);
-    pthread_mutex_unlock(&l->lock);
+        zn_cond_wait(&l->opened, &l->lock);
+    zn_mutex_unlock(&l->lock);
 }
 
 /* A blocking call: its completion leaves the result here, and opens the latch. */

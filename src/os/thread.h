@@ -8,5 +8,22 @@
 /* Starts a thread that blocks every signal, because the program's own threads get the signals. Returns false if no
  * thread can be made. */
 bool zn_thread_start(pthread_t *thread, void *(*run)(void *arg), void *arg);
+void zn_thread_join(pthread_t thread);
+void zn_thread_detach(pthread_t thread);
+void zn_thread_yield(void);
+
+/* As their namesakes in pthread.h: all that makes one thread wait for another. */
+void zn_mutex_lock(pthread_mutex_t *mutex);
+void zn_mutex_unlock(pthread_mutex_t *mutex);
+void zn_cond_wait(pthread_cond_t *cond, pthread_mutex_t *mutex);
+void zn_cond_signal(pthread_cond_t *cond);
+void zn_cond_broadcast(pthread_cond_t *cond);
+
+/* All thread-local variables of the library, so that the simulator can switch them. */
+struct zn_thread_locals {
+    const void *node; /* whose turn this thread is running, callbacks included */
+    const void *log;  /* whose callbacks this thread is running */
+};
+extern _Thread_local struct zn_thread_locals zn_this_thread;
 
 #endif

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: MIT */
 /* The slots of connections: begin, send and end, for replicas, clients and strangers alike. */
 #include <assert.h>
-#include <linux/tcp.h>
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/ioctl.h>
-#include <unistd.h>
 
+#include "os/poller.h"
+#include "os/socket.h"
 #include "transport/state.h"
 
 static_assert(ZN_CONNECTION_BITS + ZN_ENVELOPE_BITS == 64, "a return address is full");
@@ -35,19 +35,15 @@ uint64_t *zn_path_small(struct zn_transport *t, const union zn_address *to)
  * whether this connection is such a case, and remembers the path. `ends`: the connection is given up anyway. */
 static bool loses_large(struct zn_transport *t, const struct zn_conn *c, bool ends)
 {
-    struct tcp_info info = {0};
-    socklen_t bytes = sizeof info;
-    int unacked = 0;
-    getsockopt(c->fd, IPPROTO_TCP, TCP_INFO, &info, &bytes);
-    int repeats = info.tcpi_retransmits + (info.tcpi_rtt > FAR_US);
-    if (repeats < (ends ? 2 : 3))
+    const struct zn_tcp_info info = zn_socket_info(c->fd);
+    uint32_t repeats = info.retransmits + (info.rtt_us > FAR_US);
+    if (repeats < (ends ? 2u : 3u))
         return false;
-    ioctl(c->fd, TIOCOUTQ, &unacked);
-    uint64_t small_bytes = (uint64_t)info.tcpi_unacked * ZN_SMALL_SEGMENT_BYTES;
-    bool large = (uint64_t)unacked > info.tcpi_notsent_bytes + small_bytes;
-    bool heard = info.tcpi_last_data_recv < HEARD_MS || info.tcpi_last_ack_recv < HEARD_MS;
+    uint64_t small_bytes = (uint64_t)info.unacked_segments * ZN_SMALL_SEGMENT_BYTES;
+    bool large = zn_socket_unacked_bytes(c->fd) > info.unsent_bytes + small_bytes;
+    bool heard = info.last_data_ms < HEARD_MS || info.last_ack_ms < HEARD_MS;
     bool dials_again = ends && c->peer >= 0;
-    if (info.tcpi_sacked == 0 && !(large && (heard || dials_again)))
+    if (info.sacked_segments == 0 && !(large && (heard || dials_again)))
         return false;
     uint64_t owner = zn_address_owner(&c->address);
     if (!zn_path_small(t, &c->address))
@@ -63,8 +59,8 @@ static void look_for_lost(struct zn_transport *t, struct zn_conn *c)
     c->looked_us = t->now_us;
     if (!loses_large(t, c, false))
         return;
-    setsockopt(c->fd, SOL_SOCKET, SO_LINGER, &(struct linger){.l_onoff = 1}, sizeof(struct linger));
-    shutdown(c->fd, SHUT_RDWR);
+    zn_socket_reset_on_close(c->fd);
+    zn_socket_shutdown(c->fd, SHUT_RDWR);
 }
 
 /* ---- begin and end ---- */
@@ -80,7 +76,7 @@ void zn_conn_options(int fd)
         {IPPROTO_TCP, TCP_USER_TIMEOUT, 30000},
     };
     for (size_t i = 0; i < sizeof options / sizeof options[0]; i++)
-        setsockopt(fd, options[i].level, options[i].name, &options[i].value, sizeof(int));
+        zn_socket_option(fd, options[i].level, options[i].name, options[i].value);
 }
 
 void zn_conn_role(struct zn_transport *t, struct zn_conn *c, enum zn_role role)
@@ -117,7 +113,7 @@ struct zn_conn *zn_conn_begin(struct zn_transport *t, int fd, int peer,
 {
     uint32_t slot = slot_take(t);
     if (slot == ZN_LIST_NONE) {
-        close(fd);
+        zn_socket_close(fd);
         return NULL;
     }
     bool dialled = peer >= 0;
@@ -143,7 +139,7 @@ struct zn_conn *zn_conn_begin(struct zn_transport *t, int fd, int peer,
 
     struct epoll_event event = {.events = dialled ? EPOLLOUT : EPOLLIN, .data.u64 = slot};
     c->events = event.events;
-    if (epoll_ctl(t->epoll_fd, EPOLL_CTL_ADD, fd, &event) == 0)
+    if (zn_poller_control(t->epoll_fd, EPOLL_CTL_ADD, fd, &event) == 0)
         return c;
     zn_conn_end(t, c);
     return NULL;
@@ -163,8 +159,8 @@ void zn_conn_unread(struct zn_transport *t, struct zn_conn *c)
 void zn_conn_end(struct zn_transport *t, struct zn_conn *c)
 {
     /* close() is not enough: a child of fork() may hold the connection open. */
-    epoll_ctl(t->epoll_fd, EPOLL_CTL_DEL, c->fd, NULL);
-    close(c->fd);
+    zn_poller_control(t->epoll_fd, EPOLL_CTL_DEL, c->fd, NULL);
+    zn_socket_close(c->fd);
     zn_timer_clear(&t->timers, &c->timer);
     zn_curve_end(&c->curve);
     free(c->held);
@@ -254,14 +250,14 @@ static void watch(struct zn_transport *t, struct zn_conn *c)
     struct epoll_event event = {.data.u64 = zn_conn_slot(c->number)};
     event.events = (waits ? EPOLLOUT : 0) | (unread && c->state == ZN_CONN_OPEN ? 0 : EPOLLIN);
     if (event.events != c->events)
-        epoll_ctl(t->epoll_fd, EPOLL_CTL_MOD, c->fd, &event);
+        zn_poller_control(t->epoll_fd, EPOLL_CTL_MOD, c->fd, &event);
     c->events = event.events;
 }
 
 void zn_conn_break(struct zn_conn *c)
 {
     zn_output_clear(&c->output);
-    shutdown(c->fd, SHUT_RDWR);
+    zn_socket_shutdown(c->fd, SHUT_RDWR);
 }
 
 void zn_conn_dirty(struct zn_transport *t, struct zn_conn *c)
@@ -294,7 +290,7 @@ void zn_conn_write(struct zn_transport *t, struct zn_conn *c)
     if (!(c->parts ? zn_parts_send(t, c) : zn_output_send(&c->output, c->fd)))
         zn_output_clear(&c->output);
     if (c->state == ZN_CONN_LEAVING && !c->silent && c->output.waiting == 0)
-        shutdown(c->fd, SHUT_WR);
+        zn_socket_shutdown(c->fd, SHUT_WR);
     zn_conn_charge(t, c);
     watch(t, c);
 }

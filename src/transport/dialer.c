@@ -12,8 +12,9 @@
 #include <netinet/tcp.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
+#include "os/poller.h"
+#include "os/socket.h"
 #include "transport/state.h"
 
 #define STEADY_US ZN_SECOND         /* a shorter connection may be lost again at once */
@@ -78,16 +79,16 @@ static enum zmqnet_cause cause_of(int error)
 static int connect_to(struct zn_transport *t, int peer, const union zn_address *to,
                       const uint8_t *key)
 {
-    int fd = socket(to->any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    int fd = zn_socket_open(to->any.sa_family);
     if (fd < 0)
         return errno;
     zn_conn_options(fd);
     if (zn_path_small(t, to)) /* in both directions */
-        setsockopt(fd, IPPROTO_TCP, TCP_MAXSEG, &(int){ZN_SMALL_SEGMENT_BYTES}, sizeof(int));
-    if (connect(fd, &to->any, zn_address_bytes(to)) == 0 || errno == EINPROGRESS)
+        zn_socket_option(fd, IPPROTO_TCP, TCP_MAXSEG, ZN_SMALL_SEGMENT_BYTES);
+    if (zn_socket_connect(fd, to) == 0 || errno == EINPROGRESS)
         return zn_conn_begin(t, fd, peer, to, key) ? 0 : EMFILE;
     int error = errno;
-    close(fd);
+    zn_socket_close(fd);
     return error;
 }
 
@@ -160,7 +161,7 @@ static void begin_round(struct zn_transport *t, struct zn_dial *d, int peer)
         return;
     d->lookup_fd = zn_lookup_begin(r->host, r->port);
     if (d->lookup_fd >= 0)
-        epoll_ctl(t->epoll_fd, EPOLL_CTL_ADD, d->lookup_fd, &event);
+        zn_poller_control(t->epoll_fd, EPOLL_CTL_ADD, d->lookup_fd, &event);
     else
         unresolved(t, d, peer);
 }
@@ -169,9 +170,8 @@ void zn_dial_end_lookup(struct zn_transport *t, struct zn_dial *d)
 {
     if (d->lookup_fd < 0)
         return;
-    epoll_ctl(t->epoll_fd, EPOLL_CTL_DEL, d->lookup_fd, NULL);
-    close(d->lookup_fd);
-    d->lookup_fd = -1;
+    zn_poller_control(t->epoll_fd, EPOLL_CTL_DEL, d->lookup_fd, NULL);
+    zn_fd_close(&d->lookup_fd);
 }
 
 void zn_dial_resolved(struct zn_transport *t, int peer)
@@ -207,27 +207,22 @@ void zn_dial_timer(struct zn_transport *t, int peer)
 bool zn_dial_connected(struct zn_transport *t, struct zn_conn *c)
 {
     union zn_address here = {0}, there = {0};
-    socklen_t here_bytes = sizeof here, there_bytes = sizeof there, bytes = sizeof(int);
-    int error = 0;
-    getsockopt(c->fd, SOL_SOCKET, SO_ERROR, &error, &bytes);
-    if (error == 0 && getpeername(c->fd, &there.any, &there_bytes) != 0)
+    int error = zn_socket_error(c->fd);
+    if (error == 0 && zn_socket_addresses(c->fd, &here, &there) != 0)
         return false;
     /* If the kernel takes client ports from the same range, a connection can reach itself. */
-    getsockname(c->fd, &here.any, &here_bytes);
     if (error != 0 || memcmp(&here, &there, sizeof here) == 0) {
         zn_dial_lost(t, c, error != 0 ? cause_of(error) : ZMQNET_CAUSE_REFUSED);
         return false;
     }
-    struct tcp_info info = {0};
-    bytes = sizeof info;
-    getsockopt(c->fd, IPPROTO_TCP, TCP_INFO, &info, &bytes);
+    const struct zn_tcp_info info = zn_socket_info(c->fd);
     c->state = ZN_CONN_HANDSHAKE;
     t->dials[c->peer].silent = false;
     zn_timer_set(&t->timers, &c->timer, t->now_us + ZN_CONNECT_US);
     bool small = zn_path_small(t, &c->address);
     zn_tell(t, (struct zn_event){.type = ZN_EV_REACHED,
                                  .peer = c->peer,
-                                 .rtt_us = info.tcpi_rtt,
+                                 .rtt_us = info.rtt_us,
                                  .cause = small ? ZMQNET_CAUSE_LARGE_LOST : ZMQNET_CAUSE_NONE});
     return true;
 }

@@ -2,9 +2,10 @@
 /* Listening sockets. Errors name the address and the remedy. */
 #include <errno.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/errors.h"
+#include "os/poller.h"
+#include "os/socket.h"
 #include "transport/state.h"
 
 #define BACKLOG 512
@@ -38,23 +39,23 @@ static bool is_loopback(const union zn_address *a)
 static void share_port(const struct zn_listeners *l, int share)
 {
     for (int i = 0; i < l->n; i++)
-        setsockopt(l->fds[i], SOL_SOCKET, SO_REUSEPORT, &share, sizeof share);
+        zn_socket_option(l->fds[i], SOL_SOCKET, SO_REUSEPORT, share);
 }
 
 /* `share`: the port, with the old listeners of a move. Returns a descriptor, or an errno below 0. */
 static int listen_at(const union zn_address *at, int share)
 {
-    int one = 1, fd = socket(at->any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    int fd = zn_socket_open(at->any.sa_family);
     if (fd < 0)
         return -errno;
     zn_conn_options(fd);
-    setsockopt(fd, SOL_SOCKET, SO_REUSEPORT, &share, sizeof share);
+    zn_socket_option(fd, SOL_SOCKET, SO_REUSEPORT, share);
     if (at->any.sa_family == AF_INET6)
-        setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &one, sizeof one);
-    if (bind(fd, &at->any, zn_address_bytes(at)) == 0 && listen(fd, BACKLOG) == 0)
+        zn_socket_option(fd, IPPROTO_IPV6, IPV6_V6ONLY, 1);
+    if (zn_socket_listen(fd, at, BACKLOG) == 0)
         return fd;
     int error = errno;
-    close(fd);
+    zn_socket_close(fd);
     return -error;
 }
 
@@ -83,7 +84,7 @@ static int failed(struct zmqnet_diag *diag, const struct zmqnet_replica *self,
 static void close_all(struct zn_listeners *l)
 {
     while (l->n > 0)
-        close(l->fds[--l->n]);
+        zn_socket_close(l->fds[--l->n]);
     l->open = false;
 }
 
@@ -147,8 +148,8 @@ bool zn_listener_watch(struct zn_transport *t, bool watch)
     bool done = true;
     for (int i = 0; i < t->listeners.n; i++) {
         struct epoll_event event = {.events = EPOLLIN, .data.u64 = zn_token_listener(t, i)};
-        int rc = epoll_ctl(t->epoll_fd, watch ? EPOLL_CTL_ADD : EPOLL_CTL_DEL, t->listeners.fds[i],
-                           &event);
+        int rc = zn_poller_control(t->epoll_fd, watch ? EPOLL_CTL_ADD : EPOLL_CTL_DEL,
+                                   t->listeners.fds[i], &event);
         done = done && rc == 0;
     }
     return done;
@@ -186,8 +187,7 @@ void zn_listener_accept(struct zn_transport *t, int i)
 {
     for (int n = 0; n < ZN_ACCEPTS_MAX; n++) {
         union zn_address from = {0};
-        socklen_t bytes = sizeof from;
-        int fd = accept4(t->listeners.fds[i], &from.any, &bytes, SOCK_NONBLOCK | SOCK_CLOEXEC);
+        int fd = zn_socket_accept(t->listeners.fds[i], &from);
         if (fd < 0) {
             if (errno == EAGAIN || errno == ECONNABORTED || errno == EINTR)
                 return;

@@ -4,10 +4,9 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
-#include <sys/uio.h>
 
 #include "base/limits.h"
+#include "os/socket.h"
 
 #define PIECES_MAX 64 /* of a sendmsg() */
 
@@ -74,18 +73,18 @@ bool zn_output_send(struct zn_output *o, int fd)
 {
     struct iovec pieces[PIECES_MAX];
     while (o->waiting > 0) {
-        struct msghdr message = {.msg_iov = pieces};
+        int pieces_n = 0;
         size_t asked = 0;
         size_t most = o->small ? ZN_SMALL_SEGMENT_BYTES : SIZE_MAX;
         for (size_t i = 0; i < o->n && i < PIECES_MAX && asked < most; i++) {
             const struct zn_piece *p = &o->pieces[i];
             size_t n = p->to - p->from < most - asked ? p->to - p->from : most - asked;
-            pieces[message.msg_iovlen++] = (struct iovec){p->blob->data + p->from, n};
+            pieces[pieces_n++] = (struct iovec){p->blob->data + p->from, n};
             asked += n;
         }
         /* The kernel adds no later bytes to a segment that ends with MSG_EOR. */
         int end = o->small ? MSG_EOR : 0;
-        ssize_t sent = sendmsg(fd, &message, MSG_NOSIGNAL | MSG_DONTWAIT | end);
+        ssize_t sent = zn_socket_send(fd, pieces, pieces_n, end);
         if (sent < 0)
             return errno == EAGAIN || errno == EINTR || errno == ENOBUFS || errno == ENOMEM;
         consume(o, (size_t)sent);

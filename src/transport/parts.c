@@ -4,13 +4,13 @@
  * leave in parts, each as a message of its own. flow.c decides when. The receiving side puts the parts together in
  * one block of memory. docs/wire.md has the bytes: section 4, "Long messages".
  */
-#include <linux/tcp.h>
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/ioctl.h>
 
 #include "model/wire.h"
+#include "os/socket.h"
 #include "transport/flow.h"
 #include "transport/state.h"
 
@@ -100,21 +100,18 @@ bool zn_parts_queue(struct zn_transport *t, struct zn_conn *c, const struct zn_m
 /* Reads TCP_INFO, and forgets requests whose callers have given up, unless a part has left. */
 static void look(struct zn_transport *t, struct zn_conn *c, struct zn_parts *p)
 {
-    struct tcp_info info = {0};
-    socklen_t bytes = sizeof info;
-    getsockopt(c->fd, IPPROTO_TCP, TCP_INFO, &info, &bytes);
+    const struct zn_tcp_info info = zn_socket_info(c->fd);
     const struct zn_flow_facts facts = {
-        .acked_bytes = info.tcpi_bytes_acked,
-        .queued_bytes = (uint64_t)info.tcpi_unacked * info.tcpi_snd_mss + info.tcpi_notsent_bytes,
-        .rtt_us = info.tcpi_rtt,
-        .min_rtt_us = info.tcpi_min_rtt,
+        .acked_bytes = info.acked_bytes,
+        .queued_bytes = (uint64_t)info.unacked_segments * info.segment_bytes + info.unsent_bytes,
+        .rtt_us = info.rtt_us,
+        .min_rtt_us = info.min_rtt_us,
     };
     bool moved = facts.acked_bytes > p->flow.facts.acked_bytes;
     size_t unsent_max = p->flow.part_bytes;
     zn_flow_look(&p->flow, t->now_us, &facts);
     if (unsent_max != p->flow.part_bytes)
-        setsockopt(c->fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &(int){(int)p->flow.part_bytes},
-                   sizeof(int));
+        zn_socket_option(c->fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, (int)p->flow.part_bytes);
     for (struct outgoing **at = &p->first; *at;) {
         const struct outgoing *o = *at;
         bool asked = o->request && !is_posted(o);
@@ -219,9 +216,8 @@ bool zn_transport_is_sending(struct zn_transport *t)
     bool sending = false;
     for (uint32_t i = 0; i < t->slots_used; i++) {
         struct zn_conn *c = &t->conns[i];
-        int unread = 0; /* by the kernel of the other side */
         if (c->state != ZN_CONN_OPEN || !c->pair || !c->parts ||
-            ioctl(c->fd, TIOCOUTQ, &unread) != 0 || (!c->parts->first && unread == 0))
+            (!c->parts->first && zn_socket_unacked_bytes(c->fd) == 0))
             continue;
         if (!c->parts->first) /* otherwise the timer may belong to the next part */
             zn_timer_set(&t->timers, &c->timer, t->now_us + LAST_LOOK_US);

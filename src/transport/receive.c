@@ -7,9 +7,9 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
 
 #include "os/clock.h"
+#include "os/socket.h"
 #include "transport/state.h"
 
 /* A refused socket of libzmq connects again only after a silence and a plain close. Our own dialers are
@@ -170,7 +170,7 @@ static size_t receive(struct zn_transport *t, struct zn_conn *c, uint8_t *at, si
                       size_t *left)
 {
     room = room < *left ? room : *left;
-    ssize_t n = room > 0 ? recv(c->fd, at, room, 0) : 0;
+    ssize_t n = room > 0 ? zn_socket_recv(c->fd, at, room) : 0;
     t->last_read = n > 0 ? c->number : 0;
     if (n > 0)
         *left -= (size_t)n;

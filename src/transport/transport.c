@@ -5,11 +5,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/errors.h"
 #include "model/wire.h"
 #include "os/clock.h"
+#include "os/poller.h"
+#include "os/socket.h"
 #include "transport/state.h"
 
 #define READS_AT_END 16
@@ -55,9 +56,10 @@ void zn_transport_close(struct zn_transport **out)
         if (c->state == ZN_CONN_FREE)
             continue;
         zn_output_send(&c->output, c->fd);
-        shutdown(c->fd, SHUT_WR);
+        zn_socket_shutdown(c->fd, SHUT_WR);
         /* Closing a connection with unread input would make the kernel destroy the last answers. */
-        for (int k = 0; k < READS_AT_END && recv(c->fd, t->buffer, sizeof t->buffer, 0) > 0; k++)
+        for (int k = 0; k < READS_AT_END && zn_socket_recv(c->fd, t->buffer, sizeof t->buffer) > 0;
+             k++)
             ;
         zn_conn_end(t, c);
     }
@@ -77,12 +79,11 @@ void zn_transport_forget(struct zn_transport **out)
         return;
     for (uint32_t i = 0; i < t->slots_used; i++)
         if (t->conns[i].state != ZN_CONN_FREE)
-            close(t->conns[i].fd);
+            zn_socket_close(t->conns[i].fd);
     for (int i = 0; i < ZN_REPLICAS_MAX; i++)
-        if (t->dials[i].lookup_fd >= 0)
-            close(t->dials[i].lookup_fd);
+        zn_fd_close(&t->dials[i].lookup_fd);
     while (t->listeners.n > 0)
-        close(t->listeners.fds[--t->listeners.n]);
+        zn_socket_close(t->listeners.fds[--t->listeners.n]);
     *out = NULL;
 }
 

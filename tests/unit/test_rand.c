@@ -6,6 +6,7 @@
  */
 #include "base/rand.h"
 #include "os/clock.h"
+#include "os/entropy.h"
 #include "unit.h"
 
 /* With the state 1 2 3 4 the first numbers of xoshiro256** follow from its definition by hand. */

@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * epoll, and the descriptors that exist to wake it. Each function is the system call that its
+ * comment names, with that call's result and errno. New descriptors do not block, and close on exec.
+ */
+#ifndef ZN_OS_POLLER_H
+#define ZN_OS_POLLER_H
+
+#include <stdint.h>
+#include <sys/epoll.h>
+#include <sys/types.h>
+
+/* epoll_create1(), epoll_ctl(), epoll_wait(). */
+int zn_poller_open(void);
+int zn_poller_control(int poller, int operation, int fd, struct epoll_event *event);
+int zn_poller_wait(int poller, struct epoll_event *events, int max, int timeout_ms);
+/* poll() of one descriptor for POLLIN. With a negative descriptor it only waits. */
+int zn_poll_readable(int fd, int timeout_ms);
+
+/* timerfd_create(); timerfd_settime() to a time of zn_clock_us(), which is not 0. */
+int zn_alarm_open(void);
+int zn_alarm_set(int fd, uint64_t at_us);
+
+/* eventfd(), readable at once; eventfd_write(). */
+int zn_wakeup_open(void);
+int zn_wakeup_send(int fd);
+
+/* pipe2(), read(), write(). */
+int zn_pipe_open(int fds[2]);
+ssize_t zn_pipe_read(int fd, void *data, size_t bytes);
+ssize_t zn_pipe_write(int fd, const void *data, size_t bytes);
+
+/* Closes *fd unless it is -1, and sets it to -1. */
+void zn_fd_close(int *fd);
+/* getrlimit(): how many descriptors this process may have. */
+uint64_t zn_fd_limit(void);
+
+#endif
