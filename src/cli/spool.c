@@ -74,7 +74,7 @@ void zn_spool_open(struct zn_spool *s, int fd, struct zn_spool *told)
     *s = (struct zn_spool){.fd = fd, .told = told};
     s->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     pthread_mutex_init(&s->lock, NULL);
-    pthread_cond_init(&s->changed, NULL);
+    zn_cond_init(&s->changed);
     int flags = fcntl(fd, F_GETFL);
     s->is_file = fstat(fd, &file) == 0 && S_ISREG(file.st_mode);
     if (flags < 0 || (flags & O_ACCMODE) == O_RDONLY)
@@ -149,7 +149,7 @@ static bool wait_for_reader(struct zn_spool *s)
     size_t left = unwritten(s);
     for (int silences = 0; left > 0 && silences < SILENCES_MAX; silences++) {
         const struct timespec until = zn_timespec(zn_clock_us() + SILENCE_US);
-        pthread_cond_clockwait(&s->changed, &s->lock, CLOCK_MONOTONIC, &until);
+        pthread_cond_timedwait(&s->changed, &s->lock, &until);
         if (unwritten(s) < left)
             silences = -1;
         left = unwritten(s);

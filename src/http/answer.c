@@ -178,9 +178,9 @@ const struct zn_http_route *zn_http_route_find(const char *path)
 
 zmqnet_peers *zn_http_peers(struct zmqnet_http *h)
 {
-    pthread_rwlock_rdlock(&h->node_lock);
+    zn_http_lock_node(h);
     zmqnet_peers *peers = h->node != NULL ? zmqnet_node_peers(h->node) : NULL;
-    pthread_rwlock_unlock(&h->node_lock);
+    zn_http_unlock_node(h);
     return peers;
 }
 
@@ -190,10 +190,10 @@ enum MHD_Result zn_http_answer(struct zn_http_exchange *x)
     int rc = 0;
     uselocale(h->locale); /* of this thread, which belongs to the connection */
     if (x->route->has_status) {
-        pthread_rwlock_rdlock(&h->node_lock);
+        zn_http_lock_node(h);
         rc = h->node != NULL ? zmqnet_status_get(h->node, NULL, 0, &x->status, NULL)
                              : ZMQNET_ECLOSED;
-        pthread_rwlock_unlock(&h->node_lock);
+        zn_http_unlock_node(h);
     }
     if (rc != 0)
         return zn_http_respond_line(x, zn_http_status_of(rc), zmqnet_error_text(rc));

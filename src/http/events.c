@@ -15,12 +15,13 @@
 #include "base/log.h"
 #include "base/parse.h"
 #include "os/clock.h"
+#include "os/thread.h"
 #include "show/json.h"
 
 void zn_http_events_open(struct zn_http_events *e)
 {
     pthread_mutex_init(&e->lock, NULL);
-    pthread_cond_init(&e->changed, NULL);
+    zn_cond_init(&e->changed);
 }
 
 /* The most frequent kind loses its oldest event. So a flood of failed deliveries never washes away why they fail. */
@@ -94,7 +95,7 @@ static void next_event(void *stream, struct zn_text *part)
     int rc = 0;
     pthread_mutex_lock(&e->lock);
     while (!e->ended && rc == 0 && (e->n == 0 || e->at[e->n - 1].id <= r->last))
-        rc = pthread_cond_clockwait(&e->changed, &e->lock, CLOCK_MONOTONIC, &until);
+        rc = pthread_cond_timedwait(&e->changed, &e->lock, &until);
     while (i < e->n && e->at[i].id <= r->last)
         i++;
     if (!e->ended && i == e->n) {
@@ -112,7 +113,7 @@ enum MHD_Result zn_http_events_read(struct zn_http_events *e, struct MHD_Connect
     struct reader *r = calloc(1, sizeof *r);
     if (r == NULL)
         return MHD_NO;
-    *r = (struct reader){.stream = {next_event, free}, .e = e};
+    *r = (struct reader){.stream = {.next = next_event, .close = free}, .e = e};
     if (last != NULL)
         (void)zn_parse_u64(last, 0, UINT64_MAX, &r->last);
     zn_text_add(&r->stream.part, ": events of this replica\n\n"); /* brings the head on its way */

@@ -30,8 +30,9 @@ struct zmqnet_http {
 
     /* Held for reading while the node is asked, so that nobody frees it meanwhile. */
     pthread_rwlock_t node_lock;
-    zmqnet_node *node; /* NULL: closed */
-    zmqnet_raft *raft; /* NULL: none */
+    pthread_mutex_t turnstile; /* held while waiting for node_lock */
+    zmqnet_node *node;         /* NULL: closed */
+    zmqnet_raft *raft;         /* NULL: none */
 
     pthread_mutex_t lock; /* of all below */
     struct zn_http_places places;
@@ -85,5 +86,19 @@ enum MHD_Result zn_http_answer_send(struct zn_http_exchange *x);
 /* The view of a replica in the text format of Prometheus, version 0.0.4; and a number of the program. */
 void zn_metrics_text(const zmqnet_status *status, struct zn_text *out);
 void zn_metrics_number(const struct zn_http_number *number, struct zn_text *out);
+
+/* Keeps h->node as it is. POSIX lets readers starve a writer; the turnstile stops a stream of
+ * requests from keeping the node open for ever. */
+static inline void zn_http_lock_node(struct zmqnet_http *h)
+{
+    pthread_mutex_lock(&h->turnstile);
+    pthread_rwlock_rdlock(&h->node_lock);
+    pthread_mutex_unlock(&h->turnstile);
+}
+
+static inline void zn_http_unlock_node(struct zmqnet_http *h)
+{
+    pthread_rwlock_unlock(&h->node_lock);
+}
 
 #endif

@@ -111,18 +111,18 @@ static enum MHD_Result send_message(struct zn_http_exchange *x, struct query *q,
     int rc = ZMQNET_ECLOSED;
     if (s == NULL)
         return MHD_NO;
-    *s = (struct sending){.stream = {next_lines, close_sending},
+    *s = (struct sending){.stream = {.next = next_lines, .close = close_sending},
                           .lock = PTHREAD_MUTEX_INITIALIZER,
                           .changed = PTHREAD_COND_INITIALIZER};
     q->call.progress = fills ? add_delivery : NULL;
     q->call.progress_arg = s;
-    pthread_rwlock_rdlock(&h->node_lock);
+    zn_http_lock_node(h);
     if (h->node != NULL && q->to != NULL)
         rc = zmqnet_request_async(h->node, q->to, x->body.bytes, x->body.n, &q->call, add_receipt,
                                   s);
     else if (h->node != NULL)
         rc = zmqnet_broadcast_async(h->node, x->body.bytes, x->body.n, &q->call, add_receipt, s);
-    pthread_rwlock_unlock(&h->node_lock);
+    zn_http_unlock_node(h);
     if (rc != 0) {
         zn_problem_set(&q->problem, zn_problem_kind_of(rc), "", "%s", zmqnet_error_text(rc));
         zn_problem_object(&q->problem, &s->lines);
@@ -151,7 +151,7 @@ static enum MHD_Result append(struct zn_http_exchange *x)
     struct zn_text text = {0};
     uint64_t begun_us = zn_clock_us();
     int rc = h->raft != NULL ? ZMQNET_ECLOSED : ZMQNET_EREFUSED;
-    pthread_rwlock_rdlock(&h->node_lock);
+    zn_http_lock_node(h);
     if (h->node != NULL && h->raft != NULL) {
         rc = zmqnet_raft_append(h->raft, x->body.bytes, x->body.n, ZMQNET_TIMEOUT_MS, &applied);
         zmqnet_raft_status_get(h->raft, &log);
@@ -171,7 +171,7 @@ static enum MHD_Result append(struct zn_http_exchange *x)
                        rc != 0 ? &problem : NULL, &text);
     else
         zn_problem_object(&problem, &text);
-    pthread_rwlock_unlock(&h->node_lock);
+    zn_http_unlock_node(h);
     free(applied);
     return zn_http_respond(x, status, "application/json", &text);
 }

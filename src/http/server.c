@@ -29,6 +29,7 @@
 #include "os/clock.h"
 #include "os/file.h"
 #include "os/poller.h"
+#include "os/thread.h"
 
 #define TOKEN_MIN 16
 #define BACKLOG 128
@@ -192,15 +193,17 @@ static void on_connection(void *arg, struct MHD_Connection *connection, void **s
 {
     struct zmqnet_http *h = arg;
     struct zn_http_place *place = *state;
-    const union MHD_ConnectionInfo *fd, *from;
+    const union MHD_ConnectionInfo *info;
     pthread_mutex_lock(&h->lock);
     if (what == MHD_CONNECTION_NOTIFY_CLOSED) {
         place->fd = -1;
     } else {
-        fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD);
-        from = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
-        *state = zn_http_places_take(&h->places, fd->connect_fd, (const void *)from->client_addr,
-                                     zn_clock_us());
+        /* Since libmicrohttpd 1.0, each query overwrites the result of the one before. */
+        info = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD);
+        int fd = info->connect_fd;
+        info = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
+        *state =
+            zn_http_places_take(&h->places, fd, (const void *)info->client_addr, zn_clock_us());
     }
     pthread_mutex_unlock(&h->lock);
 }
@@ -261,7 +264,8 @@ static bool start(struct zmqnet_http *h)
         share < ZN_HTTP_CONNECTIONS_MAX ? (unsigned)share : ZN_HTTP_CONNECTIONS_MAX;
     const struct MHD_OptionItem options[] = {
         {MHD_OPTION_LISTEN_SOCKET, h->fd, NULL},
-        {MHD_OPTION_CONNECTION_LIMIT, most, NULL},
+        {MHD_OPTION_CONNECTION_LIMIT, (intptr_t)most, NULL},
+        {MHD_OPTION_THREAD_STACK_SIZE, ZN_THREAD_STACK_BYTES, NULL},
         {MHD_OPTION_CONNECTION_MEMORY_LIMIT, ZN_HTTP_HEAD_BYTES, NULL},
         {MHD_OPTION_URI_LOG_CALLBACK, (intptr_t)refuse_many_arguments, NULL},
         {MHD_OPTION_NOTIFY_COMPLETED, (intptr_t)end_request, h},
@@ -297,7 +301,9 @@ static void on_event(zmqnet_node *node, const struct zmqnet_event *event, void *
 static void on_close(void *arg)
 {
     struct zmqnet_http *h = arg;
+    pthread_mutex_lock(&h->turnstile);
     pthread_rwlock_wrlock(&h->node_lock);
+    pthread_mutex_unlock(&h->turnstile);
     h->node = NULL;
     pthread_rwlock_unlock(&h->node_lock);
 }
@@ -312,10 +318,10 @@ int zmqnet_http_open(zmqnet_http **out, zmqnet_node *node, zmqnet_raft *log, con
     if (h == NULL)
         return zn_error_set(diag, name[0] != '\0' ? ZMQNET_ENOMEM : ZMQNET_EINVAL,
                             name[0] != '\0' ? "out of memory" : "HTTP is for replicas");
-    /* Requests that go on coming must not keep the node from closing. */
-    h->node_lock = (pthread_rwlock_t)PTHREAD_RWLOCK_WRITER_NONRECURSIVE_INITIALIZER_NP;
+    pthread_rwlock_init(&h->node_lock, NULL);
+    pthread_mutex_init(&h->turnstile, NULL);
     pthread_mutex_init(&h->lock, NULL);
-    pthread_cond_init(&h->changed, NULL);
+    zn_cond_init(&h->changed);
     zn_http_events_open(&h->events);
     h->fd = -1;
     h->ready = true;
@@ -396,8 +402,7 @@ void zmqnet_http_close(zmqnet_http **http)
     if (h->daemon != NULL) {
         const struct timespec until = zn_timespec(zn_clock_us() + LINGER_US);
         pthread_mutex_lock(&h->lock);
-        while (h->open > 0 &&
-               pthread_cond_clockwait(&h->changed, &h->lock, CLOCK_MONOTONIC, &until) == 0) {
+        while (h->open > 0 && pthread_cond_timedwait(&h->changed, &h->lock, &until) == 0) {
         }
         pthread_mutex_unlock(&h->lock);
         MHD_stop_daemon(h->daemon);
@@ -406,6 +411,7 @@ void zmqnet_http_close(zmqnet_http **http)
     zn_http_events_close(&h->events);
     if (h->locale != (locale_t)0)
         freelocale(h->locale);
+    pthread_mutex_destroy(&h->turnstile);
     pthread_rwlock_destroy(&h->node_lock);
     pthread_mutex_destroy(&h->lock);
     pthread_cond_destroy(&h->changed);

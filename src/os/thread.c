@@ -4,16 +4,26 @@
 #include <assert.h>
 #include <sched.h>
 #include <signal.h>
+#include <time.h>
 
 _Thread_local struct zn_thread_locals zn_this_thread;
 
 bool zn_thread_start(pthread_t *thread, void *(*run)(void *arg), void *arg)
 {
+    pthread_attr_t attributes;
+    size_t stack_bytes = 0;
+    if (pthread_attr_init(&attributes) != 0)
+        return false;
+    pthread_attr_getstacksize(&attributes, &stack_bytes);
+    if (stack_bytes < ZN_THREAD_STACK_BYTES)
+        pthread_attr_setstacksize(&attributes, ZN_THREAD_STACK_BYTES);
+
     sigset_t all, before;
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
-    int rc = pthread_create(thread, NULL, run, arg);
+    int rc = pthread_create(thread, &attributes, run, arg);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
+    pthread_attr_destroy(&attributes);
     return rc == 0;
 }
 
@@ -30,6 +40,15 @@ void zn_thread_yield(void) { sched_yield(); }
 void zn_mutex_lock(pthread_mutex_t *mutex) { pthread_mutex_lock(mutex); }
 
 void zn_mutex_unlock(pthread_mutex_t *mutex) { pthread_mutex_unlock(mutex); }
+
+void zn_cond_init(pthread_cond_t *cond)
+{
+    pthread_condattr_t attributes;
+    pthread_condattr_init(&attributes);
+    pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
+    pthread_cond_init(cond, &attributes);
+    pthread_condattr_destroy(&attributes);
+}
 
 void zn_cond_wait(pthread_cond_t *cond, pthread_mutex_t *mutex) { pthread_cond_wait(cond, mutex); }
 

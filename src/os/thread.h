@@ -5,12 +5,19 @@
 #include <pthread.h>
 #include <stdbool.h>
 
+/* The least stack of our threads, which run the user's callbacks: as much as a main thread usually
+ * has. The default is 128 KiB with musl, and depends on `ulimit -s` with glibc. */
+#define ZN_THREAD_STACK_BYTES (8u << 20)
+
 /* Starts a thread that blocks every signal, because the program's own threads get the signals. Returns false if no
  * thread can be made. */
 bool zn_thread_start(pthread_t *thread, void *(*run)(void *arg), void *arg);
 void zn_thread_join(pthread_t thread);
 void zn_thread_detach(pthread_t thread);
 void zn_thread_yield(void);
+
+/* A condition variable whose pthread_cond_timedwait() takes times of CLOCK_MONOTONIC. */
+void zn_cond_init(pthread_cond_t *cond);
 
 /* As their namesakes in pthread.h: all that makes one thread wait for another. */
 void zn_mutex_lock(pthread_mutex_t *mutex);
