@@ -38,8 +38,8 @@ void zn_keys_dir(const struct zn_options *o, char out[ZN_KEY_PATH_MAX])
 void zn_keys_explain(const struct zn_options *o, const zmqnet_peers *peers, struct zn_text *out)
 {
     static const char *const words[] = {
-        [ZMQNET_SECURITY_NONE] = "no keys: whoever reaches a replica can read and send messages; "
-                                 "zmqnet keys init makes keys",
+        [ZMQNET_SECURITY_NONE] = ("no keys: whoever reaches a replica can read and send messages; "
+                                  "zmqnet keys init makes keys"),
         [ZMQNET_SECURITY_MOVING] = "keys are used where both sides have one, and nobody is refused",
         [ZMQNET_SECURITY_REQUIRED] = "keys are required: whoever has none is refused",
     };

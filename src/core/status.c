@@ -82,7 +82,7 @@ const zmqnet_status *zn_mesh_status(struct zn_mesh *m, uint64_t now_us)
 
 size_t zn_mesh_open_count(const struct zn_mesh *m)
 {
-    size_t open = m->calls.open.total;
+    size_t open = (size_t)m->calls.open.total;
     for (uint32_t i = 0; i < m->dedup.fresh; i++) {
         const struct zn_served *s = &m->dedup.at[i];
         if (s->used && ((s->handler == ZN_HANDLER_RUNS && s->request_return) || s->answers))

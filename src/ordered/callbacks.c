@@ -149,7 +149,7 @@ static bool read_unapplied(FILE *file, struct zn_bytes *saves)
     uint64_t n = zn_le64_get(head) - ZN_SAVE_UNAPPLIED;
     if (n > UINT32_MAX)
         return fseek(file, -(long)sizeof head, SEEK_CUR) == 0; /* there are none */
-    return (at = zn_bytes_add(saves, n)) && fread(at, n, 1, file) == 1;
+    return (at = zn_bytes_add(saves, (size_t)n)) && fread(at, (size_t)n, 1, file) == 1;
 }
 
 static bool apply_unapplied(struct zmqnet_raft *r, const struct zn_bytes *saves)

@@ -10,12 +10,12 @@ static bool start(struct zmqnet_raft *r, uint64_t whom, const struct zn_raft_mes
                   const void *bytes, void (*work)(struct zn_job *job),
                   void (*done)(struct zn_job *job))
 {
-    struct zn_part *p = malloc(sizeof *p + m->bytes);
+    struct zn_part *p = malloc(sizeof *p + (size_t)m->bytes);
     if (!p)
         return false;
     *p = (struct zn_part){.whom = whom, .message = *m};
     if (bytes)
-        memcpy(p->bytes, bytes, m->bytes);
+        memcpy(p->bytes, bytes, (size_t)m->bytes);
     zn_worker_put(&r->files, &p->job, r, work, done);
     return true;
 }
@@ -26,7 +26,8 @@ static void read_part(struct zn_job *job)
 {
     struct zn_part *p = (struct zn_part *)job;
     const struct zn_raft_message *m = &p->message;
-    p->got = zn_snapshot_read_part(job->raft->disk, m->index, m->offset, p->bytes, m->bytes);
+    p->got =
+        zn_snapshot_read_part(job->raft->disk, m->index, m->offset, p->bytes, (size_t)m->bytes);
 }
 
 bool zn_snapshots_read(struct zmqnet_raft *r, uint64_t whom, const struct zn_raft_message *m,
@@ -57,7 +58,7 @@ void zn_snapshots_send_part(struct zmqnet_raft *r, const struct zn_raft_message 
 static void write_part(struct zn_job *job)
 {
     const struct zn_part *p = (struct zn_part *)job;
-    zn_snapshot_take_part(job->raft->disk, p->message.offset, p->bytes, p->message.bytes);
+    zn_snapshot_take_part(job->raft->disk, p->message.offset, p->bytes, (size_t)p->message.bytes);
 }
 
 static void free_job(struct zn_job *job) { free(job); }

@@ -222,7 +222,7 @@ void zmqnet_raft_status_get(zmqnet_raft *r, struct zmqnet_raft_status *status)
     uint32_t syncs_us[ZN_RAFT_SYNCS_KEPT];
     zn_mutex_lock(&r->view.lock);
     *status = r->view.status;
-    size_t n = r->view.syncs_n < ZN_RAFT_SYNCS_KEPT ? r->view.syncs_n : ZN_RAFT_SYNCS_KEPT;
+    size_t n = r->view.syncs_n < ZN_RAFT_SYNCS_KEPT ? (size_t)r->view.syncs_n : ZN_RAFT_SYNCS_KEPT;
     memcpy(syncs_us, r->view.syncs_us, n * sizeof *syncs_us);
     zn_mutex_unlock(&r->view.lock);
     status->applied = atomic_load(&r->applied);

@@ -48,13 +48,13 @@ static void begin(struct zn_task *task)
     r->next_us = 0;
 }
 
-static void wait(struct zmqnet_raft *r, uint64_t until_us)
+static void wait_until(struct zmqnet_raft *r, uint64_t until_us)
 {
     struct zn_wait w = {{begin}, r, NULL, until_us, ZN_LATCH_INITIALIZER};
     if (zn_node_runs(r->node))
         (void)zn_node_run_and_wait(r->node, &w.task, &w.latch);
 }
 
-void zn_wait_for_end(struct zmqnet_raft *r) { wait(r, UINT64_MAX); }
+void zn_wait_for_end(struct zmqnet_raft *r) { wait_until(r, UINT64_MAX); }
 
-void zmqnet_raft_hand_over(zmqnet_raft *r) { wait(r, zn_clock_us() + TRANSFER_US); }
+void zmqnet_raft_hand_over(zmqnet_raft *r) { wait_until(r, zn_clock_us() + TRANSFER_US); }

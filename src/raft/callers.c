@@ -227,10 +227,10 @@ static int load_answer(struct zn_raft_callers *c, int (*read)(void *data, size_t
     int rc = get(read, arg, n, ANSWER_NUMBERS);
     if (rc || n[4] > c->reply_bytes_max)
         return rc ? rc : ZMQNET_EINVAL;
-    void *reply = malloc(n[4] + 1);
+    void *reply = malloc((size_t)n[4] + 1);
     rc = reply ? 0 : ZMQNET_ENOMEM;
     if (!rc && n[4])
-        rc = read(reply, n[4], arg);
+        rc = read(reply, (size_t)n[4], arg);
     if (!rc)
         rc = zn_raft_callers_add(c, (struct zmqnet_id){n[0], n[1]},
                                  &(struct zn_raft_answer){.index = n[2],

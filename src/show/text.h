@@ -63,6 +63,6 @@ const char *zn_duration(uint64_t us, char out[ZN_DURATION_MAX]);
 #define ZN_HASH(peers_hash) zn_hash_format(peers_hash, (char[ZN_HASH_TEXT_MAX]){0})
 const char *zn_hash_format(uint64_t peers_hash, char out[ZN_HASH_TEXT_MAX]);
 /* Ends a counted noun: "1 peer", "2 peers". */
-static inline const char *zn_text_s(size_t n) { return n == 1 ? "" : "s"; }
+static inline const char *zn_text_s(uint64_t n) { return n == 1 ? "" : "s"; }
 
 #endif

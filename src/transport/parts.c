@@ -242,7 +242,7 @@ static int begin(struct zn_parts *p, struct zn_msg *msg, size_t body_max)
     p->msg.status = NULL;
     if (msg->body_bytes > body_max)
         return ZMQNET_ETOOBIG;
-    if (zn_blob_make(msg->body_bytes, &p->msg.body) != 0)
+    if (zn_blob_make((size_t)msg->body_bytes, &p->msg.body) != 0)
         return ZMQNET_EFULL;
     memcpy(p->msg.body->data, zn_blob_data(msg->body), n);
     return 1;

@@ -228,8 +228,8 @@ void zn_receive_later(struct zn_transport *t, struct zn_conn *c)
 /* Messages of the same length may take a microsecond or a hundred. */
 static size_t piece_next(size_t piece, size_t read, uint64_t took_us)
 {
-    size_t fits = read * ZN_PIECE_US / (took_us + 1);
-    piece = fits < piece ? fits : 2 * piece;
+    uint64_t fits = read * ZN_PIECE_US / (took_us + 1);
+    piece = fits < piece ? (size_t)fits : 2 * piece;
     piece = piece > ZN_PIECE_BYTES_MIN ? piece : ZN_PIECE_BYTES_MIN;
     return piece < ZN_READ_CLIENT_BYTES ? piece : ZN_READ_CLIENT_BYTES;
 }

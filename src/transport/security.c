@@ -6,6 +6,7 @@
  * peer is changing its key. While the mesh does not require keys, the peer is dialled without a key when all
  * tries with keys have failed. An attacker on the network can make them fail, so only "required" protects.
  */
+#include <assert.h>
 #include <string.h>
 
 #include "transport/state.h"
@@ -16,6 +17,7 @@ bool zn_security_way(const struct zn_transport *t, int peer, int way, const uint
 {
     const struct zn_keys *keys = &t->config.peers->replicas[peer].owner.keys;
     int keys_n = t->config.keys ? (int)keys->n : 0;
+    assert(way >= 0);
     *key = way < keys_n ? keys->bytes[way] : NULL;
     return *key || (way == keys_n && t->config.peers->security != ZMQNET_SECURITY_REQUIRED);
 }

@@ -116,7 +116,7 @@ static void shrink(const struct random_options *o, uint64_t seed)
 
 int play_random(const struct random_options *o)
 {
-    struct worker *workers = mmap(NULL, o->jobs * sizeof *workers, PROT_READ | PROT_WRITE,
+    struct worker *workers = mmap(NULL, (size_t)o->jobs * sizeof *workers, PROT_READ | PROT_WRITE,
                                   MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     uint64_t passed = 0, failed = 0;
     assert(workers != MAP_FAILED);

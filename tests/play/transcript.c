@@ -60,7 +60,10 @@ static bool is_same(const char *path, const char *text)
 static bool write_text(const char *path, const char *text)
 {
     FILE *f = fopen(path, "w");
-    return f && (fputs(text, f) >= 0) & (fclose(f) == 0);
+    if (!f)
+        return false;
+    bool is_written = fputs(text, f) >= 0;
+    return fclose(f) == 0 && is_written;
 }
 
 bool play_transcript(const char *path, bool regen)

@@ -45,9 +45,9 @@ static struct sim_truth *truth_at(struct sim *s, uint64_t index)
 {
     while (index >= s->truth_max) {
         uint64_t max = s->truth_max ? 2 * s->truth_max : 256;
-        s->truth = realloc(s->truth, max * sizeof *s->truth);
+        s->truth = realloc(s->truth, (size_t)max * sizeof *s->truth);
         assert(s->truth);
-        memset(s->truth + s->truth_max, 0, (max - s->truth_max) * sizeof *s->truth);
+        memset(s->truth + s->truth_max, 0, (size_t)(max - s->truth_max) * sizeof *s->truth);
         s->truth_max = max;
     }
     return &s->truth[index];
@@ -103,8 +103,8 @@ static const struct sim_leader *leader_of(struct sim *s, int node, uint64_t term
         i--;
     if (i < s->leaders_n && s->leaders[i].term == term)
         return &s->leaders[i];
-    s->leaders = play_room(s->leaders, s->leaders_n, sizeof *s->leaders);
-    memmove(s->leaders + i + 1, s->leaders + i, (s->leaders_n++ - i) * sizeof *s->leaders);
+    s->leaders = play_room(s->leaders, (size_t)s->leaders_n, sizeof *s->leaders);
+    memmove(s->leaders + i + 1, s->leaders + i, (size_t)(s->leaders_n++ - i) * sizeof *s->leaders);
     s->leaders[i] = (struct sim_leader){term, node, s->nodes[node].life};
     sim_trace(s, "%s leads term %lu", sim_names[node], (unsigned long)term);
     return &s->leaders[i];

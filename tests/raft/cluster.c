@@ -217,7 +217,7 @@ struct zn_raft_command *sim_command(const struct sim *s, uint64_t write)
 void sim_write(struct sim *s, int at)
 {
     uint64_t n = ++s->writes_n;
-    s->writes = play_room(s->writes, n, sizeof *s->writes);
+    s->writes = play_room(s->writes, (size_t)n, sizeof *s->writes);
     s->writes[n] = (struct sim_write){.id = {1 + zn_rand_below(&s->rand, SIM_ORIGINS), n},
                                       .at = at,
                                       .once = at >= 0,

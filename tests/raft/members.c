@@ -38,7 +38,7 @@ void sim_note_number(struct sim *s, int node, uint64_t number)
             log_fail(s, "%s takes a number of %s", sim_names[node], sim_names[owner]);
         return;
     }
-    s->numbers = play_room(s->numbers, s->numbers_n, sizeof *s->numbers);
+    s->numbers = play_room(s->numbers, (size_t)s->numbers_n, sizeof *s->numbers);
     s->numbers[s->numbers_n++] = (struct sim_number){number, node};
 }
 

@@ -77,11 +77,12 @@ static const char *name_of(struct sim *s)
 
 static size_t deliveries_make(struct sim *s, struct zmqnet_delivery *deliveries)
 {
-    size_t n = below(s, (uint64_t)s->replicas_n + 1);
+    size_t n = (size_t)below(s, (uint64_t)s->replicas_n + 1);
     for (size_t i = 0; i < n; i++)
         deliveries[i] = (struct zmqnet_delivery){
             .name = below(s, 4) ? sim_replica_names[i] : name_of(s),
-            .outcome = ZMQNET_OUTCOME_SELF + (int)below(s, ZMQNET_OUTCOME_NEVER_SENT),
+            .outcome =
+                (enum zmqnet_outcome)(ZMQNET_OUTCOME_SELF + below(s, ZMQNET_OUTCOME_NEVER_SENT)),
             .cause = (enum zmqnet_cause)below(s, 45),
         };
     return n;

@@ -206,7 +206,7 @@ void sim_network_keep(struct sim *s, zn_return_address to, struct zn_blob *bytes
 static void replay(struct sim *s, struct sim_end *to)
 {
     size_t first =
-        by_chance(s, s->replay_ppm) ? zn_rand_below(&s->rand, SIM_KEPT_MAX) : SIM_KEPT_MAX;
+        by_chance(s, s->replay_ppm) ? (size_t)zn_rand_below(&s->rand, SIM_KEPT_MAX) : SIM_KEPT_MAX;
     for (size_t i = 0; i < SIM_KEPT_MAX && first < SIM_KEPT_MAX; i++) {
         const struct sim_kept *k = &s->kept[(first + i) % SIM_KEPT_MAX];
         if (!k->bytes || k->connection != number_of(s, to) || s->now_us - k->at_us > KEPT_US ||

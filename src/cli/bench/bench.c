@@ -22,6 +22,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -99,10 +100,10 @@ static void choose_targets(struct zn_bench *b)
 /* Limit the open messages of a client; the total of all clients must fit ZN_BENCH_BYTES_MAX. */
 static void choose_inflight(struct zn_bench *b)
 {
-    size_t most = ZN_BENCH_BYTES_MAX / (b->o->clients * (b->o->size + MESSAGE_OVERHEAD));
+    size_t most = (size_t)(ZN_BENCH_BYTES_MAX / (b->o->clients * (b->o->size + MESSAGE_OVERHEAD)));
     if (most > ZN_BENCH_INFLIGHT_MAX)
         most = ZN_BENCH_INFLIGHT_MAX;
-    b->inflight = b->o->inflight;
+    b->inflight = (size_t)b->o->inflight;
     if (b->inflight == 0)
         b->inflight = b->o->rate > 0 && most > 0 ? most : 1;
     if (b->inflight > most)
@@ -146,7 +147,8 @@ static void begin(struct load *l, struct client *c, uint64_t due_us)
         c->free = m->next;
         m->due_us = due_us;
         l->open++;
-        rc = l->system->broadcast_async(c->node, l->body, l->b.o->size, &l->b.call, on_done, m);
+        rc = l->system->broadcast_async(c->node, l->body, (size_t)l->b.o->size, &l->b.call, on_done,
+                                        m);
         if (rc != 0)
             give_back(m);
     }
@@ -224,6 +226,18 @@ static void on_signal(struct load *l)
     l->measure_us = l->measure_us < l->end_us ? l->measure_us : l->end_us;
 }
 
+/* May return early. epoll_wait() counts whole milliseconds, so ppoll() waits for the last part. */
+static int wait_for_events(int epoll_fd, struct epoll_event events[EVENTS_MAX], uint64_t timeout_us)
+{
+    if (timeout_us > 0 && timeout_us < 1000) {
+        const struct timespec timeout = zn_timespec(timeout_us);
+        int ready = ppoll(&(struct pollfd){.fd = epoll_fd, .events = POLLIN}, 1, &timeout, NULL);
+        if (ready <= 0)
+            return ready;
+    }
+    return epoll_wait(epoll_fd, events, EVENTS_MAX, (int)(timeout_us / 1000));
+}
+
 /* Until the time has come, which a signal may change, and every message due by then has begun. `drains`: or until no message
  * is open. */
 static void run_until(struct load *l, const uint64_t *until_us, bool drains)
@@ -239,10 +253,7 @@ static void run_until(struct load *l, const uint64_t *until_us, bool drains)
         uint64_t due_us = next_due_us(l), next_us = *until_us < second_us ? *until_us : second_us;
         next_us = due_us < next_us && due_us < l->end_us ? due_us : next_us;
         uint64_t left_us = !more && next_us > now ? next_us - now : 0;
-        const struct timespec timeout = zn_timespec(left_us);
-        int n = epoll_pwait2(l->epoll_fd, events, EVENTS_MAX, &timeout, NULL);
-        if (n < 0 && errno != EINTR) /* before Linux 5.11, and under valgrind */
-            n = epoll_wait(l->epoll_fd, events, EVENTS_MAX, (int)((left_us + 999) / 1000));
+        int n = wait_for_events(l->epoll_fd, events, left_us);
         assert(n >= 0 || errno == EINTR);
         for (int i = 0; i < n; i++)
             if (events[i].data.u32 == SIGNALS)
@@ -299,9 +310,9 @@ static void open_load(struct load *l)
         if (l->results_fd < 0)
             zn_session_end(cannot_write(l, ZN_PROBLEM_USAGE, errno));
     }
-    l->clients = calloc(o->clients, sizeof *l->clients);
-    l->messages = calloc(o->clients * l->b.inflight, sizeof *l->messages);
-    l->body = malloc(o->size + 1);
+    l->clients = calloc((size_t)o->clients, sizeof *l->clients);
+    l->messages = calloc((size_t)o->clients * l->b.inflight, sizeof *l->messages);
+    l->body = malloc((size_t)o->size + 1);
     if (l->clients == NULL || l->messages == NULL || l->body == NULL)
         zn_session_fail(o, ZN_PROBLEM_FAILED, "a smaller load takes less", "%s",
                         zmqnet_error_text(ZMQNET_ENOMEM));
