@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 project('zmqnet', 'c',
-  version: '0.1.0',
+  version: '0.2.0-dev',
   license: 'MIT',
   meson_version: '>=1.0',
   default_options: [
@@ -8,7 +8,6 @@ project('zmqnet', 'c',
     'buildtype=debugoptimized', # -O2 -g
     'b_ndebug=false',           # asserts are part of the program
     'warning_level=2',          # -Wall -Wextra
-    'werror=true',              # -Dwerror=false for a compiler with other opinions
     'b_pie=true',
   ],
 )
@@ -16,6 +15,8 @@ project('zmqnet', 'c',
 cc = meson.get_compiler('c')
 fs = import('fs')
 pkg = import('pkgconfig')
+
+numeric_version = meson.project_version().split('-')[0]
 
 add_project_arguments('-D_GNU_SOURCE',
   # The same bytes come out wherever the tree stands.
@@ -46,16 +47,23 @@ if get_option('fuzz')
   add_project_arguments('-fsanitize=fuzzer-no-link', language: 'c')
 endif
 
-jansson_dep = dependency('jansson', version: '>=2.13')
-crypto_dep = dependency('libcrypto', version: '>=3.0')
-sodium_dep = dependency('libsodium', version: '>=1.0.18')
-uring_dep = dependency('liburing', version: '>=2.3') # the ordered log
-xxhash_dep = dependency('libxxhash', version: '>=0.8').partial_dependency(compile_args: true, includes: true) # headers only
-microhttpd_dep = dependency('libmicrohttpd', version: '>=0.9.75') # the library zmqnet-http, and the command
+# As system headers, so that those outside /usr are not held to our warnings either.
+system = {'include_type': 'system'}
+jansson_dep = dependency('jansson', version: '>=2.13', kwargs: system)
+crypto_dep = dependency('libcrypto', version: '>=1.1.1', kwargs: system)
+sodium_dep = dependency('libsodium', version: '>=1.0.18', kwargs: system)
+xxhash_dep = dependency('libxxhash', version: '>=0.8', kwargs: system).partial_dependency(
+  compile_args: true, includes: true) # headers only
+uring_dep = dependency('liburing', version: '>=2.3', required: get_option('io_uring'), kwargs: system)
+microhttpd_dep = dependency('libmicrohttpd', version: '>=0.9.75', required: get_option('http'), kwargs: system)
 threads_dep = dependency('threads')
+summary({'io_uring': uring_dep.found(), 'http': microhttpd_dep.found()}, bool_yn: true)
 
 public_inc = include_directories('include')
-public_headers = files('include/zmqnet.h', 'include/zmqnet_http.h', 'include/zmqnet_raft.h', 'include/zmqnet_test.h')
+public_headers = files('include/zmqnet.h', 'include/zmqnet_raft.h', 'include/zmqnet_test.h')
+if microhttpd_dep.found()
+  public_headers += files('include/zmqnet_http.h')
+endif
 inc = [public_inc, include_directories('src')]
 
 subdir('src')
@@ -80,10 +88,12 @@ pkg.generate(zmqnet_so,
   description: 'Every replica asks, and answers, every other one, over ZeroMQ',
   requires_private: [crypto_dep, jansson_dep, sodium_dep, uring_dep],
   libraries_private: [threads_dep])
-pkg.generate(zmqnet_http_so,
-  name: 'zmqnet-http',
-  description: 'A page, metrics, health and /send for a program with a replica of zmqnet',
-  requires: 'zmqnet')
+if microhttpd_dep.found()
+  pkg.generate(zmqnet_http_so,
+    name: 'zmqnet-http',
+    description: 'A page, metrics, health and /send for a program with a replica of zmqnet',
+    requires: 'zmqnet')
+endif
 pkg.generate(zmqnet_test_so,
   name: 'zmqnet-test',
   description: 'Random schedules for the replicas of a program, to find what they do wrong',

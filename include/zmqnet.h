@@ -46,7 +46,7 @@ extern "C" {
 #define ZMQNET_CHECKED
 #endif
 
-#define ZMQNET_VERSION "0.1.0"
+#define ZMQNET_VERSION "0.2.0-dev"
 
 /* ---- errors ------------------------------------------------------------------------------- */
 

@@ -25,16 +25,18 @@ foreach layer : [
     'base/rand.c',
     'base/share.c',
   )],
-  ['os', ['base'], [sodium_dep, threads_dep], files(
+  ['os', ['base'], [sodium_dep, threads_dep, uring_dep], files(
     'os/address.c',
     'os/clock.c',
     'os/entropy.c',
     'os/file.c',
     'os/fs.c',
     'os/poller.c',
+    'os/process.c',
     'os/resolver.c',
     'os/socket.c',
     'os/thread.c',
+    uring_dep.found() ? 'os/uring.c' : 'os/uring_absent.c',
   )],
   ['model', ['os'], [jansson_dep], files(
     'model/blob.c',
@@ -124,7 +126,7 @@ foreach layer : [
     'api/status.c',
     'api/update.c',
   )],
-  ['ordered', ['os', 'raft', 'api'], [threads_dep, uring_dep, xxhash_dep], files(
+  ['ordered', ['os', 'raft', 'api'], [threads_dep, xxhash_dep], files(
     'ordered/appends.c',
     'ordered/bytes.c',
     'ordered/callbacks.c',
@@ -171,7 +173,7 @@ zmqnet_deps = [crypto_dep, jansson_dep, sodium_dep, threads_dep, uring_dep]
 zmqnet_so = shared_library('zmqnet',
   objects: zmqnet_objects,
   dependencies: zmqnet_deps,
-  version: meson.project_version(),
+  version: numeric_version,
   soversion: '0',
   link_args: '-Wl,-z,nodelete', # the loop and look-ups of names have threads that dlclose() would crash
   install: true)
@@ -191,6 +193,7 @@ show_lib = static_library('show',
   'show/status.c',
   'show/text.c',
   link_with: layers['os'],
+  dependencies: sodium_dep,
   kwargs: hidden)
 
 # The page as an array.
@@ -201,26 +204,30 @@ page = custom_target('page.c',
 
 # A library of its own, so that only programs that want HTTP need libmicrohttpd. Whatever it has of `base` and `show`
 # stays inside.
-http_lib = static_library('http', page,
-  'http/answer.c',
-  'http/events.c',
-  'http/guard.c',
-  'http/metrics.c',
-  'http/places.c',
-  'http/send.c',
-  'http/server.c',
-  'http/stream.c',
-  link_with: show_lib,
-  dependencies: microhttpd_dep,
-  kwargs: hidden)
-zmqnet_http_so = shared_library('zmqnet-http',
-  objects: http_lib.extract_all_objects(recursive: true),
-  link_with: [show_lib, zmqnet_so],
-  dependencies: [microhttpd_dep, threads_dep],
-  link_args: '-Wl,--exclude-libs,ALL',
-  version: meson.project_version(),
-  soversion: '0',
-  install: true)
+if microhttpd_dep.found()
+  http_lib = static_library('http', page,
+    'http/answer.c',
+    'http/events.c',
+    'http/guard.c',
+    'http/metrics.c',
+    'http/places.c',
+    'http/send.c',
+    'http/server.c',
+    'http/stream.c',
+    link_with: show_lib,
+    dependencies: [microhttpd_dep, sodium_dep],
+    kwargs: hidden)
+  zmqnet_http_so = shared_library('zmqnet-http',
+    objects: http_lib.extract_all_objects(recursive: true),
+    link_with: [show_lib, zmqnet_so],
+    dependencies: [microhttpd_dep, threads_dep],
+    link_args: '-Wl,--exclude-libs,ALL',
+    version: numeric_version,
+    soversion: '0',
+    install: true)
+else
+  http_lib = static_library('http', 'cli/http_absent.c', link_with: layers['base'], kwargs: hidden)
+endif
 
 cli_lib = static_library('cli',
   'cli/bench/bench.c',
@@ -250,7 +257,7 @@ cli_lib = static_library('cli',
   'cli/views/log.c',
   'cli/views/timeline.c',
   'cli/views/views.c',
-  link_with: [http_lib, zmqnet_a],
+  link_with: [http_lib, show_lib, zmqnet_a],
   kwargs: hidden)
 cli_main = files('cli/main.c')
 layers += {'show': show_lib, 'http': http_lib, 'cli': cli_lib}

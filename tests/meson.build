@@ -18,7 +18,7 @@ unit_tests = {
   'api': ['alloc_failure', 'api', 'api_calls', 'api_channels', 'api_clients', 'api_fork', 'api_large', 'api_load', 'api_loop', 'api_queue',
           'api_update'],
   'show': ['json', 'matrix', 'receipt', 'text'],
-  'http': ['http'],
+  'http': microhttpd_dep.found() ? ['http'] : [],
   'cli': ['bench', 'options', 'spool', 'timeline'],
 }
 

@@ -191,7 +191,6 @@ int zmqnet_raft_open(zmqnet_raft **out, zmqnet_node *node, const struct zmqnet_r
     zn_worker_open(&r->writer.worker);
     zn_worker_open(&r->callbacks_thread);
     zn_worker_open(&r->save.thread);
-    r->save.child_fd = -1;
     int rc = parts_open(r, diag);
     if (rc == 0) {
         *out = r;

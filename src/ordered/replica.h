@@ -53,6 +53,7 @@
 #include "ordered/ring.h"
 #include "ordered/worker.h"
 #include "os/latch.h"
+#include "os/process.h"
 #include "raft/callers.h"
 #include "zmqnet_raft.h"
 
@@ -210,8 +211,8 @@ struct zn_save {
     struct zn_raft_snapshot snapshot;
     FILE *to; /* the new file, until it is written */
     struct zn_job job;
-    int child_fd; /* a pidfd; -1: no child writes */
-    bool is_late; /* the user has heard of it */
+    struct zn_process *child; /* NULL: no child writes */
+    bool is_late;             /* the user has heard of it */
     bool held;    /* `save_begin` holds the state for the thread, or `sync` has made it durable */
     bool whole;   /* saves a state that is on disk, not only its number */
     bool has_all; /* a copy with all entries of the log: snapshot-0 */

@@ -5,24 +5,21 @@
  * The logs of a node write together, some at a time, each to its own file: the next writes begin when the last ones have all
  * ended. So the disk needs one or two flushes for all of them, and their answers and new entries leave together, too. If each log
  * wrote on its own, 16 logs would take half as many appends.
- *
- * Even on a frozen file system the submission returns at once, where write() and io_submit() block.
  */
 #ifndef ZN_ORDERED_RING_H
 #define ZN_ORDERED_RING_H
 
-#include <liburing.h>
 #include <stdbool.h>
 
 #include "ordered/disk.h"
+#include "os/uring.h"
 #include "zmqnet_raft.h"
 
 struct zn_ring {
-    enum { ZN_RING_NEW, ZN_RING_OPEN, ZN_RING_REFUSED } state;
-    struct io_uring uring;
-    int done_fd;       /* an eventfd: a write has ended */
-    unsigned writes_n; /* on their way */
-    uint64_t begun_us; /* of the last one */
+    bool is_probed;
+    struct zn_uring *uring; /* NULL once probed: io_uring cannot be used */
+    unsigned writes_n;      /* on their way */
+    uint64_t begun_us;      /* of the last one */
 };
 
 /* From the loop, like all functions here. The first call opens the ring. Each log has one write at a time. Returns false where

@@ -8,13 +8,7 @@
  * A state on disk needs no copy. The file then has only the answers to callers, until a replica needs the whole state.
  */
 #include <errno.h>
-#include <fcntl.h>
-#include <signal.h>
 #include <stdlib.h>
-#include <sys/pidfd.h>
-#include <sys/prctl.h>
-#include <sys/wait.h>
-#include <unistd.h>
 
 #include "base/le64.h"
 #include "ordered/folder.h"
@@ -160,44 +154,18 @@ static int save(FILE *to, void *arg)
     return rc == 0 && has_state ? r->options.save(to, r->options.arg) : rc;
 }
 
-/* When memory is short, the kernel ends this process first: copies of changed pages may be the reason. */
-static void offer_to_oom_killer(void)
+static int write_in_child(void *arg)
 {
-    int fd = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
-    if (fd >= 0) {
-        (void)!write(fd, "1000", 4);
-        close(fd);
-    }
+    struct zmqnet_raft *r = arg;
+    return zn_snapshot_write(r->disk, r->save.to, &r->save.snapshot, r->save.members, save, r);
 }
 
-/* The child would otherwise hold the ports and the lock of a parent that was killed. All signals stay blocked, so that
- * a signal for the whole group lets the parent end in order. */
-static void run_child(struct zmqnet_raft *r, pid_t parent)
-{
-    unsigned fd = (unsigned)r->disk->saving.fd;
-    if (fd > STDERR_FILENO + 1)
-        close_range(STDERR_FILENO + 1, fd - 1, 0);
-    closefrom((int)fd + 1);
-    if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent)
-        _exit(errno);
-    offer_to_oom_killer();
-    _exit(zn_snapshot_write(r->disk, r->save.to, &r->save.snapshot, r->save.members, save, r));
-}
-
-/* PR_SET_PDEATHSIG: the child ends with this thread, which lives as long as the log. */
+/* The child is killed when this thread exits, which lives as long as the log. */
 static int begin_child(struct zmqnet_raft *r)
 {
-    pid_t parent = getpid(), child = fork();
-    if (child == 0)
-        run_child(r, parent);
-    int fd = child < 0 ? -1 : pidfd_open(child, 0), error = errno;
+    int error = zn_process_start(&r->save.child, write_in_child, r, r->disk->saving.fd);
     fclose(r->save.to);
-    r->save.child_fd = fd;
-    if (fd < 0 && child > 0) {
-        kill(child, SIGKILL);
-        waitpid(child, NULL, 0);
-    }
-    return fd < 0 ? error : 0;
+    return error;
 }
 
 /* Once the state is on disk, the log may forget its entries. */
@@ -249,23 +217,22 @@ void zn_save_begun(struct zmqnet_raft *r)
     s->state = ZN_SAVE_WRITES;
     if (s->held) {
         zn_worker_put(&s->thread, &s->job, r, write_held, written);
-    } else if (s->child_fd < 0) {
+    } else if (!s->child) {
         written(&s->job); /* nothing: a failure */
     } else {
-        (void)!zn_node_watch(r->node, s->child_fd); /* after a failure, the next heartbeat looks */
+        /* After a failure, the next heartbeat looks. */
+        (void)!zn_node_watch(r->node, zn_process_fd(s->child));
     }
 }
 
-/* A program that waits for all its children, or ignores SIGCHLD, takes the result. The file tells it too. */
-static bool has_ended(struct zn_save *s, int flags)
+/* Without an exit status, the file alone tells whether the snapshot is complete. */
+static bool collect_child(struct zn_save *s)
 {
-    siginfo_t info = {0};
-    int rc = waitid(P_PIDFD, (id_t)s->child_fd, &info, WEXITED | flags);
-    if (rc == 0 && info.si_pid == 0)
+    int status;
+    if (!zn_process_has_exited(s->child, &status))
         return false;
-    s->error = rc == 0 && info.si_code == CLD_EXITED ? info.si_status : 0;
-    close(s->child_fd);
-    s->child_fd = -1;
+    s->error = status > 0 ? status : 0;
+    zn_process_close(&s->child);
     return true;
 }
 
@@ -285,7 +252,7 @@ void zn_save_turn(struct zmqnet_raft *r)
     zn_worker_turn(&s->thread);
     if (s->state != ZN_SAVE_WRITES || r->stopped)
         return;
-    if (s->child_fd >= 0 && has_ended(s, WNOHANG))
+    if (s->child && collect_child(s))
         written(&s->job);
     else if (!s->is_late && !s->has_all && zn_raft_is_snapshot_due(r->core, s->snapshot.index))
         report_late(r);
@@ -297,10 +264,7 @@ void zn_save_close(struct zmqnet_raft *r)
 {
     struct zn_save *s = &r->save;
     zn_worker_close(&s->thread);
-    if (s->child_fd >= 0) {
-        pidfd_send_signal(s->child_fd, SIGKILL, NULL, 0);
-        has_ended(s, 0);
-    }
+    zn_process_close(&s->child);
     if (s->state == ZN_SAVE_DUE)
         fclose(s->to);
     zn_raft_command_drop(&s->members);

@@ -36,7 +36,7 @@ struct zn_parts {
 
     /* The message that is arriving. */
     struct zn_msg msg; /* without a body: refused, and the other parts are skipped */
-    size_t missing;
+    uint64_t missing;
 };
 
 struct zn_parts *zn_parts_of(struct zn_conn *c)

@@ -174,12 +174,12 @@ def test_header_stands_alone(installed, compiler, name):
 def test_versions_agree(installed):
     of_header = re.search(r'#define ZMQNET_VERSION "([^"]+)"', header()).group(1)
     assert installed.pkg_config("--modversion") == [of_header]
-    assert (installed.lib / "libzmqnet.so.0").resolve().name == f"libzmqnet.so.{of_header}"
+    assert (installed.lib / "libzmqnet.so.0").resolve().name == f"libzmqnet.so.{of_header.split('-')[0]}"
     assert of_header in run(installed.prefix / "bin" / "zmqnet", "version")
-    for path, line in (("clients/python/pyproject.toml", 'version = "{}"'),
-                       ("clients/node/package.json", '"version": "{}"'),
-                       ("packaging/debian/changelog", "zmqnet ({})")):
-        assert line.format(of_header) in (env.ROOT / path).read_text(), path
+    for path, line, dev in (("clients/python/pyproject.toml", 'version = "{}"', ".dev0"),
+                            ("clients/node/package.json", '"version": "{}"', "-dev"),
+                            ("packaging/debian/changelog", "zmqnet ({})", "~dev")):
+        assert line.format(of_header.replace("-dev", dev)) in (env.ROOT / path).read_text(), path
 
 
 @pytest.mark.parametrize("example", EXAMPLES)

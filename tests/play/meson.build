@@ -42,6 +42,6 @@ zmqnet_test_so = shared_library('zmqnet-test',
   objects: simulators_lib.extract_all_objects(recursive: true),
   link_with: [layers['core'], layers['raft']],
   link_args: '-Wl,--exclude-libs,ALL',
-  version: meson.project_version(),
+  version: numeric_version,
   soversion: '0',
   install: true)

@@ -7,7 +7,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
-#include <liburing.h>
 #include <poll.h>
 #include <pthread.h>
 #include <sched.h>
@@ -91,7 +90,9 @@ ssize_t pwrite(int fd, const void *data, size_t bytes, off_t offset)
 /* As in Docker's default profile: the log writes with pwrite(). */
 static bool ring_refused;
 
-/* Takes the place of the function of liburing. */
+/* Takes the place of the function of liburing, in a build that has it. */
+struct io_uring;
+int io_uring_queue_init(unsigned entries, struct io_uring *ring, unsigned flags);
 int io_uring_queue_init(unsigned entries, struct io_uring *ring, unsigned flags)
 {
     int (*init)(unsigned, struct io_uring *, unsigned);

@@ -1,0 +1,212 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Once the embedding program has reaped our child, its pid may name any other process. A pidfd
+ * solves that, but needs Linux 5.4 and is refused by some sandboxes. Two older interfaces also bind
+ * to the process rather than to its number, so the pid is used only to set these up, at the start:
+ *
+ * - A waitid() that is already blocked. A thread sits in it for the child's whole life.
+ * - The owner of a descriptor (F_SETOWN in fcntl(2)). With O_ASYNC, input sends the owner the
+ *   signal chosen by F_SETSIG, here SIGKILL. If the owner is gone, nobody gets it.
+ */
+#include "os/process.h"
+
+#include <assert.h>
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <sys/eventfd.h>
+#include <sys/prctl.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "os/thread.h"
+
+#define FIRST_FD (STDERR_FILENO + 1)
+
+struct zn_process {
+    pid_t pid;
+    int control[2]; /* a pipe: the first byte lets the child run, a second one kills it */
+    int exited_fd;  /* an eventfd */
+    pthread_t reaper;
+    int status; /* the reaper's, until it sets has_exited */
+    atomic_bool has_exited;
+};
+
+/* ---- in the child ---- */
+
+/* Linux 5.9. */
+static bool close_by_range(int keep_fd)
+{
+#ifdef SYS_close_range
+    if (keep_fd > FIRST_FD && syscall(SYS_close_range, FIRST_FD, keep_fd - 1, 0) != 0)
+        return false;
+    int above = keep_fd < FIRST_FD ? FIRST_FD : keep_fd + 1;
+    return syscall(SYS_close_range, above, UINT_MAX, 0) == 0;
+#else
+    (void)keep_fd;
+    return false;
+#endif
+}
+
+static bool close_by_listing(int keep_fd)
+{
+    DIR *dir = opendir("/proc/self/fd");
+    if (!dir)
+        return false;
+    for (;;) {
+        errno = 0;
+        const struct dirent *entry = readdir(dir);
+        if (!entry)
+            break;
+        int fd = (int)strtol(entry->d_name, NULL, 10);
+        if (fd >= FIRST_FD && fd != keep_fd && fd != dirfd(dir))
+            close(fd);
+    }
+    bool is_complete = errno == 0;
+    closedir(dir);
+    return is_complete;
+}
+
+/* The child would otherwise hold the ports and file locks of a parent that was killed. */
+static void close_descriptors(int keep_fd)
+{
+    if (close_by_range(keep_fd) || close_by_listing(keep_fd))
+        return;
+    /* The last resort, since containers set this limit as high as 2^30. */
+    long limit = sysconf(_SC_OPEN_MAX);
+    for (int fd = FIRST_FD; fd < limit; fd++)
+        if (fd != keep_fd)
+            close(fd);
+}
+
+/* When memory is short, the kernel kills the child first: copied pages may be the reason. */
+static void offer_to_oom_killer(void)
+{
+    int fd = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
+    if (fd >= 0) {
+        (void)!write(fd, "1000", 4);
+        close(fd);
+    }
+}
+
+static void prepare_child(const struct zn_process *p, pid_t parent, int keep_fd)
+{
+    /* A signal for the whole process group is the parent's business. */
+    sigset_t all;
+    sigfillset(&all);
+    sigprocmask(SIG_SETMASK, &all, NULL);
+
+    if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0)
+        _exit(errno);
+    if (getppid() != parent)
+        _exit(ESRCH);
+
+    /* Keeps the pid taken while the parent needs it. */
+    char byte;
+    if (read(p->control[0], &byte, 1) != 1)
+        _exit(errno);
+
+    close_descriptors(keep_fd);
+    offer_to_oom_killer();
+}
+
+/* ---- in the parent ---- */
+
+static int wait_for_status(pid_t pid)
+{
+    siginfo_t info = {0};
+    while (waitid(P_PID, (id_t)pid, &info, WEXITED) != 0)
+        if (errno != EINTR)
+            return -1;
+    return info.si_code == CLD_EXITED ? info.si_status : -1;
+}
+
+static void send_byte(const struct zn_process *p)
+{
+    ssize_t written = write(p->control[1], "", 1);
+    assert(written == 1); /* we hold the other end too, and the pipe is never full */
+}
+
+static void *reap(void *arg)
+{
+    struct zn_process *p = arg;
+    send_byte(p);
+    p->status = wait_for_status(p->pid);
+    atomic_store(&p->has_exited, true);
+    eventfd_write(p->exited_fd, 1);
+    return NULL;
+}
+
+/* Returns 0 or an errno. */
+static int supervise(struct zn_process *p)
+{
+    if (fcntl(p->control[0], F_SETOWN, p->pid) != 0 || fcntl(p->control[0], F_SETSIG, SIGKILL) != 0)
+        return errno;
+    return zn_thread_start(&p->reaper, reap, p) ? 0 : EAGAIN;
+}
+
+static void free_process(struct zn_process *p)
+{
+    const int fds[] = {p->control[0], p->control[1], p->exited_fd};
+    for (size_t i = 0; i < sizeof fds / sizeof *fds; i++)
+        if (fds[i] >= 0)
+            close(fds[i]);
+    free(p);
+}
+
+int zn_process_start(struct zn_process **process, int (*run)(void *arg), void *arg, int keep_fd)
+{
+    *process = NULL;
+    struct zn_process *p = malloc(sizeof *p);
+    if (!p)
+        return ENOMEM;
+    *p = (struct zn_process){.pid = -1, .control = {-1, -1}};
+
+    pid_t parent = getpid();
+    p->exited_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
+    if (p->exited_fd >= 0 && pipe2(p->control, O_CLOEXEC) == 0)
+        p->pid = fork();
+    if (p->pid == 0) {
+        prepare_child(p, parent, keep_fd);
+        _exit(run(arg));
+    }
+
+    int error = p->pid < 0 ? errno : supervise(p);
+    if (error == 0) {
+        *process = p;
+        return 0;
+    }
+    if (p->pid > 0 && error != ESRCH) {
+        kill(p->pid, SIGKILL); /* it still waits for its first byte */
+        wait_for_status(p->pid);
+    }
+    free_process(p);
+    return error;
+}
+
+int zn_process_fd(const struct zn_process *p) { return p->exited_fd; }
+
+bool zn_process_has_exited(const struct zn_process *p, int *status)
+{
+    if (!atomic_load(&p->has_exited))
+        return false;
+    *status = p->status;
+    return true;
+}
+
+void zn_process_close(struct zn_process **process)
+{
+    struct zn_process *p = *process;
+    if (!p)
+        return;
+    *process = NULL;
+    fcntl(p->control[0], F_SETFL, O_ASYNC);
+    send_byte(p);
+    zn_thread_join(p->reaper);
+    free_process(p);
+}

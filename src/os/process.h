@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * A function that runs in a child of fork(), on a copy-on-write image of this process.
+ *
+ * The embedding program may reap all its children or ignore SIGCHLD. That can lose the exit status,
+ * and nothing else. Any thread, but one at a time for each process.
+ */
+#ifndef ZN_OS_PROCESS_H
+#define ZN_OS_PROCESS_H
+
+#include <stdbool.h>
+
+struct zn_process;
+
+/* Forks a child that exits with the result of run(arg), 0 to 255. The child keeps `keep_fd` and the
+ * standard streams and no other descriptor, and is killed when the calling thread exits. Returns 0,
+ * or an errno with *process NULL. */
+int zn_process_start(struct zn_process **process, int (*run)(void *arg), void *arg, int keep_fd);
+
+/* Becomes readable when the child has exited. For epoll only: do not read or close it. */
+int zn_process_fd(const struct zn_process *process);
+
+/* Never blocks. If true, *status is the result of `run`, or -1 if the child was killed or somebody
+ * else has reaped it. */
+bool zn_process_has_exited(const struct zn_process *process, int *status);
+
+/* Kills the child if it still runs, waits for it, and sets *process to NULL, which it may be. */
+void zn_process_close(struct zn_process **process);
+
+#endif
