@@ -13,6 +13,7 @@ zmqnet_objects = []
 # The layers of libzmqnet: the name, the layers and the libraries that it links with, its files.
 foreach layer : [
   ['base', [], [sodium_dep], files(
+    'base/buffer.c',
     'base/errors.c',
     'base/heap.c',
     'base/histogram.c',
@@ -73,6 +74,7 @@ foreach layer : [
     'raft/callers.c',
     'raft/change.c',
     'raft/check.c',
+    'raft/codec.c',
     'raft/command.c',
     'raft/elect.c',
     'raft/follow.c',
@@ -128,7 +130,6 @@ foreach layer : [
   )],
   ['ordered', ['os', 'raft', 'api'], [threads_dep, xxhash_dep], files(
     'ordered/appends.c',
-    'ordered/bytes.c',
     'ordered/callbacks.c',
     'ordered/calls.c',
     'ordered/clients.c',

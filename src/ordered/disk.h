@@ -23,7 +23,7 @@
 
 #include <stdio.h>
 
-#include "ordered/bytes.h"
+#include "raft/codec.h"
 
 struct zn_disk;
 

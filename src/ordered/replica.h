@@ -32,7 +32,6 @@
  *   disk_log.c       the files of the log
  *   disk_state.c     the files of the replicated state
  *   folder.c         what these have in common
- *   bytes.c      saves and messages <-> bytes
  *   ring.c       writes by the kernel
  *   worker.c     a thread for work that may block
  *

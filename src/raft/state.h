@@ -16,6 +16,7 @@
  *   log.c      the newest entries in memory
  *   callers.c  the callers and their last answers
  *   members.c  a list of members as a command
+ *   codec.c    messages and WAL records <-> bytes
  *   command.c  a user's command
  *
  * There is no queue of messages. The state says which messages are due, and zn_raft_next() builds the next

@@ -8,7 +8,7 @@
  */
 #include "fuzz.h"
 
-#include "ordered/bytes.h"
+#include "raft/codec.h"
 #include "raft/state.h"
 
 static void write_message(struct zn_bytes *b, const struct zn_raft_message *m, const void *part)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "ordered/bytes.h"
+#include "raft/codec.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -13,50 +13,6 @@ static_assert(sizeof(struct zn_raft_promise) == 8 * PROMISE_NUMBERS, "nothing bu
 enum { HEAD_NUMBERS = 4, MESSAGE_NUMBERS = 12 }; /* of a message */
 static_assert(sizeof((struct zn_raft_message *)0)->numbers == 8 * MESSAGE_NUMBERS, "all of them");
 #define NO_COMMAND UINT64_MAX /* in place of the length */
-
-/* ---- buffers ---- */
-
-uint8_t *zn_bytes_add(struct zn_bytes *b, size_t n)
-{
-    if (n > b->max - b->n) {
-        size_t max = b->max ? b->max : ZN_BLOCK_BYTES;
-        while (max - b->n < n)
-            max *= 2;
-        uint8_t *data = aligned_alloc(ZN_BLOCK_BYTES, max);
-        if (!data)
-            return NULL;
-        if (b->n > 0)
-            memcpy(data, b->data, b->n);
-        free(b->data);
-        b->data = data;
-        b->max = max;
-    }
-    b->n += n;
-    return b->data + b->n - n;
-}
-
-void zn_bytes_free(struct zn_bytes *b)
-{
-    free(b->data);
-    *b = (struct zn_bytes){0};
-}
-
-static size_t left(const struct zn_reader *r) { return (size_t)(r->end - r->at); }
-
-void zn_put_all(uint8_t **at, const uint64_t *numbers, size_t n)
-{
-    for (size_t i = 0; i < n; i++, *at += 8)
-        zn_le64_put(*at, numbers[i]);
-}
-
-bool zn_get_all(struct zn_reader *r, uint64_t *numbers, size_t n)
-{
-    if (left(r) / 8 < n)
-        return false;
-    for (size_t i = 0; i < n; i++, r->at += 8)
-        numbers[i] = zn_le64_get(r->at);
-    return true;
-}
 
 /* ---- entries ---- */
 
@@ -84,7 +40,7 @@ static void put_entries(uint8_t **at, const struct zn_raft_entry *entries, uint3
 static int get_entries(struct zn_reader *r, uint64_t n, struct zn_entries *entries)
 {
     uint64_t e[ENTRY_NUMBERS];
-    if (n > left(r) / sizeof e)
+    if (n > zn_reader_left(r) / sizeof e)
         return ZMQNET_EPROTO;
     entries->at = n > 0 ? calloc(n, sizeof *entries->at) : NULL;
     if (n > 0 && !entries->at)
@@ -96,7 +52,7 @@ static int get_entries(struct zn_reader *r, uint64_t n, struct zn_entries *entri
         entry->term = e[0];
         if (e[1] == NO_COMMAND && e[2] == 0 && e[3] == 0 && e[4] == 0)
             continue;
-        if (e[1] > left(r) || e[1] > ZMQNET_ENTRY_MAX)
+        if (e[1] > zn_reader_left(r) || e[1] > ZMQNET_ENTRY_MAX)
             return ZMQNET_EPROTO;
         entry->command =
             zn_raft_command_new((struct zmqnet_id){e[2], e[3]}, e[4], r->at, (uint32_t)e[1]);
@@ -196,7 +152,7 @@ int zn_message_read(struct zn_reader *r, struct zn_raft_message *m, struct zn_en
     m->kind = (enum zn_raft_kind)head[0];
     m->refused = head[1] == 1;
     m->leases = head[2] == 1;
-    if (!is_whole(m, head[3], left(r)))
+    if (!is_whole(m, head[3], zn_reader_left(r)))
         return ZMQNET_EPROTO;
     if (m->kind == ZN_RAFT_MSG_SNAPSHOT) {
         *part = r->at;
@@ -206,5 +162,5 @@ int zn_message_read(struct zn_reader *r, struct zn_raft_message *m, struct zn_en
     int rc = get_entries(r, head[3], entries);
     m->entries = entries->at;
     m->entries_n = entries->n;
-    return rc != 0 ? rc : left(r) == 0 ? 0 : ZMQNET_EPROTO;
+    return rc != 0 ? rc : zn_reader_left(r) == 0 ? 0 : ZMQNET_EPROTO;
 }

@@ -1,22 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 /* Saves and messages of the ordered log as bytes: numbers are little-endian and have a fixed length. */
-#ifndef ZN_ORDERED_BYTES_H
-#define ZN_ORDERED_BYTES_H
+#ifndef ZN_RAFT_CODEC_H
+#define ZN_RAFT_CODEC_H
 
+#include "base/buffer.h"
 #include "raft/raft.h"
-
-#define ZN_BLOCK_BYTES                                                                             \
-    4096u /* direct writes take whole blocks from memory that is aligned to them */
-
-/* A buffer that grows, of whole blocks. All zero: empty. */
-struct zn_bytes {
-    uint8_t *data;
-    size_t n, max;
-};
-
-/* Room for n more bytes; NULL: out of memory. */
-uint8_t *zn_bytes_add(struct zn_bytes *b, size_t n);
-void zn_bytes_free(struct zn_bytes *b);
 
 /* Appends. Returns 0 or ZMQNET_ENOMEM, which leaves the buffer as before. */
 int zn_save_write(struct zn_bytes *b, const struct zn_raft_save *save);
@@ -24,14 +12,6 @@ int zn_save_write(struct zn_bytes *b, const struct zn_raft_save *save);
 /* How long the message is; and the message itself. `part` has m->bytes bytes of a snapshot. */
 size_t zn_message_bytes(const struct zn_raft_message *m);
 void zn_message_write(uint8_t *at, const struct zn_raft_message *m, const void *part);
-
-struct zn_reader {
-    const uint8_t *at, *end;
-};
-
-/* The next n numbers. There is room; false: the reader has not as many. */
-void zn_put_all(uint8_t **at, const uint64_t *numbers, size_t n);
-bool zn_get_all(struct zn_reader *r, uint64_t *numbers, size_t n);
 
 /* The entries of what was read last, with a reference to each command. All zero: none. */
 struct zn_entries {

@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: MIT */
+#include "base/buffer.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/le64.h"
+
+uint8_t *zn_bytes_add(struct zn_bytes *b, size_t n)
+{
+    if (n > b->max - b->n) {
+        size_t max = b->max ? b->max : ZN_BLOCK_BYTES;
+        while (max - b->n < n)
+            max *= 2;
+        uint8_t *data = aligned_alloc(ZN_BLOCK_BYTES, max);
+        if (!data)
+            return NULL;
+        if (b->n > 0)
+            memcpy(data, b->data, b->n);
+        free(b->data);
+        b->data = data;
+        b->max = max;
+    }
+    b->n += n;
+    return b->data + b->n - n;
+}
+
+void zn_bytes_free(struct zn_bytes *b)
+{
+    free(b->data);
+    *b = (struct zn_bytes){0};
+}
+
+void zn_put_all(uint8_t **at, const uint64_t *numbers, size_t n)
+{
+    for (size_t i = 0; i < n; i++, *at += 8)
+        zn_le64_put(*at, numbers[i]);
+}
+
+bool zn_get_all(struct zn_reader *r, uint64_t *numbers, size_t n)
+{
+    if (zn_reader_left(r) / 8 < n)
+        return false;
+    for (size_t i = 0; i < n; i++, r->at += 8)
+        numbers[i] = zn_le64_get(r->at);
+    return true;
+}

@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: MIT */
+/* A buffer that grows, and little-endian numbers in it. */
+#ifndef ZN_BASE_BUFFER_H
+#define ZN_BASE_BUFFER_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* Direct I/O takes whole blocks, in memory that is aligned to them. */
+#define ZN_BLOCK_BYTES 4096u
+
+/* A buffer that grows, of whole blocks. All zero: empty. */
+struct zn_bytes {
+    uint8_t *data;
+    size_t n, max;
+};
+
+/* Room for n more bytes; NULL: out of memory. */
+uint8_t *zn_bytes_add(struct zn_bytes *b, size_t n);
+void zn_bytes_free(struct zn_bytes *b);
+
+struct zn_reader {
+    const uint8_t *at, *end;
+};
+
+static inline size_t zn_reader_left(const struct zn_reader *r) { return (size_t)(r->end - r->at); }
+
+/* The next n numbers. There is room; false: the reader has not as many. */
+void zn_put_all(uint8_t **at, const uint64_t *numbers, size_t n);
+bool zn_get_all(struct zn_reader *r, uint64_t *numbers, size_t n);
+
+#endif
