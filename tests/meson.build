@@ -7,7 +7,7 @@ test_inc = [inc, include_directories('.')]
 
 unit_tests = {
   'base': ['errors', 'heap', 'histogram', 'id', 'index', 'key', 'list', 'nearest', 'parse'],
-  'os': ['address', 'file', 'rand'],
+  'os': ['address', 'file', 'rand', 'process', 'thread'],
   'model': ['blob', 'peers', 'wire', 'wire_bad', 'wire_limits'],
   'core': ['detector', 'mesh_calls', 'mesh_many', 'mesh_members', 'mesh_rare', 'mesh_rights', 'mesh_serve'],
   'raft': ['raft_callers'],

@@ -18,7 +18,16 @@ def program(source, root=env.ROOT, build=env.BUILD):
     source = pathlib.Path(__file__).parent / source
     out = pathlib.Path(tempfile.mkdtemp(dir=_scratch.name)) / source.stem
     flags = [f"-fsanitize={env.sanitizers()}"] if env.sanitizers() else []
-    subprocess.run(["cc", "-std=gnu11", "-Wall", "-Wextra", "-Werror", "-g", *flags,
+    subprocess.run(["cc", "-std=gnu11", *env.warnings(), "-g", *flags,
                     f"-I{root / 'include'}", source, "-o", out, f"-L{build}", f"-L{build / 'src'}",
                     f"-Wl,-rpath,{build}:{build / 'src'}", "-lzmqnet"], check=True)
+    return out
+
+
+@functools.cache
+def preload(source):
+    """Compile tests/support/SOURCE for LD_PRELOAD; returns the path of the library."""
+    out = pathlib.Path(_scratch.name, source).with_suffix(".so")
+    subprocess.run(["cc", *env.warnings(), "-shared", "-fPIC", pathlib.Path(__file__).parent / source,
+                    "-o", out, "-ldl"], check=True)
     return out

@@ -23,11 +23,21 @@ DEADLINE_SCALE = SCALE if STRICT else max(SCALE, 4)
 
 
 @functools.cache
-def sanitizers():
-    """The sanitizers of the build directory, in the form of -fsanitize=; "" for none."""
+def option(name):
+    """The value of one of Meson's options in the build directory."""
     options = subprocess.run(["meson", "introspect", BUILD, "--buildoptions"],
                              stdout=subprocess.PIPE, check=True).stdout
-    value = {o["name"]: o["value"] for o in json.loads(options)}["b_sanitize"]
+    return {o["name"]: o["value"] for o in json.loads(options)}[name]
+
+
+def warnings():
+    """For programs that tests compile. Only `make check` fails for a compiler's new opinions."""
+    return ["-Wall", "-Wextra", *(["-Werror"] if option("werror") else [])]
+
+
+def sanitizers():
+    """The sanitizers of the build directory, in the form of -fsanitize=; "" for none."""
+    value = option("b_sanitize")
     value = ",".join(value) if isinstance(value, list) else value
     return "" if value == "none" else value
 

@@ -1,0 +1,29 @@
+# SPDX-License-Identifier: MIT
+"""Older kernels and sandboxes, imitated by refusing what they lack."""
+
+import errno
+
+import pytest
+
+from support import build, env
+from support.smoke import smoke
+
+# The same numbers on x86 and Arm.
+CALLS = {"io_uring_setup": 425, "io_uring_enter": 426, "io_uring_register": 427, "close_range": 436}
+AFTER_LINUX_4_18 = (424, 1023)
+
+pytestmark = pytest.mark.limit(60)
+
+
+def test_only_the_calls_of_linux_4_18():
+    smoke(build.program("refuse.c"), *AFTER_LINUX_4_18, errno.ENOSYS, env.ZMQNET)
+
+
+@pytest.mark.parametrize("call", CALLS)
+def test_sandbox_forbids(call):
+    smoke(build.program("refuse.c"), CALLS[call], CALLS[call], errno.EPERM, env.ZMQNET)
+
+
+@pytest.mark.parametrize("variables", [["WITHOUT_WRITE=1"], []], ids=["5.4", "5.6"])
+def test_io_uring_of_linux(variables):
+    smoke("env", f"LD_PRELOAD={build.preload('old_uring.c')}", *variables, env.ZMQNET)
