@@ -15,8 +15,11 @@ NINJA   = ninja
 # Shows ninja's progress; silent if there is nothing to build.
 build_in = $(NINJA) -C $(1) -n $(2) | grep -q 'no work to do' || $(NINJA) -C $(1) $(NINJAFLAGS) $(2)
 
+# As abspath, for a path that may have spaces.
+absolute = $(if $(filter-out /%,$(firstword $(1))),$(CURDIR)/)$(1)
+
 .PHONY: all built with-tests release demo demo-kv test check bench far sim sim-mutants faults fuzz model analyse cov \
-        tidy format wheel dist deb image record install clean help bootstrap
+        platforms tidy format wheel dist deb image record install clean help bootstrap
 
 all: with-tests  ## build the command (build/zmqnet), the library and the tests
 	@$(NINJA) -C $(BUILD) $(NINJAFLAGS)
@@ -41,9 +44,13 @@ test: bootstrap  ## all tests; the last line says how many passed and failed
 	@$(MAKE) --no-print-directory with-tests
 	@scripts/test --build $(BUILD)
 
-check: bootstrap  ## test + tidy, model and mutants in small + the tests again under the sanitizers
+check: bootstrap  ## test with -Werror + tidy, model and mutants in small + the tests again under the sanitizers
 	@$(MAKE) --no-print-directory with-tests
+	@$(MESON) configure $(BUILD) -Dwerror=true
 	@scripts/test --build $(BUILD) --check
+
+platforms:  ## other compilers, musl, Arm and Debian 13; ONLY="musl armhf" chooses: docs/platforms.md
+	@scripts/platforms $(ONLY)
 
 bench:  ## zmqnet beside plain libzmq, and its log beside libraft and etcd: docs/bench.md; QUICK=1: four minutes
 	@scripts/bootstrap test bench
@@ -90,7 +97,7 @@ format:  ## clang-format on every C file
 
 wheel: release  ## the package for Python, in build/; needs no package index
 	@mkdir -p $(BUILD)
-	@cd clients/python && python3 -Bc 'import backend, sys; print(backend.build_wheel(sys.argv[1]))' $(abspath $(BUILD))
+	@cd clients/python && python3 -Bc 'import backend, sys; print(backend.build_wheel(sys.argv[1]))' "$(abspath $(BUILD))"
 
 dist:  ## a tarball in build/, which passes `make test` without git and without a network
 	@scripts/bootstrap
@@ -110,16 +117,16 @@ record: built  ## wire, files and API as they are now become what a release prom
 	@ZMQNET_RECORD=1 /usr/bin/python3 -m pytest -q tests/install/test_install.py -k declarations
 
 install: $(RELEASE)/build.ninja  ## prefix (default /usr/local) and DESTDIR are honoured
-	@echo $(abspath $(prefix)) | cmp -s - $(RELEASE)/prefix || { \
-		$(MESON) configure $(RELEASE) -Dprefix=$(abspath $(prefix)) && \
-		$(NINJA) -C $(RELEASE) build.ninja > /dev/null && echo $(abspath $(prefix)) > $(RELEASE)/prefix; }
+	@echo "$(call absolute,$(prefix))" | cmp -s - $(RELEASE)/prefix || { \
+		$(MESON) configure $(RELEASE) -Dprefix="$(call absolute,$(prefix))" && \
+		$(NINJA) -C $(RELEASE) build.ninja > /dev/null && echo "$(call absolute,$(prefix))" > $(RELEASE)/prefix; }
 	@$(call build_in,$(RELEASE))
-	@DESTDIR=$(abspath $(DESTDIR)) $(MESON) install -C $(RELEASE) --no-rebuild --quiet
+	@DESTDIR="$(call absolute,$(DESTDIR))" $(MESON) install -C $(RELEASE) --no-rebuild --quiet
 	@[ -n "$(DESTDIR)" ] || ldconfig 2> /dev/null || true  # only root can, and only for usual prefixes
-	@[ -n "$(DESTDIR)" ] || scripts/install-hint $(abspath $(prefix))
+	@[ -n "$(DESTDIR)" ] || scripts/install-hint "$(call absolute,$(prefix))"
 
 clean:  ## remove everything that was built
-	@rm -rf $(BUILD) $(RELEASE) build-asan build-tsan build-cov build-fuzz
+	@rm -rf $(BUILD) $(RELEASE) build-asan build-tsan build-cov build-fuzz build-platforms
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-11s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
@@ -131,7 +138,7 @@ bootstrap:
 with-tests: $(BUILD)/build.ninja
 	@test -d $(BUILD)/bench || $(MESON) configure $(BUILD) -Dtests=true
 
-$(RELEASE)/build.ninja: SETUP = -Doptimization=3 -Db_lto=true -Dc_args=-ffat-lto-objects -Dtests=false
+$(RELEASE)/build.ninja: SETUP = -Doptimization=3 -Db_lto=true -Dtests=false
 
 $(BUILD)/build.ninja $(RELEASE)/build.ninja:
 	@command -v $(MESON) > /dev/null || { echo "no meson: run scripts/bootstrap first" >&2; exit 1; }

@@ -6,7 +6,6 @@ project('zmqnet', 'c',
   default_options: [
     'c_std=gnu11',
     'buildtype=debugoptimized', # -O2 -g
-    'b_ndebug=false',           # asserts are part of the program
     'warning_level=2',          # -Wall -Wextra
     'b_pie=true',
   ],
@@ -19,6 +18,7 @@ pkg = import('pkgconfig')
 numeric_version = meson.project_version().split('-')[0]
 
 add_project_arguments('-D_GNU_SOURCE',
+  '-UNDEBUG', # asserts are part of the program, whatever a parent project chooses
   # The same bytes come out wherever the tree stands.
   '-ffile-prefix-map=@0@=.'.format(meson.project_source_root()),
   language: 'c')
@@ -77,7 +77,7 @@ zmqnet_exe = executable('zmqnet', cli_main,
   install: true)
 
 # A sanitized build is for tests only.
-if get_option('b_sanitize') == 'none'
+if get_option('b_sanitize') == 'none' and not meson.is_subproject()
   subdir('packaging')
 endif
 
@@ -99,7 +99,23 @@ pkg.generate(zmqnet_test_so,
   description: 'Random schedules for the replicas of a program, to find what they do wrong',
   requires: 'zmqnet')
 
-if get_option('tests')
+# For a project that has this one as a subproject.
+zmqnet_dep = declare_dependency(link_with: zmqnet_so, include_directories: public_inc)
+zmqnet_static_dep = declare_dependency(link_with: zmqnet_a, include_directories: public_inc)
+if get_option('default_library') == 'static'
+  meson.override_dependency('zmqnet', zmqnet_static_dep)
+else
+  meson.override_dependency('zmqnet', zmqnet_dep, static: false)
+  meson.override_dependency('zmqnet', zmqnet_static_dep, static: true)
+endif
+meson.override_dependency('zmqnet-test',
+  declare_dependency(link_with: zmqnet_test_so, dependencies: zmqnet_dep))
+if microhttpd_dep.found()
+  meson.override_dependency('zmqnet-http',
+    declare_dependency(link_with: zmqnet_http_so, dependencies: zmqnet_dep))
+endif
+
+if get_option('tests') and not meson.is_subproject()
   zmq_dep = dependency('libzmq', version: '>=4.3.4') # the other side
 
   # The same network on plain libzmq, and nothing of the library.

@@ -1,26 +1,29 @@
 # SPDX-License-Identifier: MIT
-# The command knows its options best: the manual and the completions come from it.
+# The command knows its options best: the manual and the completions come from it. A cross build
+# cannot run the command, and goes without them.
 
 datadir = get_option('datadir')
-custom_target('zmqnet.1',
-  input: 'zmqnet.1.in',
-  output: 'zmqnet.1',
-  command: [find_program('../scripts/manual'), zmqnet_exe, '@INPUT@'],
-  capture: true,
-  install: true,
-  install_dir: get_option('mandir') / 'man1')
-foreach page : [
-  ['zmqnet', ['completion', 'bash'], datadir / 'bash-completion' / 'completions'],
-  ['_zmqnet', ['completion', 'zsh'], datadir / 'zsh' / 'site-functions'],
-  ['zmqnet.fish', ['completion', 'fish'], datadir / 'fish' / 'vendor_completions.d'],
-]
-  custom_target(page[0],
-    output: page[0],
-    command: [zmqnet_exe, page[1]],
+if not meson.is_cross_build()
+  custom_target('zmqnet.1',
+    input: 'zmqnet.1.in',
+    output: 'zmqnet.1',
+    command: [find_program('../scripts/manual'), zmqnet_exe, '@INPUT@'],
     capture: true,
     install: true,
-    install_dir: page[2])
-endforeach
+    install_dir: get_option('mandir') / 'man1')
+  foreach page : [
+    ['zmqnet', ['completion', 'bash'], datadir / 'bash-completion' / 'completions'],
+    ['_zmqnet', ['completion', 'zsh'], datadir / 'zsh' / 'site-functions'],
+    ['zmqnet.fish', ['completion', 'fish'], datadir / 'fish' / 'vendor_completions.d'],
+  ]
+    custom_target(page[0],
+      output: page[0],
+      command: [zmqnet_exe, page[1]],
+      capture: true,
+      install: true,
+      install_dir: page[2])
+  endforeach
+endif
 
 # A page for each function of the library.
 pages = []
@@ -62,5 +65,18 @@ configure_file(
     'sysconfdir': prefix / get_option('sysconfdir'),
   },
   install_dir: 'lib/systemd/system')
+
+foreach name : ['zmqnet-config.cmake', 'zmqnet-config-version.cmake']
+  configure_file(
+    input: name + '.in',
+    output: name,
+    configuration: {
+      'version': numeric_version,
+      'libdir': prefix / get_option('libdir'),
+      'includedir': prefix / get_option('includedir'),
+      'libraries': 'crypto jansson sodium' + (uring_dep.found() ? ' uring' : ''),
+    },
+    install_dir: get_option('libdir') / 'cmake' / 'zmqnet')
+endforeach
 
 install_data('../proto/zmqnet.proto', install_dir: datadir / 'zmqnet')

@@ -9,6 +9,7 @@ hidden = {
 }
 layers = {}
 zmqnet_objects = []
+zmqnet_sources = []
 
 # The layers of libzmqnet: the name, the layers and the libraries that it links with, its files.
 foreach layer : [
@@ -167,6 +168,7 @@ foreach layer : [
   endforeach
   lib = static_library(layer[0], layer[3], link_with: below, dependencies: layer[2], kwargs: hidden)
   layers += {layer[0]: lib}
+  zmqnet_sources += layer[3]
   zmqnet_objects += lib.extract_all_objects(recursive: true)
 endforeach
 zmqnet_deps = [crypto_dep, jansson_dep, sodium_dep, threads_dep, uring_dep]
@@ -178,10 +180,21 @@ zmqnet_so = shared_library('zmqnet',
   soversion: '0',
   link_args: '-Wl,-z,nodelete', # the loop and look-ups of names have threads that dlclose() would crash
   install: true)
-zmqnet_a = static_library('zmqnet',
+
+# Only the very compiler that wrote LTO bytecode can read it. So with LTO, the archive for users is
+# compiled apart from the one for our own programs.
+has_lto = get_option('b_lto')
+zmqnet_a = static_library(has_lto ? 'zmqnet-lto' : 'zmqnet',
   objects: zmqnet_objects,
   dependencies: zmqnet_deps,
-  install: true)
+  install: not has_lto)
+if has_lto
+  static_library('zmqnet', zmqnet_sources,
+    c_args: '-fno-lto',
+    dependencies: [zmqnet_deps, xxhash_dep],
+    install: true,
+    kwargs: hidden)
+endif
 
 # What the command and the HTTP server have in common.
 show_lib = static_library('show',

@@ -22,7 +22,7 @@ def _example(tmp_path_factory):
         flags = installed.pkg_config("--cflags", "--libs", *libraries)
         program = out / name.replace("/", "-")
         sources = [env.ROOT / "examples" / f"{source}.c" for source in (name, *more)]
-        subprocess.run(["cc", "-std=gnu11", "-Wall", "-Wextra", "-Werror", *sources, "-o", program, *flags],
+        subprocess.run(["cc", "-std=gnu11", *env.warnings(), *sources, "-o", program, *flags],
                        check=True)
         return ["env", f"LD_LIBRARY_PATH={installed.lib}", program]
     return compile_

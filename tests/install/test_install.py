@@ -5,25 +5,21 @@ import itertools
 import json
 import os
 import re
+import shutil
 import subprocess
 
 import pytest
 
 from support import env, ports
 from support.mesh import peers_text
+from support.smoke import smoke
 
 # tally.c is a test: test_program_of_the_page_about_tests shows that those build.
 EXAMPLES = sorted(p.name for p in (env.ROOT / "examples").glob("*.c") if p.name != "tally.c")
+CONSUMER = env.ROOT / "tests" / "install" / "consumer"
 
-
-def _is_instrumented():
-    options = subprocess.run(["meson", "introspect", env.BUILD, "--buildoptions"],
-                             stdout=subprocess.PIPE, check=True).stdout
-    value = {o["name"]: o["value"] for o in json.loads(options)}
-    return value["b_coverage"] or env.sanitizers() != ""
-
-
-pytestmark = pytest.mark.skipif(_is_instrumented(), reason="this build is not for installing")
+pytestmark = pytest.mark.skipif(env.option("b_coverage") or env.sanitizers() != "",
+                                reason="this build is not for installing")
 
 
 class Installed:
@@ -188,11 +184,65 @@ def test_example_builds_with_the_installed_library(installed, tmp_path, example,
     flags = installed.pkg_config("--cflags", *([] if static else ["--libs"]))
     if static:
         flags += [installed.only("libzmqnet.a"), "-pthread",
-                  *run("pkg-config", "--libs", "jansson", "libsodium", "libcrypto", "liburing").split()]
-    run("cc", "-std=gnu11", "-Wall", "-Wextra", "-Werror", env.ROOT / "examples" / example,
+                  *run("pkg-config", "--libs", *installed.pkg_config("--print-requires-private")).split()]
+    run("cc", "-std=gnu11", *env.warnings(), env.ROOT / "examples" / example,
         "-o", tmp_path / "example", *flags)
     needed = run("objdump", "-p", tmp_path / "example")
     assert ("libzmqnet.so.0" in needed) == (not static)
+
+
+def check_consumers(directory, **kwargs):
+    for name in "shared", "static":
+        run(directory / name, **kwargs)
+        assert ("libzmqnet.so" in run("objdump", "-p", directory / name)) == (name == "shared")
+
+
+def test_pkg_config(installed, tmp_path):
+    shared = installed.pkg_config("--cflags", "--libs")
+    static = [flag.replace("-lzmqnet", "-l:libzmqnet.a")
+              for flag in installed.pkg_config("--cflags", "--libs", "--static")]
+    run("cc", CONSUMER / "main.c", "-o", tmp_path / "shared", *shared)
+    run("cc", CONSUMER / "main.c", "-o", tmp_path / "static", *static)
+    check_consumers(tmp_path, env={"LD_LIBRARY_PATH": str(installed.lib)})
+
+
+def test_cmake_finds_the_package(installed, tmp_path):
+    run("cmake", "-S", CONSUMER, "-B", tmp_path, f"-DCMAKE_PREFIX_PATH={installed.prefix}")
+    run("cmake", "--build", tmp_path)
+    check_consumers(tmp_path)
+
+
+@pytest.mark.parametrize("wish, found", [("", 1), ("0.1", 0), ("99", 0), ("COMPONENTS nothing", 0)])
+def test_cmake_checks_version_and_components(installed, tmp_path, wish, found):
+    (tmp_path / "CMakeLists.txt").write_text(f"""
+        cmake_minimum_required(VERSION 3.13)
+        project(consumer C)
+        find_package(zmqnet {wish} PATHS "{installed.prefix}" NO_DEFAULT_PATH)
+        message("found: ${{zmqnet_FOUND}}")""")
+    assert f"found: {found}" in run("cmake", "-S", tmp_path, "-B", tmp_path / "build")
+
+
+@pytest.mark.limit(300)
+def test_meson_subproject(tmp_path):
+    """A build takes long, so this one also has LTO, NDEBUG and none of the optional libraries."""
+    shutil.copytree(CONSUMER, tmp_path, dirs_exist_ok=True)
+    shutil.copytree(env.ROOT, tmp_path / "subprojects/zmqnet",
+                    ignore=shutil.ignore_patterns(".*", "build*", "node_modules", "__pycache__"))
+    run("meson", "setup", "build", "--force-fallback-for=zmqnet", "--buildtype=plain", "-Db_lto=true",
+        "-Db_ndebug=true", "-Dauto_features=disabled", cwd=tmp_path)
+    build = tmp_path / "build"
+    command, archive = "subprojects/zmqnet/zmqnet", "subprojects/zmqnet/src/libzmqnet.a"
+    run("ninja", "-j2", "shared", "static", command, archive, cwd=build)
+    check_consumers(build)
+
+    assert ".gnu.lto_" not in run("readelf", "--wide", "--sections", build / archive)
+    assert "__assert_fail" in run("nm", build / archive)
+    assert not re.search("liburing|libmicrohttpd", run("objdump", "-p", build / command))
+    smoke(build / command)
+    (tmp_path / "peers.json").write_text(peers_text({"alpha": ports.take(1)[0]}))
+    done = subprocess.run([build / command, "serve", "-n", "alpha", "--http", "localhost:1"],
+                          cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert done.returncode != 0 and "built without libmicrohttpd" in done.stderr, done
 
 
 def test_program_of_the_readme_under_a_prefix_of_its_own(tmp_path):
@@ -221,7 +271,7 @@ def test_program_of_the_page_about_tests(installed, tmp_path):
 
     def test(program):
         (tmp_path / "test.c").write_text(program)
-        run("cc", "-Wall", "-Wextra", "-Werror", "test.c", "-o", "test",
+        run("cc", *env.warnings(), "test.c", "-o", "test",
             *installed.pkg_config("--cflags", "--libs", "zmqnet-test"), cwd=tmp_path)
         return subprocess.run(["./test"], cwd=tmp_path, env={"LD_LIBRARY_PATH": installed.lib},
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)

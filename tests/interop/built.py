@@ -47,7 +47,7 @@ def client_c():
     out = pathlib.Path(_scratch.name) / "c"
     out.mkdir()
     _compile("protoc-c", "-I", ROOT / "proto", f"--c_out={out}", "zmqnet.proto")
-    _compile("cc", "-Wall", "-Wextra", "-Werror", f"-I{out}", CLIENTS / "client.c",
+    _compile("cc", *env.warnings(), f"-I{out}", CLIENTS / "client.c",
              out / "zmqnet.pb-c.c", "-lzmq", "-lprotobuf-c", "-o", out / "client")
     return out / "client"
 
