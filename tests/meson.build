@@ -98,12 +98,14 @@ wire_proto = custom_target('zmqnet.pb-c',
 wire_proto_lib = static_library('wire_proto', wire_proto,
   dependencies: protobuf_c_dep,
   c_args: ['-Wno-conversion', '-Wno-sign-conversion', '-Wno-shadow'])
-test('wire_protobuf_c',
-  executable('test_wire_protobuf_c', 'unit/test_wire_protobuf_c.c', wire_proto[1],
-    include_directories: test_inc,
-    link_with: [layers['model'], wire_driver, wire_proto_lib, unit_lib],
-    dependencies: [cmocka_dep, protobuf_c_dep]),
-  suite: ['unit', 'model'])
+foreach module : ['wire_protobuf_c', 'wire_random']
+  test(module,
+    executable('test_' + module, 'unit/test_@0@.c'.format(module), wire_proto[1],
+      include_directories: test_inc,
+      link_with: [layers['model'], wire_driver, wire_proto_lib, unit_lib],
+      dependencies: [cmocka_dep, protobuf_c_dep]),
+    suite: ['unit', 'model'])
+endforeach
 
 # build/tests/zmqnet-sim: a whole cluster of cores in one thread, on a virtual clock; zmqnet-raft-sim: the same for the ordered log.
 foreach name, source : {'zmqnet-sim': 'sim/main.c', 'zmqnet-raft-sim': 'raft/main.c'}

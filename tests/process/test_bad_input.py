@@ -152,6 +152,70 @@ def test_send_above_the_limit_is_refused_before_it_leaves():
 
 # ---- our own kinds, from the wrong sender ----
 
+def test_request_without_hello():
+    with Mesh() as mesh, Bystander(mesh), mesh.client("alpha") as stranger:
+        answer = stranger.ask(wire.body(
+            type=wire.proto().BOUNCE, kind=wire.proto().REQUEST, sender="charlie",
+            message=b"sneaked in", origin=stranger.origin, seq=1, budget_ms=1000))
+        assert answer.code < 0
+        assert mesh.counters("alpha")["no_hello"] == 1
+    assert "sneaked in" not in mesh.procs["alpha"].out.text()
+
+
+def test_forged_sender():
+    """The connection determines the sender, whatever name the message has."""
+    with Mesh(run=2) as mesh, FakeReplica(mesh, "charlie") as charlie:
+        with Bystander(mesh):
+            with mesh.client("bravo") as client:
+                bravo = client.status().incarnation
+            forged = charlie.ask("alpha", charlie.request("with an id of bravo", origin=bravo))
+            assert forged.code < 0
+            assert mesh.counters("alpha")["forged_sender"] == 1
+            named = charlie.ask("alpha", charlie.request("from bravo, honestly", sender="bravo"))
+            assert named.code == 0
+            assert mesh.wait_delivered("alpha", "from bravo, honestly")[0].origin == "charlie"
+            assert not mesh.deliveries("alpha", "with an id of bravo")
+
+
+@pytest.mark.parametrize("fields", [
+    {"sender": "alpha"}, {"sender": "zulu"}, {"target": "bravo"}, {"version": 99},
+], ids=lambda fields: " ".join(fields) + " " + str(*fields.values()))
+def test_hello_that_cannot_be(fields):
+    """Refused with a sentence, on both sides."""
+    with Mesh(run=2) as mesh, FakeReplica(mesh, "charlie") as charlie:
+        with Bystander(mesh), mesh.client("alpha", "dealer") as stranger:
+            answer = stranger.ask(charlie.hello("alpha", **fields))
+            assert answer.code > 0
+            assert mesh.counters("alpha")["hello_refused"] >= 1
+            request = stranger.ask(charlie.request("let me in"))
+            assert request.code < 0
+            wait_until(lambda: mesh.procs["alpha"].err.matching("hello.refused"), 5, "a log record")
+        mesh.finish()
+        assert not mesh.deliveries("alpha", "let me in")
+
+
+def test_reply_that_nobody_asked_for():
+    with Mesh(run=2) as mesh, FakeReplica(mesh, "charlie") as charlie:
+        with Bystander(mesh) as bystander:
+            for number in range(3):
+                charlie.say("alpha", wire.body(
+                    type=wire.proto().BOUNCE, kind=wire.proto().REPLY, sender="charlie",
+                    origin=wire.new_origin(), seq=1 + number))
+            bystander.sends()
+            mesh.wait_counted("alpha", "unasked_reply", 3)
+
+
+def test_second_reply_is_late():
+    """The first answer counts; a later contradiction is only counted."""
+    with Mesh(run=2) as mesh, FakeReplica(mesh, "charlie") as charlie:
+        with Bystander(mesh):
+            charlie.on_request = lambda message: [charlie.reply(message),
+                                                  charlie.reply(message, code=9)]
+            sent = mesh.send("hello", via="alpha")
+            assert sent.code == 0, sent
+            mesh.wait_counted("alpha", "late_reply")
+
+
 def test_replies_that_are_junk():
     with Mesh(run=2) as mesh, FakeReplica(mesh, "charlie") as charlie:
         with Bystander(mesh):

@@ -54,10 +54,19 @@ class FakeReplica(contextlib.AbstractContextManager):
         wait_until(lambda: len(self.answers) > have, 5, f"an answer of {to} to the fake {self.name}")
         return self.answers[have]
 
-    def hello(self, to):
-        return wire.body(type=wire.proto().BOUNCE, kind=wire.proto().HELLO, sender=self.name,
-                         target=to, incarnation=self.incarnation, seq=next(self._hellos), version=VERSION,
-                         peers_hash=self._peers_hash)
+    def hello(self, to, **fields):
+        values = dict(type=wire.proto().BOUNCE, kind=wire.proto().HELLO, sender=self.name,
+                      target=to, incarnation=self.incarnation, seq=next(self._hellos), version=VERSION,
+                      peers_hash=self._peers_hash)
+        values.update(fields)
+        return wire.body(**values)
+
+    def request(self, text, **fields):
+        """The first REQUEST of this incarnation."""
+        values = dict(type=wire.proto().BOUNCE, kind=wire.proto().REQUEST, sender=self.name,
+                      message=text.encode(), origin=self.incarnation, seq=1, budget_ms=5000)
+        values.update(fields)
+        return wire.body(**values)
 
     def ack(self, message):
         """The proper answer to a REQUEST. `on_request` returns a list of messages."""
