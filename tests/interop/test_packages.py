@@ -3,6 +3,7 @@
 
 import json
 import re
+import shlex
 import subprocess
 import sys
 import zipfile
@@ -105,7 +106,7 @@ State.loads = False
 with zmqnet.Replica("peers.json", "alpha", state=State()) as replica:
     while "has ended" not in note(replica.append, "no"):
         said.pop()
-print(json.dumps(said))""", f"{env.ZMQNET} -p peers.json backup copy >&2")
+print(json.dumps(said))""", f"{shlex.quote(str(env.ZMQNET))} -p peers.json backup copy >&2")
         assert said[:6] == [
             "the state, dict, has no method `apply`", "the code of a refusal is 1 to 65532, not 70000",
             "this replica has no ordered log: give it state=",
@@ -189,7 +190,7 @@ for (const wrong of [{ state: { apply() {} } }, { http: 8080 }]) await say(() =>
 def test_mistakes(seen):
     start, said, program = MISTAKES[seen]
     with Mesh(1, run=0) as mesh:
-        proc = start(mesh, PREAMBLES[start] + program, f"{env.ZMQNET} -p peers.json backup copy >&2")
+        proc = start(mesh, PREAMBLES[start] + program, f"{shlex.quote(str(env.ZMQNET))} -p peers.json backup copy >&2")
         assert proc.wait() == 0, proc.err.text()
         proc.out.finish(), proc.err.finish()
         assert re.search(said, proc.out.text() + proc.err.text(), re.S), proc.out.text() + proc.err.text()

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: MIT
 """What scripts/platforms asks of each build."""
 
+import contextlib
 import os
+import socket
 
 import pytest
 
@@ -9,6 +11,7 @@ from support import env
 from support.mesh import Mesh
 from support.proc import run
 from support.smoke import smoke
+from support.wait import wait_until
 from support.web import Web
 
 COMMAND = [*os.environ.get("ZMQNET_EMULATOR", "").split(), env.ZMQNET]
@@ -21,7 +24,7 @@ def test_replicated_log():
 
 
 def test_http():
-    with Mesh(1, run=0) as mesh:
+    with Mesh(1, run=0) as mesh, contextlib.ExitStack() as connections:
         web = Web(mesh)
         serve = [*COMMAND, "-p", mesh.path, "serve", "-n", "alpha",
                  "--http", f"localhost:{web.port['alpha']}"]
@@ -31,3 +34,13 @@ def test_http():
         mesh.start("alpha", argv=serve)
         assert web.post("alpha", "/send", "hello").code == 200
         assert "zmqnet_" in web.get("alpha", "/metrics").text
+
+        # Evicting these needs their descriptors, which libmicrohttpd 1.0 reports in another way.
+        for i in range(300):
+            slow = socket.create_connection(("127.0.0.1", web.port["alpha"]), 60, (f"127.0.0.{2 + i % 2}", 0))
+            connections.enter_context(slow).sendall(b"GET /livez HTTP/1.1\r\nX-Slow: ")
+
+        def is_live():
+            with contextlib.suppress(ConnectionError):
+                return web.get("alpha", "/livez").code == 200
+        wait_until(is_live, 5, "/livez answers")

@@ -6,10 +6,13 @@ import subprocess
 
 from support import env
 
-# The release before this commit. Until there is one: the commit that has changed what is promised last.
+# The release before this commit. Until there is one, formats change freely: the last commit that
+# changed what is recorded of them, or the code that defines them. This file is in the list to rule
+# out the commits before it, which do not compile on every supported system.
+BASELINE = "tests/recorded src/storage src/raft/codec.c tests/support/earlier.py"
 COMMAND = f"""cd '{env.ROOT}'
 test -e .git
-git describe --tags --abbrev=0 HEAD~ 2> /dev/null || git log -1 --format=%H -- tests/recorded | grep ."""
+git describe --tags --abbrev=0 HEAD~ 2> /dev/null || git log -1 --format=%H -- {BASELINE} | grep ."""
 
 
 def root():
@@ -22,7 +25,7 @@ def root():
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not (folder / "built").exists():
             _run(f"git -C '{env.ROOT}' archive {commit} | tar x", folder)
-            _run("meson setup build -Dtests=false -Dwerror=false --buildtype=plain", folder)
+            _run("meson setup build -Dtests=false --buildtype=plain", folder)
             _run("ninja -C build", folder)
             (folder / "built").touch()
     return folder
