@@ -166,7 +166,8 @@ static bool goes_on(struct zn_mesh *m, struct zn_call *c, int peer, const struct
     bool never = code == ZMQNET_CODE_MAX && c->spec.channel > 0;
     bool unfit = code == ZMQNET_CODE_TRY_ANOTHER || code == ZMQNET_CODE_MAYBE_DONE || never;
     t->unfit_for_good |= never;
-    t->rerun += unfit;
+    if (unfit)
+        t->rerun++;
     c->ran |= unfit;
     if (peer == c->via)
         return unfit && c->spec.idempotent &&

@@ -180,7 +180,7 @@ static const char *split_address(struct zn_replica *replica, const char *address
     if (zn_parse_u64(colon + 1, 1, PORT_MAX, &port) != 0)
         return "has a bad port; write 1..65535 behind the colon";
     replica->shown.port = (uint16_t)port;
-    return keep_host(replica, address + brackets, (size_t)(colon - address) - 2 * brackets);
+    return keep_host(replica, address + brackets, (size_t)(colon - address) - 2 * (size_t)brackets);
 }
 
 /* "address", or else "ipaddr" and "port". */

@@ -23,7 +23,8 @@ static inline int zn_clock_left_ms(uint64_t at_us)
 
 static inline struct timespec zn_timespec(uint64_t us)
 {
-    return (struct timespec){(time_t)(us / 1000000), (long)(us % 1000000 * 1000)};
+    return (struct timespec){.tv_sec = (time_t)(us / 1000000),
+                             .tv_nsec = (long)(us % 1000000 * 1000)};
 }
 
 #endif

@@ -42,7 +42,7 @@ static int get_entries(struct zn_reader *r, uint64_t n, struct zn_entries *entri
     uint64_t e[ENTRY_NUMBERS];
     if (n > zn_reader_left(r) / sizeof e)
         return ZMQNET_EPROTO;
-    entries->at = n > 0 ? calloc(n, sizeof *entries->at) : NULL;
+    entries->at = n > 0 ? calloc((size_t)n, sizeof *entries->at) : NULL;
     if (n > 0 && !entries->at)
         return ZMQNET_ENOMEM;
     for (; entries->n < n; entries->n++) {
@@ -117,7 +117,7 @@ static bool has_part(const struct zn_raft_message *m)
 size_t zn_message_bytes(const struct zn_raft_message *m)
 {
     return 8 * (HEAD_NUMBERS + MESSAGE_NUMBERS) +
-           (has_part(m) ? m->bytes : entries_bytes(m->entries, m->entries_n));
+           (has_part(m) ? (size_t)m->bytes : entries_bytes(m->entries, m->entries_n));
 }
 
 void zn_message_write(uint8_t *at, const struct zn_raft_message *m, const void *part)
@@ -125,7 +125,7 @@ void zn_message_write(uint8_t *at, const struct zn_raft_message *m, const void *
     zn_put_all(&at, (uint64_t[]){m->kind, m->refused, m->leases, m->entries_n}, HEAD_NUMBERS);
     zn_put_all(&at, m->numbers, MESSAGE_NUMBERS);
     if (has_part(m))
-        memcpy(at, part, m->bytes);
+        memcpy(at, part, (size_t)m->bytes);
     else
         put_entries(&at, m->entries, m->entries_n);
 }

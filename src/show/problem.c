@@ -77,6 +77,6 @@ void zn_problem_json_end(const struct zn_problem *p, struct zn_text *out)
 
 void zn_problem_object(const struct zn_problem *p, struct zn_text *out)
 {
-    zn_json_add(out, "{'v':1,'ok':%hhd", false);
+    zn_json_add(out, "{'v':1,'ok':false");
     zn_problem_json_end(p, out);
 }

@@ -154,7 +154,7 @@ void zn_receipt_json(const zmqnet_receipt *r, const char *via, const struct zn_p
     zn_json_add(out,
                 "{'v':1,'ok':%hhd,'id':%s,'via':%s,'quorum':{'need':%u,'have':%u,'of':%u},"
                 "'elapsed_us':%ju,'attempts':%u,'peers':[",
-                r->status == 0, ZN_ID(r->id), via, r->need, r->have, r->of, r->elapsed_us,
+                (bool)(r->status == 0), ZN_ID(r->id), via, r->need, r->have, r->of, r->elapsed_us,
                 r->attempts);
     for (size_t i = 0; i < r->deliveries_n; i++)
         zn_delivery_json(&r->deliveries[i], out);
@@ -183,8 +183,8 @@ void zn_append_problem(const char *via, int status, struct zn_problem *problem)
 void zn_append_json(const struct zn_appended *append, const struct zn_problem *problem,
                     struct zn_text *out)
 {
-    zn_json_add(out, "{'v':1,'ok':%hhd,'id':%s,'via':%s", problem == NULL, ZN_ID(append->id),
-                append->via);
+    zn_json_add(out, "{'v':1,'ok':%hhd,'id':%s,'via':%s", (bool)(problem == NULL),
+                ZN_ID(append->id), append->via);
     if (problem == NULL)
         zn_json_add(out, "'leader':%s,'index':%ju", append->leader, append->index);
     zn_json_add(out, "'elapsed_us':%ju", append->elapsed_us);

@@ -16,7 +16,7 @@ static void log_json(const struct zmqnet_raft_status *log, struct zn_text *out)
                 log->leader, log->term, log->last, log->committed, log->applied, log->disk_bytes,
                 log->sync_p99_us, log->ready, log->healing);
     if (log->change != ZMQNET_CHANGE_UNKNOWN)
-        zn_json_add(out, "'members_complete':%hhd", log->change == ZMQNET_CHANGE_COMPLETE);
+        zn_json_add(out, "'members_complete':%hhd", (bool)(log->change == ZMQNET_CHANGE_COMPLETE));
     if (log->changing[0] != '\0')
         zn_json_add(out, "'changing':%s,'cause':%s", log->changing,
                     zmqnet_change_text(log->change));

@@ -248,7 +248,7 @@ static void watch(struct zn_transport *t, struct zn_conn *c)
     bool waits = c->parts ? zn_parts_want_room(c) : c->output.waiting > 0;
     bool unread = c->role != ZN_ROLE_REPLICA && c->output.waiting > ZN_UNREAD_BYTES_MAX;
     struct epoll_event event = {.data.u64 = zn_conn_slot(c->number)};
-    event.events = (waits ? EPOLLOUT : 0) | (unread && c->state == ZN_CONN_OPEN ? 0 : EPOLLIN);
+    event.events = (waits ? EPOLLOUT : 0u) | (unread && c->state == ZN_CONN_OPEN ? 0u : EPOLLIN);
     if (event.events != c->events)
         zn_poller_control(t->epoll_fd, EPOLL_CTL_MOD, c->fd, &event);
     c->events = event.events;

@@ -23,7 +23,7 @@ static void keep(struct zn_envelope *e, const uint8_t *data, size_t n)
 enum zn_refusal zn_envelope_frame(struct zn_envelope *e, const uint8_t *data, size_t n, bool more)
 {
     if (e->rest > 0 || n == 0)
-        e->rest = e->rest < 3 ? e->rest + 1 : 3;
+        e->rest = (uint8_t)(e->rest < 3 ? e->rest + 1 : 3);
     else if (more)
         keep(e, data, n);
 

@@ -48,17 +48,38 @@ const char *play_quote(char text[PLAY_QUOTE_MAX], const void *data, size_t n, lo
 
 static uint64_t clock_us; /* of the replica whose callback runs; 0: none does */
 
+#ifndef SYS_clock_gettime
+#define SYS_clock_gettime SYS_clock_gettime32 /* musl's name on 32 bits */
+#endif
+
+/* The system call fills two longs, even on 32-bit systems whose time_t has 64 bits. */
+static int read_kernel_clock(clockid_t id, struct timespec *t)
+{
+    struct {
+        unsigned long seconds;
+        long nanoseconds;
+    } now;
+    if (syscall(SYS_clock_gettime, id, &now) != 0)
+        return -1;
+    *t = (struct timespec){.tv_sec = (time_t)now.seconds, .tv_nsec = now.nanoseconds};
+    return 0;
+}
+
 ZMQNET_API int clock_gettime(clockid_t id, struct timespec *t)
 {
     if (clock_us == 0)
-        return (int)syscall(SYS_clock_gettime, id, t);
+        return read_kernel_clock(id, t);
     clock_us++; /* so that nobody waits for ever */
     t->tv_sec = (time_t)(clock_us / ZN_SECOND);
     t->tv_nsec = (long)(clock_us % ZN_SECOND * 1000);
     return 0;
 }
 
+#if defined(__GLIBC__) && __GLIBC__ == 2 && __GLIBC_MINOR__ < 31
+ZMQNET_API int gettimeofday(struct timeval *restrict t, struct timezone *restrict zone)
+#else
 ZMQNET_API int gettimeofday(struct timeval *restrict t, void *restrict zone)
+#endif
 {
     struct timespec now;
     (void)zone;

@@ -35,7 +35,7 @@ static uint64_t digest(const struct sim_bytes *b)
     if (!b || play_program->log.save_begin)
         return 0;
     uint64_t sum = b->n + 1ull;
-    for (uint32_t i = 0; i < b->n; i += sizeof sum) {
+    for (uint32_t i = 0; i < b->n; i += (uint32_t)sizeof sum) {
         uint64_t word = 0;
         memcpy(&word, b->data + i, b->n - i < sizeof word ? b->n - i : sizeof word);
         sum = (sum ^ word) * 0x9e3779b97f4a7c15u;

@@ -14,7 +14,7 @@ TEST(commas_come_by_themselves)
 {
     struct zn_text text = {0};
     zn_json_add(&text, "{'v':1,'max':%ju,'min':%jd", UINT64_MAX, INT64_MIN);
-    zn_json_add(&text, "'ok':%hhd,'none':[", true);
+    zn_json_add(&text, "'ok':%hhd,'none':[", (bool)true);
     zn_json_add(&text, "],'rows':[");
     for (unsigned i = 1; i <= 2; i++)
         zn_json_add(&text, "{'i':%u}", i);

@@ -310,7 +310,8 @@ static void lose_folder(int i) { lose_folder_named(names[i]); }
 static int with_folder(void **state)
 {
     snprintf(folder, sizeof folder, "/tmp/zmqnet-log-XXXXXX");
-    ring_refused = disk_is_full = false;
+    ring_refused = false;
+    disk_is_full = false;
     tester = getpid();
     shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     sem_init(&shared->go_on, 1, 0);

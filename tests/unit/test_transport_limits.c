@@ -87,7 +87,7 @@ CASE(test_bytes)
     for (size_t i = 0; i < dealer_greets_bytes; i++)
         plain_write(fd, dealer_greets + i, 1);
     for (size_t i = 0; i < 7; i++)
-        plain_write(fd, "\1\0\0\3abc" + i, 1);
+        plain_write(fd, &"\1\0\0\3abc"[i], 1);
     UNTIL(server->messages == 1);
     assert_string_equal(server->text, "abc");
     assert_int_equal(refusals(), 0);

@@ -56,7 +56,7 @@ static void put_text(const struct zn_options *o, const zmqnet_peers *peers,
 static void put_json(const struct zn_options *o, const zmqnet_peers *peers,
                      const struct zmqnet_diag *found, size_t n, struct zn_text *out)
 {
-    zn_json_add(out, "{'v':1,'ok':%hhd,'file':%s", peers != NULL, o->peers);
+    zn_json_add(out, "{'v':1,'ok':%hhd,'file':%s", (bool)(peers != NULL), o->peers);
     if (peers != NULL)
         zn_json_add(out, "'peers_hash':%s", ZN_HASH(zmqnet_peers_hash(peers)));
     zn_json_add(out, "'replicas':[");
