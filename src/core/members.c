@@ -27,6 +27,8 @@ void zn_members_dial(struct zn_mesh *m)
             zn_pair_want(m, p);
 }
 
+bool zn_mesh_is_up(const struct zn_mesh *m, int peer) { return zn_peer_is_up(&m->peers[peer]); }
+
 bool zn_mesh_agrees(const struct zn_mesh *m, int peer)
 {
     return zn_peer_is_up(&m->peers[peer]) && m->peers[peer].peers_hash == m->peer_file->hash;

@@ -264,6 +264,8 @@ enum zn_update_fault zn_mesh_update(struct zn_mesh *m, uint64_t now_us, struct z
 int zn_mesh_step(struct zn_mesh *m, uint64_t now_us, const struct zn_event *in,
                  struct zn_actions *out);
 
+/* Is the peer UP or SUSPECT? */
+bool zn_mesh_is_up(const struct zn_mesh *m, int peer);
 /* Is the peer connected, and has it the same peers file? */
 bool zn_mesh_agrees(const struct zn_mesh *m, int peer);
 /* The connection for a message without an answer to this peer, which the driver sends by itself: a REQUEST without a

@@ -34,7 +34,8 @@ const struct zn_module **zn_node_module(zmqnet_node *node);
 /* The number of a replica in `message` and zn_node_post(); -1: not connected. It stays while the peers file or the last
  * zn_node_keep() has the name. */
 int zn_node_find(const zmqnet_node *node, const char *name);
-/* Is the peer connected, and has it the same peers file? */
+/* Is the peer, which may be -1, connected? And has it the same peers file? */
+bool zn_node_is_up(const zmqnet_node *node, int peer);
 bool zn_node_agrees(const zmqnet_node *node, int peer);
 /* From the end of this turn on, the node is also connected to the replicas of this text, which is like a peers file, whatever
  * its own file says; and takes a file without its own name if that is among them. Returns 0, ZMQNET_ECONFIG, ZMQNET_ENOMEM. */

@@ -214,7 +214,7 @@ int zn_node_open(zmqnet_node **out, const zmqnet_peers *peers, const struct zmqn
     zmqnet_node *node = calloc(1, sizeof *node);
     if (!node)
         return zn_error_set(diag, ZMQNET_ENOMEM, "opening the node: out of memory");
-    node->epoll_fd = node->timer_fd = -1;
+    node->epoll_fd = node->timer_fd = node->commands.wake_fd = -1;
     node->module_us = UINT64_MAX;
     shared_open(node);
     node->peers = zn_peers_ref(peers);
@@ -241,7 +241,15 @@ int zn_node_find(const zmqnet_node *node, const char *name)
     return zmqnet_peers_find(node->peers, name);
 }
 
-bool zn_node_agrees(const zmqnet_node *node, int peer) { return zn_mesh_agrees(node->mesh, peer); }
+bool zn_node_is_up(const zmqnet_node *node, int peer)
+{
+    return peer >= 0 && zn_mesh_is_up(node->mesh, peer);
+}
+
+bool zn_node_agrees(const zmqnet_node *node, int peer)
+{
+    return peer >= 0 && zn_mesh_agrees(node->mesh, peer);
+}
 
 uint32_t zn_node_share(zmqnet_node *node, uint64_t token)
 {

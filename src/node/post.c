@@ -15,7 +15,7 @@ static struct zn_msg message(const zmqnet_node *node, struct zn_blob *body)
 uint8_t *zn_node_post(zmqnet_node *node, int peer, size_t n)
 {
     struct zn_post *post = &node->post;
-    zn_connection to = zn_mesh_post_to(node->mesh, peer);
+    zn_connection to = peer < 0 ? 0 : zn_mesh_post_to(node->mesh, peer);
     uint8_t *out;
     if (to == 0 || !zn_transport_has_room(node->transport, to))
         return NULL;
@@ -48,7 +48,7 @@ size_t zn_node_message_max(const zmqnet_node *node) { return node->message_max; 
 
 uint32_t zn_node_rtt_us(const zmqnet_node *node, int peer)
 {
-    return zn_mesh_rtt_us(node->mesh, peer);
+    return peer < 0 ? 0 : zn_mesh_rtt_us(node->mesh, peer);
 }
 
 bool zn_node_is_behind(const zmqnet_node *node, uint64_t connection)

@@ -30,7 +30,9 @@ static void add_name(struct zmqnet_raft *r, const struct zn_raft_members *list, 
         place = r->n++;
     if (place < 0)
         return; /* nor has the mesh room for another one */
-    r->peers[place] = (struct zn_ordered_peer){0};
+    /* Another log of this node may have connected it already: then no event will say so. */
+    bool is_up = zn_node_is_up(r->node, zn_node_find(r->node, name));
+    r->peers[place] = (struct zn_ordered_peer){.is_up = is_up, .is_new = is_up};
     snprintf(r->peers[place].name, sizeof r->peers[place].name, "%s", name);
 }
 

@@ -184,8 +184,15 @@ static void ask_if_due(struct zmqnet_raft *r)
             zn_ordered_ask(r, i);
         r->peers[i].is_new = false;
     }
-    if (r->log_id != 0 || r->now_us < r->ask_us || r->peers[r->self].wanted == ZMQNET_ROLE_NONE)
+    if (r->now_us < r->ask_us || r->peers[r->self].wanted == ZMQNET_ROLE_NONE)
         return;
+    if (r->log_id != 0) {
+        /* The question carries our member id, which a leader needs to add us, and may have missed. */
+        r->ask_us = r->now_us + ZN_RAFT_ELECTION_US;
+        if (r->core && zn_ordered_state(r).role == ZMQNET_ROLE_NONE)
+            zn_ordered_ask(r, -1);
+        return;
+    }
     r->ask_us = r->now_us + ASK_US;
     r->asked_us = r->asked_us ? r->asked_us : r->now_us;
     zn_ordered_look_for_log(r);
