@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: MIT */
+/* os/clock.h and os/entropy.h. */
+#include "os/clock.h"
+
+#include <assert.h>
+
+#include "os/entropy.h"
+#include "sim/kernel/process.h"
+
+#define EPOCH_US (1800000000 * ZN_SECOND) /* each run begins in January 2027 */
+
+uint64_t zn_clock_read_us(clockid_t clock)
+{
+    const struct sim_machine *machine = sim_this_machine();
+    uint64_t elapsed_us = sim_machine_to_local_us(machine, sim_now_us());
+    if (clock == CLOCK_REALTIME)
+        return EPOCH_US + (uint64_t)machine->realtime_error_us + elapsed_us;
+    assert(clock == CLOCK_MONOTONIC);
+    return machine->monotonic_offset_us + elapsed_us;
+}
+
+uint64_t zn_clock_us(void) { return zn_clock_read_us(CLOCK_MONOTONIC); }
+
+void zn_entropy(void *out, size_t bytes)
+{
+    for (size_t i = 0; i < bytes; i++)
+        ((uint8_t *)out)[i] = (uint8_t)sim_random_u64();
+}

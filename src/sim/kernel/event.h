@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Virtual time and chance: all that a run depends on.
+ *
+ * Time stands still while code runs, and jumps to the next event when nothing does. Every choice
+ * comes from one seeded generator. Draw once per statement: C leaves the order of operands open,
+ * and a seed should mean the same with every compiler.
+ */
+#ifndef ZN_SIM_KERNEL_EVENT_H
+#define ZN_SIM_KERNEL_EVENT_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/heap.h"
+#include "base/limits.h"
+
+#define SIM_NEVER UINT64_MAX
+#define SIM_COUNT(array) (sizeof(array) / sizeof(array)[0])
+
+struct sim_event {
+    struct zn_timer timer; /* first */
+    void (*fire)(void *arg);
+    void *arg;
+};
+
+void sim_events_open(uint64_t seed);
+/* Advances time to the earliest event, and fires it. There must be one. */
+void sim_events_step(void);
+/* Since the beginning of the run. No simulated machine sees this clock. */
+uint64_t sim_now_us(void);
+
+void sim_event_init(struct sim_event *event, void (*fire)(void *arg), void *arg);
+/* Sets or moves the event; SIM_NEVER cancels it. A time in the past means now. */
+void sim_event_set(struct sim_event *event, uint64_t at_us);
+bool sim_event_is_set(const struct sim_event *event);
+
+uint64_t sim_random_u64(void);
+/* Uniform in [0, n). */
+uint32_t sim_random_below(size_t n);
+bool sim_one_in(uint32_t n);
+/* Mostly between half and one and a half times `typical_us`, with a tail of up to ten times. */
+uint64_t sim_latency_us(uint64_t typical_us);
+
+static inline uint64_t sim_min(uint64_t a, uint64_t b) { return a < b ? a : b; }
+static inline uint64_t sim_max(uint64_t a, uint64_t b) { return a > b ? a : b; }
+
+#endif

@@ -1,0 +1,368 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * os/fs.h on disk.h. Each call takes time, in which other threads run and the process may die, and
+ * may then fail.
+ */
+#include "os/fs.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+
+#include "sim/kernel/descriptor.h"
+#include "sim/kernel/disk.h"
+#include "sim/kernel/memory.h"
+#include "sim/kernel/trace.h"
+
+#define USER 1000
+#define CALL_US 30
+#define SLOW_CALLS_PER_SYNC 16 /* on a slow disk, so many other calls take as long as a sync */
+#define BLOCK_BYTES 4096
+
+struct open_file {
+    struct sim_descriptor descriptor;
+    struct sim_inode *inode;
+    char name[SIM_FILE_NAME_MAX + 1]; /* for the timeline */
+    int flags;
+    uint64_t position;
+    unsigned syncing; /* writes with O_DSYNC that are under way */
+};
+
+/* ---- time and faults ---- */
+
+enum access { READS, CHANGES, ALLOCATES, SYNCS };
+
+/* Returns false, with errno set, if the call fails. */
+static bool access_disk(const struct sim_inode *inode, enum access access)
+{
+    const struct sim_machine *machine = sim_this_machine();
+    if (inode->is_reliable)
+        return true;
+    uint64_t typical_us = access == SYNCS ? machine->hardware.sync_us : CALL_US;
+    if (sim_machine_has(machine, SIM_FAULT_SLOW_DISK)) {
+        uint64_t sync_us = machine->faults.amount[SIM_FAULT_SLOW_DISK] * ZN_MS;
+        typical_us += access == SYNCS ? sync_us : sync_us / SLOW_CALLS_PER_SYNC;
+    }
+    sim_sleep(sim_latency_us(typical_us));
+    sim_hang(SIM_FAULT_HUNG_DISK);
+    if (access == ALLOCATES && sim_inject(SIM_FAULT_FULL_DISK, ENOSPC))
+        return false;
+    return !sim_inject(access == READS ? SIM_FAULT_READ_ERRORS : SIM_FAULT_WRITE_ERRORS, EIO);
+}
+
+static void name_changed(const char *how, const char *name, const char *new_name)
+{
+    struct sim_machine *machine = sim_this_machine();
+    struct sim_faults *faults = &machine->faults;
+    sim_note(SIM_DETAIL, machine->name, "disk: %s %s %s", how, name, new_name);
+    if (faults->tripwire_changes > 0 && --faults->tripwire_changes == 0)
+        sim_event_set(faults->tripwire,
+                      sim_now_us() + sim_random_below(4 * machine->hardware.sync_us + 1));
+}
+
+/* ---- names ---- */
+
+static void file_close(void *object)
+{
+    struct open_file *file = object;
+    if (file->syncing > 0) /* the kernel finishes the write of a killed process */
+        sim_file_sync(file->inode, 0, UINT64_MAX);
+    if (file->inode->lock == file)
+        file->inode->lock = NULL;
+    sim_free(file);
+}
+
+static const struct sim_descriptor_type file_type = {.close = file_close};
+
+static struct open_file *file_of(int fd) { return sim_descriptor_get(fd, &file_type); }
+
+struct lookup {
+    struct sim_inode *directory;
+    const char *name;
+    struct sim_inode *inode; /* NULL: the directory has no such name */
+};
+
+/* Returns false, with errno set, if there is no such directory or the access fails. */
+static bool look_up(int dir, const char *path, enum access access, struct lookup *found)
+{
+    struct sim_disk *disk = sim_this_machine()->disk;
+    struct sim_inode *from = dir == AT_FDCWD ? disk->root : file_of(dir)->inode;
+    found->directory = sim_disk_walk(disk, from, path, &found->name);
+    if (!found->directory) {
+        errno = ENOENT;
+        return false;
+    }
+    if (access == ALLOCATES && sim_directory_find(found->directory, found->name))
+        access = READS;
+    if (!access_disk(found->directory, access))
+        return false;
+    found->inode = sim_directory_find(found->directory, found->name);
+    return true;
+}
+
+static void create(struct lookup *at, bool is_directory)
+{
+    at->inode =
+        sim_directory_create(sim_this_machine()->disk, at->directory, at->name, is_directory);
+    name_changed("create", at->name, "");
+}
+
+int zn_fs_open(int dir, const char *name, int flags)
+{
+    struct lookup found;
+    if (!look_up(dir, name, flags & O_CREAT ? ALLOCATES : READS, &found))
+        return -1;
+    if (!sim_descriptor_available())
+        return -1;
+    if (found.inode && (flags & O_CREAT) && (flags & O_EXCL))
+        return sim_errno(EEXIST);
+    if (!found.inode && !(flags & O_CREAT))
+        return sim_errno(ENOENT);
+    if (!found.inode)
+        create(&found, false);
+    if ((flags & O_DIRECTORY) && !found.inode->is_directory)
+        return sim_errno(ENOTDIR);
+    /* As in Linux, the file has been created by now. */
+    if ((flags & O_DIRECT) && !sim_this_machine()->hardware.direct_io)
+        return sim_errno(EINVAL);
+    if (flags & O_TRUNC)
+        sim_file_truncate(found.inode, 0);
+
+    struct open_file *file = sim_alloc(sizeof *file);
+    file->inode = found.inode;
+    file->flags = flags;
+    snprintf(file->name, sizeof file->name, "%s", found.name);
+    return sim_descriptor_install(&file->descriptor, &file_type);
+}
+
+void zn_fs_close(int *fd)
+{
+    if (*fd >= 0)
+        sim_descriptor_close(&file_of(*fd)->descriptor);
+    *fd = -1;
+}
+
+int zn_fs_mkdir(const char *path)
+{
+    struct lookup found;
+    if (!look_up(AT_FDCWD, path, ALLOCATES, &found))
+        return -1;
+    if (found.inode)
+        return sim_errno(EEXIST);
+    create(&found, true);
+    return 0;
+}
+
+int zn_fs_rename(int dir, const char *from, const char *to)
+{
+    struct lookup source, target;
+    if (!look_up(dir, to, CHANGES, &target) || !look_up(dir, from, CHANGES, &source))
+        return -1;
+    if (!source.inode)
+        return sim_errno(ENOENT);
+    assert(source.directory == target.directory);
+    sim_directory_rename(source.directory, source.name, target.name);
+    name_changed("rename", from, to);
+    return 0;
+}
+
+int zn_fs_unlink(int dir, const char *name)
+{
+    struct lookup found;
+    if (!look_up(dir, name, CHANGES, &found))
+        return -1;
+    if (!found.inode)
+        return sim_errno(ENOENT);
+    sim_directory_rename(found.directory, found.name, "");
+    name_changed("unlink", name, "");
+    return 0;
+}
+
+/* From a copy, since `visit` may wait for the disk while other threads change names. */
+int zn_fs_list(int dir, void (*visit)(const char *name, void *arg), void *arg)
+{
+    const struct sim_inode *directory = file_of(dir)->inode;
+    if (!access_disk(directory, READS) || !sim_descriptor_available())
+        return -1;
+    size_t n = directory->links.n;
+    struct sim_link *shuffled = sim_alloc((n + 1) * sizeof *shuffled);
+    for (size_t i = 0; i < n; i++) {
+        uint32_t place = sim_random_below(i + 1);
+        shuffled[i] = shuffled[place];
+        shuffled[place] = directory->links.at[i];
+    }
+    for (size_t i = 0; i < n; i++)
+        visit(shuffled[i].name, arg);
+    sim_free(shuffled);
+    return 0;
+}
+
+/* ---- contents ---- */
+
+static bool is_aligned(const struct open_file *file, const void *data, size_t bytes,
+                       uint64_t offset)
+{
+    return !(file->flags & O_DIRECT) || ((uintptr_t)data | bytes | offset) % SIM_SECTOR_BYTES == 0;
+}
+
+/* The descriptor of a call that has waited must not have been closed meanwhile. */
+static bool access_file(int fd, enum access access)
+{
+    const struct sim_inode *inode = file_of(fd)->inode;
+    bool works = access_disk(inode, access);
+    assert(file_of(fd)->inode == inode);
+    return works;
+}
+
+ssize_t zn_fs_pread(int fd, void *data, size_t bytes, uint64_t offset)
+{
+    const struct open_file *file = file_of(fd);
+    assert((file->flags & O_ACCMODE) != O_WRONLY);
+    assert(is_aligned(file, data, bytes, offset));
+    if (!access_file(fd, READS))
+        return -1;
+    return (ssize_t)sim_file_read(file->inode, data, bytes, offset);
+}
+
+ssize_t zn_fs_read(int fd, void *data, size_t bytes)
+{
+    struct open_file *file = file_of(fd);
+    ssize_t n = zn_fs_pread(fd, data, bytes, file->position);
+    if (n > 0)
+        file->position += (size_t)n;
+    return n;
+}
+
+static int sync_range(int fd, uint64_t from, uint64_t to)
+{
+    const struct open_file *file = file_of(fd);
+    if (!access_file(fd, SYNCS)) {
+        if (!file->inode->is_directory)
+            sim_file_fail_sync(file->inode, from, to);
+        return -1;
+    }
+    if (file->inode->is_directory)
+        sim_directory_sync(file->inode);
+    else
+        sim_file_sync(file->inode, from, to);
+    sim_note(SIM_DETAIL, sim_this_machine()->name, "disk: synced %s", file->name);
+    return 0;
+}
+
+ssize_t zn_fs_pwrite(int fd, const void *data, size_t bytes, uint64_t offset)
+{
+    struct open_file *file = file_of(fd);
+    assert((file->flags & O_ACCMODE) != O_RDONLY);
+    assert(is_aligned(file, data, bytes, offset));
+    if (!access_file(fd, ALLOCATES)) {
+        /* The error may strike midway: then the write is short. */
+        bytes = sim_random_below(bytes + 1) / BLOCK_BYTES * BLOCK_BYTES;
+        if (bytes == 0)
+            return -1;
+    }
+    sim_note(SIM_DETAIL, sim_this_machine()->name, "disk: write %s, %zu bytes at %" PRIu64,
+             file->name, bytes, offset);
+    sim_trace_add(data, bytes);
+    sim_file_write(file->inode, data, bytes, offset);
+    if (!(file->flags & O_DSYNC))
+        return (ssize_t)bytes;
+    file->syncing++;
+    int rc = sync_range(fd, offset, offset + bytes);
+    file->syncing--;
+    return rc == 0 ? (ssize_t)bytes : -1;
+}
+
+int zn_fs_fsync(int fd) { return sync_range(fd, 0, UINT64_MAX); }
+
+int zn_fs_fdatasync(int fd) { return sync_range(fd, 0, UINT64_MAX); }
+
+int zn_fs_ftruncate(int fd, uint64_t bytes)
+{
+    if (!access_file(fd, CHANGES))
+        return -1;
+    sim_file_truncate(file_of(fd)->inode, bytes);
+    return 0;
+}
+
+/* A flipped bit is in the cache at once. */
+void zn_fs_drop_cache(int fd) { (void)file_of(fd); }
+
+/* ---- attributes: one user owns everything, and there are no symbolic links ---- */
+
+static int describe(const struct sim_inode *inode, struct stat *attributes)
+{
+    if (!inode)
+        return sim_errno(ENOENT);
+    *attributes = (struct stat){
+        .st_ino = inode->number,
+        .st_mode = inode->is_directory ? S_IFDIR | 0700 : S_IFREG | 0600,
+        .st_nlink = 1,
+        .st_uid = USER,
+        .st_size = (off_t)inode->bytes,
+        .st_blksize = BLOCK_BYTES,
+        .st_blocks = (blkcnt_t)((inode->bytes + 511) / 512),
+    };
+    return 0;
+}
+
+int zn_fs_fstat(int fd, struct stat *attributes)
+{
+    if (fd < 0)
+        return sim_errno(EBADF);
+    return access_file(fd, READS) ? describe(file_of(fd)->inode, attributes) : -1;
+}
+
+int zn_fs_lstat(int dir, const char *name, struct stat *attributes)
+{
+    struct lookup found;
+    return look_up(dir, name, READS, &found) ? describe(found.inode, attributes) : -1;
+}
+
+int zn_fs_access(const char *path)
+{
+    struct stat attributes;
+    return zn_fs_lstat(AT_FDCWD, path, &attributes);
+}
+
+char *zn_fs_realpath(const char *path, char *resolved)
+{
+    snprintf(resolved, PATH_MAX, "%s", path);
+    return zn_fs_access(path) == 0 ? resolved : NULL;
+}
+
+int zn_fs_lock(int fd)
+{
+    const struct open_file *file = file_of(fd);
+    if (file->inode->lock && file->inode->lock != file)
+        return sim_errno(EWOULDBLOCK);
+    file->inode->lock = file;
+    return 0;
+}
+
+/* Only the fault fills a disk: otherwise a quarter is always free. */
+int zn_fs_free_bytes(int dir, uint64_t *bytes)
+{
+    const struct sim_machine *machine = sim_this_machine();
+    uint64_t capacity = machine->hardware.disk_bytes;
+    (void)file_of(dir);
+    *bytes = capacity - sim_min(sim_directory_bytes(machine->disk->root), capacity / 4 * 3);
+    if (sim_machine_has(machine, SIM_FAULT_FULL_DISK))
+        *bytes = 0;
+    return 0;
+}
+
+uid_t zn_fs_user(void) { return USER; }
+
+int zn_fs_fchown(int fd, uid_t owner, gid_t group)
+{
+    (void)file_of(fd);
+    (void)group;
+    return owner == USER ? 0 : sim_errno(EPERM);
+}
+
+int zn_fs_fchmod(int fd, mode_t mode)
+{
+    (void)file_of(fd);
+    return mode == 0600 ? 0 : sim_errno(EPERM);
+}

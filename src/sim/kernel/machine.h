@@ -1,0 +1,84 @@
+/* SPDX-License-Identifier: MIT */
+/* A simulated computer: its hardware, its clocks, and what is wrong with it at the moment. */
+#ifndef ZN_SIM_KERNEL_MACHINE_H
+#define ZN_SIM_KERNEL_MACHINE_H
+
+#include "sim/kernel/event.h"
+
+#define SIM_MACHINES_MAX 16
+
+/* The comments say what the `amount` of a fault means. */
+enum sim_fault {
+    SIM_FAULT_POWER_OFF,
+    SIM_FAULT_NO_RESTART, /* of a killed service */
+    SIM_FAULT_PAUSED,
+    SIM_FAULT_NO_MEMORY,      /* one in so many allocations, and new threads, fail */
+    SIM_FAULT_NO_DESCRIPTORS, /* one in so many fail with EMFILE */
+    SIM_FAULT_SLOW_CALLBACKS, /* milliseconds for each */
+    SIM_FAULT_HUNG_CALLBACKS,
+    SIM_FAULT_SLOW_LINK, /* KiB a second */
+    SIM_FAULT_DELAY,     /* milliseconds for each packet */
+    SIM_FAULT_NO_DNS,
+    SIM_FAULT_SLOW_DISK, /* milliseconds for each sync */
+    SIM_FAULT_HUNG_DISK,
+    SIM_FAULT_FULL_DISK,
+    SIM_FAULT_READ_ERRORS,  /* one in so many calls fail with EIO */
+    SIM_FAULT_WRITE_ERRORS, /* likewise */
+    SIM_FAULTS
+};
+
+/* Each fault is a time until which it lasts. So all zero is a sound machine. */
+struct sim_faults {
+    uint64_t until_us[SIM_FAULTS];
+    uint32_t amount[SIM_FAULTS];
+    uint64_t partitioned_until_us[SIM_MACHINES_MAX]; /* packets to that machine are lost */
+    /* Fires right after so many more changes to names on the disk, to aim a crash at them. */
+    struct sim_event *tripwire;
+    uint32_t tripwire_changes;
+};
+
+struct sim_hardware {
+    uint32_t clock_permille; /* the speed of its clocks; 1000 is right */
+    uint32_t preempt_one_in; /* of the times that a thread takes a lock; 0: never */
+    uint32_t latency_us;     /* of a packet from here */
+    uint32_t link_kib_s;     /* for all that it sends */
+    uint32_t socket_bytes;   /* that one direction of a connection buffers */
+    uint32_t sync_us;
+    uint64_t disk_bytes;
+    bool short_io;  /* sockets may take and give fewer bytes than they could */
+    bool direct_io; /* the file system has O_DIRECT */
+    bool uring;
+};
+
+struct sim_machine {
+    const char *name; /* also in DNS */
+    unsigned number;  /* its address is 10.0.0.(number + 1) */
+    struct sim_hardware hardware;
+    struct sim_faults faults;
+    struct sim_disk *disk;
+    uint64_t monotonic_offset_us;
+    int64_t realtime_error_us;
+    uint64_t link_busy_until_us;
+};
+
+struct sim_machine *sim_machine_new(const char *name, const struct sim_hardware *hardware);
+/* NULL behind the last one. */
+struct sim_machine *sim_machine_at(unsigned number);
+
+static inline bool sim_machine_has(const struct sim_machine *machine, enum sim_fault fault)
+{
+    return sim_now_us() < machine->faults.until_us[fault];
+}
+
+/* At any moment since then. */
+static inline bool sim_machine_had(const struct sim_machine *machine, enum sim_fault fault,
+                                   uint64_t since_us)
+{
+    return since_us < machine->faults.until_us[fault];
+}
+
+/* A time on the machine's clock in virtual time, rounded up; and the reverse. */
+uint64_t sim_machine_to_virtual_us(const struct sim_machine *machine, uint64_t local_us);
+uint64_t sim_machine_to_local_us(const struct sim_machine *machine, uint64_t virtual_us);
+
+#endif

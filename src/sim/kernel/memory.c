@@ -1,0 +1,167 @@
+/* SPDX-License-Identifier: MIT */
+#include "sim/kernel/memory.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <malloc.h>
+#include <string.h>
+
+#include "sim/kernel/process.h"
+
+#define BUCKET_BITS 14
+#define JUNK 0xa5
+#define JUNK_BYTES_MAX 4096
+
+void *__real_malloc(size_t bytes);
+void *__real_calloc(size_t n, size_t bytes);
+void *__real_realloc(void *address, size_t bytes);
+void *__real_aligned_alloc(size_t alignment, size_t bytes);
+void __real_free(void *address);
+void *__wrap_malloc(size_t bytes);
+void *__wrap_calloc(size_t n, size_t bytes);
+void *__wrap_realloc(void *address, size_t bytes);
+void *__wrap_aligned_alloc(size_t alignment, size_t bytes);
+void __wrap_free(void *address);
+
+/* In a table rather than in front of the block: free() also gets blocks that libc has made. */
+struct block {
+    struct block *next;
+    void *address;
+    size_t bytes;
+    struct sim_process *owner;
+};
+
+static struct block *buckets[1 << BUCKET_BITS];
+
+/* ---- of the simulator ---- */
+
+/* Each node has many MiB of tables that it hardly touches. Once glibc has seen one freed, it would
+ * take them from its heap, and have to clear them. */
+void sim_memory_open(void)
+{
+#ifdef M_MMAP_THRESHOLD
+    mallopt(M_MMAP_THRESHOLD, 256 << 10);
+    mallopt(M_TRIM_THRESHOLD, 64 << 20);
+#endif
+}
+
+void *sim_alloc(size_t bytes)
+{
+    void *block = __real_malloc(bytes);
+    assert(block);
+    return memset(block, 0, bytes);
+}
+
+void sim_free(void *block) { __real_free(block); }
+
+void *sim_grow(void *array, size_t *capacity, size_t n, size_t element_bytes)
+{
+    if (n <= *capacity)
+        return array;
+    size_t wanted = (size_t)sim_max(n, 2 * *capacity);
+    char *grown = __real_realloc(array, wanted * element_bytes);
+    assert(grown);
+    memset(grown + *capacity * element_bytes, 0, (wanted - *capacity) * element_bytes);
+    *capacity = wanted;
+    return grown;
+}
+
+/* ---- of processes ---- */
+
+static struct block **bucket_of(uintptr_t address)
+{
+    return &buckets[address * UINT64_C(0x9e3779b97f4a7c15) >> (64 - BUCKET_BITS)];
+}
+
+static void *charge(void *address, size_t bytes)
+{
+    struct sim_process *owner = sim_this_process();
+    if (!owner || !address)
+        return address;
+    struct block **bucket = bucket_of((uintptr_t)address);
+    struct block *block = sim_alloc(sizeof *block);
+    *block = (struct block){*bucket, address, bytes, owner};
+    *bucket = block;
+    owner->heap_bytes += bytes;
+    owner->heap_peak_bytes = sim_max(owner->heap_peak_bytes, owner->heap_bytes);
+    return address;
+}
+
+static void remove_block(struct block **link)
+{
+    struct block *block = *link;
+    *link = block->next;
+    block->owner->heap_bytes -= block->bytes;
+    sim_free(block);
+}
+
+static void discharge(const void *address)
+{
+    struct block **link = bucket_of((uintptr_t)address);
+    while (*link && (*link)->address != address)
+        link = &(*link)->next;
+    if (*link)
+        remove_block(link);
+}
+
+static bool is_refused(void)
+{
+    return sim_this_process() && sim_inject(SIM_FAULT_NO_MEMORY, ENOMEM);
+}
+
+/* Whoever reads a field that nobody wrote gets the same nonsense in every run. */
+static void *fill_with_junk(void *address, size_t bytes)
+{
+    return address ? memset(address, JUNK, (size_t)sim_min(bytes, JUNK_BYTES_MAX)) : NULL;
+}
+
+void *__wrap_malloc(size_t bytes)
+{
+    if (is_refused())
+        return NULL;
+    return charge(fill_with_junk(__real_malloc(bytes), bytes), bytes);
+}
+
+void *__wrap_aligned_alloc(size_t alignment, size_t bytes)
+{
+    if (is_refused())
+        return NULL;
+    return charge(fill_with_junk(__real_aligned_alloc(alignment, bytes), bytes), bytes);
+}
+
+void *__wrap_calloc(size_t n, size_t bytes)
+{
+    if (is_refused())
+        return NULL;
+    return charge(__real_calloc(n, bytes), n * bytes);
+}
+
+void *__wrap_realloc(void *address, size_t bytes)
+{
+    if (is_refused())
+        return NULL;
+    discharge(address);
+    return charge(__real_realloc(address, bytes), bytes);
+}
+
+void __wrap_free(void *address)
+{
+    discharge(address);
+    __real_free(address);
+}
+
+void sim_memory_release(struct sim_process *process)
+{
+    for (size_t i = 0; i < SIM_COUNT(buckets) && process->heap_bytes > 0; i++) {
+        struct block **link = &buckets[i];
+        while (*link) {
+            if ((*link)->owner == process) {
+                __real_free((*link)->address);
+                remove_block(link);
+            } else {
+                link = &(*link)->next;
+            }
+        }
+    }
+    assert(process->heap_bytes == 0);
+}

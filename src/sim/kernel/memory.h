@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The heap. The linker sends malloc() and its kin here (--wrap), so that each block belongs to a
+ * simulated process: it counts for that process, may be refused, and is gone when the process is.
+ * What libc, jansson and the ciphers allocate for themselves is not seen.
+ */
+#ifndef ZN_SIM_KERNEL_MEMORY_H
+#define ZN_SIM_KERNEL_MEMORY_H
+
+#include <stddef.h>
+
+struct sim_process;
+
+/* The simulator's own memory: zeroed, never refused, and of no process. */
+void *sim_alloc(size_t bytes);
+void sim_free(void *block);
+/* Returns the array with at least `n` elements, of which the new ones are zero. */
+void *sim_grow(void *array, size_t *capacity, size_t n, size_t element_bytes);
+
+void sim_memory_open(void);
+void sim_memory_release(struct sim_process *process);
+
+#endif

@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Processes and their threads.
+ *
+ * A thread is a fiber. It runs until it waits, for a descriptor, a lock, the disk or some time, and
+ * wakes after a random delay: so the seed decides how threads interleave. As in early Unix, a
+ * thread waits on a channel, which is any address, and checks its condition again when it wakes.
+ */
+#ifndef ZN_SIM_KERNEL_PROCESS_H
+#define ZN_SIM_KERNEL_PROCESS_H
+
+#include "sim/kernel/machine.h"
+
+#define SIM_DESCRIPTORS_MAX 512
+
+/* Stays valid after its death. */
+struct sim_process {
+    struct sim_process *next;
+    struct sim_machine *machine;
+    bool alive;
+    struct sim_thread *threads;
+    struct sim_descriptor *descriptors[SIM_DESCRIPTORS_MAX];
+    uint64_t heap_bytes, heap_peak_bytes;
+    uint64_t injected_errors; /* calls that a fault has made fail */
+};
+
+/* The process exits when `run` returns. */
+struct sim_process *sim_process_start(struct sim_machine *machine, void *(*run)(void *), void *arg);
+/* SIGKILL, from another process. NULL and the dead are left alone. */
+void sim_process_kill(struct sim_process *process);
+static inline bool sim_process_runs(const struct sim_process *process)
+{
+    return process && process->alive;
+}
+/* Kills all processes of the machine. Its disk keeps what was synced, and a part of the rest. */
+void sim_power_off(struct sim_machine *machine, uint64_t until_us);
+
+/* Of the running thread. An event has no process: NULL. */
+struct sim_process *sim_this_process(void);
+struct sim_machine *sim_this_machine(void);
+
+/* Another thread in this process. Returns its id. */
+uintptr_t sim_thread_start(void *(*run)(void *), void *arg);
+void sim_thread_join(uintptr_t id);
+/* Until this is the only thread of its process. */
+void sim_thread_join_all(void);
+
+void sim_wait(const void *channel, uint64_t until_us);
+void sim_wake(struct sim_process *process, const void *channel);
+void sim_sleep(uint64_t duration_us);
+/* Lets other threads run. */
+void sim_yield(void);
+/* Sleeps for as long as this machine has the fault. */
+void sim_hang(enum sim_fault fault);
+/* Whether a fault of this machine makes the present call fail. If so, errno is `error`. */
+bool sim_inject(enum sim_fault fault, int error);
+
+#endif

@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * As much of TCP as a program can notice.
+ *
+ *   send() -> unsent -> (the machine's link) -> in_flight -> (latency) -> the peer's unread -> recv()
+ *
+ * The connections of a machine share its link, segment by segment. A segment that meets a partition
+ * or a machine without power is retransmitted with backoff, and holds up those behind it, until the
+ * connection times out. The three queues together are bounded, so a reader that stops fills the
+ * sender's buffer. Acknowledgements take no time and are never lost.
+ */
+#ifndef ZN_SIM_KERNEL_TCP_H
+#define ZN_SIM_KERNEL_TCP_H
+
+#include "sim/kernel/descriptor.h"
+
+#define SIM_SEGMENT_BYTES_MAX (16u << 10)
+
+enum sim_segment_kind { SIM_SYN, SIM_SYN_ACK, SIM_DATA, SIM_FIN, SIM_RST };
+
+struct sim_segments {
+    struct sim_segment *first, *last;
+    size_t bytes;
+};
+
+enum sim_tcp_state {
+    SIM_TCP_NEW,
+    SIM_TCP_LISTENING,
+    SIM_TCP_CONNECTING,
+    SIM_TCP_ESTABLISHED,
+    SIM_TCP_CLOSED, /* by its program, a reset or a timeout: data is answered with RST */
+};
+
+/* Stays valid after its close: segments may still be on their way from it and to it. */
+struct sim_socket {
+    struct sim_descriptor descriptor;
+    struct sim_socket *next; /* of all sockets */
+    enum sim_tcp_state state;
+    int error; /* why it is closed, until the program has heard it */
+    struct sim_machine *machine, *remote;
+    uint16_t port, remote_port;
+    struct sim_socket *peer;
+    struct sim_socket *backlog; /* from a listener, the chain of connections to accept */
+
+    struct sim_segments unsent, in_flight, unread;
+    struct sim_event transmit, arrive;
+    bool fin_sent, fin_received, reset_on_close;
+    size_t unsent_max; /* TCP_NOTSENT_LOWAT */
+    struct {
+        uint32_t retransmits, rtt_us;
+        uint64_t acked_bytes, heard_us;
+    } stats;
+};
+
+struct sim_socket *sim_tcp_new(struct sim_machine *machine);
+/* NULL: nobody listens there. */
+struct sim_socket *sim_tcp_listener(const struct sim_machine *machine, uint16_t port);
+/* How many more bytes the socket takes now. */
+size_t sim_tcp_window(const struct sim_socket *s);
+void sim_tcp_send(struct sim_socket *s, enum sim_segment_kind kind, const void *data, size_t bytes);
+size_t sim_tcp_read(struct sim_socket *s, uint8_t *data, size_t bytes);
+/* Sends FIN, once. */
+void sim_tcp_finish(struct sim_socket *s);
+void sim_tcp_close(struct sim_socket *s);
+
+/* The fault: resets about half of the machine's connections, as a firewall that forgets them. */
+void sim_tcp_reset_some(const struct sim_machine *machine);
+
+#endif

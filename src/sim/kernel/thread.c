@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: MIT */
+/* os/thread.h. A mutex keeps its state in the real one, which is never waited for. */
+#include "os/thread.h"
+
+#include <errno.h>
+
+#include "sim/kernel/process.h"
+
+_Thread_local struct zn_thread_locals zn_this_thread;
+
+bool zn_thread_start(pthread_t *thread, void *(*run)(void *arg), void *arg)
+{
+    if (sim_inject(SIM_FAULT_NO_MEMORY, EAGAIN))
+        return false;
+    *thread = (pthread_t)sim_thread_start(run, arg);
+    return true;
+}
+
+void zn_thread_join(pthread_t thread) { sim_thread_join((uintptr_t)thread); }
+
+void zn_thread_detach(pthread_t thread) { (void)thread; }
+
+void zn_thread_yield(void) { sim_yield(); }
+
+void zn_mutex_lock(pthread_mutex_t *mutex)
+{
+    uint32_t preempt_one_in = sim_this_machine()->hardware.preempt_one_in;
+    if (preempt_one_in > 0 && sim_one_in(preempt_one_in))
+        sim_yield();
+    while (pthread_mutex_trylock(mutex) != 0)
+        sim_wait(mutex, SIM_NEVER);
+}
+
+void zn_mutex_unlock(pthread_mutex_t *mutex)
+{
+    pthread_mutex_unlock(mutex);
+    sim_wake(sim_this_process(), mutex);
+}
+
+void zn_cond_init(pthread_cond_t *cond) { pthread_cond_init(cond, NULL); }
+
+void zn_cond_wait(pthread_cond_t *cond, pthread_mutex_t *mutex)
+{
+    zn_mutex_unlock(mutex);
+    sim_wait(cond, SIM_NEVER);
+    zn_mutex_lock(mutex);
+}
+
+/* POSIX allows it to wake more than one. */
+void zn_cond_signal(pthread_cond_t *cond) { zn_cond_broadcast(cond); }
+
+void zn_cond_broadcast(pthread_cond_t *cond) { sim_wake(sim_this_process(), cond); }
