@@ -171,6 +171,7 @@ foreach layer : [
   zmqnet_sources += layer[3]
   zmqnet_objects += lib.extract_all_objects(recursive: true)
 endforeach
+library_layers = layers.keys()
 zmqnet_deps = [crypto_dep, jansson_dep, sodium_dep, threads_dep, uring_dep]
 
 zmqnet_so = shared_library('zmqnet',
@@ -275,3 +276,5 @@ cli_lib = static_library('cli',
   kwargs: hidden)
 cli_main = files('cli/main.c')
 layers += {'show': show_lib, 'http': http_lib, 'cli': cli_lib}
+
+subdir('sim')

@@ -1,0 +1,267 @@
+/* SPDX-License-Identifier: MIT */
+#include "sim/commands.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/le64.h"
+#include "sim/deployment.h"
+#include "sim/history.h"
+#include "sim/kernel/disk.h"
+#include "sim/verdict.h"
+
+#define TIMEOUT_MS 3000
+
+struct client {
+    zmqnet_node *node;
+    uint64_t peers_hash;
+};
+
+static struct client client_open(const struct sim_host *via)
+{
+    const struct sim_path key = sim_path_of_key("operator");
+    const struct zmqnet_options options = {
+        .via = via ? via->name : NULL,
+        .key = sim_world.plan->keys ? key.text : NULL,
+    };
+    zmqnet_peers *peers = sim_deploy_load_peers();
+    struct client client = {.peers_hash = zmqnet_peers_hash(peers)};
+    int rc = zmqnet_open(&client.node, peers, &options, NULL);
+    assert(rc == 0);
+    rc = zmqnet_start(client.node);
+    assert(rc == 0);
+    zmqnet_peers_free(&peers);
+    return client;
+}
+
+/* ---- reload ---- */
+
+void sim_command_reload(const struct sim_host *replica)
+{
+    struct client client = client_open(replica);
+    struct sim_violation wait = sim_wait_for(replica);
+    for (;;) {
+        zmqnet_status *status = NULL;
+        enum zmqnet_cause cause = ZMQNET_CAUSE_NONE;
+        struct zmqnet_diag diag = {0};
+        int rc =
+            zmqnet_reload(client.node, replica->name, false, TIMEOUT_MS, &status, &cause, &diag);
+        bool done = rc == 0 && status->peers_hash == client.peers_hash;
+        zmqnet_status_free(&status);
+        if (done)
+            break;
+        sim_be_patient(&wait, "does not reload: %s %s", zmqnet_cause_text(cause), diag.text);
+    }
+    sim_note(SIM_STORY, replica->name, "has reloaded");
+    zmqnet_close(&client.node);
+}
+
+/* ---- wait ---- */
+
+/* What the replicas say in one round of questions, and the first thing that is wrong with it. */
+struct survey {
+    zmqnet_status *of[SIM_REPLICAS_MAX]; /* NULL: not listed */
+    struct sim_violation wait;
+    char problem[SIM_TEXT_MAX];
+    /* The last entry of each leader when it first called the change complete; term 0: not yet. */
+    struct {
+        uint64_t term, index;
+    } complete[SIM_LOGS_MAX];
+};
+
+__attribute__((format(printf, 4, 5))) static bool lacks(struct survey *survey, enum sim_lack lack,
+                                                        const struct sim_host *host,
+                                                        const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    vsnprintf(survey->problem, sizeof survey->problem, format, args);
+    va_end(args);
+    survey->wait.lack = lack;
+    survey->wait.host = host;
+    return false;
+}
+
+static bool ask_all(struct survey *survey, const struct client *client)
+{
+    SIM_EACH_REPLICA (host) {
+        zmqnet_status **status = &survey->of[host->number];
+        enum zmqnet_cause cause = ZMQNET_CAUSE_NONE;
+        if (!host->listing.listed)
+            continue;
+        if (zmqnet_status_get(client->node, host->name, TIMEOUT_MS, status, &cause) != 0)
+            return lacks(survey, SIM_LACK_OTHER, host, "does not answer: %s",
+                         zmqnet_cause_text(cause));
+        if ((*status)->peers_hash != client->peers_hash)
+            return lacks(survey, SIM_LACK_OTHER, host, "has another peers file");
+        for (size_t i = 0; i < (*status)->peers_n; i++) {
+            const struct zmqnet_peer_status *peer = &(*status)->peers[i];
+            bool is_up = peer->state == ZMQNET_STATE_UP || peer->state == ZMQNET_STATE_SELF;
+            if (!is_up && sim_host_named(peer->name)->listing.listed)
+                return lacks(survey, SIM_LACK_OTHER, host, "does not reach %s: %s", peer->name,
+                             zmqnet_cause_text(peer->cause));
+        }
+        assert((*status)->logs_n == sim_world.plan->logs);
+    }
+    return true;
+}
+
+static const struct zmqnet_raft_status *find_leader(const struct survey *survey, unsigned log)
+{
+    const struct zmqnet_raft_status *leader = NULL;
+    SIM_EACH_REPLICA (host) {
+        if (!host->listing.listed)
+            continue;
+        const struct zmqnet_raft_status *status = &survey->of[host->number]->logs[log];
+        if (strcmp(status->leader, host->name) == 0 && (!leader || status->term > leader->term))
+            leader = status;
+    }
+    return leader;
+}
+
+static bool log_is_well(struct survey *survey, unsigned log)
+{
+    const struct zmqnet_raft_status *leader = find_leader(survey, log);
+    if (!leader)
+        return lacks(survey, SIM_LACK_LEADER, NULL, "log %u has no leader", log);
+    if (leader->change != ZMQNET_CHANGE_COMPLETE) {
+        const struct sim_host *host = *leader->changing ? sim_host_named(leader->changing) : NULL;
+        return lacks(survey, SIM_LACK_CHANGE, host,
+                     "log %u: the change of members waits: \"%s %s\"", log, leader->changing,
+                     zmqnet_change_text(leader->change));
+    }
+    SIM_EACH_REPLICA (host) {
+        if (!host->listing.listed)
+            continue;
+        const struct zmqnet_raft_status *status = &survey->of[host->number]->logs[log];
+        if (!status->ready || status->healing)
+            return lacks(survey, SIM_LACK_READY, host, "log %u: is not ready as %s", log,
+                         zmqnet_role_name(host->listing.role));
+    }
+    if (survey->complete[log].term != leader->term) {
+        survey->complete[log].term = leader->term;
+        survey->complete[log].index = leader->last;
+    }
+    return true;
+}
+
+/* A leader calls a change complete as soon as it has appended it. */
+static bool log_has_caught_up(struct survey *survey, unsigned log)
+{
+    uint64_t index = survey->complete[log].index;
+    SIM_EACH_REPLICA (host)
+        if (sim_host_has_state(host) && survey->of[host->number]->logs[log].applied < index)
+            return lacks(survey, SIM_LACK_OTHER, host, "log %u: does not apply entry %" PRIu64, log,
+                         index);
+    return true;
+}
+
+static bool all_is_well(struct survey *survey, const struct client *client)
+{
+    bool is_well = ask_all(survey, client);
+    for (unsigned log = 0; log < sim_world.plan->logs; log++)
+        is_well = is_well && log_is_well(survey, log);
+    if (!is_well)
+        memset(survey->complete, 0, sizeof survey->complete);
+    for (unsigned log = 0; log < sim_world.plan->logs; log++)
+        is_well = is_well && log_has_caught_up(survey, log);
+    for (size_t i = 0; i < SIM_REPLICAS_MAX; i++)
+        zmqnet_status_free(&survey->of[i]);
+    return is_well;
+}
+
+void sim_command_wait(void)
+{
+    struct client client = client_open(NULL);
+    struct survey survey = {.wait = sim_wait_for(NULL)};
+    while (!all_is_well(&survey, &client))
+        sim_be_patient(&survey.wait, "%s", survey.problem);
+    sim_note(SIM_STORY, "OPERATOR", "sees that all is well");
+    zmqnet_close(&client.node);
+}
+
+/* ---- backup and diff: docs/raft.md has the messages ---- */
+
+/* NULL: refused, or not answered. */
+__attribute__((format(printf, 3, 4))) static zmqnet_receipt *
+ask_log(const struct client *client, unsigned log, const char *format, ...)
+{
+    const struct zmqnet_call call = {
+        .timeout_ms = TIMEOUT_MS, .idempotent = true, .channel = sim_log_channel(log)};
+    zmqnet_receipt *receipt;
+    char message[64];
+    va_list args;
+    va_start(args, format);
+    vsnprintf(message, sizeof message, format, args);
+    va_end(args);
+    if (zmqnet_request(client->node, NULL, message, strlen(message), &call, &receipt) != 0)
+        zmqnet_receipt_free(&receipt);
+    return receipt;
+}
+
+/* An entry that is behind all that were acknowledged. 0: the replica does not say. */
+static uint64_t ask_read_index(const struct client *client, unsigned log)
+{
+    char text[32] = "";
+    zmqnet_receipt *receipt = ask_log(client, log, "!%d 0\n", TIMEOUT_MS / 2);
+    if (receipt && receipt->deliveries[0].reply)
+        snprintf(text, sizeof text, "%.*s", (int)receipt->deliveries[0].reply_bytes,
+                 (const char *)receipt->deliveries[0].reply);
+    zmqnet_receipt_free(&receipt);
+    return strtoull(text, NULL, 10);
+}
+
+/* index 0: all that the replica has. */
+static bool copy_snapshot(const struct client *client, unsigned log, uint64_t index,
+                          struct sim_violation *wait)
+{
+    struct sim_inode *file =
+        sim_disk_replace(sim_world.console->disk, sim_path_of_backup(log).text, false);
+    uint64_t total_bytes = UINT64_MAX;
+    while (file->bytes < total_bytes) {
+        zmqnet_receipt *receipt =
+            ask_log(client, log, "COPY %" PRIu64 " %" PRIu64 "\n", index, file->bytes);
+        if (!receipt)
+            return false;
+        const uint8_t *chunk = receipt->deliveries[0].reply;
+        size_t bytes = receipt->deliveries[0].reply_bytes;
+        if (file->bytes == 0 && bytes > 0) {
+            if (index != 0)
+                index = zn_le64_get(chunk);
+            total_bytes = zn_le64_get(chunk + 16);
+        }
+        sim_file_write(file, chunk, bytes, file->bytes);
+        zmqnet_receipt_free(&receipt);
+        if (bytes == 0)
+            sim_be_patient(wait, "log %u: makes no snapshot for a backup", log);
+    }
+    return true;
+}
+
+uint64_t sim_command_backup(const struct sim_host *replica, unsigned log, bool has_leader)
+{
+    struct client client = client_open(replica);
+    struct sim_violation wait = sim_wait_for(replica);
+    uint64_t floor = has_leader ? sim_history_floor(log) : 0;
+    for (;;) {
+        uint64_t index = has_leader ? ask_read_index(&client, log) : 0;
+        if ((index != 0 || !has_leader) && copy_snapshot(&client, log, index, &wait))
+            break;
+        sim_be_patient(&wait, "log %u: gives no backup", log);
+    }
+    sim_note(SIM_STORY, replica->name, "log %u: has given a backup", log);
+    zmqnet_close(&client.node);
+    return floor;
+}
+
+void sim_command_diff(const struct sim_host *replica, unsigned log)
+{
+    struct client client = client_open(replica);
+    zmqnet_receipt *receipt =
+        ask_log(&client, log, "ENTRY %" PRIu64 "\n", replica->logs[log].state.index);
+    zmqnet_receipt_free(&receipt);
+    zmqnet_close(&client.node);
+}

@@ -1,0 +1,172 @@
+/* SPDX-License-Identifier: MIT */
+#include "sim/deployment.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "sim/kernel/disk.h"
+#include "sim/kernel/memory.h"
+
+#define FIRST_PORT 3264
+
+static char public_keys[2 + SIM_HOSTS_MAX + SIM_STEPS_MAX][ZMQNET_KEY_TEXT_MAX];
+static unsigned last_key, operator_key;
+
+/* ---- files ---- */
+
+struct sim_path sim_path_of_key(const char *owner)
+{
+    struct sim_path path;
+    snprintf(path.text, sizeof path.text, "/etc/keys/%s.key", owner);
+    return path;
+}
+
+static struct sim_path numbered(const char *prefix, unsigned number)
+{
+    struct sim_path path;
+    snprintf(path.text, sizeof path.text, "%s%u", prefix, number);
+    return path;
+}
+
+struct sim_path sim_path_of_data(unsigned log) { return numbered("/data/log", log); }
+
+struct sim_path sim_path_of_backup(unsigned log) { return numbered("/etc/backup", log); }
+
+void sim_deploy_copy(const char *from, struct sim_machine *to, const char *path)
+{
+    const struct sim_inode *file = sim_disk_find(sim_world.console->disk, from);
+    void *data = sim_alloc((size_t)file->bytes);
+    size_t bytes = sim_file_read(file, data, (size_t)file->bytes, 0);
+    sim_file_write(sim_disk_replace(to->disk, path, false), data, bytes, 0);
+    sim_free(data);
+}
+
+void sim_deploy_empty_disk(struct sim_host *host)
+{
+    assert(!sim_process_runs(host->now.process));
+    sim_note(SIM_STORY, host->name, "has an empty disk");
+    sim_disk_replace(host->machine->disk, "/data", true);
+    for (unsigned log = 0; log < sim_world.plan->logs; log++)
+        host->logs[log].state = host->logs[log].durable = (struct sim_state){0};
+}
+
+/* ---- keys ---- */
+
+unsigned sim_deploy_new_key(void)
+{
+    if (!sim_world.plan->keys)
+        return 0;
+    unsigned key = ++last_key;
+    assert(key < SIM_COUNT(public_keys));
+    int rc = zmqnet_key_new(numbered("/etc/key", key).text, public_keys[key], NULL);
+    assert(rc == 0);
+    return key;
+}
+
+void sim_deploy_key(struct sim_machine *to, const char *owner, unsigned key)
+{
+    if (key == 0)
+        return;
+    if (!sim_disk_find(to->disk, "/etc/keys"))
+        sim_disk_replace(to->disk, "/etc/keys", true);
+    sim_deploy_copy(numbered("/etc/key", key).text, to, sim_path_of_key(owner).text);
+}
+
+/* ---- the peers file ---- */
+
+static void write_keys(FILE *to, const unsigned keys[ZMQNET_KEYS_MAX])
+{
+    if (keys[1] != 0)
+        fprintf(to, ",\"key\":[\"%s\",\"%s\"]", public_keys[keys[0]], public_keys[keys[1]]);
+    else if (keys[0] != 0)
+        fprintf(to, ",\"key\":\"%s\"", public_keys[keys[0]]);
+}
+
+static void write_replica(FILE *to, const struct sim_host *host)
+{
+    const struct sim_listing *line = &host->listing;
+    fprintf(to, "{\"name\":\"%s\",\"log\":\"%s\"", host->name, zmqnet_role_name(line->role));
+    if (sim_world.plan->dns)
+        fprintf(to, ",\"address\":\"%s:%u\"", host->name, line->port);
+    else
+        fprintf(to, ",\"address\":\"10.0.0.%u:%u\"", host->machine->number + 1, line->port);
+    if (sim_world.plan->preferred_leader && host->number == 1 && line->role == ZMQNET_ROLE_MEMBER)
+        fputs(",\"lead\":\"first\"", to);
+    write_keys(to, line->keys);
+    fputc('}', to);
+}
+
+static void write_clients(FILE *to)
+{
+    fprintf(to, ",\"clients\":[{\"name\":\"operator\",\"may\":\"operate\",\"key\":\"%s\"}",
+            public_keys[operator_key]);
+    SIM_EACH_HOST (host) {
+        if (host->is_replica || !host->listing.listed)
+            continue;
+        fprintf(to, ",{\"name\":\"%s\",\"may\":\"send\"", host->name);
+        write_keys(to, host->listing.keys);
+        fputc('}', to);
+    }
+    fputc(']', to);
+}
+
+void sim_deploy_peers(struct sim_machine *machine)
+{
+    char *text;
+    size_t bytes;
+    FILE *to = open_memstream(&text, &bytes);
+    assert(to);
+    const char *before = "{\"replicas\":[";
+    SIM_EACH_REPLICA (host) {
+        if (!host->listing.listed)
+            continue;
+        fputs(before, to);
+        write_replica(to, host);
+        before = ",";
+    }
+    fputc(']', to);
+    if (sim_world.plan->keys)
+        write_clients(to);
+    fputc('}', to);
+    fclose(to);
+    sim_file_write(sim_disk_replace(machine->disk, SIM_PEERS_PATH, false), text, bytes, 0);
+    free(text);
+}
+
+zmqnet_peers *sim_deploy_load_peers(void)
+{
+    zmqnet_peers *peers;
+    sim_deploy_peers(sim_world.console);
+    int rc = zmqnet_peers_load(SIM_PEERS_PATH, &peers, NULL, 0, NULL);
+    assert(rc == 0);
+    return peers;
+}
+
+void sim_deploy_list(struct sim_host *host, enum zmqnet_role role)
+{
+    assert(host->listing.port == 0);
+    host->listing = (struct sim_listing){
+        .listed = true, .role = role, .port = FIRST_PORT, .keys = {sim_deploy_new_key()}};
+    sim_deploy_key(host->machine, host->name, host->listing.keys[0]);
+}
+
+void sim_deploy_first(void)
+{
+    const struct sim_plan *plan = sim_world.plan;
+    struct sim_host *next = sim_world.hosts;
+    operator_key = sim_deploy_new_key();
+    sim_deploy_key(sim_world.console, "operator", operator_key);
+    for (unsigned i = 0; i < plan->members; i++)
+        sim_deploy_list(next++, ZMQNET_ROLE_MEMBER);
+    if (plan->witnesses)
+        sim_deploy_list(next++, ZMQNET_ROLE_WITNESS);
+    if (plan->observers)
+        sim_deploy_list(next++, ZMQNET_ROLE_OBSERVER);
+    if (plan->relays)
+        sim_deploy_list(next, ZMQNET_ROLE_NONE);
+    for (unsigned i = 0; i < plan->clients; i++)
+        sim_deploy_list(&sim_world.hosts[SIM_REPLICAS_MAX + i], ZMQNET_ROLE_NONE);
+    SIM_EACH_HOST (host)
+        if (host->listing.listed)
+            sim_deploy_peers(host->machine);
+}

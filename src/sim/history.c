@@ -1,0 +1,111 @@
+/* SPDX-License-Identifier: MIT */
+#include "sim/history.h"
+
+#include <inttypes.h>
+
+#include "sim/kernel/memory.h"
+#include "sim/verdict.h"
+
+struct position {
+    struct sim_append *append;
+    struct sim_state after;
+};
+
+struct history {
+    struct position *list; /* list[0] is position 1 */
+    size_t length, capacity;
+    uint64_t floor;
+    bool rewinding;
+};
+
+static struct history histories[SIM_LOGS_MAX];
+
+uint64_t sim_history_floor(unsigned log) { return histories[log].floor; }
+
+void sim_history_rewind(unsigned log, uint64_t floor)
+{
+    histories[log].floor = floor;
+    histories[log].rewinding = true;
+}
+
+static bool is_prefix(const struct history *history, const struct sim_state *state)
+{
+    if (state->length == 0)
+        return state->hash == 0;
+    if (state->length > history->length)
+        return false;
+    const struct sim_state *right = &history->list[state->length - 1].after;
+    return state->hash == right->hash && state->index == right->index;
+}
+
+void sim_history_state(const struct sim_host_log *at, const struct sim_state *state)
+{
+    struct history *history = &histories[at->number];
+    if (!is_prefix(history, state))
+        SIM_FAIL(LINEARIZABLE, at->host,
+                 "log %u: its %" PRIu64 " appends, up to entry %" PRIu64
+                 ", are not the first of the %zu that were applied",
+                 at->number, state->length, state->index, history->length);
+    if (!history->rewinding)
+        return;
+    if (state->length < history->floor)
+        SIM_FAIL(LINEARIZABLE, at->host,
+                 "log %u: the backup has %" PRIu64 " appends, but %" PRIu64 " were acknowledged",
+                 at->number, state->length, history->floor);
+    while (history->length > state->length)
+        history->list[--history->length].append->position = 0;
+    history->rewinding = false;
+}
+
+void sim_history_applied(const struct sim_host_log *at, struct sim_append *append)
+{
+    struct history *history = &histories[at->number];
+    uint64_t position = at->state.length;
+    if (append->never)
+        SIM_FAIL(NEVER, at->host, "applies call %" PRIu64 " after \"never applied\"", append->id);
+    if (append->position != 0 && append->position < position)
+        SIM_FAIL(AT_MOST_ONCE, at->host, "applies call %" PRIu64 " again, as entry %" PRIu64,
+                 append->id, at->state.index);
+    if (position > history->length) {
+        history->list =
+            sim_grow(history->list, &history->capacity, history->length + 1, sizeof *history->list);
+        history->list[history->length++] = (struct position){append, at->state};
+        append->position = position;
+    }
+    const struct position *first = &history->list[position - 1];
+    if (first->append != append || first->after.index != at->state.index)
+        SIM_FAIL(LINEARIZABLE, at->host,
+                 "log %u: applies call %" PRIu64 " (entry %" PRIu64 ") where call %" PRIu64
+                 " (entry %" PRIu64 ") was applied%s",
+                 at->number, append->id, at->state.index, first->append->id, first->after.index,
+                 position <= history->floor ? " and acknowledged" : "");
+}
+
+void sim_history_read(const struct sim_host_log *at, uint64_t floor, const struct sim_state *result)
+{
+    struct history *history = &histories[at->number];
+    sim_history_state(at, result);
+    if (result->length < floor)
+        SIM_FAIL(LINEARIZABLE, at->host,
+                 "log %u: a call sees %" PRIu64 " appends, but %" PRIu64
+                 " were acknowledged before it began",
+                 at->number, result->length, floor);
+    history->floor = sim_max(history->floor, result->length);
+}
+
+void sim_history_acked(const struct sim_host_log *at, const struct sim_append *append,
+                       const struct sim_state *result)
+{
+    if (append->position == 0 || append->position != result->length)
+        SIM_FAIL(LINEARIZABLE, at->host, "call %" PRIu64 " gets the result of another append",
+                 append->id);
+    sim_history_read(at, append->floor + 1, result);
+}
+
+void sim_history_never(const struct sim_host_log *at, struct sim_append *append)
+{
+    if (append->position != 0)
+        SIM_FAIL(NEVER, at->host, "call %" PRIu64 " ends as \"never applied\", but was applied",
+                 append->id);
+    append->never = true;
+}

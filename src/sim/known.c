@@ -1,0 +1,129 @@
+/* SPDX-License-Identifier: MIT */
+#include "sim/known.h"
+
+static bool is_following(enum sim_action recipe)
+{
+    return sim_world.in_recipe && sim_world.recipe.action == recipe;
+}
+
+static bool is_restoring(void)
+{
+    return is_following(SIM_DO_RESTORE) || is_following(SIM_DO_RESTORE_SURVIVOR);
+}
+
+/* ---- members and keys ---- */
+
+/* A replica that becomes the witness while it runs is never ready. */
+static bool member_becomes_witness(const struct sim_violation *v)
+{
+    return v->lack == SIM_LACK_READY && v->host->listing.role == ZMQNET_ROLE_WITNESS &&
+           v->host->had_other_role;
+}
+
+/* The new witness is to join before the dead one leaves, which the Raft core refuses. */
+static bool replace_dead_witness(const struct sim_violation *v)
+{
+    if (v->lack != SIM_LACK_CHANGE || !v->host || v->host->listing.role != ZMQNET_ROLE_WITNESS)
+        return false;
+    const struct sim_host *former = &sim_world.hosts[sim_world.recipe.target];
+    return is_following(SIM_DO_REPLACE_DEAD) ||
+           (is_following(SIM_DO_REPLACE) && former->gave_up == ZMQNET_ENOPEER);
+}
+
+/* A member does not start with the file that removes it, though the change needs its vote. */
+static bool removed_member_restarts(const struct sim_violation *v)
+{
+    SIM_EACH_REPLICA (host)
+        if (host->enabled && host->gave_up == ZMQNET_ENOPEER)
+            return v->lack == SIM_LACK_LEADER;
+    return false;
+}
+
+/* A replica honours the keys of the last configuration that it has, whatever its file says. */
+static bool removed_key_stays(const struct sim_violation *v)
+{
+    return v->check == SIM_CHECK_REVOKED_KEY && v->host->is_replica && !v->host->listing.listed;
+}
+
+/* ---- restore and divergence ---- */
+
+/* Member ids come from the time of day, so a slow clock makes a new id look older than the one in the
+ * backup. */
+static bool restore_with_slow_clock(const struct sim_violation *v)
+{
+    SIM_EACH_REPLICA (host)
+        if (host->listing.listed && host->machine->realtime_error_us != 0)
+            return v->lack == SIM_LACK_LEADER && is_restoring();
+    return false;
+}
+
+/* The founders of a restored log take their directories for stale, and so none of them votes. */
+static bool restart_during_restore(const struct sim_violation *v)
+{
+    return v->lack == SIM_LACK_LEADER && is_restoring();
+}
+
+/* A crash during the bootstrap leaves a directory that does not go with --restore any more. */
+static bool restore_crash_refuses_restart(const struct sim_violation *v)
+{
+    return v->check == SIM_CHECK_GIVES_UP && v->code == ZMQNET_ECONFIG && v->host->restore;
+}
+
+/* Replicas that have not applied every entry themselves adopt or restart the chain of checksums. */
+static bool false_difference_new_leader(const struct sim_violation *v)
+{
+    SIM_EACH_REPLICA (host)
+        if (host->skipped_entries)
+            return v->check == SIM_CHECK_FALSE_ALARM && v->code == ZMQNET_EDIFFERS;
+    return false;
+}
+
+/* ---- overload ---- */
+
+/* Each open append is proposed again once a second, whether the leader has it or not. */
+static bool slow_commit_multiplies_entries(const struct sim_violation *v)
+{
+    return v->check == SIM_CHECK_AMPLIFICATION && sim_now_us() - v->since_us >= ZN_SECOND;
+}
+
+/* A timeout waits for all that the thread of the callbacks has been given, not for one callback. */
+static bool timeout_waits_for_batch(const struct sim_violation *v)
+{
+    if (v->check != SIM_CHECK_DEADLINE || !v->in_callbacks)
+        return false;
+    const struct sim_machine *machine = v->host->machine;
+    return sim_machine_had(machine, SIM_FAULT_SLOW_CALLBACKS, v->since_us) ||
+           sim_machine_had(machine, SIM_FAULT_SLOW_DISK, v->since_us) ||
+           sim_machine_had(machine, SIM_FAULT_HUNG_DISK, v->since_us);
+}
+
+#define ENDS_RUN(defect)                                                                           \
+    {                                                                                              \
+#defect, defect, false                                                                     \
+    }
+#define RUN_GOES_ON(defect)                                                                        \
+    {                                                                                              \
+#defect, defect, true                                                                      \
+    }
+
+const struct sim_known sim_known[] = {
+    ENDS_RUN(member_becomes_witness),
+    ENDS_RUN(replace_dead_witness),
+    ENDS_RUN(removed_member_restarts),
+    RUN_GOES_ON(removed_key_stays),
+    ENDS_RUN(restore_with_slow_clock),
+    ENDS_RUN(restart_during_restore),
+    ENDS_RUN(restore_crash_refuses_restart),
+    ENDS_RUN(false_difference_new_leader),
+    RUN_GOES_ON(slow_commit_multiplies_entries),
+    RUN_GOES_ON(timeout_waits_for_batch),
+};
+const size_t sim_known_n = SIM_COUNT(sim_known);
+
+const struct sim_known *sim_known_match(const struct sim_violation *violation)
+{
+    for (size_t i = 0; i < sim_known_n; i++)
+        if (sim_known[i].matches(violation))
+            return &sim_known[i];
+    return NULL;
+}

@@ -1,0 +1,201 @@
+/* SPDX-License-Identifier: MIT */
+#include "sim/nemesis.h"
+
+#include <assert.h>
+
+#include "sim/kernel/tcp.h"
+#include "sim/service.h"
+
+/* A crash that waits for a host's disk. */
+struct ambush {
+    struct sim_event event;
+    struct sim_step step;
+};
+
+static struct ambush ambushes[SIM_HOSTS_MAX];
+static bool suspended;
+
+static void strike(const struct sim_step *step);
+
+/* ---- partitions ---- */
+
+static void cut(struct sim_machine *from, const struct sim_machine *to, uint64_t until_us)
+{
+    uint64_t *cut_until_us = &from->faults.partitioned_until_us[to->number];
+    *cut_until_us = sim_max(*cut_until_us, until_us);
+}
+
+/* partition: from the other replicas, so that clients still reach a deposed leader. cut-links: from
+ * some of them. deaf, mute: one way, from everybody. */
+static void isolate(struct sim_host *host, enum sim_action how, uint64_t until_us)
+{
+    bool one_way = how == SIM_DO_DEAF || how == SIM_DO_MUTE;
+    SIM_EACH_HOST (other) {
+        if (other == host || (!one_way && !other->is_replica))
+            continue;
+        if (how == SIM_DO_CUT_LINKS && (!other->enabled || sim_one_in(2)))
+            continue;
+        if (how == SIM_DO_CUT_LINKS)
+            sim_note(SIM_STORY, host->name, "is cut off from %s", other->name);
+        if (how != SIM_DO_DEAF)
+            cut(host->machine, other->machine, until_us);
+        if (how != SIM_DO_MUTE)
+            cut(other->machine, host->machine, until_us);
+    }
+}
+
+/* Into two sides, of which the host is mostly on the smaller one. */
+static void split(const struct sim_host *host, uint64_t until_us)
+{
+    bool with_host[SIM_HOSTS_MAX];
+    SIM_EACH_HOST (other) {
+        with_host[other->number] = other == host || sim_one_in(3);
+        if (other != host && other->enabled && with_host[other->number])
+            sim_note(SIM_STORY, other->name, "is on the side of %s", host->name);
+    }
+    SIM_EACH_HOST (from)
+        SIM_EACH_HOST (to)
+            if (with_host[from->number] != with_host[to->number])
+                cut(from->machine, to->machine, until_us);
+}
+
+/* ---- crashes at the worst moment ---- */
+
+static void spring(void *arg)
+{
+    const struct ambush *ambush = arg;
+    strike(&ambush->step);
+}
+
+/* The crash comes after `amount` more files have been created, renamed or removed. */
+static void lay_ambush(struct sim_host *host, const struct sim_step *step, enum sim_action crash)
+{
+    struct ambush *ambush = &ambushes[host->number];
+    ambush->step = *step;
+    ambush->step.action = crash;
+    ambush->step.amount = 0;
+    if (step->target != SIM_TARGET_ALL)
+        ambush->step.target = host->number;
+    host->machine->faults.tripwire = &ambush->event;
+    host->machine->faults.tripwire_changes = (uint32_t)sim_max(step->amount, 1);
+}
+
+/* ---- steps ---- */
+
+static enum sim_fault fault_of(enum sim_action action)
+{
+    switch (action) {
+    case SIM_DO_KILL:
+    case SIM_DO_TERMINATE: return SIM_FAULT_NO_RESTART;
+    case SIM_DO_PAUSE: return SIM_FAULT_PAUSED;
+    case SIM_DO_NO_MEMORY: return SIM_FAULT_NO_MEMORY;
+    case SIM_DO_NO_DESCRIPTORS: return SIM_FAULT_NO_DESCRIPTORS;
+    case SIM_DO_SLOW_CALLBACKS: return SIM_FAULT_SLOW_CALLBACKS;
+    case SIM_DO_HUNG_CALLBACKS: return SIM_FAULT_HUNG_CALLBACKS;
+    case SIM_DO_SLOW_LINK: return SIM_FAULT_SLOW_LINK;
+    case SIM_DO_DELAY: return SIM_FAULT_DELAY;
+    case SIM_DO_NO_DNS: return SIM_FAULT_NO_DNS;
+    case SIM_DO_SLOW_DISK: return SIM_FAULT_SLOW_DISK;
+    case SIM_DO_HUNG_DISK: return SIM_FAULT_HUNG_DISK;
+    case SIM_DO_FULL_DISK: return SIM_FAULT_FULL_DISK;
+    case SIM_DO_READ_ERRORS: return SIM_FAULT_READ_ERRORS;
+    case SIM_DO_WRITE_ERRORS: return SIM_FAULT_WRITE_ERRORS;
+    default: return SIM_FAULTS;
+    }
+}
+
+static void strike_host(struct sim_host *host, const struct sim_step *step, uint64_t until_us)
+{
+    struct sim_machine *machine = host->machine;
+    enum sim_fault fault = fault_of(step->action);
+    int64_t clock_error_us = (int64_t)(step->amount * ZN_SECOND);
+    if (fault != SIM_FAULTS) {
+        machine->faults.until_us[fault] = sim_max(machine->faults.until_us[fault], until_us);
+        machine->faults.amount[fault] = step->amount;
+    }
+    switch (step->action) {
+    case SIM_DO_KILL: sim_process_kill(host->now.process); break;
+    case SIM_DO_TERMINATE: sim_service_terminate(host); break;
+    case SIM_DO_POWER_LOSS: sim_power_off(machine, until_us); break;
+    case SIM_DO_KILL_AT_DISK: lay_ambush(host, step, SIM_DO_KILL); break;
+    case SIM_DO_POWER_LOSS_AT_DISK: lay_ambush(host, step, SIM_DO_POWER_LOSS); break;
+    /* For good: clocks need not agree. */
+    case SIM_DO_CLOCK_AHEAD: machine->realtime_error_us = clock_error_us; break;
+    case SIM_DO_CLOCK_BEHIND: machine->realtime_error_us = -clock_error_us; break;
+    case SIM_DO_PARTITION:
+    case SIM_DO_CUT_LINKS:
+    case SIM_DO_DEAF:
+    case SIM_DO_MUTE: isolate(host, step->action, until_us); break;
+    case SIM_DO_SPLIT: split(host, until_us); break;
+    case SIM_DO_RESET: sim_tcp_reset_some(machine); break;
+    case SIM_DO_BURST:
+        host->now.burst += step->amount;
+        if (sim_process_runs(host->now.process))
+            sim_wake(host->now.process, host);
+        break;
+    default: assert(fault != SIM_FAULTS);
+    }
+}
+
+static void strike(const struct sim_step *step)
+{
+    char text[SIM_STEP_TEXT_MAX];
+    struct sim_step aimed = *step;
+    uint64_t until_us = sim_now_us() + step->for_ms * ZN_MS + 1;
+    if (step->target != SIM_TARGET_ALL || step->action == SIM_DO_SPLIT)
+        aimed.target = sim_host_of_target(step->target)->number;
+    sim_note(SIM_STORY, "NEMESIS", "%s", sim_step_text(&aimed, text));
+    sim_world.faults_until_us = sim_max(sim_world.faults_until_us, until_us);
+    SIM_EACH_HOST (host)
+        if (aimed.target == host->number || (aimed.target == SIM_TARGET_ALL && host->is_replica))
+            strike_host(host, &aimed, until_us);
+}
+
+static void end_faults(void)
+{
+    uint64_t now_us = sim_now_us();
+    SIM_EACH_HOST (host) {
+        struct sim_faults *faults = &host->machine->faults;
+        for (size_t i = 0; i < SIM_FAULTS; i++)
+            faults->until_us[i] = sim_min(faults->until_us[i], now_us);
+        for (size_t i = 0; i < SIM_MACHINES_MAX; i++)
+            faults->partitioned_until_us[i] = 0;
+        faults->tripwire_changes = 0;
+        sim_event_set(&ambushes[host->number].event, SIM_NEVER);
+    }
+    sim_world.faults_until_us = sim_min(sim_world.faults_until_us, now_us);
+}
+
+void sim_nemesis_suspend(void)
+{
+    sim_note(SIM_STORY, "NEMESIS", "ends all faults, and waits");
+    end_faults();
+    suspended = true;
+}
+
+void sim_nemesis_resume(void)
+{
+    suspended = false;
+    sim_wake(sim_this_process(), &suspended);
+}
+
+void sim_nemesis_open(void)
+{
+    for (size_t i = 0; i < SIM_HOSTS_MAX; i++)
+        sim_event_init(&ambushes[i].event, spring, &ambushes[i]);
+}
+
+void sim_nemesis_strike(const struct sim_step *step)
+{
+    while (suspended)
+        sim_wait(&suspended, SIM_NEVER);
+    strike(step);
+}
+
+void sim_nemesis_finish(void)
+{
+    while (sim_now_us() < sim_world.faults_until_us)
+        sim_wait(NULL, sim_world.faults_until_us);
+    end_faults();
+    sim_note(SIM_STORY, "NEMESIS", "has no more faults");
+}

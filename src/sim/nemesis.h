@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The faults of a plan. None of them destroys what was synced, and each ends by itself, so the docs
+ * promise to survive any number at once. Lost and corrupt disks are survived only one at a time:
+ * those are in operator.c, which knows when the last one has been repaired.
+ */
+#ifndef ZN_SIM_NEMESIS_H
+#define ZN_SIM_NEMESIS_H
+
+#include "sim/plan.h"
+
+/* All functions run at the console. */
+void sim_nemesis_open(void);
+void sim_nemesis_strike(const struct sim_step *step);
+/* Returns when the last fault has ended. */
+void sim_nemesis_finish(void);
+
+/* Ends all faults now, and has sim_nemesis_strike() wait until sim_nemesis_resume(). */
+void sim_nemesis_suspend(void);
+void sim_nemesis_resume(void);
+
+#endif

@@ -1,0 +1,427 @@
+/* SPDX-License-Identifier: MIT */
+#include "sim/operator.h"
+
+#include <assert.h>
+#include <inttypes.h>
+
+#include "sim/commands.h"
+#include "sim/deployment.h"
+#include "sim/history.h"
+#include "sim/kernel/disk.h"
+#include "sim/nemesis.h"
+#include "sim/service.h"
+#include "sim/thief.h"
+#include "sim/verdict.h"
+
+#define SETTLE_US (3 * ZN_SECOND) /* replicas record each other's progress within a second */
+#define ROT_MS 20000              /* at most, between a flipped bit and the next start */
+
+static uintptr_t recipe_thread;
+
+/* ---- what the docs allow ---- */
+
+static bool votes(const struct sim_host *host)
+{
+    return host->listing.role == ZMQNET_ROLE_MEMBER || host->listing.role == ZMQNET_ROLE_WITNESS;
+}
+
+/* "A log of three voters survives one lost folder at a time, and a log of two none." */
+static bool can_be_lost(const struct sim_host *host)
+{
+    return !votes(host) ||
+           sim_count_role(ZMQNET_ROLE_MEMBER) + sim_count_role(ZMQNET_ROLE_WITNESS) >= 3;
+}
+
+/* A member stays a member, and there is one witness at most, beside two members at least. */
+static bool may_exchange(enum zmqnet_role goes, enum zmqnet_role comes)
+{
+    unsigned staying = sim_count_role(ZMQNET_ROLE_MEMBER) - (goes == ZMQNET_ROLE_MEMBER);
+    unsigned members = staying + (comes == ZMQNET_ROLE_MEMBER);
+    unsigned witnesses = sim_count_role(ZMQNET_ROLE_WITNESS) - (goes == ZMQNET_ROLE_WITNESS) +
+                         (comes == ZMQNET_ROLE_WITNESS);
+    return staying >= 1 && (witnesses == 0 || (witnesses == 1 && members >= 2));
+}
+
+/* NULL: all machines have been used. */
+static struct sim_host *spare_machine(void)
+{
+    SIM_EACH_REPLICA (host)
+        if (host->listing.port == 0)
+            return host;
+    return NULL;
+}
+
+static bool is_allowed(const struct sim_step *step, const struct sim_host *host)
+{
+    enum zmqnet_role role = host->listing.role;
+    bool is_replica = host->listing.listed && host->is_replica;
+    bool is_replaceable = is_replica && spare_machine() && may_exchange(role, role);
+    switch (step->action) {
+    case SIM_DO_ADD: return spare_machine() && may_exchange(ZMQNET_ROLE_NONE, step->role);
+    case SIM_DO_REMOVE: return is_replica && may_exchange(role, ZMQNET_ROLE_NONE);
+    case SIM_DO_REPLACE: return is_replaceable;
+    case SIM_DO_REPLACE_DEAD: return is_replaceable && can_be_lost(host);
+    case SIM_DO_SET_ROLE:
+    case SIM_DO_TAKE_BACK:
+        return is_replica && role != step->role && may_exchange(role, step->role);
+    case SIM_DO_MOVE: return is_replica;
+    case SIM_DO_ROTATE_KEY:
+    case SIM_DO_REVOKE_KEY: return host->listing.listed && sim_world.plan->keys;
+    case SIM_DO_BACKUP:
+    case SIM_DO_RESTORE:
+    case SIM_DO_RESTORE_SURVIVOR: return sim_host_has_state(host);
+    case SIM_DO_LOSE_DISK:
+    case SIM_DO_FLIP_BIT: return is_replica && can_be_lost(host);
+    default: return true;
+    }
+}
+
+/* ---- parts of recipes ---- */
+
+static void get_distracted(void)
+{
+    if (sim_one_in(3))
+        sim_sleep(sim_random_below(sim_world.recipe.for_ms + 1) * ZN_MS);
+}
+
+/* In any order, with breaks. */
+static void for_each_replica(void (*act)(struct sim_host *host))
+{
+    struct sim_host *order[SIM_REPLICAS_MAX] = {0};
+    size_t n = 0;
+    SIM_EACH_REPLICA (host) {
+        if (!host->listing.listed && !host->enabled)
+            continue;
+        uint32_t place = sim_random_below(n + 1);
+        order[n++] = order[place];
+        order[place] = host;
+    }
+    for (size_t i = 0; i < n; i++) {
+        act(order[i]);
+        get_distracted();
+    }
+}
+
+static void copy_file(struct sim_host *host)
+{
+    sim_note(SIM_STORY, host->name, "gets the new peers file");
+    sim_deploy_peers(host->machine);
+}
+
+static void reload(struct sim_host *host)
+{
+    if (host->listing.listed && !host->may_give_up)
+        sim_command_reload(host);
+}
+
+/* "Give the new file to client programs after the reload." */
+static void reload_all(void)
+{
+    for_each_replica(reload);
+    SIM_EACH_HOST (host) {
+        if (!host->is_replica && host->listing.listed) {
+            sim_deploy_peers(host->machine);
+            sim_service_hang_up(host);
+        }
+    }
+}
+
+static void publish_edit(void)
+{
+    for_each_replica(copy_file);
+    reload_all();
+}
+
+static void start(struct sim_host *host) { host->enabled = true; }
+
+static void restart(struct sim_host *host)
+{
+    sim_service_stop(host);
+    get_distracted();
+    start(host);
+}
+
+static void restart_and_wait(struct sim_host *host)
+{
+    restart(host);
+    sim_command_wait();
+}
+
+static void wait_for_calm(void)
+{
+    sim_nemesis_suspend();
+    sim_command_wait();
+    sim_sleep(SETTLE_US);
+    sim_command_wait();
+}
+
+/* A witness "cannot make up for the loss of the only folder with the newest entries", which there
+ * is while it stands in for a member. */
+static void lose_machine(struct sim_host *host)
+{
+    if (sim_count_role(ZMQNET_ROLE_WITNESS) > 0 && host->listing.role == ZMQNET_ROLE_MEMBER)
+        wait_for_calm();
+    else
+        sim_command_wait();
+    sim_service_kill(host);
+    sim_deploy_empty_disk(host);
+    sim_nemesis_resume();
+    get_distracted();
+}
+
+/* ---- "Change the replicas", "Change the members of an ordered log" ---- */
+
+static void add(enum zmqnet_role role)
+{
+    struct sim_host *host = spare_machine();
+    sim_deploy_list(host, role);
+    for_each_replica(copy_file);
+    start(host);
+    get_distracted();
+    reload_all();
+}
+
+static void remove_replica(struct sim_host *host, bool with_successor)
+{
+    struct sim_loot loot = sim_thief_steal(host);
+    host->listing.listed = false;
+    if (with_successor)
+        add(host->listing.role);
+    else
+        publish_edit();
+    sim_command_wait();
+    sim_service_stop(host);
+    sim_thief_attack(&loot);
+}
+
+static void set_role(struct sim_host *host, enum zmqnet_role role)
+{
+    host->listing.role = role;
+    host->had_other_role = true;
+    publish_edit();
+}
+
+static void perhaps_copy_and_reload(struct sim_host *host)
+{
+    if (sim_one_in(3))
+        return;
+    copy_file(host);
+    if (!sim_one_in(3))
+        reload(host);
+}
+
+/* "To take a change back, even an unfinished one, restore the old peers.json." */
+static void take_back(struct sim_host *host, enum zmqnet_role role)
+{
+    enum zmqnet_role before = host->listing.role;
+    host->listing.role = role;
+    for_each_replica(perhaps_copy_and_reload);
+    sim_note(SIM_STORY, "OPERATOR", "goes back to the old peers file");
+    set_role(host, before);
+}
+
+static void move(struct sim_host *host)
+{
+    bool by_restart = sim_one_in(2);
+    if (by_restart)
+        sim_service_stop(host);
+    host->listing.port++;
+    for_each_replica(copy_file);
+    if (by_restart)
+        start(host);
+    else
+        sim_service_hang_up(host);
+    reload_all();
+}
+
+/* ---- docs/security.md, "Tasks" ---- */
+
+static void rotate_key(struct sim_host *host)
+{
+    struct sim_loot loot = sim_thief_steal(host);
+    unsigned *keys = host->listing.keys;
+    keys[1] = sim_deploy_new_key();
+    publish_edit();
+    sim_deploy_key(host->machine, host->name, keys[1]);
+    restart(host);
+    keys[0] = keys[1];
+    keys[1] = 0;
+    publish_edit();
+    sim_thief_attack(&loot);
+}
+
+static void revoke_key(struct sim_host *host)
+{
+    struct sim_loot loot = sim_thief_steal(host);
+    host->listing.keys[0] = sim_deploy_new_key();
+    host->may_give_up = true;
+    publish_edit();
+    sim_service_stop(host); /* it has not taken the file that lacks its key */
+    sim_thief_attack(&loot);
+    sim_deploy_key(host->machine, host->name, host->listing.keys[0]);
+    host->may_give_up = false;
+    start(host);
+}
+
+/* ---- "Back up an ordered log", "Restore a backup" ---- */
+
+static void back_up(const struct sim_host *host)
+{
+    for (unsigned log = 0; log < sim_world.plan->logs; log++) {
+        sim_command_diff(host, log);
+        sim_command_backup(host, log, true);
+    }
+}
+
+static void start_from_backup(struct sim_host *host)
+{
+    sim_deploy_empty_disk(host);
+    for (unsigned log = 0; log < sim_world.plan->logs; log++) {
+        const struct sim_path path = sim_path_of_backup(log);
+        sim_deploy_copy(path.text, host->machine, path.text);
+    }
+    host->replace = false;
+    host->restore = true;
+    start(host);
+}
+
+static void restore(const struct sim_host *source, bool is_sole_survivor)
+{
+    uint64_t floors[SIM_LOGS_MAX] = {0};
+    SIM_EACH_REPLICA (host)
+        if (is_sole_survivor && host != source)
+            sim_service_kill(host);
+    for (unsigned log = 0; log < sim_world.plan->logs; log++)
+        floors[log] = sim_command_backup(source, log, !is_sole_survivor);
+    get_distracted();
+
+    SIM_EACH_HOST (host)
+        sim_service_kill(host);
+    for (unsigned log = 0; log < sim_world.plan->logs; log++)
+        sim_history_rewind(log, floors[log]);
+    SIM_EACH_HOST (host)
+        if (!host->is_replica && host->listing.listed)
+            start(host);
+    for_each_replica(start_from_backup);
+}
+
+/* ---- "Replace a lost machine" ---- */
+
+static void flip_bit_of_any_file(struct sim_host *host)
+{
+    const struct sim_path path = sim_path_of_data(sim_random_below(sim_world.plan->logs));
+    const struct sim_links *files = &sim_disk_find(host->machine->disk, path.text)->links;
+    if (files->n == 0)
+        return;
+    const struct sim_link *file = &files->at[sim_random_below(files->n)];
+    if (file->inode->bytes == 0)
+        return;
+    uint64_t offset = sim_file_flip_bit(file->inode);
+    sim_note(SIM_STORY, host->name, "has a flipped bit in %s/%s, at byte %" PRIu64, path.text,
+             file->name, offset);
+}
+
+/* Corruption at the end of the WAL looks like a torn write. The others notice it, "but this is
+ * certain only if they are all running": so there are no other faults meanwhile. */
+static void flip_bit(struct sim_host *host)
+{
+    wait_for_calm();
+    host->may_give_up = true;
+    bool while_it_runs = sim_one_in(2);
+    if (while_it_runs) {
+        flip_bit_of_any_file(host);
+        sim_sleep(sim_random_below(ROT_MS) * ZN_MS);
+    }
+    if (sim_one_in(2))
+        sim_service_kill(host);
+    else
+        sim_service_stop(host);
+    if (!while_it_runs)
+        flip_bit_of_any_file(host);
+    start(host);
+    sim_sleep(SETTLE_US);
+
+    if (host->gave_up != 0) { /* "You then have to empty the folder." */
+        sim_service_stop(host);
+        sim_deploy_empty_disk(host);
+        start(host);
+    }
+    host->may_give_up = false;
+    sim_command_wait();
+    sim_nemesis_resume();
+}
+
+/* ---- one recipe at a time ---- */
+
+static void follow_recipe(const struct sim_step *step, struct sim_host *host)
+{
+    switch (step->action) {
+    case SIM_DO_ADD: add(step->role); break;
+    case SIM_DO_REMOVE: remove_replica(host, false); break;
+    case SIM_DO_REPLACE: remove_replica(host, true); break;
+    case SIM_DO_REPLACE_DEAD:
+        lose_machine(host);
+        remove_replica(host, true);
+        break;
+    case SIM_DO_SET_ROLE: set_role(host, step->role); break;
+    case SIM_DO_TAKE_BACK: take_back(host, step->role); break;
+    case SIM_DO_MOVE: move(host); break;
+    case SIM_DO_ROTATE_KEY: rotate_key(host); break;
+    case SIM_DO_REVOKE_KEY: revoke_key(host); break;
+    case SIM_DO_ROLLING_RESTART: for_each_replica(restart_and_wait); break;
+    case SIM_DO_BACKUP: back_up(host); break;
+    case SIM_DO_RESTORE: restore(host, false); break;
+    case SIM_DO_RESTORE_SURVIVOR: restore(host, true); break;
+    case SIM_DO_LOSE_DISK:
+        lose_machine(host);
+        start(host);
+        break;
+    case SIM_DO_FLIP_BIT: flip_bit(host); break;
+    default: assert(!"a step of the operator");
+    }
+}
+
+/* "Once the log exists, always run the replicas with --replace." */
+static void *finish_recipe(void *unused)
+{
+    sim_command_wait();
+    SIM_EACH_REPLICA (host) {
+        host->restore = false;
+        host->replace = true;
+    }
+    sim_world.in_recipe = false;
+    return unused;
+}
+
+static void *recipe_main(void *host)
+{
+    follow_recipe(&sim_world.recipe, host);
+    return finish_recipe(NULL);
+}
+
+void sim_operator_start_cluster(void)
+{
+    sim_deploy_first();
+    SIM_EACH_HOST (host)
+        if (host->listing.listed)
+            start(host);
+    recipe_thread = sim_thread_start(finish_recipe, NULL);
+}
+
+void sim_operator_finish(void) { sim_thread_join(recipe_thread); }
+
+void sim_operator_begin(const struct sim_step *step)
+{
+    char text[SIM_STEP_TEXT_MAX];
+    sim_operator_finish();
+    struct sim_host *host = sim_host_of_target(step->target);
+    if (!is_allowed(step, host)) {
+        sim_note(SIM_STORY, "OPERATOR", "skips %s", sim_step_text(step, text));
+        return;
+    }
+    sim_world.recipe = *step;
+    sim_world.recipe.target = host->number;
+    sim_world.in_recipe = true;
+    sim_note(SIM_STORY, "OPERATOR", "%s", sim_step_text(&sim_world.recipe, text));
+    recipe_thread = sim_thread_start(recipe_main, host);
+}

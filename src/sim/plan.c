@@ -1,0 +1,190 @@
+/* SPDX-License-Identifier: MIT */
+#include "sim/plan.h"
+
+#include <errno.h>
+#include <stddef.h>
+#include <string.h>
+
+#include "base/parse.h"
+
+#define SPACE " \t\r\n"
+#define MS_MAX 86400000
+
+const struct sim_setting sim_settings[] = {
+#define X(name, standard, least, most)                                                             \
+    {#name, offsetof(struct sim_plan, name), standard, least, most},
+    SIM_SETTINGS(X)
+#undef X
+};
+const size_t sim_settings_n = sizeof sim_settings / sizeof *sim_settings;
+
+const struct sim_action_info sim_actions[] = {
+#define X(name, text, actor, amount_max) {text, SIM_##actor, amount_max},
+    SIM_ACTIONS(X)
+#undef X
+};
+const size_t sim_actions_n = sizeof sim_actions / sizeof *sim_actions;
+
+const char *const sim_target_names[SIM_TARGETS] = {
+    "alpha", "bravo", "charlie", "delta",   "echo",    "foxtrot", "golf",
+    "hotel", "india", "juliet",  "client1", "client2", "leader",  "all",
+};
+
+uint32_t sim_plan_get(const struct sim_plan *plan, const struct sim_setting *setting)
+{
+    uint32_t value;
+    memcpy(&value, (const char *)plan + setting->offset, sizeof value);
+    return value;
+}
+
+void sim_plan_set(struct sim_plan *plan, const struct sim_setting *setting, uint32_t value)
+{
+    memcpy((char *)plan + setting->offset, &value, sizeof value);
+}
+
+void sim_plan_init(struct sim_plan *plan)
+{
+    *plan = (struct sim_plan){0};
+    for (size_t i = 0; i < sim_settings_n; i++)
+        sim_plan_set(plan, &sim_settings[i], sim_settings[i].standard);
+}
+
+bool sim_plan_add(struct sim_plan *plan, const struct sim_step *step)
+{
+    if (plan->steps_n == SIM_STEPS_MAX)
+        return false;
+    size_t i = plan->steps_n++;
+    for (; i > 0 && plan->steps[i - 1].at_ms > step->at_ms; i--)
+        plan->steps[i] = plan->steps[i - 1];
+    plan->steps[i] = *step;
+    return true;
+}
+
+/* ---- writing ---- */
+
+const char *sim_step_text(const struct sim_step *step, char text[SIM_STEP_TEXT_MAX])
+{
+    char duration[24] = "", amount[24] = "", role[24] = "";
+    if (step->for_ms > 0)
+        snprintf(duration, sizeof duration, " for=%u", step->for_ms);
+    if (step->amount > 0)
+        snprintf(amount, sizeof amount, " amount=%u", step->amount);
+    if (step->role != ZMQNET_ROLE_MEMBER)
+        snprintf(role, sizeof role, " role=%s", zmqnet_role_name(step->role));
+    snprintf(text, SIM_STEP_TEXT_MAX, "%s %s%s%s%s", sim_actions[step->action].text,
+             sim_target_names[step->target], role, duration, amount);
+    return text;
+}
+
+void sim_plan_write(const struct sim_plan *plan, FILE *to)
+{
+    char text[SIM_STEP_TEXT_MAX];
+    int column = fprintf(to, "seed=%u", plan->seed);
+    for (size_t i = 1; i < sim_settings_n; i++) {
+        uint32_t value = sim_plan_get(plan, &sim_settings[i]);
+        if (value == sim_settings[i].standard)
+            continue;
+        if (column > 75)
+            column = fprintf(to, "\n%s=%u", sim_settings[i].name, value);
+        else
+            column += fprintf(to, " %s=%u", sim_settings[i].name, value);
+    }
+    fputc('\n', to);
+    for (size_t i = 0; i < plan->steps_n; i++)
+        fprintf(to, "%u %s\n", plan->steps[i].at_ms, sim_step_text(&plan->steps[i], text));
+}
+
+/* ---- reading ---- */
+
+static bool read_number(const char *text, uint32_t least, uint32_t most, uint32_t *number)
+{
+    uint64_t value;
+    if (!text || zn_parse_u64(text, least, most, &value) != 0)
+        return false;
+    *number = (uint32_t)value;
+    return true;
+}
+
+/* What stands behind "name=" in the word, or NULL. */
+static const char *value_of(const char *word, const char *name)
+{
+    size_t n = strlen(name);
+    return strncmp(word, name, n) == 0 && word[n] == '=' ? word + n + 1 : NULL;
+}
+
+static bool read_setting(struct sim_plan *plan, const char *word)
+{
+    for (const struct sim_setting *s = sim_settings; s < sim_settings + sim_settings_n; s++) {
+        uint32_t value;
+        if (read_number(value_of(word, s->name), s->least, s->most, &value)) {
+            sim_plan_set(plan, s, value);
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool read_argument(struct sim_step *step, const char *word)
+{
+    const char *role = value_of(word, "role");
+    for (enum zmqnet_role r = ZMQNET_ROLE_NONE; role && r <= ZMQNET_ROLE_WITNESS; r++) {
+        if (r != ZMQNET_ROLE_LEARNER && strcmp(role, zmqnet_role_name(r)) == 0) {
+            step->role = r;
+            return true;
+        }
+    }
+    return read_number(value_of(word, "for"), 0, MS_MAX, &step->for_ms) ||
+           read_number(value_of(word, "amount"), 0, MS_MAX, &step->amount);
+}
+
+/* Returns what is wrong with *word, or NULL. */
+static const char *read_line(struct sim_plan *plan, char *line, const char **word)
+{
+    struct sim_step step = {.role = ZMQNET_ROLE_MEMBER};
+    char *rest;
+    line[strcspn(line, "#")] = '\0';
+    *word = strtok_r(line, SPACE, &rest);
+    if (!read_number(*word, 0, MS_MAX, &step.at_ms)) {
+        for (; *word; *word = strtok_r(NULL, SPACE, &rest))
+            if (!read_setting(plan, *word))
+                return "no setting, or out of its range";
+        return NULL;
+    }
+
+    const char *action = strtok_r(NULL, SPACE, &rest);
+    const char *target = strtok_r(NULL, SPACE, &rest);
+    if (!target)
+        return "an action and a target have to follow";
+    *word = action;
+    while (strcmp(action, sim_actions[step.action].text) != 0)
+        if (++step.action == sim_actions_n)
+            return "no action";
+    *word = target;
+    while (strcmp(target, sim_target_names[step.target]) != 0)
+        if (++step.target == SIM_TARGETS)
+            return "no target";
+    while ((*word = strtok_r(NULL, SPACE, &rest)) != NULL)
+        if (!read_argument(&step, *word))
+            return "none of for=MS, amount=N, role=ROLE";
+    *word = action;
+    return sim_plan_add(plan, &step) ? NULL : "too many steps";
+}
+
+bool sim_plan_read(struct sim_plan *plan, const char *path)
+{
+    FILE *from = fopen(path, "re");
+    char line[1024];
+    const char *problem = NULL, *word;
+    sim_plan_init(plan);
+    for (int number = 1; from && !problem && fgets(line, sizeof line, from); number++) {
+        problem = read_line(plan, line, &word);
+        if (problem)
+            fprintf(stderr, "%s:%d: %s: %s; see src/sim/plan.h\n", path, number, word, problem);
+    }
+    bool readable = from && !ferror(from);
+    if (!readable)
+        fprintf(stderr, "%s: %s\n", path, strerror(errno));
+    if (from)
+        fclose(from);
+    return readable && !problem;
+}

@@ -1,0 +1,170 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * A plan is all that a run is given: a seed, settings, and steps in the order of their times.
+ *
+ * Its text, which the shrinker writes and people may, too:
+ *
+ *     seed=7 members=3 keys=1                       settings; the others have their defaults
+ *     1500 partition leader for=4000                at 1 500 ms, for 4 000 ms
+ *     2000 set-role charlie role=witness
+ *
+ * Any list of steps is a valid plan: the operator skips a step that the docs forbid in the
+ * situation at hand. So the shrinker may take any of them out.
+ */
+#ifndef ZN_SIM_PLAN_H
+#define ZN_SIM_PLAN_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#include "zmqnet.h"
+
+#define SIM_REPLICAS_MAX 10 /* ever: a name is not used again */
+#define SIM_CLIENTS_MAX 2
+#define SIM_HOSTS_MAX (SIM_REPLICAS_MAX + SIM_CLIENTS_MAX)
+#define SIM_LOGS_MAX 3
+#define SIM_STEPS_MAX 128
+
+/* Name, default, least, most. */
+#define SIM_SETTINGS(X)                                                                            \
+    X(seed, 1, 0, UINT32_MAX)                                                                      \
+    /* The first peers file has replicas of these roles, in this order. */                         \
+    X(members, 3, 1, 7)                                                                            \
+    X(witnesses, 0, 0, 1)                                                                          \
+    X(observers, 0, 0, 1)                                                                          \
+    X(relays, 0, 0, 1) /* "log": "none" */                                                         \
+    X(preferred_leader, 0, 0, 1)                                                                   \
+    X(keys, 0, 0, 1)                                                                               \
+    X(dns, 0, 0, 1)                                                                                \
+    /* The program. */                                                                             \
+    X(logs, 1, 1, SIM_LOGS_MAX)                                                                    \
+    X(leases, 0, 0, 1)                                                                             \
+    X(apply_in_loop, 0, 0, 1)                                                                      \
+    X(state_on_disk, 0, 0, 1)                                                                      \
+    X(state_bytes, 0, 0, 64 << 20)                                                                 \
+    X(log_entries, 0, 0, 1 << 18) /* limits of the Raft core; 0: as in production */               \
+    X(message_entries, 0, 0, 1024)                                                                 \
+    X(message_bytes, 0, 0, 256 << 10)                                                              \
+    /* The load. */                                                                                \
+    X(clients, 1, 0, SIM_CLIENTS_MAX)                                                              \
+    X(calls_per_s, 20, 1, 100000)                                                                  \
+    X(body_bytes, 64, 8, 1 << 20) /* at most */                                                    \
+    /* The machines: struct sim_hardware. */                                                       \
+    X(drift_percent, 0, 0, 50)                                                                     \
+    X(preempt_one_in, 0, 0, 1000)                                                                  \
+    X(latency_us, 200, 1, 1000000)                                                                 \
+    X(link_kib_s, 100000, 1, 10000000)                                                             \
+    X(socket_bytes, 1 << 20, 1024, 64 << 20)                                                       \
+    X(short_io, 0, 0, 1)                                                                           \
+    X(sync_us, 500, 1, 10000000)                                                                   \
+    X(disk_mib, 16, 4, 1 << 20)                                                                    \
+    X(direct_io, 0, 0, 1)                                                                          \
+    X(uring, 0, 0, 1)
+
+enum sim_actor { SIM_NEMESIS, SIM_OPERATOR };
+
+/* Name, text, who does it, the largest `amount` that a seed draws. nemesis.c and operator.c say what
+ * each does. */
+#define SIM_ACTIONS(X)                                                                             \
+    X(KILL, "kill", NEMESIS, 0)                                                                    \
+    X(TERMINATE, "terminate", NEMESIS, 0)                                                          \
+    X(POWER_LOSS, "power-loss", NEMESIS, 0)                                                        \
+    X(KILL_AT_DISK, "kill-at-disk", NEMESIS, 8)                                                    \
+    X(POWER_LOSS_AT_DISK, "power-loss-at-disk", NEMESIS, 8)                                        \
+    X(PAUSE, "pause", NEMESIS, 0)                                                                  \
+    X(CLOCK_AHEAD, "clock-ahead", NEMESIS, 100000)                                                 \
+    X(CLOCK_BEHIND, "clock-behind", NEMESIS, 100000)                                               \
+    X(NO_MEMORY, "no-memory", NEMESIS, 200)                                                        \
+    X(NO_DESCRIPTORS, "no-descriptors", NEMESIS, 8)                                                \
+    X(SLOW_CALLBACKS, "slow-callbacks", NEMESIS, 400)                                              \
+    X(HUNG_CALLBACKS, "hung-callbacks", NEMESIS, 0)                                                \
+    X(PARTITION, "partition", NEMESIS, 0)                                                          \
+    X(SPLIT, "split", NEMESIS, 0)                                                                  \
+    X(CUT_LINKS, "cut-links", NEMESIS, 0)                                                          \
+    X(DEAF, "deaf", NEMESIS, 0)                                                                    \
+    X(MUTE, "mute", NEMESIS, 0)                                                                    \
+    X(RESET, "reset", NEMESIS, 0)                                                                  \
+    X(SLOW_LINK, "slow-link", NEMESIS, 1000)                                                       \
+    X(DELAY, "delay", NEMESIS, 1500)                                                               \
+    X(NO_DNS, "no-dns", NEMESIS, 0)                                                                \
+    X(SLOW_DISK, "slow-disk", NEMESIS, 4000)                                                       \
+    X(HUNG_DISK, "hung-disk", NEMESIS, 0)                                                          \
+    X(FULL_DISK, "full-disk", NEMESIS, 0)                                                          \
+    X(READ_ERRORS, "read-errors", NEMESIS, 40)                                                     \
+    X(WRITE_ERRORS, "write-errors", NEMESIS, 20)                                                   \
+    X(BURST, "burst", NEMESIS, 300)                                                                \
+    X(ADD, "add", OPERATOR, 0)                                                                     \
+    X(REMOVE, "remove", OPERATOR, 0)                                                               \
+    X(REPLACE, "replace", OPERATOR, 0)                                                             \
+    X(REPLACE_DEAD, "replace-dead", OPERATOR, 0)                                                   \
+    X(SET_ROLE, "set-role", OPERATOR, 0)                                                           \
+    X(TAKE_BACK, "take-back", OPERATOR, 0)                                                         \
+    X(MOVE, "move", OPERATOR, 0)                                                                   \
+    X(ROTATE_KEY, "rotate-key", OPERATOR, 0)                                                       \
+    X(REVOKE_KEY, "revoke-key", OPERATOR, 0)                                                       \
+    X(ROLLING_RESTART, "rolling-restart", OPERATOR, 0)                                             \
+    X(BACKUP, "backup", OPERATOR, 0)                                                               \
+    X(RESTORE, "restore", OPERATOR, 0)                                                             \
+    X(RESTORE_SURVIVOR, "restore-survivor", OPERATOR, 0)                                           \
+    X(LOSE_DISK, "lose-disk", OPERATOR, 0)                                                         \
+    X(FLIP_BIT, "flip-bit", OPERATOR, 0)
+
+enum sim_action {
+#define X(name, text, actor, amount_max) SIM_DO_##name,
+    SIM_ACTIONS(X)
+#undef X
+};
+
+struct sim_action_info {
+    const char *text;
+    enum sim_actor actor;
+    uint32_t amount_max;
+};
+
+/* A target is the index of a host, replicas first, or one of these. */
+enum { SIM_TARGET_LEADER = SIM_HOSTS_MAX, SIM_TARGET_ALL, SIM_TARGETS };
+
+struct sim_step {
+    uint32_t at_ms; /* plus the time that steps have waited for the operator */
+    enum sim_action action;
+    unsigned target;
+    uint32_t for_ms; /* a fault's duration; the operator's longest break within the recipe */
+    uint32_t amount;
+    enum zmqnet_role role;
+};
+
+struct sim_plan {
+#define X(name, standard, least, most) uint32_t name;
+    SIM_SETTINGS(X)
+#undef X
+    struct sim_step steps[SIM_STEPS_MAX];
+    size_t steps_n;
+};
+
+struct sim_setting {
+    const char *name;
+    size_t offset;
+    uint32_t standard, least, most;
+};
+
+extern const struct sim_setting sim_settings[];
+extern const struct sim_action_info sim_actions[];
+extern const size_t sim_settings_n, sim_actions_n;
+extern const char *const sim_target_names[SIM_TARGETS];
+
+/* Every default, and no step. */
+void sim_plan_init(struct sim_plan *plan);
+uint32_t sim_plan_get(const struct sim_plan *plan, const struct sim_setting *setting);
+void sim_plan_set(struct sim_plan *plan, const struct sim_setting *setting, uint32_t value);
+/* Behind all steps that are not later. Returns false if the plan is full. */
+bool sim_plan_add(struct sim_plan *plan, const struct sim_step *step);
+
+#define SIM_STEP_TEXT_MAX 96
+/* Without its time. Returns `text`. */
+const char *sim_step_text(const struct sim_step *step, char text[SIM_STEP_TEXT_MAX]);
+void sim_plan_write(const struct sim_plan *plan, FILE *to);
+/* Returns false, and says why on stderr, if the file is no plan. */
+bool sim_plan_read(struct sim_plan *plan, const char *path);
+
+#endif

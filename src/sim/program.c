@@ -1,0 +1,202 @@
+/* SPDX-License-Identifier: MIT */
+#include "sim/program.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "sim/kernel/memory.h"
+#include "sim/verdict.h"
+
+#define CHUNK_BYTES 4096
+#define ODD UINT64_C(0x9e3779b97f4a7c15)
+
+static struct sim_body **bodies; /* by id */
+static size_t bodies_n, bodies_capacity;
+
+/* ---- bodies ---- */
+
+/* Words that differ from each other, of which the first is `word`. */
+static void fill(uint8_t *data, size_t bytes, uint64_t word)
+{
+    size_t at = 0;
+    for (; at + sizeof word <= bytes; at += sizeof word) {
+        memcpy(data + at, &word, sizeof word);
+        word += ODD;
+    }
+    memcpy(data + at, &word, bytes - at);
+}
+
+struct sim_body *sim_body_new(size_t bytes)
+{
+    struct sim_body *body = sim_alloc(sizeof *body);
+    body->id = body->append.id = body->message.id = bodies_n;
+    body->bytes = (size_t)sim_max(bytes, sizeof body->id);
+    bodies = sim_grow(bodies, &bodies_capacity, bodies_n + 1, sizeof *bodies);
+    bodies[bodies_n++] = body;
+    return body;
+}
+
+void *sim_body_encode(const struct sim_body *body)
+{
+    uint8_t *data = sim_alloc(body->bytes);
+    fill(data, body->bytes, body->id);
+    return data;
+}
+
+static struct sim_body *body_receive(const struct sim_host *host, const void *data, size_t bytes)
+{
+    uint64_t id = UINT64_MAX;
+    if (bytes >= sizeof id)
+        memcpy(&id, data, sizeof id);
+    if (id >= bodies_n || bodies[id]->bytes != bytes)
+        SIM_FAIL(INTEGRITY, host, "gets %zu bytes that nobody has sent", bytes);
+    struct sim_body *body = bodies[id];
+    void *sent = sim_body_encode(body);
+    if (memcmp(data, sent, bytes) != 0)
+        SIM_FAIL(INTEGRITY, host, "gets other bytes than call %" PRIu64 " has sent", id);
+    sim_free(sent);
+    if (body->stolen_from)
+        SIM_FAIL(REVOKED_KEY, body->stolen_from, "its revoked key reaches the program at %s",
+                 host->name);
+    return body;
+}
+
+int sim_program_handle(zmqnet_node *node, const struct zmqnet_message *message, void *arg)
+{
+    const struct sim_host *host = arg;
+    struct sim_body *body = body_receive(host, message->body, message->body_bytes);
+    (void)node;
+    sim_note(SIM_DETAIL, host->name, "handles call %" PRIu64, body->id);
+    sim_receipts_handled(host, &body->message);
+    return 0;
+}
+
+/* ---- entries and queries ---- */
+
+static void take_time(void)
+{
+    const struct sim_machine *machine = sim_this_machine();
+    if (sim_machine_has(machine, SIM_FAULT_SLOW_CALLBACKS))
+        sim_sleep(machine->faults.amount[SIM_FAULT_SLOW_CALLBACKS] * ZN_MS);
+    sim_hang(SIM_FAULT_HUNG_CALLBACKS);
+}
+
+static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *reply_bytes,
+                 void *arg)
+{
+    struct sim_host_log *log = arg;
+    if (!sim_world.plan->apply_in_loop)
+        take_time();
+    struct sim_body *body = body_receive(log->host, entry->body, entry->body_bytes);
+    sim_note(SIM_DETAIL, log->host->name, "log %u: applies entry %" PRIu64 ", call %" PRIu64,
+             log->number, entry->index, body->id);
+    if (entry->index <= log->state.index)
+        SIM_FAIL(AT_MOST_ONCE, log->host, "applies entry %" PRIu64 " after entry %" PRIu64,
+                 entry->index, log->state.index);
+    sim_history_state(log, &log->state);
+    log->state.length++;
+    log->state.hash = (log->state.hash + body->id + 1) * ODD;
+    log->state.index = entry->index;
+    sim_history_applied(log, &body->append);
+    *reply = &log->state;
+    *reply_bytes = sizeof log->state;
+    return 0;
+}
+
+static int answer(const struct zmqnet_message *query, const void **reply, size_t *reply_bytes,
+                  void *arg)
+{
+    const struct sim_host_log *log = arg;
+    body_receive(log->host, query->body, query->body_bytes);
+    *reply = &log->state;
+    *reply_bytes = sizeof log->state;
+    return 0;
+}
+
+static uint64_t digest(void *arg)
+{
+    const struct sim_host_log *log = arg;
+    return log->state.hash;
+}
+
+/* ---- snapshots: the state, and `state_bytes` that follow from it ---- */
+
+static size_t ballast(const struct sim_state *state, size_t offset, uint8_t chunk[CHUNK_BYTES])
+{
+    size_t bytes = (size_t)sim_min(sim_world.plan->state_bytes - offset, CHUNK_BYTES);
+    fill(chunk, bytes, state->hash + offset);
+    return bytes;
+}
+
+static int save_begin(void *arg)
+{
+    struct sim_host_log *log = arg;
+    log->held = log->state;
+    return 0;
+}
+
+static int save(FILE *to, void *arg)
+{
+    const struct sim_host_log *log = arg;
+    uint8_t chunk[CHUNK_BYTES];
+    take_time();
+    bool written = fwrite(&log->held, sizeof log->held, 1, to) == 1;
+    for (size_t at = 0; written && at < sim_world.plan->state_bytes; at += CHUNK_BYTES)
+        written = fwrite(chunk, ballast(&log->held, at, chunk), 1, to) == 1;
+    return written ? 0 : -1;
+}
+
+static int load(FILE *from, void *arg)
+{
+    struct sim_host_log *log = arg;
+    struct sim_state state;
+    uint8_t chunk[CHUNK_BYTES], saved[CHUNK_BYTES];
+    take_time();
+    bool read = fread(&state, sizeof state, 1, from) == 1;
+    for (size_t at = 0; read && at < sim_world.plan->state_bytes; at += CHUNK_BYTES) {
+        size_t bytes = ballast(&state, at, saved);
+        read = fread(chunk, bytes, 1, from) == 1;
+        if (read && memcmp(chunk, saved, bytes) != 0)
+            SIM_FAIL(INTEGRITY, log->host, "loads other bytes than were saved");
+    }
+    log->host->now.loaded_us = sim_now_us();
+    if (!read)
+        return -1;
+    sim_note(SIM_STORY, log->host->name, "log %u: loads the state after entry %" PRIu64,
+             log->number, state.index);
+    sim_history_state(log, &state);
+    log->state = state;
+    log->host->skipped_entries = true;
+    return 0;
+}
+
+static int sync_state(uint64_t *index, void *arg)
+{
+    struct sim_host_log *log = arg;
+    sim_sleep(sim_latency_us(sim_world.plan->sync_us));
+    log->durable = log->state;
+    *index = log->state.index;
+    return 0;
+}
+
+struct zmqnet_raft_options sim_program_open(struct sim_host_log *log)
+{
+    const struct sim_plan *plan = sim_world.plan;
+    /* A database may keep more than it has synced. */
+    if (!plan->state_on_disk || sim_one_in(2))
+        log->state = log->durable;
+    log->host->skipped_entries |= log->state.length > 0;
+    return (struct zmqnet_raft_options){
+        .apply = apply,
+        .answer = answer,
+        .digest = digest,
+        .save_begin = save_begin,
+        .save = save,
+        .load = load,
+        .sync = plan->state_on_disk ? sync_state : NULL,
+        .arg = log,
+        .apply_in_loop = plan->apply_in_loop,
+        .leases = plan->leases,
+        .clients = sim_log_channel(log->number),
+    };
+}

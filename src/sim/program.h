@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The program that every replica runs. It is deterministic, and shows all that it is given to the
+ * checks. Its callbacks are slow or hang when their machine says so, unless they run in the loop.
+ */
+#ifndef ZN_SIM_PROGRAM_H
+#define ZN_SIM_PROGRAM_H
+
+#include "sim/history.h"
+#include "sim/receipts.h"
+
+/* The body of an entry or of a message: its id, and bytes that follow from the id. */
+struct sim_body {
+    uint64_t id;
+    size_t bytes;
+    const struct sim_host *stolen_from; /* it is sent with a revoked key of this host, or NULL */
+    struct sim_append append;
+    struct sim_message message;
+};
+
+struct sim_body *sim_body_new(size_t bytes);
+/* To free with sim_free(). */
+void *sim_body_encode(const struct sim_body *body);
+
+/* At the start of a process: sets the state, and returns the callbacks. */
+struct zmqnet_raft_options sim_program_open(struct sim_host_log *log);
+/* A zmqnet_handler, whose `arg` is the host. */
+int sim_program_handle(zmqnet_node *node, const struct zmqnet_message *message, void *host);
+
+#endif

@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: MIT */
+/* Checks requests and broadcasts against docs/promises.md, sections 2 and 3. */
+#ifndef ZN_SIM_RECEIPTS_H
+#define ZN_SIM_RECEIPTS_H
+
+#include "sim/world.h"
+
+struct sim_message {
+    uint64_t id;
+    bool idempotent;
+    const struct sim_process *handled_by[SIM_REPLICAS_MAX]; /* the last time; NULL: never */
+    bool never_sent[SIM_REPLICAS_MAX];
+};
+
+void sim_receipts_handled(const struct sim_host *at, struct sim_message *message);
+void sim_receipts_check(const struct sim_host *caller, struct sim_message *message,
+                        const zmqnet_receipt *receipt);
+/* The call was not accepted. */
+void sim_receipts_never_sent(const struct sim_host *caller, struct sim_message *message);
+
+#endif

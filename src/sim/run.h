@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: MIT */
+/* One run of a plan. */
+#ifndef ZN_SIM_RUN_H
+#define ZN_SIM_RUN_H
+
+#include "sim/verdict.h"
+
+struct sim_run_options {
+    enum sim_verbosity verbosity;
+    uint32_t unexpected; /* bits of known defects that count as failures */
+    bool hide_crash;     /* no message of an assertion or a sanitizer */
+};
+
+/* Fills the outcome, and ends this real process. */
+_Noreturn void sim_run(const struct sim_plan *plan, const struct sim_run_options *options,
+                       struct sim_outcome *outcome);
+
+#endif

@@ -1,0 +1,264 @@
+/* SPDX-License-Identifier: MIT */
+#include "sim/service.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "raft/raft.h"
+#include "sim/deployment.h"
+#include "sim/program.h"
+#include "sim/verdict.h"
+#include "sim/workload.h"
+
+#define MANAGER_US (20 * ZN_MS)
+#define RESTART_US ZN_SECOND /* after a process has given up */
+#define STATUS_US (500 * ZN_MS)
+#define HEAP_BYTES_MAX (UINT64_C(2) << 30) /* for each log: docs/promises.md, section 5 */
+
+/* ---- small limits ---- */
+
+int __real_zn_raft_open(struct zn_raft **raft, const struct zn_raft_options *options);
+int __wrap_zn_raft_open(struct zn_raft **raft, const struct zn_raft_options *options);
+
+/* The one place where the simulator reaches into the library: with the limits of production, a run
+ * would need 65 536 entries for each snapshot. */
+int __wrap_zn_raft_open(struct zn_raft **raft, const struct zn_raft_options *options)
+{
+    const struct sim_plan *plan = sim_world.plan;
+    struct zn_raft_options small = *options;
+    small.limits.log_entries = plan->log_entries;
+    small.limits.message_entries = plan->message_entries;
+    small.limits.message_bytes = plan->message_bytes;
+    if (plan->log_entries > 0) {
+        uint32_t wanted =
+            plan->message_entries ? plan->message_entries : ZN_RAFT_MESSAGE_ENTRIES_MAX;
+        small.limits.message_entries = (uint32_t)sim_min(wanted, plan->log_entries);
+    }
+    return __real_zn_raft_open(raft, &small);
+}
+
+/* ---- what the library reports ---- */
+
+/* A process may give up when the system has failed it, or when its files tell it to. */
+static void give_up(struct sim_host *host, int code, const char *text)
+{
+    bool is_removed = code == ZMQNET_ENOPEER && !host->listing.listed;
+    if (host->gave_up != code)
+        sim_note(SIM_STORY, host->name, "gives up: %s", *text ? text : zmqnet_error_text(code));
+    if (host->now.process->injected_errors == 0 && !host->may_give_up && !is_removed)
+        sim_violate(&(struct sim_violation){.check = SIM_CHECK_GIVES_UP, .host = host, .code = code},
+                    "%s", text);
+    host->gave_up = code;
+    sim_service_terminate(host);
+}
+
+static void on_trouble(const struct zmqnet_diag *diag, bool stopped, void *arg)
+{
+    struct sim_host *host = ((struct sim_host_log *)arg)->host;
+    sim_note(SIM_STORY, host->name, "reports: %s", diag->text);
+    if (diag->code == ZMQNET_EDIFFERS || diag->code == ZMQNET_EREFUSED)
+        sim_violate(&(struct sim_violation){.check = SIM_CHECK_FALSE_ALARM,
+                                            .host = host,
+                                            .code = diag->code},
+                    "%s", diag->text);
+    if (stopped && !host->now.terminate)
+        give_up(host, diag->code, diag->text);
+}
+
+static void on_event(zmqnet_node *node, const struct zmqnet_event *event, void *host)
+{
+    (void)node;
+    if (event->code == ZMQNET_ECLASH)
+        SIM_FAIL(FALSE_ALARM, host, "hears that another replica runs under its name");
+}
+
+static void on_record(enum zmqnet_level level, const char *id, const char *text, void *arg)
+{
+    const struct sim_host *host = arg;
+    sim_note(level == ZMQNET_LEVEL_ERROR ? SIM_STORY : SIM_DETAIL, host->name, "%s %s", id, text);
+}
+
+static void look_at_status(struct sim_host_log *log)
+{
+    struct zmqnet_raft_status status;
+    zmqnet_raft_status_get(log->raft, &status);
+    bool leads = strcmp(status.leader, log->host->name) == 0;
+    sim_note(SIM_DETAIL, log->host->name,
+             "log %u: term %" PRIu64 ", leader \"%s\", last %" PRIu64 ", committed %" PRIu64
+             ", applied %" PRIu64 "%s%s",
+             log->number, status.term, status.leader, status.last, status.committed, status.applied,
+             status.ready ? ", ready" : "", status.healing ? ", healing" : "");
+    if (leads && status.term != log->leads_term)
+        sim_note(SIM_STORY, log->host->name, "log %u: leads in term %" PRIu64 ", at entry %" PRIu64,
+                 log->number, status.term, status.last);
+    log->leads_term = leads ? status.term : 0;
+    if (leads)
+        sim_workload_check_amplification(log, &status);
+}
+
+/* ---- main() ---- */
+
+/* Opens the node, or updates the open one. */
+static int read_configuration(struct sim_host *host, struct zmqnet_diag *diag)
+{
+    const struct sim_path key = sim_path_of_key(host->name);
+    const struct zmqnet_options options = {
+        .name = host->is_replica ? host->name : NULL,
+        .key = sim_world.plan->keys ? key.text : NULL,
+        .handler = sim_program_handle,
+        .handler_arg = host,
+        .log = on_record,
+        .log_arg = host,
+        .log_level = ZMQNET_LEVEL_INFO,
+        .on_event = on_event,
+        .event_arg = host,
+        .on_reload = zmqnet_read_again,
+        .reload_arg = SIM_PEERS_PATH,
+    };
+    zmqnet_peers *peers = NULL;
+    int rc = zmqnet_peers_load(SIM_PEERS_PATH, &peers, diag, 1, NULL);
+    if (rc == 0 && host->now.node)
+        rc = zmqnet_peers_update(host->now.node, peers, options.key, false, diag);
+    else if (rc == 0)
+        rc = zmqnet_open(&host->now.node, peers, &options, diag);
+    zmqnet_peers_free(&peers);
+    return rc;
+}
+
+static int open_log(struct sim_host_log *log, struct zmqnet_diag *diag)
+{
+    static const char *const names[SIM_LOGS_MAX] = {"", "second", "third"};
+    const struct sim_path data = sim_path_of_data(log->number);
+    const struct sim_path backup = sim_path_of_backup(log->number);
+    struct zmqnet_raft_options options = sim_program_open(log);
+    options.name = names[log->number];
+    options.folder = data.text;
+    options.replace = log->host->replace;
+    options.restore = log->host->restore ? backup.text : NULL;
+    options.trouble = on_trouble;
+    return zmqnet_raft_open(&log->raft, log->host->now.node, &options, diag);
+}
+
+static void serve(struct sim_host *host)
+{
+    const struct sim_process *process = host->now.process;
+    uintptr_t workload = sim_thread_start(sim_workload_main, host);
+    while (!host->now.terminate) {
+        struct zmqnet_diag diag;
+        sim_wait(host, sim_now_us() + STATUS_US);
+        if (host->now.hang_up) {
+            host->now.hang_up = false;
+            if (read_configuration(host, &diag) != 0)
+                host->now.hang_up = true;
+        }
+        for (unsigned log = 0; host->is_replica && log < sim_world.plan->logs; log++)
+            look_at_status(&host->logs[log]);
+        if (process->heap_peak_bytes > sim_world.plan->logs * HEAP_BYTES_MAX)
+            SIM_FAIL(RESOURCES, host, "has taken %" PRIu64 " MiB", process->heap_peak_bytes >> 20);
+    }
+    sim_thread_join(workload);
+}
+
+static void close_and_check(struct sim_host *host)
+{
+    const struct sim_process *process = host->now.process;
+    if (!host->logs[0].raft)
+        zmqnet_close(&host->now.node);
+    for (unsigned log = 0; log < sim_world.plan->logs; log++)
+        zmqnet_raft_close(&host->logs[log].raft);
+    sim_workload_check_closed(host);
+
+    sim_thread_join_all(); /* look-ups of names end by themselves */
+    if (process->heap_bytes > 0)
+        SIM_FAIL(RESOURCES, host, "leaks %" PRIu64 " bytes", process->heap_bytes);
+    for (int fd = 0; fd < SIM_DESCRIPTORS_MAX; fd++)
+        if (process->descriptors[fd])
+            SIM_FAIL(RESOURCES, host, "leaks the descriptor %d", fd);
+}
+
+static void *service_main(void *arg)
+{
+    struct sim_host *host = arg;
+    struct zmqnet_diag diag = {0};
+    int rc = read_configuration(host, &diag);
+    for (unsigned log = 0; rc == 0 && host->is_replica && log < sim_world.plan->logs; log++)
+        rc = open_log(&host->logs[log], &diag);
+    if (rc == 0)
+        rc = zmqnet_start(host->now.node);
+    if (rc == 0) {
+        sim_note(SIM_STORY, host->name, "has started%s", host->restore ? " with --restore" : "");
+        host->gave_up = 0;
+        serve(host);
+        sim_note(SIM_STORY, host->name, "closes");
+    } else {
+        give_up(host, rc, diag.text);
+    }
+    close_and_check(host);
+    return NULL;
+}
+
+/* ---- the service manager ---- */
+
+static bool is_due(const struct sim_host *host)
+{
+    if (!host->enabled || sim_process_runs(host->now.process))
+        return false;
+    if (host->gave_up != 0 && sim_now_us() < host->now.started_us + RESTART_US)
+        return false;
+    return !sim_machine_has(host->machine, SIM_FAULT_POWER_OFF) &&
+           !sim_machine_has(host->machine, SIM_FAULT_NO_RESTART);
+}
+
+static void start(struct sim_host *host)
+{
+    for (unsigned log = 0; log < SIM_LOGS_MAX; log++) {
+        host->logs[log].raft = NULL;
+        host->logs[log].leads_term = 0;
+    }
+    host->now = (struct sim_incarnation){
+        .process = sim_process_start(host->machine, service_main, host),
+        .started_us = sim_now_us(),
+    };
+}
+
+void *sim_service_manager_main(void *unused)
+{
+    for (;;) {
+        SIM_EACH_HOST (host)
+            if (is_due(host) && sim_one_in(2))
+                start(host);
+        sim_sleep(MANAGER_US);
+    }
+    return unused;
+}
+
+void sim_service_terminate(struct sim_host *host)
+{
+    host->now.terminate = true;
+    if (sim_process_runs(host->now.process))
+        sim_wake(host->now.process, host);
+}
+
+void sim_service_hang_up(struct sim_host *host)
+{
+    host->now.hang_up = true;
+    if (sim_process_runs(host->now.process))
+        sim_wake(host->now.process, host);
+}
+
+void sim_service_stop(struct sim_host *host)
+{
+    struct sim_violation wait = sim_wait_for(host);
+    host->enabled = false;
+    sim_service_terminate(host);
+    while (sim_process_runs(host->now.process))
+        sim_be_patient(&wait, "does not exit");
+}
+
+void sim_service_kill(struct sim_host *host)
+{
+    if (sim_process_runs(host->now.process))
+        sim_note(SIM_STORY, host->name, "is killed");
+    host->enabled = false;
+    sim_process_kill(host->now.process);
+}

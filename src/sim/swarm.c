@@ -1,0 +1,139 @@
+/* SPDX-License-Identifier: MIT */
+#include "sim/swarm.h"
+
+#include "base/rand.h"
+
+#define FAULTS_MS 30000 /* steps begin within this time */
+
+static uint32_t below(struct zn_rand *r, size_t n) { return (uint32_t)zn_rand_below(r, n); }
+
+static bool one_in(struct zn_rand *r, uint32_t n) { return below(r, n) == 0; }
+
+/* One of the values; a repeated one is more likely. */
+#define PICK(r, ...)                                                                               \
+    ((const uint32_t[]){                                                                           \
+        __VA_ARGS__}[below(r, sizeof((uint32_t[]){__VA_ARGS__}) / sizeof(uint32_t))])
+
+/* From 1 to `most`, with small values about as likely as large ones. */
+static uint32_t any_magnitude(struct zn_rand *r, uint32_t most)
+{
+    uint32_t limit = most >> below(r, 5);
+    return 1 + below(r, limit > 0 ? limit : 1);
+}
+
+static void draw_cluster(struct sim_plan *plan, struct zn_rand *r)
+{
+    plan->members = PICK(r, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3, 3, 3, 4, 4, 5, 5, 6, 7);
+    plan->witnesses = plan->members % 2 == 0 && !one_in(r, 3);
+    plan->observers = plan->members <= 5 && one_in(r, 5);
+    plan->relays = plan->members <= 5 && one_in(r, 6);
+    plan->preferred_leader = one_in(r, 5);
+    plan->keys = one_in(r, 3);
+    plan->dns = one_in(r, 5);
+}
+
+static void draw_program(struct sim_plan *plan, struct zn_rand *r)
+{
+    plan->logs = PICK(r, 1, 1, 1, 1, 1, 1, 2, 3);
+    plan->leases = one_in(r, 3);
+    plan->apply_in_loop = one_in(r, 3);
+    plan->state_on_disk = one_in(r, 4);
+    plan->state_bytes = PICK(r, 0, 0, 0, 0, 700, 700, 9000, 9000, 70000, 1200000);
+    if (plan->state_bytes < 1000000) {
+        plan->log_entries = PICK(r, 0, 32, 64, 128, 256, 1024);
+        plan->message_bytes = PICK(r, 0, 0, 2048, 32768);
+    }
+    plan->message_entries = PICK(r, 0, 0, 2, 16);
+    plan->clients = PICK(r, 0, 1, 1, 2);
+    plan->calls_per_s = PICK(r, 2, 10, 20, 20, 50);
+    plan->body_bytes = PICK(r, 64, 64, 64, 2000, 2000, 60000);
+}
+
+static void draw_hardware(struct sim_plan *plan, struct zn_rand *r)
+{
+    plan->drift_percent = PICK(r, 0, 0, 1, 30);
+    plan->preempt_one_in = PICK(r, 0, 4, 30);
+    plan->latency_us = PICK(r, 30, 200, 200, 2000, 20000);
+    plan->link_kib_s = PICK(r, 100000, 100000, 5000);
+    if (plan->latency_us <= 2000)
+        plan->socket_bytes = PICK(r, 4096, 65536, 1 << 20);
+    plan->short_io = one_in(r, 2);
+    plan->sync_us = PICK(r, 50, 500, 500, 8000);
+    plan->disk_mib = PICK(r, 4, 4, 16, 16, 64);
+    plan->direct_io = one_in(r, 2);
+    plan->uring = plan->direct_io && one_in(r, 2);
+}
+
+static unsigned draw_target(const struct sim_plan *plan, struct zn_rand *r, enum sim_actor actor)
+{
+    uint32_t replicas = plan->members + plan->witnesses + plan->observers + plan->relays;
+    if (one_in(r, 4))
+        return SIM_TARGET_LEADER;
+    if (actor == SIM_NEMESIS && one_in(r, 5))
+        return SIM_TARGET_ALL;
+    if (plan->clients > 0 && one_in(r, 12))
+        return SIM_REPLICAS_MAX + below(r, plan->clients);
+    if (one_in(r, 12))
+        return replicas; /* the first one to be added */
+    return below(r, replicas);
+}
+
+static enum sim_action draw_action(struct zn_rand *r, enum sim_actor actor)
+{
+    for (;;) {
+        enum sim_action action = below(r, sim_actions_n);
+        if (sim_actions[action].actor == actor)
+            return action;
+    }
+}
+
+static struct sim_step draw_step(const struct sim_plan *plan, struct zn_rand *r,
+                                 enum sim_action action)
+{
+    const struct sim_action_info *info = &sim_actions[action];
+    struct sim_step step = {.action = action, .role = ZMQNET_ROLE_MEMBER};
+    step.at_ms = one_in(r, 20) ? below(r, 300) : below(r, FAULTS_MS);
+    step.target = draw_target(plan, r, info->actor);
+    /* Trouble comes in bunches: one step strikes while another is being dealt with. */
+    if (plan->steps_n > 0 && one_in(r, 2)) {
+        const struct sim_step *other = &plan->steps[below(r, plan->steps_n)];
+        step.at_ms = other->at_ms + any_magnitude(r, other->for_ms + 1500);
+        if (other->target != SIM_TARGET_ALL || info->actor == SIM_NEMESIS)
+            step.target = one_in(r, 2) ? other->target : step.target;
+    }
+    step.for_ms = any_magnitude(r, info->actor == SIM_NEMESIS ? 12000 : 5000);
+    if (info->amount_max > 0)
+        step.amount = any_magnitude(r, info->amount_max);
+    if (action == SIM_DO_ADD || action == SIM_DO_SET_ROLE || action == SIM_DO_TAKE_BACK)
+        step.role = PICK(r, ZMQNET_ROLE_MEMBER, ZMQNET_ROLE_MEMBER, ZMQNET_ROLE_OBSERVER,
+                         ZMQNET_ROLE_WITNESS, ZMQNET_ROLE_NONE);
+    return step;
+}
+
+static void draw_steps(struct sim_plan *plan, struct zn_rand *r, enum sim_actor actor, uint32_t n)
+{
+    enum sim_action enabled[8];
+    uint32_t enabled_n = PICK(r, 1, 2, 3, 4, 8);
+    for (uint32_t i = 0; i < enabled_n; i++)
+        enabled[i] = draw_action(r, actor);
+    /* Much that goes wrong shows only at the next start. */
+    if (actor == SIM_NEMESIS && one_in(r, 2))
+        enabled[0] = PICK(r, SIM_DO_KILL, SIM_DO_POWER_LOSS);
+    for (uint32_t i = 0; i < n; i++) {
+        const struct sim_step step = draw_step(plan, r, enabled[below(r, enabled_n)]);
+        sim_plan_add(plan, &step);
+    }
+}
+
+void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
+{
+    struct zn_rand r;
+    zn_rand_seed(&r, ~(uint64_t)seed); /* the run has other numbers than its plan */
+    sim_plan_init(plan);
+    plan->seed = seed;
+    draw_cluster(plan, &r);
+    draw_program(plan, &r);
+    draw_hardware(plan, &r);
+    draw_steps(plan, &r, SIM_OPERATOR, PICK(&r, 0, 0, 1, 2, 4, 6));
+    draw_steps(plan, &r, SIM_NEMESIS, PICK(&r, 2, 6, 12, 12, 24, 40));
+}

@@ -1,0 +1,94 @@
+/* SPDX-License-Identifier: MIT */
+#include "sim/verdict.h"
+
+#include <stdarg.h>
+#include <unistd.h>
+
+#include "sim/known.h"
+
+/* Twice what TCP may need to notice that a partition has healed, or to give up. */
+#define PATIENCE_US (60 * ZN_SECOND)
+
+void __gcov_dump(void);
+
+static struct sim_outcome *outcome;
+static uint32_t unexpected;
+
+const char *sim_check_name(enum sim_check check)
+{
+    static const char *const names[] = {
+#define X(name, text) text,
+        SIM_CHECKS(X)
+#undef X
+    };
+    return names[check];
+}
+
+void sim_verdict_open(struct sim_outcome *shared, uint32_t unexpected_defects)
+{
+    outcome = shared;
+    unexpected = unexpected_defects;
+}
+
+/* Not by exit(), which would flush the streams of killed processes. */
+static _Noreturn void end_run(void)
+{
+    outcome->hash = sim_trace_hash();
+    outcome->virtual_us = sim_now_us();
+    fflush(stdout);
+#ifdef SIM_COVERAGE
+    sim_this_machine()->faults = (struct sim_faults){0}; /* libgcov allocates */
+    __gcov_dump();
+#endif
+    _exit(0);
+}
+
+void sim_verdict_pass(void)
+{
+    outcome->complete = true;
+    end_run();
+}
+
+static void judge(const struct sim_violation *violation, const char *what)
+{
+    const char *who = violation->host ? violation->host->name : "cluster";
+    const char *check = sim_check_name(violation->check);
+    const struct sim_known *known = sim_known_match(violation);
+    uint32_t bit = known ? 1u << (known - sim_known) : 0;
+    bool is_news = !(outcome->known & bit);
+    outcome->known |= bit;
+    if (!known || (unexpected & bit)) {
+        sim_note(SIM_STORY, who, "FAILED %s: %s", check, what);
+        outcome->failed = violation->check;
+        snprintf(outcome->text, sizeof outcome->text, "%s: %s", who, what);
+        end_run();
+    }
+    if (is_news)
+        sim_note(SIM_STORY, who, "KNOWN as %s, %s: %s", known->name, check, what);
+    if (!known->run_goes_on)
+        end_run();
+}
+
+void sim_violate(const struct sim_violation *violation, const char *format, ...)
+{
+    char what[SIM_TEXT_MAX];
+    va_list args;
+    va_start(args, format);
+    vsnprintf(what, sizeof what, format, args);
+    va_end(args);
+    judge(violation, what);
+}
+
+void sim_be_patient(struct sim_violation *wait, const char *format, ...)
+{
+    if (sim_now_us() > sim_max(wait->since_us, sim_world.faults_until_us) + PATIENCE_US) {
+        char what[SIM_TEXT_MAX];
+        va_list args;
+        va_start(args, format);
+        vsnprintf(what, sizeof what, format, args);
+        va_end(args);
+        judge(wait, what);
+    }
+    uint64_t backoff_us = sim_min((sim_now_us() - wait->since_us) / 2, ZN_SECOND);
+    sim_sleep(20 * ZN_MS + sim_random_below((size_t)backoff_us + 1));
+}

@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: MIT */
+/* The checks by name, and how a run ends. */
+#ifndef ZN_SIM_VERDICT_H
+#define ZN_SIM_VERDICT_H
+
+#include "sim/world.h"
+
+#define SIM_CHECKS(X)                                                                              \
+    X(NONE, "none")                                                                                \
+    X(CRASH, "crash")               /* an assertion, a signal, a sanitizer, an endless loop */     \
+    X(LINEARIZABLE, "linearizable") /* which includes that nothing acknowledged is lost */         \
+    X(AT_MOST_ONCE, "at-most-once") /* entries, handlers and completions */                        \
+    X(NEVER, "never")               /* "never applied" and "never sent" are true */                \
+    X(INTEGRITY, "integrity")       /* bodies, replies and snapshots arrive as they were */        \
+    X(REVOKED_KEY, "revoked-key")                                                                  \
+    X(FALSE_ALARM, "false-alarm")                                                                  \
+    X(GIVES_UP, "gives-up") /* a replica does not start, or stops, without a cause */              \
+    X(DEADLINE, "deadline")                                                                        \
+    X(RESOURCES, "resources")         /* bounds of memory; leaks */                                \
+    X(AMPLIFICATION, "amplification") /* an append is about one entry */                           \
+    X(LIVENESS, "liveness")                                                                        \
+    X(DETERMINISM, "determinism")
+
+enum sim_check {
+#define X(name, text) SIM_CHECK_##name,
+    SIM_CHECKS(X)
+#undef X
+};
+
+/* What a wait for the cluster has not seen. */
+enum sim_lack { SIM_LACK_OTHER, SIM_LACK_LEADER, SIM_LACK_CHANGE, SIM_LACK_READY };
+
+/* A failed check, with what known.c needs to tell a known defect from a new one. */
+struct sim_violation {
+    enum sim_check check;
+    const struct sim_host *host; /* where, or whom it is about; may be NULL */
+    int code;                    /* the error of the library, or 0 */
+    enum sim_lack lack;
+    uint64_t since_us; /* when the call or the wait began */
+    bool in_callbacks; /* the call ends in the thread of the log's callbacks */
+};
+
+#define SIM_TEXT_MAX 768
+
+/* In memory that the runner shares, so it outlives a crash. */
+struct sim_outcome {
+    enum sim_check failed; /* by no known defect */
+    char text[SIM_TEXT_MAX];
+    uint32_t known; /* a bit for each entry of sim_known[] that was met */
+    bool complete;  /* no known defect has ended the run early */
+    uint64_t hash, virtual_us;
+};
+
+const char *sim_check_name(enum sim_check check);
+
+/* `unexpected`: bits of known defects that count as failures. */
+void sim_verdict_open(struct sim_outcome *outcome, uint32_t unexpected);
+_Noreturn void sim_verdict_pass(void);
+
+/* Ends the run, unless this is a known defect after which the other checks still make sense. */
+void sim_violate(const struct sim_violation *violation, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+#define SIM_FAIL(name, where, ...)                                                                 \
+    sim_violate(&(struct sim_violation){.check = SIM_CHECK_##name, .host = where}, __VA_ARGS__)
+
+/* For a loop that waits for something: sleeps a little, and fails the check of liveness if neither
+ * a fault nor the beginning of the wait is recent. `format` says what is missing. */
+void sim_be_patient(struct sim_violation *wait, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+static inline struct sim_violation sim_wait_for(const struct sim_host *host)
+{
+    return (struct sim_violation){
+        .check = SIM_CHECK_LIVENESS, .host = host, .since_us = sim_now_us()};
+}
+
+#endif

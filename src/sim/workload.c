@@ -1,0 +1,368 @@
+/* SPDX-License-Identifier: MIT */
+#include "sim/workload.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "sim/kernel/memory.h"
+#include "sim/program.h"
+#include "sim/verdict.h"
+
+#define SLACK_US (150 * ZN_MS) /* beyond a deadline: for threads to wake, and a sync */
+#define PROBE_US (300 * ZN_MS)
+#define RETRIES_MAX 2
+#define BURST_TIMEOUT_MS 15000
+#define WINDOW_US (10 * ZN_SECOND)
+#define OWN_ENTRIES_MAX 16 /* in a window: the first one of a term, and configurations */
+
+enum kind { APPEND, READ, SUBMIT, QUERY, BROADCAST, REQUEST };
+
+static const char *const kind_names[] = {"append", "read",      "submit",
+                                         "query",  "broadcast", "request"};
+
+/* Stays valid, so that a second completion is noticed. */
+struct call {
+    struct call *next; /* of all */
+    enum kind kind;
+    struct sim_host_log *at;
+    const struct sim_process *process;
+    struct sim_body *body;
+    uint64_t floor; /* of the log, when it began */
+    uint32_t timeout_ms;
+    unsigned retries;
+    bool open, acked;
+    uint64_t begun_us, ended_us; /* of the last try */
+};
+
+/* A stretch of time within one term. */
+struct window {
+    uint64_t term, begun_us, last_index;
+};
+
+static struct call *calls;
+static struct window windows[SIM_LOGS_MAX];
+static uint64_t probe_since_us;
+
+/* ---- once, and in time ---- */
+
+static void call_begin(struct call *call)
+{
+    call->open = true;
+    call->begun_us = sim_now_us();
+    sim_note(SIM_DETAIL, call->at->host->name, "call %" PRIu64 ": %s, log %u, %zu bytes, %u ms",
+             call->body->id, kind_names[call->kind], call->at->number, call->body->bytes,
+             call->timeout_ms);
+}
+
+/* docs/promises.md, section 1, and the comments of zmqnet_raft.h. */
+static uint64_t deadline_us(const struct call *call)
+{
+    const struct sim_host *host = call->at->host;
+    const struct sim_faults *faults = &host->machine->faults;
+    uint64_t from_us = sim_max(call->begun_us, faults->until_us[SIM_FAULT_PAUSED]);
+    uint64_t timeout_us = sim_machine_to_virtual_us(host->machine, call->timeout_ms * ZN_MS);
+    if (call->kind == APPEND || call->kind == READ) {
+        /* These end in the thread of the callbacks, once that exists and is not in one. */
+        from_us = sim_max(from_us, faults->until_us[SIM_FAULT_NO_MEMORY]);
+        from_us = sim_max(from_us, faults->until_us[SIM_FAULT_HUNG_CALLBACKS]);
+        from_us = sim_max(from_us, host->now.loaded_us);
+        timeout_us += faults->amount[SIM_FAULT_SLOW_CALLBACKS] * ZN_MS;
+    } else if (host->is_replica && call->body->bytes > ZN_LONG_BYTES) {
+        timeout_us *= ZN_TIMEOUTS_MAX;
+    }
+    return from_us + timeout_us + SLACK_US;
+}
+
+static void call_end(struct call *call, int status)
+{
+    const struct sim_host *host = call->at->host;
+    uint64_t id = call->body->id;
+    sim_note(SIM_DETAIL, host->name, "call %" PRIu64 " ends: %s", id, zmqnet_error_name(status));
+    if (!call->open)
+        SIM_FAIL(AT_MOST_ONCE, host, "call %" PRIu64 " ends twice", id);
+    call->open = false;
+    call->ended_us = sim_now_us();
+    if (call->ended_us > deadline_us(call)) {
+        const struct sim_violation late = {.check = SIM_CHECK_DEADLINE,
+                                           .host = host,
+                                           .since_us = call->begun_us,
+                                           .in_callbacks =
+                                               call->kind == APPEND || call->kind == READ};
+        sim_violate(&late, "call %" PRIu64 " (%s) has a timeout of %u ms, and takes %llu ms", id,
+                    kind_names[call->kind], call->timeout_ms,
+                    (call->ended_us - call->begun_us) / ZN_MS);
+    }
+}
+
+void sim_workload_check_closed(const struct sim_host *host)
+{
+    for (const struct call *call = calls; call; call = call->next)
+        if (call->open && call->process == host->now.process)
+            SIM_FAIL(DEADLINE, host, "call %" PRIu64 " (%s) never ends", call->body->id,
+                     kind_names[call->kind]);
+}
+
+/* ---- about one entry for each append ---- */
+
+void sim_workload_check_amplification(const struct sim_host_log *at,
+                                      const struct zmqnet_raft_status *status)
+{
+    struct window *window = &windows[at->number];
+    if (status->term != window->term || status->last < window->last_index ||
+        sim_now_us() > window->begun_us + WINDOW_US)
+        *window = (struct window){status->term, sim_now_us(), status->last};
+    uint64_t entries = status->last - window->last_index;
+    if (entries <= OWN_ENTRIES_MAX)
+        return;
+
+    /* The tries that may have reached this leader in the window. One that has timed out may have
+     * been held up on its way. */
+    uint64_t tries = 0, slowest_us = 0;
+    for (const struct call *call = calls; call; call = call->next) {
+        if ((call->kind != APPEND && call->kind != SUBMIT) || call->at->number != at->number)
+            continue;
+        uint64_t ended_us = call->open ? sim_now_us() : call->ended_us;
+        if (call->acked && ended_us < window->begun_us)
+            continue;
+        tries += 1 + call->retries;
+        slowest_us = sim_max(slowest_us, ended_us - call->begun_us);
+    }
+    if (entries > 2 * tries + OWN_ENTRIES_MAX) {
+        const struct sim_violation violation = {.check = SIM_CHECK_AMPLIFICATION,
+                                                .host = at->host,
+                                                .since_us = sim_now_us() - slowest_us};
+        sim_violate(&violation,
+                    "log %u: %" PRIu64 " appends become %" PRIu64 " entries in one term",
+                    at->number, tries, entries);
+    }
+}
+
+/* ---- results ---- */
+
+static struct sim_state state_in(const struct call *call, const struct zmqnet_applied *result)
+{
+    struct sim_state state;
+    if (result->code != 0 || result->reply_bytes != sizeof state)
+        SIM_FAIL(INTEGRITY, call->at->host,
+                 "call %" PRIu64 " (%s) succeeds with the code %d and %zu bytes, which no replica "
+                 "has replied",
+                 call->body->id, kind_names[call->kind], result->code, result->reply_bytes);
+    memcpy(&state, result->reply, sizeof state);
+    return state;
+}
+
+static int append_async(struct call *call, const struct zmqnet_applied *unknown, const void *data);
+
+static void retry(struct call *call, const struct zmqnet_applied *unknown)
+{
+    void *data = sim_body_encode(call->body);
+    call->retries++;
+    call_begin(call);
+    int rc = append_async(call, unknown, data);
+    if (rc != 0)
+        call_end(call, rc);
+    sim_free(data);
+}
+
+static void appended(const struct zmqnet_applied *result, void *arg)
+{
+    struct call *call = arg;
+    int status = result->status;
+    call_end(call, status);
+    if (status == 0) {
+        const struct sim_state state = state_in(call, result);
+        if (result->index != state.index)
+            SIM_FAIL(INTEGRITY, call->at->host, "entry %" PRIu64 " is acknowledged as %" PRIu64,
+                     state.index, result->index);
+        sim_history_acked(call->at, &call->body->append, &state);
+        call->acked = true;
+        call->at->acked_since_us = sim_max(call->at->acked_since_us, call->begun_us);
+    } else if (status == ZMQNET_ENOQUORUM || status == ZMQNET_ENEVERSENT ||
+               (status == ZMQNET_ECLOSED && call->kind == APPEND)) {
+        sim_history_never(call->at, &call->body->append);
+    } else if (status == ZMQNET_EUNKNOWN && call->retries < RETRIES_MAX &&
+               !call->at->host->now.terminate && sim_one_in(2)) {
+        retry(call, result);
+    }
+}
+
+static void queried(const struct zmqnet_applied *result, void *arg)
+{
+    struct call *call = arg;
+    call_end(call, result->status);
+    if (result->status == 0) {
+        const struct sim_state state = state_in(call, result);
+        sim_history_read(call->at, call->floor, &state);
+    }
+}
+
+static void look(void *arg)
+{
+    struct call *call = arg;
+    call_end(call, 0);
+    sim_history_read(call->at, call->floor, &call->at->state);
+}
+
+static void look_unless_failed(int status, void *call)
+{
+    if (status == 0)
+        look(call);
+    else
+        call_end(call, status);
+}
+
+static void delivered(zmqnet_node *node, const zmqnet_receipt *receipt, void *arg)
+{
+    struct call *call = arg;
+    (void)node;
+    call_end(call, receipt->status);
+    sim_receipts_check(call->at->host, &call->body->message, receipt);
+}
+
+/* ---- calls: each of these returns 0 if the call has had its completion, or will ---- */
+
+static int append_async(struct call *call, const struct zmqnet_applied *unknown, const void *data)
+{
+    const struct sim_host_log *at = call->at;
+    size_t bytes = call->body->bytes;
+    if (call->kind == SUBMIT)
+        return zmqnet_raft_submit_async(at->host->now.node, sim_log_channel(at->number), unknown,
+                                        data, bytes, call->timeout_ms, appended, call);
+    if (unknown)
+        return zmqnet_raft_append_again(at->raft, unknown, data, bytes, call->timeout_ms, appended,
+                                        call);
+    return zmqnet_raft_append_async(at->raft, data, bytes, call->timeout_ms, appended, call);
+}
+
+static int call_log_async(struct call *call, const void *data)
+{
+    const struct sim_host_log *at = call->at;
+    if (call->kind == READ)
+        return zmqnet_raft_read_async(at->raft, call->timeout_ms, look_unless_failed, call);
+    if (call->kind == QUERY)
+        return zmqnet_raft_ask_async(at->host->now.node, sim_log_channel(at->number), data,
+                                     call->body->bytes, call->timeout_ms, queried, call);
+    int rc = append_async(call, NULL, data);
+    if (rc != 0)
+        sim_history_never(at, &call->body->append);
+    return rc;
+}
+
+static int call_log_and_wait(struct call *call, const void *data)
+{
+    zmqnet_node *node = call->at->host->now.node;
+    unsigned channel = sim_log_channel(call->at->number);
+    size_t bytes = call->body->bytes;
+    struct zmqnet_applied *result = NULL;
+    int rc;
+    if (call->kind == READ)
+        rc = zmqnet_raft_read(call->at->raft, look, call, call->timeout_ms);
+    else if (call->kind == QUERY)
+        rc = zmqnet_raft_ask(node, channel, data, bytes, call->timeout_ms, &result);
+    else if (call->kind == SUBMIT)
+        rc = zmqnet_raft_submit(node, channel, data, bytes, call->timeout_ms, &result);
+    else
+        rc = zmqnet_raft_append(call->at->raft, data, bytes, call->timeout_ms, &result);
+    if (!result)
+        return rc;
+    if (call->kind == QUERY)
+        queried(result, call);
+    else
+        appended(result, call);
+    free(result);
+    return 0;
+}
+
+static int call_mesh(struct call *call, const void *data)
+{
+    const struct sim_host *host = call->at->host;
+    struct sim_body *body = call->body;
+    body->message.idempotent = sim_one_in(2);
+    const struct zmqnet_call options = {
+        .timeout_ms = call->timeout_ms,
+        .idempotent = body->message.idempotent,
+        .quorum = sim_one_in(2) ? ZMQNET_QUORUM_MAJORITY : ZMQNET_QUORUM_ALL,
+    };
+    int rc;
+    if (call->kind == BROADCAST)
+        rc = zmqnet_broadcast_async(host->now.node, data, body->bytes, &options, delivered, call);
+    else
+        rc = zmqnet_request_async(host->now.node, sim_host_of_target(SIM_TARGET_ALL)->name, data,
+                                  body->bytes, &options, delivered, call);
+    if (rc != 0)
+        sim_receipts_never_sent(host, &body->message);
+    return rc;
+}
+
+static void make_call(struct sim_host_log *at, enum kind kind, uint32_t timeout_ms, bool blocking)
+{
+    uint32_t bytes_max = sim_world.plan->body_bytes;
+    if (!sim_one_in(8))
+        bytes_max /= 64;
+    struct call *call = sim_alloc(sizeof *call);
+    *call = (struct call){
+        .next = calls,
+        .kind = kind,
+        .at = at,
+        .process = at->host->now.process,
+        .body = sim_body_new(sim_random_below(bytes_max + 1)),
+        .floor = sim_history_floor(at->number),
+        .timeout_ms = timeout_ms,
+    };
+    calls = call;
+    call->body->append.floor = call->floor;
+
+    void *data = sim_body_encode(call->body);
+    int rc;
+    call_begin(call);
+    if (kind == BROADCAST || kind == REQUEST)
+        rc = call_mesh(call, data);
+    else if (blocking)
+        rc = call_log_and_wait(call, data);
+    else
+        rc = call_log_async(call, data);
+    if (rc != 0)
+        call_end(call, rc);
+    sim_free(data);
+}
+
+/* ---- the thread ---- */
+
+static void make_random_call(struct sim_host *host)
+{
+    static const enum kind of_replica[] = {APPEND, APPEND, APPEND, APPEND,    APPEND, READ,
+                                           READ,   SUBMIT, QUERY,  BROADCAST, REQUEST};
+    static const enum kind of_client[] = {SUBMIT, SUBMIT, SUBMIT, QUERY, QUERY, BROADCAST, REQUEST};
+    static const uint32_t timeouts_ms[] = {20, 300, 1500, 1500, 5000};
+    enum kind kind = host->is_replica ? of_replica[sim_random_below(SIM_COUNT(of_replica))]
+                                      : of_client[sim_random_below(SIM_COUNT(of_client))];
+    uint32_t timeout_ms = timeouts_ms[sim_random_below(SIM_COUNT(timeouts_ms))];
+    bool blocking = timeout_ms <= 300 && sim_one_in(4);
+    make_call(&host->logs[sim_random_below(sim_world.plan->logs)], kind, timeout_ms, blocking);
+}
+
+void sim_workload_probe(uint64_t since_us) { probe_since_us = since_us; }
+
+void *sim_workload_main(void *arg)
+{
+    struct sim_host *host = arg;
+    const struct sim_plan *plan = sim_world.plan;
+    enum kind append = host->is_replica ? APPEND : SUBMIT;
+    size_t mean_us = (size_t)((plan->members + plan->clients) * ZN_SECOND / plan->calls_per_s);
+    while (!host->now.terminate) {
+        make_random_call(host);
+        for (; host->now.burst > 0; host->now.burst--)
+            make_call(&host->logs[0], append, BURST_TIMEOUT_MS, false);
+        uint64_t pause_us = 1 + sim_random_below(2 * mean_us);
+        for (unsigned log = 0; log < plan->logs; log++) {
+            if (host->logs[log].acked_since_us < probe_since_us) {
+                make_call(&host->logs[log], append, ZMQNET_TIMEOUT_MS, false);
+                pause_us = PROBE_US;
+            }
+        }
+        if (!host->now.terminate)
+            sim_wait(host, sim_now_us() + pause_us);
+    }
+    return NULL;
+}

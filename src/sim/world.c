@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: MIT */
+#include "sim/world.h"
+
+#include <assert.h>
+#include <string.h>
+
+struct sim_world sim_world;
+
+static struct sim_machine *machine_new(const char *name, const struct sim_plan *plan)
+{
+    uint32_t drift_permille = 10 * plan->drift_percent;
+    const struct sim_hardware hardware = {
+        .clock_permille = 1000 - drift_permille + sim_random_below(2 * drift_permille + 1),
+        .preempt_one_in = plan->preempt_one_in,
+        .latency_us = plan->latency_us,
+        .link_kib_s = plan->link_kib_s,
+        .socket_bytes = plan->socket_bytes,
+        .sync_us = plan->sync_us,
+        .disk_bytes = (uint64_t)plan->disk_mib << 20,
+        .short_io = plan->short_io,
+        .direct_io = plan->direct_io,
+        .uring = plan->uring,
+    };
+    return sim_machine_new(name, &hardware);
+}
+
+void sim_world_open(const struct sim_plan *plan)
+{
+    sim_world.plan = plan;
+    for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
+        struct sim_host *host = &sim_world.hosts[i];
+        host->name = sim_target_names[i];
+        host->number = i;
+        host->is_replica = i < SIM_REPLICAS_MAX;
+        host->machine = machine_new(host->name, plan);
+        for (unsigned log = 0; log < plan->logs; log++)
+            host->logs[log] = (struct sim_host_log){.host = host, .number = log};
+    }
+    sim_world.console = machine_new("operator", plan);
+}
+
+struct sim_host *sim_host_named(const char *name)
+{
+    struct sim_host *host = sim_world.hosts;
+    while (strcmp(host->name, name) != 0) {
+        host++;
+        assert(host < sim_world.hosts + SIM_HOSTS_MAX);
+    }
+    return host;
+}
+
+struct sim_host *sim_host_of_target(unsigned target)
+{
+    if (target < SIM_HOSTS_MAX)
+        return &sim_world.hosts[target];
+    struct sim_host *found = NULL;
+    uint64_t term = 0;
+    SIM_EACH_REPLICA (host) {
+        if (target == SIM_TARGET_LEADER && sim_process_runs(host->now.process) &&
+            host->logs[0].leads_term > term) {
+            found = host;
+            term = host->logs[0].leads_term;
+        }
+    }
+    while (!found) {
+        struct sim_host *host = &sim_world.hosts[sim_random_below(SIM_REPLICAS_MAX)];
+        if (host->listing.listed)
+            found = host;
+    }
+    return found;
+}
+
+unsigned sim_count_role(enum zmqnet_role role)
+{
+    unsigned n = 0;
+    SIM_EACH_REPLICA (host)
+        n += host->listing.listed && host->listing.role == role;
+    return n;
+}

@@ -1,0 +1,125 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The whole-system simulator: real replicas and clients on simulated machines. docs/simulator.md
+ * says how to use it. kernel/ takes the place of src/os, and knows nothing of zmqnet. The files here
+ * use the public API. Each calls only files further down; `make tidy` holds the order.
+ *
+ *   main.c        the command line
+ *   shrink.c      a smaller plan that fails in the same way
+ *   runner.c      runs plans, each in a real process of its own
+ *   run.c         one run: set-up, faults, then the check of liveness
+ *   operator.c    the recipes of the docs
+ *   thief.c       uses keys that were revoked
+ *   commands.c    what `zmqnet reload`, `wait` and `backup` do
+ *   nemesis.c     faults
+ *   service.c     main() of replicas and clients, and the service manager that restarts them
+ *   deployment.c  the peers file and the keys, at the operator and on each machine
+ *   workload.c    the calls of programs, and their deadlines
+ *   program.c     the replicated state machine, and the handler of messages
+ *   history.c     checks that each log is linearizable
+ *   receipts.c    checks that receipts of the mesh tell the truth
+ *   verdict.c     how a run ends
+ *   known.c       the expected failures
+ *   world.c       the hosts
+ *   swarm.c       the plan of a seed
+ *   plan.c        settings and steps, and their text
+ *
+ * A real process holds one run, so all state is static, and nothing is freed at the end.
+ */
+#ifndef ZN_SIM_WORLD_H
+#define ZN_SIM_WORLD_H
+
+#include "sim/kernel/process.h"
+#include "sim/kernel/trace.h"
+#include "sim/plan.h"
+#include "zmqnet_raft.h"
+
+/* A host's line in the operator's peers file. */
+struct sim_listing {
+    bool listed;
+    enum zmqnet_role role;
+    uint16_t port;
+    unsigned keys[ZMQNET_KEYS_MAX]; /* of deployment.h; 0: none */
+};
+
+/* The state of the replicated program: a summary of the list of all appends. */
+struct sim_state {
+    uint64_t length, hash;
+    uint64_t index; /* of the entry with the last append */
+};
+
+/* A log at one host. */
+struct sim_host_log {
+    struct sim_host *host;
+    unsigned number;
+    zmqnet_raft *raft; /* NULL at a client */
+    struct sim_state state;
+    struct sim_state held;    /* by save_begin */
+    struct sim_state durable; /* by sync */
+    uint64_t leads_term;      /* as of the last look at its status; 0: it does not lead */
+    uint64_t acked_since_us;  /* when the latest append began that was acknowledged here */
+};
+
+/* What the running process of a host has, and its next one has not. */
+struct sim_incarnation {
+    struct sim_process *process;
+    uint64_t started_us;
+    zmqnet_node *node;
+    bool terminate, hang_up; /* SIGTERM, SIGHUP */
+    uint32_t burst;          /* appends to make at once */
+    uint64_t loaded_us;      /* when `load` last returned */
+};
+
+/* A machine that runs a replica or a client, as a service. */
+struct sim_host {
+    const char *name;
+    unsigned number;
+    bool is_replica;
+    struct sim_machine *machine;
+    struct sim_listing listing;
+
+    bool enabled;          /* the service manager keeps it running */
+    bool replace, restore; /* its options */
+    bool may_give_up;      /* the operator knows that its key or its data is bad */
+    int gave_up;           /* the error with which it last refused to start or stopped; else 0 */
+    struct sim_incarnation now;
+    struct sim_host_log logs[SIM_LOGS_MAX];
+
+    /* Only for known.c. */
+    bool had_other_role;
+    bool skipped_entries; /* it has gone on from a snapshot, or from a state on disk */
+};
+
+struct sim_world {
+    const struct sim_plan *plan;
+    struct sim_host hosts[SIM_HOSTS_MAX];
+    struct sim_machine *console; /* of the operator; it has no faults of its own */
+    uint64_t faults_until_us;    /* when the last fault so far ends */
+    bool in_recipe;
+    struct sim_step recipe; /* that the operator follows, with a host as its target */
+};
+
+extern struct sim_world sim_world;
+
+#define SIM_EACH_HOST(host)                                                                        \
+    for (struct sim_host *host = sim_world.hosts; host < sim_world.hosts + SIM_HOSTS_MAX; host++)
+#define SIM_EACH_REPLICA(host)                                                                     \
+    for (struct sim_host *host = sim_world.hosts; host < sim_world.hosts + SIM_REPLICAS_MAX; host++)
+
+void sim_world_open(const struct sim_plan *plan);
+/* There must be one. */
+struct sim_host *sim_host_named(const char *name);
+/* The host of a step. For "all", and for "leader" while there is none, any listed replica. */
+struct sim_host *sim_host_of_target(unsigned target);
+/* Of the replicas in the operator's peers file. */
+unsigned sim_count_role(enum zmqnet_role role);
+
+static inline bool sim_host_has_state(const struct sim_host *host)
+{
+    enum zmqnet_role role = host->listing.role;
+    return host->listing.listed && (role == ZMQNET_ROLE_MEMBER || role == ZMQNET_ROLE_OBSERVER);
+}
+
+static inline unsigned sim_log_channel(unsigned log) { return log + 1; }
+
+#endif
