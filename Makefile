@@ -6,6 +6,7 @@ BUILD  ?= build
 RELEASE = build-release
 prefix ?= /usr/local
 SEEDS  ?= 1000
+SEED   ?= 1
 TIMES  ?= 1
 T      ?= 60
 JOBS   := $(shell nproc)
@@ -18,7 +19,7 @@ build_in = $(NINJA) -C $(1) -n $(2) | grep -q 'no work to do' || $(NINJA) -C $(1
 # As abspath, for a path that may have spaces.
 absolute = $(if $(filter-out /%,$(firstword $(1))),$(CURDIR)/)$(1)
 
-.PHONY: all built with-tests release demo demo-kv test check bench far sim sim-mutants faults fuzz model analyse cov \
+.PHONY: all built with-tests release demo demo-kv test check bench far sim sim-cores sim-mutants faults fuzz model analyse cov \
         platforms tidy format wheel dist deb image record install clean help bootstrap
 
 all: with-tests  ## build the command (build/zmqnet), the library and the tests
@@ -40,7 +41,7 @@ demo-kv: bootstrap  ## kill the leader of a replicated key-value store while cli
 	@$(MAKE) --no-print-directory built
 	@scripts/demo-kv --build $(BUILD)
 
-test: bootstrap  ## all tests; the last line says how many passed and failed
+test: bootstrap  ## all but the slowest tests; the last line says how many passed and failed
 	@$(MAKE) --no-print-directory with-tests
 	@scripts/test --build $(BUILD)
 
@@ -62,12 +63,16 @@ far: bootstrap  ## replicas far from each other, on emulated lines: how near the
 	@$(MAKE) --no-print-directory built release
 	@scripts/bench --build $(BUILD) --command $(RELEASE)/zmqnet --far --quick
 
-sim: all  ## SEEDS=n random schedules through the simulator, or HOURS=n of virtual time
+sim: with-tests  ## SEEDS=n runs of the whole system under faults, from SEED=n on: docs/simulator.md
+	@$(call build_in,$(BUILD),tests/zmqnet-system-sim)
+	@$(BUILD)/tests/zmqnet-system-sim random --seed $(SEED) --seeds $(SEEDS) --jobs $(JOBS) --out $(BUILD)
+
+sim-cores: all  ## SEEDS=n schedules through the simulators of the mesh and of Raft alone, or HOURS=n of virtual time
 	@$(BUILD)/tests/zmqnet-sim random $(if $(HOURS),--hour --seeds $(HOURS),--seeds $(SEEDS)) \
 		--jobs $(JOBS) --out $(BUILD)
 	@$(BUILD)/tests/zmqnet-raft-sim random --seeds $(SEEDS)0 --jobs $(JOBS) --out $(BUILD)
 
-sim-mutants: all  ## plant a fault in core or raft, many times over: the simulator has to catch each
+sim-mutants: all  ## plant a fault in core, raft, driver or storage, many times over: a simulator has to catch each
 	@scripts/sim-mutants --build $(BUILD)
 
 faults: bootstrap all  ## TIMES=n times the faults of real processes and links, in their long form
@@ -85,12 +90,12 @@ analyse: all  ## gcc -fanalyzer, clang-tidy, cppcheck; no byte on the wire that 
 	@scripts/bootstrap test analyse
 	@scripts/analyse --build $(BUILD)
 
-cov:  ## lines and branches of src/core that the tests run; fails below 95 %
+cov:  ## lines that the simulator alone runs (ONLY=sim: no more), then all tests; src/core needs 95 %
 	@scripts/bootstrap test cov
-	@scripts/cov
+	@scripts/cov $(ONLY)
 
-tidy:  ## layers, circles, banned calls, sleeps in tests, formatting; lists size outliers
-	@scripts/tidy
+tidy: $(BUILD)/build.ninja  ## layers, circles, banned calls, sleeps in tests, formatting; lists size outliers
+	@scripts/tidy $(BUILD)
 
 format:  ## clang-format on every C file
 	@clang-format -i $$(find include src bench tests examples -name '*.[ch]')
