@@ -18,7 +18,7 @@ import tempfile
 import pytest
 
 from support import needs
-from support.env import ROOT, clean
+from support.env import ROOT, clean, warnings
 
 CLIENTS = ROOT / "examples/clients"
 _scratch = tempfile.TemporaryDirectory(prefix="zmqnet-test-clients-")
@@ -47,7 +47,7 @@ def client_c():
     out = pathlib.Path(_scratch.name) / "c"
     out.mkdir()
     _compile("protoc-c", "-I", ROOT / "proto", f"--c_out={out}", "zmqnet.proto")
-    _compile("cc", *env.warnings(), f"-I{out}", CLIENTS / "client.c",
+    _compile("cc", *warnings(), f"-I{out}", CLIENTS / "client.c",
              out / "zmqnet.pb-c.c", "-lzmq", "-lprotobuf-c", "-o", out / "client")
     return out / "client"
 
