@@ -53,7 +53,8 @@ struct zmqnet_raft_options {
     const char *members;
     bool replace; /* the others have a log: never begin a new one, even if all folders are empty */
     /* A copy from `zmqnet backup`, with which a new log begins, in empty folders, when all replicas have the same copy;
-     * read by zmqnet_raft_open(). NULL: none. */
+     * read by zmqnet_raft_open(). A regular file of this user or of root, which nobody else can
+     * write. NULL: none. */
     const char *restore;
 
     /* Apply an entry. At each start `load` gets the last snapshot, and then all later entries are applied again: so
@@ -81,10 +82,13 @@ struct zmqnet_raft_options {
      * later, or does not open. NULL: the state is in memory. */
     int (*sync)(uint64_t *index, void *arg);
     /* Replace the whole state by a saved one. Returns 0, or -1: the log stops. A backup that was taken while there was no
-     * leader also holds entries that were not applied yet: `apply` then runs for each, in the thread of `load`. */
+     * leader also holds entries that were not applied yet: `apply` then runs for each, in the thread of `load`.
+     * `from` gives verified bytes only. It can seek, and has no descriptor: fileno() fails. After
+     * a short read, ferror() tells a failure from the end; then the log stops in any case. */
     int (*load)(FILE *from, void *arg);
-    /* What a person should know; diag has the sentence. ZMQNET_ESYSTEM: the log cannot write to its disk, and tries
-     * again. 0: the disk works again. ZMQNET_EREFUSED: messages that no correct replica sends. ZMQNET_ECONFIG: a folder is
+    /* What a person should know; diag has the sentence. ZMQNET_ESYSTEM: the log cannot read or write a file, and tries
+     * again. 0: the disk works again, or a file is repaired.
+     * ZMQNET_EREFUSED: messages that no correct replica sends. ZMQNET_ECONFIG: a folder is
      * new, damaged, or of another log. ZMQNET_ESTATE: a new log begins. ZMQNET_EDIFFERS: replicas have different states.
      * With `stopped`, the log has ended at this replica, which should be stopped. May be NULL. */
     void (*trouble)(const struct zmqnet_diag *diag, bool stopped, void *arg);
@@ -127,7 +131,8 @@ struct zmqnet_raft_options {
  * Returns 0, ZMQNET_EINVAL, ZMQNET_ECONFIG (the folder belongs to another replica, is used by another process, does not fit `restore`,
  * or has damage that no other replica can repair), ZMQNET_ESYSTEM, ZMQNET_ENOMEM, ZMQNET_ESTATE (the node runs, or has this
  * name of a log or this channel already), ZMQNET_EFULL. After an error the node is unchanged. Other damage is no error:
- * `trouble` hears of it, and the others send what is missing.
+ * `trouble` hears of it, and the others send what is missing. Nor is a file that the disk
+ * cannot read, if there are other members: the log waits for it (docs/storage.md).
  * Blocks while the folder is read. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_open(zmqnet_raft **raft, zmqnet_node *node,
                                                const struct zmqnet_raft_options *options,
@@ -235,7 +240,8 @@ ZMQNET_API void zmqnet_raft_hand_over(zmqnet_raft *raft);
  * no leader has had them. The last log also closes the node, after 100 ms for answers on their way, and only then the
  * folders and the memory of all its logs are free. After zmqnet_stop(), callbacks may run until then, too.
  * In a child of fork(), close only the child's copy.
- * Not from a callback. Blocks for a second at most, and the time of a callback, or of a `save` in a thread. */
+ * Not from a callback. Blocks for a second at most, and the time of a callback, or of a `save` in a thread.
+ * The last log also waits for the disk, to note where each WAL ends. */
 ZMQNET_API void zmqnet_raft_close(zmqnet_raft **raft);
 
 #ifdef __cplusplus

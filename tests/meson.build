@@ -11,7 +11,8 @@ unit_tests = {
   'model': ['blob', 'peers', 'wire', 'wire_bad', 'wire_limits'],
   'core': ['detector', 'mesh_calls', 'mesh_many', 'mesh_members', 'mesh_rare', 'mesh_rights', 'mesh_serve'],
   'raft': ['raft_callers'],
-  'ordered': ['disk', 'ordered', 'plan'],
+  'storage': ['storage'],
+  'ordered': ['ordered', 'plan'],
   'zmtp': ['zmtp'],
   'keys': ['curve'],
   'transport': ['flow', 'transport', 'transport_keys', 'transport_limits', 'transport_zmq'],
@@ -48,14 +49,19 @@ transport_driver = static_library('transport_driver', 'unit/transport_driver.c',
   include_directories: test_inc,
   link_with: ports_lib,
   dependencies: cmocka_dep)
-files_calls = ['pwrite64', 'openat64', 'fdatasync', 'fsync', 'ftruncate64', 'renameat', 'unlinkat']
+files_calls = ['open', 'pread', 'pwrite', 'fsync', 'fdatasync', 'ftruncate', 'fstat', 'lock',
+               'mkdir', 'lstat', 'rename', 'unlink', 'list', 'free_bytes']
 files_args = []
 foreach call : files_calls
-  files_args += '-Wl,--wrap=' + call
+  files_args += '-Wl,--wrap=zn_fs_' + call
 endforeach
 files_args += '-Wl,--wrap=zn_raft_open'
 files_lib = static_library('files', 'unit/files.c', 'unit/small_log.c', include_directories: test_inc)
+storage_driver = static_library('storage_driver', 'unit/storage_driver.c',
+  include_directories: test_inc,
+  dependencies: cmocka_dep)
 unit_helpers = {
+  'storage': declare_dependency(link_with: storage_driver, link_whole: files_lib, link_args: files_args),
   'ordered': declare_dependency(link_with: api_driver, link_whole: files_lib, link_args: files_args),
   'api': declare_dependency(link_with: api_driver),
   'show': declare_dependency(link_with: zmqnet_a),

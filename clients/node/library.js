@@ -89,6 +89,7 @@ export const httpFunctions = () => http ??= Object.fromEntries([
 ].map(named(load(path.replace(/libzmqnet(?=[^/]*$)/, "libzmqnet-http")))));
 
 const free = libc.func("void free(void *memory)");
+const ferror = libc.func("int ferror(void *file)");
 const fread = libc.func("size_t fread(_Out_ void *to, size_t size, size_t n, void *file)");
 const fwrite = libc.func("size_t fwrite(const void *from, size_t size, size_t n, void *file)");
 export const dup = libc.func("int dup(int fd)");
@@ -140,6 +141,8 @@ export function readFile(file) {
         n = fread(part, 1, part.length, file);
         parts.push(part.subarray(0, n));
     }
+    if (ferror(file))
+        throw new Error("the state cannot be read");
     return Buffer.concat(parts);
 }
 

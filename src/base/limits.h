@@ -154,6 +154,17 @@
 #define ZN_RAFT_SYNCS_KEPT 1000          /* whose durations are known */
 #define ZN_RAFT_COPY_US (30 * ZN_SECOND) /* between two parts of a backup, before it is given up */
 
+/* Segments of one WAL. If no snapshot comes for so long, appends wait as on a full disk. */
+#define ZN_WAL_SEGMENTS_MAX 65536
+/* Between notes in the manifest of how far the WAL reaches. */
+#define ZN_CHECKPOINT_US (5 * ZN_SECOND)
+/* Between the steps of a node's scrubbers. */
+#define ZN_SCRUB_STEP_US (200 * ZN_MS)
+/* Between two passes over a data directory. */
+#define ZN_SCRUB_PAUSE_US (10 * ZN_SECOND)
+/* Failed reads, a second apart, after which a file counts as staying unreadable. */
+#define ZN_UNREADABLE_TRIES 5
+
 /* The command. */
 #define ZN_SPOOL_MAX (1u << 20)         /* output waiting for a slow reader */
 #define ZN_PRINTED_MAX (4u << 10)       /* bytes of a body in a line for people */

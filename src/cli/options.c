@@ -77,6 +77,8 @@ const struct zn_option zn_option_rows[] = {
      "the others have a log: never begin a new one with an empty folder", 0, 0},
     {"restore", 0, TEXT, ON(serve), AT(restore), "FILE", NULL,
      "begin a new log with this copy of zmqnet backup, in an empty folder", 0, 0},
+    {"entries", 0, TEXT, ON(inspect), AT(entries), "FIRST..LAST", NULL,
+     "also print these entries, whole", 0, 0},
     {"restart", 0, FLAG, ON(up), AT(restart), NULL, NULL,
      "start dead replicas again", 0, 0},
     {"timeout", 't', DURATION, ON(send) | ON(bench), AT(timeout_us), "DUR", "2s", "time for one try",

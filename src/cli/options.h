@@ -26,6 +26,7 @@
     X(reload, "", 0, 0, "have each replica read its peers file and its key again")                 \
     X(trace, "ID", 1, 1, "tell what became of a message")                                          \
     X(backup, "FILE", 1, 1, "copy the state of the ordered log into a file, while all runs")       \
+    X(inspect, "PATH", 1, 1, "verify and describe a data directory or a backup, without a mesh")   \
     X(diff, "FIRST..LAST", 1, 1,                                                                   \
       "show entries of the ordered log, and the replies of each replica")                          \
     X(completion, "bash|zsh|fish", 1, INT_MAX, "print a completion script for a shell")            \
@@ -91,7 +92,7 @@ struct zn_options {
     enum zn_verb verb;
     char **args; /* the words after the verb */
     int args_n;
-    const char *peers, *name, *to, *listen, *key, *dir, *http, *http_token;
+    const char *peers, *name, *to, *listen, *key, *dir, *http, *http_token, *entries;
     const char *data, *restore; /* the folder of the ordered log; a copy for an empty one */
     bool replace, ordered, force, log;
     bool json, quiet, no_color, help, version, restart;

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
@@ -12,6 +13,7 @@
 
 #include "base/limits.h"
 #include "base/log.h"
+#include "base/parse.h"
 #include "cli/keys.h"
 #include "cli/notify.h"
 #include "cli/output.h"
@@ -157,6 +159,18 @@ void zn_session_check_descriptor(const struct zn_options *o, int fd)
     if (fd < 0)
         zn_session_fail(o, ZN_PROBLEM_FAILED, "raise the limit of open files: ulimit -n",
                         "no descriptor: %s", strerror(errno));
+}
+
+void zn_session_range(const struct zn_options *o, const char *text, uint64_t *first, uint64_t *last)
+{
+    char before[32] = "";
+    const char *dots = strstr(text, "..");
+    if (dots)
+        snprintf(before, sizeof before, "%.*s", (int)(dots - text), text);
+    if (!dots || zn_parse_u64(before, 0, UINT64_MAX, first) != 0 ||
+        zn_parse_u64(dots + 2, *first, UINT64_MAX, last) != 0)
+        zn_session_fail(o, ZN_PROBLEM_USAGE, "write it like 17..17", "%s is no range of entries",
+                        text);
 }
 
 struct zmqnet_call zn_session_call(const struct zn_options *o)

@@ -31,6 +31,10 @@ zmqnet_peers *zn_session_peers(const struct zn_options *o, bool warnings);
 /* The peers file has to have this name, which may be NULL. */
 void zn_session_check_name(const struct zn_options *o, const zmqnet_peers *peers, const char *name);
 
+/* The text has to be a range of entries, FIRST..LAST. */
+void zn_session_range(const struct zn_options *o, const char *text, uint64_t *first,
+                      uint64_t *last);
+
 /* The call of --timeout, --retries and --quorum. */
 struct zmqnet_call zn_session_call(const struct zn_options *o);
 /* Open a client of replica `via`, or of any. `starts`: it is the client of this command, has its own thread, and

@@ -5,6 +5,7 @@
  * The loop gathers everything that is due, and runs the callbacks, or gives them to a thread of their own if they may
  * block. Saving and loading the state may always block. What becomes due meanwhile waits in the loop.
  */
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,7 +13,6 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#include "base/le64.h"
 #include "ordered/replica.h"
 #include "os/entropy.h"
 
@@ -125,34 +125,27 @@ static int get(void *data, size_t bytes, void *file)
     return fread(data, bytes, 1, file) == 1 ? 0 : ZMQNET_EINVAL;
 }
 
-/* A state on disk may have everything already. If it is older than a file with nothing but the number, it was lost. */
+/* A state on disk may have everything already. If it is older than a file with nothing but the
+ * number, it was lost: ZMQNET_ESTATE. ZMQNET_EINVAL: the program has failed. */
 static int load_state(struct zmqnet_raft *r, FILE *file)
 {
     const struct zmqnet_raft_options *o = &r->options;
     uint64_t *on_disk = &r->callbacks.on_disk, needed = zn_raft_callers_last(r->callbacks.callers);
     if (!o->sync)
-        return o->load(file, o->arg);
+        return o->load(file, o->arg) == 0 ? 0 : ZMQNET_EINVAL;
     if (*on_disk >= needed)
         return 0;
     int first = fgetc(file);
-    if (first == EOF || ungetc(first, file) == EOF || o->load(file, o->arg) != 0)
-        return -1;
-    return o->sync(on_disk, o->arg) == 0 && *on_disk >= needed ? 0 : -1;
+    if (first == EOF || ungetc(first, file) == EOF)
+        return ZMQNET_ESTATE;
+    if (o->load(file, o->arg) != 0 || ferror(file) || o->sync(on_disk, o->arg) != 0 ||
+        *on_disk < needed)
+        return ZMQNET_EINVAL;
+    return 0;
 }
 
 /* Of a copy that was made without a leader. */
-static bool read_unapplied(FILE *file, struct zn_bytes *saves)
-{
-    uint8_t head[8], *at;
-    if (fread(head, sizeof head, 1, file) != 1)
-        return false;
-    uint64_t n = zn_le64_get(head) - ZN_SAVE_UNAPPLIED;
-    if (n > UINT32_MAX)
-        return fseek(file, -(long)sizeof head, SEEK_CUR) == 0; /* there are none */
-    return (at = zn_bytes_add(saves, (size_t)n)) && fread(at, (size_t)n, 1, file) == 1;
-}
-
-static bool apply_unapplied(struct zmqnet_raft *r, const struct zn_bytes *saves)
+static int apply_unapplied(struct zmqnet_raft *r, const struct zn_bytes *saves)
 {
     struct zn_reader in = {saves->data, saves->data + saves->n};
     struct zn_raft_promise promises[ZN_RAFT_PEERS_MAX];
@@ -163,27 +156,57 @@ static bool apply_unapplied(struct zmqnet_raft *r, const struct zn_bytes *saves)
         struct zmqnet_applied applied;
         rc = zn_save_read(&in, &save, &e, promises);
         if (rc == 0)
-            rc = e.n == 1 && e.at->command ? apply(r, save.first, e.at->command, &applied) : -1;
+            rc = e.n == 1 && e.at->command ? apply(r, save.first, e.at->command, &applied)
+                                           : ZMQNET_EINVAL;
         zn_entries_free(&e);
     }
-    return rc == 0;
+    return rc;
+}
+
+static int load_payload(struct zmqnet_raft *r, struct zn_snapshot_reader *reader,
+                        struct zn_fault *fault)
+{
+    const char *name = reader->file.name;
+    int rc = zn_raft_callers_load(r->callbacks.callers, get, reader->stream);
+    if (rc == 0)
+        rc = load_state(r, reader->stream);
+    if (reader->failed.code != 0) { /* even if `load` has taken that for the end of the file */
+        *fault = reader->failed;
+        return fault->code;
+    }
+    if (rc == 0 && reader->unapplied.n > 0)
+        rc = apply_unapplied(r, &reader->unapplied);
+    switch (rc) {
+    case 0: return 0;
+    case ZMQNET_ENOMEM: return zn_fault_io(fault, name, ENOMEM);
+    case ZMQNET_ESTATE:
+        return zn_fault_refused(
+            fault, "",
+            "the program's state is older than the log: bring the state back; or, "
+            "if other members have it, keep this directory and start with a new one");
+    default:
+        return zn_fault_refused(fault, name,
+                                "the saved state cannot be loaded; if it is that of a different "
+                                "program, start that one again");
+    }
 }
 
 static void load(struct zmqnet_raft *r)
 {
     struct zn_callbacks *k = &r->callbacks;
-    struct zn_bytes saves = {0};
+    struct zn_fault *fault = &k->job.fault;
+    struct zn_snapshot_reader reader;
+    k->rc = zn_snapshot_open(&reader, r->dir.fd, zn_datafile_snapshot(k->snapshot.index),
+                             ZN_IO_CACHED, fault);
+    if (k->rc == 0)
+        k->rc = zn_snapshot_begin_payload(&reader, fault);
+    if (k->rc == 0)
+        k->rc = load_payload(r, &reader, fault);
     zn_raft_command_drop(&k->members);
-    FILE *file = zn_snapshot_load(r->disk, k->snapshot.index, &k->members);
-    bool loaded = file && read_unapplied(file, &saves) &&
-                  zn_raft_callers_load(k->callers, get, file) == 0 && load_state(r, file) == 0 &&
-                  apply_unapplied(r, &saves);
-    zn_bytes_free(&saves);
-    if (file)
-        fclose(file);
-    k->rc = loaded ? 0 : ZMQNET_ECONFIG;
+    k->members = zn_raft_command_ref(reader.members);
+    zn_snapshot_close(&reader);
     k->applied_term = k->snapshot.term;
-    if (loaded)
+    if (k->rc == 0)
         atomic_store(&r->applied, k->snapshot.index);
 }
 
@@ -211,18 +234,18 @@ static void run(struct zn_job *job)
 static void loaded(struct zmqnet_raft *r)
 {
     if (r->callbacks.rc != 0) {
-        zn_ordered_say(
-            r, ZN_STOPS, ZMQNET_ECONFIG,
-            r->options.sync
-                ? "the program's state is older than the log: give the replica an empty folder, "
-                  "and the others send the state"
-                : "the saved state cannot be loaded; if it is that of a different program, start "
-                  "that one again");
+        /* The state may be half loaded, so only a new start can try again. */
+        const struct zn_fault *fault = &r->callbacks.job.fault;
+        char remedy[128];
+        snprintf(remedy, sizeof remedy, "%s, and start the replica again",
+                 zn_fault_remedy(fault->error));
+        zn_ordered_fault(r, ZN_STOPS, fault, fault->code == ZMQNET_ECONFIG ? NULL : remedy);
         return;
     }
     zn_compare_begin(r, r->callbacks.snapshot.index);
-    if (r->callbacks.snapshot.index > r->found.latest.index) { /* from the leader */
+    if (r->callbacks.snapshot.index > r->recovery.snapshot.index) { /* from the leader */
         zn_raft_installed(r->core, r->now_us, r->callbacks.members);
+        zn_bad_file_new_snapshot(r);
         zn_snapshots_prune(r, &r->callbacks.snapshot);
         r->appends.leader = -1; /* it gets all again: the snapshot may have their entries */
     }
@@ -327,7 +350,6 @@ int zn_callbacks_open(struct zmqnet_raft *r)
 {
     struct zn_callbacks *k = &r->callbacks;
     k->job.raft = r;
-    k->applied_term = r->found.latest.term;
     zn_compare_begin(r, 0);
     return zn_raft_callers_open(&k->callers, ZN_RAFT_ANSWERS_MAX, ZN_RAFT_ANSWER_BYTES_MAX,
                                 zn_rand_incarnation());

@@ -146,10 +146,20 @@ static int ask(struct zmqnet_raft *r, const struct zmqnet_message *m, const char
 static void send_part(struct zn_job *job)
 {
     struct zn_part *p = (struct zn_part *)job;
-    if (p->got > 0)
-        answer(job->raft, p->whom, 0, "", p->bytes, (size_t)p->got);
-    else
-        answer(job->raft, p->whom, 1, "the copy is gone: begin again", NULL, 0);
+    struct zmqnet_raft *r = job->raft;
+    /* A client may ask for any file, also for one that has rightly gone. */
+    uint64_t index = p->message.index;
+    bool has_to_exist = index == 0 ? r->unapplied_backup.index != 0 : index == r->latest;
+    if (job->rc != 0 && has_to_exist && !r->stopped) {
+        struct zmqnet_diag diag;
+        zn_bad_file_note(r, &job->fault);
+        zn_datadir_explain(&r->dir, &job->fault, NULL, &diag);
+        answer(r, p->whom, ZN_BACKUP_BEGIN_AGAIN, diag.text, NULL, 0);
+    } else if (p->got == 0) {
+        answer(r, p->whom, ZN_BACKUP_BEGIN_AGAIN, "the snapshot is gone", NULL, 0);
+    } else {
+        answer(r, p->whom, 0, "", p->bytes, p->got);
+    }
     free(p);
 }
 
@@ -158,6 +168,10 @@ static void send_part(struct zn_job *job)
 static int copy(struct zmqnet_raft *r, uint64_t token, uint64_t index, uint64_t offset)
 {
     bool is_first = offset == 0;
+    if (zn_recover_waits(r)) {
+        answer(r, token, 1, "this replica cannot read its files: see its log", NULL, 0);
+        return ZMQNET_LATER;
+    }
     /* A former member still has the state of the day when it left. */
     if (zn_ordered_passes(r) || zn_ordered_state(r).last == 0) {
         answer(r, token, 1, "this replica keeps no entries: ask a member", NULL, 0);

@@ -12,69 +12,17 @@
  */
 #include <string.h>
 
-#include "base/errors.h"
 #include "ordered/replica.h"
-#include "os/clock.h"
 #include "os/entropy.h"
 
 /* ---- the beginning of core ---- */
 
-static int recover(const struct zn_raft_save *save, void *core)
-{
-    return zn_raft_recover(core, save);
-}
-
-int zn_ordered_open_core(struct zmqnet_raft *r, struct zn_raft **core, struct zmqnet_diag *diag)
-{
-    const struct zn_raft_options o = {
-        .seed = zn_rand_incarnation(),
-        .now_us = zn_clock_us(),
-        .unix_us = zn_clock_read_us(CLOCK_REALTIME),
-        .leases = r->options.leases,
-        .state = r->found.state,
-        .snapshot = r->found.latest,
-        .members = r->found.members,
-        .begun = r->found.begun,
-    };
-    if (zn_raft_open(core, &o) != 0)
-        return zn_error_set(diag, ZMQNET_ENOMEM, "%s: out of memory", r->options.folder);
-    /* A folder without saves may be an old copy, too. After this empty one, core asks the others. */
-    (void)!zn_raft_recover(*core, &(struct zn_raft_save){.state = r->found.state});
-    int rc = zn_disk_replay(r->disk, recover, *core, diag);
-    if (rc == ZMQNET_EPROTO)
-        rc = zn_disk_repair(r->disk, diag);
-    struct zn_raft_status s;
-    zn_raft_status(*core, &s);
-    if (r->found.formed.members && r->found.healing == 0 && s.last == r->found.formed.behind &&
-        s.term == o.snapshot.term) /* a later term: the founder is the witness now */
-        zn_raft_form(*core, r->found.formed.members); /* it never reached the disk */
-    zn_raft_heal(*core, r->found.healing);
-    return rc;
-}
-
-/* Runs alone, before the folder notes which log this is: so a formed log without files has lost them. */
-static int begin_log(struct zn_disk *d, struct zmqnet_diag *diag)
-{
-    struct zn_room room;
-    if (!zn_disk_wants_room(d, 1, &room))
-        return 0; /* there is one from an earlier try */
-    int rc = zn_room_make(d, &room, diag);
-    if (rc == 0)
-        zn_disk_add_room(d, &room);
-    return rc;
-}
-
 static void form(struct zn_job *job)
 {
     struct zmqnet_raft *r = job->raft;
-    struct zn_raft_command *first = r->found.formed.members;
-    job->rc = zn_ordered_open_core(r, &r->forming.core, &job->diag);
+    job->rc = zn_recover_core(r, &job->fault);
     if (job->rc == 0)
-        job->rc = begin_log(r->disk, &job->diag);
-    if (job->rc == 0)
-        job->rc = zn_disk_form(r->disk, &r->found.formed, &job->diag);
-    zn_raft_command_drop(&first); /* the disk has a reference of its own */
-    atomic_store(&r->disk_bytes, zn_disk_bytes(r->disk));
+        job->rc = zn_datadir_set_origin(&r->dir, &r->origin, &job->fault);
 }
 
 static void formed(struct zn_job *job)
@@ -84,16 +32,17 @@ static void formed(struct zn_job *job)
     f->goes_on = false;
     if (job->rc != 0) { /* if the disk is full or fails, the next answer of the others begins anew */
         if (job->rc != ZMQNET_ESYSTEM || !f->has_failed)
-            zn_ordered_trouble(r, &job->diag, job->rc != ZMQNET_ESYSTEM);
+            zn_ordered_fault(r, job->rc == ZMQNET_ESYSTEM ? ZN_GOES_ON : ZN_STOPS, &job->fault,
+                             NULL);
         f->has_failed = true;
-        zn_raft_close(&f->core);
+        zn_raft_close(&r->recovery.core);
     } else {
-        r->log_id = r->found.formed.log_id;
-        r->core = f->core;
+        r->log_id = r->origin.log_id;
+        zn_recover_adopt(r);
         (void)zn_raft_read(r->core, r->now_us); /* for the reads that wait */
-        if (r->found.formed.members || r->founds)
+        if (r->origin.members || r->founds)
             zn_ordered_say(r, ZN_GOES_ON, ZMQNET_ESTATE,
-                           r->found.formed.copy != 0
+                           r->origin.backup_id != 0
                                ? "a new log begins with the state of the copy"
                                : "a new log begins, since the folders of all replicas are new");
         else
@@ -106,8 +55,9 @@ static void formed(struct zn_job *job)
 /* Notes on disk which log this is, and begins to take part. log_id 0: forms a new log. */
 static void begin(struct zmqnet_raft *r, uint64_t log_id)
 {
-    struct zn_disk_formed *f = &r->found.formed;
+    struct zn_origin *f = &r->origin;
     f->log_id = log_id != 0 ? log_id : zn_rand_incarnation();
+    zn_raft_command_drop(&f->members);
     f->members = log_id != 0 ? NULL : zn_ordered_first_list(r);
     if (log_id == 0 && !f->members) {
         zn_ordered_say(r, ZN_STOPS, ZMQNET_ENOMEM, "out of memory: start the replica again");
@@ -121,7 +71,7 @@ static void begin(struct zmqnet_raft *r, uint64_t log_id)
 
 void zn_ordered_ask(struct zmqnet_raft *r, int to)
 {
-    uint64_t number = r->core ? zn_ordered_state(r).number : r->found.state.number;
+    uint64_t number = r->core ? zn_ordered_state(r).number : r->storage_id;
     for (int i = 0; i < r->n; i++)
         if (i != r->self && (to < 0 || to == i))
             zn_ordered_send(r, i, ZN_ORDERED_ASK, &number, 1);
@@ -130,8 +80,8 @@ void zn_ordered_ask(struct zmqnet_raft *r, int to)
 void zn_ordered_tell(struct zmqnet_raft *r, int to, uint64_t asked)
 {
     struct zn_raft_status s = zn_ordered_state(r);
-    bool begins = s.members_index == r->found.formed.behind + 1 && zn_raft_lists(s.members, asked);
-    const uint64_t numbers[] = {asked, r->peers[r->self].folder, r->found.formed.copy,
+    bool begins = s.members_index == r->origin.backup_index + 1 && zn_raft_lists(s.members, asked);
+    const uint64_t numbers[] = {asked, r->peers[r->self].folder, r->origin.backup_id,
                                 begins          ? ZN_JOINS_AS_FOUNDER
                                 : s.leader != 0 ? ZN_JOINS_BY_LEADER
                                                 : ZN_JOINS_NOT};
@@ -158,7 +108,7 @@ static bool may_begin(const struct zmqnet_raft *r)
         bool is_first =
             p->wanted != ZMQNET_ROLE_MEMBER || strcmp(r->peers[r->self].name, p->name) <= 0;
         if (p->wanted != ZMQNET_ROLE_NONE &&
-            (p->folder == 0 || p->log_id != 0 || p->copy != r->found.formed.copy || !is_first))
+            (p->folder == 0 || p->log_id != 0 || p->copy != r->origin.backup_id || !is_first))
             return false;
     }
     return r->peers[r->self].wanted == ZMQNET_ROLE_MEMBER;
@@ -190,9 +140,9 @@ static void report_lost_majority(struct zmqnet_raft *r)
 void zn_ordered_told(struct zmqnet_raft *r, int from, uint64_t log_id, struct zn_reader in)
 {
     struct zn_ordered_peer *p = &r->peers[from];
-    uint64_t n[4], own = r->found.formed.copy;
+    uint64_t n[4], own = r->origin.backup_id;
     if (!zn_get_all(&in, n, 4) || r->log_id != 0 || r->forming.goes_on ||
-        r->peers[r->self].wanted == ZMQNET_ROLE_NONE || n[0] != r->found.state.number)
+        r->peers[r->self].wanted == ZMQNET_ROLE_NONE || n[0] != r->storage_id)
         return;
     uint64_t copy = n[2], how = n[3];
     p->folder = n[1];
@@ -206,9 +156,10 @@ void zn_ordered_told(struct zmqnet_raft *r, int from, uint64_t log_id, struct zn
                  (how == ZN_JOINS_BY_LEADER && r->now_us >= r->asked_us + 2 * ZN_RAFT_ELECTION_US);
     p->copy = copy;
     if (log_id != 0 && own != 0 && copy != own) {
-        zn_ordered_say(r, ZN_STOPS, ZMQNET_ECONFIG,
-                       "another replica still has a log: end all replicas, and start each with an "
-                       "empty folder and --restore");
+        zn_ordered_say(
+            r, ZN_STOPS, ZMQNET_ECONFIG,
+            "another replica still has a log: stop all replicas, keep their directories, "
+            "and start each with a new one and --restore");
     } else if (log_id != 0 ? joins : may_begin(r)) {
         r->founds = how == ZN_JOINS_AS_FOUNDER;
         begin(r, log_id);

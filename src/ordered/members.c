@@ -46,7 +46,7 @@ static void add_members(const struct zn_raft_command *packed, struct zn_raft_mem
         int k = 0;
         while (k < all->n && !zn_ordered_is_at_address_of(&all->at[k], &list.at[i]))
             k++;
-        zn_ordered_name_of(&list.at[i], name);
+        zn_raft_member_name(&list.at[i], name);
         if (k == all->n && zn_ordered_find_member(all, name) < 0)
             all->at[all->n++] = list.at[i];
     }
@@ -67,7 +67,7 @@ static void keep_members(struct zmqnet_raft *r)
         return; /* the next change tries again */
     n += (size_t)snprintf(text, max, "%s%s", head, r->contact);
     for (int i = 0; i < all.n; i++) {
-        zn_ordered_name_of(&all.at[i], name);
+        zn_raft_member_name(&all.at[i], name);
         zn_ordered_text_of(&all.at[i], contact);
         if (strcmp(name, r->peers[r->self].name) != 0)
             n += (size_t)snprintf(text + n, max - n, ",%s", contact);
@@ -109,7 +109,7 @@ static void take_names(struct zmqnet_raft *r)
     for (int i = 0; i < (int)zmqnet_peers_count(r->file); i++)
         add_name(r, &list, zmqnet_peers_get(r->file, (size_t)i)->name);
     for (int i = 0; i < list.n; i++) {
-        zn_ordered_name_of(&list.at[i], name);
+        zn_raft_member_name(&list.at[i], name);
         add_name(r, &list, name);
     }
     for (int i = 0; i < r->n; i++) {

@@ -7,7 +7,6 @@
  */
 #include <stdlib.h>
 
-#include "ordered/folder.h"
 #include "ordered/replica.h"
 
 struct zn_old {
@@ -16,7 +15,7 @@ struct zn_old {
     int to;
     struct zn_raft_message message;
     struct zn_segment file;
-    struct zn_old_entries old;
+    struct zn_wal_entries old;
 };
 
 static void forget(struct zmqnet_raft *r, int to)
@@ -31,7 +30,7 @@ static void forget(struct zmqnet_raft *r, int to)
 /* The entries behind m->index, as many as a message may have. */
 static void send_some(struct zmqnet_raft *r, int to, struct zn_raft_message m)
 {
-    const struct zn_old_entries *old = &r->peers[to].old->old;
+    const struct zn_wal_entries *old = &r->peers[to].old->old;
     uint64_t skipped = m.index + 1 - old->first, left = old->entries.n - skipped, bytes = 0;
     const struct zn_raft_entry *e = old->entries.at + skipped;
     m.index_term = skipped > 0 ? e[-1].term : old->before_term;
@@ -50,7 +49,7 @@ static void send_some(struct zmqnet_raft *r, int to, struct zn_raft_message m)
 static void read_file(struct zn_job *job)
 {
     struct zn_old *o = (struct zn_old *)job;
-    zn_disk_read_old(job->raft->disk, o->file, &o->old);
+    job->rc = zn_wal_read(&job->raft->dir, &o->file, &o->old, &job->fault);
 }
 
 static void was_read(struct zn_job *job)
@@ -61,6 +60,8 @@ static void was_read(struct zn_job *job)
     if (r->stopped)
         return;
     zn_ordered_set_line(r, o->to, 0);
+    if (job->rc != 0)
+        zn_bad_file_note(r, &job->fault);
     if (o->old.entries.n > 0) {
         send_some(r, o->to, o->message);
     } else {
@@ -83,7 +84,7 @@ void zn_old_send(struct zmqnet_raft *r, const struct zn_raft_action *a)
     forget(r, to);
     struct zn_segment file;
     uint64_t committed = zn_ordered_state(r).committed;
-    o = zn_disk_find(r->disk, first, committed, &file) ? malloc(sizeof *o) : NULL;
+    o = zn_wal_find(&r->wal, first, committed, &file) ? malloc(sizeof *o) : NULL;
     if (!o) {
         zn_raft_sent_old(r->core, r->now_us, a->message.to, a->message.index, 0);
         return;

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "base/errors.h"
-#include "ordered/folder.h"
 #include "ordered/replica.h"
 
 #define GRACE_MS 100             /* for answers on their way */
@@ -13,11 +12,9 @@
 
 /* ---- open ---- */
 
-/* Each start saves something, in a file of its own. Without new entries since the snapshot, no other one comes. */
-static void remove_old_files(struct zmqnet_raft *r)
+static int refuse(const struct zmqnet_raft *r, struct zmqnet_diag *diag, int code, const char *why)
 {
-    uint64_t first, n = zn_disk_prune(r->disk, r->found.latest.index, 0, &first);
-    zn_disk_remove(r->disk, first, n);
+    return zn_error_set(diag, code, "%.200s: %s", r->options.folder, why);
 }
 
 /* If a state on disk has entries, there is a log, and no new one may begin. */
@@ -25,16 +22,16 @@ static int open_state(struct zmqnet_raft *r, struct zmqnet_diag *diag)
 {
     uint64_t *index = &r->callbacks.on_disk;
     if (r->options.sync && r->options.sync(index, r->options.arg) != 0)
-        return zn_disk_fail(r->disk, diag, ZMQNET_ECONFIG, "the program cannot use its state");
-    if (r->found.formed.copy != 0 && r->log_id == 0 && *index > 0)
-        return zn_disk_fail(r->disk, diag, ZMQNET_ECONFIG,
-                            "the program has a state already: remove it, so that the copy can take "
-                            "its place");
+        return refuse(r, diag, ZMQNET_ECONFIG, "the program cannot use its state");
+    if (r->origin.backup_id != 0 && r->log_id == 0 && *index > 0)
+        return refuse(r, diag, ZMQNET_ECONFIG,
+                      "the program has a state already: move it aside, so that the backup can take "
+                      "its place");
     if (r->log_id == 0 && *index > 0) {
         r->options.replace = true;
         zn_ordered_say(r, ZN_GOES_ON, ZMQNET_ECONFIG,
                        "the folder is new, but the program's state is not: waiting for the log of "
-                       "the others; to begin a new log, remove the state");
+                       "the others; to begin a new log, move the state aside");
     }
     return 0;
 }
@@ -58,27 +55,9 @@ static int open_folder(struct zmqnet_raft *r, struct zmqnet_diag *diag)
                             "members: the peers file lacks one of %.*s: correct the name",
                             (int)strlen(r->options.members) - 2, r->options.members + 1);
     r->self = zn_ordered_find_name(r, zmqnet_node_name(r->node));
-    const struct zn_disk_options o = {r->options.folder, r->peers[r->self].name, r->n == 1,
-                                      r->options.restore};
-    int rc;
-    do { /* each round removes what is damaged */
-        zn_raft_close(&r->core);
-        zn_disk_close(&r->disk);
-        rc = zn_disk_open(&r->disk, &o, &r->found, diag);
-        if (rc == 0 && r->found.formed.log_id != 0)
-            rc = zn_ordered_open_core(r, &r->core, diag);
-        if (diag->code != 0 && r->troubles_n == 0)
-            zn_ordered_trouble(r, diag, false);
-    } while (rc == ZMQNET_EPROTO);
+    int rc = zn_recover_open(r, diag);
     if (rc != 0)
         return rc;
-    r->log_id = r->found.formed.log_id;
-    if (r->core)
-        remove_old_files(r);
-    r->load_due = r->found.latest.index > 0;
-    r->to_load = r->found.latest;
-    r->latest = r->found.latest.index;
-    r->disk_bytes = zn_disk_bytes(r->disk);
     return open_state(r, diag);
 }
 
@@ -97,8 +76,8 @@ static int parts_open(struct zmqnet_raft *r, struct zmqnet_diag *diag)
     if (rc != 0)
         return rc;
     /* With `replace` the folder is not reported, so that no new log begins with it. */
-    r->peers[r->self].folder = r->options.replace ? 0 : r->found.state.number;
-    r->peers[r->self].copy = r->found.formed.copy;
+    r->peers[r->self].folder = r->options.replace ? 0 : r->storage_id;
+    r->peers[r->self].copy = r->origin.backup_id;
     rc = zn_appends_open(&r->appends);
     if (rc == 0)
         rc = zn_callbacks_open(r);
@@ -108,7 +87,7 @@ static int parts_open(struct zmqnet_raft *r, struct zmqnet_diag *diag)
         rc == ZMQNET_ESTATE
             ? "open each log before zmqnet_start(), with a name and a channel of clients of its own"
             : zmqnet_error_text(rc);
-    return rc == 0 ? 0 : zn_disk_fail(r->disk, diag, rc, "%s", why);
+    return rc == 0 ? 0 : refuse(r, diag, rc, why);
 }
 
 /* After the end of the loop, which the threads wake, or before the loop knows the log. */
@@ -125,7 +104,7 @@ static void free_log(struct zmqnet_raft *r)
     zn_appends_close(&r->appends);
     zn_old_forget(r);
     zn_raft_close(&r->core);
-    zn_disk_close(&r->disk);
+    zn_recover_close(r);
     zn_raft_command_drop(&r->list);
     zmqnet_peers_free(&r->file);
     pthread_mutex_destroy(&r->view.lock);
@@ -181,6 +160,8 @@ int zmqnet_raft_open(zmqnet_raft **out, zmqnet_node *node, const struct zmqnet_r
         return zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
     }
     r->node = node;
+    r->dir = ZN_DATADIR_CLOSED;
+    r->wal = ZN_WAL_CLOSED;
     r->reporter = -1;
     r->catch_up.index = UINT64_MAX;
     r->save_retry_us = r->install_retry_us = UINT64_MAX;
@@ -234,7 +215,8 @@ void zmqnet_raft_close(zmqnet_raft **raft)
     zmqnet_node *node = r->node;
     bool is_inherited = zn_node_is_inherited(node);
     if (is_inherited) {
-        zn_disk_forget(r->disk);
+        zn_wal_forget(&r->wal);
+        zn_datadir_forget(&r->dir);
     } else {
         zmqnet_raft_hand_over(r);
         atomic_store(&r->closed, true);

@@ -53,20 +53,11 @@ void zn_ordered_text_of(const struct zn_raft_member *m, char text[ZN_ORDERED_CON
     snprintf(text, ZN_ORDERED_CONTACT_MAX, "%.*s", (int)m->text_bytes, (const char *)m->text);
 }
 
-void zn_ordered_name_of(const struct zn_raft_member *m, char name[ZN_NAME_MAX + 1])
-{
-    static_assert(ZN_NAME_MAX == 64 && ZN_HOST_MAX == 253, "the formats");
-    char text[ZN_ORDERED_CONTACT_MAX];
-    zn_ordered_text_of(m, text);
-    name[0] = '\0';
-    (void)!sscanf(text, "{\"name\":\"%64[^\"]", name);
-}
-
 int zn_ordered_find_member(const struct zn_raft_members *list, const char *name)
 {
     char other[ZN_NAME_MAX + 1];
     for (int i = 0; i < list->n; i++) {
-        zn_ordered_name_of(&list->at[i], other);
+        zn_raft_member_name(&list->at[i], other);
         if (strcmp(name, other) == 0)
             return i;
     }
@@ -75,6 +66,7 @@ int zn_ordered_find_member(const struct zn_raft_members *list, const char *name)
 
 bool zn_ordered_is_at_address_of(const struct zn_raft_member *a, const struct zn_raft_member *b)
 {
+    static_assert(ZN_HOST_MAX == 253, "the format");
     static const char format[] = "{\"name\":\"%*[^\"]\",\"ipaddr\":\"%253[^\"]\",\"port\":%u";
     char hosts[2][ZN_HOST_MAX + 1] = {"", ""}, text[ZN_ORDERED_CONTACT_MAX];
     unsigned ports[2] = {0, 0};

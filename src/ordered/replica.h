@@ -10,6 +10,8 @@
  *   follow.c     the members of the log follow the peers file
  *   plan.c       the next change of a member
  *   form.c       which log this is, and how it is formed
+ *   recover.c    from the data directory to core; quarantine
+ *   repair.c     scrubbing, and the repair of bad files
  *   members.c    the replicas of the log, as the peers file and the list of members name them
  *   clients.c    appends, questions and backups of clients of the mesh
  *   submit.c     the side of such a client
@@ -24,14 +26,11 @@
  *   calls.c      what both have in common
  *   old.c        old entries, from the disk to late replicas
  *   snapshots.c  snapshots to and from other replicas
+ *   bad_files.c  which files have turned out corrupt or unreadable
  *   write.c      the saves of core, to the disk
  *   status.c     the status of the log; trouble
  *   send.c       messages to other replicas
  *   peers.c      finds a replica; what the list of members says of it
- *   disk.c       the folder (disk.h)
- *   disk_log.c       the files of the log
- *   disk_state.c     the files of the replicated state
- *   folder.c         what these have in common
  *   ring.c       writes by the kernel
  *   worker.c     a thread for work that may block
  *
@@ -48,19 +47,21 @@
 #include "base/limits.h"
 #include "base/share.h"
 #include "node/module.h"
-#include "ordered/disk.h"
 #include "ordered/ring.h"
 #include "ordered/worker.h"
 #include "os/latch.h"
 #include "os/process.h"
 #include "raft/callers.h"
+#include "storage/scrub.h"
+#include "storage/snapshots.h"
 #include "zmqnet_raft.h"
 
 /* A message between replicas begins with a hash of the log's name, its type, and the number of the sender's log, 0: not
  * known. */
 #define ZN_ORDERED_HEAD_BYTES (8 + 1 + 8)
 enum zn_ordered_message {
-    ZN_ORDERED_CORE = 1, /* zn_message_write() */
+    /* Lower types are those of zmqnet 0.1.0, whose snapshots have another format. */
+    ZN_ORDERED_CORE = 16, /* zn_message_write() */
     ZN_ORDERED_ASK,     /* the number of the sender, also for the leader: is there a log already? */
     ZN_ORDERED_TELL,    /* the number from ASK, the sender's, the hash of its copy, enum zn_joins */
     ZN_ORDERED_APPEND,  /* id, since, body: for the leader */
@@ -70,7 +71,11 @@ enum zn_ordered_message {
     /* Of the leader: an entry whose sum it wants; the last entry that all were asked about, and the right sum after it, or 0;
      * the first entry after which states differ, or 0 */
     ZN_ORDERED_COMPARE,
-    ZN_ORDERED_COMPARED, /* the entry, and the sum after it at the sender; 0: not known */
+    ZN_ORDERED_COMPARED,   /* the entry, and the sum after it at the sender; 0: not known */
+    ZN_ORDERED_ASK_QUORUM, /* a ticket: can the leader do without the sender's files? */
+    /* The ticket; whether the leader hears a majority without the receiver; and whether such a
+     * majority, of full members, has all that is committed. */
+    ZN_ORDERED_TELL_QUORUM,
 };
 
 /* Bytes of a name, an address and two keys, with what is around them. */
@@ -91,11 +96,12 @@ struct zn_ordered_peer {
     enum zmqnet_role wanted;      /* by the peers file; NONE: it is not there, or keeps no log */
     uint64_t learns_us;           /* since when it learns from this leader; 0: it does not */
     bool is_other;                /* has another log */
+    bool is_outdated;             /* runs zmqnet 0.1.0, and the user has heard of it */
     uint64_t reported;            /* the last entry on its disk, as the leader has said */
     uint64_t run, former;         /* incarnations: the last one heard, and the one before */
     uint64_t folder;              /* new, as the peer told us; 0: not known */
     uint64_t log_id;              /* of the log that the peer remembers; 0: of none */
-    uint64_t copy;                /* with which its new log begins, as in struct zn_disk_formed */
+    uint64_t copy;                /* with which its new log begins, as in struct zn_origin */
     uint64_t joins;               /* how a new folder of ours may join, as it has said */
     bool heard;                   /* has told us these */
     struct zn_old *old;           /* entries that it lacks; NULL: none were read */
@@ -195,9 +201,6 @@ struct zn_callbacks {
 
 /* ---- the disk ---- */
 
-/* A snapshot may begin with this, plus how many bytes of saves follow: entries to apply once the state is loaded. */
-#define ZN_SAVE_UNAPPLIED (1ull << 63)
-
 /* The replicated state on its way to the disk. */
 struct zn_save {
     enum {
@@ -208,7 +211,8 @@ struct zn_save {
         ZN_SAVE_PUBLISHES,
     } state;
     struct zn_raft_snapshot snapshot;
-    FILE *to; /* the new file, until it is written */
+    struct zn_snapshot_writer writer; /* of the new file, until it is written */
+    enum zn_snapshot_purpose purpose;
     struct zn_job job;
     struct zn_process *child; /* NULL: no child writes */
     bool is_late;             /* the user has heard of it */
@@ -228,7 +232,46 @@ struct zn_forming {
     struct zn_job job;
     bool goes_on;    /* `owner` is on its way to the disk, with the log */
     bool has_failed; /* which was reported */
-    struct zn_raft *core;
+};
+
+/* While `is_busy`, or while the log is formed, the worker for files writes the second half. */
+struct zn_recovery {
+    struct zn_job job;
+    bool is_busy;
+    uint64_t next_us;
+    bool has_helpers;           /* other members can send what a quarantine takes away */
+    struct zn_fault unreadable; /* why there is no core yet; code 0: there is no such file */
+    unsigned failures_n;        /* of that file, in a row */
+    bool is_dispensable;        /* a leader has just had a majority without this replica */
+
+    struct zn_raft *core;             /* until zn_recover_adopt() */
+    struct zn_raft_snapshot snapshot; /* with which that core begins */
+    struct zn_fault quarantined;      /* why files were, until it is reported; code 0: none were */
+    bool has_quarantine;
+    size_t released_n;
+};
+
+/* Files that wait for their repair. */
+struct zn_bad_files {
+    bool manifest;
+    uint64_t snapshot;      /* the index of the latest one; 0: it is sound */
+    uint64_t last_snapshot; /* that was bad, for compaction */
+    uint64_t segment;       /* the last bad one; 0: none */
+    struct zn_read_failures {
+        int error;       /* 0: there were none */
+        uint64_t number; /* of the file */
+        unsigned n;      /* a second or more apart */
+        uint64_t last_us;
+    } failures[ZN_DATAFILE_SEGMENT + 1]; /* by the kind of file */
+};
+
+struct zn_repair {
+    struct zn_job job; /* a step of the scrubber, or a checkpoint */
+    bool is_busy;
+    struct zn_scrub scrub;
+    struct zn_checkpoint checkpoint;
+    bool checkpoint_fails;                    /* the user has heard of it */
+    uint64_t scrub_us, checkpoint_us, wal_us; /* when each goes on */
 };
 
 /* The check of a snapshot from the leader. */
@@ -242,7 +285,7 @@ struct zn_part {
     struct zn_job job;
     uint64_t whom; /* gets it: the place of a peer, or a client's token */
     struct zn_raft_message message;
-    ssize_t got; /* bytes; -1: the snapshot cannot be read */
+    size_t got; /* verified bytes; fewer at the end of the file, and none after a fault */
     uint8_t bytes[];
 };
 
@@ -250,16 +293,16 @@ struct zn_part {
 struct zn_making_room {
     bool goes_on;
     struct zn_job job;
-    struct zn_room room;
+    struct zn_preallocation plan;
 };
 
 struct zn_writer {
-    struct zn_batch batch; /* of the last save, until it is durable; no bytes: there is none */
+    struct zn_record record; /* of the last save, until it is durable; no bytes: there is none */
     enum { ZN_WRITE_IDLE, ZN_WRITE_RUNS, ZN_WRITE_ENDED } state;
-    struct zn_disk_write write;
+    struct zn_wal_write write;
     int error;               /* ENDED: 0, or an errno */
     int failed;              /* the errno of the last failure, until the disk works again; 0 */
-    uint64_t begun_us;       /* `batch` waits for the disk since then */
+    uint64_t begun_us;       /* `record` waits for the disk since then */
     bool is_late;            /* the user has heard of that */
     struct zn_worker worker; /* where io_uring or direct writes are refused */
     struct zn_job job;
@@ -326,9 +369,18 @@ struct zmqnet_raft {
         uint64_t syncs_n;                      /* ever */
     } view;
 
+    /* Storage. */
+    struct zn_datadir dir; /* belongs to the worker for files */
+    struct zn_wal wal;     /* as well, until there is a core */
+    struct zn_recovery recovery;
+    struct zn_bad_files bad;
+    struct zn_repair repair;
+    unsigned compactions_n; /* jobs on their way */
+    bool was_disk_full;
+
     /* Which log. */
-    struct zn_disk *disk;
-    struct zn_disk_found found;
+    uint64_t storage_id;
+    struct zn_origin origin;
     uint64_t log_id;   /* 0: not known */
     uint64_t ask_us;   /* when to ask again */
     uint64_t asked_us; /* when the first question left; 0: none has */
@@ -413,8 +465,28 @@ void zn_ordered_told(struct zmqnet_raft *r, int from, uint64_t log_id, struct zn
 /* Whether the sender has the same log. */
 bool zn_ordered_is_ours(struct zmqnet_raft *r, int from, enum zn_ordered_message type,
                         uint64_t log_id);
-/* Reads the log in the folder. Any thread. */
-int zn_ordered_open_core(struct zmqnet_raft *r, struct zn_raft **core, struct zmqnet_diag *diag);
+
+/* recover.c */
+/* Opens the data directory. r->core stays NULL if that has no log yet, or an unreadable file. */
+int zn_recover_open(struct zmqnet_raft *r, struct zmqnet_diag *diag);
+/* After the end of the loop and of the workers. */
+void zn_recover_close(struct zmqnet_raft *r);
+/* In the worker for files: one try to make r->recovery.core. Then, in the loop, takes it. */
+int zn_recover_core(struct zmqnet_raft *r, struct zn_fault *fault);
+void zn_recover_adopt(struct zmqnet_raft *r);
+void zn_recover_tick(struct zmqnet_raft *r);
+/* ASK_QUORUM and TELL_QUORUM. */
+void zn_recover_asked(struct zmqnet_raft *r, int from, struct zn_reader in);
+void zn_recover_told(struct zmqnet_raft *r, struct zn_reader in);
+
+/* For a file that cannot be read. Until then the replica does not even know its member id. */
+static inline bool zn_recover_waits(const struct zmqnet_raft *r)
+{
+    return r->recovery.unreadable.code != 0;
+}
+
+/* repair.c */
+void zn_repair_tick(struct zmqnet_raft *r);
 
 /* members.c */
 /* The peers file has changed, or which replicas the node is connected to. */
@@ -548,6 +620,13 @@ void zn_snapshots_take_part(struct zmqnet_raft *r, const struct zn_raft_message 
 /* There is a new snapshot on disk: removes what nobody needs any more. */
 void zn_snapshots_prune(struct zmqnet_raft *r, const struct zn_raft_snapshot *latest);
 
+/* bad_files.c */
+/* A read of a file that has to exist has failed. Returns whether the file is given up. */
+bool zn_bad_file_note(struct zmqnet_raft *r, const struct zn_fault *fault);
+/* A snapshot is durable, and core knows it; the segments before this one are deleted. */
+void zn_bad_file_new_snapshot(struct zmqnet_raft *r);
+void zn_bad_file_compacted(struct zmqnet_raft *r, uint64_t oldest_segment);
+
 /* write.c */
 /* The kernel has ended the write. result: as of pwrite(), with a negative errno. */
 void zn_write_ended(struct zmqnet_raft *r, int result);
@@ -579,6 +658,9 @@ void zn_ordered_trouble(struct zmqnet_raft *r, const struct zmqnet_diag *diag, b
 enum zn_then { ZN_GOES_ON, ZN_STOPS };
 void zn_ordered_say(struct zmqnet_raft *r, enum zn_then then, int code, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
+/* The same for a fault of storage. remedy NULL: that for its errno. */
+void zn_ordered_fault(struct zmqnet_raft *r, enum zn_then then, const struct zn_fault *fault,
+                      const char *remedy);
 /* Shows the state of core to other threads. */
 void zn_ordered_publish(struct zmqnet_raft *r);
 void zn_ordered_synced(struct zmqnet_raft *r, uint64_t took_us);
@@ -597,9 +679,8 @@ int zn_ordered_find(const struct zmqnet_raft *r, uint64_t member);
 int zn_ordered_leader(const struct zmqnet_raft *r);
 /* What the others need to know of the replica i of the file, as it stands there. Returns the length. */
 int zn_ordered_contact(const zmqnet_peers *file, int i, char text[ZN_ORDERED_CONTACT_MAX]);
-/* This text of a member, cut if it is longer than any that a correct leader makes; and the name there. */
+/* This text of a member, cut if it is longer than any that a correct leader makes. */
 void zn_ordered_text_of(const struct zn_raft_member *m, char text[ZN_ORDERED_CONTACT_MAX]);
-void zn_ordered_name_of(const struct zn_raft_member *m, char name[ZN_NAME_MAX + 1]);
 /* Its place in the list; -1: it is no member. */
 int zn_ordered_find_member(const struct zn_raft_members *list, const char *name);
 /* A later member may have the address of one that has ended. */

@@ -6,7 +6,7 @@
 #include "os/clock.h"
 
 bool zn_ring_write(struct zn_ring *r, zmqnet_node *node, zmqnet_raft *log,
-                   const struct zn_disk_write *w)
+                   const struct zn_wal_write *w)
 {
     if (!r->is_probed) {
         r->is_probed = true;

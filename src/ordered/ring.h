@@ -11,8 +11,8 @@
 
 #include <stdbool.h>
 
-#include "ordered/disk.h"
 #include "os/uring.h"
+#include "storage/wal.h"
 #include "zmqnet_raft.h"
 
 struct zn_ring {
@@ -25,7 +25,7 @@ struct zn_ring {
 /* From the loop, like all functions here. The first call opens the ring. Each log has one write at a time. Returns false where
  * io_uring is refused, as in Docker's default profile: nothing was written, and nothing will be. */
 bool zn_ring_write(struct zn_ring *r, zmqnet_node *node, zmqnet_raft *log,
-                   const struct zn_disk_write *w);
+                   const struct zn_wal_write *w);
 /* A log whose write has ended; NULL: there is none, or other writes are still on their way. *result: as of pwrite(), with a
  * negative errno. */
 zmqnet_raft *zn_ring_take_ended(struct zn_ring *r, int *result);

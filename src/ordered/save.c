@@ -10,8 +10,6 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "base/le64.h"
-#include "ordered/folder.h"
 #include "ordered/replica.h"
 
 /* ---- before and after: in the worker for files, then in the loop ---- */
@@ -19,12 +17,13 @@
 static void create(struct zn_job *job)
 {
     struct zmqnet_raft *r = job->raft;
-    job->rc = zn_snapshot_create(r->disk, &r->save.to, &job->diag);
+    job->rc = zn_snapshot_writer_open(&r->save.writer, r->dir.fd, &job->fault);
 }
 
 static void failed(struct zmqnet_raft *r)
 {
-    zn_ordered_trouble(r, &r->save.job.diag, false);
+    r->save.job.fault.code = ZMQNET_ESYSTEM; /* whatever it was, it is tried again */
+    zn_ordered_fault(r, ZN_GOES_ON, &r->save.job.fault, NULL);
     r->save_retry_us = r->now_us + ZN_RAFT_RETRY_US;
 }
 
@@ -54,7 +53,7 @@ static void created(struct zn_job *job)
     if (job->rc != 0 && !r->stopped)
         failed(r);
     else if (!is_due && job->rc == 0)
-        fclose(r->save.to);
+        zn_snapshot_writer_close(&r->save.writer);
 }
 
 void zn_save_prepare(struct zmqnet_raft *r, uint64_t index)
@@ -71,6 +70,8 @@ bool zn_save_ensure_state(struct zmqnet_raft *r, uint64_t index)
 {
     struct zn_raft_status s = zn_ordered_state(r);
     bool has_all = r->unapplied_backup.index == s.last && r->unapplied_backup.term == s.term;
+    if (index != 0 && index == r->bad.snapshot)
+        return false; /* repair.c saves it */
     if (index == 0 ? has_all : !r->options.sync || index == r->whole.index)
         return true;
     if (r->save.state == ZN_SAVE_NOT && r->save_retry_us == UINT64_MAX) {
@@ -81,19 +82,20 @@ bool zn_save_ensure_state(struct zmqnet_raft *r, uint64_t index)
     return false;
 }
 
-/* The state of the latest snapshot on disk needs no other one, which would take its place. */
+/* The state of the latest snapshot on disk needs no other one, unless that is bad. */
 bool zn_save_is_due(const struct zmqnet_raft *r)
 {
     uint64_t applied = atomic_load(&r->applied);
+    bool is_news = applied > r->latest || r->bad.snapshot != 0;
     return r->save.state == ZN_SAVE_DUE && /* until then `snapshot` belongs to the worker */
-           (r->save.whole || (applied >= r->save.snapshot.index && applied > r->latest));
+           (r->save.whole || (applied >= r->save.snapshot.index && is_news));
 }
 
 static void publish(struct zn_job *job)
 {
     struct zmqnet_raft *r = job->raft;
     struct zn_save *s = &r->save;
-    job->rc = zn_snapshot_publish(r->disk, s->has_all, s->error, &s->snapshot, &job->diag);
+    job->rc = zn_snapshot_publish(&r->dir, s->purpose, s->error, &s->snapshot, &job->fault);
 }
 
 static void published(struct zn_job *job)
@@ -115,9 +117,13 @@ static void published(struct zn_job *job)
         zn_raft_snapshot_saved(r->core, &(struct zn_raft_snapshot){0}); /* core may wait for one */
         return;
     }
-    r->whole = s->whole ? s->snapshot : r->whole;
+    if (s->whole)
+        r->whole = s->snapshot;
+    else if (r->whole.index == s->snapshot.index)
+        r->whole.index = 0; /* a repair has replaced that file */
     s->whole = false;
     zn_raft_snapshot_saved(r->core, &s->snapshot);
+    zn_bad_file_new_snapshot(r);
     zn_snapshots_prune(r, &s->snapshot);
 }
 
@@ -125,6 +131,12 @@ static void written(struct zn_job *job)
 {
     struct zmqnet_raft *r = job->raft;
     r->save.state = ZN_SAVE_PUBLISHES;
+    if (r->save.has_all)
+        r->save.purpose = ZN_SNAPSHOT_FOR_BACKUP;
+    else if (r->bad.snapshot != 0 || r->bad.segment != 0)
+        r->save.purpose = ZN_SNAPSHOT_FOR_REPAIR;
+    else
+        r->save.purpose = ZN_SNAPSHOT_FOR_COMPACTION;
     free(r->save.callers);
     r->save.callers = NULL;
     zn_raft_command_drop(&r->save.members);
@@ -143,28 +155,32 @@ static int save(FILE *to, void *arg)
 {
     struct zmqnet_raft *r = arg;
     const struct zn_save *s = &r->save;
-    uint64_t unapplied = zn_le64_order(ZN_SAVE_UNAPPLIED + s->unapplied.n);
-    int rc = 0;
-    if (s->unapplied.n > 0 && (rc = put(&unapplied, sizeof unapplied, to)) == 0)
-        rc = put(s->unapplied.data, s->unapplied.n, to);
-    if (rc == 0)
-        rc = s->callers ? put(s->callers, s->callers_bytes, to)
+    int rc = s->callers ? put(s->callers, s->callers_bytes, to)
                         : zn_raft_callers_save(r->callbacks.callers, put, to);
     bool has_state = !r->options.sync || s->whole;
     return rc == 0 && has_state ? r->options.save(to, r->options.arg) : rc;
 }
 
-static int write_in_child(void *arg)
+/* Returns 0 or an errno. */
+static int write_file(void *arg)
 {
     struct zmqnet_raft *r = arg;
-    return zn_snapshot_write(r->disk, r->save.to, &r->save.snapshot, r->save.members, save, r);
+    struct zn_save *s = &r->save;
+    const struct zn_snapshot_contents contents = {.index = s->snapshot.index,
+                                                  .term = s->snapshot.term,
+                                                  .log_id = r->log_id,
+                                                  .members = s->members,
+                                                  .unapplied = &s->unapplied,
+                                                  .save = save,
+                                                  .arg = r};
+    return zn_snapshot_write(&s->writer, &contents);
 }
 
 /* The child is killed when this thread exits, which lives as long as the log. */
 static int begin_child(struct zmqnet_raft *r)
 {
-    int error = zn_process_start(&r->save.child, write_in_child, r, r->disk->saving.fd);
-    fclose(r->save.to);
+    int error = zn_process_start(&r->save.child, write_file, r, r->save.writer.fd);
+    zn_snapshot_writer_close(&r->save.writer);
     return error;
 }
 
@@ -188,7 +204,7 @@ static int begin_thread(struct zmqnet_raft *r)
         rc = ZMQNET_ENOMEM;
     s->held = rc == 0 && hold(r);
     if (!s->held)
-        fclose(s->to);
+        zn_snapshot_writer_close(&s->writer);
     return rc == 0 ? 0 : ENOMEM;
 }
 
@@ -205,9 +221,8 @@ static void write_held(struct zn_job *job)
 {
     struct zmqnet_raft *r = job->raft;
     zn_ordered_call_back(r);
-    r->save.error =
-        zn_snapshot_write(r->disk, r->save.to, &r->save.snapshot, r->save.members, save, r);
-    fclose(r->save.to);
+    r->save.error = write_file(r);
+    zn_snapshot_writer_close(&r->save.writer);
     zn_ordered_call_back(NULL);
 }
 
@@ -266,7 +281,7 @@ void zn_save_close(struct zmqnet_raft *r)
     zn_worker_close(&s->thread);
     zn_process_close(&s->child);
     if (s->state == ZN_SAVE_DUE)
-        fclose(s->to);
+        zn_snapshot_writer_close(&s->writer);
     zn_raft_command_drop(&s->members);
     zn_bytes_free(&s->unapplied);
 }

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: MIT */
-/* Snapshots to and from other replicas, part by part, and the removal of old ones. The files are those of disk_state.c. */
+/* Snapshots to and from other replicas, part by part, and the removal of old ones. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "ordered/replica.h"
+#include "storage/compaction.h"
 
 /* False: out of memory, as if the message were lost. */
 static bool start(struct zmqnet_raft *r, uint64_t whom, const struct zn_raft_message *m,
@@ -26,8 +27,18 @@ static void read_part(struct zn_job *job)
 {
     struct zn_part *p = (struct zn_part *)job;
     const struct zn_raft_message *m = &p->message;
-    p->got =
-        zn_snapshot_read_part(job->raft->disk, m->index, m->offset, p->bytes, (size_t)m->bytes);
+    struct zn_snapshot_reader reader;
+    size_t bytes = (size_t)m->bytes;
+    const uint8_t *chunk;
+    job->rc = zn_snapshot_open(&reader, job->raft->dir.fd, zn_datafile_snapshot(m->index),
+                               ZN_IO_CACHED, &job->fault);
+    if (job->rc == 0)
+        job->rc = zn_snapshot_read_chunk(&reader, m->offset, &bytes, &chunk, &job->fault);
+    if (job->rc == 0 && bytes > 0) {
+        memcpy(p->bytes, chunk, bytes);
+        p->got = bytes;
+    }
+    zn_snapshot_close(&reader);
 }
 
 bool zn_snapshots_read(struct zmqnet_raft *r, uint64_t whom, const struct zn_raft_message *m,
@@ -39,17 +50,21 @@ bool zn_snapshots_read(struct zmqnet_raft *r, uint64_t whom, const struct zn_raf
 static void send_part(struct zn_job *job)
 {
     struct zn_part *p = (struct zn_part *)job;
-    if (!job->raft->stopped)
-        zn_ordered_set_line(job->raft, (int)p->whom, 0);
-    if (!job->raft->stopped && p->got == (ssize_t)p->message.bytes)
-        zn_ordered_send_core(job->raft, &p->message, p->bytes);
+    struct zmqnet_raft *r = job->raft;
+    if (!r->stopped) {
+        zn_ordered_set_line(r, (int)p->whom, 0);
+        if (job->rc != 0)
+            zn_bad_file_note(r, &job->fault);
+        else if (p->got == p->message.bytes)
+            zn_ordered_send_core(r, &p->message, p->bytes);
+    }
     free(p);
 }
 
 void zn_snapshots_send_part(struct zmqnet_raft *r, const struct zn_raft_message *m)
 {
     int to = zn_ordered_find(r, m->to);
-    if (to >= 0 && zn_snapshots_read(r, (uint64_t)to, m, send_part))
+    if (to >= 0 && m->index != r->bad.snapshot && zn_snapshots_read(r, (uint64_t)to, m, send_part))
         zn_ordered_set_line(r, to, ZN_LINE_READS);
 }
 
@@ -58,7 +73,7 @@ void zn_snapshots_send_part(struct zmqnet_raft *r, const struct zn_raft_message 
 static void write_part(struct zn_job *job)
 {
     const struct zn_part *p = (struct zn_part *)job;
-    zn_snapshot_take_part(job->raft->disk, p->message.offset, p->bytes, (size_t)p->message.bytes);
+    zn_snapshot_receive(&job->raft->dir, p->message.offset, p->bytes, (size_t)p->message.bytes);
 }
 
 static void free_job(struct zn_job *job) { free(job); }
@@ -74,7 +89,7 @@ void zn_snapshots_take_part(struct zmqnet_raft *r, const struct zn_raft_message 
 static void check(struct zn_job *job)
 {
     struct zmqnet_raft *r = job->raft;
-    job->rc = zn_snapshot_install(r->disk, &r->install.snapshot, &job->diag);
+    job->rc = zn_snapshot_install(&r->dir, &r->install.snapshot, &job->fault);
 }
 
 static void load(struct zn_job *job)
@@ -83,10 +98,15 @@ static void load(struct zn_job *job)
     if (job->rc == 0) {
         r->load_due = true;
         r->to_load = r->install.snapshot;
-    } else {
-        zn_ordered_trouble(r, &job->diag, false);
-        r->install_retry_us = r->now_us + ZN_RAFT_RETRY_US;
+        return;
     }
+    if (job->rc == ZMQNET_EPROTO)
+        zn_ordered_say(r, ZN_GOES_ON, ZMQNET_ESYSTEM,
+                       "the snapshot from the leader did not arrive whole (%s), and comes again",
+                       job->fault.what);
+    else
+        zn_ordered_fault(r, ZN_GOES_ON, &job->fault, NULL);
+    r->install_retry_us = r->now_us + ZN_RAFT_RETRY_US;
 }
 
 void zn_snapshots_install(struct zmqnet_raft *r, const struct zn_raft_snapshot *s)
@@ -99,26 +119,32 @@ void zn_snapshots_install(struct zmqnet_raft *r, const struct zn_raft_snapshot *
 
 struct prune_job {
     struct zn_job job;
-    uint64_t first_file, files_n;
-    uint64_t kept[ZN_RAFT_PEERS_MAX + 1]; /* snapshots: those of core, and one for a client */
+    struct zn_compaction compaction;
 };
 
 static void remove_some(struct zn_job *job)
 {
     struct prune_job *j = (struct prune_job *)job;
-    struct zn_disk *d = job->raft->disk;
-    zn_disk_remove(d, j->first_file, j->files_n);
-    job->rc = zn_snapshot_remove_older(d, j->kept, ZN_RAFT_PEERS_MAX + 1);
-    atomic_store(&job->raft->disk_bytes, zn_disk_bytes(d));
+    struct zmqnet_raft *r = job->raft;
+    job->rc = zn_compact(&r->dir, &j->compaction, &job->fault);
+    atomic_store(&r->disk_bytes, zn_datadir_used_bytes(&r->dir));
 }
 
 /* Room for the log is made in between. */
 static void removed(struct zn_job *job)
 {
-    if (job->rc && !job->raft->stopped)
-        zn_worker_put(&job->raft->files, job, job->raft, remove_some, removed);
+    struct zn_compaction *compaction = &((struct prune_job *)job)->compaction;
+    struct zmqnet_raft *r = job->raft;
+    if (job->rc != 0)
+        zn_ordered_fault(r, ZN_GOES_ON, &job->fault, NULL);
     else
+        zn_bad_file_compacted(r, compaction->oldest_segment);
+    if (compaction->has_more && !r->stopped) {
+        zn_worker_put(&r->files, job, r, remove_some, removed);
+    } else {
+        r->compactions_n--;
         free(job);
+    }
 }
 
 void zn_snapshots_prune(struct zmqnet_raft *r, const struct zn_raft_snapshot *latest)
@@ -129,9 +155,16 @@ void zn_snapshots_prune(struct zmqnet_raft *r, const struct zn_raft_snapshot *la
         return; /* the next snapshot removes more */
     /* The entries that come while the state travels have fewer bytes, if the line is faster than they come. */
     uint64_t old_bytes = latest->bytes > r->whole.bytes ? latest->bytes : r->whole.bytes;
-    j->files_n = zn_disk_prune(r->disk, latest->index, old_bytes, &j->first_file);
-    zn_raft_used_snapshots(r->core, j->kept);
-    j->kept[ZN_RAFT_PEERS_MAX] = r->now_us < r->copied_us + ZN_RAFT_COPY_US ? r->copied : r->latest;
+    struct zn_compaction *c = &j->compaction;
+    c->oldest_segment = zn_wal_compact(&r->wal, latest->index, old_bytes);
+    c->checkpoint = zn_wal_checkpoint(&r->wal);
+    c->snapshot_index = latest->index;
+    c->bad_snapshot = r->bad.last_snapshot;
+    zn_raft_used_snapshots(r->core, c->in_use);
+    c->in_use_n = ZN_RAFT_PEERS_MAX;
+    if (r->now_us < r->copied_us + ZN_RAFT_COPY_US)
+        c->in_use[c->in_use_n++] = r->copied;
+    r->compactions_n++;
     r->unapplied_backup.index = 0; /* no other client begins with it */
     zn_worker_put(&r->files, &j->job, r, remove_some, removed);
 }

@@ -32,6 +32,16 @@ void zn_ordered_say(struct zmqnet_raft *r, enum zn_then then, int code, const ch
     zn_ordered_trouble(r, &diag, then == ZN_STOPS);
 }
 
+void zn_ordered_fault(struct zmqnet_raft *r, enum zn_then then, const struct zn_fault *fault,
+                      const char *remedy)
+{
+    struct zmqnet_diag diag;
+    if (fault->error == ENOSPC || fault->error == EDQUOT)
+        r->was_disk_full = true;
+    zn_datadir_explain(&r->dir, fault, remedy, &diag);
+    zn_ordered_trouble(r, &diag, then == ZN_STOPS);
+}
+
 /* ---- how far each replica is ---- */
 
 void zn_ordered_report(struct zmqnet_raft *r)
@@ -81,7 +91,9 @@ static int disk_error(const struct zmqnet_raft *r)
 {
     const struct zn_writer *w = &r->writer;
     const struct zn_ring *ring = &r->logs->ring; /* the writes of other logs hold up this one */
-    if (w->batch.bytes.n > 0 && r->now_us >= w->begun_us + ZN_RAFT_ELECTION_US)
+    if (zn_recover_waits(r))
+        return r->recovery.unreadable.error;
+    if (w->record.bytes.n > 0 && r->now_us >= w->begun_us + ZN_RAFT_ELECTION_US)
         return w->failed != 0 ? w->failed : ETIMEDOUT;
     bool waits = r->core && ring->writes_n > 0;
     return waits && r->now_us >= ring->begun_us + ZN_RAFT_ELECTION_US ? ETIMEDOUT : 0;

@@ -82,6 +82,18 @@ static bool is_stale(struct zn_ordered_peer *p, uint64_t run)
     return false;
 }
 
+static bool is_outdated(struct zmqnet_raft *r, int from, enum zn_ordered_message type)
+{
+    struct zn_ordered_peer *p = &r->peers[from];
+    if (type < ZN_ORDERED_CORE && !p->is_outdated)
+        zn_ordered_say(r, ZN_GOES_ON, ZMQNET_ECONFIG,
+                       "%s runs the log of zmqnet 0.1.0, and is ignored: take a backup with that "
+                       "version, and restore it with this one at all replicas",
+                       p->name);
+    p->is_outdated = type < ZN_ORDERED_CORE;
+    return p->is_outdated;
+}
+
 void zn_ordered_receive(struct zmqnet_raft *r, int peer, uint64_t incarnation, struct zn_reader in)
 {
     int from = find_peer(r, peer);
@@ -90,7 +102,8 @@ void zn_ordered_receive(struct zmqnet_raft *r, int peer, uint64_t incarnation, s
         return;
     enum zn_ordered_message type = *in.at++;
     uint64_t log_id, folder;
-    if (!zn_get_all(&in, &log_id, 1) || !zn_ordered_is_ours(r, from, type, log_id))
+    if (is_outdated(r, from, type) || !zn_get_all(&in, &log_id, 1) ||
+        !zn_ordered_is_ours(r, from, type, log_id))
         return;
     switch (type) {
     case ZN_ORDERED_CORE: receive_core(r, from, in); break;
@@ -105,6 +118,8 @@ void zn_ordered_receive(struct zmqnet_raft *r, int peer, uint64_t incarnation, s
             (void)!zn_ordered_hear_number(r, from, folder);
         }
         break;
+    case ZN_ORDERED_ASK_QUORUM: zn_recover_asked(r, from, in); break;
+    case ZN_ORDERED_TELL_QUORUM: zn_recover_told(r, in); break;
     case ZN_ORDERED_REMOVED: zn_node_read_again(r->node); break;
     case ZN_ORDERED_OTHER: break;
     }
@@ -211,18 +226,19 @@ static void core_tick(struct zmqnet_raft *r)
         zn_raft_installed(r->core, r->now_us, NULL);
     }
     if (r->save_retry_us == UINT64_MAX && atomic_load(&r->applied) > r->latest &&
-        zn_disk_wants_snapshot(r->disk, FILES_MAX))
+        zn_wal_wants_snapshot(&r->wal, FILES_MAX))
         zn_save_prepare(r, r->latest + 1);
     /* Each save of a witness replaces all that came before. */
     struct zn_raft_status s = zn_ordered_state(r);
     if (s.role == ZMQNET_ROLE_WITNESS && s.last == s.snapshot &&
-        zn_disk_wants_snapshot(r->disk, WITNESS_FILES_MAX))
+        zn_wal_wants_snapshot(&r->wal, WITNESS_FILES_MAX))
         zn_snapshots_prune(r, &(struct zn_raft_snapshot){.index = r->latest});
     if (zn_raft_next_us(r->core) <= r->now_us)
         zn_raft_tick(r->core, r->now_us);
     zn_ordered_change(r);
     zn_ordered_report(r);
     zn_compare_tick(r);
+    zn_repair_tick(r);
 }
 
 /* A turn for each heartbeat is enough for all that is tried again. */
@@ -259,7 +275,9 @@ void zn_ordered_turn(struct zmqnet_raft *r)
     zn_save_turn(r);
     zn_write_turn(r);
     if (!r->stopped) {
-        ask_if_due(r);
+        zn_recover_tick(r);
+        if (!zn_recover_waits(r))
+            ask_if_due(r);
         if (r->core)
             core_tick(r);
     }

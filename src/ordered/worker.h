@@ -9,6 +9,7 @@
 #include <pthread.h>
 #include <stdbool.h>
 
+#include "storage/fault.h"
 #include "zmqnet_raft.h"
 
 struct zn_job {
@@ -17,7 +18,7 @@ struct zn_job {
     void (*work)(struct zn_job *job); /* in the thread */
     void (*done)(struct zn_job *job); /* then, in the loop; may free the job */
     int rc;                           /* the result of `work`, for `done` */
-    struct zmqnet_diag diag;
+    struct zn_fault fault;            /* set by `work` if storage has failed */
 };
 
 struct zn_worker {

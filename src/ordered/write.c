@@ -4,19 +4,17 @@
  */
 #include <errno.h>
 
-#include "ordered/folder.h"
 #include "ordered/replica.h"
 #include "os/clock.h"
 
 #define LATE_US (5 * ZN_SECOND)
 
 /* The first failure is reported; then the same is tried again and again. */
-static void failed(struct zmqnet_raft *r, uint64_t *again_us, int error,
-                   const struct zmqnet_diag *diag)
+static void failed(struct zmqnet_raft *r, uint64_t *again_us, const struct zn_fault *fault)
 {
-    r->writer.failed = error;
-    if (*again_us == 0)
-        zn_ordered_trouble(r, diag, false);
+    if (*again_us == 0 || r->writer.failed != fault->error)
+        zn_ordered_fault(r, ZN_GOES_ON, fault, NULL);
+    r->writer.failed = fault->error;
     *again_us = r->now_us + ZN_RAFT_RETRY_US;
 }
 
@@ -26,8 +24,8 @@ static void make_room(struct zn_job *job)
 {
     struct zmqnet_raft *r = job->raft;
     struct zn_making_room *m = &r->writer.making_room;
-    job->rc = zn_room_make(r->disk, &m->room, &job->diag) == 0 ? 0 : errno;
-    atomic_store(&r->disk_bytes, zn_disk_bytes(r->disk));
+    job->rc = zn_wal_preallocate(&r->dir, &m->plan, &job->fault);
+    atomic_store(&r->disk_bytes, zn_datadir_used_bytes(&r->dir));
 }
 
 static void room_made(struct zn_job *job)
@@ -36,10 +34,10 @@ static void room_made(struct zn_job *job)
     struct zn_making_room *m = &r->writer.making_room;
     m->goes_on = false;
     if (job->rc != 0) {
-        failed(r, &r->writer.room_us, job->rc, &job->diag);
+        failed(r, &r->writer.room_us, &job->fault);
     } else {
         r->writer.room_us = 0;
-        zn_disk_add_room(r->disk, &m->room);
+        zn_wal_add_segment(&r->wal, &m->plan);
     }
 }
 
@@ -48,19 +46,19 @@ static void look_for_room(struct zmqnet_raft *r)
     struct zn_writer *w = &r->writer;
     struct zn_making_room *m = &w->making_room;
     if (m->goes_on || w->room_us > r->now_us ||
-        !zn_disk_wants_room(r->disk, w->batch.bytes.n, &m->room))
+        !zn_wal_plan_segment(&r->wal, w->record.bytes.n, &m->plan))
         return;
     m->goes_on = true;
     zn_worker_put(&r->files, &m->job, r, make_room, room_made);
 }
 
-/* ---- batches ---- */
+/* ---- records ---- */
 
 static void write_now(struct zn_job *job)
 {
     struct zn_writer *w = &job->raft->writer;
-    const struct zn_disk_write *to = &w->write;
-    w->error = zn_write_all(to->fd, to->data, to->bytes, to->offset) == 0 ? 0 : errno;
+    const struct zn_wal_write *to = &w->write;
+    w->error = zn_io_write(to->fd, to->data, to->bytes, to->offset) == 0 ? 0 : errno;
 }
 
 static void written(struct zn_job *job) { job->raft->writer.state = ZN_WRITE_ENDED; }
@@ -79,14 +77,15 @@ void zn_write_begin(struct zmqnet_raft *r)
     struct zn_raft_save save;
     if (r->core && !r->stopped && zn_raft_next_save(r->core, &save)) {
         w->begun_us = zn_clock_us();
-        if (zn_batch_make(&w->batch, &save) != 0)
+        if (zn_record_encode(&w->record, &save) != 0)
             zn_ordered_say(r, ZN_STOPS, ZMQNET_ENOMEM, "out of memory: start the replica again");
     }
-    if (r->stopped || w->state != ZN_WRITE_IDLE || w->write_us > r->now_us || w->batch.bytes.n == 0)
+    if (r->stopped || w->state != ZN_WRITE_IDLE || w->write_us > r->now_us ||
+        w->record.bytes.n == 0)
         return;
-    if (zn_disk_place(r->disk, &w->batch, &w->write)) {
+    if (zn_wal_place(&r->wal, &w->record, &w->write)) {
         w->state = ZN_WRITE_RUNS;
-        if (!w->write.direct || !zn_ring_write(&r->logs->ring, r->node, r, &w->write))
+        if (!w->write.is_direct || !zn_ring_write(&r->logs->ring, r->node, r, &w->write))
             zn_worker_put(&w->worker, &w->job, r, write_now, written);
     }
     look_for_room(r);
@@ -113,10 +112,9 @@ void zn_write_turn(struct zmqnet_raft *r)
     w->state = ZN_WRITE_IDLE;
     w->is_late = false;
     if (w->error != 0) {
-        struct zmqnet_diag diag;
-        errno = w->error;
-        zn_disk_fail_errno(r->disk, &diag, "log");
-        failed(r, &w->write_us, w->error, &diag);
+        struct zn_fault fault;
+        zn_fault_io(&fault, zn_datafile_segment(r->wal.current.segment.number).name, w->error);
+        failed(r, &w->write_us, &fault);
         return;
     }
     w->write_us = 0;
@@ -125,8 +123,8 @@ void zn_write_turn(struct zmqnet_raft *r)
         zn_ordered_say(r, ZN_GOES_ON, 0, "the disk works again");
     }
     zn_ordered_synced(r, zn_clock_us() - w->begun_us);
-    zn_disk_written(r->disk, &w->batch);
-    w->batch.bytes.n = 0;
+    zn_wal_written(&r->wal, &w->record);
+    w->record.bytes.n = 0;
     if (!r->stopped)
         zn_raft_saved(r->core, r->now_us);
 }
@@ -134,5 +132,5 @@ void zn_write_turn(struct zmqnet_raft *r)
 void zn_write_close(struct zmqnet_raft *r)
 {
     zn_worker_close(&r->writer.worker);
-    zn_bytes_free(&r->writer.batch.bytes);
+    zn_bytes_free(&r->writer.record.bytes);
 }

@@ -421,6 +421,20 @@ static void begin_snapshot(struct zn_raft *r, struct zn_raft_peer *p)
     p->waiting = p->beat_due = true; /* the peer may have some of it */
 }
 
+void zn_raft_snapshot_replaced(struct zn_raft *r, uint64_t index)
+{
+    for (int i = 1; i < r->n && r->role == ZN_RAFT_ROLE_LEADER; i++) {
+        struct zn_raft_peer *p = &r->peers[i];
+        if (p->flow != ZN_RAFT_FLOW_SNAPSHOT || p->snapshot.index != index)
+            continue;
+        /* Within a term, a follower refuses chunks that give one snapshot two lengths. */
+        if (r->snapshot.index == index && r->snapshot.bytes != p->snapshot.bytes)
+            zn_raft_follow(r, r->state.term, -1);
+        else
+            begin_snapshot(r, p);
+    }
+}
+
 void zn_raft_sent_old(struct zn_raft *r, uint64_t now_us, uint64_t number, uint64_t index,
                       uint32_t n)
 {

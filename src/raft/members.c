@@ -57,6 +57,17 @@ bool zn_raft_members_unpack(const struct zn_raft_command *c, struct zn_raft_memb
     return true;
 }
 
+void zn_raft_member_name(const struct zn_raft_member *m, char name[ZN_NAME_MAX + 1])
+{
+    static const char before[] = "{\"name\":\"";
+    const char *text = m->text;
+    size_t at = strlen(before), n = 0;
+    if (m->text_bytes > at && memcmp(text, before, at) == 0)
+        while (at < m->text_bytes && text[at] != '"' && n < ZN_NAME_MAX)
+            name[n++] = text[at++];
+    name[n] = '\0';
+}
+
 bool zn_raft_lists(const struct zn_raft_command *c, uint64_t number)
 {
     struct zn_raft_members members;

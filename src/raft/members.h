@@ -30,6 +30,9 @@ struct zn_raft_command *zn_raft_members_pack(const struct zn_raft_members *membe
 /* The texts stay in the command. NULL is an empty list. Returns false for bytes that zn_raft_members_pack() never makes. */
 bool zn_raft_members_unpack(const struct zn_raft_command *c, struct zn_raft_members *members);
 
+/* The name with which the text of a member begins, as {"name":"alpha"; "" if it has none. */
+void zn_raft_member_name(const struct zn_raft_member *m, char name[ZN_NAME_MAX + 1]);
+
 /* Whether the list has this member. */
 bool zn_raft_lists(const struct zn_raft_command *c, uint64_t number);
 

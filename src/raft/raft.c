@@ -332,6 +332,8 @@ void zn_raft_saved(struct zn_raft *r, uint64_t now_us)
     zn_raft_count_votes(r);
 }
 
+void zn_raft_save_again(struct zn_raft *r) { r->remember_us = r->now_us; }
+
 void zn_raft_applied(struct zn_raft *r)
 {
     r->applied += r->applying;

@@ -272,6 +272,11 @@ void zn_raft_sent_old(struct zn_raft *r, uint64_t now_us, uint64_t peer, uint64_
 /* After ACT_SNAPSHOT: a snapshot is on disk. index 0: the snapshot failed. Then the next ACT_SNAPSHOT follows at
  * once, so the driver should wait before it reports a failure. */
 void zn_raft_snapshot_saved(struct zn_raft *r, const struct zn_raft_snapshot *saved);
+/* The file of this snapshot has gone bad, and zn_raft_snapshot_saved() has told of another one,
+ * perhaps with the same index. Followers that were being sent the bad one get that. */
+void zn_raft_snapshot_replaced(struct zn_raft *r, uint64_t index);
+/* Makes a save due although nothing has changed: the driver needs term and vote in a new file. */
+void zn_raft_save_again(struct zn_raft *r);
 /* Do the entries behind a snapshot need another one? */
 bool zn_raft_is_snapshot_due(const struct zn_raft *r, uint64_t from);
 /* After ACT_INSTALL: the snapshot is on disk and loaded, with this list of members; or NULL: the snapshot could not be

@@ -7,11 +7,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/le64.h"
 #include "sim/deployment.h"
 #include "sim/history.h"
 #include "sim/kernel/disk.h"
 #include "sim/verdict.h"
+#include "storage/snapshot_file.h"
 
 #define TIMEOUT_MS 3000
 
@@ -229,9 +229,13 @@ static bool copy_snapshot(const struct client *client, unsigned log, uint64_t in
         const uint8_t *chunk = receipt->deliveries[0].reply;
         size_t bytes = receipt->deliveries[0].reply_bytes;
         if (file->bytes == 0 && bytes > 0) {
+            struct zn_snapshot_header header = {0};
+            struct zn_fault fault;
+            int rc = zn_snapshot_header_decode(chunk, bytes, &header, "", &fault);
+            assert(rc == 0);
             if (index != 0)
-                index = zn_le64_get(chunk);
-            total_bytes = zn_le64_get(chunk + 16);
+                index = header.of.index;
+            total_bytes = header.of.bytes;
         }
         sim_file_write(file, chunk, bytes, file->bytes);
         zmqnet_receipt_free(&receipt);

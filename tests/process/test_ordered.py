@@ -237,7 +237,7 @@ def test_damaged_file():
         log.begin("bravo")
         assert log.append("two", via="bravo").code == 0
         assert texts(log.wait_equal(2)) == ["one", "two"]
-        assert log.procs["bravo"].err.matching("log-1 has lost its end: the other replicas send what is missing")
+        assert log.procs["bravo"].err.matching("log-1 is corrupt: .* quarantined, and the other replicas send what is missing")
 
 
 def test_all_volumes_are_missing():

@@ -1,91 +1,134 @@
 /* SPDX-License-Identifier: MIT */
 #include "files.h"
 
+#include <assert.h>
 #include <dirent.h>
 #include <errno.h>
-#include <fcntl.h>
-#include <stdarg.h>
+#include <stdatomic.h>
 #include <stddef.h>
 #include <unistd.h>
 
-static int left = -1, failure;
-static bool exits, failed;
+#include "os/fs.h"
 
-ssize_t __real_pwrite64(int fd, const void *data, size_t n, off_t offset);
-int __real_openat64(int folder, const char *name, int flags, ...);
-int __real_fdatasync(int fd);
-int __real_fsync(int fd);
-int __real_ftruncate64(int fd, off_t bytes);
-int __real_renameat(int from_folder, const char *from, int to_folder, const char *to);
-int __real_unlinkat(int folder, const char *name, int flags);
-ssize_t __wrap_pwrite64(int fd, const void *data, size_t n, off_t offset);
-int __wrap_openat64(int folder, const char *name, int flags, ...);
-int __wrap_fdatasync(int fd);
-int __wrap_fsync(int fd);
-int __wrap_ftruncate64(int fd, off_t bytes);
-int __wrap_renameat(int from_folder, const char *from, int to_folder, const char *to);
-int __wrap_unlinkat(int folder, const char *name, int flags);
+#define UNREADABLE_MAX 4
+
+static int left, times_left, failure;
+static bool exits, failed;
+static struct {
+    int fd;
+    uint64_t offset;
+} unsynced = {.fd = -1};
+static atomic_int calls_n, unreadable_n, unreadable_reads_n;
+/* Open, so that no other file gets the number of the inode. */
+static int unreadable_fds[UNREADABLE_MAX];
+static _Atomic ino_t unreadable_inodes[UNREADABLE_MAX];
 
 static bool fails(void)
 {
-    if (left < 0 || left-- > 0)
+    atomic_fetch_add_explicit(&calls_n, 1, memory_order_relaxed);
+    if (times_left == 0 || left-- > 0)
         return false;
     if (exits)
         _exit(0);
+    times_left--;
     failed = true;
     errno = failure;
     return true;
 }
 
-ssize_t __wrap_pwrite64(int fd, const void *data, size_t n, off_t offset)
+#define DECLARE(name) __typeof__(zn_fs_##name) __real_zn_fs_##name, __wrap_zn_fs_##name
+#define WRAP(name, parameters, arguments)                                                          \
+    DECLARE(name);                                                                                 \
+    int __wrap_zn_fs_##name parameters { return fails() ? -1 : __real_zn_fs_##name arguments; }
+
+WRAP(open, (int dir, const char *name, int flags), (dir, name, flags))
+WRAP(fsync, (int fd), (fd))
+WRAP(ftruncate, (int fd, uint64_t bytes), (fd, bytes))
+WRAP(fstat, (int fd, struct stat *to), (fd, to))
+WRAP(lock, (int fd), (fd))
+WRAP(mkdir, (const char *path), (path))
+WRAP(lstat, (int dir, const char *name, struct stat *to), (dir, name, to))
+WRAP(rename, (int dir, const char *from, const char *to), (dir, from, to))
+WRAP(unlink, (int dir, const char *name), (dir, name))
+WRAP(list, (int dir, void (*visit)(const char *, void *), void *arg), (dir, visit, arg))
+WRAP(free_bytes, (int dir, uint64_t *bytes), (dir, bytes))
+DECLARE(pread);
+DECLARE(pwrite);
+DECLARE(fdatasync);
+
+ssize_t __wrap_zn_fs_pread(int fd, void *data, size_t bytes, uint64_t offset)
 {
-    if (left == 0 && n > 1 && __real_pwrite64(fd, data, n / 2, offset) < 0)
-        return -1;
-    return fails() ? -1 : __real_pwrite64(fd, data, n, offset);
+    struct stat file;
+    for (int i = 0; i < unreadable_n; i++) {
+        if (fstat(fd, &file) == 0 && file.st_ino == unreadable_inodes[i]) {
+            unreadable_reads_n++;
+            errno = EIO;
+            return -1;
+        }
+    }
+    return fails() ? -1 : __real_zn_fs_pread(fd, data, bytes, offset);
 }
 
-int __wrap_openat64(int folder, const char *name, int flags, ...)
+ssize_t __wrap_zn_fs_pwrite(int fd, const void *data, size_t bytes, uint64_t offset)
 {
-    va_list args;
-    va_start(args, flags);
-    mode_t mode = flags & O_CREAT ? va_arg(args, mode_t) : 0;
-    va_end(args);
-    return fails() ? -1 : __real_openat64(folder, name, flags, mode);
+    if (times_left > 0) {
+        unsynced.fd = fd;
+        unsynced.offset = offset;
+        if (left <= 0)
+            (void)__real_zn_fs_pwrite(fd, data, bytes / 2, offset);
+    }
+    return fails() ? -1 : __real_zn_fs_pwrite(fd, data, bytes, offset);
 }
 
-int __wrap_fdatasync(int fd) { return fails() ? -1 : __real_fdatasync(fd); }
-int __wrap_fsync(int fd) { return fails() ? -1 : __real_fsync(fd); }
-
-int __wrap_ftruncate64(int fd, off_t bytes) { return fails() ? -1 : __real_ftruncate64(fd, bytes); }
-
-int __wrap_renameat(int from_folder, const char *from, int to_folder, const char *to)
+int __wrap_zn_fs_fdatasync(int fd)
 {
-    return fails() ? -1 : __real_renameat(from_folder, from, to_folder, to);
+    static const char lost[8];
+    if (!fails())
+        return __real_zn_fs_fdatasync(fd);
+    if (unsynced.fd == fd)
+        (void)__real_zn_fs_pwrite(fd, lost, sizeof lost, unsynced.offset);
+    errno = failure;
+    return -1;
 }
 
-int __wrap_unlinkat(int folder, const char *name, int flags)
-{
-    return fails() ? -1 : __real_unlinkat(folder, name, flags);
-}
-
-void files_fail(int n, int error)
+void files_fail(int n, int times, int error)
 {
     left = n;
+    times_left = times;
     failure = error;
+    unsynced.fd = -1;
     exits = failed = false;
 }
 
 void files_exit(int n)
 {
-    left = n;
+    files_fail(n, 1, 0);
     exits = true;
+}
+
+void files_make_unreadable(const char *path)
+{
+    struct stat file = {0};
+    int fd = open(path, O_RDONLY);
+    assert(fd >= 0 && unreadable_n < UNREADABLE_MAX);
+    fstat(fd, &file);
+    unreadable_fds[unreadable_n] = fd;
+    unreadable_inodes[unreadable_n] = file.st_ino;
+    unreadable_n++;
 }
 
 bool files_end(void)
 {
-    left = -1;
+    if (times_left > 0) /* other threads may be reading a 0 */
+        times_left = 0;
+    while (unreadable_n > 0)
+        close(unreadable_fds[--unreadable_n]);
     return failed;
 }
+
+int files_calls(void) { return calls_n; }
+
+int files_unreadable_reads(void) { return unreadable_reads_n; }
 
 int files_remove_folder(const char *path)
 {

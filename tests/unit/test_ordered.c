@@ -26,9 +26,9 @@
 #include "base/limits.h"
 #include "files.h"
 #include "node/module.h"
-#include "ordered/disk.h"
 #include "os/clock.h"
 #include "small_log.h"
+#include "storage/wal.h"
 #include "unit.h"
 #include "zmqnet_raft.h"
 
@@ -776,23 +776,25 @@ static void make_folder_with_low_number(int i)
 {
     char path[128];
     snprintf(path, sizeof path, "%s/%s", folder, names[i]);
-    assert_int_equal(mkdir(path, 0700), 0);
-    snprintf(path, sizeof path, "%s/%s/owner", folder, names[i]);
-    FILE *owner = fopen(path, "w");
-    assert_non_null(owner);
-    fprintf(owner, "zmqnet ordered log, version 1\nreplica %s\nfolder 5\n", names[i]);
-    fclose(owner);
+    struct zn_datadir dir;
+    struct zn_fault fault;
+    assert_int_equal(zn_datadir_open(&dir, path, names[i], &fault), 0);
+    dir.manifest.storage_id = 5;
+    assert_int_equal(zn_datadir_update(&dir, dir.manifest, &fault), 0);
+    zn_datadir_close(&dir);
 }
 
-/* The first file of the log is there, and its folder cannot note which log this is. The replica tries again. */
+/* The manifest cannot note which log this is. The replica tries again. */
 LOG(a_failure_while_the_log_is_formed_harms_nothing)
 {
     char path[128];
     struct zmqnet_raft_status status = {0};
-    make_folder_with_low_number(ALPHA);
-    snprintf(path, sizeof path, "%s/alpha/owner.new", folder);
+    start(ALPHA);
+    snprintf(path, sizeof path, "%s/alpha/owner", folder);
+    assert_int_equal(unlink(path), 0);
     assert_int_equal(mkdir(path, 0700), 0);
-    start_all();
+    start(BRAVO);
+    start(CHARLIE);
     AWAIT(strstr(members[ALPHA].why, "owner"));
     assert_int_equal(rmdir(path), 0);
     append(ALPHA, "one");
@@ -1273,26 +1275,26 @@ static int take_last(const struct zn_raft_save *save, void *last)
 /* As a process that has a vote to save, and ends. */
 static void save_and_end(const char *path)
 {
-    const struct zn_disk_options o = {path, "alpha", "alpha", NULL};
-    struct zn_disk *d;
-    struct zn_disk_found found;
-    struct zmqnet_diag diag;
+    struct zn_datadir dir;
+    struct zn_wal wal = ZN_WAL_CLOSED;
+    struct zn_fault fault;
     struct zn_raft_save save;
-    struct zn_batch b = {0};
-    struct zn_disk_write w;
-    struct zn_room room;
-    assert_int_equal(zn_disk_open(&d, &o, &found, &diag), 0);
-    assert_int_equal(zn_disk_replay(d, take_last, &save, &diag), 0);
+    struct zn_record record = {0};
+    struct zn_wal_write w;
+    struct zn_preallocation plan;
+    assert_int_equal(zn_datadir_open(&dir, path, "alpha", &fault), 0);
+    assert_int_equal(zn_wal_recover(&wal, &dir, &(struct zn_replay){take_last, &save}, &fault), 0);
     save.first += save.entries_n;
-    save.entries_n = 0;
-    assert_int_equal(zn_batch_make(&b, &save), 0);
-    assert_true(zn_disk_wants_room(d, b.bytes.n, &room));
-    assert_int_equal(zn_room_make(d, &room, &diag), 0);
-    zn_disk_add_room(d, &room);
-    assert_true(zn_disk_place(d, &b, &w));
+    save.entries_n = save.promises_n = 0;
+    assert_int_equal(zn_record_encode(&record, &save), 0);
+    assert_true(zn_wal_plan_segment(&wal, record.bytes.n, &plan));
+    assert_int_equal(zn_wal_preallocate(&dir, &plan, &fault), 0);
+    zn_wal_add_segment(&wal, &plan);
+    assert_true(zn_wal_place(&wal, &record, &w));
     assert_int_equal(pwrite(w.fd, w.data, w.bytes, (off_t)w.offset), w.bytes);
-    zn_bytes_free(&b.bytes);
-    zn_disk_close(&d);
+    zn_bytes_free(&record.bytes);
+    zn_wal_close(&wal);
+    zn_datadir_close(&dir);
 }
 
 /* A program that ends at once may be started again and again. A user would have seen: a full disk. */
@@ -1350,23 +1352,25 @@ LOG(a_late_call_does_not_keep_the_loop_awake)
     assert_true(sleeps);
 }
 
-/* Of the replica in its log. */
-static uint64_t folder_number(const char *name)
+/* Without its first members. */
+static struct zn_manifest manifest_of(int i)
 {
     char path[128];
-    unsigned long number = 0;
-    snprintf(path, sizeof path, "%s/%s/owner", folder, name);
-    FILE *owner = fopen(path, "r");
-    assert_non_null(owner);
-    assert_int_equal(fscanf(owner, "%*[^\n] replica %*s folder %lu", &number), 1);
-    fclose(owner);
-    return number;
+    struct zn_manifest manifest;
+    struct zn_fault fault;
+    int other;
+    snprintf(path, sizeof path, "%s/%s", folder, names[i]);
+    int dir = open(path, O_RDONLY | O_DIRECTORY);
+    assert_int_equal(zn_manifest_read(dir, &manifest, &other, &fault), 0);
+    close(dir);
+    zn_raft_command_drop(&manifest.origin.members);
+    return manifest;
 }
 
 static void post_vote(struct zn_task *task)
 {
-    uint8_t vote[17 + 16 * 8] = {[8] = 1, [17] = 2, [17 + 4 * 8] = 1}; /* as in ordered/bytes.c */
-    uint64_t number = folder_number("alpha");
+    uint8_t vote[17 + 16 * 8] = {[8] = 16, [17] = 2, [17 + 4 * 8] = 1}; /* as in raft/codec.c */
+    uint64_t number = manifest_of(ALPHA).storage_id;
     zmqnet_node *node = seats[CHARLIE].node;
     uint8_t *to = zn_node_post(node, zn_node_find(node, names[ALPHA]), sizeof vote);
     (void)task;

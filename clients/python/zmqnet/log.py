@@ -52,6 +52,7 @@ class File(io.RawIOBase):
     """A FILE of the library."""
 
     _read, _write = (getattr(ctypes.CDLL(None), name) for name in ("fread", "fwrite"))
+    _has_failed = ctypes.CDLL(None).ferror
     for _function in _read, _write:
         _function.argtypes = (ctypes.c_void_p, ctypes.c_size_t, ctypes.c_size_t, ctypes.c_void_p)
         _function.restype = ctypes.c_size_t
@@ -69,7 +70,10 @@ class File(io.RawIOBase):
 
     def readinto(self, buffer):
         room = (ctypes.c_char * len(buffer)).from_buffer(buffer)
-        return File._read(room, 1, len(buffer), self._file)
+        n = File._read(room, 1, len(buffer), self._file)
+        if File._has_failed(ctypes.c_void_p(self._file)):
+            raise OSError("the state cannot be read")
+        return n
 
     def write(self, data):
         data = bytes(data)

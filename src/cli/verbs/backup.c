@@ -3,54 +3,48 @@
  * `zmqnet backup FILE`: copies the replicated state of an ordered log, while everything runs.
  *
  * The copy has everything that was acknowledged before the command began. A replica named with -n also gives all that it
- * has while there is no leader: perhaps the others are lost for good, and this is the best that is left. The file gets its
- * name when it is whole, so an interrupted backup leaves the last one as it was. docs/raft.md has the messages.
+ * has while there is no leader: perhaps the others are lost for good, and this is the best that is left.
+ *
+ * Each chunk is verified before it is written, and a file is read back before it replaces the last
+ * backup. docs/raft.md has the messages.
  */
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
-#include <limits.h>
-#include <signal.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "base/le64.h"
+#include "cli/destination.h"
 #include "cli/output.h"
 #include "cli/session.h"
 #include "cli/verbs/verbs.h"
 #include "os/clock.h"
 #include "show/receipt.h"
+#include "storage/snapshot_file.h"
 #include "zmqnet_raft.h"
 
 #define LEADER_MS 3000 /* for a replica that confirms what is acknowledged */
 #define PART_MS 30000  /* for a part, over a slow line */
 #define AGAIN_US 50000 /* while the replica saves its state */
-/* Of the file: the last entry, its term, the length of the file, a checksum. */
-#define HEAD_BYTES (4 * 8)
+#define TRIES 3        /* a replica replaces a snapshot that has turned out bad */
 
 struct backup {
     struct zn_options o;
     const zmqnet_peers *peers;
     char via[ZN_NAME_MAX + 1]; /* the replica that gives the copy */
-    FILE *to;
-    bool has_all; /* a leader has confirmed that the copy has everything */
-    uint64_t index, bytes, total;
+    struct zn_destination to;
+    bool has_all;                   /* a leader has confirmed that the copy has everything */
+    uint64_t index;                 /* that the backup has to reach */
+    struct zn_snapshot_check check; /* of what has been written */
+    int failures_n;
 };
-
-static char unfinished[PATH_MAX]; /* "": there is no such file */
-
-static void remove_unfinished(void) { unlink(unfinished); }
-
-static void end_by_signal(int signal)
-{
-    remove_unfinished();
-    _exit(zn_session_signal_exit(signal));
-}
 
 static _Noreturn void file_failed(const struct backup *b)
 {
+    if (b->to.is_planted)
+        zn_session_fail(&b->o, ZN_PROBLEM_FAILED, "name another file, or write to - and redirect",
+                        "%s: no backup was made, since this link or pipe is another user's",
+                        b->to.path);
     zn_session_fail(&b->o, ZN_PROBLEM_FAILED, "", "%s: %s", b->o.args[0], strerror(errno));
 }
 
@@ -98,38 +92,63 @@ static void begin(struct backup *b)
     zn_session_client(&b->o, b->peers, b->via, true);
 }
 
+/* What a stream has taken cannot be taken back. */
+static void begin_again(struct backup *b, const char *hint, const char *why, size_t why_bytes)
+{
+    if (++b->failures_n == TRIES || (b->check.offset > 0 && !b->to.temporary))
+        zn_session_fail(&b->o, ZN_PROBLEM_FAILED, hint, "%s: no backup was made: %.*s", b->via,
+                        (int)why_bytes, why);
+    if (b->to.temporary && zn_destination_rewind(&b->to) != 0)
+        file_failed(b);
+    b->check = (struct zn_snapshot_check){0};
+}
+
+static void take_chunk(struct backup *b, const uint8_t *chunk, size_t bytes)
+{
+    struct zn_fault fault;
+    bool is_first = b->check.offset == 0;
+    if (zn_snapshot_check_chunk(&b->check, chunk, bytes, "", &fault) != 0) {
+        const char *hint = is_first
+                               ? "if the replica runs zmqnet 0.1.0, use the command of that version"
+                               : "run the command again";
+        begin_again(b, hint, fault.what, strlen(fault.what));
+    } else if (zn_destination_write(&b->to, chunk, bytes) != 0) {
+        file_failed(b);
+    }
+}
+
 static void copy_part(struct backup *b)
 {
     char message[64];
-    snprintf(message, sizeof message, "COPY %" PRIu64 " %" PRIu64 "\n", b->has_all ? b->index : 0,
-             b->bytes);
+    uint64_t index = b->check.offset == 0 ? b->index : b->check.header.of.index;
+    snprintf(message, sizeof message, "COPY %" PRIu64 " %" PRIu64 "\n", b->has_all ? index : 0,
+             b->check.offset);
     zmqnet_receipt *r = zn_session_ask_log(&b->o, NULL, message, PART_MS);
-    if (r->status != 0)
+    const struct zmqnet_delivery *answer = r->deliveries;
+    if (r->status == ZMQNET_EREFUSED && r->deliveries_n > 0 &&
+        answer->code == ZN_BACKUP_BEGIN_AGAIN && answer->reply_bytes > 0)
+        begin_again(b, "run the command again, or ask another replica with -n", answer->reply,
+                    answer->reply_bytes);
+    else if (r->status != 0)
         report(b, r);
-    const uint8_t *part = r->deliveries[0].reply;
-    size_t bytes = r->deliveries[0].reply_bytes;
-    if (b->bytes == 0 && bytes >= HEAD_BYTES) {
-        b->index = zn_le64_get(part);
-        b->total = zn_le64_get(part + 16);
-    }
-    b->bytes += bytes;
-    if (bytes == 0)
+    else if (answer->reply_bytes == 0)
         usleep(AGAIN_US);
-    else if (fwrite(part, bytes, 1, b->to) != 1)
-        file_failed(b);
+    else
+        take_chunk(b, answer->reply, answer->reply_bytes);
     zmqnet_receipt_free(&r);
 }
 
 static void report_done(const struct backup *b, uint64_t elapsed_us)
 {
+    const struct zn_raft_snapshot *made = &b->check.header.of;
     struct zn_text out = {0};
     if (b->o.json)
         zn_json_add(&out,
                     "{'v':1,'ok':true,'via':%s,'index':%ju,'bytes':%ju,'complete':%hhd,"
                     "'elapsed_us':%ju}\n",
-                    b->via, b->index, b->bytes, b->has_all, elapsed_us);
-    else if (b->to != stdout)
-        zn_text_printf(&out, "%s  entry %ju, %ju bytes in %s\n", b->via, b->index, b->bytes,
+                    b->via, made->index, made->bytes, b->has_all, elapsed_us);
+    else if (!b->to.is_stdout)
+        zn_text_printf(&out, "%s  entry %ju, %ju bytes in %s\n", b->via, made->index, made->bytes,
                        ZN_DURATION(elapsed_us));
     zn_output_text(&out);
     if (!b->has_all)
@@ -140,41 +159,44 @@ static void report_done(const struct backup *b, uint64_t elapsed_us)
 
 /* ---- the file ---- */
 
-static void open_file(struct backup *b, const char *path)
+static void read_back(const struct backup *b)
 {
-    if (strcmp(path, "-") == 0) {
-        b->to = stdout;
-        b->o.json = false; /* the copy is all that stands there */
-        return;
-    }
-    snprintf(unfinished, sizeof unfinished, "%s.new", path);
-    signal(SIGINT, end_by_signal);
-    signal(SIGTERM, end_by_signal);
-    atexit(remove_unfinished);
-    int fd = open(unfinished, O_CREAT | O_TRUNC | O_WRONLY | O_CLOEXEC, 0600);
-    b->to = fd < 0 ? NULL : fdopen(fd, "w");
-    if (b->to == NULL)
-        file_failed(b);
+    struct zn_snapshot_reader reader;
+    struct zn_fault fault;
+    int rc = zn_snapshot_open_backup(&reader, b->to.temporary, &fault);
+    if (rc == 0)
+        rc = zn_snapshot_verify(&reader, &fault);
+    zn_snapshot_close(&reader);
+    if (rc != 0)
+        zn_session_fail(&b->o, ZN_PROBLEM_FAILED, zn_fault_remedy(fault.error),
+                        "%s: no backup was made, since the new file cannot be read back: %s",
+                        b->o.args[0], fault.what);
 }
 
-static void finish_file(struct backup *b, const char *path)
+static void finish_file(struct backup *b)
 {
-    if (fflush(b->to) != 0)
+    if (zn_destination_sync(&b->to) != 0)
         file_failed(b);
-    if (b->to != stdout && (fsync(fileno(b->to)) != 0 || rename(unfinished, path) != 0))
+    if (!b->to.temporary)
+        return;
+    read_back(b);
+    if (zn_destination_publish(&b->to) != 0)
         file_failed(b);
-    unfinished[0] = '\0';
 }
 
 int zn_cmd_backup(const struct zn_options *o)
 {
     uint64_t begun_us = zn_clock_us();
     struct backup b = {.o = *o, .peers = zn_session_peers(o, false)};
+    /* Before the client has descriptors, which /dev/fd/N could name. */
+    if (zn_destination_open(&b.to, o->args[0]) != 0)
+        file_failed(&b);
+    if (b.to.is_stdout)
+        b.o.json = false; /* the backup is all that stands there */
     begin(&b);
-    open_file(&b, o->args[0]);
-    while (b.bytes == 0 || b.bytes < b.total)
+    while (b.check.offset == 0 || b.check.offset < b.check.header.of.bytes)
         copy_part(&b);
-    finish_file(&b, o->args[0]);
+    finish_file(&b);
     report_done(&b, zn_clock_us() - begun_us);
     return 0;
 }

@@ -144,11 +144,7 @@ int zn_cmd_diff(const struct zn_options *o)
 {
     static struct diff d;
     uint64_t first, last;
-    int end = 0;
-    if (sscanf(o->args[0], "%" SCNu64 "..%" SCNu64 "%n", &first, &last, &end) != 2 ||
-        o->args[0][end] != '\0' || first > last)
-        zn_session_fail(o, ZN_PROBLEM_USAGE, "write it like 17..17", "%s is no range of entries",
-                        o->args[0]);
+    zn_session_range(o, o->args[0], &first, &last);
     d.o = o;
     d.peers = zn_session_peers(o, false);
     zn_session_client(o, d.peers, NULL, true);

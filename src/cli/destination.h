@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Where a backup goes. A regular file is replaced as a whole or not at all, through a private
+ * temporary file beside it. Standard output, a pipe or a device is written as a stream.
+ *
+ * One at a time, in the main thread. The temporary file is removed when the process exits.
+ * Functions return 0, or -1 with errno.
+ */
+#ifndef ZN_CLI_DESTINATION_H
+#define ZN_CLI_DESTINATION_H
+
+#include <limits.h>
+#include <stdbool.h>
+#include <stddef.h>
+
+struct zn_destination {
+    char path[PATH_MAX]; /* where the links lead */
+    int fd;
+    int directory_fd;      /* of a regular file; -1: it cannot be read */
+    const char *temporary; /* NULL: a stream */
+    bool is_stdout;
+    bool is_planted; /* why it was not opened: the link or pipe is another user's */
+};
+
+/* "-" is standard output. Waits for the reader of a pipe. */
+int zn_destination_open(struct zn_destination *to, const char *path);
+int zn_destination_write(struct zn_destination *to, const void *data, size_t bytes);
+/* Empties the temporary file. */
+int zn_destination_rewind(struct zn_destination *to);
+/* Makes what was written durable, and drops it from the page cache. */
+int zn_destination_sync(struct zn_destination *to);
+/* Gives the temporary file its name, durably. */
+int zn_destination_publish(struct zn_destination *to);
+
+#endif

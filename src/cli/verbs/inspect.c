@@ -1,0 +1,212 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * `zmqnet inspect PATH`: verifies and describes a data directory or a backup, without a mesh.
+ *
+ * Exit 0: every file is sound. 1: one is not. 2: PATH is nothing to inspect.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "cli/output.h"
+#include "cli/session.h"
+#include "cli/verbs/verbs.h"
+#include "show/json.h"
+#include "storage/inspect.h"
+
+/* A running replica may delete a file between the manifest and the turn of that file. */
+#define TRIES 5
+
+static const char *const verdicts[] = {
+#define WORD(name, word, is_well) word,
+    ZN_VERDICTS(WORD)
+#undef WORD
+};
+
+static const char *const kinds[] = {
+    [ZN_INSPECTED_DATADIR] = "data directory",
+    [ZN_INSPECTED_BACKUP] = "backup",
+    [ZN_INSPECTED_SEGMENT] = "WAL segment",
+};
+
+static uint64_t first_index(const struct zn_inspection *x)
+{
+    return x->entries_n > 0 ? x->entries[0].index : 0;
+}
+
+static uint64_t last_index(const struct zn_inspection *x)
+{
+    uint64_t last = x->entries_n > 0 ? x->entries[x->entries_n - 1].index : 0;
+    return last > x->snapshot.index ? last : x->snapshot.index;
+}
+
+static void put_members(const struct zn_raft_command *configuration, bool json, struct zn_text *out)
+{
+    struct zn_raft_members members;
+    zn_raft_members_unpack(configuration, &members);
+    if (json)
+        zn_json_add(out, "'members':[");
+    for (int i = 0; i < members.n; i++) {
+        const char *role = zmqnet_role_name(members.at[i].role);
+        char name[ZN_NAME_MAX + 1];
+        zn_raft_member_name(&members.at[i], name);
+        if (json) {
+            zn_json_add(out, "{'name':%s,'role':%s}", name, role);
+            continue;
+        }
+        zn_text_printf(out, "%s%s", i > 0 ? ", " : "", name);
+        if (members.at[i].role != ZMQNET_ROLE_MEMBER)
+            zn_text_printf(out, " (%s)", role);
+    }
+    if (json)
+        zn_json_add(out, "]");
+}
+
+/* ---- the summary ---- */
+
+static void put_summary(const struct zn_inspection *x, struct zn_text *out)
+{
+    zn_text_printf(out, "kind\t%s\n", kinds[x->kind]);
+    if (x->manifest.storage_id != 0)
+        zn_text_printf(out, "replica\t%s\n", x->manifest.replica);
+    if (x->log_id != 0)
+        zn_text_printf(out, "log id\t%016" PRIx64 "\n", x->log_id);
+    else if (x->manifest.storage_id != 0)
+        zn_text_add(out, "log id\tnone yet\n");
+    if (x->members) {
+        zn_text_add(out, "members\t");
+        put_members(x->members, false, out);
+        zn_text_add(out, "\n");
+    }
+    if (x->term != 0)
+        zn_text_printf(out, "term\t%ju\n", x->term);
+    if (x->snapshot.index != 0)
+        zn_text_printf(out, "snapshot\tup to entry %ju\n", x->snapshot.index);
+    if (x->entries_n > 0)
+        zn_text_printf(out, "entries\t%ju..%ju%s\n", first_index(x), last_index(x),
+                       x->is_sound ? "" : ", as far as they can be read");
+    zn_text_columns(out, 0);
+    zn_text_add(out, "\n");
+
+    size_t table = out->n;
+    for (const struct zn_inspected_file *f = x->files; f < x->files + x->files_n; f++)
+        zn_text_printf(out, "%s\t%s\t%s\n", f->name, verdicts[f->verdict], f->detail);
+    zn_text_columns(out, table);
+}
+
+static void put_summary_json(const struct zn_inspection *x, struct zn_text *out)
+{
+    char log_id[17] = "";
+    if (x->log_id != 0)
+        snprintf(log_id, sizeof log_id, "%016" PRIx64, x->log_id);
+    zn_json_add(out, "{'v':1,'ok':%hhd,'kind':%s,'replica':%s,'log_id':%s", x->is_sound,
+                kinds[x->kind], x->manifest.replica, log_id);
+    put_members(x->members, true, out);
+    zn_json_add(out, "'term':%ju,'snapshot':%ju,'first':%ju,'last':%ju,'files':[", x->term,
+                x->snapshot.index, first_index(x), last_index(x));
+    for (const struct zn_inspected_file *f = x->files; f < x->files + x->files_n; f++)
+        zn_json_add(out, "{'name':%s,'verdict':%s,'detail':%s}", f->name, verdicts[f->verdict],
+                    f->detail);
+    zn_json_add(out, "]");
+}
+
+/* ---- entries ---- */
+
+static void put_entry(const struct zn_inspected_entry *entry, struct zn_text *out)
+{
+    const struct zn_raft_command *command = entry->command;
+    zn_text_printf(out, "%ju  term %ju  ", entry->index, entry->term);
+    if (!command) {
+        zn_text_add(out, "no-op");
+    } else if (zn_raft_is_members(command)) {
+        zn_text_add(out, "configuration  ");
+        put_members(command, false, out);
+    } else {
+        zn_text_printf(out, "%s  ", ZN_ID(command->id));
+        zn_text_escaped(out, command->body, command->bytes);
+    }
+    zn_text_add(out, "\n");
+}
+
+static void put_entry_json(const struct zn_inspected_entry *entry, struct zn_text *out)
+{
+    const struct zn_raft_command *command = entry->command;
+    zn_json_add(out, "{'v':1,'index':%ju,'term':%ju", entry->index, entry->term);
+    if (zn_raft_is_members(command)) {
+        put_members(command, true, out);
+    } else if (command) {
+        zn_json_add(out, "'id':%s,'bytes':%u", ZN_ID(command->id), command->bytes);
+        zn_json_body(out, "message", command->body, command->bytes);
+    }
+    zn_json_add(out, "}\n");
+}
+
+static void print_entries(const struct zn_inspection *x, const struct zn_options *o)
+{
+    bool has_any = false;
+    for (size_t i = 0; i < x->entries_n && !zn_output_gone(); i++) {
+        const struct zn_inspected_entry *entry = &x->entries[i];
+        struct zn_text out = {0};
+        if (entry->index < x->wanted_first || entry->index > x->wanted_last)
+            continue;
+        if (o->json)
+            put_entry_json(entry, &out);
+        else
+            put_entry(entry, &out);
+        zn_output_text(&out);
+        has_any = true;
+    }
+    if (!has_any)
+        zn_output_complain("%s has none of the entries %s%s", o->args[0], o->entries,
+                           x->wanted_first <= x->snapshot.index
+                               ? ": a snapshot holds their result, and not themselves"
+                               : "");
+}
+
+/* ---- the command ---- */
+
+static void inspect(const struct zn_options *o, struct zn_inspection *x)
+{
+    uint64_t first = 1, last = 0, sequence = 0;
+    if (o->entries)
+        zn_session_range(o, o->entries, &first, &last);
+    for (int tries = 1;; tries++) {
+        struct zn_fault fault;
+        *x = (struct zn_inspection){.wanted_first = first, .wanted_last = last};
+        if (zn_inspect(x, o->args[0], &fault) != 0) {
+            bool is_wrong_path = fault.error == 0 || fault.error == ENOENT;
+            zn_session_fail(o, is_wrong_path ? ZN_PROBLEM_USAGE : ZN_PROBLEM_FAILED,
+                            is_wrong_path ? "name a data directory or a backup" : "", "%s: %s",
+                            o->args[0], fault.what);
+        }
+        if (x->is_sound || x->manifest.sequence == sequence || tries == TRIES)
+            return;
+        sequence = x->manifest.sequence;
+        zn_inspection_free(x);
+    }
+}
+
+int zn_cmd_inspect(const struct zn_options *o)
+{
+    struct zn_inspection x;
+    struct zn_text out = {0};
+    struct zn_problem problem = {0};
+    inspect(o, &x);
+    if (!x.is_sound)
+        zn_problem_set(&problem, ZN_PROBLEM_FAILED, "", "%s: not every file is sound", o->args[0]);
+    if (o->json) {
+        put_summary_json(&x, &out);
+        zn_problem_json_end(x.is_sound ? NULL : &problem, &out);
+    } else {
+        put_summary(&x, &out);
+        if (o->entries)
+            zn_text_add(&out, "\n");
+    }
+    zn_output_text(&out);
+    if (o->entries)
+        print_entries(&x, o);
+    if (!x.is_sound)
+        zn_problem_complain(&problem);
+    zn_inspection_free(&x);
+    return problem.exit;
+}

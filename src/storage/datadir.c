@@ -1,0 +1,218 @@
+/* SPDX-License-Identifier: MIT */
+#include "storage/datadir.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/errors.h"
+#include "os/clock.h"
+#include "os/entropy.h"
+#include "os/file.h"
+#include "os/fs.h"
+#include "storage/names.h"
+
+#define ID_RANDOM_BITS 22 /* below the milliseconds since 1970, as in member ids */
+
+uint64_t zn_datadir_new_id(uint64_t above)
+{
+    uint64_t unix_ms = zn_clock_read_us(CLOCK_REALTIME) / ZN_MS;
+    uint64_t random = zn_rand_incarnation() >> (64 - ID_RANDOM_BITS);
+    uint64_t id = unix_ms << ID_RANDOM_BITS | random;
+    return id > above ? id : above + 1 + random;
+}
+
+/* ---- open and close ---- */
+
+static int open_directory(struct zn_datadir *dir, struct zn_fault *fault)
+{
+    struct stat attributes;
+    char distrust[ZN_FILE_FAULT_MAX];
+    if (zn_fs_mkdir(dir->path) != 0 && errno != EEXIST)
+        return zn_fault_io(fault, "", errno);
+    dir->fd = zn_fs_open(AT_FDCWD, dir->path, O_RDONLY | O_DIRECTORY);
+    if (dir->fd < 0 || zn_fs_fstat(dir->fd, &attributes) != 0)
+        return zn_fault_io(fault, "", errno);
+    if (zn_file_fault(&attributes, dir->path, ZN_FILE_FOLDER, distrust))
+        return zn_fault_refused(fault, "", "%s", distrust);
+    return 0;
+}
+
+/* Reads dir->manifest, which stays all zero if the directory is new. */
+static int identify(struct zn_datadir *dir, const char *replica, struct zn_fault *fault)
+{
+    struct zn_listing listing;
+    zn_raft_command_drop(&dir->manifest.origin.members);
+    dir->manifest = (struct zn_manifest){0};
+    *fault = (struct zn_fault){0};
+    int rc = zn_listing_read(&listing, dir->fd, fault);
+    if (listing.n > 0 && listing.files[0].kind == ZN_DATAFILE_MANIFEST) {
+        rc = zn_manifest_read(dir->fd, &dir->manifest, &dir->other_copy, fault);
+        if (rc == 0 && strcmp(dir->manifest.replica, replica) != 0)
+            rc = zn_fault_refused(fault, "",
+                                  "the directory belongs to the replica %s: give %s one of its own",
+                                  dir->manifest.replica, replica);
+    } else {
+        for (size_t i = 0; rc == 0 && i < listing.n; i++)
+            if (strcmp(listing.files[i].name, ZN_NEW_MANIFEST_NAME) != 0)
+                rc = zn_fault_corrupt(fault, ZN_MANIFEST_NAME,
+                                      "the file is missing, though %s is there",
+                                      listing.files[i].name);
+    }
+    zn_listing_free(&listing);
+    return rc;
+}
+
+static int lock(struct zn_datadir *dir, struct zn_fault *fault)
+{
+    dir->lock_fd = zn_fs_open(dir->fd, ZN_LOCK_NAME, O_CREAT | O_RDWR | O_NOFOLLOW);
+    if (dir->lock_fd >= 0 && zn_fs_lock(dir->lock_fd) == 0)
+        return 0;
+    if (dir->lock_fd >= 0 && errno == EWOULDBLOCK)
+        return zn_fault_refused(fault, "",
+                                "another process uses the directory: stop that process first");
+    return zn_fault_io(fault, ZN_LOCK_NAME, errno);
+}
+
+/* Returns 0, or -1 with errno. */
+static int sync_by_name(const struct zn_datadir *dir, const char *name, int flags)
+{
+    int fd = zn_fs_open(dir->fd, name, O_RDONLY | flags);
+    if (fd < 0)
+        return -1;
+    int rc = zn_fs_fsync(fd);
+    zn_fs_close(&fd);
+    return rc;
+}
+
+static int create_manifest(struct zn_datadir *dir, const char *replica, struct zn_fault *fault)
+{
+    /* The directory may be new. If this user cannot read its parent, another one has made both. */
+    if (sync_by_name(dir, "..", O_DIRECTORY) != 0 && errno != EACCES)
+        return zn_fault_io(fault, "..", errno);
+    dir->manifest.storage_id = zn_datadir_new_id(0);
+    dir->manifest.checkpoint.first = 1;
+    snprintf(dir->manifest.replica, sizeof dir->manifest.replica, "%s", replica);
+    return zn_manifest_create(dir->fd, &dir->manifest, fault);
+}
+
+int zn_datadir_open(struct zn_datadir *dir, const char *path, const char *replica,
+                    struct zn_fault *fault)
+{
+    *dir = ZN_DATADIR_CLOSED;
+    dir->path = path;
+    int rc = open_directory(dir, fault);
+    /* Once before the lock, so that a directory that is refused does not even get that file. */
+    if (rc == 0)
+        rc = identify(dir, replica, fault);
+    if (rc == 0)
+        rc = lock(dir, fault);
+    if (rc == 0)
+        rc = identify(dir, replica, fault);
+    if (rc != 0)
+        return rc;
+    if (dir->manifest.storage_id == 0)
+        return create_manifest(dir, replica, fault);
+
+    /* The last process may have been killed before a sync. What this one has seen has to be
+     * durable before it builds on that, or overwrites the other copy of the manifest. */
+    dir->is_unsure = true;
+    if (sync_by_name(dir, ZN_MANIFEST_NAME, 0) != 0 || zn_fs_fsync(dir->fd) != 0)
+        return zn_fault_io(fault, ZN_MANIFEST_NAME, errno);
+    return 0;
+}
+
+void zn_datadir_forget(struct zn_datadir *dir)
+{
+    zn_fs_close(&dir->lock_fd);
+    zn_fs_close(&dir->fd);
+}
+
+void zn_datadir_close(struct zn_datadir *dir)
+{
+    zn_datadir_forget(dir);
+    zn_raft_command_drop(&dir->manifest.origin.members);
+}
+
+/* ---- the manifest ---- */
+
+int zn_datadir_update(struct zn_datadir *dir, struct zn_manifest next, struct zn_fault *fault)
+{
+    /* A failed update may have reached the disk, so its sequence number is not used again. */
+    next.sequence = ++dir->manifest.sequence;
+    int rc = zn_manifest_write(dir->fd, &next, &dir->other_copy, fault);
+    if (rc != 0 && fault->error == ENOENT)
+        rc = zn_manifest_create(dir->fd, &next, fault);
+    dir->is_unsure = rc != 0;
+    if (rc != 0)
+        return rc;
+    zn_raft_command_ref(next.origin.members);
+    zn_raft_command_drop(&dir->manifest.origin.members);
+    dir->manifest = next;
+    return 0;
+}
+
+int zn_datadir_set_origin(struct zn_datadir *dir, const struct zn_origin *origin,
+                          struct zn_fault *fault)
+{
+    assert(dir->manifest.origin.log_id == 0 && origin->log_id != 0);
+    struct zn_manifest next = dir->manifest;
+    next.origin = *origin;
+    return zn_datadir_update(dir, next, fault);
+}
+
+int zn_datadir_checkpoint(struct zn_datadir *dir, const struct zn_checkpoint *checkpoint,
+                          struct zn_fault *fault)
+{
+    struct zn_manifest next = dir->manifest;
+    assert(checkpoint->first >= next.checkpoint.first);
+    if (!dir->is_unsure && memcmp(checkpoint, &next.checkpoint, sizeof *checkpoint) == 0)
+        return 0;
+    next.checkpoint = *checkpoint;
+    if (next.last_segment < checkpoint->segment)
+        next.last_segment = checkpoint->segment;
+    return zn_datadir_update(dir, next, fault);
+}
+
+/* ---- space ---- */
+
+uint64_t zn_datadir_used_bytes(const struct zn_datadir *dir)
+{
+    struct zn_listing listing;
+    struct zn_fault fault;
+    struct stat attributes;
+    uint64_t bytes = 0;
+    zn_listing_read(&listing, dir->fd, &fault);
+    for (size_t i = 0; i < listing.n; i++)
+        if (zn_fs_lstat(dir->fd, listing.files[i].name, &attributes) == 0)
+            bytes += (uint64_t)attributes.st_blocks * 512;
+    zn_listing_free(&listing);
+    return bytes;
+}
+
+uint64_t zn_datadir_free_bytes(const struct zn_datadir *dir)
+{
+    uint64_t bytes;
+    return zn_fs_free_bytes(dir->fd, &bytes) == 0 ? bytes : UINT64_MAX / 2;
+}
+
+/* ---- for people ---- */
+
+int zn_datadir_explain(const struct zn_datadir *dir, const struct zn_fault *fault, const char *then,
+                       struct zmqnet_diag *diag)
+{
+    assert(fault->code != 0);
+    if (!then && fault->error == ENOENT && dir->fd >= 0)
+        then = "the file or its directory was removed while the replica ran: restart the replica";
+    if (!then && fault->error != 0)
+        then = zn_fault_remedy(fault->error);
+    int code = fault->code;
+    const char *verdict = fault->file[0] ? ": " : "";
+    if (code == ZMQNET_EPROTO) {
+        code = ZMQNET_ECONFIG;
+        verdict = " is corrupt: ";
+    }
+    return zn_error_set(diag, code, "%.200s: %s%s%s%s%s", dir->path, fault->file, verdict,
+                        fault->what, then ? ": " : "", then ? then : "");
+}

@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: MIT */
+#include "storage/fault.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+static void begin(struct zn_fault *fault, int code, const char *file)
+{
+    *fault = (struct zn_fault){.code = code};
+    snprintf(fault->file, sizeof fault->file, "%s", file);
+}
+
+int zn_fault_io(struct zn_fault *fault, const char *file, int error)
+{
+    assert(error != 0);
+    begin(fault, error == ENOMEM ? ZMQNET_ENOMEM : ZMQNET_ESYSTEM, file);
+    fault->error = error;
+    snprintf(fault->what, sizeof fault->what, "%s", strerror(error));
+    return fault->code;
+}
+
+int zn_fault_read(struct zn_fault *fault, const char *file, int error)
+{
+    zn_fault_io(fault, file, error);
+    /* Beside EIO: a medium error and a failed integrity check, as direct I/O passes them on from
+     * the block layer; and the names that ext4 and XFS have for bad metadata. */
+    fault->is_unreadable =
+        error == EIO || error == ENODATA || error == EILSEQ || error == EBADMSG || error == EUCLEAN;
+    return fault->code;
+}
+
+int zn_fault_corrupt(struct zn_fault *fault, const char *file, const char *format, ...)
+{
+    va_list args;
+    begin(fault, ZMQNET_EPROTO, file);
+    va_start(args, format);
+    vsnprintf(fault->what, sizeof fault->what, format, args);
+    va_end(args);
+    return fault->code;
+}
+
+int zn_fault_refused(struct zn_fault *fault, const char *file, const char *format, ...)
+{
+    va_list args;
+    begin(fault, ZMQNET_ECONFIG, file);
+    va_start(args, format);
+    vsnprintf(fault->what, sizeof fault->what, format, args);
+    va_end(args);
+    return fault->code;
+}
+
+const char *zn_fault_remedy(int error)
+{
+    switch (error) {
+    case ENOSPC:
+    case EDQUOT: return "make room on the disk";
+    case EACCES:
+    case EPERM:
+    case EROFS: return "let this user write there";
+    case ENOENT: return "make the directory above it";
+    case ENOTDIR: return "name a directory";
+    case ENOMEM:
+    case EAGAIN: return "free some memory, or use save_begin (zmqnet_raft.h)";
+    case EMFILE:
+    case ENFILE: return "raise the limit of open files (ulimit -n)";
+    default: return "check the disk";
+    }
+}

@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Why a function of storage has failed. The difference between the codes decides over data:
+ *
+ *   ZMQNET_ESYSTEM  a call has failed. That says nothing about the file: try again later
+ *   ZMQNET_ENOMEM   the same, for lack of memory
+ *   ZMQNET_EPROTO   corruption: every call has worked, and the bytes are not those written
+ *   ZMQNET_ECONFIG  refused: the file may be sound, but is not for this version or replica
+ *
+ * Every function of this layer that takes a struct zn_fault returns 0, or fills it in and returns
+ * its code.
+ */
+#ifndef ZN_STORAGE_FAULT_H
+#define ZN_STORAGE_FAULT_H
+
+#include <stdbool.h>
+
+#include "zmqnet.h"
+
+struct zn_fault {
+    int code;
+    int error;          /* the errno of a call that has failed; else 0 */
+    bool is_unreadable; /* the device could not deliver this file, as opposed to EMFILE, say */
+    char file[200];     /* "": the directory itself */
+    char what[400];     /* for a person */
+};
+
+/* A call has failed with this errno. zn_fault_read() is for those that open to read, or read. */
+int zn_fault_io(struct zn_fault *fault, const char *file, int error);
+int zn_fault_read(struct zn_fault *fault, const char *file, int error);
+
+int zn_fault_corrupt(struct zn_fault *fault, const char *file, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+int zn_fault_refused(struct zn_fault *fault, const char *file, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+
+/* What helps against this errno. */
+const char *zn_fault_remedy(int error);
+
+#endif

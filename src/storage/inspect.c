@@ -1,0 +1,350 @@
+/* SPDX-License-Identifier: MIT */
+#include "storage/inspect.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdlib.h>
+
+#include "storage/header.h"
+#include "storage/segment.h"
+#include "storage/snapshots.h"
+
+/* ---- verdicts ---- */
+
+__attribute__((format(printf, 4, 5))) static void
+judge(struct zn_inspection *x, const char *name, enum zn_verdict verdict, const char *format, ...)
+{
+    static const bool is_well[] = {
+#define IS_WELL(name, word, is_well) is_well,
+        ZN_VERDICTS(IS_WELL)
+#undef IS_WELL
+    };
+    if (!is_well[verdict])
+        x->is_sound = false;
+    if (x->files_n == x->files_max) {
+        size_t max = 2 * x->files_max + 16;
+        struct zn_inspected_file *files = realloc(x->files, max * sizeof *files);
+        if (!files) {
+            x->is_incomplete = true;
+            return;
+        }
+        x->files = files;
+        x->files_max = max;
+    }
+    struct zn_inspected_file *file = &x->files[x->files_n++];
+    file->verdict = verdict;
+    snprintf(file->name, sizeof file->name, "%s", name);
+    va_list args;
+    va_start(args, format);
+    vsnprintf(file->detail, sizeof file->detail, format, args);
+    va_end(args);
+}
+
+static enum zn_verdict verdict_of(const struct zn_fault *fault)
+{
+    if (fault->error != 0)
+        return ZN_VERDICT_UNREADABLE;
+    return fault->code == ZMQNET_EPROTO ? ZN_VERDICT_CORRUPT : ZN_VERDICT_REFUSED;
+}
+
+static void judge_fault(struct zn_inspection *x, const struct zn_fault *fault)
+{
+    judge(x, fault->file, verdict_of(fault), "%s", fault->what);
+}
+
+/* ---- entries ---- */
+
+static void set_members(struct zn_inspection *x, struct zn_raft_command *members)
+{
+    zn_raft_command_drop(&x->members);
+    x->members = zn_raft_command_ref(members);
+}
+
+static void truncate_entries(struct zn_inspection *x, uint64_t first)
+{
+    while (x->entries_n > 0 && x->entries[x->entries_n - 1].index >= first)
+        zn_raft_command_drop(&x->entries[--x->entries_n].command);
+}
+
+static int add_entries(struct zn_inspection *x, const struct zn_raft_save *save)
+{
+    if (x->entries_max - x->entries_n < save->entries_n) {
+        size_t max = 2 * x->entries_max + save->entries_n;
+        struct zn_inspected_entry *entries = realloc(x->entries, max * sizeof *entries);
+        if (!entries)
+            return ZMQNET_ENOMEM;
+        x->entries = entries;
+        x->entries_max = max;
+    }
+    for (uint32_t i = 0; i < save->entries_n; i++) {
+        struct zn_inspected_entry entry = {save->first + i, save->entries[i].term, NULL};
+        bool is_wanted = entry.index >= x->wanted_first && entry.index <= x->wanted_last;
+        if (is_wanted || zn_raft_is_members(save->entries[i].command))
+            entry.command = zn_raft_command_ref(save->entries[i].command);
+        x->entries[x->entries_n++] = entry;
+    }
+    return 0;
+}
+
+static bool has_entry(const struct zn_inspection *x, uint64_t index, uint64_t term)
+{
+    for (size_t i = x->entries_n; i > 0 && x->entries[i - 1].index >= index; i--)
+        if (x->entries[i - 1].index == index)
+            return x->entries[i - 1].term == term;
+    return false;
+}
+
+static int take_record(const struct zn_raft_save *save, void *arg)
+{
+    struct zn_inspection *x = arg;
+    if (x->term < save->state.term)
+        x->term = save->state.term;
+    bool is_of_witness = save->before_term == UINT64_MAX;
+    if (is_of_witness) {
+        truncate_entries(x, 0);
+        if (save->entries_n == 1 && save->first >= x->snapshot.index)
+            set_members(x, save->entries[0].command);
+        return 0;
+    }
+    truncate_entries(x, save->first);
+    /* A snapshot of the leader has come between, and has replaced the log. */
+    if (x->is_sound && !has_entry(x, save->first - 1, save->before_term))
+        truncate_entries(x, 0);
+    return add_entries(x, save);
+}
+
+/* After the last record. */
+static void settle_entries(struct zn_inspection *x)
+{
+    const struct zn_raft_snapshot *snapshot = &x->snapshot;
+    bool overlaps = x->entries_n > 0 && x->entries[0].index <= snapshot->index;
+    if (x->is_sound && overlaps && !has_entry(x, snapshot->index, snapshot->term))
+        truncate_entries(x, 0);
+    for (size_t i = 0; i < x->entries_n; i++)
+        if (x->entries[i].index > snapshot->index && zn_raft_is_members(x->entries[i].command))
+            set_members(x, x->entries[i].command);
+}
+
+/* ---- single files ---- */
+
+static void judge_segment(struct zn_inspection *x, const struct zn_segment_reader *reader)
+{
+    const struct zn_segment *segment = &reader->segment;
+    const char *name = reader->input.name;
+    const char *torn = reader->is_torn ? "; its last record is torn, as after a power loss" : "";
+    if (segment->first < segment->end && x->entries_n > 0)
+        judge(x, name, ZN_VERDICT_SOUND, "entries %" PRIu64 "..%" PRIu64 "%s", segment->first,
+              segment->end - 1, torn);
+    else
+        judge(x, name, ZN_VERDICT_SOUND, "no entries%s", torn);
+}
+
+static void judge_snapshot(struct zn_inspection *x, const struct zn_snapshot_reader *reader)
+{
+    x->snapshot = reader->header.of;
+    x->term = x->snapshot.term;
+    set_members(x, reader->members);
+    judge(x, reader->input.name, ZN_VERDICT_SOUND, "%" PRIu64 " bytes%s", x->snapshot.bytes,
+          reader->is_format_1 ? "; of zmqnet 0.1.0, so its index and term are unchecked" : "");
+}
+
+static int add_unapplied(struct zn_inspection *x, const struct zn_snapshot_reader *reader,
+                         struct zn_fault *fault)
+{
+    if (reader->unapplied.n == 0)
+        return 0;
+    struct zn_reader in = {reader->unapplied.data, reader->unapplied.data + reader->unapplied.n};
+    int rc = 0;
+    while (rc == 0 && zn_reader_left(&in) > 0) {
+        struct zn_raft_save save;
+        struct zn_entries entries = {0};
+        struct zn_raft_promise promises[ZN_RAFT_PEERS_MAX];
+        rc = zn_save_read(&in, &save, &entries, promises);
+        if (rc == 0)
+            rc = add_entries(x, &save);
+        zn_entries_free(&entries);
+    }
+    if (rc == ZMQNET_ENOMEM)
+        return zn_fault_io(fault, reader->input.name, ENOMEM);
+    return rc == 0 ? 0 : zn_fault_corrupt(fault, reader->input.name, "its entries are malformed");
+}
+
+static void inspect_backup(struct zn_inspection *x, const char *path)
+{
+    struct zn_snapshot_reader reader;
+    struct zn_fault fault;
+    x->kind = ZN_INSPECTED_BACKUP;
+    if (zn_snapshot_open_backup(&reader, path, &fault) == 0 &&
+        zn_snapshot_verify(&reader, &fault) == 0 &&
+        zn_snapshot_begin_payload(&reader, &fault) == 0 && add_unapplied(x, &reader, &fault) == 0)
+        judge_snapshot(x, &reader);
+    else
+        judge_fault(x, &fault);
+    x->log_id = reader.header.log_id;
+    zn_snapshot_close(&reader);
+}
+
+/* For one in quarantine, say. */
+static void inspect_lone_segment(struct zn_inspection *x, const char *path)
+{
+    const struct zn_replay replay = {take_record, x};
+    struct zn_segment_reader reader;
+    struct zn_fault fault;
+    x->kind = ZN_INSPECTED_SEGMENT;
+    if (zn_segment_open_path(&reader, path, &fault) != 0 ||
+        zn_segment_read_tail(&reader, &replay, &fault) != 0)
+        judge_fault(x, &fault);
+    else if (reader.is_torn) /* without the manifest, nobody knows that it was never durable */
+        judge(x, path, ZN_VERDICT_CORRUPT, "its last record is torn or corrupt");
+    else
+        judge_segment(x, &reader);
+    zn_segment_close(&reader);
+    settle_entries(x);
+}
+
+/* ---- a data directory ---- */
+
+static void inspect_snapshot(struct zn_inspection *x, int dir)
+{
+    struct zn_snapshot_reader reader;
+    struct zn_fault fault;
+    if (zn_snapshot_recover(&reader, dir, &x->manifest, &fault) == 0)
+        judge_snapshot(x, &reader);
+    else
+        judge_fault(x, &fault);
+    zn_snapshot_close(&reader);
+}
+
+/* Returns whether another segment may follow. */
+static bool inspect_segment(struct zn_inspection *x, int dir, uint64_t number)
+{
+    const struct zn_manifest *manifest = &x->manifest;
+    const struct zn_replay replay = {take_record, x};
+    struct zn_segment_reader reader;
+    struct zn_fault fault;
+    int rc = zn_segment_open(&reader, dir, manifest->storage_id, number, ZN_IO_CACHED, &fault);
+    bool is_part = rc != ZMQNET_EPROTO || number <= manifest->last_segment;
+    bool is_last = rc != 0 && number > manifest->last_segment;
+    if (rc == 0)
+        rc = zn_segment_read_all(&reader, dir, &manifest->checkpoint, &replay, &fault);
+    if (rc == 0)
+        judge_segment(x, &reader);
+    else if (strcmp(fault.file, reader.file.name) != 0)
+        judge(x, reader.file.name, ZN_VERDICT_UNCHECKED, "%s cannot be read", fault.file);
+    else if (is_part)
+        judge_fault(x, &fault);
+    zn_segment_close(&reader);
+    return !is_last;
+}
+
+static void inspect_wal(struct zn_inspection *x, int dir, const struct zn_listing *listing)
+{
+    /* Also the segments that the snapshot covers, as far as they lead up to the others. */
+    uint64_t number = x->manifest.checkpoint.first;
+    for (size_t i = listing->n; i > 0 && number > 1; i--) {
+        const struct zn_datafile *file = &listing->files[i - 1];
+        if (file->kind == ZN_DATAFILE_SEGMENT && file->number == number - 1)
+            number--;
+    }
+    while (inspect_segment(x, dir, number))
+        number++;
+    settle_entries(x);
+}
+
+static bool is_judged(const struct zn_inspection *x, const char *name)
+{
+    for (size_t i = 0; i < x->files_n; i++)
+        if (strcmp(x->files[i].name, name) == 0)
+            return true;
+    return false;
+}
+
+static void inspect_datadir(struct zn_inspection *x, int dir, const struct zn_listing *listing)
+{
+    struct zn_fault fault;
+    int other;
+    bool has_manifest = zn_manifest_read(dir, &x->manifest, &other, &fault) == 0;
+    if (!has_manifest)
+        judge_fault(x, &fault);
+    else if (fault.code != 0)
+        judge(x, ZN_MANIFEST_NAME, verdict_of(&fault),
+              "one of its two copies, which the replica repairs: %s", fault.what);
+    else
+        judge(x, ZN_MANIFEST_NAME, ZN_VERDICT_SOUND, "the manifest");
+    x->log_id = x->manifest.origin.log_id;
+    set_members(x, x->manifest.origin.members);
+    if (x->manifest.snapshot_index > 0)
+        inspect_snapshot(x, dir);
+    if (has_manifest)
+        inspect_wal(x, dir, listing);
+
+    for (size_t i = 0; i < listing->n; i++) {
+        const struct zn_datafile *file = &listing->files[i];
+        if (is_judged(x, file->name))
+            continue;
+        if (file->kind == ZN_DATAFILE_QUARANTINED)
+            judge(x, file->name, ZN_VERDICT_QUARANTINED, "kept until the replica has caught up");
+        else if (!has_manifest)
+            judge(x, file->name, ZN_VERDICT_UNCHECKED, "for lack of a manifest");
+        else if (file->kind == ZN_DATAFILE_UNFINISHED)
+            judge(x, file->name, ZN_VERDICT_UNUSED, "unfinished");
+        else
+            judge(x, file->name, ZN_VERDICT_UNUSED, "the manifest does not name it");
+    }
+}
+
+/* ---- any path ---- */
+
+static int inspect_open_path(struct zn_inspection *x, int fd, const char *path,
+                             struct zn_fault *fault)
+{
+    struct stat attributes;
+    if (zn_fs_fstat(fd, &attributes) != 0)
+        return zn_fault_io(fault, path, errno);
+    if (S_ISDIR(attributes.st_mode)) {
+        struct zn_listing listing;
+        int rc = zn_listing_read(&listing, fd, fault);
+        if (rc == 0 && listing.n == 0)
+            rc = zn_fault_refused(fault, path, "it is no data directory: it has no file of a log");
+        if (rc == 0)
+            inspect_datadir(x, fd, &listing);
+        zn_listing_free(&listing);
+        return rc;
+    }
+    if (!S_ISREG(attributes.st_mode))
+        return zn_fault_refused(fault, path, "it is neither a directory nor a regular file");
+    char magic[ZN_MAGIC_BYTES] = {0};
+    if (zn_fs_pread(fd, magic, sizeof magic, 0) < 0)
+        return zn_fault_read(fault, path, errno);
+    if (memcmp(magic, ZN_MAGIC_MANIFEST, sizeof magic) == 0)
+        return zn_fault_refused(fault, path, "it is the manifest of a data directory");
+    if (memcmp(magic, ZN_MAGIC_SEGMENT, sizeof magic) == 0)
+        inspect_lone_segment(x, path);
+    else
+        inspect_backup(x, path);
+    return 0;
+}
+
+int zn_inspect(struct zn_inspection *x, const char *path, struct zn_fault *fault)
+{
+    int fd = zn_fs_open(AT_FDCWD, path, O_RDONLY | O_NONBLOCK);
+    if (fd < 0)
+        return zn_fault_io(fault, path, errno);
+    x->is_sound = true;
+    int rc = inspect_open_path(x, fd, path, fault);
+    zn_fs_close(&fd);
+    if (rc == 0 && x->is_incomplete)
+        return zn_fault_io(fault, path, ENOMEM);
+    return rc;
+}
+
+void zn_inspection_free(struct zn_inspection *x)
+{
+    truncate_entries(x, 0);
+    free(x->entries);
+    free(x->files);
+    zn_raft_command_drop(&x->members);
+    zn_raft_command_drop(&x->manifest.origin.members);
+    *x = (struct zn_inspection){0};
+}

@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Reads a data directory, a backup or a single segment with the checks of a recovery, but goes on
+ * after a fault. Takes no lock and writes nothing.
+ */
+#ifndef ZN_STORAGE_INSPECT_H
+#define ZN_STORAGE_INSPECT_H
+
+#include "raft/raft.h"
+#include "storage/manifest.h"
+
+/* Name, word, and whether all is well with such a file. */
+#define ZN_VERDICTS(X)                                                                             \
+    X(SOUND, "sound", true)                                                                        \
+    X(UNUSED, "unused", true)                                                                      \
+    X(CORRUPT, "corrupt", false)                                                                   \
+    X(UNREADABLE, "unreadable", false)                                                             \
+    X(REFUSED, "refused", false)                                                                   \
+    X(QUARANTINED, "quarantined", false)                                                           \
+    X(UNCHECKED, "unchecked", false)
+
+enum zn_verdict {
+#define ZN_VERDICT_ENUM(name, word, is_well) ZN_VERDICT_##name,
+    ZN_VERDICTS(ZN_VERDICT_ENUM)
+#undef ZN_VERDICT_ENUM
+};
+
+struct zn_inspected_file {
+    enum zn_verdict verdict;
+    char name[200];
+    char detail[400];
+};
+
+struct zn_inspected_entry {
+    uint64_t index;
+    uint64_t term;                   /* 0: not known */
+    struct zn_raft_command *command; /* kept if it is wanted or a configuration; else NULL */
+};
+
+struct zn_inspection {
+    uint64_t wanted_first, wanted_last; /* set by the caller, and all else zero */
+
+    enum { ZN_INSPECTED_DATADIR, ZN_INSPECTED_BACKUP, ZN_INSPECTED_SEGMENT } kind;
+    bool is_sound;
+    struct zn_manifest manifest; /* all zero: there is none */
+    uint64_t log_id, term;       /* 0: not known */
+    struct zn_raft_snapshot snapshot;
+    struct zn_raft_command *members; /* the last configuration; NULL: not known */
+    struct zn_inspected_file *files;
+    size_t files_n, files_max;
+    struct zn_inspected_entry *entries; /* by index; there may be gaps where a file is unsound */
+    size_t entries_n, entries_max;
+    bool is_incomplete; /* out of memory */
+};
+
+/* Fails only if there is nothing to give a verdict on. zn_inspection_free() in any case. */
+int zn_inspect(struct zn_inspection *inspection, const char *path, struct zn_fault *fault);
+void zn_inspection_free(struct zn_inspection *inspection);
+
+#endif

@@ -1,0 +1,199 @@
+/* SPDX-License-Identifier: MIT */
+#include "storage/manifest.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+
+#include "raft/members.h"
+#include "storage/header.h"
+#include "storage/io.h"
+#include "storage/names.h"
+
+#define COPIES 2
+#define COPY_BYTES ZN_MANIFEST_COPY_BYTES
+#define FIELDS_BYTES (13 * 8 + ZN_NAME_MAX)
+#define MEMBERS_BYTES_MAX (COPY_BYTES - ZN_STAMP_BYTES - FIELDS_BYTES - ZN_CHECKSUM_BYTES)
+
+/* ---- one copy ---- */
+
+/* NULL: out of memory. */
+static uint8_t *encode(const struct zn_manifest *m)
+{
+    uint32_t members_bytes = m->origin.members ? m->origin.members->bytes : 0;
+    assert(members_bytes <= MEMBERS_BYTES_MAX);
+    uint8_t *copy = calloc(1, COPY_BYTES);
+    if (!copy)
+        return NULL;
+    uint8_t *at = copy + ZN_STAMP_BYTES;
+    zn_field_put(&at, m->sequence);
+    zn_field_put(&at, m->storage_id);
+    zn_field_put(&at, m->loss);
+    zn_field_put(&at, m->origin.log_id);
+    zn_field_put(&at, m->origin.backup_id);
+    zn_field_put(&at, m->origin.backup_index);
+    zn_field_put(&at, m->snapshot_index);
+    zn_field_put(&at, m->snapshot_log_id);
+    zn_field_put(&at, m->checkpoint.first);
+    zn_field_put(&at, m->checkpoint.segment);
+    zn_field_put(&at, m->checkpoint.bytes);
+    zn_field_put(&at, m->last_segment);
+    zn_field_put(&at, members_bytes);
+    memcpy(at, m->replica, strlen(m->replica));
+    at += ZN_NAME_MAX;
+    assert(at == copy + ZN_STAMP_BYTES + FIELDS_BYTES);
+    if (members_bytes > 0)
+        memcpy(at, m->origin.members->body, members_bytes);
+    zn_header_seal(copy, COPY_BYTES, ZN_MAGIC_MANIFEST);
+    return copy;
+}
+
+static bool is_consistent(const struct zn_manifest *m)
+{
+    const struct zn_checkpoint *c = &m->checkpoint;
+    return m->storage_id != 0 && c->first != 0 && c->first - 1 <= m->last_segment &&
+           m->last_segment - (c->first - 1) <= ZN_WAL_SEGMENTS_MAX &&
+           m->last_segment < UINT64_MAX / 2 && c->segment <= m->last_segment;
+}
+
+static int decode(const uint8_t *copy, struct zn_manifest *m, struct zn_fault *fault)
+{
+    const uint8_t *at = copy + ZN_STAMP_BYTES;
+    m->sequence = zn_field_get(&at);
+    m->storage_id = zn_field_get(&at);
+    m->loss = zn_field_get(&at);
+    m->origin.log_id = zn_field_get(&at);
+    m->origin.backup_id = zn_field_get(&at);
+    m->origin.backup_index = zn_field_get(&at);
+    m->snapshot_index = zn_field_get(&at);
+    m->snapshot_log_id = zn_field_get(&at);
+    m->checkpoint.first = zn_field_get(&at);
+    m->checkpoint.segment = zn_field_get(&at);
+    m->checkpoint.bytes = zn_field_get(&at);
+    m->last_segment = zn_field_get(&at);
+    uint64_t members_bytes = zn_field_get(&at);
+    memcpy(m->replica, at, ZN_NAME_MAX);
+    at += ZN_NAME_MAX;
+    if (members_bytes > MEMBERS_BYTES_MAX || !is_consistent(m))
+        return zn_fault_corrupt(fault, ZN_MANIFEST_NAME, "its fields contradict each other");
+    if (members_bytes == 0)
+        return 0;
+
+    struct zn_raft_members members;
+    m->origin.members = zn_raft_command_new((struct zmqnet_id){0}, 0, at, (uint32_t)members_bytes);
+    if (!m->origin.members)
+        return zn_fault_io(fault, ZN_MANIFEST_NAME, ENOMEM);
+    if (!zn_raft_members_unpack(m->origin.members, &members))
+        return zn_fault_corrupt(fault, ZN_MANIFEST_NAME, "its configuration is malformed");
+    return 0;
+}
+
+static int read_copy(struct zn_input *input, int copy, struct zn_manifest *m,
+                     struct zn_fault *fault)
+{
+    static const char format_1[] = "zmqnet ordered log, version 1";
+    uint64_t offset = (uint64_t)copy * COPY_BYTES;
+    const uint8_t *data;
+    int rc = zn_input_read(input, offset, ZN_STAMP_BYTES, &data, fault);
+    if (rc == 0 && memcmp(data, format_1, ZN_STAMP_BYTES) == 0)
+        return zn_fault_refused(fault, ZN_MANIFEST_NAME,
+                                "it has storage format 1, of zmqnet 0.1.0: run that version, take "
+                                "a backup with it, and restore the backup into a new directory");
+    if (rc == 0)
+        rc = zn_stamp_check(data, ZN_MAGIC_MANIFEST, ZN_MANIFEST_NAME, fault);
+    if (rc == 0)
+        rc = zn_input_read(input, offset, COPY_BYTES, &data, fault);
+    if (rc == 0)
+        rc = zn_header_check(data, COPY_BYTES, ZN_MAGIC_MANIFEST, ZN_MANIFEST_NAME, fault);
+    if (rc == 0)
+        rc = decode(data, m, fault);
+    return rc;
+}
+
+/* ---- the file ---- */
+
+/* The copy that speaks for the file. */
+static int choose_copy(const struct zn_manifest copies[COPIES],
+                       const struct zn_fault faults[COPIES])
+{
+    for (int i = 0; i < COPIES; i++)
+        if (faults[i].code == ZMQNET_ECONFIG)
+            return i; /* another version has been here */
+    if (faults[0].code == 0 && faults[1].code == 0)
+        return copies[1].sequence > copies[0].sequence;
+    for (int i = 0; i < COPIES; i++)
+        if (faults[i].code == 0)
+            return i;
+    return faults[1].error != 0; /* a copy that could not be read may be sound */
+}
+
+int zn_manifest_read(int dir, struct zn_manifest *manifest, int *other, struct zn_fault *fault)
+{
+    struct zn_manifest copies[COPIES] = {0};
+    struct zn_fault faults[COPIES] = {0};
+    struct zn_input input;
+    *manifest = (struct zn_manifest){0};
+    int rc = zn_input_open(&input, dir, ZN_MANIFEST_NAME, ZN_IO_DIRECT, fault);
+    for (int i = 0; rc == 0 && i < COPIES; i++)
+        read_copy(&input, i, &copies[i], &faults[i]);
+    zn_input_close(&input);
+    if (rc != 0)
+        return rc;
+
+    int chosen = choose_copy(copies, faults);
+    *other = 1 - chosen;
+    zn_raft_command_drop(&copies[*other].origin.members);
+    if (faults[chosen].code != 0) {
+        zn_raft_command_drop(&copies[chosen].origin.members);
+        *fault = faults[chosen];
+        return fault->code;
+    }
+    *manifest = copies[chosen];
+    *fault = faults[*other];
+    return 0;
+}
+
+int zn_manifest_create(int dir, const struct zn_manifest *manifest, struct zn_fault *fault)
+{
+    assert(is_consistent(manifest));
+    uint8_t *copy = encode(manifest);
+    if (!copy)
+        return zn_fault_io(fault, ZN_MANIFEST_NAME, ENOMEM);
+    int rc = 0;
+    int fd = zn_io_create(dir, ZN_NEW_MANIFEST_NAME);
+    if (fd < 0 || zn_io_write(fd, copy, COPY_BYTES, 0) != 0 ||
+        zn_io_write(fd, copy, COPY_BYTES, COPY_BYTES) != 0 || zn_fs_fdatasync(fd) != 0 ||
+        zn_io_publish(dir, ZN_NEW_MANIFEST_NAME, ZN_MANIFEST_NAME) != 0)
+        rc = zn_fault_io(fault, ZN_MANIFEST_NAME, errno);
+    zn_fs_close(&fd);
+    free(copy);
+    return rc;
+}
+
+/* Returns 0, or -1 with errno. */
+static int overwrite(int fd, const uint8_t *copy, int *other)
+{
+    for (int i = 0; i < COPIES; i++) {
+        if (zn_io_write(fd, copy, COPY_BYTES, (uint64_t)*other * COPY_BYTES) != 0 ||
+            zn_fs_fdatasync(fd) != 0)
+            return -1;
+        *other = 1 - *other;
+    }
+    return 0;
+}
+
+int zn_manifest_write(int dir, const struct zn_manifest *manifest, int *other,
+                      struct zn_fault *fault)
+{
+    assert(is_consistent(manifest));
+    uint8_t *copy = encode(manifest);
+    if (!copy)
+        return zn_fault_io(fault, ZN_MANIFEST_NAME, ENOMEM);
+    int rc = 0;
+    int fd = zn_fs_open(dir, ZN_MANIFEST_NAME, O_WRONLY | O_NOFOLLOW | O_NONBLOCK);
+    if (fd < 0 || overwrite(fd, copy, other) != 0)
+        rc = zn_fault_io(fault, ZN_MANIFEST_NAME, errno);
+    zn_fs_close(&fd);
+    free(copy);
+    return rc;
+}

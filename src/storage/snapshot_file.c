@@ -1,0 +1,456 @@
+/* SPDX-License-Identifier: MIT */
+#include "storage/snapshot_file.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
+#include "storage/header.h"
+#include "zmqnet_raft.h"
+
+#define HEADER_BYTES ZN_SNAPSHOT_HEADER_BYTES
+#define BLOCK_BYTES ZN_SNAPSHOT_BLOCK_BYTES
+#define BLOCK_DATA_BYTES (BLOCK_BYTES - ZN_CHECKSUM_BYTES)
+#define STREAM_BUFFER_BYTES 8192u
+
+/* Behind the configuration there may be this, plus the length of the unapplied entries. */
+#define UNAPPLIED_MARK (UINT64_C(1) << 63)
+
+/* Index, term, the length of the file, and a checksum of the payload, which follows as it is. */
+#define FORMAT_1_HEADER_BYTES 32u
+#define FORMAT_1_NUMBER_MAX (UINT64_C(1) << 40) /* no log got that far, in index or term */
+
+static size_t at_most(uint64_t n, size_t max) { return n < max ? (size_t)n : max; }
+
+/* Where the payload begins in the block at this offset. */
+static size_t payload_start(uint64_t offset) { return offset == 0 ? HEADER_BYTES : 0; }
+
+/* ---- the header and the blocks ---- */
+
+void zn_snapshot_header_encode(const struct zn_snapshot_header *header, uint8_t data[HEADER_BYTES])
+{
+    uint8_t *at = data + ZN_STAMP_BYTES;
+    zn_field_put(&at, header->of.index);
+    zn_field_put(&at, header->of.term);
+    zn_field_put(&at, header->of.bytes);
+    zn_field_put(&at, header->log_id);
+    zn_field_put(&at, header->last_checksum);
+    assert(at + ZN_CHECKSUM_BYTES == data + HEADER_BYTES);
+    zn_header_seal(data, HEADER_BYTES, ZN_MAGIC_SNAPSHOT);
+}
+
+int zn_snapshot_header_decode(const uint8_t *data, size_t bytes, struct zn_snapshot_header *header,
+                              const char *file, struct zn_fault *fault)
+{
+    if (bytes >= ZN_STAMP_BYTES && zn_stamp_check(data, ZN_MAGIC_SNAPSHOT, file, fault) != 0)
+        return fault->code;
+    if (bytes < HEADER_BYTES)
+        return zn_fault_corrupt(fault, file, "it is truncated to %zu bytes", bytes);
+    int rc = zn_header_check(data, HEADER_BYTES, ZN_MAGIC_SNAPSHOT, file, fault);
+    if (rc != 0)
+        return rc;
+    const uint8_t *at = data + ZN_STAMP_BYTES;
+    header->of.index = zn_field_get(&at);
+    header->of.term = zn_field_get(&at);
+    header->of.bytes = zn_field_get(&at);
+    header->log_id = zn_field_get(&at);
+    header->last_checksum = zn_field_get(&at);
+    uint64_t last_block_bytes = (header->of.bytes - 1) % BLOCK_BYTES + 1;
+    if (header->of.index == 0 || header->of.bytes <= HEADER_BYTES + ZN_CHECKSUM_BYTES ||
+        last_block_bytes <= ZN_CHECKSUM_BYTES)
+        return zn_fault_corrupt(fault, file, "its header has impossible values");
+    return 0;
+}
+
+int zn_snapshot_check_chunk(struct zn_snapshot_check *check, const uint8_t *chunk, size_t bytes,
+                            const char *file, struct zn_fault *fault)
+{
+    const struct zn_snapshot_header *header = &check->header;
+    if (check->offset == 0 &&
+        zn_snapshot_header_decode(chunk, bytes, &check->header, file, fault) != 0)
+        return fault->code;
+    while (bytes > 0) {
+        size_t block_bytes = at_most(header->of.bytes - check->offset, BLOCK_BYTES);
+        if (block_bytes == 0 || block_bytes > bytes)
+            return zn_fault_corrupt(fault, file, "its length is not that in its header");
+        size_t start = payload_start(check->offset);
+        size_t end = block_bytes - ZN_CHECKSUM_BYTES;
+        uint64_t checksum = zn_checksum(chunk + start, end - start, check->checksum);
+        bool is_last = check->offset + block_bytes == header->of.bytes;
+        if (checksum != zn_le64_get(chunk + end) || (is_last && checksum != header->last_checksum))
+            return zn_fault_corrupt(fault, file, "checksum mismatch in the block at byte %" PRIu64,
+                                    check->offset);
+        check->checksum = checksum;
+        check->offset += block_bytes;
+        chunk += block_bytes;
+        bytes -= block_bytes;
+    }
+    return 0;
+}
+
+/* ---- writing ---- */
+
+static void write_block(struct zn_snapshot_writer *w)
+{
+    size_t start = payload_start(w->offset);
+    size_t bytes = w->block_n + ZN_CHECKSUM_BYTES;
+    assert(w->error == 0 && w->block_n > start && bytes <= BLOCK_BYTES);
+    w->checksum = zn_checksum(w->block + start, w->block_n - start, w->checksum);
+    zn_le64_put(w->block + w->block_n, w->checksum);
+    if (zn_io_write(w->fd, w->block, bytes, w->offset) != 0)
+        w->error = errno;
+    w->offset += bytes;
+    w->block_n = 0;
+    if (w->error == 0 && w->offset % ZN_SNAPSHOT_SYNC_BYTES == 0 && zn_fs_fdatasync(w->fd) != 0)
+        w->error = errno;
+}
+
+/* A full block waits for the next byte, so that the last one is never empty. */
+static ssize_t stream_write(void *arg, const char *data, size_t bytes)
+{
+    struct zn_snapshot_writer *w = arg;
+    for (size_t done = 0; done < bytes && w->error == 0;) {
+        if (w->block_n == BLOCK_DATA_BYTES)
+            write_block(w);
+        size_t n = at_most(bytes - done, BLOCK_DATA_BYTES - w->block_n);
+        memcpy(w->block + w->block_n, data + done, n);
+        w->block_n += n;
+        done += n;
+    }
+    if (w->error == 0)
+        return (ssize_t)bytes;
+    errno = w->error;
+    return 0;
+}
+
+int zn_snapshot_writer_open(struct zn_snapshot_writer *w, int dir, struct zn_fault *fault)
+{
+    *w = (struct zn_snapshot_writer){.block_n = HEADER_BYTES};
+    w->fd = zn_io_create(dir, ZN_NEW_SNAPSHOT_NAME);
+    if (w->fd < 0)
+        return zn_fault_io(fault, ZN_NEW_SNAPSHOT_NAME, errno);
+    w->block = calloc(1, BLOCK_BYTES + STREAM_BUFFER_BYTES);
+    if (w->block)
+        w->stream = fopencookie(w, "w", (cookie_io_functions_t){.write = stream_write});
+    if (!w->stream) {
+        free(w->block);
+        zn_fs_close(&w->fd);
+        return zn_fault_io(fault, ZN_NEW_SNAPSHOT_NAME, ENOMEM);
+    }
+    setvbuf(w->stream, (char *)w->block + BLOCK_BYTES, _IOFBF, STREAM_BUFFER_BYTES);
+    return 0;
+}
+
+static void write_section(struct zn_snapshot_writer *w, uint64_t mark, const void *data,
+                          size_t bytes)
+{
+    uint8_t length[8];
+    zn_le64_put(length, mark + bytes);
+    stream_write(w, (const char *)length, sizeof length);
+    stream_write(w, data, bytes);
+}
+
+int zn_snapshot_write(struct zn_snapshot_writer *w, const struct zn_snapshot_contents *contents)
+{
+    write_section(w, 0, contents->members->body, contents->members->bytes);
+    if (contents->unapplied && contents->unapplied->n > 0)
+        write_section(w, UNAPPLIED_MARK, contents->unapplied->data, contents->unapplied->n);
+    bool is_saved = contents->save(w->stream, contents->arg) == 0;
+    if (fflush(w->stream) != 0 || !is_saved || w->error != 0)
+        return w->error;
+    write_block(w);
+    if (w->error != 0)
+        return w->error;
+
+    const struct zn_snapshot_header header = {.of = {contents->index, contents->term, w->offset},
+                                              .log_id = contents->log_id,
+                                              .last_checksum = w->checksum};
+    uint8_t data[HEADER_BYTES];
+    zn_snapshot_header_encode(&header, data);
+    if (zn_fs_fdatasync(w->fd) != 0 || zn_io_write(w->fd, data, sizeof data, 0) != 0)
+        return errno;
+    return 0;
+}
+
+void zn_snapshot_writer_close(struct zn_snapshot_writer *w)
+{
+    if (!w->stream)
+        return;
+    w->error = ECANCELED;
+    fclose(w->stream);
+    w->stream = NULL;
+    free(w->block);
+    zn_fs_close(&w->fd);
+}
+
+/* ---- reading the file ---- */
+
+/* Format 1 has no magic, but has its own length where a stamp has a checksum. */
+static bool decode_format_1(struct zn_snapshot_reader *r, const uint8_t *data)
+{
+    if (r->input.bytes <= FORMAT_1_HEADER_BYTES)
+        return false;
+    struct zn_snapshot_header header = {0};
+    const uint8_t *at = data;
+    header.of.index = zn_field_get(&at);
+    header.of.term = zn_field_get(&at);
+    header.of.bytes = zn_field_get(&at);
+    header.last_checksum = zn_field_get(&at);
+    if (header.of.bytes != r->input.bytes || header.of.index == 0 ||
+        header.of.index > FORMAT_1_NUMBER_MAX || header.of.term > FORMAT_1_NUMBER_MAX)
+        return false;
+    r->header = header;
+    r->is_format_1 = true;
+    return true;
+}
+
+static int read_header(struct zn_snapshot_reader *r, bool takes_format_1, struct zn_fault *fault)
+{
+    const char *name = r->input.name;
+    size_t bytes = at_most(r->input.bytes, HEADER_BYTES);
+    const uint8_t *data;
+    if (bytes == 0)
+        return zn_fault_corrupt(fault, name, "it is empty");
+    int rc = zn_input_read(&r->input, 0, bytes, &data, fault);
+    if (rc != 0)
+        return rc;
+    r->id = zn_checksum(data, bytes, 0) | 1;
+    if (takes_format_1 && decode_format_1(r, data))
+        return 0;
+    rc = zn_snapshot_header_decode(data, bytes, &r->header, name, fault);
+    if (rc == 0 && r->header.of.bytes != r->input.bytes)
+        return zn_fault_corrupt(fault, name, "it has %" PRIu64 " bytes instead of %" PRIu64,
+                                r->input.bytes, r->header.of.bytes);
+    return rc;
+}
+
+int zn_snapshot_open(struct zn_snapshot_reader *r, int dir, struct zn_datafile file,
+                     enum zn_io_mode mode, struct zn_fault *fault)
+{
+    *r = (struct zn_snapshot_reader){.file = file};
+    int rc = zn_input_open(&r->input, dir, r->file.name, mode, fault);
+    if (rc == 0)
+        rc = read_header(r, false, fault);
+    if (rc == 0 && file.number != 0 && file.number != r->header.of.index)
+        return zn_fault_corrupt(fault, file.name, "it has the header of another snapshot");
+    return rc;
+}
+
+int zn_snapshot_open_backup(struct zn_snapshot_reader *r, const char *path, struct zn_fault *fault)
+{
+    *r = (struct zn_snapshot_reader){0};
+    int rc = zn_input_open(&r->input, AT_FDCWD, path, ZN_IO_CACHED, fault);
+    if (rc == ZMQNET_EPROTO)
+        return zn_fault_io(fault, path, ENOENT); /* a wrong path, not a lost file */
+    if (rc == 0)
+        rc = read_header(r, true, fault);
+    return rc;
+}
+
+void zn_snapshot_close(struct zn_snapshot_reader *r)
+{
+    if (r->stream)
+        fclose(r->stream);
+    r->stream = NULL;
+    zn_bytes_free(&r->unapplied);
+    zn_raft_command_drop(&r->members);
+    zn_input_close(&r->input);
+}
+
+bool zn_snapshot_is_ours(int dir, const struct zn_datafile *file)
+{
+    struct zn_snapshot_reader reader;
+    struct zn_fault fault;
+    zn_snapshot_open(&reader, dir, *file, ZN_IO_CACHED, &fault); /* it may be cut already */
+    uint64_t index = reader.header.of.index;
+    zn_snapshot_close(&reader);
+    return index != 0 && (index == file->number || file->number == 0);
+}
+
+int zn_snapshot_read_chunk(struct zn_snapshot_reader *r, uint64_t offset, size_t *bytes,
+                           const uint8_t **data, struct zn_fault *fault)
+{
+    assert(!r->is_format_1 && *bytes > 0);
+    uint64_t total = r->header.of.bytes;
+    r->block = NULL;
+    if (offset >= total) {
+        *bytes = 0;
+        *data = NULL;
+        return 0;
+    }
+    *bytes = at_most(total - offset, *bytes);
+
+    /* The blocks that the chunk touches, and the checksum before them. */
+    uint64_t begin = offset - offset % BLOCK_BYTES;
+    size_t blocks_n = ((size_t)(offset - begin) + *bytes + BLOCK_BYTES - 1) / BLOCK_BYTES;
+    size_t blocks_bytes = at_most(total - begin, blocks_n * BLOCK_BYTES);
+    size_t seed_bytes = begin > 0 ? ZN_CHECKSUM_BYTES : 0;
+    const uint8_t *at;
+    int rc = zn_input_read(&r->input, begin - seed_bytes, seed_bytes + blocks_bytes, &at, fault);
+    if (rc != 0)
+        return rc;
+    struct zn_snapshot_check check = {.header = r->header, .offset = begin};
+    if (seed_bytes > 0)
+        check.checksum = zn_field_get(&at);
+    *data = at + (offset - begin);
+    return zn_snapshot_check_chunk(&check, at, blocks_bytes, r->input.name, fault);
+}
+
+static int verify_format_1(struct zn_snapshot_reader *r, struct zn_fault *fault)
+{
+    XXH3_state_t state;
+    XXH3_INITSTATE(&state);
+    XXH3_64bits_reset(&state);
+    for (uint64_t at = FORMAT_1_HEADER_BYTES; at < r->input.bytes; at += BLOCK_BYTES) {
+        size_t bytes = at_most(r->input.bytes - at, BLOCK_BYTES);
+        const uint8_t *data;
+        int rc = zn_input_read(&r->input, at, bytes, &data, fault);
+        if (rc != 0)
+            return rc;
+        XXH3_64bits_update(&state, data, bytes);
+    }
+    if (XXH3_64bits_digest(&state) != r->header.last_checksum)
+        return zn_fault_corrupt(fault, r->input.name, "checksum mismatch");
+    return 0;
+}
+
+int zn_snapshot_verify(struct zn_snapshot_reader *r, struct zn_fault *fault)
+{
+    if (r->is_format_1)
+        return verify_format_1(r, fault);
+    int rc = 0;
+    for (uint64_t at = 0; rc == 0 && at < r->header.of.bytes; at += BLOCK_BYTES) {
+        size_t bytes = BLOCK_BYTES;
+        const uint8_t *data;
+        rc = zn_snapshot_read_chunk(r, at, &bytes, &data, fault);
+    }
+    return rc;
+}
+
+/* ---- reading the payload ---- */
+
+static uint64_t payload_bytes(const struct zn_snapshot_reader *r)
+{
+    uint64_t total = r->header.of.bytes;
+    if (r->is_format_1)
+        return total - FORMAT_1_HEADER_BYTES;
+    uint64_t blocks_n = (total + BLOCK_BYTES - 1) / BLOCK_BYTES;
+    return total - HEADER_BYTES - blocks_n * ZN_CHECKSUM_BYTES;
+}
+
+/* Sets *data to the payload at the position of the stream, and cuts *bytes to what is at hand. */
+static int find_payload(struct zn_snapshot_reader *r, const uint8_t **data, size_t *bytes)
+{
+    if (r->is_format_1) {
+        *bytes = at_most(*bytes, BLOCK_BYTES);
+        return zn_input_read(&r->input, FORMAT_1_HEADER_BYTES + r->position, *bytes, data,
+                             &r->failed);
+    }
+    uint64_t offset = (HEADER_BYTES + r->position) / BLOCK_DATA_BYTES * BLOCK_BYTES;
+    size_t skipped = (size_t)((HEADER_BYTES + r->position) % BLOCK_DATA_BYTES);
+    if (!r->block || r->block_offset != offset) {
+        size_t block_bytes = BLOCK_BYTES;
+        int rc = zn_snapshot_read_chunk(r, offset, &block_bytes, data, &r->failed);
+        if (rc != 0)
+            return rc;
+        r->block = *data;
+        r->block_offset = offset;
+    }
+    *data = r->block + skipped;
+    *bytes = at_most(*bytes, BLOCK_DATA_BYTES - skipped);
+    return 0;
+}
+
+static ssize_t stream_read(void *arg, char *to, size_t bytes)
+{
+    struct zn_snapshot_reader *r = arg;
+    size_t done = 0;
+    while (done < bytes && r->position < payload_bytes(r)) {
+        size_t n = at_most(payload_bytes(r) - r->position, bytes - done);
+        const uint8_t *data;
+        if (r->failed.code != 0 || find_payload(r, &data, &n) != 0) {
+            errno = EIO;
+            return -1;
+        }
+        memcpy(to + done, data, n);
+        r->position += n;
+        done += n;
+    }
+    return (ssize_t)done;
+}
+
+static int stream_seek(void *arg, off_t *offset, int whence)
+{
+    struct zn_snapshot_reader *r = arg;
+    uint64_t position = (uint64_t)*offset;
+    if (whence == SEEK_CUR)
+        position += r->position;
+    else if (whence == SEEK_END)
+        position += payload_bytes(r);
+    if (position > INT64_MAX) {
+        errno = EINVAL;
+        return -1;
+    }
+    r->position = position;
+    *offset = (off_t)position;
+    return 0;
+}
+
+static bool read_exactly(struct zn_snapshot_reader *r, void *to, size_t bytes)
+{
+    return stream_read(r, to, bytes) == (ssize_t)bytes;
+}
+
+/* Both return 0, ZMQNET_ENOMEM or ZMQNET_EPROTO. r->failed may know better. */
+static int read_members(struct zn_snapshot_reader *r)
+{
+    uint8_t length[8];
+    struct zn_raft_members members;
+    if (!read_exactly(r, length, sizeof length) || zn_le64_get(length) > ZMQNET_ENTRY_MAX)
+        return ZMQNET_EPROTO;
+    r->members = zn_raft_command_new((struct zmqnet_id){0}, 0, NULL, (uint32_t)zn_le64_get(length));
+    if (!r->members)
+        return ZMQNET_ENOMEM;
+    if (!read_exactly(r, r->members->body, r->members->bytes) ||
+        !zn_raft_members_unpack(r->members, &members))
+        return ZMQNET_EPROTO;
+    return 0;
+}
+
+static int read_unapplied(struct zn_snapshot_reader *r)
+{
+    uint8_t mark[8];
+    uint64_t before = r->position;
+    if (!read_exactly(r, mark, sizeof mark) || zn_le64_get(mark) - UNAPPLIED_MARK > UINT32_MAX) {
+        r->position = before; /* there are none */
+        return 0;
+    }
+    uint64_t bytes = zn_le64_get(mark) - UNAPPLIED_MARK;
+    if (bytes == 0 || bytes > payload_bytes(r) - r->position)
+        return ZMQNET_EPROTO;
+    if (bytes > SIZE_MAX / 2 || !zn_bytes_add(&r->unapplied, (size_t)bytes))
+        return ZMQNET_ENOMEM;
+    return read_exactly(r, r->unapplied.data, r->unapplied.n) ? 0 : ZMQNET_EPROTO;
+}
+
+int zn_snapshot_begin_payload(struct zn_snapshot_reader *r, struct zn_fault *fault)
+{
+    assert(!r->stream && r->position == 0);
+    int rc = read_members(r);
+    if (rc == 0)
+        rc = read_unapplied(r);
+    if (r->failed.code != 0) {
+        *fault = r->failed;
+        return fault->code;
+    }
+    if (rc == ZMQNET_EPROTO)
+        return zn_fault_corrupt(fault, r->input.name, "its payload is malformed");
+    if (rc == 0)
+        r->stream =
+            fopencookie(r, "r", (cookie_io_functions_t){.read = stream_read, .seek = stream_seek});
+    return r->stream ? 0 : zn_fault_io(fault, r->input.name, ENOMEM);
+}

@@ -1,0 +1,121 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The format of a snapshot, which is also that of a backup (docs/storage.md).
+ *
+ *     | header  payload  checksum | payload  checksum | ... | payload  checksum |
+ *     0                           64 KiB
+ *
+ * Each block has a checksum, so that no reader passes on a byte before it is verified. The
+ * checksum of one block is the seed of the next, and the header has the last one: so blocks of
+ * different files do not fit together. The payload is the configuration, then the caller's bytes.
+ */
+#ifndef ZN_STORAGE_SNAPSHOT_FILE_H
+#define ZN_STORAGE_SNAPSHOT_FILE_H
+
+#include <stdio.h>
+
+#include "raft/raft.h"
+#include "storage/io.h"
+#include "storage/names.h"
+
+#define ZN_SNAPSHOT_HEADER_BYTES 72u
+#define ZN_SNAPSHOT_BLOCK_BYTES (64u << 10)
+/* Between syncs: else appends would have to wait for the sync of a large state. */
+#define ZN_SNAPSHOT_SYNC_BYTES (1u << 20)
+
+struct zn_snapshot_header {
+    struct zn_raft_snapshot of; /* `bytes` are those of the whole file */
+    uint64_t log_id;
+    uint64_t last_checksum;
+};
+
+void zn_snapshot_header_encode(const struct zn_snapshot_header *header,
+                               uint8_t data[ZN_SNAPSHOT_HEADER_BYTES]);
+/* From the first bytes of a file. */
+int zn_snapshot_header_decode(const uint8_t *data, size_t bytes, struct zn_snapshot_header *header,
+                              const char *file, struct zn_fault *fault);
+
+/* ---- a file that arrives in chunks ---- */
+
+/* The code with which a replica refuses a chunk of a backup, if a new try may work. */
+#define ZN_BACKUP_BEGIN_AGAIN 2
+
+/* All zero: at the beginning. The file is whole when `offset` has reached header.of.bytes. */
+struct zn_snapshot_check {
+    struct zn_snapshot_header header;
+    uint64_t offset;
+    uint64_t checksum; /* of the block that ends there */
+};
+
+/* Verifies the next chunk, which consists of whole blocks. */
+int zn_snapshot_check_chunk(struct zn_snapshot_check *check, const uint8_t *chunk, size_t bytes,
+                            const char *file, struct zn_fault *fault);
+
+/* ---- writing ---- */
+
+struct zn_snapshot_writer {
+    int fd;
+    FILE *stream;      /* takes the payload; NULL: the writer is closed */
+    uint8_t *block;    /* the one at `offset`, and behind it the buffer of the stream */
+    size_t block_n;    /* bytes in it */
+    uint64_t offset;   /* all before is written */
+    uint64_t checksum; /* of the block before */
+    int error;         /* the errno of the first failure; nothing is written after it */
+};
+
+/* Creates the unfinished snapshot in a directory. The writer must not move. */
+int zn_snapshot_writer_open(struct zn_snapshot_writer *writer, int dir, struct zn_fault *fault);
+
+struct zn_snapshot_contents {
+    uint64_t index, term, log_id;
+    const struct zn_raft_command *members;
+    const struct zn_bytes *unapplied; /* of a backup without a leader: saves; may be NULL */
+    int (*save)(FILE *to, void *arg); /* writes the rest; returns 0 on success */
+    void *arg;
+};
+
+/* Writes and syncs the blocks, and only then the header: so a header proves that the file is
+ * whole, however its writer has exited. Allocates nothing, for the sake of a child of fork().
+ * Returns an errno, or 0; also if `save` fails, which leaves no header. */
+int zn_snapshot_write(struct zn_snapshot_writer *writer,
+                      const struct zn_snapshot_contents *contents);
+/* Writes nothing. Does nothing if the writer is closed, or all zero. */
+void zn_snapshot_writer_close(struct zn_snapshot_writer *writer);
+
+/* ---- reading ---- */
+
+struct zn_snapshot_reader {
+    struct zn_datafile file;
+    struct zn_input input;
+    struct zn_snapshot_header header;
+    uint64_t id;      /* a hash of the header, which tells backups apart */
+    bool is_format_1; /* a backup of zmqnet 0.1.0: index and term have no checksum */
+
+    /* After zn_snapshot_begin_payload(). */
+    struct zn_raft_command *members;
+    struct zn_bytes unapplied;
+    FILE *stream;           /* the rest of the payload, verified as it is read; seekable */
+    struct zn_fault failed; /* why a read of the stream has failed; code 0: none has */
+    uint64_t position;      /* of the stream, in the payload */
+    const uint8_t *block;   /* the verified one at block_offset; NULL: none */
+    uint64_t block_offset;
+};
+
+/* Both check the header and the length. The second one takes format 1, too, and keeps `path`. The
+ * reader must not move. zn_snapshot_close() in any case. */
+int zn_snapshot_open(struct zn_snapshot_reader *reader, int dir, struct zn_datafile file,
+                     enum zn_io_mode mode, struct zn_fault *fault);
+int zn_snapshot_open_backup(struct zn_snapshot_reader *reader, const char *path,
+                            struct zn_fault *fault);
+void zn_snapshot_close(struct zn_snapshot_reader *reader);
+/* Whether its header fits its name. A user may have called a file snapshot-20270101. */
+bool zn_snapshot_is_ours(int dir, const struct zn_datafile *file);
+
+/* Sets *data to verified bytes of the file itself, until the next call. Cuts *bytes at its end. */
+int zn_snapshot_read_chunk(struct zn_snapshot_reader *reader, uint64_t offset, size_t *bytes,
+                           const uint8_t **data, struct zn_fault *fault);
+/* Verifies the whole file. For format 1 this is the only check. */
+int zn_snapshot_verify(struct zn_snapshot_reader *reader, struct zn_fault *fault);
+int zn_snapshot_begin_payload(struct zn_snapshot_reader *reader, struct zn_fault *fault);
+
+#endif

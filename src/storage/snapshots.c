@@ -1,0 +1,269 @@
+/* SPDX-License-Identifier: MIT */
+#include "storage/snapshots.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+
+#include "os/file.h"
+
+static const struct zn_datafile own = {ZN_DATAFILE_UNFINISHED, 0, ZN_NEW_SNAPSHOT_NAME};
+static const struct zn_datafile incoming = {ZN_DATAFILE_UNFINISHED, 0, ZN_INCOMING_NAME};
+
+int zn_snapshot_recover(struct zn_snapshot_reader *reader, int dir,
+                        const struct zn_manifest *manifest, struct zn_fault *fault)
+{
+    assert(manifest->snapshot_index > 0);
+    const struct zn_datafile file = zn_datafile_snapshot(manifest->snapshot_index);
+    int rc = zn_snapshot_open(reader, dir, file, ZN_IO_CACHED, fault);
+    if (rc != 0)
+        return rc;
+    uint64_t log_id = reader->header.log_id;
+    if (log_id != manifest->origin.log_id && log_id != manifest->snapshot_log_id)
+        return zn_fault_corrupt(fault, file.name, "it belongs to the log %016" PRIx64, log_id);
+    rc = zn_snapshot_verify(reader, fault);
+    if (rc == 0)
+        rc = zn_snapshot_begin_payload(reader, fault);
+    return rc;
+}
+
+/* ---- from an unfinished file to the manifest ---- */
+
+/* Makes an unfinished file durable, if it is this snapshot, and reads its header. */
+static int sync_unfinished(const struct zn_datadir *dir, const struct zn_datafile *file,
+                           const struct zn_raft_snapshot *expected,
+                           struct zn_snapshot_header *header, struct zn_fault *fault)
+{
+    struct zn_snapshot_reader reader;
+    int rc = zn_snapshot_open(&reader, dir->fd, *file, ZN_IO_CACHED, fault);
+    *header = reader.header;
+    zn_snapshot_close(&reader);
+    if (rc != 0)
+        return rc;
+    if (header->of.index != expected->index || header->of.term != expected->term)
+        return zn_fault_corrupt(fault, file->name, "it has the header of another snapshot");
+
+    /* Written again: a failure of the first write may have been told to a child that is gone. */
+    uint8_t data[ZN_SNAPSHOT_HEADER_BYTES];
+    zn_snapshot_header_encode(header, data);
+    int fd = zn_fs_open(dir->fd, file->name, O_WRONLY | O_NOFOLLOW);
+    if (fd < 0 || zn_io_write(fd, data, sizeof data, 0) != 0 || zn_fs_fdatasync(fd) != 0)
+        rc = zn_fault_io(fault, file->name, errno);
+    zn_fs_close(&fd);
+    return rc;
+}
+
+/* Verifies what the disk has of a file that is synced, and not what the page cache has. */
+static int read_back(const struct zn_datadir *dir, const struct zn_datafile *file,
+                     struct zn_fault *fault)
+{
+    struct zn_snapshot_reader reader;
+    int rc = zn_snapshot_open(&reader, dir->fd, *file, ZN_IO_DIRECT, fault);
+    reader.input.ahead_bytes = ZN_SNAPSHOT_SYNC_BYTES;
+    if (rc == 0)
+        rc = zn_snapshot_verify(&reader, fault);
+    if (rc == 0)
+        rc = zn_snapshot_begin_payload(&reader, fault);
+    zn_snapshot_close(&reader);
+    return rc;
+}
+
+static int rename_to(const struct zn_datadir *dir, const struct zn_datafile *file, uint64_t index,
+                     struct zn_fault *fault)
+{
+    const struct zn_datafile target = zn_datafile_snapshot(index);
+    if (zn_io_publish(dir->fd, file->name, target.name) != 0)
+        return zn_fault_io(fault, target.name, errno);
+    return 0;
+}
+
+/* Gives the file its name, and updates the manifest to `next` with this snapshot. */
+static int commit(struct zn_datadir *dir, const struct zn_datafile *file,
+                  const struct zn_snapshot_header *header, struct zn_manifest next,
+                  struct zn_fault *fault)
+{
+    int rc = rename_to(dir, file, header->of.index, fault);
+    /* A later snapshot of the leader may have overtaken the replica's own. */
+    if (rc != 0 || header->of.index < next.snapshot_index)
+        return rc;
+    next.snapshot_index = header->of.index;
+    next.snapshot_log_id = header->log_id;
+    return zn_datadir_update(dir, next, fault);
+}
+
+/* ---- the replica's own ---- */
+
+static int publish(struct zn_datadir *dir, enum zn_snapshot_purpose purpose,
+                   struct zn_raft_snapshot *snapshot, struct zn_fault *fault)
+{
+    struct zn_snapshot_header header;
+    int rc = sync_unfinished(dir, &own, snapshot, &header, fault);
+    if (rc == ZMQNET_EPROTO)
+        return zn_fault_refused(fault, "",
+                                "the state is not saved: `save` has failed, or was killed");
+    if (rc == 0 && purpose == ZN_SNAPSHOT_FOR_REPAIR)
+        rc = read_back(dir, &own, fault);
+    if (rc != 0)
+        return rc;
+    *snapshot = header.of;
+    if (purpose == ZN_SNAPSHOT_FOR_BACKUP)
+        return rename_to(dir, &own, 0, fault);
+    return commit(dir, &own, &header, dir->manifest, fault);
+}
+
+int zn_snapshot_publish(struct zn_datadir *dir, enum zn_snapshot_purpose purpose, int error,
+                        struct zn_raft_snapshot *snapshot, struct zn_fault *fault)
+{
+    int rc;
+    if (error != 0)
+        rc = zn_fault_io(fault, own.name, error);
+    else
+        rc = publish(dir, purpose, snapshot, fault);
+    if (rc != 0)
+        zn_fs_unlink(dir->fd, own.name);
+    return rc;
+}
+
+/* ---- from the leader ---- */
+
+void zn_snapshot_receive(struct zn_datadir *dir, uint64_t offset, const void *chunk, size_t bytes)
+{
+    int fd;
+    if (offset == 0)
+        fd = zn_io_create(dir->fd, incoming.name);
+    else if (dir->incoming_error == 0)
+        fd = zn_fs_open(dir->fd, incoming.name, O_WRONLY | O_NOFOLLOW);
+    else
+        return;
+    bool syncs = (offset + bytes) / ZN_SNAPSHOT_SYNC_BYTES > offset / ZN_SNAPSHOT_SYNC_BYTES;
+    dir->incoming_error = 0;
+    if (fd < 0 || zn_io_write(fd, chunk, bytes, offset) != 0 ||
+        (syncs && zn_fs_fdatasync(fd) != 0)) {
+        dir->incoming_error = errno;
+        zn_fs_unlink(dir->fd, incoming.name);
+    }
+    zn_fs_close(&fd);
+}
+
+int zn_snapshot_install(struct zn_datadir *dir, const struct zn_raft_snapshot *snapshot,
+                        struct zn_fault *fault)
+{
+    struct zn_snapshot_header header;
+    if (dir->incoming_error != 0)
+        return zn_fault_io(fault, incoming.name, dir->incoming_error);
+    int rc = sync_unfinished(dir, &incoming, snapshot, &header, fault);
+    if (rc == 0)
+        rc = read_back(dir, &incoming, fault);
+    if (rc == 0)
+        rc = commit(dir, &incoming, &header, dir->manifest, fault);
+    if (rc != 0)
+        zn_fs_unlink(dir->fd, incoming.name);
+    return rc;
+}
+
+struct zn_raft_beginning zn_snapshot_resume(struct zn_datadir *dir)
+{
+    struct zn_raft_beginning begun = {0};
+    struct zn_snapshot_header header = {0};
+    struct zn_input input;
+    struct zn_fault fault;
+    const uint8_t *data;
+    int rc = zn_input_open(&input, dir->fd, incoming.name, ZN_IO_CACHED, &fault);
+    if (rc == 0)
+        rc = zn_input_read(&input, 0, ZN_SNAPSHOT_HEADER_BYTES, &data, &fault);
+    if (rc == 0)
+        rc = zn_snapshot_header_decode(data, ZN_SNAPSHOT_HEADER_BYTES, &header, incoming.name,
+                                       &fault);
+    if (rc == 0 && header.of.index > dir->manifest.snapshot_index && input.bytes < header.of.bytes)
+        begun = (struct zn_raft_beginning){header.of, input.bytes};
+    else if (input.fd >= 0 && (rc == 0 || rc == ZMQNET_EPROTO))
+        zn_fs_unlink(dir->fd, incoming.name);
+    zn_input_close(&input);
+    return begun;
+}
+
+/* ---- from a backup ---- */
+
+static int copy_stream(FILE *to, void *from)
+{
+    char buffer[ZN_BLOCK_BYTES];
+    for (size_t n; (n = fread(buffer, 1, sizeof buffer, from)) > 0;)
+        if (fwrite(buffer, n, 1, to) != 1)
+            return -1;
+    return ferror(from);
+}
+
+/* Writes the contents of the backup as the unfinished snapshot, in the present format. */
+static int copy_backup(const struct zn_datadir *dir, struct zn_snapshot_reader *backup,
+                       struct zn_fault *fault)
+{
+    struct zn_snapshot_writer writer;
+    int rc = zn_snapshot_verify(backup, fault);
+    if (rc == 0)
+        rc = zn_snapshot_begin_payload(backup, fault);
+    if (rc == 0)
+        rc = zn_snapshot_writer_open(&writer, dir->fd, fault);
+    if (rc != 0)
+        return rc;
+    const struct zn_snapshot_contents contents = {.index = backup->header.of.index,
+                                                  .term = backup->header.of.term,
+                                                  .log_id = backup->header.log_id,
+                                                  .members = backup->members,
+                                                  .unapplied = &backup->unapplied,
+                                                  .save = copy_stream,
+                                                  .arg = backup->stream};
+    int error = zn_snapshot_write(&writer, &contents);
+    zn_snapshot_writer_close(&writer);
+    if (backup->failed.code != 0) {
+        *fault = backup->failed;
+        return fault->code;
+    }
+    return error == 0 ? 0 : zn_fault_io(fault, own.name, error);
+}
+
+static int restore(struct zn_datadir *dir, struct zn_snapshot_reader *backup,
+                   struct zn_fault *fault)
+{
+    struct zn_snapshot_header header;
+    int rc = copy_backup(dir, backup, fault);
+    if (rc == 0)
+        rc = sync_unfinished(dir, &own, &backup->header.of, &header, fault);
+
+    /* A new storage id, so that nobody takes this backup for that of an earlier start. That one
+     * leaves the manifest first, since its file may have the same name. */
+    struct zn_manifest next = dir->manifest;
+    next.storage_id = zn_datadir_new_id(0);
+    next.origin = (struct zn_origin){0};
+    next.snapshot_index = 0;
+    if (rc == 0)
+        rc = zn_datadir_update(dir, next, fault);
+    next.origin.backup_id = backup->id;
+    next.origin.backup_index = backup->header.of.index;
+    if (rc == 0)
+        rc = commit(dir, &own, &header, next, fault);
+    if (rc != 0)
+        zn_fs_unlink(dir->fd, own.name);
+    return rc;
+}
+
+int zn_snapshot_restore(struct zn_datadir *dir, const char *path, bool *is_format_1,
+                        struct zn_fault *fault)
+{
+    const struct zn_manifest *manifest = &dir->manifest;
+    struct zn_snapshot_reader backup;
+    char distrust[ZN_FILE_FAULT_MAX];
+    *is_format_1 = false;
+    int rc = zn_snapshot_open_backup(&backup, path, fault);
+    if (rc == 0 && zn_file_fault(&backup.input.attributes, path, ZN_FILE_SETTINGS, distrust))
+        rc = zn_fault_refused(fault, path, "%s", distrust);
+    if (rc == 0 && manifest->origin.log_id == 0 && manifest->last_segment == 0) {
+        *is_format_1 = backup.is_format_1;
+        rc = restore(dir, &backup, fault);
+    } else if (rc == 0 && manifest->origin.backup_id != backup.id) {
+        rc = zn_fault_refused(fault, "",
+                              "the directory has a log already, which has not begun with this "
+                              "backup: start without --restore, or name a new directory");
+    }
+    zn_snapshot_close(&backup);
+    return rc;
+}

@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The snapshots of a data directory. One that is taken, received or restored goes the same way: it
+ * is written under another name, synced, renamed, and entered into the manifest. Only then may
+ * anything rely on it. A file whose write or sync has failed is never synced again, but deleted.
+ */
+#ifndef ZN_STORAGE_SNAPSHOTS_H
+#define ZN_STORAGE_SNAPSHOTS_H
+
+#include "storage/datadir.h"
+#include "storage/snapshot_file.h"
+
+/* Opens the snapshot that the manifest names, verifies all of it, and begins its payload.
+ * zn_snapshot_close() in any case. */
+int zn_snapshot_recover(struct zn_snapshot_reader *reader, int dir,
+                        const struct zn_manifest *manifest, struct zn_fault *fault);
+
+/* ---- the replica's own ---- */
+
+enum zn_snapshot_purpose {
+    ZN_SNAPSHOT_FOR_COMPACTION,
+    ZN_SNAPSHOT_FOR_REPAIR, /* the disk is in doubt: the file is read back before it counts */
+    ZN_SNAPSHOT_FOR_BACKUP, /* may have uncommitted entries: snapshot-0, which is never loaded */
+};
+
+/* After zn_snapshot_write(), whose result is `error`, or 0 if nobody knows. Sets snapshot->bytes. */
+int zn_snapshot_publish(struct zn_datadir *dir, enum zn_snapshot_purpose purpose, int error,
+                        struct zn_raft_snapshot *snapshot, struct zn_fault *fault);
+
+/* ---- from the leader (InstallSnapshot) ---- */
+
+/* Chunks come in order, and offset 0 begins anew. zn_snapshot_install() reports any failure. */
+void zn_snapshot_receive(struct zn_datadir *dir, uint64_t offset, const void *chunk, size_t bytes);
+int zn_snapshot_install(struct zn_datadir *dir, const struct zn_raft_snapshot *snapshot,
+                        struct zn_fault *fault);
+/* What an earlier process has received; all zero: nothing of use, and then the file is deleted.
+ * After a power loss there may be holes, which zn_snapshot_install() finds. */
+struct zn_raft_beginning zn_snapshot_resume(struct zn_datadir *dir);
+
+/* ---- from a backup ---- */
+
+/* Makes the backup the snapshot of a directory that belongs to no log yet. Does nothing if the log
+ * has begun with this backup. Sets *is_format_1 if it has restored a backup of zmqnet 0.1.0. */
+int zn_snapshot_restore(struct zn_datadir *dir, const char *path, bool *is_format_1,
+                        struct zn_fault *fault);
+
+#endif

@@ -1,0 +1,495 @@
+/* SPDX-License-Identifier: MIT */
+#include "storage/wal.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* After a start each segment is twice as long as the one before, up to a part of the disk. Only a
+ * segment for one long record is longer. */
+#define CAPACITY_MIN (256u << 10)
+#define CAPACITY_MAX (16u << 20)
+#define SEGMENTS_PER_DISK 16
+#define RECYCLABLE_MAX 4
+
+/* ---- the row of segments ---- */
+
+/* The current one has the position closed_n. */
+static const struct zn_segment *segment_at(const struct zn_wal *wal, size_t i)
+{
+    assert(i <= wal->closed_n);
+    return i < wal->closed_n ? &wal->closed[i] : &wal->current.segment;
+}
+
+/* The number that the segment at this position has, or will have in an empty WAL. */
+static uint64_t number_at(const struct zn_wal *wal, size_t i)
+{
+    const struct zn_segment *segment = segment_at(wal, i);
+    return segment->capacity > 0 ? segment->number : segment->number + 1;
+}
+
+/* Memory for advance(). */
+static bool reserve(struct zn_wal *wal)
+{
+    if (wal->closed_n + 2 > ZN_WAL_SEGMENTS_MAX)
+        return false;
+    if (wal->closed_n < wal->closed_max)
+        return true;
+    size_t max = 2 * wal->closed_max + 16;
+    struct zn_segment *closed = realloc(wal->closed, max * sizeof *closed);
+    if (!closed)
+        return false;
+    wal->closed = closed;
+    wal->closed_max = max;
+    return true;
+}
+
+static void advance(struct zn_wal *wal, struct zn_open_segment next)
+{
+    assert(next.segment.number == wal->current.segment.number + 1);
+    zn_fs_close(&wal->current.fd);
+    if (wal->current.segment.capacity > 0) {
+        assert(zn_segment_has_records(&wal->current.segment));
+        assert(wal->closed_n < wal->closed_max);
+        wal->closed[wal->closed_n++] = wal->current.segment;
+    }
+    wal->current = next;
+}
+
+static void drop_oldest(struct zn_wal *wal, size_t n)
+{
+    assert(n <= wal->recyclable_n && wal->recyclable_n <= wal->covered_n);
+    if (n == 0)
+        return;
+    wal->recyclable_n -= n;
+    wal->covered_n -= n;
+    wal->closed_n -= n;
+    memmove(wal->closed, wal->closed + n, wal->closed_n * sizeof *wal->closed);
+}
+
+/* Of the closed segments from this position on. */
+static uint64_t capacity_from(const struct zn_wal *wal, size_t first)
+{
+    uint64_t bytes = 0;
+    for (size_t i = first; i < wal->closed_n; i++)
+        bytes += wal->closed[i].capacity;
+    return bytes;
+}
+
+/* The lowest index that a record replaces in the segments behind this number. */
+static uint64_t first_index_behind(const struct zn_wal *wal, uint64_t number)
+{
+    uint64_t first = UINT64_MAX;
+    for (size_t i = 0; i <= wal->closed_n; i++) {
+        const struct zn_segment *segment = segment_at(wal, i);
+        if (segment->number > number && segment->first < first)
+            first = segment->first;
+    }
+    return first;
+}
+
+struct zn_checkpoint zn_wal_checkpoint(const struct zn_wal *wal)
+{
+    struct zn_checkpoint checkpoint = {.first = number_at(wal, wal->covered_n)};
+    const struct zn_segment *last = &wal->current.segment;
+    if (!zn_segment_has_records(last) && wal->closed_n > 0)
+        last = &wal->closed[wal->closed_n - 1];
+    if (zn_segment_has_records(last)) {
+        checkpoint.segment = last->number;
+        checkpoint.bytes = last->bytes;
+    }
+    return checkpoint;
+}
+
+/* ---- recovery ---- */
+
+/* Segments without records are the preallocated ones at the end, and are made anew. */
+static int add_recovered(struct zn_wal *wal, const struct zn_segment_reader *reader,
+                         struct zn_fault *fault)
+{
+    if (reader->is_torn)
+        wal->torn = reader->segment.number;
+    if (!zn_segment_has_records(&reader->segment))
+        return 0;
+    const struct zn_datafile expected = zn_datafile_segment(wal->current.segment.number + 1);
+    if (reader->segment.number != expected.number)
+        return zn_fault_corrupt(fault, expected.name, "its records are gone");
+    if (!reserve(wal))
+        return zn_fault_io(fault, reader->file.name, ENOMEM);
+    advance(wal, (struct zn_open_segment){.segment = reader->segment, .fd = -1});
+    return 0;
+}
+
+/* Sets *last_offset to where the last record begins. */
+static int replay_segments(struct zn_wal *wal, const struct zn_datadir *dir,
+                           const struct zn_replay *replay, uint64_t *last_offset,
+                           struct zn_fault *fault)
+{
+    const struct zn_manifest *manifest = &dir->manifest;
+    int rc = 0;
+    for (uint64_t number = manifest->checkpoint.first; rc == 0; number++) {
+        struct zn_segment_reader reader;
+        rc = zn_segment_open(&reader, dir->fd, wal->storage_id, number, ZN_IO_CACHED, fault);
+        /* The manifest says what must exist. Segments of ours that follow count, too. */
+        if (rc == ZMQNET_EPROTO && number > manifest->last_segment) {
+            zn_segment_close(&reader);
+            return 0;
+        }
+        if (rc == 0)
+            rc = zn_segment_read_all(&reader, dir->fd, &manifest->checkpoint, replay, fault);
+        if (rc == 0)
+            rc = add_recovered(wal, &reader, fault);
+        if (zn_segment_has_records(&reader.segment))
+            *last_offset = reader.last_offset;
+        zn_segment_close(&reader);
+    }
+    return rc;
+}
+
+/* The last process may have been killed before its last record was durable, or that write may
+ * have failed. A sync would not do: after a failure Linux takes the pages for clean. */
+static int rewrite_last_record(const struct zn_datadir *dir, const struct zn_segment *segment,
+                               uint64_t offset, struct zn_fault *fault)
+{
+    struct zn_segment_reader reader;
+    const uint8_t *record;
+    size_t bytes = (size_t)(segment->bytes - offset);
+    int rc = zn_segment_open(&reader, dir->fd, segment->storage_id, segment->number, ZN_IO_CACHED,
+                             fault);
+    if (rc == 0)
+        rc = zn_input_read(&reader.input, offset, bytes, &record, fault);
+    if (rc == 0) { /* verifies the window, which has the whole record and so stays in place */
+        reader.segment.bytes = offset;
+        rc = zn_segment_read_known(&reader, segment->bytes, segment->bytes, NULL, fault);
+    }
+    if (rc == 0) {
+        int fd = zn_fs_open(dir->fd, reader.file.name, O_WRONLY | O_NOFOLLOW);
+        if (fd < 0 || zn_io_write(fd, record, bytes, offset) != 0 || zn_fs_fdatasync(fd) != 0)
+            rc = zn_fault_io(fault, reader.file.name, errno);
+        zn_fs_close(&fd);
+    }
+    zn_segment_close(&reader);
+    return rc;
+}
+
+int zn_wal_recover(struct zn_wal *wal, struct zn_datadir *dir, const struct zn_replay *replay,
+                   struct zn_fault *fault)
+{
+    const struct zn_checkpoint known = dir->manifest.checkpoint;
+    zn_wal_close(wal);
+    wal->storage_id = dir->manifest.storage_id;
+    wal->current.segment = zn_segment_empty(wal->storage_id, known.first - 1, 0);
+    wal->free_bytes = zn_datadir_free_bytes(dir);
+
+    uint64_t last_offset = 0;
+    int rc = replay_segments(wal, dir, replay, &last_offset, fault);
+    if (rc != 0)
+        return rc;
+    uint64_t first_index = first_index_behind(wal, 0);
+    if (first_index != UINT64_MAX && first_index > dir->manifest.snapshot_index + 1)
+        return zn_fault_corrupt(fault, zn_datafile_segment(known.first).name,
+                                "no snapshot has the entries before %" PRIu64, first_index);
+
+    const struct zn_checkpoint found = zn_wal_checkpoint(wal);
+    if (found.segment != 0 && (found.segment != known.segment || found.bytes != known.bytes))
+        rc = rewrite_last_record(dir, &wal->current.segment, last_offset, fault);
+    if (rc == 0)
+        rc = zn_datadir_checkpoint(dir, &found, fault);
+    return rc;
+}
+
+int zn_wal_finish(const struct zn_wal *wal, struct zn_datadir *dir, struct zn_fault *fault)
+{
+    /* This process has written nothing, and may be the parent of a daemon that does. */
+    if (wal->current.fd < 0)
+        return 0;
+    struct zn_manifest next = dir->manifest;
+    next.checkpoint = zn_wal_checkpoint(wal);
+    next.last_segment = wal->current.segment.number; /* nobody will miss a preallocated one */
+    return zn_datadir_update(dir, next, fault);
+}
+
+void zn_wal_forget(struct zn_wal *wal)
+{
+    zn_fs_close(&wal->current.fd);
+    zn_fs_close(&wal->next.fd);
+}
+
+void zn_wal_close(struct zn_wal *wal)
+{
+    zn_wal_forget(wal);
+    free(wal->closed);
+    *wal = ZN_WAL_CLOSED;
+}
+
+/* ---- appending ---- */
+
+static bool takes(const struct zn_wal *wal, const struct zn_open_segment *open, uint64_t bytes)
+{
+    const struct zn_segment *segment = &open->segment;
+    /* Even a retired one takes a first record: recovery allows no empty segment in between. */
+    if (segment->number <= wal->retired && zn_segment_has_records(segment))
+        return false;
+    return open->fd >= 0 && segment->bytes + bytes <= segment->capacity;
+}
+
+bool zn_wal_place(struct zn_wal *wal, struct zn_record *record, struct zn_wal_write *write)
+{
+    size_t bytes = (size_t)zn_whole_blocks(record->bytes.n);
+    if (!takes(wal, &wal->current, bytes)) {
+        if (!takes(wal, &wal->next, bytes))
+            return false;
+        advance(wal, wal->next);
+        wal->next.fd = -1;
+    }
+    uint64_t previous_bytes = wal->closed_n > 0 ? wal->closed[wal->closed_n - 1].bytes : 0;
+    zn_record_seal(record, &wal->current.segment, previous_bytes);
+    *write = (struct zn_wal_write){.fd = wal->current.fd,
+                                   .is_direct = wal->current.is_direct,
+                                   .data = record->bytes.data,
+                                   .bytes = bytes,
+                                   .offset = wal->current.segment.bytes};
+    return true;
+}
+
+void zn_wal_written(struct zn_wal *wal, const struct zn_record *record)
+{
+    zn_segment_add(&wal->current.segment, record);
+}
+
+/* ---- preallocation ---- */
+
+static uint64_t capacity_max(const struct zn_wal *wal)
+{
+    uint64_t disk_bytes = wal->free_bytes + capacity_from(wal, 0);
+    uint64_t max = CAPACITY_MAX;
+    while (max > CAPACITY_MIN && max > disk_bytes / SEGMENTS_PER_DISK)
+        max /= 2;
+    return max;
+}
+
+bool zn_wal_plan_segment(struct zn_wal *wal, size_t record_bytes, struct zn_preallocation *plan)
+{
+    const struct zn_segment *current = &wal->current.segment;
+    uint64_t bytes = zn_whole_blocks(record_bytes);
+    bool stays_half_empty = takes(wal, &wal->current, bytes + current->capacity / 2);
+    if (stays_half_empty || takes(wal, &wal->next, bytes) || !reserve(wal))
+        return false;
+
+    uint64_t capacity = wal->current.fd < 0 ? CAPACITY_MIN : 2 * current->capacity;
+    if (capacity > capacity_max(wal))
+        capacity = capacity_max(wal);
+    if (capacity < ZN_SEGMENT_HEADER_BYTES + bytes)
+        capacity = ZN_SEGMENT_HEADER_BYTES + bytes;
+    *plan = (struct zn_preallocation){
+        .made = {zn_segment_empty(wal->storage_id, current->number + 1, capacity), .fd = -1},
+        .checkpoint = zn_wal_checkpoint(wal),
+    };
+    zn_fs_close(&wal->next.fd); /* too short for this record, and replaced under the same name */
+    if (wal->recyclable_n > 0 && wal->closed[0].capacity == capacity) {
+        plan->recycled = wal->closed[0].number;
+        drop_oldest(wal, 1);
+    }
+    return true;
+}
+
+/* Turns an obsolete segment into the unfinished one. If not, the next compaction deletes it. */
+static bool recycle(const struct zn_datadir *dir, const struct zn_preallocation *plan)
+{
+    const struct zn_datafile old = zn_datafile_segment(plan->recycled);
+    struct stat attributes;
+    if (plan->recycled == 0 || plan->recycled >= dir->manifest.checkpoint.first)
+        return false;
+    /* A second link is somebody's copy of the directory. */
+    return zn_fs_lstat(dir->fd, old.name, &attributes) == 0 && attributes.st_nlink == 1 &&
+           (uint64_t)attributes.st_size == plan->made.segment.capacity &&
+           zn_fs_rename(dir->fd, old.name, ZN_NEW_SEGMENT_NAME) == 0;
+}
+
+/* Writes the header, and zeros up to `end`. Returns 0, or -1 with errno. */
+static int format_segment(int fd, const struct zn_segment *segment, uint64_t end)
+{
+    static const _Alignas(ZN_BLOCK_BYTES) uint8_t zeros[CAPACITY_MIN];
+    _Alignas(ZN_BLOCK_BYTES) uint8_t header[ZN_SEGMENT_HEADER_BYTES];
+    zn_segment_encode_header(segment, header);
+    if (zn_io_write(fd, header, sizeof header, 0) != 0)
+        return -1;
+    for (uint64_t at = sizeof header; at < end; at += sizeof zeros) {
+        size_t n = end - at < sizeof zeros ? (size_t)(end - at) : sizeof zeros;
+        if (zn_io_write(fd, zeros, n, at) != 0)
+            return -1;
+    }
+    return zn_fs_fdatasync(fd);
+}
+
+/* Returns 0, or -1 with errno. */
+static int make_segment(const struct zn_datadir *dir, const struct zn_preallocation *plan)
+{
+    uint64_t end = ZN_SEGMENT_HEADER_BYTES;
+    if (!recycle(dir, plan)) {
+        int created = zn_io_create(dir->fd, ZN_NEW_SEGMENT_NAME);
+        if (created < 0)
+            return -1;
+        zn_fs_close(&created);
+        end = plan->made.segment.capacity;
+    }
+    bool is_direct;
+    int fd = zn_io_open_direct(dir->fd, ZN_NEW_SEGMENT_NAME, O_WRONLY | O_NOFOLLOW, &is_direct);
+    if (fd < 0)
+        return -1;
+    int rc = format_segment(fd, &plan->made.segment, end);
+    zn_fs_close(&fd);
+    return rc;
+}
+
+int zn_wal_preallocate(struct zn_datadir *dir, struct zn_preallocation *plan,
+                       struct zn_fault *fault)
+{
+    struct zn_open_segment *made = &plan->made;
+    const struct zn_datafile file = zn_datafile_segment(made->segment.number);
+    if (make_segment(dir, plan) != 0 || zn_io_publish(dir->fd, ZN_NEW_SEGMENT_NAME, file.name) != 0)
+        return zn_fault_io(fault, file.name, errno);
+
+    /* Before it takes a record: then its loss cannot go unnoticed. */
+    struct zn_manifest next = dir->manifest;
+    next.checkpoint = plan->checkpoint;
+    next.last_segment = file.number;
+    int rc = zn_datadir_update(dir, next, fault);
+    if (rc != 0)
+        return rc;
+
+    made->fd =
+        zn_io_open_direct(dir->fd, file.name, O_WRONLY | O_DSYNC | O_NOFOLLOW, &made->is_direct);
+    if (made->fd < 0)
+        return zn_fault_io(fault, file.name, errno);
+    plan->free_bytes = zn_datadir_free_bytes(dir);
+    return 0;
+}
+
+void zn_wal_add_segment(struct zn_wal *wal, const struct zn_preallocation *plan)
+{
+    assert(wal->next.fd < 0 && plan->made.fd >= 0);
+    wal->next = plan->made;
+    wal->free_bytes = plan->free_bytes;
+}
+
+/* ---- compaction ---- */
+
+bool zn_wal_wants_snapshot(const struct zn_wal *wal, size_t segments_max)
+{
+    return wal->closed_n - wal->covered_n >= segments_max ||
+           capacity_from(wal, wal->covered_n) > wal->free_bytes / 2;
+}
+
+uint64_t zn_wal_compact(struct zn_wal *wal, uint64_t snapshot_index, uint64_t kept_bytes)
+{
+    /* A record replaces the log from its first index on, and has term and vote. So the newest
+     * segment that reaches back to the snapshot makes all older ones obsolete. */
+    size_t n = wal->closed_n;
+    while (n > wal->covered_n && segment_at(wal, n)->first > snapshot_index + 1)
+        n--;
+    wal->covered_n = n;
+
+    for (uint64_t bytes = 0; n > 0 && wal->closed[n - 1].number > wal->retired; n--) {
+        bytes += wal->closed[n - 1].bytes;
+        if (bytes > kept_bytes)
+            break;
+    }
+    wal->recyclable_n = n;
+
+    size_t dropped = n > RECYCLABLE_MAX ? n - RECYCLABLE_MAX : 0;
+    while (dropped < n && (wal->closed[dropped].capacity != capacity_max(wal) ||
+                           wal->closed[dropped].number <= wal->retired))
+        dropped++;
+    drop_oldest(wal, dropped);
+    return number_at(wal, 0);
+}
+
+void zn_wal_retire(struct zn_wal *wal, uint64_t number)
+{
+    if (wal->retired < number)
+        wal->retired = number;
+    if (wal->next.segment.number == number)
+        zn_fs_close(&wal->next.fd);
+}
+
+uint64_t zn_wal_index_to_retire(const struct zn_wal *wal)
+{
+    uint64_t first = first_index_behind(wal, wal->retired);
+    if (first == UINT64_MAX || first == 0)
+        return first;
+    return first - 1;
+}
+
+/* ---- reading ---- */
+
+bool zn_wal_segment_from(const struct zn_wal *wal, uint64_t number, struct zn_segment *found)
+{
+    for (size_t i = wal->recyclable_n; i <= wal->closed_n; i++) {
+        *found = *segment_at(wal, i);
+        if (found->number >= number && found->capacity > 0)
+            return true;
+    }
+    *found = wal->next.segment;
+    return wal->next.fd >= 0 && found->number >= number;
+}
+
+bool zn_wal_find(const struct zn_wal *wal, uint64_t index, uint64_t last, struct zn_segment *found)
+{
+    uint64_t end = last + 1;
+    for (size_t i = wal->closed_n + 1; i > wal->recyclable_n; i--) {
+        *found = *segment_at(wal, i - 1);
+        if (found->end > end)
+            found->end = end;
+        if (found->first <= index && index < found->end)
+            return true;
+        if (end > found->first)
+            end = found->first;
+    }
+    return false;
+}
+
+static void truncate_entries(struct zn_wal_entries *read, uint64_t end)
+{
+    struct zn_entries *entries = &read->entries;
+    while (entries->n > 0 && read->first + entries->n > end)
+        zn_raft_command_drop(&entries->at[--entries->n].command);
+}
+
+static int take_entries(const struct zn_raft_save *save, void *arg)
+{
+    struct zn_wal_entries *read = arg;
+    struct zn_entries *entries = &read->entries;
+    truncate_entries(read, save->first);
+    for (uint32_t i = 0; i < save->entries_n; i++) {
+        if (save->first + i != read->first + entries->n || entries->n == read->max)
+            continue;
+        if (entries->n == 0)
+            read->before_term = i > 0 ? save->entries[i - 1].term : save->before_term;
+        entries->at[entries->n++] = save->entries[i];
+        zn_raft_command_ref(save->entries[i].command);
+    }
+    return 0;
+}
+
+int zn_wal_read(const struct zn_datadir *dir, const struct zn_segment *segment,
+                struct zn_wal_entries *read, struct zn_fault *fault)
+{
+    assert(read->first < segment->end);
+    const struct zn_replay replay = {take_entries, read};
+    struct zn_segment_reader reader;
+    read->max = (uint32_t)(segment->end - read->first);
+    read->entries.at = calloc(read->max, sizeof *read->entries.at);
+    int rc = zn_segment_open(&reader, dir->fd, segment->storage_id, segment->number, ZN_IO_CACHED,
+                             fault);
+    if (rc == 0 && !read->entries.at)
+        rc = zn_fault_io(fault, reader.file.name, ENOMEM);
+    if (rc == 0)
+        rc = zn_segment_read_known(&reader, segment->bytes, segment->bytes, &replay, fault);
+    if (rc != 0)
+        truncate_entries(read, 0);
+    zn_segment_close(&reader);
+    return rc;
+}
