@@ -377,7 +377,7 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
         start(host);
         break;
     case SIM_DO_FLIP_BIT: flip_bit(host); break;
-    default: assert(!"a step of the operator");
+    default: assert(false && "a step of the operator");
     }
 }
 

@@ -87,7 +87,7 @@ static void raise_on_stack(void)
         if (__sanitizer_start_switch_fiber)
             __sanitizer_start_switch_fiber(&fake_stack, running->mapping, STACK_BYTES);
         raise(SIGUSR2);
-        assert(!"the signal is not blocked");
+        assert(false && "the signal is not blocked");
     }
     if (__sanitizer_finish_switch_fiber)
         __sanitizer_finish_switch_fiber(fake_stack, NULL, NULL);
