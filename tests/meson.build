@@ -11,7 +11,7 @@ unit_tests = {
   'model': ['blob', 'peers', 'wire', 'wire_bad', 'wire_limits'],
   'core': ['detector', 'mesh_calls', 'mesh_many', 'mesh_members', 'mesh_rare', 'mesh_rights', 'mesh_serve'],
   'raft': ['raft_callers'],
-  'storage': ['storage'],
+  'storage': ['storage', 'storage_sweeps'],
   'ordered': ['ordered', 'plan'],
   'zmtp': ['zmtp'],
   'keys': ['curve'],
@@ -136,6 +136,7 @@ fuzz_targets = {
   'ordered': [[layers['ordered']], []],
   'peers': [[layers['model']], []],
   'receipt': [[show_lib, zmqnet_a], []],
+  'storage': [[layers['storage']], []],
   'wire': [[layers['model'], wire_proto_lib], [messages, wire_proto[1]]],
   'zmtp': [[layers['zmtp'], zmtp_driver], []],
 }

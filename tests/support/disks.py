@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""File systems that hang or are full. Needs root, and loop devices."""
+"""File systems that hang or are full, which need root and loop devices; and corrupt files."""
 
 import contextlib
 import os
@@ -43,3 +43,14 @@ def full(disk):
 
 
 SICK = {"full": full, "hanging": frozen}
+
+
+def flip(path, offset):
+    """Change one bit of a file, in place."""
+    with open(path, "r+b", buffering=0) as file:
+        byte, = os.pread(file.fileno(), 1, offset)
+        os.pwrite(file.fileno(), bytes([byte ^ 1]), offset)
+
+
+def contents(folder):
+    return {path.name: path.read_bytes() for path in folder.iterdir()}

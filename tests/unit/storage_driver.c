@@ -15,12 +15,17 @@
 char directory[64];
 size_t state_bytes;
 
+int directory_make_in(const char *parent)
+{
+    state_bytes = 8;
+    snprintf(directory, sizeof directory, "%s/zmqnet-storage-XXXXXX", parent);
+    return mkdtemp(directory) ? 0 : -1;
+}
+
 int directory_make(void **state)
 {
     (void)state;
-    state_bytes = 8;
-    snprintf(directory, sizeof directory, "/tmp/zmqnet-storage-XXXXXX");
-    return mkdtemp(directory) ? 0 : -1;
+    return directory_make_in("/tmp");
 }
 
 int directory_remove(void **state)

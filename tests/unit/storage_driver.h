@@ -25,6 +25,7 @@ struct store {
 /* A new directory for each test. */
 extern char directory[64];
 extern size_t state_bytes;
+int directory_make_in(const char *parent);
 int directory_make(void **state);
 int directory_remove(void **state);
 #define CASE(name) TEST_WITH(name, directory_make, directory_remove)

@@ -345,6 +345,7 @@ static int end_all(void **state)
 {
     char second[32];
     stop_all();
+    files_end();
     for (int i = 0; i < SEATS; i++) {
         snprintf(second, sizeof second, "%s-second", names[i]);
         lose_folder(i);
@@ -1755,4 +1756,91 @@ __attribute__((constructor)) static void add_again(void)
     IN_LOOP(a_replica_with_another_state_is_named);
     AGAIN(a_late_replica_gets_a_snapshot, " (state on disk)", with_state_on_disk);
     AGAIN(entries_are_applied_while_the_state_is_saved, " (in a thread)", with_folder_and_thread);
+}
+
+/* ---- files that cannot be read ---- */
+
+static void make_unreadable(int i)
+{
+    char path[128];
+    snprintf(path, sizeof path, "%s/%s/log-1", folder, names[i]);
+    files_make_unreadable(path);
+}
+
+static void fill_and_stop(void)
+{
+    start_all();
+    for (int i = 0; i < SEATS; i++)
+        await_ready(i);
+    append(ALPHA, "one ");
+    stop_all();
+}
+
+/* A user would have seen: after a hiccup of the storage, every copy is deleted. */
+LOG(unreadable_files_stay_while_there_is_no_leader)
+{
+    fill_and_stop();
+    make_unreadable(ALPHA);
+    make_unreadable(BRAVO);
+    int before = files_unreadable_reads();
+    start_all();
+    AWAIT(strstr(members[ALPHA].why, "log-1: Input/output error"));
+    const int reads_n = 2 * 3 * (ZN_UNREADABLE_TRIES + 2); /* of two replicas, three at a time */
+    for (int i = 0; i < 100 && files_unreadable_reads() < before + reads_n; i++)
+        assert_int_equal(zmqnet_raft_read(members[ALPHA].raft, look_at_nothing, NULL, 200),
+                         ZMQNET_ENOQUORUM);
+    assert_true(files_unreadable_reads() >= before + reads_n);
+    assert_true(!status_of(ALPHA).ready && status_of(ALPHA).disk_error == EIO);
+    files_end();
+    append(ALPHA, "two");
+    AWAIT(all_have("one two"));
+    assert_true(manifest_of(ALPHA).loss == 0 && manifest_of(BRAVO).loss == 0);
+}
+
+LOG(an_unreadable_file_is_given_up_once_the_others_have_a_leader)
+{
+    fill_and_stop();
+    make_unreadable(ALPHA);
+    start_all();
+    AWAIT(strstr(members[ALPHA].why, "quarantined files are no longer needed"));
+    assert_true(manifest_of(ALPHA).loss != 0);
+    stop(BRAVO);
+    append(ALPHA, "two"); /* with alpha's vote */
+    assert_true(has(ALPHA, "one two"));
+}
+
+ON_DISK(a_running_replica_replaces_an_unreadable_file)
+{
+    only_alpha();
+    start(ALPHA);
+    append(ALPHA, "one ");
+    make_unreadable(ALPHA);
+    AWAIT(strstr(members[ALPHA].why, "log-1 is repaired"));
+    stop(ALPHA);
+    lose_power(ALPHA);
+    start(ALPHA);
+    append(ALPHA, "two");
+    assert_true(has(ALPHA, "one two") && manifest_of(ALPHA).loss == 0);
+}
+
+static void post_as_0_1_0(struct zn_task *task)
+{
+    const uint8_t ask[17 + 8] = {[8] = 2, [17] = 1};
+    zmqnet_node *node = seats[CHARLIE].node;
+    uint8_t *to = zn_node_post(node, zn_node_find(node, names[ALPHA]), sizeof ask);
+    (void)task;
+    if (to) {
+        memcpy(to, ask, sizeof ask);
+        zn_node_post_end(node);
+    }
+}
+
+LOG(a_log_of_0_1_0_is_refused_by_name)
+{
+    struct zn_task task = {post_as_0_1_0};
+    start(ALPHA);
+    seat_start(CHARLIE);
+    AWAIT(sees(&seats[CHARLIE], ALPHA, ZMQNET_STATE_UP));
+    assert_int_equal(zn_node_run(seats[CHARLIE].node, &task), 0);
+    AWAIT(strstr(members[ALPHA].why, "charlie runs the log of zmqnet 0.1.0"));
 }

@@ -1,0 +1,154 @@
+# SPDX-License-Identifier: MIT
+"""A backup that exits with 0 can be restored, and one that fails destroys nothing."""
+
+import itertools
+import os
+import subprocess
+
+import pytest
+
+from support import env, kv
+from support.disks import flip
+from support.mesh import Mesh
+from support.ordered import Log
+from support.wait import wait_until
+
+
+@pytest.fixture(name="log")
+def log_with_a_state():
+    """One replica, whose state of 1 MiB takes several chunks."""
+    with Log(1) as log:
+        log.adopt("alpha", log.spawn(env.BUILD / "bench" / "log_large", log.path, "alpha", log.dir / "alpha", 1, 0))
+        wait_until(lambda: log.append("one").code == 0, 20, "the log works")
+        yield log
+        log.kill("alpha")
+
+
+def is_sound(log, path):
+    return log.zmqnet("inspect", path).code == 0
+
+
+def shell(log, script):
+    """The script has the command as "$@"."""
+    process = log.spawn("bash", "-o", "pipefail", "-c", script, "bash", env.ZMQNET, "-p", log.path, "backup")
+    return process.wait(20), process.err.text()
+
+
+def test_each_call_fails_once(log):
+    library, folder = log.dir / "failing.so", (log.dir / "to").resolve()
+    subprocess.run(["cc", "-shared", "-fPIC", env.ROOT / "tests/support/failing_calls.c", "-o", library, "-ldl"], check=True)
+    folder.mkdir()
+    file = folder / "nightly"
+
+    def backup(n, **more):
+        file.write_bytes(b"the last backup")
+        asan = env.clean().get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"
+        done = log.zmqnet("backup", file, extra_env={
+            "LD_PRELOAD": str(library), "ASAN_OPTIONS": asan, "FAIL_BELOW": str(folder), "FAIL_CALL": str(n), **more})
+        assert list(folder.iterdir()) == [file], done
+        return done, [line.split()[1] for line in done.err.splitlines() if line.startswith("call ")]
+
+    done, calls = backup(-1)
+    assert done.code == 0 and is_sound(log, file) and file.stat().st_mode & 0o777 == 0o600, done
+    assert [call for call, _ in itertools.groupby(calls)] == "open create write sync open read rename sync".split()
+    for n, call in enumerate(calls):
+        done, _ = backup(n)
+        assert f"call {call} fails" in done.err
+        is_retried = calls.index("sync") < n < calls.index("rename")
+        assert done.code == 0 if is_retried else done.code == 1 and "Input/output error" in done.err, done
+        if is_retried or n > calls.index("rename"):
+            assert is_sound(log, file)
+        else:
+            assert file.read_bytes() == b"the last backup"
+    done, _ = backup(calls.index("write") + 1, FAIL_SILENTLY="1")
+    assert done.code == 1 and "cannot be read back" in done.err and file.read_bytes() == b"the last backup", done
+
+
+def test_corrupt_snapshot(log):
+    """A user would have seen: exit code 0, and the last good backup replaced by a corrupt one."""
+    assert log.zmqnet("backup", "first").code == 0
+    snapshot, = (log.dir / "alpha").glob("snapshot-*")
+    for offset in 33, 700_000:
+        flip(snapshot, offset)
+        done = log.zmqnet("backup", "second")
+        assert done.code == 0, done
+        assert (log.dir / "second").read_bytes() == (log.dir / "first").read_bytes()
+    flip(snapshot, 700_000)
+    code, said = shell(log, '"$@" - > streamed')
+    assert is_sound(log, "streamed") if code == 0 else "is corrupt" in said  # the scrubber may have been first
+    assert (log.dir / "first").read_bytes().startswith((log.dir / "streamed").read_bytes())
+
+
+def test_several_at_once(log):
+    backups = [log.spawn_zmqnet("backup", log.dir / "nightly") for _ in range(4)]
+    assert [backup.wait(20) for backup in backups] == [0] * 4
+    assert is_sound(log, "nightly")
+
+
+def test_pipes_and_devices(log):
+    os.mkfifo(log.dir / "pipe")
+    (log.dir / "stdout").symlink_to("/proc/self/fd/1")
+    for script in ('cat pipe > got & "$@" pipe && wait', '"$@" --json stdout | cat > got', '"$@" stdout > got',
+                   '"$@" /proc/self/fd/7 7> got'):
+        assert shell(log, script) == (0, "")
+        assert is_sound(log, "got"), script
+    assert (log.dir / "pipe").is_fifo() and (log.dir / "stdout").is_symlink()
+    assert shell(log, '"$@" - | head -c 1 > got')[0] == 1
+    code, said = shell(log, '"$@" - > /dev/full')
+    assert code == 1 and "No space left" in said
+
+
+def test_links(log):
+    precious = log.dir / "precious"
+    precious.write_text("mine")
+    (log.dir / "monday.new").symlink_to("precious")
+    (log.dir / "latest").symlink_to("monday")
+    assert log.zmqnet("backup", "latest").code == 0
+    assert (log.dir / "latest").is_symlink() and is_sound(log, "monday") and precious.read_text() == "mine"
+
+
+@pytest.mark.parametrize("make", [os.mkfifo, lambda path: path.symlink_to("precious")], ids=["pipe", "link"])
+def test_planted_by_another_user(log, make):
+    make(log.dir / "planted")
+    try:
+        os.lchown(log.dir / "planted", 65533, 65533)
+    except OSError:
+        pytest.skip("only root can give a file away")
+    done = log.zmqnet("backup", "planted")
+    assert done.code == 1 and "another user's" in done.err and not (log.dir / "precious").exists(), done
+
+
+def test_a_file_to_restore_is_checked(log):
+    def refusal(name):
+        done = log.zmqnet("serve", "-n", "alpha", "--data", "new", "--restore", name)
+        assert done.code == 2, done
+        return done.err
+    assert log.zmqnet("backup", "copy").code == 0
+    log.kill("alpha")
+    os.mkfifo(log.dir / "pipe")
+    assert "no regular file" in refusal("pipe")
+    assert "No such file" in refusal("nothing")
+    (log.dir / "copy").chmod(0o666)
+    assert "other users can change this file" in refusal("copy")
+    (log.dir / "copy").chmod(0o600)
+    flip(log.dir / "copy", 33)
+    assert "copy is corrupt" in refusal("copy")
+
+
+@pytest.mark.parametrize("name", ["with_leader", "without_leader"])
+def test_backup_of_0_1_0(name):
+    recorded = dict(line.split() for line in (env.ROOT / "tests/recorded/backups-0.1.0.txt").read_text().splitlines()[1:])
+    with Mesh(1, run=0) as mesh, kv.Client(mesh) as client:
+        copy = mesh.dir / "copy"
+        copy.touch(0o600)
+        copy.write_bytes(bytes.fromhex(recorded[name]))
+        done = mesh.zmqnet("inspect", copy)
+        assert done.code == 0 and "of zmqnet 0.1.0" in done.out, done
+        kv.start(mesh, "alpha", restore=[copy])
+        wait_until(lambda: client.ask("get colour") == name, 20, "the new log has the old state")
+        wait_until(lambda: mesh.procs["alpha"].err.matching("its header is unchecked"), 20, "the warning")
+        mesh.kill("alpha")
+        kv.start(mesh, "alpha", restore=[copy])
+        wait_until(lambda: client.ask("get colour") == name, 20, "the same command line works again")
+        flip(copy, copy.stat().st_size - 1)
+        assert not is_sound(mesh, copy)

@@ -1,0 +1,161 @@
+# SPDX-License-Identifier: MIT
+"""Corrupt files below real replicas: scrubbing, repair and quarantine, and what `zmqnet inspect` says."""
+
+import json
+import shutil
+
+import pytest
+
+from support.disks import contents, file_system, flip, full
+from support.ordered import Log, log_with, texts
+from support.wait import wait_until
+
+FIRST_RECORD = 4096 + 60
+
+
+def says(log, name, pattern):
+    wait_until(lambda: log.procs[name].err.matching(pattern), 60, f"{name} says: {pattern}")
+
+
+def quarantined(folder):
+    return sorted(path.name.split("-", 2)[2] for path in folder.glob("quarantine-*"))
+
+
+def verdicts(log, path):
+    done = log.zmqnet("inspect", "--json", path)
+    assert done.code == (0 if done.json["ok"] else 1), done
+    return {file["name"]: file["verdict"] for file in done.json["files"]}
+
+
+def test_inspect():
+    long = "two\n" + "x" * 50_000
+    with Log(1) as log:
+        log.begin("alpha")
+        assert log.append("one").code == 0 and log.zmqnet("backup", "copy").code == 0
+        last = log.append(long).json
+        log.end("alpha")
+        log.path.unlink()
+        before = contents(log.dir / "alpha")
+        done = log.zmqnet("inspect", "--json", "--entries", "1..99", "alpha")
+        summary, *entries = map(json.loads, done.out.splitlines())
+        assert done.code == 0 and contents(log.dir / "alpha") == before
+        assert list(summary) == "v ok kind replica log_id members term snapshot first last files".split()
+        assert summary["members"] == entries[0]["members"] == [{"name": "alpha", "role": "member"}]
+        assert (summary["first"], summary["last"], summary["term"]) == (1, entries[-1]["index"], entries[-1]["term"])
+        entry = entries[last["index"] - 1]
+        assert (entry["id"], entry["message"]) == (last["id"], long)
+        assert long.replace("\n", "\\n") in log.zmqnet("inspect", "--entries", "1..99", "alpha/log-1").out
+        backup = log.zmqnet("inspect", "--json", "copy").json
+        assert (backup["kind"], backup["log_id"], backup["last"]) == ("backup", summary["log_id"], summary["snapshot"])
+
+        flip(log.dir / "alpha" / "log-1", before["log-1"].index(b"xxxx"))
+        assert verdicts(log, "alpha").items() >= {("owner", "sound"), ("log-1", "corrupt")}
+        done = log.zmqnet("inspect", "--entries", "1..99", "alpha")
+        assert done.code == 1 and " one\n" in done.out and "xxxx" not in done.out, done
+        for args in ["nothing"], ["."], ["/dev/null"], ["alpha", "--entries", "3..2"], ["alpha", "--entries=1..-1"]:
+            assert log.zmqnet("inspect", *args).code == 2, args
+
+
+def test_the_only_member_changes_nothing():
+    """A user would have seen: an empty log, without a word."""
+    with Log(2) as log:
+        log.edit_peers(lambda file: file["replicas"][1].update(log="none"))
+        log.begin("alpha")
+        assert log.append("one", via="alpha").code == 0
+        log.end("alpha")
+        segment = log.dir / "alpha" / "log-1"
+        segment.write_bytes(bytes(segment.stat().st_size))
+        before = contents(log.dir / "alpha")
+        done = log.zmqnet("serve", "-n", "alpha", "--data", "alpha")
+        assert done.code == 2 and "log-1 is corrupt" in done.err and "keep this directory" in done.err, done
+        assert contents(log.dir / "alpha") == before
+
+
+def test_quarantine_lasts_until_the_replica_has_caught_up():
+    with log_with("one") as log:
+        log.wait_complete()
+        log.finish()
+        flip(log.dir / "bravo" / "log-1", FIRST_RECORD)
+        for _ in range(2):
+            log.begin("bravo")
+            assert log.append("nothing", "-t", "1s", "-r", "1").code != 0
+            log.kill("bravo")
+            assert quarantined(log.dir / "bravo") == ["log-1"]
+        assert "quarantined" in verdicts(log, "bravo").values()
+        log.begin(*log.names)
+        says(log, "bravo", "quarantined files are no longer needed")
+        assert not quarantined(log.dir / "bravo") and texts(log.applied("bravo")) == ["one"]
+
+
+@pytest.mark.limit(60)
+@pytest.mark.needs("loop devices")
+def test_quarantine_gives_way_on_a_full_disk():
+    """But only while the others have everything."""
+    with Log() as log, file_system(log.dir, "bravo") as disk:
+        log.begin(*log.names)
+        for _ in range(2):  # two segments, which is more than it takes to catch up
+            assert log.append("one").code == 0
+            log.wait_complete()
+            log.end("bravo")
+            log.begin("bravo")
+        log.finish()
+        flip(disk / "log-1", FIRST_RECORD)
+        with full(disk):
+            log.begin("alpha", "bravo")
+            says(log, "bravo", "No space left")
+            assert log.append("nothing", "-t", "2s", "-r", "1").code != 0
+            assert "log-1" in quarantined(disk)
+            log.begin("charlie")
+            says(log, "bravo", "quarantined files are no longer needed")
+            log.wait_complete()
+        log.finish()
+
+
+@pytest.mark.limit(90)
+def test_scrubbing_repairs_every_file_of_every_replica():
+    """A user would have seen: nothing, until all replicas restart together, and the log is gone."""
+    with Log() as log:
+        log.edit_peers(lambda file: file["replicas"][2].update(log="witness"))
+        log.begin(*log.names)
+        assert log.append("one").code == 0
+        log.wait_complete()
+        assert log.zmqnet("backup", "-n", "alpha", "copy").code == 0
+        index = log.append("two").json["index"]
+        snapshot, = (log.dir / "alpha").glob("snapshot-*")
+        flip(snapshot, 100)
+        flip(log.dir / "alpha" / "owner", 100)
+        flip(log.dir / "alpha" / "log-1", FIRST_RECORD)
+        (log.dir / "bravo" / "owner").unlink()
+        (log.dir / "bravo" / "log-1").unlink()
+        flip(log.dir / "charlie" / "log-1", FIRST_RECORD)
+        for name in log.names:
+            says(log, name, "warn +log.folder .*log-1 is corrupt")
+            says(log, name, "info +log.disk .*log-1 is repaired")
+            wait_until(lambda n=name: log.zmqnet("inspect", n).code == 0, 30, f"{name} is sound")
+        for name in log.names:
+            log.kill(name)
+        log.begin(*log.names)
+        assert log.append("three").json["index"] > index
+        assert not any(log.procs[name].err.matching("quarantined|old copy") for name in log.names)
+
+
+def test_a_leader_verifies_the_snapshot_that_it_sends():
+    """A user would have seen: the snapshot is sent for ever, and the new replica blames its own disk."""
+    with log_with("one") as log:
+        for _ in range(2):  # until no WAL has the first entries
+            log.finish()
+            log.begin("alpha", "bravo")
+            assert log.append("two").code == 0
+            for name in "alpha", "bravo":
+                wait_until(lambda n=name: log.zmqnet("backup", "--json", "-n", n, "copy").json.get("complete"), 20, "a backup")
+        log.finish()
+        log.begin("alpha", "bravo")
+        for name in "alpha", "bravo":
+            assert log.append("three", via=name).code == 0
+            flip(next((log.dir / name).glob("snapshot-*")), 100)
+        shutil.rmtree(log.dir / "charlie")
+        log.begin("charlie")
+        log.wait_complete()
+        assert list((log.dir / "charlie").glob("snapshot-*"))
+        assert not log.procs["charlie"].err.matching("did not arrive whole")
+        assert any(log.procs[name].err.matching("snapshot-.* is corrupt") for name in log.names)

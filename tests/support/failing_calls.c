@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * For LD_PRELOAD: of the calls on files below the directory $FAIL_BELOW, the one with the number
+ * $FAIL_CALL fails with EIO. With $FAIL_SILENTLY it is a write, which changes a byte and succeeds.
+ * Each of these calls is a line on standard error.
+ */
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define REAL(name) ((__typeof__(name) *)dlsym(RTLD_NEXT, #name))
+
+static bool fails(const char *call, const char *path)
+{
+    static long calls_n;
+    const char *below = getenv("FAIL_BELOW");
+    if (!below || strncmp(path, below, strlen(below)) != 0)
+        return false;
+    bool is_due = calls_n++ == strtol(getenv("FAIL_CALL"), NULL, 10);
+    dprintf(STDERR_FILENO, "call %s%s\n", call, is_due ? " fails" : "");
+    errno = EIO;
+    return is_due;
+}
+
+static bool fails_on(const char *call, int fd)
+{
+    char link[32], path[4096] = "";
+    snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    return readlink(link, path, sizeof path - 1) > 0 && fails(call, path);
+}
+
+int open64(const char *path, int flags, ...)
+{
+    return fails("open", path) ? -1 : REAL(open64)(path, flags, 0600);
+}
+
+int openat64(int dir, const char *path, int flags, ...)
+{
+    return fails("open", path) ? -1 : REAL(openat64)(dir, path, flags, 0600);
+}
+
+int mkostemp64(char *path, int flags)
+{
+    return fails("create", path) ? -1 : REAL(mkostemp64)(path, flags);
+}
+
+ssize_t write(int fd, const void *data, size_t bytes)
+{
+    if (!fails_on("write", fd))
+        return REAL(write)(fd, data, bytes);
+    char other = (char)~*(const char *)data;
+    return getenv("FAIL_SILENTLY") ? REAL(write)(fd, &other, 1) : -1;
+}
+
+ssize_t pread64(int fd, void *data, size_t bytes, off64_t offset)
+{
+    return fails_on("read", fd) ? -1 : REAL(pread64)(fd, data, bytes, offset);
+}
+
+int fsync(int fd) { return fails_on("sync", fd) ? -1 : REAL(fsync)(fd); }
+
+int rename(const char *from, const char *to)
+{
+    return fails("rename", to) ? -1 : REAL(rename)(from, to);
+}
