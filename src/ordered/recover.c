@@ -130,7 +130,7 @@ static void report_quarantine(struct zmqnet_raft *r)
     if (cause->code != 0)
         zn_ordered_fault(r, ZN_GOES_ON, cause,
                          "what is left of it and of the WAL behind it is quarantined, and the "
-                         "other replicas send what is missing");
+                         "other replicas send what is missing if a majority is intact");
     cause->code = 0;
 }
 

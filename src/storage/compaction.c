@@ -70,7 +70,8 @@ static bool is_left_over(const struct zn_datadir *dir, const struct zn_datafile 
     case ZN_DATAFILE_SEGMENT:
         return file->number > 0 && file->number < dir->manifest.checkpoint.first;
     case ZN_DATAFILE_SNAPSHOT:
-        return (file->number == 0 || file->number != dir->manifest.snapshot_index) &&
+        /* A newer one stays until it is overtaken: somebody may have brought it back. */
+        return (file->number == 0 || file->number < dir->manifest.snapshot_index) &&
                zn_snapshot_is_ours(dir->fd, file);
     default: return false;
     }

@@ -199,6 +199,7 @@ static void inspect_lone_segment(struct zn_inspection *x, const char *path)
         judge(x, path, ZN_VERDICT_CORRUPT, "its last record is torn or corrupt");
     else
         judge_segment(x, &reader);
+    zn_segment_salvage(&reader, &replay);
     zn_segment_close(&reader);
     settle_entries(x);
 }
@@ -224,6 +225,7 @@ static bool inspect_segment(struct zn_inspection *x, int dir, uint64_t number)
     struct zn_segment_reader reader;
     struct zn_fault fault;
     int rc = zn_segment_open(&reader, dir, manifest->storage_id, number, ZN_IO_CACHED, &fault);
+    bool is_open = rc == 0;
     bool is_part = rc != ZMQNET_EPROTO || number <= manifest->last_segment;
     bool is_last = rc != 0 && number > manifest->last_segment;
     if (rc == 0)
@@ -231,9 +233,12 @@ static bool inspect_segment(struct zn_inspection *x, int dir, uint64_t number)
     if (rc == 0)
         judge_segment(x, &reader);
     else if (strcmp(fault.file, reader.file.name) != 0)
-        judge(x, reader.file.name, ZN_VERDICT_UNCHECKED, "%s cannot be read", fault.file);
+        judge(x, reader.file.name, ZN_VERDICT_UNCHECKED, "because of %s: %s", fault.file,
+              fault.what);
     else if (is_part)
         judge_fault(x, &fault);
+    if (is_open && rc == ZMQNET_EPROTO)
+        zn_segment_salvage(&reader, &replay);
     zn_segment_close(&reader);
     return !is_last;
 }
@@ -286,9 +291,12 @@ static void inspect_datadir(struct zn_inspection *x, int dir, const struct zn_li
         if (file->kind == ZN_DATAFILE_QUARANTINED)
             judge(x, file->name, ZN_VERDICT_QUARANTINED, "kept until the replica has caught up");
         else if (!has_manifest)
-            judge(x, file->name, ZN_VERDICT_UNCHECKED, "for lack of a manifest");
+            judge(x, file->name, ZN_VERDICT_UNCHECKED, "for lack of a manifest: inspect it alone");
         else if (file->kind == ZN_DATAFILE_UNFINISHED)
             judge(x, file->name, ZN_VERDICT_UNUSED, "unfinished");
+        else if (file->number > x->manifest.last_segment &&
+                 zn_segment_is_ours(dir, x->manifest.storage_id, file))
+            judge(x, file->name, ZN_VERDICT_CORRUPT, "a segment before it is missing");
         else
             judge(x, file->name, ZN_VERDICT_UNUSED, "the manifest does not name it");
     }

@@ -3,38 +3,37 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <string.h>
 
 #include "os/fs.h"
-#include "storage/names.h"
+#include "storage/segment.h"
 #include "storage/snapshot_file.h"
 
-/* Files come in order. *last_segment grows while segments follow it without a gap. */
 static bool goes_with(const struct zn_datadir *dir, const struct zn_datafile *bad,
-                      const struct zn_datafile *file, uint64_t *last_segment)
+                      const struct zn_datafile *file)
 {
+    if (strcmp(file->name, bad->name) == 0)
+        return true;
     if (bad->kind == ZN_DATAFILE_SEGMENT) {
-        if (file->kind != ZN_DATAFILE_SEGMENT)
+        if (file->kind != ZN_DATAFILE_SEGMENT || file->number < bad->number)
             return false;
-        if (file->number == *last_segment + 1)
-            ++*last_segment;
-        return file->number >= bad->number && file->number <= *last_segment;
+        return file->number <= dir->manifest.last_segment ||
+               zn_segment_is_ours(dir->fd, dir->manifest.storage_id, file);
     }
     /* Without the snapshot, the files that it has replaced are worth something again. */
     if (file->kind == ZN_DATAFILE_SEGMENT)
         return file->number > 0 && file->number < dir->manifest.checkpoint.first;
-    return file->kind == ZN_DATAFILE_SNAPSHOT &&
-           (file->number == bad->number || zn_snapshot_is_ours(dir->fd, file));
+    return file->kind == ZN_DATAFILE_SNAPSHOT && zn_snapshot_is_ours(dir->fd, file);
 }
 
 static int rename_files(const struct zn_datadir *dir, const struct zn_datafile *bad,
                         struct zn_fault *fault)
 {
     struct zn_listing listing;
-    uint64_t last_segment = dir->manifest.last_segment;
     int rc = zn_listing_read(&listing, dir->fd, fault);
     for (size_t i = 0; rc == 0 && i < listing.n; i++) {
         const struct zn_datafile *file = &listing.files[i];
-        if (!goes_with(dir, bad, file, &last_segment))
+        if (!goes_with(dir, bad, file))
             continue;
         const struct zn_datafile aside = zn_datafile_quarantined(file, dir->manifest.loss);
         if (zn_fs_rename(dir->fd, file->name, aside.name) != 0)

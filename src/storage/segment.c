@@ -134,6 +134,17 @@ int zn_segment_open_path(struct zn_segment_reader *reader, const char *path, str
 
 void zn_segment_close(struct zn_segment_reader *reader) { zn_input_close(&reader->input); }
 
+bool zn_segment_is_ours(int dir, uint64_t storage_id, const struct zn_datafile *file)
+{
+    struct zn_segment_reader reader;
+    struct zn_fault fault;
+    if (file->kind != ZN_DATAFILE_SEGMENT)
+        return false;
+    int rc = zn_segment_open(&reader, dir, storage_id, file->number, ZN_IO_CACHED, &fault);
+    zn_segment_close(&reader);
+    return rc == 0;
+}
+
 /* ---- one record ---- */
 
 static int bad_record(const struct zn_segment_reader *reader, struct zn_fault *fault)
@@ -269,6 +280,16 @@ int zn_segment_read_tail(struct zn_segment_reader *reader, const struct zn_repla
     }
 }
 
+void zn_segment_salvage(struct zn_segment_reader *reader, const struct zn_replay *replay)
+{
+    struct zn_fault fault;
+    uint64_t later;
+    while (find_later_record(reader, &later, &fault) == 0 && later != 0) {
+        reader->segment.bytes = later;
+        zn_segment_read_tail(reader, replay, &fault);
+    }
+}
+
 /* Sets *end to where the next segment says that this one ends; 0: it does not say. */
 static int ask_successor(const struct zn_segment *segment, int dir, uint64_t *end,
                          struct zn_fault *fault)
@@ -296,6 +317,9 @@ int zn_segment_read_all(struct zn_segment_reader *reader, int dir,
     int rc = ask_successor(&reader->segment, dir, &end, fault);
     if (rc != 0)
         return rc;
+    if (end != 0 && reader->segment.number == checkpoint->segment && end < checkpoint->bytes)
+        return zn_fault_corrupt(fault, zn_datafile_segment(checkpoint->segment + 1).name,
+                                "it does not continue %s", reader->file.name);
     /* Behind that end there may be a write of a killed process, which landed late. */
     if (end != 0)
         return zn_segment_read_known(reader, end, end, replay, fault);

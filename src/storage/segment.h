@@ -76,6 +76,8 @@ int zn_segment_open(struct zn_segment_reader *reader, int dir, uint64_t storage_
 int zn_segment_open_path(struct zn_segment_reader *reader, const char *path,
                          struct zn_fault *fault);
 void zn_segment_close(struct zn_segment_reader *reader);
+/* Whether a file is a segment of this data directory, as far as its header can be read. */
+bool zn_segment_is_ours(int dir, uint64_t storage_id, const struct zn_datafile *file);
 
 /* Reads the records that begin before `until`, of those that are known to end at `end`, and no
  * byte behind `end`. replay NULL: only verifies them. */
@@ -84,8 +86,10 @@ int zn_segment_read_known(struct zn_segment_reader *reader, uint64_t until, uint
 /* Reads the remaining records, where nobody knows their end. */
 int zn_segment_read_tail(struct zn_segment_reader *reader, const struct zn_replay *replay,
                          struct zn_fault *fault);
+/* After corruption, for `inspect`: reads whichever later records are still whole. */
+void zn_segment_salvage(struct zn_segment_reader *reader, const struct zn_replay *replay);
 /* Reads all records, and holds them against what the manifest and the next segment know of their
- * end. An I/O error may be that of the next segment. */
+ * end. A fault may be that of the next segment. */
 int zn_segment_read_all(struct zn_segment_reader *reader, int dir,
                         const struct zn_checkpoint *checkpoint, const struct zn_replay *replay,
                         struct zn_fault *fault);

@@ -208,7 +208,7 @@ static bool decode_format_1(struct zn_snapshot_reader *r, const uint8_t *data)
     return true;
 }
 
-static int read_header(struct zn_snapshot_reader *r, bool takes_format_1, struct zn_fault *fault)
+static int read_header(struct zn_snapshot_reader *r, bool is_backup, struct zn_fault *fault)
 {
     const char *name = r->input.name;
     size_t bytes = at_most(r->input.bytes, HEADER_BYTES);
@@ -219,8 +219,10 @@ static int read_header(struct zn_snapshot_reader *r, bool takes_format_1, struct
     if (rc != 0)
         return rc;
     r->id = zn_checksum(data, bytes, 0) | 1;
-    if (takes_format_1 && decode_format_1(r, data))
+    if (is_backup && decode_format_1(r, data))
         return 0;
+    if (is_backup && bytes >= ZN_MAGIC_BYTES && memcmp(data, ZN_MAGIC_SNAPSHOT, ZN_MAGIC_BYTES) != 0)
+        return zn_fault_corrupt(fault, name, "it has no header of a backup (is it compressed?)");
     rc = zn_snapshot_header_decode(data, bytes, &r->header, name, fault);
     if (rc == 0 && r->header.of.bytes != r->input.bytes)
         return zn_fault_corrupt(fault, name, "it has %" PRIu64 " bytes instead of %" PRIu64,

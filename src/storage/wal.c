@@ -122,6 +122,23 @@ static int add_recovered(struct zn_wal *wal, const struct zn_segment_reader *rea
     return 0;
 }
 
+/* The WAL seems to end before this number. A later segment proves that it does not, and would
+ * rejoin the WAL when that has grown up to it. */
+static int check_end(const struct zn_datadir *dir, uint64_t number, struct zn_fault *fault)
+{
+    struct zn_listing listing;
+    int rc = zn_listing_read(&listing, dir->fd, fault);
+    for (size_t i = 0; rc == 0 && i < listing.n; i++) {
+        const struct zn_datafile *file = &listing.files[i];
+        if (file->number > number && zn_segment_is_ours(dir->fd, dir->manifest.storage_id, file))
+            rc = zn_fault_corrupt(fault, zn_datafile_segment(number).name,
+                                  "it is missing or has no valid header, though %s is there",
+                                  file->name);
+    }
+    zn_listing_free(&listing);
+    return rc;
+}
+
 /* Sets *last_offset to where the last record begins. */
 static int replay_segments(struct zn_wal *wal, const struct zn_datadir *dir,
                            const struct zn_replay *replay, uint64_t *last_offset,
@@ -135,7 +152,7 @@ static int replay_segments(struct zn_wal *wal, const struct zn_datadir *dir,
         /* The manifest says what must exist. Segments of ours that follow count, too. */
         if (rc == ZMQNET_EPROTO && number > manifest->last_segment) {
             zn_segment_close(&reader);
-            return 0;
+            return check_end(dir, number, fault);
         }
         if (rc == 0)
             rc = zn_segment_read_all(&reader, dir->fd, &manifest->checkpoint, replay, fault);
@@ -207,8 +224,11 @@ int zn_wal_finish(const struct zn_wal *wal, struct zn_datadir *dir, struct zn_fa
         return 0;
     struct zn_manifest next = dir->manifest;
     next.checkpoint = zn_wal_checkpoint(wal);
-    next.last_segment = wal->current.segment.number; /* nobody will miss a preallocated one */
-    return zn_datadir_update(dir, next, fault);
+    next.last_segment = wal->current.segment.number;
+    int rc = zn_datadir_update(dir, next, fault);
+    if (rc == 0 && wal->next.fd >= 0)
+        zn_fs_unlink(dir->fd, zn_datafile_segment(wal->next.segment.number).name);
+    return rc;
 }
 
 void zn_wal_forget(struct zn_wal *wal)

@@ -33,6 +33,7 @@ def test_inspect():
         log.begin("alpha")
         assert log.append("one").code == 0 and log.zmqnet("backup", "copy").code == 0
         last = log.append(long).json
+        assert log.append("three").code == 0
         log.end("alpha")
         log.path.unlink()
         before = contents(log.dir / "alpha")
@@ -51,7 +52,7 @@ def test_inspect():
         flip(log.dir / "alpha" / "log-1", before["log-1"].index(b"xxxx"))
         assert verdicts(log, "alpha").items() >= {("owner", "sound"), ("log-1", "corrupt")}
         done = log.zmqnet("inspect", "--entries", "1..99", "alpha")
-        assert done.code == 1 and " one\n" in done.out and "xxxx" not in done.out, done
+        assert done.code == 1 and " one\n" in done.out and " three\n" in done.out and "xxxx" not in done.out, done
         for args in ["nothing"], ["."], ["/dev/null"], ["alpha", "--entries", "3..2"], ["alpha", "--entries=1..-1"]:
             assert log.zmqnet("inspect", *args).code == 2, args
 

@@ -277,6 +277,38 @@ CASE(what_is_before_the_corruption_stays_and_the_rest_is_renamed)
     }
 }
 
+/* With a manifest that is older than the other files, as in a copy that was not atomic. A user
+ * would have seen: the WAL grows up to that segment, and the next start rolls back to it. */
+CASE(a_segment_behind_a_gap_never_rejoins_the_wal)
+{
+    write_and_close(1, 1);
+    struct zn_bytes manifest = get_file("owner");
+    write_and_close(2, 2);
+    write_and_close(3, 3);
+    struct zn_bytes stray = get_file("log-3");
+    put_file("owner", manifest.data, manifest.n);
+    assert_last_entry(3);
+    put_file("owner", manifest.data, manifest.n);
+    OK(unlink(path_of("log-2")));
+    assert_heals("log-2 is corrupt", 1);
+    write_and_close(2, 9);
+    assert_last_entry(9);
+    put_file("log-3", stray.data, stray.n);
+    assert_heals("log-3 is corrupt", 9);
+    zn_bytes_free(&manifest);
+    zn_bytes_free(&stray);
+}
+
+CASE(a_clean_stop_leaves_no_preallocated_segment)
+{
+    store_open(&s);
+    OK(store_append(&s, 1, 200000));
+    assert_true(size_of("log-2") > 0);
+    store_close(&s);
+    assert_int_equal(size_of("log-2"), -1); /* or its bad sector could prevent a start */
+    assert_last_entry(1);
+}
+
 CASE(corruption_before_the_end_is_noticed_after_a_crash)
 {
     for (off_t record = RECORD; record <= 2 * RECORD; record += RECORD) {
@@ -432,6 +464,25 @@ CASE(a_snapshot_travels_in_chunks)
     store_close(&s);
     flip("snapshot-9", 35);
     assert_heals("snapshot-9 is corrupt", 0);
+}
+
+/* A user would have seen: the snapshot is reported missing, is put back, and is deleted. */
+CASE(only_a_newer_snapshot_deletes_one)
+{
+    store_open(&s);
+    take_snapshot(6);
+    store_close(&s);
+    struct zn_bytes file = get_file("snapshot-6");
+    OK(unlink(path_of("snapshot-6")));
+    assert_heals("snapshot-6 is corrupt: the file is missing", 0);
+    put_file("snapshot-6", file.data, file.n);
+    store_open(&s);
+    assert_int_equal(size_of("snapshot-6"), file.n);
+    take_snapshot(7);
+    OK(store_compact(&s, 7));
+    assert_int_equal(size_of("snapshot-6"), -1);
+    store_close(&s);
+    zn_bytes_free(&file);
 }
 
 /* The disk would take 100 ms and more for all of it, and the log would have to wait. */

@@ -83,7 +83,8 @@ static void put_summary(const struct zn_inspection *x, struct zn_text *out)
     if (x->snapshot.index != 0)
         zn_text_printf(out, "snapshot\tup to entry %ju\n", x->snapshot.index);
     if (x->entries_n > 0)
-        zn_text_printf(out, "entries\t%ju..%ju%s\n", first_index(x), last_index(x),
+        zn_text_printf(out, "entries\t%ju..%ju%s\n", first_index(x),
+                       x->entries[x->entries_n - 1].index,
                        x->is_sound ? "" : ", as far as they can be read");
     zn_text_columns(out, 0);
     zn_text_add(out, "\n");
@@ -115,7 +116,9 @@ static void put_summary_json(const struct zn_inspection *x, struct zn_text *out)
 static void put_entry(const struct zn_inspected_entry *entry, struct zn_text *out)
 {
     const struct zn_raft_command *command = entry->command;
-    zn_text_printf(out, "%ju  term %ju  ", entry->index, entry->term);
+    zn_text_printf(out, "%ju  ", entry->index);
+    if (entry->term != 0)
+        zn_text_printf(out, "term %ju  ", entry->term);
     if (!command) {
         zn_text_add(out, "no-op");
     } else if (zn_raft_is_members(command)) {
@@ -157,7 +160,7 @@ static void print_entries(const struct zn_inspection *x, const struct zn_options
         has_any = true;
     }
     if (!has_any)
-        zn_output_complain("%s has none of the entries %s%s", o->args[0], o->entries,
+        zn_output_complain("%s: none of the entries %s was found%s", o->args[0], o->entries,
                            x->wanted_first <= x->snapshot.index
                                ? ": a snapshot holds their result, and not themselves"
                                : "");
