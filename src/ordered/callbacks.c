@@ -133,11 +133,12 @@ static int load_state(struct zmqnet_raft *r, FILE *file)
     uint64_t *on_disk = &r->callbacks.on_disk, needed = zn_raft_callers_last(r->callbacks.callers);
     if (!o->sync)
         return o->load(file, o->arg) == 0 ? 0 : ZMQNET_EINVAL;
-    if (*on_disk >= needed)
+    /* An empty state takes what there is: that of a backup may be ahead of its sessions. */
+    if (*on_disk > 0 && *on_disk >= needed)
         return 0;
     int first = fgetc(file);
     if (first == EOF || ungetc(first, file) == EOF)
-        return ZMQNET_ESTATE;
+        return needed == 0 ? 0 : ZMQNET_ESTATE;
     if (o->load(file, o->arg) != 0 || ferror(file) || o->sync(on_disk, o->arg) != 0 ||
         *on_disk < needed)
         return ZMQNET_EINVAL;

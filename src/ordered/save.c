@@ -69,7 +69,7 @@ void zn_save_prepare(struct zmqnet_raft *r, uint64_t index)
 bool zn_save_ensure_state(struct zmqnet_raft *r, uint64_t index)
 {
     struct zn_raft_status s = zn_ordered_state(r);
-    bool has_all = r->unapplied_backup.index == s.last && r->unapplied_backup.term == s.term;
+    bool has_all = r->unapplied_backup.index >= s.last && r->unapplied_backup.term == s.term;
     if (index != 0 && index == r->bad.snapshot)
         return false; /* repair.c saves it */
     if (index == 0 ? has_all : !r->options.sync || index == r->whole.index)
@@ -213,6 +213,12 @@ void zn_save_begin(struct zmqnet_raft *r, uint64_t index, uint64_t term)
     if (!r->save.has_all) {
         r->save.snapshot = (struct zn_raft_snapshot){.index = index, .term = term};
         r->save.members = zn_raft_command_ref(r->callbacks.members);
+    } else {
+        /* The state may be ahead of the WAL. A restored log has to go on behind both, or a state
+         * on disk would take new entries for those that it has. */
+        uint64_t of_state = index > r->callbacks.on_disk ? index : r->callbacks.on_disk;
+        if (r->save.snapshot.index < of_state)
+            r->save.snapshot.index = of_state;
     }
     r->save.error = r->options.save_begin ? begin_thread(r) : begin_child(r);
 }
