@@ -4,7 +4,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <libgen.h>
+#include <inttypes.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
@@ -14,17 +14,19 @@
 #include <unistd.h>
 
 #include "cli/session.h"
+#include "os/entropy.h"
 #include "os/file.h"
+#include "os/fs.h"
 
 #define LINKS_MAX 40 /* as in the kernel */
 
-static char temporary[PATH_MAX];
-static volatile sig_atomic_t has_temporary;
+static char temporary[48];
+static volatile sig_atomic_t temporary_directory = -1; /* -1: there is no such file */
 
 static void remove_temporary(void)
 {
-    if (has_temporary)
-        unlink(temporary);
+    if (temporary_directory != -1)
+        unlinkat(temporary_directory, temporary, 0);
 }
 
 static void exit_by_signal(int signal)
@@ -39,14 +41,11 @@ static int fail(int error)
     return -1;
 }
 
-/* The path of `name` in the directory of `path`. `out` may be `path`. */
-static int beside(const char *path, const char *name, char out[PATH_MAX])
+static bool is_open_as(int fd, const struct stat *file)
 {
-    char copy[PATH_MAX];
-    snprintf(copy, sizeof copy, "%s", path);
-    if (snprintf(out, PATH_MAX, "%s/%s", dirname(copy), name) >= PATH_MAX)
-        return fail(ENAMETOOLONG);
-    return 0;
+    struct stat opened;
+    return fstat(fd, &opened) == 0 && opened.st_dev == file->st_dev &&
+           opened.st_ino == file->st_ino && opened.st_uid == file->st_uid;
 }
 
 /* ---- what the path is ---- */
@@ -56,77 +55,111 @@ static int check_owner(struct zn_destination *to, const struct stat *file)
 {
     const struct stat owner = {.st_uid = file->st_uid}; /* the mode of a link means nothing */
     char why[ZN_FILE_FAULT_MAX];
-    to->is_planted = zn_file_fault(&owner, to->path, ZN_FILE_SETTINGS, why) != NULL;
+    to->is_planted = zn_file_fault(&owner, to->name, ZN_FILE_SETTINGS, why) != NULL;
     return to->is_planted ? fail(EACCES) : 0;
 }
 
-/* N if the path is /proc/self/fd/N, as /dev/stdout and the /dev/fd/63 of a shell are; else -1. */
-static int descriptor_named(const char *path)
+/* Takes the descriptor, which may be the -1 of a failed call. */
+static int enter(struct zn_destination *to, int directory_fd)
 {
-    char directory[PATH_MAX], real[PATH_MAX], own[PATH_MAX];
-    const char *name = strrchr(path, '/');
-    if (!name || beside(path, ".", directory) != 0 || !realpath(directory, real) ||
-        !realpath("/proc/self/fd", own) || strcmp(real, own) != 0)
-        return -1;
-    return (int)strtol(name + 1, NULL, 10);
+    zn_fs_close(&to->directory_fd);
+    to->directory_fd = directory_fd;
+    return directory_fd < 0 ? -1 : 0;
 }
 
-/* Follows links by hand, to see whose each one is. Sets to->fd if they lead to a descriptor, and
- * else *file, whose mode is 0 if nothing has the name. */
-static int follow_links(struct zn_destination *to, struct stat *file)
+/* Moves the first component of `rest` into to->name. A slash at the end is followed by ".". */
+static int take_component(struct zn_destination *to, char rest[PATH_MAX])
 {
-    for (int links_n = 0; links_n < LINKS_MAX; links_n++) {
-        char target[PATH_MAX] = "";
-        *file = (struct stat){0};
-        if (lstat(to->path, file) != 0)
-            return errno == ENOENT ? 0 : -1;
-        if (!S_ISLNK(file->st_mode))
-            return 0;
-        to->fd = descriptor_named(to->path);
-        if (to->fd >= 0)
-            return 0;
-        if (check_owner(to, file) != 0 || readlink(to->path, target, sizeof target - 1) < 0)
-            return -1;
-        if (target[0] == '/')
-            snprintf(to->path, sizeof to->path, "%s", target);
-        else if (beside(to->path, target, to->path) != 0)
-            return -1;
+    if (rest[0] == '/' && enter(to, zn_fs_open(AT_FDCWD, "/", O_PATH)) != 0)
+        return -1;
+    const char *name = rest + strspn(rest, "/");
+    size_t n = strcspn(name, "/");
+    if (n > NAME_MAX)
+        return fail(ENAMETOOLONG);
+    if (n == 0)
+        return fail(rest[0] == '/' ? EISDIR : ENOENT);
+    snprintf(to->name, sizeof to->name, "%.*s", (int)n, name);
+    const char *behind = name + n + strspn(name + n, "/");
+    if (name[n] == '/' && behind[0] == '\0')
+        behind = ".";
+    memmove(rest, behind, strlen(behind) + 1);
+    return 0;
+}
+
+/* Puts the target of the link in front of `rest`. A last link in /proc/self/fd, where /dev/stdout
+ * and the /dev/fd/63 of a shell lead, sets to->fd instead. */
+static int follow(struct zn_destination *to, int link_fd, const struct stat *link,
+                  char rest[PATH_MAX])
+{
+    struct stat descriptors;
+    char target[PATH_MAX] = "";
+    if (rest[0] == '\0' && stat("/proc/self/fd", &descriptors) == 0 &&
+        is_open_as(to->directory_fd, &descriptors)) {
+        to->fd = (int)strtol(to->name, NULL, 10);
+        return 0;
     }
-    return fail(ELOOP);
+    if (check_owner(to, link) != 0 || readlinkat(link_fd, "", target, sizeof target - 1) < 0)
+        return -1;
+    size_t n = strlen(target);
+    if (n + 1 + strlen(rest) >= sizeof target)
+        return fail(ENAMETOOLONG);
+    if (rest[0] != '\0')
+        snprintf(target + n, sizeof target - n, "/%s", rest);
+    memcpy(rest, target, sizeof target);
+    return 0;
+}
+
+/* Walks the path by hand, to see whose each link is; and by descriptors, so that nobody can
+ * exchange one meanwhile. Sets *file, whose mode is 0 if nothing has the last name. */
+static int resolve(struct zn_destination *to, const char *path, struct stat *file)
+{
+    char rest[PATH_MAX];
+    int links_n = 0, rc;
+    if (snprintf(rest, sizeof rest, "%s", path) >= (int)sizeof rest)
+        return fail(ENAMETOOLONG);
+    do {
+        *file = (struct stat){0};
+        if (take_component(to, rest) != 0)
+            return -1;
+        int fd = zn_fs_open(to->directory_fd, to->name, O_PATH | O_NOFOLLOW);
+        if (fd < 0)
+            return errno == ENOENT && rest[0] == '\0' ? 0 : -1;
+        rc = fstat(fd, file);
+        if (rc == 0 && S_ISLNK(file->st_mode)) {
+            rc = ++links_n > LINKS_MAX ? fail(ELOOP) : follow(to, fd, file, rest);
+        } else if (rc == 0 && rest[0] != '\0') {
+            enter(to, fd);
+            fd = -1;
+        }
+        zn_fs_close(&fd);
+    } while (rc == 0 && rest[0] != '\0');
+    return rc;
 }
 
 static int open_stream(struct zn_destination *to, const struct stat *seen)
 {
-    struct stat opened;
     if (S_ISFIFO(seen->st_mode) && check_owner(to, seen) != 0)
         return -1;
-    to->fd = open(to->path, O_WRONLY | O_NOFOLLOW | O_NOCTTY | O_CLOEXEC);
-    if (to->fd < 0 || fstat(to->fd, &opened) != 0)
+    to->fd = zn_fs_open(to->directory_fd, to->name, O_WRONLY | O_NOFOLLOW);
+    if (to->fd < 0)
         return -1;
-    to->is_planted = opened.st_dev != seen->st_dev || opened.st_ino != seen->st_ino ||
-                     opened.st_uid != seen->st_uid;
+    to->is_planted = !is_open_as(to->fd, seen);
     return to->is_planted ? fail(EACCES) : 0;
 }
 
 static int open_temporary(struct zn_destination *to)
 {
-    char directory[PATH_MAX];
-    if (beside(to->path, ".", directory) != 0 ||
-        beside(to->path, ".zmqnet-backup-XXXXXX", temporary) != 0)
-        return -1;
-    to->directory_fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (to->directory_fd < 0 && errno != EACCES) /* a drop box can be written, but not read */
-        return -1;
     signal(SIGINT, exit_by_signal);
     signal(SIGTERM, exit_by_signal);
     if (signal(SIGHUP, exit_by_signal) == SIG_IGN)
         signal(SIGHUP, SIG_IGN); /* nohup(1) */
     signal(SIGXFSZ, SIG_IGN);
     atexit(remove_temporary);
-    to->fd = mkostemp(temporary, O_CLOEXEC);
+    snprintf(temporary, sizeof temporary, ".zmqnet-backup-%016" PRIx64, zn_rand_incarnation());
+    to->fd = zn_fs_open(to->directory_fd, temporary, O_CREAT | O_EXCL | O_WRONLY);
     if (to->fd < 0)
         return -1;
-    has_temporary = true;
+    temporary_directory = to->directory_fd;
     to->temporary = temporary;
     return 0;
 }
@@ -134,22 +167,17 @@ static int open_temporary(struct zn_destination *to)
 int zn_destination_open(struct zn_destination *to, const char *path)
 {
     struct stat file = {0};
-    *to = (struct zn_destination){.fd = -1, .directory_fd = -1};
-    if (snprintf(to->path, sizeof to->path, "%s", path) >= (int)sizeof to->path)
-        return fail(ENAMETOOLONG);
+    *to = (struct zn_destination){.fd = -1, .directory_fd = AT_FDCWD};
     if (strcmp(path, "-") == 0)
         to->fd = STDOUT_FILENO;
-    else if (follow_links(to, &file) != 0)
+    else if (resolve(to, path, &file) != 0)
         return -1;
     if (to->fd < 0 && (file.st_mode == 0 || S_ISREG(file.st_mode)))
         return open_temporary(to);
-    if (to->fd < 0 && open_stream(to, &file) != 0)
+    if ((to->fd < 0 && open_stream(to, &file) != 0) || fstat(to->fd, &file) != 0)
         return -1;
-
-    struct stat output;
-    if (fstat(to->fd, &file) != 0 || fstat(STDOUT_FILENO, &output) != 0)
-        return -1;
-    to->is_stdout = file.st_dev == output.st_dev && file.st_ino == output.st_ino;
+    to->is_stdout = is_open_as(STDOUT_FILENO, &file);
+    to->is_stderr = is_open_as(STDERR_FILENO, &file);
     return 0;
 }
 
@@ -183,15 +211,19 @@ int zn_destination_sync(struct zn_destination *to)
 {
     if (fsync(to->fd) != 0 && (to->temporary || errno != EINVAL)) /* a pipe has nothing to sync */
         return -1;
-    (void)posix_fadvise(to->fd, 0, 0, POSIX_FADV_DONTNEED);
     return 0;
 }
 
 int zn_destination_publish(struct zn_destination *to)
 {
     assert(to->temporary);
-    if (rename(to->temporary, to->path) != 0)
+    if (zn_fs_rename(to->directory_fd, to->temporary, to->name) != 0)
         return -1;
-    has_temporary = false;
-    return to->directory_fd >= 0 ? fsync(to->directory_fd) : syncfs(to->fd);
+    temporary_directory = -1;
+    int fd = zn_fs_open(to->directory_fd, ".", O_RDONLY | O_DIRECTORY);
+    if (fd < 0) /* a drop box can be written, but not read */
+        return errno == EACCES ? syncfs(to->fd) : -1;
+    int rc = fsync(fd);
+    zn_fs_close(&fd);
+    return rc;
 }

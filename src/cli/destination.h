@@ -14,12 +14,12 @@
 #include <stddef.h>
 
 struct zn_destination {
-    char path[PATH_MAX]; /* where the links lead */
+    int directory_fd; /* with O_PATH; this and `name` are where the links of the path lead */
+    char name[NAME_MAX + 1];
+    const char *temporary; /* its name in that directory; NULL: a stream */
     int fd;
-    int directory_fd;      /* of a regular file; -1: it cannot be read */
-    const char *temporary; /* NULL: a stream */
-    bool is_stdout;
-    bool is_planted; /* why it was not opened: the link or pipe is another user's */
+    bool is_stdout, is_stderr; /* so nothing else may be written there */
+    bool is_planted;           /* why it was not opened: a link or the pipe is another user's */
 };
 
 /* "-" is standard output. Waits for the reader of a pipe. */
@@ -27,7 +27,7 @@ int zn_destination_open(struct zn_destination *to, const char *path);
 int zn_destination_write(struct zn_destination *to, const void *data, size_t bytes);
 /* Empties the temporary file. */
 int zn_destination_rewind(struct zn_destination *to);
-/* Makes what was written durable, and drops it from the page cache. */
+/* Makes what was written durable. */
 int zn_destination_sync(struct zn_destination *to);
 /* Gives the temporary file its name, durably. */
 int zn_destination_publish(struct zn_destination *to);

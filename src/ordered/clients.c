@@ -174,7 +174,8 @@ static int copy(struct zmqnet_raft *r, uint64_t token, uint64_t index, uint64_t 
     }
     /* A former member still has the state of the day when it left. */
     if (zn_ordered_passes(r) || zn_ordered_state(r).last == 0) {
-        answer(r, token, 1, "this replica keeps no entries: ask a member", NULL, 0);
+        answer(r, token, 1, "this replica keeps no entries, or has lost them: ask a member", NULL,
+               0);
         return ZMQNET_LATER;
     }
     if (is_first && (r->latest < index || !zn_save_ensure_state(r, index > 0 ? r->latest : 0))) {

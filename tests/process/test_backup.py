@@ -3,6 +3,7 @@
 
 import itertools
 import os
+import shutil
 import subprocess
 
 import pytest
@@ -50,7 +51,7 @@ def test_each_call_fails_once(log):
 
     done, calls = backup(-1)
     assert done.code == 0 and is_sound(log, file) and file.stat().st_mode & 0o777 == 0o600, done
-    assert [call for call, _ in itertools.groupby(calls)] == "open create write sync open read rename sync".split()
+    assert [call for call, _ in itertools.groupby(calls)] == "open create write sync open read rename open sync".split()
     for n, call in enumerate(calls):
         done, _ = backup(n)
         assert f"call {call} fails" in done.err
@@ -93,6 +94,7 @@ def test_pipes_and_devices(log):
         assert shell(log, script) == (0, "")
         assert is_sound(log, "got"), script
     assert (log.dir / "pipe").is_fifo() and (log.dir / "stdout").is_symlink()
+    assert shell(log, '"$@" - >> got')[0] == 1, "behind other bytes, it cannot be restored"
     assert shell(log, '"$@" - | head -c 1 > got')[0] == 1
     code, said = shell(log, '"$@" - > /dev/full')
     assert code == 1 and "No space left" in said
@@ -116,6 +118,10 @@ def test_planted_by_another_user(log, make):
         pytest.skip("only root can give a file away")
     done = log.zmqnet("backup", "planted")
     assert done.code == 1 and "another user's" in done.err and not (log.dir / "precious").exists(), done
+    if (log.dir / "planted").is_symlink():
+        (log.dir / "precious").mkdir()
+        done = log.zmqnet("backup", "planted/nightly")
+        assert done.code == 1 and "another user's" in done.err and not list((log.dir / "precious").iterdir()), done
 
 
 def test_a_file_to_restore_is_checked(log):
@@ -152,3 +158,37 @@ def test_backup_of_0_1_0(name):
         wait_until(lambda: client.ask("get colour") == name, 20, "the same command line works again")
         flip(copy, copy.stat().st_size - 1)
         assert not is_sound(mesh, copy)
+
+
+@pytest.mark.limit(60)
+def test_state_on_disk_that_is_ahead_of_the_wal():
+    """As after failed writes, or a quarantine. A user would have seen: the restored log lacks the state, or skips entries."""
+    program = env.BUILD / "sqlite-replica"
+    if not program.exists():
+        pytest.skip("needs SQLite")
+    with Log(2) as log:
+        os.mkfifo(log.dir / "input")
+
+        def start(name, *args):
+            log.adopt(name, log.spawn("sh", "-c", 'exec "$@" 0<> input', "sh", program, log.path, name, *args))
+
+        def run(*statements, args=lambda name: [name]):
+            for name in log.names:
+                start(name, *args(name))
+            log.wait_complete()
+            for statement in statements:
+                done = log.append(statement, via="alpha")
+                assert done.code == 0, done
+            for name in log.names:
+                log.kill(name)
+
+        run()
+        shutil.copytree(log.dir / "alpha" / "log", log.dir / "early")
+        run("CREATE TABLE t (n)", *[f"INSERT INTO t VALUES ({n})" for n in range(5)])
+        shutil.rmtree(log.dir / "alpha" / "log")
+        (log.dir / "early").rename(log.dir / "alpha" / "log")
+        start("alpha", "alpha")
+        wait_until(lambda: shell(log, '"$@" -n alpha - > copy 2>&1')[0] == 0, 20, "a backup without a leader")
+        log.kill("alpha")
+        (log.dir / "copy").chmod(0o600)
+        run("INSERT INTO t VALUES (5)", args=lambda name: [f"new-{name}", "copy"])

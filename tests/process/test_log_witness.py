@@ -47,7 +47,7 @@ def test_a_backup_comes_from_one_machine():
     with Pair() as log:
         log.leader()
         done = log.zmqnet("backup", "-n", "charlie", log.dir / "copy")
-        assert done.code != 0 and "keeps no entries: ask a member" in done.err, done
+        assert done.code != 0 and "keeps no entries, or has lost them: ask a member" in done.err, done
         for _ in range(10):
             assert log.zmqnet("backup", "--json", log.dir / "copy").json["via"] != "charlie"
 

@@ -35,19 +35,10 @@ static bool fails_on(const char *call, int fd)
     return readlink(link, path, sizeof path - 1) > 0 && fails(call, path);
 }
 
-int open64(const char *path, int flags, ...)
+int openat64(int dir, const char *name, int flags, ...)
 {
-    return fails("open", path) ? -1 : REAL(open64)(path, flags, 0600);
-}
-
-int openat64(int dir, const char *path, int flags, ...)
-{
-    return fails("open", path) ? -1 : REAL(openat64)(dir, path, flags, 0600);
-}
-
-int mkostemp64(char *path, int flags)
-{
-    return fails("create", path) ? -1 : REAL(mkostemp64)(path, flags);
+    const char *call = flags & O_CREAT ? "create" : "open";
+    return fails_on(call, dir) ? -1 : REAL(openat64)(dir, name, flags, 0600);
 }
 
 ssize_t write(int fd, const void *data, size_t bytes)
@@ -65,7 +56,7 @@ ssize_t pread64(int fd, void *data, size_t bytes, off64_t offset)
 
 int fsync(int fd) { return fails_on("sync", fd) ? -1 : REAL(fsync)(fd); }
 
-int rename(const char *from, const char *to)
+int renameat(int from_dir, const char *from, int to_dir, const char *to)
 {
-    return fails("rename", to) ? -1 : REAL(rename)(from, to);
+    return fails_on("rename", to_dir) ? -1 : REAL(renameat)(from_dir, from, to_dir, to);
 }

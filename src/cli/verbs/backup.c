@@ -42,9 +42,10 @@ struct backup {
 static _Noreturn void file_failed(const struct backup *b)
 {
     if (b->to.is_planted)
-        zn_session_fail(&b->o, ZN_PROBLEM_FAILED, "name another file, or write to - and redirect",
-                        "%s: no backup was made, since this link or pipe is another user's",
-                        b->to.path);
+        zn_session_fail(
+            &b->o, ZN_PROBLEM_FAILED, "name another file, or write to - and redirect",
+            "%s: no backup was made, since a link or pipe in this path is another user's",
+            b->o.args[0]);
     zn_session_fail(&b->o, ZN_PROBLEM_FAILED, "", "%s: %s", b->o.args[0], strerror(errno));
 }
 
@@ -151,9 +152,10 @@ static void report_done(const struct backup *b, uint64_t elapsed_us)
         zn_text_printf(&out, "%s  entry %ju, %ju bytes in %s\n", b->via, made->index, made->bytes,
                        ZN_DURATION(elapsed_us));
     zn_output_text(&out);
-    if (!b->has_all)
-        zn_output_complain("there is no leader: the copy has all entries on the disk of %s, and "
-                           "the last ones may never have been acknowledged",
+    if (!b->has_all && !b->to.is_stderr)
+        zn_output_complain("no leader has confirmed this backup (`zmqnet status` says why): it has "
+                           "what %s has, except for quarantined files, and its last entries may "
+                           "never have been acknowledged",
                            b->via);
 }
 
@@ -163,7 +165,10 @@ static void read_back(const struct backup *b)
 {
     struct zn_snapshot_reader reader;
     struct zn_fault fault;
-    int rc = zn_snapshot_open_backup(&reader, b->to.temporary, &fault);
+    struct zn_datafile file = {.kind = ZN_DATAFILE_UNFINISHED};
+    snprintf(file.name, sizeof file.name, "%s", b->to.temporary);
+    int rc = zn_snapshot_open(&reader, b->to.directory_fd, file, ZN_IO_DIRECT, &fault);
+    reader.input.ahead_bytes = ZN_SNAPSHOT_SYNC_BYTES;
     if (rc == 0)
         rc = zn_snapshot_verify(&reader, &fault);
     zn_snapshot_close(&reader);
@@ -177,6 +182,12 @@ static void finish_file(struct backup *b)
 {
     if (zn_destination_sync(&b->to) != 0)
         file_failed(b);
+    struct stat file;
+    if (fstat(b->to.fd, &file) == 0 && S_ISREG(file.st_mode) &&
+        (uint64_t)file.st_size != b->check.offset)
+        zn_session_fail(&b->o, ZN_PROBLEM_FAILED, "redirect with >, or name the file",
+                        "%s: the file has other bytes beside the backup, and cannot be restored",
+                        b->o.args[0]);
     if (!b->to.temporary)
         return;
     read_back(b);
@@ -191,6 +202,9 @@ int zn_cmd_backup(const struct zn_options *o)
     /* Before the client has descriptors, which /dev/fd/N could name. */
     if (zn_destination_open(&b.to, o->args[0]) != 0)
         file_failed(&b);
+    if (isatty(b.to.fd))
+        zn_session_fail(o, ZN_PROBLEM_USAGE, "name a file, or redirect",
+                        "a backup is not written to a terminal");
     if (b.to.is_stdout)
         b.o.json = false; /* the backup is all that stands there */
     begin(&b);
