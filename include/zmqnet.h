@@ -777,7 +777,7 @@ struct zmqnet_raft_status {
     /* The state is not that of others since this entry; 0: it is, as far as is known. */
     uint64_t differs_since;
     uint64_t missing;    /* the witness waits for this entry, which this replica lacks; 0: no */
-    uint32_t disk_error; /* an errno: this replica cannot write, and does not count; 0: it can */
+    uint32_t disk_error; /* an errno: this replica's disk fails, so it does not count; or 0 */
 };
 
 /* The state of a connection, reported by the replica at one end. */

@@ -87,7 +87,7 @@ static enum MHD_Result answer_ready(struct zn_http_exchange *x)
     if (!serves)
         zn_text_add(&line, "the replica is starting or ending\n");
     else if (log && log->disk_error != 0)
-        zn_text_printf(&line, "cannot write to the disk: %s\n", strerror((int)log->disk_error));
+        zn_text_printf(&line, "disk error: %s\n", strerror((int)log->disk_error));
     else if (log && log->differs_since != 0)
         zn_text_printf(&line, "a different state than the others since entry %ju\n",
                        log->differs_since);

@@ -29,7 +29,7 @@
     X(log_has_leader, 1, "Whether the replica knows a leader.", log->leader[0] != '\0')            \
     X(log_ready, 1, "Whether the replica votes, counts, has caught up, and knows a leader.",       \
       log->ready)                                                                                  \
-    X(log_disk_failed, 1, "Whether the replica cannot write to its disk.", log->disk_error != 0)   \
+    X(log_disk_failed, 1, "Whether the replica cannot use its disk.", log->disk_error != 0)        \
     X(log_members_complete, 1,                                                                     \
       "Whether this replica leads, and the members are those of its peers file.",                  \
       log->change == ZMQNET_CHANGE_COMPLETE)                                                       \

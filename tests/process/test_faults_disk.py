@@ -54,7 +54,7 @@ def test_full_disk():
             sent = log.zmqnet("send", "-n", "alpha", "hello")
             assert sent.code == 0, sent
             wait_until(lambda: (status := log.zmqnet("status")).code == 3 and
-                       "cannot write: No space left on device" in status.out, 20, "status says why bravo is not ready")
+                       "disk error: No space left on device" in status.out, 20, "status says why bravo is not ready")
             log.kill("charlie")
             assert log.append("too much", "-t", "1s").code == 5
             assert "nothing is appended: only 1 of 3 members can write" in log.zmqnet("status").out

@@ -177,7 +177,7 @@ static void put_row(const struct zn_views *v, const struct zmqnet_peer_status *p
         zn_text_printf(out, "\t%.1f MiB\t%s\t", (double)own->disk_bytes / (1 << 20),
                        ZN_DURATION(own->sync_p99_us));
         if (own->disk_error != 0)
-            zn_text_printf(out, "cannot write: %s", strerror((int)own->disk_error));
+            zn_text_printf(out, "disk error: %s", strerror((int)own->disk_error));
         else if (own->differs_since != 0)
             zn_text_printf(out, "differs since entry %" PRIu64, own->differs_since);
         else
