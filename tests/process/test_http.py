@@ -326,7 +326,7 @@ def test_silent_readers_leave_descriptors():
         def open_files():
             return len(os.listdir(f"/proc/{charlie.pid}/fd"))
         before = open_files()
-        with strangers.crowd(web.port["charlie"], 150):
+        with strangers.crowd(web.port["charlie"], 150, words=b"GET /"):
             wait_until(lambda: open_files() >= before + 5, 5, "the replica has accepted connections")
             sent = mesh.send("hello", via="charlie")
             assert sent.code == 0, sent

@@ -50,7 +50,7 @@ ROWS = {
         "ZN_QUEUED_BYTES_MAX B, ZN_QUEUED_MESSAGE_BYTES B",
     "diagnostic records that a program has not taken from its queue": "ZN_QUEUED_RECORDS_MAX",
     "replicas that keep an ordered log": "ZN_RAFT_MEMBERS_MAX",
-    "ordered logs of a node (the next five rows apply to each log)": "ZN_RAFT_LOGS_MAX",
+    "ordered logs of a node (the next six rows apply to each log)": "ZN_RAFT_LOGS_MAX",
     "entries of an ordered log in memory; their bytes":
         "ZN_RAFT_LOG_ENTRIES_MAX, ZN_RAFT_LOG_BYTES_MAX B",
     "entries in one message of the log; their bytes":
@@ -60,6 +60,7 @@ ROWS = {
         "ZN_RAFT_CLIENT_BYTES_MAX B, ZN_RAFT_CLIENT_APPEND_BYTES B",
     "answers of the log, kept for repeats; their bytes":
         "ZN_RAFT_ANSWERS_MAX, ZN_RAFT_ANSWER_BYTES_MAX B",
+    "segments of the WAL": "ZN_WAL_SEGMENTS_MAX",
     "output of `serve` that nobody reads": "ZN_SPOOL_MAX B",
     "body in a line of `serve`; with `--json`": "ZN_PRINTED_MAX B, ZN_PRINTED_JSON_MAX B",
     "connections of `serve --http`": "ZN_HTTP_CONNECTIONS_MAX",
