@@ -63,12 +63,6 @@ static bool restart_during_restore(const struct sim_violation *v)
     return v->lack == SIM_LACK_LEADER && is_restoring();
 }
 
-/* A crash during the bootstrap leaves a directory that does not go with --restore any more. */
-static bool restore_crash_refuses_restart(const struct sim_violation *v)
-{
-    return v->check == SIM_CHECK_GIVES_UP && v->code == ZMQNET_ECONFIG && v->host->restore;
-}
-
 /* Replicas that have not applied every entry themselves adopt or restart the chain of checksums. */
 static bool false_difference_new_leader(const struct sim_violation *v)
 {
@@ -113,7 +107,6 @@ const struct sim_known sim_known[] = {
     RUN_GOES_ON(removed_key_stays),
     ENDS_RUN(restore_with_slow_clock),
     ENDS_RUN(restart_during_restore),
-    ENDS_RUN(restore_crash_refuses_restart),
     ENDS_RUN(false_difference_new_leader),
     RUN_GOES_ON(slow_commit_multiplies_entries),
     RUN_GOES_ON(timeout_waits_for_batch),
