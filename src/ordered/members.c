@@ -81,13 +81,12 @@ static void keep_members(struct zmqnet_raft *r)
 }
 
 /* The replicas that the file removes have it too, but only read it when they are told. */
-static void tell_removed(struct zmqnet_raft *r)
+void zn_ordered_tell_if_removed(struct zmqnet_raft *r, int to)
 {
-    for (int i = 0; i < r->n; i++)
-        if (i != r->self && r->peers[i].listed.number != 0 &&
-            zmqnet_peers_find(r->file, r->peers[i].name) < 0 &&
-            !zn_node_agrees(r->node, r->peers[i].number))
-            zn_ordered_send(r, i, ZN_ORDERED_REMOVED, NULL, 0);
+    const struct zn_ordered_peer *p = &r->peers[to];
+    if (to != r->self && p->listed.number != 0 && zmqnet_peers_find(r->file, p->name) < 0 &&
+        !zn_node_agrees(r->node, p->number))
+        zn_ordered_send(r, to, ZN_ORDERED_REMOVED, NULL, 0);
 }
 
 /* The program's list of members leads, or else the peers file. */
@@ -134,7 +133,8 @@ void zn_ordered_take_file(struct zmqnet_raft *r)
         zn_ordered_contact(r->file, self, r->contact);
     take_names(r);
     if (last && last != r->file) {
-        tell_removed(r);
+        for (int i = 0; i < r->n; i++)
+            zn_ordered_tell_if_removed(r, i);
         r->prefer_us = 0;
     }
     zmqnet_peers_free(&last);

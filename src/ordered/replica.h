@@ -491,6 +491,8 @@ void zn_repair_tick(struct zmqnet_raft *r);
 /* members.c */
 /* The peers file has changed, or which replicas the node is connected to. */
 void zn_ordered_take_file(struct zmqnet_raft *r);
+/* Has a member that the peers file no longer lists read its own file again. */
+void zn_ordered_tell_if_removed(struct zmqnet_raft *r, int to);
 /* A list of the replicas whose folders are new; NULL: out of memory. */
 struct zn_raft_command *zn_ordered_first_list(const struct zmqnet_raft *r);
 /* The replica says that this is its number. Returns false if that is the number of another one. */

@@ -195,8 +195,10 @@ static void act_all(struct zmqnet_raft *r)
 static void ask_if_due(struct zmqnet_raft *r)
 {
     for (int i = 0; i < r->n; i++) {
-        if (r->peers[i].is_new)
+        if (r->peers[i].is_new) {
             zn_ordered_ask(r, i);
+            zn_ordered_tell_if_removed(r, i); /* it may have been away during the reload */
+        }
         r->peers[i].is_new = false;
     }
     if (r->now_us < r->ask_us || r->peers[r->self].wanted == ZMQNET_ROLE_NONE)
