@@ -220,27 +220,24 @@ static bool copy_snapshot(const struct client *client, unsigned log, uint64_t in
 {
     struct sim_inode *file =
         sim_disk_replace(sim_world.console->disk, sim_path_of_backup(log).text, false);
-    uint64_t total_bytes = UINT64_MAX;
-    while (file->bytes < total_bytes) {
+    struct zn_snapshot_check check = {0};
+    struct zn_fault fault;
+    while (file->bytes == 0 || file->bytes < check.header.of.bytes) {
         zmqnet_receipt *receipt =
             ask_log(client, log, "COPY %" PRIu64 " %" PRIu64 "\n", index, file->bytes);
         if (!receipt)
             return false;
         const uint8_t *chunk = receipt->deliveries[0].reply;
         size_t bytes = receipt->deliveries[0].reply_bytes;
-        if (file->bytes == 0 && bytes > 0) {
-            struct zn_snapshot_header header = {0};
-            struct zn_fault fault;
-            int rc = zn_snapshot_header_decode(chunk, bytes, &header, "", &fault);
-            assert(rc == 0);
-            if (index != 0)
-                index = header.of.index;
-            total_bytes = header.of.bytes;
-        }
+        bool fits = bytes == 0 || zn_snapshot_check_chunk(&check, chunk, bytes, "", &fault) == 0;
         sim_file_write(file, chunk, bytes, file->bytes);
         zmqnet_receipt_free(&receipt);
+        if (!fits)
+            return false; /* the replica has made another snapshot meanwhile */
         if (bytes == 0)
             sim_be_patient(wait, "log %u: makes no snapshot for a backup", log);
+        else if (index != 0)
+            index = check.header.of.index;
     }
     return true;
 }

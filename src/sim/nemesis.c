@@ -33,7 +33,7 @@ static void isolate(struct sim_host *host, enum sim_action how, uint64_t until_u
     SIM_EACH_HOST (other) {
         if (other == host || (!one_way && !other->is_replica))
             continue;
-        if (how == SIM_DO_CUT_LINKS && (!other->enabled || sim_one_in(2)))
+        if (how == SIM_DO_CUT_LINKS && (!host->enabled || !other->enabled || sim_one_in(2)))
             continue;
         if (how == SIM_DO_CUT_LINKS)
             sim_note(SIM_STORY, host->name, "is cut off from %s", other->name);

@@ -3,6 +3,7 @@
 
 #include <assert.h>
 #include <inttypes.h>
+#include <string.h>
 
 #include "sim/commands.h"
 #include "sim/deployment.h"
@@ -314,6 +315,10 @@ static void flip_bit_of_any_file(struct sim_host *host)
     if (files->n == 0)
         return;
     const struct sim_link *file = &files->at[sim_random_below(files->n)];
+    /* There is one snapshot among many segments. */
+    for (size_t i = 0; i < files->n; i++)
+        if (strstr(files->at[i].name, "snapshot") == files->at[i].name && sim_one_in(2))
+            file = &files->at[i];
     if (file->inode->bytes == 0)
         return;
     uint64_t offset = sim_file_flip_bit(file->inode);
@@ -327,7 +332,7 @@ static void flip_bit(struct sim_host *host)
 {
     wait_for_calm();
     host->may_give_up = true;
-    bool while_it_runs = sim_one_in(2);
+    bool while_it_runs = sim_one_in(3);
     if (while_it_runs) {
         flip_bit_of_any_file(host);
         sim_sleep(sim_random_below(ROT_MS) * ZN_MS);
@@ -348,7 +353,6 @@ static void flip_bit(struct sim_host *host)
     }
     host->may_give_up = false;
     sim_command_wait();
-    sim_nemesis_resume();
 }
 
 /* ---- one recipe at a time ---- */
@@ -376,8 +380,12 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
         lose_machine(host);
         start(host);
         break;
-    case SIM_DO_FLIP_BIT: flip_bit(host); break;
-    default: assert(false && "a step of the operator");
+    case SIM_DO_FLIP_BIT:
+        for (uint64_t i = 0; i < sim_max(step->amount, 1); i++)
+            flip_bit(host);
+        sim_nemesis_resume();
+        break;
+    default: assert(false); /* a step of the nemesis */
     }
 }
 

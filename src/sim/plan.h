@@ -108,7 +108,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR };
     X(RESTORE, "restore", OPERATOR, 0)                                                             \
     X(RESTORE_SURVIVOR, "restore-survivor", OPERATOR, 0)                                           \
     X(LOSE_DISK, "lose-disk", OPERATOR, 0)                                                         \
-    X(FLIP_BIT, "flip-bit", OPERATOR, 0)
+    X(FLIP_BIT, "flip-bit", OPERATOR, 12)
 
 enum sim_action {
 #define X(name, text, actor, amount_max) SIM_DO_##name,
