@@ -106,7 +106,7 @@ static struct sim_step draw_step(const struct sim_plan *plan, struct zn_rand *r,
         step.amount = any_magnitude(r, info->amount_max);
     if (action == SIM_DO_ADD || action == SIM_DO_SET_ROLE || action == SIM_DO_TAKE_BACK)
         step.role = PICK(r, ZMQNET_ROLE_MEMBER, ZMQNET_ROLE_MEMBER, ZMQNET_ROLE_OBSERVER,
-                         ZMQNET_ROLE_WITNESS, ZMQNET_ROLE_NONE);
+                         ZMQNET_ROLE_WITNESS, ZMQNET_ROLE_NONE, ZMQNET_ROLE_NONE);
     return step;
 }
 
@@ -119,6 +119,11 @@ static void draw_steps(struct sim_plan *plan, struct zn_rand *r, enum sim_actor 
     /* Much that goes wrong shows only at the next start. */
     if (actor == SIM_NEMESIS && one_in(r, 2))
         enabled[0] = PICK(r, SIM_DO_KILL, SIM_DO_POWER_LOSS);
+    /* And what a change of role leaves behind, at the next change of members. */
+    if (actor == SIM_OPERATOR && enabled_n >= 2 && one_in(r, 5)) {
+        enabled[0] = SIM_DO_SET_ROLE;
+        enabled[1] = PICK(r, SIM_DO_REMOVE, SIM_DO_REPLACE, SIM_DO_REPLACE_DEAD);
+    }
     for (uint32_t i = 0; i < n; i++) {
         const struct sim_step step = draw_step(plan, r, enabled[below(r, enabled_n)]);
         sim_plan_add(plan, &step);

@@ -7,7 +7,7 @@
 #include "sim/kernel/memory.h"
 #include "sim/program.h"
 
-#define ROUNDS 3
+#define ROUNDS 2
 #define ROUND_MS 700
 
 struct sim_loot sim_thief_steal(const struct sim_host *owner)
@@ -28,6 +28,7 @@ static void ignore_result(const struct zmqnet_applied *result, void *arg)
     (void)arg;
 }
 
+/* replica NULL: as a client. */
 static void attack_as(const struct sim_loot *loot, const char *replica)
 {
     const struct sim_path key = sim_path_of_key("stolen");
@@ -58,8 +59,9 @@ void sim_thief_attack(struct sim_loot *loot)
     if (loot->key != 0) {
         sim_note(SIM_STORY, "THIEF", "tries the revoked key of %s", loot->owner->name);
         sim_deploy_key(sim_world.console, "stolen", loot->key);
-        bool as_replica = loot->owner->is_replica && !sim_one_in(3);
-        attack_as(loot, as_replica ? loot->owner->name : NULL);
+        if (loot->owner->is_replica)
+            attack_as(loot, loot->owner->name);
+        attack_as(loot, NULL);
     }
     zmqnet_peers_free(&loot->peers);
 }
