@@ -214,9 +214,9 @@ static uint64_t ask_read_index(const struct client *client, unsigned log)
     return strtoull(text, NULL, 10);
 }
 
-/* index 0: all that the replica has. */
-static bool copy_snapshot(const struct client *client, unsigned log, uint64_t index,
-                          struct sim_violation *wait)
+/* index 0: all that the replica has. Returns the last entry of the verified file, or 0. */
+static uint64_t copy_snapshot(const struct client *client, unsigned log, uint64_t index,
+                              struct sim_violation *wait)
 {
     struct sim_inode *file =
         sim_disk_replace(sim_world.console->disk, sim_path_of_backup(log).text, false);
@@ -226,33 +226,41 @@ static bool copy_snapshot(const struct client *client, unsigned log, uint64_t in
         zmqnet_receipt *receipt =
             ask_log(client, log, "COPY %" PRIu64 " %" PRIu64 "\n", index, file->bytes);
         if (!receipt)
-            return false;
+            return 0;
         const uint8_t *chunk = receipt->deliveries[0].reply;
         size_t bytes = receipt->deliveries[0].reply_bytes;
         bool fits = bytes == 0 || zn_snapshot_check_chunk(&check, chunk, bytes, "", &fault) == 0;
         sim_file_write(file, chunk, bytes, file->bytes);
         zmqnet_receipt_free(&receipt);
         if (!fits)
-            return false; /* the replica has made another snapshot meanwhile */
+            return 0; /* the replica has made another snapshot meanwhile */
         if (bytes == 0)
             sim_be_patient(wait, "log %u: makes no snapshot for a backup", log);
         else if (index != 0)
             index = check.header.of.index;
     }
-    return true;
+    return check.header.of.index;
 }
 
 uint64_t sim_command_backup(const struct sim_host *replica, unsigned log, bool has_leader)
 {
     struct client client = client_open(replica);
     struct sim_violation wait = sim_wait_for(replica);
-    uint64_t floor = has_leader ? sim_history_floor(log) : 0;
+    const struct sim_process *process = replica->now.process;
+    uint64_t floor = has_leader ? sim_history_floor(log) : replica->logs[log].state.length;
+    uint64_t last = 0;
     for (;;) {
         uint64_t index = has_leader ? ask_read_index(&client, log) : 0;
-        if ((index != 0 || !has_leader) && copy_snapshot(&client, log, index, &wait))
+        if (index != 0 || !has_leader)
+            last = copy_snapshot(&client, log, index, &wait);
+        if (last != 0)
             break;
         sim_be_patient(&wait, "log %u: gives no backup", log);
     }
+    /* A replica may apply what only the disks of others have, and then forgets it in a crash. */
+    if (!has_leader && replica->now.process != process)
+        floor = 0;
+    sim_history_backup(&replica->logs[log], floor, last);
     sim_note(SIM_STORY, replica->name, "log %u: has given a backup", log);
     zmqnet_close(&client.node);
     return floor;

@@ -144,7 +144,7 @@ zmqnet_peers *sim_deploy_load_peers(void)
 
 void sim_deploy_list(struct sim_host *host, enum zmqnet_role role)
 {
-    assert(host->listing.port == 0);
+    assert(!sim_host_was_listed(host));
     host->listing = (struct sim_listing){
         .listed = true, .role = role, .port = FIRST_PORT, .keys = {sim_deploy_new_key()}};
     sim_deploy_key(host->machine, host->name, host->listing.keys[0]);

@@ -102,6 +102,15 @@ void sim_history_acked(const struct sim_host_log *at, const struct sim_append *a
     sim_history_read(at, append->floor + 1, result);
 }
 
+void sim_history_backup(const struct sim_host_log *at, uint64_t floor, uint64_t index)
+{
+    uint64_t needed = floor > 0 ? histories[at->number].list[floor - 1].after.index : 0;
+    if (index < needed)
+        SIM_FAIL(LINEARIZABLE, at->host,
+                 "log %u: its backup ends at entry %" PRIu64 ", before %" PRIu64, at->number, index,
+                 needed);
+}
+
 void sim_history_never(const struct sim_host_log *at, struct sim_append *append)
 {
     if (append->position != 0)

@@ -37,6 +37,9 @@ void sim_history_never(const struct sim_host_log *at, struct sim_append *append)
 void sim_history_read(const struct sim_host_log *at, uint64_t floor,
                       const struct sim_state *result);
 
+/* A backup, begun at this floor, reaches up to this entry. */
+void sim_history_backup(const struct sim_host_log *at, uint64_t floor, uint64_t index);
+
 /* All programs have stopped, and a backup will be restored that has to reach `floor`. The next state
  * that is seen says where the list goes on. */
 void sim_history_rewind(unsigned log, uint64_t floor);

@@ -6,9 +6,16 @@ static bool is_following(enum sim_action recipe)
     return sim_world.in_recipe && sim_world.recipe.action == recipe;
 }
 
-static bool is_restoring(void)
+/* A restored log has no leader because a founder has taken its new directory for a stale one. */
+static bool founder_has_withdrawn(const struct sim_violation *v)
 {
-    return is_following(SIM_DO_RESTORE) || is_following(SIM_DO_RESTORE_SURVIVOR);
+    if (!is_following(SIM_DO_RESTORE) && !is_following(SIM_DO_RESTORE_SURVIVOR))
+        return false;
+    SIM_EACH_REPLICA (host)
+        for (unsigned log = 0; host->listing.listed && log < sim_world.plan->logs; log++)
+            if (host->logs[log].is_healing)
+                return v->lack == SIM_LACK_LEADER;
+    return false;
 }
 
 /* ---- members and keys ---- */
@@ -39,10 +46,11 @@ static bool removed_member_restarts(const struct sim_violation *v)
     return false;
 }
 
-/* A replica honours the keys of the last configuration that it has, whatever its file says. */
+/* A replica that gets no entries honours the keys of its last configuration, whatever its file says. */
 static bool removed_key_stays(const struct sim_violation *v)
 {
-    return v->check == SIM_CHECK_REVOKED_KEY && v->host->is_replica && !v->host->listing.listed;
+    return v->check == SIM_CHECK_REVOKED_KEY && v->key_of->is_replica &&
+           !v->key_of->listing.listed && !sim_host_has_state(v->host);
 }
 
 /* ---- restore and divergence ---- */
@@ -52,15 +60,15 @@ static bool removed_key_stays(const struct sim_violation *v)
 static bool restore_with_slow_clock(const struct sim_violation *v)
 {
     SIM_EACH_REPLICA (host)
-        if (host->listing.listed && host->machine->realtime_error_us != 0)
-            return v->lack == SIM_LACK_LEADER && is_restoring();
+        if (host->listing.listed && host->machine->realtime_error_us < 0)
+            return founder_has_withdrawn(v);
     return false;
 }
 
-/* The founders of a restored log take their directories for stale, and so none of them votes. */
+/* A founder that asks the others at its start hears the configuration in the backup, which lacks it. */
 static bool restart_during_restore(const struct sim_violation *v)
 {
-    return v->lack == SIM_LACK_LEADER && is_restoring();
+    return founder_has_withdrawn(v);
 }
 
 /* Replicas that have not applied every entry themselves adopt or restart the chain of checksums. */
@@ -101,14 +109,10 @@ static bool timeout_waits_for_batch(const struct sim_violation *v)
     }
 
 const struct sim_known sim_known[] = {
-    ENDS_RUN(member_becomes_witness),
-    ENDS_RUN(replace_dead_witness),
-    ENDS_RUN(removed_member_restarts),
-    RUN_GOES_ON(removed_key_stays),
-    ENDS_RUN(restore_with_slow_clock),
-    ENDS_RUN(restart_during_restore),
-    ENDS_RUN(false_difference_new_leader),
-    RUN_GOES_ON(slow_commit_multiplies_entries),
+    ENDS_RUN(member_becomes_witness),      ENDS_RUN(replace_dead_witness),
+    ENDS_RUN(removed_member_restarts),     RUN_GOES_ON(removed_key_stays),
+    ENDS_RUN(restore_with_slow_clock),     ENDS_RUN(restart_during_restore),
+    ENDS_RUN(false_difference_new_leader), RUN_GOES_ON(slow_commit_multiplies_entries),
     RUN_GOES_ON(timeout_waits_for_batch),
 };
 const size_t sim_known_n = SIM_COUNT(sim_known);

@@ -27,6 +27,7 @@ static const char usage[] =
     "  --first       stop at the first failure\n"
     "  --out DIR     shrink the first failure, print its timeline, and write its plan there\n"
     "  --find NAME   this expected failure counts as a failure\n"
+    "  --strict      all of them do, and so does a step that is skipped\n"
     "  --twice       run each seed again, and fail unless the trace hash is the same\n"
     "  --verbose     one run: also each call, entry and disk write. Many: the hash of each\n"
     "\n"
@@ -77,11 +78,17 @@ static uint32_t known_bit(const char *name)
 static void read_options(struct campaign *c, int argc, char **argv)
 {
     static const struct option options[] = {
-        {"seed", required_argument, NULL, 's'}, {"seeds", required_argument, NULL, 'n'},
-        {"jobs", required_argument, NULL, 'j'}, {"out", required_argument, NULL, 'o'},
-        {"find", required_argument, NULL, 'k'}, {"first", no_argument, NULL, 'f'},
-        {"twice", no_argument, NULL, 't'},      {"verbose", no_argument, NULL, 'v'},
-        {"help", no_argument, NULL, 'h'},       {0},
+        {"seed", required_argument, NULL, 's'},
+        {"seeds", required_argument, NULL, 'n'},
+        {"jobs", required_argument, NULL, 'j'},
+        {"out", required_argument, NULL, 'o'},
+        {"find", required_argument, NULL, 'k'},
+        {"first", no_argument, NULL, 'f'},
+        {"twice", no_argument, NULL, 't'},
+        {"verbose", no_argument, NULL, 'v'},
+        {"strict", no_argument, NULL, 'x'},
+        {"help", no_argument, NULL, 'h'},
+        {0},
     };
     for (int option; (option = getopt_long(argc, argv, ":", options, NULL)) != -1;) {
         switch (option) {
@@ -96,6 +103,7 @@ static void read_options(struct campaign *c, int argc, char **argv)
             c->find = optarg;
             c->run.unexpected = known_bit(optarg);
             break;
+        case 'x': c->run.unexpected = SIM_STRICT; break;
         case 'f': c->first = true; break;
         case 't': c->twice = true; break;
         case 'v': c->verbose = true; break;
@@ -193,6 +201,8 @@ static void print_replay(const struct campaign *c, const char *file, uint32_t se
            seed);
     if (c->find)
         printf(" --find %s", c->find);
+    if (c->run.unexpected == SIM_STRICT)
+        printf(" --strict");
     putchar('\n');
 }
 
@@ -268,5 +278,9 @@ int main(int argc, char **argv)
         shrink_and_save(&c, &tally);
     printf("%u passed, %u ended by an expected failure, %u failed\n", tally.passed, tally.cut_short,
            tally.failed);
-    return tally.failed > 0;
+    /* Normally a few in a hundred. A new defect may look like a known one, but not be as rare. */
+    bool too_many = !c.file && c.seeds >= 20 && tally.cut_short > c.seeds / 4;
+    if (too_many)
+        puts("FAILED: expected failures have ended more than a quarter of the runs");
+    return tally.failed > 0 || too_many;
 }

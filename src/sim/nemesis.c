@@ -5,6 +5,7 @@
 
 #include "sim/kernel/tcp.h"
 #include "sim/service.h"
+#include "sim/verdict.h"
 
 /* A crash that waits for a host's disk. */
 struct ambush {
@@ -189,7 +190,17 @@ void sim_nemesis_strike(const struct sim_step *step)
 {
     while (suspended)
         sim_wait(&suspended, SIM_NEVER);
-    strike(step);
+    if (step->target < SIM_HOSTS_MAX && !sim_host_was_listed(&sim_world.hosts[step->target]))
+        sim_verdict_skip(step);
+    else
+        strike(step);
+}
+
+void sim_nemesis_ambush(struct sim_host *host, uint32_t changes)
+{
+    const struct sim_step step = {
+        .target = host->number, .amount = changes, .role = ZMQNET_ROLE_MEMBER};
+    lay_ambush(host, &step, sim_one_in(2) ? SIM_DO_KILL : SIM_DO_POWER_LOSS);
 }
 
 void sim_nemesis_finish(void)

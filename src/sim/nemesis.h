@@ -7,7 +7,7 @@
 #ifndef ZN_SIM_NEMESIS_H
 #define ZN_SIM_NEMESIS_H
 
-#include "sim/plan.h"
+#include "sim/world.h"
 
 /* All functions run at the console. */
 void sim_nemesis_open(void);
@@ -18,5 +18,7 @@ void sim_nemesis_finish(void);
 /* Ends all faults now, and has sim_nemesis_strike() wait until sim_nemesis_resume(). */
 void sim_nemesis_suspend(void);
 void sim_nemesis_resume(void);
+/* Also while suspended: a short crash after so many more changes to the host's directories. */
+void sim_nemesis_ambush(struct sim_host *host, uint32_t changes);
 
 #endif

@@ -15,7 +15,7 @@
 #include "sim/verdict.h"
 
 #define SETTLE_US (3 * ZN_SECOND) /* replicas record each other's progress within a second */
-#define ROT_MS 20000              /* at most, between a flipped bit and the next start */
+#define ROT_MS 20000              /* at most, between a corruption and the next start */
 
 static uintptr_t recipe_thread;
 
@@ -47,7 +47,7 @@ static bool may_exchange(enum zmqnet_role goes, enum zmqnet_role comes)
 static struct sim_host *spare_machine(void)
 {
     SIM_EACH_REPLICA (host)
-        if (host->listing.port == 0)
+        if (!sim_host_was_listed(host))
             return host;
     return NULL;
 }
@@ -72,7 +72,8 @@ static bool is_allowed(const struct sim_step *step, const struct sim_host *host)
     case SIM_DO_RESTORE:
     case SIM_DO_RESTORE_SURVIVOR: return sim_host_has_state(host);
     case SIM_DO_LOSE_DISK:
-    case SIM_DO_FLIP_BIT: return is_replica && can_be_lost(host);
+    case SIM_DO_FLIP_BIT:
+    case SIM_DO_LOSE_FILE: return is_replica && can_be_lost(host);
     default: return true;
     }
 }
@@ -308,50 +309,63 @@ static void restore(const struct sim_host *source, bool is_sole_survivor)
 
 /* ---- "Replace a lost machine" ---- */
 
-static void flip_bit_of_any_file(struct sim_host *host)
+/* NULL: there is none. Snapshots are few beside the segments, and get more than their share. */
+static const struct sim_link *choose_file(const struct sim_links *files)
 {
-    const struct sim_path path = sim_path_of_data(sim_random_below(sim_world.plan->logs));
-    const struct sim_links *files = &sim_disk_find(host->machine->disk, path.text)->links;
-    if (files->n == 0)
-        return;
-    const struct sim_link *file = &files->at[sim_random_below(files->n)];
-    /* There is one snapshot among many segments. */
     for (size_t i = 0; i < files->n; i++)
         if (strstr(files->at[i].name, "snapshot") == files->at[i].name && sim_one_in(2))
-            file = &files->at[i];
-    if (file->inode->bytes == 0)
-        return;
-    uint64_t offset = sim_file_flip_bit(file->inode);
-    sim_note(SIM_STORY, host->name, "has a flipped bit in %s/%s, at byte %" PRIu64, path.text,
-             file->name, offset);
+            return &files->at[i];
+    return files->n > 0 ? &files->at[sim_random_below(files->n)] : NULL;
 }
 
-/* Corruption at the end of the WAL looks like a torn write. The others notice it, "but this is
- * certain only if they are all running": so there are no other faults meanwhile. */
-static void flip_bit(struct sim_host *host)
+static void damage_any_file(struct sim_host *host, bool is_one_bit)
+{
+    const struct sim_path path = sim_path_of_data(sim_random_below(sim_world.plan->logs));
+    struct sim_inode *directory = sim_disk_find(host->machine->disk, path.text);
+    const struct sim_link *file = choose_file(&directory->links);
+    /* Nobody can send the manifest. It has two copies, of which a bit spoils one. */
+    if (!file || file->inode->bytes == 0 || (!is_one_bit && strcmp(file->name, "owner") == 0))
+        return;
+    if (is_one_bit) {
+        uint64_t offset = sim_file_flip_bit(file->inode);
+        sim_note(SIM_STORY, host->name, "%s/%s has a flipped bit at byte %" PRIu64, path.text,
+                 file->name, offset);
+    } else if (sim_one_in(2)) {
+        sim_note(SIM_STORY, host->name, "%s/%s is unreadable", path.text, file->name);
+        file->inode->is_unreadable = true;
+    } else if (sim_one_in(2)) {
+        sim_note(SIM_STORY, host->name, "%s/%s is truncated", path.text, file->name);
+        sim_file_truncate(file->inode, sim_random_below((size_t)file->inode->bytes));
+        sim_file_sync(file->inode, 0, UINT64_MAX);
+    } else {
+        sim_note(SIM_STORY, host->name, "%s/%s is gone", path.text, file->name);
+        sim_directory_rename(directory, file->name, "");
+        sim_directory_sync(directory);
+    }
+}
+
+/* The replica has to repair itself, also if it crashes while it does. But corruption at the end of
+ * the WAL looks like a torn write, which the others notice for certain "only if they are all
+ * running": so they have no faults meanwhile. */
+static void corrupt(struct sim_host *host, bool is_one_bit)
 {
     wait_for_calm();
-    host->may_give_up = true;
     bool while_it_runs = sim_one_in(3);
     if (while_it_runs) {
-        flip_bit_of_any_file(host);
+        host->may_give_up = true; /* if it was about to load that snapshot */
+        damage_any_file(host, is_one_bit);
         sim_sleep(sim_random_below(ROT_MS) * ZN_MS);
     }
     if (sim_one_in(2))
         sim_service_kill(host);
     else
         sim_service_stop(host);
-    if (!while_it_runs)
-        flip_bit_of_any_file(host);
-    start(host);
-    sim_sleep(SETTLE_US);
-
-    if (host->gave_up != 0) { /* "You then have to empty the folder." */
-        sim_service_stop(host);
-        sim_deploy_empty_disk(host);
-        start(host);
-    }
     host->may_give_up = false;
+    if (!while_it_runs)
+        damage_any_file(host, is_one_bit);
+    if (sim_one_in(2))
+        sim_nemesis_ambush(host, 1 + sim_random_below(8));
+    start(host);
     sim_command_wait();
 }
 
@@ -381,8 +395,9 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
         start(host);
         break;
     case SIM_DO_FLIP_BIT:
+    case SIM_DO_LOSE_FILE:
         for (uint64_t i = 0; i < sim_max(step->amount, 1); i++)
-            flip_bit(host);
+            corrupt(host, step->action == SIM_DO_FLIP_BIT);
         sim_nemesis_resume();
         break;
     default: assert(false); /* a step of the nemesis */
@@ -424,7 +439,7 @@ void sim_operator_begin(const struct sim_step *step)
     sim_operator_finish();
     struct sim_host *host = sim_host_of_target(step->target);
     if (!is_allowed(step, host)) {
-        sim_note(SIM_STORY, "OPERATOR", "skips %s", sim_step_text(step, text));
+        sim_verdict_skip(step);
         return;
     }
     sim_world.recipe = *step;

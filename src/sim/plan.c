@@ -112,16 +112,22 @@ static const char *value_of(const char *word, const char *name)
     return strncmp(word, name, n) == 0 && word[n] == '=' ? word + n + 1 : NULL;
 }
 
-static bool read_setting(struct sim_plan *plan, const char *word)
+/* Returns what is wrong with the word, or NULL. */
+static const char *read_setting(struct sim_plan *plan, const char *word)
 {
+    static char range[48];
     for (const struct sim_setting *s = sim_settings; s < sim_settings + sim_settings_n; s++) {
+        const char *text = value_of(word, s->name);
         uint32_t value;
-        if (read_number(value_of(word, s->name), s->least, s->most, &value)) {
-            sim_plan_set(plan, s, value);
-            return true;
-        }
+        if (!text)
+            continue;
+        snprintf(range, sizeof range, "not in %u..%u", s->least, s->most);
+        if (!read_number(text, s->least, s->most, &value))
+            return range;
+        sim_plan_set(plan, s, value);
+        return NULL;
     }
-    return false;
+    return "no setting";
 }
 
 static bool read_argument(struct sim_step *step, const char *word)
@@ -145,9 +151,11 @@ static const char *read_line(struct sim_plan *plan, char *line, const char **wor
     line[strcspn(line, "#")] = '\0';
     *word = strtok_r(line, SPACE, &rest);
     if (!read_number(*word, 0, MS_MAX, &step.at_ms)) {
-        for (; *word; *word = strtok_r(NULL, SPACE, &rest))
-            if (!read_setting(plan, *word))
-                return "no setting, or out of its range";
+        for (; *word; *word = strtok_r(NULL, SPACE, &rest)) {
+            const char *problem = read_setting(plan, *word);
+            if (problem)
+                return problem;
+        }
         return NULL;
     }
 
@@ -170,6 +178,17 @@ static const char *read_line(struct sim_plan *plan, char *line, const char **wor
     return sim_plan_add(plan, &step) ? NULL : "too many steps";
 }
 
+/* NULL: the settings fit together. */
+static const char *contradiction(const struct sim_plan *plan)
+{
+    uint32_t entries = plan->log_entries;
+    if (plan->witnesses > 0 && plan->members < 2)
+        return "a witness needs two members";
+    if (entries != 0 && (entries < 16 || (entries & (entries - 1)) != 0))
+        return "log_entries is a power of two, from 16 on";
+    return NULL;
+}
+
 bool sim_plan_read(struct sim_plan *plan, const char *path)
 {
     FILE *from = fopen(path, "re");
@@ -186,5 +205,10 @@ bool sim_plan_read(struct sim_plan *plan, const char *path)
         fprintf(stderr, "%s: %s\n", path, strerror(errno));
     if (from)
         fclose(from);
-    return readable && !problem;
+    if (!readable || problem)
+        return false;
+    problem = contradiction(plan);
+    if (problem)
+        fprintf(stderr, "%s: %s\n", path, problem);
+    return !problem;
 }

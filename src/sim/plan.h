@@ -64,20 +64,20 @@
 
 enum sim_actor { SIM_NEMESIS, SIM_OPERATOR };
 
-/* Name, text, who does it, the largest `amount` that a seed draws. nemesis.c and operator.c say what
- * each does. */
+/* Name, text, who does it, the largest `amount` that a seed draws. The comments say what the
+ * amount is; nemesis.c and operator.c what each action does. */
 #define SIM_ACTIONS(X)                                                                             \
     X(KILL, "kill", NEMESIS, 0)                                                                    \
     X(TERMINATE, "terminate", NEMESIS, 0)                                                          \
     X(POWER_LOSS, "power-loss", NEMESIS, 0)                                                        \
-    X(KILL_AT_DISK, "kill-at-disk", NEMESIS, 8)                                                    \
-    X(POWER_LOSS_AT_DISK, "power-loss-at-disk", NEMESIS, 8)                                        \
+    X(KILL_AT_DISK, "kill-at-disk", NEMESIS, 8)             /* changes of names before it */       \
+    X(POWER_LOSS_AT_DISK, "power-loss-at-disk", NEMESIS, 8) /* changes of names before it */       \
     X(PAUSE, "pause", NEMESIS, 0)                                                                  \
-    X(CLOCK_AHEAD, "clock-ahead", NEMESIS, 100000)                                                 \
-    X(CLOCK_BEHIND, "clock-behind", NEMESIS, 100000)                                               \
-    X(NO_MEMORY, "no-memory", NEMESIS, 200)                                                        \
-    X(NO_DESCRIPTORS, "no-descriptors", NEMESIS, 8)                                                \
-    X(SLOW_CALLBACKS, "slow-callbacks", NEMESIS, 400)                                              \
+    X(CLOCK_AHEAD, "clock-ahead", NEMESIS, 100000)    /* seconds */                                \
+    X(CLOCK_BEHIND, "clock-behind", NEMESIS, 100000)  /* seconds */                                \
+    X(NO_MEMORY, "no-memory", NEMESIS, 200)           /* one in so many calls fails */             \
+    X(NO_DESCRIPTORS, "no-descriptors", NEMESIS, 8)   /* one in so many calls fails */             \
+    X(SLOW_CALLBACKS, "slow-callbacks", NEMESIS, 400) /* ms */                                     \
     X(HUNG_CALLBACKS, "hung-callbacks", NEMESIS, 0)                                                \
     X(PARTITION, "partition", NEMESIS, 0)                                                          \
     X(SPLIT, "split", NEMESIS, 0)                                                                  \
@@ -85,15 +85,15 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR };
     X(DEAF, "deaf", NEMESIS, 0)                                                                    \
     X(MUTE, "mute", NEMESIS, 0)                                                                    \
     X(RESET, "reset", NEMESIS, 0)                                                                  \
-    X(SLOW_LINK, "slow-link", NEMESIS, 1000)                                                       \
-    X(DELAY, "delay", NEMESIS, 1500)                                                               \
+    X(SLOW_LINK, "slow-link", NEMESIS, 1000) /* KiB a second */                                    \
+    X(DELAY, "delay", NEMESIS, 1500)         /* ms */                                              \
     X(NO_DNS, "no-dns", NEMESIS, 0)                                                                \
-    X(SLOW_DISK, "slow-disk", NEMESIS, 4000)                                                       \
+    X(SLOW_DISK, "slow-disk", NEMESIS, 4000) /* ms for a sync */                                   \
     X(HUNG_DISK, "hung-disk", NEMESIS, 0)                                                          \
     X(FULL_DISK, "full-disk", NEMESIS, 0)                                                          \
-    X(READ_ERRORS, "read-errors", NEMESIS, 40)                                                     \
-    X(WRITE_ERRORS, "write-errors", NEMESIS, 20)                                                   \
-    X(BURST, "burst", NEMESIS, 300)                                                                \
+    X(READ_ERRORS, "read-errors", NEMESIS, 40)   /* one in so many calls fails */                  \
+    X(WRITE_ERRORS, "write-errors", NEMESIS, 20) /* one in so many calls fails */                  \
+    X(BURST, "burst", NEMESIS, 300)              /* appends at once */                             \
     X(ADD, "add", OPERATOR, 0)                                                                     \
     X(REMOVE, "remove", OPERATOR, 0)                                                               \
     X(REPLACE, "replace", OPERATOR, 0)                                                             \
@@ -108,7 +108,8 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR };
     X(RESTORE, "restore", OPERATOR, 0)                                                             \
     X(RESTORE_SURVIVOR, "restore-survivor", OPERATOR, 0)                                           \
     X(LOSE_DISK, "lose-disk", OPERATOR, 0)                                                         \
-    X(FLIP_BIT, "flip-bit", OPERATOR, 12)
+    X(LOSE_FILE, "lose-file", OPERATOR, 4) /* so many times: unreadable, truncated, gone */        \
+    X(FLIP_BIT, "flip-bit", OPERATOR, 12)  /* so many times */
 
 enum sim_action {
 #define X(name, text, actor, amount_max) SIM_DO_##name,
@@ -122,7 +123,8 @@ struct sim_action_info {
     uint32_t amount_max;
 };
 
-/* A target is the index of a host, replicas first, or one of these. */
+/* A target is the index of a host, replicas first, or one of these. In text: alpha to juliet,
+ * client1, client2, leader, all. */
 enum { SIM_TARGET_LEADER = SIM_HOSTS_MAX, SIM_TARGET_ALL, SIM_TARGETS };
 
 struct sim_step {

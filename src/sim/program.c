@@ -8,10 +8,12 @@
 #include "sim/verdict.h"
 
 #define CHUNK_BYTES 4096
+#define CALL_BYTES 256
 #define ODD UINT64_C(0x9e3779b97f4a7c15)
 
 static struct sim_body **bodies; /* by id */
 static size_t bodies_n, bodies_capacity;
+static uint64_t bodies_bytes;
 
 /* ---- bodies ---- */
 
@@ -33,8 +35,11 @@ struct sim_body *sim_body_new(size_t bytes)
     body->bytes = (size_t)sim_max(bytes, sizeof body->id);
     bodies = sim_grow(bodies, &bodies_capacity, bodies_n + 1, sizeof *bodies);
     bodies[bodies_n++] = body;
+    bodies_bytes += body->bytes;
     return body;
 }
+
+uint64_t sim_bodies_bytes(void) { return bodies_bytes + bodies_n * CALL_BYTES; }
 
 void *sim_body_encode(const struct sim_body *body)
 {
@@ -56,8 +61,10 @@ static struct sim_body *body_receive(const struct sim_host *host, const void *da
         SIM_FAIL(INTEGRITY, host, "gets other bytes than call %" PRIu64 " has sent", id);
     sim_free(sent);
     if (body->stolen_from)
-        SIM_FAIL(REVOKED_KEY, body->stolen_from, "its revoked key reaches the program at %s",
-                 host->name);
+        sim_violate(&(struct sim_violation){.check = SIM_CHECK_REVOKED_KEY,
+                                            .host = host,
+                                            .key_of = body->stolen_from},
+                    "honours the revoked key of %s", body->stolen_from->name);
     return body;
 }
 
@@ -107,6 +114,8 @@ static int answer(const struct zmqnet_message *query, const void **reply, size_t
                   void *arg)
 {
     const struct sim_host_log *log = arg;
+    if (!sim_world.plan->apply_in_loop)
+        take_time();
     body_receive(log->host, query->body, query->body_bytes);
     *reply = &log->state;
     *reply_bytes = sizeof log->state;
@@ -151,6 +160,7 @@ static int load(FILE *from, void *arg)
     struct sim_host_log *log = arg;
     struct sim_state state;
     uint8_t chunk[CHUNK_BYTES], saved[CHUNK_BYTES];
+    log->host->now.loaded_us = SIM_NEVER / 2;
     take_time();
     bool read = fread(&state, sizeof state, 1, from) == 1;
     for (size_t at = 0; read && at < sim_world.plan->state_bytes; at += CHUNK_BYTES) {

@@ -19,6 +19,8 @@ struct sim_body {
 };
 
 struct sim_body *sim_body_new(size_t bytes);
+/* Of all calls so far, with some for what each needs beside its body. */
+uint64_t sim_bodies_bytes(void);
 /* To free with sim_free(). */
 void *sim_body_encode(const struct sim_body *body);
 

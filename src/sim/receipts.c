@@ -46,9 +46,10 @@ void sim_receipts_check(const struct sim_host *caller, struct sim_message *messa
                      message->id, replica->name);
         acks += acked;
     }
-    if (receipt->status == 0 && (acks == 0 || acks < receipt->need))
-        SIM_FAIL(INTEGRITY, caller, "call %" PRIu64 " succeeds with %u of %u acks", message->id,
-                 acks, receipt->need);
+    size_t need = message->by_majority ? receipt->deliveries_n / 2 + 1 : receipt->deliveries_n;
+    if (receipt->status == 0 && (acks == 0 || acks < need))
+        SIM_FAIL(INTEGRITY, caller, "call %" PRIu64 " succeeds with %u of %zu acks", message->id,
+                 acks, need);
     if (receipt->status == ZMQNET_ENEVERSENT)
         sim_receipts_never_sent(caller, message);
 }

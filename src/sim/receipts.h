@@ -7,7 +7,7 @@
 
 struct sim_message {
     uint64_t id;
-    bool idempotent;
+    bool idempotent, by_majority;
     const struct sim_process *handled_by[SIM_REPLICAS_MAX]; /* the last time; NULL: never */
     bool never_sent[SIM_REPLICAS_MAX];
 };

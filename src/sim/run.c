@@ -29,16 +29,15 @@ static void play(const struct sim_plan *plan)
     }
 }
 
-static void check_that_writes_go_on(void)
+static void check_that_calls_succeed(void)
 {
-    uint64_t since_us = sim_now_us();
-    sim_workload_probe(since_us);
+    sim_workload_probe();
     sim_sleep(HOLD_US);
     SIM_EACH_HOST (host) {
         struct sim_violation wait = sim_wait_for(host);
         for (unsigned log = 0; host->listing.listed && log < sim_world.plan->logs; log++)
-            while (host->logs[log].acked_since_us < since_us)
-                sim_be_patient(&wait, "log %u: no append succeeds here", log);
+            for (const char *kind; (kind = sim_workload_unproved(&host->logs[log])) != NULL;)
+                sim_be_patient(&wait, "log %u: no %s succeeds here", log, kind);
     }
 }
 
@@ -66,7 +65,7 @@ static void *console_main(void *unused)
     sim_nemesis_finish();
 
     sim_command_wait();
-    check_that_writes_go_on();
+    check_that_calls_succeed();
     sim_command_wait();
     for (unsigned log = 0; log < sim_world.plan->logs; log++)
         check_that_states_converge(log);

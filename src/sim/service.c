@@ -13,7 +13,10 @@
 #define MANAGER_US (20 * ZN_MS)
 #define RESTART_US ZN_SECOND /* after a process has given up */
 #define STATUS_US (500 * ZN_MS)
-#define HEAP_BYTES_MAX (UINT64_C(2) << 30) /* for each log: docs/promises.md, section 5 */
+#define HEAP_BYTES_MAX (UINT64_C(2) << 30)    /* for each log: docs/promises.md, section 5 */
+#define HEAP_SLACK_BYTES (UINT64_C(32) << 20) /* for each log: its slots, buffers, larger tables */
+#define COPIES_MAX 16 /* of a body: one for each peer, and for some retries */
+#define GRACE_MS 1000
 
 /* ---- small limits ---- */
 
@@ -92,6 +95,7 @@ static void look_at_status(struct sim_host_log *log)
         sim_note(SIM_STORY, log->host->name, "log %u: leads in term %" PRIu64 ", at entry %" PRIu64,
                  log->number, status.term, status.last);
     log->leads_term = leads ? status.term : 0;
+    log->is_healing = status.healing;
     if (leads)
         sim_workload_check_amplification(log, &status);
 }
@@ -139,9 +143,23 @@ static int open_log(struct sim_host_log *log, struct zmqnet_diag *diag)
     return zmqnet_raft_open(&log->raft, log->host->now.node, &options, diag);
 }
 
+/* "Except for the entries of an ordered log, the slots of all tables are allocated when a node is
+ * opened." So what comes later is in proportion to the data, long before the documented total. */
+static void check_heap(const struct sim_host *host, uint64_t opened_bytes)
+{
+    const struct sim_plan *plan = sim_world.plan;
+    uint64_t data_bytes = sim_bodies_bytes() + (uint64_t)plan->logs * plan->state_bytes;
+    uint64_t bound = opened_bytes + plan->logs * HEAP_SLACK_BYTES + COPIES_MAX * data_bytes;
+    uint64_t peak = host->now.process->heap_peak_bytes;
+    if (peak > sim_min(bound, plan->logs * HEAP_BYTES_MAX))
+        SIM_FAIL(RESOURCES, host,
+                 "grows from %" PRIu64 " to %" PRIu64 " MiB, for %" PRIu64 " KiB of data",
+                 opened_bytes >> 20, peak >> 20, data_bytes >> 10);
+}
+
 static void serve(struct sim_host *host)
 {
-    const struct sim_process *process = host->now.process;
+    uint64_t opened_bytes = host->now.process->heap_peak_bytes;
     uintptr_t workload = sim_thread_start(sim_workload_main, host);
     while (!host->now.terminate) {
         struct zmqnet_diag diag;
@@ -153,9 +171,11 @@ static void serve(struct sim_host *host)
         }
         for (unsigned log = 0; host->is_replica && log < sim_world.plan->logs; log++)
             look_at_status(&host->logs[log]);
-        if (process->heap_peak_bytes > sim_world.plan->logs * HEAP_BYTES_MAX)
-            SIM_FAIL(RESOURCES, host, "has taken %" PRIu64 " MiB", process->heap_peak_bytes >> 20);
+        check_heap(host, opened_bytes);
+        sim_workload_check_open(host);
     }
+    if (sim_one_in(2))
+        zmqnet_stop(host->now.node, sim_one_in(2) ? 0 : GRACE_MS);
     sim_thread_join(workload);
 }
 

@@ -79,6 +79,14 @@ void sim_violate(const struct sim_violation *violation, const char *format, ...)
     judge(violation, what);
 }
 
+void sim_verdict_skip(const struct sim_step *step)
+{
+    char text[SIM_STEP_TEXT_MAX];
+    sim_note(SIM_STORY, "plan", "skips %s", sim_step_text(step, text));
+    if (unexpected == SIM_STRICT)
+        SIM_FAIL(PLAN, NULL, "the step \"%s\" does not apply", text);
+}
+
 void sim_be_patient(struct sim_violation *wait, const char *format, ...)
 {
     if (sim_now_us() > sim_max(wait->since_us, sim_world.faults_until_us) + PATIENCE_US) {

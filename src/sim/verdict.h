@@ -19,7 +19,8 @@
     X(RESOURCES, "resources")         /* bounds of memory; leaks */                                \
     X(AMPLIFICATION, "amplification") /* an append is about one entry */                           \
     X(LIVENESS, "liveness")                                                                        \
-    X(DETERMINISM, "determinism")
+    X(DETERMINISM, "determinism")                                                                  \
+    X(PLAN, "plan") /* with SIM_STRICT: a step was skipped */
 
 enum sim_check {
 #define X(name, text) SIM_CHECK_##name,
@@ -36,8 +37,9 @@ struct sim_violation {
     const struct sim_host *host; /* where, or whom it is about; may be NULL */
     int code;                    /* the error of the library, or 0 */
     enum sim_lack lack;
-    uint64_t since_us; /* when the call or the wait began */
-    bool in_callbacks; /* the call ends in the thread of the log's callbacks */
+    const struct sim_host *key_of; /* whose revoked key was used */
+    uint64_t since_us;             /* when the call or the wait began */
+    bool in_callbacks;             /* the call ends in the thread of the log's callbacks */
 };
 
 #define SIM_TEXT_MAX 768
@@ -53,9 +55,14 @@ struct sim_outcome {
 
 const char *sim_check_name(enum sim_check check);
 
-/* `unexpected`: bits of known defects that count as failures. */
+/* For regression plans: no failure is expected, and no step may be skipped. */
+#define SIM_STRICT UINT32_MAX
+
+/* `unexpected`: bits of known defects that count as failures, or SIM_STRICT. */
 void sim_verdict_open(struct sim_outcome *outcome, uint32_t unexpected);
 _Noreturn void sim_verdict_pass(void);
+/* The step does not apply to the cluster as it is. */
+void sim_verdict_skip(const struct sim_step *step);
 
 /* Ends the run, unless this is a known defect after which the other checks still make sense. */
 void sim_violate(const struct sim_violation *violation, const char *format, ...)

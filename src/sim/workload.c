@@ -13,17 +13,18 @@
 #define PROBE_US (300 * ZN_MS)
 #define RETRIES_MAX 2
 #define BURST_TIMEOUT_MS 15000
+#define RECENT_US (30 * ZN_SECOND) /* longer than a timeout, or than TCP holds a message up */
 #define WINDOW_US (10 * ZN_SECOND)
 #define OWN_ENTRIES_MAX 16 /* in a window: the first one of a term, and configurations */
 
-enum kind { APPEND, READ, SUBMIT, QUERY, BROADCAST, REQUEST };
+enum kind { APPEND, READ, SUBMIT, QUERY, BROADCAST, REQUEST, KINDS };
 
 static const char *const kind_names[] = {"append", "read",      "submit",
                                          "query",  "broadcast", "request"};
 
 /* Stays valid, so that a second completion is noticed. */
 struct call {
-    struct call *next; /* of all */
+    struct call *next; /* of all, the newest first */
     enum kind kind;
     struct sim_host_log *at;
     const struct sim_process *process;
@@ -32,6 +33,7 @@ struct call {
     uint32_t timeout_ms;
     unsigned retries;
     bool open, acked;
+    uint64_t made_us;
     uint64_t begun_us, ended_us; /* of the last try */
 };
 
@@ -42,7 +44,8 @@ struct window {
 
 static struct call *calls;
 static struct window windows[SIM_LOGS_MAX];
-static uint64_t probe_since_us;
+static uint64_t probe_since_us = SIM_NEVER;
+static bool proved[SIM_HOSTS_MAX][SIM_LOGS_MAX][KINDS];
 
 /* ---- once, and in time ---- */
 
@@ -74,6 +77,20 @@ static uint64_t deadline_us(const struct call *call)
     return from_us + timeout_us + SLACK_US;
 }
 
+static void check_deadline(const struct call *call)
+{
+    const struct sim_violation late = {
+        .check = SIM_CHECK_DEADLINE,
+        .host = call->at->host,
+        .since_us = call->begun_us,
+        .in_callbacks = call->kind == APPEND || call->kind == READ,
+    };
+    if (sim_now_us() > deadline_us(call))
+        sim_violate(&late, "call %" PRIu64 " (%s) has a timeout of %u ms, and has taken %llu ms",
+                    call->body->id, kind_names[call->kind], call->timeout_ms,
+                    (sim_now_us() - call->begun_us) / ZN_MS);
+}
+
 static void call_end(struct call *call, int status)
 {
     const struct sim_host *host = call->at->host;
@@ -83,16 +100,17 @@ static void call_end(struct call *call, int status)
         SIM_FAIL(AT_MOST_ONCE, host, "call %" PRIu64 " ends twice", id);
     call->open = false;
     call->ended_us = sim_now_us();
-    if (call->ended_us > deadline_us(call)) {
-        const struct sim_violation late = {.check = SIM_CHECK_DEADLINE,
-                                           .host = host,
-                                           .since_us = call->begun_us,
-                                           .in_callbacks =
-                                               call->kind == APPEND || call->kind == READ};
-        sim_violate(&late, "call %" PRIu64 " (%s) has a timeout of %u ms, and takes %llu ms", id,
-                    kind_names[call->kind], call->timeout_ms,
-                    (call->ended_us - call->begun_us) / ZN_MS);
-    }
+    check_deadline(call);
+    if (status == 0 && call->begun_us >= probe_since_us)
+        proved[host->number][call->at->number][call->kind] = true;
+}
+
+void sim_workload_check_open(const struct sim_host *host)
+{
+    for (const struct call *call = calls; call && call->made_us + RECENT_US > sim_now_us();
+         call = call->next)
+        if (call->open && call->process == host->now.process)
+            check_deadline(call);
 }
 
 void sim_workload_check_closed(const struct sim_host *host)
@@ -123,7 +141,7 @@ void sim_workload_check_amplification(const struct sim_host_log *at,
         if ((call->kind != APPEND && call->kind != SUBMIT) || call->at->number != at->number)
             continue;
         uint64_t ended_us = call->open ? sim_now_us() : call->ended_us;
-        if (call->acked && ended_us < window->begun_us)
+        if (ended_us + (call->acked ? 0 : RECENT_US) < window->begun_us)
             continue;
         tries += 1 + call->retries;
         slowest_us = sim_max(slowest_us, ended_us - call->begun_us);
@@ -177,7 +195,6 @@ static void appended(const struct zmqnet_applied *result, void *arg)
                      state.index, result->index);
         sim_history_acked(call->at, &call->body->append, &state);
         call->acked = true;
-        call->at->acked_since_us = sim_max(call->at->acked_since_us, call->begun_us);
     } else if (status == ZMQNET_ENOQUORUM || status == ZMQNET_ENEVERSENT ||
                (status == ZMQNET_ECLOSED && call->kind == APPEND)) {
         sim_history_never(call->at, &call->body->append);
@@ -279,10 +296,11 @@ static int call_mesh(struct call *call, const void *data)
     const struct sim_host *host = call->at->host;
     struct sim_body *body = call->body;
     body->message.idempotent = sim_one_in(2);
+    body->message.by_majority = sim_one_in(2);
     const struct zmqnet_call options = {
         .timeout_ms = call->timeout_ms,
         .idempotent = body->message.idempotent,
-        .quorum = sim_one_in(2) ? ZMQNET_QUORUM_MAJORITY : ZMQNET_QUORUM_ALL,
+        .quorum = body->message.by_majority ? ZMQNET_QUORUM_MAJORITY : ZMQNET_QUORUM_ALL,
     };
     int rc;
     if (call->kind == BROADCAST)
@@ -309,6 +327,7 @@ static void make_call(struct sim_host_log *at, enum kind kind, uint32_t timeout_
         .body = sim_body_new(sim_random_below(bytes_max + 1)),
         .floor = sim_history_floor(at->number),
         .timeout_ms = timeout_ms,
+        .made_us = sim_now_us(),
     };
     calls = call;
     call->body->append.floor = call->floor;
@@ -342,7 +361,23 @@ static void make_random_call(struct sim_host *host)
     make_call(&host->logs[sim_random_below(sim_world.plan->logs)], kind, timeout_ms, blocking);
 }
 
-void sim_workload_probe(uint64_t since_us) { probe_since_us = since_us; }
+void sim_workload_probe(void) { probe_since_us = sim_now_us(); }
+
+static bool is_unproved(const struct sim_host_log *at, enum kind kind)
+{
+    if ((kind == APPEND && !at->host->is_replica) ||
+        (kind == READ && !sim_host_has_state(at->host)))
+        return false;
+    return probe_since_us != SIM_NEVER && !proved[at->host->number][at->number][kind];
+}
+
+const char *sim_workload_unproved(const struct sim_host_log *at)
+{
+    for (enum kind kind = 0; kind < KINDS; kind++)
+        if (is_unproved(at, kind))
+            return kind_names[kind];
+    return NULL;
+}
 
 void *sim_workload_main(void *arg)
 {
@@ -356,8 +391,10 @@ void *sim_workload_main(void *arg)
             make_call(&host->logs[0], append, BURST_TIMEOUT_MS, false);
         uint64_t pause_us = 1 + sim_random_below(2 * mean_us);
         for (unsigned log = 0; log < plan->logs; log++) {
-            if (host->logs[log].acked_since_us < probe_since_us) {
-                make_call(&host->logs[log], append, ZMQNET_TIMEOUT_MS, false);
+            for (enum kind kind = 0; kind < KINDS; kind++) {
+                if (!is_unproved(&host->logs[log], kind))
+                    continue;
+                make_call(&host->logs[log], kind, ZMQNET_TIMEOUT_MS, false);
                 pause_us = PROBE_US;
             }
         }

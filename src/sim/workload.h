@@ -7,9 +7,13 @@
 
 /* A thread of the host's process: makes calls until the process is told to terminate. */
 void *sim_workload_main(void *host);
-/* From now on the host appends to each log, besides its other calls, until that has succeeded. */
-void sim_workload_probe(uint64_t since_us);
+/* From now on each host repeats each kind of call, besides its other calls, until one has succeeded. */
+void sim_workload_probe(void);
+/* A kind of call that has not succeeded since then; NULL: there is none. */
+const char *sim_workload_unproved(const struct sim_host_log *at);
 
+/* No open call of the process is overdue. It may be killed before the call ends. */
+void sim_workload_check_open(const struct sim_host *host);
 /* The process has closed its node, so no call may be open. */
 void sim_workload_check_closed(const struct sim_host *host);
 /* Call it now and then with the status of a leader. */

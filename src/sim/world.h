@@ -57,7 +57,7 @@ struct sim_host_log {
     struct sim_state held;    /* by save_begin */
     struct sim_state durable; /* by sync */
     uint64_t leads_term;      /* as of the last look at its status; 0: it does not lead */
-    uint64_t acked_since_us;  /* when the latest append began that was acknowledged here */
+    bool is_healing;          /* likewise */
 };
 
 /* What the running process of a host has, and its next one has not. */
@@ -67,7 +67,7 @@ struct sim_incarnation {
     zmqnet_node *node;
     bool terminate, hang_up; /* SIGTERM, SIGHUP */
     uint32_t burst;          /* appends to make at once */
-    uint64_t loaded_us;      /* when `load` last returned */
+    uint64_t loaded_us;      /* when `load` last returned; later than now while it runs */
 };
 
 /* A machine that runs a replica or a client, as a service. */
@@ -113,6 +113,11 @@ struct sim_host *sim_host_named(const char *name);
 struct sim_host *sim_host_of_target(unsigned target);
 /* Of the replicas in the operator's peers file. */
 unsigned sim_count_role(enum zmqnet_role role);
+
+static inline bool sim_host_was_listed(const struct sim_host *host)
+{
+    return host->listing.port != 0;
+}
 
 static inline bool sim_host_has_state(const struct sim_host *host)
 {

@@ -40,6 +40,7 @@ struct sim_inode {
     const void *lock; /* who holds flock(), or NULL */
 
     /* A file. */
+    bool is_unreadable; /* for good: EIO */
     uint64_t bytes, durable_bytes;
     struct sim_sector *sectors;
     size_t sectors_n;

@@ -222,6 +222,8 @@ ssize_t zn_fs_pread(int fd, void *data, size_t bytes, uint64_t offset)
     assert(is_aligned(file, data, bytes, offset));
     if (!access_file(fd, READS))
         return -1;
+    if (file->inode->is_unreadable)
+        return sim_errno(EIO);
     return (ssize_t)sim_file_read(file->inode, data, bytes, offset);
 }
 
