@@ -72,6 +72,7 @@ def test_the_only_member_changes_nothing():
         assert contents(log.dir / "alpha") == before
 
 
+@pytest.mark.slow
 def test_quarantine_lasts_until_the_replica_has_caught_up():
     with log_with("one") as log:
         log.wait_complete()
@@ -113,6 +114,7 @@ def test_quarantine_gives_way_on_a_full_disk():
 
 
 @pytest.mark.limit(90)
+@pytest.mark.slow
 def test_scrubbing_repairs_every_file_of_every_replica():
     """A user would have seen: nothing, until all replicas restart together, and the log is gone."""
     with Log() as log:
@@ -140,6 +142,7 @@ def test_scrubbing_repairs_every_file_of_every_replica():
         assert not any(log.procs[name].err.matching("quarantined|old copy") for name in log.names)
 
 
+@pytest.mark.slow
 def test_a_leader_verifies_the_snapshot_that_it_sends():
     """A user would have seen: the snapshot is sent for ever, and the new replica blames its own disk."""
     with log_with("one") as log:

@@ -38,6 +38,7 @@ def test_frozen_file_system():
 
 
 @pytest.mark.needs("loop devices")
+@pytest.mark.slow
 def test_full_disk():
     """Entries wait at the replica with the full disk, and come when there is room again."""
     with Log() as log, file_system(log.dir) as disk:
@@ -77,6 +78,7 @@ def test_removed_folder():
 
 @pytest.mark.needs("loop devices")
 @pytest.mark.parametrize("sick", SICK)
+@pytest.mark.slow
 def test_leader_with_a_sick_disk(sick):
     """The other two commit without it. The leader hands over before its log in memory is full, and all writes go on."""
     with Log() as log, contextlib.ExitStack() as stack:

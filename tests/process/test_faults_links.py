@@ -80,6 +80,7 @@ def test_link_fault(steps, seen):
 
 
 @pytest.mark.limit(90 if FULL else 30)
+@pytest.mark.slow
 def test_one_way_cut():
     """Bytes from charlie to alpha are lost; the way from alpha to charlie is open, and bravo hears
     both."""
@@ -101,6 +102,7 @@ SILENT_S = 2.0  # 500 ms until charlie is pinged, and three timeouts of 500 ms
 
 
 @pytest.mark.limit(90 if FULL else 30)
+@pytest.mark.slow
 def test_killed_host():
     """kill -9, without FIN, RST or refusal. Two replicas send requests to the dead replica all the
     time, delta never does."""

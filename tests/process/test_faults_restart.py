@@ -28,6 +28,7 @@ def roll(mesh, callers, start):
 
 @pytest.mark.limit(120)
 @pytest.mark.parametrize("ordered", [False, True])
+@pytest.mark.slow
 def test_rolling_restart(ordered):
     """ordered: each replica also keeps an ordered log."""
     def start(*names):

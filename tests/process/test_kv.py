@@ -5,6 +5,8 @@ import os
 import shutil
 import subprocess
 
+import pytest
+
 from support import env, kv, proc
 from support.mesh import Mesh
 from support.wait import wait_until
@@ -33,6 +35,7 @@ def test_commands():
             wait_until(lambda: watcher.out.all()[-1:] == ["(none)"], 10, "the watcher sees the end")
 
 
+@pytest.mark.slow
 def test_backup():
     """Two of three machines burn down. The last replica gives its copy, without a leader, and a new mesh begins with it
     once all replicas have it. The folder of the old log has no say there."""
@@ -78,6 +81,7 @@ def test_backup():
         assert client.ask("get colour") == "blue"
 
 
+@pytest.mark.slow
 def test_backup_after_a_power_failure():
     """A user would have seen: all machines lose their power, one comes back, and its copy lacks what was acknowledged
     since the last snapshot, or there is none: "the copy is gone: begin again"."""

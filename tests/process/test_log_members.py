@@ -71,6 +71,7 @@ def test_what_stops_a_change():
         assert log.append("three").code == 0
 
 
+@pytest.mark.slow
 def test_roles():
     """Two replicas vote, one only observes, and one keeps no log. alpha leads first, and hands over, as the file wishes.
     An operator saw the observer refuse all clients, `wait --log` wait for it in vain, and /readyz fail at both for ever."""
@@ -112,6 +113,7 @@ def test_with_keys():
 
 
 @pytest.mark.parametrize("change", [grow_and_shrink, replace_each_machine])
+@pytest.mark.slow
 def test_no_append_fails(change):
     """Of 16 clients, while the members change."""
     with BusyLog(1024 if FULL else 1) as log:
@@ -119,6 +121,7 @@ def test_no_append_fails(change):
             change(log)
 
 
+@pytest.mark.slow
 def test_sixteen_logs_share_a_mesh():
     """64 clients append to 16 logs. No append fails when a replica is killed."""
     program = env.BUILD / "bench" / "log_several"

@@ -3,6 +3,8 @@
 
 import re
 
+import pytest
+
 from support.ordered import Log, log_with, texts
 from support.wait import wait_until
 
@@ -52,6 +54,7 @@ def test_a_backup_comes_from_one_machine():
             assert log.zmqnet("backup", "--json", log.dir / "copy").json["via"] != "charlie"
 
 
+@pytest.mark.slow
 def test_a_former_member():
     """Its old state must not replace a good backup. And its /readyz failed for good, though it served its clients."""
     with log_with("old") as log:
@@ -76,6 +79,7 @@ def test_the_witness_hears_nothing():
         wait_until(is_quiet, 60, "appends do not reach the witness")
 
 
+@pytest.mark.slow
 def test_a_member_becomes_the_witness():
     """A user would have seen: after a restart of the witness, `wait` waits in vain until the leader restarts, too. And a
     witness that takes half a core, because it tries for ever to remove the files that it had as a member. And a founder
@@ -97,6 +101,7 @@ def test_a_member_becomes_the_witness():
         assert re.search(r"alpha +\d+ +- .* ready, witness", log.zmqnet("status").out)
 
 
+@pytest.mark.slow
 def test_missing_entries_are_named():
     """The only machine with the last entries is away: the log waits for it, and status says for which entries."""
     with Pair() as log:

@@ -192,6 +192,7 @@ def test_ready():
 
 
 @pytest.mark.parametrize("old_copy", [False, True])
+@pytest.mark.slow
 def test_lost_folder(old_copy):
     """With a copy from before the log began, a user would have seen: bravo votes without its entries, and never gets them."""
     with Log() as log:
