@@ -6,6 +6,7 @@ import shutil
 
 import pytest
 
+from support import build
 from support.disks import contents, file_system, flip, full
 from support.ordered import Log, log_with, texts
 from support.wait import wait_until
@@ -163,3 +164,29 @@ def test_a_leader_verifies_the_snapshot_that_it_sends():
         assert list((log.dir / "charlie").glob("snapshot-*"))
         assert not log.procs["charlie"].err.matching("did not arrive whole")
         assert any(log.procs[name].err.matching("snapshot-.* is corrupt") for name in log.names)
+
+
+@pytest.mark.limit(60)
+@pytest.mark.parametrize("index", ["same", "later"])
+def test_a_snapshot_is_replaced_in_the_middle_of_its_transfer(index):
+    with Log() as log:
+        def start(*names):
+            for name in names:
+                log.adopt(name, log.spawn(build.program("slow_log.c"), log.path, name, log.dir / name))
+                log.wait_ready(name)
+
+        start(*log.names)
+        log.wait_complete()
+        for _ in range(3):  # until no WAL has the entries that charlie lacks
+            log.finish()
+            start("alpha", "bravo")
+            wait_until(lambda: log.append("one").code == 0, 20, "a leader")
+            for name in "alpha", "bravo":
+                wait_until(lambda n=name: log.zmqnet("backup", "--json", "-n", n, "copy").json.get("complete"), 20, "a backup")
+        if index == "later":
+            assert log.append("two").code == 0
+        for name in "alpha", "bravo":
+            flip(max((log.dir / name).glob("snapshot-*"), key=lambda path: int(path.name[9:])), 700_000)
+        start("charlie")
+        wait_until(lambda: list((log.dir / "charlie").glob("snapshot-*")), 20, "charlie has a snapshot")
+        log.wait_complete()

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A replica with an ordered log, whose `apply` takes a second for the entry "slow".
+ * A replica with an ordered log, whose `apply` takes a second for the entry "slow". Its
+ * snapshots take several chunks, and each has another length.
  *
  * use: slow_log PEERS NAME FOLDER
  * Prints "ready NAME", and a line for each entry. Ends with 0 on SIGTERM. Clients append on channel 1, as with `zmqnet serve --data`.
@@ -9,6 +10,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "zmqnet_raft.h"
 
@@ -22,7 +24,13 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
     return 0;
 }
 
-static int save(FILE *to, void *arg) { return (void)to, (void)arg, 0; }
+static int save(FILE *to, void *arg)
+{
+    static char zeros[1 << 20];
+    (void)arg;
+    return fwrite(zeros, sizeof zeros - (size_t)getpid() % 65536, 1, to) == 1 ? 0 : -1;
+}
+
 static int load(FILE *from, void *arg) { return (void)from, (void)arg, 0; }
 
 int main(int argc, char **argv)
