@@ -19,6 +19,7 @@ def trace(done):
     return next(line for line in done.stdout.splitlines() if ": trace " in line).split()[-1]
 
 
+@pytest.mark.limit(120)
 def test_a_printed_plan_is_the_same_run(tmp_path):
     first = simulate("random", "--seed", "3")
     (tmp_path / "plan").write_text(first.stdout.partition("\n\n")[0])
