@@ -13,6 +13,8 @@
 
 #include "ordered/replica.h"
 
+#define REMIND_US (10 * ZN_SECOND)
+
 /* ---- which replicas there are ---- */
 
 /* A new name takes the place of one that is neither in the file nor in the list. */
@@ -80,13 +82,17 @@ static void keep_members(struct zmqnet_raft *r)
     logs->kept = is_news ? text : logs->kept;
 }
 
-/* The replicas that the file removes have it too, but only read it when they are told. */
+/* The replicas that the file removes have it too, but only read it when they are told.
+ * That read may fail, so they are told again for as long as they are members. */
 void zn_ordered_tell_if_removed(struct zmqnet_raft *r, int to)
 {
-    const struct zn_ordered_peer *p = &r->peers[to];
+    struct zn_ordered_peer *p = &r->peers[to];
+    p->remind_us = 0;
     if (to != r->self && p->listed.number != 0 && zmqnet_peers_find(r->file, p->name) < 0 &&
-        !zn_node_agrees(r->node, p->number))
+        !zn_node_agrees(r->node, p->number)) {
         zn_ordered_send(r, to, ZN_ORDERED_REMOVED, NULL, 0);
+        p->remind_us = r->now_us + REMIND_US;
+    }
 }
 
 /* The program's list of members leads, or else the peers file. */

@@ -97,6 +97,7 @@ struct zn_ordered_peer {
     uint64_t learns_us;           /* since when it learns from this leader; 0: it does not */
     bool is_other;                /* has another log */
     bool is_outdated;             /* runs zmqnet 0.1.0, and the user has heard of it */
+    uint64_t remind_us;           /* when it is told again that it is removed; 0: never */
     uint64_t reported;            /* the last entry on its disk, as the leader has said */
     uint64_t run, former;         /* incarnations: the last one heard, and the one before */
     uint64_t folder;              /* new, as the peer told us; 0: not known */

@@ -198,6 +198,8 @@ static void ask_if_due(struct zmqnet_raft *r)
         if (r->peers[i].is_new) {
             zn_ordered_ask(r, i);
             zn_ordered_tell_if_removed(r, i); /* it may have been away during the reload */
+        } else if (r->peers[i].remind_us != 0 && r->now_us >= r->peers[i].remind_us) {
+            zn_ordered_tell_if_removed(r, i);
         }
         r->peers[i].is_new = false;
     }
