@@ -84,13 +84,13 @@ fuzz:  ## T=n seconds of libFuzzer for each target of tests/fuzz/; finds are kep
 
 model:  ## every state of the protocol (retry, dedup, incarnation, low watermark, quorum); wrong variants fail
 	@scripts/bootstrap
-	@model/run
+	@spec/run
 
 analyse: all  ## gcc -fanalyzer, clang-tidy, cppcheck; no byte on the wire that nobody wrote (valgrind)
 	@scripts/bootstrap test analyse
 	@scripts/analyse --build $(BUILD)
 
-cov:  ## lines that the simulator alone runs (ONLY=sim: no more), then all tests; src/core needs 95 %
+cov:  ## lines that the simulator alone runs (ONLY=sim: no more), then all tests; src/mesh needs 95 %
 	@scripts/bootstrap test cov
 	@scripts/cov $(ONLY)
 

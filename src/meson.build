@@ -14,6 +14,7 @@ zmqnet_sources = []
 # The layers of libzmqnet: the name, the layers and the libraries that it links with, its files.
 foreach layer : [
   ['base', [], [sodium_dep], files(
+    'base/blob.c',
     'base/buffer.c',
     'base/errors.c',
     'base/heap.c',
@@ -40,36 +41,37 @@ foreach layer : [
     'os/thread.c',
     uring_dep.found() ? 'os/uring.c' : 'os/uring_absent.c',
   )],
-  ['model', ['os'], [jansson_dep], files(
-    'model/blob.c',
-    'model/diag.c',
-    'model/peers.c',
-    'model/peers_read.c',
-    'model/wire.c',
+  ['config', ['os'], [jansson_dep], files(
+    'config/diagnostics.c',
+    'config/parse.c',
+    'config/peers.c',
   )],
-  ['core', ['model'], [], files(
-    'core/call.c',
-    'core/closing.c',
-    'core/complete.c',
-    'core/coordinator.c',
-    'core/deadline.c',
-    'core/detector.c',
-    'core/emit.c',
-    'core/flush.c',
-    'core/hello.c',
-    'core/members.c',
-    'core/mesh.c',
-    'core/legacy.c',
-    'core/pair.c',
-    'core/peer.c',
-    'core/reach.c',
-    'core/reply.c',
-    'core/deliveries.c',
-    'core/serve.c',
-    'core/status.c',
-    'core/steps.c',
-    'core/table.c',
-    'core/dedup.c',
+  ['wire', ['base'], [], files(
+    'wire/codec.c',
+  )],
+  ['mesh', ['config', 'wire'], [], files(
+    'mesh/actions.c',
+    'mesh/call.c',
+    'mesh/call_table.c',
+    'mesh/coordinator.c',
+    'mesh/deadline.c',
+    'mesh/dedup.c',
+    'mesh/delivery.c',
+    'mesh/drain.c',
+    'mesh/failure_detector.c',
+    'mesh/flush.c',
+    'mesh/handshake.c',
+    'mesh/legacy.c',
+    'mesh/link.c',
+    'mesh/mesh.c',
+    'mesh/peer.c',
+    'mesh/quorum.c',
+    'mesh/reachability.c',
+    'mesh/reconfigure.c',
+    'mesh/recv_reply.c',
+    'mesh/recv_request.c',
+    'mesh/status.c',
+    'mesh/trace.c',
   )],
   ['raft', ['base'], [], files(
     'raft/callers.c',
@@ -113,7 +115,7 @@ foreach layer : [
     'keys/curve.c',
     'keys/pair.c',
   )],
-  ['transport', ['core', 'keys'], [threads_dep], files(
+  ['transport', ['mesh', 'keys'], [threads_dep], files(
     'transport/connection.c',
     'transport/dialer.c',
     'transport/envelope.c',
@@ -157,17 +159,17 @@ foreach layer : [
     'ordered/form.c',
     'ordered/logs.c',
     'ordered/members.c',
+    'ordered/old.c',
     'ordered/open.c',
+    'ordered/pass.c',
+    'ordered/peers.c',
+    'ordered/plan.c',
     'ordered/reads.c',
     'ordered/recover.c',
     'ordered/repair.c',
     'ordered/ring.c',
     'ordered/save.c',
     'ordered/send.c',
-    'ordered/old.c',
-    'ordered/pass.c',
-    'ordered/peers.c',
-    'ordered/plan.c',
     'ordered/snapshots.c',
     'ordered/status.c',
     'ordered/submit.c',
@@ -213,15 +215,15 @@ if has_lto
 endif
 
 # What the command and the HTTP server have in common.
-show_lib = static_library('show',
-  'show/cause.c',
-  'show/json.c',
-  'show/matrix.c',
-  'show/matrix_show.c',
-  'show/problem.c',
-  'show/receipt.c',
-  'show/status.c',
-  'show/text.c',
+format_lib = static_library('format',
+  'format/connectivity.c',
+  'format/connectivity_print.c',
+  'format/errors.c',
+  'format/hints.c',
+  'format/json.c',
+  'format/receipt.c',
+  'format/status.c',
+  'format/text.c',
   link_with: layers['os'],
   dependencies: sodium_dep,
   kwargs: hidden)
@@ -232,7 +234,7 @@ page = custom_target('page.c',
   output: 'page.c',
   command: [find_program('../scripts/embed'), 'zn_http_page', '@INPUT@', '@OUTPUT@'])
 
-# A library of its own, so that only programs that want HTTP need libmicrohttpd. Whatever it has of `base` and `show`
+# A library of its own, so that only programs that want HTTP need libmicrohttpd. Whatever it has of `base` and `format`
 # stays inside.
 if microhttpd_dep.found()
   http_lib = static_library('http', page,
@@ -244,12 +246,12 @@ if microhttpd_dep.found()
     'http/send.c',
     'http/server.c',
     'http/stream.c',
-    link_with: show_lib,
+    link_with: format_lib,
     dependencies: [microhttpd_dep, sodium_dep],
     kwargs: hidden)
   zmqnet_http_so = shared_library('zmqnet-http',
     objects: http_lib.extract_all_objects(recursive: true),
-    link_with: [show_lib, zmqnet_so],
+    link_with: [format_lib, zmqnet_so],
     dependencies: [microhttpd_dep, threads_dep],
     link_args: '-Wl,--exclude-libs,ALL',
     version: numeric_version,
@@ -289,9 +291,9 @@ cli_lib = static_library('cli',
   'cli/views/log.c',
   'cli/views/timeline.c',
   'cli/views/views.c',
-  link_with: [http_lib, show_lib, zmqnet_a],
+  link_with: [http_lib, format_lib, zmqnet_a],
   kwargs: hidden)
 cli_main = files('cli/main.c')
-layers += {'show': show_lib, 'http': http_lib, 'cli': cli_lib}
+layers += {'format': format_lib, 'http': http_lib, 'cli': cli_lib}
 
 subdir('sim')

@@ -6,10 +6,11 @@ cmocka_dep = dependency('cmocka')
 test_inc = [inc, include_directories('.')]
 
 unit_tests = {
-  'base': ['errors', 'heap', 'histogram', 'id', 'index', 'key', 'list', 'nearest', 'parse'],
+  'base': ['blob', 'errors', 'heap', 'histogram', 'id', 'index', 'key', 'list', 'nearest', 'parse'],
   'os': ['address', 'file', 'rand', 'process', 'thread'],
-  'model': ['blob', 'peers', 'wire', 'wire_bad', 'wire_limits'],
-  'core': ['detector', 'mesh_calls', 'mesh_many', 'mesh_members', 'mesh_rare', 'mesh_rights', 'mesh_serve'],
+  'config': ['peers'],
+  'wire': ['wire', 'wire_bad', 'wire_limits'],
+  'mesh': ['failure_detector', 'mesh_calls', 'mesh_many', 'mesh_members', 'mesh_rare', 'mesh_rights', 'mesh_serve'],
   'raft': ['raft_callers'],
   'storage': ['storage', 'storage_sweeps'],
   'ordered': ['ordered', 'plan'],
@@ -18,7 +19,7 @@ unit_tests = {
   'transport': ['flow', 'transport', 'transport_keys', 'transport_limits', 'transport_zmq'],
   'api': ['alloc_failure', 'api', 'api_calls', 'api_channels', 'api_clients', 'api_fork', 'api_large', 'api_load', 'api_loop', 'api_queue',
           'api_update'],
-  'show': ['json', 'matrix', 'receipt', 'text'],
+  'format': ['connectivity', 'json', 'receipt', 'text'],
   'http': microhttpd_dep.found() ? ['http'] : [],
   'cli': ['bench', 'options', 'spool', 'timeline'],
 }
@@ -28,24 +29,24 @@ unit_lib = static_library('unit', 'unit/unit.c', dependencies: cmocka_dep)
 
 # What the tests of one layer share; a program is linked with what it uses of it.
 mesh_check = files('sim/tables.c')
-mesh_driver = static_library('mesh_driver', 'unit/mesh_driver.c', mesh_check,
+mesh_driver = static_library('mesh_driver', 'unit/mesh/mesh_driver.c', mesh_check,
   include_directories: test_inc,
   dependencies: cmocka_dep)
 ports_lib = static_library('ports', 'unit/ports.c')
-api_driver = static_library('api_driver', 'unit/api_driver.c',
+api_driver = static_library('api_driver', 'unit/api/api_driver.c',
   include_directories: test_inc,
   link_with: ports_lib,
   dependencies: [cmocka_dep, threads_dep])
 messages = files('fuzz/messages.c')
-wire_driver = static_library('wire_driver', 'unit/wire_driver.c', messages,
+wire_driver = static_library('wire_driver', 'unit/wire/wire_driver.c', messages,
   include_directories: test_inc,
   dependencies: cmocka_dep)
-zmtp_driver = static_library('zmtp_driver', 'unit/zmtp_driver.c', include_directories: test_inc)
-curve_driver = static_library('curve_driver', 'unit/curve_driver.c',
+zmtp_driver = static_library('zmtp_driver', 'unit/zmtp/zmtp_driver.c', include_directories: test_inc)
+curve_driver = static_library('curve_driver', 'unit/keys/curve_driver.c',
   include_directories: test_inc,
   link_with: zmtp_driver,
   dependencies: sodium_dep)
-transport_driver = static_library('transport_driver', 'unit/transport_driver.c',
+transport_driver = static_library('transport_driver', 'unit/transport/transport_driver.c',
   include_directories: test_inc,
   link_with: ports_lib,
   dependencies: cmocka_dep)
@@ -57,17 +58,17 @@ foreach call : files_calls
 endforeach
 files_args += '-Wl,--wrap=zn_raft_open'
 files_lib = static_library('files', 'unit/files.c', 'unit/small_log.c', include_directories: test_inc)
-storage_driver = static_library('storage_driver', 'unit/storage_driver.c',
+storage_driver = static_library('storage_driver', 'unit/storage/storage_driver.c',
   include_directories: test_inc,
   dependencies: cmocka_dep)
 unit_helpers = {
   'storage': declare_dependency(link_with: storage_driver, link_whole: files_lib, link_args: files_args),
   'ordered': declare_dependency(link_with: api_driver, link_whole: files_lib, link_args: files_args),
   'api': declare_dependency(link_with: api_driver),
-  'show': declare_dependency(link_with: zmqnet_a),
+  'format': declare_dependency(link_with: zmqnet_a),
   'http': declare_dependency(link_with: zmqnet_a),
-  'model': declare_dependency(link_with: wire_driver),
-  'core': declare_dependency(link_with: mesh_driver),
+  'wire': declare_dependency(link_with: wire_driver),
+  'mesh': declare_dependency(link_with: mesh_driver),
   'zmtp': declare_dependency(link_with: zmtp_driver),
   'keys': declare_dependency(link_with: curve_driver, dependencies: zmq_dep),
   'transport': declare_dependency(link_with: transport_driver, dependencies: zmq_dep),
@@ -81,7 +82,7 @@ allocs_dep = declare_dependency(
 
 foreach layer, modules : unit_tests
   foreach module : modules
-    program = executable('test_' + module, 'unit/test_@0@.c'.format(module),
+    program = executable('test_' + module, 'unit/@0@/test_@1@.c'.format(layer, module),
       include_directories: test_inc,
       link_with: [layers[layer], unit_lib],
       dependencies: [unit_helpers.get(layer, []), cmocka_dep, threads_dep, jansson_dep, allocs_dep])
@@ -106,11 +107,11 @@ wire_proto_lib = static_library('wire_proto', wire_proto,
   c_args: ['-Wno-conversion', '-Wno-sign-conversion', '-Wno-shadow'])
 foreach module : ['wire_protobuf_c', 'wire_random']
   test(module,
-    executable('test_' + module, 'unit/test_@0@.c'.format(module), wire_proto[1],
+    executable('test_' + module, 'unit/wire/test_@0@.c'.format(module), wire_proto[1],
       include_directories: test_inc,
-      link_with: [layers['model'], wire_driver, wire_proto_lib, unit_lib],
+      link_with: [layers['wire'], wire_driver, wire_proto_lib, unit_lib],
       dependencies: [cmocka_dep, protobuf_c_dep]),
-    suite: ['unit', 'model'])
+    suite: ['unit', 'wire'])
 endforeach
 
 # build/tests/zmqnet-sim: a whole cluster of cores in one thread, on a virtual clock; zmqnet-raft-sim: the same for the ordered log.
@@ -131,13 +132,13 @@ executable('zmqnet-system-sim', system_sim_sources,
 fuzz_targets = {
   'curve': [[layers['keys'], curve_driver], []],
   'envelope': [[layers['transport']], []],
-  'node': [[layers['core']], [messages, mesh_check]],
+  'node': [[layers['mesh']], [messages, mesh_check]],
   'options': [[cli_lib], []],
   'ordered': [[layers['ordered']], []],
-  'peers': [[layers['model']], []],
-  'receipt': [[show_lib, zmqnet_a], []],
+  'peers': [[layers['config']], []],
+  'receipt': [[format_lib, zmqnet_a], []],
   'storage': [[layers['storage']], []],
-  'wire': [[layers['model'], wire_proto_lib], [messages, wire_proto[1]]],
+  'wire': [[layers['wire'], wire_proto_lib], [messages, wire_proto[1]]],
   'zmtp': [[layers['zmtp'], zmtp_driver], []],
 }
 

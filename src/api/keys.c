@@ -7,9 +7,9 @@
 #include <string.h>
 
 #include "base/errors.h"
+#include "config/parse.h"
+#include "config/peers.h"
 #include "keys/pair.h"
-#include "model/peers.h"
-#include "model/peers_read.h"
 #include "os/fs.h"
 
 static int fail(struct zmqnet_diag *diag, const char *path)

@@ -5,8 +5,8 @@
 #include <signal.h>
 #include <stdbool.h>
 
-#include "show/problem.h"
-#include "show/text.h"
+#include "format/errors.h"
+#include "format/text.h"
 
 /* Open descriptors 0, 1 and 2 if they are closed, so that no socket takes their numbers. Reading or
  * writing such a descriptor still fails with EBADF. Ignores SIGPIPE. */

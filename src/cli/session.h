@@ -3,7 +3,7 @@
 #define ZN_CLI_SESSION_H
 
 #include "cli/options.h"
-#include "show/cause.h"
+#include "format/hints.h"
 #include "zmqnet.h"
 
 /* Shared by the commands: how one ends, the peers file, a client, the log, signals. The peers file and the client belong to

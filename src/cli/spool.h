@@ -9,7 +9,7 @@
 #include <stdint.h>
 
 #include "base/limits.h"
-#include "show/text.h"
+#include "format/text.h"
 
 /* Lines on the way to a descriptor, which a thread of the spool writes. So no caller waits for a slow reader. */
 struct zn_spool {

@@ -3,10 +3,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "format/connectivity.h"
+#include "format/errors.h"
+#include "format/status.h"
 #include "http/exchange.h"
-#include "show/matrix.h"
-#include "show/problem.h"
-#include "show/status.h"
 
 extern const unsigned char zn_http_page[]; /* page.html */
 extern const size_t zn_http_page_bytes;

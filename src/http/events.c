@@ -14,9 +14,9 @@
 
 #include "base/log.h"
 #include "base/parse.h"
+#include "format/json.h"
 #include "os/clock.h"
 #include "os/thread.h"
-#include "show/json.h"
 
 void zn_http_events_open(struct zn_http_events *e)
 {

@@ -8,9 +8,9 @@
 #include <stdatomic.h>
 
 #include "base/limits.h"
+#include "format/text.h"
 #include "http/events.h"
 #include "http/places.h"
-#include "show/text.h"
 #include "zmqnet_http.h"
 
 /* Shared by server.c, which takes requests, and by answer.c and send.c, which answer them. */

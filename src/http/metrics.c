@@ -2,8 +2,8 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "format/connectivity.h"
 #include "http/exchange.h"
-#include "show/matrix.h"
 
 /* Values of a peer: name, type, unit factor (the value is divided by it), help, expression of `p`. */
 #define PEER_METRICS(X)                                                                            \

@@ -8,9 +8,9 @@
 #include <string.h>
 
 #include "base/parse.h"
+#include "format/receipt.h"
 #include "http/exchange.h"
 #include "os/clock.h"
-#include "show/receipt.h"
 
 struct query {
     const char *to;

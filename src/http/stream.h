@@ -4,7 +4,7 @@
 
 #include <microhttpd.h>
 
-#include "show/text.h"
+#include "format/text.h"
 
 /* An answer that grows while it is sent. It is the first member of the struct that both functions get, in the thread of the
  * connection. */

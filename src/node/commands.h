@@ -12,7 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "core/mesh.h"
+#include "mesh/mesh.h"
 
 enum zn_command_type {
     ZN_CMD_CALL = 1,

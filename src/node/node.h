@@ -27,12 +27,12 @@
 #include <stddef.h>
 
 #include "base/log.h"
-#include "core/mesh.h"
-#include "model/wire.h"
+#include "mesh/mesh.h"
 #include "node/commands.h"
 #include "node/module.h"
 #include "node/queue.h"
 #include "transport/transport.h"
+#include "wire/codec.h"
 
 /* In this order. */
 enum zn_node_state {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * Turns the notes of core into log records, and notes about peers also into events for the user.
- * ZN_NOTES in core/mesh.h and docs/events.md list the ids and levels.
+ * ZN_NOTES in mesh/mesh.h and docs/events.md list the ids and levels.
  */
 #include "node/node.h"
 

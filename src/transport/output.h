@@ -8,7 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "model/blob.h"
+#include "base/blob.h"
 
 struct zn_piece {
     struct zn_blob *blob;

@@ -9,10 +9,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "model/wire.h"
 #include "os/socket.h"
 #include "transport/flow.h"
 #include "transport/state.h"
+#include "wire/codec.h"
 
 #define LAST_LOOK_US (5 * ZN_MS) /* between looks whether the other side has everything */
 

@@ -7,11 +7,11 @@
 #include <string.h>
 
 #include "base/errors.h"
-#include "model/wire.h"
 #include "os/clock.h"
 #include "os/poller.h"
 #include "os/socket.h"
 #include "transport/state.h"
+#include "wire/codec.h"
 
 #define READS_AT_END 16
 

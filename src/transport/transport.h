@@ -23,8 +23,8 @@
 #include <stdint.h>
 #include <sys/epoll.h>
 
-#include "core/mesh.h"
 #include "keys/pair.h"
+#include "mesh/mesh.h"
 
 struct zn_transport_sink {
     void *arg;

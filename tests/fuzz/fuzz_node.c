@@ -23,7 +23,7 @@
 
 #include <stdio.h>
 
-#include "core/core.h"
+#include "mesh/internal.h"
 #include "sim/tables.h"
 
 #define REPLICAS_MAX 4

@@ -9,7 +9,7 @@
 #include <stdio.h>
 
 #include "base/limits.h"
-#include "model/peers.h"
+#include "config/peers.h"
 
 #define DIAGS_MAX 8
 

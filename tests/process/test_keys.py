@@ -52,7 +52,7 @@ def test_new(tmp_path):
 
 
 def test_files_that_others_can_touch():
-    """Each is refused with the remedy: others can change it, or read the secret. tests/unit/test_file.c has the rule."""
+    """Each is refused with the remedy: others can change it, or read the secret. tests/unit/os/test_file.c has the rule."""
     with Mesh(1, run=0, keyed=True) as mesh:
         data = mesh.dir / "data"
         data.mkdir()

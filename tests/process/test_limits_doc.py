@@ -124,5 +124,5 @@ def test_the_page_tells_what_all_tables_take():
 
 def test_the_examples_of_the_wire_are_golden_bytes():
     told = re.findall(r"^[0-9a-f]{40,}$", (env.ROOT / "docs" / "wire.md").read_text(), re.M)
-    golden = (env.ROOT / "tests" / "unit" / "wire_driver.c").read_text().replace('"\n     "', "")
+    golden = (env.ROOT / "tests" / "unit" / "wire" / "wire_driver.c").read_text().replace('"\n     "', "")
     assert told and [line for line in told if f'"{line}"' not in golden] == []

@@ -10,7 +10,7 @@
  *
  * The lies leave out the ids of clients: docs/security.md says that replicas trust a coordinator there.
  */
-#include "core/core.h"
+#include "mesh/internal.h"
 #include "sim.h"
 
 #include <assert.h>

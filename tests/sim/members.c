@@ -12,7 +12,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "core/core.h"
+#include "mesh/internal.h"
 
 #define FILE_TEXT_MAX 8192
 #define TOLD_US (2 * ZN_SECOND) /* a process has told all connected peers of its new file */

@@ -17,7 +17,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/core.h"
+#include "mesh/internal.h"
 #include "sim.h"
 
 #define BACKOFF_FIRST_US (50 * ZN_MS)

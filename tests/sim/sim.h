@@ -34,9 +34,9 @@
 #include <stdio.h>
 
 #include "base/rand.h"
-#include "core/mesh.h"
-#include "model/wire.h"
+#include "mesh/mesh.h"
 #include "play/play.h"
+#include "wire/codec.h"
 
 #define SIM_REPLICAS_MAX 60
 #define SIM_NODES_MAX 64 /* a set of nodes is a uint64_t */

@@ -4,7 +4,7 @@
  */
 #include "sim/tables.h"
 
-#include "core/core.h"
+#include "mesh/internal.h"
 
 #include <assert.h>
 

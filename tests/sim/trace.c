@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/core.h"
+#include "mesh/internal.h"
 #include "sim.h"
 
 const char *const sim_kind_names[ZN_KINDS] = {

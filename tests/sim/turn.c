@@ -14,7 +14,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "core/core.h"
+#include "mesh/internal.h"
 #include "sim/tables.h"
 
 /* ---- the inbox ---- */

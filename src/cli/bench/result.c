@@ -10,7 +10,7 @@
 #include <stdio.h>
 
 #include "cli/bench/bench.h"
-#include "show/receipt.h"
+#include "format/receipt.h"
 
 #define P50 500000u
 #define P90 900000u

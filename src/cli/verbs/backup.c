@@ -18,8 +18,8 @@
 #include "cli/output.h"
 #include "cli/session.h"
 #include "cli/verbs/verbs.h"
+#include "format/receipt.h"
 #include "os/clock.h"
-#include "show/receipt.h"
 #include "storage/snapshot_file.h"
 #include "zmqnet_raft.h"
 

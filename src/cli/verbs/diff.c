@@ -12,7 +12,7 @@
 #include "cli/output.h"
 #include "cli/session.h"
 #include "cli/verbs/verbs.h"
-#include "show/receipt.h"
+#include "format/receipt.h"
 
 #define ASK_MS 2000
 

@@ -11,7 +11,7 @@
 #include "cli/output.h"
 #include "cli/session.h"
 #include "cli/verbs/verbs.h"
-#include "show/json.h"
+#include "format/json.h"
 #include "storage/inspect.h"
 
 /* A running replica may delete a file between the manifest and the turn of that file. */

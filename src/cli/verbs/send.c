@@ -18,8 +18,8 @@
 #include "cli/output.h"
 #include "cli/session.h"
 #include "cli/verbs/verbs.h"
+#include "format/receipt.h"
 #include "os/clock.h"
-#include "show/receipt.h"
 #include "zmqnet_raft.h"
 
 #define LOOK_MS 50 /* for a signal, and whether a replica is reached */

@@ -17,8 +17,8 @@
 #include "cli/verbs/verbs.h"
 #include "cli/views/log.h"
 #include "cli/views/views.h"
-#include "show/matrix.h"
-#include "show/status.h"
+#include "format/connectivity.h"
+#include "format/status.h"
 
 #define ASK_MS 1000
 

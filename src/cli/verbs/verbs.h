@@ -3,7 +3,7 @@
 #define ZN_CLI_VERBS_VERBS_H
 
 #include "cli/options.h"
-#include "show/text.h"
+#include "format/text.h"
 
 /* The functions of the verbs. Each function reports its own problems and returns the exit code. */
 #define ZN_COMMAND(name, args, min, max, help) int zn_cmd_##name(const struct zn_options *o);

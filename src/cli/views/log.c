@@ -8,7 +8,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "show/matrix.h"
+#include "format/connectivity.h"
 
 /* The answer that knows most: the leader's own, or that of a replica which has a leader; of several the newest. NULL: no
  * log. */

@@ -10,8 +10,8 @@
  */
 #include "cli/views/views.h"
 
+#include "format/connectivity.h"
 #include "os/clock.h"
-#include "show/matrix.h"
 
 #define LOOK_MS 2
 #define LAST_ASK_MS 1

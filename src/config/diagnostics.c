@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The errors and warnings of an input. Owned by the reader of the input; no locks. Entries without room in the caller's
+ * array are only counted.
+ */
+#include "config/diagnostics.h"
+
+#include "base/parse.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#define PATH_BYTES_MAX 200
+
+/* "peers.json:12:7: " or "peers.json: warning: ", as compilers do. Of a long path only the end. */
+static size_t put_place(const char *path, struct zmqnet_diag *out)
+{
+    size_t bytes = strlen(path), skipped = bytes > PATH_BYTES_MAX ? bytes - PATH_BYTES_MAX : 0;
+    char place[32] = "";
+    if (out->line > 0)
+        snprintf(place, sizeof place, ":%d:%d", out->line, out->column);
+    return (size_t)snprintf(out->text, sizeof out->text, "%s%s%s%s", skipped > 0 ? "..." : "",
+                            path + skipped, place, out->code == 0 ? ": warning: " : ": ");
+}
+
+void zn_diags_add(struct zn_diags *d, int code, int line, int column, const char *format, ...)
+{
+    if (code != 0)
+        d->errors_n++;
+    size_t at = d->n++;
+    if (at >= d->max && d->max > 0 && code != 0 && d->errors_n == 1)
+        at = d->max - 1;
+    if (at >= d->max)
+        return;
+    struct zmqnet_diag *out = &d->out[at];
+    *out = (struct zmqnet_diag){.code = code, .line = line, .column = column};
+    size_t used = d->path ? put_place(d->path, out) : 0;
+    va_list args;
+    va_start(args, format);
+    vsnprintf(out->text + used, sizeof out->text - used, format, args);
+    va_end(args);
+    zn_make_printable(out->text);
+}

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: MIT */
+#ifndef ZN_CONFIG_DIAGNOSTICS_H
+#define ZN_CONFIG_DIAGNOSTICS_H
+
+#include <stddef.h>
+
+#include "zmqnet.h"
+
+/* Collects the errors and warnings of an input in the caller's array. */
+struct zn_diags {
+    struct zmqnet_diag *out; /* may be NULL if max is 0 */
+    size_t max;
+    size_t n;         /* found in all */
+    size_t errors_n;  /* without warnings */
+    const char *path; /* of the file, which each text names; NULL: the input is no file */
+};
+
+/* code 0: a warning. line, column: from 1; 0: not known. '?' replaces control characters and bytes
+ * that are not UTF-8. The first error gets the place of a warning if the array is full. */
+void zn_diags_add(struct zn_diags *d, int code, int line, int column, const char *format, ...)
+    __attribute__((format(printf, 5, 6)));
+
+#endif

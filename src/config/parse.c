@@ -1,0 +1,383 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Reads the values of a peers file from JSON, and checks all values.
+ *
+ * One run reports all errors: the reader skips a bad value and goes on. Unknown keys are allowed, because other programs
+ * use the same file. A mesh without keys is open, as that of the legacy program is.
+ */
+#include "config/parse.h"
+
+#include <ctype.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/nearest.h"
+#include "base/parse.h"
+#include "config/peers.h"
+
+#define PORT_MAX 65535
+#define MEMBERS_BY_DEFAULT 7 /* of the ordered log; more would only make it slower */
+#define CITE_BYTES_MAX 40
+#define NAME_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-"
+
+/* ---- sentences ---- */
+
+struct reader {
+    struct zn_diags *diags;
+    zmqnet_peers *peers;
+    const json_t *object; /* whose values are read; any other value has none */
+    char path[32];        /* "replicas[1]."; "": the root */
+};
+
+static const json_t *get(const struct reader *r, const char *key)
+{
+    return json_object_get(r->object, key);
+}
+
+static const char *get_text(const struct reader *r, const char *key)
+{
+    return json_string_value(get(r, key));
+}
+
+/* The unknown key of the object that was probably meant to be this one; NULL: there is none. */
+static const char *misspelt(const struct reader *r, const char *key)
+{
+    static const char known[] =
+        " info mesh security replicas clients num_replicas updated name pid address ipaddr port "
+        "host key log lead may ";
+    const char *found, *best = NULL;
+    size_t distance = SIZE_MAX;
+    json_t *value;
+    json_object_foreach((json_t *)r->object, found, value)
+    {
+        char word[32];
+        snprintf(word, sizeof word, " %s ", found);
+        if (!strstr(known, word) && zn_word_nearer(found, key, &distance))
+            best = found;
+    }
+    return best;
+}
+
+/* Refuses the value of a key: the format goes on behind the value, as in "is not a pid; write a number". Of a missing value
+ * only the remedy is said. */
+static void refuse(const struct reader *r, const char *key, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+
+static void refuse(const struct reader *r, const char *key, const char *format, ...)
+{
+    char text[256];
+    char *value = json_dumps(get(r, key), JSON_ENCODE_ANY);
+    size_t n = value ? strlen(value) : 0;
+    size_t cited = n > CITE_BYTES_MAX ? zn_utf8_prefix(value, CITE_BYTES_MAX) : n;
+    const char *meant = key, *other = misspelt(r, key);
+    va_list args;
+    va_start(args, format);
+    vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    if (!other && strcmp(key, "address") == 0)
+        other = misspelt(r, meant = "ipaddr");
+    if (get(r, key))
+        zn_diags_add(r->diags, ZMQNET_ECONFIG, 0, 0, "%s%s: %.*s%s %s", r->path, key, (int)cited,
+                     value, cited < n ? "..." : "", text);
+    else if (other)
+        zn_diags_add(r->diags, ZMQNET_ECONFIG, 0, 0,
+                     "%s%s: missing; the key \"%s\" is unknown: did you mean \"%s\"?", r->path, key,
+                     other, meant);
+    else
+        zn_diags_add(r->diags, ZMQNET_ECONFIG, 0, 0, "%s%s: missing%s", r->path, key,
+                     strchr(text, ';'));
+    free(value);
+}
+
+/* ---- names and keys ---- */
+
+bool zn_name_valid(const char *name)
+{
+    size_t n = name ? strlen(name) : 0;
+    return n > 0 && n <= ZN_NAME_MAX && strspn(name, NAME_CHARACTERS) == n;
+}
+
+static void read_name(const struct reader *r, const char *key, char *out)
+{
+    const char *name = get_text(r, key);
+    if (zn_name_valid(name))
+        memcpy(out, name, strlen(name) + 1);
+    else
+        refuse(r, key, "is not a name; write 1 to %d of A-Z a-z 0-9 . _ -", ZN_NAME_MAX);
+}
+
+/* One key, or a list of two while the owner changes from one to the other. */
+static void read_keys(const struct reader *r, struct zn_keys *keys)
+{
+    const json_t *value = get(r, "key");
+    size_t n = json_is_array(value) ? json_array_size(value) : 1;
+    for (size_t i = 0; i < n && i < ZMQNET_KEYS_MAX; i++) {
+        const json_t *key = json_is_array(value) ? json_array_get(value, i) : value;
+        keys->n +=
+            json_is_string(key) &&
+            zn_key_read(json_string_value(key), json_string_length(key), keys->bytes[keys->n]);
+    }
+    if (n == 0 || keys->n != n)
+        refuse(r, "key",
+               "is not a key, nor a list of two while the key is changed; zmqnet keys new NAME "
+               "makes one");
+}
+
+/* A key belongs to a single name, because the key of a connection alone proves the name of the other side. */
+static void check_owner(const struct reader *r, size_t i)
+{
+    const struct zn_owner *owner = zn_peers_at(r->peers, i);
+    for (size_t k = 0; k < i; k++) {
+        const struct zn_owner *other = zn_peers_at(r->peers, k);
+        bool is_replica = k < r->peers->n;
+        const char *list = is_replica ? "replicas" : "clients";
+        size_t place = is_replica ? k : k - r->peers->n;
+        if (*owner->name && strcmp(owner->name, other->name) == 0)
+            refuse(r, "name", "is the name of %s[%zu] too; give each its own", list, place);
+        for (size_t j = 0; j < owner->keys.n; j++)
+            if (zn_keys_have(&other->keys, owner->keys.bytes[j]))
+                refuse(r, "key", "is the key of %s[%zu] too; give each its own", list, place);
+    }
+}
+
+/* ---- addresses ---- */
+
+/* A name, an IPv4 address, or, with colons, an IPv6 address with or without a zone. */
+static bool host_valid(const char *host)
+{
+    unsigned a[4];
+    char more;
+    if (host[strspn(host, "0123456789.")] == '\0')
+        return sscanf(host, "%3u.%3u.%3u.%3u%c", &a[0], &a[1], &a[2], &a[3], &more) == 4 &&
+               a[0] < 256 && a[1] < 256 && a[2] < 256 && a[3] < 256;
+    return host[strspn(host, strchr(host, ':') ? NAME_CHARACTERS ":%" : NAME_CHARACTERS)] == '\0';
+}
+
+/* `host` has n bytes. Returns the error, NULL: none. */
+static const char *keep_host(struct zn_replica *replica, const char *host, size_t n)
+{
+    if (n > ZN_HOST_MAX)
+        return "has a host of more than 253 bytes; shorten it";
+    memcpy(replica->host, host, n);
+    if (!host_valid(replica->host))
+        return "has a host that is neither a name nor a numeric address; correct it";
+    if (replica->host[strspn(replica->host, "0.:")] == '\0') /* 0.0.0.0, :: */
+        return "cannot be reached from other machines; write an address of the machine, and listen "
+               "on all with serve --listen 0.0.0.0";
+    return NULL;
+}
+
+/* "host:port" or "[v6]:port" into the replica. Returns the error, NULL: none. */
+static const char *split_address(struct zn_replica *replica, const char *address)
+{
+    const char *colon = address ? strrchr(address, ':') : NULL;
+    bool brackets = colon && address[0] == '[' && colon[-1] == ']';
+    uint64_t port;
+    if (!colon || colon == address || (!brackets && strchr(address, ':') != colon))
+        return "is not an address; write \"host:port\", or \"[::1]:3264\" for IPv6";
+    if (zn_parse_u64(colon + 1, 1, PORT_MAX, &port) != 0)
+        return "has a bad port; write 1..65535 behind the colon";
+    replica->shown.port = (uint16_t)port;
+    return keep_host(replica, address + brackets, (size_t)(colon - address) - 2 * (size_t)brackets);
+}
+
+/* "address", or else "ipaddr" and "port". */
+static void read_address(const struct reader *r, struct zn_replica *replica)
+{
+    const char *ipaddr = get(r, "address") ? NULL : get_text(r, "ipaddr");
+    const char *key = ipaddr ? "ipaddr" : "address";
+    json_int_t port = json_integer_value(get(r, "port"));
+    bool has_port = port >= 1 && port <= PORT_MAX;
+    if (!has_port && get(r, "port"))
+        refuse(r, "port", "is not a port (1..65535)%s",
+               json_is_string(get(r, "port")) ? "; write it without quotes" : "");
+    else if (!has_port && ipaddr)
+        refuse(r, "port", "; write a port (1..65535)");
+    replica->shown.port = (uint16_t)port;
+    const char *wrong = ipaddr ? keep_host(replica, ipaddr, strlen(ipaddr))
+                               : split_address(replica, get_text(r, "address"));
+    if (wrong)
+        refuse(r, key, "%s", wrong);
+    else if (has_port && port != replica->shown.port)
+        zn_diags_add(r->diags, 0, 0, 0,
+                     "%sport: %d differs from the port in \"address\"; %d is used", r->path,
+                     (int)port, replica->shown.port);
+    for (size_t k = 0; !wrong && &r->peers->replicas[k] < replica; k++)
+        if (r->peers->replicas[k].shown.port == replica->shown.port &&
+            strcasecmp(r->peers->replicas[k].host, replica->host) == 0)
+            refuse(r, key, "is the address of replicas[%zu] too; give each its own", k);
+}
+
+/* ---- replicas ---- */
+
+static void read_pid(const struct reader *r, struct zn_replica *replica)
+{
+    const json_t *value = get(r, "pid");
+    replica->shown.pid = json_is_integer(value) ? json_integer_value(value) : -1;
+    if (value && replica->shown.pid < 0)
+        refuse(r, "pid", "is not a pid; write a whole number from 0, without quotes");
+    for (size_t k = 0; replica->shown.pid >= 0 && &r->peers->replicas[k] < replica; k++)
+        if (r->peers->replicas[k].shown.pid == replica->shown.pid)
+            refuse(r, "pid", "is the pid of replicas[%zu] too; give each its own", k);
+}
+
+/* What the replica does in the ordered log. */
+static void read_role(const struct reader *r, struct zmqnet_replica *replica)
+{
+    const char *role = get_text(r, "log"), *lead = get_text(r, "lead");
+    if (get(r, "log"))
+        replica->role = ZMQNET_ROLE_LEARNER; /* stands in no file */
+    for (int i = ZMQNET_ROLE_NONE; role && i <= ZMQNET_ROLE_WITNESS; i++)
+        if (strcmp(role, zmqnet_role_name((enum zmqnet_role)i)) == 0)
+            replica->role = (enum zmqnet_role)i;
+    if (replica->role == ZMQNET_ROLE_LEARNER)
+        refuse(r, "log", "is not known; write \"member\", \"observer\", \"witness\" or \"none\"");
+    if (lead)
+        replica->lead = (strcmp(lead, "first") == 0) - (strcmp(lead, "last") == 0);
+    if (get(r, "lead") && replica->lead == 0)
+        refuse(r, "lead", "is not known; write \"first\" or \"last\"");
+    else if (replica->lead != 0 && replica->role != ZMQNET_ROLE_MEMBER)
+        refuse(r, "lead",
+               "is for members of the ordered log; write \"log\": \"member\", or remove it");
+}
+
+static void read_replica(const struct reader *r, size_t i)
+{
+    struct zn_replica *replica = &r->peers->replicas[i];
+    read_name(r, "name", replica->owner.name);
+    if (get(r, "key"))
+        read_keys(r, &replica->owner.keys);
+    check_owner(r, i);
+    read_pid(r, replica);
+    read_address(r, replica);
+    replica->shown.role = i < MEMBERS_BY_DEFAULT ? ZMQNET_ROLE_MEMBER : ZMQNET_ROLE_NONE;
+    read_role(r, &replica->shown);
+}
+
+static void check_members(const struct reader *r)
+{
+    size_t log_n = 0, members_n = 0, witnesses_n = 0;
+    for (size_t i = 0; i < r->peers->n; i++) {
+        log_n += r->peers->replicas[i].shown.role != ZMQNET_ROLE_NONE;
+        members_n += r->peers->replicas[i].shown.role == ZMQNET_ROLE_MEMBER;
+        witnesses_n += r->peers->replicas[i].shown.role == ZMQNET_ROLE_WITNESS;
+    }
+    if (witnesses_n > (members_n >= 2))
+        zn_diags_add(r->diags, ZMQNET_ECONFIG, 0, 0,
+                     "replicas: keep one \"witness\" at most, and only beside two members or more");
+    if (r->diags->errors_n == 0 && (log_n > ZN_RAFT_MEMBERS_MAX || (log_n > 0 && members_n == 0)))
+        zn_diags_add(r->diags, ZMQNET_ECONFIG, 0, 0,
+                     "replicas: %zu members and %zu observers of the ordered log; write \"log\": "
+                     "\"member\" for at least one, and \"none\" for all above %d",
+                     members_n, log_n - members_n, ZN_RAFT_MEMBERS_MAX);
+}
+
+/* ---- clients ---- */
+
+static void read_client(const struct reader *r, size_t i)
+{
+    struct zn_owner *client = &r->peers->clients[i];
+    const char *may = get_text(r, "may");
+    read_name(r, "name", client->name);
+    read_keys(r, &client->keys);
+    check_owner(r, r->peers->n + i);
+    for (client->may = ZMQNET_RIGHT_OPERATE; client->may > ZMQNET_RIGHT_NONE; client->may--)
+        if (may && strcmp(may, zmqnet_right_name(client->may)) == 0)
+            return;
+    refuse(r, "may", "is not a right; write \"status\", \"send\" or \"operate\"");
+}
+
+/* ---- the whole ---- */
+
+/* Reads the values of a list, *n of them. */
+static void read_list(const struct reader *root, const char *key, size_t min, size_t max, size_t *n,
+                      void (*read)(const struct reader *r, size_t i))
+{
+    struct reader r = *root;
+    const json_t *list = get(root, key);
+    size_t listed = json_array_size(list);
+    *n = listed < max ? listed : max;
+    if (!json_is_array(list) || listed < min)
+        refuse(root, key, "is no list of %s; write [{\"name\": ...}, ...]", key);
+    if (listed > max)
+        zn_diags_add(r.diags, ZMQNET_ECONFIG, 0, 0, "%s: the list has %zu; remove all above %zu",
+                     key, listed, max);
+    for (size_t i = 0; i < *n; i++) {
+        snprintf(r.path, sizeof r.path, "%s[%zu].", key, i);
+        r.object = json_array_get(list, i);
+        read(&r, i);
+    }
+}
+
+/* With one key in the file, all replicas need one, unless the mesh is being converted. */
+static void read_security(const struct reader *r)
+{
+    const char *text = get_text(r, "security");
+    bool moving = text && strcmp(text, "moving") == 0;
+    size_t keyed = 0;
+    for (size_t i = 0; i < r->peers->n; i++)
+        keyed += r->peers->replicas[i].owner.keys.n > 0;
+    if (get(r, "security") && !moving && (!text || strcmp(text, "required") != 0))
+        refuse(r, "security", "is not known; write \"required\" or \"moving\"");
+    r->peers->security = moving                                 ? ZMQNET_SECURITY_MOVING
+                         : text || keyed || r->peers->clients_n ? ZMQNET_SECURITY_REQUIRED
+                                                                : ZMQNET_SECURITY_NONE;
+    if (r->peers->security == ZMQNET_SECURITY_REQUIRED && keyed < r->peers->n)
+        zn_diags_add(r->diags, ZMQNET_ECONFIG, 0, 0,
+                     "security: no key for %zu of %zu replicas; run zmqnet keys init, or write "
+                     "\"moving\" until all have one",
+                     r->peers->n - keyed, r->peers->n);
+}
+
+/* The number is for other programs. */
+static void check_number(const struct reader *r)
+{
+    const json_t *number = json_object_get(get(r, "info"), "num_replicas");
+    if (number && json_integer_value(number) != (json_int_t)r->peers->n)
+        zn_diags_add(r->diags, 0, 0, 0,
+                     "info.num_replicas: %" JSON_INTEGER_FORMAT
+                     ", but the list has %zu; the list is used, correct the number",
+                     json_integer_value(number), r->peers->n);
+}
+
+int zn_peers_json(const char *text, size_t text_bytes, struct zn_diags *diags, json_t **root)
+{
+    json_error_t e;
+    /* Some editors begin a file with a byte order mark. */
+    size_t skipped = text_bytes >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+    *root = json_loadb(text + skipped, text_bytes - skipped,
+                       JSON_DECODE_ANY | JSON_REJECT_DUPLICATES, &e);
+    if (*root)
+        return 0;
+    /* Jansson sets no text for most allocations that fail. */
+    if (e.text[0] == '\0' || json_error_code(&e) == json_error_out_of_memory)
+        return ZMQNET_ENOMEM;
+    /* At the end of a file that ends with a newline jansson's column is 0. */
+    bool is_empty = true;
+    for (size_t i = skipped; i < text_bytes; i++)
+        is_empty = is_empty && isspace((unsigned char)text[i]);
+    zn_diags_add(diags, ZMQNET_ECONFIG, e.line, e.column > 0 ? e.column : 1, "%s",
+                 is_empty ? "the file is empty; write {\"replicas\": [...]}" : e.text);
+    return ZMQNET_ECONFIG;
+}
+
+int zn_peers_read(const char *text, size_t text_bytes, zmqnet_peers *peers, struct zn_diags *diags)
+{
+    json_t *root;
+    int rc = zn_peers_json(text, text_bytes, diags, &root);
+    if (rc != 0)
+        return rc;
+    const struct reader r = {.diags = diags, .peers = peers, .object = root};
+    read_list(&r, "replicas", 1, ZN_REPLICAS_MAX, &peers->n, read_replica);
+    check_number(&r);
+    check_members(&r);
+    if (get(&r, "mesh"))
+        read_name(&r, "mesh", peers->mesh);
+    if (get(&r, "clients"))
+        read_list(&r, "clients", 0, ZN_KEYED_CLIENTS_MAX, &peers->clients_n, read_client);
+    read_security(&r);
+    json_decref(root);
+    return diags->errors_n > 0 ? ZMQNET_ECONFIG : 0;
+}

@@ -1,0 +1,356 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The peers file in memory: reading, looking up, reference counting.
+ *
+ * peers_read.c reads and checks the values; this file adds endpoints and hashes. The result never
+ * changes, so any thread may read it.
+ */
+#include "config/peers.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/le64.h"
+#include "config/diagnostics.h"
+#include "config/parse.h"
+#include "os/file.h"
+
+/* ---- hashes, as docs/wire.md has them ---- */
+
+#define HASH_START 14695981039346656037u
+
+/* A zero in the text is written as %c. */
+__attribute__((format(printf, 2, 3))) static uint64_t hash_text(uint64_t h, const char *format, ...)
+{
+    char text[ZN_NAME_MAX + ZN_HOST_MAX + 16];
+    va_list args;
+    va_start(args, format);
+    int n = vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    assert(n < (int)sizeof text);
+    for (int i = 0; i < n; i++)
+        h = (h ^ (unsigned char)text[i]) * 1099511628211u;
+    return h;
+}
+
+static void keys_text(const struct zn_keys *keys, char text[ZMQNET_KEYS_MAX][ZMQNET_KEY_TEXT_MAX])
+{
+    for (size_t i = 0; i < ZMQNET_KEYS_MAX; i++) {
+        text[i][0] = '\0';
+        if (i < keys->n)
+            zn_key_write(keys->bytes[i], text[i]);
+    }
+}
+
+/* The end of the line of an owner. */
+static uint64_t hash_keys(uint64_t h, const struct zn_keys *keys)
+{
+    char text[ZMQNET_KEYS_MAX][ZMQNET_KEY_TEXT_MAX];
+    keys_text(keys, text);
+    for (size_t i = 0; i < keys->n; i++)
+        h = hash_text(h, "%c%s", 0, text[i]);
+    return hash_text(h, "\n");
+}
+
+static uint64_t hash_replica(uint64_t h, const struct zn_replica *replica)
+{
+    const struct zmqnet_replica *r = &replica->shown;
+    h = hash_text(h, "%s%c%s%c%u", r->name, 0, r->host, 0, (unsigned)r->port);
+    if (r->role != ZMQNET_ROLE_MEMBER)
+        h = hash_text(h, "%c%s", 0, zmqnet_role_name(r->role));
+    if (r->lead != 0)
+        h = hash_text(h, "%c%s", 0, r->lead > 0 ? "first" : "last");
+    return hash_keys(h, &replica->owner.keys);
+}
+
+/* The indices of n owners by name, because the order in the file makes no difference. */
+static void sort(const zmqnet_peers *peers, size_t first, size_t n, uint8_t *sorted)
+{
+    for (size_t i = 0, k; i < n; i++) {
+        const char *name = zn_peers_at(peers, first + i)->name;
+        for (k = i; k > 0; k--) {
+            if (strcmp(zn_peers_at(peers, first + sorted[k - 1])->name, name) < 0)
+                break;
+            sorted[k] = sorted[k - 1];
+        }
+        sorted[k] = (uint8_t)i;
+    }
+}
+
+static void hash_all(zmqnet_peers *peers)
+{
+    uint8_t clients[ZN_KEYED_CLIENTS_MAX];
+    uint64_t hash = HASH_START;
+    peers->names_hash = HASH_START;
+    sort(peers, 0, peers->n, peers->sorted);
+    sort(peers, peers->n, peers->clients_n, clients);
+    for (size_t i = 0; i < peers->n; i++) {
+        const struct zn_replica *replica = &peers->replicas[peers->sorted[i]];
+        hash = hash_replica(hash, replica);
+        peers->names_hash = hash_text(peers->names_hash, "%s\n", replica->shown.name);
+    }
+    for (size_t i = 0; i < peers->clients_n; i++) {
+        const struct zn_owner *client = &peers->clients[clients[i]];
+        hash = hash_text(hash, "%s%c%s", client->name, 0, zmqnet_right_name(client->may));
+        hash = hash_keys(hash, &client->keys);
+    }
+    if (*peers->mesh) {
+        hash = hash_text(hash, "mesh%c%s\n", 0, peers->mesh);
+        peers->mesh_hash = hash_text(HASH_START, "%s", peers->mesh);
+    }
+    if (peers->security == ZMQNET_SECURITY_MOVING)
+        hash = hash_text(hash, "moving\n");
+    peers->hash = hash;
+}
+
+/* ---- making ---- */
+
+static void point_to_texts(struct zn_replica *r)
+{
+    r->shown.name = r->owner.name;
+    r->shown.host = r->host;
+    r->shown.endpoint = r->endpoint;
+}
+
+static int parse(const char *text, size_t n, zmqnet_peers **out, struct zn_diags *diags)
+{
+    if (n > ZN_PEERS_FILE_MAX) {
+        zn_diags_add(diags, ZMQNET_ECONFIG, 0, 0, "more than %u bytes; shorten the text",
+                     ZN_PEERS_FILE_MAX);
+        return ZMQNET_ECONFIG;
+    }
+    zmqnet_peers *peers = calloc(1, sizeof *peers);
+    if (!peers)
+        return ZMQNET_ENOMEM;
+    int rc = zn_peers_read(text, n, peers, diags);
+    if (rc != 0) {
+        free(peers);
+        return rc;
+    }
+    atomic_init(&peers->refs, 1);
+    peers->members_n = peers->n;
+    for (struct zn_replica *r = peers->replicas; r < peers->replicas + peers->n; r++) {
+        snprintf(r->endpoint, sizeof r->endpoint,
+                 strchr(r->host, ':') ? "tcp://[%s]:%u" : "tcp://%s:%u", r->host,
+                 (unsigned)r->shown.port);
+        point_to_texts(r);
+    }
+    hash_all(peers);
+    *out = peers;
+    return 0;
+}
+
+static void place(zmqnet_peers *placed, size_t to, const struct zn_replica *replica)
+{
+    placed->n = to < placed->n ? placed->n : to + 1;
+    placed->replicas[to] = *replica;
+    point_to_texts(&placed->replicas[to]);
+}
+
+const zmqnet_peers *zn_peers_place(const zmqnet_peers *file, const zmqnet_peers *guests,
+                                   const uint8_t *slots)
+{
+    zmqnet_peers *placed = malloc(sizeof *placed);
+    if (!placed)
+        return NULL;
+    /* Without the references, which other threads count. */
+    memcpy(&placed->refs + 1, &file->refs + 1, sizeof *placed - sizeof placed->refs);
+    atomic_init(&placed->refs, 1);
+    memset(placed->replicas, 0, sizeof placed->replicas);
+    placed->n = 0;
+    for (size_t i = 0; i < file->n; i++) {
+        placed->sorted[i] = slots[file->sorted[i]];
+        place(placed, slots[i], &file->replicas[i]);
+    }
+    for (size_t i = 0; guests && i < guests->n; i++) {
+        uint8_t to = slots[file->n + i];
+        if (placed->replicas[to].shown.name)
+            continue;
+        zn_set_add(&placed->guests, to);
+        place(placed, to, &guests->replicas[i]);
+    }
+    return placed;
+}
+
+/* ---- the file ---- */
+
+int zn_peers_text(const char *path, char **text, size_t *text_bytes, struct stat *file,
+                  struct zn_diags *diags)
+{
+    *text = malloc(ZN_PEERS_FILE_MAX + 1);
+    if (!*text)
+        return ZMQNET_ENOMEM;
+    int error = zn_file_read(path, 0, *text, ZN_PEERS_FILE_MAX + 1, text_bytes, file);
+    const char *remedy = "check the file and its file system";
+    if (error == 0) {
+        /* After a large block was freed, glibc takes the tables of core from the heap and clears them, and the replica
+         * needs twice the memory. */
+        char *fits = realloc(*text, *text_bytes + 1);
+        *text = fits ? fits : *text;
+        return fits ? 0 : ZMQNET_ENOMEM;
+    }
+    if (error == ENOENT || error == ENOTDIR)
+        remedy = "create it, or give the path of a peers file";
+    if (error == EACCES || error == EPERM)
+        remedy = "make it readable for this user";
+    if (error == EISDIR || error == EFBIG)
+        remedy = "give the path of a peers file";
+    zn_diags_add(diags, ZMQNET_ECONFIG, 0, 0, "%s; %s", strerror(error), remedy);
+    return ZMQNET_ECONFIG;
+}
+
+static int load(const char *path, zmqnet_peers **peers, struct zn_diags *diags)
+{
+    struct stat file;
+    char *text, fault[ZN_FILE_FAULT_MAX];
+    size_t n;
+    int rc = zn_peers_text(path, &text, &n, &file, diags);
+    if (rc == 0)
+        rc = parse(text, n, peers, diags);
+    free(text);
+    /* Without keys nothing in the file is trusted. */
+    if (rc != 0 || (*peers)->security == ZMQNET_SECURITY_NONE ||
+        !zn_file_fault(&file, path, ZN_FILE_SETTINGS, fault))
+        return rc;
+    zmqnet_peers_free(peers);
+    zn_diags_add(diags, ZMQNET_ECONFIG, 0, 0, "%s", fault);
+    return ZMQNET_ECONFIG;
+}
+
+/* ---- public ---- */
+
+/* The end of both functions that read. */
+static int report(struct zn_diags *found, int rc, size_t *diags_n)
+{
+    if (rc != 0 && found->errors_n == 0)
+        zn_diags_add(found, rc, 0, 0, "%s", zmqnet_error_text(rc));
+    if (diags_n)
+        *diags_n = found->n;
+    return rc;
+}
+
+int zmqnet_peers_parse(const char *text, size_t text_bytes, zmqnet_peers **peers,
+                       struct zmqnet_diag *diags, size_t diags_max, size_t *diags_n)
+{
+    struct zn_diags found = {.out = diags, .max = diags ? diags_max : 0};
+    if (peers)
+        *peers = NULL;
+    if (!text || !peers)
+        return report(&found, ZMQNET_EINVAL, diags_n);
+    return report(&found, parse(text, text_bytes, peers, &found), diags_n);
+}
+
+int zmqnet_peers_load(const char *path, zmqnet_peers **peers, struct zmqnet_diag *diags,
+                      size_t diags_max, size_t *diags_n)
+{
+    struct zn_diags found = {.out = diags, .max = diags ? diags_max : 0, .path = path};
+    if (peers)
+        *peers = NULL;
+    if (!path || !peers)
+        return report(&found, ZMQNET_EINVAL, diags_n);
+    return report(&found, load(path, peers, &found), diags_n);
+}
+
+uint64_t zmqnet_peers_hash(const zmqnet_peers *peers) { return peers->hash; }
+
+size_t zmqnet_peers_count(const zmqnet_peers *peers) { return peers->n; }
+
+const struct zmqnet_replica *zmqnet_peers_get(const zmqnet_peers *peers, size_t i)
+{
+    return i < peers->n ? &peers->replicas[i].shown : NULL;
+}
+
+int zmqnet_peers_find(const zmqnet_peers *peers, const char *name)
+{
+    for (size_t i = 0; name && i < peers->n; i++)
+        if (strcmp(peers->replicas[i].owner.name, name) == 0)
+            return (int)i;
+    return -1;
+}
+
+void zmqnet_peers_free(zmqnet_peers **peers)
+{
+    const zmqnet_peers *constant = *peers;
+    *peers = NULL;
+    zn_peers_drop(&constant);
+}
+
+/* ---- owners of keys ---- */
+
+const struct zn_owner *zn_peers_at(const zmqnet_peers *peers, size_t i)
+{
+    if (i < peers->n)
+        return &peers->replicas[i].owner;
+    return i - peers->n < peers->clients_n ? &peers->clients[i - peers->n] : NULL;
+}
+
+bool zn_keys_have(const struct zn_keys *keys, const uint8_t key[ZN_KEY_BYTES])
+{
+    for (size_t i = 0; i < keys->n; i++)
+        if (memcmp(keys->bytes[i], key, ZN_KEY_BYTES) == 0)
+            return true;
+    return false;
+}
+
+bool zn_peers_owner(const zmqnet_peers *peers, const uint8_t key[ZN_KEY_BYTES],
+                    struct zn_principal *owner)
+{
+    if (!key) {
+        bool open = peers->security == ZMQNET_SECURITY_NONE;
+        *owner = (struct zn_principal){.proof = open ? ZN_PROOF_NONE : ZN_PROOF_MISSING};
+        return peers->security != ZMQNET_SECURITY_REQUIRED;
+    }
+    for (size_t i = 0; i < peers->n + peers->clients_n; i++) {
+        const struct zn_owner *o = zn_peers_at(peers, i);
+        bool is_replica = i < peers->n;
+        if (!zn_keys_have(&o->keys, key))
+            continue;
+        /* All keys of an owner are the same owner, at every replica. */
+        *owner = (struct zn_principal){.proof = is_replica ? ZN_PROOF_REPLICA : ZN_PROOF_CLIENT,
+                                       .index = (int)(is_replica ? i : i - peers->n),
+                                       .may = o->may,
+                                       .owner = zn_le64_get(o->keys.bytes[0]) & ~ZN_OWNER_LOCAL};
+        return true;
+    }
+    return false;
+}
+
+const char *zmqnet_peers_mesh(const zmqnet_peers *peers) { return peers->mesh; }
+
+enum zmqnet_security zmqnet_peers_security(const zmqnet_peers *peers) { return peers->security; }
+
+bool zmqnet_peers_owner(const zmqnet_peers *peers, size_t i, struct zmqnet_key_owner *out)
+{
+    const struct zn_owner *owner = zn_peers_at(peers, i);
+    if (!owner)
+        return false;
+    out->name = owner->name;
+    out->may = owner->may;
+    keys_text(&owner->keys, out->keys);
+    return true;
+}
+
+/* Only the count changes, and the memory comes from calloc(), so these casts are allowed. */
+const zmqnet_peers *zn_peers_ref(const zmqnet_peers *peers)
+{
+    zmqnet_peers *counted = (zmqnet_peers *)peers;
+    unsigned before = atomic_fetch_add_explicit(&counted->refs, 1, memory_order_relaxed);
+    assert(before > 0);
+    return peers;
+}
+
+void zn_peers_drop(const zmqnet_peers **peers)
+{
+    zmqnet_peers *counted = (zmqnet_peers *)*peers;
+    *peers = NULL;
+    if (!counted)
+        return;
+    unsigned before = atomic_fetch_sub_explicit(&counted->refs, 1, memory_order_acq_rel);
+    assert(before > 0);
+    if (before == 1)
+        free(counted);
+}

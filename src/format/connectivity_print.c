@@ -1,0 +1,230 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The output of `zmqnet status` about the whole mesh: for people a table, the cuts, and the
+ * conclusions; for programs JSON. Pure; one thread.
+ */
+#include <string.h>
+
+#include "format/connectivity.h"
+#include "format/hints.h"
+
+#define WORDS_MAX 12   /* replicas; a larger table has a letter for each connection */
+#define LETTERS_MAX 64 /* above, a table fits no terminal: the cuts below it say the same */
+#define NAMES_MAX 16   /* in a sentence */
+
+static void put_names(const struct zn_matrix *m, const struct zn_set *set, struct zn_text *out)
+{
+    int n = zn_set_count(set), shown = 0;
+    ZN_SET_EACH (i, set) {
+        if (shown == NAMES_MAX && n > NAMES_MAX + 1) {
+            zn_text_printf(out, " and %d more", n - shown);
+            return;
+        }
+        zn_text_printf(out, "%s%s", shown++ > 0 ? ", " : "", m->names[i]);
+    }
+}
+
+/* ---- the table ---------------------------------------------------------------------------- */
+
+static const char *state_word(const struct zn_matrix *m, int from, int to)
+{
+    const struct zn_matrix_cell *cell = &m->cells[from][to];
+    if (from == to)
+        return "-";
+    if (!zn_set_has(&m->known, from))
+        return "?";
+    return cell->absent ? "absent" : zmqnet_state_name(cell->state);
+}
+
+/* Whether another replica has passed on this row. */
+static bool is_told(const struct zn_matrix *m, int i)
+{
+    return zn_set_has(&m->known, i) && !zn_set_has(&m->answered, i);
+}
+
+/* A column for each replica, or with `letters` only a letter. */
+static void put_table(const struct zn_matrix *m, bool letters, struct zn_text *out)
+{
+    size_t table = out->n;
+    for (int i = 0; i < m->n && !letters; i++)
+        zn_text_printf(out, "%s\t%s", i == 0 ? "  from" : "", m->names[i]);
+    zn_text_add(out, letters ? "" : "\n");
+    for (int i = 0; i < m->n; i++) {
+        if (letters && !zn_set_has(&m->known, i))
+            continue;
+        zn_text_printf(out, letters ? "  %s\t" : "  %s", m->names[i]);
+        for (int k = 0; k < m->n; k++)
+            zn_text_printf(out, letters ? "%.1s" : "\t%s", state_word(m, i, k));
+        if (is_told(m, i))
+            zn_text_printf(out, "\ttold %s ago", ZN_DURATION(m->age_us[i]));
+        zn_text_add(out, "\n");
+    }
+    zn_text_columns(out, table);
+    if (letters)
+        zn_text_add(out,
+                    "  a letter for each replica of the file: up, down, suspect, connecting or "
+                    "closing, absent\n");
+}
+
+/* ---- cuts --------------------------------------------------------------------------------- */
+
+static void put_cause(const char *endpoint, enum zmqnet_cause cause, struct zn_text *out)
+{
+    if (cause != ZMQNET_CAUSE_NONE)
+        zn_text_printf(out, " (%s)", ZN_CAUSE(endpoint, cause));
+}
+
+/* The replicas that `from` cannot reach for this cause, without the lost ones. */
+static struct zn_set cut_off(const struct zn_matrix *m, int from, enum zmqnet_cause cause)
+{
+    struct zn_set set = {0};
+    for (int i = 0; i < m->n; i++)
+        if (zn_matrix_cut(m, from, i) && m->cells[from][i].cause == cause &&
+            !zn_set_has(&m->lost, i))
+            zn_set_add(&set, i);
+    return set;
+}
+
+/* Replicas that cannot reach the same replicas for the same cause share a line, which comes with the first one. */
+static void put_cuts_like(const struct zn_matrix *m, int from, int to, struct zn_text *out)
+{
+    const struct zn_matrix_cell *cell = &m->cells[from][to];
+    const char *endpoint = cell->endpoint;
+    const struct zn_set all_to = cut_off(m, from, cell->cause);
+    struct zn_set all_from = {0};
+    if (zn_set_next(&all_to, 0) != to)
+        return;
+    for (int i = 0; i < m->n; i++) {
+        const struct zn_set others = cut_off(m, i, cell->cause);
+        if (memcmp(&others, &all_to, sizeof others) != 0)
+            continue;
+        if (i < from)
+            return;
+        zn_set_add(&all_from, i);
+        if (strcmp(m->cells[i][to].endpoint, endpoint) != 0)
+            endpoint = "";
+    }
+    put_names(m, &all_from, out);
+    zn_text_add(out, " cannot reach ");
+    put_names(m, &all_to, out);
+    put_cause(zn_set_count(&all_to) == 1 ? endpoint : "", cell->cause, out);
+    zn_text_add(out, "\n");
+}
+
+/* ---- conclusions --------------------------------------------------------------------------- */
+
+static void put_set(const struct zn_matrix *m, const struct zn_set *set, struct zn_text *out)
+{
+    const struct zn_set others = zn_set_minus(zn_matrix_all(m), *set);
+    int n = zn_set_count(set);
+    bool few_others = m->n > WORDS_MAX && m->n - n < n;
+    if (n == 0 || n == m->n) {
+        zn_text_add(out, n == 0 ? "nobody" : "all");
+        return;
+    }
+    zn_text_add(out, few_others ? "all but " : "");
+    put_names(m, few_others ? &others : set, out);
+}
+
+static void put_mend(const struct zn_matrix *m, struct zn_text *out)
+{
+    const char *from = m->names[m->mend_from], *to = m->names[m->mend_to];
+    const struct zn_matrix_cell *cell = &m->cells[m->mend_from][m->mend_to];
+    if (m->mend_from == m->mend_to)
+        return;
+    if (zn_set_has(&m->lost, m->mend_to)) {
+        /* `zmqnet serve` has no use for the folder of another program. */
+        const char *remedy =
+            cell->differs ? "its peers file differs; give all replicas the same file, and "
+                            "start it again"
+            : m->has_log && cell->cause == ZMQNET_CAUSE_REFUSED
+                ? "start it with its program and folder; if it ends again, its records say why"
+                : ZN_REMEDY(to, cell->cause);
+        zn_text_printf(out, "mend first: %s%s%s\n", to, remedy[0] != '\0' ? ": " : "", remedy);
+        return;
+    }
+    zn_text_printf(out, "mend first: %s -> %s", from, to);
+    put_cause(cell->endpoint, cell->cause, out);
+    if (cell->cause == ZMQNET_CAUSE_STRANGER)
+        zn_text_printf(out, ": %s", ZN_REMEDY(to, cell->cause));
+    zn_text_add(out, "\n");
+}
+
+void zn_matrix_text(const struct zn_matrix *m, struct zn_text *out)
+{
+    if (m->n <= WORDS_MAX && !zn_set_is_empty(&m->known))
+        put_table(m, false, out);
+    else if (m->n <= LETTERS_MAX && !zn_set_is_empty(&m->known) && !zn_matrix_whole(m))
+        put_table(m, true, out);
+    if (zn_matrix_whole(m)) {
+        zn_text_add(out, "all replicas reach each other\n");
+        return;
+    }
+    ZN_SET_EACH (i, &m->lost) {
+        const struct zn_matrix_cell *cell = &m->cells[zn_set_next(&m->known, 0)][i];
+        zn_text_printf(out, "nobody reaches %s", m->names[i]);
+        put_cause(cell->endpoint, cell->cause, out);
+        zn_text_add(out, "\n");
+    }
+    for (int i = 0; i < m->n; i++)
+        for (int k = 0; k < m->n; k++)
+            if (zn_matrix_cut(m, i, k) && !zn_set_has(&m->lost, k))
+                put_cuts_like(m, i, k, out);
+    zn_text_printf(out, "largest set in which all reach all: %s%d/%d, ",
+                   m->exact ? "" : "at least ", zn_set_count(&m->connected), m->n);
+    put_set(m, &m->connected, out);
+    zn_text_printf(out, "\na majority, %d/%d, is reached by ", m->n / 2 + 1, m->n);
+    put_set(m, &m->majority, out);
+    zn_text_add(out, "\n");
+    put_mend(m, out);
+}
+
+/* ---- for programs ------------------------------------------------------------------------- */
+
+static void names_json(const struct zn_matrix *m, const struct zn_set *set, struct zn_text *out)
+{
+    ZN_SET_EACH (i, set)
+        zn_json_add(out, "%s", m->names[i]);
+}
+
+static void row_json(const struct zn_matrix *m, int i, struct zn_text *out)
+{
+    bool known = zn_set_has(&m->known, i);
+    zn_json_add(out, "{'from':%s,'source':%s", m->names[i],
+                is_told(m, i) ? "others"
+                : known       ? "itself"
+                              : "none");
+    if (is_told(m, i))
+        zn_json_add(out, "'age_us':%ju", m->age_us[i]);
+    zn_json_add(out, "'to':{");
+    for (int k = 0; k < m->n && known; k++)
+        zn_json_add(out, "%s:%s", m->names[k], i == k ? "self" : state_word(m, i, k));
+    zn_json_add(out, "}}");
+}
+
+static void connection_json(const struct zn_matrix *m, int from, int to, struct zn_text *out)
+{
+    zn_json_add(out, "{'from':%s,'to':%s,'cause':%s}", m->names[from], m->names[to],
+                zmqnet_cause_text(m->cells[from][to].cause));
+}
+
+void zn_matrix_json(const struct zn_matrix *m, struct zn_text *out)
+{
+    zn_json_add(out, "'matrix':[");
+    for (int i = 0; i < m->n; i++)
+        row_json(m, i, out);
+    zn_json_add(out, "],'cuts':[");
+    for (int i = 0; i < m->n; i++)
+        for (int k = 0; k < m->n; k++)
+            if (zn_matrix_cut(m, i, k))
+                connection_json(m, i, k, out);
+    zn_json_add(out, "],'connected':[");
+    names_json(m, &m->connected, out);
+    zn_json_add(out, "],'exact':%hhd,'majority':[", m->exact);
+    names_json(m, &m->majority, out);
+    zn_json_add(out, "]");
+    if (m->mend_from != m->mend_to) {
+        zn_json_add(out, "'mend':");
+        connection_json(m, m->mend_from, m->mend_to, out);
+    }
+}

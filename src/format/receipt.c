@@ -1,0 +1,192 @@
+/* SPDX-License-Identifier: MIT */
+#include "format/receipt.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "format/hints.h"
+
+/* The address by which the coordinator reaches a replica; "" if the coordinator has a different peers
+ * file. */
+static const char *endpoint_of(const zmqnet_receipt *r, const zmqnet_peers *peers, const char *name)
+{
+    return r->config_differs ? "" : zn_endpoint_of(peers, name);
+}
+
+/* ---- problems ----------------------------------------------------------------------------- */
+
+/* "alpha refused with code 3: text, charlie never sent (connection refused, localhost:3266)".
+ * Leaves out deliveries that were not tried because another replica refused. */
+static void describe_deliveries(const zmqnet_receipt *r, const zmqnet_peers *peers,
+                                struct zn_text *out)
+{
+    for (size_t i = 0; i < r->deliveries_n; i++) {
+        const struct zmqnet_delivery *delivery = &r->deliveries[i];
+        bool answered =
+            delivery->outcome == ZMQNET_OUTCOME_SELF || delivery->outcome == ZMQNET_OUTCOME_ACKED;
+        bool follows = r->status == ZMQNET_EREFUSED && delivery->outcome != ZMQNET_OUTCOME_REFUSED;
+        if (answered || follows)
+            continue;
+        zn_text_printf(out, "%s%s ", out->n > 0 ? ", " : "", delivery->name);
+        if (delivery->outcome == ZMQNET_OUTCOME_REFUSED) {
+            zn_text_printf(out, "refused with code %" PRId32 "%s", delivery->code,
+                           delivery->reply_bytes > 0 ? ": " : "");
+            zn_text_escaped(out, delivery->reply, delivery->reply_bytes);
+            continue;
+        }
+        zn_text_add(out, delivery->outcome == ZMQNET_OUTCOME_UNKNOWN ? "unknown" : "never sent");
+        if (delivery->cause != ZMQNET_CAUSE_NONE)
+            zn_text_printf(out, " (%s)",
+                           ZN_CAUSE(endpoint_of(r, peers, delivery->name), delivery->cause));
+    }
+}
+
+/* The failed delivery of a request to one replica; NULL if the coordinator was not reached or did
+ * not answer. */
+static const struct zmqnet_delivery *failing_delivery(const zmqnet_receipt *r, const char *via)
+{
+    bool one = r->deliveries_n == 1 && r->via[0] != '\0' && strcmp(r->deliveries[0].name, via) != 0;
+    return one && r->cause != ZMQNET_CAUSE_NONE && r->deliveries[0].cause == r->cause
+               ? &r->deliveries[0]
+               : NULL;
+}
+
+static void choose_hint(const zmqnet_receipt *r, const char *via, char hint[ZN_HINT_MAX])
+{
+    const struct zmqnet_delivery *delivery = failing_delivery(r, via);
+    const char *text = "", *name = delivery != NULL ? delivery->name : via;
+    if (r->status == ZMQNET_ENEVERSENT || r->status == ZMQNET_EFULL) {
+        text = r->status == ZMQNET_EFULL ? ""
+               : name[0] == '\0'         ? "zmqnet status shows why"
+                                         : ZN_REMEDY(name, r->cause);
+        snprintf(hint, ZN_HINT_MAX, "nothing has happened: %s",
+                 text[0] != '\0' ? text : "send again later");
+        return;
+    }
+    if (r->status == ZMQNET_ENOQUORUM && r->need > r->have && r->have * 2 > r->of)
+        text = "a majority has run the message: --quorum majority accepts that; a second send is "
+               "a new message";
+    else if (r->status == ZMQNET_ENOQUORUM)
+        text = "zmqnet status shows which replicas are up; replicas that said yes have run the "
+               "message, and a second send is a new message";
+    else if (r->status == ZMQNET_EUNKNOWN)
+        text = "check whether the message had its effect before you send it again";
+    snprintf(hint, ZN_HINT_MAX, "%s", text);
+}
+
+int zn_receipt_problem(const zmqnet_receipt *r, const char *via, const zmqnet_peers *peers,
+                       struct zn_problem *problem)
+{
+    struct zn_text deliveries = {0};
+    char hint[ZN_HINT_MAX];
+    if (r->status == 0)
+        return 0;
+    choose_hint(r, via, hint);
+    describe_deliveries(r, peers, &deliveries);
+    const char *why = r->cause != ZMQNET_CAUSE_NONE ? ZN_CAUSE(zn_endpoint_of(peers, via), r->cause)
+                                                    : zmqnet_error_text(r->status);
+    const char *who = deliveries.n > 0 && !deliveries.failed ? deliveries.bytes : why;
+    enum zn_problem_kind kind = zn_problem_kind_for(r->status, r->cause);
+    if (r->status == ZMQNET_ENOQUORUM)
+        zn_problem_set(problem, kind, hint,
+                       "%s: no quorum, %u/%u said yes and %u were asked for: %s", via, r->have,
+                       r->of, r->need, who);
+    else if (r->status == ZMQNET_EREFUSED)
+        zn_problem_set(problem, kind, hint, "%s", who);
+    else if (failing_delivery(r, via) != NULL)
+        zn_problem_set(problem, kind, hint, "%s: %s", via, who);
+    else if (via[0] == '\0')
+        zn_problem_set(problem, kind, hint, "%s: %s", zmqnet_error_text(r->status), why);
+    else
+        zn_problem_set(problem, kind, hint, "%s: %s (%s)", via, zmqnet_error_text(r->status), why);
+    zn_text_free(&deliveries);
+    return problem->exit;
+}
+
+/* ---- for people --------------------------------------------------------------------------- */
+
+void zn_receipt_text(const zmqnet_receipt *r, const char *via, const zmqnet_peers *peers,
+                     struct zn_text *out)
+{
+    zn_text_printf(out, "%s  %s  quorum %u/%u in %s\n", via[0] != '\0' ? via : "no replica",
+                   ZN_ID(r->id), r->have, r->of, ZN_DURATION(r->elapsed_us));
+    size_t table = out->n;
+    for (size_t i = 0; i < r->deliveries_n; i++) {
+        const struct zmqnet_delivery *d = &r->deliveries[i];
+        bool sent = d->outcome != ZMQNET_OUTCOME_NEVER_SENT;
+        bool answered = sent && d->outcome != ZMQNET_OUTCOME_UNKNOWN;
+        /* The first line names the coordinator, so its delivery is left out if there is nothing to add. */
+        if (r->deliveries_n > 1 && d->outcome == ZMQNET_OUTCOME_SELF && d->reply_bytes == 0)
+            continue;
+        zn_text_printf(
+            out, "  %s\t%s\t%s", d->name, sent ? zmqnet_outcome_name(d->outcome) : "never sent",
+            answered ? ZN_DURATION(d->rtt_us) : ZN_CAUSE(endpoint_of(r, peers, d->name), d->cause));
+        if (d->outcome == ZMQNET_OUTCOME_REFUSED)
+            zn_text_printf(out, "  code %" PRId32, d->code);
+        zn_text_add(out, d->reply_bytes > 0 ? "  " : "");
+        zn_text_escaped(out, d->reply, d->reply_bytes);
+        zn_text_add(out, "\n");
+    }
+    zn_text_columns(out, table);
+}
+
+/* ---- for programs ------------------------------------------------------------------------- */
+
+void zn_delivery_json(const struct zmqnet_delivery *delivery, struct zn_text *out)
+{
+    enum zmqnet_outcome outcome = delivery->outcome;
+    zn_json_add(out, "{'name':%s,'outcome':%s", delivery->name, zmqnet_outcome_name(outcome));
+    if (outcome == ZMQNET_OUTCOME_ACKED || outcome == ZMQNET_OUTCOME_REFUSED)
+        zn_json_add(out, "'rtt_us':%u", delivery->rtt_us);
+    if (outcome == ZMQNET_OUTCOME_REFUSED)
+        zn_json_add(out, "'code':%d", delivery->code);
+    if (delivery->reply_bytes > 0)
+        zn_json_body(out, "reply", delivery->reply, delivery->reply_bytes);
+    if (outcome == ZMQNET_OUTCOME_UNKNOWN || outcome == ZMQNET_OUTCOME_NEVER_SENT)
+        zn_json_add(out, "'why':%s", zmqnet_cause_text(delivery->cause));
+    zn_json_add(out, "}");
+}
+
+void zn_receipt_json(const zmqnet_receipt *r, const char *via, const struct zn_problem *problem,
+                     struct zn_text *out)
+{
+    zn_json_add(out,
+                "{'v':1,'ok':%hhd,'id':%s,'via':%s,'quorum':{'need':%u,'have':%u,'of':%u},"
+                "'elapsed_us':%ju,'attempts':%u,'peers':[",
+                (bool)(r->status == 0), ZN_ID(r->id), via, r->need, r->have, r->of, r->elapsed_us,
+                r->attempts);
+    for (size_t i = 0; i < r->deliveries_n; i++)
+        zn_delivery_json(&r->deliveries[i], out);
+    zn_json_add(out, "]");
+    zn_problem_json_end(r->status != 0 ? problem : NULL, out);
+}
+
+void zn_append_problem(const char *via, int status, struct zn_problem *problem)
+{
+    if (status == ZMQNET_EREFUSED)
+        zn_problem_set(problem, ZN_PROBLEM_CONFIG, "start the replicas with --data",
+                       "%s takes no entries of clients", via);
+    else if (status == ZMQNET_ENOQUORUM)
+        zn_problem_set(problem, ZN_PROBLEM_NO_QUORUM, "zmqnet status shows which replicas are up",
+                       "%s: no majority has chosen a leader in time; the message was not appended",
+                       via);
+    else if (status == ZMQNET_EUNKNOWN)
+        zn_problem_set(problem, ZN_PROBLEM_UNKNOWN,
+                       "zmqnet status shows whether the ordered log works",
+                       "%s: the message was not applied in time, and may be appended later", via);
+    else
+        zn_problem_set(problem, zn_problem_kind_of(status), "", "%s: %s", via,
+                       zmqnet_error_text(status));
+}
+
+void zn_append_json(const struct zn_appended *append, const struct zn_problem *problem,
+                    struct zn_text *out)
+{
+    zn_json_add(out, "{'v':1,'ok':%hhd,'id':%s,'via':%s", (bool)(problem == NULL),
+                ZN_ID(append->id), append->via);
+    if (problem == NULL)
+        zn_json_add(out, "'leader':%s,'index':%ju", append->leader, append->index);
+    zn_json_add(out, "'elapsed_us':%ju", append->elapsed_us);
+    zn_problem_json_end(problem, out);
+}

@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: MIT */
+#include "format/status.h"
+
+#include <string.h>
+
+#include "format/json.h"
+
+static void log_json(const struct zmqnet_raft_status *log, struct zn_text *out)
+{
+    zn_json_add(out, "{");
+    if (log->name[0] != '\0')
+        zn_json_add(out, "'name':%s", log->name);
+    zn_json_add(out,
+                "'leader':%s,'term':%ju,'last':%ju,'committed':%ju,'applied':%ju,"
+                "'disk_bytes':%ju,'sync_p99_us':%u,'ready':%hhd,'healing':%hhd",
+                log->leader, log->term, log->last, log->committed, log->applied, log->disk_bytes,
+                log->sync_p99_us, log->ready, log->healing);
+    if (log->change != ZMQNET_CHANGE_UNKNOWN)
+        zn_json_add(out, "'members_complete':%hhd", (bool)(log->change == ZMQNET_CHANGE_COMPLETE));
+    if (log->changing[0] != '\0')
+        zn_json_add(out, "'changing':%s,'cause':%s", log->changing,
+                    zmqnet_change_text(log->change));
+    if (log->differs_since != 0)
+        zn_json_add(out, "'differs_since':%ju", log->differs_since);
+    if (log->disk_error != 0)
+        zn_json_add(out, "'disk_error':%s", strerror((int)log->disk_error));
+    if (log->missing > 0)
+        zn_json_add(out, "'missing':%ju", log->missing);
+    zn_json_add(out, "}");
+}
+
+static void peer_json(const struct zmqnet_peer_status *p, bool has_log, struct zn_text *out)
+{
+    zn_json_add(out, "{'name':%s,'endpoint':%s,'state':%s,'since_us':%ju", p->name, p->endpoint,
+                zmqnet_state_name(p->state), p->since_us);
+    if (p->cause != ZMQNET_CAUSE_NONE)
+        zn_json_add(out, "'cause':%s", zmqnet_cause_text(p->cause));
+    zn_json_add(out, "'rtt_us':%u,'queue_messages':%ju,'queue_bytes':%ju,'inflight':%ju", p->rtt_us,
+                p->queue_messages, p->queue_bytes, p->inflight);
+    zn_json_add(out,
+                "'sent':%ju,'acked':%ju,'refused':%ju,'unknown':%ju,'never_sent':%ju,'retries':%ju,"
+                "'late':%ju,'config_differs':%hhd,'without_key':%hhd",
+                p->sent, p->acked, p->refused, p->unknown, p->never_sent, p->retries, p->late,
+                p->config_differs, p->without_key);
+    if (has_log)
+        zn_json_add(out, "'synced':%ju,'role':%s", p->synced, zmqnet_role_name(p->role));
+    if (p->role == ZMQNET_ROLE_LEARNER)
+        zn_json_add(out, "'learned_percent':%u,'learns_s':%u", p->learned, p->learns_s);
+    zn_json_add(out, "}");
+}
+
+void zn_status_json(const zmqnet_status *s, struct zn_text *out)
+{
+    zn_json_add(out, "'incarnation':'%016jx','uptime_us':%ju,'peers_hash':%s,'peers':[",
+                s->incarnation, s->uptime_us, ZN_HASH(s->peers_hash));
+    for (size_t i = 0; i < s->peers_n; i++)
+        peer_json(&s->peers[i], s->logs_n > 0, out);
+    zn_json_add(out, "],'counters':{");
+    for (size_t i = 0; i < s->counters_n; i++)
+        zn_json_add(out, "%s:%ju", s->counters[i].name, s->counters[i].value);
+    zn_json_add(out, "}");
+    if (s->logs_n > 0)
+        zn_json_add(out, "'log':");
+    for (size_t i = 0; i < s->logs_n; i++) {
+        if (i == 1)
+            zn_json_add(out, "'logs':[");
+        log_json(&s->logs[i], out);
+    }
+    if (s->logs_n > 1)
+        zn_json_add(out, "]");
+}

@@ -1,0 +1,164 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * How a call begins, and which calls give way when there is no room.
+ *
+ * On a replica our own handler runs first; after a refusal nothing leaves. Then a delivery begins
+ * for each peer. A client's call has a single delivery, to the coordinator: always the same
+ * replica, or any replica in the state up (quorum.c).
+ */
+#include "mesh/internal.h"
+
+/* ---- room ---- */
+
+/* The oldest complete call of a share gives way, with its stragglers and its receipt, so that a slow peer cannot fill the
+ * table. False: there is none but `c`. */
+static bool give_up(struct zn_mesh *m, uint32_t share, const struct zn_call *c)
+{
+    uint32_t slot = m->calls.reported[share].head;
+    for (int i = 0; i < ZN_SEARCH_MAX && slot != ZN_NONE; i++) {
+        struct zn_call *old = &m->calls.at[slot];
+        struct zn_served *s = old->served == ZN_NONE ? NULL : &m->dedup.at[old->served];
+        slot = old->links.next;
+        if (old == c || (s && !zn_dedup_is_answered(m, s)))
+            continue;
+        zn_deliveries_give_up(m, old, ZMQNET_CAUSE_NO_ROOM);
+        if (s)
+            zn_dedup_free(m, s);
+        else
+            zn_call_free(m, old);
+        return true;
+    }
+    return false;
+}
+
+static bool make_room(struct zn_mesh *m, uint32_t share, const struct zn_call *c)
+{
+    uint32_t largest = zn_share_largest(&m->calls.complete, share);
+    return give_up(m, largest, c) || (largest != share && give_up(m, share, c));
+}
+
+struct zn_call *zn_call_open(struct zn_mesh *m, const struct zn_call_spec *spec,
+                             struct zmqnet_id id, uint32_t share)
+{
+    bool fits = zn_blob_bytes(spec->body) <= m->limits.call_bytes_max &&
+                zn_share_fits(&m->calls.open, share, m->limits.calls_max) &&
+                zn_share_fits(&m->calls.open_bytes, share, m->limits.call_bytes_max);
+    struct zn_call *c = fits ? zn_call_take(m, spec, id, share) : NULL;
+    while (!c && fits && make_room(m, share, NULL))
+        c = zn_call_take(m, spec, id, share);
+    if (!c) {
+        zn_count(m, ZN_COUNT_calls_full);
+        return NULL;
+    }
+    zn_call_next_retry(c);
+    zn_call_arm(m, c);
+    zn_count(m, spec->ask == ZN_ASK_ALL ? ZN_COUNT_broadcasts : ZN_COUNT_requests);
+    return c;
+}
+
+/* The replies of a receipt must fit into a message, and all replies into the table's memory. */
+enum zmqnet_cause zn_call_keep_reply(struct zn_mesh *m, struct zn_call *c, int peer,
+                                     struct zn_blob *reply)
+{
+    struct zmqnet_delivery *r = zn_call_delivery(m, c, peer);
+    size_t bytes = zn_blob_bytes(reply), max = m->limits.message_max;
+    if (bytes == 0)
+        return ZMQNET_CAUSE_NONE;
+    if (c->served != ZN_NONE && max > ZN_CLIENT_MESSAGE_MAX_MAX)
+        max = ZN_CLIENT_MESSAGE_MAX_MAX;
+    if (c->reply_bytes + bytes > max)
+        return ZMQNET_CAUSE_REPLY_DROPPED;
+    while (m->calls.bytes + bytes > m->limits.call_bytes_max)
+        if (!make_room(m, c->share, c))
+            return ZMQNET_CAUSE_REPLY_DROPPED;
+    c->reply_bytes += bytes;
+    m->calls.bytes += bytes;
+    zn_call_sending(m, c, peer)->reply = zn_blob_ref(reply);
+    r->reply = reply->data;
+    r->reply_bytes = bytes;
+    return ZMQNET_CAUSE_NONE;
+}
+
+/* ---- the beginning ---- */
+
+static void client_run(struct zn_mesh *m, struct zn_call *c)
+{
+    zn_call_move(c, ZN_CALL_OPEN);
+    c->via = c->spec.ask == ZN_ASK_STATUS ? c->spec.target : m->via_only;
+    if (c->via < 0) {
+        zn_call_changed(m, c);
+        return;
+    }
+    zn_pair_want(m, c->via);
+    zn_delivery_begin(m, c, c->via);
+}
+
+void zn_call_run(struct zn_mesh *m, struct zn_call *c)
+{
+    if (zn_is_client(m)) {
+        client_run(m, c);
+    } else if (zn_call_has_member(m, c, m->self)) {
+        zn_deliver(m, zn_call_token(c), m->self_name, ZMQNET_SENDER_REPLICA, c->id, c->spec.channel,
+                   c->spec.body);
+    } else {
+        zn_delivery_begin(m, c, c->spec.target);
+        zn_call_move(c, ZN_CALL_OPEN);
+    }
+}
+
+zn_connection zn_mesh_post_to(struct zn_mesh *m, int peer)
+{
+    const struct zn_peer *p = &m->peers[peer];
+    if (m->phase >= ZN_PHASE_CLOSING || peer == m->self || p->pair.state != ZN_PAIR_OPEN ||
+        p->pair.legacy)
+        return 0;
+    zn_count(m, ZN_COUNT_messages_out);
+    return m->pair_connections[peer];
+}
+
+void zn_call_begin(struct zn_mesh *m, const struct zn_call_spec *spec)
+{
+    struct zn_call *c = NULL;
+    int rc = ZMQNET_EFULL;
+    if (spec->ask == ZN_ASK_ALL && spec->quorum > (int32_t)m->members_n) {
+        rc = ZMQNET_EINVAL;
+    } else if (spec->ask == ZN_ASK_ALL && !zn_is_client(m) && !zn_is_member(m, m->self)) {
+        rc = ZMQNET_ENOPEER;
+    } else if (m->phase >= ZN_PHASE_DRAINING) {
+        zn_count(m, ZN_COUNT_closing);
+        rc = ZMQNET_ECLOSED;
+    } else {
+        c = zn_call_open(m, spec, (struct zmqnet_id){0, 0}, (uint32_t)(m->self < 0 ? 0 : m->self));
+    }
+    if (c) {
+        zn_call_run(m, c);
+        return;
+    }
+    /* Refused before anything began: no delivery, no id. */
+    struct zn_action *a = zn_emit(m, ZN_ACT_DONE);
+    a->tag = spec->tag;
+    a->done = (zmqnet_receipt){.status = rc, .via = ""};
+    a->status_view = NULL;
+    a->text = NULL;
+}
+
+void zn_call_self_done(struct zn_mesh *m, struct zn_call *c, int code, struct zn_blob *reply)
+{
+    zn_call_delivery(m, c, m->self)->code = code;
+    enum zmqnet_cause cause = zn_call_keep_reply(m, c, m->self, reply);
+    zn_delivery_settle(m, c, m->self, code == 0 ? ZMQNET_OUTCOME_SELF : ZMQNET_OUTCOME_REFUSED,
+                       cause);
+    zn_call_move(c, ZN_CALL_OPEN);
+    if (c->spec.ask != ZN_ASK_ALL)
+        return;
+    c->refused_by_self = code != 0;
+    const struct zmqnet_delivery *row = zn_call_delivery(m, c, 0);
+    for (int p = 0; p < (int)m->n; p++) {
+        if (p == m->self || !row[p].name)
+            continue;
+        if (code == 0)
+            zn_delivery_begin(m, c, p);
+        else
+            zn_delivery_settle(m, c, p, ZMQNET_OUTCOME_NEVER_SENT, ZMQNET_CAUSE_COORDINATOR);
+    }
+}

@@ -1,0 +1,77 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Time and a call: attempts, the deadline, and the end of the node.
+ *
+ * The deadline is fixed at the beginning, and moves only with a large body: while parts of the body
+ * or of an answer move, the time of the call starts again. A replica that sends or takes its parts as slowly as
+ * it can must not hold the call for ever, so the whole time has a limit, too. At the deadline every open
+ * delivery is settled: as never sent, or as unknown.
+ */
+#include "mesh/internal.h"
+
+/* No request may last longer than ZMQNET_TIMEOUT_MAX_MS: the dedup tables forget callers soon after. */
+static uint64_t deadline_max_us(const struct zn_call *c)
+{
+    uint64_t us = c->spec.timeout_us * ZN_TIMEOUTS_MAX, max_us = ZMQNET_TIMEOUT_MAX_MS * ZN_MS;
+    return c->clock.start_us + (us < max_us ? us : max_us);
+}
+
+static void call_expire(struct zn_mesh *m, struct zn_call *c, enum zmqnet_cause cause)
+{
+    if (zn_is_client(m) && c->via < 0) {
+        c->pending = 0; /* there was no coordinator, so there is no delivery to settle */
+        zn_call_changed(m, c);
+    } else {
+        zn_deliveries_give_up(m, c, cause);
+    }
+}
+
+void zn_call_tick(struct zn_mesh *m, struct zn_call *c)
+{
+    struct zn_call_clock *k = &c->clock;
+    if (c->state == ZN_CALL_FREE || c->pending == 0)
+        return;
+    if (m->now_us >= k->deadline_us) {
+        call_expire(m, c, ZMQNET_CAUSE_NO_ANSWER);
+        return;
+    }
+    if (m->now_us >= k->again_us) {
+        k->again_us = UINT64_MAX;
+        zn_deliveries_again(m, c, true);
+    }
+    if (m->now_us >= k->look_us)
+        zn_call_complete(m, c, ZMQNET_ENOQUORUM, NULL);
+    if (m->now_us >= k->retry_us) {
+        k->attempt++;
+        zn_call_next_retry(c);
+        if (!zn_call_try_another(m, c, 0))
+            zn_deliveries_again(m, c, false);
+    }
+    zn_call_arm(m, c);
+}
+
+bool zn_mesh_waits(struct zn_mesh *m, struct zmqnet_id id, zn_connection pair)
+{
+    const struct zn_call *c = zn_call_find(m, id);
+    int peer = zn_pair_find(m, pair);
+    return c && peer >= 0 && zn_call_sending(m, c, peer)->state == ZN_DELIVERY_SENT;
+}
+
+/* A client's call keeps its deadline: the client waits no longer for the receipt. */
+void zn_call_body_moved(struct zn_mesh *m, struct zmqnet_id id, zn_connection pair)
+{
+    struct zn_call *c = zn_call_find(m, id);
+    if (!c || c->owner != 0 || !zn_mesh_waits(m, id, pair))
+        return;
+    uint64_t at_us = m->now_us + c->spec.timeout_us, max_us = deadline_max_us(c);
+    c->clock.deadline_us = at_us < max_us ? at_us : max_us;
+}
+
+void zn_calls_close(struct zn_mesh *m)
+{
+    for (uint32_t i = 0; i < m->calls.fresh; i++) {
+        struct zn_call *c = &m->calls.at[i];
+        if (c->state != ZN_CALL_FREE && c->pending > 0)
+            call_expire(m, c, ZMQNET_CAUSE_INTERRUPTED);
+    }
+}

@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The announcement that this replica ends.
+ *
+ * A drain begins with a PING with `closing` to every peer, and to every client that has said in
+ * HELLO that the client answers PINGs. From then on they send no new requests here. Messages of a
+ * connection arrive in order, so after the PONG no new request is on the way: a replica that waits for
+ * the PONGs loses none. A later connection reads `closing` in our HELLO. If our HELLO is on the way when
+ * the drain begins, the PING follows the answer.
+ *
+ * All others, such as clients with a socket of libzmq, hear of the end when a request is refused.
+ */
+#include "mesh/internal.h"
+
+/* A single step tells the clients of our end, and has room for so many actions. The others hear of it when we refuse their next
+ * request. */
+void zn_closing_add(struct zn_mesh *m, zn_connection connection)
+{
+    zn_connection *at = &m->audience.at[zn_conn_slot(connection)];
+    if (m->phase >= ZN_PHASE_DRAINING || m->audience.n == 2 * m->limits.calls_max)
+        return;
+    m->audience.n += *at == 0;
+    *at = connection;
+}
+
+void zn_closing_remove(struct zn_mesh *m, zn_connection connection)
+{
+    if (m->audience.n == 0 || m->audience.at[zn_conn_slot(connection)] != connection)
+        return;
+    m->audience.at[zn_conn_slot(connection)] = 0;
+    m->audience.n--;
+}
+
+void zn_closing_begin(struct zn_mesh *m)
+{
+    zn_peer_move(m, m->self, ZMQNET_STATE_SELF, ZMQNET_CAUSE_CLOSING);
+    for (int p = 0; p < (int)m->n; p++)
+        zn_pair_tell_closing(m, p);
+    for (uint32_t i = 0; m->audience.n > 0 && i < 1u << ZN_SLOT_BITS; i++) {
+        if (m->audience.at[i] == 0)
+            continue;
+        struct zn_msg *msg = &zn_send(m, m->audience.at[i], ZN_BOUNCE, ZN_PING)->msg;
+        msg->incarnation = m->incarnation;
+        msg->closing = true;
+    }
+    zn_timer_set(&m->heap, &m->audience.timer, m->now_us + ZN_TOLD_US);
+}
+
+void zn_closing_tick(struct zn_mesh *m)
+{
+    m->audience.n = 0;
+    for (uint32_t p = 0; p < m->n; p++)
+        m->peers[p].pair.told_seq = 0;
+}

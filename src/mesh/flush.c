@@ -1,0 +1,176 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The end of a turn: sends the due answers, and to each peer as many requests as the flight has
+ * room for.
+ *
+ * A broadcast that is next in the queues of several peers leaves to all of them at once, so that the
+ * driver encodes the message once.
+ */
+#include "mesh/internal.h"
+
+/* Part of the caller's time, kept for the receipt to come back. */
+#define MARGIN_MAX_US (100 * ZN_MS)
+
+/* Every call may still be completed at the end of the step. */
+static bool room_for(const struct zn_mesh *m, size_t actions)
+{
+    return m->out->n + actions + m->limits.calls_max <= m->out_max;
+}
+
+/* ---- requests ---- */
+
+static uint32_t budget_ms(const struct zn_mesh *m, const struct zn_call *c)
+{
+    uint64_t deadline_us = c->clock.deadline_us;
+    uint64_t left_us = deadline_us > m->now_us ? deadline_us - m->now_us : 0;
+    uint64_t margin_us = left_us / 10 < MARGIN_MAX_US ? left_us / 10 : MARGIN_MAX_US;
+    uint64_t ms = (zn_is_client(m) ? left_us - margin_us : left_us) / ZN_MS;
+    return ms > 0 ? (uint32_t)ms : 1;
+}
+
+/* A REQUEST to one replica leaves a client as a SUBMIT with a target, which may be the coordinator
+ * itself. A client with several coordinators tells no low watermark: the next coordinator would
+ * refuse as too old the requests still under way from the last coordinator. */
+static void fill_in_for_client(struct zn_mesh *m, const struct zn_call *c, int peer,
+                               struct zn_msg *msg)
+{
+    const struct zn_call_spec *spec = &c->spec;
+    msg->rerun = zn_call_sending(m, c, peer)->rerun;
+    msg->attempts = spec->attempts == ZMQNET_ATTEMPTS ? 0 : spec->attempts; /* 0: the default */
+    msg->quorum = spec->quorum;
+    msg->low_watermark = m->via_only < 0 ? 0 : zn_own_low_watermark(m);
+    if (spec->ask == ZN_ASK_ONE)
+        msg->target = zn_call_delivery(m, c, spec->target >= 0 ? spec->target : c->via)->name;
+}
+
+static void emit_request(struct zn_mesh *m, struct zn_call *c, int peer)
+{
+    const struct zn_peer *p = &m->peers[peer];
+    bool client = zn_is_client(m);
+    enum zn_kind kind = client ? ZN_SUBMIT : ZN_REQUEST;
+    if (c->spec.ask == ZN_ASK_STATUS)
+        kind = ZN_STATUS;
+    struct zn_action *a = zn_send(m, p->pair.legacy ? p->pair.legacy : m->pair_connections[peer],
+                                  kind == ZN_SUBMIT ? ZN_SINGLE : ZN_BOUNCE, kind);
+    a->msg.id = c->id;
+    a->msg.reload = c->spec.reload;
+    a->msg.body = c->spec.body;
+    a->msg.budget_ms = budget_ms(m, c);
+    a->msg.idempotent = c->spec.idempotent;
+    a->msg.channel = c->spec.channel;
+    if (client)
+        fill_in_for_client(m, c, peer, &a->msg);
+    else
+        a->msg.low_watermark = zn_call_is_own(m, c) ? zn_own_low_watermark(m) : c->low_watermark;
+    a->msg.owner = c->owner;
+    if (p->pair.legacy) /* whose handler sees the name */
+        a->msg.sender = m->self_name;
+}
+
+static void request_left(struct zn_mesh *m, struct zn_call *c, int peer)
+{
+    zn_delivery_sent(m, c, peer);
+    if (m->peers[peer].flight_n == 1)
+        zn_pair_expect_answer(m, peer);
+}
+
+/* Sends the request that has just left to the other peers too, where it is next. */
+static void flush_same(struct zn_mesh *m, struct zn_call *c, int peer)
+{
+    ZN_SET_EACH (other, &m->queued) {
+        if (other == peer || m->peers[other].queue.head != c->slot || m->peers[other].pair.legacy ||
+            !zn_delivery_is_ready(m, other) || !room_for(m, 1))
+            continue;
+        struct zn_action *a = zn_emit(m, ZN_ACT_SEND);
+        a->same = true;
+        a->to = m->pair_connections[other];
+        zn_count(m, ZN_COUNT_messages_out);
+        request_left(m, c, other);
+    }
+}
+
+/* Not all at once: the other peers get their turn. */
+static void flush_requests(struct zn_mesh *m, int peer)
+{
+    struct zn_peer *p = &m->peers[peer];
+    size_t bytes = 0;
+    while (bytes < ZN_FLUSH_BYTES_MAX && room_for(m, 1) && zn_delivery_is_ready(m, peer)) {
+        struct zn_call *c = &m->calls.at[p->queue.head];
+        if (p->pair.legacy && !zn_legacy_takes(m, c, peer))
+            continue;
+        bytes += zn_blob_bytes(c->spec.body) + ZN_MESSAGE_HEAD_MAX;
+        emit_request(m, c, peer);
+        request_left(m, c, peer);
+        if (!p->pair.legacy)
+            flush_same(m, c, peer);
+    }
+    if (p->queue.n == 0)
+        zn_set_remove(&m->queued, peer);
+}
+
+/* ---- answers ---- */
+
+/* The answer to a REQUEST: the handler's result. A peer with a new connection asks again there, a removed one gets none. */
+static void emit_result(struct zn_mesh *m, struct zn_served *s)
+{
+    bool legacy = s->kind == ZN_LEGACY && s->type == ZN_BOUNCE;
+    if (s->request_return == 0)
+        return;
+    if (s->from >= 0 && zn_return_connection(s->request_return) != m->pair_connections[s->from])
+        return;
+    struct zn_action *a =
+        zn_send(m, s->request_return, legacy && s->code != 0 ? ZN_ERROR : ZN_BOUNCE,
+                legacy ? ZN_LEGACY : ZN_REPLY);
+    a->msg.id = s->id;
+    a->msg.code = s->code;
+    a->msg.body = s->reply;
+}
+
+/* The answer to a SUBMIT: the receipt. */
+static void emit_receipt(struct zn_mesh *m, struct zn_served *s)
+{
+    const struct zn_call *c = &m->calls.at[s->call];
+    struct zn_msg *msg =
+        &zn_send(m, s->submit_return, ZN_SINGLE, s->kind == ZN_LEGACY ? ZN_LEGACY : ZN_REPLY)->msg;
+    msg->id = (struct zmqnet_id){s->client_origin, c->id.seq};
+    msg->code = c->status;
+    msg->rerun = s->rerun;
+    msg->deliveries = zn_call_receipt(m, c, &msg->deliveries_n);
+    msg->need = c->need;
+    msg->have = c->have;
+    msg->peers_hash = c->peers_hash;
+}
+
+static void flush_answers(struct zn_mesh *m)
+{
+    struct zn_list *list = &m->dedup.due;
+    struct zn_chain chain = ZN_CHAIN(m->dedup.at, in_answers);
+    while (list->head != ZN_NONE && room_for(m, 2)) {
+        uint32_t slot = list->head;
+        struct zn_served *s = &m->dedup.at[slot];
+        zn_list_remove(list, chain, slot);
+        if (s->answers & ZN_ANSWER_REQUEST)
+            emit_result(m, s);
+        if (s->answers & ZN_ANSWER_SUBMIT)
+            emit_receipt(m, s);
+        s->answers = 0;
+    }
+}
+
+/* ---- both ---- */
+
+void zn_flush(struct zn_mesh *m)
+{
+    zn_dedup_free_ended(m);        /* no action points to their calls yet */
+    ZN_SET_EACH (peer, &m->queued) /* first: the peers have to work, while clients only wait */
+        flush_requests(m, peer);
+    flush_answers(m);
+}
+
+bool zn_flush_is_due(const struct zn_mesh *m)
+{
+    ZN_SET_EACH (peer, &m->queued)
+        if (zn_delivery_is_ready(m, peer))
+            return true;
+    return m->dedup.due.head != ZN_NONE;
+}

@@ -1,0 +1,792 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The tables of the mesh, shared by the files of mesh/ and seen by no other folder.
+ *
+ * Each file calls only files further down; `make tidy` holds the order.
+ *
+ *   mesh.c             opens and closes the mesh, hands each event to a file below
+ *   reconfigure.c      takes a different peers file
+ *   flush.c            the end of a turn: requests and answers leave
+ *   recv_request.c     requests that arrive: permission, the handler, the answers
+ *   drain.c            tells peers and clients of our end, before the end
+ *   trace.c            the steps of one message
+ *   recv_reply.c       answers that arrive
+ *   legacy.c           a peer that is the legacy program
+ *   deadline.c         a call and time: attempts, the deadline, the end of the node
+ *   call.c             how a call begins, and which calls give way when there is no room
+ *   quorum.c           decides about the calls that changed: coordinator, quorum, receipt
+ *   coordinator.c      the replica through which a client's call goes
+ *   link.c             the one connection to each peer
+ *   handshake.c        HELLOs, written and checked
+ *   peer.c             the state of each peer
+ *   dedup.c            the dedup table: known ids, their answers, ids that are too old
+ *   delivery.c         a call at one peer, up to its outcome; the queue and the flight of each peer
+ *   call_table.c       the request table: slots of calls, and their lists
+ *   status.c           snapshots
+ *   reachability.c     the connections of each peer, as the peer tells them
+ *   actions.c          actions, notes and counters
+ *   failure_detector.c the failure detector
+ *
+ * Slots are numbers into tables that are allocated once; ZN_NONE is no slot. Memory of a table is
+ * first touched when a slot is first used, so that a small mesh stays small.
+ */
+#ifndef ZN_MESH_INTERNAL_H
+#define ZN_MESH_INTERNAL_H
+
+#include "base/heap.h"
+#include "base/index.h"
+#include "base/list.h"
+#include "base/rand.h"
+#include "base/set.h"
+#include "base/share.h"
+#include "mesh/failure_detector.h"
+#include "mesh/mesh.h"
+
+#define ZN_NONE UINT32_MAX
+static_assert(ZN_NONE == ZN_LIST_NONE && ZN_NONE == ZN_INDEX_NONE, "one word for no slot");
+
+/* ---- deliveries: one for each call and peer ---- */
+
+enum zn_delivery_state {
+    ZN_DELIVERY_IDLE,    /* not begun */
+    ZN_DELIVERY_QUEUED,  /* in the peer's queue, never sent */
+    ZN_DELIVERY_SENT,    /* in flight: sent, not answered */
+    ZN_DELIVERY_AGAIN,   /* sent before, in the peer's queue to be sent again */
+    ZN_DELIVERY_SETTLED, /* has an outcome */
+    ZN_DELIVERY_STATES
+};
+
+/* How a delivery travels. Its struct zmqnet_delivery has the outcome. */
+struct zn_sending {
+    enum zn_delivery_state state;
+    enum zmqnet_cause cause;
+    uint16_t sends;    /* how often the request left */
+    uint16_t refusals; /* how many of these copies were refused before the handler ran */
+    uint16_t rerun;    /* a client's: how often the handler has refused for now */
+    bool not_run;      /* refused before the handler ran: ask again soon */
+    bool unfit;        /* a client's: the replica has said that it cannot coordinate the call */
+    bool unfit_for_good;
+    enum zmqnet_outcome left; /* what was counted when the call went on to another coordinator */
+    bool crossed; /* as the caller allowed, another incarnation or coordinator had the request before */
+    uint64_t incarnation;  /* of the first sending, to which the delivery is pinned; 0: not sent */
+    uint64_t sent_us;      /* first sending; before that, and for ourselves, the beginning */
+    struct zn_links links; /* in zn_peer.deliveries */
+    struct zn_blob *reply; /* holds the reply of the delivery; NULL: there is none */
+};
+
+/* ---- the request table ---- */
+
+/* In this order. A call may be freed in each state. */
+enum zn_call_state {
+    ZN_CALL_FREE,
+    ZN_CALL_SELF,     /* our own handler runs; nothing was sent */
+    ZN_CALL_OPEN,     /* deliveries are under way */
+    ZN_CALL_REPORTED, /* complete; stragglers go on, or the receipt is kept for repeats */
+};
+
+/* The times at which a call goes on without an event. UINT64_MAX: never. Most calls end before any of
+ * these times, so the timer of a slot is never stopped: when the timer rings, the call that has the slot
+ * then looks at the clock, and sets the timer again. */
+struct zn_call_clock {
+    uint64_t start_us, deadline_us;
+    uint64_t retry_us; /* the next attempt begins */
+    uint64_t again_us; /* refused deliveries are sent again */
+    uint64_t look_us;  /* the quorum is impossible, and the receipt waits no longer */
+    uint32_t attempt;  /* counts from 1 */
+    uint32_t backoffs; /* how often a peer had no room */
+    struct zn_timer timer;
+};
+
+struct zn_call {
+    enum zn_call_state state;
+    uint32_t slot, generation;
+    uint32_t share;
+    uint32_t served; /* the request that the receipt answers; ZN_NONE: a call of our own user */
+    struct zmqnet_id id;
+    struct zn_call_spec spec; /* the caller's wish; owns a reference to the body */
+    int via;                  /* the coordinator; of a client -1 until one is chosen */
+    int status;
+    uint32_t of, need, have, pending; /* deliveries: all, the quorum, acked, not settled */
+    uint64_t peers_hash;              /* of the peers file with these replicas */
+    bool refused_by_self;
+    bool ran;     /* a client's: a handler has refused the message for now */
+    bool follows; /* the user gets another receipt when all deliveries are settled */
+    /* Are the steps remembered? A client remembers none. Messages that only replicas exchange, such as
+     * those of an ordered log, would push all others out. */
+    bool traced;
+    bool changed;           /* in zn_calls.changed */
+    size_t reply_bytes;     /* of all deliveries */
+    uint64_t low_watermark; /* of a client's id: the client has finished these */
+    uint64_t owner;         /* of a client's connection; 0: a call of our own user */
+    struct zn_call_clock clock;
+    bool listed;           /* in zn_calls.reported */
+    struct zn_links links; /* there; or in the free list, by next */
+};
+
+struct zn_calls {
+    struct zn_call *at;
+    struct zmqnet_delivery *deliveries; /* n for each call */
+    uint32_t fresh, free;               /* the first slot never used; the free list */
+    struct zn_shares open, complete;    /* calls without and with a receipt */
+    struct zn_shares open_bytes;        /* of the bodies of open calls */
+    uint64_t seq;                       /* of our last call */
+    size_t bytes;                       /* of bodies and replies */
+    /* For each share the complete calls that may give way, the oldest first: their stragglers go on, or the receipt is
+     * kept for repeats. */
+    struct zn_list reported[ZN_SHARES_N];
+    /* Slots for zn_calls_decide(), each once. The finished ones are freed in the next step: actions point there. */
+    uint32_t changed[ZN_CALLS_MAX], changed_n;
+    /* The slots of calls of our own origin, plus 1, by the last bits of their seq; 0: none. An id whose place
+     * is taken by an older call is never used. */
+    uint32_t by_seq[ZN_CALLS_MAX];
+    uint64_t low_watermark; /* every id of our own origin up to here is finished */
+};
+static_assert((ZN_CALLS_MAX & (ZN_CALLS_MAX - 1)) == 0, "a power of two, for zn_calls.by_seq");
+
+/* ---- the dedup table ---- */
+
+enum zn_handler_state { ZN_HANDLER_NONE, ZN_HANDLER_RUNS, ZN_HANDLER_DONE };
+
+#define ZN_ANSWER_REQUEST 1u
+#define ZN_ANSWER_SUBMIT 2u
+
+/* One known request id: the handler's result, and the receipt if this replica is the
+ * coordinator. */
+struct zn_served {
+    bool used;
+    uint8_t answers; /* ZN_ANSWER_... due */
+    bool traced;     /* as the call is, at its coordinator */
+    bool redirected; /* the client was told to ask another coordinator, and so is each repeat */
+    enum zn_handler_state handler;
+    enum zn_kind kind; /* of the first message */
+    enum zn_type type;
+    uint32_t generation;
+    uint32_t rerun; /* as in the message that the handler has got */
+    uint32_t share;
+    uint32_t origin; /* slot of the caller */
+    struct zmqnet_id id;
+    uint64_t client_origin;           /* of the id, as the client of a SUBMIT knows it */
+    int from;                         /* the last peer to ask, -1: a client */
+    zn_return_address request_return; /* for the handler's result; 0: none */
+    zn_return_address submit_return;  /* for the receipt; 0: none */
+    uint32_t call;                    /* the receipt; ZN_NONE: there is none */
+    int32_t code;
+    struct zn_blob *reply;
+    uint64_t expires_us;        /* the caller waits no longer */
+    struct zn_links in_origin;  /* of the same origin */
+    struct zn_links in_age;     /* of the same share; or in the free list, by next */
+    struct zn_links in_answers; /* in zn_dedup.due */
+};
+
+struct zn_dedup {
+    struct zn_served *at;
+    uint32_t fresh, free;           /* the first slot never used; the free list */
+    struct zn_shares running, idle; /* slots whose handler runs, and the others */
+    struct zn_shares bytes;         /* of stored answers */
+    uint64_t secret;                /* random, for zn_peer.own_mask */
+    struct zn_index by_id;
+    struct zn_list by_age[ZN_SHARES_N]; /* in order of arrival */
+    struct zn_list due;                 /* answers for the next flush */
+    struct zmqnet_id nameless;          /* the next id for a message that comes without one */
+};
+
+enum zn_caller_state {
+    ZN_CALLER_HEARD,  /* by silence: the last caller heard is the tail */
+    ZN_CALLER_ENDING, /* has said BYE; some of its messages are under way */
+    ZN_CALLER_SPARE,  /* its place is for new callers, the longest in this state first */
+    ZN_CALLER_STATES
+};
+
+struct zn_origin {
+    enum zn_caller_state state;
+    uint32_t share;
+    bool broadcasts; /* other replicas remember the caller too */
+    uint64_t origin;
+    uint64_t low_watermark; /* ids up to this one are finished or forgotten: never run */
+    uint64_t heard_us;
+    struct zn_list served; /* in order of arrival */
+    bool disordered;       /* which is not the order of their ids */
+    struct zn_links links;
+};
+
+struct zn_origins {
+    struct zn_origin *at;
+    uint32_t fresh;
+    struct zn_index by_number;
+    struct zn_list lists[ZN_CALLER_STATES];
+    struct zn_shares shares; /* of all callers but spare ones */
+};
+
+/* ---- peers ---- */
+
+enum zn_pair_state {
+    ZN_PAIR_IDLE,     /* not wanted: ourselves, or a replica without use for a client */
+    ZN_PAIR_DIALLING, /* the driver dials */
+    ZN_PAIR_ASKED,    /* we have dialled, and our HELLO is out */
+    ZN_PAIR_OPEN,     /* the connection carries requests and answers of both sides */
+    ZN_PAIR_STATES
+};
+
+/* An unanswered HELLO of the peer. */
+struct zn_hello {
+    zn_return_address from; /* 0: none */
+    uint64_t incarnation, number, secret;
+    bool proven;           /* by a key, or because the HELLO repeats our secret */
+    bool closing;          /* the peer ends soon */
+    uint64_t ping_seq;     /* the first ping after the HELLO */
+    uint32_t failed_dials; /* of ours, after the HELLO */
+};
+
+/* How often something happened in the second that began then. */
+struct zn_second {
+    uint64_t since_us;
+    uint32_t n;
+};
+
+/* The one connection to a peer. The number is in zn_mesh.pair_connections. */
+struct zn_pair {
+    enum zn_pair_state state;
+    uint64_t secret;   /* made for the peer, and told only at its address */
+    uint64_t repeated; /* the peer's own secret, for our HELLO */
+    uint64_t number;   /* of the last HELLO of zn_peer.incarnation */
+    struct zn_hello waiting;
+    uint64_t told_seq;           /* of the ping that tells our end; 0: none, or answered */
+    struct zn_second call_backs; /* dials and HELLOs caused by a HELLO without our secret */
+    struct zn_second accepted;   /* HELLOs that came while we had no connection */
+    /* The return address of the legacy program's first answer. Requests go there, since the program
+     * reads nothing without this envelope. 0: not the legacy program. */
+    zn_return_address legacy;
+    uint32_t legacy_owes; /* unanswered requests to the legacy program */
+};
+
+/* The last log line about an event that strangers can repeat at will. */
+struct zn_noted {
+    uint64_t at_us;
+    enum zmqnet_cause cause;
+};
+
+struct zn_peer_counts {
+    uint64_t sent, retries, late, outcomes[ZMQNET_OUTCOME_NEVER_SENT + 1];
+};
+
+/* The connections of a peer, as told by the peer, by slot. */
+struct zn_heard {
+    uint64_t at_us; /* 0: nothing */
+    struct zmqnet_connection connections[ZN_REPLICAS_MAX];
+};
+
+/* How long the calls of a client take through one replica. */
+struct zn_way {
+    uint64_t seq;     /* of the last call that went there; 0: none yet */
+    uint64_t took_us; /* smoothed; 0: not known */
+};
+
+/* The index of a peer is its slot, which stays the same while the replica is a member, and until no call has an
+ * open delivery there. */
+struct zn_peer {
+    const char *name; /* NULL: no member has this slot */
+    enum zmqnet_state state;
+    enum zmqnet_cause cause; /* of the last move */
+    enum zmqnet_cause path;  /* what is wrong with the way there, even if the peer is up; NONE */
+    uint64_t since_us;
+    uint64_t joined_us;      /* since when the replica has this slot */
+    uint64_t incarnation;    /* of its last connection; 0: never connected */
+    bool claims_client;      /* the number may be the origin of a client, which then keeps it */
+    uint64_t own_mask;       /* for the origin of the peer's own requests in the dedup table */
+    bool left;               /* the incarnation has ended with BYE */
+    uint64_t avoid_until_us; /* a client's: calls go to other coordinators first */
+    struct zn_way ways[ZN_ASK_STATUS]; /* a client's: of broadcasts, and of requests to any replica */
+    uint64_t peers_hash;               /* of its peers file; 0: not told since ours has changed */
+    uint32_t abilities;                /* as its last HELLO tells */
+    uint64_t names_hash;               /* of the names there; 0: not known */
+    bool without_key;      /* the last message came without a key, and the mesh moves to keys */
+    struct zn_noted noted; /* of its HELLOs */
+    uint64_t failed;       /* deliveries since the peer was up */
+
+    struct zn_pair pair;
+    struct zn_detector detector;
+    struct zn_timer timer;      /* of the detector */
+    uint64_t ping_seq, ping_us; /* of the last ping */
+    uint64_t doubted_us;        /* when a replica last told us that the peer is silent there */
+    uint32_t rtt_us;            /* of TCP's handshake, then of pings, smoothed; 0: not known */
+
+    struct zn_sending *sendings; /* by the slot of the call */
+    /* The deliveries that are open: first those in flight, then those in the queue. */
+    struct zn_list deliveries;
+    uint32_t flight_n;
+    struct {
+        uint32_t head, n; /* ZN_NONE: the queue is empty */
+        size_t bytes;     /* of the bodies */
+    } queue;
+    struct zn_peer_counts counts;
+};
+
+/* The name of a replica that is a member, or was one when a call began that is still in the request table. */
+struct zn_name {
+    char text[ZN_NAME_MAX + 1]; /* first */
+    bool used;                  /* reconfigure.c */
+    struct zn_name *next;
+};
+
+/* ---- steps of messages, for `zmqnet trace` ---- */
+
+/* A step that is over: the members of struct zmqnet_step, and when. */
+struct zn_step {
+    struct zmqnet_id id;
+    uint64_t at_us;
+    uint32_t took_us;
+    int32_t code;
+    uint8_t kind, outcome, cause;
+    int16_t peer; /* -1: none */
+};
+
+/* The last steps of all messages, in a ring. */
+struct zn_trace {
+    struct zn_step *at; /* ZN_TRACE_MAX */
+    uint64_t n;         /* steps ever added */
+};
+static_assert((ZN_TRACE_MAX & (ZN_TRACE_MAX - 1)) == 0, "a place is a few bits of a number");
+
+/* ---- the mesh ---- */
+
+/* In this order, and never back. */
+enum zn_phase {
+    ZN_PHASE_OPENED, /* no event yet */
+    ZN_PHASE_RUNNING,
+    ZN_PHASE_DRAINING, /* takes nothing new */
+    ZN_PHASE_CLOSING,  /* all calls are settled */
+    ZN_PHASE_LEFT,     /* has said bye */
+};
+
+/* Clients that answer PINGs. The drain removes each client that has confirmed our end. */
+struct zn_audience {
+    zn_connection *at; /* by slot; 0: none */
+    uint32_t n;
+    struct zn_timer timer; /* the end of the wait for answers */
+};
+
+struct zn_counts {
+    uint64_t at[ZN_COUNTERS_N];
+    uint64_t noted[ZN_COUNTERS_N]; /* value in the last log line */
+    struct zn_second notes[ZN_COUNTERS_N];
+};
+
+/* The last snapshot, with everything behind its pointers. */
+struct zn_view {
+    zmqnet_status status;
+    struct zmqnet_peer_status peers[ZN_REPLICAS_MAX];
+    struct zmqnet_counter counters[ZN_COUNTERS_N];
+    struct zmqnet_heard heard[ZN_REPLICAS_MAX];
+    struct zmqnet_connection connections[ZN_REPLICAS_MAX][ZN_REPLICAS_MAX]; /* of `heard` */
+    struct zmqnet_step steps[ZN_STEPS_MAX];
+};
+
+struct zn_mesh {
+    struct zn_mesh_config limits;
+    const zmqnet_peers *peer_file; /* indices are slots (zn_peers_place()) */
+    struct zn_name *names;
+    const char *self_name;
+    uint32_t n;         /* slots of peers; the length of a row of deliveries */
+    uint32_t members_n; /* replicas of the peers file */
+    /* While a connected peer has the file with these names, a majority is at least so many replicas: reconfigure.c. */
+    uint64_t last_names_hash;
+    uint32_t meeting_n;
+    int self, via_only;
+    uint64_t incarnation;
+    uint64_t hello_number; /* of our last HELLO */
+    struct zn_rand rand;
+    struct zn_hash share_hash;
+
+    uint64_t opened_us, now_us;
+    enum zn_phase phase;
+    struct zn_heap heap;
+    struct zn_actions *out; /* of this step */
+    const char *address;    /* of its event */
+    size_t out_max;
+
+    struct zn_peer peers[ZN_REPLICAS_MAX];
+    zn_connection pair_connections[ZN_REPLICAS_MAX]; /* ASKED, OPEN; else 0 */
+    struct zn_set queued;                            /* the queue may hold deliveries */
+    struct zn_set submitted;                         /* a client's: got a message of ours */
+    struct zn_set watched;                           /* pinged often, even if the mesh is large */
+    struct zn_set silent;                            /* not known to be so by the others */
+    struct zn_second silent_told;                    /* to all others */
+
+    struct zn_calls calls;
+    struct zn_dedup dedup;
+    struct zn_origins origins;
+    struct zn_audience audience;
+    struct zn_trace trace; /* of a replica */
+
+    struct zn_counts counts;
+    struct zn_noted strangers_noted;
+    struct zn_second failed_noted;                         /* deliveries that were not acked */
+    uint64_t failed_left_out;                              /* since the last note of them */
+    struct zmqnet_connection connections[ZN_REPLICAS_MAX]; /* our own, by name, as we tell them */
+    struct zn_heard heard[ZN_REPLICAS_MAX]; /* apart from `peers`, which each message needs */
+    struct zn_view view;
+};
+
+/* In the tag of a peer's timer; a call's timer has the slot. */
+#define ZN_TAG_PEER 0x80000000u
+#define ZN_TAG_CLOSING 0x40000000u
+
+static inline bool zn_is_client(const struct zn_mesh *m) { return m->self < 0; }
+
+/* Can requests be sent to the peer? */
+static inline bool zn_peer_is_up(const struct zn_peer *p)
+{
+    return p->state == ZMQNET_STATE_UP || p->state == ZMQNET_STATE_SUSPECT;
+}
+
+/* Does the peer still answer requests? */
+static inline bool zn_peer_answers(const struct zn_peer *p)
+{
+    return zn_peer_is_up(p) || p->state == ZMQNET_STATE_CLOSING;
+}
+
+/* A refusal for the key or the mesh. Only a change of files helps, so clients do not wait for the peer. */
+static inline bool zn_peer_distrusts(const struct zn_peer *p)
+{
+    return p->state == ZMQNET_STATE_DOWN &&
+           (p->cause == ZMQNET_CAUSE_MESH || p->cause == ZMQNET_CAUSE_SECURITY ||
+            p->cause == ZMQNET_CAUSE_ITS_KEY || p->cause == ZMQNET_CAUSE_OUR_KEY);
+}
+
+/* Is the replica in the peers file? Else the slot is free, or has a guest (reconfigure.c). */
+static inline bool zn_is_member(const struct zn_mesh *m, int peer)
+{
+    return m->peers[peer].name && !zn_set_has(&m->peer_file->guests, peer);
+}
+
+static inline struct zmqnet_delivery *zn_call_delivery(struct zn_mesh *m, const struct zn_call *c,
+                                                       int peer)
+{
+    return &m->calls.deliveries[c->slot * m->n + (uint32_t)peer];
+}
+
+static inline struct zn_sending *zn_call_sending(struct zn_mesh *m, const struct zn_call *c,
+                                                 int peer)
+{
+    return &m->peers[peer].sendings[c->slot];
+}
+
+static inline bool zn_call_is_own(const struct zn_mesh *m, const struct zn_call *c)
+{
+    return c->id.origin == m->incarnation;
+}
+
+/* Does the call have a delivery at this member of its peers file? */
+static inline bool zn_call_has_member(const struct zn_mesh *m, const struct zn_call *c, int peer)
+{
+    if (zn_is_client(m))
+        return peer == c->via;
+    return c->spec.ask == ZN_ASK_ALL || peer == c->spec.target;
+}
+
+/* actions.c */
+static inline struct zn_action *zn_emit(struct zn_mesh *m, enum zn_action_type type)
+{
+    assert(m->out->n < m->out_max);
+    struct zn_action *a = &m->out->at[m->out->n++];
+    a->type = type;
+    a->at_once = a->same = false;
+    a->peer = -1;
+    return a;
+}
+/* Hands a message to our handler. */
+struct zn_action *zn_deliver(struct zn_mesh *m, uint64_t token, const char *from,
+                             enum zmqnet_sender sender, struct zmqnet_id id, uint32_t channel,
+                             struct zn_blob *body);
+/* A message of ours; the caller fills in the rest. */
+struct zn_action *zn_send(struct zn_mesh *m, zn_return_address to, enum zn_type type,
+                          enum zn_kind kind);
+static inline void zn_count(struct zn_mesh *m, enum zn_counter c) { m->counts.at[c]++; }
+/* Counts one more, unless there were `max` in this second. */
+bool zn_is_allowed(const struct zn_mesh *m, struct zn_second *s, uint32_t max);
+/* Counts bad input, with a note at most once a second. */
+void zn_count_bad(struct zn_mesh *m, enum zn_counter c, int peer);
+struct zn_note *zn_note_peer(struct zn_mesh *m, enum zn_note_id id, int peer,
+                             enum zmqnet_cause cause);
+/* A delivery of the call was not acked. At most ZN_FAILED_NOTES notes a second; the others are counted. */
+void zn_note_failed(struct zn_mesh *m, const struct zn_call *c, int peer);
+/* A note about a HELLO. Strangers can send HELLOs at will, so a peer gets one note in a second, and
+ * the same cause once a minute. */
+void zn_note_hello(struct zn_mesh *m, enum zn_note_id id, int peer, enum zmqnet_cause cause);
+
+/* reachability.c */
+/* Adds the state of our own connections to a message for a replica. */
+void zn_reach_tell(struct zn_mesh *m, struct zn_msg *msg);
+/* Keeps the states of a peer's connections. */
+void zn_reach_hear(struct zn_mesh *m, int peer, const struct zn_msg *msg);
+/* Writes the rows of the peers into m->view.heard. Returns how many. */
+size_t zn_reach_view(struct zn_mesh *m, uint64_t now_us);
+
+/* trace.c */
+/* Remembers a step, in the place of the oldest. This runs several times for each message. */
+static inline struct zn_step *zn_step_add(struct zn_mesh *m, enum zmqnet_step_kind kind,
+                                          struct zmqnet_id id, int peer, int code)
+{
+    struct zn_step *step = &m->trace.at[m->trace.n++ % ZN_TRACE_MAX];
+    *step = (struct zn_step){
+        .id = id, .at_us = m->now_us, .code = code, .kind = (uint8_t)kind, .peer = (int16_t)peer};
+    return step;
+}
+/* Adds the steps of this message to the snapshot that was taken last. */
+void zn_status_add_steps(struct zn_mesh *m, struct zmqnet_id id);
+
+/* call_table.c */
+/* A new call in the state SELF, with a reference to the body. An id of origin 0: the call gets an id
+ * of ours. NULL: the table is full. */
+struct zn_call *zn_call_take(struct zn_mesh *m, const struct zn_call_spec *spec,
+                             struct zmqnet_id id, uint32_t share);
+/* The call has a receipt, or ends without. */
+void zn_call_closed(struct zn_mesh *m, const struct zn_call *c);
+/* No action may point to the call or its deliveries any more. */
+void zn_call_free(struct zn_mesh *m, struct zn_call *c);
+static inline void zn_call_move(struct zn_call *c, enum zn_call_state to)
+{
+    assert(to == ZN_CALL_FREE || to == c->state + 1);
+    c->state = to;
+}
+/* zn_calls_decide() will look at the call at the end of the step. */
+static inline void zn_call_changed(struct zn_mesh *m, struct zn_call *c)
+{
+    if (!c->changed)
+        m->calls.changed[m->calls.changed_n++] = c->slot;
+    c->changed = true;
+}
+/* Fixes the time of the next attempt. */
+void zn_call_next_retry(struct zn_call *c);
+/* Makes the timer ring at the earliest time of the clock, or before. */
+void zn_call_arm(struct zn_mesh *m, struct zn_call *c);
+/* How many replicas of all make this quorum, for a broadcast that begins now. */
+uint32_t zn_quorum_need(const struct zn_mesh *m, int32_t quorum);
+/* Frees the calls that were finished in the last step, and forgets which have changed. */
+void zn_calls_free_finished(struct zn_mesh *m);
+/* The call of our own origin with this seq; NULL: there is none. */
+struct zn_call *zn_call_own(struct zn_mesh *m, uint64_t seq);
+/* For the answer of our own handler. The highest bit is set, unlike in the tokens of recv_request.c. */
+uint64_t zn_call_token(const struct zn_call *c);
+/* NULL: our handler does not run for any call with this token. */
+struct zn_call *zn_call_by_token(struct zn_mesh *m, uint64_t token);
+/* All ids of our own origin up to here are finished; some above may be finished, too. */
+uint64_t zn_own_low_watermark(struct zn_mesh *m);
+
+/* delivery.c */
+bool zn_delivery_has_room(const struct zn_mesh *m, const struct zn_call *c, int peer);
+/* Queues the delivery, or settles it as NEVER_SENT: the peer is down, or its queue full. */
+void zn_delivery_begin(struct zn_mesh *m, struct zn_call *c, int peer);
+/* May the head of the queue leave? */
+bool zn_delivery_is_ready(const struct zn_mesh *m, int peer);
+/* The request is in an action of this step. */
+void zn_delivery_sent(struct zn_mesh *m, struct zn_call *c, int peer);
+/* The peer is closing and has not run the request, nor ever will: the delivery is as if the request
+ * had never left. */
+void zn_delivery_undo(struct zn_mesh *m, struct zn_call *c, int peer);
+/* Queues unanswered requests again, except for the legacy program, which would run a request twice. */
+void zn_deliveries_again(struct zn_mesh *m, struct zn_call *c, bool only_refused);
+/* A client without a fixed coordinator can ask another replica. */
+bool zn_delivery_is_free(const struct zn_mesh *m, const struct zn_call *c);
+/* A client's call: can another coordinator get a message that the lost one may have run? */
+bool zn_delivery_may_leave(struct zn_mesh *m, const struct zn_call *c);
+/* Makes `next` the coordinator; -1: the call waits for one. outcome: at the present one; ACKED if it has answered, NEVER_SENT
+ * if it has not run the request, nor ever will. */
+void zn_delivery_leave(struct zn_mesh *m, struct zn_call *c, int next, enum zmqnet_outcome outcome);
+/* Records the outcome. zn_calls_decide() sees to the rest. */
+void zn_delivery_settle(struct zn_mesh *m, struct zn_call *c, int peer, enum zmqnet_outcome outcome,
+                        enum zmqnet_cause cause);
+/* Settles a delivery without an answer: as NEVER_SENT if certain, else as UNKNOWN. */
+void zn_delivery_give_up(struct zn_mesh *m, struct zn_call *c, int peer, enum zmqnet_cause cause);
+/* Gives up the open deliveries of the call. */
+void zn_deliveries_give_up(struct zn_mesh *m, struct zn_call *c, enum zmqnet_cause cause);
+/* Adapts the deliveries to the new state of the peer. */
+void zn_deliveries_follow(struct zn_mesh *m, int peer);
+
+/* dedup.c */
+enum { ZN_DEDUP_NEW, ZN_DEDUP_KNOWN };
+/* The slot of this id. `share`: of the peer that asks under its own
+ * incarnation, or of a client's owner. Returns ZN_DEDUP_..., or ZMQNET_EFULL, ZMQNET_ETOOOLD, which are counted. */
+int zn_dedup_find(struct zn_mesh *m, struct zmqnet_id id, uint32_t share, uint64_t low_watermark,
+                  struct zn_served **out);
+/* The call of this id, ours or a client's; NULL: there is none. */
+struct zn_call *zn_call_find(struct zn_mesh *m, struct zmqnet_id id);
+/* Was this id served here once, as far as the table still knows? */
+bool zn_dedup_was_here(const struct zn_mesh *m, struct zmqnet_id id);
+/* Gives back the slot. The id is too old from now on. */
+void zn_dedup_free(struct zn_mesh *m, struct zn_served *s);
+/* No answer is due. Without an answer of the handler, the slot stays until the caller has stopped waiting. */
+bool zn_dedup_is_answered(const struct zn_mesh *m, const struct zn_served *s);
+/* May the id be given up? Only if the call has no stragglers either. */
+bool zn_dedup_is_done(const struct zn_mesh *m, const struct zn_served *s);
+/* Gives back the slot of a request that may come again. */
+void zn_dedup_forget(struct zn_mesh *m, struct zn_served *s);
+/* The handler begins, or has answered. */
+void zn_dedup_handler(struct zn_mesh *m, struct zn_served *s, enum zn_handler_state to);
+/* Stores the answer of the handler that runs for this request. */
+void zn_dedup_keep_reply(struct zn_mesh *m, struct zn_served *s, struct zn_blob *reply);
+/* The replica is removed. Open requests of this replica get no answer, and belong to no replica from now on: another
+ * replica may get the slot. */
+void zn_dedup_disown(struct zn_mesh *m, int peer);
+/* The client ends: all ids are finished. */
+void zn_dedup_bye(struct zn_mesh *m, uint64_t origin);
+/* Frees the places of clients that have ended, and tells the other replicas. */
+void zn_dedup_free_ended(struct zn_mesh *m);
+/* The part of a client's low watermark that a coordinator may tell the others. */
+uint64_t zn_dedup_low_watermark(const struct zn_mesh *m, const struct zn_served *s,
+                                uint64_t low_watermark);
+/* Only a replica itself may use ids of its own origin, though its incarnation is no secret. No replica gets the origin of a
+ * client by naming it as its incarnation. */
+bool zn_is_replica_origin(const struct zn_mesh *m, uint64_t origin);
+/* Queues an answer for the next flush. */
+void zn_answer_due(struct zn_mesh *m, struct zn_served *s, uint8_t which);
+
+/* peer.c */
+/* A replica gets this free slot. `name` is one of zn_mesh.names. */
+void zn_peer_open(struct zn_mesh *m, int peer, const char *name);
+/* Changes only the state and the cause. */
+void zn_peer_move(struct zn_mesh *m, int peer, enum zmqnet_state to, enum zmqnet_cause cause);
+/* Adapts the deliveries of the peer, too. */
+void zn_peer_change(struct zn_mesh *m, int peer, enum zmqnet_state to, enum zmqnet_cause cause);
+void zn_peer_up(struct zn_mesh *m, int peer, uint64_t incarnation, bool closing);
+
+/* handshake.c */
+/* On the connection that we dialled. */
+void zn_hello_ask(struct zn_mesh *m, int peer);
+/* peer -1: to a client. */
+void zn_hello_accept(struct zn_mesh *m, zn_return_address to, int peer);
+void zn_hello_refuse(struct zn_mesh *m, zn_return_address to, const char *name, int peer,
+                     enum zmqnet_cause cause);
+/* Returns the fault of a HELLO, or of the answer to ours, or NONE. */
+enum zmqnet_cause zn_hello_check(const struct zn_mesh *m, int peer, const struct zn_msg *msg,
+                                 bool is_answer);
+/* What a HELLO, PING or PONG says about the peers file and the connections of the peer. */
+void zn_hello_hear(struct zn_mesh *m, int peer, const struct zn_msg *msg, bool proven);
+
+/* link.c */
+/* The peer whose pair has this connection, -1: none. */
+int zn_pair_find(const struct zn_mesh *m, zn_connection connection);
+void zn_pair_want(struct zn_mesh *m, int peer);
+/* Closes the connection, and dials no more. */
+void zn_pair_unwant(struct zn_mesh *m, int peer);
+/* The peer has another address: dials there, if there is no connection. */
+void zn_pair_relocated(struct zn_mesh *m, int peer);
+/* Tells every connected peer that our peers file has changed. */
+void zn_pairs_tell(struct zn_mesh *m);
+void zn_pair_dialled(struct zn_mesh *m, int peer, zn_connection connection);
+void zn_pair_dial_failed(struct zn_mesh *m, int peer, enum zmqnet_cause cause);
+void zn_pair_closed(struct zn_mesh *m, zn_connection connection);
+void zn_pair_moved(struct zn_mesh *m, zn_connection connection);
+/* `proven`: a key proves that the peer has sent the HELLO. */
+void zn_pair_hello(struct zn_mesh *m, int peer, zn_return_address from, const struct zn_msg *msg,
+                   bool proven);
+void zn_pair_answered(struct zn_mesh *m, int peer, const struct zn_msg *msg);
+void zn_pair_legacy(struct zn_mesh *m, int peer, zn_return_address from);
+void zn_pair_heard(struct zn_mesh *m, int peer);
+/* Tells the peer that we end soon. */
+void zn_pair_tell_closing(struct zn_mesh *m, int peer);
+void zn_pair_pinged(struct zn_mesh *m, int peer);
+void zn_pair_pong(struct zn_mesh *m, int peer, const struct zn_msg *msg);
+/* This replica is silent for the peer `from`, and others are down there. We ping them too, and believe only our own
+ * pings. */
+void zn_pair_doubts(struct zn_mesh *m, int from, const char *silent);
+void zn_pair_bye(struct zn_mesh *m, int peer);
+void zn_pairs_say_bye(struct zn_mesh *m);
+void zn_pair_tick(struct zn_mesh *m, int peer);
+/* A first request is out. */
+void zn_pair_expect_answer(struct zn_mesh *m, int peer);
+
+/* reconfigure.c */
+/* The name in memory that stays while a member or a call has it; NULL: out of memory. */
+const char *zn_members_name(struct zn_mesh *m, const char *text);
+/* Makes the tables of the first n peers that have none; false: out of memory. */
+bool zn_members_sendings(struct zn_mesh *m, uint32_t n);
+void zn_members_close(struct zn_mesh *m);
+/* Dials the peers that this node wants connections with. */
+void zn_members_dial(struct zn_mesh *m);
+/* zn_mesh_update(), inside a step. */
+enum zn_update_fault zn_members_update(struct zn_mesh *m, struct zn_update *u);
+
+/* quorum.c */
+/* Decides about the calls that have changed in this step. */
+void zn_calls_decide(struct zn_mesh *m);
+/* The coordinator of a client's call refused the message, because the peers files of the replicas differ. Returns false
+ * if there is no other coordinator to ask. */
+bool zn_call_ask_another(struct zn_mesh *m, struct zn_call *c);
+/* A client's request for any replica goes to another coordinator: the present one has answered with this code, or not
+ * in time (0). Returns false if the call may not leave, or there is no other coordinator. */
+bool zn_call_try_another(struct zn_mesh *m, struct zn_call *c, int code);
+/* At the beginning of a client, the replica that refuses may be the first one that is up. */
+bool zn_call_may_find_another(struct zn_mesh *m, const struct zn_call *c);
+/* The one completion of every call. `receipt`: the coordinator's answer to a client, or NULL. */
+void zn_call_complete(struct zn_mesh *m, struct zn_call *c, int status,
+                      const struct zn_msg *receipt);
+/* The deliveries that the receipt shows. */
+struct zmqnet_delivery *zn_call_receipt(struct zn_mesh *m, const struct zn_call *c,
+                                        size_t *deliveries_n);
+
+/* coordinator.c */
+/* The replica through which the client's call will end soonest; equally good ones take turns. If none is up, a replica
+ * that refuses us, so that the call ends; -1: the call waits. */
+int zn_coordinator_choose(struct zn_mesh *m, const struct zn_call *c);
+/* The client has the receipt of its call from this replica, with this code. */
+void zn_coordinator_answered(struct zn_mesh *m, const struct zn_call *c, int peer, int code);
+
+/* call.c */
+/* A call of our own user. */
+void zn_call_begin(struct zn_mesh *m, const struct zn_call_spec *spec);
+/* Takes a slot for a call and starts the clock; older calls may give way. `id` as in
+ * zn_call_take(). NULL: there is no room. */
+struct zn_call *zn_call_open(struct zn_mesh *m, const struct zn_call_spec *spec,
+                             struct zmqnet_id id, uint32_t share);
+/* Begins an open call. If this replica is among the receivers, its own handler runs first. */
+void zn_call_run(struct zn_mesh *m, struct zn_call *c);
+/* Our own handler has answered. A broadcast goes on to the peers unless the handler refused. */
+void zn_call_self_done(struct zn_mesh *m, struct zn_call *c, int code, struct zn_blob *reply);
+/* Keeps a handler's reply, if there is room; returns NONE, or REPLY_DROPPED. */
+enum zmqnet_cause zn_call_keep_reply(struct zn_mesh *m, struct zn_call *c, int peer,
+                                     struct zn_blob *reply);
+
+/* deadline.c */
+/* The timer of the call is due. */
+void zn_call_tick(struct zn_mesh *m, struct zn_call *c);
+/* Part of the body of this call, or of the answer, has moved on the connection of a pair. */
+void zn_call_body_moved(struct zn_mesh *m, struct zmqnet_id id, zn_connection pair);
+/* Settles all open calls. */
+void zn_calls_close(struct zn_mesh *m);
+
+/* legacy.c */
+/* A message without a kind on the connection that we dialled. */
+void zn_legacy_answer(struct zn_mesh *m, int peer, struct zn_msg *msg);
+/* May this be sent to the legacy program? If not, the delivery is settled. */
+bool zn_legacy_takes(struct zn_mesh *m, struct zn_call *c, int peer);
+
+/* recv_reply.c */
+/* A REPLY on the connection of the pair. */
+void zn_call_reply(struct zn_mesh *m, int peer, struct zn_msg *msg);
+
+/* drain.c */
+/* The client on this connection answers PINGs. */
+void zn_closing_add(struct zn_mesh *m, zn_connection connection);
+/* The client has answered our PING, or is gone. */
+void zn_closing_remove(struct zn_mesh *m, zn_connection connection);
+void zn_closing_begin(struct zn_mesh *m);
+/* Waits no longer for answers. */
+void zn_closing_tick(struct zn_mesh *m);
+
+/* recv_request.c */
+/* Handles a message on a connection that belongs to no pair. */
+void zn_serve(struct zn_mesh *m, zn_return_address from, struct zn_msg *msg,
+              const struct zn_principal *who);
+void zn_serve_request(struct zn_mesh *m, int peer, zn_return_address from, struct zn_msg *msg);
+void zn_serve_ping(struct zn_mesh *m, int peer, zn_return_address from, const struct zn_msg *msg);
+void zn_serve_answer(struct zn_mesh *m, uint64_t token, int code, struct zn_blob *reply);
+void zn_serve_refuse(struct zn_mesh *m, zn_return_address from, const struct zn_msg *msg, int code);
+
+/* flush.c */
+/* Sends due answers and queued requests, as many as fit into a step. */
+void zn_flush(struct zn_mesh *m);
+/* Can more leave at once? */
+bool zn_flush_is_due(const struct zn_mesh *m);
+
+#endif

@@ -1,0 +1,607 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The single connection between two replicas.
+ *
+ * Both sides dial until there is a connection. The dialling side sends a HELLO, and the HELLO of
+ * the other side is the answer that opens the pair. Each HELLO has a number that grows within an
+ * incarnation, and a secret told only at the address in the peers file.
+ *
+ *  1. A HELLO is old if its number is not above the last number of the incarnation. An old HELLO is
+ *     ignored.
+ *  2. Not connected, and our own HELLO is not out: accept, and stop dialling.
+ *  3. Our own HELLO is out: the connection dialled by the first name in the alphabet stays. The
+ *     second name accepts, and closes the other connection. The first name keeps the other HELLO
+ *     waiting, and accepts if our own HELLO fails or takes a second.
+ *  4. Connected with the same incarnation: the peer has lost the connection, so the new connection
+ *     replaces the old.
+ *  5. Connected with another incarnation: the new HELLO waits, and a ping leaves on the present
+ *     connection. A pong means that two processes use one name, so the new HELLO is refused. If the
+ *     present connection is lost or silent, the new HELLO is accepted.
+ *  6. A HELLO is accepted if a key proves the peer's name. Without keys, a HELLO is accepted only if
+ *     it repeats our secret: only a process that listens at the peer's address can know it. Any other
+ *     HELLO waits. We dial the peer's address and send our own HELLO there, with our secret and the
+ *     secret of the waiting HELLO. If the dial fails, the waiting HELLO is refused, so that both sides
+ *     know why the pair is down.
+ *  7. After BYE no HELLO is answered.
+ *  8. After many HELLOs of a peer in one second, the next one waits for the end of our own dial. So a peer that
+ *     connects again and again does not fill the log.
+ *
+ * A client dials its pairs. The legacy program knows no HELLO: each side dials for its own requests
+ * (legacy.c).
+ */
+#include "mesh/internal.h"
+
+#include <assert.h>
+#include <string.h>
+
+/* At most so many dials and HELLOs in a second are caused by unproven HELLOs, */
+#define CALL_BACKS_MAX 10
+/* and so many HELLOs of a peer at once make a connection, each of which is logged. */
+#define ACCEPTED_MAX 10
+
+#define NEVER_US (UINT64_MAX / 2)
+
+#define TO(state) (1u << ZN_PAIR_##state)
+static const unsigned moves[ZN_PAIR_STATES] = {
+    [ZN_PAIR_IDLE] = TO(DIALLING),
+    [ZN_PAIR_DIALLING] = TO(ASKED) | TO(OPEN) | TO(IDLE),
+    [ZN_PAIR_ASKED] = TO(DIALLING) | TO(OPEN) | TO(IDLE),
+    [ZN_PAIR_OPEN] = TO(DIALLING) | TO(OPEN) | TO(IDLE),
+};
+
+/* ---- the failure detector of a large mesh ---- */
+
+/* If all replicas pinged each other often, the pings would grow with the number of connections. So a replica of a large mesh
+ * pings most peers rarely, and only ZN_WATCHED of them often. One that finds a peer silent asks all others to ping that peer
+ * too, as in SWIM (Das, Gupta and Motivala, 2002). Each believes only its own pings.
+ *
+ * Replicas with similar names often stand in one building, and may lose their power together. So the first ones stand
+ * about a third further in the ring of the sorted names, and a third back. They watch this replica too. */
+static bool watch_is_needed(const struct zn_mesh *m)
+{
+    return !zn_is_client(m) && zn_idle_us(m->n) > ZN_WATCH_US;
+}
+
+/* The connected peers to ping often. Empty in a small mesh, where all are. */
+static struct zn_set watch_choose(const struct zn_mesh *m)
+{
+    const uint8_t *sorted = m->peer_file->sorted;
+    uint32_t n = m->members_n, at = 0;
+    struct zn_set watched = {0};
+    if (!watch_is_needed(m))
+        return watched;
+    while (at + 1 < n && sorted[at] != m->self) /* a guest has no place */
+        at++;
+    const uint32_t places[] = {0, n / 3 + 1, n - n / 3 - 1};
+    for (uint32_t i = 1; i < n + 3 && zn_set_count(&watched) < ZN_WATCHED; i++) {
+        int peer = sorted[(at + places[i % 3] + i / 3) % n];
+        const struct zn_pair *pair = &m->peers[peer].pair;
+        if (pair->state == ZN_PAIR_OPEN && !pair->legacy)
+            zn_set_add(&watched, peer);
+    }
+    return watched;
+}
+
+/* ---- silence ---- */
+
+static bool is_answer_due(const struct zn_peer *p)
+{
+    return p->pair.legacy ? p->pair.legacy_owes > 0 : p->flight_n + p->queue.n > 0;
+}
+
+/* The legacy program knows no ping. */
+static uint64_t idle_us(const struct zn_mesh *m, const struct zn_peer *p)
+{
+    if (p->pair.legacy)
+        return NEVER_US;
+    return zn_set_has(&m->watched, (int)(p - m->peers)) ? ZN_WATCH_US : zn_idle_us(m->n);
+}
+
+static void arm(struct zn_mesh *m, int peer)
+{
+    struct zn_peer *p = &m->peers[peer];
+    bool connected = p->pair.state == ZN_PAIR_ASKED || p->pair.state == ZN_PAIR_OPEN;
+    uint64_t at_us = zn_detector_next_us(&p->detector, is_answer_due(p), idle_us(m, p));
+    if (connected && at_us < NEVER_US)
+        zn_timer_set(&m->heap, &p->timer, at_us);
+    else
+        zn_timer_clear(&m->heap, &p->timer);
+}
+
+/* A peer that we watch from now on may have been pinged long ago. */
+static void watch(struct zn_mesh *m)
+{
+    const struct zn_set watched = watch_choose(m), more = zn_set_minus(watched, m->watched);
+    m->watched = watched;
+    ZN_SET_EACH (peer, &more)
+        arm(m, peer);
+}
+
+/* ---- states ---- */
+
+/* Closes the old connection, unless `connection` is the same. */
+static void move(struct zn_mesh *m, int peer, enum zn_pair_state to, zn_connection connection)
+{
+    struct zn_peer *p = &m->peers[peer];
+    zn_connection before = m->pair_connections[peer];
+    assert(moves[p->pair.state] & (1u << to));
+    if (p->pair.state == ZN_PAIR_DIALLING && to != ZN_PAIR_ASKED)
+        zn_emit(m, ZN_ACT_UNDIAL)->peer = peer;
+    if (before != 0 && before != connection)
+        zn_emit(m, ZN_ACT_DROP)->connection = before;
+    m->pair_connections[peer] = connection;
+    p->pair.state = to;
+    p->pair.told_seq = 0; /* our next HELLO says so again */
+    zn_set_remove(&m->silent, peer);
+    watch(m);
+}
+
+static void dial(struct zn_mesh *m, int peer, bool at_once)
+{
+    struct zn_action *a = zn_emit(m, ZN_ACT_DIAL);
+    a->peer = peer;
+    a->at_once = at_once;
+}
+
+/* ---- pings ---- */
+
+void zn_pair_expect_answer(struct zn_mesh *m, int peer)
+{
+    struct zn_peer *p = &m->peers[peer];
+    zn_detector_asked(&p->detector, m->now_us);
+    if (!zn_timer_is_set(&p->timer) || p->timer.at_us > m->now_us + ZN_PING_US)
+        arm(m, peer);
+}
+
+static struct zn_msg *ping(struct zn_mesh *m, int peer)
+{
+    struct zn_peer *p = &m->peers[peer];
+    struct zn_msg *msg = &zn_send(m, m->pair_connections[peer], ZN_BOUNCE, ZN_PING)->msg;
+    msg->incarnation = m->incarnation;
+    msg->id.seq = ++p->ping_seq;
+    msg->closing = m->phase >= ZN_PHASE_DRAINING;
+    p->ping_us = m->now_us;
+    zn_reach_tell(m, msg);
+    return msg;
+}
+
+/* Without waiting for silence. */
+static struct zn_msg *ping_now(struct zn_mesh *m, int peer)
+{
+    struct zn_msg *msg = ping(m, peer);
+    zn_detector_pinged(&m->peers[peer].detector, m->now_us);
+    arm(m, peer);
+    return msg;
+}
+
+/* `silent`: the others shall ping the peers that are down for us, such as this one; "": they need not. */
+static void ping_all(struct zn_mesh *m, const char *silent)
+{
+    for (int p = 0; p < (int)m->n; p++)
+        if (m->peers[p].pair.state == ZN_PAIR_OPEN && !m->peers[p].pair.legacy)
+            ping_now(m, p)->target = silent;
+}
+
+void zn_pair_tell_closing(struct zn_mesh *m, int peer)
+{
+    struct zn_peer *p = &m->peers[peer];
+    if (p->pair.state == ZN_PAIR_ASKED) {
+        p->pair.told_seq = p->ping_seq + 1; /* will leave after the answer to our HELLO */
+    } else if (p->pair.state == ZN_PAIR_OPEN && !p->pair.legacy) {
+        ping_now(m, peer);
+        p->pair.told_seq = p->ping_seq;
+    }
+}
+
+/* ---- the rules ---- */
+
+static void open_on(struct zn_mesh *m, int peer, zn_connection connection, uint64_t incarnation,
+                    uint64_t number, bool closing)
+{
+    struct zn_peer *p = &m->peers[peer];
+    move(m, peer, ZN_PAIR_OPEN, connection);
+    p->pair.number = number;
+    p->pair.waiting.from = 0;
+    struct zn_action *a = zn_emit(m, ZN_ACT_PROVE);
+    a->peer = peer;
+    a->connection = connection;
+    zn_detector_start(&p->detector, m->now_us, false);
+    arm(m, peer);
+    zn_peer_up(m, peer, incarnation, closing);
+}
+
+static void accept_waiting(struct zn_mesh *m, int peer)
+{
+    struct zn_hello w = m->peers[peer].pair.waiting;
+    m->peers[peer].pair.legacy = 0;
+    m->peers[peer].pair.repeated = w.secret; /* by our next HELLO, if this connection is lost */
+    open_on(m, peer, zn_return_connection(w.from), w.incarnation, w.number, w.closing);
+    zn_hello_accept(m, w.from, peer);
+}
+
+/* The HELLO has waited up to a second. Does the peer still answer? */
+static void accept_late(struct zn_mesh *m, int peer)
+{
+    accept_waiting(m, peer);
+    ping_now(m, peer);
+}
+
+static void refuse_waiting(struct zn_mesh *m, int peer, enum zmqnet_cause cause)
+{
+    struct zn_peer *p = &m->peers[peer];
+    zn_hello_refuse(m, p->pair.waiting.from, p->name, peer, cause);
+    p->pair.waiting.from = 0;
+}
+
+/* Strangers can send unproven HELLOs at will. */
+static bool may_call_back(struct zn_mesh *m, struct zn_pair *pair)
+{
+    return zn_is_allowed(m, &pair->call_backs, CALL_BACKS_MAX);
+}
+
+/* Rule 6: our own HELLO has to repeat the peer's secret. */
+static void ask_with_secret(struct zn_mesh *m, int peer)
+{
+    struct zn_pair *pair = &m->peers[peer].pair;
+    if (pair->repeated == pair->waiting.secret ||
+        (!pair->waiting.proven && !may_call_back(m, pair)))
+        return;
+    pair->repeated = pair->waiting.secret;
+    zn_hello_ask(m, peer);
+}
+
+/* Decides about the waiting HELLO, on arrival and when the state of the pair changes. */
+static void consider_waiting(struct zn_mesh *m, int peer)
+{
+    struct zn_peer *p = &m->peers[peer];
+    struct zn_hello *w = &p->pair.waiting;
+    if (w->from == 0)
+        return;
+    switch (p->pair.state) {
+    case ZN_PAIR_DIALLING:
+        if (w->proven && zn_is_allowed(m, &p->pair.accepted, ACCEPTED_MAX)) /* rule 8 */
+            accept_waiting(m, peer);                                        /* rule 2 */
+        else if (!w->proven && may_call_back(m, &p->pair))
+            dial(m, peer, true); /* rule 6 */
+        return;
+    case ZN_PAIR_ASKED:
+        if (w->proven && strcmp(p->name, m->self_name) < 0)
+            accept_waiting(m, peer); /* rule 3 */
+        else
+            ask_with_secret(m, peer);
+        return;
+    case ZN_PAIR_OPEN:
+        if (w->incarnation != p->incarnation) {
+            ping_now(m, peer); /* rule 5 */
+        } else if (w->proven) {
+            accept_waiting(m, peer); /* rule 4 */
+        } else {
+            w->from = 0; /* a connected incarnation knows our secret */
+        }
+        return;
+    case ZN_PAIR_IDLE:
+    case ZN_PAIR_STATES: assert(false);
+    }
+}
+
+static void forget_waiting(struct zn_mesh *m, zn_connection connection)
+{
+    for (uint32_t p = 0; p < m->n; p++)
+        if (zn_return_connection(m->peers[p].pair.waiting.from) == connection)
+            m->peers[p].pair.waiting.from = 0;
+}
+
+void zn_pair_hello(struct zn_mesh *m, int peer, zn_return_address from, const struct zn_msg *msg,
+                   bool proven)
+{
+    struct zn_peer *p = &m->peers[peer];
+    struct zn_hello *w = &p->pair.waiting;
+    proven = proven || msg->secret_heard == p->pair.secret;
+    bool waits = w->from != 0 && w->proven; /* only a proven HELLO replaces a proven HELLO */
+    if ((msg->incarnation == p->incarnation && msg->id.seq <= p->pair.number) ||
+        (waits && msg->incarnation == w->incarnation && msg->id.seq <= w->number))
+        return; /* rule 1 */
+    if (waits && !proven)
+        return;
+    zn_hello_hear(m, peer, msg, proven);
+    forget_waiting(m, zn_return_connection(from)); /* under another name */
+    *w = (struct zn_hello){
+        .from = from,
+        .incarnation = msg->incarnation,
+        .number = msg->id.seq,
+        .secret = msg->secret,
+        .proven = proven,
+        .closing = msg->closing,
+        .ping_seq = p->ping_seq + 1,
+    };
+    consider_waiting(m, peer);
+}
+
+/* ---- our dial ---- */
+
+/* Without a connection both sides dial. */
+static void dial_again(struct zn_mesh *m, int peer)
+{
+    move(m, peer, ZN_PAIR_DIALLING, 0);
+    arm(m, peer);
+    dial(m, peer, false);
+}
+
+void zn_pair_want(struct zn_mesh *m, int peer)
+{
+    if (m->peers[peer].pair.state == ZN_PAIR_IDLE)
+        dial_again(m, peer);
+}
+
+void zn_pair_unwant(struct zn_mesh *m, int peer)
+{
+    if (m->peers[peer].pair.waiting.from != 0)
+        refuse_waiting(m, peer, ZMQNET_CAUSE_STRANGER);
+    if (m->peers[peer].pair.state != ZN_PAIR_IDLE)
+        move(m, peer, ZN_PAIR_IDLE, 0);
+}
+
+void zn_pair_relocated(struct zn_mesh *m, int peer)
+{
+    if (m->peers[peer].pair.state == ZN_PAIR_DIALLING)
+        dial(m, peer, true);
+}
+
+void zn_pairs_tell(struct zn_mesh *m)
+{
+    watch(m);
+    ping_all(m, "");
+}
+
+void zn_pair_dialled(struct zn_mesh *m, int peer, zn_connection connection)
+{
+    struct zn_peer *p = &m->peers[peer];
+    if (p->pair.state != ZN_PAIR_DIALLING) {
+        zn_emit(m, ZN_ACT_DROP)->connection = connection;
+        return;
+    }
+    move(m, peer, ZN_PAIR_ASKED, connection);
+    zn_detector_start(&p->detector, m->now_us, true);
+    arm(m, peer);
+    if (p->pair.waiting.from != 0)
+        p->pair.repeated = p->pair.waiting.secret;
+    p->pair.legacy = 0;
+    zn_hello_ask(m, peer);
+}
+
+/* The dial has failed. Cause NONE: the peer keeps its state. */
+static void dialled_in_vain(struct zn_mesh *m, int peer, enum zmqnet_cause cause)
+{
+    struct zn_peer *p = &m->peers[peer];
+    struct zn_hello *w = &p->pair.waiting;
+    if (w->from != 0 && w->proven) {
+        accept_late(m, peer); /* rule 3 */
+        return;
+    }
+    if (p->pair.state == ZN_PAIR_ASKED)
+        dial_again(m, peer);
+    if (cause != ZMQNET_CAUSE_NONE)
+        zn_peer_change(m, peer, ZMQNET_STATE_DOWN, cause);
+    if (w->from == 0)
+        return;
+    /* The first try may have begun before the peer could be reached. */
+    if (++w->failed_dials > 1)
+        refuse_waiting(m, peer, ZMQNET_CAUSE_ONE_WAY); /* rule 6 */
+    else if (may_call_back(m, &p->pair))
+        dial(m, peer, true);
+}
+
+void zn_pair_dial_failed(struct zn_mesh *m, int peer, enum zmqnet_cause cause)
+{
+    if (m->peers[peer].pair.state == ZN_PAIR_DIALLING)
+        dialled_in_vain(m, peer, cause);
+}
+
+void zn_pair_answered(struct zn_mesh *m, int peer, const struct zn_msg *msg)
+{
+    const struct zn_peer *p = &m->peers[peer];
+    enum zmqnet_cause fault = zn_hello_check(m, peer, msg, true);
+    if (fault == ZMQNET_CAUSE_NONE || fault == ZMQNET_CAUSE_ONE_WAY)
+        zn_hello_hear(m, peer, msg, true);
+    if (fault == ZMQNET_CAUSE_NONE) {
+        bool hello_was_before_end = p->pair.told_seq != 0; /* and so did not say `closing` */
+        open_on(m, peer, m->pair_connections[peer], msg->incarnation, msg->id.seq, msg->closing);
+        if (hello_was_before_end)
+            zn_pair_tell_closing(m, peer);
+        return;
+    }
+    zn_count(m, ZN_COUNT_hello_refused);
+    if (fault == ZMQNET_CAUSE_CLASH)
+        zn_note_peer(m, ZN_NOTE_NAME_CLASH, peer, fault)->state = ZMQNET_STATE_DOWN;
+    else if (p->state != ZMQNET_STATE_DOWN || p->cause != fault)
+        zn_note_peer(m, ZN_NOTE_HELLO_REFUSED, peer, fault);
+    dialled_in_vain(m, peer, fault);
+}
+
+void zn_pair_legacy(struct zn_mesh *m, int peer, zn_return_address from)
+{
+    if (zn_is_client(m)) { /* the program would take a SUBMIT for a message of its own clients */
+        dialled_in_vain(m, peer, ZMQNET_CAUSE_LEGACY);
+        return;
+    }
+    m->peers[peer].pair.legacy = from;
+    m->peers[peer].pair.legacy_owes = 0;
+    open_on(m, peer, m->pair_connections[peer], zn_rand_u64(&m->rand) | 1, 0, false);
+}
+
+/* ---- the end of a connection ---- */
+
+int zn_pair_find(const struct zn_mesh *m, zn_connection connection)
+{
+    for (uint32_t p = 0; p < m->n; p++)
+        if (m->pair_connections[p] == connection)
+            return (int)p;
+    return -1;
+}
+
+void zn_pair_closed(struct zn_mesh *m, zn_connection connection)
+{
+    int peer = zn_pair_find(m, connection);
+    if (peer < 0) {
+        forget_waiting(m, connection);
+        return;
+    }
+    m->pair_connections[peer] = 0;
+    if (m->peers[peer].pair.state == ZN_PAIR_ASKED) {
+        dialled_in_vain(m, peer, ZMQNET_CAUSE_NONE);
+        return;
+    }
+    dial_again(m, peer);
+    if (zn_peer_answers(&m->peers[peer]))
+        zn_peer_change(m, peer, ZMQNET_STATE_CONNECTING, ZMQNET_CAUSE_RESET);
+    consider_waiting(m, peer);
+}
+
+void zn_pair_bye(struct zn_mesh *m, int peer)
+{
+    m->peers[peer].left = true;
+    dial_again(m, peer);
+    zn_peer_change(m, peer, ZMQNET_STATE_DOWN, ZMQNET_CAUSE_LEFT);
+    consider_waiting(m, peer);
+}
+
+/* A client that has used only one coordinator says BYE there. Any other client says nothing: after a BYE the
+ * replicas would refuse as too old a message still under way between them. */
+void zn_pairs_say_bye(struct zn_mesh *m)
+{
+    bool one = zn_set_count(&m->submitted) == 1;
+    for (int p = 0; p < (int)m->n; p++) {
+        const struct zn_pair *pair = &m->peers[p].pair;
+        zn_timer_clear(&m->heap, &m->peers[p].timer);
+        if (pair->state == ZN_PAIR_OPEN && !pair->legacy &&
+            (!zn_is_client(m) || (one && zn_set_has(&m->submitted, p))))
+            zn_send(m, m->pair_connections[p], ZN_BOUNCE, ZN_BYE)->msg.incarnation = m->incarnation;
+    }
+}
+
+/* ---- silence and answers ---- */
+
+void zn_pair_heard(struct zn_mesh *m, int peer)
+{
+    struct zn_peer *p = &m->peers[peer];
+    zn_detector_heard(&p->detector, m->now_us);
+    if (p->state != ZMQNET_STATE_UP && p->state != ZMQNET_STATE_CLOSING)
+        zn_peer_move(m, peer, ZMQNET_STATE_UP, p->path);
+}
+
+/* A ping or the answer may wait behind a long message, and so does the answer to the ping that tells our end. */
+void zn_pair_moved(struct zn_mesh *m, zn_connection connection)
+{
+    int peer = zn_pair_find(m, connection);
+    if (peer < 0 || m->peers[peer].pair.state != ZN_PAIR_OPEN)
+        return;
+    zn_pair_heard(m, peer);
+    if (m->peers[peer].pair.told_seq != 0)
+        zn_timer_set(&m->heap, &m->audience.timer, m->now_us + ZN_TOLD_US);
+}
+
+/* In a large mesh the two sides ping in turn: after a ping of the other side we are a little earlier than that side. */
+void zn_pair_pinged(struct zn_mesh *m, int peer)
+{
+    struct zn_peer *p = &m->peers[peer];
+    if (watch_is_needed(m))
+        p->detector.pinged_us = m->now_us - idle_us(m, p) / 8;
+    arm(m, peer);
+}
+
+static void doubt(struct zn_mesh *m, int peer)
+{
+    struct zn_peer *p = &m->peers[peer];
+    if (p->pair.state != ZN_PAIR_OPEN || p->pair.legacy)
+        return;
+    p->doubted_us = m->now_us;
+    if (p->detector.unanswered == 0)
+        ping_now(m, peer);
+}
+
+void zn_pair_doubts(struct zn_mesh *m, int from, const char *silent)
+{
+    int named = zmqnet_peers_find(m->peer_file, silent);
+    for (int p = 0; p < (int)m->n; p++)
+        if (p == named || m->heard[from].connections[p].state == ZMQNET_STATE_DOWN)
+            doubt(m, p);
+}
+
+/* An overloaded mesh has many silent peers, so this happens once in a second. */
+static void tell_silent(struct zn_mesh *m)
+{
+    int peer = zn_set_next(&m->silent, 0);
+    if (peer < 0 || !zn_is_allowed(m, &m->silent_told, 1))
+        return;
+    ping_all(m, m->peers[peer].name);
+    m->silent = (struct zn_set){0};
+}
+
+void zn_pair_pong(struct zn_mesh *m, int peer, const struct zn_msg *msg)
+{
+    struct zn_peer *p = &m->peers[peer];
+    const struct zn_hello *w = &p->pair.waiting;
+    if (msg->id.seq > p->ping_seq) {
+        zn_count_bad(m, ZN_COUNT_unasked_reply, peer);
+        return;
+    }
+    if (msg->id.seq == p->ping_seq) {
+        uint32_t us = (uint32_t)(m->now_us - p->ping_us);
+        p->rtt_us = p->rtt_us ? p->rtt_us - p->rtt_us / 8 + us / 8 : us;
+    }
+    if (msg->id.seq >= p->pair.told_seq)
+        p->pair.told_seq = 0;
+    if (w->from != 0 && msg->id.seq >= w->ping_seq)
+        refuse_waiting(m, peer, ZMQNET_CAUSE_CLASH); /* rule 5 */
+}
+
+/* Our HELLO, which counts as a ping, has no answer yet. */
+static void hello_overdue(struct zn_mesh *m, int peer, enum zn_verdict verdict)
+{
+    const struct zn_hello *w = &m->peers[peer].pair.waiting;
+    if (verdict == ZN_VERDICT_DOWN)
+        dialled_in_vain(m, peer, ZMQNET_CAUSE_NO_HELLO);
+    else if (verdict == ZN_VERDICT_SUSPECT && w->from != 0 && w->proven)
+        accept_late(m, peer); /* rule 3 */
+}
+
+static void silent(struct zn_mesh *m, int peer, enum zn_verdict verdict)
+{
+    struct zn_peer *p = &m->peers[peer];
+    if (verdict == ZN_VERDICT_DOWN && p->pair.legacy) {
+        /* A busy legacy program would be as busy on a new connection, so the old connection stays. */
+        zn_detector_start(&p->detector, m->now_us, true);
+        zn_peer_change(m, peer, ZMQNET_STATE_DOWN, ZMQNET_CAUSE_SILENT);
+        return;
+    }
+    if (verdict == ZN_VERDICT_DOWN) {
+        bool others_know = p->doubted_us > p->detector.quiet_us;
+        dial_again(m, peer);
+        zn_peer_change(m, peer, ZMQNET_STATE_DOWN, ZMQNET_CAUSE_SILENT);
+        if (!others_know && watch_is_needed(m))
+            zn_set_add(&m->silent, peer);
+        consider_waiting(m, peer);
+        return;
+    }
+    if (verdict == ZN_VERDICT_SUSPECT && p->state == ZMQNET_STATE_UP)
+        zn_peer_move(m, peer, ZMQNET_STATE_SUSPECT, ZMQNET_CAUSE_SILENT);
+    if (!p->pair.legacy) /* which knows no ping */
+        ping(m, peer);
+}
+
+void zn_pair_tick(struct zn_mesh *m, int peer)
+{
+    struct zn_peer *p = &m->peers[peer];
+    if (!p->name) { /* removed from the peers file */
+        zn_deliveries_follow(m, peer);
+        return;
+    }
+    enum zn_verdict verdict =
+        zn_detector_judge(&p->detector, m->now_us, is_answer_due(p), idle_us(m, p));
+    if (verdict != ZN_VERDICT_NONE && p->pair.state == ZN_PAIR_ASKED)
+        hello_overdue(m, peer, verdict);
+    else if (verdict != ZN_VERDICT_NONE)
+        silent(m, peer, verdict);
+    arm(m, peer);
+    tell_silent(m);
+}

@@ -1,0 +1,339 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Opens and closes the mesh, and hands each event to a file below.
+ *
+ * All memory is allocated in zn_mesh_open(). A step sets the time, records one event, decides about
+ * the changed calls, and leaves the actions in `out`. Time never runs backwards. One thread owns
+ * the mesh.
+ */
+#include "mesh/internal.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "base/id.h"
+
+/* ---- opening ---- */
+
+static size_t max(size_t a, size_t b) { return a > b ? a : b; }
+
+/* 0 stands for the maximum of limits.h, and for room for the longest message. */
+static void limits_fill(struct zn_mesh_config *c)
+{
+    c->calls_max = c->calls_max ?: ZN_CALLS_MAX;
+    c->served_max = c->served_max ?: ZN_SERVED_MAX;
+    c->origins_max = c->origins_max ?: ZN_ORIGINS_MAX;
+    c->queue_messages_max = c->queue_messages_max ?: ZN_QUEUE_MESSAGES_MAX;
+    c->inflight_messages_max = c->inflight_messages_max ?: ZN_INFLIGHT_MESSAGES_MAX;
+    c->call_bytes_max = c->call_bytes_max ?: max(ZN_CALL_BYTES_MAX, 2 * c->message_max);
+    c->served_bytes_max = c->served_bytes_max ?: ZN_SERVED_BYTES_MAX;
+    c->queue_bytes_max = c->queue_bytes_max ?: max(ZN_QUEUE_BYTES_MAX, c->message_max);
+}
+
+static int tables_open(struct zn_mesh *m, uint64_t seed)
+{
+    const struct zn_mesh_config *limits = &m->limits;
+    size_t deliveries = (size_t)limits->calls_max * m->n;
+    m->calls.at = calloc(limits->calls_max, sizeof *m->calls.at);
+    m->calls.deliveries = calloc(deliveries, sizeof *m->calls.deliveries);
+    m->dedup.at = calloc(limits->served_max, sizeof *m->dedup.at);
+    m->origins.at = calloc(limits->origins_max, sizeof *m->origins.at);
+    if (!m->calls.at || !m->calls.deliveries || !m->dedup.at || !m->origins.at ||
+        !zn_members_sendings(m, m->n))
+        return ZMQNET_ENOMEM;
+    if (!zn_is_client(m)) {
+        m->trace.at = calloc(ZN_TRACE_MAX, sizeof *m->trace.at);
+        m->audience.at = calloc(1u << ZN_SLOT_BITS, sizeof *m->audience.at);
+        if (!m->trace.at || !m->audience.at)
+            return ZMQNET_ENOMEM;
+    }
+    int rc = zn_index_init(&m->dedup.by_id, limits->served_max, seed + 1);
+    if (rc == 0)
+        rc = zn_index_init(&m->origins.by_number, limits->origins_max, seed + 2);
+    if (rc == 0)
+        rc = zn_heap_init(&m->heap, limits->calls_max + ZN_REPLICAS_MAX + 1);
+    return rc;
+}
+
+static void lists_open(struct zn_mesh *m)
+{
+    zn_timer_init(&m->audience.timer, ZN_TAG_CLOSING);
+    zn_list_init(&m->dedup.due);
+    for (int i = 0; i < ZN_CALLER_STATES; i++)
+        zn_list_init(&m->origins.lists[i]);
+    for (int i = 0; i < ZN_SHARES_N; i++) {
+        zn_list_init(&m->calls.reported[i]);
+        zn_list_init(&m->dedup.by_age[i]);
+    }
+    for (int p = 0; p < ZN_REPLICAS_MAX; p++) {
+        zn_timer_init(&m->peers[p].timer, ZN_TAG_PEER | (uint32_t)p);
+        zn_list_init(&m->peers[p].deliveries);
+        m->peers[p].queue.head = ZN_NONE;
+    }
+    m->calls.free = m->dedup.free = ZN_NONE;
+}
+
+int zn_mesh_open(const struct zn_mesh_config *config, uint64_t now_us, struct zn_mesh **out)
+{
+    assert(config->incarnation != 0 && config->self < (int)config->peers->n);
+    assert(config->calls_max <= ZN_CALLS_MAX);
+    struct zn_mesh *m = calloc(1, sizeof *m);
+    if (!m)
+        return ZMQNET_ENOMEM;
+    m->limits = *config;
+    limits_fill(&m->limits);
+    m->peer_file = zn_peers_ref(config->peers);
+    m->n = (uint32_t)config->peers->n;
+    m->members_n = (uint32_t)config->peers->members_n;
+    m->self = config->self;
+    m->via_only = config->via;
+    m->incarnation = config->incarnation;
+    m->opened_us = m->now_us = now_us;
+    m->out_max = zn_mesh_actions_max(m);
+    lists_open(m);
+    zn_rand_seed(&m->rand, config->seed);
+    m->dedup.secret = zn_rand_u64(&m->rand);
+    m->dedup.nameless.origin = zn_id_unproved(m->dedup.secret, m->incarnation);
+    struct zn_rand rand = {{0}};
+    zn_rand_seed(&rand, m->dedup.secret);
+    m->share_hash = zn_hash_new(&rand);
+    int rc = tables_open(m, m->dedup.secret);
+    for (int p = 0; p < (int)m->n && rc == 0; p++) {
+        const char *name = zn_members_name(m, m->peer_file->replicas[p].owner.name);
+        rc = name ? 0 : ZMQNET_ENOMEM;
+        if (name && *name)
+            zn_peer_open(m, p, name);
+        else /* a free slot: after fork() a client begins anew with the slots of its last update */
+            m->peers[p].state = ZMQNET_STATE_DOWN;
+    }
+    if (rc != 0) {
+        zn_mesh_close(&m);
+        return rc;
+    }
+    m->self_name = m->self < 0 ? "" : m->peers[m->self].name;
+    *out = m;
+    return 0;
+}
+
+void zn_mesh_close(struct zn_mesh **mesh)
+{
+    struct zn_mesh *m = *mesh;
+    if (!m)
+        return;
+    for (uint32_t i = 0; i < m->calls.fresh; i++)
+        if (m->calls.at[i].state != ZN_CALL_FREE)
+            zn_call_free(m, &m->calls.at[i]);
+    for (uint32_t i = 0; i < m->dedup.fresh; i++)
+        zn_blob_drop(&m->dedup.at[i].reply);
+    zn_members_close(m);
+    zn_heap_free(&m->heap);
+    zn_index_free(&m->origins.by_number);
+    zn_index_free(&m->dedup.by_id);
+    free(m->audience.at);
+    free(m->trace.at);
+    free(m->origins.at);
+    free(m->dedup.at);
+    free(m->calls.deliveries);
+    free(m->calls.at);
+    zn_peers_drop(&m->peer_file);
+    free(m);
+    *mesh = NULL;
+}
+
+/* ---- stepping ---- */
+
+/* The phase moves on, or stays. */
+static void enter(struct zn_mesh *m, enum zn_phase phase)
+{
+    if (m->phase < phase)
+        m->phase = phase;
+}
+
+static void tick(struct zn_mesh *m)
+{
+    /* The worst timer takes a peer down under every open call, and tells all others. Without room for as many
+     * actions, timers stay due. */
+    size_t room = 2 * (size_t)m->limits.calls_max + 2 * m->n;
+    struct zn_timer *t;
+    while (m->out->n + room < m->out_max && (t = zn_heap_pop_due(&m->heap, m->now_us)) != NULL) {
+        if (t->tag == ZN_TAG_CLOSING)
+            zn_closing_tick(m);
+        else if (t->tag & ZN_TAG_PEER)
+            zn_pair_tick(m, (int)(t->tag & ~ZN_TAG_PEER));
+        else
+            zn_call_tick(m, &m->calls.at[t->tag]);
+    }
+}
+
+/* A message on a connection of ours, before the answer to our HELLO. */
+static void first_message(struct zn_mesh *m, int peer, zn_return_address from, struct zn_msg *msg)
+{
+    if (msg->kind == ZN_HELLO) {
+        m->peers[peer].abilities = msg->abilities;
+        zn_pair_answered(m, peer, msg);
+    } else if (msg->kind == ZN_LEGACY) {
+        zn_pair_legacy(m, peer, from);
+    } else {
+        zn_count_bad(m, ZN_COUNT_no_hello, peer);
+        if (msg->kind == ZN_REQUEST)
+            zn_serve_refuse(m, from, msg, ZMQNET_EHELLO);
+    }
+}
+
+static void pair_message(struct zn_mesh *m, int peer, zn_return_address from, struct zn_msg *msg)
+{
+    zn_pair_heard(m, peer);
+    switch (msg->kind) {
+    case ZN_REPLY: zn_call_reply(m, peer, msg); return;
+    case ZN_REQUEST:
+        if (zn_is_client(m)) /* which has no handler */
+            zn_count_bad(m, ZN_COUNT_unknown_kind, peer);
+        else
+            zn_serve_request(m, peer, from, msg);
+        return;
+    case ZN_PING:
+        zn_pair_pinged(m, peer);
+        zn_hello_hear(m, peer, msg, true);
+        if (msg->closing)
+            zn_peer_change(m, peer, ZMQNET_STATE_CLOSING, ZMQNET_CAUSE_CLOSING);
+        if (*msg->target)
+            zn_pair_doubts(m, peer, msg->target);
+        zn_serve_ping(m, peer, from, msg);
+        return;
+    case ZN_PONG:
+        zn_hello_hear(m, peer, msg, true);
+        zn_pair_pong(m, peer, msg);
+        return;
+    case ZN_HELLO: return; /* a second copy */
+    case ZN_BYE:
+        if (msg->id.origin != 0)
+            zn_dedup_bye(m, msg->id.origin);
+        else
+            zn_pair_bye(m, peer);
+        return;
+    case ZN_LEGACY: zn_legacy_answer(m, peer, msg); return;
+    default: zn_count_bad(m, ZN_COUNT_unknown_kind, peer); return;
+    }
+}
+
+static void message(struct zn_mesh *m, zn_return_address from, struct zn_msg *msg,
+                    const struct zn_principal *who)
+{
+    int peer = zn_pair_find(m, zn_return_connection(from));
+    zn_count(m, ZN_COUNT_messages_in);
+    if (who->proof == ZN_PROOF_MISSING)
+        zn_count(m, ZN_COUNT_without_key);
+    if (peer >= 0)
+        m->peers[peer].without_key = who->proof == ZN_PROOF_MISSING;
+    if (peer < 0)
+        zn_serve(m, from, msg, who);
+    else if (m->peers[peer].pair.state == ZN_PAIR_ASKED)
+        first_message(m, peer, from, msg);
+    else
+        pair_message(m, peer, from, msg);
+}
+
+/* An unreadable message is answered to a client, never to a peer. */
+static void bad_input(struct zn_mesh *m, const struct zn_event *in)
+{
+    const struct zn_msg unread = {.kind = ZN_REPLY};
+    int peer = zn_pair_find(m, zn_return_connection(in->from));
+    zn_count_bad(m, in->counter, peer);
+    if (in->msg ? in->msg->id.seq != 0 : peer < 0) /* a posted message has no seq */
+        zn_serve_refuse(m, in->from, in->msg ? in->msg : &unread, in->code);
+}
+
+/* After BYE no connection is made or kept. */
+static bool comes_too_late(const struct zn_mesh *m, const struct zn_event *in)
+{
+    bool greets = in->type == ZN_EV_MSG && (in->msg->kind == ZN_HELLO || in->msg->kind == ZN_PING);
+    return m->phase == ZN_PHASE_LEFT && (greets || in->type == ZN_EV_DIALLED ||
+                                         in->type == ZN_EV_DIAL_FAILED || in->type == ZN_EV_CLOSED);
+}
+
+static void dispatch(struct zn_mesh *m, const struct zn_event *in)
+{
+    if (comes_too_late(m, in))
+        return;
+    switch (in->type) {
+    case ZN_EV_TICK: tick(m); return;
+    case ZN_EV_REACHED:
+        m->peers[in->peer].rtt_us = in->rtt_us;
+        m->peers[in->peer].path = in->cause;
+        return;
+    case ZN_EV_DIALLED: zn_pair_dialled(m, in->peer, in->connection); return;
+    case ZN_EV_DIAL_FAILED: zn_pair_dial_failed(m, in->peer, in->cause); return;
+    case ZN_EV_CLOSED:
+        zn_closing_remove(m, in->connection);
+        zn_pair_closed(m, in->connection);
+        return;
+    case ZN_EV_MOVED: zn_pair_moved(m, in->connection); return;
+    case ZN_EV_BODY_MOVED: zn_call_body_moved(m, in->id, in->connection); return;
+    case ZN_EV_MSG: message(m, in->from, in->msg, &in->principal); return;
+    case ZN_EV_CALL: zn_call_begin(m, in->call); return;
+    case ZN_EV_ANSWER: zn_serve_answer(m, in->token, in->code, in->body); return;
+    case ZN_EV_COUNT: zn_count_bad(m, in->counter, -1); return;
+    case ZN_EV_BAD: bad_input(m, in); return;
+    case ZN_EV_DRAIN:
+        enter(m, ZN_PHASE_DRAINING);
+        if (!zn_is_client(m))
+            zn_closing_begin(m);
+        return;
+    case ZN_EV_CLOSE:
+        enter(m, ZN_PHASE_CLOSING);
+        zn_calls_close(m);
+        return;
+    case ZN_EV_BYE:
+        zn_pairs_say_bye(m);
+        enter(m, ZN_PHASE_LEFT);
+        return;
+    case ZN_EV_FLUSH: zn_flush(m); return;
+    }
+    assert(false);
+}
+
+/* No action points to the tables any more. */
+static void step_begin(struct zn_mesh *m, uint64_t now_us, struct zn_actions *out,
+                       const char *address)
+{
+    m->out = out;
+    m->out->n = 0;
+    m->address = address;
+    if (now_us > m->now_us)
+        m->now_us = now_us;
+    if (m->calls.changed_n > 0)
+        zn_calls_free_finished(m);
+    if (m->phase == ZN_PHASE_OPENED) { /* actions can be emitted from now on */
+        m->phase = ZN_PHASE_RUNNING;
+        zn_members_dial(m);
+    }
+}
+
+enum zn_update_fault zn_mesh_update(struct zn_mesh *m, uint64_t now_us, struct zn_update *u,
+                                    struct zn_actions *out)
+{
+    step_begin(m, now_us, out, NULL);
+    return zn_members_update(m, u);
+}
+
+int zn_mesh_step(struct zn_mesh *m, uint64_t now_us, const struct zn_event *in,
+                 struct zn_actions *out)
+{
+    step_begin(m, now_us, out, in->address);
+    dispatch(m, in);
+    if (m->calls.changed_n > 0)
+        zn_calls_decide(m);
+    return in->type == ZN_EV_FLUSH && zn_flush_is_due(m);
+}
+
+uint64_t zn_mesh_next_us(const struct zn_mesh *m)
+{
+    return m->phase == ZN_PHASE_OPENED ? 0 : zn_heap_next_us(&m->heap);
+}
+
+/* Each open call can complete and report progress in one step, and a tick wants room for two such
+ * timers. */
+size_t zn_mesh_actions_max(const struct zn_mesh *m)
+{
+    return 4 * (size_t)m->limits.calls_max + 8 * (size_t)ZN_REPLICAS_MAX + 256;
+}

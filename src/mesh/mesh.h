@@ -1,0 +1,303 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The mesh as one pure state machine: an event and the time go in, actions come out.
+ *
+ * Core knows no socket, thread, clock or environment, and allocates only in zn_mesh_open() and zn_mesh_update().
+ * The driver (node/ over real connections, tests/sim/ on a virtual clock) does, for each turn:
+ *
+ *     now = the clock, before anything is read
+ *     for each event:                zn_mesh_step(m, now, &event, out), carry out `out`
+ *     zn_mesh_step(m, now, TICK)     due timers
+ *     zn_mesh_step(m, now, FLUSH)    requests and answers leave; again while the result is 1
+ *
+ * The driver carries out the actions in their order, and does not call zn_mesh_step() meanwhile: a handler's answer is the
+ * next event. Pointers in an action are valid until the next step.
+ *
+ * A connection takes every message, or it ends. Requests without an answer are limited, so their number limits what may wait
+ * there.
+ *
+ * Connections. Two replicas share one connection, which either of them has dialled; mesh/link.c
+ * decides which connection stays. Clients dial replicas. Core hears of an accepted connection by
+ * its first message.
+ */
+#ifndef ZN_MESH_MESH_H
+#define ZN_MESH_MESH_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "config/peers.h"
+#include "mesh/counters.h"
+#include "wire/message.h"
+
+/* The number of a connection; 0: none. The number of a closed connection is not used again. The last bits are a slot, which no
+ * other open connection has. */
+typedef uint64_t zn_connection;
+
+#define ZN_SLOT_BITS 16
+static inline uint32_t zn_conn_slot(zn_connection number)
+{
+    return number & ((1u << ZN_SLOT_BITS) - 1);
+}
+
+/* Where the answer to a message goes: a connection, and in the upper bits the envelope that the
+ * answer needs. A connection is also the return address without an envelope. */
+typedef uint64_t zn_return_address;
+
+#define ZN_CONNECTION_BITS 40
+static inline zn_connection zn_return_connection(zn_return_address to)
+{
+    return to & ((1ull << ZN_CONNECTION_BITS) - 1);
+}
+
+/* ---- events ---- */
+
+enum zn_ask { ZN_ASK_ALL, ZN_ASK_ONE, ZN_ASK_STATUS };
+
+/* A call of this node's own user. */
+struct zn_call_spec {
+    uint64_t tag; /* comes back in PROGRESS and DONE */
+    enum zn_ask ask;
+    int target;           /* ASK_ONE: the replica; from a client -1: the coordinator.
+                           * ASK_STATUS (clients): the replica */
+    struct zn_blob *body; /* borrowed; core takes its own reference. ASK_STATUS: the id of a
+                           * message as text, to be told the steps of this message; NULL: none */
+    uint64_t timeout_us;  /* 0: none is left */
+    uint32_t attempts;    /* > 0 */
+    int32_t quorum;
+    uint32_t channel;
+    bool idempotent;
+    bool progress;  /* PROGRESS actions wanted */
+    bool follow_up; /* ASK_ALL: another DONE with the last outcomes, if the first has not all */
+    enum zn_reload reload; /* ASK_STATUS: the replica reads its configuration again first */
+};
+
+/* Of a DELIVER for a message without an answer. */
+#define ZN_TOKEN_NONE UINT64_MAX
+
+enum zn_event_type {
+    ZN_EV_TICK = 1,
+    ZN_EV_FLUSH,
+    ZN_EV_REACHED, /* peer, rtt_us of TCP's handshake, cause: what is wrong with the way, or NONE */
+    ZN_EV_DIALLED, /* peer, connection: after DIAL; dialling has ended */
+    ZN_EV_DIAL_FAILED, /* peer, cause: no address of the peer answered; the next round follows */
+    ZN_EV_CLOSED,      /* connection: lost, or closed by the other side */
+    ZN_EV_MOVED,       /* connection: part of a long message has come, or was taken */
+    ZN_EV_BODY_MOVED,  /* id, connection: part of the long body of this call, or of the answer, has
+                        * moved there */
+    ZN_EV_MSG,         /* from, msg */
+    ZN_EV_COUNT,       /* counter: bad input was dropped */
+    ZN_EV_BAD,         /* from, counter, code: a message could not be read; msg: only its body */
+    ZN_EV_CALL,        /* call */
+    ZN_EV_ANSWER,      /* token, code, body: the handler's */
+    ZN_EV_DRAIN,       /* tell the others, take nothing new, finish what is open */
+    ZN_EV_CLOSE,       /* settle all open calls now */
+    ZN_EV_BYE,         /* tell the peers of our end */
+};
+
+struct zn_event {
+    enum zn_event_type type;
+    int peer;
+    enum zmqnet_cause cause;
+    uint32_t rtt_us;
+    zn_connection connection;
+    zn_return_address from;
+    struct zn_msg *msg;            /* borrowed */
+    struct zn_principal principal; /* MSG: the sender, as far as a key proves its name */
+    struct zmqnet_id id;
+    const struct zn_call_spec *call;
+    uint64_t token;
+    int code;
+    struct zn_blob *body; /* borrowed; core takes its own reference */
+    enum zn_counter counter;
+    const char *address; /* DIAL_FAILED, COUNT: of the other side, for notes; NULL: not known */
+};
+
+/* ---- actions ---- */
+
+enum zn_action_type {
+    ZN_ACT_SEND = 1, /* to, msg; or to, same */
+    ZN_ACT_DIAL,     /* peer, at_once: connect again and again until DIALLED */
+    ZN_ACT_UNDIAL,   /* peer: stop dialling */
+    ZN_ACT_DROP,     /* connection: close, once all sent bytes are read; no CLOSED follows */
+    ZN_ACT_PROVE, /* peer, connection: the replica is at the other side. peer -1: a client, whose ids
+                      * have this origin */
+    ZN_ACT_DELIVER,  /* peer, if its token is ZN_TOKEN_NONE; message, channel: run the handler */
+    ZN_ACT_PROGRESS, /* tag, progress */
+    ZN_ACT_DONE,     /* tag, peer (the coordinator), done: once for each accepted CALL, and again if
+                      * done.follows */
+    ZN_ACT_RELOAD, /* to, reload: read the configuration again; then the question comes again, without `reload` */
+    ZN_ACT_NOTE, /* note: for the log and the user */
+};
+
+/* The subjects of notes, with id and level; docs/events.md explains them. */
+#define ZN_NOTES(X)                                                                                \
+    X(PEER_UP, "peer.up", ZMQNET_LEVEL_INFO)                                                       \
+    X(PEER_CONNECTING, "peer.connecting", ZMQNET_LEVEL_INFO)                                       \
+    X(PEER_SUSPECT, "peer.suspect", ZMQNET_LEVEL_WARN)                                             \
+    X(PEER_CLOSING, "peer.closing", ZMQNET_LEVEL_INFO)                                             \
+    X(PEER_DOWN, "peer.down", ZMQNET_LEVEL_WARN)                                                   \
+    X(PEER_RESTARTED, "peer.restarted", ZMQNET_LEVEL_WARN)                                         \
+    X(CONFIG_DIFFERS, "config.differs", ZMQNET_LEVEL_WARN)                                         \
+    X(HELLO_REFUSED, "hello.refused", ZMQNET_LEVEL_WARN)                                           \
+    X(NAME_CLASH, "name.clash", ZMQNET_LEVEL_ERROR)                                                \
+    X(BAD_INPUT, "input.bad", ZMQNET_LEVEL_WARN)                                                   \
+    X(DELIVERY_FAILED, "delivery.failed", ZMQNET_LEVEL_WARN)
+
+enum zn_note_id {
+#define ZN_NOTE_ENUM(name, id, level) ZN_NOTE_##name,
+    ZN_NOTES(ZN_NOTE_ENUM)
+#undef ZN_NOTE_ENUM
+        ZN_NOTES_N
+};
+
+struct zn_note {
+    enum zn_note_id id;
+    int peer;            /* -1: none */
+    const char *name;    /* of the peer, which may be removed by now; "": none */
+    const char *address; /* of the event */
+    enum zmqnet_cause cause;
+    enum zmqnet_state state; /* the new one, which the user hears of; 0: none */
+    bool expected; /* part of an ordinary start or end of the peer, or certain: no warning */
+    enum zn_counter counter; /* BAD_INPUT: the counter */
+    /* BAD_INPUT: how many since the last note; DELIVERY_FAILED: without a note; PEER_UP: deliveries that failed meanwhile */
+    uint64_t count;
+    struct zmqnet_id message; /* DELIVERY_FAILED: this and the next one */
+    enum zmqnet_outcome outcome;
+};
+
+/* Only the members named at the type are set. */
+struct zn_action {
+    enum zn_action_type type;
+    bool at_once; /* DIAL: begin a new round now, unless one has begun a moment ago */
+    bool same;    /* SEND: the message of the action before, to another peer; msg is not set */
+    int peer;
+    union {
+        zn_return_address to;
+        zn_connection connection;
+        uint64_t tag;
+    };
+    union {
+        struct zn_msg msg;
+        uint64_t origin;
+        struct {
+            struct zmqnet_message message;
+            uint32_t channel;
+        };
+        struct {
+            struct zmqnet_id id;
+            const struct zmqnet_delivery *delivery;
+        } progress;
+        struct {
+            /* Without elapsed_us. If deliveries_n is more than `of`, some deliveries have no name:
+             * these are none. */
+            zmqnet_receipt done;
+            const zmqnet_status *status_view; /* ASK_STATUS with status 0 */
+            const struct zn_blob *text; /* ASK_STATUS: why the replica refused; NULL: not known */
+        };
+        struct {
+            struct zmqnet_id id; /* of the question */
+            bool force;
+        } reload;
+        struct zn_note note;
+    };
+};
+
+struct zn_actions {
+    struct zn_action *at; /* room for zn_mesh_actions_max() */
+    size_t n;
+};
+
+/* ---- the machine ---- */
+
+struct zn_mesh;
+
+struct zn_mesh_config {
+    const zmqnet_peers *peers; /* core takes a reference */
+    int self;                  /* index of this replica; -1: a client */
+    int via;                   /* client: the only coordinator, -1: any */
+    uint64_t incarnation;      /* and origin; not 0, random, new each time */
+    uint64_t seed;             /* of jitter */
+    /* One number for each index, from the kernel: no peer can guess the secret of another peer. The first one of a client
+     * is the secret of its ids, and `incarnation` is zn_id_proved() of it. */
+    uint64_t secrets[ZN_REPLICAS_MAX];
+    size_t message_max; /* bytes */
+    uint32_t calls_max; /* 0: the maximum of limits.h, for each of these */
+    uint32_t served_max;
+    uint32_t origins_max;
+    uint32_t queue_messages_max;
+    uint32_t inflight_messages_max;
+    size_t call_bytes_max, served_bytes_max, queue_bytes_max;
+};
+
+/* Returns 0, ZMQNET_ENOMEM. All memory of the mesh is allocated here. A replica DIALs its peers in
+ * the first step. */
+int zn_mesh_open(const struct zn_mesh_config *config, uint64_t now_us, struct zn_mesh **out);
+/* Frees everything; *m may be NULL. Open calls are forgotten: CLOSE first. */
+void zn_mesh_close(struct zn_mesh **m);
+
+/* Why another peers file is refused; zn_update.name names the replica. */
+enum zn_update_fault {
+    ZN_UPDATE_TAKEN,
+    ZN_UPDATE_NOT_SELF, /* this replica, or the only coordinator of a client, is not in the file */
+    ZN_UPDATE_OTHER_FILE, /* a connected peer has neither the present file nor the new one */
+    ZN_UPDATE_FULL,       /* no slot is left for that replica */
+    ZN_UPDATE_NO_MEMORY,
+};
+
+struct zn_update {
+    const zmqnet_peers *file;   /* as read */
+    const zmqnet_peers *guests; /* other replicas whose connections are kept; NULL: none */
+    bool force;                 /* allow OTHER_FILE */
+    const char *name;           /* set with a fault */
+    /* Set if taken, valid until the next update: the file with the indices that events and actions have from now on. */
+    const zmqnet_peers *placed;
+};
+
+/* Takes a different peers file, or changes nothing. `out` as for a step, after a refusal too. In these actions a removed
+ * replica still has the old index. */
+enum zn_update_fault zn_mesh_update(struct zn_mesh *m, uint64_t now_us, struct zn_update *u,
+                                    struct zn_actions *out);
+
+/* `out` is emptied first. Returns 0, or 1 from FLUSH: there is more, call FLUSH again. */
+int zn_mesh_step(struct zn_mesh *m, uint64_t now_us, const struct zn_event *in,
+                 struct zn_actions *out);
+
+/* Is the peer UP or SUSPECT? */
+bool zn_mesh_is_up(const struct zn_mesh *m, int peer);
+/* Is the peer connected, and has it the same peers file? */
+bool zn_mesh_agrees(const struct zn_mesh *m, int peer);
+/* The connection for a message without an answer to this peer, which the driver sends by itself: a REQUEST without a
+ * seq. Counts the message. Returns 0 if there is no connection now: the message is lost. */
+zn_connection zn_mesh_post_to(struct zn_mesh *m, int peer);
+/* Counts an answer that had no way back: the connection or its envelope is gone. */
+void zn_mesh_answer_lost(struct zn_mesh *m);
+/* The round trip to a peer, smoothed; 0: not known. */
+uint32_t zn_mesh_rtt_us(const struct zn_mesh *m, int peer);
+/* When to TICK without another event; UINT64_MAX: never. */
+uint64_t zn_mesh_next_us(const struct zn_mesh *m);
+/* No step emits more actions than this. */
+size_t zn_mesh_actions_max(const struct zn_mesh *m);
+
+/* The time between pings to an idle peer. All pings of a mesh share a fixed rate, so that a large
+ * mesh has time for other work. */
+static inline uint64_t zn_idle_us(size_t replicas_n)
+{
+    uint64_t share_us = replicas_n * (replicas_n - 1) * ZN_SECOND / ZN_IDLE_PINGS_PER_SECOND;
+    return share_us > ZN_PING_US ? share_us : ZN_PING_US;
+}
+
+const char *zn_counter_name(enum zn_counter counter);
+
+/* The share (base/share.h) of the owner of a message whose handler runs. */
+uint32_t zn_mesh_share(struct zn_mesh *m, uint64_t token);
+/* Has this call sent a request on the connection of a pair, and no answer yet? */
+bool zn_mesh_waits(struct zn_mesh *m, struct zmqnet_id id, zn_connection pair);
+/* Calls and served requests that are not complete; while draining also requests that have not left,
+ * and peers and clients that have not confirmed our end. 0 ends a drain. */
+size_t zn_mesh_open_count(const struct zn_mesh *m);
+/* A snapshot, valid until the next step. */
+const zmqnet_status *zn_mesh_status(struct zn_mesh *m, uint64_t now_us);
+
+#endif

@@ -1,0 +1,95 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The state of each peer, as shown to users.
+ *
+ * A peer is down when no connection can be made, when pings have no answer, or after BYE. After the
+ * loss of a connection alone a peer is "connecting": the next dial decides within a moment. A peer
+ * that has told its end is "closing" until the connection ends.
+ */
+#include "mesh/internal.h"
+
+#include <assert.h>
+#include <string.h>
+
+#include "base/id.h"
+
+#define TO(state) (1u << ZMQNET_STATE_##state)
+static const struct {
+    unsigned moves;
+    enum zn_note_id note;
+} states[] = {
+    [ZMQNET_STATE_CONNECTING] = {TO(UP) | TO(CLOSING) | TO(DOWN), ZN_NOTE_PEER_CONNECTING},
+    [ZMQNET_STATE_UP] = {TO(SUSPECT) | TO(CLOSING) | TO(CONNECTING) | TO(DOWN), ZN_NOTE_PEER_UP},
+    [ZMQNET_STATE_SUSPECT] = {TO(UP) | TO(CLOSING) | TO(CONNECTING) | TO(DOWN),
+                              ZN_NOTE_PEER_SUSPECT},
+    [ZMQNET_STATE_CLOSING] = {TO(UP) | TO(CONNECTING) | TO(DOWN), ZN_NOTE_PEER_CLOSING},
+    [ZMQNET_STATE_DOWN] = {TO(UP) | TO(CLOSING), ZN_NOTE_PEER_DOWN},
+    [ZMQNET_STATE_SELF] = {0},
+};
+
+/* Depends on the name alone: a removed replica may return in another slot, and repeat a request. */
+static uint64_t own_mask(uint64_t secret, const char *name)
+{
+    struct zn_rand rand;
+    for (; *name; name++) {
+        zn_rand_seed(&rand, secret ^ (uint8_t)*name);
+        secret = zn_rand_u64(&rand);
+    }
+    return secret;
+}
+
+void zn_peer_open(struct zn_mesh *m, int peer, const char *name)
+{
+    struct zn_peer *p = &m->peers[peer];
+    zn_timer_clear(&m->heap, &p->timer); /* of the replica that had the slot before */
+    assert(!p->name && p->queue.n == 0 && p->flight_n == 0);
+    *p = (struct zn_peer){
+        .name = name,
+        .state = peer == m->self ? ZMQNET_STATE_SELF : ZMQNET_STATE_CONNECTING,
+        .cause = peer == m->self ? ZMQNET_CAUSE_NONE : ZMQNET_CAUSE_CONNECTING,
+        .since_us = m->now_us,
+        .joined_us = m->now_us,
+        .own_mask = own_mask(m->dedup.secret, name),
+        /* The second number differs for the next replica that gets this slot. */
+        .pair.secret = (m->limits.secrets[peer] ^ zn_rand_u64(&m->rand)) | 1,
+        .sendings = p->sendings,
+        .deliveries = p->deliveries,
+        .queue = p->queue,
+        .timer = p->timer,
+    };
+}
+
+void zn_peer_move(struct zn_mesh *m, int peer, enum zmqnet_state to, enum zmqnet_cause cause)
+{
+    struct zn_peer *p = &m->peers[peer];
+    p->cause = cause;
+    if (p->state == to)
+        return;
+    assert(states[p->state].moves & (1u << to));
+    p->state = to;
+    p->since_us = m->now_us;
+    zn_note_peer(m, states[to].note, peer, cause)->state = to;
+}
+
+void zn_peer_change(struct zn_mesh *m, int peer, enum zmqnet_state to, enum zmqnet_cause cause)
+{
+    zn_peer_move(m, peer, to, cause);
+    zn_deliveries_follow(m, peer);
+}
+
+void zn_peer_up(struct zn_mesh *m, int peer, uint64_t incarnation, bool closing)
+{
+    struct zn_peer *p = &m->peers[peer];
+    bool restarted = p->incarnation != 0 && p->incarnation != incarnation && !p->pair.legacy;
+    if (restarted)
+        zn_note_peer(m, ZN_NOTE_PEER_RESTARTED, peer, ZMQNET_CAUSE_RESTARTED);
+    if (p->incarnation != incarnation)
+        p->claims_client = zn_id_needs_proof(incarnation) ||
+                           zn_index_find(&m->origins.by_number, incarnation, 0) != ZN_NONE;
+    p->incarnation = incarnation;
+    p->left = false;
+    memset(p->ways, 0, sizeof p->ways); /* the line may be another one */
+    zn_peer_change(m, peer, ZMQNET_STATE_UP, restarted ? ZMQNET_CAUSE_RESTARTED : p->path);
+    if (closing)
+        zn_peer_change(m, peer, ZMQNET_STATE_CLOSING, ZMQNET_CAUSE_CLOSING);
+}

@@ -1,0 +1,242 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The answers to our requests.
+ *
+ * A reply counts only if the call was sent to this peer, and if the peer still has the incarnation
+ * of the first sending. Other replies are counted under the name of their fault and change nothing.
+ *
+ * A peer without room is asked again soon, with a back-off that doubles. The refusal says nothing
+ * about an earlier copy of the request, which may have run. If a client's coordinator has refused every copy, nothing
+ * has run.
+ */
+#include "mesh/internal.h"
+
+static void late(struct zn_mesh *m, int peer, const struct zn_msg *msg)
+{
+    zn_count(m, ZN_COUNT_late_reply);
+    m->peers[peer].counts.late++;
+    if (!zn_is_client(m))
+        zn_step_add(m, ZMQNET_STEP_LATE, msg->id, peer, msg->code);
+}
+
+/* A reply without a call is late if the call existed once, else unasked. */
+static void count_stray(struct zn_mesh *m, int peer, const struct zn_msg *msg)
+{
+    bool ours = msg->id.origin == m->incarnation && msg->id.seq >= 1 && msg->id.seq <= m->calls.seq;
+    if (!ours && !zn_dedup_was_here(m, msg->id)) {
+        zn_count_bad(m, ZN_COUNT_unasked_reply, peer);
+        return;
+    }
+    late(m, peer, msg);
+}
+
+/* The peer did not take the request: no room, no HELLO. */
+static void delivery_not_run(struct zn_mesh *m, struct zn_call *c, int peer,
+                             enum zmqnet_cause cause)
+{
+    struct zn_sending *t = zn_call_sending(m, c, peer);
+    struct zn_call_clock *k = &c->clock;
+    if (t->not_run) /* said twice */
+        return;
+    t->not_run = true;
+    t->refusals++;
+    t->cause = cause;
+    uint64_t backoff_us = 10 * ZN_MS << (k->backoffs < 7 ? k->backoffs : 7);
+    if (backoff_us > ZN_RETRY_BACKOFF_MAX_US)
+        backoff_us = ZN_RETRY_BACKOFF_MAX_US;
+    k->backoffs++;
+    if (k->again_us == UINT64_MAX)
+        k->again_us = m->now_us + backoff_us / 2 + zn_rand_below(&m->rand, backoff_us / 2);
+    zn_call_arm(m, c);
+}
+
+/* Our request and the peer's announcement have crossed, or the announcement was lost. An earlier
+ * incarnation may have run the request: then only a later one can tell. A closing peer still tells its status,
+ * but reads no configuration again. */
+static void delivery_turned_away(struct zn_mesh *m, struct zn_call *c, int peer)
+{
+    zn_peer_change(m, peer, ZMQNET_STATE_CLOSING, ZMQNET_CAUSE_CLOSING);
+    if (c->spec.ask == ZN_ASK_STATUS)
+        zn_delivery_settle(m, c, peer, ZMQNET_OUTCOME_NEVER_SENT, ZMQNET_CAUSE_CLOSING);
+    else if (zn_call_sending(m, c, peer)->crossed)
+        delivery_not_run(m, c, peer, ZMQNET_CAUSE_CLOSING);
+    else
+        zn_delivery_undo(m, c, peer);
+}
+
+/* The peers files differ: the peer does not know the target, or a majority does not know the peer. ECONFIG also refuses
+ * a reload. */
+static void delivery_misdirected(struct zn_mesh *m, struct zn_call *c, int peer, int code)
+{
+    bool is_reload = c->spec.ask == ZN_ASK_STATUS;
+    if (zn_is_client(m) && zn_call_ask_another(m, c))
+        return;
+    zn_delivery_settle(m, c, peer, ZMQNET_OUTCOME_NEVER_SENT,
+                       code == ZMQNET_ECONFIG && !is_reload ? ZMQNET_CAUSE_STRANGER
+                                                            : ZMQNET_CAUSE_REJECTED);
+}
+
+/* A negative code: the peer refused, not the handler. A code of a later version does not say
+ * whether the request has run. */
+static void delivery_rejected(struct zn_mesh *m, struct zn_call *c, int peer, int code)
+{
+    enum zmqnet_outcome outcome = ZMQNET_OUTCOME_UNKNOWN;
+    enum zmqnet_cause cause = ZMQNET_CAUSE_VERSION;
+    switch (code) {
+    case ZMQNET_EFULL:
+    case ZMQNET_EHELLO: delivery_not_run(m, c, peer, ZMQNET_CAUSE_PEER_FULL); return;
+    case ZMQNET_ECLOSED: delivery_turned_away(m, c, peer); return;
+    /* An earlier copy may have run. */
+    case ZMQNET_EINCARNATION: cause = ZMQNET_CAUSE_RESTARTED; break;
+    case ZMQNET_ETOOOLD: cause = ZMQNET_CAUSE_TOO_OLD; break;
+    /* A peer that has taken a copy refuses no later copy, so this peer has taken none. Another incarnation or
+     * coordinator may have taken one. */
+    case ZMQNET_ENOPEER:
+    case ZMQNET_ECONFIG: delivery_misdirected(m, c, peer, code); return;
+    case ZMQNET_EINVAL:
+    case ZMQNET_ENOMEM:
+    case ZMQNET_ETOOBIG:
+    case ZMQNET_EPROTO:
+    case ZMQNET_ESECURITY:
+        outcome = ZMQNET_OUTCOME_NEVER_SENT;
+        cause = code == ZMQNET_ESECURITY ? ZMQNET_CAUSE_NO_RIGHT : ZMQNET_CAUSE_REJECTED;
+    }
+    zn_delivery_settle(m, c, peer, outcome, cause);
+}
+
+/* An earlier coordinator, or incarnation of the coordinator, may have sent the message to any replica. */
+static void receipt_doubt(struct zn_msg *msg)
+{
+    if (msg->code == ZMQNET_ENEVERSENT)
+        msg->code = ZMQNET_EUNKNOWN;
+    for (size_t i = 0; i < msg->deliveries_n; i++) {
+        struct zmqnet_delivery *d = &msg->deliveries[i];
+        if (d->outcome == ZMQNET_OUTCOME_NEVER_SENT)
+            d->outcome = ZMQNET_OUTCOME_UNKNOWN;
+        else if (d->outcome != ZMQNET_OUTCOME_REFUSED)
+            continue;
+        d->cause = ZMQNET_CAUSE_EARLIER;
+    }
+}
+
+static void client_answered(struct zn_mesh *m, struct zn_call *c, int peer, struct zn_msg *msg)
+{
+    if (peer != c->via) /* an earlier coordinator has answered first */
+        zn_delivery_leave(m, c, peer, ZMQNET_OUTCOME_UNKNOWN);
+    if (zn_call_sending(m, c, peer)->crossed)
+        receipt_doubt(msg);
+    if (c->spec.ask != ZN_ASK_STATUS)
+        zn_coordinator_answered(m, c, peer, msg->code);
+    zn_call_complete(m, c, msg->code, msg);
+    zn_delivery_settle(m, c, peer, ZMQNET_OUTCOME_ACKED, ZMQNET_CAUSE_NONE);
+}
+
+/* All replicas that could be asked have refused. After a pause the call asks those again that may handle the message
+ * later. The last refusal is the answer to the caller if no replica may, or too little time is left. */
+static bool asks_all_again(struct zn_mesh *m, struct zn_call *c, int code)
+{
+    struct zn_call_clock *k = &c->clock;
+    uint64_t last_us = k->deadline_us - c->spec.timeout_us / 8;
+    bool may = zn_delivery_is_free(m, c) && zn_call_may_find_another(m, c);
+    if (m->now_us >= last_us)
+        return false;
+    zn_call_sending(m, c, c->via)->unfit = true;
+    for (int p = 0; p < (int)m->n; p++) {
+        struct zn_sending *t = zn_call_sending(m, c, p);
+        if (t->unfit && !t->unfit_for_good) {
+            t->unfit = false;
+            may = true;
+        }
+    }
+    zn_call_sending(m, c, c->via)->crossed |= code == ZMQNET_CODE_MAYBE_DONE;
+    if (!may)
+        return false;
+    delivery_not_run(m, c, c->via, ZMQNET_CAUSE_COORDINATOR);
+    k->again_us = k->again_us < last_us ? k->again_us : last_us;
+    zn_call_arm(m, c);
+    return true;
+}
+
+/* The replica could not handle the message now, or never: the channel is not open there. Returns whether the call goes
+ * on, at this replica or another one. */
+static bool goes_on(struct zn_mesh *m, struct zn_call *c, int peer, const struct zn_msg *msg)
+{
+    struct zn_sending *t = zn_call_sending(m, c, peer);
+    int code = c->spec.ask == ZN_ASK_ONE && c->spec.target < 0 ? msg->deliveries[0].code : 0;
+    bool never = code == ZMQNET_CODE_MAX && c->spec.channel > 0;
+    bool unfit = code == ZMQNET_CODE_TRY_ANOTHER || code == ZMQNET_CODE_MAYBE_DONE || never;
+    t->unfit_for_good |= never;
+    if (unfit)
+        t->rerun++;
+    c->ran |= unfit;
+    if (peer == c->via)
+        return unfit && c->spec.idempotent &&
+               (zn_call_try_another(m, c, code) || asks_all_again(m, c, code));
+    if (!unfit && !t->unfit)
+        return false;
+    t->unfit = true;
+    late(m, peer, msg);
+    return true;
+}
+
+/* Does the message answer the question? A receipt names the replicas of the coordinator's peers file. */
+static bool is_receipt(const struct zn_call *c, const struct zn_msg *msg)
+{
+    if (msg->code > 0)
+        return false;
+    if (c->spec.ask == ZN_ASK_STATUS)
+        return msg->status != NULL && msg->code == 0;
+    if (c->spec.ask == ZN_ASK_ONE)
+        return msg->deliveries_n == 1;
+    return msg->deliveries_n > 0;
+}
+
+static void delivery_answered(struct zn_mesh *m, struct zn_call *c, int peer, struct zn_msg *msg)
+{
+    struct zmqnet_delivery *r = zn_call_delivery(m, c, peer);
+    if (zn_is_client(m) && is_receipt(c, msg)) {
+        if (msg->rerun < zn_call_sending(m, c, peer)->rerun)
+            zn_count(m, ZN_COUNT_late_reply); /* a refusal that we have had already */
+        else if (!goes_on(m, c, peer, msg))
+            client_answered(m, c, peer, msg);
+    } else if (zn_call_sending(m, c, peer)->state == ZN_DELIVERY_IDLE) {
+        late(m, peer, msg); /* the call has left this coordinator */
+    } else if (msg->code < 0) {
+        if (c->spec.ask == ZN_ASK_STATUS && !r->reply)
+            (void)zn_call_keep_reply(m, c, peer, msg->body);
+        delivery_rejected(m, c, peer, msg->code);
+    } else if (zn_is_client(m)) {
+        zn_count_bad(m, ZN_COUNT_bad_protobuf, peer);
+    } else {
+        r->code = msg->code;
+        bool has_body =
+            msg->body || msg->body_bytes == 0; /* no: the node had no room for the body */
+        enum zmqnet_cause cause =
+            has_body ? zn_call_keep_reply(m, c, peer, msg->body) : ZMQNET_CAUSE_REPLY_DROPPED;
+        if (msg->code != 0 && zn_call_sending(m, c, peer)->crossed)
+            cause = ZMQNET_CAUSE_EARLIER;
+        zn_delivery_settle(m, c, peer,
+                           msg->code == 0 ? ZMQNET_OUTCOME_ACKED : ZMQNET_OUTCOME_REFUSED, cause);
+    }
+}
+
+void zn_call_reply(struct zn_mesh *m, int peer, struct zn_msg *msg)
+{
+    struct zn_call *c = zn_call_find(m, msg->id);
+    if (!c) {
+        count_stray(m, peer, msg);
+        return;
+    }
+    const struct zn_sending *t = zn_call_sending(m, c, peer);
+    if (t->sends == 0 && (t->cause == ZMQNET_CAUSE_CLOSING || t->unfit)) {
+        zn_count(m, ZN_COUNT_late_reply); /* a second refusal */
+    } else if (t->sends == 0) {
+        zn_count_bad(m, ZN_COUNT_unasked_reply, peer);
+    } else if (t->incarnation != m->peers[peer].incarnation) {
+        zn_count_bad(m, ZN_COUNT_stale_reply, peer);
+    } else if (t->state == ZN_DELIVERY_SETTLED) {
+        late(m, peer, msg);
+    } else {
+        delivery_answered(m, c, peer, msg);
+    }
+}

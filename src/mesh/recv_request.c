@@ -1,0 +1,454 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Requests of others: permission, the handler, and the answers.
+ *
+ * A REQUEST comes from a peer on the pair's connection; a SUBMIT from any client; a message without
+ * a kind from the legacy program. Each that may run gets a slot of the dedup table. The handler's
+ * result is stored there, whoever asked first, so an id in both a client's SUBMIT and another
+ * coordinator's REQUEST runs once.
+ *
+ * Refusals are answered at once and leave no trace but a count. A refusal says nothing about an
+ * earlier copy of the same request. Answers leave with the next flush.
+ */
+#include "base/id.h"
+#include "mesh/internal.h"
+
+#include <string.h>
+
+static uint64_t served_token(const struct zn_mesh *m, const struct zn_served *s)
+{
+    return (uint64_t)(s->generation & 0x7fffffffu) << 32 | (uint32_t)(s - m->dedup.at);
+}
+
+static struct zn_served *served_by_token(struct zn_mesh *m, uint64_t token)
+{
+    uint32_t slot = (uint32_t)token;
+    if (slot >= m->dedup.fresh)
+        return NULL;
+    struct zn_served *s = &m->dedup.at[slot];
+    bool runs = s->used && s->handler == ZN_HANDLER_RUNS;
+    return runs && served_token(m, s) == token ? s : NULL;
+}
+
+uint32_t zn_mesh_share(struct zn_mesh *m, uint64_t token)
+{
+    const struct zn_served *s = served_by_token(m, token);
+    return s ? s->share : (uint32_t)m->self; /* our own program asks itself */
+}
+
+void zn_serve_refuse(struct zn_mesh *m, zn_return_address from, const struct zn_msg *msg, int code)
+{
+    enum zn_kind kind = msg->kind == ZN_LEGACY ? ZN_LEGACY : ZN_REPLY;
+    struct zn_msg *reply = &zn_send(m, from, ZN_ERROR, kind)->msg;
+    reply->id = msg->id;
+    reply->code = code;
+}
+
+/* The id by which all replicas know a client's request: the client's own, if its HELLO has proved the origin. Otherwise
+ * the id belongs to the owner of the connection too, and others who use the same id do no harm. */
+static uint64_t origin_of(const struct zn_principal *who, uint64_t origin)
+{
+    return origin == who->origin ? origin : zn_id_unproved(who->owner, origin);
+}
+
+/* For a message without an id. Nobody can repeat that, so the earlier ones are finished. */
+static struct zmqnet_id id_make(struct zn_mesh *m, struct zn_msg *msg)
+{
+    msg->low_watermark = m->dedup.nameless.seq++;
+    return m->dedup.nameless;
+}
+
+/* `peer`: the replica that has asked us; -1: a client has. */
+static void run(struct zn_mesh *m, struct zn_served *s, const char *from, int peer,
+                const struct zn_msg *msg)
+{
+    bool own = peer >= 0 && s->id.origin == m->peers[peer].incarnation;
+    zn_dedup_handler(m, s, ZN_HANDLER_RUNS);
+    s->traced = msg->channel < ZMQNET_CHANNEL_REPLICAS;
+    zn_deliver(m, served_token(m, s), from, own ? ZMQNET_SENDER_REPLICA : ZMQNET_SENDER_CLIENT,
+               s->id, msg->channel, msg->body);
+}
+
+static uint64_t budget_us(const struct zn_msg *msg)
+{
+    uint64_t ms = msg->budget_ms ? msg->budget_ms : ZMQNET_TIMEOUT_MS;
+    return (ms < ZMQNET_TIMEOUT_MAX_MS ? ms : ZMQNET_TIMEOUT_MAX_MS) * ZN_MS;
+}
+
+static uint32_t attempts_of(const struct zn_msg *msg)
+{
+    uint32_t attempts = msg->attempts ? msg->attempts : ZMQNET_ATTEMPTS;
+    return attempts < ZMQNET_ATTEMPTS_MAX ? attempts : ZMQNET_ATTEMPTS_MAX;
+}
+
+/* The slot for a request that may run or has run; NULL: the request was refused. */
+static struct zn_served *admit(struct zn_mesh *m, zn_return_address from, const struct zn_msg *msg,
+                               struct zmqnet_id id, uint32_t share)
+{
+    struct zn_served *s = NULL;
+    int rc = ZMQNET_EINCARNATION;
+    if (msg->to_incarnation != 0 && msg->to_incarnation != m->incarnation) {
+        zn_count(m, ZN_COUNT_wrong_incarnation);
+    } else if (id.origin != msg->id.origin && zn_id_needs_proof(msg->id.origin)) {
+        zn_count_bad(m, ZN_COUNT_no_hello, -1);
+        rc = ZMQNET_EHELLO;
+    } else {
+        rc = zn_dedup_find(m, id, share, msg->low_watermark, &s);
+    }
+    if (rc == ZN_DEDUP_NEW && m->phase >= ZN_PHASE_DRAINING) {
+        zn_dedup_forget(m, s);
+        zn_count(m, ZN_COUNT_closing);
+        rc = ZMQNET_ECLOSED;
+    }
+    if (rc < 0) {
+        zn_serve_refuse(m, from, msg, rc);
+        return NULL;
+    }
+    if (rc == ZN_DEDUP_NEW) {
+        s->kind = msg->kind;
+        s->type = msg->type;
+        s->rerun = msg->rerun;
+        s->expires_us = m->now_us + budget_us(msg);
+    }
+    return s;
+}
+
+static bool refuse_forged(struct zn_mesh *m, zn_return_address from, const struct zn_msg *msg,
+                          uint64_t origin, int peer)
+{
+    uint64_t allowed = peer < 0 ? 0 : m->peers[peer].incarnation;
+    if (origin == allowed || !zn_is_replica_origin(m, origin))
+        return false;
+    zn_count_bad(m, ZN_COUNT_forged_sender, peer);
+    zn_serve_refuse(m, from, msg, ZMQNET_EHELLO);
+    return true;
+}
+
+/* ---- a request to our handler ---- */
+
+static void serve_run(struct zn_mesh *m, zn_return_address from, struct zn_msg *msg, int peer,
+                      uint32_t share)
+{
+    struct zn_served *s = admit(m, from, msg, msg->id, share);
+    if (!s)
+        return;
+    s->from = peer;
+    s->request_return = from;
+    if (s->handler == ZN_HANDLER_NONE)
+        run(m, s, peer < 0 ? "unknown" : m->peers[peer].name, peer, msg);
+    else if (s->handler == ZN_HANDLER_DONE)
+        zn_answer_due(m, s, ZN_ANSWER_REQUEST);
+}
+
+void zn_serve_request(struct zn_mesh *m, int peer, zn_return_address from, struct zn_msg *msg)
+{
+    const struct zn_peer *p = &m->peers[peer];
+    if (msg->id.seq == 0 && msg->id.origin == p->incarnation) { /* posted: without an answer */
+        if (m->phase < ZN_PHASE_CLOSING)
+            zn_deliver(m, ZN_TOKEN_NONE, p->name, ZMQNET_SENDER_REPLICA, msg->id, msg->channel,
+                       msg->body)
+                ->peer = peer;
+        return;
+    }
+    if (refuse_forged(m, from, msg, msg->id.origin, peer))
+        return;
+    bool own = msg->id.origin == p->incarnation;
+    serve_run(m, from, msg, peer, own ? (uint32_t)peer : zn_share_of(&m->share_hash, msg->owner));
+}
+
+/* ---- a client's message: we coordinate ---- */
+
+static void coordinate(struct zn_mesh *m, zn_return_address from, struct zn_msg *msg,
+                       struct zn_served *s, int target, const struct zn_principal *who)
+{
+    struct zn_call_spec spec = {
+        .ask = target < 0 ? ZN_ASK_ALL : ZN_ASK_ONE,
+        .target = target,
+        .body = msg->body,
+        .timeout_us = budget_us(msg),
+        .attempts = attempts_of(msg),
+        .quorum = msg->quorum,
+        .channel = msg->channel,
+        .idempotent = msg->idempotent,
+    };
+    /* Opening may make room by giving up the oldest receipt; this slot has none and stays. */
+    struct zn_call *c = zn_call_open(m, &spec, s->id, s->share);
+    if (!c) {
+        if (s->handler == ZN_HANDLER_NONE)
+            zn_dedup_forget(m, s);
+        zn_serve_refuse(m, from, msg, ZMQNET_EFULL);
+        return;
+    }
+    c->served = (uint32_t)(s - m->dedup.at);
+    /* Other machines have clients at the same local addresses. */
+    c->owner = who->owner & ZN_OWNER_LOCAL ? who->owner ^ m->incarnation : who->owner;
+    c->low_watermark = zn_dedup_low_watermark(m, s, msg->low_watermark);
+    s->call = c->slot;
+    s->submit_return = from;
+    m->origins.at[s->origin].broadcasts |= target != m->self;
+    s->client_origin = msg->id.origin ? msg->id.origin : s->id.origin;
+    if (!zn_call_has_member(m, c, m->self))
+        zn_call_run(m, c);
+    else if (s->handler == ZN_HANDLER_NONE)
+        run(m, s, m->self_name, -1, msg);
+    else if (s->handler == ZN_HANDLER_DONE)
+        zn_call_self_done(m, c, s->code, s->reply);
+}
+
+static void refuse_submit(struct zn_mesh *m, zn_return_address from, const struct zn_msg *msg,
+                          bool known)
+{
+    zn_count_bad(m, ZN_COUNT_over_limit, -1);
+    zn_serve_refuse(m, from, msg, known ? ZMQNET_EINVAL : ZMQNET_ENOPEER);
+}
+
+/* The peers files of so many others lack this replica that there can be no majority: the replica was just added, or was
+ * removed. */
+static bool is_unlisted(const struct zn_mesh *m)
+{
+    uint32_t strangers = 0;
+    for (int p = 0; p < (int)m->n; p++)
+        strangers += zn_is_member(m, p) && m->peers[p].state == ZMQNET_STATE_DOWN &&
+                     m->peers[p].cause == ZMQNET_CAUSE_STRANGER;
+    return 2 * strangers >= m->members_n || !zn_is_member(m, m->self);
+}
+
+/* Our handler could not handle the message, and the client knows that. A mere copy must get the stored answer: the client may
+ * take that answer as the last word. */
+static bool runs_again(const struct zn_mesh *m, const struct zn_served *s, const struct zn_msg *msg)
+{
+    return msg->rerun > s->rerun && msg->idempotent && s->call != ZN_NONE &&
+           m->calls.at[s->call].spec.ask == ZN_ASK_ONE && s->handler == ZN_HANDLER_DONE &&
+           zn_dedup_is_done(m, s) &&
+           (s->code == ZMQNET_CODE_TRY_ANOTHER || s->code == ZMQNET_CODE_MAYBE_DONE);
+}
+
+static void serve_submit(struct zn_mesh *m, zn_return_address from, struct zn_msg *msg,
+                         const struct zn_principal *who)
+{
+    struct zmqnet_id id = {origin_of(who, msg->id.origin), msg->id.seq};
+    int target = *msg->target ? zmqnet_peers_find(m->peer_file, msg->target) : -1;
+    bool known = !*msg->target || target >= 0;
+    bool possible = known && msg->quorum >= ZMQNET_QUORUM_MAJORITY &&
+                    msg->quorum <= (int32_t)m->members_n && msg->channel < ZMQNET_CHANNEL_REPLICAS;
+    if (msg->id.origin == 0)
+        id = id_make(m, msg);
+    if (refuse_forged(m, from, msg, id.origin, -1))
+        return;
+    /* A repeat may have begun with the last peers file: "not run" would be wrong. */
+    if (!possible && !zn_dedup_was_here(m, id)) {
+        refuse_submit(m, from, msg, known);
+        return;
+    }
+    bool redirects = target != m->self && is_unlisted(m) && !zn_dedup_was_here(m, id);
+    uint32_t share = zn_share_of(&m->share_hash, who->owner);
+    struct zn_served *s = admit(m, from, msg, id, share);
+    if (s && runs_again(m, s, msg)) {
+        zn_dedup_forget(m, s);
+        s = admit(m, from, msg, id, share);
+    }
+    if (!s)
+        return;
+    s->redirected |= redirects;
+    /* A removed replica cannot broadcast, even a message that it has run for another coordinator. */
+    s->redirected |= s->call == ZN_NONE && target < 0 && !zn_is_member(m, m->self);
+    if (s->redirected) {
+        zn_serve_refuse(m, from, msg, ZMQNET_ECONFIG);
+        return;
+    }
+    if (!possible && s->call == ZN_NONE) {
+        refuse_submit(m, from, msg, known);
+        return;
+    }
+    if (s->call == ZN_NONE && m->phase >= ZN_PHASE_DRAINING) {
+        zn_count(m, ZN_COUNT_closing);
+        zn_serve_refuse(m, from, msg, ZMQNET_ECLOSED);
+        return;
+    }
+    if (s->call == ZN_NONE) {
+        coordinate(m, from, msg, s, target, who);
+        return;
+    }
+    s->submit_return = from;
+    if (m->calls.at[s->call].state == ZN_CALL_REPORTED)
+        zn_answer_due(m, s, ZN_ANSWER_SUBMIT);
+}
+
+static void serve_status(struct zn_mesh *m, zn_return_address from, const struct zn_msg *msg)
+{
+    if (msg->reload) {
+        struct zn_action *a = zn_emit(m, ZN_ACT_RELOAD);
+        a->to = from;
+        a->reload.id = msg->id;
+        a->reload.force = msg->reload == ZN_RELOAD_FORCED;
+        return;
+    }
+    struct zn_msg *reply = &zn_send(m, from, ZN_SINGLE, ZN_REPLY)->msg;
+    struct zmqnet_id traced;
+    reply->id = msg->id;
+    reply->status = zn_mesh_status(m, m->now_us);
+    if (zn_id_parse(zn_blob_data(msg->body), zn_blob_bytes(msg->body), &traced))
+        zn_status_add_steps(m, traced);
+}
+
+/* The legacy program: a client's message is bounced to all, a bounce goes to the handler; neither
+ * has an id. */
+static void serve_legacy(struct zn_mesh *m, zn_return_address from, struct zn_msg *msg,
+                         const struct zn_principal *who)
+{
+    msg->id = (struct zmqnet_id){0, 0};
+    msg->channel = 0;
+    if (msg->type == ZN_SINGLE) {
+        msg->quorum = ZMQNET_QUORUM_ALL;
+        msg->target = "";
+        serve_submit(m, from, msg, who);
+    } else if (msg->type == ZN_BOUNCE) {
+        msg->id = id_make(m, msg);
+        serve_run(m, from, msg, -1, zn_share_of(&m->share_hash, who->owner));
+    } else {
+        zn_count_bad(m, ZN_COUNT_unknown_type, -1);
+        zn_serve_refuse(m, from, msg, ZMQNET_EPROTO);
+    }
+}
+
+void zn_serve_ping(struct zn_mesh *m, int peer, zn_return_address from, const struct zn_msg *msg)
+{
+    struct zn_msg *pong = &zn_send(m, from, peer < 0 ? ZN_SINGLE : ZN_BOUNCE, ZN_PONG)->msg;
+    pong->id = msg->id;
+    pong->incarnation = m->incarnation;
+    pong->closing = msg->closing;
+    pong->peers_hash = m->peer_file->hash;
+    if (peer >= 0)
+        zn_reach_tell(m, pong);
+}
+
+/* ---- rights of keys ---- */
+
+/* On connections outside of a pair. A replica may send every message, but only in its own name. A client never speaks as a
+ * replica. Without keys only the rules of link.c and of this file apply. */
+static bool client_may(enum zmqnet_right may, const struct zn_msg *msg)
+{
+    if (msg->sender[0] != '\0')
+        return false;
+    switch (msg->kind) {
+    case ZN_LEGACY: return msg->type == ZN_SINGLE && may >= ZMQNET_RIGHT_SEND;
+    case ZN_SUBMIT: return may >= ZMQNET_RIGHT_SEND;
+    case ZN_STATUS:
+        return may >= (msg->reload || msg->body ? ZMQNET_RIGHT_OPERATE : ZMQNET_RIGHT_STATUS);
+    case ZN_HELLO:
+    case ZN_PING:
+    case ZN_PONG:
+    case ZN_BYE: return may >= ZMQNET_RIGHT_STATUS;
+    default: return false;
+    }
+}
+
+static bool may_say(const struct zn_mesh *m, const struct zn_principal *who,
+                    const struct zn_msg *msg)
+{
+    switch (who->proof) {
+    case ZN_PROOF_NONE: return true;
+    case ZN_PROOF_MISSING: return !msg->reload;
+    case ZN_PROOF_CLIENT: return client_may(who->may, msg);
+    case ZN_PROOF_REPLICA:
+        return msg->kind == ZN_REQUEST || strcmp(msg->sender, m->peers[who->index].name) == 0;
+    }
+    return false;
+}
+
+static void serve_hello(struct zn_mesh *m, zn_return_address from, const struct zn_msg *msg,
+                        const struct zn_principal *who)
+{
+    bool client = msg->sender[0] == '\0';
+    int peer = client ? -1 : zmqnet_peers_find(m->peer_file, msg->sender);
+    enum zmqnet_cause fault = zn_hello_check(m, peer, msg, false);
+    if (fault != ZMQNET_CAUSE_NONE) {
+        zn_hello_refuse(m, from, msg->sender, peer, fault);
+        return;
+    }
+    if (!client) {
+        m->peers[peer].abilities = msg->abilities;
+        zn_pair_hello(m, peer, from, msg, who->proof == ZN_PROOF_REPLICA);
+        return;
+    }
+    zn_hello_accept(m, from, -1);
+    if (msg->incarnation == zn_id_proved(msg->secret)) {
+        struct zn_action *a = zn_emit(m, ZN_ACT_PROVE);
+        a->connection = zn_return_connection(from);
+        a->origin = msg->incarnation;
+    }
+    if (msg->abilities & ZN_ABILITY_PINGED)
+        zn_closing_add(m, zn_return_connection(from));
+}
+
+static void refuse_right(struct zn_mesh *m, zn_return_address from, const struct zn_msg *msg,
+                         const struct zn_principal *who)
+{
+    int peer = who->proof == ZN_PROOF_REPLICA ? who->index : -1;
+    zn_count_bad(m, ZN_COUNT_no_right, peer);
+    if (msg->kind == ZN_HELLO)
+        zn_hello_refuse(m, from, msg->sender, peer, ZMQNET_CAUSE_OUR_KEY);
+    else if (msg->kind != ZN_BYE)
+        zn_serve_refuse(m, from, msg, ZMQNET_ESECURITY);
+}
+
+/* All ids of a client that ends are finished. */
+static void serve_bye(struct zn_mesh *m, const struct zn_msg *msg, const struct zn_principal *who)
+{
+    if (msg->sender[0] != '\0')
+        zn_count_bad(m, ZN_COUNT_no_hello, -1);
+    else
+        zn_dedup_bye(m, origin_of(who, msg->incarnation));
+}
+
+void zn_serve(struct zn_mesh *m, zn_return_address from, struct zn_msg *msg,
+              const struct zn_principal *who)
+{
+    if (!may_say(m, who, msg)) {
+        refuse_right(m, from, msg, who);
+        return;
+    }
+    switch (msg->kind) {
+    case ZN_HELLO: serve_hello(m, from, msg, who); return;
+    case ZN_PING: zn_serve_ping(m, -1, from, msg); return;
+    case ZN_PONG: zn_closing_remove(m, zn_return_connection(from)); return;
+    case ZN_SUBMIT: serve_submit(m, from, msg, who); return;
+    case ZN_STATUS: serve_status(m, from, msg); return;
+    case ZN_BYE: serve_bye(m, msg, who); return;
+    case ZN_LEGACY: serve_legacy(m, from, msg, who); return;
+    case ZN_REQUEST:
+        zn_count_bad(m, ZN_COUNT_no_hello, -1);
+        zn_serve_refuse(m, from, msg, ZMQNET_EHELLO);
+        return;
+    case ZN_REPLY: zn_count_bad(m, ZN_COUNT_unasked_reply, -1); return;
+    default: zn_count_bad(m, ZN_COUNT_unknown_kind, -1); return;
+    }
+}
+
+/* ---- answers ---- */
+
+void zn_serve_answer(struct zn_mesh *m, uint64_t token, int code, struct zn_blob *reply)
+{
+    struct zn_served *s = served_by_token(m, token);
+    struct zn_call *own = zn_call_by_token(m, token);
+    if (own) {
+        zn_call_self_done(m, own, code, reply);
+        return;
+    }
+    if (!s) {
+        zn_count(m, ZN_COUNT_answer_unasked);
+        return;
+    }
+    zn_dedup_keep_reply(m, s, reply);
+    s->code = code;
+    zn_dedup_handler(m, s, ZN_HANDLER_DONE);
+    if (s->request_return && s->traced)
+        zn_step_add(m, ZMQNET_STEP_HANDLED, s->id, s->from, code);
+    if (s->request_return)
+        zn_answer_due(m, s, ZN_ANSWER_REQUEST);
+    if (s->call == ZN_NONE)
+        return;
+    struct zn_call *c = &m->calls.at[s->call];
+    if (c->state == ZN_CALL_SELF && zn_call_has_member(m, c, m->self))
+        zn_call_self_done(m, c, code, reply);
+}

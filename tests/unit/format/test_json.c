@@ -1,0 +1,84 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Holds the JSON writer: order, commas, escaping, and bytes that are not UTF-8.
+ */
+#include "unit.h"
+
+#include <math.h>
+#include <string.h>
+
+#include "format/json.h"
+#include "format/status.h"
+
+TEST(commas_come_by_themselves)
+{
+    struct zn_text text = {0};
+    zn_json_add(&text, "{'v':1,'max':%ju,'min':%jd", UINT64_MAX, INT64_MIN);
+    zn_json_add(&text, "'ok':%hhd,'none':[", (bool)true);
+    zn_json_add(&text, "],'rows':[");
+    for (unsigned i = 1; i <= 2; i++)
+        zn_json_add(&text, "{'i':%u}", i);
+    zn_json_add(&text, "],'incarnation':'%016jx'", (uintmax_t)0xabc);
+    zn_json_add(&text, "'rate':%.1f,'mean':%.2f}\n", 2.25, (double)NAN);
+    zn_json_add(&text, "{'next':%zu}\n", sizeof(char));
+    assert_string_equal(text.bytes,
+                        "{\"v\":1,\"max\":18446744073709551615,\"min\":-9223372036854775808,"
+                        "\"ok\":true,\"none\":[],\"rows\":[{\"i\":1},{\"i\":2}],"
+                        "\"incarnation\":\"0000000000000abc\",\"rate\":2.2,\"mean\":null}\n"
+                        "{\"next\":1}\n");
+    zn_text_free(&text);
+}
+
+static void string_gives(const char *value, const char *want)
+{
+    struct zn_text text = {0};
+    zn_json_add(&text, "%s", value);
+    assert_string_equal(text.bytes, want);
+    zn_text_free(&text);
+}
+
+TEST(strings)
+{
+    string_gives("", "\"\"");
+    string_gives("a/b", "\"a/b\"");
+    string_gives("say \"hi\" \\", "\"say \\\"hi\\\" \\\\\"");
+    string_gives("\n\r\t\x1b\x01", "\"\\n\\r\\t\\u001b\\u0001\"");
+    string_gives("a\u202eb\u2066\u061c", "\"a\\u202eb\\u2066\\u061c\"");
+    string_gives("\x7f\xc2\x9b", "\"\\u007f\\u009b\"");
+    string_gives("gr\xc3\xbc\xc3\x9f", "\"gr\xc3\xbc\xc3\x9f\"");
+    string_gives("al\xffpha", "\"al\\ufffdpha\"");
+}
+
+static void body_gives(const void *bytes, size_t n, const char *want)
+{
+    struct zn_text text = {0};
+    zn_json_body(&text, "message", bytes, n);
+    assert_string_equal(text.bytes, want);
+    zn_text_free(&text);
+}
+
+TEST(bodies)
+{
+    body_gives("hello", 5, "\"message\":\"hello\"");
+    body_gives(NULL, 0, "\"message\":\"\"");
+    body_gives("a\0b", 3, "\"message\":\"a\\u0000b\"");
+    body_gives("\xff", 1, "\"message_base64\":\"/w==\"");
+    body_gives("\xff\x00", 2, "\"message_base64\":\"/wA=\"");
+    body_gives("\xff\x00\xfe", 3, "\"message_base64\":\"/wD+\"");
+    body_gives("\xff\x00\xfe\x01", 4, "\"message_base64\":\"/wD+AQ==\"");
+}
+
+/* A script that reads `log` finds the first log as before, and the others beside it. */
+TEST(each_log_is_shown)
+{
+    const struct zmqnet_raft_status logs[] = {{.name = "", .leader = "alpha", .changing = ""},
+                                              {.name = "users", .leader = "bravo", .changing = ""},
+                                              {.name = "paris", .leader = "", .changing = ""}};
+    const zmqnet_status status = {.name = "alpha", .logs_n = 3, .logs = logs};
+    struct zn_text text = {0};
+    zn_status_json(&status, &text);
+    assert_non_null(strstr(text.bytes, ",\"log\":{\"leader\":\"alpha\","));
+    assert_non_null(strstr(text.bytes, "},\"logs\":[{\"name\":\"users\",\"leader\":\"bravo\","));
+    assert_non_null(strstr(text.bytes, "},{\"name\":\"paris\",\"leader\":\"\","));
+    zn_text_free(&text);
+}

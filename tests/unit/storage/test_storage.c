@@ -1,0 +1,687 @@
+/* SPDX-License-Identifier: MIT */
+/* Storage: all that was synced comes back, corruption is noticed, and nothing is destroyed. */
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "storage/compaction.h"
+#include "storage/header.h"
+#include "storage/quarantine.h"
+#include "storage/scrub.h"
+#include "unit/files.h"
+#include "unit/storage/storage_driver.h"
+
+#define OK(call) assert_int_equal(call, 0)
+
+static struct store s;
+
+static ino_t watched;     /* a directory */
+static bool watched_sync; /* the directory was synced */
+
+/* Takes the place of the function of libc. */
+int fsync(int fd)
+{
+    struct stat st;
+    watched_sync = watched_sync || (fstat(fd, &st) == 0 && st.st_ino == watched);
+    return (int)syscall(SYS_fsync, fd);
+}
+
+/* And changes nothing. */
+static void assert_open_fails(const char *replica, int code, const char *sentence)
+{
+    struct store other;
+    uint64_t before = directory_hash();
+    assert_int_equal(store_try_open(&other, replica), code);
+    assert_says(&other, sentence);
+    store_crash(&other);
+    assert_int_equal(directory_hash(), before);
+}
+
+/* The sentence names the corruption. A quarantine leaves the entries up to `last`, and a loss. */
+static void assert_heals(const char *sentence, uint64_t last)
+{
+    assert_open_fails("alpha", ZMQNET_EPROTO, sentence);
+    int rc = store_try_open(&s, "alpha");
+    uint64_t loss = s.dir.manifest.loss;
+    for (; rc == ZMQNET_EPROTO; rc = store_recover(&s))
+        OK(zn_quarantine(&s.dir, s.fault.file, &(struct zn_fault){0}));
+    OK(rc);
+    assert_int_equal(s.last, last);
+    /* With an earlier number, a message about the last loss would end this one. */
+    assert_true(s.dir.manifest.loss > loss && s.dir.manifest.loss > s.dir.manifest.storage_id);
+    store_close(&s);
+}
+
+static void assert_last_entry(uint64_t last)
+{
+    store_open(&s);
+    assert_int_equal(s.last, last);
+    assert_int_equal(s.state.term, last);
+    store_close(&s);
+}
+
+static void take_snapshot(uint64_t index)
+{
+    OK(store_snapshot(&s, &(struct zn_raft_snapshot){.index = index, .term = index}));
+}
+
+static void preallocate(void)
+{
+    struct zn_preallocation plan;
+    assert_true(zn_wal_plan_segment(&s.wal, 1, &plan));
+    OK(store_preallocate(&s, &plan));
+}
+
+/* ---- the directory ---- */
+
+CASE(records_come_back)
+{
+    store_open(&s);
+    assert_int_equal(s.dir.manifest.origin.log_id, 0);
+    uint64_t storage_id = s.dir.manifest.storage_id;
+    store_close(&s);
+    write_and_close(1, 5);
+    assert_last_entry(5);
+    assert_int_equal(s.state.number, storage_id);
+}
+
+CASE(the_origin_is_remembered)
+{
+    struct zn_raft_command *members = one_member();
+    const struct zn_origin origin = {UINT64_MAX, 2, 3, members};
+    store_open(&s);
+    OK(zn_datadir_set_origin(&s.dir, &origin, &s.fault));
+    store_close(&s);
+    store_open(&s);
+    const struct zn_origin *found = &s.dir.manifest.origin;
+    assert_memory_equal(found, &origin, offsetof(struct zn_origin, members));
+    assert_int_equal(found->members->bytes, members->bytes);
+    assert_memory_equal(found->members->body, members->body, members->bytes);
+    store_close(&s);
+    zn_raft_command_drop(&members);
+}
+
+CASE(a_directory_of_others_is_refused)
+{
+    store_open(&s);
+    assert_open_fails("alpha", ZMQNET_ECONFIG, "another process uses the directory");
+    assert_open_fails("bravo", ZMQNET_ECONFIG, "belongs to the replica alpha");
+    store_close(&s);
+    assert_open_fails("bravo", ZMQNET_ECONFIG, "replica alpha: give bravo one of its own");
+}
+
+CASE(a_directory_that_cannot_be_written_is_refused)
+{
+    bool failed = true;
+    for (int n = 0; failed; n++) {
+        files_fail(n, 1, EACCES);
+        int rc = store_try_open(&s, "alpha");
+        failed = files_end();
+        if (rc != 0)
+            assert_says(&s, "Permission denied: let this user write there");
+        store_close(&s);
+    }
+}
+
+/* Else the directory might be gone after the loss of power, with all that was synced there. */
+CASE(a_new_directory_is_synced_in_its_parent)
+{
+    struct stat parent;
+    OK(stat(directory, &parent));
+    watched = parent.st_ino;
+    watched_sync = false;
+    OK(zn_datadir_open(&s.dir, path_of("data"), "alpha", &s.fault));
+    zn_datadir_close(&s.dir);
+    assert_true(watched_sync);
+    files_remove_folder(path_of("data"));
+}
+
+CASE(files_of_the_user_stay)
+{
+    static const char *const names[] = {"peers.json.new", "owner.new",        "log-007",
+                                        "log-1.txt",      "quarantine-1-cat", "log-20270101",
+                                        "snapshot-1",     "snapshot-20270101"};
+    put_file("log-1", "mine", 4);
+    assert_open_fails("alpha", ZMQNET_EPROTO, "the file is missing, though log-1 is there");
+    OK(unlink(path_of("log-1")));
+    write_and_close(1, 2);
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+        put_file(names[i], "mine", 4);
+    write_and_close(3, 3);
+    store_open(&s);
+    take_snapshot(3);
+    OK(store_compact(&s, 3));
+    store_close(&s);
+    flip("snapshot-3", 0);
+    assert_heals("snapshot-3 is corrupt", 0);
+    store_open(&s);
+    size_t released_n = 0;
+    OK(zn_quarantine_release(&s.dir, &released_n, &s.fault));
+    assert_int_equal(released_n, 2);
+    store_close(&s);
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+        assert_int_equal(size_of(names[i]), 4);
+}
+
+CASE(other_formats_are_refused_by_name)
+{
+    static const char old[] = "zmqnet ordered log, version 1\nreplica alpha\nfolder 77\n";
+    static const char *const names[] = {"owner", "snapshot-1", "log-1"};
+    put_file("owner", old, strlen(old));
+    assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 1, of zmqnet 0.1.0");
+    OK(unlink(path_of("owner")));
+    write_and_close(1, 2);
+    store_open(&s);
+    take_snapshot(1);
+    store_close(&s);
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        struct zn_bytes sound = get_file(names[i]);
+        uint8_t stamp[ZN_STAMP_BYTES]; /* all that a later version has to keep */
+        memcpy(stamp, sound.data, 8);
+        zn_le64_put(stamp + 8, 3);
+        zn_le64_put(stamp + 16, zn_checksum(stamp, 16, 0));
+        put_file(names[i], stamp, sizeof stamp);
+        assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 3");
+        put_file(names[i], sound.data, sound.n);
+        zn_bytes_free(&sound);
+    }
+}
+
+CASE(one_copy_of_the_manifest_is_enough)
+{
+    write_and_close(1, 3);
+    for (off_t copy = 0; copy < 2; copy++) { /* each start repairs it */
+        flip("owner", copy * ZN_MANIFEST_COPY_BYTES + 40);
+        OK(zn_datadir_open(&s.dir, directory, "alpha", &s.fault));
+        assert_says(&s, "owner is corrupt");
+        zn_datadir_close(&s.dir);
+        assert_last_entry(3);
+    }
+    zero("owner", 40);
+    assert_open_fails("alpha", ZMQNET_EPROTO, "owner is corrupt");
+    OK(unlink(path_of("owner")));
+    assert_open_fails("alpha", ZMQNET_EPROTO, "the file is missing");
+}
+
+/* ---- the WAL ---- */
+
+CASE(an_append_is_one_call)
+{
+    store_open(&s);
+    OK(store_append(&s, 1, 0));
+    int before = files_calls();
+    OK(store_append(&s, 2, 0));
+    assert_int_equal(files_calls() - before, 1);
+    store_close(&s);
+}
+
+CASE(a_torn_end_is_left_out)
+{
+    write_and_crash(1, 3);
+    for (off_t at = 3 * RECORD; at < 3 * RECORD + 100; at += 7) {
+        flip("log-1", at);
+        assert_last_entry(2);
+        flip("log-1", at);
+    }
+    assert_last_entry(3);
+    flip("log-1", 3 * RECORD + 100); /* now it is known to have been whole */
+    assert_heals("log-1 is corrupt: no valid record at byte 12288", 0);
+}
+
+/* A write of the last process may still be on its way: the next one writes to another file. */
+CASE(a_late_write_harms_nothing)
+{
+    write_and_crash(1, 3);
+    flip("log-1", 3 * RECORD);
+    write_and_crash(3, 4);
+    flip("log-1", 3 * RECORD);
+    assert_last_entry(4);
+}
+
+CASE(a_shortened_zeroed_or_missing_segment_is_noticed_after_a_crash)
+{
+    write_and_close(1, 3);
+    write_and_crash(4, 5);
+    cut("log-2", size_of("log-2") - 1);
+    assert_heals("log-2 is corrupt: it has 262143 bytes instead of 262144", 3);
+    write_and_crash(4, 5);
+    zero("log-2", 0);
+    assert_heals("log-2 is corrupt", 3);
+    write_and_crash(4, 5);
+    OK(unlink(path_of("log-2")));
+    assert_heals("log-2 is corrupt: the file is missing", 3);
+    write_and_crash(4, 5);
+    assert_last_entry(5);
+    OK(unlink(path_of("log-1")));
+    assert_heals("log-1 is corrupt: the file is missing", 0);
+    write_and_crash(1, 2);
+    cut("log-1", 0);
+    assert_heals("log-1 is corrupt: it is truncated to 0 bytes", 0);
+}
+
+/* Each process has written a segment, with a single record. */
+CASE(what_is_before_the_corruption_stays_and_the_rest_is_renamed)
+{
+    for (uint64_t i = 1; i <= 4; i++)
+        write_and_crash(i, i);
+    flip("log-3", RECORD + 10);
+    assert_heals("log-3 is corrupt", 2);
+    write_and_crash(3, 3);
+    assert_last_entry(3);
+    for (uint64_t i = 3; i <= 4; i++) {
+        const struct zn_datafile file = zn_datafile_segment(i);
+        assert_true(size_of(zn_datafile_quarantined(&file, s.dir.manifest.loss).name) > 0);
+    }
+}
+
+/* With a manifest that is older than the other files, as in a copy that was not atomic. A user
+ * would have seen: the WAL grows up to that segment, and the next start rolls back to it. */
+CASE(a_segment_behind_a_gap_never_rejoins_the_wal)
+{
+    write_and_close(1, 1);
+    struct zn_bytes manifest = get_file("owner");
+    write_and_close(2, 2);
+    write_and_close(3, 3);
+    struct zn_bytes stray = get_file("log-3");
+    put_file("owner", manifest.data, manifest.n);
+    assert_last_entry(3);
+    put_file("owner", manifest.data, manifest.n);
+    OK(unlink(path_of("log-2")));
+    assert_heals("log-2 is corrupt", 1);
+    write_and_close(2, 9);
+    assert_last_entry(9);
+    put_file("log-3", stray.data, stray.n);
+    assert_heals("log-3 is corrupt", 9);
+    zn_bytes_free(&manifest);
+    zn_bytes_free(&stray);
+}
+
+CASE(a_clean_stop_leaves_no_preallocated_segment)
+{
+    store_open(&s);
+    OK(store_append(&s, 1, 200000));
+    assert_true(size_of("log-2") > 0);
+    store_close(&s);
+    assert_int_equal(size_of("log-2"), -1); /* or its bad sector could prevent a start */
+    assert_last_entry(1);
+}
+
+CASE(corruption_before_the_end_is_noticed_after_a_crash)
+{
+    for (off_t record = RECORD; record <= 2 * RECORD; record += RECORD) {
+        for (off_t at = 0; at <= 100; at += 5) {
+            write_and_crash(1, 3);
+            flip("log-1", record + at);
+            assert_heals("log-1 is corrupt", 0);
+        }
+    }
+}
+
+/* A long log goes on in other segments, and writes old ones again. */
+CASE(segments_are_recycled)
+{
+    const struct zn_segment *current = &s.wal.current.segment;
+    uint64_t n = 0;
+    store_open(&s);
+    for (uint64_t number = 1; number <= 16; number++) {
+        while (current->number < number || current->bytes + (2u << 20) < current->capacity)
+            OK(store_append(&s, ++n, 1000000));
+        take_snapshot(n);
+        OK(store_compact(&s, n));
+    }
+    assert_true(size_of("log-1") < 0 && size_of("log-2") < 0);
+    struct zn_bytes next = get_file("log-17");
+    assert_int_equal(zn_le64_get(next.data + RECORD), s.wal.storage_id); /* a stale record */
+    zn_bytes_free(&next);
+    OK(store_append(&s, n + 1, 0));
+    store_crash(&s);
+    assert_last_entry(n + 1);
+}
+
+/* A lagging follower would have applied entries that a later leader has replaced. */
+CASE(entries_for_a_follower_are_committed_and_verified)
+{
+    struct zn_segment segment;
+    struct zn_wal_entries read = {.first = 2};
+    write_and_close(1, 5);
+    store_open(&s);
+    assert_true(zn_wal_find(&s.wal, 2, 3, &segment) && segment.end == 4);
+    OK(zn_wal_read(&s.dir, &segment, &read, &s.fault));
+    assert_int_equal(read.entries.n, 2);
+    zn_entries_free(&read.entries);
+    flip("log-1", 3 * RECORD + 180);
+    assert_int_equal(zn_wal_read(&s.dir, &segment, &read, &s.fault), ZMQNET_EPROTO);
+    assert_int_equal(read.entries.n, 0);
+    zn_entries_free(&read.entries);
+    store_close(&s);
+}
+
+/* They fill a segment at once or in part, in several processes. */
+CASE(records_have_any_length)
+{
+    uint64_t n = 0;
+    for (unsigned starts = 0; starts < 4; starts++) {
+        store_open(&s);
+        assert_int_equal(s.last, n);
+        for (unsigned i = 0; i < 12; i++)
+            OK(store_append(&s, ++n, (i + starts) * 7 % 12 * 40000));
+        store_crash(&s);
+    }
+    assert_last_entry(n);
+}
+
+/* A worker is making a longer file of the same name. */
+CASE(a_segment_that_is_replaced_takes_no_record)
+{
+    struct zn_preallocation plan;
+    struct zn_wal_write write;
+    struct zn_record record = {0};
+    store_open(&s);
+    preallocate();
+    assert_true(zn_wal_plan_segment(&s.wal, 1u << 20, &plan));
+    assert_int_equal(plan.made.segment.number, s.wal.next.segment.number);
+    record_of(&record, &s, 1, 0);
+    assert_false(zn_wal_place(&s.wal, &record, &write));
+    zn_bytes_free(&record.bytes);
+    store_close(&s);
+}
+
+CASE(a_write_that_failed_is_repeated)
+{
+    uint64_t index = 0;
+    for (bool failed = true; failed;) {
+        store_open(&s);
+        assert_int_equal(s.last, index);
+        files_fail((int)index++, 1, ENOSPC);
+        int rc = store_append(&s, index, 0);
+        failed = files_end();
+        if (rc != 0) {
+            assert_says(&s, "No space left on device: make room on the disk");
+            OK(store_append(&s, index, 0));
+        }
+        store_crash(&s);
+    }
+    assert_true(index > 10);
+    assert_last_entry(index);
+}
+
+/* ---- snapshots ---- */
+
+CASE(a_state_has_any_length_and_can_be_sought)
+{
+    const size_t fills_a_block = ZN_SNAPSHOT_BLOCK_BYTES - ZN_SNAPSHOT_HEADER_BYTES - 8 - 8 - 29;
+    const size_t lengths[] = {0, fills_a_block - 1, fills_a_block, fills_a_block + 1, 2200000};
+    struct zn_snapshot_reader reader;
+    store_open(&s);
+    for (size_t i = 0; i < sizeof lengths / sizeof *lengths; i++) {
+        state_bytes = lengths[i];
+        take_snapshot(9);
+        OK(store_recover(&s));
+        assert_int_equal(s.snapshot.bytes == ZN_SNAPSHOT_BLOCK_BYTES, state_bytes == fills_a_block);
+    }
+    OK(zn_snapshot_recover(&reader, s.dir.fd, &s.dir.manifest, &s.fault));
+    long begin = ftell(reader.stream);
+    OK(fseek(reader.stream, 0, SEEK_END));
+    assert_int_equal(ftell(reader.stream) - begin, state_bytes);
+    OK(fseek(reader.stream, begin + 200000, SEEK_SET));
+    assert_int_equal(fgetc(reader.stream), state_byte(9, 200000));
+
+    flip("snapshot-9", 1000000); /* after it was verified */
+    while (fgetc(reader.stream) != EOF) {
+    }
+    assert_true(ferror(reader.stream) && reader.position < 1000000);
+    assert_int_equal(reader.failed.code, ZMQNET_EPROTO);
+    zn_snapshot_close(&reader);
+    store_close(&s);
+}
+
+CASE(a_snapshot_travels_in_chunks)
+{
+    struct zn_raft_snapshot snapshot = {.index = 9, .term = 4};
+    struct zn_snapshot_reader reader;
+    state_bytes = 200000;
+    store_open(&s);
+    OK(store_snapshot(&s, &snapshot));
+    OK(zn_snapshot_open(&reader, s.dir.fd, zn_datafile_snapshot(9), ZN_IO_CACHED, &s.fault));
+    for (int is_corrupt = 1; is_corrupt >= 0; is_corrupt--) {
+        size_t bytes = 30001;
+        for (uint64_t at = 0; at < snapshot.bytes; at += bytes) {
+            const uint8_t *chunk;
+            OK(zn_snapshot_read_chunk(&reader, at, &bytes, &chunk, &s.fault));
+            zn_snapshot_receive(&s.dir, at, chunk, bytes);
+        }
+        if (is_corrupt)
+            flip(ZN_INCOMING_NAME, 150000);
+        assert_int_equal(zn_snapshot_install(&s.dir, &snapshot, &s.fault),
+                         is_corrupt ? ZMQNET_EPROTO : 0);
+    }
+    zn_snapshot_close(&reader);
+    OK(store_recover(&s));
+    assert_memory_equal(&s.snapshot, &snapshot, sizeof snapshot);
+    store_close(&s);
+    flip("snapshot-9", 35);
+    assert_heals("snapshot-9 is corrupt", 0);
+}
+
+/* A user would have seen: the snapshot is reported missing, is put back, and is deleted. */
+CASE(only_a_newer_snapshot_deletes_one)
+{
+    store_open(&s);
+    take_snapshot(6);
+    store_close(&s);
+    struct zn_bytes file = get_file("snapshot-6");
+    OK(unlink(path_of("snapshot-6")));
+    assert_heals("snapshot-6 is corrupt: the file is missing", 0);
+    put_file("snapshot-6", file.data, file.n);
+    store_open(&s);
+    assert_int_equal(size_of("snapshot-6"), file.n);
+    take_snapshot(7);
+    OK(store_compact(&s, 7));
+    assert_int_equal(size_of("snapshot-6"), -1);
+    store_close(&s);
+    zn_bytes_free(&file);
+}
+
+/* The disk would take 100 ms and more for all of it, and the log would have to wait. */
+CASE(a_large_snapshot_goes_in_steps)
+{
+    store_open(&s);
+    take_snapshot(1);
+    take_snapshot(2);
+    cut("snapshot-1", 20 << 20); /* makes it longer */
+    struct zn_compaction compaction = {
+        .checkpoint = zn_wal_checkpoint(&s.wal), .snapshot_index = 2, .in_use = {1}, .in_use_n = 1};
+    OK(zn_compact(&s.dir, &compaction, &s.fault));
+    assert_int_equal(size_of("snapshot-1"), 20 << 20);
+    compaction.in_use_n = 0;
+    for (int step = 1; step <= 3; step++) {
+        OK(zn_compact(&s.dir, &compaction, &s.fault));
+        assert_int_equal(compaction.has_more, step < 3);
+    }
+    assert_int_equal(size_of("snapshot-1"), -1);
+    OK(store_recover(&s));
+    assert_int_equal(s.snapshot.index, 2);
+    store_close(&s);
+}
+
+/* ---- scrubbing ---- */
+
+static int scrub_pass(void)
+{
+    struct zn_scrub scrub = {0};
+    int rc = 0;
+    while (rc == 0 && zn_scrub_plan(&scrub, &s.wal, s.dir.manifest.snapshot_index))
+        rc = zn_scrub_step(&scrub, &s.dir, &s.fault);
+    return rc;
+}
+
+CASE(a_pass_reads_all_that_is_durable_and_no_more)
+{
+    static const struct {
+        const char *name;
+        off_t offset;
+    } places[] = {{"owner", 50},  {"owner", 40000},  {"snapshot-1", 30}, {"snapshot-1", 599000},
+                  {"log-1", 100}, {"log-1", 150000}, {"log-2", 400000},  {"log-3", 30}};
+    state_bytes = 600000;
+    store_open(&s);
+    for (uint64_t i = 1; i <= 6; i++)
+        OK(store_append(&s, i, 100000));
+    take_snapshot(1);
+    flip("log-2", (off_t)s.wal.current.segment.bytes); /* a write on its way */
+    OK(scrub_pass());
+    for (size_t i = 0; i < sizeof places / sizeof *places; i++) {
+        flip(places[i].name, places[i].offset);
+        assert_int_equal(scrub_pass(), ZMQNET_EPROTO);
+        assert_string_equal(s.fault.file, places[i].name);
+        flip(places[i].name, places[i].offset);
+    }
+    store_close(&s);
+}
+
+CASE(a_retired_segment_stays_until_others_have_its_contents)
+{
+    store_open(&s);
+    OK(store_append(&s, 1, 0));
+    OK(store_append(&s, 2, 0));
+    flip("log-1", RECORD);
+    zn_wal_retire(&s.wal, 1);
+    take_snapshot(2);
+    OK(store_compact(&s, 2));
+    assert_true(size_of("log-1") > 0); /* it has the vote */
+    assert_int_equal(zn_wal_index_to_retire(&s.wal), UINT64_MAX);
+    OK(store_append(&s, 3, 0));
+    assert_int_equal(zn_wal_index_to_retire(&s.wal), 2);
+    OK(store_compact(&s, 2));
+    assert_int_equal(size_of("log-1"), -1);
+    store_crash(&s);
+    assert_last_entry(3);
+}
+
+/* ---- the end of the process, at any moment ---- */
+
+struct shared { /* with the process that ends */
+    uint64_t acknowledged, snapshot;
+};
+
+static void live(struct shared *shared, int calls)
+{
+    files_exit(calls);
+    if (store_try_open(&s, "alpha") != 0)
+        _exit(1);
+    for (uint64_t i = 1; i <= 6; i++) {
+        if (store_append(&s, i, 100000) != 0)
+            _exit(1);
+        shared->acknowledged = i;
+        if (i % 3 == 0 && store_snapshot(&s, &(struct zn_raft_snapshot){i, i, 0}) == 0) {
+            shared->snapshot = i;
+            store_compact(&s, i);
+        }
+    }
+    store_close(&s);
+    _exit(2);
+}
+
+CASE(nothing_is_lost_when_the_process_ends)
+{
+    struct shared *shared =
+        mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    int status = 0, calls = 0;
+    for (; !WIFEXITED(status) || WEXITSTATUS(status) != 2; calls++) {
+        *shared = (struct shared){0};
+        pid_t child = fork();
+        if (child == 0)
+            live(shared, calls);
+        assert_int_equal(waitpid(child, &status, 0), child);
+        assert_true(WIFEXITED(status) && WEXITSTATUS(status) != 1);
+        store_open(&s);
+        assert_true(s.last >= shared->acknowledged);
+        assert_true(s.snapshot.index >= shared->snapshot);
+        store_close(&s);
+        directory_remove(state);
+        directory_make(state);
+    }
+    assert_true(calls > 30);
+    munmap(shared, sizeof *shared);
+}
+
+/* ---- what later versions have to understand ---- */
+
+/* Long runs of zeros stand as their length. */
+static void print_bytes(FILE *to, const char *name, const uint8_t *bytes, size_t n)
+{
+    fprintf(to, "%s ", name);
+    for (size_t at = 0; at < n;) {
+        size_t zeros = 0;
+        while (at + zeros < n && bytes[at + zeros] == 0)
+            zeros++;
+        if (zeros > 64) {
+            fprintf(to, "(%zu)", zeros);
+            at += zeros;
+        } else {
+            fprintf(to, "%02x", bytes[at++]);
+        }
+    }
+    fputc('\n', to);
+}
+
+static void print_file(FILE *to, const char *name)
+{
+    struct zn_bytes file = get_file(name);
+    print_bytes(to, name, file.data, file.n);
+    zn_bytes_free(&file);
+}
+
+/* A replica goes on with the files of an earlier version, or of a machine with the other byte
+ * order, and talks to replicas of that version. Each number is another one. */
+CASE(bytes_are_those_recorded)
+{
+    struct zn_raft_command *members = one_member();
+    struct zn_raft_command *c = zn_raft_command_new((struct zmqnet_id){1, 2}, 3, "body", 4);
+    const struct zn_raft_entry entries[] = {{5, NULL}, {6, c}};
+    const struct zn_raft_promise promise = {7, 8, 9, 10, 11};
+    const struct zn_raft_save save = {
+        {13, 14, 15, true, 16, 17, 18}, &promise, 1, 19, 20, entries, 2};
+    const struct zn_origin origin = {LOG_ID, 22, 23, members};
+    const struct zn_raft_message m = {ZN_RAFT_MSG_APPEND,
+                                      false,
+                                      true,
+                                      {{26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 0, 36}},
+                                      entries,
+                                      2};
+    uint8_t message[512];
+    struct zn_record record = {0};
+    store_open(&s);
+    s.dir.manifest.storage_id = s.wal.storage_id = 77;
+    s.dir.manifest.loss = 78;
+    OK(zn_record_encode(&record, &save));
+    OK(store_write(&s, &record));
+    OK(zn_datadir_set_origin(&s.dir, &origin, &s.fault));
+    OK(store_snapshot(&s, &(struct zn_raft_snapshot){.index = 24, .term = 25}));
+    zn_message_write(message, &m, NULL);
+    store_close(&s);
+
+    char *made, recorded[4096] = "";
+    size_t made_n;
+    FILE *file = open_memstream(&made, &made_n);
+    print_file(file, "owner");
+    print_file(file, "log-1");
+    print_file(file, "snapshot-24");
+    print_bytes(file, "message", message, zn_message_bytes(&m));
+    fclose(file);
+    bool records = getenv("ZMQNET_RECORD") != NULL;
+    file = fopen("tests/recorded/log.txt", records ? "w" : "r");
+    assert_non_null(file);
+    if (records)
+        fputs(made, file);
+    else if (fread(recorded, 1, sizeof recorded - 1, file) != made_n || strcmp(made, recorded) != 0)
+        fail_msg("CONTRIBUTING.md, \"What a release promises\", says what to do; now it is\n%s",
+                 made);
+    fclose(file);
+    free(made);
+    zn_bytes_free(&record.bytes);
+    zn_raft_command_drop(&c);
+    zn_raft_command_drop(&members);
+}

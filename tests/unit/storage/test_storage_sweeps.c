@@ -1,0 +1,383 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Two sweeps over a small data directory that was closed cleanly, and over a backup:
+ *
+ *   corruption    whatever happens to a file, the result is the right contents, or reported
+ *                 corruption, and `inspect` agrees.
+ *   failed calls  whichever call fails, that is not taken for corruption, and the next start has
+ *                 everything.
+ *
+ * storage_driver.c compares each record and each byte of a state that is read.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <unistd.h>
+
+#include "storage/header.h"
+#include "storage/inspect.h"
+#include "storage/quarantine.h"
+#include "unit/files.h"
+#include "unit/storage/storage_driver.h"
+
+#define OK(call) assert_int_equal(call, 0)
+
+#define SNAPSHOT 3
+#define LAST 6
+#define LEADERS_SNAPSHOT 9
+#define SAMPLE_BYTES 4099 /* a prime, so samples fall on other places of each block */
+#define FIELDS_BYTES 232  /* of the longest header, and of a record with its payload */
+
+static struct store s;
+static char situation[128];
+
+static const char *const names[] = {"owner", "snapshot-3", "log-2", "log-3"};
+#define FILES_N (sizeof names / sizeof *names)
+static struct zn_bytes pristine[FILES_N], leaders_snapshot;
+
+#define CHECK(condition)                                                                           \
+    do {                                                                                           \
+        if (!(condition))                                                                          \
+            fail_msg("%s: not %s (%s: %s)", situation, #condition, s.fault.file, s.fault.what);    \
+    } while (0)
+
+static void reset_to_empty(void)
+{
+    OK(files_remove_folder(directory));
+    OK(mkdir(directory, 0700));
+}
+
+static void reset_to_log(void)
+{
+    reset_to_empty();
+    for (size_t i = 0; i < FILES_N; i++)
+        put_file(names[i], pristine[i].data, pristine[i].n);
+}
+
+static void reset_to_backup(void)
+{
+    reset_to_empty();
+    put_file("backup", leaders_snapshot.data, leaders_snapshot.n);
+}
+
+static int make_samples(void **state)
+{
+    (void)state;
+    /* In memory if possible: there are thousands of starts, and no power fails. */
+    assert_true(directory_make_in("/dev/shm") == 0 || directory_make_in("/tmp") == 0);
+    state_bytes = ZN_SNAPSHOT_BLOCK_BYTES + 1000;
+    write_and_close(1, 2);
+    write_and_close(3, 4);
+    store_open(&s);
+    struct zn_origin origin = {.log_id = LOG_ID, .members = one_member()};
+    OK(zn_datadir_set_origin(&s.dir, &origin, &s.fault));
+    zn_raft_command_drop(&origin.members);
+    OK(store_snapshot(&s, &(struct zn_raft_snapshot){SNAPSHOT, SNAPSHOT, 0}));
+    OK(store_compact(&s, SNAPSHOT));
+    store_close(&s);
+    write_and_close(5, LAST);
+    for (size_t i = 0; i < FILES_N; i++)
+        pristine[i] = get_file(names[i]);
+    store_open(&s);
+    OK(store_snapshot(&s, &(struct zn_raft_snapshot){LEADERS_SNAPSHOT, LEADERS_SNAPSHOT, 0}));
+    store_close(&s);
+    leaders_snapshot = get_file("snapshot-9");
+    return 0;
+}
+
+static int free_samples(void **state)
+{
+    for (size_t i = 0; i < FILES_N; i++)
+        zn_bytes_free(&pristine[i]);
+    zn_bytes_free(&leaders_snapshot);
+    return directory_remove(state);
+}
+
+#define SWEEP(name) TEST_WITH(name, make_samples, free_samples)
+
+static void check_contents(uint64_t snapshot, uint64_t last)
+{
+    CHECK(s.snapshot.index >= snapshot && s.snapshot.term == s.snapshot.index);
+    CHECK(s.first <= s.snapshot.index + 1 && s.last >= last);
+    CHECK(s.dir.manifest.origin.log_id == LOG_ID && s.dir.manifest.loss == 0);
+    CHECK(zn_raft_lists(s.dir.manifest.origin.members, 7));
+}
+
+static int restore(void)
+{
+    bool is_format_1;
+    int rc = store_try_open(&s, "alpha");
+    if (rc == 0)
+        rc = zn_snapshot_restore(&s.dir, path_of("backup"), &is_format_1, &s.fault);
+    return rc;
+}
+
+/* ---- corruption ---- */
+
+static bool inspects_as_sound(const char *path)
+{
+    struct zn_inspection inspection = {0};
+    bool is_sound = zn_inspect(&inspection, path, &s.fault) == 0 && inspection.is_sound;
+    zn_inspection_free(&inspection);
+    return is_sound;
+}
+
+/* Both return whether the change was noticed. */
+static bool judge_log(const char *name)
+{
+    uint64_t before = directory_hash();
+    bool is_sound = inspects_as_sound(directory);
+    int rc = store_try_open(&s, "alpha");
+    if (rc == 0) {
+        check_contents(SNAPSHOT, LAST);
+        CHECK(s.snapshot.index == SNAPSHOT && s.last == LAST);
+        CHECK(is_sound || strcmp(name, "owner") == 0); /* which has a second copy */
+    } else {
+        CHECK(rc == ZMQNET_EPROTO && strcmp(s.fault.file, name) == 0 && !is_sound);
+        unlink(path_of(ZN_LOCK_NAME));
+        CHECK(directory_hash() == before);
+    }
+    store_close(&s);
+    return !is_sound;
+}
+
+static bool judge_backup(const char *name)
+{
+    CHECK(!inspects_as_sound(path_of(name)));
+    CHECK(restore() == (size_of(name) < 0 ? ZMQNET_ESYSTEM : ZMQNET_EPROTO));
+    CHECK(s.dir.manifest.snapshot_index == 0);
+    store_close(&s);
+    return true;
+}
+
+struct target {
+    const char *name;
+    void (*reset)(void);
+    bool (*judge)(const char *name);
+    off_t unit_bytes, units_n; /* a header or a record begins at so many multiples of this */
+};
+
+static bool change(const struct target *t, void (*how)(const char *name, off_t at),
+                   const char *verb, off_t at)
+{
+    snprintf(situation, sizeof situation, "%s %s at %jd", t->name, verb, (intmax_t)at);
+    t->reset();
+    how(t->name, at);
+    return t->judge(t->name);
+}
+
+static void remove_file(const char *name, off_t at)
+{
+    (void)at;
+    OK(unlink(path_of(name)));
+}
+
+static void sweep_file(const struct target *t)
+{
+    t->reset();
+    off_t bytes = size_of(t->name);
+    for (off_t unit = 0; unit < t->units_n; unit++) {
+        off_t begin = unit * t->unit_bytes;
+        for (off_t at = begin; at < begin + FIELDS_BYTES; at++)
+            CHECK(change(t, flip, "flipped", at) || at >= begin + 208); /* a record's padding */
+        for (off_t at = begin - 8; at > 0 && at < begin; at++)
+            change(t, flip, "flipped", at);
+        for (off_t at = begin; at < begin + 100; at += 11) {
+            CHECK(change(t, zero, "zeroed", at));
+            CHECK(change(t, cut, "cut", at));
+        }
+    }
+    for (off_t at = bytes - 8; at < bytes; at++)
+        change(t, flip, "flipped", at);
+    for (off_t at = SAMPLE_BYTES; at < bytes; at += SAMPLE_BYTES) {
+        change(t, flip, "flipped", at);
+        change(t, zero, "zeroed", at);
+        CHECK(change(t, cut, "cut", at));
+    }
+    CHECK(change(t, cut, "cut", bytes - 1));
+    change(t, cut, "extended", bytes + 1);
+    CHECK(change(t, remove_file, "removed", 0));
+}
+
+SWEEP(the_samples_are_sound)
+{
+    reset_to_log();
+    CHECK(!judge_log(""));
+    reset_to_backup();
+    CHECK(inspects_as_sound(path_of("backup")));
+}
+
+SWEEP(corruption_of_a_data_directory)
+{
+    sweep_file(&(struct target){"owner", reset_to_log, judge_log, ZN_MANIFEST_COPY_BYTES, 2});
+    sweep_file(&(struct target){"snapshot-3", reset_to_log, judge_log, ZN_SNAPSHOT_BLOCK_BYTES, 2});
+    sweep_file(&(struct target){"log-2", reset_to_log, judge_log, RECORD, 3});
+    sweep_file(&(struct target){"log-3", reset_to_log, judge_log, RECORD, 3});
+}
+
+SWEEP(corruption_of_a_backup)
+{
+    sweep_file(
+        &(struct target){"backup", reset_to_backup, judge_backup, ZN_SNAPSHOT_BLOCK_BYTES, 2});
+}
+
+static void flip_each_byte(uint8_t *header, size_t bytes, const char *magic)
+{
+    for (size_t at = 0; at < bytes; at++) {
+        header[at] ^= 1;
+        assert_int_equal(zn_header_check(header, bytes, magic, "", &s.fault), ZMQNET_EPROTO);
+        header[at] ^= 1;
+    }
+    OK(zn_header_check(header, bytes, magic, "", &s.fault));
+}
+
+/* The sweep on disk takes only samples of the zeros that fill these headers. */
+SWEEP(corruption_of_the_long_headers)
+{
+    flip_each_byte(pristine[0].data, ZN_MANIFEST_COPY_BYTES, ZN_MAGIC_MANIFEST);
+    flip_each_byte(pristine[2].data, ZN_SEGMENT_HEADER_BYTES, ZN_MAGIC_SEGMENT);
+}
+
+/* ---- failed calls ---- */
+
+static struct failure {
+    int n, times, error;
+    bool has_struck;
+} failure;
+
+static void begin_failing(void) { files_fail(failure.n, failure.times, failure.error); }
+
+static void end_failing(int rc)
+{
+    failure.has_struck = files_end();
+    CHECK(rc == 0 || failure.has_struck);
+    CHECK(rc != ZMQNET_EPROTO);
+    CHECK(rc != ZMQNET_ESYSTEM || s.fault.error == failure.error);
+    store_crash(&s);
+}
+
+static void check_next_start(uint64_t snapshot, uint64_t last)
+{
+    CHECK(store_try_open(&s, "alpha") == 0);
+    check_contents(snapshot, last);
+    store_close(&s);
+    CHECK(inspects_as_sound(directory));
+}
+
+/* Once; so often that retries do not help, but what comes then works; and for good. */
+static void sweep_calls(void (*reset)(void), void (*operation)(void), int calls_least)
+{
+    static const struct failure kinds[] = {{.times = 1, .error = EIO},
+                                           {.times = 1, .error = ENOSPC},
+                                           {.times = 3, .error = EIO},
+                                           {.times = 3, .error = EMFILE},
+                                           {.times = INT_MAX, .error = EIO}};
+    for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {
+        failure = kinds[i];
+        do {
+            snprintf(situation, sizeof situation, "from call %d on, %d times %s", failure.n,
+                     failure.times, strerror(failure.error));
+            reset();
+            operation();
+            failure.n++;
+        } while (failure.has_struck);
+        CHECK(failure.n > calls_least);
+    }
+}
+
+static void try_open(void)
+{
+    begin_failing();
+    end_failing(store_try_open(&s, "alpha"));
+    check_next_start(SNAPSHOT, LAST);
+}
+
+SWEEP(failed_calls_of_open) { sweep_calls(reset_to_log, try_open, 40); }
+
+static void try_snapshot(void)
+{
+    store_open(&s);
+    begin_failing();
+    int appended = store_append(&s, LAST + 1, 0);
+    int taken = store_snapshot(&s, &(struct zn_raft_snapshot){LAST, LAST, 0});
+    int rc = store_compact(&s, taken == 0 ? LAST : SNAPSHOT);
+    if (rc == 0)
+        rc = zn_wal_finish(&s.wal, &s.dir, &s.fault);
+    end_failing(rc);
+    check_next_start(taken == 0 ? LAST : SNAPSHOT, appended == 0 ? LAST + 1 : LAST);
+}
+
+SWEEP(failed_calls_of_append_snapshot_compaction_and_close)
+{
+    sweep_calls(reset_to_log, try_snapshot, 50);
+}
+
+static void try_install(void)
+{
+    const struct zn_bytes *file = &leaders_snapshot;
+    const struct zn_raft_snapshot snapshot = {LEADERS_SNAPSHOT, LEADERS_SNAPSHOT, file->n};
+    store_open(&s);
+    begin_failing();
+    zn_snapshot_receive(&s.dir, 0, file->data, 1000);
+    zn_snapshot_receive(&s.dir, 1000, file->data + 1000, file->n - 1000);
+    int rc = zn_snapshot_install(&s.dir, &snapshot, &s.fault);
+    end_failing(rc == 0 ? store_compact(&s, LEADERS_SNAPSHOT) : rc);
+    check_next_start(rc == 0 ? LEADERS_SNAPSHOT : SNAPSHOT, LAST);
+}
+
+SWEEP(failed_calls_of_install) { sweep_calls(reset_to_log, try_install, 30); }
+
+/* The replica's part. tests/process/test_backup.py has that of the command. */
+static void try_backup(void)
+{
+    struct zn_snapshot_reader reader;
+    size_t bytes = ZN_RAFT_MESSAGE_BYTES_MAX;
+    const uint8_t *chunk = NULL;
+    store_open(&s);
+    begin_failing();
+    int rc =
+        zn_snapshot_open(&reader, s.dir.fd, zn_datafile_snapshot(SNAPSHOT), ZN_IO_CACHED, &s.fault);
+    if (rc == 0)
+        rc = zn_snapshot_read_chunk(&reader, 0, &bytes, &chunk, &s.fault);
+    CHECK(rc != 0 || (bytes == pristine[1].n && memcmp(chunk, pristine[1].data, bytes) == 0));
+    zn_snapshot_close(&reader);
+    end_failing(rc);
+    check_next_start(SNAPSHOT, LAST);
+}
+
+SWEEP(failed_calls_of_backup) { sweep_calls(reset_to_log, try_backup, 3); }
+
+static void try_restore(void)
+{
+    begin_failing();
+    int rc = restore();
+    end_failing(rc);
+    if (rc != 0) {
+        CHECK(restore() == 0);
+        store_close(&s);
+    }
+    CHECK(store_try_open(&s, "alpha") == 0);
+    CHECK(s.snapshot.index == LEADERS_SNAPSHOT && s.snapshot.term == LEADERS_SNAPSHOT);
+    store_close(&s);
+}
+
+SWEEP(failed_calls_of_restore) { sweep_calls(reset_to_backup, try_restore, 40); }
+
+static void try_quarantine(void)
+{
+    size_t files_n = 0;
+    flip("log-2", RECORD);
+    CHECK(store_try_open(&s, "alpha") == ZMQNET_EPROTO);
+    begin_failing();
+    end_failing(zn_quarantine(&s.dir, "log-2", &s.fault));
+    int rc = store_try_open(&s, "alpha");
+    CHECK(s.dir.manifest.loss != 0 || (size_of("log-2") > 0 && size_of("log-3") > 0));
+    if (rc == ZMQNET_EPROTO)
+        OK(zn_quarantine(&s.dir, "log-2", &s.fault));
+    CHECK(store_recover(&s) == 0 && s.snapshot.index == SNAPSHOT && s.dir.manifest.loss != 0);
+    OK(zn_quarantine_release(&s.dir, &files_n, &s.fault));
+    CHECK(files_n == 2);
+    store_close(&s);
+}
+
+SWEEP(failed_calls_of_quarantine) { sweep_calls(reset_to_log, try_quarantine, 10); }
