@@ -5,7 +5,7 @@
  */
 #include "ordered/plan.h"
 
-#include "raft/members.h"
+#include "raft/configuration.h"
 
 static bool counts(const struct zn_plan_replica *p)
 {

@@ -130,7 +130,7 @@ void zn_message_write(uint8_t *at, const struct zn_raft_message *m, const void *
         put_entries(&at, m->entries, m->entries_n);
 }
 
-/* Whether the message has what its kind has. Core checks the numbers: raft/check.c. */
+/* Whether the message has what its kind has. Core checks the numbers: raft/validate.c. */
 static bool is_whole(const struct zn_raft_message *m, uint64_t entries_n, size_t bytes)
 {
     if (m->kind == ZN_RAFT_MSG_SNAPSHOT)

@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#include "raft/members.h"
+#include "raft/configuration.h"
 
 struct zn_raft_slot {
     struct zn_raft_entry entry;

@@ -4,7 +4,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "raft/state.h"
+#include "raft/internal.h"
 
 /* ---- start and end ---- */
 

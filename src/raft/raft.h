@@ -25,12 +25,12 @@
 
 #include <stdbool.h>
 
-#include "raft/members.h"
+#include "raft/configuration.h"
 
 struct zn_raft;
 
 /*
- * Replicas are known by their numbers (raft/members.h), in messages, events and actions. 0 is nobody. The driver finds the
+ * Replicas are known by their numbers (raft/configuration.h), in messages, events and actions. 0 is nobody. The driver finds the
  * connection: the list of members says who has a number, and a replica that is not in the list yet has sent a message.
  */
 
@@ -105,7 +105,7 @@ struct zn_raft_message {
 
 /*
  * Why a message is refused: name, text. No correct replica sends such a message, so its sender has a fault, or an
- * attacker has the sender's key. raft/check.c has the rules.
+ * attacker has the sender's key. raft/validate.c has the rules.
  */
 /* clang-format off */
 #define ZN_RAFT_REFUSALS(X)                                                                        \

@@ -5,7 +5,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "raft/members.h"
+#include "raft/configuration.h"
 #include "storage/header.h"
 #include "storage/io.h"
 #include "storage/names.h"

@@ -11,7 +11,7 @@
 #define ZN_STORAGE_MANIFEST_H
 
 #include "base/limits.h"
-#include "raft/command.h"
+#include "raft/entry.h"
 #include "storage/fault.h"
 
 #define ZN_MANIFEST_COPY_BYTES (32u << 10) /* has room for the longest configuration */

@@ -9,7 +9,7 @@
 #include "fuzz.h"
 
 #include "raft/codec.h"
-#include "raft/state.h"
+#include "raft/internal.h"
 
 static void write_message(struct zn_bytes *b, const struct zn_raft_message *m, const void *part)
 {

@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "base/limits.h"
-#include "raft/state.h"
+#include "raft/internal.h"
 
 #define EXPECT_US (20 * ZN_SECOND) /* some elections, with lost messages */
 #define EXPECT_SYNCS 32            /* of the slowest disk, beside that */

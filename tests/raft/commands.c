@@ -47,7 +47,7 @@
 
 #include "base/limits.h"
 #include "base/parse.h"
-#include "raft/state.h"
+#include "raft/internal.h"
 
 #define WORDS_MAX 16
 #define ALL ((1ull << SIM_REPLICAS_MAX) - 1)

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #include "base/limits.h"
-#include "raft/state.h"
+#include "raft/internal.h"
 
 #define ENTRIES 4
 #define PART_BYTES 32

@@ -11,7 +11,7 @@
 #include <stdlib.h>
 
 #include "base/limits.h"
-#include "raft/state.h"
+#include "raft/internal.h"
 
 #define LOOK_US (20 * ZN_MS)
 

@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "base/limits.h"
-#include "raft/state.h"
+#include "raft/internal.h"
 
 /* ---- the disk ---- */
 

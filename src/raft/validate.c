@@ -6,7 +6,7 @@
  * members all the same: that they have won an election, have synced entries, or give their vote. docs/security.md says
  * what an attacker with the key of a replica can do with that.
  */
-#include "raft/state.h"
+#include "raft/internal.h"
 
 /*
  * A term counts elections, and no log has held more than one each millisecond since 1970. So every honest term passes,

@@ -5,25 +5,25 @@
  * Each file calls only files further down; `make tidy` holds the order.
  *
  *   raft.c     start and end, events, the order of actions, snapshots of the own state
- *   elect.c    candidates and votes
- *   change.c   changes of the members
- *   lead.c     a leader: entries and snapshots for each peer, commits, reads
- *   follow.c   a follower: entries and snapshots from the leader, and the answers
- *   check.c    what every message has to fulfil
- *   recall.c   the promises of the others; whether the own folder is an old copy, or this replica was removed
- *   state.c    terms, and whether they are on disk
- *   peers.c    the members, and other replicas that core has heard of
+ *   election.c    candidates and votes
+ *   confchange.c   changes of the members
+ *   replication.c     a leader: entries and snapshots for each peer, commits, reads
+ *   follower.c   a follower: entries and snapshots from the leader, and the answers
+ *   validate.c    what every message has to fulfil
+ *   recovery.c   the promises of the others; whether the own folder is an old copy, or this replica was removed
+ *   term.c    terms, and whether they are on disk
+ *   tracker.c    the members, and other replicas that core has heard of
  *   log.c      the newest entries in memory
  *   callers.c  the callers and their last answers
- *   members.c  a list of members as a command
+ *   configuration.c  a list of members as a command
  *   codec.c    messages and WAL records <-> bytes
- *   command.c  a user's command
+ *   entry.c  a user's command
  *
  * There is no queue of messages. The state says which messages are due, and zn_raft_next() builds the next
  * message from the state. So memory is bounded, and messages always carry the newest state.
  */
-#ifndef ZN_RAFT_STATE_H
-#define ZN_RAFT_STATE_H
+#ifndef ZN_RAFT_INTERNAL_H
+#define ZN_RAFT_INTERNAL_H
 
 #include "base/limits.h"
 #include "base/rand.h"
@@ -129,7 +129,7 @@ struct zn_raft {
     int leader;  /* -1: none is known */
     int elected; /* the same, but until the term ends */
     uint64_t election_us;
-    bool is_needed; /* stands for election without a vote of its own: elect.c */
+    bool is_needed; /* stands for election without a vote of its own: election.c */
     /* Sets of replicas. A candidate may ask for consent to the next term, and still get the votes of this one. */
     uint64_t votes;    /* of this term, with the own one; 0: has not asked for any, or has won */
     uint64_t consents; /* to the next term */
@@ -204,7 +204,7 @@ static inline bool zn_raft_is_to_leader(const struct zn_raft_message *m)
            m->kind == ZN_RAFT_MSG_WITNESSED;
 }
 
-/* peers.c */
+/* tracker.c */
 
 /* The place of this replica; -1: it has none. */
 int zn_raft_find(const struct zn_raft *r, uint64_t number);
@@ -215,7 +215,7 @@ void zn_raft_use_list(struct zn_raft *r, struct zn_raft_command *list, uint64_t 
 /* After a change of the log: if the last list is another one now, it is in effect. */
 void zn_raft_use_log(struct zn_raft *r);
 
-/* state.c */
+/* term.c */
 
 /* Term, vote and folder are on disk as they are. */
 bool zn_raft_state_is_saved(const struct zn_raft *r);
@@ -239,7 +239,7 @@ void zn_raft_defer_election(struct zn_raft *r);
 /* The silence after which a replica counts as lost: TCP repeats a packet several times before that, on any line. */
 uint64_t zn_raft_patience_us(const struct zn_raft *r, int peer);
 
-/* recall.c */
+/* recovery.c */
 
 /* The message of another replica has been handled. */
 void zn_raft_note_promise(struct zn_raft *r, int from, const struct zn_raft_message *m);
@@ -254,7 +254,7 @@ void zn_raft_recalled(struct zn_raft *r, int from, const struct zn_raft_message 
 void zn_raft_misaddressed(struct zn_raft *r, const struct zn_raft_message *m);
 bool zn_raft_next_recall(struct zn_raft *r, int to, struct zn_raft_message *m);
 
-/* elect.c */
+/* election.c */
 
 /* The leader may have ended: consent to the election of another. */
 void zn_raft_doubt_leader(struct zn_raft *r);
@@ -266,19 +266,19 @@ void zn_raft_vote(struct zn_raft *r, int from, const struct zn_raft_message *m);
 void zn_raft_voted(struct zn_raft *r, int from, const struct zn_raft_message *m);
 bool zn_raft_next_vote(struct zn_raft *r, int to, struct zn_raft_message *m);
 
-/* follow.c */
+/* follower.c */
 
 void zn_raft_take_entries(struct zn_raft *r, const struct zn_raft_message *m);
 bool zn_raft_take_snapshot(struct zn_raft *r, const struct zn_raft_message *m);
 void zn_raft_witness(struct zn_raft *r, const struct zn_raft_message *m);
 bool zn_raft_next_answer(struct zn_raft *r, struct zn_raft_message *m);
 
-/* check.c */
+/* validate.c */
 
 enum zn_raft_refusal zn_raft_check(const struct zn_raft *r, int from,
                                    const struct zn_raft_message *m);
 
-/* lead.c */
+/* replication.c */
 
 void zn_raft_lead(struct zn_raft *r);
 void zn_raft_beat(struct zn_raft *r);

@@ -5,7 +5,7 @@
  * The entries match + 1 .. next - 1 are in flight to a peer, so the window needs no list. An entry counts for
  * the leader itself when its own disk has synced the entry, as for every replica.
  */
-#include "raft/state.h"
+#include "raft/internal.h"
 
 #define WINDOW_MESSAGES 32 /* full messages in flight to a peer */
 

@@ -5,13 +5,13 @@
  * A member is known by a number that is never used again; later ones are higher. Its name is not enough: a new machine under an
  * old name knows nothing of the promises of the old one, and a late vote for one must not count for the other.
  */
-#ifndef ZN_RAFT_MEMBERS_H
-#define ZN_RAFT_MEMBERS_H
+#ifndef ZN_RAFT_CONFIGURATION_H
+#define ZN_RAFT_CONFIGURATION_H
 
 #include <stdbool.h>
 
 #include "base/limits.h"
-#include "raft/command.h"
+#include "raft/entry.h"
 
 struct zn_raft_member {
     uint64_t number;       /* not 0 */

@@ -3,7 +3,7 @@
  * A follower: entries and snapshots come in, answers go out. An answer is due when the disk has more of
  * the log than the leader was told, when the leader asks by a new round, or when the logs do not agree.
  */
-#include "raft/state.h"
+#include "raft/internal.h"
 
 #include <assert.h>
 

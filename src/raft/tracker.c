@@ -3,7 +3,7 @@
  * The members, and other replicas that core has heard of: a leader or a candidate may be a member of a later list than that
  * of this replica.
  */
-#include "raft/state.h"
+#include "raft/internal.h"
 
 #include <assert.h>
 

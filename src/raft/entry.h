@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-#ifndef ZN_RAFT_COMMAND_H
-#define ZN_RAFT_COMMAND_H
+#ifndef ZN_RAFT_ENTRY_H
+#define ZN_RAFT_ENTRY_H
 
 #include <stdatomic.h>
 #include <stdint.h>

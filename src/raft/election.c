@@ -5,7 +5,7 @@
  * With the consent of a majority it begins a new term, and asks for votes while its disk writes the vote for itself.
  * So even slow disks keep apart who stands first.
  */
-#include "raft/state.h"
+#include "raft/internal.h"
 
 static void ask_all(struct zn_raft *r, enum zn_raft_role role)
 {

@@ -12,7 +12,7 @@
  * A replica that has lost promises, or is no member any more, takes a new number. Nothing that it does under this number can
  * contradict what it has done before.
  */
-#include "raft/state.h"
+#include "raft/internal.h"
 
 #define MAJORITY_US ZN_SECOND                   /* then a majority has to suffice */
 #define NUMBERS_MAX (UINT64_MAX - (1ull << 32)) /* no correct replica has a higher one */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "raft/members.h"
+#include "raft/configuration.h"
 
 #include <assert.h>
 #include <string.h>

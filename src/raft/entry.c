@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "raft/command.h"
+#include "raft/entry.h"
 
 #include <stdlib.h>
 #include <string.h>

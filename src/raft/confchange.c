@@ -7,7 +7,7 @@
  * leader first commits an entry of its own: else an earlier leader's list, which nobody else had, may come back and meet one
  * that differs in two voters (the flaw that Ongaro reported in 2015).
  */
-#include "raft/state.h"
+#include "raft/internal.h"
 
 /* Has answered this leader within an election time-out. */
 static bool is_heard(const struct zn_raft *r, int i)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "raft/state.h"
+#include "raft/internal.h"
 
 #include <assert.h>
 
