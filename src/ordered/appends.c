@@ -140,7 +140,7 @@ static void offer(struct zmqnet_raft *r, struct zn_append *a)
     } else if (leader >= 0 && leader != r->self) {
         zn_ordered_offer(r, leader, a->command);
         a->offered = true;
-    } else if (leader >= 0 && zn_raft_append(r->core, a->command) == 0) {
+    } else if (leader >= 0 && zn_raft_propose(r->core, a->command) == 0) {
         a->offered = true;
     } else if (leader >= 0) { /* the log is full until more is committed */
         a->offer_us = r->now_us + ZN_RAFT_HEARTBEAT_US;

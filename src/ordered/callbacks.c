@@ -80,7 +80,7 @@ static void apply_entries(struct zmqnet_raft *r)
         struct zn_committed *e = &k->entries[i];
         struct zmqnet_applied applied = {.status = ZMQNET_EUNKNOWN};
         uint64_t index = k->first + i;
-        if (zn_raft_is_members(e->command)) {
+        if (zn_raft_is_configuration(e->command)) {
             zn_raft_command_drop(&k->members);
             k->members = zn_raft_command_ref(e->command);
         } else if (e->command && k->rc == 0) {
@@ -152,10 +152,10 @@ static int apply_unapplied(struct zmqnet_raft *r, const struct zn_bytes *saves)
     struct zn_raft_promise promises[ZN_RAFT_PEERS_MAX];
     int rc = 0;
     while (rc == 0 && in.at < in.end) {
-        struct zn_raft_save save;
+        struct zn_raft_record save;
         struct zn_entries e = {0};
         struct zmqnet_applied applied;
-        rc = zn_save_read(&in, &save, &e, promises);
+        rc = zn_raft_record_decode(&in, &save, &e, promises);
         if (rc == 0)
             rc = e.n == 1 && e.at->command ? apply(r, save.first, e.at->command, &applied)
                                            : ZMQNET_EINVAL;
@@ -245,7 +245,7 @@ static void loaded(struct zmqnet_raft *r)
     }
     zn_compare_begin(r, r->callbacks.snapshot.index);
     if (r->callbacks.snapshot.index > r->recovery.snapshot.index) { /* from the leader */
-        zn_raft_installed(r->core, r->now_us, r->callbacks.members);
+        zn_raft_snapshot_installed(r->core, r->now_us, r->callbacks.members);
         zn_bad_file_new_snapshot(r);
         zn_snapshots_prune(r, &r->callbacks.snapshot);
         r->appends.leader = -1; /* it gets all again: the snapshot may have their entries */
@@ -309,7 +309,7 @@ static void take_entries(struct zmqnet_raft *r)
     k->n = r->stopped ? 0 : k->given;
     for (uint32_t i = 0; i < k->n; i++) {
         struct zn_committed *e = &k->entries[i];
-        bool is_users = e->command && !zn_raft_is_members(e->command);
+        bool is_users = e->command && !zn_raft_is_configuration(e->command);
         e->append = is_users ? zn_append_take(r, e->command->id) : NULL;
     }
 }

@@ -14,7 +14,7 @@ static int find_other_file(const struct zmqnet_raft *r)
 {
     int voters = 0, agree = 0, other = -1;
     for (int i = 0; i < r->n; i++) {
-        if (!zn_raft_votes(r->peers[i].listed.role))
+        if (!zn_raft_is_voter(r->peers[i].listed.role))
             continue;
         bool agrees = i == r->self || zn_node_agrees(r->node, r->peers[i].number);
         voters++;
@@ -35,7 +35,7 @@ static struct zn_plan_replica look_at(const struct zmqnet_raft *r, int i, bool b
     if (member->number == 0)
         return (struct zn_plan_replica){.wanted = by_file ? p->wanted : ZMQNET_ROLE_NONE,
                                         .up = p->member != 0 && p->is_up};
-    struct zn_raft_progress progress = zn_raft_progress(r->core, member->number);
+    struct zn_raft_member_status progress = zn_raft_member_status(r->core, member->number);
     struct zn_plan_replica replica = {
         .now = member->role,
         .up = i == r->self || (p->is_up && progress.is_heard),
@@ -63,7 +63,7 @@ static struct zn_plan_step next_step(const struct zmqnet_raft *r, bool by_file)
 
 /* The list after this step. The text of a new member is in `text`. */
 static void take_step(const struct zmqnet_raft *r, const struct zn_plan_step *step, bool by_file,
-                      struct zn_raft_members *list, char text[ZN_ORDERED_CONTACT_MAX])
+                      struct zn_raft_configuration *list, char text[ZN_ORDERED_CONTACT_MAX])
 {
     const struct zn_ordered_peer *p = &r->peers[step->replica];
     int m = zn_ordered_find_member(list, p->name), f = zmqnet_peers_find(r->file, p->name);
@@ -105,13 +105,13 @@ static void prefer_leader(struct zmqnet_raft *r)
             best = i;
     }
     if (best != r->self)
-        (void)!zn_raft_transfer(r->core, r->now_us, r->peers[best].member);
+        (void)!zn_raft_transfer_leadership(r->core, r->now_us, r->peers[best].member);
     r->prefer_us = r->now_us + PREFER_US;
 }
 
 void zn_ordered_change(struct zmqnet_raft *r)
 {
-    struct zn_raft_members list;
+    struct zn_raft_configuration list;
     char text[ZN_ORDERED_CONTACT_MAX];
     if (r->now_us < r->change_us)
         return;
@@ -120,7 +120,7 @@ void zn_ordered_change(struct zmqnet_raft *r)
         r->prefer_us = r->now_us + PREFER_US;
         return;
     }
-    zn_raft_members_unpack(r->list, &list);
+    zn_raft_configuration_decode(r->list, &list);
     bool by_file = find_other_file(r) < 0;
     struct zn_plan_step step = next_step(r, by_file);
     bool leaves = zmqnet_peers_find(r->file, r->peers[r->self].name) < 0;
@@ -132,9 +132,9 @@ void zn_ordered_change(struct zmqnet_raft *r)
     if (step.role == ZMQNET_ROLE_LEARNER)
         r->peers[step.replica].learns_us = r->now_us;
     take_step(r, &step, by_file, &list, text);
-    struct zn_raft_command *next = zn_raft_members_pack(&list);
+    struct zn_raft_command *next = zn_raft_configuration_encode(&list);
     if (next)
-        (void)!zn_raft_change(r->core, r->now_us, next); /* or with the next heartbeat */
+        (void)!zn_raft_propose_configuration(r->core, r->now_us, next); /* or with the next heartbeat */
     zn_raft_command_drop(&next);
 }
 
@@ -155,7 +155,7 @@ static void report_change(const struct zmqnet_raft *r, struct zmqnet_raft_status
 /* How much a learner has, and how long the rest takes if it goes on like that. */
 static void report_learner(const struct zmqnet_raft *r, int i, struct zmqnet_peer_status *p)
 {
-    struct zn_raft_progress progress = zn_raft_progress(r->core, r->peers[i].listed.number);
+    struct zn_raft_member_status progress = zn_raft_member_status(r->core, r->peers[i].listed.number);
     uint64_t last = zn_ordered_state(r).last, since_us = r->peers[i].learns_us;
     uint64_t percent = progress.whole > 0 ? 100 * progress.part / progress.whole
                                           : 100 * progress.match / (last + 1);

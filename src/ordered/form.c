@@ -39,7 +39,7 @@ static void formed(struct zn_job *job)
     } else {
         r->log_id = r->origin.log_id;
         zn_recover_adopt(r);
-        (void)zn_raft_read(r->core, r->now_us); /* for the reads that wait */
+        (void)zn_raft_read_index(r->core, r->now_us); /* for the reads that wait */
         if (r->origin.members || r->founds)
             zn_ordered_say(r, ZN_GOES_ON, ZMQNET_ESTATE,
                            r->origin.backup_id != 0
@@ -80,7 +80,7 @@ void zn_ordered_ask(struct zmqnet_raft *r, int to)
 void zn_ordered_tell(struct zmqnet_raft *r, int to, uint64_t asked)
 {
     struct zn_raft_status s = zn_ordered_state(r);
-    bool begins = s.members_index == r->origin.backup_index + 1 && zn_raft_lists(s.members, asked);
+    bool begins = s.members_index == r->origin.backup_index + 1 && zn_raft_configuration_has(s.members, asked);
     const uint64_t numbers[] = {asked, r->peers[r->self].folder, r->origin.backup_id,
                                 begins          ? ZN_JOINS_AS_FOUNDER
                                 : s.leader != 0 ? ZN_JOINS_BY_LEADER
@@ -93,7 +93,7 @@ static bool majority_remembers(const struct zmqnet_raft *r, uint64_t log_id)
 {
     int n = 0, members = 0;
     for (int i = 0; i < r->n; i++) {
-        bool is_member = zn_raft_votes(r->peers[i].wanted);
+        bool is_member = zn_raft_is_voter(r->peers[i].wanted);
         members += is_member;
         n += is_member && r->peers[i].log_id == log_id;
     }

@@ -18,7 +18,7 @@
 /* ---- which replicas there are ---- */
 
 /* A new name takes the place of one that is neither in the file nor in the list. */
-static void add_name(struct zmqnet_raft *r, const struct zn_raft_members *list, const char *name)
+static void add_name(struct zmqnet_raft *r, const struct zn_raft_configuration *list, const char *name)
 {
     int place = zn_ordered_find_name(r, name);
     if (place >= 0)
@@ -39,11 +39,11 @@ static void add_name(struct zmqnet_raft *r, const struct zn_raft_members *list, 
 }
 
 /* Adds the members whose names and addresses are not in `all` yet. The last ones of a list are the newest. */
-static void add_members(const struct zn_raft_command *packed, struct zn_raft_members *all)
+static void add_members(const struct zn_raft_command *packed, struct zn_raft_configuration *all)
 {
-    struct zn_raft_members list;
+    struct zn_raft_configuration list;
     char name[ZN_NAME_MAX + 1];
-    zn_raft_members_unpack(packed, &list);
+    zn_raft_configuration_decode(packed, &list);
     for (int i = list.n - 1; i >= 0 && all->n < ZN_RAFT_MEMBERS_MAX; i--) {
         int k = 0;
         while (k < all->n && !zn_ordered_is_at_address_of(&all->at[k], &list.at[i]))
@@ -59,7 +59,7 @@ static void keep_members(struct zmqnet_raft *r)
 {
     static const char head[] = "{\"security\":\"moving\",\"replicas\":[", tail[] = "]}";
     struct zn_logs *logs = r->logs;
-    struct zn_raft_members all = {0};
+    struct zn_raft_configuration all = {0};
     for (int i = 0; i < logs->n; i++)
         add_members(logs->at[i]->list, &all);
     size_t max = sizeof head + sizeof tail + (1 + (size_t)all.n) * (ZN_ORDERED_CONTACT_MAX + 1);
@@ -108,9 +108,9 @@ static enum zmqnet_role wanted_role(const struct zmqnet_raft *r,
 
 static void take_names(struct zmqnet_raft *r)
 {
-    struct zn_raft_members list;
+    struct zn_raft_configuration list;
     char name[ZN_NAME_MAX + 1];
-    zn_raft_members_unpack(r->list, &list);
+    zn_raft_configuration_decode(r->list, &list);
     for (int i = 0; i < (int)zmqnet_peers_count(r->file); i++)
         add_name(r, &list, zmqnet_peers_get(r->file, (size_t)i)->name);
     for (int i = 0; i < list.n; i++) {
@@ -150,7 +150,7 @@ void zn_ordered_take_file(struct zmqnet_raft *r)
 
 struct zn_raft_command *zn_ordered_first_list(const struct zmqnet_raft *r)
 {
-    struct zn_raft_members list = {0};
+    struct zn_raft_configuration list = {0};
     char(*texts)[ZN_ORDERED_CONTACT_MAX] = calloc(ZN_RAFT_MEMBERS_MAX, sizeof *texts);
     for (int i = 0; texts && i < r->n && list.n < ZN_RAFT_MEMBERS_MAX; i++) {
         const struct zn_ordered_peer *p = &r->peers[i];
@@ -160,7 +160,7 @@ struct zn_raft_command *zn_ordered_first_list(const struct zmqnet_raft *r)
         int n = zn_ordered_contact(r->file, zmqnet_peers_find(r->file, p->name), text);
         list.at[list.n++] = (struct zn_raft_member){p->folder, p->wanted, (uint32_t)n, text};
     }
-    struct zn_raft_command *first = texts ? zn_raft_members_pack(&list) : NULL;
+    struct zn_raft_command *first = texts ? zn_raft_configuration_encode(&list) : NULL;
     free(texts);
     return first;
 }

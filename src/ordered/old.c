@@ -41,7 +41,7 @@ static void send_some(struct zmqnet_raft *r, int to, struct zn_raft_message m)
         bytes += c ? c->bytes : 0;
     }
     zn_ordered_send_core(r, &m, NULL);
-    zn_raft_sent_old(r->core, r->now_us, m.to, m.index, m.entries_n);
+    zn_raft_sent_from_wal(r->core, r->now_us, m.to, m.index, m.entries_n);
     if (m.entries_n == left)
         forget(r, to);
 }
@@ -65,7 +65,7 @@ static void was_read(struct zn_job *job)
     if (o->old.entries.n > 0) {
         send_some(r, o->to, o->message);
     } else {
-        zn_raft_sent_old(r->core, r->now_us, o->message.to, o->message.index, 0);
+        zn_raft_sent_from_wal(r->core, r->now_us, o->message.to, o->message.index, 0);
         forget(r, o->to);
     }
 }
@@ -86,7 +86,7 @@ void zn_old_send(struct zmqnet_raft *r, const struct zn_raft_action *a)
     uint64_t committed = zn_ordered_state(r).committed;
     o = zn_wal_find(&r->wal, first, committed, &file) ? malloc(sizeof *o) : NULL;
     if (!o) {
-        zn_raft_sent_old(r->core, r->now_us, a->message.to, a->message.index, 0);
+        zn_raft_sent_from_wal(r->core, r->now_us, a->message.to, a->message.index, 0);
         return;
     }
     *o = (struct zn_old){.to = to, .message = a->message, .file = file, .old.first = first};

@@ -53,7 +53,7 @@ void zn_ordered_text_of(const struct zn_raft_member *m, char text[ZN_ORDERED_CON
     snprintf(text, ZN_ORDERED_CONTACT_MAX, "%.*s", (int)m->text_bytes, (const char *)m->text);
 }
 
-int zn_ordered_find_member(const struct zn_raft_members *list, const char *name)
+int zn_ordered_find_member(const struct zn_raft_configuration *list, const char *name)
 {
     char other[ZN_NAME_MAX + 1];
     for (int i = 0; i < list->n; i++) {

@@ -9,7 +9,7 @@
 
 static bool counts(const struct zn_plan_replica *p)
 {
-    return zn_raft_votes(p->now) && p->up && !p->renewed;
+    return zn_raft_is_voter(p->now) && p->up && !p->renewed;
 }
 
 /* The next role on the way to the wanted one. */
@@ -19,11 +19,11 @@ static enum zmqnet_role next_role(const struct zn_plan_replica *p)
     bool is_witness = p->now == ZMQNET_ROLE_WITNESS;
     if (is_witness ? p->renewed || p->wanted != p->now : p->wanted == ZMQNET_ROLE_WITNESS)
         return p->now == ZMQNET_ROLE_NONE ? p->wanted : ZMQNET_ROLE_NONE;
-    if (p->wanted == ZMQNET_ROLE_MEMBER && (!zn_raft_votes(p->now) || p->renewed))
+    if (p->wanted == ZMQNET_ROLE_MEMBER && (!zn_raft_is_voter(p->now) || p->renewed))
         return p->now == ZMQNET_ROLE_LEARNER && !p->renewed ? ZMQNET_ROLE_MEMBER
                                                             : ZMQNET_ROLE_LEARNER;
     /* A member leaves before it comes back without a vote. */
-    return zn_raft_votes(p->now) && !zn_raft_votes(p->wanted) ? ZMQNET_ROLE_NONE : p->wanted;
+    return zn_raft_is_voter(p->now) && !zn_raft_is_voter(p->wanted) ? ZMQNET_ROLE_NONE : p->wanted;
 }
 
 /* Has the log a majority without this replica? */
@@ -33,7 +33,7 @@ static bool goes_on_without(const struct zn_plan_replica *replicas, int n, int l
     for (int i = 0; i < n; i++) {
         if (i == leaving)
             continue;
-        voters += zn_raft_votes(replicas[i].now);
+        voters += zn_raft_is_voter(replicas[i].now);
         up += counts(&replicas[i]);
     }
     return up > voters / 2;
@@ -53,9 +53,9 @@ struct zn_plan_step zn_plan_next(const struct zn_plan_replica *replicas, int n, 
     int voters = 0, wanted = 0, new_voters = 0, staying = 0, joins = -1, leaves = -1;
     for (int i = 0; i < n; i++) {
         const struct zn_plan_replica *p = &replicas[i];
-        voters += zn_raft_votes(p->now);
-        wanted += zn_raft_votes(p->wanted);
-        new_voters += zn_raft_votes(p->wanted) && !zn_raft_votes(p->now);
+        voters += zn_raft_is_voter(p->now);
+        wanted += zn_raft_is_voter(p->wanted);
+        new_voters += zn_raft_is_voter(p->wanted) && !zn_raft_is_voter(p->now);
         staying += p->now != ZMQNET_ROLE_NONE && p->wanted != ZMQNET_ROLE_NONE;
     }
     if (staying == 0)
@@ -67,16 +67,16 @@ struct zn_plan_step zn_plan_next(const struct zn_plan_replica *replicas, int n, 
             continue;
         /* Changes that are no wish, or that no majority notices, come first. */
         if (p->renewed && role != ZMQNET_ROLE_NONE) {
-            if (!zn_raft_votes(p->now) || goes_on_without(replicas, n, i))
+            if (!zn_raft_is_voter(p->now) || goes_on_without(replicas, n, i))
                 return (struct zn_plan_step){ZMQNET_CHANGE_BEGUN, i, role};
             waits = (struct zn_plan_step){ZMQNET_CHANGE_AWAY, i, role};
         } else if (p->moved) {
             return (struct zn_plan_step){ZMQNET_CHANGE_BEGUN, i, p->now};
-        } else if (zn_raft_votes(p->now)) {
+        } else if (zn_raft_is_voter(p->now)) {
             leaves = leaves < 0 ? i : leaves_first(replicas, leader, leaves, i);
         } else if (!p->up && role != ZMQNET_ROLE_NONE) {
             waits = (struct zn_plan_step){ZMQNET_CHANGE_AWAY, i, role};
-        } else if (!zn_raft_votes(role)) {
+        } else if (!zn_raft_is_voter(role)) {
             return (struct zn_plan_step){ZMQNET_CHANGE_BEGUN, i, role};
         } else if (!p->caught_up && role != ZMQNET_ROLE_WITNESS) {
             waits = (struct zn_plan_step){ZMQNET_CHANGE_LEARNS, i, role};

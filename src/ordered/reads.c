@@ -55,7 +55,7 @@ static void begin(struct zn_task *task)
     r->reads = read;
     r->next_us = 0;
     if (r->core && !r->stopped)
-        read->ticket = zn_raft_read(r->core, r->now_us);
+        read->ticket = zn_raft_read_index(r->core, r->now_us);
 }
 
 int zn_read_begin(struct zmqnet_raft *r, uint32_t timeout_ms, void (*look)(int status, void *arg),

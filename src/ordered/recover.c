@@ -22,9 +22,9 @@
 
 /* ---- in zmqnet_raft_open(), or in the worker for files ---- */
 
-static int replay_into(const struct zn_raft_save *save, void *core)
+static int replay_into(const struct zn_raft_record *save, void *core)
 {
-    return zn_raft_recover(core, save);
+    return zn_raft_replay(core, save);
 }
 
 static int open_core(struct zmqnet_raft *r, struct zn_raft_command *members, struct zn_fault *fault)
@@ -44,7 +44,7 @@ static int open_core(struct zmqnet_raft *r, struct zn_raft_command *members, str
     if (zn_raft_open(&recovery->core, &o) != 0)
         return zn_fault_io(fault, "", ENOMEM);
     /* A directory without records may be stale, too. After this empty one, core asks the others. */
-    (void)!zn_raft_recover(recovery->core, &(struct zn_raft_save){.state = o.state});
+    (void)!zn_raft_replay(recovery->core, &(struct zn_raft_record){.state = o.state});
     const struct zn_replay replay = {replay_into, recovery->core};
     int rc = zn_wal_recover(&r->wal, &r->dir, &replay, fault);
     if (rc != 0)
@@ -56,8 +56,8 @@ static int open_core(struct zmqnet_raft *r, struct zn_raft_command *members, str
     zn_raft_status(recovery->core, &s);
     if (r->origin.members && manifest->loss == 0 && s.last == r->origin.backup_index &&
         s.term == o.snapshot.term)
-        zn_raft_form(recovery->core, r->origin.members);
-    zn_raft_heal(recovery->core, manifest->loss);
+        zn_raft_bootstrap(recovery->core, r->origin.members);
+    zn_raft_repair(recovery->core, manifest->loss);
     return 0;
 }
 
@@ -273,7 +273,7 @@ static void retried(struct zn_job *job)
     } else {
         r->recovery.unreadable = (struct zn_fault){0};
         zn_recover_adopt(r);
-        (void)zn_raft_read(r->core, r->now_us); /* for the reads that wait */
+        (void)zn_raft_read_index(r->core, r->now_us); /* for the reads that wait */
         if (!has_lost)
             zn_ordered_say(r, ZN_GOES_ON, 0, "the disk works again");
     }
@@ -320,10 +320,10 @@ void zn_recover_asked(struct zmqnet_raft *r, int from, struct zn_reader in)
     int voters_n = 0, heard_n = 0, complete_n = 0;
     for (int i = 0; i < r->n; i++) {
         const struct zn_raft_member *member = &r->peers[i].listed;
-        if (!zn_raft_votes(member->role))
+        if (!zn_raft_is_voter(member->role))
             continue;
         voters_n++;
-        const struct zn_raft_progress progress = zn_raft_progress(r->core, member->number);
+        const struct zn_raft_member_status progress = zn_raft_member_status(r->core, member->number);
         if (i == from || (i != r->self && !(progress.is_heard && r->peers[i].is_up)))
             continue;
         heard_n++;
@@ -360,7 +360,7 @@ static bool has_caught_up(const struct zmqnet_raft *r)
         return true;
     return (s.role == ZMQNET_ROLE_MEMBER || s.role == ZMQNET_ROLE_OBSERVER) && r->catch_up.done &&
            s.members_index <= s.committed &&
-           s.members_index <= zn_raft_progress(r->core, s.number).match;
+           s.members_index <= zn_raft_member_status(r->core, s.number).match;
 }
 
 void zn_recover_tick(struct zmqnet_raft *r)

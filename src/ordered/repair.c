@@ -94,7 +94,7 @@ static void repair_wal(struct zmqnet_raft *r)
 {
     uint64_t index = zn_wal_index_to_retire(&r->wal);
     if (index == UINT64_MAX)
-        zn_raft_save_again(r->core);
+        zn_raft_force_record(r->core);
     else if (index > r->latest)
         take_snapshot(r, index);
     else

@@ -61,7 +61,7 @@
 #define ZN_ORDERED_HEAD_BYTES (8 + 1 + 8)
 enum zn_ordered_message {
     /* Lower types are those of zmqnet 0.1.0, whose snapshots have another format. */
-    ZN_ORDERED_CORE = 16, /* zn_message_write() */
+    ZN_ORDERED_CORE = 16, /* zn_raft_message_encode() */
     ZN_ORDERED_ASK,     /* the number of the sender, also for the leader: is there a log already? */
     ZN_ORDERED_TELL,    /* the number from ASK, the sender's, the hash of its copy, enum zn_joins */
     ZN_ORDERED_APPEND,  /* id, since, body: for the leader */
@@ -685,7 +685,7 @@ int zn_ordered_contact(const zmqnet_peers *file, int i, char text[ZN_ORDERED_CON
 /* This text of a member, cut if it is longer than any that a correct leader makes. */
 void zn_ordered_text_of(const struct zn_raft_member *m, char text[ZN_ORDERED_CONTACT_MAX]);
 /* Its place in the list; -1: it is no member. */
-int zn_ordered_find_member(const struct zn_raft_members *list, const char *name);
+int zn_ordered_find_member(const struct zn_raft_configuration *list, const char *name);
 /* A later member may have the address of one that has ended. */
 bool zn_ordered_is_at_address_of(const struct zn_raft_member *a, const struct zn_raft_member *b);
 

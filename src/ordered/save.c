@@ -37,8 +37,8 @@ static void add_unapplied(struct zmqnet_raft *r)
     s->members = zn_raft_command_ref(r->list);
     for (uint64_t i = atomic_load(&r->applied) + 1; (e.command = zn_raft_next_command(r->core, &i));
          i++)
-        if (zn_save_write(&s->unapplied,
-                          &(struct zn_raft_save){
+        if (zn_raft_record_encode(&s->unapplied,
+                          &(struct zn_raft_record){
                               .state.number = 1, .first = i, .entries = &e, .entries_n = 1}) != 0)
             zn_ordered_say(r, ZN_STOPS, ZMQNET_ENOMEM, "out of memory: start the replica again");
 }
@@ -114,7 +114,7 @@ static void published(struct zn_job *job)
     if (has_all) {
         r->unapplied_backup = s->snapshot;
         s->whole = false;
-        zn_raft_snapshot_saved(r->core, &(struct zn_raft_snapshot){0}); /* core may wait for one */
+        zn_raft_snapshot_taken(r->core, &(struct zn_raft_snapshot){0}); /* core may wait for one */
         return;
     }
     if (s->whole)
@@ -122,7 +122,7 @@ static void published(struct zn_job *job)
     else if (r->whole.index == s->snapshot.index)
         r->whole.index = 0; /* a repair has replaced that file */
     s->whole = false;
-    zn_raft_snapshot_saved(r->core, &s->snapshot);
+    zn_raft_snapshot_taken(r->core, &s->snapshot);
     zn_bad_file_new_snapshot(r);
     zn_snapshots_prune(r, &s->snapshot);
 }

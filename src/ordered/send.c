@@ -29,10 +29,10 @@ void zn_ordered_send(struct zmqnet_raft *r, int to, enum zn_ordered_message type
 void zn_ordered_send_core(struct zmqnet_raft *r, const struct zn_raft_message *m, const void *part)
 {
     int to = zn_ordered_find(r, m->to);
-    uint8_t *at = to < 0 ? NULL : post(r, to, ZN_ORDERED_CORE, zn_message_bytes(m));
+    uint8_t *at = to < 0 ? NULL : post(r, to, ZN_ORDERED_CORE, zn_raft_message_bytes(m));
     if (!at)
         return;
-    zn_message_write(at, m, part);
+    zn_raft_message_encode(at, m, part);
     uint64_t line = zn_node_post_end(r->node);
     if (r->peers[to].line != ZN_LINE_READS && zn_node_is_behind(r->node, line))
         zn_ordered_set_line(r, to, line);
@@ -41,7 +41,7 @@ void zn_ordered_send_core(struct zmqnet_raft *r, const struct zn_raft_message *m
 void zn_ordered_set_line(struct zmqnet_raft *r, int to, uint64_t line)
 {
     r->peers[to].line = line;
-    zn_raft_line(r->core, r->now_us, r->peers[to].member, line != 0);
+    zn_raft_set_backpressure(r->core, r->now_us, r->peers[to].member, line != 0);
 }
 
 void zn_ordered_look_at_lines(struct zmqnet_raft *r)

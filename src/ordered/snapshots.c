@@ -160,7 +160,7 @@ void zn_snapshots_prune(struct zmqnet_raft *r, const struct zn_raft_snapshot *la
     c->checkpoint = zn_wal_checkpoint(&r->wal);
     c->snapshot_index = latest->index;
     c->bad_snapshot = r->bad.last_snapshot;
-    zn_raft_used_snapshots(r->core, c->in_use);
+    zn_raft_snapshots_in_use(r->core, c->in_use);
     c->in_use_n = ZN_RAFT_PEERS_MAX;
     if (r->now_us < r->copied_us + ZN_RAFT_COPY_US)
         c->in_use[c->in_use_n++] = r->copied;

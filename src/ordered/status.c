@@ -56,7 +56,7 @@ void zn_ordered_report(struct zmqnet_raft *r)
         if (member == 0)
             continue;
         numbers[n++] = member;
-        numbers[n++] = zn_raft_progress(r->core, member).match;
+        numbers[n++] = zn_raft_member_status(r->core, member).match;
     }
     for (int to = 0; to < r->n; to++)
         if (to != r->self && r->peers[to].wanted != ZMQNET_ROLE_WITNESS)
@@ -80,7 +80,7 @@ uint64_t zn_ordered_synced_at(const struct zmqnet_raft *r, int i)
     if (!r->core)
         return 0;
     if (i == r->self || leader == r->self)
-        return zn_raft_progress(r->core, r->peers[i].member).match;
+        return zn_raft_member_status(r->core, r->peers[i].member).match;
     return leader >= 0 && leader == r->reporter ? r->peers[i].reported : 0;
 }
 
@@ -126,8 +126,8 @@ static bool reaches_most_voters(const struct zmqnet_raft *r)
 {
     int voters = 0, up = 0;
     for (int i = 0; i < r->n; i++) {
-        voters += zn_raft_votes(r->peers[i].wanted);
-        up += zn_raft_votes(r->peers[i].wanted) && r->peers[i].is_up;
+        voters += zn_raft_is_voter(r->peers[i].wanted);
+        up += zn_raft_is_voter(r->peers[i].wanted) && r->peers[i].is_up;
     }
     return up > voters / 2;
 }

@@ -41,7 +41,7 @@ static void receive_core(struct zmqnet_raft *r, int from, struct zn_reader in)
     struct zn_raft_message m;
     struct zn_entries entries = {0};
     const void *part;
-    if (r->core && zn_message_read(&in, &m, &entries, &part) == 0 &&
+    if (r->core && zn_raft_message_decode(&in, &m, &entries, &part) == 0 &&
         zn_ordered_hear_number(r, from, m.from) && zn_raft_receive(r->core, r->now_us, &m))
         zn_snapshots_take_part(r, &m, part);
     zn_entries_free(&entries);
@@ -58,7 +58,7 @@ static void receive_append(struct zmqnet_raft *r, struct zn_reader in)
     struct zn_raft_command *c = zn_raft_command_new((struct zmqnet_id){n[0], n[1]}, n[2], in.at,
                                                     (uint32_t)(in.end - in.at));
     if (c)
-        (void)!zn_raft_append(r->core, c); /* the other replica offers the command again */
+        (void)!zn_raft_propose(r->core, c); /* the other replica offers the command again */
     zn_raft_command_drop(&c);
 }
 
@@ -143,7 +143,7 @@ void zn_ordered_see(struct zmqnet_raft *r, const struct zmqnet_event *event)
     if (event->state == ZMQNET_STATE_UP)
         zn_raft_connected(r->core, r->now_us, r->peers[peer].member);
     else if (event->state == ZMQNET_STATE_CONNECTING || event->cause == ZMQNET_CAUSE_LEFT)
-        zn_raft_gone(r->core, r->now_us, r->peers[peer].member);
+        zn_raft_disconnected(r->core, r->now_us, r->peers[peer].member);
 }
 
 /* ---- actions ---- */
@@ -163,19 +163,19 @@ static void act(struct zmqnet_raft *r, const struct zn_raft_action *a)
 {
     switch (a->type) {
     case ZN_RAFT_ACT_SEND:
-        if (a->message.kind != ZN_RAFT_MSG_SNAPSHOT || a->message.bytes == 0)
+        if (a->message.kind != ZN_RAFT_MSG_INSTALL_SNAPSHOT || a->message.bytes == 0)
             zn_ordered_send_core(r, &a->message, NULL);
         else if (a->message.offset > 0 || zn_save_ensure_state(r, a->message.index))
             zn_snapshots_send_part(r, &a->message);
         return;
-    case ZN_RAFT_ACT_SEND_OLD: zn_old_send(r, a); return;
+    case ZN_RAFT_ACT_SEND_FROM_WAL: zn_old_send(r, a); return;
     case ZN_RAFT_ACT_APPLY: commit(&r->callbacks, a); return;
     case ZN_RAFT_ACT_READ: zn_reads_confirm(r, a->ticket, a->index); return;
-    case ZN_RAFT_ACT_SNAPSHOT:
+    case ZN_RAFT_ACT_TAKE_SNAPSHOT:
         zn_old_forget(r);
         zn_save_prepare(r, a->index);
         return;
-    case ZN_RAFT_ACT_INSTALL: zn_snapshots_install(r, &a->snapshot); return;
+    case ZN_RAFT_ACT_INSTALL_SNAPSHOT: zn_snapshots_install(r, &a->snapshot); return;
     }
 }
 
@@ -220,14 +220,14 @@ static void ask_if_due(struct zmqnet_raft *r)
 static void core_tick(struct zmqnet_raft *r)
 {
     for (int i = 0; i < r->n; i++)
-        zn_raft_measured(r->core, r->peers[i].member, zn_node_rtt_us(r->node, r->peers[i].number));
+        zn_raft_set_rtt(r->core, r->peers[i].member, zn_node_rtt_us(r->node, r->peers[i].number));
     if (r->save_retry_us <= r->now_us) {
         r->save_retry_us = UINT64_MAX;
-        zn_raft_snapshot_saved(r->core, &(struct zn_raft_snapshot){0});
+        zn_raft_snapshot_taken(r->core, &(struct zn_raft_snapshot){0});
     }
     if (r->install_retry_us <= r->now_us) {
         r->install_retry_us = UINT64_MAX;
-        zn_raft_installed(r->core, r->now_us, NULL);
+        zn_raft_snapshot_installed(r->core, r->now_us, NULL);
     }
     if (r->save_retry_us == UINT64_MAX && atomic_load(&r->applied) > r->latest &&
         zn_wal_wants_snapshot(&r->wal, FILES_MAX))

@@ -41,7 +41,7 @@ static void begin(struct zn_task *task)
     struct zmqnet_raft *r = w->raft;
     if (w->until_us == UINT64_MAX)
         r->stopped = true;
-    else if (!r->core || r->stopped || zn_raft_transfer(r->core, r->now_us, 0) != 0)
+    else if (!r->core || r->stopped || zn_raft_transfer_leadership(r->core, r->now_us, 0) != 0)
         w->until_us = 0;
     w->next = r->waits;
     r->waits = w;

@@ -74,8 +74,8 @@ void zn_write_ended(struct zmqnet_raft *r, int result)
 void zn_write_begin(struct zmqnet_raft *r)
 {
     struct zn_writer *w = &r->writer;
-    struct zn_raft_save save;
-    if (r->core && !r->stopped && zn_raft_next_save(r->core, &save)) {
+    struct zn_raft_record save;
+    if (r->core && !r->stopped && zn_raft_next_record(r->core, &save)) {
         w->begun_us = zn_clock_us();
         if (zn_record_encode(&w->record, &save) != 0)
             zn_ordered_say(r, ZN_STOPS, ZMQNET_ENOMEM, "out of memory: start the replica again");
@@ -126,7 +126,7 @@ void zn_write_turn(struct zmqnet_raft *r)
     zn_wal_written(&r->wal, &w->record);
     w->record.bytes.n = 0;
     if (!r->stopped)
-        zn_raft_saved(r->core, r->now_us);
+        zn_raft_persisted(r->core, r->now_us);
 }
 
 void zn_write_close(struct zmqnet_raft *r)

@@ -8,7 +8,7 @@
 #include "zmqnet_raft.h"
 
 enum { STATE_NUMBERS = 7, SAVE_NUMBERS = 3, PROMISE_NUMBERS = 5, ENTRY_NUMBERS = 5 };
-static_assert(sizeof(struct zn_raft_state) == 8 * STATE_NUMBERS, "nothing but numbers");
+static_assert(sizeof(struct zn_raft_hard_state) == 8 * STATE_NUMBERS, "nothing but numbers");
 static_assert(sizeof(struct zn_raft_promise) == 8 * PROMISE_NUMBERS, "nothing but numbers");
 enum { HEAD_NUMBERS = 4, MESSAGE_NUMBERS = 12 }; /* of a message */
 static_assert(sizeof((struct zn_raft_message *)0)->numbers == 8 * MESSAGE_NUMBERS, "all of them");
@@ -73,7 +73,7 @@ void zn_entries_free(struct zn_entries *e)
 
 /* ---- saves ---- */
 
-int zn_save_write(struct zn_bytes *b, const struct zn_raft_save *s)
+int zn_raft_record_encode(struct zn_bytes *b, const struct zn_raft_record *s)
 {
     uint64_t counts = s->entries_n | (uint64_t)s->promises_n << 32;
     uint8_t *at =
@@ -88,11 +88,11 @@ int zn_save_write(struct zn_bytes *b, const struct zn_raft_save *s)
     return 0;
 }
 
-int zn_save_read(struct zn_reader *r, struct zn_raft_save *s, struct zn_entries *entries,
+int zn_raft_record_decode(struct zn_reader *r, struct zn_raft_record *s, struct zn_entries *entries,
                  struct zn_raft_promise *promises)
 {
     uint64_t n[SAVE_NUMBERS];
-    *s = (struct zn_raft_save){.promises = promises};
+    *s = (struct zn_raft_record){.promises = promises};
     if (!zn_get_all(r, (uint64_t *)&s->state, STATE_NUMBERS) || !zn_get_all(r, n, SAVE_NUMBERS) ||
         s->state.number == 0 || s->state.leases > 1 || n[2] >> 32 > ZN_RAFT_PEERS_MAX)
         return ZMQNET_EPROTO;
@@ -111,16 +111,16 @@ int zn_save_read(struct zn_reader *r, struct zn_raft_save *s, struct zn_entries 
 
 static bool has_part(const struct zn_raft_message *m)
 {
-    return m->kind == ZN_RAFT_MSG_SNAPSHOT && m->bytes > 0;
+    return m->kind == ZN_RAFT_MSG_INSTALL_SNAPSHOT && m->bytes > 0;
 }
 
-size_t zn_message_bytes(const struct zn_raft_message *m)
+size_t zn_raft_message_bytes(const struct zn_raft_message *m)
 {
     return 8 * (HEAD_NUMBERS + MESSAGE_NUMBERS) +
            (has_part(m) ? (size_t)m->bytes : entries_bytes(m->entries, m->entries_n));
 }
 
-void zn_message_write(uint8_t *at, const struct zn_raft_message *m, const void *part)
+void zn_raft_message_encode(uint8_t *at, const struct zn_raft_message *m, const void *part)
 {
     zn_put_all(&at, (uint64_t[]){m->kind, m->refused, m->leases, m->entries_n}, HEAD_NUMBERS);
     zn_put_all(&at, m->numbers, MESSAGE_NUMBERS);
@@ -133,28 +133,28 @@ void zn_message_write(uint8_t *at, const struct zn_raft_message *m, const void *
 /* Whether the message has what its kind has. Core checks the numbers: raft/validate.c. */
 static bool is_whole(const struct zn_raft_message *m, uint64_t entries_n, size_t bytes)
 {
-    if (m->kind == ZN_RAFT_MSG_SNAPSHOT)
+    if (m->kind == ZN_RAFT_MSG_INSTALL_SNAPSHOT)
         return entries_n == 0 && m->bytes == bytes;
-    return m->bytes == 0 && (entries_n == 0 || m->kind == ZN_RAFT_MSG_APPEND ||
+    return m->bytes == 0 && (entries_n == 0 || m->kind == ZN_RAFT_MSG_APPEND_ENTRIES ||
                              (entries_n == 1 &&
-                              (m->kind == ZN_RAFT_MSG_RECALLED || m->kind == ZN_RAFT_MSG_WITNESS)));
+                              (m->kind == ZN_RAFT_MSG_RECOVERY_RESPONSE || m->kind == ZN_RAFT_MSG_WITNESS)));
 }
 
-int zn_message_read(struct zn_reader *r, struct zn_raft_message *m, struct zn_entries *entries,
+int zn_raft_message_decode(struct zn_reader *r, struct zn_raft_message *m, struct zn_entries *entries,
                     const void **part)
 {
     uint64_t head[HEAD_NUMBERS]; /* kind, refused, leases, entries_n */
     *part = NULL;
     *m = (struct zn_raft_message){0};
     if (!zn_get_all(r, head, HEAD_NUMBERS) || !zn_get_all(r, m->numbers, MESSAGE_NUMBERS) ||
-        head[0] > ZN_RAFT_MSG_TAKE_OVER || head[1] > 1 || head[2] > 1 || head[3] > UINT32_MAX)
+        head[0] > ZN_RAFT_MSG_TIMEOUT_NOW || head[1] > 1 || head[2] > 1 || head[3] > UINT32_MAX)
         return ZMQNET_EPROTO;
-    m->kind = (enum zn_raft_kind)head[0];
+    m->kind = (enum zn_raft_message_type)head[0];
     m->refused = head[1] == 1;
     m->leases = head[2] == 1;
     if (!is_whole(m, head[3], zn_reader_left(r)))
         return ZMQNET_EPROTO;
-    if (m->kind == ZN_RAFT_MSG_SNAPSHOT) {
+    if (m->kind == ZN_RAFT_MSG_INSTALL_SNAPSHOT) {
         *part = r->at;
         r->at = r->end;
         return 0;

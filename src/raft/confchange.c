@@ -31,12 +31,12 @@ static bool is_busy(const struct zn_raft *r)
  * A voter that shall observe has to leave the list before. Else it might have the only copy of that list, and the others
  * need the vote of the longest log. A witness has nothing to learn, and comes and goes as a witness.
  */
-static int find_voters(struct zn_raft *r, const struct zn_raft_members *next, uint64_t *voters)
+static int find_voters(struct zn_raft *r, const struct zn_raft_configuration *next, uint64_t *voters)
 {
     *voters = 0;
     for (int k = 0; k < next->n; k++) {
         const struct zn_raft_member *m = &next->at[k];
-        bool witness = m->role == ZMQNET_ROLE_WITNESS, votes = zn_raft_votes(m->role);
+        bool witness = m->role == ZMQNET_ROLE_WITNESS, votes = zn_raft_is_voter(m->role);
         int i = witness ? zn_raft_meet(r, m->number) : zn_raft_find(r, m->number);
         bool voted = i >= 0 && zn_raft_has(r->voters, i);
         if (!votes && !voted)
@@ -51,14 +51,14 @@ static int find_voters(struct zn_raft *r, const struct zn_raft_members *next, ui
     return __builtin_popcountll(*voters ^ r->voters) > 1 ? ZMQNET_EINVAL : 0;
 }
 
-int zn_raft_change(struct zn_raft *r, uint64_t now_us, struct zn_raft_command *members)
+int zn_raft_propose_configuration(struct zn_raft *r, uint64_t now_us, struct zn_raft_command *members)
 {
-    struct zn_raft_members next;
+    struct zn_raft_configuration next;
     uint64_t voters, heard = zn_raft_bit(ZN_RAFT_SELF), before = r->members;
     r->now_us = now_us;
     if (r->role != ZN_RAFT_ROLE_LEADER || is_busy(r))
         return ZMQNET_ESTATE;
-    if (!zn_raft_is_members(members) || !zn_raft_members_unpack(members, &next))
+    if (!zn_raft_is_configuration(members) || !zn_raft_configuration_decode(members, &next))
         return ZMQNET_EINVAL;
     int rc = find_voters(r, &next, &voters);
     if (rc != 0)
@@ -69,7 +69,7 @@ int zn_raft_change(struct zn_raft *r, uint64_t now_us, struct zn_raft_command *m
     if (!zn_raft_majority(voters, heard))
         return ZMQNET_ENOQUORUM;
     if (!zn_raft_has(voters, ZN_RAFT_SELF)) {
-        (void)!zn_raft_transfer(r, now_us, 0);
+        (void)!zn_raft_transfer_leadership(r, now_us, 0);
         return ZMQNET_ESTATE;
     }
     if (!zn_raft_has_room(r))
@@ -83,17 +83,17 @@ int zn_raft_change(struct zn_raft *r, uint64_t now_us, struct zn_raft_command *m
     return 0;
 }
 
-struct zn_raft_progress zn_raft_progress(const struct zn_raft *r, uint64_t member)
+struct zn_raft_member_status zn_raft_member_status(const struct zn_raft *r, uint64_t member)
 {
     int i = zn_raft_find(r, member);
-    struct zn_raft_progress progress = {0};
+    struct zn_raft_member_status progress = {0};
     if (i == ZN_RAFT_SELF) {
         progress.match = r->log.synced;
         progress.is_heard = progress.caught_up = true;
     } else if (i > 0 && r->role == ZN_RAFT_ROLE_LEADER && zn_raft_has(r->members, i)) {
         const struct zn_raft_peer *p = &r->peers[i];
         bool copies = p->flow == ZN_RAFT_FLOW_SNAPSHOT;
-        progress = (struct zn_raft_progress){p->match, copies ? p->offset : 0,
+        progress = (struct zn_raft_member_status){p->match, copies ? p->offset : 0,
                                              copies ? p->snapshot.bytes : 0, is_heard(r, i),
                                              p->lag_us < zn_raft_patience_us(r, i)};
     }

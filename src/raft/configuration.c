@@ -8,7 +8,7 @@
 
 #define HEAD_BYTES (3 * 8) /* number, role, text_bytes */
 
-struct zn_raft_command *zn_raft_members_pack(const struct zn_raft_members *members)
+struct zn_raft_command *zn_raft_configuration_encode(const struct zn_raft_configuration *members)
 {
     uint32_t bytes = 0;
     assert(members->n <= ZN_RAFT_MEMBERS_MAX);
@@ -28,7 +28,7 @@ struct zn_raft_command *zn_raft_members_pack(const struct zn_raft_members *membe
     return c;
 }
 
-static bool has(const struct zn_raft_members *members, uint64_t number)
+static bool has(const struct zn_raft_configuration *members, uint64_t number)
 {
     for (int i = 0; i < members->n; i++)
         if (members->at[i].number == number)
@@ -36,7 +36,7 @@ static bool has(const struct zn_raft_members *members, uint64_t number)
     return false;
 }
 
-bool zn_raft_members_unpack(const struct zn_raft_command *c, struct zn_raft_members *members)
+bool zn_raft_configuration_decode(const struct zn_raft_command *c, struct zn_raft_configuration *members)
 {
     const uint8_t *at = c ? c->body : NULL;
     uint32_t left = c ? c->bytes : 0;
@@ -68,8 +68,8 @@ void zn_raft_member_name(const struct zn_raft_member *m, char name[ZN_NAME_MAX +
     name[n] = '\0';
 }
 
-bool zn_raft_lists(const struct zn_raft_command *c, uint64_t number)
+bool zn_raft_configuration_has(const struct zn_raft_command *c, uint64_t number)
 {
-    struct zn_raft_members members;
-    return zn_raft_members_unpack(c, &members) && has(&members, number);
+    struct zn_raft_configuration members;
+    return zn_raft_configuration_decode(c, &members) && has(&members, number);
 }

@@ -20,29 +20,29 @@ struct zn_raft_member {
     const void *text; /* of the driver, as a name and an address: core does not look at it */
 };
 
-struct zn_raft_members {
+struct zn_raft_configuration {
     int n;
     struct zn_raft_member at[ZN_RAFT_MEMBERS_MAX];
 };
 
 /* The command of an entry with this list; NULL: out of memory. Any thread. */
-struct zn_raft_command *zn_raft_members_pack(const struct zn_raft_members *members);
-/* The texts stay in the command. NULL is an empty list. Returns false for bytes that zn_raft_members_pack() never makes. */
-bool zn_raft_members_unpack(const struct zn_raft_command *c, struct zn_raft_members *members);
+struct zn_raft_command *zn_raft_configuration_encode(const struct zn_raft_configuration *members);
+/* The texts stay in the command. NULL is an empty list. Returns false for bytes that zn_raft_configuration_encode() never makes. */
+bool zn_raft_configuration_decode(const struct zn_raft_command *c, struct zn_raft_configuration *members);
 
 /* The name with which the text of a member begins, as {"name":"alpha"; "" if it has none. */
 void zn_raft_member_name(const struct zn_raft_member *m, char name[ZN_NAME_MAX + 1]);
 
 /* Whether the list has this member. */
-bool zn_raft_lists(const struct zn_raft_command *c, uint64_t number);
+bool zn_raft_configuration_has(const struct zn_raft_command *c, uint64_t number);
 
-static inline bool zn_raft_votes(enum zmqnet_role role)
+static inline bool zn_raft_is_voter(enum zmqnet_role role)
 {
     return role == ZMQNET_ROLE_MEMBER || role == ZMQNET_ROLE_WITNESS;
 }
 
 /* Commands of users have an id. */
-static inline bool zn_raft_is_members(const struct zn_raft_command *c)
+static inline bool zn_raft_is_configuration(const struct zn_raft_command *c)
 {
     return c && c->id.origin == 0;
 }

@@ -145,7 +145,7 @@ bool zn_raft_next_vote(struct zn_raft *r, int to, struct zn_raft_message *m)
     bool prevote = r->role == ZN_RAFT_ROLE_PRECANDIDATE;
     if (p->prevoted_term) {
         *m = (struct zn_raft_message){
-            .kind = ZN_RAFT_MSG_PREVOTED,
+            .kind = ZN_RAFT_MSG_PRE_VOTE_RESPONSE,
             .term = p->prevote_refused ? r->state.term : p->prevoted_term,
             .refused = p->prevote_refused,
             .index = p->prevote_refused ? r->state.witnessed : 0,
@@ -155,7 +155,7 @@ bool zn_raft_next_vote(struct zn_raft *r, int to, struct zn_raft_message *m)
     }
     if (p->voted_due && zn_raft_state_is_saved(r)) {
         *m = (struct zn_raft_message){
-            .kind = ZN_RAFT_MSG_VOTED,
+            .kind = ZN_RAFT_MSG_REQUEST_VOTE_RESPONSE,
             .refused = p->vote_refused || r->state.vote != r->promises[to].number,
             .index = p->vote_index,
             .index_term = p->vote_index_term,
@@ -165,7 +165,7 @@ bool zn_raft_next_vote(struct zn_raft *r, int to, struct zn_raft_message *m)
     }
     if (r->ask & zn_raft_bit(to)) {
         *m = (struct zn_raft_message){
-            .kind = prevote ? ZN_RAFT_MSG_PREVOTE : ZN_RAFT_MSG_VOTE,
+            .kind = prevote ? ZN_RAFT_MSG_PRE_VOTE : ZN_RAFT_MSG_REQUEST_VOTE,
             .term = r->state.term + prevote,
             .index = r->log.last,
             .index_term = zn_raft_log_term(&r->log, r->log.last),

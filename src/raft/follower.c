@@ -99,7 +99,7 @@ bool zn_raft_take_snapshot(struct zn_raft *r, const struct zn_raft_message *m)
     return true;
 }
 
-void zn_raft_installed(struct zn_raft *r, uint64_t now_us, struct zn_raft_command *members)
+void zn_raft_snapshot_installed(struct zn_raft *r, uint64_t now_us, struct zn_raft_command *members)
 {
     assert(r->install == ZN_RAFT_INSTALL_RUNS && (!members || r->applying == 0));
     r->now_us = now_us;
@@ -124,7 +124,7 @@ void zn_raft_installed(struct zn_raft *r, uint64_t now_us, struct zn_raft_comman
  */
 void zn_raft_witness(struct zn_raft *r, const struct zn_raft_message *m)
 {
-    struct zn_raft_state *s = &r->state;
+    struct zn_raft_hard_state *s = &r->state;
     bool is_new = m->index > (s->witnessed_term == m->term ? s->witnessed : 0);
     r->witness_due |= m->round > r->round || !is_new;
     r->round = m->round > r->round ? m->round : r->round;
@@ -146,18 +146,18 @@ bool zn_raft_next_answer(struct zn_raft *r, struct zn_raft_message *m)
     if (!zn_raft_state_is_saved(r))
         return false;
     *m = (struct zn_raft_message){
-        .kind = ZN_RAFT_MSG_APPENDED,
+        .kind = ZN_RAFT_MSG_APPEND_ENTRIES_RESPONSE,
         .round = r->round,
     };
     if (r->witness_due) {
-        m->kind = ZN_RAFT_MSG_WITNESSED;
+        m->kind = ZN_RAFT_MSG_WITNESS_RESPONSE;
         if (r->witness == ZN_RAFT_WITNESS_SAVED && r->state.witnessed_term == r->state.term)
             m->index = r->state.witnessed;
         r->witness_due = false;
         return true;
     }
     if (r->taken_due) {
-        m->kind = ZN_RAFT_MSG_SNAPSHOT_TAKEN;
+        m->kind = ZN_RAFT_MSG_INSTALL_SNAPSHOT_RESPONSE;
         m->index = r->incoming.index;
         m->offset = r->incoming_bytes;
         r->taken_due = false;

@@ -96,7 +96,7 @@ struct zn_raft {
     struct zn_rand rand;
     struct zn_raft_limits limits;
 
-    struct zn_raft_state state;
+    struct zn_raft_hard_state state;
     bool state_changed;        /* since the last save */
     bool saving, state_saving; /* a save is on its way to the disk; with a changed state */
 
@@ -193,15 +193,15 @@ static inline bool zn_raft_majority(uint64_t voters, uint64_t set)
 
 static inline bool zn_raft_is_from_leader(const struct zn_raft_message *m)
 {
-    return m->kind == ZN_RAFT_MSG_APPEND || m->kind == ZN_RAFT_MSG_SNAPSHOT ||
-           m->kind == ZN_RAFT_MSG_WITNESS || m->kind == ZN_RAFT_MSG_TAKE_OVER;
+    return m->kind == ZN_RAFT_MSG_APPEND_ENTRIES || m->kind == ZN_RAFT_MSG_INSTALL_SNAPSHOT ||
+           m->kind == ZN_RAFT_MSG_WITNESS || m->kind == ZN_RAFT_MSG_TIMEOUT_NOW;
 }
 
 /* An answer of a follower or a witness. */
 static inline bool zn_raft_is_to_leader(const struct zn_raft_message *m)
 {
-    return m->kind == ZN_RAFT_MSG_APPENDED || m->kind == ZN_RAFT_MSG_SNAPSHOT_TAKEN ||
-           m->kind == ZN_RAFT_MSG_WITNESSED;
+    return m->kind == ZN_RAFT_MSG_APPEND_ENTRIES_RESPONSE || m->kind == ZN_RAFT_MSG_INSTALL_SNAPSHOT_RESPONSE ||
+           m->kind == ZN_RAFT_MSG_WITNESS_RESPONSE;
 }
 
 /* tracker.c */
@@ -275,7 +275,7 @@ bool zn_raft_next_answer(struct zn_raft *r, struct zn_raft_message *m);
 
 /* validate.c */
 
-enum zn_raft_refusal zn_raft_check(const struct zn_raft *r, int from,
+enum zn_raft_refusal zn_raft_validate(const struct zn_raft *r, int from,
                                    const struct zn_raft_message *m);
 
 /* replication.c */

@@ -73,7 +73,7 @@ void zn_raft_log_append(struct zn_raft_log *l, struct zn_raft_entry entry)
     zn_raft_command_ref(entry.command);
     l->last++;
     *slot(l, l->last) = (struct zn_raft_slot){.entry = entry, .bytes = bytes};
-    if (zn_raft_is_members(entry.command)) {
+    if (zn_raft_is_configuration(entry.command)) {
         l->members = entry.command;
         l->members_index = l->last;
     }
@@ -82,7 +82,7 @@ void zn_raft_log_append(struct zn_raft_log *l, struct zn_raft_entry entry)
 static void find_members(struct zn_raft_log *l)
 {
     uint64_t i = l->last;
-    while (i > l->base && !zn_raft_is_members(slot(l, i)->entry.command))
+    while (i > l->base && !zn_raft_is_configuration(slot(l, i)->entry.command))
         i--;
     l->members = slot(l, i)->entry.command;
     l->members_index = i;
@@ -117,7 +117,7 @@ void zn_raft_log_compact(struct zn_raft_log *l, uint64_t index)
     while (l->base < index) {
         struct zn_raft_command **list = &slot(l, l->base)->entry.command,
                                **next = &slot(l, l->base + 1)->entry.command, *old = *next;
-        if (!zn_raft_is_members(old)) {
+        if (!zn_raft_is_configuration(old)) {
             *next = *list;
             *list = old;
         }

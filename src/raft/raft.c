@@ -50,7 +50,7 @@ int zn_raft_open(struct zn_raft **out, const struct zn_raft_options *o)
 }
 
 /* The first promise is the own place. */
-static void recover_state(struct zn_raft *r, const struct zn_raft_save *save)
+static void recover_state(struct zn_raft *r, const struct zn_raft_record *save)
 {
     r->state = save->state;
     r->state_changed = false;
@@ -65,7 +65,7 @@ static void recover_state(struct zn_raft *r, const struct zn_raft_save *save)
 
 /* A save replaces the log from `first` on. Entries up to the snapshot are only compared with the snapshot. Entries that do
  * not fit the one before belong to another log: a leader's snapshot came between, and may have been lost since. */
-static int recover_log(struct zn_raft *r, const struct zn_raft_save *save)
+static int recover_log(struct zn_raft *r, const struct zn_raft_record *save)
 {
     struct zn_raft_log *l = &r->log;
     const struct zn_raft_entry *entries = save->entries;
@@ -78,7 +78,7 @@ static int recover_log(struct zn_raft *r, const struct zn_raft_save *save)
     uint64_t term = first > base ? save->before_term : entries[base - first].term;
     if (term != zn_raft_log_term(l, l->last))
         return 0;
-    if (first == base && end == base + 1 && zn_raft_is_members(entries[0].command))
+    if (first == base && end == base + 1 && zn_raft_is_configuration(entries[0].command))
         zn_raft_log_clear(l, entries[0].command);
     for (uint64_t i = first > base ? first : base + 1; i < end; i++) {
         if (zn_raft_log_room(l) <= l->max / ZN_RAFT_LOG_PARTS && zn_raft_log_grow(l) != 0)
@@ -90,7 +90,7 @@ static int recover_log(struct zn_raft *r, const struct zn_raft_save *save)
     return 0;
 }
 
-int zn_raft_recover(struct zn_raft *r, const struct zn_raft_save *save)
+int zn_raft_replay(struct zn_raft *r, const struct zn_raft_record *save)
 {
     recover_state(r, save);
     r->recall = zn_rand_u64(&r->rand) | 1;
@@ -106,7 +106,7 @@ int zn_raft_recover(struct zn_raft *r, const struct zn_raft_save *save)
     return rc;
 }
 
-void zn_raft_form(struct zn_raft *r, struct zn_raft_command *members)
+void zn_raft_bootstrap(struct zn_raft *r, struct zn_raft_command *members)
 {
     assert(r->log.last == r->snapshot.index);
     zn_raft_log_append(&r->log, (struct zn_raft_entry){r->state.term, members});
@@ -178,7 +178,7 @@ bool zn_raft_receive(struct zn_raft *r, uint64_t now_us, const struct zn_raft_me
         return false;
     }
     int from = zn_raft_meet(r, m->from);
-    enum zn_raft_refusal why = zn_raft_check(r, from, m);
+    enum zn_raft_refusal why = zn_raft_validate(r, from, m);
     if (why != ZN_RAFT_REFUSED_NOT) {
         r->refusals = (struct zn_raft_refused){r->refusals.count + 1, m->from, why};
         return false;
@@ -188,31 +188,31 @@ bool zn_raft_receive(struct zn_raft *r, uint64_t now_us, const struct zn_raft_me
         r->recall_ask |= zn_raft_bit(from); /* which may be a later member */
     r->called |= zn_raft_bit(from);
     switch (m->kind) {
-    case ZN_RAFT_MSG_RECALL: r->peers[from].recall_ticket = m->ticket; return false;
-    case ZN_RAFT_MSG_RECALLED: zn_raft_recalled(r, from, m); return false;
-    case ZN_RAFT_MSG_PREVOTE: zn_raft_prevote(r, from, m); return false;
+    case ZN_RAFT_MSG_RECOVERY: r->peers[from].recall_ticket = m->ticket; return false;
+    case ZN_RAFT_MSG_RECOVERY_RESPONSE: zn_raft_recalled(r, from, m); return false;
+    case ZN_RAFT_MSG_PRE_VOTE: zn_raft_prevote(r, from, m); return false;
     default: break;
     }
     if (r->recall)
         return false;
-    if (m->kind == ZN_RAFT_MSG_PREVOTED && !m->refused) {
+    if (m->kind == ZN_RAFT_MSG_PRE_VOTE_RESPONSE && !m->refused) {
         if (r->role == ZN_RAFT_ROLE_PRECANDIDATE && m->term == r->state.term + 1) {
             r->consents |= zn_raft_bit(from);
             zn_raft_count_votes(r);
         }
         return false;
     }
-    if (m->kind == ZN_RAFT_MSG_PREVOTED && m->index > 0)
+    if (m->kind == ZN_RAFT_MSG_PRE_VOTE_RESPONSE && m->index > 0)
         r->missing = m->index;
     if (m->term < r->state.term) {
         /* The sender gives up only after it has heard of the later term. */
-        if ((m->kind == ZN_RAFT_MSG_VOTE || zn_raft_is_from_leader(m)) && !r->peers[from].voted_due)
+        if ((m->kind == ZN_RAFT_MSG_REQUEST_VOTE || zn_raft_is_from_leader(m)) && !r->peers[from].voted_due)
             r->peers[from].voted_due = r->peers[from].vote_refused = true;
         return false;
     }
     if (m->term > r->state.term) {
         zn_raft_follow(r, m->term, -1);
-        if (m->kind == ZN_RAFT_MSG_PREVOTED) /* only the term was too low */
+        if (m->kind == ZN_RAFT_MSG_PRE_VOTE_RESPONSE) /* only the term was too low */
             r->election_us = now_us + zn_rand_below(&r->rand, turn_us(r, from));
     }
     if (zn_raft_is_from_leader(m)) {
@@ -228,17 +228,17 @@ bool zn_raft_receive(struct zn_raft *r, uint64_t now_us, const struct zn_raft_me
     if (leads && zn_raft_is_to_leader(m))
         zn_raft_answered(r, from, m);
     switch (m->kind) {
-    case ZN_RAFT_MSG_VOTE: zn_raft_vote(r, from, m); break;
-    case ZN_RAFT_MSG_VOTED: zn_raft_voted(r, from, m); break;
-    case ZN_RAFT_MSG_APPEND: zn_raft_take_entries(r, m); break;
-    case ZN_RAFT_MSG_SNAPSHOT: is_part = zn_raft_take_snapshot(r, m); break;
+    case ZN_RAFT_MSG_REQUEST_VOTE: zn_raft_vote(r, from, m); break;
+    case ZN_RAFT_MSG_REQUEST_VOTE_RESPONSE: zn_raft_voted(r, from, m); break;
+    case ZN_RAFT_MSG_APPEND_ENTRIES: zn_raft_take_entries(r, m); break;
+    case ZN_RAFT_MSG_INSTALL_SNAPSHOT: is_part = zn_raft_take_snapshot(r, m); break;
     case ZN_RAFT_MSG_WITNESS: zn_raft_witness(r, m); break;
-    case ZN_RAFT_MSG_READ:
+    case ZN_RAFT_MSG_READ_INDEX:
         if (leads)
             zn_raft_read_for(r, from, m->ticket);
         break;
-    case ZN_RAFT_MSG_READ_FROM: read_from(r, m); break;
-    case ZN_RAFT_MSG_TAKE_OVER:
+    case ZN_RAFT_MSG_READ_INDEX_RESPONSE: read_from(r, m); break;
+    case ZN_RAFT_MSG_TIMEOUT_NOW:
         zn_raft_campaign(r);
         r->lease_given_up = !m->leases;
         break;
@@ -271,7 +271,7 @@ void zn_raft_connected(struct zn_raft *r, uint64_t now_us, uint64_t number)
         zn_raft_rewind(r, peer);
 }
 
-void zn_raft_line(struct zn_raft *r, uint64_t now_us, uint64_t number, bool busy)
+void zn_raft_set_backpressure(struct zn_raft *r, uint64_t now_us, uint64_t number, bool busy)
 {
     int peer = zn_raft_find(r, number);
     if (peer < 0)
@@ -282,7 +282,7 @@ void zn_raft_line(struct zn_raft *r, uint64_t now_us, uint64_t number, bool busy
     p->busy = busy;
 }
 
-void zn_raft_measured(struct zn_raft *r, uint64_t number, uint64_t rtt_us)
+void zn_raft_set_rtt(struct zn_raft *r, uint64_t number, uint64_t rtt_us)
 {
     int peer = zn_raft_find(r, number);
     if (peer >= 0)
@@ -298,7 +298,7 @@ static int turn(const struct zn_raft *r, int i, int leader)
 
 /* After the loss of a leader the replicas become candidates one after the other, so that the first candidate
  * is not disturbed. */
-void zn_raft_gone(struct zn_raft *r, uint64_t now_us, uint64_t number)
+void zn_raft_disconnected(struct zn_raft *r, uint64_t now_us, uint64_t number)
 {
     int peer = zn_raft_find(r, number);
     r->now_us = now_us;
@@ -319,7 +319,7 @@ void zn_raft_gone(struct zn_raft *r, uint64_t now_us, uint64_t number)
             r->election_us += turn_us(r, i);
 }
 
-void zn_raft_saved(struct zn_raft *r, uint64_t now_us)
+void zn_raft_persisted(struct zn_raft *r, uint64_t now_us)
 {
     r->now_us = now_us;
     r->saving = r->state_saving = false;
@@ -332,7 +332,7 @@ void zn_raft_saved(struct zn_raft *r, uint64_t now_us)
     zn_raft_count_votes(r);
 }
 
-void zn_raft_save_again(struct zn_raft *r) { r->remember_us = r->now_us; }
+void zn_raft_force_record(struct zn_raft *r) { r->remember_us = r->now_us; }
 
 void zn_raft_applied(struct zn_raft *r)
 {
@@ -340,7 +340,7 @@ void zn_raft_applied(struct zn_raft *r)
     r->applying = 0;
 }
 
-void zn_raft_snapshot_saved(struct zn_raft *r, const struct zn_raft_snapshot *saved)
+void zn_raft_snapshot_taken(struct zn_raft *r, const struct zn_raft_snapshot *saved)
 {
     struct zn_raft_log *l = &r->log;
     uint64_t index = saved->index, late = l->base;
@@ -366,9 +366,9 @@ void zn_raft_snapshot_saved(struct zn_raft *r, const struct zn_raft_snapshot *sa
 
 /* ---- requests ---- */
 
-int zn_raft_append(struct zn_raft *r, struct zn_raft_command *command)
+int zn_raft_propose(struct zn_raft *r, struct zn_raft_command *command)
 {
-    assert(!zn_raft_is_members(command));
+    assert(!zn_raft_is_configuration(command));
     if (r->role != ZN_RAFT_ROLE_LEADER || r->transfer >= 0)
         return ZMQNET_ESTATE;
     if (!zn_raft_has_room(r))
@@ -377,7 +377,7 @@ int zn_raft_append(struct zn_raft *r, struct zn_raft_command *command)
     return 0;
 }
 
-uint64_t zn_raft_read(struct zn_raft *r, uint64_t now_us)
+uint64_t zn_raft_read_index(struct zn_raft *r, uint64_t now_us)
 {
     r->now_us = now_us;
     return ++r->ticket;
@@ -385,7 +385,7 @@ uint64_t zn_raft_read(struct zn_raft *r, uint64_t now_us)
 
 /* ---- actions ---- */
 
-bool zn_raft_next_save(struct zn_raft *r, struct zn_raft_save *save)
+bool zn_raft_next_record(struct zn_raft *r, struct zn_raft_record *save)
 {
     uint64_t first = r->log.unsaved, n = r->log.last + 1 - first;
     bool remembers = r->remember_us && r->now_us >= r->remember_us;
@@ -400,7 +400,7 @@ bool zn_raft_next_save(struct zn_raft *r, struct zn_raft_save *save)
     r->state_changed = false;
     if (r->witness == ZN_RAFT_WITNESS_NEW)
         r->witness = ZN_RAFT_WITNESS_SAVING;
-    *save = (struct zn_raft_save){
+    *save = (struct zn_raft_record){
         .state = r->state,
         .promises = r->promises,
         .promises_n = (uint32_t)r->n,
@@ -453,7 +453,7 @@ static bool next_snapshot(struct zn_raft *r, struct zn_raft_action *a)
     }
     if (r->install == ZN_RAFT_INSTALL_DUE) {
         r->install = ZN_RAFT_INSTALL_RUNS;
-        a->type = ZN_RAFT_ACT_INSTALL;
+        a->type = ZN_RAFT_ACT_INSTALL_SNAPSHOT;
         a->snapshot = r->incoming;
         return true;
     }
@@ -461,7 +461,7 @@ static bool next_snapshot(struct zn_raft *r, struct zn_raft_action *a)
         !zn_raft_is_snapshot_due(r, r->snapshot.index))
         return false;
     r->snapshot_asked = true;
-    a->type = ZN_RAFT_ACT_SNAPSHOT;
+    a->type = ZN_RAFT_ACT_TAKE_SNAPSHOT;
     a->index = r->applied;
     return true;
 }
@@ -482,7 +482,7 @@ static bool next_read(struct zn_raft *r, struct zn_raft_action *a)
     r->ticket_sent = r->ticket_sent ? r->ticket_sent : r->ticket;
     r->ticket_us = r->now_us + ZN_RAFT_HEARTBEAT_US + 4 * r->peers[r->leader].rtt_us;
     a->type = ZN_RAFT_ACT_SEND;
-    a->message = (struct zn_raft_message){.kind = ZN_RAFT_MSG_READ, .ticket = r->ticket_sent};
+    a->message = (struct zn_raft_message){.kind = ZN_RAFT_MSG_READ_INDEX, .ticket = r->ticket_sent};
     a->message.to = r->promises[r->leader].number;
     return true;
 }
@@ -500,8 +500,8 @@ static bool next_message(struct zn_raft *r, struct zn_raft_action *a)
         else if (!found && i == r->leader)
             found = zn_raft_next_answer(r, &a->message);
         if (found) {
-            bool old = a->message.kind == ZN_RAFT_MSG_APPEND && a->message.index < r->log.base;
-            a->type = old ? ZN_RAFT_ACT_SEND_OLD : ZN_RAFT_ACT_SEND;
+            bool old = a->message.kind == ZN_RAFT_MSG_APPEND_ENTRIES && a->message.index < r->log.base;
+            a->type = old ? ZN_RAFT_ACT_SEND_FROM_WAL : ZN_RAFT_ACT_SEND;
             a->message.to = r->promises[i].number;
             return true;
         }
@@ -519,14 +519,14 @@ bool zn_raft_next(struct zn_raft *r, uint64_t now_us, struct zn_raft_action *a)
         /* A replica that starts does nothing but ask and answer. */
         bool found = (!r->recall && (next_apply(r, a) || next_snapshot(r, a) || next_read(r, a))) ||
                      next_message(r, a);
-        if (!found || (a->type != ZN_RAFT_ACT_SEND && a->type != ZN_RAFT_ACT_SEND_OLD))
+        if (!found || (a->type != ZN_RAFT_ACT_SEND && a->type != ZN_RAFT_ACT_SEND_FROM_WAL))
             return found;
         if (a->message.term == 0)
             a->message.term = r->state.term;
         a->message.from = r->state.number;
         /* A leader that hands over has no lease any more, nor has the one before. */
         a->message.leases = r->state.leases &&
-                            !(a->message.kind == ZN_RAFT_MSG_TAKE_OVER && now_us >= r->commits_us);
+                            !(a->message.kind == ZN_RAFT_MSG_TIMEOUT_NOW && now_us >= r->commits_us);
         if (a->message.to != r->state.number)
             return true;
         /* The leader asks itself for a read. */
@@ -561,13 +561,13 @@ struct zn_raft_command *zn_raft_next_command(const struct zn_raft *r, uint64_t *
     for (*index = *index > r->log.base ? *index : r->log.base + 1; *index <= r->log.last;
          ++*index) {
         struct zn_raft_command *c = zn_raft_log_entry(&r->log, *index).command;
-        if (c && !zn_raft_is_members(c))
+        if (c && !zn_raft_is_configuration(c))
             return c;
     }
     return NULL;
 }
 
-void zn_raft_used_snapshots(const struct zn_raft *r, uint64_t used[ZN_RAFT_PEERS_MAX])
+void zn_raft_snapshots_in_use(const struct zn_raft *r, uint64_t used[ZN_RAFT_PEERS_MAX])
 {
     for (int i = 0; i < ZN_RAFT_PEERS_MAX; i++) {
         bool sends = r->role == ZN_RAFT_ROLE_LEADER && zn_raft_has(r->members, i) &&

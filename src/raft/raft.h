@@ -8,15 +8,15 @@
  *     while (zn_raft_next(r, now_us, &action))
  *         SEND      send over the network, which may lose, delay, repeat and reorder messages. But
  *                   messages of an earlier run of a process never arrive after those of a later run
- *         SEND_OLD  the same, with entries from the disk; then zn_raft_sent_old()
+ *         SEND_OLD  the same, with entries from the disk; then zn_raft_sent_from_wal()
  *         APPLY     hand the entries to the replicated state; then zn_raft_applied()
  *         READ      run the reads of these tickets when the state has applied up to this index
- *         SNAPSHOT  save the replicated state as of any applied entry; then zn_raft_snapshot_saved()
- *         INSTALL   sync the received parts of the snapshot, load the snapshot; then zn_raft_installed()
- *     if (the disk is free && zn_raft_next_save(r, &save))
- *         write it, durably; then zn_raft_saved()
+ *         SNAPSHOT  save the replicated state as of any applied entry; then zn_raft_snapshot_taken()
+ *         INSTALL   sync the received parts of the snapshot, load the snapshot; then zn_raft_snapshot_installed()
+ *     if (the disk is free && zn_raft_next_record(r, &save))
+ *         write it, durably; then zn_raft_persisted()
  *
- * Messages with a promise become due only after zn_raft_saved() for the promised entries, so the driver may reorder
+ * Messages with a promise become due only after zn_raft_persisted() for the promised entries, so the driver may reorder
  * actions, and a leader sends entries while its own disk writes them. There is one save at a time, and one APPLY: the next one
  * has all that has come meanwhile. The pointers in an action are valid until the next call.
  */
@@ -38,7 +38,7 @@ struct zn_raft;
 
 /*
  * Fields not listed here are 0. `term` is the sender's term; in PREVOTE and PREVOTED, the term of the
- * planned election. `leases` is as in struct zn_raft_state. A message for another number than the receiver's has no effect:
+ * planned election. `leases` is as in struct zn_raft_hard_state. A message for another number than the receiver's has no effect:
  * it was for the folder that this replica has lost.
  *
  * PREVOTE, VOTE       index, index_term: the last entry of the candidate
@@ -61,31 +61,31 @@ struct zn_raft;
  * WITNESSED           index: candidates must have this entry of this term; synced; round
  * TAKE_OVER           begin an election at once
  */
-#define ZN_RAFT_KINDS(X)                                                                           \
-    X(PREVOTE, "prevote")                                                                          \
-    X(PREVOTED, "prevoted")                                                                        \
-    X(VOTE, "vote")                                                                                \
-    X(VOTED, "voted")                                                                              \
-    X(APPEND, "append")                                                                            \
-    X(APPENDED, "appended")                                                                        \
-    X(SNAPSHOT, "snapshot")                                                                        \
-    X(SNAPSHOT_TAKEN, "snapshot_taken")                                                            \
-    X(READ, "read")                                                                                \
-    X(READ_FROM, "read_from")                                                                      \
-    X(RECALL, "recall")                                                                            \
-    X(RECALLED, "recalled")                                                                        \
+#define ZN_RAFT_MESSAGE_TYPES(X)                                                                           \
+    X(PRE_VOTE, "prevote")                                                                          \
+    X(PRE_VOTE_RESPONSE, "prevoted")                                                                        \
+    X(REQUEST_VOTE, "vote")                                                                                \
+    X(REQUEST_VOTE_RESPONSE, "voted")                                                                              \
+    X(APPEND_ENTRIES, "append")                                                                            \
+    X(APPEND_ENTRIES_RESPONSE, "appended")                                                                        \
+    X(INSTALL_SNAPSHOT, "snapshot")                                                                        \
+    X(INSTALL_SNAPSHOT_RESPONSE, "snapshot_taken")                                                            \
+    X(READ_INDEX, "read")                                                                                \
+    X(READ_INDEX_RESPONSE, "read_from")                                                                      \
+    X(RECOVERY, "recall")                                                                            \
+    X(RECOVERY_RESPONSE, "recalled")                                                                        \
     X(WITNESS, "witness")                                                                          \
-    X(WITNESSED, "witnessed")                                                                      \
-    X(TAKE_OVER, "take_over")
+    X(WITNESS_RESPONSE, "witnessed")                                                                      \
+    X(TIMEOUT_NOW, "take_over")
 
-enum zn_raft_kind {
+enum zn_raft_message_type {
 #define ZN_RAFT_KIND_ENUM(name, text) ZN_RAFT_MSG_##name,
-    ZN_RAFT_KINDS(ZN_RAFT_KIND_ENUM)
+    ZN_RAFT_MESSAGE_TYPES(ZN_RAFT_KIND_ENUM)
 #undef ZN_RAFT_KIND_ENUM
 };
 
 struct zn_raft_message {
-    enum zn_raft_kind kind;
+    enum zn_raft_message_type kind;
     bool refused, leases;
     union {
         struct {
@@ -133,18 +133,18 @@ struct zn_raft_snapshot {
 };
 
 /* The beginning of a snapshot that a leader was sending; index 0: none. */
-struct zn_raft_beginning {
+struct zn_raft_partial_snapshot {
     struct zn_raft_snapshot of;
     uint64_t bytes;
 };
 
-struct zn_raft_state {
+struct zn_raft_hard_state {
     uint64_t term;
     uint64_t vote;   /* given in this term to this replica; 0: to none */
     uint64_t number; /* of this replica: a new one when promises were lost */
     uint64_t
         leases; /* 1: a leader may answer reads alone, and a new one has to wait before it commits */
-    uint64_t loss;                      /* the last one that zn_raft_heal() was told; 0: none */
+    uint64_t loss;                      /* the last one that zn_raft_repair() was told; 0: none */
     uint64_t witnessed, witnessed_term; /* the last entry acknowledged as a witness; 0: none */
 };
 
@@ -155,8 +155,8 @@ struct zn_raft_promise {
     uint64_t index, index_term; /* an entry that was on its disk in this term; 0: not known */
 };
 
-struct zn_raft_save {
-    struct zn_raft_state state;
+struct zn_raft_record {
+    struct zn_raft_hard_state state;
     const struct zn_raft_promise *promises; /* up to ZN_RAFT_PEERS_MAX */
     uint32_t promises_n;
     /* `entries` replace the log from index `first` on. There may be no entries.
@@ -171,12 +171,12 @@ struct zn_raft_save {
 
 enum zn_raft_action_type {
     ZN_RAFT_ACT_SEND = 1, /* message */
-    ZN_RAFT_ACT_SEND_OLD, /* message; without index_term and entries: the disk has them */
+    ZN_RAFT_ACT_SEND_FROM_WAL, /* message; without index_term and entries: the disk has them */
     /* entries, entries_n; index of the first entry; once, until zn_raft_applied(). A list of members is a part of the state */
     ZN_RAFT_ACT_APPLY,
     ZN_RAFT_ACT_READ, /* ticket: the last of the tickets; index */
-    ZN_RAFT_ACT_SNAPSHOT, /* index of the last entry that has to be in it; once, until zn_raft_snapshot_saved() */
-    ZN_RAFT_ACT_INSTALL, /* snapshot; once, until zn_raft_installed() */
+    ZN_RAFT_ACT_TAKE_SNAPSHOT, /* index of the last entry that has to be in it; once, until zn_raft_snapshot_taken() */
+    ZN_RAFT_ACT_INSTALL_SNAPSHOT, /* snapshot; once, until zn_raft_snapshot_installed() */
 };
 
 struct zn_raft_action {
@@ -192,7 +192,7 @@ struct zn_raft_action {
  * now_us is read after all events so far, since a lease may have ended before a read came. */
 bool zn_raft_next(struct zn_raft *r, uint64_t now_us, struct zn_raft_action *action);
 /* All that the disk lacks; false: nothing, or the last save goes on. The later the driver asks, the fewer writes it needs. */
-bool zn_raft_next_save(struct zn_raft *r, struct zn_raft_save *save);
+bool zn_raft_next_record(struct zn_raft *r, struct zn_raft_record *save);
 
 /* ---- start and end ---- */
 
@@ -210,24 +210,24 @@ struct zn_raft_options {
     struct zn_raft_limits limits;
     bool leases; /* as a leader, answer reads without a message: docs/raft.md */
     /* From the disk. `state` is that before the first save: the term of the snapshot, and the number of the replica. */
-    struct zn_raft_state state;
+    struct zn_raft_hard_state state;
     struct zn_raft_snapshot snapshot;
     struct zn_raft_command *members; /* the list in the snapshot; NULL: there is no snapshot */
-    struct zn_raft_beginning begun;  /* before the last process ended */
+    struct zn_raft_partial_snapshot begun;  /* before the last process ended */
 };
 
 /* Returns 0 or ZMQNET_ENOMEM. */
 int zn_raft_open(struct zn_raft **r, const struct zn_raft_options *options);
 /* Call after zn_raft_open() for each save on the disk, in order. Saves covered by the snapshot may be missing.
  * Returns 0 or ZMQNET_ENOMEM. */
-int zn_raft_recover(struct zn_raft *r, const struct zn_raft_save *save);
-/* After zn_raft_recover(): a log without any entry begins with this list of members, the same at each of them. A replica that
+int zn_raft_replay(struct zn_raft *r, const struct zn_raft_record *save);
+/* After zn_raft_replay(): a log without any entry begins with this list of members, the same at each of them. A replica that
  * joins a log begins without one, and gets everything from the leader. */
-void zn_raft_form(struct zn_raft *r, struct zn_raft_command *members);
-/* After zn_raft_recover(): the folder has lost entries or votes. `loss` is a number for this loss, above the one that the
+void zn_raft_bootstrap(struct zn_raft *r, struct zn_raft_command *members);
+/* After zn_raft_replay(): the folder has lost entries or votes. `loss` is a number for this loss, above the one that the
  * replica had; 0: there was none. The replica takes a number above it, and is no member until the leader has put the new
  * number in the place of the old one. Does nothing if the saves already know of this loss. */
-void zn_raft_heal(struct zn_raft *r, uint64_t loss);
+void zn_raft_repair(struct zn_raft *r, uint64_t loss);
 void zn_raft_close(struct zn_raft **r);
 
 /* ---- events ---- */
@@ -252,46 +252,46 @@ bool zn_raft_refused(struct zn_raft *r, struct zn_raft_refused *refused);
 /* There is a new connection to a peer. Messages on the old connection may be lost. */
 void zn_raft_connected(struct zn_raft *r, uint64_t now_us, uint64_t peer);
 /* The round trip to a peer. Time-outs grow with it. */
-void zn_raft_measured(struct zn_raft *r, uint64_t peer, uint64_t rtt_us);
+void zn_raft_set_rtt(struct zn_raft *r, uint64_t peer, uint64_t rtt_us);
 /* The connection to a peer was closed, or the peer said goodbye: its process has probably ended. A false alarm costs an
  * election at most. */
-void zn_raft_gone(struct zn_raft *r, uint64_t now_us, uint64_t peer);
+void zn_raft_disconnected(struct zn_raft *r, uint64_t now_us, uint64_t peer);
 
 /* The line to a peer has not taken all messages yet, or has taken them. Meanwhile core sends no entries and no parts of a
  * snapshot there: they would only wait, and cannot be lost yet. */
-void zn_raft_line(struct zn_raft *r, uint64_t now_us, uint64_t peer, bool busy);
+void zn_raft_set_backpressure(struct zn_raft *r, uint64_t now_us, uint64_t peer, bool busy);
 
-/* After zn_raft_next_save(): all of it is on disk. */
-void zn_raft_saved(struct zn_raft *r, uint64_t now_us);
+/* After zn_raft_next_record(): all of it is on disk. */
+void zn_raft_persisted(struct zn_raft *r, uint64_t now_us);
 /* After ACT_APPLY: the state has applied the entries. Only then a leader tells the others of the commit. Callers have often
  * appended more by then, and the new entries carry the commit index along. */
 void zn_raft_applied(struct zn_raft *r);
 /* After ACT_SEND_OLD: n entries behind this index have left. 0: the disk does not have them. */
-void zn_raft_sent_old(struct zn_raft *r, uint64_t now_us, uint64_t peer, uint64_t index,
+void zn_raft_sent_from_wal(struct zn_raft *r, uint64_t now_us, uint64_t peer, uint64_t index,
                       uint32_t n);
 /* After ACT_SNAPSHOT: a snapshot is on disk. index 0: the snapshot failed. Then the next ACT_SNAPSHOT follows at
  * once, so the driver should wait before it reports a failure. */
-void zn_raft_snapshot_saved(struct zn_raft *r, const struct zn_raft_snapshot *saved);
-/* The file of this snapshot has gone bad, and zn_raft_snapshot_saved() has told of another one,
+void zn_raft_snapshot_taken(struct zn_raft *r, const struct zn_raft_snapshot *saved);
+/* The file of this snapshot has gone bad, and zn_raft_snapshot_taken() has told of another one,
  * perhaps with the same index. Followers that were being sent the bad one get that. */
 void zn_raft_snapshot_replaced(struct zn_raft *r, uint64_t index);
 /* Makes a save due although nothing has changed: the driver needs term and vote in a new file. */
-void zn_raft_save_again(struct zn_raft *r);
+void zn_raft_force_record(struct zn_raft *r);
 /* Do the entries behind a snapshot need another one? */
 bool zn_raft_is_snapshot_due(const struct zn_raft *r, uint64_t from);
 /* After ACT_INSTALL: the snapshot is on disk and loaded, with this list of members; or NULL: the snapshot could not be
  * written or read, and the old state remains. Then the leader sends the snapshot again at once. */
-void zn_raft_installed(struct zn_raft *r, uint64_t now_us, struct zn_raft_command *members);
+void zn_raft_snapshot_installed(struct zn_raft *r, uint64_t now_us, struct zn_raft_command *members);
 
 /* ---- requests ---- */
 
 /* Append to the log, which takes a reference. The command is in the log for good when ACT_APPLY has it. Returns 0,
  * ZMQNET_ESTATE (this replica does not lead, or is handing over), ZMQNET_EFULL (until more is committed and applied). */
-int zn_raft_append(struct zn_raft *r, struct zn_raft_command *command);
+int zn_raft_propose(struct zn_raft *r, struct zn_raft_command *command);
 
 /* Ask for a point in the log behind all entries acknowledged before this call, at any replica. Returns a
  * ticket; ACT_READ answers this ticket and all earlier tickets. */
-uint64_t zn_raft_read(struct zn_raft *r, uint64_t now_us);
+uint64_t zn_raft_read_index(struct zn_raft *r, uint64_t now_us);
 
 /*
  * Replace the list of members, at the leader. The log takes a reference, and the new list is in effect at once. One voter at
@@ -303,13 +303,13 @@ uint64_t zn_raft_read(struct zn_raft *r, uint64_t now_us);
  *                     hands over, and the next one goes on
  *   ZMQNET_ENOQUORUM  the leader does not hear a majority of the new voters: the log would stop
  *   ZMQNET_EINVAL     no list, or more than one voter differs
- *   ZMQNET_EFULL      as zn_raft_append()
+ *   ZMQNET_EFULL      as zn_raft_propose()
  */
-int zn_raft_change(struct zn_raft *r, uint64_t now_us, struct zn_raft_command *members);
+int zn_raft_propose_configuration(struct zn_raft *r, uint64_t now_us, struct zn_raft_command *members);
 
 /* Hand leadership over to a voter; 0: to the one with the longest log. The leader gives up after an election
  * time-out. Returns 0, ZMQNET_ESTATE (this replica does not lead), ZMQNET_ENOPEER (the other one cannot lead). */
-int zn_raft_transfer(struct zn_raft *r, uint64_t now_us, uint64_t to);
+int zn_raft_transfer_leadership(struct zn_raft *r, uint64_t now_us, uint64_t to);
 
 /* ---- status ---- */
 
@@ -331,15 +331,15 @@ void zn_raft_status(const struct zn_raft *r, struct zn_raft_status *status);
 /* The first command of a caller from the entry *index on that is still in memory; sets *index. NULL: there is none. */
 struct zn_raft_command *zn_raft_next_command(const struct zn_raft *r, uint64_t *index);
 
-struct zn_raft_progress {
+struct zn_raft_member_status {
     uint64_t match;       /* so much of the log is on its disk */
     uint64_t part, whole; /* bytes that it has of a snapshot; 0: it needs none */
     bool is_heard;        /* within an election time-out */
     bool caught_up;       /* may become a voter */
 };
 /* Of a member, as its leader knows; all zero at the others. The own `match` is known everywhere. */
-struct zn_raft_progress zn_raft_progress(const struct zn_raft *r, uint64_t member);
+struct zn_raft_member_status zn_raft_member_status(const struct zn_raft *r, uint64_t member);
 /* The last snapshot on disk comes first, then those that peers are being sent. The driver needs no other older one. */
-void zn_raft_used_snapshots(const struct zn_raft *r, uint64_t used[ZN_RAFT_PEERS_MAX]);
+void zn_raft_snapshots_in_use(const struct zn_raft *r, uint64_t used[ZN_RAFT_PEERS_MAX]);
 
 #endif

@@ -27,14 +27,14 @@ void zn_raft_note_promise(struct zn_raft *r, int from, const struct zn_raft_mess
     uint64_t index = 0, vote = 0;
     if (zn_raft_is_from_leader(m)) {
         vote = m->from;
-        if (m->kind == ZN_RAFT_MSG_APPEND)
+        if (m->kind == ZN_RAFT_MSG_APPEND_ENTRIES)
             index = m->hint < r->matched ? m->hint : r->matched;
         else if (m->kind == ZN_RAFT_MSG_WITNESS)
             index = m->index;
-    } else if (m->kind == ZN_RAFT_MSG_VOTED && !m->refused && r->state.vote == r->state.number) {
+    } else if (m->kind == ZN_RAFT_MSG_REQUEST_VOTE_RESPONSE && !m->refused && r->state.vote == r->state.number) {
         vote = r->state.number;
     } else if (zn_raft_is_to_leader(m) && r->role == ZN_RAFT_ROLE_LEADER) {
-        index = m->kind == ZN_RAFT_MSG_SNAPSHOT_TAKEN || m->refused ? 0 : m->index;
+        index = m->kind == ZN_RAFT_MSG_INSTALL_SNAPSHOT_RESPONSE || m->refused ? 0 : m->index;
     } else {
         return;
     }
@@ -61,7 +61,7 @@ static bool had_entry(const struct zn_raft *r, uint64_t index, uint64_t term)
 
 static bool is_old(const struct zn_raft *r, const struct zn_raft_message *m)
 {
-    const struct zn_raft_state *s = &r->state;
+    const struct zn_raft_hard_state *s = &r->state;
     if (m->round != s->term)
         return m->round > s->term;
     return (m->hint && m->hint != s->vote) || !had_entry(r, m->index, m->index_term);
@@ -96,7 +96,7 @@ static void begin_anew(struct zn_raft *r, uint64_t above)
     zn_raft_take_part(r);
 }
 
-void zn_raft_heal(struct zn_raft *r, uint64_t loss)
+void zn_raft_repair(struct zn_raft *r, uint64_t loss)
 {
     if (loss == 0 || loss == r->state.loss)
         return;
@@ -146,8 +146,8 @@ static void hear_list(struct zn_raft *r, const struct zn_raft_message *m)
         return;
     /* A witness has acknowledged a later list. But if it still has the log of a former membership, it lacks that list. */
     if (known >= r->state.witnessed)
-        r->removed = m->total <= m->commit && zn_raft_lists(r->log.members, r->state.number) &&
-                     !zn_raft_lists(list, r->state.number);
+        r->removed = m->total <= m->commit && zn_raft_configuration_has(r->log.members, r->state.number) &&
+                     !zn_raft_configuration_has(list, r->state.number);
     else if (zn_raft_is_empty_witness(r))
         return;
     if (r->recall == 0)
@@ -189,7 +189,7 @@ bool zn_raft_next_recall(struct zn_raft *r, int to, struct zn_raft_message *m)
     if (peer->recall_ticket) {
         r->entries[0] = (struct zn_raft_entry){.command = r->log.members};
         *m = (struct zn_raft_message){
-            .kind = ZN_RAFT_MSG_RECALLED,
+            .kind = ZN_RAFT_MSG_RECOVERY_RESPONSE,
             .ticket = peer->recall_ticket,
             .round = p->term,
             .hint = p->vote,
@@ -204,7 +204,7 @@ bool zn_raft_next_recall(struct zn_raft *r, int to, struct zn_raft_message *m)
         return true;
     }
     if (zn_raft_has(r->recall_ask, to)) {
-        *m = (struct zn_raft_message){.kind = ZN_RAFT_MSG_RECALL, .ticket = r->recall | 1};
+        *m = (struct zn_raft_message){.kind = ZN_RAFT_MSG_RECOVERY, .ticket = r->recall | 1};
         r->recall_ask &= ~zn_raft_bit(to);
         return true;
     }

@@ -51,7 +51,7 @@ static uint64_t synced_at(const struct zn_raft *r, int i)
     return zn_raft_has(r->voters, i) ? r->peers[i].match : 0;
 }
 
-int zn_raft_transfer(struct zn_raft *r, uint64_t now_us, uint64_t to)
+int zn_raft_transfer_leadership(struct zn_raft *r, uint64_t now_us, uint64_t to)
 {
     r->now_us = now_us;
     if (r->role != ZN_RAFT_ROLE_LEADER)
@@ -94,7 +94,7 @@ static void compare_disks(struct zn_raft *r)
     most_us = most_us < SLOW_US ? SLOW_US : most_us > HANGS_US ? HANGS_US : most_us;
     if (r->timed.others_us > 0 && took_us >= most_us && r->now_us >= r->resign_us) {
         r->resign_us = r->now_us + RESIGN_US;
-        (void)!zn_raft_transfer(r, r->now_us, 0);
+        (void)!zn_raft_transfer_leadership(r, r->now_us, 0);
     }
 }
 
@@ -152,7 +152,7 @@ void zn_raft_beat(struct zn_raft *r)
     else if (zn_raft_has(r->voters, ZN_RAFT_SELF))
         compare_disks(r);
     else if (r->transfer < 0)
-        (void)!zn_raft_transfer(r, r->now_us, 0);
+        (void)!zn_raft_transfer_leadership(r, r->now_us, 0);
     zn_raft_advance(r);
 }
 
@@ -298,12 +298,12 @@ static void snapshot_taken(struct zn_raft *r, struct zn_raft_peer *p, uint64_t o
 void zn_raft_answered(struct zn_raft *r, int from, const struct zn_raft_message *m)
 {
     struct zn_raft_peer *p = &r->peers[from];
-    if (zn_raft_has(r->witnesses, from) != (m->kind == ZN_RAFT_MSG_WITNESSED))
+    if (zn_raft_has(r->witnesses, from) != (m->kind == ZN_RAFT_MSG_WITNESS_RESPONSE))
         return; /* from before its role was another one */
     p->heard_us = r->now_us;
     if (p->round < m->round)
         p->round = m->round;
-    if (m->kind == ZN_RAFT_MSG_SNAPSHOT_TAKEN) {
+    if (m->kind == ZN_RAFT_MSG_INSTALL_SNAPSHOT_RESPONSE) {
         if (p->flow == ZN_RAFT_FLOW_SNAPSHOT && m->index == p->snapshot.index)
             snapshot_taken(r, p, m->offset);
     } else if (m->refused) {
@@ -368,7 +368,7 @@ static struct zn_raft_message append(struct zn_raft *r, struct zn_raft_peer *p, 
     if (p->told < before + n)
         p->told = r->commit < before + n ? r->commit : before + n;
     return (struct zn_raft_message){
-        .kind = ZN_RAFT_MSG_APPEND,
+        .kind = ZN_RAFT_MSG_APPEND_ENTRIES,
         .index = before,
         .index_term = before < r->log.base ? 0 : zn_raft_log_term(&r->log, before),
         .commit = r->commit,
@@ -383,7 +383,7 @@ static struct zn_raft_message snapshot_part(struct zn_raft *r, struct zn_raft_pe
                                             uint64_t bytes)
 {
     return (struct zn_raft_message){
-        .kind = ZN_RAFT_MSG_SNAPSHOT,
+        .kind = ZN_RAFT_MSG_INSTALL_SNAPSHOT,
         .index = p->snapshot.index,
         .index_term = p->snapshot.term,
         .round = r->round,
@@ -435,7 +435,7 @@ void zn_raft_snapshot_replaced(struct zn_raft *r, uint64_t index)
     }
 }
 
-void zn_raft_sent_old(struct zn_raft *r, uint64_t now_us, uint64_t number, uint64_t index,
+void zn_raft_sent_from_wal(struct zn_raft *r, uint64_t now_us, uint64_t number, uint64_t index,
                       uint32_t n)
 {
     int peer = zn_raft_find(r, number);
@@ -511,7 +511,7 @@ static bool next_read(struct zn_raft *r, struct zn_raft_peer *p, struct zn_raft_
     bool leased = has_lease(r);
     if (!p->read_ticket || !(leased || is_confirmed(r, p->read_round)))
         return false;
-    *m = (struct zn_raft_message){.kind = ZN_RAFT_MSG_READ_FROM,
+    *m = (struct zn_raft_message){.kind = ZN_RAFT_MSG_READ_INDEX_RESPONSE,
                                   .ticket = p->read_ticket,
                                   .index = leased ? r->commit : p->read_index};
     p->read_ticket = 0;
@@ -529,7 +529,7 @@ bool zn_raft_next_leading(struct zn_raft *r, int to, struct zn_raft_message *m)
         p->take_over_due = false;
         r->leased_us = 0;
         r->lease_round = UINT64_MAX; /* no lease any more in this term */
-        *m = (struct zn_raft_message){.kind = ZN_RAFT_MSG_TAKE_OVER};
+        *m = (struct zn_raft_message){.kind = ZN_RAFT_MSG_TIMEOUT_NOW};
         return true;
     }
     return zn_raft_has(r->witnesses, to) ? next_question(r, p, m) : next_entries(r, p, m);

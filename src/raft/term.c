@@ -15,7 +15,7 @@ bool zn_raft_is_empty_witness(const struct zn_raft *r)
 
 void zn_raft_become_witness(struct zn_raft *r, struct zn_raft_command *list)
 {
-    struct zn_raft_state *s = &r->state;
+    struct zn_raft_hard_state *s = &r->state;
     uint64_t term = zn_raft_log_term(&r->log, r->log.last);
     if (term > s->witnessed_term || (term == s->witnessed_term && r->log.last > s->witnessed)) {
         s->witnessed = r->log.last;

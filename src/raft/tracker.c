@@ -43,8 +43,8 @@ int zn_raft_meet(struct zn_raft *r, uint64_t number)
 /* Members that have a place keep it, so the others get theirs later. */
 void zn_raft_use_list(struct zn_raft *r, struct zn_raft_command *list, uint64_t index)
 {
-    struct zn_raft_members m;
-    bool ok = zn_raft_members_unpack(list, &m);
+    struct zn_raft_configuration m;
+    bool ok = zn_raft_configuration_decode(list, &m);
     assert(ok);
     zn_raft_command_ref(list);
     zn_raft_command_drop(&r->list);
@@ -60,7 +60,7 @@ void zn_raft_use_list(struct zn_raft *r, struct zn_raft_command *list, uint64_t 
             r->peers[i].rank = rank;
             r->peers[i].role = m.at[rank].role;
             r->members |= zn_raft_bit(i);
-            if (zn_raft_votes(m.at[rank].role))
+            if (zn_raft_is_voter(m.at[rank].role))
                 r->voters |= zn_raft_bit(i);
             if (m.at[rank].role == ZMQNET_ROLE_WITNESS)
                 r->witnesses |= zn_raft_bit(i);

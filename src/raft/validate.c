@@ -37,10 +37,10 @@ static bool contradicts(const struct zn_raft *r, uint64_t leader_term, uint64_t 
 
 static bool are_lists_right(const struct zn_raft_message *m)
 {
-    struct zn_raft_members members;
+    struct zn_raft_configuration members;
     for (uint32_t i = 0; i < m->entries_n; i++)
-        if (zn_raft_is_members(m->entries[i].command) &&
-            !zn_raft_members_unpack(m->entries[i].command, &members))
+        if (zn_raft_is_configuration(m->entries[i].command) &&
+            !zn_raft_configuration_decode(m->entries[i].command, &members))
             return false;
     return true;
 }
@@ -48,7 +48,7 @@ static bool are_lists_right(const struct zn_raft_message *m)
 static enum zn_raft_refusal check_entries(const struct zn_raft *r, const struct zn_raft_message *m)
 {
     uint64_t index = m->index, term = m->index_term;
-    if (index == 0 && m->entries_n > 0 && !zn_raft_is_members(m->entries[0].command))
+    if (index == 0 && m->entries_n > 0 && !zn_raft_is_configuration(m->entries[0].command))
         return ZN_RAFT_REFUSED_MEMBERS; /* each log begins with a list */
     if (contradicts(r, m->term, index, term))
         return ZN_RAFT_REFUSED_CONTRADICTION;
@@ -78,25 +78,25 @@ static enum zn_raft_refusal check_snapshot(const struct zn_raft *r, const struct
     return ZN_RAFT_REFUSED_NOT;
 }
 
-enum zn_raft_refusal zn_raft_check(const struct zn_raft *r, int from,
+enum zn_raft_refusal zn_raft_validate(const struct zn_raft *r, int from,
                                    const struct zn_raft_message *m)
 {
     if (m->term > term_max(r))
         return ZN_RAFT_REFUSED_TERM;
     if (m->index_term > m->term)
         return ZN_RAFT_REFUSED_ORDER;
-    bool has_list = m->kind == ZN_RAFT_MSG_RECALLED || m->kind == ZN_RAFT_MSG_WITNESS;
+    bool has_list = m->kind == ZN_RAFT_MSG_RECOVERY_RESPONSE || m->kind == ZN_RAFT_MSG_WITNESS;
     if (!are_lists_right(m) ||
-        (has_list && m->entries_n > 0 && !zn_raft_is_members(m->entries[0].command)))
+        (has_list && m->entries_n > 0 && !zn_raft_is_configuration(m->entries[0].command)))
         return ZN_RAFT_REFUSED_MEMBERS;
     if (m->term < r->state.term)
         return ZN_RAFT_REFUSED_NOT; /* nothing but the term will be used */
-    bool leads = zn_raft_is_from_leader(m) || m->kind == ZN_RAFT_MSG_READ_FROM;
+    bool leads = zn_raft_is_from_leader(m) || m->kind == ZN_RAFT_MSG_READ_INDEX_RESPONSE;
     if (leads && m->term == r->state.term && r->elected >= 0 && r->elected != from)
         return ZN_RAFT_REFUSED_LEADER;
-    if (m->kind == ZN_RAFT_MSG_APPEND)
+    if (m->kind == ZN_RAFT_MSG_APPEND_ENTRIES)
         return check_entries(r, m);
-    if (m->kind == ZN_RAFT_MSG_SNAPSHOT)
+    if (m->kind == ZN_RAFT_MSG_INSTALL_SNAPSHOT)
         return check_snapshot(r, m);
     bool is_asked = m->term == r->state.term && r->role == ZN_RAFT_ROLE_LEADER;
     if (zn_raft_is_to_leader(m) && is_asked && (m->index > r->log.last || m->round > r->round))

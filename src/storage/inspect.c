@@ -67,7 +67,7 @@ static void truncate_entries(struct zn_inspection *x, uint64_t first)
         zn_raft_command_drop(&x->entries[--x->entries_n].command);
 }
 
-static int add_entries(struct zn_inspection *x, const struct zn_raft_save *save)
+static int add_entries(struct zn_inspection *x, const struct zn_raft_record *save)
 {
     if (x->entries_max - x->entries_n < save->entries_n) {
         size_t max = 2 * x->entries_max + save->entries_n;
@@ -80,7 +80,7 @@ static int add_entries(struct zn_inspection *x, const struct zn_raft_save *save)
     for (uint32_t i = 0; i < save->entries_n; i++) {
         struct zn_inspected_entry entry = {save->first + i, save->entries[i].term, NULL};
         bool is_wanted = entry.index >= x->wanted_first && entry.index <= x->wanted_last;
-        if (is_wanted || zn_raft_is_members(save->entries[i].command))
+        if (is_wanted || zn_raft_is_configuration(save->entries[i].command))
             entry.command = zn_raft_command_ref(save->entries[i].command);
         x->entries[x->entries_n++] = entry;
     }
@@ -95,7 +95,7 @@ static bool has_entry(const struct zn_inspection *x, uint64_t index, uint64_t te
     return false;
 }
 
-static int take_record(const struct zn_raft_save *save, void *arg)
+static int take_record(const struct zn_raft_record *save, void *arg)
 {
     struct zn_inspection *x = arg;
     if (x->term < save->state.term)
@@ -122,7 +122,7 @@ static void settle_entries(struct zn_inspection *x)
     if (x->is_sound && overlaps && !has_entry(x, snapshot->index, snapshot->term))
         truncate_entries(x, 0);
     for (size_t i = 0; i < x->entries_n; i++)
-        if (x->entries[i].index > snapshot->index && zn_raft_is_members(x->entries[i].command))
+        if (x->entries[i].index > snapshot->index && zn_raft_is_configuration(x->entries[i].command))
             set_members(x, x->entries[i].command);
 }
 
@@ -157,10 +157,10 @@ static int add_unapplied(struct zn_inspection *x, const struct zn_snapshot_reade
     struct zn_reader in = {reader->unapplied.data, reader->unapplied.data + reader->unapplied.n};
     int rc = 0;
     while (rc == 0 && zn_reader_left(&in) > 0) {
-        struct zn_raft_save save;
+        struct zn_raft_record save;
         struct zn_entries entries = {0};
         struct zn_raft_promise promises[ZN_RAFT_PEERS_MAX];
-        rc = zn_save_read(&in, &save, &entries, promises);
+        rc = zn_raft_record_decode(&in, &save, &entries, promises);
         if (rc == 0)
             rc = add_entries(x, &save);
         zn_entries_free(&entries);

@@ -79,11 +79,11 @@ static int decode(const uint8_t *copy, struct zn_manifest *m, struct zn_fault *f
     if (members_bytes == 0)
         return 0;
 
-    struct zn_raft_members members;
+    struct zn_raft_configuration members;
     m->origin.members = zn_raft_command_new((struct zmqnet_id){0}, 0, at, (uint32_t)members_bytes);
     if (!m->origin.members)
         return zn_fault_io(fault, ZN_MANIFEST_NAME, ENOMEM);
-    if (!zn_raft_members_unpack(m->origin.members, &members))
+    if (!zn_raft_configuration_decode(m->origin.members, &members))
         return zn_fault_corrupt(fault, ZN_MANIFEST_NAME, "its configuration is malformed");
     return 0;
 }

@@ -43,14 +43,14 @@ void zn_segment_encode_header(const struct zn_segment *segment,
     zn_header_seal(header, ZN_SEGMENT_HEADER_BYTES, ZN_MAGIC_SEGMENT);
 }
 
-int zn_record_encode(struct zn_record *record, const struct zn_raft_save *save)
+int zn_record_encode(struct zn_record *record, const struct zn_raft_record *save)
 {
     record->bytes.n = 0;
     record->first = save->first;
     record->end = save->first + save->entries_n;
     if (!zn_bytes_add(&record->bytes, ZN_RECORD_HEADER_BYTES))
         return ZMQNET_ENOMEM;
-    return zn_save_write(&record->bytes, save);
+    return zn_raft_record_encode(&record->bytes, save);
 }
 
 void zn_record_seal(struct zn_record *record, const struct zn_segment *segment,
@@ -180,10 +180,10 @@ static int read_record_header(struct zn_segment_reader *reader, uint64_t offset,
 static int replay_payload(struct zn_segment_reader *reader, struct zn_reader payload,
                           const struct zn_replay *replay, struct zn_fault *fault)
 {
-    struct zn_raft_save save;
+    struct zn_raft_record save;
     struct zn_entries entries = {0};
     struct zn_raft_promise promises[ZN_RAFT_PEERS_MAX];
-    int rc = zn_save_read(&payload, &save, &entries, promises);
+    int rc = zn_raft_record_decode(&payload, &save, &entries, promises);
     if (rc == 0 && zn_reader_left(&payload) != 0)
         rc = ZMQNET_EPROTO;
     if (rc == 0) {

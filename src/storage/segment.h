@@ -38,14 +38,14 @@ static inline bool zn_segment_has_records(const struct zn_segment *segment)
 void zn_segment_encode_header(const struct zn_segment *segment,
                               uint8_t header[ZN_SEGMENT_HEADER_BYTES]);
 
-/* A struct zn_raft_save on its way to the disk. All zero: none. */
+/* A struct zn_raft_record on its way to the disk. All zero: none. */
 struct zn_record {
     struct zn_bytes bytes;
     uint64_t first, end; /* as in struct zn_segment */
 };
 
 /* Uses the memory of the last record. Returns 0 or ZMQNET_ENOMEM. */
-int zn_record_encode(struct zn_record *record, const struct zn_raft_save *save);
+int zn_record_encode(struct zn_record *record, const struct zn_raft_record *save);
 /* Completes the record as the next one of this segment, and pads it to whole blocks.
  * previous_bytes: where the records of the segment before end; 0: there is none. */
 void zn_record_seal(struct zn_record *record, const struct zn_segment *segment,
@@ -57,7 +57,7 @@ void zn_segment_add(struct zn_segment *segment, const struct zn_record *record);
 
 /* Gets each record, in order. `take` returns 0 or ZMQNET_ENOMEM. */
 struct zn_replay {
-    int (*take)(const struct zn_raft_save *save, void *arg);
+    int (*take)(const struct zn_raft_record *save, void *arg);
     void *arg;
 };
 

@@ -411,14 +411,14 @@ static bool read_exactly(struct zn_snapshot_reader *r, void *to, size_t bytes)
 static int read_members(struct zn_snapshot_reader *r)
 {
     uint8_t length[8];
-    struct zn_raft_members members;
+    struct zn_raft_configuration members;
     if (!read_exactly(r, length, sizeof length) || zn_le64_get(length) > ZMQNET_ENTRY_MAX)
         return ZMQNET_EPROTO;
     r->members = zn_raft_command_new((struct zmqnet_id){0}, 0, NULL, (uint32_t)zn_le64_get(length));
     if (!r->members)
         return ZMQNET_ENOMEM;
     if (!read_exactly(r, r->members->body, r->members->bytes) ||
-        !zn_raft_members_unpack(r->members, &members))
+        !zn_raft_configuration_decode(r->members, &members))
         return ZMQNET_EPROTO;
     return 0;
 }

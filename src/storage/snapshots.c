@@ -161,9 +161,9 @@ int zn_snapshot_install(struct zn_datadir *dir, const struct zn_raft_snapshot *s
     return rc;
 }
 
-struct zn_raft_beginning zn_snapshot_resume(struct zn_datadir *dir)
+struct zn_raft_partial_snapshot zn_snapshot_resume(struct zn_datadir *dir)
 {
-    struct zn_raft_beginning begun = {0};
+    struct zn_raft_partial_snapshot begun = {0};
     struct zn_snapshot_header header = {0};
     struct zn_input input;
     struct zn_fault fault;
@@ -175,7 +175,7 @@ struct zn_raft_beginning zn_snapshot_resume(struct zn_datadir *dir)
         rc = zn_snapshot_header_decode(data, ZN_SNAPSHOT_HEADER_BYTES, &header, incoming.name,
                                        &fault);
     if (rc == 0 && header.of.index > dir->manifest.snapshot_index && input.bytes < header.of.bytes)
-        begun = (struct zn_raft_beginning){header.of, input.bytes};
+        begun = (struct zn_raft_partial_snapshot){header.of, input.bytes};
     else if (input.fd >= 0 && (rc == 0 || rc == ZMQNET_EPROTO))
         zn_fs_unlink(dir->fd, incoming.name);
     zn_input_close(&input);

@@ -35,7 +35,7 @@ int zn_snapshot_install(struct zn_datadir *dir, const struct zn_raft_snapshot *s
                         struct zn_fault *fault);
 /* What an earlier process has received; all zero: nothing of use, and then the file is deleted.
  * After a power loss there may be holes, which zn_snapshot_install() finds. */
-struct zn_raft_beginning zn_snapshot_resume(struct zn_datadir *dir);
+struct zn_raft_partial_snapshot zn_snapshot_resume(struct zn_datadir *dir);
 
 /* ---- from a backup ---- */
 

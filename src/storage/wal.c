@@ -478,7 +478,7 @@ static void truncate_entries(struct zn_wal_entries *read, uint64_t end)
         zn_raft_command_drop(&entries->at[--entries->n].command);
 }
 
-static int take_entries(const struct zn_raft_save *save, void *arg)
+static int take_entries(const struct zn_raft_record *save, void *arg)
 {
     struct zn_wal_entries *read = arg;
     struct zn_entries *entries = &read->entries;

@@ -13,9 +13,9 @@
 
 static void write_message(struct zn_bytes *b, const struct zn_raft_message *m, const void *part)
 {
-    uint8_t *at = zn_bytes_add(b, zn_message_bytes(m));
+    uint8_t *at = zn_bytes_add(b, zn_raft_message_bytes(m));
     assert(at);
-    zn_message_write(at, m, part);
+    zn_raft_message_encode(at, m, part);
 }
 
 static void read_message(struct zn_reader r)
@@ -25,7 +25,7 @@ static void read_message(struct zn_reader r)
     struct zn_entries entries = {0};
     struct zn_bytes again = {0};
     const void *part;
-    if (zn_message_read(&r, &m, &entries, &part) == 0) {
+    if (zn_raft_message_decode(&r, &m, &entries, &part) == 0) {
         assert(r.at == r.end && m.entries_n == entries.n);
         write_message(&again, &m, part);
         assert(again.n == (size_t)(r.end - begin) && memcmp(again.data, begin, again.n) == 0);
@@ -39,13 +39,13 @@ static void read_saves(struct zn_reader r)
     int rc = 0;
     while (rc == 0) {
         const uint8_t *begin = r.at;
-        struct zn_raft_save save;
+        struct zn_raft_record save;
         struct zn_raft_promise promises[ZN_RAFT_PEERS_MAX];
         struct zn_entries entries = {0};
         struct zn_bytes again = {0};
-        rc = zn_save_read(&r, &save, &entries, promises);
+        rc = zn_raft_record_decode(&r, &save, &entries, promises);
         if (rc == 0) {
-            assert(zn_save_write(&again, &save) == 0);
+            assert(zn_raft_record_encode(&again, &save) == 0);
             assert(again.n == (size_t)(r.at - begin) && memcmp(again.data, begin, again.n) == 0);
         }
         zn_bytes_free(&again);
@@ -71,10 +71,10 @@ struct session {
 
 static struct zn_raft_command *make_members(void)
 {
-    struct zn_raft_members list = {.n = REPLICAS};
+    struct zn_raft_configuration list = {.n = REPLICAS};
     for (int i = 0; i < REPLICAS; i++)
         list.at[i] = (struct zn_raft_member){1 + (uint64_t)i, ZMQNET_ROLE_MEMBER, 0, NULL};
-    struct zn_raft_command *c = zn_raft_members_pack(&list);
+    struct zn_raft_command *c = zn_raft_configuration_encode(&list);
     assert(c);
     return c;
 }
@@ -95,15 +95,15 @@ static void start(struct session *s)
     struct zn_reader disk = {s->disk.data, s->disk.n ? s->disk.data + s->disk.n : NULL};
     assert(zn_raft_open(&s->r, &o) == 0);
     while (disk.at < disk.end) {
-        struct zn_raft_save save;
+        struct zn_raft_record save;
         struct zn_raft_promise promises[ZN_RAFT_PEERS_MAX];
         struct zn_entries entries = {0};
-        assert(zn_save_read(&disk, &save, &entries, promises) == 0);
-        assert(zn_raft_recover(s->r, &save) == 0);
+        assert(zn_raft_record_decode(&disk, &save, &entries, promises) == 0);
+        assert(zn_raft_replay(s->r, &save) == 0);
         zn_entries_free(&entries);
     }
     if (s->r->log.last == 0)
-        zn_raft_form(s->r, s->members);
+        zn_raft_bootstrap(s->r, s->members);
     assert(s->r->state.term >= s->term);
     s->applied = s->snapshot.index;
     s->recovered_bytes = zn_raft_log_bytes(&s->r->log, s->r->log.base, s->r->log.last);
@@ -112,24 +112,24 @@ static void start(struct session *s)
 static void act(struct session *s)
 {
     struct zn_raft_action a;
-    struct zn_raft_save save;
+    struct zn_raft_record save;
     for (int n = 0; zn_raft_next(s->r, s->now_us, &a); n++) {
         assert(n < ACTIONS_MAX);
         if (a.type == ZN_RAFT_ACT_APPLY) {
             assert(a.index == s->applied + 1);
             s->applied += a.entries_n;
             zn_raft_applied(s->r);
-        } else if (a.type == ZN_RAFT_ACT_INSTALL) {
+        } else if (a.type == ZN_RAFT_ACT_INSTALL_SNAPSHOT) {
             s->incoming = a.snapshot;
-        } else if (a.message.kind == ZN_RAFT_MSG_SNAPSHOT) {
+        } else if (a.message.kind == ZN_RAFT_MSG_INSTALL_SNAPSHOT) {
             assert(a.message.offset <= a.message.total);
             assert(a.message.bytes <= a.message.total - a.message.offset);
         }
     }
-    if (zn_raft_next_save(s->r, &save)) {
+    if (zn_raft_next_record(s->r, &save)) {
         assert(save.state.term >= s->term);
         s->term = save.state.term;
-        assert(zn_save_write(&s->disk, &save) == 0);
+        assert(zn_raft_record_encode(&s->disk, &save) == 0);
     }
     /* Messages exceed the limit by one entry at most; a list is the longest. A start loads all entries behind the snapshot. */
     uint64_t bytes = zn_raft_log_bytes(&s->r->log, s->r->log.base, s->r->log.last);
@@ -152,7 +152,7 @@ static void receive(struct session *s, uint64_t from)
     uint8_t *body, kind = fuzz_u8(&s->in), n = fuzz_u8(&s->in);
     size_t bytes = fuzz_bytes(&s->in, BODY_MAX, &body);
     struct zn_raft_message m = {
-        .kind = (enum zn_raft_kind)(kind % (ZN_RAFT_MSG_TAKE_OVER + 1)),
+        .kind = (enum zn_raft_message_type)(kind % (ZN_RAFT_MSG_TIMEOUT_NOW + 1)),
         .refused = n & 0x80,
         .from = from,
         .to = s->r->state.number + (n >> 4 & 1),
@@ -164,9 +164,9 @@ static void receive(struct session *s, uint64_t from)
     uint64_t *const others[] = {&m.hint, &m.commit, &m.round, &m.ticket, &m.offset, &m.total};
     for (size_t i = 0; i < sizeof others / sizeof others[0]; i++)
         *others[i] = near(s);
-    if (m.kind == ZN_RAFT_MSG_SNAPSHOT)
+    if (m.kind == ZN_RAFT_MSG_INSTALL_SNAPSHOT)
         m.bytes = bytes;
-    unsigned entries_n = m.kind == ZN_RAFT_MSG_APPEND ? n & 3 : m.kind == ZN_RAFT_MSG_RECALLED;
+    unsigned entries_n = m.kind == ZN_RAFT_MSG_APPEND_ENTRIES ? n & 3 : m.kind == ZN_RAFT_MSG_RECOVERY_RESPONSE;
     for (; m.entries_n < entries_n; m.entries_n++) {
         entries[m.entries_n] = (struct zn_raft_entry){
             near(s), zn_raft_command_new((struct zmqnet_id){1, n}, 1, body, (uint32_t)bytes)};
@@ -183,7 +183,7 @@ static void receive(struct session *s, uint64_t from)
     const void *part;
     write_message(&wire, &m, body);
     struct zn_reader reader = {wire.data, wire.data + wire.n};
-    assert(zn_message_read(&reader, &m, &read, &part) == 0);
+    assert(zn_raft_message_decode(&reader, &m, &read, &part) == 0);
     (void)zn_raft_receive(s->r, s->now_us, &m);
     zn_entries_free(&read);
     zn_bytes_free(&wire);
@@ -201,7 +201,7 @@ static void install(struct session *s, bool loaded)
         s->applied = s->snapshot.index;
     }
     s->incoming = (struct zn_raft_snapshot){0};
-    zn_raft_installed(s->r, s->now_us, loaded ? s->members : NULL);
+    zn_raft_snapshot_installed(s->r, s->now_us, loaded ? s->members : NULL);
 }
 
 static void save_snapshot(struct session *s)
@@ -211,14 +211,14 @@ static void save_snapshot(struct session *s)
     if (s->applied > s->snapshot.index)
         s->snapshot = (struct zn_raft_snapshot){
             s->applied, zn_raft_log_term(&s->r->log, s->applied), 1 + s->applied % 64};
-    zn_raft_snapshot_saved(s->r, &s->snapshot);
+    zn_raft_snapshot_taken(s->r, &s->snapshot);
 }
 
 static void append(struct session *s)
 {
     struct zn_raft_command *c = zn_raft_command_new((struct zmqnet_id){2, 1}, 1, NULL, 0);
     assert(c);
-    (void)!zn_raft_append(s->r, c);
+    (void)!zn_raft_propose(s->r, c);
     zn_raft_command_drop(&c);
 }
 
@@ -231,14 +231,14 @@ static void play(struct fuzz_in in)
         uint64_t peer = 2 + (what >> 4) % (REPLICAS - 1);
         switch (what & 15) {
         case 0: s.now_us += fuzz_u8(&s.in) * 10 * ZN_MS; break;
-        case 1: zn_raft_saved(s.r, s.now_us); break;
+        case 1: zn_raft_persisted(s.r, s.now_us); break;
         case 2: save_snapshot(&s); break;
         case 3: install(&s, what >> 4); break;
         case 4: zn_raft_connected(s.r, s.now_us, peer); break;
-        case 5: zn_raft_gone(s.r, s.now_us, peer); break;
+        case 5: zn_raft_disconnected(s.r, s.now_us, peer); break;
         case 6: append(&s); break;
-        case 7: (void)zn_raft_read(s.r, s.now_us); break;
-        case 8: (void)!zn_raft_transfer(s.r, s.now_us, 0); break;
+        case 7: (void)zn_raft_read_index(s.r, s.now_us); break;
+        case 8: (void)!zn_raft_transfer_leadership(s.r, s.now_us, 0); break;
         case 9:
             zn_raft_close(&s.r);
             s.incoming = (struct zn_raft_snapshot){0};

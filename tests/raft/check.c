@@ -33,7 +33,7 @@ void log_fail(struct sim *s, const char *format, ...)
 static uint64_t write_of(const struct zn_raft_command *c)
 {
     uint64_t number = 0;
-    if (zn_raft_is_members(c))
+    if (zn_raft_is_configuration(c))
         for (uint32_t i = 0; i < c->bytes; i++)
             number = number * 31 + c->body[i];
     else if (c)
@@ -66,11 +66,11 @@ static void check_committed(struct sim *s, int node)
         if (index > s->truth_n) {
             *t = (struct sim_truth){.term = e.term, .write = write_of(e.command)};
             s->truth_n = index;
-            if (zn_raft_is_members(e.command)) {
+            if (zn_raft_is_configuration(e.command)) {
                 zn_raft_command_drop(&s->members);
                 s->members = zn_raft_command_ref(e.command);
                 for (int i = 0; i < s->n; i++)
-                    s->nodes[i].stays &= zn_raft_lists(s->members, s->nodes[i].number);
+                    s->nodes[i].stays &= zn_raft_configuration_has(s->members, s->nodes[i].number);
             }
         } else if (t->term != e.term || t->write != write_of(e.command)) {
             log_fail(
@@ -84,7 +84,7 @@ static void check_committed(struct sim *s, int node)
 }
 
 /* Late replicas get entries from the disk, so a false one there would make their state differ. */
-void sim_check_save(struct sim *s, int node, const struct zn_raft_save *save)
+void sim_check_save(struct sim *s, int node, const struct zn_raft_record *save)
 {
     const struct zn_raft *r = s->nodes[node].raft;
     for (uint64_t i = 0, index = save->first; i < save->entries_n; i++, index++)
@@ -178,7 +178,7 @@ static void check_vote(struct sim *s, int node, int other)
     const struct zn_raft *r = s->nodes[node].raft, *o = s->nodes[other].raft;
     int place = zn_raft_find(o, r->state.number);
     const struct zn_raft_promise *p = place > 0 ? &o->promises[place] : NULL;
-    if (s->nodes[node].is_copy && !zn_raft_lists(s->members, o->state.number))
+    if (s->nodes[node].is_copy && !zn_raft_configuration_has(s->members, o->state.number))
         return; /* an old copy does not ask former members */
     if (p && !r->recall && !s->liars && p->term == r->state.term && p->vote &&
         p->vote != r->state.vote)

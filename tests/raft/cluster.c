@@ -96,7 +96,7 @@ static void show_message(struct sim *s, int from, int to, const struct zn_raft_m
 {
     static const char *const kinds[] = {
 #define KIND_TEXT(name, text) text,
-        ZN_RAFT_KINDS(KIND_TEXT)
+        ZN_RAFT_MESSAGE_TYPES(KIND_TEXT)
 #undef KIND_TEXT
     };
     const struct {
@@ -121,14 +121,14 @@ static void show_message(struct sim *s, int from, int to, const struct zn_raft_m
  * transport. Returns how long this message waits and travels. */
 static uint64_t fill_line(struct sim *s, int from, int to, const struct zn_raft_message *m)
 {
-    uint64_t bytes = m->kind == ZN_RAFT_MSG_SNAPSHOT ? m->bytes : 0,
+    uint64_t bytes = m->kind == ZN_RAFT_MSG_INSTALL_SNAPSHOT ? m->bytes : 0,
              *line_us = &s->line_us[from][to];
     for (uint32_t i = 0; i < m->entries_n; i++)
         bytes += 8 + (m->entries[i].command ? m->entries[i].command->bytes : 0);
     if (bytes == 0 || s->line_bytes == 0)
         return 0;
     *line_us = (*line_us > s->now_us ? *line_us : s->now_us) + bytes * ZN_SECOND / s->line_bytes;
-    zn_raft_line(s->nodes[from].raft, log_clock(s, from), s->nodes[to].number, true);
+    zn_raft_set_backpressure(s->nodes[from].raft, log_clock(s, from), s->nodes[to].number, true);
     sim_later(
         s, *line_us - s->now_us,
         (struct sim_event){
@@ -252,7 +252,7 @@ void sim_try(struct sim *s, uint64_t write)
             w->since = status.committed ? status.committed : 1;
         }
         struct zn_raft_command *c = sim_command(s, write);
-        rc = zn_raft_append(node->raft, c);
+        rc = zn_raft_propose(node->raft, c);
         zn_raft_command_drop(&c);
     }
     if (!w->once)
@@ -353,7 +353,7 @@ void log_open(struct sim *s, int n, uint64_t founders, uint64_t witnesses, uint6
     zn_rand_seed(&s->rand, seed);
     play_program_seed(seed);
     for (int i = 0; i < n; i++) {
-        s->nodes[i].kept = (struct zn_raft_state){.number = 1 + (unsigned)i +
+        s->nodes[i].kept = (struct zn_raft_hard_state){.number = 1 + (unsigned)i +
                                                             8 * zn_rand_below(&s->rand, 1u << 19)};
         sim_note_number(s, i, s->nodes[i].kept.number);
         s->nodes[i].sync_us = ZN_MS;

@@ -129,7 +129,7 @@ static void only(struct sim *s, uint64_t set)
             s->cut[i][j] = !(set >> i & set >> j & 1);
             s->line_us[i][j] = 0;
             if (s->nodes[i].up)
-                zn_raft_line(s->nodes[i].raft, log_clock(s, i), s->nodes[j].number, false);
+                zn_raft_set_backpressure(s->nodes[i].raft, log_clock(s, i), s->nodes[j].number, false);
         }
     }
     for (int i = 0; i < s->n; i++)
@@ -205,7 +205,7 @@ static void transfer(struct sim *s)
         if (!n->up || n->paused_us > s->now_us)
             continue;
         zn_raft_status(n->raft, &status);
-        if (status.leader == status.number && zn_raft_transfer(n->raft, log_clock(s, i), 0) == 0)
+        if (status.leader == status.number && zn_raft_transfer_leadership(n->raft, log_clock(s, i), 0) == 0)
             sim_trace(s, "%s hands over", sim_names[i]);
         sim_act(s, i);
     }

@@ -42,7 +42,7 @@ static int place_of(const struct sim *s, const struct zn_raft *r, int node)
 }
 
 static struct zn_raft_message make(struct sim *s, const struct zn_raft *r, int from,
-                                   enum zn_raft_kind kind)
+                                   enum zn_raft_message_type kind)
 {
     const struct zn_raft_peer *p = &r->peers[place_of(s, r, from)];
     const uint64_t indexes[] = {r->log.last, r->commit,         r->matched,       r->log.base,
@@ -58,11 +58,11 @@ static struct zn_raft_message make(struct sim *s, const struct zn_raft *r, int f
         .round = near(s, r->round),
         .ticket = near(s, r->ticket_sent),
     };
-    if (m.kind != ZN_RAFT_MSG_VOTE || zn_rand_below(&s->rand, 2)) {
+    if (m.kind != ZN_RAFT_MSG_REQUEST_VOTE || zn_rand_below(&s->rand, 2)) {
         m.index = near(s, indexes[zn_rand_below(&s->rand, sizeof indexes / sizeof indexes[0])]);
         m.index_term = term_at(s, r, m.index);
     }
-    if (m.kind == ZN_RAFT_MSG_SNAPSHOT_TAKEN)
+    if (m.kind == ZN_RAFT_MSG_INSTALL_SNAPSHOT_RESPONSE)
         m.offset = near(s, p->snapshot.bytes);
     return m;
 }
@@ -119,20 +119,20 @@ static bool is_believed(const struct zn_raft *r, const struct zn_raft_message *m
     if (m->term < r->state.term)
         return false;
     switch (m->kind) {
-    case ZN_RAFT_MSG_VOTE: return m->index > 0 || m->index_term > 0;
-    case ZN_RAFT_MSG_VOTED: return !m->refused;
-    case ZN_RAFT_MSG_APPENDED:
-    case ZN_RAFT_MSG_SNAPSHOT_TAKEN:
-    case ZN_RAFT_MSG_WITNESSED:
+    case ZN_RAFT_MSG_REQUEST_VOTE: return m->index > 0 || m->index_term > 0;
+    case ZN_RAFT_MSG_REQUEST_VOTE_RESPONSE: return !m->refused;
+    case ZN_RAFT_MSG_APPEND_ENTRIES_RESPONSE:
+    case ZN_RAFT_MSG_INSTALL_SNAPSHOT_RESPONSE:
+    case ZN_RAFT_MSG_WITNESS_RESPONSE:
         return r->role == ZN_RAFT_ROLE_LEADER && m->index <= r->log.last && m->round <= r->round;
-    case ZN_RAFT_MSG_APPEND:
-    case ZN_RAFT_MSG_SNAPSHOT:
-    case ZN_RAFT_MSG_READ_FROM:
+    case ZN_RAFT_MSG_APPEND_ENTRIES:
+    case ZN_RAFT_MSG_INSTALL_SNAPSHOT:
+    case ZN_RAFT_MSG_READ_INDEX_RESPONSE:
     case ZN_RAFT_MSG_WITNESS:
-    case ZN_RAFT_MSG_TAKE_OVER:
+    case ZN_RAFT_MSG_TIMEOUT_NOW:
         if (m->term == r->state.term && r->elected >= 0 && r->elected != zn_raft_find(r, m->from))
             return false;
-        return m->kind != ZN_RAFT_MSG_APPEND || !takes_back(r, m);
+        return m->kind != ZN_RAFT_MSG_APPEND_ENTRIES || !takes_back(r, m);
     default: return false;
     }
 }
@@ -144,11 +144,11 @@ static bool needs_fast_clock(const struct sim *s, int to, const struct zn_raft_m
     bool refused = false;
     for (int i = 0; i < s->n; i++)
         if (s->nodes[i].up && s->nodes[i].speed < s->nodes[to].speed)
-            refused |= zn_raft_check(s->nodes[i].raft, 0, m) == ZN_RAFT_REFUSED_TERM;
-    return refused && zn_raft_check(s->nodes[to].raft, 0, m) != ZN_RAFT_REFUSED_TERM;
+            refused |= zn_raft_validate(s->nodes[i].raft, 0, m) == ZN_RAFT_REFUSED_TERM;
+    return refused && zn_raft_validate(s->nodes[to].raft, 0, m) != ZN_RAFT_REFUSED_TERM;
 }
 
-static void lie(struct sim *s, int from, enum zn_raft_kind kind, bool betray)
+static void lie(struct sim *s, int from, enum zn_raft_message_type kind, bool betray)
 {
     int to = (int)zn_rand_below(&s->rand, (uint64_t)s->n);
     struct sim_node *node = &s->nodes[to];
@@ -159,9 +159,9 @@ static void lie(struct sim *s, int from, enum zn_raft_kind kind, bool betray)
     struct zn_raft_entry entries[ENTRIES] = {0};
     struct sim_bytes *part = NULL;
     struct zn_raft_message m = make(s, node->raft, from, kind);
-    if (m.kind == ZN_RAFT_MSG_APPEND)
+    if (m.kind == ZN_RAFT_MSG_APPEND_ENTRIES)
         add_entries(s, node->raft, &m, entries);
-    if (m.kind == ZN_RAFT_MSG_SNAPSHOT)
+    if (m.kind == ZN_RAFT_MSG_INSTALL_SNAPSHOT)
         part = add_part(s, node->raft, &m);
     bool believed = is_believed(node->raft, &m) || needs_fast_clock(s, to, &m);
     if (betray || !believed) {
@@ -180,9 +180,9 @@ static void lie(struct sim *s, int from, enum zn_raft_kind kind, bool betray)
 /* Often all messages are of one kind: others would end the leader's term before that kind does harm. */
 void log_lie(struct sim *s, int from, uint64_t messages, bool betray)
 {
-    const uint64_t kinds = ZN_RAFT_MSG_TAKE_OVER + 1;
+    const uint64_t kinds = ZN_RAFT_MSG_TIMEOUT_NOW + 1;
     uint64_t kind = zn_rand_below(&s->rand, kinds);
     bool mixed = zn_rand_below(&s->rand, 2);
     for (; messages > 0; messages--)
-        lie(s, from, (enum zn_raft_kind)(mixed ? zn_rand_below(&s->rand, kinds) : kind), betray);
+        lie(s, from, (enum zn_raft_message_type)(mixed ? zn_rand_below(&s->rand, kinds) : kind), betray);
 }

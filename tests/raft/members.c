@@ -53,7 +53,7 @@ uint64_t sim_new_number(struct sim *s, int node)
 
 static int node_of(const struct zn_raft_member *m) { return *(const uint8_t *)m->text; }
 
-static void add(struct zn_raft_members *list, uint64_t number, enum zmqnet_role role, int node)
+static void add(struct zn_raft_configuration *list, uint64_t number, enum zmqnet_role role, int node)
 {
     static const uint8_t texts[SIM_REPLICAS_MAX] = {0, 1, 2, 3, 4, 5, 6};
     list->at[list->n++] = (struct zn_raft_member){number, role, 1, &texts[node]};
@@ -61,12 +61,12 @@ static void add(struct zn_raft_members *list, uint64_t number, enum zmqnet_role 
 
 struct zn_raft_command *sim_make_list(const struct sim *s, uint64_t voters)
 {
-    struct zn_raft_members list = {0};
+    struct zn_raft_configuration list = {0};
     for (int i = 0; i < s->n; i++)
         if (sim_has(voters, i))
             add(&list, s->nodes[i].kept.number,
                 sim_has(s->witnesses, i) ? ZMQNET_ROLE_WITNESS : ZMQNET_ROLE_MEMBER, i);
-    struct zn_raft_command *c = zn_raft_members_pack(&list);
+    struct zn_raft_command *c = zn_raft_configuration_encode(&list);
     assert(c);
     return c;
 }
@@ -84,9 +84,9 @@ struct named {
 
 static struct named named_by(const struct sim *s, const struct zn_raft_command *c)
 {
-    struct zn_raft_members list;
+    struct zn_raft_configuration list;
     struct named named = {0};
-    zn_raft_members_unpack(c, &list);
+    zn_raft_configuration_decode(c, &list);
     for (int i = 0; i < list.n; i++) {
         const struct zn_raft_member *m = &list.at[i];
         uint64_t bit = 1ull << node_of(m);
@@ -108,7 +108,7 @@ static enum zmqnet_role wanted_role(const struct sim *s, int node)
 }
 
 /* The next list. Returns false if there is nothing to do. */
-static bool next_list(const struct sim *s, const struct zn_raft *r, struct zn_raft_members *list)
+static bool next_list(const struct sim *s, const struct zn_raft *r, struct zn_raft_configuration *list)
 {
     uint64_t in = 0, wanted = s->voters | s->observers;
     bool learns = false;
@@ -145,7 +145,7 @@ static bool next_list(const struct sim *s, const struct zn_raft *r, struct zn_ra
         struct zn_raft_member *m = &list->at[i];
         if (wanted_role(s, node_of(m)) == ZMQNET_ROLE_MEMBER && !votes(m)) {
             learns = true;
-            if (zn_raft_progress(r, m->number).caught_up) {
+            if (zn_raft_member_status(r, m->number).caught_up) {
                 m->role = ZMQNET_ROLE_MEMBER;
                 return true;
             }
@@ -164,17 +164,17 @@ static bool next_list(const struct sim *s, const struct zn_raft *r, struct zn_ra
 void sim_change(struct sim *s, int node)
 {
     struct sim_node *n = &s->nodes[node];
-    struct zn_raft_members list;
+    struct zn_raft_configuration list;
     if (n->raft->role != ZN_RAFT_ROLE_LEADER || s->now_us < n->change_us)
         return;
     n->change_us = s->now_us + LOOK_US;
     bool hurries = s->now_us / LOOK_US % 8 == 0; /* two steps at once, which core may refuse */
-    if (!zn_raft_members_unpack(n->raft->list, &list) || !next_list(s, n->raft, &list) ||
+    if (!zn_raft_configuration_decode(n->raft->list, &list) || !next_list(s, n->raft, &list) ||
         (hurries && !next_list(s, n->raft, &list)))
         return;
-    struct zn_raft_command *c = zn_raft_members_pack(&list);
+    struct zn_raft_command *c = zn_raft_configuration_encode(&list);
     assert(c);
-    int rc = zn_raft_change(n->raft, log_clock(s, node), c);
+    int rc = zn_raft_propose_configuration(n->raft, log_clock(s, node), c);
     if (rc == ZMQNET_EINVAL && !hurries)
         log_fail(s, "%s may not take the next step", sim_names[node]);
     zn_raft_command_drop(&c);
@@ -189,7 +189,7 @@ static struct named concerned(const struct sim *s)
     for (int i = 0; i < s->n; i++) {
         struct named other = named_by(s, s->nodes[i].list);
         named.all |= other.witnesses;
-        if (zn_raft_lists(s->members, s->nodes[i].number)) /* else its list is an old one */
+        if (zn_raft_configuration_has(s->members, s->nodes[i].number)) /* else its list is an old one */
             named.lost |= other.witnesses & other.lost;
     }
     named.all |= s->voters;
@@ -212,7 +212,7 @@ static struct place last_place(const struct sim_node *n, bool as_witness)
     const struct sim_record *r = n->records_n > 0 ? &n->records[n->records_n - 1] : NULL;
     if (!r)
         return (struct place){0};
-    const struct zn_raft_save *save = &r->save;
+    const struct zn_raft_record *save = &r->save;
     if (as_witness)
         return (struct place){save->state.witnessed_term, save->state.witnessed};
     return save->entries_n > 0 ? (struct place){r->entries[save->entries_n - 1].term,
@@ -273,10 +273,10 @@ bool sim_may_lose(const struct sim *s, int node)
 
 bool sim_knows_members(const struct sim *s, int node)
 {
-    struct zn_raft_members list;
-    zn_raft_members_unpack(s->nodes[node].raft->list, &list);
+    struct zn_raft_configuration list;
+    zn_raft_configuration_decode(s->nodes[node].raft->list, &list);
     for (int i = 0; i < list.n; i++)
-        if (node_of(&list.at[i]) != node && zn_raft_lists(s->members, list.at[i].number) &&
+        if (node_of(&list.at[i]) != node && zn_raft_configuration_has(s->members, list.at[i].number) &&
             sim_has(named_by(s, s->members).voters, node_of(&list.at[i])))
             return true;
     return false;

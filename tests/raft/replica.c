@@ -20,7 +20,7 @@ static void record_drop(struct sim_record *r)
     free(r->entries);
 }
 
-static void disk_write(struct sim_node *n, const struct zn_raft_save *save)
+static void disk_write(struct sim_node *n, const struct zn_raft_record *save)
 {
     n->records = play_room(n->records, n->records_n, sizeof *n->records);
     struct sim_record r = {.save = *save, .entries = NULL};
@@ -79,7 +79,7 @@ static void disk_add_snapshot(const struct sim *s, struct sim_node *n, struct si
     int kept_n = 1;
     uint64_t used[ZN_RAFT_PEERS_MAX] = {UINT64_MAX};
     if (n->up)
-        zn_raft_used_snapshots(n->raft, used);
+        zn_raft_snapshots_in_use(n->raft, used);
     for (int i = 0; i < SIM_SNAPSHOTS_MAX; i++) {
         struct sim_stored *old = &n->snapshots[i];
         bool is_used = old->at.index >= used[0];
@@ -103,7 +103,7 @@ void sim_disk_free(struct sim_node *n)
     n->records_n = n->synced_n = 0;
     zn_raft_command_drop(&n->list);
     sim_bytes_drop(&n->incoming);
-    n->begun = (struct zn_raft_beginning){0};
+    n->begun = (struct zn_raft_partial_snapshot){0};
     for (int i = 0; i < SIM_SNAPSHOTS_MAX; i++) {
         sim_bytes_drop(&n->snapshots[i].bytes);
         n->snapshots[i] = (struct sim_stored){0};
@@ -158,17 +158,17 @@ void log_start(struct sim *s, int node)
     if (o.snapshot.index)
         sim_load(s, node, &n->snapshots[0]);
     for (uint32_t i = 0; i < n->records_n; i++) {
-        struct zn_raft_save save = n->records[i].save;
+        struct zn_raft_record save = n->records[i].save;
         save.entries = n->records[i].entries;
         save.promises = n->records[i].promises;
-        if (zn_raft_recover(n->raft, &save) != 0)
+        if (zn_raft_replay(n->raft, &save) != 0)
             log_fail(s, "%s cannot read its log", sim_names[node]);
     }
     if (sim_has(s->founders, node) && n->healing == 0 && n->records_n == 0 && o.snapshot.index == 0)
-        zn_raft_form(n->raft, s->first);
+        zn_raft_bootstrap(n->raft, s->first);
     n->stays =
-        !n->is_copy && n->raft->state.number == n->number && zn_raft_lists(s->members, n->number);
-    zn_raft_heal(n->raft, n->healing);
+        !n->is_copy && n->raft->state.number == n->number && zn_raft_configuration_has(s->members, n->number);
+    zn_raft_repair(n->raft, n->healing);
     sim_act(s, node);
 }
 
@@ -207,7 +207,7 @@ void sim_lose(struct sim *s, int node, bool all)
     if (all) {
         play_lose_folder(sim_names[node]);
         sim_disk_free(n);
-        n->kept = (struct zn_raft_state){.number = n->kept.number};
+        n->kept = (struct zn_raft_hard_state){.number = n->kept.number};
     }
     n->number = 0;
     n->healing = sim_new_number(s, node);
@@ -224,7 +224,7 @@ void sim_copy(struct sim *s, int node, bool voteless)
     if (copy->snapshots[0].bytes)
         copy->snapshots[0].bytes->refs++;
     for (; copy->synced_n < n->synced_n; copy->synced_n++) {
-        struct zn_raft_save save = n->records[copy->synced_n].save;
+        struct zn_raft_record save = n->records[copy->synced_n].save;
         save.entries = n->records[copy->synced_n].entries;
         save.promises = n->records[copy->synced_n].promises;
         save.state.vote = voteless ? 0 : save.state.vote;
@@ -265,7 +265,7 @@ void sim_take_part(struct sim_node *n, const struct zn_raft_message *m,
         sim_bytes_drop(&n->incoming);
         n->incoming = sim_bytes_new(NULL, (uint32_t)m->total);
     }
-    n->begun = (struct zn_raft_beginning){{m->index, m->index_term, m->total}, m->offset + part->n};
+    n->begun = (struct zn_raft_partial_snapshot){{m->index, m->index_term, m->total}, m->offset + part->n};
     assert(m->offset + part->n <= n->incoming->n);
     memcpy(n->incoming->data + m->offset, part->data, part->n);
 }
@@ -277,7 +277,7 @@ static void read_begin(struct sim_node *n, uint64_t now_us, uint64_t floor)
         i++;
     if (i == SIM_READS_MAX)
         return;
-    n->reads[i].ticket = zn_raft_read(n->raft, now_us);
+    n->reads[i].ticket = zn_raft_read_index(n->raft, now_us);
     n->reads[i].floor = floor;
 }
 
@@ -291,7 +291,7 @@ static void snapshot_saved(struct sim *s, struct sim_node *n, const struct sim_e
         e->bytes->refs++;
         disk_add_snapshot(s, n, (struct sim_stored){at, e->bytes});
     }
-    zn_raft_snapshot_saved(n->raft,
+    zn_raft_snapshot_taken(n->raft,
                            at.index >= newest->index ? newest : &(struct zn_raft_snapshot){0});
 }
 
@@ -303,7 +303,7 @@ void sim_happen(struct sim *s, const struct sim_event *e)
     switch (e->what) {
     case SIM_MESSAGE:
         m.entries = e->entries;
-        zn_raft_measured(n->raft, m.from, s->far_us * n->speed); /* by its own clock */
+        zn_raft_set_rtt(n->raft, m.from, s->far_us * n->speed); /* by its own clock */
         if (zn_raft_receive(n->raft, now_us, &m))
             sim_take_part(n, &m, e->bytes);
         break;
@@ -312,30 +312,30 @@ void sim_happen(struct sim *s, const struct sim_event *e)
         if (n->hangs)
             break;
         n->synced_n = n->records_n;
-        zn_raft_saved(n->raft, now_us);
+        zn_raft_persisted(n->raft, now_us);
         break;
     case SIM_SNAPSHOT:
         sim_program_save(s, e->node, false);
         if (n->hangs || zn_rand_below(&s->rand, 16) == 0) {
-            zn_raft_snapshot_saved(n->raft, &(struct zn_raft_snapshot){0}); /* the disk was full */
+            zn_raft_snapshot_taken(n->raft, &(struct zn_raft_snapshot){0}); /* the disk was full */
             break;
         }
         snapshot_saved(s, n, e);
         break;
     case SIM_INSTALL:
         if (n->hangs || zn_rand_below(&s->rand, 16) == 0 || !is_readable(n->incoming)) {
-            zn_raft_installed(n->raft, now_us, NULL);
+            zn_raft_snapshot_installed(n->raft, now_us, NULL);
             break;
         }
         disk_add_snapshot(s, n, (struct sim_stored){{m.index, m.index_term, m.total}, n->incoming});
         n->incoming = NULL;
-        n->begun = (struct zn_raft_beginning){0};
+        n->begun = (struct zn_raft_partial_snapshot){0};
         sim_load(s, e->node, &n->snapshots[0]);
-        zn_raft_installed(n->raft, now_us, n->state.members);
+        zn_raft_snapshot_installed(n->raft, now_us, n->state.members);
         break;
     case SIM_CONNECTED: zn_raft_connected(n->raft, now_us, s->nodes[e->from].number); break;
     case SIM_GONE:
-        zn_raft_gone(n->raft, now_us, s->nodes[e->from].number);
+        zn_raft_disconnected(n->raft, now_us, s->nodes[e->from].number);
         /* After a false alarm the others connect again. Only a witness is silent, and nothing else shows that it is there. */
         if (s->nodes[e->from].up && sim_has(s->witnesses, e->from))
             sim_later(s, 10 * ZN_MS,
@@ -344,7 +344,7 @@ void sim_happen(struct sim *s, const struct sim_event *e)
         break;
     case SIM_LINE:
         if (s->line_us[e->node][e->number] <= s->now_us)
-            zn_raft_line(n->raft, now_us, s->nodes[e->number].number, false);
+            zn_raft_set_backpressure(n->raft, now_us, s->nodes[e->number].number, false);
         break;
     case SIM_READ: read_begin(n, now_us, e->number); break;
     case SIM_TURN:
@@ -387,13 +387,13 @@ static void save(struct sim *s, int node, bool whole)
 static bool needs_state(const struct sim_node *n, const struct zn_raft_message *m)
 {
     const struct sim_stored *newest = &n->snapshots[0];
-    return m->kind == ZN_RAFT_MSG_SNAPSHOT && m->bytes > 0 && m->offset == 0 &&
+    return m->kind == ZN_RAFT_MSG_INSTALL_SNAPSHOT && m->bytes > 0 && m->offset == 0 &&
            (m->index != newest->at.index || newest->at.bytes != newest->bytes->n);
 }
 
 static struct sim_bytes *part_of(struct sim *s, int node, const struct zn_raft_message *m)
 {
-    if (m->kind != ZN_RAFT_MSG_SNAPSHOT || m->bytes == 0)
+    if (m->kind != ZN_RAFT_MSG_INSTALL_SNAPSHOT || m->bytes == 0)
         return NULL;
     const struct sim_stored *stored = s->nodes[node].snapshots;
     assert(m->offset <= m->total && m->bytes <= m->total - m->offset);
@@ -408,7 +408,7 @@ static struct sim_bytes *part_of(struct sim *s, int node, const struct zn_raft_m
 static const struct sim_record *record_with(const struct sim_node *n, uint64_t index)
 {
     for (uint32_t i = n->synced_n; i > 0; i--) {
-        const struct zn_raft_save *save = &n->records[i - 1].save;
+        const struct zn_raft_record *save = &n->records[i - 1].save;
         if (save->first <= index && index < save->first + save->entries_n)
             return &n->records[i - 1];
     }
@@ -431,14 +431,14 @@ static void send_old(struct sim *s, int node, struct zn_raft_action *a)
         m->index_term = skipped ? r->entries[skipped - 1].term : r->save.before_term;
         log_send(s, node, log_find(s, m->to), m, NULL);
     }
-    zn_raft_sent_old(n->raft, log_clock(s, node), m->to, m->index, m->entries_n);
+    zn_raft_sent_from_wal(n->raft, log_clock(s, node), m->to, m->index, m->entries_n);
 }
 
 void sim_act(struct sim *s, int node)
 {
     struct sim_node *n = &s->nodes[node];
     struct zn_raft_action a;
-    struct zn_raft_save due;
+    struct zn_raft_record due;
     struct sim_event later = {.node = node, .life = n->life};
     n->looked_us = 0;
     sim_change(s, node);
@@ -456,15 +456,15 @@ void sim_act(struct sim *s, int node)
             log_send(s, node, log_find(s, a.message.to), &a.message, part);
             sim_bytes_drop(&part);
             break;
-        case ZN_RAFT_ACT_SEND_OLD: send_old(s, node, &a); break;
+        case ZN_RAFT_ACT_SEND_FROM_WAL: send_old(s, node, &a); break;
         case ZN_RAFT_ACT_APPLY:
             for (uint32_t i = 0; i < a.entries_n && !s->failed; i++)
                 sim_apply(s, node, a.index + i, a.entries[i].command);
             zn_raft_applied(n->raft);
             break;
         case ZN_RAFT_ACT_READ: read_ready(s, node, a.ticket, a.index); break;
-        case ZN_RAFT_ACT_SNAPSHOT: save(s, node, !s->on_disk); break;
-        case ZN_RAFT_ACT_INSTALL:
+        case ZN_RAFT_ACT_TAKE_SNAPSHOT: save(s, node, !s->on_disk); break;
+        case ZN_RAFT_ACT_INSTALL_SNAPSHOT:
             later.what = SIM_INSTALL;
             later.message.index = a.snapshot.index;
             later.message.index_term = a.snapshot.term;
@@ -477,7 +477,7 @@ void sim_act(struct sim *s, int node)
     if (s->shares_disk && zn_rand_below(&s->rand, 2))
         sim_later(s, sim_jitter(s, 20 * ZN_MS),
                   (struct sim_event){.what = SIM_TURN, .node = node, .life = n->life});
-    else if (zn_raft_next_save(n->raft, &due))
+    else if (zn_raft_next_record(n->raft, &due))
         disk_write(n, &due), sim_check_save(s, node, &due);
     disk_sync(s, node);
     if (!s->failed)

@@ -69,7 +69,7 @@ struct sim_event {
 /* ---- a replica ---- */
 
 struct sim_record { /* a save on disk */
-    struct zn_raft_save save;
+    struct zn_raft_record save;
     struct zn_raft_entry *entries;
     struct zn_raft_promise promises[ZN_RAFT_PEERS_MAX];
 };
@@ -106,13 +106,13 @@ struct sim_node {
     struct zn_raft_command *list; /* in its log, or was there when it ended */
     struct sim_state state;
     struct sim_bytes *incoming;
-    struct zn_raft_beginning begun;   /* how much of it has come */
+    struct zn_raft_partial_snapshot begun;   /* how much of it has come */
     uint32_t heard[SIM_REPLICAS_MAX]; /* the last life of each other process that sent something */
     uint64_t checked;                 /* committed entries that check.c has seen */
     uint64_t lease_term, lease_us;    /* its last lease, and when that ends by the true time */
 
     /* disk */
-    struct zn_raft_state kept; /* before the records */
+    struct zn_raft_hard_state kept; /* before the records */
     uint64_t healing; /* the number of the folder since it lost something; 0: it never has */
     struct sim_record *records;
     uint32_t records_n, synced_n;
@@ -315,7 +315,7 @@ bool sim_is_list_done(const struct sim *s);
 
 void log_fail(struct sim *s, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void sim_check(struct sim *s, int node);
-void sim_check_save(struct sim *s, int node, const struct zn_raft_save *save);
+void sim_check_save(struct sim *s, int node, const struct zn_raft_record *save);
 /* is_new: the entry was just applied, not repeated. */
 void sim_check_answer(struct sim *s, int node, struct sim_write *w, const struct zn_raft_answer *a,
                       bool is_new);

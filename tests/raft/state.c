@@ -66,13 +66,13 @@ struct sim_bytes *sim_save(const struct sim *s, int node)
 static struct zn_raft_command *read_members(struct stream *from)
 {
     uint32_t n;
-    struct zn_raft_members list;
+    struct zn_raft_configuration list;
     if (read_bytes(&n, sizeof n, from) != 0 || n > from->bytes->n - from->at)
         return NULL;
     struct zn_raft_command *c =
         zn_raft_command_new((struct zmqnet_id){0, 0}, 0, from->bytes->data + from->at, n);
     from->at += n;
-    if (!zn_raft_members_unpack(c, &list))
+    if (!zn_raft_configuration_decode(c, &list))
         zn_raft_command_drop(&c);
     return c;
 }
@@ -155,7 +155,7 @@ void sim_apply(struct sim *s, int node, uint64_t index, struct zn_raft_command *
         log_fail(s, "%s applies entry %lu after %lu", sim_names[node], (unsigned long)index,
                  (unsigned long)state->applied);
     state->applied = index;
-    if (zn_raft_is_members(c)) {
+    if (zn_raft_is_configuration(c)) {
         zn_raft_command_ref(c);
         zn_raft_command_drop(&state->members);
         state->members = c;

@@ -42,8 +42,8 @@ static uint64_t last_index(const struct zn_inspection *x)
 
 static void put_members(const struct zn_raft_command *configuration, bool json, struct zn_text *out)
 {
-    struct zn_raft_members members;
-    zn_raft_members_unpack(configuration, &members);
+    struct zn_raft_configuration members;
+    zn_raft_configuration_decode(configuration, &members);
     if (json)
         zn_json_add(out, "'members':[");
     for (int i = 0; i < members.n; i++) {
@@ -121,7 +121,7 @@ static void put_entry(const struct zn_inspected_entry *entry, struct zn_text *ou
         zn_text_printf(out, "term %ju  ", entry->term);
     if (!command) {
         zn_text_add(out, "no-op");
-    } else if (zn_raft_is_members(command)) {
+    } else if (zn_raft_is_configuration(command)) {
         zn_text_add(out, "configuration  ");
         put_members(command, false, out);
     } else {
@@ -135,7 +135,7 @@ static void put_entry_json(const struct zn_inspected_entry *entry, struct zn_tex
 {
     const struct zn_raft_command *command = entry->command;
     zn_json_add(out, "{'v':1,'index':%ju,'term':%ju", entry->index, entry->term);
-    if (zn_raft_is_members(command)) {
+    if (zn_raft_is_configuration(command)) {
         put_members(command, true, out);
     } else if (command) {
         zn_json_add(out, "'id':%s,'bytes':%u", ZN_ID(command->id), command->bytes);

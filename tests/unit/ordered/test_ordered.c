@@ -1267,9 +1267,9 @@ LOG(a_child_starts_a_log_of_one)
     assert_int_equal(in_child(start_alone), 0);
 }
 
-static int take_last(const struct zn_raft_save *save, void *last)
+static int take_last(const struct zn_raft_record *save, void *last)
 {
-    *(struct zn_raft_save *)last = *save;
+    *(struct zn_raft_record *)last = *save;
     return 0;
 }
 
@@ -1279,7 +1279,7 @@ static void save_and_end(const char *path)
     struct zn_datadir dir;
     struct zn_wal wal = ZN_WAL_CLOSED;
     struct zn_fault fault;
-    struct zn_raft_save save;
+    struct zn_raft_record save;
     struct zn_record record = {0};
     struct zn_wal_write w;
     struct zn_preallocation plan;

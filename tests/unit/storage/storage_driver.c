@@ -39,8 +39,8 @@ int directory_remove(void **state)
 
 struct zn_raft_command *one_member(void)
 {
-    const struct zn_raft_members list = {1, {{7, ZMQNET_ROLE_MEMBER, 5, "alpha"}}};
-    struct zn_raft_command *members = zn_raft_members_pack(&list);
+    const struct zn_raft_configuration list = {1, {{7, ZMQNET_ROLE_MEMBER, 5, "alpha"}}};
+    struct zn_raft_command *members = zn_raft_configuration_encode(&list);
     assert_non_null(members);
     return members;
 }
@@ -52,7 +52,7 @@ void record_of(struct zn_record *record, const struct store *store, uint64_t ind
     snprintf(body, sizeof body, "entry %" PRIu64, index);
     struct zn_raft_entry entry = {
         index, zn_raft_command_new((struct zmqnet_id){7, index}, 3, body, 32 + padding_bytes)};
-    const struct zn_raft_save save = {
+    const struct zn_raft_record save = {
         .state = {.term = index, .vote = 2, .number = store->dir.manifest.storage_id},
         .first = index,
         .before_term = index - 1,
@@ -62,7 +62,7 @@ void record_of(struct zn_record *record, const struct store *store, uint64_t ind
     zn_raft_command_drop(&entry.command);
 }
 
-static int check_record(const struct zn_raft_save *save, void *arg)
+static int check_record(const struct zn_raft_record *save, void *arg)
 {
     struct store *store = arg;
     char body[32];
@@ -108,7 +108,7 @@ static int check_snapshot(struct store *store)
     }
     if (rc == 0) {
         assert_int_equal(at, state_bytes);
-        assert_true(zn_raft_lists(reader.members, 7));
+        assert_true(zn_raft_configuration_has(reader.members, 7));
         store->snapshot = reader.header.of;
     }
     zn_snapshot_close(&reader);

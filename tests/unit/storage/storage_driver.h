@@ -18,7 +18,7 @@ struct store {
     struct zn_wal wal;
     struct zn_fault fault; /* of the last failure */
     uint64_t first, last;  /* entry of the WAL, as recovered; 0: none */
-    struct zn_raft_state state;
+    struct zn_raft_hard_state state;
     struct zn_raft_snapshot snapshot;
 };
 

@@ -642,10 +642,10 @@ CASE(bytes_are_those_recorded)
     struct zn_raft_command *c = zn_raft_command_new((struct zmqnet_id){1, 2}, 3, "body", 4);
     const struct zn_raft_entry entries[] = {{5, NULL}, {6, c}};
     const struct zn_raft_promise promise = {7, 8, 9, 10, 11};
-    const struct zn_raft_save save = {
+    const struct zn_raft_record save = {
         {13, 14, 15, true, 16, 17, 18}, &promise, 1, 19, 20, entries, 2};
     const struct zn_origin origin = {LOG_ID, 22, 23, members};
-    const struct zn_raft_message m = {ZN_RAFT_MSG_APPEND,
+    const struct zn_raft_message m = {ZN_RAFT_MSG_APPEND_ENTRIES,
                                       false,
                                       true,
                                       {{26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 0, 36}},
@@ -660,7 +660,7 @@ CASE(bytes_are_those_recorded)
     OK(store_write(&s, &record));
     OK(zn_datadir_set_origin(&s.dir, &origin, &s.fault));
     OK(store_snapshot(&s, &(struct zn_raft_snapshot){.index = 24, .term = 25}));
-    zn_message_write(message, &m, NULL);
+    zn_raft_message_encode(message, &m, NULL);
     store_close(&s);
 
     char *made, recorded[4096] = "";
@@ -669,7 +669,7 @@ CASE(bytes_are_those_recorded)
     print_file(file, "owner");
     print_file(file, "log-1");
     print_file(file, "snapshot-24");
-    print_bytes(file, "message", message, zn_message_bytes(&m));
+    print_bytes(file, "message", message, zn_raft_message_bytes(&m));
     fclose(file);
     bool records = getenv("ZMQNET_RECORD") != NULL;
     file = fopen("tests/recorded/log.txt", records ? "w" : "r");

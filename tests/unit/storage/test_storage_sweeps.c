@@ -100,7 +100,7 @@ static void check_contents(uint64_t snapshot, uint64_t last)
     CHECK(s.snapshot.index >= snapshot && s.snapshot.term == s.snapshot.index);
     CHECK(s.first <= s.snapshot.index + 1 && s.last >= last);
     CHECK(s.dir.manifest.origin.log_id == LOG_ID && s.dir.manifest.loss == 0);
-    CHECK(zn_raft_lists(s.dir.manifest.origin.members, 7));
+    CHECK(zn_raft_configuration_has(s.dir.manifest.origin.members, 7));
 }
 
 static int restore(void)
