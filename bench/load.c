@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "cli/command.h"
 #include "cli/output.h"
-#include "cli/session.h"
 
 /* An open loop is refused: it begins messages outside process(), where libzmq may miss answers. */
 static int usage(const char *program)
@@ -25,8 +25,8 @@ int load_main(const struct zn_bench_system *system, int argc, char **argv)
     zn_output_init();
     int code = zn_options_parse(argc, argv, getenv, &o, &problem);
     if (code != 0)
-        zn_session_report(&o, &problem);
+        zn_command_report(&o, &problem);
     if (code != 0 || o.verb != ZN_VERB_bench || o.rate > 0)
         return usage(program);
-    zn_session_end(zn_bench(&o, system));
+    zn_command_exit(zn_bench(&o, system));
 }

@@ -26,8 +26,8 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
+#include "cli/command.h"
 #include "cli/output.h"
-#include "cli/session.h"
 #include "load.h"
 #include "raw.h"
 #include "tcp.h"
@@ -305,7 +305,7 @@ static zmqnet_node *client_open(const struct zn_options *o, const zmqnet_peers *
     struct client *c = calloc(1, sizeof *c);
     int on = 1;
     if (c == NULL || (c->fd = tcp_open_socket(address, false)) < 0)
-        zn_session_fail(o, ZN_PROBLEM_NEVER_SENT, "", "%s: %s", address, strerror(errno));
+        zn_command_fail(o, ZN_PROBLEM_NEVER_SENT, "", "%s: %s", address, strerror(errno));
     setsockopt(c->fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     return (zmqnet_node *)c;
 }

@@ -16,8 +16,8 @@
 #include <string.h>
 #include <zmq.h>
 
+#include "cli/command.h"
 #include "cli/output.h"
-#include "cli/session.h"
 #include "load.h"
 #include "raw.h"
 
@@ -225,7 +225,7 @@ static zmqnet_node *client_open(const struct zn_options *o, const zmqnet_peers *
     const char *endpoint = zmqnet_peers_get(peers, target)->endpoint;
     void *socket = open_socket(client_context, ZMQ_DEALER, 0);
     if (socket == NULL || zmq_connect(socket, endpoint) != 0)
-        zn_session_fail(o, ZN_PROBLEM_NEVER_SENT, "", "%s: %s", endpoint, zmq_strerror(errno));
+        zn_command_fail(o, ZN_PROBLEM_NEVER_SENT, "", "%s: %s", endpoint, zmq_strerror(errno));
     return socket;
 }
 

@@ -13,7 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "cli/session.h"
+#include "cli/command.h"
 #include "os/entropy.h"
 #include "os/file.h"
 #include "os/fs.h"
@@ -32,7 +32,7 @@ static void remove_temporary(void)
 static void exit_by_signal(int signal)
 {
     remove_temporary();
-    _exit(zn_session_signal_exit(signal));
+    _exit(zn_command_signal_exit(signal));
 }
 
 static int fail(int error)

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <sys/prctl.h>
 
+#include "cli/command.h"
 #include "cli/output.h"
-#include "cli/session.h"
 #include "cli/verbs/verbs.h"
 
 static int (*const commands[ZN_VERBS_N])(const struct zn_options *) = {
@@ -39,13 +39,13 @@ int main(int argc, char **argv)
     zn_output_init();
     if (argc < 2) {
         zn_help_summary(&page);
-        zn_output_talk(&page);
+        zn_output_stderr(&page);
         return ZN_EXIT_USAGE;
     }
     int code = zn_options_parse(argc, argv, getenv, &options, &problem);
     if (code != 0)
-        zn_session_report(&options, &problem);
+        zn_command_report(&options, &problem);
     else
         code = commands[options.verb](&options);
-    zn_session_end(code);
+    zn_command_exit(code);
 }

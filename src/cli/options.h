@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 #include "base/limits.h"
-#include "format/errors.h"
+#include "format/problem.h"
 
 /* Every verb: name, arguments (text, fewest, most), help. A new verb needs a row here, a file
  * verbs/NAME.c with zn_cmd_NAME(), and the rows of its options in options.c. */

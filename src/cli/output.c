@@ -24,7 +24,7 @@ void zn_output_failed(int error)
 
 bool zn_output_gone(void) { return output_error != 0; }
 
-sigset_t zn_output_ending_signals(void)
+sigset_t zn_output_stop_signals(void)
 {
     sigset_t set;
     sigemptyset(&set);
@@ -36,7 +36,7 @@ sigset_t zn_output_ending_signals(void)
 /* A full pipe may block, so SIGINT and SIGTERM are unblocked meanwhile. */
 static void write_all(const struct zn_text *t)
 {
-    sigset_t ending = zn_output_ending_signals(), before;
+    sigset_t ending = zn_output_stop_signals(), before;
     pthread_sigmask(SIG_UNBLOCK, &ending, &before);
     for (size_t done = 0; done < t->n && !zn_output_gone();) {
         ssize_t n = write(STDOUT_FILENO, t->bytes + done, t->n - done);
@@ -74,7 +74,7 @@ int zn_output_end(int code)
 {
     if (output_error == 0 || output_error == EPIPE)
         return code;
-    zn_output_complain("standard output cannot be written: %s", strerror(output_error));
+    zn_output_warn("standard output cannot be written: %s", strerror(output_error));
     return ZN_EXIT_FAILED;
 }
 
@@ -85,24 +85,24 @@ void zn_output_line(struct zn_text *out, const char *format, va_list args)
     zn_text_add(out, "\n");
 }
 
-void zn_output_talk(struct zn_text *t)
+void zn_output_stderr(struct zn_text *t)
 {
     if (t->n > 0)
         (void)!write(STDERR_FILENO, t->bytes, t->n);
     zn_text_free(t);
 }
 
-void zn_output_complain(const char *format, ...)
+void zn_output_warn(const char *format, ...)
 {
     struct zn_text line = {0};
     va_list args;
     va_start(args, format);
     zn_output_line(&line, format, args);
     va_end(args);
-    zn_output_talk(&line);
+    zn_output_stderr(&line);
 }
 
-void zn_problem_complain(const struct zn_problem *p)
+void zn_output_problem(const struct zn_problem *p)
 {
-    zn_output_complain("%s%s%s", p->message, p->hint[0] != '\0' ? "; " : "", p->hint);
+    zn_output_warn("%s%s%s", p->message, p->hint[0] != '\0' ? "; " : "", p->hint);
 }

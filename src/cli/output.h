@@ -5,7 +5,7 @@
 #include <signal.h>
 #include <stdbool.h>
 
-#include "format/errors.h"
+#include "format/problem.h"
 #include "format/text.h"
 
 /* Open descriptors 0, 1 and 2 if they are closed, so that no socket takes their numbers. Reading or
@@ -25,13 +25,13 @@ int zn_output_end(int code);
 /* Append a line "zmqnet: ..." with control characters escaped. */
 void zn_output_line(struct zn_text *out, const char *format, va_list args);
 /* Write the text to stderr, in one piece, and free the text. Any thread. */
-void zn_output_talk(struct zn_text *t);
+void zn_output_stderr(struct zn_text *t);
 /* Write such a line to stderr. Any thread. */
-void zn_output_complain(const char *format, ...) __attribute__((format(printf, 1, 2)));
+void zn_output_warn(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* SIGINT and SIGTERM, which end every command. */
-sigset_t zn_output_ending_signals(void);
+sigset_t zn_output_stop_signals(void);
 
 /* A plain line on stderr. */
-void zn_problem_complain(const struct zn_problem *p);
+void zn_output_problem(const struct zn_problem *p);
 
 #endif

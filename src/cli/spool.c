@@ -108,9 +108,9 @@ static void tell_dropped(struct zn_spool *s, bool last)
     }
     pthread_mutex_unlock(&s->lock);
     if (dropped > 0)
-        zn_spool_say(s->told,
-                     "the reader of standard output is too slow: %" PRIu64 " line%s dropped",
-                     dropped, zn_text_s(dropped));
+        zn_spool_warn(s->told,
+                      "the reader of standard output is too slow: %" PRIu64 " line%s dropped",
+                      dropped, zn_text_s(dropped));
 }
 
 void zn_spool_put(struct zn_spool *s, struct zn_text *line)
@@ -133,7 +133,7 @@ void zn_spool_put(struct zn_spool *s, struct zn_text *line)
     tell_dropped(s, false);
 }
 
-void zn_spool_say(struct zn_spool *to, const char *format, ...)
+void zn_spool_warn(struct zn_spool *to, const char *format, ...)
 {
     struct zn_text line = {0};
     va_list args;
@@ -159,7 +159,7 @@ static bool wait_for_reader(struct zn_spool *s)
 
 void zn_spool_close(struct zn_spool *s)
 {
-    sigset_t ending = zn_output_ending_signals(), before;
+    sigset_t ending = zn_output_stop_signals(), before;
     pthread_mutex_lock(&s->lock);
     pthread_sigmask(SIG_UNBLOCK, &ending, &before);
     bool written = wait_for_reader(s);

@@ -36,7 +36,7 @@ void zn_spool_open(struct zn_spool *s, int fd, struct zn_spool *told);
  * regular file is waited for. Any thread. */
 void zn_spool_put(struct zn_spool *s, struct zn_text *line);
 /* Put a line "zmqnet: ..." with control characters escaped. */
-void zn_spool_say(struct zn_spool *s, const char *format, ...)
+void zn_spool_warn(struct zn_spool *s, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 /* Write everything, and free. The wait ends when the reader has taken nothing for a second. SIGINT and SIGTERM are
  * unblocked during the wait. `error` stays, and unwritten lines count as dropped. */

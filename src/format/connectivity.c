@@ -34,7 +34,7 @@ const struct zmqnet_raft_status *zn_status_unready(const zmqnet_status *status)
     return NULL;
 }
 
-struct zn_set zn_matrix_all(const struct zn_matrix *m)
+struct zn_set zn_connectivity_all(const struct zn_connectivity *m)
 {
     struct zn_set all = {0};
     for (int i = 0; i < m->n; i++)
@@ -44,7 +44,7 @@ struct zn_set zn_matrix_all(const struct zn_matrix *m)
 
 /* ---- answers ---- */
 
-void zn_matrix_init(struct zn_matrix *m, const zmqnet_peers *peers)
+void zn_connectivity_init(struct zn_connectivity *m, const zmqnet_peers *peers)
 {
     memset(m, 0, sizeof *m);
     m->peers = peers;
@@ -53,15 +53,15 @@ void zn_matrix_init(struct zn_matrix *m, const zmqnet_peers *peers)
         m->names[i] = zmqnet_peers_get(peers, (size_t)i)->name;
 }
 
-static void begin_row(struct zn_matrix *m, int row, uint64_t age_us)
+static void begin_row(struct zn_connectivity *m, int row, uint64_t age_us)
 {
     zn_set_add(&m->known, row);
     m->age_us[row] = age_us;
     for (int i = 0; i < m->n; i++)
-        m->cells[row][i] = (struct zn_matrix_cell){0, ZMQNET_CAUSE_STRANGER, "", i != row, false};
+        m->cells[row][i] = (struct zn_link_report){0, ZMQNET_CAUSE_STRANGER, "", i != row, false};
 }
 
-void zn_matrix_answer(struct zn_matrix *m, int at, const zmqnet_status *s)
+void zn_connectivity_add(struct zn_connectivity *m, int at, const zmqnet_status *s)
 {
     int columns[ZN_REPLICAS_MAX];
     begin_row(m, at, 0);
@@ -72,7 +72,7 @@ void zn_matrix_answer(struct zn_matrix *m, int at, const zmqnet_status *s)
         columns[i] = zmqnet_peers_find(m->peers, p->name);
         if (columns[i] >= 0)
             m->cells[at][columns[i]] =
-                (struct zn_matrix_cell){p->state, p->cause, p->endpoint, false, p->config_differs};
+                (struct zn_link_report){p->state, p->cause, p->endpoint, false, p->config_differs};
     }
     for (size_t k = 0; k < s->heard_n; k++) {
         const struct zmqnet_heard *heard = &s->heard[k];
@@ -84,28 +84,28 @@ void zn_matrix_answer(struct zn_matrix *m, int at, const zmqnet_status *s)
         begin_row(m, row, heard->age_us);
         for (size_t i = 0; i < s->peers_n; i++)
             if (columns[i] >= 0)
-                m->cells[row][columns[i]] = (struct zn_matrix_cell){
+                m->cells[row][columns[i]] = (struct zn_link_report){
                     heard->connections[i].state, heard->connections[i].cause, "", false, false};
     }
 }
 
 /* ---- conclusions ---- */
 
-bool zn_matrix_cut(const struct zn_matrix *m, int from, int to)
+bool zn_connectivity_is_down(const struct zn_connectivity *m, int from, int to)
 {
-    const struct zn_matrix_cell *cell = &m->cells[from][to];
+    const struct zn_link_report *cell = &m->cells[from][to];
     return zn_set_has(&m->known, from) && (cell->state == ZMQNET_STATE_DOWN ||
                                            cell->state == ZMQNET_STATE_CONNECTING || cell->absent);
 }
 
-bool zn_matrix_whole(const struct zn_matrix *m)
+bool zn_connectivity_is_full(const struct zn_connectivity *m)
 {
     return zn_set_count(&m->answered) == m->n && zn_set_count(&m->connected) == m->n;
 }
 
 /* Finds the largest connected subset of `set`. The replica with the fewest connections either
  * stays, and all replicas without a connection to this replica go; or the replica itself goes. */
-static void search(struct zn_matrix *m, struct zn_set set, unsigned *steps)
+static void search(struct zn_connectivity *m, struct zn_set set, unsigned *steps)
 {
     int worst = 0, most = 0;
     if (zn_set_count(&set) <= zn_set_count(&m->connected) || ++*steps > STEPS_MAX)
@@ -128,7 +128,7 @@ static void search(struct zn_matrix *m, struct zn_set set, unsigned *steps)
 
 /* Takes the replica with the fewest missing connections to the connected set, and the first of
  * these connections that is known to be cut. */
-static void find_mend(struct zn_matrix *m)
+static void find_mend(struct zn_connectivity *m)
 {
     int fewest = INT_MAX;
     for (int i = 0; i < m->n; i++) {
@@ -136,34 +136,34 @@ static void find_mend(struct zn_matrix *m)
         if (zn_set_has(&m->connected, i) || zn_set_count(&lacks) >= fewest)
             continue;
         ZN_SET_EACH (k, &lacks) {
-            bool there = zn_matrix_cut(m, k, i), back = zn_matrix_cut(m, i, k);
+            bool there = zn_connectivity_is_down(m, k, i), back = zn_connectivity_is_down(m, i, k);
             if (!there && !back)
                 continue;
             fewest = zn_set_count(&lacks);
-            m->mend_from = there ? k : i;
-            m->mend_to = there ? i : k;
+            m->fix_from = there ? k : i;
+            m->fix_to = there ? i : k;
             break;
         }
     }
 }
 
-static bool reaches(const struct zn_matrix *m, int from, int to)
+static bool reaches(const struct zn_connectivity *m, int from, int to)
 {
     return zn_set_has(&m->known, from) && (from == to || state_reaches(m->cells[from][to].state));
 }
 
-void zn_matrix_judge(struct zn_matrix *m)
+void zn_connectivity_analyze(struct zn_connectivity *m)
 {
     unsigned steps = 0;
     if (!zn_set_is_empty(&m->known))
-        m->lost = zn_set_minus(zn_matrix_all(m), m->known);
+        m->lost = zn_set_minus(zn_connectivity_all(m), m->known);
     ZN_SET_EACH (i, &m->known) {
         int reached = 0;
         for (int k = 0; k < m->n; k++) {
             reached += reaches(m, i, k);
             if (reaches(m, i, k) && reaches(m, k, i))
                 zn_set_add(&m->mutual[i], k);
-            if (!zn_matrix_cut(m, i, k))
+            if (!zn_connectivity_is_down(m, i, k))
                 zn_set_remove(&m->lost, k);
         }
         if (reached * 2 > m->n)

@@ -11,7 +11,7 @@
 #include "zmqnet.h"
 
 /* How one replica sees its connection to another replica. */
-struct zn_matrix_cell {
+struct zn_link_report {
     enum zmqnet_state state; /* 0: not known */
     enum zmqnet_cause cause; /* of the state */
     const char *endpoint;    /* the first replica's address for the second; "": not known */
@@ -21,7 +21,7 @@ struct zn_matrix_cell {
 
 /* Which replica reaches which: a row for each replica of the peers file. A replica reaches itself.
  */
-struct zn_matrix {
+struct zn_connectivity {
     const zmqnet_peers *peers;
     int n;
     const char *names[ZN_REPLICAS_MAX];
@@ -31,15 +31,15 @@ struct zn_matrix {
     struct zn_set silent;
     uint64_t age_us[ZN_REPLICAS_MAX];
     bool has_log; /* replicas keep an ordered log */
-    struct zn_matrix_cell cells[ZN_REPLICAS_MAX][ZN_REPLICAS_MAX]; /* [from][to] */
+    struct zn_link_report cells[ZN_REPLICAS_MAX][ZN_REPLICAS_MAX]; /* [from][to] */
 
-    /* Results of zn_matrix_judge(). */
+    /* Results of zn_connectivity_analyze(). */
     struct zn_set mutual[ZN_REPLICAS_MAX]; /* connected in both directions */
     struct zn_set lost;                    /* reached by no replica, as far as is known */
     struct zn_set majority;                /* replicas with connections to more than half of all */
     struct zn_set connected;               /* the largest set in which all reach all */
-    bool exact;             /* false: the search was cut short, and a larger set may exist */
-    int mend_from, mend_to; /* the connection to mend first; equal: none */
+    bool exact;           /* false: the search was cut short, and a larger set may exist */
+    int fix_from, fix_to; /* the connection to mend first; equal: none */
 };
 
 /* How many replicas a replica reaches by its own view, itself counted. */
@@ -47,21 +47,21 @@ size_t zn_status_reached(const zmqnet_status *status);
 /* The first of its ordered logs that is not ready; NULL: none. */
 const struct zmqnet_raft_status *zn_status_unready(const zmqnet_status *status);
 
-void zn_matrix_init(struct zn_matrix *m, const zmqnet_peers *peers);
+void zn_connectivity_init(struct zn_connectivity *m, const zmqnet_peers *peers);
 /* Add the answer of replica `at`, which must outlive the matrix. */
-void zn_matrix_answer(struct zn_matrix *m, int at, const zmqnet_status *status);
+void zn_connectivity_add(struct zn_connectivity *m, int at, const zmqnet_status *status);
 /* Call after the last answer. */
-void zn_matrix_judge(struct zn_matrix *m);
+void zn_connectivity_analyze(struct zn_connectivity *m);
 
-struct zn_set zn_matrix_all(const struct zn_matrix *m);
+struct zn_set zn_connectivity_all(const struct zn_connectivity *m);
 /* Whether `from` is known not to reach `to`. */
-bool zn_matrix_cut(const struct zn_matrix *m, int from, int to);
+bool zn_connectivity_is_down(const struct zn_connectivity *m, int from, int to);
 /* Whether all replicas have answered, and all reach all. */
-bool zn_matrix_whole(const struct zn_matrix *m);
+bool zn_connectivity_is_full(const struct zn_connectivity *m);
 
-/* Needs zn_matrix_judge(). */
-void zn_matrix_text(const struct zn_matrix *m, struct zn_text *out);
+/* Needs zn_connectivity_analyze(). */
+void zn_connectivity_text(const struct zn_connectivity *m, struct zn_text *out);
 /* The same as members of an open object. */
-void zn_matrix_json(const struct zn_matrix *m, struct zn_text *out);
+void zn_connectivity_json(const struct zn_connectivity *m, struct zn_text *out);
 
 #endif

@@ -12,7 +12,8 @@
 #define LETTERS_MAX 64 /* above, a table fits no terminal: the cuts below it say the same */
 #define NAMES_MAX 16   /* in a sentence */
 
-static void put_names(const struct zn_matrix *m, const struct zn_set *set, struct zn_text *out)
+static void put_names(const struct zn_connectivity *m, const struct zn_set *set,
+                      struct zn_text *out)
 {
     int n = zn_set_count(set), shown = 0;
     ZN_SET_EACH (i, set) {
@@ -26,9 +27,9 @@ static void put_names(const struct zn_matrix *m, const struct zn_set *set, struc
 
 /* ---- the table ---------------------------------------------------------------------------- */
 
-static const char *state_word(const struct zn_matrix *m, int from, int to)
+static const char *state_word(const struct zn_connectivity *m, int from, int to)
 {
-    const struct zn_matrix_cell *cell = &m->cells[from][to];
+    const struct zn_link_report *cell = &m->cells[from][to];
     if (from == to)
         return "-";
     if (!zn_set_has(&m->known, from))
@@ -37,13 +38,13 @@ static const char *state_word(const struct zn_matrix *m, int from, int to)
 }
 
 /* Whether another replica has passed on this row. */
-static bool is_told(const struct zn_matrix *m, int i)
+static bool is_told(const struct zn_connectivity *m, int i)
 {
     return zn_set_has(&m->known, i) && !zn_set_has(&m->answered, i);
 }
 
 /* A column for each replica, or with `letters` only a letter. */
-static void put_table(const struct zn_matrix *m, bool letters, struct zn_text *out)
+static void put_table(const struct zn_connectivity *m, bool letters, struct zn_text *out)
 {
     size_t table = out->n;
     for (int i = 0; i < m->n && !letters; i++)
@@ -75,20 +76,20 @@ static void put_cause(const char *endpoint, enum zmqnet_cause cause, struct zn_t
 }
 
 /* The replicas that `from` cannot reach for this cause, without the lost ones. */
-static struct zn_set cut_off(const struct zn_matrix *m, int from, enum zmqnet_cause cause)
+static struct zn_set cut_off(const struct zn_connectivity *m, int from, enum zmqnet_cause cause)
 {
     struct zn_set set = {0};
     for (int i = 0; i < m->n; i++)
-        if (zn_matrix_cut(m, from, i) && m->cells[from][i].cause == cause &&
+        if (zn_connectivity_is_down(m, from, i) && m->cells[from][i].cause == cause &&
             !zn_set_has(&m->lost, i))
             zn_set_add(&set, i);
     return set;
 }
 
 /* Replicas that cannot reach the same replicas for the same cause share a line, which comes with the first one. */
-static void put_cuts_like(const struct zn_matrix *m, int from, int to, struct zn_text *out)
+static void put_cuts_like(const struct zn_connectivity *m, int from, int to, struct zn_text *out)
 {
-    const struct zn_matrix_cell *cell = &m->cells[from][to];
+    const struct zn_link_report *cell = &m->cells[from][to];
     const char *endpoint = cell->endpoint;
     const struct zn_set all_to = cut_off(m, from, cell->cause);
     struct zn_set all_from = {0};
@@ -113,9 +114,9 @@ static void put_cuts_like(const struct zn_matrix *m, int from, int to, struct zn
 
 /* ---- conclusions --------------------------------------------------------------------------- */
 
-static void put_set(const struct zn_matrix *m, const struct zn_set *set, struct zn_text *out)
+static void put_set(const struct zn_connectivity *m, const struct zn_set *set, struct zn_text *out)
 {
-    const struct zn_set others = zn_set_minus(zn_matrix_all(m), *set);
+    const struct zn_set others = zn_set_minus(zn_connectivity_all(m), *set);
     int n = zn_set_count(set);
     bool few_others = m->n > WORDS_MAX && m->n - n < n;
     if (n == 0 || n == m->n) {
@@ -126,13 +127,13 @@ static void put_set(const struct zn_matrix *m, const struct zn_set *set, struct 
     put_names(m, few_others ? &others : set, out);
 }
 
-static void put_mend(const struct zn_matrix *m, struct zn_text *out)
+static void put_mend(const struct zn_connectivity *m, struct zn_text *out)
 {
-    const char *from = m->names[m->mend_from], *to = m->names[m->mend_to];
-    const struct zn_matrix_cell *cell = &m->cells[m->mend_from][m->mend_to];
-    if (m->mend_from == m->mend_to)
+    const char *from = m->names[m->fix_from], *to = m->names[m->fix_to];
+    const struct zn_link_report *cell = &m->cells[m->fix_from][m->fix_to];
+    if (m->fix_from == m->fix_to)
         return;
-    if (zn_set_has(&m->lost, m->mend_to)) {
+    if (zn_set_has(&m->lost, m->fix_to)) {
         /* `zmqnet serve` has no use for the folder of another program. */
         const char *remedy =
             cell->differs ? "its peers file differs; give all replicas the same file, and "
@@ -150,25 +151,25 @@ static void put_mend(const struct zn_matrix *m, struct zn_text *out)
     zn_text_add(out, "\n");
 }
 
-void zn_matrix_text(const struct zn_matrix *m, struct zn_text *out)
+void zn_connectivity_text(const struct zn_connectivity *m, struct zn_text *out)
 {
     if (m->n <= WORDS_MAX && !zn_set_is_empty(&m->known))
         put_table(m, false, out);
-    else if (m->n <= LETTERS_MAX && !zn_set_is_empty(&m->known) && !zn_matrix_whole(m))
+    else if (m->n <= LETTERS_MAX && !zn_set_is_empty(&m->known) && !zn_connectivity_is_full(m))
         put_table(m, true, out);
-    if (zn_matrix_whole(m)) {
+    if (zn_connectivity_is_full(m)) {
         zn_text_add(out, "all replicas reach each other\n");
         return;
     }
     ZN_SET_EACH (i, &m->lost) {
-        const struct zn_matrix_cell *cell = &m->cells[zn_set_next(&m->known, 0)][i];
+        const struct zn_link_report *cell = &m->cells[zn_set_next(&m->known, 0)][i];
         zn_text_printf(out, "nobody reaches %s", m->names[i]);
         put_cause(cell->endpoint, cell->cause, out);
         zn_text_add(out, "\n");
     }
     for (int i = 0; i < m->n; i++)
         for (int k = 0; k < m->n; k++)
-            if (zn_matrix_cut(m, i, k) && !zn_set_has(&m->lost, k))
+            if (zn_connectivity_is_down(m, i, k) && !zn_set_has(&m->lost, k))
                 put_cuts_like(m, i, k, out);
     zn_text_printf(out, "largest set in which all reach all: %s%d/%d, ",
                    m->exact ? "" : "at least ", zn_set_count(&m->connected), m->n);
@@ -181,13 +182,14 @@ void zn_matrix_text(const struct zn_matrix *m, struct zn_text *out)
 
 /* ---- for programs ------------------------------------------------------------------------- */
 
-static void names_json(const struct zn_matrix *m, const struct zn_set *set, struct zn_text *out)
+static void names_json(const struct zn_connectivity *m, const struct zn_set *set,
+                       struct zn_text *out)
 {
     ZN_SET_EACH (i, set)
         zn_json_add(out, "%s", m->names[i]);
 }
 
-static void row_json(const struct zn_matrix *m, int i, struct zn_text *out)
+static void row_json(const struct zn_connectivity *m, int i, struct zn_text *out)
 {
     bool known = zn_set_has(&m->known, i);
     zn_json_add(out, "{'from':%s,'source':%s", m->names[i],
@@ -202,13 +204,13 @@ static void row_json(const struct zn_matrix *m, int i, struct zn_text *out)
     zn_json_add(out, "}}");
 }
 
-static void connection_json(const struct zn_matrix *m, int from, int to, struct zn_text *out)
+static void connection_json(const struct zn_connectivity *m, int from, int to, struct zn_text *out)
 {
     zn_json_add(out, "{'from':%s,'to':%s,'cause':%s}", m->names[from], m->names[to],
                 zmqnet_cause_text(m->cells[from][to].cause));
 }
 
-void zn_matrix_json(const struct zn_matrix *m, struct zn_text *out)
+void zn_connectivity_json(const struct zn_connectivity *m, struct zn_text *out)
 {
     zn_json_add(out, "'matrix':[");
     for (int i = 0; i < m->n; i++)
@@ -216,15 +218,15 @@ void zn_matrix_json(const struct zn_matrix *m, struct zn_text *out)
     zn_json_add(out, "],'cuts':[");
     for (int i = 0; i < m->n; i++)
         for (int k = 0; k < m->n; k++)
-            if (zn_matrix_cut(m, i, k))
+            if (zn_connectivity_is_down(m, i, k))
                 connection_json(m, i, k, out);
     zn_json_add(out, "],'connected':[");
     names_json(m, &m->connected, out);
     zn_json_add(out, "],'exact':%hhd,'majority':[", m->exact);
     names_json(m, &m->majority, out);
     zn_json_add(out, "]");
-    if (m->mend_from != m->mend_to) {
+    if (m->fix_from != m->fix_to) {
         zn_json_add(out, "'mend':");
-        connection_json(m, m->mend_from, m->mend_to, out);
+        connection_json(m, m->fix_from, m->fix_to, out);
     }
 }

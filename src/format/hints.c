@@ -25,13 +25,13 @@ static const char *const remedies[] = {
                              "into the peers file of %s",
 };
 
-const char *zn_endpoint_of(const zmqnet_peers *peers, const char *name)
+const char *zn_hint_endpoint(const zmqnet_peers *peers, const char *name)
 {
     int i = zmqnet_peers_find(peers, name);
     return i >= 0 ? zmqnet_peers_get(peers, (size_t)i)->endpoint : "";
 }
 
-const char *zn_cause_format(const char *endpoint, enum zmqnet_cause cause, char out[ZN_CAUSE_MAX])
+const char *zn_hint_cause(const char *endpoint, enum zmqnet_cause cause, char out[ZN_CAUSE_MAX])
 {
     const char *scheme_end = strstr(endpoint, "://");
     bool is_there = (cause >= ZMQNET_CAUSE_CONNECTING && cause <= ZMQNET_CAUSE_SILENT) ||
@@ -43,7 +43,7 @@ const char *zn_cause_format(const char *endpoint, enum zmqnet_cause cause, char 
     return out;
 }
 
-const char *zn_remedy_format(const char *name, enum zmqnet_cause cause, char out[ZN_REMEDY_MAX])
+const char *zn_hint_remedy(const char *name, enum zmqnet_cause cause, char out[ZN_REMEDY_MAX])
 {
     const char *remedy =
         (size_t)cause < sizeof remedies / sizeof *remedies ? remedies[cause] : NULL;

@@ -9,13 +9,13 @@
 #define ZN_REMEDY_MAX 256
 
 /* "tcp://HOST:PORT" of a replica; "": not in the peers file */
-const char *zn_endpoint_of(const zmqnet_peers *peers, const char *name);
+const char *zn_hint_endpoint(const zmqnet_peers *peers, const char *name);
 /* The cause, and the address of the replica if the address helps: "connection refused, localhost:3266". `endpoint` may be
  * that of another replica's peers file; "": not known. */
-#define ZN_CAUSE(endpoint, cause) zn_cause_format(endpoint, cause, (char[ZN_CAUSE_MAX]){0})
-const char *zn_cause_format(const char *endpoint, enum zmqnet_cause cause, char out[ZN_CAUSE_MAX]);
+#define ZN_CAUSE(endpoint, cause) zn_hint_cause(endpoint, cause, (char[ZN_CAUSE_MAX]){0})
+const char *zn_hint_cause(const char *endpoint, enum zmqnet_cause cause, char out[ZN_CAUSE_MAX]);
 /* A remedy for a replica that is not reached for this cause; "" if no remedy is known. */
-#define ZN_REMEDY(name, cause) zn_remedy_format(name, cause, (char[ZN_REMEDY_MAX]){0})
-const char *zn_remedy_format(const char *name, enum zmqnet_cause cause, char out[ZN_REMEDY_MAX]);
+#define ZN_REMEDY(name, cause) zn_hint_remedy(name, cause, (char[ZN_REMEDY_MAX]){0})
+const char *zn_hint_remedy(const char *name, enum zmqnet_cause cause, char out[ZN_REMEDY_MAX]);
 
 #endif

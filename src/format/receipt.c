@@ -11,7 +11,7 @@
  * file. */
 static const char *endpoint_of(const zmqnet_receipt *r, const zmqnet_peers *peers, const char *name)
 {
-    return r->config_differs ? "" : zn_endpoint_of(peers, name);
+    return r->config_differs ? "" : zn_hint_endpoint(peers, name);
 }
 
 /* ---- problems ----------------------------------------------------------------------------- */
@@ -84,8 +84,9 @@ int zn_receipt_problem(const zmqnet_receipt *r, const char *via, const zmqnet_pe
         return 0;
     choose_hint(r, via, hint);
     describe_deliveries(r, peers, &deliveries);
-    const char *why = r->cause != ZMQNET_CAUSE_NONE ? ZN_CAUSE(zn_endpoint_of(peers, via), r->cause)
-                                                    : zmqnet_error_text(r->status);
+    const char *why = r->cause != ZMQNET_CAUSE_NONE
+                          ? ZN_CAUSE(zn_hint_endpoint(peers, via), r->cause)
+                          : zmqnet_error_text(r->status);
     const char *who = deliveries.n > 0 && !deliveries.failed ? deliveries.bytes : why;
     enum zn_problem_kind kind = zn_problem_kind_for(r->status, r->cause);
     if (r->status == ZMQNET_ENOQUORUM)

@@ -2,7 +2,7 @@
 #ifndef ZN_FORMAT_RECEIPT_H
 #define ZN_FORMAT_RECEIPT_H
 
-#include "format/errors.h"
+#include "format/problem.h"
 #include "zmqnet.h"
 
 /* `via` is the replica that was asked; "" if no replica was reached, and any would do. */

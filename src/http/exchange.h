@@ -10,7 +10,7 @@
 #include "base/limits.h"
 #include "format/text.h"
 #include "http/events.h"
-#include "http/places.h"
+#include "http/slots.h"
 #include "zmqnet_http.h"
 
 /* Shared by server.c, which takes requests, and by answer.c and send.c, which answer them. */
@@ -35,7 +35,7 @@ struct zmqnet_http {
     zmqnet_raft *raft;         /* NULL: none */
 
     pthread_mutex_t lock; /* of all below */
-    struct zn_http_places places;
+    struct zn_http_slots places;
     size_t body_bytes;      /* of all open requests */
     size_t open;            /* requests */
     pthread_cond_t changed; /* no request is open any more */
@@ -51,7 +51,7 @@ struct zn_http_exchange {
     struct zmqnet_http *http;
     struct MHD_Connection *connection;
     const struct zn_http_route *route;
-    struct zn_http_place *place;
+    struct zn_http_slot *place;
     struct zn_text body;
     unsigned refused;      /* an HTTP status that was found while the body came; 0: none */
     zmqnet_status *status; /* of the replica, for routes that need it */
@@ -67,7 +67,7 @@ struct zn_http_route {
 /* NULL: there is nothing at this path. */
 const struct zn_http_route *zn_http_route_find(const char *path);
 /* Carry out a request that is complete. */
-enum MHD_Result zn_http_answer(struct zn_http_exchange *x);
+enum MHD_Result zn_http_dispatch(struct zn_http_exchange *x);
 /* The value of a header of the request; NULL: missing. */
 const char *zn_http_header(const struct zn_http_exchange *x, const char *name);
 /* The peers file that the replica uses now, to be freed; NULL: the node is closed. */
@@ -81,7 +81,7 @@ enum MHD_Result zn_http_respond(struct zn_http_exchange *x, unsigned status, con
 /* Answer with one line of text. */
 enum MHD_Result zn_http_respond_line(struct zn_http_exchange *x, unsigned status, const char *line);
 /* The answers to /send. */
-enum MHD_Result zn_http_answer_send(struct zn_http_exchange *x);
+enum MHD_Result zn_http_handle_send(struct zn_http_exchange *x);
 
 /* The view of a replica in the text format of Prometheus, version 0.0.4; and a number of the program. */
 void zn_metrics_text(const zmqnet_status *status, struct zn_text *out);

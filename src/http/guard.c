@@ -43,8 +43,8 @@ static bool is_ours(const char *host, const char *const names[])
     return false;
 }
 
-const char *zn_http_foreign(const char *host, const char *origin, const char *site,
-                            const char *const names[])
+const char *zn_http_check_origin(const char *host, const char *origin, const char *site,
+                                 const char *const names[])
 {
     if (host != NULL && !is_ours(host, names))
         return "the Host of this request is no name of this replica: use its address";

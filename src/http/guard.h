@@ -9,8 +9,8 @@
  * Sec-Fetch-Site (`site`); NULL: missing. `names` are the names under which this server is known, besides "localhost" and
  * every numeric address; NULL ends the list.
  * Returns the reason as a sentence without a full stop, or NULL if the request is welcome. */
-const char *zn_http_foreign(const char *host, const char *origin, const char *site,
-                            const char *const names[]);
+const char *zn_http_check_origin(const char *host, const char *origin, const char *site,
+                                 const char *const names[]);
 
 /* Whether these n bytes are the token. Takes the same time wherever the two differ. */
 bool zn_http_is_token(const char *given, size_t n, const char *token);

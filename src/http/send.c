@@ -176,7 +176,7 @@ static enum MHD_Result append(struct zn_http_exchange *x)
     return zn_http_respond(x, status, "application/json", &text);
 }
 
-enum MHD_Result zn_http_answer_send(struct zn_http_exchange *x)
+enum MHD_Result zn_http_handle_send(struct zn_http_exchange *x)
 {
     struct query q = {.to = NULL};
     struct zn_text text = {0};

@@ -67,8 +67,9 @@ static enum MHD_Result take_head(struct zmqnet_http *h, struct zn_http_exchange 
             "there are /, /send, /status, /events, /metrics, /livez and /readyz");
     if (!x->route->open) {
         const char *const names[] = {h->machine, h->host, NULL};
-        const char *why = zn_http_foreign(zn_http_header(x, "Host"), zn_http_header(x, "Origin"),
-                                          zn_http_header(x, "Sec-Fetch-Site"), names);
+        const char *why =
+            zn_http_check_origin(zn_http_header(x, "Host"), zn_http_header(x, "Origin"),
+                                 zn_http_header(x, "Sec-Fetch-Site"), names);
         if (why != NULL)
             return zn_http_respond_line(x, MHD_HTTP_FORBIDDEN, why);
         if (!may_ask(h, x))
@@ -103,7 +104,7 @@ static enum MHD_Result take_body(struct zmqnet_http *h, struct zn_http_exchange 
     return x->body.failed ? MHD_NO : MHD_YES;
 }
 
-static struct zn_http_place *place_of(struct MHD_Connection *connection)
+static struct zn_http_slot *place_of(struct MHD_Connection *connection)
 {
     return MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
 }
@@ -115,7 +116,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     struct zmqnet_http *h = arg;
     struct zn_http_exchange *x = *state;
     (void)version;
-    struct zn_http_place *place = place_of(connection);
+    struct zn_http_slot *place = place_of(connection);
     size_t n = *upload_bytes;
     *upload_bytes = 0;
     if (place->is_over)
@@ -141,12 +142,12 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
                                         ? "a message may have 16 MiB"
                                         : "too many large requests");
     pthread_mutex_lock(&h->lock);
-    bool may_wait = strcmp(x->route->method, "POST") != 0 || zn_http_place_keep(&h->places, place);
+    bool may_wait = strcmp(x->route->method, "POST") != 0 || zn_http_slot_pin(&h->places, place);
     pthread_mutex_unlock(&h->lock);
     if (!may_wait)
         return zn_http_respond_line(x, MHD_HTTP_SERVICE_UNAVAILABLE,
                                     "too many messages from this machine wait for their receipts");
-    return zn_http_answer(x);
+    return zn_http_dispatch(x);
 }
 
 /* libmicrohttpd 0.9.75 keeps the arguments in the memory for its answer, and never answers when that is
@@ -161,7 +162,7 @@ static void *refuse_many_arguments(void *arg, const char *uri, struct MHD_Connec
         n++;
     if (n <= ZN_HTTP_ARGUMENTS_MAX)
         return NULL;
-    struct zn_http_place *place = place_of(connection);
+    struct zn_http_slot *place = place_of(connection);
     (void)!send(place->fd, answer, sizeof answer - 1, MSG_NOSIGNAL);
     shutdown(place->fd, SHUT_WR);
     place->is_over = true;
@@ -177,7 +178,7 @@ static void end_request(void *arg, struct MHD_Connection *connection, void **sta
     if (x == NULL)
         return;
     pthread_mutex_lock(&h->lock);
-    zn_http_place_wait(x->place, zn_clock_us());
+    zn_http_slot_reset(x->place, zn_clock_us());
     h->body_bytes -= x->body.n;
     if (--h->open == 0)
         pthread_cond_broadcast(&h->changed);
@@ -192,7 +193,7 @@ static void on_connection(void *arg, struct MHD_Connection *connection, void **s
                           enum MHD_ConnectionNotificationCode what)
 {
     struct zmqnet_http *h = arg;
-    struct zn_http_place *place = *state;
+    struct zn_http_slot *place = *state;
     const union MHD_ConnectionInfo *info;
     pthread_mutex_lock(&h->lock);
     if (what == MHD_CONNECTION_NOTIFY_CLOSED) {
@@ -203,7 +204,7 @@ static void on_connection(void *arg, struct MHD_Connection *connection, void **s
         int fd = info->connect_fd;
         info = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
         *state =
-            zn_http_places_take(&h->places, fd, (const void *)info->client_addr, zn_clock_us());
+            zn_http_slots_acquire(&h->places, fd, (const void *)info->client_addr, zn_clock_us());
     }
     pthread_mutex_unlock(&h->lock);
 }
@@ -273,7 +274,7 @@ static bool start(struct zmqnet_http *h)
         {MHD_OPTION_END, 0, NULL},
     };
     sigset_t all, before;
-    zn_http_places_open(&h->places, most);
+    zn_http_slots_init(&h->places, most);
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
     h->daemon =

@@ -30,8 +30,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "cli/command.h"
 #include "cli/output.h"
-#include "cli/session.h"
 #include "os/clock.h"
 
 #define MESSAGE_OVERHEAD 512 /* bytes of an open message without its body */
@@ -80,15 +80,15 @@ static void choose_targets(struct zn_bench *b)
 {
     const struct zn_option_list *names = &b->o->names;
     for (size_t i = 0; i < names->n; i++) {
-        zn_session_check_name(b->o, b->peers, names->at[i]);
+        zn_command_check_name(b->o, b->peers, names->at[i]);
         for (size_t k = 0; k < i; k++)
             if (strcmp(names->at[i], names->at[k]) == 0)
-                zn_session_fail(b->o, ZN_PROBLEM_USAGE, "give each replica once",
+                zn_command_fail(b->o, ZN_PROBLEM_USAGE, "give each replica once",
                                 "--name: %s is there twice", names->at[i]);
         b->targets[b->targets_n++] = names->at[i];
     }
     if (names->n > b->o->clients)
-        zn_session_fail(b->o, ZN_PROBLEM_USAGE, "raise --clients, or name fewer",
+        zn_command_fail(b->o, ZN_PROBLEM_USAGE, "raise --clients, or name fewer",
                         "--name: %zu replicas, but only %ju client%s", names->n, b->o->clients,
                         zn_text_s(b->o->clients));
     /* Replicas without a client are no targets. */
@@ -107,7 +107,7 @@ static void choose_inflight(struct zn_bench *b)
     if (b->inflight == 0)
         b->inflight = b->o->rate > 0 && most > 0 ? most : 1;
     if (b->inflight > most)
-        zn_session_fail(b->o, ZN_PROBLEM_USAGE, "make one of them smaller",
+        zn_command_fail(b->o, ZN_PROBLEM_USAGE, "make one of them smaller",
                         "--clients times --inflight times --size is above %u MiB",
                         ZN_BENCH_BYTES_MAX >> 20);
 }
@@ -208,7 +208,7 @@ static void tell_second(struct load *l, uint64_t now)
                        zn_histogram_quantile(h, 500000), zn_histogram_quantile(h, 990000), h->max);
     bool warming_up = l->start_us + l->seconds * ZN_SECOND <= l->measure_us;
     zn_text_add(&line, warming_up ? "  (warm-up)\n" : "\n");
-    zn_output_talk(&line);
+    zn_output_stderr(&line);
     l->second_failed = 0;
     l->second_us = (struct zn_histogram){0};
 }
@@ -290,14 +290,14 @@ static void run(struct load *l)
 static void watch(struct load *l, int fd, uint32_t token)
 {
     struct epoll_event ev = {.events = EPOLLIN, .data.u32 = token};
-    zn_session_check_descriptor(l->b.o, fd);
-    zn_session_check_descriptor(l->b.o, epoll_ctl(l->epoll_fd, EPOLL_CTL_ADD, fd, &ev));
+    zn_command_check_descriptor(l->b.o, fd);
+    zn_command_check_descriptor(l->b.o, epoll_ctl(l->epoll_fd, EPOLL_CTL_ADD, fd, &ev));
 }
 
 /* Returns the exit code. */
 static int cannot_write(const struct load *l, enum zn_problem_kind kind, int error)
 {
-    return zn_session_problem(l->b.o, kind, "--results names another file, -X writes none",
+    return zn_command_problem(l->b.o, kind, "--results names another file, -X writes none",
                               "%s cannot be written: %s", l->b.o->results, strerror(error));
 }
 
@@ -308,13 +308,13 @@ static void open_load(struct load *l)
     if (!o->disabled) {
         l->results_fd = open(o->results, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0666);
         if (l->results_fd < 0)
-            zn_session_end(cannot_write(l, ZN_PROBLEM_USAGE, errno));
+            zn_command_exit(cannot_write(l, ZN_PROBLEM_USAGE, errno));
     }
     l->clients = calloc((size_t)o->clients, sizeof *l->clients);
     l->messages = calloc((size_t)o->clients * l->b.inflight, sizeof *l->messages);
     l->body = malloc((size_t)o->size + 1);
     if (l->clients == NULL || l->messages == NULL || l->body == NULL)
-        zn_session_fail(o, ZN_PROBLEM_FAILED, "a smaller load takes less", "%s",
+        zn_command_fail(o, ZN_PROBLEM_FAILED, "a smaller load takes less", "%s",
                         zmqnet_error_text(ZMQNET_ENOMEM));
     for (size_t i = 0; i < o->size; i++)
         l->body[i] = text[i % (sizeof text - 1)];
@@ -340,7 +340,7 @@ static int report(struct load *l)
     int rc = 0;
     if (!o->quiet || !o->json)
         zn_bench_text(&l->b, &table);
-    zn_output_talk(&table);
+    zn_output_stderr(&table);
     zn_bench_json(&l->b, &line);
     if (l->b.sent > 0 && !o->disabled) {
         /* One write, so that the lines of parallel runs do not mix. */
@@ -352,10 +352,10 @@ static int report(struct load *l)
         zn_output_text(&line);
     zn_text_free(&line);
     if (l->b.ok == 0 && l->b.worst.exit != 0) {
-        zn_problem_complain(&l->b.worst);
+        zn_output_problem(&l->b.worst);
         rc = l->b.worst.exit > rc ? l->b.worst.exit : rc;
     }
-    return l->b.signal != 0 ? zn_session_signal_exit(l->b.signal) : rc;
+    return l->b.signal != 0 ? zn_command_signal_exit(l->b.signal) : rc;
 }
 
 int zn_bench(const struct zn_options *o, const struct zn_bench_system *system)
@@ -364,10 +364,10 @@ int zn_bench(const struct zn_options *o, const struct zn_bench_system *system)
     struct load *l = &load;
     l->b.o = o;
     l->system = system;
-    zn_session_raise_files();
-    l->signal_fd = zn_session_signal_fd(o, 0);
-    l->b.peers = zn_session_peers(o, false);
-    l->b.call = zn_session_call(o);
+    zn_command_raise_fd_limit();
+    l->signal_fd = zn_command_signal_fd(o, 0);
+    l->b.peers = zn_command_peers(o, false);
+    l->b.call = zn_command_call(o);
     choose_targets(&l->b);
     choose_inflight(&l->b);
     if (system->check_targets != NULL)

@@ -14,9 +14,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cli/command.h"
 #include "cli/destination.h"
 #include "cli/output.h"
-#include "cli/session.h"
 #include "cli/verbs/verbs.h"
 #include "format/receipt.h"
 #include "os/clock.h"
@@ -42,11 +42,11 @@ struct backup {
 static _Noreturn void file_failed(const struct backup *b)
 {
     if (b->to.is_planted)
-        zn_session_fail(
+        zn_command_fail(
             &b->o, ZN_PROBLEM_FAILED, "name another file, or write to - and redirect",
             "%s: no backup was made, since a link or pipe in this path is another user's",
             b->o.args[0]);
-    zn_session_fail(&b->o, ZN_PROBLEM_FAILED, "", "%s: %s", b->o.args[0], strerror(errno));
+    zn_command_fail(&b->o, ZN_PROBLEM_FAILED, "", "%s: %s", b->o.args[0], strerror(errno));
 }
 
 /* ---- messages ---- */
@@ -67,7 +67,7 @@ static _Noreturn void report(const struct backup *b, const zmqnet_receipt *r)
         zn_append_problem(via, result, &problem);
     else
         zn_receipt_problem(r, via, b->peers, &problem);
-    zn_session_end(zn_session_report(&b->o, &problem));
+    zn_command_exit(zn_command_report(&b->o, &problem));
 }
 
 /* ---- the copy ---- */
@@ -76,10 +76,10 @@ static _Noreturn void report(const struct backup *b, const zmqnet_receipt *r)
 static void begin(struct backup *b)
 {
     char message[32];
-    zn_session_client(&b->o, b->peers, b->o.name, true);
+    zn_command_client(&b->o, b->peers, b->o.name, true);
     /* The replica gives up first, and can say why. */
     snprintf(message, sizeof message, "!%d 0\n", LEADER_MS - LEADER_MS / 8);
-    zmqnet_receipt *r = zn_session_ask_log(&b->o, NULL, message, LEADER_MS);
+    zmqnet_receipt *r = zn_command_log_request(&b->o, NULL, message, LEADER_MS);
     b->has_all = r->status == 0;
     if (b->has_all) {
         snprintf(message, sizeof message, "%.*s", (int)r->deliveries[0].reply_bytes,
@@ -90,14 +90,14 @@ static void begin(struct backup *b)
     }
     snprintf(b->via, sizeof b->via, "%s", b->has_all ? r->via : b->o.name);
     zmqnet_receipt_free(&r);
-    zn_session_client(&b->o, b->peers, b->via, true);
+    zn_command_client(&b->o, b->peers, b->via, true);
 }
 
 /* What a stream has taken cannot be taken back. */
 static void begin_again(struct backup *b, const char *hint, const char *why, size_t why_bytes)
 {
     if (++b->failures_n == TRIES || (b->check.offset > 0 && !b->to.temporary))
-        zn_session_fail(&b->o, ZN_PROBLEM_FAILED, hint, "%s: no backup was made: %.*s", b->via,
+        zn_command_fail(&b->o, ZN_PROBLEM_FAILED, hint, "%s: no backup was made: %.*s", b->via,
                         (int)why_bytes, why);
     if (b->to.temporary && zn_destination_rewind(&b->to) != 0)
         file_failed(b);
@@ -124,7 +124,7 @@ static void copy_part(struct backup *b)
     uint64_t index = b->check.offset == 0 ? b->index : b->check.header.of.index;
     snprintf(message, sizeof message, "COPY %" PRIu64 " %" PRIu64 "\n", b->has_all ? index : 0,
              b->check.offset);
-    zmqnet_receipt *r = zn_session_ask_log(&b->o, NULL, message, PART_MS);
+    zmqnet_receipt *r = zn_command_log_request(&b->o, NULL, message, PART_MS);
     const struct zmqnet_delivery *answer = r->deliveries;
     if (r->status == ZMQNET_EREFUSED && r->deliveries_n > 0 &&
         answer->code == ZN_BACKUP_BEGIN_AGAIN && answer->reply_bytes > 0)
@@ -153,10 +153,10 @@ static void report_done(const struct backup *b, uint64_t elapsed_us)
                        ZN_DURATION(elapsed_us));
     zn_output_text(&out);
     if (!b->has_all && !b->to.is_stderr)
-        zn_output_complain("no leader has confirmed this backup (`zmqnet status` says why): it has "
-                           "what %s has, except for quarantined files, and its last entries may "
-                           "never have been acknowledged",
-                           b->via);
+        zn_output_warn("no leader has confirmed this backup (`zmqnet status` says why): it has "
+                       "what %s has, except for quarantined files, and its last entries may "
+                       "never have been acknowledged",
+                       b->via);
 }
 
 /* ---- the file ---- */
@@ -173,7 +173,7 @@ static void read_back(const struct backup *b)
         rc = zn_snapshot_verify(&reader, &fault);
     zn_snapshot_close(&reader);
     if (rc != 0)
-        zn_session_fail(&b->o, ZN_PROBLEM_FAILED, zn_fault_remedy(fault.error),
+        zn_command_fail(&b->o, ZN_PROBLEM_FAILED, zn_fault_remedy(fault.error),
                         "%s: no backup was made, since the new file cannot be read back: %s",
                         b->o.args[0], fault.what);
 }
@@ -185,7 +185,7 @@ static void finish_file(struct backup *b)
     struct stat file;
     if (fstat(b->to.fd, &file) == 0 && S_ISREG(file.st_mode) &&
         (uint64_t)file.st_size != b->check.offset)
-        zn_session_fail(&b->o, ZN_PROBLEM_FAILED, "redirect with >, or name the file",
+        zn_command_fail(&b->o, ZN_PROBLEM_FAILED, "redirect with >, or name the file",
                         "%s: the file has other bytes beside the backup, and cannot be restored",
                         b->o.args[0]);
     if (!b->to.temporary)
@@ -198,12 +198,12 @@ static void finish_file(struct backup *b)
 int zn_cmd_backup(const struct zn_options *o)
 {
     uint64_t begun_us = zn_clock_us();
-    struct backup b = {.o = *o, .peers = zn_session_peers(o, false)};
+    struct backup b = {.o = *o, .peers = zn_command_peers(o, false)};
     /* Before the client has descriptors, which /dev/fd/N could name. */
     if (zn_destination_open(&b.to, o->args[0]) != 0)
         file_failed(&b);
     if (isatty(b.to.fd))
-        zn_session_fail(o, ZN_PROBLEM_USAGE, "name a file, or redirect",
+        zn_command_fail(o, ZN_PROBLEM_USAGE, "name a file, or redirect",
                         "a backup is not written to a terminal");
     if (b.to.is_stdout)
         b.o.json = false; /* the backup is all that stands there */

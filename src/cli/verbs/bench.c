@@ -17,22 +17,22 @@ static void check_targets(const struct zn_bench *b)
     struct zn_views *v = zn_views_open(b->o);
     const struct zn_view *silent = NULL;
     bool answers = false;
-    zn_views_ask(v, ASK_MS, UINT64_MAX);
+    zn_views_query(v, ASK_MS, UINT64_MAX);
     for (size_t i = 0; i < v->n; i++)
         for (size_t k = 0; k < b->targets_n; k++)
             if (strcmp(b->targets[k], v->views[i].replica->name) == 0) {
                 answers |= v->views[i].code == 0;
                 silent = &v->views[i];
             }
-    if (!answers || zn_session_signal(0) != 0)
-        zn_session_end(answers ? 0 : zn_view_report(v, silent));
-    zn_session_leave();
+    if (!answers || zn_command_signal(0) != 0)
+        zn_command_exit(answers ? 0 : zn_view_report(v, silent));
+    zn_command_close_client();
 }
 
 static zmqnet_node *open_client(const struct zn_options *o, const zmqnet_peers *peers,
                                 size_t target)
 {
-    return zn_session_client(o, peers, zmqnet_peers_get(peers, target)->name, false);
+    return zn_command_client(o, peers, zmqnet_peers_get(peers, target)->name, false);
 }
 
 int zn_cmd_bench(const struct zn_options *o)

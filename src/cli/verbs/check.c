@@ -8,9 +8,9 @@
 #include <string.h>
 
 #include "base/errors.h"
+#include "cli/command.h"
 #include "cli/keys.h"
 #include "cli/output.h"
-#include "cli/session.h"
 #include "cli/verbs/verbs.h"
 
 /* Outgoing connections may take a port in the kernel's range before the replica starts. Returns the number of findings. */
@@ -83,7 +83,7 @@ int zn_cmd_check(const struct zn_options *o)
     struct zn_problem problem = {.exit = 0};
     struct zn_text out = {0};
     size_t n;
-    zmqnet_peers *peers = zn_session_read_peers(o, found, &n);
+    zmqnet_peers *peers = zn_command_read_peers(o, found, &n);
     if (peers != NULL)
         n = warn_of_range(o, peers, found, n);
     else
@@ -94,6 +94,6 @@ int zn_cmd_check(const struct zn_options *o)
         zn_problem_json_end(peers == NULL ? &problem : NULL, &out);
     zn_output_text(&out);
     if (peers == NULL)
-        zn_problem_complain(&problem);
+        zn_output_problem(&problem);
     return problem.exit;
 }

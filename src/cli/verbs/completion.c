@@ -7,8 +7,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cli/command.h"
 #include "cli/output.h"
-#include "cli/session.h"
 #include "cli/verbs/verbs.h"
 
 static const struct {
@@ -98,6 +98,6 @@ int zn_cmd_completion(const struct zn_options *o)
         zn_output_page(&out, o->json);
         return 0;
     }
-    zn_session_fail(o, ZN_PROBLEM_USAGE, "", "no completion for %s; there is %s", o->args[0],
+    zn_command_fail(o, ZN_PROBLEM_USAGE, "", "no completion for %s; there is %s", o->args[0],
                     zn_verbs[ZN_VERB_completion].args);
 }

@@ -9,8 +9,8 @@
 #include <stdio.h>
 
 #include "base/id.h"
+#include "cli/command.h"
 #include "cli/output.h"
-#include "cli/session.h"
 #include "cli/verbs/verbs.h"
 #include "format/receipt.h"
 
@@ -65,7 +65,7 @@ static void ask(struct diff *d, struct entry *e, uint64_t index)
     e->index = 0;
     if (e->name == NULL)
         return;
-    e->receipt = zn_session_ask_log(d->o, e->name, message, ASK_MS);
+    e->receipt = zn_command_log_request(d->o, e->name, message, ASK_MS);
     if (e->receipt->status == 0) {
         read_entry(e);
         return;
@@ -93,7 +93,7 @@ static void put_reply(const struct diff *d, const struct entry *e, struct zn_tex
         zn_json_add(out, "}");
         return;
     }
-    zn_text_printf(out, "  %-*s  %.8s  ", zn_session_names_width(d->peers), e->name, e->hash);
+    zn_text_printf(out, "  %-*s  %.8s  ", zn_command_names_width(d->peers), e->name, e->hash);
     if (e->code != 0)
         zn_text_printf(out, "refused with code %d: ", e->code);
     put_text(out, e->reply, e->reply_bytes, ZN_DIFF_REPLY_BYTES);
@@ -144,10 +144,10 @@ int zn_cmd_diff(const struct zn_options *o)
 {
     static struct diff d;
     uint64_t first, last;
-    zn_session_range(o, o->args[0], &first, &last);
+    zn_command_range(o, o->args[0], &first, &last);
     d.o = o;
-    d.peers = zn_session_peers(o, false);
-    zn_session_client(o, d.peers, NULL, true);
+    d.peers = zn_command_peers(o, false);
+    zn_command_client(o, d.peers, NULL, true);
     for (size_t i = 0; i < zmqnet_peers_count(d.peers); i++) {
         const struct zmqnet_replica *p = zmqnet_peers_get(d.peers, i);
         if (p->role == ZMQNET_ROLE_MEMBER || p->role == ZMQNET_ROLE_OBSERVER)
@@ -155,11 +155,11 @@ int zn_cmd_diff(const struct zn_options *o)
     }
     bool is_empty = show(&d, first, last) == 0;
     if (is_empty && d.problem.exit != 0)
-        return zn_session_report(o, &d.problem);
+        return zn_command_report(o, &d.problem);
     if (is_empty)
-        zn_session_fail(o, ZN_PROBLEM_FAILED, "", "no replica remembers the entries %s",
+        zn_command_fail(o, ZN_PROBLEM_FAILED, "", "no replica remembers the entries %s",
                         o->args[0]);
     if (d.problem.exit != 0)
-        zn_problem_complain(&d.problem);
+        zn_output_problem(&d.problem);
     return 0;
 }

@@ -6,8 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cli/command.h"
 #include "cli/output.h"
-#include "cli/session.h"
 #include "cli/verbs/verbs.h"
 
 #define OPTION_COLUMNS 28 /* width of an option, before its help */
@@ -78,7 +78,7 @@ int zn_cmd_help(const struct zn_options *o)
         put_options(&out, ZN_VERB_help, true);
     } else if (o->args_n > 0) {
         zn_verb_unknown(o->args[0], &problem);
-        return zn_session_report(o, &problem);
+        return zn_command_report(o, &problem);
     } else {
         zn_help_summary(&out);
     }

@@ -8,8 +8,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "cli/command.h"
 #include "cli/output.h"
-#include "cli/session.h"
 #include "cli/verbs/verbs.h"
 #include "format/json.h"
 #include "storage/inspect.h"
@@ -160,10 +160,10 @@ static void print_entries(const struct zn_inspection *x, const struct zn_options
         has_any = true;
     }
     if (!has_any)
-        zn_output_complain("%s: none of the entries %s was found%s", o->args[0], o->entries,
-                           x->wanted_first <= x->snapshot.index
-                               ? ": a snapshot holds their result, and not themselves"
-                               : "");
+        zn_output_warn("%s: none of the entries %s was found%s", o->args[0], o->entries,
+                       x->wanted_first <= x->snapshot.index
+                           ? ": a snapshot holds their result, and not themselves"
+                           : "");
 }
 
 /* ---- the command ---- */
@@ -172,13 +172,13 @@ static void inspect(const struct zn_options *o, struct zn_inspection *x)
 {
     uint64_t first = 1, last = 0, sequence = 0;
     if (o->entries)
-        zn_session_range(o, o->entries, &first, &last);
+        zn_command_range(o, o->entries, &first, &last);
     for (int tries = 1;; tries++) {
         struct zn_fault fault;
         *x = (struct zn_inspection){.wanted_first = first, .wanted_last = last};
         if (zn_inspect(x, o->args[0], &fault) != 0) {
             bool is_wrong_path = fault.error == 0 || fault.error == ENOENT;
-            zn_session_fail(o, is_wrong_path ? ZN_PROBLEM_USAGE : ZN_PROBLEM_FAILED,
+            zn_command_fail(o, is_wrong_path ? ZN_PROBLEM_USAGE : ZN_PROBLEM_FAILED,
                             is_wrong_path ? "name a data directory or a backup" : "", "%s: %s",
                             o->args[0], fault.what);
         }
@@ -209,7 +209,7 @@ int zn_cmd_inspect(const struct zn_options *o)
     if (o->entries)
         print_entries(&x, o);
     if (!x.is_sound)
-        zn_problem_complain(&problem);
+        zn_output_problem(&problem);
     zn_inspection_free(&x);
     return problem.exit;
 }

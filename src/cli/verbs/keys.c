@@ -8,23 +8,23 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cli/command.h"
 #include "cli/keys.h"
 #include "cli/output.h"
-#include "cli/session.h"
 #include "cli/verbs/verbs.h"
 
 /* Ends the process if a call of the library has failed. */
 static void check(const struct zn_options *o, int rc, const struct zmqnet_diag *diag)
 {
     if (rc != 0)
-        zn_session_fail(o, zn_problem_kind_of(rc), "", "%s", zn_diag_text(diag, rc));
+        zn_command_fail(o, zn_problem_kind_of(rc), "", "%s", zn_diag_text(diag, rc));
 }
 
 static int show(const struct zn_options *o)
 {
     struct zn_text out = {0};
     struct zmqnet_key_owner owner;
-    zmqnet_peers *peers = zn_session_peers(o, true);
+    zmqnet_peers *peers = zn_command_peers(o, true);
     if (o->json)
         zn_json_add(&out, "{'v':1,'ok':true,'owners':[");
     for (size_t i = 0; zmqnet_peers_owner(peers, i, &owner); i++) {
@@ -69,7 +69,7 @@ static int make(const struct zn_options *o, const char *name)
     zn_keys_dir(o, dir);
     snprintf(path, sizeof path, "%s/%s.key", dir, name);
     if (mkdir(dir, 0700) != 0 && errno != EEXIST)
-        zn_session_fail(o, ZN_PROBLEM_FAILED, "", "%s: %s", dir, strerror(errno));
+        zn_command_fail(o, ZN_PROBLEM_FAILED, "", "%s: %s", dir, strerror(errno));
     check(o, zmqnet_key_new(path, key, &diag), &diag);
     if (o->json)
         zn_json_add(&out, "{'v':1,'ok':true,'name':%s,'key':%s,'file':%s}\n", name, key, path);
@@ -77,9 +77,9 @@ static int make(const struct zn_options *o, const char *name)
         zn_text_printf(&out, "%s\n", key);
     zn_output_text(&out);
     if (!o->quiet)
-        zn_output_complain("%s has the secret key; put the printed public key into the peers file, "
-                           "as \"key\" of %s",
-                           path, name);
+        zn_output_warn("%s has the secret key; put the printed public key into the peers file, "
+                       "as \"key\" of %s",
+                       path, name);
     return 0;
 }
 
@@ -99,6 +99,6 @@ int zn_cmd_keys(const struct zn_options *o)
         return show(o);
     if (o->args_n == 2 && strcmp(what, "new") == 0 && is_name(o->args[1]))
         return make(o, o->args[1]);
-    zn_session_fail(o, ZN_PROBLEM_USAGE, "zmqnet help keys shows the options",
+    zn_command_fail(o, ZN_PROBLEM_USAGE, "zmqnet help keys shows the options",
                     "keys takes init, new NAME or show");
 }

@@ -26,7 +26,7 @@ static int reload(const struct zn_views *v, const struct zn_view *view)
     if (rc != 0) {
         bool rejected = cause == ZMQNET_CAUSE_REJECTED;
         enum zn_problem_kind kind = rejected ? ZN_PROBLEM_CONFIG : zn_problem_kind_for(rc, cause);
-        return zn_session_problem(v->o, kind, "", "%s: %s", name,
+        return zn_command_problem(v->o, kind, "", "%s: %s", name,
                                   rejected ? diag.text
                                   : cause != ZMQNET_CAUSE_NONE
                                       ? ZN_CAUSE(view->replica->endpoint, cause)
@@ -38,7 +38,7 @@ static int reload(const struct zn_views *v, const struct zn_view *view)
     else
         zn_text_printf(
             &out, "%-*s  has the peers file %s with %zu replica%s; before: %s with %zu\n",
-            zn_session_names_width(v->peers), name, ZN_HASH(status->peers_hash), status->peers_n,
+            zn_command_names_width(v->peers), name, ZN_HASH(status->peers_hash), status->peers_n,
             zn_text_s(status->peers_n), ZN_HASH(view->status->peers_hash), view->status->peers_n);
     zmqnet_status_free(&status);
     zn_output_text(&out);
@@ -52,13 +52,13 @@ static void tell_log(struct zn_views *v)
     struct zn_text why = {0}, out = {0};
     bool has_log = false, is_complete;
     do {
-        zn_views_ask(v, TIMEOUT_MS, UINT64_MAX);
+        zn_views_query(v, TIMEOUT_MS, UINT64_MAX);
         for (size_t i = 0; i < v->n; i++)
             has_log = has_log || (v->views[i].status != NULL && v->views[i].status->logs_n > 0);
         zn_text_free(&why);
         is_complete = zn_log_is_complete(v, &why);
     } while (has_log && !is_complete && zn_clock_us() < end_us &&
-             zn_session_signal(ASK_AGAIN_MS) == 0);
+             zn_command_signal(ASK_AGAIN_MS) == 0);
     if (has_log && v->o->json && is_complete)
         zn_json_add(&out, "{'v':1,'log_complete':true}\n");
     else if (has_log && v->o->json)
@@ -75,12 +75,12 @@ int zn_cmd_reload(const struct zn_options *o)
 {
     struct zn_views *v = zn_views_open(o);
     int worst = 0;
-    zn_views_ask(v, TIMEOUT_MS, UINT64_MAX); /* all at once, so that time-outs do not add up */
-    for (size_t i = 0; i < v->n && zn_session_signal(0) == 0; i++) {
+    zn_views_query(v, TIMEOUT_MS, UINT64_MAX); /* all at once, so that time-outs do not add up */
+    for (size_t i = 0; i < v->n && zn_command_signal(0) == 0; i++) {
         int code = reload(v, &v->views[i]);
         worst = code > worst ? code : worst;
     }
-    if (zn_session_signal(0) == 0 && o->name == NULL)
+    if (zn_command_signal(0) == 0 && o->name == NULL)
         tell_log(v);
     return worst;
 }

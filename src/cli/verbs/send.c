@@ -15,8 +15,8 @@
 #include <unistd.h>
 
 #include "base/limits.h"
+#include "cli/command.h"
 #include "cli/output.h"
-#include "cli/session.h"
 #include "cli/verbs/verbs.h"
 #include "format/receipt.h"
 #include "os/clock.h"
@@ -45,15 +45,15 @@ static void read_input(struct sender *s)
         if (n < 0 && errno == EINTR)
             continue;
         if (n < 0)
-            zn_session_fail(s->o, ZN_PROBLEM_USAGE, "", "standard input cannot be read: %s",
+            zn_command_fail(s->o, ZN_PROBLEM_USAGE, "", "standard input cannot be read: %s",
                             strerror(errno));
         zn_text_bytes(&s->input, chunk, (size_t)n);
         if (s->input.n > ZMQNET_MESSAGE_MAX || s->input.failed)
-            zn_session_fail(s->o, ZN_PROBLEM_USAGE, "send it in pieces",
+            zn_command_fail(s->o, ZN_PROBLEM_USAGE, "send it in pieces",
                             "standard input is above the limit of %u bytes", ZMQNET_MESSAGE_MAX);
     }
     if (s->input.n == 0)
-        zn_session_fail(s->o, ZN_PROBLEM_USAGE, "an empty message is written as \"\"",
+        zn_command_fail(s->o, ZN_PROBLEM_USAGE, "an empty message is written as \"\"",
                         "standard input is empty: nothing was sent");
 }
 
@@ -63,11 +63,11 @@ static void check_input(struct sender *s, char *const messages[], int n)
     for (int i = 0; i < n; i++)
         from_stdin += strcmp(messages[i], "-") == 0;
     if (s->o->args_n == 0 && isatty(STDIN_FILENO))
-        zn_session_fail(s->o, ZN_PROBLEM_USAGE,
+        zn_command_fail(s->o, ZN_PROBLEM_USAGE,
                         "give it as an argument, or - to read standard input",
                         "send needs a message");
     if (from_stdin > 1)
-        zn_session_fail(s->o, ZN_PROBLEM_USAGE, "give it once",
+        zn_command_fail(s->o, ZN_PROBLEM_USAGE, "give it once",
                         "standard input (-) can be only one message");
     if (from_stdin > 0)
         read_input(s);
@@ -94,10 +94,10 @@ static bool tell_trying(const struct sender *s, uint64_t end_us)
     }
     bool tells = failed != NULL && down == (name != NULL ? 1 : own->peers_n);
     if (tells)
-        zn_output_complain("%s%s: %s%s; trying for another %s",
-                           name != NULL ? "" : "no replica is reached (", failed->name,
-                           ZN_CAUSE(failed->endpoint, failed->cause), name != NULL ? "" : ")",
-                           ZN_DURATION(end_us - now));
+        zn_output_warn("%s%s: %s%s; trying for another %s",
+                       name != NULL ? "" : "no replica is reached (", failed->name,
+                       ZN_CAUSE(failed->endpoint, failed->cause), name != NULL ? "" : ")",
+                       ZN_DURATION(end_us - now));
     zmqnet_status_free(&own);
     return tells;
 }
@@ -110,7 +110,7 @@ static int wait_for_receipt(struct sender *s)
     bool told = s->o->quiet;
     int n;
     while ((n = zmqnet_take(s->node, ZMQNET_QUEUE_RESULTS, &item, 1, LOOK_MS)) == 0)
-        if (zn_session_signal(0) != 0)
+        if (zn_command_signal(0) != 0)
             zmqnet_stop(s->node, 0);
         else
             told = told || tell_trying(s, end_us);
@@ -132,8 +132,8 @@ static void tell_left_out(const struct sender *s, const char *via)
             zn_text_printf(&names, "%s%s", names.n > 0 ? ", " : "", name);
     }
     if (names.n > 0)
-        zn_output_complain("the message was not sent to %s: %s has a different peers file",
-                           zn_text_string(&names), via);
+        zn_output_warn("the message was not sent to %s: %s has a different peers file",
+                       zn_text_string(&names), via);
     zn_text_free(&names);
 }
 
@@ -167,8 +167,8 @@ static int report(struct sender *s)
         zn_append_problem(via, result, &problem);
     else
         zn_receipt_problem(r, via, s->peers, &problem);
-    if (problem.exit != 0 && zn_session_signal(0) != 0)
-        problem.exit = zn_session_signal_exit(zn_session_signal(0));
+    if (problem.exit != 0 && zn_command_signal(0) != 0)
+        problem.exit = zn_command_signal_exit(zn_command_signal(0));
     if (s->o->ordered)
         put_append(s, via, &problem, &out);
     else if (s->o->json)
@@ -179,7 +179,7 @@ static int report(struct sender *s)
     if (!s->o->ordered && s->o->to == NULL && r->config_differs)
         tell_left_out(s, via);
     if (problem.exit != 0)
-        zn_problem_complain(&problem);
+        zn_output_problem(&problem);
     zmqnet_receipt_free(&s->receipt);
     return problem.exit;
 }
@@ -187,7 +187,7 @@ static int report(struct sender *s)
 /* `rc` 0: a signal came before. */
 static int report_not_sent(const struct sender *s, int number, int rc)
 {
-    return zn_session_problem(s->o, rc != 0 ? zn_problem_kind_of(rc) : ZN_PROBLEM_NEVER_SENT, "",
+    return zn_command_problem(s->o, rc != 0 ? zn_problem_kind_of(rc) : ZN_PROBLEM_NEVER_SENT, "",
                               "message %d not sent: %s", number,
                               rc != 0 ? zmqnet_error_text(rc) : "interrupted");
 }
@@ -210,7 +210,7 @@ static int begin_append(struct sender *s, struct zn_text body)
 static int send_one(struct sender *s, int number, struct zn_text body)
 {
     int rc;
-    if (zn_session_signal((unsigned)(s->o->delay_us / 1000)) != 0)
+    if (zn_command_signal((unsigned)(s->o->delay_us / 1000)) != 0)
         return report_not_sent(s, number, 0);
     if (s->o->ordered)
         rc = begin_append(s, body);
@@ -232,18 +232,18 @@ int zn_cmd_send(const struct zn_options *o)
     char **messages = o->args_n > 0 ? o->args : input;
     int worst = 0, n = o->args_n > 0 ? o->args_n : 1;
     s.o = o;
-    s.peers = zn_session_peers(o, false);
+    s.peers = zn_command_peers(o, false);
     if ((o->to != NULL) + o->quorum_given + o->ordered > 1)
-        zn_session_fail(o, ZN_PROBLEM_USAGE, "leave the others out",
+        zn_command_fail(o, ZN_PROBLEM_USAGE, "leave the others out",
                         "only one of --to, --quorum and --ordered can be given");
-    s.call = zn_session_call(o);
+    s.call = zn_command_call(o);
     if (o->ordered) {
         s.call.channel = ZN_LOG_CHANNEL;
         s.call.idempotent = true; /* the log applies each message once */
     }
     check_input(&s, messages, n);
-    zn_session_block_signals();
-    s.node = zn_session_client(o, s.peers, o->name, true);
+    zn_command_block_signals();
+    s.node = zn_command_client(o, s.peers, o->name, true);
     for (int i = 0; i < n; i++) {
         const struct zn_text text = {.bytes = messages[i], .n = strlen(messages[i])};
         int code = send_one(&s, i + 1, strcmp(text.bytes, "-") == 0 ? s.input : text);

@@ -27,10 +27,10 @@
 #include "base/errors.h"
 #include "base/limits.h"
 #include "base/parse.h"
+#include "cli/command.h"
 #include "cli/keys.h"
 #include "cli/notify.h"
 #include "cli/output.h"
-#include "cli/session.h"
 #include "cli/spool.h"
 #include "cli/verbs/verbs.h"
 #include "os/clock.h"
@@ -94,9 +94,9 @@ static void on_log(enum zmqnet_level level, const char *id, const char *text, vo
 {
     struct server *s = arg;
     struct zn_text line = {0};
-    if (level < zn_session_level(s->o, true))
+    if (level < zn_command_level(s->o, true))
         return;
-    zn_session_log_line(s->o, level, id, text, &line);
+    zn_command_log_line(s->o, level, id, text, &line);
     zn_spool_put(&s->err, &line);
 }
 
@@ -282,7 +282,7 @@ static int open_node(struct server *s)
         .handler_arg = s,
         .log = on_log,
         .log_arg = s,
-        .log_level = zn_session_level(o, true),
+        .log_level = zn_command_level(o, true),
         .on_event = on_event,
         .event_arg = s,
         .on_reload = on_reload,
@@ -297,7 +297,7 @@ static int open_node(struct server *s)
     if (rc == 0)
         rc = zmqnet_start(s->node);
     if (rc != 0)
-        return zn_session_problem(o, zn_problem_kind_of(rc), "", "%s: %s", o->name,
+        return zn_command_problem(o, zn_problem_kind_of(rc), "", "%s: %s", o->name,
                                   zn_diag_text(&diag, rc));
     if (s->raft == NULL || zmqnet_peers_count(s->peers) == 1)
         put_ready(s);
@@ -334,17 +334,17 @@ static uint64_t stop_us; /* when the end began */
 static void on_signal_at_end(int signal)
 {
     if (zn_clock_us() - stop_us >= ZN_SAME_SIGNAL_US)
-        _exit(zn_session_signal_exit(signal)); /* the user waits no longer */
+        _exit(zn_command_signal_exit(signal)); /* the user waits no longer */
 }
 
 static void stop(struct server *s)
 {
     const struct sigaction again = {.sa_handler = on_signal_at_end, .sa_flags = SA_RESTART};
-    sigset_t ending = zn_output_ending_signals();
+    sigset_t ending = zn_output_stop_signals();
     struct zn_text object = {0};
     s->ends = true; /* a later problem is part of the end */
     if (s->problem.exit != 0)
-        zn_problem_complain(&s->problem);
+        zn_output_problem(&s->problem);
     if (s->problem.exit != 0 && s->o->json)
         zn_problem_object(&s->problem, &object);
     zn_spool_put(&s->out, &object);
@@ -365,14 +365,14 @@ int zn_cmd_serve(const struct zn_options *o)
     static struct server s = {.lock = PTHREAD_MUTEX_INITIALIZER};
     int rc = 0;
     if ((o->replace || o->restore != NULL) && o->data == NULL)
-        zn_session_fail(o, ZN_PROBLEM_USAGE, "add --data DIR",
+        zn_command_fail(o, ZN_PROBLEM_USAGE, "add --data DIR",
                         "--%s is for a replica with an ordered log",
                         o->replace ? "replace" : "restore");
-    zn_session_raise_files();
+    zn_command_raise_fd_limit();
     s.o = o;
-    s.peers = zn_session_peers(o, true);
-    zn_session_check_name(o, s.peers, o->name); /* there has to be one */
-    int signal_fd = zn_session_signal_fd(o, SIGHUP);
+    s.peers = zn_command_peers(o, true);
+    zn_command_check_name(o, s.peers, o->name); /* there has to be one */
+    int signal_fd = zn_command_signal_fd(o, SIGHUP);
     zn_spool_open(&s.out, STDOUT_FILENO, &s.err);
     zn_spool_open(&s.err, STDERR_FILENO, NULL);
     if (s.out.error == 0 && (rc = open_node(&s)) == 0) {

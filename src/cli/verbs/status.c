@@ -28,7 +28,7 @@
  * connected and no request waits for the peer. */
 static void put_connection(const struct zmqnet_peer_status *p, struct zn_text *out)
 {
-    bool connected = zn_session_is_connected(p->state);
+    bool connected = zn_command_is_connected(p->state);
     const char *cause = p->cause != ZMQNET_CAUSE_NONE ? ZN_CAUSE(p->endpoint, p->cause) : "";
     const char *note = p->without_key      ? "no key"
                        : p->config_differs ? "its peers file differs"
@@ -109,11 +109,12 @@ static void replicas_text(const struct zn_views *v, struct zn_text *out)
 }
 
 /* What the matrix does not show. */
-static void findings_text(const struct zn_views *v, const struct zn_matrix *m, struct zn_text *out)
+static void findings_text(const struct zn_views *v, const struct zn_connectivity *m,
+                          struct zn_text *out)
 {
     for (size_t i = 0; i < v->n; i++) {
         const zmqnet_status *s = v->views[i].status;
-        if (zn_matrix_whole(m) && !v->views[i].whole)
+        if (zn_connectivity_is_full(m) && !v->views[i].whole)
             zn_text_printf(out,
                            "mend first: the peers file of %s, which has other replicas than ours\n",
                            v->views[i].replica->name);
@@ -124,7 +125,7 @@ static void findings_text(const struct zn_views *v, const struct zn_matrix *m, s
     }
 }
 
-static void all_json(const struct zn_views *v, const struct zn_matrix *m, struct zn_text *out)
+static void all_json(const struct zn_views *v, const struct zn_connectivity *m, struct zn_text *out)
 {
     zn_json_add(out, "{'v':1,'answer':%zu,'of':%zu,'replicas':[", v->answered, v->n);
     for (size_t i = 0; i < v->n; i++) {
@@ -139,44 +140,45 @@ static void all_json(const struct zn_views *v, const struct zn_matrix *m, struct
         }
     }
     zn_json_add(out, "]");
-    zn_matrix_json(m, out);
+    zn_connectivity_json(m, out);
     zn_json_add(out, "}\n");
 }
 
 static int status_of_all(const struct zn_views *v)
 {
     struct zn_text out = {0};
-    static struct zn_matrix m; /* too large for the stack */
+    static struct zn_connectivity m; /* too large for the stack */
     size_t whole = 0, ready;
-    zn_matrix_init(&m, v->peers);
+    zn_connectivity_init(&m, v->peers);
     for (size_t i = 0; i < v->n; i++)
         if (strcmp(v->views[i].state, "unknown") == 0)
             zn_set_add(&m.silent, (int)i);
     for (size_t i = 0; i < v->n; i++) {
         if (v->views[i].status != NULL)
-            zn_matrix_answer(&m, (int)i, v->views[i].status);
+            zn_connectivity_add(&m, (int)i, v->views[i].status);
         whole += v->views[i].whole;
     }
-    zn_matrix_judge(&m);
+    zn_connectivity_analyze(&m);
     if (v->o->json) {
         all_json(v, &m, &out);
     } else {
         replicas_text(v, &out);
         zn_text_printf(&out, "%zu/%zu replicas answer\n", v->answered, v->n);
-        zn_matrix_text(&m, &out);
+        zn_connectivity_text(&m, &out);
         findings_text(v, &m, &out);
         zn_log_text(v, &out);
     }
     zn_output_text(&out);
     if (zn_set_is_empty(&m.majority))
         return ZN_EXIT_NO_QUORUM;
-    bool is_well = zn_matrix_whole(&m) && whole == v->n && zn_log_can_miss_one(v, &ready);
+    bool is_well =
+        zn_connectivity_is_full(&m) && whole == v->n && zn_log_tolerates_failure(v, &ready);
     return is_well ? 0 : ZN_EXIT_DEGRADED;
 }
 
 int zn_cmd_status(const struct zn_options *o)
 {
     struct zn_views *v = zn_views_open(o);
-    zn_views_ask(v, ASK_MS, UINT64_MAX);
+    zn_views_query(v, ASK_MS, UINT64_MAX);
     return o->name != NULL ? status_of_one(v) : status_of_all(v);
 }

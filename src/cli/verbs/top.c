@@ -133,7 +133,7 @@ static void add_row(struct top *t, struct row row, const struct zn_view *view)
 static void look(struct top *t)
 {
     const struct zn_view *one = &t->views->views[0];
-    zn_views_ask(t->views, ASK_MS, UINT64_MAX);
+    zn_views_query(t->views, ASK_MS, UINT64_MAX);
     t->n = 0;
     for (size_t i = 0; i < t->views->n && t->o->name == NULL; i++)
         add_row(t, row_of_replica(&t->views->views[i]), &t->views->views[i]);
@@ -257,9 +257,9 @@ int zn_cmd_top(const struct zn_options *o)
     bool redraws = !o->json && isatty(STDOUT_FILENO);
     t.o = o;
     t.views = zn_views_open(o);
-    while (!zn_output_gone() && zn_session_signal((unsigned)((next_us - now) / 1000)) == 0) {
+    while (!zn_output_gone() && zn_command_signal((unsigned)((next_us - now) / 1000)) == 0) {
         look(&t);
-        if (zn_session_signal(0) != 0)
+        if (zn_command_signal(0) != 0)
             break; /* before all replicas have answered */
         if (redraws)
             redraw(&t);

@@ -56,7 +56,7 @@ static int report_nothing(const struct zn_views *v, const char *id)
     if (!v->o->json)
         replicas_text(v, &replicas);
     zn_output_text(&replicas);
-    zn_session_fail(v->o, ZN_PROBLEM_FAILED,
+    zn_command_fail(v->o, ZN_PROBLEM_FAILED,
                     "the logs of the replicas name older messages that were not acked",
                     "no replica that answers remembers %s", id);
 }
@@ -66,7 +66,7 @@ static int report(const struct zn_views *v, const char *id)
     struct zn_timeline line;
     struct zn_text out = {0};
     if (!zn_timeline_make(v->views, v->n, &line))
-        zn_session_fail(v->o, ZN_PROBLEM_FAILED, "", "out of memory");
+        zn_command_fail(v->o, ZN_PROBLEM_FAILED, "", "out of memory");
     if (line.n == 0) {
         free(line.at);
         return report_nothing(v, id);
@@ -95,11 +95,11 @@ int zn_cmd_trace(const struct zn_options *o)
 {
     struct zmqnet_id id;
     if (!zn_id_parse(o->args[0], strlen(o->args[0]), &id))
-        zn_session_fail(o, ZN_PROBLEM_USAGE, "send and serve print ids, like 8f3c21d09ab4e671-1",
+        zn_command_fail(o, ZN_PROBLEM_USAGE, "send and serve print ids, like 8f3c21d09ab4e671-1",
                         "%s is not the id of a message", o->args[0]);
     struct zn_views *v = zn_views_open(o);
     for (size_t i = 0; i < v->n; i++)
         v->views[i].trace = id;
-    zn_views_ask(v, ASK_MS, UINT64_MAX);
-    return zn_session_signal(0) != 0 ? 0 : report(v, o->args[0]);
+    zn_views_query(v, ASK_MS, UINT64_MAX);
+    return zn_command_signal(0) != 0 ? 0 : report(v, o->args[0]);
 }

@@ -25,9 +25,9 @@
 
 #include "base/limits.h"
 #include "base/parse.h"
+#include "cli/command.h"
 #include "cli/notify.h"
 #include "cli/output.h"
-#include "cli/session.h"
 #include "cli/spool.h"
 #include "cli/verbs/verbs.h"
 #include "os/clock.h"
@@ -75,7 +75,7 @@ static void on_ready(struct up *u, struct child *c)
         return;
     zn_notify("READY=1");
     if (!u->o->quiet)
-        zn_spool_say(&u->err, "%zu/%zu replicas ready", u->n, u->n);
+        zn_spool_warn(&u->err, "%zu/%zu replicas ready", u->n, u->n);
 }
 
 /* Each line of text gets the name of the replica, and so does each event in JSON; `ready` already has it. */
@@ -166,7 +166,7 @@ static void become(const struct up *u, struct child *c, const int out[2], const 
         dup2(err[1], STDERR_FILENO) < 0)
         _exit(ZN_EXIT_FAILED);
     execv("/proc/self/exe", args);
-    zn_output_complain("/proc/self/exe cannot be run: %s", strerror(errno));
+    zn_output_warn("/proc/self/exe cannot be run: %s", strerror(errno));
     _exit(ZN_EXIT_FAILED);
 }
 
@@ -183,10 +183,10 @@ static void on_end(struct up *u, struct child *c, int status)
     if (stops && (code == 0 || (!exited && code == SIGTERM)))
         return;
     if (status >= 0)
-        zn_spool_say(&u->err, exited ? "%s ended: exit code %d" : "%s ended: killed by signal %d",
-                     c->name, code);
+        zn_spool_warn(&u->err, exited ? "%s ended: exit code %d" : "%s ended: killed by signal %d",
+                      c->name, code);
     if (!stops)
-        zn_spool_say(&u->err, "%zu/%zu replicas are running", running, u->n);
+        zn_spool_warn(&u->err, "%zu/%zu replicas are running", running, u->n);
     if (!stops && u->o->restart &&
         !(exited && (code == ZN_EXIT_USAGE || code == ZN_EXIT_SECURITY))) {
         c->start_us = zn_clock_us() + RESTART_US;
@@ -206,7 +206,7 @@ static void start(struct up *u, struct child *c)
     if (pid == 0)
         become(u, c, out, err, parent);
     if (pid < 0) {
-        zn_spool_say(&u->err, "%s cannot be started: %s", c->name, strerror(errno));
+        zn_spool_warn(&u->err, "%s cannot be started: %s", c->name, strerror(errno));
         close(out[0]);
         close(err[0]);
         on_end(u, c, -1);
@@ -261,7 +261,7 @@ static void on_signal(struct up *u)
         } else if (u->stop_us == 0) {
             stop(u);
         } else if (zn_clock_us() - u->stop_us >= ZN_SAME_SIGNAL_US) {
-            u->code = zn_session_signal_exit((int)info.ssi_signo);
+            u->code = zn_command_signal_exit((int)info.ssi_signo);
             signal_children(u, SIGKILL);
         }
     }
@@ -322,18 +322,18 @@ static void prepare_children(struct up *u)
     uint64_t port = 0;
     u->n = zmqnet_peers_count(u->peers);
     if (o->http != NULL && (colon == NULL || zn_parse_u64(colon + 1, 1, 65536 - u->n, &port) != 0))
-        zn_session_fail(o, ZN_PROBLEM_USAGE, "give ADDRESS:PORT, like localhost:8080",
+        zn_command_fail(o, ZN_PROBLEM_USAGE, "give ADDRESS:PORT, like localhost:8080",
                         "--http: %s has no port from 1 to %zu", o->http, 65536 - u->n);
     if (o->data != NULL && strlen(o->data) + ZN_NAME_MAX + 16 > ARG_MAX_BYTES)
-        zn_session_fail(o, ZN_PROBLEM_USAGE, "use a shorter one", "--data: the path is too long");
+        zn_command_fail(o, ZN_PROBLEM_USAGE, "use a shorter one", "--data: the path is too long");
     if (o->data != NULL && mkdir(o->data, 0700) != 0 && errno != EEXIST)
-        zn_session_fail(o, ZN_PROBLEM_USAGE, "name a folder that can be made", "--data: %s: %s",
+        zn_command_fail(o, ZN_PROBLEM_USAGE, "name a folder that can be made", "--data: %s: %s",
                         o->data, strerror(errno));
     for (size_t i = 0; i < u->n; i++) {
         struct child *c = &u->children[i];
         c->name = zmqnet_peers_get(u->peers, i)->name;
         c->out.fd = c->err.fd = -1;
-        snprintf(c->label, sizeof c->label, "%-*s | ", zn_session_names_width(u->peers), c->name);
+        snprintf(c->label, sizeof c->label, "%-*s | ", zn_command_names_width(u->peers), c->name);
         if (o->data != NULL)
             snprintf(c->data, sizeof c->data, "--data=%s/%s", o->data, c->name);
         if (o->http != NULL)
@@ -346,17 +346,17 @@ int zn_cmd_up(const struct zn_options *o)
 {
     static struct up u = {.kill_us = UINT64_MAX};
     u.o = o;
-    zn_session_raise_files();
-    u.peers = zn_session_peers(o, true);
+    zn_command_raise_fd_limit();
+    u.peers = zn_command_peers(o, true);
     prepare_children(&u);
-    u.signal_fd = zn_session_signal_fd(o, SIGHUP);
+    u.signal_fd = zn_command_signal_fd(o, SIGHUP);
     zn_spool_open(&u.out, STDOUT_FILENO, &u.err);
     zn_spool_open(&u.err, STDERR_FILENO, NULL);
     bool writable = u.out.error == 0;
     while (writable && turn(&u)) {
     }
     if (u.stop_us == 0 && writable)
-        zn_spool_say(&u.err, "no replica is running any more; the lines above say why");
+        zn_spool_warn(&u.err, "no replica is running any more; the lines above say why");
     zn_spool_close(&u.out);
     zn_spool_close(&u.err);
     zn_output_failed(u.out.error);

@@ -38,7 +38,7 @@ static void print_view(const struct waiting *w, const struct zn_view *view, bool
             zn_json_add(&out, "'cause':%s", view->why);
         zn_json_add(&out, "}\n");
     } else {
-        zn_text_printf(&out, "%-*s  %zu/%zu%s%s\n", zn_session_names_width(w->views->peers),
+        zn_text_printf(&out, "%-*s  %zu/%zu%s%s\n", zn_command_names_width(w->views->peers),
                        view->replica->name, view->up, w->of, view->code != 0 ? "  " : "",
                        view->code != 0 ? ZN_VIEW_CAUSE(view) : "");
     }
@@ -73,19 +73,19 @@ static void give_up(struct waiting *w)
     enum zn_problem_kind kind = best * 2 > w->of ? ZN_PROBLEM_DEGRADED : ZN_PROBLEM_NO_QUORUM;
     const char *hint = "zmqnet status shows why; --timeout waits longer";
     if (w->log.n > 0)
-        zn_session_fail(o, kind, "--timeout waits longer",
+        zn_command_fail(o, kind, "--timeout waits longer",
                         "after %s, the ordered log does not have the members of the peers file: %s",
                         ZN_DURATION(o->timeout_us), zn_text_string(&w->log));
     if (reached >= wanted(w))
-        zn_session_fail(
+        zn_command_fail(
             o, kind, hint,
             "after %s, the ordered log cannot spare a member: %zu of %zu replicas are ready",
             ZN_DURATION(o->timeout_us), w->log_ready, w->of);
     if (reached == 0)
-        zn_session_fail(o, kind, hint,
+        zn_command_fail(o, kind, hint,
                         "after %s, at most %zu/%zu replicas are up, and %zu are wanted",
                         ZN_DURATION(o->timeout_us), best, w->of, w->need);
-    zn_session_fail(o, kind, hint, "after %s, only %zu of the %zu wanted replicas see %zu/%zu up",
+    zn_command_fail(o, kind, hint, "after %s, only %zu of the %zu wanted replicas see %zu/%zu up",
                     ZN_DURATION(o->timeout_us), reached, wanted(w), w->need, w->of);
 }
 
@@ -96,11 +96,11 @@ static bool log_is_well(struct waiting *w, uint64_t end_us)
     size_t asked = v->n;
     if (asked < v->all && v->views[0].status->logs_n > 0) {
         v->n = v->all;
-        zn_views_ask(v, ASK_MS, end_us);
+        zn_views_query(v, ASK_MS, end_us);
     }
     zn_text_free(&w->log);
-    bool is_well =
-        zn_log_can_miss_one(v, &w->log_ready) && (!v->o->log || zn_log_is_complete(v, &w->log));
+    bool is_well = zn_log_tolerates_failure(v, &w->log_ready) &&
+                   (!v->o->log || zn_log_is_complete(v, &w->log));
     v->n = asked;
     return is_well;
 }
@@ -115,14 +115,14 @@ int zn_cmd_wait(const struct zn_options *o)
              : o->quorum == ZMQNET_QUORUM_MAJORITY ? w.of / 2 + 1
                                                    : (size_t)o->quorum;
     for (;;) {
-        zn_views_ask(w.views, ASK_MS, end_us);
+        zn_views_query(w.views, ASK_MS, end_us);
         if ((look(&w, false) >= wanted(&w) && log_is_well(&w, end_us)) || zn_output_gone())
             return 0;
         uint64_t least_us = (INTERVAL_MS + ASK_LEAST_MS) * 1000ull + w.views->far_us;
         bool last = zn_clock_us() + least_us > end_us;
-        if (zn_session_signal(last ? (unsigned)zn_clock_left_ms(end_us) + 1 : INTERVAL_MS) != 0) {
+        if (zn_command_signal(last ? (unsigned)zn_clock_left_ms(end_us) + 1 : INTERVAL_MS) != 0) {
             look(&w, true);
-            return 0; /* zn_session_end() knows of the signal */
+            return 0; /* zn_command_exit() knows of the signal */
         }
         if (last)
             give_up(&w);

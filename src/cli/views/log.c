@@ -74,7 +74,7 @@ static size_t members_n(const struct zn_views *v, const zmqnet_status *s)
     return n > 0 ? n : zmqnet_peers_count(v->peers);
 }
 
-bool zn_log_can_miss_one(const struct zn_views *v, size_t *ready)
+bool zn_log_tolerates_failure(const struct zn_views *v, size_t *ready)
 {
     const zmqnet_status *best = newest(v);
     /* The roles are those of the first log. A further one may need any replica. */

@@ -8,7 +8,7 @@
 void zn_log_text(const struct zn_views *views, struct zn_text *out);
 /* Whether the log goes on without any one of its replicas. True without a log, and with fewer than three members, of which
  * none can be missed. ready: set to how many are ready. */
-bool zn_log_can_miss_one(const struct zn_views *views, size_t *ready);
+bool zn_log_tolerates_failure(const struct zn_views *views, size_t *ready);
 /* Whether every log has followed our peers file, and the first one is up to date everywhere. If not, `why` gets the reason. */
 bool zn_log_is_complete(const struct zn_views *views, struct zn_text *why);
 

@@ -171,7 +171,7 @@ void zn_timeline_text(const struct zn_timeline *line, const zmqnet_peers *peers,
                                  ? "handled"
                                  : zmqnet_outcome_name(step->outcome));
         if (kinds[m->kind].has_outcome && step->cause != ZMQNET_CAUSE_NONE)
-            zn_text_printf(out, ", %s", ZN_CAUSE(zn_endpoint_of(peers, m->peer), step->cause));
+            zn_text_printf(out, ", %s", ZN_CAUSE(zn_hint_endpoint(peers, m->peer), step->cause));
         zn_text_add(out, "\n");
     }
     zn_text_columns(out, table);

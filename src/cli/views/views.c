@@ -20,9 +20,9 @@
 struct zn_views *zn_views_open(const struct zn_options *o)
 {
     static struct zn_views v;
-    v = (struct zn_views){.o = o, .peers = zn_session_peers(o, false)};
-    zn_session_block_signals();
-    v.node = zn_session_client(o, v.peers, NULL, true);
+    v = (struct zn_views){.o = o, .peers = zn_command_peers(o, false)};
+    zn_command_block_signals();
+    v.node = zn_command_client(o, v.peers, NULL, true);
     v.all = zmqnet_peers_count(v.peers);
     v.n = o->name != NULL ? 1 : v.all;
     size_t first = o->name != NULL ? (size_t)zmqnet_peers_find(v.peers, o->name) : 0;
@@ -73,7 +73,7 @@ static bool look(struct zn_views *v, uint64_t near_us, uint64_t end_us)
         uint64_t far_us = ROUND_TRIPS * (uint64_t)connection->rtt_us;
         uint64_t until_us = near_us + far_us < end_us ? near_us + far_us : end_us;
         v->far_us = far_us > v->far_us ? far_us : v->far_us;
-        if (!view->asked && zn_session_is_connected(connection->state))
+        if (!view->asked && zn_command_is_connected(connection->state))
             ask(view, v->node, until_us);
         else if (!view->asked && connection->state == ZMQNET_STATE_DOWN &&
                  connection->cause != ZMQNET_CAUSE_NONE) {
@@ -106,7 +106,7 @@ int zn_view_report(const struct zn_views *v, const struct zn_view *view)
         view->code == ZMQNET_EUNKNOWN
             ? "the replica was reached but did not answer: is its process stopped (kill -CONT)?"
             : ZN_REMEDY(name, view->cause);
-    return zn_session_problem(v->o, zn_problem_kind_for(view->code, view->cause), hint,
+    return zn_command_problem(v->o, zn_problem_kind_for(view->code, view->cause), hint,
                               "%s: no answer: %s", name, ZN_VIEW_CAUSE(view));
 }
 
@@ -115,10 +115,10 @@ static void end_if_refused(const struct zn_views *v)
 {
     for (size_t i = 0; i < v->n; i++)
         if (zn_problem_kind_for(v->views[i].code, v->views[i].cause) == ZN_PROBLEM_SECURITY)
-            zn_session_end(zn_view_report(v, &v->views[i]));
+            zn_command_exit(zn_view_report(v, &v->views[i]));
 }
 
-void zn_views_ask(struct zn_views *v, uint32_t timeout_ms, uint64_t end_us)
+void zn_views_query(struct zn_views *v, uint32_t timeout_ms, uint64_t end_us)
 {
     uint64_t near_us = zn_clock_us() + 1000ull * timeout_ms;
     bool late[ZN_REPLICAS_MAX]; /* not connected in time, and not known to be down */
@@ -128,7 +128,7 @@ void zn_views_ask(struct zn_views *v, uint32_t timeout_ms, uint64_t end_us)
         v->views[i].asked = false;
         v->views[i].settled = (struct zn_latch)ZN_LATCH_INITIALIZER;
     }
-    while (look(v, near_us, end_us) && zn_session_signal(LOOK_MS) == 0) {
+    while (look(v, near_us, end_us) && zn_command_signal(LOOK_MS) == 0) {
     }
     for (size_t i = 0; i < v->n; i++) {
         late[i] = !v->views[i].asked;
@@ -140,6 +140,6 @@ void zn_views_ask(struct zn_views *v, uint32_t timeout_ms, uint64_t end_us)
         judge(v, &v->views[i], late[i]);
         v->answered += v->views[i].status != NULL;
     }
-    if (v->answered == 0 && zn_session_signal(0) == 0)
+    if (v->answered == 0 && zn_command_signal(0) == 0)
         end_if_refused(v);
 }

@@ -2,7 +2,7 @@
 #ifndef ZN_CLI_VIEWS_VIEWS_H
 #define ZN_CLI_VIEWS_VIEWS_H
 
-#include "cli/session.h"
+#include "cli/command.h"
 #include "os/latch.h"
 
 /* The view of one replica. */
@@ -42,7 +42,7 @@ struct zn_views {
 struct zn_views *zn_views_open(const struct zn_options *o);
 /* Ask all replicas. Returns when each replica has answered or is known to be down, after a signal, or at end_us. A
  * replica has timeout_ms to answer, beside the time on the way. Ends the process if nobody answers and one refuses our key. */
-void zn_views_ask(struct zn_views *v, uint32_t timeout_ms, uint64_t end_us);
+void zn_views_query(struct zn_views *v, uint32_t timeout_ms, uint64_t end_us);
 
 /* Report why a replica has not answered, and the remedy. Returns the exit code. */
 int zn_view_report(const struct zn_views *v, const struct zn_view *view);

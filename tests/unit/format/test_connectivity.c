@@ -21,7 +21,7 @@ struct answer {
 
 struct mesh {
     zmqnet_peers *peers;
-    struct zn_matrix m;
+    struct zn_connectivity m;
     struct answer answers[ZN_REPLICAS_MAX];
     struct zn_text out;
 };
@@ -47,7 +47,7 @@ static void open_mesh(size_t n)
     zmqnet_peers_free(&mesh.peers);
     assert_int_equal(zmqnet_peers_parse(text.bytes, text.n, &mesh.peers, NULL, 0, NULL), 0);
     zn_text_free(&text);
-    zn_matrix_init(&mesh.m, mesh.peers);
+    zn_connectivity_init(&mesh.m, mesh.peers);
     memset(mesh.answers, 0, n * sizeof *mesh.answers);
 }
 
@@ -97,7 +97,7 @@ static void told(int at, int who, const char *row, uint64_t age_us)
 
 static void answered(int at, const char *row)
 {
-    zn_matrix_answer(&mesh.m, at, &answer_of(at, row)->status);
+    zn_connectivity_add(&mesh.m, at, &answer_of(at, row)->status);
 }
 
 /* Everybody answers so. */
@@ -106,13 +106,13 @@ static void judge(const char *const rows[])
     open_mesh(strlen(rows[0]));
     for (int i = 0; i < mesh.m.n; i++)
         answered(i, rows[i]);
-    zn_matrix_judge(&mesh.m);
+    zn_connectivity_analyze(&mesh.m);
 }
 
 static void prints(const char *want)
 {
     zn_text_free(&mesh.out);
-    zn_matrix_text(&mesh.m, &mesh.out);
+    zn_connectivity_text(&mesh.m, &mesh.out);
     assert_false(mesh.out.failed);
     assert_string_equal(mesh.out.bytes, want);
 }
@@ -121,15 +121,15 @@ static void prints_json(const char *want)
 {
     zn_text_free(&mesh.out);
     zn_json_add(&mesh.out, "{");
-    zn_matrix_json(&mesh.m, &mesh.out);
+    zn_connectivity_json(&mesh.m, &mesh.out);
     zn_json_add(&mesh.out, "}");
     assert_string_equal(mesh.out.bytes, want);
 }
 
 static void mends(int from, int to)
 {
-    assert_int_equal(mesh.m.mend_from, from);
-    assert_int_equal(mesh.m.mend_to, to);
+    assert_int_equal(mesh.m.fix_from, from);
+    assert_int_equal(mesh.m.fix_to, to);
 }
 
 /* ---- shapes ---- */
@@ -137,7 +137,7 @@ static void mends(int from, int to)
 TEST(all_reach_all)
 {
     judge((const char *[]){"suu", "usu", "uus"});
-    assert_true(zn_matrix_whole(&mesh.m));
+    assert_true(zn_connectivity_is_full(&mesh.m));
     prints("  from     alpha  bravo  charlie\n"
            "  alpha    -      up     up\n"
            "  bravo    up     -      up\n"
@@ -148,7 +148,7 @@ TEST(all_reach_all)
 TEST(a_pair_without_a_connection)
 {
     judge((const char *[]){"sdu", "csu", "uus"});
-    assert_false(zn_matrix_whole(&mesh.m));
+    assert_false(zn_connectivity_is_full(&mesh.m));
     prints("  from     alpha       bravo  charlie\n"
            "  alpha    -           down   up\n"
            "  bravo    connecting  -      up\n"
@@ -188,7 +188,7 @@ TEST(a_suspect_connection_is_neither_up_nor_cut)
 {
     judge((const char *[]){"suuq", "usuu", "uusu", "uuus"});
     assert_int_equal(mesh.m.mutual[0].words[0], 7);
-    assert_false(zn_matrix_cut(&mesh.m, 0, 3));
+    assert_false(zn_connectivity_is_down(&mesh.m, 0, 3));
     assert_int_equal(mesh.m.connected.words[0], 7);
     mends(0, 0);
 }
@@ -207,7 +207,7 @@ TEST(a_replica_that_nobody_reaches)
     open_mesh(3);
     answered(0, "sud");
     answered(1, "usd");
-    zn_matrix_judge(&mesh.m);
+    zn_connectivity_analyze(&mesh.m);
     prints("  from     alpha  bravo  charlie\n"
            "  alpha    -      up     down\n"
            "  bravo    up     -      down\n"
@@ -233,7 +233,7 @@ TEST(a_replica_that_nobody_reaches)
 TEST(nobody_answers)
 {
     open_mesh(3);
-    zn_matrix_judge(&mesh.m);
+    zn_connectivity_analyze(&mesh.m);
     prints("largest set in which all reach all: 0/3, nobody\n"
            "a majority, 2/3, is reached by nobody\n");
 }
@@ -244,8 +244,8 @@ TEST(one_answer_shows_the_cut_of_others)
     struct answer *a = answer_of(2, "uus");
     told(2, 0, "sdu", 400000);
     told(2, 1, "dsu", 500000);
-    zn_matrix_answer(&mesh.m, 2, &a->status);
-    zn_matrix_judge(&mesh.m);
+    zn_connectivity_add(&mesh.m, 2, &a->status);
+    zn_connectivity_analyze(&mesh.m);
     prints("  from     alpha  bravo  charlie\n"
            "  alpha    -      down   up  told 400.0 ms ago\n"
            "  bravo    down   -      up  told 500.0 ms ago\n"
@@ -264,10 +264,10 @@ TEST(the_mesh_is_whole_only_if_all_answer)
     struct answer *a = answer_of(0, "suu");
     told(0, 1, "usu", 0);
     told(0, 2, "uus", 0);
-    zn_matrix_answer(&mesh.m, 0, &a->status);
-    zn_matrix_judge(&mesh.m);
+    zn_connectivity_add(&mesh.m, 0, &a->status);
+    zn_connectivity_analyze(&mesh.m);
     assert_int_equal(mesh.m.connected.words[0], 7);
-    assert_false(zn_matrix_whole(&mesh.m));
+    assert_false(zn_connectivity_is_full(&mesh.m));
 }
 
 /* In both orders of the answers. */
@@ -281,9 +281,9 @@ TEST(the_own_answer_and_then_the_youngest_counts)
         told(0, 3, "ddds", 300);
         told(1, 2, "ddsd", 200);
         told(1, 3, "uuus", 200);
-        zn_matrix_answer(&mesh.m, first, &a[first]->status);
-        zn_matrix_answer(&mesh.m, 1 - first, &a[1 - first]->status);
-        zn_matrix_judge(&mesh.m);
+        zn_connectivity_add(&mesh.m, first, &a[first]->status);
+        zn_connectivity_add(&mesh.m, 1 - first, &a[1 - first]->status);
+        zn_connectivity_analyze(&mesh.m);
         assert_int_equal(mesh.m.connected.words[0], 15);
         assert_int_equal(mesh.m.age_us[2], 100);
         assert_int_equal(mesh.m.age_us[3], 200);
@@ -297,8 +297,8 @@ TEST(a_replica_that_is_not_reached_has_no_say)
         open_mesh(3);
         struct answer *alpha = answer_of(0, rows[i]);
         told(0, 2, "uus", 10);
-        zn_matrix_answer(&mesh.m, 0, &alpha->status);
-        zn_matrix_judge(&mesh.m);
+        zn_connectivity_add(&mesh.m, 0, &alpha->status);
+        zn_connectivity_analyze(&mesh.m);
         assert_int_equal(mesh.m.known.words[0], 1);
         assert_int_equal(mesh.m.lost.words[0], i < 2 ? 4 : 0);
     }
@@ -312,8 +312,8 @@ TEST(a_silent_replica_has_no_say)
     struct answer *alpha = answer_of(0, "suu");
     told(0, 1, "usu", 10);
     told(0, 2, "uus", 10);
-    zn_matrix_answer(&mesh.m, 0, &alpha->status);
-    zn_matrix_judge(&mesh.m);
+    zn_connectivity_add(&mesh.m, 0, &alpha->status);
+    zn_connectivity_analyze(&mesh.m);
     prints("  from     alpha  bravo  charlie\n"
            "  alpha    -      up     up\n"
            "  bravo    up     -      up  told 0.0 ms ago\n"
@@ -337,13 +337,13 @@ TEST(rows_are_read_by_name)
         {ZMQNET_STATE_UP, 0}, {ZMQNET_STATE_SELF, 0}, {77, 99}};
     struct zmqnet_heard rows[] = {{"charlie", 5, connections}, {"zulu", 5, connections}};
     zmqnet_status s = {.peers = peers, .peers_n = 3, .heard = rows, .heard_n = 2};
-    zn_matrix_answer(&mesh.m, 0, &s);
-    zn_matrix_judge(&mesh.m);
+    zn_connectivity_add(&mesh.m, 0, &s);
+    zn_connectivity_analyze(&mesh.m);
     assert_int_equal(mesh.m.known.words[0], 5);
     assert_int_equal(mesh.m.cells[2][0].state, 77);
     assert_int_equal(mesh.m.cells[2][0].cause, 99);
-    assert_false(zn_matrix_cut(&mesh.m, 2, 0));
-    assert_true(zn_matrix_cut(&mesh.m, 0, 1)); /* bravo is in no answer */
+    assert_false(zn_connectivity_is_down(&mesh.m, 2, 0));
+    assert_true(zn_connectivity_is_down(&mesh.m, 0, 1)); /* bravo is in no answer */
     prints("  from     alpha  bravo   charlie\n"
            "  alpha    -      absent  up\n"
            "  bravo    ?      -       ?\n"
@@ -359,15 +359,15 @@ TEST(addresses_are_those_of_the_answers)
     open_mesh(3);
     struct answer *alpha = answer_of(0, "sud");
     alpha->peers[2].endpoint = "tcp://localhost:4000";
-    zn_matrix_answer(&mesh.m, 0, &alpha->status);
+    zn_connectivity_add(&mesh.m, 0, &alpha->status);
     answered(2, "uus");
-    zn_matrix_judge(&mesh.m);
-    zn_matrix_text(&mesh.m, &mesh.out);
+    zn_connectivity_analyze(&mesh.m);
+    zn_connectivity_text(&mesh.m, &mesh.out);
     assert_non_null(strstr(mesh.out.bytes, "charlie (connection refused, localhost:4000)\n"));
     answered(1, "usd");
-    zn_matrix_judge(&mesh.m);
+    zn_connectivity_analyze(&mesh.m);
     zn_text_free(&mesh.out);
-    zn_matrix_text(&mesh.m, &mesh.out);
+    zn_connectivity_text(&mesh.m, &mesh.out);
     assert_non_null(
         strstr(mesh.out.bytes, "alpha, bravo cannot reach charlie (connection refused)\n"));
 }
@@ -428,7 +428,7 @@ TEST(the_search_ends)
     judge_random(ZN_REPLICAS_MAX, 95, &rand);
     assert_true(is_connected(&mesh.m.connected));
     assert_false(mesh.m.exact);
-    zn_matrix_text(&mesh.m, &mesh.out);
+    zn_connectivity_text(&mesh.m, &mesh.out);
     assert_non_null(strstr(mesh.out.bytes, "\nlargest set in which all reach all: at least "));
 }
 
@@ -451,7 +451,7 @@ static void judge_many(size_t n, size_t lonely)
 TEST(many_replicas_take_a_letter_each)
 {
     judge_many(64, 7);
-    zn_matrix_text(&mesh.m, &mesh.out);
+    zn_connectivity_text(&mesh.m, &mesh.out);
     assert_non_null(strstr(mesh.out.bytes, "  r0   -uuuuuuduuuu"));
     assert_non_null(strstr(mesh.out.bytes, "\n  r7   ddddddd-dddd"));
     assert_non_null(strstr(mesh.out.bytes,

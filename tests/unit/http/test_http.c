@@ -10,20 +10,20 @@
 
 #include "http/events.h"
 #include "http/guard.h"
-#include "http/places.h"
+#include "http/slots.h"
 
 static const char *const names[] = {"apollo", "shop.example.com", NULL};
 
 static void is_welcome(const char *host, const char *origin, const char *site)
 {
-    const char *why = zn_http_foreign(host, origin, site, names);
+    const char *why = zn_http_check_origin(host, origin, site, names);
     if (why != NULL)
         fail_msg("%s", why);
 }
 
 static void is_foreign(const char *host, const char *origin, const char *site)
 {
-    assert_non_null(zn_http_foreign(host, origin, site, names));
+    assert_non_null(zn_http_check_origin(host, origin, site, names));
 }
 
 TEST(test_programs_and_own_pages)
@@ -74,16 +74,16 @@ TEST(test_token)
 
 struct connection {
     int theirs;
-    struct zn_http_place *place;
+    struct zn_http_slot *place;
 };
 
-static struct connection take(struct zn_http_places *p, uint8_t machine, uint64_t now_us)
+static struct connection take(struct zn_http_slots *p, uint8_t machine, uint64_t now_us)
 {
     const union zn_address from = {.v4.sin_family = AF_INET,
                                    .v4.sin_addr.s_addr = htonl(0x0a000000u + machine)};
     int fds[2];
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, fds), 0);
-    return (struct connection){fds[0], zn_http_places_take(p, fds[1], &from, now_us)};
+    return (struct connection){fds[0], zn_http_slots_acquire(p, fds[1], &from, now_us)};
 }
 
 static bool is_closed(const struct connection *c)
@@ -101,14 +101,14 @@ static void close_both(struct connection *c)
 
 TEST(test_who_holds_most_makes_room)
 {
-    struct zn_http_places p;
+    struct zn_http_slots p;
     struct connection many[14], one;
-    zn_http_places_open(&p, MOST);
+    zn_http_slots_init(&p, MOST);
     one = take(&p, 1, 1); /* the oldest of all */
     for (int i = 0; i < 13; i++)
         many[i] = take(&p, 2, 2 + (uint64_t)i);
     many[0].place->is_needed = true;
-    zn_http_place_wait(many[1].place, 100); /* has been answered since */
+    zn_http_slot_reset(many[1].place, 100); /* has been answered since */
     for (int i = 0; i < 13; i++)
         assert_false(is_closed(&many[i]));
     many[13] = take(&p, 3, 101);
@@ -123,14 +123,14 @@ TEST(test_who_holds_most_makes_room)
 /* One machine sends messages whose receipts take long. Others still find places. */
 TEST(test_half_of_the_places_can_be_kept)
 {
-    struct zn_http_places p;
+    struct zn_http_slots p;
     struct connection all[MOST];
-    zn_http_places_open(&p, MOST);
+    zn_http_slots_init(&p, MOST);
     for (int i = 0; i < MOST; i++) {
         all[i] = take(&p, i < MOST - 2 ? 1 : 2, 1);
-        assert_int_equal(zn_http_place_keep(&p, all[i].place), i < (MOST + 1) / 2 || i >= MOST - 2);
+        assert_int_equal(zn_http_slot_pin(&p, all[i].place), i < (MOST + 1) / 2 || i >= MOST - 2);
     }
-    assert_true(zn_http_place_keep(&p, all[0].place));
+    assert_true(zn_http_slot_pin(&p, all[0].place));
     for (int i = 0; i < MOST; i++)
         close_both(&all[i]);
 }
@@ -138,8 +138,8 @@ TEST(test_half_of_the_places_can_be_kept)
 /* However many bytes it moves. */
 TEST(every_step_has_an_end)
 {
-    struct zn_http_places p;
-    zn_http_places_open(&p, MOST);
+    struct zn_http_slots p;
+    zn_http_slots_init(&p, MOST);
     struct connection slow = take(&p, 1, 5), reader = take(&p, 1, 6);
     reader.place->until_us = UINT64_MAX;
     struct connection next = take(&p, 1, 4 + ZN_HTTP_HEAD_US);

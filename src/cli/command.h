@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-#ifndef ZN_CLI_SESSION_H
-#define ZN_CLI_SESSION_H
+#ifndef ZN_CLI_COMMAND_H
+#define ZN_CLI_COMMAND_H
 
 #include "cli/options.h"
 #include "format/hints.h"
@@ -13,45 +13,45 @@
 #define ZN_LOG_CHANNEL 1 /* of `serve --data` and `send --ordered` */
 
 /* End the process with this exit code, or with that of the signal that came. */
-_Noreturn void zn_session_end(int code);
+_Noreturn void zn_command_exit(int code);
 /* Tell a problem on stderr, and with --json also on stdout. Returns its exit code, which is that of the signal that came. */
-int zn_session_report(const struct zn_options *o, struct zn_problem *problem);
+int zn_command_report(const struct zn_options *o, struct zn_problem *problem);
 /* The same, with the arguments of zn_problem_set(). */
-int zn_session_problem(const struct zn_options *o, enum zn_problem_kind kind, const char *hint,
+int zn_command_problem(const struct zn_options *o, enum zn_problem_kind kind, const char *hint,
                        const char *format, ...) __attribute__((format(printf, 4, 5)));
 /* Report such a problem, and end the process with its exit code. */
-#define zn_session_fail(...) zn_session_end(zn_session_problem(__VA_ARGS__))
+#define zn_command_fail(...) zn_command_exit(zn_command_problem(__VA_ARGS__))
 
 /* Read options->peers, and fill in the errors and warnings. Returns NULL if there are errors. */
-zmqnet_peers *zn_session_read_peers(const struct zn_options *o,
+zmqnet_peers *zn_command_read_peers(const struct zn_options *o,
                                     struct zmqnet_diag found[ZN_DIAGS_MAX], size_t *n);
 /* The same for commands that cannot go on without the file. Reports all errors, and with `warnings` also warnings. The file
  * has the replicas of --name and --to, and as many as --quorum says. */
-zmqnet_peers *zn_session_peers(const struct zn_options *o, bool warnings);
+zmqnet_peers *zn_command_peers(const struct zn_options *o, bool warnings);
 /* The peers file has to have this name, which may be NULL. */
-void zn_session_check_name(const struct zn_options *o, const zmqnet_peers *peers, const char *name);
+void zn_command_check_name(const struct zn_options *o, const zmqnet_peers *peers, const char *name);
 
 /* The text has to be a range of entries, FIRST..LAST. */
-void zn_session_range(const struct zn_options *o, const char *text, uint64_t *first,
+void zn_command_range(const struct zn_options *o, const char *text, uint64_t *first,
                       uint64_t *last);
 
 /* The call of --timeout, --retries and --quorum. */
-struct zmqnet_call zn_session_call(const struct zn_options *o);
+struct zmqnet_call zn_command_call(const struct zn_options *o);
 /* Open a client of replica `via`, or of any. `starts`: it is the client of this command, has its own thread, and
  * zmqnet_take() has the results of its calls. Otherwise the caller drives and closes it. */
-zmqnet_node *zn_session_client(const struct zn_options *o, const zmqnet_peers *peers,
+zmqnet_node *zn_command_client(const struct zn_options *o, const zmqnet_peers *peers,
                                const char *via, bool starts);
 /* Ask a replica, or any if `to` is NULL, on the channel of the ordered log; docs/raft.md has the messages. The handlers
  * there may get the message twice. */
-zmqnet_receipt *zn_session_ask_log(const struct zn_options *o, const char *to, const char *message,
-                                   uint32_t timeout_ms);
+zmqnet_receipt *zn_command_log_request(const struct zn_options *o, const char *to,
+                                       const char *message, uint32_t timeout_ms);
 /* Close the client of this command, if it has one. */
-void zn_session_leave(void);
+void zn_command_close_client(void);
 /* A descriptor has to be open; otherwise errno says why not. */
-void zn_session_check_descriptor(const struct zn_options *o, int fd);
+void zn_command_check_descriptor(const struct zn_options *o, int fd);
 /* Raise the soft limit of open files for commands with many connections. Children inherit the
  * limit. */
-void zn_session_raise_files(void);
+void zn_command_raise_fd_limit(void);
 /* The sentence of a failed call of the library: the diagnosis, if there is one, or the text of the code. */
 static inline const char *zn_diag_text(const struct zmqnet_diag *diag, int rc)
 {
@@ -60,28 +60,28 @@ static inline const char *zn_diag_text(const struct zmqnet_diag *diag, int rc)
 
 /* The lowest level to log. `stays`: for `serve` and `up`, which log from info on; other commands
  * log only errors by default. */
-enum zmqnet_level zn_session_level(const struct zn_options *o, bool stays);
+enum zmqnet_level zn_command_level(const struct zn_options *o, bool stays);
 /* A log record as a line for standard error: time, level, id, text. */
-void zn_session_log_line(const struct zn_options *o, enum zmqnet_level level, const char *id,
+void zn_command_log_line(const struct zn_options *o, enum zmqnet_level level, const char *id,
                          const char *text, struct zn_text *out);
 
 /* Block SIGINT and SIGTERM in this thread and in threads started later. Call this before a node is
  * opened. */
-void zn_session_block_signals(void);
+void zn_command_block_signals(void);
 /* The same, for a command with a loop: returns a descriptor from which the signals are read. `also` is one more; 0: none. */
-int zn_session_signal_fd(const struct zn_options *o, int also);
+int zn_command_signal_fd(const struct zn_options *o, int also);
 /* Wait for SIGINT or SIGTERM. Returns the first one that came, also earlier, or 0 after timeout_ms. */
-int zn_session_signal(unsigned timeout_ms);
+int zn_command_signal(unsigned timeout_ms);
 /* timeout(1) and service managers send SIGTERM to the process and then to its whole group: two
  * signals within this time count as one. */
 #define ZN_SAME_SIGNAL_US 100000ull
 /* 130 or 143 */
-static inline int zn_session_signal_exit(int signal) { return 128 + signal; }
+static inline int zn_command_signal_exit(int signal) { return 128 + signal; }
 
 /* The length of the longest name of a replica, for names in a column. */
-int zn_session_names_width(const zmqnet_peers *peers);
+int zn_command_names_width(const zmqnet_peers *peers);
 /* Whether requests are sent to a replica in this state. */
-static inline bool zn_session_is_connected(enum zmqnet_state state)
+static inline bool zn_command_is_connected(enum zmqnet_state state)
 {
     return state == ZMQNET_STATE_UP || state == ZMQNET_STATE_SUSPECT;
 }

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "format/connectivity.h"
-#include "format/errors.h"
+#include "format/problem.h"
 #include "format/status.h"
 #include "http/exchange.h"
 
@@ -106,19 +106,19 @@ static enum MHD_Result answer_status(struct zn_http_exchange *x)
     struct zmqnet_http *h = x->http;
     struct zn_text text = {0};
     zmqnet_peers *peers = zn_http_peers(h);
-    struct zn_matrix *m = peers != NULL ? malloc(sizeof *m) : NULL;
+    struct zn_connectivity *m = peers != NULL ? malloc(sizeof *m) : NULL;
     if (m == NULL) {
         zmqnet_peers_free(&peers);
         return MHD_NO;
     }
-    zn_matrix_init(m, peers);
+    zn_connectivity_init(m, peers);
     int self = zmqnet_peers_find(peers, h->name);
     if (self >= 0) /* a removed replica has no row */
-        zn_matrix_answer(m, self, x->status);
-    zn_matrix_judge(m);
+        zn_connectivity_add(m, self, x->status);
+    zn_connectivity_analyze(m);
     zn_json_add(&text, "{'v':1,'name':%s", x->status->name);
     zn_status_json(x->status, &text);
-    zn_matrix_json(m, &text);
+    zn_connectivity_json(m, &text);
     zn_json_add(&text, "'numbers':[");
     pthread_mutex_lock(&h->lock);
     for (size_t i = 0; i < h->numbers_n; i++)
@@ -160,7 +160,7 @@ static enum MHD_Result answer_page(struct zn_http_exchange *x)
 
 static const struct zn_http_route routes[] = {
     {"/", "GET", false, false, answer_page},
-    {"/send", "POST", false, false, zn_http_answer_send},
+    {"/send", "POST", false, false, zn_http_handle_send},
     {"/status", "GET", false, true, answer_status},
     {"/events", "GET", false, false, answer_events},
     {"/metrics", "GET", false, true, answer_metrics},
@@ -184,7 +184,7 @@ zmqnet_peers *zn_http_peers(struct zmqnet_http *h)
     return peers;
 }
 
-enum MHD_Result zn_http_answer(struct zn_http_exchange *x)
+enum MHD_Result zn_http_dispatch(struct zn_http_exchange *x)
 {
     struct zmqnet_http *h = x->http;
     int rc = 0;

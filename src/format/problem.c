@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "format/errors.h"
+#include "format/problem.h"
 
 #include <stdarg.h>
 #include <stdio.h>

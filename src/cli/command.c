@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "cli/session.h"
+#include "cli/command.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -24,25 +24,25 @@ static int signal_came;     /* 0: none */
 
 /* ---- the end ------------------------------------------------------------------------------ */
 
-void zn_session_end(int code)
+void zn_command_exit(int code)
 {
-    zn_session_leave();
-    exit(zn_output_end(signal_came != 0 ? zn_session_signal_exit(signal_came) : code));
+    zn_command_close_client();
+    exit(zn_output_end(signal_came != 0 ? zn_command_signal_exit(signal_came) : code));
 }
 
-int zn_session_report(const struct zn_options *o, struct zn_problem *problem)
+int zn_command_report(const struct zn_options *o, struct zn_problem *problem)
 {
     struct zn_text object = {0};
     if (signal_came != 0)
-        problem->exit = zn_session_signal_exit(signal_came);
+        problem->exit = zn_command_signal_exit(signal_came);
     if (o->json)
         zn_problem_object(problem, &object);
     zn_output_text(&object);
-    zn_problem_complain(problem);
+    zn_output_problem(problem);
     return problem->exit;
 }
 
-int zn_session_problem(const struct zn_options *o, enum zn_problem_kind kind, const char *hint,
+int zn_command_problem(const struct zn_options *o, enum zn_problem_kind kind, const char *hint,
                        const char *format, ...)
 {
     struct zn_problem problem;
@@ -50,47 +50,47 @@ int zn_session_problem(const struct zn_options *o, enum zn_problem_kind kind, co
     va_start(args, format);
     zn_problem_vset(&problem, kind, hint, format, args);
     va_end(args);
-    return zn_session_report(o, &problem);
+    return zn_command_report(o, &problem);
 }
 
 /* ---- the peers file ----------------------------------------------------------------------- */
 
-zmqnet_peers *zn_session_read_peers(const struct zn_options *o,
+zmqnet_peers *zn_command_read_peers(const struct zn_options *o,
                                     struct zmqnet_diag found[ZN_DIAGS_MAX], size_t *n)
 {
     static zmqnet_peers *peers;
     int rc = zmqnet_peers_load(o->peers, &peers, found, ZN_DIAGS_MAX, n);
     if (rc != 0 && rc != ZMQNET_ECONFIG)
-        zn_session_fail(o, zn_problem_kind_of(rc), "", "%s: %s", o->peers, zmqnet_error_text(rc));
+        zn_command_fail(o, zn_problem_kind_of(rc), "", "%s: %s", o->peers, zmqnet_error_text(rc));
     *n = *n < ZN_DIAGS_MAX ? *n : ZN_DIAGS_MAX;
     return peers;
 }
 
-zmqnet_peers *zn_session_peers(const struct zn_options *o, bool warnings)
+zmqnet_peers *zn_command_peers(const struct zn_options *o, bool warnings)
 {
     static struct zmqnet_diag found[ZN_DIAGS_MAX];
     int code = 0; /* of the first error, which JSON has */
     size_t n;
-    zmqnet_peers *peers = zn_session_read_peers(o, found, &n);
+    zmqnet_peers *peers = zn_command_read_peers(o, found, &n);
     for (size_t i = 0; i < n; i++)
         if (found[i].code != 0 && code == 0)
-            code = zn_session_problem(o, ZN_PROBLEM_CONFIG, "", "%s", found[i].text);
+            code = zn_command_problem(o, ZN_PROBLEM_CONFIG, "", "%s", found[i].text);
         else if (peers == NULL || (warnings && !o->quiet))
-            zn_output_complain("%s", found[i].text);
+            zn_output_warn("%s", found[i].text);
     if (peers == NULL)
-        zn_session_end(code);
+        zn_command_exit(code);
     if (o->name != NULL)
-        zn_session_check_name(o, peers, o->name);
+        zn_command_check_name(o, peers, o->name);
     if (o->to != NULL)
-        zn_session_check_name(o, peers, o->to);
+        zn_command_check_name(o, peers, o->to);
     if (o->quorum > (int)zmqnet_peers_count(peers))
-        zn_session_fail(o, ZN_PROBLEM_USAGE, "give all, majority or a smaller number",
+        zn_command_fail(o, ZN_PROBLEM_USAGE, "give all, majority or a smaller number",
                         "--quorum: %d is above the number of replicas, %zu", o->quorum,
                         zmqnet_peers_count(peers));
     return peers;
 }
 
-void zn_session_check_name(const struct zn_options *o, const zmqnet_peers *peers, const char *name)
+void zn_command_check_name(const struct zn_options *o, const zmqnet_peers *peers, const char *name)
 {
     struct zn_text names = {0};
     if (name != NULL && zmqnet_peers_find(peers, name) >= 0)
@@ -98,10 +98,10 @@ void zn_session_check_name(const struct zn_options *o, const zmqnet_peers *peers
     for (size_t i = 0; i < zmqnet_peers_count(peers); i++)
         zn_text_printf(&names, "%s%s", i > 0 ? ", " : "", zmqnet_peers_get(peers, i)->name);
     if (name == NULL)
-        zn_session_fail(o, ZN_PROBLEM_USAGE, "",
+        zn_command_fail(o, ZN_PROBLEM_USAGE, "",
                         "%s needs a replica: -n NAME, or ZMQNET_NAME; the peers file has %s",
                         zn_verbs[o->verb].name, zn_text_string(&names));
-    zn_session_fail(o, ZN_PROBLEM_USAGE, "", "%s has no replica %s; it has %s", o->peers, name,
+    zn_command_fail(o, ZN_PROBLEM_USAGE, "", "%s has no replica %s; it has %s", o->peers, name,
                     zn_text_string(&names));
 }
 
@@ -109,7 +109,7 @@ void zn_session_check_name(const struct zn_options *o, const zmqnet_peers *peers
 
 /* Nothing is logged per message, so 0 and 1 are the same for a command that stays. Other commands report failures in their
  * results: log records would repeat them. */
-enum zmqnet_level zn_session_level(const struct zn_options *o, bool stays)
+enum zmqnet_level zn_command_level(const struct zn_options *o, bool stays)
 {
     uint64_t v = o->verbosity;
     if (o->quiet || (!stays && v > 1))
@@ -117,7 +117,7 @@ enum zmqnet_level zn_session_level(const struct zn_options *o, bool stays)
     return (enum zmqnet_level)(stays && v > 0 ? v - 1 : v);
 }
 
-void zn_session_log_line(const struct zn_options *o, enum zmqnet_level level, const char *id,
+void zn_command_log_line(const struct zn_options *o, enum zmqnet_level level, const char *id,
                          const char *text, struct zn_text *out)
 {
     static const int priorities[] = {7, 6, 4, 3}; /* of syslog: debug, info, warning, error */
@@ -141,11 +141,11 @@ void zn_session_log_line(const struct zn_options *o, enum zmqnet_level level, co
 static void log_to_stderr(enum zmqnet_level level, const char *id, const char *text, void *arg)
 {
     struct zn_text line = {0};
-    zn_session_log_line(arg, level, id, text, &line);
-    zn_output_talk(&line);
+    zn_command_log_line(arg, level, id, text, &line);
+    zn_output_stderr(&line);
 }
 
-void zn_session_raise_files(void)
+void zn_command_raise_fd_limit(void)
 {
     struct rlimit files;
     if (getrlimit(RLIMIT_NOFILE, &files) != 0 || files.rlim_cur >= ZN_FILES_MAX)
@@ -154,14 +154,14 @@ void zn_session_raise_files(void)
     setrlimit(RLIMIT_NOFILE, &files); /* zmqnet_open() reports a low limit */
 }
 
-void zn_session_check_descriptor(const struct zn_options *o, int fd)
+void zn_command_check_descriptor(const struct zn_options *o, int fd)
 {
     if (fd < 0)
-        zn_session_fail(o, ZN_PROBLEM_FAILED, "raise the limit of open files: ulimit -n",
+        zn_command_fail(o, ZN_PROBLEM_FAILED, "raise the limit of open files: ulimit -n",
                         "no descriptor: %s", strerror(errno));
 }
 
-void zn_session_range(const struct zn_options *o, const char *text, uint64_t *first, uint64_t *last)
+void zn_command_range(const struct zn_options *o, const char *text, uint64_t *first, uint64_t *last)
 {
     char before[32] = "";
     const char *dots = strstr(text, "..");
@@ -169,15 +169,15 @@ void zn_session_range(const struct zn_options *o, const char *text, uint64_t *fi
         snprintf(before, sizeof before, "%.*s", (int)(dots - text), text);
     if (!dots || zn_parse_u64(before, 0, UINT64_MAX, first) != 0 ||
         zn_parse_u64(dots + 2, *first, UINT64_MAX, last) != 0)
-        zn_session_fail(o, ZN_PROBLEM_USAGE, "write it like 17..17", "%s is no range of entries",
+        zn_command_fail(o, ZN_PROBLEM_USAGE, "write it like 17..17", "%s is no range of entries",
                         text);
 }
 
-struct zmqnet_call zn_session_call(const struct zn_options *o)
+struct zmqnet_call zn_command_call(const struct zn_options *o)
 {
     uint64_t try_ms = (o->timeout_us + 999) / 1000;
     if (try_ms > ZMQNET_TIMEOUT_MAX_MS / o->retries)
-        zn_session_fail(o, ZN_PROBLEM_USAGE, "make one of them smaller",
+        zn_command_fail(o, ZN_PROBLEM_USAGE, "make one of them smaller",
                         "--timeout times --retries is above %u s", ZMQNET_TIMEOUT_MAX_MS / 1000);
     return (struct zmqnet_call){
         .timeout_ms = (uint32_t)(try_ms * o->retries),
@@ -186,7 +186,7 @@ struct zmqnet_call zn_session_call(const struct zn_options *o)
     };
 }
 
-zmqnet_node *zn_session_client(const struct zn_options *o, const zmqnet_peers *peers,
+zmqnet_node *zn_command_client(const struct zn_options *o, const zmqnet_peers *peers,
                                const char *via, bool starts)
 {
     char path[ZN_KEY_PATH_MAX];
@@ -195,65 +195,65 @@ zmqnet_node *zn_session_client(const struct zn_options *o, const zmqnet_peers *p
         .key = zn_keys_path(o, peers, "client", path),
         .log = log_to_stderr,
         .log_arg = (void *)o,
-        .log_level = zn_session_level(o, false),
+        .log_level = zn_command_level(o, false),
         .queued = starts,
     };
     struct zmqnet_diag diag = {0};
     zmqnet_node *node;
     int rc = zmqnet_open(&node, peers, &options, &diag);
     if (rc == 0 && starts) {
-        zn_session_leave();
+        zn_command_close_client();
         client = node;
         rc = zmqnet_start(node);
     }
     if (rc != 0)
-        zn_session_fail(o, zn_problem_kind_of(rc), "", "%s", zn_diag_text(&diag, rc));
+        zn_command_fail(o, zn_problem_kind_of(rc), "", "%s", zn_diag_text(&diag, rc));
     return node;
 }
 
-zmqnet_receipt *zn_session_ask_log(const struct zn_options *o, const char *to, const char *message,
-                                   uint32_t timeout_ms)
+zmqnet_receipt *zn_command_log_request(const struct zn_options *o, const char *to,
+                                       const char *message, uint32_t timeout_ms)
 {
     const struct zmqnet_call call = {
         .timeout_ms = timeout_ms, .idempotent = true, .channel = ZN_LOG_CHANNEL};
     zmqnet_receipt *receipt;
     int rc = zmqnet_request(client, to, message, strlen(message), &call, &receipt);
     if (receipt == NULL)
-        zn_session_fail(o, zn_problem_kind_of(rc), "", "%s", zmqnet_error_text(rc));
+        zn_command_fail(o, zn_problem_kind_of(rc), "", "%s", zmqnet_error_text(rc));
     return receipt;
 }
 
-void zn_session_leave(void) { zmqnet_close(&client); }
+void zn_command_close_client(void) { zmqnet_close(&client); }
 
 /* ---- signals ------------------------------------------------------------------------------ */
 
-void zn_session_block_signals(void)
+void zn_command_block_signals(void)
 {
-    sigset_t set = zn_output_ending_signals();
+    sigset_t set = zn_output_stop_signals();
     pthread_sigmask(SIG_BLOCK, &set, NULL);
 }
 
-int zn_session_signal_fd(const struct zn_options *o, int also)
+int zn_command_signal_fd(const struct zn_options *o, int also)
 {
-    sigset_t set = zn_output_ending_signals();
+    sigset_t set = zn_output_stop_signals();
     if (also != 0)
         sigaddset(&set, also);
     pthread_sigmask(SIG_BLOCK, &set, NULL);
     int fd = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
-    zn_session_check_descriptor(o, fd);
+    zn_command_check_descriptor(o, fd);
     return fd;
 }
 
-int zn_session_signal(unsigned timeout_ms)
+int zn_command_signal(unsigned timeout_ms)
 {
-    sigset_t set = zn_output_ending_signals();
+    sigset_t set = zn_output_stop_signals();
     struct timespec timeout = zn_timespec(timeout_ms * ZN_MS);
     int signal = signal_came == 0 ? sigtimedwait(&set, NULL, &timeout) : 0;
     signal_came = signal > 0 ? signal : signal_came;
     return signal_came;
 }
 
-int zn_session_names_width(const zmqnet_peers *peers)
+int zn_command_names_width(const zmqnet_peers *peers)
 {
     size_t widest = 0;
     for (size_t i = 0; i < zmqnet_peers_count(peers); i++) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-#ifndef ZN_HTTP_PLACES_H
-#define ZN_HTTP_PLACES_H
+#ifndef ZN_HTTP_SLOTS_H
+#define ZN_HTTP_SLOTS_H
 
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -11,7 +11,7 @@
 #include "os/address.h"
 
 /* What the server knows of one connection. */
-struct zn_http_place {
+struct zn_http_slot {
     int fd;            /* -1: free */
     uint8_t network;   /* a hash of the address */
     bool is_needed;    /* a message was handed over, and its receipt is still to be sent */
@@ -22,20 +22,20 @@ struct zn_http_place {
         until_us; /* the next connection ends this one then; UINT64_MAX: its answer has no end */
 };
 
-struct zn_http_places {
+struct zn_http_slots {
     unsigned most; /* 2..ZN_HTTP_CONNECTIONS_MAX; libmicrohttpd accepts so many connections */
-    struct zn_http_place at[ZN_HTTP_CONNECTIONS_MAX];
+    struct zn_http_slot at[ZN_HTTP_CONNECTIONS_MAX];
 };
 
-void zn_http_places_open(struct zn_http_places *p, unsigned most);
+void zn_http_slots_init(struct zn_http_slots *p, unsigned most);
 /* A connection was accepted. Closes those whose time is over. If there is hardly room for another one, the network with
  * the most connections loses its oldest one. */
-struct zn_http_place *zn_http_places_take(struct zn_http_places *p, int fd,
-                                          const union zn_address *from, uint64_t now_us);
+struct zn_http_slot *zn_http_slots_acquire(struct zn_http_slots *p, int fd,
+                                           const union zn_address *from, uint64_t now_us);
 /* Until the next request the connection makes no room. False: its network has more such connections than others could
  * still have. */
-bool zn_http_place_keep(const struct zn_http_places *p, struct zn_http_place *place);
+bool zn_http_slot_pin(const struct zn_http_slots *p, struct zn_http_slot *place);
 /* Wait for the next request. */
-void zn_http_place_wait(struct zn_http_place *place, uint64_t now_us);
+void zn_http_slot_reset(struct zn_http_slot *place, uint64_t now_us);
 
 #endif

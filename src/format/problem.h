@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-#ifndef ZN_FORMAT_ERRORS_H
-#define ZN_FORMAT_ERRORS_H
+#ifndef ZN_FORMAT_PROBLEM_H
+#define ZN_FORMAT_PROBLEM_H
 
 #include <stdarg.h>
 
