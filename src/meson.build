@@ -26,7 +26,7 @@ foreach layer : [
     'base/nearest.c',
     'base/parse.c',
     'base/rand.c',
-    'base/share.c',
+    'base/quota.c',
   )],
   ['os', ['base'], [sodium_dep, threads_dep, uring_dep], files(
     'os/address.c',

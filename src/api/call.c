@@ -47,7 +47,7 @@ static int ask(zmqnet_node *node, enum zn_ask ask, const char *target, const voi
 {
     static const struct zmqnet_call defaults = {0};
     struct zn_pending p = {.call.ask = ask, .done = done, .arg = arg};
-    struct zn_place *place = NULL;
+    struct zn_completion *place = NULL;
     if (ask == ZN_ASK_ONE && !target && node->self >= 0)
         return ZMQNET_EINVAL;
     if (target && (!*target || strlen(target) > ZN_NAME_MAX))
@@ -62,7 +62,7 @@ static int ask(zmqnet_node *node, enum zn_ask ask, const char *target, const voi
     if (rc == 0)
         rc = body_check(node, body, body_bytes);
     if (rc == 0 && !done) {
-        rc = zn_node_place(node, arg, &place);
+        rc = zn_node_reserve_completion(node, arg, &place);
         p.done = zn_queue_receipt;
         p.arg = place;
     }

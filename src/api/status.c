@@ -14,7 +14,7 @@ static int begin_request(zmqnet_node *node, const char *peer, uint32_t timeout_m
 {
     const struct zn_command command = {.type = peer             ? ZN_CMD_CALL
                                                : p->call.reload ? ZN_CMD_RELOAD
-                                                                : ZN_CMD_SNAPSHOT,
+                                                                : ZN_CMD_STATUS,
                                        .force = p->call.reload == ZN_RELOAD_FORCED};
     char text[ZN_ID_TEXT_MAX] = "";
     if (!p->got_status || timeout_ms > ZMQNET_TIMEOUT_MAX_MS)

@@ -2,7 +2,7 @@
 /* A log-linear histogram: the highest eight bits of a value choose the bucket. */
 #include "base/histogram.h"
 
-#define PART ZN_HISTOGRAM_PART
+#define PART ZN_HISTOGRAM_SUB_BUCKETS
 
 void zn_histogram_record(struct zn_histogram *h, uint64_t value)
 {

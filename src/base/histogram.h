@@ -6,12 +6,12 @@
 
 /* Each power of two has so many buckets. So a quantile is a value that was recorded, but for an error below 1 in 256, half
  * the width of a bucket; values below 256 are exact. */
-#define ZN_HISTOGRAM_PART 128u
+#define ZN_HISTOGRAM_SUB_BUCKETS 128u
 
 /* How often each value was recorded, in fixed memory (58 KiB). Any unit. All zero is empty. */
 struct zn_histogram {
     uint64_t count, sum, max;
-    uint64_t at[58 * ZN_HISTOGRAM_PART];
+    uint64_t at[58 * ZN_HISTOGRAM_SUB_BUCKETS];
 };
 
 void zn_histogram_record(struct zn_histogram *h, uint64_t value);

@@ -60,11 +60,11 @@
 /* Reports of peers about their connections are forgotten this long after two reports were due. */
 #define ZN_REACH_US (4 * ZN_SECOND)
 /* A replica that ends waits this long for peers and clients to confirm the end. */
-#define ZN_TOLD_US ZN_SECOND
+#define ZN_SHUTDOWN_ACK_US ZN_SECOND
 #define ZN_ORIGIN_KEEP_US (330 * ZN_SECOND)
 #define ZN_FAILED_NOTES 10 /* log records a second about deliveries that were not acked */
 /* A failed broadcast waits this long, and a round trip, for answers on their way. */
-#define ZN_LAST_LOOK_US (20 * ZN_MS)
+#define ZN_STRAGGLER_WAIT_US (20 * ZN_MS)
 #define ZN_RETRY_BACKOFF_MAX_US (ZN_SECOND)
 /* A call with a long body takes at most so many times its timeout. */
 #define ZN_TIMEOUTS_MAX 10
@@ -77,23 +77,23 @@
 
 /* The transport. */
 #define ZN_CLIENTS_MAX 16384      /* connections with a valid message */
-#define ZN_STRANGERS_MAX 1024     /* connections without a valid message yet */
-#define ZN_UNPROVED_MAX 128       /* the same where keys are required: a handshake costs more */
+#define ZN_UNAUTHENTICATED_MAX 1024     /* connections without a valid message yet */
+#define ZN_UNAUTHENTICATED_CURVE_MAX 128       /* the same where keys are required: a handshake costs more */
 #define ZN_REPLICA_CONNS_MAX 1024 /* connections of replicas, tries included */
 /* All clients and strangers together: unfinished messages, unread answers, envelopes. Above this
  * limit every connection keeps a small share, and the largest user of memory is closed. */
 #define ZN_CLIENT_BYTES_MAX (256u << 20)
-#define ZN_CLIENT_SHARE_BYTES (64u << 10)
+#define ZN_CLIENT_QUOTA_BYTES (64u << 10)
 /* Longer bodies let other messages pass on their way between replicas, and travel in parts. */
 #define ZN_LONG_BYTES (16u << 10)
-#define ZN_PART_BYTES_MIN (16u << 10)
-#define ZN_PART_BYTES_MAX (256u << 10)
-#define ZN_QUEUED_US (5 * ZN_MS)         /* in buffers of the line, which parts may cause */
-#define ZN_PART_US (100 * ZN_MS)         /* without a part, while short messages fill the line */
+#define ZN_CHUNK_BYTES_MIN (16u << 10)
+#define ZN_CHUNK_BYTES_MAX (256u << 10)
+#define ZN_QUEUEING_DELAY_US (5 * ZN_MS)         /* in buffers of the line, which parts may cause */
+#define ZN_CHUNK_INTERVAL_US (100 * ZN_MS)         /* without a part, while short messages fill the line */
 #define ZN_UNSENT_BYTES_MAX (256u << 20) /* for a replica, which is never owed so much */
 #define ZN_UNREAD_BYTES_MAX (1u << 20)   /* unsent answers of a client that does not read */
 #define ZN_HANDSHAKE_US (5 * ZN_SECOND)  /* greeting and handshake of an accepted connection */
-#define ZN_LEAVE_CONN_US ZN_SECOND       /* for the last answer, or of silence after a refusal */
+#define ZN_CONN_LINGER_US ZN_SECOND       /* for the last answer, or of silence after a refusal */
 #define ZN_SMALL_SEGMENT_BYTES 1200   /* of TCP, where large packets are lost: fits any IPv6 path */
 #define ZN_SMALL_PATHS_MAX 64         /* such paths that are remembered */
 #define ZN_CONNECT_US (2 * ZN_SECOND) /* for TCP, and again for the handshake, when dialling */
@@ -105,11 +105,11 @@
 #define ZN_STARVED_US (50 * ZN_MS)       /* without descriptors or memory, before the next try */
 #define ZN_ACCEPTS_MAX 64                /* connections accepted in one turn */
 #define ZN_READ_BYTES (256u << 10)       /* read from a replica's connection in one turn */
-#define ZN_READ_CLIENT_BYTES (64u << 10) /* the same for all others, or what takes ZN_PIECE_US */
-#define ZN_PIECE_BYTES_MIN 1024u
-#define ZN_PIECE_US 250ull                /* of an owner, before the next owner's turn */
-#define ZN_SHARED_PIECES 16u              /* parts of a piece while others speak too */
-#define ZN_SHARED_US (100 * ZN_MS)        /* after the last word of another owner */
+#define ZN_READ_CLIENT_BYTES (64u << 10) /* the same for all others, or what takes ZN_QUANTUM_US */
+#define ZN_QUANTUM_BYTES_MIN 1024u
+#define ZN_QUANTUM_US 250ull                /* of an owner, before the next owner's turn */
+#define ZN_CONTENDED_DIVISOR 16u              /* parts of a piece while others speak too */
+#define ZN_CONTENDED_US (100 * ZN_MS)        /* after the last word of another owner */
 #define ZN_TURN_CLIENTS_US (1 * ZN_MS)    /* for all clients in one turn */
 #define ZN_EXPECTED_MAX 16                /* reads of a client in a row without asking epoll */
 #define ZN_OUTPUT_BUFFER_BYTES (4u << 10) /* of short messages that leave together */
@@ -119,7 +119,7 @@
 /* The loop. */
 #define ZN_CHANNELS_MAX 64 /* open ones, beside channel 0 */
 /* A replica that ends keeps its connections this long, so that the peers read the last message. */
-#define ZN_LEAVE_US (50 * ZN_MS)
+#define ZN_LINGER_US (50 * ZN_MS)
 #define ZN_COMMANDS_MAX 8192 /* calls of other threads, waiting for the loop */
 #define ZN_COMMAND_BYTES_MAX (256u << 20)
 #define ZN_TURN_COMMANDS_US (5 * ZN_MS) /* spent on commands in one turn */
@@ -139,20 +139,20 @@
 /* How long a leader may answer reads alone. A new leader waits for an election time-out before it commits, so one clock
  * may run four times as fast as another. */
 #define ZN_RAFT_LEASE_US (ZN_RAFT_ELECTION_US / 4)
-#define ZN_RAFT_TURN_US (50 * ZN_MS) /* and two round trips, for each candidate after a leader */
+#define ZN_RAFT_STAGGER_US (50 * ZN_MS) /* and two round trips, for each candidate after a leader */
 #define ZN_RAFT_APPENDS_MAX (8192 + ZN_SERVED_MAX) /* open ones: of the program, and of clients */
 #define ZN_RAFT_CLIENT_BYTES_MAX (64u << 20)       /* of open appends of clients */
 #define ZN_RAFT_CLIENT_APPEND_BYTES (8u << 10)     /* how much the shortest one counts */
 #define ZN_RAFT_ANSWERS_MAX 65536                  /* kept for repeats */
 #define ZN_RAFT_ANSWER_BYTES_MAX (64u << 20)
-#define ZN_RAFT_SUMS_KEPT 65536          /* entries after which states can be compared */
+#define ZN_RAFT_CHECKSUMS_KEPT 65536          /* entries after which states can be compared */
 #define ZN_DIFF_ENTRY_BYTES 1024         /* bytes that `zmqnet diff` shows of an entry */
 #define ZN_DIFF_REPLY_BYTES 256          /* and of a reply */
-#define ZN_RAFT_OFFER_US ZN_SECOND       /* before a command goes to the leader again */
+#define ZN_RAFT_FORWARD_RETRY_US ZN_SECOND       /* before a command goes to the leader again */
 #define ZN_RAFT_RETRY_US ZN_SECOND       /* after the disk has failed */
 #define ZN_RAFT_REPORT_US (200 * ZN_MS)  /* between the reports of a leader about all replicas */
 #define ZN_RAFT_SYNCS_KEPT 1000          /* whose durations are known */
-#define ZN_RAFT_COPY_US (30 * ZN_SECOND) /* between two parts of a backup, before it is given up */
+#define ZN_RAFT_BACKUP_IDLE_US (30 * ZN_SECOND) /* between two parts of a backup, before it is given up */
 
 /* Segments of one WAL. If no snapshot comes for so long, appends wait as on a full disk. */
 #define ZN_WAL_SEGMENTS_MAX 65536

@@ -33,7 +33,7 @@ static bool give_up(struct zn_mesh *m, uint32_t share, const struct zn_call *c)
 
 static bool make_room(struct zn_mesh *m, uint32_t share, const struct zn_call *c)
 {
-    uint32_t largest = zn_share_largest(&m->calls.complete, share);
+    uint32_t largest = zn_quota_victim(&m->calls.complete, share);
     return give_up(m, largest, c) || (largest != share && give_up(m, share, c));
 }
 
@@ -41,8 +41,8 @@ struct zn_call *zn_call_open(struct zn_mesh *m, const struct zn_call_spec *spec,
                              struct zmqnet_id id, uint32_t share)
 {
     bool fits = zn_blob_bytes(spec->body) <= m->limits.call_bytes_max &&
-                zn_share_fits(&m->calls.open, share, m->limits.calls_max) &&
-                zn_share_fits(&m->calls.open_bytes, share, m->limits.call_bytes_max);
+                zn_quota_allows(&m->calls.open, share, m->limits.calls_max) &&
+                zn_quota_allows(&m->calls.open_bytes, share, m->limits.call_bytes_max);
     struct zn_call *c = fits ? zn_call_take(m, spec, id, share) : NULL;
     while (!c && fits && make_room(m, share, NULL))
         c = zn_call_take(m, spec, id, share);

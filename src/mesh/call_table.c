@@ -105,8 +105,8 @@ struct zn_call *zn_call_take(struct zn_mesh *m, const struct zn_call_spec *spec,
     c->spec = *spec;
     zn_blob_ref(spec->body);
     t->bytes += zn_blob_bytes(spec->body);
-    zn_share_take(&t->open, share, 1);
-    zn_share_take(&t->open_bytes, share, zn_blob_bytes(spec->body));
+    zn_quota_charge(&t->open, share, 1);
+    zn_quota_charge(&t->open_bytes, share, zn_blob_bytes(spec->body));
     deliveries_reset(m, c);
     if (zn_call_is_own(m, c))
         t->by_seq[id.seq % ZN_CALLS_MAX] = slot + 1;
@@ -116,15 +116,15 @@ struct zn_call *zn_call_take(struct zn_mesh *m, const struct zn_call_spec *spec,
 
 void zn_call_closed(struct zn_mesh *m, const struct zn_call *c)
 {
-    zn_share_give(&m->calls.open, c->share, 1);
-    zn_share_give(&m->calls.open_bytes, c->share, zn_blob_bytes(c->spec.body));
+    zn_quota_release(&m->calls.open, c->share, 1);
+    zn_quota_release(&m->calls.open_bytes, c->share, zn_blob_bytes(c->spec.body));
 }
 
 void zn_call_free(struct zn_mesh *m, struct zn_call *c)
 {
     struct zn_calls *t = &m->calls;
     if (c->state == ZN_CALL_REPORTED)
-        zn_share_give(&t->complete, c->share, 1);
+        zn_quota_release(&t->complete, c->share, 1);
     else
         zn_call_closed(m, c);
     if (c->listed)

@@ -14,7 +14,7 @@
  * Callers are forgotten only after ZN_ORIGIN_KEEP_US of silence, longer than any request lasts, or after
  * their BYE. When no slot can be given back, new requests are refused as full, and have not run.
  *
- * Every owner has a share of the callers, of the running handlers and of the stored answers (base/share.h).
+ * Every owner has a share of the callers, of the running handlers and of the stored answers (base/quota.h).
  */
 #include "mesh/internal.h"
 
@@ -49,9 +49,9 @@ void zn_dedup_forget(struct zn_mesh *m, struct zn_served *s)
     zn_list_remove(&m->origins.at[s->origin].served, ZN_CHAIN(m->dedup.at, in_origin), slot);
     zn_index_del(&m->dedup.by_id, slot);
     zn_list_remove(&m->dedup.by_age[s->share], ZN_CHAIN(m->dedup.at, in_age), slot);
-    zn_share_give(&m->dedup.bytes, s->share, zn_blob_bytes(s->reply));
+    zn_quota_release(&m->dedup.bytes, s->share, zn_blob_bytes(s->reply));
     zn_dedup_handler(m, s, ZN_HANDLER_NONE);
-    zn_share_give(&m->dedup.idle, s->share, 1);
+    zn_quota_release(&m->dedup.idle, s->share, 1);
     zn_blob_drop(&s->reply);
     s->used = false;
     s->in_age.next = m->dedup.free;
@@ -84,16 +84,16 @@ static bool give_up_oldest(struct zn_mesh *m, uint32_t share)
 }
 
 /* The largest of the shares gives up an id, or else `share` itself. */
-static bool give_way(struct zn_mesh *m, struct zn_shares *shares, uint32_t share)
+static bool give_way(struct zn_mesh *m, struct zn_quotas *shares, uint32_t share)
 {
-    uint32_t largest = zn_share_largest(shares, share);
+    uint32_t largest = zn_quota_victim(shares, share);
     return give_up_oldest(m, largest) || (largest != share && give_up_oldest(m, share));
 }
 
 /* Gives up an id whose handler has not answered in time. Looks only at the first id of each share. */
 static bool give_up_hung(struct zn_mesh *m)
 {
-    for (uint32_t i = 0; i < ZN_SHARES_N; i++) {
+    for (uint32_t i = 0; i < ZN_QUOTA_BUCKETS; i++) {
         uint32_t oldest = m->dedup.by_age[i].head;
         struct zn_served *s = oldest == ZN_NONE ? NULL : &m->dedup.at[oldest];
         if (s && s->handler == ZN_HANDLER_RUNS && zn_dedup_is_done(m, s)) {
@@ -115,8 +115,8 @@ static bool answers_fit(struct zn_mesh *m, uint32_t share)
 
 void zn_dedup_handler(struct zn_mesh *m, struct zn_served *s, enum zn_handler_state to)
 {
-    zn_share_give(s->handler == ZN_HANDLER_RUNS ? &m->dedup.running : &m->dedup.idle, s->share, 1);
-    zn_share_take(to == ZN_HANDLER_RUNS ? &m->dedup.running : &m->dedup.idle, s->share, 1);
+    zn_quota_release(s->handler == ZN_HANDLER_RUNS ? &m->dedup.running : &m->dedup.idle, s->share, 1);
+    zn_quota_charge(to == ZN_HANDLER_RUNS ? &m->dedup.running : &m->dedup.idle, s->share, 1);
     s->handler = to;
 }
 
@@ -126,14 +126,14 @@ void zn_dedup_keep_reply(struct zn_mesh *m, struct zn_served *s, struct zn_blob 
     assert(s->handler == ZN_HANDLER_RUNS);
     s->expires_us = UINT64_MAX;
     s->reply = zn_blob_ref(reply);
-    zn_share_take(&m->dedup.bytes, s->share, zn_blob_bytes(reply));
+    zn_quota_charge(&m->dedup.bytes, s->share, zn_blob_bytes(reply));
     (void)answers_fit(m, s->share);
 }
 
 /* Others lose nothing for a share that runs too many handlers, but hung ones. */
 static bool may_run(struct zn_mesh *m, uint32_t share)
 {
-    while (!zn_share_fits(&m->dedup.running, share, m->limits.served_max))
+    while (!zn_quota_allows(&m->dedup.running, share, m->limits.served_max))
         if (!give_up_oldest(m, share) && !give_up_hung(m))
             return false;
     return true;
@@ -163,7 +163,7 @@ static struct zn_served *slot_take(struct zn_mesh *m, uint32_t share)
         .from = -1,
         .call = ZN_NONE,
     };
-    zn_share_take(&m->dedup.idle, share, 1);
+    zn_quota_charge(&m->dedup.idle, share, 1);
     zn_list_append(&m->dedup.by_age[share], ZN_CHAIN(m->dedup.at, in_age), slot);
     return s;
 }
@@ -218,9 +218,9 @@ static void caller_move(struct zn_mesh *m, struct zn_origin *o, enum zn_caller_s
     zn_list_remove(&t->lists[o->state], chain, slot);
     zn_list_append(&t->lists[to], chain, slot);
     if (o->state == ZN_CALLER_SPARE && to != ZN_CALLER_SPARE)
-        zn_share_take(&t->shares, o->share, 1);
+        zn_quota_charge(&t->shares, o->share, 1);
     if (o->state != ZN_CALLER_SPARE && to == ZN_CALLER_SPARE)
-        zn_share_give(&t->shares, o->share, 1);
+        zn_quota_release(&t->shares, o->share, 1);
     o->state = to;
 }
 
@@ -244,7 +244,7 @@ static void find_silent(struct zn_mesh *m)
 static bool caller_fits(const struct zn_mesh *m, uint32_t share)
 {
     uint32_t max = m->limits.origins_max, reserve = share < ZN_REPLICAS_MAX ? 0 : m->n;
-    return zn_share_fits(&m->origins.shares, share, max > reserve ? max - reserve : 0);
+    return zn_quota_allows(&m->origins.shares, share, max > reserve ? max - reserve : 0);
 }
 
 /* NULL: there is no room. */
@@ -267,7 +267,7 @@ static struct zn_origin *caller_new(struct zn_mesh *m, uint64_t origin, uint32_t
     zn_list_init(&t->at[slot].served);
     zn_index_put(&t->by_number, slot, origin, 0);
     zn_list_append(&t->lists[ZN_CALLER_HEARD], chain, slot);
-    zn_share_take(&t->shares, share, 1);
+    zn_quota_charge(&t->shares, share, 1);
     return &t->at[slot];
 }
 

@@ -43,7 +43,7 @@ void zn_closing_begin(struct zn_mesh *m)
         msg->incarnation = m->incarnation;
         msg->closing = true;
     }
-    zn_timer_set(&m->heap, &m->audience.timer, m->now_us + ZN_TOLD_US);
+    zn_timer_set(&m->heap, &m->audience.timer, m->now_us + ZN_SHUTDOWN_ACK_US);
 }
 
 void zn_closing_tick(struct zn_mesh *m)

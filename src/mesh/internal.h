@@ -38,7 +38,7 @@
 #include "base/list.h"
 #include "base/rand.h"
 #include "base/set.h"
-#include "base/share.h"
+#include "base/quota.h"
 #include "mesh/failure_detector.h"
 #include "mesh/mesh.h"
 
@@ -127,13 +127,13 @@ struct zn_calls {
     struct zn_call *at;
     struct zmqnet_delivery *deliveries; /* n for each call */
     uint32_t fresh, free;               /* the first slot never used; the free list */
-    struct zn_shares open, complete;    /* calls without and with a receipt */
-    struct zn_shares open_bytes;        /* of the bodies of open calls */
+    struct zn_quotas open, complete;    /* calls without and with a receipt */
+    struct zn_quotas open_bytes;        /* of the bodies of open calls */
     uint64_t seq;                       /* of our last call */
     size_t bytes;                       /* of bodies and replies */
     /* For each share the complete calls that may give way, the oldest first: their stragglers go on, or the receipt is
      * kept for repeats. */
-    struct zn_list reported[ZN_SHARES_N];
+    struct zn_list reported[ZN_QUOTA_BUCKETS];
     /* Slots for zn_calls_decide(), each once. The finished ones are freed in the next step: actions point there. */
     uint32_t changed[ZN_CALLS_MAX], changed_n;
     /* The slots of calls of our own origin, plus 1, by the last bits of their seq; 0: none. An id whose place
@@ -181,11 +181,11 @@ struct zn_served {
 struct zn_dedup {
     struct zn_served *at;
     uint32_t fresh, free;           /* the first slot never used; the free list */
-    struct zn_shares running, idle; /* slots whose handler runs, and the others */
-    struct zn_shares bytes;         /* of stored answers */
+    struct zn_quotas running, idle; /* slots whose handler runs, and the others */
+    struct zn_quotas bytes;         /* of stored answers */
     uint64_t secret;                /* random, for zn_peer.own_mask */
     struct zn_index by_id;
-    struct zn_list by_age[ZN_SHARES_N]; /* in order of arrival */
+    struct zn_list by_age[ZN_QUOTA_BUCKETS]; /* in order of arrival */
     struct zn_list due;                 /* answers for the next flush */
     struct zmqnet_id nameless;          /* the next id for a message that comes without one */
 };
@@ -214,7 +214,7 @@ struct zn_origins {
     uint32_t fresh;
     struct zn_index by_number;
     struct zn_list lists[ZN_CALLER_STATES];
-    struct zn_shares shares; /* of all callers but spare ones */
+    struct zn_quotas shares; /* of all callers but spare ones */
 };
 
 /* ---- peers ---- */

@@ -497,7 +497,7 @@ void zn_pair_moved(struct zn_mesh *m, zn_connection connection)
         return;
     zn_pair_heard(m, peer);
     if (m->peers[peer].pair.told_seq != 0)
-        zn_timer_set(&m->heap, &m->audience.timer, m->now_us + ZN_TOLD_US);
+        zn_timer_set(&m->heap, &m->audience.timer, m->now_us + ZN_SHUTDOWN_ACK_US);
 }
 
 /* In a large mesh the two sides ping in turn: after a ping of the other side we are a little earlier than that side. */

@@ -61,7 +61,7 @@ static void lists_open(struct zn_mesh *m)
     zn_list_init(&m->dedup.due);
     for (int i = 0; i < ZN_CALLER_STATES; i++)
         zn_list_init(&m->origins.lists[i]);
-    for (int i = 0; i < ZN_SHARES_N; i++) {
+    for (int i = 0; i < ZN_QUOTA_BUCKETS; i++) {
         zn_list_init(&m->calls.reported[i]);
         zn_list_init(&m->dedup.by_age[i]);
     }

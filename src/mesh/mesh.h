@@ -290,7 +290,7 @@ static inline uint64_t zn_idle_us(size_t replicas_n)
 
 const char *zn_counter_name(enum zn_counter counter);
 
-/* The share (base/share.h) of the owner of a message whose handler runs. */
+/* The share (base/quota.h) of the owner of a message whose handler runs. */
 uint32_t zn_mesh_share(struct zn_mesh *m, uint64_t token);
 /* Has this call sent a request on the connection of a pair, and no answer yet? */
 bool zn_mesh_waits(struct zn_mesh *m, struct zmqnet_id id, zn_connection pair);

@@ -7,7 +7,7 @@
  * other deliveries then go on as stragglers; after the last straggler the call is finished.
  *
  * An impossible quorum is reported when no healthy peer is about to answer, and after
- * ZN_LAST_LOOK_US and a round trip in any case.
+ * ZN_STRAGGLER_WAIT_US and a round trip in any case.
  */
 #include "mesh/internal.h"
 
@@ -101,7 +101,7 @@ void zn_call_complete(struct zn_mesh *m, struct zn_call *c, int status,
     c->clock.look_us = UINT64_MAX;
     zn_call_move(c, ZN_CALL_REPORTED);
     zn_call_closed(m, c);
-    zn_share_take(&m->calls.complete, c->share, 1);
+    zn_quota_charge(&m->calls.complete, c->share, 1);
     if (c->traced)
         zn_step_add(m, ZMQNET_STEP_RECEIPT, c->id, -1, status)->took_us =
             (uint32_t)(m->now_us - c->clock.start_us);
@@ -236,7 +236,7 @@ static void replica_decide(struct zn_mesh *m, struct zn_call *c)
             zn_call_complete(m, c, ZMQNET_ENOQUORUM, NULL);
         } else if (c->clock.look_us == UINT64_MAX) {
             /* A moment later the receipt can include the acks of healthy peers. */
-            c->clock.look_us = m->now_us + ZN_LAST_LOOK_US + (uint64_t)rtt_us;
+            c->clock.look_us = m->now_us + ZN_STRAGGLER_WAIT_US + (uint64_t)rtt_us;
             zn_call_arm(m, c);
         }
     }

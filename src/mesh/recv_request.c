@@ -153,7 +153,7 @@ void zn_serve_request(struct zn_mesh *m, int peer, zn_return_address from, struc
     if (refuse_forged(m, from, msg, msg->id.origin, peer))
         return;
     bool own = msg->id.origin == p->incarnation;
-    serve_run(m, from, msg, peer, own ? (uint32_t)peer : zn_share_of(&m->share_hash, msg->owner));
+    serve_run(m, from, msg, peer, own ? (uint32_t)peer : zn_quota_bucket(&m->share_hash, msg->owner));
 }
 
 /* ---- a client's message: we coordinate ---- */
@@ -241,7 +241,7 @@ static void serve_submit(struct zn_mesh *m, zn_return_address from, struct zn_ms
         return;
     }
     bool redirects = target != m->self && is_unlisted(m) && !zn_dedup_was_here(m, id);
-    uint32_t share = zn_share_of(&m->share_hash, who->owner);
+    uint32_t share = zn_quota_bucket(&m->share_hash, who->owner);
     struct zn_served *s = admit(m, from, msg, id, share);
     if (s && runs_again(m, s, msg)) {
         zn_dedup_forget(m, s);
@@ -304,7 +304,7 @@ static void serve_legacy(struct zn_mesh *m, zn_return_address from, struct zn_ms
         serve_submit(m, from, msg, who);
     } else if (msg->type == ZN_BOUNCE) {
         msg->id = id_make(m, msg);
-        serve_run(m, from, msg, -1, zn_share_of(&m->share_hash, who->owner));
+        serve_run(m, from, msg, -1, zn_quota_bucket(&m->share_hash, who->owner));
     } else {
         zn_count_bad(m, ZN_COUNT_unknown_type, -1);
         zn_serve_refuse(m, from, msg, ZMQNET_EPROTO);

@@ -17,7 +17,7 @@
 enum zn_command_type {
     ZN_CMD_CALL = 1,
     ZN_CMD_ANSWER,
-    ZN_CMD_SNAPSHOT,
+    ZN_CMD_STATUS,
     ZN_CMD_RELOAD,
     ZN_CMD_TASK
 };

@@ -43,7 +43,7 @@ static void flush(zmqnet_node *node)
     int more = 1;
     while (node->flush_due && more) {
         more = zn_mesh_step(node->mesh, node->now_us, &event, &node->out);
-        zn_node_carry_out(node);
+        zn_node_execute_actions(node);
     }
     node->flush_due = false;
     zn_transport_flush(node->transport);
@@ -83,7 +83,7 @@ static void command_run(zmqnet_node *node, struct zn_command *c)
             node, &(struct zn_event){
                       .type = ZN_EV_ANSWER, .token = c->token, .code = c->code, .body = c->body});
         break;
-    case ZN_CMD_SNAPSHOT: zn_node_snapshot(node, c->pending); break;
+    case ZN_CMD_STATUS: zn_node_report_status(node, c->pending); break;
     case ZN_CMD_RELOAD: zn_node_reload(node, c); break;
     case ZN_CMD_TASK: c->task->run(c->task); break;
     }
@@ -163,7 +163,7 @@ static void leave(zmqnet_node *node)
     zn_node_step(node, &bye);
     zn_transport_flush(node->transport);
     state_move(node, ZN_NODE_LEAVING);
-    node->until_us = node->now_us + (node->self < 0 ? 0 : ZN_LEAVE_US);
+    node->until_us = node->now_us + (node->self < 0 ? 0 : ZN_LINGER_US);
 }
 
 static void end_if_due(zmqnet_node *node)
@@ -189,10 +189,10 @@ static void turn(zmqnet_node *node, const struct epoll_event *events, int events
     if (node->module && node->state < ZN_NODE_LEAVING)
         node->module_us = node->module->turn(node->module->arg, node->now_us);
     if (node->guests_due)
-        zn_node_take_guests(node);
+        zn_node_apply_pinned(node);
     flush(node);
     if (node->module && node->state < ZN_NODE_LEAVING)
-        node->module->messages_left(node->module->arg);
+        node->module->after_flush(node->module->arg);
     end_if_due(node);
 }
 
@@ -305,7 +305,7 @@ int zn_node_run(zmqnet_node *node, struct zn_task *task)
     return zn_commands_push(&node->commands, &command, zn_node_in_callback(node));
 }
 
-void zn_node_read_again(zmqnet_node *node)
+void zn_node_request_reload(zmqnet_node *node)
 {
     const struct zn_command command = {.type = ZN_CMD_RELOAD};
     (void)!zn_commands_push(&node->commands, &command, zn_node_in_callback(node));

@@ -20,7 +20,7 @@ struct zn_module {
     /* In each turn, when messages were read and before messages leave. Returns when the next turn has to come;
      * UINT64_MAX: only with the next event. */
     uint64_t (*turn)(void *arg, uint64_t now_us);
-    void (*messages_left)(void *arg); /* at the end of each turn */
+    void (*after_flush)(void *arg); /* at the end of each turn */
     void (*file)(void *arg);          /* The peers file has changed, or the numbers of replicas. */
     /* Returns how many logs there are. */
     size_t (*status)(void *arg, struct zmqnet_raft_status logs[ZN_RAFT_LOGS_MAX],
@@ -32,14 +32,14 @@ struct zn_module {
 const struct zn_module **zn_node_module(zmqnet_node *node);
 
 /* The number of a replica in `message` and zn_node_post(); -1: not connected. It stays while the peers file or the last
- * zn_node_keep() has the name. */
+ * zn_node_pin_peers() has the name. */
 int zn_node_find(const zmqnet_node *node, const char *name);
 /* Is the peer, which may be -1, connected? And has it the same peers file? */
 bool zn_node_is_up(const zmqnet_node *node, int peer);
-bool zn_node_agrees(const zmqnet_node *node, int peer);
+bool zn_node_config_matches(const zmqnet_node *node, int peer);
 /* From the end of this turn on, the node is also connected to the replicas of this text, which is like a peers file, whatever
  * its own file says; and takes a file without its own name if that is among them. Returns 0, ZMQNET_ECONFIG, ZMQNET_ENOMEM. */
-int zn_node_keep(zmqnet_node *node, const char *text, size_t bytes);
+int zn_node_pin_peers(zmqnet_node *node, const char *text, size_t bytes);
 
 /* A message to the module of a peer: returns the room for n bytes, which zn_node_post_end() sends. NULL: there is no
  * connection, or no room, and the message is lost. Nothing else may be sent in between. end() returns the connection. */
@@ -50,13 +50,13 @@ size_t zn_node_message_max(const zmqnet_node *node);
 /* The round trip to a peer, smoothed; 0: not known. */
 uint32_t zn_node_rtt_us(const zmqnet_node *node, int peer);
 /* Do messages wait on this connection? Then a short one would pass the long ones. */
-bool zn_node_is_behind(const zmqnet_node *node, uint64_t connection);
+bool zn_node_has_backlog(const zmqnet_node *node, uint64_t connection);
 
 /* Has the program read its configuration again, in a later turn. */
-void zn_node_read_again(zmqnet_node *node);
+void zn_node_request_reload(zmqnet_node *node);
 
-/* The share (base/share.h) of the owner of a message whose handler runs. */
-uint32_t zn_node_share(zmqnet_node *node, uint64_t token);
+/* The share (base/quota.h) of the owner of a message whose handler runs. */
+uint32_t zn_node_quota_bucket(zmqnet_node *node, uint64_t token);
 
 /* Has the loop turn when the descriptor gets readable; as an edge, so nobody has to read from it. Returns 0,
  * ZMQNET_ESYSTEM. */
@@ -75,9 +75,9 @@ void zn_node_wake(zmqnet_node *node);
 /* The result of a call without a callback goes to zmqnet_take(), with the `arg` of the call. The place for it is made
  * before the call begins: fill it, or free() it if the call does not begin. `data` is a block of malloc(), or NULL. Any
  * thread. Returns 0, ZMQNET_EINVAL (the program takes no results), ZMQNET_ENOMEM. */
-struct zn_place;
-int zn_node_place(zmqnet_node *node, void *arg, struct zn_place **place);
-void zn_place_fill(struct zn_place *place, enum zmqnet_item_kind kind, int status, void *data);
+struct zn_completion;
+int zn_node_reserve_completion(zmqnet_node *node, void *arg, struct zn_completion **place);
+void zn_completion_post(struct zn_completion *place, enum zmqnet_item_kind kind, int status, void *data);
 
 /* The origin of the ids of a client in this process; 0: it cannot begin here. Any thread. */
 uint64_t zn_node_origin(zmqnet_node *node);

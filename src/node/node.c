@@ -101,7 +101,7 @@ static int transport_open(zmqnet_node *node, const char *listen, struct zmqnet_d
         .frame_max = ZN_CLIENT_MESSAGE_MAX_MAX + ZN_BODY_OVERHEAD, /* core answers messages above
                                                                     * message_max */
         .clients_max = connections_max(2, ZN_CLIENTS_MAX),
-        .strangers_max = connections_max(4, ZN_STRANGERS_MAX),
+        .strangers_max = connections_max(4, ZN_UNAUTHENTICATED_MAX),
         .seed = zn_rand_incarnation(),
         .sink = zn_node_sink(node),
     };
@@ -246,12 +246,12 @@ bool zn_node_is_up(const zmqnet_node *node, int peer)
     return peer >= 0 && zn_mesh_is_up(node->mesh, peer);
 }
 
-bool zn_node_agrees(const zmqnet_node *node, int peer)
+bool zn_node_config_matches(const zmqnet_node *node, int peer)
 {
     return peer >= 0 && zn_mesh_agrees(node->mesh, peer);
 }
 
-uint32_t zn_node_share(zmqnet_node *node, uint64_t token)
+uint32_t zn_node_quota_bucket(zmqnet_node *node, uint64_t token)
 {
     return zn_mesh_share(node->mesh, token);
 }
@@ -272,9 +272,9 @@ static void loop_close(zmqnet_node *node)
         zn_queue_forget(&node->queues[i]);
 }
 
-int zn_node_place(zmqnet_node *node, void *arg, struct zn_place **place)
+int zn_node_reserve_completion(zmqnet_node *node, void *arg, struct zn_completion **place)
 {
-    *place = node->options.queued ? zn_place_new(&node->queues[ZMQNET_QUEUE_RESULTS], arg) : NULL;
+    *place = node->options.queued ? zn_completion_new(&node->queues[ZMQNET_QUEUE_RESULTS], arg) : NULL;
     return *place ? 0 : node->options.queued ? ZMQNET_ENOMEM : ZMQNET_EINVAL;
 }
 

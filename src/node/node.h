@@ -121,7 +121,7 @@ struct zmqnet_node {
     bool flush_due;                 /* a step of core may have left messages to send */
     const struct zn_module *module; /* NULL: none */
     uint64_t module_us;             /* when it wants a turn */
-    const zmqnet_peers *guests;     /* the replicas of zn_node_keep(); NULL: none */
+    const zmqnet_peers *guests;     /* the replicas of zn_node_pin_peers(); NULL: none */
     bool guests_due;                /* core does not know them yet */
     struct zn_post post;
     struct {
@@ -172,7 +172,7 @@ struct zn_transport_sink zn_node_sink(zmqnet_node *node);
 /* Steps core and carries out the actions. */
 void zn_node_step(zmqnet_node *node, const struct zn_event *event);
 /* Carry out the actions of one step, in order. */
-void zn_node_carry_out(zmqnet_node *node);
+void zn_node_execute_actions(zmqnet_node *node);
 /* Refuses the question with this id. */
 void zn_node_refuse(zmqnet_node *node, zn_return_address to, struct zmqnet_id id, int code,
                     const char *text);
@@ -182,8 +182,8 @@ void zn_node_refuse(zmqnet_node *node, zn_return_address to, struct zmqnet_id id
 void zn_node_warn_if_open(const zmqnet_node *node);
 /* From the loop, outside of a step. Returns what zmqnet_peers_update() does; after an error nothing has changed. */
 int zn_node_update(zmqnet_node *node, struct zn_update_request *r);
-/* Tells core the replicas of zn_node_keep(). From the loop, outside of a step. */
-void zn_node_take_guests(zmqnet_node *node);
+/* Tells core the replicas of zn_node_pin_peers(). From the loop, outside of a step. */
+void zn_node_apply_pinned(zmqnet_node *node);
 /* Has the user read the configuration again. */
 void zn_node_reload(zmqnet_node *node, const struct zn_command *c);
 
@@ -191,7 +191,7 @@ void zn_node_reload(zmqnet_node *node, const struct zn_command *c);
 /* The call is complete, as `done` says. */
 void zn_node_done(zmqnet_node *node, struct zn_pending *p, struct zn_action *done);
 /* Answers with the status of this node. */
-void zn_node_snapshot(zmqnet_node *node, struct zn_pending *p);
+void zn_node_report_status(zmqnet_node *node, struct zn_pending *p);
 /* Core's status with the part of the ordered log, if there is one. Valid until the next call. */
 const zmqnet_status *zn_node_status(zmqnet_node *node, const zmqnet_status *of_core);
 

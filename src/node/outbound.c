@@ -184,11 +184,11 @@ void zn_node_step(zmqnet_node *node, const struct zn_event *event)
 {
     zn_mesh_step(node->mesh, node->now_us, event, &node->out);
     if (node->out.n > 0)
-        zn_node_carry_out(node);
+        zn_node_execute_actions(node);
     node->flush_due = true;
 }
 
-void zn_node_carry_out(zmqnet_node *node)
+void zn_node_execute_actions(zmqnet_node *node)
 {
     struct zn_event answer;
     answer.type = 0;

@@ -51,7 +51,7 @@ uint32_t zn_node_rtt_us(const zmqnet_node *node, int peer)
     return peer < 0 ? 0 : zn_mesh_rtt_us(node->mesh, peer);
 }
 
-bool zn_node_is_behind(const zmqnet_node *node, uint64_t connection)
+bool zn_node_has_backlog(const zmqnet_node *node, uint64_t connection)
 {
     return zn_transport_is_behind(node->transport, connection);
 }

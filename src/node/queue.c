@@ -11,9 +11,9 @@
 #include "os/poller.h"
 #include "os/thread.h"
 
-struct zn_place {
+struct zn_completion {
     struct zn_queue *queue;
-    struct zn_place *next;
+    struct zn_completion *next;
     struct zmqnet_item item;
     size_t bytes; /* counted in queue->bytes */
 };
@@ -58,7 +58,7 @@ void zn_queue_end(struct zn_queue *q)
 void zn_queue_close(struct zn_queue *q)
 {
     while (q->first) {
-        struct zn_place *next = q->first->next;
+        struct zn_completion *next = q->first->next;
         free(q->first->item.data);
         free(q->first);
         q->first = next;
@@ -68,15 +68,15 @@ void zn_queue_close(struct zn_queue *q)
 
 /* ---- putting ---- */
 
-struct zn_place *zn_place_new(struct zn_queue *q, void *arg)
+struct zn_completion *zn_completion_new(struct zn_queue *q, void *arg)
 {
-    struct zn_place *p = malloc(sizeof *p);
+    struct zn_completion *p = malloc(sizeof *p);
     if (p)
-        *p = (struct zn_place){.queue = q, .item.arg = arg};
+        *p = (struct zn_completion){.queue = q, .item.arg = arg};
     return p;
 }
 
-void zn_place_fill(struct zn_place *p, enum zmqnet_item_kind kind, int status, void *data)
+void zn_completion_post(struct zn_completion *p, enum zmqnet_item_kind kind, int status, void *data)
 {
     struct zn_queue *q = p->queue;
     p->item.kind = kind;
@@ -94,21 +94,21 @@ void zn_place_fill(struct zn_place *p, enum zmqnet_item_kind kind, int status, v
 /* The place of the call is for its last receipt. */
 void zn_queue_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *place)
 {
-    struct zn_place *p = place;
+    struct zn_completion *p = place;
     (void)node;
     if (receipt->follows)
-        p = zn_place_new(p->queue, p->item.arg);
+        p = zn_completion_new(p->queue, p->item.arg);
     if (!p)
         return;
     zmqnet_receipt *copy = zmqnet_receipt_copy(receipt);
-    zn_place_fill(p, ZMQNET_ITEM_RECEIPT, copy ? receipt->status : ZMQNET_ENOMEM, copy);
+    zn_completion_post(p, ZMQNET_ITEM_RECEIPT, copy ? receipt->status : ZMQNET_ENOMEM, copy);
 }
 
 int zn_queue_message(zmqnet_node *node, const struct zmqnet_message *m, void *queue)
 {
     struct zn_queue *q = queue;
     size_t from_bytes = strlen(m->from) + 1;
-    struct zn_place *p = q->bytes < ZN_QUEUED_BYTES_MAX ? zn_place_new(q, NULL) : NULL;
+    struct zn_completion *p = q->bytes < ZN_QUEUED_BYTES_MAX ? zn_completion_new(q, NULL) : NULL;
     struct zmqnet_message *copy = p ? malloc(sizeof *copy + m->body_bytes + from_bytes) : NULL;
     (void)node;
     if (!copy) {
@@ -122,7 +122,7 @@ int zn_queue_message(zmqnet_node *node, const struct zmqnet_message *m, void *qu
         copy->body = memcpy(body, m->body, m->body_bytes);
     p->bytes = ZN_QUEUED_MESSAGE_BYTES + m->body_bytes;
     q->bytes += p->bytes;
-    zn_place_fill(p, ZMQNET_ITEM_MESSAGE, 0, copy);
+    zn_completion_post(p, ZMQNET_ITEM_MESSAGE, 0, copy);
     return ZMQNET_LATER;
 }
 
@@ -134,14 +134,14 @@ void zn_queue_record(enum zmqnet_level level, const char *id, const char *text, 
     zn_mutex_lock(&q->lock);
     bool fits = q->records < ZN_QUEUED_RECORDS_MAX;
     zn_mutex_unlock(&q->lock);
-    struct zn_place *p = fits ? zn_place_new(q, NULL) : NULL;
+    struct zn_completion *p = fits ? zn_completion_new(q, NULL) : NULL;
     char *copy = p ? malloc(bytes) : NULL;
     if (!copy) {
         free(p);
         return;
     }
     snprintf(copy, bytes, "%s %s", id, text);
-    zn_place_fill(p, ZMQNET_ITEM_RECORD, (int)level, copy);
+    zn_completion_post(p, ZMQNET_ITEM_RECORD, (int)level, copy);
 }
 
 /* ---- taking ---- */
@@ -152,7 +152,7 @@ int zn_queue_take(struct zn_queue *q, struct zmqnet_item *items, size_t max)
     size_t n = 0;
     zn_mutex_lock(&q->lock);
     for (; n < max && q->first; n++) {
-        struct zn_place *p = q->first;
+        struct zn_completion *p = q->first;
         items[n] = p->item;
         q->records -= p->item.kind == ZMQNET_ITEM_RECORD;
         q->bytes -= p->bytes;

@@ -19,7 +19,7 @@
 
 struct zn_queue {
     pthread_mutex_t lock;
-    struct zn_place *first, **end;
+    struct zn_completion *first, **end;
     unsigned records;    /* of the log, among them */
     atomic_size_t bytes; /* of the messages among them */
     bool ended;          /* the loop puts nothing more */
@@ -41,7 +41,7 @@ void zn_queue_close(struct zn_queue *q);
 int zn_queue_take(struct zn_queue *q, struct zmqnet_item *items, size_t max);
 
 /* NULL: out of memory. */
-struct zn_place *zn_place_new(struct zn_queue *q, void *arg);
+struct zn_completion *zn_completion_new(struct zn_queue *q, void *arg);
 
 /* Callbacks whose `arg` is the queue, and one whose `arg` is a place. */
 int zn_queue_message(zmqnet_node *node, const struct zmqnet_message *message, void *queue);

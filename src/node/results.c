@@ -99,7 +99,7 @@ const zmqnet_status *zn_node_status(zmqnet_node *node, const zmqnet_status *of_c
     return &node->view.status;
 }
 
-void zn_node_snapshot(zmqnet_node *node, struct zn_pending *p)
+void zn_node_report_status(zmqnet_node *node, struct zn_pending *p)
 {
     const zmqnet_status *status = zn_node_status(node, zn_mesh_status(node->mesh, node->now_us));
     zmqnet_status *copy = zn_status_copy(status);

@@ -97,7 +97,7 @@ int zn_node_update(zmqnet_node *node, struct zn_update_request *r)
     enum zn_update_fault fault = zn_mesh_update(node->mesh, node->now_us, &update, &node->out);
     /* The callbacks of the changes below may not update the node again. */
     node->reloading = false;
-    zn_node_carry_out(node); /* after a refusal too: the first step of core dials the peers */
+    zn_node_execute_actions(node); /* after a refusal too: the first step of core dials the peers */
     if (fault == ZN_UPDATE_TAKEN)
         take(node, r, update.placed);
     else
@@ -109,7 +109,7 @@ int zn_node_update(zmqnet_node *node, struct zn_update_request *r)
 
 /* ---- replicas that the ordered log needs ---- */
 
-int zn_node_keep(zmqnet_node *node, const char *text, size_t bytes)
+int zn_node_pin_peers(zmqnet_node *node, const char *text, size_t bytes)
 {
     zmqnet_peers *guests;
     int rc = zmqnet_peers_parse(text, bytes, &guests, NULL, 0, NULL);
@@ -121,7 +121,7 @@ int zn_node_keep(zmqnet_node *node, const char *text, size_t bytes)
     return 0;
 }
 
-void zn_node_take_guests(zmqnet_node *node)
+void zn_node_apply_pinned(zmqnet_node *node)
 {
     struct zmqnet_diag diag;
     struct zn_update_request r = {.file = node->file, .force = true, .diag = &diag};
@@ -160,11 +160,11 @@ void zn_node_reload(zmqnet_node *node, const struct zn_command *c)
         zn_error_set(diag, rc, "this replica cannot read its configuration again: restart it");
     node->reloading = false;
     if (!c->pending && c->token == 0)
-        return; /* from zn_node_read_again() */
+        return; /* from zn_node_request_reload() */
     if (!c->pending)
         answer_client(node, c, rc, diag);
     else if (rc == 0)
-        zn_node_snapshot(node, c->pending);
+        zn_node_report_status(node, c->pending);
     else
         c->pending->got_status(node, rc, NULL, ZMQNET_CAUSE_NONE, c->pending->arg);
 }

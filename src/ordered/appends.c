@@ -47,7 +47,7 @@ static void put(struct zn_appends *all, uint32_t place, struct zn_append *a)
 static struct zn_append *take(struct zn_appends *all, uint32_t place)
 {
     struct zn_append *a = all->at[place];
-    zn_share_give(&all->clients, a->share, a->held);
+    zn_quota_release(&all->clients, a->share, a->held);
     zn_index_del(&all->by_id, place);
     if (place != --all->n) {
         zn_index_del(&all->by_id, all->n);
@@ -134,7 +134,7 @@ static uint64_t pass(struct zmqnet_raft *r, struct zn_append *a)
 static void offer(struct zmqnet_raft *r, struct zn_append *a)
 {
     int leader = r->appends.leader;
-    a->offer_us = r->now_us + ZN_RAFT_OFFER_US;
+    a->offer_us = r->now_us + ZN_RAFT_FORWARD_RETRY_US;
     if (is_passed(r, a)) {
         a->offer_us = pass(r, a);
     } else if (leader >= 0 && leader != r->self) {
@@ -178,12 +178,12 @@ static int begin(struct zn_append *a)
         c->since = zn_ordered_state(r).committed;
     } else if (!a->offered) {
         a->held = ZN_RAFT_CLIENT_APPEND_BYTES + c->bytes;
-        if (!zn_share_fits(&r->appends.clients, a->share, ZN_RAFT_CLIENT_BYTES_MAX))
+        if (!zn_quota_allows(&r->appends.clients, a->share, ZN_RAFT_CLIENT_BYTES_MAX))
             return ZMQNET_EFULL;
         if (zn_index_find(&r->appends.by_id, c->id.origin, c->id.seq) != ZN_INDEX_NONE)
             return ZMQNET_ESTATE;
     }
-    zn_share_take(&r->appends.clients, a->share, a->held);
+    zn_quota_charge(&r->appends.clients, a->share, a->held);
     put(&r->appends, r->appends.n++, a);
     r->next_us = 0;
     r->appends.next_us = zn_earlier(r->appends.next_us, end_us(a));
@@ -230,13 +230,13 @@ int zmqnet_raft_append_again(zmqnet_raft *r, const struct zmqnet_applied *unknow
         return ZMQNET_EINVAL;
     if (body_bytes > ZMQNET_ENTRY_MAX)
         return ZMQNET_ETOOBIG;
-    struct zn_place *place = NULL;
+    struct zn_completion *place = NULL;
     struct zn_append *a = malloc(sizeof *a);
     struct zn_raft_command *c =
         zn_raft_command_new(id, unknown ? unknown->index : 0, body, (uint32_t)body_bytes);
     int rc = a && c ? 0 : ZMQNET_ENOMEM;
     if (rc == 0 && !done) {
-        rc = zn_node_place(r->node, arg, &place);
+        rc = zn_node_reserve_completion(r->node, arg, &place);
         done = zn_applied_queue;
         arg = place;
     }

@@ -76,5 +76,5 @@ int zn_applied_wait(struct zn_waiter *w, struct zmqnet_applied **applied)
 void zn_applied_queue(const struct zmqnet_applied *applied, void *place)
 {
     struct zmqnet_applied *a = zn_applied_copy(applied);
-    zn_place_fill(place, ZMQNET_ITEM_APPLIED, a ? applied->status : ZMQNET_ENOMEM, a);
+    zn_completion_post(place, ZMQNET_ITEM_APPLIED, a ? applied->status : ZMQNET_ENOMEM, a);
 }

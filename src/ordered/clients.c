@@ -74,7 +74,7 @@ static int append(struct zmqnet_raft *r, const struct zmqnet_message *m, const c
                                 .leader_by_us =
                                     h->patience_ms > 0 ? now_us + h->patience_ms * ZN_MS : 0,
                                 .token = m->token,
-                                .share = zn_node_share(r->node, m->token),
+                                .share = zn_node_quota_bucket(r->node, m->token),
                                 .done = done,
                                 .arg = a};
         rc = zn_append_begin(a);
@@ -124,8 +124,8 @@ static int ask(struct zmqnet_raft *r, const struct zmqnet_message *m, const char
     size_t bytes = m->body_bytes - (size_t)(question - (const char *)m->body);
     if (!r->options.answer && !is_for_backup)
         return ZMQNET_CODE_MAX;
-    uint32_t share = zn_node_share(r->node, m->token);
-    bool fits = zn_share_fits(&r->appends.clients, share, ZN_RAFT_CLIENT_BYTES_MAX);
+    uint32_t share = zn_node_quota_bucket(r->node, m->token);
+    bool fits = zn_quota_allows(&r->appends.clients, share, ZN_RAFT_CLIENT_BYTES_MAX);
     struct question *q = fits && bytes <= ZMQNET_ENTRY_MAX ? malloc(sizeof *q + bytes) : NULL;
     if (!q)
         return ZMQNET_RAFT_NO_LEADER;

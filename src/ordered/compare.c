@@ -27,17 +27,17 @@ void zn_compare_begin(struct zmqnet_raft *r, uint64_t index)
 
 void zn_compare_applied(struct zn_comparison *c, uint64_t index, uint64_t sum)
 {
-    c->sums[index % ZN_RAFT_SUMS_KEPT] = sum;
+    c->sums[index % ZN_RAFT_CHECKSUMS_KEPT] = sum;
     c->last = index;
-    if (index >= c->first + ZN_RAFT_SUMS_KEPT)
-        c->first = index - ZN_RAFT_SUMS_KEPT + 1;
+    if (index >= c->first + ZN_RAFT_CHECKSUMS_KEPT)
+        c->first = index - ZN_RAFT_CHECKSUMS_KEPT + 1;
 }
 
 /* 0: not known. */
 static uint64_t sum_after(const struct zn_comparison *c, uint64_t index)
 {
     bool is_known = c->before != 0 && c->first <= index && index <= c->last;
-    return is_known ? c->sums[index % ZN_RAFT_SUMS_KEPT] + c->before : 0;
+    return is_known ? c->sums[index % ZN_RAFT_CHECKSUMS_KEPT] + c->before : 0;
 }
 
 static void take_over(struct zn_comparison *c, uint64_t index, uint64_t sum)
@@ -45,7 +45,7 @@ static void take_over(struct zn_comparison *c, uint64_t index, uint64_t sum)
     if (c->before != 0 || sum == 0 || index < c->first || index > c->last)
         return;
     c->first = index;
-    c->before = sum - c->sums[index % ZN_RAFT_SUMS_KEPT];
+    c->before = sum - c->sums[index % ZN_RAFT_CHECKSUMS_KEPT];
 }
 
 /* Are there entries in between that the leader has not asked about? */

@@ -16,7 +16,7 @@ static int find_other_file(const struct zmqnet_raft *r)
     for (int i = 0; i < r->n; i++) {
         if (!zn_raft_is_voter(r->peers[i].listed.role))
             continue;
-        bool agrees = i == r->self || zn_node_agrees(r->node, r->peers[i].number);
+        bool agrees = i == r->self || zn_node_config_matches(r->node, r->peers[i].number);
         voters++;
         agree += agrees;
         other = agrees ? other : i;

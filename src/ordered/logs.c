@@ -60,7 +60,7 @@ static uint64_t turn(void *arg, uint64_t now_us)
 }
 
 /* A log that may not write now gets its turn later, since the end of the other writes wakes the loop. */
-static void messages_left(void *arg)
+static void after_flush(void *arg)
 {
     struct zn_logs *logs = arg;
     bool may_write = logs->ring.writes_n == 0;
@@ -104,7 +104,7 @@ static struct zn_logs *logs_of(zmqnet_node *node)
                                       .event = on_event,
                                       .file = on_file,
                                       .turn = turn,
-                                      .messages_left = messages_left,
+                                      .after_flush = after_flush,
                                       .status = status,
                                       .end = end};
     *module = &logs->module;

@@ -77,7 +77,7 @@ static void keep_members(struct zmqnet_raft *r)
     n += (size_t)snprintf(text + n, max - n, "%s", tail);
     bool is_news = !logs->kept || strcmp(text, logs->kept) != 0;
     if (is_news)
-        (void)!zn_node_keep(r->node, text, n);
+        (void)!zn_node_pin_peers(r->node, text, n);
     free(is_news ? logs->kept : text);
     logs->kept = is_news ? text : logs->kept;
 }
@@ -89,7 +89,7 @@ void zn_ordered_tell_if_removed(struct zmqnet_raft *r, int to)
     struct zn_ordered_peer *p = &r->peers[to];
     p->remind_us = 0;
     if (to != r->self && p->listed.number != 0 && zmqnet_peers_find(r->file, p->name) < 0 &&
-        !zn_node_agrees(r->node, p->number)) {
+        !zn_node_config_matches(r->node, p->number)) {
         zn_ordered_send(r, to, ZN_ORDERED_REMOVED, NULL, 0);
         p->remind_us = r->now_us + REMIND_US;
     }

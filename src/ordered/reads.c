@@ -37,7 +37,7 @@ struct zn_read *zn_reads_take(struct zmqnet_raft *r)
             continue;
         }
         read->status = r->stopped ? ZMQNET_ECLOSED : ready ? 0 : ZMQNET_ENOQUORUM;
-        zn_share_give(&r->appends.clients, read->share, read->held);
+        zn_quota_release(&r->appends.clients, read->share, read->held);
         *at = read->next;
         read->next = taken;
         taken = read;
@@ -80,7 +80,7 @@ int zn_read_begin(struct zmqnet_raft *r, uint32_t timeout_ms, void (*look)(int s
     if (rc != 0)
         free(read);
     else if (held > 0)
-        zn_share_take(&r->appends.clients, share, held);
+        zn_quota_charge(&r->appends.clients, share, held);
     return rc;
 }
 

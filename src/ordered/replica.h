@@ -45,7 +45,7 @@
 
 #include "base/index.h"
 #include "base/limits.h"
-#include "base/share.h"
+#include "base/quota.h"
 #include "node/module.h"
 #include "ordered/ring.h"
 #include "ordered/worker.h"
@@ -137,7 +137,7 @@ struct zn_appends {
     uint32_t n;
     struct zn_append *passed; /* those that members have answered */
     struct zn_index by_id;
-    struct zn_shares clients; /* bytes of open appends and questions, by owner */
+    struct zn_quotas clients; /* bytes of open appends and questions, by owner */
     uint64_t origin, seq;     /* of the ids of our own appends */
     uint64_t next_us;         /* when one has to be offered again, or has waited too long */
     int leader;               /* who got the offers */
@@ -315,7 +315,7 @@ struct zn_writer {
 
 struct zn_comparison {
     /* After each of the entries `first` to `last`, at index % KEPT. `before` has to be added; 0: it is not known. */
-    uint64_t sums[ZN_RAFT_SUMS_KEPT];
+    uint64_t sums[ZN_RAFT_CHECKSUMS_KEPT];
     uint64_t first, last, before;
     /* The result of the last round: the right sum after `judged`; 0: there is no majority, and nobody knows. */
     uint64_t judged, right;
@@ -341,7 +341,7 @@ struct zn_logs {
     atomic_int open_n;
     struct zn_ring ring;
     int writes_next; /* the log that writes first, the next time */
-    char *kept;      /* what zn_node_keep() got last; NULL: nothing */
+    char *kept;      /* what zn_node_pin_peers() got last; NULL: nothing */
 };
 
 /* ---- a log ---- */

@@ -34,7 +34,7 @@ void zn_ordered_send_core(struct zmqnet_raft *r, const struct zn_raft_message *m
         return;
     zn_raft_message_encode(at, m, part);
     uint64_t line = zn_node_post_end(r->node);
-    if (r->peers[to].line != ZN_LINE_READS && zn_node_is_behind(r->node, line))
+    if (r->peers[to].line != ZN_LINE_READS && zn_node_has_backlog(r->node, line))
         zn_ordered_set_line(r, to, line);
 }
 
@@ -48,7 +48,7 @@ void zn_ordered_look_at_lines(struct zmqnet_raft *r)
 {
     for (int i = 0; i < r->n && !r->stopped; i++) {
         uint64_t line = r->peers[i].line;
-        if (line == 0 || line == ZN_LINE_READS || zn_node_is_behind(r->node, line))
+        if (line == 0 || line == ZN_LINE_READS || zn_node_has_backlog(r->node, line))
             continue;
         zn_ordered_set_line(r, i, 0);
         r->next_us = 0;

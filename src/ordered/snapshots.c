@@ -162,7 +162,7 @@ void zn_snapshots_prune(struct zmqnet_raft *r, const struct zn_raft_snapshot *la
     c->bad_snapshot = r->bad.last_snapshot;
     zn_raft_snapshots_in_use(r->core, c->in_use);
     c->in_use_n = ZN_RAFT_PEERS_MAX;
-    if (r->now_us < r->copied_us + ZN_RAFT_COPY_US)
+    if (r->now_us < r->copied_us + ZN_RAFT_BACKUP_IDLE_US)
         c->in_use[c->in_use_n++] = r->copied;
     r->compactions_n++;
     r->unapplied_backup.index = 0; /* no other client begins with it */

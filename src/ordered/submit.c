@@ -88,7 +88,7 @@ static int send_request(zmqnet_node *client, unsigned channel, struct request *q
 static int begin(zmqnet_node *client, unsigned channel, struct request q, const void *body,
                  size_t body_bytes, uint32_t timeout_ms)
 {
-    struct zn_place *place = NULL;
+    struct zn_completion *place = NULL;
     if (timeout_ms == 0 || timeout_ms > ZMQNET_TIMEOUT_MAX_MS || (body_bytes > 0 && !body) ||
         (q.again.origin != 0 && q.again.origin != zn_node_origin(client)))
         return ZMQNET_EINVAL;
@@ -97,7 +97,7 @@ static int begin(zmqnet_node *client, unsigned channel, struct request q, const 
     struct request *open = malloc(sizeof *open);
     int rc = open ? 0 : ZMQNET_ENOMEM;
     if (rc == 0 && !q.done) {
-        rc = zn_node_place(client, q.arg, &place);
+        rc = zn_node_reserve_completion(client, q.arg, &place);
         q.done = zn_applied_queue;
         q.arg = place;
     }

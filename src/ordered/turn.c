@@ -120,7 +120,7 @@ void zn_ordered_receive(struct zmqnet_raft *r, int peer, uint64_t incarnation, s
         break;
     case ZN_ORDERED_ASK_QUORUM: zn_recover_asked(r, from, in); break;
     case ZN_ORDERED_TELL_QUORUM: zn_recover_told(r, in); break;
-    case ZN_ORDERED_REMOVED: zn_node_read_again(r->node); break;
+    case ZN_ORDERED_REMOVED: zn_node_request_reload(r->node); break;
     case ZN_ORDERED_OTHER: break;
     }
 }

@@ -57,7 +57,7 @@ const char *zn_file_fault(const struct stat *file, const char *path, enum zn_fil
         [ZN_FILE_SETTINGS] = {022, 022, "other users can change this file", "go-w"},
         /* Service managers give secrets of root to the group of a service: systemd, Kubernetes. */
         [ZN_FILE_SECRET] = {077, 037, "other users can read this secret", "600"},
-        [ZN_FILE_FOLDER] = {002, 002, "every user can change this folder", "o-w"},
+        [ZN_FILE_DATA_DIR] = {002, 002, "every user can change this folder", "o-w"},
     };
     const uid_t self = zn_fs_user();
     bool root = file->st_uid == 0 || is_from_outside(file->st_uid);

@@ -15,7 +15,7 @@ int zn_file_read(const char *path, int flags, char *text, size_t max, size_t *te
 enum zn_file_use {
     ZN_FILE_SETTINGS, /* everybody may read it */
     ZN_FILE_SECRET,
-    ZN_FILE_FOLDER, /* its group may write there */
+    ZN_FILE_DATA_DIR, /* its group may write there */
 };
 
 /* Why this process must not rely on an open file: another user can change it, or read the secret. Everything that is

@@ -167,7 +167,7 @@ static void read_from(struct zn_raft *r, const struct zn_raft_message *m)
  * for consent before it asks for votes. */
 static uint64_t turn_us(const struct zn_raft *r, int candidate)
 {
-    return ZN_RAFT_TURN_US + 2 * r->peers[candidate].rtt_us;
+    return ZN_RAFT_STAGGER_US + 2 * r->peers[candidate].rtt_us;
 }
 
 bool zn_raft_receive(struct zn_raft *r, uint64_t now_us, const struct zn_raft_message *m)

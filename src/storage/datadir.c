@@ -34,7 +34,7 @@ static int open_directory(struct zn_datadir *dir, struct zn_fault *fault)
     dir->fd = zn_fs_open(AT_FDCWD, dir->path, O_RDONLY | O_DIRECTORY);
     if (dir->fd < 0 || zn_fs_fstat(dir->fd, &attributes) != 0)
         return zn_fault_io(fault, "", errno);
-    if (zn_file_fault(&attributes, dir->path, ZN_FILE_FOLDER, distrust))
+    if (zn_file_fault(&attributes, dir->path, ZN_FILE_DATA_DIR, distrust))
         return zn_fault_refused(fault, "", "%s", distrust);
     return 0;
 }

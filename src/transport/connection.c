@@ -11,7 +11,7 @@
 #include "transport/state.h"
 
 static_assert(ZN_CONNECTION_BITS + ZN_ENVELOPE_BITS == 64, "a return address is full");
-static_assert(ZN_CLIENTS_MAX + ZN_STRANGERS_MAX + ZN_REPLICA_CONNS_MAX < 1 << ZN_SLOT_BITS,
+static_assert(ZN_CLIENTS_MAX + ZN_UNAUTHENTICATED_MAX + ZN_REPLICA_CONNS_MAX < 1 << ZN_SLOT_BITS,
               "slots fit");
 
 /* ---- paths that lose large packets ---- */
@@ -89,9 +89,9 @@ void zn_conn_role(struct zn_transport *t, struct zn_conn *c, enum zn_role role)
     if (role == ZN_ROLE_STRANGER)
         zn_list_append(&t->strangers, chain, zn_conn_slot(c->number));
     if (c->role == ZN_ROLE_CLIENT)
-        zn_share_give(&t->clients, c->share, 1);
+        zn_quota_release(&t->clients, c->share, 1);
     if (role == ZN_ROLE_CLIENT)
-        zn_share_take(&t->clients, c->share, 1);
+        zn_quota_charge(&t->clients, c->share, 1);
     t->roles[c->role]--;
     t->roles[role]++;
     c->role = role;
@@ -129,7 +129,7 @@ struct zn_conn *zn_conn_begin(struct zn_transport *t, int fd, int peer,
         .delimit = dialled,
         .dirty = c->dirty, /* the slot may still be in that list */
         .address = *address,
-        .share = zn_share_of(&t->share_hash, zn_address_owner(address)),
+        .share = zn_quota_bucket(&t->share_hash, zn_address_owner(address)),
     };
     c->output.small = !dialled && zn_path_small(t, address);
     zn_conn_role(t, c, dialled ? ZN_ROLE_REPLICA : ZN_ROLE_STRANGER);
@@ -198,7 +198,7 @@ void zn_conn_leave(struct zn_transport *t, struct zn_conn *c, bool silent)
     zn_parts_free(c);
     if (silent)
         zn_output_clear(&c->output);
-    zn_timer_set(&t->timers, &c->timer, t->now_us + ZN_LEAVE_CONN_US);
+    zn_timer_set(&t->timers, &c->timer, t->now_us + ZN_CONN_LINGER_US);
     zn_conn_dirty(t, c);
 }
 
@@ -237,7 +237,7 @@ bool zn_conn_charge(struct zn_transport *t, struct zn_conn *c)
         bytes = 0;
     t->client_bytes += bytes - c->charged;
     c->charged = bytes;
-    return t->client_bytes <= ZN_CLIENT_BYTES_MAX || bytes <= ZN_CLIENT_SHARE_BYTES;
+    return t->client_bytes <= ZN_CLIENT_BYTES_MAX || bytes <= ZN_CLIENT_QUOTA_BYTES;
 }
 
 /* ---- events and sending ---- */

@@ -15,7 +15,7 @@ static uint64_t max(uint64_t a, uint64_t b) { return a > b ? a : b; }
 /* The round trip from which on parts may have to wait. */
 static uint64_t limit_us(const struct zn_flow *f)
 {
-    return f->facts.min_rtt_us * 3 / 2 + ZN_QUEUED_US;
+    return f->facts.min_rtt_us * 3 / 2 + ZN_QUEUEING_DELAY_US;
 }
 
 static uint64_t rate_of(const struct zn_flow *f) { return max(f->rate, f->last_rate); }
@@ -63,8 +63,8 @@ void zn_flow_look(struct zn_flow *f, uint64_t now_us, const struct zn_flow_facts
     measure(f, now_us);
     judge(f, now_us);
     /* A power of two changes seldom. */
-    f->part_bytes = ZN_PART_BYTES_MIN;
-    while (f->part_bytes < ZN_PART_BYTES_MAX && 2 * f->part_bytes <= rate_of(f) * ZN_MS / ZN_SECOND)
+    f->part_bytes = ZN_CHUNK_BYTES_MIN;
+    while (f->part_bytes < ZN_CHUNK_BYTES_MAX && 2 * f->part_bytes <= rate_of(f) * ZN_MS / ZN_SECOND)
         f->part_bytes *= 2;
 }
 

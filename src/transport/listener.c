@@ -160,7 +160,7 @@ bool zn_listener_watch(struct zn_transport *t, bool watch)
 /* Closes the oldest stranger of the address with the most strangers. */
 static void make_room(struct zn_transport *t)
 {
-    uint16_t counts[ZN_SHARES_N] = {0}, most = 0;
+    uint16_t counts[ZN_QUOTA_BUCKETS] = {0}, most = 0;
     uint32_t slot;
     for (slot = t->strangers.head; slot != ZN_LIST_NONE; slot = t->conns[slot].links.next) {
         uint16_t n = ++counts[t->conns[slot].share];
@@ -179,7 +179,7 @@ static void make_room(struct zn_transport *t)
 static uint32_t strangers_max(const struct zn_transport *t)
 {
     bool required = t->config.peers->security == ZMQNET_SECURITY_REQUIRED;
-    uint32_t max = required ? ZN_UNPROVED_MAX : ZN_STRANGERS_MAX;
+    uint32_t max = required ? ZN_UNAUTHENTICATED_CURVE_MAX : ZN_UNAUTHENTICATED_MAX;
     return max < t->config.strangers_max ? max : t->config.strangers_max;
 }
 

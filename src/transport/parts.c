@@ -186,7 +186,7 @@ bool zn_parts_send(struct zn_transport *t, struct zn_conn *c)
     if (!zn_output_send(&c->output, c->fd))
         return false;
     /* Short messages that fill the line leave some of it to the others. */
-    bool turn = c->output.waiting == 0 || t->now_us - p->left_us >= ZN_PART_US;
+    bool turn = c->output.waiting == 0 || t->now_us - p->left_us >= ZN_CHUNK_INTERVAL_US;
     return !p->first || p->paused || !turn || put_all(t, c, p);
 }
 

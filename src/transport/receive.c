@@ -35,7 +35,7 @@ static void refuse(struct zn_transport *t, struct zn_conn *c, enum zn_refusal wh
 /* The owner with the most clients loses one, unless `c` would give its own owner as many. */
 static bool take_place(struct zn_transport *t, const struct zn_conn *c)
 {
-    uint32_t largest = zn_share_largest(&t->clients, c->share), slot = 0;
+    uint32_t largest = zn_quota_victim(&t->clients, c->share), slot = 0;
     if (t->clients.held[largest] <= t->clients.held[c->share] + 1)
         return false;
     while (t->conns[slot].role != ZN_ROLE_CLIENT || t->conns[slot].share != largest)
@@ -228,9 +228,9 @@ void zn_receive_later(struct zn_transport *t, struct zn_conn *c)
 /* Messages of the same length may take a microsecond or a hundred. */
 static size_t piece_next(size_t piece, size_t read, uint64_t took_us)
 {
-    uint64_t fits = read * ZN_PIECE_US / (took_us + 1);
+    uint64_t fits = read * ZN_QUANTUM_US / (took_us + 1);
     piece = fits < piece ? (size_t)fits : 2 * piece;
-    piece = piece > ZN_PIECE_BYTES_MIN ? piece : ZN_PIECE_BYTES_MIN;
+    piece = piece > ZN_QUANTUM_BYTES_MIN ? piece : ZN_QUANTUM_BYTES_MIN;
     return piece < ZN_READ_CLIENT_BYTES ? piece : ZN_READ_CLIENT_BYTES;
 }
 
@@ -261,7 +261,7 @@ void zn_receive_clients(struct zn_transport *t, uint64_t since_us)
         uint32_t share = t->reading.head;
         struct zn_reader *r = &t->readers[share];
         if (share != t->last_share)
-            t->shared_until_us = since_us + ZN_SHARED_US;
+            t->shared_until_us = since_us + ZN_CONTENDED_US;
         bool shared = since_us < t->shared_until_us;
         if (shared && r->turn == t->turn)
             return;
@@ -274,14 +274,14 @@ void zn_receive_clients(struct zn_transport *t, uint64_t since_us)
             t->waited = true;
             continue;
         }
-        size_t piece = shared ? r->piece_bytes / ZN_SHARED_PIECES : r->piece_bytes;
+        size_t piece = shared ? r->piece_bytes / ZN_CONTENDED_DIVISOR : r->piece_bytes;
         bool is_full = read_piece(t, r, piece) == 0;
         if (t->reading.head == ZN_LIST_NONE && !is_full)
             return; /* as most turns: without a look at the clock */
         uint64_t now_us = zn_clock_us();
         if (is_full) {
             r->piece_bytes = piece_next(r->piece_bytes, piece, now_us - since_us);
-            r->busy_until_us = now_us + ZN_SHARED_US;
+            r->busy_until_us = now_us + ZN_CONTENDED_US;
         }
         since_us = now_us;
     }

@@ -59,7 +59,7 @@ enum zn_refusal zn_security_admit(struct zn_transport *t, struct zn_conn *c)
     if (!known || (c->peer >= 0 && (who->proof != ZN_PROOF_REPLICA || who->index != c->peer)))
         return ZN_REFUSED_unknown_key;
     /* Without room a client stays a stranger, gets the answer to its first message, and is closed. */
-    c->share = zn_share_of(&t->share_hash, who->owner);
+    c->share = zn_quota_bucket(&t->share_hash, who->owner);
     /* Half of the replicas' slots stay for pairs and tries: until its HELLO, a further connection counts as a client. */
     bool room = c->peer >= 0 || t->roles[ZN_ROLE_REPLICA] < ZN_REPLICA_CONNS_MAX / 2;
     if (who->proof == ZN_PROOF_REPLICA && room)

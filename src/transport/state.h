@@ -17,7 +17,7 @@
 #include "base/heap.h"
 #include "base/list.h"
 #include "base/rand.h"
-#include "base/share.h"
+#include "base/quota.h"
 #include "keys/curve.h"
 #include "os/address.h"
 #include "transport/envelope.h"
@@ -95,7 +95,7 @@ struct zn_dial {
 struct zn_reader {
     struct zn_list conns;
     struct zn_links links; /* in zn_transport.reading, while there are such connections */
-    size_t piece_bytes;    /* read at once, so that it takes about ZN_PIECE_US */
+    size_t piece_bytes;    /* read at once, so that it takes about ZN_QUANTUM_US */
     uint64_t turn;         /* the last one in which something was read */
     uint64_t busy_until_us;
 };
@@ -122,8 +122,8 @@ struct zn_transport {
     uint32_t *dirty, dirty_n;       /* slots with something to send */
     size_t client_bytes;            /* memory of strangers and clients */
     struct zn_hash share_hash;
-    struct zn_shares clients; /* connections of clients */
-    struct zn_reader readers[ZN_SHARES_N];
+    struct zn_quotas clients; /* connections of clients */
+    struct zn_reader readers[ZN_QUOTA_BUCKETS];
     struct zn_list reading; /* these shares take turns */
     uint64_t turn, shared_until_us;
     uint32_t last_share;
@@ -198,7 +198,7 @@ void zn_conn_end(struct zn_transport *t, struct zn_conn *c);
 /* The same after the loss of the connection. Tells the sink if the connection was open, and the dialer if not. */
 void zn_conn_lost(struct zn_transport *t, struct zn_conn *c);
 /* Sends the rest of the output, says goodbye, and ends when the other side has closed, or after
- * ZN_LEAVE_CONN_US. `silent`: sends nothing during this time. */
+ * ZN_CONN_LINGER_US. `silent`: sends nothing during this time. */
 void zn_conn_leave(struct zn_transport *t, struct zn_conn *c, bool silent);
 /* A part of a long message has come: tells the sink, and from time to time the other side. */
 void zn_conn_report_progress(struct zn_transport *t, struct zn_conn *c);

@@ -27,9 +27,9 @@ static int tables_open(struct zn_transport *t, const struct zn_transport_config 
     zn_list_init(&t->free);
     zn_list_init(&t->strangers);
     zn_list_init(&t->reading);
-    for (int i = 0; i < ZN_SHARES_N; i++) {
+    for (int i = 0; i < ZN_QUOTA_BUCKETS; i++) {
         zn_list_init(&t->readers[i].conns);
-        t->readers[i].piece_bytes = ZN_PIECE_BYTES_MIN;
+        t->readers[i].piece_bytes = ZN_QUANTUM_BYTES_MIN;
     }
     t->share_hash = zn_hash_new(&t->rand);
     t->slots_max = config->clients_max + config->strangers_max + ZN_REPLICA_CONNS_MAX;
@@ -91,7 +91,7 @@ int zn_transport_open(const struct zn_transport_config *config, struct zn_transp
                       struct zmqnet_diag *diag)
 {
     assert(config->clients_max >= 1 && config->clients_max <= ZN_CLIENTS_MAX);
-    assert(config->strangers_max >= 1 && config->strangers_max <= ZN_STRANGERS_MAX);
+    assert(config->strangers_max >= 1 && config->strangers_max <= ZN_UNAUTHENTICATED_MAX);
     struct zn_transport *t = calloc(1, sizeof *t);
     int rc = t ? tables_open(t, config) : ZMQNET_ENOMEM;
     if (rc != 0) {
@@ -195,7 +195,7 @@ void zn_transport_commit(struct zn_transport *t, size_t bytes)
     zn_zmtp_frame_write(&c->zmtp, out, bytes, 0);
     zn_output_add(&c->output, frame);
     zn_conn_dirty(t, c);
-    if (bytes > ZN_PART_BYTES_MAX) /* leaves slowly, if the line is full */
+    if (bytes > ZN_CHUNK_BYTES_MAX) /* leaves slowly, if the line is full */
         zn_parts_of(c);
     /* The other side can open these while we seal the next ones. Parts wait for the flush: they ask core who awaits
      * them, and core's actions are being carried out. */

@@ -45,7 +45,7 @@ struct zn_transport_config {
     const char *listen;             /* "ADDRESS[:PORT]"; NULL: by the peers file */
     size_t frame_max;               /* longest message that is read */
     uint32_t clients_max;           /* 1..ZN_CLIENTS_MAX */
-    uint32_t strangers_max;         /* 1..ZN_STRANGERS_MAX */
+    uint32_t strangers_max;         /* 1..ZN_UNAUTHENTICATED_MAX */
     uint64_t seed;                  /* of jitter */
     struct zn_transport_sink sink;
 };

@@ -32,11 +32,11 @@ ROWS = {
     "calls and answers (`zmqnet_answer()`) that other threads have queued for the loop; their bytes":
         "ZN_COMMANDS_MAX, ZN_COMMAND_BYTES_MAX B",
     "connections of clients": "ZN_CLIENTS_MAX",
-    "connections that have not sent a valid message": "ZN_STRANGERS_MAX",
-    "where keys are required: connections that have not proved a key": "ZN_UNPROVED_MAX",
+    "connections that have not sent a valid message": "ZN_UNAUTHENTICATED_MAX",
+    "where keys are required: connections that have not proved a key": "ZN_UNAUTHENTICATED_CURVE_MAX",
     "slots reserved for connections of replicas, also those being set up": "ZN_REPLICA_CONNS_MAX",
     "memory of all clients together: unfinished messages, unread answers, envelopes":
-        "ZN_CLIENT_BYTES_MAX B, ZN_CLIENT_SHARE_BYTES B",
+        "ZN_CLIENT_BYTES_MAX B, ZN_CLIENT_QUOTA_BYTES B",
     "answers that a client has not read": "ZN_UNREAD_BYTES_MAX B",
     "bytes that wait to be sent to one replica": "ZN_UNSENT_BYTES_MAX B",
     "messages of an ordered log that wait to be sent to one replica": "ZN_QUEUE_BYTES_MAX B",
@@ -71,7 +71,7 @@ ROWS = {
 # Follow from other numbers, or bound no memory that others can make a replica use.
 UNTOLD = {"ZN_ENDPOINT_MAX", "ZN_MESSAGE_HEAD_MAX", "ZN_DELIVERY_HEAD_MAX", "ZN_STATUS_COUNTERS_MAX",
           "ZN_SEARCH_MAX", "ZN_EXPECTED_MAX", "ZN_FILES_MAX", "ZN_FLUSH_BYTES_MAX", "ZN_HTTP_EVENTS_MAX",
-          "ZN_HTTP_ARGUMENTS_MAX", "ZN_PART_BYTES_MAX", "ZN_TIMEOUTS_MAX", "ZN_RAFT_PEERS_MAX"}
+          "ZN_HTTP_ARGUMENTS_MAX", "ZN_CHUNK_BYTES_MAX", "ZN_TIMEOUTS_MAX", "ZN_RAFT_PEERS_MAX"}
 
 
 def defined():

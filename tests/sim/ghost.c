@@ -250,7 +250,7 @@ static bool is_unheard(struct sim *s, const struct sim_frame *f)
 void sim_ghost_ended(struct sim *s, int node)
 {
     const struct sim_node *n = &s->nodes[node];
-    if (!sim_is_whole(s) || s->now_us >= n->exit_us || s->now_us >= n->ending_us + ZN_TOLD_US)
+    if (!sim_is_whole(s) || s->now_us >= n->exit_us || s->now_us >= n->ending_us + ZN_SHUTDOWN_ACK_US)
         return;
     for (size_t i = 0; i < s->queue.n; i++) {
         const struct sim_frame *f = ((const struct sim_due *)s->queue.at[i].event)->frame;

@@ -469,7 +469,7 @@ static void expect_soon(struct sim *s, struct sim_call *c, uint64_t tag)
         return;
     uint64_t us =
         c->calm ? sim_calm_us(s)
-                : ZN_LAST_LOOK_US + round_trip_us(s, c->node) + s->nodes[c->node].gap_us + LATE_US;
+                : ZN_STRAGGLER_WAIT_US + round_trip_us(s, c->node) + s->nodes[c->node].gap_us + LATE_US;
     c->soon_us = s->now_us + us;
     sim_at(s, c->soon_us + 1, &(struct sim_due){.what = SIM_SOON, .token = tag});
 }

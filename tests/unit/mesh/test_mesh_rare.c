@@ -121,7 +121,7 @@ TEST(legacy_requests_are_forgotten_one_by_one)
     drive_answer(d, 0, NULL);
     drive_flush(d);
     drive_answer_from(d, 1, 3, NULL);
-    drive_for(d, ZN_LAST_LOOK_US);
+    drive_for(d, ZN_STRAGGLER_WAIT_US);
     assert_int_equal(d->replies, 1);
     assert_int_equal(d->reply.status, ZMQNET_ENOQUORUM);
     drive_msg_from(d, RETURN_LEGACY, drive_msg(ZN_BOUNCE, ZN_LEGACY, ""));

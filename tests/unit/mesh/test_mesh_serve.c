@@ -394,12 +394,12 @@ TEST(drain_answers_repeats)
     /* The peer has not confirmed, but parts of its last requests arrive; then it stays silent. */
     d->alive = (struct zn_set){{0}};
     for (int i = 0; i < 3; i++) {
-        drive_for(d, ZN_TOLD_US / 2);
+        drive_for(d, ZN_SHUTDOWN_ACK_US / 2);
         drive(d, (struct zn_event){
                      .type = ZN_EV_MOVED, .peer = -1, .connection = d->m->pair_connections[1]});
         assert_int_equal(zn_mesh_open_count(d->m), 1);
     }
-    drive_for(d, ZN_TOLD_US);
+    drive_for(d, ZN_SHUTDOWN_ACK_US);
     assert_int_equal(zn_mesh_open_count(d->m), 0);
     drive_close(&d);
 }
@@ -415,7 +415,7 @@ TEST(nothing_is_opened_while_draining)
     drive(d, (struct zn_event){.type = ZN_EV_DRAIN, .peer = -1});
     drive_submit(d, 5, (struct zmqnet_id){CLIENTS, 1});
     assert_int_equal(d->reply.status, ZMQNET_ECLOSED);
-    drive_for(d, ZN_TOLD_US);
+    drive_for(d, ZN_SHUTDOWN_ACK_US);
     assert_int_equal(zn_mesh_open_count(d->m), 0);
     drive_close(&d);
 }

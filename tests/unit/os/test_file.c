@@ -30,10 +30,10 @@ TEST(owners_and_rights)
         {ZN_FILE_SECRET, 0, 0460, "chmod 600 f"},
         {ZN_FILE_SECRET, self, 0604, "chmod 600 f"},
         {ZN_FILE_SECRET, other, 0600, "run as that user, or chown "},
-        {ZN_FILE_FOLDER, self, 0775, NULL},
-        {ZN_FILE_FOLDER, 0, 02775, NULL}, /* a volume of Kubernetes */
-        {ZN_FILE_FOLDER, self, 0777, "chmod o-w f"},
-        {ZN_FILE_FOLDER, other, 0700, "run as that user, or chown "},
+        {ZN_FILE_DATA_DIR, self, 0775, NULL},
+        {ZN_FILE_DATA_DIR, 0, 02775, NULL}, /* a volume of Kubernetes */
+        {ZN_FILE_DATA_DIR, self, 0777, "chmod o-w f"},
+        {ZN_FILE_DATA_DIR, other, 0700, "run as that user, or chown "},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         const struct stat file = {.st_uid = rows[i].owner, .st_mode = rows[i].mode};

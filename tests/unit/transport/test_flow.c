@@ -35,17 +35,17 @@ TEST(parts_last_a_millisecond)
 {
     struct line l = {.now_us = ZN_SECOND};
     run(&l, 1, 0, 0, 50, 50);
-    assert_int_equal(l.flow.part_bytes, ZN_PART_BYTES_MIN);
+    assert_int_equal(l.flow.part_bytes, ZN_CHUNK_BYTES_MIN);
     run(&l, 100, 100 * MB, 0, 50, 50);
     assert_int_equal(l.flow.part_bytes, 64 << 10);
     run(&l, 100, 5000 * MB, 0, 50, 50);
-    assert_int_equal(l.flow.part_bytes, ZN_PART_BYTES_MAX);
+    assert_int_equal(l.flow.part_bytes, ZN_CHUNK_BYTES_MAX);
     /* An idle moment changes nothing, and a pause everything. */
     run(&l, 300, 0, 0, 50, 50);
-    assert_int_equal(l.flow.part_bytes, ZN_PART_BYTES_MAX);
+    assert_int_equal(l.flow.part_bytes, ZN_CHUNK_BYTES_MAX);
     l.now_us += ZN_SECOND;
     run(&l, 1, 0, 0, 50, 50);
-    assert_int_equal(l.flow.part_bytes, ZN_PART_BYTES_MIN);
+    assert_int_equal(l.flow.part_bytes, ZN_CHUNK_BYTES_MIN);
 }
 
 TEST(only_a_full_line_makes_parts_wait)

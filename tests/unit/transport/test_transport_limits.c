@@ -65,7 +65,7 @@ CASE(test_no_zmtp)
     for (int i = 0; i < 20; i++)
         turn_all();
     assert_false(plain_closed(fd));
-    later_us = ZN_LEAVE_CONN_US;
+    later_us = ZN_CONN_LINGER_US;
     UNTIL(plain_closed(fd));
     close(fd);
 }
@@ -116,16 +116,16 @@ CASE(test_strangers)
         print_message("no 4096 open files here\n");
         skip();
     }
-    static int fds[ZN_STRANGERS_MAX + 20];
+    static int fds[ZN_UNAUTHENTICATED_MAX + 20];
     int client = plain_dealer(0);
     plain_write(client, "\0\1x", 3);
     UNTIL(server->messages == 1);
-    for (int i = 0; i < ZN_STRANGERS_MAX + 20; i++) {
+    for (int i = 0; i < ZN_UNAUTHENTICATED_MAX + 20; i++) {
         fds[i] = plain(0);
         turn_all();
     }
     UNTIL(server->refused[ZN_REFUSED_strangers_full] == 20);
-    for (int i = 0; i < ZN_STRANGERS_MAX + 20; i++) {
+    for (int i = 0; i < ZN_UNAUTHENTICATED_MAX + 20; i++) {
         assert_int_equal(plain_closed(fds[i]), i < 20);
         close(fds[i]);
     }

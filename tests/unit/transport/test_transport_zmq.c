@@ -181,7 +181,7 @@ CASE(test_comes_back)
     UNTIL(server->refused[ZN_REFUSED_clients_full] == 1);
     zmq_close(first);
     sockets[0] = sockets[--sockets_n];
-    later_us = ZN_LEAVE_CONN_US;
+    later_us = ZN_CONN_LINGER_US;
     SEND(second, "three");
     UNTIL(server->messages == 3);
     assert_string_equal(heard(second), "three");

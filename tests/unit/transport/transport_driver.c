@@ -128,7 +128,7 @@ struct host *host_open(int self)
         .listen = listen_at,
         .frame_max = 8u << 20,
         .clients_max = clients_max ? clients_max : 100,
-        .strangers_max = ZN_STRANGERS_MAX,
+        .strangers_max = ZN_UNAUTHENTICATED_MAX,
         .sink = {h, on_event, on_awaited, on_message},
     };
     if (zn_transport_open(&config, &h->t, &diag) != 0)
