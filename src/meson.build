@@ -122,7 +122,7 @@ foreach layer : [
     'transport/flow.c',
     'transport/listener.c',
     'transport/output.c',
-    'transport/parts.c',
+    'transport/chunks.c',
     'transport/receive.c',
     'transport/security.c',
     'transport/transport.c',

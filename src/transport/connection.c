@@ -8,7 +8,7 @@
 
 #include "os/poller.h"
 #include "os/socket.h"
-#include "transport/state.h"
+#include "transport/internal.h"
 
 static_assert(ZN_CONNECTION_BITS + ZN_ENVELOPE_BITS == 64, "a return address is full");
 static_assert(ZN_CLIENTS_MAX + ZN_UNAUTHENTICATED_MAX + ZN_REPLICA_CONNS_MAX < 1 << ZN_SLOT_BITS,

@@ -15,7 +15,7 @@
 
 #include "os/poller.h"
 #include "os/socket.h"
-#include "transport/state.h"
+#include "transport/internal.h"
 
 #define STEADY_US ZN_SECOND         /* a shorter connection may be lost again at once */
 #define SHORT_LAST_US (200 * ZN_MS) /* longest wait then, or a call would fail over late */

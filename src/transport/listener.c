@@ -6,7 +6,7 @@
 #include "base/errors.h"
 #include "os/poller.h"
 #include "os/socket.h"
-#include "transport/state.h"
+#include "transport/internal.h"
 
 #define BACKLOG 512
 

@@ -10,7 +10,7 @@
 
 #include "os/clock.h"
 #include "os/socket.h"
-#include "transport/state.h"
+#include "transport/internal.h"
 
 /* A refused socket of libzmq connects again only after a silence and a plain close. Our own dialers are
  * told at once. If the reason was a want of room, the other side first gets the answer to its message. */

@@ -9,7 +9,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "transport/state.h"
+#include "transport/internal.h"
 
 static bool is_keyed(const struct zn_conn *c) { return c->zmtp.mechanism == &zn_mechanism_curve; }
 

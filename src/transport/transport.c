@@ -10,7 +10,7 @@
 #include "os/clock.h"
 #include "os/poller.h"
 #include "os/socket.h"
-#include "transport/state.h"
+#include "transport/internal.h"
 #include "wire/codec.h"
 
 #define READS_AT_END 16

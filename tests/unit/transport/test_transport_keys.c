@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "transport/state.h"
+#include "transport/internal.h"
 #include "transport_driver.h"
 
 enum { SERVER, PEER, CLIENT, STRANGER, OWNERS };

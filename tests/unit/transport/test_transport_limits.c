@@ -10,7 +10,7 @@
 
 #include "allocs.h"
 #include "base/limits.h"
-#include "transport/state.h"
+#include "transport/internal.h"
 #include "transport_driver.h"
 
 static struct host *server;

@@ -11,7 +11,7 @@
 
 #include "os/socket.h"
 #include "transport/flow.h"
-#include "transport/state.h"
+#include "transport/internal.h"
 #include "wire/codec.h"
 
 #define LAST_LOOK_US (5 * ZN_MS) /* between looks whether the other side has everything */

@@ -11,8 +11,8 @@
  *   receive.c       from the bytes of a connection to the sink
  *   transport.c     the public functions and the turn
  */
-#ifndef ZN_TRANSPORT_STATE_H
-#define ZN_TRANSPORT_STATE_H
+#ifndef ZN_TRANSPORT_INTERNAL_H
+#define ZN_TRANSPORT_INTERNAL_H
 
 #include "base/heap.h"
 #include "base/list.h"
