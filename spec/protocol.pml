@@ -52,7 +52,7 @@
 #define submit_of(id, to) (((id) - 1) * INCARNATIONS + (to) - 1)
 #define bit(x) (1 << (x))
 
-/* What a node's dedup table knows of an id: struct zn_served. */
+/* What a node's dedup table knows of an id: struct zn_dedup_entry. */
 #define ABSENT 0
 #define RUNS 1
 #define OK 2
@@ -208,7 +208,7 @@ inline low_watermark_raise(node, low_watermark)
 
 /* ---- the client: call.c, delivery.c, deadline.c with zn_is_client() ---- */
 
-/* zn_own_low_watermark(): all before the oldest that has not finished. */
+/* zn_call_table_low_watermark(): all before the oldest that has not finished. */
 inline own_low_watermark()
 {
     f = 0;
@@ -220,7 +220,7 @@ inline own_low_watermark()
     }
 }
 
-/* client_run(), zn_call_tick(): the first time and again; emit_request(). */
+/* client_run(), zn_deadline_tick(): the first time and again; emit_request(). */
 inline client_sends()
 {
     choose(i, 1, IDS);
@@ -298,7 +298,7 @@ inline count_acks(id)
     }
 }
 
-/* zn_call_complete(). */
+/* zn_quorum_complete(). */
 inline complete(id, how)
 {
     status[id - 1] = how;
@@ -401,7 +401,7 @@ inline submit_arrives()
     }
 }
 
-/* zn_serve_answer(), zn_call_self_done(). */
+/* zn_recv_request_answer(), zn_call_self_done(). */
 inline self_answers()
 {
     choose(i, 1, IDS);
@@ -429,7 +429,7 @@ inline self_answers()
     }
 }
 
-/* zn_deliveries_give_up() of a call whose own handler is late: nothing is bounced. */
+/* zn_delivery_give_up_all() of a call whose own handler is late: nothing is bounced. */
 inline self_is_late()
 {
     choose(i, 1, IDS);
@@ -531,7 +531,7 @@ inline row_answered(said)
     fi
 }
 
-/* zn_call_reply(). That a reply comes from incarnation b is known here and not to the coordinator. */
+/* zn_recv_reply(). That a reply comes from incarnation b is known here and not to the coordinator. */
 inline reply_arrives()
 {
     choose(p, 1, PEERS);
@@ -564,7 +564,7 @@ inline reply_arrives()
 
 /* ---- a peer ---- */
 
-/* zn_serve_request(), admit(), zn_dedup_find(): a is the asker's incarnation, b the one that is meant. A
+/* zn_recv_request(), admit(), zn_dedup_find(): a is the asker's incarnation, b the one that is meant. A
  * request that is known and still runs is answered when a copy of it comes again. */
 inline request_arrives()
 {
@@ -605,7 +605,7 @@ inline request_arrives()
     }
 }
 
-/* zn_serve_answer(), zn_dedup_keep_reply(). */
+/* zn_recv_request_answer(), zn_dedup_keep_reply(). */
 inline peer_answers()
 {
     choose(p, 1, PEERS);

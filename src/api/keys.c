@@ -107,7 +107,7 @@ int zmqnet_keys_init(const char *peers_path, const char *dir, struct zmqnet_diag
     struct zmqnet_diag unread;
     diag = diag ? diag : &unread;
     *diag = (struct zmqnet_diag){0};
-    struct zn_diags diags = {.out = diag, .max = 1, .path = peers_path};
+    struct zn_diagnostics diags = {.out = diag, .max = 1, .path = peers_path};
     struct stat file;
     size_t n;
     json_t *root = NULL;

@@ -14,17 +14,17 @@
 #define PATH_BYTES_MAX 200
 
 /* "peers.json:12:7: " or "peers.json: warning: ", as compilers do. Of a long path only the end. */
-static size_t put_place(const char *path, struct zmqnet_diag *out)
+static size_t put_location(const char *path, struct zmqnet_diag *out)
 {
     size_t bytes = strlen(path), skipped = bytes > PATH_BYTES_MAX ? bytes - PATH_BYTES_MAX : 0;
-    char place[32] = "";
+    char location[32] = "";
     if (out->line > 0)
-        snprintf(place, sizeof place, ":%d:%d", out->line, out->column);
+        snprintf(location, sizeof location, ":%d:%d", out->line, out->column);
     return (size_t)snprintf(out->text, sizeof out->text, "%s%s%s%s", skipped > 0 ? "..." : "",
-                            path + skipped, place, out->code == 0 ? ": warning: " : ": ");
+                            path + skipped, location, out->code == 0 ? ": warning: " : ": ");
 }
 
-void zn_diags_add(struct zn_diags *d, int code, int line, int column, const char *format, ...)
+void zn_diagnostics_add(struct zn_diagnostics *d, int code, int line, int column, const char *format, ...)
 {
     if (code != 0)
         d->errors_n++;
@@ -35,7 +35,7 @@ void zn_diags_add(struct zn_diags *d, int code, int line, int column, const char
         return;
     struct zmqnet_diag *out = &d->out[at];
     *out = (struct zmqnet_diag){.code = code, .line = line, .column = column};
-    size_t used = d->path ? put_place(d->path, out) : 0;
+    size_t used = d->path ? put_location(d->path, out) : 0;
     va_list args;
     va_start(args, format);
     vsnprintf(out->text + used, sizeof out->text - used, format, args);

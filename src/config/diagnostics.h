@@ -7,7 +7,7 @@
 #include "zmqnet.h"
 
 /* Collects the errors and warnings of an input in the caller's array. */
-struct zn_diags {
+struct zn_diagnostics {
     struct zmqnet_diag *out; /* may be NULL if max is 0 */
     size_t max;
     size_t n;         /* found in all */
@@ -17,7 +17,7 @@ struct zn_diags {
 
 /* code 0: a warning. line, column: from 1; 0: not known. '?' replaces control characters and bytes
  * that are not UTF-8. The first error gets the place of a warning if the array is full. */
-void zn_diags_add(struct zn_diags *d, int code, int line, int column, const char *format, ...)
+void zn_diagnostics_add(struct zn_diagnostics *d, int code, int line, int column, const char *format, ...)
     __attribute__((format(printf, 5, 6)));
 
 #endif

@@ -25,7 +25,7 @@
 /* ---- sentences ---- */
 
 struct reader {
-    struct zn_diags *diags;
+    struct zn_diagnostics *diags;
     zmqnet_peers *peers;
     const json_t *object; /* whose values are read; any other value has none */
     char path[32];        /* "replicas[1]."; "": the root */
@@ -79,14 +79,14 @@ static void refuse(const struct reader *r, const char *key, const char *format, 
     if (!other && strcmp(key, "address") == 0)
         other = misspelt(r, meant = "ipaddr");
     if (get(r, key))
-        zn_diags_add(r->diags, ZMQNET_ECONFIG, 0, 0, "%s%s: %.*s%s %s", r->path, key, (int)cited,
+        zn_diagnostics_add(r->diags, ZMQNET_ECONFIG, 0, 0, "%s%s: %.*s%s %s", r->path, key, (int)cited,
                      value, cited < n ? "..." : "", text);
     else if (other)
-        zn_diags_add(r->diags, ZMQNET_ECONFIG, 0, 0,
+        zn_diagnostics_add(r->diags, ZMQNET_ECONFIG, 0, 0,
                      "%s%s: missing; the key \"%s\" is unknown: did you mean \"%s\"?", r->path, key,
                      other, meant);
     else
-        zn_diags_add(r->diags, ZMQNET_ECONFIG, 0, 0, "%s%s: missing%s", r->path, key,
+        zn_diagnostics_add(r->diags, ZMQNET_ECONFIG, 0, 0, "%s%s: missing%s", r->path, key,
                      strchr(text, ';'));
     free(value);
 }
@@ -133,12 +133,12 @@ static void check_owner(const struct reader *r, size_t i)
         const struct zn_owner *other = zn_peers_at(r->peers, k);
         bool is_replica = k < r->peers->n;
         const char *list = is_replica ? "replicas" : "clients";
-        size_t place = is_replica ? k : k - r->peers->n;
+        size_t index = is_replica ? k : k - r->peers->n;
         if (*owner->name && strcmp(owner->name, other->name) == 0)
-            refuse(r, "name", "is the name of %s[%zu] too; give each its own", list, place);
+            refuse(r, "name", "is the name of %s[%zu] too; give each its own", list, index);
         for (size_t j = 0; j < owner->keys.n; j++)
             if (zn_keys_have(&other->keys, owner->keys.bytes[j]))
-                refuse(r, "key", "is the key of %s[%zu] too; give each its own", list, place);
+                refuse(r, "key", "is the key of %s[%zu] too; give each its own", list, index);
     }
 }
 
@@ -201,7 +201,7 @@ static void read_address(const struct reader *r, struct zn_replica *replica)
     if (wrong)
         refuse(r, key, "%s", wrong);
     else if (has_port && port != replica->shown.port)
-        zn_diags_add(r->diags, 0, 0, 0,
+        zn_diagnostics_add(r->diags, 0, 0, 0,
                      "%sport: %d differs from the port in \"address\"; %d is used", r->path,
                      (int)port, replica->shown.port);
     for (size_t k = 0; !wrong && &r->peers->replicas[k] < replica; k++)
@@ -265,10 +265,10 @@ static void check_members(const struct reader *r)
         witnesses_n += r->peers->replicas[i].shown.role == ZMQNET_ROLE_WITNESS;
     }
     if (witnesses_n > (members_n >= 2))
-        zn_diags_add(r->diags, ZMQNET_ECONFIG, 0, 0,
+        zn_diagnostics_add(r->diags, ZMQNET_ECONFIG, 0, 0,
                      "replicas: keep one \"witness\" at most, and only beside two members or more");
     if (r->diags->errors_n == 0 && (log_n > ZN_RAFT_MEMBERS_MAX || (log_n > 0 && members_n == 0)))
-        zn_diags_add(r->diags, ZMQNET_ECONFIG, 0, 0,
+        zn_diagnostics_add(r->diags, ZMQNET_ECONFIG, 0, 0,
                      "replicas: %zu members and %zu observers of the ordered log; write \"log\": "
                      "\"member\" for at least one, and \"none\" for all above %d",
                      members_n, log_n - members_n, ZN_RAFT_MEMBERS_MAX);
@@ -302,7 +302,7 @@ static void read_list(const struct reader *root, const char *key, size_t min, si
     if (!json_is_array(list) || listed < min)
         refuse(root, key, "is no list of %s; write [{\"name\": ...}, ...]", key);
     if (listed > max)
-        zn_diags_add(r.diags, ZMQNET_ECONFIG, 0, 0, "%s: the list has %zu; remove all above %zu",
+        zn_diagnostics_add(r.diags, ZMQNET_ECONFIG, 0, 0, "%s: the list has %zu; remove all above %zu",
                      key, listed, max);
     for (size_t i = 0; i < *n; i++) {
         snprintf(r.path, sizeof r.path, "%s[%zu].", key, i);
@@ -325,7 +325,7 @@ static void read_security(const struct reader *r)
                          : text || keyed || r->peers->clients_n ? ZMQNET_SECURITY_REQUIRED
                                                                 : ZMQNET_SECURITY_NONE;
     if (r->peers->security == ZMQNET_SECURITY_REQUIRED && keyed < r->peers->n)
-        zn_diags_add(r->diags, ZMQNET_ECONFIG, 0, 0,
+        zn_diagnostics_add(r->diags, ZMQNET_ECONFIG, 0, 0,
                      "security: no key for %zu of %zu replicas; run zmqnet keys init, or write "
                      "\"moving\" until all have one",
                      r->peers->n - keyed, r->peers->n);
@@ -336,13 +336,13 @@ static void check_number(const struct reader *r)
 {
     const json_t *number = json_object_get(get(r, "info"), "num_replicas");
     if (number && json_integer_value(number) != (json_int_t)r->peers->n)
-        zn_diags_add(r->diags, 0, 0, 0,
+        zn_diagnostics_add(r->diags, 0, 0, 0,
                      "info.num_replicas: %" JSON_INTEGER_FORMAT
                      ", but the list has %zu; the list is used, correct the number",
                      json_integer_value(number), r->peers->n);
 }
 
-int zn_peers_json(const char *text, size_t text_bytes, struct zn_diags *diags, json_t **root)
+int zn_peers_json(const char *text, size_t text_bytes, struct zn_diagnostics *diags, json_t **root)
 {
     json_error_t e;
     /* Some editors begin a file with a byte order mark. */
@@ -358,12 +358,12 @@ int zn_peers_json(const char *text, size_t text_bytes, struct zn_diags *diags, j
     bool is_empty = true;
     for (size_t i = skipped; i < text_bytes; i++)
         is_empty = is_empty && isspace((unsigned char)text[i]);
-    zn_diags_add(diags, ZMQNET_ECONFIG, e.line, e.column > 0 ? e.column : 1, "%s",
+    zn_diagnostics_add(diags, ZMQNET_ECONFIG, e.line, e.column > 0 ? e.column : 1, "%s",
                  is_empty ? "the file is empty; write {\"replicas\": [...]}" : e.text);
     return ZMQNET_ECONFIG;
 }
 
-int zn_peers_read(const char *text, size_t text_bytes, zmqnet_peers *peers, struct zn_diags *diags)
+int zn_peers_read(const char *text, size_t text_bytes, zmqnet_peers *peers, struct zn_diagnostics *diags)
 {
     json_t *root;
     int rc = zn_peers_json(text, text_bytes, diags, &root);

@@ -116,10 +116,10 @@ static void point_to_texts(struct zn_replica *r)
     r->shown.endpoint = r->endpoint;
 }
 
-static int parse(const char *text, size_t n, zmqnet_peers **out, struct zn_diags *diags)
+static int parse(const char *text, size_t n, zmqnet_peers **out, struct zn_diagnostics *diags)
 {
     if (n > ZN_PEERS_FILE_MAX) {
-        zn_diags_add(diags, ZMQNET_ECONFIG, 0, 0, "more than %u bytes; shorten the text",
+        zn_diagnostics_add(diags, ZMQNET_ECONFIG, 0, 0, "more than %u bytes; shorten the text",
                      ZN_PEERS_FILE_MAX);
         return ZMQNET_ECONFIG;
     }
@@ -179,7 +179,7 @@ const zmqnet_peers *zn_peers_place(const zmqnet_peers *file, const zmqnet_peers 
 /* ---- the file ---- */
 
 int zn_peers_text(const char *path, char **text, size_t *text_bytes, struct stat *file,
-                  struct zn_diags *diags)
+                  struct zn_diagnostics *diags)
 {
     *text = malloc(ZN_PEERS_FILE_MAX + 1);
     if (!*text)
@@ -199,11 +199,11 @@ int zn_peers_text(const char *path, char **text, size_t *text_bytes, struct stat
         remedy = "make it readable for this user";
     if (error == EISDIR || error == EFBIG)
         remedy = "give the path of a peers file";
-    zn_diags_add(diags, ZMQNET_ECONFIG, 0, 0, "%s; %s", strerror(error), remedy);
+    zn_diagnostics_add(diags, ZMQNET_ECONFIG, 0, 0, "%s; %s", strerror(error), remedy);
     return ZMQNET_ECONFIG;
 }
 
-static int load(const char *path, zmqnet_peers **peers, struct zn_diags *diags)
+static int load(const char *path, zmqnet_peers **peers, struct zn_diagnostics *diags)
 {
     struct stat file;
     char *text, fault[ZN_FILE_FAULT_MAX];
@@ -217,17 +217,17 @@ static int load(const char *path, zmqnet_peers **peers, struct zn_diags *diags)
         !zn_file_fault(&file, path, ZN_FILE_SETTINGS, fault))
         return rc;
     zmqnet_peers_free(peers);
-    zn_diags_add(diags, ZMQNET_ECONFIG, 0, 0, "%s", fault);
+    zn_diagnostics_add(diags, ZMQNET_ECONFIG, 0, 0, "%s", fault);
     return ZMQNET_ECONFIG;
 }
 
 /* ---- public ---- */
 
 /* The end of both functions that read. */
-static int report(struct zn_diags *found, int rc, size_t *diags_n)
+static int report(struct zn_diagnostics *found, int rc, size_t *diags_n)
 {
     if (rc != 0 && found->errors_n == 0)
-        zn_diags_add(found, rc, 0, 0, "%s", zmqnet_error_text(rc));
+        zn_diagnostics_add(found, rc, 0, 0, "%s", zmqnet_error_text(rc));
     if (diags_n)
         *diags_n = found->n;
     return rc;
@@ -236,7 +236,7 @@ static int report(struct zn_diags *found, int rc, size_t *diags_n)
 int zmqnet_peers_parse(const char *text, size_t text_bytes, zmqnet_peers **peers,
                        struct zmqnet_diag *diags, size_t diags_max, size_t *diags_n)
 {
-    struct zn_diags found = {.out = diags, .max = diags ? diags_max : 0};
+    struct zn_diagnostics found = {.out = diags, .max = diags ? diags_max : 0};
     if (peers)
         *peers = NULL;
     if (!text || !peers)
@@ -247,7 +247,7 @@ int zmqnet_peers_parse(const char *text, size_t text_bytes, zmqnet_peers **peers
 int zmqnet_peers_load(const char *path, zmqnet_peers **peers, struct zmqnet_diag *diags,
                       size_t diags_max, size_t *diags_n)
 {
-    struct zn_diags found = {.out = diags, .max = diags ? diags_max : 0, .path = path};
+    struct zn_diagnostics found = {.out = diags, .max = diags ? diags_max : 0, .path = path};
     if (peers)
         *peers = NULL;
     if (!path || !peers)

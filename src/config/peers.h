@@ -71,11 +71,11 @@ struct zmqnet_peers {
 };
 
 struct stat;
-struct zn_diags;
+struct zn_diagnostics;
 
 /* Reads a peers file. The caller frees *text, also after an error. Returns 0, ZMQNET_ECONFIG, ZMQNET_ENOMEM. */
 int zn_peers_text(const char *path, char **text, size_t *text_bytes, struct stat *file,
-                  struct zn_diags *diags);
+                  struct zn_diagnostics *diags);
 
 /* Add a reference. */
 const zmqnet_peers *zn_peers_ref(const zmqnet_peers *peers);

@@ -132,7 +132,7 @@ static size_t metadata_write(uint8_t *out, bool dialer, bool aes)
 
 /* ---- dialer ---- */
 
-static enum zn_refusal hello_write(struct zn_curve *c, struct zn_shake *step)
+static enum zn_refusal hello_write(struct zn_curve *c, struct zn_handshake_step *step)
 {
     static const uint8_t zeros[64];
     step->out_bytes = zn_command_write_name(step->out, "HELLO");
@@ -146,7 +146,7 @@ static enum zn_refusal hello_write(struct zn_curve *c, struct zn_shake *step)
 }
 
 /* Answers a WELCOME. */
-static enum zn_refusal initiate_write(struct zn_curve *c, struct zn_shake *step)
+static enum zn_refusal initiate_write(struct zn_curve *c, struct zn_handshake_step *step)
 {
     const struct welcome *w = (const struct welcome *)step->in.data;
     struct offer offer;
@@ -182,7 +182,7 @@ static enum zn_refusal initiate_write(struct zn_curve *c, struct zn_shake *step)
     return ZN_REFUSED_NOT;
 }
 
-static enum zn_refusal ready_read(struct zn_curve *c, struct zn_shake *step)
+static enum zn_refusal ready_read(struct zn_curve *c, struct zn_handshake_step *step)
 {
     const struct ready *r = (const struct ready *)step->in.data;
     uint8_t metadata[ZN_ZMTP_COMMAND_MAX];
@@ -201,7 +201,7 @@ static enum zn_refusal ready_read(struct zn_curve *c, struct zn_shake *step)
 
 /* ---- listener ---- */
 
-static enum zn_refusal welcome_write(struct zn_curve *c, struct zn_shake *step)
+static enum zn_refusal welcome_write(struct zn_curve *c, struct zn_handshake_step *step)
 {
     const struct hello *h = (const struct hello *)step->in.data;
     struct short_keys keys;
@@ -262,7 +262,7 @@ static bool initiate_open(struct zn_curve *c, const struct initiate *i, uint8_t 
 }
 
 /* Answers an INITIATE. */
-static enum zn_refusal ready_write(struct zn_curve *c, struct zn_shake *step)
+static enum zn_refusal ready_write(struct zn_curve *c, struct zn_handshake_step *step)
 {
     const struct initiate *i = (const struct initiate *)step->in.data;
     uint8_t plain[ZN_ZMTP_COMMAND_MAX], metadata[ZN_METADATA_BYTES_MAX];
@@ -292,7 +292,7 @@ static enum zn_refusal ready_write(struct zn_curve *c, struct zn_shake *step)
 
 /* ---- the mechanism ---- */
 
-static enum zn_refusal curve_shake(struct zn_zmtp *z, struct zn_shake *step)
+static enum zn_refusal curve_handshake(struct zn_zmtp *z, struct zn_handshake_step *step)
 {
     struct zn_curve *c = z->keys;
     if (step->in.name_bytes == 0)
@@ -347,7 +347,7 @@ static bool curve_open(struct zn_zmtp *z, uint8_t *frame, size_t n, unsigned *fl
 
 const struct zn_mechanism zn_mechanism_curve = {
     .name = "CURVE",
-    .shake = curve_shake,
+    .handshake = curve_handshake,
     .overhead = sizeof(struct message),
     .seal = curve_seal,
     .open = curve_open,

@@ -4,10 +4,10 @@
  */
 #include "mesh/internal.h"
 
-struct zn_action *zn_send(struct zn_mesh *m, zn_return_address to, enum zn_type type,
+struct zn_action *zn_actions_send(struct zn_mesh *m, zn_return_address to, enum zn_type type,
                           enum zn_kind kind)
 {
-    struct zn_action *a = zn_emit(m, ZN_ACT_SEND);
+    struct zn_action *a = zn_actions_emit(m, ZN_ACT_SEND);
     bool known = kind == ZN_REQUEST || kind == ZN_REPLY; /* by the connection */
     a->to = to;
     a->msg = (struct zn_msg){
@@ -16,11 +16,11 @@ struct zn_action *zn_send(struct zn_mesh *m, zn_return_address to, enum zn_type 
     return a;
 }
 
-struct zn_action *zn_deliver(struct zn_mesh *m, uint64_t token, const char *from,
+struct zn_action *zn_actions_deliver(struct zn_mesh *m, uint64_t token, const char *from,
                              enum zmqnet_sender sender, struct zmqnet_id id, uint32_t channel,
                              struct zn_blob *body)
 {
-    struct zn_action *a = zn_emit(m, ZN_ACT_DELIVER);
+    struct zn_action *a = zn_actions_emit(m, ZN_ACT_DELIVER);
     a->message =
         (struct zmqnet_message){from, sender, id, zn_blob_data(body), zn_blob_bytes(body), token};
     a->channel = channel;
@@ -33,17 +33,17 @@ struct zn_action *zn_deliver(struct zn_mesh *m, uint64_t token, const char *from
 /* The caller fills in the rest. */
 static struct zn_note *note(struct zn_mesh *m, enum zn_note_id id, int peer)
 {
-    struct zn_action *a = zn_emit(m, ZN_ACT_NOTE);
+    struct zn_action *a = zn_actions_emit(m, ZN_ACT_NOTE);
     const char *name = peer >= 0 ? m->peers[peer].name : NULL;
     a->note =
         (struct zn_note){.id = id, .peer = peer, .name = name ? name : "", .address = m->address};
     return &a->note;
 }
 
-bool zn_is_allowed(const struct zn_mesh *m, struct zn_second *s, uint32_t max)
+bool zn_rate_limit_allow(const struct zn_mesh *m, struct zn_rate_limit *s, uint32_t max)
 {
     if (s->n == 0 || m->now_us - s->since_us >= ZN_SECOND)
-        *s = (struct zn_second){.since_us = m->now_us};
+        *s = (struct zn_rate_limit){.since_us = m->now_us};
     if (s->n == max)
         return false;
     s->n++;
@@ -53,7 +53,7 @@ bool zn_is_allowed(const struct zn_mesh *m, struct zn_second *s, uint32_t max)
 void zn_count_bad(struct zn_mesh *m, enum zn_counter c, int peer)
 {
     m->counts.at[c]++;
-    if (!zn_is_allowed(m, &m->counts.notes[c], 1))
+    if (!zn_rate_limit_allow(m, &m->counts.notes[c], 1))
         return;
     struct zn_note *n = note(m, ZN_NOTE_BAD_INPUT, peer);
     n->counter = c;
@@ -69,11 +69,11 @@ static bool is_expected(const struct zn_mesh *m, enum zn_note_id id, int peer,
         return cause == ZMQNET_CAUSE_LEFT || cause == ZMQNET_CAUSE_REMOVED ||
                (cause == ZMQNET_CAUSE_REFUSED && m->peers[peer].incarnation == 0);
     if (id == ZN_NOTE_CONFIG_DIFFERS) /* after a reload of one side; the other side may follow */
-        return m->peers[peer].pair.state == ZN_PAIR_OPEN;
+        return m->peers[peer].link.state == ZN_LINK_OPEN;
     return id == ZN_NOTE_PEER_RESTARTED && m->peers[peer].left;
 }
 
-struct zn_note *zn_note_peer(struct zn_mesh *m, enum zn_note_id id, int peer,
+struct zn_note *zn_actions_note_peer(struct zn_mesh *m, enum zn_note_id id, int peer,
                              enum zmqnet_cause cause)
 {
     struct zn_note *n = note(m, id, peer);
@@ -87,7 +87,7 @@ struct zn_note *zn_note_peer(struct zn_mesh *m, enum zn_note_id id, int peer,
 }
 
 /* While a peer is away its failures are only counted, for the record of its return. */
-void zn_note_failed(struct zn_mesh *m, const struct zn_call *c, int peer)
+void zn_actions_note_failed(struct zn_mesh *m, const struct zn_call *c, int peer)
 {
     const struct zmqnet_delivery *r = zn_call_delivery(m, c, peer);
     if (r->outcome == ZMQNET_OUTCOME_REFUSED) /* the affair of the two programs */
@@ -96,8 +96,8 @@ void zn_note_failed(struct zn_mesh *m, const struct zn_call *c, int peer)
         m->peers[peer].failed++;
         return;
     }
-    if (!zn_is_allowed(m, &m->failed_noted, ZN_FAILED_NOTES)) {
-        m->failed_left_out++;
+    if (!zn_rate_limit_allow(m, &m->failed_noted, ZN_FAILED_NOTES)) {
+        m->failed_suppressed++;
         return;
     }
     struct zn_note *n = note(m, ZN_NOTE_DELIVERY_FAILED, peer);
@@ -106,16 +106,16 @@ void zn_note_failed(struct zn_mesh *m, const struct zn_call *c, int peer)
     n->expected = r->outcome != ZMQNET_OUTCOME_UNKNOWN;
     n->message = c->id;
     n->outcome = r->outcome;
-    n->count = m->failed_left_out;
-    m->failed_left_out = 0;
+    n->count = m->failed_suppressed;
+    m->failed_suppressed = 0;
 }
 
-void zn_note_hello(struct zn_mesh *m, enum zn_note_id id, int peer, enum zmqnet_cause cause)
+void zn_actions_note_hello(struct zn_mesh *m, enum zn_note_id id, int peer, enum zmqnet_cause cause)
 {
-    struct zn_noted *last = peer < 0 ? &m->strangers_noted : &m->peers[peer].noted;
+    struct zn_last_note *last = peer < 0 ? &m->unknown_noted : &m->peers[peer].noted;
     bool again = cause != ZMQNET_CAUSE_NONE && last->cause == cause;
     if (last->at_us != 0 && m->now_us - last->at_us < (again ? 60 : 1) * ZN_SECOND)
         return;
-    *last = (struct zn_noted){m->now_us, cause};
-    zn_note_peer(m, id, peer, cause);
+    *last = (struct zn_last_note){m->now_us, cause};
+    zn_actions_note_peer(m, id, peer, cause);
 }

@@ -12,46 +12,46 @@
 
 /* The oldest complete call of a share gives way, with its stragglers and its receipt, so that a slow peer cannot fill the
  * table. False: there is none but `c`. */
-static bool give_up(struct zn_mesh *m, uint32_t share, const struct zn_call *c)
+static bool evict_oldest(struct zn_mesh *m, uint32_t bucket, const struct zn_call *c)
 {
-    uint32_t slot = m->calls.reported[share].head;
+    uint32_t slot = m->calls.reported[bucket].head;
     for (int i = 0; i < ZN_SEARCH_MAX && slot != ZN_NONE; i++) {
         struct zn_call *old = &m->calls.at[slot];
-        struct zn_served *s = old->served == ZN_NONE ? NULL : &m->dedup.at[old->served];
+        struct zn_dedup_entry *s = old->served == ZN_NONE ? NULL : &m->dedup.at[old->served];
         slot = old->links.next;
         if (old == c || (s && !zn_dedup_is_answered(m, s)))
             continue;
-        zn_deliveries_give_up(m, old, ZMQNET_CAUSE_NO_ROOM);
+        zn_delivery_give_up_all(m, old, ZMQNET_CAUSE_NO_ROOM);
         if (s)
             zn_dedup_free(m, s);
         else
-            zn_call_free(m, old);
+            zn_call_table_free(m, old);
         return true;
     }
     return false;
 }
 
-static bool make_room(struct zn_mesh *m, uint32_t share, const struct zn_call *c)
+static bool evict_one(struct zn_mesh *m, uint32_t bucket, const struct zn_call *c)
 {
-    uint32_t largest = zn_quota_victim(&m->calls.complete, share);
-    return give_up(m, largest, c) || (largest != share && give_up(m, share, c));
+    uint32_t largest = zn_quota_victim(&m->calls.complete, bucket);
+    return evict_oldest(m, largest, c) || (largest != bucket && evict_oldest(m, bucket, c));
 }
 
 struct zn_call *zn_call_open(struct zn_mesh *m, const struct zn_call_spec *spec,
-                             struct zmqnet_id id, uint32_t share)
+                             struct zmqnet_id id, uint32_t bucket)
 {
     bool fits = zn_blob_bytes(spec->body) <= m->limits.call_bytes_max &&
-                zn_quota_allows(&m->calls.open, share, m->limits.calls_max) &&
-                zn_quota_allows(&m->calls.open_bytes, share, m->limits.call_bytes_max);
-    struct zn_call *c = fits ? zn_call_take(m, spec, id, share) : NULL;
-    while (!c && fits && make_room(m, share, NULL))
-        c = zn_call_take(m, spec, id, share);
+                zn_quota_allows(&m->calls.open, bucket, m->limits.calls_max) &&
+                zn_quota_allows(&m->calls.open_bytes, bucket, m->limits.call_bytes_max);
+    struct zn_call *c = fits ? zn_call_table_alloc(m, spec, id, bucket) : NULL;
+    while (!c && fits && evict_one(m, bucket, NULL))
+        c = zn_call_table_alloc(m, spec, id, bucket);
     if (!c) {
         zn_count(m, ZN_COUNT_calls_full);
         return NULL;
     }
-    zn_call_next_retry(c);
-    zn_call_arm(m, c);
+    zn_call_table_plan_retry(c);
+    zn_call_table_arm(m, c);
     zn_count(m, spec->ask == ZN_ASK_ALL ? ZN_COUNT_broadcasts : ZN_COUNT_requests);
     return c;
 }
@@ -69,7 +69,7 @@ enum zmqnet_cause zn_call_keep_reply(struct zn_mesh *m, struct zn_call *c, int p
     if (c->reply_bytes + bytes > max)
         return ZMQNET_CAUSE_REPLY_DROPPED;
     while (m->calls.bytes + bytes > m->limits.call_bytes_max)
-        if (!make_room(m, c->share, c))
+        if (!evict_one(m, c->bucket, c))
             return ZMQNET_CAUSE_REPLY_DROPPED;
     c->reply_bytes += bytes;
     m->calls.bytes += bytes;
@@ -83,13 +83,13 @@ enum zmqnet_cause zn_call_keep_reply(struct zn_mesh *m, struct zn_call *c, int p
 
 static void client_run(struct zn_mesh *m, struct zn_call *c)
 {
-    zn_call_move(c, ZN_CALL_OPEN);
+    zn_call_set_state(c, ZN_CALL_OPEN);
     c->via = c->spec.ask == ZN_ASK_STATUS ? c->spec.target : m->via_only;
     if (c->via < 0) {
         zn_call_changed(m, c);
         return;
     }
-    zn_pair_want(m, c->via);
+    zn_link_enable(m, c->via);
     zn_delivery_begin(m, c, c->via);
 }
 
@@ -98,22 +98,22 @@ void zn_call_run(struct zn_mesh *m, struct zn_call *c)
     if (zn_is_client(m)) {
         client_run(m, c);
     } else if (zn_call_has_member(m, c, m->self)) {
-        zn_deliver(m, zn_call_token(c), m->self_name, ZMQNET_SENDER_REPLICA, c->id, c->spec.channel,
+        zn_actions_deliver(m, zn_call_table_token(c), m->self_name, ZMQNET_SENDER_REPLICA, c->id, c->spec.channel,
                    c->spec.body);
     } else {
         zn_delivery_begin(m, c, c->spec.target);
-        zn_call_move(c, ZN_CALL_OPEN);
+        zn_call_set_state(c, ZN_CALL_OPEN);
     }
 }
 
 zn_connection zn_mesh_post_to(struct zn_mesh *m, int peer)
 {
     const struct zn_peer *p = &m->peers[peer];
-    if (m->phase >= ZN_PHASE_CLOSING || peer == m->self || p->pair.state != ZN_PAIR_OPEN ||
-        p->pair.legacy)
+    if (m->phase >= ZN_PHASE_CLOSING || peer == m->self || p->link.state != ZN_LINK_OPEN ||
+        p->link.legacy)
         return 0;
     zn_count(m, ZN_COUNT_messages_out);
-    return m->pair_connections[peer];
+    return m->link_connections[peer];
 }
 
 void zn_call_begin(struct zn_mesh *m, const struct zn_call_spec *spec)
@@ -135,7 +135,7 @@ void zn_call_begin(struct zn_mesh *m, const struct zn_call_spec *spec)
         return;
     }
     /* Refused before anything began: no delivery, no id. */
-    struct zn_action *a = zn_emit(m, ZN_ACT_DONE);
+    struct zn_action *a = zn_actions_emit(m, ZN_ACT_DONE);
     a->tag = spec->tag;
     a->done = (zmqnet_receipt){.status = rc, .via = ""};
     a->status_view = NULL;
@@ -148,7 +148,7 @@ void zn_call_self_done(struct zn_mesh *m, struct zn_call *c, int code, struct zn
     enum zmqnet_cause cause = zn_call_keep_reply(m, c, m->self, reply);
     zn_delivery_settle(m, c, m->self, code == 0 ? ZMQNET_OUTCOME_SELF : ZMQNET_OUTCOME_REFUSED,
                        cause);
-    zn_call_move(c, ZN_CALL_OPEN);
+    zn_call_set_state(c, ZN_CALL_OPEN);
     if (c->spec.ask != ZN_ASK_ALL)
         return;
     c->refused_by_self = code != 0;

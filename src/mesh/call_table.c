@@ -10,7 +10,7 @@
 /* Attempt k+1 begins k shares of the time after the first. Callers begin at different times, so their attempts
  * need no jitter. A long body may need all of that time to arrive: only the loss of the connection makes the call send
  * again. */
-void zn_call_next_retry(struct zn_call *c)
+void zn_call_table_plan_retry(struct zn_call *c)
 {
     struct zn_call_clock *k = &c->clock;
     bool last = k->attempt >= c->spec.attempts || zn_blob_bytes(c->spec.body) > ZN_LONG_BYTES;
@@ -18,29 +18,29 @@ void zn_call_next_retry(struct zn_call *c)
         last ? UINT64_MAX : k->start_us + k->attempt * (c->spec.timeout_us / c->spec.attempts);
 }
 
-void zn_call_arm(struct zn_mesh *m, struct zn_call *c)
+void zn_call_table_arm(struct zn_mesh *m, struct zn_call *c)
 {
     struct zn_call_clock *k = &c->clock;
     uint64_t at_us = k->deadline_us;
     if (k->retry_us < at_us)
         at_us = k->retry_us;
-    if (k->again_us < at_us)
-        at_us = k->again_us;
-    if (k->look_us < at_us)
-        at_us = k->look_us;
+    if (k->backoff_until_us < at_us)
+        at_us = k->backoff_until_us;
+    if (k->linger_us < at_us)
+        at_us = k->linger_us;
     if (!zn_timer_is_set(&k->timer) || at_us < k->timer.at_us)
         zn_timer_set(&m->heap, &k->timer, at_us);
 }
 
-uint32_t zn_quorum_need(const struct zn_mesh *m, int32_t quorum)
+uint32_t zn_call_table_quorum_size(const struct zn_mesh *m, int32_t quorum)
 {
     uint32_t majority = m->members_n / 2 + 1;
     if (quorum >= 0)
         return quorum == ZMQNET_QUORUM_ALL ? m->members_n : (uint32_t)quorum;
-    for (int p = 0; m->meeting_n > majority && p < (int)m->n; p++)
+    for (int p = 0; m->intersecting_n > majority && p < (int)m->n; p++)
         if (zn_is_member(m, p) && zn_peer_is_up(&m->peers[p]) &&
             m->peers[p].names_hash == m->last_names_hash)
-            return m->meeting_n;
+            return m->intersecting_n;
     return majority;
 }
 
@@ -54,16 +54,16 @@ static void deliveries_reset(struct zn_mesh *m, const struct zn_call *c)
     }
 }
 
-struct zn_call *zn_call_own(struct zn_mesh *m, uint64_t seq)
+struct zn_call *zn_call_table_find_own(struct zn_mesh *m, uint64_t seq)
 {
     uint32_t link = m->calls.by_seq[seq % ZN_CALLS_MAX];
     return link != 0 && m->calls.at[link - 1].id.seq == seq ? &m->calls.at[link - 1] : NULL;
 }
 
-struct zn_call *zn_call_take(struct zn_mesh *m, const struct zn_call_spec *spec,
-                             struct zmqnet_id id, uint32_t share)
+struct zn_call *zn_call_table_alloc(struct zn_mesh *m, const struct zn_call_spec *spec,
+                             struct zmqnet_id id, uint32_t bucket)
 {
-    struct zn_calls *t = &m->calls;
+    struct zn_call_table *t = &m->calls;
     uint32_t slot = t->free;
     if (t->bytes + zn_blob_bytes(spec->body) > m->limits.call_bytes_max ||
         (slot == ZN_NONE && t->fresh == m->limits.calls_max))
@@ -83,93 +83,93 @@ struct zn_call *zn_call_take(struct zn_mesh *m, const struct zn_call_spec *spec,
     struct zn_call *c = &t->at[slot];
     *c = (struct zn_call){
         .slot = slot,
-        .share = share,
+        .bucket = bucket,
         .generation = c->generation + 1,
         .changed = c->changed, /* the slot, in this step */
         .served = ZN_NONE,
         .id = id,
         .via = m->self,
         .of = all ? m->members_n : 1,
-        .need = all ? zn_quorum_need(m, spec->quorum) : 1,
+        .need = all ? zn_call_table_quorum_size(m, spec->quorum) : 1,
         .pending = all && !zn_is_client(m) ? m->members_n : 1,
         .peers_hash = m->peer_file->hash,
         .traced = !zn_is_client(m) && spec->channel < ZMQNET_CHANNEL_REPLICAS,
         .clock = {.start_us = m->now_us,
                   .deadline_us = m->now_us + spec->timeout_us,
                   .retry_us = UINT64_MAX,
-                  .again_us = UINT64_MAX,
-                  .look_us = UINT64_MAX,
+                  .backoff_until_us = UINT64_MAX,
+                  .linger_us = UINT64_MAX,
                   .attempt = 1,
                   .timer = c->clock.timer},
     };
     c->spec = *spec;
     zn_blob_ref(spec->body);
     t->bytes += zn_blob_bytes(spec->body);
-    zn_quota_charge(&t->open, share, 1);
-    zn_quota_charge(&t->open_bytes, share, zn_blob_bytes(spec->body));
+    zn_quota_charge(&t->open, bucket, 1);
+    zn_quota_charge(&t->open_bytes, bucket, zn_blob_bytes(spec->body));
     deliveries_reset(m, c);
     if (zn_call_is_own(m, c))
         t->by_seq[id.seq % ZN_CALLS_MAX] = slot + 1;
-    zn_call_move(c, ZN_CALL_SELF);
+    zn_call_set_state(c, ZN_CALL_SELF);
     return c;
 }
 
-void zn_call_closed(struct zn_mesh *m, const struct zn_call *c)
+void zn_call_table_release_quota(struct zn_mesh *m, const struct zn_call *c)
 {
-    zn_quota_release(&m->calls.open, c->share, 1);
-    zn_quota_release(&m->calls.open_bytes, c->share, zn_blob_bytes(c->spec.body));
+    zn_quota_release(&m->calls.open, c->bucket, 1);
+    zn_quota_release(&m->calls.open_bytes, c->bucket, zn_blob_bytes(c->spec.body));
 }
 
-void zn_call_free(struct zn_mesh *m, struct zn_call *c)
+void zn_call_table_free(struct zn_mesh *m, struct zn_call *c)
 {
-    struct zn_calls *t = &m->calls;
+    struct zn_call_table *t = &m->calls;
     if (c->state == ZN_CALL_REPORTED)
-        zn_quota_release(&t->complete, c->share, 1);
+        zn_quota_release(&t->complete, c->bucket, 1);
     else
-        zn_call_closed(m, c);
+        zn_call_table_release_quota(m, c);
     if (c->listed)
-        zn_list_remove(&t->reported[c->share], ZN_CHAIN(t->at, links), c->slot);
+        zn_list_remove(&t->reported[c->bucket], ZN_CHAIN(t->at, links), c->slot);
     if (zn_call_is_own(m, c))
         t->by_seq[c->id.seq % ZN_CALLS_MAX] = 0;
     for (int p = 0; c->reply_bytes > 0 && p < (int)m->n; p++)
         zn_blob_drop(&zn_call_sending(m, c, p)->reply);
     t->bytes -= zn_blob_bytes(c->spec.body) + c->reply_bytes;
     zn_blob_drop(&c->spec.body);
-    zn_call_move(c, ZN_CALL_FREE);
+    zn_call_set_state(c, ZN_CALL_FREE);
     c->links.next = t->free;
     t->free = c->slot;
 }
 
-void zn_calls_free_finished(struct zn_mesh *m)
+void zn_call_table_free_finished(struct zn_mesh *m)
 {
     for (uint32_t i = 0; i < m->calls.changed_n; i++) {
         struct zn_call *c = &m->calls.at[m->calls.changed[i]];
         c->changed = false;
         if (c->state == ZN_CALL_REPORTED && c->pending == 0 && c->served == ZN_NONE)
-            zn_call_free(m, c);
+            zn_call_table_free(m, c);
     }
     m->calls.changed_n = 0;
 }
 
-uint64_t zn_call_token(const struct zn_call *c)
+uint64_t zn_call_table_token(const struct zn_call *c)
 {
     return 1ull << 63 | (uint64_t)(c->generation & 0x7fffffffu) << 32 | c->slot;
 }
 
-struct zn_call *zn_call_by_token(struct zn_mesh *m, uint64_t token)
+struct zn_call *zn_call_table_find_token(struct zn_mesh *m, uint64_t token)
 {
     uint32_t slot = (uint32_t)token;
     if (slot >= m->calls.fresh)
         return NULL;
     struct zn_call *c = &m->calls.at[slot];
-    return c->state == ZN_CALL_SELF && zn_call_token(c) == token ? c : NULL;
+    return c->state == ZN_CALL_SELF && zn_call_table_token(c) == token ? c : NULL;
 }
 
 /* Finished ids are passed one by one. After a very long call the rest follows with the next requests. */
-uint64_t zn_own_low_watermark(struct zn_mesh *m)
+uint64_t zn_call_table_low_watermark(struct zn_mesh *m)
 {
     uint64_t next = m->calls.low_watermark + 1, end = next + ZN_SEARCH_MAX;
-    while (next < end && next <= m->calls.seq && !zn_call_own(m, next))
+    while (next < end && next <= m->calls.seq && !zn_call_table_find_own(m, next))
         next++;
     m->calls.low_watermark = next - 1;
     return m->calls.low_watermark;

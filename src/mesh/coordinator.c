@@ -23,13 +23,13 @@ static int find_refusal(struct zn_mesh *m, const struct zn_call *c)
     for (int p = 0; p < (int)m->n; p++) {
         if (m->peers[p].state != ZMQNET_STATE_DOWN)
             return -1;
-        if (refusing < 0 && zn_peer_distrusts(&m->peers[p]) && zn_call_delivery(m, c, p)->name)
+        if (refusing < 0 && zn_peer_rejects_us(&m->peers[p]) && zn_call_delivery(m, c, p)->name)
             refusing = p;
     }
     return refusing;
 }
 
-static bool is_forgotten(const struct zn_mesh *m, const struct zn_way *w)
+static bool is_forgotten(const struct zn_mesh *m, const struct zn_route *w)
 {
     return w->seq == 0 || m->calls.seq - w->seq >= FORGET_CALLS * m->n;
 }
@@ -39,12 +39,12 @@ static bool is_forgotten(const struct zn_mesh *m, const struct zn_way *w)
 static uint64_t expected_us(struct zn_mesh *m, const struct zn_call *c, int peer)
 {
     const struct zn_peer *p = &m->peers[peer];
-    const struct zn_way *w = &p->ways[c->spec.ask];
+    const struct zn_route *w = &p->routes[c->spec.ask];
     if (!zn_call_delivery(m, c, peer)->name || zn_call_sending(m, c, peer)->unfit)
         return NEVER_US;
     if (p->state != ZMQNET_STATE_UP)
         return p->state == ZMQNET_STATE_SUSPECT ? SUSPECT_US : NEVER_US;
-    if (c->via >= 0 && !zn_delivery_has_room(m, c, peer)) /* the call would end there */
+    if (c->via >= 0 && !zn_delivery_fits_queue(m, c, peer)) /* the call would end there */
         return NEVER_US;
     if (m->now_us < p->avoid_until_us)
         return AVOID_US;
@@ -71,7 +71,7 @@ int zn_coordinator_choose(struct zn_mesh *m, const struct zn_call *c)
         equal_n += us[p] <= equal_us;
     for (uint64_t turn = c->id.seq % equal_n + 1; turn > 0; turn -= us[chosen] <= equal_us)
         chosen++;
-    struct zn_way *w = &m->peers[chosen].ways[c->spec.ask];
+    struct zn_route *w = &m->peers[chosen].routes[c->spec.ask];
     if (is_forgotten(m, w))
         w->took_us = 0;
     w->seq = m->calls.seq;
@@ -80,7 +80,7 @@ int zn_coordinator_choose(struct zn_mesh *m, const struct zn_call *c)
 
 void zn_coordinator_answered(struct zn_mesh *m, const struct zn_call *c, int peer, int code)
 {
-    struct zn_way *w = &m->peers[peer].ways[c->spec.ask];
+    struct zn_route *w = &m->peers[peer].routes[c->spec.ask];
     bool failed = code != 0 && code != ZMQNET_EREFUSED;
     uint64_t us = failed ? c->spec.timeout_us : m->now_us - zn_call_sending(m, c, peer)->sent_us;
     if (c->spec.target < 0 && zn_blob_bytes(c->spec.body) <= ZN_LONG_BYTES)

@@ -22,11 +22,11 @@ static void call_expire(struct zn_mesh *m, struct zn_call *c, enum zmqnet_cause 
         c->pending = 0; /* there was no coordinator, so there is no delivery to settle */
         zn_call_changed(m, c);
     } else {
-        zn_deliveries_give_up(m, c, cause);
+        zn_delivery_give_up_all(m, c, cause);
     }
 }
 
-void zn_call_tick(struct zn_mesh *m, struct zn_call *c)
+void zn_deadline_tick(struct zn_mesh *m, struct zn_call *c)
 {
     struct zn_call_clock *k = &c->clock;
     if (c->state == ZN_CALL_FREE || c->pending == 0)
@@ -35,39 +35,39 @@ void zn_call_tick(struct zn_mesh *m, struct zn_call *c)
         call_expire(m, c, ZMQNET_CAUSE_NO_ANSWER);
         return;
     }
-    if (m->now_us >= k->again_us) {
-        k->again_us = UINT64_MAX;
-        zn_deliveries_again(m, c, true);
+    if (m->now_us >= k->backoff_until_us) {
+        k->backoff_until_us = UINT64_MAX;
+        zn_delivery_retry_all(m, c, true);
     }
-    if (m->now_us >= k->look_us)
-        zn_call_complete(m, c, ZMQNET_ENOQUORUM, NULL);
+    if (m->now_us >= k->linger_us)
+        zn_quorum_complete(m, c, ZMQNET_ENOQUORUM, NULL);
     if (m->now_us >= k->retry_us) {
         k->attempt++;
-        zn_call_next_retry(c);
-        if (!zn_call_try_another(m, c, 0))
-            zn_deliveries_again(m, c, false);
+        zn_call_table_plan_retry(c);
+        if (!zn_quorum_try_another(m, c, 0))
+            zn_delivery_retry_all(m, c, false);
     }
-    zn_call_arm(m, c);
+    zn_call_table_arm(m, c);
 }
 
-bool zn_mesh_waits(struct zn_mesh *m, struct zmqnet_id id, zn_connection pair)
+bool zn_mesh_waits(struct zn_mesh *m, struct zmqnet_id id, zn_connection link)
 {
-    const struct zn_call *c = zn_call_find(m, id);
-    int peer = zn_pair_find(m, pair);
+    const struct zn_call *c = zn_dedup_find_call(m, id);
+    int peer = zn_link_find(m, link);
     return c && peer >= 0 && zn_call_sending(m, c, peer)->state == ZN_DELIVERY_SENT;
 }
 
 /* A client's call keeps its deadline: the client waits no longer for the receipt. */
-void zn_call_body_moved(struct zn_mesh *m, struct zmqnet_id id, zn_connection pair)
+void zn_deadline_extend(struct zn_mesh *m, struct zmqnet_id id, zn_connection link)
 {
-    struct zn_call *c = zn_call_find(m, id);
-    if (!c || c->owner != 0 || !zn_mesh_waits(m, id, pair))
+    struct zn_call *c = zn_dedup_find_call(m, id);
+    if (!c || c->owner != 0 || !zn_mesh_waits(m, id, link))
         return;
     uint64_t at_us = m->now_us + c->spec.timeout_us, max_us = deadline_max_us(c);
     c->clock.deadline_us = at_us < max_us ? at_us : max_us;
 }
 
-void zn_calls_close(struct zn_mesh *m)
+void zn_deadline_expire_all(struct zn_mesh *m)
 {
     for (uint32_t i = 0; i < m->calls.fresh; i++) {
         struct zn_call *c = &m->calls.at[i];

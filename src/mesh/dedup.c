@@ -22,43 +22,43 @@
 
 #define ENDING_AT_ONCE 2 /* clients that have said BYE, looked at in one flush */
 
-static uint32_t slot_of(const struct zn_mesh *m, const struct zn_served *s)
+static uint32_t slot_of(const struct zn_mesh *m, const struct zn_dedup_entry *s)
 {
     return (uint32_t)(s - m->dedup.at);
 }
 
 /* ---- giving back slots ---- */
 
-bool zn_dedup_is_answered(const struct zn_mesh *m, const struct zn_served *s)
+bool zn_dedup_is_answered(const struct zn_mesh *m, const struct zn_dedup_entry *s)
 {
     return s->answers == 0 && (s->handler != ZN_HANDLER_RUNS || m->now_us > s->expires_us);
 }
 
-bool zn_dedup_is_done(const struct zn_mesh *m, const struct zn_served *s)
+bool zn_dedup_is_done(const struct zn_mesh *m, const struct zn_dedup_entry *s)
 {
     const struct zn_call *c = s->call == ZN_NONE ? NULL : &m->calls.at[s->call];
     return zn_dedup_is_answered(m, s) && (!c || (c->state == ZN_CALL_REPORTED && c->pending == 0));
 }
 
-void zn_dedup_forget(struct zn_mesh *m, struct zn_served *s)
+void zn_dedup_forget(struct zn_mesh *m, struct zn_dedup_entry *s)
 {
     uint32_t slot = slot_of(m, s);
     assert(s->used && s->answers == 0);
     if (s->call != ZN_NONE)
-        zn_call_free(m, &m->calls.at[s->call]);
+        zn_call_table_free(m, &m->calls.at[s->call]);
     zn_list_remove(&m->origins.at[s->origin].served, ZN_CHAIN(m->dedup.at, in_origin), slot);
     zn_index_del(&m->dedup.by_id, slot);
-    zn_list_remove(&m->dedup.by_age[s->share], ZN_CHAIN(m->dedup.at, in_age), slot);
-    zn_quota_release(&m->dedup.bytes, s->share, zn_blob_bytes(s->reply));
-    zn_dedup_handler(m, s, ZN_HANDLER_NONE);
-    zn_quota_release(&m->dedup.idle, s->share, 1);
+    zn_list_remove(&m->dedup.by_age[s->bucket], ZN_CHAIN(m->dedup.at, in_age), slot);
+    zn_quota_release(&m->dedup.bytes, s->bucket, zn_blob_bytes(s->reply));
+    zn_dedup_set_handler(m, s, ZN_HANDLER_NONE);
+    zn_quota_release(&m->dedup.idle, s->bucket, 1);
     zn_blob_drop(&s->reply);
     s->used = false;
     s->in_age.next = m->dedup.free;
     m->dedup.free = slot;
 }
 
-void zn_dedup_free(struct zn_mesh *m, struct zn_served *s)
+void zn_dedup_free(struct zn_mesh *m, struct zn_dedup_entry *s)
 {
     if (m->origins.at[s->origin].low_watermark < s->id.seq)
         m->origins.at[s->origin].low_watermark = s->id.seq;
@@ -67,10 +67,10 @@ void zn_dedup_free(struct zn_mesh *m, struct zn_served *s)
 
 /* Gives up the oldest finished id of a share. Unfinished ids go to the end, so that a few slow handlers
  * in front do not hide the rest. False: no finished id was found. */
-static bool give_up_oldest(struct zn_mesh *m, uint32_t share)
+static bool evict_oldest(struct zn_mesh *m, uint32_t bucket)
 {
     struct zn_chain chain = ZN_CHAIN(m->dedup.at, in_age);
-    struct zn_list *by_age = &m->dedup.by_age[share];
+    struct zn_list *by_age = &m->dedup.by_age[bucket];
     for (int i = 0; i < ZN_SEARCH_MAX && by_age->head != ZN_NONE; i++) {
         uint32_t slot = by_age->head;
         if (zn_dedup_is_done(m, &m->dedup.at[slot])) {
@@ -84,18 +84,18 @@ static bool give_up_oldest(struct zn_mesh *m, uint32_t share)
 }
 
 /* The largest of the shares gives up an id, or else `share` itself. */
-static bool give_way(struct zn_mesh *m, struct zn_quotas *shares, uint32_t share)
+static bool evict_from_largest(struct zn_mesh *m, struct zn_quotas *quotas, uint32_t bucket)
 {
-    uint32_t largest = zn_quota_victim(shares, share);
-    return give_up_oldest(m, largest) || (largest != share && give_up_oldest(m, share));
+    uint32_t largest = zn_quota_victim(quotas, bucket);
+    return evict_oldest(m, largest) || (largest != bucket && evict_oldest(m, bucket));
 }
 
 /* Gives up an id whose handler has not answered in time. Looks only at the first id of each share. */
-static bool give_up_hung(struct zn_mesh *m)
+static bool evict_hung(struct zn_mesh *m)
 {
     for (uint32_t i = 0; i < ZN_QUOTA_BUCKETS; i++) {
         uint32_t oldest = m->dedup.by_age[i].head;
-        struct zn_served *s = oldest == ZN_NONE ? NULL : &m->dedup.at[oldest];
+        struct zn_dedup_entry *s = oldest == ZN_NONE ? NULL : &m->dedup.at[oldest];
         if (s && s->handler == ZN_HANDLER_RUNS && zn_dedup_is_done(m, s)) {
             zn_dedup_free(m, s);
             return true;
@@ -105,48 +105,48 @@ static bool give_up_hung(struct zn_mesh *m)
 }
 
 /* Give up the oldest until the answers fit. False: the rest is needed. */
-static bool answers_fit(struct zn_mesh *m, uint32_t share)
+static bool answers_fit(struct zn_mesh *m, uint32_t bucket)
 {
     while (m->dedup.bytes.total > m->limits.served_bytes_max)
-        if (!give_way(m, &m->dedup.bytes, share))
+        if (!evict_from_largest(m, &m->dedup.bytes, bucket))
             return false;
     return true;
 }
 
-void zn_dedup_handler(struct zn_mesh *m, struct zn_served *s, enum zn_handler_state to)
+void zn_dedup_set_handler(struct zn_mesh *m, struct zn_dedup_entry *s, enum zn_handler_state to)
 {
-    zn_quota_release(s->handler == ZN_HANDLER_RUNS ? &m->dedup.running : &m->dedup.idle, s->share, 1);
-    zn_quota_charge(to == ZN_HANDLER_RUNS ? &m->dedup.running : &m->dedup.idle, s->share, 1);
+    zn_quota_release(s->handler == ZN_HANDLER_RUNS ? &m->dedup.running : &m->dedup.idle, s->bucket, 1);
+    zn_quota_charge(to == ZN_HANDLER_RUNS ? &m->dedup.running : &m->dedup.idle, s->bucket, 1);
     s->handler = to;
 }
 
 /* The slot itself stays: until now the handler counted as running. */
-void zn_dedup_keep_reply(struct zn_mesh *m, struct zn_served *s, struct zn_blob *reply)
+void zn_dedup_keep_reply(struct zn_mesh *m, struct zn_dedup_entry *s, struct zn_blob *reply)
 {
     assert(s->handler == ZN_HANDLER_RUNS);
     s->expires_us = UINT64_MAX;
     s->reply = zn_blob_ref(reply);
-    zn_quota_charge(&m->dedup.bytes, s->share, zn_blob_bytes(reply));
-    (void)answers_fit(m, s->share);
+    zn_quota_charge(&m->dedup.bytes, s->bucket, zn_blob_bytes(reply));
+    (void)answers_fit(m, s->bucket);
 }
 
 /* Others lose nothing for a share that runs too many handlers, but hung ones. */
-static bool may_run(struct zn_mesh *m, uint32_t share)
+static bool may_run(struct zn_mesh *m, uint32_t bucket)
 {
-    while (!zn_quota_allows(&m->dedup.running, share, m->limits.served_max))
-        if (!give_up_oldest(m, share) && !give_up_hung(m))
+    while (!zn_quota_allows(&m->dedup.running, bucket, m->limits.served_max))
+        if (!evict_oldest(m, bucket) && !evict_hung(m))
             return false;
     return true;
 }
 
 /* The answer of every handler must be kept. So no request begins while the answers exceed their
  * limit. */
-static struct zn_served *slot_take(struct zn_mesh *m, uint32_t share)
+static struct zn_dedup_entry *slot_alloc(struct zn_mesh *m, uint32_t bucket)
 {
     bool room =
-        may_run(m, share) && (m->dedup.free != ZN_NONE || m->dedup.fresh < m->limits.served_max ||
-                              give_way(m, &m->dedup.idle, share) || give_up_hung(m));
-    if (!room || !answers_fit(m, share)) {
+        may_run(m, bucket) && (m->dedup.free != ZN_NONE || m->dedup.fresh < m->limits.served_max ||
+                              evict_from_largest(m, &m->dedup.idle, bucket) || evict_hung(m));
+    if (!room || !answers_fit(m, bucket)) {
         zn_count(m, ZN_COUNT_served_full);
         return NULL;
     }
@@ -155,22 +155,22 @@ static struct zn_served *slot_take(struct zn_mesh *m, uint32_t share)
         m->dedup.free = m->dedup.at[slot].in_age.next;
     else
         slot = m->dedup.fresh++;
-    struct zn_served *s = &m->dedup.at[slot];
-    *s = (struct zn_served){
+    struct zn_dedup_entry *s = &m->dedup.at[slot];
+    *s = (struct zn_dedup_entry){
         .used = true,
-        .share = share,
+        .bucket = bucket,
         .generation = s->generation + 1,
         .from = -1,
         .call = ZN_NONE,
     };
-    zn_quota_charge(&m->dedup.idle, share, 1);
-    zn_list_append(&m->dedup.by_age[share], ZN_CHAIN(m->dedup.at, in_age), slot);
+    zn_quota_charge(&m->dedup.idle, bucket, 1);
+    zn_list_append(&m->dedup.by_age[bucket], ZN_CHAIN(m->dedup.at, in_age), slot);
     return s;
 }
 
 /* ---- callers ---- */
 
-bool zn_is_replica_origin(const struct zn_mesh *m, uint64_t origin)
+bool zn_dedup_is_replica_origin(const struct zn_mesh *m, uint64_t origin)
 {
     if (origin == m->incarnation)
         return true;
@@ -182,20 +182,20 @@ bool zn_is_replica_origin(const struct zn_mesh *m, uint64_t origin)
 
 /* The caller has ended, but a handler that answers late still tells the coordinator. */
 static bool may_answer(const struct zn_mesh *m, const struct zn_origin *o,
-                       const struct zn_served *s)
+                       const struct zn_dedup_entry *s)
 {
     return o->low_watermark == UINT64_MAX && s->handler == ZN_HANDLER_RUNS &&
            m->now_us - o->heard_us < ZN_ORIGIN_KEEP_US;
 }
 
 /* Gives back finished ids up to `up_to`. */
-static void give_back(struct zn_mesh *m, struct zn_origin *o, uint64_t up_to)
+static void release_up_to(struct zn_mesh *m, struct zn_origin *o, uint64_t up_to)
 {
     uint32_t slot = o->served.head;
     for (int i = 0; i < ZN_SEARCH_MAX && slot != ZN_NONE; i++) {
-        struct zn_served *s = &m->dedup.at[slot];
+        struct zn_dedup_entry *s = &m->dedup.at[slot];
         slot = s->in_origin.next;
-        if (s->id.seq > up_to && !o->disordered)
+        if (s->id.seq > up_to && !o->out_of_order)
             return;
         if (s->id.seq <= up_to && zn_dedup_is_done(m, s) && !may_answer(m, o, s))
             zn_dedup_free(m, s);
@@ -206,85 +206,85 @@ static void low_watermark_raise(struct zn_mesh *m, struct zn_origin *o, uint64_t
 {
     if (low_watermark > o->low_watermark)
         o->low_watermark = low_watermark;
-    give_back(m, o, o->low_watermark);
+    release_up_to(m, o, o->low_watermark);
 }
 
 /* Moves the caller to the end of a list. Only spare callers hold no share. */
-static void caller_move(struct zn_mesh *m, struct zn_origin *o, enum zn_caller_state to)
+static void origin_set_state(struct zn_mesh *m, struct zn_origin *o, enum zn_origin_state to)
 {
     struct zn_origins *t = &m->origins;
     struct zn_chain chain = ZN_CHAIN(t->at, links);
     uint32_t slot = (uint32_t)(o - t->at);
     zn_list_remove(&t->lists[o->state], chain, slot);
     zn_list_append(&t->lists[to], chain, slot);
-    if (o->state == ZN_CALLER_SPARE && to != ZN_CALLER_SPARE)
-        zn_quota_charge(&t->shares, o->share, 1);
-    if (o->state != ZN_CALLER_SPARE && to == ZN_CALLER_SPARE)
-        zn_quota_release(&t->shares, o->share, 1);
+    if (o->state == ZN_ORIGIN_SPARE && to != ZN_ORIGIN_SPARE)
+        zn_quota_charge(&t->quotas, o->bucket, 1);
+    if (o->state != ZN_ORIGIN_SPARE && to == ZN_ORIGIN_SPARE)
+        zn_quota_release(&t->quotas, o->bucket, 1);
     o->state = to;
 }
 
 /* Callers that were silent for longer than any request lasts, and have no id left, are spare. */
-static void find_silent(struct zn_mesh *m)
+static void expire_idle_origins(struct zn_mesh *m)
 {
     struct zn_origins *t = &m->origins;
-    uint32_t slot = t->lists[ZN_CALLER_HEARD].head;
+    uint32_t slot = t->lists[ZN_ORIGIN_ACTIVE].head;
     for (int i = 0; i < ZN_SEARCH_MAX && slot != ZN_NONE; i++) {
         struct zn_origin *o = &t->at[slot];
         slot = o->links.next;
         if (m->now_us - o->heard_us < ZN_ORIGIN_KEEP_US)
             return;
-        give_back(m, o, UINT64_MAX);
+        release_up_to(m, o, UINT64_MAX);
         if (o->served.head == ZN_NONE)
-            caller_move(m, o, ZN_CALLER_SPARE);
+            origin_set_state(m, o, ZN_ORIGIN_SPARE);
     }
 }
 
 /* Some slots are kept for replicas: a flood of clients must not keep a restarted replica out. */
-static bool caller_fits(const struct zn_mesh *m, uint32_t share)
+static bool origin_fits(const struct zn_mesh *m, uint32_t bucket)
 {
-    uint32_t max = m->limits.origins_max, reserve = share < ZN_REPLICAS_MAX ? 0 : m->n;
-    return zn_quota_allows(&m->origins.shares, share, max > reserve ? max - reserve : 0);
+    uint32_t max = m->limits.origins_max, reserve = bucket < ZN_REPLICAS_MAX ? 0 : m->n;
+    return zn_quota_allows(&m->origins.quotas, bucket, max > reserve ? max - reserve : 0);
 }
 
 /* NULL: there is no room. */
-static struct zn_origin *caller_new(struct zn_mesh *m, uint64_t origin, uint32_t share)
+static struct zn_origin *origin_new(struct zn_mesh *m, uint64_t origin, uint32_t bucket)
 {
     struct zn_origins *t = &m->origins;
     struct zn_chain chain = ZN_CHAIN(t->at, links);
-    find_silent(m);
-    if (!caller_fits(m, share))
+    expire_idle_origins(m);
+    if (!origin_fits(m, bucket))
         return NULL;
     uint32_t slot = t->fresh;
     if (slot < m->limits.origins_max) {
         t->fresh++;
     } else { /* not all callers hold a share, so one is spare */
-        slot = t->lists[ZN_CALLER_SPARE].head;
-        zn_list_remove(&t->lists[ZN_CALLER_SPARE], chain, slot);
+        slot = t->lists[ZN_ORIGIN_SPARE].head;
+        zn_list_remove(&t->lists[ZN_ORIGIN_SPARE], chain, slot);
         zn_index_del(&t->by_number, slot);
     }
-    t->at[slot] = (struct zn_origin){.origin = origin, .share = share};
+    t->at[slot] = (struct zn_origin){.origin = origin, .bucket = bucket};
     zn_list_init(&t->at[slot].served);
     zn_index_put(&t->by_number, slot, origin, 0);
-    zn_list_append(&t->lists[ZN_CALLER_HEARD], chain, slot);
-    zn_quota_charge(&t->shares, share, 1);
+    zn_list_append(&t->lists[ZN_ORIGIN_ACTIVE], chain, slot);
+    zn_quota_charge(&t->quotas, bucket, 1);
     return &t->at[slot];
 }
 
 /* The caller, heard now; NULL: there is no room for a new caller. */
-static struct zn_origin *caller_hear(struct zn_mesh *m, uint64_t origin, uint32_t share)
+static struct zn_origin *origin_touch(struct zn_mesh *m, uint64_t origin, uint32_t bucket)
 {
     struct zn_origins *t = &m->origins;
-    uint32_t slot = t->lists[ZN_CALLER_HEARD].tail;
+    uint32_t slot = t->lists[ZN_ORIGIN_ACTIVE].tail;
     if (slot == ZN_NONE || t->at[slot].origin != origin)
         slot = zn_index_find(&t->by_number, origin, 0);
-    struct zn_origin *o = slot == ZN_NONE ? caller_new(m, origin, share) : &t->at[slot];
+    struct zn_origin *o = slot == ZN_NONE ? origin_new(m, origin, bucket) : &t->at[slot];
     if (!o || o->low_watermark == UINT64_MAX) /* has ended: everything is too old */
         return o;
-    if (o->state == ZN_CALLER_SPARE && !caller_fits(m, o->share))
+    if (o->state == ZN_ORIGIN_SPARE && !origin_fits(m, o->bucket))
         return NULL;
-    if (slot != t->lists[ZN_CALLER_HEARD].tail)
-        caller_move(m, o, ZN_CALLER_HEARD);
+    if (slot != t->lists[ZN_ORIGIN_ACTIVE].tail)
+        origin_set_state(m, o, ZN_ORIGIN_ACTIVE);
     o->heard_us = m->now_us;
     return o;
 }
@@ -292,7 +292,7 @@ static struct zn_origin *caller_hear(struct zn_mesh *m, uint64_t origin, uint32_
 void zn_dedup_disown(struct zn_mesh *m, int peer)
 {
     for (uint32_t slot = 0; slot < m->dedup.fresh; slot++) {
-        struct zn_served *s = &m->dedup.at[slot];
+        struct zn_dedup_entry *s = &m->dedup.at[slot];
         if (s->used && s->from == peer) {
             s->from = -1;
             s->request_return = 0;
@@ -301,43 +301,43 @@ void zn_dedup_disown(struct zn_mesh *m, int peer)
 }
 
 /* The other replicas may forget the caller only when no message of it is under way to them. */
-static void caller_end(struct zn_mesh *m, struct zn_origin *o)
+static void origin_end(struct zn_mesh *m, struct zn_origin *o)
 {
     low_watermark_raise(m, o, UINT64_MAX);
     bool ended = o->served.head == ZN_NONE;
     for (int p = 0; ended && o->broadcasts && p < (int)m->n; p++)
-        if (m->peers[p].pair.state == ZN_PAIR_OPEN && (m->peers[p].abilities & ZN_ABILITY_ENDED))
-            zn_send(m, m->pair_connections[p], ZN_BOUNCE, ZN_BYE)->msg.id.origin = o->origin;
-    caller_move(m, o, ended ? ZN_CALLER_SPARE : ZN_CALLER_ENDING);
+        if (m->peers[p].link.state == ZN_LINK_OPEN && (m->peers[p].abilities & ZN_ABILITY_ENDED))
+            zn_actions_send(m, m->link_connections[p], ZN_BOUNCE, ZN_BYE)->msg.id.origin = o->origin;
+    origin_set_state(m, o, ended ? ZN_ORIGIN_SPARE : ZN_ORIGIN_ENDING);
 }
 
 void zn_dedup_bye(struct zn_mesh *m, uint64_t origin)
 {
     uint32_t slot = zn_index_find(&m->origins.by_number, origin, 0);
-    if (slot != ZN_NONE && m->origins.at[slot].state == ZN_CALLER_HEARD)
-        caller_end(m, &m->origins.at[slot]);
+    if (slot != ZN_NONE && m->origins.at[slot].state == ZN_ORIGIN_ACTIVE)
+        origin_end(m, &m->origins.at[slot]);
 }
 
 void zn_dedup_free_ended(struct zn_mesh *m)
 {
     for (int i = 0; i < ENDING_AT_ONCE; i++) {
-        uint32_t slot = m->origins.lists[ZN_CALLER_ENDING].head;
+        uint32_t slot = m->origins.lists[ZN_ORIGIN_ENDING].head;
         if (slot == ZN_NONE)
             return;
-        caller_end(m, &m->origins.at[slot]);
+        origin_end(m, &m->origins.at[slot]);
     }
 }
 
 /* Below every request of the client still under way to a peer: the peer would refuse such a request
  * as too old. 0, which says nothing, if the search ends too early. */
-uint64_t zn_dedup_low_watermark(const struct zn_mesh *m, const struct zn_served *s,
+uint64_t zn_dedup_low_watermark(const struct zn_mesh *m, const struct zn_dedup_entry *s,
                                 uint64_t low_watermark)
 {
     const struct zn_origin *o = &m->origins.at[s->origin];
     uint32_t slot = o->served.head;
     for (int i = 0; i < ZN_SEARCH_MAX && slot != ZN_NONE; i++) {
-        const struct zn_served *old = &m->dedup.at[slot];
-        if (old->id.seq > low_watermark && !o->disordered)
+        const struct zn_dedup_entry *old = &m->dedup.at[slot];
+        if (old->id.seq > low_watermark && !o->out_of_order)
             return low_watermark;
         if (old->call != ZN_NONE && m->calls.at[old->call].pending > 0 &&
             old->id.seq <= low_watermark)
@@ -356,14 +356,14 @@ static int refuse_old(struct zn_mesh *m)
     return ZMQNET_ETOOOLD;
 }
 
-int zn_dedup_find(struct zn_mesh *m, struct zmqnet_id id, uint32_t share, uint64_t low_watermark,
-                  struct zn_served **out)
+int zn_dedup_find(struct zn_mesh *m, struct zmqnet_id id, uint32_t bucket, uint64_t low_watermark,
+                  struct zn_dedup_entry **out)
 {
-    uint64_t mask = share < ZN_REPLICAS_MAX ? m->peers[share].own_mask : 0;
+    uint64_t mask = bucket < ZN_REPLICAS_MAX ? m->peers[bucket].own_mask : 0;
     uint64_t origin = id.origin ^ mask;
     if (id.seq == 0)
         return refuse_old(m); /* ids count from 1 */
-    struct zn_origin *o = caller_hear(m, origin, share);
+    struct zn_origin *o = origin_touch(m, origin, bucket);
     if (!o) {
         zn_count(m, ZN_COUNT_served_full);
         return ZMQNET_EFULL;
@@ -371,7 +371,7 @@ int zn_dedup_find(struct zn_mesh *m, struct zmqnet_id id, uint32_t share, uint64
     low_watermark_raise(m, o, low_watermark);
     /* Most ids are the highest of their origin, and need no search. */
     uint32_t newest = o->served.tail;
-    bool above = newest == ZN_NONE || (!o->disordered && id.seq > m->dedup.at[newest].id.seq);
+    bool above = newest == ZN_NONE || (!o->out_of_order && id.seq > m->dedup.at[newest].id.seq);
     uint32_t slot = above ? ZN_NONE : zn_index_find(&m->dedup.by_id, origin, id.seq);
     if (slot != ZN_NONE) {
         *out = &m->dedup.at[slot];
@@ -380,19 +380,19 @@ int zn_dedup_find(struct zn_mesh *m, struct zmqnet_id id, uint32_t share, uint64
     }
     if (id.seq <= o->low_watermark)
         return refuse_old(m);
-    struct zn_served *s = slot_take(m, share);
+    struct zn_dedup_entry *s = slot_alloc(m, bucket);
     if (!s)
         return ZMQNET_EFULL;
     s->id = id;
     s->origin = (uint32_t)(o - m->origins.at);
-    o->disordered = !above;
+    o->out_of_order = !above;
     zn_list_append(&o->served, ZN_CHAIN(m->dedup.at, in_origin), slot_of(m, s));
     zn_index_put(&m->dedup.by_id, slot_of(m, s), origin, id.seq);
     *out = s;
     return ZN_DEDUP_NEW;
 }
 
-bool zn_dedup_was_here(const struct zn_mesh *m, struct zmqnet_id id)
+bool zn_dedup_has_seen(const struct zn_mesh *m, struct zmqnet_id id)
 {
     uint32_t slot = zn_index_find(&m->origins.by_number, id.origin, 0);
     return slot != ZN_NONE && (id.seq <= m->origins.at[slot].low_watermark ||
@@ -400,16 +400,16 @@ bool zn_dedup_was_here(const struct zn_mesh *m, struct zmqnet_id id)
 }
 
 /* A client's call belongs to a request in the dedup table. */
-struct zn_call *zn_call_find(struct zn_mesh *m, struct zmqnet_id id)
+struct zn_call *zn_dedup_find_call(struct zn_mesh *m, struct zmqnet_id id)
 {
     if (id.origin == m->incarnation)
-        return zn_call_own(m, id.seq);
+        return zn_call_table_find_own(m, id.seq);
     uint32_t slot = zn_index_find(&m->dedup.by_id, id.origin, id.seq);
     uint32_t call = slot == ZN_NONE ? ZN_NONE : m->dedup.at[slot].call;
     return call == ZN_NONE ? NULL : &m->calls.at[call];
 }
 
-void zn_answer_due(struct zn_mesh *m, struct zn_served *s, uint8_t which)
+void zn_dedup_queue_answer(struct zn_mesh *m, struct zn_dedup_entry *s, uint8_t which)
 {
     if (s->answers == 0)
         zn_list_append(&m->dedup.due, ZN_CHAIN(m->dedup.at, in_answers), slot_of(m, s));

@@ -17,29 +17,29 @@
 #include <assert.h>
 
 #define TO(state) (1u << ZN_DELIVERY_##state)
-static const unsigned moves[ZN_DELIVERY_STATES] = {
+static const unsigned transitions[ZN_DELIVERY_STATES] = {
     [ZN_DELIVERY_IDLE] = TO(QUEUED) | TO(SETTLED),
     [ZN_DELIVERY_QUEUED] = TO(IDLE) | TO(SENT) | TO(SETTLED),
-    [ZN_DELIVERY_SENT] = TO(IDLE) | TO(QUEUED) | TO(AGAIN) | TO(SETTLED),
-    [ZN_DELIVERY_AGAIN] = TO(IDLE) | TO(QUEUED) | TO(SENT) | TO(SETTLED),
+    [ZN_DELIVERY_SENT] = TO(IDLE) | TO(QUEUED) | TO(RETRY) | TO(SETTLED),
+    [ZN_DELIVERY_RETRY] = TO(IDLE) | TO(QUEUED) | TO(SENT) | TO(SETTLED),
 };
 
 static bool is_queued(enum zn_delivery_state state)
 {
-    return state == ZN_DELIVERY_QUEUED || state == ZN_DELIVERY_AGAIN;
+    return state == ZN_DELIVERY_QUEUED || state == ZN_DELIVERY_RETRY;
 }
 
 /* A delivery leaves from the head of the queue, and so keeps its place in the list. A resend goes to the
  * front of the queue: behind a full flight the delivery would wait for itself. Inline, since every caller
  * knows `to`: 2 % of the time of a broadcast. */
 static inline __attribute__((always_inline)) void
-delivery_move(struct zn_mesh *m, struct zn_call *c, int peer, enum zn_delivery_state to)
+set_state(struct zn_mesh *m, struct zn_call *c, int peer, enum zn_delivery_state to)
 {
     struct zn_peer *p = &m->peers[peer];
     struct zn_sending *t = &p->sendings[c->slot];
     struct zn_chain chain = ZN_CHAIN(p->sendings, links);
     enum zn_delivery_state from = t->state;
-    assert(moves[from] & (1u << to));
+    assert(transitions[from] & (1u << to));
     assert(to != ZN_DELIVERY_SENT || p->queue.head == c->slot);
     if (is_queued(from)) {
         if (p->queue.head == c->slot)
@@ -48,9 +48,9 @@ delivery_move(struct zn_mesh *m, struct zn_call *c, int peer, enum zn_delivery_s
         p->queue.bytes -= zn_blob_bytes(c->spec.body);
     }
     if (from == ZN_DELIVERY_SENT)
-        p->flight_n--;
+        p->inflight_n--;
     if (to == ZN_DELIVERY_SENT)
-        p->flight_n++;
+        p->inflight_n++;
     else if (from != ZN_DELIVERY_IDLE)
         zn_list_remove(&p->deliveries, chain, c->slot);
     if (is_queued(to)) {
@@ -67,7 +67,7 @@ delivery_move(struct zn_mesh *m, struct zn_call *c, int peer, enum zn_delivery_s
 
 /* A near peer gets a quarter of the maximum: if it dies, the rest of the queue was never sent. A far one would have nothing
  * to do for most of each round trip. */
-static uint64_t flight_max(const struct zn_mesh *m, const struct zn_peer *p)
+static uint64_t inflight_max(const struct zn_mesh *m, const struct zn_peer *p)
 {
     uint64_t most = m->limits.inflight_messages_max;
     uint64_t n = (most + 3) / 4 + p->rtt_us / ZN_FAR_US * ZN_FAR_MESSAGES;
@@ -78,27 +78,27 @@ bool zn_delivery_is_ready(const struct zn_mesh *m, int peer)
 {
     const struct zn_peer *p = &m->peers[peer];
     uint32_t head = p->queue.head;
-    if (head == ZN_NONE || p->pair.state != ZN_PAIR_OPEN ||
-        (p->pair.legacy && p->pair.legacy_owes > 0))
+    if (head == ZN_NONE || p->link.state != ZN_LINK_OPEN ||
+        (p->link.legacy && p->link.legacy_inflight > 0))
         return false;
     /* A resend is always within the limit. */
-    if (p->sendings[head].state == ZN_DELIVERY_AGAIN)
+    if (p->sendings[head].state == ZN_DELIVERY_RETRY)
         return true;
     /* A closing replica tells its status, and refuses everything else: a client waits until the replica is back. */
     const struct zn_call_spec *spec = &m->calls.at[head].spec;
     if (p->state == ZMQNET_STATE_CLOSING && (spec->ask != ZN_ASK_STATUS || spec->reload))
         return false;
-    return p->flight_n < flight_max(m, p);
+    return p->inflight_n < inflight_max(m, p);
 }
 
 /* A client waits for a replica that is down: the replica may be starting. */
-static bool is_hopeless(const struct zn_mesh *m, const struct zn_peer *p)
+static bool is_unavailable(const struct zn_mesh *m, const struct zn_peer *p)
 {
-    return zn_is_client(m) ? zn_peer_distrusts(p)
+    return zn_is_client(m) ? zn_peer_rejects_us(p)
                            : p->state == ZMQNET_STATE_DOWN || p->state == ZMQNET_STATE_CLOSING;
 }
 
-bool zn_delivery_has_room(const struct zn_mesh *m, const struct zn_call *c, int peer)
+bool zn_delivery_fits_queue(const struct zn_mesh *m, const struct zn_call *c, int peer)
 {
     const struct zn_peer *p = &m->peers[peer];
     return p->queue.n < m->limits.queue_messages_max &&
@@ -108,13 +108,13 @@ bool zn_delivery_has_room(const struct zn_mesh *m, const struct zn_call *c, int 
 void zn_delivery_begin(struct zn_mesh *m, struct zn_call *c, int peer)
 {
     const struct zn_peer *p = &m->peers[peer];
-    if (is_hopeless(m, p)) {
+    if (is_unavailable(m, p)) {
         zn_delivery_settle(m, c, peer, ZMQNET_OUTCOME_NEVER_SENT, p->cause);
-    } else if (!zn_delivery_has_room(m, c, peer)) {
+    } else if (!zn_delivery_fits_queue(m, c, peer)) {
         zn_count(m, ZN_COUNT_queue_full);
         zn_delivery_settle(m, c, peer, ZMQNET_OUTCOME_NEVER_SENT, ZMQNET_CAUSE_QUEUE_FULL);
     } else {
-        delivery_move(m, c, peer, ZN_DELIVERY_QUEUED);
+        set_state(m, c, peer, ZN_DELIVERY_QUEUED);
     }
 }
 
@@ -122,9 +122,9 @@ void zn_delivery_sent(struct zn_mesh *m, struct zn_call *c, int peer)
 {
     struct zn_peer *p = &m->peers[peer];
     struct zn_sending *t = zn_call_sending(m, c, peer);
-    if (p->pair.legacy)
-        p->pair.legacy_owes++;
-    delivery_move(m, c, peer, ZN_DELIVERY_SENT);
+    if (p->link.legacy)
+        p->link.legacy_inflight++;
+    set_state(m, c, peer, ZN_DELIVERY_SENT);
     if (c->spec.ask != ZN_ASK_STATUS)
         zn_set_add(&m->submitted, peer);
     t->not_run = false;
@@ -140,13 +140,13 @@ void zn_delivery_sent(struct zn_mesh *m, struct zn_call *c, int peer)
     p->counts.sent++;
 }
 
-void zn_deliveries_again(struct zn_mesh *m, struct zn_call *c, bool only_refused)
+void zn_delivery_retry_all(struct zn_mesh *m, struct zn_call *c, bool only_refused)
 {
     for (int p = 0; p < (int)m->n; p++) {
         const struct zn_sending *t = zn_call_sending(m, c, p);
-        if (t->state == ZN_DELIVERY_SENT && !m->peers[p].pair.legacy &&
+        if (t->state == ZN_DELIVERY_SENT && !m->peers[p].link.legacy &&
             (!only_refused || t->not_run))
-            delivery_move(m, c, p, ZN_DELIVERY_AGAIN);
+            set_state(m, c, p, ZN_DELIVERY_RETRY);
     }
 }
 
@@ -157,7 +157,7 @@ static void emit_progress(struct zn_mesh *m, struct zn_call *c, int peer)
     /* The tag of a completed call may be gone. */
     if (!c->spec.progress || c->state == ZN_CALL_REPORTED || m->phase == ZN_PHASE_CLOSING)
         return;
-    struct zn_action *a = zn_emit(m, ZN_ACT_PROGRESS);
+    struct zn_action *a = zn_actions_emit(m, ZN_ACT_PROGRESS);
     a->tag = c->spec.tag;
     a->peer = peer;
     a->progress.id = c->id;
@@ -170,9 +170,9 @@ void zn_delivery_settle(struct zn_mesh *m, struct zn_call *c, int peer, enum zmq
     struct zmqnet_delivery *r = zn_call_delivery(m, c, peer);
     struct zn_sending *t = zn_call_sending(m, c, peer);
     uint32_t took_us = (uint32_t)(m->now_us - t->sent_us);
-    delivery_move(m, c, peer, ZN_DELIVERY_SETTLED);
+    set_state(m, c, peer, ZN_DELIVERY_SETTLED);
     t->cause = cause;
-    r->outcome = outcome == ZMQNET_OUTCOME_NEVER_SENT && (t->crossed || c->ran)
+    r->outcome = outcome == ZMQNET_OUTCOME_NEVER_SENT && (t->maybe_ran || c->ran)
                      ? ZMQNET_OUTCOME_UNKNOWN
                      : outcome;
     r->cause = cause;
@@ -181,7 +181,7 @@ void zn_delivery_settle(struct zn_mesh *m, struct zn_call *c, int peer, enum zmq
     if (peer != m->self)
         m->peers[peer].counts.outcomes[outcome]++;
     if (c->traced) {
-        struct zn_step *step = zn_step_add(m, ZMQNET_STEP_OUTCOME, c->id, peer, r->code);
+        struct zn_step *step = zn_trace_add(m, ZMQNET_STEP_OUTCOME, c->id, peer, r->code);
         step->took_us = took_us;
         step->outcome = (uint8_t)r->outcome;
         step->cause = (uint8_t)cause;
@@ -191,7 +191,7 @@ void zn_delivery_settle(struct zn_mesh *m, struct zn_call *c, int peer, enum zmq
     if (outcome == ZMQNET_OUTCOME_SELF || outcome == ZMQNET_OUTCOME_ACKED)
         c->have++;
     else if (c->traced && cause != ZMQNET_CAUSE_COORDINATOR) /* whose refusal is noted already */
-        zn_note_failed(m, c, peer);
+        zn_actions_note_failed(m, c, peer);
     emit_progress(m, c, peer);
     zn_call_changed(m, c);
 }
@@ -199,7 +199,7 @@ void zn_delivery_settle(struct zn_mesh *m, struct zn_call *c, int peer, enum zmq
 void zn_delivery_give_up(struct zn_mesh *m, struct zn_call *c, int peer, enum zmqnet_cause cause)
 {
     const struct zn_sending *t = zn_call_sending(m, c, peer);
-    bool was_sent = t->state == ZN_DELIVERY_SENT || t->state == ZN_DELIVERY_AGAIN;
+    bool was_sent = t->state == ZN_DELIVERY_SENT || t->state == ZN_DELIVERY_RETRY;
     if (zn_is_client(m) && t->refusals == t->sends)
         was_sent = false;
     zn_delivery_settle(m, c, peer, was_sent ? ZMQNET_OUTCOME_UNKNOWN : ZMQNET_OUTCOME_NEVER_SENT,
@@ -221,11 +221,11 @@ static enum zmqnet_cause why_given_up(struct zn_mesh *m, struct zn_call *c, int 
     return zn_peer_is_up(p) ? ZMQNET_CAUSE_NO_TURN : p->cause;
 }
 
-void zn_deliveries_give_up(struct zn_mesh *m, struct zn_call *c, enum zmqnet_cause cause)
+void zn_delivery_give_up_all(struct zn_mesh *m, struct zn_call *c, enum zmqnet_cause cause)
 {
     if (c->state == ZN_CALL_SELF) {
         zn_delivery_settle(m, c, m->self, ZMQNET_OUTCOME_UNKNOWN, cause);
-        zn_call_move(c, ZN_CALL_OPEN);
+        zn_call_set_state(c, ZN_CALL_OPEN);
     }
     for (int p = 0; p < (int)m->n; p++)
         if (zn_call_delivery(m, c, p)->name && zn_call_has_member(m, c, p) &&
@@ -246,26 +246,26 @@ static void delivery_finds_peer_up(struct zn_mesh *m, struct zn_call *c, int pee
     if (crosses && !c->spec.idempotent) {
         /* Each connection to the legacy program counts as an incarnation. */
         zn_delivery_settle(m, c, peer, ZMQNET_OUTCOME_UNKNOWN,
-                           p->pair.legacy ? ZMQNET_CAUSE_RESET : ZMQNET_CAUSE_RESTARTED);
+                           p->link.legacy ? ZMQNET_CAUSE_RESET : ZMQNET_CAUSE_RESTARTED);
         return;
     }
     if (crosses) {
         t->incarnation = p->incarnation;
-        t->crossed = true;
+        t->maybe_ran = true;
     }
     if (t->state == ZN_DELIVERY_SENT)
-        delivery_move(m, c, peer, ZN_DELIVERY_AGAIN);
+        set_state(m, c, peer, ZN_DELIVERY_RETRY);
 }
 
-bool zn_delivery_is_free(const struct zn_mesh *m, const struct zn_call *c)
+bool zn_delivery_is_unpinned(const struct zn_mesh *m, const struct zn_call *c)
 {
     return zn_is_client(m) && m->via_only < 0 && c->spec.ask != ZN_ASK_STATUS;
 }
 
 /* A coordinator that is closing answers what it has, and takes nothing new. */
-bool zn_delivery_may_leave(struct zn_mesh *m, const struct zn_call *c)
+bool zn_delivery_may_fail_over(struct zn_mesh *m, const struct zn_call *c)
 {
-    if (!c->spec.idempotent || !zn_delivery_is_free(m, c))
+    if (!c->spec.idempotent || !zn_delivery_is_unpinned(m, c))
         return false;
     const struct zn_peer *p = &m->peers[c->via];
     bool sent = zn_call_sending(m, c, c->via)->state == ZN_DELIVERY_SENT;
@@ -280,7 +280,7 @@ static void forget_sending(struct zn_mesh *m, struct zn_sending *t, int peer)
     t->incarnation = 0;
 }
 
-void zn_delivery_leave(struct zn_mesh *m, struct zn_call *c, int next, enum zmqnet_outcome outcome)
+void zn_delivery_fail_over(struct zn_mesh *m, struct zn_call *c, int next, enum zmqnet_outcome outcome)
 {
     struct zn_sending *from = zn_call_sending(m, c, c->via);
     from->left = outcome;
@@ -288,7 +288,7 @@ void zn_delivery_leave(struct zn_mesh *m, struct zn_call *c, int next, enum zmqn
         forget_sending(m, from, c->via);
     else if (from->sends > 0)
         m->peers[c->via].counts.outcomes[outcome]++;
-    delivery_move(m, c, c->via, ZN_DELIVERY_IDLE);
+    set_state(m, c, c->via, ZN_DELIVERY_IDLE);
     c->via = next;
     zn_call_changed(m, c);
     if (next < 0)
@@ -298,7 +298,7 @@ void zn_delivery_leave(struct zn_mesh *m, struct zn_call *c, int next, enum zmqn
         m->peers[next].counts.outcomes[to->left]--;
         to->incarnation = m->peers[next].incarnation;
     }
-    to->crossed = from->crossed || outcome == ZMQNET_OUTCOME_UNKNOWN;
+    to->maybe_ran = from->maybe_ran || outcome == ZMQNET_OUTCOME_UNKNOWN;
 }
 
 static void delivery_finds_peer_away(struct zn_mesh *m, struct zn_call *c, int peer)
@@ -309,14 +309,14 @@ static void delivery_finds_peer_away(struct zn_mesh *m, struct zn_call *c, int p
     bool removed = p->cause == ZMQNET_CAUSE_REMOVED;
     /* The incarnation has ended, and will not answer. */
     bool over = down && (p->cause == ZMQNET_CAUSE_REFUSED || p->cause == ZMQNET_CAUSE_LEFT);
-    if (t->state != ZN_DELIVERY_QUEUED || t->crossed || c->ran) {
-        if (zn_delivery_may_leave(m, c))
+    if (t->state != ZN_DELIVERY_QUEUED || t->maybe_ran || c->ran) {
+        if (zn_delivery_may_fail_over(m, c))
             zn_call_changed(m, c);
         else if (removed || (over && !c->spec.idempotent))
             zn_delivery_give_up(m, c, peer, p->cause);
-    } else if (zn_delivery_is_free(m, c)) {
-        zn_delivery_leave(m, c, -1, ZMQNET_OUTCOME_NEVER_SENT);
-    } else if (removed || is_hopeless(m, p)) {
+    } else if (zn_delivery_is_unpinned(m, c)) {
+        zn_delivery_fail_over(m, c, -1, ZMQNET_OUTCOME_NEVER_SENT);
+    } else if (removed || is_unavailable(m, p)) {
         zn_delivery_settle(m, c, peer, ZMQNET_OUTCOME_NEVER_SENT, p->cause);
     }
 }
@@ -326,12 +326,12 @@ void zn_delivery_undo(struct zn_mesh *m, struct zn_call *c, int peer)
     struct zn_sending *t = zn_call_sending(m, c, peer);
     forget_sending(m, t, peer);
     t->cause = ZMQNET_CAUSE_CLOSING;
-    delivery_move(m, c, peer, ZN_DELIVERY_QUEUED);
+    set_state(m, c, peer, ZN_DELIVERY_QUEUED);
     delivery_finds_peer_away(m, c, peer);
 }
 
 /* The newest first: the front of the queue then has the old order. */
-void zn_deliveries_follow(struct zn_mesh *m, int peer)
+void zn_delivery_peer_changed(struct zn_mesh *m, int peer)
 {
     struct zn_peer *p = &m->peers[peer];
     bool closing = p->state == ZMQNET_STATE_CLOSING; /* answers its flight, which stands in front */

@@ -14,41 +14,41 @@
 
 /* A single step tells the clients of our end, and has room for so many actions. The others hear of it when we refuse their next
  * request. */
-void zn_closing_add(struct zn_mesh *m, zn_connection connection)
+void zn_drain_add_client(struct zn_mesh *m, zn_connection connection)
 {
-    zn_connection *at = &m->audience.at[zn_conn_slot(connection)];
-    if (m->phase >= ZN_PHASE_DRAINING || m->audience.n == 2 * m->limits.calls_max)
+    zn_connection *at = &m->drain.at[zn_conn_slot(connection)];
+    if (m->phase >= ZN_PHASE_DRAINING || m->drain.n == 2 * m->limits.calls_max)
         return;
-    m->audience.n += *at == 0;
+    m->drain.n += *at == 0;
     *at = connection;
 }
 
-void zn_closing_remove(struct zn_mesh *m, zn_connection connection)
+void zn_drain_remove_client(struct zn_mesh *m, zn_connection connection)
 {
-    if (m->audience.n == 0 || m->audience.at[zn_conn_slot(connection)] != connection)
+    if (m->drain.n == 0 || m->drain.at[zn_conn_slot(connection)] != connection)
         return;
-    m->audience.at[zn_conn_slot(connection)] = 0;
-    m->audience.n--;
+    m->drain.at[zn_conn_slot(connection)] = 0;
+    m->drain.n--;
 }
 
-void zn_closing_begin(struct zn_mesh *m)
+void zn_drain_begin(struct zn_mesh *m)
 {
-    zn_peer_move(m, m->self, ZMQNET_STATE_SELF, ZMQNET_CAUSE_CLOSING);
+    zn_peer_set_state(m, m->self, ZMQNET_STATE_SELF, ZMQNET_CAUSE_CLOSING);
     for (int p = 0; p < (int)m->n; p++)
-        zn_pair_tell_closing(m, p);
-    for (uint32_t i = 0; m->audience.n > 0 && i < 1u << ZN_SLOT_BITS; i++) {
-        if (m->audience.at[i] == 0)
+        zn_link_announce_drain(m, p);
+    for (uint32_t i = 0; m->drain.n > 0 && i < 1u << ZN_SLOT_BITS; i++) {
+        if (m->drain.at[i] == 0)
             continue;
-        struct zn_msg *msg = &zn_send(m, m->audience.at[i], ZN_BOUNCE, ZN_PING)->msg;
+        struct zn_msg *msg = &zn_actions_send(m, m->drain.at[i], ZN_BOUNCE, ZN_PING)->msg;
         msg->incarnation = m->incarnation;
         msg->closing = true;
     }
-    zn_timer_set(&m->heap, &m->audience.timer, m->now_us + ZN_SHUTDOWN_ACK_US);
+    zn_timer_set(&m->heap, &m->drain.timer, m->now_us + ZN_SHUTDOWN_ACK_US);
 }
 
-void zn_closing_tick(struct zn_mesh *m)
+void zn_drain_tick(struct zn_mesh *m)
 {
-    m->audience.n = 0;
+    m->drain.n = 0;
     for (uint32_t p = 0; p < m->n; p++)
-        m->peers[p].pair.told_seq = 0;
+        m->peers[p].link.drain_ping_seq = 0;
 }

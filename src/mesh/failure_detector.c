@@ -12,12 +12,12 @@
 #define SUSPECT_PINGS (ZN_SUSPECT_US / ZN_PING_US)
 #define DOWN_PINGS (ZN_DOWN_US / ZN_PING_US)
 
-void zn_detector_start(struct zn_detector *d, uint64_t now_us, bool asked)
+void zn_failure_detector_start(struct zn_failure_detector *d, uint64_t now_us, bool asked)
 {
-    *d = (struct zn_detector){.quiet_us = now_us, .pinged_us = now_us, .unanswered = asked};
+    *d = (struct zn_failure_detector){.quiet_us = now_us, .pinged_us = now_us, .unanswered = asked};
 }
 
-uint64_t zn_detector_next_us(const struct zn_detector *d, bool answer_due, uint64_t idle_us)
+uint64_t zn_failure_detector_next_us(const struct zn_failure_detector *d, bool answer_due, uint64_t idle_us)
 {
     if (d->unanswered > 0)
         return d->pinged_us + ZN_PING_US;
@@ -25,10 +25,10 @@ uint64_t zn_detector_next_us(const struct zn_detector *d, bool answer_due, uint6
     return answer_due && quiet_at_us < idle_at_us ? quiet_at_us : idle_at_us;
 }
 
-enum zn_verdict zn_detector_judge(struct zn_detector *d, uint64_t now_us, bool answer_due,
+enum zn_verdict zn_failure_detector_check(struct zn_failure_detector *d, uint64_t now_us, bool answer_due,
                                   uint64_t idle_us)
 {
-    if (now_us < zn_detector_next_us(d, answer_due, idle_us))
+    if (now_us < zn_failure_detector_next_us(d, answer_due, idle_us))
         return ZN_VERDICT_NONE;
     if (d->unanswered >= DOWN_PINGS)
         return ZN_VERDICT_DOWN;

@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 /* The silence of the other side of one connection. Plain facts go in, a verdict comes out. */
-struct zn_detector {
+struct zn_failure_detector {
     uint64_t quiet_us;   /* since when nothing was heard */
     uint64_t pinged_us;  /* the last ping */
     uint32_t unanswered; /* pings since anything was heard */
@@ -20,24 +20,24 @@ enum zn_verdict {
 };
 
 /* A new connection. `asked`: a question was sent on it, which counts as the first ping. */
-void zn_detector_start(struct zn_detector *d, uint64_t now_us, bool asked);
+void zn_failure_detector_start(struct zn_failure_detector *d, uint64_t now_us, bool asked);
 
 /* Something came. */
-static inline void zn_detector_heard(struct zn_detector *d, uint64_t now_us)
+static inline void zn_failure_detector_heard(struct zn_failure_detector *d, uint64_t now_us)
 {
     d->quiet_us = now_us;
     d->unanswered = 0;
 }
 
 /* A request has left, and nothing was asked before. */
-static inline void zn_detector_asked(struct zn_detector *d, uint64_t now_us)
+static inline void zn_failure_detector_asked(struct zn_failure_detector *d, uint64_t now_us)
 {
     if (d->unanswered == 0)
         d->quiet_us = now_us;
 }
 
 /* A ping was sent without a verdict. */
-static inline void zn_detector_pinged(struct zn_detector *d, uint64_t now_us)
+static inline void zn_failure_detector_pinged(struct zn_failure_detector *d, uint64_t now_us)
 {
     if (d->unanswered > 0)
         return;
@@ -47,10 +47,10 @@ static inline void zn_detector_pinged(struct zn_detector *d, uint64_t now_us)
 
 /* When to ask for a verdict: after ZN_PING_US of silence if an answer is due, else idle_us after
  * the last ping. */
-uint64_t zn_detector_next_us(const struct zn_detector *d, bool answer_due, uint64_t idle_us);
+uint64_t zn_failure_detector_next_us(const struct zn_failure_detector *d, bool answer_due, uint64_t idle_us);
 
 /* Counts the ping if the verdict asks for one. */
-enum zn_verdict zn_detector_judge(struct zn_detector *d, uint64_t now_us, bool answer_due,
+enum zn_verdict zn_failure_detector_check(struct zn_failure_detector *d, uint64_t now_us, bool answer_due,
                                   uint64_t idle_us);
 
 #endif

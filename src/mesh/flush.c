@@ -12,7 +12,7 @@
 #define MARGIN_MAX_US (100 * ZN_MS)
 
 /* Every call may still be completed at the end of the step. */
-static bool room_for(const struct zn_mesh *m, size_t actions)
+static bool actions_fit(const struct zn_mesh *m, size_t actions)
 {
     return m->out->n + actions + m->limits.calls_max <= m->out_max;
 }
@@ -38,7 +38,7 @@ static void fill_in_for_client(struct zn_mesh *m, const struct zn_call *c, int p
     msg->rerun = zn_call_sending(m, c, peer)->rerun;
     msg->attempts = spec->attempts == ZMQNET_ATTEMPTS ? 0 : spec->attempts; /* 0: the default */
     msg->quorum = spec->quorum;
-    msg->low_watermark = m->via_only < 0 ? 0 : zn_own_low_watermark(m);
+    msg->low_watermark = m->via_only < 0 ? 0 : zn_call_table_low_watermark(m);
     if (spec->ask == ZN_ASK_ONE)
         msg->target = zn_call_delivery(m, c, spec->target >= 0 ? spec->target : c->via)->name;
 }
@@ -50,7 +50,7 @@ static void emit_request(struct zn_mesh *m, struct zn_call *c, int peer)
     enum zn_kind kind = client ? ZN_SUBMIT : ZN_REQUEST;
     if (c->spec.ask == ZN_ASK_STATUS)
         kind = ZN_STATUS;
-    struct zn_action *a = zn_send(m, p->pair.legacy ? p->pair.legacy : m->pair_connections[peer],
+    struct zn_action *a = zn_actions_send(m, p->link.legacy ? p->link.legacy : m->link_connections[peer],
                                   kind == ZN_SUBMIT ? ZN_SINGLE : ZN_BOUNCE, kind);
     a->msg.id = c->id;
     a->msg.reload = c->spec.reload;
@@ -61,31 +61,31 @@ static void emit_request(struct zn_mesh *m, struct zn_call *c, int peer)
     if (client)
         fill_in_for_client(m, c, peer, &a->msg);
     else
-        a->msg.low_watermark = zn_call_is_own(m, c) ? zn_own_low_watermark(m) : c->low_watermark;
+        a->msg.low_watermark = zn_call_is_own(m, c) ? zn_call_table_low_watermark(m) : c->low_watermark;
     a->msg.owner = c->owner;
-    if (p->pair.legacy) /* whose handler sees the name */
+    if (p->link.legacy) /* whose handler sees the name */
         a->msg.sender = m->self_name;
 }
 
-static void request_left(struct zn_mesh *m, struct zn_call *c, int peer)
+static void request_sent(struct zn_mesh *m, struct zn_call *c, int peer)
 {
     zn_delivery_sent(m, c, peer);
-    if (m->peers[peer].flight_n == 1)
-        zn_pair_expect_answer(m, peer);
+    if (m->peers[peer].inflight_n == 1)
+        zn_link_expect_answer(m, peer);
 }
 
 /* Sends the request that has just left to the other peers too, where it is next. */
 static void flush_same(struct zn_mesh *m, struct zn_call *c, int peer)
 {
     ZN_SET_EACH (other, &m->queued) {
-        if (other == peer || m->peers[other].queue.head != c->slot || m->peers[other].pair.legacy ||
-            !zn_delivery_is_ready(m, other) || !room_for(m, 1))
+        if (other == peer || m->peers[other].queue.head != c->slot || m->peers[other].link.legacy ||
+            !zn_delivery_is_ready(m, other) || !actions_fit(m, 1))
             continue;
-        struct zn_action *a = zn_emit(m, ZN_ACT_SEND);
+        struct zn_action *a = zn_actions_emit(m, ZN_ACT_SEND);
         a->same = true;
-        a->to = m->pair_connections[other];
+        a->to = m->link_connections[other];
         zn_count(m, ZN_COUNT_messages_out);
-        request_left(m, c, other);
+        request_sent(m, c, other);
     }
 }
 
@@ -94,14 +94,14 @@ static void flush_requests(struct zn_mesh *m, int peer)
 {
     struct zn_peer *p = &m->peers[peer];
     size_t bytes = 0;
-    while (bytes < ZN_FLUSH_BYTES_MAX && room_for(m, 1) && zn_delivery_is_ready(m, peer)) {
+    while (bytes < ZN_FLUSH_BYTES_MAX && actions_fit(m, 1) && zn_delivery_is_ready(m, peer)) {
         struct zn_call *c = &m->calls.at[p->queue.head];
-        if (p->pair.legacy && !zn_legacy_takes(m, c, peer))
+        if (p->link.legacy && !zn_legacy_accepts(m, c, peer))
             continue;
         bytes += zn_blob_bytes(c->spec.body) + ZN_MESSAGE_HEAD_MAX;
         emit_request(m, c, peer);
-        request_left(m, c, peer);
-        if (!p->pair.legacy)
+        request_sent(m, c, peer);
+        if (!p->link.legacy)
             flush_same(m, c, peer);
     }
     if (p->queue.n == 0)
@@ -111,15 +111,15 @@ static void flush_requests(struct zn_mesh *m, int peer)
 /* ---- answers ---- */
 
 /* The answer to a REQUEST: the handler's result. A peer with a new connection asks again there, a removed one gets none. */
-static void emit_result(struct zn_mesh *m, struct zn_served *s)
+static void emit_result(struct zn_mesh *m, struct zn_dedup_entry *s)
 {
     bool legacy = s->kind == ZN_LEGACY && s->type == ZN_BOUNCE;
     if (s->request_return == 0)
         return;
-    if (s->from >= 0 && zn_return_connection(s->request_return) != m->pair_connections[s->from])
+    if (s->from >= 0 && zn_return_connection(s->request_return) != m->link_connections[s->from])
         return;
     struct zn_action *a =
-        zn_send(m, s->request_return, legacy && s->code != 0 ? ZN_ERROR : ZN_BOUNCE,
+        zn_actions_send(m, s->request_return, legacy && s->code != 0 ? ZN_ERROR : ZN_BOUNCE,
                 legacy ? ZN_LEGACY : ZN_REPLY);
     a->msg.id = s->id;
     a->msg.code = s->code;
@@ -127,15 +127,15 @@ static void emit_result(struct zn_mesh *m, struct zn_served *s)
 }
 
 /* The answer to a SUBMIT: the receipt. */
-static void emit_receipt(struct zn_mesh *m, struct zn_served *s)
+static void emit_receipt(struct zn_mesh *m, struct zn_dedup_entry *s)
 {
     const struct zn_call *c = &m->calls.at[s->call];
     struct zn_msg *msg =
-        &zn_send(m, s->submit_return, ZN_SINGLE, s->kind == ZN_LEGACY ? ZN_LEGACY : ZN_REPLY)->msg;
+        &zn_actions_send(m, s->submit_return, ZN_SINGLE, s->kind == ZN_LEGACY ? ZN_LEGACY : ZN_REPLY)->msg;
     msg->id = (struct zmqnet_id){s->client_origin, c->id.seq};
     msg->code = c->status;
     msg->rerun = s->rerun;
-    msg->deliveries = zn_call_receipt(m, c, &msg->deliveries_n);
+    msg->deliveries = zn_quorum_receipt(m, c, &msg->deliveries_n);
     msg->need = c->need;
     msg->have = c->have;
     msg->peers_hash = c->peers_hash;
@@ -145,9 +145,9 @@ static void flush_answers(struct zn_mesh *m)
 {
     struct zn_list *list = &m->dedup.due;
     struct zn_chain chain = ZN_CHAIN(m->dedup.at, in_answers);
-    while (list->head != ZN_NONE && room_for(m, 2)) {
+    while (list->head != ZN_NONE && actions_fit(m, 2)) {
         uint32_t slot = list->head;
-        struct zn_served *s = &m->dedup.at[slot];
+        struct zn_dedup_entry *s = &m->dedup.at[slot];
         zn_list_remove(list, chain, slot);
         if (s->answers & ZN_ANSWER_REQUEST)
             emit_result(m, s);

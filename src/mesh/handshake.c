@@ -14,7 +14,7 @@
 static struct zn_msg *hello(struct zn_mesh *m, zn_return_address to, enum zn_type type,
                             const char *name)
 {
-    struct zn_msg *msg = &zn_send(m, to, type, ZN_HELLO)->msg;
+    struct zn_msg *msg = &zn_actions_send(m, to, type, ZN_HELLO)->msg;
     msg->target = name;
     msg->incarnation = m->incarnation;
     msg->id.seq = ++m->hello_number;
@@ -26,28 +26,28 @@ static struct zn_msg *hello(struct zn_mesh *m, zn_return_address to, enum zn_typ
     return msg;
 }
 
-void zn_hello_ask(struct zn_mesh *m, int peer)
+void zn_handshake_begin(struct zn_mesh *m, int peer)
 {
     const struct zn_peer *p = &m->peers[peer];
-    struct zn_msg *msg = hello(m, m->pair_connections[peer], ZN_BOUNCE, p->name);
+    struct zn_msg *msg = hello(m, m->link_connections[peer], ZN_BOUNCE, p->name);
     if (zn_is_client(m)) {
         msg->secret = m->limits.secrets[0];
         return;
     }
-    msg->secret = p->pair.secret;
-    msg->secret_heard = p->pair.repeated;
-    zn_reach_tell(m, msg);
+    msg->secret = p->link.secret;
+    msg->secret_heard = p->link.echoed_secret;
+    zn_reachability_attach(m, msg);
 }
 
-void zn_hello_accept(struct zn_mesh *m, zn_return_address to, int peer)
+void zn_handshake_accept(struct zn_mesh *m, zn_return_address to, int peer)
 {
     if (peer < 0)
         hello(m, to, ZN_SINGLE, "");
     else
-        zn_reach_tell(m, hello(m, to, ZN_BOUNCE, m->peers[peer].name));
+        zn_reachability_attach(m, hello(m, to, ZN_BOUNCE, m->peers[peer].name));
 }
 
-void zn_hello_refuse(struct zn_mesh *m, zn_return_address to, const char *name, int peer,
+void zn_handshake_refuse(struct zn_mesh *m, zn_return_address to, const char *name, int peer,
                      enum zmqnet_cause cause)
 {
     struct zn_msg *msg = hello(m, to, ZN_ERROR, name);
@@ -56,10 +56,10 @@ void zn_hello_refuse(struct zn_mesh *m, zn_return_address to, const char *name, 
     if (cause == ZMQNET_CAUSE_CLASH)
         zn_count(m, ZN_COUNT_name_clash);
     if (cause == ZMQNET_CAUSE_ONE_WAY) { /* both sides have to know why we cannot connect */
-        zn_reach_tell(m, msg);
+        zn_reachability_attach(m, msg);
         cause = m->peers[peer].cause;
     }
-    zn_note_hello(m, ZN_NOTE_HELLO_REFUSED, peer, cause);
+    zn_actions_note_hello(m, ZN_NOTE_HELLO_REFUSED, peer, cause);
 }
 
 /* ---- theirs ---- */
@@ -80,7 +80,7 @@ static enum zmqnet_cause refusal_of(int code)
     }
 }
 
-enum zmqnet_cause zn_hello_check(const struct zn_mesh *m, int peer, const struct zn_msg *msg,
+enum zmqnet_cause zn_handshake_check(const struct zn_mesh *m, int peer, const struct zn_msg *msg,
                                  bool is_answer)
 {
     uint64_t mesh = m->peer_file->mesh_hash; /* 0: a file without a name for the mesh fits any */
@@ -102,16 +102,16 @@ enum zmqnet_cause zn_hello_check(const struct zn_mesh *m, int peer, const struct
     return peer < 0 ? ZMQNET_CAUSE_STRANGER : ZMQNET_CAUSE_NONE;
 }
 
-void zn_hello_hear(struct zn_mesh *m, int peer, const struct zn_msg *msg, bool proven)
+void zn_handshake_record(struct zn_mesh *m, int peer, const struct zn_msg *msg, bool proven)
 {
     struct zn_peer *p = &m->peers[peer];
     if (proven)
-        zn_reach_hear(m, peer, msg);
+        zn_reachability_record(m, peer, msg);
     if (msg->peers_hash == 0 || msg->peers_hash == p->peers_hash) /* 0: a client's PONG */
         return;
     p->peers_hash = msg->peers_hash;
     if (p->peers_hash == m->peer_file->hash)
         return;
     zn_count(m, ZN_COUNT_config_differs);
-    zn_note_hello(m, ZN_NOTE_CONFIG_DIFFERS, peer, ZMQNET_CAUSE_NONE);
+    zn_actions_note_hello(m, ZN_NOTE_CONFIG_DIFFERS, peer, ZMQNET_CAUSE_NONE);
 }

@@ -51,7 +51,7 @@ enum zn_delivery_state {
     ZN_DELIVERY_IDLE,    /* not begun */
     ZN_DELIVERY_QUEUED,  /* in the peer's queue, never sent */
     ZN_DELIVERY_SENT,    /* in flight: sent, not answered */
-    ZN_DELIVERY_AGAIN,   /* sent before, in the peer's queue to be sent again */
+    ZN_DELIVERY_RETRY,   /* sent before, in the peer's queue to be sent again */
     ZN_DELIVERY_SETTLED, /* has an outcome */
     ZN_DELIVERY_STATES
 };
@@ -65,9 +65,9 @@ struct zn_sending {
     uint16_t rerun;    /* a client's: how often the handler has refused for now */
     bool not_run;      /* refused before the handler ran: ask again soon */
     bool unfit;        /* a client's: the replica has said that it cannot coordinate the call */
-    bool unfit_for_good;
+    bool unfit_permanently;
     enum zmqnet_outcome left; /* what was counted when the call went on to another coordinator */
-    bool crossed; /* as the caller allowed, another incarnation or coordinator had the request before */
+    bool maybe_ran; /* as the caller allowed, another incarnation or coordinator had the request before */
     uint64_t incarnation;  /* of the first sending, to which the delivery is pinned; 0: not sent */
     uint64_t sent_us;      /* first sending; before that, and for ourselves, the beginning */
     struct zn_links links; /* in zn_peer.deliveries */
@@ -90,8 +90,8 @@ enum zn_call_state {
 struct zn_call_clock {
     uint64_t start_us, deadline_us;
     uint64_t retry_us; /* the next attempt begins */
-    uint64_t again_us; /* refused deliveries are sent again */
-    uint64_t look_us;  /* the quorum is impossible, and the receipt waits no longer */
+    uint64_t backoff_until_us; /* refused deliveries are sent again */
+    uint64_t linger_us;  /* the quorum is impossible, and the receipt waits no longer */
     uint32_t attempt;  /* counts from 1 */
     uint32_t backoffs; /* how often a peer had no room */
     struct zn_timer timer;
@@ -100,7 +100,7 @@ struct zn_call_clock {
 struct zn_call {
     enum zn_call_state state;
     uint32_t slot, generation;
-    uint32_t share;
+    uint32_t bucket;
     uint32_t served; /* the request that the receipt answers; ZN_NONE: a call of our own user */
     struct zmqnet_id id;
     struct zn_call_spec spec; /* the caller's wish; owns a reference to the body */
@@ -114,16 +114,16 @@ struct zn_call {
     /* Are the steps remembered? A client remembers none. Messages that only replicas exchange, such as
      * those of an ordered log, would push all others out. */
     bool traced;
-    bool changed;           /* in zn_calls.changed */
+    bool changed;           /* in zn_call_table.changed */
     size_t reply_bytes;     /* of all deliveries */
     uint64_t low_watermark; /* of a client's id: the client has finished these */
     uint64_t owner;         /* of a client's connection; 0: a call of our own user */
     struct zn_call_clock clock;
-    bool listed;           /* in zn_calls.reported */
+    bool listed;           /* in zn_call_table.reported */
     struct zn_links links; /* there; or in the free list, by next */
 };
 
-struct zn_calls {
+struct zn_call_table {
     struct zn_call *at;
     struct zmqnet_delivery *deliveries; /* n for each call */
     uint32_t fresh, free;               /* the first slot never used; the free list */
@@ -134,14 +134,14 @@ struct zn_calls {
     /* For each share the complete calls that may give way, the oldest first: their stragglers go on, or the receipt is
      * kept for repeats. */
     struct zn_list reported[ZN_QUOTA_BUCKETS];
-    /* Slots for zn_calls_decide(), each once. The finished ones are freed in the next step: actions point there. */
+    /* Slots for zn_quorum_decide(), each once. The finished ones are freed in the next step: actions point there. */
     uint32_t changed[ZN_CALLS_MAX], changed_n;
     /* The slots of calls of our own origin, plus 1, by the last bits of their seq; 0: none. An id whose place
      * is taken by an older call is never used. */
     uint32_t by_seq[ZN_CALLS_MAX];
     uint64_t low_watermark; /* every id of our own origin up to here is finished */
 };
-static_assert((ZN_CALLS_MAX & (ZN_CALLS_MAX - 1)) == 0, "a power of two, for zn_calls.by_seq");
+static_assert((ZN_CALLS_MAX & (ZN_CALLS_MAX - 1)) == 0, "a power of two, for zn_call_table.by_seq");
 
 /* ---- the dedup table ---- */
 
@@ -152,7 +152,7 @@ enum zn_handler_state { ZN_HANDLER_NONE, ZN_HANDLER_RUNS, ZN_HANDLER_DONE };
 
 /* One known request id: the handler's result, and the receipt if this replica is the
  * coordinator. */
-struct zn_served {
+struct zn_dedup_entry {
     bool used;
     uint8_t answers; /* ZN_ANSWER_... due */
     bool traced;     /* as the call is, at its coordinator */
@@ -162,7 +162,7 @@ struct zn_served {
     enum zn_type type;
     uint32_t generation;
     uint32_t rerun; /* as in the message that the handler has got */
-    uint32_t share;
+    uint32_t bucket;
     uint32_t origin; /* slot of the caller */
     struct zmqnet_id id;
     uint64_t client_origin;           /* of the id, as the client of a SUBMIT knows it */
@@ -179,7 +179,7 @@ struct zn_served {
 };
 
 struct zn_dedup {
-    struct zn_served *at;
+    struct zn_dedup_entry *at;
     uint32_t fresh, free;           /* the first slot never used; the free list */
     struct zn_quotas running, idle; /* slots whose handler runs, and the others */
     struct zn_quotas bytes;         /* of stored answers */
@@ -187,25 +187,25 @@ struct zn_dedup {
     struct zn_index by_id;
     struct zn_list by_age[ZN_QUOTA_BUCKETS]; /* in order of arrival */
     struct zn_list due;                 /* answers for the next flush */
-    struct zmqnet_id nameless;          /* the next id for a message that comes without one */
+    struct zmqnet_id anonymous;          /* the next id for a message that comes without one */
 };
 
-enum zn_caller_state {
-    ZN_CALLER_HEARD,  /* by silence: the last caller heard is the tail */
-    ZN_CALLER_ENDING, /* has said BYE; some of its messages are under way */
-    ZN_CALLER_SPARE,  /* its place is for new callers, the longest in this state first */
-    ZN_CALLER_STATES
+enum zn_origin_state {
+    ZN_ORIGIN_ACTIVE,  /* by silence: the last caller heard is the tail */
+    ZN_ORIGIN_ENDING, /* has said BYE; some of its messages are under way */
+    ZN_ORIGIN_SPARE,  /* its place is for new callers, the longest in this state first */
+    ZN_ORIGIN_STATES
 };
 
 struct zn_origin {
-    enum zn_caller_state state;
-    uint32_t share;
+    enum zn_origin_state state;
+    uint32_t bucket;
     bool broadcasts; /* other replicas remember the caller too */
     uint64_t origin;
     uint64_t low_watermark; /* ids up to this one are finished or forgotten: never run */
     uint64_t heard_us;
     struct zn_list served; /* in order of arrival */
-    bool disordered;       /* which is not the order of their ids */
+    bool out_of_order;       /* which is not the order of their ids */
     struct zn_links links;
 };
 
@@ -213,18 +213,18 @@ struct zn_origins {
     struct zn_origin *at;
     uint32_t fresh;
     struct zn_index by_number;
-    struct zn_list lists[ZN_CALLER_STATES];
-    struct zn_quotas shares; /* of all callers but spare ones */
+    struct zn_list lists[ZN_ORIGIN_STATES];
+    struct zn_quotas quotas; /* of all callers but spare ones */
 };
 
 /* ---- peers ---- */
 
-enum zn_pair_state {
-    ZN_PAIR_IDLE,     /* not wanted: ourselves, or a replica without use for a client */
-    ZN_PAIR_DIALLING, /* the driver dials */
-    ZN_PAIR_ASKED,    /* we have dialled, and our HELLO is out */
-    ZN_PAIR_OPEN,     /* the connection carries requests and answers of both sides */
-    ZN_PAIR_STATES
+enum zn_link_state {
+    ZN_LINK_IDLE,     /* not wanted: ourselves, or a replica without use for a client */
+    ZN_LINK_DIALLING, /* the driver dials */
+    ZN_LINK_HELLO_SENT,    /* we have dialled, and our HELLO is out */
+    ZN_LINK_OPEN,     /* the connection carries requests and answers of both sides */
+    ZN_LINK_STATES
 };
 
 /* An unanswered HELLO of the peer. */
@@ -238,29 +238,29 @@ struct zn_hello {
 };
 
 /* How often something happened in the second that began then. */
-struct zn_second {
+struct zn_rate_limit {
     uint64_t since_us;
     uint32_t n;
 };
 
-/* The one connection to a peer. The number is in zn_mesh.pair_connections. */
-struct zn_pair {
-    enum zn_pair_state state;
+/* The one connection to a peer. The number is in zn_mesh.link_connections. */
+struct zn_link {
+    enum zn_link_state state;
     uint64_t secret;   /* made for the peer, and told only at its address */
-    uint64_t repeated; /* the peer's own secret, for our HELLO */
+    uint64_t echoed_secret; /* the peer's own secret, for our HELLO */
     uint64_t number;   /* of the last HELLO of zn_peer.incarnation */
     struct zn_hello waiting;
-    uint64_t told_seq;           /* of the ping that tells our end; 0: none, or answered */
-    struct zn_second call_backs; /* dials and HELLOs caused by a HELLO without our secret */
-    struct zn_second accepted;   /* HELLOs that came while we had no connection */
+    uint64_t drain_ping_seq;           /* of the ping that tells our end; 0: none, or answered */
+    struct zn_rate_limit dial_backs; /* dials and HELLOs caused by a HELLO without our secret */
+    struct zn_rate_limit accepted;   /* HELLOs that came while we had no connection */
     /* The return address of the legacy program's first answer. Requests go there, since the program
      * reads nothing without this envelope. 0: not the legacy program. */
     zn_return_address legacy;
-    uint32_t legacy_owes; /* unanswered requests to the legacy program */
+    uint32_t legacy_inflight; /* unanswered requests to the legacy program */
 };
 
 /* The last log line about an event that strangers can repeat at will. */
-struct zn_noted {
+struct zn_last_note {
     uint64_t at_us;
     enum zmqnet_cause cause;
 };
@@ -270,13 +270,13 @@ struct zn_peer_counts {
 };
 
 /* The connections of a peer, as told by the peer, by slot. */
-struct zn_heard {
+struct zn_reachability {
     uint64_t at_us; /* 0: nothing */
     struct zmqnet_connection connections[ZN_REPLICAS_MAX];
 };
 
 /* How long the calls of a client take through one replica. */
-struct zn_way {
+struct zn_route {
     uint64_t seq;     /* of the last call that went there; 0: none yet */
     uint64_t took_us; /* smoothed; 0: not known */
 };
@@ -295,25 +295,25 @@ struct zn_peer {
     uint64_t own_mask;       /* for the origin of the peer's own requests in the dedup table */
     bool left;               /* the incarnation has ended with BYE */
     uint64_t avoid_until_us; /* a client's: calls go to other coordinators first */
-    struct zn_way ways[ZN_ASK_STATUS]; /* a client's: of broadcasts, and of requests to any replica */
+    struct zn_route routes[ZN_ASK_STATUS]; /* a client's: of broadcasts, and of requests to any replica */
     uint64_t peers_hash;               /* of its peers file; 0: not told since ours has changed */
     uint32_t abilities;                /* as its last HELLO tells */
     uint64_t names_hash;               /* of the names there; 0: not known */
     bool without_key;      /* the last message came without a key, and the mesh moves to keys */
-    struct zn_noted noted; /* of its HELLOs */
+    struct zn_last_note noted; /* of its HELLOs */
     uint64_t failed;       /* deliveries since the peer was up */
 
-    struct zn_pair pair;
-    struct zn_detector detector;
+    struct zn_link link;
+    struct zn_failure_detector detector;
     struct zn_timer timer;      /* of the detector */
     uint64_t ping_seq, ping_us; /* of the last ping */
-    uint64_t doubted_us;        /* when a replica last told us that the peer is silent there */
+    uint64_t suspected_us;        /* when a replica last told us that the peer is silent there */
     uint32_t rtt_us;            /* of TCP's handshake, then of pings, smoothed; 0: not known */
 
     struct zn_sending *sendings; /* by the slot of the call */
     /* The deliveries that are open: first those in flight, then those in the queue. */
     struct zn_list deliveries;
-    uint32_t flight_n;
+    uint32_t inflight_n;
     struct {
         uint32_t head, n; /* ZN_NONE: the queue is empty */
         size_t bytes;     /* of the bodies */
@@ -359,7 +359,7 @@ enum zn_phase {
 };
 
 /* Clients that answer PINGs. The drain removes each client that has confirmed our end. */
-struct zn_audience {
+struct zn_drain {
     zn_connection *at; /* by slot; 0: none */
     uint32_t n;
     struct zn_timer timer; /* the end of the wait for answers */
@@ -368,7 +368,7 @@ struct zn_audience {
 struct zn_counts {
     uint64_t at[ZN_COUNTERS_N];
     uint64_t noted[ZN_COUNTERS_N]; /* value in the last log line */
-    struct zn_second notes[ZN_COUNTERS_N];
+    struct zn_rate_limit notes[ZN_COUNTERS_N];
 };
 
 /* The last snapshot, with everything behind its pointers. */
@@ -390,12 +390,12 @@ struct zn_mesh {
     uint32_t members_n; /* replicas of the peers file */
     /* While a connected peer has the file with these names, a majority is at least so many replicas: reconfigure.c. */
     uint64_t last_names_hash;
-    uint32_t meeting_n;
+    uint32_t intersecting_n;
     int self, via_only;
     uint64_t incarnation;
     uint64_t hello_number; /* of our last HELLO */
     struct zn_rand rand;
-    struct zn_hash share_hash;
+    struct zn_hash quota_hash;
 
     uint64_t opened_us, now_us;
     enum zn_phase phase;
@@ -405,31 +405,31 @@ struct zn_mesh {
     size_t out_max;
 
     struct zn_peer peers[ZN_REPLICAS_MAX];
-    zn_connection pair_connections[ZN_REPLICAS_MAX]; /* ASKED, OPEN; else 0 */
+    zn_connection link_connections[ZN_REPLICAS_MAX]; /* ASKED, OPEN; else 0 */
     struct zn_set queued;                            /* the queue may hold deliveries */
     struct zn_set submitted;                         /* a client's: got a message of ours */
     struct zn_set watched;                           /* pinged often, even if the mesh is large */
     struct zn_set silent;                            /* not known to be so by the others */
-    struct zn_second silent_told;                    /* to all others */
+    struct zn_rate_limit silent_reports;                    /* to all others */
 
-    struct zn_calls calls;
+    struct zn_call_table calls;
     struct zn_dedup dedup;
     struct zn_origins origins;
-    struct zn_audience audience;
+    struct zn_drain drain;
     struct zn_trace trace; /* of a replica */
 
     struct zn_counts counts;
-    struct zn_noted strangers_noted;
-    struct zn_second failed_noted;                         /* deliveries that were not acked */
-    uint64_t failed_left_out;                              /* since the last note of them */
+    struct zn_last_note unknown_noted;
+    struct zn_rate_limit failed_noted;                         /* deliveries that were not acked */
+    uint64_t failed_suppressed;                              /* since the last note of them */
     struct zmqnet_connection connections[ZN_REPLICAS_MAX]; /* our own, by name, as we tell them */
-    struct zn_heard heard[ZN_REPLICAS_MAX]; /* apart from `peers`, which each message needs */
+    struct zn_reachability heard[ZN_REPLICAS_MAX]; /* apart from `peers`, which each message needs */
     struct zn_view view;
 };
 
 /* In the tag of a peer's timer; a call's timer has the slot. */
 #define ZN_TAG_PEER 0x80000000u
-#define ZN_TAG_CLOSING 0x40000000u
+#define ZN_TAG_DRAIN 0x40000000u
 
 static inline bool zn_is_client(const struct zn_mesh *m) { return m->self < 0; }
 
@@ -446,7 +446,7 @@ static inline bool zn_peer_answers(const struct zn_peer *p)
 }
 
 /* A refusal for the key or the mesh. Only a change of files helps, so clients do not wait for the peer. */
-static inline bool zn_peer_distrusts(const struct zn_peer *p)
+static inline bool zn_peer_rejects_us(const struct zn_peer *p)
 {
     return p->state == ZMQNET_STATE_DOWN &&
            (p->cause == ZMQNET_CAUSE_MESH || p->cause == ZMQNET_CAUSE_SECURITY ||
@@ -485,7 +485,7 @@ static inline bool zn_call_has_member(const struct zn_mesh *m, const struct zn_c
 }
 
 /* actions.c */
-static inline struct zn_action *zn_emit(struct zn_mesh *m, enum zn_action_type type)
+static inline struct zn_action *zn_actions_emit(struct zn_mesh *m, enum zn_action_type type)
 {
     assert(m->out->n < m->out_max);
     struct zn_action *a = &m->out->at[m->out->n++];
@@ -495,36 +495,36 @@ static inline struct zn_action *zn_emit(struct zn_mesh *m, enum zn_action_type t
     return a;
 }
 /* Hands a message to our handler. */
-struct zn_action *zn_deliver(struct zn_mesh *m, uint64_t token, const char *from,
+struct zn_action *zn_actions_deliver(struct zn_mesh *m, uint64_t token, const char *from,
                              enum zmqnet_sender sender, struct zmqnet_id id, uint32_t channel,
                              struct zn_blob *body);
 /* A message of ours; the caller fills in the rest. */
-struct zn_action *zn_send(struct zn_mesh *m, zn_return_address to, enum zn_type type,
+struct zn_action *zn_actions_send(struct zn_mesh *m, zn_return_address to, enum zn_type type,
                           enum zn_kind kind);
 static inline void zn_count(struct zn_mesh *m, enum zn_counter c) { m->counts.at[c]++; }
 /* Counts one more, unless there were `max` in this second. */
-bool zn_is_allowed(const struct zn_mesh *m, struct zn_second *s, uint32_t max);
+bool zn_rate_limit_allow(const struct zn_mesh *m, struct zn_rate_limit *s, uint32_t max);
 /* Counts bad input, with a note at most once a second. */
 void zn_count_bad(struct zn_mesh *m, enum zn_counter c, int peer);
-struct zn_note *zn_note_peer(struct zn_mesh *m, enum zn_note_id id, int peer,
+struct zn_note *zn_actions_note_peer(struct zn_mesh *m, enum zn_note_id id, int peer,
                              enum zmqnet_cause cause);
 /* A delivery of the call was not acked. At most ZN_FAILED_NOTES notes a second; the others are counted. */
-void zn_note_failed(struct zn_mesh *m, const struct zn_call *c, int peer);
+void zn_actions_note_failed(struct zn_mesh *m, const struct zn_call *c, int peer);
 /* A note about a HELLO. Strangers can send HELLOs at will, so a peer gets one note in a second, and
  * the same cause once a minute. */
-void zn_note_hello(struct zn_mesh *m, enum zn_note_id id, int peer, enum zmqnet_cause cause);
+void zn_actions_note_hello(struct zn_mesh *m, enum zn_note_id id, int peer, enum zmqnet_cause cause);
 
 /* reachability.c */
 /* Adds the state of our own connections to a message for a replica. */
-void zn_reach_tell(struct zn_mesh *m, struct zn_msg *msg);
+void zn_reachability_attach(struct zn_mesh *m, struct zn_msg *msg);
 /* Keeps the states of a peer's connections. */
-void zn_reach_hear(struct zn_mesh *m, int peer, const struct zn_msg *msg);
+void zn_reachability_record(struct zn_mesh *m, int peer, const struct zn_msg *msg);
 /* Writes the rows of the peers into m->view.heard. Returns how many. */
-size_t zn_reach_view(struct zn_mesh *m, uint64_t now_us);
+size_t zn_reachability_view(struct zn_mesh *m, uint64_t now_us);
 
 /* trace.c */
 /* Remembers a step, in the place of the oldest. This runs several times for each message. */
-static inline struct zn_step *zn_step_add(struct zn_mesh *m, enum zmqnet_step_kind kind,
+static inline struct zn_step *zn_trace_add(struct zn_mesh *m, enum zmqnet_step_kind kind,
                                           struct zmqnet_id id, int peer, int code)
 {
     struct zn_step *step = &m->trace.at[m->trace.n++ % ZN_TRACE_MAX];
@@ -533,23 +533,23 @@ static inline struct zn_step *zn_step_add(struct zn_mesh *m, enum zmqnet_step_ki
     return step;
 }
 /* Adds the steps of this message to the snapshot that was taken last. */
-void zn_status_add_steps(struct zn_mesh *m, struct zmqnet_id id);
+void zn_trace_report(struct zn_mesh *m, struct zmqnet_id id);
 
 /* call_table.c */
 /* A new call in the state SELF, with a reference to the body. An id of origin 0: the call gets an id
  * of ours. NULL: the table is full. */
-struct zn_call *zn_call_take(struct zn_mesh *m, const struct zn_call_spec *spec,
-                             struct zmqnet_id id, uint32_t share);
+struct zn_call *zn_call_table_alloc(struct zn_mesh *m, const struct zn_call_spec *spec,
+                             struct zmqnet_id id, uint32_t bucket);
 /* The call has a receipt, or ends without. */
-void zn_call_closed(struct zn_mesh *m, const struct zn_call *c);
+void zn_call_table_release_quota(struct zn_mesh *m, const struct zn_call *c);
 /* No action may point to the call or its deliveries any more. */
-void zn_call_free(struct zn_mesh *m, struct zn_call *c);
-static inline void zn_call_move(struct zn_call *c, enum zn_call_state to)
+void zn_call_table_free(struct zn_mesh *m, struct zn_call *c);
+static inline void zn_call_set_state(struct zn_call *c, enum zn_call_state to)
 {
     assert(to == ZN_CALL_FREE || to == c->state + 1);
     c->state = to;
 }
-/* zn_calls_decide() will look at the call at the end of the step. */
+/* zn_quorum_decide() will look at the call at the end of the step. */
 static inline void zn_call_changed(struct zn_mesh *m, struct zn_call *c)
 {
     if (!c->changed)
@@ -557,24 +557,24 @@ static inline void zn_call_changed(struct zn_mesh *m, struct zn_call *c)
     c->changed = true;
 }
 /* Fixes the time of the next attempt. */
-void zn_call_next_retry(struct zn_call *c);
+void zn_call_table_plan_retry(struct zn_call *c);
 /* Makes the timer ring at the earliest time of the clock, or before. */
-void zn_call_arm(struct zn_mesh *m, struct zn_call *c);
+void zn_call_table_arm(struct zn_mesh *m, struct zn_call *c);
 /* How many replicas of all make this quorum, for a broadcast that begins now. */
-uint32_t zn_quorum_need(const struct zn_mesh *m, int32_t quorum);
+uint32_t zn_call_table_quorum_size(const struct zn_mesh *m, int32_t quorum);
 /* Frees the calls that were finished in the last step, and forgets which have changed. */
-void zn_calls_free_finished(struct zn_mesh *m);
+void zn_call_table_free_finished(struct zn_mesh *m);
 /* The call of our own origin with this seq; NULL: there is none. */
-struct zn_call *zn_call_own(struct zn_mesh *m, uint64_t seq);
+struct zn_call *zn_call_table_find_own(struct zn_mesh *m, uint64_t seq);
 /* For the answer of our own handler. The highest bit is set, unlike in the tokens of recv_request.c. */
-uint64_t zn_call_token(const struct zn_call *c);
+uint64_t zn_call_table_token(const struct zn_call *c);
 /* NULL: our handler does not run for any call with this token. */
-struct zn_call *zn_call_by_token(struct zn_mesh *m, uint64_t token);
+struct zn_call *zn_call_table_find_token(struct zn_mesh *m, uint64_t token);
 /* All ids of our own origin up to here are finished; some above may be finished, too. */
-uint64_t zn_own_low_watermark(struct zn_mesh *m);
+uint64_t zn_call_table_low_watermark(struct zn_mesh *m);
 
 /* delivery.c */
-bool zn_delivery_has_room(const struct zn_mesh *m, const struct zn_call *c, int peer);
+bool zn_delivery_fits_queue(const struct zn_mesh *m, const struct zn_call *c, int peer);
 /* Queues the delivery, or settles it as NEVER_SENT: the peer is down, or its queue full. */
 void zn_delivery_begin(struct zn_mesh *m, struct zn_call *c, int peer);
 /* May the head of the queue leave? */
@@ -585,46 +585,46 @@ void zn_delivery_sent(struct zn_mesh *m, struct zn_call *c, int peer);
  * had never left. */
 void zn_delivery_undo(struct zn_mesh *m, struct zn_call *c, int peer);
 /* Queues unanswered requests again, except for the legacy program, which would run a request twice. */
-void zn_deliveries_again(struct zn_mesh *m, struct zn_call *c, bool only_refused);
+void zn_delivery_retry_all(struct zn_mesh *m, struct zn_call *c, bool only_refused);
 /* A client without a fixed coordinator can ask another replica. */
-bool zn_delivery_is_free(const struct zn_mesh *m, const struct zn_call *c);
+bool zn_delivery_is_unpinned(const struct zn_mesh *m, const struct zn_call *c);
 /* A client's call: can another coordinator get a message that the lost one may have run? */
-bool zn_delivery_may_leave(struct zn_mesh *m, const struct zn_call *c);
+bool zn_delivery_may_fail_over(struct zn_mesh *m, const struct zn_call *c);
 /* Makes `next` the coordinator; -1: the call waits for one. outcome: at the present one; ACKED if it has answered, NEVER_SENT
  * if it has not run the request, nor ever will. */
-void zn_delivery_leave(struct zn_mesh *m, struct zn_call *c, int next, enum zmqnet_outcome outcome);
-/* Records the outcome. zn_calls_decide() sees to the rest. */
+void zn_delivery_fail_over(struct zn_mesh *m, struct zn_call *c, int next, enum zmqnet_outcome outcome);
+/* Records the outcome. zn_quorum_decide() sees to the rest. */
 void zn_delivery_settle(struct zn_mesh *m, struct zn_call *c, int peer, enum zmqnet_outcome outcome,
                         enum zmqnet_cause cause);
 /* Settles a delivery without an answer: as NEVER_SENT if certain, else as UNKNOWN. */
 void zn_delivery_give_up(struct zn_mesh *m, struct zn_call *c, int peer, enum zmqnet_cause cause);
 /* Gives up the open deliveries of the call. */
-void zn_deliveries_give_up(struct zn_mesh *m, struct zn_call *c, enum zmqnet_cause cause);
+void zn_delivery_give_up_all(struct zn_mesh *m, struct zn_call *c, enum zmqnet_cause cause);
 /* Adapts the deliveries to the new state of the peer. */
-void zn_deliveries_follow(struct zn_mesh *m, int peer);
+void zn_delivery_peer_changed(struct zn_mesh *m, int peer);
 
 /* dedup.c */
 enum { ZN_DEDUP_NEW, ZN_DEDUP_KNOWN };
 /* The slot of this id. `share`: of the peer that asks under its own
  * incarnation, or of a client's owner. Returns ZN_DEDUP_..., or ZMQNET_EFULL, ZMQNET_ETOOOLD, which are counted. */
-int zn_dedup_find(struct zn_mesh *m, struct zmqnet_id id, uint32_t share, uint64_t low_watermark,
-                  struct zn_served **out);
+int zn_dedup_find(struct zn_mesh *m, struct zmqnet_id id, uint32_t bucket, uint64_t low_watermark,
+                  struct zn_dedup_entry **out);
 /* The call of this id, ours or a client's; NULL: there is none. */
-struct zn_call *zn_call_find(struct zn_mesh *m, struct zmqnet_id id);
+struct zn_call *zn_dedup_find_call(struct zn_mesh *m, struct zmqnet_id id);
 /* Was this id served here once, as far as the table still knows? */
-bool zn_dedup_was_here(const struct zn_mesh *m, struct zmqnet_id id);
+bool zn_dedup_has_seen(const struct zn_mesh *m, struct zmqnet_id id);
 /* Gives back the slot. The id is too old from now on. */
-void zn_dedup_free(struct zn_mesh *m, struct zn_served *s);
+void zn_dedup_free(struct zn_mesh *m, struct zn_dedup_entry *s);
 /* No answer is due. Without an answer of the handler, the slot stays until the caller has stopped waiting. */
-bool zn_dedup_is_answered(const struct zn_mesh *m, const struct zn_served *s);
+bool zn_dedup_is_answered(const struct zn_mesh *m, const struct zn_dedup_entry *s);
 /* May the id be given up? Only if the call has no stragglers either. */
-bool zn_dedup_is_done(const struct zn_mesh *m, const struct zn_served *s);
+bool zn_dedup_is_done(const struct zn_mesh *m, const struct zn_dedup_entry *s);
 /* Gives back the slot of a request that may come again. */
-void zn_dedup_forget(struct zn_mesh *m, struct zn_served *s);
+void zn_dedup_forget(struct zn_mesh *m, struct zn_dedup_entry *s);
 /* The handler begins, or has answered. */
-void zn_dedup_handler(struct zn_mesh *m, struct zn_served *s, enum zn_handler_state to);
+void zn_dedup_set_handler(struct zn_mesh *m, struct zn_dedup_entry *s, enum zn_handler_state to);
 /* Stores the answer of the handler that runs for this request. */
-void zn_dedup_keep_reply(struct zn_mesh *m, struct zn_served *s, struct zn_blob *reply);
+void zn_dedup_keep_reply(struct zn_mesh *m, struct zn_dedup_entry *s, struct zn_blob *reply);
 /* The replica is removed. Open requests of this replica get no answer, and belong to no replica from now on: another
  * replica may get the slot. */
 void zn_dedup_disown(struct zn_mesh *m, int peer);
@@ -633,96 +633,96 @@ void zn_dedup_bye(struct zn_mesh *m, uint64_t origin);
 /* Frees the places of clients that have ended, and tells the other replicas. */
 void zn_dedup_free_ended(struct zn_mesh *m);
 /* The part of a client's low watermark that a coordinator may tell the others. */
-uint64_t zn_dedup_low_watermark(const struct zn_mesh *m, const struct zn_served *s,
+uint64_t zn_dedup_low_watermark(const struct zn_mesh *m, const struct zn_dedup_entry *s,
                                 uint64_t low_watermark);
 /* Only a replica itself may use ids of its own origin, though its incarnation is no secret. No replica gets the origin of a
  * client by naming it as its incarnation. */
-bool zn_is_replica_origin(const struct zn_mesh *m, uint64_t origin);
+bool zn_dedup_is_replica_origin(const struct zn_mesh *m, uint64_t origin);
 /* Queues an answer for the next flush. */
-void zn_answer_due(struct zn_mesh *m, struct zn_served *s, uint8_t which);
+void zn_dedup_queue_answer(struct zn_mesh *m, struct zn_dedup_entry *s, uint8_t which);
 
 /* peer.c */
 /* A replica gets this free slot. `name` is one of zn_mesh.names. */
 void zn_peer_open(struct zn_mesh *m, int peer, const char *name);
 /* Changes only the state and the cause. */
-void zn_peer_move(struct zn_mesh *m, int peer, enum zmqnet_state to, enum zmqnet_cause cause);
+void zn_peer_set_state(struct zn_mesh *m, int peer, enum zmqnet_state to, enum zmqnet_cause cause);
 /* Adapts the deliveries of the peer, too. */
 void zn_peer_change(struct zn_mesh *m, int peer, enum zmqnet_state to, enum zmqnet_cause cause);
 void zn_peer_up(struct zn_mesh *m, int peer, uint64_t incarnation, bool closing);
 
 /* handshake.c */
 /* On the connection that we dialled. */
-void zn_hello_ask(struct zn_mesh *m, int peer);
+void zn_handshake_begin(struct zn_mesh *m, int peer);
 /* peer -1: to a client. */
-void zn_hello_accept(struct zn_mesh *m, zn_return_address to, int peer);
-void zn_hello_refuse(struct zn_mesh *m, zn_return_address to, const char *name, int peer,
+void zn_handshake_accept(struct zn_mesh *m, zn_return_address to, int peer);
+void zn_handshake_refuse(struct zn_mesh *m, zn_return_address to, const char *name, int peer,
                      enum zmqnet_cause cause);
 /* Returns the fault of a HELLO, or of the answer to ours, or NONE. */
-enum zmqnet_cause zn_hello_check(const struct zn_mesh *m, int peer, const struct zn_msg *msg,
+enum zmqnet_cause zn_handshake_check(const struct zn_mesh *m, int peer, const struct zn_msg *msg,
                                  bool is_answer);
 /* What a HELLO, PING or PONG says about the peers file and the connections of the peer. */
-void zn_hello_hear(struct zn_mesh *m, int peer, const struct zn_msg *msg, bool proven);
+void zn_handshake_record(struct zn_mesh *m, int peer, const struct zn_msg *msg, bool proven);
 
 /* link.c */
 /* The peer whose pair has this connection, -1: none. */
-int zn_pair_find(const struct zn_mesh *m, zn_connection connection);
-void zn_pair_want(struct zn_mesh *m, int peer);
+int zn_link_find(const struct zn_mesh *m, zn_connection connection);
+void zn_link_enable(struct zn_mesh *m, int peer);
 /* Closes the connection, and dials no more. */
-void zn_pair_unwant(struct zn_mesh *m, int peer);
+void zn_link_disable(struct zn_mesh *m, int peer);
 /* The peer has another address: dials there, if there is no connection. */
-void zn_pair_relocated(struct zn_mesh *m, int peer);
+void zn_link_relocated(struct zn_mesh *m, int peer);
 /* Tells every connected peer that our peers file has changed. */
-void zn_pairs_tell(struct zn_mesh *m);
-void zn_pair_dialled(struct zn_mesh *m, int peer, zn_connection connection);
-void zn_pair_dial_failed(struct zn_mesh *m, int peer, enum zmqnet_cause cause);
-void zn_pair_closed(struct zn_mesh *m, zn_connection connection);
-void zn_pair_moved(struct zn_mesh *m, zn_connection connection);
+void zn_link_announce_config(struct zn_mesh *m);
+void zn_link_dialled(struct zn_mesh *m, int peer, zn_connection connection);
+void zn_link_dial_failed(struct zn_mesh *m, int peer, enum zmqnet_cause cause);
+void zn_link_closed(struct zn_mesh *m, zn_connection connection);
+void zn_link_progress(struct zn_mesh *m, zn_connection connection);
 /* `proven`: a key proves that the peer has sent the HELLO. */
-void zn_pair_hello(struct zn_mesh *m, int peer, zn_return_address from, const struct zn_msg *msg,
+void zn_link_hello(struct zn_mesh *m, int peer, zn_return_address from, const struct zn_msg *msg,
                    bool proven);
-void zn_pair_answered(struct zn_mesh *m, int peer, const struct zn_msg *msg);
-void zn_pair_legacy(struct zn_mesh *m, int peer, zn_return_address from);
-void zn_pair_heard(struct zn_mesh *m, int peer);
+void zn_link_answered(struct zn_mesh *m, int peer, const struct zn_msg *msg);
+void zn_link_legacy(struct zn_mesh *m, int peer, zn_return_address from);
+void zn_link_heard(struct zn_mesh *m, int peer);
 /* Tells the peer that we end soon. */
-void zn_pair_tell_closing(struct zn_mesh *m, int peer);
-void zn_pair_pinged(struct zn_mesh *m, int peer);
-void zn_pair_pong(struct zn_mesh *m, int peer, const struct zn_msg *msg);
+void zn_link_announce_drain(struct zn_mesh *m, int peer);
+void zn_link_pinged(struct zn_mesh *m, int peer);
+void zn_link_pong(struct zn_mesh *m, int peer, const struct zn_msg *msg);
 /* This replica is silent for the peer `from`, and others are down there. We ping them too, and believe only our own
  * pings. */
-void zn_pair_doubts(struct zn_mesh *m, int from, const char *silent);
-void zn_pair_bye(struct zn_mesh *m, int peer);
-void zn_pairs_say_bye(struct zn_mesh *m);
-void zn_pair_tick(struct zn_mesh *m, int peer);
+void zn_link_probe_suspects(struct zn_mesh *m, int from, const char *silent);
+void zn_link_bye(struct zn_mesh *m, int peer);
+void zn_link_send_byes(struct zn_mesh *m);
+void zn_link_tick(struct zn_mesh *m, int peer);
 /* A first request is out. */
-void zn_pair_expect_answer(struct zn_mesh *m, int peer);
+void zn_link_expect_answer(struct zn_mesh *m, int peer);
 
 /* reconfigure.c */
 /* The name in memory that stays while a member or a call has it; NULL: out of memory. */
-const char *zn_members_name(struct zn_mesh *m, const char *text);
+const char *zn_reconfigure_intern_name(struct zn_mesh *m, const char *text);
 /* Makes the tables of the first n peers that have none; false: out of memory. */
-bool zn_members_sendings(struct zn_mesh *m, uint32_t n);
-void zn_members_close(struct zn_mesh *m);
+bool zn_reconfigure_alloc_sendings(struct zn_mesh *m, uint32_t n);
+void zn_reconfigure_close(struct zn_mesh *m);
 /* Dials the peers that this node wants connections with. */
-void zn_members_dial(struct zn_mesh *m);
+void zn_reconfigure_dial(struct zn_mesh *m);
 /* zn_mesh_update(), inside a step. */
-enum zn_update_fault zn_members_update(struct zn_mesh *m, struct zn_update *u);
+enum zn_update_fault zn_reconfigure_apply(struct zn_mesh *m, struct zn_update *u);
 
 /* quorum.c */
 /* Decides about the calls that have changed in this step. */
-void zn_calls_decide(struct zn_mesh *m);
+void zn_quorum_decide(struct zn_mesh *m);
 /* The coordinator of a client's call refused the message, because the peers files of the replicas differ. Returns false
  * if there is no other coordinator to ask. */
-bool zn_call_ask_another(struct zn_mesh *m, struct zn_call *c);
+bool zn_quorum_redirect(struct zn_mesh *m, struct zn_call *c);
 /* A client's request for any replica goes to another coordinator: the present one has answered with this code, or not
  * in time (0). Returns false if the call may not leave, or there is no other coordinator. */
-bool zn_call_try_another(struct zn_mesh *m, struct zn_call *c, int code);
+bool zn_quorum_try_another(struct zn_mesh *m, struct zn_call *c, int code);
 /* At the beginning of a client, the replica that refuses may be the first one that is up. */
-bool zn_call_may_find_another(struct zn_mesh *m, const struct zn_call *c);
+bool zn_quorum_may_find_another(struct zn_mesh *m, const struct zn_call *c);
 /* The one completion of every call. `receipt`: the coordinator's answer to a client, or NULL. */
-void zn_call_complete(struct zn_mesh *m, struct zn_call *c, int status,
+void zn_quorum_complete(struct zn_mesh *m, struct zn_call *c, int status,
                       const struct zn_msg *receipt);
 /* The deliveries that the receipt shows. */
-struct zmqnet_delivery *zn_call_receipt(struct zn_mesh *m, const struct zn_call *c,
+struct zmqnet_delivery *zn_quorum_receipt(struct zn_mesh *m, const struct zn_call *c,
                                         size_t *deliveries_n);
 
 /* coordinator.c */
@@ -736,9 +736,9 @@ void zn_coordinator_answered(struct zn_mesh *m, const struct zn_call *c, int pee
 /* A call of our own user. */
 void zn_call_begin(struct zn_mesh *m, const struct zn_call_spec *spec);
 /* Takes a slot for a call and starts the clock; older calls may give way. `id` as in
- * zn_call_take(). NULL: there is no room. */
+ * zn_call_table_alloc(). NULL: there is no room. */
 struct zn_call *zn_call_open(struct zn_mesh *m, const struct zn_call_spec *spec,
-                             struct zmqnet_id id, uint32_t share);
+                             struct zmqnet_id id, uint32_t bucket);
 /* Begins an open call. If this replica is among the receivers, its own handler runs first. */
 void zn_call_run(struct zn_mesh *m, struct zn_call *c);
 /* Our own handler has answered. A broadcast goes on to the peers unless the handler refused. */
@@ -749,39 +749,39 @@ enum zmqnet_cause zn_call_keep_reply(struct zn_mesh *m, struct zn_call *c, int p
 
 /* deadline.c */
 /* The timer of the call is due. */
-void zn_call_tick(struct zn_mesh *m, struct zn_call *c);
+void zn_deadline_tick(struct zn_mesh *m, struct zn_call *c);
 /* Part of the body of this call, or of the answer, has moved on the connection of a pair. */
-void zn_call_body_moved(struct zn_mesh *m, struct zmqnet_id id, zn_connection pair);
+void zn_deadline_extend(struct zn_mesh *m, struct zmqnet_id id, zn_connection link);
 /* Settles all open calls. */
-void zn_calls_close(struct zn_mesh *m);
+void zn_deadline_expire_all(struct zn_mesh *m);
 
 /* legacy.c */
 /* A message without a kind on the connection that we dialled. */
 void zn_legacy_answer(struct zn_mesh *m, int peer, struct zn_msg *msg);
 /* May this be sent to the legacy program? If not, the delivery is settled. */
-bool zn_legacy_takes(struct zn_mesh *m, struct zn_call *c, int peer);
+bool zn_legacy_accepts(struct zn_mesh *m, struct zn_call *c, int peer);
 
 /* recv_reply.c */
 /* A REPLY on the connection of the pair. */
-void zn_call_reply(struct zn_mesh *m, int peer, struct zn_msg *msg);
+void zn_recv_reply(struct zn_mesh *m, int peer, struct zn_msg *msg);
 
 /* drain.c */
 /* The client on this connection answers PINGs. */
-void zn_closing_add(struct zn_mesh *m, zn_connection connection);
+void zn_drain_add_client(struct zn_mesh *m, zn_connection connection);
 /* The client has answered our PING, or is gone. */
-void zn_closing_remove(struct zn_mesh *m, zn_connection connection);
-void zn_closing_begin(struct zn_mesh *m);
+void zn_drain_remove_client(struct zn_mesh *m, zn_connection connection);
+void zn_drain_begin(struct zn_mesh *m);
 /* Waits no longer for answers. */
-void zn_closing_tick(struct zn_mesh *m);
+void zn_drain_tick(struct zn_mesh *m);
 
 /* recv_request.c */
 /* Handles a message on a connection that belongs to no pair. */
-void zn_serve(struct zn_mesh *m, zn_return_address from, struct zn_msg *msg,
+void zn_recv_request_unlinked(struct zn_mesh *m, zn_return_address from, struct zn_msg *msg,
               const struct zn_principal *who);
-void zn_serve_request(struct zn_mesh *m, int peer, zn_return_address from, struct zn_msg *msg);
-void zn_serve_ping(struct zn_mesh *m, int peer, zn_return_address from, const struct zn_msg *msg);
-void zn_serve_answer(struct zn_mesh *m, uint64_t token, int code, struct zn_blob *reply);
-void zn_serve_refuse(struct zn_mesh *m, zn_return_address from, const struct zn_msg *msg, int code);
+void zn_recv_request(struct zn_mesh *m, int peer, zn_return_address from, struct zn_msg *msg);
+void zn_recv_request_ping(struct zn_mesh *m, int peer, zn_return_address from, const struct zn_msg *msg);
+void zn_recv_request_answer(struct zn_mesh *m, uint64_t token, int code, struct zn_blob *reply);
+void zn_recv_request_refuse(struct zn_mesh *m, zn_return_address from, const struct zn_msg *msg, int code);
 
 /* flush.c */
 /* Sends due answers and queued requests, as many as fit into a step. */

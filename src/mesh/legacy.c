@@ -15,12 +15,12 @@
 void zn_legacy_answer(struct zn_mesh *m, int peer, struct zn_msg *msg)
 {
     struct zn_peer *p = &m->peers[peer];
-    if (!p->pair.legacy || p->pair.legacy_owes == 0) {
-        zn_count_bad(m, p->pair.legacy ? ZN_COUNT_unasked_reply : ZN_COUNT_unknown_kind, peer);
+    if (!p->link.legacy || p->link.legacy_inflight == 0) {
+        zn_count_bad(m, p->link.legacy ? ZN_COUNT_unasked_reply : ZN_COUNT_unknown_kind, peer);
         return;
     }
-    p->pair.legacy_owes--;
-    if (p->flight_n == 0) { /* the delivery was settled before, or it was a HELLO */
+    p->link.legacy_inflight--;
+    if (p->inflight_n == 0) { /* the delivery was settled before, or it was a HELLO */
         zn_count(m, ZN_COUNT_late_reply);
         p->counts.late++;
         return;
@@ -33,7 +33,7 @@ void zn_legacy_answer(struct zn_mesh *m, int peer, struct zn_msg *msg)
     zn_delivery_settle(m, c, peer, refused ? ZMQNET_OUTCOME_REFUSED : ZMQNET_OUTCOME_ACKED, cause);
 }
 
-bool zn_legacy_takes(struct zn_mesh *m, struct zn_call *c, int peer)
+bool zn_legacy_accepts(struct zn_mesh *m, struct zn_call *c, int peer)
 {
     if (c->spec.channel == 0 &&
         zn_utf8_valid(zn_blob_data(c->spec.body), zn_blob_bytes(c->spec.body)))

@@ -35,18 +35,18 @@
 #include <string.h>
 
 /* At most so many dials and HELLOs in a second are caused by unproven HELLOs, */
-#define CALL_BACKS_MAX 10
+#define DIAL_BACKS_MAX 10
 /* and so many HELLOs of a peer at once make a connection, each of which is logged. */
 #define ACCEPTED_MAX 10
 
 #define NEVER_US (UINT64_MAX / 2)
 
-#define TO(state) (1u << ZN_PAIR_##state)
-static const unsigned moves[ZN_PAIR_STATES] = {
-    [ZN_PAIR_IDLE] = TO(DIALLING),
-    [ZN_PAIR_DIALLING] = TO(ASKED) | TO(OPEN) | TO(IDLE),
-    [ZN_PAIR_ASKED] = TO(DIALLING) | TO(OPEN) | TO(IDLE),
-    [ZN_PAIR_OPEN] = TO(DIALLING) | TO(OPEN) | TO(IDLE),
+#define TO(state) (1u << ZN_LINK_##state)
+static const unsigned transitions[ZN_LINK_STATES] = {
+    [ZN_LINK_IDLE] = TO(DIALLING),
+    [ZN_LINK_DIALLING] = TO(HELLO_SENT) | TO(OPEN) | TO(IDLE),
+    [ZN_LINK_HELLO_SENT] = TO(DIALLING) | TO(OPEN) | TO(IDLE),
+    [ZN_LINK_OPEN] = TO(DIALLING) | TO(OPEN) | TO(IDLE),
 };
 
 /* ---- the failure detector of a large mesh ---- */
@@ -72,11 +72,11 @@ static struct zn_set watch_choose(const struct zn_mesh *m)
         return watched;
     while (at + 1 < n && sorted[at] != m->self) /* a guest has no place */
         at++;
-    const uint32_t places[] = {0, n / 3 + 1, n - n / 3 - 1};
+    const uint32_t offsets[] = {0, n / 3 + 1, n - n / 3 - 1};
     for (uint32_t i = 1; i < n + 3 && zn_set_count(&watched) < ZN_WATCHED; i++) {
-        int peer = sorted[(at + places[i % 3] + i / 3) % n];
-        const struct zn_pair *pair = &m->peers[peer].pair;
-        if (pair->state == ZN_PAIR_OPEN && !pair->legacy)
+        int peer = sorted[(at + offsets[i % 3] + i / 3) % n];
+        const struct zn_link *link = &m->peers[peer].link;
+        if (link->state == ZN_LINK_OPEN && !link->legacy)
             zn_set_add(&watched, peer);
     }
     return watched;
@@ -86,13 +86,13 @@ static struct zn_set watch_choose(const struct zn_mesh *m)
 
 static bool is_answer_due(const struct zn_peer *p)
 {
-    return p->pair.legacy ? p->pair.legacy_owes > 0 : p->flight_n + p->queue.n > 0;
+    return p->link.legacy ? p->link.legacy_inflight > 0 : p->inflight_n + p->queue.n > 0;
 }
 
 /* The legacy program knows no ping. */
 static uint64_t idle_us(const struct zn_mesh *m, const struct zn_peer *p)
 {
-    if (p->pair.legacy)
+    if (p->link.legacy)
         return NEVER_US;
     return zn_set_has(&m->watched, (int)(p - m->peers)) ? ZN_WATCH_US : zn_idle_us(m->n);
 }
@@ -100,8 +100,8 @@ static uint64_t idle_us(const struct zn_mesh *m, const struct zn_peer *p)
 static void arm(struct zn_mesh *m, int peer)
 {
     struct zn_peer *p = &m->peers[peer];
-    bool connected = p->pair.state == ZN_PAIR_ASKED || p->pair.state == ZN_PAIR_OPEN;
-    uint64_t at_us = zn_detector_next_us(&p->detector, is_answer_due(p), idle_us(m, p));
+    bool connected = p->link.state == ZN_LINK_HELLO_SENT || p->link.state == ZN_LINK_OPEN;
+    uint64_t at_us = zn_failure_detector_next_us(&p->detector, is_answer_due(p), idle_us(m, p));
     if (connected && at_us < NEVER_US)
         zn_timer_set(&m->heap, &p->timer, at_us);
     else
@@ -120,35 +120,35 @@ static void watch(struct zn_mesh *m)
 /* ---- states ---- */
 
 /* Closes the old connection, unless `connection` is the same. */
-static void move(struct zn_mesh *m, int peer, enum zn_pair_state to, zn_connection connection)
+static void set_state(struct zn_mesh *m, int peer, enum zn_link_state to, zn_connection connection)
 {
     struct zn_peer *p = &m->peers[peer];
-    zn_connection before = m->pair_connections[peer];
-    assert(moves[p->pair.state] & (1u << to));
-    if (p->pair.state == ZN_PAIR_DIALLING && to != ZN_PAIR_ASKED)
-        zn_emit(m, ZN_ACT_UNDIAL)->peer = peer;
+    zn_connection before = m->link_connections[peer];
+    assert(transitions[p->link.state] & (1u << to));
+    if (p->link.state == ZN_LINK_DIALLING && to != ZN_LINK_HELLO_SENT)
+        zn_actions_emit(m, ZN_ACT_UNDIAL)->peer = peer;
     if (before != 0 && before != connection)
-        zn_emit(m, ZN_ACT_DROP)->connection = before;
-    m->pair_connections[peer] = connection;
-    p->pair.state = to;
-    p->pair.told_seq = 0; /* our next HELLO says so again */
+        zn_actions_emit(m, ZN_ACT_DROP)->connection = before;
+    m->link_connections[peer] = connection;
+    p->link.state = to;
+    p->link.drain_ping_seq = 0; /* our next HELLO says so again */
     zn_set_remove(&m->silent, peer);
     watch(m);
 }
 
 static void dial(struct zn_mesh *m, int peer, bool at_once)
 {
-    struct zn_action *a = zn_emit(m, ZN_ACT_DIAL);
+    struct zn_action *a = zn_actions_emit(m, ZN_ACT_DIAL);
     a->peer = peer;
     a->at_once = at_once;
 }
 
 /* ---- pings ---- */
 
-void zn_pair_expect_answer(struct zn_mesh *m, int peer)
+void zn_link_expect_answer(struct zn_mesh *m, int peer)
 {
     struct zn_peer *p = &m->peers[peer];
-    zn_detector_asked(&p->detector, m->now_us);
+    zn_failure_detector_asked(&p->detector, m->now_us);
     if (!zn_timer_is_set(&p->timer) || p->timer.at_us > m->now_us + ZN_PING_US)
         arm(m, peer);
 }
@@ -156,12 +156,12 @@ void zn_pair_expect_answer(struct zn_mesh *m, int peer)
 static struct zn_msg *ping(struct zn_mesh *m, int peer)
 {
     struct zn_peer *p = &m->peers[peer];
-    struct zn_msg *msg = &zn_send(m, m->pair_connections[peer], ZN_BOUNCE, ZN_PING)->msg;
+    struct zn_msg *msg = &zn_actions_send(m, m->link_connections[peer], ZN_BOUNCE, ZN_PING)->msg;
     msg->incarnation = m->incarnation;
     msg->id.seq = ++p->ping_seq;
     msg->closing = m->phase >= ZN_PHASE_DRAINING;
     p->ping_us = m->now_us;
-    zn_reach_tell(m, msg);
+    zn_reachability_attach(m, msg);
     return msg;
 }
 
@@ -169,7 +169,7 @@ static struct zn_msg *ping(struct zn_mesh *m, int peer)
 static struct zn_msg *ping_now(struct zn_mesh *m, int peer)
 {
     struct zn_msg *msg = ping(m, peer);
-    zn_detector_pinged(&m->peers[peer].detector, m->now_us);
+    zn_failure_detector_pinged(&m->peers[peer].detector, m->now_us);
     arm(m, peer);
     return msg;
 }
@@ -178,18 +178,18 @@ static struct zn_msg *ping_now(struct zn_mesh *m, int peer)
 static void ping_all(struct zn_mesh *m, const char *silent)
 {
     for (int p = 0; p < (int)m->n; p++)
-        if (m->peers[p].pair.state == ZN_PAIR_OPEN && !m->peers[p].pair.legacy)
+        if (m->peers[p].link.state == ZN_LINK_OPEN && !m->peers[p].link.legacy)
             ping_now(m, p)->target = silent;
 }
 
-void zn_pair_tell_closing(struct zn_mesh *m, int peer)
+void zn_link_announce_drain(struct zn_mesh *m, int peer)
 {
     struct zn_peer *p = &m->peers[peer];
-    if (p->pair.state == ZN_PAIR_ASKED) {
-        p->pair.told_seq = p->ping_seq + 1; /* will leave after the answer to our HELLO */
-    } else if (p->pair.state == ZN_PAIR_OPEN && !p->pair.legacy) {
+    if (p->link.state == ZN_LINK_HELLO_SENT) {
+        p->link.drain_ping_seq = p->ping_seq + 1; /* will leave after the answer to our HELLO */
+    } else if (p->link.state == ZN_LINK_OPEN && !p->link.legacy) {
         ping_now(m, peer);
-        p->pair.told_seq = p->ping_seq;
+        p->link.drain_ping_seq = p->ping_seq;
     }
 }
 
@@ -199,24 +199,24 @@ static void open_on(struct zn_mesh *m, int peer, zn_connection connection, uint6
                     uint64_t number, bool closing)
 {
     struct zn_peer *p = &m->peers[peer];
-    move(m, peer, ZN_PAIR_OPEN, connection);
-    p->pair.number = number;
-    p->pair.waiting.from = 0;
-    struct zn_action *a = zn_emit(m, ZN_ACT_PROVE);
+    set_state(m, peer, ZN_LINK_OPEN, connection);
+    p->link.number = number;
+    p->link.waiting.from = 0;
+    struct zn_action *a = zn_actions_emit(m, ZN_ACT_PROVE);
     a->peer = peer;
     a->connection = connection;
-    zn_detector_start(&p->detector, m->now_us, false);
+    zn_failure_detector_start(&p->detector, m->now_us, false);
     arm(m, peer);
     zn_peer_up(m, peer, incarnation, closing);
 }
 
 static void accept_waiting(struct zn_mesh *m, int peer)
 {
-    struct zn_hello w = m->peers[peer].pair.waiting;
-    m->peers[peer].pair.legacy = 0;
-    m->peers[peer].pair.repeated = w.secret; /* by our next HELLO, if this connection is lost */
+    struct zn_hello w = m->peers[peer].link.waiting;
+    m->peers[peer].link.legacy = 0;
+    m->peers[peer].link.echoed_secret = w.secret; /* by our next HELLO, if this connection is lost */
     open_on(m, peer, zn_return_connection(w.from), w.incarnation, w.number, w.closing);
-    zn_hello_accept(m, w.from, peer);
+    zn_handshake_accept(m, w.from, peer);
 }
 
 /* The HELLO has waited up to a second. Does the peer still answer? */
@@ -229,48 +229,48 @@ static void accept_late(struct zn_mesh *m, int peer)
 static void refuse_waiting(struct zn_mesh *m, int peer, enum zmqnet_cause cause)
 {
     struct zn_peer *p = &m->peers[peer];
-    zn_hello_refuse(m, p->pair.waiting.from, p->name, peer, cause);
-    p->pair.waiting.from = 0;
+    zn_handshake_refuse(m, p->link.waiting.from, p->name, peer, cause);
+    p->link.waiting.from = 0;
 }
 
 /* Strangers can send unproven HELLOs at will. */
-static bool may_call_back(struct zn_mesh *m, struct zn_pair *pair)
+static bool may_dial_back(struct zn_mesh *m, struct zn_link *link)
 {
-    return zn_is_allowed(m, &pair->call_backs, CALL_BACKS_MAX);
+    return zn_rate_limit_allow(m, &link->dial_backs, DIAL_BACKS_MAX);
 }
 
 /* Rule 6: our own HELLO has to repeat the peer's secret. */
-static void ask_with_secret(struct zn_mesh *m, int peer)
+static void send_hello_with_secret(struct zn_mesh *m, int peer)
 {
-    struct zn_pair *pair = &m->peers[peer].pair;
-    if (pair->repeated == pair->waiting.secret ||
-        (!pair->waiting.proven && !may_call_back(m, pair)))
+    struct zn_link *link = &m->peers[peer].link;
+    if (link->echoed_secret == link->waiting.secret ||
+        (!link->waiting.proven && !may_dial_back(m, link)))
         return;
-    pair->repeated = pair->waiting.secret;
-    zn_hello_ask(m, peer);
+    link->echoed_secret = link->waiting.secret;
+    zn_handshake_begin(m, peer);
 }
 
 /* Decides about the waiting HELLO, on arrival and when the state of the pair changes. */
 static void consider_waiting(struct zn_mesh *m, int peer)
 {
     struct zn_peer *p = &m->peers[peer];
-    struct zn_hello *w = &p->pair.waiting;
+    struct zn_hello *w = &p->link.waiting;
     if (w->from == 0)
         return;
-    switch (p->pair.state) {
-    case ZN_PAIR_DIALLING:
-        if (w->proven && zn_is_allowed(m, &p->pair.accepted, ACCEPTED_MAX)) /* rule 8 */
+    switch (p->link.state) {
+    case ZN_LINK_DIALLING:
+        if (w->proven && zn_rate_limit_allow(m, &p->link.accepted, ACCEPTED_MAX)) /* rule 8 */
             accept_waiting(m, peer);                                        /* rule 2 */
-        else if (!w->proven && may_call_back(m, &p->pair))
+        else if (!w->proven && may_dial_back(m, &p->link))
             dial(m, peer, true); /* rule 6 */
         return;
-    case ZN_PAIR_ASKED:
+    case ZN_LINK_HELLO_SENT:
         if (w->proven && strcmp(p->name, m->self_name) < 0)
             accept_waiting(m, peer); /* rule 3 */
         else
-            ask_with_secret(m, peer);
+            send_hello_with_secret(m, peer);
         return;
-    case ZN_PAIR_OPEN:
+    case ZN_LINK_OPEN:
         if (w->incarnation != p->incarnation) {
             ping_now(m, peer); /* rule 5 */
         } else if (w->proven) {
@@ -279,31 +279,31 @@ static void consider_waiting(struct zn_mesh *m, int peer)
             w->from = 0; /* a connected incarnation knows our secret */
         }
         return;
-    case ZN_PAIR_IDLE:
-    case ZN_PAIR_STATES: assert(false);
+    case ZN_LINK_IDLE:
+    case ZN_LINK_STATES: assert(false);
     }
 }
 
 static void forget_waiting(struct zn_mesh *m, zn_connection connection)
 {
     for (uint32_t p = 0; p < m->n; p++)
-        if (zn_return_connection(m->peers[p].pair.waiting.from) == connection)
-            m->peers[p].pair.waiting.from = 0;
+        if (zn_return_connection(m->peers[p].link.waiting.from) == connection)
+            m->peers[p].link.waiting.from = 0;
 }
 
-void zn_pair_hello(struct zn_mesh *m, int peer, zn_return_address from, const struct zn_msg *msg,
+void zn_link_hello(struct zn_mesh *m, int peer, zn_return_address from, const struct zn_msg *msg,
                    bool proven)
 {
     struct zn_peer *p = &m->peers[peer];
-    struct zn_hello *w = &p->pair.waiting;
-    proven = proven || msg->secret_heard == p->pair.secret;
+    struct zn_hello *w = &p->link.waiting;
+    proven = proven || msg->secret_heard == p->link.secret;
     bool waits = w->from != 0 && w->proven; /* only a proven HELLO replaces a proven HELLO */
-    if ((msg->incarnation == p->incarnation && msg->id.seq <= p->pair.number) ||
+    if ((msg->incarnation == p->incarnation && msg->id.seq <= p->link.number) ||
         (waits && msg->incarnation == w->incarnation && msg->id.seq <= w->number))
         return; /* rule 1 */
     if (waits && !proven)
         return;
-    zn_hello_hear(m, peer, msg, proven);
+    zn_handshake_record(m, peer, msg, proven);
     forget_waiting(m, zn_return_connection(from)); /* under another name */
     *w = (struct zn_hello){
         .from = from,
@@ -322,63 +322,63 @@ void zn_pair_hello(struct zn_mesh *m, int peer, zn_return_address from, const st
 /* Without a connection both sides dial. */
 static void dial_again(struct zn_mesh *m, int peer)
 {
-    move(m, peer, ZN_PAIR_DIALLING, 0);
+    set_state(m, peer, ZN_LINK_DIALLING, 0);
     arm(m, peer);
     dial(m, peer, false);
 }
 
-void zn_pair_want(struct zn_mesh *m, int peer)
+void zn_link_enable(struct zn_mesh *m, int peer)
 {
-    if (m->peers[peer].pair.state == ZN_PAIR_IDLE)
+    if (m->peers[peer].link.state == ZN_LINK_IDLE)
         dial_again(m, peer);
 }
 
-void zn_pair_unwant(struct zn_mesh *m, int peer)
+void zn_link_disable(struct zn_mesh *m, int peer)
 {
-    if (m->peers[peer].pair.waiting.from != 0)
+    if (m->peers[peer].link.waiting.from != 0)
         refuse_waiting(m, peer, ZMQNET_CAUSE_STRANGER);
-    if (m->peers[peer].pair.state != ZN_PAIR_IDLE)
-        move(m, peer, ZN_PAIR_IDLE, 0);
+    if (m->peers[peer].link.state != ZN_LINK_IDLE)
+        set_state(m, peer, ZN_LINK_IDLE, 0);
 }
 
-void zn_pair_relocated(struct zn_mesh *m, int peer)
+void zn_link_relocated(struct zn_mesh *m, int peer)
 {
-    if (m->peers[peer].pair.state == ZN_PAIR_DIALLING)
+    if (m->peers[peer].link.state == ZN_LINK_DIALLING)
         dial(m, peer, true);
 }
 
-void zn_pairs_tell(struct zn_mesh *m)
+void zn_link_announce_config(struct zn_mesh *m)
 {
     watch(m);
     ping_all(m, "");
 }
 
-void zn_pair_dialled(struct zn_mesh *m, int peer, zn_connection connection)
+void zn_link_dialled(struct zn_mesh *m, int peer, zn_connection connection)
 {
     struct zn_peer *p = &m->peers[peer];
-    if (p->pair.state != ZN_PAIR_DIALLING) {
-        zn_emit(m, ZN_ACT_DROP)->connection = connection;
+    if (p->link.state != ZN_LINK_DIALLING) {
+        zn_actions_emit(m, ZN_ACT_DROP)->connection = connection;
         return;
     }
-    move(m, peer, ZN_PAIR_ASKED, connection);
-    zn_detector_start(&p->detector, m->now_us, true);
+    set_state(m, peer, ZN_LINK_HELLO_SENT, connection);
+    zn_failure_detector_start(&p->detector, m->now_us, true);
     arm(m, peer);
-    if (p->pair.waiting.from != 0)
-        p->pair.repeated = p->pair.waiting.secret;
-    p->pair.legacy = 0;
-    zn_hello_ask(m, peer);
+    if (p->link.waiting.from != 0)
+        p->link.echoed_secret = p->link.waiting.secret;
+    p->link.legacy = 0;
+    zn_handshake_begin(m, peer);
 }
 
 /* The dial has failed. Cause NONE: the peer keeps its state. */
-static void dialled_in_vain(struct zn_mesh *m, int peer, enum zmqnet_cause cause)
+static void dial_failed(struct zn_mesh *m, int peer, enum zmqnet_cause cause)
 {
     struct zn_peer *p = &m->peers[peer];
-    struct zn_hello *w = &p->pair.waiting;
+    struct zn_hello *w = &p->link.waiting;
     if (w->from != 0 && w->proven) {
         accept_late(m, peer); /* rule 3 */
         return;
     }
-    if (p->pair.state == ZN_PAIR_ASKED)
+    if (p->link.state == ZN_LINK_HELLO_SENT)
         dial_again(m, peer);
     if (cause != ZMQNET_CAUSE_NONE)
         zn_peer_change(m, peer, ZMQNET_STATE_DOWN, cause);
@@ -387,68 +387,68 @@ static void dialled_in_vain(struct zn_mesh *m, int peer, enum zmqnet_cause cause
     /* The first try may have begun before the peer could be reached. */
     if (++w->failed_dials > 1)
         refuse_waiting(m, peer, ZMQNET_CAUSE_ONE_WAY); /* rule 6 */
-    else if (may_call_back(m, &p->pair))
+    else if (may_dial_back(m, &p->link))
         dial(m, peer, true);
 }
 
-void zn_pair_dial_failed(struct zn_mesh *m, int peer, enum zmqnet_cause cause)
+void zn_link_dial_failed(struct zn_mesh *m, int peer, enum zmqnet_cause cause)
 {
-    if (m->peers[peer].pair.state == ZN_PAIR_DIALLING)
-        dialled_in_vain(m, peer, cause);
+    if (m->peers[peer].link.state == ZN_LINK_DIALLING)
+        dial_failed(m, peer, cause);
 }
 
-void zn_pair_answered(struct zn_mesh *m, int peer, const struct zn_msg *msg)
+void zn_link_answered(struct zn_mesh *m, int peer, const struct zn_msg *msg)
 {
     const struct zn_peer *p = &m->peers[peer];
-    enum zmqnet_cause fault = zn_hello_check(m, peer, msg, true);
+    enum zmqnet_cause fault = zn_handshake_check(m, peer, msg, true);
     if (fault == ZMQNET_CAUSE_NONE || fault == ZMQNET_CAUSE_ONE_WAY)
-        zn_hello_hear(m, peer, msg, true);
+        zn_handshake_record(m, peer, msg, true);
     if (fault == ZMQNET_CAUSE_NONE) {
-        bool hello_was_before_end = p->pair.told_seq != 0; /* and so did not say `closing` */
-        open_on(m, peer, m->pair_connections[peer], msg->incarnation, msg->id.seq, msg->closing);
-        if (hello_was_before_end)
-            zn_pair_tell_closing(m, peer);
+        bool hello_predates_drain = p->link.drain_ping_seq != 0; /* and so did not say `closing` */
+        open_on(m, peer, m->link_connections[peer], msg->incarnation, msg->id.seq, msg->closing);
+        if (hello_predates_drain)
+            zn_link_announce_drain(m, peer);
         return;
     }
     zn_count(m, ZN_COUNT_hello_refused);
     if (fault == ZMQNET_CAUSE_CLASH)
-        zn_note_peer(m, ZN_NOTE_NAME_CLASH, peer, fault)->state = ZMQNET_STATE_DOWN;
+        zn_actions_note_peer(m, ZN_NOTE_NAME_CLASH, peer, fault)->state = ZMQNET_STATE_DOWN;
     else if (p->state != ZMQNET_STATE_DOWN || p->cause != fault)
-        zn_note_peer(m, ZN_NOTE_HELLO_REFUSED, peer, fault);
-    dialled_in_vain(m, peer, fault);
+        zn_actions_note_peer(m, ZN_NOTE_HELLO_REFUSED, peer, fault);
+    dial_failed(m, peer, fault);
 }
 
-void zn_pair_legacy(struct zn_mesh *m, int peer, zn_return_address from)
+void zn_link_legacy(struct zn_mesh *m, int peer, zn_return_address from)
 {
     if (zn_is_client(m)) { /* the program would take a SUBMIT for a message of its own clients */
-        dialled_in_vain(m, peer, ZMQNET_CAUSE_LEGACY);
+        dial_failed(m, peer, ZMQNET_CAUSE_LEGACY);
         return;
     }
-    m->peers[peer].pair.legacy = from;
-    m->peers[peer].pair.legacy_owes = 0;
-    open_on(m, peer, m->pair_connections[peer], zn_rand_u64(&m->rand) | 1, 0, false);
+    m->peers[peer].link.legacy = from;
+    m->peers[peer].link.legacy_inflight = 0;
+    open_on(m, peer, m->link_connections[peer], zn_rand_u64(&m->rand) | 1, 0, false);
 }
 
 /* ---- the end of a connection ---- */
 
-int zn_pair_find(const struct zn_mesh *m, zn_connection connection)
+int zn_link_find(const struct zn_mesh *m, zn_connection connection)
 {
     for (uint32_t p = 0; p < m->n; p++)
-        if (m->pair_connections[p] == connection)
+        if (m->link_connections[p] == connection)
             return (int)p;
     return -1;
 }
 
-void zn_pair_closed(struct zn_mesh *m, zn_connection connection)
+void zn_link_closed(struct zn_mesh *m, zn_connection connection)
 {
-    int peer = zn_pair_find(m, connection);
+    int peer = zn_link_find(m, connection);
     if (peer < 0) {
         forget_waiting(m, connection);
         return;
     }
-    m->pair_connections[peer] = 0;
-    if (m->peers[peer].pair.state == ZN_PAIR_ASKED) {
-        dialled_in_vain(m, peer, ZMQNET_CAUSE_NONE);
+    m->link_connections[peer] = 0;
+    if (m->peers[peer].link.state == ZN_LINK_HELLO_SENT) {
+        dial_failed(m, peer, ZMQNET_CAUSE_NONE);
         return;
     }
     dial_again(m, peer);
@@ -457,7 +457,7 @@ void zn_pair_closed(struct zn_mesh *m, zn_connection connection)
     consider_waiting(m, peer);
 }
 
-void zn_pair_bye(struct zn_mesh *m, int peer)
+void zn_link_bye(struct zn_mesh *m, int peer)
 {
     m->peers[peer].left = true;
     dial_again(m, peer);
@@ -467,41 +467,41 @@ void zn_pair_bye(struct zn_mesh *m, int peer)
 
 /* A client that has used only one coordinator says BYE there. Any other client says nothing: after a BYE the
  * replicas would refuse as too old a message still under way between them. */
-void zn_pairs_say_bye(struct zn_mesh *m)
+void zn_link_send_byes(struct zn_mesh *m)
 {
     bool one = zn_set_count(&m->submitted) == 1;
     for (int p = 0; p < (int)m->n; p++) {
-        const struct zn_pair *pair = &m->peers[p].pair;
+        const struct zn_link *link = &m->peers[p].link;
         zn_timer_clear(&m->heap, &m->peers[p].timer);
-        if (pair->state == ZN_PAIR_OPEN && !pair->legacy &&
+        if (link->state == ZN_LINK_OPEN && !link->legacy &&
             (!zn_is_client(m) || (one && zn_set_has(&m->submitted, p))))
-            zn_send(m, m->pair_connections[p], ZN_BOUNCE, ZN_BYE)->msg.incarnation = m->incarnation;
+            zn_actions_send(m, m->link_connections[p], ZN_BOUNCE, ZN_BYE)->msg.incarnation = m->incarnation;
     }
 }
 
 /* ---- silence and answers ---- */
 
-void zn_pair_heard(struct zn_mesh *m, int peer)
+void zn_link_heard(struct zn_mesh *m, int peer)
 {
     struct zn_peer *p = &m->peers[peer];
-    zn_detector_heard(&p->detector, m->now_us);
+    zn_failure_detector_heard(&p->detector, m->now_us);
     if (p->state != ZMQNET_STATE_UP && p->state != ZMQNET_STATE_CLOSING)
-        zn_peer_move(m, peer, ZMQNET_STATE_UP, p->path);
+        zn_peer_set_state(m, peer, ZMQNET_STATE_UP, p->path);
 }
 
 /* A ping or the answer may wait behind a long message, and so does the answer to the ping that tells our end. */
-void zn_pair_moved(struct zn_mesh *m, zn_connection connection)
+void zn_link_progress(struct zn_mesh *m, zn_connection connection)
 {
-    int peer = zn_pair_find(m, connection);
-    if (peer < 0 || m->peers[peer].pair.state != ZN_PAIR_OPEN)
+    int peer = zn_link_find(m, connection);
+    if (peer < 0 || m->peers[peer].link.state != ZN_LINK_OPEN)
         return;
-    zn_pair_heard(m, peer);
-    if (m->peers[peer].pair.told_seq != 0)
-        zn_timer_set(&m->heap, &m->audience.timer, m->now_us + ZN_SHUTDOWN_ACK_US);
+    zn_link_heard(m, peer);
+    if (m->peers[peer].link.drain_ping_seq != 0)
+        zn_timer_set(&m->heap, &m->drain.timer, m->now_us + ZN_SHUTDOWN_ACK_US);
 }
 
 /* In a large mesh the two sides ping in turn: after a ping of the other side we are a little earlier than that side. */
-void zn_pair_pinged(struct zn_mesh *m, int peer)
+void zn_link_pinged(struct zn_mesh *m, int peer)
 {
     struct zn_peer *p = &m->peers[peer];
     if (watch_is_needed(m))
@@ -509,38 +509,38 @@ void zn_pair_pinged(struct zn_mesh *m, int peer)
     arm(m, peer);
 }
 
-static void doubt(struct zn_mesh *m, int peer)
+static void probe(struct zn_mesh *m, int peer)
 {
     struct zn_peer *p = &m->peers[peer];
-    if (p->pair.state != ZN_PAIR_OPEN || p->pair.legacy)
+    if (p->link.state != ZN_LINK_OPEN || p->link.legacy)
         return;
-    p->doubted_us = m->now_us;
+    p->suspected_us = m->now_us;
     if (p->detector.unanswered == 0)
         ping_now(m, peer);
 }
 
-void zn_pair_doubts(struct zn_mesh *m, int from, const char *silent)
+void zn_link_probe_suspects(struct zn_mesh *m, int from, const char *silent)
 {
     int named = zmqnet_peers_find(m->peer_file, silent);
     for (int p = 0; p < (int)m->n; p++)
         if (p == named || m->heard[from].connections[p].state == ZMQNET_STATE_DOWN)
-            doubt(m, p);
+            probe(m, p);
 }
 
 /* An overloaded mesh has many silent peers, so this happens once in a second. */
-static void tell_silent(struct zn_mesh *m)
+static void report_silent(struct zn_mesh *m)
 {
     int peer = zn_set_next(&m->silent, 0);
-    if (peer < 0 || !zn_is_allowed(m, &m->silent_told, 1))
+    if (peer < 0 || !zn_rate_limit_allow(m, &m->silent_reports, 1))
         return;
     ping_all(m, m->peers[peer].name);
     m->silent = (struct zn_set){0};
 }
 
-void zn_pair_pong(struct zn_mesh *m, int peer, const struct zn_msg *msg)
+void zn_link_pong(struct zn_mesh *m, int peer, const struct zn_msg *msg)
 {
     struct zn_peer *p = &m->peers[peer];
-    const struct zn_hello *w = &p->pair.waiting;
+    const struct zn_hello *w = &p->link.waiting;
     if (msg->id.seq > p->ping_seq) {
         zn_count_bad(m, ZN_COUNT_unasked_reply, peer);
         return;
@@ -549,8 +549,8 @@ void zn_pair_pong(struct zn_mesh *m, int peer, const struct zn_msg *msg)
         uint32_t us = (uint32_t)(m->now_us - p->ping_us);
         p->rtt_us = p->rtt_us ? p->rtt_us - p->rtt_us / 8 + us / 8 : us;
     }
-    if (msg->id.seq >= p->pair.told_seq)
-        p->pair.told_seq = 0;
+    if (msg->id.seq >= p->link.drain_ping_seq)
+        p->link.drain_ping_seq = 0;
     if (w->from != 0 && msg->id.seq >= w->ping_seq)
         refuse_waiting(m, peer, ZMQNET_CAUSE_CLASH); /* rule 5 */
 }
@@ -558,9 +558,9 @@ void zn_pair_pong(struct zn_mesh *m, int peer, const struct zn_msg *msg)
 /* Our HELLO, which counts as a ping, has no answer yet. */
 static void hello_overdue(struct zn_mesh *m, int peer, enum zn_verdict verdict)
 {
-    const struct zn_hello *w = &m->peers[peer].pair.waiting;
+    const struct zn_hello *w = &m->peers[peer].link.waiting;
     if (verdict == ZN_VERDICT_DOWN)
-        dialled_in_vain(m, peer, ZMQNET_CAUSE_NO_HELLO);
+        dial_failed(m, peer, ZMQNET_CAUSE_NO_HELLO);
     else if (verdict == ZN_VERDICT_SUSPECT && w->from != 0 && w->proven)
         accept_late(m, peer); /* rule 3 */
 }
@@ -568,14 +568,14 @@ static void hello_overdue(struct zn_mesh *m, int peer, enum zn_verdict verdict)
 static void silent(struct zn_mesh *m, int peer, enum zn_verdict verdict)
 {
     struct zn_peer *p = &m->peers[peer];
-    if (verdict == ZN_VERDICT_DOWN && p->pair.legacy) {
+    if (verdict == ZN_VERDICT_DOWN && p->link.legacy) {
         /* A busy legacy program would be as busy on a new connection, so the old connection stays. */
-        zn_detector_start(&p->detector, m->now_us, true);
+        zn_failure_detector_start(&p->detector, m->now_us, true);
         zn_peer_change(m, peer, ZMQNET_STATE_DOWN, ZMQNET_CAUSE_SILENT);
         return;
     }
     if (verdict == ZN_VERDICT_DOWN) {
-        bool others_know = p->doubted_us > p->detector.quiet_us;
+        bool others_know = p->suspected_us > p->detector.quiet_us;
         dial_again(m, peer);
         zn_peer_change(m, peer, ZMQNET_STATE_DOWN, ZMQNET_CAUSE_SILENT);
         if (!others_know && watch_is_needed(m))
@@ -584,24 +584,24 @@ static void silent(struct zn_mesh *m, int peer, enum zn_verdict verdict)
         return;
     }
     if (verdict == ZN_VERDICT_SUSPECT && p->state == ZMQNET_STATE_UP)
-        zn_peer_move(m, peer, ZMQNET_STATE_SUSPECT, ZMQNET_CAUSE_SILENT);
-    if (!p->pair.legacy) /* which knows no ping */
+        zn_peer_set_state(m, peer, ZMQNET_STATE_SUSPECT, ZMQNET_CAUSE_SILENT);
+    if (!p->link.legacy) /* which knows no ping */
         ping(m, peer);
 }
 
-void zn_pair_tick(struct zn_mesh *m, int peer)
+void zn_link_tick(struct zn_mesh *m, int peer)
 {
     struct zn_peer *p = &m->peers[peer];
     if (!p->name) { /* removed from the peers file */
-        zn_deliveries_follow(m, peer);
+        zn_delivery_peer_changed(m, peer);
         return;
     }
     enum zn_verdict verdict =
-        zn_detector_judge(&p->detector, m->now_us, is_answer_due(p), idle_us(m, p));
-    if (verdict != ZN_VERDICT_NONE && p->pair.state == ZN_PAIR_ASKED)
+        zn_failure_detector_check(&p->detector, m->now_us, is_answer_due(p), idle_us(m, p));
+    if (verdict != ZN_VERDICT_NONE && p->link.state == ZN_LINK_HELLO_SENT)
         hello_overdue(m, peer, verdict);
     else if (verdict != ZN_VERDICT_NONE)
         silent(m, peer, verdict);
     arm(m, peer);
-    tell_silent(m);
+    report_silent(m);
 }

@@ -39,12 +39,12 @@ static int tables_open(struct zn_mesh *m, uint64_t seed)
     m->dedup.at = calloc(limits->served_max, sizeof *m->dedup.at);
     m->origins.at = calloc(limits->origins_max, sizeof *m->origins.at);
     if (!m->calls.at || !m->calls.deliveries || !m->dedup.at || !m->origins.at ||
-        !zn_members_sendings(m, m->n))
+        !zn_reconfigure_alloc_sendings(m, m->n))
         return ZMQNET_ENOMEM;
     if (!zn_is_client(m)) {
         m->trace.at = calloc(ZN_TRACE_MAX, sizeof *m->trace.at);
-        m->audience.at = calloc(1u << ZN_SLOT_BITS, sizeof *m->audience.at);
-        if (!m->trace.at || !m->audience.at)
+        m->drain.at = calloc(1u << ZN_SLOT_BITS, sizeof *m->drain.at);
+        if (!m->trace.at || !m->drain.at)
             return ZMQNET_ENOMEM;
     }
     int rc = zn_index_init(&m->dedup.by_id, limits->served_max, seed + 1);
@@ -57,9 +57,9 @@ static int tables_open(struct zn_mesh *m, uint64_t seed)
 
 static void lists_open(struct zn_mesh *m)
 {
-    zn_timer_init(&m->audience.timer, ZN_TAG_CLOSING);
+    zn_timer_init(&m->drain.timer, ZN_TAG_DRAIN);
     zn_list_init(&m->dedup.due);
-    for (int i = 0; i < ZN_CALLER_STATES; i++)
+    for (int i = 0; i < ZN_ORIGIN_STATES; i++)
         zn_list_init(&m->origins.lists[i]);
     for (int i = 0; i < ZN_QUOTA_BUCKETS; i++) {
         zn_list_init(&m->calls.reported[i]);
@@ -93,13 +93,13 @@ int zn_mesh_open(const struct zn_mesh_config *config, uint64_t now_us, struct zn
     lists_open(m);
     zn_rand_seed(&m->rand, config->seed);
     m->dedup.secret = zn_rand_u64(&m->rand);
-    m->dedup.nameless.origin = zn_id_unproved(m->dedup.secret, m->incarnation);
+    m->dedup.anonymous.origin = zn_id_unproved(m->dedup.secret, m->incarnation);
     struct zn_rand rand = {{0}};
     zn_rand_seed(&rand, m->dedup.secret);
-    m->share_hash = zn_hash_new(&rand);
+    m->quota_hash = zn_hash_new(&rand);
     int rc = tables_open(m, m->dedup.secret);
     for (int p = 0; p < (int)m->n && rc == 0; p++) {
-        const char *name = zn_members_name(m, m->peer_file->replicas[p].owner.name);
+        const char *name = zn_reconfigure_intern_name(m, m->peer_file->replicas[p].owner.name);
         rc = name ? 0 : ZMQNET_ENOMEM;
         if (name && *name)
             zn_peer_open(m, p, name);
@@ -122,14 +122,14 @@ void zn_mesh_close(struct zn_mesh **mesh)
         return;
     for (uint32_t i = 0; i < m->calls.fresh; i++)
         if (m->calls.at[i].state != ZN_CALL_FREE)
-            zn_call_free(m, &m->calls.at[i]);
+            zn_call_table_free(m, &m->calls.at[i]);
     for (uint32_t i = 0; i < m->dedup.fresh; i++)
         zn_blob_drop(&m->dedup.at[i].reply);
-    zn_members_close(m);
+    zn_reconfigure_close(m);
     zn_heap_free(&m->heap);
     zn_index_free(&m->origins.by_number);
     zn_index_free(&m->dedup.by_id);
-    free(m->audience.at);
+    free(m->drain.at);
     free(m->trace.at);
     free(m->origins.at);
     free(m->dedup.at);
@@ -156,12 +156,12 @@ static void tick(struct zn_mesh *m)
     size_t room = 2 * (size_t)m->limits.calls_max + 2 * m->n;
     struct zn_timer *t;
     while (m->out->n + room < m->out_max && (t = zn_heap_pop_due(&m->heap, m->now_us)) != NULL) {
-        if (t->tag == ZN_TAG_CLOSING)
-            zn_closing_tick(m);
+        if (t->tag == ZN_TAG_DRAIN)
+            zn_drain_tick(m);
         else if (t->tag & ZN_TAG_PEER)
-            zn_pair_tick(m, (int)(t->tag & ~ZN_TAG_PEER));
+            zn_link_tick(m, (int)(t->tag & ~ZN_TAG_PEER));
         else
-            zn_call_tick(m, &m->calls.at[t->tag]);
+            zn_deadline_tick(m, &m->calls.at[t->tag]);
     }
 }
 
@@ -170,46 +170,46 @@ static void first_message(struct zn_mesh *m, int peer, zn_return_address from, s
 {
     if (msg->kind == ZN_HELLO) {
         m->peers[peer].abilities = msg->abilities;
-        zn_pair_answered(m, peer, msg);
+        zn_link_answered(m, peer, msg);
     } else if (msg->kind == ZN_LEGACY) {
-        zn_pair_legacy(m, peer, from);
+        zn_link_legacy(m, peer, from);
     } else {
         zn_count_bad(m, ZN_COUNT_no_hello, peer);
         if (msg->kind == ZN_REQUEST)
-            zn_serve_refuse(m, from, msg, ZMQNET_EHELLO);
+            zn_recv_request_refuse(m, from, msg, ZMQNET_EHELLO);
     }
 }
 
-static void pair_message(struct zn_mesh *m, int peer, zn_return_address from, struct zn_msg *msg)
+static void link_message(struct zn_mesh *m, int peer, zn_return_address from, struct zn_msg *msg)
 {
-    zn_pair_heard(m, peer);
+    zn_link_heard(m, peer);
     switch (msg->kind) {
-    case ZN_REPLY: zn_call_reply(m, peer, msg); return;
+    case ZN_REPLY: zn_recv_reply(m, peer, msg); return;
     case ZN_REQUEST:
         if (zn_is_client(m)) /* which has no handler */
             zn_count_bad(m, ZN_COUNT_unknown_kind, peer);
         else
-            zn_serve_request(m, peer, from, msg);
+            zn_recv_request(m, peer, from, msg);
         return;
     case ZN_PING:
-        zn_pair_pinged(m, peer);
-        zn_hello_hear(m, peer, msg, true);
+        zn_link_pinged(m, peer);
+        zn_handshake_record(m, peer, msg, true);
         if (msg->closing)
             zn_peer_change(m, peer, ZMQNET_STATE_CLOSING, ZMQNET_CAUSE_CLOSING);
         if (*msg->target)
-            zn_pair_doubts(m, peer, msg->target);
-        zn_serve_ping(m, peer, from, msg);
+            zn_link_probe_suspects(m, peer, msg->target);
+        zn_recv_request_ping(m, peer, from, msg);
         return;
     case ZN_PONG:
-        zn_hello_hear(m, peer, msg, true);
-        zn_pair_pong(m, peer, msg);
+        zn_handshake_record(m, peer, msg, true);
+        zn_link_pong(m, peer, msg);
         return;
     case ZN_HELLO: return; /* a second copy */
     case ZN_BYE:
         if (msg->id.origin != 0)
             zn_dedup_bye(m, msg->id.origin);
         else
-            zn_pair_bye(m, peer);
+            zn_link_bye(m, peer);
         return;
     case ZN_LEGACY: zn_legacy_answer(m, peer, msg); return;
     default: zn_count_bad(m, ZN_COUNT_unknown_kind, peer); return;
@@ -219,28 +219,28 @@ static void pair_message(struct zn_mesh *m, int peer, zn_return_address from, st
 static void message(struct zn_mesh *m, zn_return_address from, struct zn_msg *msg,
                     const struct zn_principal *who)
 {
-    int peer = zn_pair_find(m, zn_return_connection(from));
+    int peer = zn_link_find(m, zn_return_connection(from));
     zn_count(m, ZN_COUNT_messages_in);
     if (who->proof == ZN_PROOF_MISSING)
         zn_count(m, ZN_COUNT_without_key);
     if (peer >= 0)
         m->peers[peer].without_key = who->proof == ZN_PROOF_MISSING;
     if (peer < 0)
-        zn_serve(m, from, msg, who);
-    else if (m->peers[peer].pair.state == ZN_PAIR_ASKED)
+        zn_recv_request_unlinked(m, from, msg, who);
+    else if (m->peers[peer].link.state == ZN_LINK_HELLO_SENT)
         first_message(m, peer, from, msg);
     else
-        pair_message(m, peer, from, msg);
+        link_message(m, peer, from, msg);
 }
 
 /* An unreadable message is answered to a client, never to a peer. */
 static void bad_input(struct zn_mesh *m, const struct zn_event *in)
 {
     const struct zn_msg unread = {.kind = ZN_REPLY};
-    int peer = zn_pair_find(m, zn_return_connection(in->from));
+    int peer = zn_link_find(m, zn_return_connection(in->from));
     zn_count_bad(m, in->counter, peer);
     if (in->msg ? in->msg->id.seq != 0 : peer < 0) /* a posted message has no seq */
-        zn_serve_refuse(m, in->from, in->msg ? in->msg : &unread, in->code);
+        zn_recv_request_refuse(m, in->from, in->msg ? in->msg : &unread, in->code);
 }
 
 /* After BYE no connection is made or kept. */
@@ -261,30 +261,30 @@ static void dispatch(struct zn_mesh *m, const struct zn_event *in)
         m->peers[in->peer].rtt_us = in->rtt_us;
         m->peers[in->peer].path = in->cause;
         return;
-    case ZN_EV_DIALLED: zn_pair_dialled(m, in->peer, in->connection); return;
-    case ZN_EV_DIAL_FAILED: zn_pair_dial_failed(m, in->peer, in->cause); return;
+    case ZN_EV_DIALLED: zn_link_dialled(m, in->peer, in->connection); return;
+    case ZN_EV_DIAL_FAILED: zn_link_dial_failed(m, in->peer, in->cause); return;
     case ZN_EV_CLOSED:
-        zn_closing_remove(m, in->connection);
-        zn_pair_closed(m, in->connection);
+        zn_drain_remove_client(m, in->connection);
+        zn_link_closed(m, in->connection);
         return;
-    case ZN_EV_MOVED: zn_pair_moved(m, in->connection); return;
-    case ZN_EV_BODY_MOVED: zn_call_body_moved(m, in->id, in->connection); return;
+    case ZN_EV_PROGRESS: zn_link_progress(m, in->connection); return;
+    case ZN_EV_BODY_PROGRESS: zn_deadline_extend(m, in->id, in->connection); return;
     case ZN_EV_MSG: message(m, in->from, in->msg, &in->principal); return;
     case ZN_EV_CALL: zn_call_begin(m, in->call); return;
-    case ZN_EV_ANSWER: zn_serve_answer(m, in->token, in->code, in->body); return;
+    case ZN_EV_ANSWER: zn_recv_request_answer(m, in->token, in->code, in->body); return;
     case ZN_EV_COUNT: zn_count_bad(m, in->counter, -1); return;
     case ZN_EV_BAD: bad_input(m, in); return;
     case ZN_EV_DRAIN:
         enter(m, ZN_PHASE_DRAINING);
         if (!zn_is_client(m))
-            zn_closing_begin(m);
+            zn_drain_begin(m);
         return;
     case ZN_EV_CLOSE:
         enter(m, ZN_PHASE_CLOSING);
-        zn_calls_close(m);
+        zn_deadline_expire_all(m);
         return;
     case ZN_EV_BYE:
-        zn_pairs_say_bye(m);
+        zn_link_send_byes(m);
         enter(m, ZN_PHASE_LEFT);
         return;
     case ZN_EV_FLUSH: zn_flush(m); return;
@@ -302,10 +302,10 @@ static void step_begin(struct zn_mesh *m, uint64_t now_us, struct zn_actions *ou
     if (now_us > m->now_us)
         m->now_us = now_us;
     if (m->calls.changed_n > 0)
-        zn_calls_free_finished(m);
+        zn_call_table_free_finished(m);
     if (m->phase == ZN_PHASE_OPENED) { /* actions can be emitted from now on */
         m->phase = ZN_PHASE_RUNNING;
-        zn_members_dial(m);
+        zn_reconfigure_dial(m);
     }
 }
 
@@ -313,7 +313,7 @@ enum zn_update_fault zn_mesh_update(struct zn_mesh *m, uint64_t now_us, struct z
                                     struct zn_actions *out)
 {
     step_begin(m, now_us, out, NULL);
-    return zn_members_update(m, u);
+    return zn_reconfigure_apply(m, u);
 }
 
 int zn_mesh_step(struct zn_mesh *m, uint64_t now_us, const struct zn_event *in,
@@ -322,7 +322,7 @@ int zn_mesh_step(struct zn_mesh *m, uint64_t now_us, const struct zn_event *in,
     step_begin(m, now_us, out, in->address);
     dispatch(m, in);
     if (m->calls.changed_n > 0)
-        zn_calls_decide(m);
+        zn_quorum_decide(m);
     return in->type == ZN_EV_FLUSH && zn_flush_is_due(m);
 }
 

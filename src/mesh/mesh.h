@@ -83,8 +83,8 @@ enum zn_event_type {
     ZN_EV_DIALLED, /* peer, connection: after DIAL; dialling has ended */
     ZN_EV_DIAL_FAILED, /* peer, cause: no address of the peer answered; the next round follows */
     ZN_EV_CLOSED,      /* connection: lost, or closed by the other side */
-    ZN_EV_MOVED,       /* connection: part of a long message has come, or was taken */
-    ZN_EV_BODY_MOVED,  /* id, connection: part of the long body of this call, or of the answer, has
+    ZN_EV_PROGRESS,       /* connection: part of a long message has come, or was taken */
+    ZN_EV_BODY_PROGRESS,  /* id, connection: part of the long body of this call, or of the answer, has
                         * moved there */
     ZN_EV_MSG,         /* from, msg */
     ZN_EV_COUNT,       /* counter: bad input was dropped */
@@ -293,7 +293,7 @@ const char *zn_counter_name(enum zn_counter counter);
 /* The share (base/quota.h) of the owner of a message whose handler runs. */
 uint32_t zn_mesh_share(struct zn_mesh *m, uint64_t token);
 /* Has this call sent a request on the connection of a pair, and no answer yet? */
-bool zn_mesh_waits(struct zn_mesh *m, struct zmqnet_id id, zn_connection pair);
+bool zn_mesh_waits(struct zn_mesh *m, struct zmqnet_id id, zn_connection link);
 /* Calls and served requests that are not complete; while draining also requests that have not left,
  * and peers and clients that have not confirmed our end. 0 ends a drain. */
 size_t zn_mesh_open_count(const struct zn_mesh *m);

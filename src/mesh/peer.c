@@ -15,7 +15,7 @@
 
 #define TO(state) (1u << ZMQNET_STATE_##state)
 static const struct {
-    unsigned moves;
+    unsigned transitions;
     enum zn_note_id note;
 } states[] = {
     [ZMQNET_STATE_CONNECTING] = {TO(UP) | TO(CLOSING) | TO(DOWN), ZN_NOTE_PEER_CONNECTING},
@@ -42,7 +42,7 @@ void zn_peer_open(struct zn_mesh *m, int peer, const char *name)
 {
     struct zn_peer *p = &m->peers[peer];
     zn_timer_clear(&m->heap, &p->timer); /* of the replica that had the slot before */
-    assert(!p->name && p->queue.n == 0 && p->flight_n == 0);
+    assert(!p->name && p->queue.n == 0 && p->inflight_n == 0);
     *p = (struct zn_peer){
         .name = name,
         .state = peer == m->self ? ZMQNET_STATE_SELF : ZMQNET_STATE_CONNECTING,
@@ -51,7 +51,7 @@ void zn_peer_open(struct zn_mesh *m, int peer, const char *name)
         .joined_us = m->now_us,
         .own_mask = own_mask(m->dedup.secret, name),
         /* The second number differs for the next replica that gets this slot. */
-        .pair.secret = (m->limits.secrets[peer] ^ zn_rand_u64(&m->rand)) | 1,
+        .link.secret = (m->limits.secrets[peer] ^ zn_rand_u64(&m->rand)) | 1,
         .sendings = p->sendings,
         .deliveries = p->deliveries,
         .queue = p->queue,
@@ -59,36 +59,36 @@ void zn_peer_open(struct zn_mesh *m, int peer, const char *name)
     };
 }
 
-void zn_peer_move(struct zn_mesh *m, int peer, enum zmqnet_state to, enum zmqnet_cause cause)
+void zn_peer_set_state(struct zn_mesh *m, int peer, enum zmqnet_state to, enum zmqnet_cause cause)
 {
     struct zn_peer *p = &m->peers[peer];
     p->cause = cause;
     if (p->state == to)
         return;
-    assert(states[p->state].moves & (1u << to));
+    assert(states[p->state].transitions & (1u << to));
     p->state = to;
     p->since_us = m->now_us;
-    zn_note_peer(m, states[to].note, peer, cause)->state = to;
+    zn_actions_note_peer(m, states[to].note, peer, cause)->state = to;
 }
 
 void zn_peer_change(struct zn_mesh *m, int peer, enum zmqnet_state to, enum zmqnet_cause cause)
 {
-    zn_peer_move(m, peer, to, cause);
-    zn_deliveries_follow(m, peer);
+    zn_peer_set_state(m, peer, to, cause);
+    zn_delivery_peer_changed(m, peer);
 }
 
 void zn_peer_up(struct zn_mesh *m, int peer, uint64_t incarnation, bool closing)
 {
     struct zn_peer *p = &m->peers[peer];
-    bool restarted = p->incarnation != 0 && p->incarnation != incarnation && !p->pair.legacy;
+    bool restarted = p->incarnation != 0 && p->incarnation != incarnation && !p->link.legacy;
     if (restarted)
-        zn_note_peer(m, ZN_NOTE_PEER_RESTARTED, peer, ZMQNET_CAUSE_RESTARTED);
+        zn_actions_note_peer(m, ZN_NOTE_PEER_RESTARTED, peer, ZMQNET_CAUSE_RESTARTED);
     if (p->incarnation != incarnation)
         p->claims_client = zn_id_needs_proof(incarnation) ||
                            zn_index_find(&m->origins.by_number, incarnation, 0) != ZN_NONE;
     p->incarnation = incarnation;
     p->left = false;
-    memset(p->ways, 0, sizeof p->ways); /* the line may be another one */
+    memset(p->routes, 0, sizeof p->routes); /* the line may be another one */
     zn_peer_change(m, peer, ZMQNET_STATE_UP, restarted ? ZMQNET_CAUSE_RESTARTED : p->path);
     if (closing)
         zn_peer_change(m, peer, ZMQNET_STATE_CLOSING, ZMQNET_CAUSE_CLOSING);

@@ -11,7 +11,7 @@
  */
 #include "mesh/internal.h"
 
-struct zmqnet_delivery *zn_call_receipt(struct zn_mesh *m, const struct zn_call *c,
+struct zmqnet_delivery *zn_quorum_receipt(struct zn_mesh *m, const struct zn_call *c,
                                         size_t *deliveries_n)
 {
     int one = c->spec.target >= 0 ? c->spec.target : c->via;
@@ -51,7 +51,7 @@ static enum zmqnet_cause status_cause(struct zn_mesh *m, const struct zn_call *c
 
 static void emit_done(struct zn_mesh *m, struct zn_call *c, const struct zn_msg *receipt)
 {
-    struct zn_action *a = zn_emit(m, ZN_ACT_DONE);
+    struct zn_action *a = zn_actions_emit(m, ZN_ACT_DONE);
     a->tag = c->spec.tag;
     a->peer = c->via;
     a->done = (zmqnet_receipt){
@@ -74,7 +74,7 @@ static void emit_done(struct zn_mesh *m, struct zn_call *c, const struct zn_msg 
         a->done.deliveries = receipt->deliveries;
         a->done.deliveries_n = receipt->deliveries_n;
     } else {
-        a->done.deliveries = zn_call_receipt(m, c, &a->done.deliveries_n);
+        a->done.deliveries = zn_quorum_receipt(m, c, &a->done.deliveries_n);
     }
     a->done.cause = status_cause(m, c, &a->done, receipt != NULL);
     a->status_view = receipt ? receipt->status : NULL;
@@ -94,16 +94,16 @@ static void deliveries_show_pending(struct zn_mesh *m, struct zn_call *c)
     }
 }
 
-void zn_call_complete(struct zn_mesh *m, struct zn_call *c, int status,
+void zn_quorum_complete(struct zn_mesh *m, struct zn_call *c, int status,
                       const struct zn_msg *receipt)
 {
     c->status = status;
-    c->clock.look_us = UINT64_MAX;
-    zn_call_move(c, ZN_CALL_REPORTED);
-    zn_call_closed(m, c);
-    zn_quota_charge(&m->calls.complete, c->share, 1);
+    c->clock.linger_us = UINT64_MAX;
+    zn_call_set_state(c, ZN_CALL_REPORTED);
+    zn_call_table_release_quota(m, c);
+    zn_quota_charge(&m->calls.complete, c->bucket, 1);
     if (c->traced)
-        zn_step_add(m, ZMQNET_STEP_RECEIPT, c->id, -1, status)->took_us =
+        zn_trace_add(m, ZMQNET_STEP_RECEIPT, c->id, -1, status)->took_us =
             (uint32_t)(m->now_us - c->clock.start_us);
     bool stragglers = !zn_is_client(m) && c->pending > 0;
     if (stragglers)
@@ -111,18 +111,18 @@ void zn_call_complete(struct zn_mesh *m, struct zn_call *c, int status,
     c->follows = stragglers && c->spec.follow_up;
     /* While the user waits for the stragglers, the call does not give way. */
     if (c->served != ZN_NONE || (stragglers && !c->follows)) {
-        zn_list_append(&m->calls.reported[c->share], ZN_CHAIN(m->calls.at, links), c->slot);
+        zn_list_append(&m->calls.reported[c->bucket], ZN_CHAIN(m->calls.at, links), c->slot);
         c->listed = true;
     }
     if (c->served == ZN_NONE)
         emit_done(m, c, receipt);
     else if (m->dedup.at[c->served].submit_return)
-        zn_answer_due(m, &m->dedup.at[c->served], ZN_ANSWER_SUBMIT);
+        zn_dedup_queue_answer(m, &m->dedup.at[c->served], ZN_ANSWER_SUBMIT);
 }
 
 /* ---- a client's call ---- */
 
-bool zn_call_may_find_another(struct zn_mesh *m, const struct zn_call *c)
+bool zn_quorum_may_find_another(struct zn_mesh *m, const struct zn_call *c)
 {
     for (int p = 0; p < (int)m->n; p++)
         if (m->peers[p].state == ZMQNET_STATE_CONNECTING && zn_call_delivery(m, c, p)->name)
@@ -130,35 +130,35 @@ bool zn_call_may_find_another(struct zn_mesh *m, const struct zn_call *c)
     return false;
 }
 
-bool zn_call_ask_another(struct zn_mesh *m, struct zn_call *c)
+bool zn_quorum_redirect(struct zn_mesh *m, struct zn_call *c)
 {
     struct zn_sending *t = zn_call_sending(m, c, c->via);
-    t->unfit = t->unfit_for_good = true;
-    if (!zn_delivery_is_free(m, c) || (t->crossed && !c->spec.idempotent))
+    t->unfit = t->unfit_permanently = true;
+    if (!zn_delivery_is_unpinned(m, c) || (t->maybe_ran && !c->spec.idempotent))
         return false;
     int next = zn_coordinator_choose(m, c);
-    if (next < 0 && (t->crossed || c->ran || !zn_call_may_find_another(m, c)))
+    if (next < 0 && (t->maybe_ran || c->ran || !zn_quorum_may_find_another(m, c)))
         return false;
     /* An earlier coordinator may have the message. */
-    zn_delivery_leave(m, c, next, t->crossed ? ZMQNET_OUTCOME_UNKNOWN : ZMQNET_OUTCOME_NEVER_SENT);
+    zn_delivery_fail_over(m, c, next, t->maybe_ran ? ZMQNET_OUTCOME_UNKNOWN : ZMQNET_OUTCOME_NEVER_SENT);
     return true;
 }
 
-bool zn_call_try_another(struct zn_mesh *m, struct zn_call *c, int code)
+bool zn_quorum_try_another(struct zn_mesh *m, struct zn_call *c, int code)
 {
     struct zn_sending *t = c->via >= 0 ? zn_call_sending(m, c, c->via) : NULL;
-    if (!t || t->sends == 0 || !zn_delivery_is_free(m, c) || !c->spec.idempotent ||
+    if (!t || t->sends == 0 || !zn_delivery_is_unpinned(m, c) || !c->spec.idempotent ||
         c->spec.ask != ZN_ASK_ONE || c->spec.target >= 0)
         return false;
     t->unfit = code != 0;
     m->peers[c->via].avoid_until_us = m->now_us + ZN_AVOID_US;
-    m->peers[c->via].ways[c->spec.ask].seq = 0;
+    m->peers[c->via].routes[c->spec.ask].seq = 0;
     int next = zn_coordinator_choose(m, c);
     if (next < 0 || next == c->via)
         return false;
-    zn_delivery_leave(m, c, next, code == 0 ? ZMQNET_OUTCOME_UNKNOWN : ZMQNET_OUTCOME_ACKED);
+    zn_delivery_fail_over(m, c, next, code == 0 ? ZMQNET_OUTCOME_UNKNOWN : ZMQNET_OUTCOME_ACKED);
     if (code == ZMQNET_CODE_MAYBE_DONE)
-        zn_call_sending(m, c, next)->crossed = true;
+        zn_call_sending(m, c, next)->maybe_ran = true;
     return true;
 }
 
@@ -183,7 +183,7 @@ static void replace_coordinator(struct zn_mesh *m, struct zn_call *c)
     const struct zn_sending *t = zn_call_sending(m, c, c->via);
     int next = zn_coordinator_choose(m, c);
     if (next >= 0) /* a copy that is still in the queue says nothing new about this coordinator */
-        zn_delivery_leave(m, c, next,
+        zn_delivery_fail_over(m, c, next,
                           t->state == ZN_DELIVERY_QUEUED ? t->left : ZMQNET_OUTCOME_UNKNOWN);
     else if (!m->peers[c->via].name)
         zn_delivery_give_up(m, c, c->via, ZMQNET_CAUSE_REMOVED);
@@ -194,7 +194,7 @@ static void client_decide(struct zn_mesh *m, struct zn_call *c)
     if (c->pending > 0) {
         if (c->via < 0)
             c->via = zn_coordinator_choose(m, c);
-        else if (zn_delivery_may_leave(m, c))
+        else if (zn_delivery_may_fail_over(m, c))
             replace_coordinator(m, c);
         if (c->via >= 0 && zn_call_sending(m, c, c->via)->state == ZN_DELIVERY_IDLE)
             zn_delivery_begin(m, c, c->via);
@@ -204,7 +204,7 @@ static void client_decide(struct zn_mesh *m, struct zn_call *c)
     enum zmqnet_outcome outcome =
         c->via < 0 ? ZMQNET_OUTCOME_NEVER_SENT : zn_call_delivery(m, c, c->via)->outcome;
     deliveries_without_receipt(m, c, outcome);
-    zn_call_complete(m, c, statuses[outcome], NULL);
+    zn_quorum_complete(m, c, statuses[outcome], NULL);
 }
 
 /* ---- a replica's call ---- */
@@ -225,24 +225,24 @@ static int64_t answers_to_come_us(struct zn_mesh *m, const struct zn_call *c)
 static void replica_decide(struct zn_mesh *m, struct zn_call *c)
 {
     if (c->have >= c->need) {
-        zn_call_complete(m, c, 0, NULL);
+        zn_quorum_complete(m, c, 0, NULL);
     } else if (c->spec.ask == ZN_ASK_ONE && c->pending == 0) {
-        zn_call_complete(m, c, statuses[zn_call_delivery(m, c, c->spec.target)->outcome], NULL);
+        zn_quorum_complete(m, c, statuses[zn_call_delivery(m, c, c->spec.target)->outcome], NULL);
     } else if (c->refused_by_self) {
-        zn_call_complete(m, c, ZMQNET_EREFUSED, NULL);
+        zn_quorum_complete(m, c, ZMQNET_EREFUSED, NULL);
     } else if (c->have + c->pending < c->need) {
         int64_t rtt_us = answers_to_come_us(m, c);
         if (rtt_us < 0) {
-            zn_call_complete(m, c, ZMQNET_ENOQUORUM, NULL);
-        } else if (c->clock.look_us == UINT64_MAX) {
+            zn_quorum_complete(m, c, ZMQNET_ENOQUORUM, NULL);
+        } else if (c->clock.linger_us == UINT64_MAX) {
             /* A moment later the receipt can include the acks of healthy peers. */
-            c->clock.look_us = m->now_us + ZN_STRAGGLER_WAIT_US + (uint64_t)rtt_us;
-            zn_call_arm(m, c);
+            c->clock.linger_us = m->now_us + ZN_STRAGGLER_WAIT_US + (uint64_t)rtt_us;
+            zn_call_table_arm(m, c);
         }
     }
 }
 
-void zn_calls_decide(struct zn_mesh *m)
+void zn_quorum_decide(struct zn_mesh *m)
 {
     for (uint32_t i = 0; i < m->calls.changed_n; i++) {
         struct zn_call *c = &m->calls.at[m->calls.changed[i]];

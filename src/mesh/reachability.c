@@ -8,14 +8,14 @@
  * peers files may differ in order and addresses. Rows from a peers file with other names are
  * ignored.
  *
- * A row changes the state of no peer: at most we ping the replicas that it calls down (zn_pair_doubts). A row is forgotten
+ * A row changes the state of no peer: at most we ping the replicas that it calls down (zn_link_probe_suspects). A row is forgotten
  * when the next two are overdue. The hash of the names beside a row says which replicas the peer knows (reconfigure.c).
  */
 #include "mesh/internal.h"
 
 #include <assert.h>
 
-void zn_reach_tell(struct zn_mesh *m, struct zn_msg *msg)
+void zn_reachability_attach(struct zn_mesh *m, struct zn_msg *msg)
 {
     if (zn_is_client(m))
         return;
@@ -29,9 +29,9 @@ void zn_reach_tell(struct zn_mesh *m, struct zn_msg *msg)
     msg->peers_hash = m->peer_file->hash;
 }
 
-void zn_reach_hear(struct zn_mesh *m, int peer, const struct zn_msg *msg)
+void zn_reachability_record(struct zn_mesh *m, int peer, const struct zn_msg *msg)
 {
-    struct zn_heard *h = &m->heard[peer];
+    struct zn_reachability *h = &m->heard[peer];
     assert(peer != m->self);
     if (msg->names_hash != 0)
         m->peers[peer].names_hash = msg->names_hash;
@@ -42,12 +42,12 @@ void zn_reach_hear(struct zn_mesh *m, int peer, const struct zn_msg *msg)
         h->connections[m->peer_file->sorted[i]] = msg->connections[i];
 }
 
-size_t zn_reach_view(struct zn_mesh *m, uint64_t now_us)
+size_t zn_reachability_view(struct zn_mesh *m, uint64_t now_us)
 {
     uint64_t keep_us = 2 * zn_idle_us(m->n) + ZN_REACH_US;
     size_t n = 0;
     for (int p = 0; p < (int)m->n; p++) {
-        const struct zn_heard *h = &m->heard[p];
+        const struct zn_reachability *h = &m->heard[p];
         uint64_t age_us = now_us - h->at_us;
         if (!zn_is_member(m, p) || h->at_us == 0 || age_us > keep_us)
             continue;

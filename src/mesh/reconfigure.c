@@ -20,11 +20,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-void zn_members_dial(struct zn_mesh *m)
+void zn_reconfigure_dial(struct zn_mesh *m)
 {
     for (int p = 0; p < (int)m->n; p++)
         if (p != m->self && m->peers[p].name && (m->via_only < 0 || m->via_only == p))
-            zn_pair_want(m, p);
+            zn_link_enable(m, p);
 }
 
 bool zn_mesh_is_up(const struct zn_mesh *m, int peer) { return zn_peer_is_up(&m->peers[peer]); }
@@ -67,7 +67,7 @@ static enum zn_update_fault check(const struct zn_mesh *m, struct zn_update *u)
 
 /* ---- names ---- */
 
-const char *zn_members_name(struct zn_mesh *m, const char *text)
+const char *zn_reconfigure_intern_name(struct zn_mesh *m, const char *text)
 {
     for (struct zn_name *name = m->names; name; name = name->next)
         if (strcmp(name->text, text) == 0)
@@ -81,7 +81,7 @@ const char *zn_members_name(struct zn_mesh *m, const char *text)
     return name->text;
 }
 
-bool zn_members_sendings(struct zn_mesh *m, uint32_t n)
+bool zn_reconfigure_alloc_sendings(struct zn_mesh *m, uint32_t n)
 {
     bool room = true;
     for (struct zn_peer *p = m->peers; room && p < m->peers + n; p++)
@@ -116,7 +116,7 @@ static void names_free_unused(struct zn_mesh *m)
     }
 }
 
-void zn_members_close(struct zn_mesh *m)
+void zn_reconfigure_close(struct zn_mesh *m)
 {
     for (struct zn_peer *p = m->peers; p < m->peers + ZN_REPLICAS_MAX; p++) {
         free(p->sendings);
@@ -141,7 +141,7 @@ static bool is_in_use(struct zn_mesh *m, int peer)
 
 /* Prefers a free slot in the present rows, and takes the slot of a replica that is removed only if the rows cannot become
  * longer. -1: calls are open in all slots. */
-static int slot_take(struct zn_mesh *m, const struct zn_update *u, const struct zn_set *taken,
+static int slot_alloc(struct zn_mesh *m, const struct zn_update *u, const struct zn_set *taken,
                      uint32_t *n)
 {
     for (int p = 0; p < (int)m->n; p++)
@@ -171,10 +171,10 @@ static enum zn_update_fault place(struct zn_mesh *m, struct zn_update *u, uint32
         if (in_file >= 0)
             slot = slots[in_file];
         else if (slot < 0)
-            slot = slot_take(m, u, &taken, n);
+            slot = slot_alloc(m, u, &taken, n);
         if (slot < 0)
             return refuse(u, ZN_UPDATE_FULL, name);
-        if (!zn_members_name(m, name))
+        if (!zn_reconfigure_intern_name(m, name))
             return refuse(u, ZN_UPDATE_NO_MEMORY, "");
         zn_set_add(&taken, slot);
         slots[i] = (uint8_t)slot;
@@ -185,11 +185,11 @@ static enum zn_update_fault place(struct zn_mesh *m, struct zn_update *u, uint32
 
 /* ---- longer rows ---- */
 
-static bool rows_lengthen(struct zn_mesh *m, uint32_t n)
+static bool rows_grow(struct zn_mesh *m, uint32_t n)
 {
     size_t calls = m->limits.calls_max;
     struct zmqnet_delivery *deliveries = calloc(calls * n, sizeof *deliveries);
-    if (!deliveries || !zn_members_sendings(m, n)) {
+    if (!deliveries || !zn_reconfigure_alloc_sendings(m, n)) {
         free(deliveries);
         return false;
     }
@@ -207,16 +207,16 @@ static bool rows_lengthen(struct zn_mesh *m, uint32_t n)
 static void member_remove(struct zn_mesh *m, int peer)
 {
     struct zn_peer *p = &m->peers[peer];
-    zn_pair_unwant(m, peer);
+    zn_link_disable(m, peer);
     zn_dedup_disown(m, peer);
-    zn_peer_move(m, peer, ZMQNET_STATE_DOWN, ZMQNET_CAUSE_REMOVED);
+    zn_peer_set_state(m, peer, ZMQNET_STATE_DOWN, ZMQNET_CAUSE_REMOVED);
     p->incarnation = 0;
     p->name = NULL;
     zn_timer_set(&m->heap, &p->timer, m->now_us);
 }
 
 /* So many replicas of the new file meet each majority of the last one. */
-static uint32_t meeting_n(const zmqnet_peers *last, const zmqnet_peers *placed)
+static uint32_t intersecting_n(const zmqnet_peers *last, const zmqnet_peers *placed)
 {
     uint32_t in_both = 0, last_n = (uint32_t)last->members_n, n = (uint32_t)placed->members_n;
     for (size_t i = 0; i < placed->members_n; i++) {
@@ -233,7 +233,7 @@ static void change(struct zn_mesh *m, const zmqnet_peers *placed)
     bool others = before->names_hash != placed->names_hash;
     if (others) {
         m->last_names_hash = before->names_hash;
-        m->meeting_n = meeting_n(before, placed);
+        m->intersecting_n = intersecting_n(before, placed);
     }
     for (uint32_t p = 0; p < m->n; p++) {
         if (others) /* the rows are about other replicas */
@@ -245,20 +245,20 @@ static void change(struct zn_mesh *m, const zmqnet_peers *placed)
         if (strcmp(placed->replicas[p].owner.name, m->peers[p].name) != 0)
             member_remove(m, (int)p);
         else if (strcmp(before->replicas[p].endpoint, placed->replicas[p].endpoint) != 0)
-            zn_pair_relocated(m, (int)p);
+            zn_link_relocated(m, (int)p);
     }
     m->peer_file = placed;
     m->members_n = (uint32_t)placed->members_n;
     for (uint32_t p = 0; p < m->n; p++)
         if (!m->peers[p].name && placed->replicas[p].shown.name)
-            zn_peer_open(m, (int)p, zn_members_name(m, placed->replicas[p].owner.name));
+            zn_peer_open(m, (int)p, zn_reconfigure_intern_name(m, placed->replicas[p].owner.name));
     zn_peers_drop(&before);
-    zn_members_dial(m);
+    zn_reconfigure_dial(m);
     if (!zn_is_client(m))
-        zn_pairs_tell(m);
+        zn_link_announce_config(m);
 }
 
-enum zn_update_fault zn_members_update(struct zn_mesh *m, struct zn_update *u)
+enum zn_update_fault zn_reconfigure_apply(struct zn_mesh *m, struct zn_update *u)
 {
     uint32_t n = m->n;
     enum zn_update_fault fault = check(m, u);
@@ -266,7 +266,7 @@ enum zn_update_fault zn_members_update(struct zn_mesh *m, struct zn_update *u)
         fault = place(m, u, &n);
     if (fault != ZN_UPDATE_TAKEN)
         return fault;
-    if (n > m->n && !rows_lengthen(m, n)) {
+    if (n > m->n && !rows_grow(m, n)) {
         zn_peers_drop(&u->placed);
         return refuse(u, ZN_UPDATE_NO_MEMORY, "");
     }

@@ -16,14 +16,14 @@ static void late(struct zn_mesh *m, int peer, const struct zn_msg *msg)
     zn_count(m, ZN_COUNT_late_reply);
     m->peers[peer].counts.late++;
     if (!zn_is_client(m))
-        zn_step_add(m, ZMQNET_STEP_LATE, msg->id, peer, msg->code);
+        zn_trace_add(m, ZMQNET_STEP_LATE, msg->id, peer, msg->code);
 }
 
 /* A reply without a call is late if the call existed once, else unasked. */
 static void count_stray(struct zn_mesh *m, int peer, const struct zn_msg *msg)
 {
     bool ours = msg->id.origin == m->incarnation && msg->id.seq >= 1 && msg->id.seq <= m->calls.seq;
-    if (!ours && !zn_dedup_was_here(m, msg->id)) {
+    if (!ours && !zn_dedup_has_seen(m, msg->id)) {
         zn_count_bad(m, ZN_COUNT_unasked_reply, peer);
         return;
     }
@@ -45,9 +45,9 @@ static void delivery_not_run(struct zn_mesh *m, struct zn_call *c, int peer,
     if (backoff_us > ZN_RETRY_BACKOFF_MAX_US)
         backoff_us = ZN_RETRY_BACKOFF_MAX_US;
     k->backoffs++;
-    if (k->again_us == UINT64_MAX)
-        k->again_us = m->now_us + backoff_us / 2 + zn_rand_below(&m->rand, backoff_us / 2);
-    zn_call_arm(m, c);
+    if (k->backoff_until_us == UINT64_MAX)
+        k->backoff_until_us = m->now_us + backoff_us / 2 + zn_rand_below(&m->rand, backoff_us / 2);
+    zn_call_table_arm(m, c);
 }
 
 /* Our request and the peer's announcement have crossed, or the announcement was lost. An earlier
@@ -58,7 +58,7 @@ static void delivery_turned_away(struct zn_mesh *m, struct zn_call *c, int peer)
     zn_peer_change(m, peer, ZMQNET_STATE_CLOSING, ZMQNET_CAUSE_CLOSING);
     if (c->spec.ask == ZN_ASK_STATUS)
         zn_delivery_settle(m, c, peer, ZMQNET_OUTCOME_NEVER_SENT, ZMQNET_CAUSE_CLOSING);
-    else if (zn_call_sending(m, c, peer)->crossed)
+    else if (zn_call_sending(m, c, peer)->maybe_ran)
         delivery_not_run(m, c, peer, ZMQNET_CAUSE_CLOSING);
     else
         zn_delivery_undo(m, c, peer);
@@ -69,7 +69,7 @@ static void delivery_turned_away(struct zn_mesh *m, struct zn_call *c, int peer)
 static void delivery_misdirected(struct zn_mesh *m, struct zn_call *c, int peer, int code)
 {
     bool is_reload = c->spec.ask == ZN_ASK_STATUS;
-    if (zn_is_client(m) && zn_call_ask_another(m, c))
+    if (zn_is_client(m) && zn_quorum_redirect(m, c))
         return;
     zn_delivery_settle(m, c, peer, ZMQNET_OUTCOME_NEVER_SENT,
                        code == ZMQNET_ECONFIG && !is_reload ? ZMQNET_CAUSE_STRANGER
@@ -105,7 +105,7 @@ static void delivery_rejected(struct zn_mesh *m, struct zn_call *c, int peer, in
 }
 
 /* An earlier coordinator, or incarnation of the coordinator, may have sent the message to any replica. */
-static void receipt_doubt(struct zn_msg *msg)
+static void receipt_mark_uncertain(struct zn_msg *msg)
 {
     if (msg->code == ZMQNET_ENEVERSENT)
         msg->code = ZMQNET_EUNKNOWN;
@@ -122,56 +122,56 @@ static void receipt_doubt(struct zn_msg *msg)
 static void client_answered(struct zn_mesh *m, struct zn_call *c, int peer, struct zn_msg *msg)
 {
     if (peer != c->via) /* an earlier coordinator has answered first */
-        zn_delivery_leave(m, c, peer, ZMQNET_OUTCOME_UNKNOWN);
-    if (zn_call_sending(m, c, peer)->crossed)
-        receipt_doubt(msg);
+        zn_delivery_fail_over(m, c, peer, ZMQNET_OUTCOME_UNKNOWN);
+    if (zn_call_sending(m, c, peer)->maybe_ran)
+        receipt_mark_uncertain(msg);
     if (c->spec.ask != ZN_ASK_STATUS)
         zn_coordinator_answered(m, c, peer, msg->code);
-    zn_call_complete(m, c, msg->code, msg);
+    zn_quorum_complete(m, c, msg->code, msg);
     zn_delivery_settle(m, c, peer, ZMQNET_OUTCOME_ACKED, ZMQNET_CAUSE_NONE);
 }
 
 /* All replicas that could be asked have refused. After a pause the call asks those again that may handle the message
  * later. The last refusal is the answer to the caller if no replica may, or too little time is left. */
-static bool asks_all_again(struct zn_mesh *m, struct zn_call *c, int code)
+static bool retries_all(struct zn_mesh *m, struct zn_call *c, int code)
 {
     struct zn_call_clock *k = &c->clock;
     uint64_t last_us = k->deadline_us - c->spec.timeout_us / 8;
-    bool may = zn_delivery_is_free(m, c) && zn_call_may_find_another(m, c);
+    bool may = zn_delivery_is_unpinned(m, c) && zn_quorum_may_find_another(m, c);
     if (m->now_us >= last_us)
         return false;
     zn_call_sending(m, c, c->via)->unfit = true;
     for (int p = 0; p < (int)m->n; p++) {
         struct zn_sending *t = zn_call_sending(m, c, p);
-        if (t->unfit && !t->unfit_for_good) {
+        if (t->unfit && !t->unfit_permanently) {
             t->unfit = false;
             may = true;
         }
     }
-    zn_call_sending(m, c, c->via)->crossed |= code == ZMQNET_CODE_MAYBE_DONE;
+    zn_call_sending(m, c, c->via)->maybe_ran |= code == ZMQNET_CODE_MAYBE_DONE;
     if (!may)
         return false;
     delivery_not_run(m, c, c->via, ZMQNET_CAUSE_COORDINATOR);
-    k->again_us = k->again_us < last_us ? k->again_us : last_us;
-    zn_call_arm(m, c);
+    k->backoff_until_us = k->backoff_until_us < last_us ? k->backoff_until_us : last_us;
+    zn_call_table_arm(m, c);
     return true;
 }
 
 /* The replica could not handle the message now, or never: the channel is not open there. Returns whether the call goes
  * on, at this replica or another one. */
-static bool goes_on(struct zn_mesh *m, struct zn_call *c, int peer, const struct zn_msg *msg)
+static bool retries_refusal(struct zn_mesh *m, struct zn_call *c, int peer, const struct zn_msg *msg)
 {
     struct zn_sending *t = zn_call_sending(m, c, peer);
     int code = c->spec.ask == ZN_ASK_ONE && c->spec.target < 0 ? msg->deliveries[0].code : 0;
     bool never = code == ZMQNET_CODE_MAX && c->spec.channel > 0;
     bool unfit = code == ZMQNET_CODE_TRY_ANOTHER || code == ZMQNET_CODE_MAYBE_DONE || never;
-    t->unfit_for_good |= never;
+    t->unfit_permanently |= never;
     if (unfit)
         t->rerun++;
     c->ran |= unfit;
     if (peer == c->via)
         return unfit && c->spec.idempotent &&
-               (zn_call_try_another(m, c, code) || asks_all_again(m, c, code));
+               (zn_quorum_try_another(m, c, code) || retries_all(m, c, code));
     if (!unfit && !t->unfit)
         return false;
     t->unfit = true;
@@ -197,7 +197,7 @@ static void delivery_answered(struct zn_mesh *m, struct zn_call *c, int peer, st
     if (zn_is_client(m) && is_receipt(c, msg)) {
         if (msg->rerun < zn_call_sending(m, c, peer)->rerun)
             zn_count(m, ZN_COUNT_late_reply); /* a refusal that we have had already */
-        else if (!goes_on(m, c, peer, msg))
+        else if (!retries_refusal(m, c, peer, msg))
             client_answered(m, c, peer, msg);
     } else if (zn_call_sending(m, c, peer)->state == ZN_DELIVERY_IDLE) {
         late(m, peer, msg); /* the call has left this coordinator */
@@ -213,16 +213,16 @@ static void delivery_answered(struct zn_mesh *m, struct zn_call *c, int peer, st
             msg->body || msg->body_bytes == 0; /* no: the node had no room for the body */
         enum zmqnet_cause cause =
             has_body ? zn_call_keep_reply(m, c, peer, msg->body) : ZMQNET_CAUSE_REPLY_DROPPED;
-        if (msg->code != 0 && zn_call_sending(m, c, peer)->crossed)
+        if (msg->code != 0 && zn_call_sending(m, c, peer)->maybe_ran)
             cause = ZMQNET_CAUSE_EARLIER;
         zn_delivery_settle(m, c, peer,
                            msg->code == 0 ? ZMQNET_OUTCOME_ACKED : ZMQNET_OUTCOME_REFUSED, cause);
     }
 }
 
-void zn_call_reply(struct zn_mesh *m, int peer, struct zn_msg *msg)
+void zn_recv_reply(struct zn_mesh *m, int peer, struct zn_msg *msg)
 {
-    struct zn_call *c = zn_call_find(m, msg->id);
+    struct zn_call *c = zn_dedup_find_call(m, msg->id);
     if (!c) {
         count_stray(m, peer, msg);
         return;

@@ -15,31 +15,31 @@
 
 #include <string.h>
 
-static uint64_t served_token(const struct zn_mesh *m, const struct zn_served *s)
+static uint64_t served_token(const struct zn_mesh *m, const struct zn_dedup_entry *s)
 {
     return (uint64_t)(s->generation & 0x7fffffffu) << 32 | (uint32_t)(s - m->dedup.at);
 }
 
-static struct zn_served *served_by_token(struct zn_mesh *m, uint64_t token)
+static struct zn_dedup_entry *served_by_token(struct zn_mesh *m, uint64_t token)
 {
     uint32_t slot = (uint32_t)token;
     if (slot >= m->dedup.fresh)
         return NULL;
-    struct zn_served *s = &m->dedup.at[slot];
+    struct zn_dedup_entry *s = &m->dedup.at[slot];
     bool runs = s->used && s->handler == ZN_HANDLER_RUNS;
     return runs && served_token(m, s) == token ? s : NULL;
 }
 
 uint32_t zn_mesh_share(struct zn_mesh *m, uint64_t token)
 {
-    const struct zn_served *s = served_by_token(m, token);
-    return s ? s->share : (uint32_t)m->self; /* our own program asks itself */
+    const struct zn_dedup_entry *s = served_by_token(m, token);
+    return s ? s->bucket : (uint32_t)m->self; /* our own program asks itself */
 }
 
-void zn_serve_refuse(struct zn_mesh *m, zn_return_address from, const struct zn_msg *msg, int code)
+void zn_recv_request_refuse(struct zn_mesh *m, zn_return_address from, const struct zn_msg *msg, int code)
 {
     enum zn_kind kind = msg->kind == ZN_LEGACY ? ZN_LEGACY : ZN_REPLY;
-    struct zn_msg *reply = &zn_send(m, from, ZN_ERROR, kind)->msg;
+    struct zn_msg *reply = &zn_actions_send(m, from, ZN_ERROR, kind)->msg;
     reply->id = msg->id;
     reply->code = code;
 }
@@ -54,18 +54,18 @@ static uint64_t origin_of(const struct zn_principal *who, uint64_t origin)
 /* For a message without an id. Nobody can repeat that, so the earlier ones are finished. */
 static struct zmqnet_id id_make(struct zn_mesh *m, struct zn_msg *msg)
 {
-    msg->low_watermark = m->dedup.nameless.seq++;
-    return m->dedup.nameless;
+    msg->low_watermark = m->dedup.anonymous.seq++;
+    return m->dedup.anonymous;
 }
 
 /* `peer`: the replica that has asked us; -1: a client has. */
-static void run(struct zn_mesh *m, struct zn_served *s, const char *from, int peer,
+static void run(struct zn_mesh *m, struct zn_dedup_entry *s, const char *from, int peer,
                 const struct zn_msg *msg)
 {
     bool own = peer >= 0 && s->id.origin == m->peers[peer].incarnation;
-    zn_dedup_handler(m, s, ZN_HANDLER_RUNS);
+    zn_dedup_set_handler(m, s, ZN_HANDLER_RUNS);
     s->traced = msg->channel < ZMQNET_CHANNEL_REPLICAS;
-    zn_deliver(m, served_token(m, s), from, own ? ZMQNET_SENDER_REPLICA : ZMQNET_SENDER_CLIENT,
+    zn_actions_deliver(m, served_token(m, s), from, own ? ZMQNET_SENDER_REPLICA : ZMQNET_SENDER_CLIENT,
                s->id, msg->channel, msg->body);
 }
 
@@ -82,10 +82,10 @@ static uint32_t attempts_of(const struct zn_msg *msg)
 }
 
 /* The slot for a request that may run or has run; NULL: the request was refused. */
-static struct zn_served *admit(struct zn_mesh *m, zn_return_address from, const struct zn_msg *msg,
-                               struct zmqnet_id id, uint32_t share)
+static struct zn_dedup_entry *admit(struct zn_mesh *m, zn_return_address from, const struct zn_msg *msg,
+                               struct zmqnet_id id, uint32_t bucket)
 {
-    struct zn_served *s = NULL;
+    struct zn_dedup_entry *s = NULL;
     int rc = ZMQNET_EINCARNATION;
     if (msg->to_incarnation != 0 && msg->to_incarnation != m->incarnation) {
         zn_count(m, ZN_COUNT_wrong_incarnation);
@@ -93,7 +93,7 @@ static struct zn_served *admit(struct zn_mesh *m, zn_return_address from, const 
         zn_count_bad(m, ZN_COUNT_no_hello, -1);
         rc = ZMQNET_EHELLO;
     } else {
-        rc = zn_dedup_find(m, id, share, msg->low_watermark, &s);
+        rc = zn_dedup_find(m, id, bucket, msg->low_watermark, &s);
     }
     if (rc == ZN_DEDUP_NEW && m->phase >= ZN_PHASE_DRAINING) {
         zn_dedup_forget(m, s);
@@ -101,7 +101,7 @@ static struct zn_served *admit(struct zn_mesh *m, zn_return_address from, const 
         rc = ZMQNET_ECLOSED;
     }
     if (rc < 0) {
-        zn_serve_refuse(m, from, msg, rc);
+        zn_recv_request_refuse(m, from, msg, rc);
         return NULL;
     }
     if (rc == ZN_DEDUP_NEW) {
@@ -117,19 +117,19 @@ static bool refuse_forged(struct zn_mesh *m, zn_return_address from, const struc
                           uint64_t origin, int peer)
 {
     uint64_t allowed = peer < 0 ? 0 : m->peers[peer].incarnation;
-    if (origin == allowed || !zn_is_replica_origin(m, origin))
+    if (origin == allowed || !zn_dedup_is_replica_origin(m, origin))
         return false;
     zn_count_bad(m, ZN_COUNT_forged_sender, peer);
-    zn_serve_refuse(m, from, msg, ZMQNET_EHELLO);
+    zn_recv_request_refuse(m, from, msg, ZMQNET_EHELLO);
     return true;
 }
 
 /* ---- a request to our handler ---- */
 
 static void serve_run(struct zn_mesh *m, zn_return_address from, struct zn_msg *msg, int peer,
-                      uint32_t share)
+                      uint32_t bucket)
 {
-    struct zn_served *s = admit(m, from, msg, msg->id, share);
+    struct zn_dedup_entry *s = admit(m, from, msg, msg->id, bucket);
     if (!s)
         return;
     s->from = peer;
@@ -137,15 +137,15 @@ static void serve_run(struct zn_mesh *m, zn_return_address from, struct zn_msg *
     if (s->handler == ZN_HANDLER_NONE)
         run(m, s, peer < 0 ? "unknown" : m->peers[peer].name, peer, msg);
     else if (s->handler == ZN_HANDLER_DONE)
-        zn_answer_due(m, s, ZN_ANSWER_REQUEST);
+        zn_dedup_queue_answer(m, s, ZN_ANSWER_REQUEST);
 }
 
-void zn_serve_request(struct zn_mesh *m, int peer, zn_return_address from, struct zn_msg *msg)
+void zn_recv_request(struct zn_mesh *m, int peer, zn_return_address from, struct zn_msg *msg)
 {
     const struct zn_peer *p = &m->peers[peer];
     if (msg->id.seq == 0 && msg->id.origin == p->incarnation) { /* posted: without an answer */
         if (m->phase < ZN_PHASE_CLOSING)
-            zn_deliver(m, ZN_TOKEN_NONE, p->name, ZMQNET_SENDER_REPLICA, msg->id, msg->channel,
+            zn_actions_deliver(m, ZN_TOKEN_NONE, p->name, ZMQNET_SENDER_REPLICA, msg->id, msg->channel,
                        msg->body)
                 ->peer = peer;
         return;
@@ -153,13 +153,13 @@ void zn_serve_request(struct zn_mesh *m, int peer, zn_return_address from, struc
     if (refuse_forged(m, from, msg, msg->id.origin, peer))
         return;
     bool own = msg->id.origin == p->incarnation;
-    serve_run(m, from, msg, peer, own ? (uint32_t)peer : zn_quota_bucket(&m->share_hash, msg->owner));
+    serve_run(m, from, msg, peer, own ? (uint32_t)peer : zn_quota_bucket(&m->quota_hash, msg->owner));
 }
 
 /* ---- a client's message: we coordinate ---- */
 
 static void coordinate(struct zn_mesh *m, zn_return_address from, struct zn_msg *msg,
-                       struct zn_served *s, int target, const struct zn_principal *who)
+                       struct zn_dedup_entry *s, int target, const struct zn_principal *who)
 {
     struct zn_call_spec spec = {
         .ask = target < 0 ? ZN_ASK_ALL : ZN_ASK_ONE,
@@ -172,11 +172,11 @@ static void coordinate(struct zn_mesh *m, zn_return_address from, struct zn_msg 
         .idempotent = msg->idempotent,
     };
     /* Opening may make room by giving up the oldest receipt; this slot has none and stays. */
-    struct zn_call *c = zn_call_open(m, &spec, s->id, s->share);
+    struct zn_call *c = zn_call_open(m, &spec, s->id, s->bucket);
     if (!c) {
         if (s->handler == ZN_HANDLER_NONE)
             zn_dedup_forget(m, s);
-        zn_serve_refuse(m, from, msg, ZMQNET_EFULL);
+        zn_recv_request_refuse(m, from, msg, ZMQNET_EFULL);
         return;
     }
     c->served = (uint32_t)(s - m->dedup.at);
@@ -199,23 +199,23 @@ static void refuse_submit(struct zn_mesh *m, zn_return_address from, const struc
                           bool known)
 {
     zn_count_bad(m, ZN_COUNT_over_limit, -1);
-    zn_serve_refuse(m, from, msg, known ? ZMQNET_EINVAL : ZMQNET_ENOPEER);
+    zn_recv_request_refuse(m, from, msg, known ? ZMQNET_EINVAL : ZMQNET_ENOPEER);
 }
 
 /* The peers files of so many others lack this replica that there can be no majority: the replica was just added, or was
  * removed. */
 static bool is_unlisted(const struct zn_mesh *m)
 {
-    uint32_t strangers = 0;
+    uint32_t rejecting_n = 0;
     for (int p = 0; p < (int)m->n; p++)
-        strangers += zn_is_member(m, p) && m->peers[p].state == ZMQNET_STATE_DOWN &&
+        rejecting_n += zn_is_member(m, p) && m->peers[p].state == ZMQNET_STATE_DOWN &&
                      m->peers[p].cause == ZMQNET_CAUSE_STRANGER;
-    return 2 * strangers >= m->members_n || !zn_is_member(m, m->self);
+    return 2 * rejecting_n >= m->members_n || !zn_is_member(m, m->self);
 }
 
 /* Our handler could not handle the message, and the client knows that. A mere copy must get the stored answer: the client may
  * take that answer as the last word. */
-static bool runs_again(const struct zn_mesh *m, const struct zn_served *s, const struct zn_msg *msg)
+static bool runs_again(const struct zn_mesh *m, const struct zn_dedup_entry *s, const struct zn_msg *msg)
 {
     return msg->rerun > s->rerun && msg->idempotent && s->call != ZN_NONE &&
            m->calls.at[s->call].spec.ask == ZN_ASK_ONE && s->handler == ZN_HANDLER_DONE &&
@@ -236,16 +236,16 @@ static void serve_submit(struct zn_mesh *m, zn_return_address from, struct zn_ms
     if (refuse_forged(m, from, msg, id.origin, -1))
         return;
     /* A repeat may have begun with the last peers file: "not run" would be wrong. */
-    if (!possible && !zn_dedup_was_here(m, id)) {
+    if (!possible && !zn_dedup_has_seen(m, id)) {
         refuse_submit(m, from, msg, known);
         return;
     }
-    bool redirects = target != m->self && is_unlisted(m) && !zn_dedup_was_here(m, id);
-    uint32_t share = zn_quota_bucket(&m->share_hash, who->owner);
-    struct zn_served *s = admit(m, from, msg, id, share);
+    bool redirects = target != m->self && is_unlisted(m) && !zn_dedup_has_seen(m, id);
+    uint32_t bucket = zn_quota_bucket(&m->quota_hash, who->owner);
+    struct zn_dedup_entry *s = admit(m, from, msg, id, bucket);
     if (s && runs_again(m, s, msg)) {
         zn_dedup_forget(m, s);
-        s = admit(m, from, msg, id, share);
+        s = admit(m, from, msg, id, bucket);
     }
     if (!s)
         return;
@@ -253,7 +253,7 @@ static void serve_submit(struct zn_mesh *m, zn_return_address from, struct zn_ms
     /* A removed replica cannot broadcast, even a message that it has run for another coordinator. */
     s->redirected |= s->call == ZN_NONE && target < 0 && !zn_is_member(m, m->self);
     if (s->redirected) {
-        zn_serve_refuse(m, from, msg, ZMQNET_ECONFIG);
+        zn_recv_request_refuse(m, from, msg, ZMQNET_ECONFIG);
         return;
     }
     if (!possible && s->call == ZN_NONE) {
@@ -262,7 +262,7 @@ static void serve_submit(struct zn_mesh *m, zn_return_address from, struct zn_ms
     }
     if (s->call == ZN_NONE && m->phase >= ZN_PHASE_DRAINING) {
         zn_count(m, ZN_COUNT_closing);
-        zn_serve_refuse(m, from, msg, ZMQNET_ECLOSED);
+        zn_recv_request_refuse(m, from, msg, ZMQNET_ECLOSED);
         return;
     }
     if (s->call == ZN_NONE) {
@@ -271,24 +271,24 @@ static void serve_submit(struct zn_mesh *m, zn_return_address from, struct zn_ms
     }
     s->submit_return = from;
     if (m->calls.at[s->call].state == ZN_CALL_REPORTED)
-        zn_answer_due(m, s, ZN_ANSWER_SUBMIT);
+        zn_dedup_queue_answer(m, s, ZN_ANSWER_SUBMIT);
 }
 
 static void serve_status(struct zn_mesh *m, zn_return_address from, const struct zn_msg *msg)
 {
     if (msg->reload) {
-        struct zn_action *a = zn_emit(m, ZN_ACT_RELOAD);
+        struct zn_action *a = zn_actions_emit(m, ZN_ACT_RELOAD);
         a->to = from;
         a->reload.id = msg->id;
         a->reload.force = msg->reload == ZN_RELOAD_FORCED;
         return;
     }
-    struct zn_msg *reply = &zn_send(m, from, ZN_SINGLE, ZN_REPLY)->msg;
+    struct zn_msg *reply = &zn_actions_send(m, from, ZN_SINGLE, ZN_REPLY)->msg;
     struct zmqnet_id traced;
     reply->id = msg->id;
     reply->status = zn_mesh_status(m, m->now_us);
     if (zn_id_parse(zn_blob_data(msg->body), zn_blob_bytes(msg->body), &traced))
-        zn_status_add_steps(m, traced);
+        zn_trace_report(m, traced);
 }
 
 /* The legacy program: a client's message is bounced to all, a bounce goes to the handler; neither
@@ -304,22 +304,22 @@ static void serve_legacy(struct zn_mesh *m, zn_return_address from, struct zn_ms
         serve_submit(m, from, msg, who);
     } else if (msg->type == ZN_BOUNCE) {
         msg->id = id_make(m, msg);
-        serve_run(m, from, msg, -1, zn_quota_bucket(&m->share_hash, who->owner));
+        serve_run(m, from, msg, -1, zn_quota_bucket(&m->quota_hash, who->owner));
     } else {
         zn_count_bad(m, ZN_COUNT_unknown_type, -1);
-        zn_serve_refuse(m, from, msg, ZMQNET_EPROTO);
+        zn_recv_request_refuse(m, from, msg, ZMQNET_EPROTO);
     }
 }
 
-void zn_serve_ping(struct zn_mesh *m, int peer, zn_return_address from, const struct zn_msg *msg)
+void zn_recv_request_ping(struct zn_mesh *m, int peer, zn_return_address from, const struct zn_msg *msg)
 {
-    struct zn_msg *pong = &zn_send(m, from, peer < 0 ? ZN_SINGLE : ZN_BOUNCE, ZN_PONG)->msg;
+    struct zn_msg *pong = &zn_actions_send(m, from, peer < 0 ? ZN_SINGLE : ZN_BOUNCE, ZN_PONG)->msg;
     pong->id = msg->id;
     pong->incarnation = m->incarnation;
     pong->closing = msg->closing;
     pong->peers_hash = m->peer_file->hash;
     if (peer >= 0)
-        zn_reach_tell(m, pong);
+        zn_reachability_attach(m, pong);
 }
 
 /* ---- rights of keys ---- */
@@ -343,7 +343,7 @@ static bool client_may(enum zmqnet_right may, const struct zn_msg *msg)
     }
 }
 
-static bool may_say(const struct zn_mesh *m, const struct zn_principal *who,
+static bool is_authorized(const struct zn_mesh *m, const struct zn_principal *who,
                     const struct zn_msg *msg)
 {
     switch (who->proof) {
@@ -361,24 +361,24 @@ static void serve_hello(struct zn_mesh *m, zn_return_address from, const struct 
 {
     bool client = msg->sender[0] == '\0';
     int peer = client ? -1 : zmqnet_peers_find(m->peer_file, msg->sender);
-    enum zmqnet_cause fault = zn_hello_check(m, peer, msg, false);
+    enum zmqnet_cause fault = zn_handshake_check(m, peer, msg, false);
     if (fault != ZMQNET_CAUSE_NONE) {
-        zn_hello_refuse(m, from, msg->sender, peer, fault);
+        zn_handshake_refuse(m, from, msg->sender, peer, fault);
         return;
     }
     if (!client) {
         m->peers[peer].abilities = msg->abilities;
-        zn_pair_hello(m, peer, from, msg, who->proof == ZN_PROOF_REPLICA);
+        zn_link_hello(m, peer, from, msg, who->proof == ZN_PROOF_REPLICA);
         return;
     }
-    zn_hello_accept(m, from, -1);
+    zn_handshake_accept(m, from, -1);
     if (msg->incarnation == zn_id_proved(msg->secret)) {
-        struct zn_action *a = zn_emit(m, ZN_ACT_PROVE);
+        struct zn_action *a = zn_actions_emit(m, ZN_ACT_PROVE);
         a->connection = zn_return_connection(from);
         a->origin = msg->incarnation;
     }
     if (msg->abilities & ZN_ABILITY_PINGED)
-        zn_closing_add(m, zn_return_connection(from));
+        zn_drain_add_client(m, zn_return_connection(from));
 }
 
 static void refuse_right(struct zn_mesh *m, zn_return_address from, const struct zn_msg *msg,
@@ -387,9 +387,9 @@ static void refuse_right(struct zn_mesh *m, zn_return_address from, const struct
     int peer = who->proof == ZN_PROOF_REPLICA ? who->index : -1;
     zn_count_bad(m, ZN_COUNT_no_right, peer);
     if (msg->kind == ZN_HELLO)
-        zn_hello_refuse(m, from, msg->sender, peer, ZMQNET_CAUSE_OUR_KEY);
+        zn_handshake_refuse(m, from, msg->sender, peer, ZMQNET_CAUSE_OUR_KEY);
     else if (msg->kind != ZN_BYE)
-        zn_serve_refuse(m, from, msg, ZMQNET_ESECURITY);
+        zn_recv_request_refuse(m, from, msg, ZMQNET_ESECURITY);
 }
 
 /* All ids of a client that ends are finished. */
@@ -401,24 +401,24 @@ static void serve_bye(struct zn_mesh *m, const struct zn_msg *msg, const struct 
         zn_dedup_bye(m, origin_of(who, msg->incarnation));
 }
 
-void zn_serve(struct zn_mesh *m, zn_return_address from, struct zn_msg *msg,
+void zn_recv_request_unlinked(struct zn_mesh *m, zn_return_address from, struct zn_msg *msg,
               const struct zn_principal *who)
 {
-    if (!may_say(m, who, msg)) {
+    if (!is_authorized(m, who, msg)) {
         refuse_right(m, from, msg, who);
         return;
     }
     switch (msg->kind) {
     case ZN_HELLO: serve_hello(m, from, msg, who); return;
-    case ZN_PING: zn_serve_ping(m, -1, from, msg); return;
-    case ZN_PONG: zn_closing_remove(m, zn_return_connection(from)); return;
+    case ZN_PING: zn_recv_request_ping(m, -1, from, msg); return;
+    case ZN_PONG: zn_drain_remove_client(m, zn_return_connection(from)); return;
     case ZN_SUBMIT: serve_submit(m, from, msg, who); return;
     case ZN_STATUS: serve_status(m, from, msg); return;
     case ZN_BYE: serve_bye(m, msg, who); return;
     case ZN_LEGACY: serve_legacy(m, from, msg, who); return;
     case ZN_REQUEST:
         zn_count_bad(m, ZN_COUNT_no_hello, -1);
-        zn_serve_refuse(m, from, msg, ZMQNET_EHELLO);
+        zn_recv_request_refuse(m, from, msg, ZMQNET_EHELLO);
         return;
     case ZN_REPLY: zn_count_bad(m, ZN_COUNT_unasked_reply, -1); return;
     default: zn_count_bad(m, ZN_COUNT_unknown_kind, -1); return;
@@ -427,10 +427,10 @@ void zn_serve(struct zn_mesh *m, zn_return_address from, struct zn_msg *msg,
 
 /* ---- answers ---- */
 
-void zn_serve_answer(struct zn_mesh *m, uint64_t token, int code, struct zn_blob *reply)
+void zn_recv_request_answer(struct zn_mesh *m, uint64_t token, int code, struct zn_blob *reply)
 {
-    struct zn_served *s = served_by_token(m, token);
-    struct zn_call *own = zn_call_by_token(m, token);
+    struct zn_dedup_entry *s = served_by_token(m, token);
+    struct zn_call *own = zn_call_table_find_token(m, token);
     if (own) {
         zn_call_self_done(m, own, code, reply);
         return;
@@ -441,11 +441,11 @@ void zn_serve_answer(struct zn_mesh *m, uint64_t token, int code, struct zn_blob
     }
     zn_dedup_keep_reply(m, s, reply);
     s->code = code;
-    zn_dedup_handler(m, s, ZN_HANDLER_DONE);
+    zn_dedup_set_handler(m, s, ZN_HANDLER_DONE);
     if (s->request_return && s->traced)
-        zn_step_add(m, ZMQNET_STEP_HANDLED, s->id, s->from, code);
+        zn_trace_add(m, ZMQNET_STEP_HANDLED, s->id, s->from, code);
     if (s->request_return)
-        zn_answer_due(m, s, ZN_ANSWER_REQUEST);
+        zn_dedup_queue_answer(m, s, ZN_ANSWER_REQUEST);
     if (s->call == ZN_NONE)
         return;
     struct zn_call *c = &m->calls.at[s->call];

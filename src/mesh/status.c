@@ -37,7 +37,7 @@ static struct zmqnet_peer_status peer_view(const struct zn_mesh *m, int peer, ui
         .rtt_us = p->rtt_us,
         .queue_messages = p->queue.n,
         .queue_bytes = p->queue.bytes,
-        .inflight = p->flight_n,
+        .inflight = p->inflight_n,
         .sent = p->counts.sent,
         .acked = p->counts.outcomes[ZMQNET_OUTCOME_ACKED],
         .refused = p->counts.outcomes[ZMQNET_OUTCOME_REFUSED],
@@ -74,7 +74,7 @@ const zmqnet_status *zn_mesh_status(struct zn_mesh *m, uint64_t now_us)
         .peers = m->view.peers,
         .counters_n = ZN_COUNTERS_N,
         .counters = m->view.counters,
-        .heard_n = zn_reach_view(m, now_us),
+        .heard_n = zn_reachability_view(m, now_us),
         .heard = m->view.heard,
     };
     return &m->view.status;
@@ -84,15 +84,15 @@ size_t zn_mesh_open_count(const struct zn_mesh *m)
 {
     size_t open = (size_t)m->calls.open.total;
     for (uint32_t i = 0; i < m->dedup.fresh; i++) {
-        const struct zn_served *s = &m->dedup.at[i];
+        const struct zn_dedup_entry *s = &m->dedup.at[i];
         if (s->used && ((s->handler == ZN_HANDLER_RUNS && s->request_return) || s->answers))
             open++;
     }
     if (m->phase != ZN_PHASE_DRAINING)
         return open;
     /* Clients and peers that have not confirmed our end, and requests that have not left. */
-    open += m->audience.n;
+    open += m->drain.n;
     for (const struct zn_peer *p = m->peers; p < m->peers + m->n; p++)
-        open += (p->pair.told_seq != 0) + (p->state == ZMQNET_STATE_DOWN ? 0 : p->queue.n);
+        open += (p->link.drain_ping_seq != 0) + (p->state == ZMQNET_STATE_DOWN ? 0 : p->queue.n);
     return open;
 }

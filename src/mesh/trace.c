@@ -7,7 +7,7 @@
 #include "mesh/internal.h"
 
 /* The place of a peer in the snapshot. */
-static int place_of(const struct zn_mesh *m, int peer)
+static int status_index(const struct zn_mesh *m, int peer)
 {
     int place = 0;
     for (int i = 0; i < peer; i++)
@@ -27,7 +27,7 @@ static bool runs(const struct zn_mesh *m, struct zmqnet_id id)
 /* The steps that are not over. */
 static size_t open_steps(struct zn_mesh *m, struct zmqnet_id id, struct zmqnet_step *out)
 {
-    const struct zn_call *c = zn_call_find(m, id);
+    const struct zn_call *c = zn_dedup_find_call(m, id);
     size_t n = 0;
     if (runs(m, id) || (c && c->state == ZN_CALL_SELF))
         out[n++] = (struct zmqnet_step){.kind = ZMQNET_STEP_RUNNING, .peer = -1};
@@ -37,7 +37,7 @@ static size_t open_steps(struct zn_mesh *m, struct zmqnet_id id, struct zmqnet_s
             continue;
         out[n++] = (struct zmqnet_step){
             .kind = t->sends > 0 ? ZMQNET_STEP_SENT : ZMQNET_STEP_WAITING,
-            .peer = place_of(m, p),
+            .peer = status_index(m, p),
             .took_us = (uint32_t)(m->now_us - t->sent_us),
         };
     }
@@ -63,7 +63,7 @@ static size_t past_steps(const struct zn_mesh *m, struct zmqnet_id id, struct zm
             continue;
         out[n++] = (struct zmqnet_step){
             .kind = s->kind,
-            .peer = s->peer < 0 ? -1 : place_of(m, s->peer),
+            .peer = s->peer < 0 ? -1 : status_index(m, s->peer),
             .age_us = m->now_us - s->at_us,
             .took_us = s->took_us,
             .outcome = s->outcome,
@@ -74,7 +74,7 @@ static size_t past_steps(const struct zn_mesh *m, struct zmqnet_id id, struct zm
     return n;
 }
 
-void zn_status_add_steps(struct zn_mesh *m, struct zmqnet_id id)
+void zn_trace_report(struct zn_mesh *m, struct zmqnet_id id)
 {
     const struct zn_trace *t = &m->trace;
     size_t open = open_steps(m, id, m->view.steps);

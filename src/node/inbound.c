@@ -9,7 +9,7 @@
 
 static void body_moved(zmqnet_node *node, struct zmqnet_id id, zn_connection c)
 {
-    const struct zn_event event = {.type = ZN_EV_BODY_MOVED, .id = id, .connection = c};
+    const struct zn_event event = {.type = ZN_EV_BODY_PROGRESS, .id = id, .connection = c};
     zn_node_step(node, &event);
 }
 
@@ -27,7 +27,7 @@ static bool awaited(void *arg, zn_connection c, struct zmqnet_id id, bool moved)
 static bool join(zmqnet_node *node, struct zn_event *event)
 {
     struct zn_msg *msg = event->msg;
-    int rc = zn_transport_join(node->transport, zn_return_connection(event->from), msg,
+    int rc = zn_transport_reassemble(node->transport, zn_return_connection(event->from), msg,
                                node->message_max);
     if (rc == 1)
         body_moved(node, msg->id, zn_return_connection(event->from));

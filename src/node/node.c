@@ -101,7 +101,7 @@ static int transport_open(zmqnet_node *node, const char *listen, struct zmqnet_d
         .frame_max = ZN_CLIENT_MESSAGE_MAX_MAX + ZN_BODY_OVERHEAD, /* core answers messages above
                                                                     * message_max */
         .clients_max = connections_max(2, ZN_CLIENTS_MAX),
-        .strangers_max = connections_max(4, ZN_UNAUTHENTICATED_MAX),
+        .unauthenticated_max = connections_max(4, ZN_UNAUTHENTICATED_MAX),
         .seed = zn_rand_incarnation(),
         .sink = zn_node_sink(node),
     };

@@ -76,7 +76,7 @@ static void send_to_all(zmqnet_node *node, const struct zn_action *first, size_t
     const struct zn_msg *msg = &first->msg;
     uint8_t bytes[ZN_MESSAGE_HEAD_MAX + ZN_LONG_BYTES], *out;
     bool is_short = zn_blob_bytes(msg->body) <= ZN_LONG_BYTES;
-    assert(!is_short || zn_wire_room(msg) <= sizeof bytes);
+    assert(!is_short || zn_wire_size_max(msg) <= sizeof bytes);
     size_t bytes_n = is_short ? zn_wire_write(msg, bytes) : 0;
     for (const struct zn_action *a = first; a < first + n; a++) {
         if (!is_short) {

@@ -17,7 +17,7 @@ uint8_t *zn_node_post(zmqnet_node *node, int peer, size_t n)
     struct zn_post *post = &node->post;
     zn_connection to = peer < 0 ? 0 : zn_mesh_post_to(node->mesh, peer);
     uint8_t *out;
-    if (to == 0 || !zn_transport_has_room(node->transport, to))
+    if (to == 0 || !zn_transport_can_post(node->transport, to))
         return NULL;
     post->to = to;
     if (n > ZN_LONG_BYTES)
@@ -53,5 +53,5 @@ uint32_t zn_node_rtt_us(const zmqnet_node *node, int peer)
 
 bool zn_node_has_backlog(const zmqnet_node *node, uint64_t connection)
 {
-    return zn_transport_is_behind(node->transport, connection);
+    return zn_transport_is_backlogged(node->transport, connection);
 }

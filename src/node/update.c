@@ -91,7 +91,7 @@ int zn_node_update(zmqnet_node *node, struct zn_update_request *r)
     /* The new file may have another address for this replica. */
     int self = node->self < 0 ? -1 : zmqnet_peers_find(r->file, node->name);
     int rc =
-        self < 0 ? 0 : zn_transport_move(node->transport, &r->file->replicas[self].shown, r->diag);
+        self < 0 ? 0 : zn_transport_rebind(node->transport, &r->file->replicas[self].shown, r->diag);
     if (rc != 0)
         return rc;
     enum zn_update_fault fault = zn_mesh_update(node->mesh, node->now_us, &update, &node->out);
@@ -101,7 +101,7 @@ int zn_node_update(zmqnet_node *node, struct zn_update_request *r)
     if (fault == ZN_UPDATE_TAKEN)
         take(node, r, update.placed);
     else
-        zn_transport_stay(node->transport);
+        zn_transport_cancel_rebind(node->transport);
     node->reloading = reloading;
     node->flush_due = true;
     return refuse_for(node, fault, update.name, r->diag);

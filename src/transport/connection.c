@@ -16,14 +16,14 @@ static_assert(ZN_CLIENTS_MAX + ZN_UNAUTHENTICATED_MAX + ZN_REPLICA_CONNS_MAX < 1
 
 /* ---- paths that lose large packets ---- */
 
-#define LOOK_US (100 * ZN_MS) /* between looks at a connection */
+#define SAMPLE_US (100 * ZN_MS) /* between looks at a connection */
 #define HEARD_MS 1000u
 #define FAR_US 100000u /* a longer round trip leaves time for one repeat less */
 
-uint64_t *zn_path_small(struct zn_transport *t, const union zn_address *to)
+uint64_t *zn_conn_find_black_hole(struct zn_transport *t, const union zn_address *to)
 {
     uint64_t owner = zn_address_owner(to);
-    uint64_t *end = t->small_paths + ZN_SMALL_PATHS_MAX, *at = t->small_paths;
+    uint64_t *end = t->black_holes + ZN_SMALL_PATHS_MAX, *at = t->black_holes;
     while (at < end && *at != owner)
         at++;
     return at < end ? at : NULL;
@@ -33,11 +33,11 @@ uint64_t *zn_path_small(struct zn_transport *t, const union zn_address *to)
  * repeats the first large segment for ever, while small ones arrive, or at least the other side is heard. A line that is
  * cut looks the same if nothing small was on the way: then the next dial shows whether anything arrives. Returns
  * whether this connection is such a case, and remembers the path. `ends`: the connection is given up anyway. */
-static bool loses_large(struct zn_transport *t, const struct zn_conn *c, bool ends)
+static bool detect_black_hole(struct zn_transport *t, const struct zn_conn *c, bool ends)
 {
     const struct zn_tcp_info info = zn_socket_info(c->fd);
-    uint32_t repeats = info.retransmits + (info.rtt_us > FAR_US);
-    if (repeats < (ends ? 2u : 3u))
+    uint32_t retransmits = info.retransmits + (info.rtt_us > FAR_US);
+    if (retransmits < (ends ? 2u : 3u))
         return false;
     uint64_t small_bytes = (uint64_t)info.unacked_segments * ZN_SMALL_SEGMENT_BYTES;
     bool large = zn_socket_unacked_bytes(c->fd) > info.unsent_bytes + small_bytes;
@@ -46,18 +46,18 @@ static bool loses_large(struct zn_transport *t, const struct zn_conn *c, bool en
     if (info.sacked_segments == 0 && !(large && (heard || dials_again)))
         return false;
     uint64_t owner = zn_address_owner(&c->address);
-    if (!zn_path_small(t, &c->address))
-        t->small_paths[t->small_paths_n++ % ZN_SMALL_PATHS_MAX] = owner;
+    if (!zn_conn_find_black_hole(t, &c->address))
+        t->black_holes[t->black_holes_n++ % ZN_SMALL_PATHS_MAX] = owner;
     for (uint32_t i = 0; i < t->slots_used; i++) /* the other side may have dialled again already */
         t->conns[i].output.small |= zn_address_owner(&t->conns[i].address) == owner;
     return true;
 }
 
 /* The large segments stay lost, so the connection has to be replaced. The other side hears of it at once. */
-static void look_for_lost(struct zn_transport *t, struct zn_conn *c)
+static void reset_if_black_hole(struct zn_transport *t, struct zn_conn *c)
 {
-    c->looked_us = t->now_us;
-    if (!loses_large(t, c, false))
+    c->sampled_us = t->now_us;
+    if (!detect_black_hole(t, c, false))
         return;
     zn_socket_reset_on_close(c->fd);
     zn_socket_shutdown(c->fd, SHUT_RDWR);
@@ -79,26 +79,26 @@ void zn_conn_options(int fd)
         zn_socket_option(fd, options[i].level, options[i].name, options[i].value);
 }
 
-void zn_conn_role(struct zn_transport *t, struct zn_conn *c, enum zn_role role)
+void zn_conn_set_role(struct zn_transport *t, struct zn_conn *c, enum zn_role role)
 {
     struct zn_chain chain = ZN_CHAIN(t->conns, links);
     if (c->role == role)
         return;
-    if (c->role == ZN_ROLE_STRANGER)
-        zn_list_remove(&t->strangers, chain, zn_conn_slot(c->number));
-    if (role == ZN_ROLE_STRANGER)
-        zn_list_append(&t->strangers, chain, zn_conn_slot(c->number));
+    if (c->role == ZN_ROLE_UNAUTHENTICATED)
+        zn_list_remove(&t->unauthenticated, chain, zn_conn_slot(c->number));
+    if (role == ZN_ROLE_UNAUTHENTICATED)
+        zn_list_append(&t->unauthenticated, chain, zn_conn_slot(c->number));
     if (c->role == ZN_ROLE_CLIENT)
-        zn_quota_release(&t->clients, c->share, 1);
+        zn_quota_release(&t->clients, c->bucket, 1);
     if (role == ZN_ROLE_CLIENT)
-        zn_quota_charge(&t->clients, c->share, 1);
+        zn_quota_charge(&t->clients, c->bucket, 1);
     t->roles[c->role]--;
     t->roles[role]++;
     c->role = role;
     zn_conn_charge(t, c);
 }
 
-static uint32_t slot_take(struct zn_transport *t)
+static uint32_t slot_alloc(struct zn_transport *t)
 {
     uint32_t slot = t->free.head;
     if (slot != ZN_LIST_NONE)
@@ -108,10 +108,10 @@ static uint32_t slot_take(struct zn_transport *t)
     return slot;
 }
 
-struct zn_conn *zn_conn_begin(struct zn_transport *t, int fd, int peer,
+struct zn_conn *zn_conn_open(struct zn_transport *t, int fd, int peer,
                               const union zn_address *address, const uint8_t *key)
 {
-    uint32_t slot = slot_take(t);
+    uint32_t slot = slot_alloc(t);
     if (slot == ZN_LIST_NONE) {
         zn_socket_close(fd);
         return NULL;
@@ -129,10 +129,10 @@ struct zn_conn *zn_conn_begin(struct zn_transport *t, int fd, int peer,
         .delimit = dialled,
         .dirty = c->dirty, /* the slot may still be in that list */
         .address = *address,
-        .share = zn_quota_bucket(&t->share_hash, zn_address_owner(address)),
+        .bucket = zn_quota_bucket(&t->quota_hash, zn_address_owner(address)),
     };
-    c->output.small = !dialled && zn_path_small(t, address);
-    zn_conn_role(t, c, dialled ? ZN_ROLE_REPLICA : ZN_ROLE_STRANGER);
+    c->output.small = !dialled && zn_conn_find_black_hole(t, address);
+    zn_conn_set_role(t, c, dialled ? ZN_ROLE_REPLICA : ZN_ROLE_UNAUTHENTICATED);
     zn_security_begin(t, c, key);
     zn_timer_init(&c->timer, slot);
     zn_timer_set(&t->timers, &c->timer, t->now_us + (dialled ? ZN_CONNECT_US : ZN_HANDSHAKE_US));
@@ -141,22 +141,22 @@ struct zn_conn *zn_conn_begin(struct zn_transport *t, int fd, int peer,
     c->events = event.events;
     if (zn_poller_control(t->epoll_fd, EPOLL_CTL_ADD, fd, &event) == 0)
         return c;
-    zn_conn_end(t, c);
+    zn_conn_close(t, c);
     return NULL;
 }
 
-void zn_conn_unread(struct zn_transport *t, struct zn_conn *c)
+void zn_conn_clear_readable(struct zn_transport *t, struct zn_conn *c)
 {
-    struct zn_reader *r = &t->readers[c->share];
+    struct zn_reader *r = &t->readers[c->bucket];
     if (!c->readable)
         return;
     c->readable = false;
     zn_list_remove(&r->conns, ZN_CHAIN(t->conns, reading), zn_conn_slot(c->number));
     if (r->conns.head == ZN_LIST_NONE)
-        zn_list_remove(&t->reading, ZN_CHAIN(t->readers, links), c->share);
+        zn_list_remove(&t->reading, ZN_CHAIN(t->readers, links), c->bucket);
 }
 
-void zn_conn_end(struct zn_transport *t, struct zn_conn *c)
+void zn_conn_close(struct zn_transport *t, struct zn_conn *c)
 {
     /* close() is not enough: a child of fork() may hold the connection open. */
     zn_poller_control(t->epoll_fd, EPOLL_CTL_DEL, c->fd, NULL);
@@ -167,8 +167,8 @@ void zn_conn_end(struct zn_transport *t, struct zn_conn *c)
     free(c->envelopes.ring);
     zn_parts_free(c);
     zn_output_clear(&c->output);
-    zn_conn_role(t, c, ZN_ROLE_NONE);
-    zn_conn_unread(t, c);
+    zn_conn_set_role(t, c, ZN_ROLE_NONE);
+    zn_conn_clear_readable(t, c);
     c->state = ZN_CONN_FREE;
     zn_list_insert(&t->free, ZN_CHAIN(t->conns, links), zn_conn_slot(c->number), t->free.head);
 }
@@ -178,23 +178,23 @@ void zn_conn_lost(struct zn_transport *t, struct zn_conn *c)
     bool open = c->state == ZN_CONN_OPEN;
     if (c->peer >= 0 && zn_conn_is_new(c)) {
         bool connected = c->state == ZN_CONN_HANDSHAKE;
-        zn_dial_lost(t, c, connected ? zn_security_cause(c) : ZMQNET_CAUSE_TIMEOUT);
+        zn_dialer_lost(t, c, connected ? zn_security_cause(c) : ZMQNET_CAUSE_TIMEOUT);
         return;
     }
-    (void)loses_large(t, c, true);
-    zn_conn_end(t, c);
+    (void)detect_black_hole(t, c, true);
+    zn_conn_close(t, c);
     if (open)
-        zn_tell(t, (struct zn_event){.type = ZN_EV_CLOSED, .connection = c->number});
+        zn_sink_emit(t, (struct zn_event){.type = ZN_EV_CLOSED, .connection = c->number});
 }
 
-void zn_conn_leave(struct zn_transport *t, struct zn_conn *c, bool silent)
+void zn_conn_linger(struct zn_transport *t, struct zn_conn *c, bool silent)
 {
-    (void)loses_large(t, c, true);
-    c->state = ZN_CONN_LEAVING;
+    (void)detect_black_hole(t, c, true);
+    c->state = ZN_CONN_LINGERING;
     c->silent = silent;
     free(c->held);
     c->held = NULL;
-    c->held_bytes = c->held_room = 0;
+    c->held_bytes = c->held_capacity = 0;
     zn_parts_free(c);
     if (silent)
         zn_output_clear(&c->output);
@@ -203,10 +203,10 @@ void zn_conn_leave(struct zn_transport *t, struct zn_conn *c, bool silent)
 }
 
 /* The other side shows that it is alive, by a part of a long message or a sign that it reads one. */
-static void moved(struct zn_transport *t, const struct zn_conn *c)
+static void emit_progress(struct zn_transport *t, const struct zn_conn *c)
 {
     if (c->role == ZN_ROLE_REPLICA && c->state == ZN_CONN_OPEN)
-        zn_tell(t, (struct zn_event){.type = ZN_EV_MOVED, .connection = c->number});
+        zn_sink_emit(t, (struct zn_event){.type = ZN_EV_PROGRESS, .connection = c->number});
 }
 
 /* A proxy may have taken a long message from the sender at once, and the sender hears nothing until we have read it. */
@@ -217,13 +217,13 @@ void zn_conn_report_progress(struct zn_transport *t, struct zn_conn *c)
         zn_zmtp_ping(&c->zmtp, &t->input);
         zn_conn_answer(t, c);
     }
-    moved(t, c);
+    emit_progress(t, c);
 }
 
 void zn_conn_refused(struct zn_transport *t, const struct zn_conn *c, enum zn_refusal why)
 {
     char text[ZN_ADDRESS_TEXT_MAX];
-    zn_tell(t, (struct zn_event){.type = ZN_EV_COUNT,
+    zn_sink_emit(t, (struct zn_event){.type = ZN_EV_COUNT,
                                  .counter = zn_counter_of(why),
                                  .address = zn_address_text(&c->address, text)});
 }
@@ -232,7 +232,7 @@ void zn_conn_refused(struct zn_transport *t, const struct zn_conn *c, enum zn_re
 
 bool zn_conn_charge(struct zn_transport *t, struct zn_conn *c)
 {
-    size_t bytes = c->held_room + c->output.memory + (c->envelopes.ring ? ZN_ENVELOPES_BYTES : 0);
+    size_t bytes = c->held_capacity + c->output.memory + (c->envelopes.ring ? ZN_ENVELOPES_BYTES : 0);
     if (c->role == ZN_ROLE_NONE || c->role == ZN_ROLE_REPLICA)
         bytes = 0;
     t->client_bytes += bytes - c->charged;
@@ -245,7 +245,7 @@ bool zn_conn_charge(struct zn_transport *t, struct zn_conn *c)
 /* Tells epoll what the connection waits for. */
 static void watch(struct zn_transport *t, struct zn_conn *c)
 {
-    bool waits = c->parts ? zn_parts_want_room(c) : c->output.waiting > 0;
+    bool waits = c->chunks ? zn_parts_want_room(c) : c->output.waiting > 0;
     bool unread = c->role != ZN_ROLE_REPLICA && c->output.waiting > ZN_UNREAD_BYTES_MAX;
     struct epoll_event event = {.data.u64 = zn_conn_slot(c->number)};
     event.events = (waits ? EPOLLOUT : 0u) | (unread && c->state == ZN_CONN_OPEN ? 0u : EPOLLIN);
@@ -254,7 +254,7 @@ static void watch(struct zn_transport *t, struct zn_conn *c)
     c->events = event.events;
 }
 
-void zn_conn_break(struct zn_conn *c)
+void zn_conn_abort(struct zn_conn *c)
 {
     zn_output_clear(&c->output);
     zn_socket_shutdown(c->fd, SHUT_RDWR);
@@ -271,25 +271,25 @@ void zn_conn_dirty(struct zn_transport *t, struct zn_conn *c)
 
 void zn_conn_answer(struct zn_transport *t, struct zn_conn *c)
 {
-    uint8_t *out = zn_output_room(&c->output, t->input.bytes);
+    uint8_t *out = zn_output_reserve(&c->output, t->input.bytes);
     if (!out) { /* the other side would wait for the answer, or miss its number */
-        zn_conn_break(c);
+        zn_conn_abort(c);
         return;
     }
     memcpy(out, t->input.data, t->input.bytes);
     zn_output_add(&c->output, t->input.bytes);
     zn_conn_dirty(t, c);
-    moved(t, c); /* a PING says that a long frame is arriving */
+    emit_progress(t, c); /* a PING says that a long frame is arriving */
 }
 
-void zn_conn_write(struct zn_transport *t, struct zn_conn *c)
+void zn_send_flush(struct zn_transport *t, struct zn_conn *c)
 {
-    if (t->now_us - c->looked_us >= LOOK_US && c->state == ZN_CONN_OPEN)
-        look_for_lost(t, c);
+    if (t->now_us - c->sampled_us >= SAMPLE_US && c->state == ZN_CONN_OPEN)
+        reset_if_black_hole(t, c);
     /* epoll will report a broken connection. */
-    if (!(c->parts ? zn_parts_send(t, c) : zn_output_send(&c->output, c->fd)))
+    if (!(c->chunks ? zn_parts_send(t, c) : zn_output_send(&c->output, c->fd)))
         zn_output_clear(&c->output);
-    if (c->state == ZN_CONN_LEAVING && !c->silent && c->output.waiting == 0)
+    if (c->state == ZN_CONN_LINGERING && !c->silent && c->output.waiting == 0)
         zn_socket_shutdown(c->fd, SHUT_WR);
     zn_conn_charge(t, c);
     watch(t, c);

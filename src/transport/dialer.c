@@ -21,46 +21,46 @@
 #define SHORT_LAST_US (200 * ZN_MS) /* longest wait then, or a call would fail over late */
 #define STALE_US (100 * ZN_MS)      /* a new round replaces a round older than this */
 
-static void arm(struct zn_transport *t, struct zn_dial *d, uint64_t in_us)
+static void arm(struct zn_transport *t, struct zn_dialer *d, uint64_t in_us)
 {
     zn_timer_set(&t->timers, &d->timer, t->now_us + in_us);
 }
 
 /* Random by a quarter either way, so that two replicas do not always try at the same moment. Without a route nothing is
  * sent, and each try is cheap. */
-static void back_off(struct zn_transport *t, struct zn_dial *d)
+static void back_off(struct zn_transport *t, struct zn_dialer *d)
 {
     uint64_t last_us = d->cause == ZMQNET_CAUSE_UNREACHABLE ? SHORT_LAST_US : ZN_BACKOFF_LAST_US;
     uint64_t us = d->backoff_us < last_us ? d->backoff_us : last_us;
     uint64_t next_us = us ? 2 * us : ZN_BACKOFF_FIRST_US;
     d->backoff_us = next_us < last_us ? next_us : last_us;
-    d->state = ZN_DIAL_BACKOFF;
+    d->state = ZN_DIALER_BACKOFF;
     arm(t, d, us ? us - us / 4 + zn_rand_below(&t->rand, us / 2) : 0);
 }
 
 /* Ends all unfinished connections to the peer. */
-static void tries_end(struct zn_transport *t, struct zn_dial *d, int peer)
+static void cancel_attempts(struct zn_transport *t, struct zn_dialer *d, int peer)
 {
-    for (uint32_t i = 0; d->tries > 0 && i < t->slots_used; i++) {
+    for (uint32_t i = 0; d->attempts > 0 && i < t->slots_used; i++) {
         struct zn_conn *c = &t->conns[i];
         if (c->peer == peer && zn_conn_is_new(c)) {
-            zn_conn_end(t, c);
-            d->tries--;
+            zn_conn_close(t, c);
+            d->attempts--;
         }
     }
 }
 
-static void tell_failed(struct zn_transport *t, const struct zn_dial *d, int peer)
+static void report_failure(struct zn_transport *t, const struct zn_dialer *d, int peer)
 {
-    zn_tell(t,
+    zn_sink_emit(t,
             (struct zn_event){
                 .type = ZN_EV_DIAL_FAILED, .peer = peer, .cause = d->cause, .address = d->address});
 }
 
-static void round_failed(struct zn_transport *t, struct zn_dial *d, int peer)
+static void round_failed(struct zn_transport *t, struct zn_dialer *d, int peer)
 {
     back_off(t, d);
-    tell_failed(t, d, peer);
+    report_failure(t, d, peer);
 }
 
 /* ---- one address ---- */
@@ -83,10 +83,10 @@ static int connect_to(struct zn_transport *t, int peer, const union zn_address *
     if (fd < 0)
         return errno;
     zn_conn_options(fd);
-    if (zn_path_small(t, to)) /* in both directions */
+    if (zn_conn_find_black_hole(t, to)) /* in both directions */
         zn_socket_option(fd, IPPROTO_TCP, TCP_MAXSEG, ZN_SMALL_SEGMENT_BYTES);
     if (zn_socket_connect(fd, to) == 0 || errno == EINPROGRESS)
-        return zn_conn_begin(t, fd, peer, to, key) ? 0 : EMFILE;
+        return zn_conn_open(t, fd, peer, to, key) ? 0 : EMFILE;
     int error = errno;
     zn_socket_close(fd);
     return error;
@@ -94,29 +94,29 @@ static int connect_to(struct zn_transport *t, int peer, const union zn_address *
 
 /* Tries the next address. The round has failed if no address is left and no try is running. A handshake
  * without a key is shorter and would win, so tries with keys have to fail first. */
-static void try_next(struct zn_transport *t, struct zn_dial *d, int peer)
+static void try_next(struct zn_transport *t, struct zn_dialer *d, int peer)
 {
     const uint8_t *key;
-    while (zn_security_way(t, peer, d->next / d->addresses_n, &key)) {
+    while (zn_security_dial_key(t, peer, d->next / d->addresses_n, &key)) {
         int i = d->next % d->addresses_n;
-        if (!key && i == 0 && d->next > 0 && d->tries > 0)
+        if (!key && i == 0 && d->next > 0 && d->attempts > 0)
             break;
         const union zn_address *to = &d->addresses[i];
         int error = connect_to(t, peer, to, key);
         d->next++;
         if (error == 0) {
-            d->tries++;
+            d->attempts++;
             arm(t, d, ZN_NEXT_ADDRESS_US);
             return;
         }
         d->cause = cause_of(error);
         zn_address_text(to, d->address);
     }
-    if (d->tries == 0) {
+    if (d->attempts == 0) {
         round_failed(t, d, peer);
     } else if (d->silent) {
         for (int i = 0; i < d->addresses_n; i++) {
-            uint64_t *small = zn_path_small(t, &d->addresses[i]);
+            uint64_t *small = zn_conn_find_black_hole(t, &d->addresses[i]);
             if (small)
                 *small = 0;
         }
@@ -127,16 +127,16 @@ static void try_next(struct zn_transport *t, struct zn_dial *d, int peer)
 
 /* ---- a round ---- */
 
-static void begin_tries(struct zn_transport *t, struct zn_dial *d, int peer)
+static void begin_attempts(struct zn_transport *t, struct zn_dialer *d, int peer)
 {
-    d->state = ZN_DIAL_TRYING;
+    d->state = ZN_DIALER_TRYING;
     d->next = 0;
     d->silent = true;
     zn_timer_clear(&t->timers, &d->timer);
     try_next(t, d, peer);
 }
 
-static void unresolved(struct zn_transport *t, struct zn_dial *d, int peer)
+static void unresolved(struct zn_transport *t, struct zn_dialer *d, int peer)
 {
     const struct zmqnet_replica *r = &t->config.peers->replicas[peer].shown;
     d->cause = ZMQNET_CAUSE_UNRESOLVED;
@@ -144,17 +144,17 @@ static void unresolved(struct zn_transport *t, struct zn_dial *d, int peer)
     round_failed(t, d, peer);
 }
 
-static void begin_round(struct zn_transport *t, struct zn_dial *d, int peer)
+static void begin_round(struct zn_transport *t, struct zn_dialer *d, int peer)
 {
     const struct zmqnet_replica *r = &t->config.peers->replicas[peer].shown;
     struct epoll_event event = {.events = EPOLLIN, .data.u64 = zn_token_dial(t, peer)};
     d->round_us = t->now_us;
     d->addresses_n = zn_address_find(r->host, r->port, true, d->addresses);
     if (d->addresses_n > 0) {
-        begin_tries(t, d, peer);
+        begin_attempts(t, d, peer);
         return;
     }
-    d->state = ZN_DIAL_LOOKUP;
+    d->state = ZN_DIALER_LOOKUP;
     arm(t, d, ZN_LOOKUP_US);
     /* The look-up of an earlier round may still be running. A new look-up would be no faster. */
     if (d->lookup_fd >= 0)
@@ -166,7 +166,7 @@ static void begin_round(struct zn_transport *t, struct zn_dial *d, int peer)
         unresolved(t, d, peer);
 }
 
-void zn_dial_end_lookup(struct zn_transport *t, struct zn_dial *d)
+void zn_dialer_end_lookup(struct zn_transport *t, struct zn_dialer *d)
 {
     if (d->lookup_fd < 0)
         return;
@@ -174,37 +174,37 @@ void zn_dial_end_lookup(struct zn_transport *t, struct zn_dial *d)
     zn_fd_close(&d->lookup_fd);
 }
 
-void zn_dial_resolved(struct zn_transport *t, int peer)
+void zn_dialer_resolved(struct zn_transport *t, int peer)
 {
-    struct zn_dial *d = &t->dials[peer];
+    struct zn_dialer *d = &t->dialers[peer];
     union zn_address found[ZN_ADDRESSES_MAX];
     int n = d->lookup_fd >= 0 ? zn_lookup_result(d->lookup_fd, found) : -1;
     if (n < 0)
         return;
-    zn_dial_end_lookup(t, d);
-    if (n > 0 && (d->state == ZN_DIAL_LOOKUP || d->state == ZN_DIAL_BACKOFF)) {
+    zn_dialer_end_lookup(t, d);
+    if (n > 0 && (d->state == ZN_DIALER_LOOKUP || d->state == ZN_DIALER_BACKOFF)) {
         memcpy(d->addresses, found, sizeof found);
         d->addresses_n = n;
-        begin_tries(t, d, peer);
-    } else if (d->state == ZN_DIAL_LOOKUP) {
+        begin_attempts(t, d, peer);
+    } else if (d->state == ZN_DIALER_LOOKUP) {
         unresolved(t, d, peer);
     }
 }
 
-void zn_dial_timer(struct zn_transport *t, int peer)
+void zn_dialer_timer(struct zn_transport *t, int peer)
 {
-    struct zn_dial *d = &t->dials[peer];
+    struct zn_dialer *d = &t->dialers[peer];
     switch (d->state) {
-    case ZN_DIAL_BACKOFF: begin_round(t, d, peer); break;
-    case ZN_DIAL_LOOKUP: unresolved(t, d, peer); break;
-    case ZN_DIAL_TRYING: try_next(t, d, peer); break;
-    case ZN_DIAL_IDLE: break;
+    case ZN_DIALER_BACKOFF: begin_round(t, d, peer); break;
+    case ZN_DIALER_LOOKUP: unresolved(t, d, peer); break;
+    case ZN_DIALER_TRYING: try_next(t, d, peer); break;
+    case ZN_DIALER_IDLE: break;
     }
 }
 
 /* ---- a connection on its way ---- */
 
-bool zn_dial_connected(struct zn_transport *t, struct zn_conn *c)
+bool zn_dialer_connected(struct zn_transport *t, struct zn_conn *c)
 {
     union zn_address here = {0}, there = {0};
     int error = zn_socket_error(c->fd);
@@ -212,57 +212,57 @@ bool zn_dial_connected(struct zn_transport *t, struct zn_conn *c)
         return false;
     /* If the kernel takes client ports from the same range, a connection can reach itself. */
     if (error != 0 || memcmp(&here, &there, sizeof here) == 0) {
-        zn_dial_lost(t, c, error != 0 ? cause_of(error) : ZMQNET_CAUSE_REFUSED);
+        zn_dialer_lost(t, c, error != 0 ? cause_of(error) : ZMQNET_CAUSE_REFUSED);
         return false;
     }
     const struct zn_tcp_info info = zn_socket_info(c->fd);
     c->state = ZN_CONN_HANDSHAKE;
-    t->dials[c->peer].silent = false;
+    t->dialers[c->peer].silent = false;
     zn_timer_set(&t->timers, &c->timer, t->now_us + ZN_CONNECT_US);
-    bool small = zn_path_small(t, &c->address);
-    zn_tell(t, (struct zn_event){.type = ZN_EV_REACHED,
+    bool small = zn_conn_find_black_hole(t, &c->address);
+    zn_sink_emit(t, (struct zn_event){.type = ZN_EV_REACHED,
                                  .peer = c->peer,
                                  .rtt_us = info.rtt_us,
                                  .cause = small ? ZMQNET_CAUSE_LARGE_LOST : ZMQNET_CAUSE_NONE});
     return true;
 }
 
-void zn_dial_lost(struct zn_transport *t, struct zn_conn *c, enum zmqnet_cause cause)
+void zn_dialer_lost(struct zn_transport *t, struct zn_conn *c, enum zmqnet_cause cause)
 {
-    struct zn_dial *d = &t->dials[c->peer];
+    struct zn_dialer *d = &t->dialers[c->peer];
     int peer = c->peer;
     d->cause = cause;
     zn_address_text(&c->address, d->address);
-    d->tries--;
+    d->attempts--;
     d->silent = d->silent && cause == ZMQNET_CAUSE_TIMEOUT;
-    zn_conn_end(t, c);
-    if (d->state != ZN_DIAL_TRYING)
+    zn_conn_close(t, c);
+    if (d->state != ZN_DIALER_TRYING)
         return;
-    if (!d->silent || d->tries == 0) {
+    if (!d->silent || d->attempts == 0) {
         try_next(t, d, peer);
     } else if (t->now_us - d->round_us >= ZN_CONNECT_US) {
         begin_round(t, d, peer);
-        tell_failed(t, d, peer);
+        report_failure(t, d, peer);
     }
 }
 
-void zn_dial_opened(struct zn_transport *t, struct zn_conn *c)
+void zn_dialer_opened(struct zn_transport *t, struct zn_conn *c)
 {
-    struct zn_dial *d = &t->dials[c->peer];
-    d->tries--;
+    struct zn_dialer *d = &t->dialers[c->peer];
+    d->attempts--;
     zn_transport_undial(t, c->peer);
-    zn_tell(t, (struct zn_event){.type = ZN_EV_DIALLED, .peer = c->peer, .connection = c->number});
+    zn_sink_emit(t, (struct zn_event){.type = ZN_EV_DIALLED, .peer = c->peer, .connection = c->number});
 }
 
-void zn_dial_relocated(struct zn_transport *t, int peer)
+void zn_dialer_relocated(struct zn_transport *t, int peer)
 {
-    struct zn_dial *d = &t->dials[peer];
-    zn_dial_end_lookup(t, d);
-    tries_end(t, d, peer);
+    struct zn_dialer *d = &t->dialers[peer];
+    zn_dialer_end_lookup(t, d);
+    cancel_attempts(t, d, peer);
     d->backoff_us = d->good_us = 0;
     if (!t->config.peers->replicas[peer].shown.name)
         zn_transport_undial(t, peer); /* removed, perhaps during a dial for a large body */
-    else if (d->state != ZN_DIAL_IDLE)
+    else if (d->state != ZN_DIALER_IDLE)
         back_off(t, d);
 }
 
@@ -270,8 +270,8 @@ void zn_dial_relocated(struct zn_transport *t, int peer)
 
 void zn_transport_dial(struct zn_transport *t, int peer, bool at_once)
 {
-    struct zn_dial *d = &t->dials[peer];
-    if (d->state == ZN_DIAL_IDLE) {
+    struct zn_dialer *d = &t->dialers[peer];
+    if (d->state == ZN_DIALER_IDLE) {
         if (d->good_us != 0 && t->now_us - d->good_us >= STEADY_US)
             d->backoff_us = 0;
         else if (d->good_us != 0 && d->backoff_us > SHORT_LAST_US)
@@ -279,17 +279,17 @@ void zn_transport_dial(struct zn_transport *t, int peer, bool at_once)
         d->good_us = 0;
         back_off(t, d);
     }
-    if (!at_once || (d->state != ZN_DIAL_BACKOFF && t->now_us - d->round_us < STALE_US))
+    if (!at_once || (d->state != ZN_DIALER_BACKOFF && t->now_us - d->round_us < STALE_US))
         return;
-    tries_end(t, d, peer);
-    d->state = ZN_DIAL_BACKOFF;
+    cancel_attempts(t, d, peer);
+    d->state = ZN_DIALER_BACKOFF;
     arm(t, d, 0);
 }
 
 void zn_transport_undial(struct zn_transport *t, int peer)
 {
-    struct zn_dial *d = &t->dials[peer];
-    tries_end(t, d, peer);
+    struct zn_dialer *d = &t->dialers[peer];
+    cancel_attempts(t, d, peer);
     zn_timer_clear(&t->timers, &d->timer);
-    d->state = ZN_DIAL_IDLE;
+    d->state = ZN_DIALER_IDLE;
 }

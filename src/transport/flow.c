@@ -6,8 +6,8 @@
 #define SPAN_US (5 * ZN_MS)      /* at least, of a measurement of the rate */
 #define PERIOD_US (500 * ZN_MS)  /* the highest rate of two periods counts */
 #define SPARE_BYTES (16u << 10)  /* in flight beyond the window */
-#define FOREIGN_US (100 * ZN_MS) /* the round trip is so much too long because of others */
-#define FREE_US (10 * ZN_SECOND)
+#define COMPETING_US (100 * ZN_MS) /* the round trip is so much too long because of others */
+#define UNPACED_US (10 * ZN_SECOND)
 #define WAIT_MAX_US (10 * ZN_MS)
 
 static uint64_t max(uint64_t a, uint64_t b) { return a > b ? a : b; }
@@ -15,7 +15,7 @@ static uint64_t max(uint64_t a, uint64_t b) { return a > b ? a : b; }
 /* The round trip from which on parts may have to wait. */
 static uint64_t limit_us(const struct zn_flow *f)
 {
-    return f->facts.min_rtt_us * 3 / 2 + ZN_QUEUEING_DELAY_US;
+    return f->sample.min_rtt_us * 3 / 2 + ZN_QUEUEING_DELAY_US;
 }
 
 static uint64_t rate_of(const struct zn_flow *f) { return max(f->rate, f->last_rate); }
@@ -24,56 +24,56 @@ static uint64_t rate_of(const struct zn_flow *f) { return max(f->rate, f->last_r
 static void measure(struct zn_flow *f, uint64_t now_us)
 {
     uint64_t took_us = now_us - f->span_us;
-    if (now_us - f->period_us >= max(PERIOD_US, 4 * f->facts.min_rtt_us)) {
+    if (now_us - f->period_us >= max(PERIOD_US, 4 * f->sample.min_rtt_us)) {
         f->last_rate = f->rate;
         f->rate = 0;
         f->period_us = now_us;
     }
-    if (f->span_us != 0 && took_us < max(SPAN_US, f->facts.rtt_us))
+    if (f->span_us != 0 && took_us < max(SPAN_US, f->sample.rtt_us))
         return;
     if (f->span_us != 0)
-        f->rate = max(f->rate, (f->facts.acked_bytes - f->span_acked_bytes) * ZN_SECOND / took_us);
+        f->rate = max(f->rate, (f->sample.acked_bytes - f->span_acked_bytes) * ZN_SECOND / took_us);
     f->span_us = now_us;
-    f->span_acked_bytes = f->facts.acked_bytes;
+    f->span_acked_bytes = f->sample.acked_bytes;
 }
 
 /* If the round trip stays long although we wait, another connection fills the line, and would get all of it. */
-static void judge(struct zn_flow *f, uint64_t now_us)
+static void detect_competing_flow(struct zn_flow *f, uint64_t now_us)
 {
-    if (now_us < f->free_until_us)
+    if (now_us < f->unpaced_until_us)
         return;
-    if (now_us >= f->judge_us) {
-        if (f->waited && f->least_rtt_us > limit_us(f) + FOREIGN_US)
-            f->free_until_us = now_us + FREE_US;
+    if (now_us >= f->evaluate_us) {
+        if (f->waited && f->least_rtt_us > limit_us(f) + COMPETING_US)
+            f->unpaced_until_us = now_us + UNPACED_US;
         f->waited = false;
         f->least_rtt_us = UINT64_MAX;
-        f->judge_us = now_us + ZN_SECOND;
+        f->evaluate_us = now_us + ZN_SECOND;
     }
-    if (f->facts.rtt_us < f->least_rtt_us)
-        f->least_rtt_us = f->facts.rtt_us;
+    if (f->sample.rtt_us < f->least_rtt_us)
+        f->least_rtt_us = f->sample.rtt_us;
 }
 
-void zn_flow_look(struct zn_flow *f, uint64_t now_us, const struct zn_flow_facts *facts)
+void zn_flow_update(struct zn_flow *f, uint64_t now_us, const struct zn_flow_sample *sample)
 {
-    if (now_us - f->looked_us >= ZN_SECOND) /* after a pause the line may be another one */
+    if (now_us - f->sampled_us >= ZN_SECOND) /* after a pause the line may be another one */
         *f = (struct zn_flow){
-            .period_us = now_us, .judge_us = now_us + ZN_SECOND, .least_rtt_us = UINT64_MAX};
-    f->looked_us = now_us;
-    f->facts = *facts;
+            .period_us = now_us, .evaluate_us = now_us + ZN_SECOND, .least_rtt_us = UINT64_MAX};
+    f->sampled_us = now_us;
+    f->sample = *sample;
     measure(f, now_us);
-    judge(f, now_us);
+    detect_competing_flow(f, now_us);
     /* A power of two changes seldom. */
-    f->part_bytes = ZN_CHUNK_BYTES_MIN;
-    while (f->part_bytes < ZN_CHUNK_BYTES_MAX && 2 * f->part_bytes <= rate_of(f) * ZN_MS / ZN_SECOND)
-        f->part_bytes *= 2;
+    f->chunk_bytes = ZN_CHUNK_BYTES_MIN;
+    while (f->chunk_bytes < ZN_CHUNK_BYTES_MAX && 2 * f->chunk_bytes <= rate_of(f) * ZN_MS / ZN_SECOND)
+        f->chunk_bytes *= 2;
 }
 
 uint64_t zn_flow_wait_us(struct zn_flow *f, uint64_t now_us)
 {
-    uint64_t rate = rate_of(f), queued = f->facts.queued_bytes + f->part_bytes;
+    uint64_t rate = rate_of(f), queued = f->sample.queued_bytes + f->chunk_bytes;
     uint64_t window = rate * limit_us(f) / ZN_SECOND + SPARE_BYTES;
-    if (rate == 0 || f->facts.rtt_us < limit_us(f) || queued <= window ||
-        f->facts.queued_bytes == 0 || now_us < f->free_until_us)
+    if (rate == 0 || f->sample.rtt_us < limit_us(f) || queued <= window ||
+        f->sample.queued_bytes == 0 || now_us < f->unpaced_until_us)
         return 0;
     f->waited = true;
     uint64_t wait_us = max((queued - window) * ZN_SECOND / rate, ZN_MS);

@@ -16,7 +16,7 @@
 #include <stdint.h>
 
 /* Of TCP_INFO. */
-struct zn_flow_facts {
+struct zn_flow_sample {
     uint64_t acked_bytes;  /* since the connection began */
     uint64_t queued_bytes; /* not acknowledged yet; the unsent bytes too */
     uint64_t rtt_us, min_rtt_us;
@@ -24,9 +24,9 @@ struct zn_flow_facts {
 
 /* All zero: nothing is known. */
 struct zn_flow {
-    size_t part_bytes; /* of the next part; also for TCP_NOTSENT_LOWAT */
-    uint64_t looked_us;
-    struct zn_flow_facts facts;
+    size_t chunk_bytes; /* of the next part; also for TCP_NOTSENT_LOWAT */
+    uint64_t sampled_us;
+    struct zn_flow_sample sample;
 
     uint64_t span_us, span_acked_bytes; /* the beginning of the present measurement */
     uint64_t rate, last_rate; /* the highest of this period and of the last one, bytes per second */
@@ -34,11 +34,11 @@ struct zn_flow {
 
     /* Does it help to wait? */
     bool waited;
-    uint64_t least_rtt_us, judge_us;
-    uint64_t free_until_us;
+    uint64_t least_rtt_us, evaluate_us;
+    uint64_t unpaced_until_us;
 };
 
-void zn_flow_look(struct zn_flow *f, uint64_t now_us, const struct zn_flow_facts *facts);
+void zn_flow_update(struct zn_flow *f, uint64_t now_us, const struct zn_flow_sample *sample);
 /* 0: the next part may leave. Otherwise the time until the next look. */
 uint64_t zn_flow_wait_us(struct zn_flow *f, uint64_t now_us);
 

@@ -36,20 +36,20 @@ static bool is_loopback(const union zn_address *a)
 }
 
 /* The kernel allows two listeners at 0.0.0.0:3264 and 127.0.0.1:3264 only if both share the port. */
-static void share_port(const struct zn_listeners *l, int share)
+static void reuse_port(const struct zn_listeners *l, int bucket)
 {
     for (int i = 0; i < l->n; i++)
-        zn_socket_option(l->fds[i], SOL_SOCKET, SO_REUSEPORT, share);
+        zn_socket_option(l->fds[i], SOL_SOCKET, SO_REUSEPORT, bucket);
 }
 
 /* `share`: the port, with the old listeners of a move. Returns a descriptor, or an errno below 0. */
-static int listen_at(const union zn_address *at, int share)
+static int listen_at(const union zn_address *at, int bucket)
 {
     int fd = zn_socket_open(at->any.sa_family);
     if (fd < 0)
         return -errno;
     zn_conn_options(fd);
-    zn_socket_option(fd, SOL_SOCKET, SO_REUSEPORT, share);
+    zn_socket_option(fd, SOL_SOCKET, SO_REUSEPORT, bucket);
     if (at->any.sa_family == AF_INET6)
         zn_socket_option(fd, IPPROTO_IPV6, IPV6_V6ONLY, 1);
     if (zn_socket_listen(fd, at, BACKLOG) == 0)
@@ -127,19 +127,19 @@ void zn_listener_change(struct zn_transport *t)
 }
 
 /* The port is shared only here: otherwise a second replica could start at the port of a running one. */
-int zn_transport_move(struct zn_transport *t, const struct zmqnet_replica *self,
+int zn_transport_rebind(struct zn_transport *t, const struct zmqnet_replica *self,
                       struct zmqnet_diag *diag)
 {
     if (strcmp(self->endpoint, t->config.peers->replicas[t->config.self].endpoint) == 0)
         return 0;
-    share_port(&t->listeners, true);
+    reuse_port(&t->listeners, true);
     int rc = zn_listener_open(t, self, diag);
-    share_port(&t->listeners, false);
-    share_port(&t->next, false);
+    reuse_port(&t->listeners, false);
+    reuse_port(&t->next, false);
     return rc;
 }
 
-void zn_transport_stay(struct zn_transport *t) { close_all(&t->next); }
+void zn_transport_cancel_rebind(struct zn_transport *t) { close_all(&t->next); }
 
 bool zn_transport_is_local(const struct zn_transport *t) { return !t->listeners.open; }
 
@@ -158,29 +158,29 @@ bool zn_listener_watch(struct zn_transport *t, bool watch)
 /* ---- accepting ---- */
 
 /* Closes the oldest stranger of the address with the most strangers. */
-static void make_room(struct zn_transport *t)
+static void evict_unauthenticated(struct zn_transport *t)
 {
     uint16_t counts[ZN_QUOTA_BUCKETS] = {0}, most = 0;
     uint32_t slot;
-    for (slot = t->strangers.head; slot != ZN_LIST_NONE; slot = t->conns[slot].links.next) {
-        uint16_t n = ++counts[t->conns[slot].share];
+    for (slot = t->unauthenticated.head; slot != ZN_LIST_NONE; slot = t->conns[slot].links.next) {
+        uint16_t n = ++counts[t->conns[slot].bucket];
         most = n > most ? n : most;
     }
-    slot = t->strangers.head;
-    while (counts[t->conns[slot].share] < most)
+    slot = t->unauthenticated.head;
+    while (counts[t->conns[slot].bucket] < most)
         slot = t->conns[slot].links.next;
     struct zn_conn *c = &t->conns[slot];
-    if (c->state != ZN_CONN_LEAVING)
+    if (c->state != ZN_CONN_LINGERING)
         zn_conn_refused(t, c, ZN_REFUSED_strangers_full);
     zn_conn_lost(t, c);
 }
 
 /* How many connections may be in their handshake, or have sent nothing valid. */
-static uint32_t strangers_max(const struct zn_transport *t)
+static uint32_t unauthenticated_max(const struct zn_transport *t)
 {
     bool required = t->config.peers->security == ZMQNET_SECURITY_REQUIRED;
     uint32_t max = required ? ZN_UNAUTHENTICATED_CURVE_MAX : ZN_UNAUTHENTICATED_MAX;
-    return max < t->config.strangers_max ? max : t->config.strangers_max;
+    return max < t->config.unauthenticated_max ? max : t->config.unauthenticated_max;
 }
 
 void zn_listener_accept(struct zn_transport *t, int i)
@@ -196,9 +196,9 @@ void zn_listener_accept(struct zn_transport *t, int i)
             zn_timer_set(&t->timers, &t->listen_timer, t->now_us + ZN_STARVED_US);
             return;
         }
-        if (t->roles[ZN_ROLE_STRANGER] >= strangers_max(t))
-            make_room(t);
-        zn_conn_begin(t, fd, -1, &from, NULL);
+        if (t->roles[ZN_ROLE_UNAUTHENTICATED] >= unauthenticated_max(t))
+            evict_unauthenticated(t);
+        zn_conn_open(t, fd, -1, &from, NULL);
     }
 }
 

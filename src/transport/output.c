@@ -8,19 +8,19 @@
 #include "base/limits.h"
 #include "os/socket.h"
 
-#define PIECES_MAX 64 /* of a sendmsg() */
+#define SLICES_MAX 64 /* of a sendmsg() */
 
-uint8_t *zn_output_room(struct zn_output *o, size_t n)
+uint8_t *zn_output_reserve(struct zn_output *o, size_t n)
 {
-    const struct zn_piece *last = o->n > 0 ? &o->pieces[o->n - 1] : NULL;
+    const struct zn_output_slice *last = o->n > 0 ? &o->slices[o->n - 1] : NULL;
     bool fits = last && last->own && n <= last->blob->bytes - last->to;
-    size_t pieces_n = o->n + !fits + 1; /* with the reference */
-    if (pieces_n > o->room) {
-        struct zn_piece *pieces = realloc(o->pieces, 2 * pieces_n * sizeof *pieces);
-        if (!pieces)
+    size_t slices_n = o->n + !fits + 1; /* with the reference */
+    if (slices_n > o->capacity) {
+        struct zn_output_slice *slices = realloc(o->slices, 2 * slices_n * sizeof *slices);
+        if (!slices)
             return NULL;
-        o->pieces = pieces;
-        o->room = 2 * pieces_n;
+        o->slices = slices;
+        o->capacity = 2 * slices_n;
     }
     if (!fits) {
         struct zn_blob *blob;
@@ -28,22 +28,22 @@ uint8_t *zn_output_room(struct zn_output *o, size_t n)
             zn_blob_make(n > ZN_OUTPUT_BUFFER_BYTES ? n : ZN_OUTPUT_BUFFER_BYTES, &blob) != 0)
             return NULL;
         o->memory += blob->bytes;
-        o->pieces[o->n++] = (struct zn_piece){.blob = blob, .own = true};
+        o->slices[o->n++] = (struct zn_output_slice){.blob = blob, .own = true};
     }
     return zn_output_end(o);
 }
 
 void zn_output_refer(struct zn_output *o, struct zn_blob *blob, size_t from, size_t n)
 {
-    o->pieces[o->n++] = (struct zn_piece){zn_blob_ref(blob), from, from + n, false};
+    o->slices[o->n++] = (struct zn_output_slice){zn_blob_ref(blob), from, from + n, false};
     o->waiting += n;
 }
 
 void zn_output_clear(struct zn_output *o)
 {
     for (size_t i = 0; i < o->n; i++)
-        zn_blob_drop(&o->pieces[i].blob);
-    free(o->pieces);
+        zn_blob_drop(&o->slices[i].blob);
+    free(o->slices);
     *o = (struct zn_output){0};
 }
 
@@ -52,7 +52,7 @@ static void consume(struct zn_output *o, size_t sent)
     size_t done = 0;
     o->waiting -= sent;
     for (; done < o->n; done++) {
-        struct zn_piece *p = &o->pieces[done];
+        struct zn_output_slice *p = &o->slices[done];
         size_t n = p->to - p->from < sent ? p->to - p->from : sent;
         p->from += n;
         sent -= n;
@@ -66,25 +66,25 @@ static void consume(struct zn_output *o, size_t sent)
         zn_blob_drop(&p->blob);
     }
     o->n -= done;
-    memmove(o->pieces, o->pieces + done, o->n * sizeof *o->pieces);
+    memmove(o->slices, o->slices + done, o->n * sizeof *o->slices);
 }
 
 bool zn_output_send(struct zn_output *o, int fd)
 {
-    struct iovec pieces[PIECES_MAX];
+    struct iovec slices[SLICES_MAX];
     while (o->waiting > 0) {
-        int pieces_n = 0;
+        int slices_n = 0;
         size_t asked = 0;
         size_t most = o->small ? ZN_SMALL_SEGMENT_BYTES : SIZE_MAX;
-        for (size_t i = 0; i < o->n && i < PIECES_MAX && asked < most; i++) {
-            const struct zn_piece *p = &o->pieces[i];
+        for (size_t i = 0; i < o->n && i < SLICES_MAX && asked < most; i++) {
+            const struct zn_output_slice *p = &o->slices[i];
             size_t n = p->to - p->from < most - asked ? p->to - p->from : most - asked;
-            pieces[pieces_n++] = (struct iovec){p->blob->data + p->from, n};
+            slices[slices_n++] = (struct iovec){p->blob->data + p->from, n};
             asked += n;
         }
         /* The kernel adds no later bytes to a segment that ends with MSG_EOR. */
         int end = o->small ? MSG_EOR : 0;
-        ssize_t sent = zn_socket_send(fd, pieces, pieces_n, end);
+        ssize_t sent = zn_socket_send(fd, slices, slices_n, end);
         if (sent < 0)
             return errno == EAGAIN || errno == EINTR || errno == ENOBUFS || errno == ENOMEM;
         consume(o, (size_t)sent);

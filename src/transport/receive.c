@@ -21,24 +21,24 @@ static void refuse(struct zn_transport *t, struct zn_conn *c, enum zn_refusal wh
         zn_conn_lost(t, c);
         return;
     }
-    bool told = c->state == ZN_CONN_HANDSHAKE && zn_zmtp_refuse(&c->zmtp, &t->input);
-    if (told)
+    bool notified = c->state == ZN_CONN_HANDSHAKE && zn_zmtp_refuse(&c->zmtp, &t->input);
+    if (notified)
         zn_conn_answer(t, c);
     zn_conn_refused(t, c, why);
-    zn_conn_leave(t, c, !told && why != ZN_REFUSED_clients_full);
+    zn_conn_linger(t, c, !notified && why != ZN_REFUSED_clients_full);
     if (open)
-        zn_tell(t, (struct zn_event){.type = ZN_EV_CLOSED, .connection = c->number});
+        zn_sink_emit(t, (struct zn_event){.type = ZN_EV_CLOSED, .connection = c->number});
 }
 
 /* ---- messages ---- */
 
 /* The owner with the most clients loses one, unless `c` would give its own owner as many. */
-static bool take_place(struct zn_transport *t, const struct zn_conn *c)
+static bool evict_client(struct zn_transport *t, const struct zn_conn *c)
 {
-    uint32_t largest = zn_quota_victim(&t->clients, c->share), slot = 0;
-    if (t->clients.held[largest] <= t->clients.held[c->share] + 1)
+    uint32_t largest = zn_quota_victim(&t->clients, c->bucket), slot = 0;
+    if (t->clients.held[largest] <= t->clients.held[c->bucket] + 1)
         return false;
-    while (t->conns[slot].role != ZN_ROLE_CLIENT || t->conns[slot].share != largest)
+    while (t->conns[slot].role != ZN_ROLE_CLIENT || t->conns[slot].bucket != largest)
         slot++;
     zn_conn_refused(t, &t->conns[slot], ZN_REFUSED_clients_full);
     zn_conn_lost(t, &t->conns[slot]);
@@ -50,10 +50,10 @@ static void message(struct zn_transport *t, struct zn_conn *c, zn_return_address
 {
     const struct zn_zmtp_input *in = &t->input;
     bool valid = t->config.sink.message(t->config.sink.arg, from, in->data, in->bytes);
-    if (!valid || !zn_conn_find(t, zn_return_connection(from)) || c->role != ZN_ROLE_STRANGER)
+    if (!valid || !zn_conn_find(t, zn_return_connection(from)) || c->role != ZN_ROLE_UNAUTHENTICATED)
         return;
-    if (t->roles[ZN_ROLE_CLIENT] < t->config.clients_max || take_place(t, c))
-        zn_conn_role(t, c, ZN_ROLE_CLIENT);
+    if (t->roles[ZN_ROLE_CLIENT] < t->config.clients_max || evict_client(t, c))
+        zn_conn_set_role(t, c, ZN_ROLE_CLIENT);
     else
         refuse(t, c, ZN_REFUSED_clients_full);
 }
@@ -83,7 +83,7 @@ static void frame(struct zn_transport *t, struct zn_conn *c)
 
 /* Closes the clients that hold the most memory, until the rest is below the limit. False: `c` was
  * closed. */
-static bool make_room(struct zn_transport *t, struct zn_conn *c)
+static bool enforce_memory_limit(struct zn_transport *t, struct zn_conn *c)
 {
     while (!zn_conn_charge(t, c)) {
         struct zn_conn *most = c;
@@ -107,7 +107,7 @@ static void opened(struct zn_transport *t, struct zn_conn *c)
     zn_timer_clear(&t->timers, &c->timer);
     c->state = ZN_CONN_OPEN;
     if (c->peer >= 0)
-        zn_dial_opened(t, c);
+        zn_dialer_opened(t, c);
 }
 
 /* Handles everything in t->input. Returns false if the connection must not be read further. */
@@ -132,16 +132,16 @@ static bool handle(struct zn_transport *t, struct zn_conn *c)
  * of the frame. False: the connection is refused. */
 static bool grow_held(struct zn_transport *t, struct zn_conn *c, size_t n)
 {
-    size_t room = 2 * n > ZN_READ_CLIENT_BYTES ? 2 * n : ZN_READ_CLIENT_BYTES;
-    room = room < c->wanted ? room : c->wanted;
-    uint8_t *held = room > c->held_room ? realloc(c->held, room) : c->held;
+    size_t capacity = 2 * n > ZN_READ_CLIENT_BYTES ? 2 * n : ZN_READ_CLIENT_BYTES;
+    capacity = capacity < c->wanted ? capacity : c->wanted;
+    uint8_t *held = capacity > c->held_capacity ? realloc(c->held, capacity) : c->held;
     if (!held) {
         refuse(t, c, ZN_REFUSED_memory_full);
         return false;
     }
     c->held = held;
-    c->held_room = room;
-    return make_room(t, c);
+    c->held_capacity = capacity;
+    return enforce_memory_limit(t, c);
 }
 
 /* Keeps the rest of t->input. */
@@ -166,15 +166,15 @@ static void run(struct zn_transport *t, struct zn_conn *c, uint8_t *at, size_t n
 
 /* Reads at most *left bytes and subtracts the number from *left. Returns 0 if no bytes have come or
  * the connection has ended. */
-static size_t receive(struct zn_transport *t, struct zn_conn *c, uint8_t *at, size_t room,
+static size_t receive(struct zn_transport *t, struct zn_conn *c, uint8_t *at, size_t capacity,
                       size_t *left)
 {
-    room = room < *left ? room : *left;
-    ssize_t n = room > 0 ? zn_socket_recv(c->fd, at, room) : 0;
+    capacity = capacity < *left ? capacity : *left;
+    ssize_t n = capacity > 0 ? zn_socket_recv(c->fd, at, capacity) : 0;
     t->last_read = n > 0 ? c->number : 0;
     if (n > 0)
         *left -= (size_t)n;
-    else if (room > 0 && (n == 0 || (errno != EAGAIN && errno != EINTR)))
+    else if (capacity > 0 && (n == 0 || (errno != EAGAIN && errno != EINTR)))
         zn_conn_lost(t, c);
     return n > 0 ? (size_t)n : 0;
 }
@@ -183,9 +183,9 @@ static size_t receive(struct zn_transport *t, struct zn_conn *c, uint8_t *at, si
 static bool receive_held(struct zn_transport *t, struct zn_conn *c, size_t *left)
 {
     zn_connection number = c->number;
-    if (c->held_bytes == c->held_room && !grow_held(t, c, c->held_bytes))
+    if (c->held_bytes == c->held_capacity && !grow_held(t, c, c->held_bytes))
         return false;
-    size_t n = receive(t, c, c->held + c->held_bytes, c->held_room - c->held_bytes, left);
+    size_t n = receive(t, c, c->held + c->held_bytes, c->held_capacity - c->held_bytes, left);
     if (n == 0)
         return false;
     c->held_bytes += n;
@@ -196,7 +196,7 @@ static bool receive_held(struct zn_transport *t, struct zn_conn *c, size_t *left
     uint8_t *frame_at = c->held;
     size_t bytes = c->held_bytes;
     c->held = NULL;
-    c->held_bytes = c->held_room = 0;
+    c->held_bytes = c->held_capacity = 0;
     run(t, c, frame_at, bytes);
     free(frame_at);
     return zn_conn_find(t, number);
@@ -208,7 +208,7 @@ void zn_receive(struct zn_transport *t, struct zn_conn *c, size_t *left)
         if (!receive_held(t, c, left))
             return;
     size_t n = receive(t, c, t->buffer, sizeof t->buffer, left);
-    if (n > 0 && c->state != ZN_CONN_LEAVING)
+    if (n > 0 && c->state != ZN_CONN_LINGERING)
         run(t, c, t->buffer, n);
 }
 
@@ -216,37 +216,37 @@ void zn_receive(struct zn_transport *t, struct zn_conn *c, size_t *left)
 
 void zn_receive_later(struct zn_transport *t, struct zn_conn *c)
 {
-    struct zn_reader *r = &t->readers[c->share];
+    struct zn_reader *r = &t->readers[c->bucket];
     if (c->readable)
         return;
     c->readable = true;
     if (r->conns.head == ZN_LIST_NONE)
-        zn_list_append(&t->reading, ZN_CHAIN(t->readers, links), c->share);
+        zn_list_append(&t->reading, ZN_CHAIN(t->readers, links), c->bucket);
     zn_list_append(&r->conns, ZN_CHAIN(t->conns, reading), zn_conn_slot(c->number));
 }
 
 /* Messages of the same length may take a microsecond or a hundred. */
-static size_t piece_next(size_t piece, size_t read, uint64_t took_us)
+static size_t next_quantum(size_t quantum, size_t read, uint64_t took_us)
 {
     uint64_t fits = read * ZN_QUANTUM_US / (took_us + 1);
-    piece = fits < piece ? (size_t)fits : 2 * piece;
-    piece = piece > ZN_QUANTUM_BYTES_MIN ? piece : ZN_QUANTUM_BYTES_MIN;
-    return piece < ZN_READ_CLIENT_BYTES ? piece : ZN_READ_CLIENT_BYTES;
+    quantum = fits < quantum ? (size_t)fits : 2 * quantum;
+    quantum = quantum > ZN_QUANTUM_BYTES_MIN ? quantum : ZN_QUANTUM_BYTES_MIN;
+    return quantum < ZN_READ_CLIENT_BYTES ? quantum : ZN_READ_CLIENT_BYTES;
 }
 
 /* Reads from the connections of an owner in turn, until the piece is full. Returns what is left of it. */
-static size_t read_piece(struct zn_transport *t, struct zn_reader *r, size_t piece)
+static size_t read_quantum(struct zn_transport *t, struct zn_reader *r, size_t quantum)
 {
-    while (piece > 0 && r->conns.head != ZN_LIST_NONE) {
+    while (quantum > 0 && r->conns.head != ZN_LIST_NONE) {
         struct zn_conn *c = &t->conns[r->conns.head];
         zn_connection number = c->number;
-        zn_conn_unread(t, c);
-        zn_receive(t, c, &piece);
-        bool stays = c->number == number && c->state != ZN_CONN_FREE;
-        if (piece == 0 && stays && (c->events & EPOLLIN)) /* else answers wait for the client */
+        zn_conn_clear_readable(t, c);
+        zn_receive(t, c, &quantum);
+        bool reauthorize = c->number == number && c->state != ZN_CONN_FREE;
+        if (quantum == 0 && reauthorize && (c->events & EPOLLIN)) /* else answers wait for the client */
             zn_receive_later(t, c);
     }
-    return piece;
+    return quantum;
 }
 
 /* An owner that is alone may fill the turn. Beside others it gets one piece in each turn, and a small one if it has just
@@ -258,29 +258,29 @@ void zn_receive_clients(struct zn_transport *t, uint64_t since_us)
     bool waits = t->heard && !t->waited;
     t->waited = false;
     for (t->turn++; t->reading.head != ZN_LIST_NONE && since_us < end_us;) {
-        uint32_t share = t->reading.head;
-        struct zn_reader *r = &t->readers[share];
-        if (share != t->last_share)
-            t->shared_until_us = since_us + ZN_CONTENDED_US;
-        bool shared = since_us < t->shared_until_us;
-        if (shared && r->turn == t->turn)
+        uint32_t bucket = t->reading.head;
+        struct zn_reader *r = &t->readers[bucket];
+        if (bucket != t->last_bucket)
+            t->contended_until_us = since_us + ZN_CONTENDED_US;
+        bool contended = since_us < t->contended_until_us;
+        if (contended && r->turn == t->turn)
             return;
-        t->last_share = share;
+        t->last_bucket = bucket;
         r->turn = t->turn;
-        zn_list_remove(&t->reading, chain, share);
-        zn_list_append(&t->reading, chain, share);
-        shared = shared && since_us < r->busy_until_us;
-        if (shared && waits) {
+        zn_list_remove(&t->reading, chain, bucket);
+        zn_list_append(&t->reading, chain, bucket);
+        contended = contended && since_us < r->busy_until_us;
+        if (contended && waits) {
             t->waited = true;
             continue;
         }
-        size_t piece = shared ? r->piece_bytes / ZN_CONTENDED_DIVISOR : r->piece_bytes;
-        bool is_full = read_piece(t, r, piece) == 0;
+        size_t quantum = contended ? r->quantum_bytes / ZN_CONTENDED_DIVISOR : r->quantum_bytes;
+        bool is_full = read_quantum(t, r, quantum) == 0;
         if (t->reading.head == ZN_LIST_NONE && !is_full)
             return; /* as most turns: without a look at the clock */
         uint64_t now_us = zn_clock_us();
         if (is_full) {
-            r->piece_bytes = piece_next(r->piece_bytes, piece, now_us - since_us);
+            r->quantum_bytes = next_quantum(r->quantum_bytes, quantum, now_us - since_us);
             r->busy_until_us = now_us + ZN_CONTENDED_US;
         }
         since_us = now_us;

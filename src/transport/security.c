@@ -13,13 +13,13 @@
 
 static bool is_keyed(const struct zn_conn *c) { return c->zmtp.mechanism == &zn_mechanism_curve; }
 
-bool zn_security_way(const struct zn_transport *t, int peer, int way, const uint8_t **key)
+bool zn_security_dial_key(const struct zn_transport *t, int peer, int option, const uint8_t **key)
 {
     const struct zn_keys *keys = &t->config.peers->replicas[peer].owner.keys;
     int keys_n = t->config.keys ? (int)keys->n : 0;
-    assert(way >= 0);
-    *key = way < keys_n ? keys->bytes[way] : NULL;
-    return *key || (way == keys_n && t->config.peers->security != ZMQNET_SECURITY_REQUIRED);
+    assert(option >= 0);
+    *key = option < keys_n ? keys->bytes[option] : NULL;
+    return *key || (option == keys_n && t->config.peers->security != ZMQNET_SECURITY_REQUIRED);
 }
 
 void zn_security_begin(struct zn_transport *t, struct zn_conn *c, const uint8_t *their_key)
@@ -59,13 +59,13 @@ enum zn_refusal zn_security_admit(struct zn_transport *t, struct zn_conn *c)
     if (!known || (c->peer >= 0 && (who->proof != ZN_PROOF_REPLICA || who->index != c->peer)))
         return ZN_REFUSED_unknown_key;
     /* Without room a client stays a stranger, gets the answer to its first message, and is closed. */
-    c->share = zn_quota_bucket(&t->share_hash, who->owner);
+    c->bucket = zn_quota_bucket(&t->quota_hash, who->owner);
     /* Half of the replicas' slots stay for pairs and tries: until its HELLO, a further connection counts as a client. */
-    bool room = c->peer >= 0 || t->roles[ZN_ROLE_REPLICA] < ZN_REPLICA_CONNS_MAX / 2;
-    if (who->proof == ZN_PROOF_REPLICA && room)
-        zn_conn_role(t, c, ZN_ROLE_REPLICA);
+    bool capacity = c->peer >= 0 || t->roles[ZN_ROLE_REPLICA] < ZN_REPLICA_CONNS_MAX / 2;
+    if (who->proof == ZN_PROOF_REPLICA && capacity)
+        zn_conn_set_role(t, c, ZN_ROLE_REPLICA);
     else if (t->roles[ZN_ROLE_CLIENT] < t->config.clients_max)
-        zn_conn_role(t, c, ZN_ROLE_CLIENT);
+        zn_conn_set_role(t, c, ZN_ROLE_CLIENT);
     return ZN_REFUSED_NOT;
 }
 
@@ -88,7 +88,7 @@ struct zn_principal zn_transport_principal(const struct zn_transport *t, zn_conn
 }
 
 /* Rights may have changed; the owner must be the same. */
-static bool stays(const struct zn_transport *t, struct zn_conn *c)
+static bool reauthorize(const struct zn_transport *t, struct zn_conn *c)
 {
     struct zn_principal before = c->principal;
     bool known = find_owner(t, c);
@@ -106,12 +106,12 @@ void zn_transport_update(struct zn_transport *t, const zmqnet_peers *peers,
     t->config.keys = keys;
     for (int i = 0; i < ZN_REPLICAS_MAX; i++)
         if (strcmp(before->replicas[i].endpoint, peers->replicas[i].endpoint) != 0)
-            zn_dial_relocated(t, i);
+            zn_dialer_relocated(t, i);
     zn_listener_change(t);
     for (uint32_t i = 0; i < t->slots_used; i++) {
         struct zn_conn *c = &t->conns[i];
         c->curve.own = keys; /* a handshake may go on */
-        if (c->state == ZN_CONN_OPEN && !stays(t, c))
+        if (c->state == ZN_CONN_OPEN && !reauthorize(t, c))
             zn_conn_lost(t, c);
     }
 }

@@ -25,20 +25,20 @@ static int tables_open(struct zn_transport *t, const struct zn_transport_config 
     t->epoll_fd = -1;
     zn_rand_seed(&t->rand, config->seed);
     zn_list_init(&t->free);
-    zn_list_init(&t->strangers);
+    zn_list_init(&t->unauthenticated);
     zn_list_init(&t->reading);
     for (int i = 0; i < ZN_QUOTA_BUCKETS; i++) {
         zn_list_init(&t->readers[i].conns);
-        t->readers[i].piece_bytes = ZN_QUANTUM_BYTES_MIN;
+        t->readers[i].quantum_bytes = ZN_QUANTUM_BYTES_MIN;
     }
-    t->share_hash = zn_hash_new(&t->rand);
-    t->slots_max = config->clients_max + config->strangers_max + ZN_REPLICA_CONNS_MAX;
+    t->quota_hash = zn_hash_new(&t->rand);
+    t->slots_max = config->clients_max + config->unauthenticated_max + ZN_REPLICA_CONNS_MAX;
     t->conns = calloc(t->slots_max, sizeof *t->conns);
     t->dirty = calloc(t->slots_max, sizeof *t->dirty);
     zn_timer_init(&t->listen_timer, zn_token_listener(t, 0));
     for (int i = 0; i < ZN_REPLICAS_MAX; i++) {
-        zn_timer_init(&t->dials[i].timer, zn_token_dial(t, i));
-        t->dials[i].lookup_fd = -1;
+        zn_timer_init(&t->dialers[i].timer, zn_token_dial(t, i));
+        t->dialers[i].lookup_fd = -1;
     }
     if (!t->conns || !t->dirty)
         return ZMQNET_ENOMEM;
@@ -61,10 +61,10 @@ void zn_transport_close(struct zn_transport **out)
         for (int k = 0; k < READS_AT_END && zn_socket_recv(c->fd, t->buffer, sizeof t->buffer) > 0;
              k++)
             ;
-        zn_conn_end(t, c);
+        zn_conn_close(t, c);
     }
     for (int i = 0; i < ZN_REPLICAS_MAX; i++)
-        zn_dial_end_lookup(t, &t->dials[i]);
+        zn_dialer_end_lookup(t, &t->dialers[i]);
     zn_listener_close(t);
     zn_heap_free(&t->timers);
     free(t->conns);
@@ -81,7 +81,7 @@ void zn_transport_forget(struct zn_transport **out)
         if (t->conns[i].state != ZN_CONN_FREE)
             zn_socket_close(t->conns[i].fd);
     for (int i = 0; i < ZN_REPLICAS_MAX; i++)
-        zn_fd_close(&t->dials[i].lookup_fd);
+        zn_fd_close(&t->dialers[i].lookup_fd);
     while (t->listeners.n > 0)
         zn_socket_close(t->listeners.fds[--t->listeners.n]);
     *out = NULL;
@@ -91,7 +91,7 @@ int zn_transport_open(const struct zn_transport_config *config, struct zn_transp
                       struct zmqnet_diag *diag)
 {
     assert(config->clients_max >= 1 && config->clients_max <= ZN_CLIENTS_MAX);
-    assert(config->strangers_max >= 1 && config->strangers_max <= ZN_UNAUTHENTICATED_MAX);
+    assert(config->unauthenticated_max >= 1 && config->unauthenticated_max <= ZN_UNAUTHENTICATED_MAX);
     struct zn_transport *t = calloc(1, sizeof *t);
     int rc = t ? tables_open(t, config) : ZMQNET_ENOMEM;
     if (rc != 0) {
@@ -118,7 +118,7 @@ void zn_transport_drop(struct zn_transport *t, zn_connection number)
 {
     struct zn_conn *c = zn_conn_find(t, number);
     if (c)
-        zn_conn_leave(t, c, false);
+        zn_conn_linger(t, c, false);
 }
 
 void zn_transport_prove(struct zn_transport *t, int peer, zn_connection number, uint64_t origin)
@@ -128,10 +128,10 @@ void zn_transport_prove(struct zn_transport *t, int peer, zn_connection number, 
         c->principal.origin = origin;
     if (!c || peer < 0)
         return;
-    zn_conn_role(t, c, ZN_ROLE_REPLICA);
-    c->pair = t->config.self >= 0;
-    if (t->dials[peer].good_us == 0)
-        t->dials[peer].good_us = t->now_us;
+    zn_conn_set_role(t, c, ZN_ROLE_REPLICA);
+    c->is_link = t->config.self >= 0;
+    if (t->dialers[peer].good_us == 0)
+        t->dialers[peer].good_us = t->now_us;
 }
 
 /* ---- sending ---- */
@@ -139,7 +139,7 @@ void zn_transport_prove(struct zn_transport *t, int peer, zn_connection number, 
 static void frame_put(struct zn_conn *c, const uint8_t *data, size_t n)
 {
     size_t bytes = zn_zmtp_frame_bytes(&c->zmtp, n);
-    uint8_t *out = zn_output_room(&c->output, bytes);
+    uint8_t *out = zn_output_reserve(&c->output, bytes);
     if (n > 0)
         memcpy(out + bytes - n, data, n);
     zn_zmtp_frame_write(&c->zmtp, out, n, ZN_FRAME_MORE);
@@ -163,8 +163,8 @@ bool zn_transport_reserve(struct zn_transport *t, zn_return_address to, size_t b
     size_t heads =
         (ZN_ENVELOPE_FRAMES_MAX + 1) * (ZN_FRAME_HEADER_MAX + c->zmtp.mechanism->overhead);
     bool fits = c->role == ZN_ROLE_REPLICA || zn_conn_charge(t, c);
-    if (!fits || !zn_output_room(&c->output, heads + frames_bytes + bytes_max)) {
-        zn_conn_break(c);
+    if (!fits || !zn_output_reserve(&c->output, heads + frames_bytes + bytes_max)) {
+        zn_conn_abort(c);
         return false;
     }
 
@@ -199,10 +199,10 @@ void zn_transport_commit(struct zn_transport *t, size_t bytes)
         zn_parts_of(c);
     /* The other side can open these while we seal the next ones. Parts wait for the flush: they ask core who awaits
      * them, and core's actions are being carried out. */
-    if (!c->zmtp.clear && c->output.waiting >= ZN_SEALED_BYTES && c->pair)
+    if (!c->zmtp.clear && c->output.waiting >= ZN_SEALED_BYTES && c->is_link)
         (void)!zn_output_send(&c->output, c->fd); /* the flush sees a broken connection */
     else if (!c->zmtp.clear && c->output.waiting >= ZN_SEALED_BYTES)
-        zn_conn_write(t, c);
+        zn_send_flush(t, c);
 }
 
 bool zn_transport_send(struct zn_transport *t, zn_return_address to, const struct zn_msg *msg)
@@ -211,9 +211,9 @@ bool zn_transport_send(struct zn_transport *t, zn_return_address to, const struc
     /* This PONG to a peer that ends says that no more requests will follow: none may be left in the queue. */
     bool last = msg->kind == ZN_PONG && msg->closing;
     uint8_t *out;
-    if (c && c->pair && (last || zn_blob_bytes(msg->body) > ZN_LONG_BYTES))
+    if (c && c->is_link && (last || zn_blob_bytes(msg->body) > ZN_LONG_BYTES))
         return zn_parts_queue(t, c, msg);
-    if (!zn_transport_reserve(t, to, zn_wire_room(msg), &out))
+    if (!zn_transport_reserve(t, to, zn_wire_size_max(msg), &out))
         return false;
     zn_transport_commit(t, zn_wire_write(msg, out));
     return true;
@@ -246,14 +246,14 @@ static void timers_run(struct zn_transport *t)
         else if (timer == &t->listen_timer)
             zn_listener_watch(t, true);
         else
-            zn_dial_timer(t, (int)(timer->tag - zn_token_dial(t, 0)));
+            zn_dialer_timer(t, (int)(timer->tag - zn_token_dial(t, 0)));
     }
 }
 
 static void conn_event(struct zn_transport *t, struct zn_conn *c, uint32_t events)
 {
     /* The event may be about the connection that had the slot before. */
-    if (c->state == ZN_CONN_FREE || (c->state == ZN_CONN_CONNECTING && !zn_dial_connected(t, c)))
+    if (c->state == ZN_CONN_FREE || (c->state == ZN_CONN_CONNECTING && !zn_dialer_connected(t, c)))
         return;
     if (events & EPOLLOUT)
         zn_conn_dirty(t, c);
@@ -289,7 +289,7 @@ void zn_transport_turn(struct zn_transport *t, uint64_t now_us, const struct epo
         if (token < t->slots_max)
             conn_event(t, &t->conns[token], events[i].events);
         else if (token < zn_token_listener(t, 0))
-            zn_dial_resolved(t, (int)(token - zn_token_dial(t, 0)));
+            zn_dialer_resolved(t, (int)(token - zn_token_dial(t, 0)));
         else if (token < zn_token_listener(t, ZN_LISTENERS_MAX))
             zn_listener_accept(t, (int)(token - zn_token_listener(t, 0)));
     }
@@ -304,7 +304,7 @@ void zn_transport_flush(struct zn_transport *t)
         struct zn_conn *c = &t->conns[t->dirty[i]];
         c->dirty = false;
         if (c->state != ZN_CONN_FREE && c->state != ZN_CONN_CONNECTING)
-            zn_conn_write(t, c);
+            zn_send_flush(t, c);
     }
     t->dirty_n = 0;
 }

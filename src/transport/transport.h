@@ -32,7 +32,7 @@ struct zn_transport_sink {
     void (*event)(void *arg, const struct zn_event *event);
     /* The request `id` waits in the queue of this connection, or some of it has left. `moved`: the queue has become
      * shorter. Returns false if nobody waits for the answer any more. */
-    bool (*awaited)(void *arg, zn_connection c, struct zmqnet_id id, bool moved);
+    bool (*awaited)(void *arg, zn_connection c, struct zmqnet_id id, bool emit_progress);
     /* A message of at least one byte, valid until the function returns. Returns false if no client
      * would send such a message; the sender then stays a stranger. */
     bool (*message)(void *arg, zn_return_address from, const uint8_t *bytes, size_t n);
@@ -45,7 +45,7 @@ struct zn_transport_config {
     const char *listen;             /* "ADDRESS[:PORT]"; NULL: by the peers file */
     size_t frame_max;               /* longest message that is read */
     uint32_t clients_max;           /* 1..ZN_CLIENTS_MAX */
-    uint32_t strangers_max;         /* 1..ZN_UNAUTHENTICATED_MAX */
+    uint32_t unauthenticated_max;         /* 1..ZN_UNAUTHENTICATED_MAX */
     uint64_t seed;                  /* of jitter */
     struct zn_transport_sink sink;
 };
@@ -83,9 +83,9 @@ void zn_transport_update(struct zn_transport *t, const zmqnet_peers *peers,
                          const struct zn_key_pair *keys);
 /* Before an update that gives this replica the address of `self`: listens there too. update() then closes the old
  * listeners, or stay() the new ones. Returns what open() does; after an error nothing has changed. */
-int zn_transport_move(struct zn_transport *t, const struct zmqnet_replica *self,
+int zn_transport_rebind(struct zn_transport *t, const struct zmqnet_replica *self,
                       struct zmqnet_diag *diag);
-void zn_transport_stay(struct zn_transport *t);
+void zn_transport_cancel_rebind(struct zn_transport *t);
 
 /* Close the connection after the other side has read the output. The sink hears nothing. Ignores 0
  * and closed connections. */
@@ -106,14 +106,14 @@ void zn_transport_commit(struct zn_transport *t, size_t bytes);
  * short messages pass. */
 bool zn_transport_send(struct zn_transport *t, zn_return_address to, const struct zn_msg *msg);
 /* May a message without an answer leave there? All others are limited by core. */
-bool zn_transport_has_room(const struct zn_transport *t, zn_connection to);
+bool zn_transport_can_post(const struct zn_transport *t, zn_connection to);
 /* Does something wait for room on this line? A short message that follows would pass the long ones. */
-bool zn_transport_is_behind(const struct zn_transport *t, zn_connection to);
+bool zn_transport_is_backlogged(const struct zn_transport *t, zn_connection to);
 /* Have the other sides not received all of the queues yet? Then turn() will soon be due again. */
 bool zn_transport_is_sending(struct zn_transport *t);
 /* For a PART and a message with body_bytes. Returns 0: *msg is complete, with its whole body; 1: more has to come, and
  * msg->id is known; ZMQNET_ETOOBIG, ZMQNET_EFULL: refuse the message, whose other parts are skipped; ZMQNET_EPROTO. */
-int zn_transport_join(struct zn_transport *t, zn_connection from, struct zn_msg *msg,
+int zn_transport_reassemble(struct zn_transport *t, zn_connection from, struct zn_msg *msg,
                       size_t body_max);
 
 /* The probable event of a client that drives its own loop: the connection of the last bytes is readable

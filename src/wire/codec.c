@@ -24,7 +24,7 @@ static_assert(sizeof(struct zmqnet_connection) == 2, "a connection is two bytes,
 #define NUMBERS_MAX 192 /* bytes of all numbers of a message, each with its tag */
 
 /* The numbers of a status take at most twice as much as in memory, each with its tag. */
-static size_t status_room(const zmqnet_status *s)
+static size_t status_size_max(const zmqnet_status *s)
 {
     return 2 * sizeof *s + ZN_NAME_MAX + s->logs_n * (2 * sizeof *s->logs + 3 * ZN_NAME_MAX) +
            s->peers_n * (2 * sizeof *s->peers + ZN_NAME_MAX + ZN_ENDPOINT_MAX) +
@@ -33,13 +33,13 @@ static size_t status_room(const zmqnet_status *s)
            s->steps_n * 2 * sizeof *s->steps;
 }
 
-size_t zn_wire_room(const struct zn_msg *msg)
+size_t zn_wire_size_max(const struct zn_msg *msg)
 {
     size_t bytes =
         NUMBERS_MAX + 2 * ZN_NAME_MAX + 2 * msg->connections_n + zn_blob_bytes(msg->body);
     for (size_t i = 0; i < msg->deliveries_n; i++)
         bytes += ZN_DELIVERY_HEAD_MAX + msg->deliveries[i].reply_bytes;
-    return msg->status ? bytes + status_room(msg->status) : bytes;
+    return msg->status ? bytes + status_size_max(msg->status) : bytes;
 }
 
 /* ---- writing: a value that every reader would refuse is our own bug, and asserted ---- */
@@ -51,22 +51,22 @@ ZN_PROTO_INLINE void put_text(struct zn_out *o, unsigned field, const char *s, s
         return;
     size_t n = strlen(s);
     assert(n <= max);
-    zn_put_bytes(o, field, s, n);
+    zn_proto_put_bytes(o, field, s, n);
 }
 
 /* Each writes a member of *m to *o. */
 #define PUT(type, number, member) PUT_##type(number, member);
-#define PUT_NUMBER(number, member) zn_put_number(o, number, (uint64_t)m->member)
-#define PUT_ENUM(number, member) zn_put_number(o, number, (uint64_t)(int32_t)m->member)
-#define PUT_PEER(number, member) zn_put_number(o, number, (uint64_t)(m->member + 1))
-#define PUT_SIGNED(number, member) zn_put_sint32(o, number, m->member)
-#define PUT_FIXED64(number, member) zn_put_fixed64(o, number, m->member)
+#define PUT_NUMBER(number, member) zn_proto_put_number(o, number, (uint64_t)m->member)
+#define PUT_ENUM(number, member) zn_proto_put_number(o, number, (uint64_t)(int32_t)m->member)
+#define PUT_PEER(number, member) zn_proto_put_number(o, number, (uint64_t)(m->member + 1))
+#define PUT_SIGNED(number, member) zn_proto_put_sint32(o, number, m->member)
+#define PUT_FIXED64(number, member) zn_proto_put_fixed64(o, number, m->member)
 #define PUT_NAME(number, member) put_text(o, number, m->member, ZN_NAME_MAX)
 #define PUT_ENDPOINT(number, member) put_text(o, number, m->member, ZN_ENDPOINT_MAX)
 #define PUT_BODY(number, member)                                                                   \
-    zn_put_bytes(o, number, zn_blob_data(m->member), zn_blob_bytes(m->member))
-#define PUT_REPLY(number, member) zn_put_bytes(o, number, m->member, m->member##_bytes)
-#define PUT_CONNECTIONS(number, member) zn_put_bytes(o, number, m->member, 2 * connections_n)
+    zn_proto_put_bytes(o, number, zn_blob_data(m->member), zn_blob_bytes(m->member))
+#define PUT_REPLY(number, member) zn_proto_put_bytes(o, number, m->member, m->member##_bytes)
+#define PUT_CONNECTIONS(number, member) zn_proto_put_bytes(o, number, m->member, 2 * connections_n)
 #define PUT_LIST(number, member) put_##member(o, number, m->member, m->member##_n)
 #define PUT_HEARD(number, member) put_heard(o, number, m->member, m->member##_n, m->peers_n)
 #define PUT_MESSAGE(number, member) put_##member(o, number, m->member, m->member != NULL)
@@ -74,9 +74,9 @@ ZN_PROTO_INLINE void put_text(struct zn_out *o, unsigned field, const char *s, s
 /* Each writes n messages inside of another one. */
 #define PUT_INSIDE(number, FIELDS)                                                                 \
     {                                                                                              \
-        uint8_t *fields = zn_put_begin(o, number);                                                 \
+        uint8_t *fields = zn_proto_put_begin(o, number);                                                 \
         FIELDS(PUT)                                                                                \
-        zn_put_end(o, fields);                                                                     \
+        zn_proto_put_end(o, fields);                                                                     \
     }
 
 #define WRITER(name, type, FIELDS)                                                                 \
@@ -119,8 +119,8 @@ size_t zn_wire_write(const struct zn_msg *m, uint8_t *out)
 size_t zn_wire_begin_body(size_t n, uint8_t *out)
 {
     struct zn_out o = {out};
-    zn_put_tag(&o, 3, ZN_PROTO_BYTES);
-    zn_put_varint(&o, n);
+    zn_proto_put_tag(&o, 3, ZN_PROTO_BYTES);
+    zn_proto_put_varint(&o, n);
     return (size_t)(o.at - out);
 }
 
@@ -134,7 +134,7 @@ struct zn_decoder {
     zmqnet_status status; /* first: zn_status_copy() */
     size_t body_max;
     /* The body of a REQUEST or PART, in the frame; one reference is the decoder's. */
-    struct zn_blob lent;
+    struct zn_blob borrowed;
 
     /* Of the current message: */
     enum zn_refusal error; /* the first one */
@@ -199,7 +199,7 @@ static const struct zmqnet_connection *take_connections(struct zn_decoder *d, st
 }
 
 /* Where the next member of a list goes. */
-static size_t next_place(struct zn_decoder *d, size_t *n, size_t max)
+static size_t next_index(struct zn_decoder *d, size_t *n, size_t max)
 {
     check(d, *n < max, ZN_REFUSED_over_limit);
     return *n < max ? (*n)++ : 0;
@@ -213,7 +213,7 @@ ZN_PROTO_INLINE bool next_field(struct zn_decoder *d, struct zn_span *in, uint64
         check(d, in->at == in->end, ZN_REFUSED_over_limit);
         return false;
     }
-    *tag = *in->at < 0x80 ? *in->at++ : zn_take_varint(in, ZN_TAG_BYTES_MAX);
+    *tag = *in->at < 0x80 ? *in->at++ : zn_proto_take_varint(in, ZN_TAG_BYTES_MAX);
     return true;
 }
 
@@ -233,24 +233,24 @@ static struct zn_span skip_unknown(struct zn_span in, uint64_t tag, unsigned n)
     case ZN_PROTO_TAG(number, ZN_PROTO_BYTES):                                                     \
         read;                                                                                      \
         break
-#define READ_NUMBER(number, member) READ_VARINT(number, member, zn_take_number(&in))
-#define READ_ENUM(number, member) READ_VARINT(number, member, zn_take_number(&in))
-#define READ_PEER(number, member) READ_VARINT(number, member, zn_take_number(&in) - 1)
-#define READ_SIGNED(number, member) READ_VARINT(number, member, zn_take_sint32(&in))
+#define READ_NUMBER(number, member) READ_VARINT(number, member, zn_proto_take_number(&in))
+#define READ_ENUM(number, member) READ_VARINT(number, member, zn_proto_take_number(&in))
+#define READ_PEER(number, member) READ_VARINT(number, member, zn_proto_take_number(&in) - 1)
+#define READ_SIGNED(number, member) READ_VARINT(number, member, zn_proto_take_sint32(&in))
 #define READ_FIXED64(number, member)                                                               \
     case ZN_PROTO_TAG(number, ZN_PROTO_FIXED64):                                                   \
-        m->member = zn_take_fixed64(&in);                                                          \
+        m->member = zn_proto_take_fixed64(&in);                                                          \
         break
 #define READ_NAME(number, member)                                                                  \
-    READ_BYTES(number, m->member = take_text(d, zn_take_bytes(&in), ZN_NAME_MAX))
+    READ_BYTES(number, m->member = take_text(d, zn_proto_take_bytes(&in), ZN_NAME_MAX))
 #define READ_ENDPOINT(number, member)                                                              \
-    READ_BYTES(number, m->member = take_text(d, zn_take_bytes(&in), ZN_ENDPOINT_MAX))
-#define READ_BODY(number, member) READ_BYTES(number, d->member = zn_take_bytes(&in))
+    READ_BYTES(number, m->member = take_text(d, zn_proto_take_bytes(&in), ZN_ENDPOINT_MAX))
+#define READ_BODY(number, member) READ_BYTES(number, d->member = zn_proto_take_bytes(&in))
 #define READ_REPLY(number, member)                                                                 \
-    READ_BYTES(number, m->member = take_reply(d, zn_take_bytes(&in), &m->member##_bytes))
+    READ_BYTES(number, m->member = take_reply(d, zn_proto_take_bytes(&in), &m->member##_bytes))
 #define READ_CONNECTIONS(number, member)                                                           \
-    READ_BYTES(number, m->member = take_connections(d, zn_take_bytes(&in), &connections_n))
-#define READ_LIST(number, member) READ_BYTES(number, read_##member(d, zn_take_bytes(&in)))
+    READ_BYTES(number, m->member = take_connections(d, zn_proto_take_bytes(&in), &connections_n))
+#define READ_LIST(number, member) READ_BYTES(number, read_##member(d, zn_proto_take_bytes(&in)))
 #define READ_HEARD READ_LIST
 #define READ_MESSAGE READ_LIST
 
@@ -275,7 +275,7 @@ static_assert(ZN_MESSAGE_FIELDS_MAX >
 static void read_deliveries(struct zn_decoder *d, struct zn_span in)
 {
     struct zmqnet_delivery *m =
-        &d->deliveries[next_place(d, &d->msg->deliveries_n, ZN_REPLICAS_MAX)];
+        &d->deliveries[next_index(d, &d->msg->deliveries_n, ZN_REPLICAS_MAX)];
     *m = (struct zmqnet_delivery){.name = ""};
     READ_ALL(ZN_DELIVERY_FIELDS)
     check(d, m->outcome >= ZMQNET_OUTCOME_SELF && m->outcome <= ZMQNET_OUTCOME_NEVER_SENT,
@@ -286,7 +286,7 @@ static void read_deliveries(struct zn_decoder *d, struct zn_span in)
 #define READER(list, type, max, FIELDS, ...)                                                       \
     static void read_##list(struct zn_decoder *d, struct zn_span in)                               \
     {                                                                                              \
-        type *m = &d->list[next_place(d, &d->status.list##_n, max)];                               \
+        type *m = &d->list[next_index(d, &d->status.list##_n, max)];                               \
         *m = (type){__VA_ARGS__};                                                                  \
         READ_ALL(FIELDS)                                                                           \
     }
@@ -300,7 +300,7 @@ READER(logs, struct zmqnet_raft_status, ZN_RAFT_LOGS_MAX, ZN_LOG_FIELDS, .name =
 
 static void read_heard(struct zn_decoder *d, struct zn_span in)
 {
-    struct zmqnet_heard *m = &d->heard[next_place(d, &d->status.heard_n, ZN_REPLICAS_MAX)];
+    struct zmqnet_heard *m = &d->heard[next_index(d, &d->status.heard_n, ZN_REPLICAS_MAX)];
     size_t connections_n = 0;
     *m = (struct zmqnet_heard){.name = ""};
     READ_ALL(ZN_HEARD_FIELDS)
@@ -357,8 +357,8 @@ static void take_body(struct zn_decoder *d, struct zn_msg *m)
 {
     size_t n = zn_span_bytes(d->body);
     if (n > 0 && (m->kind == ZN_REQUEST || m->kind == ZN_PART)) {
-        d->lent = (struct zn_blob){.refs = 2, .bytes = n, .data = (uint8_t *)d->body.at};
-        m->body = &d->lent;
+        d->borrowed = (struct zn_blob){.refs = 2, .bytes = n, .data = (uint8_t *)d->body.at};
+        m->body = &d->borrowed;
     } else {
         check(d, zn_blob_copy(d->body.at, n, &m->body) == 0, ZN_REFUSED_over_limit);
     }
@@ -367,7 +367,7 @@ static void take_body(struct zn_decoder *d, struct zn_msg *m)
 enum zn_refusal zn_wire_read(struct zn_decoder *d, const void *bytes, size_t n, struct zn_msg *msg)
 {
     const uint8_t *at = bytes;
-    assert(d->lent.refs == 1); /* the last body is dropped */
+    assert(d->borrowed.refs == 1); /* the last body is dropped */
     *msg = nothing;
     if (n == 0)
         return ZN_REFUSED_empty_message;
@@ -392,7 +392,7 @@ int zn_decoder_new(size_t body_max, struct zn_decoder **out)
     if (!d)
         return ZMQNET_ENOMEM;
     d->body_max = body_max;
-    d->lent.refs = 1;
+    d->borrowed.refs = 1;
     *out = d;
     return 0;
 }
@@ -401,10 +401,10 @@ zmqnet_status *zn_status_copy(const zmqnet_status *from)
 {
     static_assert(offsetof(struct zn_decoder, status) == 0, "freed with its decoder");
     struct zn_msg msg = {.status = from};
-    struct zn_decoder *d = malloc(sizeof *d + zn_wire_room(&msg));
+    struct zn_decoder *d = malloc(sizeof *d + zn_wire_size_max(&msg));
     if (!d)
         return NULL;
-    d->lent.refs = 1;
+    d->borrowed.refs = 1;
     d->body_max = 0;
     uint8_t *bytes = (uint8_t *)(d + 1);
     enum zn_refusal error = zn_wire_read(d, bytes, zn_wire_write(&msg, bytes), &msg);

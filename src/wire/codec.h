@@ -28,11 +28,11 @@ enum zn_refusal zn_wire_read(struct zn_decoder *d, const void *bytes, size_t n, 
 /* ---- messages -> bytes ---- */
 
 /* Room for the message, which may take less. */
-size_t zn_wire_room(const struct zn_msg *msg);
+size_t zn_wire_size_max(const struct zn_msg *msg);
 /* Writes the message and returns its length. Allocates nothing; copies bodies and replies. */
 size_t zn_wire_write(const struct zn_msg *msg, uint8_t *out);
 /* Adds a body to a message that was written without one: writes what stands in front of its n bytes, which the caller
- * adds. There is room in zn_wire_room(). Returns the length. */
+ * adds. There is room in zn_wire_size_max(). Returns the length. */
 size_t zn_wire_begin_body(size_t n, uint8_t *out);
 
 /* For the user, who frees it: sent to nobody, and read again. Only pages with something in them take memory. NULL: out of

@@ -42,7 +42,7 @@ static inline size_t zn_span_bytes(struct zn_span s) { return (size_t)(s.end - s
 
 /* A number of at most bytes_max bytes; two and three bytes are frequent. Bits above the 64th are lost, as
  * everywhere in protobuf. The span comes and goes by value, so that the caller keeps the span in registers. */
-static inline struct zn_span zn_take_long_varint(struct zn_span in, unsigned bytes_max,
+static inline struct zn_span zn_proto_take_long_varint(struct zn_span in, unsigned bytes_max,
                                                  uint64_t *value)
 {
     size_t n = zn_span_bytes(in);
@@ -68,16 +68,16 @@ static inline struct zn_span zn_take_long_varint(struct zn_span in, unsigned byt
 }
 
 /* Most numbers are one byte long. */
-ZN_PROTO_INLINE uint64_t zn_take_varint(struct zn_span *in, unsigned bytes_max)
+ZN_PROTO_INLINE uint64_t zn_proto_take_varint(struct zn_span *in, unsigned bytes_max)
 {
     uint64_t value;
     if (in->at < in->end && *in->at < 0x80)
         return *in->at++;
-    *in = zn_take_long_varint(*in, bytes_max, &value);
+    *in = zn_proto_take_long_varint(*in, bytes_max, &value);
     return value;
 }
 
-ZN_PROTO_INLINE struct zn_span zn_take(struct zn_span *in, uint64_t bytes)
+ZN_PROTO_INLINE struct zn_span zn_proto_take(struct zn_span *in, uint64_t bytes)
 {
     struct zn_span taken = {in->at, in->at};
     if (!in->at || bytes > zn_span_bytes(*in))
@@ -88,37 +88,37 @@ ZN_PROTO_INLINE struct zn_span zn_take(struct zn_span *in, uint64_t bytes)
 
 /* The values of a field, behind the tag. */
 
-ZN_PROTO_INLINE uint64_t zn_take_number(struct zn_span *in)
+ZN_PROTO_INLINE uint64_t zn_proto_take_number(struct zn_span *in)
 {
-    return zn_take_varint(in, ZN_VARINT_BYTES_MAX);
+    return zn_proto_take_varint(in, ZN_VARINT_BYTES_MAX);
 }
 
-ZN_PROTO_INLINE int32_t zn_take_sint32(struct zn_span *in)
+ZN_PROTO_INLINE int32_t zn_proto_take_sint32(struct zn_span *in)
 {
-    uint32_t n = (uint32_t)zn_take_number(in);
+    uint32_t n = (uint32_t)zn_proto_take_number(in);
     return (int32_t)(n >> 1 ^ (0 - (n & 1)));
 }
 
 /* Eight bytes, little-endian. */
-ZN_PROTO_INLINE uint64_t zn_take_fixed64(struct zn_span *in)
+ZN_PROTO_INLINE uint64_t zn_proto_take_fixed64(struct zn_span *in)
 {
-    const uint8_t *p = zn_take(in, 8).at;
+    const uint8_t *p = zn_proto_take(in, 8).at;
     return p ? zn_le64_get(p) : 0;
 }
 
-ZN_PROTO_INLINE struct zn_span zn_take_bytes(struct zn_span *in)
+ZN_PROTO_INLINE struct zn_span zn_proto_take_bytes(struct zn_span *in)
 {
-    return zn_take(in, zn_take_varint(in, ZN_TAG_BYTES_MAX));
+    return zn_proto_take(in, zn_proto_take_varint(in, ZN_TAG_BYTES_MAX));
 }
 
 /* Returns the bytes behind the value of an unknown field. Groups count as malformed: proto3 has none. */
 static inline struct zn_span zn_proto_skip(struct zn_span in, uint64_t tag)
 {
     switch (tag & 7) {
-    case ZN_PROTO_VARINT: zn_take_number(&in); break;
-    case ZN_PROTO_FIXED64: zn_take(&in, 8); break;
-    case ZN_PROTO_BYTES: zn_take_bytes(&in); break;
-    case ZN_PROTO_FIXED32: zn_take(&in, 4); break;
+    case ZN_PROTO_VARINT: zn_proto_take_number(&in); break;
+    case ZN_PROTO_FIXED64: zn_proto_take(&in, 8); break;
+    case ZN_PROTO_BYTES: zn_proto_take_bytes(&in); break;
+    case ZN_PROTO_FIXED32: zn_proto_take(&in, 4); break;
     default: return (struct zn_span){0};
     }
     return in;
@@ -132,72 +132,72 @@ struct zn_out {
     uint8_t *at;
 };
 
-ZN_PROTO_INLINE void zn_put_varint(struct zn_out *o, uint64_t v)
+ZN_PROTO_INLINE void zn_proto_put_varint(struct zn_out *o, uint64_t v)
 {
     for (; v >= 0x80; v >>= 7)
         *o->at++ = (uint8_t)(v | 0x80);
     *o->at++ = (uint8_t)v;
 }
 
-ZN_PROTO_INLINE void zn_put_tag(struct zn_out *o, unsigned field, enum zn_proto_type type)
+ZN_PROTO_INLINE void zn_proto_put_tag(struct zn_out *o, unsigned field, enum zn_proto_type type)
 {
-    zn_put_varint(o, ZN_PROTO_TAG(field, type));
+    zn_proto_put_varint(o, ZN_PROTO_TAG(field, type));
 }
 
-ZN_PROTO_INLINE void zn_put_number(struct zn_out *o, unsigned field, uint64_t v)
+ZN_PROTO_INLINE void zn_proto_put_number(struct zn_out *o, unsigned field, uint64_t v)
 {
     if (v == 0)
         return;
-    zn_put_tag(o, field, ZN_PROTO_VARINT);
-    zn_put_varint(o, v);
+    zn_proto_put_tag(o, field, ZN_PROTO_VARINT);
+    zn_proto_put_varint(o, v);
 }
 
-ZN_PROTO_INLINE void zn_put_sint32(struct zn_out *o, unsigned field, int32_t v)
+ZN_PROTO_INLINE void zn_proto_put_sint32(struct zn_out *o, unsigned field, int32_t v)
 {
-    zn_put_number(o, field, (uint32_t)v << 1 ^ (v < 0 ? UINT32_MAX : 0));
+    zn_proto_put_number(o, field, (uint32_t)v << 1 ^ (v < 0 ? UINT32_MAX : 0));
 }
 
-ZN_PROTO_INLINE void zn_put_fixed64(struct zn_out *o, unsigned field, uint64_t v)
+ZN_PROTO_INLINE void zn_proto_put_fixed64(struct zn_out *o, unsigned field, uint64_t v)
 {
     if (v == 0)
         return;
-    zn_put_tag(o, field, ZN_PROTO_FIXED64);
+    zn_proto_put_tag(o, field, ZN_PROTO_FIXED64);
     zn_le64_put(o->at, v);
     o->at += 8;
 }
 
-ZN_PROTO_INLINE void zn_put_bytes(struct zn_out *o, unsigned field, const void *bytes, size_t n)
+ZN_PROTO_INLINE void zn_proto_put_bytes(struct zn_out *o, unsigned field, const void *bytes, size_t n)
 {
     if (n == 0)
         return;
-    zn_put_tag(o, field, ZN_PROTO_BYTES);
-    zn_put_varint(o, n);
+    zn_proto_put_tag(o, field, ZN_PROTO_BYTES);
+    zn_proto_put_varint(o, n);
     memcpy(o->at, bytes, n);
     o->at += n;
 }
 
 /* A message inside the message: begin, its fields, end. Returns where its fields start. */
-ZN_PROTO_INLINE uint8_t *zn_put_begin(struct zn_out *o, unsigned field)
+ZN_PROTO_INLINE uint8_t *zn_proto_put_begin(struct zn_out *o, unsigned field)
 {
-    zn_put_tag(o, field, ZN_PROTO_BYTES);
+    zn_proto_put_tag(o, field, ZN_PROTO_BYTES);
     return ++o->at; /* behind a length of one byte */
 }
 
 /* Writes the length. A long one takes more than one byte, and the fields move. */
-static inline void zn_put_end(struct zn_out *o, uint8_t *fields)
+static inline void zn_proto_put_end(struct zn_out *o, uint8_t *fields)
 {
     size_t bytes = (size_t)(o->at - fields);
     struct zn_out length = {fields - 1};
     if (bytes >= 0x80) {
         uint8_t varint[ZN_TAG_BYTES_MAX];
         length.at = varint;
-        zn_put_varint(&length, bytes);
+        zn_proto_put_varint(&length, bytes);
         size_t more = (size_t)(length.at - varint) - 1;
         memmove(fields + more, fields, bytes);
         o->at += more;
         length.at = fields - 1;
     }
-    zn_put_varint(&length, bytes);
+    zn_proto_put_varint(&length, bytes);
 }
 
 #endif

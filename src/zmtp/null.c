@@ -2,7 +2,7 @@
 /* The mechanism NULL: each side sends its metadata in a READY, the dialer first. */
 #include "zmtp/zmtp.h"
 
-static enum zn_refusal null_shake(struct zn_zmtp *z, struct zn_shake *step)
+static enum zn_refusal null_handshake(struct zn_zmtp *z, struct zn_handshake_step *step)
 {
     bool begin = step->in.name_bytes == 0;
     if (!begin) {
@@ -20,4 +20,4 @@ static enum zn_refusal null_shake(struct zn_zmtp *z, struct zn_shake *step)
     return ZN_REFUSED_NOT;
 }
 
-const struct zn_mechanism zn_mechanism_null = {.name = "NULL", .shake = null_shake};
+const struct zn_mechanism zn_mechanism_null = {.name = "NULL", .handshake = null_handshake};

@@ -32,7 +32,7 @@ static enum zn_zmtp_event answer(struct zn_zmtp_input *in, size_t from, size_t b
 
 /* A greeting: signature, version, mechanism; then an unused byte, and zeros. Nobody reads the zeros, so
  * our dialers set the first to 1: TELL. */
-enum { SIGNATURE_END = 9, MAJOR = 10, START_BYTES = 11, MECHANISM = 12, TELL = 33 };
+enum { SIGNATURE_END = 9, MAJOR = 10, START_BYTES = 11, MECHANISM = 12, WANTS_ERROR = 33 };
 
 /* The minor version is 0: nothing of 3.1 is used, and a PING is answered in any case. */
 static void greeting_write(uint8_t *out, const struct zn_mechanism *mechanism)
@@ -56,17 +56,17 @@ void zn_zmtp_greet(const struct zn_zmtp *z, struct zn_zmtp_input *in)
 {
     assert(z->accepted[0] && z->frame_max >= ZN_FRAME_SHORT_MAX);
     greeting_write(in->answer, z->accepted[0]);
-    in->answer[TELL] = z->dialer;
+    in->answer[WANTS_ERROR] = z->dialer;
     answer(in, 0, z->dialer ? ZN_GREETING_BYTES : START_BYTES);
 }
 
 /* `command` has no name when the dialer begins. */
-static enum zn_zmtp_event shake(struct zn_zmtp *z, struct zn_zmtp_input *in,
+static enum zn_zmtp_event handshake(struct zn_zmtp *z, struct zn_zmtp_input *in,
                                 const struct zn_command *command)
 {
     /* The command is written where a header of either length fits in front. */
-    struct zn_shake step = {.in = *command, .out = in->answer + ZN_FRAME_HEADER_MAX};
-    enum zn_refusal error = z->mechanism->shake(z, &step);
+    struct zn_handshake_step step = {.in = *command, .out = in->answer + ZN_FRAME_HEADER_MAX};
+    enum zn_refusal error = z->mechanism->handshake(z, &step);
     if (error)
         return failed(z, error);
     assert(step.done || step.out_bytes > 0);
@@ -87,7 +87,7 @@ static enum zn_zmtp_event greeting_next(struct zn_zmtp *z, struct zn_zmtp_input 
     if (n < ZN_GREETING_BYTES)
         return more(in, ZN_GREETING_BYTES);
 
-    z->tells = !z->dialer && in->at[TELL] == 1;
+    z->wants_error = !z->dialer && in->at[WANTS_ERROR] == 1;
     for (int i = 0; i < 2 && z->accepted[i]; i++)
         if (memcmp(z->accepted[i]->name, in->at + MECHANISM, ZN_MECHANISM_NAME_BYTES) == 0)
             z->mechanism = z->accepted[i];
@@ -95,7 +95,7 @@ static enum zn_zmtp_event greeting_next(struct zn_zmtp *z, struct zn_zmtp_input 
         return failed(z, ZN_REFUSED_other_mechanism);
     in->at += ZN_GREETING_BYTES;
     if (z->dialer)
-        return shake(z, in, &(struct zn_command){0});
+        return handshake(z, in, &(struct zn_command){0});
     greeting_write(in->answer, z->mechanism);
     return answer(in, START_BYTES, ZN_GREETING_BYTES - START_BYTES);
 }
@@ -103,7 +103,7 @@ static enum zn_zmtp_event greeting_next(struct zn_zmtp *z, struct zn_zmtp_input 
 bool zn_zmtp_refuse(const struct zn_zmtp *z, struct zn_zmtp_input *in)
 {
     static const uint8_t error[] = {ZN_FRAME_COMMAND, 7, 5, 'E', 'R', 'R', 'O', 'R', 0};
-    if (!z->tells)
+    if (!z->wants_error)
         return false;
     if (z->mechanism) {
         memcpy(in->answer, error, sizeof error);
@@ -193,7 +193,7 @@ static enum zn_zmtp_event command_next(struct zn_zmtp *z, struct zn_zmtp_input *
         if (zn_command_is(&command, "ERROR"))
             return failed(z, ZN_REFUSED_error_command);
         if (!z->open)
-            return shake(z, in, &command);
+            return handshake(z, in, &command);
         if (zn_command_is(&command, "PING"))
             return pong(z, in, &command);
         /* Skips PONG, unknown commands, and commands for other types of sockets. */

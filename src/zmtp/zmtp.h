@@ -27,7 +27,7 @@
 struct zn_zmtp;
 
 /* A step of a handshake. */
-struct zn_shake {
+struct zn_handshake_step {
     struct zn_command in; /* from the other side; without a name: the dialer begins */
     uint8_t *out;         /* room for ZN_ZMTP_ANSWER_MAX bytes */
     size_t out_bytes;     /* length of the command written there; 0: no answer */
@@ -36,7 +36,7 @@ struct zn_shake {
 
 struct zn_mechanism {
     char name[ZN_MECHANISM_NAME_BYTES];
-    enum zn_refusal (*shake)(struct zn_zmtp *z, struct zn_shake *step);
+    enum zn_refusal (*handshake)(struct zn_zmtp *z, struct zn_handshake_step *step);
 
     /* Extra bytes of an encrypted frame, all in front of the body. 0: no encryption, and the
      * functions below are never called. */
@@ -79,7 +79,7 @@ struct zn_zmtp {
     const struct zn_mechanism *mechanism; /* NULL until the greetings agree */
     bool open;                            /* the handshake is done */
     bool clear;                           /* open, and without encryption */
-    bool tells;                           /* the other side wants to know of a refusal */
+    bool wants_error;                           /* the other side wants to know of a refusal */
     enum zn_refusal error;
 };
 

@@ -174,7 +174,7 @@ static void customer_gets(struct world *w, const struct zn_msg *msg)
 
 static void sent(struct world *w, struct zn_action *a)
 {
-    int peer = zn_pair_find(w->m, zn_return_connection(a->to));
+    int peer = zn_link_find(w->m, zn_return_connection(a->to));
     if (a->same)
         a->msg = a[-1].msg;
     assert(peer < 0 || is_open(w, a->to)); /* a client may be gone before its answer */
@@ -199,7 +199,7 @@ static void delivered(struct world *w, const struct zn_action *a)
     const char *owner = client ? "" : a->message.from;
     /* A client's message without an id gets an id of ours. */
     assert(!client || a->message.id.origin == w->m->incarnation ||
-           !zn_is_replica_origin(w->m, a->message.id.origin));
+           !zn_dedup_is_replica_origin(w->m, a->message.id.origin));
     if (a->message.token == ZN_TOKEN_NONE) /* posted: runs for each copy */
         return;
     for (size_t i = 0; i < w->ran_n && a->message.id.origin != 0; i++) {
@@ -396,7 +396,7 @@ static uint8_t *message_make(struct world *w, struct fuzz_in *in, bool answer, s
         .incarnation = client ? CLIENT_INCARNATION : w->incarnations[peer],
         .version = ZN_PROTOCOL_VERSION,
         .peers_hash = w->peers->hash,
-        .secret_heard = w->m->peers[peer].pair.secret,
+        .secret_heard = w->m->peers[peer].link.secret,
     };
     if (kind == ZN_HELLO)
         msg.id.seq = ++w->hellos;
@@ -414,7 +414,7 @@ static uint8_t *message_make(struct world *w, struct fuzz_in *in, bool answer, s
     assert(rc == 0);
     if (changes & 64)
         free(body);
-    uint8_t *frame = malloc(zn_wire_room(&msg));
+    uint8_t *frame = malloc(zn_wire_size_max(&msg));
     assert(frame);
     *n = zn_wire_write(&msg, frame);
     zn_blob_drop(&msg.body);
@@ -424,7 +424,7 @@ static uint8_t *message_make(struct world *w, struct fuzz_in *in, bool answer, s
 /* Replicas trust a coordinator that names a client (docs/security.md). */
 static bool is_for_customer(const struct world *w, zn_connection from, const struct zn_msg *msg)
 {
-    bool claims = (msg->kind == ZN_REQUEST || msg->kind == ZN_BYE) && zn_pair_find(w->m, from) >= 0;
+    bool claims = (msg->kind == ZN_REQUEST || msg->kind == ZN_BYE) && zn_link_find(w->m, from) >= 0;
     return w->honest && claims && msg->id.origin == CUSTOMER_ORIGIN;
 }
 
@@ -462,7 +462,7 @@ static void dialled(struct world *w, int peer)
 
 static void say(struct world *w, zn_connection from, const struct zn_msg *msg)
 {
-    uint8_t *frame = malloc(zn_wire_room(msg));
+    uint8_t *frame = malloc(zn_wire_size_max(msg));
     assert(frame);
     bytes_arrive(w, from, frame, zn_wire_write(msg, frame));
     free(frame);
@@ -484,8 +484,8 @@ static void answer_owed(struct world *w, const struct owed *o)
     };
     if (o->peer == 0)
         step(w, (struct zn_event){.type = ZN_EV_ANSWER, .peer = -1, .token = o->token});
-    else if (msg.kind != ZN_LEGACY && w->m->pair_connections[o->peer] != 0)
-        say(w, w->m->pair_connections[o->peer], &msg);
+    else if (msg.kind != ZN_LEGACY && w->m->link_connections[o->peer] != 0)
+        say(w, w->m->link_connections[o->peer], &msg);
 }
 
 /* They do all that they should, before time passes. */
@@ -518,10 +518,10 @@ static void part_comes(struct world *w)
     int peer = w->n - 1;
     for (size_t i = 0; i < w->calls_n; i++)
         w->calls[i].deadline_us = w->calls[i].latest_us;
-    step(w, (struct zn_event){.type = ZN_EV_BODY_MOVED,
+    step(w, (struct zn_event){.type = ZN_EV_BODY_PROGRESS,
                               .peer = -1,
                               .id = w->asked[peer],
-                              .connection = w->m->pair_connections[peer]});
+                              .connection = w->m->link_connections[peer]});
 }
 
 static void customer_asks(struct world *w)
@@ -552,8 +552,8 @@ static void message_of_peer(struct world *w, struct fuzz_in *in)
     size_t n;
     int peer = a_peer(w, in);
     uint8_t *bytes = message_make(w, in, true, &n);
-    if (w->m->pair_connections[peer] != 0)
-        bytes_arrive(w, w->m->pair_connections[peer], bytes, n);
+    if (w->m->link_connections[peer] != 0)
+        bytes_arrive(w, w->m->link_connections[peer], bytes, n);
     free(bytes);
 }
 
@@ -579,8 +579,8 @@ static void bytes_came(struct world *w, struct fuzz_in *in)
     uint8_t *bytes;
     int peer = a_peer(w, in);
     size_t n = fuzz_bytes(in, BODY_MAX, &bytes);
-    if (w->m->pair_connections[peer] != 0)
-        bytes_arrive(w, w->m->pair_connections[peer], bytes, n);
+    if (w->m->link_connections[peer] != 0)
+        bytes_arrive(w, w->m->link_connections[peer], bytes, n);
     else if (w->self >= 0)
         bytes_arrive(w, a_stranger(w, in), bytes, n);
     free(bytes);
@@ -592,7 +592,7 @@ static void connection_moves(struct world *w, struct fuzz_in *in)
     int peer = a_peer(w, in);
     struct zn_event e = {.peer = peer, .cause = ZMQNET_CAUSE_REFUSED + how / 8 % 6};
     e.connection =
-        how & 128 ? STRANGERS + how % (CONNECTIONS - STRANGERS) : w->m->pair_connections[peer];
+        how & 128 ? STRANGERS + how % (CONNECTIONS - STRANGERS) : w->m->link_connections[peer];
     switch (how % 5) {
     case 0:
         if (w->dialling >> peer & 1)
@@ -605,7 +605,7 @@ static void connection_moves(struct world *w, struct fuzz_in *in)
         return;
     case 2:
     case 3:
-        e.type = how % 5 == 2 ? ZN_EV_CLOSED : ZN_EV_MOVED;
+        e.type = how % 5 == 2 ? ZN_EV_CLOSED : ZN_EV_PROGRESS;
         if (e.connection == 0 || !is_open(w, e.connection))
             return;
         if (e.type == ZN_EV_CLOSED)
@@ -627,8 +627,8 @@ static void greet(struct world *w, struct fuzz_in *in)
         return;
     dialled(w, peer);
     uint8_t *bytes = message_make(w, &made, true, &n);
-    if (w->m->pair_connections[peer] != 0)
-        bytes_arrive(w, w->m->pair_connections[peer], bytes, n);
+    if (w->m->link_connections[peer] != 0)
+        bytes_arrive(w, w->m->link_connections[peer], bytes, n);
     free(bytes);
 }
 

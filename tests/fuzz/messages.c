@@ -122,7 +122,7 @@ void same_msg(const struct zn_msg *a, const struct zn_msg *b)
 
 static uint8_t *encoded(const struct zn_msg *msg, size_t *n)
 {
-    uint8_t *bytes = malloc(zn_wire_room(msg));
+    uint8_t *bytes = malloc(zn_wire_size_max(msg));
     assert(bytes);
     *n = zn_wire_write(msg, bytes);
     return bytes;

@@ -17,7 +17,7 @@
 struct zn_blob *sim_pack(const struct zn_msg *msg)
 {
     struct zn_blob *b;
-    int rc = zn_blob_make(zn_wire_room(msg), &b);
+    int rc = zn_blob_make(zn_wire_size_max(msg), &b);
     assert(rc == 0);
     b->bytes = zn_wire_write(msg, b->data);
     return b;

@@ -118,7 +118,7 @@ const char *sim_inject(struct sim *s, char **w, int n)
     struct zn_msg msg = message_of(s, (enum zn_kind)kind, w, n);
     int sender = sim_find(s, msg.sender);
     if (strcmp(w[n - 1], "proven") == 0 && sender >= 0 && sender < s->replicas_n) {
-        msg.secret_heard = s->nodes[node].mesh->peers[sim_slot(s, node, sender)].pair.secret;
+        msg.secret_heard = s->nodes[node].mesh->peers[sim_slot(s, node, sender)].link.secret;
         s->liars |= 1ull << sender;
     }
     bool pings = s->show_pings, hellos = s->show_hellos;

@@ -536,9 +536,9 @@ void sim_ghost_deadline(struct sim *s, uint64_t tag)
         return;
     }
     uint64_t clock_us = sim_clock(s, c->node), late_us = late_from_us(s, c->node, c->deadline_us);
-    uint64_t again_us = clock_us <= late_us ? late_us - clock_us + 1 : ZN_SECOND;
+    uint64_t backoff_until_us = clock_us <= late_us ? late_us - clock_us + 1 : ZN_SECOND;
     if (n->stopped || clock_us <= late_us)
-        sim_at(s, s->now_us + again_us,
+        sim_at(s, s->now_us + backoff_until_us,
                &(struct sim_due){.what = SIM_DEADLINE, .node = c->node, .token = tag});
     else
         sim_fail(s, "call %" PRIu64 " is still open %" PRIu64 "us after its deadline", tag,

@@ -42,7 +42,7 @@ static struct zmqnet_id id_of(struct sim *s, const struct zn_mesh *m, const stru
     struct zmqnet_id id = {zn_rand_u64(&s->rand) | 1, 1 + below(s, 3)};
     uint32_t open = p->deliveries.head;
     switch (kind) {
-    case ZN_HELLO: id.seq = near(s, p->pair.number + 1); break;
+    case ZN_HELLO: id.seq = near(s, p->link.number + 1); break;
     case ZN_PING:
     case ZN_PONG: id.seq = near(s, p->ping_seq); break;
     case ZN_REQUEST:
@@ -113,7 +113,7 @@ static struct zn_msg make(struct sim *s, int node, int from, enum zn_kind kind)
         .version = below(s, 10) ? ZN_PROTOCOL_VERSION : 2,
         .peers_hash = near(s, m->peer_file->hash),
         .secret = zn_rand_u64(&s->rand),
-        .secret_heard = near(s, p->pair.secret),
+        .secret_heard = near(s, p->link.secret),
         .names_hash = near(s, m->peer_file->names_hash),
         .connections = connections,
         .connections_n = m->members_n,
@@ -136,9 +136,9 @@ static struct zn_msg make(struct sim *s, int node, int from, enum zn_kind kind)
 static zn_return_address connection_of(struct sim *s, int node, int from)
 {
     const struct sim_node *n = &s->nodes[node];
-    zn_connection pair = n->mesh->pair_connections[sim_slot(s, node, from)];
-    if (n->self < 0 || (pair != 0 && below(s, 3)))
-        return pair;
+    zn_connection link = n->mesh->link_connections[sim_slot(s, node, from)];
+    if (n->self < 0 || (link != 0 && below(s, 3)))
+        return link;
     if (s->strangers_n < SIM_STRANGERS_MAX)
         snprintf(s->strangers[s->strangers_n++], sizeof s->strangers[0], "liar");
     return sim_stranger_return((int)below(s, (uint64_t)s->strangers_n));
@@ -148,7 +148,7 @@ static zn_return_address connection_of(struct sim *s, int node, int from)
 static void stretch(struct sim *s, int node, zn_connection from, struct zmqnet_id id)
 {
     struct sim_node *n = &s->nodes[node];
-    const struct zn_call *open = zn_call_find(n->mesh, id);
+    const struct zn_call *open = zn_dedup_find_call(n->mesh, id);
     if (!open || open->owner != 0 || !zn_mesh_waits(n->mesh, id, from))
         return;
     struct sim_call *c = &s->calls[open->spec.tag];
@@ -162,7 +162,7 @@ static void stretch(struct sim *s, int node, zn_connection from, struct zmqnet_i
 struct zn_event sim_part_event(struct sim *s, int node, zn_return_address from, struct zmqnet_id id)
 {
     stretch(s, node, from, id);
-    return (struct zn_event){.type = ZN_EV_BODY_MOVED, .peer = -1, .id = id, .connection = from};
+    return (struct zn_event){.type = ZN_EV_BODY_PROGRESS, .peer = -1, .id = id, .connection = from};
 }
 
 static void arrive(struct sim *s, int node, zn_return_address from, const struct zn_msg *said)
@@ -205,7 +205,7 @@ static void lie(struct sim *s, int from, int node, enum zn_kind kind, enum way w
     int rc = zn_blob_copy("a lie", 5, &msg.body);
     assert(rc == 0);
     if (way == RESTARTS) { /* as a correct replica has it */
-        msg.secret_heard = s->nodes[node].mesh->peers[sim_slot(s, node, from)].pair.secret;
+        msg.secret_heard = s->nodes[node].mesh->peers[sim_slot(s, node, from)].link.secret;
         msg.incarnation = zn_rand_u64(&s->rand) | 1;
         msg.version = ZN_PROTOCOL_VERSION;
         msg.target = "";

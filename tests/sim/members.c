@@ -87,7 +87,7 @@ uint64_t sim_members(const struct sim *s, int node)
 
 uint32_t sim_quorum_need(const struct sim *s, int node, int32_t quorum)
 {
-    return zn_quorum_need(s->nodes[node].mesh, quorum);
+    return zn_call_table_quorum_size(s->nodes[node].mesh, quorum);
 }
 
 /* Does each list the other? */
@@ -144,7 +144,7 @@ static int count(uint64_t replicas) { return __builtin_popcountll(replicas); }
 /* Can a majority of the new file, at this node, and one of the last file be without a common replica? */
 static bool may_miss(const struct sim *s, int node, uint64_t last, uint64_t now)
 {
-    int need = (int)zn_quorum_need(s->nodes[node].mesh, ZMQNET_QUORUM_MAJORITY);
+    int need = (int)zn_call_table_quorum_size(s->nodes[node].mesh, ZMQNET_QUORUM_MAJORITY);
     int last_need = count(last) / 2 + 1;
     int shared = need - count(now & ~last), last_shared = last_need - count(last & ~now);
     return (shared > 0 ? shared : 0) + (last_shared > 0 ? last_shared : 0) <= count(last & now);

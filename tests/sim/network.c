@@ -64,7 +64,7 @@ zn_connection sim_pair(const struct sim *s, int node, int peer)
 {
     const struct zn_mesh *m = s->nodes[node].mesh;
     int slot = peer < s->replicas_n ? sim_slot(s, node, peer) : -1;
-    return slot >= 0 && m->peers[slot].pair.state == ZN_PAIR_OPEN ? m->pair_connections[slot] : 0;
+    return slot >= 0 && m->peers[slot].link.state == ZN_LINK_OPEN ? m->link_connections[slot] : 0;
 }
 
 zn_return_address sim_stranger_return(int stranger) { return STRANGERS + (uint64_t)stranger; }

@@ -12,7 +12,7 @@
 static void deliveries_check(const struct zn_mesh *m, int peer)
 {
     const struct zn_peer *p = &m->peers[peer];
-    uint32_t flight_n = 0, queue_n = 0, prev = ZN_NONE;
+    uint32_t inflight_n = 0, queue_n = 0, prev = ZN_NONE;
     size_t queue_bytes = 0;
     for (uint32_t slot = p->deliveries.head; slot != ZN_NONE; slot = p->sendings[slot].links.next) {
         const struct zn_sending *t = &p->sendings[slot];
@@ -20,15 +20,15 @@ static void deliveries_check(const struct zn_mesh *m, int peer)
         prev = slot;
         if (t->state == ZN_DELIVERY_SENT) {
             assert(queue_n == 0);
-            flight_n++;
+            inflight_n++;
             continue;
         }
-        assert(t->state == ZN_DELIVERY_QUEUED || t->state == ZN_DELIVERY_AGAIN);
+        assert(t->state == ZN_DELIVERY_QUEUED || t->state == ZN_DELIVERY_RETRY);
         assert(queue_n > 0 || p->queue.head == slot);
         queue_bytes += zn_blob_bytes(m->calls.at[slot].spec.body);
         queue_n++;
     }
-    assert(p->deliveries.tail == prev && p->flight_n == flight_n);
+    assert(p->deliveries.tail == prev && p->inflight_n == inflight_n);
     assert(p->queue.n == queue_n && p->queue.bytes == queue_bytes);
     assert(queue_n > 0 || p->queue.head == ZN_NONE);
 }
@@ -37,16 +37,16 @@ static void peer_check(const struct zn_mesh *m, int peer)
 {
     const struct zn_peer *p = &m->peers[peer];
     deliveries_check(m, peer);
-    assert(p->queue.n <= m->limits.calls_max && p->flight_n <= m->limits.calls_max);
-    bool open = p->pair.state == ZN_PAIR_OPEN, connected = open || p->pair.state == ZN_PAIR_ASKED;
+    assert(p->queue.n <= m->limits.calls_max && p->inflight_n <= m->limits.calls_max);
+    bool open = p->link.state == ZN_LINK_OPEN, connected = open || p->link.state == ZN_LINK_HELLO_SENT;
     assert(!zn_peer_is_up(p) || open);
-    assert(connected == (m->pair_connections[peer] != 0));
-    assert(!connected || zn_pair_find(m, m->pair_connections[peer]) == peer);
+    assert(connected == (m->link_connections[peer] != 0));
+    assert(!connected || zn_link_find(m, m->link_connections[peer]) == peer);
     /* The TICK after a removal gives up all deliveries. */
     bool removed = !p->name && zn_timer_is_set(&p->timer);
     assert(connected || removed || !zn_timer_is_set(&p->timer));
-    assert(p->name || removed || p->queue.n + p->flight_n == 0);
-    assert(!connected || p->pair.legacy || zn_timer_is_set(&p->timer) || m->phase == ZN_PHASE_LEFT);
+    assert(p->name || removed || p->queue.n + p->inflight_n == 0);
+    assert(!connected || p->link.legacy || zn_timer_is_set(&p->timer) || m->phase == ZN_PHASE_LEFT);
     assert(p->queue.n == 0 || zn_set_has(&m->queued, peer));
     const struct zn_peer_counts *n = &p->counts;
     const uint64_t *all = n->outcomes;
@@ -82,7 +82,7 @@ static size_t call_check(const struct zn_mesh *m, const struct zn_call *c)
     return zn_blob_bytes(c->spec.body) + reply_bytes;
 }
 
-static size_t served_check(const struct zn_mesh *m, const struct zn_served *s)
+static size_t served_check(const struct zn_mesh *m, const struct zn_dedup_entry *s)
 {
     if (!s->used)
         return 0;

@@ -234,7 +234,7 @@ static const char *secret_owner(const struct sim *s, uint64_t secret)
 {
     for (int i = 0; i < s->replicas_n; i++)
         for (int p = 0; p < s->replicas_n && sim_has_mesh(s, i); p++)
-            if (s->nodes[i].mesh->peers[p].pair.secret == secret)
+            if (s->nodes[i].mesh->peers[p].link.secret == secret)
                 return s->nodes[i].name;
     return "?";
 }

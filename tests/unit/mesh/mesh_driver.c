@@ -127,7 +127,7 @@ static void carry_reply(struct driver *d, const struct zn_action *a)
 
 static void carry_send(struct driver *d, struct zn_action *a)
 {
-    int peer = zn_pair_find(d->m, a->to);
+    int peer = zn_link_find(d->m, a->to);
     if (a->same)
         a->msg = a[-1].msg;
     d->sent[a->msg.kind]++;
@@ -234,7 +234,7 @@ void drive_dialled(struct driver *d, int peer)
 
 void drive_dial_failed(struct driver *d, int peer)
 {
-    if (d->m->pair_connections[peer] != 0)
+    if (d->m->link_connections[peer] != 0)
         drive_closed(d, peer);
     drive(d, (struct zn_event){
                  .type = ZN_EV_DIAL_FAILED, .peer = peer, .cause = ZMQNET_CAUSE_REFUSED});
@@ -243,12 +243,12 @@ void drive_dial_failed(struct driver *d, int peer)
 void drive_closed(struct driver *d, int peer)
 {
     drive(d, (struct zn_event){
-                 .type = ZN_EV_CLOSED, .peer = -1, .connection = d->m->pair_connections[peer]});
+                 .type = ZN_EV_CLOSED, .peer = -1, .connection = d->m->link_connections[peer]});
 }
 
 void drive_peer_msg(struct driver *d, int peer, struct zn_msg msg)
 {
-    drive_msg_from(d, d->m->pair_connections[peer], msg);
+    drive_msg_from(d, d->m->link_connections[peer], msg);
 }
 
 struct zn_msg drive_msg(enum zn_type type, enum zn_kind kind, const char *sender)
@@ -261,7 +261,7 @@ static struct zn_msg hello(struct driver *d, int peer, uint64_t incarnation)
     struct zn_msg msg = drive_msg(ZN_BOUNCE, ZN_HELLO, name_of(d, peer));
     msg.incarnation = incarnation;
     msg.id.seq = ++d->hello_number;
-    msg.secret_heard = d->m->peers[peer].pair.secret;
+    msg.secret_heard = d->m->peers[peer].link.secret;
     msg.version = ZN_PROTOCOL_VERSION;
     msg.abilities = ZN_ABILITIES;
     msg.peers_hash = d->peers->hash;

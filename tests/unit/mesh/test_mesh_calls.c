@@ -59,10 +59,10 @@ TEST(far_peer_has_more_in_flight)
         drive_answer(d, 0, NULL);
     }
     drive_flush(d);
-    assert_int_equal(d->m->peers[1].flight_n, ZN_INFLIGHT_MESSAGES_MAX / 4);
+    assert_int_equal(d->m->peers[1].inflight_n, ZN_INFLIGHT_MESSAGES_MAX / 4);
     drive(d, (struct zn_event){.type = ZN_EV_REACHED, .peer = 1, .rtt_us = 150 * ZN_MS});
     drive_flush(d);
-    assert_int_equal(d->m->peers[1].flight_n, 2000);
+    assert_int_equal(d->m->peers[1].inflight_n, 2000);
     drive_close(&d);
 }
 

@@ -73,7 +73,7 @@ TEST(a_late_answer_is_not_for_the_next_replica)
     drive_flush(d);
     assert_int_equal(d->replies, replies);
     const zmqnet_status *status = zn_mesh_status(d->m, d->now_us);
-    zn_status_add_steps(d->m, id);
+    zn_trace_report(d->m, id);
     for (size_t i = 0; i < status->steps_n; i++)
         assert_int_equal(status->steps[i].peer, -1);
     drive_close(&d);

@@ -260,11 +260,11 @@ TEST(notes_of_failed_deliveries_are_few)
     for (int i = 0; i < ZN_FAILED_NOTES + 7; i++)
         drive_ask(d, 1);
     assert_int_equal(d->notes, before + ZN_FAILED_NOTES);
-    assert_int_equal(d->m->failed_left_out, 7);
+    assert_int_equal(d->m->failed_suppressed, 7);
     d->now_us += ZN_SECOND;
     drive_ask(d, 1);
     assert_int_equal(d->notes, before + ZN_FAILED_NOTES + 1);
-    assert_int_equal(d->m->failed_left_out, 0);
+    assert_int_equal(d->m->failed_suppressed, 0);
     drive_close(&d);
 }
 
@@ -297,16 +297,16 @@ TEST(old_steps_are_forgotten)
     const struct zmqnet_id old = {CLIENT, 1}, next = {CLIENT, 2};
     struct driver *d = open_greeted(2);
     const zmqnet_status *status = zn_mesh_status(d->m, d->now_us);
-    zn_step_add(d->m, ZMQNET_STEP_RECEIPT, old, -1, 0);
+    zn_trace_add(d->m, ZMQNET_STEP_RECEIPT, old, -1, 0);
     d->now_us += 5;
     drive_tick(d);
     while (d->m->trace.n < ZN_TRACE_MAX)
-        zn_step_add(d->m, ZMQNET_STEP_RECEIPT, next, -1, 0);
-    zn_status_add_steps(d->m, old);
+        zn_trace_add(d->m, ZMQNET_STEP_RECEIPT, next, -1, 0);
+    zn_trace_report(d->m, old);
     assert_int_equal(status->steps_n, 1);
     assert_int_equal(status->steps_age_us, d->now_us - d->m->opened_us);
-    zn_step_add(d->m, ZMQNET_STEP_RECEIPT, next, -1, 0);
-    zn_status_add_steps(d->m, old);
+    zn_trace_add(d->m, ZMQNET_STEP_RECEIPT, next, -1, 0);
+    zn_trace_report(d->m, old);
     assert_int_equal(status->steps_n, 0);
     assert_int_equal(status->steps_age_us, 0);
     drive_close(&d);

@@ -204,8 +204,8 @@ TEST(secrets_need_more_than_the_seed)
 {
     struct driver *one = drive_open(3, 0, (struct zn_mesh_config){.seed = 1}),
                   *two = drive_open(3, 0, (struct zn_mesh_config){.seed = 1, .secrets = {0, 0, 8}});
-    assert_true(one->m->peers[1].pair.secret == two->m->peers[1].pair.secret);
-    assert_true(one->m->peers[2].pair.secret != two->m->peers[2].pair.secret);
+    assert_true(one->m->peers[1].link.secret == two->m->peers[1].link.secret);
+    assert_true(one->m->peers[2].link.secret != two->m->peers[2].link.secret);
     drive_close(&one);
     drive_close(&two);
 }

@@ -32,7 +32,7 @@ static void request_runs(struct driver *d, uint64_t seq)
     drive_answer(d, 0, NULL);
     drive_flush(d);
     assert_int_equal(d->replies, replies + 1);
-    assert_int_equal(d->reply.return_address, d->m->pair_connections[1]);
+    assert_int_equal(d->reply.return_address, d->m->link_connections[1]);
     assert_int_equal(d->reply.status, 0);
 }
 
@@ -396,7 +396,7 @@ TEST(drain_answers_repeats)
     for (int i = 0; i < 3; i++) {
         drive_for(d, ZN_SHUTDOWN_ACK_US / 2);
         drive(d, (struct zn_event){
-                     .type = ZN_EV_MOVED, .peer = -1, .connection = d->m->pair_connections[1]});
+                     .type = ZN_EV_PROGRESS, .peer = -1, .connection = d->m->link_connections[1]});
         assert_int_equal(zn_mesh_open_count(d->m), 1);
     }
     drive_for(d, ZN_SHUTDOWN_ACK_US);
@@ -450,10 +450,10 @@ static void submit(struct driver *d, uint64_t seq, uint64_t low_watermark)
  * refuse it below the low watermark. In whatever order they came. */
 TEST(a_low_watermark_spares_what_is_under_way)
 {
-    for (int disordered = 0; disordered < 2; disordered++) {
+    for (int out_of_order = 0; out_of_order < 2; out_of_order++) {
         struct driver *d = drive_open_greeted(2, 0, (struct zn_mesh_config){0});
         for (uint64_t i = 1; i <= 200; i++) {
-            uint64_t seq = disordered ? 201 - i : i;
+            uint64_t seq = out_of_order ? 201 - i : i;
             submit(d, seq, 0);
             if (seq != 150)
                 drive_reply_from(d, 1, (struct zmqnet_id){CLIENTS, seq}, 0, NULL);

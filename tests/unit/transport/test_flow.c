@@ -10,7 +10,7 @@
 struct line {
     struct zn_flow flow;
     uint64_t now_us;
-    struct zn_flow_facts facts;
+    struct zn_flow_sample sample;
 };
 
 /* Looks every millisecond while the other side acknowledges `rate` bytes a second. Returns how often a part would have
@@ -21,9 +21,9 @@ static unsigned run(struct line *l, uint64_t ms, uint64_t rate, uint64_t queued_
     unsigned waits = 0;
     for (uint64_t i = 0; i < ms; i++) {
         l->now_us += ZN_MS;
-        l->facts = (struct zn_flow_facts){l->facts.acked_bytes + rate / 1000, queued_bytes, rtt_us,
+        l->sample = (struct zn_flow_sample){l->sample.acked_bytes + rate / 1000, queued_bytes, rtt_us,
                                           min_rtt_us};
-        zn_flow_look(&l->flow, l->now_us, &l->facts);
+        zn_flow_update(&l->flow, l->now_us, &l->sample);
         uint64_t wait_us = zn_flow_wait_us(&l->flow, l->now_us);
         assert_true(wait_us == 0 || (wait_us >= ZN_MS && wait_us <= 10 * ZN_MS));
         waits += wait_us > 0;
@@ -35,17 +35,17 @@ TEST(parts_last_a_millisecond)
 {
     struct line l = {.now_us = ZN_SECOND};
     run(&l, 1, 0, 0, 50, 50);
-    assert_int_equal(l.flow.part_bytes, ZN_CHUNK_BYTES_MIN);
+    assert_int_equal(l.flow.chunk_bytes, ZN_CHUNK_BYTES_MIN);
     run(&l, 100, 100 * MB, 0, 50, 50);
-    assert_int_equal(l.flow.part_bytes, 64 << 10);
+    assert_int_equal(l.flow.chunk_bytes, 64 << 10);
     run(&l, 100, 5000 * MB, 0, 50, 50);
-    assert_int_equal(l.flow.part_bytes, ZN_CHUNK_BYTES_MAX);
+    assert_int_equal(l.flow.chunk_bytes, ZN_CHUNK_BYTES_MAX);
     /* An idle moment changes nothing, and a pause everything. */
     run(&l, 300, 0, 0, 50, 50);
-    assert_int_equal(l.flow.part_bytes, ZN_CHUNK_BYTES_MAX);
+    assert_int_equal(l.flow.chunk_bytes, ZN_CHUNK_BYTES_MAX);
     l.now_us += ZN_SECOND;
     run(&l, 1, 0, 0, 50, 50);
-    assert_int_equal(l.flow.part_bytes, ZN_CHUNK_BYTES_MIN);
+    assert_int_equal(l.flow.chunk_bytes, ZN_CHUNK_BYTES_MIN);
 }
 
 TEST(only_a_full_line_makes_parts_wait)

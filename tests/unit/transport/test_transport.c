@@ -65,7 +65,7 @@ CASE(test_full)
     say(a, a->last, "replica");
     UNTIL(hosts[1].messages == sent);
     hosts[1].t = NULL; /* is not turned */
-    while (zn_transport_has_room(a->t, a->last)) {
+    while (zn_transport_can_post(a->t, a->last)) {
         assert_true(say_bytes(a, a->last, 'x', 1 << 20));
         sent++;
         turn_all();
@@ -74,7 +74,7 @@ CASE(test_full)
     hosts[1].t = b;
     int moved = a->moved;
     UNTIL(hosts[1].messages == sent);
-    assert_true(zn_transport_has_room(a->t, a->last));
+    assert_true(zn_transport_can_post(a->t, a->last));
     assert_true(a->moved > moved && hosts[1].moved > 0);
     /* A user would have seen: unread PONGs to a replica that says it is closing use up the memory. */
     const struct zn_msg pong = {.type = ZN_BOUNCE, .kind = ZN_PONG, .closing = true};
@@ -112,7 +112,7 @@ static void say_part(struct host *h, enum zn_kind kind, uint64_t body_bytes)
     struct zn_blob body = {.refs = 1, .bytes = 5, .data = (uint8_t *)"bytes"};
     const struct zn_msg msg = {.kind = kind, .id = {1, 1}, .body = &body, .body_bytes = body_bytes};
     uint8_t *out;
-    assert_true(zn_transport_reserve(h->t, h->last, zn_wire_room(&msg), &out));
+    assert_true(zn_transport_reserve(h->t, h->last, zn_wire_size_max(&msg), &out));
     zn_transport_commit(h->t, zn_wire_write(&msg, out));
 }
 
@@ -460,9 +460,9 @@ CASE(test_listen_port)
     /* A user would have seen: a reload that moves the replica reads options.listen, which is freed. */
     at[0] = '?';
     peers.replicas[0].shown.endpoint = "tcp://elsewhere";
-    assert_int_equal(zn_transport_move(h->t, &peers.replicas[0].shown, &(struct zmqnet_diag){0}),
+    assert_int_equal(zn_transport_rebind(h->t, &peers.replicas[0].shown, &(struct zmqnet_diag){0}),
                      0);
-    zn_transport_stay(h->t);
+    zn_transport_cancel_rebind(h->t);
 }
 
 CASE(test_listen_fails)
@@ -487,7 +487,7 @@ CASE(test_listen_fails)
         struct zmqnet_diag diag;
         struct zn_transport *t;
         struct zn_transport_config config = {
-            .peers = &peers, .frame_max = 1000, .clients_max = 1, .strangers_max = 1};
+            .peers = &peers, .frame_max = 1000, .clients_max = 1, .unauthenticated_max = 1};
         config.listen = cases[i].listen;
         peers.replicas[0].shown.host = cases[i].host;
         assert_int_equal(zn_transport_open(&config, &t, &diag), cases[i].code);

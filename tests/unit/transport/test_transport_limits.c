@@ -318,7 +318,7 @@ CASE(test_reserved_room_counts)
     }
     close(fd);
     /* The limit for replicas is that of the output itself, so that PINGs of ZMTP do not pass it. */
-    assert_null(zn_output_room(&(struct zn_output){.room = 2, .memory = SIZE_MAX}, 1));
+    assert_null(zn_output_reserve(&(struct zn_output){.capacity = 2, .memory = SIZE_MAX}, 1));
 }
 
 /* ---- descriptors ---- */
@@ -359,19 +359,19 @@ CASE(test_promised_room)
     for (int messages = 0; messages < 10; messages++) {
         struct zn_output o = {0};
         for (int i = 0; i < messages; i++) {
-            assert_non_null(zn_output_room(&o, 1));
+            assert_non_null(zn_output_reserve(&o, 1));
             zn_output_add(&o, 1);
             zn_output_refer(&o, blob, 0, 4);
         }
-        assert_non_null(zn_output_room(&o, 100));
+        assert_non_null(zn_output_reserve(&o, 100));
         allocs_fail_all();
-        assert_non_null(zn_output_room(&o, 50));
+        assert_non_null(zn_output_reserve(&o, 50));
         zn_output_add(&o, 50);
-        assert_non_null(zn_output_room(&o, 50));
+        assert_non_null(zn_output_reserve(&o, 50));
         assert_false(allocs_end());
         zn_output_add(&o, 50);
         zn_output_refer(&o, blob, 0, 4);
-        assert_true(o.n <= o.room);
+        assert_true(o.n <= o.capacity);
         zn_output_clear(&o);
     }
     zn_blob_drop(&blob);

@@ -44,7 +44,7 @@ static void on_event(void *arg, const struct zn_event *event)
         h->refused[event->counter + 1]++; /* the reverse of zn_counter_of() */
         return;
     case ZN_EV_CLOSED: h->closed++; return;
-    case ZN_EV_MOVED: h->moved++; return;
+    case ZN_EV_PROGRESS: h->moved++; return;
     default: assert_int_equal(event->type, ZN_EV_REACHED);
     }
 }
@@ -64,7 +64,7 @@ static bool read_part(struct host *h, zn_connection c, const uint8_t *bytes, siz
     struct zn_msg msg;
     if (!h->decoder || zn_wire_read(h->decoder, bytes, n, &msg) != ZN_REFUSED_NOT)
         return false;
-    int rc = zn_transport_join(h->t, c, &msg, 8 << 20);
+    int rc = zn_transport_reassemble(h->t, c, &msg, 8 << 20);
     h->too_long += rc == ZMQNET_ETOOBIG;
     h->strays += rc == ZMQNET_EPROTO;
     h->joined += rc == 0;
@@ -128,7 +128,7 @@ struct host *host_open(int self)
         .listen = listen_at,
         .frame_max = 8u << 20,
         .clients_max = clients_max ? clients_max : 100,
-        .strangers_max = ZN_UNAUTHENTICATED_MAX,
+        .unauthenticated_max = ZN_UNAUTHENTICATED_MAX,
         .sink = {h, on_event, on_awaited, on_message},
     };
     if (zn_transport_open(&config, &h->t, &diag) != 0)

@@ -258,7 +258,7 @@ TEST(packing_costs_no_malloc)
     struct zn_msg msg;
     widest(&msg, ZN_SINGLE, ZN_REPLY, body);
     size_t before = allocs_calls();
-    assert_true(zn_wire_room(&msg) <= sizeof out);
+    assert_true(zn_wire_size_max(&msg) <= sizeof out);
     zn_wire_write(&msg, out);
     assert_int_equal(allocs_calls(), before);
     zn_blob_drop(&body);

@@ -881,7 +881,7 @@ static void write_some_msg(void)
     struct zn_msg msg;
     some_msg(&msg);
     const Body *b = fill_body(&msg);
-    assert_true(zn_wire_room(&msg) <= FRAME_MAX);
+    assert_true(zn_wire_size_max(&msg) <= FRAME_MAX);
     frame_n = zn_wire_write(&msg, frame);
     assert_int_equal(frame_n, zmqnet__wire__body__get_packed_size(b));
     zmqnet__wire__body__pack(b, other);

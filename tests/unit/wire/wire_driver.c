@@ -80,7 +80,7 @@ void put_hex(struct buf *b, const char *hex)
 
 void pack(struct buf *b, const struct zn_msg *msg)
 {
-    size_t room = zn_wire_room(msg);
+    size_t room = zn_wire_size_max(msg);
     uint8_t *bytes = malloc(room); /* the sanitizers see a byte behind it */
     assert_non_null(bytes);
     size_t n = zn_wire_write(msg, bytes);

@@ -9,7 +9,7 @@
 
 enum { MASK = 0x5a, MASK_OVERHEAD = 3 };
 
-static enum zn_refusal mask_shake(struct zn_zmtp *z, struct zn_shake *step)
+static enum zn_refusal mask_shake(struct zn_zmtp *z, struct zn_handshake_step *step)
 {
     const char *name = NULL;
     if (step->in.name_bytes == 0) {
@@ -57,7 +57,7 @@ static bool mask_open(struct zn_zmtp *z, uint8_t *frame, size_t n, unsigned *fla
 
 const struct zn_mechanism mechanism_mask = {
     .name = "MASK",
-    .shake = mask_shake,
+    .handshake = mask_shake,
     .overhead = MASK_OVERHEAD,
     .seal = mask_seal,
     .open = mask_open,
