@@ -46,6 +46,7 @@ test: bootstrap  ## all but the slowest tests; the last line says how many passe
 	@scripts/test --build $(BUILD)
 
 check: bootstrap  ## test with -Werror + tidy, model and mutants in small + the tests again under the sanitizers
+	@scripts/bootstrap tidy
 	@$(MAKE) --no-print-directory with-tests
 	@$(MESON) configure $(BUILD) -Dwerror=true
 	@scripts/test --build $(BUILD) --check
@@ -59,7 +60,7 @@ bench:  ## zmqnet beside plain libzmq, and its log beside libraft and etcd: docs
 	@$(MAKE) --no-print-directory built release
 	@scripts/bench --build $(BUILD) --command $(RELEASE)/zmqnet $(if $(QUICK),--quick)
 
-far: bootstrap  ## replicas far from each other, on emulated lines: how near they come to plain TCP; as root
+far: bootstrap  ## replicas far from each other, on emulated links: how near they come to plain TCP; as root
 	@$(MAKE) --no-print-directory built release
 	@scripts/bench --build $(BUILD) --command $(RELEASE)/zmqnet --far --quick
 
@@ -72,7 +73,7 @@ sim-cores: all  ## SEEDS=n schedules through the simulators of the mesh and of R
 		--jobs $(JOBS) --out $(BUILD)
 	@$(BUILD)/tests/zmqnet-raft-sim random --seeds $(SEEDS)0 --jobs $(JOBS) --out $(BUILD)
 
-sim-mutants: all  ## plant a fault in core, raft, driver or storage, many times over: a simulator has to catch each
+sim-mutants: all  ## mutants of the mesh, Raft, its driver and storage: a simulator has to catch each
 	@scripts/sim-mutants --build $(BUILD)
 
 faults: bootstrap all  ## TIMES=n times the faults of real processes and links, in their long form
@@ -94,11 +95,13 @@ cov:  ## lines that the simulator alone runs (ONLY=sim: no more), then all tests
 	@scripts/bootstrap test cov
 	@scripts/cov $(ONLY)
 
-tidy: $(BUILD)/build.ninja  ## layers, circles, banned calls, sleeps in tests, formatting; lists size outliers
-	@scripts/tidy $(BUILD)
+tidy: $(BUILD)/build.ninja  ## layers, circles, banned calls, retired names, plain code, formatting; lists size outliers
+	@scripts/bootstrap tidy
+	@scripts/tidy --build $(BUILD)
 
-format:  ## clang-format on every C file
-	@clang-format -i $$(find include src bench tests examples -name '*.[ch]')
+format:  ## format all C, and the Python and JavaScript of clients/ and examples/
+	@scripts/bootstrap tidy
+	@scripts/tidy --format
 
 wheel: release  ## the package for Python, in build/; needs no package index
 	@mkdir -p $(BUILD)
