@@ -11,14 +11,14 @@
  *     zmqnet_broadcast(node, body, n, NULL, &receipt); the outcome at each replica
  *     zmqnet_close(&node);
  *
- * A program with an event loop of its own calls zmqnet_fd() and zmqnet_process() in place of zmqnet_start(). It uses the
- * _async functions: those that block need zmqnet_start().
+ * A program with an event loop of its own calls zmqnet_fd() and zmqnet_process() in place of
+ * zmqnet_start(). It uses the _async functions: those that block need zmqnet_start().
  *
  * Threads. Exactly one thread drives a node: the thread that zmqnet_start() makes, or the caller of
  * zmqnet_process(). This thread is called "the loop". Callbacks (handler, completion, progress,
- * log, event) run in the loop and must not block. A slow handler returns ZMQNET_LATER and answers later,
- * or the program uses zmqnet_take() instead of callbacks. Any thread may call any function, unless the
- * comment of the function says otherwise.
+ * log, event) run in the loop and must not block. A slow handler returns ZMQNET_LATER and answers
+ * later, or the program uses zmqnet_take() instead of callbacks. Any thread may call any function,
+ * unless the comment of the function says otherwise.
  *
  * Results. Functions that can fail return 0 or a negative ZMQNET_E... code. Names ending in _us are
  * microseconds, names ending in _ms milliseconds. Sizes are bytes.
@@ -54,7 +54,7 @@ extern "C" {
 #define ZMQNET_ERRORS(X)                                                                           \
     X(EINVAL, -1, "invalid argument")                                                              \
     X(ENOMEM, -2, "out of memory")                                                                 \
-    X(ECONFIG, -3, "the peers file or the folder of a log has errors")                             \
+    X(ECONFIG, -3, "the peers file or the data directory has errors")                              \
     X(ENOPEER, -4, "no such replica in the peers file")                                            \
     X(EADDRINUSE, -5, "the port is taken")                                                         \
     X(EADDR, -6, "the address cannot be resolved or bound")                                        \
@@ -92,9 +92,9 @@ ZMQNET_API const char *zmqnet_error_text(int code);
 /* The version of the running library; ZMQNET_VERSION is the version of the header. Static text. */
 ZMQNET_API const char *zmqnet_version(void);
 
-/* An error or a warning about the input. `text` is a sentence without a full stop: the place, the
- * problem and the remedy ("peers.json: replicas[1].port: 70000 is not a port (1..65535)"). The
- * place is the file, with line and column if known, or the path of the value. */
+/* An error or a warning about the input. `text` is a sentence without a full stop: the location,
+ * the problem and the remedy ("peers.json: replicas[1].port: 70000 is not a port (1..65535)"). The
+ * location is the file, with line and column if known, or the path of the value. */
 struct zmqnet_diag {
     int code;         /* ZMQNET_E...; 0: a warning */
     int line, column; /* from 1; 0: not known */
@@ -105,13 +105,14 @@ struct zmqnet_diag {
 
 typedef struct zmqnet_peers zmqnet_peers; /* never changes */
 
-/* What a replica does for the ordered log (zmqnet_raft.h): name, value, text. The values are part of the wire format:
- * never renumber.
- * NONE      keeps nothing, and passes the appends and questions of its clients on
+/* What a replica does for the replicated log (zmqnet_raft.h): name, value, text. The values are
+ * part of the wire format: never renumber.
+ * NONE      keeps nothing, and forwards the appends and queries of its clients
  * MEMBER    keeps the log, and votes
  * OBSERVER  keeps the log, and never votes
  * LEARNER   only in a status: becomes a member once it has caught up
- * WITNESS   votes, and keeps no entries: the members call on it when one of them is missing. Otherwise as NONE */
+ * WITNESS   votes, and keeps no entries: the members call on it when one of them is missing.
+ *           Otherwise as NONE */
 #define ZMQNET_ROLES(X)                                                                            \
     X(NONE, 0, "none")                                                                             \
     X(MEMBER, 1, "member")                                                                         \
@@ -134,19 +135,20 @@ struct zmqnet_replica {
     const char *host;     /* name or numeric address, without brackets */
     uint16_t port;
     int64_t pid; /* `pid` in the file, for programs that order the replicas by it; -1: none */
-    enum zmqnet_role
-        role; /* `log` in the file; left out: MEMBER for the first 7 of the file, then NONE */
-    int lead; /* `lead` in the file: 1 first, -1 last; 0: no wish */
+    /* `log` in the file; by default MEMBER for the first 7 of the file, then NONE. */
+    enum zmqnet_role role;
+    int lead; /* `lead` in the file, the leader preference: 1 first, -1 last; 0: none */
 };
 
 /* Read a peers file.
  * path       the file.
  * peers      set on success; free with zmqnet_peers_free().
- * diags      room for diags_max entries, filled with the errors and warnings in the order of the
+ * diags      an array of diags_max entries, filled with the errors and warnings in the order of the
  *            file; the first error is always among them. May be NULL if diags_max is 0.
  * diags_n    set to the number of all errors and warnings, even above diags_max; may be NULL.
  * Returns 0 (warnings possible), ZMQNET_ECONFIG, ZMQNET_EINVAL, ZMQNET_ENOMEM.
- * Any thread. Blocks while the file is read: in an event loop, make sure that the path is not a named pipe. */
+ * Any thread. Blocks while the file is read: in an event loop, make sure that the path is not a
+ * named pipe. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_peers_load(const char *path, zmqnet_peers **peers,
                                                 struct zmqnet_diag *diags, size_t diags_max,
                                                 size_t *diags_n);
@@ -162,8 +164,9 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_peers_parse(const char *text, size_t text_b
 ZMQNET_API size_t zmqnet_peers_count(const zmqnet_peers *peers);
 ZMQNET_API const struct zmqnet_replica *zmqnet_peers_get(const zmqnet_peers *peers, size_t i);
 ZMQNET_API int zmqnet_peers_find(const zmqnet_peers *peers, const char *name);
-/* A hash of all that zmqnet reads in the file, keys and rights included, in any order. Two replicas with the same hash
- * admit the same keys. The commands print its first 8 digits. Any thread. Does not block. */
+/* A hash of all that zmqnet reads in the file, keys and rights included, in any order. Two replicas
+ * with the same hash admit the same keys. The commands print its first 8 digits. Any thread. Does
+ * not block. */
 ZMQNET_API uint64_t zmqnet_peers_hash(const zmqnet_peers *peers);
 
 /* ---- keys in the peers file ---- */
@@ -171,8 +174,8 @@ ZMQNET_API uint64_t zmqnet_peers_hash(const zmqnet_peers *peers);
 /* The rights of a client's key in a mesh that has keys. Each right includes those before it. One
  * list: name, value, text.
  * STATUS   see the state of the mesh
- * SEND     hand messages to the handlers; append to an ordered log, and copy its state
- * OPERATE  have replicas read their peers file and keys again, and tell what became of a message */
+ * SEND     hand messages to the handlers; append to a replicated log, and back up its state
+ * OPERATE  have replicas reload their peers file and keys, and trace messages */
 #define ZMQNET_RIGHTS(X)                                                                           \
     X(STATUS, 1, "status")                                                                         \
     X(SEND, 2, "send")                                                                             \
@@ -194,7 +197,7 @@ enum zmqnet_security {
     ZMQNET_SECURITY_REQUIRED, /* connections without a key of the peers file are refused */
 };
 
-#define ZMQNET_KEYS_MAX 2      /* of one owner, while the key is changed */
+#define ZMQNET_KEYS_MAX 2      /* per owner, for key rotation */
 #define ZMQNET_KEY_TEXT_MAX 41 /* a key as text (Z85), NUL included */
 
 struct zmqnet_key_owner {
@@ -203,17 +206,17 @@ struct zmqnet_key_owner {
     char keys[ZMQNET_KEYS_MAX][ZMQNET_KEY_TEXT_MAX]; /* public keys; "": none */
 };
 
-/* The name of the mesh, "" if it has none; whether keys are used; the i-th owner of keys, replicas first
- * and then clients, false if there is none. Any thread. Do not block. */
+/* The name of the mesh, "" if it has none; whether keys are used; the i-th owner of keys, replicas
+ * first and then clients, false if there is none. Any thread. Do not block. */
 ZMQNET_API const char *zmqnet_peers_mesh(const zmqnet_peers *peers);
 ZMQNET_API enum zmqnet_security zmqnet_peers_security(const zmqnet_peers *peers);
 ZMQNET_API bool zmqnet_peers_owner(const zmqnet_peers *peers, size_t i,
                                    struct zmqnet_key_owner *owner);
 
-/* Make the keys of a mesh. Each replica and client of the peers file that has no key gets one. If the file lists no
- * clients, there will be one, "client", which may operate. The secret keys go to files
- * DIR/NAME.key, which only their owner can read, the public ones into the peers file, which is replaced
- * in one step. A file of keys that exists is used and never overwritten.
+/* Make the keys of a mesh. Each replica and client of the peers file that has no key gets one. If
+ * the file lists no clients, there will be one, "client", which may operate. The secret keys go to
+ * files DIR/NAME.key, which only their owner can read, the public ones into the peers file, which
+ * is replaced in one step. A file of keys that exists is used and never overwritten.
  * peers_path  the peers file.
  * dir         made if it does not exist.
  * diag        on failure: a sentence with the remedy; may be NULL.
@@ -322,18 +325,20 @@ ZMQNET_API const char *zmqnet_cause_text(enum zmqnet_cause cause);
 struct zmqnet_delivery {
     const char *name; /* of the replica */
     enum zmqnet_outcome outcome;
-    uint32_t rtt_us;         /* SELF, ACKED, REFUSED: from first sending to the answer; else 0 */
-    int32_t code;            /* REFUSED: the handler's code, > 0; else 0 */
-    enum zmqnet_cause cause; /* the reason of UNKNOWN, NEVER_SENT or a missing reply. REFUSED:
-                              * EARLIER if an earlier coordinator or incarnation had the message too */
-    const void *reply;       /* the handler's answer; NULL if reply_bytes is 0 */
+    uint32_t rtt_us; /* SELF, ACKED, REFUSED: from first sending to the answer; else 0 */
+    int32_t code;    /* REFUSED: the handler's code, > 0; else 0 */
+    /* The reason of UNKNOWN, NEVER_SENT or a missing reply. REFUSED: EARLIER if an earlier
+     * coordinator or incarnation had the message too. */
+    enum zmqnet_cause cause;
+    const void *reply; /* the handler's answer; NULL if reply_bytes is 0 */
     size_t reply_bytes;
 };
 
 /* The result of a request or broadcast. Read only. */
 typedef struct zmqnet_receipt {
-    int status; /* 0: quorum reached (broadcast), acked (request). A failure is ENOQUORUM, EREFUSED,
-                 * EUNKNOWN, ENEVERSENT, or another code if nothing was sent */
+    /* 0: quorum reached (broadcast), acked (request). A failure is ENOQUORUM, EREFUSED, EUNKNOWN,
+     * ENEVERSENT, or another code if nothing was sent. */
+    int status;
     enum zmqnet_cause cause; /* status != 0: the reason, if known */
     struct zmqnet_id id;
     const char *via;     /* the coordinator's name; "" if no replica was reached */
@@ -341,17 +346,18 @@ typedef struct zmqnet_receipt {
     uint32_t have;       /* number of acks received, the coordinator's own included */
     uint32_t of;         /* number of replicas asked */
     uint64_t elapsed_us; /* from the call to the receipt, at the caller */
-    uint32_t attempts;   /* number of tries */
+    uint32_t attempts;   /* number of attempts */
     bool follows;        /* call.follow_up: another receipt has the last outcomes */
-    uint64_t peers_hash; /* of the peers file of `via` when the call began there: the deliveries and
-                          * the quorum follow this file */
+    /* Of the peers file of `via` when the call began there: the deliveries and the quorum follow
+     * this file. */
+    uint64_t peers_hash;
     bool config_differs; /* client: `via` has a different peers file than the client */
     size_t deliveries_n; /* request: 1; broadcast: every replica of that peers file */
     const struct zmqnet_delivery *deliveries;
 } zmqnet_receipt;
 
-/* Copy a receipt, to keep what a callback gets. Free the copy with zmqnet_receipt_free(). Returns NULL if no
- * memory is left. Any thread. Does not block. */
+/* Copy a receipt, to keep what a callback gets. Free the copy with zmqnet_receipt_free(). Returns
+ * NULL if no memory is left. Any thread. Does not block. */
 ZMQNET_API ZMQNET_CHECKED zmqnet_receipt *zmqnet_receipt_copy(const zmqnet_receipt *receipt);
 
 /* Free *receipt and set the pointer to NULL; *receipt may be NULL. Any thread. */
@@ -366,8 +372,9 @@ enum zmqnet_sender {
 
 /* A message for this replica's handler, valid until the handler returns. */
 struct zmqnet_message {
-    const char *from; /* the replica that passed the message on, or this one, if the client asked
-                                * it; "unknown" if that is the legacy program */
+    /* The replica that forwarded the message, or this one, if the client asked it directly;
+     * "unknown" for the legacy program. */
+    const char *from;
     enum zmqnet_sender sender; /* who wrote the message: a client of `from`, or `from` itself */
     struct zmqnet_id id; /* a hostile client can send the id of a replica: compare `sender` too */
     const void *body;    /* NULL if body_bytes is 0; may begin at any address */
@@ -377,32 +384,34 @@ struct zmqnet_message {
 
 #define ZMQNET_LATER (-1000)  /* the answer comes through zmqnet_answer() */
 #define ZMQNET_CODE_MAX 65535 /* largest code of a refusal */
-/* A replica cannot handle the message now. TRY_ANOTHER: its handler has done nothing. MAYBE_DONE: it may have done something.
- * If a client's request is idempotent and may go to any replica, the client asks the next one, and all again until its time
- * is nearly up. So the handler may run again for the same id. */
+/* A replica cannot handle the message now. TRY_ANOTHER: its handler has done nothing. MAYBE_DONE:
+ * it may have done something. If a client's request is idempotent and may go to any replica, the
+ * client asks the next one, and all again until its time is nearly up. So the handler may run again
+ * for the same id. */
 #define ZMQNET_CODE_TRY_ANOTHER 65534
 #define ZMQNET_CODE_MAYBE_DONE 65533
 
-/* Handle a message. Runs in the loop, at most once for an id in one run of the process, except after these two codes.
- * Returns 0: success. 1..ZMQNET_CODE_MAX: refused with this code; those up to 65532 are free for the program. ZMQNET_LATER:
- * zmqnet_answer() gives the result. Any other value counts as refused with code 1.
- * The handler may start requests with the _async functions. */
+/* Handle a message. Runs in the loop, at most once for an id in one run of the process, except
+ * after these two codes.
+ * Returns 0: success. 1..ZMQNET_CODE_MAX: refused with this code; those up to 65532 are free for
+ * the program. ZMQNET_LATER: zmqnet_answer() gives the result. Any other value counts as refused
+ * with code 1. The handler may start requests with the _async functions. */
 typedef int (*zmqnet_handler)(zmqnet_node *node, const struct zmqnet_message *message, void *arg);
 
 /* Answer a message whose handler returned, or is going to return, ZMQNET_LATER.
  * token      from the message.
  * code       0: success; 1..ZMQNET_CODE_MAX: refused.
  * reply      reply_bytes bytes for the caller (of a refusal: UTF-8 text); copied; may be NULL if 0.
- * Returns 0, ZMQNET_EINVAL, ZMQNET_ETOOBIG, ZMQNET_EFULL (calls and answers of 256 MiB are waiting for the
- * loop), ZMQNET_ECLOSED, ZMQNET_ENOMEM. After an error the message stays open, and repeats of the message
- * wait: answer later, or without a reply, for which there is always room. A token that is no longer open
- * changes nothing but the counter answer_unasked.
+ * Returns 0, ZMQNET_EINVAL, ZMQNET_ETOOBIG, ZMQNET_EFULL (calls and answers of 256 MiB are waiting
+ * for the loop), ZMQNET_ECLOSED, ZMQNET_ENOMEM. After an error the message stays open, and its
+ * retries wait: answer later, or without a reply, which is exempt from backpressure. A token that
+ * is no longer open changes nothing but the counter answer_unasked.
  * Any thread, also inside the handler. Does not block. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_answer(zmqnet_node *node, uint64_t token, int code,
                                             const void *reply, size_t reply_bytes);
 
-/* Channels separate the messages of several parts of a program. The messages of channel 0 go to options.handler.
- * From ZMQNET_CHANNEL_REPLICAS on, a channel takes messages of replicas only. */
+/* Channels separate the messages of several parts of a program. The messages of channel 0 go to
+ * options.handler. From ZMQNET_CHANNEL_REPLICAS on, a channel takes messages of replicas only. */
 #define ZMQNET_CHANNEL_REPLICAS 128
 #define ZMQNET_CHANNEL_MAX 255
 
@@ -421,7 +430,7 @@ typedef void (*zmqnet_log)(enum zmqnet_level level, const char *id, const char *
  * DOWN        the peer does not answer; requests are NEVER_SENT at once
  * SELF        the replica itself
  * SUSPECT     an answer of the peer is overdue; requests are still sent
- * CLOSING     the peer ends soon: open requests are answered, new ones are NEVER_SENT at once */
+ * CLOSING     the peer is draining: open requests are answered, new ones are NEVER_SENT at once */
 #define ZMQNET_STATES(X)                                                                           \
     X(CONNECTING, 1, "connecting")                                                                 \
     X(UP, 2, "up")                                                                                 \
@@ -441,21 +450,22 @@ ZMQNET_API const char *zmqnet_state_name(enum zmqnet_state state);
 
 /* A change in the mesh. */
 struct zmqnet_event {
-    int code; /* 0: `peer` changed to `state`; ZMQNET_ECLASH: another replica runs under this
-                       * node's name, and this node should end */
+    /* 0: `peer` changed to `state`; ZMQNET_ECLASH: another replica runs under this node's name, and
+     * this node should stop. */
+    int code;
     const char *peer; /* name of a replica */
     enum zmqnet_state state;
     enum zmqnet_cause cause; /* of the change */
 };
 typedef void (*zmqnet_on_event)(zmqnet_node *node, const struct zmqnet_event *event, void *arg);
 
-/* zmqnet_reload() wants this replica to read its configuration again. The callee loads the peers file and
- * calls zmqnet_peers_update() with `force`. Returns 0 or ZMQNET_E...; the operator gets the text in *diag, which is
- * never NULL. Runs in the loop, one at a time. */
+/* zmqnet_reload() wants this replica to read its configuration again. The callee loads the peers
+ * file and calls zmqnet_peers_update() with `force`. Returns 0 or ZMQNET_E...; the operator gets
+ * the text in *diag, which is never NULL. Runs in the loop, one at a time. */
 typedef int (*zmqnet_on_reload)(zmqnet_node *node, bool force, struct zmqnet_diag *diag, void *arg);
 
-/* An on_reload for most programs: `path` is the peers file, a regular file. The key is keys/NAME.key beside it, if that
- * exists. */
+/* An on_reload for most programs: `path` is the peers file, a regular file. The key is
+ * keys/NAME.key beside it, if that exists. */
 ZMQNET_API int zmqnet_read_again(zmqnet_node *node, bool force, struct zmqnet_diag *diag,
                                  void *path);
 
@@ -464,14 +474,15 @@ ZMQNET_API int zmqnet_read_again(zmqnet_node *node, bool force, struct zmqnet_di
 #define ZMQNET_MESSAGE_MAX (16u << 20) /* default limit of one message body, bytes */
 
 struct zmqnet_options {
-    const char *name;       /* the name of this replica; NULL: a client */
-    const char *via;        /* client: the only replica to use as coordinator; NULL: any */
-    const char *key;        /* file with the node's own key; NULL: none. Required if the peers file
-                             * requires keys */
-    const char *listen;     /* where to listen: "ADDRESS[:PORT]", numeric, or "localhost"; NULL: the
-                             * address in the peers file */
-    size_t message_max;     /* largest body in either direction, 1..1 GiB, of a client 1..64 MiB; 0:
-                             * ZMQNET_MESSAGE_MAX */
+    const char *name; /* the name of this replica; NULL: a client */
+    const char *via;  /* client: the only replica to use as coordinator; NULL: any */
+    /* File with the node's own key; NULL: none. Required if the peers file requires keys. */
+    const char *key;
+    /* Where to listen: "ADDRESS[:PORT]", numeric, or "localhost"; NULL: the address in the peers
+     * file. */
+    const char *listen;
+    /* Largest body in either direction, 1..1 GiB, of a client 1..64 MiB; 0: ZMQNET_MESSAGE_MAX. */
+    size_t message_max;
     zmqnet_handler handler; /* NULL: every message is acked */
     void *handler_arg;
     zmqnet_log log; /* NULL: no records */
@@ -481,8 +492,9 @@ struct zmqnet_options {
     void *event_arg;
     zmqnet_on_reload on_reload; /* NULL: operators cannot reload this replica */
     void *reload_arg;
-    bool queued; /* the program uses zmqnet_take(): messages without `handler` and log records without `log`
-                  * wait there, and so do the results of calls without `done` */
+    /* The program uses zmqnet_take(): messages without `handler` and log records without `log` wait
+     * there, and so do the results of calls without `done`. */
+    bool queued;
 };
 
 /* Open a node. A replica listens from now on. The node accepts and makes connections after
@@ -494,10 +506,11 @@ struct zmqnet_options {
  * Descriptors: clients may take half of the soft limit RLIMIT_NOFILE. The library never changes
  * this limit; a program may raise the limit before this call. ZMQNET_ENOFILE: the limit is too low.
  * Signals: the node uses no signals and leaves SIGPIPE alone.
- * fork(): a client works in the child too, as another client: its first use makes new connections, and a thread if the
- * parent's client has one. Calls that were open complete in the parent alone. A replica belongs to the first process
- * that drives it, so a program may become a daemon between zmqnet_open() and zmqnet_start(). In a child forked after that,
- * zmqnet_close() closes the child's descriptors, and every other function returns ZMQNET_ESTATE at once.
+ * fork(): a client works in the child too, as another client: its first use makes new connections,
+ * and a thread if the parent's client has one. Calls that were open complete in the parent alone. A
+ * replica belongs to the first process that drives it, so a program may become a daemon between
+ * zmqnet_open() and zmqnet_start(). In a child forked after that, zmqnet_close() closes the child's
+ * descriptors, and every other function returns ZMQNET_ESTATE at once.
  * Returns 0, ZMQNET_EINVAL, ZMQNET_ENOPEER (options.name or .via is not in the file),
  * ZMQNET_EADDRINUSE, ZMQNET_EADDR, ZMQNET_ESECURITY (options.key is unusable, or the peers file has
  * a different key for this replica), ZMQNET_ENOFILE, ZMQNET_ESYSTEM, ZMQNET_ENOMEM.
@@ -512,17 +525,19 @@ struct zmqnet_service {
     void *arg;
 };
 
-/* Open a channel. A replica refuses messages of a channel that is not open, with the code ZMQNET_CODE_MAX.
+/* Open a channel. A replica refuses messages of a channel that is not open, with the code
+ * ZMQNET_CODE_MAX.
  * node       a replica that has not started.
  * channel    1..ZMQNET_CHANNEL_MAX.
  * service    copied; NULL: close the channel again.
- * Returns 0, ZMQNET_EINVAL, ZMQNET_ESTATE (started, a client, or the channel is open or closed already),
- * ZMQNET_EFULL (more than 64 channels). Not from several threads at once. Does not block. */
+ * Returns 0, ZMQNET_EINVAL, ZMQNET_ESTATE (started, a client, or the channel is open or closed
+ * already), ZMQNET_EFULL (more than 64 channels). Not from several threads at once. Does not
+ * block. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_open_channel(zmqnet_node *node, unsigned channel,
                                                   const struct zmqnet_service *service);
 
-/* Hears what a node reports, beside the callbacks of the node's options. For libraries that a program adds to its node, as
- * zmqnet_http.h does. Each function may be NULL. */
+/* Receives what a node reports, in addition to the callbacks of its options. For libraries that a
+ * program adds to its node, as zmqnet_http.h does. Each function may be NULL. */
 struct zmqnet_observer {
     zmqnet_log log;
     enum zmqnet_level log_level; /* the lowest level for this `log` */
@@ -534,35 +549,40 @@ struct zmqnet_observer {
 
 /* Set the observer of a node that has not started.
  * observer   copied; NULL: take it away again.
- * Returns 0, ZMQNET_ESTATE (started, or there is an observer already, or none). Not from several threads at once. Does
- * not block. */
+ * Returns 0, ZMQNET_ESTATE (started, or there is an observer already, or none). Not from several
+ * threads at once. Does not block. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_observe(zmqnet_node *node,
                                              const struct zmqnet_observer *observer);
 
-/* The peers file that this node uses now; free with zmqnet_peers_free(). Any thread. Does not block. */
+/* The peers file that this node uses now; free with zmqnet_peers_free(). Any thread. Does not
+ * block. */
 ZMQNET_API zmqnet_peers *zmqnet_node_peers(zmqnet_node *node);
-/* The name of this replica, "" for a client. Valid until zmqnet_close(). Any thread. Does not block. */
+/* The name of this replica, "" for a client. Valid until zmqnet_close(). Any thread. Does not
+ * block. */
 ZMQNET_API const char *zmqnet_node_name(const zmqnet_node *node);
 
-/* Use a different peers file from now on, while calls go on. Replicas may be added or removed, and may have other
- * addresses and keys. If this replica has another address, the replica listens there, and no longer at the old one. If
- * anything is wrong, nothing changes.
+/* Use a different peers file from now on, while calls go on. Replicas may be added or removed, and
+ * may have other addresses and keys. If this replica has another address, the replica listens
+ * there, and no longer at the old one. If anything is wrong, nothing changes.
  *
- * Calls keep the replicas and the quorum that they began with. A delivery to a removed replica ends as UNKNOWN if
- * the message was sent, else as NEVER_SENT, with the cause REMOVED. Connections stay, except to removed replicas and
- * of removed keys; requests without an answer are sent again on the next connection.
+ * Calls keep the replicas and the quorum that they began with. A delivery to a removed replica ends
+ * as UNKNOWN if the message was sent, else as NEVER_SENT, with the cause REMOVED. Connections stay,
+ * except to removed replicas and of removed keys; requests without an answer are sent again on the
+ * next connection.
  *
- * At most two versions of the peers file may be in use. After a change from A to B, a replica refuses C while a connected
- * peer still has A: a majority of A and one of C might share no replica. A client takes any file.
+ * At most two versions of the peers file may be in use. After a change from A to B, a replica
+ * refuses C while a connected peer still has A: a majority of A and one of C might share no
+ * replica. A client takes any file.
  * peers      not NULL; the node keeps its own reference. Lists this replica.
  * key        as in struct zmqnet_options.
- * force      take the file against the rule of majorities.
+ * force      accept the file even if majorities might not intersect.
  * diag       on failure: a sentence with the remedy; may be NULL.
- * Returns 0, ZMQNET_ECONFIG (refused), ZMQNET_EADDRINUSE, ZMQNET_EADDR and ZMQNET_ENOFILE (cannot listen at the new
- * address), ZMQNET_ESECURITY (key), ZMQNET_EFULL, ZMQNET_ECLOSED, ZMQNET_ESTATE (not
- * started), ZMQNET_EDEADLK, ZMQNET_ENOMEM.
- * Any thread; of the callbacks only on_reload. Blocks to read `key`, and for a turn of the loop. If the program drives
- * the node itself, only the thread that calls zmqnet_process() may call; this function then runs turns of the loop. */
+ * Returns 0, ZMQNET_ECONFIG (refused), ZMQNET_EADDRINUSE, ZMQNET_EADDR and ZMQNET_ENOFILE (cannot
+ * listen at the new address), ZMQNET_ESECURITY (key), ZMQNET_EFULL, ZMQNET_ECLOSED, ZMQNET_ESTATE
+ * (not started), ZMQNET_EDEADLK, ZMQNET_ENOMEM.
+ * Any thread; of the callbacks only on_reload. Blocks to read `key`, and for a turn of the loop. If
+ * the program drives the node itself, only the thread that calls zmqnet_process() may call; this
+ * function then runs turns of the loop. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_peers_update(zmqnet_node *node, const zmqnet_peers *peers,
                                                   const char *key, bool force,
                                                   struct zmqnet_diag *diag);
@@ -583,9 +603,9 @@ ZMQNET_API int zmqnet_fd(zmqnet_node *node);
 ZMQNET_API ZMQNET_CHECKED int zmqnet_process(zmqnet_node *node);
 
 /* Stop the node: tell peers and clients, who then send new requests elsewhere, finish the open
- * requests within grace_ms or fail them, and end the loop. New calls return ZMQNET_ECLOSED. All open
- * calls complete before the loop ends. A second zmqnet_stop() changes nothing.
- * grace_ms   0..60000. With 0 the node waits for nobody, and requests on their way are lost.
+ * requests within grace_ms or fail them, and end the loop. New calls return ZMQNET_ECLOSED. All
+ * open calls complete before the loop ends. A second zmqnet_stop() changes nothing.
+ * grace_ms   0..60000. With 0 the node waits for nobody, and requests in flight are lost.
  * Returns 0, ZMQNET_EINVAL, ZMQNET_EDEADLK (from the node's own thread).
  * If the node has its own thread, blocks until the loop has ended: at most grace_ms, 50 ms and one
  * turn. Otherwise returns at once, also from callbacks; zmqnet_process() returns ZMQNET_ECLOSED
@@ -596,7 +616,7 @@ ZMQNET_API int zmqnet_stop(zmqnet_node *node, uint32_t grace_ms);
  * All completion callbacks have run before the return. *node may be NULL. Not from a callback. */
 ZMQNET_API void zmqnet_close(zmqnet_node **node);
 
-/* ---- asking ------------------------------------------------------------------------------- */
+/* ---- requests and broadcasts ---------------------------------------------------------------- */
 
 #define ZMQNET_TIMEOUT_MS 6000u /* default, all attempts together */
 #define ZMQNET_TIMEOUT_MAX_MS 300000u
@@ -610,39 +630,44 @@ typedef void (*zmqnet_progress)(zmqnet_node *node, struct zmqnet_id id,
                                 const struct zmqnet_delivery *delivery, void *arg);
 
 /* The request is complete. Runs in the loop, exactly once for each accepted call, or twice with
- * call.follow_up. `receipt` is valid during the callback; zmqnet_receipt_copy() keeps the receipt for longer. */
+ * call.follow_up. `receipt` is valid during the callback; zmqnet_receipt_copy() keeps the receipt
+ * for longer. */
 typedef void (*zmqnet_done)(zmqnet_node *node, const zmqnet_receipt *receipt, void *arg);
 
 struct zmqnet_call {
-    uint32_t timeout_ms; /* all attempts together, 1..ZMQNET_TIMEOUT_MAX_MS; 0: the default. Starts
-                          * again (not at a client) while a body above 16 KiB moves: the call then takes
-                          * at most ten times as long, and never more than ZMQNET_TIMEOUT_MAX_MS */
-    uint32_t attempts;   /* 1..ZMQNET_ATTEMPTS_MAX, in equal parts of the time; 0: the default */
-    int quorum;       /* broadcast: ZMQNET_QUORUM_..., or a number of replicas, from 1. If the peers
-                          * file lists fewer, the receipt has the status ZMQNET_EINVAL */
-    bool idempotent;  /* a second run does no harm: retry after a restart of a replica too. A
-                          * client may then hand the message to another coordinator */
-    unsigned channel; /* 0..ZMQNET_CHANNEL_MAX; of a client below ZMQNET_CHANNEL_REPLICAS */
+    /* All attempts together, 1..ZMQNET_TIMEOUT_MAX_MS; 0: the default. Starts again (not at a
+     * client) while a body above 16 KiB moves: the call then takes at most ten times as long, and
+     * never more than ZMQNET_TIMEOUT_MAX_MS. */
+    uint32_t timeout_ms;
+    uint32_t attempts; /* 1..ZMQNET_ATTEMPTS_MAX, in equal parts of the time; 0: the default */
+    /* Broadcast: ZMQNET_QUORUM_..., or a number of replicas, from 1. If the peers file lists fewer,
+     * the receipt has the status ZMQNET_EINVAL. */
+    int quorum;
+    /* A second run does no harm: retry after a restart of a replica too. A client may then hand the
+     * message to another coordinator. */
+    bool idempotent;
+    unsigned channel;         /* 0..ZMQNET_CHANNEL_MAX; of a client below ZMQNET_CHANNEL_REPLICAS */
     zmqnet_progress progress; /* broadcast by a replica: runs for each outcome; may be NULL */
     void *progress_arg;
-    /* Broadcast by a replica: if a quorum is reached before every delivery has its last outcome, `done` runs again when
-     * all have it. A blocking call waits for this receipt. A client can ask zmqnet_trace_async(). */
+    /* Broadcast by a replica: if a quorum is reached before every delivery has its last outcome,
+     * `done` runs again when all have it. A blocking call waits for this receipt. A client can ask
+     * zmqnet_trace_async(). */
     bool follow_up;
 };
 
-/* Send a message to every replica, and wait for the outcome at each.
- * A replica coordinates the broadcast itself. The replica's own handler runs first, and nothing is
- * sent if this handler refuses. A client hands the message to a coordinator: options.via, or any replica.
+/* Send a message to every replica, and wait for the outcome at each. A replica coordinates the
+ * broadcast itself. The replica's own handler runs first, and nothing is sent if this handler
+ * refuses. A client hands the message to a coordinator: options.via, or any replica.
  * body       body_bytes bytes, at most message_max; copied before return; may be NULL if 0.
  * call       NULL: every default.
  * receipt    set to the receipt whenever the call was accepted, whatever its status; free with
- *            zmqnet_receipt_free(). The status is ZMQNET_ENOMEM if no memory was left for the deliveries, and
- *            ZMQNET_ENOPEER at a replica that the peers file no longer lists.
+ *            zmqnet_receipt_free(). The status is ZMQNET_ENOMEM if no memory was left for the
+ *            deliveries, and ZMQNET_ENOPEER at a replica that the peers file no longer lists.
  * Returns the receipt's status, or, with *receipt left NULL, ZMQNET_EINVAL, ZMQNET_ETOOBIG,
  * ZMQNET_EFULL, ZMQNET_ECLOSED, ZMQNET_EDEADLK (from a callback), ZMQNET_ESTATE (the node has no
  * thread of its own), ZMQNET_ENOMEM.
- * Any thread except the loop. Blocks for at most timeout_ms (above, for long bodies), one turn of the
- * loop, and the time that the loop needs for earlier calls. */
+ * Any thread except the loop. Blocks for at most timeout_ms (above, for long bodies), one turn of
+ * the loop, and the time that the loop needs for earlier calls. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_broadcast(zmqnet_node *node, const void *body,
                                                size_t body_bytes, const struct zmqnet_call *call,
                                                zmqnet_receipt **receipt);
@@ -655,8 +680,8 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_request(zmqnet_node *node, const char *peer
                                              size_t body_bytes, const struct zmqnet_call *call,
                                              zmqnet_receipt **receipt);
 
-/* The same without blocking. `done` runs in the loop if, and only if, the function returns 0. NULL: zmqnet_take()
- * gives the receipt. Any thread, also inside callbacks. */
+/* The same without blocking. `done` runs in the loop if, and only if, the function returns 0. NULL:
+ * zmqnet_take() gives the receipt. Any thread, also inside callbacks. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_broadcast_async(zmqnet_node *node, const void *body,
                                                      size_t body_bytes,
                                                      const struct zmqnet_call *call,
@@ -666,17 +691,19 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_request_async(zmqnet_node *node, const char
                                                    const struct zmqnet_call *call, zmqnet_done done,
                                                    void *arg);
 
-/* ---- taking instead of callbacks ---------------------------------------------------------- */
+/* ---- queues instead of callbacks ------------------------------------------------------------ */
 
-/* For event loops and other languages: with options.queued the loop never waits for the program. The node has its own
- * thread, and the program takes messages and results when it has time, from a queue for each: a handler that takes its
- * time delays no result. While 256 MiB of messages wait, the next ones are refused with ZMQNET_CODE_TRY_ANOTHER. */
+/* For event loops and other languages: with options.queued the loop never waits for the program.
+ * The node has its own thread, and the program takes messages and results when it has time, from a
+ * queue for each: a handler that takes its time delays no result. Backpressure: while 256 MiB of
+ * messages wait, further ones are refused with ZMQNET_CODE_TRY_ANOTHER. */
 enum zmqnet_queue { ZMQNET_QUEUE_MESSAGES, ZMQNET_QUEUE_RESULTS };
 
 enum zmqnet_item_kind {
     /* Messages. */
     ZMQNET_ITEM_MESSAGE = 1, /* data: struct zmqnet_message; zmqnet_answer() gives the answer */
-    ZMQNET_ITEM_RECORD, /* a log record. data: text, "ID key=value ..."; status: enum zmqnet_level */
+    /* A log record. data: text, "ID key=value ..."; status: enum zmqnet_level. */
+    ZMQNET_ITEM_RECORD,
     /* Results. */
     ZMQNET_ITEM_RECEIPT, /* data: zmqnet_receipt; NULL if no memory was left */
     ZMQNET_ITEM_APPLIED, /* data: struct zmqnet_applied (zmqnet_raft.h), as for a receipt */
@@ -689,15 +716,17 @@ struct zmqnet_item {
     void *data; /* free with zmqnet_item_free() or free() */
 };
 
-/* A descriptor for poll() or epoll, readable while zmqnet_take() has something, and after the end. The node owns the
- * descriptor; in a child of fork(), a client has another one. -1: the node has not started. Any thread. */
+/* A descriptor for poll() or epoll, readable while zmqnet_take() has something, and after the end.
+ * The node owns the descriptor; in a child of fork(), a client has another one. -1: the node has
+ * not started. Any thread. */
 ZMQNET_API int zmqnet_queue_fd(zmqnet_node *node, enum zmqnet_queue queue);
 
 /* Take the oldest items.
- * items      room for `max` items, max > 0.
+ * items      an array of `max` items, max > 0.
  * timeout_ms for the first item: 0 returns at once, -1 waits until there is one, or a signal comes.
- * Returns the number of items, 0 after the timeout or a signal, ZMQNET_ECLOSED when the node has stopped and nothing is
- * left, ZMQNET_EINVAL (also without options.queued), ZMQNET_ESTATE (after a fork). Any thread. */
+ * Returns the number of items, 0 after the timeout or a signal, ZMQNET_ECLOSED when the node has
+ * stopped and nothing is left, ZMQNET_EINVAL (also without options.queued), ZMQNET_ESTATE (after a
+ * fork). Any thread. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_take(zmqnet_node *node, enum zmqnet_queue queue,
                                           struct zmqnet_item *items, size_t max, int timeout_ms);
 
@@ -711,8 +740,8 @@ struct zmqnet_counter {
     uint64_t value;
 };
 
-/* The meaning of a counter ("requests sent again to a replica"); "" for a name that this version does
- * not know. Static text. Any thread. Does not block. */
+/* The meaning of a counter ("requests sent again to a replica"); "" for a name that this version
+ * does not know. Static text. Any thread. Does not block. */
 ZMQNET_API const char *zmqnet_counter_text(const char *name);
 
 struct zmqnet_peer_status {
@@ -728,17 +757,18 @@ struct zmqnet_peer_status {
     uint64_t retries, late; /* sends after the first; answers after completion */
     bool config_differs;    /* the peer has a different peers file */
     bool without_key;       /* the mesh moves to keys, and this connection has none yet */
-    /* The last entry of the ordered log on the disk of this peer, as the leader has said within the last second; 0: not
-     * known. */
+    /* The last entry of the replicated log on the disk of this peer, as the leader has said within
+     * the last second; 0: not known. */
     uint64_t synced;
-    enum zmqnet_role role; /* in the ordered log, whatever the peers file says */
-    /* Of a learner, as the leader knows: how much of the log it has, in percent, and about how long the rest takes; 0: not
-     * known. */
+    enum zmqnet_role role; /* in the replicated log, whatever the peers file says */
+    /* Of a learner, as the leader knows: how much of the log it has, in percent, and about how long
+     * the rest takes; 0: not known. */
     uint32_t learned, learns_s;
 };
 
-/* Why the members of an ordered log are not those of the peers file: name, value, text behind the name of a replica. The values
- * are part of the wire format: never renumber. UNKNOWN: only the leader knows. COMPLETE: they are the same. */
+/* Why the configuration of a replicated log does not match the peers file: name, value, text that
+ * follows the name of a replica. The values are part of the wire format: never renumber. UNKNOWN:
+ * only the leader knows. COMPLETE: they are the same. */
 #define ZMQNET_CHANGES(X)                                                                          \
     X(UNKNOWN, 0, "does not know")                                                                 \
     X(COMPLETE, 1, "needs no change")                                                              \
@@ -758,23 +788,25 @@ enum zmqnet_change {
 /* The text of a change; "?" for any other number. Static text. Any thread. Does not block. */
 ZMQNET_API const char *zmqnet_change_text(enum zmqnet_change change);
 
-/* The ordered log of a replica (zmqnet_raft.h), as this replica knows it. */
+/* The replicated log of a replica (zmqnet_raft.h), as this replica knows it. */
 struct zmqnet_raft_status {
     const char *name;     /* of the log; "" if it has none */
     const char *leader;   /* "" while none is known */
-    uint64_t term;        /* counts the elections; 0: the log is not formed yet */
+    uint64_t term;        /* the current Raft term; 0: not bootstrapped yet */
     uint64_t last;        /* the last entry in the log of this replica */
     uint64_t committed;   /* the last entry that is known to be on the disks of a majority */
     uint64_t applied;     /* the last entry that this replica has applied */
     uint64_t disk_bytes;  /* the files of the log at this replica */
-    uint32_t sync_p99_us; /* 99 of 100 recent syncs of the disk took at most this; 0: none yet */
-    /* A member or an observer: it can write, has caught up, and knows a leader, or has just lost it. A witness: it can write. A
-     * replica that keeps no log, and has term 0: it reaches most members. */
+    uint32_t sync_p99_us; /* 99th percentile of recent disk sync latency; 0: none yet */
+    /* A member or an observer: it can write, has caught up, and knows a leader, or has just lost
+     * it. A witness: it can write. A replica that keeps no log, and has term 0: it reaches most
+     * members. */
     bool ready;
-    bool healing; /* its folder has lost something: until the others have sent it, this replica does not count */
-    enum zmqnet_change change; /* of the members; UNKNOWN unless this replica leads */
+    /* In recovery after data loss: counts for no quorum until the others have repaired it. */
+    bool healing;
+    enum zmqnet_change change; /* of the configuration; UNKNOWN unless this replica leads */
     const char *changing;      /* the replica that the change waits for; "": none */
-    /* The state is not that of others since this entry; 0: it is, as far as is known. */
+    /* The entry at which the state diverged from that of other replicas; 0: no known divergence. */
     uint64_t differs_since;
     uint64_t missing;    /* the witness waits for this entry, which this replica lacks; 0: no */
     uint32_t disk_error; /* an errno: this replica's disk fails, so it does not count; or 0 */
@@ -794,13 +826,13 @@ struct zmqnet_heard {
     const struct zmqnet_connection *connections; /* peers_n entries, in the order of the peers */
 };
 
-/* The steps of a message, as a replica remembers them: name, value, text. The values are part of the
- * wire format: never renumber.
+/* The steps of a message, as a replica remembers them: name, value, text. The values are part of
+ * the wire format: never renumber.
  * OUTCOME   this replica asked `peer`, and the delivery got its outcome
  * RECEIPT   this replica was the coordinator, and the call completed with the error `code`, or 0
  * HANDLED   the handler of this replica answered the request of `peer` with `code`
  * LATE      the answer of `peer` came after the outcome
- * These steps are not over:
+ * These steps are still in progress:
  * OPEN      this replica is the coordinator, and the call is not complete
  * WAITING   the request to `peer` has not left
  * SENT      the request to `peer` has left, and there is no answer yet
@@ -826,10 +858,11 @@ ZMQNET_API const char *zmqnet_step_name(enum zmqnet_step_kind kind);
 
 struct zmqnet_step {
     enum zmqnet_step_kind kind;
-    int peer;                    /* index in zmqnet_status.peers; -1: none, or a client */
-    uint64_t age_us;             /* since the end of the step; 0: not over */
-    uint32_t took_us;            /* OUTCOME, SENT: since the first sending, or, if nothing was sent,
-                                  * since the beginning; RECEIPT, OPEN: since the beginning; else 0 */
+    int peer;        /* index in zmqnet_status.peers; -1: none, or a client */
+    uint64_t age_us; /* since the end of the step; 0: not over */
+    /* OUTCOME, SENT: since the first sending, or, if nothing was sent, since the beginning;
+     * RECEIPT, OPEN: since the beginning; else 0. */
+    uint32_t took_us;
     enum zmqnet_outcome outcome; /* OUTCOME; else 0 */
     enum zmqnet_cause cause;     /* OUTCOME: the reason of UNKNOWN and NEVER_SENT */
     int32_t code;                /* of the handler, > 0: refused; RECEIPT: 0 or ZMQNET_E... */
@@ -847,7 +880,8 @@ typedef struct zmqnet_status {
     const struct zmqnet_counter *counters;
     size_t heard_n; /* recent reports of other replicas */
     const struct zmqnet_heard *heard;
-    size_t logs_n; /* the ordered logs of the replica; what `peers` says of a log is about the first one */
+    /* The replicated logs of the replica; what `peers` says of a log is about the first one. */
+    size_t logs_n;
     const struct zmqnet_raft_status *logs;
     /* Only from zmqnet_trace_async(): */
     size_t steps_n; /* the newest first */
@@ -868,15 +902,16 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_status_get(zmqnet_node *node, const char *p
                                                 enum zmqnet_cause *cause);
 
 /* Have a replica read its configuration again: runs the replica's on_reload.
- * peer        a replica, if the node is a client; if the mesh has keys, the client's key must allow `operate`.
- *             NULL: the node itself, which is a replica.
+ * peer        a replica, if the node is a client; if the mesh has keys, the client's key must allow
+ *             `operate`. NULL: the node itself, which is a replica.
  * force       as in zmqnet_peers_update().
  * timeout_ms, cause   as in zmqnet_status_get().
- * status      set on success to the view of the replica after the reload; free with zmqnet_status_free().
+ * status      set on success to the view of the replica after the reload; free with
+ *             zmqnet_status_free().
  * diag        on failure: the sentence of the replica, empty if there is none; may be NULL.
- * Returns 0; ZMQNET_ENEVERSENT: the replica was not reached, or has refused and changes nothing; with peer NULL
- * the result of on_reload; otherwise as zmqnet_status_get(). Any thread except the loop. Blocks for at most
- * timeout_ms. */
+ * Returns 0; ZMQNET_ENEVERSENT: the replica was not reached, or has refused and changes nothing;
+ * with peer NULL the result of on_reload; otherwise as zmqnet_status_get(). Any thread except the
+ * loop. Blocks for at most timeout_ms. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_reload(zmqnet_node *node, const char *peer, bool force,
                                             uint32_t timeout_ms, zmqnet_status **status,
                                             enum zmqnet_cause *cause, struct zmqnet_diag *diag);

@@ -1,17 +1,18 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * HTTP for a replica: a page for people, metrics, health, a way to send for programs without a client of the mesh, and
- * events. docs/http.md has the requests.
+ * An HTTP server for a replica: status page, metrics, health checks, events, and sending without a
+ * mesh client. docs/http.md describes the routes.
  *
  *     zmqnet_open(&node, peers, &options, &diag);
  *     zmqnet_http_open(&http, node, NULL, "localhost:8080", NULL, &diag);
  *     zmqnet_start(node);
  *     ...
  *     zmqnet_close(&node);                             or zmqnet_raft_close()
- *     zmqnet_http_close(&http);                        last, so that open requests get their answers
+ *     zmqnet_http_close(&http);                        last, so that open requests are answered
  *
- * This is a library of its own, `pkg-config --libs zmqnet-http`, which needs libmicrohttpd. It answers in threads of its
- * own, in which all signals are blocked. The node needs its own thread (zmqnet_start()).
+ * This is a library of its own, `pkg-config --libs zmqnet-http`, which needs libmicrohttpd. It
+ * answers in threads of its own, in which all signals are blocked. The node needs its own thread
+ * (zmqnet_start()).
  */
 #ifndef ZMQNET_HTTP_H
 #define ZMQNET_HTTP_H
@@ -27,37 +28,41 @@ typedef struct zmqnet_http zmqnet_http;
 /* Listen, and answer as soon as the node runs.
  * http        set on success.
  * node        a replica that has not started, and has no observer.
- * log         to which `POST /send?ordered=1` appends; NULL: such requests are refused. Health and metrics cover all logs
- *             of the node.
+ * log         to which `POST /send?ordered=1` appends; NULL: such requests are refused. Health and
+ *             metrics cover all logs of the node.
  * address     "ADDRESS:PORT": numeric, or localhost.
- * token_file  holds the token that requests need, at least 16 characters, and nobody else may read it. NULL: everybody
- *             who reaches the address may ask; but in a mesh with keys nobody, except for the health.
+ * token_file  holds the token that requests need, at least 16 characters, and nobody else may read
+ *             it. NULL: everybody who reaches the address may ask; but in a mesh with keys nobody,
+ *             except for the health.
  * diag        on failure: the problem and the remedy; not NULL.
- * Returns 0, ZMQNET_EINVAL (the address, or the token), ZMQNET_ESECURITY (others can read the token), ZMQNET_EADDRINUSE,
- * ZMQNET_EADDR, ZMQNET_ESTATE, ZMQNET_ESYSTEM, ZMQNET_ENOMEM. Become a daemon before this call.
+ * Returns 0, ZMQNET_EINVAL (the address, or the token), ZMQNET_ESECURITY (others can read the
+ * token), ZMQNET_EADDRINUSE, ZMQNET_EADDR, ZMQNET_ESTATE, ZMQNET_ESYSTEM, ZMQNET_ENOMEM. Become a
+ * daemon before this call.
  * Blocks only to read the file. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_http_open(zmqnet_http **http, zmqnet_node *node,
                                                zmqnet_raft *log, const char *address,
                                                const char *token_file, struct zmqnet_diag *diag);
 
-/* Whether /readyz may say that the replica is ready; true at first. For a program that has more to do before it serves, or
- * that is about to end. Any thread. Does not block. */
+/* Whether /readyz may say that the replica is ready; true at first. For a program that has more to
+ * do before it serves, or that is shutting down. Any thread. Does not block. */
 ZMQNET_API void zmqnet_http_ready(zmqnet_http *http, bool ready);
 
-/* Set a number of the program, which the page and /metrics show beside those of the node.
- * name   of a metric of Prometheus: lower case letters, digits and '_', and "_total" at its end if the number only grows.
+/* Set a custom metric, which the page and /metrics show beside those of the node.
+ * name   a Prometheus metric name: lower case letters, digits and '_'. With the suffix "_total" it
+ *        is a counter, otherwise a gauge.
  * help   a sentence for the reader.
- * Strings are copied. Returns 0, ZMQNET_EINVAL (the name), ZMQNET_EFULL (more than 64 names). Any thread. Does not
- * block. */
+ * Strings are copied. Returns 0, ZMQNET_EINVAL (the name), ZMQNET_EFULL (more than 64 names). Any
+ * thread. Does not block. */
 ZMQNET_API int zmqnet_http_number(zmqnet_http *http, const char *name, const char *help,
                                   double value);
 
-/* Add a record of the program to /events, where those of the node are already. Any thread. Does not block. */
+/* Add a record of the program to /events, where those of the node are already. Any thread. Does not
+ * block. */
 ZMQNET_API void zmqnet_http_log(zmqnet_http *http, enum zmqnet_level level, const char *id,
                                 const char *text);
 
-/* Send the last answers, for a second at most, and free *http, which may be NULL. The node has to be closed. Not in a child
- * of fork(). */
+/* Send the last answers, for a second at most, and free *http, which may be NULL. The node has to
+ * be closed. Not in a child of fork(). */
 ZMQNET_API void zmqnet_http_close(zmqnet_http **http);
 
 #ifdef __cplusplus

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "cli/command.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>
@@ -20,21 +21,23 @@
 #include "os/clock.h"
 
 static zmqnet_node *client; /* of this command; NULL: none */
-static int signal_came;     /* 0: none */
+static int received_signal; /* 0: none */
 
-/* ---- the end ------------------------------------------------------------------------------ */
+/* ---- exit ---- */
 
 void zn_command_exit(int code)
 {
     zn_command_close_client();
-    exit(zn_output_end(signal_came != 0 ? zn_command_signal_exit(signal_came) : code));
+    if (received_signal != 0)
+        code = zn_command_signal_exit(received_signal);
+    exit(zn_output_end(code));
 }
 
 int zn_command_report(const struct zn_options *o, struct zn_problem *problem)
 {
     struct zn_text object = {0};
-    if (signal_came != 0)
-        problem->exit = zn_command_signal_exit(signal_came);
+    if (received_signal != 0)
+        problem->exit = zn_command_signal_exit(received_signal);
     if (o->json)
         zn_problem_object(problem, &object);
     zn_output_text(&object);
@@ -53,7 +56,7 @@ int zn_command_problem(const struct zn_options *o, enum zn_problem_kind kind, co
     return zn_command_report(o, &problem);
 }
 
-/* ---- the peers file ----------------------------------------------------------------------- */
+/* ---- the peers file ---- */
 
 zmqnet_peers *zn_command_read_peers(const struct zn_options *o,
                                     struct zmqnet_diag found[ZN_DIAGS_MAX], size_t *n)
@@ -62,7 +65,8 @@ zmqnet_peers *zn_command_read_peers(const struct zn_options *o,
     int rc = zmqnet_peers_load(o->peers, &peers, found, ZN_DIAGS_MAX, n);
     if (rc != 0 && rc != ZMQNET_ECONFIG)
         zn_command_fail(o, zn_problem_kind_of(rc), "", "%s: %s", o->peers, zmqnet_error_text(rc));
-    *n = *n < ZN_DIAGS_MAX ? *n : ZN_DIAGS_MAX;
+    if (*n > ZN_DIAGS_MAX)
+        *n = ZN_DIAGS_MAX;
     return peers;
 }
 
@@ -105,16 +109,18 @@ void zn_command_check_name(const struct zn_options *o, const zmqnet_peers *peers
                     zn_text_string(&names));
 }
 
-/* ---- client and log ----------------------------------------------------------------------- */
+/* ---- client and log ---- */
 
-/* Nothing is logged per message, so 0 and 1 are the same for a command that stays. Other commands report failures in their
- * results: log records would repeat them. */
-enum zmqnet_level zn_command_level(const struct zn_options *o, bool stays)
+/* Nothing is logged per message, so 0 and 1 are the same for a daemon. Other commands report
+ * failures in their results, which log messages would only duplicate. */
+enum zmqnet_level zn_command_level(const struct zn_options *o, bool is_daemon)
 {
     uint64_t v = o->verbosity;
-    if (o->quiet || (!stays && v > 1))
+    if (o->quiet || (!is_daemon && v > 1))
         return ZMQNET_LEVEL_ERROR;
-    return (enum zmqnet_level)(stays && v > 0 ? v - 1 : v);
+    if (is_daemon && v > 0)
+        v--;
+    return (enum zmqnet_level)v;
 }
 
 void zn_command_log_line(const struct zn_options *o, enum zmqnet_level level, const char *id,
@@ -175,12 +181,13 @@ void zn_command_range(const struct zn_options *o, const char *text, uint64_t *fi
 
 struct zmqnet_call zn_command_call(const struct zn_options *o)
 {
-    uint64_t try_ms = (o->timeout_us + 999) / 1000;
-    if (try_ms > ZMQNET_TIMEOUT_MAX_MS / o->retries)
+    uint64_t attempt_ms = (o->timeout_us + 999) / 1000;
+    assert(o->retries > 0);
+    if (attempt_ms > ZMQNET_TIMEOUT_MAX_MS / o->retries)
         zn_command_fail(o, ZN_PROBLEM_USAGE, "make one of them smaller",
                         "--timeout times --retries is above %u s", ZMQNET_TIMEOUT_MAX_MS / 1000);
     return (struct zmqnet_call){
-        .timeout_ms = (uint32_t)(try_ms * o->retries),
+        .timeout_ms = (uint32_t)(attempt_ms * o->retries),
         .attempts = (uint32_t)o->retries,
         .quorum = o->quorum,
     };
@@ -217,6 +224,7 @@ zmqnet_receipt *zn_command_log_request(const struct zn_options *o, const char *t
     const struct zmqnet_call call = {
         .timeout_ms = timeout_ms, .idempotent = true, .channel = ZN_LOG_CHANNEL};
     zmqnet_receipt *receipt;
+    assert(client != NULL);
     int rc = zmqnet_request(client, to, message, strlen(message), &call, &receipt);
     if (receipt == NULL)
         zn_command_fail(o, zn_problem_kind_of(rc), "", "%s", zmqnet_error_text(rc));
@@ -225,7 +233,7 @@ zmqnet_receipt *zn_command_log_request(const struct zn_options *o, const char *t
 
 void zn_command_close_client(void) { zmqnet_close(&client); }
 
-/* ---- signals ------------------------------------------------------------------------------ */
+/* ---- signals ---- */
 
 void zn_command_block_signals(void)
 {
@@ -246,11 +254,14 @@ int zn_command_signal_fd(const struct zn_options *o, int also)
 
 int zn_command_signal(unsigned timeout_ms)
 {
+    if (received_signal != 0)
+        return received_signal;
     sigset_t set = zn_output_stop_signals();
     struct timespec timeout = zn_timespec(timeout_ms * ZN_MS);
-    int signal = signal_came == 0 ? sigtimedwait(&set, NULL, &timeout) : 0;
-    signal_came = signal > 0 ? signal : signal_came;
-    return signal_came;
+    int signal = sigtimedwait(&set, NULL, &timeout);
+    if (signal > 0)
+        received_signal = signal;
+    return received_signal;
 }
 
 int zn_command_names_width(const zmqnet_peers *peers)
@@ -258,7 +269,8 @@ int zn_command_names_width(const zmqnet_peers *peers)
     size_t widest = 0;
     for (size_t i = 0; i < zmqnet_peers_count(peers); i++) {
         size_t width = strlen(zmqnet_peers_get(peers, i)->name);
-        widest = width > widest ? width : widest;
+        if (width > widest)
+            widest = width;
     }
     return (int)widest;
 }

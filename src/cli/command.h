@@ -6,61 +6,63 @@
 #include "format/hints.h"
 #include "zmqnet.h"
 
-/* Shared by the commands: how one ends, the peers file, a client, the log, signals. The peers file and the client belong to
- * the process, which ends with them. Main thread only. */
+/* Shared by all verbs: exiting, the peers file, a client, logging, signals. The peers file and the
+ * client live until the process exits. Main thread only. */
 
 #define ZN_DIAGS_MAX 256
 #define ZN_LOG_CHANNEL 1 /* of `serve --data` and `send --ordered` */
 
-/* End the process with this exit code, or with that of the signal that came. */
+/* Exit with this code, or with that of a received signal. */
 _Noreturn void zn_command_exit(int code);
-/* Tell a problem on stderr, and with --json also on stdout. Returns its exit code, which is that of the signal that came. */
+/* Print a problem on stderr, and with --json also on stdout. Returns its exit code, or that of a
+ * received signal. */
 int zn_command_report(const struct zn_options *o, struct zn_problem *problem);
 /* The same, with the arguments of zn_problem_set(). */
 int zn_command_problem(const struct zn_options *o, enum zn_problem_kind kind, const char *hint,
                        const char *format, ...) __attribute__((format(printf, 4, 5)));
-/* Report such a problem, and end the process with its exit code. */
+/* Report such a problem, and exit with its code. */
 #define zn_command_fail(...) zn_command_exit(zn_command_problem(__VA_ARGS__))
 
 /* Read options->peers, and fill in the errors and warnings. Returns NULL if there are errors. */
 zmqnet_peers *zn_command_read_peers(const struct zn_options *o,
                                     struct zmqnet_diag found[ZN_DIAGS_MAX], size_t *n);
-/* The same for commands that cannot go on without the file. Reports all errors, and with `warnings` also warnings. The file
- * has the replicas of --name and --to, and as many as --quorum says. */
+/* The same, but reports all errors and exits; with `warnings` it reports those too. Also validates
+ * --name, --to and --quorum against the file. */
 zmqnet_peers *zn_command_peers(const struct zn_options *o, bool warnings);
-/* The peers file has to have this name, which may be NULL. */
+/* Exits if the name is NULL or not in the peers file. */
 void zn_command_check_name(const struct zn_options *o, const zmqnet_peers *peers, const char *name);
 
-/* The text has to be a range of entries, FIRST..LAST. */
+/* Parse FIRST..LAST, or exit. */
 void zn_command_range(const struct zn_options *o, const char *text, uint64_t *first,
                       uint64_t *last);
 
 /* The call of --timeout, --retries and --quorum. */
 struct zmqnet_call zn_command_call(const struct zn_options *o);
-/* Open a client of replica `via`, or of any. `starts`: it is the client of this command, has its own thread, and
- * zmqnet_take() has the results of its calls. Otherwise the caller drives and closes it. */
+/* Open a client of replica `via`, or of any. `starts`: it is the client of this command, has its
+ * own thread, and zmqnet_take() has the results of its calls. Otherwise the caller drives and
+ * closes it. */
 zmqnet_node *zn_command_client(const struct zn_options *o, const zmqnet_peers *peers,
                                const char *via, bool starts);
-/* Ask a replica, or any if `to` is NULL, on the channel of the ordered log; docs/raft.md has the messages. The handlers
- * there may get the message twice. */
+/* Ask a replica, or any if `to` is NULL, on the channel of the replicated log; docs/raft.md
+ * describes the protocol. The handlers there may get the message twice. */
 zmqnet_receipt *zn_command_log_request(const struct zn_options *o, const char *to,
                                        const char *message, uint32_t timeout_ms);
 /* Close the client of this command, if it has one. */
 void zn_command_close_client(void);
-/* A descriptor has to be open; otherwise errno says why not. */
+/* Exits, reporting errno, if fd is negative. */
 void zn_command_check_descriptor(const struct zn_options *o, int fd);
 /* Raise the soft limit of open files for commands with many connections. Children inherit the
  * limit. */
 void zn_command_raise_fd_limit(void);
-/* The sentence of a failed call of the library: the diagnosis, if there is one, or the text of the code. */
+/* The error message of a failed library call: the diagnostic if any, else the text of the code. */
 static inline const char *zn_diag_text(const struct zmqnet_diag *diag, int rc)
 {
     return diag->text[0] != '\0' ? diag->text : zmqnet_error_text(rc);
 }
 
-/* The lowest level to log. `stays`: for `serve` and `up`, which log from info on; other commands
- * log only errors by default. */
-enum zmqnet_level zn_command_level(const struct zn_options *o, bool stays);
+/* The lowest level to log. `is_daemon`: for `serve` and `up`, which log from info on; other
+ * commands log only errors by default. */
+enum zmqnet_level zn_command_level(const struct zn_options *o, bool is_daemon);
 /* A log record as a line for standard error: time, level, id, text. */
 void zn_command_log_line(const struct zn_options *o, enum zmqnet_level level, const char *id,
                          const char *text, struct zn_text *out);
@@ -68,9 +70,11 @@ void zn_command_log_line(const struct zn_options *o, enum zmqnet_level level, co
 /* Block SIGINT and SIGTERM in this thread and in threads started later. Call this before a node is
  * opened. */
 void zn_command_block_signals(void);
-/* The same, for a command with a loop: returns a descriptor from which the signals are read. `also` is one more; 0: none. */
+/* The same, for a command with a loop: returns a descriptor from which the signals are read. `also`
+ * is one more; 0: none. */
 int zn_command_signal_fd(const struct zn_options *o, int also);
-/* Wait for SIGINT or SIGTERM. Returns the first one that came, also earlier, or 0 after timeout_ms. */
+/* Wait for SIGINT or SIGTERM. Returns the first one that came, also earlier, or 0 after
+ * timeout_ms. */
 int zn_command_signal(unsigned timeout_ms);
 /* timeout(1) and service managers send SIGTERM to the process and then to its whole group: two
  * signals within this time count as one. */

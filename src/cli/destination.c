@@ -48,15 +48,15 @@ static bool is_open_as(int fd, const struct stat *file)
            opened.st_ino == file->st_ino && opened.st_uid == file->st_uid;
 }
 
-/* ---- what the path is ---- */
+/* ---- path resolution ---- */
 
-/* In a directory like /tmp, another user could lead the backup to a file or a reader of theirs. */
+/* Prevents symlink attacks: in a directory like /tmp, another user could redirect the backup. */
 static int check_owner(struct zn_destination *to, const struct stat *file)
 {
     const struct stat owner = {.st_uid = file->st_uid}; /* the mode of a link means nothing */
     char why[ZN_FILE_FAULT_MAX];
-    to->is_planted = zn_file_fault(&owner, to->name, ZN_FILE_SETTINGS, why) != NULL;
-    return to->is_planted ? fail(EACCES) : 0;
+    to->is_untrusted = zn_file_fault(&owner, to->name, ZN_FILE_SETTINGS, why) != NULL;
+    return to->is_untrusted ? fail(EACCES) : 0;
 }
 
 /* Takes the descriptor, which may be the -1 of a failed call. */
@@ -79,10 +79,10 @@ static int take_component(struct zn_destination *to, char rest[PATH_MAX])
     if (n == 0)
         return fail(rest[0] == '/' ? EISDIR : ENOENT);
     snprintf(to->name, sizeof to->name, "%.*s", (int)n, name);
-    const char *behind = name + n + strspn(name + n, "/");
-    if (name[n] == '/' && behind[0] == '\0')
-        behind = ".";
-    memmove(rest, behind, strlen(behind) + 1);
+    const char *remainder = name + n + strspn(name + n, "/");
+    if (name[n] == '/' && remainder[0] == '\0')
+        remainder = ".";
+    memmove(rest, remainder, strlen(remainder) + 1);
     return 0;
 }
 
@@ -114,7 +114,8 @@ static int follow(struct zn_destination *to, int link_fd, const struct stat *lin
 static int resolve(struct zn_destination *to, const char *path, struct stat *file)
 {
     char rest[PATH_MAX];
-    int links_n = 0, rc;
+    int links_n = 0;
+    int rc;
     if (snprintf(rest, sizeof rest, "%s", path) >= (int)sizeof rest)
         return fail(ENAMETOOLONG);
     do {
@@ -126,7 +127,11 @@ static int resolve(struct zn_destination *to, const char *path, struct stat *fil
             return errno == ENOENT && rest[0] == '\0' ? 0 : -1;
         rc = fstat(fd, file);
         if (rc == 0 && S_ISLNK(file->st_mode)) {
-            rc = ++links_n > LINKS_MAX ? fail(ELOOP) : follow(to, fd, file, rest);
+            links_n++;
+            if (links_n > LINKS_MAX)
+                rc = fail(ELOOP);
+            else
+                rc = follow(to, fd, file, rest);
         } else if (rc == 0 && rest[0] != '\0') {
             enter(to, fd);
             fd = -1;
@@ -143,8 +148,8 @@ static int open_stream(struct zn_destination *to, const struct stat *seen)
     to->fd = zn_fs_open(to->directory_fd, to->name, O_WRONLY | O_NOFOLLOW);
     if (to->fd < 0)
         return -1;
-    to->is_planted = !is_open_as(to->fd, seen);
-    return to->is_planted ? fail(EACCES) : 0;
+    to->is_untrusted = !is_open_as(to->fd, seen);
+    return to->is_untrusted ? fail(EACCES) : 0;
 }
 
 static int open_temporary(struct zn_destination *to)

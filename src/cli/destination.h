@@ -19,7 +19,7 @@ struct zn_destination {
     const char *temporary; /* its name in that directory; NULL: a stream */
     int fd;
     bool is_stdout, is_stderr; /* so nothing else may be written there */
-    bool is_planted;           /* why it was not opened: a link or the pipe is another user's */
+    bool is_untrusted;         /* why opening failed: a link or the pipe is another user's */
 };
 
 /* "-" is standard output. Waits for the reader of a pipe. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* The files with keys, and the security of a mesh in words. */
+/* Locates key files, and describes the security mode of a mesh. */
 #include "cli/keys.h"
 
 #include <stdio.h>
@@ -16,13 +16,17 @@ const char *zn_keys_path(const struct zn_options *o, const zmqnet_peers *peers, 
     if (security == ZMQNET_SECURITY_NONE)
         return NULL;
     const char *credentials = getenv("CREDENTIALS_DIRECTORY");
-    snprintf(out, ZN_KEY_PATH_MAX, "%s/%s.key", credentials != NULL ? credentials : "", name);
-    if (credentials != NULL && access(out, F_OK) == 0)
-        return out;
+    if (credentials != NULL) {
+        snprintf(out, ZN_KEY_PATH_MAX, "%s/%s.key", credentials, name);
+        if (access(out, F_OK) == 0)
+            return out;
+    }
     zn_keys_dir(o, out);
     size_t n = strlen(out);
     snprintf(out + n, ZN_KEY_PATH_MAX - n, "/%s.key", name);
-    return security == ZMQNET_SECURITY_MOVING && access(out, F_OK) != 0 ? NULL : out;
+    if (security == ZMQNET_SECURITY_MOVING && access(out, F_OK) != 0)
+        return NULL;
+    return out;
 }
 
 void zn_keys_dir(const struct zn_options *o, char out[ZN_KEY_PATH_MAX])
@@ -44,15 +48,19 @@ void zn_keys_explain(const struct zn_options *o, const zmqnet_peers *peers, stru
         [ZMQNET_SECURITY_REQUIRED] = "keys are required: whoever has none is refused",
     };
     enum zmqnet_security security = zmqnet_peers_security(peers);
-    size_t replicas = zmqnet_peers_count(peers), without = 0;
+    size_t replicas = zmqnet_peers_count(peers);
+    size_t without = 0;
     struct zmqnet_key_owner owner;
     zn_text_printf(out, "%s: %s", o->peers, words[security]);
     for (size_t i = 0; security != ZMQNET_SECURITY_NONE && zmqnet_peers_owner(peers, i, &owner);
-         i++)
-        if (i >= replicas)
+         i++) {
+        if (i >= replicas) {
             zn_text_printf(out, "%s%s may %s", i > replicas ? ", " : "; ", owner.name,
                            zmqnet_right_name(owner.may));
-        else if (owner.keys[0][0] == '\0')
-            zn_text_printf(out, "%s%s", without++ > 0 ? ", " : "; without a key: ", owner.name);
+        } else if (owner.keys[0][0] == '\0') {
+            zn_text_printf(out, "%s%s", without > 0 ? ", " : "; without a key: ", owner.name);
+            without++;
+        }
+    }
     zn_text_add(out, "\n");
 }

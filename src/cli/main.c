@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The command `zmqnet`: parse, dispatch, end. Each verb has a file verbs/VERB.c.
+ * The command `zmqnet`: parse, dispatch, exit. Each verb has a file verbs/VERB.c.
  */
 #include <signal.h>
 #include <stdlib.h>
@@ -16,8 +16,8 @@ static int (*const commands[ZN_VERBS_N])(const struct zn_options *) = {
 #undef ZN_COMMAND_ROW
 };
 
-/* Ignored and blocked signals are inherited over exec. waitpid() does not see the end of a child
- * while SIGCHLD is ignored, and every command must end on SIGINT and SIGTERM. An ignored SIGHUP
+/* Ignored and blocked signals are inherited over exec. waitpid() does not see a child exit
+ * while SIGCHLD is ignored, and every command must exit on SIGINT and SIGTERM. An ignored SIGHUP
  * stays ignored: nohup(1). */
 static void reset_signals(void)
 {

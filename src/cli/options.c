@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The command line: a table of verbs, a table of options, and the parser over both. Help, completion
- * and the man page use the same tables.
+ * The command line: a table of verbs, a table of options, and the parser over both. Help,
+ * completion and the man page use the same tables.
  *
- * Options may stand before their verb, so argv is walked twice: first to find the verb, then to
+ * Options may come before their verb, so argv is walked twice: first to find the verb, then to
  * apply the options of this verb. getopt_long() must know which words are values. So all rows of
  * one name or letter agree in taking a value, and a test checks this.
  */
@@ -51,68 +51,72 @@ const struct zn_option zn_option_rows[] = {
     {"name", 'n', TEXT, ON(top), AT(name), "NAME", NULL,
      "the peers of this replica (default: all replicas)", 0, 0},
     {"name", 'n', TEXT, ON(backup), AT(name), "NAME", NULL,
-     "the copy of this replica, also while there is no leader (default: any)", 0, 0},
+     "back up this replica, even while there is no leader (default: any)", 0, 0},
     {"name", 'n', LIST, ON(bench), AT(names), "NAME", NULL,
      "put load on this replica; repeatable (default: all)", 0, 0},
-    {"uptime", 'u', DURATION, ON(serve), AT(uptime_us), "DUR", NULL, "end after this time",
+    {"uptime", 'u', DURATION, ON(serve), AT(uptime_us), "DUR", NULL, "exit after this time",
      1, YEAR_US},
     {"listen", 0, TEXT, ON(serve), AT(listen), "ADDRESS[:PORT]", NULL,
      "listen here (default: by the peers file)", 0, 0},
-    {"key", 0, TEXT, ON(serve) | ON(send) | ON(wait) | ON(status) | ON(top) | ON(bench) | ON(reload) | ON(trace) | ON(backup) | ON(diff), AT(key), "FILE", NULL,
+    {"key", 0, TEXT,
+     ON(serve) | ON(send) | ON(wait) | ON(status) | ON(top) | ON(bench) | ON(reload) | ON(trace) |
+     ON(backup) | ON(diff), AT(key), "FILE", NULL,
      "the secret key (default: in keys/, beside the peers file)", 0, 0},
     {"dir", 0, TEXT, ON(keys), AT(dir), "DIR", NULL,
      "where the files are (default: keys/, beside the peers file)", 0, 0},
     {"http", 0, TEXT, ON(serve), AT(http), "ADDRESS:PORT", NULL,
-     "answer HTTP here: a page, metrics, health, send", 0, 0},
+     "serve HTTP here: status page, metrics, health, send", 0, 0},
     {"http", 0, TEXT, ON(up), AT(http), "ADDRESS:PORT", NULL,
-     "the first replica answers HTTP here, the others on the next ports", 0, 0},
+     "the first replica serves HTTP here, the others on the next ports", 0, 0},
     {"http-token", 0, TEXT, ON(serve) | ON(up), AT(http_token), "FILE", NULL,
      "HTTP requests need the token in this file", 0, 0},
-    {"data", 0, TEXT, ON(serve), AT(data), "DIR", NULL, "keep an ordered log in this folder", 0, 0},
+    {"data", 0, TEXT, ON(serve), AT(data), "DIR", NULL,
+     "keep a replicated log in this data directory", 0, 0},
     {"data", 0, TEXT, ON(up), AT(data), "DIR", NULL,
-     "keep an ordered log, in a folder for each replica", 0, 0},
+     "keep a replicated log, in a subdirectory for each replica", 0, 0},
     {"force", 0, FLAG, ON(reload), AT(force), NULL, NULL,
      "take a peers file although others have neither this one nor the last one", 0, 0},
     {"replace", 0, FLAG, ON(serve), AT(replace), NULL, NULL,
-     "the others have a log: never begin a new one with an empty folder", 0, 0},
+     "join an existing log: never bootstrap from an empty data directory", 0, 0},
     {"restore", 0, TEXT, ON(serve), AT(restore), "FILE", NULL,
-     "begin a new log with this copy of zmqnet backup, in an empty folder", 0, 0},
+     "bootstrap a new log from this backup, in an empty data directory", 0, 0},
     {"entries", 0, TEXT, ON(inspect), AT(entries), "FIRST..LAST", NULL,
      "also print these entries, whole", 0, 0},
     {"restart", 0, FLAG, ON(up), AT(restart), NULL, NULL,
      "start dead replicas again", 0, 0},
-    {"timeout", 't', DURATION, ON(send) | ON(bench), AT(timeout_us), "DUR", "2s", "time for one try",
-     1, YEAR_US},
+    {"timeout", 't', DURATION, ON(send) | ON(bench), AT(timeout_us), "DUR", "2s",
+     "timeout of one attempt", 1, YEAR_US},
     {"timeout", 't', DURATION, ON(wait), AT(timeout_us), "DUR", "10s", "give up after this time",
      1, YEAR_US},
-    {"retries", 'r', NUMBER, ON(send) | ON(bench), AT(retries), "N", "3", "tries in all",
+    {"retries", 'r', NUMBER, ON(send) | ON(bench), AT(retries), "N", "3", "attempts in total",
      1, ZMQNET_ATTEMPTS_MAX},
     {"delay", 'd', DURATION, ON(send), AT(delay_us), "DUR", "0s", "wait before each message",
      0, YEAR_US},
     {"quorum", 'q', QUORUM, ON(send) | ON(bench), AT(quorum), "all|majority|N", "all",
-     "how many replicas must say yes", 0, 0},
+     "how many replicas must acknowledge", 0, 0},
     {"quorum", 'q', QUORUM, ON(wait), AT(quorum), "all|majority|N", "all",
      "how many replicas must be up", 0, 0},
     {"log", 0, FLAG, ON(wait), AT(log), NULL, NULL,
-     "until the ordered log has the members of the peers file, all up to date", 0, 0},
+     "until the log's configuration matches the peers file, all caught up", 0, 0},
     {"ordered", 0, FLAG, ON(send), AT(ordered), NULL, NULL,
-     "append to the ordered log of the replicas", 0, 0},
+     "append to the replicated log of the replicas", 0, 0},
     {"to", 0, TEXT, ON(send), AT(to), "PEER", NULL, "ask this one replica instead of all", 0, 0},
     {"duration", 'd', DURATION, ON(bench), AT(duration_us), "DUR", "30s", "how long to measure",
      1, DAY_US},
-    {"warmup", 0, DURATION, ON(bench), AT(warmup_us), "DUR", "1s", "load before measuring, not counted",
-     0, DAY_US},
+    {"warmup", 0, DURATION, ON(bench), AT(warmup_us), "DUR", "1s",
+     "load before measuring, not counted", 0, DAY_US},
     {"clients", 'c', NUMBER, ON(bench), AT(clients), "N", "1",
-     "clients, spread over the replicas in turn", 1, ZN_BENCH_CLIENTS_MAX},
+     "clients, assigned to replicas round-robin", 1, ZN_BENCH_CLIENTS_MAX},
     {"inflight", 0, NUMBER, ON(bench), AT(inflight), "N", NULL,
-     "open messages per client (1; with --rate 1024)", 1, ZN_BENCH_INFLIGHT_MAX},
+     "in-flight limit per client (1; with --rate 1024)", 1, ZN_BENCH_INFLIGHT_MAX},
     {"rate", 0, NUMBER, ON(bench), AT(rate), "R", NULL,
-     "messages per second in all, by the clock", 1, ZN_BENCH_RATE_MAX},
+     "total messages per second (open loop)", 1, ZN_BENCH_RATE_MAX},
     {"size", 's', SIZE, ON(bench), AT(size), "BYTES", "32", "size of a message: 32, 64K, 1M",
      0, ZMQNET_MESSAGE_MAX},
     {"results", 'o', TEXT, ON(bench), AT(results), "FILE", "results.json",
      "append a line of JSON to this file", 0, 0},
-    {"disabled", 'X', FLAG, ON(bench), AT(disabled), NULL, NULL, "do not write the results file", 0, 0},
+    {"disabled", 'X', FLAG, ON(bench), AT(disabled), NULL, NULL,
+     "do not write the results file", 0, 0},
     {"peers", 'p', TEXT, EVERY, AT(peers), "FILE", NULL,
      "the peers file ($ZMQNET_PEERS, $PEERS_PATH, or peers.json)", 0, 0},
     {"json", 0, FLAG, EVERY, AT(json), NULL, NULL, "results as JSON, one object per line", 0, 0},
@@ -121,68 +125,70 @@ const struct zn_option zn_option_rows[] = {
      0, 4},
     {"quiet", 0, FLAG, EVERY, AT(quiet), NULL, NULL, "results and errors only", 0, 0},
     {"no-color", 0, FLAG, EVERY, AT(no_color), NULL, NULL, "no colour on a terminal", 0, 0},
-    {"help", 'h', FLAG, EVERY, AT(help), NULL, NULL, "print help and end", 0, 0},
-    {"version", 'V', FLAG, EVERY, AT(version), NULL, NULL, "print the version and end", 0, 0},
+    {"help", 'h', FLAG, EVERY, AT(help), NULL, NULL, "print help and exit", 0, 0},
+    {"version", 'V', FLAG, EVERY, AT(version), NULL, NULL, "print the version and exit", 0, 0},
 };
 /* clang-format on */
 #define ROWS (sizeof zn_option_rows / sizeof zn_option_rows[0])
 const size_t zn_option_rows_n = ROWS;
 _Static_assert(ROWS <= 64, "a set of rows is a 64-bit mask");
 
-/* ---- words -------------------------------------------------------------------------------- */
+/* ---- tokens ---- */
 
-#define WORD 1   /* getopt_long() returns this for a word that is no option */
-#define LONG 256 /* and this, with the row added, for an option by its name */
+#define WORD 1   /* getopt_long() returns this for a positional argument */
+#define LONG 256 /* and this plus the row for a long option */
 
 struct token {
     int kind;         /* WORD; a letter; LONG + row; '?': unknown */
     const char *text; /* the word, the value (NULL: none), or the unknown option */
 };
 
-struct walk {
+struct scanner {
     char **argv;
     int argc;
     char letters[3 * ROWS + 3];
     struct option longs[ROWS + 1];
     bool words_only; /* "--" was seen */
-    char unknown[3]; /* the first letter of no option */
+    char unknown[3]; /* the first unknown short option */
 };
 
-static void begin(struct walk *w, int argc, char **argv)
+static void scanner_init(struct scanner *scanner, int argc, char **argv)
 {
-    /* The letters begin with: in order; tell missing values. */
-    *w = (struct walk){.argv = argv, .argc = argc, .letters = "-:"};
+    /* '-': return arguments in order; ':': report missing values. */
+    *scanner = (struct scanner){.argv = argv, .argc = argc, .letters = "-:"};
     size_t n = 2;
     for (size_t i = 0; i < ROWS; i++) {
         const struct zn_option *row = &zn_option_rows[i];
         bool takes_value = row->values != NULL;
-        w->longs[i] = (struct option){
+        scanner->longs[i] = (struct option){
             row->name, takes_value ? required_argument : optional_argument, NULL, LONG + (int)i};
         if (row->letter != 0)
-            w->letters[n++] = row->letter;
+            scanner->letters[n++] = row->letter;
         if (row->letter != 0 && takes_value)
-            w->letters[n++] = ':';
+            scanner->letters[n++] = ':';
     }
-    optind = 0; /* begins anew */
+    optind = 0; /* resets getopt */
     opterr = 0;
 }
 
 /* Returns false at the end. */
-static bool next(struct walk *w, struct token *t)
+static bool next_token(struct scanner *scanner, struct token *t)
 {
-    int c = w->words_only ? -1 : getopt_long(w->argc, w->argv, w->letters, w->longs, NULL);
+    int c = scanner->words_only
+                ? -1
+                : getopt_long(scanner->argc, scanner->argv, scanner->letters, scanner->longs, NULL);
     *t = (struct token){c, optarg};
     if (c == ':') {
         *t = (struct token){optopt, NULL};
     } else if (c == '?') {
-        if (w->unknown[0] == '\0')
-            snprintf(w->unknown, sizeof w->unknown, "-%c", optopt);
-        t->text = optopt != 0 ? w->unknown : w->argv[optind - 1];
+        if (scanner->unknown[0] == '\0')
+            snprintf(scanner->unknown, sizeof scanner->unknown, "-%c", optopt);
+        t->text = optopt != 0 ? scanner->unknown : scanner->argv[optind - 1];
     } else if (c == -1) {
-        w->words_only = true;
-        if (optind >= w->argc)
+        scanner->words_only = true;
+        if (optind >= scanner->argc)
             return false;
-        *t = (struct token){WORD, w->argv[optind++]};
+        *t = (struct token){WORD, scanner->argv[optind++]};
     } else if (c != WORD && c < LONG && optarg != NULL && optarg[0] == '=') {
         t->text++; /* "-n=alpha" is read as "-n alpha": no value begins with '=' */
     }
@@ -194,9 +200,11 @@ static const struct zn_option *find_row(uint32_t verbs, int kind)
 {
     for (size_t i = 0; i < ROWS; i++) {
         const struct zn_option *row = &zn_option_rows[i];
-        if ((row->verbs & verbs) &&
-            (kind >= LONG ? strcmp(row->name, zn_option_rows[kind - LONG].name) == 0
-                          : row->letter == kind))
+        if (!(row->verbs & verbs))
+            continue;
+        if (kind < LONG && row->letter == kind)
+            return row;
+        if (kind >= LONG && strcmp(row->name, zn_option_rows[kind - LONG].name) == 0)
             return row;
     }
     return NULL;
@@ -217,7 +225,7 @@ void zn_option_variable(const struct zn_option *row, char out[ZN_OPTION_VARIABLE
         out[i] = out[i] == '-' ? '_' : (char)toupper((unsigned char)out[i]);
 }
 
-/* ---- wrong words -------------------------------------------------------------------------- */
+/* ---- usage errors ---- */
 
 int zn_verb_unknown(const char *name, struct zn_problem *problem)
 {
@@ -259,7 +267,8 @@ static int wrong_args(const struct zn_options *o, struct zn_problem *problem)
     const char *word = o->args_n > verb->args_max ? o->args[verb->args_max] : "";
     const char *json = strstr(word, ".json");
     bool is_file = strchr(word, '/') != NULL || (json != NULL && json[5] == '\0');
-    char hint[ZN_HINT_MAX], option = 0;
+    char hint[ZN_HINT_MAX];
+    char option = 0;
     if (word[0] != '\0' && (is_file || o->verb == ZN_VERB_check) && o->verb < ZN_VERB_completion)
         option = 'p';
     else if (word[0] != '\0' && find_row(1u << o->verb, 'n') != NULL)
@@ -275,7 +284,7 @@ static int wrong_args(const struct zn_options *o, struct zn_problem *problem)
                           verb->name, word);
 }
 
-/* ---- values ------------------------------------------------------------------------------- */
+/* ---- values ---- */
 
 static bool parse_flag(const char *value, bool *out)
 {
@@ -296,10 +305,11 @@ static bool store(const struct zn_option *row, const char *value, struct zn_opti
     uint64_t n = 0;
     int rc = 0;
     if (value == NULL && row->kind == ZN_OPTION_COUNT) {
-        ++*(uint64_t *)at;
+        *(uint64_t *)at += 1;
         return true;
     }
-    value = value != NULL ? value : "1"; /* of a flag */
+    if (value == NULL)
+        value = "1"; /* a flag */
     switch (row->kind) {
     case ZN_OPTION_FLAG: return parse_flag(value, at);
     case ZN_OPTION_COUNT: return zn_parse_u64(value, 0, 1000, at) == 0;
@@ -324,7 +334,8 @@ static int bad_value(const struct zn_option *row, const char *spelled, const cha
                      struct zn_problem *problem)
 {
     char hint[ZN_HINT_MAX];
-    unsigned long long min = row->min, max = row->max;
+    unsigned long long min = row->min;
+    unsigned long long max = row->max;
     switch (row->kind) {
     case ZN_OPTION_NUMBER:
         snprintf(hint, sizeof hint, "give a number from %llu to %llu", min, max);
@@ -344,16 +355,17 @@ static int bad_value(const struct zn_option *row, const char *spelled, const cha
                           value);
 }
 
-/* ---- parsing ------------------------------------------------------------------------------ */
+/* ---- parsing ---- */
 
-/* Find the verb; on the way, learn how errors are to be told and whether help is wanted. */
-static int find_verb(struct walk *w, struct zn_options *o, struct zn_problem *problem)
+/* The first pass: finds the verb, and the global flags, which decide how errors are printed. */
+static int find_verb(struct scanner *scanner, struct zn_options *o, struct zn_problem *problem)
 {
-    const char *verb = NULL, *bad = NULL;
-    for (struct token t; next(w, &t);) {
+    const char *verb = NULL;
+    const char *bad = NULL;
+    for (struct token t; next_token(scanner, &t);) {
         const struct zn_option *row = t.kind == WORD ? NULL : find_row(EVERY, t.kind);
         if (row != NULL && row->verbs == EVERY && row->kind == FLAG)
-            store(row, t.text, o); /* errors are told later */
+            store(row, t.text, o); /* the second pass reports errors */
         if (t.kind == WORD && verb == NULL)
             verb = t.text;
         if (t.kind == '?' && bad == NULL)
@@ -394,7 +406,9 @@ static int apply_option(const struct token *t, struct zn_options *o, uint64_t *g
                               spelled, row->name, row->values);
     *given |= 1ull << (row - zn_option_rows);
     o->quorum_given = o->quorum_given || row->offset == AT(quorum);
-    return store(row, t->text, o) ? 0 : bad_value(row, spelled, t->text, problem);
+    if (!store(row, t->text, o))
+        return bad_value(row, spelled, t->text, problem);
+    return 0;
 }
 
 /* Apply variables for options that the command line has not `given`. An empty variable counts as
@@ -420,7 +434,7 @@ static int apply_environment(char *(*variable)(const char *), uint64_t given, st
 int zn_options_parse(int argc, char **argv, char *(*variable)(const char *), struct zn_options *o,
                      struct zn_problem *problem)
 {
-    struct walk w;
+    struct scanner scanner;
     struct token t;
     bool verb_seen = false;
     uint64_t given = 0;
@@ -428,15 +442,16 @@ int zn_options_parse(int argc, char **argv, char *(*variable)(const char *), str
     const char *json = variable("ZMQNET_JSON");
     if (json != NULL)
         parse_flag(json, &o->json);
-    begin(&w, argc, argv);
-    int rc = find_verb(&w, o, problem);
+    scanner_init(&scanner, argc, argv);
+    int rc = find_verb(&scanner, o, problem);
     if (rc != 0)
         return rc;
+    assert(o->verb < ZN_VERBS_N);
     for (size_t i = 0; i < ROWS; i++)
         if ((zn_option_rows[i].verbs & 1u << o->verb) && zn_option_rows[i].initial != NULL)
             store(&zn_option_rows[i], zn_option_rows[i].initial, o);
-    begin(&w, argc, argv);
-    while (rc == 0 && next(&w, &t)) {
+    scanner_init(&scanner, argc, argv);
+    while (rc == 0 && next_token(&scanner, &t)) {
         if (t.kind != WORD)
             rc = apply_option(&t, o, &given, problem);
         else if (verb_seen)

@@ -24,11 +24,10 @@
     X(keys, "init|new NAME|show", 1, 2,                                                            \
       "make the keys of a mesh, or of one NAME; show whose they are")                              \
     X(reload, "", 0, 0, "have each replica read its peers file and its key again")                 \
-    X(trace, "ID", 1, 1, "tell what became of a message")                                          \
-    X(backup, "FILE", 1, 1, "copy the state of the ordered log into a file, while all runs")       \
+    X(trace, "ID", 1, 1, "show the timeline of a message")                                         \
+    X(backup, "FILE", 1, 1, "write an online backup of the replicated state to a file")            \
     X(inspect, "PATH", 1, 1, "verify and describe a data directory or a backup, without a mesh")   \
-    X(diff, "FIRST..LAST", 1, 1,                                                                   \
-      "show entries of the ordered log, and the replies of each replica")                          \
+    X(diff, "FIRST..LAST", 1, 1, "show log entries, and each replica's reply to them")             \
     X(completion, "bash|zsh|fish", 1, INT_MAX, "print a completion script for a shell")            \
     X(version, "", 0, 0, "print the version")                                                      \
     X(help, "[VERB]", 0, 1, "print this, or the options of a verb")
@@ -93,11 +92,12 @@ struct zn_options {
     char **args; /* the words after the verb */
     int args_n;
     const char *peers, *name, *to, *listen, *key, *dir, *http, *http_token, *entries;
-    const char *data, *restore; /* the folder of the ordered log; a copy for an empty one */
+    const char *data, *restore; /* the data directory; a backup to bootstrap from */
     bool replace, ordered, force, log;
     bool json, quiet, no_color, help, version, restart;
-    bool quorum_given;           /* on the command line */
-    uint64_t verbose, verbosity; /* of -v, which lowers the other; 0..4, lower says more */
+    bool quorum_given;  /* on the command line */
+    uint64_t verbose;   /* how often -v was given; already subtracted from verbosity */
+    uint64_t verbosity; /* 0..4; lower is more verbose */
     uint64_t timeout_us, delay_us, uptime_us;
     uint64_t retries;
     int quorum;
@@ -112,7 +112,7 @@ struct zn_options {
 };
 
 /* Parse argv[1..argc). `variable` works like getenv(). Reorders argv: the words after the verb move
- * to the front. The command line is stronger than the environment, and the environment than the
+ * to the front. The command line overrides the environment, which overrides the
  * default of the table. A bad variable is no error if the command line has the option. Prints
  * nothing. Returns 0, or an exit code with *problem filled in; options->json is right in both
  * cases. */

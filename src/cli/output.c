@@ -36,8 +36,9 @@ sigset_t zn_output_stop_signals(void)
 /* A full pipe may block, so SIGINT and SIGTERM are unblocked meanwhile. */
 static void write_all(const struct zn_text *t)
 {
-    sigset_t ending = zn_output_stop_signals(), before;
-    pthread_sigmask(SIG_UNBLOCK, &ending, &before);
+    sigset_t stop_signals = zn_output_stop_signals();
+    sigset_t before;
+    pthread_sigmask(SIG_UNBLOCK, &stop_signals, &before);
     for (size_t done = 0; done < t->n && !zn_output_gone();) {
         ssize_t n = write(STDOUT_FILENO, t->bytes + done, t->n - done);
         if (n >= 0)

@@ -20,13 +20,13 @@ bool zn_output_gone(void);
 /* Report the errno of another module's write to standard output. */
 void zn_output_failed(int error);
 /* The exit code of the process. Returns ZN_EXIT_FAILED, after a line on stderr, if standard output
- * has failed. The end of the reader (EPIPE) is no failure. */
+ * has failed. A closed pipe (EPIPE) is not a failure. */
 int zn_output_end(int code);
 /* Append a line "zmqnet: ..." with control characters escaped. */
 void zn_output_line(struct zn_text *out, const char *format, va_list args);
 /* Write the text to stderr, in one piece, and free the text. Any thread. */
 void zn_output_stderr(struct zn_text *t);
-/* Write such a line to stderr. Any thread. */
+/* Write a line "zmqnet: ..." to stderr. Any thread. */
 void zn_output_warn(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* SIGINT and SIGTERM, which end every command. */
 sigset_t zn_output_stop_signals(void);

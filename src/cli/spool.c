@@ -2,12 +2,14 @@
 /*
  * Output that never waits for the reader: a bounded buffer, and a thread that writes it.
  *
- * A slow reader loses whole lines beyond ZN_SPOOL_MAX, and lost lines are counted. After a write error all output is
- * dropped. At the end a slow reader gets the whole buffer, so no speed of the reader or of the machine decides which
- * lines are printed. Only a reader that takes nothing at all ends the wait, or a signal.
+ * A slow reader loses whole lines beyond ZN_SPOOL_MAX, and lost lines are counted. After a write
+ * error all output is dropped. At the end a slow reader gets the whole buffer, so no speed of the
+ * reader or of the machine decides which lines are printed. Only a reader that takes nothing at all
+ * ends the wait, or a signal.
  */
 #include "cli/spool.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -21,8 +23,10 @@
 #include "os/clock.h"
 #include "os/thread.h"
 
-#define SILENCES_MAX 10 /* in a row, at the end; so a machine that stands still counts as one */
-#define SILENCE_US (100 * ZN_MS)
+/* Closing gives up after this many consecutive waits without progress. A pause of the whole machine
+ * uses up only one. */
+#define STALLS_MAX 10
+#define STALL_US (100 * ZN_MS)
 
 static void fail(struct zn_spool *s, int error)
 {
@@ -30,13 +34,16 @@ static void fail(struct zn_spool *s, int error)
     eventfd_write(s->wake_fd, 1);
 }
 
-/* In pieces, so that zn_spool_close() sees that the reader takes them. Holds the lock, except during the write. */
-static void write_piece(struct zn_spool *s)
+/* Writes in chunks, so that zn_spool_close() sees progress. Called with the lock, which it releases
+ * during the write. */
+static void write_chunk(struct zn_spool *s)
 {
-    size_t left = s->now.n - s->done;
+    assert(s->done < s->batch.n);
+    size_t bytes = s->batch.n - s->done;
+    if (!s->is_file && bytes > PIPE_BUF)
+        bytes = PIPE_BUF;
     pthread_mutex_unlock(&s->lock);
-    ssize_t n =
-        write(s->fd, s->now.bytes + s->done, s->is_file || left < PIPE_BUF ? left : PIPE_BUF);
+    ssize_t n = write(s->fd, s->batch.bytes + s->done, bytes);
     int error = errno;
     pthread_mutex_lock(&s->lock);
     if (n > 0)
@@ -51,14 +58,14 @@ static void *run(void *arg)
     struct zn_spool *s = arg;
     pthread_mutex_lock(&s->lock);
     while (atomic_load(&s->error) == 0) {
-        if (s->done < s->now.n) {
-            write_piece(s);
+        if (s->done < s->batch.n) {
+            write_chunk(s);
         } else if (s->lines.n > 0) {
-            zn_text_free(&s->now);
-            s->now = s->lines;
+            zn_text_free(&s->batch);
+            s->batch = s->lines;
             s->done = 0;
             s->lines = (struct zn_text){0};
-        } else if (s->ends) {
+        } else if (s->closing) {
             break;
         } else {
             pthread_cond_wait(&s->changed, &s->lock);
@@ -68,18 +75,21 @@ static void *run(void *arg)
     return NULL;
 }
 
-void zn_spool_open(struct zn_spool *s, int fd, struct zn_spool *told)
+void zn_spool_open(struct zn_spool *s, int fd, struct zn_spool *warnings)
 {
     struct stat file;
-    *s = (struct zn_spool){.fd = fd, .told = told};
+    *s = (struct zn_spool){.fd = fd, .warnings = warnings};
     s->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     pthread_mutex_init(&s->lock, NULL);
     zn_cond_init(&s->changed);
     int flags = fcntl(fd, F_GETFL);
     s->is_file = fstat(fd, &file) == 0 && S_ISREG(file.st_mode);
-    if (flags < 0 || (flags & O_ACCMODE) == O_RDONLY)
+    if (flags < 0 || (flags & O_ACCMODE) == O_RDONLY) {
         fail(s, EBADF);
-    else if (!(s->runs = zn_thread_start(&s->thread, run, s)))
+        return;
+    }
+    s->has_thread = zn_thread_start(&s->thread, run, s);
+    if (!s->has_thread)
         fail(s, EAGAIN);
 }
 
@@ -93,22 +103,23 @@ static uint64_t lines_in(const char *bytes, size_t n)
 
 static size_t unwritten(const struct zn_spool *s)
 {
-    return atomic_load(&s->error) == 0 ? s->now.n - s->done + s->lines.n : 0;
+    return atomic_load(&s->error) == 0 ? s->batch.n - s->done + s->lines.n : 0;
 }
 
-static void tell_dropped(struct zn_spool *s, bool last)
+static void report_dropped(struct zn_spool *s, bool last)
 {
-    uint64_t now = zn_clock_us(), dropped = 0;
+    uint64_t now_us = zn_clock_us();
+    uint64_t dropped = 0;
     pthread_mutex_lock(&s->lock);
-    if (s->told != NULL && s->dropped > 0 && atomic_load(&s->error) == 0 &&
-        (last || now - s->told_us >= ZN_SECOND)) {
+    if (s->warnings != NULL && s->dropped > 0 && atomic_load(&s->error) == 0 &&
+        (last || now_us - s->warned_us >= ZN_SECOND)) {
         dropped = s->dropped;
         s->dropped = 0;
-        s->told_us = now;
+        s->warned_us = now_us;
     }
     pthread_mutex_unlock(&s->lock);
     if (dropped > 0)
-        zn_spool_warn(s->told,
+        zn_spool_warn(s->warnings,
                       "the reader of standard output is too slow: %" PRIu64 " line%s dropped",
                       dropped, zn_text_s(dropped));
 }
@@ -130,7 +141,7 @@ void zn_spool_put(struct zn_spool *s, struct zn_text *line)
     pthread_cond_broadcast(&s->changed);
     pthread_mutex_unlock(&s->lock);
     zn_text_free(line);
-    tell_dropped(s, false);
+    report_dropped(s, false);
 }
 
 void zn_spool_warn(struct zn_spool *to, const char *format, ...)
@@ -147,11 +158,14 @@ void zn_spool_warn(struct zn_spool *to, const char *format, ...)
 static bool wait_for_reader(struct zn_spool *s)
 {
     size_t left = unwritten(s);
-    for (int silences = 0; left > 0 && silences < SILENCES_MAX; silences++) {
-        const struct timespec until = zn_timespec(zn_clock_us() + SILENCE_US);
+    int stalls = 0;
+    while (left > 0 && stalls < STALLS_MAX) {
+        const struct timespec until = zn_timespec(zn_clock_us() + STALL_US);
         pthread_cond_timedwait(&s->changed, &s->lock, &until);
         if (unwritten(s) < left)
-            silences = -1;
+            stalls = 0;
+        else
+            stalls++;
         left = unwritten(s);
     }
     return left == 0;
@@ -159,22 +173,23 @@ static bool wait_for_reader(struct zn_spool *s)
 
 void zn_spool_close(struct zn_spool *s)
 {
-    sigset_t ending = zn_output_stop_signals(), before;
+    sigset_t stop_signals = zn_output_stop_signals();
+    sigset_t before;
     pthread_mutex_lock(&s->lock);
-    pthread_sigmask(SIG_UNBLOCK, &ending, &before);
+    pthread_sigmask(SIG_UNBLOCK, &stop_signals, &before);
     bool written = wait_for_reader(s);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
-    s->ends = true;
+    s->closing = true;
     pthread_cond_broadcast(&s->changed);
     if (!written)
-        pthread_cancel(s->thread); /* it is in write(), the only place where this ends it */
+        pthread_cancel(s->thread); /* it is blocked in write(), a cancellation point */
     pthread_mutex_unlock(&s->lock);
-    if (s->runs)
+    if (s->has_thread)
         pthread_join(s->thread, NULL);
-    s->dropped +=
-        lines_in(s->now.bytes + s->done, s->now.n - s->done) + lines_in(s->lines.bytes, s->lines.n);
-    zn_text_free(&s->now);
+    s->dropped += lines_in(s->batch.bytes + s->done, s->batch.n - s->done) +
+                  lines_in(s->lines.bytes, s->lines.n);
+    zn_text_free(&s->batch);
     zn_text_free(&s->lines);
     s->fd = -1;
-    tell_dropped(s, true);
+    report_dropped(s, true);
 }

@@ -11,35 +11,40 @@
 #include "base/limits.h"
 #include "format/text.h"
 
-/* Lines on the way to a descriptor, which a thread of the spool writes. So no caller waits for a slow reader. */
+/* Lines on the way to a descriptor, which a thread of the spool writes. So no caller waits for a
+ * slow reader. */
 struct zn_spool {
     int fd;           /* -1: not open */
     int wake_fd;      /* an eventfd that is written at the first error */
     atomic_int error; /* an errno: nothing can be written any more */
-    bool is_file; /* a regular file: it has no slow reader, but its file system may be frozen for seconds */
-    struct zn_spool *told; /* gets a report of dropped lines, at most once a second; NULL: nobody */
+    /* A regular file: it has no slow reader, but its file system may be frozen for seconds. */
+    bool is_file;
+    /* Gets a report of dropped lines, at most once a second; NULL: nobody. */
+    struct zn_spool *warnings;
 
     pthread_t thread;
-    pthread_mutex_t lock;   /* of all below */
+    pthread_mutex_t lock;   /* guards the fields below */
     pthread_cond_t changed; /* lines came, or were written */
-    struct zn_text now;     /* the thread writes now.bytes[done..now.n) */
+    struct zn_text batch;   /* the thread writes batch.bytes[done..batch.n) */
     size_t done;
     struct zn_text lines; /* the next ones */
     uint64_t dropped;     /* lines, since the last report */
-    uint64_t told_us;     /* when that was */
-    bool runs, ends;      /* the thread */
+    uint64_t warned_us;   /* when that was */
+    bool has_thread;
+    bool closing;
 };
 
 /* Sets an error if the descriptor is not open for writing, or no thread can be made. */
-void zn_spool_open(struct zn_spool *s, int fd, struct zn_spool *told);
-/* Take one or several lines, all or none, and free `line`. Lines beyond ZN_SPOOL_MAX are dropped and counted; only a
- * regular file is waited for. Any thread. */
+void zn_spool_open(struct zn_spool *s, int fd, struct zn_spool *warnings);
+/* Take one or several lines, all or none, and free `line`. Lines beyond ZN_SPOOL_MAX are dropped
+ * and counted; only a regular file is waited for. Any thread. */
 void zn_spool_put(struct zn_spool *s, struct zn_text *line);
 /* Put a line "zmqnet: ..." with control characters escaped. */
 void zn_spool_warn(struct zn_spool *s, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
-/* Write everything, and free. The wait ends when the reader has taken nothing for a second. SIGINT and SIGTERM are
- * unblocked during the wait. `error` stays, and unwritten lines count as dropped. */
+/* Write everything, and free. The wait ends when the reader has taken nothing for a second. SIGINT
+ * and SIGTERM are unblocked during the wait. `error` stays, and unwritten lines count as
+ * dropped. */
 void zn_spool_close(struct zn_spool *s);
 
 #endif

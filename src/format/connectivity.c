@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Which replica reaches which, from the answers of some replicas. Pure; one thread.
+ * The connectivity matrix of the mesh, built from the status of some replicas. Pure; one thread.
  *
- * Replicas tell each other of their connections. A replica without an answer of its own still has a
- * row if an answering replica reaches the silent replica; the youngest such row counts.
+ * Replicas gossip the states of their links. So a replica that did not answer still has a row if an
+ * answering replica reaches it; the most recent report wins.
  */
 #include "format/connectivity.h"
 
+#include <assert.h>
 #include <limits.h>
 #include <string.h>
 
-#define STEPS_MAX 20000 /* of the search for the largest connected set */
+#define STEPS_MAX 20000 /* bounds the search for the maximum clique */
 
 /* Whether requests to a peer in this state are answered. */
 static bool state_reaches(enum zmqnet_state state)
@@ -49,6 +50,7 @@ void zn_connectivity_init(struct zn_connectivity *m, const zmqnet_peers *peers)
     memset(m, 0, sizeof *m);
     m->peers = peers;
     m->n = (int)zmqnet_peers_count(peers);
+    assert(m->n <= ZN_REPLICAS_MAX);
     for (int i = 0; i < m->n; i++)
         m->names[i] = zmqnet_peers_get(peers, (size_t)i)->name;
 }
@@ -58,12 +60,14 @@ static void begin_row(struct zn_connectivity *m, int row, uint64_t age_us)
     zn_set_add(&m->known, row);
     m->age_us[row] = age_us;
     for (int i = 0; i < m->n; i++)
-        m->cells[row][i] = (struct zn_link_report){0, ZMQNET_CAUSE_STRANGER, "", i != row, false};
+        m->cells[row][i] = (struct zn_link_report){
+            .cause = ZMQNET_CAUSE_STRANGER, .endpoint = "", .absent = i != row};
 }
 
 void zn_connectivity_add(struct zn_connectivity *m, int at, const zmqnet_status *s)
 {
     int columns[ZN_REPLICAS_MAX];
+    assert(at >= 0 && at < m->n);
     begin_row(m, at, 0);
     zn_set_add(&m->answered, at);
     m->has_log |= s->logs_n > 0;
@@ -71,25 +75,33 @@ void zn_connectivity_add(struct zn_connectivity *m, int at, const zmqnet_status 
         const struct zmqnet_peer_status *p = &s->peers[i];
         columns[i] = zmqnet_peers_find(m->peers, p->name);
         if (columns[i] >= 0)
-            m->cells[at][columns[i]] =
-                (struct zn_link_report){p->state, p->cause, p->endpoint, false, p->config_differs};
+            m->cells[at][columns[i]] = (struct zn_link_report){
+                .state = p->state,
+                .cause = p->cause,
+                .endpoint = p->endpoint,
+                .differs = p->config_differs,
+            };
     }
     for (size_t k = 0; k < s->heard_n; k++) {
         const struct zmqnet_heard *heard = &s->heard[k];
         int row = zmqnet_peers_find(m->peers, heard->name);
-        if (row < 0 || zn_set_has(&m->answered, row) || zn_set_has(&m->silent, row) ||
-            !state_reaches(m->cells[at][row].state) ||
-            (zn_set_has(&m->known, row) && heard->age_us >= m->age_us[row]))
+        if (row < 0 || zn_set_has(&m->answered, row) || zn_set_has(&m->silent, row))
+            continue;
+        bool has_newer = zn_set_has(&m->known, row) && m->age_us[row] <= heard->age_us;
+        if (has_newer || !state_reaches(m->cells[at][row].state))
             continue;
         begin_row(m, row, heard->age_us);
         for (size_t i = 0; i < s->peers_n; i++)
             if (columns[i] >= 0)
                 m->cells[row][columns[i]] = (struct zn_link_report){
-                    heard->connections[i].state, heard->connections[i].cause, "", false, false};
+                    .state = heard->connections[i].state,
+                    .cause = heard->connections[i].cause,
+                    .endpoint = "",
+                };
     }
 }
 
-/* ---- conclusions ---- */
+/* ---- analysis ---- */
 
 bool zn_connectivity_is_down(const struct zn_connectivity *m, int from, int to)
 {
@@ -103,45 +115,50 @@ bool zn_connectivity_is_full(const struct zn_connectivity *m)
     return zn_set_count(&m->answered) == m->n && zn_set_count(&m->connected) == m->n;
 }
 
-/* Finds the largest connected subset of `set`. The replica with the fewest connections either
- * stays, and all replicas without a connection to this replica go; or the replica itself goes. */
-static void search(struct zn_connectivity *m, struct zn_set set, unsigned *steps)
+/* Maximum clique within `set`, by branch and bound. Branches on the replica with the fewest links:
+ * either it stays and its non-neighbours go, or it goes. */
+static void find_clique(struct zn_connectivity *m, struct zn_set set, unsigned *steps)
 {
-    int worst = 0, most = 0;
-    if (zn_set_count(&set) <= zn_set_count(&m->connected) || ++*steps > STEPS_MAX)
+    int worst = 0;
+    int most_missing = 0;
+    if (zn_set_count(&set) <= zn_set_count(&m->connected))
+        return;
+    *steps += 1;
+    if (*steps > STEPS_MAX)
         return;
     ZN_SET_EACH (i, &set) {
-        const struct zn_set lacks = zn_set_minus(set, m->mutual[i]);
-        if (zn_set_count(&lacks) > most) {
+        const struct zn_set missing = zn_set_minus(set, m->mutual[i]);
+        if (zn_set_count(&missing) > most_missing) {
             worst = i;
-            most = zn_set_count(&lacks);
+            most_missing = zn_set_count(&missing);
         }
     }
-    if (most == 0) {
+    if (most_missing == 0) {
         m->connected = set;
         return;
     }
-    search(m, zn_set_and(set, m->mutual[worst]), steps);
+    find_clique(m, zn_set_and(set, m->mutual[worst]), steps);
     zn_set_remove(&set, worst);
-    search(m, set, steps);
+    find_clique(m, set, steps);
 }
 
-/* Takes the replica with the fewest missing connections to the connected set, and the first of
- * these connections that is known to be cut. */
-static void find_mend(struct zn_connectivity *m)
+/* Chooses the link to fix first: a broken link of the replica that is closest to joining the
+ * clique. */
+static void choose_fix(struct zn_connectivity *m)
 {
     int fewest = INT_MAX;
     for (int i = 0; i < m->n; i++) {
-        const struct zn_set lacks = zn_set_minus(m->connected, m->mutual[i]);
-        if (zn_set_has(&m->connected, i) || zn_set_count(&lacks) >= fewest)
+        const struct zn_set missing = zn_set_minus(m->connected, m->mutual[i]);
+        if (zn_set_has(&m->connected, i) || zn_set_count(&missing) >= fewest)
             continue;
-        ZN_SET_EACH (k, &lacks) {
-            bool there = zn_connectivity_is_down(m, k, i), back = zn_connectivity_is_down(m, i, k);
-            if (!there && !back)
+        ZN_SET_EACH (k, &missing) {
+            bool inbound_down = zn_connectivity_is_down(m, k, i);
+            bool outbound_down = zn_connectivity_is_down(m, i, k);
+            if (!inbound_down && !outbound_down)
                 continue;
-            fewest = zn_set_count(&lacks);
-            m->fix_from = there ? k : i;
-            m->fix_to = there ? i : k;
+            fewest = zn_set_count(&missing);
+            m->fix_from = inbound_down ? k : i;
+            m->fix_to = inbound_down ? i : k;
             break;
         }
     }
@@ -169,7 +186,7 @@ void zn_connectivity_analyze(struct zn_connectivity *m)
         if (reached * 2 > m->n)
             zn_set_add(&m->majority, i);
     }
-    search(m, m->known, &steps);
+    find_clique(m, m->known, &steps);
     m->exact = steps <= STEPS_MAX;
-    find_mend(m);
+    choose_fix(m);
 }

@@ -19,32 +19,32 @@ struct zn_link_report {
     bool differs;            /* the second replica has a different peers file than the first */
 };
 
-/* Which replica reaches which: a row for each replica of the peers file. A replica reaches itself.
- */
+/* The connectivity matrix: one row per replica of the peers file. A replica reaches itself. */
 struct zn_connectivity {
     const zmqnet_peers *peers;
     int n;
     const char *names[ZN_REPLICAS_MAX];
     struct zn_set answered; /* replicas whose row is their own answer */
-    struct zn_set known;    /* these, and replicas whose row another replica has passed on */
-    /* Set before the first answer: replicas that gave no sign when asked. Older reports of these do not count. */
+    struct zn_set known;    /* these, and replicas whose row is gossip */
+    /* Replicas that timed out; gossip about their links is ignored. Set before the first
+     * zn_connectivity_add(). */
     struct zn_set silent;
     uint64_t age_us[ZN_REPLICAS_MAX];
-    bool has_log; /* replicas keep an ordered log */
+    bool has_log; /* replicas keep a replicated log */
     struct zn_link_report cells[ZN_REPLICAS_MAX][ZN_REPLICAS_MAX]; /* [from][to] */
 
     /* Results of zn_connectivity_analyze(). */
     struct zn_set mutual[ZN_REPLICAS_MAX]; /* connected in both directions */
     struct zn_set lost;                    /* reached by no replica, as far as is known */
     struct zn_set majority;                /* replicas with connections to more than half of all */
-    struct zn_set connected;               /* the largest set in which all reach all */
-    bool exact;           /* false: the search was cut short, and a larger set may exist */
-    int fix_from, fix_to; /* the connection to mend first; equal: none */
+    struct zn_set connected;               /* the maximum clique */
+    bool exact;           /* false: the search gave up; a larger clique may exist */
+    int fix_from, fix_to; /* the link to fix first; equal: none */
 };
 
-/* How many replicas a replica reaches by its own view, itself counted. */
+/* How many replicas a replica reaches by its own view, including itself. */
 size_t zn_status_reached(const zmqnet_status *status);
-/* The first of its ordered logs that is not ready; NULL: none. */
+/* The first of its replicated logs that is not ready; NULL: none. */
 const struct zmqnet_raft_status *zn_status_unready(const zmqnet_status *status);
 
 void zn_connectivity_init(struct zn_connectivity *m, const zmqnet_peers *peers);

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The output of `zmqnet status` about the whole mesh: for people a table, the cuts, and the
- * conclusions; for programs JSON. Pure; one thread.
+ * Prints the connectivity matrix for `zmqnet status`, as text or JSON. Pure; one thread.
  */
 #include <string.h>
 
@@ -9,23 +8,25 @@
 #include "format/hints.h"
 
 #define WORDS_MAX 12   /* replicas; a larger table has a letter for each connection */
-#define LETTERS_MAX 64 /* above, a table fits no terminal: the cuts below it say the same */
+#define LETTERS_MAX 64 /* a wider table fits no terminal; the list of broken links remains */
 #define NAMES_MAX 16   /* in a sentence */
 
 static void put_names(const struct zn_connectivity *m, const struct zn_set *set,
                       struct zn_text *out)
 {
-    int n = zn_set_count(set), shown = 0;
+    int n = zn_set_count(set);
+    int shown = 0;
     ZN_SET_EACH (i, set) {
         if (shown == NAMES_MAX && n > NAMES_MAX + 1) {
             zn_text_printf(out, " and %d more", n - shown);
             return;
         }
-        zn_text_printf(out, "%s%s", shown++ > 0 ? ", " : "", m->names[i]);
+        zn_text_printf(out, "%s%s", shown > 0 ? ", " : "", m->names[i]);
+        shown++;
     }
 }
 
-/* ---- the table ---------------------------------------------------------------------------- */
+/* ---- the table ---- */
 
 static const char *state_word(const struct zn_connectivity *m, int from, int to)
 {
@@ -37,8 +38,8 @@ static const char *state_word(const struct zn_connectivity *m, int from, int to)
     return cell->absent ? "absent" : zmqnet_state_name(cell->state);
 }
 
-/* Whether another replica has passed on this row. */
-static bool is_told(const struct zn_connectivity *m, int i)
+/* Whether this row is gossip rather than the replica's own answer. */
+static bool is_relayed(const struct zn_connectivity *m, int i)
 {
     return zn_set_has(&m->known, i) && !zn_set_has(&m->answered, i);
 }
@@ -47,17 +48,20 @@ static bool is_told(const struct zn_connectivity *m, int i)
 static void put_table(const struct zn_connectivity *m, bool letters, struct zn_text *out)
 {
     size_t table = out->n;
-    for (int i = 0; i < m->n && !letters; i++)
-        zn_text_printf(out, "%s\t%s", i == 0 ? "  from" : "", m->names[i]);
-    zn_text_add(out, letters ? "" : "\n");
+    if (!letters) {
+        zn_text_add(out, "  from");
+        for (int i = 0; i < m->n; i++)
+            zn_text_printf(out, "\t%s", m->names[i]);
+        zn_text_add(out, "\n");
+    }
     for (int i = 0; i < m->n; i++) {
         if (letters && !zn_set_has(&m->known, i))
             continue;
         zn_text_printf(out, letters ? "  %s\t" : "  %s", m->names[i]);
         for (int k = 0; k < m->n; k++)
             zn_text_printf(out, letters ? "%.1s" : "\t%s", state_word(m, i, k));
-        if (is_told(m, i))
-            zn_text_printf(out, "\ttold %s ago", ZN_DURATION(m->age_us[i]));
+        if (is_relayed(m, i))
+            zn_text_printf(out, "\treported %s ago", ZN_DURATION(m->age_us[i]));
         zn_text_add(out, "\n");
     }
     zn_text_columns(out, table);
@@ -67,7 +71,7 @@ static void put_table(const struct zn_connectivity *m, bool letters, struct zn_t
                     "closing, absent\n");
 }
 
-/* ---- cuts --------------------------------------------------------------------------------- */
+/* ---- broken links ---- */
 
 static void put_cause(const char *endpoint, enum zmqnet_cause cause, struct zn_text *out)
 {
@@ -76,7 +80,8 @@ static void put_cause(const char *endpoint, enum zmqnet_cause cause, struct zn_t
 }
 
 /* The replicas that `from` cannot reach for this cause, without the lost ones. */
-static struct zn_set cut_off(const struct zn_connectivity *m, int from, enum zmqnet_cause cause)
+static struct zn_set unreachable_from(const struct zn_connectivity *m, int from,
+                                      enum zmqnet_cause cause)
 {
     struct zn_set set = {0};
     for (int i = 0; i < m->n; i++)
@@ -86,17 +91,18 @@ static struct zn_set cut_off(const struct zn_connectivity *m, int from, enum zmq
     return set;
 }
 
-/* Replicas that cannot reach the same replicas for the same cause share a line, which comes with the first one. */
-static void put_cuts_like(const struct zn_connectivity *m, int from, int to, struct zn_text *out)
+/* Replicas that miss the same replicas for the same cause share one line, printed for the first
+ * such link. */
+static void put_broken_links(const struct zn_connectivity *m, int from, int to, struct zn_text *out)
 {
     const struct zn_link_report *cell = &m->cells[from][to];
     const char *endpoint = cell->endpoint;
-    const struct zn_set all_to = cut_off(m, from, cell->cause);
+    const struct zn_set all_to = unreachable_from(m, from, cell->cause);
     struct zn_set all_from = {0};
     if (zn_set_next(&all_to, 0) != to)
         return;
     for (int i = 0; i < m->n; i++) {
-        const struct zn_set others = cut_off(m, i, cell->cause);
+        const struct zn_set others = unreachable_from(m, i, cell->cause);
         if (memcmp(&others, &all_to, sizeof others) != 0)
             continue;
         if (i < from)
@@ -112,7 +118,7 @@ static void put_cuts_like(const struct zn_connectivity *m, int from, int to, str
     zn_text_add(out, "\n");
 }
 
-/* ---- conclusions --------------------------------------------------------------------------- */
+/* ---- conclusions ---- */
 
 static void put_set(const struct zn_connectivity *m, const struct zn_set *set, struct zn_text *out)
 {
@@ -123,28 +129,33 @@ static void put_set(const struct zn_connectivity *m, const struct zn_set *set, s
         zn_text_add(out, n == 0 ? "nobody" : "all");
         return;
     }
-    zn_text_add(out, few_others ? "all but " : "");
-    put_names(m, few_others ? &others : set, out);
+    if (few_others) {
+        zn_text_add(out, "all but ");
+        put_names(m, &others, out);
+    } else {
+        put_names(m, set, out);
+    }
 }
 
-static void put_mend(const struct zn_connectivity *m, struct zn_text *out)
+static void put_fix(const struct zn_connectivity *m, struct zn_text *out)
 {
-    const char *from = m->names[m->fix_from], *to = m->names[m->fix_to];
+    const char *from = m->names[m->fix_from];
+    const char *to = m->names[m->fix_to];
     const struct zn_link_report *cell = &m->cells[m->fix_from][m->fix_to];
     if (m->fix_from == m->fix_to)
         return;
     if (zn_set_has(&m->lost, m->fix_to)) {
-        /* `zmqnet serve` has no use for the folder of another program. */
-        const char *remedy =
-            cell->differs ? "its peers file differs; give all replicas the same file, and "
-                            "start it again"
-            : m->has_log && cell->cause == ZMQNET_CAUSE_REFUSED
-                ? "start it with its program and folder; if it ends again, its records say why"
-                : ZN_REMEDY(to, cell->cause);
-        zn_text_printf(out, "mend first: %s%s%s\n", to, remedy[0] != '\0' ? ": " : "", remedy);
+        /* With a log, `zmqnet serve` is bad advice: it cannot load another program's state. */
+        const char *remedy = ZN_REMEDY(to, cell->cause);
+        if (cell->differs)
+            remedy = "its peers file differs; give all replicas the same file, and start it again";
+        else if (m->has_log && cell->cause == ZMQNET_CAUSE_REFUSED)
+            remedy = "start it with its program and data directory; if it exits again, its log "
+                     "messages say why";
+        zn_text_printf(out, "fix first: %s%s%s\n", to, remedy[0] != '\0' ? ": " : "", remedy);
         return;
     }
-    zn_text_printf(out, "mend first: %s -> %s", from, to);
+    zn_text_printf(out, "fix first: %s -> %s", from, to);
     put_cause(cell->endpoint, cell->cause, out);
     if (cell->cause == ZMQNET_CAUSE_STRANGER)
         zn_text_printf(out, ": %s", ZN_REMEDY(to, cell->cause));
@@ -170,17 +181,17 @@ void zn_connectivity_text(const struct zn_connectivity *m, struct zn_text *out)
     for (int i = 0; i < m->n; i++)
         for (int k = 0; k < m->n; k++)
             if (zn_connectivity_is_down(m, i, k) && !zn_set_has(&m->lost, k))
-                put_cuts_like(m, i, k, out);
+                put_broken_links(m, i, k, out);
     zn_text_printf(out, "largest set in which all reach all: %s%d/%d, ",
                    m->exact ? "" : "at least ", zn_set_count(&m->connected), m->n);
     put_set(m, &m->connected, out);
     zn_text_printf(out, "\na majority, %d/%d, is reached by ", m->n / 2 + 1, m->n);
     put_set(m, &m->majority, out);
     zn_text_add(out, "\n");
-    put_mend(m, out);
+    put_fix(m, out);
 }
 
-/* ---- for programs ------------------------------------------------------------------------- */
+/* ---- JSON ---- */
 
 static void names_json(const struct zn_connectivity *m, const struct zn_set *set,
                        struct zn_text *out)
@@ -192,11 +203,13 @@ static void names_json(const struct zn_connectivity *m, const struct zn_set *set
 static void row_json(const struct zn_connectivity *m, int i, struct zn_text *out)
 {
     bool known = zn_set_has(&m->known, i);
-    zn_json_add(out, "{'from':%s,'source':%s", m->names[i],
-                is_told(m, i) ? "others"
-                : known       ? "itself"
-                              : "none");
-    if (is_told(m, i))
+    const char *source = "none";
+    if (is_relayed(m, i))
+        source = "others";
+    else if (known)
+        source = "itself";
+    zn_json_add(out, "{'from':%s,'source':%s", m->names[i], source);
+    if (is_relayed(m, i))
         zn_json_add(out, "'age_us':%ju", m->age_us[i]);
     zn_json_add(out, "'to':{");
     for (int k = 0; k < m->n && known; k++)

@@ -34,19 +34,20 @@ const char *zn_hint_endpoint(const zmqnet_peers *peers, const char *name)
 const char *zn_hint_cause(const char *endpoint, enum zmqnet_cause cause, char out[ZN_CAUSE_MAX])
 {
     const char *scheme_end = strstr(endpoint, "://");
-    bool is_there = (cause >= ZMQNET_CAUSE_CONNECTING && cause <= ZMQNET_CAUSE_SILENT) ||
-                    cause == ZMQNET_CAUSE_NAME || cause == ZMQNET_CAUSE_OURSELVES ||
-                    cause == ZMQNET_CAUSE_LEGACY;
-    snprintf(out, ZN_CAUSE_MAX, "%s%s%s", zmqnet_cause_text(cause),
-             is_there && scheme_end != NULL ? ", " : "",
-             is_there && scheme_end != NULL ? scheme_end + 3 : "");
+    bool concerns_address = (cause >= ZMQNET_CAUSE_CONNECTING && cause <= ZMQNET_CAUSE_SILENT) ||
+                            cause == ZMQNET_CAUSE_NAME || cause == ZMQNET_CAUSE_OURSELVES ||
+                            cause == ZMQNET_CAUSE_LEGACY;
+    if (concerns_address && scheme_end != NULL)
+        snprintf(out, ZN_CAUSE_MAX, "%s, %s", zmqnet_cause_text(cause), scheme_end + 3);
+    else
+        snprintf(out, ZN_CAUSE_MAX, "%s", zmqnet_cause_text(cause));
     return out;
 }
 
 const char *zn_hint_remedy(const char *name, enum zmqnet_cause cause, char out[ZN_REMEDY_MAX])
 {
-    const char *remedy =
-        (size_t)cause < sizeof remedies / sizeof *remedies ? remedies[cause] : NULL;
-    snprintf(out, ZN_REMEDY_MAX, remedy != NULL ? remedy : "", name);
+    out[0] = '\0';
+    if ((size_t)cause < sizeof remedies / sizeof *remedies && remedies[cause] != NULL)
+        snprintf(out, ZN_REMEDY_MAX, remedies[cause], name);
     return out;
 }

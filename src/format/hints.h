@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* Why a replica is not reached, and what helps: short texts like those of text.h. */
+/* Why a replica is unreachable, and the remedy. The macros return temporaries, as in text.h. */
 #ifndef ZN_FORMAT_HINTS_H
 #define ZN_FORMAT_HINTS_H
 
@@ -10,8 +10,8 @@
 
 /* "tcp://HOST:PORT" of a replica; "": not in the peers file */
 const char *zn_hint_endpoint(const zmqnet_peers *peers, const char *name);
-/* The cause, and the address of the replica if the address helps: "connection refused, localhost:3266". `endpoint` may be
- * that of another replica's peers file; "": not known. */
+/* The cause, and the address of the replica if the address helps: "connection refused,
+ * localhost:3266". `endpoint` may be that of another replica's peers file; "": not known. */
 #define ZN_CAUSE(endpoint, cause) zn_hint_cause(endpoint, cause, (char[ZN_CAUSE_MAX]){0})
 const char *zn_hint_cause(const char *endpoint, enum zmqnet_cause cause, char out[ZN_CAUSE_MAX]);
 /* A remedy for a replica that is not reached for this cause; "" if no remedy is known. */

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
-/* Writes JSON into a text. Scripts may rely on the order of the fields, which is that of the code. */
+/* A JSON writer. Scripts may rely on the order of the fields, which is that of the code. */
 #include "format/json.h"
 
+#include <assert.h>
 #include <math.h>
 #include <sodium.h>
 #include <stdio.h>
@@ -11,18 +12,18 @@
 
 static void base64(struct zn_text *out, const unsigned char *bytes, size_t n)
 {
-    char part[4097]; /* of a multiple of 3 bytes, so that only the last one is padded */
+    char chunk[4097]; /* encodes a multiple of 3 bytes, so only the last chunk is padded */
     zn_text_add(out, "\"");
     for (size_t left = n; left > 0;) {
-        size_t some = left < 3072 ? left : 3072;
-        zn_text_add(out, sodium_bin2base64(part, sizeof part, bytes + n - left, some,
+        size_t chunk_bytes = left < 3072 ? left : 3072;
+        zn_text_add(out, sodium_bin2base64(chunk, sizeof chunk, bytes + n - left, chunk_bytes,
                                            sodium_base64_VARIANT_ORIGINAL));
-        left -= some;
+        left -= chunk_bytes;
     }
     zn_text_add(out, "\"");
 }
 
-/* The text so far says whether a comma is due: behind a value, if another one comes. */
+/* Inserts a comma between two values. */
 static void separate(struct zn_text *out, char next)
 {
     if (out->n > 0 && strchr("{[:, \n", out->bytes[out->n - 1]) == NULL && next != '}' &&
@@ -34,7 +35,11 @@ static void separate(struct zn_text *out, char next)
 static const char *add_value(struct zn_text *out, const char *conversion, va_list *args)
 {
     size_t n = strcspn(conversion, "sduxfg") + 1;
-    char type = conversion[n - 1], format[16], number[64] = "null";
+    char type = conversion[n - 1];
+    char format[16];
+    char number[64] = "null";
+    assert(type != '\0');
+    assert(n < sizeof format);
     snprintf(format, sizeof format, "%.*s", (int)n, conversion);
     if (type == 's') {
         const char *value = va_arg(*args, const char *);

@@ -6,8 +6,9 @@
 
 #include "format/text.h"
 
-/* Adds a piece of JSON. The format is the JSON itself, with ' for ", and with conversions of printf for values: %s is a string,
- * %hhd a bool, %.1f a decimal, null if it is not finite. A comma comes first where one is due:
+/* Adds a piece of JSON. The format is the JSON itself, with ' for ", and with conversions of printf
+ * for values: %s is a string, %hhd a bool, %.1f a decimal, null if it is not finite. A comma comes
+ * first where one is due:
  *
  *     zn_json_add(&out, "{'v':1,'ok':%hhd,'peers':[", ok);
  *     for (...)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "format/problem.h"
 
+#include <assert.h>
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -19,6 +20,7 @@ static const struct {
 void zn_problem_vset(struct zn_problem *p, enum zn_problem_kind kind, const char *hint,
                      const char *format, va_list args)
 {
+    assert(kind < ZN_PROBLEMS_N);
     p->kind = kind;
     p->exit = kinds[kind].exit;
     vsnprintf(p->message, sizeof p->message, format, args);
@@ -60,8 +62,9 @@ enum zn_problem_kind zn_problem_kind_for(int zmqnet_code, enum zmqnet_cause caus
     bool is_security = cause == ZMQNET_CAUSE_MESH || cause == ZMQNET_CAUSE_SECURITY ||
                        cause == ZMQNET_CAUSE_ITS_KEY || cause == ZMQNET_CAUSE_OUR_KEY ||
                        cause == ZMQNET_CAUSE_NO_RIGHT;
-    return is_security && zmqnet_code == ZMQNET_ENEVERSENT ? ZN_PROBLEM_SECURITY
-                                                           : zn_problem_kind_of(zmqnet_code);
+    if (is_security && zmqnet_code == ZMQNET_ENEVERSENT)
+        return ZN_PROBLEM_SECURITY;
+    return zn_problem_kind_of(zmqnet_code);
 }
 
 const char *zn_problem_code(enum zn_problem_kind kind) { return kinds[kind].code; }

@@ -7,7 +7,8 @@
 #include "format/json.h"
 #include "zmqnet.h"
 
-/* The exit codes of the command, besides 0, and 128 + N after signal N. Scripts read these numbers: never renumber. */
+/* The exit codes of the command, besides 0, and 128 + N after signal N. Scripts read these numbers:
+ * never renumber. */
 enum zn_exit {
     ZN_EXIT_FAILED = 1,     /* another failure at run time */
     ZN_EXIT_USAGE = 2,      /* usage or configuration; nothing was sent */
@@ -19,7 +20,7 @@ enum zn_exit {
     ZN_EXIT_REFUSED = 8, /* by the handler */
 };
 
-/* Why a command or an HTTP request failed: the code in JSON, the exit code, and the status of HTTP. */
+/* Why a command or an HTTP request failed: name, JSON code, exit code, HTTP status. */
 #define ZN_PROBLEMS(X)                                                                             \
     X(USAGE, "usage", ZN_EXIT_USAGE, 400)                                                          \
     X(CONFIG, "config", ZN_EXIT_USAGE, 500)                                                        \
@@ -43,8 +44,8 @@ enum zn_problem_kind {
 
 struct zn_problem {
     enum zn_problem_kind kind;
-    int exit;               /* the exit code of the kind; callers may change the exit code */
-    char message[4096];     /* names the thing; a longer text is cut */
+    int exit;               /* from the kind; callers may override it */
+    char message[4096];     /* what failed; truncated if longer */
     char hint[ZN_HINT_MAX]; /* names the remedy; "" if the message does */
 };
 

@@ -7,14 +7,14 @@
 
 #include "format/hints.h"
 
-/* The address by which the coordinator reaches a replica; "" if the coordinator has a different peers
- * file. */
+/* The address by which the coordinator reaches a replica; "" if the coordinator has a different
+ * peers file. */
 static const char *endpoint_of(const zmqnet_receipt *r, const zmqnet_peers *peers, const char *name)
 {
     return r->config_differs ? "" : zn_hint_endpoint(peers, name);
 }
 
-/* ---- problems ----------------------------------------------------------------------------- */
+/* ---- problems ---- */
 
 /* "alpha refused with code 3: text, charlie never sent (connection refused, localhost:3266)".
  * Leaves out deliveries that were not tried because another replica refused. */
@@ -25,8 +25,8 @@ static void describe_deliveries(const zmqnet_receipt *r, const zmqnet_peers *pee
         const struct zmqnet_delivery *delivery = &r->deliveries[i];
         bool answered =
             delivery->outcome == ZMQNET_OUTCOME_SELF || delivery->outcome == ZMQNET_OUTCOME_ACKED;
-        bool follows = r->status == ZMQNET_EREFUSED && delivery->outcome != ZMQNET_OUTCOME_REFUSED;
-        if (answered || follows)
+        bool skipped = r->status == ZMQNET_EREFUSED && delivery->outcome != ZMQNET_OUTCOME_REFUSED;
+        if (answered || skipped)
             continue;
         zn_text_printf(out, "%s%s ", out->n > 0 ? ", " : "", delivery->name);
         if (delivery->outcome == ZMQNET_OUTCOME_REFUSED) {
@@ -46,20 +46,24 @@ static void describe_deliveries(const zmqnet_receipt *r, const zmqnet_peers *pee
  * not answer. */
 static const struct zmqnet_delivery *failing_delivery(const zmqnet_receipt *r, const char *via)
 {
-    bool one = r->deliveries_n == 1 && r->via[0] != '\0' && strcmp(r->deliveries[0].name, via) != 0;
-    return one && r->cause != ZMQNET_CAUSE_NONE && r->deliveries[0].cause == r->cause
-               ? &r->deliveries[0]
-               : NULL;
+    bool is_forwarded =
+        r->deliveries_n == 1 && r->via[0] != '\0' && strcmp(r->deliveries[0].name, via) != 0;
+    if (!is_forwarded || r->cause == ZMQNET_CAUSE_NONE || r->deliveries[0].cause != r->cause)
+        return NULL;
+    return &r->deliveries[0];
 }
 
 static void choose_hint(const zmqnet_receipt *r, const char *via, char hint[ZN_HINT_MAX])
 {
     const struct zmqnet_delivery *delivery = failing_delivery(r, via);
-    const char *text = "", *name = delivery != NULL ? delivery->name : via;
+    const char *text = "";
+    const char *name = delivery != NULL ? delivery->name : via;
     if (r->status == ZMQNET_ENEVERSENT || r->status == ZMQNET_EFULL) {
-        text = r->status == ZMQNET_EFULL ? ""
-               : name[0] == '\0'         ? "zmqnet status shows why"
-                                         : ZN_REMEDY(name, r->cause);
+        char remedy[ZN_REMEDY_MAX];
+        if (r->status == ZMQNET_ENEVERSENT && name[0] == '\0')
+            text = "zmqnet status shows why";
+        else if (r->status == ZMQNET_ENEVERSENT)
+            text = zn_hint_remedy(name, r->cause, remedy);
         snprintf(hint, ZN_HINT_MAX, "nothing has happened: %s",
                  text[0] != '\0' ? text : "send again later");
         return;
@@ -84,9 +88,9 @@ int zn_receipt_problem(const zmqnet_receipt *r, const char *via, const zmqnet_pe
         return 0;
     choose_hint(r, via, hint);
     describe_deliveries(r, peers, &deliveries);
-    const char *why = r->cause != ZMQNET_CAUSE_NONE
-                          ? ZN_CAUSE(zn_hint_endpoint(peers, via), r->cause)
-                          : zmqnet_error_text(r->status);
+    const char *why = ZN_CAUSE(zn_hint_endpoint(peers, via), r->cause);
+    if (r->cause == ZMQNET_CAUSE_NONE)
+        why = zmqnet_error_text(r->status);
     const char *who = deliveries.n > 0 && !deliveries.failed ? deliveries.bytes : why;
     enum zn_problem_kind kind = zn_problem_kind_for(r->status, r->cause);
     if (r->status == ZMQNET_ENOQUORUM)
@@ -105,7 +109,7 @@ int zn_receipt_problem(const zmqnet_receipt *r, const char *via, const zmqnet_pe
     return problem->exit;
 }
 
-/* ---- for people --------------------------------------------------------------------------- */
+/* ---- text ---- */
 
 void zn_receipt_text(const zmqnet_receipt *r, const char *via, const zmqnet_peers *peers,
                      struct zn_text *out)
@@ -117,22 +121,27 @@ void zn_receipt_text(const zmqnet_receipt *r, const char *via, const zmqnet_peer
         const struct zmqnet_delivery *d = &r->deliveries[i];
         bool sent = d->outcome != ZMQNET_OUTCOME_NEVER_SENT;
         bool answered = sent && d->outcome != ZMQNET_OUTCOME_UNKNOWN;
-        /* The first line names the coordinator, so its delivery is left out if there is nothing to add. */
+        /* The first line names the coordinator, so its delivery is left out if there is nothing to
+         * add. */
         if (r->deliveries_n > 1 && d->outcome == ZMQNET_OUTCOME_SELF && d->reply_bytes == 0)
             continue;
-        zn_text_printf(
-            out, "  %s\t%s\t%s", d->name, sent ? zmqnet_outcome_name(d->outcome) : "never sent",
-            answered ? ZN_DURATION(d->rtt_us) : ZN_CAUSE(endpoint_of(r, peers, d->name), d->cause));
+        const char *outcome = sent ? zmqnet_outcome_name(d->outcome) : "never sent";
+        zn_text_printf(out, "  %s\t%s\t", d->name, outcome);
+        if (answered)
+            zn_text_printf(out, "%s", ZN_DURATION(d->rtt_us));
+        else
+            zn_text_printf(out, "%s", ZN_CAUSE(endpoint_of(r, peers, d->name), d->cause));
         if (d->outcome == ZMQNET_OUTCOME_REFUSED)
             zn_text_printf(out, "  code %" PRId32, d->code);
-        zn_text_add(out, d->reply_bytes > 0 ? "  " : "");
+        if (d->reply_bytes > 0)
+            zn_text_add(out, "  ");
         zn_text_escaped(out, d->reply, d->reply_bytes);
         zn_text_add(out, "\n");
     }
     zn_text_columns(out, table);
 }
 
-/* ---- for programs ------------------------------------------------------------------------- */
+/* ---- JSON ---- */
 
 void zn_delivery_json(const struct zmqnet_delivery *delivery, struct zn_text *out)
 {
@@ -170,11 +179,11 @@ void zn_append_problem(const char *via, int status, struct zn_problem *problem)
                        "%s takes no entries of clients", via);
     else if (status == ZMQNET_ENOQUORUM)
         zn_problem_set(problem, ZN_PROBLEM_NO_QUORUM, "zmqnet status shows which replicas are up",
-                       "%s: no majority has chosen a leader in time; the message was not appended",
+                       "%s: no majority has elected a leader in time; the message was not appended",
                        via);
     else if (status == ZMQNET_EUNKNOWN)
         zn_problem_set(problem, ZN_PROBLEM_UNKNOWN,
-                       "zmqnet status shows whether the ordered log works",
+                       "zmqnet status shows whether the replicated log works",
                        "%s: the message was not applied in time, and may be appended later", via);
     else
         zn_problem_set(problem, zn_problem_kind_of(status), "", "%s: %s", via,

@@ -7,7 +7,8 @@
 
 /* `via` is the replica that was asked; "" if no replica was reached, and any would do. */
 
-/* The problem of a failed receipt. Returns the exit code; 0 for success, and then leaves *problem. */
+/* Describes a failed receipt in *problem. Returns the exit code; on success 0, with *problem
+ * untouched. */
 int zn_receipt_problem(const zmqnet_receipt *receipt, const char *via, const zmqnet_peers *peers,
                        struct zn_problem *problem);
 /* The receipt as lines for people. */
@@ -16,14 +17,15 @@ void zn_receipt_text(const zmqnet_receipt *receipt, const char *via, const zmqne
 /* The receipt as a line of JSON; `problem` is used if the receipt failed. */
 void zn_receipt_json(const zmqnet_receipt *receipt, const char *via,
                      const struct zn_problem *problem, struct zn_text *out);
-/* The result of an append to the ordered log. */
+/* The result of an append to the replicated log. */
 struct zn_appended {
     struct zmqnet_id id;
     const char *via;    /* the replica that was asked */
-    const char *leader; /* of a success, as `index` */
+    const char *leader; /* on success only, like `index` */
     uint64_t index, elapsed_us;
 };
-/* The problem of an append with this status, of struct zmqnet_applied; ZMQNET_EREFUSED: the replica keeps no log. */
+/* The problem of an append with this status, of struct zmqnet_applied; ZMQNET_EREFUSED: the replica
+ * keeps no log. */
 void zn_append_problem(const char *via, int status, struct zn_problem *problem);
 /* The append as a line of JSON; `problem` NULL: a success. */
 void zn_append_json(const struct zn_appended *append, const struct zn_problem *problem,

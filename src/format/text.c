@@ -14,11 +14,12 @@ void zn_text_free(struct zn_text *t)
     *t = (struct zn_text){0};
 }
 
-/* Room for n more bytes and a NUL. */
-static bool grow(struct zn_text *t, size_t n)
+/* Ensures capacity for n more bytes and a NUL. */
+static bool reserve(struct zn_text *t, size_t n)
 {
     if (t->failed)
         return false;
+    assert(t->n <= t->max);
     if (n < t->max - t->n)
         return true;
     size_t max = (t->n + n + 1) * 3 / 2 + 64;
@@ -34,7 +35,7 @@ static bool grow(struct zn_text *t, size_t n)
 
 void zn_text_bytes(struct zn_text *t, const void *bytes, size_t n)
 {
-    if (!grow(t, n))
+    if (!reserve(t, n))
         return;
     if (n > 0)
         memcpy(t->bytes + t->n, bytes, n);
@@ -42,7 +43,7 @@ void zn_text_bytes(struct zn_text *t, const void *bytes, size_t n)
     t->bytes[t->n] = '\0';
 }
 
-/* By hand, because a body may be nothing but these. */
+/* Avoids printf: every byte of a large body may need this. */
 static void add_hex(struct zn_text *t, unsigned char byte)
 {
     static const char digits[] = "0123456789abcdef";
@@ -50,8 +51,8 @@ static void add_hex(struct zn_text *t, unsigned char byte)
     zn_text_bytes(t, hex, sizeof hex);
 }
 
-/* The number of a character of at most three bytes; U+FFFD for a byte that is none. */
-static unsigned number_of(const unsigned char *b, size_t bytes)
+/* Decodes a UTF-8 sequence of 1..3 bytes; U+FFFD for an invalid byte. */
+static unsigned code_point(const unsigned char *b, size_t bytes)
 {
     switch (bytes) {
     case 1: return b[0];
@@ -61,24 +62,30 @@ static unsigned number_of(const unsigned char *b, size_t bytes)
     }
 }
 
-/* Characters that a terminal would obey are written as numbers: people read JSON too. */
+/* Terminal control characters are escaped in JSON too, since people read it. */
 static void escape(struct zn_text *t, const void *bytes, size_t n, bool json)
 {
     const unsigned char *b = bytes;
     bool utf8 = zn_utf8_valid(bytes, n);
     size_t plain = 0; /* start of the current run without escapes */
     for (size_t i = 0; i < n; i++) {
-        size_t control = b[i] < 0x20 || b[i] >= 0x7f ? zn_utf8_control(b + i, utf8 ? n - i : 1) : 0;
+        size_t control = 0; /* length of the control character at b[i], if it is one */
+        if (b[i] < 0x20 || b[i] >= 0x7f)
+            control = zn_utf8_control(b + i, utf8 ? n - i : 1);
         bool quoted = json && (b[i] == '"' || b[i] == '\\');
         if (control == 0 && !quoted && (utf8 || b[i] < 0x80))
             continue;
         zn_text_bytes(t, b + plain, i - plain);
-        if (b[i] == '\n' || b[i] == '\r' || b[i] == '\t')
-            zn_text_bytes(t, b[i] == '\n' ? "\\n" : b[i] == '\r' ? "\\r" : "\\t", 2);
+        if (b[i] == '\n')
+            zn_text_bytes(t, "\\n", 2);
+        else if (b[i] == '\r')
+            zn_text_bytes(t, "\\r", 2);
+        else if (b[i] == '\t')
+            zn_text_bytes(t, "\\t", 2);
         else if (quoted)
             zn_text_bytes(t, (char[]){'\\', (char)b[i]}, 2);
         else if (json)
-            zn_text_printf(t, "\\u%04x", number_of(b + i, control));
+            zn_text_printf(t, "\\u%04x", code_point(b + i, control));
         else
             add_hex(t, b[i]);
         for (; control > 1; control--) {
@@ -103,11 +110,14 @@ void zn_text_quoted(struct zn_text *t, const void *bytes, size_t n)
 
 void zn_text_add(struct zn_text *t, const char *s)
 {
-    for (size_t n; *s != '\0'; s += n) {
-        n = strcspn(s, "\t\n");
+    while (*s != '\0') {
+        size_t n = strcspn(s, "\t\n");
         zn_text_escaped(t, s, n);
-        if (s[n] != '\0')
-            zn_text_bytes(t, s + n++, 1);
+        s += n;
+        if (*s != '\0') {
+            zn_text_bytes(t, s, 1);
+            s++;
+        }
     }
 }
 
@@ -119,23 +129,24 @@ static size_t count_breaks(const char *s)
     return n;
 }
 
-/* If an argument has a break, nothing tells which ones are ours, except for a line break at the end of the format. */
+/* If an argument contains a tab or newline, those of the format cannot be told from it. Then all
+ * are escaped, except a newline that ends the format. */
 void zn_text_vprintf(struct zn_text *t, const char *format, va_list args)
 {
-    char *said;
-    int n = vasprintf(&said, format, args);
+    char *formatted;
+    int n = vasprintf(&formatted, format, args);
     if (n < 0) {
         t->failed = true;
         return;
     }
-    if (count_breaks(said) == count_breaks(format)) {
-        zn_text_add(t, said);
+    if (count_breaks(formatted) == count_breaks(format)) {
+        zn_text_add(t, formatted);
     } else {
         size_t last = format[strlen(format) - 1] == '\n';
-        zn_text_escaped(t, said, (size_t)n - last);
+        zn_text_escaped(t, formatted, (size_t)n - last);
         zn_text_bytes(t, "\n", last);
     }
-    free(said);
+    free(formatted);
 }
 
 void zn_text_printf(struct zn_text *t, const char *format, ...)
@@ -146,8 +157,8 @@ void zn_text_printf(struct zn_text *t, const char *format, ...)
     va_end(args);
 }
 
-/* "1.9 ms": rounded to a tenth of the unit, but never up to `limit` units, where the next larger unit
- * begins. */
+/* "1.9 ms": rounded to a tenth of the unit, but never up to `limit` units, where the next larger
+ * unit begins. */
 static void tenths(uint64_t us, uint64_t unit_us, uint64_t limit, const char *unit,
                    char out[ZN_DURATION_MAX])
 {
@@ -177,27 +188,52 @@ const char *zn_hash_format(uint64_t peers_hash, char out[ZN_HASH_TEXT_MAX])
     return out;
 }
 
+static void measure_columns(const char *cell, size_t widths[ZN_COLUMNS_MAX])
+{
+    size_t column = 0;
+    while (*cell != '\0') {
+        size_t n = strcspn(cell, "\t\n");
+        assert(column < ZN_COLUMNS_MAX);
+        if (cell[n] == '\t') {
+            if (n > widths[column])
+                widths[column] = n;
+            column++;
+        } else {
+            column = 0;
+        }
+        cell += n;
+        if (*cell != '\0')
+            cell++;
+    }
+}
+
 void zn_text_columns(struct zn_text *t, size_t from)
 {
-    size_t widths[ZN_COLUMNS_MAX] = {0}, column = 0;
+    if (t->failed)
+        return;
+    assert(from <= t->n);
+    const char *cell = zn_text_string(t) + from;
+    size_t widths[ZN_COLUMNS_MAX] = {0};
+    measure_columns(cell, widths);
+
     struct zn_text out = {0};
-    for (int writes = 0; writes < 2; writes++)
-        for (const char *cell = zn_text_string(t) + (t->failed ? 0 : from); *cell != '\0';) {
-            size_t n = strcspn(cell, "\t\n");
-            bool last = cell[n] != '\t';
-            assert(column < ZN_COLUMNS_MAX);
-            if (writes)
-                zn_text_bytes(&out, cell, n);
-            if (writes && !last && cell[n + 1] != '\n')
+    size_t column = 0;
+    while (*cell != '\0') {
+        size_t n = strcspn(cell, "\t\n");
+        zn_text_bytes(&out, cell, n);
+        if (cell[n] == '\t') {
+            if (cell[n + 1] != '\n')
                 zn_text_printf(&out, "%*s", (int)(widths[column] - n) + 2, "");
-            else if (writes && last)
-                zn_text_bytes(&out, "\n", 1);
-            else if (!writes && !last && n > widths[column])
-                widths[column] = n;
-            column = last ? 0 : column + 1;
-            cell += n + (cell[n] != '\0');
+            column++;
+        } else {
+            zn_text_bytes(&out, "\n", 1);
+            column = 0;
         }
-    t->n = t->failed ? t->n : from;
+        cell += n;
+        if (*cell != '\0')
+            cell++;
+    }
+    t->n = from;
     t->failed |= out.failed;
     zn_text_bytes(t, out.bytes, out.n);
     zn_text_free(&out);

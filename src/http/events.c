@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The events of a replica for readers over HTTP.
+ * GET /events: the recent events of a replica, as server-sent events.
  *
- * An event's id is its time in microseconds. So the ids of a replica's next incarnation are larger, and a browser that
- * connects again gets each event once.
+ * An event's id is its time in microseconds. So the ids of a replica's next incarnation are larger,
+ * and a browser that connects again gets each event once.
  */
 #include "http/events.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,10 +25,12 @@ void zn_http_events_open(struct zn_http_events *e)
     zn_cond_init(&e->changed);
 }
 
-/* The most frequent kind loses its oldest event. So a flood of failed deliveries never washes away why they fail. */
-static void make_room(struct zn_http_events *e)
+/* Evicts the oldest event of the most frequent kind, so that a flood of failed deliveries cannot
+ * push out the event that explains them. */
+static void evict(struct zn_http_events *e)
 {
-    size_t most = 0, oldest = 0;
+    size_t most = 0;
+    size_t oldest = 0;
     for (size_t i = 0; i < e->n; i++) {
         size_t same = 0;
         for (size_t k = i; k < e->n; k++)
@@ -37,46 +40,48 @@ static void make_room(struct zn_http_events *e)
             oldest = i;
         }
     }
+    assert(oldest < e->n);
     zn_text_free(&e->at[oldest].text);
     e->n--;
     memmove(&e->at[oldest], &e->at[oldest + 1], (e->n - oldest) * sizeof e->at[0]);
 }
 
-/* `more` has the members of the event behind its time, and is freed. */
-static void add(struct zn_http_events *e, const char *kind, const char *event, struct zn_text *more)
+/* `members` holds the JSON members that follow the timestamp, and is freed. */
+static void add(struct zn_http_events *e, const char *kind, const char *event,
+                struct zn_text *members)
 {
     uint64_t id = zn_clock_read_us(CLOCK_REALTIME);
     pthread_mutex_lock(&e->lock);
     if (e->n > 0 && id <= e->at[e->n - 1].id)
         id = e->at[e->n - 1].id + 1;
     if (e->n == ZN_HTTP_EVENTS_MAX)
-        make_room(e);
+        evict(e);
     struct zn_http_event *new = &e->at[e->n++];
     *new = (struct zn_http_event){.id = id};
     snprintf(new->kind, sizeof new->kind, "%s", kind);
     zn_text_printf(&new->text, "id: %ju\ndata: ", id);
     zn_json_add(&new->text, "{'v':1,'event':%s,'at_us':%ju,", event, id);
-    zn_text_bytes(&new->text, more->bytes, more->n);
+    zn_text_bytes(&new->text, members->bytes, members->n);
     zn_text_add(&new->text, "}\n\n");
     pthread_cond_broadcast(&e->changed);
     pthread_mutex_unlock(&e->lock);
-    zn_text_free(more);
+    zn_text_free(members);
 }
 
 void zn_http_events_log(struct zn_http_events *e, enum zmqnet_level level, const char *id,
                         const char *record)
 {
-    struct zn_text more = {0};
-    zn_json_add(&more, "'level':%s,'id':%s,'text':%s", zn_level_name(level), id, record);
-    add(e, id, "log", &more);
+    struct zn_text members = {0};
+    zn_json_add(&members, "'level':%s,'id':%s,'text':%s", zn_level_name(level), id, record);
+    add(e, id, "log", &members);
 }
 
-void zn_http_events_state(struct zn_http_events *e, const struct zmqnet_event *moved)
+void zn_http_events_state(struct zn_http_events *e, const struct zmqnet_event *event)
 {
-    struct zn_text more = {0};
-    zn_json_add(&more, "'peer':%s,'state':%s,'cause':%s", moved->peer,
-                zmqnet_state_name(moved->state), zmqnet_cause_text(moved->cause));
-    add(e, "state", "state", &more);
+    struct zn_text members = {0};
+    zn_json_add(&members, "'peer':%s,'state':%s,'cause':%s", event->peer,
+                zmqnet_state_name(event->state), zmqnet_cause_text(event->cause));
+    add(e, "state", "state", &members);
 }
 
 struct reader {
@@ -85,8 +90,8 @@ struct reader {
     uint64_t last; /* the id of the event that was read */
 };
 
-/* A comment in each second without an event shows whether the reader is still there. */
-static void next_event(void *stream, struct zn_text *part)
+/* An idle stream gets a keep-alive comment every second, which detects a client that has gone. */
+static void next_event(void *stream, struct zn_text *chunk)
 {
     struct reader *r = stream;
     struct zn_http_events *e = r->e;
@@ -99,9 +104,9 @@ static void next_event(void *stream, struct zn_text *part)
     while (i < e->n && e->at[i].id <= r->last)
         i++;
     if (!e->ended && i == e->n) {
-        zn_text_add(part, ":\n");
+        zn_text_add(chunk, ":\n");
     } else if (!e->ended) {
-        zn_text_bytes(part, e->at[i].text.bytes, e->at[i].text.n);
+        zn_text_bytes(chunk, e->at[i].text.bytes, e->at[i].text.n);
         r->last = e->at[i].id;
     }
     pthread_mutex_unlock(&e->lock);
@@ -116,7 +121,7 @@ enum MHD_Result zn_http_events_read(struct zn_http_events *e, struct MHD_Connect
     *r = (struct reader){.stream = {.next = next_event, .close = free}, .e = e};
     if (last != NULL)
         (void)zn_parse_u64(last, 0, UINT64_MAX, &r->last);
-    zn_text_add(&r->stream.part, ": events of this replica\n\n"); /* brings the head on its way */
+    zn_text_add(&r->stream.chunk, ": events of this replica\n\n"); /* flushes the headers */
     return zn_http_stream_open(&r->stream, connection, "text/event-stream");
 }
 

@@ -15,7 +15,7 @@ struct zn_http_events {
     pthread_mutex_t lock;
     pthread_cond_t changed; /* there is a new event, or `ended` */
     struct zn_http_event {
-        uint64_t id;                 /* grows */
+        uint64_t id;                 /* strictly increasing */
         char kind[ZN_HTTP_KIND_MAX]; /* the id of a log record; "state" */
         struct zn_text text;
     } at[ZN_HTTP_EVENTS_MAX]; /* the oldest first */
@@ -24,15 +24,15 @@ struct zn_http_events {
 };
 
 void zn_http_events_open(struct zn_http_events *e);
-/* A record of the log, or the move of a peer. Any thread. */
+/* Add a log message, or a state change of a peer. Any thread. */
 void zn_http_events_log(struct zn_http_events *e, enum zmqnet_level level, const char *id,
                         const char *text);
 void zn_http_events_state(struct zn_http_events *e, const struct zmqnet_event *event);
-/* Answer a request with the last events after the id `last` (NULL: all), and with all later events. A reader that falls
- * behind misses those that are not among the last any more. */
+/* Stream the buffered events after the id `last` (NULL: all), then all new ones. A slow client
+ * misses those that are evicted meanwhile. */
 enum MHD_Result zn_http_events_read(struct zn_http_events *e, struct MHD_Connection *connection,
                                     const char *last);
-/* Every answer ends, also those of later readers. */
+/* End all streams, including any opened later. */
 void zn_http_events_end(struct zn_http_events *e);
 void zn_http_events_close(struct zn_http_events *e);
 

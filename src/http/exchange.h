@@ -13,7 +13,7 @@
 #include "http/slots.h"
 #include "zmqnet_http.h"
 
-/* Shared by server.c, which takes requests, and by answer.c and send.c, which answer them. */
+/* Shared by server.c, which receives requests, and the handlers in routes.c and send.c. */
 
 #define ZN_HTTP_TOKEN_MAX 256
 
@@ -34,8 +34,8 @@ struct zmqnet_http {
     zmqnet_node *node;         /* NULL: closed */
     zmqnet_raft *raft;         /* NULL: none */
 
-    pthread_mutex_t lock; /* of all below */
-    struct zn_http_slots places;
+    pthread_mutex_t lock; /* guards the fields below */
+    struct zn_http_slots slots;
     size_t body_bytes;      /* of all open requests */
     size_t open;            /* requests */
     pthread_cond_t changed; /* no request is open any more */
@@ -51,22 +51,22 @@ struct zn_http_exchange {
     struct zmqnet_http *http;
     struct MHD_Connection *connection;
     const struct zn_http_route *route;
-    struct zn_http_slot *place;
+    struct zn_http_slot *slot;
     struct zn_text body;
-    unsigned refused;      /* an HTTP status that was found while the body came; 0: none */
+    unsigned refused;      /* an HTTP error found while receiving the body; 0: none */
     zmqnet_status *status; /* of the replica, for routes that need it */
 };
 
 struct zn_http_route {
     const char *path, *method;
-    bool open;       /* for everybody: no token, and no rules about web pages */
-    bool has_status; /* the answer is made of the replica's status */
-    enum MHD_Result (*answer)(struct zn_http_exchange *x);
+    bool is_public;    /* exempt from the token and from origin checks */
+    bool needs_status; /* the handler reads x->status */
+    enum MHD_Result (*handler)(struct zn_http_exchange *x);
 };
 
 /* NULL: there is nothing at this path. */
 const struct zn_http_route *zn_http_route_find(const char *path);
-/* Carry out a request that is complete. */
+/* Run the handler of a fully received request. */
 enum MHD_Result zn_http_dispatch(struct zn_http_exchange *x);
 /* The value of a header of the request; NULL: missing. */
 const char *zn_http_header(const struct zn_http_exchange *x, const char *name);
@@ -75,15 +75,16 @@ zmqnet_peers *zn_http_peers(struct zmqnet_http *h);
 
 /* The HTTP status for an error of the library. */
 unsigned zn_http_status_of(int rc);
-/* Answer with the text, and free its memory. */
+/* Respond with the text, and free its memory. */
 enum MHD_Result zn_http_respond(struct zn_http_exchange *x, unsigned status, const char *type,
                                 struct zn_text *text);
-/* Answer with one line of text. */
+/* Respond with one line of text. */
 enum MHD_Result zn_http_respond_line(struct zn_http_exchange *x, unsigned status, const char *line);
-/* The answers to /send. */
+/* POST /send */
 enum MHD_Result zn_http_handle_send(struct zn_http_exchange *x);
 
-/* The view of a replica in the text format of Prometheus, version 0.0.4; and a number of the program. */
+/* The view of a replica in the text format of Prometheus, version 0.0.4; and a number of the
+ * program. */
 void zn_metrics_text(const zmqnet_status *status, struct zn_text *out);
 void zn_metrics_number(const struct zn_http_number *number, struct zn_text *out);
 

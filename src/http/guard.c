@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Which HTTP requests are refused before anything is done for them. Pure.
+ * Protection against cross-site request forgery (CSRF) and DNS rebinding. Pure.
  *
- * A page that a user of this machine looks at can make the user's browser send requests to this server.
- * Browsers name the page in Origin and Sec-Fetch-Site. A page whose own name was moved to this server's
- * address (DNS rebinding) is of the same origin for the browser, but the name stands in Host. Names that
- * nobody else can move are accepted: numeric addresses, localhost, and the server's own.
+ * Any web page can make its visitor's browser send requests to this server. Origin and
+ * Sec-Fetch-Site reveal such requests. After DNS rebinding the browser considers them same-origin,
+ * but Host still carries the attacker's name. So only names that an attacker cannot rebind are
+ * accepted: numeric addresses, localhost, and the server's own.
  */
 #include "http/guard.h"
 
@@ -20,10 +20,11 @@
 static bool without_port(const char *host, char name[ZN_HOST_MAX + 1])
 {
     bool v6 = host[0] == '[';
-    size_t n = strcspn(host + v6, v6 ? "]" : ":");
-    if (n > ZN_HOST_MAX || (v6 && host[1 + n] != ']'))
+    const char *start = v6 ? host + 1 : host;
+    size_t n = strcspn(start, v6 ? "]" : ":");
+    if (n > ZN_HOST_MAX || (v6 && start[n] != ']'))
         return false;
-    memcpy(name, host + v6, n);
+    memcpy(name, start, n);
     name[n] = '\0';
     return true;
 }

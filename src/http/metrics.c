@@ -5,7 +5,7 @@
 #include "format/connectivity.h"
 #include "http/exchange.h"
 
-/* Values of a peer: name, type, unit factor (the value is divided by it), help, expression of `p`. */
+/* Per-peer metrics: name, type, divisor, help, expression of `p`. */
 #define PEER_METRICS(X)                                                                            \
     X(peer_up, gauge, 1, "Whether the replica reaches this peer.", p->state == ZMQNET_STATE_UP)    \
     X(peer_state_seconds, gauge, 1e6, "For how long the peer has been in its state.", p->since_us) \
@@ -15,16 +15,16 @@
     X(peer_queue_bytes, gauge, 1, "Bytes of the requests that wait to be sent.", p->queue_bytes)   \
     X(peer_inflight_messages, gauge, 1, "Requests sent and not answered yet.", p->inflight)        \
     X(peer_sent_total, counter, 1, "Requests sent, retries not counted.", p->sent)                 \
-    X(peer_retries_total, counter, 1, "Sendings of a request after the first.", p->retries)        \
+    X(peer_retries_total, counter, 1, "Retransmissions of requests.", p->retries)                  \
     X(peer_late_answers_total, counter, 1, "Answers after the call was complete.", p->late)        \
     X(peer_config_differs, gauge, 1, "Whether the peer has a different peers file.",               \
       p->config_differs)                                                                           \
     X(peer_without_key, gauge, 1, "Whether its connection has no key, in a mesh with keys.",       \
       p->without_key)
 
-/* The same for an ordered log, of `log`. */
+/* Per-log gauges: name, divisor, help, expression of `log`. */
 #define LOG_METRICS(X)                                                                             \
-    X(log_leads, 1, "Whether the replica leads the ordered log.",                                  \
+    X(log_leads, 1, "Whether the replica leads the replicated log.",                               \
       strcmp(log->leader, s->name) == 0)                                                           \
     X(log_has_leader, 1, "Whether the replica knows a leader.", log->leader[0] != '\0')            \
     X(log_ready, 1, "Whether the replica votes, counts, has caught up, and knows a leader.",       \
@@ -33,18 +33,17 @@
     X(log_members_complete, 1,                                                                     \
       "Whether this replica leads, and the members are those of its peers file.",                  \
       log->change == ZMQNET_CHANGE_COMPLETE)                                                       \
-    X(log_term, 1, "Number of the last election.", log->term)                                      \
+    X(log_term, 1, "The current Raft term.", log->term)                                            \
     X(log_last_entry, 1, "The last entry in the log of this replica.", log->last)                  \
     X(log_committed_entry, 1, "The last entry known to be on the disks of a majority.",            \
       log->committed)                                                                              \
     X(log_applied_entry, 1, "The last entry that this replica has applied.", log->applied)         \
-    X(log_differs_entry, 1, "Since when the state is not that of others; 0: it is.",               \
+    X(log_differs_entry, 1, "The entry at which the state diverged; 0: no divergence.",            \
       log->differs_since)                                                                          \
-    X(log_disk_bytes, 1, "Bytes of the folder of the log.", log->disk_bytes)                       \
-    X(log_sync_p99_seconds, 1e6, "99 of 100 recent syncs of the disk took at most this.",          \
-      log->sync_p99_us)
+    X(log_disk_bytes, 1, "Size of the data directory.", log->disk_bytes)                           \
+    X(log_sync_p99_seconds, 1e6, "99th percentile of recent disk sync latency.", log->sync_p99_us)
 
-static void head(struct zn_text *out, const char *name, const char *type, const char *help)
+static void metadata(struct zn_text *out, const char *name, const char *type, const char *help)
 {
     zn_text_printf(out, "# HELP zmqnet_%s %s\n# TYPE zmqnet_%s %s\n", name, help, name, type);
 }
@@ -52,7 +51,7 @@ static void head(struct zn_text *out, const char *name, const char *type, const 
 static void deliveries(const zmqnet_status *s, struct zn_text *out)
 {
     static const char *const outcomes[] = {"acked", "refused", "unknown", "never_sent"};
-    head(out, "peer_deliveries_total", "counter", "Deliveries to a peer by their outcome.");
+    metadata(out, "peer_deliveries_total", "counter", "Deliveries to a peer by their outcome.");
     for (size_t i = 0; i < s->peers_n; i++) {
         const struct zmqnet_peer_status *p = &s->peers[i];
         const uint64_t counts[] = {p->acked, p->refused, p->unknown, p->never_sent};
@@ -63,22 +62,29 @@ static void deliveries(const zmqnet_status *s, struct zn_text *out)
     }
 }
 
-static void ordered_log(const zmqnet_status *s, struct zn_text *out)
+static void log_sample(struct zn_text *out, const char *metric, const char *log, double value)
+{
+    if (log[0] == '\0')
+        zn_text_printf(out, "zmqnet_%s %.15g\n", metric, value);
+    else
+        zn_text_printf(out, "zmqnet_%s{log=\"%s\"} %.15g\n", metric, log, value);
+}
+
+static void log_metrics(const zmqnet_status *s, struct zn_text *out)
 {
     const struct zmqnet_raft_status *end = s->logs + s->logs_n;
 #define LOG_METRIC(metric, unit, help, value)                                                      \
-    head(out, #metric, "gauge", help);                                                             \
+    metadata(out, #metric, "gauge", help);                                                         \
     for (const struct zmqnet_raft_status *log = s->logs; log < end; log++)                         \
-        zn_text_printf(out, "zmqnet_" #metric "%s%s%s %.15g\n", log->name[0] ? "{log=\"" : "",     \
-                       log->name, log->name[0] ? "\"}" : "", (double)(value) / (unit));
+        log_sample(out, #metric, log->name, (double)(value) / (unit));
     LOG_METRICS(LOG_METRIC)
 #undef LOG_METRIC
-    head(out, "peer_log_entry", "gauge", "The last entry on the disk of a peer; 0: not known.");
+    metadata(out, "peer_log_entry", "gauge", "The last entry on the disk of a peer; 0: not known.");
     for (size_t i = 0; i < s->peers_n; i++)
         if (s->peers[i].state != ZMQNET_STATE_SELF)
             zn_text_printf(out, "zmqnet_peer_log_entry{peer=\"%s\"} %" PRIu64 "\n",
                            s->peers[i].name, s->peers[i].synced);
-    head(out, "peer_log_role", "gauge", "What a peer does in the ordered log, as a label.");
+    metadata(out, "peer_log_role", "gauge", "What a peer does in the replicated log, as a label.");
     for (size_t i = 0; i < s->peers_n; i++)
         zn_text_printf(out, "zmqnet_peer_log_role{peer=\"%s\",role=\"%s\"} 1\n", s->peers[i].name,
                        zmqnet_role_name(s->peers[i].role));
@@ -86,18 +92,18 @@ static void ordered_log(const zmqnet_status *s, struct zn_text *out)
 
 void zn_metrics_text(const zmqnet_status *s, struct zn_text *out)
 {
-    head(out, "build_info", "gauge", "The version of this replica, as a label.");
+    metadata(out, "build_info", "gauge", "The version of this replica, as a label.");
     zn_text_printf(out, "zmqnet_build_info{version=\"%s\",replica=\"%s\"} 1\n", zmqnet_version(),
                    s->name);
-    head(out, "uptime_seconds", "gauge", "Time since this replica was started.");
+    metadata(out, "uptime_seconds", "gauge", "Time since this replica was started.");
     zn_text_printf(out, "zmqnet_uptime_seconds %.6f\n", (double)s->uptime_us / 1e6);
-    head(out, "replicas", "gauge", "Replicas in the peers file.");
+    metadata(out, "replicas", "gauge", "Replicas in the peers file.");
     zn_text_printf(out, "zmqnet_replicas %zu\n", s->peers_n);
-    head(out, "replicas_reached", "gauge", "Replicas that are reached, this one counted.");
+    metadata(out, "replicas_reached", "gauge", "Replicas that are reached, this one counted.");
     zn_text_printf(out, "zmqnet_replicas_reached %zu\n", zn_status_reached(s));
 
 #define PEER_METRIC(metric, type, unit, help, value)                                               \
-    head(out, #metric, #type, help);                                                               \
+    metadata(out, #metric, #type, help);                                                           \
     for (size_t i = 0; i < s->peers_n; i++) {                                                      \
         const struct zmqnet_peer_status *p = &s->peers[i];                                         \
         if (p->state != ZMQNET_STATE_SELF)                                                         \
@@ -108,7 +114,7 @@ void zn_metrics_text(const zmqnet_status *s, struct zn_text *out)
 #undef PEER_METRIC
     deliveries(s, out);
     if (s->logs_n > 0)
-        ordered_log(s, out);
+        log_metrics(s, out);
 
     for (size_t i = 0; i < s->counters_n; i++) {
         const struct zmqnet_counter *c = &s->counters[i];
@@ -123,7 +129,7 @@ void zn_metrics_number(const struct zn_http_number *number, struct zn_text *out)
 {
     const char *name = number->name;
     size_t n = strlen(name);
-    bool grows = n >= 6 && strcmp(name + n - 6, "_total") == 0;
+    bool is_counter = n >= 6 && strcmp(name + n - 6, "_total") == 0;
     zn_text_printf(out, "# HELP %s %s\n# TYPE %s %s\n%s %.15g\n", name, number->help, name,
-                   grows ? "counter" : "gauge", name, number->value);
+                   is_counter ? "counter" : "gauge", name, number->value);
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* The answers of a replica to HTTP requests. Each connection has a thread, which waits for the node. */
+/* The routes and their handlers. Each runs in the thread of its connection, and may block. */
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -16,7 +17,7 @@ const char *zn_http_header(const struct zn_http_exchange *x, const char *name)
     return MHD_lookup_connection_value(x->connection, MHD_HEADER_KIND, name);
 }
 
-/* ---- answers ------------------------------------------------------------------------------ */
+/* ---- responses ---- */
 
 static enum MHD_Result respond(struct zn_http_exchange *x, unsigned status, const char *type,
                                const void *text, size_t n, enum MHD_ResponseMemoryMode mode)
@@ -63,19 +64,21 @@ enum MHD_Result zn_http_respond_line(struct zn_http_exchange *x, unsigned status
 
 unsigned zn_http_status_of(int rc)
 {
-    return rc == 0                ? MHD_HTTP_OK
-           : rc == ZMQNET_ETOOBIG ? MHD_HTTP_CONTENT_TOO_LARGE
-                                  : zn_problem_http(zn_problem_kind_of(rc));
+    if (rc == 0)
+        return MHD_HTTP_OK;
+    if (rc == ZMQNET_ETOOBIG)
+        return MHD_HTTP_CONTENT_TOO_LARGE;
+    return zn_problem_http(zn_problem_kind_of(rc));
 }
 
-/* ---- health, status, metrics, events, page ------------------------------------------------ */
+/* ---- health, status, metrics, events, page ---- */
 
-static enum MHD_Result answer_live(struct zn_http_exchange *x)
+static enum MHD_Result handle_livez(struct zn_http_exchange *x)
 {
     return zn_http_respond_line(x, MHD_HTTP_OK, "alive");
 }
 
-static enum MHD_Result answer_ready(struct zn_http_exchange *x)
+static enum MHD_Result handle_readyz(struct zn_http_exchange *x)
 {
     const zmqnet_status *s = x->status;
     const struct zmqnet_raft_status *log = zn_status_unready(s);
@@ -85,23 +88,23 @@ static enum MHD_Result answer_ready(struct zn_http_exchange *x)
     bool ready = serves && !log && (s->logs_n > 0 || reached * 2 > s->peers_n);
     zn_text_add(&line, ready ? "ready: " : "not ready: ");
     if (!serves)
-        zn_text_add(&line, "the replica is starting or ending\n");
+        zn_text_add(&line, "the replica is starting or stopping\n");
     else if (log && log->disk_error != 0)
         zn_text_printf(&line, "disk error: %s\n", strerror((int)log->disk_error));
     else if (log && log->differs_since != 0)
         zn_text_printf(&line, "a different state than the others since entry %ju\n",
                        log->differs_since);
     else if (log && log->leader[0] == '\0')
-        zn_text_add(&line, "the ordered log has no leader\n");
+        zn_text_add(&line, "the replicated log has no leader\n");
     else if (s->logs_n > 0)
-        zn_text_printf(&line, "the ordered log has %scaught up\n", ready ? "" : "not ");
+        zn_text_printf(&line, "the replicated log has %scaught up\n", ready ? "" : "not ");
     else
         zn_text_printf(&line, "%zu/%zu replicas are reached\n", reached, s->peers_n);
     return zn_http_respond(x, ready ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE,
                            "text/plain; charset=utf-8", &line);
 }
 
-static enum MHD_Result answer_status(struct zn_http_exchange *x)
+static enum MHD_Result handle_status(struct zn_http_exchange *x)
 {
     struct zmqnet_http *h = x->http;
     struct zn_text text = {0};
@@ -131,7 +134,7 @@ static enum MHD_Result answer_status(struct zn_http_exchange *x)
     return zn_http_respond(x, MHD_HTTP_OK, "application/json", &text);
 }
 
-static enum MHD_Result answer_metrics(struct zn_http_exchange *x)
+static enum MHD_Result handle_metrics(struct zn_http_exchange *x)
 {
     struct zmqnet_http *h = x->http;
     struct zn_text text = {0};
@@ -143,29 +146,29 @@ static enum MHD_Result answer_metrics(struct zn_http_exchange *x)
     return zn_http_respond(x, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8", &text);
 }
 
-static enum MHD_Result answer_events(struct zn_http_exchange *x)
+static enum MHD_Result handle_events(struct zn_http_exchange *x)
 {
     const char *last = zn_http_header(x, "Last-Event-ID");
-    x->place->until_us = UINT64_MAX;
+    x->slot->deadline_us = UINT64_MAX;
     return zn_http_events_read(&x->http->events, x->connection, last);
 }
 
-static enum MHD_Result answer_page(struct zn_http_exchange *x)
+static enum MHD_Result handle_page(struct zn_http_exchange *x)
 {
     return respond(x, MHD_HTTP_OK, "text/html; charset=utf-8", zn_http_page, zn_http_page_bytes,
                    MHD_RESPMEM_PERSISTENT);
 }
 
-/* ---- routes ------------------------------------------------------------------------------- */
+/* ---- routes ---- */
 
 static const struct zn_http_route routes[] = {
-    {"/", "GET", false, false, answer_page},
-    {"/send", "POST", false, false, zn_http_handle_send},
-    {"/status", "GET", false, true, answer_status},
-    {"/events", "GET", false, false, answer_events},
-    {"/metrics", "GET", false, true, answer_metrics},
-    {"/livez", "GET", true, true, answer_live},
-    {"/readyz", "GET", true, true, answer_ready},
+    {"/", "GET", .handler = handle_page},
+    {"/send", "POST", .handler = zn_http_handle_send},
+    {"/status", "GET", .handler = handle_status, .needs_status = true},
+    {"/events", "GET", .handler = handle_events},
+    {"/metrics", "GET", .handler = handle_metrics, .needs_status = true},
+    {"/livez", "GET", .handler = handle_livez, .needs_status = true, .is_public = true},
+    {"/readyz", "GET", .handler = handle_readyz, .needs_status = true, .is_public = true},
 };
 
 const struct zn_http_route *zn_http_route_find(const char *path)
@@ -189,13 +192,16 @@ enum MHD_Result zn_http_dispatch(struct zn_http_exchange *x)
     struct zmqnet_http *h = x->http;
     int rc = 0;
     uselocale(h->locale); /* of this thread, which belongs to the connection */
-    if (x->route->has_status) {
+    assert(x->route != NULL);
+    if (x->route->needs_status) {
         zn_http_lock_node(h);
-        rc = h->node != NULL ? zmqnet_status_get(h->node, NULL, 0, &x->status, NULL)
-                             : ZMQNET_ECLOSED;
+        if (h->node != NULL)
+            rc = zmqnet_status_get(h->node, NULL, 0, &x->status, NULL);
+        else
+            rc = ZMQNET_ECLOSED;
         zn_http_unlock_node(h);
     }
     if (rc != 0)
         return zn_http_respond_line(x, zn_http_status_of(rc), zmqnet_error_text(rc));
-    return x->route->answer(x);
+    return x->route->handler(x);
 }

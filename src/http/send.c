@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * POST /send: a message to the mesh, or an entry for the ordered log.
+ * POST /send: a message to the mesh, or an entry for the replicated log.
  *
- * The answer is the receipt. A program that accepts application/x-ndjson gets each delivery as soon as it is settled.
+ * The response is the receipt. A client that accepts application/x-ndjson also gets each delivery
+ * as soon as it has an outcome.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -24,7 +25,8 @@ static enum MHD_Result read_argument(void *arg, enum MHD_ValueKind kind, const c
 {
     struct query *q = arg;
     (void)kind;
-    value = value != NULL ? value : "";
+    if (value == NULL)
+        value = "";
     if (strcmp(key, "to") == 0)
         q->to = value;
     else if (strcmp(key, "ordered") == 0 && strcmp(value, "1") == 0)
@@ -38,10 +40,10 @@ static enum MHD_Result read_argument(void *arg, enum MHD_ValueKind kind, const c
     return q->problem.exit == 0 ? MHD_YES : MHD_NO;
 }
 
-/* ---- messages ----------------------------------------------------------------------------- */
+/* ---- messages ---- */
 
-/* A message on its way. The loop of the node adds what becomes of the message, and the thread of the connection reads. */
-struct sending {
+/* A call in flight. The node's loop produces its results; the connection's thread consumes them. */
+struct pending_call {
     struct zn_http_stream stream;
     pthread_mutex_t lock;
     pthread_cond_t changed;
@@ -53,8 +55,9 @@ struct sending {
 static void add_delivery(zmqnet_node *node, struct zmqnet_id id,
                          const struct zmqnet_delivery *delivery, void *arg)
 {
-    struct sending *s = arg;
-    (void)node, (void)id;
+    struct pending_call *s = arg;
+    (void)node;
+    (void)id;
     pthread_mutex_lock(&s->lock);
     zn_delivery_json(delivery, &s->lines);
     zn_text_add(&s->lines, "\n");
@@ -64,7 +67,7 @@ static void add_delivery(zmqnet_node *node, struct zmqnet_id id,
 
 static void add_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *arg)
 {
-    struct sending *s = arg;
+    struct pending_call *s = arg;
     struct zn_problem problem;
     zmqnet_peers *peers = zmqnet_node_peers(node);
     zn_receipt_problem(receipt, zmqnet_node_name(node), peers, &problem);
@@ -77,21 +80,21 @@ static void add_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *
     pthread_mutex_unlock(&s->lock);
 }
 
-static void next_lines(void *stream, struct zn_text *part)
+static void next_lines(void *stream, struct zn_text *chunk)
 {
-    struct sending *s = stream;
+    struct pending_call *s = stream;
     pthread_mutex_lock(&s->lock);
     while (s->lines.n == 0 && !s->ended)
         pthread_cond_wait(&s->changed, &s->lock);
-    *part = s->lines;
+    *chunk = s->lines;
     s->lines = (struct zn_text){0};
     pthread_mutex_unlock(&s->lock);
 }
 
-/* The loop has to be done with it first. */
-static void close_sending(void *stream)
+/* Waits until the node's loop has finished with the call. */
+static void close_call(void *stream)
 {
-    struct sending *s = stream;
+    struct pending_call *s = stream;
     pthread_mutex_lock(&s->lock);
     while (!s->ended)
         pthread_cond_wait(&s->changed, &s->lock);
@@ -102,19 +105,19 @@ static void close_sending(void *stream)
     free(s);
 }
 
-/* `fills`: the answer has a line for each delivery before the receipt. */
-static enum MHD_Result send_message(struct zn_http_exchange *x, struct query *q, bool fills)
+/* `streaming`: the response has a line for each delivery before the receipt. */
+static enum MHD_Result send_message(struct zn_http_exchange *x, struct query *q, bool streaming)
 {
     struct zmqnet_http *h = x->http;
-    struct sending *s = calloc(1, sizeof *s);
+    struct pending_call *s = calloc(1, sizeof *s);
     struct zn_text receipt;
     int rc = ZMQNET_ECLOSED;
     if (s == NULL)
         return MHD_NO;
-    *s = (struct sending){.stream = {.next = next_lines, .close = close_sending},
-                          .lock = PTHREAD_MUTEX_INITIALIZER,
-                          .changed = PTHREAD_COND_INITIALIZER};
-    q->call.progress = fills ? add_delivery : NULL;
+    *s = (struct pending_call){.stream = {.next = next_lines, .close = close_call},
+                               .lock = PTHREAD_MUTEX_INITIALIZER,
+                               .changed = PTHREAD_COND_INITIALIZER};
+    q->call.progress = streaming ? add_delivery : NULL;
     q->call.progress_arg = s;
     zn_http_lock_node(h);
     if (h->node != NULL && q->to != NULL)
@@ -129,18 +132,18 @@ static enum MHD_Result send_message(struct zn_http_exchange *x, struct query *q,
         s->status = rc;
         s->ended = true;
     }
-    if (fills) {
-        x->place->until_us = UINT64_MAX;
+    if (streaming) {
+        x->slot->deadline_us = UINT64_MAX;
         return zn_http_stream_open(&s->stream, x->connection, "application/x-ndjson");
     }
     next_lines(s, &receipt);
     enum MHD_Result queued =
         zn_http_respond(x, zn_http_status_of(s->status), "application/json", &receipt);
-    close_sending(s);
+    close_call(s);
     return queued;
 }
 
-/* ---- the ordered log ---------------------------------------------------------------------- */
+/* ---- the replicated log ---- */
 
 static enum MHD_Result append(struct zn_http_exchange *x)
 {
@@ -165,12 +168,18 @@ static enum MHD_Result append(struct zn_http_exchange *x)
         zn_problem_set(&problem, zn_problem_kind_of(rc), "", "%s refused the entry with code %d",
                        h->name, applied->code);
     }
-    if (applied != NULL)
-        zn_append_json(&(struct zn_appended){applied->id, h->name, log.leader, applied->index,
-                                             zn_clock_us() - begun_us},
-                       rc != 0 ? &problem : NULL, &text);
-    else
+    if (applied != NULL) {
+        const struct zn_appended result = {
+            .id = applied->id,
+            .via = h->name,
+            .leader = log.leader,
+            .index = applied->index,
+            .elapsed_us = zn_clock_us() - begun_us,
+        };
+        zn_append_json(&result, rc != 0 ? &problem : NULL, &text);
+    } else {
         zn_problem_object(&problem, &text);
+    }
     zn_http_unlock_node(h);
     free(applied);
     return zn_http_respond(x, status, "application/json", &text);

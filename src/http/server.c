@@ -2,8 +2,8 @@
 /*
  * The HTTP server of a replica. libmicrohttpd has a thread for each connection.
  *
- * A request goes through on_request() several times: with its head (routing and refusals), once for each
- * piece of its body, and at its end, where it is answered.
+ * A request passes through on_request() several times: for its headers (routing and authorization),
+ * for each chunk of its body, and at its end, where it is dispatched.
  */
 #include <assert.h>
 #include <errno.h>
@@ -33,31 +33,32 @@
 
 #define TOKEN_MIN 16
 #define BACKLOG 128
-#define LINGER_US ZN_SECOND /* of the end, for open requests */
+#define LINGER_US ZN_SECOND /* how long shutdown waits for open requests */
 
-/* ---- requests ----------------------------------------------------------------------------- */
+/* ---- requests ---- */
 
 /* Browsers send the token as a password. */
-static bool may_ask(struct zmqnet_http *h, struct zn_http_exchange *x)
+static bool is_authorized(struct zmqnet_http *h, struct zn_http_exchange *x)
 {
     const char *authorization = zn_http_header(x, "Authorization");
     if (h->token[0] == '\0') { /* in a mesh with keys a local user must not go around the keys */
         zmqnet_peers *peers = zn_http_peers(h);
-        bool may = peers == NULL || zmqnet_peers_security(peers) == ZMQNET_SECURITY_NONE;
+        bool allowed = peers == NULL || zmqnet_peers_security(peers) == ZMQNET_SECURITY_NONE;
         zmqnet_peers_free(&peers);
-        return may;
+        return allowed;
     }
     if (authorization != NULL && strncasecmp(authorization, "Bearer ", 7) == 0)
         return zn_http_is_token(authorization + 7, strlen(authorization + 7), h->token);
-    char *password = NULL, *user = MHD_basic_auth_get_username_password(x->connection, &password);
-    bool may = password != NULL && zn_http_is_token(password, strlen(password), h->token);
+    char *password = NULL;
+    char *user = MHD_basic_auth_get_username_password(x->connection, &password);
+    bool allowed = password != NULL && zn_http_is_token(password, strlen(password), h->token);
     MHD_free(user);
     MHD_free(password);
-    return may;
+    return allowed;
 }
 
-static enum MHD_Result take_head(struct zmqnet_http *h, struct zn_http_exchange *x,
-                                 const char *path, const char *method)
+static enum MHD_Result on_headers(struct zmqnet_http *h, struct zn_http_exchange *x,
+                                  const char *path, const char *method)
 {
     uint64_t bytes = 0;
     x->route = zn_http_route_find(path);
@@ -65,14 +66,14 @@ static enum MHD_Result take_head(struct zmqnet_http *h, struct zn_http_exchange 
         return zn_http_respond_line(
             x, MHD_HTTP_NOT_FOUND,
             "there are /, /send, /status, /events, /metrics, /livez and /readyz");
-    if (!x->route->open) {
+    if (!x->route->is_public) {
         const char *const names[] = {h->machine, h->host, NULL};
         const char *why =
             zn_http_check_origin(zn_http_header(x, "Host"), zn_http_header(x, "Origin"),
                                  zn_http_header(x, "Sec-Fetch-Site"), names);
         if (why != NULL)
             return zn_http_respond_line(x, MHD_HTTP_FORBIDDEN, why);
-        if (!may_ask(h, x))
+        if (!is_authorized(h, x))
             return zn_http_respond_line(
                 x, MHD_HTTP_UNAUTHORIZED,
                 "this needs the token of the replica: Authorization: Bearer TOKEN");
@@ -87,9 +88,9 @@ static enum MHD_Result take_head(struct zmqnet_http *h, struct zn_http_exchange 
     return MHD_YES;
 }
 
-/* Of a body that is refused the rest is read and forgotten, because the answer can only follow it. */
-static enum MHD_Result take_body(struct zmqnet_http *h, struct zn_http_exchange *x,
-                                 const char *bytes, size_t n)
+/* The rest of a refused body is read and discarded, because the response can only follow it. */
+static enum MHD_Result on_body(struct zmqnet_http *h, struct zn_http_exchange *x, const char *bytes,
+                               size_t n)
 {
     pthread_mutex_lock(&h->lock);
     if (x->refused == 0 && x->body.n + n > ZMQNET_MESSAGE_MAX)
@@ -98,13 +99,14 @@ static enum MHD_Result take_body(struct zmqnet_http *h, struct zn_http_exchange 
         x->refused = MHD_HTTP_SERVICE_UNAVAILABLE;
     if (x->refused == 0) {
         zn_text_bytes(&x->body, bytes, n);
-        h->body_bytes += x->body.failed ? 0 : n;
+        if (!x->body.failed)
+            h->body_bytes += n;
     }
     pthread_mutex_unlock(&h->lock);
     return x->body.failed ? MHD_NO : MHD_YES;
 }
 
-static struct zn_http_slot *place_of(struct MHD_Connection *connection)
+static struct zn_http_slot *slot_of(struct MHD_Connection *connection)
 {
     return MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
 }
@@ -116,33 +118,33 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     struct zmqnet_http *h = arg;
     struct zn_http_exchange *x = *state;
     (void)version;
-    struct zn_http_slot *place = place_of(connection);
+    struct zn_http_slot *slot = slot_of(connection);
     size_t n = *upload_bytes;
     *upload_bytes = 0;
-    if (place->is_over)
+    if (slot->is_shut_down)
         return MHD_NO;
     if (n == 0)
-        place->until_us = zn_clock_us() + ZN_HTTP_STEP_US;
+        slot->deadline_us = zn_clock_us() + ZN_HTTP_STEP_US;
     if (x == NULL) {
-        /* With a complete head: libmicrohttpd does not tell the end of any other request. */
-        *state = x = calloc(1, sizeof *x);
+        /* Not earlier: libmicrohttpd reports completion only once the headers are complete. */
+        x = calloc(1, sizeof *x);
+        *state = x;
         if (x == NULL)
             return MHD_NO;
-        *x = (struct zn_http_exchange){.http = h, .connection = connection, .place = place};
+        *x = (struct zn_http_exchange){.http = h, .connection = connection, .slot = slot};
         pthread_mutex_lock(&h->lock);
         h->open++;
         pthread_mutex_unlock(&h->lock);
-        return take_head(h, x, path, method);
+        return on_headers(h, x, path, method);
     }
     if (n > 0)
-        return take_body(h, x, upload, n);
+        return on_body(h, x, upload, n);
+    if (x->refused == MHD_HTTP_CONTENT_TOO_LARGE)
+        return zn_http_respond_line(x, x->refused, "a message may have 16 MiB");
     if (x->refused != 0)
-        return zn_http_respond_line(x, x->refused,
-                                    x->refused == MHD_HTTP_CONTENT_TOO_LARGE
-                                        ? "a message may have 16 MiB"
-                                        : "too many large requests");
+        return zn_http_respond_line(x, x->refused, "too many large requests");
     pthread_mutex_lock(&h->lock);
-    bool may_wait = strcmp(x->route->method, "POST") != 0 || zn_http_slot_pin(&h->places, place);
+    bool may_wait = strcmp(x->route->method, "POST") != 0 || zn_http_slot_pin(&h->slots, slot);
     pthread_mutex_unlock(&h->lock);
     if (!may_wait)
         return zn_http_respond_line(x, MHD_HTTP_SERVICE_UNAVAILABLE,
@@ -150,37 +152,42 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     return zn_http_dispatch(x);
 }
 
-/* libmicrohttpd 0.9.75 keeps the arguments in the memory for its answer, and never answers when that is
- * full. So the answer goes into the socket, and the request is not carried out. */
+/* libmicrohttpd 0.9.75 keeps query arguments in the pool that it needs for the response, and never
+ * responds when that is full. So write the response directly to the socket, and drop the
+ * request. */
 static void *refuse_many_arguments(void *arg, const char *uri, struct MHD_Connection *connection)
 {
-    static const char answer[] = "HTTP/1.1 414 URI Too Long\r\nConnection: close\r\n"
-                                 "Content-Length: 19\r\n\r\ntoo many arguments\n";
+    static const char response[] = "HTTP/1.1 414 URI Too Long\r\nConnection: close\r\n"
+                                   "Content-Length: 19\r\n\r\ntoo many arguments\n";
     int n = 0;
     (void)arg;
     for (const char *at = strchr(uri, '?'); at != NULL; at = strchr(at + 1, '&'))
         n++;
     if (n <= ZN_HTTP_ARGUMENTS_MAX)
         return NULL;
-    struct zn_http_slot *place = place_of(connection);
-    (void)!send(place->fd, answer, sizeof answer - 1, MSG_NOSIGNAL);
-    shutdown(place->fd, SHUT_WR);
-    place->is_over = true;
+    struct zn_http_slot *slot = slot_of(connection);
+    (void)!send(slot->fd, response, sizeof response - 1, MSG_NOSIGNAL);
+    shutdown(slot->fd, SHUT_WR);
+    slot->is_shut_down = true;
     return NULL;
 }
 
-static void end_request(void *arg, struct MHD_Connection *connection, void **state,
-                        enum MHD_RequestTerminationCode how)
+static void on_completed(void *arg, struct MHD_Connection *connection, void **state,
+                         enum MHD_RequestTerminationCode how)
 {
     struct zmqnet_http *h = arg;
     struct zn_http_exchange *x = *state;
-    (void)connection, (void)how;
+    (void)connection;
+    (void)how;
     if (x == NULL)
         return;
     pthread_mutex_lock(&h->lock);
-    zn_http_slot_reset(x->place, zn_clock_us());
+    zn_http_slot_reset(x->slot, zn_clock_us());
+    assert(h->body_bytes >= x->body.n);
+    assert(h->open > 0);
     h->body_bytes -= x->body.n;
-    if (--h->open == 0)
+    h->open--;
+    if (h->open == 0)
         pthread_cond_broadcast(&h->changed);
     pthread_mutex_unlock(&h->lock);
     zn_text_free(&x->body);
@@ -193,23 +200,23 @@ static void on_connection(void *arg, struct MHD_Connection *connection, void **s
                           enum MHD_ConnectionNotificationCode what)
 {
     struct zmqnet_http *h = arg;
-    struct zn_http_slot *place = *state;
+    struct zn_http_slot *slot = *state;
     const union MHD_ConnectionInfo *info;
     pthread_mutex_lock(&h->lock);
     if (what == MHD_CONNECTION_NOTIFY_CLOSED) {
-        place->fd = -1;
+        slot->fd = -1;
     } else {
         /* Since libmicrohttpd 1.0, each query overwrites the result of the one before. */
         info = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD);
         int fd = info->connect_fd;
         info = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
         *state =
-            zn_http_slots_acquire(&h->places, fd, (const void *)info->client_addr, zn_clock_us());
+            zn_http_slots_acquire(&h->slots, fd, (const void *)info->client_addr, zn_clock_us());
     }
     pthread_mutex_unlock(&h->lock);
 }
 
-/* ---- opening ------------------------------------------------------------------------------ */
+/* ---- opening ---- */
 
 static int read_token(struct zmqnet_http *h, const char *path, struct zmqnet_diag *diag)
 {
@@ -235,7 +242,8 @@ static int read_token(struct zmqnet_http *h, const char *path, struct zmqnet_dia
 static int listen_at(struct zmqnet_http *h, const char *address, struct zmqnet_diag *diag)
 {
     union zn_address found[ZN_ADDRESSES_MAX];
-    int n = zn_address_parse(address, 0, found), yes = 1;
+    int n = zn_address_parse(address, 0, found);
+    int yes = 1;
     if (n == 0)
         return zn_error_set(diag, ZMQNET_EINVAL,
                             "%s is no numeric address or localhost with a port; give ADDRESS:PORT, "
@@ -260,21 +268,21 @@ static bool start(struct zmqnet_http *h)
     struct rlimit files = {0};
     getrlimit(RLIMIT_NOFILE, &files);
     /* All other descriptors are for the mesh. */
-    const rlim_t share = files.rlim_cur / 8 + 1;
-    const unsigned most =
-        share < ZN_HTTP_CONNECTIONS_MAX ? (unsigned)share : ZN_HTTP_CONNECTIONS_MAX;
+    const rlim_t quota = files.rlim_cur / 8 + 1;
+    const unsigned capacity =
+        quota < ZN_HTTP_CONNECTIONS_MAX ? (unsigned)quota : ZN_HTTP_CONNECTIONS_MAX;
     const struct MHD_OptionItem options[] = {
         {MHD_OPTION_LISTEN_SOCKET, h->fd, NULL},
-        {MHD_OPTION_CONNECTION_LIMIT, (intptr_t)most, NULL},
+        {MHD_OPTION_CONNECTION_LIMIT, (intptr_t)capacity, NULL},
         {MHD_OPTION_THREAD_STACK_SIZE, ZN_THREAD_STACK_BYTES, NULL},
         {MHD_OPTION_CONNECTION_MEMORY_LIMIT, ZN_HTTP_HEAD_BYTES, NULL},
         {MHD_OPTION_URI_LOG_CALLBACK, (intptr_t)refuse_many_arguments, NULL},
-        {MHD_OPTION_NOTIFY_COMPLETED, (intptr_t)end_request, h},
+        {MHD_OPTION_NOTIFY_COMPLETED, (intptr_t)on_completed, h},
         {MHD_OPTION_NOTIFY_CONNECTION, (intptr_t)on_connection, h},
         {MHD_OPTION_END, 0, NULL},
     };
     sigset_t all, before;
-    zn_http_slots_init(&h->places, most);
+    zn_http_slots_init(&h->slots, capacity);
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
     h->daemon =
@@ -313,12 +321,13 @@ int zmqnet_http_open(zmqnet_http **out, zmqnet_node *node, zmqnet_raft *log, con
                      const char *token_file, struct zmqnet_diag *diag)
 {
     const char *name = zmqnet_node_name(node);
-    struct zmqnet_http *h = name[0] != '\0' ? calloc(1, sizeof *h) : NULL;
     *out = NULL;
     *diag = (struct zmqnet_diag){0};
+    if (name[0] == '\0')
+        return zn_error_set(diag, ZMQNET_EINVAL, "HTTP is for replicas");
+    struct zmqnet_http *h = calloc(1, sizeof *h);
     if (h == NULL)
-        return zn_error_set(diag, name[0] != '\0' ? ZMQNET_ENOMEM : ZMQNET_EINVAL,
-                            name[0] != '\0' ? "out of memory" : "HTTP is for replicas");
+        return zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
     pthread_rwlock_init(&h->node_lock, NULL);
     pthread_mutex_init(&h->turnstile, NULL);
     pthread_mutex_init(&h->lock, NULL);
@@ -333,8 +342,8 @@ int zmqnet_http_open(zmqnet_http **out, zmqnet_node *node, zmqnet_raft *log, con
     gethostname(h->machine, sizeof h->machine - 1);
     zmqnet_peers *peers = zmqnet_node_peers(node);
     int self = zmqnet_peers_find(peers, name);
-    snprintf(h->host, sizeof h->host, "%s",
-             self < 0 ? "" : zmqnet_peers_get(peers, (size_t)self)->host);
+    if (self >= 0)
+        snprintf(h->host, sizeof h->host, "%s", zmqnet_peers_get(peers, (size_t)self)->host);
     zmqnet_peers_free(&peers);
     const struct zmqnet_observer observer = {on_log, ZMQNET_LEVEL_INFO, on_event, on_close, h};
     int rc = token_file != NULL ? read_token(h, token_file, diag) : 0;
@@ -355,7 +364,7 @@ int zmqnet_http_open(zmqnet_http **out, zmqnet_node *node, zmqnet_raft *log, con
     return rc;
 }
 
-/* ---- what the program adds ------------------------------------------------------------------ */
+/* ---- what the program adds ---- */
 
 void zmqnet_http_ready(zmqnet_http *h, bool ready) { atomic_store(&h->ready, ready); }
 
@@ -364,7 +373,7 @@ void zmqnet_http_log(zmqnet_http *h, enum zmqnet_level level, const char *id, co
     zn_http_events_log(&h->events, level, id, text);
 }
 
-static bool is_name(const char *name)
+static bool is_metric_name(const char *name)
 {
     size_t n = strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789_");
     return n > 0 && name[n] == '\0' && n < sizeof((struct zn_http_number *)0)->name &&
@@ -374,7 +383,7 @@ static bool is_name(const char *name)
 int zmqnet_http_number(zmqnet_http *h, const char *name, const char *help, double value)
 {
     size_t i = 0;
-    if (!is_name(name))
+    if (!is_metric_name(name))
         return ZMQNET_EINVAL;
     pthread_mutex_lock(&h->lock);
     while (i < h->numbers_n && strcmp(h->numbers[i].name, name) != 0)
@@ -384,13 +393,14 @@ int zmqnet_http_number(zmqnet_http *h, const char *name, const char *help, doubl
         snprintf(number->name, sizeof number->name, "%s", name);
         snprintf(number->help, sizeof number->help, "%s", help);
         number->value = value;
-        h->numbers_n += i == h->numbers_n;
+        if (i == h->numbers_n)
+            h->numbers_n++;
     }
     pthread_mutex_unlock(&h->lock);
     return i < ZN_HTTP_NUMBERS_MAX ? 0 : ZMQNET_EFULL;
 }
 
-/* ---- ending ------------------------------------------------------------------------------- */
+/* ---- shutdown ---- */
 
 void zmqnet_http_close(zmqnet_http **http)
 {

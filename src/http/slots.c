@@ -1,87 +1,104 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The connections of the HTTP server: how long each may take, and which one makes room for others.
+ * The connection slots of the HTTP server: deadlines and eviction.
  *
- * Somebody who sends a byte now and then, or reads one, could keep a place for ever, and all places from a few machines. A
- * health check has to get an answer nevertheless. So each step of a request has an absolute end, at which the next connection
- * takes its place, and a server that is nearly full closes more: of the network that holds most, the one whose request began first.
+ * Slow clients (Slowloris) could hold every slot for ever, yet health checks must get through. So
+ * each phase of a request has an absolute deadline, enforced when the next connection arrives. A
+ * nearly full server also evicts the oldest request of the network that holds the most slots.
  *
- * A connection is closed by shutdown(): libmicrohttpd owns the descriptor, and sees the end of the stream.
+ * A connection is closed by shutdown(): libmicrohttpd owns the descriptor, and sees the end of the
+ * stream.
  */
 #include "http/slots.h"
 
 #include <assert.h>
 #include <sys/socket.h>
 
-void zn_http_slots_init(struct zn_http_slots *p, unsigned most)
+void zn_http_slots_init(struct zn_http_slots *slots, unsigned capacity)
 {
-    p->most = most;
+    assert(capacity <= ZN_HTTP_CONNECTIONS_MAX);
+    slots->capacity = capacity;
     for (size_t i = 0; i < ZN_HTTP_CONNECTIONS_MAX; i++)
-        p->at[i].fd = -1;
+        slots->at[i].fd = -1;
 }
 
-static bool is_open(const struct zn_http_slot *place) { return place->fd >= 0 && !place->is_over; }
-
-static void end(struct zn_http_slot *place)
+static bool is_open(const struct zn_http_slot *slot)
 {
-    shutdown(place->fd, SHUT_RDWR);
-    place->is_over = true;
+    return slot->fd >= 0 && !slot->is_shut_down;
 }
 
-static void make_room(struct zn_http_slots *p)
+static void shut_down(struct zn_http_slot *slot)
 {
-    unsigned counts[UINT8_MAX + 1] = {0}, most = 0;
+    assert(slot->fd >= 0);
+    shutdown(slot->fd, SHUT_RDWR);
+    slot->is_shut_down = true;
+}
+
+static void evict(struct zn_http_slots *slots)
+{
+    unsigned counts[UINT8_MAX + 1] = {0};
+    unsigned highest = 0;
     struct zn_http_slot *oldest = NULL;
-    for (size_t i = 0; i < ZN_HTTP_CONNECTIONS_MAX; i++)
-        if (is_open(&p->at[i]) && !p->at[i].is_needed && ++counts[p->at[i].network] > most)
-            most = counts[p->at[i].network];
     for (size_t i = 0; i < ZN_HTTP_CONNECTIONS_MAX; i++) {
-        struct zn_http_slot *place = &p->at[i];
-        if (is_open(place) && !place->is_needed && counts[place->network] == most &&
-            (oldest == NULL || place->since_us < oldest->since_us))
-            oldest = place;
+        const struct zn_http_slot *slot = &slots->at[i];
+        if (!is_open(slot) || slot->is_pinned)
+            continue;
+        counts[slot->network]++;
+        if (counts[slot->network] > highest)
+            highest = counts[slot->network];
+    }
+    for (size_t i = 0; i < ZN_HTTP_CONNECTIONS_MAX; i++) {
+        struct zn_http_slot *slot = &slots->at[i];
+        if (is_open(slot) && !slot->is_pinned && counts[slot->network] == highest &&
+            (oldest == NULL || slot->since_us < oldest->since_us))
+            oldest = slot;
     }
     if (oldest != NULL)
-        end(oldest);
+        shut_down(oldest);
 }
 
-struct zn_http_slot *zn_http_slots_acquire(struct zn_http_slots *p, int fd,
+struct zn_http_slot *zn_http_slots_acquire(struct zn_http_slots *slots, int fd,
                                            const union zn_address *from, uint64_t now_us)
 {
-    struct zn_http_slot *place = NULL;
+    struct zn_http_slot *slot = NULL;
     unsigned open = 1;
-    /* 2^64 divided by the golden ratio. */
+    /* Fibonacci hashing. */
     uint8_t network = (uint8_t)(zn_address_owner(from) * 0x9e3779b97f4a7c15u >> 56);
     for (size_t i = 0; i < ZN_HTTP_CONNECTIONS_MAX; i++) {
-        if (is_open(&p->at[i]) && p->at[i].until_us <= now_us)
-            end(&p->at[i]);
-        open += is_open(&p->at[i]);
-        if (p->at[i].fd < 0)
-            place = &p->at[i];
+        if (is_open(&slots->at[i]) && slots->at[i].deadline_us <= now_us)
+            shut_down(&slots->at[i]);
+        open += is_open(&slots->at[i]);
+        if (slots->at[i].fd < 0)
+            slot = &slots->at[i];
     }
-    assert(place != NULL);
-    *place = (struct zn_http_slot){.fd = fd, .network = network};
-    zn_http_slot_reset(place, now_us);
-    if (open > p->most - p->most / 8 - 1)
-        make_room(p);
-    return place;
+    assert(slot != NULL);
+    *slot = (struct zn_http_slot){.fd = fd, .network = network};
+    zn_http_slot_reset(slot, now_us);
+    if (open > slots->capacity - slots->capacity / 8 - 1)
+        evict(slots);
+    return slot;
 }
 
-bool zn_http_slot_pin(const struct zn_http_slots *p, struct zn_http_slot *place)
+bool zn_http_slot_pin(const struct zn_http_slots *slots, struct zn_http_slot *slot)
 {
-    unsigned theirs = 0, left = p->most;
-    for (size_t i = 0; i < ZN_HTTP_CONNECTIONS_MAX && !place->is_needed; i++)
-        if (is_open(&p->at[i]) && p->at[i].is_needed) {
-            theirs += p->at[i].network == place->network;
-            left--;
-        }
-    place->is_needed |= theirs < left;
-    return place->is_needed;
+    if (slot->is_pinned)
+        return true;
+    unsigned same_network = 0;
+    unsigned unpinned = slots->capacity;
+    for (size_t i = 0; i < ZN_HTTP_CONNECTIONS_MAX; i++) {
+        if (!is_open(&slots->at[i]) || !slots->at[i].is_pinned)
+            continue;
+        unpinned--;
+        if (slots->at[i].network == slot->network)
+            same_network++;
+    }
+    slot->is_pinned = same_network < unpinned;
+    return slot->is_pinned;
 }
 
-void zn_http_slot_reset(struct zn_http_slot *place, uint64_t now_us)
+void zn_http_slot_reset(struct zn_http_slot *slot, uint64_t now_us)
 {
-    place->is_needed = false;
-    place->since_us = now_us;
-    place->until_us = now_us + ZN_HTTP_HEAD_US;
+    slot->is_pinned = false;
+    slot->since_us = now_us;
+    slot->deadline_us = now_us + ZN_HTTP_HEAD_US;
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "http/stream.h"
 
+#include <assert.h>
 #include <string.h>
 
 #define READ_BYTES 4096 /* at once */
@@ -9,15 +10,17 @@ static ssize_t read_some(void *arg, uint64_t position, char *to, size_t max)
 {
     struct zn_http_stream *s = arg;
     (void)position;
-    if (s->sent == s->part.n) {
-        zn_text_free(&s->part);
+    assert(s->sent <= s->chunk.n);
+    if (s->sent == s->chunk.n) {
+        zn_text_free(&s->chunk);
         s->sent = 0;
-        s->next(s, &s->part);
+        s->next(s, &s->chunk);
     }
-    size_t left = s->part.n - s->sent, n = left < max ? left : max;
+    size_t left = s->chunk.n - s->sent;
+    size_t n = left < max ? left : max;
     if (n == 0)
         return MHD_CONTENT_READER_END_OF_STREAM;
-    memcpy(to, s->part.bytes + s->sent, n);
+    memcpy(to, s->chunk.bytes + s->sent, n);
     s->sent += n;
     return (ssize_t)n;
 }
@@ -25,7 +28,7 @@ static ssize_t read_some(void *arg, uint64_t position, char *to, size_t max)
 static void on_close(void *arg)
 {
     struct zn_http_stream *s = arg;
-    zn_text_free(&s->part);
+    zn_text_free(&s->chunk);
     s->close(s);
 }
 

@@ -6,18 +6,18 @@
 
 #include "format/text.h"
 
-/* An answer that grows while it is sent. It is the first member of the struct that both functions get, in the thread of the
- * connection. */
+/* A chunked response. Embed it as the first member of the struct that the callbacks receive; they
+ * run in the thread of the connection. */
 struct zn_http_stream {
-    /* Waits for the next part and adds it. The answer ends if there is none. */
-    void (*next)(void *stream, struct zn_text *part);
-    /* The answer has ended, or its reader has left: frees the stream. */
+    /* Blocks until it can append the next chunk. An empty chunk ends the response. */
+    void (*next)(void *stream, struct zn_text *chunk);
+    /* The response is complete, or the client has disconnected: frees the stream. */
     void (*close)(void *stream);
-    struct zn_text part;
-    size_t sent; /* bytes of the part */
+    struct zn_text chunk;
+    size_t sent; /* bytes of the chunk */
 };
 
-/* Answers with 200. The stream belongs to the connection, also if that fails. */
+/* Responds with 200. The stream belongs to the connection, also if that fails. */
 enum MHD_Result zn_http_stream_open(struct zn_http_stream *s, struct MHD_Connection *connection,
                                     const char *type);
 

@@ -182,7 +182,7 @@ def heard_at_the_end():
 def test_not_ready_at_the_end():
     """A load balancer hears of the end. The end takes a second, which a busy machine may miss a few times."""
     heard = next(filter(None, (heard_at_the_end() for _ in range(5))), "")
-    assert heard == "not ready: the replica is starting or ending\n"
+    assert heard == "not ready: the replica is starting or stopping\n"
 
 
 def test_events():

@@ -63,7 +63,7 @@ def test_what_stops_a_change():
         done = log.zmqnet("reload")
         assert "ordered log: delta has to run before it can join" in done.out, done
         log.start("delta")
-        assert "delta runs without an ordered log: start it with --data FOLDER" in log.zmqnet("reload").out
+        assert "delta runs without a replicated log: start it with --data DIR" in log.zmqnet("reload").out
         assert log.end("delta") == 0
         assert members(log) == ["alpha", "bravo", "charlie"]
         log.keep("alpha", "bravo", "charlie")

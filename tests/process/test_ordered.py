@@ -125,7 +125,7 @@ def test_without_a_majority():
     with log_with("one") as log:
         log.lose("bravo")
         log.lose("charlie")
-        assert "mend first: bravo: start it with its program and folder;" in log.zmqnet("status").out
+        assert "fix first: bravo: start it with its program and data directory;" in log.zmqnet("status").out
         sent = log.zmqnet("send", "--ordered", "--json", "-n", "alpha", "-t", "500ms", "-r", "2", "two")
         assert sent.code in (4, 5), sent  # 5: alpha was the leader, and has the entry
         assert sent.json["ok"] is False and len(sent.err.splitlines()) == 1, sent

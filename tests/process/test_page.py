@@ -64,7 +64,7 @@ def test_a_dead_replica_does_not_follow():
             def roles():
                 rows = page.run("return [...document.querySelectorAll('#log-replicas tbody tr')].map(r => r.innerText)")
                 return {name: role for name, role, *_ in map(str.split, rows)}
-            wait_until(lambda: roles() == {leader: "leads", dead: "follows", seen_by: "follows"}, 20, "all have a role")
+            wait_until(lambda: roles() == {leader: "leader", dead: "follower", seen_by: "follower"}, 20, "all have a role")
             log.kill(dead)
             wait_until(lambda: roles().get(dead) == "down", 20, "the dead one has none")
             assert page.complaints() == []

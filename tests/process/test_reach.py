@@ -60,7 +60,7 @@ def test_one_way_cut_is_named_from_any_node():
         seen = wait_says(mesh, told_by_alpha)
         assert seen.code == 3, seen
         assert "largest set in which all reach all: 2/3, alpha, charlie\n" in seen.out, seen
-        assert "mend first: alpha -> bravo (connection refused" in seen.out, seen
+        assert "fix first: alpha -> bravo (connection refused" in seen.out, seen
         assert "3/3 replicas answer\n" in seen.out, seen
         says = mesh.zmqnet("status", "--json").json
         assert says["cuts"] == [
@@ -124,7 +124,7 @@ def test_killed_replica_reaches_nobody():
             return "nobody reaches charlie (connection refused" in done.out and done
         done = wait_until(dead, 2, "status says that nobody reaches charlie")
         assert done.code == 3, done
-        assert "mend first: charlie: start it with zmqnet serve -n charlie and its usual options\n" in done.out, done
+        assert "fix first: charlie: start it with zmqnet serve -n charlie and its usual options\n" in done.out, done
 
 
 def test_a_lie_about_connections_misleads_only_its_reader():

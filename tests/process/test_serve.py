@@ -145,7 +145,7 @@ def test_reader_that_does_not_read_stops_nothing():
                 for _ in range(40):
                     answer = client.submit("x" * 100_000)
                     assert wire.is_complete(answer, mesh.names), answer
-            wait_until(lambda: proc.err.matching("lines? dropped"), 5, "the drop is told")
+            wait_until(lambda: proc.err.matching("lines? dropped"), 5, "the drop is reported")
         proc.signal(signal.SIGTERM)
         assert proc.wait(5) in (0, 1)
 

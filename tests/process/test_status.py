@@ -175,7 +175,7 @@ def test_a_replica_with_another_peers_file():
         assert done.code == 3, done
         assert re.search("^charlie +up +sees 3/4 .*its peers file differs", done.out, re.M), done
         assert done.out.count("differs") == 1, done
-        assert done.out.endswith("\nmend first: the peers file of charlie, which has other replicas than ours\n"), done
+        assert done.out.endswith("\nfix first: the peers file of charlie, which has other replicas than ours\n"), done
         assert re.search("^  charlie +up .* 0  its peers file differs$", mesh.zmqnet("status", "-n", "alpha").out, re.M)
 
 
@@ -192,7 +192,7 @@ def test_replica_that_moved_to_another_port():
         wait_until(lambda: all(mesh.peer(name, "charlie")["config_differs"] for name in ("alpha", "bravo")), 5,
                    "alpha and bravo notice the other peers file")
         with_old_file = run(env.ZMQNET, "-p", old_path, "status")
-        assert "\nmend first: charlie: its peers file differs; " in with_old_file.out, with_old_file
+        assert "\nfix first: charlie: its peers file differs; " in with_old_file.out, with_old_file
         one = mesh.zmqnet("status", "-n", "alpha")
         assert f"connection refused, 127.0.0.1:{old}" in one.out, one
         everything = mesh.zmqnet("status")

@@ -46,7 +46,7 @@ def test_each_outcome():
                  ("bravo", "outcome", "charlie", "unknown"))
         mesh.procs["charlie"].write("\n")
         wait_until(lambda: ("bravo", "late", "charlie", None) in trace(mesh, late)[1], 5,
-                   "the late answer is told")
+                   "the late answer is reported")
         mesh.pause("charlie")
         assert trace(mesh, late)[0]["replicas"][2]["state"] != "up"
 

@@ -76,8 +76,8 @@ def test_killed_child_is_reported():
     with Mesh(run=0) as mesh:
         up = start_up(mesh)
         os.kill(child_of(up, "charlie"), signal.SIGKILL)
-        wait_until(lambda: up.err.matching("^zmqnet: charlie ended: killed by signal 9$"), 5,
-                   "the death of charlie is told")
+        wait_until(lambda: up.err.matching("^zmqnet: charlie was killed by signal 9$"), 5,
+                   "the death of charlie is reported")
         sent = mesh.send("hello", "-q", "majority")
         assert sent.code == 0, sent
         assert len(children(up.pid)) == 2
@@ -105,7 +105,7 @@ def test_no_restart_for_keys_that_do_not_fit():
             os.chmod(mesh.key_of(name), 0o644)
         up = mesh.spawn_zmqnet("up", "--restart")
         assert up.wait() == 1
-        assert len(up.err.matching("ended: exit code 7$")) == 3, up.err.text()
+        assert len(up.err.matching("exited with code 7$")) == 3, up.err.text()
 
 
 def test_port_taken():
@@ -114,7 +114,7 @@ def test_port_taken():
         mesh.start("charlie")
         up = mesh.spawn_zmqnet("up")
         wait_until(lambda: up.err.matching(prefixed("charlie", ".* taken")), 5, "the port is taken")
-        wait_until(lambda: up.err.matching("^zmqnet: charlie ended: exit code 1$"), 5, "its end")
+        wait_until(lambda: up.err.matching("^zmqnet: charlie exited with code 1$"), 5, "its end")
         mesh.wait_up("alpha", mesh.names)
         up.signal(signal.SIGTERM)
         up.wait()
@@ -130,7 +130,7 @@ def test_reader_goes_away_while_idle():
             for _ in mesh.names:
                 assert b"ready" in lines.readline()
         assert up.wait(5) == 0
-        assert not up.err.matching("^zmqnet: .*(cannot|ended)")
+        assert not up.err.matching("^zmqnet: .*(cannot|exited|was killed)")
 
 
 def test_closed_output():
@@ -144,7 +144,7 @@ def test_child_that_ended_by_itself_is_a_failure():
     with Mesh(run=0) as mesh:
         up = start_up(mesh)
         os.kill(child_of(up, "charlie"), signal.SIGKILL)
-        wait_until(lambda: up.err.matching("^zmqnet: 2/3 replicas are running$"), 5, "it is told")
+        wait_until(lambda: up.err.matching("^zmqnet: 2/3 replicas are running$"), 5, "it is reported")
         up.signal(signal.SIGTERM)
         assert up.wait() == 1
 
@@ -155,7 +155,7 @@ def test_child_that_had_to_be_killed_is_a_failure():
         pause(child_of(up, "charlie"))
         up.signal(signal.SIGTERM)
         assert up.wait() == 1
-        assert up.err.matching("^zmqnet: charlie ended: killed by signal 9$")
+        assert up.err.matching("^zmqnet: charlie was killed by signal 9$")
 
 
 def stop_with_charlie_paused(up):
@@ -187,7 +187,7 @@ def test_child_that_crashes_while_stopping_is_a_failure():
         os.kill(charlie, signal.SIGABRT)
         os.kill(charlie, signal.SIGCONT)
         assert up.wait() == 1
-        assert up.err.matching("^zmqnet: charlie ended: killed by signal 6$")
+        assert up.err.matching("^zmqnet: charlie was killed by signal 6$")
 
 
 def test_last_lines_of_a_killed_child_while_nobody_reads():
@@ -219,7 +219,7 @@ def test_restart_says_when_all_run_again():
     with Mesh(run=0) as mesh:
         up = start_up(mesh, "--restart")
         os.kill(child_of(up, "charlie"), signal.SIGKILL)
-        wait_until(lambda: up.err.matching("2/3 replicas are running"), 5, "the death is told")
+        wait_until(lambda: up.err.matching("2/3 replicas are running"), 5, "the death is reported")
         wait_until(lambda: len(up.err.matching("3/3 replicas ready")) == 2, 5, "and that it is over")
         up.signal(signal.SIGTERM)
         assert up.wait() == 0
@@ -250,11 +250,11 @@ def test_wrong_use_is_not_restarted():
         up = start_up(mesh, "--restart")
         mesh.path.write_text("{}")
         os.kill(child_of(up, "charlie"), signal.SIGKILL)
-        wait_until(lambda: up.err.matching("^zmqnet: charlie ended: exit code 2$"), 5, "it is told")
+        wait_until(lambda: up.err.matching("^zmqnet: charlie exited with code 2$"), 5, "it is reported")
         assert len(children(up.pid)) == 2
         up.signal(signal.SIGTERM)
         assert up.wait() == 1
-        assert len(up.err.matching("^zmqnet: charlie ended")) == 2
+        assert len(up.err.matching("^zmqnet: charlie (exited|was killed)")) == 2
 
 
 def test_variables_of_serve_do_not_reach_the_children():

@@ -1,21 +1,22 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A run of `bench`: clients with one connection each, driven by one thread in one epoll. `zmqnet bench` and the baselines of
- * `make bench` run it.
+ * A run of `bench`: clients with one connection each, driven by one thread in one epoll. `zmqnet
+ * bench` and the baselines of `make bench` run it.
  *
  * Closed loop: a client begins with --inflight messages and sends the next message after each
  * answer. Open loop: message k is due at k / rate after the beginning, whatever happened to earlier
- * messages. The latency counts from the due time, so a stall shows in every delayed message. A
+ * messages. Latency counts from the due time, which avoids coordinated omission. A
  * message fails if its client has --inflight messages open when the message is due.
  *
  * There are three periods: warm-up, measuring, and waiting for the last answers. Only messages due
  * while measuring count. The wait takes at most as long as a message may take. After a signal it
- * takes at most a second, after a second signal no time. Messages that are open then have failed, so
- * in the end every sent message is either ok or failed.
+ * takes at most a second, after a second signal no time. Messages that are open then have failed,
+ * so in the end every sent message is either ok or failed.
  *
  * Errors come before the first message: wrong names, a load above the memory limit, no answer from
- * any target, no access to the results file. Exit 0: a message reached its quorum; the results say how many failed. Without
- * any such message the worst failure decides the exit code. After a signal: 130 or 143. The results are always written.
+ * any target, no access to the results file. Exit 0: a message reached its quorum; the results say
+ * how many failed. Without any such message the worst failure decides the exit code. After a
+ * signal: 130 or 143. The results are always written.
  */
 #include "cli/bench/bench.h"
 
@@ -41,11 +42,11 @@
 #define SIGNAL_GRACE_US ZN_SECOND
 #define SIGNALS ZN_BENCH_CLIENTS_MAX /* in epoll, besides the numbers of the clients */
 
-/* An open message, or a free place for a message. */
+/* A slot for a message in flight. */
 struct message {
     struct client *client;
-    struct message *next; /* the next free place of the client */
-    uint64_t due_us;      /* 0 in a free place */
+    struct message *next; /* in the client's free list */
+    uint64_t due_us;      /* 0 in a free slot */
 };
 
 struct client {
@@ -74,7 +75,7 @@ struct load {
     struct zn_histogram second_us; /* of those with their quorum */
 };
 
-/* ---- the plan ----------------------------------------------------------------------------- */
+/* ---- the plan ---- */
 
 static void choose_targets(struct zn_bench *b)
 {
@@ -100,19 +101,19 @@ static void choose_targets(struct zn_bench *b)
 /* Limit the open messages of a client; the total of all clients must fit ZN_BENCH_BYTES_MAX. */
 static void choose_inflight(struct zn_bench *b)
 {
-    size_t most = (size_t)(ZN_BENCH_BYTES_MAX / (b->o->clients * (b->o->size + MESSAGE_OVERHEAD)));
-    if (most > ZN_BENCH_INFLIGHT_MAX)
-        most = ZN_BENCH_INFLIGHT_MAX;
+    size_t limit = (size_t)(ZN_BENCH_BYTES_MAX / (b->o->clients * (b->o->size + MESSAGE_OVERHEAD)));
+    if (limit > ZN_BENCH_INFLIGHT_MAX)
+        limit = ZN_BENCH_INFLIGHT_MAX;
     b->inflight = (size_t)b->o->inflight;
     if (b->inflight == 0)
-        b->inflight = b->o->rate > 0 && most > 0 ? most : 1;
-    if (b->inflight > most)
+        b->inflight = b->o->rate > 0 && limit > 0 ? limit : 1;
+    if (b->inflight > limit)
         zn_command_fail(b->o, ZN_PROBLEM_USAGE, "make one of them smaller",
                         "--clients times --inflight times --size is above %u MiB",
                         ZN_BENCH_BYTES_MAX >> 20);
 }
 
-/* ---- one message -------------------------------------------------------------------------- */
+/* ---- one message ---- */
 
 static bool is_closed_loop(const struct load *l) { return l->b.o->rate == 0; }
 
@@ -127,8 +128,9 @@ static void count(struct load *l, const char *via, uint64_t due_us, const zmqnet
         zn_histogram_record(&l->second_us, latency_us);
 }
 
-static void give_back(struct message *m)
+static void release(struct message *m)
 {
+    assert(m->client->load->open > 0);
     m->due_us = 0;
     m->next = m->client->free;
     m->client->free = m;
@@ -142,7 +144,8 @@ static void begin(struct load *l, struct client *c, uint64_t due_us)
 {
     struct message *m = c->free;
     int rc = ZMQNET_EFULL;
-    l->b.sent += due_us >= l->measure_us;
+    if (due_us >= l->measure_us)
+        l->b.sent++;
     if (m != NULL) {
         c->free = m->next;
         m->due_us = due_us;
@@ -150,7 +153,7 @@ static void begin(struct load *l, struct client *c, uint64_t due_us)
         rc = l->system->broadcast_async(c->node, l->body, (size_t)l->b.o->size, &l->b.call, on_done,
                                         m);
         if (rc != 0)
-            give_back(m);
+            release(m);
     }
     if (rc != 0)
         count(l, c->via, due_us, &(zmqnet_receipt){.status = rc, .via = ""}, 0);
@@ -165,7 +168,7 @@ static void on_done(zmqnet_node *node, const zmqnet_receipt *receipt, void *arg)
     count(l, m->client->via, m->due_us, receipt, now - m->due_us);
     if (m->due_us >= l->measure_us && receipt->status == 0)
         l->last_ok_us = now;
-    give_back(m);
+    release(m);
     if (is_closed_loop(l) && now < l->end_us)
         begin(l, m->client, now);
 }
@@ -193,9 +196,9 @@ static bool begin_due(struct load *l, uint64_t now)
     return true;
 }
 
-/* ---- the loop ----------------------------------------------------------------------------- */
+/* ---- the loop ---- */
 
-static void tell_second(struct load *l, uint64_t now)
+static void print_progress(struct load *l, uint64_t now)
 {
     const struct zn_histogram *h = &l->second_us;
     struct zn_text line = {0};
@@ -222,8 +225,10 @@ static void on_signal(struct load *l)
         return;
     l->give_up_us = l->b.signal != 0 ? now : now + SIGNAL_GRACE_US;
     l->b.signal = (int)info.ssi_signo;
-    l->end_us = now < l->end_us ? now : l->end_us;
-    l->measure_us = l->measure_us < l->end_us ? l->measure_us : l->end_us;
+    if (l->end_us > now)
+        l->end_us = now;
+    if (l->measure_us > l->end_us)
+        l->measure_us = l->end_us;
 }
 
 /* May return early. epoll_wait() counts whole milliseconds, so ppoll() waits for the last part. */
@@ -238,20 +243,23 @@ static int wait_for_events(int epoll_fd, struct epoll_event events[EVENTS_MAX], 
     return epoll_wait(epoll_fd, events, EVENTS_MAX, (int)(timeout_us / 1000));
 }
 
-/* Until the time has come, which a signal may change, and every message due by then has begun. `drains`: or until no message
- * is open. */
+/* Runs until *until_us, which a signal may change, and until every message due by then has begun.
+ * `drains`: stop early once no message is in flight. */
 static void run_until(struct load *l, const uint64_t *until_us, bool drains)
 {
     for (;;) {
         struct epoll_event events[EVENTS_MAX];
-        uint64_t now = zn_clock_us(), second_us = l->start_us + (l->seconds + 1) * ZN_SECOND;
+        uint64_t now = zn_clock_us();
+        uint64_t second_us = l->start_us + (l->seconds + 1) * ZN_SECOND;
         bool more = begin_due(l, now);
         if (now >= second_us)
-            tell_second(l, now);
+            print_progress(l, now);
         if (!more && (now >= *until_us || (drains && l->open == 0)))
             return;
-        uint64_t due_us = next_due_us(l), next_us = *until_us < second_us ? *until_us : second_us;
-        next_us = due_us < next_us && due_us < l->end_us ? due_us : next_us;
+        uint64_t due_us = next_due_us(l);
+        uint64_t next_us = *until_us < second_us ? *until_us : second_us;
+        if (due_us < next_us && due_us < l->end_us)
+            next_us = due_us;
         uint64_t left_us = !more && next_us > now ? next_us - now : 0;
         int n = wait_for_events(l->epoll_fd, events, left_us);
         assert(n >= 0 || errno == EINTR);
@@ -266,7 +274,8 @@ static void run_until(struct load *l, const uint64_t *until_us, bool drains)
 static void run(struct load *l)
 {
     const struct zn_options *o = l->b.o;
-    l->start_us = l->base_us = zn_clock_us();
+    l->start_us = zn_clock_us();
+    l->base_us = l->start_us;
     l->measure_us = l->start_us + o->warmup_us;
     l->end_us = l->measure_us + o->duration_us;
     for (size_t i = 0; i < o->clients && is_closed_loop(l); i++) {
@@ -285,7 +294,7 @@ static void run(struct load *l)
     l->b.cpu_us = zn_clock_read_us(CLOCK_PROCESS_CPUTIME_ID) - cpu_us;
 }
 
-/* ---- opening, reporting ------------------------------------------------------------------- */
+/* ---- opening, reporting ---- */
 
 static void watch(struct load *l, int fd, uint32_t token)
 {
@@ -333,27 +342,39 @@ static void open_load(struct load *l)
     }
 }
 
+/* One write, so that the lines of parallel runs do not mix. Returns 0 or an errno. */
+static int append_result(int fd, const struct zn_text *line)
+{
+    if (line->failed)
+        return ENOMEM;
+    ssize_t n = write(fd, line->bytes, line->n);
+    if (n < 0)
+        return errno;
+    return (size_t)n == line->n ? 0 : ENOSPC;
+}
+
 static int report(struct load *l)
 {
     const struct zn_options *o = l->b.o;
-    struct zn_text table = {0}, line = {0};
+    struct zn_text table = {0};
+    struct zn_text line = {0};
     int rc = 0;
     if (!o->quiet || !o->json)
         zn_bench_text(&l->b, &table);
     zn_output_stderr(&table);
     zn_bench_json(&l->b, &line);
     if (l->b.sent > 0 && !o->disabled) {
-        /* One write, so that the lines of parallel runs do not mix. */
-        ssize_t n = line.failed ? -1 : write(l->results_fd, line.bytes, line.n);
-        if (n != (ssize_t)line.n)
-            rc = cannot_write(l, ZN_PROBLEM_FAILED, line.failed ? ENOMEM : n < 0 ? errno : ENOSPC);
+        int error = append_result(l->results_fd, &line);
+        if (error != 0)
+            rc = cannot_write(l, ZN_PROBLEM_FAILED, error);
     }
     if (o->json)
         zn_output_text(&line);
     zn_text_free(&line);
     if (l->b.ok == 0 && l->b.worst.exit != 0) {
         zn_output_problem(&l->b.worst);
-        rc = l->b.worst.exit > rc ? l->b.worst.exit : rc;
+        if (l->b.worst.exit > rc)
+            rc = l->b.worst.exit;
     }
     return l->b.signal != 0 ? zn_command_signal_exit(l->b.signal) : rc;
 }

@@ -6,7 +6,7 @@
 #include "cli/options.h"
 #include "zmqnet.h"
 
-/* A run: the load to make, and what came of it. */
+/* A run: its parameters and its results. */
 struct zn_bench {
     const struct zn_options *o;
     zmqnet_peers *peers;
@@ -15,25 +15,25 @@ struct zn_bench {
     size_t inflight; /* messages that a client may have open at once */
     struct zmqnet_call call;
 
-    /* Every message due while measuring counts in `sent`, and after the run in `ok` or `failed`. Only those with their
-     * quorum are ok, and have a latency. */
+    /* Every message due while measuring counts in `sent`, and after the run in `ok` or `failed`.
+     * Only those with their quorum are ok, and have a latency. */
     uint64_t sent, ok, failed;
     uint64_t failed_as[ZN_PROBLEMS_N];
     struct zn_problem worst; /* of the failures; exit 0: there is none */
     struct zn_histogram latency_us;
-    /* Times of the acks as the coordinator saw them (rtt_us): the first ack of another replica; the ack that completed a
-     * majority, where the coordinator itself counts as 0; the last ack, if all replicas have acked. The receipt of a
-     * smaller quorum does not wait for all. */
+    /* Times of the acks as the coordinator saw them (rtt_us): the first ack of another replica; the
+     * ack that completed a majority, where the coordinator itself counts as 0; the last ack, if all
+     * replicas have acked. The receipt of a smaller quorum does not wait for all. */
     struct zn_histogram first_ack_us, majority_us, all_us;
     uint64_t duration_us; /* of measuring, to the last answer */
     uint64_t cpu_us;      /* of this process while measuring, user and system */
     int signal;           /* ended the load; 0: none */
 };
 
-/* What the load is put on: a mesh of zmqnet, or a baseline of `make bench`. A client of the load is a
- * node with one connection. The last four functions are those of zmqnet.h; a baseline has its own, which
- * do the same for nodes of its own. But its messages may wait for the next process() to be sent, and
- * close() leaves them open: they have failed. */
+/* The system under test: a zmqnet mesh, or a baseline of `make bench`. A client of the load is a
+ * node with one connection. The last four functions are those of zmqnet.h; a baseline has its own,
+ * which do the same for nodes of its own. But its messages may wait for the next process() to be
+ * sent, and close() leaves them open: they have failed. */
 struct zn_bench_system {
     /* At least one target has to answer. NULL: no check. */
     void (*check_targets)(const struct zn_bench *b);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The measurements of a `bench` run: how messages are counted, a table for people, and the line of the results file.
- * Pure; one thread.
+ * The measurements of a `bench` run: how messages are counted, a table for people, and the line of
+ * the results file. Pure; one thread.
  *
  * The first five keys of the results file are those of the legacy program, with the same meaning.
  * All keys always appear, in the same order; null means that no message was answered.
@@ -18,12 +18,14 @@
 #define P999 999000u
 #define MAX 1000000u
 
-/* ---- counting ----------------------------------------------------------------------------- */
+/* ---- counting ---- */
 
 static void record_acks(struct zn_bench *b, const zmqnet_receipt *receipt)
 {
     uint64_t times_us[ZN_REPLICAS_MAX]; /* in order */
-    size_t n = 0, own = 0, majority = receipt->of / 2 + 1;
+    size_t n = 0;
+    size_t own = 0;
+    size_t majority = receipt->of / 2 + 1;
     for (size_t i = 0; i < receipt->deliveries_n && n < ZN_REPLICAS_MAX; i++) {
         const struct zmqnet_delivery *delivery = &receipt->deliveries[i];
         bool self = delivery->outcome == ZMQNET_OUTCOME_SELF;
@@ -54,14 +56,16 @@ void zn_bench_record(struct zn_bench *b, const char *via, const zmqnet_receipt *
         return;
     }
     b->failed++;
-    if (b->failed_as[zn_problem_kind_of(receipt->status)]++ == 0) {
+    enum zn_problem_kind kind = zn_problem_kind_of(receipt->status);
+    b->failed_as[kind]++;
+    if (b->failed_as[kind] == 1) {
         struct zn_problem problem;
         if (zn_receipt_problem(receipt, via, b->peers, &problem) > b->worst.exit)
             b->worst = problem;
     }
 }
 
-/* ---- showing ------------------------------------------------------------------------------ */
+/* ---- output ---- */
 
 static double per_second(const struct zn_bench *b)
 {
@@ -70,8 +74,12 @@ static double per_second(const struct zn_bench *b)
 
 static const char *quorum_of(const struct zn_bench *b, char out[static 16])
 {
+    if (b->call.quorum == ZMQNET_QUORUM_ALL)
+        return "all";
+    if (b->call.quorum == ZMQNET_QUORUM_MAJORITY)
+        return "majority";
     snprintf(out, 16, "%d", b->call.quorum);
-    return b->call.quorum > 0 ? out : b->call.quorum == ZMQNET_QUORUM_ALL ? "all" : "majority";
+    return out;
 }
 
 /* "alpha,bravo" */
@@ -130,16 +138,23 @@ static double quantile(const struct zn_histogram *h, uint32_t millionths)
     return h->count > 0 ? (double)zn_histogram_quantile(h, millionths) : (double)NAN;
 }
 
+static double per_message(const struct zn_bench *b, double total)
+{
+    return b->ok > 0 ? total / (double)b->ok : (double)NAN;
+}
+
 void zn_bench_json(const struct zn_bench *b, struct zn_text *out)
 {
-    const struct zn_histogram *h = &b->latency_us, *first = &b->first_ack_us,
-                              *majority = &b->majority_us, *all = &b->all_us;
+    const struct zn_histogram *h = &b->latency_us;
+    const struct zn_histogram *first = &b->first_ack_us;
+    const struct zn_histogram *majority = &b->majority_us;
+    const struct zn_histogram *all = &b->all_us;
     struct zn_text targets = targets_of(b);
     zn_json_add(out,
                 "{'name':%s,'n_clients':%ju,'messages':%ju,'latency (nsec)':%.0f,"
                 "'throughput (msg/sec)':%.3f",
                 zn_text_string(&targets), b->o->clients, b->ok,
-                b->ok > 0 ? 1000 * (double)h->sum / (double)b->ok : (double)NAN, per_second(b));
+                per_message(b, 1000 * (double)h->sum), per_second(b));
     zn_json_add(out, "'size':%ju,'inflight':%zu,'duration_us':%ju,'ok':%ju,'failed':%ju",
                 b->o->size, b->inflight, b->duration_us, b->ok, b->failed);
     zn_json_add(out, "'p50_us':%.0f,'p90_us':%.0f,'p99_us':%.0f,'p999_us':%.0f,'max_us':%.0f",
@@ -151,7 +166,7 @@ void zn_bench_json(const struct zn_bench *b, struct zn_text *out)
                 quantile(first, P50), quantile(first, P99), quantile(majority, P50),
                 quantile(majority, P99), quantile(all, P50), quantile(all, P99));
     zn_json_add(out, "'cpu_us_per_op':%.2f,'rate':%.0f,'quorum':%s,'replicas':%zu}\n",
-                b->ok > 0 ? (double)b->cpu_us / (double)b->ok : (double)NAN,
+                per_message(b, (double)b->cpu_us),
                 b->o->rate > 0 ? (double)b->o->rate : (double)NAN, quorum_of(b, (char[16]){0}),
                 zmqnet_peers_count(b->peers));
     zn_text_free(&targets);

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * `zmqnet backup FILE`: copies the replicated state of an ordered log, while everything runs.
+ * `zmqnet backup FILE`: an online backup of the replicated state.
  *
- * The copy has everything that was acknowledged before the command began. A replica named with -n also gives all that it
- * has while there is no leader: perhaps the others are lost for good, and this is the best that is left.
+ * The backup contains every entry acknowledged before the command began. A replica named with -n
+ * also serves a backup while there is no leader: after a permanent loss of quorum, that is the best
+ * that is left.
  *
  * Each chunk is verified before it is written, and a file is read back before it replaces the last
- * backup. docs/raft.md has the messages.
+ * backup. docs/raft.md describes the protocol.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -24,16 +25,16 @@
 #include "zmqnet_raft.h"
 
 #define LEADER_MS 3000 /* for a replica that confirms what is acknowledged */
-#define PART_MS 30000  /* for a part, over a slow line */
-#define AGAIN_US 50000 /* while the replica saves its state */
+#define CHUNK_MS 30000 /* for a chunk, over a slow link */
+#define RETRY_US 50000 /* while the replica takes a snapshot */
 #define TRIES 3        /* a replica replaces a snapshot that has turned out bad */
 
 struct backup {
     struct zn_options o;
     const zmqnet_peers *peers;
-    char via[ZN_NAME_MAX + 1]; /* the replica that gives the copy */
+    char via[ZN_NAME_MAX + 1]; /* the replica that serves the backup */
     struct zn_destination to;
-    bool has_all;                   /* a leader has confirmed that the copy has everything */
+    bool is_confirmed;              /* a leader has confirmed that the backup is up to date */
     uint64_t index;                 /* that the backup has to reach */
     struct zn_snapshot_check check; /* of what has been written */
     int failures_n;
@@ -41,7 +42,7 @@ struct backup {
 
 static _Noreturn void file_failed(const struct backup *b)
 {
-    if (b->to.is_planted)
+    if (b->to.is_untrusted)
         zn_command_fail(
             &b->o, ZN_PROBLEM_FAILED, "name another file, or write to - and redirect",
             "%s: no backup was made, since a link or pipe in this path is another user's",
@@ -70,33 +71,34 @@ static _Noreturn void report(const struct backup *b, const zmqnet_receipt *r)
     zn_command_exit(zn_command_report(&b->o, &problem));
 }
 
-/* ---- the copy ---- */
+/* ---- the transfer ---- */
 
-/* Finds a replica, and the entry that the copy must have. */
-static void begin(struct backup *b)
+/* Chooses a replica, and gets the read index that the backup must reach. */
+static void choose_source(struct backup *b)
 {
     char message[32];
     zn_command_client(&b->o, b->peers, b->o.name, true);
     /* The replica gives up first, and can say why. */
     snprintf(message, sizeof message, "!%d 0\n", LEADER_MS - LEADER_MS / 8);
     zmqnet_receipt *r = zn_command_log_request(&b->o, NULL, message, LEADER_MS);
-    b->has_all = r->status == 0;
-    if (b->has_all) {
+    b->is_confirmed = r->status == 0;
+    if (b->is_confirmed) {
         snprintf(message, sizeof message, "%.*s", (int)r->deliveries[0].reply_bytes,
                  (const char *)r->deliveries[0].reply);
         sscanf(message, "%" SCNu64, &b->index);
     } else if (r->status != ZMQNET_EREFUSED || b->o.name == NULL) {
         report(b, r);
     }
-    snprintf(b->via, sizeof b->via, "%s", b->has_all ? r->via : b->o.name);
+    snprintf(b->via, sizeof b->via, "%s", b->is_confirmed ? r->via : b->o.name);
     zmqnet_receipt_free(&r);
     zn_command_client(&b->o, b->peers, b->via, true);
 }
 
-/* What a stream has taken cannot be taken back. */
-static void begin_again(struct backup *b, const char *hint, const char *why, size_t why_bytes)
+/* Only a file can be rewound: a stream fails once anything has been written. */
+static void restart_transfer(struct backup *b, const char *hint, const char *why, size_t why_bytes)
 {
-    if (++b->failures_n == TRIES || (b->check.offset > 0 && !b->to.temporary))
+    b->failures_n++;
+    if (b->failures_n == TRIES || (b->check.offset > 0 && !b->to.temporary))
         zn_command_fail(&b->o, ZN_PROBLEM_FAILED, hint, "%s: no backup was made: %.*s", b->via,
                         (int)why_bytes, why);
     if (b->to.temporary && zn_destination_rewind(&b->to) != 0)
@@ -104,38 +106,38 @@ static void begin_again(struct backup *b, const char *hint, const char *why, siz
     b->check = (struct zn_snapshot_check){0};
 }
 
-static void take_chunk(struct backup *b, const uint8_t *chunk, size_t bytes)
+static void store_chunk(struct backup *b, const uint8_t *chunk, size_t bytes)
 {
     struct zn_fault fault;
     bool is_first = b->check.offset == 0;
     if (zn_snapshot_check_chunk(&b->check, chunk, bytes, "", &fault) != 0) {
-        const char *hint = is_first
-                               ? "if the replica runs zmqnet 0.1.0, use the command of that version"
-                               : "run the command again";
-        begin_again(b, hint, fault.what, strlen(fault.what));
+        const char *hint = "run the command again";
+        if (is_first)
+            hint = "if the replica runs zmqnet 0.1.0, use the command of that version";
+        restart_transfer(b, hint, fault.what, strlen(fault.what));
     } else if (zn_destination_write(&b->to, chunk, bytes) != 0) {
         file_failed(b);
     }
 }
 
-static void copy_part(struct backup *b)
+static void fetch_chunk(struct backup *b)
 {
     char message[64];
     uint64_t index = b->check.offset == 0 ? b->index : b->check.header.of.index;
-    snprintf(message, sizeof message, "COPY %" PRIu64 " %" PRIu64 "\n", b->has_all ? index : 0,
+    snprintf(message, sizeof message, "COPY %" PRIu64 " %" PRIu64 "\n", b->is_confirmed ? index : 0,
              b->check.offset);
-    zmqnet_receipt *r = zn_command_log_request(&b->o, NULL, message, PART_MS);
+    zmqnet_receipt *r = zn_command_log_request(&b->o, NULL, message, CHUNK_MS);
     const struct zmqnet_delivery *answer = r->deliveries;
     if (r->status == ZMQNET_EREFUSED && r->deliveries_n > 0 &&
         answer->code == ZN_BACKUP_BEGIN_AGAIN && answer->reply_bytes > 0)
-        begin_again(b, "run the command again, or ask another replica with -n", answer->reply,
-                    answer->reply_bytes);
+        restart_transfer(b, "run the command again, or ask another replica with -n", answer->reply,
+                         answer->reply_bytes);
     else if (r->status != 0)
         report(b, r);
     else if (answer->reply_bytes == 0)
-        usleep(AGAIN_US);
+        usleep(RETRY_US);
     else
-        take_chunk(b, answer->reply, answer->reply_bytes);
+        store_chunk(b, answer->reply, answer->reply_bytes);
     zmqnet_receipt_free(&r);
 }
 
@@ -147,12 +149,12 @@ static void report_done(const struct backup *b, uint64_t elapsed_us)
         zn_json_add(&out,
                     "{'v':1,'ok':true,'via':%s,'index':%ju,'bytes':%ju,'complete':%hhd,"
                     "'elapsed_us':%ju}\n",
-                    b->via, made->index, made->bytes, b->has_all, elapsed_us);
+                    b->via, made->index, made->bytes, b->is_confirmed, elapsed_us);
     else if (!b->to.is_stdout)
         zn_text_printf(&out, "%s  entry %ju, %ju bytes in %s\n", b->via, made->index, made->bytes,
                        ZN_DURATION(elapsed_us));
     zn_output_text(&out);
-    if (!b->has_all && !b->to.is_stderr)
+    if (!b->is_confirmed && !b->to.is_stderr)
         zn_output_warn("no leader has confirmed this backup (`zmqnet status` says why): it has "
                        "what %s has, except for quarantined files, and its last entries may "
                        "never have been acknowledged",
@@ -206,10 +208,10 @@ int zn_cmd_backup(const struct zn_options *o)
         zn_command_fail(o, ZN_PROBLEM_USAGE, "name a file, or redirect",
                         "a backup is not written to a terminal");
     if (b.to.is_stdout)
-        b.o.json = false; /* the backup is all that stands there */
-    begin(&b);
+        b.o.json = false; /* stdout carries nothing but the backup */
+    choose_source(&b);
     while (b.check.offset == 0 || b.check.offset < b.check.header.of.bytes)
-        copy_part(&b);
+        fetch_chunk(&b);
     finish_file(&b);
     report_done(&b, zn_clock_us() - begun_us);
     return 0;

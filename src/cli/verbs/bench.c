@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * `zmqnet bench`: put load on the mesh and measure the answers (bench.c). Each client of the load is a
- * node.
+ * `zmqnet bench`: put load on the mesh and measure the answers (bench.c). Each client of the load
+ * is a node.
  */
 #include <string.h>
 
@@ -9,7 +9,7 @@
 #include "cli/verbs/verbs.h"
 #include "cli/views/views.h"
 
-#define ASK_MS 1000 /* for the answers of the targets */
+#define QUERY_MS 1000 /* for the answers of the targets */
 
 /* If no target answers, there is nothing to measure. */
 static void check_targets(const struct zn_bench *b)
@@ -17,15 +17,17 @@ static void check_targets(const struct zn_bench *b)
     struct zn_views *v = zn_views_open(b->o);
     const struct zn_view *silent = NULL;
     bool answers = false;
-    zn_views_query(v, ASK_MS, UINT64_MAX);
+    zn_views_query(v, QUERY_MS, UINT64_MAX);
     for (size_t i = 0; i < v->n; i++)
         for (size_t k = 0; k < b->targets_n; k++)
             if (strcmp(b->targets[k], v->views[i].replica->name) == 0) {
                 answers |= v->views[i].code == 0;
                 silent = &v->views[i];
             }
-    if (!answers || zn_command_signal(0) != 0)
-        zn_command_exit(answers ? 0 : zn_view_report(v, silent));
+    if (!answers)
+        zn_command_exit(zn_view_report(v, silent));
+    if (zn_command_signal(0) != 0)
+        zn_command_exit(0);
     zn_command_close_client();
 }
 

@@ -13,9 +13,10 @@
 #include "cli/output.h"
 #include "cli/verbs/verbs.h"
 
-/* Outgoing connections may take a port in the kernel's range before the replica starts. Returns the number of findings. */
-static size_t warn_of_range(const struct zn_options *o, const zmqnet_peers *peers,
-                            struct zmqnet_diag *found, size_t n)
+/* An outgoing connection may take a port in the ephemeral range before the replica starts. Returns
+ * the new number of diagnostics. */
+static size_t warn_ephemeral_ports(const struct zn_options *o, const zmqnet_peers *peers,
+                                   struct zmqnet_diag *diags, size_t n)
 {
     unsigned low, high;
     FILE *f = fopen("/proc/sys/net/ipv4/ip_local_port_range", "re");
@@ -27,7 +28,7 @@ static size_t warn_of_range(const struct zn_options *o, const zmqnet_peers *peer
         const struct zmqnet_replica *r = zmqnet_peers_get(peers, i);
         if (r->port < low || r->port > high)
             continue;
-        zn_error_set(&found[n++], 0,
+        zn_error_set(&diags[n++], 0,
                      "%.200s: warning: replica %s: port %u is in the range of outgoing connections "
                      "(%u..%u), and one of these may take the port; choose a lower port",
                      o->peers, r->name, r->port, low, high);
@@ -37,11 +38,11 @@ static size_t warn_of_range(const struct zn_options *o, const zmqnet_peers *peer
 
 /* `peers` is NULL if the file has errors. */
 static void put_text(const struct zn_options *o, const zmqnet_peers *peers,
-                     const struct zmqnet_diag *found, size_t n, struct zn_text *out)
+                     const struct zmqnet_diag *diags, size_t n, struct zn_text *out)
 {
     size_t count = peers != NULL ? zmqnet_peers_count(peers) : 0;
     for (size_t i = 0; i < n; i++)
-        zn_text_printf(out, "%s\n", found[i].text);
+        zn_text_printf(out, "%s\n", diags[i].text);
     if (peers == NULL)
         return;
     zn_text_printf(out, "%s: %zu replica%s:", o->peers, count, zn_text_s(count));
@@ -54,7 +55,7 @@ static void put_text(const struct zn_options *o, const zmqnet_peers *peers,
 }
 
 static void put_json(const struct zn_options *o, const zmqnet_peers *peers,
-                     const struct zmqnet_diag *found, size_t n, struct zn_text *out)
+                     const struct zmqnet_diag *diags, size_t n, struct zn_text *out)
 {
     zn_json_add(out, "{'v':1,'ok':%hhd,'file':%s", (bool)(peers != NULL), o->peers);
     if (peers != NULL)
@@ -69,29 +70,32 @@ static void put_json(const struct zn_options *o, const zmqnet_peers *peers,
     }
     zn_json_add(out, "],'findings':[");
     for (size_t i = 0; i < n; i++) {
-        zn_json_add(out, "{'level':%s", found[i].code != 0 ? "error" : "warning");
-        if (found[i].line > 0)
-            zn_json_add(out, "'line':%d,'column':%d", found[i].line, found[i].column);
-        zn_json_add(out, "'text':%s}", found[i].text);
+        zn_json_add(out, "{'level':%s", diags[i].code != 0 ? "error" : "warning");
+        if (diags[i].line > 0)
+            zn_json_add(out, "'line':%d,'column':%d", diags[i].line, diags[i].column);
+        zn_json_add(out, "'text':%s}", diags[i].text);
     }
     zn_json_add(out, "]");
 }
 
 int zn_cmd_check(const struct zn_options *o)
 {
-    static struct zmqnet_diag found[ZN_DIAGS_MAX];
+    static struct zmqnet_diag diags[ZN_DIAGS_MAX];
     struct zn_problem problem = {.exit = 0};
     struct zn_text out = {0};
     size_t n;
-    zmqnet_peers *peers = zn_command_read_peers(o, found, &n);
+    zmqnet_peers *peers = zn_command_read_peers(o, diags, &n);
     if (peers != NULL)
-        n = warn_of_range(o, peers, found, n);
+        n = warn_ephemeral_ports(o, peers, diags, n);
     else
         zn_problem_set(&problem, ZN_PROBLEM_CONFIG, "correct the file and check it again",
                        "%s has errors", o->peers);
-    (o->json ? put_json : put_text)(o, peers, found, n, &out);
-    if (o->json)
+    if (o->json) {
+        put_json(o, peers, diags, n, &out);
         zn_problem_json_end(peers == NULL ? &problem : NULL, &out);
+    } else {
+        put_text(o, peers, diags, n, &out);
+    }
     zn_output_text(&out);
     if (peers == NULL)
         zn_output_problem(&problem);

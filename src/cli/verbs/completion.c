@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * `zmqnet completion bash|zsh|fish`: a script that has the shell run `zmqnet completion words -- WORD...` whenever the
- * user asks, and offer what this prints: what may stand in place of the last word. If that is nothing, the shell
- * offers files.
+ * `zmqnet completion bash|zsh|fish`: a script that makes the shell run `zmqnet completion words --
+ * WORD...`, which prints the completions of the last word. If there are none, the shell completes
+ * file names.
  */
+#include <assert.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -42,7 +43,8 @@ static void offer_options(enum zn_verb verb, const char *typed, struct zn_text *
         const struct zn_option *row = &zn_option_rows[i];
         char word[64];
         snprintf(word, sizeof word, "--%s", row->name);
-        if (verb < ZN_VERBS_N ? row->verbs & 1u << verb : row->verbs == ZN_EVERY_VERB)
+        bool of_verb = verb < ZN_VERBS_N && (row->verbs & 1u << verb);
+        if (of_verb || row->verbs == ZN_EVERY_VERB)
             offer(word, typed, out);
     }
 }
@@ -52,9 +54,9 @@ static const struct zn_option *wants_value(const char *word)
 {
     for (size_t i = 0; i < zn_option_rows_n && word[0] == '-'; i++) {
         const struct zn_option *row = &zn_option_rows[i];
-        bool named = word[1] == '-' ? strcmp(word + 2, row->name) == 0
-                                    : word[1] == row->letter && word[1] != '\0' && word[2] == '\0';
-        if (named && row->values != NULL)
+        bool is_long = word[1] == '-' && strcmp(word + 2, row->name) == 0;
+        bool is_short = word[1] == row->letter && word[1] != '\0' && word[2] == '\0';
+        if ((is_long || is_short) && row->values != NULL)
             return row;
     }
     return NULL;
@@ -62,7 +64,9 @@ static const struct zn_option *wants_value(const char *word)
 
 static void offer_words(char *const words[], int n, struct zn_text *out)
 {
-    const char *typed = words[n - 1], *before = n > 1 ? words[n - 2] : "";
+    assert(n > 0);
+    const char *typed = words[n - 1];
+    const char *before = n > 1 ? words[n - 2] : "";
     enum zn_verb verb = ZN_VERBS_N;
     for (int i = 0; i < n - 1 && verb == ZN_VERBS_N; i++)
         verb = zn_verb_find(words[i]);

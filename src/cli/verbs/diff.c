@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * `zmqnet diff FIRST..LAST`: entries of the ordered log, and what each replica has replied to them.
+ * `zmqnet diff FIRST..LAST`: entries of the replicated log, and what each replica has replied to
+ * them.
  *
- * `zmqnet status` names the entry since which states differ. Exit 1: no replica remembers these entries. docs/raft.md has
- * the message.
+ * `zmqnet status` names the entry at which states diverged. Exit 1: no replica still has these
+ * entries. docs/raft.md describes the protocol.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -14,7 +15,7 @@
 #include "cli/verbs/verbs.h"
 #include "format/receipt.h"
 
-#define ASK_MS 2000
+#define QUERY_MS 2000
 
 /* The first entry that a replica has from some index on. */
 struct entry {
@@ -37,8 +38,8 @@ struct diff {
 
 static size_t shown(uint64_t bytes, size_t max) { return bytes < max ? (size_t)bytes : max; }
 
-/* Trusts nothing that a replica says. */
-static void read_entry(struct entry *e)
+/* The reply is untrusted input. */
+static void parse_entry(struct entry *e)
 {
     const char *reply = e->receipt->deliveries[0].reply;
     size_t bytes = e->receipt->deliveries[0].reply_bytes;
@@ -50,14 +51,15 @@ static void read_entry(struct entry *e)
     if (sscanf(line, "%" SCNu64 " %37s %" SCNu64 " %d %" SCNu64 " %16s%n", &index, e->id, &e->bytes,
                &e->code, &e->reply_bytes, e->hash, &n) != 6)
         return;
-    size_t text = (size_t)n + 1, end = text + shown(e->bytes, ZN_DIFF_ENTRY_BYTES);
+    size_t text = (size_t)n + 1;
+    size_t end = text + shown(e->bytes, ZN_DIFF_ENTRY_BYTES);
     e->text = reply + text;
     e->reply = reply + end;
     if (bytes == end + shown(e->reply_bytes, ZN_DIFF_REPLY_BYTES))
         e->index = index;
 }
 
-static void ask(struct diff *d, struct entry *e, uint64_t index)
+static void fetch_entry(struct diff *d, struct entry *e, uint64_t index)
 {
     char message[32];
     snprintf(message, sizeof message, "ENTRY %" PRIu64 "\n", index);
@@ -65,9 +67,9 @@ static void ask(struct diff *d, struct entry *e, uint64_t index)
     e->index = 0;
     if (e->name == NULL)
         return;
-    e->receipt = zn_command_log_request(d->o, e->name, message, ASK_MS);
+    e->receipt = zn_command_log_request(d->o, e->name, message, QUERY_MS);
     if (e->receipt->status == 0) {
-        read_entry(e);
+        parse_entry(e);
         return;
     }
     zn_receipt_problem(e->receipt, e->name, d->peers, &d->problem);
@@ -128,7 +130,7 @@ static uint64_t show(struct diff *d, uint64_t first, uint64_t last)
     for (uint64_t index = first; index <= last && !zn_output_gone(); index = shown + 1) {
         const struct entry *next = NULL;
         for (struct entry *e = d->entries; e < d->entries + d->n; e++) {
-            ask(d, e, index);
+            fetch_entry(d, e, index);
             if (e->index != 0 && (next == NULL || e->index < next->index))
                 next = e;
         }

@@ -14,11 +14,11 @@
 #include "format/json.h"
 #include "storage/inspect.h"
 
-/* A running replica may delete a file between the manifest and the turn of that file. */
+/* A running replica may delete a file after we have read the manifest that lists it. */
 #define TRIES 5
 
 static const char *const verdicts[] = {
-#define WORD(name, word, is_well) word,
+#define WORD(name, word, is_healthy) word,
     ZN_VERDICTS(WORD)
 #undef WORD
 };
@@ -159,28 +159,31 @@ static void print_entries(const struct zn_inspection *x, const struct zn_options
         zn_output_text(&out);
         has_any = true;
     }
-    if (!has_any)
-        zn_output_warn("%s: none of the entries %s was found%s", o->args[0], o->entries,
-                       x->wanted_first <= x->snapshot.index
-                           ? ": a snapshot holds their result, and not themselves"
-                           : "");
+    if (has_any)
+        return;
+    const char *reason = "";
+    if (x->wanted_first <= x->snapshot.index)
+        reason = ": a snapshot holds their result, and not themselves";
+    zn_output_warn("%s: none of the entries %s was found%s", o->args[0], o->entries, reason);
 }
 
 /* ---- the command ---- */
 
 static void inspect(const struct zn_options *o, struct zn_inspection *x)
 {
-    uint64_t first = 1, last = 0, sequence = 0;
+    uint64_t first = 1;
+    uint64_t last = 0;
+    uint64_t sequence = 0;
     if (o->entries)
         zn_command_range(o, o->entries, &first, &last);
     for (int tries = 1;; tries++) {
         struct zn_fault fault;
         *x = (struct zn_inspection){.wanted_first = first, .wanted_last = last};
         if (zn_inspect(x, o->args[0], &fault) != 0) {
-            bool is_wrong_path = fault.error == 0 || fault.error == ENOENT;
-            zn_command_fail(o, is_wrong_path ? ZN_PROBLEM_USAGE : ZN_PROBLEM_FAILED,
-                            is_wrong_path ? "name a data directory or a backup" : "", "%s: %s",
-                            o->args[0], fault.what);
+            if (fault.error == 0 || fault.error == ENOENT)
+                zn_command_fail(o, ZN_PROBLEM_USAGE, "name a data directory or a backup", "%s: %s",
+                                o->args[0], fault.what);
+            zn_command_fail(o, ZN_PROBLEM_FAILED, "", "%s: %s", o->args[0], fault.what);
         }
         if (x->is_sound || x->manifest.sequence == sequence || tries == TRIES)
             return;

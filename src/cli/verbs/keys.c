@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * `zmqnet keys init`, `keys new NAME`, `keys show`: makes keys, and shows the public keys of the peers file with
- * their owners. Secret keys stay in their files and are never printed.
+ * `zmqnet keys init`, `keys new NAME`, `keys show`: makes keys, and shows the public keys of the
+ * peers file with their owners. Secret keys stay in their files and are never printed.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -13,7 +13,7 @@
 #include "cli/output.h"
 #include "cli/verbs/verbs.h"
 
-/* Ends the process if a call of the library has failed. */
+/* Exits if a library call has failed. */
 static void check(const struct zn_options *o, int rc, const struct zmqnet_diag *diag)
 {
     if (rc != 0)

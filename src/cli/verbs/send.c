@@ -2,9 +2,9 @@
 /*
  * `zmqnet send`: hand each message to a replica and print the receipts.
  *
- * Messages go one after the other, and the worst exit code wins. A signal stops the node, which completes
- * the open request with the deliveries known so far. `send` prints this receipt, names each unsent
- * message, and exits with 130 or 143.
+ * Messages go one after the other, and the worst exit code wins. A signal stops the node, which
+ * completes the open request with the deliveries known so far. `send` prints this receipt, names
+ * each unsent message, and exits with 130 or 143.
  *
  * The library tries until the time of the message is up. While no replica is reached, a line on
  * stderr says why, and how long `send` goes on trying.
@@ -22,7 +22,7 @@
 #include "os/clock.h"
 #include "zmqnet_raft.h"
 
-#define LOOK_MS 50 /* for a signal, and whether a replica is reached */
+#define POLL_MS 50 /* for a signal, and whether a replica is reached */
 
 struct sender {
     const struct zn_options *o;
@@ -33,7 +33,7 @@ struct sender {
     struct zn_text input; /* standard input */
 };
 
-/* ---- input -------------------------------------------------------------------------------- */
+/* ---- input ---- */
 
 /* All of standard input, byte for byte: a trailing newline belongs to the message. Empty input is
  * refused, because cron and other programs start jobs with empty input. */
@@ -73,10 +73,10 @@ static void check_input(struct sender *s, char *const messages[], int n)
         read_input(s);
 }
 
-/* ---- one message -------------------------------------------------------------------------- */
+/* ---- one message ---- */
 
-/* Without -n, every replica has to be down before the message waits. Returns whether it was told. */
-static bool tell_trying(const struct sender *s, uint64_t end_us)
+/* Warns if the coordinator is down; without -n, if every replica is. Returns whether it warned. */
+static bool warn_if_unreachable(const struct sender *s, uint64_t end_us)
 {
     const char *name = s->o->name;
     const struct zmqnet_peer_status *failed = NULL;
@@ -90,16 +90,21 @@ static bool tell_trying(const struct sender *s, uint64_t end_us)
         if (p->state != ZMQNET_STATE_DOWN || (name != NULL && strcmp(p->name, name) != 0))
             continue;
         down++;
-        failed = p->cause != ZMQNET_CAUSE_NONE ? p : failed;
+        if (p->cause != ZMQNET_CAUSE_NONE)
+            failed = p;
     }
-    bool tells = failed != NULL && down == (name != NULL ? 1 : own->peers_n);
-    if (tells)
-        zn_output_warn("%s%s: %s%s; trying for another %s",
-                       name != NULL ? "" : "no replica is reached (", failed->name,
-                       ZN_CAUSE(failed->endpoint, failed->cause), name != NULL ? "" : ")",
-                       ZN_DURATION(end_us - now));
+    bool unreachable = failed != NULL && down == (name != NULL ? 1 : own->peers_n);
+    if (unreachable) {
+        const char *cause = ZN_CAUSE(failed->endpoint, failed->cause);
+        const char *left = ZN_DURATION(end_us - now);
+        if (name != NULL)
+            zn_output_warn("%s: %s; trying for another %s", failed->name, cause, left);
+        else
+            zn_output_warn("no replica is reached (%s: %s); trying for another %s", failed->name,
+                           cause, left);
+    }
     zmqnet_status_free(&own);
-    return tells;
+    return unreachable;
 }
 
 /* Returns 0 with the receipt, ZMQNET_ECLOSED or ZMQNET_ENOMEM. */
@@ -107,19 +112,22 @@ static int wait_for_receipt(struct sender *s)
 {
     uint64_t end_us = zn_clock_us() + s->call.timeout_ms * ZN_MS;
     struct zmqnet_item item;
-    bool told = s->o->quiet;
+    bool warned = s->o->quiet;
     int n;
-    while ((n = zmqnet_take(s->node, ZMQNET_QUEUE_RESULTS, &item, 1, LOOK_MS)) == 0)
+    while ((n = zmqnet_take(s->node, ZMQNET_QUEUE_RESULTS, &item, 1, POLL_MS)) == 0)
         if (zn_command_signal(0) != 0)
             zmqnet_stop(s->node, 0);
-        else
-            told = told || tell_trying(s, end_us);
-    s->receipt = n > 0 ? item.data : NULL;
-    return n < 0 ? n : s->receipt != NULL ? 0 : ZMQNET_ENOMEM;
+        else if (!warned)
+            warned = warn_if_unreachable(s, end_us);
+    if (n < 0)
+        return n;
+    s->receipt = item.data;
+    return s->receipt != NULL ? 0 : ZMQNET_ENOMEM;
 }
 
-/* The receipt of a broadcast follows the coordinator's peers file, which may lack replicas of ours. */
-static void tell_left_out(const struct sender *s, const char *via)
+/* The receipt of a broadcast follows the coordinator's peers file, which may lack replicas of
+ * ours. */
+static void warn_of_omitted(const struct sender *s, const char *via)
 {
     const zmqnet_receipt *r = s->receipt;
     struct zn_text names = {0};
@@ -137,12 +145,13 @@ static void tell_left_out(const struct sender *s, const char *via)
     zn_text_free(&names);
 }
 
-/* The answer to an append is "INDEX LEADER\n"; docs/raft.md has the messages. */
+/* The answer to an append is "INDEX LEADER\n"; docs/raft.md describes the protocol. */
 static void put_append(const struct sender *s, const char *via, const struct zn_problem *problem,
                        struct zn_text *out)
 {
     const zmqnet_receipt *r = s->receipt;
-    char head[ZN_NAME_MAX + 32] = "", leader[ZN_NAME_MAX + 1] = "";
+    char head[ZN_NAME_MAX + 32] = "";
+    char leader[ZN_NAME_MAX + 1] = "";
     unsigned long long index = 0;
     if (r->status == 0)
         snprintf(head, sizeof head, "%.*s", (int)r->deliveries[0].reply_bytes,
@@ -177,19 +186,21 @@ static int report(struct sender *s)
         zn_receipt_text(r, via, s->peers, &out);
     zn_output_text(&out);
     if (!s->o->ordered && s->o->to == NULL && r->config_differs)
-        tell_left_out(s, via);
+        warn_of_omitted(s, via);
     if (problem.exit != 0)
         zn_output_problem(&problem);
     zmqnet_receipt_free(&s->receipt);
     return problem.exit;
 }
 
-/* `rc` 0: a signal came before. */
+/* `rc` 0: interrupted by a signal. */
 static int report_not_sent(const struct sender *s, int number, int rc)
 {
-    return zn_command_problem(s->o, rc != 0 ? zn_problem_kind_of(rc) : ZN_PROBLEM_NEVER_SENT, "",
-                              "message %d not sent: %s", number,
-                              rc != 0 ? zmqnet_error_text(rc) : "interrupted");
+    if (rc == 0)
+        return zn_command_problem(s->o, ZN_PROBLEM_NEVER_SENT, "",
+                                  "message %d not sent: interrupted", number);
+    return zn_command_problem(s->o, zn_problem_kind_of(rc), "", "message %d not sent: %s", number,
+                              zmqnet_error_text(rc));
 }
 
 static int begin_append(struct sender *s, struct zn_text body)
@@ -220,17 +231,20 @@ static int send_one(struct sender *s, int number, struct zn_text body)
         rc = zmqnet_broadcast_async(s->node, body.bytes, body.n, &s->call, NULL, NULL);
     if (rc == 0)
         rc = wait_for_receipt(s);
-    return rc == 0 ? report(s) : report_not_sent(s, number, rc);
+    if (rc != 0)
+        return report_not_sent(s, number, rc);
+    return report(s);
 }
 
-/* ---- the command -------------------------------------------------------------------------- */
+/* ---- the command ---- */
 
 int zn_cmd_send(const struct zn_options *o)
 {
     static struct sender s;
     static char *input[] = {"-"};
     char **messages = o->args_n > 0 ? o->args : input;
-    int worst = 0, n = o->args_n > 0 ? o->args_n : 1;
+    int worst = 0;
+    int n = o->args_n > 0 ? o->args_n : 1;
     s.o = o;
     s.peers = zn_command_peers(o, false);
     if ((o->to != NULL) + o->quorum_given + o->ordered > 1)
@@ -247,7 +261,8 @@ int zn_cmd_send(const struct zn_options *o)
     for (int i = 0; i < n; i++) {
         const struct zn_text text = {.bytes = messages[i], .n = strlen(messages[i])};
         int code = send_one(&s, i + 1, strcmp(text.bytes, "-") == 0 ? s.input : text);
-        worst = code > worst ? code : worst;
+        if (code > worst)
+            worst = code;
     }
     return worst;
 }

@@ -2,18 +2,20 @@
 /*
  * `zmqnet serve`: one replica in the foreground.
  *
- * The node has a thread of its own, whose callbacks put lines into the two outputs (spool.c). The main thread
- * waits for signals. So neither a slow reader nor a signal delays a message. A slow reader loses lines, which are
- * counted and reported.
+ * The node has a thread of its own, whose callbacks put lines into the two outputs (spool.c). The
+ * main thread waits for signals. So neither a slow reader nor a signal delays a message. A slow
+ * reader loses lines, which are counted and reported.
  *
  * SIGHUP, or `zmqnet reload`, has the replica read its peers file and its key again.
  *
- * Good path: ready line, a line per message, SIGTERM, SIGINT or the end of --uptime, a second to
- * finish open requests, the rest of the output, exit 0. A second signal ends the replica at once.
- * After the end of the reader the replica ends quietly. Exit 1: the port is taken, too few
- * descriptors, the output cannot be written. Exit 2: the name does not exist, or another replica runs
- * under this name.
+ * It prints the ready line, then a line per message. On SIGTERM, SIGINT or the end of --uptime it
+ * drains open requests for a second, flushes its output, and exits with 0. A second signal exits at
+ * once. If the reader closes standard output, it exits quietly.
+ *
+ * Exit 1: the port is taken, too few descriptors, the output cannot be written.
+ * Exit 2: the name does not exist, or another replica runs under this name.
  */
+#include <assert.h>
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
@@ -37,7 +39,7 @@
 #include "zmqnet_http.h"
 
 #define GRACE_MS 1000
-#define LOG_ASKS_MS 1000 /* how long the ready line waits for the other replicas of the log */
+#define FIRST_READ_MS 1000 /* how long the ready line waits for the other replicas of the log */
 
 struct server {
     const struct zn_options *o;
@@ -47,30 +49,31 @@ struct server {
     zmqnet_http *http; /* NULL: no --http */
     struct zn_spool out, err;
 
-    /* All threads'. */
-    atomic_bool ends; /* the main thread has to end the replica, which out.wake_fd tells it */
+    /* Shared by all threads. */
+    atomic_bool stopping; /* shutdown is requested; out.wake_fd wakes the main thread */
     pthread_mutex_t lock;
     bool ready;                /* `out` got the ready line */
-    struct zn_problem problem; /* why the replica ends; exit 0: none */
+    struct zn_problem problem; /* the reason for the shutdown; exit 0: none */
 };
 
 /* Only the first problem counts. Any thread. */
-static void end_with(struct server *s, const struct zn_problem *problem)
+static void request_stop(struct server *s, const struct zn_problem *problem)
 {
     pthread_mutex_lock(&s->lock);
-    if (!s->ends)
+    if (!s->stopping)
         s->problem = *problem;
-    s->ends = true;
+    s->stopping = true;
     eventfd_write(s->out.wake_fd, 1);
     pthread_mutex_unlock(&s->lock);
 }
 
-/* ---- output ------------------------------------------------------------------------------- */
+/* ---- output ---- */
 
 /* The ready line comes before every other line. Any thread. */
 static void put_ready(struct server *s)
 {
     int i = zmqnet_peers_find(s->peers, s->o->name);
+    assert(i >= 0);
     const struct zmqnet_replica *self = zmqnet_peers_get(s->peers, (size_t)i);
     size_t others = zmqnet_peers_count(s->peers) - 1;
     struct zn_text line = {0};
@@ -100,16 +103,16 @@ static void on_log(enum zmqnet_level level, const char *id, const char *text, vo
     zn_spool_put(&s->err, &line);
 }
 
-/* A record of this command, beside those of the node. */
-static void put_record(struct server *s, enum zmqnet_level level, const char *id, const char *text)
+/* Logs an event of the command itself, as opposed to the node. */
+static void log_event(struct server *s, enum zmqnet_level level, const char *id, const char *text)
 {
     on_log(level, id, text, s);
     if (s->http != NULL)
         zmqnet_http_log(s->http, level, id, text);
 }
 
-/* How much of a body is printed. The loop waits while the line is made, so the rest is not even looked at. A text is cut
- * between two characters, and stays a text. */
+/* How many bytes of a body to print. Formatting blocks the loop, so the rest is not even read.
+ * UTF-8 is truncated at a character boundary. */
 static size_t printed(const void *body, size_t n, size_t max)
 {
     if (n <= max)
@@ -118,7 +121,7 @@ static size_t printed(const void *body, size_t n, size_t max)
     return text + 4 > max ? text : max;
 }
 
-/* A line for a message, or for an entry of the ordered log: `from` is NULL. */
+/* A line for a message, or for an entry of the replicated log: `from` is NULL. */
 static int put_body(struct server *s, const char *from, uint64_t index, struct zmqnet_id of,
                     const void *body, size_t n)
 {
@@ -134,13 +137,13 @@ static int put_body(struct server *s, const char *from, uint64_t index, struct z
         zn_json_body(&line, "message", body, printed(body, n, ZN_PRINTED_JSON_MAX));
         zn_json_add(&line, "}\n");
     } else {
-        size_t some = printed(body, n, ZN_PRINTED_MAX);
+        size_t shown = printed(body, n, ZN_PRINTED_MAX);
         if (from != NULL)
             zn_text_printf(&line, "deliver %s %s ", from, ZN_ID(of));
         else
             zn_text_printf(&line, "apply %ju %s ", index, ZN_ID(of));
-        zn_text_escaped(&line, body, some);
-        if (some < n)
+        zn_text_escaped(&line, body, shown);
+        if (shown < n)
             zn_text_printf(&line, "... (%zu bytes)", n);
         zn_text_add(&line, "\n");
     }
@@ -155,46 +158,58 @@ static int on_message(zmqnet_node *node, const struct zmqnet_message *m, void *a
     return put_body(arg, m->from, 0, m->id, m->body, m->body_bytes);
 }
 
-/* ---- the ordered log; the printed lines are the state -------------------------------------- */
+/* ---- the replicated log; the printed lines are the state ---- */
 
 static int on_apply(const struct zmqnet_entry *entry, const void **reply, size_t *reply_bytes,
                     void *arg)
 {
-    (void)reply, (void)reply_bytes;
+    (void)reply;
+    (void)reply_bytes;
     return put_body(arg, NULL, entry->index, entry->id, entry->body, entry->body_bytes);
 }
 
-static int save_nothing(FILE *to, void *arg) { return (void)to, (void)arg, 0; }
+static int save_nothing(FILE *to, void *arg)
+{
+    (void)to;
+    (void)arg;
+    return 0;
+}
 
 /* The state of another program would be lost with the next snapshot. */
-static int load_nothing(FILE *from, void *arg) { return (void)arg, fgetc(from) == EOF ? 0 : -1; }
+static int load_nothing(FILE *from, void *arg)
+{
+    (void)arg;
+    return fgetc(from) == EOF ? 0 : -1;
+}
 
-static void on_trouble(const struct zmqnet_diag *diag, bool stopped, void *arg)
+static void on_raft_event(const struct zmqnet_diag *diag, bool stopped, void *arg)
 {
     struct server *s = arg;
     struct zn_problem problem;
     if (!stopped) {
         switch (diag->code) {
-        case 0: put_record(s, ZMQNET_LEVEL_INFO, "log.disk", diag->text); return;
-        case ZMQNET_EREFUSED: put_record(s, ZMQNET_LEVEL_ERROR, "log.refused", diag->text); return;
-        case ZMQNET_ECONFIG: put_record(s, ZMQNET_LEVEL_WARN, "log.folder", diag->text); return;
-        case ZMQNET_ESTATE: put_record(s, ZMQNET_LEVEL_WARN, "log.formed", diag->text); return;
-        case ZMQNET_EDIFFERS: put_record(s, ZMQNET_LEVEL_ERROR, "log.differs", diag->text); return;
-        default: put_record(s, ZMQNET_LEVEL_ERROR, "log.disk", diag->text); return;
+        case 0: log_event(s, ZMQNET_LEVEL_INFO, "log.disk", diag->text); return;
+        case ZMQNET_EREFUSED: log_event(s, ZMQNET_LEVEL_ERROR, "log.refused", diag->text); return;
+        case ZMQNET_ECONFIG: log_event(s, ZMQNET_LEVEL_WARN, "log.folder", diag->text); return;
+        case ZMQNET_ESTATE: log_event(s, ZMQNET_LEVEL_WARN, "log.formed", diag->text); return;
+        case ZMQNET_EDIFFERS: log_event(s, ZMQNET_LEVEL_ERROR, "log.differs", diag->text); return;
+        default: log_event(s, ZMQNET_LEVEL_ERROR, "log.disk", diag->text); return;
         }
     }
     zn_problem_set(&problem, zn_problem_kind_of(diag->code), "", "%s: %s", s->o->name, diag->text);
-    end_with(s, &problem);
+    request_stop(s, &problem);
 }
 
-/* The log works, or no majority has answered in time. A log that the other replicas refuse is closed. */
-static void on_log_asked(int status, void *arg)
+/* The log works, or no majority has answered in time. A log that the other replicas refuse is
+ * closed. */
+static void on_first_read(int status, void *arg)
 {
     if (status != ZMQNET_ECLOSED)
         put_ready(arg);
 }
 
-/* Only the other replicas know whether the folder belongs to their log, so they are asked before the ready line. */
+/* Only the other replicas know whether the data directory belongs to their log, so they are asked
+ * before the ready line. */
 static int open_log(struct server *s, struct zmqnet_diag *diag)
 {
     const struct zmqnet_raft_options options = {
@@ -204,12 +219,14 @@ static int open_log(struct server *s, struct zmqnet_diag *diag)
         .apply = on_apply,
         .save = save_nothing,
         .load = load_nothing,
-        .trouble = on_trouble,
+        .trouble = on_raft_event,
         .arg = s,
         .clients = ZN_LOG_CHANNEL,
     };
     int rc = zmqnet_raft_open(&s->raft, s->node, &options, diag);
-    return rc != 0 ? rc : zmqnet_raft_read_async(s->raft, LOG_ASKS_MS, on_log_asked, s);
+    if (rc != 0)
+        return rc;
+    return zmqnet_raft_read_async(s->raft, FIRST_READ_MS, on_first_read, s);
 }
 
 static void on_event(zmqnet_node *node, const struct zmqnet_event *event, void *arg)
@@ -221,10 +238,10 @@ static void on_event(zmqnet_node *node, const struct zmqnet_event *event, void *
         return;
     zn_problem_set(&problem, ZN_PROBLEM_CONFIG, "stop it, or give this one its own name",
                    "another replica runs under the name %s", s->o->name);
-    end_with(s, &problem);
+    request_stop(s, &problem);
 }
 
-/* ---- opening ------------------------------------------------------------------------------ */
+/* ---- opening ---- */
 
 static int open_http(struct server *s, struct zmqnet_diag *diag)
 {
@@ -234,7 +251,7 @@ static int open_http(struct server *s, struct zmqnet_diag *diag)
     if (rc != 0)
         return zn_error_set(diag, rc, "--http: %s", why.text);
     snprintf(text, sizeof text, "url=http://%s/", s->o->http);
-    put_record(s, ZMQNET_LEVEL_INFO, "http.ready", text);
+    log_event(s, ZMQNET_LEVEL_INFO, "http.ready", text);
     return 0;
 }
 
@@ -250,7 +267,8 @@ static int read_peers(const char *path, zmqnet_peers **peers, struct zmqnet_diag
                         path);
 }
 
-/* Runs in the node's loop, after SIGHUP and for `zmqnet reload`, so that two reloads never overlap. */
+/* Runs in the node's loop, after SIGHUP and for `zmqnet reload`, so that two reloads never
+ * overlap. */
 static int on_reload(zmqnet_node *node, bool force, struct zmqnet_diag *diag, void *arg)
 {
     struct server *s = arg;
@@ -263,9 +281,9 @@ static int on_reload(zmqnet_node *node, bool force, struct zmqnet_diag *diag, vo
     if (rc != 0 && diag->text[0] == '\0')
         snprintf(diag->text, sizeof diag->text, "%s", zmqnet_error_text(rc));
     if (rc == 0)
-        put_record(s, ZMQNET_LEVEL_INFO, "reload.done", s->o->peers);
+        log_event(s, ZMQNET_LEVEL_INFO, "reload.done", s->o->peers);
     else
-        put_record(s, ZMQNET_LEVEL_ERROR, "reload.refused", diag->text);
+        log_event(s, ZMQNET_LEVEL_ERROR, "reload.refused", diag->text);
     zmqnet_peers_free(&peers);
     return rc;
 }
@@ -304,18 +322,18 @@ static int open_node(struct server *s)
     return 0;
 }
 
-/* ---- the main thread ------------------------------------------------------------------------ */
+/* ---- the main thread ---- */
 
-static void wait_for_end(struct server *s, int signal_fd)
+static void wait_for_stop(struct server *s, int signal_fd)
 {
     uint64_t end_us = s->o->uptime_us > 0 ? zn_clock_us() + s->o->uptime_us : UINT64_MAX;
     struct signalfd_siginfo info;
     zmqnet_status *status;
-    while (!s->ends && atomic_load(&s->out.error) == 0 && zn_clock_us() < end_us) {
+    while (!s->stopping && atomic_load(&s->out.error) == 0 && zn_clock_us() < end_us) {
         struct pollfd fds[] = {
             {s->out.wake_fd, POLLIN, 0},
             {signal_fd, POLLIN, 0},
-            {s->out.fd, 0, 0}, /* the end of the reader */
+            {s->out.fd, 0, 0}, /* the reader hangs up */
         };
         if (poll(fds, sizeof fds / sizeof fds[0], zn_clock_left_ms(end_us)) < 0)
             continue;
@@ -329,9 +347,9 @@ static void wait_for_end(struct server *s, int signal_fd)
     }
 }
 
-static uint64_t stop_us; /* when the end began */
+static uint64_t stop_us; /* when shutdown began */
 
-static void on_signal_at_end(int signal)
+static void on_second_signal(int signal)
 {
     if (zn_clock_us() - stop_us >= ZN_SAME_SIGNAL_US)
         _exit(zn_command_signal_exit(signal)); /* the user waits no longer */
@@ -339,10 +357,10 @@ static void on_signal_at_end(int signal)
 
 static void stop(struct server *s)
 {
-    const struct sigaction again = {.sa_handler = on_signal_at_end, .sa_flags = SA_RESTART};
-    sigset_t ending = zn_output_stop_signals();
+    const struct sigaction again = {.sa_handler = on_second_signal, .sa_flags = SA_RESTART};
+    sigset_t stop_signals = zn_output_stop_signals();
     struct zn_text object = {0};
-    s->ends = true; /* a later problem is part of the end */
+    s->stopping = true; /* problems during shutdown are not reported */
     if (s->problem.exit != 0)
         zn_output_problem(&s->problem);
     if (s->problem.exit != 0 && s->o->json)
@@ -351,7 +369,7 @@ static void stop(struct server *s)
     stop_us = zn_clock_us();
     sigaction(SIGINT, &again, NULL);
     sigaction(SIGTERM, &again, NULL);
-    pthread_sigmask(SIG_UNBLOCK, &ending, NULL);
+    pthread_sigmask(SIG_UNBLOCK, &stop_signals, NULL);
     zn_notify("STOPPING=1");
     if (s->http != NULL)
         zmqnet_http_ready(s->http, false);
@@ -360,13 +378,24 @@ static void stop(struct server *s)
     zmqnet_stop(s->node, GRACE_MS);
 }
 
+/* Returns the exit code. */
+static int run(struct server *s, int signal_fd)
+{
+    int rc = open_node(s);
+    if (rc != 0)
+        return rc;
+    wait_for_stop(s, signal_fd);
+    stop(s);
+    return s->problem.exit;
+}
+
 int zn_cmd_serve(const struct zn_options *o)
 {
     static struct server s = {.lock = PTHREAD_MUTEX_INITIALIZER};
     int rc = 0;
     if ((o->replace || o->restore != NULL) && o->data == NULL)
         zn_command_fail(o, ZN_PROBLEM_USAGE, "add --data DIR",
-                        "--%s is for a replica with an ordered log",
+                        "--%s is for a replica with a replicated log",
                         o->replace ? "replace" : "restore");
     zn_command_raise_fd_limit();
     s.o = o;
@@ -375,11 +404,8 @@ int zn_cmd_serve(const struct zn_options *o)
     int signal_fd = zn_command_signal_fd(o, SIGHUP);
     zn_spool_open(&s.out, STDOUT_FILENO, &s.err);
     zn_spool_open(&s.err, STDERR_FILENO, NULL);
-    if (s.out.error == 0 && (rc = open_node(&s)) == 0) {
-        wait_for_end(&s, signal_fd);
-        stop(&s);
-        rc = s.problem.exit;
-    }
+    if (s.out.error == 0)
+        rc = run(&s, signal_fd);
     if (s.raft != NULL)
         zmqnet_raft_close(&s.raft); /* closes the node */
     else

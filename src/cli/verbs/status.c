@@ -2,14 +2,14 @@
 /*
  * `zmqnet status`: which replica reaches which.
  *
- * With -n: the view of one replica, a row for each replica of its peers file. Exit 0: all are up, and its ordered log is
- * ready; 3: a majority is up; 4: no majority is up; 5: the replica was reached and did not answer; 6: the
- * replica was not reached.
+ * With -n: the view of one replica, a row for each replica of its peers file. Exit 0: all are up,
+ * and its replicated log is ready; 3: a majority is up; 4: no majority is up; 5: the replica was
+ * reached and did not answer; 6: the replica was not reached.
  *
  * Without -n: every replica is asked at once. The output has a row for each replica, reached or
- * not, and the matrix (matrix.c). Exit 0: all answer, all reach all, and the ordered log can miss any replica, as for
- * `zmqnet wait`; 3: a replica reaches a majority; 4: no replica is known to reach a majority; 7: none answers, and one
- * refuses our key.
+ * not, and the connectivity matrix. Exit 0: all answer, all reach all, and the replicated log
+ * tolerates the failure of any one replica, as for `zmqnet wait`; 3: a replica reaches a majority;
+ * 4: no replica is known to reach a majority; 7: none answers, and one refuses our key.
  */
 #include <string.h>
 
@@ -20,9 +20,9 @@
 #include "format/connectivity.h"
 #include "format/status.h"
 
-#define ASK_MS 1000
+#define QUERY_MS 1000
 
-/* ---- one view ----------------------------------------------------------------------------- */
+/* ---- one view ---- */
 
 /* The connection of a peer. What is wrong with it stands in place of the numbers if the peer is not
  * connected and no request waits for the peer. */
@@ -30,17 +30,20 @@ static void put_connection(const struct zmqnet_peer_status *p, struct zn_text *o
 {
     bool connected = zn_command_is_connected(p->state);
     const char *cause = p->cause != ZMQNET_CAUSE_NONE ? ZN_CAUSE(p->endpoint, p->cause) : "";
-    const char *note = p->without_key      ? "no key"
-                       : p->config_differs ? "its peers file differs"
-                                           : "";
-    bool both = cause[0] != '\0' && note[0] != '\0', is_well = cause[0] == '\0' && note[0] == '\0';
+    const char *note = "";
+    if (p->without_key)
+        note = "no key";
+    else if (p->config_differs)
+        note = "its peers file differs";
+    bool both = cause[0] != '\0' && note[0] != '\0';
+    bool is_healthy = cause[0] == '\0' && note[0] == '\0';
     zn_text_printf(out, "  %s\t%s\t%s", p->name, zmqnet_state_name(p->state),
                    ZN_DURATION(p->since_us));
-    if (connected || is_well || p->queue_messages > 0 || p->inflight > 0)
+    if (connected || is_healthy || p->queue_messages > 0 || p->inflight > 0)
         zn_text_printf(out, "\t%s\t%ju\t%ju",
                        connected && p->rtt_us != 0 ? ZN_DURATION(p->rtt_us) : "-",
                        p->queue_messages, p->inflight);
-    zn_text_add(out, is_well ? "" : "\t");
+    zn_text_add(out, is_healthy ? "" : "\t");
     zn_text_printf(out, "%s%s%s\n", cause, both ? "; " : "", note);
 }
 
@@ -88,7 +91,7 @@ static int status_of_one(const struct zn_views *v)
     return view->up * 2 > view->status->peers_n ? ZN_EXIT_DEGRADED : ZN_EXIT_NO_QUORUM;
 }
 
-/* ---- all views ---------------------------------------------------------------------------- */
+/* ---- all views ---- */
 
 static void replicas_text(const struct zn_views *v, struct zn_text *out)
 {
@@ -97,13 +100,15 @@ static void replicas_text(const struct zn_views *v, struct zn_text *out)
         const struct zn_view *view = &v->views[i];
         const zmqnet_status *s = view->status;
         zn_text_printf(out, "%s\t%s\t", view->replica->name, view->state);
-        if (s == NULL)
+        if (s == NULL) {
             zn_text_printf(out, "%s\n", ZN_VIEW_CAUSE(view));
-        else
-            zn_text_printf(out, "sees %zu/%zu\tup for %s%s%s\n", view->up, s->peers_n,
-                           ZN_DURATION(s->uptime_us),
-                           view->differs ? "; its peers file differs: " : "",
-                           view->differs ? ZN_HASH(s->peers_hash) : "");
+            continue;
+        }
+        zn_text_printf(out, "sees %zu/%zu\tup for %s", view->up, s->peers_n,
+                       ZN_DURATION(s->uptime_us));
+        if (view->differs)
+            zn_text_printf(out, "; its peers file differs: %s", ZN_HASH(s->peers_hash));
+        zn_text_add(out, "\n");
     }
     zn_text_columns(out, table);
 }
@@ -114,12 +119,13 @@ static void findings_text(const struct zn_views *v, const struct zn_connectivity
 {
     for (size_t i = 0; i < v->n; i++) {
         const zmqnet_status *s = v->views[i].status;
-        if (zn_connectivity_is_full(m) && !v->views[i].whole)
+        if (zn_connectivity_is_full(m) && !v->views[i].sees_all)
             zn_text_printf(out,
-                           "mend first: the peers file of %s, which has other replicas than ours\n",
+                           "fix first: the peers file of %s, which has other replicas than ours\n",
                            v->views[i].replica->name);
         for (size_t k = 0; s != NULL && k < s->peers_n; k++)
-            if (s->peers[k].state == ZMQNET_STATE_UP && s->peers[k].cause == ZMQNET_CAUSE_LARGE_LOST)
+            if (s->peers[k].state == ZMQNET_STATE_UP &&
+                s->peers[k].cause == ZMQNET_CAUSE_LARGE_LOST)
                 zn_text_printf(out, "from %s to %s: %s; lower the MTU there, or let ICMP pass\n",
                                s->name, s->peers[k].name, zmqnet_cause_text(s->peers[k].cause));
     }
@@ -148,7 +154,8 @@ static int status_of_all(const struct zn_views *v)
 {
     struct zn_text out = {0};
     static struct zn_connectivity m; /* too large for the stack */
-    size_t whole = 0, ready;
+    size_t sees_all = 0;
+    size_t ready;
     zn_connectivity_init(&m, v->peers);
     for (size_t i = 0; i < v->n; i++)
         if (strcmp(v->views[i].state, "unknown") == 0)
@@ -156,7 +163,7 @@ static int status_of_all(const struct zn_views *v)
     for (size_t i = 0; i < v->n; i++) {
         if (v->views[i].status != NULL)
             zn_connectivity_add(&m, (int)i, v->views[i].status);
-        whole += v->views[i].whole;
+        sees_all += v->views[i].sees_all;
     }
     zn_connectivity_analyze(&m);
     if (v->o->json) {
@@ -171,14 +178,14 @@ static int status_of_all(const struct zn_views *v)
     zn_output_text(&out);
     if (zn_set_is_empty(&m.majority))
         return ZN_EXIT_NO_QUORUM;
-    bool is_well =
-        zn_connectivity_is_full(&m) && whole == v->n && zn_log_tolerates_failure(v, &ready);
-    return is_well ? 0 : ZN_EXIT_DEGRADED;
+    bool is_healthy =
+        zn_connectivity_is_full(&m) && sees_all == v->n && zn_log_tolerates_failure(v, &ready);
+    return is_healthy ? 0 : ZN_EXIT_DEGRADED;
 }
 
 int zn_cmd_status(const struct zn_options *o)
 {
     struct zn_views *v = zn_views_open(o);
-    zn_views_query(v, ASK_MS, UINT64_MAX);
+    zn_views_query(v, QUERY_MS, UINT64_MAX);
     return o->name != NULL ? status_of_one(v) : status_of_all(v);
 }

@@ -3,9 +3,10 @@
  * `zmqnet top`: how busy each replica is, asked anew every second.
  *
  * A row is a replica of the mesh, or with -n NAME a peer of NAME. Rates are differences between two
- * answers of the same incarnation. A terminal is redrawn in place; any other output gets a JSON object
- * every second. SIGINT, SIGTERM and the end of the reader end the command.
+ * answers of the same incarnation. A terminal is redrawn in place; any other output gets a JSON
+ * object every second. SIGINT, SIGTERM and a closed output end the command.
  */
+#include <assert.h>
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,7 +19,7 @@
 #include "os/clock.h"
 
 #define INTERVAL_US 1000000ull
-#define ASK_MS 900
+#define QUERY_MS 900
 
 /* What the text and the JSON show of a row. */
 static const struct column {
@@ -37,9 +38,9 @@ enum { SEES, CALLS, ANSWERS, FAILED, WAITING, RTT, ENTRIES, COLUMNS };
 
 struct row {
     const char *name, *state, *endpoint;
-    enum zmqnet_cause cause;     /* of a state other than up */
-    bool has_log, leads, learns; /* the ordered log */
-    double values[COLUMNS];      /* NAN: not known */
+    enum zmqnet_cause cause; /* of a state other than up */
+    bool has_log, is_leader, is_learner;
+    double values[COLUMNS]; /* NAN: not known */
 };
 
 struct top {
@@ -54,7 +55,7 @@ struct top {
     } before[ZN_REPLICAS_MAX];
 };
 
-/* ---- counting ----------------------------------------------------------------------------- */
+/* ---- counting ---- */
 
 static double counter(const zmqnet_status *s, const char *name)
 {
@@ -96,23 +97,26 @@ static struct row row_of_replica(const struct zn_view *view)
         row.values[WAITING] += peer.values[WAITING];
         if (peer.values[RTT] > row.values[RTT])
             row.values[RTT] = peer.values[RTT];
-        row.learns |=
+        row.is_learner |=
             s->peers[i].state == ZMQNET_STATE_SELF && s->peers[i].role == ZMQNET_ROLE_LEARNER;
     }
     if (s != NULL) {
         row.values[CALLS] = counter(s, "broadcasts") + counter(s, "requests");
         row.values[ANSWERS] = counter(s, "delivered");
         row.has_log = s->logs_n > 0;
-        row.leads = row.has_log && strcmp(s->logs->leader, s->name) == 0;
+        row.is_leader = row.has_log && strcmp(s->logs->leader, s->name) == 0;
         row.values[ENTRIES] = row.has_log ? (double)s->logs->applied : 0;
     }
     return row;
 }
 
-/* Counts become rates. The time of a row is the uptime of the replica that answered, so delays on the way do not count. */
+/* Counts become rates. The time of a row is the uptime of the replica that answered, so delays on
+ * the way do not count. */
 static void add_row(struct top *t, struct row row, const struct zn_view *view)
 {
-    struct before *before = &t->before[t->n], now = {0};
+    assert(t->n < ZN_REPLICAS_MAX);
+    struct before *before = &t->before[t->n];
+    struct before now = {0};
     if (view->status != NULL) {
         now.incarnation = view->status->incarnation;
         now.at_us = view->status->uptime_us;
@@ -130,32 +134,40 @@ static void add_row(struct top *t, struct row row, const struct zn_view *view)
     t->rows[t->n++] = row;
 }
 
-static void look(struct top *t)
+static void sample(struct top *t)
 {
     const struct zn_view *one = &t->views->views[0];
-    zn_views_query(t->views, ASK_MS, UINT64_MAX);
+    zn_views_query(t->views, QUERY_MS, UINT64_MAX);
     t->n = 0;
-    for (size_t i = 0; i < t->views->n && t->o->name == NULL; i++)
-        add_row(t, row_of_replica(&t->views->views[i]), &t->views->views[i]);
-    for (size_t i = 0; t->o->name != NULL && one->status != NULL && i < one->status->peers_n; i++)
-        if (one->status->peers[i].state != ZMQNET_STATE_SELF)
-            add_row(t, row_of_peer(&one->status->peers[i]), one);
+    if (t->o->name == NULL) {
+        for (size_t i = 0; i < t->views->n; i++)
+            add_row(t, row_of_replica(&t->views->views[i]), &t->views->views[i]);
+    } else if (one->status != NULL) {
+        for (size_t i = 0; i < one->status->peers_n; i++)
+            if (one->status->peers[i].state != ZMQNET_STATE_SELF)
+                add_row(t, row_of_peer(&one->status->peers[i]), one);
+    }
 }
 
-/* ---- showing ------------------------------------------------------------------------------ */
+/* ---- output ---- */
 
-/* A peer tells neither whom it sees nor of its log. */
+/* With -n the rows are peers, whose own view and log are unknown. */
 static bool is_shown(const struct top *t, size_t column, bool has_log)
 {
-    return column == SEES ? t->o->name == NULL : column != ENTRIES || has_log;
+    if (column == SEES)
+        return t->o->name == NULL;
+    return column != ENTRIES || has_log;
 }
 
 static void put_text(const struct top *t, struct zn_text *out)
 {
     const struct zn_view *one = &t->views->views[0];
-    if (t->o->name != NULL)
-        zn_text_printf(out, "%s %s%s%s\n", t->o->name, one->state, one->status != NULL ? "" : ": ",
-                       one->status != NULL ? "" : ZN_VIEW_CAUSE(one));
+    if (t->o->name != NULL) {
+        zn_text_printf(out, "%s %s", t->o->name, one->state);
+        if (one->status == NULL)
+            zn_text_printf(out, ": %s", ZN_VIEW_CAUSE(one));
+        zn_text_add(out, "\n");
+    }
     size_t table = out->n;
     zn_text_add(out, "name\tstate");
     for (size_t i = 0; i < COLUMNS; i++)
@@ -163,10 +175,11 @@ static void put_text(const struct top *t, struct zn_text *out)
             zn_text_printf(out, "\t%s", columns[i].head);
     for (size_t r = 0; r < t->n; r++) {
         const struct row *row = &t->rows[r];
-        zn_text_printf(out, "\n%s\t%s%s", row->name, row->state,
-                       row->leads    ? ", leads"
-                       : row->learns ? ", learns"
-                                     : "");
+        zn_text_printf(out, "\n%s\t%s", row->name, row->state);
+        if (row->is_leader)
+            zn_text_add(out, ", leader");
+        else if (row->is_learner)
+            zn_text_add(out, ", learner");
         for (size_t i = 0; i < COLUMNS; i++) {
             double value = row->values[i];
             if (!is_shown(t, i, t->has_log))
@@ -203,34 +216,38 @@ static void put_json(const struct top *t, struct zn_text *out)
                 zn_json_add(out, columns[i].kind == RATE ? "%s:%.1f" : "%s:%.0f", columns[i].key,
                             row->values[i]);
         if (row->has_log)
-            zn_json_add(out, "'leads':%hhd", row->leads);
+            zn_json_add(out, "'leads':%hhd", row->is_leader);
         zn_json_add(out, "}");
     }
     zn_json_add(out, "]}\n");
 }
 
-static double work(const struct row *row)
+static double priority(const struct row *row)
 {
+    if (row->cause != ZMQNET_CAUSE_NONE)
+        return (double)INFINITY;
     double sum = row->values[CALLS] + row->values[ANSWERS];
-    return row->cause != ZMQNET_CAUSE_NONE ? (double)INFINITY : isnan(sum) ? 0 : sum;
+    return isnan(sum) ? 0 : sum;
 }
 
-/* Those with trouble first, then the busiest. */
-static int by_work(const void *a, const void *b)
+/* Failing replicas first, then the busiest. */
+static int by_priority(const void *a, const void *b)
 {
-    return (work(b) > work(a)) - (work(b) < work(a));
+    return (priority(b) > priority(a)) - (priority(b) < priority(a));
 }
 
-/* Rows that have no place on the terminal are left out. Clears only the rest of each line and of the screen: a cleared
- * screen would flicker. */
+/* Rows that do not fit the terminal are left out. Clears only the rest of each line and of the
+ * screen: a cleared screen would flicker. */
 static void redraw(struct top *t)
 {
     struct winsize window;
-    struct zn_text page = {0}, out = {0};
-    size_t all = t->n, heads = t->o->name != NULL ? 2 : 1;
+    struct zn_text page = {0};
+    struct zn_text out = {0};
+    size_t all = t->n;
+    size_t heads = t->o->name != NULL ? 2 : 1;
     if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &window) == 0 && window.ws_row >= heads + 3 &&
         all + heads >= window.ws_row) {
-        qsort(t->rows, all, sizeof *t->rows, by_work);
+        qsort(t->rows, all, sizeof *t->rows, by_priority);
         t->n = window.ws_row - heads - 2; /* two lines: the rest in words, and the cursor */
     }
     put_text(t, &page);
@@ -247,18 +264,19 @@ static void redraw(struct top *t)
     zn_output_text(&out);
 }
 
-/* ---- the command -------------------------------------------------------------------------- */
+/* ---- the command ---- */
 
 int zn_cmd_top(const struct zn_options *o)
 {
     static struct top t = {0}; /* too large for the stack */
     struct zn_text out = {0};
-    uint64_t next_us = zn_clock_us(), now = next_us;
+    uint64_t next_us = zn_clock_us();
+    uint64_t now = next_us;
     bool redraws = !o->json && isatty(STDOUT_FILENO);
     t.o = o;
     t.views = zn_views_open(o);
     while (!zn_output_gone() && zn_command_signal((unsigned)((next_us - now) / 1000)) == 0) {
-        look(&t);
+        sample(&t);
         if (zn_command_signal(0) != 0)
             break; /* before all replicas have answered */
         if (redraws)
@@ -267,7 +285,9 @@ int zn_cmd_top(const struct zn_options *o)
             put_json(&t, &out);
         zn_output_text(&out);
         now = zn_clock_us();
-        next_us = next_us + INTERVAL_US > now ? next_us + INTERVAL_US : now;
+        next_us += INTERVAL_US;
+        if (next_us < now)
+            next_us = now;
     }
     return 0;
 }

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * `zmqnet trace ID`: asks all replicas for the steps of a message, and prints them as one time line.
+ * `zmqnet trace ID`: asks all replicas for the steps of a message, and prints them as one timeline.
  *
- * Exit 0: at least one replica remembers the message; 1: no replica that answers does. Without any answer
- * the exit code says why.
+ * Exit 0: at least one replica remembers the message; 1: no replica that answers does. Without any
+ * answer the exit code says why.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -15,10 +15,11 @@
 #include "cli/views/timeline.h"
 #include "os/clock.h"
 
-#define ASK_MS 1000
+#define QUERY_MS 1000
 #define ROWS_MAX 64
 
-/* How far back each replica remembers, or why it does not answer. Of very many replicas only the latter. */
+/* How far back each replica remembers, or why it does not answer. Of very many replicas only the
+ * latter. */
 static void replicas_text(const struct zn_views *v, struct zn_text *out)
 {
     size_t table = out->n;
@@ -47,7 +48,7 @@ static void replicas_json(const struct zn_views *v, struct zn_text *out)
     zn_json_add(out, "]");
 }
 
-/* No replica has told a step. */
+/* No replica has reported a step. */
 static int report_nothing(const struct zn_views *v, const char *id)
 {
     struct zn_text replicas = {0};
@@ -100,6 +101,8 @@ int zn_cmd_trace(const struct zn_options *o)
     struct zn_views *v = zn_views_open(o);
     for (size_t i = 0; i < v->n; i++)
         v->views[i].trace = id;
-    zn_views_query(v, ASK_MS, UINT64_MAX);
-    return zn_command_signal(0) != 0 ? 0 : report(v, o->args[0]);
+    zn_views_query(v, QUERY_MS, UINT64_MAX);
+    if (zn_command_signal(0) != 0)
+        return 0;
+    return report(v, o->args[0]);
 }

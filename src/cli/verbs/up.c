@@ -2,14 +2,18 @@
 /*
  * `zmqnet up`: every replica of the peers file as a child process.
  *
- * One thread starts the children, reads their output, and has the signals. Each child runs this program in its own process
- * group, so that Ctrl-C reaches only the parent. The kernel ends the children if the parent dies.
+ * One thread starts the children, reads their output, and handles signals. Each child runs this
+ * program in its own process group, so that Ctrl-C reaches only the parent. The kernel terminates
+ * the children if the parent dies.
  *
- * Good path: all replicas are ready, SIGINT or SIGTERM comes, each child ends by itself, exit 0.
- * The parent reports a dead child and, with --restart, starts the child again after a second. After the exit codes 2
- * and 7 there is no restart: arguments, files or keys are wrong. Exit 1: a child stayed dead, failed while stopping, or
- * had to be killed, three seconds after the first signal or at the second.
+ * The parent reports a child that dies and, with --restart, restarts it after a second; but not
+ * after exit code 2 or 7, which mean wrong arguments, files or keys.
+ *
+ * Exit 0: every child exited cleanly after SIGINT or SIGTERM.
+ * Exit 1: a child stayed dead, failed while stopping, or had to be killed after three seconds.
+ * A second signal kills the children at once.
  */
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -45,8 +49,8 @@ struct child {
     pid_t pid;                                     /* 0: not running */
     bool ready;                                    /* has written its ready line */
     struct stream {
-        int fd;              /* -1: closed */
-        struct zn_text part; /* of a line */
+        int fd;                 /* -1: closed */
+        struct zn_text pending; /* an incomplete line */
     } out, err;
     uint64_t start_us; /* when to start it; UINT64_MAX: not again */
 };
@@ -63,7 +67,7 @@ struct up {
     int code;
 };
 
-/* ---- output ------------------------------------------------------------------------------- */
+/* ---- output ---- */
 
 static void on_ready(struct up *u, struct child *c)
 {
@@ -78,8 +82,9 @@ static void on_ready(struct up *u, struct child *c)
         zn_spool_warn(&u->err, "%zu/%zu replicas ready", u->n, u->n);
 }
 
-/* Each line of text gets the name of the replica, and so does each event in JSON; `ready` already has it. */
-static void pass_on(struct up *u, struct child *c, bool is_out, const char *line, size_t n)
+/* Each line of text gets the name of the replica, and so does each event in JSON; `ready` already
+ * has it. */
+static void forward_line(struct up *u, struct child *c, bool is_out, const char *line, size_t n)
 {
     static const char event[] = "{\"v\":1,\"event\":";
     struct zn_text text = {0};
@@ -104,55 +109,66 @@ static void read_lines(struct up *u, struct child *c, struct stream *s)
 {
     static char bytes[READ_BYTES];
     ssize_t n = read(s->fd, bytes, sizeof bytes);
-    if (s->part.failed) /* a part is lost, and not all that follows */
-        zn_text_free(&s->part);
+    if (s->pending.failed) /* out of memory: drop this fragment, and carry on */
+        zn_text_free(&s->pending);
     if (n > 0) {
-        zn_text_bytes(&s->part, bytes, (size_t)n);
+        zn_text_bytes(&s->pending, bytes, (size_t)n);
     } else {
         close(s->fd);
         s->fd = -1;
-        if (s->part.n > 0)
-            zn_text_bytes(&s->part, "\n", 1);
+        if (s->pending.n > 0)
+            zn_text_bytes(&s->pending, "\n", 1);
     }
     size_t done = 0;
-    for (const char *line, *end; done < s->part.n; done = (size_t)(end + 1 - s->part.bytes)) {
-        line = s->part.bytes + done;
-        end = memchr(line, '\n', s->part.n - done);
+    while (done < s->pending.n) {
+        const char *line = s->pending.bytes + done;
+        const char *end = memchr(line, '\n', s->pending.n - done);
         if (end == NULL)
             break;
-        pass_on(u, c, s == &c->out, line, (size_t)(end + 1 - line));
+        size_t line_bytes = (size_t)(end + 1 - line);
+        forward_line(u, c, s == &c->out, line, line_bytes);
+        done += line_bytes;
     }
-    s->part.n -= done;
-    if (s->part.n > 0)
-        memmove(s->part.bytes, s->part.bytes + done, s->part.n);
+    s->pending.n -= done;
+    if (s->pending.n > 0)
+        memmove(s->pending.bytes, s->pending.bytes + done, s->pending.n);
 }
 
-/* ---- a child ------------------------------------------------------------------------------ */
+/* ---- a child ---- */
 
-/* In the child, between fork and exec. Its arguments have all options, so a variable of `serve` is not meant for every
- * replica; and only the parent reports readiness to the service manager. */
-static void become(const struct up *u, struct child *c, const int out[2], const int err[2],
-                   pid_t parent)
+/* Runs in the child after fork(). All options are passed as arguments, and their environment
+ * variables are cleared: those of `serve` are not meant for every replica. Only the parent reports
+ * readiness to the service manager. */
+static void exec_replica(const struct up *u, struct child *c, const int out[2], const int err[2],
+                         pid_t parent)
 {
     const struct zn_options *o = u->o;
-    char verbosity[8], *args[ARGS_MAX] = {"zmqnet", "serve"};
+    char verbosity[8];
     snprintf(verbosity, sizeof verbosity, "%d", (int)o->verbosity);
-    const char *const given[] = {"--name",
-                                 c->name,
-                                 "--peers",
-                                 o->peers,
-                                 "--verbosity",
-                                 verbosity,
-                                 o->json ? "--json" : "",
-                                 o->quiet ? "--quiet" : "",
-                                 o->no_color ? "--no-color" : "",
-                                 c->data,
-                                 c->http,
-                                 o->http_token != NULL ? "--http-token" : "",
-                                 o->http_token != NULL ? o->http_token : ""};
-    for (size_t i = 0, n = 2; i < sizeof given / sizeof given[0]; i++)
-        if (given[i][0] != '\0')
-            args[n++] = (char *)given[i];
+    const char *args[ARGS_MAX] = {"zmqnet", "serve"};
+    size_t n = 2;
+    args[n++] = "--name";
+    args[n++] = c->name;
+    args[n++] = "--peers";
+    args[n++] = o->peers;
+    args[n++] = "--verbosity";
+    args[n++] = verbosity;
+    if (o->json)
+        args[n++] = "--json";
+    if (o->quiet)
+        args[n++] = "--quiet";
+    if (o->no_color)
+        args[n++] = "--no-color";
+    if (c->data[0] != '\0')
+        args[n++] = c->data;
+    if (c->http[0] != '\0')
+        args[n++] = c->http;
+    if (o->http_token != NULL) {
+        args[n++] = "--http-token";
+        args[n++] = o->http_token;
+    }
+    assert(n < ARGS_MAX);
+
     for (size_t i = 0; i < zn_option_rows_n; i++) {
         char name[ZN_OPTION_VARIABLE_MAX];
         zn_option_variable(&zn_option_rows[i], name);
@@ -165,32 +181,39 @@ static void become(const struct up *u, struct child *c, const int out[2], const 
     if (getppid() != parent || dup2(null, STDIN_FILENO) < 0 || dup2(out[1], STDOUT_FILENO) < 0 ||
         dup2(err[1], STDERR_FILENO) < 0)
         _exit(ZN_EXIT_FAILED);
-    execv("/proc/self/exe", args);
+    execv("/proc/self/exe", (char *const *)args);
     zn_output_warn("/proc/self/exe cannot be run: %s", strerror(errno));
     _exit(ZN_EXIT_FAILED);
 }
 
-/* `status` as of waitpid(); -1: the child did not start. Arguments, files or keys that are wrong would be wrong again. */
-static void on_end(struct up *u, struct child *c, int status)
+/* `status` is from waitpid(); -1: the child did not start. */
+static void on_child_exit(struct up *u, struct child *c, int status)
 {
-    bool stops = u->stop_us != 0, exited = status >= 0 && WIFEXITED(status);
-    int code = exited ? WEXITSTATUS(status) : status < 0 ? 0 : WTERMSIG(status);
+    bool stopping = u->stop_us != 0;
+    bool exited = status >= 0 && WIFEXITED(status);
+    int code = 0; /* the exit code, or the signal */
+    if (exited)
+        code = WEXITSTATUS(status);
+    else if (status >= 0)
+        code = WTERMSIG(status);
     size_t running = 0;
     c->pid = 0;
     for (size_t i = 0; i < u->n; i++)
         running += u->children[i].pid != 0;
     /* SIGTERM kills a child before the child has set up its signals; nothing was open then. */
-    if (stops && (code == 0 || (!exited && code == SIGTERM)))
+    if (stopping && (code == 0 || (!exited && code == SIGTERM)))
         return;
-    if (status >= 0)
-        zn_spool_warn(&u->err, exited ? "%s ended: exit code %d" : "%s ended: killed by signal %d",
-                      c->name, code);
-    if (!stops)
+    if (exited)
+        zn_spool_warn(&u->err, "%s exited with code %d", c->name, code);
+    else if (status >= 0)
+        zn_spool_warn(&u->err, "%s was killed by signal %d", c->name, code);
+    if (!stopping)
         zn_spool_warn(&u->err, "%zu/%zu replicas are running", running, u->n);
-    if (!stops && u->o->restart &&
-        !(exited && (code == ZN_EXIT_USAGE || code == ZN_EXIT_SECURITY))) {
+    bool is_permanent = exited && (code == ZN_EXIT_USAGE || code == ZN_EXIT_SECURITY);
+    if (!stopping && u->o->restart && !is_permanent) {
         c->start_us = zn_clock_us() + RESTART_US;
-    } else if (u->code == 0 && (!stops || c->ready)) { /* other children had nothing to finish */
+    } else if (u->code == 0 && (!stopping || c->ready)) {
+        /* A child that is stopped before it is ready had nothing to finish. */
         u->code = ZN_EXIT_FAILED;
     }
     c->ready = false;
@@ -198,18 +221,21 @@ static void on_end(struct up *u, struct child *c, int status)
 
 static void start(struct up *u, struct child *c)
 {
-    int out[2] = {-1, -1}, err[2] = {-1, -1};
-    pid_t parent = getpid(), pid = -1;
+    int out[2] = {-1, -1};
+    int err[2] = {-1, -1};
+    pid_t parent = getpid();
+    pid_t pid = -1;
+    assert(c->pid == 0);
     c->start_us = UINT64_MAX;
     if (pipe2(out, O_CLOEXEC) == 0 && pipe2(err, O_CLOEXEC) == 0)
         pid = fork();
     if (pid == 0)
-        become(u, c, out, err, parent);
+        exec_replica(u, c, out, err, parent);
     if (pid < 0) {
         zn_spool_warn(&u->err, "%s cannot be started: %s", c->name, strerror(errno));
         close(out[0]);
         close(err[0]);
-        on_end(u, c, -1);
+        on_child_exit(u, c, -1);
     } else {
         c->pid = pid;
         c->out.fd = out[0];
@@ -219,7 +245,7 @@ static void start(struct up *u, struct child *c)
     close(err[1]);
 }
 
-/* ---- the end ------------------------------------------------------------------------------ */
+/* ---- shutdown ---- */
 
 static void signal_children(const struct up *u, int signal)
 {
@@ -238,7 +264,7 @@ static void stop(struct up *u)
     signal_children(u, SIGTERM);
 }
 
-/* A stall of the machine also stops the children, so the time of the children begins again. */
+/* A stall of the machine also pauses the children, so their grace period restarts. */
 static void kill_due(struct up *u)
 {
     uint64_t now = zn_clock_us();
@@ -267,31 +293,31 @@ static void on_signal(struct up *u)
     }
 }
 
-/* ---- the loop ----------------------------------------------------------------------------- */
+/* ---- the loop ---- */
 
 /* Returns whether a child runs, or will. */
-static bool turn(struct up *u)
+static bool run_once(struct up *u)
 {
     struct pollfd fds[3 + 2 * ZN_REPLICAS_MAX] = {
         {u->signal_fd, POLLIN, 0},
         {u->stop_us == 0 ? u->out.wake_fd : -1, POLLIN, 0},
-        {u->stop_us == 0 ? u->out.fd : -1, 0, 0}, /* the end of the reader */
+        {u->stop_us == 0 ? u->out.fd : -1, 0, 0}, /* the reader hangs up */
     };
     struct pollfd *streams = fds + 3;
     uint64_t next_us = u->kill_us;
-    bool left = false;
+    bool has_children = false;
     for (size_t i = 0; i < u->n; i++) {
         struct child *c = &u->children[i];
         if (u->stop_us == 0 && c->start_us <= zn_clock_us())
             start(u, c);
         if (u->stop_us == 0 && c->start_us < next_us)
             next_us = c->start_us;
-        left |= c->pid != 0 || (u->stop_us == 0 && c->start_us != UINT64_MAX);
+        has_children |= c->pid != 0 || (u->stop_us == 0 && c->start_us != UINT64_MAX);
         streams[2 * i] = (struct pollfd){c->out.fd, POLLIN, 0};
         streams[2 * i + 1] = (struct pollfd){c->err.fd, POLLIN, 0};
     }
-    if (!left || poll(fds, 3 + 2 * u->n, zn_clock_left_ms(next_us)) < 0)
-        return left;
+    if (!has_children || poll(fds, 3 + 2 * u->n, zn_clock_left_ms(next_us)) < 0)
+        return has_children;
     for (size_t i = 0; i < u->n; i++) {
         struct child *c = &u->children[i];
         int status = -1;
@@ -301,7 +327,7 @@ static bool turn(struct up *u)
             read_lines(u, c, &c->err);
         if (c->pid != 0 && c->out.fd < 0 && c->err.fd < 0) {
             waitpid(c->pid, &status, 0);
-            on_end(u, c, status);
+            on_child_exit(u, c, status);
         }
     }
     if (fds[0].revents != 0)
@@ -312,9 +338,9 @@ static bool turn(struct up *u)
     return true;
 }
 
-/* ---- the command -------------------------------------------------------------------------- */
+/* ---- the command ---- */
 
-/* Each replica has a folder of its own in that of --data, and answers HTTP at the port after that of the one before. */
+/* Each replica gets a subdirectory of --data, and the next HTTP port. */
 static void prepare_children(struct up *u)
 {
     const struct zn_options *o = u->o;
@@ -327,12 +353,13 @@ static void prepare_children(struct up *u)
     if (o->data != NULL && strlen(o->data) + ZN_NAME_MAX + 16 > ARG_MAX_BYTES)
         zn_command_fail(o, ZN_PROBLEM_USAGE, "use a shorter one", "--data: the path is too long");
     if (o->data != NULL && mkdir(o->data, 0700) != 0 && errno != EEXIST)
-        zn_command_fail(o, ZN_PROBLEM_USAGE, "name a folder that can be made", "--data: %s: %s",
-                        o->data, strerror(errno));
+        zn_command_fail(o, ZN_PROBLEM_USAGE, "name a directory that can be created",
+                        "--data: %s: %s", o->data, strerror(errno));
     for (size_t i = 0; i < u->n; i++) {
         struct child *c = &u->children[i];
         c->name = zmqnet_peers_get(u->peers, i)->name;
-        c->out.fd = c->err.fd = -1;
+        c->out.fd = -1;
+        c->err.fd = -1;
         snprintf(c->label, sizeof c->label, "%-*s | ", zn_command_names_width(u->peers), c->name);
         if (o->data != NULL)
             snprintf(c->data, sizeof c->data, "--data=%s/%s", o->data, c->name);
@@ -353,7 +380,7 @@ int zn_cmd_up(const struct zn_options *o)
     zn_spool_open(&u.out, STDOUT_FILENO, &u.err);
     zn_spool_open(&u.err, STDERR_FILENO, NULL);
     bool writable = u.out.error == 0;
-    while (writable && turn(&u)) {
+    while (writable && run_once(&u)) {
     }
     if (u.stop_us == 0 && writable)
         zn_spool_warn(&u.err, "no replica is running any more; the lines above say why");

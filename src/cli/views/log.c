@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The part of `zmqnet status` about the ordered log. Each replica that answers reports its own log. For the others, only
- * the leader's last report is known.
+ * The part of `zmqnet status` about the replicated log. Each replica that answers reports its own
+ * log. For the others, only the leader's last report is known.
  */
 #include "cli/views/log.h"
 
@@ -10,20 +10,23 @@
 
 #include "format/connectivity.h"
 
-/* The answer that knows most: the leader's own, or that of a replica which has a leader; of several the newest. NULL: no
- * log. */
-static const zmqnet_status *newest(const struct zn_views *v)
+/* The most authoritative status: the leader's own, else that of a replica which knows a leader. The
+ * highest term breaks ties. NULL: no log. */
+static const zmqnet_status *best_status(const struct zn_views *v)
 {
     const zmqnet_status *best = NULL;
-    int most = 0;
+    int best_rank = 0;
     for (size_t i = 0; i < v->n; i++) {
         const zmqnet_status *s = v->views[i].status;
         if (s == NULL || s->logs_n == 0)
             continue;
-        int knows = 1 + (s->logs->leader[0] != '\0') + (strcmp(s->logs->leader, s->name) == 0);
-        if (best == NULL || knows > most || (knows == most && s->logs->term > best->logs->term)) {
+        bool has_leader = s->logs->leader[0] != '\0';
+        bool is_leader = strcmp(s->logs->leader, s->name) == 0;
+        int rank = has_leader + is_leader;
+        if (best == NULL || rank > best_rank ||
+            (rank == best_rank && s->logs->term > best->logs->term)) {
             best = s;
-            most = knows;
+            best_rank = rank;
         }
     }
     return best;
@@ -45,7 +48,8 @@ static const struct zmqnet_raft_status *log_of(const struct zn_views *v, const c
     return s != NULL && s->logs_n > 0 ? s->logs : NULL;
 }
 
-/* Why the members are not those of the file. The leader cannot tell a replica without a log from one that is down. */
+/* Why the members are not those of the file. The leader cannot tell a replica without a log from
+ * one that is down. */
 static void put_change(const struct zn_views *v, const struct zmqnet_raft_status *log,
                        struct zn_text *out)
 {
@@ -55,7 +59,7 @@ static void put_change(const struct zn_views *v, const struct zmqnet_raft_status
         text = zmqnet_peers_find(v->peers, log->changing) < 0 ? "is leaving" : "is joining";
     if (log->change == ZMQNET_CHANGE_AWAY && s != NULL)
         text = s->logs_n > 0 ? "runs, and has not joined yet"
-                             : "runs without an ordered log: start it with --data FOLDER";
+                             : "runs without a replicated log: start it with --data DIR";
     zn_text_printf(out, "%s %s", log->changing, text);
 }
 
@@ -65,7 +69,7 @@ static bool is_voter(enum zmqnet_role role)
     return role != ZMQNET_ROLE_NONE && role != ZMQNET_ROLE_OBSERVER;
 }
 
-/* Before the log is formed, all replicas of the peers file. */
+/* Before bootstrap, all replicas of the peers file. */
 static size_t members_n(const struct zn_views *v, const zmqnet_status *s)
 {
     size_t n = 0;
@@ -76,7 +80,7 @@ static size_t members_n(const struct zn_views *v, const zmqnet_status *s)
 
 bool zn_log_tolerates_failure(const struct zn_views *v, size_t *ready)
 {
-    const zmqnet_status *best = newest(v);
+    const zmqnet_status *best = best_status(v);
     /* The roles are those of the first log. A further one may need any replica. */
     *ready = 0;
     for (size_t i = 0; i < v->n; i++)
@@ -84,21 +88,26 @@ bool zn_log_tolerates_failure(const struct zn_views *v, size_t *ready)
     if (best != NULL && best->logs_n > 1 && *ready < v->n)
         return false;
     *ready = 0;
-    for (size_t i = 0; best != NULL && i < best->peers_n && best->logs->leader[0] != '\0'; i++) {
-        const struct zmqnet_raft_status *log = log_of(v, best->peers[i].name);
-        enum zmqnet_role role = best->peers[i].role;
-        *ready += log != NULL && log->ready &&
-                  (role == ZMQNET_ROLE_WITNESS ||
-                   (role == ZMQNET_ROLE_MEMBER && strcmp(log->leader, best->logs->leader) == 0));
-    }
-    if (best == NULL || *ready > members_n(v, best) / 2 + 1)
+    if (best == NULL)
         return true;
-    /* A third member whose folder was lost is on its way back. */
+    for (size_t i = 0; i < best->peers_n && best->logs->leader[0] != '\0'; i++) {
+        const struct zmqnet_raft_status *log = log_of(v, best->peers[i].name);
+        if (log == NULL || !log->ready)
+            continue;
+        enum zmqnet_role role = best->peers[i].role;
+        bool same_leader = strcmp(log->leader, best->logs->leader) == 0;
+        if (role == ZMQNET_ROLE_WITNESS || (role == ZMQNET_ROLE_MEMBER && same_leader))
+            *ready += 1;
+    }
+    if (*ready > members_n(v, best) / 2 + 1)
+        return true;
+    /* Fewer than three members can never tolerate a failure, so all being ready is enough; unless a
+     * third one is rejoining after the loss of its data directory. */
     return members_n(v, best) < 3 && *ready == members_n(v, best) &&
            best->logs->change == ZMQNET_CHANGE_COMPLETE;
 }
 
-/* Behind "learns". */
+/* The catch-up progress of a learner. */
 static void put_progress(const struct zmqnet_peer_status *p, struct zn_text *out)
 {
     if (p->learned > 0)
@@ -107,7 +116,8 @@ static void put_progress(const struct zmqnet_peer_status *p, struct zn_text *out
         zn_text_printf(out, ", about %" PRIu32 " s", p->learns_s);
 }
 
-/* Each log has its own leader, and only that one knows the state of a change. NULL: no leader with our peers file answers. */
+/* Each log has its own leader, and only that one knows the state of a change. NULL: no leader with
+ * our peers file answers. */
 static const struct zmqnet_raft_status *at_leader(const struct zn_views *v, const char *log)
 {
     for (size_t i = 0; i < v->n; i++) {
@@ -121,7 +131,7 @@ static const struct zmqnet_raft_status *at_leader(const struct zn_views *v, cons
 
 bool zn_log_is_complete(const struct zn_views *v, struct zn_text *why)
 {
-    const zmqnet_status *s = newest(v);
+    const zmqnet_status *s = best_status(v);
     if (s == NULL) {
         zn_text_add(why, "no replica that answers keeps one");
     } else if (strcmp(s->logs->leader, s->name) != 0) {
@@ -159,6 +169,19 @@ static void put_index(uint64_t index, struct zn_text *out)
         zn_text_add(out, "\t-");
 }
 
+static const char *state_name(enum zmqnet_role role, const struct zmqnet_raft_status *log)
+{
+    if (role == ZMQNET_ROLE_LEARNER)
+        return "learner";
+    if (log->ready)
+        return "ready";
+    if (log->healing)
+        return "recovering";
+    if (log->leader[0] == '\0')
+        return "knows no leader";
+    return "catching up";
+}
+
 static void put_row(const struct zn_views *v, const struct zmqnet_peer_status *p,
                     struct zn_text *out)
 {
@@ -181,15 +204,10 @@ static void put_row(const struct zn_views *v, const struct zmqnet_peer_status *p
         else if (own->differs_since != 0)
             zn_text_printf(out, "differs since entry %" PRIu64, own->differs_since);
         else
-            zn_text_add(out, p->role == ZMQNET_ROLE_LEARNER ? "learns"
-                             : own->ready                   ? "ready"
-                             : own->healing                 ? "healing"
-                             : own->leader[0] == '\0'       ? "knows no leader"
-                                                            : "catching up");
-        put_progress(p, out); /* of a learner */
-        zn_text_add(out, p->role == ZMQNET_ROLE_OBSERVER  ? ", observes"
-                         : p->role == ZMQNET_ROLE_WITNESS ? ", witness"
-                                                          : "");
+            zn_text_add(out, state_name(p->role, own));
+        put_progress(p, out);
+        if (p->role == ZMQNET_ROLE_OBSERVER || p->role == ZMQNET_ROLE_WITNESS)
+            zn_text_printf(out, ", %s", zmqnet_role_name(p->role));
     } else if (v->n > 1) { /* it was asked */
         zn_text_add(out, status_of(v, p->name) ? "\t-\t-\t-\truns without a log"
                                                : "\t-\t-\t-\tdoes not answer");
@@ -203,8 +221,9 @@ static void put_leader(const struct zmqnet_raft_status *log, struct zn_text *out
     if (log->term == 0 && log->ready)
         zn_text_add(out, "kept by other replicas\n");
     else if (log->term == 0)
-        zn_text_add(out, "not formed yet: all members have to start with --data, and with the same "
-                         "--restore if any has one; their records name who has not\n");
+        zn_text_add(out,
+                    "not bootstrapped yet: all members have to start with --data, and with the "
+                    "same --restore if any has one; their log messages name who has not\n");
     else if (log->leader[0] == '\0')
         zn_text_printf(out, "no leader in term %" PRIu64 "\n", log->term);
     else
@@ -212,38 +231,42 @@ static void put_leader(const struct zmqnet_raft_status *log, struct zn_text *out
                        log->term, log->committed);
 }
 
-/* Why nothing is appended. Nobody knows what was acknowledged last, if most folders are lost. */
+/* Why the log makes no progress. If most data directories are lost, so is the commit index. */
 static void put_reasons(const struct zn_views *v, const zmqnet_status *s, struct zn_text *out)
 {
     bool has_leader = s->logs->leader[0] != '\0';
-    size_t members = members_n(v, s), healing = 0, write = 0;
+    size_t members = members_n(v, s);
+    size_t healing = 0;
+    size_t writable = 0;
     const zmqnet_status *last = s; /* that has the most entries */
     for (size_t i = 0; i < s->peers_n && s->logs->term != 0; i++) {
         const zmqnet_status *own = status_of(v, s->peers[i].name);
         enum zmqnet_role role = s->peers[i].role;
         if (own != NULL && own->logs_n > 0) {
-            write += is_voter(role) && own->logs->disk_error == 0;
+            writable += is_voter(role) && own->logs->disk_error == 0;
             healing += own->logs->healing && role != ZMQNET_ROLE_OBSERVER;
-            last = own->logs->last > last->logs->last ? own : last;
+            if (own->logs->last > last->logs->last)
+                last = own;
         } else if (!has_leader && (role == ZMQNET_ROLE_MEMBER || role == ZMQNET_ROLE_WITNESS)) {
             zn_text_printf(out, "  %s votes, and does not answer: start it\n", s->peers[i].name);
         }
     }
-    if (has_leader && s->logs->last > s->logs->committed && write <= members / 2)
-        zn_text_printf(out, "  nothing is appended: only %zu of %zu members can write\n", write,
+    if (has_leader && s->logs->last > s->logs->committed && writable <= members / 2)
+        zn_text_printf(out, "  nothing is appended: only %zu of %zu members can write\n", writable,
                        members);
     if (!has_leader && healing >= members - members / 2)
-        zn_text_printf(out,
-                       "  %zu of %zu replicas have lost entries or votes, and a majority has to "
-                       "remember them:\n  start them with the folders that they had, or restore a "
-                       "backup, or begin a new log with the\n  state of %s, which has entry "
-                       "%" PRIu64 ": zmqnet backup -n %s FILE\n",
-                       healing, members, last->name, last->logs->last, last->name);
+        zn_text_printf(
+            out,
+            "  %zu of %zu replicas have lost entries or votes, and a majority has to "
+            "remember them:\n  start them with the data directories that they had, or "
+            "restore a backup, or bootstrap a new log\n  with the state of %s, which has entry "
+            "%" PRIu64 ": zmqnet backup -n %s FILE\n",
+            healing, members, last->name, last->logs->last, last->name);
 }
 
 void zn_log_text(const struct zn_views *v, struct zn_text *out)
 {
-    const zmqnet_status *s = newest(v);
+    const zmqnet_status *s = best_status(v);
     if (s == NULL)
         return;
     const struct zmqnet_raft_status *log = s->logs;
@@ -255,7 +278,7 @@ void zn_log_text(const struct zn_views *v, struct zn_text *out)
                        "that runs has them:\n  start the one that led last\n",
                        log->last + 1, log->missing);
     size_t table = out->n;
-    zn_text_add(out, "  name\ton disk\tapplied\tfolder\t99% of syncs\tstate\n");
+    zn_text_add(out, "  name\ton disk\tapplied\tsize\tsync p99\tstate\n");
     for (size_t i = 0; i < s->peers_n; i++)
         if (s->peers[i].role != ZMQNET_ROLE_NONE || (log->term == 0 && !log->ready))
             put_row(v, &s->peers[i], out);

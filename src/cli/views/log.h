@@ -4,12 +4,14 @@
 
 #include "cli/views/views.h"
 
-/* The ordered log, with a row for each replica of the peers file; nothing if no answering replica keeps a log. */
+/* The replicated log, with a row for each replica of the peers file; nothing if no answering
+ * replica keeps a log. */
 void zn_log_text(const struct zn_views *views, struct zn_text *out);
-/* Whether the log goes on without any one of its replicas. True without a log, and with fewer than three members, of which
- * none can be missed. ready: set to how many are ready. */
+/* Whether the log survives the failure of any one replica. Also true without a log, and for fewer
+ * than three members that are all ready. Sets *ready to the number of ready replicas. */
 bool zn_log_tolerates_failure(const struct zn_views *views, size_t *ready);
-/* Whether every log has followed our peers file, and the first one is up to date everywhere. If not, `why` gets the reason. */
+/* Whether every log has followed our peers file, and the first one is up to date everywhere. If
+ * not, `why` gets the reason. */
 bool zn_log_is_complete(const struct zn_views *views, struct zn_text *why);
 
 #endif

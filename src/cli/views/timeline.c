@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The steps of a message at all replicas, as one time line.
+ * The steps of a message at all replicas, as one timeline.
  *
- * No clock of another machine is used. A replica says how long ago each of its steps was, by its own
- * monotonic clock, so a step is placed on the clock of this machine. The error is the way of the
- * answer, and the drift between two clocks since the step. So cause and effect have the last word:
- * the steps of a replica for a request are placed between the sending of the request and the answer, as
- * the coordinator saw them.
+ * Clocks need not be synchronized. A replica reports the age of each step by its own monotonic
+ * clock, which places the step on the local clock. The error is the network delay of the answer,
+ * plus the clock drift since the step. So causality takes precedence: the handling of a request is
+ * clamped between its sending and its reply, as the coordinator saw them.
  */
 #include "cli/views/timeline.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,7 +21,7 @@ static const char *peer_name(const struct zn_view *view, const struct zmqnet_ste
     return step->peer >= 0 ? view->status->peers[step->peer].name : "";
 }
 
-/* When a step ended; of an open step, when the replica told of it. */
+/* When a step ended; for an open step, when the replica reported it. */
 static uint64_t end_us(const struct zn_view *view, const struct zmqnet_step *step)
 {
     return step->age_us < view->answered_us ? view->answered_us - step->age_us : 0;
@@ -33,14 +33,14 @@ static uint64_t start_us(const struct zn_view *view, const struct zmqnet_step *s
     return step->took_us < end ? end - step->took_us : 0;
 }
 
-/* When `name` handled the request of the coordinator `asker`: not before the request was sent, and not
- * after the answer came. */
-static uint64_t between(const struct zn_view *views, size_t n, const char *asker, const char *name,
-                        uint64_t at_us)
+/* When `name` handled the request of the coordinator `coordinator`: not before the request was
+ * sent, and not after the answer came. */
+static uint64_t clamp_to_request(const struct zn_view *views, size_t n, const char *coordinator,
+                                 const char *name, uint64_t at_us)
 {
     for (size_t v = 0; v < n; v++) {
         const struct zn_view *view = &views[v];
-        if (view->status == NULL || strcmp(view->replica->name, asker) != 0)
+        if (view->status == NULL || strcmp(view->replica->name, coordinator) != 0)
             continue;
         for (size_t i = 0; i < view->status->steps_n; i++) {
             const struct zmqnet_step *step = &view->status->steps[i];
@@ -58,10 +58,10 @@ static uint64_t between(const struct zn_view *views, size_t n, const char *asker
     return at_us;
 }
 
-static void add(struct zn_timeline *line, enum zn_moment_kind kind, uint64_t at_us,
+static void add(struct zn_timeline *timeline, enum zn_moment_kind kind, uint64_t at_us,
                 const struct zn_view *view, const struct zmqnet_step *step)
 {
-    line->at[line->n++] = (struct zn_moment){
+    timeline->at[timeline->n++] = (struct zn_moment){
         .kind = kind,
         .at_us = at_us,
         .name = view->replica->name,
@@ -71,62 +71,68 @@ static void add(struct zn_timeline *line, enum zn_moment_kind kind, uint64_t at_
     };
 }
 
-static void add_step(struct zn_timeline *line, const struct zn_view *views, size_t n,
+static void add_step(struct zn_timeline *timeline, const struct zn_view *views, size_t n,
                      const struct zn_view *view, const struct zmqnet_step *step)
 {
-    uint64_t begun_us = start_us(view, step), at_us = end_us(view, step);
+    uint64_t begun_us = start_us(view, step);
+    uint64_t at_us = end_us(view, step);
     bool own = strcmp(peer_name(view, step), view->replica->name) == 0;
     switch (step->kind) {
     case ZMQNET_STEP_OUTCOME:
         if (!own && step->outcome != ZMQNET_OUTCOME_NEVER_SENT)
-            add(line, ZN_MOMENT_SENT, begun_us, view, step);
-        add(line, own ? ZN_MOMENT_OWN : ZN_MOMENT_OUTCOME, at_us, view, step);
+            add(timeline, ZN_MOMENT_SENT, begun_us, view, step);
+        add(timeline, own ? ZN_MOMENT_OWN : ZN_MOMENT_OUTCOME, at_us, view, step);
         return;
     case ZMQNET_STEP_HANDLED:
-        at_us = between(views, n, peer_name(view, step), view->replica->name, at_us);
-        add(line, ZN_MOMENT_HANDLED, at_us, view, step);
+        at_us = clamp_to_request(views, n, peer_name(view, step), view->replica->name, at_us);
+        add(timeline, ZN_MOMENT_HANDLED, at_us, view, step);
         return;
     case ZMQNET_STEP_RECEIPT:
     case ZMQNET_STEP_OPEN:
-        add(line, ZN_MOMENT_TAKEN, begun_us, view, step);
-        add(line, step->kind == ZMQNET_STEP_OPEN ? ZN_MOMENT_OPEN : ZN_MOMENT_RECEIPT, at_us, view,
-            step);
+        add(timeline, ZN_MOMENT_TAKEN, begun_us, view, step);
+        add(timeline, step->kind == ZMQNET_STEP_OPEN ? ZN_MOMENT_OPEN : ZN_MOMENT_RECEIPT, at_us,
+            view, step);
         return;
     case ZMQNET_STEP_SENT:
-        add(line, ZN_MOMENT_SENT, begun_us, view, step);
-        add(line, ZN_MOMENT_UNANSWERED, at_us, view, step);
+        add(timeline, ZN_MOMENT_SENT, begun_us, view, step);
+        add(timeline, ZN_MOMENT_UNANSWERED, at_us, view, step);
         return;
-    case ZMQNET_STEP_LATE: add(line, ZN_MOMENT_LATE, at_us, view, step); return;
-    case ZMQNET_STEP_WAITING: add(line, ZN_MOMENT_WAITING, at_us, view, step); return;
-    case ZMQNET_STEP_RUNNING: add(line, ZN_MOMENT_RUNNING, at_us, view, step); return;
+    case ZMQNET_STEP_LATE: add(timeline, ZN_MOMENT_LATE, at_us, view, step); return;
+    case ZMQNET_STEP_WAITING: add(timeline, ZN_MOMENT_WAITING, at_us, view, step); return;
+    case ZMQNET_STEP_RUNNING: add(timeline, ZN_MOMENT_RUNNING, at_us, view, step); return;
     default: return; /* of a later version */
     }
 }
 
 static int compare(const void *left, const void *right)
 {
-    const struct zn_moment *a = left, *b = right;
+    const struct zn_moment *a = left;
+    const struct zn_moment *b = right;
     if (a->at_us != b->at_us)
         return a->at_us < b->at_us ? -1 : 1;
-    return a->kind != b->kind ? (a->kind < b->kind ? -1 : 1) : strcmp(a->peer, b->peer);
+    if (a->kind != b->kind)
+        return a->kind < b->kind ? -1 : 1;
+    return strcmp(a->peer, b->peer);
 }
 
-bool zn_timeline_make(const struct zn_view *views, size_t n, struct zn_timeline *line)
+bool zn_timeline_make(const struct zn_view *views, size_t n, struct zn_timeline *timeline)
 {
     size_t steps = 0;
     for (size_t i = 0; i < n; i++)
-        steps += views[i].status != NULL ? views[i].status->steps_n : 0;
-    *line = (struct zn_timeline){.at = calloc(2 * steps + 1, sizeof *line->at)};
-    if (line->at == NULL)
+        if (views[i].status != NULL)
+            steps += views[i].status->steps_n;
+    *timeline = (struct zn_timeline){.at = calloc(2 * steps + 1, sizeof *timeline->at)};
+    if (timeline->at == NULL)
         return false;
     for (size_t i = 0; i < n; i++)
         for (size_t s = 0; views[i].status != NULL && s < views[i].status->steps_n; s++)
-            add_step(line, views, n, &views[i], &views[i].status->steps[s]);
-    qsort(line->at, line->n, sizeof *line->at, compare);
+            add_step(timeline, views, n, &views[i], &views[i].status->steps[s]);
+    assert(timeline->n <= 2 * steps);
+    qsort(timeline->at, timeline->n, sizeof *timeline->at, compare);
     return true;
 }
 
-/* ---- showing ------------------------------------------------------------------------------ */
+/* ---- output ---- */
 
 static const struct {
     const char *step; /* in JSON */
@@ -148,46 +154,52 @@ static const struct {
 
 static const char *from(const struct zn_moment *m) { return m->own ? "program" : "client"; }
 
-void zn_timeline_text(const struct zn_timeline *line, const zmqnet_peers *peers,
+static const char *outcome_text(const struct zn_moment *m)
+{
+    if (m->step->outcome == ZMQNET_OUTCOME_NEVER_SENT)
+        return "never sent";
+    if (m->kind == ZN_MOMENT_HANDLED || m->step->outcome == ZMQNET_OUTCOME_SELF)
+        return "handled";
+    return zmqnet_outcome_name(m->step->outcome);
+}
+
+void zn_timeline_text(const struct zn_timeline *timeline, const zmqnet_peers *peers,
                       struct zn_text *out)
 {
     size_t table = out->n;
-    for (size_t i = 0; i < line->n; i++) {
-        const struct zn_moment *m = &line->at[i];
+    for (size_t i = 0; i < timeline->n; i++) {
+        const struct zn_moment *m = &timeline->at[i];
         const struct zmqnet_step *step = m->step;
-        bool is_well = m->kind == ZN_MOMENT_SENT ||
-                       (kinds[m->kind].has_outcome && step->code == 0 && step->cause == 0);
-        if (is_well && line->n > MOMENTS_MAX)
+        bool is_routine = m->kind == ZN_MOMENT_SENT ||
+                          (kinds[m->kind].has_outcome && step->code == 0 && step->cause == 0);
+        if (is_routine && timeline->n > MOMENTS_MAX)
             continue;
-        zn_text_printf(out, "  %s\t%s\t", ZN_DURATION(m->at_us - line->at[0].at_us), m->name);
+        zn_text_printf(out, "  %s\t%s\t", ZN_DURATION(m->at_us - timeline->at[0].at_us), m->name);
         zn_text_printf(out, kinds[m->kind].text, m->kind == ZN_MOMENT_TAKEN ? from(m) : m->peer);
         if (m->kind == ZN_MOMENT_RECEIPT)
             zn_text_add(out, zmqnet_error_text(step->code));
         else if (kinds[m->kind].has_outcome && step->code != 0)
             zn_text_printf(out, "refused with code %" PRId32, step->code);
         else if (kinds[m->kind].has_outcome)
-            zn_text_add(out, step->outcome == ZMQNET_OUTCOME_NEVER_SENT ? "never sent"
-                             : m->kind == ZN_MOMENT_HANDLED || step->outcome == ZMQNET_OUTCOME_SELF
-                                 ? "handled"
-                                 : zmqnet_outcome_name(step->outcome));
+            zn_text_add(out, outcome_text(m));
         if (kinds[m->kind].has_outcome && step->cause != ZMQNET_CAUSE_NONE)
             zn_text_printf(out, ", %s", ZN_CAUSE(zn_hint_endpoint(peers, m->peer), step->cause));
         zn_text_add(out, "\n");
     }
     zn_text_columns(out, table);
-    if (line->n > MOMENTS_MAX)
+    if (timeline->n > MOMENTS_MAX)
         zn_text_add(out, "  and what went well, which --json has\n");
 }
 
-void zn_timeline_json(const struct zn_timeline *line, struct zn_text *out)
+void zn_timeline_json(const struct zn_timeline *timeline, struct zn_text *out)
 {
     zn_json_add(out, "'steps':[");
-    for (size_t i = 0; i < line->n; i++) {
-        const struct zn_moment *m = &line->at[i];
+    for (size_t i = 0; i < timeline->n; i++) {
+        const struct zn_moment *m = &timeline->at[i];
         const struct zmqnet_step *step = m->step;
         bool begins = m->kind == ZN_MOMENT_TAKEN || m->kind == ZN_MOMENT_SENT;
-        zn_json_add(out, "{'at_us':%ju,'name':%s,'step':%s", m->at_us - line->at[0].at_us, m->name,
-                    kinds[m->kind].step);
+        zn_json_add(out, "{'at_us':%ju,'name':%s,'step':%s", m->at_us - timeline->at[0].at_us,
+                    m->name, kinds[m->kind].step);
         if (m->kind == ZN_MOMENT_TAKEN)
             zn_json_add(out, "'from':%s", from(m));
         if (m->peer[0] != '\0')

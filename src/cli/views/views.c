@@ -2,20 +2,22 @@
 /*
  * Asks replicas for their views of the mesh, all at the same time, through one client.
  *
- * The client connects to every replica. The main thread looks at the connections of the client
- * every few milliseconds and asks each connected replica. A replica that is down is not asked: the
- * cause is known. The answers come in the loop of the client, which owns the view of an asked
- * replica until its latch is open. At the timeout, which is later for a far replica, the remaining replicas are asked with
- * the smallest timeout, to get their causes.
+ * The client connects to every replica. The main thread polls the connections of the client every
+ * few milliseconds and asks each connected replica. A replica that is down is not asked: the cause
+ * is known. The answers come in the loop of the client, which owns the view of an asked replica
+ * until its latch is open. At the timeout, which is later for a far replica, the remaining replicas
+ * are asked with the smallest timeout, to get their causes.
  */
 #include "cli/views/views.h"
+
+#include <assert.h>
 
 #include "format/connectivity.h"
 #include "os/clock.h"
 
-#define LOOK_MS 2
-#define LAST_ASK_MS 1
-#define ROUND_TRIPS 6 /* of TCP, ZMTP, HELLO and the question, and one to spare */
+#define POLL_MS 2
+#define LAST_QUERY_MS 1
+#define ROUND_TRIPS 6 /* of TCP, ZMTP, HELLO and the query, and one to spare */
 
 struct zn_views *zn_views_open(const struct zn_options *o)
 {
@@ -33,8 +35,8 @@ struct zn_views *zn_views_open(const struct zn_options *o)
     return &v;
 }
 
-static void settle(zmqnet_node *node, int rc, zmqnet_status *status, enum zmqnet_cause cause,
-                   void *arg)
+static void on_status(zmqnet_node *node, int rc, zmqnet_status *status, enum zmqnet_cause cause,
+                      void *arg)
 {
     struct zn_view *view = arg;
     (void)node;
@@ -45,21 +47,24 @@ static void settle(zmqnet_node *node, int rc, zmqnet_status *status, enum zmqnet
     zn_latch_open(&view->settled);
 }
 
-static void ask(struct zn_view *view, zmqnet_node *node, uint64_t end_us)
+static void query(struct zn_view *view, zmqnet_node *node, uint64_t end_us)
 {
     const char *name = view->replica->name;
-    uint32_t timeout_ms = (uint32_t)zn_clock_left_ms(end_us) + LAST_ASK_MS;
+    uint32_t timeout_ms = (uint32_t)zn_clock_left_ms(end_us) + LAST_QUERY_MS;
+    assert(!view->asked);
     view->asked = true;
-    int rc = view->trace.origin != 0
-                 ? zmqnet_trace_async(node, name, view->trace, timeout_ms, settle, view)
-                 : zmqnet_status_async(node, name, timeout_ms, settle, view);
+    int rc;
+    if (view->trace.origin != 0)
+        rc = zmqnet_trace_async(node, name, view->trace, timeout_ms, on_status, view);
+    else
+        rc = zmqnet_status_async(node, name, timeout_ms, on_status, view);
     if (rc != 0)
-        settle(node, rc, NULL, ZMQNET_CAUSE_NONE, view);
+        on_status(node, rc, NULL, ZMQNET_CAUSE_NONE, view);
 }
 
-/* Look at the client's connections. Returns whether there is a replica to wait for. A replica without distance has to
- * answer until near_us. */
-static bool look(struct zn_views *v, uint64_t near_us, uint64_t end_us)
+/* Queries each replica that has connected. Returns whether there is still one to wait for. The
+ * deadline of a replica is base_us plus its network delay, and at most end_us. */
+static bool poll_connections(struct zn_views *v, uint64_t base_us, uint64_t end_us)
 {
     zmqnet_status *own = NULL;
     uint64_t now_us = zn_clock_us();
@@ -69,16 +74,18 @@ static bool look(struct zn_views *v, uint64_t near_us, uint64_t end_us)
     for (size_t i = 0; i < v->n; i++) {
         struct zn_view *view = &v->views[i];
         int at = zmqnet_peers_find(v->peers, view->replica->name);
+        assert(at >= 0 && (size_t)at < own->peers_n);
         const struct zmqnet_peer_status *connection = &own->peers[at];
-        uint64_t far_us = ROUND_TRIPS * (uint64_t)connection->rtt_us;
-        uint64_t until_us = near_us + far_us < end_us ? near_us + far_us : end_us;
-        v->far_us = far_us > v->far_us ? far_us : v->far_us;
+        uint64_t network_us = ROUND_TRIPS * (uint64_t)connection->rtt_us;
+        uint64_t until_us = base_us + network_us < end_us ? base_us + network_us : end_us;
+        if (network_us > v->network_us)
+            v->network_us = network_us;
         if (!view->asked && zn_command_is_connected(connection->state))
-            ask(view, v->node, until_us);
+            query(view, v->node, until_us);
         else if (!view->asked && connection->state == ZMQNET_STATE_DOWN &&
                  connection->cause != ZMQNET_CAUSE_NONE) {
             view->asked = true;
-            settle(NULL, ZMQNET_ENEVERSENT, NULL, connection->cause, view);
+            on_status(NULL, ZMQNET_ENEVERSENT, NULL, connection->cause, view);
         }
         waits |= !view->asked && now_us < until_us;
     }
@@ -86,32 +93,40 @@ static bool look(struct zn_views *v, uint64_t near_us, uint64_t end_us)
     return waits;
 }
 
-static void judge(const struct zn_views *v, struct zn_view *view, bool late)
+static void classify(const struct zn_views *v, struct zn_view *view, bool timed_out)
 {
     const zmqnet_status *s = view->status;
-    if (late && view->cause == ZMQNET_CAUSE_CONNECTING)
+    if (timed_out && view->cause == ZMQNET_CAUSE_CONNECTING)
         view->cause = ZMQNET_CAUSE_TIMEOUT;
-    view->why = view->cause != ZMQNET_CAUSE_NONE ? zmqnet_cause_text(view->cause)
-                                                 : zmqnet_error_text(view->code);
-    view->state = s != NULL ? "up" : late || view->code == ZMQNET_EUNKNOWN ? "unknown" : "down";
+    if (view->cause != ZMQNET_CAUSE_NONE)
+        view->why = zmqnet_cause_text(view->cause);
+    else
+        view->why = zmqnet_error_text(view->code);
+    if (s != NULL)
+        view->state = "up";
+    else if (timed_out || view->code == ZMQNET_EUNKNOWN)
+        view->state = "unknown";
+    else
+        view->state = "down";
     view->up = s != NULL ? zn_status_reached(s) : 0;
-    view->whole = s != NULL && view->up == s->peers_n && s->peers_n >= zmqnet_peers_count(v->peers);
+    view->sees_all =
+        s != NULL && view->up == s->peers_n && s->peers_n >= zmqnet_peers_count(v->peers);
     view->differs = s != NULL && s->peers_hash != zmqnet_peers_hash(v->peers);
 }
 
 int zn_view_report(const struct zn_views *v, const struct zn_view *view)
 {
     const char *name = view->replica->name;
-    const char *hint =
-        view->code == ZMQNET_EUNKNOWN
-            ? "the replica was reached but did not answer: is its process stopped (kill -CONT)?"
-            : ZN_REMEDY(name, view->cause);
+    const char *hint = ZN_REMEDY(name, view->cause);
+    if (view->code == ZMQNET_EUNKNOWN)
+        hint = "the replica was reached but did not answer: is its process stopped (kill -CONT)?";
     return zn_command_problem(v->o, zn_problem_kind_for(view->code, view->cause), hint,
                               "%s: no answer: %s", name, ZN_VIEW_CAUSE(view));
 }
 
-/* If no replica answers, and at least one refuses our key or our mesh, nothing helps but another key. */
-static void end_if_refused(const struct zn_views *v)
+/* If no replica answers, and at least one refuses our key or our mesh, nothing helps but another
+ * key. */
+static void exit_if_refused(const struct zn_views *v)
 {
     for (size_t i = 0; i < v->n; i++)
         if (zn_problem_kind_for(v->views[i].code, v->views[i].cause) == ZN_PROBLEM_SECURITY)
@@ -120,26 +135,27 @@ static void end_if_refused(const struct zn_views *v)
 
 void zn_views_query(struct zn_views *v, uint32_t timeout_ms, uint64_t end_us)
 {
-    uint64_t near_us = zn_clock_us() + 1000ull * timeout_ms;
-    bool late[ZN_REPLICAS_MAX]; /* not connected in time, and not known to be down */
-    v->far_us = v->answered = 0;
+    uint64_t base_us = zn_clock_us() + 1000ull * timeout_ms;
+    bool timed_out[ZN_REPLICAS_MAX]; /* not connected in time, and not known to be down */
+    v->network_us = 0;
+    v->answered = 0;
     for (size_t i = 0; i < v->n; i++) {
         zmqnet_status_free(&v->views[i].status);
         v->views[i].asked = false;
         v->views[i].settled = (struct zn_latch)ZN_LATCH_INITIALIZER;
     }
-    while (look(v, near_us, end_us) && zn_command_signal(LOOK_MS) == 0) {
+    while (poll_connections(v, base_us, end_us) && zn_command_signal(POLL_MS) == 0) {
     }
     for (size_t i = 0; i < v->n; i++) {
-        late[i] = !v->views[i].asked;
-        if (late[i])
-            ask(&v->views[i], v->node, 0);
+        timed_out[i] = !v->views[i].asked;
+        if (timed_out[i])
+            query(&v->views[i], v->node, 0);
     }
     for (size_t i = 0; i < v->n; i++) {
         zn_latch_wait(&v->views[i].settled);
-        judge(v, &v->views[i], late[i]);
+        classify(v, &v->views[i], timed_out[i]);
         v->answered += v->views[i].status != NULL;
     }
     if (v->answered == 0 && zn_command_signal(0) == 0)
-        end_if_refused(v);
+        exit_if_refused(v);
 }

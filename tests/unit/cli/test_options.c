@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Holds the command line: where options may stand, where their values come from, what is said about
+ * Tests the command line: where options may stand, where their values come from, what is said about
  * wrong ones, and what the parser relies on in the option table.
  */
 #include "unit.h"
@@ -225,7 +225,7 @@ TEST(flags_can_be_turned_off)
     environment = NULL;
 }
 
-TEST(wrong_lines)
+TEST(usage_errors)
 {
     bad("sned", "unknown command sned", "send");
     bad("stat", "unknown command stat", "status");

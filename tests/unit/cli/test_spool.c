@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Holds the spool: lines arrive whole and in order, a reader that does not read costs counted lines
+ * Tests the spool: lines arrive whole and in order, a reader that does not read costs counted lines
  * and never a wait, and a reader that went away is an error that is kept.
  */
 #include "unit.h"
@@ -75,7 +75,7 @@ static void *read_lines_to_the_end(void *arg)
 }
 
 /* Many times the kernel's buffer. */
-TEST(end_waits_for_the_reader)
+TEST(close_waits_for_the_reader)
 {
     struct zn_spool s;
     struct reader reader = {0};

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* The time line of `trace`: cause before effect, whatever the replicas say about their times. */
+/* The timeline of `trace`: cause before effect, whatever the replicas say about their times. */
 #include "unit.h"
 
 #include <stdlib.h>
@@ -26,7 +26,7 @@ static struct zn_view view(int replica, zmqnet_status *status, const struct zmqn
         .replica = &replicas[replica], .status = status, .trace = {99, 1}, .answered_us = NOW_US};
 }
 
-/* bravo says that it handled the message at this time. Returns the time line, to be freed. */
+/* bravo says that it handled the message at this time. Returns the timeline, to be freed. */
 static struct zn_timeline line_of(uint64_t handled_us, zmqnet_status status[2],
                                   struct zmqnet_step handled[1])
 {

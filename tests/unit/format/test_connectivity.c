@@ -85,7 +85,7 @@ static struct answer *answer_of(int at, const char *row)
 }
 
 /* In the answer of replica `at`: what another one told it. */
-static void told(int at, int who, const char *row, uint64_t age_us)
+static void gossip(int at, int who, const char *row, uint64_t age_us)
 {
     struct answer *a = &mesh.answers[at];
     for (int i = 0; i < mesh.m.n; i++)
@@ -126,7 +126,7 @@ static void prints_json(const char *want)
     assert_string_equal(mesh.out.bytes, want);
 }
 
-static void mends(int from, int to)
+static void fixes_first(int from, int to)
 {
     assert_int_equal(mesh.m.fix_from, from);
     assert_int_equal(mesh.m.fix_to, to);
@@ -157,7 +157,7 @@ TEST(a_pair_without_a_connection)
            "bravo cannot reach alpha\n"
            "largest set in which all reach all: 2/3, alpha, charlie\n"
            "a majority, 2/3, is reached by all\n"
-           "mend first: alpha -> bravo (connection refused, localhost:3265)\n");
+           "fix first: alpha -> bravo (connection refused, localhost:3265)\n");
 }
 
 TEST(two_and_two)
@@ -172,7 +172,7 @@ TEST(two_and_two)
            "charlie, delta cannot reach alpha, bravo (connection refused)\n"
            "largest set in which all reach all: 2/4, alpha, bravo\n"
            "a majority, 3/4, is reached by nobody\n"
-           "mend first: alpha -> charlie (connection refused, localhost:3266)\n");
+           "fix first: alpha -> charlie (connection refused, localhost:3266)\n");
 }
 
 /* Broadcasts through the hub reach everybody, though no three replicas reach each other. */
@@ -181,23 +181,23 @@ TEST(a_star_has_a_majority_in_its_hub)
     judge((const char *[]){"suuuu", "usddd", "udsdd", "uddsd", "uddds"});
     assert_int_equal(mesh.m.majority.words[0], 1);
     assert_int_equal(mesh.m.connected.words[0], 3);
-    mends(1, 2);
+    fixes_first(1, 2);
 }
 
-TEST(a_suspect_connection_is_neither_up_nor_cut)
+TEST(a_suspect_connection_is_neither_up_nor_down)
 {
     judge((const char *[]){"suuq", "usuu", "uusu", "uuus"});
     assert_int_equal(mesh.m.mutual[0].words[0], 7);
     assert_false(zn_connectivity_is_down(&mesh.m, 0, 3));
     assert_int_equal(mesh.m.connected.words[0], 7);
-    mends(0, 0);
+    fixes_first(0, 0);
 }
 
-TEST(the_outsider_that_lacks_least_is_mended_first)
+TEST(the_outsider_that_lacks_least_is_fixed_first)
 {
     judge((const char *[]){"suudu", "usudu", "uusuu", "dddsu", "uudus"});
     assert_int_equal(mesh.m.connected.words[0], 7); /* alpha, bravo, charlie */
-    mends(4, 2);                                    /* echo reaches two of them, delta none */
+    fixes_first(4, 2);                              /* echo reaches two of them, delta none */
 }
 
 /* ---- missing answers ---- */
@@ -215,7 +215,7 @@ TEST(a_replica_that_nobody_reaches)
            "nobody reaches charlie (connection refused, localhost:3266)\n"
            "largest set in which all reach all: 2/3, alpha, bravo\n"
            "a majority, 2/3, is reached by alpha, bravo\n"
-           "mend first: charlie: start it with zmqnet serve -n charlie and its usual options\n");
+           "fix first: charlie: start it with zmqnet serve -n charlie and its usual options\n");
     prints_json(
         "{\"matrix\":["
         "{\"from\":\"alpha\",\"source\":\"itself\",\"to\":"
@@ -238,23 +238,23 @@ TEST(nobody_answers)
            "a majority, 2/3, is reached by nobody\n");
 }
 
-TEST(one_answer_shows_the_cut_of_others)
+TEST(one_answer_shows_the_partition_of_others)
 {
     open_mesh(3);
     struct answer *a = answer_of(2, "uus");
-    told(2, 0, "sdu", 400000);
-    told(2, 1, "dsu", 500000);
+    gossip(2, 0, "sdu", 400000);
+    gossip(2, 1, "dsu", 500000);
     zn_connectivity_add(&mesh.m, 2, &a->status);
     zn_connectivity_analyze(&mesh.m);
     prints("  from     alpha  bravo  charlie\n"
-           "  alpha    -      down   up  told 400.0 ms ago\n"
-           "  bravo    down   -      up  told 500.0 ms ago\n"
+           "  alpha    -      down   up  reported 400.0 ms ago\n"
+           "  bravo    down   -      up  reported 500.0 ms ago\n"
            "  charlie  up     up     -\n"
            "alpha cannot reach bravo (connection refused)\n"
            "bravo cannot reach alpha (connection refused)\n"
            "largest set in which all reach all: 2/3, alpha, charlie\n"
            "a majority, 2/3, is reached by all\n"
-           "mend first: alpha -> bravo (connection refused)\n");
+           "fix first: alpha -> bravo (connection refused)\n");
 }
 
 /* All reach all, but only one replica says so itself. */
@@ -262,8 +262,8 @@ TEST(the_mesh_is_whole_only_if_all_answer)
 {
     open_mesh(3);
     struct answer *a = answer_of(0, "suu");
-    told(0, 1, "usu", 0);
-    told(0, 2, "uus", 0);
+    gossip(0, 1, "usu", 0);
+    gossip(0, 2, "uus", 0);
     zn_connectivity_add(&mesh.m, 0, &a->status);
     zn_connectivity_analyze(&mesh.m);
     assert_int_equal(mesh.m.connected.words[0], 7);
@@ -276,11 +276,11 @@ TEST(the_own_answer_and_then_the_youngest_counts)
     for (int first = 0; first < 2; first++) {
         open_mesh(4);
         struct answer *a[] = {answer_of(0, "suuu"), answer_of(1, "usuu")};
-        told(0, 1, "dddd", 0);
-        told(0, 2, "uusu", 100);
-        told(0, 3, "ddds", 300);
-        told(1, 2, "ddsd", 200);
-        told(1, 3, "uuus", 200);
+        gossip(0, 1, "dddd", 0);
+        gossip(0, 2, "uusu", 100);
+        gossip(0, 3, "ddds", 300);
+        gossip(1, 2, "ddsd", 200);
+        gossip(1, 3, "uuus", 200);
         zn_connectivity_add(&mesh.m, first, &a[first]->status);
         zn_connectivity_add(&mesh.m, 1 - first, &a[1 - first]->status);
         zn_connectivity_analyze(&mesh.m);
@@ -296,7 +296,7 @@ TEST(a_replica_that_is_not_reached_has_no_say)
     for (size_t i = 0; i < 3; i++) {
         open_mesh(3);
         struct answer *alpha = answer_of(0, rows[i]);
-        told(0, 2, "uus", 10);
+        gossip(0, 2, "uus", 10);
         zn_connectivity_add(&mesh.m, 0, &alpha->status);
         zn_connectivity_analyze(&mesh.m);
         assert_int_equal(mesh.m.known.words[0], 1);
@@ -310,13 +310,13 @@ TEST(a_silent_replica_has_no_say)
     open_mesh(3);
     zn_set_add(&mesh.m.silent, 2);
     struct answer *alpha = answer_of(0, "suu");
-    told(0, 1, "usu", 10);
-    told(0, 2, "uus", 10);
+    gossip(0, 1, "usu", 10);
+    gossip(0, 2, "uus", 10);
     zn_connectivity_add(&mesh.m, 0, &alpha->status);
     zn_connectivity_analyze(&mesh.m);
     prints("  from     alpha  bravo  charlie\n"
            "  alpha    -      up     up\n"
-           "  bravo    up     -      up  told 0.0 ms ago\n"
+           "  bravo    up     -      up  reported 0.0 ms ago\n"
            "  charlie  ?      ?      -\n"
            "largest set in which all reach all: 2/3, alpha, bravo\n"
            "a majority, 2/3, is reached by alpha, bravo\n");
@@ -347,11 +347,11 @@ TEST(rows_are_read_by_name)
     prints("  from     alpha  bravo   charlie\n"
            "  alpha    -      absent  up\n"
            "  bravo    ?      -       ?\n"
-           "  charlie  ?      absent  -  told 0.0 ms ago\n"
+           "  charlie  ?      absent  -  reported 0.0 ms ago\n"
            "nobody reaches bravo (one of the two is not in the other's peers file)\n"
            "largest set in which all reach all: 1/3, alpha\n"
            "a majority, 2/3, is reached by alpha\n"
-           "mend first: bravo: give all replicas the same peers file, then zmqnet reload\n");
+           "fix first: bravo: give all replicas the same peers file, then zmqnet reload\n");
 }
 
 TEST(addresses_are_those_of_the_answers)
@@ -421,7 +421,7 @@ TEST(the_set_is_the_largest)
 }
 
 /* Some searches among many replicas are cut short, and the text says so. */
-TEST(the_search_ends)
+TEST(the_search_terminates)
 {
     struct zn_rand rand;
     zn_rand_seed(&rand, 6);
@@ -472,5 +472,5 @@ TEST(very_many_replicas_have_no_table)
            "(connection refused)\n"
            "largest set in which all reach all: 255/256, all but r7\n"
            "a majority, 129/256, is reached by all but r7\n"
-           "mend first: r0 -> r7 (connection refused, localhost:3271)\n");
+           "fix first: r0 -> r7 (connection refused, localhost:3271)\n");
 }

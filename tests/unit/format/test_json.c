@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Holds the JSON writer: order, commas, escaping, and bytes that are not UTF-8.
+ * Tests the JSON writer: order, commas, escaping, and bytes that are not UTF-8.
  */
 #include "unit.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Holds what `send` prints: the lines for people, the object for programs with its order of fields,
+ * Tests what `send` prints: the lines for people, the object for programs with its order of fields,
  * and the problem and exit code of each status.
  */
 #include "unit.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Holds text for people: escaping for terminals, durations, ids, columns.
+ * Tests text for people: escaping for terminals, durations, ids, columns.
  */
 #include "unit.h"
 

@@ -42,7 +42,7 @@ TEST(test_programs_and_own_pages)
     is_welcome("localhost:8080", NULL, "none");
 }
 
-TEST(test_foreign_pages)
+TEST(test_cross_site_requests)
 {
     is_foreign("evil.example", NULL, NULL);
     is_foreign("localhost.evil.example:8080", NULL, NULL);
@@ -70,11 +70,11 @@ TEST(test_token)
     assert_false(zn_http_is_token("", 0, ""));
 }
 
-#define MOST 17 /* 14 are kept open, the others are on their way out */
+#define CAPACITY 17 /* 14 are kept open, the others are on their way out */
 
 struct connection {
     int theirs;
-    struct zn_http_slot *place;
+    struct zn_http_slot *slot;
 };
 
 static struct connection take(struct zn_http_slots *p, uint8_t machine, uint64_t now_us)
@@ -94,21 +94,21 @@ static bool is_closed(const struct connection *c)
 
 static void close_both(struct connection *c)
 {
-    close(c->place->fd);
+    close(c->slot->fd);
     close(c->theirs);
-    c->place->fd = -1;
+    c->slot->fd = -1;
 }
 
-TEST(test_who_holds_most_makes_room)
+TEST(test_the_largest_network_is_evicted_from)
 {
     struct zn_http_slots p;
     struct connection many[14], one;
-    zn_http_slots_init(&p, MOST);
+    zn_http_slots_init(&p, CAPACITY);
     one = take(&p, 1, 1); /* the oldest of all */
     for (int i = 0; i < 13; i++)
         many[i] = take(&p, 2, 2 + (uint64_t)i);
-    many[0].place->is_needed = true;
-    zn_http_slot_reset(many[1].place, 100); /* has been answered since */
+    many[0].slot->is_pinned = true;
+    zn_http_slot_reset(many[1].slot, 100); /* has been answered since */
     for (int i = 0; i < 13; i++)
         assert_false(is_closed(&many[i]));
     many[13] = take(&p, 3, 101);
@@ -120,28 +120,29 @@ TEST(test_who_holds_most_makes_room)
         close_both(&many[i]);
 }
 
-/* One machine sends messages whose receipts take long. Others still find places. */
-TEST(test_half_of_the_places_can_be_kept)
+/* One machine sends messages whose receipts take long. Others still find slots. */
+TEST(test_half_of_the_slots_can_be_pinned)
 {
     struct zn_http_slots p;
-    struct connection all[MOST];
-    zn_http_slots_init(&p, MOST);
-    for (int i = 0; i < MOST; i++) {
-        all[i] = take(&p, i < MOST - 2 ? 1 : 2, 1);
-        assert_int_equal(zn_http_slot_pin(&p, all[i].place), i < (MOST + 1) / 2 || i >= MOST - 2);
+    struct connection all[CAPACITY];
+    zn_http_slots_init(&p, CAPACITY);
+    for (int i = 0; i < CAPACITY; i++) {
+        all[i] = take(&p, i < CAPACITY - 2 ? 1 : 2, 1);
+        assert_int_equal(zn_http_slot_pin(&p, all[i].slot),
+                         i < (CAPACITY + 1) / 2 || i >= CAPACITY - 2);
     }
-    assert_true(zn_http_slot_pin(&p, all[0].place));
-    for (int i = 0; i < MOST; i++)
+    assert_true(zn_http_slot_pin(&p, all[0].slot));
+    for (int i = 0; i < CAPACITY; i++)
         close_both(&all[i]);
 }
 
 /* However many bytes it moves. */
-TEST(every_step_has_an_end)
+TEST(every_phase_has_a_deadline)
 {
     struct zn_http_slots p;
-    zn_http_slots_init(&p, MOST);
+    zn_http_slots_init(&p, CAPACITY);
     struct connection slow = take(&p, 1, 5), reader = take(&p, 1, 6);
-    reader.place->until_us = UINT64_MAX;
+    reader.slot->deadline_us = UINT64_MAX;
     struct connection next = take(&p, 1, 4 + ZN_HTTP_HEAD_US);
     assert_false(is_closed(&slow));
     struct connection last = take(&p, 1, 5 + ZN_HTTP_HEAD_US);
