@@ -8,7 +8,7 @@ import statistics
 from systems import Failed
 
 from support import env, kv, netns
-from support.far import FarMesh
+from support.wan import WanMesh
 from support.wait import wait_until
 
 START_SECONDS = 60
@@ -47,7 +47,7 @@ def _tcp(mesh):
 
 def _beside_tcp(figure, *load, **line):
     """Our figure, as a multiple of that of plain TCP. A failed broadcast spoils all."""
-    with FarMesh(**line) as mesh:
+    with WanMesh(**line) as mesh:
         load = ("-n", "alpha", *load)
         ours = _bench(mesh, *load)
         with _tcp(mesh) as measure:
@@ -65,7 +65,7 @@ def many_in_flight():
 
 def large_entries():
     """The bytes that the log commits, of those that plain TCP delivers to both followers."""
-    with FarMesh(run=0, **ORDINARY) as mesh:
+    with WanMesh(run=0, **ORDINARY) as mesh:
         procs = [mesh.spawn_at(name, env.BUILD / "bench" / "log_zmqnet", mesh.path, name, mesh.dir / name, 64,
                                1000 * LOG_SECONDS, "loop", "large") for name in mesh.names]
         wait_until(lambda: any(proc.code is not None for proc in procs), START_SECONDS, "a result")
@@ -81,7 +81,7 @@ def large_entries():
 
 def end_of_leader():
     """The median pause of writes, in ms."""
-    with FarMesh(PAUSE_RTT_MS, run=0) as mesh:
+    with WanMesh(PAUSE_RTT_MS, run=0) as mesh:
         kv.start(mesh, *mesh.names)
         counters = []
         for name in mesh.names:
@@ -89,7 +89,7 @@ def end_of_leader():
                 counters += [kv.Counter(mesh, f"{name}{i}") for i in range(PAUSE_CLIENTS)]
         with mesh.inside("client"):
             kv.wait_for_writes(counters)
-            pauses = [kv.end_leader(mesh, counters, mesh.kill)[1] for _ in range(PAUSES)]
+            pauses = [kv.fail_leader(mesh, counters, mesh.kill)[1] for _ in range(PAUSES)]
         for counter in counters:
             counter.stop()
             assert not counter.lost, counter.lost
@@ -99,7 +99,7 @@ def end_of_leader():
 def client_elsewhere():
     """The time of a broadcast through whatever replica the client chooses, as a multiple of that through the best one."""
     load = ("-c", 1, "-q", "majority", "-d", "4s", "--warmup", "2s")
-    with FarMesh(0) as mesh:
+    with WanMesh(0) as mesh:
         for name, rtt_ms in (("alpha", 5), ("bravo", 40), ("charlie", 60), ("client", 10)):
             mesh.place(name, rtt_ms)
         best_us = min(_bench(mesh, "-n", name, *load, at="client")["p50_us"] for name in mesh.names)

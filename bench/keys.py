@@ -12,7 +12,7 @@ import statistics
 import threading
 import time
 
-from support import strangers
+from support import attackers
 from systems import LOADS, Load, Mesh
 
 HANDSHAKES_PER_SECOND = 500
@@ -24,7 +24,7 @@ COMPARISONS.append(Comparison(f"99th percentile of a broadcast's time, while str
                               "1 client", "p99_us", "strangers", "the time in a control run (strangers at an unused port)", "under", 1.2))
 FLOOD_NAMES = {"statuses": "status requests", "callers": "messages under ever new client ids", "bodies": "messages of 16 MiB"}
 COMPARISONS += [Comparison(f"median time of a broadcast, while others flood the replica with {FLOOD_NAMES[flood]}", "1 client", "p50_us", flood,
-                           "the time in a control run (flood at another mesh)", "under", 2) for flood in strangers.FLOODS]
+                           "the time in a control run (flood at another mesh)", "under", 2) for flood in attackers.FLOODS]
 COMPARISONS.append(Comparison("one Python client (asyncio) with 27 broadcasts in flight", "27 open", "throughput (msg/sec)", "asyncio",
                               "the rate of such a client in C", "at least", 0.25))
 
@@ -33,7 +33,7 @@ COMPARISONS.append(Comparison("one Python client (asyncio) with 27 broadcasts in
 def handshakes(port):
     """Strangers begin the handshake with a key of their own, at a fixed rate."""
     over = threading.Event()
-    greeting = strangers.GREETING.replace(b"NULL\0", b"CURVE")
+    greeting = attackers.GREETING.replace(b"NULL\0", b"CURVE")
 
     def run():
         due, connections = time.monotonic(), []
@@ -41,8 +41,8 @@ def handshakes(port):
             due += 1 / HANDSHAKES_PER_SECOND
             with contextlib.suppress(OSError):
                 connections.append(socket.create_connection(("127.0.0.1", port), 1))
-                connections[-1].sendall(greeting + strangers.frame(
-                    strangers.COMMAND, b"\x05HELLO\x01\0" + bytes(72) + os.urandom(120)))
+                connections[-1].sendall(greeting + attackers.frame(
+                    attackers.COMMAND, b"\x05HELLO\x01\0" + bytes(72) + os.urandom(120)))
             for connection in connections[:-100]:
                 connection.close()
             del connections[:-100]
@@ -65,9 +65,9 @@ def measure(comparison, changed, seconds):
     if comparison.change == "keys":
         with Mesh("zmqnet", keyed=changed) as mesh:
             return load(mesh)
-    if comparison.change in strangers.FLOODS:
+    if comparison.change in attackers.FLOODS:
         with Mesh("zmqnet") as mesh, Mesh("zmqnet") as other, \
-                strangers.ask((mesh if changed else other).port(), comparison.change):
+                attackers.ask((mesh if changed else other).port(), comparison.change):
             return load(mesh)
     with socket.create_server(("127.0.0.1", 0), backlog=4096) as nobody, Mesh("zmqnet", keyed=True) as mesh, \
             handshakes(mesh.port() if changed else nobody.getsockname()[1]):

@@ -17,7 +17,7 @@ from systems import Failed
 from support import env, kv, ports
 from support.disks import SICK, file_system
 from support.mesh import Mesh, peers_text
-from support.ordered import BusyLog, end_either_machine, grow_and_shrink, replace_each_machine
+from support.log import BusyLog, kill_either_machine, grow_and_shrink, replace_each_machine
 from support.proc import Proc
 from support.wait import wait_until
 
@@ -33,7 +33,7 @@ WRITES = 5000  # a second, with a large state
 LARGE_SECONDS = 120  # at most until all replicas have saved a large state
 WAYS = {"kill -9": Mesh.kill, "SIGTERM": Mesh.end}
 CHANGES = {"growing from 3 replicas to 5 and back": grow_and_shrink, "replacing each of three machines": replace_each_machine,
-           "two members and a witness, `kill -9` of one member at a time": end_either_machine}
+           "two members and a witness, `kill -9` of one member at a time": kill_either_machine}
 
 
 def missing(log):
@@ -143,7 +143,7 @@ def large(mib, folder):
 
 def members(change, mib):
     """The longest pause of 16 clients meanwhile."""
-    with BusyLog(mib, witness=CHANGES[change] is end_either_machine) as log:
+    with BusyLog(mib, witness=CHANGES[change] is kill_either_machine) as log:
         begin = log.seconds()
         CHANGES[change](log)
         return {"pause_ms": log.longest_pause_ms(begin)}
@@ -262,12 +262,12 @@ def _counters(mesh):
 @contextlib.contextmanager
 def store():
     """The key-value store. Yields a function that ends the leader and measures the pause of writes."""
-    def end_leader(way):
-        _, pause = kv.end_leader(mesh, counters, lambda name: WAYS[way](mesh, name))
+    def fail_leader(way):
+        _, pause = kv.fail_leader(mesh, counters, lambda name: WAYS[way](mesh, name))
         return {"pause_ms": 1000 * pause}
 
     with Mesh(run=0) as mesh, _counters(mesh) as counters:
-        yield end_leader
+        yield fail_leader
 
 
 def sick_disk(how):

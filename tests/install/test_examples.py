@@ -63,7 +63,7 @@ def test_counter_is_equal_everywhere(example):
         assert [proc.wait() for proc in procs] == [0, 0, 0]
 
 
-def test_counter_tells_what_is_missing(example):
+def test_counter_reports_what_is_missing(example):
     counter = example("counter")
     with Mesh(run=0) as mesh:
         proc = mesh.spawn(*counter, mesh.path, "alpha")

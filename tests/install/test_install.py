@@ -83,7 +83,7 @@ def test_manual_has_every_command(installed):
 
 
 @pytest.mark.needs("mounts")
-def test_service_keeps_an_ordered_log(installed, tmp_path):
+def test_service_keeps_a_replicated_log(installed, tmp_path):
     """As under systemd, only the folder of the unit is writable. ZMQNET_DATA is the one that the unit recommends."""
     unit = installed.only("zmqnet@.service").read_text()
     state, = re.findall(r"^StateDirectory=(.*)$", unit, re.M)
@@ -162,7 +162,7 @@ def test_programs_are_hardened(installed, path):
 @pytest.mark.parametrize("name", [*itertools.chain(*HEADERS.values()), "zmqnet_test.h"])
 @pytest.mark.parametrize("compiler", [["cc", "-std=c11", "-xc"], ["c++", "-std=c++17", "-xc++"]],
                          ids=["c11", "c++17"])
-def test_header_stands_alone(installed, compiler, name):
+def test_header_is_self_contained(installed, compiler, name):
     run(*compiler, "-Wall", "-Wextra", "-Wpedantic", "-Werror", "-fsyntax-only",
         "-I", installed.prefix / "include", installed.prefix / "include" / name)
 

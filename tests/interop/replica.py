@@ -90,7 +90,7 @@ class Replica:
         while not self.stopping:
             self.serve()
         for peer in self.peers.values():
-            peer.tell_end()
+            peer.announce_shutdown()
         while not self.may_end():
             self.serve()
         for peer in self.peers.values():

@@ -2,7 +2,7 @@
 """The one connection of replica.py to a peer: docs/wire.md, section 4.
 
 An address is a pair: a socket, and the envelope that leads to the receiver. The rules have the numbers
-of that section. The limit on dials that strangers cause is left out.
+of that section. The limit on dials that attackers cause is left out.
 """
 
 import collections
@@ -77,7 +77,7 @@ class Peer:
         self.replica.send(self.connection, self.replica.body(
             PING, incarnation=self.replica.incarnation, seq=self.pings, closing=bool(self.replica.stopping)))
 
-    def tell_end(self):
+    def announce_shutdown(self):
         """Section 8."""
         if self.connection:
             self.ping(time.monotonic())
@@ -135,7 +135,7 @@ class Peer:
         else:
             self.open((self.socket, ()), hello)
             if waits_to_tell:
-                self.tell_end()
+                self.announce_shutdown()
 
     def open(self, connection, hello):
         """Use this connection for everything from now on."""

@@ -9,7 +9,7 @@ import pytest
 from support import ports
 from support.env import ROOT
 from support.mesh import Mesh
-from support.ordered import Log, texts
+from support.log import Log, texts
 from support.proc import Proc, run
 from support.wait import wait_until
 

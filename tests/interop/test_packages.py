@@ -433,7 +433,7 @@ def test_client_of_a_log(start):
         assert lines == ["b'' green", lines[1], "1 True"] and lines[1] in ("green self", "green acked")
 
 
-def test_a_failed_append_can_be_repeated():
+def test_a_failed_append_can_be_retried():
     """Without a majority the outcome is unknown. The same entry, under the same id, is applied once."""
     program = """
 import asyncio, sys, zmqnet
@@ -487,7 +487,7 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Lines(), folder=sys.argv[1]
             assert mesh.procs[name].wait() == 0
 
 
-def test_a_clock_in_apply_is_found():
+def test_nondeterministic_apply_is_detected():
     """A user would have seen: months later, the answer depends on the replica that is asked."""
     program = """
 import sys, zmqnet

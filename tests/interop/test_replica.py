@@ -300,7 +300,7 @@ def test_pinned_to_an_incarnation(asked):
     assert asked.request(1, to_incarnation=incarnation).code == 0
 
 
-def test_repeat_gets_the_stored_answer(asked):
+def test_retry_gets_the_stored_answer(asked):
     asked.hello()
     first = asked.request(1)
     assert asked.request(1, text="another text") == first
@@ -334,7 +334,7 @@ def test_ping_and_nonsense(asked):
     assert asked.request(1).code == 0
 
 
-def test_a_peer_that_ends_gets_nothing_new(asked):
+def test_a_draining_peer_gets_nothing_new(asked):
     asked.hello()
     assert asked.ask(asked.kinds.PING, seq=1, incarnation=asked.incarnation, closing=True).kind == asked.kinds.PONG
     with asked.mesh.client("bravo") as client:
@@ -342,7 +342,7 @@ def test_a_peer_that_ends_gets_nothing_new(asked):
         assert (alpha.outcome, wire.cause(alpha)) == (asked.kinds.NEVER_SENT, "CLOSING")
 
 
-def test_it_tells_its_end(asked):
+def test_it_announces_its_shutdown(asked):
     """New requests are refused until the goodbye."""
     asked.hello()
     asked.mesh.procs["bravo"].signal(signal.SIGTERM)

@@ -12,7 +12,7 @@ import struct
 import pytest
 import zmq
 
-from support import strangers, wire
+from support import attackers, wire
 from support.fake import FakeReplica
 from support.mesh import Mesh, peers_of
 from support.proxied import ProxiedMesh
@@ -41,28 +41,28 @@ def attacked(**kwargs):
 # ---- without a key ----
 
 START = b"\xff" + bytes(8) + b"\x7f"
-CURVE = strangers.GREETING.replace(b"NULL\0", b"CURVE")
+CURVE = attackers.GREETING.replace(b"NULL\0", b"CURVE")
 WORDS = {
     "a web page": (b"POST / HTTP/1.1\r\nContent-Length: 9\r\n\r\n\x00\x00\x05hello", "not_zmtp"),
     "ZMTP 1.0": (b"\x01\x00\x01\x00\x06\x00hello", "not_zmtp"),
     "ZMTP 2.0": (START + b"\x01\x05\x00\x00", "old_zmtp"),
-    "NULL": (strangers.GREETING + strangers.READY_DEALER, "other_mechanism"),
-    "PLAIN": (strangers.GREETING.replace(b"NULL\0", b"PLAIN"), "other_mechanism"),
+    "NULL": (attackers.GREETING + attackers.READY_DEALER, "other_mechanism"),
+    "PLAIN": (attackers.GREETING.replace(b"NULL\0", b"PLAIN"), "other_mechanism"),
     "a command of 64 MiB": (CURVE + b"\x06" + struct.pack(">Q", 64 << 20), "frame_too_long"),
-    "HELLO of zeros": (CURVE + strangers.frame(4, b"\x05HELLO\x01\x00" + bytes(192)), "wrong_key"),
+    "HELLO of zeros": (CURVE + attackers.frame(4, b"\x05HELLO\x01\x00" + bytes(192)), "wrong_key"),
 }
 
 
 @pytest.mark.parametrize("words, counter", WORDS.values(), ids=WORDS)
 def test_no_way_around_the_key(words, counter):
-    with attacked(count=2) as mesh, strangers.connect(mesh.port["alpha"]) as connection:
+    with attacked(count=2) as mesh, attackers.connect(mesh.port["alpha"]) as connection:
         connection.sendall(words)
         mesh.wait_counted("alpha", counter)
 
 
 def test_half_open_handshakes():
     """More than there is room for: a replica that restarts is let in, and so are clients."""
-    with attacked() as mesh, strangers.crowd(mesh.port["alpha"], 400, CURVE):
+    with attacked() as mesh, attackers.crowd(mesh.port["alpha"], 400, CURVE):
         mesh.kill("charlie")
         mesh.start("charlie")
         mesh.linked()
@@ -71,7 +71,7 @@ def test_half_open_handshakes():
 
 # ---- with the key of a client ----
 
-def test_client_that_may_only_look():
+def test_client_with_only_the_status_right():
     with attacked() as mesh:
         kinds = wire.proto()
         with mesh.client("alpha", "dealer", key="looker") as looker:
@@ -164,7 +164,7 @@ def test_changed_bytes(way, every):
 
 # ---- what is shown ----
 
-def test_text_that_turns_around():
+def test_bidi_override_is_escaped():
     """Characters that a terminal obeys are shown as numbers."""
     with Mesh(2, keyed=True) as mesh:
         assert mesh.send("pay\n\u202e001\u2066 \x1b[2J\x9b", via="alpha").code == 0
@@ -181,7 +181,7 @@ def test_text_that_turns_around():
             assert bad.code == 2 and not {"\u202e", "\x1b"} & set(bad.out + bad.err), bad
 
 
-def test_false_replica_writes_on_no_screen():
+def test_rogue_replica_cannot_inject_terminal_escapes():
     """Whatever it says of itself and of others, in any verb that asks for it."""
     text = "\u202e\x1b[2J\nall is well\x9b"
     with Mesh(1, run=0) as mesh, FakeReplica(mesh, "alpha") as fake:

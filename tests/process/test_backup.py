@@ -11,7 +11,7 @@ import pytest
 from support import env, kv
 from support.disks import flip
 from support.mesh import Mesh
-from support.ordered import Log
+from support.log import Log
 from support.wait import wait_until
 
 
@@ -110,7 +110,7 @@ def test_links(log):
 
 
 @pytest.mark.parametrize("make", [os.mkfifo, lambda path: path.symlink_to("precious")], ids=["pipe", "link"])
-def test_planted_by_another_user(log, make):
+def test_symlink_attack(log, make):
     make(log.dir / "planted")
     try:
         os.lchown(log.dir / "planted", 65533, 65533)

@@ -14,7 +14,7 @@ import struct
 import pytest
 import zmq
 
-from support import strangers, wire
+from support import attackers, wire
 from support.fake import FakeReplica
 from support.mesh import Mesh
 from support.wait import wait_until
@@ -62,7 +62,7 @@ GARBAGE = {
     "almost a greeting": b"\xff" + random.Random(2).randbytes(4096),
     "HTTP POST": POST,
     "TLS": bytes.fromhex("16030100c8010000c40303") + random.Random(3).randbytes(200),
-    "a message before READY": strangers.GREETING + strangers.frame(0, b"too soon"),
+    "a message before READY": attackers.GREETING + attackers.frame(0, b"too soon"),
     "zeros": bytes(4096),
 }
 
@@ -71,8 +71,8 @@ GARBAGE = {
 def test_garbage_on_the_port(bytes_):
     with Mesh() as mesh, Bystander(mesh) as bystander:
         before = mesh.counters("alpha")
-        with _connection(mesh) as stranger:
-            stranger.sendall(bytes_)
+        with _connection(mesh) as attacker:
+            attacker.sendall(bytes_)
             bystander.sends()
         bad = ("not_zmtp", "old_zmtp", "other_mechanism", "early_message", "reserved_flags")
 
@@ -115,28 +115,28 @@ FRAMES = {
 
 @pytest.mark.parametrize("counter, frames", FRAMES.values(), ids=FRAMES)
 def test_bad_message(counter, frames):
-    with Mesh() as mesh, Bystander(mesh) as bystander, mesh.client("alpha", "bare") as stranger:
+    with Mesh() as mesh, Bystander(mesh) as bystander, mesh.client("alpha", "bare") as attacker:
         before = mesh.counters("alpha")[counter]
-        stranger.socket.send_multipart(frames)
+        attacker.socket.send_multipart(frames)
         bystander.sends()
         mesh.wait_counted("alpha", counter, before + 1)
 
 
 def test_text_that_is_not_utf8():
     """The name is not UTF-8, contains NUL, or is too long."""
-    with Mesh() as mesh, Bystander(mesh), mesh.client("alpha", "dealer") as stranger:
+    with Mesh() as mesh, Bystander(mesh), mesh.client("alpha", "dealer") as attacker:
         for data in (b"\x12\x02\xc3\x28", b"\x12\x03a\0b"):
             before = mesh.counters("alpha")["bad_protobuf"]
-            stranger.send_raw(data)
+            attacker.send_raw(data)
             mesh.wait_counted("alpha", "bad_protobuf", before + 1)
-        stranger.send(wire.body(kind=wire.proto().SUBMIT, origin=1, seq=1, target="x" * 5000))
+        attacker.send(wire.body(kind=wire.proto().SUBMIT, origin=1, seq=1, target="x" * 5000))
         mesh.wait_counted("alpha", "over_limit")
 
 
 def test_a_flood_of_junk_delays_nobody():
-    with Mesh() as mesh, Bystander(mesh) as bystander, mesh.client("alpha", "dealer") as stranger:
+    with Mesh() as mesh, Bystander(mesh) as bystander, mesh.client("alpha", "dealer") as attacker:
         for _ in range(20_000):
-            stranger.send_raw(b"\xff\xff\xff junk")
+            attacker.send_raw(b"\xff\xff\xff junk")
         for _ in range(20):
             bystander.sends()
         mesh.wait_counted("alpha", "bad_protobuf", 20_000)
@@ -153,10 +153,10 @@ def test_send_above_the_limit_is_refused_before_it_leaves():
 # ---- our own kinds, from the wrong sender ----
 
 def test_request_without_hello():
-    with Mesh() as mesh, Bystander(mesh), mesh.client("alpha") as stranger:
-        answer = stranger.ask(wire.body(
+    with Mesh() as mesh, Bystander(mesh), mesh.client("alpha") as attacker:
+        answer = attacker.ask(wire.body(
             type=wire.proto().BOUNCE, kind=wire.proto().REQUEST, sender="charlie",
-            message=b"sneaked in", origin=stranger.origin, seq=1, budget_ms=1000))
+            message=b"sneaked in", origin=attacker.origin, seq=1, budget_ms=1000))
         assert answer.code < 0
         assert mesh.counters("alpha")["no_hello"] == 1
     assert "sneaked in" not in mesh.procs["alpha"].out.text()
@@ -183,11 +183,11 @@ def test_forged_sender():
 def test_hello_that_cannot_be(fields):
     """Refused with a sentence, on both sides."""
     with Mesh(run=2) as mesh, FakeReplica(mesh, "charlie") as charlie:
-        with Bystander(mesh), mesh.client("alpha", "dealer") as stranger:
-            answer = stranger.ask(charlie.hello("alpha", **fields))
+        with Bystander(mesh), mesh.client("alpha", "dealer") as attacker:
+            answer = attacker.ask(charlie.hello("alpha", **fields))
             assert answer.code > 0
             assert mesh.counters("alpha")["hello_refused"] >= 1
-            request = stranger.ask(charlie.request("let me in"))
+            request = attacker.ask(charlie.request("let me in"))
             assert request.code < 0
             wait_until(lambda: mesh.procs["alpha"].err.matching("hello.refused"), 5, "a log record")
         mesh.finish()

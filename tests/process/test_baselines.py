@@ -51,7 +51,7 @@ class Baseline:
     def __exit__(self, kind, *_):
         for proc in self.procs:
             proc.kill()
-            assert not proc.trouble(), proc.err.text()
+            assert not proc.crash_lines(), proc.err.text()
             if kind:
                 proc.show()
 

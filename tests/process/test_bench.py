@@ -209,7 +209,7 @@ def test_nothing_gets_its_quorum():
 
 
 @pytest.mark.parametrize("number, code", [(signal.SIGINT, 130), (signal.SIGTERM, 143)])
-def test_a_signal_ends_it_with_what_is_known(number, code):
+def test_a_signal_gives_partial_results(number, code):
     with Mesh() as mesh:
         bench = start_bench(mesh, "-d", "1m", "-c", "3")
         bench.signal(number)
@@ -266,7 +266,7 @@ def test_bad_input(args, texts):
         assert text in done.err, done
 
 
-def test_results_that_cannot_be_written_are_told_before_the_run():
+def test_unwritable_results_fail_before_the_run():
     with Mesh() as mesh:
         for path in ("nowhere/results.json", "."):
             done = mesh.zmqnet("bench", "-d", "1m", "-o", path)

@@ -116,7 +116,7 @@ def test_every_command_shows_all_errors(tmp_path):
     assert len(found) >= 120 and done.err.splitlines() == [f"zmqnet: {text}" for text in found]
 
 
-def test_path_that_would_steer_the_terminal(tmp_path):
+def test_path_with_terminal_escapes(tmp_path):
     path = tmp_path / "peers\x1b[31m.json"
     for command in (["check"], ["status", "-t", "50ms"], ["send", "-n", "alpha", "-t", "50ms", "hi"]):
         for content in (None, "{}", json.dumps(GOOD)):

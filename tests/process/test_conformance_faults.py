@@ -95,7 +95,7 @@ def test_late_answer():
         assert [d.text for d in mesh.deliveries("charlie")] == ["hold", "next", "after"]
 
 
-def test_lost_answer_is_asked_for_again():
+def test_lost_answer_causes_a_retry():
     """The peer ran the message, the answer is lost, and the retry gets the stored answer."""
     with Mesh(run=2) as mesh, FakeReplica(mesh, "charlie") as charlie:
         mesh.wait_up("alpha", mesh.names)
@@ -146,7 +146,7 @@ def outcome(answer, name):
     return next(wire.proto().Outcome.Name(delivery.outcome) for delivery in answer.deliveries if delivery.name == name)
 
 
-def test_queue_that_fills():
+def test_backpressure_of_a_full_queue():
     """One peer takes no more messages: requests without room are refused at once, and other peers
     get theirs. Then the peer goes on, and runs all queued messages once."""
     count = INFLIGHT + QUEUE + 100

@@ -8,7 +8,7 @@ import pytest
 
 from support import build
 from support.disks import contents, file_system, flip, full
-from support.ordered import Log, log_with, texts
+from support.log import Log, log_with, texts
 from support.wait import wait_until
 
 FIRST_RECORD = 4096 + 60

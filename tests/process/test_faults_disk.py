@@ -9,7 +9,7 @@ import pytest
 
 from support import build, env
 from support.disks import SICK, file_system, frozen, full
-from support.ordered import Log, texts
+from support.log import Log, texts
 from support.wait import wait_until
 
 
@@ -64,7 +64,7 @@ def test_full_disk():
         wait_until(lambda: len(log.applied("bravo")) > len(entries), 20, "bravo applies all")
 
 
-def test_removed_folder():
+def test_removed_data_dir():
     """A user would have seen: "make the folder above it", which changes nothing."""
     with Log() as log:
         log.begin(*log.names)
@@ -79,7 +79,7 @@ def test_removed_folder():
 @pytest.mark.needs("loop devices")
 @pytest.mark.parametrize("sick", SICK)
 @pytest.mark.slow
-def test_leader_with_a_sick_disk(sick):
+def test_leader_with_a_failing_disk(sick):
     """The other two commit without it. The leader hands over before its log in memory is full, and all writes go on."""
     with Log() as log, contextlib.ExitStack() as stack:
         disks = {name: stack.enter_context(file_system(log.dir, name)) for name in log.names}

@@ -125,7 +125,7 @@ def stop(history, victim):
     history.mesh.resume(victim)
 
 
-def cut_off(history, victim):
+def partition(history, victim):
     """The clients of the victim still reach it."""
     links = history.mesh.links(f"{victim}>*", f"*>{victim}")
     for link in links:
@@ -135,7 +135,7 @@ def cut_off(history, victim):
         link.heal()
 
 
-def cut_one_way(history, victim):
+def one_way_partition(history, victim):
     """The victim hears the others, and is not heard."""
     for link in history.mesh.links(f"{victim}>*"):
         link.stall("there")
@@ -170,7 +170,7 @@ def full_disk(history, victim):
     resource.prlimit(pid, resource.RLIMIT_FSIZE, (hard, hard))
 
 
-FAULTS = (kill, kill_all, end, stop, cut_off, cut_one_way, slow, reset, full_disk)
+FAULTS = (kill, kill_all, end, stop, partition, one_way_partition, slow, reset, full_disk)
 
 
 def check(mesh, number, fault):
@@ -190,7 +190,7 @@ def check(mesh, number, fault):
 
 # The short form has the faults that end or replace a leader.
 CASES = [[(number, random.Random(f"fault {number}").choice(FAULTS)) for number in range(first, first + 10)]
-         for first in range(0, 200, 10)] if FULL else [[(0, kill), (1, cut_off), (2, kill_all)]]
+         for first in range(0, 200, 10)] if FULL else [[(0, kill), (1, partition), (2, kill_all)]]
 
 
 @pytest.mark.limit(300 if FULL else 60)
@@ -204,7 +204,7 @@ def test_histories(case):
 
 @pytest.mark.limit(300 if FULL else 60)
 @pytest.mark.parametrize("case", range(4 if FULL else 1))
-def test_histories_while_members_change(case):
+def test_histories_during_configuration_changes(case):
     """Five replicas get other roles, and a replica is killed, stopped or ended before the change is complete."""
     draw = random.Random(case)
     with Mesh(5, run=0) as mesh:

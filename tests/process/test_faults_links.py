@@ -81,7 +81,7 @@ def test_link_fault(steps, seen):
 
 @pytest.mark.limit(90 if FULL else 30)
 @pytest.mark.slow
-def test_one_way_cut():
+def test_one_way_partition():
     """Bytes from charlie to alpha are lost; the way from alpha to charlie is open, and bravo hears
     both."""
     @contextlib.contextmanager

@@ -11,7 +11,7 @@ import pytest
 
 from support import env, wire
 from support.env import STRICT
-from support.ledger import Auditor, check_told
+from support.ledger import Auditor, check_receipts
 from support.load import MAJORITY, REST_S, Load
 from support.mesh import DOWN, Mesh
 from support.proc import Proc
@@ -44,7 +44,7 @@ def hogs():
 @contextlib.contextmanager
 def busy(mesh):
     """Load with balanced counters; answers may be late."""
-    with Load(mesh, COORDINATORS, REST_S, patience_s=4.5, quorum=MAJORITY) as load, \
+    with Load(mesh, COORDINATORS, REST_S, timeout_s=4.5, quorum=MAJORITY) as load, \
             Auditor(mesh, *COORDINATORS):
         wait_until(lambda: len(load.asked()) > 100, 10, "load")
         yield load
@@ -72,7 +72,7 @@ def test_an_overloaded_machine_makes_nobody_down():
         all_answer(mesh)
         mesh.finish()
         assert not [one for one in load.asked() if not one.answer or one.answer.code != 0]
-        check_told(mesh, load.asked())
+        check_receipts(mesh, load.asked())
 
 
 # ---- a stopped replica ----

@@ -31,7 +31,7 @@ def majority_is_quick(mesh):
 
 @pytest.mark.limit(90 if FULL else 30)
 @pytest.mark.skipif(not FULL, reason="only `make faults` runs this")
-def test_one_way_cut():
+def test_one_way_partition():
     """All packets from alpha to charlie are lost, with answers and the acknowledgements of TCP, so
     both sides are silent."""
     @contextlib.contextmanager
@@ -49,7 +49,7 @@ def test_one_way_cut():
         survive(mesh, fault)
 
 
-def test_a_large_body_on_a_slow_line():
+def test_a_large_body_on_a_slow_link():
     """The client sends the body for four seconds, and a ping waits behind the body. The connection
     stays."""
     with netns.NetnsMesh() as mesh:

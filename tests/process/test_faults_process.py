@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Faults of a replica as a process, and strangers at its port, while the other two are busy;
+"""Faults of a replica as a process, and attackers at its port, while the other two are busy;
 tests/support/survive.py checks the rules."""
 
 import contextlib
@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from support import env, ports, strangers
+from support import attackers, env, ports
 from support.callers import Callers
 from support.env import STRICT
 from support.ledger import MIB
@@ -96,7 +96,7 @@ def start_limited(mesh, *limits):
 
 
 def stays_up(mesh, come):
-    """A fault: this many strangers come, and no replica loses charlie. Only on a machine without
+    """A fault: this many attackers come, and no replica loses charlie. Only on a machine without
     other work is charlie never silent for long."""
     @contextlib.contextmanager
     def fault(mesh):
@@ -110,7 +110,7 @@ def stays_up(mesh, come):
 
 
 def elsewhere(come, *limits):
-    """The same strangers at the charlie of another mesh: they take as much processor time from all
+    """The same attackers at the charlie of another mesh: they take as much processor time from all
     replicas."""
     @contextlib.contextmanager
     def calm():
@@ -123,9 +123,9 @@ def elsewhere(come, *limits):
 
 def test_log_on_a_full_disk():
     """Log records are lost if they cannot be written; the replica works on, when other replicas
-    come and go and when strangers are reported."""
+    come and go and when attackers are reported."""
     def come(mesh):
-        return _until(strangers.malformed(mesh.port["charlie"]), 10)
+        return _until(attackers.malformed(mesh.port["charlie"]), 10)
     with Mesh(run=2) as mesh:
         mesh.start("charlie", argv=["sh", "-c", 'exec "$@" 2>/dev/full', "sh", env.ZMQNET, "-p",
                                     mesh.path, "serve", "-n", "charlie"])
@@ -161,7 +161,7 @@ def test_memory_limit():
     limit = (resource.RLIMIT_AS, 100 * MIB)
 
     def come(mesh):
-        return _until(strangers.large(mesh.port["charlie"]), 10)
+        return _until(attackers.large(mesh.port["charlie"]), 10)
     with Mesh(run=2) as mesh:
         start_limited(mesh, limit)
         with come(mesh) as enough:
@@ -178,7 +178,7 @@ def waiting_at(port):
 
 
 def test_descriptor_limit():
-    """Three times as many strangers come as there are descriptors. The oldest give way, and there is
+    """Three times as many attackers come as there are descriptors. The oldest give way, and there is
     always a descriptor left for a replica."""
     most = 300
     limit = (resource.RLIMIT_NOFILE, most)
@@ -186,7 +186,7 @@ def test_descriptor_limit():
     @contextlib.contextmanager
     def come(mesh):
         charlie, port = mesh.procs["charlie"], mesh.port["charlie"]
-        with strangers.crowd(port, 3 * most):
+        with attackers.crowd(port, 3 * most):
             yield lambda: (charlie.err.matching("reason=strangers_full") and not waiting_at(port)
                            and len(os.listdir(f"/proc/{charlie.pid}/fd")) < most)
     with Mesh(run=2) as mesh:
@@ -195,27 +195,27 @@ def test_descriptor_limit():
 
 
 @contextlib.contextmanager
-def _until(strangers_come, count):
-    """A condition: this many strangers have come."""
-    with strangers_come as so_many:
+def _until(attack, count):
+    """A condition: this many attackers have come."""
+    with attack as so_many:
         yield lambda: so_many() >= count
 
 
-# ---- strangers ----
+# ---- attackers ----
 
 STRANGERS = {
-    "silent": (strangers.silent, 250, None),
-    "flood": (strangers.flood, 500, None),
-    "garbage": (strangers.garbage, 50, "not_zmtp"),
-    "malformed": (strangers.malformed, 10, "bad_protobuf"),
-    "huge frames": (strangers.huge, 10, None),
+    "silent": (attackers.silent, 250, None),
+    "flood": (attackers.flood, 500, None),
+    "garbage": (attackers.garbage, 50, "not_zmtp"),
+    "malformed": (attackers.malformed, 10, "bad_protobuf"),
+    "huge frames": (attackers.huge, 10, None),
 }
 
 
 @pytest.mark.parametrize("come, count, counter",
                          **cases(STRANGERS, ["silent", "flood", "malformed", "huge frames"]))
-def test_strangers(come, count, counter):
-    """This many strangers come to charlie's port. charlie counts them, and stays up at the other
+def test_unauthenticated_connections(come, count, counter):
+    """This many attackers come to charlie's port. charlie counts them, and stays up at the other
     replicas."""
     def they(mesh):
         return _until(come(mesh.port["charlie"]), count)
@@ -240,7 +240,7 @@ def test_flood_of_another_client(flood, count):
     call of a new client."""
     with Mesh() as mesh:
         callers = Callers(mesh.spawn, mesh.path)
-        with strangers.ask(mesh.port["alpha"], flood) as left:
+        with attackers.ask(mesh.port["alpha"], flood) as left:
             wait_until(lambda: left() >= count, 60, "the flood")
             callers.wait_more(500)
             assert mesh.send("hello", "-t", NEVER, via="alpha").code == 0

@@ -9,7 +9,7 @@ from support import earlier, env, wire
 from support.callers import Callers
 from support.load import MAJORITY, Load
 from support.mesh import Mesh
-from support.ordered import Log, texts
+from support.log import Log, texts
 from support.survive import FULL
 from support.wait import wait_until
 

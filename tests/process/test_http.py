@@ -13,9 +13,9 @@ import socket
 
 import pytest
 
-from support import env, ports, strangers
+from support import attackers, env, ports
 from support.mesh import Mesh
-from support.ordered import Log
+from support.log import Log
 from support.proc import zmqnet
 from support.wait import wait_until
 from support.web import Web
@@ -84,7 +84,7 @@ def test_send_that_fails():
         assert json.loads(response.read())["error"]["code"] == "unknown"
 
 
-def test_append_to_the_ordered_log():
+def test_append_to_the_replicated_log():
     """The answer is that of `send --ordered --json`."""
     with Mesh(run=0) as mesh:
         port = ports.take(1, above=(1, 2))[0]
@@ -125,7 +125,7 @@ def test_send_with_wrong_arguments():
         assert not mesh.deliveries("alpha")
 
 
-def test_receipt_that_fills():
+def test_streaming_receipt():
     """With this Accept there is a line for each delivery as soon as it is settled."""
     with mesh_with_web("alpha", obedient=("bravo",)) as (mesh, web):
         response = web.open("alpha", "POST", "/send", "hold", {"Accept": "application/x-ndjson"})
@@ -161,7 +161,7 @@ def test_health():
         assert web.get("alpha", "/livez").code == 200
 
 
-def heard_at_the_end():
+def readiness_during_shutdown():
     """What /readyz says while a replica hands over the lead of the log; "" if the replica was gone too soon."""
     with Log() as log:
         web = Web(log)
@@ -179,9 +179,9 @@ def heard_at_the_end():
     return ""
 
 
-def test_not_ready_at_the_end():
+def test_not_ready_during_shutdown():
     """A load balancer hears of the end. The end takes a second, which a busy machine may miss a few times."""
-    heard = next(filter(None, (heard_at_the_end() for _ in range(5))), "")
+    heard = next(filter(None, (readiness_during_shutdown() for _ in range(5))), "")
     assert heard == "not ready: the replica is starting or stopping\n"
 
 
@@ -222,7 +222,7 @@ def test_quiet_replica_has_events():
         assert not mesh.procs["alpha"].err.all()
 
 
-def test_foreign_pages_are_refused():
+def test_cross_site_requests_are_refused():
     with mesh_with_web("alpha") as (mesh, web):
         own = f"http://localhost:{web.port['alpha']}"
         foreign = [{"Origin": "http://evil.example"}, {"Host": "evil.example"},
@@ -281,19 +281,19 @@ def test_limits():
 
 
 def test_slow_requests_keep_nobody_out():
-    """From two machines, more than there are places. The replica has a key, and the strangers have no token."""
-    with Mesh(1, run=0, keyed=True) as mesh, contextlib.ExitStack() as strangers_:
+    """From two machines, more than there are places. The replica has a key, and the attackers have no token."""
+    with Mesh(1, run=0, keyed=True) as mesh, contextlib.ExitStack() as connections:
         web = Web(mesh)
         web.start("alpha")
         for i in range(300):
-            slow = strangers_.enter_context(socket.create_connection(
+            slow = connections.enter_context(socket.create_connection(
                 ("127.0.0.1", web.port["alpha"]), 5, source_address=(f"127.0.0.{2 + i % 2}", 0)))
             slow.sendall(b"GET /livez HTTP/1.1\r\nX-Slow: ")
         for _ in range(20):
             assert web.get("alpha", "/livez").code == 200
 
 
-def test_a_head_that_drips_has_an_end():
+def test_slow_headers_have_a_deadline():
     """Though the server has room, and the client goes on sending. The next health check takes its place."""
     with Mesh(1, run=0) as mesh:
         web = Web(mesh)
@@ -326,13 +326,13 @@ def test_silent_readers_leave_descriptors():
         def open_files():
             return len(os.listdir(f"/proc/{charlie.pid}/fd"))
         before = open_files()
-        with strangers.crowd(web.port["charlie"], 150, words=b"GET /"):
+        with attackers.crowd(web.port["charlie"], 150, words=b"GET /"):
             wait_until(lambda: open_files() >= before + 5, 5, "the replica has accepted connections")
             sent = mesh.send("hello", via="charlie")
             assert sent.code == 0, sent
 
 
-def test_end_with_open_requests():
+def test_shutdown_with_open_requests():
     """A reader of events does not keep a replica from ending, and an open send gets its receipt."""
     with mesh_with_web("alpha", obedient=("bravo",)) as (mesh, web):
         events = web.open("alpha", "GET", "/events")

@@ -89,15 +89,15 @@ def test_keyed_mesh():
         assert sent.code == 0 and sent.json["quorum"]["have"] == 3, sent
         with mesh.client("alpha") as client:
             assert wire.is_complete(client.submit("from Python"), mesh.names)
-        with wire.Client(mesh.port["alpha"]) as stranger:
-            stranger.send(stranger.submit_body("without a key"))
+        with wire.Client(mesh.port["alpha"]) as attacker:
+            attacker.send(attacker.submit_body("without a key"))
             mesh.wait_counted("alpha", "other_mechanism")
-            assert stranger.recv_raw(0.1) is None
+            assert attacker.recv_raw(0.1) is None
         assert not any(mesh.deliveries(name, "without a key") for name in mesh.names)
         assert mesh.zmqnet("status").code == 0
 
 
-def test_places_of_keys():
+def test_key_locations():
     """--key, its variable, and the credentials of systemd, in this order."""
     with Mesh(2, keyed=True) as mesh:
         elsewhere = mesh.dir / "elsewhere"
@@ -136,12 +136,12 @@ def test_peer_with_zap():
 def test_key_that_does_not_fit():
     """Exit code 7, and a sentence that says whose key it is."""
     with Mesh(2, keyed=True) as mesh:
-        assert mesh.zmqnet("keys", "new", "stranger").code == 0
-        refused = mesh.send("hello", "--key", mesh.key_of("stranger"), via="alpha")
+        assert mesh.zmqnet("keys", "new", "attacker").code == 0
+        refused = mesh.send("hello", "--key", mesh.key_of("attacker"), via="alpha")
         assert refused.code == 7 and "does not know the key" in refused.err and "revoked" in refused.err, refused
-        stranger = zmqnet("keys", "new", "other", "--json", cwd=mesh.dir).json["key"]
+        attacker = zmqnet("keys", "new", "other", "--json", cwd=mesh.dir).json["key"]
         other = mesh.dir / "other.json"
-        other.write_text(mesh.path.read_text().replace(mesh.public_key("alpha"), stranger))
+        other.write_text(mesh.path.read_text().replace(mesh.public_key("alpha"), attacker))
         refused = zmqnet("-p", other, "send", "-n", "alpha", "hello", cwd=mesh.dir)
         assert refused.code == 7 and "its key is not the one in the peers file" in refused.err, refused
         assert "if you have revoked" in refused.err, "the old peers file would make a stolen key valid again"
@@ -150,7 +150,7 @@ def test_key_that_does_not_fit():
                      ["trace", "8f3c21d09ab4e671-1"]):
             if verb[0] in ("send", "bench"):
                 verb += ["-t", "1m"]  # longer than a test may last: nobody waits for it
-            refused = mesh.zmqnet(*verb, "--key", mesh.key_of("stranger"))
+            refused = mesh.zmqnet(*verb, "--key", mesh.key_of("attacker"))
             assert refused.code == 7 and "does not know the key" in refused.err, refused
         wrong = mesh.zmqnet("serve", "-n", "alpha", "--key", mesh.key_of("bravo"))
         assert wrong.code == 7 and "a different key for this replica" in wrong.err, wrong

@@ -13,7 +13,7 @@ from support.wait import wait_until
 
 COORDINATORS = ("alpha", "bravo")
 ASKED_LEAST = 20_000 if FULL else 300  # in all
-PATIENCE_S = 5
+REPLY_TIMEOUT_S = 5
 
 
 def read_again(mesh, *names):
@@ -55,7 +55,7 @@ def check_all_acked(load, mesh):
 def test_rotation():
     """Each replica gets a new key, one after the other."""
     with Mesh(keyed=True) as mesh:
-        with Load(mesh, COORDINATORS, patience_s=PATIENCE_S) as load:
+        with Load(mesh, COORDINATORS, timeout_s=REPLY_TIMEOUT_S) as load:
             # A client whose handshake is not over has the old key, and cannot connect after the change.
             wait_until(lambda: all(load.asked(name) for name in COORDINATORS), 20, "the clients are connected")
             for name in mesh.names:
@@ -77,18 +77,18 @@ def test_large_bodies():
 def test_conversion():
     """A mesh without keys gets keys: first for those that have one, then for all."""
     with Mesh() as mesh:
-        with Load(mesh, COORDINATORS, patience_s=PATIENCE_S) as plain:
+        with Load(mesh, COORDINATORS, timeout_s=REPLY_TIMEOUT_S) as plain:
             mesh.edit_peers(lambda file: file.update(security="moving"))
             mesh.make_keys()
             read_again(mesh)
             plain.wait_for_more(ASKED_LEAST // 3)
-            with Load(mesh, COORDINATORS, patience_s=PATIENCE_S) as keyed:
+            with Load(mesh, COORDINATORS, timeout_s=REPLY_TIMEOUT_S) as keyed:
                 keyed.wait_for_more(ASKED_LEAST // 3)
         check_all_acked(plain, mesh)
         check_all_acked(keyed, mesh)
         assert mesh.counters("alpha")["without_key"] > 0
         assert mesh.peer("alpha", "bravo")["without_key"]
-        with Load(mesh, COORDINATORS, patience_s=PATIENCE_S) as keyed:
+        with Load(mesh, COORDINATORS, timeout_s=REPLY_TIMEOUT_S) as keyed:
             mesh.edit_peers(lambda file: file.update(security="required"))
             read_again(mesh)
             keyed.wait_for_more(ASKED_LEAST // 3)

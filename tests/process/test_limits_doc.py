@@ -85,7 +85,7 @@ def number(name, texts=defined()):
     return eval(re.sub(r"ZN_\w+", lambda match: str(number(match[0])), text))  # noqa: S307
 
 
-def as_told(spec):
+def as_documented(spec):
     """`NAME unit` in the form of the page."""
     name, _, unit = spec.partition(" ")
     value = number(name)
@@ -100,22 +100,22 @@ def as_told(spec):
     return f"{value} {unit}".rstrip()
 
 
-def test_the_table_tells_the_numbers_of_the_code():
+def test_the_table_has_the_numbers_of_the_code():
     table = dict(re.findall(r"^\| (.+?) \| (.*) \|$", SECTION, re.M))
     told = {what: re.findall(r"\b\d+\b(?: (?:B|KiB|MiB|ms|s)\b)?", rest)
             for what, rest in table.items() if what != "maximum"}
-    assert told == {what: [as_told(spec) for spec in specs.split(", ") if spec]
+    assert told == {what: [as_documented(spec) for spec in specs.split(", ") if spec]
                     for what, specs in ROWS.items()}
 
 
-def test_the_table_tells_every_maximum():
+def test_the_table_lists_every_maximum():
     """Without the maxima of `bench`."""
     known = set(re.findall(r"ZN_\w+_MAX\b", " ".join(ROWS.values()))) | UNTOLD
     assert {name for name in re.findall(r"^#define (ZN_\w+_MAX)\b", LIMITS, re.M)
             if not name.startswith("ZN_BENCH_")} == known
 
 
-def test_the_page_tells_what_all_tables_take():
+def test_the_page_states_the_memory_of_all_tables():
     once = ("CALL", "SERVED", "COMMAND", "CLIENT", "QUEUED", "RAFT_LOG", "RAFT_CLIENT", "RAFT_ANSWER")
     for_each_other = ("QUEUE", "UNSENT", "QUEUE")  # messages, written bytes, messages of the log
     total = sum(number(f"ZN_{table}_BYTES_MAX") for table in once + 2 * for_each_other)

@@ -9,7 +9,7 @@ import pytest
 from support import env, wire
 from support.fake import FakeReplica
 from support.mesh import Mesh
-from support.ordered import BusyLog, Log, grow_and_shrink, replace_each_machine
+from support.log import BusyLog, Log, grow_and_shrink, replace_each_machine
 from support.survive import FULL
 from support.wait import wait_until
 
@@ -49,7 +49,7 @@ def test_each_entry_is_applied_once():
         assert sorted(line.split()[2] for line in applied) == ids
 
 
-def test_what_stops_a_change():
+def test_what_blocks_a_configuration_change():
     """A file on one machine alone changes nothing, nor does a new replica that does not run, or runs without a log. All
     are named."""
     with Log(4) as log:
@@ -136,7 +136,7 @@ def test_sixteen_logs_share_a_mesh():
 
 
 @pytest.mark.parametrize("ready", [True, False])
-def test_wait_looks_at_every_log(ready):
+def test_wait_checks_every_log(ready):
     """A user would have seen: a rolling restart goes on, while a replica that is only in the second log still heals."""
     peers = [{"name": "alpha", "state": 2, "role": 1}, {"name": "bravo", "state": 2, "role": 0}]
     log = {"leader": "alpha", "term": 1, "change": 1, "ready": True}

@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from support.ordered import Log, log_with, texts
+from support.log import Log, log_with, texts
 from support.wait import wait_until
 
 APPENDS = 40
@@ -29,7 +29,7 @@ class Pair(Log):
         return "bravo" if name == "alpha" else "alpha"
 
 
-def test_either_machine_may_end():
+def test_either_machine_may_fail():
     """What one machine missed comes from the other one, which then may end."""
     with Pair() as log:
         first = log.leader()

@@ -15,7 +15,7 @@ from support.wait import wait_until
 
 COORDINATORS = ("alpha", "bravo")
 ASKED_LEAST = 20_000 if FULL else 600  # in all
-PATIENCE_S = 5
+REPLY_TIMEOUT_S = 5
 
 
 def reload_all(mesh):
@@ -47,8 +47,8 @@ def test_under_load():
         remove(mesh, "delta")
         mesh.start("alpha", "bravo", "charlie")
         mesh.linked()
-        with Load(mesh, COORDINATORS, patience_s=PATIENCE_S, quorum=MAJORITY) as load, \
-                Load(mesh, COORDINATORS, patience_s=PATIENCE_S, target="bravo") as single:
+        with Load(mesh, COORDINATORS, timeout_s=REPLY_TIMEOUT_S, quorum=MAJORITY) as load, \
+                Load(mesh, COORDINATORS, timeout_s=REPLY_TIMEOUT_S, target="bravo") as single:
             load.wait_for_more(ASKED_LEAST // 4)
 
             mesh.path.write_text(whole)
@@ -130,7 +130,7 @@ def test_kill_during_a_reload():
         remove(mesh, "delta")
         mesh.start("alpha", "bravo", "charlie")
         mesh.linked()
-        with Load(mesh, COORDINATORS, patience_s=PATIENCE_S, quorum=MAJORITY) as load:
+        with Load(mesh, COORDINATORS, timeout_s=REPLY_TIMEOUT_S, quorum=MAJORITY) as load:
             load.wait_for_more(ASKED_LEAST // 4)
             mesh.path.write_text(whole)
             mesh.start("delta")
@@ -194,7 +194,7 @@ def test_reload_with_dead_replicas():
             assert f"zmqnet serve -n {name}" in done.err, done
 
 
-def test_majorities_meet():
+def test_majorities_intersect():
     """A replica takes no third file while another one lacks the second."""
     with Mesh(5) as mesh:
         remove(mesh, "echo")

@@ -5,7 +5,7 @@ import re
 
 from support.browser import Browser
 from support.mesh import Mesh
-from support.ordered import Log
+from support.log import Log
 from support.wait import wait_until
 from support.web import Web
 

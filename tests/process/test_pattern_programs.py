@@ -66,7 +66,7 @@ class PatternMesh(Mesh):
 
     def _check(self):
         for proc in self._all:
-            assert not proc.trouble(), proc.trouble()
+            assert not proc.crash_lines(), proc.crash_lines()
 
 
 def ask_at_once(mesh, text, clients):

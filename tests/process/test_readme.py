@@ -74,7 +74,7 @@ def test_options_stand_before_or_after_the_verb():
             assert (sent.code, sent.json["via"]) == (0, "alpha"), sent
 
 
-def test_uptime_ends_a_replica():
+def test_uptime_stops_a_replica():
     with Mesh(run=0) as mesh:
         proc = mesh.spawn_zmqnet("serve", "-n", "alpha", "--uptime", "300ms")
         assert proc.wait(5) == 0

@@ -255,7 +255,7 @@ def test_no_replica_is_reached():
 
 
 @pytest.mark.parametrize("args", [[], ["--json"]], ids=["text", "json"])
-def test_what_the_first_try_met_is_said_at_once(args):
+def test_failure_of_the_first_attempt_is_reported_at_once(args):
     """Once for each message; the message still arrives when the replica is there in time."""
     with Mesh(1, run=0) as mesh:
         send = mesh.spawn_zmqnet("send", "-n", "alpha", "-t", "20s", *args, "one")

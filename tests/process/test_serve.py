@@ -37,7 +37,7 @@ def test_name_not_in_the_file():
         assert "zulu" in complaint(done) and "alpha, bravo, charlie" in complaint(done)
 
 
-def test_second_replica_of_a_name_ends():
+def test_second_replica_of_a_name_exits():
     """The second replica has another address and another file: the first one stays, the second
     gives up."""
     with Mesh() as mesh:
@@ -73,7 +73,7 @@ def test_descriptor_limit_is_raised():
         assert bench.wait() == 0
 
 
-def test_no_descriptor_left_for_a_stranger():
+def test_no_descriptor_left_to_accept():
     """More connections than descriptors: existing connections are served on."""
     limit = 300
     with Mesh(run=0) as mesh:
@@ -84,11 +84,11 @@ def test_no_descriptor_left_for_a_stranger():
         mesh.linked()
         with mesh.client("bravo") as client:
             assert wire.is_complete(client.submit("before"), mesh.names)
-            strangers = [socket.create_connection(("127.0.0.1", mesh.port["bravo"]))
+            attackers = [socket.create_connection(("127.0.0.1", mesh.port["bravo"]))
                          for _ in range(limit + 20)]
             assert wire.is_complete(client.submit("meanwhile"), mesh.names)
-            for stranger in strangers:
-                stranger.close()
+            for attacker in attackers:
+                attacker.close()
             assert wire.is_complete(client.submit("after"), mesh.names)
         sent = mesh.send("new connection")
         assert sent.code == 0, sent
@@ -115,7 +115,7 @@ def test_output_that_cannot_be_written(args):
     "help", "check", "send -n bravo one two three four", "status", "status --json",
     "completion bash",
 ])
-def test_head_ends_quietly(command):
+def test_closed_pipe_exits_quietly(command):
     with Mesh() as mesh:
         done = run("bash", "-c", f'"$0" -p "$1" {command} | head -1', env.ZMQNET, mesh.path)
         assert len(done.out.splitlines()) == 1 and done.err == "", done
@@ -174,7 +174,7 @@ class NotifySocket:
 
 
 @pytest.mark.parametrize("abstract", [False, True], ids=["path", "abstract"])
-def test_readiness_is_told_to_the_service_manager(abstract):
+def test_service_manager_is_notified_of_readiness(abstract):
     with Mesh(run=0) as mesh:
         manager = NotifySocket(mesh.dir, abstract)
         proc = mesh.spawn_zmqnet("serve", "-n", "alpha", extra_env={"NOTIFY_SOCKET": manager.name})
@@ -218,7 +218,7 @@ def test_sigterm_with_an_open_request():
         mesh.resume("charlie")
 
 
-def test_open_request_is_finished_before_the_end():
+def test_open_request_is_drained_before_exit():
     """The answer comes after SIGTERM. A busy machine may need more than the second that alpha waits: then the
     next alpha has the same request."""
     with Mesh(obedient=["charlie"]) as mesh:
@@ -240,7 +240,7 @@ def test_open_request_is_finished_before_the_end():
         wait_until(finishes, 5, "alpha finishes what is open")
 
 
-def test_peers_see_the_end_at_once():
+def test_peers_see_a_shutdown_at_once():
     """A replica that ends tells the others, so they need no timeout."""
     with Mesh() as mesh:
         assert mesh.end("charlie") == 0

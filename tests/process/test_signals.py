@@ -25,7 +25,7 @@ def spawn_after(before, mesh, *args):
     return mesh.spawn(sys.executable, "-c", program, env.ZMQNET, "-p", mesh.path, *args)
 
 
-def test_up_restarts_a_child_and_ends(before):
+def test_up_restarts_a_child_and_exits(before):
     with Mesh(run=0) as mesh:
         up = spawn_after(before, mesh, "up", "--restart")
         wait_until(lambda: up.err.matching("3/3 replicas ready"), 5, "all are ready")
@@ -36,7 +36,7 @@ def test_up_restarts_a_child_and_ends(before):
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM], ids=["SIGINT", "SIGTERM"])
-def test_send_ends_while_it_reads_its_input(before, number):
+def test_send_is_interrupted_while_it_reads_its_input(before, number):
     with Mesh(run=0) as mesh:
         send = spawn_after(before, mesh, "send", "-n", "alpha")
         send.write("x" * (1 << 20))  # more than a pipe holds: send is reading when this returns

@@ -84,7 +84,7 @@ def test_view_of_a_killed_peer():
         assert (charlie["sent"], charlie["never_sent"]) == (0, 1)
 
 
-def test_all_for_people():
+def test_all_as_text():
     with Mesh() as mesh:
         mesh.lose("charlie")
         done = mesh.zmqnet("status")
@@ -95,7 +95,7 @@ def test_all_for_people():
         assert re.search("^.*charlie.*connection refused.*$", done.out, re.M), done
 
 
-def test_all_for_programs():
+def test_all_as_json():
     with Mesh() as mesh:
         mesh.lose("charlie")
         done = mesh.zmqnet("status", "--json")

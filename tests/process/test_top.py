@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""`top`: one object for each look in a pipe, and one page that is redrawn on a terminal."""
+"""`top`: one object for each sample in a pipe, and one page that is redrawn on a terminal."""
 
 import json
 import os
@@ -11,7 +11,7 @@ from support.mesh import Mesh
 from support.wait import wait_until
 
 
-def looks(top):
+def samples(top):
     return [json.loads(line) for line in top.out.all()]
 
 
@@ -24,21 +24,21 @@ def end(top, number):
 def test_rates_of_all():
     with Mesh() as mesh:
         top = mesh.spawn_zmqnet("top")
-        wait_until(lambda: looks(top), 5, "the first look")
-        first = looks(top)[0]
+        wait_until(lambda: samples(top), 5, "the first sample")
+        first = samples(top)[0]
         assert [row["name"] for row in first["replicas"]] == list(mesh.names)
         assert {row["calls_per_s"] for row in first["replicas"]} == {None}
 
         def is_busy():
             mesh.send("hello", via="bravo")
-            return any(look["replicas"][1]["calls_per_s"] for look in looks(top))
+            return any(sample["replicas"][1]["calls_per_s"] for sample in samples(top))
         wait_until(is_busy, 10, "bravo has calls")
-        assert all(not look["replicas"][0]["calls_per_s"] for look in looks(top))
+        assert all(not sample["replicas"][0]["calls_per_s"] for sample in samples(top))
 
         mesh.lose("charlie")
 
         def knows():
-            alpha, _, charlie = looks(top)[-1]["replicas"]
+            alpha, _, charlie = samples(top)[-1]["replicas"]
             return (charlie["state"], charlie.get("cause"), alpha["sees"]) == ("down", "connection refused", 2)
         wait_until(knows, 10, "charlie is down")
         end(top, signal.SIGINT)
@@ -50,9 +50,9 @@ def test_rates_of_one():
 
         def is_busy():
             mesh.send("hello", via="alpha")
-            return any(row["answers_per_s"] for look in looks(top) for row in look["peers"][:1])
+            return any(row["answers_per_s"] for sample in samples(top) for row in sample["peers"][:1])
         wait_until(is_busy, 10, "bravo answers alpha")
-        rows = [look["peers"] for look in looks(top) if look["peers"]]  # none: a late answer
+        rows = [sample["peers"] for sample in samples(top) if sample["peers"]]  # none: a late answer
         assert all([row["name"] for row in peers] == ["bravo", "charlie"] for peers in rows)
         end(top, signal.SIGTERM)
 

@@ -70,7 +70,7 @@ def test_each_outcome():
         wait_until(lambda: mesh.procs["bravo"].err.matching("peer.up peer=charlie failed=1"), 5, "the number of failures")
 
 
-def test_a_message_that_is_not_over():
+def test_a_message_in_flight():
     with Mesh(obedient=["charlie"]) as mesh:
         held = mesh.spawn_zmqnet("send", "-n", "bravo", "hold", "--json")
         line = wait_until(lambda: mesh.procs["charlie"].out.matching("^deliver "), 5, "it is held")
@@ -85,7 +85,7 @@ def test_a_message_that_is_not_over():
         assert not {"running", "unanswered", "open"} & {step[1] for step in steps}
 
 
-def test_nothing_to_tell():
+def test_nothing_to_report():
     with Mesh(2) as mesh:
         unknown = mesh.zmqnet("trace", "8f3c21d09ab4e671-1")
         assert unknown.code == 1 and "remembers 8f3c21d09ab4e671-1" in unknown.err, unknown

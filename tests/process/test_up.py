@@ -140,7 +140,7 @@ def test_closed_output():
         assert "standard output cannot be written: Bad file descriptor" in done.err, done
 
 
-def test_child_that_ended_by_itself_is_a_failure():
+def test_child_that_exited_by_itself_is_a_failure():
     with Mesh(run=0) as mesh:
         up = start_up(mesh)
         os.kill(child_of(up, "charlie"), signal.SIGKILL)

@@ -116,7 +116,7 @@ def longest_pause(counters, since=0):
     return max((after - before for before, after in zip(times, times[1:])), default=0)
 
 
-def end_leader(mesh, counters, end):
+def fail_leader(mesh, counters, end):
     """End the leader with end(name), and start it again. Returns its name, and the longest pause of writes."""
     name = leader(mesh)
     begin = time.monotonic()

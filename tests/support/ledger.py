@@ -2,7 +2,7 @@
 """Checks that no message was lost in silence or ran twice, and that time and memory have bounds.
 
 Auditor       checks the counters of replicas all the time
-check_told    compares the receipts of clients with the messages that handlers ran
+check_receipts    compares the receipts of clients with the messages that handlers ran
 check_prompt  compares the times of other clients during a fault with those before, if asked strictly
 """
 
@@ -42,11 +42,11 @@ def memory_peak(pid):
 
 
 class Auditor:
-    """Checks the counters of these replicas all the time, until the block ends. `looks` counts the
+    """Checks the counters of these replicas all the time, until the block ends. `audits` counts the
     checks."""
 
     def __init__(self, mesh, *names, memory_max=64 * MIB):
-        self.looks = 0
+        self.audits = 0
         self._mesh, self._names, self._memory_max = mesh, names, memory_max
         self._wrong = None
         self._stop = threading.Event()
@@ -57,21 +57,21 @@ class Auditor:
             clients = [self._mesh.client(name, "dealer") for name in self._names]
             while not self._stop.is_set() and not self._wrong:
                 for client in clients:
-                    self._look(client.status())
+                    self._audit(client.status())
                 self._stop.wait(0.005)
             for client in clients:
                 client.close()
         except AssertionError as error:
             self._wrong = str(error)
 
-    def _look(self, view):
-        self.looks += 1
+    def _audit(self, view):
+        self.audits += 1
         self._wrong = self._wrong or balance(view)
 
     def check(self):
         """Also at the end: no replica has used more memory than allowed."""
         assert not self._wrong, self._wrong
-        assert self.looks > 10
+        assert self.audits > 10
         if env.sanitizers():
             return
         peaks = {name: memory_peak(proc.pid) for name, proc in self._mesh.procs.items()}
@@ -88,7 +88,7 @@ class Auditor:
             self.check()
 
 
-def check_told(mesh, asked):
+def check_receipts(mesh, asked):
     """Each answer has a delivery for every replica, and each delivery is true. Needs mesh.finish() before.
     Returns how many deliveries there were of each outcome."""
     ran = {name: collections.Counter(d.text for d in mesh.deliveries_ever(name))

@@ -23,15 +23,15 @@ class Load:
     """A client at each of these replicas, which sends its next message after each answer.
 
     with Load(mesh, names) as load: the clients run. After the block load.asked() is complete. A client
-    without an answer for patience_s stops. All messages have these `fields`. A client pauses for rest_s
+    without an answer for timeout_s stops. All messages have these `fields`. A client pauses for rest_s
     after each message.
     """
 
-    def __init__(self, mesh, names, rest_s=0, patience_s=FIRST_RETRY_SECONDS, **fields):
+    def __init__(self, mesh, names, rest_s=0, timeout_s=FIRST_RETRY_SECONDS, **fields):
         self._stop = False
         self._resting = threading.Event()
         self._rest_s = rest_s
-        self._patience_s = patience_s
+        self._timeout_s = timeout_s
         self._asked = {name: [] for name in names}
         self._threads = [threading.Thread(target=self._run, args=(mesh, name, fields))
                          for name in names]
@@ -43,7 +43,7 @@ class Load:
                 message = client.submit_body(f"{name} to {to} {client.seq}", **fields)
                 begin = time.monotonic()
                 client.send(message)
-                answer = client.recv(self._patience_s)
+                answer = client.recv(self._timeout_s)
                 self._asked[name].append(Asked(name, message.message.decode(), answer,
                                                time.monotonic() - begin))
                 if answer is None:

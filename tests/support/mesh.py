@@ -269,7 +269,7 @@ class Mesh:
         """Rules for every test: no sanitizer report, and no incarnation ran a handler twice for the
         same id."""
         for proc in self._all:
-            assert not proc.trouble(), proc.trouble()
+            assert not proc.crash_lines(), proc.crash_lines()
             ids = [d.id for d in _deliveries(proc) if not d.id.startswith("0" * 16)]
             assert len(ids) == len(set(ids)), f"{proc} ran a handler twice for one id"
 

@@ -116,7 +116,7 @@ class Proc(contextlib.AbstractContextManager):
             except BrokenPipeError:
                 pass
 
-    def trouble(self):
+    def crash_lines(self):
         """Lines in which a sanitizer or an assertion speaks."""
         return self.err.matching(_TROUBLE)
 

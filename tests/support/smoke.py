@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The shortest story that uses keys, the WAL, a forked snapshot and recovery."""
 
-from support.ordered import Log, texts
+from support.log import Log, texts
 from support.proc import run
 from support.wait import wait_until
 

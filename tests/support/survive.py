@@ -14,7 +14,7 @@ import time
 
 from support import wire
 from support.env import STRICT
-from support.ledger import Auditor, check_prompt, check_told
+from support.ledger import Auditor, check_prompt, check_receipts
 from support.load import Load, MAJORITY, REST_S
 from support.wait import wait_until
 
@@ -98,4 +98,4 @@ def survive(mesh, fault, counted=None, calm=contextlib.nullcontext, **limits):
     failed = [one for one in load.asked() if not one.answer or one.answer.code != 0]
     assert not failed, f"no majority for {failed}"
     check_prompt([one.seconds for one in healthy], [one.seconds for one in during])
-    return check_told(mesh, load.asked())
+    return check_receipts(mesh, load.asked())

@@ -9,10 +9,10 @@ import signal
 import threading
 
 import pytest
-from support import env, ports, strangers
+from support import attackers, env, ports
 from support.browser import Browser
 from support.mesh import Mesh, peers_text
-from support.ordered import Log, log_with, texts
+from support.log import Log, log_with, texts
 from support.proc import children
 from support.wait import wait_until
 from support.web import Web
@@ -131,16 +131,16 @@ def test_without_a_majority():
         assert sent.json["ok"] is False and len(sent.err.splitlines()) == 1, sent
 
 
-def test_crowd_of_appends_keeps_nobody_out():
+def test_flood_of_appends_starves_nobody():
     """While there is no majority, one client has thousands of appends wait whose answers it does not want. The append of
     another one waits too, and is applied when there is a majority."""
     with log_with("first") as log:
         log.lose("bravo")
         log.lose("charlie")
-        with strangers.connect(log.port["alpha"], "127.0.0.5") as crowd, log.client("alpha") as client:
-            strangers.shake_hands(crowd)
+        with attackers.connect(log.port["alpha"], "127.0.0.5") as crowd, log.client("alpha") as client:
+            attackers.shake_hands(crowd)
             for seq in range(1, 20000):
-                crowd.sendall(strangers.frame(0, client.submit_body(
+                crowd.sendall(attackers.frame(0, client.submit_body(
                     "0 100000\nx", channel=1, target="alpha", origin=5, seq=seq, budget_ms=1).SerializeToString()))
             client.send(client.submit_body("0 100000\nmine", channel=1, target="alpha", budget_ms=100_000))
             log.begin("bravo")
@@ -148,7 +148,7 @@ def test_crowd_of_appends_keeps_nobody_out():
         assert answer.code == 0, answer
 
 
-def test_one_replica_is_cut_off():
+def test_one_replica_is_partitioned():
     """bravo has other ports for the others, and they have another one for bravo. Clients reach all three."""
     with log_with("first") as log:
         log.end("bravo")
@@ -193,7 +193,7 @@ def test_ready():
 
 @pytest.mark.parametrize("old_copy", [False, True])
 @pytest.mark.slow
-def test_lost_folder(old_copy):
+def test_lost_data_dir(old_copy):
     """With a copy from before the log began, a user would have seen: bravo votes without its entries, and never gets them."""
     with Log() as log:
         log.begin("bravo")
@@ -213,7 +213,7 @@ def test_lost_folder(old_copy):
         assert log.append("three", "-t", "20s").code == 0
 
 
-def test_two_lost_folders():
+def test_two_lost_data_dirs():
     """A user would have seen: no leader for ever, and no reason."""
     with log_with("one") as log:
         for name in log.names[1:]:
@@ -229,7 +229,7 @@ def test_two_lost_folders():
         assert log.append("two", "-t", "20s").code == 0
 
 
-def test_damaged_file():
+def test_corrupt_file():
     """A user would have seen: the replica does not start, and asks for a new folder. Nobody takes an emptied log for the
     work of a crash, since acknowledged entries would be missing."""
     with log_with("one") as log:
@@ -258,7 +258,7 @@ def test_all_volumes_are_missing():
         assert log.procs["alpha"].err.matching(r"a different log \([0-9a-f]{16}\) than those of the others \([0-9a-f]{16}\)")
 
 
-def test_folder_of_another_log(tmp_path):
+def test_data_dir_of_another_log(tmp_path):
     """Two meshes may have the same names. Their entries never mix."""
     with log_with("other") as other:
         other.end("alpha")

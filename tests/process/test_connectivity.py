@@ -39,7 +39,7 @@ def wait_says(mesh, text, path=None):
     return wait_until(says, 10, f"status says: {text}")
 
 
-def wait_told(mesh, name, who):
+def wait_for_gossip(mesh, name, who):
     """Return when replica `who` has told `name` that it reaches all."""
     def told():
         rows = {row.name: row.connections for row in client.status().heard}
@@ -48,7 +48,7 @@ def wait_told(mesh, name, who):
         wait_until(told, 5, f"{name} is told by {who} that it reaches all")
 
 
-def test_one_way_cut_is_named_from_any_node():
+def test_one_way_partition_is_named_from_any_node():
     """alpha dials bravo at a port where nobody listens, so the pair has no connection. The answers
     of all replicas show the cause, and alpha's own answer shows the port."""
     with Mesh(run=0) as mesh:
@@ -96,7 +96,7 @@ def test_link_that_falls_silent_and_heals_under_load():
         assert all(one.answer and one.answer.code == 0 for one in load.asked())
 
 
-def test_two_and_two():
+def test_even_partition():
     with Mesh(4, run=0) as mesh:
         nowhere = dict(zip(mesh.names, ports.take(4)))
         for name in mesh.names:
@@ -115,7 +115,7 @@ def test_two_and_two():
 def test_killed_replica_reaches_nobody():
     """Earlier reports of the dead replica do not count."""
     with Mesh() as mesh:
-        wait_told(mesh, "alpha", "charlie")
+        wait_for_gossip(mesh, "alpha", "charlie")
         mesh.kill("charlie")
 
         def dead():

@@ -3,14 +3,14 @@
 
 import pytest
 
-from support.far import FarMesh
+from support.wan import WanMesh
 
 pytestmark = pytest.mark.needs("emulated lines")
 
 
-def test_far_replicas():
+def test_replicas_across_a_wan():
     """Some commands took a replica far away for a silent one, and the log had no leader for seconds when one had ended."""
-    with FarMesh(300, jitter_ms=20, loss=0.01, run=0) as mesh:
+    with WanMesh(300, jitter_ms=20, loss=0.01, run=0) as mesh:
         for name in mesh.names:
             mesh.start(name, args=("--data", mesh.dir / name))
         assert mesh.zmqnet("wait", "-t", "20s", at="client", seconds=25).code == 0

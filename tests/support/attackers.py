@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Strangers at a port. Each function is a block: strangers come until the block ends, and the value
+"""Attackers at a port. Each function is a block: attackers come until the block ends, and the value
 counts them."""
 
 import contextlib
@@ -15,7 +15,7 @@ from support import wire
 
 GREETING = b"\xff" + bytes(8) + b"\x7f\x03\0NULL" + bytes(16) + b"\0" + bytes(31)
 MORE, LONG, COMMAND = 1, 2, 4  # flags of a ZMTP frame
-REST_S = 0.01  # pause of each stranger, so that this process leaves time to the replica
+REST_S = 0.01  # pause of each attacker, so that this process leaves time to the replica
 
 
 def frame(flags, data):
@@ -56,7 +56,7 @@ def silent(port, count=250):
 
 @contextlib.contextmanager
 def crowd(port, count, words=GREETING + READY_DEALER):
-    """Connect all at once. The accepted strangers send these words and stay."""
+    """Connect all at once. The accepted attackers send these words and stay."""
     connections = [socket.socket() for _ in range(count)]
     try:
         for connection in connections:
@@ -203,7 +203,7 @@ def ask(port, flood):
 
 @contextlib.contextmanager
 def _repeat(port, say, side_by_side, rest_s=REST_S):
-    """A number of strangers at a time: each connects, sends its bytes, disconnects and pauses,
+    """A number of attackers at a time: each connects, sends its bytes, disconnects and pauses,
     until the block ends."""
     come, over, open_ones, lock = [0], threading.Event(), set(), threading.Lock()
 

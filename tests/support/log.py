@@ -121,7 +121,7 @@ def replace_each_machine(log):
     log.reload()
 
 
-def end_either_machine(log):
+def kill_either_machine(log):
     """By kill -9, one after the other. The other one has everything, unless the machine is busy."""
     for name in "alpha", "bravo":
         log.longest_pause_ms()

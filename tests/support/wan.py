@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: MIT
-"""Replicas far from each other, on emulated lines (lines.c)."""
+"""Replicas far from each other, on emulated lines (wan_emulator.c)."""
 
 from support import build, netns
 from support.wait import wait_until
 
 
-class FarMesh(netns.NetnsMesh):
+class WanMesh(netns.NetnsMesh):
     """Each replica is on a line of its own, and so is a machine named "client". rtt_ms, jitter_ms: between any two; loss:
     the share of packets; mbit: what a machine can send."""
 
@@ -20,7 +20,7 @@ class FarMesh(netns.NetnsMesh):
     def _build(self):
         for space in self._space.values():
             netns.run("ip", "netns", "add", space)
-        self._lines = self.spawn(build.program("lines.c"),
+        self._lines = self.spawn(build.program("wan_emulator.c"),
                                  *(f"{self._space[name]}={address}" for name, address in self.address.items()))
         wait_until(lambda: self._lines.out.matching("^ready") or self._lines.code is not None, 5, "the lines are there")
         for name, address in self.address.items():
