@@ -84,7 +84,7 @@ def test_manual_has_every_command(installed):
 
 @pytest.mark.needs("mounts")
 def test_service_keeps_a_replicated_log(installed, tmp_path):
-    """As under systemd, only the folder of the unit is writable. ZMQNET_DATA is the one that the unit recommends."""
+    """As under systemd, only the directory of the unit is writable. ZMQNET_DATA is the one that the unit recommends."""
     unit = installed.only("zmqnet@.service").read_text()
     state, = re.findall(r"^StateDirectory=(.*)$", unit, re.M)
     data, = re.findall(r"ZMQNET_DATA=(.*)", unit)
@@ -266,7 +266,7 @@ def test_program_of_the_readme_under_a_prefix_of_its_own(tmp_path):
 
 
 def test_program_of_the_page_about_tests(installed, tmp_path):
-    """A newcomer copies it: the test finds the state that `save` forgets, and passes when that is mended."""
+    """A newcomer copies it: the test finds the state that `save` forgets, and passes when that is fixed."""
     text = re.search(r"```c\n(.*?)```", (env.ROOT / "docs" / "testing.md").read_text(), re.S).group(1)
 
     def test(program):
@@ -284,6 +284,6 @@ def test_program_of_the_page_about_tests(installed, tmp_path):
 
 
 def test_bootstrap_installs_nothing_twice(tmp_path):
-    """A user would have seen: `make demo` asks for root, although no package is missing."""
+    """Regression: `make demo` asks for root, although no package is missing."""
     (tmp_path / "apt-get").symlink_to("/bin/false")
     run("env", f"PATH={tmp_path}:{os.environ['PATH']}", env.ROOT / "scripts" / "bootstrap", "build")

@@ -2,7 +2,7 @@
 """The clients of examples/clients, built as their README.md says, once per session.
 
 The Node.js client is installed from its lock file, which takes seconds and the npm registry, and so
-is kept in a folder outside the tree that is named after what it was made from.
+is kept in a directory outside the tree that is named after what it was made from.
 """
 
 import fcntl
@@ -30,7 +30,7 @@ def _compile(*argv):
 
 @functools.cache
 def python_path():
-    """A folder with zmqnet_pb2.py."""
+    """A directory with zmqnet_pb2.py."""
     out = pathlib.Path(_scratch.name) / "python"
     out.mkdir()
     _compile("protoc", "-I", ROOT / "proto", f"--python_out={out}", "zmqnet.proto")
@@ -53,7 +53,7 @@ def client_c():
 
 
 def client_node():
-    """client.mjs in a copy of the two folders that it takes, with its modules beside it."""
+    """client.mjs in a copy of the two directories that it takes, with its modules beside it."""
     return _node_copy(CLIENTS, ROOT / "proto/zmqnet.proto") / "client.mjs"
 
 

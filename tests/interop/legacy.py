@@ -7,7 +7,7 @@ client's message is bounced to each peer over a REQ, and only when all have answ
 know ends it.
 
 For the tests it prints ready and deliver lines, and on the text "hold" waits for a line on stdin
-before it answers. It ends with 0 on SIGTERM.
+before it answers. It exits with 0 on SIGTERM.
 """
 import json
 import signal

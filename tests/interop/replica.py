@@ -5,7 +5,7 @@ It shares no code with zmqnet, and with the tests only the schema. One thread, o
 connect, and a DEALER for each peer that it dials (replica_peer.py). The handler refuses
 "refuse CODE TEXT", and answers anything else with "got " and the message.
 
-It prints the ready and deliver lines of `zmqnet serve`, and ends with 0 on SIGTERM.
+It prints the ready and deliver lines of `zmqnet serve`, and exits with 0 on SIGTERM.
 """
 import collections
 import secrets

@@ -43,13 +43,13 @@ class Peer:
         self.connection = None
         self.state, self.cause = DOWN if self.incarnation else CONNECTING, cause
         self.asked, self.quiet_since, self.unanswered = 0.0, 0.0, 0
-        self.told = 0  # the number of the ping that told our end, until the PONG
+        self.told = 0  # the number of the ping that announced our shutdown, until the PONG
 
     def hear(self):
         self.quiet_since, self.unanswered = time.monotonic(), 0
 
     def join(self, message):
-        """The whole message, None while parts of it are missing. Short messages pass between the parts."""
+        """The whole message, None while chunks of it are missing. Short messages pass between the chunks."""
         if message.kind != PART and len(message.message) >= message.body_bytes:
             return message
         if message.kind == PART and self.begun:
@@ -86,7 +86,7 @@ class Peer:
             self.told = self.pings + 1  # the ping follows the answer to our HELLO
 
     def closes(self):
-        """The peer ends soon."""
+        """The peer is draining."""
         self.state, self.cause = CLOSING, Delivery.CLOSING
 
     def turn(self, now):

@@ -103,7 +103,7 @@ def test_both_directions_at_once(mixed):
 
 
 def test_legacy_waits_for_a_stopped_replica(mixed):
-    """Its loop stands still for 2 s; what we ask meanwhile is answered when it goes on."""
+    """Its loop stalls for 2 s; what we ask meanwhile is answered when it goes on."""
     mixed.pause("alpha")
     with mixed.client(LEGACY) as theirs, mixed.client("bravo") as ours:
         theirs.send(single(b"theirs"))
@@ -114,7 +114,7 @@ def test_legacy_waits_for_a_stopped_replica(mixed):
 
 
 def test_slow_legacy_is_asked_once(mixed):
-    """It would run a repeat again. Others don't wait for it, and afterwards all is as before."""
+    """It would run a retry again. Others don't wait for it, and afterwards all is as before."""
     with mixed.client("bravo") as client:
         answer = client.submit("hold", budget_ms=4000, attempts=6)
         assert deliveries(answer) == {"alpha": "acked", "bravo": "self", LEGACY: "unknown"}, answer
@@ -154,7 +154,7 @@ def test_only_text_is_sent_to_it(mixed):
 
 
 def test_our_commands_leave_it_alone(mixed):
-    """It would bounce a question of theirs to all if it took it for a client's message."""
+    """It would bounce a query of theirs to all if it took it for a client's message."""
     for verb in ("status", "wait"):
         mixed.zmqnet(verb, "-t", "200ms")
     mixed.finish()

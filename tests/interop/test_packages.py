@@ -74,7 +74,7 @@ except zmqnet.NeverSent as error:
 
 
 def test_errors_of_a_log_say_what_to_do():
-    """A user would have seen: "the node is closing", "the quorum was not reached", or code 1 in place of 70000."""
+    """Regression: "the node is closing", "the quorum was not reached", or code 1 in place of 70000."""
     with Mesh(1, run=0) as mesh:
         said = run(mesh, """
 class State:
@@ -101,7 +101,7 @@ replica = zmqnet.Replica("peers.json", "alpha", state=State())
 with replica:
     note(replica.append, "key", timeout=20)
     note(replica.append, "no", timeout=20)
-    os.system(sys.argv[1])  # the state is saved
+    os.system(sys.argv[1])  # a snapshot is taken
 State.loads = False
 with zmqnet.Replica("peers.json", "alpha", state=State()) as replica:
     while "has ended" not in note(replica.append, "no"):
@@ -197,7 +197,7 @@ def test_mistakes(seen):
 
 
 def test_threads_loops_and_processes_share_a_client():
-    """A user would have seen: the process aborts, or workers of a web server lose three of four messages."""
+    """Regression: the process aborts, or workers of a web server lose three of four messages."""
     with Mesh() as mesh:
         acked = run(mesh, """
 mesh, acked = zmqnet.Client("peers.json"), []
@@ -243,7 +243,7 @@ with replica:
 
 @pytest.mark.parametrize("keyed", [False, True], ids=["no_keys", "keys"])
 def test_results_of_a_handler(keyed):
-    """A user would have seen: after a handler has returned a dict, the replica never answers again."""
+    """Regression: after a handler has returned a dict, the replica never answers again."""
     with Mesh(run=0, keyed=keyed) as mesh:
         mesh.adopt("alpha", python(mesh, REPLICA, "alpha"))
         mesh.wait_ready("alpha")
@@ -310,7 +310,7 @@ def test_http(start, program):
 
 
 def test_a_slow_handler_keeps_its_replica_up():
-    """A user would have seen: while a handler computes, the others report its replica as down. An async one answers
+    """Regression: while a handler computes, the others report its replica as down. An async one answers
     meanwhile."""
     with Mesh(run=0) as mesh:
         mesh.adopt("alpha", python(mesh, """
@@ -344,7 +344,7 @@ asyncio.run(main())"""))
     (python, readme("python", "A replicated dict")), (node, readme("node", "A replica with a replicated map"))],
     ids=["python", "node"])
 def test_replicated_dict(start_program, program):
-    """The programs of the README.md files, through the end of each replica."""
+    """The programs of the README.md files, through a failure of each replica."""
     def start(name):
         mesh.adopt(name, start_program(mesh, program, name))
 
@@ -437,7 +437,7 @@ def test_a_failed_append_can_be_retried():
     """Without a majority the outcome is unknown. The same entry, under the same id, is applied once."""
     program = """
 import asyncio, sys, zmqnet
-async def append(line):  # in an event loop, a repeat once raised RuntimeError
+async def append(line):  # in an event loop, a retry once raised RuntimeError
     replica.append(line, again=unknown)
 class Lines(list):
     def apply(self, entry):
@@ -488,7 +488,7 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Lines(), folder=sys.argv[1]
 
 
 def test_nondeterministic_apply_is_detected():
-    """A user would have seen: months later, the answer depends on the replica that is asked."""
+    """Regression: months later, the answer depends on the replica that is asked."""
     program = """
 import sys, zmqnet
 class Jobs:
@@ -540,7 +540,7 @@ def test_wheel(tmp_path):
 
 
 def test_structures_are_those_of_the_header(tmp_path):
-    """Python knows the layout of the library's structures by name and place, and some constants."""
+    """Python knows the layout of the library's structures by name and offset, and some constants."""
     layout = """
 import ctypes, zmqnet._library as lib
 for name, struct in vars(lib).items():

@@ -140,7 +140,7 @@ def test_crossed_broadcasts():
 
 
 def test_large_bodies():
-    """Requests and answers in parts, through each replica, between all pairs of languages. The names
+    """Requests and answers in chunks, through each replica, between all pairs of languages. The names
     in Python are the first and the last, so both sides dial."""
     text = "x" * 300_000
     with Mesh(4, run=0) as mesh:
@@ -157,7 +157,7 @@ def test_large_bodies():
         assert {len(mesh.deliveries(name)) for name in mesh.names} == {4}
 
 
-# ---- the same questions to a replica of ours and to the one in Python ----
+# ---- the same queries to a replica of ours and to the one in Python ----
 
 @pytest.fixture(name="asked", params=["ours", "python"])
 def _asked(request):

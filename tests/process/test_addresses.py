@@ -66,7 +66,7 @@ def test_a_name_whose_first_address_is_dead():
 
 @pytest.mark.needs("mounts")
 def test_a_name_server_that_does_not_answer():
-    """The name server delays neither the start nor the end of a replica, whose own name need not
+    """The name server delays neither the start nor the shutdown of a replica, whose own name need not
     resolve."""
     with contextlib.ExitStack() as stack:
         silent = stack.enter_context(socket.socket(socket.AF_INET, socket.SOCK_DGRAM))

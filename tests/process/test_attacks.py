@@ -61,7 +61,7 @@ def test_no_way_around_the_key(words, counter):
 
 
 def test_half_open_handshakes():
-    """More than there is room for: a replica that restarts is let in, and so are clients."""
+    """More than there are slots: a replica that restarts is let in, and so are clients."""
     with attacked() as mesh, attackers.crowd(mesh.port["alpha"], 400, CURVE):
         mesh.kill("charlie")
         mesh.start("charlie")

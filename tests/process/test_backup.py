@@ -66,7 +66,7 @@ def test_each_call_fails_once(log):
 
 
 def test_corrupt_snapshot(log):
-    """A user would have seen: exit code 0, and the last good backup replaced by a corrupt one."""
+    """Regression: exit code 0, and the last good backup replaced by a corrupt one."""
     assert log.zmqnet("backup", "first").code == 0
     snapshot, = (log.dir / "alpha").glob("snapshot-*")
     for offset in 33, 700_000:
@@ -162,7 +162,7 @@ def test_backup_of_0_1_0(name):
 
 @pytest.mark.limit(60)
 def test_state_on_disk_that_is_ahead_of_the_wal():
-    """As after failed writes, or a quarantine. A user would have seen: the restored log lacks the state, or skips entries."""
+    """As after failed writes, or a quarantine. Regression: the restored log lacks the state, or skips entries."""
     program = env.BUILD / "sqlite-replica"
     if not program.exists():
         pytest.skip("needs SQLite")

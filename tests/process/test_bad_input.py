@@ -3,7 +3,7 @@
 other client.
 
 Each case sends bad input to alpha of three replicas. A client of bravo broadcasts before, during
-and after; alpha must ack each time. Most of this input ended the legacy program.
+and after; alpha must ack each time. Most of this input crashed the legacy program.
 """
 
 import ctypes

@@ -47,7 +47,7 @@ def start_bench(mesh, *args):
 
 
 def result(bench):
-    """The results line, after the end of `bench`."""
+    """The results line, after `bench` has exited."""
     code = bench.wait(15)
     assert len(bench.out.all()) == 1, (code, bench.out.all(), bench.err.all())
     return code, json.loads(bench.out.all()[0])

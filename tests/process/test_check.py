@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""`check`: all errors of a peers file, each with its place."""
+"""`check`: all errors of a peers file, each with its location."""
 
 import copy
 import json

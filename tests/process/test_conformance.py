@@ -12,7 +12,7 @@ from support.wait import wait_until
 
 SORTS = ("req", "correlated", "dealer", "bare")
 
-# Counters that may rise without a fault; a slow moment of the machine may cause a repeat.
+# Counters that may rise without a fault; a slow moment of the machine may cause a retry.
 TRAFFIC = {"messages_in", "messages_out", "delivered", "broadcasts",
            "requests", "retries", "duplicate", "late_reply", "loop_late"}
 

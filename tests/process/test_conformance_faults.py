@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Conformance with a replica in trouble: killed, stopped, slow, restarted, overloaded.
+"""Conformance with a faulty replica: killed, stopped, slow, restarted, overloaded.
 
 The deliver lines of the replicas show how often a handler ran.
 """
@@ -107,7 +107,7 @@ def test_lost_answer_causes_a_retry():
         charlie.on_request = answer_the_second
 
         def is_asked_again():
-            """A charlie in Python that stands still for two seconds is down, and asked no more."""
+            """A charlie in Python that stalls for two seconds is down, and asked no more."""
             seen.clear()
             answer = client.submit("hello", budget_ms=4500)
             return wire.is_complete(answer, mesh.names) and len(seen) == 2 and seen[0] == seen[1]
@@ -147,7 +147,7 @@ def outcome(answer, name):
 
 
 def test_backpressure_of_a_full_queue():
-    """One peer takes no more messages: requests without room are refused at once, and other peers
+    """One peer takes no more messages: requests beyond its queue are refused at once, and other peers
     get theirs. Then the peer goes on, and runs all queued messages once."""
     count = INFLIGHT + QUEUE + 100
     with Mesh(obedient=["charlie"]) as mesh, \

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The matrix of `status` from every node: connections that are cut, a replica that dies, and a
+"""The matrix of `status` from every node: partitions, a replica that dies, and a
 false report."""
 
 from support import env, ports, wire
@@ -137,7 +137,7 @@ def test_a_lie_about_connections_misleads_only_its_reader():
         kinds = wire.proto()
 
         def is_heard(reports):
-            """Reports expire, so all are sent again if the machine stands still meanwhile."""
+            """Reports expire, so all are sent again if the machine stalls meanwhile."""
             for connections in reports:
                 pong = fake.ask("bravo", wire.body(type=kinds.BOUNCE, kind=kinds.PING, sender="charlie", seq=9,
                                                    connections=connections, names_hash=names_hash))

@@ -59,7 +59,7 @@ def test_inspect():
 
 
 def test_the_only_member_changes_nothing():
-    """A user would have seen: an empty log, without a word."""
+    """Regression: an empty log, without a word."""
     with Log(2) as log:
         log.edit_peers(lambda file: file["replicas"][1].update(log="none"))
         log.begin("alpha")
@@ -117,7 +117,7 @@ def test_quarantine_gives_way_on_a_full_disk():
 @pytest.mark.limit(90)
 @pytest.mark.slow
 def test_scrubbing_repairs_every_file_of_every_replica():
-    """A user would have seen: nothing, until all replicas restart together, and the log is gone."""
+    """Regression: nothing, until all replicas restart together, and the log is gone."""
     with Log() as log:
         log.edit_peers(lambda file: file["replicas"][2].update(log="witness"))
         log.begin(*log.names)
@@ -145,7 +145,7 @@ def test_scrubbing_repairs_every_file_of_every_replica():
 
 @pytest.mark.slow
 def test_a_leader_verifies_the_snapshot_that_it_sends():
-    """A user would have seen: the snapshot is sent for ever, and the new replica blames its own disk."""
+    """Regression: the snapshot is sent for ever, and the new replica blames its own disk."""
     with log_with("one") as log:
         for _ in range(2):  # until no WAL has the first entries
             log.finish()

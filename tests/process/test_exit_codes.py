@@ -80,7 +80,7 @@ def serve_on_a_taken_port(mesh):
 # ---- 3: degraded ----
 
 def wait_with_one_missing(mesh):
-    """If the machine stands still for these two seconds, no replica answers in time."""
+    """If the machine stalls for these two seconds, no replica answers in time."""
     _started(mesh, "alpha", "bravo")
     return wait_until(lambda: (done := mesh.zmqnet("wait", "-t", "2s")).code == 3 and done, 10, "an answer")
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Replicas that start late, stop or restart, and the messages that are repeated meanwhile.
+"""Replicas that start late, stop or restart, and the messages that are retried meanwhile.
 
 The deliver lines of the replicas show how often a handler ran.
 """

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""What may block or fail below an ordered log: a file system that is frozen, as during a backup, or full, and a callback
+"""What may block or fail below a replicated log: a file system that is frozen, as during a backup, or full, and a callback
 of the program. The replica goes on answering all other messages."""
 
 import contextlib
@@ -40,14 +40,14 @@ def test_frozen_file_system():
 @pytest.mark.needs("loop devices")
 @pytest.mark.slow
 def test_full_disk():
-    """Entries wait at the replica with the full disk, and come when there is room again."""
+    """Entries wait at the replica with the full disk, and come when there is space again."""
     with Log() as log, file_system(log.dir) as disk:
         log.begin("alpha", "charlie")
         bravo = log.spawn_zmqnet("serve", "-n", "bravo", "--data", disk / "data")
         log.adopt("bravo", bravo)
         wait_until(lambda: log.zmqnet("status").code == 0, 20, "all reach each other")
         assert log.append("one").code == 0
-        entries = [str(i) * 100_000 for i in range(8)]  # more than the room that the log has made
+        entries = [str(i) * 100_000 for i in range(8)]  # more than the WAL has preallocated
         with full(disk):
             for entry in entries:
                 assert log.append(entry).code == 0
@@ -65,7 +65,7 @@ def test_full_disk():
 
 
 def test_removed_data_dir():
-    """A user would have seen: "make the folder above it", which changes nothing."""
+    """Regression: "make the folder above it", which changes nothing."""
     with Log() as log:
         log.begin(*log.names)
         shutil.rmtree(log.dir / "bravo")
@@ -80,7 +80,7 @@ def test_removed_data_dir():
 @pytest.mark.parametrize("sick", SICK)
 @pytest.mark.slow
 def test_leader_with_a_failing_disk(sick):
-    """The other two commit without it. The leader hands over before its log in memory is full, and all writes go on."""
+    """The other two commit without it. The leader transfers leadership before its log in memory is full, and all writes go on."""
     with Log() as log, contextlib.ExitStack() as stack:
         disks = {name: stack.enter_context(file_system(log.dir, name)) for name in log.names}
         log.begin(*log.names)
@@ -102,7 +102,7 @@ def test_leader_with_a_failing_disk(sick):
 
 @pytest.mark.needs("loop devices")
 def test_small_disk():
-    """The state is saved early enough that its log never fills the disk."""
+    """Compaction runs early enough that the WAL never fills the disk."""
     with Log() as log, file_system(log.dir) as disk:
         log.begin("alpha", "charlie")
         bravo = log.spawn_zmqnet("serve", "-n", "bravo", "--data", disk / "data")

@@ -22,7 +22,7 @@ from support.wait import wait_until
 
 NAMES = 3            # of values, in a history
 OPS = 60             # completed by all clients together in each phase
-RESULTS = {"(none)": None, "unknown": UNKNOWN, "": UNKNOWN}  # "": the client has ended
+RESULTS = {"(none)": None, "unknown": UNKNOWN, "": UNKNOWN}  # "": the client has exited
 
 
 class Client(threading.Thread):
@@ -83,7 +83,7 @@ class History:
         wait_until(lambda: len(self.ops) >= before + OPS, 20, f"{OPS} more operations")
 
     def finish(self):
-        """End the clients, and read every name at every replica."""
+        """Stop the clients, and read every name at every replica."""
         self.ended = True
         for client in self._clients:
             client.join()
@@ -188,7 +188,7 @@ def check(mesh, number, fault):
     assert not [line for proc in mesh.procs.values() for line in proc.err.matching("the state is not that of")]
 
 
-# The short form has the faults that end or replace a leader.
+# The short form has the faults that stop or replace a leader.
 CASES = [[(number, random.Random(f"fault {number}").choice(FAULTS)) for number in range(first, first + 10)]
          for first in range(0, 200, 10)] if FULL else [[(0, kill), (1, partition), (2, kill_all)]]
 
@@ -205,7 +205,7 @@ def test_histories(case):
 @pytest.mark.limit(300 if FULL else 60)
 @pytest.mark.parametrize("case", range(4 if FULL else 1))
 def test_histories_during_configuration_changes(case):
-    """Five replicas get other roles, and a replica is killed, stopped or ended before the change is complete."""
+    """Five replicas get other roles, and a replica is killed, paused or shut down before the change is complete."""
     draw = random.Random(case)
     with Mesh(5, run=0) as mesh:
         def give_roles(history, victim):

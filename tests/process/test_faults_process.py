@@ -60,7 +60,7 @@ def test_kill_9_when_idle(count):
 
 def test_stop_and_continue():
     """The replica has requests, and gets more until it is down; later it runs the received ones,
-    once. The log shows the moment of being down, because frequent status questions would slow the
+    once. The log shows the moment of being down, because frequent status queries would slow the
     others."""
     @contextlib.contextmanager
     def fault(mesh):
@@ -136,7 +136,7 @@ def test_log_on_a_full_disk():
 
 
 def test_output_on_a_disk_that_fills_up():
-    """The replica ends and reports why; all acked messages have run, even without a deliver line."""
+    """The replica exits and reports why; all acked messages have run, even without a deliver line."""
     @contextlib.contextmanager
     def fault(mesh):
         charlie = mesh.procs["charlie"]
@@ -156,7 +156,7 @@ def test_output_on_a_disk_that_fills_up():
 
 @pytest.mark.skipif(env.SCALE > 1, reason="sanitizers take memory without end")
 def test_memory_limit():
-    """The limit is below the size of all input: messages without room are dropped, and the replica
+    """The limit is below the size of all input: messages that do not fit are dropped, and the replica
     goes on."""
     limit = (resource.RLIMIT_AS, 100 * MIB)
 

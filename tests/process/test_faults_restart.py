@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Replicas that end under load. In a rolling restart no call of a client that may use any replica fails."""
+"""Replicas that shut down under load. In a rolling restart no call of a client that may use any replica fails."""
 
 import signal
 
@@ -30,7 +30,7 @@ def roll(mesh, callers, start):
 @pytest.mark.parametrize("ordered", [False, True])
 @pytest.mark.slow
 def test_rolling_restart(ordered):
-    """ordered: each replica also keeps an ordered log."""
+    """ordered: each replica also keeps a replicated log."""
     def start(*names):
         for name in names:
             mesh.start(name, args=("--data", mesh.dir / name) if ordered else ())
@@ -65,7 +65,7 @@ def test_rolling_upgrade():
 @pytest.mark.limit(120)
 @pytest.mark.needs("git history")
 def test_rolling_upgrade_of_a_log():
-    """And back: each replica goes on with the folder that the other version has written, and gets the entries of both."""
+    """And back: each replica goes on with the data directory that the other version has written, and gets the entries of both."""
     old = earlier.root() / "build" / "zmqnet"
     with Log() as log:
         def start(command, *names):
@@ -86,7 +86,7 @@ def test_rolling_upgrade_of_a_log():
 
 @pytest.mark.parametrize("sort", ["req", "dealer"])
 def test_clients_of_libzmq_are_answered_or_refused(sort):
-    """A replica that ends answers the open request, and refuses a new one at once."""
+    """A replica that exits answers the open request, and refuses a new one at once."""
     def closing():
         return mesh.peer("bravo", "alpha")["state"] == "closing"
     with Mesh(3, obedient=("alpha",)) as mesh, mesh.client("alpha", sort) as old, \
@@ -103,7 +103,7 @@ def test_clients_of_libzmq_are_answered_or_refused(sort):
 
 
 def test_sigterm_under_load():
-    """The replica ends with 0 and has delivered all acked messages, and the other two count no
+    """The replica exits with 0 and has delivered all acked messages, and the other two count no
     errors."""
     with Mesh() as mesh:
         with Load(mesh, mesh.names, quorum=MAJORITY) as load, \

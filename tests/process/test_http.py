@@ -101,7 +101,7 @@ def test_append_to_the_replicated_log():
                    "each replica applies it, and its line has its name")
         both = web.post("alpha", "/send?ordered=1&quorum=all", "third")
         assert (both.code, both.json["error"]["code"]) == (400, "usage"), both
-        # A user would have seen: a removed replica crashes while its page is open.
+        # Regression: a removed replica crashes while its page is open.
         mesh.edit_peers(lambda file: file["replicas"].pop(0))
         up.signal(signal.SIGHUP)
         wait_until(lambda: len(web.get("alpha", "/status").json["peers"]) == 2, 10, "alpha tells the new file")
@@ -162,7 +162,7 @@ def test_health():
 
 
 def readiness_during_shutdown():
-    """What /readyz says while a replica hands over the lead of the log; "" if the replica was gone too soon."""
+    """What /readyz says while a replica transfers leadership; "" if the replica was gone too soon."""
     with Log() as log:
         web = Web(log)
         for name in log.names:
@@ -180,7 +180,7 @@ def readiness_during_shutdown():
 
 
 def test_not_ready_during_shutdown():
-    """A load balancer hears of the end. The end takes a second, which a busy machine may miss a few times."""
+    """A load balancer sees the shutdown. It takes a second, which a busy machine may miss a few times."""
     heard = next(filter(None, (readiness_during_shutdown() for _ in range(5))), "")
     assert heard == "not ready: the replica is starting or stopping\n"
 
@@ -281,7 +281,7 @@ def test_limits():
 
 
 def test_slow_requests_keep_nobody_out():
-    """From two machines, more than there are places. The replica has a key, and the attackers have no token."""
+    """From two machines, more than there are slots. The replica has a key, and the attackers have no token."""
     with Mesh(1, run=0, keyed=True) as mesh, contextlib.ExitStack() as connections:
         web = Web(mesh)
         web.start("alpha")
@@ -294,7 +294,7 @@ def test_slow_requests_keep_nobody_out():
 
 
 def test_slow_headers_have_a_deadline():
-    """Though the server has room, and the client goes on sending. The next health check takes its place."""
+    """Though the server has free slots, and the client goes on sending. The next health check takes its slot."""
     with Mesh(1, run=0) as mesh:
         web = Web(mesh)
         web.start("alpha")
@@ -333,7 +333,7 @@ def test_silent_readers_leave_descriptors():
 
 
 def test_shutdown_with_open_requests():
-    """A reader of events does not keep a replica from ending, and an open send gets its receipt."""
+    """A reader of events does not keep a replica from exiting, and an open send gets its receipt."""
     with mesh_with_web("alpha", obedient=("bravo",)) as (mesh, web):
         events = web.open("alpha", "GET", "/events")
         send = web.open("alpha", "POST", "/send", "hold", {"Accept": "application/x-ndjson"})

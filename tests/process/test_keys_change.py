@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Keys that change under load: no broadcast fails, and whoever lost its key is cut off."""
+"""Keys that change under load: no broadcast fails, and whoever lost its key is disconnected."""
 
 import json
 import signal
@@ -120,7 +120,7 @@ def test_reload():
 
 
 def test_removed_client():
-    """Its open connection is cut, and others are not."""
+    """Its open connection is closed, and others are not."""
     with Mesh(keyed=True) as mesh:
         key = mesh.zmqnet("keys", "new", "ops", "--json").json["key"]
         mesh.edit_peers(lambda file: file["clients"].append(

@@ -37,8 +37,8 @@ def test_commands():
 
 @pytest.mark.slow
 def test_backup():
-    """Two of three machines burn down. The last replica gives its copy, without a leader, and a new mesh begins with it
-    once all replicas have it. The folder of the old log has no say there."""
+    """Two of three machines burn down. The last replica gives its backup, without a leader, and a new mesh begins with it
+    once all replicas have it. The data directory of the old log has no say there."""
     with Mesh(run=0) as mesh, kv.Client(mesh) as client:
         copy = mesh.dir / "copy"
         kv.start(mesh, *mesh.names)
@@ -83,7 +83,7 @@ def test_backup():
 
 @pytest.mark.slow
 def test_backup_after_a_power_failure():
-    """A user would have seen: all machines lose their power, one comes back, and its copy lacks what was acknowledged
+    """Regression: all machines lose their power, one comes back, and its backup lacks what was acknowledged
     since the last snapshot, or there is none: "the copy is gone: begin again"."""
     with Mesh(run=0) as mesh, kv.Client(mesh, "charlie") as client:
         copy = mesh.dir / "copy"
@@ -107,12 +107,12 @@ def test_backup_after_a_power_failure():
 
 
 def test_serve_refuses_the_state_of_another_program():
-    """A user would have seen: `zmqnet serve` takes the folder, and later replaces the saved state by nothing."""
+    """Regression: `zmqnet serve` takes the data directory, and later replaces the snapshot by nothing."""
     with Mesh(1, run=0) as mesh:
         kv.start(mesh, "alpha")
         with kv.Client(mesh) as client:
             assert client.ask("put colour red") == "ok"
-            assert mesh.zmqnet("backup", mesh.dir / "copy").code == 0  # the replica has saved its state
+            assert mesh.zmqnet("backup", mesh.dir / "copy").code == 0  # the replica has taken a snapshot
             mesh.kill("alpha")
             refused = mesh.spawn_zmqnet("serve", "-n", "alpha", "--data", mesh.dir / "alpha")
             assert refused.wait() == 2 and "if it is that of a different program" in refused.err.text()

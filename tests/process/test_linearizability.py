@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The check of histories itself: histories of a correct store pass, and planted faults are found."""
+"""The check of histories itself: histories of a correct store pass, and injected anomalies are found."""
 
 import itertools
 import math

@@ -167,7 +167,7 @@ def test_one_replica_is_partitioned():
 
 
 def test_ready():
-    """`wait` returns when any one replica may end. A replica that has caught up stays ready while the log
+    """`wait` returns when any one replica may fail. A replica that has caught up stays ready while the log
     has a leader: alone it can serve nobody."""
     def waits(seconds):
         return log.zmqnet("wait", "-q", "majority", "-t", seconds)
@@ -194,7 +194,7 @@ def test_ready():
 @pytest.mark.parametrize("old_copy", [False, True])
 @pytest.mark.slow
 def test_lost_data_dir(old_copy):
-    """With a copy from before the log began, a user would have seen: bravo votes without its entries, and never gets them."""
+    """With a stale data directory from before the log began, a user would have seen: bravo votes without its entries, and never gets them."""
     with Log() as log:
         log.begin("bravo")
         shutil.copytree(log.dir / "bravo", log.dir / "copy")
@@ -209,12 +209,12 @@ def test_lost_data_dir(old_copy):
         assert texts(log.wait_equal(2)) == ["one", "two"]
         assert old_copy or log.procs["bravo"].err.matching("log.folder .*the folder is new, and the others have a log")
         assert log.zmqnet("wait", "-t", "20s").code == 0
-        log.end("charlie")  # the new folder counts like the others
+        log.end("charlie")  # the new data directory counts like the others
         assert log.append("three", "-t", "20s").code == 0
 
 
 def test_two_lost_data_dirs():
-    """A user would have seen: no leader for ever, and no reason."""
+    """Regression: no leader for ever, and no reason."""
     with log_with("one") as log:
         for name in log.names[1:]:
             log.end(name)
@@ -230,7 +230,7 @@ def test_two_lost_data_dirs():
 
 
 def test_corrupt_file():
-    """A user would have seen: the replica does not start, and asks for a new folder. Nobody takes an emptied log for the
+    """Regression: the replica does not start, and asks for a new data directory. Nobody takes an emptied log for the
     work of a crash, since acknowledged entries would be missing."""
     with log_with("one") as log:
         log.lose("bravo")
@@ -242,7 +242,7 @@ def test_corrupt_file():
 
 
 def test_all_volumes_are_missing():
-    """A user would have seen: an empty log after a power cut, without a word, and then the advice to remove the volumes."""
+    """Regression: an empty log after a power cut, without a word, and then the advice to remove the volumes."""
     with log_with("one") as log:
         for name in log.names:
             log.end(name)
@@ -279,7 +279,7 @@ def test_data_dir_of_another_log(tmp_path):
 
 
 def test_replica_that_forgot_its_log():
-    """A user would have seen: most messages fail, though a majority keeps the log."""
+    """Regression: most messages fail, though a majority keeps the log."""
     with log_with("one") as log:
         log.end("alpha")
         log.start("alpha")

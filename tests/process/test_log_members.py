@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The members of an ordered log follow the peers file, and no append fails meanwhile."""
+"""The members of a replicated log follow the peers file, and no append fails meanwhile."""
 
 import concurrent.futures
 import threading
@@ -73,7 +73,7 @@ def test_what_blocks_a_configuration_change():
 
 @pytest.mark.slow
 def test_roles():
-    """Two replicas vote, one only observes, and one keeps no log. alpha leads first, and hands over, as the file wishes.
+    """Two replicas vote, one only observes, and one keeps no log. alpha leads first, and transfers leadership, as the file wishes.
     An operator saw the observer refuse all clients, `wait --log` wait for it in vain, and /readyz fail at both for ever."""
     with Log(4) as log:
         parts = {"alpha": {"lead": "last"}, "bravo": {}, "charlie": {"log": "observer"}, "delta": {"log": "none"}}
@@ -137,7 +137,7 @@ def test_sixteen_logs_share_a_mesh():
 
 @pytest.mark.parametrize("ready", [True, False])
 def test_wait_checks_every_log(ready):
-    """A user would have seen: a rolling restart goes on, while a replica that is only in the second log still heals."""
+    """Regression: a rolling restart goes on, while a replica that is only in the second log still recovers."""
     peers = [{"name": "alpha", "state": 2, "role": 1}, {"name": "bravo", "state": 2, "role": 0}]
     log = {"leader": "alpha", "term": 1, "change": 1, "ready": True}
     with Mesh(2, run=0) as mesh, FakeReplica(mesh, "alpha") as alpha, FakeReplica(mesh, "bravo") as bravo:
@@ -151,7 +151,7 @@ def test_wait_checks_every_log(ready):
 @pytest.mark.parametrize("change, other_file, why", [
     (1, False, ""), (3, False, "in log paris, alpha learns"), (1, True, "log paris has no leader with this peers file")])
 def test_wait_for_the_members_of_every_log(change, other_file, why):
-    """A user would have seen: `wait --log` allows stopping an old machine, which a second log still needs."""
+    """Regression: `wait --log` allows stopping an old machine, which a second log still needs."""
     peers = [{"name": name, "state": 2, "role": 1} for name in ("alpha", "bravo")]
     first = {"leader": "alpha", "term": 1, "ready": True}
     paris = {**first, "name": "paris", "leader": "bravo"}

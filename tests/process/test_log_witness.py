@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Two machines and a witness: either machine may end, and appends go on."""
+"""Two machines and a witness: either machine may fail, and appends go on."""
 
 import re
 
@@ -30,7 +30,7 @@ class Pair(Log):
 
 
 def test_either_machine_may_fail():
-    """What one machine missed comes from the other one, which then may end."""
+    """What one machine missed comes from the other one, which then may fail."""
     with Pair() as log:
         first = log.leader()
         for name in first, log.other(first):
@@ -45,7 +45,7 @@ def test_either_machine_may_fail():
 
 
 def test_a_backup_comes_from_one_machine():
-    """The witness passed on each part by itself, so a copy could be made of the parts of two machines."""
+    """The witness forwarded each chunk by itself, so a backup could mix the chunks of two machines."""
     with Pair() as log:
         log.leader()
         done = log.zmqnet("backup", "-n", "charlie", log.dir / "copy")
@@ -65,7 +65,7 @@ def test_a_former_member():
 
 
 def test_the_witness_hears_nothing():
-    """While both machines are well, the witness only gets pings, and the questions of this test."""
+    """While both machines are well, the witness only gets pings, and the queries of this test."""
     with Pair() as log:
         leader = log.leader()
 
@@ -81,7 +81,7 @@ def test_the_witness_hears_nothing():
 
 @pytest.mark.slow
 def test_a_member_becomes_the_witness():
-    """A user would have seen: after a restart of the witness, `wait` waits in vain until the leader restarts, too. And a
+    """Regression: after a restart of the witness, `wait` waits in vain until the leader restarts, too. And a
     witness that takes half a core, because it tries for ever to remove the files that it had as a member. And a founder
     that begins the log once more after its second restart, as its only member."""
     with Log() as log:

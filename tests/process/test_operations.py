@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The commands of docs/operations.md, as they stand, on two hosts: network namespaces with a folder each."""
+"""The commands of docs/operations.md, as they stand, on two hosts: network namespaces with a directory each."""
 
 import os
 import re

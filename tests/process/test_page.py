@@ -53,7 +53,7 @@ def test_page():
 
 
 def test_a_dead_replica_does_not_follow():
-    """The page says of each replica what it does in the ordered log."""
+    """The page says of each replica what it does in the replicated log."""
     with Log() as log:
         web = Web(log)
         for name in log.names:

@@ -25,7 +25,7 @@ each_pattern = pytest.mark.parametrize("pattern", ["reqrep", "router", "pubsub"]
 
 
 class PatternMesh(Mesh):
-    """Replicas of one pattern. A replica ends by the signal, and prints only the text of a message."""
+    """Replicas of one pattern. A replica exits by the signal, and prints only the text of a message."""
 
     def __init__(self, pattern, count=3):
         super().__init__(count, run=0)
@@ -70,9 +70,9 @@ class PatternMesh(Mesh):
 
 
 def ask_at_once(mesh, text, clients):
-    """A question to every replica at the same time, each from another client. Returns the final
+    """A query to every replica at the same time, each from another client. Returns the final
     number of acks for each client. A replica closes connections after a stall of the machine, and their
-    questions are lost; then the client connects and asks again."""
+    queries are lost; then the client connects and asks again."""
     acks, sockets, questions = {}, {}, {}
     context = zmq.Context()
 
@@ -107,7 +107,7 @@ def ask_at_once(mesh, text, clients):
 @each_pattern
 @pytest.mark.parametrize("count", [2, 3, 5, 9])
 def test_broadcasts_through_every_replica_at_once(pattern, count):
-    """All broadcasts get all acks. The clients repeat their messages, and no message is delivered
+    """All broadcasts get all acks. The clients retry their messages, and no message is delivered
     again."""
     with PatternMesh(pattern, count) as mesh:
         mesh.start(*mesh.names)
@@ -172,7 +172,7 @@ def test_bench_prints_a_line(pattern):
 
 
 def test_usage(tmp_path):
-    """Each ends with 2 and a sentence, before anything is sent."""
+    """Each exits with 2 and a sentence, before anything is sent."""
     good, bad = tmp_path / "good.json", tmp_path / "bad.json"
     good.write_text(peers_text({"alpha": 1}))
     bad.write_text('{"replicas": [{"name": "alpha", "address": "localhost:70000"}]}')

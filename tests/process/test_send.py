@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""`send`: the receipt for people and for programs, and all forms of messages."""
+"""`send`: the receipt as text and as JSON, and all forms of messages."""
 
 import json
 import re

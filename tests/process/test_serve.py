@@ -122,7 +122,7 @@ def test_closed_pipe_exits_quietly(command):
 
 
 def test_reader_goes_away():
-    """`serve | head -1` ends, with nothing said, even if no message comes."""
+    """`serve | head -1` exits, with nothing said, even if no message comes."""
     with Mesh(run=0) as mesh:
         read, write = os.pipe()
         with open(write, "wb") as out:
@@ -194,7 +194,7 @@ def test_missing_service_manager_is_no_reason_to_fail():
         mesh.wait_ready("alpha")
 
 
-# ---- ending ----
+# ---- shutdown ----
 
 def test_priorities_for_the_journal():
     """The journal says by JOURNAL_STREAM which stream is its own."""
@@ -208,7 +208,7 @@ def test_priorities_for_the_journal():
 
 
 def test_sigterm_with_an_open_request():
-    """Open requests have a second to finish; then they fail, and the replica ends all the same."""
+    """Open requests have a second to finish; then they fail, and the replica exits all the same."""
     with Mesh() as mesh:
         mesh.pause("charlie")
         send = mesh.spawn_zmqnet("send", "-n", "alpha", "--json", "-t", "10s", "-r", "1", "open")
@@ -241,7 +241,7 @@ def test_open_request_is_drained_before_exit():
 
 
 def test_peers_see_a_shutdown_at_once():
-    """A replica that ends tells the others, so they need no timeout."""
+    """A replica that exits tells the others, so they need no timeout."""
     with Mesh() as mesh:
         assert mesh.end("charlie") == 0
         with mesh.client("alpha") as client:

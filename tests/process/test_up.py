@@ -99,7 +99,7 @@ def test_restart():
 
 
 def test_no_restart_for_keys_that_do_not_fit():
-    """`up` ends when no replica is left to start again."""
+    """`up` exits when no replica is left to start again."""
     with Mesh(run=0, keyed=True) as mesh:
         for name in mesh.names:
             os.chmod(mesh.key_of(name), 0o644)
@@ -121,7 +121,7 @@ def test_port_taken():
 
 
 def test_reader_goes_away_while_idle():
-    """`up | head -1` ends, with nothing said, even if nothing happens any more."""
+    """`up | head -1` exits, with nothing said, even if nothing happens any more."""
     with Mesh(run=0) as mesh:
         read, write = os.pipe()
         with open(write, "wb") as out:
@@ -168,8 +168,8 @@ def stop_with_charlie_paused(up):
 
 
 def test_a_stall_kills_no_child():
-    """`up` and a child stand still for longer than a child may take to end, like all processes of a machine that
-    sleeps. Afterwards the child ends by itself."""
+    """`up` and a child stall for longer than a child may take to exit, like all processes of a machine that
+    sleeps. Afterwards the child exits by itself."""
     with Mesh(run=0) as mesh:
         up = start_up(mesh)
         charlie = stop_with_charlie_paused(up)
@@ -245,7 +245,7 @@ def test_json_says_who_got_it():
 
 
 def test_wrong_use_is_not_restarted():
-    """The peers file has become wrong, so the child would end in the same way each time."""
+    """The peers file has become wrong, so the child would exit in the same way each time."""
     with Mesh(run=0) as mesh:
         up = start_up(mesh, "--restart")
         mesh.path.write_text("{}")

@@ -12,9 +12,9 @@ ledger.py   checks: no lost message, no message run twice, no late client, bound
 proxy.py    a TCP proxy that fails on command
 proxied.py  a mesh with such a proxy between its replicas
 netns.py    a mesh with a network namespace and a firewall for each replica
-wan.py      the same on long lines (wan_emulator.c), as between regions
+wan.py      the same on emulated WAN links (wan_emulator.c), as between regions
 fake.py     a replica in Python that can misbehave
-attackers.py attackers that connect to a port
+attackers.py hostile, unauthenticated connections
 build.py    C programs compiled against the built library
 needs.py    what a machine may refuse, which skips a test
 plugin.py   time limit and turns, for every test

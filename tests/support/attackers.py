@@ -76,7 +76,7 @@ def flood(port):
 
 
 def garbage(port):
-    """Bytes that are not ZMTP: from the start, after the handshake, or from a random place."""
+    """Bytes that are not ZMTP: from the start, after the handshake, or from a random offset."""
     draw = random.Random(5)
 
     def say(connection):
@@ -167,7 +167,7 @@ FLOODS = {"statuses": _statuses, "callers": _callers, "bodies": _bodies}
 @contextlib.contextmanager
 def ask(port, flood):
     """Clients of another machine ask as fast as the replica reads, and forget the answers. The value counts how often their
-    words have left: up to a thousand questions each."""
+    words have left: up to a thousand queries each."""
     count, words = FLOODS[flood]()
     left, over, poll = [0], threading.Event(), selectors.DefaultSelector()
     for _ in range(count):

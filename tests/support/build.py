@@ -14,7 +14,7 @@ _scratch = tempfile.TemporaryDirectory(prefix="zmqnet-test-bin-")
 @functools.cache
 def program(source, root=env.ROOT, build=env.BUILD):
     """Compile tests/support/SOURCE once per session; returns the path of the program. root, build: the
-    folders of the library."""
+    directories of the library."""
     source = pathlib.Path(__file__).parent / source
     out = pathlib.Path(tempfile.mkdtemp(dir=_scratch.name)) / source.stem
     flags = [f"-fsanitize={env.sanitizers()}"] if env.sanitizers() else []

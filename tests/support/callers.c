@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Clients that may use any replica, each of which calls again after each answer: a broadcast with the
- * quorum majority or a request to any replica, idempotent or not, in turn.
+ * Clients that may use any replica, each of which calls again after each answer: a broadcast with
+ * the quorum majority or a request to any replica, idempotent or not, in turn.
  *
- * use: callers PEERS CLIENTS
- * Prints a line for each failed call. For each line on stdin prints "CALLS calls, FAILED failed, longest US us",
- * the longest since the last such line. Ends when stdin ends.
+ * use: callers PEERS CLIENTS Prints a line for each failed call. For each line on stdin prints
+ * "CALLS calls, FAILED failed, longest US us", the longest since the last such line. Ends when
+ * stdin ends.
  */
 #include <pthread.h>
 #include <stdio.h>
@@ -15,7 +15,7 @@
 #include "zmqnet.h"
 
 #define CLIENTS_MAX 64
-#define TIMEOUT_MS 60000 /* a machine may stand still for many seconds */
+#define TIMEOUT_MS 60000 /* a machine may stall for many seconds */
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static unsigned long calls, failed, longest_us;

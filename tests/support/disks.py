@@ -8,7 +8,7 @@ import subprocess
 
 @contextlib.contextmanager
 def file_system(folder, name="disk"):
-    """A folder with a file system of its own."""
+    """A directory with a file system of its own."""
     image, disk = folder / f"image-{name}", folder / name
     disk.mkdir()
     image.touch()

@@ -16,7 +16,7 @@ git describe --tags --abbrev=0 HEAD~ 2> /dev/null || git log -1 --format=%H -- {
 
 
 def root():
-    """The source folder of the earlier zmqnet, built in its folder `build`. The first test builds it for
+    """The source directory of the earlier zmqnet, built in its directory `build`. The first test builds it for
     all later runs."""
     commit = subprocess.run(["sh", "-ec", COMMAND], stdout=subprocess.PIPE, text=True, check=True).stdout.strip()
     folder = env.BUILD / "earlier" / commit

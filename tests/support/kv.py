@@ -11,11 +11,11 @@ from support.wait import wait_until
 
 CHANNEL = 1  # as in examples/kv
 START_SECONDS = 20
-WRITES = 300  # acknowledged before and after the end of a leader
+WRITES = 300  # acknowledged before and after a leader failure
 
 
 def start(mesh, *names, restore=()):
-    """Start replicas, with a folder each. A replica may reach its limit of the size of files. restore: [the file of a
+    """Start replicas, with a data directory each. A replica may reach its limit of the size of files. restore: [the file of a
     backup]."""
     for name in names:
         mesh.adopt(name, mesh.spawn_at(name, "env", "--ignore-signal=XFSZ", env.BUILD / "kv-replica",
@@ -117,7 +117,7 @@ def longest_pause(counters, since=0):
 
 
 def fail_leader(mesh, counters, end):
-    """End the leader with end(name), and start it again. Returns its name, and the longest pause of writes."""
+    """Stop the leader with end(name), and start it again. Returns its name, and the longest pause of writes."""
     name = leader(mesh)
     begin = time.monotonic()
     end(name)

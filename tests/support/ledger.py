@@ -33,7 +33,7 @@ def balance(view):
 
 
 def memory_peak(pid):
-    """The largest memory of a process so far, in bytes; 0 if the process has ended."""
+    """The largest memory of a process so far, in bytes; 0 if the process has exited."""
     try:
         with open(f"/proc/{pid}/status") as f:
             return next((int(line.split()[1]) * 1024 for line in f if line.startswith("VmHWM")), 0)

@@ -11,7 +11,7 @@ from support.wait import wait_until
 MAJORITY = -1
 REST_S = 0.001  # pause between messages, for a client that leaves time to others
 
-# A coordinator repeats a message after a third of its five seconds. A later answer was lost or had
+# A coordinator retries a message after a third of its five seconds. A later answer was lost or had
 # to wait; on a busy machine answers may be late without a fault.
 FIRST_RETRY_SECONDS = 1.6
 

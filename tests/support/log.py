@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""A mesh whose replicas keep an ordered log."""
+"""A mesh whose replicas keep a replicated log."""
 
 import contextlib
 import json
@@ -10,7 +10,7 @@ from support.wait import wait_until
 
 
 class Log(Mesh):
-    """Replicas with a folder each."""
+    """Replicas with a data directory each."""
 
     def __init__(self, count=3, keyed=False):
         super().__init__(count, run=0, keyed=keyed)

@@ -38,7 +38,7 @@ class Mesh:
     with Mesh(3) as mesh: all three run and are connected.  Mesh(3, run=1): only alpha runs.
     obedient: names of the replicas that run replica.c.
     keyed: with the keys of `keys init`; client() uses the key of "client".
-    After a successful block each running replica must end with 0 on SIGTERM. After a failure the output of
+    After a successful block each running replica must exit with 0 on SIGTERM. After a failure the output of
     all processes is printed. All processes are killed in both cases.
     """
 
@@ -176,7 +176,7 @@ class Mesh:
         return self.procs[name].wait()
 
     def finish(self):
-        """SIGTERM to all running replicas; each must end with 0. After this deliveries() is
+        """SIGTERM to all running replicas; each must exit with 0. After this deliveries() is
         complete."""
         names = self.running()
         for name in names:
@@ -188,7 +188,7 @@ class Mesh:
     # ---- what it says ----
 
     def zmqnet(self, *args, **kwargs):
-        """Run a command on this mesh to its end."""
+        """Run a command on this mesh to completion."""
         kwargs.setdefault("cwd", self.dir)
         return zmqnet("-p", self.path, *args, **kwargs)
 
@@ -220,7 +220,7 @@ class Mesh:
         return wait_until(lambda: self.deliveries(name, text), seconds, f"{name} delivers {text!r}")
 
     def view(self, name):
-        """The output of `status --json -n NAME`. On a busy machine the first question may fail."""
+        """The output of `status --json -n NAME`. On a busy machine the first query may fail."""
         def answered():
             printed = self.zmqnet("status", "--json", "-n", name).json
             return printed if "peers" in printed else None

@@ -106,7 +106,7 @@ class NetnsMesh(Mesh):
     # ---- asking, from inside ----
 
     def run_at(self, name, *argv, **kwargs):
-        """Run a command in the namespace of this replica to its end."""
+        """Run a command in the namespace of this replica to completion."""
         return proc.run(*self._inside(name, *argv), cwd=self.dir, **kwargs)
 
     def zmqnet(self, *args, at=None, **kwargs):

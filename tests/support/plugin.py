@@ -37,7 +37,7 @@ def _turn(alone):
 
 @contextlib.contextmanager
 def _limit(seconds):
-    """The time has several parts, because a machine that stands still, however long, uses up only one."""
+    """The time has several parts, because a machine that stalls, however long, uses up only one."""
     parts = itertools.count(1)
 
     def expire(_signal, _frame):

@@ -2,7 +2,7 @@
 """Free ports; no two tests of this machine share a port.
 
 The ports lie below the ephemeral range, because there a reconnecting loopback socket could connect
-to itself. A port is taken until the process ends: the registry is a locked file of "port pid"
+to itself. A port is taken until the process exits: the registry is a locked file of "port pid"
 lines.
 """
 
@@ -32,7 +32,7 @@ def _is_free(port):
 
 
 def take(count, above=()):
-    """`count` free ports, reserved until this process ends. The ports at these distances `above`
+    """`count` free ports, reserved until this process exits. The ports at these distances `above`
     each port are reserved too."""
     with open(_registry, "a+") as f:
         fcntl.flock(f, fcntl.LOCK_EX)

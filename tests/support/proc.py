@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Processes that run beside a test (Proc), and commands that run to their end (run)."""
+"""Processes that run beside a test (Proc), and commands that run to completion (run)."""
 
 import contextlib
 import ctypes
@@ -92,7 +92,7 @@ class Proc(contextlib.AbstractContextManager):
         pause(self.pid)
 
     def wait(self, seconds=10):
-        """The exit code, after the process has ended and all output has been read."""
+        """The exit code, after the process has exited and all output has been read."""
         wait_until(lambda: self.code is not None, seconds, f"the end of {self}")
         self._finish_reading()
         return self.code
@@ -148,7 +148,7 @@ def _is_stopped(pid):
     try:
         return all(stat.read_text().rpartition(")")[2].split()[0] == "T"
                    for stat in pathlib.Path(f"/proc/{pid}/task").glob("*/stat"))
-    except (FileNotFoundError, ProcessLookupError):  # a thread has ended meanwhile
+    except (FileNotFoundError, ProcessLookupError):  # a thread has exited meanwhile
         return False
 
 
@@ -202,7 +202,7 @@ class Result:
 
 
 def run(*argv, cwd=None, extra_env=None, stdin=b"", seconds=20):
-    """Run a command to its end. After `seconds` the command is killed, and the test fails."""
+    """Run a command to completion. After `seconds` the command is killed, and the test fails."""
     argv = [str(a) for a in argv]
     start = time.monotonic()
     done = subprocess.run(argv, cwd=cwd, env=env.clean(extra_env), input=stdin,
@@ -216,5 +216,5 @@ def run(*argv, cwd=None, extra_env=None, stdin=b"", seconds=20):
 
 
 def zmqnet(*args, **kwargs):
-    """Run the built command to its end."""
+    """Run the built command to completion."""
     return run(env.ZMQNET, *args, **kwargs)

@@ -29,7 +29,7 @@ import types
 
 WAYS = ("there", "back")
 READ_BYTES = 65536   # the most at once
-UNDER_WAY_MAX = 64   # pieces of a connection and way, read but not passed on yet
+UNDER_WAY_MAX = 64   # pieces of a connection and way, read but not forwarded yet
 THROTTLE_TURNS = 50  # per second
 
 

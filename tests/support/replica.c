@@ -9,9 +9,9 @@
  *     hold to the end    the same as hold, and SIGTERM waits up to a minute for the answer
  *     anything else      succeed, and answer with the text "got " and the message
  *
- * use: replica PEERS NAME [PATTERN]
- * Prints the same ready and deliver lines as `zmqnet serve`, and ends with 0 on SIGTERM. The main
- * thread waits for the signal, and another thread for input. The handler runs in the thread of the node.
+ * use: replica PEERS NAME [PATTERN] Prints the same ready and deliver lines as `zmqnet serve`, and
+ * exits with 0 on SIGTERM. The main thread waits for the signal, and another thread for input. The
+ * handler runs in the thread of the node.
  */
 #include <poll.h>
 #include <pthread.h>
@@ -25,8 +25,8 @@
 
 #define HELD_MAX 4096
 
-/* The handler writes this before the deliver line, and main reads it after a line on stdin. The test
- * writes the line after reading the deliver line. */
+/* The handler writes this before the deliver line, and main reads it after a line on stdin. The
+ * test writes the line after reading the deliver line. */
 static _Atomic int held_n;
 static _Atomic bool holds_all;
 static _Atomic uint32_t stop_ms = 1000;

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A replica with an ordered log, whose `apply` takes a second for the entry "slow". Its
+ * A replica with a replicated log, whose `apply` takes a second for the entry "slow". Its
  * snapshots take several chunks, and each has another length.
  *
- * use: slow_log PEERS NAME FOLDER
- * Prints "ready NAME", and a line for each entry. Ends with 0 on SIGTERM. Clients append on channel 1, as with `zmqnet serve --data`.
+ * use: slow_log PEERS NAME FOLDER Prints "ready NAME", and a line for each entry. Exits with 0 on
+ * SIGTERM. Clients append on channel 1, as with `zmqnet serve --data`.
  */
 #include <poll.h>
 #include <signal.h>

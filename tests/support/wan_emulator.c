@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Long lines in user space, since few kernels have netem: lines NAMESPACE=ADDRESS...
+ * WAN links in user space, since few kernels have netem: wan_emulator NAMESPACE=ADDRESS...
  *
- * Each network namespace gets a TUN device "line0", which is a line to an exchange in the middle. A packet waits its turn
- * on the line of its sender, then travels there, then on the line of its receiver. Packets of a line keep their order.
+ * Each network namespace gets a TUN device "link0", which is a link to an exchange in the middle. A
+ * packet waits its turn on the link of its sender, then travels there, then on the link of its
+ * receiver. Packets of a link keep their order.
  *
- * Prints "ready". A line on stdin changes one of the lines, which are counted from 0:
+ * Prints "ready". A line on stdin changes one of the links, which are counted from 0:
  *
- *     LINE DELAY_US JITTER_US LOSS_PPM KBIT    one way, of outgoing packets the jitter, the loss and the rate; 0: no limit
+ *     LINK DELAY_US JITTER_US LOSS_PPM KBIT
+ *
+ * The delay is one way. Jitter, loss and rate apply to outgoing packets; a rate of 0 is unlimited.
  */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
@@ -27,8 +30,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#define LINES_MAX 16
-#define READS_MAX 64         /* packets of one line in a row */
+#define LINKS_MAX 16
+#define READS_MAX 64         /* packets of one link in a row */
 #define QUEUE_NS 100000000ll /* a sender's queue drops what would wait longer */
 
 struct packet {
@@ -43,14 +46,14 @@ struct way { /* in one direction; the first packet arrives first */
     int64_t last_ns;
 };
 
-static struct line {
+static struct link {
     int fd;
     in_addr_t address;
     int64_t delay_ns, jitter_ns, loss_ppm, kbit;
     int64_t free_ns; /* when all packets have left */
     struct way out, in;
-} lines[LINES_MAX];
-static int lines_n;
+} links[LINKS_MAX];
+static int links_n;
 
 static int64_t clock_ns(void)
 {
@@ -78,7 +81,7 @@ static struct packet *arrived(struct way *w, int64_t now_ns)
     return p;
 }
 
-static void leave(struct line *l, const char *data, size_t bytes, int64_t now_ns)
+static void leave(struct link *l, const char *data, size_t bytes, int64_t now_ns)
 {
     int64_t begin_ns = l->free_ns > now_ns ? l->free_ns : now_ns;
     if (begin_ns - now_ns > QUEUE_NS)
@@ -96,13 +99,13 @@ static void leave(struct line *l, const char *data, size_t bytes, int64_t now_ns
     travel(&l->out, p, (l->kbit > 0 ? l->free_ns : now_ns) + l->delay_ns + jitter_ns);
 }
 
-static struct line *receiver(const struct packet *p)
+static struct link *receiver(const struct packet *p)
 {
     struct ip head;
     memcpy(&head, p->data, sizeof head);
-    for (int i = 0; i < lines_n; i++)
-        if (lines[i].address == head.ip_dst.s_addr)
-            return &lines[i];
+    for (int i = 0; i < links_n; i++)
+        if (links[i].address == head.ip_dst.s_addr)
+            return &links[i];
     return NULL;
 }
 
@@ -111,15 +114,15 @@ static int64_t move_packets(int64_t now_ns)
 {
     int64_t next_ns = now_ns + 1000000000;
     struct packet *p;
-    for (struct line *l = lines; l < lines + lines_n; l++)
+    for (struct link *l = links; l < links + links_n; l++)
         while ((p = arrived(&l->out, now_ns))) {
-            struct line *to = receiver(p);
+            struct link *to = receiver(p);
             if (to)
                 travel(&to->in, p, p->at_ns + to->delay_ns);
             else
                 free(p);
         }
-    for (struct line *l = lines; l < lines + lines_n; l++) {
+    for (struct link *l = links; l < links + links_n; l++) {
         while ((p = arrived(&l->in, now_ns))) {
             (void)!write(l->fd, p->data, p->bytes); /* a full device loses packets, too */
             free(p);
@@ -132,7 +135,7 @@ static int64_t move_packets(int64_t now_ns)
     return next_ns;
 }
 
-static void read_packets(struct line *l, int64_t now_ns)
+static void read_packets(struct link *l, int64_t now_ns)
 {
     static char data[1 << 16];
     ssize_t bytes;
@@ -141,7 +144,7 @@ static void read_packets(struct line *l, int64_t now_ns)
             leave(l, data, (size_t)bytes, now_ns);
 }
 
-static void change_line(void)
+static void change_link(void)
 {
     char text[256];
     int i;
@@ -149,18 +152,18 @@ static void change_line(void)
     if (!fgets(text, sizeof text, stdin))
         exit(0);
     if (sscanf(text, "%d %lld %lld %lld %lld", &i, &delay_us, &jitter_us, &loss_ppm, &kbit) != 5 ||
-        i < 0 || i >= lines_n)
+        i < 0 || i >= links_n)
         errx(2, "%s", text);
-    lines[i].delay_ns = delay_us * 1000;
-    lines[i].jitter_ns = jitter_us * 1000;
-    lines[i].loss_ppm = loss_ppm;
-    lines[i].kbit = kbit;
+    links[i].delay_ns = delay_us * 1000;
+    links[i].jitter_ns = jitter_us * 1000;
+    links[i].loss_ppm = loss_ppm;
+    links[i].kbit = kbit;
 }
 
 static int open_device(const char *namespace)
 {
     char path[128];
-    struct ifreq request = {.ifr_name = "line0", .ifr_flags = IFF_TUN | IFF_NO_PI};
+    struct ifreq request = {.ifr_name = "link0", .ifr_flags = IFF_TUN | IFF_NO_PI};
     snprintf(path, sizeof path, "/run/netns/%s", namespace);
     int there = open(path, O_RDONLY);
     if (there < 0 || setns(there, CLONE_NEWNET) != 0)
@@ -174,19 +177,19 @@ static int open_device(const char *namespace)
 
 int main(int argc, char **argv)
 {
-    struct pollfd fds[LINES_MAX + 1] = {{.fd = STDIN_FILENO, .events = POLLIN}};
-    if (argc < 2 || argc > LINES_MAX + 1)
-        errx(2, "how many lines?");
-    for (; lines_n < argc - 1; lines_n++) {
-        struct line *l = &lines[lines_n];
-        char *address = strchr(argv[lines_n + 1], '=');
+    struct pollfd fds[LINKS_MAX + 1] = {{.fd = STDIN_FILENO, .events = POLLIN}};
+    if (argc < 2 || argc > LINKS_MAX + 1)
+        errx(2, "how many links?");
+    for (; links_n < argc - 1; links_n++) {
+        struct link *l = &links[links_n];
+        char *address = strchr(argv[links_n + 1], '=');
         if (!address)
-            errx(2, "%s: NAMESPACE=ADDRESS", argv[lines_n + 1]);
+            errx(2, "%s: NAMESPACE=ADDRESS", argv[links_n + 1]);
         *address++ = '\0';
-        *l = (struct line){.fd = open_device(argv[lines_n + 1]), .address = inet_addr(address)};
+        *l = (struct link){.fd = open_device(argv[links_n + 1]), .address = inet_addr(address)};
         l->out.end = &l->out.first;
         l->in.end = &l->in.first;
-        fds[lines_n + 1] = (struct pollfd){.fd = l->fd, .events = POLLIN};
+        fds[links_n + 1] = (struct pollfd){.fd = l->fd, .events = POLLIN};
     }
     setvbuf(stdin, NULL, _IONBF, 0); /* poll() sees what is not read yet */
     prctl(PR_SET_TIMERSLACK, 1);
@@ -195,13 +198,13 @@ int main(int argc, char **argv)
     for (;;) {
         int64_t now_ns = clock_ns(), wait_ns = move_packets(now_ns) - now_ns;
         struct timespec t = {.tv_nsec = wait_ns > 999999999 ? 999999999 : wait_ns};
-        if (ppoll(fds, (nfds_t)lines_n + 1, &t, NULL) <= 0)
+        if (ppoll(fds, (nfds_t)links_n + 1, &t, NULL) <= 0)
             continue;
         now_ns = clock_ns();
-        for (int i = 0; i < lines_n; i++)
+        for (int i = 0; i < links_n; i++)
             if (fds[i + 1].revents)
-                read_packets(&lines[i], now_ns);
+                read_packets(&links[i], now_ns);
         if (fds[0].revents)
-            change_line();
+            change_link();
     }
 }

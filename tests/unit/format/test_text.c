@@ -83,7 +83,8 @@ TEST(columns)
     gives(&t, "");
 }
 
-/* What a replica says of itself and of others steers no terminal, and makes no lines, however it gets into a text. */
+/* What a replica says of itself and of others steers no terminal, and makes no lines, however it
+ * gets into a text. */
 TEST(arguments_steer_nothing)
 {
     struct zn_text t = {0};

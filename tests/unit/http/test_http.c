@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* Which HTTP requests a replica refuses: those of foreign web pages, and those without the token. Which connections it
- * closes: those of whoever holds the most. Which events it remembers. */
+/* Which HTTP requests a replica refuses: those of foreign web pages, and those without the token.
+ * Which connections it closes: those of whoever holds the most. Which events it remembers. */
 #include "unit.h"
 
 #include <arpa/inet.h>
@@ -154,7 +154,8 @@ TEST(every_phase_has_a_deadline)
     close_both(&last);
 }
 
-/* A peer goes down, and then every delivery to another one fails. Whoever looks later still sees both. */
+/* A peer goes down, and then every delivery to another one fails. Whoever looks later still sees
+ * both. */
 TEST(test_frequent_events_keep_rare_ones)
 {
     static struct zn_http_events e;
