@@ -11,29 +11,9 @@
 #include <limits.h>
 #include <string.h>
 
+#include "format/status.h"
+
 #define STEPS_MAX 20000 /* bounds the search for the maximum clique */
-
-/* Whether requests to a peer in this state are answered. */
-static bool state_reaches(enum zmqnet_state state)
-{
-    return state == ZMQNET_STATE_UP || state == ZMQNET_STATE_SELF;
-}
-
-size_t zn_status_reached(const zmqnet_status *status)
-{
-    size_t n = 0;
-    for (size_t i = 0; i < status->peers_n; i++)
-        n += state_reaches(status->peers[i].state);
-    return n;
-}
-
-const struct zmqnet_raft_status *zn_status_unready(const zmqnet_status *status)
-{
-    for (size_t i = 0; i < status->logs_n; i++)
-        if (!status->logs[i].ready)
-            return &status->logs[i];
-    return NULL;
-}
 
 struct zn_set zn_connectivity_all(const struct zn_connectivity *m)
 {
@@ -88,7 +68,7 @@ void zn_connectivity_add(struct zn_connectivity *m, int at, const zmqnet_status 
         if (row < 0 || zn_set_has(&m->answered, row) || zn_set_has(&m->silent, row))
             continue;
         bool has_newer = zn_set_has(&m->known, row) && m->age_us[row] <= heard->age_us;
-        if (has_newer || !state_reaches(m->cells[at][row].state))
+        if (has_newer || !zn_status_is_up(m->cells[at][row].state))
             continue;
         begin_row(m, row, heard->age_us);
         for (size_t i = 0; i < s->peers_n; i++)
@@ -166,7 +146,7 @@ static void choose_fix(struct zn_connectivity *m)
 
 static bool reaches(const struct zn_connectivity *m, int from, int to)
 {
-    return zn_set_has(&m->known, from) && (from == to || state_reaches(m->cells[from][to].state));
+    return zn_set_has(&m->known, from) && (from == to || zn_status_is_up(m->cells[from][to].state));
 }
 
 void zn_connectivity_analyze(struct zn_connectivity *m)

@@ -42,11 +42,6 @@ struct zn_connectivity {
     int fix_from, fix_to; /* the link to fix first; equal: none */
 };
 
-/* How many replicas a replica reaches by its own view, including itself. */
-size_t zn_status_reached(const zmqnet_status *status);
-/* The first of its replicated logs that is not ready; NULL: none. */
-const struct zmqnet_raft_status *zn_status_unready(const zmqnet_status *status);
-
 void zn_connectivity_init(struct zn_connectivity *m, const zmqnet_peers *peers);
 /* Add the answer of replica `at`, which must outlive the matrix. */
 void zn_connectivity_add(struct zn_connectivity *m, int at, const zmqnet_status *status);

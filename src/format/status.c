@@ -5,6 +5,27 @@
 
 #include "format/json.h"
 
+bool zn_status_is_up(enum zmqnet_state state)
+{
+    return state == ZMQNET_STATE_UP || state == ZMQNET_STATE_SELF;
+}
+
+size_t zn_status_reached(const zmqnet_status *status)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < status->peers_n; i++)
+        n += zn_status_is_up(status->peers[i].state);
+    return n;
+}
+
+const struct zmqnet_raft_status *zn_status_unready(const zmqnet_status *status)
+{
+    for (size_t i = 0; i < status->logs_n; i++)
+        if (!status->logs[i].ready)
+            return &status->logs[i];
+    return NULL;
+}
+
 static void log_json(const struct zmqnet_raft_status *log, struct zn_text *out)
 {
     zn_json_add(out, "{");

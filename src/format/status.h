@@ -5,6 +5,13 @@
 #include "format/text.h"
 #include "zmqnet.h"
 
+/* Whether requests to a peer in this state are answered. */
+bool zn_status_is_up(enum zmqnet_state state);
+/* How many replicas a replica reaches by its own view, including itself. */
+size_t zn_status_reached(const zmqnet_status *status);
+/* The first of its replicated logs that is not ready; NULL: none. */
+const struct zmqnet_raft_status *zn_status_unready(const zmqnet_status *status);
+
 /* Add the view of a replica to an open object. */
 void zn_status_json(const zmqnet_status *status, struct zn_text *out);
 

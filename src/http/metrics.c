@@ -2,7 +2,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "format/connectivity.h"
+#include "format/status.h"
 #include "http/exchange.h"
 
 /* Per-peer metrics: name, type, divisor, help, expression of `p`. */

@@ -8,7 +8,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "format/connectivity.h"
+#include "format/status.h"
 
 /* The most authoritative status: the leader's own, else that of a replica which knows a leader. The
  * highest term breaks ties. NULL: no log. */

@@ -12,7 +12,7 @@
 
 #include <assert.h>
 
-#include "format/connectivity.h"
+#include "format/status.h"
 #include "os/clock.h"
 
 #define POLL_MS 2
