@@ -3,7 +3,7 @@
 # layer of its module and with what that layer may use.
 
 cmocka_dep = dependency('cmocka')
-test_inc = [inc, include_directories('.')]
+test_inc = [inc, include_directories('.', 'unit')]
 
 unit_tests = {
   'base': ['blob', 'errors', 'heap', 'histogram', 'id', 'index', 'key', 'list', 'nearest', 'parse'],
