@@ -80,6 +80,8 @@ enum MHD_Result zn_http_respond(struct zn_http_exchange *x, unsigned status, con
                                 struct zn_text *text);
 /* Respond with one line of text. */
 enum MHD_Result zn_http_respond_line(struct zn_http_exchange *x, unsigned status, const char *line);
+/* Respond with the status page. */
+enum MHD_Result zn_http_respond_page(struct zn_http_exchange *x);
 /* POST /send */
 enum MHD_Result zn_http_handle_send(struct zn_http_exchange *x);
 
