@@ -5,10 +5,10 @@
 #include "mesh/internal.h"
 
 struct zn_action *zn_actions_send(struct zn_mesh *m, zn_return_address to, enum zn_type type,
-                          enum zn_kind kind)
+                                  enum zn_kind kind)
 {
     struct zn_action *a = zn_actions_emit(m, ZN_ACT_SEND);
-    bool known = kind == ZN_REQUEST || kind == ZN_REPLY; /* by the connection */
+    bool known = kind == ZN_REQUEST || kind == ZN_REPLY; /* the connection identifies the sender */
     a->to = to;
     a->msg = (struct zn_msg){
         .type = type, .kind = kind, .sender = known ? "" : m->self_name, .target = ""};
@@ -17,8 +17,8 @@ struct zn_action *zn_actions_send(struct zn_mesh *m, zn_return_address to, enum 
 }
 
 struct zn_action *zn_actions_deliver(struct zn_mesh *m, uint64_t token, const char *from,
-                             enum zmqnet_sender sender, struct zmqnet_id id, uint32_t channel,
-                             struct zn_blob *body)
+                                     enum zmqnet_sender sender, struct zmqnet_id id,
+                                     uint32_t channel, struct zn_blob *body)
 {
     struct zn_action *a = zn_actions_emit(m, ZN_ACT_DELIVER);
     a->message =
@@ -44,6 +44,7 @@ bool zn_rate_limit_allow(const struct zn_mesh *m, struct zn_rate_limit *s, uint3
 {
     if (s->n == 0 || m->now_us - s->since_us >= ZN_SECOND)
         *s = (struct zn_rate_limit){.since_us = m->now_us};
+    assert(s->n <= max);
     if (s->n == max)
         return false;
     s->n++;
@@ -61,7 +62,7 @@ void zn_count_bad(struct zn_mesh *m, enum zn_counter c, int peer)
     m->counts.noted[c] = m->counts.at[c];
 }
 
-/* Before the start a peer refuses connections, and before the end a peer says BYE. */
+/* It is normal that a peer refuses connections before it starts, and sends BYE when it stops. */
 static bool is_expected(const struct zn_mesh *m, enum zn_note_id id, int peer,
                         enum zmqnet_cause cause)
 {
@@ -74,7 +75,7 @@ static bool is_expected(const struct zn_mesh *m, enum zn_note_id id, int peer,
 }
 
 struct zn_note *zn_actions_note_peer(struct zn_mesh *m, enum zn_note_id id, int peer,
-                             enum zmqnet_cause cause)
+                                     enum zmqnet_cause cause)
 {
     struct zn_note *n = note(m, id, peer);
     n->cause = cause;
@@ -86,11 +87,11 @@ struct zn_note *zn_actions_note_peer(struct zn_mesh *m, enum zn_note_id id, int 
     return n;
 }
 
-/* While a peer is away its failures are only counted, for the record of its return. */
+/* While a peer is away its failures are only counted, and reported when it is up again. */
 void zn_actions_note_failed(struct zn_mesh *m, const struct zn_call *c, int peer)
 {
     const struct zmqnet_delivery *r = zn_call_delivery(m, c, peer);
-    if (r->outcome == ZMQNET_OUTCOME_REFUSED) /* the affair of the two programs */
+    if (r->outcome == ZMQNET_OUTCOME_REFUSED) /* the application's business */
         return;
     if (!zn_peer_is_up(&m->peers[peer]) && r->cause != ZMQNET_CAUSE_REMOVED) {
         m->peers[peer].failed++;
@@ -114,7 +115,8 @@ void zn_actions_note_hello(struct zn_mesh *m, enum zn_note_id id, int peer, enum
 {
     struct zn_last_note *last = peer < 0 ? &m->unknown_noted : &m->peers[peer].noted;
     bool again = cause != ZMQNET_CAUSE_NONE && last->cause == cause;
-    if (last->at_us != 0 && m->now_us - last->at_us < (again ? 60 : 1) * ZN_SECOND)
+    uint64_t interval_us = again ? 60 * ZN_SECOND : ZN_SECOND;
+    if (last->at_us != 0 && m->now_us - last->at_us < interval_us)
         return;
     *last = (struct zn_last_note){m->now_us, cause};
     zn_actions_note_peer(m, id, peer, cause);

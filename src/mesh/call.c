@@ -1,23 +1,24 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * How a call begins, and which calls give way when there is no room.
+ * Starts calls, and evicts old ones when the call table is full.
  *
- * On a replica our own handler runs first; after a refusal nothing leaves. Then a delivery begins
- * for each peer. A client's call has a single delivery, to the coordinator: always the same
- * replica, or any replica in the state up (quorum.c).
+ * On a replica our own handler runs first; if it refuses, nothing is sent. Then a delivery begins
+ * for each peer. A client's call has a single delivery, to its coordinator: either a fixed replica,
+ * or any that is up (coordinator.c).
  */
 #include "mesh/internal.h"
 
-/* ---- room ---- */
+/* ---- eviction ---- */
 
-/* The oldest complete call of a share gives way, with its stragglers and its receipt, so that a slow peer cannot fill the
- * table. False: there is none but `c`. */
+/* Evicts the oldest complete call of a bucket, with its stragglers and receipt, so that a slow peer
+ * cannot fill the table. Never evicts `c`. Returns false if there is no candidate. */
 static bool evict_oldest(struct zn_mesh *m, uint32_t bucket, const struct zn_call *c)
 {
     uint32_t slot = m->calls.reported[bucket].head;
     for (int i = 0; i < ZN_SEARCH_MAX && slot != ZN_NONE; i++) {
         struct zn_call *old = &m->calls.at[slot];
         struct zn_dedup_entry *s = old->served == ZN_NONE ? NULL : &m->dedup.at[old->served];
+        assert(old->state == ZN_CALL_REPORTED);
         slot = old->links.next;
         if (old == c || (s && !zn_dedup_is_answered(m, s)))
             continue;
@@ -34,7 +35,9 @@ static bool evict_oldest(struct zn_mesh *m, uint32_t bucket, const struct zn_cal
 static bool evict_one(struct zn_mesh *m, uint32_t bucket, const struct zn_call *c)
 {
     uint32_t largest = zn_quota_victim(&m->calls.complete, bucket);
-    return evict_oldest(m, largest, c) || (largest != bucket && evict_oldest(m, bucket, c));
+    if (evict_oldest(m, largest, c))
+        return true;
+    return largest != bucket && evict_oldest(m, bucket, c);
 }
 
 struct zn_call *zn_call_open(struct zn_mesh *m, const struct zn_call_spec *spec,
@@ -61,7 +64,8 @@ enum zmqnet_cause zn_call_keep_reply(struct zn_mesh *m, struct zn_call *c, int p
                                      struct zn_blob *reply)
 {
     struct zmqnet_delivery *r = zn_call_delivery(m, c, peer);
-    size_t bytes = zn_blob_bytes(reply), max = m->limits.message_max;
+    size_t bytes = zn_blob_bytes(reply);
+    size_t max = m->limits.message_max;
     if (bytes == 0)
         return ZMQNET_CAUSE_NONE;
     if (c->served != ZN_NONE && max > ZN_CLIENT_MESSAGE_MAX_MAX)
@@ -79,7 +83,7 @@ enum zmqnet_cause zn_call_keep_reply(struct zn_mesh *m, struct zn_call *c, int p
     return ZMQNET_CAUSE_NONE;
 }
 
-/* ---- the beginning ---- */
+/* ---- starting a call ---- */
 
 static void client_run(struct zn_mesh *m, struct zn_call *c)
 {
@@ -95,11 +99,12 @@ static void client_run(struct zn_mesh *m, struct zn_call *c)
 
 void zn_call_run(struct zn_mesh *m, struct zn_call *c)
 {
+    assert(c->state == ZN_CALL_SELF);
     if (zn_is_client(m)) {
         client_run(m, c);
     } else if (zn_call_has_member(m, c, m->self)) {
-        zn_actions_deliver(m, zn_call_table_token(c), m->self_name, ZMQNET_SENDER_REPLICA, c->id, c->spec.channel,
-                   c->spec.body);
+        zn_actions_deliver(m, zn_call_table_token(c), m->self_name, ZMQNET_SENDER_REPLICA, c->id,
+                           c->spec.channel, c->spec.body);
     } else {
         zn_delivery_begin(m, c, c->spec.target);
         zn_call_set_state(c, ZN_CALL_OPEN);
@@ -128,7 +133,8 @@ void zn_call_begin(struct zn_mesh *m, const struct zn_call_spec *spec)
         zn_count(m, ZN_COUNT_closing);
         rc = ZMQNET_ECLOSED;
     } else {
-        c = zn_call_open(m, spec, (struct zmqnet_id){0, 0}, (uint32_t)(m->self < 0 ? 0 : m->self));
+        uint32_t bucket = zn_is_client(m) ? 0 : (uint32_t)m->self;
+        c = zn_call_open(m, spec, (struct zmqnet_id){0, 0}, bucket);
     }
     if (c) {
         zn_call_run(m, c);
@@ -144,6 +150,8 @@ void zn_call_begin(struct zn_mesh *m, const struct zn_call_spec *spec)
 
 void zn_call_self_done(struct zn_mesh *m, struct zn_call *c, int code, struct zn_blob *reply)
 {
+    assert(!zn_is_client(m));
+    assert(c->state == ZN_CALL_SELF);
     zn_call_delivery(m, c, m->self)->code = code;
     enum zmqnet_cause cause = zn_call_keep_reply(m, c, m->self, reply);
     zn_delivery_settle(m, c, m->self, code == 0 ? ZMQNET_OUTCOME_SELF : ZMQNET_OUTCOME_REFUSED,

@@ -1,21 +1,24 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The request table: slots of calls, from the free list and back.
+ * The call table: allocates, finds and frees calls.
  *
- * A client may ask for the receipt of its call again, so that call stays until another one needs the slot. Any other call is
- * freed in the step after its last delivery was settled, since actions of this step point to the call.
+ * A client may ask for the receipt of its call again, so that call stays until another one needs
+ * the slot. Any other call is freed in the step after its last delivery was settled, since actions
+ * of this step point to the call.
  */
 #include "mesh/internal.h"
 
-/* Attempt k+1 begins k shares of the time after the first. Callers begin at different times, so their attempts
- * need no jitter. A long body may need all of that time to arrive: only the loss of the connection makes the call send
- * again. */
+/* Attempts are spread evenly over the timeout. Calls begin at different times, so no jitter is
+ * needed. A long body may need the whole timeout to arrive, and is resent only after a lost
+ * connection. */
 void zn_call_table_plan_retry(struct zn_call *c)
 {
     struct zn_call_clock *k = &c->clock;
     bool last = k->attempt >= c->spec.attempts || zn_blob_bytes(c->spec.body) > ZN_LONG_BYTES;
-    k->retry_us =
-        last ? UINT64_MAX : k->start_us + k->attempt * (c->spec.timeout_us / c->spec.attempts);
+    if (last)
+        k->retry_us = UINT64_MAX;
+    else
+        k->retry_us = k->start_us + k->attempt * (c->spec.timeout_us / c->spec.attempts);
 }
 
 void zn_call_table_arm(struct zn_mesh *m, struct zn_call *c)
@@ -56,12 +59,15 @@ static void deliveries_reset(struct zn_mesh *m, const struct zn_call *c)
 
 struct zn_call *zn_call_table_find_own(struct zn_mesh *m, uint64_t seq)
 {
-    uint32_t link = m->calls.by_seq[seq % ZN_CALLS_MAX];
-    return link != 0 && m->calls.at[link - 1].id.seq == seq ? &m->calls.at[link - 1] : NULL;
+    uint32_t entry = m->calls.by_seq[seq % ZN_CALLS_MAX];
+    if (entry == 0)
+        return NULL;
+    struct zn_call *c = &m->calls.at[entry - 1];
+    return c->id.seq == seq ? c : NULL;
 }
 
 struct zn_call *zn_call_table_alloc(struct zn_mesh *m, const struct zn_call_spec *spec,
-                             struct zmqnet_id id, uint32_t bucket)
+                                    struct zmqnet_id id, uint32_t bucket)
 {
     struct zn_call_table *t = &m->calls;
     uint32_t slot = t->free;
@@ -81,11 +87,12 @@ struct zn_call *zn_call_table_alloc(struct zn_mesh *m, const struct zn_call_spec
     }
     bool all = spec->ask == ZN_ASK_ALL;
     struct zn_call *c = &t->at[slot];
+    assert(c->state == ZN_CALL_FREE);
     *c = (struct zn_call){
         .slot = slot,
         .bucket = bucket,
         .generation = c->generation + 1,
-        .changed = c->changed, /* the slot, in this step */
+        .changed = c->changed, /* the slot may still be in that list */
         .served = ZN_NONE,
         .id = id,
         .via = m->self,
@@ -123,6 +130,7 @@ void zn_call_table_release_quota(struct zn_mesh *m, const struct zn_call *c)
 void zn_call_table_free(struct zn_mesh *m, struct zn_call *c)
 {
     struct zn_call_table *t = &m->calls;
+    assert(c->state != ZN_CALL_FREE);
     if (c->state == ZN_CALL_REPORTED)
         zn_quota_release(&t->complete, c->bucket, 1);
     else
@@ -133,6 +141,7 @@ void zn_call_table_free(struct zn_mesh *m, struct zn_call *c)
         t->by_seq[c->id.seq % ZN_CALLS_MAX] = 0;
     for (int p = 0; c->reply_bytes > 0 && p < (int)m->n; p++)
         zn_blob_drop(&zn_call_sending(m, c, p)->reply);
+    assert(t->bytes >= zn_blob_bytes(c->spec.body) + c->reply_bytes);
     t->bytes -= zn_blob_bytes(c->spec.body) + c->reply_bytes;
     zn_blob_drop(&c->spec.body);
     zn_call_set_state(c, ZN_CALL_FREE);
@@ -165,10 +174,11 @@ struct zn_call *zn_call_table_find_token(struct zn_mesh *m, uint64_t token)
     return c->state == ZN_CALL_SELF && zn_call_table_token(c) == token ? c : NULL;
 }
 
-/* Finished ids are passed one by one. After a very long call the rest follows with the next requests. */
+/* Advances by a bounded number of ids. After a very long call, later requests catch up. */
 uint64_t zn_call_table_low_watermark(struct zn_mesh *m)
 {
-    uint64_t next = m->calls.low_watermark + 1, end = next + ZN_SEARCH_MAX;
+    uint64_t next = m->calls.low_watermark + 1;
+    uint64_t end = next + ZN_SEARCH_MAX;
     while (next < end && next <= m->calls.seq && !zn_call_table_find_own(m, next))
         next++;
     m->calls.low_watermark = next - 1;

@@ -1,22 +1,23 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Through which replica a client's call goes.
+ * A client's choice of coordinator.
  *
- * The nearest replica need not be the best: a broadcast ends when the coordinator has the answers of the others. So the
- * client remembers how long its calls take through each replica. One that has not been asked for many calls is
- * judged by its round trip alone, which no call can beat. If that is promising, one call finds out about the rest.
+ * The nearest replica need not be the best, since a broadcast completes only when the coordinator
+ * has the answers of the others. So the client keeps a moving average of its latency through each
+ * replica. One that has not been used for many calls is rated by its round trip alone, which is a
+ * lower bound. If that looks promising, one call probes the real latency.
  */
 #include "mesh/internal.h"
 
 #define FORGET_CALLS 64 /* for each replica */
 
-/* Added to the time of a replica that is asked only if no better one is there. Each is longer than any call. */
-#define ASKED_US (1ull << 38) /* its first answer is on the way */
+/* Penalties for replicas that are used only if there is no better one. Each exceeds any latency. */
+#define ASKED_US (1ull << 38) /* its first answer is outstanding */
 #define AVOID_US (1ull << 40) /* could not answer a moment ago */
 #define SUSPECT_US (1ull << 42)
 #define NEVER_US UINT64_MAX
 
-/* No replica is reached, and this one refuses us; -1: another may still answer. */
+/* If all replicas are down, returns one that rejects us; otherwise -1. */
 static int find_refusal(struct zn_mesh *m, const struct zn_call *c)
 {
     int refusing = -1;
@@ -34,21 +35,22 @@ static bool is_forgotten(const struct zn_mesh *m, const struct zn_route *w)
     return w->seq == 0 || m->calls.seq - w->seq >= FORGET_CALLS * m->n;
 }
 
-/* How long the call will take through this replica. A replica that was added after the beginning of the call has no
- * delivery. */
+/* How long the call will take through this replica. A replica that was added after the beginning of
+ * the call has no delivery. */
 static uint64_t expected_us(struct zn_mesh *m, const struct zn_call *c, int peer)
 {
     const struct zn_peer *p = &m->peers[peer];
+    assert(c->spec.ask != ZN_ASK_STATUS);
     const struct zn_route *w = &p->routes[c->spec.ask];
     if (!zn_call_delivery(m, c, peer)->name || zn_call_sending(m, c, peer)->unfit)
         return NEVER_US;
     if (p->state != ZMQNET_STATE_UP)
         return p->state == ZMQNET_STATE_SUSPECT ? SUSPECT_US : NEVER_US;
-    if (c->via >= 0 && !zn_delivery_fits_queue(m, c, peer)) /* the call would end there */
+    if (c->via >= 0 && !zn_delivery_fits_queue(m, c, peer)) /* the call would fail there */
         return NEVER_US;
     if (m->now_us < p->avoid_until_us)
         return AVOID_US;
-    if (c->spec.target >= 0) /* no way is shorter than the direct one */
+    if (c->spec.target >= 0) /* the direct route is the shortest */
         return peer == c->spec.target ? 0 : ZN_SECOND;
     if (is_forgotten(m, w))
         return p->rtt_us;
@@ -57,20 +59,26 @@ static uint64_t expected_us(struct zn_mesh *m, const struct zn_call *c, int peer
 
 int zn_coordinator_choose(struct zn_mesh *m, const struct zn_call *c)
 {
-    uint64_t us[ZN_REPLICAS_MAX], soonest_us = NEVER_US;
-    uint64_t equal_n = 0;
-    int chosen = -1;
+    uint64_t us[ZN_REPLICAS_MAX];
+    uint64_t soonest_us = NEVER_US;
     for (uint32_t p = 0; p < m->n; p++) {
         us[p] = expected_us(m, c, (int)p);
-        soonest_us = us[p] < soonest_us ? us[p] : soonest_us;
+        if (us[p] < soonest_us)
+            soonest_us = us[p];
     }
     if (soonest_us == NEVER_US)
         return find_refusal(m, c);
+
+    /* Round-robin among those within 1/16 plus a millisecond of the best. */
     uint64_t equal_us = soonest_us + soonest_us % ASKED_US / 16 + ZN_MS;
-    for (uint32_t p = 0; p < m->n; p++)
-        equal_n += us[p] <= equal_us;
-    for (uint64_t turn = c->id.seq % equal_n + 1; turn > 0; turn -= us[chosen] <= equal_us)
-        chosen++;
+    int candidates[ZN_REPLICAS_MAX];
+    uint32_t candidates_n = 0;
+    for (int p = 0; p < (int)m->n; p++)
+        if (us[p] <= equal_us)
+            candidates[candidates_n++] = p;
+    assert(candidates_n > 0);
+    int chosen = candidates[c->id.seq % candidates_n];
+
     struct zn_route *w = &m->peers[chosen].routes[c->spec.ask];
     if (is_forgotten(m, w))
         w->took_us = 0;

@@ -17,18 +17,20 @@
     X(broadcasts, "requests", "broadcasts coordinated here")                                       \
     X(requests, "requests", "requests to one replica begun here")                                  \
     X(no_hello, "requests", "requests on a connection that has not said hello")                    \
-    X(without_key, "messages", "messages from connections without a key, while the mesh is converted") \
+    X(without_key, "messages",                                                                     \
+      "messages from connections without a key, while the mesh is converted")                      \
     X(no_right, "messages", "messages that the key of their sender has no right to")               \
     X(forged_sender, "requests", "requests under an id that belongs to another replica")           \
     X(hello_refused, "hellos", "hellos refused: name, version, or ourselves")                      \
     X(name_clash, "hellos", "hellos of a second replica under a name that is alive")               \
-    X(config_differs, "hellos", "hellos of a replica with a different peers file")                     \
+    X(config_differs, "hellos", "hellos of a replica with a different peers file")                 \
     X(unasked_reply, "replies", "replies to nothing that was asked")                               \
-    X(stale_reply, "replies", "replies of an incarnation that was not asked")             \
+    X(stale_reply, "replies", "replies of an incarnation that was not asked")                      \
     X(late_reply, "replies", "replies that came after their delivery was settled")                 \
     X(duplicate, "requests", "repeats of a request, answered from the dedup table")                \
     X(too_old, "requests", "requests older than the dedup table, refused")                         \
-    X(wrong_incarnation, "requests", "requests meant for another incarnation of this replica, refused") \
+    X(wrong_incarnation, "requests",                                                               \
+      "requests meant for another incarnation of this replica, refused")                           \
     X(served_full, "requests", "requests refused because the dedup table was full")                \
     X(calls_full, "requests", "requests refused because the request table was full")               \
     X(queue_full, "deliveries", "deliveries never sent because the peer's queue was full")         \

@@ -1,18 +1,20 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Time and a call: attempts, the deadline, and the end of the node.
+ * Retries and expiry of calls.
  *
- * The deadline is fixed at the beginning, and moves only with a large body: while parts of the body
- * or of an answer move, the time of the call starts again. A replica that sends or takes its parts as slowly as
- * it can must not hold the call for ever, so the whole time has a limit, too. At the deadline every open
- * delivery is settled: as never sent, or as unknown.
+ * The deadline is fixed when a call begins, and is extended only for a long body: each chunk of the
+ * request or reply restarts the timeout. A replica that transfers chunks as slowly as it can must
+ * not hold the call forever, so the total time is limited too. At the deadline every open delivery
+ * is settled, as never sent or as unknown.
  */
 #include "mesh/internal.h"
 
-/* No request may last longer than ZMQNET_TIMEOUT_MAX_MS: the dedup tables forget callers soon after. */
+/* No request may last longer than ZMQNET_TIMEOUT_MAX_MS: the dedup tables forget callers soon
+ * after. */
 static uint64_t deadline_max_us(const struct zn_call *c)
 {
-    uint64_t us = c->spec.timeout_us * ZN_TIMEOUTS_MAX, max_us = ZMQNET_TIMEOUT_MAX_MS * ZN_MS;
+    uint64_t us = c->spec.timeout_us * ZN_TIMEOUTS_MAX;
+    uint64_t max_us = ZMQNET_TIMEOUT_MAX_MS * ZN_MS;
     return c->clock.start_us + (us < max_us ? us : max_us);
 }
 
@@ -57,13 +59,14 @@ bool zn_mesh_waits(struct zn_mesh *m, struct zmqnet_id id, zn_connection link)
     return c && peer >= 0 && zn_call_sending(m, c, peer)->state == ZN_DELIVERY_SENT;
 }
 
-/* A client's call keeps its deadline: the client waits no longer for the receipt. */
+/* A call that we coordinate keeps its deadline, since its client will not wait longer. */
 void zn_deadline_extend(struct zn_mesh *m, struct zmqnet_id id, zn_connection link)
 {
     struct zn_call *c = zn_dedup_find_call(m, id);
     if (!c || c->owner != 0 || !zn_mesh_waits(m, id, link))
         return;
-    uint64_t at_us = m->now_us + c->spec.timeout_us, max_us = deadline_max_us(c);
+    uint64_t at_us = m->now_us + c->spec.timeout_us;
+    uint64_t max_us = deadline_max_us(c);
     c->clock.deadline_us = at_us < max_us ? at_us : max_us;
 }
 

@@ -1,33 +1,34 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The dedup table: known request ids with their answers, and the low watermark of each caller.
+ * The dedup table: known request ids with their answers, and the low watermark of each origin.
  *
- * An id is (origin, seq). A repeat of a known id gets the answer of the first copy. A slot is given
- * back when the caller has finished the id, as the low watermark in each request tells, or when the
- * table is full, the oldest first. The low watermark of the origin then covers the id, so that a
- * late copy is refused as too old: without a trace of the id the copy would run.
+ * An id is (origin, seq). A retry of a known id gets the stored answer. An entry is freed when the
+ * caller has finished the id, as reported by the low watermark in each request, or evicted, oldest
+ * first, when the table is full. The origin's low watermark then covers the id, so that a late
+ * duplicate is refused as too old instead of running again.
  *
- * The own requests of each peer are filed under a number that depends on the peer's name, and requests of
- * clients under the origin itself. So a program that knows the incarnation of a replica can neither use up the
- * replica's ids nor get the replica's answers.
+ * A peer's own requests are keyed by their origin masked with a hash of the peer's name, and those
+ * of clients by the origin itself. So a program that knows a replica's incarnation can neither use
+ * up its ids nor obtain its answers.
  *
- * Callers are forgotten only after ZN_ORIGIN_KEEP_US of silence, longer than any request lasts, or after
- * their BYE. When no slot can be given back, new requests are refused as full, and have not run.
+ * An origin is forgotten only after its BYE, or after ZN_ORIGIN_KEEP_US of silence, which is longer
+ * than any request lasts. When nothing can be evicted, new requests are refused as full and do not
+ * run.
  *
- * Every owner has a share of the callers, of the running handlers and of the stored answers (base/quota.h).
+ * Every owner has a quota of origins, running handlers and stored answers (base/quota.h).
  */
 #include "mesh/internal.h"
 
 #include <assert.h>
 
-#define ENDING_AT_ONCE 2 /* clients that have said BYE, looked at in one flush */
+#define ENDING_AT_ONCE 2 /* origins in the state ENDING that one flush examines */
 
 static uint32_t slot_of(const struct zn_mesh *m, const struct zn_dedup_entry *s)
 {
     return (uint32_t)(s - m->dedup.at);
 }
 
-/* ---- giving back slots ---- */
+/* ---- eviction ---- */
 
 bool zn_dedup_is_answered(const struct zn_mesh *m, const struct zn_dedup_entry *s)
 {
@@ -65,8 +66,8 @@ void zn_dedup_free(struct zn_mesh *m, struct zn_dedup_entry *s)
     zn_dedup_forget(m, s);
 }
 
-/* Gives up the oldest finished id of a share. Unfinished ids go to the end, so that a few slow handlers
- * in front do not hide the rest. False: no finished id was found. */
+/* Evicts the oldest finished id of a bucket. Unfinished ids are rotated to the tail, so that a few
+ * slow handlers do not hide the rest. Returns false if none was found. */
 static bool evict_oldest(struct zn_mesh *m, uint32_t bucket)
 {
     struct zn_chain chain = ZN_CHAIN(m->dedup.at, in_age);
@@ -83,14 +84,16 @@ static bool evict_oldest(struct zn_mesh *m, uint32_t bucket)
     return false;
 }
 
-/* The largest of the shares gives up an id, or else `share` itself. */
+/* Evicts from the largest bucket, or failing that from `bucket`. */
 static bool evict_from_largest(struct zn_mesh *m, struct zn_quotas *quotas, uint32_t bucket)
 {
     uint32_t largest = zn_quota_victim(quotas, bucket);
-    return evict_oldest(m, largest) || (largest != bucket && evict_oldest(m, bucket));
+    if (evict_oldest(m, largest))
+        return true;
+    return largest != bucket && evict_oldest(m, bucket);
 }
 
-/* Gives up an id whose handler has not answered in time. Looks only at the first id of each share. */
+/* Evicts an id whose handler has not answered in time. Examines only the oldest of each bucket. */
 static bool evict_hung(struct zn_mesh *m)
 {
     for (uint32_t i = 0; i < ZN_QUOTA_BUCKETS; i++) {
@@ -104,7 +107,7 @@ static bool evict_hung(struct zn_mesh *m)
     return false;
 }
 
-/* Give up the oldest until the answers fit. False: the rest is needed. */
+/* Evicts until the stored answers fit their limit. Returns false if that is impossible. */
 static bool answers_fit(struct zn_mesh *m, uint32_t bucket)
 {
     while (m->dedup.bytes.total > m->limits.served_bytes_max)
@@ -113,24 +116,30 @@ static bool answers_fit(struct zn_mesh *m, uint32_t bucket)
     return true;
 }
 
+static struct zn_quotas *quotas_for(struct zn_mesh *m, enum zn_handler_state state)
+{
+    return state == ZN_HANDLER_RUNS ? &m->dedup.running : &m->dedup.idle;
+}
+
 void zn_dedup_set_handler(struct zn_mesh *m, struct zn_dedup_entry *s, enum zn_handler_state to)
 {
-    zn_quota_release(s->handler == ZN_HANDLER_RUNS ? &m->dedup.running : &m->dedup.idle, s->bucket, 1);
-    zn_quota_charge(to == ZN_HANDLER_RUNS ? &m->dedup.running : &m->dedup.idle, s->bucket, 1);
+    zn_quota_release(quotas_for(m, s->handler), s->bucket, 1);
+    zn_quota_charge(quotas_for(m, to), s->bucket, 1);
     s->handler = to;
 }
 
-/* The slot itself stays: until now the handler counted as running. */
+/* `s` itself cannot be evicted here: its handler still counts as running. */
 void zn_dedup_keep_reply(struct zn_mesh *m, struct zn_dedup_entry *s, struct zn_blob *reply)
 {
     assert(s->handler == ZN_HANDLER_RUNS);
+    assert(!s->reply);
     s->expires_us = UINT64_MAX;
     s->reply = zn_blob_ref(reply);
     zn_quota_charge(&m->dedup.bytes, s->bucket, zn_blob_bytes(reply));
     (void)answers_fit(m, s->bucket);
 }
 
-/* Others lose nothing for a share that runs too many handlers, but hung ones. */
+/* A bucket with too many running handlers evicts nothing of other buckets, except hung entries. */
 static bool may_run(struct zn_mesh *m, uint32_t bucket)
 {
     while (!zn_quota_allows(&m->dedup.running, bucket, m->limits.served_max))
@@ -139,14 +148,18 @@ static bool may_run(struct zn_mesh *m, uint32_t bucket)
     return true;
 }
 
+static bool ensure_free_slot(struct zn_mesh *m, uint32_t bucket)
+{
+    if (m->dedup.free != ZN_NONE || m->dedup.fresh < m->limits.served_max)
+        return true;
+    return evict_from_largest(m, &m->dedup.idle, bucket) || evict_hung(m);
+}
+
 /* The answer of every handler must be kept. So no request begins while the answers exceed their
  * limit. */
 static struct zn_dedup_entry *slot_alloc(struct zn_mesh *m, uint32_t bucket)
 {
-    bool room =
-        may_run(m, bucket) && (m->dedup.free != ZN_NONE || m->dedup.fresh < m->limits.served_max ||
-                              evict_from_largest(m, &m->dedup.idle, bucket) || evict_hung(m));
-    if (!room || !answers_fit(m, bucket)) {
+    if (!may_run(m, bucket) || !ensure_free_slot(m, bucket) || !answers_fit(m, bucket)) {
         zn_count(m, ZN_COUNT_served_full);
         return NULL;
     }
@@ -155,7 +168,9 @@ static struct zn_dedup_entry *slot_alloc(struct zn_mesh *m, uint32_t bucket)
         m->dedup.free = m->dedup.at[slot].in_age.next;
     else
         slot = m->dedup.fresh++;
+    assert(slot < m->limits.served_max);
     struct zn_dedup_entry *s = &m->dedup.at[slot];
+    assert(!s->used);
     *s = (struct zn_dedup_entry){
         .used = true,
         .bucket = bucket,
@@ -168,7 +183,7 @@ static struct zn_dedup_entry *slot_alloc(struct zn_mesh *m, uint32_t bucket)
     return s;
 }
 
-/* ---- callers ---- */
+/* ---- origins ---- */
 
 bool zn_dedup_is_replica_origin(const struct zn_mesh *m, uint64_t origin)
 {
@@ -180,7 +195,7 @@ bool zn_dedup_is_replica_origin(const struct zn_mesh *m, uint64_t origin)
     return false;
 }
 
-/* The caller has ended, but a handler that answers late still tells the coordinator. */
+/* The client has sent BYE, but a handler's late answer must still reach the coordinator. */
 static bool may_answer(const struct zn_mesh *m, const struct zn_origin *o,
                        const struct zn_dedup_entry *s)
 {
@@ -188,7 +203,7 @@ static bool may_answer(const struct zn_mesh *m, const struct zn_origin *o,
            m->now_us - o->heard_us < ZN_ORIGIN_KEEP_US;
 }
 
-/* Gives back finished ids up to `up_to`. */
+/* Frees the finished ids up to `up_to`. */
 static void release_up_to(struct zn_mesh *m, struct zn_origin *o, uint64_t up_to)
 {
     uint32_t slot = o->served.head;
@@ -209,7 +224,7 @@ static void low_watermark_raise(struct zn_mesh *m, struct zn_origin *o, uint64_t
     release_up_to(m, o, o->low_watermark);
 }
 
-/* Moves the caller to the end of a list. Only spare callers hold no share. */
+/* Moves the origin to the tail of a state's list. Spare origins are not charged to a quota. */
 static void origin_set_state(struct zn_mesh *m, struct zn_origin *o, enum zn_origin_state to)
 {
     struct zn_origins *t = &m->origins;
@@ -224,7 +239,8 @@ static void origin_set_state(struct zn_mesh *m, struct zn_origin *o, enum zn_ori
     o->state = to;
 }
 
-/* Callers that were silent for longer than any request lasts, and have no id left, are spare. */
+/* An origin becomes spare when it was silent for longer than any request lasts, and has no
+ * entry. */
 static void expire_idle_origins(struct zn_mesh *m)
 {
     struct zn_origins *t = &m->origins;
@@ -243,11 +259,12 @@ static void expire_idle_origins(struct zn_mesh *m)
 /* Some slots are kept for replicas: a flood of clients must not keep a restarted replica out. */
 static bool origin_fits(const struct zn_mesh *m, uint32_t bucket)
 {
-    uint32_t max = m->limits.origins_max, reserve = bucket < ZN_REPLICAS_MAX ? 0 : m->n;
+    uint32_t max = m->limits.origins_max;
+    uint32_t reserve = bucket < ZN_REPLICAS_MAX ? 0 : m->n;
     return zn_quota_allows(&m->origins.quotas, bucket, max > reserve ? max - reserve : 0);
 }
 
-/* NULL: there is no room. */
+/* NULL: there is no capacity. */
 static struct zn_origin *origin_new(struct zn_mesh *m, uint64_t origin, uint32_t bucket)
 {
     struct zn_origins *t = &m->origins;
@@ -258,8 +275,9 @@ static struct zn_origin *origin_new(struct zn_mesh *m, uint64_t origin, uint32_t
     uint32_t slot = t->fresh;
     if (slot < m->limits.origins_max) {
         t->fresh++;
-    } else { /* not all callers hold a share, so one is spare */
+    } else { /* the quota allows another origin, so one is spare */
         slot = t->lists[ZN_ORIGIN_SPARE].head;
+        assert(slot != ZN_NONE);
         zn_list_remove(&t->lists[ZN_ORIGIN_SPARE], chain, slot);
         zn_index_del(&t->by_number, slot);
     }
@@ -271,7 +289,7 @@ static struct zn_origin *origin_new(struct zn_mesh *m, uint64_t origin, uint32_t
     return &t->at[slot];
 }
 
-/* The caller, heard now; NULL: there is no room for a new caller. */
+/* Finds or creates the origin, and marks it as heard now. NULL: the table is full. */
 static struct zn_origin *origin_touch(struct zn_mesh *m, uint64_t origin, uint32_t bucket)
 {
     struct zn_origins *t = &m->origins;
@@ -279,7 +297,7 @@ static struct zn_origin *origin_touch(struct zn_mesh *m, uint64_t origin, uint32
     if (slot == ZN_NONE || t->at[slot].origin != origin)
         slot = zn_index_find(&t->by_number, origin, 0);
     struct zn_origin *o = slot == ZN_NONE ? origin_new(m, origin, bucket) : &t->at[slot];
-    if (!o || o->low_watermark == UINT64_MAX) /* has ended: everything is too old */
+    if (!o || o->low_watermark == UINT64_MAX) /* after BYE every id is too old */
         return o;
     if (o->state == ZN_ORIGIN_SPARE && !origin_fits(m, o->bucket))
         return NULL;
@@ -300,14 +318,17 @@ void zn_dedup_disown(struct zn_mesh *m, int peer)
     }
 }
 
-/* The other replicas may forget the caller only when no message of it is under way to them. */
+/* The other replicas may forget the origin only when none of its messages is in flight to them. */
 static void origin_end(struct zn_mesh *m, struct zn_origin *o)
 {
     low_watermark_raise(m, o, UINT64_MAX);
     bool ended = o->served.head == ZN_NONE;
-    for (int p = 0; ended && o->broadcasts && p < (int)m->n; p++)
-        if (m->peers[p].link.state == ZN_LINK_OPEN && (m->peers[p].abilities & ZN_ABILITY_ENDED))
-            zn_actions_send(m, m->link_connections[p], ZN_BOUNCE, ZN_BYE)->msg.id.origin = o->origin;
+    for (int p = 0; ended && o->broadcasts && p < (int)m->n; p++) {
+        if (m->peers[p].link.state != ZN_LINK_OPEN || !(m->peers[p].abilities & ZN_ABILITY_ENDED))
+            continue;
+        struct zn_action *bye = zn_actions_send(m, m->link_connections[p], ZN_BOUNCE, ZN_BYE);
+        bye->msg.id.origin = o->origin;
+    }
     origin_set_state(m, o, ended ? ZN_ORIGIN_SPARE : ZN_ORIGIN_ENDING);
 }
 
@@ -328,8 +349,8 @@ void zn_dedup_free_ended(struct zn_mesh *m)
     }
 }
 
-/* Below every request of the client still under way to a peer: the peer would refuse such a request
- * as too old. 0, which says nothing, if the search ends too early. */
+/* Stays below every request of the client that is still in flight to a peer, which would refuse it
+ * as too old. Returns 0, which is always safe, if the search reaches its bound. */
 uint64_t zn_dedup_low_watermark(const struct zn_mesh *m, const struct zn_dedup_entry *s,
                                 uint64_t low_watermark)
 {
@@ -405,12 +426,15 @@ struct zn_call *zn_dedup_find_call(struct zn_mesh *m, struct zmqnet_id id)
     if (id.origin == m->incarnation)
         return zn_call_table_find_own(m, id.seq);
     uint32_t slot = zn_index_find(&m->dedup.by_id, id.origin, id.seq);
-    uint32_t call = slot == ZN_NONE ? ZN_NONE : m->dedup.at[slot].call;
+    if (slot == ZN_NONE)
+        return NULL;
+    uint32_t call = m->dedup.at[slot].call;
     return call == ZN_NONE ? NULL : &m->calls.at[call];
 }
 
 void zn_dedup_queue_answer(struct zn_mesh *m, struct zn_dedup_entry *s, uint8_t which)
 {
+    assert(s->used);
     if (s->answers == 0)
         zn_list_append(&m->dedup.due, ZN_CHAIN(m->dedup.at, in_answers), slot_of(m, s));
     s->answers |= which;

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Deliveries: a call at a peer, from the queue to the outcome.
+ * Deliveries: a call at one peer, from the queue to the outcome.
  *
- * QUEUED and AGAIN deliveries are in the peer's queue, SENT deliveries in flight. Both are parts of one
- * list; the others are in no list. Only delivery_move() changes the state, by a table of allowed moves,
- * together with the list and the counts.
+ * QUEUED and RETRY deliveries are in the peer's queue, SENT ones in flight. Both are sections of
+ * one list; the others are in no list. Only set_state() changes the state, together with the list
+ * and the counts.
  *
- * Good path: IDLE -> QUEUED -> SENT -> SETTLED(acked). A lost answer: SENT -> AGAIN -> SENT. The
- * peer is closing and has not run it: SENT -> QUEUED. Every state may become SETTLED, once. A delivery that is
- * settled NEVER_SENT really never leaves.
+ * Normal case: IDLE -> QUEUED -> SENT -> SETTLED. A lost answer: SENT -> RETRY -> SENT. The peer is
+ * closing and has not run the request: SENT -> QUEUED. Every state may become SETTLED, once. A
+ * delivery that is settled as NEVER_SENT is never sent afterwards.
  *
  * Settling records the outcome and marks the call as changed; quorum.c decides what follows.
  */
@@ -29,11 +29,11 @@ static bool is_queued(enum zn_delivery_state state)
     return state == ZN_DELIVERY_QUEUED || state == ZN_DELIVERY_RETRY;
 }
 
-/* A delivery leaves from the head of the queue, and so keeps its place in the list. A resend goes to the
- * front of the queue: behind a full flight the delivery would wait for itself. Inline, since every caller
- * knows `to`: 2 % of the time of a broadcast. */
-static inline __attribute__((always_inline)) void
-set_state(struct zn_mesh *m, struct zn_call *c, int peer, enum zn_delivery_state to)
+/* A delivery is sent from the head of the queue, and so keeps its position in the list. A retry
+ * goes to the front of the queue, where the in-flight limit cannot block it. Inline, since `to` is
+ * a constant in every caller: this saves 2 % of the time of a broadcast. */
+static inline __attribute__((always_inline)) void set_state(struct zn_mesh *m, struct zn_call *c,
+                                                            int peer, enum zn_delivery_state to)
 {
     struct zn_peer *p = &m->peers[peer];
     struct zn_sending *t = &p->sendings[c->slot];
@@ -42,13 +42,16 @@ set_state(struct zn_mesh *m, struct zn_call *c, int peer, enum zn_delivery_state
     assert(transitions[from] & (1u << to));
     assert(to != ZN_DELIVERY_SENT || p->queue.head == c->slot);
     if (is_queued(from)) {
+        assert(p->queue.n > 0);
         if (p->queue.head == c->slot)
             p->queue.head = t->links.next;
         p->queue.n--;
         p->queue.bytes -= zn_blob_bytes(c->spec.body);
     }
-    if (from == ZN_DELIVERY_SENT)
+    if (from == ZN_DELIVERY_SENT) {
+        assert(p->inflight_n > 0);
         p->inflight_n--;
+    }
     if (to == ZN_DELIVERY_SENT)
         p->inflight_n++;
     else if (from != ZN_DELIVERY_IDLE)
@@ -65,8 +68,9 @@ set_state(struct zn_mesh *m, struct zn_call *c, int peer, enum zn_delivery_state
     t->state = to;
 }
 
-/* A near peer gets a quarter of the maximum: if it dies, the rest of the queue was never sent. A far one would have nothing
- * to do for most of each round trip. */
+/* The in-flight limit. A near peer gets a quarter of the maximum, so that if it crashes most of the
+ * queue is known as never sent. The limit grows with the round trip, or a distant peer would mostly
+ * be idle. */
 static uint64_t inflight_max(const struct zn_mesh *m, const struct zn_peer *p)
 {
     uint64_t most = m->limits.inflight_messages_max;
@@ -84,7 +88,7 @@ bool zn_delivery_is_ready(const struct zn_mesh *m, int peer)
     /* A resend is always within the limit. */
     if (p->sendings[head].state == ZN_DELIVERY_RETRY)
         return true;
-    /* A closing replica tells its status, and refuses everything else: a client waits until the replica is back. */
+    /* A closing replica answers only status queries. A client waits until it is back. */
     const struct zn_call_spec *spec = &m->calls.at[head].spec;
     if (p->state == ZMQNET_STATE_CLOSING && (spec->ask != ZN_ASK_STATUS || spec->reload))
         return false;
@@ -94,8 +98,9 @@ bool zn_delivery_is_ready(const struct zn_mesh *m, int peer)
 /* A client waits for a replica that is down: the replica may be starting. */
 static bool is_unavailable(const struct zn_mesh *m, const struct zn_peer *p)
 {
-    return zn_is_client(m) ? zn_peer_rejects_us(p)
-                           : p->state == ZMQNET_STATE_DOWN || p->state == ZMQNET_STATE_CLOSING;
+    if (zn_is_client(m))
+        return zn_peer_rejects_us(p);
+    return p->state == ZMQNET_STATE_DOWN || p->state == ZMQNET_STATE_CLOSING;
 }
 
 bool zn_delivery_fits_queue(const struct zn_mesh *m, const struct zn_call *c, int peer)
@@ -172,9 +177,9 @@ void zn_delivery_settle(struct zn_mesh *m, struct zn_call *c, int peer, enum zmq
     uint32_t took_us = (uint32_t)(m->now_us - t->sent_us);
     set_state(m, c, peer, ZN_DELIVERY_SETTLED);
     t->cause = cause;
-    r->outcome = outcome == ZMQNET_OUTCOME_NEVER_SENT && (t->maybe_ran || c->ran)
-                     ? ZMQNET_OUTCOME_UNKNOWN
-                     : outcome;
+    r->outcome = outcome;
+    if (outcome == ZMQNET_OUTCOME_NEVER_SENT && (t->maybe_ran || c->ran))
+        r->outcome = ZMQNET_OUTCOME_UNKNOWN;
     r->cause = cause;
     if (outcome != ZMQNET_OUTCOME_UNKNOWN && outcome != ZMQNET_OUTCOME_NEVER_SENT)
         r->rtt_us = took_us;
@@ -206,7 +211,7 @@ void zn_delivery_give_up(struct zn_mesh *m, struct zn_call *c, int peer, enum zm
                        cause);
 }
 
-/* At the deadline the cause says why the delivery did not leave, or was not run. */
+/* At the deadline, refines the cause to why the request was not sent or not run. */
 static enum zmqnet_cause why_given_up(struct zn_mesh *m, struct zn_call *c, int peer,
                                       enum zmqnet_cause cause)
 {
@@ -235,9 +240,8 @@ void zn_delivery_give_up_all(struct zn_mesh *m, struct zn_call *c, enum zmqnet_c
 
 /* ---- when the state of the peer changes ---- */
 
-/* The old connection took the answers to the flight along, so these requests are sent again: to
- * another incarnation only if the caller allows, since the earlier incarnation may have run the
- * request. */
+/* Answers in flight were lost with the old connection, so their requests are resent. Only
+ * idempotent ones go to a new incarnation, since the earlier one may have run them. */
 static void delivery_finds_peer_up(struct zn_mesh *m, struct zn_call *c, int peer)
 {
     const struct zn_peer *p = &m->peers[peer];
@@ -267,21 +271,27 @@ bool zn_delivery_may_fail_over(struct zn_mesh *m, const struct zn_call *c)
 {
     if (!c->spec.idempotent || !zn_delivery_is_unpinned(m, c))
         return false;
+    assert(c->via >= 0);
     const struct zn_peer *p = &m->peers[c->via];
     bool sent = zn_call_sending(m, c, c->via)->state == ZN_DELIVERY_SENT;
     return sent ? !zn_peer_answers(p) : !zn_peer_is_up(p);
 }
 
-/* The delivery is as if the request had never left. */
+/* Resets the delivery to never sent. */
 static void forget_sending(struct zn_mesh *m, struct zn_sending *t, int peer)
 {
-    m->peers[peer].counts.sent -= t->sends > 0;
-    t->sends = t->refusals = 0;
+    if (t->sends > 0)
+        m->peers[peer].counts.sent--;
+    t->sends = 0;
+    t->refusals = 0;
     t->incarnation = 0;
 }
 
-void zn_delivery_fail_over(struct zn_mesh *m, struct zn_call *c, int next, enum zmqnet_outcome outcome)
+void zn_delivery_fail_over(struct zn_mesh *m, struct zn_call *c, int next,
+                           enum zmqnet_outcome outcome)
 {
+    assert(zn_is_client(m));
+    assert(c->via >= 0);
     struct zn_sending *from = zn_call_sending(m, c, c->via);
     from->left = outcome;
     if (outcome == ZMQNET_OUTCOME_NEVER_SENT)
@@ -294,7 +304,7 @@ void zn_delivery_fail_over(struct zn_mesh *m, struct zn_call *c, int next, enum 
     if (next < 0)
         return;
     struct zn_sending *to = zn_call_sending(m, c, next);
-    if (to->sends > 0) { /* this coordinator was left before */
+    if (to->sends > 0) { /* failing back to an earlier coordinator */
         m->peers[next].counts.outcomes[to->left]--;
         to->incarnation = m->peers[next].incarnation;
     }
@@ -307,7 +317,7 @@ static void delivery_finds_peer_away(struct zn_mesh *m, struct zn_call *c, int p
     const struct zn_sending *t = zn_call_sending(m, c, peer);
     bool down = p->state == ZMQNET_STATE_DOWN;
     bool removed = p->cause == ZMQNET_CAUSE_REMOVED;
-    /* The incarnation has ended, and will not answer. */
+    /* The process is gone, and will not answer. */
     bool over = down && (p->cause == ZMQNET_CAUSE_REFUSED || p->cause == ZMQNET_CAUSE_LEFT);
     if (t->state != ZN_DELIVERY_QUEUED || t->maybe_ran || c->ran) {
         if (zn_delivery_may_fail_over(m, c))
@@ -330,11 +340,11 @@ void zn_delivery_undo(struct zn_mesh *m, struct zn_call *c, int peer)
     delivery_finds_peer_away(m, c, peer);
 }
 
-/* The newest first: the front of the queue then has the old order. */
+/* Walks from newest to oldest, so that retries keep their order at the front of the queue. */
 void zn_delivery_peer_changed(struct zn_mesh *m, int peer)
 {
     struct zn_peer *p = &m->peers[peer];
-    bool closing = p->state == ZMQNET_STATE_CLOSING; /* answers its flight, which stands in front */
+    bool closing = p->state == ZMQNET_STATE_CLOSING; /* it still answers what is in flight */
     for (uint32_t slot = p->deliveries.tail, older; slot != ZN_NONE; slot = older) {
         older = p->sendings[slot].links.prev;
         if (closing && p->sendings[slot].state == ZN_DELIVERY_SENT)
@@ -348,9 +358,11 @@ void zn_delivery_peer_changed(struct zn_mesh *m, int peer)
         return;
     /* The oldest first, unless more than ZN_CALLS_MAX ids have passed since. */
     for (uint64_t i = 1; i <= ZN_CALLS_MAX; i++) {
-        uint32_t link = m->calls.by_seq[(m->calls.seq + i) % ZN_CALLS_MAX];
-        struct zn_call *c = link ? &m->calls.at[link - 1] : NULL;
-        if (c && (c->via < 0 || !zn_peer_is_up(&m->peers[c->via])))
+        uint32_t entry = m->calls.by_seq[(m->calls.seq + i) % ZN_CALLS_MAX];
+        if (entry == 0)
+            continue;
+        struct zn_call *c = &m->calls.at[entry - 1];
+        if (c->via < 0 || !zn_peer_is_up(&m->peers[c->via]))
             zn_call_changed(m, c);
     }
 }

@@ -1,25 +1,26 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The announcement that this replica ends.
+ * Graceful shutdown.
  *
- * A drain begins with a PING with `closing` to every peer, and to every client that has said in
- * HELLO that the client answers PINGs. From then on they send no new requests here. Messages of a
- * connection arrive in order, so after the PONG no new request is on the way: a replica that waits for
- * the PONGs loses none. A later connection reads `closing` in our HELLO. If our HELLO is on the way when
- * the drain begins, the PING follows the answer.
+ * A drain begins with a PING with `closing` to every peer, and to every client whose HELLO said
+ * that it answers PINGs. From then on they send us no new requests. A connection delivers in order,
+ * so no new request follows the PONG: a replica that waits for the PONGs loses none. A later
+ * connection sees `closing` in our HELLO. If our HELLO is in flight when the drain begins, the PING
+ * follows its answer.
  *
- * All others, such as clients with a socket of libzmq, hear of the end when a request is refused.
+ * All others, such as libzmq clients, learn of the shutdown when a request is refused.
  */
 #include "mesh/internal.h"
 
-/* A single step tells the clients of our end, and has room for so many actions. The others hear of it when we refuse their next
- * request. */
+/* A single step notifies all clients, so its action limit bounds their number. The others learn of
+ * the shutdown when we refuse their next request. */
 void zn_drain_add_client(struct zn_mesh *m, zn_connection connection)
 {
     zn_connection *at = &m->drain.at[zn_conn_slot(connection)];
     if (m->phase >= ZN_PHASE_DRAINING || m->drain.n == 2 * m->limits.calls_max)
         return;
-    m->drain.n += *at == 0;
+    if (*at == 0)
+        m->drain.n++;
     *at = connection;
 }
 
@@ -33,6 +34,8 @@ void zn_drain_remove_client(struct zn_mesh *m, zn_connection connection)
 
 void zn_drain_begin(struct zn_mesh *m)
 {
+    assert(!zn_is_client(m));
+    assert(m->phase >= ZN_PHASE_DRAINING);
     zn_peer_set_state(m, m->self, ZMQNET_STATE_SELF, ZMQNET_CAUSE_CLOSING);
     for (int p = 0; p < (int)m->n; p++)
         zn_link_announce_drain(m, p);

@@ -17,16 +17,18 @@ void zn_failure_detector_start(struct zn_failure_detector *d, uint64_t now_us, b
     *d = (struct zn_failure_detector){.quiet_us = now_us, .pinged_us = now_us, .unanswered = asked};
 }
 
-uint64_t zn_failure_detector_next_us(const struct zn_failure_detector *d, bool answer_due, uint64_t idle_us)
+uint64_t zn_failure_detector_next_us(const struct zn_failure_detector *d, bool answer_due,
+                                     uint64_t idle_us)
 {
     if (d->unanswered > 0)
         return d->pinged_us + ZN_PING_US;
-    uint64_t idle_at_us = d->pinged_us + idle_us, quiet_at_us = d->quiet_us + ZN_PING_US;
+    uint64_t idle_at_us = d->pinged_us + idle_us;
+    uint64_t quiet_at_us = d->quiet_us + ZN_PING_US;
     return answer_due && quiet_at_us < idle_at_us ? quiet_at_us : idle_at_us;
 }
 
-enum zn_verdict zn_failure_detector_check(struct zn_failure_detector *d, uint64_t now_us, bool answer_due,
-                                  uint64_t idle_us)
+enum zn_verdict zn_failure_detector_check(struct zn_failure_detector *d, uint64_t now_us,
+                                          bool answer_due, uint64_t idle_us)
 {
     if (now_us < zn_failure_detector_next_us(d, answer_due, idle_us))
         return ZN_VERDICT_NONE;

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* The silence of the other side of one connection. Plain facts go in, a verdict comes out. */
+/* Tracks how long the remote side of one connection has been silent. */
 struct zn_failure_detector {
     uint64_t quiet_us;   /* since when nothing was heard */
     uint64_t pinged_us;  /* the last ping */
@@ -19,24 +19,25 @@ enum zn_verdict {
     ZN_VERDICT_DOWN,    /* there was no answer for two seconds */
 };
 
-/* A new connection. `asked`: a question was sent on it, which counts as the first ping. */
+/* Starts on a new connection. `asked`: a HELLO or request is outstanding, which counts as the first
+ * ping. */
 void zn_failure_detector_start(struct zn_failure_detector *d, uint64_t now_us, bool asked);
 
-/* Something came. */
+/* Records that something was received. */
 static inline void zn_failure_detector_heard(struct zn_failure_detector *d, uint64_t now_us)
 {
     d->quiet_us = now_us;
     d->unanswered = 0;
 }
 
-/* A request has left, and nothing was asked before. */
+/* Records that a request was sent while none was outstanding. */
 static inline void zn_failure_detector_asked(struct zn_failure_detector *d, uint64_t now_us)
 {
     if (d->unanswered == 0)
         d->quiet_us = now_us;
 }
 
-/* A ping was sent without a verdict. */
+/* Records a ping that no verdict asked for. */
 static inline void zn_failure_detector_pinged(struct zn_failure_detector *d, uint64_t now_us)
 {
     if (d->unanswered > 0)
@@ -47,10 +48,11 @@ static inline void zn_failure_detector_pinged(struct zn_failure_detector *d, uin
 
 /* When to ask for a verdict: after ZN_PING_US of silence if an answer is due, else idle_us after
  * the last ping. */
-uint64_t zn_failure_detector_next_us(const struct zn_failure_detector *d, bool answer_due, uint64_t idle_us);
+uint64_t zn_failure_detector_next_us(const struct zn_failure_detector *d, bool answer_due,
+                                     uint64_t idle_us);
 
 /* Counts the ping if the verdict asks for one. */
-enum zn_verdict zn_failure_detector_check(struct zn_failure_detector *d, uint64_t now_us, bool answer_due,
-                                  uint64_t idle_us);
+enum zn_verdict zn_failure_detector_check(struct zn_failure_detector *d, uint64_t now_us,
+                                          bool answer_due, uint64_t idle_us);
 
 #endif

@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The end of a turn: sends the due answers, and to each peer as many requests as the flight has
- * room for.
+ * The end of a turn: sends the queued answers, and to each peer as many requests as its in-flight
+ * limit allows.
  *
- * A broadcast that is next in the queues of several peers leaves to all of them at once, so that the
- * driver encodes the message once.
+ * A broadcast at the head of several queues is sent to all those peers together, so that the driver
+ * encodes it once.
  */
 #include "mesh/internal.h"
 
-/* Part of the caller's time, kept for the receipt to come back. */
+/* The most of a client's timeout that is reserved for the return of the receipt. */
 #define MARGIN_MAX_US (100 * ZN_MS)
 
-/* Every call may still be completed at the end of the step. */
+/* Reserves one action per call, since every call may still complete at the end of the step. */
 static bool actions_fit(const struct zn_mesh *m, size_t actions)
 {
     return m->out->n + actions + m->limits.calls_max <= m->out_max;
@@ -24,13 +24,15 @@ static uint32_t budget_ms(const struct zn_mesh *m, const struct zn_call *c)
     uint64_t deadline_us = c->clock.deadline_us;
     uint64_t left_us = deadline_us > m->now_us ? deadline_us - m->now_us : 0;
     uint64_t margin_us = left_us / 10 < MARGIN_MAX_US ? left_us / 10 : MARGIN_MAX_US;
-    uint64_t ms = (zn_is_client(m) ? left_us - margin_us : left_us) / ZN_MS;
+    if (zn_is_client(m))
+        left_us -= margin_us;
+    uint64_t ms = left_us / ZN_MS;
     return ms > 0 ? (uint32_t)ms : 1;
 }
 
-/* A REQUEST to one replica leaves a client as a SUBMIT with a target, which may be the coordinator
- * itself. A client with several coordinators tells no low watermark: the next coordinator would
- * refuse as too old the requests still under way from the last coordinator. */
+/* A client sends a request for one replica as a SUBMIT with a target, which may be the coordinator
+ * itself. A client with several coordinators sends no low watermark: the next coordinator would
+ * refuse as too old the requests still in flight from the previous one. */
 static void fill_in_for_client(struct zn_mesh *m, const struct zn_call *c, int peer,
                                struct zn_msg *msg)
 {
@@ -50,8 +52,9 @@ static void emit_request(struct zn_mesh *m, struct zn_call *c, int peer)
     enum zn_kind kind = client ? ZN_SUBMIT : ZN_REQUEST;
     if (c->spec.ask == ZN_ASK_STATUS)
         kind = ZN_STATUS;
-    struct zn_action *a = zn_actions_send(m, p->link.legacy ? p->link.legacy : m->link_connections[peer],
-                                  kind == ZN_SUBMIT ? ZN_SINGLE : ZN_BOUNCE, kind);
+    zn_return_address to = p->link.legacy ? p->link.legacy : m->link_connections[peer];
+    enum zn_type type = kind == ZN_SUBMIT ? ZN_SINGLE : ZN_BOUNCE;
+    struct zn_action *a = zn_actions_send(m, to, type, kind);
     a->msg.id = c->id;
     a->msg.reload = c->spec.reload;
     a->msg.body = c->spec.body;
@@ -60,8 +63,10 @@ static void emit_request(struct zn_mesh *m, struct zn_call *c, int peer)
     a->msg.channel = c->spec.channel;
     if (client)
         fill_in_for_client(m, c, peer, &a->msg);
+    else if (zn_call_is_own(m, c))
+        a->msg.low_watermark = zn_call_table_low_watermark(m);
     else
-        a->msg.low_watermark = zn_call_is_own(m, c) ? zn_call_table_low_watermark(m) : c->low_watermark;
+        a->msg.low_watermark = c->low_watermark;
     a->msg.owner = c->owner;
     if (p->link.legacy) /* whose handler sees the name */
         a->msg.sender = m->self_name;
@@ -74,7 +79,7 @@ static void request_sent(struct zn_mesh *m, struct zn_call *c, int peer)
         zn_link_expect_answer(m, peer);
 }
 
-/* Sends the request that has just left to the other peers too, where it is next. */
+/* Also sends the request just emitted to the other peers whose queue it heads. */
 static void flush_same(struct zn_mesh *m, struct zn_call *c, int peer)
 {
     ZN_SET_EACH (other, &m->queued) {
@@ -89,7 +94,7 @@ static void flush_same(struct zn_mesh *m, struct zn_call *c, int peer)
     }
 }
 
-/* Not all at once: the other peers get their turn. */
+/* Sends a bounded number of bytes, for fairness between peers. */
 static void flush_requests(struct zn_mesh *m, int peer)
 {
     struct zn_peer *p = &m->peers[peer];
@@ -110,7 +115,8 @@ static void flush_requests(struct zn_mesh *m, int peer)
 
 /* ---- answers ---- */
 
-/* The answer to a REQUEST: the handler's result. A peer with a new connection asks again there, a removed one gets none. */
+/* Answers a REQUEST with the handler's result. A peer that has reconnected will retry on its new
+ * connection; a removed peer gets no answer. */
 static void emit_result(struct zn_mesh *m, struct zn_dedup_entry *s)
 {
     bool legacy = s->kind == ZN_LEGACY && s->type == ZN_BOUNCE;
@@ -118,9 +124,9 @@ static void emit_result(struct zn_mesh *m, struct zn_dedup_entry *s)
         return;
     if (s->from >= 0 && zn_return_connection(s->request_return) != m->link_connections[s->from])
         return;
-    struct zn_action *a =
-        zn_actions_send(m, s->request_return, legacy && s->code != 0 ? ZN_ERROR : ZN_BOUNCE,
-                legacy ? ZN_LEGACY : ZN_REPLY);
+    enum zn_type type = legacy && s->code != 0 ? ZN_ERROR : ZN_BOUNCE;
+    enum zn_kind kind = legacy ? ZN_LEGACY : ZN_REPLY;
+    struct zn_action *a = zn_actions_send(m, s->request_return, type, kind);
     a->msg.id = s->id;
     a->msg.code = s->code;
     a->msg.body = s->reply;
@@ -129,9 +135,11 @@ static void emit_result(struct zn_mesh *m, struct zn_dedup_entry *s)
 /* The answer to a SUBMIT: the receipt. */
 static void emit_receipt(struct zn_mesh *m, struct zn_dedup_entry *s)
 {
+    assert(s->call != ZN_NONE);
     const struct zn_call *c = &m->calls.at[s->call];
-    struct zn_msg *msg =
-        &zn_actions_send(m, s->submit_return, ZN_SINGLE, s->kind == ZN_LEGACY ? ZN_LEGACY : ZN_REPLY)->msg;
+    assert(c->state == ZN_CALL_REPORTED);
+    enum zn_kind kind = s->kind == ZN_LEGACY ? ZN_LEGACY : ZN_REPLY;
+    struct zn_msg *msg = &zn_actions_send(m, s->submit_return, ZN_SINGLE, kind)->msg;
     msg->id = (struct zmqnet_id){s->client_origin, c->id.seq};
     msg->code = c->status;
     msg->rerun = s->rerun;

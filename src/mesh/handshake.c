@@ -3,13 +3,14 @@
  * Writes and checks HELLOs: the sender's name, incarnation and version. link.c decides about the
  * connection.
  *
- * The dialling side asks, the other side answers. A refusal has the type ERROR, and the cause as its code.
+ * The dialling side asks, the other side answers. A refusal has the type ERROR, and the cause as
+ * its code.
  */
 #include "mesh/internal.h"
 
 #include <string.h>
 
-/* ---- ours ---- */
+/* ---- sending ---- */
 
 static struct zn_msg *hello(struct zn_mesh *m, zn_return_address to, enum zn_type type,
                             const char *name)
@@ -29,6 +30,7 @@ static struct zn_msg *hello(struct zn_mesh *m, zn_return_address to, enum zn_typ
 void zn_handshake_begin(struct zn_mesh *m, int peer)
 {
     const struct zn_peer *p = &m->peers[peer];
+    assert(p->link.state == ZN_LINK_HELLO_SENT);
     struct zn_msg *msg = hello(m, m->link_connections[peer], ZN_BOUNCE, p->name);
     if (zn_is_client(m)) {
         msg->secret = m->limits.secrets[0];
@@ -48,7 +50,7 @@ void zn_handshake_accept(struct zn_mesh *m, zn_return_address to, int peer)
 }
 
 void zn_handshake_refuse(struct zn_mesh *m, zn_return_address to, const char *name, int peer,
-                     enum zmqnet_cause cause)
+                         enum zmqnet_cause cause)
 {
     struct zn_msg *msg = hello(m, to, ZN_ERROR, name);
     msg->code = (int)cause;
@@ -62,9 +64,9 @@ void zn_handshake_refuse(struct zn_mesh *m, zn_return_address to, const char *na
     zn_actions_note_hello(m, ZN_NOTE_HELLO_REFUSED, peer, cause);
 }
 
-/* ---- theirs ---- */
+/* ---- receiving ---- */
 
-/* Why a peer has refused our HELLO. Any other number comes from a later version, or from a false replica. */
+/* Why a peer has refused our HELLO. Other codes come from a later version or an impostor. */
 static enum zmqnet_cause refusal_of(int code)
 {
     switch (code) {
@@ -81,17 +83,18 @@ static enum zmqnet_cause refusal_of(int code)
 }
 
 enum zmqnet_cause zn_handshake_check(const struct zn_mesh *m, int peer, const struct zn_msg *msg,
-                                 bool is_answer)
+                                     bool is_answer)
 {
-    uint64_t mesh = m->peer_file->mesh_hash; /* 0: a file without a name for the mesh fits any */
+    uint64_t mesh = m->peer_file->mesh_hash; /* 0: an unnamed mesh matches any */
     if (msg->incarnation == m->incarnation)
         return ZMQNET_CAUSE_OURSELVES;
     if (mesh != 0 && msg->mesh_hash != 0 && msg->mesh_hash != mesh)
         return ZMQNET_CAUSE_MESH;
     if (is_answer && msg->code != 0)
         return refusal_of(msg->code);
-    if (is_answer ? strcmp(msg->sender, m->peers[peer].name) != 0
-                  : msg->target[0] != '\0' && strcmp(msg->target, m->self_name) != 0)
+    if (is_answer && strcmp(msg->sender, m->peers[peer].name) != 0)
+        return ZMQNET_CAUSE_NAME;
+    if (!is_answer && msg->target[0] != '\0' && strcmp(msg->target, m->self_name) != 0)
         return ZMQNET_CAUSE_NAME;
     if (msg->version != ZN_PROTOCOL_VERSION || msg->incarnation == 0)
         return ZMQNET_CAUSE_VERSION;

@@ -1,34 +1,34 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The tables of the mesh, shared by the files of mesh/ and seen by no other folder.
+ * The state of the mesh, composed of the structs of its modules. Private to mesh/.
  *
- * Each file calls only files further down; `make tidy` holds the order.
+ * Each file calls only files further down; `make tidy` enforces the order.
  *
- *   mesh.c             opens and closes the mesh, hands each event to a file below
- *   reconfigure.c      takes a different peers file
- *   flush.c            the end of a turn: requests and answers leave
- *   recv_request.c     requests that arrive: permission, the handler, the answers
- *   drain.c            tells peers and clients of our end, before the end
+ *   mesh.c             opens and closes the mesh, dispatches events
+ *   reconfigure.c      switches to a different peers file
+ *   flush.c            sends queued requests and answers at the end of a turn
+ *   recv_request.c     incoming requests: authorization, the handler, its answers
+ *   drain.c            announces a shutdown to peers and clients
  *   trace.c            the steps of one message
- *   recv_reply.c       answers that arrive
+ *   recv_reply.c       incoming replies
  *   legacy.c           a peer that is the legacy program
- *   deadline.c         a call and time: attempts, the deadline, the end of the node
- *   call.c             how a call begins, and which calls give way when there is no room
- *   quorum.c           decides about the calls that changed: coordinator, quorum, receipt
- *   coordinator.c      the replica through which a client's call goes
- *   link.c             the one connection to each peer
- *   handshake.c        HELLOs, written and checked
+ *   deadline.c         retries and expiry of calls
+ *   call.c             starts calls, and evicts old ones when the table is full
+ *   quorum.c           completes calls: failover, quorum, receipt
+ *   coordinator.c      a client's choice of coordinator
+ *   link.c             the single connection to each peer
+ *   handshake.c        writes and validates HELLOs
  *   peer.c             the state of each peer
- *   dedup.c            the dedup table: known ids, their answers, ids that are too old
- *   delivery.c         a call at one peer, up to its outcome; the queue and the flight of each peer
- *   call_table.c       the request table: slots of calls, and their lists
- *   status.c           snapshots
- *   reachability.c     the connections of each peer, as the peer tells them
+ *   dedup.c            the dedup table: known ids, their answers, low watermarks
+ *   delivery.c         a call at one peer; the queue and in-flight limit of each peer
+ *   call_table.c       allocates and finds calls
+ *   status.c           status reports
+ *   reachability.c     the link states that peers report
  *   actions.c          actions, notes and counters
  *   failure_detector.c the failure detector
  *
- * Slots are numbers into tables that are allocated once; ZN_NONE is no slot. Memory of a table is
- * first touched when a slot is first used, so that a small mesh stays small.
+ * A slot is an index into a preallocated table; ZN_NONE is no slot. The memory of a slot is first
+ * touched when the slot is used, so that a small mesh stays small.
  */
 #ifndef ZN_MESH_INTERNAL_H
 #define ZN_MESH_INTERNAL_H
@@ -36,9 +36,9 @@
 #include "base/heap.h"
 #include "base/index.h"
 #include "base/list.h"
+#include "base/quota.h"
 #include "base/rand.h"
 #include "base/set.h"
-#include "base/quota.h"
 #include "mesh/failure_detector.h"
 #include "mesh/mesh.h"
 
@@ -56,63 +56,63 @@ enum zn_delivery_state {
     ZN_DELIVERY_STATES
 };
 
-/* How a delivery travels. Its struct zmqnet_delivery has the outcome. */
+/* The transmission state of a delivery. The outcome is in its struct zmqnet_delivery. */
 struct zn_sending {
     enum zn_delivery_state state;
     enum zmqnet_cause cause;
-    uint16_t sends;    /* how often the request left */
+    uint16_t sends;    /* how often the request was sent */
     uint16_t refusals; /* how many of these copies were refused before the handler ran */
-    uint16_t rerun;    /* a client's: how often the handler has refused for now */
+    uint16_t rerun;    /* client only: how often the handler refused temporarily */
     bool not_run;      /* refused before the handler ran: ask again soon */
-    bool unfit;        /* a client's: the replica has said that it cannot coordinate the call */
+    bool unfit;        /* client only: the replica said that it cannot coordinate the call */
     bool unfit_permanently;
-    enum zmqnet_outcome left; /* what was counted when the call went on to another coordinator */
-    bool maybe_ran; /* as the caller allowed, another incarnation or coordinator had the request before */
-    uint64_t incarnation;  /* of the first sending, to which the delivery is pinned; 0: not sent */
-    uint64_t sent_us;      /* first sending; before that, and for ourselves, the beginning */
+    enum zmqnet_outcome left; /* the outcome counted at failover to another coordinator */
+    bool maybe_ran;       /* idempotent calls: another incarnation or coordinator had the request */
+    uint64_t incarnation; /* of the first sending, to which the delivery is pinned; 0: not sent */
+    uint64_t sent_us;     /* when first sent; until then, and for ourselves, when the call began */
     struct zn_links links; /* in zn_peer.deliveries */
     struct zn_blob *reply; /* holds the reply of the delivery; NULL: there is none */
 };
 
-/* ---- the request table ---- */
+/* ---- the call table ---- */
 
 /* In this order. A call may be freed in each state. */
 enum zn_call_state {
     ZN_CALL_FREE,
     ZN_CALL_SELF,     /* our own handler runs; nothing was sent */
-    ZN_CALL_OPEN,     /* deliveries are under way */
-    ZN_CALL_REPORTED, /* complete; stragglers go on, or the receipt is kept for repeats */
+    ZN_CALL_OPEN,     /* deliveries are in progress */
+    ZN_CALL_REPORTED, /* complete; stragglers continue, or the receipt is kept for retries */
 };
 
-/* The times at which a call goes on without an event. UINT64_MAX: never. Most calls end before any of
- * these times, so the timer of a slot is never stopped: when the timer rings, the call that has the slot
- * then looks at the clock, and sets the timer again. */
+/* The timeouts of a call; UINT64_MAX: never. Most calls complete before any of them, so the timer
+ * of a slot is never cancelled. When it fires, whichever call has the slot checks the time and
+ * rearms it. */
 struct zn_call_clock {
     uint64_t start_us, deadline_us;
-    uint64_t retry_us; /* the next attempt begins */
+    uint64_t retry_us;         /* the next attempt begins */
     uint64_t backoff_until_us; /* refused deliveries are sent again */
-    uint64_t linger_us;  /* the quorum is impossible, and the receipt waits no longer */
-    uint32_t attempt;  /* counts from 1 */
-    uint32_t backoffs; /* how often a peer had no room */
+    uint64_t linger_us;        /* the quorum is impossible: stop waiting for further acks */
+    uint32_t attempt;          /* counts from 1 */
+    uint32_t backoffs;         /* how often a peer was full */
     struct zn_timer timer;
 };
 
 struct zn_call {
     enum zn_call_state state;
     uint32_t slot, generation;
-    uint32_t bucket;
+    uint32_t bucket; /* the quota that the call is charged to */
     uint32_t served; /* the request that the receipt answers; ZN_NONE: a call of our own user */
     struct zmqnet_id id;
-    struct zn_call_spec spec; /* the caller's wish; owns a reference to the body */
-    int via;                  /* the coordinator; of a client -1 until one is chosen */
+    struct zn_call_spec spec; /* owns a reference to the body */
+    int via;                  /* the coordinator; on a client -1 until one is chosen */
     int status;
     uint32_t of, need, have, pending; /* deliveries: all, the quorum, acked, not settled */
     uint64_t peers_hash;              /* of the peers file with these replicas */
     bool refused_by_self;
-    bool ran;     /* a client's: a handler has refused the message for now */
+    bool ran;     /* client only: a handler has refused the message temporarily */
     bool follows; /* the user gets another receipt when all deliveries are settled */
-    /* Are the steps remembered? A client remembers none. Messages that only replicas exchange, such as
-     * those of an ordered log, would push all others out. */
+    /* Whether steps are recorded. Not on clients, and not for replica-only channels such as Raft's,
+     * which would flood the trace ring. */
     bool traced;
     bool changed;           /* in zn_call_table.changed */
     size_t reply_bytes;     /* of all deliveries */
@@ -120,7 +120,7 @@ struct zn_call {
     uint64_t owner;         /* of a client's connection; 0: a call of our own user */
     struct zn_call_clock clock;
     bool listed;           /* in zn_call_table.reported */
-    struct zn_links links; /* there; or in the free list, by next */
+    struct zn_links links; /* in that list, or in the free list (by next) */
 };
 
 struct zn_call_table {
@@ -131,13 +131,14 @@ struct zn_call_table {
     struct zn_quotas open_bytes;        /* of the bodies of open calls */
     uint64_t seq;                       /* of our last call */
     size_t bytes;                       /* of bodies and replies */
-    /* For each share the complete calls that may give way, the oldest first: their stragglers go on, or the receipt is
-     * kept for repeats. */
+    /* Per quota bucket, the evictable calls, oldest first. They are complete, and are kept for
+     * their stragglers or to answer retries. */
     struct zn_list reported[ZN_QUOTA_BUCKETS];
-    /* Slots for zn_quorum_decide(), each once. The finished ones are freed in the next step: actions point there. */
+    /* Slots for zn_quorum_decide(), each at most once. Finished calls are freed only in the next
+     * step, because actions point into them. */
     uint32_t changed[ZN_CALLS_MAX], changed_n;
-    /* The slots of calls of our own origin, plus 1, by the last bits of their seq; 0: none. An id whose place
-     * is taken by an older call is never used. */
+    /* Maps the low bits of our own seqs to slot + 1; 0: none. A seq that would collide with an
+     * older call is skipped. */
     uint32_t by_seq[ZN_CALLS_MAX];
     uint64_t low_watermark; /* every id of our own origin up to here is finished */
 };
@@ -155,15 +156,15 @@ enum zn_handler_state { ZN_HANDLER_NONE, ZN_HANDLER_RUNS, ZN_HANDLER_DONE };
 struct zn_dedup_entry {
     bool used;
     uint8_t answers; /* ZN_ANSWER_... due */
-    bool traced;     /* as the call is, at its coordinator */
-    bool redirected; /* the client was told to ask another coordinator, and so is each repeat */
+    bool traced;     /* whether steps are recorded, as for zn_call.traced */
+    bool redirected; /* the client was told to ask another coordinator, and so is each retry */
     enum zn_handler_state handler;
     enum zn_kind kind; /* of the first message */
     enum zn_type type;
     uint32_t generation;
-    uint32_t rerun; /* as in the message that the handler has got */
+    uint32_t rerun; /* from the message that was given to the handler */
     uint32_t bucket;
-    uint32_t origin; /* slot of the caller */
+    uint32_t origin; /* slot in zn_origins */
     struct zmqnet_id id;
     uint64_t client_origin;           /* of the id, as the client of a SUBMIT knows it */
     int from;                         /* the last peer to ask, -1: a client */
@@ -172,9 +173,9 @@ struct zn_dedup_entry {
     uint32_t call;                    /* the receipt; ZN_NONE: there is none */
     int32_t code;
     struct zn_blob *reply;
-    uint64_t expires_us;        /* the caller waits no longer */
+    uint64_t expires_us;        /* when the caller stops waiting */
     struct zn_links in_origin;  /* of the same origin */
-    struct zn_links in_age;     /* of the same share; or in the free list, by next */
+    struct zn_links in_age;     /* of the same bucket; or in the free list, by next */
     struct zn_links in_answers; /* in zn_dedup.due */
 };
 
@@ -186,14 +187,14 @@ struct zn_dedup {
     uint64_t secret;                /* random, for zn_peer.own_mask */
     struct zn_index by_id;
     struct zn_list by_age[ZN_QUOTA_BUCKETS]; /* in order of arrival */
-    struct zn_list due;                 /* answers for the next flush */
-    struct zmqnet_id anonymous;          /* the next id for a message that comes without one */
+    struct zn_list due;                      /* answers for the next flush */
+    struct zmqnet_id anonymous;              /* the next id for a message that comes without one */
 };
 
 enum zn_origin_state {
-    ZN_ORIGIN_ACTIVE,  /* by silence: the last caller heard is the tail */
-    ZN_ORIGIN_ENDING, /* has said BYE; some of its messages are under way */
-    ZN_ORIGIN_SPARE,  /* its place is for new callers, the longest in this state first */
+    ZN_ORIGIN_ACTIVE, /* in LRU order: the most recently heard is the tail */
+    ZN_ORIGIN_ENDING, /* has said BYE; some of its messages are in progress */
+    ZN_ORIGIN_SPARE,  /* the slot may be reused, oldest first */
     ZN_ORIGIN_STATES
 };
 
@@ -205,7 +206,7 @@ struct zn_origin {
     uint64_t low_watermark; /* ids up to this one are finished or forgotten: never run */
     uint64_t heard_us;
     struct zn_list served; /* in order of arrival */
-    bool out_of_order;       /* which is not the order of their ids */
+    bool out_of_order;     /* arrival order differs from id order */
     struct zn_links links;
 };
 
@@ -214,16 +215,16 @@ struct zn_origins {
     uint32_t fresh;
     struct zn_index by_number;
     struct zn_list lists[ZN_ORIGIN_STATES];
-    struct zn_quotas quotas; /* of all callers but spare ones */
+    struct zn_quotas quotas; /* charged for all origins that are not spare */
 };
 
 /* ---- peers ---- */
 
 enum zn_link_state {
-    ZN_LINK_IDLE,     /* not wanted: ourselves, or a replica without use for a client */
-    ZN_LINK_DIALLING, /* the driver dials */
-    ZN_LINK_HELLO_SENT,    /* we have dialled, and our HELLO is out */
-    ZN_LINK_OPEN,     /* the connection carries requests and answers of both sides */
+    ZN_LINK_IDLE,       /* disabled: ourselves, or a replica that a client does not use */
+    ZN_LINK_DIALLING,   /* the driver dials */
+    ZN_LINK_HELLO_SENT, /* we have dialled, and wait for the answer to our HELLO */
+    ZN_LINK_OPEN,       /* the connection carries requests and answers of both sides */
     ZN_LINK_STATES
 };
 
@@ -231,26 +232,26 @@ enum zn_link_state {
 struct zn_hello {
     zn_return_address from; /* 0: none */
     uint64_t incarnation, number, secret;
-    bool proven;           /* by a key, or because the HELLO repeats our secret */
-    bool closing;          /* the peer ends soon */
+    bool proven;           /* by a key, or because the HELLO echoes our secret */
+    bool closing;          /* the peer is shutting down */
     uint64_t ping_seq;     /* the first ping after the HELLO */
     uint32_t failed_dials; /* of ours, after the HELLO */
 };
 
-/* How often something happened in the second that began then. */
+/* A fixed-window rate limit: the number of events in the second that began at since_us. */
 struct zn_rate_limit {
     uint64_t since_us;
     uint32_t n;
 };
 
-/* The one connection to a peer. The number is in zn_mesh.link_connections. */
+/* The single connection to a peer. Its number is in zn_mesh.link_connections. */
 struct zn_link {
     enum zn_link_state state;
-    uint64_t secret;   /* made for the peer, and told only at its address */
-    uint64_t echoed_secret; /* the peer's own secret, for our HELLO */
-    uint64_t number;   /* of the last HELLO of zn_peer.incarnation */
+    uint64_t secret;        /* our challenge to the peer, sent only to its configured address */
+    uint64_t echoed_secret; /* the peer's challenge, which our HELLO echoes */
+    uint64_t number;        /* of the last HELLO of zn_peer.incarnation */
     struct zn_hello waiting;
-    uint64_t drain_ping_seq;           /* of the ping that tells our end; 0: none, or answered */
+    uint64_t drain_ping_seq; /* of the ping that announces our shutdown; 0: none, or answered */
     struct zn_rate_limit dial_backs; /* dials and HELLOs caused by a HELLO without our secret */
     struct zn_rate_limit accepted;   /* HELLOs that came while we had no connection */
     /* The return address of the legacy program's first answer. Requests go there, since the program
@@ -259,7 +260,7 @@ struct zn_link {
     uint32_t legacy_inflight; /* unanswered requests to the legacy program */
 };
 
-/* The last log line about an event that strangers can repeat at will. */
+/* The last note about an event that anybody can trigger at will. */
 struct zn_last_note {
     uint64_t at_us;
     enum zmqnet_cause cause;
@@ -269,46 +270,46 @@ struct zn_peer_counts {
     uint64_t sent, retries, late, outcomes[ZMQNET_OUTCOME_NEVER_SENT + 1];
 };
 
-/* The connections of a peer, as told by the peer, by slot. */
+/* The link states that a peer has reported, by slot. */
 struct zn_reachability {
     uint64_t at_us; /* 0: nothing */
     struct zmqnet_connection connections[ZN_REPLICAS_MAX];
 };
 
-/* How long the calls of a client take through one replica. */
+/* The latency of a client's calls through one coordinator. */
 struct zn_route {
     uint64_t seq;     /* of the last call that went there; 0: none yet */
-    uint64_t took_us; /* smoothed; 0: not known */
+    uint64_t took_us; /* smoothed; 0: unknown */
 };
 
-/* The index of a peer is its slot, which stays the same while the replica is a member, and until no call has an
- * open delivery there. */
+/* The index of a peer is its slot, which stays the same while the replica is a member, and until no
+ * call has an open delivery there. */
 struct zn_peer {
     const char *name; /* NULL: no member has this slot */
     enum zmqnet_state state;
-    enum zmqnet_cause cause; /* of the last move */
-    enum zmqnet_cause path;  /* what is wrong with the way there, even if the peer is up; NONE */
+    enum zmqnet_cause cause; /* of the last state change */
+    enum zmqnet_cause path;  /* a problem of the network path, even if the peer is up; or NONE */
     uint64_t since_us;
-    uint64_t joined_us;      /* since when the replica has this slot */
-    uint64_t incarnation;    /* of its last connection; 0: never connected */
-    bool claims_client;      /* the number may be the origin of a client, which then keeps it */
-    uint64_t own_mask;       /* for the origin of the peer's own requests in the dedup table */
-    bool left;               /* the incarnation has ended with BYE */
-    uint64_t avoid_until_us; /* a client's: calls go to other coordinators first */
-    struct zn_route routes[ZN_ASK_STATUS]; /* a client's: of broadcasts, and of requests to any replica */
-    uint64_t peers_hash;               /* of its peers file; 0: not told since ours has changed */
-    uint32_t abilities;                /* as its last HELLO tells */
-    uint64_t names_hash;               /* of the names there; 0: not known */
-    bool without_key;      /* the last message came without a key, and the mesh moves to keys */
+    uint64_t joined_us;   /* since when the replica has this slot */
+    uint64_t incarnation; /* of its last connection; 0: never connected */
+    bool claims_client;   /* the incarnation may be a client's origin, which stays the client's */
+    uint64_t own_mask;    /* for the origin of the peer's own requests in the dedup table */
+    bool left;            /* the incarnation has sent BYE */
+    uint64_t avoid_until_us;               /* client only: prefer other coordinators until then */
+    struct zn_route routes[ZN_ASK_STATUS]; /* client only; by enum zn_ask */
+    uint64_t peers_hash;       /* of its peers file; 0: not reported since ours changed */
+    uint32_t abilities;        /* from its last HELLO */
+    uint64_t names_hash;       /* of the names there; 0: unknown */
+    bool without_key;          /* the last message had no key, during a migration to keys */
     struct zn_last_note noted; /* of its HELLOs */
-    uint64_t failed;       /* deliveries since the peer was up */
+    uint64_t failed;           /* failed deliveries since the peer was last up */
 
     struct zn_link link;
     struct zn_failure_detector detector;
     struct zn_timer timer;      /* of the detector */
     uint64_t ping_seq, ping_us; /* of the last ping */
-    uint64_t suspected_us;        /* when a replica last told us that the peer is silent there */
-    uint32_t rtt_us;            /* of TCP's handshake, then of pings, smoothed; 0: not known */
+    uint64_t suspected_us;      /* when another replica last reported this peer as silent */
+    uint32_t rtt_us;            /* of TCP's handshake, then of pings, smoothed; 0: unknown */
 
     struct zn_sending *sendings; /* by the slot of the call */
     /* The deliveries that are open: first those in flight, then those in the queue. */
@@ -321,16 +322,16 @@ struct zn_peer {
     struct zn_peer_counts counts;
 };
 
-/* The name of a replica that is a member, or was one when a call began that is still in the request table. */
+/* An interned replica name. It lives while a peer or a call refers to it. */
 struct zn_name {
-    char text[ZN_NAME_MAX + 1]; /* first */
-    bool used;                  /* reconfigure.c */
+    char text[ZN_NAME_MAX + 1]; /* first, so that the text's address is the struct's */
+    bool used;                  /* the mark of mark and sweep */
     struct zn_name *next;
 };
 
 /* ---- steps of messages, for `zmqnet trace` ---- */
 
-/* A step that is over: the members of struct zmqnet_step, and when. */
+/* A finished step: the fields of struct zmqnet_step, and its time. */
 struct zn_step {
     struct zmqnet_id id;
     uint64_t at_us;
@@ -345,7 +346,7 @@ struct zn_trace {
     struct zn_step *at; /* ZN_TRACE_MAX */
     uint64_t n;         /* steps ever added */
 };
-static_assert((ZN_TRACE_MAX & (ZN_TRACE_MAX - 1)) == 0, "a place is a few bits of a number");
+static_assert((ZN_TRACE_MAX & (ZN_TRACE_MAX - 1)) == 0, "a power of two, for a cheap modulo");
 
 /* ---- the mesh ---- */
 
@@ -353,16 +354,16 @@ static_assert((ZN_TRACE_MAX & (ZN_TRACE_MAX - 1)) == 0, "a place is a few bits o
 enum zn_phase {
     ZN_PHASE_OPENED, /* no event yet */
     ZN_PHASE_RUNNING,
-    ZN_PHASE_DRAINING, /* takes nothing new */
+    ZN_PHASE_DRAINING, /* accepts no new calls or requests */
     ZN_PHASE_CLOSING,  /* all calls are settled */
-    ZN_PHASE_LEFT,     /* has said bye */
+    ZN_PHASE_LEFT,     /* has sent BYE */
 };
 
-/* Clients that answer PINGs. The drain removes each client that has confirmed our end. */
+/* Clients that answer PINGs. The drain removes each client that has confirmed our shutdown. */
 struct zn_drain {
     zn_connection *at; /* by slot; 0: none */
     uint32_t n;
-    struct zn_timer timer; /* the end of the wait for answers */
+    struct zn_timer timer; /* when to stop waiting for confirmations */
 };
 
 struct zn_counts {
@@ -371,7 +372,7 @@ struct zn_counts {
     struct zn_rate_limit notes[ZN_COUNTERS_N];
 };
 
-/* The last snapshot, with everything behind its pointers. */
+/* The last status report, with everything that it points to. */
 struct zn_view {
     zmqnet_status status;
     struct zmqnet_peer_status peers[ZN_REPLICAS_MAX];
@@ -388,7 +389,8 @@ struct zn_mesh {
     const char *self_name;
     uint32_t n;         /* slots of peers; the length of a row of deliveries */
     uint32_t members_n; /* replicas of the peers file */
-    /* While a connected peer has the file with these names, a majority is at least so many replicas: reconfigure.c. */
+    /* While a connected peer has the previous file, a majority is at least intersecting_n replicas.
+     * See reconfigure.c. */
     uint64_t last_names_hash;
     uint32_t intersecting_n;
     int self, via_only;
@@ -405,12 +407,12 @@ struct zn_mesh {
     size_t out_max;
 
     struct zn_peer peers[ZN_REPLICAS_MAX];
-    zn_connection link_connections[ZN_REPLICAS_MAX]; /* ASKED, OPEN; else 0 */
+    zn_connection link_connections[ZN_REPLICAS_MAX]; /* 0 unless HELLO_SENT or OPEN */
     struct zn_set queued;                            /* the queue may hold deliveries */
-    struct zn_set submitted;                         /* a client's: got a message of ours */
+    struct zn_set submitted;                         /* client only: coordinators that were used */
     struct zn_set watched;                           /* pinged often, even if the mesh is large */
-    struct zn_set silent;                            /* not known to be so by the others */
-    struct zn_rate_limit silent_reports;                    /* to all others */
+    struct zn_set silent;                /* found silent, and not yet reported to others */
+    struct zn_rate_limit silent_reports; /* limits those reports */
 
     struct zn_call_table calls;
     struct zn_dedup dedup;
@@ -420,10 +422,10 @@ struct zn_mesh {
 
     struct zn_counts counts;
     struct zn_last_note unknown_noted;
-    struct zn_rate_limit failed_noted;                         /* deliveries that were not acked */
-    uint64_t failed_suppressed;                              /* since the last note of them */
-    struct zmqnet_connection connections[ZN_REPLICAS_MAX]; /* our own, by name, as we tell them */
-    struct zn_reachability heard[ZN_REPLICAS_MAX]; /* apart from `peers`, which each message needs */
+    struct zn_rate_limit failed_noted;                     /* deliveries that were not acked */
+    uint64_t failed_suppressed;                            /* since the last note of them */
+    struct zmqnet_connection connections[ZN_REPLICAS_MAX]; /* our row, in name order */
+    struct zn_reachability heard[ZN_REPLICAS_MAX]; /* not in `peers`, which is on the hot path */
     struct zn_view view;
 };
 
@@ -445,7 +447,8 @@ static inline bool zn_peer_answers(const struct zn_peer *p)
     return zn_peer_is_up(p) || p->state == ZMQNET_STATE_CLOSING;
 }
 
-/* A refusal for the key or the mesh. Only a change of files helps, so clients do not wait for the peer. */
+/* Was the connection refused because of a key or the mesh name? Only a configuration change helps,
+ * so clients do not wait for such a peer. */
 static inline bool zn_peer_rejects_us(const struct zn_peer *p)
 {
     return p->state == ZMQNET_STATE_DOWN &&
@@ -490,57 +493,60 @@ static inline struct zn_action *zn_actions_emit(struct zn_mesh *m, enum zn_actio
     assert(m->out->n < m->out_max);
     struct zn_action *a = &m->out->at[m->out->n++];
     a->type = type;
-    a->at_once = a->same = false;
+    a->at_once = false;
+    a->same = false;
     a->peer = -1;
     return a;
 }
 /* Hands a message to our handler. */
 struct zn_action *zn_actions_deliver(struct zn_mesh *m, uint64_t token, const char *from,
-                             enum zmqnet_sender sender, struct zmqnet_id id, uint32_t channel,
-                             struct zn_blob *body);
-/* A message of ours; the caller fills in the rest. */
+                                     enum zmqnet_sender sender, struct zmqnet_id id,
+                                     uint32_t channel, struct zn_blob *body);
+/* Emits a SEND; the caller fills in the rest of the message. */
 struct zn_action *zn_actions_send(struct zn_mesh *m, zn_return_address to, enum zn_type type,
-                          enum zn_kind kind);
+                                  enum zn_kind kind);
 static inline void zn_count(struct zn_mesh *m, enum zn_counter c) { m->counts.at[c]++; }
-/* Counts one more, unless there were `max` in this second. */
+/* Counts an event. Returns false if there were already `max` in this second. */
 bool zn_rate_limit_allow(const struct zn_mesh *m, struct zn_rate_limit *s, uint32_t max);
 /* Counts bad input, with a note at most once a second. */
 void zn_count_bad(struct zn_mesh *m, enum zn_counter c, int peer);
 struct zn_note *zn_actions_note_peer(struct zn_mesh *m, enum zn_note_id id, int peer,
-                             enum zmqnet_cause cause);
-/* A delivery of the call was not acked. At most ZN_FAILED_NOTES notes a second; the others are counted. */
+                                     enum zmqnet_cause cause);
+/* A delivery of the call was not acked. At most ZN_FAILED_NOTES notes a second; the others are
+ * counted. */
 void zn_actions_note_failed(struct zn_mesh *m, const struct zn_call *c, int peer);
-/* A note about a HELLO. Strangers can send HELLOs at will, so a peer gets one note in a second, and
- * the same cause once a minute. */
-void zn_actions_note_hello(struct zn_mesh *m, enum zn_note_id id, int peer, enum zmqnet_cause cause);
+/* Emits a note about a HELLO. Anybody can send HELLOs, so the limit is one note per peer and
+ * second, and one per minute for the same cause. */
+void zn_actions_note_hello(struct zn_mesh *m, enum zn_note_id id, int peer,
+                           enum zmqnet_cause cause);
 
 /* reachability.c */
-/* Adds the state of our own connections to a message for a replica. */
+/* Attaches our own link states to a message for a replica. */
 void zn_reachability_attach(struct zn_mesh *m, struct zn_msg *msg);
-/* Keeps the states of a peer's connections. */
+/* Records the link states that a peer reports. */
 void zn_reachability_record(struct zn_mesh *m, int peer, const struct zn_msg *msg);
 /* Writes the rows of the peers into m->view.heard. Returns how many. */
 size_t zn_reachability_view(struct zn_mesh *m, uint64_t now_us);
 
 /* trace.c */
-/* Remembers a step, in the place of the oldest. This runs several times for each message. */
+/* Records a step, overwriting the oldest. Inline: this runs several times per message. */
 static inline struct zn_step *zn_trace_add(struct zn_mesh *m, enum zmqnet_step_kind kind,
-                                          struct zmqnet_id id, int peer, int code)
+                                           struct zmqnet_id id, int peer, int code)
 {
     struct zn_step *step = &m->trace.at[m->trace.n++ % ZN_TRACE_MAX];
     *step = (struct zn_step){
         .id = id, .at_us = m->now_us, .code = code, .kind = (uint8_t)kind, .peer = (int16_t)peer};
     return step;
 }
-/* Adds the steps of this message to the snapshot that was taken last. */
+/* Adds the steps of this message to the last status report. */
 void zn_trace_report(struct zn_mesh *m, struct zmqnet_id id);
 
 /* call_table.c */
-/* A new call in the state SELF, with a reference to the body. An id of origin 0: the call gets an id
- * of ours. NULL: the table is full. */
+/* A new call in the state SELF, with a reference to the body. An id of origin 0: the call gets an
+ * id of ours. NULL: the table is full. */
 struct zn_call *zn_call_table_alloc(struct zn_mesh *m, const struct zn_call_spec *spec,
-                             struct zmqnet_id id, uint32_t bucket);
-/* The call has a receipt, or ends without. */
+                                    struct zmqnet_id id, uint32_t bucket);
+/* Stops charging the call as open: it is complete, or is freed before. */
 void zn_call_table_release_quota(struct zn_mesh *m, const struct zn_call *c);
 /* No action may point to the call or its deliveries any more. */
 void zn_call_table_free(struct zn_mesh *m, struct zn_call *c);
@@ -549,24 +555,27 @@ static inline void zn_call_set_state(struct zn_call *c, enum zn_call_state to)
     assert(to == ZN_CALL_FREE || to == c->state + 1);
     c->state = to;
 }
-/* zn_quorum_decide() will look at the call at the end of the step. */
+/* Queues the call for zn_quorum_decide() at the end of the step. */
 static inline void zn_call_changed(struct zn_mesh *m, struct zn_call *c)
 {
-    if (!c->changed)
-        m->calls.changed[m->calls.changed_n++] = c->slot;
+    if (c->changed)
+        return;
+    assert(m->calls.changed_n < ZN_CALLS_MAX);
+    m->calls.changed[m->calls.changed_n++] = c->slot;
     c->changed = true;
 }
-/* Fixes the time of the next attempt. */
+/* Computes the time of the next attempt. */
 void zn_call_table_plan_retry(struct zn_call *c);
-/* Makes the timer ring at the earliest time of the clock, or before. */
+/* Makes the timer fire no later than the earliest timeout of the call. */
 void zn_call_table_arm(struct zn_mesh *m, struct zn_call *c);
-/* How many replicas of all make this quorum, for a broadcast that begins now. */
+/* The number of acks that `quorum` requires of a broadcast that begins now. */
 uint32_t zn_call_table_quorum_size(const struct zn_mesh *m, int32_t quorum);
 /* Frees the calls that were finished in the last step, and forgets which have changed. */
 void zn_call_table_free_finished(struct zn_mesh *m);
 /* The call of our own origin with this seq; NULL: there is none. */
 struct zn_call *zn_call_table_find_own(struct zn_mesh *m, uint64_t seq);
-/* For the answer of our own handler. The highest bit is set, unlike in the tokens of recv_request.c. */
+/* For the answer of our own handler. The highest bit is set, unlike in the tokens of
+ * recv_request.c. */
 uint64_t zn_call_table_token(const struct zn_call *c);
 /* NULL: our handler does not run for any call with this token. */
 struct zn_call *zn_call_table_find_token(struct zn_mesh *m, uint64_t token);
@@ -577,22 +586,24 @@ uint64_t zn_call_table_low_watermark(struct zn_mesh *m);
 bool zn_delivery_fits_queue(const struct zn_mesh *m, const struct zn_call *c, int peer);
 /* Queues the delivery, or settles it as NEVER_SENT: the peer is down, or its queue full. */
 void zn_delivery_begin(struct zn_mesh *m, struct zn_call *c, int peer);
-/* May the head of the queue leave? */
+/* May the head of the queue be sent now? */
 bool zn_delivery_is_ready(const struct zn_mesh *m, int peer);
 /* The request is in an action of this step. */
 void zn_delivery_sent(struct zn_mesh *m, struct zn_call *c, int peer);
-/* The peer is closing and has not run the request, nor ever will: the delivery is as if the request
- * had never left. */
+/* Resets the delivery to never sent: the peer is closing, and has not run the request nor ever
+ * will. */
 void zn_delivery_undo(struct zn_mesh *m, struct zn_call *c, int peer);
-/* Queues unanswered requests again, except for the legacy program, which would run a request twice. */
+/* Queues unanswered requests again, except for the legacy program, which would run a request
+ * twice. */
 void zn_delivery_retry_all(struct zn_mesh *m, struct zn_call *c, bool only_refused);
 /* A client without a fixed coordinator can ask another replica. */
 bool zn_delivery_is_unpinned(const struct zn_mesh *m, const struct zn_call *c);
-/* A client's call: can another coordinator get a message that the lost one may have run? */
+/* Client only: may a message that the lost coordinator may have run go to another one? */
 bool zn_delivery_may_fail_over(struct zn_mesh *m, const struct zn_call *c);
-/* Makes `next` the coordinator; -1: the call waits for one. outcome: at the present one; ACKED if it has answered, NEVER_SENT
- * if it has not run the request, nor ever will. */
-void zn_delivery_fail_over(struct zn_mesh *m, struct zn_call *c, int next, enum zmqnet_outcome outcome);
+/* Makes `next` the coordinator; -1: the call waits for one. `outcome` is that at the current
+ * coordinator: ACKED if it has answered, NEVER_SENT if it has not run the request nor ever will. */
+void zn_delivery_fail_over(struct zn_mesh *m, struct zn_call *c, int next,
+                           enum zmqnet_outcome outcome);
 /* Records the outcome. zn_quorum_decide() sees to the rest. */
 void zn_delivery_settle(struct zn_mesh *m, struct zn_call *c, int peer, enum zmqnet_outcome outcome,
                         enum zmqnet_cause cause);
@@ -605,66 +616,67 @@ void zn_delivery_peer_changed(struct zn_mesh *m, int peer);
 
 /* dedup.c */
 enum { ZN_DEDUP_NEW, ZN_DEDUP_KNOWN };
-/* The slot of this id. `share`: of the peer that asks under its own
- * incarnation, or of a client's owner. Returns ZN_DEDUP_..., or ZMQNET_EFULL, ZMQNET_ETOOOLD, which are counted. */
+/* Finds or creates the entry of this id. `bucket` is the peer's index for a peer's own requests,
+ * and otherwise the quota bucket of the client's owner. Returns ZN_DEDUP_NEW or ZN_DEDUP_KNOWN; or
+ * ZMQNET_EFULL or ZMQNET_ETOOOLD, which are counted. */
 int zn_dedup_find(struct zn_mesh *m, struct zmqnet_id id, uint32_t bucket, uint64_t low_watermark,
                   struct zn_dedup_entry **out);
 /* The call of this id, ours or a client's; NULL: there is none. */
 struct zn_call *zn_dedup_find_call(struct zn_mesh *m, struct zmqnet_id id);
 /* Was this id served here once, as far as the table still knows? */
 bool zn_dedup_has_seen(const struct zn_mesh *m, struct zmqnet_id id);
-/* Gives back the slot. The id is too old from now on. */
+/* Frees the entry and raises the low watermark: the id is too old from now on. */
 void zn_dedup_free(struct zn_mesh *m, struct zn_dedup_entry *s);
-/* No answer is due. Without an answer of the handler, the slot stays until the caller has stopped waiting. */
+/* True if no answer is queued, and the handler is not running or its caller has stopped waiting. */
 bool zn_dedup_is_answered(const struct zn_mesh *m, const struct zn_dedup_entry *s);
-/* May the id be given up? Only if the call has no stragglers either. */
+/* May the entry be evicted? It must be answered, and its call have no stragglers. */
 bool zn_dedup_is_done(const struct zn_mesh *m, const struct zn_dedup_entry *s);
-/* Gives back the slot of a request that may come again. */
+/* Frees the entry without raising the low watermark, so that the request may still run. */
 void zn_dedup_forget(struct zn_mesh *m, struct zn_dedup_entry *s);
 /* The handler begins, or has answered. */
 void zn_dedup_set_handler(struct zn_mesh *m, struct zn_dedup_entry *s, enum zn_handler_state to);
 /* Stores the answer of the handler that runs for this request. */
 void zn_dedup_keep_reply(struct zn_mesh *m, struct zn_dedup_entry *s, struct zn_blob *reply);
-/* The replica is removed. Open requests of this replica get no answer, and belong to no replica from now on: another
- * replica may get the slot. */
+/* Detaches the open requests of a removed replica, since another one may get its slot. They get no
+ * answer. */
 void zn_dedup_disown(struct zn_mesh *m, int peer);
-/* The client ends: all ids are finished. */
+/* Handles a client's BYE: all its ids are finished. */
 void zn_dedup_bye(struct zn_mesh *m, uint64_t origin);
-/* Frees the places of clients that have ended, and tells the other replicas. */
+/* Frees the origins of clients that have sent BYE, and notifies the other replicas. */
 void zn_dedup_free_ended(struct zn_mesh *m);
-/* The part of a client's low watermark that a coordinator may tell the others. */
+/* Caps a client's low watermark to what a coordinator may forward to its peers. */
 uint64_t zn_dedup_low_watermark(const struct zn_mesh *m, const struct zn_dedup_entry *s,
                                 uint64_t low_watermark);
-/* Only a replica itself may use ids of its own origin, though its incarnation is no secret. No replica gets the origin of a
- * client by naming it as its incarnation. */
+/* Is this origin a replica's incarnation? Only that replica may use it, although it is no secret. A
+ * replica cannot take over a client's origin by claiming it as its incarnation. */
 bool zn_dedup_is_replica_origin(const struct zn_mesh *m, uint64_t origin);
 /* Queues an answer for the next flush. */
 void zn_dedup_queue_answer(struct zn_mesh *m, struct zn_dedup_entry *s, uint8_t which);
 
 /* peer.c */
-/* A replica gets this free slot. `name` is one of zn_mesh.names. */
+/* Initializes a free slot for a replica. `name` must be interned. */
 void zn_peer_open(struct zn_mesh *m, int peer, const char *name);
 /* Changes only the state and the cause. */
 void zn_peer_set_state(struct zn_mesh *m, int peer, enum zmqnet_state to, enum zmqnet_cause cause);
-/* Adapts the deliveries of the peer, too. */
+/* Changes the state, and updates the deliveries to the peer. */
 void zn_peer_change(struct zn_mesh *m, int peer, enum zmqnet_state to, enum zmqnet_cause cause);
 void zn_peer_up(struct zn_mesh *m, int peer, uint64_t incarnation, bool closing);
 
 /* handshake.c */
-/* On the connection that we dialled. */
+/* Sends our HELLO on the connection that we dialled. */
 void zn_handshake_begin(struct zn_mesh *m, int peer);
 /* peer -1: to a client. */
 void zn_handshake_accept(struct zn_mesh *m, zn_return_address to, int peer);
 void zn_handshake_refuse(struct zn_mesh *m, zn_return_address to, const char *name, int peer,
-                     enum zmqnet_cause cause);
-/* Returns the fault of a HELLO, or of the answer to ours, or NONE. */
+                         enum zmqnet_cause cause);
+/* Validates a HELLO, or the answer to ours. Returns why it is refused, or NONE. */
 enum zmqnet_cause zn_handshake_check(const struct zn_mesh *m, int peer, const struct zn_msg *msg,
-                                 bool is_answer);
-/* What a HELLO, PING or PONG says about the peers file and the connections of the peer. */
+                                     bool is_answer);
+/* Records what a HELLO, PING or PONG reports about the peer's configuration and links. */
 void zn_handshake_record(struct zn_mesh *m, int peer, const struct zn_msg *msg, bool proven);
 
 /* link.c */
-/* The peer whose pair has this connection, -1: none. */
+/* The peer whose link has this connection, -1: none. */
 int zn_link_find(const struct zn_mesh *m, zn_connection connection);
 void zn_link_enable(struct zn_mesh *m, int peer);
 /* Closes the connection, and dials no more. */
@@ -683,23 +695,23 @@ void zn_link_hello(struct zn_mesh *m, int peer, zn_return_address from, const st
 void zn_link_answered(struct zn_mesh *m, int peer, const struct zn_msg *msg);
 void zn_link_legacy(struct zn_mesh *m, int peer, zn_return_address from);
 void zn_link_heard(struct zn_mesh *m, int peer);
-/* Tells the peer that we end soon. */
+/* Announces our shutdown to the peer. */
 void zn_link_announce_drain(struct zn_mesh *m, int peer);
 void zn_link_pinged(struct zn_mesh *m, int peer);
 void zn_link_pong(struct zn_mesh *m, int peer, const struct zn_msg *msg);
-/* This replica is silent for the peer `from`, and others are down there. We ping them too, and believe only our own
- * pings. */
+/* Peer `from` reports `silent` as silent, and perhaps others as down. Pings them: only our own
+ * pings change a peer's state. */
 void zn_link_probe_suspects(struct zn_mesh *m, int from, const char *silent);
 void zn_link_bye(struct zn_mesh *m, int peer);
 void zn_link_send_byes(struct zn_mesh *m);
 void zn_link_tick(struct zn_mesh *m, int peer);
-/* A first request is out. */
+/* Called when the in-flight count rises from zero. */
 void zn_link_expect_answer(struct zn_mesh *m, int peer);
 
 /* reconfigure.c */
-/* The name in memory that stays while a member or a call has it; NULL: out of memory. */
+/* Returns the interned copy of a name; NULL: out of memory. */
 const char *zn_reconfigure_intern_name(struct zn_mesh *m, const char *text);
-/* Makes the tables of the first n peers that have none; false: out of memory. */
+/* Allocates the missing zn_peer.sendings of the first n peers; false: out of memory. */
 bool zn_reconfigure_alloc_sendings(struct zn_mesh *m, uint32_t n);
 void zn_reconfigure_close(struct zn_mesh *m);
 /* Dials the peers that this node wants connections with. */
@@ -708,49 +720,51 @@ void zn_reconfigure_dial(struct zn_mesh *m);
 enum zn_update_fault zn_reconfigure_apply(struct zn_mesh *m, struct zn_update *u);
 
 /* quorum.c */
-/* Decides about the calls that have changed in this step. */
+/* Advances or completes the calls that have changed in this step. */
 void zn_quorum_decide(struct zn_mesh *m);
-/* The coordinator of a client's call refused the message, because the peers files of the replicas differ. Returns false
- * if there is no other coordinator to ask. */
+/* The coordinator of a client's call refused the message, because the peers files of the replicas
+ * differ. Returns false if there is no other coordinator to ask. */
 bool zn_quorum_redirect(struct zn_mesh *m, struct zn_call *c);
-/* A client's request for any replica goes to another coordinator: the present one has answered with this code, or not
- * in time (0). Returns false if the call may not leave, or there is no other coordinator. */
+/* A client's request for any replica goes to another coordinator: the current one has answered with
+ * this code, or not in time (0). Returns false if the call may not leave, or there is no other
+ * coordinator. */
 bool zn_quorum_try_another(struct zn_mesh *m, struct zn_call *c, int code);
-/* At the beginning of a client, the replica that refuses may be the first one that is up. */
+/* Is a replica still connecting? Just after a client starts, the one that refused may be the only
+ * one up so far. */
 bool zn_quorum_may_find_another(struct zn_mesh *m, const struct zn_call *c);
 /* The one completion of every call. `receipt`: the coordinator's answer to a client, or NULL. */
 void zn_quorum_complete(struct zn_mesh *m, struct zn_call *c, int status,
-                      const struct zn_msg *receipt);
+                        const struct zn_msg *receipt);
 /* The deliveries that the receipt shows. */
 struct zmqnet_delivery *zn_quorum_receipt(struct zn_mesh *m, const struct zn_call *c,
-                                        size_t *deliveries_n);
+                                          size_t *deliveries_n);
 
 /* coordinator.c */
-/* The replica through which the client's call will end soonest; equally good ones take turns. If none is up, a replica
- * that refuses us, so that the call ends; -1: the call waits. */
+/* Returns the coordinator with the lowest expected latency, round-robin among equals. If none is
+ * up, returns one that rejects us, so that the call fails; or -1: the call waits. */
 int zn_coordinator_choose(struct zn_mesh *m, const struct zn_call *c);
 /* The client has the receipt of its call from this replica, with this code. */
 void zn_coordinator_answered(struct zn_mesh *m, const struct zn_call *c, int peer, int code);
 
 /* call.c */
-/* A call of our own user. */
+/* Starts a call of our own user. */
 void zn_call_begin(struct zn_mesh *m, const struct zn_call_spec *spec);
-/* Takes a slot for a call and starts the clock; older calls may give way. `id` as in
- * zn_call_table_alloc(). NULL: there is no room. */
+/* Takes a slot for a call and starts the clock; older calls may be evicted. `id` as in
+ * zn_call_table_alloc(). NULL: there is no capacity. */
 struct zn_call *zn_call_open(struct zn_mesh *m, const struct zn_call_spec *spec,
                              struct zmqnet_id id, uint32_t bucket);
 /* Begins an open call. If this replica is among the receivers, its own handler runs first. */
 void zn_call_run(struct zn_mesh *m, struct zn_call *c);
-/* Our own handler has answered. A broadcast goes on to the peers unless the handler refused. */
+/* Our own handler has answered. A broadcast continues to the peers unless the handler refused. */
 void zn_call_self_done(struct zn_mesh *m, struct zn_call *c, int code, struct zn_blob *reply);
-/* Keeps a handler's reply, if there is room; returns NONE, or REPLY_DROPPED. */
+/* Keeps a handler's reply, if it fits; returns NONE, or REPLY_DROPPED. */
 enum zmqnet_cause zn_call_keep_reply(struct zn_mesh *m, struct zn_call *c, int peer,
                                      struct zn_blob *reply);
 
 /* deadline.c */
 /* The timer of the call is due. */
 void zn_deadline_tick(struct zn_mesh *m, struct zn_call *c);
-/* Part of the body of this call, or of the answer, has moved on the connection of a pair. */
+/* Restarts the timeout: a chunk of the request or of its reply was transferred on this link. */
 void zn_deadline_extend(struct zn_mesh *m, struct zmqnet_id id, zn_connection link);
 /* Settles all open calls. */
 void zn_deadline_expire_all(struct zn_mesh *m);
@@ -762,31 +776,33 @@ void zn_legacy_answer(struct zn_mesh *m, int peer, struct zn_msg *msg);
 bool zn_legacy_accepts(struct zn_mesh *m, struct zn_call *c, int peer);
 
 /* recv_reply.c */
-/* A REPLY on the connection of the pair. */
+/* A REPLY on the connection of the link. */
 void zn_recv_reply(struct zn_mesh *m, int peer, struct zn_msg *msg);
 
 /* drain.c */
-/* The client on this connection answers PINGs. */
+/* Registers a client that answers PINGs. */
 void zn_drain_add_client(struct zn_mesh *m, zn_connection connection);
 /* The client has answered our PING, or is gone. */
 void zn_drain_remove_client(struct zn_mesh *m, zn_connection connection);
 void zn_drain_begin(struct zn_mesh *m);
-/* Waits no longer for answers. */
+/* Stops waiting for confirmations. */
 void zn_drain_tick(struct zn_mesh *m);
 
 /* recv_request.c */
-/* Handles a message on a connection that belongs to no pair. */
+/* Handles a message on a connection that belongs to no link. */
 void zn_recv_request_unlinked(struct zn_mesh *m, zn_return_address from, struct zn_msg *msg,
-              const struct zn_principal *who);
+                              const struct zn_principal *who);
 void zn_recv_request(struct zn_mesh *m, int peer, zn_return_address from, struct zn_msg *msg);
-void zn_recv_request_ping(struct zn_mesh *m, int peer, zn_return_address from, const struct zn_msg *msg);
+void zn_recv_request_ping(struct zn_mesh *m, int peer, zn_return_address from,
+                          const struct zn_msg *msg);
 void zn_recv_request_answer(struct zn_mesh *m, uint64_t token, int code, struct zn_blob *reply);
-void zn_recv_request_refuse(struct zn_mesh *m, zn_return_address from, const struct zn_msg *msg, int code);
+void zn_recv_request_refuse(struct zn_mesh *m, zn_return_address from, const struct zn_msg *msg,
+                            int code);
 
 /* flush.c */
 /* Sends due answers and queued requests, as many as fit into a step. */
 void zn_flush(struct zn_mesh *m);
-/* Can more leave at once? */
+/* Is there more to send right now? */
 bool zn_flush_is_due(const struct zn_mesh *m);
 
 #endif

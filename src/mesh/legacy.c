@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A peer that is the legacy program. The program knows three fields of a message and answers any
- * request with an "ACK" without a kind or an id. So we ask one thing at a time, on a connection of
- * our own; the program's requests come on connections dialled there (recv_request.c).
+ * A peer that is the legacy program. It knows three fields of a message, and answers any request
+ * with an "ACK" that has no kind or id. So we keep one request in flight, on a connection that we
+ * dialled; its requests arrive on connections that it dialled (recv_request.c).
  *
- * The program takes our HELLO for an empty message, and the ACK gives the program away. The
- * incarnation is unknown, so each connection counts as a new incarnation. Without dedup, requests
- * are sent twice only if the caller allows; without pings, only a request shows whether the program
- * answers. Bytes other than text would end the program.
+ * It takes our HELLO for an empty message, and its ACK identifies it. It has no incarnation, so
+ * each connection counts as a new one. It has no dedup table, so only idempotent requests are
+ * resent; and no pings, so only a request shows whether it is alive. A body that is not text would
+ * crash it.
  */
 #include "base/parse.h"
 #include "mesh/internal.h"
@@ -26,11 +26,14 @@ void zn_legacy_answer(struct zn_mesh *m, int peer, struct zn_msg *msg)
         return;
     }
     struct zn_call *c = &m->calls.at[p->deliveries.head];
-    bool refused = msg->type == ZN_ERROR;
-    enum zmqnet_cause cause =
-        refused ? zn_call_keep_reply(m, c, peer, msg->body) : ZMQNET_CAUSE_NONE;
-    zn_call_delivery(m, c, peer)->code = refused ? 1 : 0;
-    zn_delivery_settle(m, c, peer, refused ? ZMQNET_OUTCOME_REFUSED : ZMQNET_OUTCOME_ACKED, cause);
+    if (msg->type == ZN_ERROR) {
+        enum zmqnet_cause cause = zn_call_keep_reply(m, c, peer, msg->body);
+        zn_call_delivery(m, c, peer)->code = 1;
+        zn_delivery_settle(m, c, peer, ZMQNET_OUTCOME_REFUSED, cause);
+    } else {
+        zn_call_delivery(m, c, peer)->code = 0;
+        zn_delivery_settle(m, c, peer, ZMQNET_OUTCOME_ACKED, ZMQNET_CAUSE_NONE);
+    }
 }
 
 bool zn_legacy_accepts(struct zn_mesh *m, struct zn_call *c, int peer)

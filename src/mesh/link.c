@@ -3,30 +3,30 @@
  * The single connection between two replicas.
  *
  * Both sides dial until there is a connection. The dialling side sends a HELLO, and the HELLO of
- * the other side is the answer that opens the pair. Each HELLO has a number that grows within an
- * incarnation, and a secret told only at the address in the peers file.
+ * the other side is the answer that opens the link. Each HELLO has a number that grows within an
+ * incarnation, and a secret sent only to the address in the peers file.
  *
  *  1. A HELLO is old if its number is not above the last number of the incarnation. An old HELLO is
  *     ignored.
- *  2. Not connected, and our own HELLO is not out: accept, and stop dialling.
- *  3. Our own HELLO is out: the connection dialled by the first name in the alphabet stays. The
+ *  2. Not connected, and our own HELLO is not sent: accept, and stop dialling.
+ *  3. Our own HELLO is sent: the connection dialled by the first name in the alphabet stays. The
  *     second name accepts, and closes the other connection. The first name keeps the other HELLO
  *     waiting, and accepts if our own HELLO fails or takes a second.
  *  4. Connected with the same incarnation: the peer has lost the connection, so the new connection
  *     replaces the old.
- *  5. Connected with another incarnation: the new HELLO waits, and a ping leaves on the present
+ *  5. Connected with another incarnation: the new HELLO waits, and a ping is sent on the present
  *     connection. A pong means that two processes use one name, so the new HELLO is refused. If the
  *     present connection is lost or silent, the new HELLO is accepted.
- *  6. A HELLO is accepted if a key proves the peer's name. Without keys, a HELLO is accepted only if
- *     it repeats our secret: only a process that listens at the peer's address can know it. Any other
- *     HELLO waits. We dial the peer's address and send our own HELLO there, with our secret and the
- *     secret of the waiting HELLO. If the dial fails, the waiting HELLO is refused, so that both sides
- *     know why the pair is down.
+ *  6. A HELLO is accepted if a key proves the peer's name. Without keys, a HELLO is accepted only
+ *     if it echoes our secret: only a process that listens at the peer's address can know it. Any
+ *     other HELLO waits. We dial the peer's address and send our own HELLO there, with our secret
+ *     and the secret of the waiting HELLO. If the dial fails, the waiting HELLO is refused, so that
+ *     both sides know why the link is down.
  *  7. After BYE no HELLO is answered.
- *  8. After many HELLOs of a peer in one second, the next one waits for the end of our own dial. So a peer that
- *     connects again and again does not fill the log.
+ *  8. After many HELLOs of a peer in one second, the next one waits for the end of our own dial. So
+ *     a peer that connects repeatedly does not fill the log.
  *
- * A client dials its pairs. The legacy program knows no HELLO: each side dials for its own requests
+ * A client dials its links. The legacy program knows no HELLO: each side dials for its own requests
  * (legacy.c).
  */
 #include "mesh/internal.h"
@@ -34,9 +34,9 @@
 #include <assert.h>
 #include <string.h>
 
-/* At most so many dials and HELLOs in a second are caused by unproven HELLOs, */
+/* Per peer and second: dials and HELLOs triggered by unproven HELLOs. */
 #define DIAL_BACKS_MAX 10
-/* and so many HELLOs of a peer at once make a connection, each of which is logged. */
+/* Per peer and second: HELLOs accepted immediately, each of which is logged. */
 #define ACCEPTED_MAX 10
 
 #define NEVER_US (UINT64_MAX / 2)
@@ -51,12 +51,13 @@ static const unsigned transitions[ZN_LINK_STATES] = {
 
 /* ---- the failure detector of a large mesh ---- */
 
-/* If all replicas pinged each other often, the pings would grow with the number of connections. So a replica of a large mesh
- * pings most peers rarely, and only ZN_WATCHED of them often. One that finds a peer silent asks all others to ping that peer
- * too, as in SWIM (Das, Gupta and Motivala, 2002). Each believes only its own pings.
+/* If all replicas pinged each other often, pings would grow quadratically. So a replica of a large
+ * mesh pings most peers rarely, and only ZN_WATCHED of them often. One that finds a peer silent
+ * asks all others to probe it, as in SWIM (Das, Gupta and Motivala, 2002). Each trusts only its own
+ * pings.
  *
- * Replicas with similar names often stand in one building, and may lose their power together. So the first ones stand
- * about a third further in the ring of the sorted names, and a third back. They watch this replica too. */
+ * Replicas with similar names often share a failure domain. So the first watched peers are about a
+ * third of the way forward and back in the ring of sorted names. They watch this replica too. */
 static bool watch_is_needed(const struct zn_mesh *m)
 {
     return !zn_is_client(m) && zn_idle_us(m->n) > ZN_WATCH_US;
@@ -66,11 +67,12 @@ static bool watch_is_needed(const struct zn_mesh *m)
 static struct zn_set watch_choose(const struct zn_mesh *m)
 {
     const uint8_t *sorted = m->peer_file->sorted;
-    uint32_t n = m->members_n, at = 0;
+    uint32_t n = m->members_n;
+    uint32_t at = 0;
     struct zn_set watched = {0};
     if (!watch_is_needed(m))
         return watched;
-    while (at + 1 < n && sorted[at] != m->self) /* a guest has no place */
+    while (at + 1 < n && sorted[at] != m->self) /* a guest is not in the ring */
         at++;
     const uint32_t offsets[] = {0, n / 3 + 1, n - n / 3 - 1};
     for (uint32_t i = 1; i < n + 3 && zn_set_count(&watched) < ZN_WATCHED; i++) {
@@ -82,7 +84,7 @@ static struct zn_set watch_choose(const struct zn_mesh *m)
     return watched;
 }
 
-/* ---- silence ---- */
+/* ---- the ping timer ---- */
 
 static bool is_answer_due(const struct zn_peer *p)
 {
@@ -111,7 +113,8 @@ static void arm(struct zn_mesh *m, int peer)
 /* A peer that we watch from now on may have been pinged long ago. */
 static void watch(struct zn_mesh *m)
 {
-    const struct zn_set watched = watch_choose(m), more = zn_set_minus(watched, m->watched);
+    const struct zn_set watched = watch_choose(m);
+    const struct zn_set more = zn_set_minus(watched, m->watched);
     m->watched = watched;
     ZN_SET_EACH (peer, &more)
         arm(m, peer);
@@ -165,7 +168,7 @@ static struct zn_msg *ping(struct zn_mesh *m, int peer)
     return msg;
 }
 
-/* Without waiting for silence. */
+/* Pings without waiting for the failure detector. */
 static struct zn_msg *ping_now(struct zn_mesh *m, int peer)
 {
     struct zn_msg *msg = ping(m, peer);
@@ -174,19 +177,23 @@ static struct zn_msg *ping_now(struct zn_mesh *m, int peer)
     return msg;
 }
 
-/* `silent`: the others shall ping the peers that are down for us, such as this one; "": they need not. */
+/* A name in `silent` asks the receivers to probe that peer and all that are down for us; "": no
+ * probes. */
 static void ping_all(struct zn_mesh *m, const char *silent)
 {
-    for (int p = 0; p < (int)m->n; p++)
-        if (m->peers[p].link.state == ZN_LINK_OPEN && !m->peers[p].link.legacy)
-            ping_now(m, p)->target = silent;
+    for (int p = 0; p < (int)m->n; p++) {
+        if (m->peers[p].link.state != ZN_LINK_OPEN || m->peers[p].link.legacy)
+            continue;
+        struct zn_msg *msg = ping_now(m, p);
+        msg->target = silent;
+    }
 }
 
 void zn_link_announce_drain(struct zn_mesh *m, int peer)
 {
     struct zn_peer *p = &m->peers[peer];
     if (p->link.state == ZN_LINK_HELLO_SENT) {
-        p->link.drain_ping_seq = p->ping_seq + 1; /* will leave after the answer to our HELLO */
+        p->link.drain_ping_seq = p->ping_seq + 1; /* sent after the answer to our HELLO */
     } else if (p->link.state == ZN_LINK_OPEN && !p->link.legacy) {
         ping_now(m, peer);
         p->link.drain_ping_seq = p->ping_seq;
@@ -199,6 +206,7 @@ static void open_on(struct zn_mesh *m, int peer, zn_connection connection, uint6
                     uint64_t number, bool closing)
 {
     struct zn_peer *p = &m->peers[peer];
+    assert(connection != 0);
     set_state(m, peer, ZN_LINK_OPEN, connection);
     p->link.number = number;
     p->link.waiting.from = 0;
@@ -213,8 +221,9 @@ static void open_on(struct zn_mesh *m, int peer, zn_connection connection, uint6
 static void accept_waiting(struct zn_mesh *m, int peer)
 {
     struct zn_hello w = m->peers[peer].link.waiting;
+    assert(w.from != 0);
     m->peers[peer].link.legacy = 0;
-    m->peers[peer].link.echoed_secret = w.secret; /* by our next HELLO, if this connection is lost */
+    m->peers[peer].link.echoed_secret = w.secret; /* for our next HELLO, after a disconnect */
     open_on(m, peer, zn_return_connection(w.from), w.incarnation, w.number, w.closing);
     zn_handshake_accept(m, w.from, peer);
 }
@@ -229,28 +238,30 @@ static void accept_late(struct zn_mesh *m, int peer)
 static void refuse_waiting(struct zn_mesh *m, int peer, enum zmqnet_cause cause)
 {
     struct zn_peer *p = &m->peers[peer];
+    assert(p->link.waiting.from != 0);
     zn_handshake_refuse(m, p->link.waiting.from, p->name, peer, cause);
     p->link.waiting.from = 0;
 }
 
-/* Strangers can send unproven HELLOs at will. */
+/* Rate-limited, since anybody can send unproven HELLOs. */
 static bool may_dial_back(struct zn_mesh *m, struct zn_link *link)
 {
     return zn_rate_limit_allow(m, &link->dial_backs, DIAL_BACKS_MAX);
 }
 
-/* Rule 6: our own HELLO has to repeat the peer's secret. */
+/* Rule 6: our own HELLO has to echo the peer's secret. */
 static void send_hello_with_secret(struct zn_mesh *m, int peer)
 {
     struct zn_link *link = &m->peers[peer].link;
-    if (link->echoed_secret == link->waiting.secret ||
-        (!link->waiting.proven && !may_dial_back(m, link)))
+    if (link->echoed_secret == link->waiting.secret)
+        return;
+    if (!link->waiting.proven && !may_dial_back(m, link))
         return;
     link->echoed_secret = link->waiting.secret;
     zn_handshake_begin(m, peer);
 }
 
-/* Decides about the waiting HELLO, on arrival and when the state of the pair changes. */
+/* Decides about the waiting HELLO, on arrival and when the state of the link changes. */
 static void consider_waiting(struct zn_mesh *m, int peer)
 {
     struct zn_peer *p = &m->peers[peer];
@@ -260,7 +271,7 @@ static void consider_waiting(struct zn_mesh *m, int peer)
     switch (p->link.state) {
     case ZN_LINK_DIALLING:
         if (w->proven && zn_rate_limit_allow(m, &p->link.accepted, ACCEPTED_MAX)) /* rule 8 */
-            accept_waiting(m, peer);                                        /* rule 2 */
+            accept_waiting(m, peer);                                              /* rule 2 */
         else if (!w->proven && may_dial_back(m, &p->link))
             dial(m, peer, true); /* rule 6 */
         return;
@@ -384,8 +395,9 @@ static void dial_failed(struct zn_mesh *m, int peer, enum zmqnet_cause cause)
         zn_peer_change(m, peer, ZMQNET_STATE_DOWN, cause);
     if (w->from == 0)
         return;
-    /* The first try may have begun before the peer could be reached. */
-    if (++w->failed_dials > 1)
+    /* The first attempt may have begun before the peer was reachable. */
+    w->failed_dials++;
+    if (w->failed_dials > 1)
         refuse_waiting(m, peer, ZMQNET_CAUSE_ONE_WAY); /* rule 6 */
     else if (may_dial_back(m, &p->link))
         dial(m, peer, true);
@@ -400,6 +412,7 @@ void zn_link_dial_failed(struct zn_mesh *m, int peer, enum zmqnet_cause cause)
 void zn_link_answered(struct zn_mesh *m, int peer, const struct zn_msg *msg)
 {
     const struct zn_peer *p = &m->peers[peer];
+    assert(p->link.state == ZN_LINK_HELLO_SENT);
     enum zmqnet_cause fault = zn_handshake_check(m, peer, msg, true);
     if (fault == ZMQNET_CAUSE_NONE || fault == ZMQNET_CAUSE_ONE_WAY)
         zn_handshake_record(m, peer, msg, true);
@@ -429,7 +442,7 @@ void zn_link_legacy(struct zn_mesh *m, int peer, zn_return_address from)
     open_on(m, peer, m->link_connections[peer], zn_rand_u64(&m->rand) | 1, 0, false);
 }
 
-/* ---- the end of a connection ---- */
+/* ---- disconnects ---- */
 
 int zn_link_find(const struct zn_mesh *m, zn_connection connection)
 {
@@ -465,8 +478,8 @@ void zn_link_bye(struct zn_mesh *m, int peer)
     consider_waiting(m, peer);
 }
 
-/* A client that has used only one coordinator says BYE there. Any other client says nothing: after a BYE the
- * replicas would refuse as too old a message still under way between them. */
+/* A client that has used only one coordinator says BYE there. Any other client says nothing: after
+ * a BYE the replicas would refuse as too old a message still in progress between them. */
 void zn_link_send_byes(struct zn_mesh *m)
 {
     bool one = zn_set_count(&m->submitted) == 1;
@@ -474,12 +487,14 @@ void zn_link_send_byes(struct zn_mesh *m)
         const struct zn_link *link = &m->peers[p].link;
         zn_timer_clear(&m->heap, &m->peers[p].timer);
         if (link->state == ZN_LINK_OPEN && !link->legacy &&
-            (!zn_is_client(m) || (one && zn_set_has(&m->submitted, p))))
-            zn_actions_send(m, m->link_connections[p], ZN_BOUNCE, ZN_BYE)->msg.incarnation = m->incarnation;
+            (!zn_is_client(m) || (one && zn_set_has(&m->submitted, p)))) {
+            struct zn_action *bye = zn_actions_send(m, m->link_connections[p], ZN_BOUNCE, ZN_BYE);
+            bye->msg.incarnation = m->incarnation;
+        }
     }
 }
 
-/* ---- silence and answers ---- */
+/* ---- failure detection ---- */
 
 void zn_link_heard(struct zn_mesh *m, int peer)
 {
@@ -489,7 +504,8 @@ void zn_link_heard(struct zn_mesh *m, int peer)
         zn_peer_set_state(m, peer, ZMQNET_STATE_UP, p->path);
 }
 
-/* A ping or the answer may wait behind a long message, and so does the answer to the ping that tells our end. */
+/* Progress counts as a sign of life, since a PING or PONG may be queued behind a long message. That
+ * includes the PONG that confirms our shutdown. */
 void zn_link_progress(struct zn_mesh *m, zn_connection connection)
 {
     int peer = zn_link_find(m, connection);
@@ -500,7 +516,8 @@ void zn_link_progress(struct zn_mesh *m, zn_connection connection)
         zn_timer_set(&m->heap, &m->drain.timer, m->now_us + ZN_SHUTDOWN_ACK_US);
 }
 
-/* In a large mesh the two sides ping in turn: after a ping of the other side we are a little earlier than that side. */
+/* In a large mesh the two sides alternate: after the peer's ping, ours is due slightly before its
+ * next. */
 void zn_link_pinged(struct zn_mesh *m, int peer)
 {
     struct zn_peer *p = &m->peers[peer];
@@ -527,7 +544,7 @@ void zn_link_probe_suspects(struct zn_mesh *m, int from, const char *silent)
             probe(m, p);
 }
 
-/* An overloaded mesh has many silent peers, so this happens once in a second. */
+/* At most once a second, since an overloaded mesh has many silent peers. */
 static void report_silent(struct zn_mesh *m)
 {
     int peer = zn_set_next(&m->silent, 0);
@@ -565,11 +582,12 @@ static void hello_overdue(struct zn_mesh *m, int peer, enum zn_verdict verdict)
         accept_late(m, peer); /* rule 3 */
 }
 
-static void silent(struct zn_mesh *m, int peer, enum zn_verdict verdict)
+static void handle_silence(struct zn_mesh *m, int peer, enum zn_verdict verdict)
 {
     struct zn_peer *p = &m->peers[peer];
     if (verdict == ZN_VERDICT_DOWN && p->link.legacy) {
-        /* A busy legacy program would be as busy on a new connection, so the old connection stays. */
+        /* A busy legacy program would be as busy on a new connection, so the old connection
+         * stays. */
         zn_failure_detector_start(&p->detector, m->now_us, true);
         zn_peer_change(m, peer, ZMQNET_STATE_DOWN, ZMQNET_CAUSE_SILENT);
         return;
@@ -601,7 +619,7 @@ void zn_link_tick(struct zn_mesh *m, int peer)
     if (verdict != ZN_VERDICT_NONE && p->link.state == ZN_LINK_HELLO_SENT)
         hello_overdue(m, peer, verdict);
     else if (verdict != ZN_VERDICT_NONE)
-        silent(m, peer, verdict);
+        handle_silence(m, peer, verdict);
     arm(m, peer);
     report_silent(m);
 }

@@ -17,17 +17,25 @@
 
 static size_t max(size_t a, size_t b) { return a > b ? a : b; }
 
-/* 0 stands for the maximum of limits.h, and for room for the longest message. */
+/* A limit of 0 means the maximum of limits.h, raised if needed to fit the longest message. */
 static void limits_fill(struct zn_mesh_config *c)
 {
-    c->calls_max = c->calls_max ?: ZN_CALLS_MAX;
-    c->served_max = c->served_max ?: ZN_SERVED_MAX;
-    c->origins_max = c->origins_max ?: ZN_ORIGINS_MAX;
-    c->queue_messages_max = c->queue_messages_max ?: ZN_QUEUE_MESSAGES_MAX;
-    c->inflight_messages_max = c->inflight_messages_max ?: ZN_INFLIGHT_MESSAGES_MAX;
-    c->call_bytes_max = c->call_bytes_max ?: max(ZN_CALL_BYTES_MAX, 2 * c->message_max);
-    c->served_bytes_max = c->served_bytes_max ?: ZN_SERVED_BYTES_MAX;
-    c->queue_bytes_max = c->queue_bytes_max ?: max(ZN_QUEUE_BYTES_MAX, c->message_max);
+    if (c->calls_max == 0)
+        c->calls_max = ZN_CALLS_MAX;
+    if (c->served_max == 0)
+        c->served_max = ZN_SERVED_MAX;
+    if (c->origins_max == 0)
+        c->origins_max = ZN_ORIGINS_MAX;
+    if (c->queue_messages_max == 0)
+        c->queue_messages_max = ZN_QUEUE_MESSAGES_MAX;
+    if (c->inflight_messages_max == 0)
+        c->inflight_messages_max = ZN_INFLIGHT_MESSAGES_MAX;
+    if (c->call_bytes_max == 0)
+        c->call_bytes_max = max(ZN_CALL_BYTES_MAX, 2 * c->message_max);
+    if (c->served_bytes_max == 0)
+        c->served_bytes_max = ZN_SERVED_BYTES_MAX;
+    if (c->queue_bytes_max == 0)
+        c->queue_bytes_max = max(ZN_QUEUE_BYTES_MAX, c->message_max);
 }
 
 static int tables_open(struct zn_mesh *m, uint64_t seed)
@@ -70,7 +78,8 @@ static void lists_open(struct zn_mesh *m)
         zn_list_init(&m->peers[p].deliveries);
         m->peers[p].queue.head = ZN_NONE;
     }
-    m->calls.free = m->dedup.free = ZN_NONE;
+    m->calls.free = ZN_NONE;
+    m->dedup.free = ZN_NONE;
 }
 
 int zn_mesh_open(const struct zn_mesh_config *config, uint64_t now_us, struct zn_mesh **out)
@@ -88,7 +97,8 @@ int zn_mesh_open(const struct zn_mesh_config *config, uint64_t now_us, struct zn
     m->self = config->self;
     m->via_only = config->via;
     m->incarnation = config->incarnation;
-    m->opened_us = m->now_us = now_us;
+    m->opened_us = now_us;
+    m->now_us = now_us;
     m->out_max = zn_mesh_actions_max(m);
     lists_open(m);
     zn_rand_seed(&m->rand, config->seed);
@@ -100,8 +110,9 @@ int zn_mesh_open(const struct zn_mesh_config *config, uint64_t now_us, struct zn
     int rc = tables_open(m, m->dedup.secret);
     for (int p = 0; p < (int)m->n && rc == 0; p++) {
         const char *name = zn_reconfigure_intern_name(m, m->peer_file->replicas[p].owner.name);
-        rc = name ? 0 : ZMQNET_ENOMEM;
-        if (name && *name)
+        if (!name)
+            rc = ZMQNET_ENOMEM;
+        else if (*name)
             zn_peer_open(m, p, name);
         else /* a free slot: after fork() a client begins anew with the slots of its last update */
             m->peers[p].state = ZMQNET_STATE_DOWN;
@@ -142,7 +153,7 @@ void zn_mesh_close(struct zn_mesh **mesh)
 
 /* ---- stepping ---- */
 
-/* The phase moves on, or stays. */
+/* The phase never goes back. */
 static void enter(struct zn_mesh *m, enum zn_phase phase)
 {
     if (m->phase < phase)
@@ -151,11 +162,13 @@ static void enter(struct zn_mesh *m, enum zn_phase phase)
 
 static void tick(struct zn_mesh *m)
 {
-    /* The worst timer takes a peer down under every open call, and tells all others. Without room for as many
-     * actions, timers stay due. */
-    size_t room = 2 * (size_t)m->limits.calls_max + 2 * m->n;
-    struct zn_timer *t;
-    while (m->out->n + room < m->out_max && (t = zn_heap_pop_due(&m->heap, m->now_us)) != NULL) {
+    /* In the worst case one timer fails a delivery of every open call and pings all peers. Timers
+     * stay due while the step lacks the capacity for that. */
+    size_t worst_case = 2 * (size_t)m->limits.calls_max + 2 * m->n;
+    while (m->out->n + worst_case < m->out_max) {
+        const struct zn_timer *t = zn_heap_pop_due(&m->heap, m->now_us);
+        if (!t)
+            return;
         if (t->tag == ZN_TAG_DRAIN)
             zn_drain_tick(m);
         else if (t->tag & ZN_TAG_PEER)
@@ -204,7 +217,7 @@ static void link_message(struct zn_mesh *m, int peer, zn_return_address from, st
         zn_handshake_record(m, peer, msg, true);
         zn_link_pong(m, peer, msg);
         return;
-    case ZN_HELLO: return; /* a second copy */
+    case ZN_HELLO: return; /* a duplicate */
     case ZN_BYE:
         if (msg->id.origin != 0)
             zn_dedup_bye(m, msg->id.origin);
@@ -239,8 +252,10 @@ static void bad_input(struct zn_mesh *m, const struct zn_event *in)
     const struct zn_msg unread = {.kind = ZN_REPLY};
     int peer = zn_link_find(m, zn_return_connection(in->from));
     zn_count_bad(m, in->counter, peer);
-    if (in->msg ? in->msg->id.seq != 0 : peer < 0) /* a posted message has no seq */
-        zn_recv_request_refuse(m, in->from, in->msg ? in->msg : &unread, in->code);
+    if (in->msg && in->msg->id.seq != 0) /* a posted message has no seq */
+        zn_recv_request_refuse(m, in->from, in->msg, in->code);
+    else if (!in->msg && peer < 0)
+        zn_recv_request_refuse(m, in->from, &unread, in->code);
 }
 
 /* After BYE no connection is made or kept. */
@@ -292,7 +307,7 @@ static void dispatch(struct zn_mesh *m, const struct zn_event *in)
     assert(false);
 }
 
-/* No action points to the tables any more. */
+/* The actions of the previous step have been executed, so what they pointed to can be freed. */
 static void step_begin(struct zn_mesh *m, uint64_t now_us, struct zn_actions *out,
                        const char *address)
 {
@@ -331,8 +346,8 @@ uint64_t zn_mesh_next_us(const struct zn_mesh *m)
     return m->phase == ZN_PHASE_OPENED ? 0 : zn_heap_next_us(&m->heap);
 }
 
-/* Each open call can complete and report progress in one step, and a tick wants room for two such
- * timers. */
+/* Each open call can complete and report progress in one step, and a tick needs capacity for two
+ * worst-case timers. */
 size_t zn_mesh_actions_max(const struct zn_mesh *m)
 {
     return 4 * (size_t)m->limits.calls_max + 8 * (size_t)ZN_REPLICAS_MAX + 256;

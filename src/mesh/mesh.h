@@ -2,23 +2,24 @@
 /*
  * The mesh as one pure state machine: an event and the time go in, actions come out.
  *
- * Core knows no socket, thread, clock or environment, and allocates only in zn_mesh_open() and zn_mesh_update().
- * The driver (node/ over real connections, tests/sim/ on a virtual clock) does, for each turn:
+ * The mesh knows no socket, thread, clock or environment, and allocates only in zn_mesh_open() and
+ * zn_mesh_update(). The driver (node/ over real connections, tests/sim/ on a virtual clock) does,
+ * for each turn:
  *
  *     now = the clock, before anything is read
  *     for each event:                zn_mesh_step(m, now, &event, out), carry out `out`
  *     zn_mesh_step(m, now, TICK)     due timers
- *     zn_mesh_step(m, now, FLUSH)    requests and answers leave; again while the result is 1
+ *     zn_mesh_step(m, now, FLUSH)    sends requests and answers; repeat while the result is 1
  *
- * The driver carries out the actions in their order, and does not call zn_mesh_step() meanwhile: a handler's answer is the
- * next event. Pointers in an action are valid until the next step.
+ * The driver carries out the actions in their order, and does not call zn_mesh_step() meanwhile: a
+ * handler's answer is the next event. Pointers in an action are valid until the next step.
  *
- * A connection takes every message, or it ends. Requests without an answer are limited, so their number limits what may wait
- * there.
+ * A connection accepts every message or is closed. Backpressure comes from the in-flight limit,
+ * which bounds what can be buffered there.
  *
  * Connections. Two replicas share one connection, which either of them has dialled; mesh/link.c
- * decides which connection stays. Clients dial replicas. Core hears of an accepted connection by
- * its first message.
+ * decides which connection stays. Clients dial replicas. The mesh hears of an accepted connection
+ * by its first message.
  */
 #ifndef ZN_MESH_MESH_H
 #define ZN_MESH_MESH_H
@@ -31,8 +32,8 @@
 #include "mesh/counters.h"
 #include "wire/message.h"
 
-/* The number of a connection; 0: none. The number of a closed connection is not used again. The last bits are a slot, which no
- * other open connection has. */
+/* Identifies a connection; 0: none. Numbers are not reused. The low bits are a slot, which is
+ * unique among open connections. */
 typedef uint64_t zn_connection;
 
 #define ZN_SLOT_BITS 16
@@ -59,17 +60,19 @@ enum zn_ask { ZN_ASK_ALL, ZN_ASK_ONE, ZN_ASK_STATUS };
 struct zn_call_spec {
     uint64_t tag; /* comes back in PROGRESS and DONE */
     enum zn_ask ask;
-    int target;           /* ASK_ONE: the replica; from a client -1: the coordinator.
-                           * ASK_STATUS (clients): the replica */
-    struct zn_blob *body; /* borrowed; core takes its own reference. ASK_STATUS: the id of a
-                           * message as text, to be told the steps of this message; NULL: none */
-    uint64_t timeout_us;  /* 0: none is left */
-    uint32_t attempts;    /* > 0 */
+    /* ASK_ONE: the replica; from a client -1: the coordinator. ASK_STATUS (clients): the
+     * replica. */
+    int target;
+    /* borrowed; the mesh takes its own reference. ASK_STATUS: the id of a message as text, to be
+     * told the steps of this message; NULL: none. */
+    struct zn_blob *body;
+    uint64_t timeout_us; /* 0: already expired */
+    uint32_t attempts;   /* > 0 */
     int32_t quorum;
     uint32_t channel;
     bool idempotent;
     bool progress;  /* PROGRESS actions wanted */
-    bool follow_up; /* ASK_ALL: another DONE with the last outcomes, if the first has not all */
+    bool follow_up; /* ASK_ALL: a second DONE with the final outcomes, if there are stragglers */
     enum zn_reload reload; /* ASK_STATUS: the replica reads its configuration again first */
 };
 
@@ -79,21 +82,20 @@ struct zn_call_spec {
 enum zn_event_type {
     ZN_EV_TICK = 1,
     ZN_EV_FLUSH,
-    ZN_EV_REACHED, /* peer, rtt_us of TCP's handshake, cause: what is wrong with the way, or NONE */
+    ZN_EV_REACHED, /* peer, rtt_us of the TCP handshake, cause: a problem of the path, or NONE */
     ZN_EV_DIALLED, /* peer, connection: after DIAL; dialling has ended */
-    ZN_EV_DIAL_FAILED, /* peer, cause: no address of the peer answered; the next round follows */
-    ZN_EV_CLOSED,      /* connection: lost, or closed by the other side */
-    ZN_EV_PROGRESS,       /* connection: part of a long message has come, or was taken */
-    ZN_EV_BODY_PROGRESS,  /* id, connection: part of the long body of this call, or of the answer, has
-                        * moved there */
-    ZN_EV_MSG,         /* from, msg */
-    ZN_EV_COUNT,       /* counter: bad input was dropped */
-    ZN_EV_BAD,         /* from, counter, code: a message could not be read; msg: only its body */
-    ZN_EV_CALL,        /* call */
-    ZN_EV_ANSWER,      /* token, code, body: the handler's */
-    ZN_EV_DRAIN,       /* tell the others, take nothing new, finish what is open */
-    ZN_EV_CLOSE,       /* settle all open calls now */
-    ZN_EV_BYE,         /* tell the peers of our end */
+    ZN_EV_DIAL_FAILED,   /* peer, cause: no address of the peer answered; the next round follows */
+    ZN_EV_CLOSED,        /* connection: lost, or closed by the other side */
+    ZN_EV_PROGRESS,      /* connection: a chunk of a long message was transferred */
+    ZN_EV_BODY_PROGRESS, /* id, connection: a chunk of this call's body or reply was transferred */
+    ZN_EV_MSG,           /* from, msg */
+    ZN_EV_COUNT,         /* counter: bad input was dropped */
+    ZN_EV_BAD,           /* from, counter, code: a message could not be read; msg: only its body */
+    ZN_EV_CALL,          /* call */
+    ZN_EV_ANSWER,        /* token, code, body: the handler's */
+    ZN_EV_DRAIN,         /* announce the shutdown, accept nothing new, finish what is open */
+    ZN_EV_CLOSE,         /* settle all open calls now */
+    ZN_EV_BYE,           /* send BYE to the peers */
 };
 
 struct zn_event {
@@ -109,25 +111,27 @@ struct zn_event {
     const struct zn_call_spec *call;
     uint64_t token;
     int code;
-    struct zn_blob *body; /* borrowed; core takes its own reference */
+    struct zn_blob *body; /* borrowed; the mesh takes its own reference */
     enum zn_counter counter;
-    const char *address; /* DIAL_FAILED, COUNT: of the other side, for notes; NULL: not known */
+    const char *address; /* DIAL_FAILED, COUNT: of the other side, for notes; NULL: unknown */
 };
 
 /* ---- actions ---- */
 
 enum zn_action_type {
     ZN_ACT_SEND = 1, /* to, msg; or to, same */
-    ZN_ACT_DIAL,     /* peer, at_once: connect again and again until DIALLED */
+    ZN_ACT_DIAL,     /* peer, at_once: connect repeatedly until DIALLED */
     ZN_ACT_UNDIAL,   /* peer: stop dialling */
     ZN_ACT_DROP,     /* connection: close, once all sent bytes are read; no CLOSED follows */
-    ZN_ACT_PROVE, /* peer, connection: the replica is at the other side. peer -1: a client, whose ids
-                      * have this origin */
+    /* peer, connection: the replica is at the other side. peer -1: a client, whose ids have this
+     * origin. */
+    ZN_ACT_PROVE,
     ZN_ACT_DELIVER,  /* peer, if its token is ZN_TOKEN_NONE; message, channel: run the handler */
     ZN_ACT_PROGRESS, /* tag, progress */
-    ZN_ACT_DONE,     /* tag, peer (the coordinator), done: once for each accepted CALL, and again if
-                      * done.follows */
-    ZN_ACT_RELOAD, /* to, reload: read the configuration again; then the question comes again, without `reload` */
+    /* tag, peer (the coordinator), done: once for each accepted CALL, and again if done.follows. */
+    ZN_ACT_DONE,
+    /* to, reload: reload the configuration, then resubmit the query without `reload`. */
+    ZN_ACT_RELOAD,
     ZN_ACT_NOTE, /* note: for the log and the user */
 };
 
@@ -159,11 +163,12 @@ struct zn_note {
     const char *address; /* of the event */
     enum zmqnet_cause cause;
     enum zmqnet_state state; /* the new one, which the user hears of; 0: none */
-    bool expected; /* part of an ordinary start or end of the peer, or certain: no warning */
+    bool expected;           /* no warning: an ordinary start or shutdown, or a certain outcome */
     enum zn_counter counter; /* BAD_INPUT: the counter */
-    /* BAD_INPUT: how many since the last note; DELIVERY_FAILED: without a note; PEER_UP: deliveries that failed meanwhile */
+    /* BAD_INPUT: occurrences since the last note. DELIVERY_FAILED: suppressed notes. PEER_UP:
+     * deliveries that failed while the peer was away. */
     uint64_t count;
-    struct zmqnet_id message; /* DELIVERY_FAILED: this and the next one */
+    struct zmqnet_id message; /* DELIVERY_FAILED only, as is `outcome` */
     enum zmqnet_outcome outcome;
 };
 
@@ -190,14 +195,14 @@ struct zn_action {
             const struct zmqnet_delivery *delivery;
         } progress;
         struct {
-            /* Without elapsed_us. If deliveries_n is more than `of`, some deliveries have no name:
-             * these are none. */
+            /* Without elapsed_us. If deliveries_n exceeds `of`, skip the deliveries that have no
+             * name. */
             zmqnet_receipt done;
             const zmqnet_status *status_view; /* ASK_STATUS with status 0 */
-            const struct zn_blob *text; /* ASK_STATUS: why the replica refused; NULL: not known */
+            const struct zn_blob *text; /* ASK_STATUS: why the replica refused; NULL: unknown */
         };
         struct {
-            struct zmqnet_id id; /* of the question */
+            struct zmqnet_id id; /* of the query */
             bool force;
         } reload;
         struct zn_note note;
@@ -205,7 +210,7 @@ struct zn_action {
 };
 
 struct zn_actions {
-    struct zn_action *at; /* room for zn_mesh_actions_max() */
+    struct zn_action *at; /* capacity: zn_mesh_actions_max() */
     size_t n;
 };
 
@@ -214,13 +219,13 @@ struct zn_actions {
 struct zn_mesh;
 
 struct zn_mesh_config {
-    const zmqnet_peers *peers; /* core takes a reference */
+    const zmqnet_peers *peers; /* the mesh takes a reference */
     int self;                  /* index of this replica; -1: a client */
     int via;                   /* client: the only coordinator, -1: any */
     uint64_t incarnation;      /* and origin; not 0, random, new each time */
     uint64_t seed;             /* of jitter */
-    /* One number for each index, from the kernel: no peer can guess the secret of another peer. The first one of a client
-     * is the secret of its ids, and `incarnation` is zn_id_proved() of it. */
+    /* One number for each index, from the kernel: no peer can guess the secret of another peer. The
+     * first one of a client is the secret of its ids, and `incarnation` is zn_id_proved() of it. */
     uint64_t secrets[ZN_REPLICAS_MAX];
     size_t message_max; /* bytes */
     uint32_t calls_max; /* 0: the maximum of limits.h, for each of these */
@@ -241,7 +246,7 @@ void zn_mesh_close(struct zn_mesh **m);
 enum zn_update_fault {
     ZN_UPDATE_TAKEN,
     ZN_UPDATE_NOT_SELF, /* this replica, or the only coordinator of a client, is not in the file */
-    ZN_UPDATE_OTHER_FILE, /* a connected peer has neither the present file nor the new one */
+    ZN_UPDATE_OTHER_FILE, /* a connected peer has neither the current file nor the new one */
     ZN_UPDATE_FULL,       /* no slot is left for that replica */
     ZN_UPDATE_NO_MEMORY,
 };
@@ -251,12 +256,13 @@ struct zn_update {
     const zmqnet_peers *guests; /* other replicas whose connections are kept; NULL: none */
     bool force;                 /* allow OTHER_FILE */
     const char *name;           /* set with a fault */
-    /* Set if taken, valid until the next update: the file with the indices that events and actions have from now on. */
+    /* Set if taken, valid until the next update: the file with the indices that events and actions
+     * have from now on. */
     const zmqnet_peers *placed;
 };
 
-/* Takes a different peers file, or changes nothing. `out` as for a step, after a refusal too. In these actions a removed
- * replica still has the old index. */
+/* Switches to a different peers file, or changes nothing. `out` is filled as by a step, also after
+ * a refusal. In these actions a removed replica still has its old index. */
 enum zn_update_fault zn_mesh_update(struct zn_mesh *m, uint64_t now_us, struct zn_update *u,
                                     struct zn_actions *out);
 
@@ -268,12 +274,12 @@ int zn_mesh_step(struct zn_mesh *m, uint64_t now_us, const struct zn_event *in,
 bool zn_mesh_is_up(const struct zn_mesh *m, int peer);
 /* Is the peer connected, and has it the same peers file? */
 bool zn_mesh_agrees(const struct zn_mesh *m, int peer);
-/* The connection for a message without an answer to this peer, which the driver sends by itself: a REQUEST without a
- * seq. Counts the message. Returns 0 if there is no connection now: the message is lost. */
+/* Returns the connection for a one-way message (a REQUEST without a seq), which the driver sends
+ * itself, and counts the message. Returns 0 if there is no connection: the message is lost. */
 zn_connection zn_mesh_post_to(struct zn_mesh *m, int peer);
-/* Counts an answer that had no way back: the connection or its envelope is gone. */
+/* Counts an undeliverable answer: its connection or envelope is gone. */
 void zn_mesh_answer_lost(struct zn_mesh *m);
-/* The round trip to a peer, smoothed; 0: not known. */
+/* The round trip to a peer, smoothed; 0: unknown. */
 uint32_t zn_mesh_rtt_us(const struct zn_mesh *m, int peer);
 /* When to TICK without another event; UINT64_MAX: never. */
 uint64_t zn_mesh_next_us(const struct zn_mesh *m);
@@ -290,14 +296,14 @@ static inline uint64_t zn_idle_us(size_t replicas_n)
 
 const char *zn_counter_name(enum zn_counter counter);
 
-/* The share (base/quota.h) of the owner of a message whose handler runs. */
+/* The quota bucket (base/quota.h) of a message whose handler is running. */
 uint32_t zn_mesh_share(struct zn_mesh *m, uint64_t token);
-/* Has this call sent a request on the connection of a pair, and no answer yet? */
+/* Has this call sent a request on the connection of a link, and no answer yet? */
 bool zn_mesh_waits(struct zn_mesh *m, struct zmqnet_id id, zn_connection link);
-/* Calls and served requests that are not complete; while draining also requests that have not left,
- * and peers and clients that have not confirmed our end. 0 ends a drain. */
+/* The number of incomplete calls and served requests. While draining, this includes unsent
+ * requests, and peers and clients that have not confirmed our shutdown. The drain is over at 0. */
 size_t zn_mesh_open_count(const struct zn_mesh *m);
-/* A snapshot, valid until the next step. */
+/* A status report, valid until the next step. */
 const zmqnet_status *zn_mesh_status(struct zn_mesh *m, uint64_t now_us);
 
 #endif

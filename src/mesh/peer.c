@@ -4,7 +4,7 @@
  *
  * A peer is down when no connection can be made, when pings have no answer, or after BYE. After the
  * loss of a connection alone a peer is "connecting": the next dial decides within a moment. A peer
- * that has told its end is "closing" until the connection ends.
+ * that has announced its shutdown is "closing" until the connection is closed.
  */
 #include "mesh/internal.h"
 
@@ -27,7 +27,7 @@ static const struct {
     [ZMQNET_STATE_SELF] = {0},
 };
 
-/* Depends on the name alone: a removed replica may return in another slot, and repeat a request. */
+/* Depends only on the name: a removed replica may return in another slot and retry a request. */
 static uint64_t own_mask(uint64_t secret, const char *name)
 {
     struct zn_rand rand;
@@ -50,7 +50,7 @@ void zn_peer_open(struct zn_mesh *m, int peer, const char *name)
         .since_us = m->now_us,
         .joined_us = m->now_us,
         .own_mask = own_mask(m->dedup.secret, name),
-        /* The second number differs for the next replica that gets this slot. */
+        /* The random part gives the next replica in this slot a different secret. */
         .link.secret = (m->limits.secrets[peer] ^ zn_rand_u64(&m->rand)) | 1,
         .sendings = p->sendings,
         .deliveries = p->deliveries,
@@ -68,7 +68,8 @@ void zn_peer_set_state(struct zn_mesh *m, int peer, enum zmqnet_state to, enum z
     assert(states[p->state].transitions & (1u << to));
     p->state = to;
     p->since_us = m->now_us;
-    zn_actions_note_peer(m, states[to].note, peer, cause)->state = to;
+    struct zn_note *note = zn_actions_note_peer(m, states[to].note, peer, cause);
+    note->state = to;
 }
 
 void zn_peer_change(struct zn_mesh *m, int peer, enum zmqnet_state to, enum zmqnet_cause cause)
@@ -80,6 +81,7 @@ void zn_peer_change(struct zn_mesh *m, int peer, enum zmqnet_state to, enum zmqn
 void zn_peer_up(struct zn_mesh *m, int peer, uint64_t incarnation, bool closing)
 {
     struct zn_peer *p = &m->peers[peer];
+    assert(incarnation != 0);
     bool restarted = p->incarnation != 0 && p->incarnation != incarnation && !p->link.legacy;
     if (restarted)
         zn_actions_note_peer(m, ZN_NOTE_PEER_RESTARTED, peer, ZMQNET_CAUSE_RESTARTED);
@@ -88,7 +90,7 @@ void zn_peer_up(struct zn_mesh *m, int peer, uint64_t incarnation, bool closing)
                            zn_index_find(&m->origins.by_number, incarnation, 0) != ZN_NONE;
     p->incarnation = incarnation;
     p->left = false;
-    memset(p->routes, 0, sizeof p->routes); /* the line may be another one */
+    memset(p->routes, 0, sizeof p->routes); /* the network path may have changed */
     zn_peer_change(m, peer, ZMQNET_STATE_UP, restarted ? ZMQNET_CAUSE_RESTARTED : p->path);
     if (closing)
         zn_peer_change(m, peer, ZMQNET_STATE_CLOSING, ZMQNET_CAUSE_CLOSING);

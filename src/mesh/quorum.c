@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Decides about the calls that have changed, at the end of each step.
+ * Advances or completes the calls that have changed, at the end of each step.
  *
  * A client's call without a coordinator gets a coordinator. A call is complete when the quorum is
  * reached or impossible, or when every delivery is settled, at the deadline at the latest. The
- * other deliveries then go on as stragglers; after the last straggler the call is finished.
+ * other deliveries then continue as stragglers; after the last straggler the call is finished.
  *
  * An impossible quorum is reported when no healthy peer is about to answer, and after
  * ZN_STRAGGLER_WAIT_US and a round trip in any case.
@@ -12,18 +12,22 @@
 #include "mesh/internal.h"
 
 struct zmqnet_delivery *zn_quorum_receipt(struct zn_mesh *m, const struct zn_call *c,
-                                        size_t *deliveries_n)
+                                          size_t *deliveries_n)
 {
     int one = c->spec.target >= 0 ? c->spec.target : c->via;
     if (c->spec.ask == ZN_ASK_ALL) {
         *deliveries_n = m->n;
         return zn_call_delivery(m, c, 0);
     }
-    *deliveries_n = one >= 0 && c->spec.ask == ZN_ASK_ONE ? 1 : 0;
-    return *deliveries_n ? zn_call_delivery(m, c, one) : NULL;
+    if (c->spec.ask == ZN_ASK_ONE && one >= 0) {
+        *deliveries_n = 1;
+        return zn_call_delivery(m, c, one);
+    }
+    *deliveries_n = 0;
+    return NULL;
 }
 
-/* Of a request with this outcome. */
+/* The status of a request, by the outcome of its delivery. */
 static const int statuses[] = {
     [ZMQNET_OUTCOME_REFUSED] = ZMQNET_EREFUSED,
     [ZMQNET_OUTCOME_UNKNOWN] = ZMQNET_EUNKNOWN,
@@ -45,8 +49,9 @@ static enum zmqnet_cause status_cause(struct zn_mesh *m, const struct zn_call *c
         return ZMQNET_CAUSE_NO_REPLICA;
     if (zn_is_client(m) && !has_receipt)
         return zn_call_sending(m, c, c->via)->cause;
-    return c->spec.ask == ZN_ASK_ONE && d->deliveries_n == 1 ? d->deliveries[0].cause
-                                                             : ZMQNET_CAUSE_NONE;
+    if (c->spec.ask == ZN_ASK_ONE && d->deliveries_n == 1)
+        return d->deliveries[0].cause;
+    return ZMQNET_CAUSE_NONE;
 }
 
 static void emit_done(struct zn_mesh *m, struct zn_call *c, const struct zn_msg *receipt)
@@ -78,8 +83,9 @@ static void emit_done(struct zn_mesh *m, struct zn_call *c, const struct zn_msg 
     }
     a->done.cause = status_cause(m, c, &a->done, receipt != NULL);
     a->status_view = receipt ? receipt->status : NULL;
-    a->text =
-        c->spec.ask == ZN_ASK_STATUS && !receipt ? zn_call_sending(m, c, c->via)->reply : NULL;
+    a->text = NULL;
+    if (c->spec.ask == ZN_ASK_STATUS && !receipt)
+        a->text = zn_call_sending(m, c, c->via)->reply;
 }
 
 /* The receipt shows stragglers as unknown. */
@@ -95,21 +101,22 @@ static void deliveries_show_pending(struct zn_mesh *m, struct zn_call *c)
 }
 
 void zn_quorum_complete(struct zn_mesh *m, struct zn_call *c, int status,
-                      const struct zn_msg *receipt)
+                        const struct zn_msg *receipt)
 {
     c->status = status;
     c->clock.linger_us = UINT64_MAX;
     zn_call_set_state(c, ZN_CALL_REPORTED);
     zn_call_table_release_quota(m, c);
     zn_quota_charge(&m->calls.complete, c->bucket, 1);
-    if (c->traced)
-        zn_trace_add(m, ZMQNET_STEP_RECEIPT, c->id, -1, status)->took_us =
-            (uint32_t)(m->now_us - c->clock.start_us);
+    if (c->traced) {
+        struct zn_step *step = zn_trace_add(m, ZMQNET_STEP_RECEIPT, c->id, -1, status);
+        step->took_us = (uint32_t)(m->now_us - c->clock.start_us);
+    }
     bool stragglers = !zn_is_client(m) && c->pending > 0;
     if (stragglers)
         deliveries_show_pending(m, c);
     c->follows = stragglers && c->spec.follow_up;
-    /* While the user waits for the stragglers, the call does not give way. */
+    /* The call is not evictable while the user waits for its stragglers. */
     if (c->served != ZN_NONE || (stragglers && !c->follows)) {
         zn_list_append(&m->calls.reported[c->bucket], ZN_CHAIN(m->calls.at, links), c->slot);
         c->listed = true;
@@ -132,23 +139,28 @@ bool zn_quorum_may_find_another(struct zn_mesh *m, const struct zn_call *c)
 
 bool zn_quorum_redirect(struct zn_mesh *m, struct zn_call *c)
 {
+    assert(c->via >= 0);
     struct zn_sending *t = zn_call_sending(m, c, c->via);
-    t->unfit = t->unfit_permanently = true;
+    t->unfit = true;
+    t->unfit_permanently = true;
     if (!zn_delivery_is_unpinned(m, c) || (t->maybe_ran && !c->spec.idempotent))
         return false;
     int next = zn_coordinator_choose(m, c);
     if (next < 0 && (t->maybe_ran || c->ran || !zn_quorum_may_find_another(m, c)))
         return false;
     /* An earlier coordinator may have the message. */
-    zn_delivery_fail_over(m, c, next, t->maybe_ran ? ZMQNET_OUTCOME_UNKNOWN : ZMQNET_OUTCOME_NEVER_SENT);
+    zn_delivery_fail_over(m, c, next,
+                          t->maybe_ran ? ZMQNET_OUTCOME_UNKNOWN : ZMQNET_OUTCOME_NEVER_SENT);
     return true;
 }
 
 bool zn_quorum_try_another(struct zn_mesh *m, struct zn_call *c, int code)
 {
-    struct zn_sending *t = c->via >= 0 ? zn_call_sending(m, c, c->via) : NULL;
-    if (!t || t->sends == 0 || !zn_delivery_is_unpinned(m, c) || !c->spec.idempotent ||
-        c->spec.ask != ZN_ASK_ONE || c->spec.target >= 0)
+    bool for_any_replica = c->spec.ask == ZN_ASK_ONE && c->spec.target < 0;
+    if (!for_any_replica || !c->spec.idempotent || !zn_delivery_is_unpinned(m, c) || c->via < 0)
+        return false;
+    struct zn_sending *t = zn_call_sending(m, c, c->via);
+    if (t->sends == 0)
         return false;
     t->unfit = code != 0;
     m->peers[c->via].avoid_until_us = m->now_us + ZN_AVOID_US;
@@ -177,14 +189,16 @@ static void deliveries_without_receipt(struct zn_mesh *m, struct zn_call *c,
     }
 }
 
-/* The call waits if no other replica is up, but not at a coordinator that was removed from the peers file. */
+/* The call waits if no other replica is up, but not at a coordinator that was removed from the
+ * peers file. */
 static void replace_coordinator(struct zn_mesh *m, struct zn_call *c)
 {
     const struct zn_sending *t = zn_call_sending(m, c, c->via);
     int next = zn_coordinator_choose(m, c);
-    if (next >= 0) /* a copy that is still in the queue says nothing new about this coordinator */
-        zn_delivery_fail_over(m, c, next,
-                          t->state == ZN_DELIVERY_QUEUED ? t->left : ZMQNET_OUTCOME_UNKNOWN);
+    /* A retry that is still queued says nothing new about this coordinator. */
+    enum zmqnet_outcome outcome = t->state == ZN_DELIVERY_QUEUED ? t->left : ZMQNET_OUTCOME_UNKNOWN;
+    if (next >= 0)
+        zn_delivery_fail_over(m, c, next, outcome);
     else if (!m->peers[c->via].name)
         zn_delivery_give_up(m, c, c->via, ZMQNET_CAUSE_REMOVED);
 }

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The connections of the whole mesh: each replica tells the states of its own connections, its row,
- * to every peer, and keeps the rows of the peers for `status`.
+ * The connectivity matrix: each replica reports the states of its own links, its row, to every
+ * peer, and keeps the peers' rows for `status`.
  *
- * Rows travel in HELLO, PING and PONG, which leave anyway. A replica tells only its own row; for
- * the rest, a client asks several replicas. A row has the order of the replicas' names, so the
- * peers files may differ in order and addresses. Rows from a peers file with other names are
- * ignored.
+ * Rows are piggybacked on HELLO, PING and PONG. A replica sends only its own row; for the rest, a
+ * client queries several replicas. A row is in name order, so peers files may differ in order and
+ * addresses. Rows from a file with other names are ignored.
  *
- * A row changes the state of no peer: at most we ping the replicas that it calls down (zn_link_probe_suspects). A row is forgotten
- * when the next two are overdue. The hash of the names beside a row says which replicas the peer knows (reconfigure.c).
+ * A row never changes a peer's state: at most we probe the replicas that it reports as down. It
+ * expires when the next two are overdue. The names hash that comes with it shows which replicas the
+ * peer knows (reconfigure.c).
  */
 #include "mesh/internal.h"
 

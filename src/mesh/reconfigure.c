@@ -1,19 +1,21 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Takes a different peers file while calls go on.
+ * Switches to a different peers file while calls are in progress.
  *
- * The index of a replica everywhere in core is a slot. A replica keeps its slot while the peers file lists the name.
- * A new replica gets a slot in which no call has an open delivery, so the meaning of an index never changes for an open
- * call. If there is no such slot, the rows of deliveries become longer. Receipts are kept for repeats, and refer to
- * names. So the name of a removed replica is freed in a later update, when no call has it any more.
+ * Throughout the mesh, the index of a replica is a slot, which it keeps while the peers file lists
+ * its name. A new replica gets a slot in which no call has an open delivery, so an index never
+ * changes its meaning for an open call. If there is no such slot, the rows of deliveries grow.
+ * Receipts are kept for retries and refer to names, so the name of a removed replica is freed in a
+ * later update, when no call refers to it.
  *
- * A broadcast has its deliveries and its quorum from the peers file at its beginning. Two majorities of different files
- * need not have a replica in common. So while a connected peer still has the last file, a majority is as many replicas as
- * meet each majority of that file; and the replica takes no third file. Only if half of the replicas are removed at once,
- * these alone could be a majority. A replica that the new file removes has no say: its key may be stolen.
+ * A broadcast takes its deliveries and quorum from the file in force when it begins. Majorities of
+ * different files need not intersect. So while a connected peer still has the previous file, a
+ * majority is enlarged until it intersects every majority of that file, and a third file is
+ * refused. The exception: if half of the replicas are removed at once, these alone could form a
+ * majority. A removed replica cannot block the change, since its key may be stolen.
  *
- * Guests are replicas outside of the file to which connections are kept all the same, since an ordered log needs them. They
- * get no broadcasts, and do not count.
+ * Guests are replicas outside the file that stay connected because a replicated log needs them.
+ * They get no broadcasts and count towards no quorum.
  */
 #include "mesh/internal.h"
 
@@ -34,7 +36,7 @@ bool zn_mesh_agrees(const struct zn_mesh *m, int peer)
     return zn_peer_is_up(&m->peers[peer]) && m->peers[peer].peers_hash == m->peer_file->hash;
 }
 
-/* ---- may the file be taken? ---- */
+/* ---- validation ---- */
 
 static enum zn_update_fault refuse(struct zn_update *u, enum zn_update_fault fault,
                                    const char *name)
@@ -56,7 +58,8 @@ static enum zn_update_fault check(const struct zn_mesh *m, struct zn_update *u)
         return refuse(u, ZN_UPDATE_NOT_SELF, name);
     if (zn_is_client(m) || u->force || u->file->names_hash == m->peer_file->names_hash)
         return ZN_UPDATE_TAKEN;
-    /* A connected peer with another file could reach a quorum that meets none of ours. Only members of the new file count. */
+    /* A connected peer with a third file could reach a quorum that intersects none of ours. Only
+     * members of the new file count. */
     for (const struct zn_peer *p = m->peers; p < m->peers + m->n; p++)
         if (p->name && zn_peer_is_up(p) && p->names_hash != 0 &&
             p->names_hash != m->peer_file->names_hash && p->names_hash != u->file->names_hash &&
@@ -75,6 +78,7 @@ const char *zn_reconfigure_intern_name(struct zn_mesh *m, const char *text)
     struct zn_name *name = calloc(1, sizeof *name);
     if (!name)
         return NULL;
+    assert(strlen(text) < sizeof name->text);
     memcpy(name->text, text, strlen(text) + 1);
     name->next = m->names;
     m->names = name;
@@ -83,11 +87,14 @@ const char *zn_reconfigure_intern_name(struct zn_mesh *m, const char *text)
 
 bool zn_reconfigure_alloc_sendings(struct zn_mesh *m, uint32_t n)
 {
-    bool room = true;
-    for (struct zn_peer *p = m->peers; room && p < m->peers + n; p++)
+    assert(n <= ZN_REPLICAS_MAX);
+    for (struct zn_peer *p = m->peers; p < m->peers + n; p++) {
         if (!p->sendings)
-            room = (p->sendings = calloc(m->limits.calls_max, sizeof *p->sendings)) != NULL;
-    return room;
+            p->sendings = calloc(m->limits.calls_max, sizeof *p->sendings);
+        if (!p->sendings)
+            return false;
+    }
+    return true;
 }
 
 static void mark(const char *text)
@@ -106,7 +113,9 @@ static void names_free_unused(struct zn_mesh *m)
     for (uint32_t i = 0; i < m->calls.fresh * m->n; i++)
         if (m->calls.at[i / m->n].state != ZN_CALL_FREE)
             mark(m->calls.deliveries[i].name);
-    for (struct zn_name **at = &m->names, *name; (name = *at);) {
+    struct zn_name **at = &m->names;
+    while (*at) {
+        struct zn_name *name = *at;
         if (name->used) {
             at = &name->next;
         } else {
@@ -127,7 +136,7 @@ void zn_reconfigure_close(struct zn_mesh *m)
 
 /* ---- slots ---- */
 
-/* Has an open call a delivery there that is not settled, or not begun? */
+/* Does an open call have an unsettled delivery in this slot? */
 static bool is_in_use(struct zn_mesh *m, int peer)
 {
     for (uint32_t i = 0; i < m->calls.fresh; i++) {
@@ -139,10 +148,10 @@ static bool is_in_use(struct zn_mesh *m, int peer)
     return false;
 }
 
-/* Prefers a free slot in the present rows, and takes the slot of a replica that is removed only if the rows cannot become
- * longer. -1: calls are open in all slots. */
+/* Prefers a free slot, then grows the rows, and only then reuses the slot of a replica that this
+ * update removes. Returns -1 if calls are open in all slots. */
 static int slot_alloc(struct zn_mesh *m, const struct zn_update *u, const struct zn_set *taken,
-                     uint32_t *n)
+                      uint32_t *n)
 {
     for (int p = 0; p < (int)m->n; p++)
         if (!zn_set_has(taken, p) && !m->peers[p].name && !is_in_use(m, p))
@@ -156,18 +165,21 @@ static int slot_alloc(struct zn_mesh *m, const struct zn_update *u, const struct
     return -1;
 }
 
-/* Chooses the slots for the replicas of the file, then for the guests, and the length of the rows. */
-static enum zn_update_fault place(struct zn_mesh *m, struct zn_update *u, uint32_t *n)
+/* Chooses the slots for the replicas of the file, then for the guests, and the length of the
+ * rows. */
+static enum zn_update_fault assign_slots(struct zn_mesh *m, struct zn_update *u, uint32_t *n)
 {
     uint8_t slots[2 * ZN_REPLICAS_MAX];
     struct zn_set taken = {0};
     size_t all = u->file->n + (u->guests ? u->guests->n : 0);
     names_free_unused(m);
     for (size_t i = 0; i < all; i++) {
-        const char *name = i < u->file->n ? zn_peers_at(u->file, i)->name
-                                          : zn_peers_at(u->guests, i - u->file->n)->name;
+        bool is_guest = i >= u->file->n;
+        const zmqnet_peers *list = is_guest ? u->guests : u->file;
+        size_t index = is_guest ? i - u->file->n : i;
+        const char *name = zn_peers_at(list, index)->name;
         int slot = zmqnet_peers_find(m->peer_file, name);
-        int in_file = i < u->file->n ? -1 : zmqnet_peers_find(u->file, name);
+        int in_file = is_guest ? zmqnet_peers_find(u->file, name) : -1;
         if (in_file >= 0)
             slot = slots[in_file];
         else if (slot < 0)
@@ -180,13 +192,16 @@ static enum zn_update_fault place(struct zn_mesh *m, struct zn_update *u, uint32
         slots[i] = (uint8_t)slot;
     }
     u->placed = zn_peers_place(u->file, u->guests, slots);
-    return u->placed ? ZN_UPDATE_TAKEN : refuse(u, ZN_UPDATE_NO_MEMORY, "");
+    if (!u->placed)
+        return refuse(u, ZN_UPDATE_NO_MEMORY, "");
+    return ZN_UPDATE_TAKEN;
 }
 
 /* ---- longer rows ---- */
 
 static bool rows_grow(struct zn_mesh *m, uint32_t n)
 {
+    assert(n > m->n);
     size_t calls = m->limits.calls_max;
     struct zmqnet_delivery *deliveries = calloc(calls * n, sizeof *deliveries);
     if (!deliveries || !zn_reconfigure_alloc_sendings(m, n)) {
@@ -215,13 +230,16 @@ static void member_remove(struct zn_mesh *m, int peer)
     zn_timer_set(&m->heap, &p->timer, m->now_us);
 }
 
-/* So many replicas of the new file meet each majority of the last one. */
+/* How many replicas of the new file intersect every majority of the previous one. */
 static uint32_t intersecting_n(const zmqnet_peers *last, const zmqnet_peers *placed)
 {
-    uint32_t in_both = 0, last_n = (uint32_t)last->members_n, n = (uint32_t)placed->members_n;
+    uint32_t in_both = 0;
+    uint32_t last_n = (uint32_t)last->members_n;
+    uint32_t n = (uint32_t)placed->members_n;
     for (size_t i = 0; i < placed->members_n; i++) {
         int p = zmqnet_peers_find(last, placed->replicas[placed->sorted[i]].owner.name);
-        in_both += p >= 0 && !zn_set_has(&last->guests, p);
+        if (p >= 0 && !zn_set_has(&last->guests, p))
+            in_both++;
     }
     uint32_t need = n - in_both + last_n - last_n / 2;
     return need < n ? need : n;
@@ -263,7 +281,7 @@ enum zn_update_fault zn_reconfigure_apply(struct zn_mesh *m, struct zn_update *u
     uint32_t n = m->n;
     enum zn_update_fault fault = check(m, u);
     if (fault == ZN_UPDATE_TAKEN)
-        fault = place(m, u, &n);
+        fault = assign_slots(m, u, &n);
     if (fault != ZN_UPDATE_TAKEN)
         return fault;
     if (n > m->n && !rows_grow(m, n)) {

@@ -5,9 +5,9 @@
  * A reply counts only if the call was sent to this peer, and if the peer still has the incarnation
  * of the first sending. Other replies are counted under the name of their fault and change nothing.
  *
- * A peer without room is asked again soon, with a back-off that doubles. The refusal says nothing
- * about an earlier copy of the request, which may have run. If a client's coordinator has refused every copy, nothing
- * has run.
+ * A request that a full peer has refused is retried with exponential back-off. The refusal says
+ * nothing about an earlier attempt, which may have run. If a client's coordinator has refused every
+ * attempt, nothing has run.
  */
 #include "mesh/internal.h"
 
@@ -30,18 +30,19 @@ static void count_stray(struct zn_mesh *m, int peer, const struct zn_msg *msg)
     late(m, peer, msg);
 }
 
-/* The peer did not take the request: no room, no HELLO. */
+/* The peer did not accept the request: it is full, or has seen no HELLO. */
 static void delivery_not_run(struct zn_mesh *m, struct zn_call *c, int peer,
                              enum zmqnet_cause cause)
 {
     struct zn_sending *t = zn_call_sending(m, c, peer);
     struct zn_call_clock *k = &c->clock;
-    if (t->not_run) /* said twice */
+    if (t->not_run) /* a duplicate refusal */
         return;
     t->not_run = true;
     t->refusals++;
     t->cause = cause;
-    uint64_t backoff_us = 10 * ZN_MS << (k->backoffs < 7 ? k->backoffs : 7);
+    uint32_t doublings = k->backoffs < 7 ? k->backoffs : 7;
+    uint64_t backoff_us = (10 * ZN_MS) << doublings;
     if (backoff_us > ZN_RETRY_BACKOFF_MAX_US)
         backoff_us = ZN_RETRY_BACKOFF_MAX_US;
     k->backoffs++;
@@ -50,9 +51,9 @@ static void delivery_not_run(struct zn_mesh *m, struct zn_call *c, int peer,
     zn_call_table_arm(m, c);
 }
 
-/* Our request and the peer's announcement have crossed, or the announcement was lost. An earlier
- * incarnation may have run the request: then only a later one can tell. A closing peer still tells its status,
- * but reads no configuration again. */
+/* Our request crossed the peer's shutdown announcement, or the announcement was lost. If an earlier
+ * incarnation may have run the request, only a later one can settle it. A closing peer still
+ * answers status queries, but refuses reloads. */
 static void delivery_turned_away(struct zn_mesh *m, struct zn_call *c, int peer)
 {
     zn_peer_change(m, peer, ZMQNET_STATE_CLOSING, ZMQNET_CAUSE_CLOSING);
@@ -64,33 +65,35 @@ static void delivery_turned_away(struct zn_mesh *m, struct zn_call *c, int peer)
         zn_delivery_undo(m, c, peer);
 }
 
-/* The peers files differ: the peer does not know the target, or a majority does not know the peer. ECONFIG also refuses
- * a reload. */
+/* The peers files differ: the peer does not know the target, or a majority does not know the peer.
+ * ECONFIG also refuses a reload. */
 static void delivery_misdirected(struct zn_mesh *m, struct zn_call *c, int peer, int code)
 {
     bool is_reload = c->spec.ask == ZN_ASK_STATUS;
     if (zn_is_client(m) && zn_quorum_redirect(m, c))
         return;
-    zn_delivery_settle(m, c, peer, ZMQNET_OUTCOME_NEVER_SENT,
-                       code == ZMQNET_ECONFIG && !is_reload ? ZMQNET_CAUSE_STRANGER
-                                                            : ZMQNET_CAUSE_REJECTED);
+    enum zmqnet_cause cause = ZMQNET_CAUSE_REJECTED;
+    if (code == ZMQNET_ECONFIG && !is_reload)
+        cause = ZMQNET_CAUSE_STRANGER;
+    zn_delivery_settle(m, c, peer, ZMQNET_OUTCOME_NEVER_SENT, cause);
 }
 
 /* A negative code: the peer refused, not the handler. A code of a later version does not say
  * whether the request has run. */
 static void delivery_rejected(struct zn_mesh *m, struct zn_call *c, int peer, int code)
 {
+    assert(code < 0);
     enum zmqnet_outcome outcome = ZMQNET_OUTCOME_UNKNOWN;
     enum zmqnet_cause cause = ZMQNET_CAUSE_VERSION;
     switch (code) {
     case ZMQNET_EFULL:
     case ZMQNET_EHELLO: delivery_not_run(m, c, peer, ZMQNET_CAUSE_PEER_FULL); return;
     case ZMQNET_ECLOSED: delivery_turned_away(m, c, peer); return;
-    /* An earlier copy may have run. */
+    /* An earlier attempt may have run. */
     case ZMQNET_EINCARNATION: cause = ZMQNET_CAUSE_RESTARTED; break;
     case ZMQNET_ETOOOLD: cause = ZMQNET_CAUSE_TOO_OLD; break;
-    /* A peer that has taken a copy refuses no later copy, so this peer has taken none. Another incarnation or
-     * coordinator may have taken one. */
+    /* A peer that has accepted one attempt refuses no later one, so this peer has accepted none.
+     * Another incarnation or coordinator may have. */
     case ZMQNET_ENOPEER:
     case ZMQNET_ECONFIG: delivery_misdirected(m, c, peer, code); return;
     case ZMQNET_EINVAL:
@@ -104,7 +107,8 @@ static void delivery_rejected(struct zn_mesh *m, struct zn_call *c, int peer, in
     zn_delivery_settle(m, c, peer, outcome, cause);
 }
 
-/* An earlier coordinator, or incarnation of the coordinator, may have sent the message to any replica. */
+/* An earlier coordinator, or incarnation of the coordinator, may have sent the message to any
+ * replica. */
 static void receipt_mark_uncertain(struct zn_msg *msg)
 {
     if (msg->code == ZMQNET_ENEVERSENT)
@@ -131,8 +135,9 @@ static void client_answered(struct zn_mesh *m, struct zn_call *c, int peer, stru
     zn_delivery_settle(m, c, peer, ZMQNET_OUTCOME_ACKED, ZMQNET_CAUSE_NONE);
 }
 
-/* All replicas that could be asked have refused. After a pause the call asks those again that may handle the message
- * later. The last refusal is the answer to the caller if no replica may, or too little time is left. */
+/* Every available replica has refused. After a back-off, retries those whose refusal was temporary.
+ * Returns false, making the last refusal the result, if there are none or too little time is
+ * left. */
 static bool retries_all(struct zn_mesh *m, struct zn_call *c, int code)
 {
     struct zn_call_clock *k = &c->clock;
@@ -148,18 +153,21 @@ static bool retries_all(struct zn_mesh *m, struct zn_call *c, int code)
             may = true;
         }
     }
-    zn_call_sending(m, c, c->via)->maybe_ran |= code == ZMQNET_CODE_MAYBE_DONE;
+    if (code == ZMQNET_CODE_MAYBE_DONE)
+        zn_call_sending(m, c, c->via)->maybe_ran = true;
     if (!may)
         return false;
     delivery_not_run(m, c, c->via, ZMQNET_CAUSE_COORDINATOR);
-    k->backoff_until_us = k->backoff_until_us < last_us ? k->backoff_until_us : last_us;
+    if (k->backoff_until_us > last_us)
+        k->backoff_until_us = last_us;
     zn_call_table_arm(m, c);
     return true;
 }
 
-/* The replica could not handle the message now, or never: the channel is not open there. Returns whether the call goes
- * on, at this replica or another one. */
-static bool retries_refusal(struct zn_mesh *m, struct zn_call *c, int peer, const struct zn_msg *msg)
+/* Handles a receipt that says that the replica cannot handle the message, either temporarily or
+ * because the channel is not open there. Returns whether the call continues, here or elsewhere. */
+static bool retries_refusal(struct zn_mesh *m, struct zn_call *c, int peer,
+                            const struct zn_msg *msg)
 {
     struct zn_sending *t = zn_call_sending(m, c, peer);
     int code = c->spec.ask == ZN_ASK_ONE && c->spec.target < 0 ? msg->deliveries[0].code : 0;
@@ -169,9 +177,11 @@ static bool retries_refusal(struct zn_mesh *m, struct zn_call *c, int peer, cons
     if (unfit)
         t->rerun++;
     c->ran |= unfit;
-    if (peer == c->via)
-        return unfit && c->spec.idempotent &&
-               (zn_quorum_try_another(m, c, code) || retries_all(m, c, code));
+    if (peer == c->via) {
+        if (!unfit || !c->spec.idempotent)
+            return false;
+        return zn_quorum_try_another(m, c, code) || retries_all(m, c, code);
+    }
     if (!unfit && !t->unfit)
         return false;
     t->unfit = true;
@@ -179,7 +189,8 @@ static bool retries_refusal(struct zn_mesh *m, struct zn_call *c, int peer, cons
     return true;
 }
 
-/* Does the message answer the question? A receipt names the replicas of the coordinator's peers file. */
+/* Does the reply have the shape that the call expects? A receipt lists the replicas of the
+ * coordinator's peers file. */
 static bool is_receipt(const struct zn_call *c, const struct zn_msg *msg)
 {
     if (msg->code > 0)
@@ -196,7 +207,7 @@ static void delivery_answered(struct zn_mesh *m, struct zn_call *c, int peer, st
     struct zmqnet_delivery *r = zn_call_delivery(m, c, peer);
     if (zn_is_client(m) && is_receipt(c, msg)) {
         if (msg->rerun < zn_call_sending(m, c, peer)->rerun)
-            zn_count(m, ZN_COUNT_late_reply); /* a refusal that we have had already */
+            zn_count(m, ZN_COUNT_late_reply); /* a duplicate of an earlier refusal */
         else if (!retries_refusal(m, c, peer, msg))
             client_answered(m, c, peer, msg);
     } else if (zn_call_sending(m, c, peer)->state == ZN_DELIVERY_IDLE) {
@@ -209,10 +220,11 @@ static void delivery_answered(struct zn_mesh *m, struct zn_call *c, int peer, st
         zn_count_bad(m, ZN_COUNT_bad_protobuf, peer);
     } else {
         r->code = msg->code;
-        bool has_body =
-            msg->body || msg->body_bytes == 0; /* no: the node had no room for the body */
-        enum zmqnet_cause cause =
-            has_body ? zn_call_keep_reply(m, c, peer, msg->body) : ZMQNET_CAUSE_REPLY_DROPPED;
+        /* The node drops a long body for which it has no memory. */
+        bool has_body = msg->body || msg->body_bytes == 0;
+        enum zmqnet_cause cause = ZMQNET_CAUSE_REPLY_DROPPED;
+        if (has_body)
+            cause = zn_call_keep_reply(m, c, peer, msg->body);
         if (msg->code != 0 && zn_call_sending(m, c, peer)->maybe_ran)
             cause = ZMQNET_CAUSE_EARLIER;
         zn_delivery_settle(m, c, peer,

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Requests of others: permission, the handler, and the answers.
+ * Incoming requests: authorization, the handler, and its answers.
  *
- * A REQUEST comes from a peer on the pair's connection; a SUBMIT from any client; a message without
+ * A REQUEST comes from a peer on the link's connection; a SUBMIT from any client; a message without
  * a kind from the legacy program. Each that may run gets a slot of the dedup table. The handler's
  * result is stored there, whoever asked first, so an id in both a client's SUBMIT and another
  * coordinator's REQUEST runs once.
  *
  * Refusals are answered at once and leave no trace but a count. A refusal says nothing about an
- * earlier copy of the same request. Answers leave with the next flush.
+ * earlier attempt of the same request. Answers are sent by the next flush.
  */
 #include "base/id.h"
 #include "mesh/internal.h"
@@ -33,10 +33,11 @@ static struct zn_dedup_entry *served_by_token(struct zn_mesh *m, uint64_t token)
 uint32_t zn_mesh_share(struct zn_mesh *m, uint64_t token)
 {
     const struct zn_dedup_entry *s = served_by_token(m, token);
-    return s ? s->bucket : (uint32_t)m->self; /* our own program asks itself */
+    return s ? s->bucket : (uint32_t)m->self; /* otherwise a call of our own user */
 }
 
-void zn_recv_request_refuse(struct zn_mesh *m, zn_return_address from, const struct zn_msg *msg, int code)
+void zn_recv_request_refuse(struct zn_mesh *m, zn_return_address from, const struct zn_msg *msg,
+                            int code)
 {
     enum zn_kind kind = msg->kind == ZN_LEGACY ? ZN_LEGACY : ZN_REPLY;
     struct zn_msg *reply = &zn_actions_send(m, from, ZN_ERROR, kind)->msg;
@@ -44,29 +45,32 @@ void zn_recv_request_refuse(struct zn_mesh *m, zn_return_address from, const str
     reply->code = code;
 }
 
-/* The id by which all replicas know a client's request: the client's own, if its HELLO has proved the origin. Otherwise
- * the id belongs to the owner of the connection too, and others who use the same id do no harm. */
+/* The origin under which all replicas know a client's request: the client's own, if its HELLO has
+ * proved it. Otherwise it is mixed with the owner of the connection, so that others who use the
+ * same id do no harm. */
 static uint64_t origin_of(const struct zn_principal *who, uint64_t origin)
 {
     return origin == who->origin ? origin : zn_id_unproved(who->owner, origin);
 }
 
-/* For a message without an id. Nobody can repeat that, so the earlier ones are finished. */
+/* Assigns an id to a message that has none. It cannot be retried, so all earlier ones are
+ * finished. */
 static struct zmqnet_id id_make(struct zn_mesh *m, struct zn_msg *msg)
 {
     msg->low_watermark = m->dedup.anonymous.seq++;
     return m->dedup.anonymous;
 }
 
-/* `peer`: the replica that has asked us; -1: a client has. */
+/* Runs the handler. `peer` is the requesting replica; -1: a client. */
 static void run(struct zn_mesh *m, struct zn_dedup_entry *s, const char *from, int peer,
                 const struct zn_msg *msg)
 {
     bool own = peer >= 0 && s->id.origin == m->peers[peer].incarnation;
     zn_dedup_set_handler(m, s, ZN_HANDLER_RUNS);
     s->traced = msg->channel < ZMQNET_CHANNEL_REPLICAS;
-    zn_actions_deliver(m, served_token(m, s), from, own ? ZMQNET_SENDER_REPLICA : ZMQNET_SENDER_CLIENT,
-               s->id, msg->channel, msg->body);
+    zn_actions_deliver(m, served_token(m, s), from,
+                       own ? ZMQNET_SENDER_REPLICA : ZMQNET_SENDER_CLIENT, s->id, msg->channel,
+                       msg->body);
 }
 
 static uint64_t budget_us(const struct zn_msg *msg)
@@ -82,8 +86,8 @@ static uint32_t attempts_of(const struct zn_msg *msg)
 }
 
 /* The slot for a request that may run or has run; NULL: the request was refused. */
-static struct zn_dedup_entry *admit(struct zn_mesh *m, zn_return_address from, const struct zn_msg *msg,
-                               struct zmqnet_id id, uint32_t bucket)
+static struct zn_dedup_entry *admit(struct zn_mesh *m, zn_return_address from,
+                                    const struct zn_msg *msg, struct zmqnet_id id, uint32_t bucket)
 {
     struct zn_dedup_entry *s = NULL;
     int rc = ZMQNET_EINCARNATION;
@@ -144,16 +148,18 @@ void zn_recv_request(struct zn_mesh *m, int peer, zn_return_address from, struct
 {
     const struct zn_peer *p = &m->peers[peer];
     if (msg->id.seq == 0 && msg->id.origin == p->incarnation) { /* posted: without an answer */
-        if (m->phase < ZN_PHASE_CLOSING)
-            zn_actions_deliver(m, ZN_TOKEN_NONE, p->name, ZMQNET_SENDER_REPLICA, msg->id, msg->channel,
-                       msg->body)
-                ->peer = peer;
+        if (m->phase < ZN_PHASE_CLOSING) {
+            struct zn_action *a = zn_actions_deliver(
+                m, ZN_TOKEN_NONE, p->name, ZMQNET_SENDER_REPLICA, msg->id, msg->channel, msg->body);
+            a->peer = peer;
+        }
         return;
     }
     if (refuse_forged(m, from, msg, msg->id.origin, peer))
         return;
     bool own = msg->id.origin == p->incarnation;
-    serve_run(m, from, msg, peer, own ? (uint32_t)peer : zn_quota_bucket(&m->quota_hash, msg->owner));
+    uint32_t bucket = own ? (uint32_t)peer : zn_quota_bucket(&m->quota_hash, msg->owner);
+    serve_run(m, from, msg, peer, bucket);
 }
 
 /* ---- a client's message: we coordinate ---- */
@@ -171,7 +177,8 @@ static void coordinate(struct zn_mesh *m, zn_return_address from, struct zn_msg 
         .channel = msg->channel,
         .idempotent = msg->idempotent,
     };
-    /* Opening may make room by giving up the oldest receipt; this slot has none and stays. */
+    /* Opening may evict an entry together with its call; this entry has none, and so stays. */
+    assert(s->call == ZN_NONE);
     struct zn_call *c = zn_call_open(m, &spec, s->id, s->bucket);
     if (!c) {
         if (s->handler == ZN_HANDLER_NONE)
@@ -180,12 +187,14 @@ static void coordinate(struct zn_mesh *m, zn_return_address from, struct zn_msg 
         return;
     }
     c->served = (uint32_t)(s - m->dedup.at);
-    /* Other machines have clients at the same local addresses. */
-    c->owner = who->owner & ZN_OWNER_LOCAL ? who->owner ^ m->incarnation : who->owner;
+    c->owner = who->owner;
+    if (who->owner & ZN_OWNER_LOCAL) /* other machines have clients at the same address */
+        c->owner ^= m->incarnation;
     c->low_watermark = zn_dedup_low_watermark(m, s, msg->low_watermark);
     s->call = c->slot;
     s->submit_return = from;
-    m->origins.at[s->origin].broadcasts |= target != m->self;
+    if (target != m->self)
+        m->origins.at[s->origin].broadcasts = true;
     s->client_origin = msg->id.origin ? msg->id.origin : s->id.origin;
     if (!zn_call_has_member(m, c, m->self))
         zn_call_run(m, c);
@@ -202,20 +211,22 @@ static void refuse_submit(struct zn_mesh *m, zn_return_address from, const struc
     zn_recv_request_refuse(m, from, msg, known ? ZMQNET_EINVAL : ZMQNET_ENOPEER);
 }
 
-/* The peers files of so many others lack this replica that there can be no majority: the replica was just added, or was
- * removed. */
+/* Is this replica missing from so many peers files that it cannot reach a majority? Then it was
+ * just added, or removed. */
 static bool is_unlisted(const struct zn_mesh *m)
 {
     uint32_t rejecting_n = 0;
     for (int p = 0; p < (int)m->n; p++)
-        rejecting_n += zn_is_member(m, p) && m->peers[p].state == ZMQNET_STATE_DOWN &&
-                     m->peers[p].cause == ZMQNET_CAUSE_STRANGER;
+        if (zn_is_member(m, p) && m->peers[p].state == ZMQNET_STATE_DOWN &&
+            m->peers[p].cause == ZMQNET_CAUSE_STRANGER)
+            rejecting_n++;
     return 2 * rejecting_n >= m->members_n || !zn_is_member(m, m->self);
 }
 
-/* Our handler could not handle the message, and the client knows that. A mere copy must get the stored answer: the client may
- * take that answer as the last word. */
-static bool runs_again(const struct zn_mesh *m, const struct zn_dedup_entry *s, const struct zn_msg *msg)
+/* The handler runs again only if it refused temporarily and the client has seen that refusal. A
+ * mere duplicate must get the stored answer, which the client may treat as final. */
+static bool runs_again(const struct zn_mesh *m, const struct zn_dedup_entry *s,
+                       const struct zn_msg *msg)
 {
     return msg->rerun > s->rerun && msg->idempotent && s->call != ZN_NONE &&
            m->calls.at[s->call].spec.ask == ZN_ASK_ONE && s->handler == ZN_HANDLER_DONE &&
@@ -235,7 +246,7 @@ static void serve_submit(struct zn_mesh *m, zn_return_address from, struct zn_ms
         id = id_make(m, msg);
     if (refuse_forged(m, from, msg, id.origin, -1))
         return;
-    /* A repeat may have begun with the last peers file: "not run" would be wrong. */
+    /* The first attempt may have begun under the previous peers file: "not run" would be wrong. */
     if (!possible && !zn_dedup_has_seen(m, id)) {
         refuse_submit(m, from, msg, known);
         return;
@@ -250,8 +261,10 @@ static void serve_submit(struct zn_mesh *m, zn_return_address from, struct zn_ms
     if (!s)
         return;
     s->redirected |= redirects;
-    /* A removed replica cannot broadcast, even a message that it has run for another coordinator. */
-    s->redirected |= s->call == ZN_NONE && target < 0 && !zn_is_member(m, m->self);
+    /* A removed replica cannot broadcast, even a message that it has run for another
+     * coordinator. */
+    if (s->call == ZN_NONE && target < 0 && !zn_is_member(m, m->self))
+        s->redirected = true;
     if (s->redirected) {
         zn_recv_request_refuse(m, from, msg, ZMQNET_ECONFIG);
         return;
@@ -311,9 +324,11 @@ static void serve_legacy(struct zn_mesh *m, zn_return_address from, struct zn_ms
     }
 }
 
-void zn_recv_request_ping(struct zn_mesh *m, int peer, zn_return_address from, const struct zn_msg *msg)
+void zn_recv_request_ping(struct zn_mesh *m, int peer, zn_return_address from,
+                          const struct zn_msg *msg)
 {
-    struct zn_msg *pong = &zn_actions_send(m, from, peer < 0 ? ZN_SINGLE : ZN_BOUNCE, ZN_PONG)->msg;
+    enum zn_type type = peer < 0 ? ZN_SINGLE : ZN_BOUNCE;
+    struct zn_msg *pong = &zn_actions_send(m, from, type, ZN_PONG)->msg;
     pong->id = msg->id;
     pong->incarnation = m->incarnation;
     pong->closing = msg->closing;
@@ -322,10 +337,11 @@ void zn_recv_request_ping(struct zn_mesh *m, int peer, zn_return_address from, c
         zn_reachability_attach(m, pong);
 }
 
-/* ---- rights of keys ---- */
+/* ---- authorization ---- */
 
-/* On connections outside of a pair. A replica may send every message, but only in its own name. A client never speaks as a
- * replica. Without keys only the rules of link.c and of this file apply. */
+/* On connections outside of a link. A replica may send every message, but only in its own name. A
+ * client never speaks as a replica. Without keys only the rules of link.c and of this file
+ * apply. */
 static bool client_may(enum zmqnet_right may, const struct zn_msg *msg)
 {
     if (msg->sender[0] != '\0')
@@ -334,7 +350,9 @@ static bool client_may(enum zmqnet_right may, const struct zn_msg *msg)
     case ZN_LEGACY: return msg->type == ZN_SINGLE && may >= ZMQNET_RIGHT_SEND;
     case ZN_SUBMIT: return may >= ZMQNET_RIGHT_SEND;
     case ZN_STATUS:
-        return may >= (msg->reload || msg->body ? ZMQNET_RIGHT_OPERATE : ZMQNET_RIGHT_STATUS);
+        if (msg->reload || msg->body)
+            return may >= ZMQNET_RIGHT_OPERATE;
+        return may >= ZMQNET_RIGHT_STATUS;
     case ZN_HELLO:
     case ZN_PING:
     case ZN_PONG:
@@ -344,7 +362,7 @@ static bool client_may(enum zmqnet_right may, const struct zn_msg *msg)
 }
 
 static bool is_authorized(const struct zn_mesh *m, const struct zn_principal *who,
-                    const struct zn_msg *msg)
+                          const struct zn_msg *msg)
 {
     switch (who->proof) {
     case ZN_PROOF_NONE: return true;
@@ -392,7 +410,7 @@ static void refuse_right(struct zn_mesh *m, zn_return_address from, const struct
         zn_recv_request_refuse(m, from, msg, ZMQNET_ESECURITY);
 }
 
-/* All ids of a client that ends are finished. */
+/* After a client's BYE all its ids are finished. */
 static void serve_bye(struct zn_mesh *m, const struct zn_msg *msg, const struct zn_principal *who)
 {
     if (msg->sender[0] != '\0')
@@ -402,7 +420,7 @@ static void serve_bye(struct zn_mesh *m, const struct zn_msg *msg, const struct 
 }
 
 void zn_recv_request_unlinked(struct zn_mesh *m, zn_return_address from, struct zn_msg *msg,
-              const struct zn_principal *who)
+                              const struct zn_principal *who)
 {
     if (!is_authorized(m, who, msg)) {
         refuse_right(m, from, msg, who);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Snapshots. A snapshot is written into the mesh itself and is valid until the next step: nothing
- * is allocated, and an answer to STATUS can point there.
+ * Status reports. A report is written into the mesh itself and is valid until the next step:
+ * nothing is allocated, and an answer to STATUS can point to it.
  */
 #include "mesh/internal.h"
 
@@ -54,7 +54,7 @@ void zn_mesh_answer_lost(struct zn_mesh *m) { zn_count(m, ZN_COUNT_answers_lost)
 
 uint32_t zn_mesh_rtt_us(const struct zn_mesh *m, int peer) { return m->peers[peer].rtt_us; }
 
-/* A snapshot is no step: the clock of the mesh stays. */
+/* This is not a step, so it must not advance the clock of the mesh. */
 const zmqnet_status *zn_mesh_status(struct zn_mesh *m, uint64_t now_us)
 {
     if (now_us < m->now_us)
@@ -90,9 +90,13 @@ size_t zn_mesh_open_count(const struct zn_mesh *m)
     }
     if (m->phase != ZN_PHASE_DRAINING)
         return open;
-    /* Clients and peers that have not confirmed our end, and requests that have not left. */
+    /* Clients and peers that have not confirmed our shutdown, and unsent requests. */
     open += m->drain.n;
-    for (const struct zn_peer *p = m->peers; p < m->peers + m->n; p++)
-        open += (p->link.drain_ping_seq != 0) + (p->state == ZMQNET_STATE_DOWN ? 0 : p->queue.n);
+    for (const struct zn_peer *p = m->peers; p < m->peers + m->n; p++) {
+        if (p->link.drain_ping_seq != 0)
+            open++;
+        if (p->state != ZMQNET_STATE_DOWN)
+            open += p->queue.n;
+    }
     return open;
 }

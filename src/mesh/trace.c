@@ -1,18 +1,19 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The steps of one message, for `zmqnet trace`: from the ring those that are over, from the tables of
- * calls and requests those that are not. So nothing is recorded when a step begins, and finding reads the
- * entire ring.
+ * The steps of one message, for `zmqnet trace`. Finished steps come from a ring buffer, unfinished
+ * ones from the call table and the dedup table. So nothing is recorded when a step begins, and a
+ * query scans the entire ring.
  */
 #include "mesh/internal.h"
 
-/* The place of a peer in the snapshot. */
+/* The index of a peer in the status report, which lists only members. */
 static int status_index(const struct zn_mesh *m, int peer)
 {
-    int place = 0;
+    int index = 0;
     for (int i = 0; i < peer; i++)
-        place += zn_is_member(m, i);
-    return place;
+        if (zn_is_member(m, i))
+            index++;
+    return index;
 }
 
 /* Is our handler running for this id? */
@@ -24,7 +25,7 @@ static bool runs(const struct zn_mesh *m, struct zmqnet_id id)
     return slot != ZN_NONE && m->dedup.at[slot].handler == ZN_HANDLER_RUNS;
 }
 
-/* The steps that are not over. */
+/* Writes the unfinished steps, and returns their number. */
 static size_t open_steps(struct zn_mesh *m, struct zmqnet_id id, struct zmqnet_step *out)
 {
     const struct zn_call *c = zn_dedup_find_call(m, id);
@@ -50,7 +51,7 @@ static size_t open_steps(struct zn_mesh *m, struct zmqnet_id id, struct zmqnet_s
     return n;
 }
 
-/* The steps that are over, the newest first, but those of replicas that were removed since. */
+/* Writes the finished steps, newest first, except those of replicas that were removed since. */
 static size_t past_steps(const struct zn_mesh *m, struct zmqnet_id id, struct zmqnet_step *out,
                          size_t max)
 {
@@ -78,6 +79,7 @@ void zn_trace_report(struct zn_mesh *m, struct zmqnet_id id)
 {
     const struct zn_trace *t = &m->trace;
     size_t open = open_steps(m, id, m->view.steps);
+    assert(open <= ZN_STEPS_MAX);
     uint64_t since_us = t->n > ZN_TRACE_MAX ? t->at[t->n % ZN_TRACE_MAX].at_us : m->opened_us;
     m->view.status.steps = m->view.steps;
     m->view.status.steps_n = open + past_steps(m, id, m->view.steps + open, ZN_STEPS_MAX - open);
