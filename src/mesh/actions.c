@@ -2,7 +2,12 @@
 /*
  * Actions, messages, notes and counters.
  */
+#include "mesh/actions.h"
+
+#include <assert.h>
+
 #include "mesh/internal.h"
+#include "mesh/peer.h"
 
 struct zn_action *zn_actions_send(struct zn_mesh *m, zn_return_address to, enum zn_type type,
                                   enum zn_kind kind)

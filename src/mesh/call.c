@@ -6,7 +6,16 @@
  * for each peer. A client's call has a single delivery, to its coordinator: either a fixed replica,
  * or any that is up (coordinator.c).
  */
+#include "mesh/call.h"
+
+#include <assert.h>
+
+#include "mesh/actions.h"
+#include "mesh/call_table.h"
+#include "mesh/dedup.h"
+#include "mesh/delivery.h"
 #include "mesh/internal.h"
+#include "mesh/link.h"
 
 /* ---- eviction ---- */
 

@@ -6,7 +6,12 @@
  * the slot. Any other call is freed in the step after its last delivery was settled, since actions
  * of this step point to the call.
  */
+#include "mesh/call_table.h"
+
+#include <assert.h>
+
 #include "mesh/internal.h"
+#include "mesh/peer.h"
 
 /* Attempts are spread evenly over the timeout. Calls begin at different times, so no jitter is
  * needed. A long body may need the whole timeout to arrive, and is resent only after a lost

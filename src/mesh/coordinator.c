@@ -7,7 +7,13 @@
  * replica. One that has not been used for many calls is rated by its round trip alone, which is a
  * lower bound. If that looks promising, one call probes the real latency.
  */
+#include "mesh/coordinator.h"
+
+#include <assert.h>
+
+#include "mesh/delivery.h"
 #include "mesh/internal.h"
+#include "mesh/peer.h"
 
 #define FORGET_CALLS 64 /* for each replica */
 

@@ -7,7 +7,14 @@
  * not hold the call forever, so the total time is limited too. At the deadline every open delivery
  * is settled, as never sent or as unknown.
  */
+#include "mesh/deadline.h"
+
+#include "mesh/call_table.h"
+#include "mesh/dedup.h"
+#include "mesh/delivery.h"
 #include "mesh/internal.h"
+#include "mesh/link.h"
+#include "mesh/quorum.h"
 
 /* No request may last longer than ZMQNET_TIMEOUT_MAX_MS: the dedup tables forget callers soon
  * after. */

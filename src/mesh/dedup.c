@@ -17,9 +17,13 @@
  *
  * Every owner has a quota of origins, running handlers and stored answers (base/quota.h).
  */
-#include "mesh/internal.h"
+#include "mesh/dedup.h"
 
 #include <assert.h>
+
+#include "mesh/actions.h"
+#include "mesh/call_table.h"
+#include "mesh/internal.h"
 
 #define ENDING_AT_ONCE 2 /* origins in the state ENDING that one flush examines */
 

@@ -12,9 +12,14 @@
  *
  * Settling records the outcome and marks the call as changed; quorum.c decides what follows.
  */
-#include "mesh/internal.h"
+#include "mesh/delivery.h"
 
 #include <assert.h>
+
+#include "mesh/actions.h"
+#include "mesh/call_table.h"
+#include "mesh/internal.h"
+#include "mesh/peer.h"
 
 #define TO(state) (1u << ZN_DELIVERY_##state)
 static const unsigned transitions[ZN_DELIVERY_STATES] = {

@@ -10,7 +10,14 @@
  *
  * All others, such as libzmq clients, learn of the shutdown when a request is refused.
  */
+#include "mesh/drain.h"
+
+#include <assert.h>
+
+#include "mesh/actions.h"
 #include "mesh/internal.h"
+#include "mesh/link.h"
+#include "mesh/peer.h"
 
 /* A single step notifies all clients, so its action limit bounds their number. The others learn of
  * the shutdown when we refuse their next request. */

@@ -6,7 +6,18 @@
  * A broadcast at the head of several queues is sent to all those peers together, so that the driver
  * encodes it once.
  */
+#include "mesh/flush.h"
+
+#include <assert.h>
+
+#include "mesh/actions.h"
+#include "mesh/call_table.h"
+#include "mesh/dedup.h"
+#include "mesh/delivery.h"
 #include "mesh/internal.h"
+#include "mesh/legacy.h"
+#include "mesh/link.h"
+#include "mesh/quorum.h"
 
 /* The most of a client's timeout that is reserved for the return of the receipt. */
 #define MARGIN_MAX_US (100 * ZN_MS)

@@ -6,9 +6,14 @@
  * The dialling side asks, the other side answers. A refusal has the type ERROR, and the cause as
  * its code.
  */
-#include "mesh/internal.h"
+#include "mesh/handshake.h"
 
+#include <assert.h>
 #include <string.h>
+
+#include "mesh/actions.h"
+#include "mesh/internal.h"
+#include "mesh/reachability.h"
 
 /* ---- sending ---- */
 

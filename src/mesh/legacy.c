@@ -9,7 +9,12 @@
  * resent; and no pings, so only a request shows whether it is alive. A body that is not text would
  * crash it.
  */
+#include "mesh/legacy.h"
+
 #include "base/parse.h"
+#include "mesh/actions.h"
+#include "mesh/call.h"
+#include "mesh/delivery.h"
 #include "mesh/internal.h"
 
 void zn_legacy_answer(struct zn_mesh *m, int peer, struct zn_msg *msg)

@@ -29,10 +29,18 @@
  * A client dials its links. The legacy program knows no HELLO: each side dials for its own requests
  * (legacy.c).
  */
-#include "mesh/internal.h"
+#include "mesh/link.h"
 
 #include <assert.h>
 #include <string.h>
+
+#include "mesh/actions.h"
+#include "mesh/delivery.h"
+#include "mesh/failure_detector.h"
+#include "mesh/handshake.h"
+#include "mesh/internal.h"
+#include "mesh/peer.h"
+#include "mesh/reachability.h"
 
 /* Per peer and second: dials and HELLOs triggered by unproven HELLOs. */
 #define DIAL_BACKS_MAX 10

@@ -6,12 +6,28 @@
  * the changed calls, and leaves the actions in `out`. Time never runs backwards. One thread owns
  * the mesh.
  */
-#include "mesh/internal.h"
+#include "mesh/mesh.h"
 
 #include <assert.h>
 #include <stdlib.h>
 
 #include "base/id.h"
+#include "mesh/actions.h"
+#include "mesh/call.h"
+#include "mesh/call_table.h"
+#include "mesh/deadline.h"
+#include "mesh/dedup.h"
+#include "mesh/drain.h"
+#include "mesh/flush.h"
+#include "mesh/handshake.h"
+#include "mesh/internal.h"
+#include "mesh/legacy.h"
+#include "mesh/link.h"
+#include "mesh/peer.h"
+#include "mesh/quorum.h"
+#include "mesh/reconfigure.h"
+#include "mesh/recv_reply.h"
+#include "mesh/recv_request.h"
 
 /* ---- opening ---- */
 

@@ -6,12 +6,15 @@
  * loss of a connection alone a peer is "connecting": the next dial decides within a moment. A peer
  * that has announced its shutdown is "closing" until the connection is closed.
  */
-#include "mesh/internal.h"
+#include "mesh/peer.h"
 
 #include <assert.h>
 #include <string.h>
 
 #include "base/id.h"
+#include "mesh/actions.h"
+#include "mesh/delivery.h"
+#include "mesh/internal.h"
 
 #define TO(state) (1u << ZMQNET_STATE_##state)
 static const struct {

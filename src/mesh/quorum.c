@@ -9,7 +9,16 @@
  * An impossible quorum is reported when no healthy peer is about to answer, and after
  * ZN_STRAGGLER_WAIT_US and a round trip in any case.
  */
+#include "mesh/quorum.h"
+
+#include <assert.h>
+
+#include "mesh/call_table.h"
+#include "mesh/coordinator.h"
+#include "mesh/dedup.h"
+#include "mesh/delivery.h"
 #include "mesh/internal.h"
+#include "mesh/peer.h"
 
 struct zmqnet_delivery *zn_quorum_receipt(struct zn_mesh *m, const struct zn_call *c,
                                           size_t *deliveries_n)

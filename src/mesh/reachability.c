@@ -11,9 +11,11 @@
  * expires when the next two are overdue. The names hash that comes with it shows which replicas the
  * peer knows (reconfigure.c).
  */
-#include "mesh/internal.h"
+#include "mesh/reachability.h"
 
 #include <assert.h>
+
+#include "mesh/internal.h"
 
 void zn_reachability_attach(struct zn_mesh *m, struct zn_msg *msg)
 {

@@ -17,10 +17,16 @@
  * Guests are replicas outside the file that stay connected because a replicated log needs them.
  * They get no broadcasts and count towards no quorum.
  */
-#include "mesh/internal.h"
+#include "mesh/reconfigure.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "mesh/dedup.h"
+#include "mesh/internal.h"
+#include "mesh/link.h"
+#include "mesh/peer.h"
 
 void zn_reconfigure_dial(struct zn_mesh *m)
 {

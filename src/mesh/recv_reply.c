@@ -9,7 +9,19 @@
  * nothing about an earlier attempt, which may have run. If a client's coordinator has refused every
  * attempt, nothing has run.
  */
+#include "mesh/recv_reply.h"
+
+#include <assert.h>
+
+#include "mesh/actions.h"
+#include "mesh/call.h"
+#include "mesh/call_table.h"
+#include "mesh/coordinator.h"
+#include "mesh/dedup.h"
+#include "mesh/delivery.h"
 #include "mesh/internal.h"
+#include "mesh/peer.h"
+#include "mesh/quorum.h"
 
 static void late(struct zn_mesh *m, int peer, const struct zn_msg *msg)
 {

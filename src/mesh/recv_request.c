@@ -10,10 +10,22 @@
  * Refusals are answered at once and leave no trace but a count. A refusal says nothing about an
  * earlier attempt of the same request. Answers are sent by the next flush.
  */
-#include "base/id.h"
-#include "mesh/internal.h"
+#include "mesh/recv_request.h"
 
+#include <assert.h>
 #include <string.h>
+
+#include "base/id.h"
+#include "mesh/actions.h"
+#include "mesh/call.h"
+#include "mesh/call_table.h"
+#include "mesh/dedup.h"
+#include "mesh/drain.h"
+#include "mesh/handshake.h"
+#include "mesh/internal.h"
+#include "mesh/link.h"
+#include "mesh/reachability.h"
+#include "mesh/trace.h"
 
 static uint64_t served_token(const struct zn_mesh *m, const struct zn_dedup_entry *s)
 {

@@ -3,9 +3,12 @@
  * Status reports. A report is written into the mesh itself and is valid until the next step:
  * nothing is allocated, and an answer to STATUS can point to it.
  */
-#include "mesh/internal.h"
+#include "mesh/status.h"
 
 #include <string.h>
+
+#include "mesh/internal.h"
+#include "mesh/reachability.h"
 
 static const struct {
     const char *name, *text;

@@ -4,6 +4,11 @@
  * ones from the call table and the dedup table. So nothing is recorded when a step begins, and a
  * query scans the entire ring.
  */
+#include "mesh/trace.h"
+
+#include <assert.h>
+
+#include "mesh/dedup.h"
 #include "mesh/internal.h"
 
 /* The index of a peer in the status report, which lists only members. */
