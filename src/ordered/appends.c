@@ -175,7 +175,7 @@ static int begin(struct zn_append *a)
     a->offered = c->id.origin == r->appends.origin; /* a repeat: a leader may have the first try */
     if (c->id.origin == 0) {
         c->id = (struct zmqnet_id){r->appends.origin, ++r->appends.seq};
-        c->since = zn_ordered_state(r).committed;
+        c->since = zn_ordered_state(r).commit_index;
     } else if (!a->offered) {
         a->held = ZN_RAFT_CLIENT_APPEND_BYTES + c->bytes;
         if (!zn_quota_allows(&r->appends.clients, a->share, ZN_RAFT_CLIENT_BYTES_MAX))

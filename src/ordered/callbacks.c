@@ -157,7 +157,7 @@ static int apply_unapplied(struct zmqnet_raft *r, const struct zn_bytes *saves)
         struct zmqnet_applied applied;
         rc = zn_raft_record_decode(&in, &save, &e, promises);
         if (rc == 0)
-            rc = e.n == 1 && e.at->command ? apply(r, save.first, e.at->command, &applied)
+            rc = e.n == 1 && e.at->command ? apply(r, save.first_index, e.at->command, &applied)
                                            : ZMQNET_EINVAL;
         zn_entries_free(&e);
     }

@@ -148,7 +148,7 @@ static void send_part(struct zn_job *job)
     struct zn_part *p = (struct zn_part *)job;
     struct zmqnet_raft *r = job->raft;
     /* A client may ask for any file, also for one that has rightly gone. */
-    uint64_t index = p->message.index;
+    uint64_t index = p->message.install_snapshot.last_index;
     bool has_to_exist = index == 0 ? r->unapplied_backup.index != 0 : index == r->latest;
     if (job->rc != 0 && has_to_exist && !r->stopped) {
         struct zmqnet_diag diag;
@@ -173,7 +173,7 @@ static int copy(struct zmqnet_raft *r, uint64_t token, uint64_t index, uint64_t 
         return ZMQNET_LATER;
     }
     /* A former member still has the state of the day when it left. */
-    if (zn_ordered_passes(r) || zn_ordered_state(r).last == 0) {
+    if (zn_ordered_passes(r) || zn_ordered_state(r).last_index == 0) {
         answer(r, token, 1, "this replica keeps no entries, or has lost them: ask a member", NULL,
                0);
         return ZMQNET_LATER;
@@ -190,7 +190,7 @@ static int copy(struct zmqnet_raft *r, uint64_t token, uint64_t index, uint64_t 
     r->copied = is_first && index > 0 ? r->latest : index;
     r->copied_us = r->now_us;
     const struct zn_raft_message part = {
-        .index = r->copied, .offset = offset, .bytes = ZN_RAFT_MESSAGE_BYTES_MAX};
+        .install_snapshot = {.last_index = r->copied, .offset = offset, .chunk_bytes = ZN_RAFT_MESSAGE_BYTES_MAX}};
     return zn_snapshots_read(r, token, &part, send_part) ? ZMQNET_LATER : 0;
 }
 
@@ -217,7 +217,7 @@ static int on_client(zmqnet_node *node, const struct zmqnet_message *m, void *ar
     else if (zn_ordered_passes(r) && first != 'C')
         return first != '!' && zn_pass_on(r, m, "", passed) ? ZMQNET_LATER : ZMQNET_RAFT_NO_LEADER;
     if (m->body_bytes == 0) {
-        snprintf(head, sizeof head, "%" PRIu64 "\n", zn_ordered_state(r).committed);
+        snprintf(head, sizeof head, "%" PRIu64 "\n", zn_ordered_state(r).commit_index);
         answer(r, m->token, 0, head, NULL, 0);
         return ZMQNET_LATER;
     }

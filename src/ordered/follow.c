@@ -32,23 +32,23 @@ static struct zn_plan_replica look_at(const struct zmqnet_raft *r, int i, bool b
     const struct zn_raft_member *member = &p->listed;
     int f = zmqnet_peers_find(r->file, p->name);
     char text[ZN_ORDERED_CONTACT_MAX];
-    if (member->number == 0)
+    if (member->id == 0)
         return (struct zn_plan_replica){.wanted = by_file ? p->wanted : ZMQNET_ROLE_NONE,
                                         .up = p->member != 0 && p->is_up};
-    struct zn_raft_member_status progress = zn_raft_member_status(r->core, member->number);
+    struct zn_raft_member_status progress = zn_raft_member_status(r->core, member->id);
     struct zn_plan_replica replica = {
         .now = member->role,
-        .up = i == r->self || (p->is_up && progress.is_heard),
+        .up = i == r->self || (p->is_up && progress.is_active),
         .caught_up = progress.caught_up,
-        .renewed = p->member != member->number && r->now_us >= p->said_us + ZN_RAFT_ELECTION_US,
+        .renewed = p->member != member->id && r->now_us >= p->said_us + ZN_RAFT_ELECTION_US,
     };
     replica.wanted = replica.now == ZMQNET_ROLE_LEARNER ? ZMQNET_ROLE_MEMBER : replica.now;
     if (!by_file)
         return replica;
     replica.wanted = p->wanted;
     replica.moved =
-        f >= 0 && ((uint32_t)zn_ordered_contact(r->file, f, text) != member->text_bytes ||
-                   memcmp(text, member->text, member->text_bytes) != 0);
+        f >= 0 && ((uint32_t)zn_ordered_contact(r->file, f, text) != member->context_bytes ||
+                   memcmp(text, member->context, member->context_bytes) != 0);
     return replica;
 }
 
@@ -69,17 +69,17 @@ static void take_step(const struct zmqnet_raft *r, const struct zn_plan_step *st
     int m = zn_ordered_find_member(list, p->name), f = zmqnet_peers_find(r->file, p->name);
     bool is_new = m < 0 || look_at(r, step->replica, by_file).renewed;
     if (step->role == ZMQNET_ROLE_NONE) {
-        list->at[m] = list->at[--list->n];
+        list->members[m] = list->members[--list->n];
         return;
     }
     if (m < 0)
-        list->at[m = list->n++] = (struct zn_raft_member){0};
-    struct zn_raft_member *member = &list->at[m];
-    member->number = is_new ? p->member : member->number;
+        list->members[m = list->n++] = (struct zn_raft_member){0};
+    struct zn_raft_member *member = &list->members[m];
+    member->id = is_new ? p->member : member->id;
     member->role = step->role;
     if (by_file && f >= 0) {
-        member->text_bytes = (uint32_t)zn_ordered_contact(r->file, f, text);
-        member->text = text;
+        member->context_bytes = (uint32_t)zn_ordered_contact(r->file, f, text);
+        member->context = text;
     }
 }
 
@@ -127,7 +127,7 @@ void zn_ordered_change(struct zmqnet_raft *r)
     if (by_file && (step.what == ZMQNET_CHANGE_COMPLETE || leaves))
         prefer_leader(r);
     if (step.what != ZMQNET_CHANGE_BEGUN ||
-        (list.n == ZN_RAFT_MEMBERS_MAX && r->peers[step.replica].listed.number == 0))
+        (list.n == ZN_RAFT_MEMBERS_MAX && r->peers[step.replica].listed.id == 0))
         return;
     if (step.role == ZMQNET_ROLE_LEARNER)
         r->peers[step.replica].learns_us = r->now_us;
@@ -155,10 +155,10 @@ static void report_change(const struct zmqnet_raft *r, struct zmqnet_raft_status
 /* How much a learner has, and how long the rest takes if it goes on like that. */
 static void report_learner(const struct zmqnet_raft *r, int i, struct zmqnet_peer_status *p)
 {
-    struct zn_raft_member_status progress = zn_raft_member_status(r->core, r->peers[i].listed.number);
-    uint64_t last = zn_ordered_state(r).last, since_us = r->peers[i].learns_us;
-    uint64_t percent = progress.whole > 0 ? 100 * progress.part / progress.whole
-                                          : 100 * progress.match / (last + 1);
+    struct zn_raft_member_status progress = zn_raft_member_status(r->core, r->peers[i].listed.id);
+    uint64_t last = zn_ordered_state(r).last_index, since_us = r->peers[i].learns_us;
+    uint64_t percent = progress.snapshot_bytes > 0 ? 100 * progress.snapshot_offset / progress.snapshot_bytes
+                                          : 100 * progress.match_index / (last + 1);
     p->learned = (uint32_t)(percent < 99 ? percent : 99);
     if (since_us != 0 && percent > 0)
         p->learns_s = (uint32_t)((r->now_us - since_us) * (100 - p->learned) / percent / ZN_SECOND);

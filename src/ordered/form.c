@@ -71,7 +71,7 @@ static void begin(struct zmqnet_raft *r, uint64_t log_id)
 
 void zn_ordered_ask(struct zmqnet_raft *r, int to)
 {
-    uint64_t number = r->core ? zn_ordered_state(r).number : r->storage_id;
+    uint64_t number = r->core ? zn_ordered_state(r).member_id : r->storage_id;
     for (int i = 0; i < r->n; i++)
         if (i != r->self && (to < 0 || to == i))
             zn_ordered_send(r, i, ZN_ORDERED_ASK, &number, 1);
@@ -80,10 +80,10 @@ void zn_ordered_ask(struct zmqnet_raft *r, int to)
 void zn_ordered_tell(struct zmqnet_raft *r, int to, uint64_t asked)
 {
     struct zn_raft_status s = zn_ordered_state(r);
-    bool begins = s.members_index == r->origin.backup_index + 1 && zn_raft_configuration_has(s.members, asked);
+    bool begins = s.configuration_index == r->origin.backup_index + 1 && zn_raft_configuration_has(s.configuration, asked);
     const uint64_t numbers[] = {asked, r->peers[r->self].folder, r->origin.backup_id,
                                 begins          ? ZN_JOINS_AS_FOUNDER
-                                : s.leader != 0 ? ZN_JOINS_BY_LEADER
+                                : s.leader_id != 0 ? ZN_JOINS_BY_LEADER
                                                 : ZN_JOINS_NOT};
     zn_ordered_send(r, to, ZN_ORDERED_TELL, numbers, 4);
 }

@@ -46,11 +46,11 @@ static void add_members(const struct zn_raft_command *packed, struct zn_raft_con
     zn_raft_configuration_decode(packed, &list);
     for (int i = list.n - 1; i >= 0 && all->n < ZN_RAFT_MEMBERS_MAX; i--) {
         int k = 0;
-        while (k < all->n && !zn_ordered_is_at_address_of(&all->at[k], &list.at[i]))
+        while (k < all->n && !zn_ordered_is_at_address_of(&all->members[k], &list.members[i]))
             k++;
-        zn_raft_member_name(&list.at[i], name);
+        zn_raft_member_name(&list.members[i], name);
         if (k == all->n && zn_ordered_find_member(all, name) < 0)
-            all->at[all->n++] = list.at[i];
+            all->members[all->n++] = list.members[i];
     }
 }
 
@@ -69,8 +69,8 @@ static void keep_members(struct zmqnet_raft *r)
         return; /* the next change tries again */
     n += (size_t)snprintf(text, max, "%s%s", head, r->contact);
     for (int i = 0; i < all.n; i++) {
-        zn_raft_member_name(&all.at[i], name);
-        zn_ordered_text_of(&all.at[i], contact);
+        zn_raft_member_name(&all.members[i], name);
+        zn_ordered_text_of(&all.members[i], contact);
         if (strcmp(name, r->peers[r->self].name) != 0)
             n += (size_t)snprintf(text + n, max - n, ",%s", contact);
     }
@@ -88,7 +88,7 @@ void zn_ordered_tell_if_removed(struct zmqnet_raft *r, int to)
 {
     struct zn_ordered_peer *p = &r->peers[to];
     p->remind_us = 0;
-    if (to != r->self && p->listed.number != 0 && zmqnet_peers_find(r->file, p->name) < 0 &&
+    if (to != r->self && p->listed.id != 0 && zmqnet_peers_find(r->file, p->name) < 0 &&
         !zn_node_config_matches(r->node, p->number)) {
         zn_ordered_send(r, to, ZN_ORDERED_REMOVED, NULL, 0);
         p->remind_us = r->now_us + REMIND_US;
@@ -114,7 +114,7 @@ static void take_names(struct zmqnet_raft *r)
     for (int i = 0; i < (int)zmqnet_peers_count(r->file); i++)
         add_name(r, &list, zmqnet_peers_get(r->file, (size_t)i)->name);
     for (int i = 0; i < list.n; i++) {
-        zn_raft_member_name(&list.at[i], name);
+        zn_raft_member_name(&list.members[i], name);
         add_name(r, &list, name);
     }
     for (int i = 0; i < r->n; i++) {
@@ -123,7 +123,7 @@ static void take_names(struct zmqnet_raft *r)
         p->number = zn_node_find(r->node, p->name);
         p->wanted = f < 0 ? ZMQNET_ROLE_NONE : wanted_role(r, zmqnet_peers_get(r->file, (size_t)f));
         int m = zn_ordered_find_member(&list, p->name);
-        p->listed = m < 0 ? (struct zn_raft_member){0} : list.at[m];
+        p->listed = m < 0 ? (struct zn_raft_member){0} : list.members[m];
     }
     if (list.n > 0)
         keep_members(r);
@@ -158,7 +158,7 @@ struct zn_raft_command *zn_ordered_first_list(const struct zmqnet_raft *r)
         if (p->wanted == ZMQNET_ROLE_NONE)
             continue;
         int n = zn_ordered_contact(r->file, zmqnet_peers_find(r->file, p->name), text);
-        list.at[list.n++] = (struct zn_raft_member){p->folder, p->wanted, (uint32_t)n, text};
+        list.members[list.n++] = (struct zn_raft_member){p->folder, p->wanted, (uint32_t)n, text};
     }
     struct zn_raft_command *first = texts ? zn_raft_configuration_encode(&list) : NULL;
     free(texts);
@@ -179,13 +179,13 @@ bool zn_ordered_hear_number(struct zmqnet_raft *r, int from, uint64_t member)
 void zn_ordered_follow_list(struct zmqnet_raft *r)
 {
     struct zn_raft_status s = zn_ordered_state(r);
-    r->peers[r->self].member = s.number;
-    if (s.members == r->list)
+    r->peers[r->self].member = s.member_id;
+    if (s.configuration == r->list)
         return;
     zn_raft_command_drop(&r->list);
-    r->list = zn_raft_command_ref((struct zn_raft_command *)(uintptr_t)s.members);
+    r->list = zn_raft_command_ref((struct zn_raft_command *)(uintptr_t)s.configuration);
     take_names(r);
     for (int i = 0; i < r->n; i++)
-        if (i != r->self && r->peers[i].member < r->peers[i].listed.number)
-            r->peers[i].member = r->peers[i].listed.number;
+        if (i != r->self && r->peers[i].member < r->peers[i].listed.id)
+            r->peers[i].member = r->peers[i].listed.id;
 }

@@ -31,18 +31,18 @@ static void forget(struct zmqnet_raft *r, int to)
 static void send_some(struct zmqnet_raft *r, int to, struct zn_raft_message m)
 {
     const struct zn_wal_entries *old = &r->peers[to].old->old;
-    uint64_t skipped = m.index + 1 - old->first, left = old->entries.n - skipped, bytes = 0;
+    uint64_t skipped = m.append_entries.prev_log_index + 1 - old->first, left = old->entries.n - skipped, bytes = 0;
     const struct zn_raft_entry *e = old->entries.at + skipped;
-    m.index_term = skipped > 0 ? e[-1].term : old->before_term;
-    m.entries = e;
-    while (m.entries_n < left && m.entries_n < ZN_RAFT_MESSAGE_ENTRIES_MAX &&
+    m.append_entries.prev_log_term = skipped > 0 ? e[-1].term : old->before_term;
+    m.append_entries.entries = e;
+    while (m.append_entries.entries_n < left && m.append_entries.entries_n < ZN_RAFT_MESSAGE_ENTRIES_MAX &&
            bytes < ZN_RAFT_MESSAGE_BYTES_MAX) {
-        const struct zn_raft_command *c = e[m.entries_n++].command;
+        const struct zn_raft_command *c = e[m.append_entries.entries_n++].command;
         bytes += c ? c->bytes : 0;
     }
     zn_ordered_send_core(r, &m, NULL);
-    zn_raft_sent_from_wal(r->core, r->now_us, m.to, m.index, m.entries_n);
-    if (m.entries_n == left)
+    zn_raft_sent_from_wal(r->core, r->now_us, m.to, m.append_entries.prev_log_index, m.append_entries.entries_n);
+    if (m.append_entries.entries_n == left)
         forget(r, to);
 }
 
@@ -65,7 +65,7 @@ static void was_read(struct zn_job *job)
     if (o->old.entries.n > 0) {
         send_some(r, o->to, o->message);
     } else {
-        zn_raft_sent_from_wal(r->core, r->now_us, o->message.to, o->message.index, 0);
+        zn_raft_sent_from_wal(r->core, r->now_us, o->message.to, o->message.append_entries.prev_log_index, 0);
         forget(r, o->to);
     }
 }
@@ -76,17 +76,17 @@ void zn_old_send(struct zmqnet_raft *r, const struct zn_raft_action *a)
     struct zn_old *o = to < 0 ? NULL : r->peers[to].old;
     if (to < 0 || (o && !o->is_read))
         return; /* as if the message were lost */
-    uint64_t first = a->message.index + 1;
+    uint64_t first = a->message.append_entries.prev_log_index + 1;
     if (o && first >= o->old.first && first < o->old.first + o->old.entries.n) {
         send_some(r, to, a->message);
         return;
     }
     forget(r, to);
     struct zn_segment file;
-    uint64_t committed = zn_ordered_state(r).committed;
+    uint64_t committed = zn_ordered_state(r).commit_index;
     o = zn_wal_find(&r->wal, first, committed, &file) ? malloc(sizeof *o) : NULL;
     if (!o) {
-        zn_raft_sent_from_wal(r->core, r->now_us, a->message.to, a->message.index, 0);
+        zn_raft_sent_from_wal(r->core, r->now_us, a->message.to, a->message.append_entries.prev_log_index, 0);
         return;
     }
     *o = (struct zn_old){.to = to, .message = a->message, .file = file, .old.first = first};

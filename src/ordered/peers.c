@@ -31,7 +31,7 @@ int zn_ordered_find(const struct zmqnet_raft *r, uint64_t member)
 
 int zn_ordered_leader(const struct zmqnet_raft *r)
 {
-    return zn_ordered_find(r, zn_ordered_state(r).leader);
+    return zn_ordered_find(r, zn_ordered_state(r).leader_id);
 }
 
 /* ---- the list of members ---- */
@@ -50,14 +50,14 @@ int zn_ordered_contact(const zmqnet_peers *file, int i, char text[ZN_ORDERED_CON
 
 void zn_ordered_text_of(const struct zn_raft_member *m, char text[ZN_ORDERED_CONTACT_MAX])
 {
-    snprintf(text, ZN_ORDERED_CONTACT_MAX, "%.*s", (int)m->text_bytes, (const char *)m->text);
+    snprintf(text, ZN_ORDERED_CONTACT_MAX, "%.*s", (int)m->context_bytes, (const char *)m->context);
 }
 
 int zn_ordered_find_member(const struct zn_raft_configuration *list, const char *name)
 {
     char other[ZN_NAME_MAX + 1];
     for (int i = 0; i < list->n; i++) {
-        zn_raft_member_name(&list->at[i], other);
+        zn_raft_member_name(&list->members[i], other);
         if (strcmp(name, other) == 0)
             return i;
     }

@@ -36,10 +36,10 @@ static int open_core(struct zmqnet_raft *r, struct zn_raft_command *members, str
         .now_us = zn_clock_us(),
         .unix_us = zn_clock_read_us(CLOCK_REALTIME),
         .leases = r->options.leases,
-        .state = {.term = recovery->snapshot.term, .number = manifest->storage_id},
+        .state = {.term = recovery->snapshot.term, .member_id = manifest->storage_id},
         .snapshot = recovery->snapshot,
-        .members = members,
-        .begun = zn_snapshot_resume(&r->dir),
+        .configuration = members,
+        .partial = zn_snapshot_resume(&r->dir),
     };
     if (zn_raft_open(&recovery->core, &o) != 0)
         return zn_fault_io(fault, "", ENOMEM);
@@ -54,7 +54,7 @@ static int open_core(struct zmqnet_raft *r, struct zn_raft_command *members, str
      * because it has become the witness. */
     struct zn_raft_status s;
     zn_raft_status(recovery->core, &s);
-    if (r->origin.members && manifest->loss == 0 && s.last == r->origin.backup_index &&
+    if (r->origin.members && manifest->loss == 0 && s.last_index == r->origin.backup_index &&
         s.term == o.snapshot.term)
         zn_raft_bootstrap(recovery->core, r->origin.members);
     zn_raft_repair(recovery->core, manifest->loss);
@@ -315,7 +315,7 @@ void zn_recover_asked(struct zmqnet_raft *r, int from, struct zn_reader in)
     uint64_t asked_us;
     /* A leader knows what is committed only after an entry of its term (dissertation, 6.4). */
     if (!zn_get_all(&in, &asked_us, 1) || zn_ordered_leader(r) != r->self ||
-        s.needed != s.committed)
+        s.catch_up_index != s.commit_index)
         return;
     int voters_n = 0, heard_n = 0, complete_n = 0;
     for (int i = 0; i < r->n; i++) {
@@ -323,11 +323,11 @@ void zn_recover_asked(struct zmqnet_raft *r, int from, struct zn_reader in)
         if (!zn_raft_is_voter(member->role))
             continue;
         voters_n++;
-        const struct zn_raft_member_status progress = zn_raft_member_status(r->core, member->number);
-        if (i == from || (i != r->self && !(progress.is_heard && r->peers[i].is_up)))
+        const struct zn_raft_member_status progress = zn_raft_member_status(r->core, member->id);
+        if (i == from || (i != r->self && !(progress.is_active && r->peers[i].is_up)))
             continue;
         heard_n++;
-        if (member->role == ZMQNET_ROLE_MEMBER && progress.match >= s.committed)
+        if (member->role == ZMQNET_ROLE_MEMBER && progress.match_index >= s.commit_index)
             complete_n++;
     }
     const uint64_t answer[] = {asked_us, heard_n > voters_n / 2, complete_n > voters_n / 2};
@@ -359,8 +359,8 @@ static bool has_caught_up(const struct zmqnet_raft *r)
     if (s.role == ZMQNET_ROLE_WITNESS)
         return true;
     return (s.role == ZMQNET_ROLE_MEMBER || s.role == ZMQNET_ROLE_OBSERVER) && r->catch_up.done &&
-           s.members_index <= s.committed &&
-           s.members_index <= zn_raft_member_status(r->core, s.number).match;
+           s.configuration_index <= s.commit_index &&
+           s.configuration_index <= zn_raft_member_status(r->core, s.member_id).match_index;
 }
 
 void zn_recover_tick(struct zmqnet_raft *r)

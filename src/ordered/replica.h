@@ -442,7 +442,7 @@ static inline struct zn_raft_status zn_ordered_state(const struct zmqnet_raft *r
     if (r->core)
         zn_raft_status(r->core, &status);
     if (r->stopped || status.role == ZMQNET_ROLE_WITNESS)
-        status.leader = 0;
+        status.leader_id = 0;
     return status;
 }
 

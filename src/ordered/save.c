@@ -33,13 +33,13 @@ static void add_unapplied(struct zmqnet_raft *r)
     struct zn_save *s = &r->save;
     struct zn_raft_status state = zn_ordered_state(r);
     struct zn_raft_entry e = {0};
-    s->snapshot = (struct zn_raft_snapshot){.index = state.last, .term = state.term};
+    s->snapshot = (struct zn_raft_snapshot){.index = state.last_index, .term = state.term};
     s->members = zn_raft_command_ref(r->list);
     for (uint64_t i = atomic_load(&r->applied) + 1; (e.command = zn_raft_next_command(r->core, &i));
          i++)
         if (zn_raft_record_encode(&s->unapplied,
                           &(struct zn_raft_record){
-                              .state.number = 1, .first = i, .entries = &e, .entries_n = 1}) != 0)
+                              .state.member_id = 1, .first_index = i, .entries = &e, .entries_n = 1}) != 0)
             zn_ordered_say(r, ZN_STOPS, ZMQNET_ENOMEM, "out of memory: start the replica again");
 }
 
@@ -69,7 +69,7 @@ void zn_save_prepare(struct zmqnet_raft *r, uint64_t index)
 bool zn_save_ensure_state(struct zmqnet_raft *r, uint64_t index)
 {
     struct zn_raft_status s = zn_ordered_state(r);
-    bool has_all = r->unapplied_backup.index >= s.last && r->unapplied_backup.term == s.term;
+    bool has_all = r->unapplied_backup.index >= s.last_index && r->unapplied_backup.term == s.term;
     if (index != 0 && index == r->bad.snapshot)
         return false; /* repair.c saves it */
     if (index == 0 ? has_all : !r->options.sync || index == r->whole.index)

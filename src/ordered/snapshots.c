@@ -11,12 +11,12 @@ static bool start(struct zmqnet_raft *r, uint64_t whom, const struct zn_raft_mes
                   const void *bytes, void (*work)(struct zn_job *job),
                   void (*done)(struct zn_job *job))
 {
-    struct zn_part *p = malloc(sizeof *p + (size_t)m->bytes);
+    struct zn_part *p = malloc(sizeof *p + (size_t)m->install_snapshot.chunk_bytes);
     if (!p)
         return false;
     *p = (struct zn_part){.whom = whom, .message = *m};
     if (bytes)
-        memcpy(p->bytes, bytes, (size_t)m->bytes);
+        memcpy(p->bytes, bytes, (size_t)m->install_snapshot.chunk_bytes);
     zn_worker_put(&r->files, &p->job, r, work, done);
     return true;
 }
@@ -28,12 +28,12 @@ static void read_part(struct zn_job *job)
     struct zn_part *p = (struct zn_part *)job;
     const struct zn_raft_message *m = &p->message;
     struct zn_snapshot_reader reader;
-    size_t bytes = (size_t)m->bytes;
+    size_t bytes = (size_t)m->install_snapshot.chunk_bytes;
     const uint8_t *chunk;
-    job->rc = zn_snapshot_open(&reader, job->raft->dir.fd, zn_datafile_snapshot(m->index),
+    job->rc = zn_snapshot_open(&reader, job->raft->dir.fd, zn_datafile_snapshot(m->install_snapshot.last_index),
                                ZN_IO_CACHED, &job->fault);
     if (job->rc == 0)
-        job->rc = zn_snapshot_read_chunk(&reader, m->offset, &bytes, &chunk, &job->fault);
+        job->rc = zn_snapshot_read_chunk(&reader, m->install_snapshot.offset, &bytes, &chunk, &job->fault);
     if (job->rc == 0 && bytes > 0) {
         memcpy(p->bytes, chunk, bytes);
         p->got = bytes;
@@ -55,7 +55,7 @@ static void send_part(struct zn_job *job)
         zn_ordered_set_line(r, (int)p->whom, 0);
         if (job->rc != 0)
             zn_bad_file_note(r, &job->fault);
-        else if (p->got == p->message.bytes)
+        else if (p->got == p->message.install_snapshot.chunk_bytes)
             zn_ordered_send_core(r, &p->message, p->bytes);
     }
     free(p);
@@ -64,7 +64,7 @@ static void send_part(struct zn_job *job)
 void zn_snapshots_send_part(struct zmqnet_raft *r, const struct zn_raft_message *m)
 {
     int to = zn_ordered_find(r, m->to);
-    if (to >= 0 && m->index != r->bad.snapshot && zn_snapshots_read(r, (uint64_t)to, m, send_part))
+    if (to >= 0 && m->install_snapshot.last_index != r->bad.snapshot && zn_snapshots_read(r, (uint64_t)to, m, send_part))
         zn_ordered_set_line(r, to, ZN_LINE_READS);
 }
 
@@ -73,7 +73,7 @@ void zn_snapshots_send_part(struct zmqnet_raft *r, const struct zn_raft_message 
 static void write_part(struct zn_job *job)
 {
     const struct zn_part *p = (struct zn_part *)job;
-    zn_snapshot_receive(&job->raft->dir, p->message.offset, p->bytes, (size_t)p->message.bytes);
+    zn_snapshot_receive(&job->raft->dir, p->message.install_snapshot.offset, p->bytes, (size_t)p->message.install_snapshot.chunk_bytes);
 }
 
 static void free_job(struct zn_job *job) { free(job); }

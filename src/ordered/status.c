@@ -52,11 +52,11 @@ void zn_ordered_report(struct zmqnet_raft *r)
         return;
     r->report_us = r->now_us + ZN_RAFT_REPORT_US;
     for (int i = 0; i < r->n; i++) {
-        uint64_t member = r->peers[i].listed.number;
+        uint64_t member = r->peers[i].listed.id;
         if (member == 0)
             continue;
         numbers[n++] = member;
-        numbers[n++] = zn_raft_member_status(r->core, member).match;
+        numbers[n++] = zn_raft_member_status(r->core, member).match_index;
     }
     for (int to = 0; to < r->n; to++)
         if (to != r->self && r->peers[to].wanted != ZMQNET_ROLE_WITNESS)
@@ -80,7 +80,7 @@ uint64_t zn_ordered_synced_at(const struct zmqnet_raft *r, int i)
     if (!r->core)
         return 0;
     if (i == r->self || leader == r->self)
-        return zn_raft_member_status(r->core, r->peers[i].member).match;
+        return zn_raft_member_status(r->core, r->peers[i].member).match_index;
     return leader >= 0 && leader == r->reporter ? r->peers[i].reported : 0;
 }
 
@@ -137,14 +137,14 @@ static void look_at_round(struct zmqnet_raft *r, const struct zn_raft_status *s)
 {
     struct zn_catch_up *c = &r->catch_up;
     uint64_t applied = atomic_load(&r->applied);
-    if (s->leader == 0)
+    if (s->leader_id == 0)
         return;
     c->led_us = r->now_us;
-    if (applied < s->needed && r->now_us < c->begun_us + 2 * ZN_RAFT_ELECTION_US)
+    if (applied < s->catch_up_index && r->now_us < c->begun_us + 2 * ZN_RAFT_ELECTION_US)
         return;
-    c->done = applied >= s->needed || applied >= c->index;
+    c->done = applied >= s->catch_up_index || applied >= c->index;
     c->was_done |= c->done;
-    c->index = s->needed;
+    c->index = s->catch_up_index;
     c->begun_us = r->now_us;
 }
 
@@ -189,14 +189,14 @@ void zn_ordered_publish(struct zmqnet_raft *r)
         .name = r->options.name,
         .leader = leader < 0 ? "" : r->peers[leader].name,
         .term = s.term,
-        .last = s.last,
-        .committed = s.committed,
+        .last = s.last_index,
+        .committed = s.commit_index,
         .disk_bytes = r->disk_bytes,
         .ready = is_ready(r),
         .healing = is_healing(r),
         .changing = "",
         .differs_since = r->comparison.differs != ZN_DIFFERS_NOT ? r->comparison.different : 0,
-        .missing = s.missing,
+        .missing = s.missing_index,
         .disk_error = (uint32_t)disk_error(r),
     };
     /* Only the loop writes. */

@@ -163,14 +163,14 @@ static void act(struct zmqnet_raft *r, const struct zn_raft_action *a)
 {
     switch (a->type) {
     case ZN_RAFT_ACT_SEND:
-        if (a->message.kind != ZN_RAFT_MSG_INSTALL_SNAPSHOT || a->message.bytes == 0)
+        if (a->message.type != ZN_RAFT_MSG_INSTALL_SNAPSHOT || a->message.install_snapshot.chunk_bytes == 0)
             zn_ordered_send_core(r, &a->message, NULL);
-        else if (a->message.offset > 0 || zn_save_ensure_state(r, a->message.index))
+        else if (a->message.install_snapshot.offset > 0 || zn_save_ensure_state(r, a->message.install_snapshot.last_index))
             zn_snapshots_send_part(r, &a->message);
         return;
     case ZN_RAFT_ACT_SEND_FROM_WAL: zn_old_send(r, a); return;
     case ZN_RAFT_ACT_APPLY: commit(&r->callbacks, a); return;
-    case ZN_RAFT_ACT_READ: zn_reads_confirm(r, a->ticket, a->index); return;
+    case ZN_RAFT_ACT_READ: zn_reads_confirm(r, a->read_id, a->index); return;
     case ZN_RAFT_ACT_TAKE_SNAPSHOT:
         zn_old_forget(r);
         zn_save_prepare(r, a->index);
@@ -234,7 +234,7 @@ static void core_tick(struct zmqnet_raft *r)
         zn_save_prepare(r, r->latest + 1);
     /* Each save of a witness replaces all that came before. */
     struct zn_raft_status s = zn_ordered_state(r);
-    if (s.role == ZMQNET_ROLE_WITNESS && s.last == s.snapshot &&
+    if (s.role == ZMQNET_ROLE_WITNESS && s.last_index == s.snapshot_index &&
         zn_wal_wants_snapshot(&r->wal, WITNESS_FILES_MAX))
         zn_snapshots_prune(r, &(struct zn_raft_snapshot){.index = r->latest});
     if (zn_raft_next_us(r->core) <= r->now_us)
@@ -261,7 +261,7 @@ static uint64_t next_us(const struct zmqnet_raft *r)
 /* Core has found that others know more of this replica than its folder. The leader has to hear the new number. */
 static void look_at_number(struct zmqnet_raft *r)
 {
-    uint64_t number = zn_ordered_state(r).number;
+    uint64_t number = zn_ordered_state(r).member_id;
     if (r->number != 0 && number != r->number) {
         zn_ordered_ask(r, -1);
         zn_ordered_say(r, ZN_GOES_ON, ZMQNET_ECONFIG,

@@ -1,18 +1,38 @@
 /* SPDX-License-Identifier: MIT */
 #include "raft/codec.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/le64.h"
 #include "zmqnet_raft.h"
 
-enum { STATE_NUMBERS = 7, SAVE_NUMBERS = 3, PROMISE_NUMBERS = 5, ENTRY_NUMBERS = 5 };
-static_assert(sizeof(struct zn_raft_hard_state) == 8 * STATE_NUMBERS, "nothing but numbers");
-static_assert(sizeof(struct zn_raft_promise) == 8 * PROMISE_NUMBERS, "nothing but numbers");
-enum { HEAD_NUMBERS = 4, MESSAGE_NUMBERS = 12 }; /* of a message */
-static_assert(sizeof((struct zn_raft_message *)0)->numbers == 8 * MESSAGE_NUMBERS, "all of them");
-#define NO_COMMAND UINT64_MAX /* in place of the length */
+enum {
+    WORD_BYTES = 8,
+    ENTRY_HEADER_BYTES = 5 * WORD_BYTES,
+    RECORD_HEADER_BYTES = 10 * WORD_BYTES,
+    PROMISE_BYTES = 5 * WORD_BYTES,
+    FRAME_HEADER_BYTES = 16 * WORD_BYTES,
+};
+
+/* In place of the length of a command. */
+#define NO_COMMAND UINT64_MAX
+
+static void put_word(uint8_t **at, uint64_t word)
+{
+    zn_le64_put(*at, word);
+    *at += WORD_BYTES;
+}
+
+/* The caller has checked the length. */
+static uint64_t get_word(struct zn_reader *r)
+{
+    assert(r->end - r->at >= WORD_BYTES);
+    uint64_t word = zn_le64_get(r->at);
+    r->at += WORD_BYTES;
+    return word;
+}
 
 /* ---- entries ---- */
 
@@ -20,7 +40,7 @@ static size_t entries_bytes(const struct zn_raft_entry *entries, uint32_t n)
 {
     size_t bytes = 0;
     for (uint32_t i = 0; i < n; i++)
-        bytes += 8 * ENTRY_NUMBERS + (entries[i].command ? entries[i].command->bytes : 0);
+        bytes += ENTRY_HEADER_BYTES + zn_raft_entry_bytes(&entries[i]);
     return bytes;
 }
 
@@ -28,37 +48,54 @@ static void put_entries(uint8_t **at, const struct zn_raft_entry *entries, uint3
 {
     static const struct zn_raft_command none = {0};
     for (uint32_t i = 0; i < n; i++) {
-        const struct zn_raft_command *c = entries[i].command ? entries[i].command : &none;
-        uint64_t bytes = c == &none ? NO_COMMAND : c->bytes;
-        zn_put_all(at, (uint64_t[]){entries[i].term, bytes, c->id.origin, c->id.seq, c->since},
-                   ENTRY_NUMBERS);
+        const struct zn_raft_command *c = entries[i].command;
+        put_word(at, entries[i].term);
+        put_word(at, c ? c->bytes : NO_COMMAND);
+        if (!c)
+            c = &none;
+        put_word(at, c->id.origin);
+        put_word(at, c->id.seq);
+        put_word(at, c->since);
         memcpy(*at, c->body, c->bytes);
         *at += c->bytes;
     }
 }
 
-static int get_entries(struct zn_reader *r, uint64_t n, struct zn_entries *entries)
+static int get_entry(struct zn_reader *r, struct zn_raft_entry *entry)
 {
-    uint64_t e[ENTRY_NUMBERS];
-    if (n > zn_reader_left(r) / sizeof e)
+    if (zn_reader_left(r) < ENTRY_HEADER_BYTES)
         return ZMQNET_EPROTO;
-    entries->at = n > 0 ? calloc((size_t)n, sizeof *entries->at) : NULL;
-    if (n > 0 && !entries->at)
+    struct zmqnet_id id;
+    entry->term = get_word(r);
+    uint64_t bytes = get_word(r);
+    id.origin = get_word(r);
+    id.seq = get_word(r);
+    uint64_t since = get_word(r);
+    if (bytes == NO_COMMAND && id.origin == 0 && id.seq == 0 && since == 0)
+        return 0;
+    if (bytes > zn_reader_left(r) || bytes > ZMQNET_ENTRY_MAX)
+        return ZMQNET_EPROTO;
+    entry->command = zn_raft_command_new(id, since, r->at, (uint32_t)bytes);
+    if (!entry->command)
+        return ZMQNET_ENOMEM;
+    r->at += bytes;
+    return 0;
+}
+
+static int get_entries(struct zn_reader *r, uint32_t n, struct zn_entries *entries)
+{
+    assert(entries->n == 0);
+    if (n == 0)
+        return 0;
+    if (n > zn_reader_left(r) / ENTRY_HEADER_BYTES)
+        return ZMQNET_EPROTO;
+    entries->at = calloc(n, sizeof *entries->at);
+    if (!entries->at)
         return ZMQNET_ENOMEM;
     for (; entries->n < n; entries->n++) {
-        struct zn_raft_entry *entry = &entries->at[entries->n];
-        if (!zn_get_all(r, e, ENTRY_NUMBERS))
-            return ZMQNET_EPROTO;
-        entry->term = e[0];
-        if (e[1] == NO_COMMAND && e[2] == 0 && e[3] == 0 && e[4] == 0)
-            continue;
-        if (e[1] > zn_reader_left(r) || e[1] > ZMQNET_ENTRY_MAX)
-            return ZMQNET_EPROTO;
-        entry->command =
-            zn_raft_command_new((struct zmqnet_id){e[2], e[3]}, e[4], r->at, (uint32_t)e[1]);
-        if (!entry->command)
-            return ZMQNET_ENOMEM;
-        r->at += e[1];
+        int rc = get_entry(r, &entries->at[entries->n]);
+        if (rc != 0)
+            return rc;
     }
     return 0;
 }
@@ -71,96 +108,187 @@ void zn_entries_free(struct zn_entries *e)
     *e = (struct zn_entries){0};
 }
 
-/* ---- saves ---- */
+/* ---- WAL records ---- */
 
-int zn_raft_record_encode(struct zn_bytes *b, const struct zn_raft_record *s)
+int zn_raft_record_encode(struct zn_bytes *b, const struct zn_raft_record *record)
 {
-    uint64_t counts = s->entries_n | (uint64_t)s->promises_n << 32;
-    uint8_t *at =
-        zn_bytes_add(b, sizeof s->state + 8 * SAVE_NUMBERS + s->promises_n * sizeof *s->promises +
-                            entries_bytes(s->entries, s->entries_n));
+    assert(record->promises_n <= ZN_RAFT_PEERS_MAX);
+    size_t bytes = RECORD_HEADER_BYTES + record->promises_n * PROMISE_BYTES +
+                   entries_bytes(record->entries, record->entries_n);
+    uint8_t *at = zn_bytes_add(b, bytes);
     if (!at)
         return ZMQNET_ENOMEM;
-    zn_put_all(&at, (const uint64_t *)&s->state, STATE_NUMBERS);
-    zn_put_all(&at, (uint64_t[]){s->first, s->before_term, counts}, SAVE_NUMBERS);
-    zn_put_all(&at, (const uint64_t *)s->promises, s->promises_n * PROMISE_NUMBERS);
-    put_entries(&at, s->entries, s->entries_n);
+    const uint8_t *end = at + bytes;
+    put_word(&at, record->state.term);
+    put_word(&at, record->state.voted_for);
+    put_word(&at, record->state.member_id);
+    put_word(&at, record->state.leases);
+    put_word(&at, record->state.loss);
+    put_word(&at, record->state.witnessed_index);
+    put_word(&at, record->state.witnessed_term);
+    put_word(&at, record->first_index);
+    put_word(&at, record->prev_term);
+    put_word(&at, (uint64_t)record->promises_n << 32 | record->entries_n);
+    for (uint32_t i = 0; i < record->promises_n; i++) {
+        put_word(&at, record->promises[i].member_id);
+        put_word(&at, record->promises[i].term);
+        put_word(&at, record->promises[i].voted_for);
+        put_word(&at, record->promises[i].log_index);
+        put_word(&at, record->promises[i].log_term);
+    }
+    put_entries(&at, record->entries, record->entries_n);
+    assert(at == end);
     return 0;
 }
 
-int zn_raft_record_decode(struct zn_reader *r, struct zn_raft_record *s, struct zn_entries *entries,
-                 struct zn_raft_promise *promises)
+int zn_raft_record_decode(struct zn_reader *r, struct zn_raft_record *record,
+                          struct zn_entries *entries, struct zn_raft_promise *promises)
 {
-    uint64_t n[SAVE_NUMBERS];
-    *s = (struct zn_raft_record){.promises = promises};
-    if (!zn_get_all(r, (uint64_t *)&s->state, STATE_NUMBERS) || !zn_get_all(r, n, SAVE_NUMBERS) ||
-        s->state.number == 0 || s->state.leases > 1 || n[2] >> 32 > ZN_RAFT_PEERS_MAX)
+    *record = (struct zn_raft_record){.promises = promises};
+    if (zn_reader_left(r) < RECORD_HEADER_BYTES)
         return ZMQNET_EPROTO;
-    s->first = n[0];
-    s->before_term = n[1];
-    s->promises_n = (uint32_t)(n[2] >> 32);
-    if (!zn_get_all(r, (uint64_t *)promises, s->promises_n * PROMISE_NUMBERS))
+    record->state.term = get_word(r);
+    record->state.voted_for = get_word(r);
+    record->state.member_id = get_word(r);
+    record->state.leases = get_word(r);
+    record->state.loss = get_word(r);
+    record->state.witnessed_index = get_word(r);
+    record->state.witnessed_term = get_word(r);
+    record->first_index = get_word(r);
+    record->prev_term = get_word(r);
+    uint64_t counts = get_word(r);
+    uint32_t promises_n = (uint32_t)(counts >> 32);
+    uint32_t entries_n = (uint32_t)counts;
+    if (record->state.member_id == 0 || record->state.leases > 1)
         return ZMQNET_EPROTO;
-    int rc = get_entries(r, (uint32_t)n[2], entries);
-    s->entries = entries->at;
-    s->entries_n = entries->n;
+    if (promises_n > ZN_RAFT_PEERS_MAX || zn_reader_left(r) < promises_n * PROMISE_BYTES)
+        return ZMQNET_EPROTO;
+    for (uint32_t i = 0; i < promises_n; i++) {
+        promises[i].member_id = get_word(r);
+        promises[i].term = get_word(r);
+        promises[i].voted_for = get_word(r);
+        promises[i].log_index = get_word(r);
+        promises[i].log_term = get_word(r);
+    }
+    record->promises_n = promises_n;
+    int rc = get_entries(r, entries_n, entries);
+    record->entries = entries->at;
+    record->entries_n = entries->n;
     return rc;
+}
+
+/* ---- frames ---- */
+
+size_t zn_raft_frame_bytes(const struct zn_raft_frame *f)
+{
+    return FRAME_HEADER_BYTES + (size_t)f->bytes + entries_bytes(f->entries, f->entries_n);
+}
+
+void zn_raft_frame_encode(uint8_t *at, const struct zn_raft_frame *f, const void *chunk)
+{
+    assert(f->bytes == 0 || f->entries_n == 0);
+    put_word(&at, f->type);
+    put_word(&at, f->reject);
+    put_word(&at, f->leases);
+    put_word(&at, f->entries_n);
+    put_word(&at, f->from);
+    put_word(&at, f->to);
+    put_word(&at, f->term);
+    put_word(&at, f->index);
+    put_word(&at, f->log_term);
+    put_word(&at, f->hint);
+    put_word(&at, f->commit);
+    put_word(&at, f->round);
+    put_word(&at, f->request_id);
+    put_word(&at, f->offset);
+    put_word(&at, f->bytes);
+    put_word(&at, f->total);
+    if (f->bytes > 0)
+        memcpy(at, chunk, (size_t)f->bytes);
+    else
+        put_entries(&at, f->entries, f->entries_n);
+}
+
+static uint32_t entries_max(enum zn_raft_message_type type)
+{
+    switch (type) {
+    case ZN_RAFT_MSG_APPEND_ENTRIES: return UINT32_MAX;
+    case ZN_RAFT_MSG_RECOVERY_RESPONSE:
+    case ZN_RAFT_MSG_WITNESS: return 1; /* a configuration */
+    default: return 0;
+    }
+}
+
+static bool get_frame_header(struct zn_reader *r, struct zn_raft_frame *f)
+{
+    if (zn_reader_left(r) < FRAME_HEADER_BYTES)
+        return false;
+    uint64_t type = get_word(r);
+    uint64_t reject = get_word(r);
+    uint64_t leases = get_word(r);
+    uint64_t entries_n = get_word(r);
+    if (type > ZN_RAFT_MSG_TIMEOUT_NOW || reject > 1 || leases > 1)
+        return false;
+    f->type = (enum zn_raft_message_type)type;
+    if (entries_n > entries_max(f->type))
+        return false;
+    f->reject = reject == 1;
+    f->leases = leases == 1;
+    f->entries_n = (uint32_t)entries_n;
+    f->from = get_word(r);
+    f->to = get_word(r);
+    f->term = get_word(r);
+    f->index = get_word(r);
+    f->log_term = get_word(r);
+    f->hint = get_word(r);
+    f->commit = get_word(r);
+    f->round = get_word(r);
+    f->request_id = get_word(r);
+    f->offset = get_word(r);
+    f->bytes = get_word(r);
+    f->total = get_word(r);
+    return f->bytes == 0 || f->type == ZN_RAFT_MSG_INSTALL_SNAPSHOT;
+}
+
+/* Checks the form only; validate.c checks the values. */
+int zn_raft_frame_decode(struct zn_reader *r, struct zn_raft_frame *f, struct zn_entries *entries,
+                         const void **chunk)
+{
+    *chunk = NULL;
+    if (!get_frame_header(r, f))
+        return ZMQNET_EPROTO;
+    int rc = get_entries(r, f->entries_n, entries);
+    if (rc != 0)
+        return rc;
+    f->entries = entries->at;
+    if (zn_reader_left(r) != f->bytes)
+        return ZMQNET_EPROTO;
+    if (f->type == ZN_RAFT_MSG_INSTALL_SNAPSHOT)
+        *chunk = r->at;
+    r->at = r->end;
+    return 0;
 }
 
 /* ---- messages ---- */
 
-static bool has_part(const struct zn_raft_message *m)
-{
-    return m->kind == ZN_RAFT_MSG_INSTALL_SNAPSHOT && m->bytes > 0;
-}
-
 size_t zn_raft_message_bytes(const struct zn_raft_message *m)
 {
-    return 8 * (HEAD_NUMBERS + MESSAGE_NUMBERS) +
-           (has_part(m) ? (size_t)m->bytes : entries_bytes(m->entries, m->entries_n));
+    const struct zn_raft_frame f = zn_raft_frame_pack(m);
+    return zn_raft_frame_bytes(&f);
 }
 
-void zn_raft_message_encode(uint8_t *at, const struct zn_raft_message *m, const void *part)
+void zn_raft_message_encode(uint8_t *at, const struct zn_raft_message *m, const void *chunk)
 {
-    zn_put_all(&at, (uint64_t[]){m->kind, m->refused, m->leases, m->entries_n}, HEAD_NUMBERS);
-    zn_put_all(&at, m->numbers, MESSAGE_NUMBERS);
-    if (has_part(m))
-        memcpy(at, part, (size_t)m->bytes);
-    else
-        put_entries(&at, m->entries, m->entries_n);
+    const struct zn_raft_frame f = zn_raft_frame_pack(m);
+    zn_raft_frame_encode(at, &f, chunk);
 }
 
-/* Whether the message has what its kind has. Core checks the numbers: raft/validate.c. */
-static bool is_whole(const struct zn_raft_message *m, uint64_t entries_n, size_t bytes)
+int zn_raft_message_decode(struct zn_reader *r, struct zn_raft_message *m,
+                           struct zn_entries *entries, const void **chunk)
 {
-    if (m->kind == ZN_RAFT_MSG_INSTALL_SNAPSHOT)
-        return entries_n == 0 && m->bytes == bytes;
-    return m->bytes == 0 && (entries_n == 0 || m->kind == ZN_RAFT_MSG_APPEND_ENTRIES ||
-                             (entries_n == 1 &&
-                              (m->kind == ZN_RAFT_MSG_RECOVERY_RESPONSE || m->kind == ZN_RAFT_MSG_WITNESS)));
-}
-
-int zn_raft_message_decode(struct zn_reader *r, struct zn_raft_message *m, struct zn_entries *entries,
-                    const void **part)
-{
-    uint64_t head[HEAD_NUMBERS]; /* kind, refused, leases, entries_n */
-    *part = NULL;
-    *m = (struct zn_raft_message){0};
-    if (!zn_get_all(r, head, HEAD_NUMBERS) || !zn_get_all(r, m->numbers, MESSAGE_NUMBERS) ||
-        head[0] > ZN_RAFT_MSG_TIMEOUT_NOW || head[1] > 1 || head[2] > 1 || head[3] > UINT32_MAX)
-        return ZMQNET_EPROTO;
-    m->kind = (enum zn_raft_message_type)head[0];
-    m->refused = head[1] == 1;
-    m->leases = head[2] == 1;
-    if (!is_whole(m, head[3], zn_reader_left(r)))
-        return ZMQNET_EPROTO;
-    if (m->kind == ZN_RAFT_MSG_INSTALL_SNAPSHOT) {
-        *part = r->at;
-        r->at = r->end;
-        return 0;
-    }
-    int rc = get_entries(r, head[3], entries);
-    m->entries = entries->at;
-    m->entries_n = entries->n;
-    return rc != 0 ? rc : zn_reader_left(r) == 0 ? 0 : ZMQNET_EPROTO;
+    struct zn_raft_frame f;
+    int rc = zn_raft_frame_decode(r, &f, entries, chunk);
+    if (rc == 0)
+        *m = zn_raft_frame_unpack(&f);
+    return rc;
 }

@@ -1,101 +1,149 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Changes of the members (dissertation, chapter 4). A list is in effect as soon as it is in the log, committed or not. Two
- * lists that follow each other differ in one voter, so each majority of the one has a replica of each majority of the other.
- *
- * That holds only for the last list and the next one. So a change has to be committed before the next one begins, and a new
- * leader first commits an entry of its own: else an earlier leader's list, which nobody else had, may come back and meet one
- * that differs in two voters (the flaw that Ongaro reported in 2015).
+ * Membership changes, one voter at a time (4.1). Any majorities of two consecutive configurations
+ * overlap, so there is no joint consensus.
  */
 #include "raft/internal.h"
 
-/* Has answered this leader within an election time-out. */
-static bool is_heard(const struct zn_raft *r, int i)
+#include <assert.h>
+
+static bool is_active(const struct zn_raft *r, int slot)
 {
-    const struct zn_raft_peer *p = &r->peers[i];
-    if (zn_raft_has(r->witnesses, i) && !r->needs_witness)
-        return !p->gone; /* nobody has called on it */
-    return !p->gone && p->round > 0 && r->now_us < p->heard_us + zn_raft_patience_us(r, i);
+    const struct zn_raft_peer *peer = &r->tracker.peers[slot];
+    if (peer->disconnected)
+        return false;
+    if (zn_raft_has(r->tracker.witnesses, slot) && !r->leader.needs_witness)
+        return true; /* it gets no heartbeats to answer */
+    return peer->progress.acked_round > 0 && zn_raft_in_contact(r, slot);
 }
 
-/* Whether the leader has to finish something before. */
-static bool is_busy(const struct zn_raft *r)
+/* A round of catching up takes less than an election timeout (4.2.1). */
+static bool has_caught_up(const struct zn_raft *r, int slot)
 {
-    return r->transfer >= 0 || r->list_index > r->commit ||
-           zn_raft_log_term(&r->log, r->commit) != r->state.term;
+    return r->tracker.peers[slot].progress.catch_up.took_us < zn_raft_timeout_us(r, slot);
 }
 
-/*
- * Returns 0, ZMQNET_EINVAL, or ZMQNET_ESTATE if a new voter has not caught up.
- *
- * A voter that shall observe has to leave the list before. Else it might have the only copy of that list, and the others
- * need the vote of the longest log. A witness has nothing to learn, and comes and goes as a witness.
- */
-static int find_voters(struct zn_raft *r, const struct zn_raft_configuration *next, uint64_t *voters)
+static bool may_start_change(const struct zn_raft *r)
+{
+    if (r->role != ZN_RAFT_ROLE_LEADER || r->leader.transferee != ZN_RAFT_NO_SLOT)
+        return false;
+    /* Only consecutive configurations overlap, so the previous one has to be committed (4.1). */
+    if (r->tracker.configuration_index > r->commit_index)
+        return false;
+    /* Otherwise an earlier leader's uncommitted configuration may come back, and differ from the
+     * new one in two voters (Ongaro's correction to 4.1, raft-dev, July 2015). */
+    return zn_raft_committed_in_term(r);
+}
+
+/* Whether a replica may take this role. Returns 0, ZMQNET_EINVAL or ZMQNET_ESTATE. */
+static int check_role(const struct zn_raft *r, int slot, enum zmqnet_role role)
+{
+    bool is_member = slot != ZN_RAFT_NO_SLOT && zn_raft_has(r->tracker.members, slot);
+    /* Ours: a voter is removed before it takes another role. A demoted one might get the only copy
+     * of the new configuration, and then neither vote for a shorter log nor win itself. */
+    if (is_member && zn_raft_has(r->tracker.voters, slot))
+        return role == r->tracker.peers[slot].role ? 0 : ZMQNET_EINVAL;
+    if (!zn_raft_is_voter(role))
+        return 0;
+    /* A witness has nothing to catch up on, and joins directly. */
+    if (role == ZMQNET_ROLE_WITNESS)
+        return is_member ? ZMQNET_EINVAL : 0;
+    /* A full member first catches up without a vote (4.2.1). */
+    if (!is_member)
+        return ZMQNET_EINVAL;
+    return has_caught_up(r, slot) ? 0 : ZMQNET_ESTATE;
+}
+
+/* Finds the set of voters of `next`. Returns as check_role(). */
+static int check_change(struct zn_raft *r, const struct zn_raft_configuration *next,
+                        uint64_t *voters)
 {
     *voters = 0;
-    for (int k = 0; k < next->n; k++) {
-        const struct zn_raft_member *m = &next->at[k];
-        bool witness = m->role == ZMQNET_ROLE_WITNESS, votes = zn_raft_is_voter(m->role);
-        int i = witness ? zn_raft_meet(r, m->number) : zn_raft_find(r, m->number);
-        bool voted = i >= 0 && zn_raft_has(r->voters, i);
-        if (!votes && !voted)
-            continue;
-        if (!votes || i < 0 ||
-            witness != (voted ? zn_raft_has(r->witnesses, i) : !zn_raft_has(r->members, i)))
-            return ZMQNET_EINVAL;
-        if (!voted && !witness && r->peers[i].lag_us >= zn_raft_patience_us(r, i))
-            return ZMQNET_ESTATE;
-        *voters |= zn_raft_bit(i);
+    for (int i = 0; i < next->n; i++) {
+        const struct zn_raft_member *member = &next->members[i];
+        int slot;
+        if (member->role == ZMQNET_ROLE_WITNESS)
+            slot = zn_raft_find_or_add(r, member->id);
+        else
+            slot = zn_raft_find(r, member->id);
+        int rc = check_role(r, slot, member->role);
+        if (rc != 0)
+            return rc;
+        if (zn_raft_is_voter(member->role)) {
+            assert(slot != ZN_RAFT_NO_SLOT);
+            *voters |= zn_raft_bit(slot);
+        }
     }
-    return __builtin_popcountll(*voters ^ r->voters) > 1 ? ZMQNET_EINVAL : 0;
-}
-
-int zn_raft_propose_configuration(struct zn_raft *r, uint64_t now_us, struct zn_raft_command *members)
-{
-    struct zn_raft_configuration next;
-    uint64_t voters, heard = zn_raft_bit(ZN_RAFT_SELF), before = r->members;
-    r->now_us = now_us;
-    if (r->role != ZN_RAFT_ROLE_LEADER || is_busy(r))
-        return ZMQNET_ESTATE;
-    if (!zn_raft_is_configuration(members) || !zn_raft_configuration_decode(members, &next))
+    if (__builtin_popcountll(*voters ^ r->tracker.voters) > 1)
         return ZMQNET_EINVAL;
-    int rc = find_voters(r, &next, &voters);
-    if (rc != 0)
-        return rc;
-    /* A new witness has not answered yet, and may be taking another number: the others have to be a majority without it. */
-    for (int i = 1; i < r->n; i++)
-        heard |= is_heard(r, i) ? zn_raft_bit(i) : 0;
-    if (!zn_raft_majority(voters, heard))
-        return ZMQNET_ENOQUORUM;
-    if (!zn_raft_has(voters, ZN_RAFT_SELF)) {
-        (void)!zn_raft_transfer_leadership(r, now_us, 0);
-        return ZMQNET_ESTATE;
-    }
-    if (!zn_raft_has_room(r))
-        return ZMQNET_EFULL;
-    zn_raft_log_append(&r->log, (struct zn_raft_entry){r->state.term, members});
-    zn_raft_use_log(r);
-    for (int i = 1; i < r->n; i++)
-        if (zn_raft_has(r->members & ~before, i))
-            zn_raft_begin_peer(r, i);
-    zn_raft_advance(r);
     return 0;
 }
 
-struct zn_raft_member_status zn_raft_member_status(const struct zn_raft *r, uint64_t member)
+/* Ours: no change may make the log unavailable. A new witness does not count: it has not responded
+ * yet, and may be about to take another member id. */
+static bool has_active_majority(const struct zn_raft *r, uint64_t voters)
 {
-    int i = zn_raft_find(r, member);
-    struct zn_raft_member_status progress = {0};
-    if (i == ZN_RAFT_SELF) {
-        progress.match = r->log.synced;
-        progress.is_heard = progress.caught_up = true;
-    } else if (i > 0 && r->role == ZN_RAFT_ROLE_LEADER && zn_raft_has(r->members, i)) {
-        const struct zn_raft_peer *p = &r->peers[i];
-        bool copies = p->flow == ZN_RAFT_FLOW_SNAPSHOT;
-        progress = (struct zn_raft_member_status){p->match, copies ? p->offset : 0,
-                                             copies ? p->snapshot.bytes : 0, is_heard(r, i),
-                                             p->lag_us < zn_raft_patience_us(r, i)};
+    uint64_t active = zn_raft_bit(ZN_RAFT_SELF);
+    for (int slot = 1; slot < r->tracker.n; slot++)
+        if (is_active(r, slot))
+            active |= zn_raft_bit(slot);
+    return zn_raft_majority(voters, active);
+}
+
+int zn_raft_propose_configuration(struct zn_raft *r, uint64_t now_us,
+                                  struct zn_raft_command *configuration)
+{
+    r->now_us = now_us;
+    if (!may_start_change(r))
+        return ZMQNET_ESTATE;
+    struct zn_raft_configuration next;
+    if (!zn_raft_is_configuration(configuration) ||
+        !zn_raft_configuration_decode(configuration, &next))
+        return ZMQNET_EINVAL;
+    uint64_t voters;
+    int rc = check_change(r, &next, &voters);
+    if (rc != 0)
+        return rc;
+    if (!has_active_majority(r, voters))
+        return ZMQNET_ENOQUORUM;
+    /* A leader leaves its own removal to its successor (4.2.2). */
+    if (!zn_raft_has(voters, ZN_RAFT_SELF)) {
+        zn_raft_resign(r);
+        return ZMQNET_ESTATE;
     }
-    return progress;
+    if (!zn_raft_reserve_entry(r))
+        return ZMQNET_EFULL;
+
+    uint64_t old_members = r->tracker.members;
+    zn_raft_log_append(&r->log, (struct zn_raft_entry){r->state.term, configuration});
+    zn_raft_refresh_configuration(r);
+    for (int slot = 1; slot < r->tracker.n; slot++)
+        if (zn_raft_has(r->tracker.members & ~old_members, slot))
+            zn_raft_init_follower(r, slot);
+    zn_raft_leader_advance(r);
+    return 0;
+}
+
+struct zn_raft_member_status zn_raft_member_status(const struct zn_raft *r, uint64_t member_id)
+{
+    struct zn_raft_member_status status = {0};
+    int slot = zn_raft_find(r, member_id);
+    if (slot == ZN_RAFT_SELF) {
+        status.match_index = r->log.persisted;
+        status.is_active = true;
+        status.caught_up = true;
+        return status;
+    }
+    if (r->role != ZN_RAFT_ROLE_LEADER || slot == ZN_RAFT_NO_SLOT ||
+        !zn_raft_has(r->tracker.members, slot))
+        return status;
+    const struct zn_raft_progress *p = &r->tracker.peers[slot].progress;
+    status.match_index = p->match_index;
+    status.is_active = is_active(r, slot);
+    status.caught_up = has_caught_up(r, slot);
+    if (p->state == ZN_RAFT_PROGRESS_SNAPSHOT) {
+        status.snapshot_offset = p->acked_bytes;
+        status.snapshot_bytes = p->snapshot.bytes;
+    }
+    return status;
 }

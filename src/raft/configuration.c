@@ -6,70 +6,86 @@
 
 #include "base/le64.h"
 
-#define HEAD_BYTES (3 * 8) /* number, role, text_bytes */
+/* Each member is three 64-bit words, followed by its context. */
+enum { ID_AT = 0, ROLE_AT = 8, CONTEXT_BYTES_AT = 16, HEADER_BYTES = 24 };
 
-struct zn_raft_command *zn_raft_configuration_encode(const struct zn_raft_configuration *members)
+struct zn_raft_command *zn_raft_configuration_encode(const struct zn_raft_configuration *conf)
 {
+    assert(conf->n <= ZN_RAFT_MEMBERS_MAX);
     uint32_t bytes = 0;
-    assert(members->n <= ZN_RAFT_MEMBERS_MAX);
-    for (int i = 0; i < members->n; i++)
-        bytes += HEAD_BYTES + members->at[i].text_bytes;
+    for (int i = 0; i < conf->n; i++)
+        bytes += HEADER_BYTES + conf->members[i].context_bytes;
     struct zn_raft_command *c = zn_raft_command_new((struct zmqnet_id){0, 0}, 0, NULL, bytes);
-    uint8_t *at = c ? c->body : NULL;
-    for (int i = 0; c && i < members->n; i++) {
-        const struct zn_raft_member *m = &members->at[i];
-        zn_le64_put(at, m->number);
-        zn_le64_put(at + 8, (uint64_t)m->role);
-        zn_le64_put(at + 16, m->text_bytes);
-        if (m->text_bytes > 0)
-            memcpy(at + HEAD_BYTES, m->text, m->text_bytes);
-        at += HEAD_BYTES + m->text_bytes;
+    if (!c)
+        return NULL;
+    uint8_t *at = c->body;
+    for (int i = 0; i < conf->n; i++) {
+        const struct zn_raft_member *m = &conf->members[i];
+        zn_le64_put(at + ID_AT, m->id);
+        zn_le64_put(at + ROLE_AT, (uint64_t)m->role);
+        zn_le64_put(at + CONTEXT_BYTES_AT, m->context_bytes);
+        if (m->context_bytes > 0)
+            memcpy(at + HEADER_BYTES, m->context, m->context_bytes);
+        at += HEADER_BYTES + m->context_bytes;
     }
+    assert(at == c->body + bytes);
     return c;
 }
 
-static bool has(const struct zn_raft_configuration *members, uint64_t number)
+static bool has_member(const struct zn_raft_configuration *conf, uint64_t member_id)
 {
-    for (int i = 0; i < members->n; i++)
-        if (members->at[i].number == number)
+    for (int i = 0; i < conf->n; i++)
+        if (conf->members[i].id == member_id)
             return true;
     return false;
 }
 
-bool zn_raft_configuration_decode(const struct zn_raft_command *c, struct zn_raft_configuration *members)
+bool zn_raft_configuration_decode(const struct zn_raft_command *c,
+                                  struct zn_raft_configuration *conf)
 {
-    const uint8_t *at = c ? c->body : NULL;
-    uint32_t left = c ? c->bytes : 0;
-    members->n = 0;
-    while (left > 0) {
-        if (left < HEAD_BYTES || members->n == ZN_RAFT_MEMBERS_MAX)
+    conf->n = 0;
+    if (!c)
+        return true;
+    const uint8_t *at = c->body;
+    const uint8_t *end = at + c->bytes;
+    while (at < end) {
+        if (end - at < HEADER_BYTES || conf->n == ZN_RAFT_MEMBERS_MAX)
             return false;
-        uint64_t number = zn_le64_get(at), role = zn_le64_get(at + 8), text = zn_le64_get(at + 16);
-        left -= HEAD_BYTES;
-        if (number == 0 || has(members, number) || role < ZMQNET_ROLE_MEMBER ||
-            role > ZMQNET_ROLE_WITNESS || text > left)
+        uint64_t id = zn_le64_get(at + ID_AT);
+        uint64_t role = zn_le64_get(at + ROLE_AT);
+        uint64_t context_bytes = zn_le64_get(at + CONTEXT_BYTES_AT);
+        at += HEADER_BYTES;
+        if (id == 0 || has_member(conf, id))
             return false;
-        members->at[members->n++] = (struct zn_raft_member){number, (enum zmqnet_role)role,
-                                                            (uint32_t)text, at + HEAD_BYTES};
-        at += HEAD_BYTES + text;
-        left -= (uint32_t)text;
+        if (role < ZMQNET_ROLE_MEMBER || role > ZMQNET_ROLE_WITNESS)
+            return false;
+        if (context_bytes > (uint64_t)(end - at))
+            return false;
+        conf->members[conf->n++] = (struct zn_raft_member){
+            .id = id,
+            .role = (enum zmqnet_role)role,
+            .context_bytes = (uint32_t)context_bytes,
+            .context = at,
+        };
+        at += context_bytes;
     }
     return true;
 }
 
-void zn_raft_member_name(const struct zn_raft_member *m, char name[ZN_NAME_MAX + 1])
+bool zn_raft_configuration_has(const struct zn_raft_command *c, uint64_t member_id)
 {
-    static const char before[] = "{\"name\":\"";
-    const char *text = m->text;
-    size_t at = strlen(before), n = 0;
-    if (m->text_bytes > at && memcmp(text, before, at) == 0)
-        while (at < m->text_bytes && text[at] != '"' && n < ZN_NAME_MAX)
-            name[n++] = text[at++];
-    name[n] = '\0';
+    struct zn_raft_configuration conf;
+    return zn_raft_configuration_decode(c, &conf) && has_member(&conf, member_id);
 }
 
-bool zn_raft_configuration_has(const struct zn_raft_command *c, uint64_t number)
+void zn_raft_member_name(const struct zn_raft_member *m, char name[ZN_NAME_MAX + 1])
 {
-    struct zn_raft_configuration members;
-    return zn_raft_configuration_decode(c, &members) && has(&members, number);
+    static const char prefix[] = "{\"name\":\"";
+    const char *context = m->context;
+    size_t at = strlen(prefix);
+    size_t n = 0;
+    if (m->context_bytes > at && memcmp(context, prefix, at) == 0)
+        while (at < m->context_bytes && context[at] != '"' && n < ZN_NAME_MAX)
+            name[n++] = context[at++];
+    name[n] = '\0';
 }

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The members of a log: a list, which is an entry of the log like any other, and a part of each snapshot.
+ * The cluster configuration (4.1): stored as a log entry, and in every snapshot.
  *
- * A member is known by a number that is never used again; later ones are higher. Its name is not enough: a new machine under an
- * old name knows nothing of the promises of the old one, and a late vote for one must not count for the other.
+ * A member id is never reused, and a replica's later ids are higher. A name would not do: a new
+ * machine under an old name has none of its predecessor's persistent state, and a delayed vote for
+ * one must not count for the other.
  */
 #ifndef ZN_RAFT_CONFIGURATION_H
 #define ZN_RAFT_CONFIGURATION_H
@@ -14,34 +15,35 @@
 #include "raft/entry.h"
 
 struct zn_raft_member {
-    uint64_t number;       /* not 0 */
+    uint64_t id;           /* not 0 */
     enum zmqnet_role role; /* not NONE */
-    uint32_t text_bytes;
-    const void *text; /* of the driver, as a name and an address: core does not look at it */
+    uint32_t context_bytes;
+    const void *context; /* the driver's: name, address, keys. Raft does not interpret it */
 };
 
 struct zn_raft_configuration {
     int n;
-    struct zn_raft_member at[ZN_RAFT_MEMBERS_MAX];
+    struct zn_raft_member members[ZN_RAFT_MEMBERS_MAX];
 };
 
-/* The command of an entry with this list; NULL: out of memory. Any thread. */
-struct zn_raft_command *zn_raft_configuration_encode(const struct zn_raft_configuration *members);
-/* The texts stay in the command. NULL is an empty list. Returns false for bytes that zn_raft_configuration_encode() never makes. */
-bool zn_raft_configuration_decode(const struct zn_raft_command *c, struct zn_raft_configuration *members);
+/* The command of a configuration entry; NULL: out of memory. Any thread. */
+struct zn_raft_command *zn_raft_configuration_encode(const struct zn_raft_configuration *conf);
 
-/* The name with which the text of a member begins, as {"name":"alpha"; "" if it has none. */
+/* Contexts point into the command. NULL decodes as empty. Returns false if it is malformed. */
+bool zn_raft_configuration_decode(const struct zn_raft_command *c,
+                                  struct zn_raft_configuration *conf);
+
+bool zn_raft_configuration_has(const struct zn_raft_command *c, uint64_t member_id);
+
+/* The name at the start of a member's context, as in {"name":"alpha"; "" if there is none. */
 void zn_raft_member_name(const struct zn_raft_member *m, char name[ZN_NAME_MAX + 1]);
-
-/* Whether the list has this member. */
-bool zn_raft_configuration_has(const struct zn_raft_command *c, uint64_t number);
 
 static inline bool zn_raft_is_voter(enum zmqnet_role role)
 {
     return role == ZMQNET_ROLE_MEMBER || role == ZMQNET_ROLE_WITNESS;
 }
 
-/* Commands of users have an id. */
+/* Only client commands have an id. */
 static inline bool zn_raft_is_configuration(const struct zn_raft_command *c)
 {
     return c && c->id.origin == 0;

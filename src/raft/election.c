@@ -1,177 +1,303 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Elections. A replica whose time-out ends first asks whether it would be elected (PREVOTE), which
- * changes nothing at the others: a replica that was cut off does not depose a leader when it comes back.
- * With the consent of a majority it begins a new term, and asks for votes while its disk writes the vote for itself.
- * So even slow disks keep apart who stands first.
+ * Leader election (3.4) with PreVote (9.6). A replica increments its term only after a majority has
+ * said that it could win, so one that returns from a partition does not depose the leader.
+ *
+ * Ours, for disks that are slower than the election timeout:
+ *  - A candidate requests votes while its own is being written, and leads only once that is done.
+ *  - While its vote is being written, a replica neither starts nor supports another election.
+ *  - A candidate that has timed out still counts late votes for its current term.
  */
 #include "raft/internal.h"
 
-static void ask_all(struct zn_raft *r, enum zn_raft_role role)
+#include <assert.h>
+
+static struct zn_raft_request_vote own_log(const struct zn_raft *r)
 {
+    return (struct zn_raft_request_vote){
+        .last_log_index = r->log.last,
+        .last_log_term = zn_raft_log_last_term(&r->log),
+    };
+}
+
+static bool reaches(const struct zn_raft_request_vote *candidate, uint64_t index, uint64_t term)
+{
+    if (candidate->last_log_term != term)
+        return candidate->last_log_term > term;
+    return candidate->last_log_index >= index;
+}
+
+/* The election restriction (3.6.1), extended to what this replica has acknowledged as a witness. */
+static bool is_up_to_date(const struct zn_raft *r, const struct zn_raft_request_vote *candidate)
+{
+    return reaches(candidate, r->log.last, zn_raft_log_last_term(&r->log)) &&
+           reaches(candidate, r->state.witnessed_index, r->state.witnessed_term);
+}
+
+/* ---- candidate ---- */
+
+static bool can_campaign(struct zn_raft *r)
+{
+    zn_raft_evict(r);
+    if (zn_raft_log_available(&r->log) == 0)
+        return false; /* the no-op would not fit */
+    if (r->incoming.phase != ZN_RAFT_INCOMING_RECEIVING)
+        return false;
+    if (zn_raft_has(r->tracker.witnesses, ZN_RAFT_SELF))
+        return false;
+    /* A former witness must first get the entries that it has acknowledged. */
+    const struct zn_raft_request_vote own = own_log(r);
+    if (!is_up_to_date(r, &own))
+        return false;
+    /* During a membership change, a non-voter may be the only replica that can win (as in 4.2.2).
+     * Its own vote does not count, and it transfers leadership as soon as it can. */
+    return zn_raft_has(r->tracker.voters, ZN_RAFT_SELF) || r->candidate.drafted;
+}
+
+static void request_votes(struct zn_raft *r, enum zn_raft_role role)
+{
+    assert(!zn_raft_is_recovering(r));
+    assert(r->leader_slot == ZN_RAFT_NO_SLOT);
     r->role = role;
-    r->ask = r->voters & ~zn_raft_bit(ZN_RAFT_SELF);
-    zn_raft_defer_election(r);
-    zn_raft_count_votes(r);
+    r->candidate.requests_due = r->tracker.voters & ~zn_raft_bit(ZN_RAFT_SELF);
+    zn_raft_reset_election_timer(r);
+    zn_raft_tally_votes(r); /* a sole voter needs no response */
 }
 
-/* Whether a log that ends like that of the candidate has everything up to this entry. */
-static bool reaches(const struct zn_raft_message *m, uint64_t index, uint64_t term)
+static void forget_leader(struct zn_raft *r)
 {
-    return m->index_term > term || (m->index_term == term && m->index >= index);
+    r->leader_slot = ZN_RAFT_NO_SLOT;
+    r->reads.requested_id = 0;
 }
 
-/* Whether the candidate has everything that this replica may have helped to commit. */
-static bool has_enough(const struct zn_raft *r, const struct zn_raft_message *m)
+void zn_raft_election_timeout(struct zn_raft *r)
 {
-    return reaches(m, r->log.last, zn_raft_log_term(&r->log, r->log.last)) &&
-           reaches(m, r->state.witnessed, r->state.witnessed_term);
-}
-
-/*
- * Not while the state is being replaced, nor without room for the first entry.
- *
- * Usually voters lead. But if the only voter with the last entries is lost, and a learner has them, then nobody else can win
- * (dissertation, 4.2.2). It hands over as soon as a voter has everything.
- *
- * A witness has no log to lead with. A former one learns the log anew: it votes for itself by the same rule as for others.
- */
-static bool may_lead(struct zn_raft *r)
-{
-    struct zn_raft_message own = {.index = r->log.last};
-    own.index_term = zn_raft_log_term(&r->log, own.index);
-    zn_raft_make_room(r);
-    return (r->is_needed || zn_raft_has(r->voters, ZN_RAFT_SELF)) &&
-           !zn_raft_has(r->witnesses, ZN_RAFT_SELF) && has_enough(r, &own) &&
-           r->install == ZN_RAFT_INSTALL_NOT && zn_raft_log_room(&r->log) > 0;
-}
-
-/* While a vote is on its way to a slow disk, another election would only make it void. */
-void zn_raft_ask_first(struct zn_raft *r)
-{
-    if (!zn_raft_has(r->witnesses, ZN_RAFT_SELF)) /* which hears no leader while all is well */
-        zn_raft_ask_for_members(r);
-    r->leader = -1;
-    r->ticket_sent = 0;
-    if (may_lead(r) && zn_raft_state_is_saved(r)) {
-        r->consents = zn_raft_bit(ZN_RAFT_SELF);
-        ask_all(r, ZN_RAFT_ROLE_PRECANDIDATE);
+    assert(r->role != ZN_RAFT_ROLE_LEADER);
+    /* The silence may mean that this replica was removed. For a witness it is normal. */
+    if (!zn_raft_has(r->tracker.witnesses, ZN_RAFT_SELF))
+        zn_raft_recovery_ask_all(r);
+    forget_leader(r);
+    if (can_campaign(r) && zn_raft_state_is_persisted(r)) {
+        r->candidate.pre_votes = zn_raft_bit(ZN_RAFT_SELF);
+        request_votes(r, ZN_RAFT_ROLE_PRECANDIDATE);
     } else {
-        zn_raft_defer_election(r);
+        zn_raft_reset_election_timer(r);
     }
 }
 
 void zn_raft_campaign(struct zn_raft *r)
 {
-    if (!may_lead(r))
+    assert(r->role != ZN_RAFT_ROLE_LEADER);
+    if (!can_campaign(r))
         return;
-    zn_raft_follow(r, r->state.term + 1, -1);
-    r->state.vote = r->state.number;
-    r->votes = zn_raft_bit(ZN_RAFT_SELF);
-    r->lease_given_up = false;
-    ask_all(r, ZN_RAFT_ROLE_CANDIDATE);
+    zn_raft_become_follower(r, r->state.term + 1, ZN_RAFT_NO_SLOT);
+    assert(r->wal.state_dirty);
+    r->state.voted_for = r->state.member_id;
+    r->candidate.votes = zn_raft_bit(ZN_RAFT_SELF);
+    r->lease.predecessor_released = false;
+    request_votes(r, ZN_RAFT_ROLE_CANDIDATE);
 }
 
-void zn_raft_count_votes(struct zn_raft *r)
+void zn_raft_tally_votes(struct zn_raft *r)
 {
-    if (zn_raft_majority(r->voters, r->votes) && zn_raft_state_is_saved(r))
-        zn_raft_lead(r);
-    else if (r->role == ZN_RAFT_ROLE_PRECANDIDATE && zn_raft_majority(r->voters, r->consents))
+    const struct zn_raft_candidate *c = &r->candidate;
+    uint64_t voters = r->tracker.voters;
+    if (zn_raft_majority(voters, c->votes) && zn_raft_state_is_persisted(r))
+        zn_raft_become_leader(r);
+    else if (r->role == ZN_RAFT_ROLE_PRECANDIDATE && zn_raft_majority(voters, c->pre_votes))
         zn_raft_campaign(r);
 }
 
-void zn_raft_prevote(struct zn_raft *r, int from, const struct zn_raft_message *m)
+/* How long until another candidate's RequestVote would be here. It notices the loss of the leader
+ * up to half a round trip later, and needs a round trip for PreVote. */
+static uint64_t head_start_us(const struct zn_raft *r, int slot)
 {
-    bool led = r->role == ZN_RAFT_ROLE_LEADER ||
-               (r->leader >= 0 && r->now_us < r->peers[r->leader].heard_us + ZN_RAFT_ELECTION_US);
-    struct zn_raft_peer *p = &r->peers[from];
-    /* A vote that is on its way to the disk may still elect a leader. */
-    bool unfit = m->term <= r->state.term || !zn_raft_state_is_saved(r) || !has_enough(r, m);
-    p->prevote_refused = unfit || led;
-    p->prevote_later = unfit ? 0 : m->term;
-    p->prevoted_term = m->term;
-    /* The log of the candidate is too short, and the candidate may never win. This replica can. */
-    if (!led && r->role == ZN_RAFT_ROLE_FOLLOWER && !has_enough(r, m)) {
-        r->election_us = r->now_us;
-        /* Another list gives this replica a vote, or it would not be asked. */
-        r->is_needed = true;
-    }
+    return ZN_RAFT_STAGGER_US + 2 * r->tracker.peers[slot].rtt_us;
 }
 
-/* Another replica may have missed the leader earlier, and have asked already. */
-void zn_raft_doubt_leader(struct zn_raft *r)
+void zn_raft_recv_pre_vote_response(struct zn_raft *r, int from, const struct zn_raft_message *m)
 {
-    for (int i = 0; i < r->n; i++) {
-        struct zn_raft_peer *p = &r->peers[i];
-        if (p->prevote_later > r->state.term) {
-            p->prevoted_term = p->prevote_later;
-            p->prevote_refused = false;
+    if (m->pre_vote_response.vote_granted) {
+        if (r->role == ZN_RAFT_ROLE_PRECANDIDATE && m->term == r->state.term + 1) {
+            r->candidate.pre_votes |= zn_raft_bit(from);
+            zn_raft_tally_votes(r);
         }
-        p->prevote_later = 0;
-    }
-}
-
-void zn_raft_vote(struct zn_raft *r, int from, const struct zn_raft_message *m)
-{
-    struct zn_raft_peer *p = &r->peers[from];
-    if (r->state.vote == 0 && has_enough(r, m)) {
-        r->state.vote = m->from;
-        r->state_changed = true;
-        zn_raft_defer_election(r);
-    }
-    p->voted_due = true;
-    p->vote_refused = !has_enough(r, m);
-    p->vote_index = m->index;
-    p->vote_index_term = m->index_term;
-}
-
-/*
- * A candidate that has crashed may have forgotten its term and the end of its log, and stand again in the same term. The
- * votes for the former log do not count then.
- */
-void zn_raft_voted(struct zn_raft *r, int from, const struct zn_raft_message *m)
-{
-    if (r->votes == 0 || m->refused || m->index != r->log.last ||
-        m->index_term != zn_raft_log_term(&r->log, r->log.last))
         return;
-    r->votes |= zn_raft_bit(from);
-    r->state.leases |= m->leases;
-    zn_raft_count_votes(r);
+    }
+    if (m->pre_vote_response.witnessed_index > 0)
+        r->candidate.missing_index = m->pre_vote_response.witnessed_index;
+    if (m->term > r->state.term) {
+        /* Perhaps only the term was too low: try again soon. */
+        zn_raft_become_follower(r, m->term, ZN_RAFT_NO_SLOT);
+        r->election_us = r->now_us + zn_rand_below(&r->rand, head_start_us(r, from));
+    }
 }
 
-bool zn_raft_next_vote(struct zn_raft *r, int to, struct zn_raft_message *m)
+void zn_raft_recv_request_vote_response(struct zn_raft *r, int from,
+                                        const struct zn_raft_message *m)
 {
-    struct zn_raft_peer *p = &r->peers[to];
-    bool prevote = r->role == ZN_RAFT_ROLE_PRECANDIDATE;
-    if (p->prevoted_term) {
-        *m = (struct zn_raft_message){
-            .kind = ZN_RAFT_MSG_PRE_VOTE_RESPONSE,
-            .term = p->prevote_refused ? r->state.term : p->prevoted_term,
-            .refused = p->prevote_refused,
-            .index = p->prevote_refused ? r->state.witnessed : 0,
-        };
-        p->prevoted_term = 0;
+    const struct zn_raft_request_vote_response *response = &m->request_vote_response;
+    assert(m->term == r->state.term);
+    if (r->candidate.votes == 0 || !response->vote_granted)
+        return;
+    /* A candidate that crashed before persisting its term may campaign in that term again, with a
+     * shorter log. Votes for the longer one must not count. */
+    if (response->request.last_log_index != r->log.last ||
+        response->request.last_log_term != zn_raft_log_last_term(&r->log))
+        return;
+    r->candidate.votes |= zn_raft_bit(from);
+    if (m->leases)
+        r->state.leases = true;
+    zn_raft_tally_votes(r);
+}
+
+/* ---- voter ---- */
+
+/* A leader was heard within the minimum election timeout (4.2.3, 9.6). */
+static bool has_live_leader(const struct zn_raft *r)
+{
+    if (r->role == ZN_RAFT_ROLE_LEADER)
         return true;
+    if (r->leader_slot == ZN_RAFT_NO_SLOT)
+        return false;
+    return r->now_us < r->tracker.peers[r->leader_slot].contact_us + ZN_RAFT_ELECTION_US;
+}
+
+void zn_raft_recv_pre_vote(struct zn_raft *r, int from, const struct zn_raft_message *m)
+{
+    struct zn_raft_peer *peer = &r->tracker.peers[from];
+    bool up_to_date = is_up_to_date(r, &m->pre_vote);
+    bool eligible = up_to_date && m->term > r->state.term && zn_raft_state_is_persisted(r);
+    peer->pre_vote.term = m->term;
+    peer->pre_vote.granted = eligible && !has_live_leader(r);
+    peer->pre_vote.eligible_term = eligible ? m->term : 0;
+
+    /* Ours: that candidate may never win, but this replica can, so it campaigns at once. It is a
+     * voter at least in the candidate's configuration, or it would not have been asked. */
+    if (!up_to_date && r->role == ZN_RAFT_ROLE_FOLLOWER && !has_live_leader(r)) {
+        r->election_us = r->now_us;
+        r->candidate.drafted = true;
     }
-    if (p->voted_due && zn_raft_state_is_saved(r)) {
-        *m = (struct zn_raft_message){
-            .kind = ZN_RAFT_MSG_REQUEST_VOTE_RESPONSE,
-            .refused = p->vote_refused || r->state.vote != r->promises[to].number,
-            .index = p->vote_index,
-            .index_term = p->vote_index_term,
-        };
-        p->voted_due = false;
-        return true;
+}
+
+/* One vote per term, first come, first served (3.4). */
+void zn_raft_recv_request_vote(struct zn_raft *r, int from, const struct zn_raft_message *m)
+{
+    struct zn_raft_peer *peer = &r->tracker.peers[from];
+    assert(m->term == r->state.term);
+    peer->vote.due = true;
+    peer->vote.eligible = is_up_to_date(r, &m->request_vote);
+    peer->vote.request = m->request_vote;
+    if (r->state.voted_for == 0 && peer->vote.eligible) {
+        r->state.voted_for = m->from;
+        r->wal.state_dirty = true;
+        zn_raft_reset_election_timer(r);
     }
-    if (r->ask & zn_raft_bit(to)) {
-        *m = (struct zn_raft_message){
-            .kind = prevote ? ZN_RAFT_MSG_PRE_VOTE : ZN_RAFT_MSG_REQUEST_VOTE,
-            .term = r->state.term + prevote,
-            .index = r->log.last,
-            .index_term = zn_raft_log_term(&r->log, r->log.last),
-        };
-        r->ask &= ~zn_raft_bit(to);
-        return true;
+}
+
+/* A denied vote serves for any stale request: the sender needs only its term (3.3). */
+void zn_raft_reject_stale_term(struct zn_raft *r, int from)
+{
+    struct zn_raft_peer *peer = &r->tracker.peers[from];
+    if (peer->vote.due)
+        return;
+    peer->vote.due = true;
+    peer->vote.eligible = false;
+}
+
+/* ---- fast failover (ours) ---- */
+
+/* Others may have lost the leader a moment earlier, and have been denied because of it. */
+static void grant_eligible_pre_votes(struct zn_raft *r)
+{
+    for (int slot = 0; slot < r->tracker.n; slot++) {
+        struct zn_raft_peer *peer = &r->tracker.peers[slot];
+        if (peer->pre_vote.eligible_term > r->state.term) {
+            peer->pre_vote.term = peer->pre_vote.eligible_term;
+            peer->pre_vote.granted = true;
+        }
+        peer->pre_vote.eligible_term = 0;
     }
-    return false;
+}
+
+/* How far after the leader a member comes in the configuration, cyclically. */
+static int succession_rank(const struct zn_raft *r, int slot)
+{
+    int distance = r->tracker.peers[slot].rank - r->tracker.peers[r->leader_slot].rank;
+    return (distance + ZN_RAFT_MEMBERS_MAX) % ZN_RAFT_MEMBERS_MAX;
+}
+
+/* Nobody waits for the election timeout. To avoid split votes, members campaign in turn. */
+void zn_raft_leader_lost(struct zn_raft *r)
+{
+    assert(r->leader_slot != ZN_RAFT_NO_SLOT);
+    uint64_t full_members = r->tracker.voters & ~r->tracker.witnesses;
+    r->election_us = r->now_us;
+    for (int slot = 1; slot < r->tracker.n; slot++) {
+        if (!zn_raft_has(full_members, slot) || r->tracker.peers[slot].disconnected)
+            continue;
+        if (succession_rank(r, slot) < succession_rank(r, ZN_RAFT_SELF))
+            r->election_us += head_start_us(r, slot);
+    }
+    grant_eligible_pre_votes(r);
+    forget_leader(r);
+}
+
+/* ---- outgoing messages ---- */
+
+static bool next_pre_vote_response(struct zn_raft *r, int to, struct zn_raft_message *m)
+{
+    struct zn_raft_peer *peer = &r->tracker.peers[to];
+    if (peer->pre_vote.term == 0)
+        return false;
+    m->type = ZN_RAFT_MSG_PRE_VOTE_RESPONSE;
+    if (peer->pre_vote.granted) {
+        m->term = peer->pre_vote.term;
+        m->pre_vote_response = (struct zn_raft_pre_vote_response){.vote_granted = true};
+    } else {
+        m->term = r->state.term;
+        m->pre_vote_response =
+            (struct zn_raft_pre_vote_response){.witnessed_index = r->state.witnessed_index};
+    }
+    peer->pre_vote.term = 0;
+    return true;
+}
+
+static bool next_request_vote_response(struct zn_raft *r, int to, struct zn_raft_message *m)
+{
+    struct zn_raft_peer *peer = &r->tracker.peers[to];
+    /* The vote must survive a restart (3.8). */
+    if (!peer->vote.due || !zn_raft_state_is_persisted(r))
+        return false;
+    peer->vote.due = false;
+    m->type = ZN_RAFT_MSG_REQUEST_VOTE_RESPONSE;
+    m->request_vote_response = (struct zn_raft_request_vote_response){
+        .vote_granted = peer->vote.eligible && r->state.voted_for == zn_raft_member_id(r, to),
+        .request = peer->vote.request,
+    };
+    return true;
+}
+
+static bool next_request(struct zn_raft *r, int to, struct zn_raft_message *m)
+{
+    if (!zn_raft_has(r->candidate.requests_due, to))
+        return false;
+    r->candidate.requests_due &= ~zn_raft_bit(to);
+    if (r->role == ZN_RAFT_ROLE_PRECANDIDATE) {
+        m->type = ZN_RAFT_MSG_PRE_VOTE;
+        m->term = r->state.term + 1;
+        m->pre_vote = own_log(r);
+    } else {
+        assert(r->role == ZN_RAFT_ROLE_CANDIDATE);
+        m->type = ZN_RAFT_MSG_REQUEST_VOTE;
+        m->request_vote = own_log(r);
+    }
+    return true;
+}
+
+bool zn_raft_next_election_message(struct zn_raft *r, int to, struct zn_raft_message *m)
+{
+    assert(to != ZN_RAFT_SELF);
+    return next_pre_vote_response(r, to, m) || next_request_vote_response(r, to, m) ||
+           next_request(r, to, m);
 }

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: MIT */
+/* Log entries and their commands. All functions may be called from any thread. */
 #ifndef ZN_RAFT_ENTRY_H
 #define ZN_RAFT_ENTRY_H
 
@@ -7,29 +8,33 @@
 
 #include "zmqnet.h"
 
-/* A user's command in the log: immutable, and shared by a count of references between the log in
- * memory, the disk, the network and the replicated state. */
+/* A client's command, or an encoded configuration. Immutable and reference-counted: the in-memory
+ * log, the WAL writer, the network and the state machine share it. */
 struct zn_raft_command {
     atomic_uint refs;
     uint32_t bytes;
-    struct zmqnet_id id; /* a retry has the same */
-    uint64_t since;      /* an index that was committed when the call began; 0: not known */
+    struct zmqnet_id id; /* client and sequence number (6.3); a retry has the same */
+    uint64_t since;      /* an index that was committed when the call began; 0: unknown */
     uint8_t body[];
 };
 
-/* With a copy of the body, or, if that is NULL, room for it; and one reference. NULL: out of memory. Any thread, as all
- * functions here. */
+struct zn_raft_entry {
+    uint64_t term;
+    struct zn_raft_command *command; /* NULL: the no-op with which a leader starts its term */
+};
+
+/* Copies the body, or leaves it uninitialized if that is NULL. Returns one reference, or NULL if
+ * out of memory. */
 struct zn_raft_command *zn_raft_command_new(struct zmqnet_id id, uint64_t since, const void *body,
                                             uint32_t bytes);
-/* One more reference; returns its argument, which may be NULL. */
+/* Adds a reference; returns its argument, which may be NULL. */
 struct zn_raft_command *zn_raft_command_ref(struct zn_raft_command *c);
 /* Drops the reference in *c and leaves NULL. *c may be NULL. */
 void zn_raft_command_drop(struct zn_raft_command **c);
 
-/* One place of the log. */
-struct zn_raft_entry {
-    uint64_t term;
-    struct zn_raft_command *command; /* NULL: the first entry of a leader, which changes nothing */
-};
+static inline uint32_t zn_raft_entry_bytes(const struct zn_raft_entry *entry)
+{
+    return entry->command ? entry->command->bytes : 0;
+}
 
 #endif

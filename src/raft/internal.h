@@ -1,26 +1,36 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The state of a replica, shared by the files of raft/ and seen by no other folder.
+ * The state of a replica, private to raft/.
  *
- * Each file calls only files further down; `make tidy` holds the order.
+ * Each file calls only files further down; `make tidy` checks the order.
  *
- *   raft.c     start and end, events, the order of actions, snapshots of the own state
- *   election.c    candidates and votes
- *   confchange.c   changes of the members
- *   replication.c     a leader: entries and snapshots for each peer, commits, reads
- *   follower.c   a follower: entries and snapshots from the leader, and the answers
- *   validate.c    what every message has to fulfil
- *   recovery.c   the promises of the others; whether the own folder is an old copy, or this replica was removed
- *   term.c    terms, and whether they are on disk
- *   tracker.c    the members, and other replicas that core has heard of
- *   log.c      the newest entries in memory
- *   callers.c  the callers and their last answers
- *   configuration.c  a list of members as a command
- *   codec.c    messages and WAL records <-> bytes
- *   entry.c  a user's command
+ *   raft.c           startup, dispatch of events and messages, the order of actions, status
+ *   persistence.c    what goes into a WAL record, and replay after a restart (3.8)
+ *   election.c       PreVote and RequestVote (3.4, 9.6)
+ *   confchange.c     membership changes (chapter 4)
+ *   compaction.c     log compaction: when to take a snapshot, and what to discard (5.1)
+ *   leader.c         heartbeats, CheckQuorum, the commit index (3.5, 6.2)
+ *   replication.c    AppendEntries at the leader (3.5)
+ *   follower.c       AppendEntries at the follower (3.5)
+ *   snapshot.c       InstallSnapshot, at both ends (5.1)
+ *   transfer.c       leadership transfer, TimeoutNow (3.10)
+ *   read_index.c     linearizable reads: ReadIndex and leases (6.4)
+ *   recovery.c       detects a stale data directory, or removal from the cluster (ours)
+ *   witness.c        a voter without a log, at both ends (ours)
+ *   validate.c       refuses messages that no correct replica sends (ours)
+ *   capacity.c       bounds on the in-memory log and on uncommitted entries (ours)
+ *   term.c           stepping down, election timeouts (3.3, 3.4)
+ *   tracker.c        the known replicas, the configuration in effect, quorums
+ *   progress.c       a leader's view of one follower
+ *   log.c            the in-memory tail of the log
+ *   callers.c        client sessions (6.3)
+ *   configuration.c  configurations <-> bytes
+ *   codec.c          frames and WAL records <-> bytes
+ *   frame.c          messages <-> frames, their flat form on the wire
+ *   entry.c          reference-counted commands
  *
- * There is no queue of messages. The state says which messages are due, and zn_raft_next() builds the next
- * message from the state. So memory is bounded, and messages always carry the newest state.
+ * There is no message queue. The state records which messages are due, and zn_raft_next() builds
+ * them on demand. So memory is bounded, and a message always reflects the latest state.
  */
 #ifndef ZN_RAFT_INTERNAL_H
 #define ZN_RAFT_INTERNAL_H
@@ -28,265 +38,414 @@
 #include "base/limits.h"
 #include "base/rand.h"
 #include "raft/log.h"
+#include "raft/progress.h"
 #include "raft/raft.h"
 
-/* The log in memory has four quarters: old entries for late followers, entries since the last snapshot, uncommitted
- * entries, and the first entries of new leaders. So a follower always has room for the entries that its leader has to
- * commit. While a snapshot takes long, the oldest entries make room, and stay on the disk. */
-#define ZN_RAFT_LOG_PARTS 4
+/* See capacity.c. */
+#define ZN_RAFT_LOG_QUARTERS 4
 
+/* Each known replica has a slot in the tracker. A set of replicas is a bit mask of slots. */
+#define ZN_RAFT_SELF 0
+#define ZN_RAFT_NO_SLOT (-1)
+
+/* The server states of figure 3.3, and that of PreVote (9.6). */
 enum zn_raft_role {
     ZN_RAFT_ROLE_FOLLOWER,
-    ZN_RAFT_ROLE_PRECANDIDATE, /* asks for support before a real election */
+    ZN_RAFT_ROLE_PRECANDIDATE,
     ZN_RAFT_ROLE_CANDIDATE,
     ZN_RAFT_ROLE_LEADER,
 };
 
-/* How a leader sends to a peer. */
-enum zn_raft_flow {
-    ZN_RAFT_FLOW_PROBE,    /* looks for the last equal entry: a message, then its answer */
-    ZN_RAFT_FLOW_STREAM,   /* as much as the window allows */
-    ZN_RAFT_FLOW_SNAPSHOT, /* the peer needs deleted entries */
-};
+/* ---- the other replicas ---- */
 
-/* The replicas that core knows have places in its arrays: this one the first, then members and others that have sent
- * something. A replica keeps its place while it is a member. Sets have a bit for each place. */
-#define ZN_RAFT_SELF 0
+/* A ReadIndex request at the leader. */
+struct zn_raft_pending_read {
+    uint64_t id;    /* 0: none */
+    uint64_t index; /* the commit index when `round` began */
+    uint64_t round; /* the heartbeats that confirm it; 0: not yet sent */
+};
 
 struct zn_raft_peer {
-    int rank; /* of a member: in the list */
+    int rank; /* of a member: its position in the configuration */
     enum zmqnet_role role;
 
-    /* as a voter: answers that are due */
-    uint64_t prevoted_term; /* of the answer to PREVOTE; 0: none is due */
-    bool prevote_refused;
-    uint64_t prevote_later; /* the term of a PREVOTE refused only because of the present leader */
-    bool voted_due, vote_refused;         /* of the answer to VOTE */
-    uint64_t vote_index, vote_index_term; /* from there */
-    bool gone;                            /* the process has ended */
-    uint64_t rtt_us;                      /* 0: not known */
+    bool disconnected;
+    bool backpressure;
+    uint64_t rtt_us;     /* 0: unknown */
+    uint64_t contact_us; /* its last message as our leader or follower */
 
-    /* as its leader; set anew by each election */
-    enum zn_raft_flow flow;
-    uint64_t match; /* the logs are equal up to here, and the peer has synced it */
-    uint64_t next; /* the first entry to send; of a witness: behind the one that it was asked for */
-    uint64_t told; /* of the commit index */
-    bool waiting; /* for the answer to a PROBE, or to the question how much of a snapshot the peer has */
-    bool busy; /* its line has not taken the last message yet */
-    uint64_t heard_us, moved_us;
-    uint64_t round; /* the last answered heartbeat */
-    bool beat_due, take_over_due;
+    /* Responses that it is owed. */
+    struct {
+        uint64_t term; /* of the request; 0: no response is due */
+        bool granted;
+        uint64_t eligible_term; /* of a request that only a live leader can speak against */
+    } pre_vote;
+    struct {
+        bool due;
+        bool eligible; /* by term and log; the hard state says who has the vote */
+        struct zn_raft_request_vote request;
+    } vote;
+    uint64_t recovery_nonce; /* 0: no response is due */
 
-    uint64_t goal,
-        goal_us;     /* the last entry when a round of catching up began, and when that was */
-    uint64_t lag_us; /* how long that round, or the one before, has taken */
-
-    struct zn_raft_snapshot snapshot; /* SNAPSHOT */
-    uint64_t offset, sent;            /* the peer has this much of it, and got as much */
-
-    uint64_t recall_ticket; /* of the answer to RECALL; 0: none is due */
-
-    uint64_t read_ticket, read_index, read_round; /* a read for the peer; ticket 0: none */
+    /* While this replica leads. */
+    struct zn_raft_progress progress;
+    struct zn_raft_pending_read read;
 };
 
-struct zn_raft {
-    int n; /* places in use */
-    uint64_t now_us;
-    uint64_t unix_us; /* the time of day is that much later than now_us */
-    struct zn_rand rand;
-    struct zn_raft_limits limits;
+/* This replica, the members, and others that have sent a message. Members keep their slots. */
+struct zn_raft_tracker {
+    /* In effect: the latest in the log (4.1), or during recovery a later one from a peer. */
+    struct zn_raft_command *configuration;
+    uint64_t configuration_index;        /* 0: it is from a peer */
+    uint64_t members, voters, witnesses; /* sets; each includes the next */
 
-    struct zn_raft_hard_state state;
-    bool state_changed;        /* since the last save */
-    bool saving, state_saving; /* a save is on its way to the disk; with a changed state */
-
-    struct zn_raft_log log;
-    uint64_t commit, applied;
-    uint64_t applying;                /* so many entries behind `applied` were given to the state */
-    struct zn_raft_snapshot snapshot; /* the last snapshot on disk */
-    bool snapshot_asked;
-
-    /* The list of members in effect: that of the log, or a later one that others know to be committed. */
-    struct zn_raft_command *list;
-    uint64_t list_index;                 /* its entry; 0: another replica has told it */
-    uint64_t members, voters, witnesses; /* sets; witnesses are voters */
-
-    /* Of each place: who has it, and what that replica has promised. */
+    int n; /* slots in use */
+    struct zn_raft_peer peers[ZN_RAFT_PEERS_MAX];
+    /* The persistent part of each slot, with its member id. */
     struct zn_raft_promise promises[ZN_RAFT_PEERS_MAX];
-    uint64_t remember_us; /* when they have to go to the disk without entries; 0: they are there */
+};
 
-    /* a start: what has this folder promised? */
-    uint64_t recall;          /* the ticket of the question; 0: this replica takes part */
-    uint64_t recalled;        /* a set: this replica, and those that have answered */
-    uint64_t recall_us;       /* when to ask again */
-    uint64_t recall_until_us; /* then the answers of a majority suffice */
-    uint64_t recall_ask;      /* a set: have not been asked yet */
-    uint64_t called;          /* a set: have sent something since the start */
-    uint64_t told;            /* how much the replica has known that has told `list` */
-    bool removed;             /* another replica says so */
+/* ---- by role ---- */
+
+/* All but leader_commit is reset by a new term. */
+struct zn_raft_follower {
+    uint64_t leader_commit; /* as last heard */
+    uint64_t match_index;   /* the log matches the leader's up to here, persisted or not */
+    uint64_t acked_index;   /* as last reported to the leader */
+    uint64_t round;         /* the leader's latest heartbeat round */
+    bool ack_due;           /* even if acked_index has not advanced */
+    bool rejection_due;
+    bool snapshot_response_due;
+    bool witness_response_due;
+    struct zn_raft_rejection rejection;
+};
+
+/* A candidate that times out asks for pre-votes for the next term, but may still win this one. */
+struct zn_raft_candidate {
+    uint64_t votes;         /* set, in this term; empty unless its election is undecided */
+    uint64_t pre_votes;     /* set, for the next term */
+    uint64_t requests_due;  /* set */
+    bool drafted;           /* may campaign although it is no voter: see can_campaign() */
+    uint64_t missing_index; /* as in struct zn_raft_status */
+};
+
+/* Times how long one entry takes to reach the leader's disk and the followers'. */
+struct zn_raft_disk_probe {
+    uint64_t index;
+    uint64_t start_us;
+    uint64_t follower_took_us; /* the fastest one; 0: none has it yet */
+};
+
+struct zn_raft_leader {
+    uint64_t round;        /* of heartbeats, counted from 1 in each term */
+    uint64_t heartbeat_us; /* when the next round is due */
+    bool needs_witness;    /* the responsive full members are no majority */
+    int transferee;        /* slot, or ZN_RAFT_NO_SLOT */
+    uint64_t transfer_deadline_us;
+    struct zn_raft_disk_probe disk_probe;
+    uint64_t resign_after_us; /* rate limit for transfers because of a slow disk */
+};
+
+/* ---- in any role ---- */
+
+/* What the WAL lacks, apart from entries. */
+struct zn_raft_wal {
+    bool writing;         /* a record is in flight */
+    bool state_dirty;     /* term, vote or member id have changed since the last record */
+    bool state_writing;   /* such a change is in flight */
+    bool witnessed_dirty; /* the same for state.witnessed_index */
+    bool witnessed_writing;
+    uint64_t flush_us; /* a record is due by then even without a change of these; 0: none */
+};
+
+/* A snapshot from the leader. */
+struct zn_raft_incoming {
+    enum {
+        ZN_RAFT_INCOMING_RECEIVING, /* or idle */
+        ZN_RAFT_INCOMING_COMPLETE,
+        ZN_RAFT_INCOMING_INSTALLING,
+    } phase;
+    struct zn_raft_snapshot snapshot;
+    uint64_t received_bytes;
+    bool inherited; /* from an earlier term or incarnation */
+};
+
+/* Reads that were started at this replica: confirmed_id <= last_id. */
+struct zn_raft_reads {
+    uint64_t last_id;
+    uint64_t requested_id; /* of the outstanding ReadIndex; 0: none */
+    uint64_t retry_us;
+    uint64_t confirmed_id;
+    uint64_t confirmed_index;
+    bool action_due;
+};
+
+/* Leader leases (6.4.1). */
+struct zn_raft_lease {
+    bool enabled; /* constant */
+    uint64_t expires_us;
+    uint64_t round; /* the heartbeats that will extend it; 0: the next ones */
+    uint64_t round_start_us;
+    bool predecessor_released; /* says the TimeoutNow that started this candidacy */
+    uint64_t commit_after_us;  /* when the leases of earlier leaders have expired */
+};
+
+/* At startup: is the data directory as recent as the peers remember? */
+struct zn_raft_recovery_state {
+    uint64_t nonce;        /* 0: recovery is over */
+    uint64_t requests_due; /* set */
+    uint64_t responded;    /* set, including this replica */
+    uint64_t seen;         /* set: have sent anything since startup */
+    uint64_t retry_us;
+    uint64_t deadline_us;   /* from then on a majority of responses suffices; 0: not set yet */
+    uint64_t adopted_index; /* how far the peer had got whose configuration is in effect */
+    bool removed;           /* according to a peer */
+};
+
+/*
+ *     log.base <= last_applied <= last_applied + applying <= commit_index <= log.last
+ *
+ * The roles are no union, because parts of each outlive a change of role.
+ */
+struct zn_raft {
+    struct zn_raft_limits limits;
+    struct zn_rand rand;
+    uint64_t now_us;
+    uint64_t unix_offset_us; /* wall-clock time minus now_us */
+
+    /* Persistent state (figure 3.1). */
+    struct zn_raft_hard_state state;
+    struct zn_raft_log log;
+    struct zn_raft_snapshot snapshot; /* the latest on disk */
+    struct zn_raft_wal wal;
+
+    /* The state machine. */
+    uint64_t commit_index;
+    uint64_t last_applied;
+    uint64_t applying; /* the number of entries in the outstanding APPLY */
+    bool taking_snapshot;
 
     enum zn_raft_role role;
-    int leader;  /* -1: none is known */
-    int elected; /* the same, but until the term ends */
-    uint64_t election_us;
-    bool is_needed; /* stands for election without a vote of its own: election.c */
-    /* Sets of replicas. A candidate may ask for consent to the next term, and still get the votes of this one. */
-    uint64_t votes;    /* of this term, with the own one; 0: has not asked for any, or has won */
-    uint64_t consents; /* to the next term */
-    uint64_t ask;      /* have not been asked yet */
+    int leader_slot;      /* the leader, while it is believed alive; or ZN_RAFT_NO_SLOT */
+    int elected_slot;     /* the same, but until the term ends */
+    uint64_t election_us; /* when the election timer fires */
+    struct zn_raft_follower follower;
+    struct zn_raft_candidate candidate;
+    struct zn_raft_leader leader;
 
-    uint64_t leader_commit; /* as a follower has heard last */
-
-    /* a follower: answers that are due to the leader; set anew by each term */
-    uint64_t matched;  /* equal to the leader's log up to here */
-    uint64_t answered; /* the last synced entry told to the leader */
-    bool answer_due, refuse_due;
-    uint64_t refused, hint, hint_term;
-    uint64_t round;
-    bool witness_due;
-    enum { ZN_RAFT_WITNESS_SAVED, ZN_RAFT_WITNESS_NEW, ZN_RAFT_WITNESS_SAVING } witness;
-    uint64_t missing; /* as in struct zn_raft_status */
-    struct zn_raft_snapshot incoming;
-    uint64_t incoming_bytes;
-    bool incoming_is_old; /* from an earlier leader, or from before the start */
-    bool taken_due;
-    enum { ZN_RAFT_INSTALL_NOT, ZN_RAFT_INSTALL_DUE, ZN_RAFT_INSTALL_RUNS } install;
-
-    /* a leader; `round` counts its heartbeats */
-    uint64_t beat_us;
-    int transfer;                         /* -1: none */
-    bool leases;                          /* constant: leases are wanted */
-    uint64_t leased_us;                   /* until then reads need no message */
-    uint64_t lease_round, lease_begun_us; /* the round that prolongs the lease; 0: none */
-    bool lease_given_up;                  /* by the leader that has handed over to this candidate */
-    uint64_t commits_us; /* nothing is committed before; UINT64_MAX: the time has to be chosen */
-    uint64_t transfer_us;
-    struct { /* one entry after the other shows how fast the disks are */
-        uint64_t index, begun_us;
-        uint64_t others_us; /* until the first of them had it on disk; 0: not yet */
-    } timed;
-    uint64_t resign_us; /* not before this time again because of the disk */
-    bool needs_witness; /* the others are no majority that answers in time */
-    struct zn_raft_peer peers[ZN_RAFT_PEERS_MAX];
-
-    /* reads of this replica */
-    uint64_t ticket;      /* the last one given out */
-    uint64_t ticket_done; /* all up to here are answered */
-    uint64_t ticket_sent; /* asked from the leader; 0: none */
-    uint64_t ticket_us;
-    uint64_t ticket_index; /* ACT_READ is due for ticket_done */
-    bool ticket_due;
+    struct zn_raft_tracker tracker;
+    struct zn_raft_incoming incoming;
+    struct zn_raft_reads reads;
+    struct zn_raft_lease lease;
+    struct zn_raft_recovery_state recovery;
 
     struct zn_raft_refused refusals;
-    uint64_t refusals_us; /* the last report */
+    uint64_t refusals_reported_us;
 
-    struct zn_raft_entry *entries; /* of the last action */
+    /* The entries of the last action or record; holds limits.log_entries. */
+    struct zn_raft_entry *batch;
 };
 
-static inline uint64_t zn_raft_bit(int place) { return 1ull << place; }
-static inline bool zn_raft_has(uint64_t set, int place) { return set >> place & 1; }
+static inline uint64_t zn_raft_min(uint64_t a, uint64_t b) { return a < b ? a : b; }
+static inline uint64_t zn_raft_max(uint64_t a, uint64_t b) { return a > b ? a : b; }
+
+static inline uint64_t zn_raft_bit(int slot) { return 1ull << slot; }
+static inline bool zn_raft_has(uint64_t set, int slot) { return set >> slot & 1; }
+
 /* Whether the set has more than half of the voters. */
 static inline bool zn_raft_majority(uint64_t voters, uint64_t set)
 {
     return 2 * __builtin_popcountll(set & voters) > __builtin_popcountll(voters);
 }
 
-static inline bool zn_raft_is_from_leader(const struct zn_raft_message *m)
+static inline uint64_t zn_raft_member_id(const struct zn_raft *r, int slot)
 {
-    return m->kind == ZN_RAFT_MSG_APPEND_ENTRIES || m->kind == ZN_RAFT_MSG_INSTALL_SNAPSHOT ||
-           m->kind == ZN_RAFT_MSG_WITNESS || m->kind == ZN_RAFT_MSG_TIMEOUT_NOW;
+    return r->tracker.promises[slot].member_id;
 }
 
-/* An answer of a follower or a witness. */
-static inline bool zn_raft_is_to_leader(const struct zn_raft_message *m)
+static inline bool zn_raft_is_recovering(const struct zn_raft *r) { return r->recovery.nonce != 0; }
+
+/* Whether the current term, vote and member id are on disk. */
+static inline bool zn_raft_state_is_persisted(const struct zn_raft *r)
 {
-    return m->kind == ZN_RAFT_MSG_APPEND_ENTRIES_RESPONSE || m->kind == ZN_RAFT_MSG_INSTALL_SNAPSHOT_RESPONSE ||
-           m->kind == ZN_RAFT_MSG_WITNESS_RESPONSE;
+    return !r->wal.state_dirty && !r->wal.state_writing;
 }
 
-/* tracker.c */
+/* Only then does the commit index cover all that earlier leaders have committed (6.4). */
+static inline bool zn_raft_committed_in_term(const struct zn_raft *r)
+{
+    return zn_raft_log_term(&r->log, r->commit_index) == r->state.term;
+}
 
-/* The place of this replica; -1: it has none. */
-int zn_raft_find(const struct zn_raft *r, uint64_t number);
-/* The same, but a new replica gets a place. */
-int zn_raft_meet(struct zn_raft *r, uint64_t number);
-/* Another list of members is in effect. index: as list_index. */
-void zn_raft_use_list(struct zn_raft *r, struct zn_raft_command *list, uint64_t index);
-/* After a change of the log: if the last list is another one now, it is in effect. */
-void zn_raft_use_log(struct zn_raft *r);
+static inline bool zn_raft_is_leader_request(const struct zn_raft_message *m)
+{
+    return m->type == ZN_RAFT_MSG_APPEND_ENTRIES || m->type == ZN_RAFT_MSG_INSTALL_SNAPSHOT ||
+           m->type == ZN_RAFT_MSG_WITNESS || m->type == ZN_RAFT_MSG_TIMEOUT_NOW;
+}
 
-/* term.c */
+static inline bool zn_raft_is_response_to_leader(const struct zn_raft_message *m)
+{
+    return m->type == ZN_RAFT_MSG_APPEND_ENTRIES_RESPONSE ||
+           m->type == ZN_RAFT_MSG_INSTALL_SNAPSHOT_RESPONSE ||
+           m->type == ZN_RAFT_MSG_WITNESS_RESPONSE;
+}
 
-/* Term, vote and folder are on disk as they are. */
-bool zn_raft_state_is_saved(const struct zn_raft *r);
-/* Whether this replica has no log, but the list of members. */
-bool zn_raft_is_empty_witness(const struct zn_raft *r);
-/* A former member becomes a witness with this list. It forgets its entries, but still refuses candidates that lack them. */
-void zn_raft_become_witness(struct zn_raft *r, struct zn_raft_command *list);
-/* If the log is nearly full, drops the oldest entries from memory: they are on disk, and applied. */
-void zn_raft_make_room(struct zn_raft *r);
-/* Whether a leader takes another command. */
-bool zn_raft_has_room(struct zn_raft *r);
-/* The commit index is not on disk. But whoever appended the last command had room for it, and so had committed all but one
- * pipeline of the entries before. A new leader needs that: a follower cannot hold much more than a pipeline uncommitted. */
-void zn_raft_infer_commit(struct zn_raft *r);
-/* At most n entries from `first` on, as the next action carries them. */
-const struct zn_raft_entry *zn_raft_copy(struct zn_raft *r, uint64_t first, uint64_t n);
-
-/* The replica follows, in this term or a later one; leader -1: none is known yet. */
-void zn_raft_follow(struct zn_raft *r, uint64_t term, int leader);
-void zn_raft_defer_election(struct zn_raft *r);
-/* The silence after which a replica counts as lost: TCP repeats a packet several times before that, on any line. */
-uint64_t zn_raft_patience_us(const struct zn_raft *r, int peer);
-
-/* recovery.c */
-
-/* The message of another replica has been handled. */
-void zn_raft_note_promise(struct zn_raft *r, int from, const struct zn_raft_message *m);
-/* No leader was heard: perhaps this replica was removed. */
-void zn_raft_ask_for_members(struct zn_raft *r);
-/* The replica knows what it has promised. */
-void zn_raft_take_part(struct zn_raft *r);
-/* While this replica starts. */
-void zn_raft_recall(struct zn_raft *r);
-void zn_raft_recalled(struct zn_raft *r, int from, const struct zn_raft_message *m);
-/* The message was for another number of this replica. */
-void zn_raft_misaddressed(struct zn_raft *r, const struct zn_raft_message *m);
-bool zn_raft_next_recall(struct zn_raft *r, int to, struct zn_raft_message *m);
+/*
+ * Below, `from` and `to` are slots. A zn_raft_recv_*() handles a validated message. A
+ * zn_raft_next_*() returns false if nothing is due; otherwise it fills in the type and arguments
+ * of a zeroed message or action.
+ */
 
 /* election.c */
 
-/* The leader may have ended: consent to the election of another. */
-void zn_raft_doubt_leader(struct zn_raft *r);
-void zn_raft_ask_first(struct zn_raft *r); /* the election time-out */
-void zn_raft_campaign(struct zn_raft *r);  /* without asking first */
-void zn_raft_count_votes(struct zn_raft *r);
-void zn_raft_prevote(struct zn_raft *r, int from, const struct zn_raft_message *m);
-void zn_raft_vote(struct zn_raft *r, int from, const struct zn_raft_message *m);
-void zn_raft_voted(struct zn_raft *r, int from, const struct zn_raft_message *m);
-bool zn_raft_next_vote(struct zn_raft *r, int to, struct zn_raft_message *m);
+void zn_raft_election_timeout(struct zn_raft *r);
+/* Starts an election without PreVote. */
+void zn_raft_campaign(struct zn_raft *r);
+void zn_raft_tally_votes(struct zn_raft *r);
+/* The connection to the leader was closed. */
+void zn_raft_leader_lost(struct zn_raft *r);
+void zn_raft_recv_pre_vote(struct zn_raft *r, int from, const struct zn_raft_message *m);
+void zn_raft_recv_pre_vote_response(struct zn_raft *r, int from, const struct zn_raft_message *m);
+void zn_raft_recv_request_vote(struct zn_raft *r, int from, const struct zn_raft_message *m);
+void zn_raft_recv_request_vote_response(struct zn_raft *r, int from,
+                                        const struct zn_raft_message *m);
+/* Tells a stale leader or candidate the current term. */
+void zn_raft_reject_stale_term(struct zn_raft *r, int from);
+bool zn_raft_next_election_message(struct zn_raft *r, int to, struct zn_raft_message *m);
+
+/* compaction.c */
+
+bool zn_raft_next_take_snapshot(struct zn_raft *r, struct zn_raft_action *a);
+
+/* leader.c */
+
+void zn_raft_become_leader(struct zn_raft *r);
+void zn_raft_init_follower(struct zn_raft *r, int slot);
+void zn_raft_heartbeat(struct zn_raft *r);
+/* Advances the commit index, the lease and pending reads. Does nothing unless leading. */
+void zn_raft_leader_advance(struct zn_raft *r);
+void zn_raft_recv_follower_response(struct zn_raft *r, int from, const struct zn_raft_message *m);
+bool zn_raft_next_leader_message(struct zn_raft *r, int to, struct zn_raft_message *m);
+
+/* replication.c */
+
+/* What is in flight to this follower may be lost. */
+void zn_raft_retransmit(struct zn_raft *r, int slot);
+void zn_raft_recv_append_entries_response(struct zn_raft *r, int from,
+                                          const struct zn_raft_append_entries_response *response);
+/* AppendEntries, or InstallSnapshot if the entries were compacted. */
+bool zn_raft_next_replication(struct zn_raft *r, int to, struct zn_raft_message *m);
 
 /* follower.c */
 
-void zn_raft_take_entries(struct zn_raft *r, const struct zn_raft_message *m);
-bool zn_raft_take_snapshot(struct zn_raft *r, const struct zn_raft_message *m);
-void zn_raft_witness(struct zn_raft *r, const struct zn_raft_message *m);
-bool zn_raft_next_answer(struct zn_raft *r, struct zn_raft_message *m);
+void zn_raft_recv_append_entries(struct zn_raft *r, const struct zn_raft_append_entries *request);
+bool zn_raft_next_follower_response(struct zn_raft *r, struct zn_raft_message *m);
+
+/* snapshot.c */
+
+bool zn_raft_next_install_snapshot(struct zn_raft *r, int to, struct zn_raft_message *m);
+void zn_raft_recv_install_snapshot_response(
+    struct zn_raft *r, int from, const struct zn_raft_install_snapshot_response *response);
+/* Returns whether the driver has to write the chunk. */
+bool zn_raft_recv_install_snapshot(struct zn_raft *r,
+                                   const struct zn_raft_install_snapshot *request);
+bool zn_raft_next_install_snapshot_response(struct zn_raft *r, struct zn_raft_message *m);
+bool zn_raft_next_install_action(struct zn_raft *r, struct zn_raft_action *a);
+
+/* transfer.c */
+
+/* Transfers leadership to the best voter, if there is one. */
+void zn_raft_resign(struct zn_raft *r);
+void zn_raft_resign_if_disk_is_slow(struct zn_raft *r);
+bool zn_raft_next_timeout_now(struct zn_raft *r, int to, struct zn_raft_message *m);
+
+/* read_index.c */
+
+void zn_raft_lease_on_elected(struct zn_raft *r);
+/* now_us has just been read from the clock. */
+void zn_raft_lease_on_fresh_time(struct zn_raft *r);
+void zn_raft_lease_on_heartbeat(struct zn_raft *r);
+void zn_raft_lease_extend(struct zn_raft *r);
+/* For the rest of the term. */
+void zn_raft_lease_release(struct zn_raft *r);
+/* The field `leases` of an outgoing message. */
+bool zn_raft_lease_may_exist(const struct zn_raft *r, enum zn_raft_message_type type);
+void zn_raft_recv_read_index(struct zn_raft *r, int from, const struct zn_raft_read_index *request);
+/* Assigns waiting reads to the next heartbeat round. Returns whether there were any. */
+bool zn_raft_schedule_reads(struct zn_raft *r);
+bool zn_raft_next_read_index_response(struct zn_raft *r, int to, struct zn_raft_message *m);
+void zn_raft_recv_read_index_response(struct zn_raft *r,
+                                      const struct zn_raft_read_index_response *response);
+/* READ, or SEND of a ReadIndex. */
+bool zn_raft_next_read_action(struct zn_raft *r, struct zn_raft_action *a);
+
+/* recovery.c */
+
+/* After a message of the current term has been handled. */
+void zn_raft_record_promise(struct zn_raft *r, int from, const struct zn_raft_message *m);
+void zn_raft_recovery_start(struct zn_raft *r);
+void zn_raft_recovery_tick(struct zn_raft *r);
+void zn_raft_recovery_finish(struct zn_raft *r);
+void zn_raft_recovery_ask_all(struct zn_raft *r);
+/* For each valid message. */
+void zn_raft_recovery_saw(struct zn_raft *r, int from);
+void zn_raft_recv_recovery_response(struct zn_raft *r, int from,
+                                    const struct zn_raft_recovery_response *response);
+/* A message was addressed to this other member id. */
+void zn_raft_misaddressed(struct zn_raft *r, uint64_t member_id);
+bool zn_raft_next_recovery_message(struct zn_raft *r, int to, struct zn_raft_message *m);
+
+/* witness.c */
+
+void zn_raft_update_needs_witness(struct zn_raft *r);
+bool zn_raft_next_witness(struct zn_raft *r, int to, struct zn_raft_message *m);
+/* Whether this replica is a witness with no entries left from an earlier role. */
+bool zn_raft_is_empty_witness(const struct zn_raft *r);
+/* Discards the log, but goes on denying votes to candidates that lack its entries. */
+void zn_raft_become_witness(struct zn_raft *r, struct zn_raft_command *configuration);
+void zn_raft_recv_witness(struct zn_raft *r, const struct zn_raft_witness *request);
+bool zn_raft_next_witness_response(struct zn_raft *r, struct zn_raft_message *m);
 
 /* validate.c */
 
 enum zn_raft_refusal zn_raft_validate(const struct zn_raft *r, int from,
-                                   const struct zn_raft_message *m);
+                                      const struct zn_raft_message *m);
 
-/* replication.c */
+/* capacity.c */
 
-void zn_raft_lead(struct zn_raft *r);
-void zn_raft_beat(struct zn_raft *r);
-void zn_raft_begin_peer(struct zn_raft *r, int peer);
-void zn_raft_rewind(struct zn_raft *r, int peer);
-void zn_raft_advance(struct zn_raft *r); /* the commit index, and what depends on it */
-void zn_raft_answered(struct zn_raft *r, int from, const struct zn_raft_message *m);
-void zn_raft_read_for(struct zn_raft *r, int peer, uint64_t ticket);
-bool zn_raft_next_leading(struct zn_raft *r, int to, struct zn_raft_message *m);
+/* If memory is nearly full, drops the oldest entries that are both persisted and applied. */
+void zn_raft_evict(struct zn_raft *r);
+/* Evicts, and returns whether a leader may append another command. */
+bool zn_raft_reserve_entry(struct zn_raft *r);
+void zn_raft_infer_commit(struct zn_raft *r);
+/* Copies n entries into r->batch. */
+const struct zn_raft_entry *zn_raft_batch(struct zn_raft *r, uint64_t first_index, uint64_t n);
+
+/* term.c */
+
+/* In this term or a later one. leader_slot may be ZN_RAFT_NO_SLOT. */
+void zn_raft_become_follower(struct zn_raft *r, uint64_t term, int leader_slot);
+void zn_raft_reset_election_timer(struct zn_raft *r);
+/* The minimum election timeout, allowing for the distance to this peer. */
+uint64_t zn_raft_timeout_us(const struct zn_raft *r, int slot);
+/* Whether the last contact is more recent than that. */
+bool zn_raft_in_contact(const struct zn_raft *r, int slot);
+
+/* tracker.c */
+
+/* The slot of a replica, or ZN_RAFT_NO_SLOT. */
+int zn_raft_find(const struct zn_raft *r, uint64_t member_id);
+int zn_raft_find_or_add(struct zn_raft *r, uint64_t member_id);
+void zn_raft_set_configuration(struct zn_raft *r, struct zn_raft_command *configuration,
+                               uint64_t index);
+/* After any change of the log: puts its latest configuration into effect. */
+void zn_raft_refresh_configuration(struct zn_raft *r);
+/* After a change of state.member_id. */
+void zn_raft_refresh_member_id(struct zn_raft *r);
+/* The last persisted entry of this leader or of a voter; 0 for others. */
+uint64_t zn_raft_persisted_index(const struct zn_raft *r, int slot);
+/* The last entry that a majority has persisted, if the set `assumed` counts as having all. At least
+ * the commit index. */
+uint64_t zn_raft_quorum_index(const struct zn_raft *r, uint64_t assumed);
 
 #endif

@@ -6,68 +6,71 @@
 
 #include "raft/configuration.h"
 
-struct zn_raft_slot {
+struct zn_raft_log_cell {
     struct zn_raft_entry entry;
-    uint64_t bytes; /* of all entries that were ever appended, up to this one */
+    uint64_t total_bytes; /* a running sum over the commands, up to and including this one */
 };
 
 /*
- * The end of the log, in memory: entries base + 1 .. last. The disk has those behind `whole`, or a snapshot that covers
- * them. Up to `whole` it may have others in their places: a snapshot of a leader has replaced the log, the own one came
- * before the entries were saved, or the replica has saved its list of members there, as a witness.
+ * The tail of the log, in memory: the entries base + 1 .. last.
  *
- *     base <= synced < unsaved <= last + 1
+ *     base <= persisted < unstable <= last + 1
  *
- * Entries up to `synced` are on disk for certain, those from `unsaved` on were not given to the disk
- * yet, and those between are being written.
+ * Entries up to `persisted` are durable, those from `unstable` on have not been handed to the WAL,
+ * and those in between are being written.
  */
 struct zn_raft_log {
-    /* A ring: index i is in slot i % (max + 1). That of `base` has the list of members in effect there, instead of its entry. */
-    struct zn_raft_slot *slots;
-    uint32_t max;
+    /* Index i is at i % (capacity + 1). The cell of `base` keeps the term of its entry, and as its
+     * command the configuration as of that index (5.1). */
+    struct zn_raft_log_cell *ring;
+    uint32_t capacity;
     uint64_t base;
-    uint64_t whole;
     uint64_t last;
-    uint64_t synced, unsaved;
-    struct zn_raft_command *members; /* the last list; NULL: none */
-    uint64_t members_index;          /* its entry, or `base` */
+    uint64_t persisted;
+    uint64_t unstable;
+    /* Up to here the WAL may hold entries that are not this log's, and must not be sent: a leader's
+     * snapshot replaced them, a local one overtook the WAL, or a witness wrote there. */
+    uint64_t wal_base;
+    struct zn_raft_command *configuration; /* the latest; NULL: none */
+    uint64_t configuration_index;          /* of its entry, or of a snapshot that has it */
 };
 
 /* Returns 0 or ZMQNET_ENOMEM. */
-int zn_raft_log_init(struct zn_raft_log *l, uint32_t max);
+int zn_raft_log_init(struct zn_raft_log *l, uint32_t capacity);
+/* Doubles the capacity. Returns 0 or ZMQNET_ENOMEM. */
+int zn_raft_log_grow(struct zn_raft_log *l);
 void zn_raft_log_free(struct zn_raft_log *l);
 
 /* index: base .. last. */
-uint64_t zn_raft_log_term(const struct zn_raft_log *l, uint64_t index);
-/* The same; at `base` with the list of members. */
 struct zn_raft_entry zn_raft_log_entry(const struct zn_raft_log *l, uint64_t index);
-/* Whether the log has an entry of this term at this index, as far as it is still known. */
+uint64_t zn_raft_log_term(const struct zn_raft_log *l, uint64_t index);
+uint64_t zn_raft_log_last_term(const struct zn_raft_log *l);
+/* Whether the entry at any index is known to have this term. */
 bool zn_raft_log_has(const struct zn_raft_log *l, uint64_t index, uint64_t term);
-/* The last index up to `index` whose term is not above `term`. Terms before `base` are not known: an index
- * there may be above. */
-uint64_t zn_raft_log_not_above(const struct zn_raft_log *l, uint64_t index, uint64_t term);
-/* Of the entries from + 1 .. to. */
+/* The last index up to `index` whose term is at most `term`, or unknown because it lies before
+ * `base`. A log that has `term` at `index` cannot match this one beyond that. */
+uint64_t zn_raft_log_find_conflict(const struct zn_raft_log *l, uint64_t index, uint64_t term);
+/* Of the commands from + 1 .. to. */
 uint64_t zn_raft_log_bytes(const struct zn_raft_log *l, uint64_t from, uint64_t to);
-static inline uint64_t zn_raft_log_room(const struct zn_raft_log *l)
+
+/* How many more entries fit. */
+static inline uint64_t zn_raft_log_available(const struct zn_raft_log *l)
 {
-    return l->max - (l->last - l->base);
+    return l->capacity - (l->last - l->base);
 }
 
-/* Twice the room. Returns 0 or ZMQNET_ENOMEM. */
-int zn_raft_log_grow(struct zn_raft_log *l);
-/* Takes a reference to the command. There must be room. */
+/* Takes a reference to the command. The entry must fit. */
 void zn_raft_log_append(struct zn_raft_log *l, struct zn_raft_entry entry);
-/* Removes the entries from `index` on. */
+/* Deletes the entries from `index` on. The configuration falls back to the one before (4.1). */
 void zn_raft_log_truncate(struct zn_raft_log *l, uint64_t index);
-/* A snapshot on disk covers the entries up to `index`: the disk needs them no more. */
+/* A durable snapshot covers the entries up to `index`, so they count as persisted. */
 void zn_raft_log_cover(struct zn_raft_log *l, uint64_t index);
-/* Forgets the entries up to `index`, which are on disk. */
+/* Drops the entries up to `index`, which must be persisted. */
 void zn_raft_log_compact(struct zn_raft_log *l, uint64_t index);
-/* A snapshot with this list of members takes the place of everything up to its index. Entries behind it stay if the log
- * agrees with the snapshot there. */
-void zn_raft_log_rebase(struct zn_raft_log *l, uint64_t index, uint64_t term,
-                        struct zn_raft_command *members);
-/* Forgets the entries behind `base`. This list of members is in effect there. */
-void zn_raft_log_clear(struct zn_raft_log *l, struct zn_raft_command *members);
+/* Continues from a snapshot. Later entries stay if the log has its last entry (figure 5.3). */
+void zn_raft_log_restore(struct zn_raft_log *l, uint64_t index, uint64_t term,
+                         struct zn_raft_command *configuration);
+/* Deletes all entries, and sets the configuration as of `base`. */
+void zn_raft_log_clear(struct zn_raft_log *l, struct zn_raft_command *configuration);
 
 #endif

@@ -1,24 +1,24 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Raft (Ongaro's dissertation) as one pure state machine: events and the time go in, actions come out.
+ * Raft as a pure state machine: events and the time go in, actions come out. Section numbers in
+ * this directory refer to Ongaro's dissertation, "Consensus: Bridging Theory and Practice" (2014).
+ * Rules that are not from there are marked "ours".
  *
- * This layer knows no socket, disk, clock or thread, and all its memory but the commands is allocated by
- * zn_raft_open(). After each event, or after several, the driver carries out the actions:
+ * This layer has no socket, disk, clock or thread, and allocates only at startup. After one event
+ * or several, the driver carries out the actions:
  *
  *     while (zn_raft_next(r, now_us, &action))
- *         SEND      send over the network, which may lose, delay, repeat and reorder messages. But
- *                   messages of an earlier run of a process never arrive after those of a later run
- *         SEND_OLD  the same, with entries from the disk; then zn_raft_sent_from_wal()
- *         APPLY     hand the entries to the replicated state; then zn_raft_applied()
- *         READ      run the reads of these tickets when the state has applied up to this index
- *         SNAPSHOT  save the replicated state as of any applied entry; then zn_raft_snapshot_taken()
- *         INSTALL   sync the received parts of the snapshot, load the snapshot; then zn_raft_snapshot_installed()
- *     if (the disk is free && zn_raft_next_record(r, &save))
- *         write it, durably; then zn_raft_persisted()
+ *         see enum zn_raft_action_type
+ *     if (the disk is idle && zn_raft_next_record(r, &record))
+ *         append it to the WAL and sync; then zn_raft_persisted()
  *
- * Messages with a promise become due only after zn_raft_persisted() for the promised entries, so the driver may reorder
- * actions, and a leader sends entries while its own disk writes them. There is one save at a time, and one APPLY: the next one
- * has all that has come meanwhile. The pointers in an action are valid until the next call.
+ * A vote or acknowledgement becomes due only after zn_raft_persisted() for what it promises (3.8).
+ * So the driver may reorder actions, and a leader replicates entries while its own disk writes
+ * them (10.2.1). One record and one APPLY are outstanding at a time; the next one batches whatever
+ * has accumulated.
+ *
+ * Replicas are identified by member id (configuration.h); 0 means none. The driver maps ids to
+ * connections, from the configuration and from the messages that it receives.
  */
 #ifndef ZN_RAFT_RAFT_H
 #define ZN_RAFT_RAFT_H
@@ -26,96 +26,275 @@
 #include <stdbool.h>
 
 #include "raft/configuration.h"
+#include "raft/message.h"
 
 struct zn_raft;
 
-/*
- * Replicas are known by their numbers (raft/configuration.h), in messages, events and actions. 0 is nobody. The driver finds the
- * connection: the list of members says who has a number, and a replica that is not in the list yet has sent a message.
- */
+/* ---- persistent state ---- */
 
-/* ---- messages ---- */
-
-/*
- * Fields not listed here are 0. `term` is the sender's term; in PREVOTE and PREVOTED, the term of the
- * planned election. `leases` is as in struct zn_raft_hard_state. A message for another number than the receiver's has no effect:
- * it was for the folder that this replica has lost.
- *
- * PREVOTE, VOTE       index, index_term: the last entry of the candidate
- * PREVOTED            refused; index: then the last entry that a witness has acknowledged
- * VOTED               refused; index, index_term: from the VOTE
- * APPEND              index, index_term: the entry before `entries`; commit; round; hint: the last entry on
- *                     the leader's disk
- * APPENDED            index: equal to the leader's log up to here, and synced; round.
- *                     refused: `index` is that of the APPEND, and the entry at `hint` has the term index_term; commit
- * SNAPSHOT            index, index_term: the last entry in the snapshot; offset, bytes: this part; total:
- *                     the size of the snapshot; round
- * SNAPSHOT_TAKEN      index; offset: where the next part begins; round
- * READ                ticket
- * READ_FROM           ticket; index: the commit index of the leader after READ came
- * RECALL              ticket: what has this replica promised, and who are the members?
- * RECALLED            ticket; round: the term of the promise; hint: the vote; index, index_term: an entry that it has;
- *                     commit; entries: the last list of members; total: its entry
- * WITNESS             index: an entry of this term that the leader's disk has, or 0; round; entries: the list of members
- *                     if the witness may not have it yet
- * WITNESSED           index: candidates must have this entry of this term; synced; round
- * TAKE_OVER           begin an election at once
- */
-#define ZN_RAFT_MESSAGE_TYPES(X)                                                                           \
-    X(PRE_VOTE, "prevote")                                                                          \
-    X(PRE_VOTE_RESPONSE, "prevoted")                                                                        \
-    X(REQUEST_VOTE, "vote")                                                                                \
-    X(REQUEST_VOTE_RESPONSE, "voted")                                                                              \
-    X(APPEND_ENTRIES, "append")                                                                            \
-    X(APPEND_ENTRIES_RESPONSE, "appended")                                                                        \
-    X(INSTALL_SNAPSHOT, "snapshot")                                                                        \
-    X(INSTALL_SNAPSHOT_RESPONSE, "snapshot_taken")                                                            \
-    X(READ_INDEX, "read")                                                                                \
-    X(READ_INDEX_RESPONSE, "read_from")                                                                      \
-    X(RECOVERY, "recall")                                                                            \
-    X(RECOVERY_RESPONSE, "recalled")                                                                        \
-    X(WITNESS, "witness")                                                                          \
-    X(WITNESS_RESPONSE, "witnessed")                                                                      \
-    X(TIMEOUT_NOW, "take_over")
-
-enum zn_raft_message_type {
-#define ZN_RAFT_KIND_ENUM(name, text) ZN_RAFT_MSG_##name,
-    ZN_RAFT_MESSAGE_TYPES(ZN_RAFT_KIND_ENUM)
-#undef ZN_RAFT_KIND_ENUM
+struct zn_raft_snapshot {
+    uint64_t index, term; /* the last included entry; index 0: there is no snapshot */
+    uint64_t bytes;       /* > 0 */
 };
 
-struct zn_raft_message {
-    enum zn_raft_message_type kind;
-    bool refused, leases;
-    union {
-        struct {
-            uint64_t from, to; /* numbers of replicas */
-            uint64_t term;
-            uint64_t index, index_term, hint;
-            uint64_t commit;
-            uint64_t round; /* of heartbeats: the answers prove that the leader still leads */
-            uint64_t ticket;
-            uint64_t offset, bytes, total;
-        };
-        uint64_t numbers[12]; /* the same, for the driver */
-    };
+/* A snapshot whose transfer was interrupted; snapshot.index 0: none. */
+struct zn_raft_partial_snapshot {
+    struct zn_raft_snapshot snapshot;
+    uint64_t received_bytes;
+};
+
+/* What a replica persists besides its log (3.8). All but the first two fields are ours. */
+struct zn_raft_hard_state {
+    uint64_t term;
+    uint64_t voted_for; /* in this term; 0: nobody */
+    uint64_t member_id; /* of this replica; replaced when it has lost data */
+    uint64_t leases;    /* 1: a leader may hold a lease, which its successor has to wait out */
+    uint64_t loss;      /* the last one passed to zn_raft_repair(); 0: none */
+    /* The last entry acknowledged as a witness; 0: none. */
+    uint64_t witnessed_index, witnessed_term;
+};
+
+/* What another replica is known to have persisted (ours, recovery.c). */
+struct zn_raft_promise {
+    uint64_t member_id; /* 0: unused */
+    uint64_t term;
+    uint64_t voted_for;           /* in that term; 0: unknown */
+    uint64_t log_index, log_term; /* an entry that was on its disk in that term; 0: unknown */
+};
+
+/*
+ * One WAL record. `entries`, possibly none, replace the log from first_index on, so truncation
+ * needs no record of its own. A witness has no log: it stores its configuration at the index of its
+ * snapshot, or at index 0.
+ */
+struct zn_raft_record {
+    struct zn_raft_hard_state state;
+    const struct zn_raft_promise *promises; /* up to ZN_RAFT_PEERS_MAX */
+    uint32_t promises_n;
+    uint64_t first_index;
+    uint64_t prev_term; /* of the entry at first_index - 1 */
     const struct zn_raft_entry *entries;
     uint32_t entries_n;
 };
 
+/* ---- startup and shutdown ---- */
+
+/* 0: the limit of base/limits.h. */
+struct zn_raft_limits {
+    uint32_t log_entries;
+    uint64_t log_bytes;
+    uint32_t message_entries;
+    uint64_t message_bytes;
+};
+
+struct zn_raft_options {
+    uint64_t seed; /* for timeouts, nonces and read ids; must differ between starts */
+    uint64_t now_us;
+    uint64_t unix_us; /* wall-clock time: bounds plausible terms, and orders new member ids */
+    struct zn_raft_limits limits;
+    bool leases; /* as a leader, serve reads under a lease (6.4.1) */
+
+    /* From the disk. `state` precedes the first record: the snapshot's term, and the member id. */
+    struct zn_raft_hard_state state;
+    struct zn_raft_snapshot snapshot;
+    struct zn_raft_command *configuration; /* of the snapshot; NULL without one */
+    struct zn_raft_partial_snapshot partial;
+};
+
+/* Returns 0 or ZMQNET_ENOMEM. */
+int zn_raft_open(struct zn_raft **r, const struct zn_raft_options *options);
+
+/* After zn_raft_open(), for each record of the WAL in order. Records that the snapshot covers may
+ * be missing. Returns 0 or ZMQNET_ENOMEM. */
+int zn_raft_replay(struct zn_raft *r, const struct zn_raft_record *record);
+
+/* After replay: makes this configuration the first entry of an empty log (4.4). All founders must
+ * pass the same one. A replica that joins later starts empty and gets it from the leader. */
+void zn_raft_bootstrap(struct zn_raft *r, struct zn_raft_command *configuration);
+
+/* After replay: the data directory has lost entries or votes. `loss` identifies the incident and
+ * exceeds the old member id. The replica takes a still higher id, and is no member until the leader
+ * has added that. Does nothing if `loss` is 0 or already recorded in the WAL. */
+void zn_raft_repair(struct zn_raft *r, uint64_t loss);
+
+void zn_raft_close(struct zn_raft **r);
+
+/* ---- actions ---- */
+
+enum zn_raft_action_type {
+    /* Send `message`. The network may lose, delay, duplicate and reorder messages, but must not
+     * deliver one from an earlier incarnation of the sender after one from a later. */
+    ZN_RAFT_ACT_SEND = 1,
+    /* `message` is an AppendEntries whose entries have left memory. Fill in prev_log_term and
+     * entries from the WAL and send it; then zn_raft_sent_from_wal(). */
+    ZN_RAFT_ACT_SEND_FROM_WAL,
+    /* Apply `entries`, of which the first has `index`; then zn_raft_applied(). The state machine
+     * keeps the last applied configuration for its snapshots. */
+    ZN_RAFT_ACT_APPLY,
+    /* Serve all reads up to `read_id` once the state machine has applied `index`. */
+    ZN_RAFT_ACT_READ,
+    /* Take a snapshot that includes at least `index`; then zn_raft_snapshot_taken(). */
+    ZN_RAFT_ACT_TAKE_SNAPSHOT,
+    /* Sync the received chunks of `snapshot` and load it; then zn_raft_snapshot_installed(). */
+    ZN_RAFT_ACT_INSTALL_SNAPSHOT,
+};
+
+/* Pointers in an action or record are valid until the next call. */
+struct zn_raft_action {
+    enum zn_raft_action_type type;
+    uint64_t index;
+    uint64_t read_id;
+    struct zn_raft_message message;
+    struct zn_raft_snapshot snapshot;
+    const struct zn_raft_entry *entries;
+    uint32_t entries_n;
+};
+
+/* The next action; false: none until the next event. Events may carry a cached time, but this
+ * now_us must be read after all of them: a lease may have expired before a read arrived. */
+bool zn_raft_next(struct zn_raft *r, uint64_t now_us, struct zn_raft_action *action);
+
+/* Everything that the WAL lacks; false: nothing, or the previous record is still being written.
+ * The later the driver asks, the larger the batch. */
+bool zn_raft_next_record(struct zn_raft *r, struct zn_raft_record *record);
+
+/* ---- events: time and network ---- */
+
+/* When zn_raft_tick() is due. */
+uint64_t zn_raft_next_us(const struct zn_raft *r);
+void zn_raft_tick(struct zn_raft *r, uint64_t now_us);
+
+/* A message has arrived, and the driver has checked that m->from sent it. The log takes its own
+ * references to commands. Returns true if the driver has to write the chunk of an InstallSnapshot
+ * at its offset; offset 0 starts a new file. */
+bool zn_raft_receive(struct zn_raft *r, uint64_t now_us, const struct zn_raft_message *m);
+
+/* There is a new connection to a peer. Messages on the old one may be lost. */
+void zn_raft_connected(struct zn_raft *r, uint64_t now_us, uint64_t member_id);
+
+/* The connection to a peer was closed: it has probably exited or crashed. A false alarm costs an
+ * election at most. */
+void zn_raft_disconnected(struct zn_raft *r, uint64_t now_us, uint64_t member_id);
+
+/* The round-trip time to a peer. Timeouts grow with it. */
+void zn_raft_set_rtt(struct zn_raft *r, uint64_t member_id, uint64_t rtt_us);
+
+/* Whether messages are queued on the link to a peer. While they are, no entries or chunks are sent
+ * there, and none are presumed lost. */
+void zn_raft_set_backpressure(struct zn_raft *r, uint64_t now_us, uint64_t member_id, bool on);
+
+/* ---- events: storage and state machine ---- */
+
+/* The record from zn_raft_next_record() is durable. */
+void zn_raft_persisted(struct zn_raft *r, uint64_t now_us);
+
+/* Makes a record due although nothing has changed: a new WAL segment needs the hard state. */
+void zn_raft_force_record(struct zn_raft *r);
+
+/* Completes APPLY. Only now does a leader announce the commit index: clients have often proposed
+ * more by then, and the new entries carry it along. */
+void zn_raft_applied(struct zn_raft *r);
+
+/* Completes SEND_FROM_WAL. entries_n 0: the WAL no longer has them. */
+void zn_raft_sent_from_wal(struct zn_raft *r, uint64_t now_us, uint64_t member_id,
+                           uint64_t prev_log_index, uint32_t entries_n);
+
+/* A snapshot is durable, which completes TAKE_SNAPSHOT if that was outstanding. Index 0: it failed.
+ * The action is then repeated at once, so the driver should back off before it reports failure. */
+void zn_raft_snapshot_taken(struct zn_raft *r, const struct zn_raft_snapshot *taken);
+
+/* The snapshot at `index` is corrupt, and zn_raft_snapshot_taken() has reported a replacement,
+ * perhaps at the same index. Transfers of the corrupt one start over. */
+void zn_raft_snapshot_replaced(struct zn_raft *r, uint64_t index);
+
+/* Completes INSTALL_SNAPSHOT, with the snapshot's configuration. NULL: it could not be written or
+ * loaded, the old state remains, and the leader sends it again. */
+void zn_raft_snapshot_installed(struct zn_raft *r, uint64_t now_us,
+                                struct zn_raft_command *configuration);
+
+/* ---- requests ---- */
+
 /*
- * Why a message is refused: name, text. No correct replica sends such a message, so its sender has a fault, or an
- * attacker has the sender's key. raft/validate.c has the rules.
+ * Appends a command to the leader's log, which takes a reference. It is committed when APPLY
+ * delivers it. Returns 0, or:
+ *   ZMQNET_ESTATE  this replica is not the leader, or is transferring leadership
+ *   ZMQNET_EFULL   until more entries are committed and applied
  */
+int zn_raft_propose(struct zn_raft *r, struct zn_raft_command *command);
+
+/*
+ * Appends a configuration to the leader's log, which takes a reference. It takes effect at once
+ * (4.1). It may add or remove one voter, and any number of learners and observers. A full member
+ * starts as a learner; a voter has to be removed before it takes another role. Returns 0, or:
+ *   ZMQNET_ESTATE     not now: this replica is not the leader or has committed nothing in its term,
+ *                     the previous change is uncommitted, or the new voter has not caught up. Or
+ *                     the change removes the leader, which transfers leadership instead
+ *   ZMQNET_ENOQUORUM  no majority of the new voters responds: the log would become unavailable
+ *   ZMQNET_EINVAL     not a configuration, or not a permitted change
+ *   ZMQNET_EFULL      as for zn_raft_propose()
+ */
+int zn_raft_propose_configuration(struct zn_raft *r, uint64_t now_us,
+                                  struct zn_raft_command *configuration);
+
+/* Starts a linearizable read, at any replica (6.4). Returns its read id; ids ascend. */
+uint64_t zn_raft_read_index(struct zn_raft *r, uint64_t now_us);
+
+/* Transfers leadership to a voter (3.10); 0: to the most up-to-date one. Aborted after an election
+ * timeout. Returns 0, ZMQNET_ESTATE (not the leader) or ZMQNET_ENOPEER (no eligible target). */
+int zn_raft_transfer_leadership(struct zn_raft *r, uint64_t now_us, uint64_t member_id);
+
+/* ---- status ---- */
+
+struct zn_raft_status {
+    uint64_t member_id; /* changes when this replica has lost data or was removed */
+    uint64_t leader_id; /* 0: unknown */
+    uint64_t term;
+    uint64_t last_index;
+    uint64_t commit_index;
+    /* This replica has caught up once it has applied this: the leader's commit index, plus one
+     * while no entry of the current term is committed here. */
+    uint64_t catch_up_index;
+    uint64_t snapshot_index;
+    uint64_t missing_index; /* the witness denies its vote for lack of this entry; 0: it does not */
+    enum zmqnet_role role;
+    /* In effect, and valid until the next event; NULL: unknown. */
+    const struct zn_raft_command *configuration;
+    /* Of its entry or of a later snapshot: the configuration is committed when this index is. */
+    uint64_t configuration_index;
+};
+void zn_raft_status(const struct zn_raft *r, struct zn_raft_status *status);
+
+struct zn_raft_member_status {
+    uint64_t match_index;
+    uint64_t snapshot_offset, snapshot_bytes; /* of a snapshot transfer; 0: there is none */
+    bool is_active;                           /* has responded within an election timeout */
+    bool caught_up;                           /* may be promoted to voter */
+};
+/* The leader's view of a member. Other replicas know only themselves, and otherwise return 0s. */
+struct zn_raft_member_status zn_raft_member_status(const struct zn_raft *r, uint64_t member_id);
+
+/* The first client command in memory at or after *index, which is set to its index; or NULL. */
+struct zn_raft_command *zn_raft_next_command(const struct zn_raft *r, uint64_t *index);
+
+/* Whether enough has been applied since a snapshot at this index to take another. */
+bool zn_raft_is_snapshot_due(const struct zn_raft *r, uint64_t snapshot_index);
+
+/* used[0] is the index of the latest snapshot; the rest are those being sent to peers. The driver
+ * may delete any other older snapshot. */
+void zn_raft_snapshots_in_use(const struct zn_raft *r, uint64_t used[ZN_RAFT_PEERS_MAX]);
+
+/* Why a message was refused as invalid (validate.c): name, text. No correct replica sends one, so
+ * the sender is faulty or its key is compromised. */
 /* clang-format off */
 #define ZN_RAFT_REFUSALS(X)                                                                        \
     X(TERM, "its term is higher than elections can explain")                                       \
     X(LEADER, "another replica leads in the same term")                                            \
     X(ORDER, "an entry has a later term than the next one, or than the message")                   \
-    X(CONTRADICTION, "it contradicts an entry that is committed, or that the same leader has sent") \
-    X(MEMBERS, "an entry is no list of members")                                                   \
+    X(CONTRADICTION,                                                                               \
+      "it contradicts an entry that is committed, or that the same leader has sent")               \
+    X(CONFIGURATION, "an entry is not a valid configuration")                                      \
     X(SNAPSHOT, "its numbers do not fit the snapshot")                                             \
-    X(ANSWER, "it acknowledges what was never sent")
+    X(RESPONSE, "it acknowledges what was never sent")
 /* clang-format on */
 
 enum zn_raft_refusal {
@@ -125,221 +304,12 @@ enum zn_raft_refusal {
 #undef ZN_RAFT_REFUSAL_ENUM
 };
 
-/* ---- the disk ---- */
-
-struct zn_raft_snapshot {
-    uint64_t index, term; /* the last covered entry; 0: there is no snapshot */
-    uint64_t bytes;       /* > 0 */
-};
-
-/* The beginning of a snapshot that a leader was sending; index 0: none. */
-struct zn_raft_partial_snapshot {
-    struct zn_raft_snapshot of;
-    uint64_t bytes;
-};
-
-struct zn_raft_hard_state {
-    uint64_t term;
-    uint64_t vote;   /* given in this term to this replica; 0: to none */
-    uint64_t number; /* of this replica: a new one when promises were lost */
-    uint64_t
-        leases; /* 1: a leader may answer reads alone, and a new one has to wait before it commits */
-    uint64_t loss;                      /* the last one that zn_raft_repair() was told; 0: none */
-    uint64_t witnessed, witnessed_term; /* the last entry acknowledged as a witness; 0: none */
-};
-
-/* What another replica has promised last, as this one knows. */
-struct zn_raft_promise {
-    uint64_t number, term;      /* number 0: of nobody */
-    uint64_t vote;              /* in this term; 0: not known */
-    uint64_t index, index_term; /* an entry that was on its disk in this term; 0: not known */
-};
-
-struct zn_raft_record {
-    struct zn_raft_hard_state state;
-    const struct zn_raft_promise *promises; /* up to ZN_RAFT_PEERS_MAX */
-    uint32_t promises_n;
-    /* `entries` replace the log from index `first` on. There may be no entries.
-     * before_term is the term of the entry at first - 1.
-     * A witness has no log: its list of members takes the place of the last entry in the snapshot, or of entry 0. */
-    uint64_t first, before_term;
-    const struct zn_raft_entry *entries;
-    uint32_t entries_n;
-};
-
-/* ---- actions ---- */
-
-enum zn_raft_action_type {
-    ZN_RAFT_ACT_SEND = 1, /* message */
-    ZN_RAFT_ACT_SEND_FROM_WAL, /* message; without index_term and entries: the disk has them */
-    /* entries, entries_n; index of the first entry; once, until zn_raft_applied(). A list of members is a part of the state */
-    ZN_RAFT_ACT_APPLY,
-    ZN_RAFT_ACT_READ, /* ticket: the last of the tickets; index */
-    ZN_RAFT_ACT_TAKE_SNAPSHOT, /* index of the last entry that has to be in it; once, until zn_raft_snapshot_taken() */
-    ZN_RAFT_ACT_INSTALL_SNAPSHOT, /* snapshot; once, until zn_raft_snapshot_installed() */
-};
-
-struct zn_raft_action {
-    enum zn_raft_action_type type;
-    uint64_t index, ticket;
-    struct zn_raft_message message;
-    struct zn_raft_snapshot snapshot;
-    const struct zn_raft_entry *entries;
-    uint32_t entries_n;
-};
-
-/* The next action; false: none until the next event. Events may carry an old time, as that of the driver's turn. But
- * now_us is read after all events so far, since a lease may have ended before a read came. */
-bool zn_raft_next(struct zn_raft *r, uint64_t now_us, struct zn_raft_action *action);
-/* All that the disk lacks; false: nothing, or the last save goes on. The later the driver asks, the fewer writes it needs. */
-bool zn_raft_next_record(struct zn_raft *r, struct zn_raft_record *save);
-
-/* ---- start and end ---- */
-
-struct zn_raft_limits { /* 0: the limit of base/limits.h */
-    uint32_t log_entries;
-    uint64_t log_bytes;
-    uint32_t message_entries;
-    uint64_t message_bytes;
-};
-
-struct zn_raft_options {
-    uint64_t seed; /* of time-outs and tickets; must differ between starts */
-    uint64_t now_us;
-    uint64_t unix_us; /* the time of day, since 1970; only limits what a false replica can claim */
-    struct zn_raft_limits limits;
-    bool leases; /* as a leader, answer reads without a message: docs/raft.md */
-    /* From the disk. `state` is that before the first save: the term of the snapshot, and the number of the replica. */
-    struct zn_raft_hard_state state;
-    struct zn_raft_snapshot snapshot;
-    struct zn_raft_command *members; /* the list in the snapshot; NULL: there is no snapshot */
-    struct zn_raft_partial_snapshot begun;  /* before the last process ended */
-};
-
-/* Returns 0 or ZMQNET_ENOMEM. */
-int zn_raft_open(struct zn_raft **r, const struct zn_raft_options *options);
-/* Call after zn_raft_open() for each save on the disk, in order. Saves covered by the snapshot may be missing.
- * Returns 0 or ZMQNET_ENOMEM. */
-int zn_raft_replay(struct zn_raft *r, const struct zn_raft_record *save);
-/* After zn_raft_replay(): a log without any entry begins with this list of members, the same at each of them. A replica that
- * joins a log begins without one, and gets everything from the leader. */
-void zn_raft_bootstrap(struct zn_raft *r, struct zn_raft_command *members);
-/* After zn_raft_replay(): the folder has lost entries or votes. `loss` is a number for this loss, above the one that the
- * replica had; 0: there was none. The replica takes a number above it, and is no member until the leader has put the new
- * number in the place of the old one. Does nothing if the saves already know of this loss. */
-void zn_raft_repair(struct zn_raft *r, uint64_t loss);
-void zn_raft_close(struct zn_raft **r);
-
-/* ---- events ---- */
-
-/* The time of zn_raft_next_us() is over. */
-void zn_raft_tick(struct zn_raft *r, uint64_t now_us);
-uint64_t zn_raft_next_us(const struct zn_raft *r);
-
-/* A message has arrived. Returns true if the driver has to write the bytes of a SNAPSHOT at their offset of
- * the incoming snapshot. Offset 0 begins a new snapshot. Takes references to commands in the log. A message that no
- * correct replica sends has no effect; zn_raft_refused() reports it. The driver has checked that m->from is the sender. */
-bool zn_raft_receive(struct zn_raft *r, uint64_t now_us, const struct zn_raft_message *m);
-
 struct zn_raft_refused {
-    uint64_t count; /* of refused messages since the last report */
+    uint64_t count; /* since the last report */
     uint64_t from;  /* the sender of the last one */
     enum zn_raft_refusal why;
 };
 /* Reports refused messages, at most once a second. Returns false if there is nothing to report. */
 bool zn_raft_refused(struct zn_raft *r, struct zn_raft_refused *refused);
-
-/* There is a new connection to a peer. Messages on the old connection may be lost. */
-void zn_raft_connected(struct zn_raft *r, uint64_t now_us, uint64_t peer);
-/* The round trip to a peer. Time-outs grow with it. */
-void zn_raft_set_rtt(struct zn_raft *r, uint64_t peer, uint64_t rtt_us);
-/* The connection to a peer was closed, or the peer said goodbye: its process has probably ended. A false alarm costs an
- * election at most. */
-void zn_raft_disconnected(struct zn_raft *r, uint64_t now_us, uint64_t peer);
-
-/* The line to a peer has not taken all messages yet, or has taken them. Meanwhile core sends no entries and no parts of a
- * snapshot there: they would only wait, and cannot be lost yet. */
-void zn_raft_set_backpressure(struct zn_raft *r, uint64_t now_us, uint64_t peer, bool busy);
-
-/* After zn_raft_next_record(): all of it is on disk. */
-void zn_raft_persisted(struct zn_raft *r, uint64_t now_us);
-/* After ACT_APPLY: the state has applied the entries. Only then a leader tells the others of the commit. Callers have often
- * appended more by then, and the new entries carry the commit index along. */
-void zn_raft_applied(struct zn_raft *r);
-/* After ACT_SEND_OLD: n entries behind this index have left. 0: the disk does not have them. */
-void zn_raft_sent_from_wal(struct zn_raft *r, uint64_t now_us, uint64_t peer, uint64_t index,
-                      uint32_t n);
-/* After ACT_SNAPSHOT: a snapshot is on disk. index 0: the snapshot failed. Then the next ACT_SNAPSHOT follows at
- * once, so the driver should wait before it reports a failure. */
-void zn_raft_snapshot_taken(struct zn_raft *r, const struct zn_raft_snapshot *saved);
-/* The file of this snapshot has gone bad, and zn_raft_snapshot_taken() has told of another one,
- * perhaps with the same index. Followers that were being sent the bad one get that. */
-void zn_raft_snapshot_replaced(struct zn_raft *r, uint64_t index);
-/* Makes a save due although nothing has changed: the driver needs term and vote in a new file. */
-void zn_raft_force_record(struct zn_raft *r);
-/* Do the entries behind a snapshot need another one? */
-bool zn_raft_is_snapshot_due(const struct zn_raft *r, uint64_t from);
-/* After ACT_INSTALL: the snapshot is on disk and loaded, with this list of members; or NULL: the snapshot could not be
- * written or read, and the old state remains. Then the leader sends the snapshot again at once. */
-void zn_raft_snapshot_installed(struct zn_raft *r, uint64_t now_us, struct zn_raft_command *members);
-
-/* ---- requests ---- */
-
-/* Append to the log, which takes a reference. The command is in the log for good when ACT_APPLY has it. Returns 0,
- * ZMQNET_ESTATE (this replica does not lead, or is handing over), ZMQNET_EFULL (until more is committed and applied). */
-int zn_raft_propose(struct zn_raft *r, struct zn_raft_command *command);
-
-/* Ask for a point in the log behind all entries acknowledged before this call, at any replica. Returns a
- * ticket; ACT_READ answers this ticket and all earlier tickets. */
-uint64_t zn_raft_read_index(struct zn_raft *r, uint64_t now_us);
-
-/*
- * Replace the list of members, at the leader. The log takes a reference, and the new list is in effect at once. One voter at
- * most may come or go with each change; learners and observers as the driver likes. A new voter was a learner before, and a
- * voter cannot become an observer, but has to leave before.
- * Returns 0, or:
- *   ZMQNET_ESTATE     not now: this replica does not lead, or has not committed an entry of its term; the last change is not
- *                     committed; the new voter has not caught up. Or never by this leader, which would lose its vote: it
- *                     hands over, and the next one goes on
- *   ZMQNET_ENOQUORUM  the leader does not hear a majority of the new voters: the log would stop
- *   ZMQNET_EINVAL     no list, or more than one voter differs
- *   ZMQNET_EFULL      as zn_raft_propose()
- */
-int zn_raft_propose_configuration(struct zn_raft *r, uint64_t now_us, struct zn_raft_command *members);
-
-/* Hand leadership over to a voter; 0: to the one with the longest log. The leader gives up after an election
- * time-out. Returns 0, ZMQNET_ESTATE (this replica does not lead), ZMQNET_ENOPEER (the other one cannot lead). */
-int zn_raft_transfer_leadership(struct zn_raft *r, uint64_t now_us, uint64_t to);
-
-/* ---- status ---- */
-
-struct zn_raft_status {
-    uint64_t number; /* of this replica; changes when the replica has lost promises, or was removed */
-    uint64_t leader; /* 0: none is known */
-    uint64_t term, last, committed;
-    uint64_t
-        needed; /* the last entry that is committed anywhere, as the leader says; or a later one if it does not know yet */
-    uint64_t snapshot;
-    uint64_t missing;      /* the witness waits for a member with this entry; 0: it does not */
-    enum zmqnet_role role; /* of this replica */
-    /* The list in effect, valid until the next event; NULL: none is known. */
-    const struct zn_raft_command *members;
-    uint64_t
-        members_index; /* of its entry, or of a later snapshot: the change is committed when this is */
-};
-void zn_raft_status(const struct zn_raft *r, struct zn_raft_status *status);
-/* The first command of a caller from the entry *index on that is still in memory; sets *index. NULL: there is none. */
-struct zn_raft_command *zn_raft_next_command(const struct zn_raft *r, uint64_t *index);
-
-struct zn_raft_member_status {
-    uint64_t match;       /* so much of the log is on its disk */
-    uint64_t part, whole; /* bytes that it has of a snapshot; 0: it needs none */
-    bool is_heard;        /* within an election time-out */
-    bool caught_up;       /* may become a voter */
-};
-/* Of a member, as its leader knows; all zero at the others. The own `match` is known everywhere. */
-struct zn_raft_member_status zn_raft_member_status(const struct zn_raft *r, uint64_t member);
-/* The last snapshot on disk comes first, then those that peers are being sent. The driver needs no other older one. */
-void zn_raft_snapshots_in_use(const struct zn_raft *r, uint64_t used[ZN_RAFT_PEERS_MAX]);
 
 #endif

@@ -1,99 +1,125 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Old copies of a folder.
+ * Detection of a stale data directory (ours). For replay of the WAL, see persistence.c.
  *
- * An old copy lacks votes and entries, as a lost folder does, and does not show it. So each replica keeps on its disk
- * what the others have promised last. A replica that starts asks for that, before it does anything else: the others all
- * know together what it may have done, and a majority knows it unless the only one that does is away.
+ * A replica that loses persistent state must rejoin under a new identity (3.8). But a directory
+ * that was restored from an old backup lacks votes and entries without showing it. So each replica
+ * persists what the others have promised it, and a replica that starts asks for that before it does
+ * anything else. All peers together know everything that it has promised; a majority does too,
+ * unless the only peer that knows is down.
  *
- * The answers have the list of members, too. So a replica that was removed hears of that, and one that was away for long
- * asks the members of today.
+ * Responses also carry the configuration. So a removed replica learns of its removal, and one that
+ * was down for long learns whom to ask.
  *
- * A replica that has lost promises, or is no member any more, takes a new number. Nothing that it does under this number can
- * contradict what it has done before.
+ * A replica that has lost promises or was removed takes a new member id. Nothing that it does under
+ * that id can contradict its past.
  */
 #include "raft/internal.h"
 
-#define MAJORITY_US ZN_SECOND                   /* then a majority has to suffice */
-#define NUMBERS_MAX (UINT64_MAX - (1ull << 32)) /* no correct replica has a higher one */
+#include <assert.h>
 
-/* ---- what others have promised ---- */
+#define WAIT_FOR_ALL_US ZN_SECOND  /* then a majority has to suffice */
+#define PROMISE_FLUSH_US ZN_SECOND /* unless entries are written sooner */
 
-/* A promise is what this replica relies on, as a candidate, leader or follower. Nothing else counts, so false messages
- * in the name of another replica do not make its folder look old. */
-void zn_raft_note_promise(struct zn_raft *r, int from, const struct zn_raft_message *m)
+/* A member id is the wall-clock time in milliseconds, followed by random bits. */
+#define MEMBER_ID_RANDOM_BITS 22
+#define MEMBER_ID_MAX (UINT64_MAX - (1ull << 32)) /* no correct replica has a higher one */
+
+/* ---- the promises of others ---- */
+
+/* The last entry that the message shows to be on its sender's disk; 0: none. */
+static uint64_t promised_index(const struct zn_raft *r, const struct zn_raft_message *m)
 {
-    struct zn_raft_promise *p = &r->promises[from], before = *p;
-    uint64_t index = 0, vote = 0;
-    if (zn_raft_is_from_leader(m)) {
-        vote = m->from;
-        if (m->kind == ZN_RAFT_MSG_APPEND_ENTRIES)
-            index = m->hint < r->matched ? m->hint : r->matched;
-        else if (m->kind == ZN_RAFT_MSG_WITNESS)
-            index = m->index;
-    } else if (m->kind == ZN_RAFT_MSG_REQUEST_VOTE_RESPONSE && !m->refused && r->state.vote == r->state.number) {
-        vote = r->state.number;
-    } else if (zn_raft_is_to_leader(m) && r->role == ZN_RAFT_ROLE_LEADER) {
-        index = m->kind == ZN_RAFT_MSG_INSTALL_SNAPSHOT_RESPONSE || m->refused ? 0 : m->index;
-    } else {
+    switch (m->type) {
+    case ZN_RAFT_MSG_APPEND_ENTRIES:
+        return zn_raft_min(m->append_entries.leader_persisted, r->follower.match_index);
+    case ZN_RAFT_MSG_APPEND_ENTRIES_RESPONSE: return m->append_entries_response.match_index;
+    case ZN_RAFT_MSG_WITNESS: return m->witness.index;
+    case ZN_RAFT_MSG_WITNESS_RESPONSE: return m->witness_response.match_index;
+    default: return 0;
+    }
+}
+
+/* Whom the message shows its sender to have voted for; 0: unknown. */
+static uint64_t promised_vote(const struct zn_raft *r, const struct zn_raft_message *m)
+{
+    if (zn_raft_is_leader_request(m))
+        return m->from;
+    bool is_vote =
+        m->type == ZN_RAFT_MSG_REQUEST_VOTE_RESPONSE && m->request_vote_response.vote_granted;
+    if (is_vote && r->state.voted_for == r->state.member_id)
+        return r->state.member_id;
+    return 0;
+}
+
+/* Only what this replica relies on, as candidate, leader or follower, is a promise. So other forged
+ * messages cannot make the data directory of their alleged sender look stale. */
+void zn_raft_record_promise(struct zn_raft *r, int from, const struct zn_raft_message *m)
+{
+    uint64_t vote = promised_vote(r, m);
+    bool is_from_follower = r->role == ZN_RAFT_ROLE_LEADER && zn_raft_is_response_to_leader(m);
+    if (vote == 0 && !is_from_follower)
         return;
-    }
+
+    struct zn_raft_promise *p = &r->tracker.promises[from];
+    const struct zn_raft_promise before = *p;
     if (m->term > p->term)
-        *p = (struct zn_raft_promise){.number = m->from, .term = m->term};
-    p->vote = vote ? vote : p->vote;
-    bool is_witness = m->kind == ZN_RAFT_MSG_WITNESS;
-    if (index > p->index && (is_witness || (index >= r->log.base && index <= r->log.last))) {
-        p->index = index;
-        p->index_term = is_witness ? m->term : zn_raft_log_term(&r->log, index);
+        *p = (struct zn_raft_promise){.member_id = m->from, .term = m->term};
+    if (vote != 0)
+        p->voted_for = vote;
+    uint64_t index = promised_index(r, m);
+    if (index > p->log_index && m->type == ZN_RAFT_MSG_WITNESS) {
+        p->log_index = index;
+        p->log_term = m->term;
+    } else if (index > p->log_index && index >= r->log.base && index <= r->log.last) {
+        p->log_index = index;
+        p->log_term = zn_raft_log_term(&r->log, index);
     }
-    bool is_new = p->term != before.term || p->vote != before.vote || p->index != before.index;
-    if (is_new && r->remember_us == 0)
-        r->remember_us = r->now_us + ZN_SECOND; /* or with the next entries */
+
+    bool changed = p->term != before.term || p->voted_for != before.voted_for ||
+                   p->log_index != before.log_index;
+    if (changed && r->wal.flush_us == 0)
+        r->wal.flush_us = r->now_us + PROMISE_FLUSH_US;
 }
 
-/* ---- what this folder has promised ---- */
+/* ---- this replica's own promises ---- */
 
-static bool had_entry(const struct zn_raft *r, uint64_t index, uint64_t term)
-{
-    return index <= r->log.base || zn_raft_log_has(&r->log, index, term) ||
-           (term <= r->state.witnessed_term && index <= r->state.witnessed);
-}
+void zn_raft_recovery_start(struct zn_raft *r) { r->recovery.nonce = zn_rand_u64(&r->rand) | 1; }
 
-static bool is_old(const struct zn_raft *r, const struct zn_raft_message *m)
-{
-    const struct zn_raft_hard_state *s = &r->state;
-    if (m->round != s->term)
-        return m->round > s->term;
-    return (m->hint && m->hint != s->vote) || !had_entry(r, m->index, m->index_term);
-}
+/* Never 0. After recovery, a request only asks whether this replica was removed. */
+static uint64_t request_nonce(const struct zn_raft *r) { return r->recovery.nonce | 1; }
 
-void zn_raft_take_part(struct zn_raft *r)
+void zn_raft_recovery_finish(struct zn_raft *r)
 {
-    r->recall = r->recall_ask = 0;
-    /* A later list will come from the leader, but not again to a witness that was a member and still has that log. */
-    if (r->list != r->log.members && zn_raft_has(r->witnesses, ZN_RAFT_SELF)) {
-        zn_raft_become_witness(r, r->list);
-        r->state_changed = true;
+    r->recovery.nonce = 0;
+    r->recovery.requests_due = 0;
+    /* The leader will replicate an adopted configuration, but will not send it again to a witness
+     * that still has the log of an earlier role. */
+    bool has_adopted = r->tracker.configuration != r->log.configuration;
+    if (has_adopted && zn_raft_has(r->tracker.witnesses, ZN_RAFT_SELF)) {
+        zn_raft_become_witness(r, r->tracker.configuration);
+        r->wal.state_dirty = true;
     }
-    zn_raft_use_log(r);
-    /* Perhaps all have just started. If there is a leader, the others refuse an election. */
+    zn_raft_refresh_configuration(r);
+    /* A short timeout, since all may just have started. PreVote protects an existing leader. */
     r->election_us =
         r->now_us + ZN_RAFT_HEARTBEAT_US + zn_rand_below(&r->rand, ZN_RAFT_ELECTION_US);
 }
 
-/* Later numbers of a replica are higher, as those of new folders. Nobody knows anything about the new number, so there is
- * nothing to ask. */
-static void begin_anew(struct zn_raft *r, uint64_t above)
+/* Nobody has a promise of the new id, so this also ends recovery. */
+static void take_new_member_id(struct zn_raft *r, uint64_t above)
 {
-    uint64_t now = (r->unix_us + r->now_us) / ZN_MS << 22;
-    uint64_t number = (now > above ? now : above + 1) + zn_rand_below(&r->rand, 1u << 22);
-    uint64_t last_term = zn_raft_log_term(&r->log, r->log.last); /* of the snapshot, perhaps */
-    zn_raft_follow(r, r->state.term > last_term ? r->state.term : last_term, -1);
-    r->state.number = r->promises[ZN_RAFT_SELF].number = number;
-    r->state.vote = 0;
-    r->state_changed = true;
-    zn_raft_use_list(r, r->list, r->list_index);
-    zn_raft_take_part(r);
+    uint64_t unix_ms = (r->unix_offset_us + r->now_us) / ZN_MS;
+    uint64_t member_id = zn_raft_max(unix_ms << MEMBER_ID_RANDOM_BITS, above + 1);
+    member_id += zn_rand_below(&r->rand, 1u << MEMBER_ID_RANDOM_BITS);
+    /* A snapshot may have survived the record of its term. */
+    uint64_t term = zn_raft_max(r->state.term, zn_raft_log_last_term(&r->log));
+    zn_raft_become_follower(r, term, ZN_RAFT_NO_SLOT);
+    r->state.member_id = member_id;
+    r->state.voted_for = 0;
+    r->wal.state_dirty = true;
+    zn_raft_refresh_member_id(r);
+    zn_raft_recovery_finish(r);
 }
 
 void zn_raft_repair(struct zn_raft *r, uint64_t loss)
@@ -101,111 +127,155 @@ void zn_raft_repair(struct zn_raft *r, uint64_t loss)
     if (loss == 0 || loss == r->state.loss)
         return;
     r->state.loss = loss;
-    begin_anew(r, loss); /* not under `loss` itself: a copy of this folder would take it again */
+    take_new_member_id(r, loss); /* not `loss` itself: a copy of this directory would reuse it */
 }
 
-/* Without a list, this replica waits until somebody calls who may have one. */
-static void take_part_if_known(struct zn_raft *r)
+/* Peers that know a later id show that this data directory is stale. A running member ignores that:
+ * otherwise one faulty replica could make all the others give up their identities. */
+void zn_raft_misaddressed(struct zn_raft *r, uint64_t member_id)
 {
-    bool late = r->recall_until_us != 0 && r->now_us >= r->recall_until_us, knows;
-    if (r->voters == 0)
-        knows = late && r->recalled != zn_raft_bit(ZN_RAFT_SELF);
+    if (member_id <= r->state.member_id || member_id >= MEMBER_ID_MAX)
+        return;
+    if (zn_raft_is_recovering(r) || !zn_raft_has(r->tracker.members, ZN_RAFT_SELF))
+        take_new_member_id(r, member_id);
+}
+
+static bool has_enough_responses(const struct zn_raft *r)
+{
+    uint64_t responded = r->recovery.responded;
+    bool timed_out = r->recovery.deadline_us != 0 && r->now_us >= r->recovery.deadline_us;
+    /* Without a configuration, wait for some peer that may have one. */
+    if (r->tracker.voters == 0)
+        return timed_out && responded != zn_raft_bit(ZN_RAFT_SELF);
+    if ((r->tracker.members & ~responded) == 0)
+        return true;
+    return timed_out && zn_raft_majority(r->tracker.voters, responded);
+}
+
+static void maybe_finish(struct zn_raft *r)
+{
+    if (!has_enough_responses(r))
+        return;
+    if (r->recovery.removed)
+        take_new_member_id(r, r->state.member_id);
     else
-        knows =
-            (r->members & ~r->recalled) == 0 || (late && zn_raft_majority(r->voters, r->recalled));
-    if (knows && r->removed)
-        begin_anew(r, r->state.number);
-    else if (knows)
-        zn_raft_take_part(r);
+        zn_raft_recovery_finish(r);
 }
 
-void zn_raft_ask_for_members(struct zn_raft *r)
+void zn_raft_recovery_ask_all(struct zn_raft *r)
 {
-    r->recall_ask = (r->members | r->called) & ~zn_raft_bit(ZN_RAFT_SELF);
+    r->recovery.requests_due = (r->tracker.members | r->recovery.seen) & ~zn_raft_bit(ZN_RAFT_SELF);
 }
 
-void zn_raft_recall(struct zn_raft *r)
+/* The sender may be a member of a later configuration. */
+void zn_raft_recovery_saw(struct zn_raft *r, int from)
 {
-    if (r->recall_until_us == 0)
-        r->recall_until_us = r->now_us + MAJORITY_US;
-    r->recall_us = r->now_us + ZN_RAFT_HEARTBEAT_US;
-    zn_raft_ask_for_members(r); /* also those that have answered: they may know a later list now */
-    take_part_if_known(r);
+    if (zn_raft_is_recovering(r) && !zn_raft_has(r->recovery.seen, from))
+        r->recovery.requests_due |= zn_raft_bit(from);
+    r->recovery.seen |= zn_raft_bit(from);
+}
+
+void zn_raft_recovery_tick(struct zn_raft *r)
+{
+    assert(zn_raft_is_recovering(r));
+    assert(r->role == ZN_RAFT_ROLE_FOLLOWER);
+    if (r->recovery.deadline_us == 0)
+        r->recovery.deadline_us = r->now_us + WAIT_FOR_ALL_US;
+    r->recovery.retry_us = r->now_us + ZN_RAFT_HEARTBEAT_US;
+    /* Also those that have responded: they may have a later configuration by now. */
+    zn_raft_recovery_ask_all(r);
+    maybe_finish(r);
+}
+
+static bool shows_removal(const struct zn_raft *r, const struct zn_raft_recovery_response *response)
+{
+    return response->configuration_index <= response->commit_index &&
+           zn_raft_configuration_has(r->log.configuration, r->state.member_id) &&
+           !zn_raft_configuration_has(response->configuration->command, r->state.member_id);
 }
 
 /*
- * A later list tells whom else to ask: perhaps most of the replicas that this one knows are gone. If it is committed and does
- * not have this replica, that was removed. Then the replica takes a new number, unless a later list has it again, and only
- * while it starts: else a false replica could make all others do that.
+ * A later configuration says whom else to ask: most of the members in this replica's log may be
+ * gone. A removal is acted on only at the end of recovery, since a still later configuration may
+ * undo it; and never while running, for the reason given at zn_raft_misaddressed().
  */
-static void hear_list(struct zn_raft *r, const struct zn_raft_message *m)
+static void learn_configuration(struct zn_raft *r, const struct zn_raft_recovery_response *response)
 {
-    struct zn_raft_command *list = m->entries[0].command;
-    uint64_t known = m->commit > m->total ? m->commit : m->total;
-    if (known <= r->told || known < r->log.members_index)
+    uint64_t peer_index = zn_raft_max(response->commit_index, response->configuration_index);
+    if (peer_index <= r->recovery.adopted_index || peer_index < r->log.configuration_index)
         return;
-    /* A witness has acknowledged a later list. But if it still has the log of a former membership, it lacks that list. */
-    if (known >= r->state.witnessed)
-        r->removed = m->total <= m->commit && zn_raft_configuration_has(r->log.members, r->state.number) &&
-                     !zn_raft_configuration_has(list, r->state.number);
+    /* A witness that is ahead of the peer has a later configuration, unless the log of an earlier
+     * role has kept it from storing that. */
+    if (peer_index >= r->state.witnessed_index)
+        r->recovery.removed = shows_removal(r, response);
     else if (zn_raft_is_empty_witness(r))
         return;
-    if (r->recall == 0)
+    if (!zn_raft_is_recovering(r))
         return;
-    if (r->voters == 0) /* only now can all be asked */
-        r->recall_until_us = r->now_us + MAJORITY_US;
-    r->told = known;
-    zn_raft_use_list(r, list, 0);
+    if (r->tracker.voters == 0) /* only now can all members be asked */
+        r->recovery.deadline_us = r->now_us + WAIT_FOR_ALL_US;
+    r->recovery.adopted_index = peer_index;
+    zn_raft_set_configuration(r, response->configuration->command, 0);
 }
 
-void zn_raft_recalled(struct zn_raft *r, int from, const struct zn_raft_message *m)
+static bool covers_entry(const struct zn_raft *r, uint64_t index, uint64_t term)
 {
-    if (m->ticket != (r->recall | 1))
+    return index <= r->log.base || zn_raft_log_has(&r->log, index, term) ||
+           (term <= r->state.witnessed_term && index <= r->state.witnessed_index);
+}
+
+static bool is_stale(const struct zn_raft *r, const struct zn_raft_recovery_response *response)
+{
+    if (response->promised_term != r->state.term)
+        return response->promised_term > r->state.term;
+    if (response->promised_vote != 0 && response->promised_vote != r->state.voted_for)
+        return true;
+    return !covers_entry(r, response->promised_log_index, response->promised_log_term);
+}
+
+void zn_raft_recv_recovery_response(struct zn_raft *r, int from,
+                                    const struct zn_raft_recovery_response *response)
+{
+    if (response->nonce != request_nonce(r))
         return;
-    if (m->entries_n == 1)
-        hear_list(r, m);
-    if (r->recall == 0)
+    if (response->configuration)
+        learn_configuration(r, response);
+    if (!zn_raft_is_recovering(r))
         return;
-    r->recalled |= zn_raft_bit(from);
-    if (is_old(r, m))
-        begin_anew(r, r->state.number);
+    r->recovery.responded |= zn_raft_bit(from);
+    if (is_stale(r, response))
+        take_new_member_id(r, r->state.member_id);
     else
-        take_part_if_known(r);
+        maybe_finish(r);
 }
 
-/* The others know a later number, so this folder is an old copy. A member that runs does not believe that: else a false
- * replica could make all others forget who they are. */
-void zn_raft_misaddressed(struct zn_raft *r, const struct zn_raft_message *m)
+bool zn_raft_next_recovery_message(struct zn_raft *r, int to, struct zn_raft_message *m)
 {
-    if (m->to > r->state.number && m->to < NUMBERS_MAX &&
-        (r->recall || !zn_raft_has(r->members, ZN_RAFT_SELF)))
-        begin_anew(r, m->to);
-}
-
-bool zn_raft_next_recall(struct zn_raft *r, int to, struct zn_raft_message *m)
-{
-    struct zn_raft_peer *peer = &r->peers[to];
-    const struct zn_raft_promise *p = &r->promises[to];
-    if (peer->recall_ticket) {
-        r->entries[0] = (struct zn_raft_entry){.command = r->log.members};
-        *m = (struct zn_raft_message){
-            .kind = ZN_RAFT_MSG_RECOVERY_RESPONSE,
-            .ticket = peer->recall_ticket,
-            .round = p->term,
-            .hint = p->vote,
-            .index = p->index,
-            .index_term = p->index_term,
-            .commit = r->commit,
-            .total = r->log.members_index,
-            .entries = r->entries,
-            .entries_n = r->log.members != NULL,
+    struct zn_raft_peer *peer = &r->tracker.peers[to];
+    const struct zn_raft_promise *promise = &r->tracker.promises[to];
+    assert(to != ZN_RAFT_SELF);
+    if (peer->recovery_nonce != 0) {
+        m->type = ZN_RAFT_MSG_RECOVERY_RESPONSE;
+        m->recovery_response = (struct zn_raft_recovery_response){
+            .nonce = peer->recovery_nonce,
+            .promised_term = promise->term,
+            .promised_vote = promise->voted_for,
+            .promised_log_index = promise->log_index,
+            .promised_log_term = promise->log_term,
+            .commit_index = r->commit_index,
+            .configuration_index = r->log.configuration_index,
         };
-        peer->recall_ticket = 0;
+        if (r->log.configuration) {
+            r->batch[0] = (struct zn_raft_entry){.command = r->log.configuration};
+            m->recovery_response.configuration = r->batch;
+        }
+        peer->recovery_nonce = 0;
         return true;
     }
-    if (zn_raft_has(r->recall_ask, to)) {
-        *m = (struct zn_raft_message){.kind = ZN_RAFT_MSG_RECOVERY, .ticket = r->recall | 1};
-        r->recall_ask &= ~zn_raft_bit(to);
+    if (zn_raft_has(r->recovery.requests_due, to)) {
+        m->type = ZN_RAFT_MSG_RECOVERY;
+        m->recovery.nonce = request_nonce(r);
+        r->recovery.requests_due &= ~zn_raft_bit(to);
         return true;
     }
     return false;

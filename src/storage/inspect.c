@@ -78,7 +78,7 @@ static int add_entries(struct zn_inspection *x, const struct zn_raft_record *sav
         x->entries_max = max;
     }
     for (uint32_t i = 0; i < save->entries_n; i++) {
-        struct zn_inspected_entry entry = {save->first + i, save->entries[i].term, NULL};
+        struct zn_inspected_entry entry = {save->first_index + i, save->entries[i].term, NULL};
         bool is_wanted = entry.index >= x->wanted_first && entry.index <= x->wanted_last;
         if (is_wanted || zn_raft_is_configuration(save->entries[i].command))
             entry.command = zn_raft_command_ref(save->entries[i].command);
@@ -100,16 +100,16 @@ static int take_record(const struct zn_raft_record *save, void *arg)
     struct zn_inspection *x = arg;
     if (x->term < save->state.term)
         x->term = save->state.term;
-    bool is_of_witness = save->before_term == UINT64_MAX;
+    bool is_of_witness = save->prev_term == UINT64_MAX;
     if (is_of_witness) {
         truncate_entries(x, 0);
-        if (save->entries_n == 1 && save->first >= x->snapshot.index)
+        if (save->entries_n == 1 && save->first_index >= x->snapshot.index)
             set_members(x, save->entries[0].command);
         return 0;
     }
-    truncate_entries(x, save->first);
+    truncate_entries(x, save->first_index);
     /* A snapshot of the leader has come between, and has replaced the log. */
-    if (x->is_sound && !has_entry(x, save->first - 1, save->before_term))
+    if (x->is_sound && !has_entry(x, save->first_index - 1, save->prev_term))
         truncate_entries(x, 0);
     return add_entries(x, save);
 }

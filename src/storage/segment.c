@@ -46,8 +46,8 @@ void zn_segment_encode_header(const struct zn_segment *segment,
 int zn_record_encode(struct zn_record *record, const struct zn_raft_record *save)
 {
     record->bytes.n = 0;
-    record->first = save->first;
-    record->end = save->first + save->entries_n;
+    record->first = save->first_index;
+    record->end = save->first_index + save->entries_n;
     if (!zn_bytes_add(&record->bytes, ZN_RECORD_HEADER_BYTES))
         return ZMQNET_ENOMEM;
     return zn_raft_record_encode(&record->bytes, save);
@@ -187,7 +187,7 @@ static int replay_payload(struct zn_segment_reader *reader, struct zn_reader pay
     if (rc == 0 && zn_reader_left(&payload) != 0)
         rc = ZMQNET_EPROTO;
     if (rc == 0) {
-        add_entries(&reader->segment, save.first, save.first + save.entries_n);
+        add_entries(&reader->segment, save.first_index, save.first_index + save.entries_n);
         rc = replay->take(&save, replay->arg);
     }
     zn_entries_free(&entries);

@@ -482,12 +482,12 @@ static int take_entries(const struct zn_raft_record *save, void *arg)
 {
     struct zn_wal_entries *read = arg;
     struct zn_entries *entries = &read->entries;
-    truncate_entries(read, save->first);
+    truncate_entries(read, save->first_index);
     for (uint32_t i = 0; i < save->entries_n; i++) {
-        if (save->first + i != read->first + entries->n || entries->n == read->max)
+        if (save->first_index + i != read->first + entries->n || entries->n == read->max)
             continue;
         if (entries->n == 0)
-            read->before_term = i > 0 ? save->entries[i - 1].term : save->before_term;
+            read->before_term = i > 0 ? save->entries[i - 1].term : save->prev_term;
         entries->at[entries->n++] = save->entries[i];
         zn_raft_command_ref(save->entries[i].command);
     }

@@ -11,21 +11,21 @@
 #include "raft/codec.h"
 #include "raft/internal.h"
 
-static void write_message(struct zn_bytes *b, const struct zn_raft_message *m, const void *part)
+static void write_message(struct zn_bytes *b, const struct zn_raft_frame *m, const void *part)
 {
-    uint8_t *at = zn_bytes_add(b, zn_raft_message_bytes(m));
+    uint8_t *at = zn_bytes_add(b, zn_raft_frame_bytes(m));
     assert(at);
-    zn_raft_message_encode(at, m, part);
+    zn_raft_frame_encode(at, m, part);
 }
 
 static void read_message(struct zn_reader r)
 {
     const uint8_t *begin = r.at;
-    struct zn_raft_message m;
+    struct zn_raft_frame m;
     struct zn_entries entries = {0};
     struct zn_bytes again = {0};
     const void *part;
-    if (zn_raft_message_decode(&r, &m, &entries, &part) == 0) {
+    if (zn_raft_frame_decode(&r, &m, &entries, &part) == 0) {
         assert(r.at == r.end && m.entries_n == entries.n);
         write_message(&again, &m, part);
         assert(again.n == (size_t)(r.end - begin) && memcmp(again.data, begin, again.n) == 0);
@@ -73,7 +73,7 @@ static struct zn_raft_command *make_members(void)
 {
     struct zn_raft_configuration list = {.n = REPLICAS};
     for (int i = 0; i < REPLICAS; i++)
-        list.at[i] = (struct zn_raft_member){1 + (uint64_t)i, ZMQNET_ROLE_MEMBER, 0, NULL};
+        list.members[i] = (struct zn_raft_member){1 + (uint64_t)i, ZMQNET_ROLE_MEMBER, 0, NULL};
     struct zn_raft_command *c = zn_raft_configuration_encode(&list);
     assert(c);
     return c;
@@ -88,9 +88,9 @@ static void start(struct session *s)
                    .log_bytes = LOG_BYTES,
                    .message_entries = 4,
                    .message_bytes = 32},
-        .state = {.number = 1},
+        .state = {.member_id = 1},
         .snapshot = s->snapshot,
-        .members = s->snapshot.index ? s->members : NULL,
+        .configuration = s->snapshot.index ? s->members : NULL,
     };
     struct zn_reader disk = {s->disk.data, s->disk.n ? s->disk.data + s->disk.n : NULL};
     assert(zn_raft_open(&s->r, &o) == 0);
@@ -121,9 +121,10 @@ static void act(struct session *s)
             zn_raft_applied(s->r);
         } else if (a.type == ZN_RAFT_ACT_INSTALL_SNAPSHOT) {
             s->incoming = a.snapshot;
-        } else if (a.message.kind == ZN_RAFT_MSG_INSTALL_SNAPSHOT) {
-            assert(a.message.offset <= a.message.total);
-            assert(a.message.bytes <= a.message.total - a.message.offset);
+        } else if (a.message.type == ZN_RAFT_MSG_INSTALL_SNAPSHOT) {
+            const struct zn_raft_install_snapshot *m = &a.message.install_snapshot;
+            assert(m->offset <= m->total_bytes);
+            assert(m->chunk_bytes <= m->total_bytes - m->offset);
         }
     }
     if (zn_raft_next_record(s->r, &save)) {
@@ -140,8 +141,15 @@ static void act(struct session *s)
 static uint64_t near(struct session *s)
 {
     const struct zn_raft *r = s->r;
-    const uint64_t known[] = {0,          r->state.term, r->log.last,       r->commit,
-                              r->matched, r->round,      r->incoming.index, r->incoming_bytes};
+    uint64_t round = r->elected_slot == ZN_RAFT_SELF ? r->leader.round : r->follower.round;
+    const uint64_t known[] = {0,
+                              r->state.term,
+                              r->log.last,
+                              r->commit_index,
+                              r->follower.match_index,
+                              round,
+                              r->incoming.snapshot.index,
+                              r->incoming.received_bytes};
     uint8_t how = fuzz_u8(&s->in);
     return how & 0x80 ? fuzz_number(&s->in) : known[how & 7] + (how >> 3 & 15) - 4;
 }
@@ -151,22 +159,23 @@ static void receive(struct session *s, uint64_t from)
     struct zn_raft_entry entries[4] = {0};
     uint8_t *body, kind = fuzz_u8(&s->in), n = fuzz_u8(&s->in);
     size_t bytes = fuzz_bytes(&s->in, BODY_MAX, &body);
-    struct zn_raft_message m = {
-        .kind = (enum zn_raft_message_type)(kind % (ZN_RAFT_MSG_TIMEOUT_NOW + 1)),
-        .refused = n & 0x80,
+    struct zn_raft_frame m = {
+        .type = (enum zn_raft_message_type)(kind % (ZN_RAFT_MSG_TIMEOUT_NOW + 1)),
+        .reject = n & 0x80,
         .from = from,
-        .to = s->r->state.number + (n >> 4 & 1),
+        .to = s->r->state.member_id + (n >> 4 & 1),
         .term = near(s),
         .index = near(s),
-        .index_term = near(s),
+        .log_term = near(s),
         .entries = entries,
     };
-    uint64_t *const others[] = {&m.hint, &m.commit, &m.round, &m.ticket, &m.offset, &m.total};
+    uint64_t *const others[] = {&m.hint, &m.commit, &m.round, &m.request_id, &m.offset, &m.total};
     for (size_t i = 0; i < sizeof others / sizeof others[0]; i++)
         *others[i] = near(s);
-    if (m.kind == ZN_RAFT_MSG_INSTALL_SNAPSHOT)
+    if (m.type == ZN_RAFT_MSG_INSTALL_SNAPSHOT)
         m.bytes = bytes;
-    unsigned entries_n = m.kind == ZN_RAFT_MSG_APPEND_ENTRIES ? n & 3 : m.kind == ZN_RAFT_MSG_RECOVERY_RESPONSE;
+    unsigned entries_n =
+        m.type == ZN_RAFT_MSG_APPEND_ENTRIES ? n & 3 : m.type == ZN_RAFT_MSG_RECOVERY_RESPONSE;
     for (; m.entries_n < entries_n; m.entries_n++) {
         entries[m.entries_n] = (struct zn_raft_entry){
             near(s), zn_raft_command_new((struct zmqnet_id){1, n}, 1, body, (uint32_t)bytes)};
@@ -183,8 +192,9 @@ static void receive(struct session *s, uint64_t from)
     const void *part;
     write_message(&wire, &m, body);
     struct zn_reader reader = {wire.data, wire.data + wire.n};
-    assert(zn_raft_message_decode(&reader, &m, &read, &part) == 0);
-    (void)zn_raft_receive(s->r, s->now_us, &m);
+    struct zn_raft_message message;
+    assert(zn_raft_message_decode(&reader, &message, &read, &part) == 0);
+    (void)zn_raft_receive(s->r, s->now_us, &message);
     zn_entries_free(&read);
     zn_bytes_free(&wire);
     for (size_t i = 0; i < sizeof entries / sizeof entries[0]; i++)
@@ -206,7 +216,7 @@ static void install(struct session *s, bool loaded)
 
 static void save_snapshot(struct session *s)
 {
-    if (!s->r->snapshot_asked)
+    if (!s->r->taking_snapshot)
         return;
     if (s->applied > s->snapshot.index)
         s->snapshot = (struct zn_raft_snapshot){

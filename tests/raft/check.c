@@ -59,7 +59,7 @@ static void check_committed(struct sim *s, int node)
     const struct zn_raft *r = n->raft;
     if (n->checked < r->log.base)
         n->checked = r->log.base;
-    while (n->checked < r->commit) {
+    while (n->checked < r->commit_index) {
         uint64_t index = ++n->checked;
         struct zn_raft_entry e = zn_raft_log_entry(&r->log, index);
         struct sim_truth *t = truth_at(s, index);
@@ -87,8 +87,8 @@ static void check_committed(struct sim *s, int node)
 void sim_check_save(struct sim *s, int node, const struct zn_raft_record *save)
 {
     const struct zn_raft *r = s->nodes[node].raft;
-    for (uint64_t i = 0, index = save->first; i < save->entries_n; i++, index++)
-        if (index > r->log.whole && index <= s->nodes[node].checked &&
+    for (uint64_t i = 0, index = save->first_index; i < save->entries_n; i++, index++)
+        if (index > r->log.wal_base && index <= s->nodes[node].checked &&
             (truth_at(s, index)->term != save->entries[i].term ||
              truth_at(s, index)->write != write_of(save->entries[i].command)))
             log_fail(s, "%s saves a false entry %lu, which it may send to a late replica",
@@ -121,7 +121,7 @@ static void check_leader(struct sim *s, int node)
     if (leader->node != node || leader->life != n->life)
         log_fail(s, "%s and %s lead term %lu", sim_names[leader->node], sim_names[node],
                  (unsigned long)term);
-    if (r->commit > s->truth_n && zn_raft_log_term(&r->log, r->commit) != term)
+    if (r->commit_index > s->truth_n && zn_raft_log_term(&r->log, r->commit_index) != term)
         log_fail(s, "%s is the first to commit an entry of an earlier term", sim_names[node]);
     const struct sim_truth *last = truth_at(s, s->truth_n);
     if (s->truth_n && last->term <= term && r->log.base < s->truth_n &&
@@ -157,17 +157,17 @@ static void check_lease(struct sim *s, int node)
     const struct zn_raft *r = n->raft;
     if (r->role != ZN_RAFT_ROLE_LEADER)
         return;
-    if (n->lease_term != r->state.term && r->commits_us &&
-        r->commits_us < log_clock(s, node) + 4 * ZN_RAFT_LEASE_US)
+    if (n->lease_term != r->state.term && r->lease.commit_after_us &&
+        r->lease.commit_after_us < log_clock(s, node) + 4 * ZN_RAFT_LEASE_US)
         log_fail(s, "%s waits too little for a lease on a slow clock", sim_names[node]);
-    if (r->leased_us && !zn_raft_has(r->voters, ZN_RAFT_SELF))
+    if (r->lease.expires_us && !zn_raft_has(r->tracker.voters, ZN_RAFT_SELF))
         log_fail(s, "%s has a lease without a vote: a sole voter would not wait", sim_names[node]);
     n->lease_term = r->state.term;
-    bool has_committed = zn_raft_log_term(&r->log, r->commit) == r->state.term;
-    n->lease_us = has_committed ? sim_when(s, node, r->leased_us) : 0;
+    bool has_committed = zn_raft_log_term(&r->log, r->commit_index) == r->state.term;
+    n->lease_us = has_committed ? sim_when(s, node, r->lease.expires_us) : 0;
     for (const struct sim_node *a = s->nodes; a < s->nodes + s->n; a++)
         if (a->lease_term < n->lease_term && a->lease_us > s->now_us &&
-            a->lease_us > sim_when(s, node, r->commits_us))
+            a->lease_us > sim_when(s, node, r->lease.commit_after_us))
             log_fail(s, "%s may commit, but %s still has a lease", sim_names[node],
                      sim_names[a - s->nodes]);
 }
@@ -176,12 +176,12 @@ static void check_lease(struct sim *s, int node)
 static void check_vote(struct sim *s, int node, int other)
 {
     const struct zn_raft *r = s->nodes[node].raft, *o = s->nodes[other].raft;
-    int place = zn_raft_find(o, r->state.number);
-    const struct zn_raft_promise *p = place > 0 ? &o->promises[place] : NULL;
-    if (s->nodes[node].is_copy && !zn_raft_configuration_has(s->members, o->state.number))
+    int place = zn_raft_find(o, r->state.member_id);
+    const struct zn_raft_promise *p = place > 0 ? &o->tracker.promises[place] : NULL;
+    if (s->nodes[node].is_copy && !zn_raft_configuration_has(s->members, o->state.member_id))
         return; /* an old copy does not ask former members */
-    if (p && !r->recall && !s->liars && p->term == r->state.term && p->vote &&
-        p->vote != r->state.vote)
+    if (p && !r->recovery.nonce && !s->liars && p->term == r->state.term && p->voted_for &&
+        p->voted_for != r->state.voted_for)
         log_fail(s, "%s has forgotten its vote in term %lu, which %s has counted", sim_names[node],
                  (unsigned long)p->term, sim_names[other]);
 }

@@ -92,7 +92,7 @@ static void event_free(struct sim_event *e)
 
 /* ---- the network ---- */
 
-static void show_message(struct sim *s, int from, int to, const struct zn_raft_message *m)
+static void show_message(struct sim *s, int from, int to, const struct zn_raft_frame *m)
 {
     static const char *const kinds[] = {
 #define KIND_TEXT(name, text) text,
@@ -103,7 +103,7 @@ static void show_message(struct sim *s, int from, int to, const struct zn_raft_m
         const char *name;
         uint64_t value;
     } fields[] = {
-        {"term", m->term},         {"index", m->index},   {"index_term", m->index_term},
+        {"term", m->term},         {"index", m->index},   {"log_term", m->log_term},
         {"hint", m->hint},         {"commit", m->commit}, {"round", m->round},
         {"entries", m->entries_n}, {"offset", m->offset}, {"bytes", m->bytes},
     };
@@ -113,15 +113,15 @@ static void show_message(struct sim *s, int from, int to, const struct zn_raft_m
         if (fields[i].value)
             n += (size_t)snprintf(text + n, sizeof text - n, " %s=%lu", fields[i].name,
                                   (unsigned long)fields[i].value);
-    sim_trace(s, "%s -> %s %s%s%s", sim_names[from], sim_names[to], kinds[m->kind], text,
-              m->refused ? " refused" : "");
+    sim_trace(s, "%s -> %s %s%s%s", sim_names[from], sim_names[to], kinds[m->type], text,
+              m->reject ? " reject" : "");
 }
 
 /* Entries and parts of snapshots fill a slow line, one after the other. All other messages pass them, as they do in the
  * transport. Returns how long this message waits and travels. */
-static uint64_t fill_line(struct sim *s, int from, int to, const struct zn_raft_message *m)
+static uint64_t fill_line(struct sim *s, int from, int to, const struct zn_raft_frame *m)
 {
-    uint64_t bytes = m->kind == ZN_RAFT_MSG_INSTALL_SNAPSHOT ? m->bytes : 0,
+    uint64_t bytes = m->type == ZN_RAFT_MSG_INSTALL_SNAPSHOT ? m->bytes : 0,
              *line_us = &s->line_us[from][to];
     for (uint32_t i = 0; i < m->entries_n; i++)
         bytes += 8 + (m->entries[i].command ? m->entries[i].command->bytes : 0);
@@ -136,7 +136,7 @@ static uint64_t fill_line(struct sim *s, int from, int to, const struct zn_raft_
     return *line_us - s->now_us;
 }
 
-void log_send(struct sim *s, int from, int to, const struct zn_raft_message *m,
+void log_send(struct sim *s, int from, int to, const struct zn_raft_frame *m,
               struct sim_bytes *part)
 {
     if (to < 0)
@@ -233,7 +233,7 @@ static int choose(struct sim *s)
     if (!s->nodes[node].up)
         return node;
     zn_raft_status(s->nodes[node].raft, &status);
-    return status.leader && zn_rand_below(&s->rand, 8) ? log_find(s, status.leader) : node;
+    return status.leader_id && zn_rand_below(&s->rand, 8) ? log_find(s, status.leader_id) : node;
 }
 
 void sim_try(struct sim *s, uint64_t write)
@@ -249,7 +249,7 @@ void sim_try(struct sim *s, uint64_t write)
         if (!w->since) {
             struct zn_raft_status status;
             zn_raft_status(node->raft, &status);
-            w->since = status.committed ? status.committed : 1;
+            w->since = status.commit_index ? status.commit_index : 1;
         }
         struct zn_raft_command *c = sim_command(s, write);
         rc = zn_raft_propose(node->raft, c);
@@ -353,9 +353,9 @@ void log_open(struct sim *s, int n, uint64_t founders, uint64_t witnesses, uint6
     zn_rand_seed(&s->rand, seed);
     play_program_seed(seed);
     for (int i = 0; i < n; i++) {
-        s->nodes[i].kept = (struct zn_raft_hard_state){.number = 1 + (unsigned)i +
+        s->nodes[i].kept = (struct zn_raft_hard_state){.member_id = 1 + (unsigned)i +
                                                             8 * zn_rand_below(&s->rand, 1u << 19)};
-        sim_note_number(s, i, s->nodes[i].kept.number);
+        sim_note_number(s, i, s->nodes[i].kept.member_id);
         s->nodes[i].sync_us = ZN_MS;
         s->nodes[i].speed = s->leases ? 1u << zn_rand_below(&s->rand, 3) : 2;
     }

@@ -169,8 +169,8 @@ static bool is_known(const struct sim *s, int node)
             n->raft->state.term == r->state.term)
             leader = n->raft;
     }
-    int place = leader ? zn_raft_find(leader, r->state.number) : -1;
-    return place >= 0 && leader->promises[place].term == r->state.term;
+    int place = leader ? zn_raft_find(leader, r->state.member_id) : -1;
+    return place >= 0 && leader->tracker.promises[place].term == r->state.term;
 }
 
 /* An old copy is noticed by the others, so they are there until the disk has noted that. outage: all those start anew whose
@@ -185,7 +185,7 @@ static void restore(struct sim *s, int node, bool outage)
     for (int i = 0; i < s->n; i++) {
         const struct sim_node *n = &s->nodes[i];
         s->cut[i][node] = s->cut[node][i] = false;
-        if (outage && n->raft->remember_us == 0 && n->synced_n == n->records_n)
+        if (outage && n->raft->wal.flush_us == 0 && n->synced_n == n->records_n)
             log_kill(s, i), log_start(s, i);
     }
     sim_trace(s, "%s starts with an old copy of its folder", sim_names[node]);
@@ -193,7 +193,7 @@ static void restore(struct sim *s, int node, bool outage)
     log_start(s, node);
     s->betrayed = !sim_knows_members(s, node); /* it has nobody to ask: docs/raft.md */
     const struct zn_raft *r = s->nodes[node].raft;
-    while (!s->failed && (r->recall || !zn_raft_state_is_saved(r)) && s->now_us < until_us)
+    while (!s->failed && (r->recovery.nonce || !zn_raft_state_is_persisted(r)) && s->now_us < until_us)
         sim_step(s, until_us);
 }
 
@@ -205,7 +205,7 @@ static void transfer(struct sim *s)
         if (!n->up || n->paused_us > s->now_us)
             continue;
         zn_raft_status(n->raft, &status);
-        if (status.leader == status.number && zn_raft_transfer_leadership(n->raft, log_clock(s, i), 0) == 0)
+        if (status.leader_id == status.member_id && zn_raft_transfer_leadership(n->raft, log_clock(s, i), 0) == 0)
             sim_trace(s, "%s hands over", sim_names[i]);
         sim_act(s, i);
     }
@@ -224,10 +224,10 @@ static void print_status(struct sim *s)
         fprintf(s->out,
                 "             %-8s leader=%s term=%" PRIu64 " last=%" PRIu64 " committed=%" PRIu64
                 " snapshot=%" PRIu64 " %s",
-                sim_names[i], t.leader ? sim_names[log_find(s, t.leader)] : "-", t.term, t.last,
-                t.committed, t.snapshot, s->nodes[i].raft->removed ? "removed" : roles[t.role]);
-        if (t.missing)
-            fprintf(s->out, ", misses entries up to %" PRIu64, t.missing);
+                sim_names[i], t.leader_id ? sim_names[log_find(s, t.leader_id)] : "-", t.term, t.last_index,
+                t.commit_index, t.snapshot_index, s->nodes[i].raft->recovery.removed ? "removed" : roles[t.role]);
+        if (t.missing_index)
+            fprintf(s->out, ", misses entries up to %" PRIu64, t.missing_index);
         fputc('\n', s->out);
     }
 }
@@ -259,7 +259,7 @@ static void has(struct sim *s, int node, uint64_t index)
 {
     uint64_t until_us = s->now_us + WAIT_US;
     const struct sim_node *n = &s->nodes[node];
-    while (!s->failed && s->now_us < until_us && !(n->up && n->raft->log.synced == index))
+    while (!s->failed && s->now_us < until_us && !(n->up && n->raft->log.persisted == index))
         sim_step(s, until_us);
 }
 

@@ -41,33 +41,33 @@ static int place_of(const struct sim *s, const struct zn_raft *r, int node)
     return place < 0 ? ZN_RAFT_PEERS_MAX - 1 : place;
 }
 
-static struct zn_raft_message make(struct sim *s, const struct zn_raft *r, int from,
+static struct zn_raft_frame make(struct sim *s, const struct zn_raft *r, int from,
                                    enum zn_raft_message_type kind)
 {
-    const struct zn_raft_peer *p = &r->peers[place_of(s, r, from)];
-    const uint64_t indexes[] = {r->log.last, r->commit,         r->matched,       r->log.base,
-                                p->match,    r->incoming.index, p->snapshot.index};
-    struct zn_raft_message m = {
-        .kind = kind,
-        .refused = zn_rand_below(&s->rand, 2),
+    const struct zn_raft_peer *p = &r->tracker.peers[place_of(s, r, from)];
+    const uint64_t indexes[] = {r->log.last, r->commit_index,         r->follower.match_index,       r->log.base,
+                                p->progress.match_index,    r->incoming.snapshot.index, p->progress.snapshot.index};
+    struct zn_raft_frame m = {
+        .type = kind,
+        .reject = zn_rand_below(&s->rand, 2),
         .from = s->nodes[from].number,
-        .to = r->state.number,
+        .to = r->state.member_id,
         .term = near(s, r->state.term),
         .hint = near(s, r->log.last),
         .commit = near(s, r->log.last),
-        .round = near(s, r->round),
-        .ticket = near(s, r->ticket_sent),
+        .round = near(s, r->elected_slot == ZN_RAFT_SELF ? r->leader.round : r->follower.round),
+        .request_id = near(s, r->reads.requested_id),
     };
-    if (m.kind != ZN_RAFT_MSG_REQUEST_VOTE || zn_rand_below(&s->rand, 2)) {
+    if (m.type != ZN_RAFT_MSG_REQUEST_VOTE || zn_rand_below(&s->rand, 2)) {
         m.index = near(s, indexes[zn_rand_below(&s->rand, sizeof indexes / sizeof indexes[0])]);
-        m.index_term = term_at(s, r, m.index);
+        m.log_term = term_at(s, r, m.index);
     }
-    if (m.kind == ZN_RAFT_MSG_INSTALL_SNAPSHOT_RESPONSE)
-        m.offset = near(s, p->snapshot.bytes);
+    if (m.type == ZN_RAFT_MSG_INSTALL_SNAPSHOT_RESPONSE)
+        m.offset = near(s, p->progress.snapshot.bytes);
     return m;
 }
 
-static void add_entries(struct sim *s, const struct zn_raft *r, struct zn_raft_message *m,
+static void add_entries(struct sim *s, const struct zn_raft *r, struct zn_raft_frame *m,
                         struct zn_raft_entry *entries)
 {
     m->entries = entries;
@@ -81,7 +81,7 @@ static void add_entries(struct sim *s, const struct zn_raft *r, struct zn_raft_m
 }
 
 /* A part of random bytes, or a whole snapshot of another replica with a changed byte. */
-static struct sim_bytes *add_part(struct sim *s, const struct zn_raft *r, struct zn_raft_message *m)
+static struct sim_bytes *add_part(struct sim *s, const struct zn_raft *r, struct zn_raft_frame *m)
 {
     const struct sim_bytes *real =
         s->nodes[zn_rand_below(&s->rand, (uint64_t)s->n)].snapshots[0].bytes;
@@ -91,22 +91,22 @@ static struct sim_bytes *add_part(struct sim *s, const struct zn_raft *r, struct
               : sim_bytes_new(NULL, (uint32_t)zn_rand_below(&s->rand, PART_BYTES));
     if (part->n)
         part->data[zn_rand_below(&s->rand, part->n)] = (uint8_t)zn_rand_u64(&s->rand);
-    if (r->incoming.index && zn_rand_below(&s->rand, 2)) { /* its next part */
-        m->index = r->incoming.index;
-        m->index_term = r->incoming.term;
+    if (r->incoming.snapshot.index && zn_rand_below(&s->rand, 2)) { /* its next part */
+        m->index = r->incoming.snapshot.index;
+        m->log_term = r->incoming.snapshot.term;
     }
     m->bytes = part->n;
-    m->offset = whole ? 0 : near(s, r->incoming_bytes);
+    m->offset = whole ? 0 : near(s, r->incoming.received_bytes);
     m->total = whole ? part->n : zn_rand_below(&s->rand, 4 * PART_BYTES);
     return part;
 }
 
 /* Whether the message differs from what the receiver knows to be committed. */
-static bool takes_back(const struct zn_raft *r, const struct zn_raft_message *m)
+static bool takes_back(const struct zn_raft *r, const struct zn_raft_frame *m)
 {
     for (uint32_t i = 0; i <= m->entries_n; i++) {
-        uint64_t index = m->index + i, term = i ? m->entries[i - 1].term : m->index_term;
-        if (index >= r->log.base && index <= r->commit && zn_raft_log_term(&r->log, index) != term)
+        uint64_t index = m->index + i, term = i ? m->entries[i - 1].term : m->log_term;
+        if (index >= r->log.base && index <= r->commit_index && zn_raft_log_term(&r->log, index) != term)
             return true;
     }
     return false;
@@ -114,38 +114,39 @@ static bool takes_back(const struct zn_raft *r, const struct zn_raft_message *m)
 
 /* Raft has to believe a member that has won an election, has entries, has heard the leader, or votes, unless the receiver
  * knows better. */
-static bool is_believed(const struct zn_raft *r, const struct zn_raft_message *m)
+static bool is_believed(const struct zn_raft *r, const struct zn_raft_frame *m)
 {
     if (m->term < r->state.term)
         return false;
-    switch (m->kind) {
-    case ZN_RAFT_MSG_REQUEST_VOTE: return m->index > 0 || m->index_term > 0;
-    case ZN_RAFT_MSG_REQUEST_VOTE_RESPONSE: return !m->refused;
+    switch (m->type) {
+    case ZN_RAFT_MSG_REQUEST_VOTE: return m->index > 0 || m->log_term > 0;
+    case ZN_RAFT_MSG_REQUEST_VOTE_RESPONSE: return !m->reject;
     case ZN_RAFT_MSG_APPEND_ENTRIES_RESPONSE:
     case ZN_RAFT_MSG_INSTALL_SNAPSHOT_RESPONSE:
     case ZN_RAFT_MSG_WITNESS_RESPONSE:
-        return r->role == ZN_RAFT_ROLE_LEADER && m->index <= r->log.last && m->round <= r->round;
+        return r->role == ZN_RAFT_ROLE_LEADER && m->index <= r->log.last && m->round <= r->leader.round;
     case ZN_RAFT_MSG_APPEND_ENTRIES:
     case ZN_RAFT_MSG_INSTALL_SNAPSHOT:
     case ZN_RAFT_MSG_READ_INDEX_RESPONSE:
     case ZN_RAFT_MSG_WITNESS:
     case ZN_RAFT_MSG_TIMEOUT_NOW:
-        if (m->term == r->state.term && r->elected >= 0 && r->elected != zn_raft_find(r, m->from))
+        if (m->term == r->state.term && r->elected_slot >= 0 && r->elected_slot != zn_raft_find(r, m->from))
             return false;
-        return m->kind != ZN_RAFT_MSG_APPEND_ENTRIES || !takes_back(r, m);
+        return m->type != ZN_RAFT_MSG_APPEND_ENTRIES || !takes_back(r, m);
     default: return false;
     }
 }
 
 /* Terms may grow with the time, so a replica with a fast clock takes one that others refuse for ever. Real clocks agree again
  * after a while, those of the simulator do not. */
-static bool needs_fast_clock(const struct sim *s, int to, const struct zn_raft_message *m)
+static bool needs_fast_clock(const struct sim *s, int to, const struct zn_raft_frame *m)
 {
+    const struct zn_raft_message message = zn_raft_frame_unpack(m);
     bool refused = false;
     for (int i = 0; i < s->n; i++)
         if (s->nodes[i].up && s->nodes[i].speed < s->nodes[to].speed)
-            refused |= zn_raft_validate(s->nodes[i].raft, 0, m) == ZN_RAFT_REFUSED_TERM;
-    return refused && zn_raft_validate(s->nodes[to].raft, 0, m) != ZN_RAFT_REFUSED_TERM;
+            refused |= zn_raft_validate(s->nodes[i].raft, 0, &message) == ZN_RAFT_REFUSED_TERM;
+    return refused && zn_raft_validate(s->nodes[to].raft, 0, &message) != ZN_RAFT_REFUSED_TERM;
 }
 
 static void lie(struct sim *s, int from, enum zn_raft_message_type kind, bool betray)
@@ -158,17 +159,16 @@ static void lie(struct sim *s, int from, enum zn_raft_message_type kind, bool be
         return;
     struct zn_raft_entry entries[ENTRIES] = {0};
     struct sim_bytes *part = NULL;
-    struct zn_raft_message m = make(s, node->raft, from, kind);
-    if (m.kind == ZN_RAFT_MSG_APPEND_ENTRIES)
+    struct zn_raft_frame m = make(s, node->raft, from, kind);
+    if (m.type == ZN_RAFT_MSG_APPEND_ENTRIES)
         add_entries(s, node->raft, &m, entries);
-    if (m.kind == ZN_RAFT_MSG_INSTALL_SNAPSHOT)
+    if (m.type == ZN_RAFT_MSG_INSTALL_SNAPSHOT)
         part = add_part(s, node->raft, &m);
     bool believed = is_believed(node->raft, &m) || needs_fast_clock(s, to, &m);
     if (betray || !believed) {
         s->liars |= 1ull << from;
         s->betrayed = s->betrayed || believed;
-        if (zn_raft_receive(node->raft, log_clock(s, to), &m))
-            sim_take_part(node, &m, part);
+        sim_receive(node, log_clock(s, to), &m, part);
         if (zn_rand_below(&s->rand, 4)) /* else with the next event */
             sim_act(s, to);
     }

@@ -51,12 +51,12 @@ uint64_t sim_new_number(struct sim *s, int node)
     return last + 1 + zn_rand_below(&s->rand, 1u << 22);
 }
 
-static int node_of(const struct zn_raft_member *m) { return *(const uint8_t *)m->text; }
+static int node_of(const struct zn_raft_member *m) { return *(const uint8_t *)m->context; }
 
 static void add(struct zn_raft_configuration *list, uint64_t number, enum zmqnet_role role, int node)
 {
     static const uint8_t texts[SIM_REPLICAS_MAX] = {0, 1, 2, 3, 4, 5, 6};
-    list->at[list->n++] = (struct zn_raft_member){number, role, 1, &texts[node]};
+    list->members[list->n++] = (struct zn_raft_member){number, role, 1, &texts[node]};
 }
 
 struct zn_raft_command *sim_make_list(const struct sim *s, uint64_t voters)
@@ -64,7 +64,7 @@ struct zn_raft_command *sim_make_list(const struct sim *s, uint64_t voters)
     struct zn_raft_configuration list = {0};
     for (int i = 0; i < s->n; i++)
         if (sim_has(voters, i))
-            add(&list, s->nodes[i].kept.number,
+            add(&list, s->nodes[i].kept.member_id,
                 sim_has(s->witnesses, i) ? ZMQNET_ROLE_WITNESS : ZMQNET_ROLE_MEMBER, i);
     struct zn_raft_command *c = zn_raft_configuration_encode(&list);
     assert(c);
@@ -88,12 +88,12 @@ static struct named named_by(const struct sim *s, const struct zn_raft_command *
     struct named named = {0};
     zn_raft_configuration_decode(c, &list);
     for (int i = 0; i < list.n; i++) {
-        const struct zn_raft_member *m = &list.at[i];
+        const struct zn_raft_member *m = &list.members[i];
         uint64_t bit = 1ull << node_of(m);
         named.all |= bit;
         named.voters |= votes(m) ? bit : 0;
         named.witnesses |= m->role == ZMQNET_ROLE_WITNESS ? bit : 0;
-        named.lost |= m->number != s->nodes[node_of(m)].number ? bit : 0;
+        named.lost |= m->id != s->nodes[node_of(m)].number ? bit : 0;
     }
     return named;
 }
@@ -113,28 +113,28 @@ static bool next_list(const struct sim *s, const struct zn_raft *r, struct zn_ra
     uint64_t in = 0, wanted = s->voters | s->observers;
     bool learns = false;
     for (int i = 0; i < list->n; i++) {
-        struct zn_raft_member *m = &list->at[i];
+        struct zn_raft_member *m = &list->members[i];
         int node = node_of(m);
         in |= 1ull << node;
-        if (m->role != ZMQNET_ROLE_WITNESS && s->nodes[node].number > m->number) {
-            m->number = s->nodes[node].number;
+        if (m->role != ZMQNET_ROLE_WITNESS && s->nodes[node].number > m->id) {
+            m->id = s->nodes[node].number;
             m->role = ZMQNET_ROLE_LEARNER;
             return true;
         }
     }
     for (int i = 0; i < list->n; i++) {
-        struct zn_raft_member *m = &list->at[i];
+        struct zn_raft_member *m = &list->members[i];
         int node = node_of(m);
         if (m->role == ZMQNET_ROLE_WITNESS &&
-            (s->nodes[node].number > m->number || m->role != wanted_role(s, node))) {
-            *m = list->at[--list->n]; /* and perhaps comes back */
+            (s->nodes[node].number > m->id || m->role != wanted_role(s, node))) {
+            *m = list->members[--list->n]; /* and perhaps comes back */
             return true;
         }
     }
     for (int i = 0; i < s->n; i++) {
         enum zmqnet_role role = wanted_role(s, i);
         bool waits =
-            role == ZMQNET_ROLE_WITNESS && (!s->nodes[i].up || __builtin_popcountll(r->voters) < 2);
+            role == ZMQNET_ROLE_WITNESS && (!s->nodes[i].up || __builtin_popcountll(r->tracker.voters) < 2);
         if (sim_has(wanted & ~in, i) && s->nodes[i].number && !waits) {
             add(list, s->nodes[i].number, role == ZMQNET_ROLE_MEMBER ? ZMQNET_ROLE_LEARNER : role,
                 i);
@@ -142,19 +142,19 @@ static bool next_list(const struct sim *s, const struct zn_raft *r, struct zn_ra
         }
     }
     for (int i = 0; i < list->n; i++) {
-        struct zn_raft_member *m = &list->at[i];
+        struct zn_raft_member *m = &list->members[i];
         if (wanted_role(s, node_of(m)) == ZMQNET_ROLE_MEMBER && !votes(m)) {
             learns = true;
-            if (zn_raft_member_status(r, m->number).caught_up) {
+            if (zn_raft_member_status(r, m->id).caught_up) {
                 m->role = ZMQNET_ROLE_MEMBER;
                 return true;
             }
         }
     }
     for (int i = 0; i < list->n && !learns; i++) {
-        struct zn_raft_member *m = &list->at[i];
+        struct zn_raft_member *m = &list->members[i];
         if (m->role != wanted_role(s, node_of(m))) {
-            *m = list->at[--list->n];
+            *m = list->members[--list->n];
             return true;
         }
     }
@@ -169,7 +169,7 @@ void sim_change(struct sim *s, int node)
         return;
     n->change_us = s->now_us + LOOK_US;
     bool hurries = s->now_us / LOOK_US % 8 == 0; /* two steps at once, which core may refuse */
-    if (!zn_raft_configuration_decode(n->raft->list, &list) || !next_list(s, n->raft, &list) ||
+    if (!zn_raft_configuration_decode(n->raft->tracker.configuration, &list) || !next_list(s, n->raft, &list) ||
         (hurries && !next_list(s, n->raft, &list)))
         return;
     struct zn_raft_command *c = zn_raft_configuration_encode(&list);
@@ -214,10 +214,10 @@ static struct place last_place(const struct sim_node *n, bool as_witness)
         return (struct place){0};
     const struct zn_raft_record *save = &r->save;
     if (as_witness)
-        return (struct place){save->state.witnessed_term, save->state.witnessed};
+        return (struct place){save->state.witnessed_term, save->state.witnessed_index};
     return save->entries_n > 0 ? (struct place){r->entries[save->entries_n - 1].term,
-                                                save->first + save->entries_n - 1}
-                               : (struct place){save->before_term, save->first - 1};
+                                                save->first_index + save->entries_n - 1}
+                               : (struct place){save->prev_term, save->first_index - 1};
 }
 
 /* Whether the disk of a member in this set has all that a witness has acknowledged, or is going to acknowledge to this
@@ -233,8 +233,8 @@ static bool has_witnessed(const struct sim *s, uint64_t set, int leader)
     }
     for (int i = 0; i < s->n; i++) {
         const struct zn_raft *r = s->nodes[i].raft;
-        if (s->nodes[i].up && sim_has(set, i) && zn_raft_has(r->voters, ZN_RAFT_SELF) &&
-            reaches((struct place){zn_raft_log_term(&r->log, r->log.synced), r->log.synced}, most))
+        if (s->nodes[i].up && sim_has(set, i) && zn_raft_has(r->tracker.voters, ZN_RAFT_SELF) &&
+            reaches((struct place){zn_raft_log_term(&r->log, r->log.persisted), r->log.persisted}, most))
             return true;
     }
     return most.term == 0;
@@ -274,10 +274,10 @@ bool sim_may_lose(const struct sim *s, int node)
 bool sim_knows_members(const struct sim *s, int node)
 {
     struct zn_raft_configuration list;
-    zn_raft_configuration_decode(s->nodes[node].raft->list, &list);
+    zn_raft_configuration_decode(s->nodes[node].raft->tracker.configuration, &list);
     for (int i = 0; i < list.n; i++)
-        if (node_of(&list.at[i]) != node && zn_raft_configuration_has(s->members, list.at[i].number) &&
-            sim_has(named_by(s, s->members).voters, node_of(&list.at[i])))
+        if (node_of(&list.members[i]) != node && zn_raft_configuration_has(s->members, list.members[i].id) &&
+            sim_has(named_by(s, s->members).voters, node_of(&list.members[i])))
             return true;
     return false;
 }

@@ -61,8 +61,8 @@ static void disk_prune(const struct sim *s, struct sim_node *n)
     uint64_t index = n->snapshots[0].at.index;
     index = index > s->old_entries ? index - s->old_entries : 0;
     uint32_t gone = 0;
-    while (gone + 1 < n->synced_n && n->records[gone + 1].save.first <= index + 1 &&
-           n->records[gone].save.first + n->records[gone].save.entries_n <= index + 1) {
+    while (gone + 1 < n->synced_n && n->records[gone + 1].save.first_index <= index + 1 &&
+           n->records[gone].save.first_index + n->records[gone].save.entries_n <= index + 1) {
         n->kept = n->records[gone].save.state;
         record_drop(&n->records[gone]);
         gone++;
@@ -143,11 +143,11 @@ void log_start(struct sim *s, int node)
         .leases = s->leases && zn_rand_below(&s->rand, 4), /* a new program may want none */
         .state = n->kept,
         .snapshot = n->snapshots[0].at,
-        .members = sim_members_of(n->snapshots[0].bytes),
-        .begun = n->begun,
+        .configuration = sim_members_of(n->snapshots[0].bytes),
+        .partial = n->begun,
     };
     int rc = zn_raft_open(&n->raft, &o);
-    zn_raft_command_drop(&o.members);
+    zn_raft_command_drop(&o.configuration);
     rc = rc ? rc
             : zn_raft_callers_open(&n->state.callers, s->answers_max ? s->answers_max : 64,
                                    ZN_RAFT_ANSWER_BYTES_MAX, o.seed);
@@ -167,7 +167,7 @@ void log_start(struct sim *s, int node)
     if (sim_has(s->founders, node) && n->healing == 0 && n->records_n == 0 && o.snapshot.index == 0)
         zn_raft_bootstrap(n->raft, s->first);
     n->stays =
-        !n->is_copy && n->raft->state.number == n->number && zn_raft_configuration_has(s->members, n->number);
+        !n->is_copy && n->raft->state.member_id == n->number && zn_raft_configuration_has(s->members, n->number);
     zn_raft_repair(n->raft, n->healing);
     sim_act(s, node);
 }
@@ -207,7 +207,7 @@ void sim_lose(struct sim *s, int node, bool all)
     if (all) {
         play_lose_folder(sim_names[node]);
         sim_disk_free(n);
-        n->kept = (struct zn_raft_hard_state){.number = n->kept.number};
+        n->kept = (struct zn_raft_hard_state){.member_id = n->kept.member_id};
     }
     n->number = 0;
     n->healing = sim_new_number(s, node);
@@ -227,7 +227,7 @@ void sim_copy(struct sim *s, int node, bool voteless)
         struct zn_raft_record save = n->records[copy->synced_n].save;
         save.entries = n->records[copy->synced_n].entries;
         save.promises = n->records[copy->synced_n].promises;
-        save.state.vote = voteless ? 0 : save.state.vote;
+        save.state.voted_for = voteless ? 0 : save.state.voted_for;
         disk_write(copy, &save);
     }
 }
@@ -258,14 +258,16 @@ static bool is_readable(struct sim_bytes *saved)
     return readable;
 }
 
-void sim_take_part(struct sim_node *n, const struct zn_raft_message *m,
-                   const struct sim_bytes *part)
+void sim_receive(struct sim_node *n, uint64_t now_us, const struct zn_raft_frame *m, const struct sim_bytes *part)
 {
+    const struct zn_raft_message message = zn_raft_frame_unpack(m);
+    if (!zn_raft_receive(n->raft, now_us, &message))
+        return;
     if (m->offset == 0) {
         sim_bytes_drop(&n->incoming);
         n->incoming = sim_bytes_new(NULL, (uint32_t)m->total);
     }
-    n->begun = (struct zn_raft_partial_snapshot){{m->index, m->index_term, m->total}, m->offset + part->n};
+    n->begun = (struct zn_raft_partial_snapshot){{m->index, m->log_term, m->total}, m->offset + part->n};
     assert(m->offset + part->n <= n->incoming->n);
     memcpy(n->incoming->data + m->offset, part->data, part->n);
 }
@@ -286,7 +288,7 @@ static void snapshot_saved(struct sim *s, struct sim_node *n, const struct sim_e
 {
     bool whole = e->message.total != 0;
     struct zn_raft_snapshot *newest = &n->snapshots[0].at;
-    struct zn_raft_snapshot at = {e->number, e->message.index_term, whole ? e->bytes->n : 1};
+    struct zn_raft_snapshot at = {e->number, e->message.log_term, whole ? e->bytes->n : 1};
     if (at.index > newest->index || (s->on_disk && whole && at.index == newest->index)) {
         e->bytes->refs++;
         disk_add_snapshot(s, n, (struct sim_stored){at, e->bytes});
@@ -298,14 +300,13 @@ static void snapshot_saved(struct sim *s, struct sim_node *n, const struct sim_e
 void sim_happen(struct sim *s, const struct sim_event *e)
 {
     struct sim_node *n = &s->nodes[e->node];
-    struct zn_raft_message m = e->message;
+    struct zn_raft_frame m = e->message;
     uint64_t now_us = sim_turn_us(s, e->node);
     switch (e->what) {
     case SIM_MESSAGE:
         m.entries = e->entries;
         zn_raft_set_rtt(n->raft, m.from, s->far_us * n->speed); /* by its own clock */
-        if (zn_raft_receive(n->raft, now_us, &m))
-            sim_take_part(n, &m, e->bytes);
+        sim_receive(n, now_us, &m, e->bytes);
         break;
     case SIM_SYNC:
         n->syncing = false;
@@ -327,7 +328,7 @@ void sim_happen(struct sim *s, const struct sim_event *e)
             zn_raft_snapshot_installed(n->raft, now_us, NULL);
             break;
         }
-        disk_add_snapshot(s, n, (struct sim_stored){{m.index, m.index_term, m.total}, n->incoming});
+        disk_add_snapshot(s, n, (struct sim_stored){{m.index, m.log_term, m.total}, n->incoming});
         n->incoming = NULL;
         n->begun = (struct zn_raft_partial_snapshot){0};
         sim_load(s, e->node, &n->snapshots[0]);
@@ -373,7 +374,7 @@ static void save(struct sim *s, int node, bool whole)
     struct sim_node *n = &s->nodes[node];
     struct sim_event later = {.node = node, .life = n->life, .what = SIM_SNAPSHOT};
     later.number = n->state.applied;
-    later.message.index_term = zn_raft_log_term(&n->raft->log, later.number);
+    later.message.log_term = zn_raft_log_term(&n->raft->log, later.number);
     later.message.total = whole;
     later.bytes = sim_save(s, node);
     if (!whole)
@@ -384,16 +385,16 @@ static void save(struct sim *s, int node, bool whole)
 }
 
 /* The first part of a snapshot without the state. */
-static bool needs_state(const struct sim_node *n, const struct zn_raft_message *m)
+static bool needs_state(const struct sim_node *n, const struct zn_raft_frame *m)
 {
     const struct sim_stored *newest = &n->snapshots[0];
-    return m->kind == ZN_RAFT_MSG_INSTALL_SNAPSHOT && m->bytes > 0 && m->offset == 0 &&
+    return m->type == ZN_RAFT_MSG_INSTALL_SNAPSHOT && m->bytes > 0 && m->offset == 0 &&
            (m->index != newest->at.index || newest->at.bytes != newest->bytes->n);
 }
 
-static struct sim_bytes *part_of(struct sim *s, int node, const struct zn_raft_message *m)
+static struct sim_bytes *part_of(struct sim *s, int node, const struct zn_raft_frame *m)
 {
-    if (m->kind != ZN_RAFT_MSG_INSTALL_SNAPSHOT || m->bytes == 0)
+    if (m->type != ZN_RAFT_MSG_INSTALL_SNAPSHOT || m->bytes == 0)
         return NULL;
     const struct sim_stored *stored = s->nodes[node].snapshots;
     assert(m->offset <= m->total && m->bytes <= m->total - m->offset);
@@ -409,26 +410,25 @@ static const struct sim_record *record_with(const struct sim_node *n, uint64_t i
 {
     for (uint32_t i = n->synced_n; i > 0; i--) {
         const struct zn_raft_record *save = &n->records[i - 1].save;
-        if (save->first <= index && index < save->first + save->entries_n)
+        if (save->first_index <= index && index < save->first_index + save->entries_n)
             return &n->records[i - 1];
     }
     return NULL;
 }
 
 /* The entries of a single save, or none. */
-static void send_old(struct sim *s, int node, struct zn_raft_action *a)
+static void send_from_wal(struct sim *s, int node, struct zn_raft_frame *m)
 {
     struct sim_node *n = &s->nodes[node];
-    struct zn_raft_message *m = &a->message;
     const struct sim_record *r = record_with(n, m->index + 1);
     while (r && record_with(n, m->index + m->entries_n + 1) == r)
         m->entries_n++;
     if (m->index < n->snapshots[0].at.index && zn_rand_below(&s->rand, 4) == 0)
         m->entries_n = 0; /* as if the snapshot were shorter */
     if (m->entries_n > 0) {
-        uint64_t skipped = m->index + 1 - r->save.first;
+        uint64_t skipped = m->index + 1 - r->save.first_index;
         m->entries = r->entries + skipped;
-        m->index_term = skipped ? r->entries[skipped - 1].term : r->save.before_term;
+        m->log_term = skipped ? r->entries[skipped - 1].term : r->save.prev_term;
         log_send(s, node, log_find(s, m->to), m, NULL);
     }
     zn_raft_sent_from_wal(n->raft, log_clock(s, node), m->to, m->index, m->entries_n);
@@ -443,37 +443,38 @@ void sim_act(struct sim *s, int node)
     n->looked_us = 0;
     sim_change(s, node);
     while (!s->failed && zn_raft_next(n->raft, log_clock(s, node), &a)) {
+        struct zn_raft_frame frame = zn_raft_frame_pack(&a.message);
         struct sim_bytes *part;
-        sim_note_number(s, node, n->raft->state.number);
+        sim_note_number(s, node, n->raft->state.member_id);
         sim_check(s, node);
         switch (a.type) {
         case ZN_RAFT_ACT_SEND:
-            if (s->on_disk && needs_state(n, &a.message)) {
+            if (s->on_disk && needs_state(n, &frame)) {
                 save(s, node, true);
                 break;
             }
-            part = part_of(s, node, &a.message);
-            log_send(s, node, log_find(s, a.message.to), &a.message, part);
+            part = part_of(s, node, &frame);
+            log_send(s, node, log_find(s, frame.to), &frame, part);
             sim_bytes_drop(&part);
             break;
-        case ZN_RAFT_ACT_SEND_FROM_WAL: send_old(s, node, &a); break;
+        case ZN_RAFT_ACT_SEND_FROM_WAL: send_from_wal(s, node, &frame); break;
         case ZN_RAFT_ACT_APPLY:
             for (uint32_t i = 0; i < a.entries_n && !s->failed; i++)
                 sim_apply(s, node, a.index + i, a.entries[i].command);
             zn_raft_applied(n->raft);
             break;
-        case ZN_RAFT_ACT_READ: read_ready(s, node, a.ticket, a.index); break;
+        case ZN_RAFT_ACT_READ: read_ready(s, node, a.read_id, a.index); break;
         case ZN_RAFT_ACT_TAKE_SNAPSHOT: save(s, node, !s->on_disk); break;
         case ZN_RAFT_ACT_INSTALL_SNAPSHOT:
             later.what = SIM_INSTALL;
             later.message.index = a.snapshot.index;
-            later.message.index_term = a.snapshot.term;
+            later.message.log_term = a.snapshot.term;
             later.message.total = a.snapshot.bytes;
             sim_later(s, sim_jitter(s, 100 * ZN_MS), later);
             break;
         }
     }
-    sim_note_number(s, node, n->raft->state.number);
+    sim_note_number(s, node, n->raft->state.member_id);
     if (s->shares_disk && zn_rand_below(&s->rand, 2))
         sim_later(s, sim_jitter(s, 20 * ZN_MS),
                   (struct sim_event){.what = SIM_TURN, .node = node, .life = n->life});
@@ -482,8 +483,8 @@ void sim_act(struct sim *s, int node)
     disk_sync(s, node);
     if (!s->failed)
         sim_check(s, node);
-    if (n->list != n->raft->log.members) {
+    if (n->list != n->raft->log.configuration) {
         zn_raft_command_drop(&n->list);
-        n->list = zn_raft_command_ref(n->raft->log.members);
+        n->list = zn_raft_command_ref(n->raft->log.configuration);
     }
 }

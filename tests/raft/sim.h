@@ -27,6 +27,7 @@
 #include "base/rand.h"
 #include "play/play.h"
 #include "raft/callers.h"
+#include "raft/frame.h"
 #include "raft/raft.h"
 #include "zmqnet_test.h"
 
@@ -61,7 +62,7 @@ struct sim_event {
     uint32_t life; /* of the node; 0: any */
     uint32_t from_life;
     uint64_t number;
-    struct zn_raft_message message;
+    struct zn_raft_frame message;
     struct zn_raft_entry *entries; /* of the message, with references */
     struct sim_bytes *bytes;
 };
@@ -225,7 +226,7 @@ void sim_step(struct sim *s, uint64_t until_us);
 /* Until this time, or until something failed. */
 void log_run(struct sim *s, uint64_t until_us);
 void sim_later(struct sim *s, uint64_t delay_us, struct sim_event event);
-void log_send(struct sim *s, int from, int to, const struct zn_raft_message *m,
+void log_send(struct sim *s, int from, int to, const struct zn_raft_frame *m,
               struct sim_bytes *part);
 /* at -1: the client asks any replica, again and again, until an answer comes, or only that replica, once. */
 void sim_write(struct sim *s, int at);
@@ -261,8 +262,7 @@ uint64_t sim_when(const struct sim *s, int node, uint64_t clock_us);
 /* Carries out all actions. */
 void sim_act(struct sim *s, int node);
 void sim_happen(struct sim *s, const struct sim_event *e);
-void sim_take_part(struct sim_node *node, const struct zn_raft_message *m,
-                   const struct sim_bytes *part);
+void sim_receive(struct sim_node *node, uint64_t now_us, const struct zn_raft_frame *m, const struct sim_bytes *part);
 
 /* ---- state.c ---- */
 

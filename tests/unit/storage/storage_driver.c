@@ -53,9 +53,9 @@ void record_of(struct zn_record *record, const struct store *store, uint64_t ind
     struct zn_raft_entry entry = {
         index, zn_raft_command_new((struct zmqnet_id){7, index}, 3, body, 32 + padding_bytes)};
     const struct zn_raft_record save = {
-        .state = {.term = index, .vote = 2, .number = store->dir.manifest.storage_id},
-        .first = index,
-        .before_term = index - 1,
+        .state = {.term = index, .voted_for = 2, .member_id = store->dir.manifest.storage_id},
+        .first_index = index,
+        .prev_term = index - 1,
         .entries = &entry,
         .entries_n = 1};
     assert_int_equal(zn_record_encode(record, &save), 0);
@@ -66,21 +66,21 @@ static int check_record(const struct zn_raft_record *save, void *arg)
 {
     struct store *store = arg;
     char body[32];
-    snprintf(body, sizeof body, "entry %" PRIu64, save->first);
+    snprintf(body, sizeof body, "entry %" PRIu64, save->first_index);
     assert_int_equal(save->entries_n, 1);
     const struct zn_raft_command *command = save->entries[0].command;
-    assert_true(store->last == 0 || save->first == store->last + 1);
-    assert_int_equal(save->before_term, save->first - 1);
-    assert_int_equal(save->entries[0].term, save->first);
-    assert_int_equal(save->state.term, save->first);
-    assert_int_equal(save->state.vote, 2);
-    assert_int_equal(save->state.number, store->dir.manifest.storage_id);
+    assert_true(store->last == 0 || save->first_index == store->last + 1);
+    assert_int_equal(save->prev_term, save->first_index - 1);
+    assert_int_equal(save->entries[0].term, save->first_index);
+    assert_int_equal(save->state.term, save->first_index);
+    assert_int_equal(save->state.voted_for, 2);
+    assert_int_equal(save->state.member_id, store->dir.manifest.storage_id);
     assert_string_equal((const char *)command->body, body);
-    assert_int_equal(command->id.seq, save->first);
+    assert_int_equal(command->id.seq, save->first_index);
     assert_int_equal(command->since, 3);
     if (store->first == 0)
-        store->first = save->first;
-    store->last = save->first;
+        store->first = save->first_index;
+    store->last = save->first_index;
     store->state = save->state;
     return 0;
 }

@@ -85,7 +85,7 @@ CASE(records_come_back)
     store_close(&s);
     write_and_close(1, 5);
     assert_last_entry(5);
-    assert_int_equal(s.state.number, storage_id);
+    assert_int_equal(s.state.member_id, storage_id);
 }
 
 CASE(the_origin_is_remembered)
@@ -645,12 +645,7 @@ CASE(bytes_are_those_recorded)
     const struct zn_raft_record save = {
         {13, 14, 15, true, 16, 17, 18}, &promise, 1, 19, 20, entries, 2};
     const struct zn_origin origin = {LOG_ID, 22, 23, members};
-    const struct zn_raft_message m = {ZN_RAFT_MSG_APPEND_ENTRIES,
-                                      false,
-                                      true,
-                                      {{26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 0, 36}},
-                                      entries,
-                                      2};
+    const struct zn_raft_frame m = {ZN_RAFT_MSG_APPEND_ENTRIES, false, true, 2, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 0, 36, entries};
     uint8_t message[512];
     struct zn_record record = {0};
     store_open(&s);
@@ -660,7 +655,7 @@ CASE(bytes_are_those_recorded)
     OK(store_write(&s, &record));
     OK(zn_datadir_set_origin(&s.dir, &origin, &s.fault));
     OK(store_snapshot(&s, &(struct zn_raft_snapshot){.index = 24, .term = 25}));
-    zn_raft_message_encode(message, &m, NULL);
+    zn_raft_frame_encode(message, &m, NULL);
     store_close(&s);
 
     char *made, recorded[4096] = "";
@@ -669,7 +664,7 @@ CASE(bytes_are_those_recorded)
     print_file(file, "owner");
     print_file(file, "log-1");
     print_file(file, "snapshot-24");
-    print_bytes(file, "message", message, zn_raft_message_bytes(&m));
+    print_bytes(file, "message", message, zn_raft_frame_bytes(&m));
     fclose(file);
     bool records = getenv("ZMQNET_RECORD") != NULL;
     file = fopen("tests/recorded/log.txt", records ? "w" : "r");

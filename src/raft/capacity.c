@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Bounds on the in-memory log (ours).
+ *
+ * Its capacity is budgeted in quarters: entries before the snapshot, for lagging followers; entries
+ * since the snapshot; uncommitted entries (the pipeline); and the no-ops of new leaders. So a
+ * follower can always hold what its leader needs to commit. While a snapshot is slow, the oldest
+ * entries are evicted, and remain in the WAL.
+ */
+#include "raft/internal.h"
+
+#include <assert.h>
+
+static_assert(ZN_RAFT_LOG_ENTRIES_MAX / ZN_RAFT_LOG_QUARTERS == 65536 &&
+                  ZN_RAFT_LOG_BYTES_MAX == 256u << 20,
+              "all versions infer commits from the size of the pipeline: keep it as it is");
+
+static bool is_memory_full(const struct zn_raft *r)
+{
+    const struct zn_raft_log *l = &r->log;
+    return zn_raft_log_available(l) <= l->capacity / ZN_RAFT_LOG_QUARTERS ||
+           zn_raft_log_bytes(l, l->base, l->last) >= r->limits.log_bytes;
+}
+
+static bool is_pipeline_full(const struct zn_raft *r, uint64_t last_index)
+{
+    assert(last_index >= r->commit_index);
+    return last_index - r->commit_index >= r->limits.log_entries / ZN_RAFT_LOG_QUARTERS ||
+           zn_raft_log_bytes(&r->log, r->commit_index, last_index) >= r->limits.log_bytes;
+}
+
+void zn_raft_evict(struct zn_raft *r)
+{
+    struct zn_raft_log *l = &r->log;
+    uint64_t evictable = zn_raft_min(r->last_applied, l->persisted);
+    while (l->base < evictable && is_memory_full(r))
+        zn_raft_log_compact(l, l->base + 1 + (evictable - l->base) / ZN_RAFT_LOG_QUARTERS);
+}
+
+bool zn_raft_reserve_entry(struct zn_raft *r)
+{
+    assert(r->role == ZN_RAFT_ROLE_LEADER);
+    zn_raft_evict(r);
+    return !is_pipeline_full(r, r->log.last) && !is_memory_full(r);
+}
+
+/*
+ * The commit index is not persisted (3.8). But the leader that appended the last command did not
+ * have a full pipeline, so everything more than a pipeline before it was committed. A restarted
+ * leader needs this bound, because its followers cannot hold many more uncommitted entries.
+ */
+void zn_raft_infer_commit(struct zn_raft *r)
+{
+    uint64_t index = r->log.last;
+    /* No-ops are appended even to a full pipeline. */
+    while (index > r->commit_index && !zn_raft_log_entry(&r->log, index).command)
+        index--;
+    while (index > r->commit_index && is_pipeline_full(r, index - 1))
+        r->commit_index++;
+}
+
+const struct zn_raft_entry *zn_raft_batch(struct zn_raft *r, uint64_t first_index, uint64_t n)
+{
+    assert(first_index > r->log.base);
+    for (uint64_t i = 0; i < n; i++)
+        r->batch[i] = zn_raft_log_entry(&r->log, first_index + i);
+    return r->batch;
+}

@@ -1,0 +1,171 @@
+/* SPDX-License-Identifier: MIT */
+/* The leader: proposals, heartbeats, CheckQuorum and the commit index. */
+#include "raft/internal.h"
+
+#include <assert.h>
+
+void zn_raft_init_follower(struct zn_raft *r, int slot)
+{
+    struct zn_raft_peer *peer = &r->tracker.peers[slot];
+    assert(r->role == ZN_RAFT_ROLE_LEADER);
+    peer->contact_us = r->now_us;
+    peer->read.id = 0;
+    /* nextIndex starts after the leader's last entry (3.5). A witness has no log to probe. */
+    if (zn_raft_has(r->tracker.witnesses, slot))
+        zn_raft_progress_reset(&peer->progress, ZN_RAFT_PROGRESS_REPLICATE, 1, r->now_us);
+    else
+        zn_raft_progress_reset(&peer->progress, ZN_RAFT_PROGRESS_PROBE, r->log.last + 1, r->now_us);
+}
+
+void zn_raft_become_leader(struct zn_raft *r)
+{
+    assert(r->role == ZN_RAFT_ROLE_CANDIDATE || r->role == ZN_RAFT_ROLE_PRECANDIDATE);
+    assert(r->elected_slot == ZN_RAFT_NO_SLOT);
+    assert(r->state.voted_for == r->state.member_id);
+    assert(zn_raft_state_is_persisted(r));
+    r->role = ZN_RAFT_ROLE_LEADER;
+    r->leader_slot = ZN_RAFT_SELF;
+    r->elected_slot = ZN_RAFT_SELF;
+    r->candidate.votes = 0;
+    r->candidate.requests_due = 0;
+    r->leader.round = 0;
+    r->leader.transferee = ZN_RAFT_NO_SLOT;
+    r->leader.disk_probe.index = 0;
+    zn_raft_lease_on_elected(r);
+    for (int slot = 0; slot < r->tracker.n; slot++)
+        zn_raft_init_follower(r, slot);
+    zn_raft_infer_commit(r);
+    /* A no-op, so that entries of earlier terms commit without waiting for a client (6.4). */
+    zn_raft_log_append(&r->log, (struct zn_raft_entry){.term = r->state.term});
+    zn_raft_heartbeat(r);
+}
+
+int zn_raft_propose(struct zn_raft *r, struct zn_raft_command *command)
+{
+    assert(!zn_raft_is_configuration(command));
+    /* The target of a leadership transfer has to catch up (3.10). */
+    if (r->role != ZN_RAFT_ROLE_LEADER || r->leader.transferee != ZN_RAFT_NO_SLOT)
+        return ZMQNET_ESTATE;
+    if (!zn_raft_reserve_entry(r))
+        return ZMQNET_EFULL;
+    zn_raft_log_append(&r->log, (struct zn_raft_entry){r->state.term, command});
+    return 0;
+}
+
+/* ---- heartbeats ---- */
+
+/* CheckQuorum (6.2): a leader that has not heard from a majority for an election timeout steps
+ * down. It would only hold up its clients, and the pre-votes of the followers that it reaches. */
+static bool check_quorum(const struct zn_raft *r)
+{
+    uint64_t active = zn_raft_bit(ZN_RAFT_SELF);
+    for (int slot = 1; slot < r->tracker.n; slot++)
+        if (zn_raft_in_contact(r, slot))
+            active |= zn_raft_bit(slot);
+    return zn_raft_majority(r->tracker.voters, active);
+}
+
+/* Messages that are still queued on a slow link are not lost. */
+static bool is_retransmission_due(const struct zn_raft *r, int slot)
+{
+    const struct zn_raft_peer *peer = &r->tracker.peers[slot];
+    if (peer->backpressure || !zn_raft_progress_has_in_flight(&peer->progress))
+        return false;
+    return r->now_us >= peer->progress.advanced_us + 2 * zn_raft_timeout_us(r, slot);
+}
+
+/* Starts a round of heartbeats (3.4), and runs the leader's periodic checks. May step down. */
+void zn_raft_heartbeat(struct zn_raft *r)
+{
+    struct zn_raft_leader *leader = &r->leader;
+    assert(r->role == ZN_RAFT_ROLE_LEADER);
+    leader->round++;
+    leader->heartbeat_us = r->now_us + ZN_RAFT_HEARTBEAT_US;
+    zn_raft_lease_on_heartbeat(r);
+    for (int slot = 1; slot < r->tracker.n; slot++) {
+        struct zn_raft_progress *p = &r->tracker.peers[slot].progress;
+        p->heartbeat_due = true;
+        p->timeout_now_due = slot == leader->transferee;
+        zn_raft_progress_time_catch_up(p, r->log.last, r->now_us);
+        if (is_retransmission_due(r, slot))
+            zn_raft_retransmit(r, slot);
+    }
+    zn_raft_update_needs_witness(r);
+    if (r->now_us >= leader->transfer_deadline_us)
+        leader->transferee = ZN_RAFT_NO_SLOT;
+
+    if (!check_quorum(r)) {
+        zn_raft_become_follower(r, r->state.term, ZN_RAFT_NO_SLOT);
+        return;
+    }
+    if (zn_raft_has(r->tracker.voters, ZN_RAFT_SELF))
+        zn_raft_resign_if_disk_is_slow(r);
+    else if (leader->transferee == ZN_RAFT_NO_SLOT)
+        zn_raft_resign(r); /* a non-voter leads only until a voter can */
+    zn_raft_leader_advance(r);
+}
+
+/* ---- the commit index ---- */
+
+static void maybe_commit(struct zn_raft *r)
+{
+    if (r->now_us < r->lease.commit_after_us)
+        return; /* an earlier leader may still serve reads */
+    uint64_t index = zn_raft_quorum_index(r, 0);
+    assert(index >= r->commit_index);
+    /* Only entries of the current term are committed by counting replicas (3.6.2). */
+    if (zn_raft_log_term(&r->log, index) == r->state.term)
+        r->commit_index = index;
+}
+
+void zn_raft_leader_advance(struct zn_raft *r)
+{
+    if (r->role != ZN_RAFT_ROLE_LEADER)
+        return;
+    maybe_commit(r);
+    zn_raft_lease_extend(r);
+    /* The heartbeat comes back here once, and then finds no unscheduled read. */
+    if (zn_raft_schedule_reads(r))
+        zn_raft_heartbeat(r);
+}
+
+/* ---- messages ---- */
+
+void zn_raft_recv_follower_response(struct zn_raft *r, int from, const struct zn_raft_message *m)
+{
+    struct zn_raft_peer *peer = &r->tracker.peers[from];
+    assert(r->role == ZN_RAFT_ROLE_LEADER);
+    assert(m->term == r->state.term);
+    if (zn_raft_has(r->tracker.witnesses, from) != (m->type == ZN_RAFT_MSG_WITNESS_RESPONSE))
+        return; /* sent in an earlier role */
+
+    uint64_t round;
+    if (m->type == ZN_RAFT_MSG_APPEND_ENTRIES_RESPONSE) {
+        round = m->append_entries_response.round;
+        zn_raft_recv_append_entries_response(r, from, &m->append_entries_response);
+    } else if (m->type == ZN_RAFT_MSG_INSTALL_SNAPSHOT_RESPONSE) {
+        round = m->install_snapshot_response.round;
+        zn_raft_recv_install_snapshot_response(r, from, &m->install_snapshot_response);
+    } else {
+        assert(m->type == ZN_RAFT_MSG_WITNESS_RESPONSE);
+        round = m->witness_response.round;
+        zn_raft_progress_ack_entries(&peer->progress, m->witness_response.match_index, r->now_us);
+    }
+    peer->contact_us = r->now_us;
+    peer->progress.acked_round = zn_raft_max(peer->progress.acked_round, round);
+    zn_raft_leader_advance(r);
+}
+
+bool zn_raft_next_leader_message(struct zn_raft *r, int to, struct zn_raft_message *m)
+{
+    assert(r->role == ZN_RAFT_ROLE_LEADER);
+    if (zn_raft_next_read_index_response(r, to, m))
+        return true;
+    if (to == ZN_RAFT_SELF || !zn_raft_has(r->tracker.members, to))
+        return false;
+    if (zn_raft_next_timeout_now(r, to, m))
+        return true;
+    if (zn_raft_has(r->tracker.witnesses, to))
+        return zn_raft_next_witness(r, to, m);
+    return zn_raft_next_replication(r, to, m);
+}
