@@ -23,17 +23,17 @@ static bool is_obsolete(const struct zn_datadir *dir, const struct zn_compaction
     return file->number == compaction->bad_snapshot || zn_snapshot_is_ours(dir->fd, file);
 }
 
-/* Cuts the end off a large file, unless somebody has made a link to it. Returns whether it has. */
-static bool shorten(const struct zn_datadir *dir, const char *name)
+/* Truncates a large file, unless somebody has made a link to it. Returns whether it has. */
+static bool truncate_step(const struct zn_datadir *dir, const char *name)
 {
     struct stat attributes;
     int fd = zn_fs_open(dir->fd, name, O_WRONLY | O_NOFOLLOW | O_NONBLOCK);
-    bool is_cut = fd >= 0 && zn_fs_fstat(fd, &attributes) == 0 && attributes.st_nlink == 1 &&
-                  attributes.st_size > FREE_BYTES + ZN_SNAPSHOT_HEADER_BYTES &&
-                  zn_fs_ftruncate(fd, (uint64_t)attributes.st_size - FREE_BYTES) == 0 &&
-                  zn_fs_fdatasync(fd) == 0;
+    bool is_truncated = fd >= 0 && zn_fs_fstat(fd, &attributes) == 0 && attributes.st_nlink == 1 &&
+                        attributes.st_size > FREE_BYTES + ZN_SNAPSHOT_HEADER_BYTES &&
+                        zn_fs_ftruncate(fd, (uint64_t)attributes.st_size - FREE_BYTES) == 0 &&
+                        zn_fs_fdatasync(fd) == 0;
     zn_fs_close(&fd);
-    return is_cut;
+    return is_truncated;
 }
 
 int zn_compact(struct zn_datadir *dir, struct zn_compaction *compaction, struct zn_fault *fault)
@@ -54,7 +54,7 @@ int zn_compact(struct zn_datadir *dir, struct zn_compaction *compaction, struct 
         const struct zn_datafile *file = &listing.files[i];
         if (!is_obsolete(dir, compaction, file))
             continue;
-        if (file->kind == ZN_DATAFILE_SNAPSHOT && shorten(dir, file->name))
+        if (file->kind == ZN_DATAFILE_SNAPSHOT && truncate_step(dir, file->name))
             compaction->has_more = true;
         else if (zn_fs_unlink(dir->fd, file->name) != 0 && errno != ENOENT)
             rc = zn_fault_io(fault, file->name, errno);

@@ -140,7 +140,8 @@ void zn_datadir_close(struct zn_datadir *dir)
 int zn_datadir_update(struct zn_datadir *dir, struct zn_manifest next, struct zn_fault *fault)
 {
     /* A failed update may have reached the disk, so its sequence number is not used again. */
-    next.sequence = ++dir->manifest.sequence;
+    dir->manifest.sequence++;
+    next.sequence = dir->manifest.sequence;
     int rc = zn_manifest_write(dir->fd, &next, &dir->other_copy, fault);
     if (rc != 0 && fault->error == ENOENT)
         rc = zn_manifest_create(dir->fd, &next, fault);

@@ -5,7 +5,7 @@
  * This layer knows no node and no thread. It trusts no byte without a checksum, never takes an I/O
  * error for corruption, and deletes a file only when a durable manifest no longer needs it.
  *
- * Each file calls only files further down; `make tidy` holds the order.
+ * Each file calls only files further down; `make tidy` checks the order.
  *
  *   inspect.c        reads a data directory or a backup, and changes nothing
  *   scrub.c          rereads the files of a running replica, a step at a time
@@ -36,7 +36,7 @@ struct zn_datadir {
     struct zn_manifest manifest; /* as of the last update that succeeded */
     int other_copy;              /* for zn_manifest_write() */
     /* The disk may have another manifest: an update has failed, or was that of an earlier process.
-     * The next checkpoint is written, news or not. */
+     * The next checkpoint is written, changed or not. */
     bool is_unsure;
     int incoming_error; /* the errno that has spoiled the snapshot that is being received; or 0 */
 };
@@ -54,7 +54,7 @@ void zn_datadir_forget(struct zn_datadir *dir);
 
 /* Makes a changed copy of dir->manifest durable. After an error, dir->manifest is as before. */
 int zn_datadir_update(struct zn_datadir *dir, struct zn_manifest next, struct zn_fault *fault);
-/* Updates of single fields. A checkpoint without news writes nothing. */
+/* Updates of single fields. An unchanged checkpoint writes nothing. */
 int zn_datadir_set_origin(struct zn_datadir *dir, const struct zn_origin *origin,
                           struct zn_fault *fault);
 int zn_datadir_checkpoint(struct zn_datadir *dir, const struct zn_checkpoint *checkpoint,

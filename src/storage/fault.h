@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Why a function of storage has failed. The difference between the codes decides over data:
+ * Why a function of storage has failed. The difference between the codes decides whether data is
+ * kept:
  *
  *   ZMQNET_ESYSTEM  a call has failed. That says nothing about the file: try again later
  *   ZMQNET_ENOMEM   the same, for lack of memory

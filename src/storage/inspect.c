@@ -15,12 +15,12 @@
 __attribute__((format(printf, 4, 5))) static void
 judge(struct zn_inspection *x, const char *name, enum zn_verdict verdict, const char *format, ...)
 {
-    static const bool is_well[] = {
-#define IS_WELL(name, word, is_well) is_well,
-        ZN_VERDICTS(IS_WELL)
-#undef IS_WELL
+    static const bool is_healthy[] = {
+#define IS_HEALTHY(name, word, is_healthy) is_healthy,
+        ZN_VERDICTS(IS_HEALTHY)
+#undef IS_HEALTHY
     };
-    if (!is_well[verdict])
+    if (!is_healthy[verdict])
         x->is_sound = false;
     if (x->files_n == x->files_max) {
         size_t max = 2 * x->files_max + 16;
@@ -55,7 +55,7 @@ static void judge_fault(struct zn_inspection *x, const struct zn_fault *fault)
 
 /* ---- entries ---- */
 
-static void set_members(struct zn_inspection *x, struct zn_raft_command *members)
+static void set_configuration(struct zn_inspection *x, struct zn_raft_command *members)
 {
     zn_raft_command_drop(&x->members);
     x->members = zn_raft_command_ref(members);
@@ -67,21 +67,21 @@ static void truncate_entries(struct zn_inspection *x, uint64_t first)
         zn_raft_command_drop(&x->entries[--x->entries_n].command);
 }
 
-static int add_entries(struct zn_inspection *x, const struct zn_raft_record *save)
+static int add_entries(struct zn_inspection *x, const struct zn_raft_record *record)
 {
-    if (x->entries_max - x->entries_n < save->entries_n) {
-        size_t max = 2 * x->entries_max + save->entries_n;
+    if (x->entries_max - x->entries_n < record->entries_n) {
+        size_t max = 2 * x->entries_max + record->entries_n;
         struct zn_inspected_entry *entries = realloc(x->entries, max * sizeof *entries);
         if (!entries)
             return ZMQNET_ENOMEM;
         x->entries = entries;
         x->entries_max = max;
     }
-    for (uint32_t i = 0; i < save->entries_n; i++) {
-        struct zn_inspected_entry entry = {save->first_index + i, save->entries[i].term, NULL};
+    for (uint32_t i = 0; i < record->entries_n; i++) {
+        struct zn_inspected_entry entry = {record->first_index + i, record->entries[i].term, NULL};
         bool is_wanted = entry.index >= x->wanted_first && entry.index <= x->wanted_last;
-        if (is_wanted || zn_raft_is_configuration(save->entries[i].command))
-            entry.command = zn_raft_command_ref(save->entries[i].command);
+        if (is_wanted || zn_raft_is_configuration(record->entries[i].command))
+            entry.command = zn_raft_command_ref(record->entries[i].command);
         x->entries[x->entries_n++] = entry;
     }
     return 0;
@@ -95,23 +95,23 @@ static bool has_entry(const struct zn_inspection *x, uint64_t index, uint64_t te
     return false;
 }
 
-static int take_record(const struct zn_raft_record *save, void *arg)
+static int replay_record(const struct zn_raft_record *record, void *arg)
 {
     struct zn_inspection *x = arg;
-    if (x->term < save->state.term)
-        x->term = save->state.term;
-    bool is_of_witness = save->prev_term == UINT64_MAX;
-    if (is_of_witness) {
+    if (x->term < record->state.term)
+        x->term = record->state.term;
+    bool is_from_witness = record->prev_term == UINT64_MAX;
+    if (is_from_witness) {
         truncate_entries(x, 0);
-        if (save->entries_n == 1 && save->first_index >= x->snapshot.index)
-            set_members(x, save->entries[0].command);
+        if (record->entries_n == 1 && record->first_index >= x->snapshot.index)
+            set_configuration(x, record->entries[0].command);
         return 0;
     }
-    truncate_entries(x, save->first_index);
+    truncate_entries(x, record->first_index);
     /* A snapshot of the leader has come between, and has replaced the log. */
-    if (x->is_sound && !has_entry(x, save->first_index - 1, save->prev_term))
+    if (x->is_sound && !has_entry(x, record->first_index - 1, record->prev_term))
         truncate_entries(x, 0);
-    return add_entries(x, save);
+    return add_entries(x, record);
 }
 
 /* After the last record. */
@@ -122,8 +122,9 @@ static void settle_entries(struct zn_inspection *x)
     if (x->is_sound && overlaps && !has_entry(x, snapshot->index, snapshot->term))
         truncate_entries(x, 0);
     for (size_t i = 0; i < x->entries_n; i++)
-        if (x->entries[i].index > snapshot->index && zn_raft_is_configuration(x->entries[i].command))
-            set_members(x, x->entries[i].command);
+        if (x->entries[i].index > snapshot->index &&
+            zn_raft_is_configuration(x->entries[i].command))
+            set_configuration(x, x->entries[i].command);
 }
 
 /* ---- single files ---- */
@@ -144,7 +145,7 @@ static void judge_snapshot(struct zn_inspection *x, const struct zn_snapshot_rea
 {
     x->snapshot = reader->header.of;
     x->term = x->snapshot.term;
-    set_members(x, reader->members);
+    set_configuration(x, reader->members);
     judge(x, reader->input.name, ZN_VERDICT_SOUND, "%" PRIu64 " bytes%s", x->snapshot.bytes,
           reader->is_format_1 ? "; of zmqnet 0.1.0, so its index and term are unchecked" : "");
 }
@@ -157,12 +158,12 @@ static int add_unapplied(struct zn_inspection *x, const struct zn_snapshot_reade
     struct zn_reader in = {reader->unapplied.data, reader->unapplied.data + reader->unapplied.n};
     int rc = 0;
     while (rc == 0 && zn_reader_left(&in) > 0) {
-        struct zn_raft_record save;
+        struct zn_raft_record record;
         struct zn_entries entries = {0};
         struct zn_raft_promise promises[ZN_RAFT_PEERS_MAX];
-        rc = zn_raft_record_decode(&in, &save, &entries, promises);
+        rc = zn_raft_record_decode(&in, &record, &entries, promises);
         if (rc == 0)
-            rc = add_entries(x, &save);
+            rc = add_entries(x, &record);
         zn_entries_free(&entries);
     }
     if (rc == ZMQNET_ENOMEM)
@@ -188,7 +189,7 @@ static void inspect_backup(struct zn_inspection *x, const char *path)
 /* For one in quarantine, say. */
 static void inspect_lone_segment(struct zn_inspection *x, const char *path)
 {
-    const struct zn_replay replay = {take_record, x};
+    const struct zn_replay replay = {replay_record, x};
     struct zn_segment_reader reader;
     struct zn_fault fault;
     x->kind = ZN_INSPECTED_SEGMENT;
@@ -221,12 +222,12 @@ static void inspect_snapshot(struct zn_inspection *x, int dir)
 static bool inspect_segment(struct zn_inspection *x, int dir, uint64_t number)
 {
     const struct zn_manifest *manifest = &x->manifest;
-    const struct zn_replay replay = {take_record, x};
+    const struct zn_replay replay = {replay_record, x};
     struct zn_segment_reader reader;
     struct zn_fault fault;
     int rc = zn_segment_open(&reader, dir, manifest->storage_id, number, ZN_IO_CACHED, &fault);
     bool is_open = rc == 0;
-    bool is_part = rc != ZMQNET_EPROTO || number <= manifest->last_segment;
+    bool is_required = rc != ZMQNET_EPROTO || number <= manifest->last_segment;
     bool is_last = rc != 0 && number > manifest->last_segment;
     if (rc == 0)
         rc = zn_segment_read_all(&reader, dir, &manifest->checkpoint, &replay, &fault);
@@ -235,7 +236,7 @@ static bool inspect_segment(struct zn_inspection *x, int dir, uint64_t number)
     else if (strcmp(fault.file, reader.file.name) != 0)
         judge(x, reader.file.name, ZN_VERDICT_UNCHECKED, "because of %s: %s", fault.file,
               fault.what);
-    else if (is_part)
+    else if (is_required)
         judge_fault(x, &fault);
     if (is_open && rc == ZMQNET_EPROTO)
         zn_segment_salvage(&reader, &replay);
@@ -278,7 +279,7 @@ static void inspect_datadir(struct zn_inspection *x, int dir, const struct zn_li
     else
         judge(x, ZN_MANIFEST_NAME, ZN_VERDICT_SOUND, "the manifest");
     x->log_id = x->manifest.origin.log_id;
-    set_members(x, x->manifest.origin.members);
+    set_configuration(x, x->manifest.origin.members);
     if (x->manifest.snapshot_index > 0)
         inspect_snapshot(x, dir);
     if (has_manifest)

@@ -9,7 +9,7 @@
 #include "raft/raft.h"
 #include "storage/manifest.h"
 
-/* Name, word, and whether all is well with such a file. */
+/* Name, word, and whether such a file is healthy. */
 #define ZN_VERDICTS(X)                                                                             \
     X(SOUND, "sound", true)                                                                        \
     X(UNUSED, "unused", true)                                                                      \
@@ -20,7 +20,7 @@
     X(UNCHECKED, "unchecked", false)
 
 enum zn_verdict {
-#define ZN_VERDICT_ENUM(name, word, is_well) ZN_VERDICT_##name,
+#define ZN_VERDICT_ENUM(name, word, is_healthy) ZN_VERDICT_##name,
     ZN_VERDICTS(ZN_VERDICT_ENUM)
 #undef ZN_VERDICT_ENUM
 };

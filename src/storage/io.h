@@ -9,7 +9,7 @@
 
 enum zn_io_mode {
     ZN_IO_CACHED,
-    ZN_IO_DIRECT, /* past the page cache, as far as the file system allows */
+    ZN_IO_DIRECT, /* bypassing the page cache, as far as the file system allows */
 };
 
 static inline uint64_t zn_whole_blocks(uint64_t bytes)

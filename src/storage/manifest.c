@@ -13,15 +13,15 @@
 #define COPIES 2
 #define COPY_BYTES ZN_MANIFEST_COPY_BYTES
 #define FIELDS_BYTES (13 * 8 + ZN_NAME_MAX)
-#define MEMBERS_BYTES_MAX (COPY_BYTES - ZN_STAMP_BYTES - FIELDS_BYTES - ZN_CHECKSUM_BYTES)
+#define CONFIGURATION_BYTES_MAX (COPY_BYTES - ZN_STAMP_BYTES - FIELDS_BYTES - ZN_CHECKSUM_BYTES)
 
 /* ---- one copy ---- */
 
 /* NULL: out of memory. */
 static uint8_t *encode(const struct zn_manifest *m)
 {
-    uint32_t members_bytes = m->origin.members ? m->origin.members->bytes : 0;
-    assert(members_bytes <= MEMBERS_BYTES_MAX);
+    uint32_t configuration_bytes = m->origin.members ? m->origin.members->bytes : 0;
+    assert(configuration_bytes <= CONFIGURATION_BYTES_MAX);
     uint8_t *copy = calloc(1, COPY_BYTES);
     if (!copy)
         return NULL;
@@ -38,12 +38,12 @@ static uint8_t *encode(const struct zn_manifest *m)
     zn_field_put(&at, m->checkpoint.segment);
     zn_field_put(&at, m->checkpoint.bytes);
     zn_field_put(&at, m->last_segment);
-    zn_field_put(&at, members_bytes);
+    zn_field_put(&at, configuration_bytes);
     memcpy(at, m->replica, strlen(m->replica));
     at += ZN_NAME_MAX;
     assert(at == copy + ZN_STAMP_BYTES + FIELDS_BYTES);
-    if (members_bytes > 0)
-        memcpy(at, m->origin.members->body, members_bytes);
+    if (configuration_bytes > 0)
+        memcpy(at, m->origin.members->body, configuration_bytes);
     zn_header_seal(copy, COPY_BYTES, ZN_MAGIC_MANIFEST);
     return copy;
 }
@@ -71,16 +71,17 @@ static int decode(const uint8_t *copy, struct zn_manifest *m, struct zn_fault *f
     m->checkpoint.segment = zn_field_get(&at);
     m->checkpoint.bytes = zn_field_get(&at);
     m->last_segment = zn_field_get(&at);
-    uint64_t members_bytes = zn_field_get(&at);
+    uint64_t configuration_bytes = zn_field_get(&at);
     memcpy(m->replica, at, ZN_NAME_MAX);
     at += ZN_NAME_MAX;
-    if (members_bytes > MEMBERS_BYTES_MAX || !is_consistent(m))
+    if (configuration_bytes > CONFIGURATION_BYTES_MAX || !is_consistent(m))
         return zn_fault_corrupt(fault, ZN_MANIFEST_NAME, "its fields contradict each other");
-    if (members_bytes == 0)
+    if (configuration_bytes == 0)
         return 0;
 
     struct zn_raft_configuration members;
-    m->origin.members = zn_raft_command_new((struct zmqnet_id){0}, 0, at, (uint32_t)members_bytes);
+    m->origin.members =
+        zn_raft_command_new((struct zmqnet_id){0}, 0, at, (uint32_t)configuration_bytes);
     if (!m->origin.members)
         return zn_fault_io(fault, ZN_MANIFEST_NAME, ENOMEM);
     if (!zn_raft_configuration_decode(m->origin.members, &members))
@@ -173,6 +174,7 @@ int zn_manifest_create(int dir, const struct zn_manifest *manifest, struct zn_fa
 /* Returns 0, or -1 with errno. */
 static int overwrite(int fd, const uint8_t *copy, int *other)
 {
+    assert(*other == 0 || *other == 1);
     for (int i = 0; i < COPIES; i++) {
         if (zn_io_write(fd, copy, COPY_BYTES, (uint64_t)*other * COPY_BYTES) != 0 ||
             zn_fs_fdatasync(fd) != 0)

@@ -14,7 +14,7 @@
 #include "raft/entry.h"
 #include "storage/fault.h"
 
-#define ZN_MANIFEST_COPY_BYTES (32u << 10) /* has room for the longest configuration */
+#define ZN_MANIFEST_COPY_BYTES (32u << 10) /* holds the longest configuration */
 
 /* Which log a data directory belongs to, and how that log began. */
 struct zn_origin {
@@ -43,11 +43,12 @@ struct zn_manifest {
     uint64_t last_segment; /* those from checkpoint.first up to here exist */
 };
 
-/* Reads the newest sound copy, past the page cache; the caller drops origin.members. On success
- * *other is the other copy, 0 or 1, and `fault` is what is wrong with that one, or has code 0. */
+/* Reads the newest sound copy, bypassing the page cache; the caller drops origin.members. On
+ * success *other is the other copy, 0 or 1, and `fault` is what is wrong with that one, or has code
+ * 0. */
 int zn_manifest_read(int dir, struct zn_manifest *manifest, int *other, struct zn_fault *fault);
 
-/* Makes the file anew, atomically. */
+/* Recreates the file, atomically. */
 int zn_manifest_create(int dir, const struct zn_manifest *manifest, struct zn_fault *fault);
 
 /* Overwrites both copies. *other is the copy that may be torn or old, and so is written first;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Scrubbing: a pass rereads the manifest, the snapshot and the WAL, past the page cache, in short
- * steps. Without it, faults would pile up unseen until all replicas restart together.
+ * Scrubbing: a pass rereads the manifest, the snapshot and the WAL, bypassing the page cache, in
+ * short steps. Without it, faults would pile up unseen until all replicas restart together.
  *
  * The loop plans a step, and the thread that also deletes and recycles files runs it, in the order
  * of its jobs. So a step never meets a file that is going away, nor bytes that are being written.

@@ -43,19 +43,20 @@ void zn_segment_encode_header(const struct zn_segment *segment,
     zn_header_seal(header, ZN_SEGMENT_HEADER_BYTES, ZN_MAGIC_SEGMENT);
 }
 
-int zn_record_encode(struct zn_record *record, const struct zn_raft_record *save)
+int zn_record_encode(struct zn_record *record, const struct zn_raft_record *contents)
 {
     record->bytes.n = 0;
-    record->first = save->first_index;
-    record->end = save->first_index + save->entries_n;
+    record->first = contents->first_index;
+    record->end = contents->first_index + contents->entries_n;
     if (!zn_bytes_add(&record->bytes, ZN_RECORD_HEADER_BYTES))
         return ZMQNET_ENOMEM;
-    return zn_raft_record_encode(&record->bytes, save);
+    return zn_raft_record_encode(&record->bytes, contents);
 }
 
 void zn_record_seal(struct zn_record *record, const struct zn_segment *segment,
                     uint64_t previous_bytes)
 {
+    assert(record->bytes.n > ZN_RECORD_HEADER_BYTES);
     uint8_t *header = record->bytes.data;
     size_t payload_bytes = record->bytes.n - ZN_RECORD_HEADER_BYTES;
     uint8_t *at = header;
@@ -180,15 +181,15 @@ static int read_record_header(struct zn_segment_reader *reader, uint64_t offset,
 static int replay_payload(struct zn_segment_reader *reader, struct zn_reader payload,
                           const struct zn_replay *replay, struct zn_fault *fault)
 {
-    struct zn_raft_record save;
+    struct zn_raft_record record;
     struct zn_entries entries = {0};
     struct zn_raft_promise promises[ZN_RAFT_PEERS_MAX];
-    int rc = zn_raft_record_decode(&payload, &save, &entries, promises);
+    int rc = zn_raft_record_decode(&payload, &record, &entries, promises);
     if (rc == 0 && zn_reader_left(&payload) != 0)
         rc = ZMQNET_EPROTO;
     if (rc == 0) {
-        add_entries(&reader->segment, save.first_index, save.first_index + save.entries_n);
-        rc = replay->take(&save, replay->arg);
+        add_entries(&reader->segment, record.first_index, record.first_index + record.entries_n);
+        rc = replay->take(&record, replay->arg);
     }
     zn_entries_free(&entries);
     if (rc == ZMQNET_ENOMEM)
@@ -244,7 +245,7 @@ int zn_segment_read_known(struct zn_segment_reader *reader, uint64_t until, uint
     return rc;
 }
 
-/* Sets *offset to where another record begins, behind the next one; 0: none does. */
+/* Sets *offset to where another record begins, after the next one; 0: none does. */
 static int find_later_record(struct zn_segment_reader *reader, uint64_t *offset,
                              struct zn_fault *fault)
 {
@@ -320,7 +321,7 @@ int zn_segment_read_all(struct zn_segment_reader *reader, int dir,
     if (end != 0 && reader->segment.number == checkpoint->segment && end < checkpoint->bytes)
         return zn_fault_corrupt(fault, zn_datafile_segment(checkpoint->segment + 1).name,
                                 "it does not continue %s", reader->file.name);
-    /* Behind that end there may be a write of a killed process, which landed late. */
+    /* After that end there may be a write of a killed process, which landed late. */
     if (end != 0)
         return zn_segment_read_known(reader, end, end, replay, fault);
     if (reader->segment.number == checkpoint->segment)

@@ -21,7 +21,7 @@ struct zn_segment {
     uint64_t storage_id, number;
     uint64_t capacity; /* the length of the file, which never changes */
     uint64_t bytes;    /* where its records end */
-    /* The lowest index that a record replaces, and the one behind the highest entry.
+    /* The lowest index that a record replaces, and the one after the highest entry.
      * UINT64_MAX and 0: there is no record. */
     uint64_t first, end;
 };
@@ -45,7 +45,7 @@ struct zn_record {
 };
 
 /* Uses the memory of the last record. Returns 0 or ZMQNET_ENOMEM. */
-int zn_record_encode(struct zn_record *record, const struct zn_raft_record *save);
+int zn_record_encode(struct zn_record *record, const struct zn_raft_record *contents);
 /* Completes the record as the next one of this segment, and pads it to whole blocks.
  * previous_bytes: where the records of the segment before end; 0: there is none. */
 void zn_record_seal(struct zn_record *record, const struct zn_segment *segment,
@@ -57,7 +57,7 @@ void zn_segment_add(struct zn_segment *segment, const struct zn_record *record);
 
 /* Gets each record, in order. `take` returns 0 or ZMQNET_ENOMEM. */
 struct zn_replay {
-    int (*take)(const struct zn_raft_record *save, void *arg);
+    int (*take)(const struct zn_raft_record *record, void *arg);
     void *arg;
 };
 
@@ -80,7 +80,7 @@ void zn_segment_close(struct zn_segment_reader *reader);
 bool zn_segment_is_ours(int dir, uint64_t storage_id, const struct zn_datafile *file);
 
 /* Reads the records that begin before `until`, of those that are known to end at `end`, and no
- * byte behind `end`. replay NULL: only verifies them. */
+ * byte after `end`. replay NULL: only verifies them. */
 int zn_segment_read_known(struct zn_segment_reader *reader, uint64_t until, uint64_t end,
                           const struct zn_replay *replay, struct zn_fault *fault);
 /* Reads the remaining records, where nobody knows their end. */
@@ -88,7 +88,7 @@ int zn_segment_read_tail(struct zn_segment_reader *reader, const struct zn_repla
                          struct zn_fault *fault);
 /* After corruption, for `inspect`: reads whichever later records are still whole. */
 void zn_segment_salvage(struct zn_segment_reader *reader, const struct zn_replay *replay);
-/* Reads all records, and holds them against what the manifest and the next segment know of their
+/* Reads all records, and checks them against what the manifest and the next segment know of their
  * end. A fault may be that of the next segment. */
 int zn_segment_read_all(struct zn_segment_reader *reader, int dir,
                         const struct zn_checkpoint *checkpoint, const struct zn_replay *replay,

@@ -17,7 +17,7 @@
 #define BLOCK_DATA_BYTES (BLOCK_BYTES - ZN_CHECKSUM_BYTES)
 #define STREAM_BUFFER_BYTES 8192u
 
-/* Behind the configuration there may be this, plus the length of the unapplied entries. */
+/* After the configuration there may be this, plus the length of the unapplied entries. */
 #define UNAPPLIED_MARK (UINT64_C(1) << 63)
 
 /* Index, term, the length of the file, and a checksum of the payload, which follows as it is. */
@@ -221,7 +221,8 @@ static int read_header(struct zn_snapshot_reader *r, bool is_backup, struct zn_f
     r->id = zn_checksum(data, bytes, 0) | 1;
     if (is_backup && decode_format_1(r, data))
         return 0;
-    if (is_backup && bytes >= ZN_MAGIC_BYTES && memcmp(data, ZN_MAGIC_SNAPSHOT, ZN_MAGIC_BYTES) != 0)
+    if (is_backup && bytes >= ZN_MAGIC_BYTES &&
+        memcmp(data, ZN_MAGIC_SNAPSHOT, ZN_MAGIC_BYTES) != 0)
         return zn_fault_corrupt(fault, name, "it has no header of a backup (is it compressed?)");
     rc = zn_snapshot_header_decode(data, bytes, &r->header, name, fault);
     if (rc == 0 && r->header.of.bytes != r->input.bytes)
@@ -267,7 +268,7 @@ bool zn_snapshot_is_ours(int dir, const struct zn_datafile *file)
 {
     struct zn_snapshot_reader reader;
     struct zn_fault fault;
-    zn_snapshot_open(&reader, dir, *file, ZN_IO_CACHED, &fault); /* it may be cut already */
+    zn_snapshot_open(&reader, dir, *file, ZN_IO_CACHED, &fault); /* it may be truncated already */
     uint64_t index = reader.header.of.index;
     zn_snapshot_close(&reader);
     return index != 0 && (index == file->number || file->number == 0);
@@ -344,7 +345,7 @@ static uint64_t payload_bytes(const struct zn_snapshot_reader *r)
     return total - HEADER_BYTES - blocks_n * ZN_CHECKSUM_BYTES;
 }
 
-/* Sets *data to the payload at the position of the stream, and cuts *bytes to what is at hand. */
+/* Sets *data to the payload at the position of the stream, and clamps *bytes to what is at hand. */
 static int find_payload(struct zn_snapshot_reader *r, const uint8_t **data, size_t *bytes)
 {
     if (r->is_format_1) {
@@ -408,7 +409,7 @@ static bool read_exactly(struct zn_snapshot_reader *r, void *to, size_t bytes)
 }
 
 /* Both return 0, ZMQNET_ENOMEM or ZMQNET_EPROTO. r->failed may know better. */
-static int read_members(struct zn_snapshot_reader *r)
+static int read_configuration(struct zn_snapshot_reader *r)
 {
     uint8_t length[8];
     struct zn_raft_configuration members;
@@ -442,7 +443,7 @@ static int read_unapplied(struct zn_snapshot_reader *r)
 int zn_snapshot_begin_payload(struct zn_snapshot_reader *r, struct zn_fault *fault)
 {
     assert(!r->stream && r->position == 0);
-    int rc = read_members(r);
+    int rc = read_configuration(r);
     if (rc == 0)
         rc = read_unapplied(r);
     if (r->failed.code != 0) {

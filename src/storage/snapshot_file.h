@@ -56,7 +56,7 @@ int zn_snapshot_check_chunk(struct zn_snapshot_check *check, const uint8_t *chun
 struct zn_snapshot_writer {
     int fd;
     FILE *stream;      /* takes the payload; NULL: the writer is closed */
-    uint8_t *block;    /* the one at `offset`, and behind it the buffer of the stream */
+    uint8_t *block;    /* the one at `offset`, and after it the buffer of the stream */
     size_t block_n;    /* bytes in it */
     uint64_t offset;   /* all before is written */
     uint64_t checksum; /* of the block before */
@@ -69,7 +69,7 @@ int zn_snapshot_writer_open(struct zn_snapshot_writer *writer, int dir, struct z
 struct zn_snapshot_contents {
     uint64_t index, term, log_id;
     const struct zn_raft_command *members;
-    const struct zn_bytes *unapplied; /* of a backup without a leader: saves; may be NULL */
+    const struct zn_bytes *unapplied; /* of a backup without a leader: WAL records; may be NULL */
     int (*save)(FILE *to, void *arg); /* writes the rest; returns 0 on success */
     void *arg;
 };
@@ -111,7 +111,8 @@ void zn_snapshot_close(struct zn_snapshot_reader *reader);
 /* Whether its header fits its name. A user may have called a file snapshot-20270101. */
 bool zn_snapshot_is_ours(int dir, const struct zn_datafile *file);
 
-/* Sets *data to verified bytes of the file itself, until the next call. Cuts *bytes at its end. */
+/* Sets *data to verified bytes of the file itself, until the next call. Clamps *bytes to its
+ * end. */
 int zn_snapshot_read_chunk(struct zn_snapshot_reader *reader, uint64_t offset, size_t *bytes,
                            const uint8_t **data, struct zn_fault *fault);
 /* Verifies the whole file. For format 1 this is the only check. */

@@ -43,7 +43,8 @@ static int sync_unfinished(const struct zn_datadir *dir, const struct zn_datafil
     if (header->of.index != expected->index || header->of.term != expected->term)
         return zn_fault_corrupt(fault, file->name, "it has the header of another snapshot");
 
-    /* Written again: a failure of the first write may have been told to a child that is gone. */
+    /* Written again: a failure of the first write may have been reported to a child that is
+     * gone. */
     uint8_t data[ZN_SNAPSHOT_HEADER_BYTES];
     zn_snapshot_header_encode(header, data);
     int fd = zn_fs_open(dir->fd, file->name, O_WRONLY | O_NOFOLLOW);
@@ -163,7 +164,7 @@ int zn_snapshot_install(struct zn_datadir *dir, const struct zn_raft_snapshot *s
 
 struct zn_raft_partial_snapshot zn_snapshot_resume(struct zn_datadir *dir)
 {
-    struct zn_raft_partial_snapshot begun = {0};
+    struct zn_raft_partial_snapshot partial = {0};
     struct zn_snapshot_header header = {0};
     struct zn_input input;
     struct zn_fault fault;
@@ -175,11 +176,11 @@ struct zn_raft_partial_snapshot zn_snapshot_resume(struct zn_datadir *dir)
         rc = zn_snapshot_header_decode(data, ZN_SNAPSHOT_HEADER_BYTES, &header, incoming.name,
                                        &fault);
     if (rc == 0 && header.of.index > dir->manifest.snapshot_index && input.bytes < header.of.bytes)
-        begun = (struct zn_raft_partial_snapshot){header.of, input.bytes};
+        partial = (struct zn_raft_partial_snapshot){header.of, input.bytes};
     else if (input.fd >= 0 && (rc == 0 || rc == ZMQNET_EPROTO))
         zn_fs_unlink(dir->fd, incoming.name);
     zn_input_close(&input);
-    return begun;
+    return partial;
 }
 
 /* ---- from a backup ---- */

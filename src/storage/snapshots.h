@@ -23,13 +23,14 @@ enum zn_snapshot_purpose {
     ZN_SNAPSHOT_FOR_BACKUP, /* may have uncommitted entries: snapshot-0, which is never loaded */
 };
 
-/* After zn_snapshot_write(), whose result is `error`, or 0 if nobody knows. Sets snapshot->bytes. */
+/* After zn_snapshot_write(), whose result is `error`, or 0 if nobody knows. Sets
+ * snapshot->bytes. */
 int zn_snapshot_publish(struct zn_datadir *dir, enum zn_snapshot_purpose purpose, int error,
                         struct zn_raft_snapshot *snapshot, struct zn_fault *fault);
 
 /* ---- from the leader (InstallSnapshot) ---- */
 
-/* Chunks come in order, and offset 0 begins anew. zn_snapshot_install() reports any failure. */
+/* Chunks come in order, and offset 0 starts over. zn_snapshot_install() reports any failure. */
 void zn_snapshot_receive(struct zn_datadir *dir, uint64_t offset, const void *chunk, size_t bytes);
 int zn_snapshot_install(struct zn_datadir *dir, const struct zn_raft_snapshot *snapshot,
                         struct zn_fault *fault);

@@ -7,14 +7,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* After a start each segment is twice as long as the one before, up to a part of the disk. Only a
- * segment for one long record is longer. */
+/* After a start each segment is twice as long as the one before, up to a fraction of the disk. Only
+ * a segment for one long record is longer. */
 #define CAPACITY_MIN (256u << 10)
 #define CAPACITY_MAX (16u << 20)
 #define SEGMENTS_PER_DISK 16
 #define RECYCLABLE_MAX 4
 
-/* ---- the row of segments ---- */
+/* ---- the sequence of segments ---- */
 
 /* The current one has the position closed_n. */
 static const struct zn_segment *segment_at(const struct zn_wal *wal, size_t i)
@@ -78,8 +78,8 @@ static uint64_t capacity_from(const struct zn_wal *wal, size_t first)
     return bytes;
 }
 
-/* The lowest index that a record replaces in the segments behind this number. */
-static uint64_t first_index_behind(const struct zn_wal *wal, uint64_t number)
+/* The lowest index that a record replaces in the segments after this number. */
+static uint64_t first_index_after(const struct zn_wal *wal, uint64_t number)
 {
     uint64_t first = UINT64_MAX;
     for (size_t i = 0; i <= wal->closed_n; i++) {
@@ -103,9 +103,9 @@ struct zn_checkpoint zn_wal_checkpoint(const struct zn_wal *wal)
     return checkpoint;
 }
 
-/* ---- recovery ---- */
+/* ---- WAL recovery ---- */
 
-/* Segments without records are the preallocated ones at the end, and are made anew. */
+/* Segments without records are the preallocated ones at the end, and are recreated. */
 static int add_recovered(struct zn_wal *wal, const struct zn_segment_reader *reader,
                          struct zn_fault *fault)
 {
@@ -204,7 +204,7 @@ int zn_wal_recover(struct zn_wal *wal, struct zn_datadir *dir, const struct zn_r
     int rc = replay_segments(wal, dir, replay, &last_offset, fault);
     if (rc != 0)
         return rc;
-    uint64_t first_index = first_index_behind(wal, 0);
+    uint64_t first_index = first_index_after(wal, 0);
     if (first_index != UINT64_MAX && first_index > dir->manifest.snapshot_index + 1)
         return zn_fault_corrupt(fault, zn_datafile_segment(known.first).name,
                                 "no snapshot has the entries before %" PRIu64, first_index);
@@ -246,7 +246,7 @@ void zn_wal_close(struct zn_wal *wal)
 
 /* ---- appending ---- */
 
-static bool takes(const struct zn_wal *wal, const struct zn_open_segment *open, uint64_t bytes)
+static bool accepts(const struct zn_wal *wal, const struct zn_open_segment *open, uint64_t bytes)
 {
     const struct zn_segment *segment = &open->segment;
     /* Even a retired one takes a first record: recovery allows no empty segment in between. */
@@ -258,13 +258,14 @@ static bool takes(const struct zn_wal *wal, const struct zn_open_segment *open, 
 bool zn_wal_place(struct zn_wal *wal, struct zn_record *record, struct zn_wal_write *write)
 {
     size_t bytes = (size_t)zn_whole_blocks(record->bytes.n);
-    if (!takes(wal, &wal->current, bytes)) {
-        if (!takes(wal, &wal->next, bytes))
+    if (!accepts(wal, &wal->current, bytes)) {
+        if (!accepts(wal, &wal->next, bytes))
             return false;
         advance(wal, wal->next);
         wal->next.fd = -1;
     }
     uint64_t previous_bytes = wal->closed_n > 0 ? wal->closed[wal->closed_n - 1].bytes : 0;
+    assert(wal->current.segment.bytes % ZN_BLOCK_BYTES == 0);
     zn_record_seal(record, &wal->current.segment, previous_bytes);
     *write = (struct zn_wal_write){.fd = wal->current.fd,
                                    .is_direct = wal->current.is_direct,
@@ -294,8 +295,8 @@ bool zn_wal_plan_segment(struct zn_wal *wal, size_t record_bytes, struct zn_prea
 {
     const struct zn_segment *current = &wal->current.segment;
     uint64_t bytes = zn_whole_blocks(record_bytes);
-    bool stays_half_empty = takes(wal, &wal->current, bytes + current->capacity / 2);
-    if (stays_half_empty || takes(wal, &wal->next, bytes) || !reserve(wal))
+    bool stays_half_empty = accepts(wal, &wal->current, bytes + current->capacity / 2);
+    if (stays_half_empty || accepts(wal, &wal->next, bytes) || !reserve(wal))
         return false;
 
     uint64_t capacity = wal->current.fd < 0 ? CAPACITY_MIN : 2 * current->capacity;
@@ -407,6 +408,7 @@ uint64_t zn_wal_compact(struct zn_wal *wal, uint64_t snapshot_index, uint64_t ke
 {
     /* A record replaces the log from its first index on, and has term and vote. So the newest
      * segment that reaches back to the snapshot makes all older ones obsolete. */
+    assert(wal->covered_n <= wal->closed_n);
     size_t n = wal->closed_n;
     while (n > wal->covered_n && segment_at(wal, n)->first > snapshot_index + 1)
         n--;
@@ -419,7 +421,9 @@ uint64_t zn_wal_compact(struct zn_wal *wal, uint64_t snapshot_index, uint64_t ke
     }
     wal->recyclable_n = n;
 
-    size_t dropped = n > RECYCLABLE_MAX ? n - RECYCLABLE_MAX : 0;
+    size_t dropped = 0;
+    if (n > RECYCLABLE_MAX)
+        dropped = n - RECYCLABLE_MAX;
     while (dropped < n && (wal->closed[dropped].capacity != capacity_max(wal) ||
                            wal->closed[dropped].number <= wal->retired))
         dropped++;
@@ -437,7 +441,7 @@ void zn_wal_retire(struct zn_wal *wal, uint64_t number)
 
 uint64_t zn_wal_index_to_retire(const struct zn_wal *wal)
 {
-    uint64_t first = first_index_behind(wal, wal->retired);
+    uint64_t first = first_index_after(wal, wal->retired);
     if (first == UINT64_MAX || first == 0)
         return first;
     return first - 1;
@@ -478,18 +482,18 @@ static void truncate_entries(struct zn_wal_entries *read, uint64_t end)
         zn_raft_command_drop(&entries->at[--entries->n].command);
 }
 
-static int take_entries(const struct zn_raft_record *save, void *arg)
+static int collect_entries(const struct zn_raft_record *record, void *arg)
 {
     struct zn_wal_entries *read = arg;
     struct zn_entries *entries = &read->entries;
-    truncate_entries(read, save->first_index);
-    for (uint32_t i = 0; i < save->entries_n; i++) {
-        if (save->first_index + i != read->first + entries->n || entries->n == read->max)
+    truncate_entries(read, record->first_index);
+    for (uint32_t i = 0; i < record->entries_n; i++) {
+        if (record->first_index + i != read->first + entries->n || entries->n == read->max)
             continue;
         if (entries->n == 0)
-            read->before_term = i > 0 ? save->entries[i - 1].term : save->prev_term;
-        entries->at[entries->n++] = save->entries[i];
-        zn_raft_command_ref(save->entries[i].command);
+            read->before_term = i > 0 ? record->entries[i - 1].term : record->prev_term;
+        entries->at[entries->n++] = record->entries[i];
+        zn_raft_command_ref(record->entries[i].command);
     }
     return 0;
 }
@@ -498,7 +502,7 @@ int zn_wal_read(const struct zn_datadir *dir, const struct zn_segment *segment,
                 struct zn_wal_entries *read, struct zn_fault *fault)
 {
     assert(read->first < segment->end);
-    const struct zn_replay replay = {take_entries, read};
+    const struct zn_replay replay = {collect_entries, read};
     struct zn_segment_reader reader;
     read->max = (uint32_t)(segment->end - read->first);
     read->entries.at = calloc(read->max, sizeof *read->entries.at);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The write-ahead log: a row of segments, numbered without a gap.
+ * The write-ahead log: a sequence of segments, numbered without a gap.
  *
  *     | recyclable | kept for lagging followers | live ... | current | next |
  *     0            recyclable_n                 covered_n  closed_n
@@ -9,7 +9,7 @@
  *
  * An append is one write into space that was preallocated: blocks that exist need no change of the
  * file system's metadata, and a full disk shows before the space is needed. Each start begins
- * another segment, since a write of the last process may still be on its way to the one before.
+ * another segment, since a write of the last process may still be in flight to the one before.
  *
  * A struct zn_wal belongs to the event loop. Functions that take no directory never block.
  */
@@ -30,7 +30,7 @@ struct zn_wal {
     struct zn_segment *closed; /* each has records */
     size_t closed_n, closed_max;
     size_t recyclable_n, covered_n;
-    struct zn_open_segment current; /* capacity 0: the WAL is empty, and begins behind its number */
+    struct zn_open_segment current; /* capacity 0: the WAL is empty, and begins after its number */
     struct zn_open_segment next;    /* fd -1: there is none */
     uint64_t retired;               /* the segments up to this number: zn_wal_retire() */
     uint64_t free_bytes;            /* of the disk, at the last preallocation */
@@ -39,10 +39,10 @@ struct zn_wal {
 
 #define ZN_WAL_CLOSED ((struct zn_wal){.current.fd = -1, .next.fd = -1})
 
-/* ---- start and end ---- */
+/* ---- startup and shutdown ---- */
 
-/* Verifies and replays the WAL, in the place of whatever `wal` had. Unless all of it could be
- * read and is sound, nothing is written. */
+/* WAL recovery: verifies and replays the segments, replacing whatever `wal` had. Unless all of it
+ * could be read and is sound, nothing is written. */
 int zn_wal_recover(struct zn_wal *wal, struct zn_datadir *dir, const struct zn_replay *replay,
                    struct zn_fault *fault);
 /* At a clean stop: notes in the manifest where the WAL ends, so that the next start takes no
@@ -95,8 +95,8 @@ bool zn_wal_wants_snapshot(const struct zn_wal *wal, size_t segments_max);
  * for lagging followers, and a few for recycling. Returns the number of the oldest that stays. */
 uint64_t zn_wal_compact(struct zn_wal *wal, uint64_t snapshot_index, uint64_t kept_bytes);
 
-/* A segment has gone bad. It takes no more records, and it and all before it are dropped as soon
- * as a snapshot covers them. */
+/* A segment is corrupt or unreadable. It takes no more records, and it and all before it are
+ * dropped as soon as a snapshot covers them. */
 void zn_wal_retire(struct zn_wal *wal, uint64_t number);
 /* The index that a snapshot needs for that. UINT64_MAX: first another record has to be written. */
 uint64_t zn_wal_index_to_retire(const struct zn_wal *wal);
@@ -105,7 +105,7 @@ uint64_t zn_wal_index_to_retire(const struct zn_wal *wal);
 
 /* The first segment from this number on, as far as it is durable. False: there is none. */
 bool zn_wal_segment_from(const struct zn_wal *wal, uint64_t number, struct zn_segment *found);
-/* The segment with the newest version of the entry `index`. found->end is cut to the entries up
+/* The segment with the newest version of the entry `index`. found->end is clamped to the entries up
  * to `last` that no later segment replaces. False: there is none. */
 bool zn_wal_find(const struct zn_wal *wal, uint64_t index, uint64_t last, struct zn_segment *found);
 
