@@ -53,7 +53,7 @@ void sim_command_reload(const struct sim_host *replica)
         zmqnet_status_free(&status);
         if (done)
             break;
-        sim_be_patient(&wait, "does not reload: %s %s", zmqnet_cause_text(cause), diag.text);
+        sim_keep_waiting(&wait, "does not reload: %s %s", zmqnet_cause_text(cause), diag.text);
     }
     sim_note(SIM_STORY, replica->name, "has reloaded");
     zmqnet_close(&client.node);
@@ -61,7 +61,7 @@ void sim_command_reload(const struct sim_host *replica)
 
 /* ---- wait ---- */
 
-/* What the replicas say in one round of questions, and the first thing that is wrong with it. */
+/* What the replicas say in one round of queries, and the first thing that is wrong with it. */
 struct survey {
     zmqnet_status *of[SIM_REPLICAS_MAX]; /* NULL: not listed */
     struct sim_violation wait;
@@ -122,7 +122,7 @@ static const struct zmqnet_raft_status *find_leader(const struct survey *survey,
     return leader;
 }
 
-static bool log_is_well(struct survey *survey, unsigned log)
+static bool log_is_healthy(struct survey *survey, unsigned log)
 {
     const struct zmqnet_raft_status *leader = find_leader(survey, log);
     if (!leader)
@@ -159,26 +159,26 @@ static bool log_has_caught_up(struct survey *survey, unsigned log)
     return true;
 }
 
-static bool all_is_well(struct survey *survey, const struct client *client)
+static bool cluster_is_healthy(struct survey *survey, const struct client *client)
 {
-    bool is_well = ask_all(survey, client);
+    bool is_healthy = ask_all(survey, client);
     for (unsigned log = 0; log < sim_world.plan->logs; log++)
-        is_well = is_well && log_is_well(survey, log);
-    if (!is_well)
+        is_healthy = is_healthy && log_is_healthy(survey, log);
+    if (!is_healthy)
         memset(survey->complete, 0, sizeof survey->complete);
     for (unsigned log = 0; log < sim_world.plan->logs; log++)
-        is_well = is_well && log_has_caught_up(survey, log);
+        is_healthy = is_healthy && log_has_caught_up(survey, log);
     for (size_t i = 0; i < SIM_REPLICAS_MAX; i++)
         zmqnet_status_free(&survey->of[i]);
-    return is_well;
+    return is_healthy;
 }
 
 void sim_command_wait(void)
 {
     struct client client = client_open(NULL);
     struct survey survey = {.wait = sim_wait_for(NULL)};
-    while (!all_is_well(&survey, &client))
-        sim_be_patient(&survey.wait, "%s", survey.problem);
+    while (!cluster_is_healthy(&survey, &client))
+        sim_keep_waiting(&survey.wait, "%s", survey.problem);
     sim_note(SIM_STORY, "OPERATOR", "sees that all is well");
     zmqnet_close(&client.node);
 }
@@ -202,7 +202,7 @@ ask_log(const struct client *client, unsigned log, const char *format, ...)
     return receipt;
 }
 
-/* An entry that is behind all that were acknowledged. 0: the replica does not say. */
+/* An entry that is at or after all that were acknowledged. 0: the replica does not say. */
 static uint64_t ask_read_index(const struct client *client, unsigned log)
 {
     char text[32] = "";
@@ -235,7 +235,7 @@ static uint64_t copy_snapshot(const struct client *client, unsigned log, uint64_
         if (!fits)
             return 0; /* the replica has made another snapshot meanwhile */
         if (bytes == 0)
-            sim_be_patient(wait, "log %u: makes no snapshot for a backup", log);
+            sim_keep_waiting(wait, "log %u: makes no snapshot for a backup", log);
         else if (index != 0)
             index = check.header.of.index;
     }
@@ -255,7 +255,7 @@ uint64_t sim_command_backup(const struct sim_host *replica, unsigned log, bool h
             last = copy_snapshot(&client, log, index, &wait);
         if (last != 0)
             break;
-        sim_be_patient(&wait, "log %u: gives no backup", log);
+        sim_keep_waiting(&wait, "log %u: gives no backup", log);
     }
     /* A replica may apply what only the disks of others have, and then forgets it in a crash. */
     if (!has_leader && replica->now.process != process)

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The operator's commands, on the same calls of the library as those of src/cli. Each is a new client
- * at the console, and is repeated until it succeeds: that it does, once faults have stopped, is the
- * check of liveness.
+ * The operator's commands, on the same calls of the library as those of src/cli. Each is a new
+ * client at the console, and is repeated until it succeeds: that it does, once faults have stopped,
+ * is the check of liveness.
  */
 #ifndef ZN_SIM_COMMANDS_H
 #define ZN_SIM_COMMANDS_H
@@ -14,7 +14,8 @@ void sim_command_reload(const struct sim_host *replica);
 /* `zmqnet wait --log`: until every replica is ready and reaches all others, and each log has
  * committed the members of the peers file. */
 void sim_command_wait(void);
-/* `zmqnet backup -n`, to sim_path_of_backup() at the console. Returns how many appends it must have. */
+/* `zmqnet backup -n`, to sim_path_of_backup() at the console. Returns how many appends it must
+ * have. */
 uint64_t sim_command_backup(const struct sim_host *replica, unsigned log, bool has_leader);
 /* `zmqnet diff`, once: of the entry that the replica has applied last. */
 void sim_command_diff(const struct sim_host *replica, unsigned log);

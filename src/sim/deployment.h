@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The files of a mesh. The operator's peers file is the `listing` of all hosts; a host has whichever
- * version was last copied to it. Copying takes no time, and works also while a machine is down.
- * All functions run at the console.
+ * The files of a mesh. The operator's peers file is the `listing` of all hosts; a host has
+ * whichever version was last copied to it. Copying takes no time, and works also while a machine is
+ * down. All functions run at the console.
  */
 #ifndef ZN_SIM_DEPLOYMENT_H
 #define ZN_SIM_DEPLOYMENT_H

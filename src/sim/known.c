@@ -13,7 +13,7 @@ static bool founder_has_withdrawn(const struct sim_violation *v)
         return false;
     SIM_EACH_REPLICA (host)
         for (unsigned log = 0; host->listing.listed && log < sim_world.plan->logs; log++)
-            if (host->logs[log].is_healing)
+            if (host->logs[log].is_repairing)
                 return v->lack == SIM_LACK_LEADER;
     return false;
 }
@@ -46,7 +46,8 @@ static bool removed_member_restarts(const struct sim_violation *v)
     return false;
 }
 
-/* A replica that gets no entries honours the keys of its last configuration, whatever its file says. */
+/* A replica that gets no entries honours the keys of its last configuration, whatever its file
+ * says. */
 static bool removed_key_stays(const struct sim_violation *v)
 {
     return v->check == SIM_CHECK_REVOKED_KEY && v->key_of->is_replica &&
@@ -55,8 +56,8 @@ static bool removed_key_stays(const struct sim_violation *v)
 
 /* ---- restore and divergence ---- */
 
-/* Member ids come from the time of day, so a slow clock makes a new id look older than the one in the
- * backup. */
+/* Member ids come from the time of day, so a slow clock makes a new id look older than the one in
+ * the backup. */
 static bool restore_with_slow_clock(const struct sim_violation *v)
 {
     SIM_EACH_REPLICA (host)
@@ -65,7 +66,8 @@ static bool restore_with_slow_clock(const struct sim_violation *v)
     return false;
 }
 
-/* A founder that asks the others at its start hears the configuration in the backup, which lacks it. */
+/* A founder that asks the others at its start hears the configuration in the backup, which lacks
+ * it. */
 static bool restart_during_restore(const struct sim_violation *v)
 {
     return founder_has_withdrawn(v);

@@ -20,10 +20,10 @@ static void strike(const struct sim_step *step);
 
 /* ---- partitions ---- */
 
-static void cut(struct sim_machine *from, const struct sim_machine *to, uint64_t until_us)
+static void partition(struct sim_machine *from, const struct sim_machine *to, uint64_t until_us)
 {
-    uint64_t *cut_until_us = &from->faults.partitioned_until_us[to->number];
-    *cut_until_us = sim_max(*cut_until_us, until_us);
+    uint64_t *partitioned_until_us = &from->faults.partitioned_until_us[to->number];
+    *partitioned_until_us = sim_max(*partitioned_until_us, until_us);
 }
 
 /* partition: from the other replicas, so that clients still reach a deposed leader. cut-links: from
@@ -37,11 +37,11 @@ static void isolate(struct sim_host *host, enum sim_action how, uint64_t until_u
         if (how == SIM_DO_CUT_LINKS && (!host->enabled || !other->enabled || sim_one_in(2)))
             continue;
         if (how == SIM_DO_CUT_LINKS)
-            sim_note(SIM_STORY, host->name, "is cut off from %s", other->name);
+            sim_note(SIM_STORY, host->name, "is partitioned from %s", other->name);
         if (how != SIM_DO_DEAF)
-            cut(host->machine, other->machine, until_us);
+            partition(host->machine, other->machine, until_us);
         if (how != SIM_DO_MUTE)
-            cut(other->machine, host->machine, until_us);
+            partition(other->machine, host->machine, until_us);
     }
 }
 
@@ -57,7 +57,7 @@ static void split(const struct sim_host *host, uint64_t until_us)
     SIM_EACH_HOST (from)
         SIM_EACH_HOST (to)
             if (with_host[from->number] != with_host[to->number])
-                cut(from->machine, to->machine, until_us);
+                partition(from->machine, to->machine, until_us);
 }
 
 /* ---- crashes at the worst moment ---- */

@@ -94,9 +94,9 @@ static void for_each_replica(void (*act)(struct sim_host *host))
     SIM_EACH_REPLICA (host) {
         if (!host->listing.listed && !host->enabled)
             continue;
-        uint32_t place = sim_random_below(n + 1);
-        order[n++] = order[place];
-        order[place] = host;
+        uint32_t slot = sim_random_below(n + 1);
+        order[n++] = order[slot];
+        order[slot] = host;
     }
     for (size_t i = 0; i < n; i++) {
         act(order[i]);
@@ -318,7 +318,7 @@ static const struct sim_link *choose_file(const struct sim_links *files)
     return files->n > 0 ? &files->at[sim_random_below(files->n)] : NULL;
 }
 
-static void damage_any_file(struct sim_host *host, bool is_one_bit)
+static void corrupt_any_file(struct sim_host *host, bool is_one_bit)
 {
     const struct sim_path path = sim_path_of_data(sim_random_below(sim_world.plan->logs));
     struct sim_inode *directory = sim_disk_find(host->machine->disk, path.text);
@@ -353,7 +353,7 @@ static void corrupt(struct sim_host *host, bool is_one_bit)
     bool while_it_runs = sim_one_in(3);
     if (while_it_runs) {
         host->may_give_up = true; /* if it was about to load that snapshot */
-        damage_any_file(host, is_one_bit);
+        corrupt_any_file(host, is_one_bit);
         sim_sleep(sim_random_below(ROT_MS) * ZN_MS);
     }
     if (sim_one_in(2))
@@ -362,7 +362,7 @@ static void corrupt(struct sim_host *host, bool is_one_bit)
         sim_service_stop(host);
     host->may_give_up = false;
     if (!while_it_runs)
-        damage_any_file(host, is_one_bit);
+        corrupt_any_file(host, is_one_bit);
     if (sim_one_in(2))
         sim_nemesis_ambush(host, 1 + sim_random_below(8));
     start(host);

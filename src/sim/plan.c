@@ -105,7 +105,7 @@ static bool read_number(const char *text, uint32_t least, uint32_t most, uint32_
     return true;
 }
 
-/* What stands behind "name=" in the word, or NULL. */
+/* What follows "name=" in the word, or NULL. */
 static const char *value_of(const char *word, const char *name)
 {
     size_t n = strlen(name);

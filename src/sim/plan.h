@@ -159,7 +159,7 @@ extern const char *const sim_target_names[SIM_TARGETS];
 void sim_plan_init(struct sim_plan *plan);
 uint32_t sim_plan_get(const struct sim_plan *plan, const struct sim_setting *setting);
 void sim_plan_set(struct sim_plan *plan, const struct sim_setting *setting, uint32_t value);
-/* Behind all steps that are not later. Returns false if the plan is full. */
+/* After all steps that are not later. Returns false if the plan is full. */
 bool sim_plan_add(struct sim_plan *plan, const struct sim_step *step);
 
 #define SIM_STEP_TEXT_MAX 96

@@ -31,7 +31,9 @@ static void fill(uint8_t *data, size_t bytes, uint64_t word)
 struct sim_body *sim_body_new(size_t bytes)
 {
     struct sim_body *body = sim_alloc(sizeof *body);
-    body->id = body->append.id = body->message.id = bodies_n;
+    body->id = bodies_n;
+    body->append.id = body->id;
+    body->message.id = body->id;
     body->bytes = (size_t)sim_max(bytes, sizeof body->id);
     bodies = sim_grow(bodies, &bodies_capacity, bodies_n + 1, sizeof *bodies);
     bodies[bodies_n++] = body;

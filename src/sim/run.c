@@ -14,8 +14,8 @@
 /* Longer than a replica stays ready without a leader, and than two comparisons of the states. */
 #define HOLD_US (4 * ZN_SECOND)
 
-/* A step that has to wait delays all later ones, so that faults still strike the recipe that they were
- * planned for. */
+/* A step that has to wait delays all later ones, so that faults still strike the recipe that they
+ * were planned for. */
 static void play(const struct sim_plan *plan)
 {
     uint32_t last_ms = 0;
@@ -37,7 +37,7 @@ static void check_that_calls_succeed(void)
         struct sim_violation wait = sim_wait_for(host);
         for (unsigned log = 0; host->listing.listed && log < sim_world.plan->logs; log++)
             for (const char *kind; (kind = sim_workload_unproved(&host->logs[log])) != NULL;)
-                sim_be_patient(&wait, "log %u: no %s succeeds here", log, kind);
+                sim_keep_waiting(&wait, "log %u: no %s succeeds here", log, kind);
     }
 }
 
@@ -48,8 +48,8 @@ static void check_that_states_converge(unsigned log)
         struct sim_violation wait = sim_wait_for(host);
         const struct sim_state *state = &host->logs[log].state;
         while (sim_host_has_state(host) && state->length < floor)
-            sim_be_patient(&wait, "log %u: has %" PRIu64 " of %" PRIu64 " acknowledged appends",
-                           log, state->length, floor);
+            sim_keep_waiting(&wait, "log %u: has %" PRIu64 " of %" PRIu64 " acknowledged appends",
+                             log, state->length, floor);
     }
     sim_note(SIM_STORY, "cluster", "log %u: all states have its %" PRIu64 " appends", log, floor);
 }

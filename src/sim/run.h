@@ -11,7 +11,7 @@ struct sim_run_options {
     bool hide_crash;     /* no message of an assertion or a sanitizer */
 };
 
-/* Fills the outcome, and ends this real process. */
+/* Fills the outcome, and exits this real process. */
 _Noreturn void sim_run(const struct sim_plan *plan, const struct sim_run_options *options,
                        struct sim_outcome *outcome);
 

@@ -11,7 +11,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* Ends a loop in which virtual time stands still. Of the processor, so a busy machine fails nothing. */
+/* Ends a loop in which virtual time stands still. Of the processor, so a busy machine fails
+ * nothing. */
 #define CPU_SECONDS_MAX 120
 
 struct sim_child sim_runner_start(const struct sim_plan *plan,

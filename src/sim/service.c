@@ -49,13 +49,14 @@ static void give_up(struct sim_host *host, int code, const char *text)
     if (host->gave_up != code)
         sim_note(SIM_STORY, host->name, "gives up: %s", *text ? text : zmqnet_error_text(code));
     if (host->now.process->injected_errors == 0 && !host->may_give_up && !is_removed)
-        sim_violate(&(struct sim_violation){.check = SIM_CHECK_GIVES_UP, .host = host, .code = code},
-                    "%s", text);
+        sim_violate(
+            &(struct sim_violation){.check = SIM_CHECK_GIVES_UP, .host = host, .code = code}, "%s",
+            text);
     host->gave_up = code;
     sim_service_terminate(host);
 }
 
-static void on_trouble(const struct zmqnet_diag *diag, bool stopped, void *arg)
+static void on_log_event(const struct zmqnet_diag *diag, bool stopped, void *arg)
 {
     struct sim_host *host = ((struct sim_host_log *)arg)->host;
     sim_note(SIM_STORY, host->name, "reports: %s", diag->text);
@@ -81,7 +82,7 @@ static void on_record(enum zmqnet_level level, const char *id, const char *text,
     sim_note(level == ZMQNET_LEVEL_ERROR ? SIM_STORY : SIM_DETAIL, host->name, "%s %s", id, text);
 }
 
-static void look_at_status(struct sim_host_log *log)
+static void poll_status(struct sim_host_log *log)
 {
     struct zmqnet_raft_status status;
     zmqnet_raft_status_get(log->raft, &status);
@@ -95,7 +96,7 @@ static void look_at_status(struct sim_host_log *log)
         sim_note(SIM_STORY, log->host->name, "log %u: leads in term %" PRIu64 ", at entry %" PRIu64,
                  log->number, status.term, status.last);
     log->leads_term = leads ? status.term : 0;
-    log->is_healing = status.healing;
+    log->is_repairing = status.healing;
     if (leads)
         sim_workload_check_amplification(log, &status);
 }
@@ -139,7 +140,7 @@ static int open_log(struct sim_host_log *log, struct zmqnet_diag *diag)
     options.folder = data.text;
     options.replace = log->host->replace;
     options.restore = log->host->restore ? backup.text : NULL;
-    options.trouble = on_trouble;
+    options.trouble = on_log_event;
     return zmqnet_raft_open(&log->raft, log->host->now.node, &options, diag);
 }
 
@@ -170,7 +171,7 @@ static void serve(struct sim_host *host)
                 host->now.hang_up = true;
         }
         for (unsigned log = 0; host->is_replica && log < sim_world.plan->logs; log++)
-            look_at_status(&host->logs[log]);
+            poll_status(&host->logs[log]);
         check_heap(host, opened_bytes);
         sim_workload_check_open(host);
     }
@@ -272,7 +273,7 @@ void sim_service_stop(struct sim_host *host)
     host->enabled = false;
     sim_service_terminate(host);
     while (sim_process_runs(host->now.process))
-        sim_be_patient(&wait, "does not exit");
+        sim_keep_waiting(&wait, "does not exit");
 }
 
 void sim_service_kill(struct sim_host *host)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* The process of a replica or a client, under a service manager like systemd with Restart=always. */
+/* The process of a replica or a client, under a service manager like systemd with
+ * Restart=always. */
 #ifndef ZN_SIM_SERVICE_H
 #define ZN_SIM_SERVICE_H
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Makes a failing plan smaller: by delta debugging of its steps (Zeller and Hildebrandt, 2002), and by
- * putting settings back to their defaults. Any change gives all later events other times, so a
+ * Makes a failing plan smaller: by delta debugging of its steps (Zeller and Hildebrandt, 2002), and
+ * by putting settings back to their defaults. Any change gives all later events other times, so a
  * smaller plan gets several seeds to fail the same check.
  */
 #ifndef ZN_SIM_SHRINK_H

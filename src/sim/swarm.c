@@ -94,12 +94,13 @@ static struct sim_step draw_step(const struct sim_plan *plan, struct zn_rand *r,
     struct sim_step step = {.action = action, .role = ZMQNET_ROLE_MEMBER};
     step.at_ms = one_in(r, 20) ? below(r, 300) : below(r, FAULTS_MS);
     step.target = draw_target(plan, r, info->actor);
-    /* Trouble comes in bunches: one step strikes while another is being dealt with. */
+    /* Faults come in bunches: one step strikes while another is being dealt with. */
     if (plan->steps_n > 0 && one_in(r, 2)) {
         const struct sim_step *other = &plan->steps[below(r, plan->steps_n)];
         step.at_ms = other->at_ms + any_magnitude(r, other->for_ms + 1500);
-        if (other->target != SIM_TARGET_ALL || info->actor == SIM_NEMESIS)
-            step.target = one_in(r, 2) ? other->target : step.target;
+        bool may_share = other->target != SIM_TARGET_ALL || info->actor == SIM_NEMESIS;
+        if (may_share && one_in(r, 2))
+            step.target = other->target;
     }
     step.for_ms = any_magnitude(r, info->actor == SIM_NEMESIS ? 12000 : 5000);
     if (info->amount_max > 0)
@@ -119,7 +120,7 @@ static void draw_steps(struct sim_plan *plan, struct zn_rand *r, enum sim_actor 
     /* Much that goes wrong shows only at the next start. */
     if (actor == SIM_NEMESIS && one_in(r, 2))
         enabled[0] = PICK(r, SIM_DO_KILL, SIM_DO_POWER_LOSS);
-    /* And what a change of role leaves behind, at the next change of members. */
+    /* And what a change of role leaves behind, at the next membership change. */
     if (actor == SIM_OPERATOR && enabled_n >= 2 && one_in(r, 5)) {
         enabled[0] = SIM_DO_SET_ROLE;
         enabled[1] = PICK(r, SIM_DO_REMOVE, SIM_DO_REPLACE, SIM_DO_REPLACE_DEAD);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* Somebody who has copied a host's key and peers file. program.c checks that nothing of it arrives. */
+/* Somebody who has copied a host's key and peers file. program.c checks that nothing of it
+ * arrives. */
 #ifndef ZN_SIM_THIEF_H
 #define ZN_SIM_THIEF_H
 

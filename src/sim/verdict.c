@@ -7,7 +7,7 @@
 #include "sim/known.h"
 
 /* Twice what TCP may need to notice that a partition has healed, or to give up. */
-#define PATIENCE_US (60 * ZN_SECOND)
+#define LIVENESS_TIMEOUT_US (60 * ZN_SECOND)
 
 void __gcov_dump(void);
 
@@ -55,7 +55,7 @@ static void judge(const struct sim_violation *violation, const char *what)
     const char *check = sim_check_name(violation->check);
     const struct sim_known *known = sim_known_match(violation);
     uint32_t bit = known ? 1u << (known - sim_known) : 0;
-    bool is_news = !(outcome->known & bit);
+    bool is_new = !(outcome->known & bit);
     outcome->known |= bit;
     if (!known || (unexpected & bit)) {
         sim_note(SIM_STORY, who, "FAILED %s: %s", check, what);
@@ -63,7 +63,7 @@ static void judge(const struct sim_violation *violation, const char *what)
         snprintf(outcome->text, sizeof outcome->text, "%s: %s", who, what);
         end_run();
     }
-    if (is_news)
+    if (is_new)
         sim_note(SIM_STORY, who, "KNOWN as %s, %s: %s", known->name, check, what);
     if (!known->run_goes_on)
         end_run();
@@ -87,9 +87,9 @@ void sim_verdict_skip(const struct sim_step *step)
         SIM_FAIL(PLAN, NULL, "the step \"%s\" does not apply", text);
 }
 
-void sim_be_patient(struct sim_violation *wait, const char *format, ...)
+void sim_keep_waiting(struct sim_violation *wait, const char *format, ...)
 {
-    if (sim_now_us() > sim_max(wait->since_us, sim_world.faults_until_us) + PATIENCE_US) {
+    if (sim_now_us() > sim_max(wait->since_us, sim_world.faults_until_us) + LIVENESS_TIMEOUT_US) {
         char what[SIM_TEXT_MAX];
         va_list args;
         va_start(args, format);

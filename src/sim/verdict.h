@@ -72,7 +72,7 @@ void sim_violate(const struct sim_violation *violation, const char *format, ...)
 
 /* For a loop that waits for something: sleeps a little, and fails the check of liveness if neither
  * a fault nor the beginning of the wait is recent. `format` says what is missing. */
-void sim_be_patient(struct sim_violation *wait, const char *format, ...)
+void sim_keep_waiting(struct sim_violation *wait, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 static inline struct sim_violation sim_wait_for(const struct sim_host *host)
 {

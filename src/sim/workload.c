@@ -214,17 +214,17 @@ static void queried(const struct zmqnet_applied *result, void *arg)
     }
 }
 
-static void look(void *arg)
+static void on_read(void *arg)
 {
     struct call *call = arg;
     call_end(call, 0);
     sim_history_read(call->at, call->floor, &call->at->state);
 }
 
-static void look_unless_failed(int status, void *call)
+static void on_read_done(int status, void *call)
 {
     if (status == 0)
-        look(call);
+        on_read(call);
     else
         call_end(call, status);
 }
@@ -256,7 +256,7 @@ static int call_log_async(struct call *call, const void *data)
 {
     const struct sim_host_log *at = call->at;
     if (call->kind == READ)
-        return zmqnet_raft_read_async(at->raft, call->timeout_ms, look_unless_failed, call);
+        return zmqnet_raft_read_async(at->raft, call->timeout_ms, on_read_done, call);
     if (call->kind == QUERY)
         return zmqnet_raft_ask_async(at->host->now.node, sim_log_channel(at->number), data,
                                      call->body->bytes, call->timeout_ms, queried, call);
@@ -274,7 +274,7 @@ static int call_log_and_wait(struct call *call, const void *data)
     struct zmqnet_applied *result = NULL;
     int rc;
     if (call->kind == READ)
-        rc = zmqnet_raft_read(call->at->raft, look, call, call->timeout_ms);
+        rc = zmqnet_raft_read(call->at->raft, on_read, call, call->timeout_ms);
     else if (call->kind == QUERY)
         rc = zmqnet_raft_ask(node, channel, data, bytes, call->timeout_ms, &result);
     else if (call->kind == SUBMIT)

@@ -7,7 +7,8 @@
 
 /* A thread of the host's process: makes calls until the process is told to terminate. */
 void *sim_workload_main(void *host);
-/* From now on each host repeats each kind of call, besides its other calls, until one has succeeded. */
+/* From now on each host repeats each kind of call, besides its other calls, until one has
+ * succeeded. */
 void sim_workload_probe(void);
 /* A kind of call that has not succeeded since then; NULL: there is none. */
 const char *sim_workload_unproved(const struct sim_host_log *at);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * The whole-system simulator: real replicas and clients on simulated machines. docs/simulator.md
- * says how to use it. kernel/ takes the place of src/os, and knows nothing of zmqnet. The files here
- * use the public API. Each calls only files further down; `make tidy` holds the order.
+ * says how to use it. kernel/ takes the place of src/os, and knows nothing of zmqnet. The files
+ * here use the public API. Each calls only files further down; `make tidy` checks the order.
  *
  *   main.c        the command line
  *   shrink.c      a smaller plan that fails in the same way
@@ -56,8 +56,8 @@ struct sim_host_log {
     struct sim_state state;
     struct sim_state held;    /* by save_begin */
     struct sim_state durable; /* by sync */
-    uint64_t leads_term;      /* as of the last look at its status; 0: it does not lead */
-    bool is_healing;          /* likewise */
+    uint64_t leads_term;      /* as of the last poll of its status; 0: it does not lead */
+    bool is_repairing;        /* likewise */
 };
 
 /* What the running process of a host has, and its next one has not. */

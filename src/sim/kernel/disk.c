@@ -11,7 +11,7 @@
 #define HEADER_BYTES 64 /* where formats keep what matters most */
 
 /* NULL is all zero, which keeps preallocated files cheap. The sector is dirty if the two differ.
- * Behind the end of the file, `cached` is all zero. */
+ * After the end of the file, `cached` is all zero. */
 struct sim_sector {
     uint8_t *cached, *durable;
 };
@@ -55,7 +55,7 @@ static void settle(struct sim_inode *file, uint64_t from, uint64_t to, uint32_t 
     }
 }
 
-static void zero_behind_end(struct sim_inode *file)
+static void zero_past_end(struct sim_inode *file)
 {
     size_t end = sectors_for(file->bytes);
     size_t used = (size_t)(file->bytes % SIM_SECTOR_BYTES);
@@ -76,7 +76,7 @@ void sim_file_truncate(struct sim_inode *file, uint64_t bytes)
     file->sectors =
         sim_grow(file->sectors, &file->sectors_n, sectors_for(bytes), sizeof *file->sectors);
     if (shrinks)
-        zero_behind_end(file);
+        zero_past_end(file);
 }
 
 size_t sim_file_read(const struct sim_inode *file, void *data, size_t bytes, uint64_t offset)
@@ -116,7 +116,7 @@ void sim_file_sync(struct sim_inode *file, uint64_t from, uint64_t to)
 void sim_file_fail_sync(struct sim_inode *file, uint64_t from, uint64_t to)
 {
     settle(file, from, sim_min(to, file->bytes), 50);
-    zero_behind_end(file);
+    zero_past_end(file);
 }
 
 static void file_lose_power(struct sim_inode *file, uint32_t survival_percent)
@@ -127,7 +127,7 @@ static void file_lose_power(struct sim_inode *file, uint32_t survival_percent)
         file->bytes = file->durable_bytes;
     }
     settle(file, 0, file->bytes, survival_percent);
-    zero_behind_end(file);
+    zero_past_end(file);
     sim_file_sync(file, 0, UINT64_MAX);
 }
 
@@ -161,12 +161,12 @@ static struct sim_link *links_find(const struct sim_links *links, const char *na
 
 static void links_put(struct sim_links *links, const struct sim_link *link)
 {
-    struct sim_link *place = links_find(links, link->name);
-    if (!place) {
+    struct sim_link *slot = links_find(links, link->name);
+    if (!slot) {
         links->at = sim_grow(links->at, &links->capacity, links->n + 1, sizeof *links->at);
-        place = &links->at[links->n++];
+        slot = &links->at[links->n++];
     }
-    *place = *link;
+    *slot = *link;
 }
 
 /* Goes by the inode, not by its old name: the change that gave it that name may have been lost. */

@@ -188,9 +188,9 @@ int zn_fs_list(int dir, void (*visit)(const char *name, void *arg), void *arg)
     size_t n = directory->links.n;
     struct sim_link *shuffled = sim_alloc((n + 1) * sizeof *shuffled);
     for (size_t i = 0; i < n; i++) {
-        uint32_t place = sim_random_below(i + 1);
-        shuffled[i] = shuffled[place];
-        shuffled[place] = directory->links.at[i];
+        uint32_t slot = sim_random_below(i + 1);
+        shuffled[i] = shuffled[slot];
+        shuffled[slot] = directory->links.at[i];
     }
     for (size_t i = 0; i < n; i++)
         visit(shuffled[i].name, arg);

@@ -62,7 +62,7 @@ struct sim_machine {
 };
 
 struct sim_machine *sim_machine_new(const char *name, const struct sim_hardware *hardware);
-/* NULL behind the last one. */
+/* NULL after the last one. */
 struct sim_machine *sim_machine_at(unsigned number);
 
 static inline bool sim_machine_has(const struct sim_machine *machine, enum sim_fault fault)

@@ -33,8 +33,6 @@ struct block {
 
 static struct block *buckets[1 << BUCKET_BITS];
 
-/* ---- of the simulator ---- */
-
 /* Each node has many MiB of tables that it hardly touches. Once glibc has seen one freed, it would
  * take them from its heap, and have to clear them. */
 void sim_memory_open(void)
@@ -44,29 +42,6 @@ void sim_memory_open(void)
     mallopt(M_TRIM_THRESHOLD, 64 << 20);
 #endif
 }
-
-void *sim_alloc(size_t bytes)
-{
-    void *block = __real_malloc(bytes);
-    assert(block);
-    return memset(block, 0, bytes);
-}
-
-void sim_free(void *block) { __real_free(block); }
-
-void *sim_grow(void *array, size_t *capacity, size_t n, size_t element_bytes)
-{
-    if (n <= *capacity)
-        return array;
-    size_t wanted = (size_t)sim_max(n, 2 * *capacity);
-    char *grown = __real_realloc(array, wanted * element_bytes);
-    assert(grown);
-    memset(grown + *capacity * element_bytes, 0, (wanted - *capacity) * element_bytes);
-    *capacity = wanted;
-    return grown;
-}
-
-/* ---- of processes ---- */
 
 static struct block **bucket_of(uintptr_t address)
 {

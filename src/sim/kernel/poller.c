@@ -102,9 +102,9 @@ int zn_poller_wait(int poller_fd, struct epoll_event *events, int max, int timeo
             continue;
         d->edge = false;
         /* epoll promises no order. */
-        uint32_t place = sim_random_below((size_t)n + 1);
-        events[n++] = events[place];
-        events[place] = event;
+        uint32_t slot = sim_random_below((size_t)n + 1);
+        events[n++] = events[slot];
+        events[slot] = event;
     }
     return n;
 }

@@ -19,6 +19,7 @@ struct sim_process {
     struct sim_machine *machine;
     bool alive;
     struct sim_thread *threads;
+    void (*on_exit)(struct sim_process *process); /* its main thread has returned */
     struct sim_descriptor *descriptors[SIM_DESCRIPTORS_MAX];
     uint64_t heap_bytes, heap_peak_bytes;
     uint64_t injected_errors; /* calls that a fault has made fail */

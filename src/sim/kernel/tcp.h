@@ -2,7 +2,7 @@
 /*
  * As much of TCP as a program can notice.
  *
- *   send() -> unsent -> (the machine's link) -> in_flight -> (latency) -> the peer's unread -> recv()
+ *   send() -> unsent -> (the machine's link) -> in_flight -> (latency) -> peer's unread -> recv()
  *
  * The connections of a machine share its link, segment by segment. A segment that meets a partition
  * or a machine without power is retransmitted with backoff, and holds up those behind it, until the

@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: MIT */
+/* The threads of process.h. They lie below descriptors and the heap, which a process releases. */
+#ifndef ZN_SIM_KERNEL_SCHEDULER_H
+#define ZN_SIM_KERNEL_SCHEDULER_H
+
+#include "sim/kernel/process.h"
+
+/* Starts the main thread. */
+void sim_scheduler_add(struct sim_process *process, void *(*run)(void *), void *arg);
+/* Discards all threads without unwinding them. */
+void sim_scheduler_remove(struct sim_process *process);
+
+#endif
