@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* Exit codes: 0 all passed, 1 something failed, 2 usage. The last line is always "N passed, N failed". */
+/* Exit codes: 0 all passed, 1 something failed, 2 usage. The last line is always "N passed, N
+ * failed". */
 #include "play.h"
 
 #include <errno.h>
@@ -43,7 +44,8 @@ static int random_main(int argc, char **argv)
         {"out", required_argument, NULL, 'o'},   {"hour", no_argument, NULL, 'h'},
         {"first", no_argument, NULL, 'f'},       {0},
     };
-    struct random_options o = {.start = 1, .jobs = 1, .failed_max = 10, .shrunk_max = 3, .out = "."};
+    struct random_options o = {
+        .start = 1, .jobs = 1, .failed_max = 10, .shrunk_max = 3, .out = "."};
     bool one = false;
     for (int c; (c = getopt_long(argc, argv, "", known, NULL)) >= 0;) {
         uint64_t number = optarg ? strtoull(optarg, NULL, 10) : 0;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The command line of both simulators: tests/sim plays core, tests/raft the ordered log.
+ * The command line of both simulators: tests/sim plays the mesh, tests/raft the replicated log.
  *
  *     main.c         options
  *     queue.c        the coming events
@@ -49,10 +49,11 @@ extern const struct play_simulator *play_with;                   /* the one that
 
 /* ---- queue.c ---- */
 
-/* Makes room for one more item of an array that has n, and was made here. Returns the array. */
-void *play_room(void *items, size_t n, size_t item_bytes);
+/* Adds capacity for one more item to an array that has n, and was made here. Returns the array. */
+void *play_grow(void *items, size_t n, size_t item_bytes);
 
-/* The earliest event stands first. Those of the same time keep their order, so that a run can be repeated. */
+/* The earliest event stands first. Those of the same time keep their order, so that a run can be
+ * repeated. */
 struct play_queue {
     struct play_due {
         uint64_t at_us, order;
@@ -71,14 +72,15 @@ void *play_queue_take(struct play_queue *q);
 /* main() of a simulator. */
 int play_main(int argc, char **argv);
 
-/* Compares the traces of a transcript, or writes them anew. False: another trace, a broken rule, a wrong command. */
+/* Compares the traces of a transcript, or writes them again. False: another trace, a broken rule, a
+ * wrong command. */
 bool play_transcript(const char *path, bool regen);
 
 struct random_options {
     uint64_t start, seeds, jobs;
     bool hour;
     uint64_t failed_max, shrunk_max; /* ends after so many failures, and shrinks the first ones */
-    const char *out;                 /* folder of the transcripts */
+    const char *out;                 /* directory of the transcripts */
 };
 
 /* Returns the exit code of the program. */
@@ -93,18 +95,20 @@ void play_shrink(const struct schedule *all, const char *path);
 /* ---- program.c ---- */
 
 extern const struct zmqnet_test *play_program; /* under test; NULL: the simulator has its own */
-extern bool play_on_disk;                      /* it has asked for a folder */
+extern bool play_on_disk;                      /* it has asked for a data directory */
 
 /* For zmqnet_test_random(). */
 void play_program_seed(uint64_t seed);
 /* Before and after each callback. This is the time of day at the replica. */
 void play_enter(const char *replica, uint64_t time_us);
 void play_leave(void);
-/* What the callback gets, until it returns: a copy. If the process ends before, `kind` and `number` name it. */
+/* What the callback gets, until it returns: a copy. If the process exits before, `kind` and
+ * `number` name it. */
 const void *play_give(const char *kind, uint64_t number, const void *data, size_t n);
-/* The folder of the replica is gone. */
-void play_lose_folder(const char *replica);
-/* Data as text in quotes, as much as fits; without the beginning if the difference is far behind it. */
+/* The data directory of the replica is gone. */
+void play_lose_data_dir(const char *replica);
+/* Data as text in quotes, as much as fits; without the beginning if the difference is far behind
+ * it. */
 #define PLAY_QUOTE_MAX 64
 const char *play_quote(char text[PLAY_QUOTE_MAX], const void *data, size_t n, long difference);
 

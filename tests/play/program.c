@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The callbacks of the program under test. Each replica has a time of day of its own, and what a callback must not use
- * any more when it has returned is overwritten: the entry or message, and the stack.
+ * The callbacks of the program under test. Each replica has a time of day of its own, and what a
+ * callback must not use any more when it has returned is overwritten: the entry or message, and the
+ * stack.
  */
 #include <assert.h>
 #include <ftw.h>
@@ -107,7 +108,8 @@ static struct {
     void *data;
     size_t n;
 } given;
-static uint8_t poison; /* another byte after each callback, since equal replies would not be noticed */
+/* Another byte after each callback, since equal replies would not be noticed. */
+static uint8_t poison;
 
 void play_enter(const char *replica, uint64_t time_us)
 {
@@ -139,12 +141,12 @@ __attribute__((noinline)) void play_leave(void)
     }
 }
 
-/* ---- folders, for programs with a disk of their own ---- */
+/* ---- data directories, for programs with a disk of their own ---- */
 
-static char home[] = "/dev/shm/zmqnet-test-XXXXXX"; /* of the folders of all processes */
+static char home[] = "/dev/shm/zmqnet-test-XXXXXX"; /* of the data directories of all processes */
 bool play_on_disk;
 
-static void name_folder(char path[PATH_BYTES], const char *replica)
+static void name_data_dir(char path[PATH_BYTES], const char *replica)
 {
     snprintf(path, PATH_BYTES, "%s/%d-%s", home, (int)getpid(), replica);
 }
@@ -153,7 +155,7 @@ const char *zmqnet_test_folder(void)
 {
     static char path[PATH_BYTES];
     play_on_disk = true;
-    name_folder(path, running);
+    name_data_dir(path, running);
     mkdir(path, 0700);
     return path;
 }
@@ -164,15 +166,15 @@ static int remove_it(const char *path, const struct stat *stat, int type, struct
     return remove(path);
 }
 
-void play_lose_folder(const char *replica)
+void play_lose_data_dir(const char *replica)
 {
     char path[PATH_BYTES];
-    name_folder(path, replica);
+    name_data_dir(path, replica);
     if (play_on_disk)
         nftw(path, remove_it, 8, FTW_DEPTH | FTW_PHYS);
 }
 
-/* ---- a program that ends the process ---- */
+/* ---- a program that exits or crashes ---- */
 
 static struct sigaction before[NSIG]; /* of a sanitizer, perhaps */
 
@@ -212,14 +214,14 @@ int zmqnet_test_main(int argc, char **argv, const struct zmqnet_test *test)
 {
     static const struct random_options first_failure = {
         .start = 1, .seeds = 1000, .jobs = 1, .failed_max = 1, .shrunk_max = 1, .out = "."};
-    bool may_have_folders = test->log.sync || test->handler;
+    bool may_have_data_dirs = test->log.sync || test->handler;
     play_program = test;
     play_with = test->handler ? &sim_simulator : &log_simulator;
     watch_ends();
-    if (may_have_folders && !mkdtemp(home))
+    if (may_have_data_dirs && !mkdtemp(home))
         return perror(home), 1;
     int rc = argc > 1 ? play_main(argc, argv) : play_random(&first_failure);
-    if (may_have_folders)
+    if (may_have_data_dirs)
         nftw(home, remove_it, 8, FTW_DEPTH | FTW_PHYS);
     return rc;
 }

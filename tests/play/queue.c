@@ -5,7 +5,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-void *play_room(void *items, size_t n, size_t item_bytes)
+void *play_grow(void *items, size_t n, size_t item_bytes)
 {
     if (n & (n - 1)) /* it has grown to the next power of two */
         return items;
@@ -21,7 +21,7 @@ static bool is_earlier(const struct play_due *a, const struct play_due *b)
 
 void play_queue_put(struct play_queue *q, uint64_t at_us, void *event)
 {
-    q->at = play_room(q->at, q->n, sizeof *q->at);
+    q->at = play_grow(q->at, q->n, sizeof *q->at);
     struct play_due due = {at_us, q->order++, event};
     size_t i = q->n++;
     for (; i > 0 && is_earlier(&due, &q->at[(i - 1) / 2]); i = (i - 1) / 2)

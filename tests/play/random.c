@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Random schedules, each made from a seed, which replays bit for bit. Worker processes play them side by side, since a
- * run may abort by an assertion, or never end. While a failed schedule is shrunk, the other workers go on.
+ * Random schedules, each made from a seed, which replays bit for bit. Worker processes play them
+ * side by side, since a run may abort by an assertion, or never end. While a failed schedule is
+ * shrunk, the other workers go on.
  */
 #include "play.h"
 
@@ -27,7 +28,7 @@ struct worker { /* in memory that all processes share */
 void schedule_add(struct schedule *l, const char *format, ...)
 {
     va_list args;
-    l->lines = play_room(l->lines, l->n, sizeof *l->lines);
+    l->lines = play_grow(l->lines, l->n, sizeof *l->lines);
     va_start(args, format);
     int n = vasprintf(&l->lines[l->n++], format, args);
     va_end(args);
@@ -47,7 +48,8 @@ struct sim *play_schedule(const struct schedule *l, FILE *trace)
     for (size_t i = 0; i < l->n && !play_with->failure(s); i++) {
         if (trace)
             fprintf(trace, "> %s\n", l->lines[i]);
-        /* A command may be impossible: who makes a schedule does not know the processes that are alive. */
+        /* A command may be impossible: who makes a schedule does not know the processes that are
+         * alive. */
         (void)play_with->obey(s, l->lines[i]);
     }
     return s;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Shortens a schedule that fails, as long as the run still fails: half of the commands are left out, then quarters,
- * down to single commands (delta debugging). The rest is written as a transcript.
+ * Shortens a schedule that fails, as long as the run still fails: half of the commands are left
+ * out, then quarters, down to single commands (delta debugging). The rest is written as a
+ * transcript.
  */
 #include "play.h"
 

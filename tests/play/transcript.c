@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A transcript is a block of commands, a line of four dashes, the trace that the commands make, an empty line. A `#`
- * begins a comment line.
+ * A transcript is a block of commands, a line of four dashes, the trace that the commands make, an
+ * empty line. A `#` begins a comment line.
  */
 #include "play.h"
 

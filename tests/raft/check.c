@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The rules: one leader for each term, which has everything that was committed before; logs that agree up to
- * the commit index; equal states at equal entries; and, with a majority that is connected, a leader. Two more
- * rules stand in replica.c: nothing is applied twice, and a read misses nothing that was acknowledged.
+ * The rules: one leader for each term, which has everything that was committed before; logs that
+ * agree up to the commit index; equal states at equal entries; and, with a majority that is
+ * connected, a leader. Two more rules stand in replica.c: nothing is applied twice, and a read
+ * misses nothing that was acknowledged.
  */
 #include "sim.h"
 
@@ -29,7 +30,7 @@ void log_fail(struct sim *s, const char *format, ...)
     sim_trace(s, "FAILED: %s", s->failure);
 }
 
-/* A list of members is like a write with a number of its own. */
+/* A configuration is like a write with a number of its own. */
 static uint64_t write_of(const struct zn_raft_command *c)
 {
     uint64_t number = 0;
@@ -70,7 +71,8 @@ static void check_committed(struct sim *s, int node)
                 zn_raft_command_drop(&s->members);
                 s->members = zn_raft_command_ref(e.command);
                 for (int i = 0; i < s->n; i++)
-                    s->nodes[i].stays &= zn_raft_configuration_has(s->members, s->nodes[i].number);
+                    s->nodes[i].stays &=
+                        zn_raft_configuration_has(s->members, s->nodes[i].member_id);
             }
         } else if (t->term != e.term || t->write != write_of(e.command)) {
             log_fail(
@@ -83,14 +85,15 @@ static void check_committed(struct sim *s, int node)
     }
 }
 
-/* Late replicas get entries from the disk, so a false one there would make their state differ. */
-void sim_check_save(struct sim *s, int node, const struct zn_raft_record *save)
+/* Lagging followers get entries from the disk, so a false one there would make their state
+ * differ. */
+void sim_check_record(struct sim *s, int node, const struct zn_raft_record *record)
 {
     const struct zn_raft *r = s->nodes[node].raft;
-    for (uint64_t i = 0, index = save->first_index; i < save->entries_n; i++, index++)
+    for (uint64_t i = 0, index = record->first_index; i < record->entries_n; i++, index++)
         if (index > r->log.wal_base && index <= s->nodes[node].checked &&
-            (truth_at(s, index)->term != save->entries[i].term ||
-             truth_at(s, index)->write != write_of(save->entries[i].command)))
+            (truth_at(s, index)->term != record->entries[i].term ||
+             truth_at(s, index)->write != write_of(record->entries[i].command)))
             log_fail(s, "%s saves a false entry %lu, which it may send to a late replica",
                      sim_names[node], (unsigned long)index);
 }
@@ -103,9 +106,9 @@ static const struct sim_leader *leader_of(struct sim *s, int node, uint64_t term
         i--;
     if (i < s->leaders_n && s->leaders[i].term == term)
         return &s->leaders[i];
-    s->leaders = play_room(s->leaders, (size_t)s->leaders_n, sizeof *s->leaders);
+    s->leaders = play_grow(s->leaders, (size_t)s->leaders_n, sizeof *s->leaders);
     memmove(s->leaders + i + 1, s->leaders + i, (size_t)(s->leaders_n++ - i) * sizeof *s->leaders);
-    s->leaders[i] = (struct sim_leader){term, node, s->nodes[node].life};
+    s->leaders[i] = (struct sim_leader){term, node, s->nodes[node].incarnation};
     sim_trace(s, "%s leads term %lu", sim_names[node], (unsigned long)term);
     return &s->leaders[i];
 }
@@ -118,7 +121,7 @@ static void check_leader(struct sim *s, int node)
     if (r->role != ZN_RAFT_ROLE_LEADER)
         return;
     const struct sim_leader *leader = leader_of(s, node, term);
-    if (leader->node != node || leader->life != n->life)
+    if (leader->node != node || leader->incarnation != n->incarnation)
         log_fail(s, "%s and %s lead term %lu", sim_names[leader->node], sim_names[node],
                  (unsigned long)term);
     if (r->commit_index > s->truth_n && zn_raft_log_term(&r->log, r->commit_index) != term)
@@ -130,8 +133,8 @@ static void check_leader(struct sim *s, int node)
                  (unsigned long)term, (unsigned long)s->truth_n);
 }
 
-/* No message of a correct replica is refused. But after false messages the terms may be as high as the clocks allow,
- * and the clocks differ. */
+/* No message of a correct replica is refused. But after forged messages the terms may be as high as
+ * the clocks allow, and the clocks differ. */
 static void check_refused(struct sim *s, int node)
 {
     const struct zn_raft_refused *refused = &s->nodes[node].raft->refusals;
@@ -149,8 +152,9 @@ static void check_term(struct sim *s, int node)
         log_fail(s, "%s has an entry of a later term than its own", sim_names[node]);
 }
 
-/* No leader may commit before the leases of earlier ones end. A lease counts even if its leader has ended or knows of a
- * successor, since that one cannot tell. But it is of no use before its leader has committed an entry of its term. */
+/* No leader may commit before the leases of earlier ones end. A lease counts even if its leader has
+ * crashed or knows of a successor, since that one cannot tell. But it is of no use before its
+ * leader has committed an entry of its term. */
 static void check_lease(struct sim *s, int node)
 {
     struct sim_node *n = &s->nodes[node];
@@ -172,14 +176,15 @@ static void check_lease(struct sim *s, int node)
                      sim_names[a - s->nodes]);
 }
 
-/* A vote that a candidate has counted stays. A forgotten one seldom costs an entry, so this is checked for itself. */
+/* A vote that a candidate has counted stays. A forgotten one seldom costs an entry, so this is
+ * checked for itself. */
 static void check_vote(struct sim *s, int node, int other)
 {
     const struct zn_raft *r = s->nodes[node].raft, *o = s->nodes[other].raft;
-    int place = zn_raft_find(o, r->state.member_id);
-    const struct zn_raft_promise *p = place > 0 ? &o->tracker.promises[place] : NULL;
-    if (s->nodes[node].is_copy && !zn_raft_configuration_has(s->members, o->state.member_id))
-        return; /* an old copy does not ask former members */
+    int slot = zn_raft_find(o, r->state.member_id);
+    const struct zn_raft_promise *p = slot > 0 ? &o->tracker.promises[slot] : NULL;
+    if (s->nodes[node].was_stale && !zn_raft_configuration_has(s->members, o->state.member_id))
+        return; /* a stale copy does not ask former members */
     if (p && !r->recovery.nonce && !s->liars && p->term == r->state.term && p->voted_for &&
         p->voted_for != r->state.voted_for)
         log_fail(s, "%s has forgotten its vote in term %lu, which %s has counted", sim_names[node],
@@ -295,7 +300,7 @@ void sim_check_state(struct sim *s, int node, bool loaded, struct sim_bytes *sta
         fail_state(s, node, index, byte);
 }
 
-static bool has_sick_leader(const struct sim *s)
+static bool has_leader_with_hung_disk(const struct sim *s)
 {
     for (int i = 0; i < s->n; i++)
         if (s->nodes[i].up && s->nodes[i].hangs && s->nodes[i].raft->role == ZN_RAFT_ROLE_LEADER)
@@ -317,20 +322,20 @@ void sim_expect(struct sim *s, uint64_t set)
     uint64_t patience_us = EXPECT_US + EXPECT_SYNCS * sync_us, until_us = s->now_us + patience_us,
              before = s->truth_n;
     for (int tries = 0; s->now_us < until_us && !s->failed; tries++) {
-        if (!sim_may_go_on(s, whole) || (s->truth_n > before + 1 && !has_sick_leader(s)))
+        if (!sim_may_go_on(s, whole) || (s->truth_n > before + 1 && !has_leader_with_hung_disk(s)))
             return;
         if (tries % 64 == 0)
             sim_write(s, -1);
         log_run(s, s->now_us + 10 * ZN_MS);
     }
-    log_fail(s, "a majority is connected, and for %lu s %s",
-             (unsigned long)(patience_us / ZN_SECOND),
-             has_sick_leader(s) ? "a replica leads whose disk hangs" : "nothing is committed");
+    log_fail(
+        s, "a majority is connected, and for %lu s %s", (unsigned long)(patience_us / ZN_SECOND),
+        has_leader_with_hung_disk(s) ? "a replica leads whose disk hangs" : "nothing is committed");
 }
 
 static bool are_equal(const struct sim *s)
 {
-    if (!sim_is_list_done(s))
+    if (!sim_is_configuration_final(s))
         return false;
     for (int i = 0; i < s->n; i++)
         if (sim_has((s->voters | s->observers) & ~s->witnesses, i) &&
@@ -348,7 +353,7 @@ void log_check_end(struct sim *s)
     uint64_t until_us = s->now_us + EXPECT_US + s->writes_n * 2 * s->far_us; /* a round trip each */
     while (!s->failed && !s->betrayed && !are_equal(s)) {
         if (s->now_us >= until_us)
-            log_fail(s, sim_is_list_done(s)
+            log_fail(s, sim_is_configuration_final(s)
                             ? "not all members have the same entries, or some write has no answer"
                             : "the log does not have the members that it should have");
         log_run(s, s->now_us + 10 * ZN_MS);

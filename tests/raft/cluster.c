@@ -10,7 +10,7 @@
 
 #define RETRY_US (300 * ZN_MS)
 #define ENTRY_MAX 4096        /* of the program */
-#define NOTICE_US (2 * ZN_MS) /* until the others know that a process has ended */
+#define NOTICE_US (2 * ZN_MS) /* until the others know that a process has exited */
 
 const char *const sim_names[SIM_REPLICAS_MAX] = {"alpha", "bravo",   "charlie", "delta",
                                                  "echo",  "foxtrot", "golf"};
@@ -117,41 +117,42 @@ static void show_message(struct sim *s, int from, int to, const struct zn_raft_f
               m->reject ? " reject" : "");
 }
 
-/* Entries and parts of snapshots fill a slow line, one after the other. All other messages pass them, as they do in the
- * transport. Returns how long this message waits and travels. */
-static uint64_t fill_line(struct sim *s, int from, int to, const struct zn_raft_frame *m)
+/* Entries and snapshot chunks fill a slow link, one after the other. All other messages pass them,
+ * as they do in the transport. Returns how long this message waits and travels. */
+static uint64_t occupy_link(struct sim *s, int from, int to, const struct zn_raft_frame *m)
 {
     uint64_t bytes = m->type == ZN_RAFT_MSG_INSTALL_SNAPSHOT ? m->bytes : 0,
-             *line_us = &s->line_us[from][to];
+             *link_us = &s->link_us[from][to];
     for (uint32_t i = 0; i < m->entries_n; i++)
         bytes += 8 + (m->entries[i].command ? m->entries[i].command->bytes : 0);
-    if (bytes == 0 || s->line_bytes == 0)
+    if (bytes == 0 || s->link_bytes == 0)
         return 0;
-    *line_us = (*line_us > s->now_us ? *line_us : s->now_us) + bytes * ZN_SECOND / s->line_bytes;
-    zn_raft_set_backpressure(s->nodes[from].raft, log_clock(s, from), s->nodes[to].number, true);
-    sim_later(
-        s, *line_us - s->now_us,
-        (struct sim_event){
-            .what = SIM_LINE, .node = from, .life = s->nodes[from].life, .number = (uint64_t)to});
-    return *line_us - s->now_us;
+    *link_us = (*link_us > s->now_us ? *link_us : s->now_us) + bytes * ZN_SECOND / s->link_bytes;
+    zn_raft_set_backpressure(s->nodes[from].raft, log_clock(s, from), s->nodes[to].member_id, true);
+    sim_later(s, *link_us - s->now_us,
+              (struct sim_event){.what = SIM_LINK_IDLE,
+                                 .node = from,
+                                 .incarnation = s->nodes[from].incarnation,
+                                 .number = (uint64_t)to});
+    return *link_us - s->now_us;
 }
 
 void log_send(struct sim *s, int from, int to, const struct zn_raft_frame *m,
-              struct sim_bytes *part)
+              struct sim_bytes *chunk)
 {
     if (to < 0)
-        return; /* a false replica has made up a member */
-    uint64_t line_us = s->nodes[from].up ? fill_line(s, from, to, m) : 0;
-    if (s->show_messages || line_us > 0)
+        return; /* a Byzantine replica has made up a member */
+    uint64_t link_us = s->nodes[from].up ? occupy_link(s, from, to, m) : 0;
+    if (s->show_messages || link_us > 0)
         show_message(s, from, to, m);
     bool twice = zn_rand_below(&s->rand, 1000000) < s->dup_ppm;
     for (int copy = 0; copy <= twice; copy++) {
-        if (s->cut[from][to] || zn_rand_below(&s->rand, 1000000) < s->loss_ppm)
+        if (s->partitioned[from][to] || zn_rand_below(&s->rand, 1000000) < s->loss_ppm)
             continue;
         struct sim_event e = {.what = SIM_MESSAGE,
                               .node = to,
                               .from = from,
-                              .from_life = s->nodes[from].life,
+                              .from_incarnation = s->nodes[from].incarnation,
                               .message = *m};
         if (m->entries_n) {
             e.entries = calloc(m->entries_n, sizeof *e.entries);
@@ -161,27 +162,28 @@ void log_send(struct sim *s, int from, int to, const struct zn_raft_frame *m,
             e.entries[i] = m->entries[i];
             zn_raft_command_ref(e.entries[i].command);
         }
-        if (part) {
-            part->refs++;
-            e.bytes = part;
+        if (chunk) {
+            chunk->refs++;
+            e.bytes = chunk;
         }
         uint64_t at_us =
-            s->now_us + 100 + s->far_us + (line_us ? line_us : sim_jitter(s, s->delay_us));
+            s->now_us + 100 + s->far_us + (link_us ? link_us : sim_jitter(s, s->delay_us));
         if (!s->reorder && at_us < s->last_us[from][to])
             at_us = s->last_us[from][to];
-        if (copy == 0 && line_us == 0)
+        if (copy == 0 && link_us == 0)
             s->last_us[from][to] = at_us;
         sim_later(s, at_us - s->now_us, e);
     }
 }
 
-void sim_tell(struct sim *s, int node, enum sim_what what)
+void sim_notify_peers(struct sim *s, int node, enum sim_what what)
 {
     for (int i = 0; i < s->n; i++)
-        if (i != node && !s->cut[node][i] && !s->cut[i][node])
-            sim_later(s, NOTICE_US + s->far_us + sim_jitter(s, 10 * NOTICE_US),
-                      (struct sim_event){
-                          .what = what, .node = i, .from = node, .life = s->nodes[i].life});
+        if (i != node && !s->partitioned[node][i] && !s->partitioned[i][node])
+            sim_later(
+                s, NOTICE_US + s->far_us + sim_jitter(s, 10 * NOTICE_US),
+                (struct sim_event){
+                    .what = what, .node = i, .from = node, .incarnation = s->nodes[i].incarnation});
 }
 
 void log_kill(struct sim *s, int node)
@@ -190,7 +192,7 @@ void log_kill(struct sim *s, int node)
         return;
     sim_trace(s, "%s is killed", sim_names[node]);
     sim_crash(s, node);
-    sim_tell(s, node, SIM_GONE);
+    sim_notify_peers(s, node, SIM_DISCONNECTED);
 }
 
 /* ---- clients ---- */
@@ -217,7 +219,7 @@ struct zn_raft_command *sim_command(const struct sim *s, uint64_t write)
 void sim_write(struct sim *s, int at)
 {
     uint64_t n = ++s->writes_n;
-    s->writes = play_room(s->writes, (size_t)n, sizeof *s->writes);
+    s->writes = play_grow(s->writes, (size_t)n, sizeof *s->writes);
     s->writes[n] = (struct sim_write){.id = {1 + zn_rand_below(&s->rand, SIM_ORIGINS), n},
                                       .at = at,
                                       .once = at >= 0,
@@ -290,13 +292,14 @@ static uint64_t next_us(const struct sim *s)
     return next;
 }
 
-/* A new connection ends the last one, so nothing comes from an earlier life of its sender. */
+/* A new connection ends the last one, so nothing comes from an earlier incarnation of its
+ * sender. */
 static bool arrives(struct sim *s, const struct sim_event *e)
 {
     uint32_t *heard = &s->nodes[e->node].heard[e->from];
-    if (s->cut[e->from][e->node] || e->from_life < *heard)
+    if (s->partitioned[e->from][e->node] || e->from_incarnation < *heard)
         return false;
-    *heard = e->from_life;
+    *heard = e->from_incarnation;
     return true;
 }
 
@@ -308,14 +311,15 @@ static void happen(struct sim *s, struct sim_event *e)
     } else if (node->up && node->paused_us > s->now_us) {
         play_queue_put(&s->queue, node->paused_us, e);
         return;
-    } else if (node->up && (e->life == 0 || e->life == node->life) &&
+    } else if (node->up && (e->incarnation == 0 || e->incarnation == node->incarnation) &&
                !(e->what == SIM_MESSAGE && !arrives(s, e))) {
         sim_happen(s, e);
-        /* What has come while a process stood still is one turn. */
+        /* What has come while a process was paused is one turn. */
         if (!s->failed && e->what != SIM_TURN &&
-            (node->looked_us || zn_rand_below(&s->rand, 4) == 0))
+            (node->cached_us || zn_rand_below(&s->rand, 4) == 0))
             sim_later(s, sim_jitter(s, ZN_MS),
-                      (struct sim_event){.what = SIM_TURN, .node = e->node, .life = node->life});
+                      (struct sim_event){
+                          .what = SIM_TURN, .node = e->node, .incarnation = node->incarnation});
         else if (!s->failed)
             sim_act(s, e->node);
     }
@@ -353,13 +357,13 @@ void log_open(struct sim *s, int n, uint64_t founders, uint64_t witnesses, uint6
     zn_rand_seed(&s->rand, seed);
     play_program_seed(seed);
     for (int i = 0; i < n; i++) {
-        s->nodes[i].kept = (struct zn_raft_hard_state){.member_id = 1 + (unsigned)i +
-                                                            8 * zn_rand_below(&s->rand, 1u << 19)};
-        sim_note_number(s, i, s->nodes[i].kept.member_id);
+        s->nodes[i].kept = (struct zn_raft_hard_state){
+            .member_id = 1 + (unsigned)i + 8 * zn_rand_below(&s->rand, 1u << 19)};
+        sim_note_member_id(s, i, s->nodes[i].kept.member_id);
         s->nodes[i].sync_us = ZN_MS;
         s->nodes[i].speed = s->leases ? 1u << zn_rand_below(&s->rand, 3) : 2;
     }
-    s->first = sim_make_list(s, founders);
+    s->first = sim_make_configuration(s, founders);
     s->members = zn_raft_command_ref(s->first);
     for (int i = 0; i < n; i++)
         log_start(s, i);
@@ -383,7 +387,7 @@ static void free_sim(struct sim *s)
             sim_crash(s, i);
         sim_disk_free(&s->nodes[i]);
         sim_disk_free(&s->copies[i]);
-        play_lose_folder(sim_names[i]);
+        play_lose_data_dir(sim_names[i]);
     }
     zn_raft_command_drop(&s->first);
     zn_raft_command_drop(&s->members);
@@ -399,7 +403,7 @@ static void free_sim(struct sim *s)
     free(s->writes);
     free(s->truth);
     free(s->leaders);
-    free(s->numbers);
+    free(s->member_ids);
     free(s);
 }
 

@@ -2,11 +2,12 @@
 /*
  * Commands, a line each. REPLICA is a name, or `leader` for the last one that was elected.
  *
- *     cluster N [seed=S] [log=ENTRIES] [message=ENTRIES] [bytes=BYTES] [memory=BYTES] [answers=N] [on_disk=1] [old=ENTRIES]
+ *     cluster N [seed=S] [log=ENTRIES] [message=ENTRIES] [bytes=BYTES] [memory=BYTES] [answers=N]
+ *               [on_disk=1] [old=ENTRIES]
  *               [leases=1]           and clocks of different speeds
- *               [members=N]          the first N replicas form the log; left out: all
+ *               [members=N]          the first N replicas bootstrap the log; left out: all
  *               [witness=1]          the last one of them is a witness
- *               [shared=1]           saves wait for those of other logs
+ *               [shared=1]           WAL writes wait for those of other logs
  *               [save_hangs=1]       no snapshot is ever finished
  *     members REPLICA...           the log shall have these members from now on
  *     observers REPLICA...         and these observers
@@ -14,27 +15,34 @@
  *     run TIME                     250us, 20ms, 3s
  *     lead                         run until a new term has a leader
  *     has REPLICA N                run until its disk has entry N, and no later one
- *     write [N], write REPLICA     by clients that ask again until they have an answer; once, at a replica
+ *     write [N], write REPLICA     by clients that ask again until they have an answer; once, at a
+ *                                  replica
  *     read REPLICA
  *     reads TIME                   at every replica, again and again
  *     kill, start REPLICA
- *     lose, damage REPLICA         the folder; or the end of its log, or its snapshots; not if a majority would have forgotten
- *     copy REPLICA [voteless]      its folder; as if the term had come to the disk before the vote
- *     restore REPLICA [outage]     the old copy takes the place of the folder while all others run, or start anew
- *     pause REPLICA TIME           the process stands still
+ *     lose, damage REPLICA         the data directory; or the end of its log, or its snapshots; not
+ *                                  if a majority would have forgotten
+ *     copy REPLICA [voteless]      its data directory; as if the term had come to the disk before
+ *                                  the vote
+ *     restore REPLICA [outage]     the stale copy takes the place of the data directory while all
+ *                                  others run, or restart
+ *     pause REPLICA TIME           the process is paused
  *     disk REPLICA TIME            how long a sync takes
  *     hang REPLICA                 its disk is full, or hangs
- *     cut FROM TO, join FROM TO    one way
- *     gone REPLICA                 the others take its process for ended, right or wrong: their connections were closed
- *     lie REPLICA [N]              false messages in its name, but none that Raft has to believe
- *     betray REPLICA [N]           all false messages; from then on only assertions count
+ *     cut FROM TO, join FROM TO    a one-way partition, and its end
+ *     gone REPLICA                 the others take its process for dead, right or wrong: their
+ *                                  connections were closed
+ *     lie REPLICA [N]              forged messages in its name, but none that Raft has to believe
+ *     betray REPLICA [N]           all forged messages; from then on only assertions count
  *     only REPLICA...              these reach each other, and nobody else
  *     heal                         everything but the processes
  *     loss PPM, dup PPM, delay TIME, reorder
  *     far TIME                     the way of each message; no fault, so `heal` leaves it
- *     line BYTES                   each line carries so many a second; short messages pass; the trace has the long ones
- *     transfer                     the leader hands over
- *     expect                       the replicas of `only`, or all, commit something within some seconds
+ *     line BYTES                   each link carries so many a second; short messages pass; the
+ *                                  trace has the long ones
+ *     transfer                     the leader transfers leadership
+ *     expect                       the replicas of `only`, or all, commit something within some
+ *                                  seconds
  *     end                          heal, start all, and compare them
  *     status
  *     show                         messages in the trace
@@ -117,24 +125,25 @@ static void only(struct sim *s, uint64_t set)
 {
     s->loss_ppm = s->dup_ppm = 0;
     s->reorder = false;
-    s->line_bytes = 0;
+    s->link_bytes = 0;
     s->delay_us = ZN_MS;
-    bool was_cut[SIM_REPLICAS_MAX] = {false};
+    bool was_partitioned[SIM_REPLICAS_MAX] = {false};
     for (int i = 0; i < s->n; i++) {
         s->nodes[i].sync_us = ZN_MS;
         s->nodes[i].hangs = false;
         for (int j = 0; j < s->n; j++) {
-            was_cut[i] = was_cut[i] || s->cut[i][j];
-            was_cut[j] = was_cut[j] || s->cut[i][j];
-            s->cut[i][j] = !(set >> i & set >> j & 1);
-            s->line_us[i][j] = 0;
+            was_partitioned[i] = was_partitioned[i] || s->partitioned[i][j];
+            was_partitioned[j] = was_partitioned[j] || s->partitioned[i][j];
+            s->partitioned[i][j] = !(set >> i & set >> j & 1);
+            s->link_us[i][j] = 0;
             if (s->nodes[i].up)
-                zn_raft_set_backpressure(s->nodes[i].raft, log_clock(s, i), s->nodes[j].number, false);
+                zn_raft_set_backpressure(s->nodes[i].raft, log_clock(s, i), s->nodes[j].member_id,
+                                         false);
         }
     }
     for (int i = 0; i < s->n; i++)
-        if (was_cut[i])
-            sim_tell(s, i, SIM_CONNECTED);
+        if (was_partitioned[i])
+            sim_notify_peers(s, i, SIM_CONNECTED);
 }
 
 /* The set that `only` made, or all. */
@@ -142,7 +151,7 @@ static uint64_t connected(const struct sim *s)
 {
     uint64_t set = 0;
     for (int i = 0; i < s->n; i++)
-        if (!s->cut[i][i])
+        if (!s->partitioned[i][i])
             set |= 1ull << i;
     return set;
 }
@@ -150,7 +159,7 @@ static uint64_t connected(const struct sim *s)
 static void lose(struct sim *s, int node, bool all)
 {
     if (sim_may_lose(s, node)) {
-        sim_trace(s, "%s has lost %s", sim_names[node], all ? "its folder" : "some files");
+        sim_trace(s, "%s has lost %s", sim_names[node], all ? "its data directory" : "some files");
         sim_lose(s, node, all);
     }
 }
@@ -169,31 +178,32 @@ static bool is_known(const struct sim *s, int node)
             n->raft->state.term == r->state.term)
             leader = n->raft;
     }
-    int place = leader ? zn_raft_find(leader, r->state.member_id) : -1;
-    return place >= 0 && leader->tracker.promises[place].term == r->state.term;
+    int slot = leader ? zn_raft_find(leader, r->state.member_id) : -1;
+    return slot >= 0 && leader->tracker.promises[slot].term == r->state.term;
 }
 
-/* An old copy is noticed by the others, so they are there until the disk has noted that. outage: all those start anew whose
- * disks have everything that they know. */
+/* A stale copy is noticed by the others, so they are there until the disk has noted that. outage:
+ * all those restart whose disks have everything that they know. */
 static void restore(struct sim *s, int node, bool outage)
 {
     uint64_t until_us = s->now_us + 3 * ZN_SECOND;
     if (s->copies[node].records_n == 0 || s->betrayed || !sim_may_lose(s, node) ||
-        !is_known(s, node) || !sim_is_list_done(s))
+        !is_known(s, node) || !sim_is_configuration_final(s))
         return;
     s->loss_ppm = 0;
     for (int i = 0; i < s->n; i++) {
         const struct sim_node *n = &s->nodes[i];
-        s->cut[i][node] = s->cut[node][i] = false;
+        s->partitioned[i][node] = s->partitioned[node][i] = false;
         if (outage && n->raft->wal.flush_us == 0 && n->synced_n == n->records_n)
             log_kill(s, i), log_start(s, i);
     }
-    sim_trace(s, "%s starts with an old copy of its folder", sim_names[node]);
+    sim_trace(s, "%s starts with a stale data directory", sim_names[node]);
     sim_restore(s, node);
     log_start(s, node);
     s->betrayed = !sim_knows_members(s, node); /* it has nobody to ask: docs/raft.md */
     const struct zn_raft *r = s->nodes[node].raft;
-    while (!s->failed && (r->recovery.nonce || !zn_raft_state_is_persisted(r)) && s->now_us < until_us)
+    while (!s->failed && (r->recovery.nonce || !zn_raft_state_is_persisted(r)) &&
+           s->now_us < until_us)
         sim_step(s, until_us);
 }
 
@@ -205,8 +215,9 @@ static void transfer(struct sim *s)
         if (!n->up || n->paused_us > s->now_us)
             continue;
         zn_raft_status(n->raft, &status);
-        if (status.leader_id == status.member_id && zn_raft_transfer_leadership(n->raft, log_clock(s, i), 0) == 0)
-            sim_trace(s, "%s hands over", sim_names[i]);
+        if (status.leader_id == status.member_id &&
+            zn_raft_transfer_leadership(n->raft, log_clock(s, i), 0) == 0)
+            sim_trace(s, "%s transfers leadership", sim_names[i]);
         sim_act(s, i);
     }
 }
@@ -224,8 +235,9 @@ static void print_status(struct sim *s)
         fprintf(s->out,
                 "             %-8s leader=%s term=%" PRIu64 " last=%" PRIu64 " committed=%" PRIu64
                 " snapshot=%" PRIu64 " %s",
-                sim_names[i], t.leader_id ? sim_names[log_find(s, t.leader_id)] : "-", t.term, t.last_index,
-                t.commit_index, t.snapshot_index, s->nodes[i].raft->recovery.removed ? "removed" : roles[t.role]);
+                sim_names[i], t.leader_id ? sim_names[log_find(s, t.leader_id)] : "-", t.term,
+                t.last_index, t.commit_index, t.snapshot_index,
+                s->nodes[i].raft->recovery.removed ? "removed" : roles[t.role]);
         if (t.missing_index)
             fprintf(s->out, ", misses entries up to %" PRIu64, t.missing_index);
         fputc('\n', s->out);
@@ -279,11 +291,11 @@ static const char *obey_replica(struct sim *s, char **words, int node)
         if (!n->up)
             sim_trace(s, "%s starts", sim_names[node]);
         log_start(s, node);
-        sim_tell(s, node, SIM_CONNECTED);
+        sim_notify_peers(s, node, SIM_CONNECTED);
     } else if (strcmp(verb, "has") == 0 && words[2]) {
         has(s, node, strtoull(words[2], NULL, 10));
     } else if (strcmp(verb, "gone") == 0) {
-        sim_tell(s, node, SIM_GONE);
+        sim_notify_peers(s, node, SIM_DISCONNECTED);
     } else if (strcmp(verb, "lie") == 0 || strcmp(verb, "betray") == 0) {
         log_lie(s, node, words[2] ? strtoull(words[2], NULL, 10) : 1, verb[0] == 'b');
     } else if (strcmp(verb, "hang") == 0) {
@@ -298,7 +310,7 @@ static const char *obey_replica(struct sim *s, char **words, int node)
         if (!read_time(words[2], &us))
             return "how long?";
         if (verb[0] == 'p')
-            n->paused_us = s->now_us + us, n->looked_us = log_clock(s, node);
+            n->paused_us = s->now_us + us, n->cached_us = log_clock(s, node);
         else
             n->sync_us = us;
     } else if (strcmp(verb, "cut") == 0 || strcmp(verb, "join") == 0) {
@@ -306,7 +318,7 @@ static const char *obey_replica(struct sim *s, char **words, int node)
         if (to < 0)
             return "from whom, to whom?";
         if (to != node)
-            s->cut[node][to] = verb[0] == 'c';
+            s->partitioned[node][to] = verb[0] == 'c';
     } else {
         return "unknown command";
     }
@@ -362,7 +374,7 @@ static const char *obey_all(struct sim *s, char **words, int n)
     } else if (strcmp(verb, "dup") == 0) {
         s->dup_ppm = (uint32_t)number;
     } else if (strcmp(verb, "line") == 0) {
-        s->line_bytes = number;
+        s->link_bytes = number;
     } else if (strcmp(verb, "delay") == 0) {
         if (!read_time(words[1], &s->delay_us))
             return "how long?";

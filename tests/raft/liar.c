@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A false replica: an attacker who has the key of a member, or a member with a fault. Its messages are random, but
- * close to what the receiver expects, and arrive at once. The replica in whose name they come goes on working.
+ * A Byzantine replica: an attacker who has the key of a member, or a member with a fault. Its
+ * messages are random, but close to what the receiver expects, and arrive at once. The replica in
+ * whose name they come goes on working.
  */
 #include "sim.h"
 
@@ -11,7 +12,7 @@
 #include "raft/internal.h"
 
 #define ENTRIES 4
-#define PART_BYTES 32
+#define CHUNK_BYTES 32
 
 /* Mostly the number itself or a neighbour, sometimes any number. */
 static uint64_t near(struct sim *s, uint64_t number)
@@ -34,23 +35,28 @@ static uint64_t term_at(struct sim *s, const struct zn_raft *r, uint64_t index)
     return near(s, known ? zn_raft_log_term(&r->log, index) : r->state.term);
 }
 
-/* The sender may have no place yet. */
-static int place_of(const struct sim *s, const struct zn_raft *r, int node)
+/* The sender may have no slot yet. */
+static int slot_of(const struct sim *s, const struct zn_raft *r, int node)
 {
-    int place = zn_raft_find(r, s->nodes[node].number);
-    return place < 0 ? ZN_RAFT_PEERS_MAX - 1 : place;
+    int slot = zn_raft_find(r, s->nodes[node].member_id);
+    return slot < 0 ? ZN_RAFT_PEERS_MAX - 1 : slot;
 }
 
 static struct zn_raft_frame make(struct sim *s, const struct zn_raft *r, int from,
-                                   enum zn_raft_message_type kind)
+                                 enum zn_raft_message_type kind)
 {
-    const struct zn_raft_peer *p = &r->tracker.peers[place_of(s, r, from)];
-    const uint64_t indexes[] = {r->log.last, r->commit_index,         r->follower.match_index,       r->log.base,
-                                p->progress.match_index,    r->incoming.snapshot.index, p->progress.snapshot.index};
+    const struct zn_raft_peer *p = &r->tracker.peers[slot_of(s, r, from)];
+    const uint64_t indexes[] = {r->log.last,
+                                r->commit_index,
+                                r->follower.match_index,
+                                r->log.base,
+                                p->progress.match_index,
+                                r->incoming.snapshot.index,
+                                p->progress.snapshot.index};
     struct zn_raft_frame m = {
         .type = kind,
         .reject = zn_rand_below(&s->rand, 2),
-        .from = s->nodes[from].number,
+        .from = s->nodes[from].member_id,
         .to = r->state.member_id,
         .term = near(s, r->state.term),
         .hint = near(s, r->log.last),
@@ -80,25 +86,25 @@ static void add_entries(struct sim *s, const struct zn_raft *r, struct zn_raft_f
     }
 }
 
-/* A part of random bytes, or a whole snapshot of another replica with a changed byte. */
-static struct sim_bytes *add_part(struct sim *s, const struct zn_raft *r, struct zn_raft_frame *m)
+/* A chunk of random bytes, or a whole snapshot of another replica with a changed byte. */
+static struct sim_bytes *add_chunk(struct sim *s, const struct zn_raft *r, struct zn_raft_frame *m)
 {
     const struct sim_bytes *real =
         s->nodes[zn_rand_below(&s->rand, (uint64_t)s->n)].snapshots[0].bytes;
     bool whole = real && zn_rand_below(&s->rand, 2);
-    struct sim_bytes *part =
+    struct sim_bytes *chunk =
         whole ? sim_bytes_new(real->data, real->n)
-              : sim_bytes_new(NULL, (uint32_t)zn_rand_below(&s->rand, PART_BYTES));
-    if (part->n)
-        part->data[zn_rand_below(&s->rand, part->n)] = (uint8_t)zn_rand_u64(&s->rand);
-    if (r->incoming.snapshot.index && zn_rand_below(&s->rand, 2)) { /* its next part */
+              : sim_bytes_new(NULL, (uint32_t)zn_rand_below(&s->rand, CHUNK_BYTES));
+    if (chunk->n)
+        chunk->data[zn_rand_below(&s->rand, chunk->n)] = (uint8_t)zn_rand_u64(&s->rand);
+    if (r->incoming.snapshot.index && zn_rand_below(&s->rand, 2)) { /* its next chunk */
         m->index = r->incoming.snapshot.index;
         m->log_term = r->incoming.snapshot.term;
     }
-    m->bytes = part->n;
+    m->bytes = chunk->n;
     m->offset = whole ? 0 : near(s, r->incoming.received_bytes);
-    m->total = whole ? part->n : zn_rand_below(&s->rand, 4 * PART_BYTES);
-    return part;
+    m->total = whole ? chunk->n : zn_rand_below(&s->rand, 4 * CHUNK_BYTES);
+    return chunk;
 }
 
 /* Whether the message differs from what the receiver knows to be committed. */
@@ -106,14 +112,15 @@ static bool takes_back(const struct zn_raft *r, const struct zn_raft_frame *m)
 {
     for (uint32_t i = 0; i <= m->entries_n; i++) {
         uint64_t index = m->index + i, term = i ? m->entries[i - 1].term : m->log_term;
-        if (index >= r->log.base && index <= r->commit_index && zn_raft_log_term(&r->log, index) != term)
+        if (index >= r->log.base && index <= r->commit_index &&
+            zn_raft_log_term(&r->log, index) != term)
             return true;
     }
     return false;
 }
 
-/* Raft has to believe a member that has won an election, has entries, has heard the leader, or votes, unless the receiver
- * knows better. */
+/* Raft has to believe a member that has won an election, has entries, has heard the leader, or
+ * votes, unless the receiver knows better. */
 static bool is_believed(const struct zn_raft *r, const struct zn_raft_frame *m)
 {
     if (m->term < r->state.term)
@@ -124,21 +131,23 @@ static bool is_believed(const struct zn_raft *r, const struct zn_raft_frame *m)
     case ZN_RAFT_MSG_APPEND_ENTRIES_RESPONSE:
     case ZN_RAFT_MSG_INSTALL_SNAPSHOT_RESPONSE:
     case ZN_RAFT_MSG_WITNESS_RESPONSE:
-        return r->role == ZN_RAFT_ROLE_LEADER && m->index <= r->log.last && m->round <= r->leader.round;
+        return r->role == ZN_RAFT_ROLE_LEADER && m->index <= r->log.last &&
+               m->round <= r->leader.round;
     case ZN_RAFT_MSG_APPEND_ENTRIES:
     case ZN_RAFT_MSG_INSTALL_SNAPSHOT:
     case ZN_RAFT_MSG_READ_INDEX_RESPONSE:
     case ZN_RAFT_MSG_WITNESS:
     case ZN_RAFT_MSG_TIMEOUT_NOW:
-        if (m->term == r->state.term && r->elected_slot >= 0 && r->elected_slot != zn_raft_find(r, m->from))
+        if (m->term == r->state.term && r->elected_slot >= 0 &&
+            r->elected_slot != zn_raft_find(r, m->from))
             return false;
         return m->type != ZN_RAFT_MSG_APPEND_ENTRIES || !takes_back(r, m);
     default: return false;
     }
 }
 
-/* Terms may grow with the time, so a replica with a fast clock takes one that others refuse for ever. Real clocks agree again
- * after a while, those of the simulator do not. */
+/* Terms may grow with the time, so a replica with a fast clock takes one that others refuse for
+ * ever. Real clocks agree again after a while, those of the simulator do not. */
 static bool needs_fast_clock(const struct sim *s, int to, const struct zn_raft_frame *m)
 {
     const struct zn_raft_message message = zn_raft_frame_unpack(m);
@@ -154,35 +163,37 @@ static void lie(struct sim *s, int from, enum zn_raft_message_type kind, bool be
     int to = (int)zn_rand_below(&s->rand, (uint64_t)s->n);
     struct sim_node *node = &s->nodes[to];
     log_run(s, s->now_us + sim_jitter(s, zn_rand_below(&s->rand, 8) ? ZN_MS : ZN_SECOND));
-    if (to == from || !s->nodes[from].number || !node->up || node->paused_us > s->now_us ||
+    if (to == from || !s->nodes[from].member_id || !node->up || node->paused_us > s->now_us ||
         s->failed)
         return;
     struct zn_raft_entry entries[ENTRIES] = {0};
-    struct sim_bytes *part = NULL;
+    struct sim_bytes *chunk = NULL;
     struct zn_raft_frame m = make(s, node->raft, from, kind);
     if (m.type == ZN_RAFT_MSG_APPEND_ENTRIES)
         add_entries(s, node->raft, &m, entries);
     if (m.type == ZN_RAFT_MSG_INSTALL_SNAPSHOT)
-        part = add_part(s, node->raft, &m);
+        chunk = add_chunk(s, node->raft, &m);
     bool believed = is_believed(node->raft, &m) || needs_fast_clock(s, to, &m);
     if (betray || !believed) {
         s->liars |= 1ull << from;
         s->betrayed = s->betrayed || believed;
-        sim_receive(node, log_clock(s, to), &m, part);
+        sim_receive(node, log_clock(s, to), &m, chunk);
         if (zn_rand_below(&s->rand, 4)) /* else with the next event */
             sim_act(s, to);
     }
     for (uint32_t i = 0; i < m.entries_n; i++)
         zn_raft_command_drop(&entries[i].command);
-    sim_bytes_drop(&part);
+    sim_bytes_drop(&chunk);
 }
 
-/* Often all messages are of one kind: others would end the leader's term before that kind does harm. */
+/* Often all messages are of one kind: others would end the leader's term before that kind does
+ * harm. */
 void log_lie(struct sim *s, int from, uint64_t messages, bool betray)
 {
     const uint64_t kinds = ZN_RAFT_MSG_TIMEOUT_NOW + 1;
     uint64_t kind = zn_rand_below(&s->rand, kinds);
     bool mixed = zn_rand_below(&s->rand, 2);
     for (; messages > 0; messages--)
-        lie(s, from, (enum zn_raft_message_type)(mixed ? zn_rand_below(&s->rand, kinds) : kind), betray);
+        lie(s, from, (enum zn_raft_message_type)(mixed ? zn_rand_below(&s->rand, kinds) : kind),
+            betray);
 }

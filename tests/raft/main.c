@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * zmqnet-raft-sim: the proof of src/raft. Its program has a hash of all entries, so that replicas reply alike only if they
- * have applied the same ones in the same order.
+ * zmqnet-raft-sim: the proof of src/raft. Its program has a hash of all entries, so that replicas
+ * reply alike only if they have applied the same ones in the same order.
  */
 #include <stdlib.h>
 

@@ -43,7 +43,7 @@ static void add_deaf(struct schedule *l, struct zn_rand *r, int n, const char *n
     add(l, "expect");
 }
 
-/* Some replicas end at the same moment. */
+/* Some replicas crash at the same moment. */
 static void add_restart(struct schedule *l, struct zn_rand *r, int n, int some)
 {
     int first = (int)zn_rand_below(r, (uint64_t)n);
@@ -53,7 +53,7 @@ static void add_restart(struct schedule *l, struct zn_rand *r, int n, int some)
         add(l, "start %s", sim_names[(first + i) % n]);
 }
 
-/* Something is committed by a few, and one of them loses its folder. */
+/* Something is committed by a few, and one of them loses its data directory. */
 static void add_loss(struct schedule *l, struct zn_rand *r, int n, const char *name)
 {
     if (zn_rand_below(r, 2))
@@ -70,7 +70,7 @@ static void add_loss(struct schedule *l, struct zn_rand *r, int n, const char *n
     add(l, "run %dms", (int)zn_rand_below(r, 200));
 }
 
-/* What was promised after the copy was made is lost with the folder. */
+/* What was promised after the copy was made is lost with the data directory. */
 static void add_copy(struct schedule *l, struct zn_rand *r, int n, const char *name)
 {
     add(l, "copy %s", name);
@@ -107,7 +107,7 @@ static void add_voteless(struct schedule *l, const char *name)
     add(l, "restore %s", name);
 }
 
-/* The leader is cut off, and does not know yet that the others elect another one at once. */
+/* The leader is partitioned, and does not know yet that the others elect another one at once. */
 static void add_deposed(struct schedule *l, int n)
 {
     add(l, "gone leader");
@@ -117,7 +117,8 @@ static void add_deposed(struct schedule *l, int n)
     }
 }
 
-/* A leader stands still while others write. Then it is the first thing for it to take old answers, or a read. */
+/* A leader is paused while others write. Then it is the first thing for it to take old answers, or
+ * a read. */
 static void add_late_read(struct schedule *l, struct zn_rand *r, int n)
 {
     add(l, "pause leader 3s");
@@ -140,7 +141,8 @@ static void add_deposed_read(struct schedule *l, struct zn_rand *r, int n, const
     add(l, "heal");
 }
 
-/* Leaders follow each other within the time of a lease. The first one may not have reached all others yet. */
+/* Leaders follow each other within the time of a lease. The first one may not have reached all
+ * others yet. */
 static void add_successors(struct schedule *l, struct zn_rand *r, int n)
 {
     static const char *const steps[] = {"lead", "transfer", "gone leader", "pause %s 250ms"};
@@ -160,7 +162,8 @@ static void add_successors(struct schedule *l, struct zn_rand *r, int n)
     add(l, "run 600ms");
 }
 
-/* Replicas elect another leader at once, while the last one may have a lease, and perhaps one of them stands still. */
+/* Replicas elect another leader at once, while the last one may have a lease, and perhaps one of
+ * them is paused. */
 static void add_lease(struct schedule *l, struct zn_rand *r, int n)
 {
     add(l, "delay %dms", 1 << zn_rand_below(r, 10));
@@ -174,7 +177,7 @@ static void add_lease(struct schedule *l, struct zn_rand *r, int n)
     add(l, "reads %dms", 100 + (int)zn_rand_below(r, 2000));
 }
 
-/* Candidates of the same term, and a voter that ends between their messages. */
+/* Candidates of the same term, and a voter that crashes between their messages. */
 static void add_race(struct schedule *l, struct zn_rand *r, int n, const char *name)
 {
     add(l, "delay %dms", 50 + (int)zn_rand_below(r, 200));
@@ -186,7 +189,8 @@ static void add_race(struct schedule *l, struct zn_rand *r, int n, const char *n
     add_only(l, r, n);
 }
 
-/* A leader alone appends entries that are replaced, and then covered by a snapshot, which may be damaged later. */
+/* A leader alone appends entries that are replaced, and then covered by a snapshot, which may be
+ * corrupted later. */
 static void add_stale(struct schedule *l, struct zn_rand *r, int n, const char *name)
 {
     add(l, "only leader");
@@ -203,7 +207,7 @@ static void add_stale(struct schedule *l, struct zn_rand *r, int n, const char *
     add(l, "start %s", name);
 }
 
-/* One leader after the other, each cut off soon. */
+/* One leader after the other, each partitioned soon. */
 static void add_contest(struct schedule *l, struct zn_rand *r, int n)
 {
     for (int i = 0; i < 5; i++) {
@@ -216,7 +220,7 @@ static void add_contest(struct schedule *l, struct zn_rand *r, int n)
 }
 
 /* The disk of the leader hangs, or a leader has to be elected while disks are slow. */
-static void add_sick_disks(struct schedule *l, struct zn_rand *r, int n)
+static void add_failing_disks(struct schedule *l, struct zn_rand *r, int n)
 {
     if (zn_rand_below(r, 2)) {
         add(l, "heal");
@@ -240,7 +244,7 @@ static void add_members(struct schedule *l, struct zn_rand *r, int n)
         add(l, "witness %s", sim_names[zn_rand_below(r, (uint64_t)n)]);
 }
 
-/* One leader after the other begins a change, and is cut off before it is committed. */
+/* One leader after the other begins a change, and is partitioned before it is committed. */
 static void add_half_changes(struct schedule *l, struct zn_rand *r, int n)
 {
     for (int i = 0; i < 5; i++) {
@@ -253,7 +257,8 @@ static void add_half_changes(struct schedule *l, struct zn_rand *r, int n)
     }
 }
 
-/* A replica is removed and added again while it is down, and another one has missed the second change. */
+/* A replica is removed and added again while it is down, and another one has missed the second
+ * change. */
 static void add_return(struct schedule *l, struct zn_rand *r, int n)
 {
     uint64_t away = zn_rand_below(r, (uint64_t)n), all = (1ull << n) - 1;
@@ -267,7 +272,8 @@ static void add_return(struct schedule *l, struct zn_rand *r, int n)
     add(l, "start %s", sim_names[away]);
 }
 
-/* More entries than the memory holds, with a disk that hangs; then the leader ends, or all replicas. */
+/* More entries than the memory holds, with a disk that hangs; then the leader crashes, or all
+ * replicas. */
 static void add_backlog(struct schedule *l, struct zn_rand *r, int n, const char *name)
 {
     add(l, "hang %s", name);
@@ -323,7 +329,7 @@ static void add_fault(struct schedule *l, struct zn_rand *r, int n, uint64_t whi
     case 29:
     case 30: add(l, "betray %s %d", b, 1 + (int)zn_rand_below(r, 100)); break;
     case 32:
-    case 35: add_sick_disks(l, r, n); break;
+    case 35: add_failing_disks(l, r, n); break;
     case 36:
     case 37:
     case 44: add_lease(l, r, n); break;
@@ -341,7 +347,8 @@ static void add_fault(struct schedule *l, struct zn_rand *r, int n, uint64_t whi
     }
 }
 
-/* For a program on the log: its replicas crash, are late, and often load a state, since the log is short. */
+/* For a program on the log: its replicas crash, lag, and often load a state, since the log is
+ * short. */
 static struct schedule program_schedule(uint64_t seed)
 {
     struct schedule lines = {0}, *l = &lines;

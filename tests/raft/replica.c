@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A driver of src/raft. The disk is a list of saves. A crash keeps the synced ones, and perhaps the last one.
+ * A driver of src/raft. The disk is a list of WAL records. A crash keeps the synced ones, and
+ * perhaps the last one.
  */
 #include "sim.h"
 
@@ -15,23 +16,23 @@
 
 static void record_drop(struct sim_record *r)
 {
-    for (uint32_t i = 0; i < r->save.entries_n; i++)
+    for (uint32_t i = 0; i < r->record.entries_n; i++)
         zn_raft_command_drop(&r->entries[i].command);
     free(r->entries);
 }
 
-static void disk_write(struct sim_node *n, const struct zn_raft_record *save)
+static void disk_write(struct sim_node *n, const struct zn_raft_record *record)
 {
-    n->records = play_room(n->records, n->records_n, sizeof *n->records);
-    struct sim_record r = {.save = *save, .entries = NULL};
-    r.save.entries = NULL;
-    memcpy(r.promises, save->promises, save->promises_n * sizeof *save->promises);
-    if (save->entries_n) {
-        r.entries = calloc(save->entries_n, sizeof *r.entries);
+    n->records = play_grow(n->records, n->records_n, sizeof *n->records);
+    struct sim_record r = {.record = *record, .entries = NULL};
+    r.record.entries = NULL;
+    memcpy(r.promises, record->promises, record->promises_n * sizeof *record->promises);
+    if (record->entries_n) {
+        r.entries = calloc(record->entries_n, sizeof *r.entries);
         assert(r.entries);
     }
-    for (uint32_t i = 0; i < save->entries_n; i++) {
-        r.entries[i] = save->entries[i];
+    for (uint32_t i = 0; i < record->entries_n; i++) {
+        r.entries[i] = record->entries[i];
         zn_raft_command_ref(r.entries[i].command);
     }
     n->records[n->records_n++] = r;
@@ -44,7 +45,7 @@ static void disk_sync(struct sim *s, int node)
         return;
     n->syncing = true;
     sim_later(s, n->sync_us / 2 + sim_jitter(s, n->sync_us),
-              (struct sim_event){.what = SIM_SYNC, .node = node, .life = n->life});
+              (struct sim_event){.what = SIM_SYNC, .node = node, .incarnation = n->incarnation});
 }
 
 static void disk_crash(struct sim *s, struct sim_node *n)
@@ -55,15 +56,16 @@ static void disk_crash(struct sim *s, struct sim_node *n)
     n->syncing = false;
 }
 
-/* Saves that the snapshot covers are deleted, the oldest first, but some entries stay for late replicas. */
+/* Records that the snapshot covers are deleted, the oldest first, but some entries stay for lagging
+ * followers. */
 static void disk_prune(const struct sim *s, struct sim_node *n)
 {
     uint64_t index = n->snapshots[0].at.index;
     index = index > s->old_entries ? index - s->old_entries : 0;
     uint32_t gone = 0;
-    while (gone + 1 < n->synced_n && n->records[gone + 1].save.first_index <= index + 1 &&
-           n->records[gone].save.first_index + n->records[gone].save.entries_n <= index + 1) {
-        n->kept = n->records[gone].save.state;
+    while (gone + 1 < n->synced_n && n->records[gone + 1].record.first_index <= index + 1 &&
+           n->records[gone].record.first_index + n->records[gone].record.entries_n <= index + 1) {
+        n->kept = n->records[gone].record.state;
         record_drop(&n->records[gone]);
         gone++;
     }
@@ -101,23 +103,23 @@ void sim_disk_free(struct sim_node *n)
     free(n->records);
     n->records = NULL;
     n->records_n = n->synced_n = 0;
-    zn_raft_command_drop(&n->list);
+    zn_raft_command_drop(&n->conf);
     sim_bytes_drop(&n->incoming);
-    n->begun = (struct zn_raft_partial_snapshot){0};
+    n->partial = (struct zn_raft_partial_snapshot){0};
     for (int i = 0; i < SIM_SNAPSHOTS_MAX; i++) {
         sim_bytes_drop(&n->snapshots[i].bytes);
         n->snapshots[i] = (struct sim_stored){0};
     }
 }
 
-/* ---- start and end ---- */
+/* ---- startup and shutdown ---- */
 
 uint64_t log_clock(const struct sim *s, int node) { return s->now_us * s->nodes[node].speed / 2; }
 
 uint64_t sim_turn_us(const struct sim *s, int node)
 {
-    uint64_t looked_us = s->nodes[node].looked_us;
-    return looked_us ? looked_us : log_clock(s, node);
+    uint64_t cached_us = s->nodes[node].cached_us;
+    return cached_us ? cached_us : log_clock(s, node);
 }
 
 uint64_t sim_when(const struct sim *s, int node, uint64_t clock_us)
@@ -132,8 +134,8 @@ void log_start(struct sim *s, int node)
     if (n->up)
         return;
     n->up = true;
-    n->life++;
-    n->paused_us = n->looked_us = 0;
+    n->incarnation++;
+    n->paused_us = n->cached_us = 0;
     n->checked = n->snapshots[0].at.index;
     struct zn_raft_options o = {
         .seed = zn_rand_u64(&s->rand),
@@ -143,8 +145,8 @@ void log_start(struct sim *s, int node)
         .leases = s->leases && zn_rand_below(&s->rand, 4), /* a new program may want none */
         .state = n->kept,
         .snapshot = n->snapshots[0].at,
-        .configuration = sim_members_of(n->snapshots[0].bytes),
-        .partial = n->begun,
+        .configuration = sim_configuration_of(n->snapshots[0].bytes),
+        .partial = n->partial,
     };
     int rc = zn_raft_open(&n->raft, &o);
     zn_raft_command_drop(&o.configuration);
@@ -158,17 +160,17 @@ void log_start(struct sim *s, int node)
     if (o.snapshot.index)
         sim_load(s, node, &n->snapshots[0]);
     for (uint32_t i = 0; i < n->records_n; i++) {
-        struct zn_raft_record save = n->records[i].save;
-        save.entries = n->records[i].entries;
-        save.promises = n->records[i].promises;
-        if (zn_raft_replay(n->raft, &save) != 0)
+        struct zn_raft_record record = n->records[i].record;
+        record.entries = n->records[i].entries;
+        record.promises = n->records[i].promises;
+        if (zn_raft_replay(n->raft, &record) != 0)
             log_fail(s, "%s cannot read its log", sim_names[node]);
     }
-    if (sim_has(s->founders, node) && n->healing == 0 && n->records_n == 0 && o.snapshot.index == 0)
+    if (sim_has(s->founders, node) && n->loss == 0 && n->records_n == 0 && o.snapshot.index == 0)
         zn_raft_bootstrap(n->raft, s->first);
-    n->stays =
-        !n->is_copy && n->raft->state.member_id == n->number && zn_raft_configuration_has(s->members, n->number);
-    zn_raft_repair(n->raft, n->healing);
+    n->stays = !n->was_stale && n->raft->state.member_id == n->member_id &&
+               zn_raft_configuration_has(s->members, n->member_id);
+    zn_raft_repair(n->raft, n->loss);
     sim_act(s, node);
 }
 
@@ -205,12 +207,12 @@ void sim_lose(struct sim *s, int node, bool all)
         record_drop(&n->records[--n->records_n]);
     n->syncing = false;
     if (all) {
-        play_lose_folder(sim_names[node]);
+        play_lose_data_dir(sim_names[node]);
         sim_disk_free(n);
         n->kept = (struct zn_raft_hard_state){.member_id = n->kept.member_id};
     }
-    n->number = 0;
-    n->healing = sim_new_number(s, node);
+    n->member_id = 0;
+    n->loss = sim_new_member_id(s, node);
 }
 
 void sim_copy(struct sim *s, int node, bool voteless)
@@ -219,16 +221,16 @@ void sim_copy(struct sim *s, int node, bool voteless)
     struct sim_node *copy = &s->copies[node];
     sim_disk_free(copy);
     copy->kept = n->kept;
-    copy->healing = n->healing;
+    copy->loss = n->loss;
     copy->snapshots[0] = n->snapshots[0];
     if (copy->snapshots[0].bytes)
         copy->snapshots[0].bytes->refs++;
     for (; copy->synced_n < n->synced_n; copy->synced_n++) {
-        struct zn_raft_record save = n->records[copy->synced_n].save;
-        save.entries = n->records[copy->synced_n].entries;
-        save.promises = n->records[copy->synced_n].promises;
-        save.state.voted_for = voteless ? 0 : save.state.voted_for;
-        disk_write(copy, &save);
+        struct zn_raft_record record = n->records[copy->synced_n].record;
+        record.entries = n->records[copy->synced_n].entries;
+        record.promises = n->records[copy->synced_n].promises;
+        record.state.voted_for = voteless ? 0 : record.state.voted_for;
+        disk_write(copy, &record);
     }
 }
 
@@ -239,9 +241,9 @@ void sim_restore(struct sim *s, int node)
         stop(s, node);
     sim_disk_free(n);
     n->syncing = false;
-    n->is_copy = true;
+    n->was_stale = true;
     n->kept = copy->kept;
-    n->healing = copy->healing;
+    n->loss = copy->loss;
     n->records = copy->records;
     n->records_n = n->synced_n = copy->records_n;
     n->snapshots[0] = copy->snapshots[0];
@@ -252,13 +254,14 @@ void sim_restore(struct sim *s, int node)
 
 static bool is_readable(struct sim_bytes *saved)
 {
-    struct zn_raft_command *members = sim_members_of(saved);
+    struct zn_raft_command *members = sim_configuration_of(saved);
     bool readable = members != NULL;
     zn_raft_command_drop(&members);
     return readable;
 }
 
-void sim_receive(struct sim_node *n, uint64_t now_us, const struct zn_raft_frame *m, const struct sim_bytes *part)
+void sim_receive(struct sim_node *n, uint64_t now_us, const struct zn_raft_frame *m,
+                 const struct sim_bytes *chunk)
 {
     const struct zn_raft_message message = zn_raft_frame_unpack(m);
     if (!zn_raft_receive(n->raft, now_us, &message))
@@ -267,24 +270,25 @@ void sim_receive(struct sim_node *n, uint64_t now_us, const struct zn_raft_frame
         sim_bytes_drop(&n->incoming);
         n->incoming = sim_bytes_new(NULL, (uint32_t)m->total);
     }
-    n->begun = (struct zn_raft_partial_snapshot){{m->index, m->log_term, m->total}, m->offset + part->n};
-    assert(m->offset + part->n <= n->incoming->n);
-    memcpy(n->incoming->data + m->offset, part->data, part->n);
+    n->partial =
+        (struct zn_raft_partial_snapshot){{m->index, m->log_term, m->total}, m->offset + chunk->n};
+    assert(m->offset + chunk->n <= n->incoming->n);
+    memcpy(n->incoming->data + m->offset, chunk->data, chunk->n);
 }
 
 static void read_begin(struct sim_node *n, uint64_t now_us, uint64_t floor)
 {
     int i = 0;
-    while (i < SIM_READS_MAX && n->reads[i].ticket)
+    while (i < SIM_READS_MAX && n->reads[i].read_id)
         i++;
     if (i == SIM_READS_MAX)
         return;
-    n->reads[i].ticket = zn_raft_read_index(n->raft, now_us);
+    n->reads[i].read_id = zn_raft_read_index(n->raft, now_us);
     n->reads[i].floor = floor;
 }
 
 /* Without the state, a snapshot is short. */
-static void snapshot_saved(struct sim *s, struct sim_node *n, const struct sim_event *e)
+static void snapshot_taken(struct sim *s, struct sim_node *n, const struct sim_event *e)
 {
     bool whole = e->message.total != 0;
     struct zn_raft_snapshot *newest = &n->snapshots[0].at;
@@ -321,7 +325,7 @@ void sim_happen(struct sim *s, const struct sim_event *e)
             zn_raft_snapshot_taken(n->raft, &(struct zn_raft_snapshot){0}); /* the disk was full */
             break;
         }
-        snapshot_saved(s, n, e);
+        snapshot_taken(s, n, e);
         break;
     case SIM_INSTALL:
         if (n->hangs || zn_rand_below(&s->rand, 16) == 0 || !is_readable(n->incoming)) {
@@ -330,22 +334,25 @@ void sim_happen(struct sim *s, const struct sim_event *e)
         }
         disk_add_snapshot(s, n, (struct sim_stored){{m.index, m.log_term, m.total}, n->incoming});
         n->incoming = NULL;
-        n->begun = (struct zn_raft_partial_snapshot){0};
+        n->partial = (struct zn_raft_partial_snapshot){0};
         sim_load(s, e->node, &n->snapshots[0]);
         zn_raft_snapshot_installed(n->raft, now_us, n->state.members);
         break;
-    case SIM_CONNECTED: zn_raft_connected(n->raft, now_us, s->nodes[e->from].number); break;
-    case SIM_GONE:
-        zn_raft_disconnected(n->raft, now_us, s->nodes[e->from].number);
-        /* After a false alarm the others connect again. Only a witness is silent, and nothing else shows that it is there. */
+    case SIM_CONNECTED: zn_raft_connected(n->raft, now_us, s->nodes[e->from].member_id); break;
+    case SIM_DISCONNECTED:
+        zn_raft_disconnected(n->raft, now_us, s->nodes[e->from].member_id);
+        /* After a false alarm the others connect again. Only a witness is silent, and nothing else
+         * shows that it is there. */
         if (s->nodes[e->from].up && sim_has(s->witnesses, e->from))
             sim_later(s, 10 * ZN_MS,
-                      (struct sim_event){
-                          .what = SIM_CONNECTED, .node = e->node, .from = e->from, .life = n->life});
+                      (struct sim_event){.what = SIM_CONNECTED,
+                                         .node = e->node,
+                                         .from = e->from,
+                                         .incarnation = n->incarnation});
         break;
-    case SIM_LINE:
-        if (s->line_us[e->node][e->number] <= s->now_us)
-            zn_raft_set_backpressure(n->raft, now_us, s->nodes[e->number].number, false);
+    case SIM_LINK_IDLE:
+        if (s->link_us[e->node][e->number] <= s->now_us)
+            zn_raft_set_backpressure(n->raft, now_us, s->nodes[e->number].member_id, false);
         break;
     case SIM_READ: read_begin(n, now_us, e->number); break;
     case SIM_TURN:
@@ -355,13 +362,13 @@ void sim_happen(struct sim *s, const struct sim_event *e)
 
 /* ---- actions ---- */
 
-static void read_ready(struct sim *s, int node, uint64_t ticket, uint64_t index)
+static void read_ready(struct sim *s, int node, uint64_t read_id, uint64_t index)
 {
     struct sim_node *n = &s->nodes[node];
     for (int i = 0; i < SIM_READS_MAX; i++) {
-        if (!n->reads[i].ticket || n->reads[i].ticket > ticket)
+        if (!n->reads[i].read_id || n->reads[i].read_id > read_id)
             continue;
-        n->reads[i].ticket = 0;
+        n->reads[i].read_id = 0;
         sim_trace(s, "%s reads after entry %lu", sim_names[node], (unsigned long)index);
         if (index < n->reads[i].floor)
             log_fail(s, "%s reads after entry %lu, but %lu was acknowledged before",
@@ -369,10 +376,10 @@ static void read_ready(struct sim *s, int node, uint64_t ticket, uint64_t index)
     }
 }
 
-static void save(struct sim *s, int node, bool whole)
+static void take_snapshot(struct sim *s, int node, bool whole)
 {
     struct sim_node *n = &s->nodes[node];
-    struct sim_event later = {.node = node, .life = n->life, .what = SIM_SNAPSHOT};
+    struct sim_event later = {.node = node, .incarnation = n->incarnation, .what = SIM_SNAPSHOT};
     later.number = n->state.applied;
     later.message.log_term = zn_raft_log_term(&n->raft->log, later.number);
     later.message.total = whole;
@@ -384,7 +391,7 @@ static void save(struct sim *s, int node, bool whole)
     sim_later(s, s->save_hangs ? UINT64_MAX / 4 : sim_jitter(s, 20 * ZN_MS), later);
 }
 
-/* The first part of a snapshot without the state. */
+/* The first chunk of a snapshot without the state. */
 static bool needs_state(const struct sim_node *n, const struct zn_raft_frame *m)
 {
     const struct sim_stored *newest = &n->snapshots[0];
@@ -392,7 +399,7 @@ static bool needs_state(const struct sim_node *n, const struct zn_raft_frame *m)
            (m->index != newest->at.index || newest->at.bytes != newest->bytes->n);
 }
 
-static struct sim_bytes *part_of(struct sim *s, int node, const struct zn_raft_frame *m)
+static struct sim_bytes *chunk_of(struct sim *s, int node, const struct zn_raft_frame *m)
 {
     if (m->type != ZN_RAFT_MSG_INSTALL_SNAPSHOT || m->bytes == 0)
         return NULL;
@@ -405,18 +412,18 @@ static struct sim_bytes *part_of(struct sim *s, int node, const struct zn_raft_f
     return NULL;
 }
 
-/* Later saves replace earlier ones. */
+/* Later records replace earlier ones. */
 static const struct sim_record *record_with(const struct sim_node *n, uint64_t index)
 {
     for (uint32_t i = n->synced_n; i > 0; i--) {
-        const struct zn_raft_record *save = &n->records[i - 1].save;
-        if (save->first_index <= index && index < save->first_index + save->entries_n)
+        const struct zn_raft_record *record = &n->records[i - 1].record;
+        if (record->first_index <= index && index < record->first_index + record->entries_n)
             return &n->records[i - 1];
     }
     return NULL;
 }
 
-/* The entries of a single save, or none. */
+/* The entries of a single record, or none. */
 static void send_from_wal(struct sim *s, int node, struct zn_raft_frame *m)
 {
     struct sim_node *n = &s->nodes[node];
@@ -426,9 +433,9 @@ static void send_from_wal(struct sim *s, int node, struct zn_raft_frame *m)
     if (m->index < n->snapshots[0].at.index && zn_rand_below(&s->rand, 4) == 0)
         m->entries_n = 0; /* as if the snapshot were shorter */
     if (m->entries_n > 0) {
-        uint64_t skipped = m->index + 1 - r->save.first_index;
+        uint64_t skipped = m->index + 1 - r->record.first_index;
         m->entries = r->entries + skipped;
-        m->log_term = skipped ? r->entries[skipped - 1].term : r->save.prev_term;
+        m->log_term = skipped ? r->entries[skipped - 1].term : r->record.prev_term;
         log_send(s, node, log_find(s, m->to), m, NULL);
     }
     zn_raft_sent_from_wal(n->raft, log_clock(s, node), m->to, m->index, m->entries_n);
@@ -439,23 +446,23 @@ void sim_act(struct sim *s, int node)
     struct sim_node *n = &s->nodes[node];
     struct zn_raft_action a;
     struct zn_raft_record due;
-    struct sim_event later = {.node = node, .life = n->life};
-    n->looked_us = 0;
+    struct sim_event later = {.node = node, .incarnation = n->incarnation};
+    n->cached_us = 0;
     sim_change(s, node);
     while (!s->failed && zn_raft_next(n->raft, log_clock(s, node), &a)) {
         struct zn_raft_frame frame = zn_raft_frame_pack(&a.message);
-        struct sim_bytes *part;
-        sim_note_number(s, node, n->raft->state.member_id);
+        struct sim_bytes *chunk;
+        sim_note_member_id(s, node, n->raft->state.member_id);
         sim_check(s, node);
         switch (a.type) {
         case ZN_RAFT_ACT_SEND:
             if (s->on_disk && needs_state(n, &frame)) {
-                save(s, node, true);
+                take_snapshot(s, node, true);
                 break;
             }
-            part = part_of(s, node, &frame);
-            log_send(s, node, log_find(s, frame.to), &frame, part);
-            sim_bytes_drop(&part);
+            chunk = chunk_of(s, node, &frame);
+            log_send(s, node, log_find(s, frame.to), &frame, chunk);
+            sim_bytes_drop(&chunk);
             break;
         case ZN_RAFT_ACT_SEND_FROM_WAL: send_from_wal(s, node, &frame); break;
         case ZN_RAFT_ACT_APPLY:
@@ -464,7 +471,7 @@ void sim_act(struct sim *s, int node)
             zn_raft_applied(n->raft);
             break;
         case ZN_RAFT_ACT_READ: read_ready(s, node, a.read_id, a.index); break;
-        case ZN_RAFT_ACT_TAKE_SNAPSHOT: save(s, node, !s->on_disk); break;
+        case ZN_RAFT_ACT_TAKE_SNAPSHOT: take_snapshot(s, node, !s->on_disk); break;
         case ZN_RAFT_ACT_INSTALL_SNAPSHOT:
             later.what = SIM_INSTALL;
             later.message.index = a.snapshot.index;
@@ -474,17 +481,20 @@ void sim_act(struct sim *s, int node)
             break;
         }
     }
-    sim_note_number(s, node, n->raft->state.member_id);
+    sim_note_member_id(s, node, n->raft->state.member_id);
     if (s->shares_disk && zn_rand_below(&s->rand, 2))
-        sim_later(s, sim_jitter(s, 20 * ZN_MS),
-                  (struct sim_event){.what = SIM_TURN, .node = node, .life = n->life});
-    else if (zn_raft_next_record(n->raft, &due))
-        disk_write(n, &due), sim_check_save(s, node, &due);
+        sim_later(
+            s, sim_jitter(s, 20 * ZN_MS),
+            (struct sim_event){.what = SIM_TURN, .node = node, .incarnation = n->incarnation});
+    else if (zn_raft_next_record(n->raft, &due)) {
+        disk_write(n, &due);
+        sim_check_record(s, node, &due);
+    }
     disk_sync(s, node);
     if (!s->failed)
         sim_check(s, node);
-    if (n->list != n->raft->log.configuration) {
-        zn_raft_command_drop(&n->list);
-        n->list = zn_raft_command_ref(n->raft->log.configuration);
+    if (n->conf != n->raft->log.configuration) {
+        zn_raft_command_drop(&n->conf);
+        n->conf = zn_raft_command_ref(n->raft->log.configuration);
     }
 }

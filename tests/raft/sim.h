@@ -6,16 +6,16 @@
  *     replica.c   a driver of src/raft: disk, snapshots
  *     state.c     the replicated state
  *     program.c   the callbacks of the program under test, which has a part of that state
- *     members.c   changes of the members, by the leader
+ *     members.c   membership changes, by the leader
  *     check.c     the rules, checked after every step
  *     commands.c  the commands of transcripts and schedules, a line each
- *     liar.c      messages of a false replica
+ *     liar.c      messages of a Byzantine replica
  *     random.c    a seed becomes a list of commands
  *
  * tests/play has the command line, which plays transcripts and schedules.
  *
- * The same commands and seed give the same trace, byte for byte.
- * The functions that tests/sim has too begin with log_, since programs under test are linked with both.
+ * The same commands and seed give the same trace, byte for byte. The functions that tests/sim has
+ * too begin with log_, since programs under test are linked with both.
  */
 #ifndef ZN_TESTS_RAFT_SIM_H
 #define ZN_TESTS_RAFT_SIM_H
@@ -39,16 +39,16 @@
 /* ---- events ---- */
 
 enum sim_what {
-    SIM_MESSAGE = 1, /* from, message, entries, part */
-    SIM_SYNC,        /* the last save is on disk */
-    SIM_SNAPSHOT,    /* bytes: the snapshot is on disk */
-    SIM_INSTALL,     /* the incoming snapshot is on disk */
-    SIM_TURN,        /* carries out the actions of several events */
-    SIM_CONNECTED,   /* from */
-    SIM_GONE,        /* from */
-    SIM_RETRY,       /* number: of a write */
-    SIM_LINE,        /* to another replica: has taken what came before; number: the replica */
-    SIM_READ,        /* number: the highest entry that was acknowledged when the client asked */
+    SIM_MESSAGE = 1,  /* from, message, entries, bytes */
+    SIM_SYNC,         /* the last WAL record is on disk */
+    SIM_SNAPSHOT,     /* bytes: the snapshot is on disk */
+    SIM_INSTALL,      /* the incoming snapshot is on disk */
+    SIM_TURN,         /* carries out the actions of several events */
+    SIM_CONNECTED,    /* from */
+    SIM_DISCONNECTED, /* from */
+    SIM_RETRY,        /* number: of a write */
+    SIM_LINK_IDLE,    /* to another replica: has taken what came before; number: the replica */
+    SIM_READ,         /* number: the highest entry that was acknowledged when the client asked */
 };
 
 struct sim_bytes {
@@ -59,8 +59,8 @@ struct sim_bytes {
 struct sim_event {
     enum sim_what what;
     int node, from;
-    uint32_t life; /* of the node; 0: any */
-    uint32_t from_life;
+    uint32_t incarnation; /* of the node; 0: any */
+    uint32_t from_incarnation;
     uint64_t number;
     struct zn_raft_frame message;
     struct zn_raft_entry *entries; /* of the message, with references */
@@ -69,13 +69,13 @@ struct sim_event {
 
 /* ---- a replica ---- */
 
-struct sim_record { /* a save on disk */
-    struct zn_raft_record save;
+struct sim_record { /* a WAL record on disk */
+    struct zn_raft_record record;
     struct zn_raft_entry *entries;
     struct zn_raft_promise promises[ZN_RAFT_PEERS_MAX];
 };
 
-/* With the members, and the answers to callers: the state as of an entry. */
+/* With the members, and the client sessions: the state as of an entry. */
 struct sim_stored {
     struct zn_raft_snapshot at;
     struct sim_bytes *bytes;
@@ -90,31 +90,33 @@ struct sim_state {
     uint64_t held;     /* since save_begin, the state as of this entry; 0: none */
     uint64_t on_disk;  /* the program's own disk has everything up to this entry */
     struct zn_raft_callers *callers;
-    struct zn_raft_command *members; /* NULL: no entry has a list yet */
+    struct zn_raft_command *members; /* NULL: no entry has a configuration yet */
 };
 
 struct sim_node {
     bool up;
-    uint32_t life;
+    uint32_t incarnation;
     uint64_t paused_us; /* until then nothing reaches the process */
-    uint64_t looked_us; /* when it has looked at its clock, and then stood still; 0: it did not */
+    uint64_t cached_us; /* when it has read its clock, and then was paused; 0: it did not */
     uint64_t speed;     /* of its clock: 1, 2 or 4; 2 is right */
     struct zn_raft *raft;
-    uint64_t number;    /* of the member that it is, or was last; 0: it has lost its promises */
-    bool stays;         /* that number has been in each committed list since the process began */
-    bool is_copy;       /* its folder was replaced by an old copy at some time */
-    uint64_t change_us; /* when it looks at the members again, as a leader */
-    struct zn_raft_command *list; /* in its log, or was there when it ended */
+    uint64_t member_id; /* of the member that it is, or was last; 0: it has lost its promises */
+    /* That member id has been in each committed configuration since the process began. */
+    bool stays;
+    bool was_stale;               /* its data directory was replaced by a stale copy at some time */
+    uint64_t change_us;           /* when it looks at the members again, as a leader */
+    struct zn_raft_command *conf; /* in its log, or was there when it crashed */
     struct sim_state state;
     struct sim_bytes *incoming;
-    struct zn_raft_partial_snapshot begun;   /* how much of it has come */
-    uint32_t heard[SIM_REPLICAS_MAX]; /* the last life of each other process that sent something */
-    uint64_t checked;                 /* committed entries that check.c has seen */
-    uint64_t lease_term, lease_us;    /* its last lease, and when that ends by the true time */
+    struct zn_raft_partial_snapshot partial; /* how much of it has come */
+    /* The last incarnation of each other process that sent something. */
+    uint32_t heard[SIM_REPLICAS_MAX];
+    uint64_t checked;              /* committed entries that check.c has seen */
+    uint64_t lease_term, lease_us; /* its last lease, and when that ends by the true time */
 
     /* disk */
     struct zn_raft_hard_state kept; /* before the records */
-    uint64_t healing; /* the number of the folder since it lost something; 0: it never has */
+    uint64_t loss;                  /* for zn_raft_repair(); 0: it has never lost data */
     struct sim_record *records;
     uint32_t records_n, synced_n;
     bool syncing, hangs; /* hangs: writes nothing until it is healed, as a full one */
@@ -122,7 +124,7 @@ struct sim_node {
     struct sim_stored snapshots[SIM_SNAPSHOTS_MAX]; /* the newest first */
 
     struct {
-        uint64_t ticket, floor;
+        uint64_t read_id, floor;
     } reads[SIM_READS_MAX]; /* ticket 0: none */
 };
 
@@ -145,8 +147,8 @@ struct sim_write {
     bool once, done;
 };
 
-struct sim_number { /* every number that a replica ever had */
-    uint64_t number;
+struct sim_member_id { /* every member id that a replica ever had */
+    uint64_t member_id;
     int node;
 };
 
@@ -159,7 +161,7 @@ struct sim_truth { /* an entry that was committed */
 struct sim_leader {
     uint64_t term;
     int node;
-    uint32_t life;
+    uint32_t incarnation;
 };
 
 struct sim {
@@ -177,20 +179,20 @@ struct sim {
     bool leases;
     struct sim_node nodes[SIM_REPLICAS_MAX];
     struct sim_node copies[SIM_REPLICAS_MAX]; /* of their disks */
-    struct sim_number *numbers;
-    uint64_t numbers_n;
-    uint64_t founders;          /* a set */
-    uint64_t voters, observers; /* whom the log should have */
-    uint64_t witnesses;         /* of the voters: one, or none */
-    struct zn_raft_command *first,
-        *members; /* the first list, and the last one that was committed */
+    struct sim_member_id *member_ids;
+    uint64_t member_ids_n;
+    uint64_t founders;               /* a set */
+    uint64_t voters, observers;      /* whom the log should have */
+    uint64_t witnesses;              /* of the voters: one, or none */
+    struct zn_raft_command *first;   /* configuration */
+    struct zn_raft_command *members; /* the last committed one */
 
-    bool cut[SIM_REPLICAS_MAX][SIM_REPLICAS_MAX]; /* from, to */
+    bool partitioned[SIM_REPLICAS_MAX][SIM_REPLICAS_MAX]; /* from, to */
     uint64_t last_us[SIM_REPLICAS_MAX][SIM_REPLICAS_MAX];
     uint64_t delay_us;
     uint64_t far_us;     /* how long each message travels at least; the replicas measure that */
-    uint64_t line_bytes; /* each line carries so many bytes a second; 0: no limit */
-    uint64_t line_us[SIM_REPLICAS_MAX][SIM_REPLICAS_MAX]; /* when it has carried everything */
+    uint64_t link_bytes; /* each link carries so many bytes a second; 0: no limit */
+    uint64_t link_us[SIM_REPLICAS_MAX][SIM_REPLICAS_MAX]; /* when it has carried everything */
     uint32_t loss_ppm, dup_ppm;
     bool reorder;
 
@@ -201,8 +203,8 @@ struct sim {
     uint64_t truth_n, truth_max;
     struct sim_leader *leaders; /* in the order of their terms */
     uint64_t leaders_n;
-    uint64_t liars; /* a set of replicas in whose names false messages have come */
-    bool betrayed;  /* core had to believe one of them: only its assertions count */
+    uint64_t liars; /* a set of replicas in whose names forged messages have come */
+    bool betrayed;  /* Raft had to believe one of them: only its assertions count */
 
     FILE *out; /* NULL: no trace */
     struct sim_acks {
@@ -227,15 +229,17 @@ void sim_step(struct sim *s, uint64_t until_us);
 void log_run(struct sim *s, uint64_t until_us);
 void sim_later(struct sim *s, uint64_t delay_us, struct sim_event event);
 void log_send(struct sim *s, int from, int to, const struct zn_raft_frame *m,
-              struct sim_bytes *part);
-/* at -1: the client asks any replica, again and again, until an answer comes, or only that replica, once. */
+              struct sim_bytes *chunk);
+/* at -1: the client asks any replica, again and again, until an answer comes, or only that replica,
+ * once. */
 void sim_write(struct sim *s, int at);
 void sim_try(struct sim *s, uint64_t write);
 /* The command of a write, with a reference. */
 struct zn_raft_command *sim_command(const struct sim *s, uint64_t write);
 void log_kill(struct sim *s, int node);
-/* The other processes hear that this one has ended, is there again, or has lost its connections. */
-void sim_tell(struct sim *s, int node, enum sim_what what);
+/* The other processes hear that this one has exited, is there again, or has lost its
+ * connections. */
+void sim_notify_peers(struct sim *s, int node, enum sim_what what);
 struct sim_bytes *sim_bytes_new(const void *data, uint32_t n);
 void sim_bytes_drop(struct sim_bytes **b);
 /* A microsecond that is likely to be an early one. */
@@ -247,30 +251,34 @@ void sim_trace(struct sim *s, const char *format, ...) __attribute__((format(pri
 /* ---- replica.c ---- */
 
 void log_start(struct sim *s, int node);
-/* The process ends at once; the disk keeps what was synced, and a part of the rest. */
+/* The process crashes; the disk keeps what was synced, and a part of the rest. */
 void sim_crash(struct sim *s, int node);
-/* The end of the log on disk is lost, or the snapshots, or all of the folder. */
+/* The end of the log on disk is lost, or the snapshots, or all of the data directory. */
 void sim_lose(struct sim *s, int node, bool all);
-/* Copies the folder; ends the process, and puts the copy in the place of the folder. */
+/* Copies the data directory; kills the process, and puts the copy in the place of the data
+ * directory. */
 void sim_copy(struct sim *s, int node, bool voteless);
 void sim_restore(struct sim *s, int node);
 void sim_disk_free(struct sim_node *node);
-/* What its clock shows now; what it showed at the beginning of this turn; and when it shows this. */
+/* What its clock shows now; what it showed at the beginning of this turn; and when it shows
+ * this. */
 uint64_t log_clock(const struct sim *s, int node);
 uint64_t sim_turn_us(const struct sim *s, int node);
 uint64_t sim_when(const struct sim *s, int node, uint64_t clock_us);
 /* Carries out all actions. */
 void sim_act(struct sim *s, int node);
 void sim_happen(struct sim *s, const struct sim_event *e);
-void sim_receive(struct sim_node *node, uint64_t now_us, const struct zn_raft_frame *m, const struct sim_bytes *part);
+void sim_receive(struct sim_node *node, uint64_t now_us, const struct zn_raft_frame *m,
+                 const struct sim_bytes *chunk);
 
 /* ---- state.c ---- */
 
 void sim_apply(struct sim *s, int node, uint64_t index, struct zn_raft_command *c);
 struct sim_bytes *sim_save(const struct sim *s, int node);
 void sim_load(struct sim *s, int node, const struct sim_stored *from);
-/* The list in a saved state, with a reference. NULL: there is no state, or a false replica has sent something else. */
-struct zn_raft_command *sim_members_of(struct sim_bytes *saved);
+/* The configuration in a saved state, with a reference. NULL: there is no state, or a Byzantine
+ * replica has sent something else. */
+struct zn_raft_command *sim_configuration_of(struct sim_bytes *saved);
 
 /* ---- program.c ---- */
 
@@ -280,7 +288,8 @@ struct zn_raft_answer sim_program_apply(struct sim *s, int node, uint64_t index,
                                         const struct zn_raft_command *c);
 /* 0: it has none. */
 uint64_t sim_program_digest(struct sim *s, int node);
-/* `save_begin` holds the state. `save` comes later, as beside other callbacks, if a state is held. */
+/* `save_begin` holds the state. `save` comes later, as beside other callbacks, if a state is
+ * held. */
 void sim_program_save_begin(struct sim *s, int node);
 void sim_program_save(struct sim *s, int node, bool loaded);
 void sim_program_load(struct sim *s, int node, const struct sim_bytes *from);
@@ -290,42 +299,45 @@ void sim_program_check(struct sim *s, int node, bool loaded);
 
 /* ---- members.c ---- */
 
-/* Who has, or had, this number; -1: nobody. */
-int log_find(const struct sim *s, uint64_t number);
-void sim_note_number(struct sim *s, int node, uint64_t number);
+/* Who has, or had, this member id; -1: nobody. */
+int log_find(const struct sim *s, uint64_t member_id);
+void sim_note_member_id(struct sim *s, int node, uint64_t member_id);
 /* For a replica that has lost promises: above all that it had. */
-uint64_t sim_new_number(struct sim *s, int node);
-/* The list with the replicas of this set, under the numbers that they have now. */
-struct zn_raft_command *sim_make_list(const struct sim *s, uint64_t voters);
-/* The leader takes the next step from the present list to the one that the log should have. */
+uint64_t sim_new_member_id(struct sim *s, int node);
+/* The configuration with the replicas of this set, under the member ids that they have now. */
+struct zn_raft_command *sim_make_configuration(const struct sim *s, uint64_t voters);
+/* The leader takes the next step from the present configuration to the one that the log should
+ * have. */
 void sim_change(struct sim *s, int node);
-/* Whether this set has more than half of the voters of each list that may be in effect, or is going to be, and what a
- * witness among them has acknowledged. */
+/* Whether this set has more than half of the voters of each configuration that may be in effect, or
+ * is going to be, and what a witness among them has acknowledged. */
 bool sim_may_go_on(const struct sim *s, uint64_t set);
-/* Whether a member has lost its promises, and its new number is not in the list yet. */
+/* Whether a member has lost its promises, and its new member id is not in the configuration yet. */
 bool sim_has_lost(const struct sim *s);
 /* Whether the log survives if this replica loses its promises now. */
 bool sim_may_lose(const struct sim *s, int node);
-/* Whether a voter, other than this replica, is in the list that this replica has. */
+/* Whether a voter, other than this replica, is in the configuration that this replica has. */
 bool sim_knows_members(const struct sim *s, int node);
-/* Whether the list has everybody that it should have. */
-bool sim_is_list_done(const struct sim *s);
+/* Whether the configuration has everybody that it should have. */
+bool sim_is_configuration_final(const struct sim *s);
 
 /* ---- check.c ---- */
 
 void log_fail(struct sim *s, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void sim_check(struct sim *s, int node);
-void sim_check_save(struct sim *s, int node, const struct zn_raft_record *save);
-/* is_new: the entry was just applied, not repeated. */
+void sim_check_record(struct sim *s, int node, const struct zn_raft_record *record);
+/* is_new: the entry was just applied, not a retry. */
 void sim_check_answer(struct sim *s, int node, struct sim_write *w, const struct zn_raft_answer *a,
                       bool is_new);
-/* What the program of this replica saves of the state that it holds. loaded: the state was just loaded. */
+/* What the program of this replica saves of the state that it holds. loaded: the state was just
+ * loaded. */
 void sim_check_state(struct sim *s, int node, bool loaded, struct sim_bytes *state);
 /* NULL: nobody has saved it. */
 const struct sim_bytes *sim_state_at(const struct sim *s, uint64_t index);
 /* With all replicas running and connected, all become equal, and nothing is lost. */
 void log_check_end(struct sim *s);
-/* With this set connected, a new entry is committed within some seconds, if the set is a majority. */
+/* With this set connected, a new entry is committed within some seconds, if the set is a
+ * majority. */
 void sim_expect(struct sim *s, uint64_t set);
 
 /* ---- commands.c, random.c ---- */
@@ -335,7 +347,8 @@ struct schedule log_schedule(uint64_t seed, bool hour);
 
 /* ---- liar.c ---- */
 
-/* False messages in the name of this replica reach others. betray: also what Raft has to believe. */
+/* Forged messages in the name of this replica reach others. betray: also what Raft has to
+ * believe. */
 void log_lie(struct sim *s, int from, uint64_t messages, bool betray);
 
 #endif

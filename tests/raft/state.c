@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* The replicated state of a replica: that of the program, the answers to callers, and the members. */
+/* The replicated state of a replica: that of the program, the client sessions, and the members. */
 #include "sim.h"
 
 #include <assert.h>
@@ -29,7 +29,7 @@ static int read_bytes(void *data, size_t n, void *arg)
     return 0;
 }
 
-/* 0: nobody has saved that state, as after false messages, or it is saved later. */
+/* 0: nobody has saved that state, as after forged messages, or it is saved later. */
 static uint64_t digest(const struct sim_bytes *b)
 {
     if (!b || play_program->log.save_begin)
@@ -62,22 +62,22 @@ struct sim_bytes *sim_save(const struct sim *s, int node)
     return to.bytes;
 }
 
-/* NULL: a false replica has sent something else. */
+/* NULL: a Byzantine replica has sent something else. */
 static struct zn_raft_command *read_members(struct stream *from)
 {
     uint32_t n;
-    struct zn_raft_configuration list;
+    struct zn_raft_configuration conf;
     if (read_bytes(&n, sizeof n, from) != 0 || n > from->bytes->n - from->at)
         return NULL;
     struct zn_raft_command *c =
         zn_raft_command_new((struct zmqnet_id){0, 0}, 0, from->bytes->data + from->at, n);
     from->at += n;
-    if (!zn_raft_configuration_decode(c, &list))
+    if (!zn_raft_configuration_decode(c, &conf))
         zn_raft_command_drop(&c);
     return c;
 }
 
-struct zn_raft_command *sim_members_of(struct sim_bytes *saved)
+struct zn_raft_command *sim_configuration_of(struct sim_bytes *saved)
 {
     return saved ? read_members(&(struct stream){.bytes = saved}) : NULL;
 }

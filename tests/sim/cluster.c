@@ -234,7 +234,7 @@ uint64_t sim_ask(struct sim *s, int node, struct zn_call_spec spec, const char *
     if (!sim_has_mesh(s, node))
         return 0;
     spec.tag = ++s->calls_n;
-    s->calls = play_room(s->calls, (size_t)s->calls_n, sizeof *s->calls);
+    s->calls = play_grow(s->calls, (size_t)s->calls_n, sizeof *s->calls);
     if (spec.timeout_us > s->timeout_max_us)
         s->timeout_max_us = spec.timeout_us;
     struct sim_call *c = &s->calls[spec.tag];

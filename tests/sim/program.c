@@ -73,7 +73,7 @@ void sim_program_end(struct sim *s, int node)
 void sim_program_free(struct sim *s)
 {
     for (int i = 0; i < s->replicas_n && play_program; i++)
-        play_lose_folder(s->nodes[i].name);
+        play_lose_data_dir(s->nodes[i].name);
     for (size_t i = 0; i < s->heard_n; i++)
         zn_blob_drop(&s->heard[i].body);
     free(s->heard);
@@ -114,7 +114,7 @@ static struct sim_heard *hear(struct sim *s, const struct zmqnet_message *m)
     for (size_t i = 0; i < s->heard_n; i++)
         if (s->heard[i].id.origin == m->id.origin && s->heard[i].id.seq == m->id.seq)
             return &s->heard[i];
-    s->heard = play_room(s->heard, s->heard_n, sizeof *s->heard);
+    s->heard = play_grow(s->heard, s->heard_n, sizeof *s->heard);
     s->heard[s->heard_n].id = m->id;
     int rc = zn_blob_copy(m->body, m->body_bytes, &s->heard[s->heard_n].body);
     assert(rc == 0);

@@ -115,7 +115,7 @@ static int check_snapshot(struct store *store)
     return rc;
 }
 
-/* ---- start and end ---- */
+/* ---- startup and shutdown ---- */
 
 int store_recover(struct store *store)
 {

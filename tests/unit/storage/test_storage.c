@@ -560,7 +560,7 @@ CASE(a_retired_segment_stays_until_others_have_its_contents)
     assert_last_entry(3);
 }
 
-/* ---- the end of the process, at any moment ---- */
+/* ---- a crash, at any moment ---- */
 
 struct shared { /* with the process that ends */
     uint64_t acknowledged, snapshot;
@@ -645,7 +645,23 @@ CASE(bytes_are_those_recorded)
     const struct zn_raft_record save = {
         {13, 14, 15, true, 16, 17, 18}, &promise, 1, 19, 20, entries, 2};
     const struct zn_origin origin = {LOG_ID, 22, 23, members};
-    const struct zn_raft_frame m = {ZN_RAFT_MSG_APPEND_ENTRIES, false, true, 2, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 0, 36, entries};
+    const struct zn_raft_frame m = {ZN_RAFT_MSG_APPEND_ENTRIES,
+                                    false,
+                                    true,
+                                    2,
+                                    26,
+                                    27,
+                                    28,
+                                    29,
+                                    30,
+                                    31,
+                                    32,
+                                    33,
+                                    34,
+                                    35,
+                                    0,
+                                    36,
+                                    entries};
     uint8_t message[512];
     struct zn_record record = {0};
     store_open(&s);
