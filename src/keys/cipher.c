@@ -8,7 +8,8 @@
 #include <sodium.h>
 #include <string.h>
 
-/* OpenSSL has nonces of 12 bytes. The first four stay zero, since each direction has a key of its own. */
+/* OpenSSL has nonces of 12 bytes. The first four stay zero, since each direction has a key of its
+ * own. */
 struct nonce {
     uint8_t bytes[12];
 };
@@ -37,7 +38,7 @@ bool zn_cipher_begin(struct zn_cipher *c, const uint8_t session_key[ZN_KEY_BYTES
     } keys;
     if (!crypto_aead_aes256gcm_is_available())
         return false;
-    /* Threads may still use the ciphers while the program ends. */
+    /* Threads may still use the ciphers while the process exits. */
     OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
     crypto_generichash((uint8_t *)&keys, sizeof keys, (const uint8_t *)purpose, sizeof purpose - 1,
                        session_key, ZN_KEY_BYTES);
@@ -67,7 +68,7 @@ void zn_cipher_seal(struct zn_cipher *c, const uint8_t *number, uint8_t *text, s
         EVP_EncryptUpdate(c->seal, text, &done, text, (int)n) != 1 ||
         EVP_EncryptFinal_ex(c->seal, text + n, &done) != 1 ||
         EVP_CIPHER_CTX_ctrl(c->seal, EVP_CTRL_AEAD_GET_TAG, ZN_CIPHER_MAC_BYTES, mac) != 1) {
-        /* Never in plain. The other side refuses the frame, and the connection ends. */
+        /* Never send plaintext. The other side refuses this frame, and disconnects. */
         memset(text, 0, n);
         memset(mac, 0, ZN_CIPHER_MAC_BYTES);
     }

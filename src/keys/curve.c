@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The mechanism CURVE, compatible with libzmq (rfc.zeromq.org/spec/26). Each side has a long-term key
- * pair, and makes a short-term pair for each connection. So a stolen key cannot decrypt recorded
- * connections.
+ * The mechanism CURVE, compatible with libzmq (rfc.zeromq.org/spec/26). Each side has a long-term
+ * key pair, and makes a short-term pair for each connection. So a stolen key cannot decrypt
+ * recorded connections.
  *
  *     dialer                                              listener
  *     HELLO     its short-term key                   ->
@@ -11,10 +11,10 @@
  *               its vouch for the short-term key     ->
  *                                                    <-   READY
  *
- * The listener needs its long-term key to open HELLO and to seal WELCOME, so a valid WELCOME proves this
- * key. INITIATE proves the key of the dialer. The cookie contains both short-term keys. Until INITIATE the
- * listener stores only the key of the cookie, which is new for each connection. So a recorded INITIATE is
- * useless on another connection.
+ * The listener needs its long-term key to open HELLO and to seal WELCOME, so a valid WELCOME proves
+ * this key. INITIATE proves the key of the dialer. The cookie contains both short-term keys. Until
+ * INITIATE the listener stores only the key of the cookie, which is new for each connection. So a
+ * recorded INITIATE is useless on another connection.
  */
 #include "keys/curve.h"
 
@@ -24,7 +24,7 @@
 
 #include "os/entropy.h"
 
-/* ---- commands, behind their names ---- */
+/* ---- command bodies ---- */
 
 #define MAC crypto_box_MACBYTES
 #define RANDOM_BYTES 16 /* of a nonce under a key for several connections */
@@ -97,7 +97,7 @@ struct nonce {
     uint8_t bytes[crypto_box_NONCEBYTES];
 };
 
-/* `purpose` fills what `tail` leaves. */
+/* A nonce is the prefix `purpose`, followed by `tail`. */
 static struct nonce nonce_of(const char *purpose, const uint8_t *tail, size_t tail_bytes)
 {
     struct nonce n;
@@ -114,25 +114,30 @@ static struct nonce nonce_random(const char *purpose, uint8_t random[RANDOM_BYTE
 
 static struct nonce nonce_next(struct zn_curve *c, const char *purpose, uint8_t *number)
 {
-    zn_number_write(number, NUMBER_BYTES, ++c->sent);
+    c->sent++;
+    zn_number_write(number, NUMBER_BYTES, c->sent);
     return nonce_of(purpose, number, NUMBER_BYTES);
 }
 
 /* ---- metadata ---- */
 
-/* A dialer offers AES for the messages, and a listener accepts. Other programs ignore properties with X-. */
+/* A dialer offers AES for the messages, and a listener accepts. Other programs ignore properties
+ * with X-. */
 #define CIPHER "X-Cipher"
 #define AES "AES-256-GCM"
 
 static size_t metadata_write(uint8_t *out, bool dialer, bool aes)
 {
     size_t n = zn_metadata_write(out, dialer);
-    return aes ? n + zn_property_write(out + n, CIPHER, AES) : n;
+    if (aes)
+        n += zn_property_write(out + n, CIPHER, AES);
+    assert(n <= ZN_METADATA_BYTES_MAX);
+    return n;
 }
 
 /* ---- dialer ---- */
 
-static enum zn_refusal hello_write(struct zn_curve *c, struct zn_handshake_step *step)
+static enum zn_refusal hello_write(struct zn_curve *c, struct zn_zmtp_step *step)
 {
     static const uint8_t zeros[64];
     step->out_bytes = zn_command_write_name(step->out, "HELLO");
@@ -146,7 +151,7 @@ static enum zn_refusal hello_write(struct zn_curve *c, struct zn_handshake_step 
 }
 
 /* Answers a WELCOME. */
-static enum zn_refusal initiate_write(struct zn_curve *c, struct zn_handshake_step *step)
+static enum zn_refusal initiate_write(struct zn_curve *c, struct zn_zmtp_step *step)
 {
     const struct welcome *w = (const struct welcome *)step->in.data;
     struct offer offer;
@@ -182,7 +187,7 @@ static enum zn_refusal initiate_write(struct zn_curve *c, struct zn_handshake_st
     return ZN_REFUSED_NOT;
 }
 
-static enum zn_refusal ready_read(struct zn_curve *c, struct zn_handshake_step *step)
+static enum zn_refusal ready_read(struct zn_curve *c, struct zn_zmtp_step *step)
 {
     const struct ready *r = (const struct ready *)step->in.data;
     uint8_t metadata[ZN_ZMTP_COMMAND_MAX];
@@ -201,7 +206,7 @@ static enum zn_refusal ready_read(struct zn_curve *c, struct zn_handshake_step *
 
 /* ---- listener ---- */
 
-static enum zn_refusal welcome_write(struct zn_curve *c, struct zn_handshake_step *step)
+static enum zn_refusal welcome_write(struct zn_curve *c, struct zn_zmtp_step *step)
 {
     const struct hello *h = (const struct hello *)step->in.data;
     struct short_keys keys;
@@ -262,7 +267,7 @@ static bool initiate_open(struct zn_curve *c, const struct initiate *i, uint8_t 
 }
 
 /* Answers an INITIATE. */
-static enum zn_refusal ready_write(struct zn_curve *c, struct zn_handshake_step *step)
+static enum zn_refusal ready_write(struct zn_curve *c, struct zn_zmtp_step *step)
 {
     const struct initiate *i = (const struct initiate *)step->in.data;
     uint8_t plain[ZN_ZMTP_COMMAND_MAX], metadata[ZN_METADATA_BYTES_MAX];
@@ -292,12 +297,13 @@ static enum zn_refusal ready_write(struct zn_curve *c, struct zn_handshake_step 
 
 /* ---- the mechanism ---- */
 
-static enum zn_refusal curve_handshake(struct zn_zmtp *z, struct zn_handshake_step *step)
+static enum zn_refusal curve_handshake(struct zn_zmtp *z, struct zn_zmtp_step *step)
 {
     struct zn_curve *c = z->keys;
     if (step->in.name_bytes == 0)
         return hello_write(c, step);
-    bool first = c->commands++ == 0;
+    bool first = c->commands == 0;
+    c->commands++;
     if (z->dialer)
         return first ? initiate_write(c, step) : ready_read(c, step);
     return first ? welcome_write(c, step) : ready_write(c, step);
@@ -313,8 +319,11 @@ static void curve_seal(struct zn_zmtp *z, uint8_t *frame, size_t n, unsigned fla
     struct zn_curve *c = z->keys;
     struct message *m = (struct message *)frame;
     memcpy(m->name, "\7MESSAGE", sizeof m->name);
-    m->flags = (uint8_t)((flags & ZN_FRAME_MORE ? FLAG_MORE : 0) |
-                         (flags & ZN_FRAME_COMMAND ? FLAG_COMMAND : 0));
+    m->flags = 0;
+    if (flags & ZN_FRAME_MORE)
+        m->flags |= FLAG_MORE;
+    if (flags & ZN_FRAME_COMMAND)
+        m->flags |= FLAG_COMMAND;
     struct nonce nonce = nonce_next(c, message_purpose(z->dialer), m->number);
     if (c->aes.seal)
         zn_cipher_seal(&c->aes, m->number, &m->flags, 1 + n, m->mac);
@@ -329,19 +338,26 @@ static bool curve_open(struct zn_zmtp *z, uint8_t *frame, size_t n, unsigned *fl
     struct message *m = (struct message *)frame;
     struct nonce nonce = nonce_of(message_purpose(!z->dialer), m->number, NUMBER_BYTES);
     size_t text_bytes = n - offsetof(struct message, flags);
-    /* The frames of a side count up by one, unless a frame was repeated or removed on the way. TCP does not protect
-     * against this, and without the check two long messages could be joined to one. */
-    if (memcmp(m->name, "\7MESSAGE", sizeof m->name) != 0 ||
-        zn_number_read(m->number, NUMBER_BYTES) != ++c->heard)
+    if (memcmp(m->name, "\7MESSAGE", sizeof m->name) != 0)
         return false;
-    bool good = c->aes.open
-                    ? zn_cipher_open(&c->aes, m->number, &m->flags, text_bytes, m->mac)
-                    : crypto_box_open_detached_afternm(&m->flags, &m->flags, m->mac, text_bytes,
-                                                       nonce.bytes, c->secret_key) == 0;
+    /* Nonces count up by one, unless an attacker has replayed or dropped a frame. Without this
+     * check two long messages could be spliced into one. */
+    c->heard++;
+    if (zn_number_read(m->number, NUMBER_BYTES) != c->heard)
+        return false;
+    bool good;
+    if (c->aes.open)
+        good = zn_cipher_open(&c->aes, m->number, &m->flags, text_bytes, m->mac);
+    else
+        good = crypto_box_open_detached_afternm(&m->flags, &m->flags, m->mac, text_bytes,
+                                                nonce.bytes, c->secret_key) == 0;
     if (!good)
         return false;
-    *flags = (m->flags & FLAG_MORE ? ZN_FRAME_MORE : 0) |
-             (m->flags & FLAG_COMMAND ? ZN_FRAME_COMMAND : 0);
+    *flags = 0;
+    if (m->flags & FLAG_MORE)
+        *flags |= ZN_FRAME_MORE;
+    if (m->flags & FLAG_COMMAND)
+        *flags |= ZN_FRAME_COMMAND;
     return true;
 }
 

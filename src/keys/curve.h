@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The mechanism CURVE of ZMTP. The owner of a connection gives keys to the handshake, and the handshake proves the
- * key of the other side.
+ * The mechanism CURVE of ZMTP. The owner of a connection gives keys to the handshake, and the
+ * handshake proves the key of the other side.
  */
 #ifndef ZN_KEYS_CURVE_H
 #define ZN_KEYS_CURVE_H
@@ -12,19 +12,21 @@
 
 /* One side of one connection. */
 struct zn_curve {
-    const struct zn_key_pair *own;   /* for the handshake only, during which it may change */
-    uint8_t their_key[ZN_KEY_BYTES]; /* dialer: the expected key; listener: the own key that HELLO was
-                                       * sealed for, and from INITIATE on the proved key */
-    uint8_t secret_key[ZN_KEY_BYTES]; /* dialer: the short-term key; listener: the cookie's key; from
-                                       * INITIATE on: the key of the session */
-    struct zn_cipher aes;             /* of the messages, if both sides have it */
-    uint64_t sent, heard;             /* the last numbers that made a nonce */
-    uint32_t commands;                /* how many the other side has sent */
+    const struct zn_key_pair *own; /* for the handshake only, during which it may change */
+    /* dialer: the expected key; listener: the own key that HELLO was sealed for, and from INITIATE
+     * on the proved key. */
+    uint8_t their_key[ZN_KEY_BYTES];
+    /* dialer: the short-term key; listener: the cookie's key; from INITIATE on: the key of the
+     * session. */
+    uint8_t secret_key[ZN_KEY_BYTES];
+    struct zn_cipher aes; /* of the messages, if both sides have it */
+    uint64_t sent, heard; /* the last nonce counters */
+    uint32_t commands;    /* how many the other side has sent */
 };
 
-/* Needs a zn_curve in zn_zmtp.keys. A listener accepts any dialer that knows the listener's key. Whether the key of
- * the dialer may connect is decided by the owner of the connection at ZN_ZMTP_OPEN, before the last part of the
- * handshake is sent. */
+/* Needs a zn_curve in zn_zmtp.keys. A listener accepts any dialer that knows the listener's key.
+ * Whether the key of the dialer may connect is decided by the owner of the connection at
+ * ZN_ZMTP_OPEN, before the last part of the handshake is sent. */
 extern const struct zn_mechanism zn_mechanism_curve;
 
 /* `their_key`: NULL for a listener. */

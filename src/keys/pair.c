@@ -55,10 +55,12 @@ static bool find_key(const char *text, const char *name, uint8_t key[ZN_KEY_BYTE
 
 int zn_key_file_read(const char *path, struct zn_key_pair *keys, struct zmqnet_diag *diag)
 {
-    char text[FILE_MAX] = "", fault[ZN_FILE_FAULT_MAX];
+    char text[FILE_MAX] = "";
+    char fault[ZN_FILE_FAULT_MAX];
     struct stat file;
     size_t n;
-    int error = zn_file_read(path, O_NONBLOCK, text, sizeof text - 1, &n, &file), rc = 0;
+    int error = zn_file_read(path, O_NONBLOCK, text, sizeof text - 1, &n, &file);
+    int rc = 0;
     if (error != 0)
         rc = zn_error_set(
             diag, ZMQNET_ESECURITY,

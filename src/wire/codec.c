@@ -2,11 +2,12 @@
 /*
  * Messages <-> bytes, by the lists of wire/schema.h. A decoder is used by one thread.
  *
- * Nothing is allocated for a message but its body, as a blob. The body of a REQUEST or PART, the replies of a receipt and
- * all connections stay in the frame: the handler, or the caller's callback, runs before the next message is read.
+ * Nothing is allocated for a message but its body, as a blob. The body of a REQUEST or PART, the
+ * replies of a receipt and all connections stay in the frame: the handler, or the caller's
+ * callback, runs before the next message is read.
  *
- * Reading ends with the first error, and after ZN_MESSAGE_FIELDS_MAX fields, nested and unknown ones included. So the cost
- * of a message is bounded, however many empty deliveries it has.
+ * Reading ends with the first error, and after ZN_MESSAGE_FIELDS_MAX fields, nested and unknown
+ * ones included. So the cost of a message is bounded, however many empty deliveries it has.
  */
 #include "wire/codec.h"
 
@@ -19,7 +20,7 @@
 
 static_assert(sizeof(struct zmqnet_connection) == 2, "a connection is two bytes, as on the wire");
 
-/* ---- room ---- */
+/* ---- size bounds ---- */
 
 #define NUMBERS_MAX 192 /* bytes of all numbers of a message, each with its tag */
 
@@ -39,10 +40,12 @@ size_t zn_wire_size_max(const struct zn_msg *msg)
         NUMBERS_MAX + 2 * ZN_NAME_MAX + 2 * msg->connections_n + zn_blob_bytes(msg->body);
     for (size_t i = 0; i < msg->deliveries_n; i++)
         bytes += ZN_DELIVERY_HEAD_MAX + msg->deliveries[i].reply_bytes;
-    return msg->status ? bytes + status_size_max(msg->status) : bytes;
+    if (msg->status)
+        bytes += status_size_max(msg->status);
+    return bytes;
 }
 
-/* ---- writing: a value that every reader would refuse is our own bug, and asserted ---- */
+/* ---- encoding: a value that decoders would refuse is our own bug, and asserted ---- */
 
 /* NULL is an empty text. */
 ZN_PROTO_INLINE void put_text(struct zn_out *o, unsigned field, const char *s, size_t max)
@@ -71,34 +74,40 @@ ZN_PROTO_INLINE void put_text(struct zn_out *o, unsigned field, const char *s, s
 #define PUT_HEARD(number, member) put_heard(o, number, m->member, m->member##_n, m->peers_n)
 #define PUT_MESSAGE(number, member) put_##member(o, number, m->member, m->member != NULL)
 
-/* Each writes n messages inside of another one. */
+/* Each writes n nested messages. */
 #define PUT_INSIDE(number, FIELDS)                                                                 \
     {                                                                                              \
-        uint8_t *fields = zn_proto_put_begin(o, number);                                                 \
+        uint8_t *fields = zn_proto_put_begin(o, number);                                           \
         FIELDS(PUT)                                                                                \
-        zn_proto_put_end(o, fields);                                                                     \
+        zn_proto_put_end(o, fields);                                                               \
     }
 
 #define WRITER(name, type, FIELDS)                                                                 \
-    static void put_##name(struct zn_out *o, unsigned number, const type *m, size_t n)             \
+    static void put_##name(struct zn_out *o, unsigned number, const type *all, size_t n)           \
     {                                                                                              \
-        for (; n > 0; n--, m++)                                                                    \
+        for (size_t i = 0; i < n; i++) {                                                           \
+            const type *m = &all[i];                                                               \
             PUT_INSIDE(number, FIELDS)                                                             \
+        }                                                                                          \
     }
 
-static void put_deliveries(struct zn_out *o, unsigned number, const struct zmqnet_delivery *m,
+static void put_deliveries(struct zn_out *o, unsigned number, const struct zmqnet_delivery *all,
                            size_t n)
 {
-    for (; n > 0; n--, m++)
+    for (size_t i = 0; i < n; i++) {
+        const struct zmqnet_delivery *m = &all[i];
         if (m->name)
             PUT_INSIDE(number, ZN_DELIVERY_FIELDS)
+    }
 }
 
-static void put_heard(struct zn_out *o, unsigned number, const struct zmqnet_heard *m, size_t n,
+static void put_heard(struct zn_out *o, unsigned number, const struct zmqnet_heard *all, size_t n,
                       size_t connections_n)
 {
-    for (; n > 0; n--, m++)
+    for (size_t i = 0; i < n; i++) {
+        const struct zmqnet_heard *m = &all[i];
         PUT_INSIDE(number, ZN_HEARD_FIELDS)
+    }
 }
 
 WRITER(peers, struct zmqnet_peer_status, ZN_PEER_FIELDS)
@@ -109,7 +118,8 @@ WRITER(status, zmqnet_status, ZN_STATUS_FIELDS)
 
 size_t zn_wire_write(const struct zn_msg *m, uint8_t *out)
 {
-    struct zn_out all = {out}, *o = &all;
+    struct zn_out all = {out};
+    struct zn_out *o = &all;
     size_t connections_n = m->connections_n;
     assert((unsigned)m->type <= ZN_ERROR && m->kind < ZN_KINDS && connections_n <= ZN_REPLICAS_MAX);
     ZN_BODY_FIELDS(PUT)
@@ -124,9 +134,9 @@ size_t zn_wire_begin_body(size_t n, uint8_t *out)
     return (size_t)(o.at - out);
 }
 
-/* ---- reading ---- */
+/* ---- decoding ---- */
 
-/* Room for every text of the largest message. */
+/* Enough for all strings of the largest message. */
 #define TEXTS_MAX (4 * ZN_REPLICAS_MAX * (ZN_ENDPOINT_MAX + 1))
 
 /* Unused parts of the arrays are never touched. */
@@ -138,7 +148,7 @@ struct zn_decoder {
 
     /* Of the current message: */
     enum zn_refusal error; /* the first one */
-    long fields_left;      /* below 0: the reading has ended */
+    long fields_left;      /* below 0: decoding has stopped */
     size_t texts_n;
     size_t heard_connections_n; /* of each struct zmqnet_heard */
     struct zn_span body;
@@ -154,7 +164,7 @@ struct zn_decoder {
 
 static const struct zn_msg nothing = {.sender = "", .target = ""};
 
-/* Keeps the first error, and ends the reading. */
+/* Records the first error, and stops decoding. */
 static void check(struct zn_decoder *d, bool good, enum zn_refusal error)
 {
     if (good || d->error)
@@ -172,7 +182,7 @@ static const char *take_text(struct zn_decoder *d, struct zn_span text, size_t m
     check(d, n <= max && n < TEXTS_MAX - d->texts_n, ZN_REFUSED_over_limit);
     if (d->error)
         return "";
-    unsigned bits = 0; /* the highest one of a byte: 0 if all bytes are ASCII, and none is NUL */
+    unsigned bits = 0; /* bit 7 stays clear if all bytes are ASCII and none is NUL */
     for (size_t i = 0; i < n; i++)
         bits |= text.at[i] | (text.at[i] - 1u);
     memcpy(copy, text.at, n);
@@ -198,11 +208,13 @@ static const struct zmqnet_connection *take_connections(struct zn_decoder *d, st
     return *n > 0 ? (const struct zmqnet_connection *)all.at : NULL;
 }
 
-/* Where the next member of a list goes. */
+/* The index for the next element of a list. An overflow is an error, and reuses index 0. */
 static size_t next_index(struct zn_decoder *d, size_t *n, size_t max)
 {
     check(d, *n < max, ZN_REFUSED_over_limit);
-    return *n < max ? (*n)++ : 0;
+    if (*n >= max)
+        return 0;
+    return (*n)++;
 }
 
 /* Takes the tag of the next field. False: there is none, or an error. */
@@ -213,11 +225,15 @@ ZN_PROTO_INLINE bool next_field(struct zn_decoder *d, struct zn_span *in, uint64
         check(d, in->at == in->end, ZN_REFUSED_over_limit);
         return false;
     }
-    *tag = *in->at < 0x80 ? *in->at++ : zn_proto_take_varint(in, ZN_TAG_BYTES_MAX);
+    if (*in->at < 0x80)
+        *tag = *in->at++;
+    else
+        *tag = zn_proto_take_varint(in, ZN_TAG_BYTES_MAX);
     return true;
 }
 
-/* Skips a field of a later version. One of the first n has a wrong type, which is an error. */
+/* Skips a field of a later version. A number up to n is known, so its wire type is wrong: an
+ * error. */
 static struct zn_span skip_unknown(struct zn_span in, uint64_t tag, unsigned n)
 {
     return tag >> 3 > n ? zn_proto_skip(in, tag) : (struct zn_span){0};
@@ -239,7 +255,7 @@ static struct zn_span skip_unknown(struct zn_span in, uint64_t tag, unsigned n)
 #define READ_SIGNED(number, member) READ_VARINT(number, member, zn_proto_take_sint32(&in))
 #define READ_FIXED64(number, member)                                                               \
     case ZN_PROTO_TAG(number, ZN_PROTO_FIXED64):                                                   \
-        m->member = zn_proto_take_fixed64(&in);                                                          \
+        m->member = zn_proto_take_fixed64(&in);                                                    \
         break
 #define READ_NAME(number, member)                                                                  \
     READ_BYTES(number, m->member = take_text(d, zn_proto_take_bytes(&in), ZN_NAME_MAX))
@@ -282,7 +298,7 @@ static void read_deliveries(struct zn_decoder *d, struct zn_span in)
           ZN_REFUSED_over_limit);
 }
 
-/* Reads the next one of a list of the status. Behind FIELDS stand the members that are not zero by default. */
+/* Reads one element of a list in the status. The variadic arguments are its non-zero defaults. */
 #define READER(list, type, max, FIELDS, ...)                                                       \
     static void read_##list(struct zn_decoder *d, struct zn_span in)                               \
     {                                                                                              \
@@ -331,7 +347,7 @@ static void read_body(struct zn_decoder *d, struct zn_span in, struct zn_msg *m)
     m->connections_n = connections_n;
 }
 
-/* What refers to the peers of a status may come before them. */
+/* Checked last, since fields that refer to the peers may precede them. */
 static void check_status(struct zn_decoder *d, const zmqnet_status *s)
 {
     check(d, s->heard_n == 0 || d->heard_connections_n == s->peers_n, ZN_REFUSED_over_limit);
@@ -367,7 +383,7 @@ static void take_body(struct zn_decoder *d, struct zn_msg *m)
 enum zn_refusal zn_wire_read(struct zn_decoder *d, const void *bytes, size_t n, struct zn_msg *msg)
 {
     const uint8_t *at = bytes;
-    assert(d->borrowed.refs == 1); /* the last body is dropped */
+    assert(d->borrowed.refs == 1); /* the caller has dropped the previous body */
     *msg = nothing;
     if (n == 0)
         return ZN_REFUSED_empty_message;
@@ -407,7 +423,8 @@ zmqnet_status *zn_status_copy(const zmqnet_status *from)
     d->borrowed.refs = 1;
     d->body_max = 0;
     uint8_t *bytes = (uint8_t *)(d + 1);
-    enum zn_refusal error = zn_wire_read(d, bytes, zn_wire_write(&msg, bytes), &msg);
+    size_t n = zn_wire_write(&msg, bytes);
+    enum zn_refusal error = zn_wire_read(d, bytes, n, &msg);
     assert(!error);
     return &d->status;
 }

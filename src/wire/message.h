@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A message in memory: core reads and writes these, and wire/codec.h converts them to bytes and
- * back. All pointers are borrowed: from the decoder, from core's tables, or from a blob.
+ * A message in memory: the mesh reads and writes these, and wire/codec.h converts them to bytes and
+ * back. All pointers are borrowed: from the decoder, from the mesh's tables, or from a blob.
  */
 #ifndef ZN_WIRE_MESSAGE_H
 #define ZN_WIRE_MESSAGE_H
@@ -16,7 +16,7 @@
 
 #define ZN_PROTOCOL_VERSION 1
 
-/* The abilities of a program beyond the first version, as its HELLO tells: a set of bits. */
+/* Capabilities beyond the first protocol version, announced in HELLO: a bit set. */
 #define ZN_ABILITY_PINGED 1u /* a client that answers PINGs */
 #define ZN_ABILITY_ENDED 2u  /* a replica that reads the BYE of another replica's client */
 #define ZN_ABILITIES (ZN_ABILITY_PINGED | ZN_ABILITY_ENDED)
@@ -34,11 +34,11 @@ enum zn_kind {
     ZN_REPLY,
     ZN_STATUS,
     ZN_BYE,
-    ZN_PART,  /* the next part of a long message */
+    ZN_PART,  /* the next chunk of a long message */
     ZN_KINDS, /* how many; not a kind */
 };
 
-/* Does a STATUS want the configuration read again? Values are those of the wire. */
+/* Does a STATUS request a configuration reload? Values are those of the wire. */
 enum zn_reload { ZN_RELOAD_NOT = 0, ZN_RELOAD_CHECKED = 1, ZN_RELOAD_FORCED = 2 };
 
 struct zn_msg {
@@ -53,7 +53,8 @@ struct zn_msg {
     uint64_t low_watermark;
     bool idempotent;
     int32_t code;
-    struct zmqnet_delivery *deliveries; /* deliveries_n entries; writers skip those without a name */
+    /* deliveries_n entries; writers skip those without a name. */
+    struct zmqnet_delivery *deliveries;
     size_t deliveries_n;
     uint32_t need, have;
     const char *target; /* "" if absent */
@@ -72,8 +73,8 @@ struct zn_msg {
     enum zn_reload reload; /* of STATUS */
     uint32_t abilities;    /* of HELLO: ZN_ABILITY_... */
     uint64_t owner;        /* of a client's REQUEST: of the connection to the coordinator */
-    uint32_t rerun; /* of SUBMIT and its REPLY: how many runs the client has seen refused for now */
-    /* Of HELLO and PING: the sender ends soon and takes no new requests. PONG repeats it. */
+    uint32_t rerun; /* of SUBMIT and its REPLY: temporary refusals that the client has seen */
+    /* Of HELLO and PING: the sender is shutting down and takes no new requests. PONG repeats it. */
     bool closing;
 };
 

@@ -2,7 +2,7 @@
 /*
  * The part of the protobuf encoding that proto/zmqnet.proto needs: a sequence of fields, each a tag
  * (number << 3 | wire type) and a value. Readers never leave their span, and refuse malformed
- * fields. Writers write into room that was counted before.
+ * fields. Writers rely on a buffer that was sized beforehand.
  *
  * Everything is inline: with a constant field number the compiler removes most of a call.
  */
@@ -40,10 +40,11 @@ struct zn_span {
 
 static inline size_t zn_span_bytes(struct zn_span s) { return (size_t)(s.end - s.at); }
 
-/* A number of at most bytes_max bytes; two and three bytes are frequent. Bits above the 64th are lost, as
- * everywhere in protobuf. The span comes and goes by value, so that the caller keeps the span in registers. */
+/* A number of at most bytes_max bytes; two and three bytes are frequent. Bits above the 64th are
+ * lost, as everywhere in protobuf. The span comes and goes by value, so that the caller keeps the
+ * span in registers. */
 static inline struct zn_span zn_proto_take_long_varint(struct zn_span in, unsigned bytes_max,
-                                                 uint64_t *value)
+                                                       uint64_t *value)
 {
     size_t n = zn_span_bytes(in);
     if (n >= 2 && in.at[1] < 0x80) {
@@ -80,13 +81,16 @@ ZN_PROTO_INLINE uint64_t zn_proto_take_varint(struct zn_span *in, unsigned bytes
 ZN_PROTO_INLINE struct zn_span zn_proto_take(struct zn_span *in, uint64_t bytes)
 {
     struct zn_span taken = {in->at, in->at};
-    if (!in->at || bytes > zn_span_bytes(*in))
-        return *in = (struct zn_span){0};
-    in->at = taken.end += bytes;
+    if (!in->at || bytes > zn_span_bytes(*in)) {
+        *in = (struct zn_span){0};
+        return *in;
+    }
+    taken.end += bytes;
+    in->at = taken.end;
     return taken;
 }
 
-/* The values of a field, behind the tag. */
+/* The values of a field, after the tag. */
 
 ZN_PROTO_INLINE uint64_t zn_proto_take_number(struct zn_span *in)
 {
@@ -111,7 +115,8 @@ ZN_PROTO_INLINE struct zn_span zn_proto_take_bytes(struct zn_span *in)
     return zn_proto_take(in, zn_proto_take_varint(in, ZN_TAG_BYTES_MAX));
 }
 
-/* Returns the bytes behind the value of an unknown field. Groups count as malformed: proto3 has none. */
+/* Returns the bytes after the value of an unknown field. Groups count as malformed: proto3 has
+ * none. */
 static inline struct zn_span zn_proto_skip(struct zn_span in, uint64_t tag)
 {
     switch (tag & 7) {
@@ -126,8 +131,8 @@ static inline struct zn_span zn_proto_skip(struct zn_span in, uint64_t tag)
 
 /* ---- writing ---- */
 
-/* Where the next field goes. There is room: the writer has counted an upper bound before. A field
- * that has its default value is left out. */
+/* The write position, in a buffer sized by an upper bound. Fields with default values are
+ * omitted. */
 struct zn_out {
     uint8_t *at;
 };
@@ -166,7 +171,8 @@ ZN_PROTO_INLINE void zn_proto_put_fixed64(struct zn_out *o, unsigned field, uint
     o->at += 8;
 }
 
-ZN_PROTO_INLINE void zn_proto_put_bytes(struct zn_out *o, unsigned field, const void *bytes, size_t n)
+ZN_PROTO_INLINE void zn_proto_put_bytes(struct zn_out *o, unsigned field, const void *bytes,
+                                        size_t n)
 {
     if (n == 0)
         return;
@@ -176,11 +182,12 @@ ZN_PROTO_INLINE void zn_proto_put_bytes(struct zn_out *o, unsigned field, const 
     o->at += n;
 }
 
-/* A message inside the message: begin, its fields, end. Returns where its fields start. */
+/* Begins a nested message. Returns where its fields start, for zn_proto_put_end(). */
 ZN_PROTO_INLINE uint8_t *zn_proto_put_begin(struct zn_out *o, unsigned field)
 {
     zn_proto_put_tag(o, field, ZN_PROTO_BYTES);
-    return ++o->at; /* behind a length of one byte */
+    o->at++; /* assumes a length of one byte */
+    return o->at;
 }
 
 /* Writes the length. A long one takes more than one byte, and the fields move. */

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The fields of all messages of proto/zmqnet.proto: FIELD(type, number, member of the struct). wire.c writes and reads by
- * these lists. The numbers begin with 1 and have no gap.
+ * The fields of all messages of proto/zmqnet.proto: FIELD(type, number, member of the struct).
+ * codec.c writes and reads by these lists. The numbers begin with 1 and have no gap.
  *
  * NUMBER, ENUM     any integer, bool or enum; an enum that protobuf sees as signed
  * SIGNED, FIXED64  as in protobuf
  * NAME, ENDPOINT   texts with the limits of base/limits.h
- * LIST, MESSAGE    messages in the message: an array with `member`_n of them; a pointer to one, or NULL
+ * LIST, MESSAGE    messages in the message: an array with `member`_n of them; a pointer to one, or
+ *                  NULL
  */
 #ifndef ZN_WIRE_SCHEMA_H
 #define ZN_WIRE_SCHEMA_H

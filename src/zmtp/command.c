@@ -40,7 +40,8 @@ size_t zn_command_write_name(uint8_t *out, const char *name)
 
 size_t zn_property_write(uint8_t *out, const char *name, const char *value)
 {
-    size_t at = zn_command_write_name(out, name), n = strlen(value);
+    size_t at = zn_command_write_name(out, name);
+    size_t n = strlen(value);
     zn_number_write(out + at, VALUE_LENGTH_BYTES, n);
     memcpy(out + at + VALUE_LENGTH_BYTES, value, n);
     return at + VALUE_LENGTH_BYTES + n;
@@ -52,7 +53,7 @@ size_t zn_metadata_write(uint8_t *out, bool dialer)
     return n + zn_property_write(out + n, "Identity", "");
 }
 
-/* Reads a property, whose data are the value, and moves to the next. */
+/* Reads a property, with its value as `data`, and advances to the next. */
 static bool property_read(const uint8_t **in, size_t *n, struct zn_command *property)
 {
     if (!zn_command_read(*in, *n, property) || property->data_bytes < VALUE_LENGTH_BYTES)
@@ -68,7 +69,7 @@ static bool property_read(const uint8_t **in, size_t *n, struct zn_command *prop
     return true;
 }
 
-/* Upper and lower case are the same in the name of a property, and differ in the value. */
+/* Names are case-insensitive, values are case-sensitive. */
 bool zn_metadata_has(const uint8_t *in, size_t n, const char *name, const char *value)
 {
     struct zn_command p;

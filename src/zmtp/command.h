@@ -25,7 +25,8 @@ bool zn_command_is(const struct zn_command *command, const char *name);
 /* Writes the name; returns its length on the wire. The data follow it. */
 size_t zn_command_write_name(uint8_t *out, const char *name);
 
-/* The dialer's socket is a DEALER, the listener's a ROUTER. Returns the length. A mechanism may add properties. */
+/* The dialer's socket is a DEALER, the listener's a ROUTER. Returns the length. A mechanism may add
+ * properties. */
 size_t zn_metadata_write(uint8_t *out, bool dialer);
 size_t zn_property_write(uint8_t *out, const char *name, const char *value);
 /* Checks the other side's metadata: every length, and whether the two types of sockets fit.

@@ -27,8 +27,10 @@ static inline uint64_t zn_number_read(const uint8_t *in, size_t bytes)
 
 static inline void zn_number_write(uint8_t *out, size_t bytes, uint64_t value)
 {
-    for (size_t i = bytes; i > 0; value >>= 8)
-        out[--i] = (uint8_t)value;
+    for (size_t i = bytes; i > 0; i--) {
+        out[i - 1] = (uint8_t)value;
+        value >>= 8;
+    }
 }
 
 static inline size_t zn_frame_header_bytes(size_t body_bytes)

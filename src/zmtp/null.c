@@ -2,7 +2,7 @@
 /* The mechanism NULL: each side sends its metadata in a READY, the dialer first. */
 #include "zmtp/zmtp.h"
 
-static enum zn_refusal null_handshake(struct zn_zmtp *z, struct zn_handshake_step *step)
+static enum zn_refusal null_handshake(struct zn_zmtp *z, struct zn_zmtp_step *step)
 {
     bool begin = step->in.name_bytes == 0;
     if (!begin) {

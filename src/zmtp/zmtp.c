@@ -30,8 +30,8 @@ static enum zn_zmtp_event answer(struct zn_zmtp_input *in, size_t from, size_t b
 
 /* ---- greeting and handshake ---- */
 
-/* A greeting: signature, version, mechanism; then an unused byte, and zeros. Nobody reads the zeros, so
- * our dialers set the first to 1: TELL. */
+/* A greeting: signature, version, mechanism, an unused byte, and filler. Nobody reads the filler,
+ * so our dialers set its first byte, WANTS_ERROR, to 1. */
 enum { SIGNATURE_END = 9, MAJOR = 10, START_BYTES = 11, MECHANISM = 12, WANTS_ERROR = 33 };
 
 /* The minor version is 0: nothing of 3.1 is used, and a PING is answered in any case. */
@@ -62,15 +62,16 @@ void zn_zmtp_greet(const struct zn_zmtp *z, struct zn_zmtp_input *in)
 
 /* `command` has no name when the dialer begins. */
 static enum zn_zmtp_event handshake(struct zn_zmtp *z, struct zn_zmtp_input *in,
-                                const struct zn_command *command)
+                                    const struct zn_command *command)
 {
     /* The command is written where a header of either length fits in front. */
-    struct zn_handshake_step step = {.in = *command, .out = in->answer + ZN_FRAME_HEADER_MAX};
+    struct zn_zmtp_step step = {.in = *command, .out = in->answer + ZN_FRAME_HEADER_MAX};
     enum zn_refusal error = z->mechanism->handshake(z, &step);
     if (error)
         return failed(z, error);
     assert(step.done || step.out_bytes > 0);
-    size_t header = zn_frame_header_bytes(step.out_bytes), from = ZN_FRAME_HEADER_MAX - header;
+    size_t header = zn_frame_header_bytes(step.out_bytes);
+    size_t from = ZN_FRAME_HEADER_MAX - header;
     zn_frame_write_header(in->answer + from, ZN_FRAME_COMMAND, step.out_bytes);
     answer(in, from, step.out_bytes > 0 ? header + step.out_bytes : 0);
     z->open = step.done;
@@ -108,7 +109,7 @@ bool zn_zmtp_refuse(const struct zn_zmtp *z, struct zn_zmtp_input *in)
     if (z->mechanism) {
         memcpy(in->answer, error, sizeof error);
         answer(in, 0, sizeof error);
-    } else { /* the greeting names a mechanism that would do */
+    } else { /* our greeting names a mechanism that we accept */
         greeting_write(in->answer, z->accepted[0]);
         answer(in, START_BYTES, ZN_GREETING_BYTES - START_BYTES);
     }
@@ -117,11 +118,12 @@ bool zn_zmtp_refuse(const struct zn_zmtp *z, struct zn_zmtp_input *in)
 
 /* ---- frames ---- */
 
-/* Finds the next complete frame, opens an encrypted one, and sets `in` to its body. Checks every limit as
- * soon as the header is complete. */
+/* Finds the next complete frame, decrypts it if needed, and points `in` to its body. Checks every
+ * limit as soon as the header is complete. */
 static enum zn_zmtp_event frame_next(struct zn_zmtp *z, struct zn_zmtp_input *in, unsigned *flags)
 {
-    size_t n = (size_t)(in->end - in->at), overhead = z->open ? z->mechanism->overhead : 0;
+    size_t n = (size_t)(in->end - in->at);
+    size_t overhead = z->open ? z->mechanism->overhead : 0;
     if (n == 0)
         return more(in, 1);
     *flags = in->at[0];
@@ -134,7 +136,8 @@ static enum zn_zmtp_event frame_next(struct zn_zmtp *z, struct zn_zmtp_input *in
     if (n < header)
         return more(in, header);
     uint64_t body = zn_number_read(in->at + 1, header - 1);
-    if (body > (*flags & ZN_FRAME_COMMAND ? ZN_ZMTP_COMMAND_MAX : z->frame_max + overhead))
+    size_t body_max = *flags & ZN_FRAME_COMMAND ? ZN_ZMTP_COMMAND_MAX : z->frame_max + overhead;
+    if (body > body_max)
         return failed(z, ZN_REFUSED_frame_too_long);
     if (n - header < body)
         return more(in, header + (size_t)body);
@@ -150,7 +153,8 @@ static enum zn_zmtp_event frame_next(struct zn_zmtp *z, struct zn_zmtp_input *in
 static enum zn_zmtp_event command_write(struct zn_zmtp *z, struct zn_zmtp_input *in,
                                         const char *name, const uint8_t *data, size_t data_bytes)
 {
-    size_t n = 1 + strlen(name) + data_bytes, frame = zn_zmtp_frame_bytes(z, n);
+    size_t n = 1 + strlen(name) + data_bytes;
+    size_t frame = zn_zmtp_frame_bytes(z, n);
     uint8_t *body = in->answer + frame - n;
     body += zn_command_write_name(body, name);
     memcpy(body, data, data_bytes);
@@ -160,6 +164,7 @@ static enum zn_zmtp_event command_write(struct zn_zmtp *z, struct zn_zmtp_input 
 
 void zn_zmtp_ping(struct zn_zmtp *z, struct zn_zmtp_input *in)
 {
+    assert(z->open);
     static const uint8_t no_ttl[PING_TTL_BYTES];
     command_write(z, in, "PING", no_ttl, sizeof no_ttl);
 }
@@ -202,5 +207,7 @@ static enum zn_zmtp_event command_next(struct zn_zmtp *z, struct zn_zmtp_input *
 
 enum zn_zmtp_event zn_zmtp_next_any(struct zn_zmtp *z, struct zn_zmtp_input *in)
 {
-    return z->mechanism ? command_next(z, in) : greeting_next(z, in);
+    if (!z->mechanism)
+        return greeting_next(z, in);
+    return command_next(z, in);
 }

@@ -8,8 +8,8 @@
  * sending the second part of its own, so that a port can serve several mechanisms. The listener's
  * READY follows after a check of the dialer's. If the dialer fails before, the listener sends no
  * answer. The owner should then stay silent for a second and close the connection: after any other
- * refusal, a socket of libzmq never connects again. Our own dialers say in the greeting that they want
- * to know at once; zn_zmtp_refuse() tells them.
+ * refusal, a socket of libzmq never connects again. Our own dialers say in the greeting that they
+ * want to know at once; zn_zmtp_refuse() tells them.
  */
 #ifndef ZN_ZMTP_ZMTP_H
 #define ZN_ZMTP_ZMTP_H
@@ -27,16 +27,16 @@
 struct zn_zmtp;
 
 /* A step of a handshake. */
-struct zn_handshake_step {
+struct zn_zmtp_step {
     struct zn_command in; /* from the other side; without a name: the dialer begins */
-    uint8_t *out;         /* room for ZN_ZMTP_ANSWER_MAX bytes */
+    uint8_t *out;         /* capacity: ZN_ZMTP_ANSWER_MAX bytes */
     size_t out_bytes;     /* length of the command written there; 0: no answer */
     bool done;            /* messages may follow in both directions */
 };
 
 struct zn_mechanism {
     char name[ZN_MECHANISM_NAME_BYTES];
-    enum zn_refusal (*handshake)(struct zn_zmtp *z, struct zn_handshake_step *step);
+    enum zn_refusal (*handshake)(struct zn_zmtp *z, struct zn_zmtp_step *step);
 
     /* Extra bytes of an encrypted frame, all in front of the body. 0: no encryption, and the
      * functions below are never called. */
@@ -54,7 +54,7 @@ extern const struct zn_mechanism zn_mechanism_null;
 enum zn_zmtp_event {
     ZN_ZMTP_MORE,   /* keep the unread input; the next event needs at least `bytes` of input */
     ZN_ZMTP_FRAME,  /* a frame of a message: data, bytes, more */
-    ZN_ZMTP_SEND,   /* send data and bytes: a part of the handshake, or a PONG */
+    ZN_ZMTP_SEND,   /* send data and bytes: a handshake step, or a PONG */
     ZN_ZMTP_OPEN,   /* the handshake is done: messages may follow after data and bytes */
     ZN_ZMTP_FAILED, /* zn_zmtp.error has the reason; call no more */
 };
@@ -62,7 +62,7 @@ enum zn_zmtp_event {
 /* The input of zn_zmtp_next(), and the contents of the event. All connections of a thread can share
  * this struct. */
 struct zn_zmtp_input {
-    uint8_t *at, *end; /* received and not read yet; encrypted frames are opened in place */
+    uint8_t *at, *end; /* received and not parsed yet; frames are decrypted in place */
     uint8_t *data;     /* in the received bytes or in `answer`; valid until the next call */
     size_t bytes;
     bool more; /* another frame of the same message follows */
@@ -79,7 +79,7 @@ struct zn_zmtp {
     const struct zn_mechanism *mechanism; /* NULL until the greetings agree */
     bool open;                            /* the handshake is done */
     bool clear;                           /* open, and without encryption */
-    bool wants_error;                           /* the other side wants to know of a refusal */
+    bool wants_error;                     /* the dialer wants an ERROR command if it is refused */
     enum zn_refusal error;
 };
 
@@ -104,11 +104,11 @@ static inline enum zn_zmtp_event zn_zmtp_next(struct zn_zmtp *z, struct zn_zmtp_
     return ZN_ZMTP_FRAME;
 }
 
-/* Makes the answer to a dialer that is refused during the handshake, to be sent as after ZN_ZMTP_SEND.
- * False: the dialer may be a socket of libzmq, and gets no answer. */
+/* Makes the answer to a dialer that is refused during the handshake, to be sent as after
+ * ZN_ZMTP_SEND. False: the dialer may be a socket of libzmq, and gets no answer. */
 bool zn_zmtp_refuse(const struct zn_zmtp *z, struct zn_zmtp_input *in);
 
-/* ---- writing, in traffic ---- */
+/* ---- writing, after the handshake ---- */
 
 /* Length of a frame whose body has n bytes. */
 static inline size_t zn_zmtp_frame_bytes(const struct zn_zmtp *z, size_t n)
@@ -117,7 +117,7 @@ static inline size_t zn_zmtp_frame_bytes(const struct zn_zmtp *z, size_t n)
     return zn_frame_header_bytes(n) + n;
 }
 
-/* Completes a frame at `out`. The n bytes of the body must already stand at the end of the frame,
+/* Completes a frame at `out`. The n bytes of the body must already be at the end of the frame,
  * at out + zn_zmtp_frame_bytes(z, n) - n. With z->clear the body may also be elsewhere. `flags`:
  * ZN_FRAME_MORE or 0. */
 static inline void zn_zmtp_frame_write(struct zn_zmtp *z, uint8_t *out, size_t n, unsigned flags)

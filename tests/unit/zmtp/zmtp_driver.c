@@ -9,7 +9,7 @@
 
 enum { MASK = 0x5a, MASK_OVERHEAD = 3 };
 
-static enum zn_refusal mask_shake(struct zn_zmtp *z, struct zn_handshake_step *step)
+static enum zn_refusal mask_shake(struct zn_zmtp *z, struct zn_zmtp_step *step)
 {
     const char *name = NULL;
     if (step->in.name_bytes == 0) {
