@@ -43,6 +43,7 @@ foreach layer : [
   )],
   ['config', ['os'], [jansson_dep], files(
     'config/diagnostics.c',
+    'config/load.c',
     'config/parse.c',
     'config/peers.c',
   )],
@@ -126,15 +127,16 @@ foreach layer : [
     'keys/pair.c',
   )],
   ['transport', ['mesh', 'keys'], [threads_dep], files(
+    'transport/chunks.c',
     'transport/connection.c',
     'transport/dialer.c',
     'transport/envelope.c',
     'transport/flow.c',
     'transport/listener.c',
     'transport/output.c',
-    'transport/chunks.c',
     'transport/receive.c',
     'transport/security.c',
+    'transport/send.c',
     'transport/transport.c',
   )],
   ['node', ['transport'], [threads_dep], files(

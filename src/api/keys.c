@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/errors.h"
+#include "config/load.h"
 #include "config/parse.h"
 #include "config/peers.h"
 #include "keys/pair.h"

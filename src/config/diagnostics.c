@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The errors and warnings of an input. Owned by the reader of the input; no locks. Entries without room in the caller's
- * array are only counted.
+ * The errors and warnings of one input. Owned by its parser; no locks. Entries that do not fit into
+ * the caller's array are only counted.
  */
 #include "config/diagnostics.h"
 
@@ -13,18 +13,22 @@
 
 #define PATH_BYTES_MAX 200
 
-/* "peers.json:12:7: " or "peers.json: warning: ", as compilers do. Of a long path only the end. */
+/* "peers.json:12:7: " or "peers.json: warning: ", as compilers do. A long path keeps its end. */
 static size_t put_location(const char *path, struct zmqnet_diag *out)
 {
-    size_t bytes = strlen(path), skipped = bytes > PATH_BYTES_MAX ? bytes - PATH_BYTES_MAX : 0;
+    size_t bytes = strlen(path);
+    size_t skipped = bytes > PATH_BYTES_MAX ? bytes - PATH_BYTES_MAX : 0;
     char location[32] = "";
     if (out->line > 0)
         snprintf(location, sizeof location, ":%d:%d", out->line, out->column);
-    return (size_t)snprintf(out->text, sizeof out->text, "%s%s%s%s", skipped > 0 ? "..." : "",
-                            path + skipped, location, out->code == 0 ? ": warning: " : ": ");
+    const char *ellipsis = skipped > 0 ? "..." : "";
+    const char *severity = out->code == 0 ? ": warning: " : ": ";
+    return (size_t)snprintf(out->text, sizeof out->text, "%s%s%s%s", ellipsis, path + skipped,
+                            location, severity);
 }
 
-void zn_diagnostics_add(struct zn_diagnostics *d, int code, int line, int column, const char *format, ...)
+void zn_diagnostics_add(struct zn_diagnostics *d, int code, int line, int column,
+                        const char *format, ...)
 {
     if (code != 0)
         d->errors_n++;

@@ -15,9 +15,9 @@ struct zn_diagnostics {
     const char *path; /* of the file, which each text names; NULL: the input is no file */
 };
 
-/* code 0: a warning. line, column: from 1; 0: not known. '?' replaces control characters and bytes
- * that are not UTF-8. The first error gets the place of a warning if the array is full. */
-void zn_diagnostics_add(struct zn_diagnostics *d, int code, int line, int column, const char *format, ...)
-    __attribute__((format(printf, 5, 6)));
+/* code 0: a warning. line, column: from 1; 0: unknown. '?' replaces control characters and invalid
+ * UTF-8. If the array is full, the first error replaces a warning. */
+void zn_diagnostics_add(struct zn_diagnostics *d, int code, int line, int column,
+                        const char *format, ...) __attribute__((format(printf, 5, 6)));
 
 #endif

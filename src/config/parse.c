@@ -2,8 +2,9 @@
 /*
  * Reads the values of a peers file from JSON, and checks all values.
  *
- * One run reports all errors: the reader skips a bad value and goes on. Unknown keys are allowed, because other programs
- * use the same file. A mesh without keys is open, as that of the legacy program is.
+ * One run reports all errors: the reader skips a bad value and continues. Unknown keys are allowed,
+ * because other programs use the same file. A mesh without keys is open, as that of the legacy
+ * program is.
  */
 #include "config/parse.h"
 
@@ -18,16 +19,16 @@
 #include "config/peers.h"
 
 #define PORT_MAX 65535
-#define MEMBERS_BY_DEFAULT 7 /* of the ordered log; more would only make it slower */
+#define MEMBERS_BY_DEFAULT 7 /* of the replicated log; more would only make it slower */
 #define CITE_BYTES_MAX 40
 #define NAME_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-"
 
-/* ---- sentences ---- */
+/* ---- error messages ---- */
 
 struct reader {
     struct zn_diagnostics *diags;
     zmqnet_peers *peers;
-    const json_t *object; /* whose values are read; any other value has none */
+    const json_t *object; /* being read; a value that is no object has no keys */
     char path[32];        /* "replicas[1]."; "": the root */
 };
 
@@ -47,7 +48,8 @@ static const char *misspelt(const struct reader *r, const char *key)
     static const char known[] =
         " info mesh security replicas clients num_replicas updated name pid address ipaddr port "
         "host key log lead may ";
-    const char *found, *best = NULL;
+    const char *found;
+    const char *best = NULL;
     size_t distance = SIZE_MAX;
     json_t *value;
     json_object_foreach((json_t *)r->object, found, value)
@@ -60,8 +62,8 @@ static const char *misspelt(const struct reader *r, const char *key)
     return best;
 }
 
-/* Refuses the value of a key: the format goes on behind the value, as in "is not a pid; write a number". Of a missing value
- * only the remedy is said. */
+/* Reports an invalid value. The format continues the sentence after the value, as in "is not a pid;
+ * write a number". For a missing value only the remedy, from the ';' on, is used. */
 static void refuse(const struct reader *r, const char *key, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
@@ -71,23 +73,26 @@ static void refuse(const struct reader *r, const char *key, const char *format, 
     char *value = json_dumps(get(r, key), JSON_ENCODE_ANY);
     size_t n = value ? strlen(value) : 0;
     size_t cited = n > CITE_BYTES_MAX ? zn_utf8_prefix(value, CITE_BYTES_MAX) : n;
-    const char *meant = key, *other = misspelt(r, key);
+    const char *meant = key;
+    const char *other = misspelt(r, key);
     va_list args;
     va_start(args, format);
     vsnprintf(text, sizeof text, format, args);
     va_end(args);
-    if (!other && strcmp(key, "address") == 0)
-        other = misspelt(r, meant = "ipaddr");
+    if (!other && strcmp(key, "address") == 0) {
+        meant = "ipaddr";
+        other = misspelt(r, meant);
+    }
     if (get(r, key))
-        zn_diagnostics_add(r->diags, ZMQNET_ECONFIG, 0, 0, "%s%s: %.*s%s %s", r->path, key, (int)cited,
-                     value, cited < n ? "..." : "", text);
+        zn_diagnostics_add(r->diags, ZMQNET_ECONFIG, 0, 0, "%s%s: %.*s%s %s", r->path, key,
+                           (int)cited, value, cited < n ? "..." : "", text);
     else if (other)
         zn_diagnostics_add(r->diags, ZMQNET_ECONFIG, 0, 0,
-                     "%s%s: missing; the key \"%s\" is unknown: did you mean \"%s\"?", r->path, key,
-                     other, meant);
+                           "%s%s: missing; the key \"%s\" is unknown: did you mean \"%s\"?",
+                           r->path, key, other, meant);
     else
         zn_diagnostics_add(r->diags, ZMQNET_ECONFIG, 0, 0, "%s%s: missing%s", r->path, key,
-                     strchr(text, ';'));
+                           strchr(text, ';'));
     free(value);
 }
 
@@ -108,16 +113,16 @@ static void read_name(const struct reader *r, const char *key, char *out)
         refuse(r, key, "is not a name; write 1 to %d of A-Z a-z 0-9 . _ -", ZN_NAME_MAX);
 }
 
-/* One key, or a list of two while the owner changes from one to the other. */
+/* One key, or a list of two during key rotation. */
 static void read_keys(const struct reader *r, struct zn_keys *keys)
 {
     const json_t *value = get(r, "key");
     size_t n = json_is_array(value) ? json_array_size(value) : 1;
     for (size_t i = 0; i < n && i < ZMQNET_KEYS_MAX; i++) {
         const json_t *key = json_is_array(value) ? json_array_get(value, i) : value;
-        keys->n +=
-            json_is_string(key) &&
-            zn_key_read(json_string_value(key), json_string_length(key), keys->bytes[keys->n]);
+        if (json_is_string(key) &&
+            zn_key_read(json_string_value(key), json_string_length(key), keys->bytes[keys->n]))
+            keys->n++;
     }
     if (n == 0 || keys->n != n)
         refuse(r, "key",
@@ -125,7 +130,8 @@ static void read_keys(const struct reader *r, struct zn_keys *keys)
                "makes one");
 }
 
-/* A key belongs to a single name, because the key of a connection alone proves the name of the other side. */
+/* A key belongs to a single name, because the key of a connection alone proves the name of the
+ * other side. */
 static void check_owner(const struct reader *r, size_t i)
 {
     const struct zn_owner *owner = zn_peers_at(r->peers, i);
@@ -152,7 +158,8 @@ static bool host_valid(const char *host)
     if (host[strspn(host, "0123456789.")] == '\0')
         return sscanf(host, "%3u.%3u.%3u.%3u%c", &a[0], &a[1], &a[2], &a[3], &more) == 4 &&
                a[0] < 256 && a[1] < 256 && a[2] < 256 && a[3] < 256;
-    return host[strspn(host, strchr(host, ':') ? NAME_CHARACTERS ":%" : NAME_CHARACTERS)] == '\0';
+    const char *allowed = strchr(host, ':') ? NAME_CHARACTERS ":%" : NAME_CHARACTERS;
+    return host[strspn(host, allowed)] == '\0';
 }
 
 /* `host` has n bytes. Returns the error, NULL: none. */
@@ -180,7 +187,10 @@ static const char *split_address(struct zn_replica *replica, const char *address
     if (zn_parse_u64(colon + 1, 1, PORT_MAX, &port) != 0)
         return "has a bad port; write 1..65535 behind the colon";
     replica->shown.port = (uint16_t)port;
-    return keep_host(replica, address + brackets, (size_t)(colon - address) - 2 * (size_t)brackets);
+    size_t host_bytes = (size_t)(colon - address);
+    if (brackets)
+        return keep_host(replica, address + 1, host_bytes - 2);
+    return keep_host(replica, address, host_bytes);
 }
 
 /* "address", or else "ipaddr" and "port". */
@@ -196,14 +206,17 @@ static void read_address(const struct reader *r, struct zn_replica *replica)
     else if (!has_port && ipaddr)
         refuse(r, "port", "; write a port (1..65535)");
     replica->shown.port = (uint16_t)port;
-    const char *wrong = ipaddr ? keep_host(replica, ipaddr, strlen(ipaddr))
-                               : split_address(replica, get_text(r, "address"));
+    const char *wrong;
+    if (ipaddr)
+        wrong = keep_host(replica, ipaddr, strlen(ipaddr));
+    else
+        wrong = split_address(replica, get_text(r, "address"));
     if (wrong)
         refuse(r, key, "%s", wrong);
     else if (has_port && port != replica->shown.port)
         zn_diagnostics_add(r->diags, 0, 0, 0,
-                     "%sport: %d differs from the port in \"address\"; %d is used", r->path,
-                     (int)port, replica->shown.port);
+                           "%sport: %d differs from the port in \"address\"; %d is used", r->path,
+                           (int)port, replica->shown.port);
     for (size_t k = 0; !wrong && &r->peers->replicas[k] < replica; k++)
         if (r->peers->replicas[k].shown.port == replica->shown.port &&
             strcasecmp(r->peers->replicas[k].host, replica->host) == 0)
@@ -223,19 +236,22 @@ static void read_pid(const struct reader *r, struct zn_replica *replica)
             refuse(r, "pid", "is the pid of replicas[%zu] too; give each its own", k);
 }
 
-/* What the replica does in the ordered log. */
+/* What the replica does in the replicated log. */
 static void read_role(const struct reader *r, struct zmqnet_replica *replica)
 {
-    const char *role = get_text(r, "log"), *lead = get_text(r, "lead");
+    const char *role = get_text(r, "log");
+    const char *lead = get_text(r, "lead");
     if (get(r, "log"))
-        replica->role = ZMQNET_ROLE_LEARNER; /* stands in no file */
+        replica->role = ZMQNET_ROLE_LEARNER; /* invalid in a file, so it marks "no match" */
     for (int i = ZMQNET_ROLE_NONE; role && i <= ZMQNET_ROLE_WITNESS; i++)
         if (strcmp(role, zmqnet_role_name((enum zmqnet_role)i)) == 0)
             replica->role = (enum zmqnet_role)i;
     if (replica->role == ZMQNET_ROLE_LEARNER)
         refuse(r, "log", "is not known; write \"member\", \"observer\", \"witness\" or \"none\"");
-    if (lead)
-        replica->lead = (strcmp(lead, "first") == 0) - (strcmp(lead, "last") == 0);
+    if (lead && strcmp(lead, "first") == 0)
+        replica->lead = 1;
+    else if (lead && strcmp(lead, "last") == 0)
+        replica->lead = -1;
     if (get(r, "lead") && replica->lead == 0)
         refuse(r, "lead", "is not known; write \"first\" or \"last\"");
     else if (replica->lead != 0 && replica->role != ZMQNET_ROLE_MEMBER)
@@ -258,20 +274,25 @@ static void read_replica(const struct reader *r, size_t i)
 
 static void check_members(const struct reader *r)
 {
-    size_t log_n = 0, members_n = 0, witnesses_n = 0;
+    size_t log_n = 0;
+    size_t members_n = 0;
+    size_t witnesses_n = 0;
     for (size_t i = 0; i < r->peers->n; i++) {
         log_n += r->peers->replicas[i].shown.role != ZMQNET_ROLE_NONE;
         members_n += r->peers->replicas[i].shown.role == ZMQNET_ROLE_MEMBER;
         witnesses_n += r->peers->replicas[i].shown.role == ZMQNET_ROLE_WITNESS;
     }
-    if (witnesses_n > (members_n >= 2))
-        zn_diagnostics_add(r->diags, ZMQNET_ECONFIG, 0, 0,
-                     "replicas: keep one \"witness\" at most, and only beside two members or more");
+    size_t witnesses_max = members_n >= 2 ? 1 : 0;
+    if (witnesses_n > witnesses_max)
+        zn_diagnostics_add(
+            r->diags, ZMQNET_ECONFIG, 0, 0,
+            "replicas: keep one \"witness\" at most, and only beside two members or more");
     if (r->diags->errors_n == 0 && (log_n > ZN_RAFT_MEMBERS_MAX || (log_n > 0 && members_n == 0)))
-        zn_diagnostics_add(r->diags, ZMQNET_ECONFIG, 0, 0,
-                     "replicas: %zu members and %zu observers of the ordered log; write \"log\": "
-                     "\"member\" for at least one, and \"none\" for all above %d",
-                     members_n, log_n - members_n, ZN_RAFT_MEMBERS_MAX);
+        zn_diagnostics_add(
+            r->diags, ZMQNET_ECONFIG, 0, 0,
+            "replicas: %zu members and %zu observers of the ordered log; write \"log\": "
+            "\"member\" for at least one, and \"none\" for all above %d",
+            members_n, log_n - members_n, ZN_RAFT_MEMBERS_MAX);
 }
 
 /* ---- clients ---- */
@@ -289,7 +310,7 @@ static void read_client(const struct reader *r, size_t i)
     refuse(r, "may", "is not a right; write \"status\", \"send\" or \"operate\"");
 }
 
-/* ---- the whole ---- */
+/* ---- the top level ---- */
 
 /* Reads the values of a list, *n of them. */
 static void read_list(const struct reader *root, const char *key, size_t min, size_t max, size_t *n,
@@ -302,8 +323,8 @@ static void read_list(const struct reader *root, const char *key, size_t min, si
     if (!json_is_array(list) || listed < min)
         refuse(root, key, "is no list of %s; write [{\"name\": ...}, ...]", key);
     if (listed > max)
-        zn_diagnostics_add(r.diags, ZMQNET_ECONFIG, 0, 0, "%s: the list has %zu; remove all above %zu",
-                     key, listed, max);
+        zn_diagnostics_add(r.diags, ZMQNET_ECONFIG, 0, 0,
+                           "%s: the list has %zu; remove all above %zu", key, listed, max);
     for (size_t i = 0; i < *n; i++) {
         snprintf(r.path, sizeof r.path, "%s[%zu].", key, i);
         r.object = json_array_get(list, i);
@@ -321,25 +342,29 @@ static void read_security(const struct reader *r)
         keyed += r->peers->replicas[i].owner.keys.n > 0;
     if (get(r, "security") && !moving && (!text || strcmp(text, "required") != 0))
         refuse(r, "security", "is not known; write \"required\" or \"moving\"");
-    r->peers->security = moving                                 ? ZMQNET_SECURITY_MOVING
-                         : text || keyed || r->peers->clients_n ? ZMQNET_SECURITY_REQUIRED
-                                                                : ZMQNET_SECURITY_NONE;
+    if (moving)
+        r->peers->security = ZMQNET_SECURITY_MOVING;
+    else if (text || keyed > 0 || r->peers->clients_n > 0)
+        r->peers->security = ZMQNET_SECURITY_REQUIRED;
+    else
+        r->peers->security = ZMQNET_SECURITY_NONE;
     if (r->peers->security == ZMQNET_SECURITY_REQUIRED && keyed < r->peers->n)
-        zn_diagnostics_add(r->diags, ZMQNET_ECONFIG, 0, 0,
-                     "security: no key for %zu of %zu replicas; run zmqnet keys init, or write "
-                     "\"moving\" until all have one",
-                     r->peers->n - keyed, r->peers->n);
+        zn_diagnostics_add(
+            r->diags, ZMQNET_ECONFIG, 0, 0,
+            "security: no key for %zu of %zu replicas; run zmqnet keys init, or write "
+            "\"moving\" until all have one",
+            r->peers->n - keyed, r->peers->n);
 }
 
-/* The number is for other programs. */
+/* Only other programs use info.num_replicas, so a mismatch is a warning. */
 static void check_number(const struct reader *r)
 {
     const json_t *number = json_object_get(get(r, "info"), "num_replicas");
     if (number && json_integer_value(number) != (json_int_t)r->peers->n)
         zn_diagnostics_add(r->diags, 0, 0, 0,
-                     "info.num_replicas: %" JSON_INTEGER_FORMAT
-                     ", but the list has %zu; the list is used, correct the number",
-                     json_integer_value(number), r->peers->n);
+                           "info.num_replicas: %" JSON_INTEGER_FORMAT
+                           ", but the list has %zu; the list is used, correct the number",
+                           json_integer_value(number), r->peers->n);
 }
 
 int zn_peers_json(const char *text, size_t text_bytes, struct zn_diagnostics *diags, json_t **root)
@@ -359,11 +384,12 @@ int zn_peers_json(const char *text, size_t text_bytes, struct zn_diagnostics *di
     for (size_t i = skipped; i < text_bytes; i++)
         is_empty = is_empty && isspace((unsigned char)text[i]);
     zn_diagnostics_add(diags, ZMQNET_ECONFIG, e.line, e.column > 0 ? e.column : 1, "%s",
-                 is_empty ? "the file is empty; write {\"replicas\": [...]}" : e.text);
+                       is_empty ? "the file is empty; write {\"replicas\": [...]}" : e.text);
     return ZMQNET_ECONFIG;
 }
 
-int zn_peers_read(const char *text, size_t text_bytes, zmqnet_peers *peers, struct zn_diagnostics *diags)
+int zn_peers_read(const char *text, size_t text_bytes, zmqnet_peers *peers,
+                  struct zn_diagnostics *diags)
 {
     json_t *root;
     int rc = zn_peers_json(text, text_bytes, diags, &root);

@@ -7,11 +7,16 @@
 #include "config/diagnostics.h"
 #include "zmqnet.h"
 
-/* The JSON value of a peers file, to be freed with json_decref(). Returns 0, ZMQNET_ECONFIG, ZMQNET_ENOMEM. */
+/* The JSON value of a peers file, to be freed with json_decref(). Returns 0, ZMQNET_ECONFIG,
+ * ZMQNET_ENOMEM. */
 int zn_peers_json(const char *text, size_t text_bytes, struct zn_diagnostics *diags, json_t **root);
 
-/* The values of a peers file into `peers`, which is all zero. Errors go to `diags`. Returns 0, ZMQNET_ECONFIG (`peers` is of
- * no use then), ZMQNET_ENOMEM. */
-int zn_peers_read(const char *text, size_t text_bytes, zmqnet_peers *peers, struct zn_diagnostics *diags);
+/* The values of a peers file into `peers`, which is all zero. Errors go to `diags`. Returns 0,
+ * ZMQNET_ECONFIG (`peers` is of no use then), ZMQNET_ENOMEM. */
+int zn_peers_read(const char *text, size_t text_bytes, zmqnet_peers *peers,
+                  struct zn_diagnostics *diags);
+
+/* Is this a valid name for a replica, a client or a mesh? */
+bool zn_name_valid(const char *name);
 
 #endif

@@ -1,29 +1,23 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The peers file in memory: reading, looking up, reference counting.
- *
- * peers_read.c reads and checks the values; this file adds endpoints and hashes. The result never
- * changes, so any thread may read it.
+ * The peers file in memory: derived fields, lookups, reference counting. It is immutable once
+ * complete, so any thread may read it.
  */
 #include "config/peers.h"
 
 #include <assert.h>
-#include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/le64.h"
-#include "config/diagnostics.h"
-#include "config/parse.h"
-#include "os/file.h"
 
 /* ---- hashes, as docs/wire.md has them ---- */
 
 #define HASH_START 14695981039346656037u
 
-/* A zero in the text is written as %c. */
+/* FNV-1a over the formatted text. Write a NUL with %c. */
 __attribute__((format(printf, 2, 3))) static uint64_t hash_text(uint64_t h, const char *format, ...)
 {
     char text[ZN_NAME_MAX + ZN_HOST_MAX + 16];
@@ -46,7 +40,7 @@ static void keys_text(const struct zn_keys *keys, char text[ZMQNET_KEYS_MAX][ZMQ
     }
 }
 
-/* The end of the line of an owner. */
+/* Hashes the keys of an owner, and ends its line. */
 static uint64_t hash_keys(uint64_t h, const struct zn_keys *keys)
 {
     char text[ZMQNET_KEYS_MAX][ZMQNET_KEY_TEXT_MAX];
@@ -70,9 +64,10 @@ static uint64_t hash_replica(uint64_t h, const struct zn_replica *replica)
 /* The indices of n owners by name, because the order in the file makes no difference. */
 static void sort(const zmqnet_peers *peers, size_t first, size_t n, uint8_t *sorted)
 {
-    for (size_t i = 0, k; i < n; i++) {
+    for (size_t i = 0; i < n; i++) {
         const char *name = zn_peers_at(peers, first + i)->name;
-        for (k = i; k > 0; k--) {
+        size_t k = i;
+        for (; k > 0; k--) {
             if (strcmp(zn_peers_at(peers, first + sorted[k - 1])->name, name) < 0)
                 break;
             sorted[k] = sorted[k - 1];
@@ -107,7 +102,7 @@ static void hash_all(zmqnet_peers *peers)
     peers->hash = hash;
 }
 
-/* ---- making ---- */
+/* ---- construction ---- */
 
 static void point_to_texts(struct zn_replica *r)
 {
@@ -116,21 +111,9 @@ static void point_to_texts(struct zn_replica *r)
     r->shown.endpoint = r->endpoint;
 }
 
-static int parse(const char *text, size_t n, zmqnet_peers **out, struct zn_diagnostics *diags)
+void zn_peers_complete(zmqnet_peers *peers)
 {
-    if (n > ZN_PEERS_FILE_MAX) {
-        zn_diagnostics_add(diags, ZMQNET_ECONFIG, 0, 0, "more than %u bytes; shorten the text",
-                     ZN_PEERS_FILE_MAX);
-        return ZMQNET_ECONFIG;
-    }
-    zmqnet_peers *peers = calloc(1, sizeof *peers);
-    if (!peers)
-        return ZMQNET_ENOMEM;
-    int rc = zn_peers_read(text, n, peers, diags);
-    if (rc != 0) {
-        free(peers);
-        return rc;
-    }
+    assert(peers->n >= 1 && peers->n <= ZN_REPLICAS_MAX);
     atomic_init(&peers->refs, 1);
     peers->members_n = peers->n;
     for (struct zn_replica *r = peers->replicas; r < peers->replicas + peers->n; r++) {
@@ -140,13 +123,13 @@ static int parse(const char *text, size_t n, zmqnet_peers **out, struct zn_diagn
         point_to_texts(r);
     }
     hash_all(peers);
-    *out = peers;
-    return 0;
 }
 
 static void place(zmqnet_peers *placed, size_t to, const struct zn_replica *replica)
 {
-    placed->n = to < placed->n ? placed->n : to + 1;
+    assert(to < ZN_REPLICAS_MAX);
+    if (placed->n <= to)
+        placed->n = to + 1;
     placed->replicas[to] = *replica;
     point_to_texts(&placed->replicas[to]);
 }
@@ -157,7 +140,7 @@ const zmqnet_peers *zn_peers_place(const zmqnet_peers *file, const zmqnet_peers 
     zmqnet_peers *placed = malloc(sizeof *placed);
     if (!placed)
         return NULL;
-    /* Without the references, which other threads count. */
+    /* Skips the reference count, which other threads may be changing. */
     memcpy(&placed->refs + 1, &file->refs + 1, sizeof *placed - sizeof placed->refs);
     atomic_init(&placed->refs, 1);
     memset(placed->replicas, 0, sizeof placed->replicas);
@@ -176,84 +159,7 @@ const zmqnet_peers *zn_peers_place(const zmqnet_peers *file, const zmqnet_peers 
     return placed;
 }
 
-/* ---- the file ---- */
-
-int zn_peers_text(const char *path, char **text, size_t *text_bytes, struct stat *file,
-                  struct zn_diagnostics *diags)
-{
-    *text = malloc(ZN_PEERS_FILE_MAX + 1);
-    if (!*text)
-        return ZMQNET_ENOMEM;
-    int error = zn_file_read(path, 0, *text, ZN_PEERS_FILE_MAX + 1, text_bytes, file);
-    const char *remedy = "check the file and its file system";
-    if (error == 0) {
-        /* After a large block was freed, glibc takes the tables of core from the heap and clears them, and the replica
-         * needs twice the memory. */
-        char *fits = realloc(*text, *text_bytes + 1);
-        *text = fits ? fits : *text;
-        return fits ? 0 : ZMQNET_ENOMEM;
-    }
-    if (error == ENOENT || error == ENOTDIR)
-        remedy = "create it, or give the path of a peers file";
-    if (error == EACCES || error == EPERM)
-        remedy = "make it readable for this user";
-    if (error == EISDIR || error == EFBIG)
-        remedy = "give the path of a peers file";
-    zn_diagnostics_add(diags, ZMQNET_ECONFIG, 0, 0, "%s; %s", strerror(error), remedy);
-    return ZMQNET_ECONFIG;
-}
-
-static int load(const char *path, zmqnet_peers **peers, struct zn_diagnostics *diags)
-{
-    struct stat file;
-    char *text, fault[ZN_FILE_FAULT_MAX];
-    size_t n;
-    int rc = zn_peers_text(path, &text, &n, &file, diags);
-    if (rc == 0)
-        rc = parse(text, n, peers, diags);
-    free(text);
-    /* Without keys nothing in the file is trusted. */
-    if (rc != 0 || (*peers)->security == ZMQNET_SECURITY_NONE ||
-        !zn_file_fault(&file, path, ZN_FILE_SETTINGS, fault))
-        return rc;
-    zmqnet_peers_free(peers);
-    zn_diagnostics_add(diags, ZMQNET_ECONFIG, 0, 0, "%s", fault);
-    return ZMQNET_ECONFIG;
-}
-
-/* ---- public ---- */
-
-/* The end of both functions that read. */
-static int report(struct zn_diagnostics *found, int rc, size_t *diags_n)
-{
-    if (rc != 0 && found->errors_n == 0)
-        zn_diagnostics_add(found, rc, 0, 0, "%s", zmqnet_error_text(rc));
-    if (diags_n)
-        *diags_n = found->n;
-    return rc;
-}
-
-int zmqnet_peers_parse(const char *text, size_t text_bytes, zmqnet_peers **peers,
-                       struct zmqnet_diag *diags, size_t diags_max, size_t *diags_n)
-{
-    struct zn_diagnostics found = {.out = diags, .max = diags ? diags_max : 0};
-    if (peers)
-        *peers = NULL;
-    if (!text || !peers)
-        return report(&found, ZMQNET_EINVAL, diags_n);
-    return report(&found, parse(text, text_bytes, peers, &found), diags_n);
-}
-
-int zmqnet_peers_load(const char *path, zmqnet_peers **peers, struct zmqnet_diag *diags,
-                      size_t diags_max, size_t *diags_n)
-{
-    struct zn_diagnostics found = {.out = diags, .max = diags ? diags_max : 0, .path = path};
-    if (peers)
-        *peers = NULL;
-    if (!path || !peers)
-        return report(&found, ZMQNET_EINVAL, diags_n);
-    return report(&found, load(path, peers, &found), diags_n);
-}
+/* ---- replicas ---- */
 
 uint64_t zmqnet_peers_hash(const zmqnet_peers *peers) { return peers->hash; }
 

@@ -1,6 +1,13 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * The peers file in memory; zmqnet.h calls this type zmqnet_peers. Immutable and reference-counted.
+ *
+ * Each file of config/ calls only files further down; `make tidy` enforces the order.
+ *
+ *   load.c         from a path or a text to a zmqnet_peers
+ *   parse.c        parses and validates the JSON
+ *   peers.c        derived fields, lookups, reference counting
+ *   diagnostics.c  collects errors and warnings
  */
 #ifndef ZN_CONFIG_PEERS_H
 #define ZN_CONFIG_PEERS_H
@@ -29,7 +36,7 @@ struct zn_owner {
 };
 
 struct zn_replica {
-    struct zmqnet_replica shown; /* to the user; its strings are those below */
+    struct zmqnet_replica shown; /* the public view; its strings point to the fields below */
     struct zn_owner owner;
     char host[ZN_HOST_MAX + 1], endpoint[ZN_ENDPOINT_MAX + 1];
 };
@@ -37,12 +44,12 @@ struct zn_replica {
 /* The other side of a connection, as far as a key proves its name. */
 enum zn_proof {
     ZN_PROOF_NONE,    /* the mesh has no keys */
-    ZN_PROOF_MISSING, /* no key, in a mesh that moves to keys */
+    ZN_PROOF_MISSING, /* no key, during a migration to keys */
     ZN_PROOF_REPLICA,
     ZN_PROOF_CLIENT,
 };
 
-/* Of an address that other machines may have too. */
+/* Marks an owner whose address other machines may have too. */
 #define ZN_OWNER_LOCAL (1ull << 63)
 
 struct zn_principal {
@@ -58,7 +65,8 @@ struct zmqnet_peers {
     size_t n;             /* 1..ZN_REPLICAS_MAX; after zn_peers_place() some of these may be free */
     size_t members_n;     /* replicas of the file; n for a file as read */
     struct zn_set guests; /* other replicas, to which connections are kept: zn_peers_place() */
-    /* FNV-1a 64 (wire.md): over all that is read of the file, and over the names of the replicas alone. */
+    /* FNV-1a 64 (wire.md): over all that is read of the file, and over the names of the replicas
+     * alone. */
     uint64_t hash, names_hash;
     uint8_t sorted[ZN_REPLICAS_MAX];             /* members_n indices, by name in byte order */
     struct zn_replica replicas[ZN_REPLICAS_MAX]; /* in the file's order; a free one has no name */
@@ -70,18 +78,14 @@ struct zmqnet_peers {
     struct zn_owner clients[ZN_KEYED_CLIENTS_MAX];
 };
 
-struct stat;
-struct zn_diagnostics;
-
-/* Reads a peers file. The caller frees *text, also after an error. Returns 0, ZMQNET_ECONFIG, ZMQNET_ENOMEM. */
-int zn_peers_text(const char *path, char **text, size_t *text_bytes, struct stat *file,
-                  struct zn_diagnostics *diags);
+/* Derives endpoints, name order and hashes from the parsed values, and sets one reference. */
+void zn_peers_complete(zmqnet_peers *peers);
 
 /* Add a reference. */
 const zmqnet_peers *zn_peers_ref(const zmqnet_peers *peers);
-/* The same peers file with the replica i at the index slots[i]. A running node gives each replica an
- * index that stays. Behind the indices of the file, `slots` has those of `guests` (may be NULL); a guest that is in the file
- * gets the same. NULL: out of memory. */
+/* Copies the file with replica i at index slots[i], since a running node keeps indices stable.
+ * After the file's entries, `slots` has those of `guests` (may be NULL); a guest that is also in
+ * the file has the same slot in both. NULL: out of memory. */
 const zmqnet_peers *zn_peers_place(const zmqnet_peers *file, const zmqnet_peers *guests,
                                    const uint8_t *slots);
 void zn_peers_drop(const zmqnet_peers **peers);
@@ -89,11 +93,9 @@ void zn_peers_drop(const zmqnet_peers **peers);
 /* The i-th owner, replicas first and then clients; NULL: there is none. */
 const struct zn_owner *zn_peers_at(const zmqnet_peers *peers, size_t i);
 bool zn_keys_have(const struct zn_keys *keys, const uint8_t key[ZN_KEY_BYTES]);
-/* Finds the owner of a public key; NULL: of a connection without a key. False: the peers file does not have the key,
- * or requires a key. */
+/* Finds the owner of a public key; NULL: of a connection without a key. False: the peers file does
+ * not have the key, or requires a key. */
 bool zn_peers_owner(const zmqnet_peers *peers, const uint8_t key[ZN_KEY_BYTES],
                     struct zn_principal *owner);
-/* Of a replica, a client or a mesh. */
-bool zn_name_valid(const char *name);
 
 #endif

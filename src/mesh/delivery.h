@@ -21,7 +21,7 @@ struct zn_sending {
     enum zn_delivery_state state;
     enum zmqnet_cause cause;
     uint16_t sends;    /* how often the request was sent */
-    uint16_t refusals; /* how many of these copies were refused before the handler ran */
+    uint16_t refusals; /* how many of these attempts were refused before the handler ran */
     uint16_t rerun;    /* client only: how often the handler refused temporarily */
     bool not_run;      /* refused before the handler ran: ask again soon */
     bool unfit;        /* client only: the replica said that it cannot coordinate the call */

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: MIT */
-/* The slots of connections: begin, send and end, for replicas, clients and strangers alike. */
+/* The life cycle, role and memory of a connection, whoever is on the other side. */
+#include "transport/connection.h"
+
 #include <assert.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -8,41 +10,43 @@
 
 #include "os/poller.h"
 #include "os/socket.h"
+#include "transport/chunks.h"
 #include "transport/internal.h"
+#include "transport/output.h"
 
 static_assert(ZN_CONNECTION_BITS + ZN_ENVELOPE_BITS == 64, "a return address is full");
 static_assert(ZN_CLIENTS_MAX + ZN_UNAUTHENTICATED_MAX + ZN_REPLICA_CONNS_MAX < 1 << ZN_SLOT_BITS,
               "slots fit");
 
-/* ---- paths that lose large packets ---- */
+/* ---- path MTU black holes ---- */
 
-#define SAMPLE_US (100 * ZN_MS) /* between looks at a connection */
 #define HEARD_MS 1000u
-#define FAR_US 100000u /* a longer round trip leaves time for one repeat less */
+#define FAR_US 100000u /* a longer round trip leaves time for one retransmission less */
 
 uint64_t *zn_conn_find_black_hole(struct zn_transport *t, const union zn_address *to)
 {
     uint64_t owner = zn_address_owner(to);
-    uint64_t *end = t->black_holes + ZN_SMALL_PATHS_MAX, *at = t->black_holes;
-    while (at < end && *at != owner)
-        at++;
-    return at < end ? at : NULL;
+    for (size_t i = 0; i < ZN_SMALL_PATHS_MAX; i++)
+        if (t->black_holes[i] == owner)
+            return &t->black_holes[i];
+    return NULL;
 }
 
-/* A tunnel or firewall may drop large packets without a word (a black hole of path MTU discovery, RFC 2923). TCP then
- * repeats the first large segment for ever, while small ones arrive, or at least the other side is heard. A line that is
- * cut looks the same if nothing small was on the way: then the next dial shows whether anything arrives. Returns
- * whether this connection is such a case, and remembers the path. `ends`: the connection is given up anyway. */
-static bool detect_black_hole(struct zn_transport *t, const struct zn_conn *c, bool ends)
+/* A tunnel or firewall may silently drop large packets (a path MTU black hole, RFC 2923). TCP then
+ * retransmits the first large segment forever, while small ones arrive, or at least the other side
+ * is heard. A partition looks the same if nothing small was in flight: the next dial then shows
+ * whether anything arrives. Returns whether this connection is affected, and remembers the path.
+ * `closing`: the connection is being closed anyway. */
+static bool detect_black_hole(struct zn_transport *t, const struct zn_conn *c, bool closing)
 {
     const struct zn_tcp_info info = zn_socket_info(c->fd);
     uint32_t retransmits = info.retransmits + (info.rtt_us > FAR_US);
-    if (retransmits < (ends ? 2u : 3u))
+    if (retransmits < (closing ? 2u : 3u))
         return false;
     uint64_t small_bytes = (uint64_t)info.unacked_segments * ZN_SMALL_SEGMENT_BYTES;
     bool large = zn_socket_unacked_bytes(c->fd) > info.unsent_bytes + small_bytes;
     bool heard = info.last_data_ms < HEARD_MS || info.last_ack_ms < HEARD_MS;
-    bool dials_again = ends && c->peer >= 0;
+    bool dials_again = closing && c->peer >= 0;
     if (info.sacked_segments == 0 && !(large && (heard || dials_again)))
         return false;
     uint64_t owner = zn_address_owner(&c->address);
@@ -53,17 +57,16 @@ static bool detect_black_hole(struct zn_transport *t, const struct zn_conn *c, b
     return true;
 }
 
-/* The large segments stay lost, so the connection has to be replaced. The other side hears of it at once. */
-static void reset_if_black_hole(struct zn_transport *t, struct zn_conn *c)
+/* The large segments stay lost, so the connection must be replaced. RST tells the peer at once. */
+void zn_conn_check_black_hole(struct zn_transport *t, struct zn_conn *c)
 {
-    c->sampled_us = t->now_us;
     if (!detect_black_hole(t, c, false))
         return;
     zn_socket_reset_on_close(c->fd);
     zn_socket_shutdown(c->fd, SHUT_RDWR);
 }
 
-/* ---- begin and end ---- */
+/* ---- open and close ---- */
 
 void zn_conn_options(int fd)
 {
@@ -109,7 +112,7 @@ static uint32_t slot_alloc(struct zn_transport *t)
 }
 
 struct zn_conn *zn_conn_open(struct zn_transport *t, int fd, int peer,
-                              const union zn_address *address, const uint8_t *key)
+                             const union zn_address *address)
 {
     uint32_t slot = slot_alloc(t);
     if (slot == ZN_LIST_NONE) {
@@ -118,6 +121,7 @@ struct zn_conn *zn_conn_open(struct zn_transport *t, int fd, int peer,
     }
     bool dialled = peer >= 0;
     struct zn_conn *c = &t->conns[slot];
+    assert(c->state == ZN_CONN_FREE);
     uint64_t generation = (c->number >> ZN_SLOT_BITS) + 1;
     if (generation >> (ZN_CONNECTION_BITS - ZN_SLOT_BITS))
         generation = 1;
@@ -133,9 +137,9 @@ struct zn_conn *zn_conn_open(struct zn_transport *t, int fd, int peer,
     };
     c->output.small = !dialled && zn_conn_find_black_hole(t, address);
     zn_conn_set_role(t, c, dialled ? ZN_ROLE_REPLICA : ZN_ROLE_UNAUTHENTICATED);
-    zn_security_begin(t, c, key);
     zn_timer_init(&c->timer, slot);
-    zn_timer_set(&t->timers, &c->timer, t->now_us + (dialled ? ZN_CONNECT_US : ZN_HANDSHAKE_US));
+    uint64_t timeout_us = dialled ? ZN_CONNECT_US : ZN_HANDSHAKE_US;
+    zn_timer_set(&t->timers, &c->timer, t->now_us + timeout_us);
 
     struct epoll_event event = {.events = dialled ? EPOLLOUT : EPOLLIN, .data.u64 = slot};
     c->events = event.events;
@@ -158,6 +162,7 @@ void zn_conn_clear_readable(struct zn_transport *t, struct zn_conn *c)
 
 void zn_conn_close(struct zn_transport *t, struct zn_conn *c)
 {
+    assert(c->state != ZN_CONN_FREE);
     /* close() is not enough: a child of fork() may hold the connection open. */
     zn_poller_control(t->epoll_fd, EPOLL_CTL_DEL, c->fd, NULL);
     zn_socket_close(c->fd);
@@ -165,7 +170,7 @@ void zn_conn_close(struct zn_transport *t, struct zn_conn *c)
     zn_curve_end(&c->curve);
     free(c->held);
     free(c->envelopes.ring);
-    zn_parts_free(c);
+    zn_chunks_free(&c->chunks);
     zn_output_clear(&c->output);
     zn_conn_set_role(t, c, ZN_ROLE_NONE);
     zn_conn_clear_readable(t, c);
@@ -176,11 +181,7 @@ void zn_conn_close(struct zn_transport *t, struct zn_conn *c)
 void zn_conn_lost(struct zn_transport *t, struct zn_conn *c)
 {
     bool open = c->state == ZN_CONN_OPEN;
-    if (c->peer >= 0 && zn_conn_is_new(c)) {
-        bool connected = c->state == ZN_CONN_HANDSHAKE;
-        zn_dialer_lost(t, c, connected ? zn_security_cause(c) : ZMQNET_CAUSE_TIMEOUT);
-        return;
-    }
+    assert(!zn_conn_is_dial_attempt(c));
     (void)detect_black_hole(t, c, true);
     zn_conn_close(t, c);
     if (open)
@@ -194,22 +195,24 @@ void zn_conn_linger(struct zn_transport *t, struct zn_conn *c, bool silent)
     c->silent = silent;
     free(c->held);
     c->held = NULL;
-    c->held_bytes = c->held_capacity = 0;
-    zn_parts_free(c);
+    c->held_bytes = 0;
+    c->held_capacity = 0;
+    zn_chunks_free(&c->chunks);
     if (silent)
         zn_output_clear(&c->output);
     zn_timer_set(&t->timers, &c->timer, t->now_us + ZN_CONN_LINGER_US);
     zn_conn_dirty(t, c);
 }
 
-/* The other side shows that it is alive, by a part of a long message or a sign that it reads one. */
+/* A sign of life: the other side is sending a long message, or reading one. */
 static void emit_progress(struct zn_transport *t, const struct zn_conn *c)
 {
     if (c->role == ZN_ROLE_REPLICA && c->state == ZN_CONN_OPEN)
         zn_sink_emit(t, (struct zn_event){.type = ZN_EV_PROGRESS, .connection = c->number});
 }
 
-/* A proxy may have taken a long message from the sender at once, and the sender hears nothing until we have read it. */
+/* A proxy may have buffered the whole message, so that without our PINGs the sender would see no
+ * progress until we have read it all. */
 void zn_conn_report_progress(struct zn_transport *t, struct zn_conn *c)
 {
     if (c->state == ZN_CONN_OPEN && t->now_us - c->pinged_us >= ZN_PING_US) {
@@ -224,35 +227,32 @@ void zn_conn_refused(struct zn_transport *t, const struct zn_conn *c, enum zn_re
 {
     char text[ZN_ADDRESS_TEXT_MAX];
     zn_sink_emit(t, (struct zn_event){.type = ZN_EV_COUNT,
-                                 .counter = zn_counter_of(why),
-                                 .address = zn_address_text(&c->address, text)});
+                                      .counter = zn_counter_of(why),
+                                      .address = zn_address_text(&c->address, text)});
 }
 
 /* ---- memory ---- */
 
 bool zn_conn_charge(struct zn_transport *t, struct zn_conn *c)
 {
-    size_t bytes = c->held_capacity + c->output.memory + (c->envelopes.ring ? ZN_ENVELOPES_BYTES : 0);
+    size_t bytes =
+        c->held_capacity + c->output.memory + (c->envelopes.ring ? ZN_ENVELOPES_BYTES : 0);
     if (c->role == ZN_ROLE_NONE || c->role == ZN_ROLE_REPLICA)
         bytes = 0;
+    assert(t->client_bytes >= c->charged);
     t->client_bytes += bytes - c->charged;
     c->charged = bytes;
     return t->client_bytes <= ZN_CLIENT_BYTES_MAX || bytes <= ZN_CLIENT_QUOTA_BYTES;
 }
 
-/* ---- events and sending ---- */
-
-/* Tells epoll what the connection waits for. */
-static void watch(struct zn_transport *t, struct zn_conn *c)
+struct zn_chunks *zn_conn_chunks(struct zn_conn *c)
 {
-    bool waits = c->chunks ? zn_parts_want_room(c) : c->output.waiting > 0;
-    bool unread = c->role != ZN_ROLE_REPLICA && c->output.waiting > ZN_UNREAD_BYTES_MAX;
-    struct epoll_event event = {.data.u64 = zn_conn_slot(c->number)};
-    event.events = (waits ? EPOLLOUT : 0u) | (unread && c->state == ZN_CONN_OPEN ? 0u : EPOLLIN);
-    if (event.events != c->events)
-        zn_poller_control(t->epoll_fd, EPOLL_CTL_MOD, c->fd, &event);
-    c->events = event.events;
+    if (!c->chunks)
+        c->chunks = zn_chunks_new();
+    return c->chunks;
 }
+
+/* ---- output ---- */
 
 void zn_conn_abort(struct zn_conn *c)
 {
@@ -264,15 +264,17 @@ void zn_conn_dirty(struct zn_transport *t, struct zn_conn *c)
 {
     if (c->role != ZN_ROLE_REPLICA)
         zn_conn_charge(t, c);
-    if (!c->dirty)
-        t->dirty[t->dirty_n++] = zn_conn_slot(c->number);
+    if (c->dirty)
+        return;
+    assert(t->dirty_n < t->slots_max);
+    t->dirty[t->dirty_n++] = zn_conn_slot(c->number);
     c->dirty = true;
 }
 
 void zn_conn_answer(struct zn_transport *t, struct zn_conn *c)
 {
     uint8_t *out = zn_output_reserve(&c->output, t->input.bytes);
-    if (!out) { /* the other side would wait for the answer, or miss its number */
+    if (!out) { /* the other side would wait for the answer, or see a gap in the nonces */
         zn_conn_abort(c);
         return;
     }
@@ -280,17 +282,4 @@ void zn_conn_answer(struct zn_transport *t, struct zn_conn *c)
     zn_output_add(&c->output, t->input.bytes);
     zn_conn_dirty(t, c);
     emit_progress(t, c); /* a PING says that a long frame is arriving */
-}
-
-void zn_send_flush(struct zn_transport *t, struct zn_conn *c)
-{
-    if (t->now_us - c->sampled_us >= SAMPLE_US && c->state == ZN_CONN_OPEN)
-        reset_if_black_hole(t, c);
-    /* epoll will report a broken connection. */
-    if (!(c->chunks ? zn_parts_send(t, c) : zn_output_send(&c->output, c->fd)))
-        zn_output_clear(&c->output);
-    if (c->state == ZN_CONN_LINGERING && !c->silent && c->output.waiting == 0)
-        zn_socket_shutdown(c->fd, SHUT_WR);
-    zn_conn_charge(t, c);
-    watch(t, c);
 }

@@ -4,9 +4,13 @@
  * turn, without a long wait for a silent address. The first open connection wins. If all addresses
  * fail, the next round waits for the back-off.
  *
- * While nothing answers at all, the line may be cut, and the next SYN of the kernel may be seconds away when the line heals.
- * So the addresses are tried again and again, twice a second, while the earlier tries go on: the peer may be far away.
+ * While nothing answers at all there may be a partition, and when it heals the kernel's next SYN
+ * may be seconds away. So the addresses are retried twice a second. Earlier attempts continue
+ * meanwhile, since the peer may be far away.
  */
+#include "transport/dialer.h"
+
+#include <assert.h>
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -15,10 +19,12 @@
 
 #include "os/poller.h"
 #include "os/socket.h"
+#include "transport/connection.h"
 #include "transport/internal.h"
+#include "transport/security.h"
 
-#define STEADY_US ZN_SECOND         /* a shorter connection may be lost again at once */
-#define SHORT_LAST_US (200 * ZN_MS) /* longest wait then, or a call would fail over late */
+#define STEADY_US ZN_SECOND         /* a connection that lasted less may be flapping */
+#define SHORT_LAST_US (200 * ZN_MS) /* the back-off limit then, or failover would be late */
 #define STALE_US (100 * ZN_MS)      /* a new round replaces a round older than this */
 
 static void arm(struct zn_transport *t, struct zn_dialer *d, uint64_t in_us)
@@ -26,8 +32,8 @@ static void arm(struct zn_transport *t, struct zn_dialer *d, uint64_t in_us)
     zn_timer_set(&t->timers, &d->timer, t->now_us + in_us);
 }
 
-/* Random by a quarter either way, so that two replicas do not always try at the same moment. Without a route nothing is
- * sent, and each try is cheap. */
+/* With 25 % jitter, so that two replicas do not dial in lockstep. Without a route nothing is sent,
+ * so attempts are cheap and may be frequent. */
 static void back_off(struct zn_transport *t, struct zn_dialer *d)
 {
     uint64_t last_us = d->cause == ZMQNET_CAUSE_UNREACHABLE ? SHORT_LAST_US : ZN_BACKOFF_LAST_US;
@@ -35,10 +41,12 @@ static void back_off(struct zn_transport *t, struct zn_dialer *d)
     uint64_t next_us = us ? 2 * us : ZN_BACKOFF_FIRST_US;
     d->backoff_us = next_us < last_us ? next_us : last_us;
     d->state = ZN_DIALER_BACKOFF;
-    arm(t, d, us ? us - us / 4 + zn_rand_below(&t->rand, us / 2) : 0);
+    if (us > 0)
+        us = us - us / 4 + zn_rand_below(&t->rand, us / 2);
+    arm(t, d, us);
 }
 
-/* Ends all unfinished connections to the peer. */
+/* Closes all pending connections to the peer. */
 static void cancel_attempts(struct zn_transport *t, struct zn_dialer *d, int peer)
 {
     for (uint32_t i = 0; d->attempts > 0 && i < t->slots_used; i++) {
@@ -52,9 +60,9 @@ static void cancel_attempts(struct zn_transport *t, struct zn_dialer *d, int pee
 
 static void report_failure(struct zn_transport *t, const struct zn_dialer *d, int peer)
 {
-    zn_sink_emit(t,
-            (struct zn_event){
-                .type = ZN_EV_DIAL_FAILED, .peer = peer, .cause = d->cause, .address = d->address});
+    zn_sink_emit(
+        t, (struct zn_event){
+               .type = ZN_EV_DIAL_FAILED, .peer = peer, .cause = d->cause, .address = d->address});
 }
 
 static void round_failed(struct zn_transport *t, struct zn_dialer *d, int peer)
@@ -85,18 +93,25 @@ static int connect_to(struct zn_transport *t, int peer, const union zn_address *
     zn_conn_options(fd);
     if (zn_conn_find_black_hole(t, to)) /* in both directions */
         zn_socket_option(fd, IPPROTO_TCP, TCP_MAXSEG, ZN_SMALL_SEGMENT_BYTES);
-    if (zn_socket_connect(fd, to) == 0 || errno == EINPROGRESS)
-        return zn_conn_open(t, fd, peer, to, key) ? 0 : EMFILE;
-    int error = errno;
-    zn_socket_close(fd);
-    return error;
+    if (zn_socket_connect(fd, to) != 0 && errno != EINPROGRESS) {
+        int error = errno;
+        zn_socket_close(fd);
+        return error;
+    }
+    struct zn_conn *c = zn_conn_open(t, fd, peer, to);
+    if (!c)
+        return EMFILE;
+    zn_security_begin(t, c, key);
+    return 0;
 }
 
-/* Tries the next address. The round has failed if no address is left and no try is running. A handshake
- * without a key is shorter and would win, so tries with keys have to fail first. */
+/* Tries the next address. The round has failed if none is left and no attempt is pending. A
+ * handshake without a key is shorter and would win the race, so it waits until the attempts with
+ * keys have failed. */
 static void try_next(struct zn_transport *t, struct zn_dialer *d, int peer)
 {
     const uint8_t *key;
+    assert(d->addresses_n > 0);
     while (zn_security_dial_key(t, peer, d->next / d->addresses_n, &key)) {
         int i = d->next % d->addresses_n;
         if (!key && i == 0 && d->next > 0 && d->attempts > 0)
@@ -156,7 +171,7 @@ static void begin_round(struct zn_transport *t, struct zn_dialer *d, int peer)
     }
     d->state = ZN_DIALER_LOOKUP;
     arm(t, d, ZN_LOOKUP_US);
-    /* The look-up of an earlier round may still be running. A new look-up would be no faster. */
+    /* The lookup of an earlier round may still be running. A new lookup would be no faster. */
     if (d->lookup_fd >= 0)
         return;
     d->lookup_fd = zn_lookup_begin(r->host, r->port);
@@ -202,37 +217,16 @@ void zn_dialer_timer(struct zn_transport *t, int peer)
     }
 }
 
-/* ---- a connection on its way ---- */
+/* ---- a pending connection ---- */
 
-bool zn_dialer_connected(struct zn_transport *t, struct zn_conn *c)
+static void attempt_failed(struct zn_transport *t, struct zn_conn *c, enum zmqnet_cause cause)
 {
-    union zn_address here = {0}, there = {0};
-    int error = zn_socket_error(c->fd);
-    if (error == 0 && zn_socket_addresses(c->fd, &here, &there) != 0)
-        return false;
-    /* If the kernel takes client ports from the same range, a connection can reach itself. */
-    if (error != 0 || memcmp(&here, &there, sizeof here) == 0) {
-        zn_dialer_lost(t, c, error != 0 ? cause_of(error) : ZMQNET_CAUSE_REFUSED);
-        return false;
-    }
-    const struct zn_tcp_info info = zn_socket_info(c->fd);
-    c->state = ZN_CONN_HANDSHAKE;
-    t->dialers[c->peer].silent = false;
-    zn_timer_set(&t->timers, &c->timer, t->now_us + ZN_CONNECT_US);
-    bool small = zn_conn_find_black_hole(t, &c->address);
-    zn_sink_emit(t, (struct zn_event){.type = ZN_EV_REACHED,
-                                 .peer = c->peer,
-                                 .rtt_us = info.rtt_us,
-                                 .cause = small ? ZMQNET_CAUSE_LARGE_LOST : ZMQNET_CAUSE_NONE});
-    return true;
-}
-
-void zn_dialer_lost(struct zn_transport *t, struct zn_conn *c, enum zmqnet_cause cause)
-{
+    assert(zn_conn_is_dial_attempt(c));
     struct zn_dialer *d = &t->dialers[c->peer];
     int peer = c->peer;
     d->cause = cause;
     zn_address_text(&c->address, d->address);
+    assert(d->attempts > 0);
     d->attempts--;
     d->silent = d->silent && cause == ZMQNET_CAUSE_TIMEOUT;
     zn_conn_close(t, c);
@@ -246,12 +240,45 @@ void zn_dialer_lost(struct zn_transport *t, struct zn_conn *c, enum zmqnet_cause
     }
 }
 
+bool zn_dialer_connected(struct zn_transport *t, struct zn_conn *c)
+{
+    union zn_address here = {0}, there = {0};
+    int error = zn_socket_error(c->fd);
+    if (error == 0 && zn_socket_addresses(c->fd, &here, &there) != 0)
+        return false;
+    /* With a port in the ephemeral range, TCP's simultaneous open can connect a socket to
+     * itself. */
+    if (error != 0 || memcmp(&here, &there, sizeof here) == 0) {
+        attempt_failed(t, c, error != 0 ? cause_of(error) : ZMQNET_CAUSE_REFUSED);
+        return false;
+    }
+    const struct zn_tcp_info info = zn_socket_info(c->fd);
+    c->state = ZN_CONN_HANDSHAKE;
+    t->dialers[c->peer].silent = false;
+    zn_timer_set(&t->timers, &c->timer, t->now_us + ZN_CONNECT_US);
+    bool small = zn_conn_find_black_hole(t, &c->address);
+    zn_sink_emit(t,
+                 (struct zn_event){.type = ZN_EV_REACHED,
+                                   .peer = c->peer,
+                                   .rtt_us = info.rtt_us,
+                                   .cause = small ? ZMQNET_CAUSE_LARGE_LOST : ZMQNET_CAUSE_NONE});
+    return true;
+}
+
+void zn_dialer_abort(struct zn_transport *t, struct zn_conn *c)
+{
+    bool connected = c->state == ZN_CONN_HANDSHAKE;
+    attempt_failed(t, c, connected ? zn_security_cause(c) : ZMQNET_CAUSE_TIMEOUT);
+}
+
 void zn_dialer_opened(struct zn_transport *t, struct zn_conn *c)
 {
     struct zn_dialer *d = &t->dialers[c->peer];
+    assert(d->attempts > 0);
     d->attempts--;
     zn_transport_undial(t, c->peer);
-    zn_sink_emit(t, (struct zn_event){.type = ZN_EV_DIALLED, .peer = c->peer, .connection = c->number});
+    zn_sink_emit(
+        t, (struct zn_event){.type = ZN_EV_DIALLED, .peer = c->peer, .connection = c->number});
 }
 
 void zn_dialer_relocated(struct zn_transport *t, int peer)
@@ -259,9 +286,10 @@ void zn_dialer_relocated(struct zn_transport *t, int peer)
     struct zn_dialer *d = &t->dialers[peer];
     zn_dialer_end_lookup(t, d);
     cancel_attempts(t, d, peer);
-    d->backoff_us = d->good_us = 0;
+    d->backoff_us = 0;
+    d->good_us = 0;
     if (!t->config.peers->replicas[peer].shown.name)
-        zn_transport_undial(t, peer); /* removed, perhaps during a dial for a large body */
+        zn_transport_undial(t, peer); /* removed from the peers file */
     else if (d->state != ZN_DIALER_IDLE)
         back_off(t, d);
 }

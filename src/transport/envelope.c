@@ -36,9 +36,9 @@ enum zn_refusal zn_envelope_frame(struct zn_envelope *e, const uint8_t *data, si
     return e->rest == 2 && n > 0 ? ZN_REFUSED_NOT : ZN_REFUSED_empty_message;
 }
 
-/* ---- kept envelopes ---- */
+/* ---- stored envelopes ---- */
 
-/* Stands in front of the frames. A record never crosses the end of the ring. */
+/* Precedes the frames. A record never wraps around the end of the ring. */
 struct record {
     uint32_t number, bytes;
 };
@@ -54,8 +54,11 @@ static struct record *record_at(const struct zn_envelopes *all, uint32_t at)
 
 uint32_t zn_envelopes_put(struct zn_envelopes *all, const struct zn_envelope *e)
 {
-    uint32_t need = (uint32_t)(1 + (e->bytes + UNIT - 1) / UNIT), left = UNITS - all->head % UNITS;
-    if (!all->ring && !(all->ring = malloc(ZN_ENVELOPES_BYTES)))
+    uint32_t need = (uint32_t)(1 + (e->bytes + UNIT - 1) / UNIT);
+    uint32_t left = UNITS - all->head % UNITS;
+    if (!all->ring)
+        all->ring = malloc(ZN_ENVELOPES_BYTES);
+    if (!all->ring)
         return ZN_ENVELOPE_NONE;
     if (left < need)
         all->head += left;

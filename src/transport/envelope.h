@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The frames in front of a message's body, up to the first empty frame. A REQ with
- * ZMQ_REQ_CORRELATE sends the number of the request there, a proxy the way back to its client. The
- * answer must repeat these frames.
+ * The frames before a message's body, up to the first empty frame. A REQ with ZMQ_REQ_CORRELATE
+ * sends its request id there, a proxy the route to its client. The answer must echo these frames.
  */
 #ifndef ZN_TRANSPORT_ENVELOPE_H
 #define ZN_TRANSPORT_ENVELOPE_H
@@ -14,7 +13,7 @@
 #include "base/limits.h"
 #include "transport/transport.h"
 
-/* Numbers of envelopes, ZN_ENVELOPE_BITS bits. All other numbers belong to kept envelopes. */
+/* Envelope numbers have ZN_ENVELOPE_BITS bits. All but these two refer to stored envelopes. */
 #define ZN_ENVELOPE_BITS 24
 #define ZN_ENVELOPE_NONE 0u      /* the message has only a body */
 #define ZN_ENVELOPE_DELIMITER 1u /* one empty frame */
@@ -23,7 +22,7 @@
 struct zn_envelope {
     uint16_t bytes; /* used in `data` */
     uint8_t frames; /* in `data`; ZN_ENVELOPE_FRAMES_MAX: too many, or too long */
-    uint8_t rest;   /* the empty frame, and frames behind it, up to 3 */
+    uint8_t rest;   /* the empty frame and those after it; saturates at 3 */
     /* For each frame the length in two bytes, then the frame. */
     uint8_t data[ZN_ENVELOPE_BYTES_MAX + 2 * ZN_ENVELOPE_FRAMES_MAX];
 };
@@ -40,7 +39,7 @@ struct zn_envelopes {
 
 /* Keeps an envelope and returns its number; ZN_ENVELOPE_NONE: out of memory. */
 uint32_t zn_envelopes_put(struct zn_envelopes *all, const struct zn_envelope *e);
-/* The frames as in zn_envelope.data; NULL: forgotten. */
+/* The frames as in zn_envelope.data; NULL: already overwritten. */
 const uint8_t *zn_envelopes_get(const struct zn_envelopes *all, uint32_t number, size_t *bytes);
 
 #endif

@@ -3,16 +3,16 @@
 
 #include "base/limits.h"
 
-#define SPAN_US (5 * ZN_MS)      /* at least, of a measurement of the rate */
-#define PERIOD_US (500 * ZN_MS)  /* the highest rate of two periods counts */
-#define SPARE_BYTES (16u << 10)  /* in flight beyond the window */
-#define COMPETING_US (100 * ZN_MS) /* the round trip is so much too long because of others */
+#define SPAN_US (5 * ZN_MS)        /* the shortest measurement of the rate */
+#define PERIOD_US (500 * ZN_MS)    /* the highest rate of two periods counts */
+#define SPARE_BYTES (16u << 10)    /* in flight beyond the window */
+#define COMPETING_US (100 * ZN_MS) /* so much extra delay indicates a competing flow */
 #define UNPACED_US (10 * ZN_SECOND)
 #define WAIT_MAX_US (10 * ZN_MS)
 
 static uint64_t max(uint64_t a, uint64_t b) { return a > b ? a : b; }
 
-/* The round trip from which on parts may have to wait. */
+/* The round trip above which chunks may be delayed. */
 static uint64_t limit_us(const struct zn_flow *f)
 {
     return f->sample.min_rtt_us * 3 / 2 + ZN_QUEUEING_DELAY_US;
@@ -37,7 +37,7 @@ static void measure(struct zn_flow *f, uint64_t now_us)
     f->span_acked_bytes = f->sample.acked_bytes;
 }
 
-/* If the round trip stays long although we wait, another connection fills the line, and would get all of it. */
+/* If the round trip stays long despite pacing, another flow fills the link, and would starve us. */
 static void detect_competing_flow(struct zn_flow *f, uint64_t now_us)
 {
     if (now_us < f->unpaced_until_us)
@@ -55,22 +55,24 @@ static void detect_competing_flow(struct zn_flow *f, uint64_t now_us)
 
 void zn_flow_update(struct zn_flow *f, uint64_t now_us, const struct zn_flow_sample *sample)
 {
-    if (now_us - f->sampled_us >= ZN_SECOND) /* after a pause the line may be another one */
+    if (now_us - f->sampled_us >= ZN_SECOND) /* after a pause the path may have changed */
         *f = (struct zn_flow){
             .period_us = now_us, .evaluate_us = now_us + ZN_SECOND, .least_rtt_us = UINT64_MAX};
     f->sampled_us = now_us;
     f->sample = *sample;
     measure(f, now_us);
     detect_competing_flow(f, now_us);
-    /* A power of two changes seldom. */
+    /* About a millisecond's worth, as a power of two so that it rarely changes. */
     f->chunk_bytes = ZN_CHUNK_BYTES_MIN;
-    while (f->chunk_bytes < ZN_CHUNK_BYTES_MAX && 2 * f->chunk_bytes <= rate_of(f) * ZN_MS / ZN_SECOND)
+    while (f->chunk_bytes < ZN_CHUNK_BYTES_MAX &&
+           2 * f->chunk_bytes <= rate_of(f) * ZN_MS / ZN_SECOND)
         f->chunk_bytes *= 2;
 }
 
 uint64_t zn_flow_wait_us(struct zn_flow *f, uint64_t now_us)
 {
-    uint64_t rate = rate_of(f), queued = f->sample.queued_bytes + f->chunk_bytes;
+    uint64_t rate = rate_of(f);
+    uint64_t queued = f->sample.queued_bytes + f->chunk_bytes;
     uint64_t window = rate * limit_us(f) / ZN_SECOND + SPARE_BYTES;
     if (rate == 0 || f->sample.rtt_us < limit_us(f) || queued <= window ||
         f->sample.queued_bytes == 0 || now_us < f->unpaced_until_us)

@@ -1,12 +1,17 @@
 /* SPDX-License-Identifier: MIT */
 /* Listening sockets. Errors name the address and the remedy. */
+#include "transport/listener.h"
+
+#include <assert.h>
 #include <errno.h>
 #include <string.h>
 
 #include "base/errors.h"
 #include "os/poller.h"
 #include "os/socket.h"
+#include "transport/connection.h"
 #include "transport/internal.h"
+#include "transport/security.h"
 
 #define BACKLOG 512
 
@@ -31,25 +36,27 @@ static int choose(const struct zn_transport *t, const struct zmqnet_replica *sel
 
 static bool is_loopback(const union zn_address *a)
 {
-    return a->any.sa_family == AF_INET ? ntohl(a->v4.sin_addr.s_addr) >> 24 == IN_LOOPBACKNET
-                                       : IN6_IS_ADDR_LOOPBACK(&a->v6.sin6_addr);
+    if (a->any.sa_family == AF_INET)
+        return ntohl(a->v4.sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
+    return IN6_IS_ADDR_LOOPBACK(&a->v6.sin6_addr);
 }
 
-/* The kernel allows two listeners at 0.0.0.0:3264 and 127.0.0.1:3264 only if both share the port. */
-static void reuse_port(const struct zn_listeners *l, int bucket)
+/* The kernel allows two listeners at 0.0.0.0:3264 and 127.0.0.1:3264 only if both share the
+ * port. */
+static void reuse_port(const struct zn_listeners *l, bool reuse)
 {
     for (int i = 0; i < l->n; i++)
-        zn_socket_option(l->fds[i], SOL_SOCKET, SO_REUSEPORT, bucket);
+        zn_socket_option(l->fds[i], SOL_SOCKET, SO_REUSEPORT, reuse);
 }
 
-/* `share`: the port, with the old listeners of a move. Returns a descriptor, or an errno below 0. */
-static int listen_at(const union zn_address *at, int bucket)
+/* `reuse`: share the port with the old listeners of a rebind. Returns a descriptor, or -errno. */
+static int listen_at(const union zn_address *at, bool reuse)
 {
     int fd = zn_socket_open(at->any.sa_family);
     if (fd < 0)
         return -errno;
     zn_conn_options(fd);
-    zn_socket_option(fd, SOL_SOCKET, SO_REUSEPORT, bucket);
+    zn_socket_option(fd, SOL_SOCKET, SO_REUSEPORT, reuse);
     if (at->any.sa_family == AF_INET6)
         zn_socket_option(fd, IPPROTO_IPV6, IPV6_V6ONLY, 1);
     if (zn_socket_listen(fd, at, BACKLOG) == 0)
@@ -92,7 +99,9 @@ int zn_listener_open(struct zn_transport *t, const struct zmqnet_replica *self,
                      struct zmqnet_diag *diag)
 {
     union zn_address at[ZN_ADDRESSES_MAX + 1];
-    int n = choose(t, self, at), error = 0, bad = 0;
+    int n = choose(t, self, at);
+    int error = 0;
+    int bad = 0;
     if (n == 0)
         return zn_error_set(diag, ZMQNET_EINVAL,
                             "%.80s: not a numeric address; listen at one of this machine, like "
@@ -126,9 +135,10 @@ void zn_listener_change(struct zn_transport *t)
         zn_listener_watch(t, true);
 }
 
-/* The port is shared only here: otherwise a second replica could start at the port of a running one. */
+/* The port is shared only here: otherwise a second replica could start at the port of a running
+ * one. */
 int zn_transport_rebind(struct zn_transport *t, const struct zmqnet_replica *self,
-                      struct zmqnet_diag *diag)
+                        struct zmqnet_diag *diag)
 {
     if (strcmp(self->endpoint, t->config.peers->replicas[t->config.self].endpoint) == 0)
         return 0;
@@ -157,16 +167,19 @@ bool zn_listener_watch(struct zn_transport *t, bool watch)
 
 /* ---- accepting ---- */
 
-/* Closes the oldest stranger of the address with the most strangers. */
+/* Closes the oldest unauthenticated connection of the address that has the most. */
 static void evict_unauthenticated(struct zn_transport *t)
 {
-    uint16_t counts[ZN_QUOTA_BUCKETS] = {0}, most = 0;
+    uint16_t counts[ZN_QUOTA_BUCKETS] = {0};
+    uint16_t most = 0;
     uint32_t slot;
     for (slot = t->unauthenticated.head; slot != ZN_LIST_NONE; slot = t->conns[slot].links.next) {
         uint16_t n = ++counts[t->conns[slot].bucket];
-        most = n > most ? n : most;
+        if (n > most)
+            most = n;
     }
     slot = t->unauthenticated.head;
+    assert(slot != ZN_LIST_NONE);
     while (counts[t->conns[slot].bucket] < most)
         slot = t->conns[slot].links.next;
     struct zn_conn *c = &t->conns[slot];
@@ -198,7 +211,9 @@ void zn_listener_accept(struct zn_transport *t, int i)
         }
         if (t->roles[ZN_ROLE_UNAUTHENTICATED] >= unauthenticated_max(t))
             evict_unauthenticated(t);
-        zn_conn_open(t, fd, -1, &from, NULL);
+        struct zn_conn *c = zn_conn_open(t, fd, -1, &from);
+        if (c)
+            zn_security_begin(t, c, NULL);
     }
 }
 

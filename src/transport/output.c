@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "transport/output.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,11 +11,15 @@
 
 #define SLICES_MAX 64 /* of a sendmsg() */
 
+static size_t min(size_t a, size_t b) { return a < b ? a : b; }
+
 uint8_t *zn_output_reserve(struct zn_output *o, size_t n)
 {
     const struct zn_output_slice *last = o->n > 0 ? &o->slices[o->n - 1] : NULL;
     bool fits = last && last->own && n <= last->blob->bytes - last->to;
-    size_t slices_n = o->n + !fits + 1; /* with the reference */
+    size_t slices_n = o->n + 1; /* with the reference */
+    if (!fits)
+        slices_n++;
     if (slices_n > o->capacity) {
         struct zn_output_slice *slices = realloc(o->slices, 2 * slices_n * sizeof *slices);
         if (!slices)
@@ -24,8 +29,8 @@ uint8_t *zn_output_reserve(struct zn_output *o, size_t n)
     }
     if (!fits) {
         struct zn_blob *blob;
-        if (o->memory > ZN_UNSENT_BYTES_MAX ||
-            zn_blob_make(n > ZN_OUTPUT_BUFFER_BYTES ? n : ZN_OUTPUT_BUFFER_BYTES, &blob) != 0)
+        size_t bytes = n > ZN_OUTPUT_BUFFER_BYTES ? n : ZN_OUTPUT_BUFFER_BYTES;
+        if (o->memory > ZN_UNSENT_BYTES_MAX || zn_blob_make(bytes, &blob) != 0)
             return NULL;
         o->memory += blob->bytes;
         o->slices[o->n++] = (struct zn_output_slice){.blob = blob, .own = true};
@@ -35,6 +40,8 @@ uint8_t *zn_output_reserve(struct zn_output *o, size_t n)
 
 void zn_output_refer(struct zn_output *o, struct zn_blob *blob, size_t from, size_t n)
 {
+    assert(o->n < o->capacity);
+    assert(from + n <= blob->bytes);
     o->slices[o->n++] = (struct zn_output_slice){zn_blob_ref(blob), from, from + n, false};
     o->waiting += n;
 }
@@ -50,19 +57,23 @@ void zn_output_clear(struct zn_output *o)
 static void consume(struct zn_output *o, size_t sent)
 {
     size_t done = 0;
+    assert(sent <= o->waiting);
     o->waiting -= sent;
     for (; done < o->n; done++) {
         struct zn_output_slice *p = &o->slices[done];
-        size_t n = p->to - p->from < sent ? p->to - p->from : sent;
+        size_t n = min(p->to - p->from, sent);
         p->from += n;
         sent -= n;
         if (p->from < p->to)
             break;
         if (p->own && done + 1 == o->n && p->blob->bytes == ZN_OUTPUT_BUFFER_BYTES) {
-            p->from = p->to = 0; /* kept for the next message */
+            /* Keep the buffer for the next message. */
+            p->from = 0;
+            p->to = 0;
             break;
         }
-        o->memory -= p->own ? p->blob->bytes : 0;
+        if (p->own)
+            o->memory -= p->blob->bytes;
         zn_blob_drop(&p->blob);
     }
     o->n -= done;
@@ -78,7 +89,7 @@ bool zn_output_send(struct zn_output *o, int fd)
         size_t most = o->small ? ZN_SMALL_SEGMENT_BYTES : SIZE_MAX;
         for (size_t i = 0; i < o->n && i < SLICES_MAX && asked < most; i++) {
             const struct zn_output_slice *p = &o->slices[i];
-            size_t n = p->to - p->from < most - asked ? p->to - p->from : most - asked;
+            size_t n = min(p->to - p->from, most - asked);
             slices[slices_n++] = (struct iovec){p->blob->data + p->from, n};
             asked += n;
         }

@@ -4,21 +4,30 @@
  * gets complete frames in place. An incomplete frame moves to the memory of its connection, which
  * grows with the received bytes.
  */
+#include "transport/receive.h"
+
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "os/clock.h"
 #include "os/socket.h"
+#include "transport/chunks.h"
+#include "transport/connection.h"
+#include "transport/dialer.h"
+#include "transport/envelope.h"
 #include "transport/internal.h"
+#include "transport/security.h"
 
-/* A refused socket of libzmq connects again only after a silence and a plain close. Our own dialers are
- * told at once. If the reason was a want of room, the other side first gets the answer to its message. */
+/* A refused libzmq socket reconnects only after silence and a plain close. Our own dialers get an
+ * error at once. If there are too many clients, the other side first gets the answer to its
+ * message. */
 static void refuse(struct zn_transport *t, struct zn_conn *c, enum zn_refusal why)
 {
     bool open = c->state == ZN_CONN_OPEN;
     if (c->peer >= 0 && c->state == ZN_CONN_HANDSHAKE) {
-        zn_conn_lost(t, c);
+        zn_dialer_abort(t, c);
         return;
     }
     bool notified = c->state == ZN_CONN_HANDSHAKE && zn_zmtp_refuse(&c->zmtp, &t->input);
@@ -32,10 +41,11 @@ static void refuse(struct zn_transport *t, struct zn_conn *c, enum zn_refusal wh
 
 /* ---- messages ---- */
 
-/* The owner with the most clients loses one, unless `c` would give its own owner as many. */
+/* Evicts a client of the owner that has the most, unless `c` would give its own owner as many. */
 static bool evict_client(struct zn_transport *t, const struct zn_conn *c)
 {
-    uint32_t largest = zn_quota_victim(&t->clients, c->bucket), slot = 0;
+    uint32_t largest = zn_quota_victim(&t->clients, c->bucket);
+    uint32_t slot = 0;
     if (t->clients.held[largest] <= t->clients.held[c->bucket] + 1)
         return false;
     while (t->conns[slot].role != ZN_ROLE_CLIENT || t->conns[slot].bucket != largest)
@@ -45,12 +55,14 @@ static bool evict_client(struct zn_transport *t, const struct zn_conn *c)
     return true;
 }
 
-/* The first valid message makes a stranger a client, if clients_max allows another client. */
+/* The first valid message promotes an unauthenticated connection to a client, within
+ * clients_max. */
 static void message(struct zn_transport *t, struct zn_conn *c, zn_return_address from)
 {
     const struct zn_zmtp_input *in = &t->input;
     bool valid = t->config.sink.message(t->config.sink.arg, from, in->data, in->bytes);
-    if (!valid || !zn_conn_find(t, zn_return_connection(from)) || c->role != ZN_ROLE_UNAUTHENTICATED)
+    if (!valid || !zn_conn_find(t, zn_return_connection(from)) ||
+        c->role != ZN_ROLE_UNAUTHENTICATED)
         return;
     if (t->roles[ZN_ROLE_CLIENT] < t->config.clients_max || evict_client(t, c))
         zn_conn_set_role(t, c, ZN_ROLE_CLIENT);
@@ -72,11 +84,28 @@ static void frame(struct zn_transport *t, struct zn_conn *c)
     uint64_t number = ZN_ENVELOPE_DELIMITER;
     if (!why && e->frames > 0)
         number = zn_envelopes_put(&c->envelopes, e);
-    e->bytes = e->frames = e->rest = 0;
+    e->bytes = 0;
+    e->frames = 0;
+    e->rest = 0;
     if (why)
         zn_conn_refused(t, c, why);
     else
         message(t, c, number << ZN_CONNECTION_BITS | c->number);
+}
+
+int zn_transport_reassemble(struct zn_transport *t, zn_connection from, struct zn_msg *msg,
+                            size_t body_max)
+{
+    struct zn_conn *c = zn_conn_find(t, from);
+    size_t n = zn_blob_bytes(msg->body);
+    if (c && c->is_link && (msg->kind == ZN_PART || msg->body_bytes > n)) {
+        zn_conn_report_progress(t, c);
+        struct zn_chunks *chunks = zn_conn_chunks(c);
+        if (!chunks)
+            return ZMQNET_EFULL;
+        return zn_chunks_reassemble(chunks, msg, body_max);
+    }
+    return n > body_max ? ZMQNET_ETOOBIG : 0;
 }
 
 /* ---- bytes ---- */
@@ -88,7 +117,8 @@ static bool enforce_memory_limit(struct zn_transport *t, struct zn_conn *c)
     while (!zn_conn_charge(t, c)) {
         struct zn_conn *most = c;
         for (uint32_t i = 0; i < t->slots_used; i++)
-            most = t->conns[i].charged > most->charged ? &t->conns[i] : most;
+            if (t->conns[i].charged > most->charged)
+                most = &t->conns[i];
         refuse(t, most, ZN_REFUSED_memory_full);
         if (most == c)
             return false;
@@ -128,13 +158,16 @@ static bool handle(struct zn_transport *t, struct zn_conn *c)
     }
 }
 
-/* Makes room for more of a frame than the n bytes that have come: as much again, and never beyond the end
- * of the frame. False: the connection is refused. */
+/* Grows the buffer of a partial frame to twice the n bytes received, but not beyond the frame's
+ * end. Returns false if the connection is refused. */
 static bool grow_held(struct zn_transport *t, struct zn_conn *c, size_t n)
 {
     size_t capacity = 2 * n > ZN_READ_CLIENT_BYTES ? 2 * n : ZN_READ_CLIENT_BYTES;
-    capacity = capacity < c->wanted ? capacity : c->wanted;
-    uint8_t *held = capacity > c->held_capacity ? realloc(c->held, capacity) : c->held;
+    if (capacity > c->wanted)
+        capacity = c->wanted;
+    uint8_t *held = c->held;
+    if (capacity > c->held_capacity)
+        held = realloc(c->held, capacity);
     if (!held) {
         refuse(t, c, ZN_REFUSED_memory_full);
         return false;
@@ -144,7 +177,7 @@ static bool grow_held(struct zn_transport *t, struct zn_conn *c, size_t n)
     return enforce_memory_limit(t, c);
 }
 
-/* Keeps the rest of t->input. */
+/* Saves the partial frame at the end of t->input. */
 static void hold(struct zn_transport *t, struct zn_conn *c)
 {
     const struct zn_zmtp_input *in = &t->input;
@@ -152,6 +185,7 @@ static void hold(struct zn_transport *t, struct zn_conn *c)
     c->wanted = in->bytes;
     if (n == 0 || !grow_held(t, c, n))
         return;
+    assert(n <= c->held_capacity);
     memcpy(c->held, in->at, n);
     c->held_bytes = n;
 }
@@ -169,14 +203,24 @@ static void run(struct zn_transport *t, struct zn_conn *c, uint8_t *at, size_t n
 static size_t receive(struct zn_transport *t, struct zn_conn *c, uint8_t *at, size_t capacity,
                       size_t *left)
 {
-    capacity = capacity < *left ? capacity : *left;
-    ssize_t n = capacity > 0 ? zn_socket_recv(c->fd, at, capacity) : 0;
-    t->last_read = n > 0 ? c->number : 0;
-    if (n > 0)
+    t->last_read = 0;
+    if (capacity > *left)
+        capacity = *left;
+    if (capacity == 0)
+        return 0;
+    ssize_t n = zn_socket_recv(c->fd, at, capacity);
+    if (n > 0) {
+        t->last_read = c->number;
         *left -= (size_t)n;
-    else if (capacity > 0 && (n == 0 || (errno != EAGAIN && errno != EINTR)))
+        return (size_t)n;
+    }
+    if (n < 0 && (errno == EAGAIN || errno == EINTR))
+        return 0;
+    if (zn_conn_is_dial_attempt(c))
+        zn_dialer_abort(t, c);
+    else
         zn_conn_lost(t, c);
-    return n > 0 ? (size_t)n : 0;
+    return 0;
 }
 
 /* Returns true if the frame is complete and the connection may be read further. */
@@ -196,7 +240,8 @@ static bool receive_held(struct zn_transport *t, struct zn_conn *c, size_t *left
     uint8_t *frame_at = c->held;
     size_t bytes = c->held_bytes;
     c->held = NULL;
-    c->held_bytes = c->held_capacity = 0;
+    c->held_bytes = 0;
+    c->held_capacity = 0;
     run(t, c, frame_at, bytes);
     free(frame_at);
     return zn_conn_find(t, number);
@@ -212,7 +257,7 @@ void zn_receive(struct zn_transport *t, struct zn_conn *c, size_t *left)
         run(t, c, t->buffer, n);
 }
 
-/* ---- clients take turns ---- */
+/* ---- fair queueing of clients ---- */
 
 void zn_receive_later(struct zn_transport *t, struct zn_conn *c)
 {
@@ -225,16 +270,19 @@ void zn_receive_later(struct zn_transport *t, struct zn_conn *c)
     zn_list_append(&r->conns, ZN_CHAIN(t->conns, reading), zn_conn_slot(c->number));
 }
 
-/* Messages of the same length may take a microsecond or a hundred. */
+/* The quantum adapts, since messages of the same length may take a microsecond or a hundred. */
 static size_t next_quantum(size_t quantum, size_t read, uint64_t took_us)
 {
     uint64_t fits = read * ZN_QUANTUM_US / (took_us + 1);
     quantum = fits < quantum ? (size_t)fits : 2 * quantum;
-    quantum = quantum > ZN_QUANTUM_BYTES_MIN ? quantum : ZN_QUANTUM_BYTES_MIN;
-    return quantum < ZN_READ_CLIENT_BYTES ? quantum : ZN_READ_CLIENT_BYTES;
+    if (quantum < ZN_QUANTUM_BYTES_MIN)
+        return ZN_QUANTUM_BYTES_MIN;
+    if (quantum > ZN_READ_CLIENT_BYTES)
+        return ZN_READ_CLIENT_BYTES;
+    return quantum;
 }
 
-/* Reads from the connections of an owner in turn, until the piece is full. Returns what is left of it. */
+/* Reads an owner's connections round-robin until the quantum is used up. Returns what is left. */
 static size_t read_quantum(struct zn_transport *t, struct zn_reader *r, size_t quantum)
 {
     while (quantum > 0 && r->conns.head != ZN_LIST_NONE) {
@@ -242,22 +290,24 @@ static size_t read_quantum(struct zn_transport *t, struct zn_reader *r, size_t q
         zn_connection number = c->number;
         zn_conn_clear_readable(t, c);
         zn_receive(t, c, &quantum);
-        bool reauthorize = c->number == number && c->state != ZN_CONN_FREE;
-        if (quantum == 0 && reauthorize && (c->events & EPOLLIN)) /* else answers wait for the client */
+        bool alive = c->number == number && c->state != ZN_CONN_FREE;
+        if (quantum == 0 && alive && (c->events & EPOLLIN)) /* no EPOLLIN: backpressure */
             zn_receive_later(t, c);
     }
     return quantum;
 }
 
-/* An owner that is alone may fill the turn. Beside others it gets one piece in each turn, and a small one if it has just
- * filled a piece. It waits for the next turn if a replica has said something: the answers leave at the end of the turn. */
+/* A sole owner may use the whole turn. Under contention each gets one quantum per turn. A busy
+ * owner, which has recently used up a quantum, gets a smaller one, and skips a turn if a replica
+ * was read: answers are sent only at the end of the turn. */
 void zn_receive_clients(struct zn_transport *t, uint64_t since_us)
 {
     uint64_t end_us = since_us + ZN_TURN_CLIENTS_US;
     struct zn_chain chain = ZN_CHAIN(t->readers, links);
     bool waits = t->heard && !t->waited;
     t->waited = false;
-    for (t->turn++; t->reading.head != ZN_LIST_NONE && since_us < end_us;) {
+    t->turn++;
+    while (t->reading.head != ZN_LIST_NONE && since_us < end_us) {
         uint32_t bucket = t->reading.head;
         struct zn_reader *r = &t->readers[bucket];
         if (bucket != t->last_bucket)
@@ -269,15 +319,15 @@ void zn_receive_clients(struct zn_transport *t, uint64_t since_us)
         r->turn = t->turn;
         zn_list_remove(&t->reading, chain, bucket);
         zn_list_append(&t->reading, chain, bucket);
-        contended = contended && since_us < r->busy_until_us;
-        if (contended && waits) {
+        bool throttled = contended && since_us < r->busy_until_us;
+        if (throttled && waits) {
             t->waited = true;
             continue;
         }
-        size_t quantum = contended ? r->quantum_bytes / ZN_CONTENDED_DIVISOR : r->quantum_bytes;
+        size_t quantum = throttled ? r->quantum_bytes / ZN_CONTENDED_DIVISOR : r->quantum_bytes;
         bool is_full = read_quantum(t, r, quantum) == 0;
         if (t->reading.head == ZN_LIST_NONE && !is_full)
-            return; /* as most turns: without a look at the clock */
+            return; /* the common case, which need not read the clock */
         uint64_t now_us = zn_clock_us();
         if (is_full) {
             r->quantum_bytes = next_quantum(r->quantum_bytes, quantum, now_us - since_us);

@@ -2,13 +2,16 @@
 /*
  * Which connections use keys, and whose keys may connect.
  *
- * A peer that has keys is dialled with the first of them, and soon after with the second, in case that the
- * peer is changing its key. While the mesh does not require keys, the peer is dialled without a key when all
- * tries with keys have failed. An attacker on the network can make them fail, so only "required" protects.
+ * A peer that has keys is dialled with the first, and soon after with the second, in case it is
+ * rotating its key. While the mesh does not require keys, it is dialled without one when all
+ * attempts with keys have failed. An attacker on the network can force this downgrade, so only
+ * "required" protects.
  */
-#include <assert.h>
-#include <string.h>
+#include "transport/security.h"
 
+#include <assert.h>
+
+#include "transport/connection.h"
 #include "transport/internal.h"
 
 static bool is_keyed(const struct zn_conn *c) { return c->zmtp.mechanism == &zn_mechanism_curve; }
@@ -24,15 +27,17 @@ bool zn_security_dial_key(const struct zn_transport *t, int peer, int option, co
 
 void zn_security_begin(struct zn_transport *t, struct zn_conn *c, const uint8_t *their_key)
 {
-    bool dialer = c->peer >= 0, required = t->config.peers->security == ZMQNET_SECURITY_REQUIRED;
+    bool dialer = c->peer >= 0;
+    bool required = t->config.peers->security == ZMQNET_SECURITY_REQUIRED;
     bool keyed = dialer ? their_key != NULL : t->config.keys != NULL;
     c->zmtp = (struct zn_zmtp){
         .dialer = dialer,
-        .accepted = {keyed ? &zn_mechanism_curve : &zn_mechanism_null,
-                     keyed && !dialer && !required ? &zn_mechanism_null : NULL},
+        .accepted = {keyed ? &zn_mechanism_curve : &zn_mechanism_null},
         .keys = &c->curve,
         .frame_max = t->config.frame_max,
     };
+    if (keyed && !dialer && !required)
+        c->zmtp.accepted[1] = &zn_mechanism_null;
     zn_curve_begin(&c->curve, t->config.keys, their_key);
     zn_zmtp_greet(&c->zmtp, &t->input);
     zn_conn_answer(t, c);
@@ -41,8 +46,8 @@ void zn_security_begin(struct zn_transport *t, struct zn_conn *c, const uint8_t 
 static bool find_owner(const struct zn_transport *t, struct zn_conn *c)
 {
     uint64_t origin = c->principal.origin;
-    bool known =
-        zn_peers_owner(t->config.peers, is_keyed(c) ? c->curve.their_key : NULL, &c->principal);
+    const uint8_t *key = is_keyed(c) ? c->curve.their_key : NULL;
+    bool known = zn_peers_owner(t->config.peers, key, &c->principal);
     if (!is_keyed(c))
         c->principal.owner = zn_address_owner(&c->address);
     c->principal.origin = origin;
@@ -58,19 +63,21 @@ enum zn_refusal zn_security_admit(struct zn_transport *t, struct zn_conn *c)
     /* After the dial began, another peers file may have given the key to somebody else. */
     if (!known || (c->peer >= 0 && (who->proof != ZN_PROOF_REPLICA || who->index != c->peer)))
         return ZN_REFUSED_unknown_key;
-    /* Without room a client stays a stranger, gets the answer to its first message, and is closed. */
+    /* Beyond clients_max a client keeps its role, gets the answer to its first message, and is
+     * closed. */
     c->bucket = zn_quota_bucket(&t->quota_hash, who->owner);
-    /* Half of the replicas' slots stay for pairs and tries: until its HELLO, a further connection counts as a client. */
-    bool capacity = c->peer >= 0 || t->roles[ZN_ROLE_REPLICA] < ZN_REPLICA_CONNS_MAX / 2;
-    if (who->proof == ZN_PROOF_REPLICA && capacity)
+    /* Half of the replica slots are reserved for links and dial attempts. Beyond that, a replica
+     * counts as a client until its HELLO. */
+    bool fits = c->peer >= 0 || t->roles[ZN_ROLE_REPLICA] < ZN_REPLICA_CONNS_MAX / 2;
+    if (who->proof == ZN_PROOF_REPLICA && fits)
         zn_conn_set_role(t, c, ZN_ROLE_REPLICA);
     else if (t->roles[ZN_ROLE_CLIENT] < t->config.clients_max)
         zn_conn_set_role(t, c, ZN_ROLE_CLIENT);
     return ZN_REFUSED_NOT;
 }
 
-/* The listener refuses the first command of the handshake if we have a wrong key for the listener, and
- * the second if the listener does not know ours. */
+/* The listener refuses the first command of the handshake if we have a wrong key for the listener,
+ * and the second if the listener does not know ours. */
 enum zmqnet_cause zn_security_cause(const struct zn_conn *c)
 {
     if (c->zmtp.error == ZN_REFUSED_other_mechanism)
@@ -87,8 +94,7 @@ struct zn_principal zn_transport_principal(const struct zn_transport *t, zn_conn
     return c ? c->principal : nobody;
 }
 
-/* Rights may have changed; the owner must be the same. */
-static bool reauthorize(const struct zn_transport *t, struct zn_conn *c)
+bool zn_security_reauthorize(const struct zn_transport *t, struct zn_conn *c)
 {
     struct zn_principal before = c->principal;
     bool known = find_owner(t, c);
@@ -96,22 +102,4 @@ static bool reauthorize(const struct zn_transport *t, struct zn_conn *c)
         return known;
     return c->principal.proof == before.proof &&
            (before.proof == ZN_PROOF_CLIENT || c->principal.index == before.index);
-}
-
-void zn_transport_update(struct zn_transport *t, const zmqnet_peers *peers,
-                         const struct zn_key_pair *keys)
-{
-    const zmqnet_peers *before = t->config.peers;
-    t->config.peers = peers;
-    t->config.keys = keys;
-    for (int i = 0; i < ZN_REPLICAS_MAX; i++)
-        if (strcmp(before->replicas[i].endpoint, peers->replicas[i].endpoint) != 0)
-            zn_dialer_relocated(t, i);
-    zn_listener_change(t);
-    for (uint32_t i = 0; i < t->slots_used; i++) {
-        struct zn_conn *c = &t->conns[i];
-        c->curve.own = keys; /* a handshake may go on */
-        if (c->state == ZN_CONN_OPEN && !reauthorize(t, c))
-            zn_conn_lost(t, c);
-    }
 }

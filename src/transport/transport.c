@@ -10,8 +10,14 @@
 #include "os/clock.h"
 #include "os/poller.h"
 #include "os/socket.h"
+#include "transport/connection.h"
+#include "transport/dialer.h"
 #include "transport/internal.h"
-#include "wire/codec.h"
+#include "transport/listener.h"
+#include "transport/output.h"
+#include "transport/receive.h"
+#include "transport/security.h"
+#include "transport/send.h"
 
 #define READS_AT_END 16
 
@@ -57,10 +63,10 @@ void zn_transport_close(struct zn_transport **out)
             continue;
         zn_output_send(&c->output, c->fd);
         zn_socket_shutdown(c->fd, SHUT_WR);
-        /* Closing a connection with unread input would make the kernel destroy the last answers. */
-        for (int k = 0; k < READS_AT_END && zn_socket_recv(c->fd, t->buffer, sizeof t->buffer) > 0;
-             k++)
-            ;
+        /* Closing with unread input would send RST, which discards our last answers. */
+        for (int k = 0; k < READS_AT_END; k++)
+            if (zn_socket_recv(c->fd, t->buffer, sizeof t->buffer) <= 0)
+                break;
         zn_conn_close(t, c);
     }
     for (int i = 0; i < ZN_REPLICAS_MAX; i++)
@@ -91,7 +97,8 @@ int zn_transport_open(const struct zn_transport_config *config, struct zn_transp
                       struct zmqnet_diag *diag)
 {
     assert(config->clients_max >= 1 && config->clients_max <= ZN_CLIENTS_MAX);
-    assert(config->unauthenticated_max >= 1 && config->unauthenticated_max <= ZN_UNAUTHENTICATED_MAX);
+    assert(config->unauthenticated_max >= 1 &&
+           config->unauthenticated_max <= ZN_UNAUTHENTICATED_MAX);
     struct zn_transport *t = calloc(1, sizeof *t);
     int rc = t ? tables_open(t, config) : ZMQNET_ENOMEM;
     if (rc != 0) {
@@ -110,6 +117,24 @@ int zn_transport_begin(struct zn_transport *t, int epoll_fd)
 {
     t->epoll_fd = epoll_fd;
     return zn_listener_watch(t, true) ? 0 : ZMQNET_ESYSTEM;
+}
+
+void zn_transport_update(struct zn_transport *t, const zmqnet_peers *peers,
+                         const struct zn_key_pair *keys)
+{
+    const zmqnet_peers *before = t->config.peers;
+    t->config.peers = peers;
+    t->config.keys = keys;
+    for (int i = 0; i < ZN_REPLICAS_MAX; i++)
+        if (strcmp(before->replicas[i].endpoint, peers->replicas[i].endpoint) != 0)
+            zn_dialer_relocated(t, i);
+    zn_listener_change(t);
+    for (uint32_t i = 0; i < t->slots_used; i++) {
+        struct zn_conn *c = &t->conns[i];
+        c->curve.own = keys; /* a handshake may be in progress */
+        if (c->state == ZN_CONN_OPEN && !zn_security_reauthorize(t, c))
+            zn_conn_lost(t, c);
+    }
 }
 
 /* ---- connections ---- */
@@ -134,105 +159,23 @@ void zn_transport_prove(struct zn_transport *t, int peer, zn_connection number, 
         t->dialers[peer].good_us = t->now_us;
 }
 
-/* ---- sending ---- */
-
-static void frame_put(struct zn_conn *c, const uint8_t *data, size_t n)
-{
-    size_t bytes = zn_zmtp_frame_bytes(&c->zmtp, n);
-    uint8_t *out = zn_output_reserve(&c->output, bytes);
-    if (n > 0)
-        memcpy(out + bytes - n, data, n);
-    zn_zmtp_frame_write(&c->zmtp, out, n, ZN_FRAME_MORE);
-    zn_output_add(&c->output, bytes);
-}
-
-bool zn_transport_reserve(struct zn_transport *t, zn_return_address to, size_t bytes_max,
-                          uint8_t **out)
-{
-    struct zn_conn *c = zn_conn_find(t, zn_return_connection(to));
-    uint32_t envelope = (uint32_t)(to >> ZN_CONNECTION_BITS);
-    const uint8_t *frames = NULL, *end;
-    size_t frames_bytes = 0;
-    if (!c)
-        return false;
-    if (envelope > ZN_ENVELOPE_DELIMITER) {
-        frames = zn_envelopes_get(&c->envelopes, envelope, &frames_bytes);
-        if (!frames)
-            return false;
-    }
-    size_t heads =
-        (ZN_ENVELOPE_FRAMES_MAX + 1) * (ZN_FRAME_HEADER_MAX + c->zmtp.mechanism->overhead);
-    bool fits = c->role == ZN_ROLE_REPLICA || zn_conn_charge(t, c);
-    if (!fits || !zn_output_reserve(&c->output, heads + frames_bytes + bytes_max)) {
-        zn_conn_abort(c);
-        return false;
-    }
-
-    for (end = frames + frames_bytes; frames < end;) {
-        uint16_t n;
-        memcpy(&n, frames, sizeof n);
-        frame_put(c, frames + sizeof n, n);
-        frames += sizeof n + n;
-    }
-    if (envelope != ZN_ENVELOPE_NONE || c->delimit)
-        frame_put(c, NULL, 0);
-    c->delimit = false;
-    t->reserved = c;
-    t->reserved_bytes = bytes_max;
-    *out = zn_output_end(&c->output) + zn_zmtp_frame_bytes(&c->zmtp, bytes_max) - bytes_max;
-    return true;
-}
-
-void zn_transport_commit(struct zn_transport *t, size_t bytes)
-{
-    struct zn_conn *c = t->reserved;
-    size_t max = t->reserved_bytes, frame = zn_zmtp_frame_bytes(&c->zmtp, bytes);
-    uint8_t *out = zn_output_end(&c->output);
-    size_t from = zn_zmtp_frame_bytes(&c->zmtp, max) - max;
-    assert(bytes <= max);
-    if (from != frame - bytes) /* the header of a short frame is shorter */
-        memmove(out + frame - bytes, out + from, bytes);
-    zn_zmtp_frame_write(&c->zmtp, out, bytes, 0);
-    zn_output_add(&c->output, frame);
-    zn_conn_dirty(t, c);
-    if (bytes > ZN_CHUNK_BYTES_MAX) /* leaves slowly, if the line is full */
-        zn_parts_of(c);
-    /* The other side can open these while we seal the next ones. Parts wait for the flush: they ask core who awaits
-     * them, and core's actions are being carried out. */
-    if (!c->zmtp.clear && c->output.waiting >= ZN_SEALED_BYTES && c->is_link)
-        (void)!zn_output_send(&c->output, c->fd); /* the flush sees a broken connection */
-    else if (!c->zmtp.clear && c->output.waiting >= ZN_SEALED_BYTES)
-        zn_send_flush(t, c);
-}
-
-bool zn_transport_send(struct zn_transport *t, zn_return_address to, const struct zn_msg *msg)
-{
-    struct zn_conn *c = zn_conn_find(t, to);
-    /* This PONG to a peer that ends says that no more requests will follow: none may be left in the queue. */
-    bool last = msg->kind == ZN_PONG && msg->closing;
-    uint8_t *out;
-    if (c && c->is_link && (last || zn_blob_bytes(msg->body) > ZN_LONG_BYTES))
-        return zn_parts_queue(t, c, msg);
-    if (!zn_transport_reserve(t, to, zn_wire_size_max(msg), &out))
-        return false;
-    zn_transport_commit(t, zn_wire_write(msg, out));
-    return true;
-}
-
 /* ---- the turn ---- */
 
 static void conn_timer(struct zn_transport *t, struct zn_conn *c)
 {
     if (c->state == ZN_CONN_OPEN) {
-        zn_conn_dirty(t, c); /* a part has waited */
+        zn_conn_dirty(t, c); /* the pacing delay is over */
         return;
     }
-    /* A stall of the machine may also stop the peer, so the time of the peer begins again. */
-    if (zn_conn_is_new(c) && c->peer >= 0 && t->now_us - c->timer.at_us > ZN_STALL_US) {
-        zn_timer_set(&t->timers, &c->timer, t->now_us + ZN_CONNECT_US);
+    if (zn_conn_is_dial_attempt(c)) {
+        /* A stall of this machine may have stopped the peer too, so its timeout restarts. */
+        if (t->now_us - c->timer.at_us > ZN_STALL_US)
+            zn_timer_set(&t->timers, &c->timer, t->now_us + ZN_CONNECT_US);
+        else
+            zn_dialer_abort(t, c);
         return;
     }
-    if (c->state == ZN_CONN_HANDSHAKE && c->peer < 0)
+    if (c->state == ZN_CONN_HANDSHAKE)
         zn_conn_refused(t, c, ZN_REFUSED_slow_handshake);
     zn_conn_lost(t, c);
 }
@@ -253,7 +196,9 @@ static void timers_run(struct zn_transport *t)
 static void conn_event(struct zn_transport *t, struct zn_conn *c, uint32_t events)
 {
     /* The event may be about the connection that had the slot before. */
-    if (c->state == ZN_CONN_FREE || (c->state == ZN_CONN_CONNECTING && !zn_dialer_connected(t, c)))
+    if (c->state == ZN_CONN_FREE)
+        return;
+    if (c->state == ZN_CONN_CONNECTING && !zn_dialer_connected(t, c))
         return;
     if (events & EPOLLOUT)
         zn_conn_dirty(t, c);
@@ -273,10 +218,13 @@ bool zn_transport_expect(struct zn_transport *t, struct epoll_event *event)
     const struct zn_conn *c = zn_conn_find(t, t->last_read);
     bool expected =
         t->config.self < 0 && c && c->events == EPOLLIN && t->expected_n < ZN_EXPECTED_MAX;
-    t->expected_n = expected ? t->expected_n + 1 : 0;
-    if (expected)
-        *event = (struct epoll_event){.events = EPOLLIN, .data.u64 = zn_conn_slot(c->number)};
-    return expected;
+    if (!expected) {
+        t->expected_n = 0;
+        return false;
+    }
+    t->expected_n++;
+    *event = (struct epoll_event){.events = EPOLLIN, .data.u64 = zn_conn_slot(c->number)};
+    return true;
 }
 
 void zn_transport_turn(struct zn_transport *t, uint64_t now_us, const struct epoll_event *events,
