@@ -1,20 +1,22 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Retry, dedup, incarnation, low watermark and quorum as src/mesh does them: one client, the coordinator that it
- * asks, the peers that this one asks, and a network that delays, reorders, repeats and loses what
- * it likes. Each inline names the functions of src/mesh that it stands for. Whoever waits may give up
- * whenever it likes, so that no clock is needed; any replica may restart, RESTARTS times in all.
+ * Retry, dedup, incarnation, low watermark and quorum as src/mesh does them: one client, the
+ * coordinator that it asks, the peers that this one asks, and a network that delays, reorders,
+ * duplicates and loses what it likes. Each inline names the functions of src/mesh that it stands
+ * for. Whoever waits may give up whenever it likes, so that no clock is needed; any replica may
+ * restart, RESTARTS times in all.
  *
  * The network is a set: what was sent can arrive at any later time, any number of times, or never.
  * Node 0 is the coordinator, 1..PEERS are its peers. One more replica stands in the peers file and
  * is down from the beginning, so a quorum of all can never be reached.
  *
- * Where this is coarser than the code it allows more: the dedup table gives back any slot that is not
- * needed, not just the oldest; a handler's time may be over at once; a hello of any incarnation, dead ones
- * too, may come at any time; a peer may be called down at any time. Refusals for want of room or of
- * a hello are no step of their own: to the caller they are a loss and a retry. Left out: callers
- * that are forgotten after ZN_ORIGIN_KEEP_US, which no message outlives; messages without an id; a
- * second coordinator, asked only for what the first was never sent, or what is idempotent.
+ * Where this is coarser than the code it allows more: the dedup table gives back any slot that is
+ * not needed, not just the oldest; a handler's time may be over at once; a hello of any
+ * incarnation, dead ones too, may come at any time; a peer may be called down at any time. Refusals
+ * for lack of capacity or of a hello are no step of their own: to the caller they are a loss and a
+ * retry. Left out: callers that are forgotten after ZN_ORIGIN_KEEP_US, which no message outlives;
+ * messages without an id; a second coordinator, asked only for what the first was never sent, or
+ * what is idempotent.
  *
  * IDEMPOTENT: the caller says so of all requests. Every other name that spec/run defines makes the
  * protocol wrong in one way, and has to break the property that stands beside it there.
@@ -73,7 +75,8 @@ byte restarts;
 byte call[IDS];
 byte status[IDS];
 byte have[IDS];
-byte call_low_watermark[IDS * INCARNATIONS]; /* by incarnation of the coordinator too: old copies go on carrying theirs */
+/* By incarnation of the coordinator too: old copies continue carrying theirs. */
+byte call_low_watermark[IDS * INCARNATIONS];
 byte need;                    /* the same for all calls */
 
 /* Its rows: enum zn_delivery_state, and of a settled row the outcome. That of SELF is its own. */
@@ -86,7 +89,8 @@ byte need;                    /* the same for all calls */
 #define NEVER_SENT 6
 byte row[NODES * IDS];
 byte pin[NODES * IDS];  /* zn_sending.incarnation */
-byte learned[NODES];    /* zn_peer.incarnation, of each peer; that of SELF is what the client learned */
+/* zn_peer.incarnation, of each peer; that of SELF is what the client learned. */
+byte learned[NODES];
 
 /* The client's calls: its row at the coordinator, by the same rules. SETTLED: it has finished. */
 #define SETTLED ACKED
@@ -96,13 +100,15 @@ byte asked_incarnation[IDS];
 /* The network. */
 byte submits[IDS * INCARNATIONS];                  /* by submit_of(): the set of low watermarks that they carry */
 bool requests[PEERS * IDS * INCARNATIONS * INCARNATIONS]; /* by copy_of() */
-byte replies[PEERS * IDS * INCARNATIONS * INCARNATIONS];  /* by copy_of(): the set of what they say */
+/* By copy_of(): the set of what they say. */
+byte replies[PEERS * IDS * INCARNATIONS * INCARNATIONS];
 #define REFUSAL 1 /* of the peer, not its handler: too old, or another incarnation */
 
 /* What really happened. Nobody in the protocol reads these. */
 byte ran[NODES * IDS];       /* in which incarnations */
 byte agreed[NODES * IDS];    /* in which of them the handler returned success */
-byte pins[NODES * IDS];      /* to which incarnations this incarnation of the coordinator pinned the row */
+/* To which incarnations this incarnation of the coordinator pinned the row. */
+byte pins[NODES * IDS];
 byte forgotten[NODES];       /* up to here ids were finished or forgotten in this incarnation */
 byte shown[NODES * IDS];     /* the rows of the receipt that was sent last */
 byte shown_status[IDS];
@@ -152,8 +158,8 @@ inline dedup_forget(node, id)
     fi
 }
 
-/* zn_dedup_free(), of give_up_oldest() and zn_dedup_give_up_receipt(): too old from now on. */
-inline give_back()
+/* zn_dedup_free(), of evict_oldest() and evict_oldest() of call.c: too old from now on. */
+inline release_up_to()
 {
     choose(n, 0, PEERS);
     choose(i, 1, IDS);
@@ -271,7 +277,7 @@ inline client_finishes()
 
 /* ---- the coordinator ---- */
 
-/* emit_receipt(), with deliveries_show_pending(). A repeat gets the same receipt; a row that was not
+/* emit_receipt(), with deliveries_show_pending(). A retry gets the same receipt; a row that was not
  * settled then may say more. */
 inline send_receipt(id)
 {
@@ -498,7 +504,7 @@ inline coordinator_learns()
     }
 }
 
-/* zn_delivery_give_up(): the peer is down, the time is over, or the place is needed. */
+/* zn_delivery_give_up(): the peer is down, the time is over, or the slot is needed. */
 inline row_ends()
 {
     choose(p, 1, PEERS);
@@ -531,7 +537,8 @@ inline row_answered(said)
     fi
 }
 
-/* zn_recv_reply(). That a reply comes from incarnation b is known here and not to the coordinator. */
+/* zn_recv_reply(). That a reply comes from incarnation b is known here and not to the
+ * coordinator. */
 inline reply_arrives()
 {
     choose(p, 1, PEERS);
@@ -564,8 +571,8 @@ inline reply_arrives()
 
 /* ---- a peer ---- */
 
-/* zn_recv_request(), admit(), zn_dedup_find(): a is the asker's incarnation, b the one that is meant. A
- * request that is known and still runs is answered when a copy of it comes again. */
+/* zn_recv_request(), admit(), zn_dedup_find(): a is the asker's incarnation, b the one that is
+ * meant. A request that is known and still runs is answered when a copy of it comes again. */
 inline request_arrives()
 {
     choose(p, 1, PEERS);
@@ -685,7 +692,7 @@ end:
     :: atomic { reply_arrives() }
     :: atomic { request_arrives() }
     :: atomic { peer_answers() }
-    :: atomic { give_back() }
+    :: atomic { release_up_to() }
     :: atomic { restart() }
     od
 }

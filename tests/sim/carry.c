@@ -48,7 +48,8 @@ static bool follow_rule(struct sim *s, struct sim_rule *r, const struct zn_actio
     return r->what == SIM_RULE_DUP ? sim_send(s, a->to, bytes, 0) : left;
 }
 
-/* The trace has just said that the handler acks, or is going to say that a client has the receipt of a success. */
+/* The trace has just said that the handler acks, or is going to say that a client has the receipt
+ * of a success. */
 static bool is_said(struct sim *s, int node, const struct zn_msg *msg)
 {
     if (msg->kind != ZN_REPLY || msg->code != 0 || !sim_has_ghost(s, msg->id))
@@ -60,8 +61,8 @@ static bool is_said(struct sim *s, int node, const struct zn_msg *msg)
 
 bool sim_carry_send(struct sim *s, int node, struct zn_action *a)
 {
-    int to = sim_return_node(s, a->to), stranger = sim_return_stranger(a->to);
-    const char *name = stranger >= 0 ? s->strangers[stranger] : to >= 0 ? s->nodes[to].name : "?";
+    int to = sim_return_node(s, a->to), outsider = sim_return_outsider(a->to);
+    const char *name = outsider >= 0 ? s->outsiders[outsider] : to >= 0 ? s->nodes[to].name : "?";
     const char *fate = "";
     struct zn_blob *bytes = sim_pack(&a->msg);
     struct sim_rule *rule = to >= 0 ? rule_for(s, node, to, a->msg.kind) : NULL;
@@ -192,7 +193,7 @@ static void carry_note(struct sim *s, int node, const struct zn_note *note)
     };
     const char *peer = note->peer >= 0 ? s->nodes[note->peer].name : "-";
     sim_ghost_note(s, node, note);
-    if (note->id == ZN_NOTE_NAME_CLASH && !s->impostors && !s->liars && s->strangers_n == 0)
+    if (note->id == ZN_NOTE_NAME_CLASH && !s->impostors && !s->liars && s->outsiders_n == 0)
         sim_fail(s, "%s is told of a second replica of its name, and there is none",
                  s->nodes[node].name);
     if (note->id == ZN_NOTE_BAD_INPUT)

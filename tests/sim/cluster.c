@@ -12,7 +12,7 @@
 
 #define MESSAGE_MAX (1u << 20)
 #define SETTLE_US (10 * ZN_SECOND)
-#define PROGRAM_CHECK_EVERY 1000 /* core's tables, while a program is under test */
+#define PROGRAM_CHECK_EVERY 1000 /* the mesh's tables, while a program is under test */
 
 /* Enough for a schedule of a program, and soon made. */
 static const struct sim_tables program_tables = {

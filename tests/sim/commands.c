@@ -4,7 +4,7 @@
  * their use. NODE is a replica (alpha, bravo, ...) or a client; durations are 5ms, 2s.
  *
  * An impossible command changes nothing and returns the reason. A transcript then is wrong; a
- * random schedule goes on, since the maker does not know the processes alive at the time.
+ * random schedule continues, since the maker does not know the processes alive at the time.
  */
 #include "sim.h"
 
@@ -350,9 +350,9 @@ static const char *do_cut(struct sim *s, char **w, int n)
     if (a < 0 || b < 0)
         return "no such process";
     s->faults++;
-    sim_network_cut(s, a, b);
+    sim_network_partition(s, a, b);
     if (!has_word(w, n, "oneway"))
-        sim_network_cut(s, b, a);
+        sim_network_partition(s, b, a);
     return NULL;
 }
 
@@ -377,7 +377,7 @@ static const char *do_split(struct sim *s, char **w, int n)
     for (int a = 0; a < s->nodes_n; a++)
         for (int b = 0; b < s->nodes_n; b++)
             if (has_word(w, n, s->nodes[a].name) != has_word(w, n, s->nodes[b].name))
-                sim_network_cut(s, a, b);
+                sim_network_partition(s, a, b);
     return NULL;
 }
 
@@ -473,7 +473,7 @@ static void heal_all(struct sim *s)
     sim_not_calm(s, was_whole);
 }
 
-/* One after the other: the smallest tables have no room for two. */
+/* One after the other: the smallest tables have no capacity for two. */
 static void prove_health(struct sim *s)
 {
     struct zn_call_spec spec = {.ask = ZN_ASK_ALL, .timeout_us = 2 * ZN_SECOND, .attempts = 1};
@@ -496,7 +496,7 @@ static const char *do_rest(struct sim *s, char **w, int n)
 {
     (void)w, (void)n;
     heal_all(s);
-    sim_run(s, s->now_us + REST_US); /* graceful ends are over */
+    sim_run(s, s->now_us + REST_US); /* graceful shutdowns are over */
     for (int i = 0; i < s->nodes_n; i++) {
         if (sim_is_liar(s, i)) /* somebody may have used up its ids */
             sim_kill(s, i);

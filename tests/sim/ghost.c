@@ -210,8 +210,9 @@ void sim_ghost_asked(struct sim *s, int node, const struct zn_msg *msg)
         n->open_until_us = until_us;
 }
 
-/* The request counts as never sent to this incarnation of the peer, which must not have run the request. A peer that
- * ends never will; if the peers files differ, another coordinator may ask the peer. */
+/* The request counts as never sent to this incarnation of the peer, which must not have run the
+ * request. A peer that ends never will; if the peers files differ, another coordinator may ask the
+ * peer. */
 void sim_ghost_undone(struct sim *s, int node, int peer, const struct zn_msg *msg)
 {
     char text[128];
@@ -229,8 +230,8 @@ void sim_ghost_undone(struct sim *s, int node, int peer, const struct zn_msg *ms
     s->nodes[node].left_n[peer]--;
 }
 
-/* Is this the first copy of a request to this incarnation of a process? A process reads nothing more from a
- * connection that the process has closed, because the peer was silent. */
+/* Is this the first copy of a request to this incarnation of a process? A process reads nothing
+ * more from a connection that the process has closed, because the peer was silent. */
 static bool is_unheard(struct sim *s, const struct sim_frame *f)
 {
     struct zn_msg msg;
@@ -246,11 +247,12 @@ static bool is_unheard(struct sim *s, const struct sim_frame *f)
     return unheard;
 }
 
-/* A process ends when all others know, unless one of them does not answer for too long. */
+/* A process shuts down when all others know, unless one of them does not answer for too long. */
 void sim_ghost_ended(struct sim *s, int node)
 {
     const struct sim_node *n = &s->nodes[node];
-    if (!sim_is_whole(s) || s->now_us >= n->exit_us || s->now_us >= n->ending_us + ZN_SHUTDOWN_ACK_US)
+    if (!sim_is_whole(s) || s->now_us >= n->exit_us ||
+        s->now_us >= n->ending_us + ZN_SHUTDOWN_ACK_US)
         return;
     for (size_t i = 0; i < s->queue.n; i++) {
         const struct sim_frame *f = ((const struct sim_due *)s->queue.at[i].event)->frame;
@@ -284,10 +286,10 @@ void sim_ghost_ran(struct sim *s, int node, struct zmqnet_id id)
     t->incarnation_n = n->incarnation_n;
     t->runs++;
     t->runs_in_incarnation++;
-    bool may_repeat = g->idempotent || (g->coordinators & s->liars) != 0;
-    if (t->runs_in_incarnation > 1 && (n->mesh || !may_repeat))
+    bool may_duplicate = g->idempotent || (g->coordinators & s->liars) != 0;
+    if (t->runs_in_incarnation > 1 && (n->mesh || !may_duplicate))
         sim_fail(s, "%s ran %s twice in one incarnation", n->name, text);
-    else if (t->runs > 1 && !may_repeat)
+    else if (t->runs > 1 && !may_duplicate)
         sim_fail(s, "%s ran %s in two incarnations", n->name, text);
     else if (t->turned_away_n == n->incarnation_n)
         sim_fail(s, "%s ran %s after it had turned it away", n->name, text);
@@ -301,7 +303,7 @@ void sim_ghost_answered(struct sim *s, int node, struct zmqnet_id id, int code)
         return;
     struct sim_truth *t = &sim_ghost_of(s, id)->at[s->nodes[node].self];
     if (code == ZMQNET_CODE_TRY_ANOTHER || code == ZMQNET_CODE_MAYBE_DONE)
-        t->runs_in_incarnation = 0; /* a repeat runs again */
+        t->runs_in_incarnation = 0; /* a retry runs again */
     if (code == 0 && !t->acked)
         t->acked_us = s->now_us;
     if (code == 0)

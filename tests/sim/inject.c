@@ -4,15 +4,15 @@
  *
  *     inject NODE from WHO KIND [key=value ...]
  *
- * The message arrives on the present connection between NODE and the process WHO, or on the
- * connection of a stranger named WHO.
+ * The message arrives on the current connection between NODE and the process WHO, or on the
+ * connection of a outsider named WHO.
  *
- * A PART stands for the next part of a long answer to the call id=.
+ * A PART stands for the next chunk of a long answer to the call id=.
  *
  * Keys: type= sender= id=NAME.INCARNATION-SEQ for=NAME.INCARNATION incarnation=NAME.INCARNATION
  * body= code= target= version= budget= quorum= low_watermark= file=other number= secret=.
  * An incarnation may also be a plain hex number. The other fields are those of an honest sender. A
- * HELLO with the word `proven` repeats NODE's secret.
+ * HELLO with the word `proven` echoes NODE's secret.
  */
 #include "mesh/internal.h"
 #include "sim.h"
@@ -84,15 +84,15 @@ static struct zn_msg message_of(struct sim *s, enum zn_kind kind, char **w, int 
     return msg;
 }
 
-static int stranger_of(struct sim *s, const char *name)
+static int outsider_of(struct sim *s, const char *name)
 {
-    for (int i = 0; i < s->strangers_n; i++)
-        if (strcmp(s->strangers[i], name) == 0)
+    for (int i = 0; i < s->outsiders_n; i++)
+        if (strcmp(s->outsiders[i], name) == 0)
             return i;
-    if (s->strangers_n == SIM_STRANGERS_MAX)
+    if (s->outsiders_n == SIM_OUTSIDERS_MAX)
         return -1;
-    snprintf(s->strangers[s->strangers_n], sizeof s->strangers[0], "%s", name);
-    return s->strangers_n++;
+    snprintf(s->outsiders[s->outsiders_n], sizeof s->outsiders[0], "%s", name);
+    return s->outsiders_n++;
 }
 
 /* The connection between `node` and the other process; 0: none. */
@@ -100,8 +100,8 @@ static zn_return_address return_of(struct sim *s, int node, const char *who)
 {
     int from = sim_find(s, who);
     if (from < 0) {
-        int stranger = stranger_of(s, who);
-        return stranger < 0 ? 0 : sim_stranger_return(stranger);
+        int outsider = outsider_of(s, who);
+        return outsider < 0 ? 0 : sim_outsider_return(outsider);
     }
     return from < s->replicas_n ? sim_pair(s, node, from)
                                 : sim_peer_connection(s, sim_pair(s, from, s->nodes[node].self));
@@ -130,7 +130,7 @@ const char *sim_inject(struct sim *s, char **w, int n)
     event.principal.owner = (uint64_t)s->nodes_n + 1; /* behind those of turn.c */
     event.principal.origin = kind == ZN_BYE ? msg.incarnation : msg.id.origin;
     if (kind == ZN_PART)
-        event = sim_part_event(s, node, from, msg.id);
+        event = sim_chunk_event(s, node, from, msg.id);
     sim_ghost_asked(s, node, &msg);
     sim_feed(s, node, &event);
     zn_blob_drop(&msg.body);

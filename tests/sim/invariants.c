@@ -16,15 +16,15 @@
  *   - nothing is lost in silence: every sent request is acked, refused, unknown or open, and the
  *     counts of acks agree
  *   - an answer in time counts; a message refused by the coordinator's handler is sent to no peer
- *   - no request under way is refused as too old, unless a table is short of room
+ *   - no request in progress is refused as too old, unless a table is short of capacity
  *   - queues and flights keep their limits, and no step allocates
  *   - while the needed replicas are well, a call is quick, whatever the others do; a call fails at
  *     once if too many replicas are known to be down
  *   - a broadcast runs at every healthy replica, even after the quorum is reached
  *   - an ack long before the end is in the receipt
  *   - a peer that is only suspect causes no never_sent
- *   - no request is on the way to a process that ends gracefully, and a client that may ask any replica
- *     never fails because of such an end
+ *   - no request is on the way to a process that shuts down gracefully, and a client that may ask
+ *     any replica never fails because of such an end
  *
  * liveness.c checks the states of peers.
  *
@@ -204,7 +204,8 @@ static bool is_roomy(const struct sim_node *n)
            (n->tables.calls == 0 || n->tables.calls >= ROOMY_CALLS_MIN);
 }
 
-/* A false replica may have said that the request did not run, before the client asked another one. */
+/* A malicious replica may have said that the request did not run, before the client asked another
+ * one. */
 static bool is_misled(struct sim *s, int node, int peer, struct zmqnet_id id)
 {
     const struct sim_asker *k = s->nodes[node].self < 0 && sim_has_ghost(s, id)
@@ -280,8 +281,8 @@ static void check_broadcast(struct sim *s, const struct sim_call *c, const struc
                  zmqnet_error_name(d->status), have, d->need);
 }
 
-/* A client without a fixed coordinator goes to another replica, unless an earlier incarnation may have the
- * request. */
+/* A client without a fixed coordinator goes to another replica, unless an earlier incarnation may
+ * have the request. */
 static void check_not_turned_away(struct sim *s, int node, const struct sim_call *c,
                                   const struct zn_action *a)
 {
@@ -467,9 +468,9 @@ static void expect_soon(struct sim *s, struct sim_call *c, uint64_t tag)
 {
     if (!c->calm && !c->hopeless)
         return;
-    uint64_t us =
-        c->calm ? sim_calm_us(s)
-                : ZN_STRAGGLER_WAIT_US + round_trip_us(s, c->node) + s->nodes[c->node].gap_us + LATE_US;
+    uint64_t us = c->calm ? sim_calm_us(s)
+                          : ZN_STRAGGLER_WAIT_US + round_trip_us(s, c->node) +
+                                s->nodes[c->node].gap_us + LATE_US;
     c->soon_us = s->now_us + us;
     sim_at(s, c->soon_us + 1, &(struct sim_due){.what = SIM_SOON, .token = tag});
 }
@@ -500,8 +501,8 @@ void sim_ghost_begins(struct sim *s, struct sim_call *c)
            &(struct sim_due){.what = SIM_DEADLINE, .node = c->node, .token = tag});
 }
 
-/* All replicas that were well until the deadline have run the request, needed or not. Large bodies may
- * take longer than that. */
+/* All replicas that were well until the deadline have run the request, needed or not. Large bodies
+ * may take longer than that. */
 static void check_stragglers(struct sim *s, uint64_t tag)
 {
     const struct sim_call *c = &s->calls[tag];

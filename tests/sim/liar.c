@@ -4,11 +4,13 @@
  *
  *     lie REPLICA [count=N]
  *
- * Its messages are valid and random, but close to what the receiver expects. They arrive at once, on the connection of the
- * pair or on new ones. The process in whose name they come goes on working. What only concerns this replica is not checked
- * from then on; all promises that the others make to each other are.
+ * Its messages are valid and random, but close to what the receiver expects. They arrive at once,
+ * on the connection of the pair or on new ones. The process in whose name they come continues
+ * working. What only concerns this replica is not checked from then on; all promises that the
+ * others make to each other are.
  *
- * The lies leave out the ids of clients: docs/security.md says that replicas trust a coordinator there.
+ * The lies leave out the ids of clients: docs/security.md says that replicas trust a coordinator
+ * there.
  */
 #include "mesh/internal.h"
 #include "sim.h"
@@ -17,7 +19,7 @@
 #include <string.h>
 
 #define PAUSE_US (20 * ZN_MS)
-#define PARTS_PAUSE_US (100 * ZN_MS)
+#define CHUNK_PAUSE_US (100 * ZN_MS)
 #define BUDGET_MAX_MS 2000
 
 static uint64_t below(struct sim *s, uint64_t n) { return zn_rand_below(&s->rand, n); }
@@ -139,9 +141,9 @@ static zn_return_address connection_of(struct sim *s, int node, int from)
     zn_connection link = n->mesh->link_connections[sim_slot(s, node, from)];
     if (n->self < 0 || (link != 0 && below(s, 3)))
         return link;
-    if (s->strangers_n < SIM_STRANGERS_MAX)
-        snprintf(s->strangers[s->strangers_n++], sizeof s->strangers[0], "liar");
-    return sim_stranger_return((int)below(s, (uint64_t)s->strangers_n));
+    if (s->outsiders_n < SIM_OUTSIDERS_MAX)
+        snprintf(s->outsiders[s->outsiders_n++], sizeof s->outsiders[0], "liar");
+    return sim_outsider_return((int)below(s, (uint64_t)s->outsiders_n));
 }
 
 /* The call may now take longer, if it waits for this answer. */
@@ -159,7 +161,8 @@ static void stretch(struct sim *s, int node, zn_connection from, struct zmqnet_i
         n->open_until_us = c->deadline_us;
 }
 
-struct zn_event sim_part_event(struct sim *s, int node, zn_return_address from, struct zmqnet_id id)
+struct zn_event sim_chunk_event(struct sim *s, int node, zn_return_address from,
+                                struct zmqnet_id id)
 {
     stretch(s, node, from, id);
     return (struct zn_event){.type = ZN_EV_BODY_PROGRESS, .peer = -1, .id = id, .connection = from};
@@ -175,7 +178,7 @@ static void arrive(struct sim *s, int node, zn_return_address from, const struct
         if (msg.kind == ZN_LEGACY)
             event.from |= SIM_ENVELOPE;
         if (msg.kind == ZN_PART)
-            event = sim_part_event(s, node, from, said->id);
+            event = sim_chunk_event(s, node, from, said->id);
         sim_ghost_asked(s, node, &msg);
         sim_say_msg(s, said->sender, s->nodes[node].name, &msg, "(a lie)");
         sim_feed(s, node, &event);
@@ -184,18 +187,18 @@ static void arrive(struct sim *s, int node, zn_return_address from, const struct
     zn_blob_drop(&bytes);
 }
 
-/* How a series of lies goes on. */
+/* How a series of lies continues. */
 enum way {
     MIXED,
     ALIKE,    /* messages of other kinds would end the connection before this kind does harm */
-    RESTARTS, /* the beginning and the end of a replica, again and again at one process */
+    RESTARTS, /* the beginning and the end of a replica, repeatedly at one process */
     PARTS,    /* one after the other, of an answer without an end */
     WAYS
 };
 
 static void lie(struct sim *s, int from, int node, enum zn_kind kind, enum way way)
 {
-    uint64_t pause_us = way == PARTS ? PARTS_PAUSE_US : below(s, 8) ? ZN_MS : PAUSE_US;
+    uint64_t pause_us = way == PARTS ? CHUNK_PAUSE_US : below(s, 8) ? ZN_MS : PAUSE_US;
     sim_run(s, s->now_us + below(s, pause_us));
     if (node == from || s->failed || !sim_has_mesh(s, node) || s->nodes[node].stopped ||
         sim_slot(s, node, from) < 0)

@@ -6,13 +6,13 @@
  *
  *   - a process that runs and answers is neither down nor suspect for a process with a way there,
  *     however long handlers take, and also after a stop of either
- *   - a process that was stopped, cut off or ended for dead_us() is up for no running process
+ *   - a process that was stopped, partitioned or ended for dead_us() is up for no running process
  *   - a process is up for all others a few messages after the start
  *   - a row is recent, and from a time when the owner could tell the row
- *   - after all faults are healed every process is up for every other, each pair has a single
+ *   - after all faults are healed every process is up forevery other, each pair has a single
  *     connection known to both sides, and each row agrees with the owner
  *   - reading a status changes nothing
- *   - no peer fills the log by connecting again and again
+ *   - no peer fills the log by connecting repeatedly
  *
  * Excuses: for SIM_QUIET_US after a fault between two processes, or a change of either, suspicions
  * are not checked. A lost frame is a fault. A stop of the suspecting process is no excuse: then the
@@ -51,8 +51,8 @@ bool sim_is_quiet(struct sim *s, int node, int peer, uint64_t since_us)
 {
     const struct sim_node *p = &s->nodes[peer];
     return !sim_has_liar(s, node, peer) && sim_is_whole(s) && s->network_us <= since_us &&
-           p->changed_us <= since_us && s->cut_us[node][peer] <= since_us &&
-           s->cut_us[peer][node] <= since_us && s->lagged_us[node][peer] <= since_us &&
+           p->changed_us <= since_us && s->partition_us[node][peer] <= since_us &&
+           s->partition_us[peer][node] <= since_us && s->lagged_us[node][peer] <= since_us &&
            s->lagged_us[peer][node] <= since_us && !s->cut[node][peer] && !s->cut[peer][node] &&
            p->alive && !p->stopped && !p->ending && sim_is_connected(s, node, peer) &&
            s->nodes[node].up_us[peer] <= since_us;
@@ -122,23 +122,23 @@ static uint64_t mute_since_us(const struct sim *s, int node, int peer)
     uint64_t us = UINT64_MAX;
     if (!p->alive || p->stopped)
         us = p->changed_us;
-    return s->cut[peer][node] ? earlier(us, s->cut_us[peer][node]) : us;
+    return s->cut[peer][node] ? earlier(us, s->partition_us[peer][node]) : us;
 }
 
 /* The time since when the peer cannot answer. */
 static uint64_t dead_since_us(const struct sim *s, int node, int peer)
 {
     uint64_t us = mute_since_us(s, node, peer);
-    return s->cut[node][peer] ? earlier(us, s->cut_us[node][peer]) : us;
+    return s->cut[node][peer] ? earlier(us, s->partition_us[node][peer]) : us;
 }
 
-/* The latest time at which the last message of the peer can have been read. After a cut, held
+/* The latest time at which the last message of the peer can have been read. After a partition, held
  * messages arrive. */
 static uint64_t last_come_us(const struct sim *s, int node, int peer, uint64_t since_us)
 {
     const struct sim_node *n = &s->nodes[node];
     uint64_t us =
-        later(later(since_us, n->resumed_us), later(s->cut_us[peer][node], s->network_us));
+        later(later(since_us, n->resumed_us), later(s->partition_us[peer][node], s->network_us));
     return us + ON_THE_WAY_US + n->gap_us;
 }
 
@@ -154,13 +154,14 @@ static bool has_vanished(const struct sim *s, int peer)
         quiet = i == peer || (n->mesh && !n->stopped && !n->ending && !n->gap_us && !n->without &&
                               n->changed_us + SIM_QUIET_US < since_us);
         for (int k = 0; quiet && k < s->replicas_n; k++)
-            quiet = !s->cut[i][k] && s->cut_us[i][k] + SIM_QUIET_US < since_us && !s->lag_us[i][k];
+            quiet = !s->cut[i][k] && s->partition_us[i][k] + SIM_QUIET_US < since_us &&
+                    !s->lag_us[i][k];
     }
     return quiet;
 }
 
-/* From the last message of a dead peer until it is down. In a large mesh two peers notice soon, and ask the others to
- * look. */
+/* From the last message of a dead peer until it is down. In a large mesh two peers notice soon, and
+ * ask the others to look. */
 static uint64_t dead_us(const struct sim *s, int peer)
 {
     if (idle_us(s) > ZN_WATCH_US && has_vanished(s, peer))
@@ -195,8 +196,8 @@ static void check_started(struct sim *s, int node, int peer, const struct zmqnet
                    later(n->changed_us, other->changed_us) == started_us &&
                    earlier(n->changed_us, other->changed_us) <= quiet_us;
     bool calm = sim_is_whole(s) && s->network_us <= quiet_us && !s->cut[node][peer] &&
-                !s->cut[peer][node] && s->cut_us[node][peer] <= quiet_us &&
-                s->cut_us[peer][node] <= quiet_us && is_near(s, node, peer) &&
+                !s->cut[peer][node] && s->partition_us[node][peer] <= quiet_us &&
+                s->partition_us[peer][node] <= quiet_us && is_near(s, node, peer) &&
                 s->lagged_us[node][peer] <= quiet_us && s->lagged_us[peer][node] <= quiet_us &&
                 !n->gap_us && !other->gap_us;
     if (started_us < SIM_QUIET_US || !running || !calm || node >= s->replicas_n ||
@@ -263,7 +264,7 @@ static void check_row_is_true(struct sim *s, int node, int owner)
     const char *name = s->nodes[owner].name;
     const struct zmqnet_heard *row = row_of(sim_look(s, node), name);
     const zmqnet_status *own = sim_look(s, owner);
-    uint64_t told_us = 2 * idle_us(s) + ON_THE_WAY_US; /* each ping and pong carries the row */
+    uint64_t announced_us = 2 * idle_us(s) + ON_THE_WAY_US; /* each ping and pong carries the row */
     if (!row) {
         sim_fail(s, "all is well again, but %s has not heard of %s", s->nodes[node].name, name);
         return;
@@ -271,7 +272,7 @@ static void check_row_is_true(struct sim *s, int node, int owner)
     for (size_t p = 0; p < own->peers_n; p++) {
         const struct zmqnet_peer_status *is = &own->peers[p];
         const struct zmqnet_connection *said = &row->connections[p];
-        if (is->since_us > told_us && (said->state != is->state || said->cause != is->cause))
+        if (is->since_us > announced_us && (said->state != is->state || said->cause != is->cause))
             sim_fail(s, "%s has heard that %s is %s (%s) for %s, for which it is %s (%s)",
                      s->nodes[node].name, is->name, zmqnet_state_name(said->state),
                      zmqnet_cause_text(said->cause), name, zmqnet_state_name(is->state),

@@ -2,9 +2,10 @@
 /*
  * Peers files that change: which replicas a process knows, and where it looks for them.
  *
- * The simulation numbers replicas by their nodes. Core has its own index for each replica, which is translated here.
- * A status and a receipt get the order of the nodes, and a replica outside of the peers file is an entry without a
- * name, so that the rules of the other files need not know about the change.
+ * The simulation numbers replicas by their nodes. The mesh has its own index for each replica,
+ * which is translated here. A status and a receipt get the order of the nodes, and a replica
+ * outside of the peers file is an entry without a name, so that the rules of the other files need
+ * not know about the change.
  */
 #include "sim.h"
 
@@ -15,7 +16,7 @@
 #include "mesh/internal.h"
 
 #define FILE_TEXT_MAX 8192
-#define TOLD_US (2 * ZN_SECOND) /* a process has told all connected peers of its new file */
+#define SHUTDOWN_ACK_US (2 * ZN_SECOND) /* a process has told all connected peers of its new file */
 
 /* ---- numbers ---- */
 
@@ -131,7 +132,8 @@ static void took(struct sim *s, int node, uint64_t without, zmqnet_peers *file)
         n->where[p] = moved ? p : n->where[p];
         n->moves[p] = s->moves[p];
         if (moved || listed)
-            s->cut_us[node][p] = s->cut_us[p][node] = s->now_us; /* the two are no quiet pair */
+            /* The two are no quiet pair. */
+            s->partition_us[node][p] = s->partition_us[p][node] = s->now_us;
         if (!listed)
             continue;
         n->filed_us = s->now_us;
@@ -141,7 +143,8 @@ static void took(struct sim *s, int node, uint64_t without, zmqnet_peers *file)
 
 static int count(uint64_t replicas) { return __builtin_popcountll(replicas); }
 
-/* Can a majority of the new file, at this node, and one of the last file be without a common replica? */
+/* Can a majority of the new file, at this node, and one of the last file be without a common
+ * replica? */
 static bool may_miss(const struct sim *s, int node, uint64_t last, uint64_t now)
 {
     int need = (int)zn_call_table_quorum_size(s->nodes[node].mesh, ZMQNET_QUORUM_MAJORITY);
@@ -155,8 +158,9 @@ static void check_taken(struct sim *s, int node, uint64_t without)
 {
     const struct sim_node *n = &s->nodes[node];
     uint64_t all = (1ull << s->replicas_n) - 1, last = all & ~n->without, now = all & ~without;
-    uint64_t since_us = s->now_us - TOLD_US;
-    if (node >= s->replicas_n || last == now || s->now_us <= TOLD_US || n->changed_us >= since_us)
+    uint64_t since_us = s->now_us - SHUTDOWN_ACK_US;
+    if (node >= s->replicas_n || last == now || s->now_us <= SHUTDOWN_ACK_US ||
+        n->changed_us >= since_us)
         return;
     for (int p = 0; p < s->replicas_n; p++) {
         const struct sim_node *peer = &s->nodes[p];
@@ -199,7 +203,7 @@ void sim_reload(struct sim *s, int node, uint64_t without, bool force)
     sim_share(s, n->name, "reloads: the file", text_of(fault), fault ? u.name : "");
     if (fault != ZN_UPDATE_TAKEN) {
         zmqnet_peers_free(&file);
-        sim_updated(s, node); /* the first step of core dials the peers */
+        sim_updated(s, node); /* the first step of the mesh dials the peers */
         return;
     }
     if (!force)

@@ -3,10 +3,10 @@
  * The virtual network: connections between processes, with the rules of src/transport/.
  *
  * A connection keeps order, as TCP does, unless the simulation asks for worse. Messages sent before
- * the death of the sender still arrive, and then the end of the connection. A cut holds back
- * everything, the end too, like retransmission; after CUT_US the connection is lost. So a process
- * may keep a connection without another end for a long time. A stopped process accepts connections
- * but no handshake. The network never looks into a frame.
+ * the death of the sender still arrive, and then the end of the connection. A partition holds back
+ * everything, the end too, like retransmission; after PARTITION_US the connection is lost. So a
+ * process may keep a connection without another end for a long time. A stopped process accepts
+ * connections but no handshake. The network never looks into a frame.
  *
  * Large bodies between replicas take their time, and small messages overtake them.
  *
@@ -26,7 +26,7 @@
 #define CONNECT_US (1 * ZN_SECOND)
 #define HANDSHAKE_US (2 * ZN_SECOND)
 #define STALE_TRY_US (100 * ZN_MS) /* a longer try may use an old address */
-#define CUT_US (30 * ZN_SECOND)
+#define PARTITION_US (30 * ZN_SECOND)
 #define LARGE_BYTES_PER_US 10
 #define KEPT_US (300 * ZN_SECOND) /* no copy arrives after the life of the longest request */
 
@@ -67,9 +67,9 @@ zn_connection sim_pair(const struct sim *s, int node, int peer)
     return slot >= 0 && m->peers[slot].link.state == ZN_LINK_OPEN ? m->link_connections[slot] : 0;
 }
 
-zn_return_address sim_stranger_return(int stranger) { return STRANGERS + (uint64_t)stranger; }
+zn_return_address sim_outsider_return(int outsider) { return STRANGERS + (uint64_t)outsider; }
 
-int sim_return_stranger(zn_return_address to)
+int sim_return_outsider(zn_return_address to)
 {
     zn_connection number = zn_return_connection(to);
     return number >= STRANGERS ? (int)(number - STRANGERS) : -1;
@@ -130,7 +130,7 @@ static bool by_chance(struct sim *s, uint32_t ppm)
     return ppm && zn_rand_below(&s->rand, 1000000) < ppm;
 }
 
-/* The last message that a peer gets before its end, which waits for those before it. */
+/* The last message that a peer gets before its shutdown, which waits for those before it. */
 static bool is_last_pong(struct sim *s, const struct zn_blob *bytes)
 {
     struct zn_msg msg;
@@ -178,14 +178,16 @@ static void put_on_the_way(struct sim *s, struct sim_end *to, struct sim_frame *
 }
 
 /* The legacy program gets every frame exactly once, whatever the faults of the network: without ids
- * the program depends on this promise of TCP. So do large bodies, which leave once for each connection. */
+ * the program depends on this promise of TCP. So do large bodies, which leave once for each
+ * connection. */
 static bool may_misbehave(const struct sim *s, const struct sim_frame *f)
 {
     return !f->large && (!s->nodes[f->to].alive || !s->nodes[f->from].alive ||
                          (sim_has_mesh(s, f->to) && sim_has_mesh(s, f->from)));
 }
 
-/* A client concludes from as many refusals as copies that nothing has run, so TCP must not repeat them. */
+/* A client concludes from as many refusals as copies that nothing has run, so TCP must not
+ * duplicate them. */
 static bool of_client(const struct sim *s, int a, int b)
 {
     return a >= s->replicas_n || b >= s->replicas_n;
@@ -223,7 +225,7 @@ bool sim_send(struct sim *s, zn_return_address to, struct zn_blob *bytes, uint64
 {
     struct sim_end *own = sim_end_find(s, to);
     if (!own || own->closed || own->gone)
-        return sim_return_stranger(to) >= 0;
+        return sim_return_outsider(to) >= 0;
     struct sim_end *far = sim_end_other(s, own);
     replay(s, far);
     struct sim_frame *f = frame_make(s, far, bytes);
@@ -483,7 +485,7 @@ void sim_network_due(struct sim *s, const struct sim_due *due)
         try_failed(s, due->node, due->peer, due->cause);
 }
 
-/* The kernel had accepted the connections already; now the handshakes go on. */
+/* The kernel had accepted the connections already; now the handshakes continue. */
 void sim_network_continued(struct sim *s, int node)
 {
     for (int i = 0; i < s->nodes_n; i++)
@@ -494,17 +496,17 @@ void sim_network_continued(struct sim *s, int node)
         }
 }
 
-/* ---- cuts ---- */
+/* ---- partitions ---- */
 
-void sim_network_cut(struct sim *s, int from, int to)
+void sim_network_partition(struct sim *s, int from, int to)
 {
     s->cut[from][to] = true;
-    s->cut_us[from][to] = s->now_us;
+    s->partition_us[from][to] = s->now_us;
     for (uint32_t i = 0; i < SIM_CONNECTIONS_MAX; i++) {
         const struct sim_end *e = s->connections[i].ends;
         if (s->connections[i].used &&
             ((e[0].node == from && e[1].node == to) || (e[0].node == to && e[1].node == from)))
-            sim_at(s, s->now_us + CUT_US,
+            sim_at(s, s->now_us + PARTITION_US,
                    &(struct sim_due){.what = SIM_LOST, .token = number_of(s, &e[0])});
     }
 }
@@ -525,7 +527,7 @@ void sim_network_heal(struct sim *s)
 {
     for (int a = 0; a < s->nodes_n; a++)
         for (int b = 0; b < s->nodes_n; b++)
-            s->cut_us[a][b] = s->cut[a][b] ? s->now_us : s->cut_us[a][b];
+            s->partition_us[a][b] = s->cut[a][b] ? s->now_us : s->partition_us[a][b];
     memset(s->cut, 0, sizeof s->cut);
     for (uint32_t i = 0; i < SIM_CONNECTIONS_MAX; i++)
         if (s->connections[i].used) {

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Posted messages, which have no answer. The body has the number of the message, so that the receiver's handler proves
- * which message has come.
+ * Posted messages, which have no answer. The body has the number of the message, so that the
+ * receiver's handler proves which message has come.
  *
  *   - only the handler of the addressed replica runs, and at most once
  *   - a message that was sent comes soon if both replicas and their connection are well
  *
- * A network that repeats messages, as no TCP does, excuses a second run.
+ * A network that duplicates messages, as no TCP does, excuses a second run.
  */
 #include "sim.h"
 

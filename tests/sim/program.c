@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The handler of the program under test, in place of the model of carry.c. After each of its runs, and whenever a sender has
- * learned an outcome, the program says whether its state is right.
+ * The handler of the program under test, in place of the model of carry.c. After each of its runs,
+ * and whenever a sender has learned an outcome, the program says whether its state is right.
  */
 #include "sim.h"
 

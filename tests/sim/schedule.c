@@ -23,7 +23,7 @@
 #define LARGE 20000  /* of one that others overtake */
 #define CHECK_EVERY 4
 #define MANY_EVERY 50 /* schedules with a large mesh, where not all ping all */
-#define LIARS_EVERY 4 /* schedules with a false replica */
+#define LIARS_EVERY 4 /* schedules with a malicious replica */
 #define ORIGINS 512   /* callers are remembered for longer than a schedule lasts */
 
 static const char *const *const names = sim_replica_names;
@@ -37,7 +37,7 @@ struct maker {
     uint64_t legacy;      /* replicas */
     uint64_t without;     /* replicas that the newest peers file does not have */
     bool tiny, hour;
-    uint64_t liar; /* a false replica; replicas_n and above: none */
+    uint64_t liar; /* a malicious replica; replicas_n and above: none */
 };
 
 static uint64_t below(struct maker *k, uint64_t n) { return zn_rand_below(&k->rand, n); }

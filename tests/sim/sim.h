@@ -12,7 +12,7 @@
  *     ghost.c       a record of the messages, runs and answers
  *     invariants.c  the rules for each receipt, status and step
  *     liveness.c    the rules for the states of peers
- *     tables.c      the rules for core's tables
+ *     tables.c      the rules for the mesh's tables
  *     trace.c       the text of a run
  *     commands.c    the commands of transcripts and schedules, a line each
  *     inject.c      forged messages
@@ -40,7 +40,7 @@
 
 #define SIM_REPLICAS_MAX 60
 #define SIM_NODES_MAX 64 /* a set of nodes is a uint64_t */
-#define SIM_STRANGERS_MAX 8
+#define SIM_OUTSIDERS_MAX 8
 #define SIM_INCARNATIONS_MAX 4096
 #define SIM_LINE_MAX 4096
 #define SIM_BODY_MAX (256u << 10)
@@ -62,7 +62,7 @@ enum sim_what {
     SIM_TRY,      /* node, peer: the back-off is over; mark: of the dial, here and below */
     SIM_CONNECT,  /* node, peer: the try is decided */
     SIM_GIVE_UP,  /* node, peer, cause: the try failed */
-    SIM_LOST,     /* token: a connection, if it is still cut */
+    SIM_LOST,     /* token: a connection, if it is still partitioned */
     SIM_ANSWER,   /* node, token: the handler answers; mark: the incarnation */
     SIM_EXIT,     /* node: the grace of a graceful end is over */
     SIM_DEADLINE, /* token: the call has to be complete */
@@ -98,13 +98,13 @@ struct sim_item {
     struct sim_item *next;
     enum zn_event_type type;
     int peer; /* a replica, */
-    int slot; /* and its index in core at that time */
+    int slot; /* and its index in the mesh at that time */
     enum zmqnet_cause cause;
     uint32_t rtt_us;
     zn_return_address connection;
     struct sim_frame *frame;
     struct zn_call_spec call;
-    bool post; /* CALL: a message without an answer, which core does not see */
+    bool post; /* CALL: a message without an answer, which the mesh does not see */
     uint64_t token;
     int code;
     struct zn_blob *body;
@@ -119,14 +119,14 @@ struct sim_end {
     uint32_t slot;
     int node;
     uint32_t incarnation_n;
-    bool known;                         /* core knows the connection */
+    bool known;                         /* the mesh knows the connection */
     bool gone;                          /* the other end is gone; there may be frames to read */
     bool closed;                        /* by the process, or known there to be gone */
     bool spoken;                        /* a message was sent: the first one has an envelope */
     uint64_t last_us;                   /* arrival of the newest frame: none overtakes it */
     uint64_t large_us;                  /* arrival of the newest large frame */
     uint64_t origin;                    /* of the ids of the client at the other end, if proved */
-    struct sim_frame *held, **held_end; /* by a cut */
+    struct sim_frame *held, **held_end; /* by a partition */
 };
 
 struct sim_connection {
@@ -240,7 +240,7 @@ struct sim_node {
     uint64_t without;                 /* the replicas that are not in it */
     uint64_t filed_us;                /* when `without` has changed */
     uint32_t moves[SIM_REPLICAS_MAX]; /* sim.moves, as known to the file */
-    int slots[ZN_REPLICAS_MAX];       /* replicas by their index in core, removed ones too */
+    int slots[ZN_REPLICAS_MAX];       /* replicas by their index in the mesh, removed ones too */
     struct sim_view view;
     int where[SIM_REPLICAS_MAX]; /* the node behind the address of each replica, -1: none */
     struct sim_dial dials[SIM_REPLICAS_MAX];
@@ -270,7 +270,7 @@ struct sim_call {
     int node;
     uint32_t incarnation_n;
     bool large;            /* takes its time */
-    uint64_t stretch_us;   /* how far parts of a long body may have moved the deadline */
+    uint64_t stretch_us;   /* how far chunks of a long body may have moved the deadline */
     bool begun, forgotten; /* the process died */
     bool calm;        /* enough peers were well at the beginning: the call must succeed, and soon */
     bool hopeless;    /* too many were down: the call must fail, and soon */
@@ -304,7 +304,7 @@ struct sim_truth {
     int code;
     bool never;               /* a receipt said never_sent, or that the handler has done nothing */
     bool maybe_done;          /* a run has said so */
-    uint32_t turned_away_n;   /* the incarnation that refused the request because of its end */
+    uint32_t turned_away_n;   /* the incarnation that refused the request because of its shutdown */
     enum zmqnet_outcome told; /* to a program under test; 0: nothing yet */
 };
 
@@ -323,7 +323,8 @@ struct sim_ghost {
     struct sim_ghost *next;
     struct zmqnet_id id;
     bool idempotent;
-    uint64_t coordinators; /* a set. A false one may turn a request away, and then carry it out, too */
+    /* A set. A false one may turn a request away, and then carry it out, too. */
+    uint64_t coordinators;
     uint64_t says[2]; /* a hash of the fields common to all REQUESTs, and to all SUBMITs; 0: none */
     uint64_t target;  /* a hash of the target of the last SUBMIT; 0: none */
     bool target_changed, target_elsewhere; /* elsewhere: another replica than the coordinator */
@@ -361,14 +362,14 @@ struct sim {
     struct zn_decoder *checker; /* for sent messages, while the other reads received messages */
     int replicas_n, nodes_n;
     struct sim_node nodes[SIM_NODES_MAX];
-    char strangers[SIM_STRANGERS_MAX][ZN_NAME_MAX + 1];
-    int strangers_n;
+    char outsiders[SIM_OUTSIDERS_MAX][ZN_NAME_MAX + 1];
+    int outsiders_n;
 
     /* network */
     struct sim_connection connections[SIM_CONNECTIONS_MAX];
     bool cut[SIM_NODES_MAX][SIM_NODES_MAX];
-    uint64_t cut_us[SIM_NODES_MAX][SIM_NODES_MAX]; /* the last cut or healing */
-    uint64_t network_us;                           /* the last change of the members below */
+    uint64_t partition_us[SIM_NODES_MAX][SIM_NODES_MAX]; /* the last partition or healing */
+    uint64_t network_us;                                 /* the last change of the members below */
     uint64_t delay_min_us, delay_max_us;
     uint32_t loss_ppm, dup_ppm;
     uint32_t replay_ppm; /* requests repeated, perhaps on a later connection */
@@ -436,14 +437,14 @@ bool sim_is_connected(struct sim *s, int node, int peer);
 zn_connection sim_peer_connection(struct sim *s, zn_connection connection);
 /* The node at the other end, -1: none any more. */
 int sim_return_node(struct sim *s, zn_return_address to);
-int sim_return_stranger(zn_return_address to); /* -1: none */
-zn_return_address sim_stranger_return(int stranger);
+int sim_return_outsider(zn_return_address to); /* -1: none */
+zn_return_address sim_outsider_return(int outsider);
 /* A frame was read by its receiver. */
 void sim_frame_free(struct sim_frame *f);
 void sim_network_died(struct sim *s, int node);
 void sim_network_continued(struct sim *s, int node);
-void sim_network_cut(struct sim *s, int from, int to);
-/* The network resets the connection of a pair, or only the second one. */
+void sim_network_partition(struct sim *s, int from, int to);
+/* The network resets the connection of a link, or only the second one. */
 void sim_network_break(struct sim *s, int node, int peer);
 void sim_network_heal(struct sim *s);
 /* A request was taken: it may come again. */
@@ -476,17 +477,18 @@ void sim_run(struct sim *s, uint64_t until_us);
 bool sim_run_idle(struct sim *s, uint64_t until_us);
 bool sim_idle(const struct sim *s);
 void sim_settle(struct sim *s);
-/* Does the process run core, not the legacy program? */
+/* Does the process run the mesh, not the legacy program? */
 bool sim_has_mesh(const struct sim *s, int node);
 
 /* ---- members.c ---- */
 
-/* The index of a replica in core; -1: the process does not know the replica. */
+/* The index of a replica in the mesh; -1: the process does not know the replica. */
 int sim_slot(const struct sim *s, int node, int replica);
-/* The replica that has this index in core, or had it until the last reload. */
+/* The replica that has this index in the mesh, or had it until the last reload. */
 int sim_replica(const struct sim *s, int node, int slot);
 void sim_learn_slots(struct sim *s, int node);
-/* Puts a status, or a receipt, into the order of the nodes. Valid until the next call for this node. */
+/* Puts a status, or a receipt, into the order of the nodes. Valid until the next call for this
+ * node. */
 const zmqnet_status *sim_view(struct sim *s, int node, const zmqnet_status *from);
 void sim_order_deliveries(const struct sim *s, zmqnet_receipt *d);
 /* The replicas in the peers file of the process. */
@@ -571,7 +573,7 @@ bool sim_ghost_heard(struct sim *s, int node, int peer, const struct zn_msg *msg
 void sim_ghost_asked(struct sim *s, int node, const struct zn_msg *msg);
 /* The answer was counted as late, or has settled a delivery as unknown. */
 void sim_ghost_late(struct sim *s, int node, int peer, const struct zn_msg *msg);
-/* The peer ends, or the peers files differ, and the request counts as never sent. */
+/* The peer shuts down, or the peers files differ, and the request counts as never sent. */
 void sim_ghost_undone(struct sim *s, int node, int peer, const struct zn_msg *msg);
 /* A graceful end. */
 void sim_ghost_ended(struct sim *s, int node);
@@ -606,7 +608,7 @@ void sim_ghost_note(struct sim *s, int node, const struct zn_note *note);
 /* Since then the connection had no fault, and the peer was running. */
 bool sim_is_quiet(struct sim *s, int node, int peer, uint64_t since_us);
 void sim_check_views(struct sim *s, int node, const zmqnet_status *view);
-/* All faults are healed: every process must be up for every other. */
+/* All faults are healed: every process must be up forevery other. */
 void sim_check_rest(struct sim *s);
 
 /* ---- trace.c ---- */
@@ -618,7 +620,8 @@ uint64_t sim_incarnation_of(const struct sim *s, int node, uint32_t n);
 extern const char *const sim_kind_names[ZN_KINDS];
 int sim_kind_find(const char *name); /* -1: no kind has this name */
 void sim_say(struct sim *s, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* "WHO DOES WHOM WHAT": a line with all processes that do the same at the same time, or to which it is done. */
+/* "WHO DOES WHOM WHAT": a line with all processes that do the same at the same time, or to which it
+ * is done. */
 void sim_share(struct sim *s, const char *who, const char *does, const char *whom,
                const char *what);
 /* Nobody else joins that line. */
@@ -635,9 +638,9 @@ void sim_say_counters(struct sim *s, const zmqnet_status *status, bool all);
 
 /* Sends random messages in the name of this replica. */
 void sim_lie(struct sim *s, int from, uint32_t count);
-/* Part of a long body has arrived: core never sees a PART itself. */
-struct zn_event sim_part_event(struct sim *s, int node, zn_return_address from,
-                               struct zmqnet_id id);
+/* A chunk of a long body has arrived: the mesh never sees a PART itself. */
+struct zn_event sim_chunk_event(struct sim *s, int node, zn_return_address from,
+                                struct zmqnet_id id);
 /* Do the rules about this process, or these two, not apply, because somebody lies in its name? */
 static inline bool sim_is_liar(const struct sim *s, int node) { return s->liars >> node & 1; }
 static inline bool sim_has_liar(const struct sim *s, int a, int b)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The invariants of core's tables between two steps: counts against lists, sizes against limits.
+ * The invariants of the mesh's tables between two steps: counts against lists, sizes against
+ * limits.
  */
 #include "sim/tables.h"
 
@@ -38,7 +39,8 @@ static void peer_check(const struct zn_mesh *m, int peer)
     const struct zn_peer *p = &m->peers[peer];
     deliveries_check(m, peer);
     assert(p->queue.n <= m->limits.calls_max && p->inflight_n <= m->limits.calls_max);
-    bool open = p->link.state == ZN_LINK_OPEN, connected = open || p->link.state == ZN_LINK_HELLO_SENT;
+    bool open = p->link.state == ZN_LINK_OPEN,
+         connected = open || p->link.state == ZN_LINK_HELLO_SENT;
     assert(!zn_peer_is_up(p) || open);
     assert(connected == (m->link_connections[peer] != 0));
     assert(!connected || zn_link_find(m, m->link_connections[peer]) == peer);

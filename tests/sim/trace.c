@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The text of a run: a line for each event, with the virtual time since the cluster was settled. What several processes do
- * at the same time is one line. A message is shown when sent, with a mark if the message will not arrive.
+ * The text of a run: a line for each event, with the virtual time since the cluster was settled.
+ * What several processes do at the same time is one line. A message is shown when sent, with a mark
+ * if the message will not arrive.
  *
  * Incarnations are random numbers, so the trace shows NAME.N, the Nth incarnation of the process,
- * and a request id as NAME.N-SEQ. There are too many pings and HELLOs, so they are left out unless asked for, and so is the
- * answer of a handler that acks without a text.
+ * and a request id as NAME.N-SEQ. There are too many pings and HELLOs, so they are left out unless
+ * asked for, and so is the answer of a handler that acks without a text.
  */
 #include <assert.h>
 #include <inttypes.h>
@@ -58,7 +59,7 @@ const char *sim_incarnation_text(const struct sim *s, uint64_t incarnation, char
                      s->incarnations[i].n);
             return out;
         }
-    if (s->legacies) /* has no incarnation: core invents a number for each connection */
+    if (s->legacies) /* has no incarnation: the mesh invents a number for each connection */
         snprintf(out, n, "legacy");
     else
         snprintf(out, n, "%" PRIx64, incarnation);
@@ -185,7 +186,7 @@ static void say_quorum(FILE *out, int32_t quorum)
         fprintf(out, " quorum=%" PRId32, quorum);
 }
 
-static void say_question(const struct sim *s, const struct zn_msg *msg)
+static void say_request(const struct sim *s, const struct zn_msg *msg)
 {
     say_incarnation(s, msg);
     if (msg->kind == ZN_SUBMIT) {
@@ -280,7 +281,7 @@ void sim_say_msg(struct sim *s, const char *from, const char *to, const struct z
         fprintf(s->out, " id=%s", sim_id_text(s, msg->id, id, sizeof id));
     switch (msg->kind) {
     case ZN_REQUEST:
-    case ZN_SUBMIT: say_question(s, msg); break;
+    case ZN_SUBMIT: say_request(s, msg); break;
     case ZN_REPLY: say_reply(s, msg); break;
     case ZN_HELLO:
     case ZN_BYE:
@@ -346,7 +347,7 @@ void sim_say_done(struct sim *s, int node, const struct zn_action *a)
         sim_say_status(s, a->status_view);
 }
 
-/* ---- snapshots ---- */
+/* ---- status reports ---- */
 
 void sim_say_status(struct sim *s, const zmqnet_status *status)
 {

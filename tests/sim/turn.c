@@ -3,10 +3,10 @@
  * The inbox of a process, and the turns of its loop.
  *
  * A turn follows the rules of mesh.h for a driver: each item of the inbox is an event of a step,
- * the actions are carried out, and a handler's answer is the next event; then TICK; then FLUSH until nothing is left. A stopped process has no turns while the
- * inbox fills. A process stopped midway ends the turn later, by the old clock and without reading
- * new items. A killed process loses everything at once. After every step the ghost checks the
- * result.
+ * the actions are carried out, and a handler's answer is the next event; then TICK; then FLUSH
+ * until nothing is left. A stopped process has no turns while the inbox fills. A process stopped
+ * midway ends the turn later, by the old clock and without reading new items. A killed process
+ * loses everything at once. After every step the ghost checks the result.
  */
 #include "sim.h"
 
@@ -170,7 +170,7 @@ static void step_frame(struct sim *s, int node, struct sim_item *item)
     zn_blob_drop(&msg.body);
 }
 
-/* Core gets no events of a connection closed by core itself, nor the end of an unknown
+/* The mesh gets no events of a connection closed by the mesh itself, nor the end of an unknown
  * connection. */
 static bool is_void(struct sim *s, int node, const struct sim_item *item)
 {
@@ -211,7 +211,7 @@ static void say_connection(struct sim *s, int node, const struct sim_item *item)
                 zmqnet_cause_text(item->cause));
 }
 
-/* The numbers of core. False: the peers file no longer has the replica. */
+/* The numbers of the mesh. False: the peers file no longer has the replica. */
 static bool translate(struct sim *s, int node, struct sim_item *item)
 {
     int peer = item->peer, target = item->type == ZN_EV_CALL ? item->call.target : -1;

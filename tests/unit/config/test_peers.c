@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * Holds the reading of peers files. One table says, for each text, everything that is reported
- * about it, in order: "LINE:COLUMN: " stands before what has a place, "warning: " before what is no
- * error. Each truncation of a good file must end in a sentence, too. Files that cannot be read are tried on a real file system.
+ * about it, in order: "LINE:COLUMN: " stands before what has a location, "warning: " before what is
+ * no error. Each truncation of a good file must end in a sentence, too. Files that cannot be read
+ * are tried on a real file system.
  */
 #include "unit.h"
 
@@ -104,7 +105,7 @@ static const struct row rows[] = {
       "clients[1].key: missing; zmqnet keys new NAME makes one",
       "clients[1].may: missing; write \"status\", \"send\" or \"operate\""}},
 
-    /* the ordered log */
+    /* the replicated log */
     {R("{\"name\": \"a\", \"address\": \"h:1\", \"log\": \"member\", \"lead\": \"last\"}"), {0}},
     {R("{\"name\": \"a\", \"address\": \"h:1\", \"log\": \"voter\", \"lead\": 1}"),
      {"replicas[0].log: \"voter\" is not known; write \"member\", \"observer\", \"witness\" or "
@@ -413,7 +414,7 @@ TEST(a_file_has_a_maximum_of_replicas)
     free(json);
 }
 
-TEST(what_has_no_room_is_counted)
+TEST(excess_diagnostics_are_counted)
 {
     static const char json[] = R("1, 2, 3");
     zmqnet_peers *peers;
@@ -427,8 +428,8 @@ TEST(what_has_no_room_is_counted)
     assert_int_equal(zmqnet_peers_parse(json, strlen(json), &peers, NULL, 0, NULL), ZMQNET_ECONFIG);
 }
 
-/* Most programs have room for one and print that. */
-TEST(an_error_takes_the_place_of_a_warning)
+/* Most programs have capacity for one and print that. */
+TEST(an_error_replaces_a_warning)
 {
     static const char json[] =
         "{\"info\": {\"num_replicas\": 2}, \"mesh\": 7, \"replicas\": [" ALPHA "]}";
@@ -496,20 +497,20 @@ TEST(deep_nesting_is_an_error)
 
 static char folder[64];
 
-static int make_folder(void **state)
+static int make_directory(void **state)
 {
     (void)state;
     snprintf(folder, sizeof folder, "/tmp/zmqnet-test-peers-XXXXXX");
     return mkdtemp(folder) ? 0 : -1;
 }
 
-static int remove_folder(void **state)
+static int remove_directory(void **state)
 {
     (void)state;
     return rmdir(folder);
 }
 
-#define CASE(name) TEST_WITH(name, make_folder, remove_folder)
+#define CASE(name) TEST_WITH(name, make_directory, remove_directory)
 
 static const char *path_of(const char *name)
 {
@@ -583,7 +584,7 @@ TEST(a_path_is_shown_on_one_line_and_by_its_end)
     assert_non_null(strstr(diag.text, "/\xc3\xa9.json: No such file or directory; create it"));
 }
 
-/* Root gives up its capabilities, for good, since they let it read every file. */
+/* Root gives up its capabilities, permanently, since they let it read every file. */
 CASE(unreadable_file_says_so)
 {
     struct __user_cap_header_struct version = {.version = _LINUX_CAPABILITY_VERSION_3};

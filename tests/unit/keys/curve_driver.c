@@ -8,7 +8,7 @@
 
 /* ---- keys ---- */
 
-static struct zn_key_pair pair_of(uint8_t secret)
+static struct zn_key_pair link_of(uint8_t secret)
 {
     struct zn_key_pair keys;
     memset(keys.secret_key, secret, sizeof keys.secret_key);
@@ -21,8 +21,8 @@ const struct zn_key_pair *test_keys(bool dialer)
 {
     static struct zn_key_pair keys[2];
     if (keys[0].secret_key[0] == 0) {
-        keys[0] = pair_of('l');
-        keys[1] = pair_of('d');
+        keys[0] = link_of('l');
+        keys[1] = link_of('d');
     }
     return &keys[dialer];
 }

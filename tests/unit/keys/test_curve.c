@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * The mechanism CURVE: with sockets of libzmq at the other side, and with somebody in between who
- * changes or repeats bytes.
+ * changes or replays bytes.
  */
 #include "unit.h"
 
@@ -190,8 +190,8 @@ TEST(test_changed_byte)
         }
 }
 
-/* Two programs of ours use AES where the processor has it. Without it, or if one side does not know it, the
- * messages pass in the cipher of CurveZMQ. */
+/* Two programs of ours use AES where the processor has it. Without it, or if one side does not know
+ * it, the messages pass in the cipher of CurveZMQ. */
 TEST(test_cipher)
 {
     for (int without = 0; without < 2; without++) {

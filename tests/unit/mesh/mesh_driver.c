@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Drives one mesh for the tests of core, as node/ does in earnest: an event goes in, its actions
- * are carried out, by writing down what they were.
+ * Drives one mesh for the tests of the mesh, as node/ does in earnest: an event goes in, its
+ * actions are carried out, by writing down what they were.
  *
  * Every step is checked for allocations and, by mesh_check(), for what must hold in the tables.
  * That walks all slots ever used, so with large tables only every so many steps.
@@ -305,7 +305,7 @@ void drive_request(struct driver *d, int from, struct zmqnet_id id)
     drive_peer_msg(d, from, msg);
 }
 
-/* ---- clients and strangers ---- */
+/* ---- clients and unauthenticated connections ---- */
 
 void drive_msg_from(struct driver *d, zn_return_address from, struct zn_msg msg)
 {

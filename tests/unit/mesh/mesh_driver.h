@@ -89,7 +89,7 @@ void drive_reply_from(struct driver *d, int peer, struct zmqnet_id id, int code,
                       struct zn_blob *body);
 void drive_request(struct driver *d, int from, struct zmqnet_id id);
 
-/* ---- clients and strangers ---- */
+/* ---- clients and unauthenticated connections ---- */
 struct zn_msg drive_msg(enum zn_type type, enum zn_kind kind, const char *sender);
 void drive_msg_from(struct driver *d, zn_return_address from, struct zn_msg msg);
 /* HELLO of a replica that has dialled us. */

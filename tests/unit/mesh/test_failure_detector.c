@@ -53,15 +53,15 @@ TEST(silence_is_suspect_after_one_second_and_down_after_two)
     expect(&d, first_us + ZN_DOWN_US, true, ZN_VERDICT_DOWN);
 }
 
-/* A question on a new connection, our HELLO, is the first ping. */
-TEST(a_question_counts_as_a_ping)
+/* A request on a new connection, our HELLO, is the first ping. */
+TEST(a_request_counts_as_a_ping)
 {
     struct zn_failure_detector d = begun(true);
     expect(&d, BEGIN_US + ZN_PING_US, false, ZN_VERDICT_PING);
     expect(&d, BEGIN_US + ZN_SUSPECT_US, false, ZN_VERDICT_SUSPECT);
 }
 
-TEST(a_byte_ends_all_doubt)
+TEST(any_byte_clears_suspicion)
 {
     struct zn_failure_detector d = begun(true);
     uint64_t now_us = BEGIN_US;
@@ -71,7 +71,7 @@ TEST(a_byte_ends_all_doubt)
     expect(&d, now_us + ZN_PING_US, true, ZN_VERDICT_PING);
 }
 
-/* However late we look, each ping has its time. */
+/* However late we check, each ping has its time. */
 TEST(a_delay_of_our_own_counts_as_one_ping)
 {
     struct zn_failure_detector d = begun(true);

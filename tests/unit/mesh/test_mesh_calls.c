@@ -49,7 +49,8 @@ TEST(tick_holds_what_many_peers_have_to_say)
         20, (struct zn_mesh_config){.calls_max = 256, .inflight_messages_max = 255});
 }
 
-/* A round trip of 150 ms leaves time for many messages, which would wait in the queue without use. */
+/* A round trip of 150 ms leaves time for many messages, which would wait in the queue without
+ * use. */
 TEST(far_peer_has_more_in_flight)
 {
     struct driver *d = drive_open_greeted(2, 0, (struct zn_mesh_config){0});
@@ -111,7 +112,7 @@ static void ask_and_answer(struct driver *d)
     drive_answer_from(d, 1, 0, NULL);
 }
 
-/* The id whose place in the table is taken is left out. */
+/* The id whose slot in the table is taken is left out. */
 TEST(ids_pass_a_call_that_stays_open)
 {
     struct driver *d = drive_open_greeted(2, 0, (struct zn_mesh_config){0});
@@ -160,8 +161,8 @@ TEST(replies_are_counted_and_bounded)
     zn_blob_drop(&reply);
 }
 
-/* Receipts that are kept for repeats give way to replies that come now. */
-TEST(kept_receipts_make_room_for_new_replies)
+/* Receipts that are kept for retries are evicted for replies that come now. */
+TEST(new_replies_evict_kept_receipts)
 {
     struct zn_blob *reply = drive_blob(4 * KIB);
     struct driver *d =

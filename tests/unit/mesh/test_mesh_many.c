@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
-/* A mesh of many replicas: the longest receipt, and pings whose number does not grow with the connections. The transcript
- * detector_many.txt of the simulator shows how soon all know that a replica is silent. */
+/* A mesh of many replicas: the longest receipt, and pings whose number does not grow with the
+ * connections. The transcript detector_many.txt of the simulator shows how soon all know that a
+ * replica is silent. */
 #include "unit.h"
 
 #include "mesh_driver.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* Another peers file for a running replica: what the replicas leave behind whose slots and names are needed again. The
- * transcripts members_*.txt of the simulator show the rest. */
+/* Another peers file for a running replica: what the replicas leave behind whose slots and names
+ * are needed again. The transcripts members_*.txt of the simulator show the rest. */
 #include "unit.h"
 
 #include <stdio.h>
@@ -8,7 +8,8 @@
 
 #include "mesh_driver.h"
 
-/* Replica r0, and n others from number `first` on. If we are not r0, an ordered log keeps the last replicas as guests. */
+/* Replica r0, and n others from number `first` on. If we are not r0, a replicated log keeps the
+ * last replicas as guests. */
 static enum zn_update_fault take(struct driver *d, int first, int n)
 {
     static char text[ZN_REPLICAS_MAX * 64];
@@ -31,7 +32,7 @@ static enum zn_update_fault take(struct driver *d, int first, int n)
     return fault;
 }
 
-/* With the present replicas these would be more than a mesh may have. */
+/* With the current replicas these would be more than a mesh may have. */
 TEST(all_others_are_replaced)
 {
     struct driver *d = drive_open(ZN_REPLICAS_MAX, 0, (struct zn_mesh_config){.calls_max = 8});
@@ -51,7 +52,8 @@ TEST(all_others_are_replaced)
     drive_close(&d);
 }
 
-/* The handler answers after the replica that has asked was removed, and another one has its slot. */
+/* The handler answers after the replica that has asked was removed, and another one has its
+ * slot. */
 TEST(a_late_answer_is_not_for_the_next_replica)
 {
     const struct zmqnet_id id = {incarnation_of(1), 1};
@@ -79,7 +81,7 @@ TEST(a_late_answer_is_not_for_the_next_replica)
     drive_close(&d);
 }
 
-/* The replica repeats a request after its return, from another slot. */
+/* The replica retries a request after its return, from another slot. */
 TEST(a_replica_that_returns_has_its_ids)
 {
     const struct zmqnet_id id = {incarnation_of(1), 1};
@@ -102,7 +104,8 @@ TEST(a_replica_that_returns_has_its_ids)
     drive_close(&d);
 }
 
-/* Machines with new names come and go for years. A client that asks again still reads the names of its receipt. */
+/* Machines with new names come and go for years. A client that asks again still reads the names of
+ * its receipt. */
 TEST(only_names_in_use_are_kept)
 {
     const struct zmqnet_id id = {0xc1, 1};
@@ -125,8 +128,9 @@ TEST(only_names_in_use_are_kept)
     drive_close(&d);
 }
 
-/* A user would have seen: a removed replica aborts when a client repeats there what another coordinator had sent. */
-TEST(a_removed_replica_coordinates_no_repeat)
+/* A user would have seen: a removed replica aborts when a client retries there what another
+ * coordinator had sent. */
+TEST(a_removed_replica_coordinates_no_retry)
 {
     const struct zmqnet_id id = {0xc1, 1};
     struct driver *d = drive_open_greeted(3, 2, (struct zn_mesh_config){.calls_max = 8});

@@ -87,7 +87,7 @@ TEST(status_of_nothing_is_no_status)
 
 /* ---- requests ---- */
 
-TEST(legacy_error_is_no_question)
+TEST(legacy_error_is_no_request)
 {
     struct driver *d = open_greeted(2);
     drive_msg_from(d, RETURN_LEGACY, drive_msg(ZN_ERROR, ZN_LEGACY, "whoever"));
@@ -113,7 +113,8 @@ TEST(legacy_is_refused_by_a_full_dedup_and_by_a_handler)
     drive_close(&d);
 }
 
-/* Nobody can ask for its receipt again, so the next one replaces the request once all have answered. */
+/* Nobody can ask for its receipt again, so the next one replaces the request once all have
+ * answered. */
 TEST(legacy_requests_are_forgotten_one_by_one)
 {
     struct driver *d = open_greeted(3);
@@ -167,7 +168,7 @@ TEST(shortest_time_has_all_its_attempts)
 
 /* ---- hello ---- */
 
-/* Rule 7 of pair.c. */
+/* Rule 7 of link.c. */
 TEST(nobody_is_greeted_after_bye)
 {
     struct driver *d = open_greeted(2);
@@ -184,7 +185,8 @@ TEST(nobody_is_greeted_after_bye)
     drive_close(&d);
 }
 
-/* A false replica may send any number as the reason; people and core would take it for what this replica has seen. */
+/* A malicious replica may send any number as the reason; people and the mesh would take it for what
+ * this replica has seen. */
 TEST(a_refused_hello_has_no_cause_but_its_own)
 {
     static const struct {
@@ -232,7 +234,8 @@ TEST(a_client_serves_no_requests)
     drive_close(&d);
 }
 
-/* A dead peer under load does not fill the log: the note of its return has the number of failures. */
+/* A dead peer under load does not fill the log: the note of its return has the number of
+ * failures. */
 TEST(failures_while_a_peer_is_away_are_counted)
 {
     struct driver *d = drive_open(2, 0, (struct zn_mesh_config){0});

@@ -4,7 +4,7 @@
 #include "mesh_driver.h"
 #include "unit.h"
 
-#define CONNECTION 666u /* belongs to no pair */
+#define CONNECTION 666u /* belongs to no link */
 
 static const struct zn_principal nobody, r1 = {.proof = ZN_PROOF_REPLICA, .index = 1},
                                          r2 = {.proof = ZN_PROOF_REPLICA, .index = 2};
@@ -89,7 +89,8 @@ TEST(clients_use_up_no_ids_of_replicas)
     drive_close(&d);
 }
 
-/* The incarnation of a replica is no secret: a hostile replica can say HELLO with the same number, and be faster. */
+/* The incarnation of a replica is no secret: a hostile replica can say HELLO with the same number,
+ * and be faster. */
 TEST(replicas_use_up_no_ids_of_each_other)
 {
     struct driver *d = drive_open(3, 0, (struct zn_mesh_config){0});
@@ -150,7 +151,8 @@ TEST(handlers_learn_who_has_asked)
     drive_close(&d);
 }
 
-/* The ids of a client stand in logs and receipts. Whoever has read them there has no power over them. */
+/* The ids of a client stand in logs and receipts. Whoever has read them there has no power over
+ * them. */
 TEST(an_id_is_its_clients)
 {
     struct driver *d = drive_open_greeted(3, 0, (struct zn_mesh_config){0});
@@ -178,7 +180,8 @@ TEST(an_id_is_its_clients)
     drive_close(&d);
 }
 
-/* Without a proof an id belongs to the owner of the connection, who may ask again on another one. */
+/* Without a proof an id belongs to the owner of the connection, who may ask again on another
+ * one. */
 TEST(an_id_without_proof_is_its_owners)
 {
     struct driver *d = drive_open(3, 0, (struct zn_mesh_config){0});
@@ -199,7 +202,8 @@ TEST(an_id_without_proof_is_its_owners)
     drive_close(&d);
 }
 
-/* The seed alone is not enough: a few secrets would tell the state of the generator, and so the others. */
+/* The seed alone is not enough: a few secrets would tell the state of the generator, and so the
+ * others. */
 TEST(secrets_need_more_than_the_seed)
 {
     struct driver *one = drive_open(3, 0, (struct zn_mesh_config){.seed = 1}),

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Requests that arrive: what strangers may say, what a full dedup table or table costs, which
- * answers travel together, and what is remembered of whom. The mesh is stepped by hand; see
- * mesh_driver.h.
+ * Requests that arrive: what unauthenticated connections may say, what a full dedup table or table
+ * costs, which answers travel together, and what is remembered of whom. The mesh is stepped by
+ * hand; see mesh_driver.h.
  */
 #include "mesh_driver.h"
 #include "unit.h"
@@ -36,7 +36,8 @@ static void request_runs(struct driver *d, uint64_t seq)
     assert_int_equal(d->reply.status, 0);
 }
 
-/* A client's request is run by us, whatever becomes of it elsewhere. The owner of a connection has its number. */
+/* A client's request is run by us, whatever becomes of it elsewhere. The owner of a connection has
+ * its number. */
 static bool submit_runs_from(struct driver *d, zn_connection from, uint64_t origin, uint64_t seq)
 {
     size_t before = d->deliveries;
@@ -55,7 +56,7 @@ static bool submit_runs(struct driver *d, uint64_t origin, uint64_t seq)
 
 /* ---- forged origins ---- */
 
-TEST(bye_of_a_stranger_forgets_no_replica)
+TEST(unauthenticated_bye_forgets_no_replica)
 {
     struct driver *d = server_open((struct zn_mesh_config){.calls_max = 8});
     request_runs(d, 1);
@@ -110,7 +111,8 @@ TEST(channels_of_replicas_are_closed_to_others)
 
 /* ---- callers that are remembered ---- */
 
-/* The first client's handler never answers; then others of the same owner come until it has as many as are free. */
+/* The first client's handler never answers; then others of the same owner come until it has as many
+ * as are free. */
 TEST(a_crowd_of_callers_keeps_no_other_owner_out)
 {
     struct driver *d = server_open((struct zn_mesh_config){.origins_max = ORIGINS_MAX});
@@ -124,7 +126,7 @@ TEST(a_crowd_of_callers_keeps_no_other_owner_out)
 
     for (zn_connection other = 6; other < 10; other++)
         assert_true(submit_runs_from(d, other, 2 * CLIENTS + other, 1));
-    /* The replicas' own places are free too. */
+    /* The replicas' own slots are free too. */
     request_runs(d, 1);
 
     drive_for(d, ZN_ORIGIN_KEEP_US - 1);
@@ -135,7 +137,7 @@ TEST(a_crowd_of_callers_keeps_no_other_owner_out)
 }
 
 /* At the coordinator, and at the replicas that hear of the end from the coordinator. */
-TEST(bye_frees_the_place_of_a_caller)
+TEST(bye_frees_the_slot_of_an_origin)
 {
     struct driver *d =
         drive_open_greeted(2, 0, (struct zn_mesh_config){.origins_max = ORIGINS_MAX});
@@ -175,7 +177,7 @@ TEST(caller_that_vanished_keeps_nobody_out)
     drive_close(&d);
 }
 
-TEST(id_zero_takes_no_place)
+TEST(id_zero_takes_no_slot)
 {
     struct driver *d = drive_open(1, 0, (struct zn_mesh_config){.origins_max = ORIGINS_MAX});
     for (uint64_t i = 0; i < 2 * ORIGINS_MAX; i++)
@@ -245,7 +247,8 @@ TEST(a_flood_of_one_owner_costs_others_nothing)
     drive_close(&d);
 }
 
-/* One owner sends long messages to handlers that do not answer. The long message of another owner still finds room. */
+/* One owner sends long messages to handlers that do not answer. The long message of another owner
+ * still finds capacity. */
 TEST(long_messages_of_one_owner_keep_nobody_out)
 {
     struct driver *d = server_open((struct zn_mesh_config){.call_bytes_max = 1000});
@@ -337,7 +340,7 @@ TEST(stored_answers_of_open_broadcasts_are_bounded)
 }
 
 /* A body that no table can hold costs only its own caller. */
-TEST(body_without_any_room_pushes_nothing_out)
+TEST(oversized_body_evicts_nothing)
 {
     struct zn_blob *body = drive_blob(2000);
     struct driver *d = drive_open(1, 0, (struct zn_mesh_config){.call_bytes_max = 1000});
@@ -374,7 +377,7 @@ TEST(receipts_that_are_due_can_fill_the_table)
 /* ---- answers ---- */
 
 /* The one who asks again while we drain has asked before: it gets its receipt, where it is now. */
-TEST(drain_answers_repeats)
+TEST(drain_answers_retries)
 {
     struct driver *d = drive_open_greeted(2, 0, (struct zn_mesh_config){.calls_max = 4});
     drive_submit(d, 5, (struct zmqnet_id){INCARNATION_OF_CLIENT, 1});
@@ -391,7 +394,7 @@ TEST(drain_answers_repeats)
     assert_int_equal(d->reply.return_address, 6);
     assert_int_equal(d->reply.status, 0);
     assert_int_equal(d->deliveries, 1);
-    /* The peer has not confirmed, but parts of its last requests arrive; then it stays silent. */
+    /* The peer has not confirmed, but chunks of its last requests arrive; then it stays silent. */
     d->alive = (struct zn_set){{0}};
     for (int i = 0; i < 3; i++) {
         drive_for(d, ZN_SHUTDOWN_ACK_US / 2);
@@ -421,7 +424,7 @@ TEST(nothing_is_opened_while_draining)
 }
 
 /* r1 has more answers here than are given back at once, and says nothing for long. Then the table
- * of callers is full, and a new one has to make room. What r1 asks later is new, and runs. */
+ * of callers is full, and a new one has to make space. What r1 asks later is new, and runs. */
 TEST(a_caller_that_was_quiet_for_long_is_heard)
 {
     struct driver *d = server_open((struct zn_mesh_config){.origins_max = 4});

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* When parts of long messages leave, from the facts of lines that do not exist. */
+/* When chunks of long messages leave, from the samples of simulated links. */
 #include "base/limits.h"
 #include "transport/flow.h"
 #include "unit.h"
@@ -13,16 +13,16 @@ struct line {
     struct zn_flow_sample sample;
 };
 
-/* Looks every millisecond while the other side acknowledges `rate` bytes a second. Returns how often a part would have
- * had to wait. */
+/* Samples every millisecond while the other side acknowledges `rate` bytes a second. Returns how
+ * often a chunk would have had to wait. */
 static unsigned run(struct line *l, uint64_t ms, uint64_t rate, uint64_t queued_bytes,
                     uint64_t min_rtt_us, uint64_t rtt_us)
 {
     unsigned waits = 0;
     for (uint64_t i = 0; i < ms; i++) {
         l->now_us += ZN_MS;
-        l->sample = (struct zn_flow_sample){l->sample.acked_bytes + rate / 1000, queued_bytes, rtt_us,
-                                          min_rtt_us};
+        l->sample = (struct zn_flow_sample){l->sample.acked_bytes + rate / 1000, queued_bytes,
+                                            rtt_us, min_rtt_us};
         zn_flow_update(&l->flow, l->now_us, &l->sample);
         uint64_t wait_us = zn_flow_wait_us(&l->flow, l->now_us);
         assert_true(wait_us == 0 || (wait_us >= ZN_MS && wait_us <= 10 * ZN_MS));
@@ -31,7 +31,7 @@ static unsigned run(struct line *l, uint64_t ms, uint64_t rate, uint64_t queued_
     return waits;
 }
 
-TEST(parts_last_a_millisecond)
+TEST(chunks_last_a_millisecond)
 {
     struct line l = {.now_us = ZN_SECOND};
     run(&l, 1, 0, 0, 50, 50);
@@ -48,20 +48,20 @@ TEST(parts_last_a_millisecond)
     assert_int_equal(l.flow.chunk_bytes, ZN_CHUNK_BYTES_MIN);
 }
 
-TEST(only_a_full_line_makes_parts_wait)
+TEST(only_a_saturated_link_delays_chunks)
 {
     struct line l = {.now_us = ZN_SECOND};
     assert_int_equal(run(&l, 500, 3 * MB, 20 * KB, 100, 4 * ZN_MS), 0);
     assert_int_equal(run(&l, 100, 3 * MB, 200 * KB, 100, 70 * ZN_MS), 100);
     assert_int_equal(run(&l, 100, 3 * MB, 0, 100, 70 * ZN_MS), 0); /* others fill it */
-    /* Jitter is no queue, and a far line holds many bytes. */
+    /* Jitter is no queue, and a long link holds many bytes. */
     l = (struct line){.now_us = ZN_SECOND};
     assert_int_equal(run(&l, 500, 12 * MB, 2 * MB, 20 * ZN_MS, 34 * ZN_MS), 0);
     assert_int_equal(run(&l, 500, 12 * MB, 400 * KB, 30 * ZN_MS, 60 * ZN_MS), 0);
 }
 
 /* Who holds back beside a connection that does not would get nothing. */
-TEST(parts_stop_waiting_in_vain)
+TEST(useless_pacing_is_suspended)
 {
     struct line l = {.now_us = ZN_SECOND};
     run(&l, 900, 3 * MB, 200 * KB, 100, 300 * ZN_MS);

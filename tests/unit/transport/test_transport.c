@@ -56,7 +56,8 @@ CASE(test_lengths)
     }
 }
 
-/* A connection that is not read takes everything, but says that it has no room for messages without an answer. */
+/* A connection that is not read takes everything, but says that it has no capacity for messages
+ * without an answer. */
 CASE(test_full)
 {
     struct host *a = pair();
@@ -76,7 +77,8 @@ CASE(test_full)
     UNTIL(hosts[1].messages == sent);
     assert_true(zn_transport_can_post(a->t, a->last));
     assert_true(a->moved > moved && hosts[1].moved > 0);
-    /* A user would have seen: unread PONGs to a replica that says it is closing use up the memory. */
+    /* A user would have seen: unread PONGs to a replica that says it is closing use up the
+     * memory. */
     const struct zn_msg pong = {.type = ZN_BOUNCE, .kind = ZN_PONG, .closing = true};
     for (int n = 0; zn_transport_send(b, hosts[1].last, &pong); n++)
         assert_true(n < 1000000);
@@ -107,7 +109,7 @@ static bool queue(struct host *h, uint64_t seq, size_t n)
 }
 
 /* As only a faulty replica would: the queue sends a long body with `body_bytes`. */
-static void say_part(struct host *h, enum zn_kind kind, uint64_t body_bytes)
+static void say_chunk(struct host *h, enum zn_kind kind, uint64_t body_bytes)
 {
     struct zn_blob body = {.refs = 1, .bytes = 5, .data = (uint8_t *)"bytes"};
     const struct zn_msg msg = {.kind = kind, .id = {1, 1}, .body = &body, .body_bytes = body_bytes};
@@ -116,33 +118,33 @@ static void say_part(struct host *h, enum zn_kind kind, uint64_t body_bytes)
     zn_transport_commit(h->t, zn_wire_write(&msg, out));
 }
 
-/* Parts that belong to nothing, or are longer than announced, do no harm. */
-CASE(test_stray_parts)
+/* Chunks that belong to nothing, or are longer than announced, do no harm. */
+CASE(test_stray_chunks)
 {
     struct host *a = pair(), *b = a + 1;
     say(a, a->last, "replica");
     UNTIL(b->messages == 1);
     assert_int_equal(zn_decoder_new(100, &b->decoder), 0);
-    say_part(a, ZN_PART, 0);
+    say_chunk(a, ZN_PART, 0);
     UNTIL(b->strays == 1);
-    say_part(a, ZN_REQUEST, 9); /* four bytes are missing */
-    say_part(a, ZN_PART, 0);
+    say_chunk(a, ZN_REQUEST, 9); /* four bytes are missing */
+    say_chunk(a, ZN_PART, 0);
     UNTIL(b->strays == 2);
-    say_part(a, ZN_REQUEST, 10);
-    say_part(a, ZN_REPLY, 15); /* the last message never ends */
-    say_part(a, ZN_PART, 0);
-    say_part(a, ZN_PART, 0);
+    say_chunk(a, ZN_REQUEST, 10);
+    say_chunk(a, ZN_REPLY, 15); /* the last message never ends */
+    say_chunk(a, ZN_PART, 0);
+    say_chunk(a, ZN_PART, 0);
     UNTIL(b->joined == 1);
     assert_int_equal(b->bytes, 15);
-    say_part(a, ZN_REQUEST, UINT64_MAX);
+    say_chunk(a, ZN_REQUEST, UINT64_MAX);
     UNTIL(b->too_long == 1);
-    say_part(a, ZN_REQUEST, 3);
+    say_chunk(a, ZN_REQUEST, 3);
     UNTIL(b->joined == 2);
     free(b->decoder);
 }
 
 /* Long messages let short ones pass, and arrive whole, unless nobody waits for them. */
-CASE(test_parts)
+CASE(test_chunks)
 {
     enum { LONG = 8 << 20 };
     struct host *a = pair(), *b = a + 1;
@@ -178,8 +180,8 @@ CASE(test_parts)
     free(b->decoder);
 }
 
-/* A client in a loop of its own reads the connection of the last answer without asking epoll, but soon asks
- * again: other events may be waiting. */
+/* A client in a loop of its own reads the connection of the last answer without asking epoll, but
+ * soon asks again: other events may be waiting. */
 CASE(test_expect)
 {
     struct epoll_event event;
@@ -286,8 +288,8 @@ CASE(test_stall_while_dialling)
     assert_int_equal(a->dial_failed, 1);
 }
 
-/* The kernel drops each SYN to a listener whose queue is full, as if the line was cut. The line may heal at any time, so
- * the next try is never far. */
+/* The kernel drops each SYN to a listener whose queue is full, as if there were a partition. It may
+ * heal at any time, so the next try is never far. */
 CASE(test_silent_address)
 {
     peers_make(2);
@@ -330,8 +332,8 @@ CASE(test_backoff_starts_again)
     assert_in_range(zn_transport_next_us(a->t), 1, now_us + 2 * ZN_BACKOFF_FIRST_US);
 }
 
-/* A replica that has crashed ten times in ten seconds: a client still hears of the next end in time to ask another
- * replica. */
+/* A replica that has crashed ten times in ten seconds: a client still hears of the next end in time
+ * to ask another replica. */
 CASE(test_backoff_of_short_connections)
 {
     peers_make(2);
@@ -348,8 +350,8 @@ CASE(test_backoff_of_short_connections)
     assert_in_range(zn_transport_next_us(a->t), 1, now_us + 250 * ZN_MS);
 }
 
-/* localhost has an address in each family, and the second replica listens at one of them. No name server is
- * asked for a name with an empty label. */
+/* localhost has an address in each family, and the second replica listens at one of them. No name
+ * server is asked for a name with an empty label. */
 CASE(test_names)
 {
     peers_make(3);
@@ -457,7 +459,8 @@ CASE(test_listen_port)
     listen_at = at;
     struct host *h = host_open(1);
     assert_true(listens("127.0.0.1"));
-    /* A user would have seen: a reload that moves the replica reads options.listen, which is freed. */
+    /* A user would have seen: a reload that moves the replica reads options.listen, which is
+     * freed. */
     at[0] = '?';
     peers.replicas[0].shown.endpoint = "tcp://elsewhere";
     assert_int_equal(zn_transport_rebind(h->t, &peers.replicas[0].shown, &(struct zmqnet_diag){0}),

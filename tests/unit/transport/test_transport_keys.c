@@ -50,7 +50,7 @@ static struct zn_principal principal_of_sender(struct host *server, struct host 
     return zn_transport_principal(server->t, server->last);
 }
 
-CASE(test_keys_tell_who_is_there)
+CASE(test_keys_authenticate)
 {
     struct host *server = open_as(0, SERVER), *peer = open_as(1, PEER),
                 *client = open_as(-1, CLIENT);
@@ -63,7 +63,8 @@ CASE(test_keys_tell_who_is_there)
     who = principal_of_sender(server, client);
     assert_int_equal(who.proof, ZN_PROOF_CLIENT);
     assert_int_equal(who.may, ZMQNET_RIGHT_SEND);
-    /* A user would have seen: one replica's key opens connections until nobody else finds a slot. */
+    /* A user would have seen: one replica's key opens connections until nobody else finds a
+     * slot. */
     server->t->roles[ZN_ROLE_REPLICA] += ZN_REPLICA_CONNS_MAX / 2;
     zn_transport_dial(open_as(-1, PEER)->t, 0, false);
     UNTIL(server->t->roles[ZN_ROLE_CLIENT] == 2);
@@ -145,7 +146,7 @@ CASE(test_key_moves_while_dialling)
     assert_int_equal(peer->dialled, 0);
 }
 
-/* A replica without room does not blame the key: with a wrong key, commands end at once. */
+/* A replica without capacity does not blame the key: with a wrong key, commands end at once. */
 CASE(test_full)
 {
     clients_max = 1;
@@ -212,7 +213,8 @@ CASE(test_own_key_changes)
     }
 }
 
-/* A user would have seen: while a long message moves, other messages of the same moment are lost without a word. */
+/* A user would have seen: while a long message moves, other messages of the same moment are lost
+ * without a word. */
 CASE(test_short_messages_beside_a_long_one)
 {
     enum { LONG = 8 << 20, SHORT = 10000 };

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* What strangers can do to a replica: each limit, and that others are served meanwhile. */
+/* What unauthenticated connections can do to a replica: each limit, and that others are served
+ * meanwhile. */
 #include "unit.h"
 
 #include <netinet/in.h>
@@ -109,7 +110,7 @@ CASE(test_reset)
 }
 
 /* Those who say nothing are closed first, and the address that has most of them pays. */
-CASE(test_strangers)
+CASE(test_unauthenticated)
 {
     struct rlimit files = {4096, 4096};
     if (setrlimit(RLIMIT_NOFILE, &files) != 0) {
@@ -161,7 +162,7 @@ CASE(test_clients)
         close(fds[i]);
 }
 
-/* The owner with the most connections makes room for another one. */
+/* The owner with the most connections makes space for another one. */
 CASE(test_clients_of_two_owners)
 {
     teardown(NULL);
@@ -183,7 +184,8 @@ CASE(test_clients_of_two_owners)
         close(fds[i]);
 }
 
-/* Many connections have much to say, and one of another owner a word: it waits for one of them, not for all. */
+/* Many connections have much to say, and one of another owner a word: it waits for one of them, not
+ * for all. */
 CASE(test_owners_take_turns)
 {
     enum { CROWD = 40, EACH = 300 };
@@ -229,7 +231,7 @@ CASE(test_envelopes)
         UNTIL(server->refused[cases[i].why] == before + 1);
     }
     assert_int_equal(server->messages, 0);
-    /* The connection goes on, and seven frames are not too many. */
+    /* The connection continues, and seven frames are not too many. */
     plain_write(fd, "\1\1a\1\1a\1\1a\1\1a\1\1a\1\1a\1\1a\1\0\0\1b", 26);
     UNTIL(server->messages == 1);
     assert_string_equal(server->text, "b");
@@ -304,8 +306,9 @@ CASE(test_slow_reader)
     close(fd);
 }
 
-/* A user would have seen: unread answers to STATUS, which need less than they reserve, take six times the limit. */
-CASE(test_reserved_room_counts)
+/* A user would have seen: unread answers to STATUS, which need less than they reserve, take six
+ * times the limit. */
+CASE(test_reservation_is_charged)
 {
     uint8_t *out;
     int fd = plain_dealer(0);
@@ -352,7 +355,7 @@ CASE(test_no_files)
 /* ---- without memory ---- */
 
 /* The next frame and a reference fit without another allocation. */
-CASE(test_promised_room)
+CASE(test_reservation_holds)
 {
     struct zn_blob *blob;
     assert_int_equal(zn_blob_copy("long", 4, &blob), 0);

@@ -162,12 +162,12 @@ CASE(test_rep)
     SEND(rep, "answer");
     UNTIL(server->messages == 1);
     assert_string_equal(server->text, "answer");
-    /* The next question goes to the return address of the answer. */
+    /* The next request goes to the return address of the answer. */
     assert_true(say(server, server->from, "more"));
     assert_string_equal(heard(rep), "more");
 }
 
-/* A client whose connection was refused for want of room comes back by itself. */
+/* A client whose connection was refused for lack of capacity comes back by itself. */
 CASE(test_comes_back)
 {
     end(state);

@@ -196,7 +196,7 @@ bool say_bytes(struct host *h, zn_return_address to, char byte, size_t n)
     return true;
 }
 
-/* ---- strangers ---- */
+/* ---- unauthenticated connections ---- */
 
 uint32_t plain_source = INADDR_LOOPBACK;
 

@@ -20,9 +20,9 @@ struct host {
     bool picky; /* takes no message for valid */
     int dialled, dial_failed, closed, moved, messages;
     int other_after;   /* messages before the first one that says "other" */
-    int awaited;       /* questions about messages that had moved */
+    int awaited;       /* requests about messages that had moved */
     uint64_t given_up; /* nobody waits for this one */
-    bool commits;      /* as core's actions do, which a question would change */
+    bool commits;      /* as the mesh's actions do, which a request would change */
     int refused[ZN_REFUSALS_N];
     enum zmqnet_cause cause; /* of the last dial that failed */
     char address[ZN_HOST_MAX + 8];
@@ -30,7 +30,7 @@ struct host {
     zn_return_address from;
     size_t bytes; /* of the last message, and its start */
     char text[64];
-    struct zn_decoder *decoder; /* not NULL: messages are read, and their parts joined */
+    struct zn_decoder *decoder; /* not NULL: messages are read, and their chunks joined */
     int joined, too_long, strays;
 };
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Bytes that are no messages: by hand, and golden ones that were cut or flipped. fuzz_wire makes up others.
+ * Bytes that are no messages: by hand, and golden ones that were truncated or flipped. fuzz_wire
+ * makes up others.
  */
 #include "unit.h"
 
@@ -72,9 +73,9 @@ TEST(bad_protobuf_is_malformed)
     }
 }
 
-/* A cut message is bad unless the cut falls between two fields; in no case is there a wrong read,
- * which is the sanitizers' to see. */
-TEST(cut_messages_do_no_harm)
+/* A truncated message is bad unless the cut falls between two fields; in no case is there a wrong
+ * read, which is the sanitizers' to see. */
+TEST(truncated_messages_do_no_harm)
 {
     struct zn_decoder *d = decoder();
     for (size_t i = 0; i < GOLDENS; i++) {

@@ -288,7 +288,7 @@ TEST(hostile_frames_cost_no_more_than_their_size)
     free(d);
 }
 
-/* The error is reported, nothing leaks, and the decoder goes on. */
+/* The error is reported, nothing leaks, and the decoder continues. */
 TEST(no_memory_is_an_error_of_one_message)
 {
     struct zn_decoder *d = decoder();

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* proto/zmqnet.proto describes what we write: protobuf-c, with code generated from it, knows every field of our
- * messages, and writes the same bytes again. */
+/* proto/zmqnet.proto describes what we write: protobuf-c, with code generated from it, knows every
+ * field of our messages, and writes the same bytes again. */
 #include "unit.h"
 
 #include <stdlib.h>

@@ -915,7 +915,7 @@ TEST(both_judge_broken_messages_alike)
     free(d);
 }
 
-/* In any order, again and again, of every wire type, inside of each other. */
+/* In any order, repeatedly, of every wire type, inside of each other. */
 TEST(both_judge_fields_at_random_alike)
 {
     struct zn_decoder *d = decoder();

@@ -168,7 +168,7 @@ static const zmqnet_status golden_steps_status = {
     .peers = golden_short_peers, .steps_n = 2, .steps = golden_steps, .steps_age_us = 1500000,
 };
 
-/* alpha leads the ordered log, and charlie is behind. */
+/* alpha leads the replicated log, and charlie is behind. */
 static const struct zmqnet_peer_status golden_synced_peers[] = {
     {.name = "alpha", .state = ZMQNET_STATE_UP, .synced = 300},
     {.name = "bravo", .state = ZMQNET_STATE_SELF, .synced = 300},
@@ -360,16 +360,16 @@ const struct golden goldens[GOLDENS] = {
     /* kind:REPLY origin:0xc0ffee00c0ffee seq:4
      * status{name:"bravo" incarnation:0x2b7e151628aed2a6 uptime_us:1500000
      *   peers{name:"alpha" state:2 synced:300} peers{name:"bravo" state:4 synced:300}
-     *   peers{name:"charlie" state:2 synced:299}
-     *   log{leader:"alpha" term:2 last:300 committed:300 applied:299 disk_bytes:65536 sync_p99_us:1500
-     *   ready:true healing:true differs_since:299 disk_error:28}} */
+     *   peers{name:"charlie" state:2 synced:299} log{leader:"alpha" term:2 last:300 committed:300
+     *   applied:299 disk_bytes:65536 sync_p99_us:1500 ready:true healing:true differs_since:299
+     *   disk_error:28}} */
     {"",
      {.kind = ZN_REPLY, .id = {INCARNATION_C, 4}, .status = &golden_log_status},
      "200629eeffc000eeffc0003004ba01670a05627261766f11a6d2ae2816157e2b18e0c65b220d"
      "0a05616c70686118029801ac02220d0a05627261766f18049801ac02220f0a07636861726c696518029801ab02"
      "4a220a05616c706861100218ac0220ac0228ab023080800438dc0b4001480168ab02781c"},
-    /* type:BOUNCE kind:HELLO seq:1 secret:0x0123456789abcdef target:"bravo" incarnation:0xdcd06162b3a25ba8
-     * version:1 peers_hash:0x609d819aef0a8f4a abilities:1 */
+    /* type:BOUNCE kind:HELLO seq:1 secret:0x0123456789abcdef target:"bravo"
+     * incarnation:0xdcd06162b3a25ba8 version:1 peers_hash:0x609d819aef0a8f4a abilities:1 */
     {"",
      {.type = ZN_BOUNCE, .kind = ZN_HELLO, .id = {0, 1}, .secret = 0x0123456789abcdef, .target = "bravo",
       .incarnation = 0xdcd06162b3a25ba8, .version = 1, .peers_hash = PEERS_HASH, .abilities = ZN_ABILITY_PINGED},

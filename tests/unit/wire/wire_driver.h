@@ -33,8 +33,8 @@ void put_buf(struct buf *b, unsigned field, struct buf *inner);
 void put_hex(struct buf *b, const char *hex);
 void pack(struct buf *b, const struct zn_msg *msg);
 struct zn_decoder *decoder(void);
-/* Decode a message from memory of exactly its length, so that a sanitizer sees a read behind it, and
- * drop it. */
+/* Decode a message from memory of exactly its length, so that a sanitizer sees a read behind it,
+ * and drop it. */
 enum zn_refusal decode_all(struct zn_decoder *d, const void *bytes, size_t n);
 /* Decode what was put together, and free it. */
 void expect(struct buf *b, enum zn_refusal wanted);

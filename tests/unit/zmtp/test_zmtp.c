@@ -50,8 +50,9 @@ TEST(test_greeting)
         {STREAM(START "\0NULL"), GREETED},
         {STREAM(GREETING), ANSWERED},
         {STREAM("POST / HTTP/1.1\r\n"), GREETED "failed not_zmtp\n"},
-        {STREAM("\001\0"), GREETED "failed not_zmtp\n"},                    /* ZMTP 1.0 */
-        {STREAM("\377" ZEROS_8 "\0identity"), GREETED "failed not_zmtp\n"}, /* and a long identity */
+        {STREAM("\001\0"), GREETED "failed not_zmtp\n"}, /* ZMTP 1.0 */
+        /* And a long identity. */
+        {STREAM("\377" ZEROS_8 "\0identity"), GREETED "failed not_zmtp\n"},
         {STREAM("\377" ZEROS_8 "\177\001\005\0\0"), GREETED "failed old_zmtp\n"}, /* ZMTP 2.0 */
         {STREAM("\377anything\177\004\001NULL" ZEROS_16 ZEROS_16 ZEROS_16), ANSWERED},
         {STREAM(GREETING_OF("NULX")), GREETED "failed other_mechanism\n"},
@@ -134,8 +135,8 @@ TEST(test_frames)
     CHECK_ALL(talks);
 }
 
-/* The owner of the connection learns how much room the next frame needs, before it has come. */
-TEST(test_room)
+/* The owner of the connection learns how much capacity the next frame needs, before it has come. */
+TEST(test_backpressure)
 {
     struct side s;
     struct zn_zmtp_input in = {0};
@@ -169,7 +170,8 @@ static void both_sides(const struct zn_mechanism *mechanism)
 
 TEST(test_both_sides) { both_sides(&zn_mechanism_null); }
 
-/* A mechanism with more steps, whose frames grow, needs no other caller; forged frames are refused. */
+/* A mechanism with more steps, whose frames grow, needs no other caller; forged frames are
+ * refused. */
 TEST(test_mechanism)
 {
     both_sides(&mechanism_mask);

@@ -111,7 +111,8 @@ static void write_event(struct side *s, enum zn_zmtp_event event, const struct z
     fputc('\n', s->events);
 }
 
-/* The memory has exactly the length of its contents, so that a sanitizer sees every read behind them. */
+/* The memory has exactly the length of its contents, so that a sanitizer sees every read behind
+ * them. */
 static void append(uint8_t **to, size_t *to_bytes, const void *bytes, size_t n)
 {
     if (n == 0)

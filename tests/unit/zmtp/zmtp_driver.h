@@ -16,8 +16,8 @@
 
 #define FRAME_MAX 1000
 
-/* A mechanism with all that NULL lacks: a handshake of two round trips (HELLO, WELCOME, READY, READY),
- * and frames that change their bytes and their length. */
+/* A mechanism with all that NULL lacks: a handshake of two round trips (HELLO, WELCOME, READY,
+ * READY), and frames that change their bytes and their length. */
 extern const struct zn_mechanism mechanism_mask;
 
 /* A stream and a literal that holds it. */
@@ -45,7 +45,8 @@ void side_begin(struct side *s, bool dialer, const struct zn_mechanism *mechanis
 void side_read(struct side *s, const void *piece, size_t n);
 /* Hands each side what the other has sent, until both are silent. */
 void sides_talk(struct side *a, struct side *b);
-/* Frames of all kinds pass between two sides that have begun. Returns whether both hear the right things. */
+/* Frames of all kinds pass between two sides that have begun. Returns whether both hear the right
+ * things. */
 bool sides_hear(struct side *dialer, struct side *listener);
 /* Adds a frame to what the side has sent. */
 void side_write(struct side *s, const char *body);
@@ -56,7 +57,8 @@ char *side_heard(struct side *s);
 
 /* The events of a whole stream that is cut at `cut`; 0: after every byte. To be freed. */
 char *side_run(bool dialer, const struct zn_mechanism *mechanism, struct stream in, size_t cut);
-/* Runs a stream with every cut. Returns the first events that are not the expected ones, or NULL. */
+/* Runs a stream with every cut. Returns the first events that are not the expected ones, or
+ * NULL. */
 char *side_differs(bool dialer, const struct zn_mechanism *mechanism, struct stream in,
                    const char *expected);
 
