@@ -158,8 +158,8 @@ inline dedup_forget(node, id)
     fi
 }
 
-/* zn_dedup_free(), of evict_oldest() and evict_oldest() of call.c: too old from now on. */
-inline release_up_to()
+/* zn_dedup_free(), by evict_oldest() of dedup.c or call.c: too old from now on. */
+inline evict()
 {
     choose(n, 0, PEERS);
     choose(i, 1, IDS);
@@ -692,7 +692,7 @@ end:
     :: atomic { reply_arrives() }
     :: atomic { request_arrives() }
     :: atomic { peer_answers() }
-    :: atomic { release_up_to() }
+    :: atomic { evict() }
     :: atomic { restart() }
     od
 }

@@ -4,7 +4,7 @@
 #define ZN_TESTS_CURVE_DRIVER_H
 
 #include "keys/curve.h"
-#include "zmtp_driver.h"
+#include "zmtp/zmtp_driver.h"
 
 /* The keys of the dialer or of the listener, always the same. */
 const struct zn_key_pair *test_keys(bool dialer);
