@@ -11,7 +11,7 @@ unit_tests = {
   'config': ['peers'],
   'wire': ['wire', 'wire_bad', 'wire_limits'],
   'mesh': ['failure_detector', 'mesh_calls', 'mesh_many', 'mesh_members', 'mesh_rare', 'mesh_rights', 'mesh_serve'],
-  'raft': ['raft_callers'],
+  'raft': ['raft_callers', 'raft_frame'],
   'storage': ['storage', 'storage_sweeps'],
   'ordered': ['ordered', 'plan'],
   'zmtp': ['zmtp'],
