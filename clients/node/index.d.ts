@@ -108,8 +108,18 @@ export interface State {
 export class Replica extends Calls implements AsyncIterable<Message> {
     /** http: "localhost:8080": the page, health, metrics and the rest of docs/http.md, at this address. Needs
      *  libzmqnet-http.so.0. httpToken: the file with the token that requests need. */
-    constructor(peers: string, name: string, options?: { key?: string; timeout?: number; state?: State; folder?: string;
-        http?: string; httpToken?: string });
+    constructor(
+        peers: string,
+        name: string,
+        options?: {
+            key?: string;
+            timeout?: number;
+            state?: State;
+            folder?: string;
+            http?: string;
+            httpToken?: string;
+        },
+    );
     /** Show a number of the program on the page and in /metrics; "_total" ends the name if the number only grows. */
     number(name: string, value: number, help?: string): void;
     [Symbol.asyncIterator](): AsyncIterator<Message>;

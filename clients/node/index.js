@@ -7,29 +7,73 @@ import { existsSync } from "node:fs";
 import { Socket } from "node:net";
 import { dirname, join } from "node:path";
 import { types } from "node:util";
-import { bytesAt, dup, functions, httpFunctions, read, readAgain, take, textAt } from "./library.js";
+import {
+    bytesAt,
+    dup,
+    functions,
+    httpFunctions,
+    read,
+    readAgain,
+    take,
+    textAt,
+} from "./library.js";
 import { CHANNEL, Log } from "./log.js";
-import { CLOSED, MeshError, answered, failure, readApplied, readReceipt, refusalOf, repeated, toBytes } from "./results.js";
+import {
+    CLOSED,
+    MeshError,
+    answered,
+    failure,
+    readApplied,
+    readReceipt,
+    refusalOf,
+    repeated,
+    toBytes,
+} from "./results.js";
 
 export { MeshError, NeverSent, NoQuorum, Refused, Unknown } from "./results.js";
 
-const MESSAGES = 0, RESULTS = 1;            // enum zmqnet_queue
-const MESSAGE = 1, RECEIPT = 3;             // enum zmqnet_item_kind
-const ITEM_BYTES = 24, ITEMS_MAX = 64;      // struct zmqnet_item: int kind, int status, arg, data
-const INFO = 1, NOTHING = 4;                // enum zmqnet_level, and more than all
-const QUORUMS = { all: 0, majority: -1 }, GRACE_MS = 1000, TIMEOUT_MAX_MS = 300000;
+const MESSAGES = 0,
+    RESULTS = 1; // enum zmqnet_queue
+const MESSAGE = 1,
+    RECEIPT = 3; // enum zmqnet_item_kind
+const ITEM_BYTES = 24,
+    ITEMS_MAX = 64; // struct zmqnet_item: int kind, int status, arg, data
+const INFO = 1,
+    NOTHING = 4; // enum zmqnet_level, and more than all
+const QUORUMS = { all: 0, majority: -1 },
+    GRACE_MS = 1000,
+    TIMEOUT_MAX_MS = 300000;
 
-const TEXT = [value => typeof value === "string", "a string"];
-const FLAG = [value => typeof value === "boolean", "true or false"];
+const TEXT = [(value) => typeof value === "string", "a string"];
+const FLAG = [(value) => typeof value === "boolean", "true or false"];
 const ARGUMENTS = {
-    name: TEXT, via: TEXT, key: TEXT, folder: TEXT, http: TEXT, httpToken: TEXT, help: TEXT, idempotent: FLAG, waitAll: FLAG,
-    timeout: [value => Number.isInteger(value) && value > 0 && value <= TIMEOUT_MAX_MS,
-        `a whole number of milliseconds, 1 to ${TIMEOUT_MAX_MS}`],
-    again: [value => !value || (value instanceof MeshError && value.receipt?.index !== undefined), "the Unknown of an append"],
-    quorum: [value => Object.hasOwn(QUORUMS, value) || (Number.isInteger(value) && value > 0 && value < 2 ** 31),
-        '"all", "majority" or a number of replicas'],
-    state: [value => ["apply", "save", "load"].every(name => typeof value?.[name] === "function"),
-        "an object with the functions `apply`, `save` and `load`, such as `new State()`"],
+    name: TEXT,
+    via: TEXT,
+    key: TEXT,
+    folder: TEXT,
+    http: TEXT,
+    httpToken: TEXT,
+    help: TEXT,
+    idempotent: FLAG,
+    waitAll: FLAG,
+    timeout: [
+        (value) => Number.isInteger(value) && value > 0 && value <= TIMEOUT_MAX_MS,
+        `a whole number of milliseconds, 1 to ${TIMEOUT_MAX_MS}`,
+    ],
+    again: [
+        (value) => !value || (value instanceof MeshError && value.receipt?.index !== undefined),
+        "the Unknown of an append",
+    ],
+    quorum: [
+        (value) =>
+            Object.hasOwn(QUORUMS, value) ||
+            (Number.isInteger(value) && value > 0 && value < 2 ** 31),
+        '"all", "majority" or a number of replicas',
+    ],
+    state: [
+        (value) => ["apply", "save", "load"].every((name) => typeof value?.[name] === "function"),
+        "an object with the functions `apply`, `save` and `load`, such as `new State()`",
+    ],
 };
 
 /* koffi ends the process when a field of a structure gets a value of another type. An argument may be undefined. */
@@ -48,7 +92,7 @@ function checked(options = {}, ...names) {
     for (const name of Object.keys(options))
         if (!names.includes(name))
             throw new TypeError(`\`${name}\` is no option here; there are ${names.join(", ")}`);
-    check(Object.fromEntries(names.map(name => [name, options[name]])));
+    check(Object.fromEntries(names.map((name) => [name, options[name]])));
     return options;
 }
 
@@ -57,34 +101,53 @@ const usedStates = new WeakSet();
 function checkState(state) {
     for (const name of ["apply", "save", "load", "answer"])
         if (types.isAsyncFunction(state[name]))
-            throw new TypeError(`\`${name}\` of the state is async, and the log awaits nothing: make it a plain function`);
+            throw new TypeError(
+                `\`${name}\` of the state is async, and the log awaits nothing: make it a plain function`,
+            );
     if (usedStates.has(state))
-        throw new MeshError("the state has been used, and would get its entries twice: make a new state");
+        throw new MeshError(
+            "the state has been used, and would get its entries twice: make a new state",
+        );
 }
 
 function open(peersPath, name, via, key) {
-    const peers = [null], node = [null], diag = {};
+    const peers = [null],
+        node = [null],
+        diag = {};
     const beside = join(dirname(peersPath), "keys", `${name ?? "client"}.key`);
-    const options = { name, via, key: key ?? (existsSync(beside) ? beside : null), queued: true, log_level: name ? INFO : NOTHING,
-        ...(name && !key ? readAgain(peersPath) : {}) };
+    const options = {
+        name,
+        via,
+        key: key ?? (existsSync(beside) ? beside : null),
+        queued: true,
+        log_level: name ? INFO : NOTHING,
+        ...(name && !key ? readAgain(peersPath) : {}),
+    };
     let status = functions.peers_load(peersPath, peers, diag, 1, null);
-    if (status === 0)
-        status = functions.open(node, peers[0], options, diag);
+    if (status === 0) status = functions.open(node, peers[0], options, diag);
     functions.peers_free(peers);
-    if (status !== 0)
-        throw new MeshError(diag.text || functions.error_text(status), status);
+    if (status !== 0) throw new MeshError(diag.text || functions.error_text(status), status);
     return node[0];
 }
 
 /* Calls `each` for all that comes into a queue. */
 function watch(node, queue, each) {
     const items = Buffer.alloc(ITEMS_MAX * ITEM_BYTES);
-    const pipe = new Socket({ fd: dup(functions.queue_fd(node, queue)), readable: true, writable: false });
+    const pipe = new Socket({
+        fd: dup(functions.queue_fd(node, queue)),
+        readable: true,
+        writable: false,
+    });
     const takeAll = () => {
         let n;
         while (!pipe.destroyed && (n = functions.take(node, queue, items, ITEMS_MAX, 0)) > 0)
             for (let at = 0; at < n * ITEM_BYTES; at += ITEM_BYTES)
-                each(items.readInt32LE(at), items.readInt32LE(at + 4), items.readBigUInt64LE(at + 8), items.readBigUInt64LE(at + 16));
+                each(
+                    items.readInt32LE(at),
+                    items.readInt32LE(at + 4),
+                    items.readBigUInt64LE(at + 8),
+                    items.readBigUInt64LE(at + 16),
+                );
     };
     pipe.on("data", takeAll);
     return Object.assign(pipe, { end: () => (takeAll(), pipe.destroy()) });
@@ -92,7 +155,10 @@ function watch(node, queue, each) {
 
 /* What clients and replicas can ask. Each call is a promise of what became of it, or rejects with a MeshError that has it. */
 class Calls {
-    #open = new Map(); #number = 0n; #timeout; #results;
+    #open = new Map();
+    #number = 0n;
+    #timeout;
+    #results;
 
     constructor(timeout) {
         this.#timeout = timeout;
@@ -102,16 +168,13 @@ class Calls {
         this._node = node;
         this._log = log;
         const status = functions.start(node);
-        if (status !== 0)
-            throw failure(status);
+        if (status !== 0) throw failure(status);
         this.#results = watch(node, RESULTS, (kind, status, number, data) => {
             const call = this.#open.get(number);
             try {
-                if (data === 0n)
-                    throw failure(status);
+                if (data === 0n) throw failure(status);
                 const result = take(data, kind === RECEIPT ? readReceipt : readApplied);
-                if (result === undefined)
-                    return;
+                if (result === undefined) return;
                 call.resolve(result);
             } catch (error) {
                 call.reject(error);
@@ -133,14 +196,12 @@ class Calls {
 
     /* The library must never get a node that is freed. */
     _checkOpen() {
-        if (this._node === undefined)
-            throw new MeshError("it is closed");
+        if (this._node === undefined) throw new MeshError("it is closed");
     }
 
     #forget(number) {
         this.#open.delete(number);
-        if (this.#open.size === 0)
-            this.#results.unref();
+        if (this.#open.size === 0) this.#results.unref();
     }
 
     #begin(run) {
@@ -148,8 +209,7 @@ class Calls {
             this._checkOpen();
             const number = ++this.#number;
             const status = run(null, number);
-            if (status !== 0)
-                throw failure(status);
+            if (status !== 0) throw failure(status);
             this.#open.set(number, { resolve, reject });
             this.#results.ref();
         });
@@ -157,29 +217,43 @@ class Calls {
 
     #call({ quorum = "all", idempotent = false, waitAll = false, timeout = this.#timeout }) {
         if (waitAll && this instanceof Client)
-            throw new TypeError("`waitAll` is for replicas: a client gets the outcomes that are known when the quorum is reached");
-        return { timeout_ms: timeout, quorum: QUORUMS[quorum] ?? quorum, idempotent, follow_up: waitAll };
+            throw new TypeError(
+                "`waitAll` is for replicas: a client gets the outcomes that are known when the quorum is reached",
+            );
+        return {
+            timeout_ms: timeout,
+            quorum: QUORUMS[quorum] ?? quorum,
+            idempotent,
+            follow_up: waitAll,
+        };
     }
 
     async send(message, options) {
-        const body = toBytes(message, "the message"), call = this.#call(checked(options, "quorum", "idempotent", "waitAll", "timeout"));
-        return this.#begin((...done) => functions.broadcast_async(this._node, body, body.length, call, ...done));
+        const body = toBytes(message, "the message"),
+            call = this.#call(checked(options, "quorum", "idempotent", "waitAll", "timeout"));
+        return this.#begin((...done) =>
+            functions.broadcast_async(this._node, body, body.length, call, ...done),
+        );
     }
 
     async ask(name, message, options) {
         check({ name: name ?? null });
-        const body = toBytes(message, "the message"), call = this.#call(checked(options, "idempotent", "waitAll", "timeout"));
-        return this.#begin((...done) => functions.request_async(this._node, name, body, body.length, call, ...done));
+        const body = toBytes(message, "the message"),
+            call = this.#call(checked(options, "idempotent", "waitAll", "timeout"));
+        return this.#begin((...done) =>
+            functions.request_async(this._node, name, body, body.length, call, ...done),
+        );
     }
 
     async append(entry, options) {
         const { again, timeout = this.#timeout } = checked(options, "again", "timeout");
-        const body = toBytes(entry, "the entry"), first = again ? repeated(again) : null;
+        const body = toBytes(entry, "the entry"),
+            first = again ? repeated(again) : null;
         return this.#begin((...done) => {
             const what = [body, body.length, timeout, ...done];
-            if (!this._log)
-                return functions.raft_submit_async(this._node, CHANNEL, first, ...what);
-            return again ? functions.raft_append_again(this._log.raft, first, ...what)
+            if (!this._log) return functions.raft_submit_async(this._node, CHANNEL, first, ...what);
+            return again
+                ? functions.raft_append_again(this._log.raft, first, ...what)
                 : functions.raft_append_async(this._log.raft, ...what);
         });
     }
@@ -188,9 +262,10 @@ class Calls {
         const { timeout = this.#timeout } = checked(options, "timeout");
         const body = toBytes(question, "the question");
         this._checkOpen();
-        if (this._log)
-            return answered(await this._log.read(body, timeout));
-        return this.#begin((...done) => functions.raft_ask_async(this._node, CHANNEL, body, body.length, timeout, ...done));
+        if (this._log) return answered(await this._log.read(body, timeout));
+        return this.#begin((...done) =>
+            functions.raft_ask_async(this._node, CHANNEL, body, body.length, timeout, ...done),
+        );
     }
 }
 
@@ -209,8 +284,7 @@ export class Client extends Calls {
 
     close() {
         const node = this._node;
-        if (node === undefined)
-            return;
+        if (node === undefined) return;
         functions.stop(node, 0);
         this._stop();
         functions.close([node]);
@@ -219,7 +293,8 @@ export class Client extends Calls {
 
 /* A message for this replica. */
 class Message {
-    #node; #token;
+    #node;
+    #token;
 
     constructor(node, address) {
         const m = read(address, "zmqnet_message");
@@ -240,68 +315,84 @@ class Message {
     /* After close() the sender has its outcome already, and the answer is dropped. */
     #give(code, reply) {
         const node = this.#node();
-        const status = node === undefined ? CLOSED : functions.answer(node, this.#token, code, reply, reply.length);
-        if (status !== 0 && status !== CLOSED)
-            throw failure(status);
+        const status =
+            node === undefined
+                ? CLOSED
+                : functions.answer(node, this.#token, code, reply, reply.length);
+        if (status !== 0 && status !== CLOSED) throw failure(status);
     }
 }
 
 export class Replica extends Calls {
-    #messages = []; #waiting = []; #pipe; #http = [null]; #closed;
+    #messages = [];
+    #waiting = [];
+    #pipe;
+    #http = [null];
+    #closed;
 
     constructor(peers, name, options) {
-        const { key, timeout = 6000, state, folder = `${name}.log`, http, httpToken }
-            = checked(options, "key", "timeout", "state", "folder", "http", "httpToken");
+        const {
+            key,
+            timeout = 6000,
+            state,
+            folder = `${name}.log`,
+            http,
+            httpToken,
+        } = checked(options, "key", "timeout", "state", "folder", "http", "httpToken");
         super(timeout);
         check({ name: name ?? null });
-        if (state)
-            checkState(state);
-        const node = open(peers, name, null, key), diag = {};
+        if (state) checkState(state);
+        const node = open(peers, name, null, key),
+            diag = {};
         let log;
         try {
             log = state && new Log(state, folder, node);
-            const status = http ? httpFunctions().http_open(this.#http, node, log?.raft ?? null, http, httpToken ?? null, diag) : 0;
-            if (status !== 0)
-                throw new MeshError(diag.text, status);
+            const status = http
+                ? httpFunctions().http_open(
+                      this.#http,
+                      node,
+                      log?.raft ?? null,
+                      http,
+                      httpToken ?? null,
+                      diag,
+                  )
+                : 0;
+            if (status !== 0) throw new MeshError(diag.text, status);
             this._start(node, log);
-        } catch (error) { // the program may try again, and needs the ports and the folder
-            if (log)
-                log.discard();
-            else
-                functions.close([node]);
-            if (this.#http[0] !== null)
-                httpFunctions().http_close(this.#http);
+        } catch (error) {
+            // the program may try again, and needs the ports and the folder
+            if (log) log.discard();
+            else functions.close([node]);
+            if (this.#http[0] !== null) httpFunctions().http_close(this.#http);
             throw error;
         }
-        if (state)
-            usedStates.add(state);
+        if (state) usedStates.add(state);
         this.#pipe = watch(node, MESSAGES, (kind, _status, _arg, data) => {
-            const message = take(data, address => kind === MESSAGE ? new Message(() => this._node, address)
-                : console.error(textAt(address)));
-            if (message)
-                this.#give(message);
+            const message = take(data, (address) =>
+                kind === MESSAGE
+                    ? new Message(() => this._node, address)
+                    : console.error(textAt(address)),
+            );
+            if (message) this.#give(message);
         });
     }
 
     #give(message) {
         const waiting = this.#waiting.shift();
-        if (waiting)
-            waiting({ value: message, done: false });
-        else
-            this.#messages.push(message);
+        if (waiting) waiting({ value: message, done: false });
+        else this.#messages.push(message);
     }
 
     /* for await (const message of replica) message.answer("noted"); */
     [Symbol.asyncIterator]() {
         return {
-            next: () => new Promise(resolve => {
-                if (this.#messages.length > 0)
-                    resolve({ value: this.#messages.shift(), done: false });
-                else if (this._node === undefined)
-                    resolve({ value: undefined, done: true });
-                else
-                    this.#waiting.push(resolve);
-            }),
+            next: () =>
+                new Promise((resolve) => {
+                    if (this.#messages.length > 0)
+                        resolve({ value: this.#messages.shift(), done: false });
+                    else if (this._node === undefined) resolve({ value: undefined, done: true });
+                    else this.#waiting.push(resolve);
+                }),
         };
     }
 
@@ -309,28 +400,29 @@ export class Replica extends Calls {
     number(name, value, help = "") {
         check({ name: name ?? null, help });
         this._checkOpen();
-        const status = this.#http[0] === null ? 0 : httpFunctions().http_number(this.#http[0], name, help, value);
-        if (status !== 0)
-            throw failure(status);
+        const status =
+            this.#http[0] === null
+                ? 0
+                : httpFunctions().http_number(this.#http[0], name, help, value);
+        if (status !== 0) throw failure(status);
     }
 
     /* Finish what is open, within a second, and end. All calls get the same promise. */
     close() {
-        return this.#closed ??= this.#close();
+        return (this.#closed ??= this.#close());
     }
 
     async #close() {
-        const node = this._node, log = this._log;
-        if (this.#http[0] !== null)
-            httpFunctions().http_ready(this.#http[0], false);
+        const node = this._node,
+            log = this._log;
+        if (this.#http[0] !== null) httpFunctions().http_ready(this.#http[0], false);
         await log?.handOver();
-        await new Promise(resolve => functions.stop.async(node, GRACE_MS, resolve));
+        await new Promise((resolve) => functions.stop.async(node, GRACE_MS, resolve));
         this._stop();
         this.#pipe.end();
         await (log ? log.close() : functions.close([node]));
         if (this.#http[0] !== null)
-            await new Promise(resolve => httpFunctions().http_close.async(this.#http, resolve));
-        for (const waiting of this.#waiting.splice(0))
-            waiting({ value: undefined, done: true });
+            await new Promise((resolve) => httpFunctions().http_close.async(this.#http, resolve));
+        for (const waiting of this.#waiting.splice(0)) waiting({ value: undefined, done: true });
     }
 }

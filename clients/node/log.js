@@ -1,39 +1,65 @@
 // SPDX-License-Identifier: MIT
 /* The state behind the ordered log at a replica. The library's threads wait while these functions run here. */
-import { Kept, bytesAt, callback, forget, functions, read, readFile, writeFile } from "./library.js";
+import {
+    Kept,
+    bytesAt,
+    callback,
+    forget,
+    functions,
+    read,
+    readFile,
+    writeFile,
+} from "./library.js";
 import { MeshError, Refused, failure, idText, refusalOf, toBytes } from "./results.js";
 
 export const CHANNEL = 1; // of clients, as in `zmqnet serve`
 const REPLY_MAX = 1 << 20; // ZMQNET_ENTRY_MAX
 
 export class Log {
-    #state; #reply = new Kept(); #saved; #callbacks; #raft = [null];
+    #state;
+    #reply = new Kept();
+    #saved;
+    #callbacks;
+    #raft = [null];
 
     constructor(state, folder, node) {
         this.#state = state;
         this.#callbacks = {
             apply: callback("apply", (entry, reply, size) => {
                 const e = read(entry, "zmqnet_entry");
-                const [code, result] = this.run("apply", { index: e.index, id: idText(e.id), body: bytesAt(e.body, e.body_bytes) });
+                const [code, result] = this.run("apply", {
+                    index: e.index,
+                    id: idText(e.id),
+                    body: bytesAt(e.body, e.body_bytes),
+                });
                 if (result.length > REPLY_MAX)
-                    console.error(`the reply of \`apply\` has ${result.length} bytes, and is lost: the limit is 1 MiB`);
+                    console.error(
+                        `the reply of \`apply\` has ${result.length} bytes, and is lost: the limit is 1 MiB`,
+                    );
                 return this.#give([code, result], reply, size);
             }),
             answer: callback("answer", (question, reply, size) => {
                 const q = read(question, "zmqnet_message");
                 return this.#give(this.run("answer", bytesAt(q.body, q.body_bytes)), reply, size);
             }),
-            save_begin: callback("save_begin", () => this.#try("save", () => {
-                this.#saved = toBytes(state.save(), "the result of `save`");
-            })),
-            save: callback("save", file => writeFile(file, this.#saved) ? 0 : -1),
-            load: callback("load", file => this.#try("load", () => {
-                if (typeof state.load(readFile(file))?.then === "function")
-                    throw new TypeError("`load` has to be done when it returns: the log awaits nothing");
-            })),
-            trouble: callback("trouble", diag => console.error(read(diag, "zmqnet_diag").text)),
+            save_begin: callback("save_begin", () =>
+                this.#try("save", () => {
+                    this.#saved = toBytes(state.save(), "the result of `save`");
+                }),
+            ),
+            save: callback("save", (file) => (writeFile(file, this.#saved) ? 0 : -1)),
+            load: callback("load", (file) =>
+                this.#try("load", () => {
+                    if (typeof state.load(readFile(file))?.then === "function")
+                        throw new TypeError(
+                            "`load` has to be done when it returns: the log awaits nothing",
+                        );
+                }),
+            ),
+            trouble: callback("trouble", (diag) => console.error(read(diag, "zmqnet_diag").text)),
         };
-        const diag = {}, options = { folder, clients: CHANNEL, ...this.#callbacks };
+        const diag = {},
+            options = { folder, clients: CHANNEL, ...this.#callbacks };
         const status = functions.raft_open(this.#raft, node, options, diag);
         if (status !== 0) {
             this.discard();
@@ -58,10 +84,14 @@ export class Log {
     #outcome(name, argument) {
         try {
             const result = this.#state[name](argument);
-            return [0, result === undefined ? Buffer.alloc(0) : toBytes(result, `the result of \`${name}\``)];
+            return [
+                0,
+                result === undefined
+                    ? Buffer.alloc(0)
+                    : toBytes(result, `the result of \`${name}\``),
+            ];
         } catch (error) {
-            if (error instanceof Refused)
-                return refusalOf(error);
+            if (error instanceof Refused) return refusalOf(error);
             throw error;
         }
     }
@@ -84,10 +114,9 @@ export class Log {
     /* When this replica has everything that was acknowledged before. */
     read(question, timeoutMs) {
         return new Promise((resolve, reject) => {
-            const look = callback("look", status => {
+            const look = callback("look", (status) => {
                 setImmediate(forget, look);
-                if (status !== 0)
-                    return reject(failure(status));
+                if (status !== 0) return reject(failure(status));
                 const [code, reply] = this.run("answer", question);
                 return resolve({ status, id: "", index: 0, code, reply });
             });
@@ -100,7 +129,7 @@ export class Log {
     }
 
     handOver() {
-        return new Promise(resolve => functions.raft_hand_over.async(this.raft, resolve));
+        return new Promise((resolve) => functions.raft_hand_over.async(this.raft, resolve));
     }
 
     /* Close a log whose node has not started: no thread waits for a callback. */
@@ -111,9 +140,11 @@ export class Log {
 
     /* The callbacks run here meanwhile. */
     close() {
-        return new Promise(resolve => functions.raft_close.async(this.#raft, () => {
-            Object.values(this.#callbacks).forEach(forget);
-            resolve();
-        }));
+        return new Promise((resolve) =>
+            functions.raft_close.async(this.#raft, () => {
+                Object.values(this.#callbacks).forEach(forget);
+                resolve();
+            }),
+        );
     }
 }

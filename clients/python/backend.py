@@ -17,26 +17,37 @@ import zipfile
 
 HERE = pathlib.Path(__file__).resolve().parent
 LIBRARY = HERE.parents[1] / "build-release/src/libzmqnet.so.0"
-GLIBC = re.compile(r"(ld-linux|libc\.|libm\.|libdl\.|libpthread\.|librt\.|linux-vdso)")  # every Linux has these
+GLIBC = re.compile(
+    r"(ld-linux|libc\.|libm\.|libdl\.|libpthread\.|librt\.|linux-vdso)"
+)  # every Linux has these
 
 
 def _project():
     """The lines `name = "value"` of pyproject.toml, for which older versions of Python have no parser."""
-    return dict(re.findall(r'^([\w-]+) = "(.*)"$', (HERE / "pyproject.toml").read_text(encoding="utf-8"), re.M))
+    return dict(
+        re.findall(
+            r'^([\w-]+) = "(.*)"$', (HERE / "pyproject.toml").read_text(encoding="utf-8"), re.M
+        )
+    )
 
 
 def _libraries(path):
     """{name: path}, each behind those that it needs, so that a program can load one after the other."""
     found, ordered = {}, {}
-    for name, where in re.findall(r"(\S+) => (/\S+)", subprocess.check_output(["ldd", path], text=True)):
+    for name, where in re.findall(
+        r"(\S+) => (/\S+)", subprocess.check_output(["ldd", path], text=True)
+    ):
         if not GLIBC.match(name):
             found[name] = where
 
     def add(name, where):
-        for needed in re.findall(r"NEEDED.*\[(.*)\]", subprocess.check_output(["readelf", "-d", where], text=True)):
+        for needed in re.findall(
+            r"NEEDED.*\[(.*)\]", subprocess.check_output(["readelf", "-d", where], text=True)
+        ):
             if needed in found and needed not in ordered:
                 add(needed, found[needed])
         ordered[name] = where
+
     add("libzmqnet.so.0", path)
     return ordered
 
@@ -45,7 +56,9 @@ def _licences(libraries):
     """{file name: text}: ours, and those of the Debian packages that the other libraries come from."""
     found = {"zmqnet": (HERE.parents[1] / "LICENSE").read_bytes()}
     for name, path in libraries.items() if shutil.which("dpkg") else ():
-        owner = subprocess.run(["dpkg", "-S", f"*/{pathlib.Path(path).resolve().name}"], capture_output=True, text=True).stdout
+        owner = subprocess.run(
+            ["dpkg", "-S", f"*/{pathlib.Path(path).resolve().name}"], capture_output=True, text=True
+        ).stdout
         text = pathlib.Path("/usr/share/doc", owner.partition(":")[0], "copyright")
         if owner and text.exists():
             found[name] = text.read_bytes()
@@ -53,27 +66,42 @@ def _licences(libraries):
 
 
 def _metadata(project):
-    return (f"Metadata-Version: 2.1\nName: {project['name']}\nVersion: {project['version']}\n"
-            f"Summary: {project['description']}\nLicense: MIT\nRequires-Python: {project['requires-python']}\n"
-            "Description-Content-Type: text/markdown\n\n" + (HERE / "README.md").read_text(encoding="utf-8"))
+    return (
+        f"Metadata-Version: 2.1\nName: {project['name']}\nVersion: {project['version']}\n"
+        f"Summary: {project['description']}\nLicense: MIT\nRequires-Python: {project['requires-python']}\n"
+        "Description-Content-Type: text/markdown\n\n"
+        + (HERE / "README.md").read_text(encoding="utf-8")
+    )
 
 
 def build_wheel(wheel_directory, config_settings=None, metadata_directory=None):
     project = _project()
     library = pathlib.Path(os.environ.get("ZMQNET_LIBRARY", LIBRARY))
     if not library.exists():
-        raise SystemExit(f"{library} is not there: run `make release`, or name the library in ZMQNET_LIBRARY")
+        raise SystemExit(
+            f"{library} is not there: run `make release`, or name the library in ZMQNET_LIBRARY"
+        )
     libraries = _libraries(library)
-    files = {f"zmqnet/{path.name}": path.read_bytes() for path in (HERE / "zmqnet").iterdir() if path.is_file()}
-    files |= {f"zmqnet/lib/{name}": pathlib.Path(path).read_bytes() for name, path in libraries.items()}
+    files = {
+        f"zmqnet/{path.name}": path.read_bytes()
+        for path in (HERE / "zmqnet").iterdir()
+        if path.is_file()
+    }
+    files |= {
+        f"zmqnet/lib/{name}": pathlib.Path(path).read_bytes() for name, path in libraries.items()
+    }
     files["zmqnet/lib/order"] = "\n".join(libraries).encode()
     tag = f"py3-none-manylinux_{platform.libc_ver()[1].replace('.', '_')}_{platform.machine()}"
     info = f"{project['name']}-{project['version']}.dist-info"
     files |= {f"{info}/licenses/{name}": text for name, text in _licences(libraries).items()}
     files[f"{info}/METADATA"] = _metadata(project).encode()
-    files[f"{info}/WHEEL"] = f"Wheel-Version: 1.0\nGenerator: zmqnet\nRoot-Is-Purelib: false\nTag: {tag}\n".encode()
-    record = "".join(f"{name},sha256={base64.urlsafe_b64encode(hashlib.sha256(data).digest()).rstrip(b'=').decode()},{len(data)}\n"
-                     for name, data in files.items())
+    files[
+        f"{info}/WHEEL"
+    ] = f"Wheel-Version: 1.0\nGenerator: zmqnet\nRoot-Is-Purelib: false\nTag: {tag}\n".encode()
+    record = "".join(
+        f"{name},sha256={base64.urlsafe_b64encode(hashlib.sha256(data).digest()).rstrip(b'=').decode()},{len(data)}\n"
+        for name, data in files.items()
+    )
     files[f"{info}/RECORD"] = f"{record}{info}/RECORD,,\n".encode()
     wheel = f"{project['name']}-{project['version']}-{tag}.whl"
     with zipfile.ZipFile(pathlib.Path(wheel_directory) / wheel, "w", zipfile.ZIP_DEFLATED) as out:

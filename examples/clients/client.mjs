@@ -18,13 +18,17 @@ const Body = protobuf.loadSync(schema).lookupType("zmqnet.wire.Body");
 const { APPEND_TO: target = "" } = process.env; // the replica that appends the message to the ordered log
 const [sort, endpoint, message, keyFile, curveServerKey] = process.argv.slice(2);
 const socket = new { req: Request, dealer: Dealer }[sort]({ linger: 0, receiveTimeout: 2500 });
-if (keyFile) { // the file with our own keys; then comes the public key of the replica
-    const [curvePublicKey, curveSecretKey] = readFileSync(keyFile, "utf8").match(/(?<=")[^"]{40}(?=")/g);
+if (keyFile) {
+    // the file with our own keys; then comes the public key of the replica
+    const [curvePublicKey, curveSecretKey] = readFileSync(keyFile, "utf8").match(
+        /(?<=")[^"]{40}(?=")/g,
+    );
     Object.assign(socket, { curveServerKey, curvePublicKey, curveSecretKey });
 }
 socket.connect(endpoint);
 const origin = protobuf.util.Long.fromString(randomBytes(8).toString("hex"), true, 16).shru(1); // the highest bit: says HELLO
-const body = Buffer.from((target && "0 1750\n") + message), channel = target ? 1 : 0;
+const body = Buffer.from((target && "0 1750\n") + message),
+    channel = target ? 1 : 0;
 const ask = { kind: "SUBMIT", message: body, target, channel, origin, seq: 1, budgetMs: 2000 };
 await socket.send(Body.encode(Body.fromObject(ask)).finish());
 const [answer] = await socket.receive().catch(() => {
@@ -33,6 +37,10 @@ const [answer] = await socket.receive().catch(() => {
 });
 const receipt = Body.toObject(Body.decode(answer), { enums: String, defaults: true });
 for (const { name, outcome, cause } of receipt.deliveries)
-    console.log(name.padEnd(10), outcome.padEnd(10), cause === "NONE" ? "" : String(cause).toLowerCase());
+    console.log(
+        name.padEnd(10),
+        outcome.padEnd(10),
+        cause === "NONE" ? "" : String(cause).toLowerCase(),
+    );
 console.log(`${receipt.have} of ${receipt.need} said yes`, receipt.message.toString());
 process.exitCode = { 0: 0, "-14": 4 }[receipt.code] ?? 1;

@@ -22,8 +22,15 @@ if keys:  # the file with our own, and the public key of the replica
     socket.curve_serverkey = keys[1].encode()
 socket.connect(endpoint)
 log = os.environ.get("APPEND_TO", "")  # the replica that appends the message to the ordered log
-ask = Body(kind=SUBMIT, message=(log and "0 1750\n").encode() + message.encode(), target=log, channel=bool(log),
-           origin=secrets.randbits(63) | 1, seq=1, budget_ms=2000)
+ask = Body(
+    kind=SUBMIT,
+    message=(log and "0 1750\n").encode() + message.encode(),
+    target=log,
+    channel=bool(log),
+    origin=secrets.randbits(63) | 1,
+    seq=1,
+    budget_ms=2000,
+)
 socket.send(ask.SerializeToString())
 if not socket.poll(2500):
     print("unknown: no answer in time, it may have happened", file=sys.stderr)
@@ -31,6 +38,8 @@ if not socket.poll(2500):
 receipt = Body.FromString(socket.recv())
 causes = {number: name.lower() for name, number in Delivery.Cause.items() if number}
 for delivery in receipt.deliveries:
-    print(f"{delivery.name:10} {Outcome.Name(delivery.outcome):10} {causes.get(delivery.cause, '')}")
+    print(
+        f"{delivery.name:10} {Outcome.Name(delivery.outcome):10} {causes.get(delivery.cause, '')}"
+    )
 print(f"{receipt.have} of {receipt.need} said yes", receipt.message.decode())
 sys.exit({0: 0, -14: 4}.get(receipt.code, 1))

@@ -10,5 +10,18 @@ from .log import Entry, State
 from .node import Client, Message, Replica
 from .results import Applied, Delivery, Error, NeverSent, NoQuorum, Receipt, Refused, Unknown
 
-__all__ = ["Applied", "Client", "Delivery", "Entry", "Error", "Message", "NeverSent", "NoQuorum", "Receipt", "Refused",
-           "Replica", "State", "Unknown"]
+__all__ = [
+    "Applied",
+    "Client",
+    "Delivery",
+    "Entry",
+    "Error",
+    "Message",
+    "NeverSent",
+    "NoQuorum",
+    "Receipt",
+    "Refused",
+    "Replica",
+    "State",
+    "Unknown",
+]

@@ -4,8 +4,20 @@
 import ctypes
 import functools
 import pathlib
-from ctypes import (POINTER, c_bool, c_char, c_char_p, c_double, c_int, c_int32, c_size_t, c_uint, c_uint32, c_uint64,
-                    c_void_p)
+from ctypes import (
+    POINTER,
+    c_bool,
+    c_char,
+    c_char_p,
+    c_double,
+    c_int,
+    c_int32,
+    c_size_t,
+    c_uint,
+    c_uint32,
+    c_uint64,
+    c_void_p,
+)
 
 
 class Id(ctypes.Structure):
@@ -17,32 +29,78 @@ class Diag(ctypes.Structure):
 
 
 class Message(ctypes.Structure):
-    _fields_ = [("from_", c_char_p), ("sender", c_int), ("id", Id), ("body", c_void_p), ("body_bytes", c_size_t),
-                ("token", c_uint64)]
+    _fields_ = [
+        ("from_", c_char_p),
+        ("sender", c_int),
+        ("id", Id),
+        ("body", c_void_p),
+        ("body_bytes", c_size_t),
+        ("token", c_uint64),
+    ]
 
 
 class Delivery(ctypes.Structure):
-    _fields_ = [("name", c_void_p), ("outcome", c_int), ("rtt_us", c_uint32), ("code", c_int32), ("cause", c_int),
-                ("reply", c_void_p), ("reply_bytes", c_size_t)]
+    _fields_ = [
+        ("name", c_void_p),
+        ("outcome", c_int),
+        ("rtt_us", c_uint32),
+        ("code", c_int32),
+        ("cause", c_int),
+        ("reply", c_void_p),
+        ("reply_bytes", c_size_t),
+    ]
 
 
 class Receipt(ctypes.Structure):
-    _fields_ = [("status", c_int), ("cause", c_int), ("id", Id), ("via", c_void_p), ("need", c_uint32),
-                ("have", c_uint32), ("of", c_uint32), ("elapsed_us", c_uint64), ("attempts", c_uint32),
-                ("follows", c_bool), ("peers_hash", c_uint64), ("config_differs", c_bool), ("deliveries_n", c_size_t),
-                ("deliveries", c_void_p)]
+    _fields_ = [
+        ("status", c_int),
+        ("cause", c_int),
+        ("id", Id),
+        ("via", c_void_p),
+        ("need", c_uint32),
+        ("have", c_uint32),
+        ("of", c_uint32),
+        ("elapsed_us", c_uint64),
+        ("attempts", c_uint32),
+        ("follows", c_bool),
+        ("peers_hash", c_uint64),
+        ("config_differs", c_bool),
+        ("deliveries_n", c_size_t),
+        ("deliveries", c_void_p),
+    ]
 
 
 class Call(ctypes.Structure):
-    _fields_ = [("timeout_ms", c_uint32), ("attempts", c_uint32), ("quorum", c_int), ("idempotent", c_bool),
-                ("channel", c_uint), ("progress", c_void_p), ("progress_arg", c_void_p), ("follow_up", c_bool)]
+    _fields_ = [
+        ("timeout_ms", c_uint32),
+        ("attempts", c_uint32),
+        ("quorum", c_int),
+        ("idempotent", c_bool),
+        ("channel", c_uint),
+        ("progress", c_void_p),
+        ("progress_arg", c_void_p),
+        ("follow_up", c_bool),
+    ]
 
 
 class Options(ctypes.Structure):
-    _fields_ = [("name", c_char_p), ("via", c_char_p), ("key", c_char_p), ("listen", c_char_p),
-                ("message_max", c_size_t), ("handler", c_void_p), ("handler_arg", c_void_p), ("log", c_void_p),
-                ("log_arg", c_void_p), ("log_level", c_int), ("on_event", c_void_p), ("event_arg", c_void_p),
-                ("on_reload", c_void_p), ("reload_arg", c_void_p), ("queued", c_bool)]
+    _fields_ = [
+        ("name", c_char_p),
+        ("via", c_char_p),
+        ("key", c_char_p),
+        ("listen", c_char_p),
+        ("message_max", c_size_t),
+        ("handler", c_void_p),
+        ("handler_arg", c_void_p),
+        ("log", c_void_p),
+        ("log_arg", c_void_p),
+        ("log_level", c_int),
+        ("on_event", c_void_p),
+        ("event_arg", c_void_p),
+        ("on_reload", c_void_p),
+        ("reload_arg", c_void_p),
+        ("queued", c_bool),
+    ]
 
 
 class Item(ctypes.Structure):
@@ -54,8 +112,14 @@ class Entry(ctypes.Structure):
 
 
 class Applied(ctypes.Structure):
-    _fields_ = [("status", c_int), ("id", Id), ("index", c_uint64), ("code", c_int), ("reply", c_void_p),
-                ("reply_bytes", c_size_t)]
+    _fields_ = [
+        ("status", c_int),
+        ("id", Id),
+        ("index", c_uint64),
+        ("code", c_int),
+        ("reply", c_void_p),
+        ("reply_bytes", c_size_t),
+    ]
 
 
 REPLY = (POINTER(c_void_p), POINTER(c_size_t))
@@ -68,14 +132,29 @@ LOOK = ctypes.CFUNCTYPE(None, c_void_p)
 
 
 class LogOptions(ctypes.Structure):
-    _fields_ = [("folder", c_char_p), ("name", c_char_p), ("members", c_char_p), ("replace", c_bool), ("restore", c_char_p),
-                ("apply", APPLY), ("save", FILE), ("save_begin", BEGIN), ("sync", c_void_p), ("load", FILE),
-                ("trouble", TROUBLE), ("arg", c_void_p), ("apply_in_loop", c_bool), ("leases", c_bool),
-                ("clients", c_uint), ("answer", ANSWER), ("digest", c_void_p),
-                ("stop_on_difference", c_bool)]
+    _fields_ = [
+        ("folder", c_char_p),
+        ("name", c_char_p),
+        ("members", c_char_p),
+        ("replace", c_bool),
+        ("restore", c_char_p),
+        ("apply", APPLY),
+        ("save", FILE),
+        ("save_begin", BEGIN),
+        ("sync", c_void_p),
+        ("load", FILE),
+        ("trouble", TROUBLE),
+        ("arg", c_void_p),
+        ("apply_in_loop", c_bool),
+        ("leases", c_bool),
+        ("clients", c_uint),
+        ("answer", ANSWER),
+        ("digest", c_void_p),
+        ("stop_on_difference", c_bool),
+    ]
 
 
-MESSAGES, RESULTS = 0, 1                        # enum zmqnet_queue
+MESSAGES, RESULTS = 0, 1  # enum zmqnet_queue
 MESSAGE, RECORD, RECEIPT, APPLIED = 1, 2, 3, 4  # enum zmqnet_item_kind
 
 NODE, OUT, BODY = c_void_p, POINTER(c_void_p), (c_char_p, c_size_t)
@@ -151,9 +230,13 @@ class _Functions:
 
 _path = _load()
 blocking = _Functions(ctypes.CDLL(_path), BLOCKING)  # other threads of Python go on meanwhile
-quick = _Functions(ctypes.PyDLL(_path), QUICK)       # nothing else of Python runs meanwhile, so nobody can close the node
+quick = _Functions(
+    ctypes.PyDLL(_path), QUICK
+)  # nothing else of Python runs meanwhile, so nobody can close the node
 
-read_again = ctypes.cast(ctypes.CDLL(_path).zmqnet_read_again, c_void_p).value  # for Options.on_reload
+read_again = ctypes.cast(
+    ctypes.CDLL(_path).zmqnet_read_again, c_void_p
+).value  # for Options.on_reload
 
 
 @functools.cache

@@ -34,7 +34,9 @@ class Futures:
             self._watch(loop)
         number = next(self._numbers)
         future = self._open[number] = loop.create_future()
-        handle = self._handle  # another thread may close the node, which must not be freed before the call
+        handle = (
+            self._handle
+        )  # another thread may close the node, which must not be freed before the call
         status = function(*arguments, None, number) if handle else CLOSED
         if status != 0:
             del self._open[number], handle
@@ -107,11 +109,17 @@ class Futures:
                 pass
 
     def _take(self, loop, items):
-        n = max(0, lib.quick.take(self._handle.node, lib.RESULTS, items, ITEMS_MAX, 0)) if self._handle else 0
-        for kind, status, number, data in ITEM.iter_unpack(memoryview(items)[:n * ITEM.size]):
+        n = (
+            max(0, lib.quick.take(self._handle.node, lib.RESULTS, items, ITEMS_MAX, 0))
+            if self._handle
+            else 0
+        )
+        for kind, status, number, data in ITEM.iter_unpack(memoryview(items)[: n * ITEM.size]):
             result = error = None
             try:
-                result = result_of(status, data, take_receipt if kind == lib.RECEIPT else take_applied)
+                result = result_of(
+                    status, data, take_receipt if kind == lib.RECEIPT else take_applied
+                )
                 if result is None:  # another one follows
                     continue
             except Error as failed:

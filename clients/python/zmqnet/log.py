@@ -35,7 +35,8 @@ class Entry(typing.NamedTuple):
 class State(typing.Protocol):
     """What a program replicates. All replicas apply the same entries in the same order, one at a time, so the same state
     and entry must give the same result everywhere: no clock, no random numbers, nothing that can fail at one replica
-    alone. A program may also have `answer(question: bytes)`, for read(), which returns what `apply` may return."""
+    alone. A program may also have `answer(question: bytes)`, for read(), which returns what `apply` may return.
+    """
 
     def apply(self, entry: Entry) -> bytes | str | None:
         """Change the state. The result is the reply to append(); `raise Refused(...)` refuses the entry."""
@@ -91,20 +92,30 @@ class Log:
             raise TypeError(f"the state is a class: give an object, state={state.__name__}()")
         for name in "apply", "save", "load", "answer":
             if inspect.iscoroutinefunction(getattr(state, name, None)):
-                raise TypeError(f"`{name}` of the state is async, and the log awaits nothing: make it a plain method")
+                raise TypeError(
+                    f"`{name}` of the state is async, and the log awaits nothing: make it a plain method"
+                )
         for name in "apply", "save", "load":
             if not callable(getattr(state, name, None)):
                 raise TypeError(f"the state, {type(state).__name__}, has no method `{name}`")
         self._state, self._saved, self._reply = state, b"", b""
         self._used, self.ended = False, ""  # ended: why
         self.options = lib.LogOptions(
-            folder=os.fsencode(folder), clients=CHANNEL, apply=lib.APPLY(self._apply), save_begin=lib.BEGIN(self._begin),
-            save=lib.FILE(self._save), load=lib.FILE(self._load), trouble=lib.TROUBLE(self._trouble),
-            answer=lib.ANSWER(self._answer))
+            folder=os.fsencode(folder),
+            clients=CHANNEL,
+            apply=lib.APPLY(self._apply),
+            save_begin=lib.BEGIN(self._begin),
+            save=lib.FILE(self._save),
+            load=lib.FILE(self._load),
+            trouble=lib.TROUBLE(self._trouble),
+            answer=lib.ANSWER(self._answer),
+        )
 
     def check_unused(self):
         if self._used or id(self._state) in used:
-            raise Error("the state has been used, and would get its entries twice: make a new Replica with a new state")
+            raise Error(
+                "the state has been used, and would get its entries twice: make a new Replica with a new state"
+            )
 
     def mark_used(self):
         self._used = True
@@ -135,9 +146,13 @@ class Log:
 
     def _apply(self, entry, reply, reply_bytes, _arg):
         e = entry.contents
-        code, result = self._run("apply", Entry(e.index, id_text(e.id), lib.memory(e.body, e.body_bytes)))
+        code, result = self._run(
+            "apply", Entry(e.index, id_text(e.id), lib.memory(e.body, e.body_bytes))
+        )
         if len(result) > REPLY_MAX:
-            logger.error("the reply of `apply` has %d bytes, and is lost: the limit is 1 MiB", len(result))
+            logger.error(
+                "the reply of `apply` has %d bytes, and is lost: the limit is 1 MiB", len(result)
+            )
         return self._give((code, result), reply, reply_bytes)
 
     def _answer(self, question, reply, reply_bytes, _arg):
@@ -158,8 +173,13 @@ class Log:
         raw = File(file, writes=True)
         with io.BufferedWriter(raw) as out:
             result = self._saved(out) if callable(self._saved) else out.write(self._saved)
-        if not raw.written and result not in (None, 0):  # the log would delete its entries for an empty snapshot
-            raise TypeError("the function that `save` returned has written nothing: it has to write the state to its file")
+        if not raw.written and result not in (
+            None,
+            0,
+        ):  # the log would delete its entries for an empty snapshot
+            raise TypeError(
+                "the function that `save` returned has written nothing: it has to write the state to its file"
+            )
         self._saved = b""
 
     def _load(self, file, _arg):

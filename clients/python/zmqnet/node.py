@@ -19,16 +19,29 @@ import weakref
 from . import _library as lib
 from .futures import ITEMS_MAX, Futures, tell
 from .log import CHANNEL, Log, State, this_thread
-from .results import (CLOSED, Applied, Error, Receipt, Refused, checked, failure, refusal_of, repeated, result_of,
-                      take_applied, take_receipt, to_bytes)
+from .results import (
+    CLOSED,
+    Applied,
+    Error,
+    Receipt,
+    Refused,
+    checked,
+    failure,
+    refusal_of,
+    repeated,
+    result_of,
+    take_applied,
+    take_receipt,
+    to_bytes,
+)
 
 Body = typing.Union[str, bytes, bytearray, memoryview]
 Quorum = typing.Union[int, str]
 
 QUORUMS = {"all": 0, "majority": -1}
 GRACE_MS = 1000
-TIMEOUT_MAX_S = 300           # ZMQNET_TIMEOUT_MAX_MS
-INFO, NOTHING = 1, 4          # enum zmqnet_level, and more than all
+TIMEOUT_MAX_S = 300  # ZMQNET_TIMEOUT_MAX_MS
+INFO, NOTHING = 1, 4  # enum zmqnet_level, and more than all
 
 logger = logging.getLogger("zmqnet")
 running = weakref.WeakSet()  # replicas
@@ -36,7 +49,8 @@ running = weakref.WeakSet()  # replicas
 
 class Handle:
     """The library's node. It is closed with the last reference, so never under a call of another thread. Where an exception
-    may be raised, no variable refers to a handle: the traceback would keep the port of a replica."""
+    may be raised, no variable refers to a handle: the traceback would keep the port of a replica.
+    """
 
     def __init__(self, peers, name=None, via=None, key=None, log=None, http=None, http_token=None):
         self.node, self.raft, self.http = ctypes.c_void_p(), ctypes.c_void_p(), ctypes.c_void_p()
@@ -50,8 +64,13 @@ class Handle:
     def _open(self, peers, name, via, key, log, http, http_token):
         self._path = ctypes.create_string_buffer(os.fsencode(peers))
         diag, file = lib.Diag(), ctypes.c_void_p()
-        options = lib.Options(name=name and name.encode(), via=via and via.encode(), key=key and os.fsencode(key),
-                              queued=True, log_level=INFO if name else NOTHING)
+        options = lib.Options(
+            name=name and name.encode(),
+            via=via and via.encode(),
+            key=key and os.fsencode(key),
+            queued=True,
+            log_level=INFO if name else NOTHING,
+        )
         if not key:
             beside = pathlib.Path(peers).parent / "keys" / f"{name or 'client'}.key"
             options.key = os.fsencode(beside) if beside.exists() else None
@@ -64,7 +83,9 @@ class Handle:
             status = lib.blocking.raft_open(self.raft, self.node, log.options, diag)
         if status == 0 and http:
             token = os.fsencode(http_token) if http_token else None
-            status = lib.http().http_open(self.http, self.node, self.raft, http.encode(), token, diag)
+            status = lib.http().http_open(
+                self.http, self.node, self.raft, http.encode(), token, diag
+            )
         if status != 0:
             raise Error(diag.text.decode() or lib.error_text(status), status)
 
@@ -80,7 +101,11 @@ class Handle:
         """The function, and its first arguments."""
         if not self.raft:
             return lib.quick.raft_submit_async, self.node, CHANNEL, again
-        return (lib.quick.raft_append_again, self.raft, again) if again else (lib.quick.raft_append_async, self.raft)
+        return (
+            (lib.quick.raft_append_again, self.raft, again)
+            if again
+            else (lib.quick.raft_append_async, self.raft)
+        )
 
     def read(self, look, timeout_ms):
         return lib.blocking.raft_read(self.raft, look, None, timeout_ms)
@@ -110,20 +135,30 @@ class Handle:
 @functools.lru_cache(64)
 def to_ms(seconds):
     if not isinstance(seconds, (int, float)) or not 0 < seconds <= TIMEOUT_MAX_S:
-        raise ValueError(f"`timeout` is in seconds, above 0 and at most {TIMEOUT_MAX_S}, not {seconds!r}")
+        raise ValueError(
+            f"`timeout` is in seconds, above 0 and at most {TIMEOUT_MAX_S}, not {seconds!r}"
+        )
     return max(1, int(1000 * seconds))
 
 
 @functools.lru_cache(64)
 def how(timeout, quorum, idempotent, wait_all):
     if quorum not in QUORUMS and not (isinstance(quorum, int) and 0 < quorum < 1 << 31):
-        raise ValueError(f'`quorum` has to be "all", "majority" or a number of replicas, not {quorum!r}')
-    return lib.Call(timeout_ms=to_ms(timeout), quorum=QUORUMS.get(quorum, quorum), idempotent=idempotent, follow_up=wait_all)
+        raise ValueError(
+            f'`quorum` has to be "all", "majority" or a number of replicas, not {quorum!r}'
+        )
+    return lib.Call(
+        timeout_ms=to_ms(timeout),
+        quorum=QUORUMS.get(quorum, quorum),
+        idempotent=idempotent,
+        follow_up=wait_all,
+    )
 
 
 class Calls:
     """What clients and replicas can ask. Any thread may call. A call returns what became of the message, or raises an
-    Error that has it. The functions with _async begin at once, and return a future of the running event loop."""
+    Error that has it. The functions with _async begin at once, and return a future of the running event loop.
+    """
 
     _handle: Handle | None = None
     _why_closed = "it is closed, or not started"
@@ -133,46 +168,85 @@ class Calls:
         self._futures = Futures(None)
         self._timeout = timeout
 
-    def send(self, message: Body, quorum: Quorum = "all", *, idempotent: bool = False, wait_all: bool = False,
-             timeout: float | None = None) -> Receipt:
+    def send(
+        self,
+        message: Body,
+        quorum: Quorum = "all",
+        *,
+        idempotent: bool = False,
+        wait_all: bool = False,
+        timeout: float | None = None,
+    ) -> Receipt:
         """Hand a message to every replica.
 
         quorum      how many have to ack: "all", "majority" or a number.
         idempotent  a second run does no harm, so a replica that was restarted may be asked again.
-        wait_all    only at a replica: wait for the last outcome everywhere, though the quorum is reached earlier."""
-        return self._ask(lib.blocking.broadcast, *self._call(message, quorum, idempotent, wait_all, timeout))
+        wait_all    only at a replica: wait for the last outcome everywhere, though the quorum is reached earlier.
+        """
+        return self._ask(
+            lib.blocking.broadcast, *self._call(message, quorum, idempotent, wait_all, timeout)
+        )
 
-    def send_async(self, message: Body, quorum: Quorum = "all", *, idempotent: bool = False, wait_all: bool = False,
-                   timeout: float | None = None) -> asyncio.Future[Receipt]:
-        return self._futures.begin(lib.quick.broadcast_async, self._use().node,
-                                   *self._call(message, quorum, idempotent, wait_all, timeout))
+    def send_async(
+        self,
+        message: Body,
+        quorum: Quorum = "all",
+        *,
+        idempotent: bool = False,
+        wait_all: bool = False,
+        timeout: float | None = None,
+    ) -> asyncio.Future[Receipt]:
+        return self._futures.begin(
+            lib.quick.broadcast_async,
+            self._use().node,
+            *self._call(message, quorum, idempotent, wait_all, timeout),
+        )
 
-    def ask(self, name: str, message: Body, *, idempotent: bool = False, timeout: float | None = None) -> Receipt:
+    def ask(
+        self, name: str, message: Body, *, idempotent: bool = False, timeout: float | None = None
+    ) -> Receipt:
         """Ask one replica; its answer is the receipt's `reply`."""
-        return self._ask(lib.blocking.request, name.encode(), *self._call(message, "all", idempotent, False, timeout))
+        return self._ask(
+            lib.blocking.request,
+            name.encode(),
+            *self._call(message, "all", idempotent, False, timeout),
+        )
 
-    def ask_async(self, name: str, message: Body, *, idempotent: bool = False,
-                  timeout: float | None = None) -> asyncio.Future[Receipt]:
-        return self._futures.begin(lib.quick.request_async, self._use().node, name.encode(),
-                                   *self._call(message, "all", idempotent, False, timeout))
+    def ask_async(
+        self, name: str, message: Body, *, idempotent: bool = False, timeout: float | None = None
+    ) -> asyncio.Future[Receipt]:
+        return self._futures.begin(
+            lib.quick.request_async,
+            self._use().node,
+            name.encode(),
+            *self._call(message, "all", idempotent, False, timeout),
+        )
 
-    def append(self, entry: Body, *, again: Error | None = None, timeout: float | None = None) -> Applied:
+    def append(
+        self, entry: Body, *, again: Error | None = None, timeout: float | None = None
+    ) -> Applied:
         """Append an entry to the ordered log: when this returns, a majority has it on disk, and a replica has applied it.
 
-        again  the Unknown that the same append has raised: the entry keeps its id, and is applied once."""
+        again  the Unknown that the same append has raised: the entry keeps its id, and is applied once.
+        """
         self._check_log()
-        if again:  # the library repeats only without blocking, and this thread may have an event loop already
+        if (
+            again
+        ):  # the library repeats only without blocking, and this thread may have an event loop already
             with concurrent.futures.ThreadPoolExecutor(1) as other:
                 return other.submit(asyncio.run, self._again(entry, again, timeout)).result()
         body, applied = to_bytes(entry, "the entry"), ctypes.c_void_p()
         status = self._block().append(body, len(body), self._ms(timeout), applied)
         return result_of(status, applied, take_applied)
 
-    def append_async(self, entry: Body, *, again: Error | None = None,
-                     timeout: float | None = None) -> asyncio.Future[Applied]:
+    def append_async(
+        self, entry: Body, *, again: Error | None = None, timeout: float | None = None
+    ) -> asyncio.Future[Applied]:
         self._check_log()
         body, first = to_bytes(entry, "the entry"), again and repeated(again)
-        return self._futures.begin(*self._use().append_async(first), body, len(body), self._ms(timeout))
+        return self._futures.begin(
+            *self._use().append_async(first), body, len(body), self._ms(timeout)
+        )
 
     async def _again(self, entry, again, timeout):
         return await self.append_async(entry, again=again, timeout=timeout)
@@ -184,7 +258,9 @@ class Calls:
 
     def _call(self, message, quorum, idempotent, wait_all, timeout):
         if wait_all and isinstance(self, Client):
-            raise TypeError("`wait_all` is for replicas: a client gets the outcomes that are known when the quorum is reached")
+            raise TypeError(
+                "`wait_all` is for replicas: a client gets the outcomes that are known when the quorum is reached"
+            )
         body = to_bytes(message, "the message")
         return body, len(body), how(timeout or self._timeout, quorum, idempotent, wait_all)
 
@@ -222,10 +298,16 @@ class Client(Calls):
     key      the file with the client's key, in a mesh with keys; None: keys/client.key beside the peers file
     timeout  seconds that a call may take
 
-    Any number of threads and event loops may share a client, and a child of fork() may go on with it."""
+    Any number of threads and event loops may share a client, and a child of fork() may go on with it.
+    """
 
-    def __init__(self, peers: str | os.PathLike, via: str | None = None, key: str | os.PathLike | None = None,
-                 timeout: float = 6.0):
+    def __init__(
+        self,
+        peers: str | os.PathLike,
+        via: str | None = None,
+        key: str | os.PathLike | None = None,
+        timeout: float = 6.0,
+    ):
         super().__init__(timeout)
         self._handle = Handle(peers, via=via, key=key)
         self._futures = Futures(self._handle)
@@ -233,12 +315,18 @@ class Client(Calls):
     def read(self, question: Body, *, timeout: float | None = None) -> Applied:
         """Ask the state behind the ordered log, which has every entry that was acknowledged before."""
         body, applied = to_bytes(question, "the question"), ctypes.c_void_p()
-        status = self._block().ask(lib.blocking.raft_ask, CHANNEL, body, len(body), self._ms(timeout), applied)
+        status = self._block().ask(
+            lib.blocking.raft_ask, CHANNEL, body, len(body), self._ms(timeout), applied
+        )
         return result_of(status, applied, take_applied)
 
-    def read_async(self, question: Body, *, timeout: float | None = None) -> asyncio.Future[Applied]:
+    def read_async(
+        self, question: Body, *, timeout: float | None = None
+    ) -> asyncio.Future[Applied]:
         body = to_bytes(question, "the question")
-        return self._futures.begin(lib.quick.raft_ask_async, self._use().node, CHANNEL, body, len(body), self._ms(timeout))
+        return self._futures.begin(
+            lib.quick.raft_ask_async, self._use().node, CHANNEL, body, len(body), self._ms(timeout)
+        )
 
     def close(self) -> None:
         self._stop(0)
@@ -279,11 +367,21 @@ class Replica(Calls):
     The others are those of a Client. Without `key`, the replica uses keys/NAME.key beside the peers file, and `zmqnet reload`
     has it read both again."""
 
-    def __init__(self, peers: str | os.PathLike, name: str, key: str | os.PathLike | None = None, timeout: float = 6.0,
-                 state: State | None = None, folder: str | os.PathLike | None = None, http: str | None = None,
-                 http_token: str | os.PathLike | None = None):
+    def __init__(
+        self,
+        peers: str | os.PathLike,
+        name: str,
+        key: str | os.PathLike | None = None,
+        timeout: float = 6.0,
+        state: State | None = None,
+        folder: str | os.PathLike | None = None,
+        http: str | None = None,
+        http_token: str | os.PathLike | None = None,
+    ):
         super().__init__(timeout)
-        self._open = functools.partial(Handle, peers, name, key=key, http=http, http_token=http_token)
+        self._open = functools.partial(
+            Handle, peers, name, key=key, http=http, http_token=http_token
+        )
         self._log = Log(state, folder or f"{name}.log") if state is not None else None
         self._deliver: Handler = lambda message: None
         self._thread = self._handler_loop = self._inherited = None
@@ -320,7 +418,9 @@ class Replica(Calls):
         if self._inherited:
             self._inherited.close()
         elif threading.current_thread() is self._thread or hasattr(this_thread, "is_of_log"):
-            threading.Thread(target=self.stop, daemon=False).start()  # a thread cannot wait for its own end
+            threading.Thread(
+                target=self.stop, daemon=False
+            ).start()  # a thread cannot wait for its own end
         else:
             with self._stopping:
                 self._stop(GRACE_MS)
@@ -341,11 +441,15 @@ class Replica(Calls):
         status = self._use().read(look, self._ms(timeout))
         if status != 0:
             raise failure(status)
-        (code, reply), = answers
+        ((code, reply),) = answers
         return checked(Applied(0, "", 0, code, reply))
 
-    def read_async(self, question: Body, *, timeout: float | None = None) -> asyncio.Future[Applied]:
-        return asyncio.get_running_loop().run_in_executor(None, functools.partial(self.read, question, timeout=timeout))
+    def read_async(
+        self, question: Body, *, timeout: float | None = None
+    ) -> asyncio.Future[Applied]:
+        return asyncio.get_running_loop().run_in_executor(
+            None, functools.partial(self.read, question, timeout=timeout)
+        )
 
     def number(self, name: str, value: float, help: str = "") -> None:
         """Show a number of the program on the page and in /metrics. `name`: as for Prometheus, with "_total" at its end if the
@@ -390,19 +494,26 @@ class Replica(Calls):
 
     def _serve(self, handle):
         items = (lib.Item * ITEMS_MAX)()
-        while handle.node and (n := lib.blocking.take(handle.node, lib.MESSAGES, items, ITEMS_MAX, -1)) >= 0:
+        while (
+            handle.node
+            and (n := lib.blocking.take(handle.node, lib.MESSAGES, items, ITEMS_MAX, -1)) >= 0
+        ):
             for item in items[:n]:
                 if item.kind == lib.RECORD:
                     logger.log(10 * (item.status + 1), "%s", ctypes.string_at(item.data).decode())
                 else:
                     m = lib.Message.from_address(item.data)
-                    self._run(handle, m.token, Message(m.from_.decode(), lib.memory(m.body, m.body_bytes)))
+                    self._run(
+                        handle, m.token, Message(m.from_.decode(), lib.memory(m.body, m.body_bytes))
+                    )
                 lib.free(item.data)
 
     def _run(self, handle, token, message):
         try:
             if self._handler_loop:
-                self._handler_loop.call_soon_threadsafe(self._begin_task, weakref.ref(handle), token, message)
+                self._handler_loop.call_soon_threadsafe(
+                    self._begin_task, weakref.ref(handle), token, message
+                )
             else:
                 answer(handle, token, self._deliver(message))
         except BaseException as error:  # also a handler that calls sys.exit()
@@ -419,7 +530,9 @@ class Replica(Calls):
             result = await self._deliver(message)
             answer(weak_handle(), token, result)
         except (Exception, asyncio.CancelledError) as error:
-            if self._handle or not isinstance(error, asyncio.CancelledError):  # else stop() has cancelled it
+            if self._handle or not isinstance(
+                error, asyncio.CancelledError
+            ):  # else stop() has cancelled it
                 refuse(weak_handle(), token, error)
 
 
@@ -428,7 +541,11 @@ os.register_at_fork(after_in_child=lambda: [replica._after_fork() for replica in
 
 def give(handle, token, code, reply):
     """After the end the sender has its outcome already, and the answer is dropped."""
-    status = lib.quick.answer(handle.node, token, code, reply, len(reply)) if handle and handle.node else CLOSED
+    status = (
+        lib.quick.answer(handle.node, token, code, reply, len(reply))
+        if handle and handle.node
+        else CLOSED
+    )
     return 0 if status == CLOSED else status
 
 
@@ -444,7 +561,9 @@ def refuse(handle, token, error):
     if not isinstance(error, Refused):
         logger.error("the handler has failed", exc_info=error)
     try:
-        code, reply = refusal_of(error if isinstance(error, Refused) else Refused(1, f"{type(error).__name__}: {error}"))
+        code, reply = refusal_of(
+            error if isinstance(error, Refused) else Refused(1, f"{type(error).__name__}: {error}")
+        )
     except Exception:  # of the exception's own __str__(), for example
         logger.exception("the handler has raised what cannot be sent")
         code, reply = 1, type(error).__name__.encode()

@@ -20,8 +20,8 @@ class Delivery(typing.NamedTuple):
     name: str
     outcome: str  # "self", "acked", "refused", "unknown": it may have happened, "never_sent"
     rtt_us: int
-    code: int     # refused: the handler's own
-    why: str      # unknown, never_sent
+    code: int  # refused: the handler's own
+    why: str  # unknown, never_sent
     reply: bytes
 
 
@@ -30,10 +30,10 @@ class Receipt:
     """What became of a message at each replica."""
 
     status: int  # 0: success, or an error of zmqnet.h
-    id: str      # as logs and commands show it
-    via: str     # the coordinator; "": none answered
-    why: str     # of a failure, if known
-    need: int    # the quorum
+    id: str  # as logs and commands show it
+    via: str  # the coordinator; "": none answered
+    why: str  # of a failure, if known
+    need: int  # the quorum
     have: int
     deliveries: dict[str, Delivery]  # by the name of the replica
 
@@ -65,8 +65,8 @@ class Applied(typing.NamedTuple):
 
     status: int
     id: str
-    index: int    # of the entry
-    code: int     # of a refusal by `apply`
+    index: int  # of the entry
+    code: int  # of a refusal by `apply`
     reply: bytes  # of `apply`
 
     @property
@@ -105,7 +105,9 @@ class Refused(Error):
 
     def __init__(self, code: int = 1, text: object = "", receipt: Receipt | Applied | None = None):
         if not isinstance(code, int):
-            raise TypeError("the code of Refused has to be a whole number, and its text comes second")
+            raise TypeError(
+                "the code of Refused has to be a whole number, and its text comes second"
+            )
         if receipt is None and not 1 <= code <= CODE_MAX:
             raise ValueError(f"the code of a refusal is 1 to {CODE_MAX}, not {code}")
         text = str(text)
@@ -152,7 +154,9 @@ def failure(status, result=None):
         elif status == NEVER_SENT and not result.via:
             text += f": {result.why}; `zmqnet status` shows why"
         else:
-            text += "".join(f"; {d.name}: {d.why or d.outcome}" for d in failed) or (result.why and f"; {result.why}")
+            text += "".join(f"; {d.name}: {d.why or d.outcome}" for d in failed) or (
+                result.why and f"; {result.why}"
+            )
     else:
         text = OF_LOG.get(status, text)
     return ERRORS.get(status, Error)(text, status, result)
@@ -177,8 +181,9 @@ def take_receipt(address):
 
 def read_receipt(address, memory):
     """The fields of a Receipt. `memory` is a copy of what was at the address, where its pointers lead."""
+
     def text(pointer):
-        return memory[pointer - address:memory.index(0, pointer - address)].decode()
+        return memory[pointer - address : memory.index(0, pointer - address)].decode()
 
     def reason(cause):
         return lib.quick.cause_text(cause).decode() if cause else ""
@@ -186,8 +191,14 @@ def read_receipt(address, memory):
     r, deliveries = lib.Receipt.from_buffer_copy(memory), {}
     for d in (lib.Delivery * r.deliveries_n).from_buffer_copy(memory, r.deliveries - address):
         name, begin = text(d.name), (d.reply or address) - address
-        deliveries[name] = Delivery(name, OUTCOMES[d.outcome], d.rtt_us, d.code, reason(d.cause),
-                                    memory[begin:begin + d.reply_bytes])
+        deliveries[name] = Delivery(
+            name,
+            OUTCOMES[d.outcome],
+            d.rtt_us,
+            d.code,
+            reason(d.cause),
+            memory[begin : begin + d.reply_bytes],
+        )
     return r.status, id_text(r.id), text(r.via), reason(r.cause), r.need, r.have, deliveries
 
 
