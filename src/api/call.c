@@ -41,13 +41,14 @@ static int body_check(const zmqnet_node *node, const void *body, size_t bytes)
     return bytes > node->message_max ? ZMQNET_ETOOBIG : 0;
 }
 
-/* The loop finds the target, since the peers file may change. done NULL: the program takes the receipt itself. */
+/* The loop resolves the target, since the peers file may change. If `done` is NULL, the receipt
+ * goes to zmqnet_take(). */
 static int ask(zmqnet_node *node, enum zn_ask ask, const char *target, const void *body,
                size_t body_bytes, const struct zmqnet_call *call, zmqnet_done done, void *arg)
 {
     static const struct zmqnet_call defaults = {0};
     struct zn_pending p = {.call.ask = ask, .done = done, .arg = arg};
-    struct zn_completion *place = NULL;
+    struct zn_completion *completion = NULL;
     if (ask == ZN_ASK_ONE && !target && node->self >= 0)
         return ZMQNET_EINVAL;
     if (target && (!*target || strlen(target) > ZN_NAME_MAX))
@@ -62,15 +63,15 @@ static int ask(zmqnet_node *node, enum zn_ask ask, const char *target, const voi
     if (rc == 0)
         rc = body_check(node, body, body_bytes);
     if (rc == 0 && !done) {
-        rc = zn_node_reserve_completion(node, arg, &place);
+        rc = zn_node_reserve_completion(node, arg, &completion);
         p.done = zn_queue_receipt;
-        p.arg = place;
+        p.arg = completion;
     }
     if (rc == 0)
         rc = zn_node_call(node, (struct zn_command){.type = ZN_CMD_CALL}, &p, target, body,
                           body_bytes);
     if (rc != 0)
-        free(place);
+        free(completion);
     return rc;
 }
 
@@ -106,8 +107,8 @@ int zmqnet_answer(zmqnet_node *node, uint64_t token, int code, const void *reply
 
 /* ---- waiting ---- */
 
-/* The last receipt is the result. Until the call is complete, and if no memory is left for a copy of the receipt, the result
- * is an empty receipt with ZMQNET_ENOMEM. */
+/* The last receipt is the result. Until the call is complete, and if no memory is left for a copy
+ * of the receipt, the result is an empty receipt with ZMQNET_ENOMEM. */
 static void complete(zmqnet_node *node, const zmqnet_receipt *receipt, void *arg)
 {
     struct zn_waiter *w = arg;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* Making keys: for a whole mesh, whose peers file is replaced in one step, or one alone. */
+/* Generates a single key, or the keys of a whole mesh, whose peers file is replaced atomically. */
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
@@ -31,8 +31,8 @@ int zmqnet_key_new(const char *path, char public_key[ZMQNET_KEY_TEXT_MAX], struc
 
 /* ---- keys of a mesh ---- */
 
-/* Gives the owner a key, unless there is one. A file of keys that was made before is used; it is named after the owner, so
- * the name has to be good. */
+/* Gives the owner a key unless it has one, reusing an existing key file. The file is named after
+ * the owner, so the name must be valid. */
 static int add_key(json_t *owner, const char *dir, struct zmqnet_diag *diag)
 {
     const char *name = json_string_value(json_object_get(owner, "name"));
@@ -41,8 +41,11 @@ static int add_key(json_t *owner, const char *dir, struct zmqnet_diag *diag)
     if (json_object_get(owner, "key") || !zn_name_valid(name))
         return 0;
     snprintf(path, sizeof path, "%s/%s.key", dir, name);
-    int rc = zn_fs_access(path) == 0 ? zn_key_file_read(path, &keys, diag)
-                                     : zn_key_file_make(path, &keys, diag);
+    int rc;
+    if (zn_fs_access(path) == 0)
+        rc = zn_key_file_read(path, &keys, diag);
+    else
+        rc = zn_key_file_make(path, &keys, diag);
     if (rc == 0)
         zn_key_write(keys.public_key, text);
     zn_secret_wipe(&keys, sizeof keys);
@@ -51,7 +54,7 @@ static int add_key(json_t *owner, const char *dir, struct zmqnet_diag *diag)
     return rc;
 }
 
-/* All else in the file keeps its place, also what only other programs know. */
+/* Preserves the order of the file, and fields that only other programs know. */
 static int add_keys(json_t *root, const char *dir, struct zmqnet_diag *diag)
 {
     static const char *const lists[] = {"replicas", "clients"};
@@ -72,26 +75,27 @@ static int add_keys(json_t *root, const char *dir, struct zmqnet_diag *diag)
 static int replace(const char *path, const char *text, const struct stat *before,
                    struct zmqnet_diag *diag)
 {
-    char real[PATH_MAX], made[PATH_MAX + 8];
+    char real[PATH_MAX], temporary[PATH_MAX + 8];
     if (!zn_fs_realpath(path, real))
         return fail(diag, path);
-    snprintf(made, sizeof made, "%s.new", real);
-    int fd = zn_fs_open(AT_FDCWD, made, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW);
+    snprintf(temporary, sizeof temporary, "%s.new", real);
+    int fd = zn_fs_open(AT_FDCWD, temporary, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW);
     if (fd < 0)
-        return fail(diag, made);
+        return fail(diag, temporary);
     size_t n = strlen(text);
     bool done = zn_fs_pwrite(fd, text, n, 0) == (ssize_t)n && zn_fs_pwrite(fd, "\n", 1, n) == 1;
     if (zn_fs_user() == 0)
         done = done && zn_fs_fchown(fd, before->st_uid, before->st_gid) == 0;
     done = done && zn_fs_fchmod(fd, before->st_mode & 0755) == 0 && zn_fs_fsync(fd) == 0;
-    int rc = done && zn_fs_rename(AT_FDCWD, made, real) == 0 ? 0 : fail(diag, made);
+    done = done && zn_fs_rename(AT_FDCWD, temporary, real) == 0;
+    int rc = done ? 0 : fail(diag, temporary);
     zn_fs_close(&fd);
     if (rc != 0)
-        zn_fs_unlink(AT_FDCWD, made);
+        zn_fs_unlink(AT_FDCWD, temporary);
     return rc;
 }
 
-/* The new text has to be a peers file before it becomes one. */
+/* Validates the new text before it replaces the peers file. */
 static int check(const char *path, const char *text, struct zmqnet_diag *diag)
 {
     zmqnet_peers *peers;
@@ -106,13 +110,15 @@ static int check(const char *path, const char *text, struct zmqnet_diag *diag)
 int zmqnet_keys_init(const char *peers_path, const char *dir, struct zmqnet_diag *diag)
 {
     struct zmqnet_diag unread;
-    diag = diag ? diag : &unread;
+    if (!diag)
+        diag = &unread;
     *diag = (struct zmqnet_diag){0};
     struct zn_diagnostics diags = {.out = diag, .max = 1, .path = peers_path};
     struct stat file;
     size_t n;
     json_t *root = NULL;
-    char *text, *with_keys = NULL;
+    char *text;
+    char *with_keys = NULL;
     int rc = zn_peers_text(peers_path, &text, &n, &file, &diags);
     if (rc == 0 && zn_fs_mkdir(dir) != 0 && errno != EEXIST)
         rc = fail(diag, dir);
@@ -120,8 +126,11 @@ int zmqnet_keys_init(const char *peers_path, const char *dir, struct zmqnet_diag
         rc = zn_peers_json(text, n, &diags, &root);
     if (rc == 0)
         rc = add_keys(root, dir, diag);
-    if (rc == 0 && !(with_keys = json_dumps(root, JSON_INDENT(2))))
-        rc = ZMQNET_ENOMEM;
+    if (rc == 0) {
+        with_keys = json_dumps(root, JSON_INDENT(2));
+        if (!with_keys)
+            rc = ZMQNET_ENOMEM;
+    }
     if (rc == 0)
         rc = check(peers_path, with_keys, diag);
     if (rc == 0)

@@ -13,7 +13,8 @@ int zmqnet_open(zmqnet_node **node, const zmqnet_peers *peers, const struct zmqn
                 struct zmqnet_diag *diag)
 {
     static const struct zmqnet_options defaults = {0};
-    struct zmqnet_diag unread, *d = diag ? diag : &unread;
+    struct zmqnet_diag unread;
+    struct zmqnet_diag *d = diag ? diag : &unread;
     *d = (struct zmqnet_diag){0};
     if (!node || !peers)
         return zn_error_set(d, ZMQNET_EINVAL, "zmqnet_open: node and peers must not be NULL");
@@ -30,7 +31,9 @@ int zmqnet_open_channel(zmqnet_node *node, unsigned channel, const struct zmqnet
     size_t i = 0;
     while (i < node->channels_n && node->channels[i].number != channel)
         i++;
-    if ((i < node->channels_n) == (service != NULL))
+    bool is_open = i < node->channels_n;
+    bool opens = service != NULL;
+    if (is_open == opens)
         return ZMQNET_ESTATE;
     if (!service) {
         node->channels[i] = node->channels[--node->channels_n];
@@ -69,8 +72,10 @@ int zmqnet_start(zmqnet_node *node)
 static int begin(zmqnet_node *node)
 {
     int rc = zn_node_enter(node);
-    if (rc != 0 || atomic_load(&node->threaded))
-        return rc != 0 ? rc : ZMQNET_ESTATE;
+    if (rc != 0)
+        return rc;
+    if (atomic_load(&node->threaded))
+        return ZMQNET_ESTATE;
     return zn_node_begin(node, false);
 }
 

@@ -21,8 +21,12 @@ int zmqnet_take(zmqnet_node *node, enum zmqnet_queue queue, struct zmqnet_item *
     if (rc != 0)
         return rc;
     uint64_t end_us = timeout_ms > 0 ? zn_clock_us() + (unsigned)timeout_ms * ZN_MS : 0;
-    /* Another thread may take the item first. Before the start there is no pipe: we look again each millisecond. */
-    while ((rc = zn_queue_take(&node->queues[queue], items, max)) == 0 && timeout_ms != 0) {
+    /* Another thread may take the item first. Before the start there is no pipe: we poll every
+     * millisecond. */
+    for (;;) {
+        rc = zn_queue_take(&node->queues[queue], items, max);
+        if (rc != 0 || timeout_ms == 0)
+            break;
         int fd = zmqnet_queue_fd(node, queue);
         if (zn_poll_readable(fd, fd < 0 ? 1 : timeout_ms) < 0)
             break;

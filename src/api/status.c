@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Snapshots: the loop takes a snapshot of this node, or asks a replica for its view.
+ * Status queries: the loop reports the status of this node, or asks a replica for its own.
  */
 #include <string.h>
 
@@ -12,10 +12,12 @@
 static int begin_request(zmqnet_node *node, const char *peer, uint32_t timeout_ms,
                          struct zmqnet_id traced, struct zn_pending *p)
 {
-    const struct zn_command command = {.type = peer             ? ZN_CMD_CALL
-                                               : p->call.reload ? ZN_CMD_RELOAD
-                                                                : ZN_CMD_STATUS,
-                                       .force = p->call.reload == ZN_RELOAD_FORCED};
+    struct zn_command command = {.type = ZN_CMD_STATUS,
+                                 .force = p->call.reload == ZN_RELOAD_FORCED};
+    if (peer)
+        command.type = ZN_CMD_CALL;
+    else if (p->call.reload)
+        command.type = ZN_CMD_RELOAD;
     char text[ZN_ID_TEXT_MAX] = "";
     if (!p->got_status || timeout_ms > ZMQNET_TIMEOUT_MAX_MS)
         return ZMQNET_EINVAL;
@@ -24,7 +26,10 @@ static int begin_request(zmqnet_node *node, const char *peer, uint32_t timeout_m
         return rc;
     if (peer && (!*peer || strlen(peer) > ZN_NAME_MAX))
         return ZMQNET_ENOPEER;
-    if (peer ? node->self >= 0 : p->call.reload && node->self < 0)
+    bool is_client = node->self < 0;
+    if (peer && !is_client)
+        return ZMQNET_EINVAL;
+    if (command.type == ZN_CMD_RELOAD && is_client)
         return ZMQNET_EINVAL;
     if (traced.origin != 0)
         zn_id_format(traced, text);
@@ -45,7 +50,9 @@ int zmqnet_trace_async(zmqnet_node *node, const char *peer, struct zmqnet_id id,
                        uint32_t timeout_ms, zmqnet_got_status got, void *arg)
 {
     struct zn_pending p = {.got_status = got, .arg = arg};
-    return peer && id.origin != 0 ? begin_request(node, peer, timeout_ms, id, &p) : ZMQNET_EINVAL;
+    if (!peer || id.origin == 0)
+        return ZMQNET_EINVAL;
+    return begin_request(node, peer, timeout_ms, id, &p);
 }
 
 /* ---- waiting ---- */

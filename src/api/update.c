@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Another peers file for a running node. The caller's thread reads the key; the loop takes the change, or refuses.
+ * Gives a running node a new peers file. The caller's thread reads the key; the loop accepts or
+ * rejects the change.
  */
 #include <limits.h>
 #include <stdio.h>
@@ -38,15 +39,22 @@ int zmqnet_peers_update(zmqnet_node *node, const zmqnet_peers *peers, const char
     bool inside = zn_node_in_callback(node);
     *c.request.diag = (struct zmqnet_diag){0};
     int rc = zn_node_enter(node);
-    if (rc != 0 || atomic_load(&node->owner) == 0)
-        return rc != 0 ? rc : ZMQNET_ESTATE;
+    if (rc != 0)
+        return rc;
+    if (atomic_load(&node->owner) == 0)
+        return ZMQNET_ESTATE;
     if (inside && !node->reloading)
         return ZMQNET_EDEADLK;
     rc = zn_node_read_keys(node, peers, key, &c.request.keys, c.request.diag);
-    if (rc == 0 && inside)
+    if (rc != 0)
+        return rc;
+    if (inside) {
         rc = zn_node_update(node, &c.request);
-    else if (rc == 0 && (rc = zn_node_run_and_wait(node, &c.task, &c.waiter.latch)) == 0)
-        rc = c.waiter.rc;
+    } else {
+        rc = zn_node_run_and_wait(node, &c.task, &c.waiter.latch);
+        if (rc == 0)
+            rc = c.waiter.rc;
+    }
     if (rc != 0)
         zn_key_pair_free(&c.request.keys);
     return rc;
@@ -54,11 +62,13 @@ int zmqnet_peers_update(zmqnet_node *node, const zmqnet_peers *peers, const char
 
 int zmqnet_read_again(zmqnet_node *node, bool force, struct zmqnet_diag *diag, void *path)
 {
-    const char *file = path, *slash = strrchr(file, '/');
+    const char *file = path;
+    const char *slash = strrchr(file, '/');
     char key[PATH_MAX];
     zmqnet_peers *peers = NULL;
-    int folder = slash ? (int)(slash + 1 - file) : 0;
-    bool fits = snprintf(key, sizeof key, "%.*skeys/%s.key", folder, file, node->name) < PATH_MAX;
+    int dir_bytes = slash ? (int)(slash + 1 - file) : 0;
+    bool fits =
+        snprintf(key, sizeof key, "%.*skeys/%s.key", dir_bytes, file, node->name) < PATH_MAX;
     int rc = zmqnet_peers_load(file, &peers, diag, 1, NULL);
     if (rc == 0)
         rc = zmqnet_peers_update(node, peers, fits && zn_fs_access(key) == 0 ? key : NULL, force,

@@ -19,9 +19,11 @@ struct zn_blob {
     uint8_t *data; /* in the same block of memory, which begins with this struct */
 };
 
-/* A copy of the data, with one reference. *out is NULL if `bytes` is 0. Returns 0, ZMQNET_ENOMEM. */
+/* A copy of the data, with one reference. *out is NULL if `bytes` is 0. Returns 0,
+ * ZMQNET_ENOMEM. */
 int zn_blob_copy(const void *data, size_t bytes, struct zn_blob **out);
-/* Room for `bytes` > 0 bytes; fill the room before sharing the blob. Returns 0, ZMQNET_ENOMEM. */
+/* An uninitialised blob of `bytes` > 0 bytes; fill it before sharing it. Returns 0,
+ * ZMQNET_ENOMEM. */
 int zn_blob_make(size_t bytes, struct zn_blob **out);
 
 /* One more reference; returns its argument. NULL is allowed. */

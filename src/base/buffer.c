@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "base/buffer.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,6 +9,7 @@
 
 uint8_t *zn_bytes_add(struct zn_bytes *b, size_t n)
 {
+    assert(b->n <= b->max);
     if (n > b->max - b->n) {
         size_t max = b->max ? b->max : ZN_BLOCK_BYTES;
         while (max - b->n < n)
@@ -33,15 +35,20 @@ void zn_bytes_free(struct zn_bytes *b)
 
 void zn_put_all(uint8_t **at, const uint64_t *numbers, size_t n)
 {
-    for (size_t i = 0; i < n; i++, *at += 8)
+    for (size_t i = 0; i < n; i++) {
         zn_le64_put(*at, numbers[i]);
+        *at += 8;
+    }
 }
 
 bool zn_get_all(struct zn_reader *r, uint64_t *numbers, size_t n)
 {
+    assert(r->at <= r->end);
     if (zn_reader_left(r) / 8 < n)
         return false;
-    for (size_t i = 0; i < n; i++, r->at += 8)
+    for (size_t i = 0; i < n; i++) {
         numbers[i] = zn_le64_get(r->at);
+        r->at += 8;
+    }
     return true;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* A buffer that grows, and little-endian numbers in it. */
+/* A growable buffer, and little-endian integers in it. */
 #ifndef ZN_BASE_BUFFER_H
 #define ZN_BASE_BUFFER_H
 
@@ -10,13 +10,13 @@
 /* Direct I/O takes whole blocks, in memory that is aligned to them. */
 #define ZN_BLOCK_BYTES 4096u
 
-/* A buffer that grows, of whole blocks. All zero: empty. */
+/* Block-aligned, with a capacity (`max`) of whole blocks. All zero is empty. */
 struct zn_bytes {
     uint8_t *data;
     size_t n, max;
 };
 
-/* Room for n more bytes; NULL: out of memory. */
+/* Appends n uninitialised bytes and returns them; NULL if out of memory. */
 uint8_t *zn_bytes_add(struct zn_bytes *b, size_t n);
 void zn_bytes_free(struct zn_bytes *b);
 
@@ -26,7 +26,8 @@ struct zn_reader {
 
 static inline size_t zn_reader_left(const struct zn_reader *r) { return (size_t)(r->end - r->at); }
 
-/* The next n numbers. There is room; false: the reader has not as many. */
+/* Write and read n integers, and advance. The writer must have reserved the space. Reading returns
+ * false if the input is too short. */
 void zn_put_all(uint8_t **at, const uint64_t *numbers, size_t n);
 bool zn_get_all(struct zn_reader *r, uint64_t *numbers, size_t n);
 

@@ -15,20 +15,20 @@
 #include <assert.h>
 #include <stdlib.h>
 
-static void place(struct zn_heap *h, uint32_t pos, struct zn_timer *t)
+static void store(struct zn_heap *h, uint32_t pos, struct zn_timer *t)
 {
     h->slots[pos] = t;
     t->pos = pos;
 }
 
-/* Moves t from the free place pos towards the root, or else towards the leaves, until it fits. */
-static void settle(struct zn_heap *h, uint32_t pos, struct zn_timer *t)
+/* Moves t from the hole at pos towards the root, or else towards the leaves, until it fits. */
+static void sift(struct zn_heap *h, uint32_t pos, struct zn_timer *t)
 {
     while (pos > 0) {
         uint32_t parent = (pos - 1) / 2;
         if (h->slots[parent]->at_us <= t->at_us)
             break;
-        place(h, pos, h->slots[parent]);
+        store(h, pos, h->slots[parent]);
         pos = parent;
     }
     while (pos < h->n / 2) {
@@ -37,10 +37,10 @@ static void settle(struct zn_heap *h, uint32_t pos, struct zn_timer *t)
             child++;
         if (t->at_us <= h->slots[child]->at_us)
             break;
-        place(h, pos, h->slots[child]);
+        store(h, pos, h->slots[child]);
         pos = child;
     }
-    place(h, pos, t);
+    store(h, pos, t);
 }
 
 int zn_heap_init(struct zn_heap *h, uint32_t max)
@@ -66,11 +66,11 @@ void zn_timer_set(struct zn_heap *h, struct zn_timer *t, uint64_t at_us)
     t->at_us = at_us;
     if (zn_timer_is_set(t)) {
         assert(t->pos < h->n && h->slots[t->pos] == t);
-        settle(h, t->pos, t);
+        sift(h, t->pos, t);
         return;
     }
     assert(h->n < h->max);
-    settle(h, h->n++, t);
+    sift(h, h->n++, t);
 }
 
 void zn_timer_clear(struct zn_heap *h, struct zn_timer *t)
@@ -82,7 +82,7 @@ void zn_timer_clear(struct zn_heap *h, struct zn_timer *t)
     t->pos = ZN_HEAP_OUT;
     struct zn_timer *last = h->slots[--h->n];
     if (last != t)
-        settle(h, pos, last);
+        sift(h, pos, last);
 }
 
 uint64_t zn_heap_next_us(const struct zn_heap *h) { return h->n ? h->slots[0]->at_us : UINT64_MAX; }

@@ -26,7 +26,7 @@ int zn_heap_init(struct zn_heap *h, uint32_t max);
 void zn_heap_free(struct zn_heap *h);
 
 void zn_timer_init(struct zn_timer *t, uint32_t tag);
-/* Set or move. Asserts that there is room. */
+/* Sets or reschedules a timer. The heap must have capacity for it. */
 void zn_timer_set(struct zn_heap *h, struct zn_timer *t, uint64_t at_us);
 void zn_timer_clear(struct zn_heap *h, struct zn_timer *t);
 static inline bool zn_timer_is_set(const struct zn_timer *t) { return t->pos != ZN_HEAP_OUT; }

@@ -4,8 +4,8 @@
 
 #include <stdint.h>
 
-/* Each power of two has so many buckets. So a quantile is a value that was recorded, but for an error below 1 in 256, half
- * the width of a bucket; values below 256 are exact. */
+/* Buckets per power of two. The relative error of a quantile is below 1/256, half the width of a
+ * bucket; values below 256 are exact. */
 #define ZN_HISTOGRAM_SUB_BUCKETS 128u
 
 /* How often each value was recorded, in fixed memory (58 KiB). Any unit. All zero is empty. */
@@ -15,8 +15,8 @@ struct zn_histogram {
 };
 
 void zn_histogram_record(struct zn_histogram *h, uint64_t value);
-/* The smallest value that is not exceeded by this many millionths of the records: 500000 is the median; 1000000, the maximum,
- * is exact. 0 if the histogram is empty. */
+/* The smallest value that is not exceeded by this many millionths of the records: 500000 is the
+ * median; 1000000, the maximum, is exact. 0 if the histogram is empty. */
 uint64_t zn_histogram_quantile(const struct zn_histogram *h, uint32_t millionths);
 
 #endif

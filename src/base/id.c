@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "base/id.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <sodium.h>
 #include <stdio.h>
@@ -16,7 +17,8 @@ const char *zn_id_format(struct zmqnet_id id, char out[ZN_ID_TEXT_MAX])
 
 bool zn_id_parse(const void *text, size_t n, struct zmqnet_id *id)
 {
-    char copy[ZN_ID_TEXT_MAX] = "", again[ZN_ID_TEXT_MAX];
+    char copy[ZN_ID_TEXT_MAX] = "";
+    char again[ZN_ID_TEXT_MAX];
     if (n >= sizeof copy || n < 18)
         return false;
     memcpy(copy, text, n);
@@ -27,13 +29,14 @@ bool zn_id_parse(const void *text, size_t n, struct zmqnet_id *id)
     return strcmp(copy, again) == 0;
 }
 
-/* The highest bit tells the two kinds apart: nobody without proof can reach an id of somebody with proof. */
+/* Separates the two id spaces: a client without proof cannot reach the ids of one with proof. */
 #define PROVED (1ull << 63)
 
 /* The first eight bytes of SHA-256. */
 static uint64_t hash(const uint64_t *numbers, size_t n)
 {
     uint8_t bytes[16], digest[crypto_hash_sha256_BYTES];
+    assert(8 * n <= sizeof bytes);
     for (size_t i = 0; i < n; i++)
         zn_le64_put(bytes + 8 * i, numbers[i]);
     crypto_hash_sha256(digest, bytes, 8 * n);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The id of a message as text, "8f3c21d09ab4e671-1": people copy it, and a STATUS carries it. And whose ids
- * they are (docs/wire.md, section 4).
+ * Message ids: their text form, "8f3c21d09ab4e671-1", and how their origins are derived
+ * (docs/wire.md, section 4).
  */
 #ifndef ZN_BASE_ID_H
 #define ZN_BASE_ID_H
@@ -18,13 +18,14 @@ const char *zn_id_format(struct zmqnet_id id, char out[ZN_ID_TEXT_MAX]);
 /* False: `text`, n bytes, is not what zn_id_format() writes for an id. */
 bool zn_id_parse(const void *text, size_t n, struct zmqnet_id *id);
 
-/* The origin of a client's ids. The client proves that the ids belong to it by the secret, which only HELLO carries. */
+/* The origin of a client's ids. The client proves that the ids belong to it by the secret, which
+ * only HELLO carries. */
 uint64_t zn_id_proved(uint64_t secret);
-/* Was the origin made by zn_id_proved()? Then a connection without proof may not use it: libzmq connects again without a
- * word, and the client would get other ids. */
+/* Whether zn_id_proved() made the origin. A connection without proof may not use such an origin:
+ * libzmq reconnects silently, and the client's ids would change. */
 bool zn_id_needs_proof(uint64_t origin);
-/* The origin by which replicas know the ids of a client without proof. Another owner that uses the same `origin` has other
- * ids, and none of a client with proof. */
+/* The origin by which replicas know the ids of a client without proof. Another owner that uses the
+ * same `origin` has other ids, and none of a client with proof. */
 uint64_t zn_id_unproved(uint64_t owner, uint64_t origin);
 
 #endif

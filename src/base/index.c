@@ -2,7 +2,7 @@
 /*
  * A hash from a pair of 64-bit keys to a slot number, for tables with fixed memory.
  *
- * The entries are the slot numbers of the owner's table, so the index always has room. No locks.
+ * The entries are the slot numbers of the owner's table, so an insertion never fails. No locks.
  *
  * Invariants: a slot is on exactly one chain, or on none. A link is a slot number plus one, so that
  * memory of zeros is an empty index, and pages of it that are never used are never touched. There

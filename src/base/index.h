@@ -22,7 +22,7 @@ struct zn_index {
     struct zn_hash hash;
 };
 
-/* The owner's slots are 0..slots_max-1, slots_max 1..2^30. The seed must be secret from strangers
+/* The owner's slots are 0..slots_max-1, slots_max 1..2^30. The seed must be secret from attackers
  * who choose keys. Returns 0 or ZMQNET_ENOMEM. */
 int zn_index_init(struct zn_index *x, uint32_t slots_max, uint64_t seed);
 /* An all-zero index is allowed. */

@@ -6,7 +6,7 @@
 static const char digits[] = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
                              ".-:+=^!/*?&<>()[]{}@%$#";
 
-/* Five digits, the highest first, are four bytes, the highest first. */
+/* Five base-85 digits encode four bytes; both are big-endian. */
 bool zn_key_read(const char *text, size_t n, uint8_t key[ZN_KEY_BYTES])
 {
     if (n != ZMQNET_KEY_TEXT_MAX - 1)
@@ -33,8 +33,10 @@ void zn_key_write(const uint8_t key[ZN_KEY_BYTES], char text[ZMQNET_KEY_TEXT_MAX
         const uint8_t *at = key + 4 * word;
         uint32_t value =
             (uint32_t)at[0] << 24 | (uint32_t)at[1] << 16 | (uint32_t)at[2] << 8 | at[3];
-        for (size_t i = 5; i > 0; value /= 85)
-            text[5 * word + --i] = digits[value % 85];
+        for (size_t i = 5; i > 0; i--) {
+            text[5 * word + i - 1] = digits[value % 85];
+            value /= 85;
+        }
     }
     text[ZMQNET_KEY_TEXT_MAX - 1] = '\0';
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* A 64-bit number as eight bytes, the lowest first, on every machine. The compiler makes one move of each. */
+/* Unaligned little-endian 64-bit integers. Each access compiles to one move. */
 #ifndef ZN_BASE_LE64_H
 #define ZN_BASE_LE64_H
 

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Doubly linked lists of the slots of a table, by slot number: half as large as pointers, and nothing
- * is allocated. The head has no prev, the tail no next, and the next of a slot's prev is the slot.
+ * Doubly linked lists of the slots of a table, by slot number: half as large as pointers, and
+ * nothing is allocated. The head has no prev, the tail no next, and the next of a slot's prev is
+ * the slot.
  */
 #ifndef ZN_BASE_LIST_H
 #define ZN_BASE_LIST_H
 
+#include <assert.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -42,8 +44,14 @@ static inline struct zn_links *zn_list_links(struct zn_chain chain, uint32_t slo
 static inline void zn_list_join(struct zn_list *list, struct zn_chain chain, uint32_t prev,
                                 uint32_t next)
 {
-    *(prev == ZN_LIST_NONE ? &list->head : &zn_list_links(chain, prev)->next) = next;
-    *(next == ZN_LIST_NONE ? &list->tail : &zn_list_links(chain, next)->prev) = prev;
+    if (prev == ZN_LIST_NONE)
+        list->head = next;
+    else
+        zn_list_links(chain, prev)->next = next;
+    if (next == ZN_LIST_NONE)
+        list->tail = prev;
+    else
+        zn_list_links(chain, next)->prev = prev;
 }
 
 /* Before another slot; ZN_LIST_NONE: at the end. The slot must be in no list by these links. */
@@ -64,6 +72,8 @@ static inline void zn_list_append(struct zn_list *list, struct zn_chain chain, u
 static inline void zn_list_remove(struct zn_list *list, struct zn_chain chain, uint32_t slot)
 {
     struct zn_links out = *zn_list_links(chain, slot);
+    assert((out.prev == ZN_LIST_NONE) == (list->head == slot));
+    assert((out.next == ZN_LIST_NONE) == (list->tail == slot));
     zn_list_join(list, chain, out.prev, out.next);
 }
 

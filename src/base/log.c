@@ -11,7 +11,7 @@
 
 #include "base/parse.h"
 
-#define TEXT_ROOM 512
+#define TEXT_BYTES_MAX 512
 
 void zn_log_write(const struct zn_log *log, enum zmqnet_level level, const char *id,
                   const char *format, ...)
@@ -20,7 +20,7 @@ void zn_log_write(const struct zn_log *log, enum zmqnet_level level, const char 
         log = log->next;
     if (!log)
         return;
-    char text[TEXT_ROOM];
+    char text[TEXT_BYTES_MAX];
     va_list args;
     va_start(args, format);
     int n = vsnprintf(text, sizeof text, format, args);

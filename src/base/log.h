@@ -12,7 +12,7 @@ struct zn_log {
     const struct zn_log *next; /* another receiver; NULL: none */
 };
 
-/* Make one record: text is "key=value ...", at most 511 bytes, cut with "..." if longer. */
+/* Make one record: text is "key=value ...", at most 511 bytes, truncated with "..." if longer. */
 void zn_log_write(const struct zn_log *log, enum zmqnet_level level, const char *id,
                   const char *format, ...) __attribute__((format(printf, 4, 5)));
 

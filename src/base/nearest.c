@@ -4,6 +4,7 @@
  */
 #include "base/nearest.h"
 
+#include <assert.h>
 #include <string.h>
 
 #define WORD_MAX 24 /* longer than every name; longer words are not compared */
@@ -14,10 +15,12 @@ static size_t smallest(size_t a, size_t b, size_t c)
     return ab < c ? ab : c;
 }
 
-/* How many letters must be added, removed or changed to turn a into b. */
-static size_t distance_of(const char *a, const char *b)
+/* The Levenshtein distance. */
+static size_t edit_distance(const char *a, const char *b)
 {
-    size_t n = strlen(b), row[WORD_MAX + 1];
+    size_t n = strlen(b);
+    size_t row[WORD_MAX + 1];
+    assert(n <= WORD_MAX);
     for (size_t k = 0; k <= n; k++)
         row[k] = k;
     for (size_t i = 0; a[i] != '\0'; i++) {
@@ -38,7 +41,7 @@ bool zn_word_nearer(const char *word, const char *name, size_t *distance)
     if (n == 0 || n > WORD_MAX || strlen(name) > WORD_MAX)
         return false;
     /* The beginning of a name is as near as one typo. */
-    size_t d = strncmp(word, name, n) == 0 ? 1 : distance_of(word, name);
+    size_t d = strncmp(word, name, n) == 0 ? 1 : edit_distance(word, name);
     if (d >= *distance || d > 2 || d >= strlen(name))
         return false;
     *distance = d;

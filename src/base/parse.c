@@ -8,6 +8,7 @@
  */
 #include "base/parse.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <limits.h>
 #include <stdlib.h>
@@ -16,7 +17,7 @@
 #include "zmqnet.h"
 
 /* Reads digits and moves *text behind them. False: no digit, or a number above 64 bits. */
-static bool take_number(const char **text, uint64_t *out)
+static bool parse_digits(const char **text, uint64_t *out)
 {
     char *end;
     if (**text < '0' || **text > '9')
@@ -30,7 +31,7 @@ static bool take_number(const char **text, uint64_t *out)
 int zn_parse_u64(const char *text, uint64_t min, uint64_t max, uint64_t *out)
 {
     uint64_t n;
-    if (!take_number(&text, &n) || *text != '\0' || n < min || n > max)
+    if (!parse_digits(&text, &n) || *text != '\0' || n < min || n > max)
         return ZMQNET_EINVAL;
     *out = n;
     return 0;
@@ -42,22 +43,25 @@ int zn_parse_duration_us(const char *text, uint64_t *out)
         const char *name;
         uint64_t us;
     } units[] = {{"h", 3600000000}, {"m", 60000000}, {"s", 1000000}, {"ms", 1000}, {"us", 1}};
-    uint64_t sum = 0, n;
+    uint64_t sum = 0;
+    uint64_t n;
     size_t unit = 0; /* the next number has this one, or a shorter one */
     if (strcmp(text, "0") == 0) {
         *out = 0;
         return 0;
     }
     do {
-        if (!take_number(&text, &n))
+        if (!parse_digits(&text, &n))
             return ZMQNET_EINVAL;
         size_t letters = strcspn(text, "0123456789");
         while (unit < 5 && (strlen(units[unit].name) != letters ||
                             strncmp(text, units[unit].name, letters) != 0))
             unit++;
-        if (unit == 5 || __builtin_mul_overflow(n, units[unit++].us, &n) ||
-            __builtin_add_overflow(sum, n, &sum))
+        if (unit == 5)
             return ZMQNET_EINVAL;
+        if (__builtin_mul_overflow(n, units[unit].us, &n) || __builtin_add_overflow(sum, n, &sum))
+            return ZMQNET_EINVAL;
+        unit++;
         text += letters;
     } while (*text != '\0');
     *out = sum;
@@ -69,7 +73,7 @@ int zn_parse_size(const char *text, uint64_t *out)
     static const char units[] = "KMG";
     uint64_t n;
     unsigned shift = 0;
-    if (!take_number(&text, &n))
+    if (!parse_digits(&text, &n))
         return ZMQNET_EINVAL;
     const char *unit = *text != '\0' ? strchr(units, *text) : NULL;
     if (unit) {
@@ -96,14 +100,31 @@ int zn_parse_quorum(const char *text, int *out)
     return 0;
 }
 
-/* The first character of n > 0 bytes, and its length; 0: no character begins so. */
+/* The length of the UTF-8 sequence that begins with this byte; 0 if none does (RFC 3629). */
+static size_t sequence_length(uint8_t first)
+{
+    if (first < 0x80)
+        return 1;
+    if (first < 0xc0)
+        return 0;
+    if (first < 0xe0)
+        return 2;
+    if (first < 0xf0)
+        return 3;
+    if (first < 0xf8)
+        return 4;
+    return 0;
+}
+
+/* Decodes the first character of n > 0 bytes. Returns its length, or 0 if it is invalid. */
 static size_t decode(const uint8_t *bytes, size_t n, uint32_t *character)
 {
-    /* By length; smaller ones have shorter forms. */
+    /* The smallest character of each length: below it, the encoding is overlong. */
     static const uint32_t least[] = {0, 0, 0x80, 0x800, 0x10000};
+    assert(n > 0);
     uint8_t first = bytes[0];
-    size_t length = first < 0x80 ? 1 : first < 0xc0 ? 0 : first < 0xe0 ? 2 : first < 0xf0 ? 3 : 4;
-    if (length == 0 || length > n || first >= 0xf8)
+    size_t length = sequence_length(first);
+    if (length == 0 || length > n)
         return 0;
     uint32_t c = length == 1 ? first : first & 0x7fu >> length;
     for (size_t i = 1; i < length; i++) {
@@ -113,12 +134,15 @@ static size_t decode(const uint8_t *bytes, size_t n, uint32_t *character)
     }
     *character = c;
     bool is_surrogate = c >= 0xd800 && c <= 0xdfff;
-    return c >= least[length] && c <= 0x10ffff && !is_surrogate ? length : 0;
+    if (c < least[length] || c > 0x10ffff || is_surrogate)
+        return 0;
+    return length;
 }
 
 size_t zn_utf8_prefix(const void *bytes, size_t n)
 {
-    size_t i = 0, length = 1;
+    size_t i = 0;
+    size_t length = 1;
     for (uint32_t c; i < n && length > 0; i += length)
         length = decode((const uint8_t *)bytes + i, n - i, &c);
     return i;

@@ -26,8 +26,8 @@ bool zn_utf8_valid(const void *bytes, size_t n);
 /* Replace control characters, and bytes that are not UTF-8, by '?'. */
 void zn_make_printable(char *text);
 
-/* Length of the character at the start of n bytes of UTF-8 if a terminal would not show it but obey it: a
- * control character, or one that turns the direction of the text around. 0: an ordinary character. */
+/* The length of the first character of n bytes of UTF-8 if it is a control character or a
+ * bidirectional override, which a terminal would interpret; otherwise 0. */
 size_t zn_utf8_control(const void *bytes, size_t n);
 
 #endif

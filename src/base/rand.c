@@ -11,7 +11,8 @@ static uint64_t rotate(uint64_t x, unsigned by) { return (x << by) | (x >> (64 -
 
 static uint64_t splitmix(uint64_t *state)
 {
-    uint64_t z = *state += 0x9e3779b97f4a7c15u;
+    *state += 0x9e3779b97f4a7c15u;
+    uint64_t z = *state;
     z = (z ^ (z >> 30)) * 0xbf58476d1ce4e5b9u;
     z = (z ^ (z >> 27)) * 0x94d049bb133111ebu;
     return z ^ (z >> 31);

@@ -15,8 +15,9 @@ uint64_t zn_rand_u64(struct zn_rand *r);
 /* Uniform in [0, n); n > 0. */
 uint64_t zn_rand_below(struct zn_rand *r, uint64_t n);
 
-/* A hash of two numbers for tables whose keys are chosen by strangers. Its factors are random and secret: multiply-shift is a
- * strongly universal family (Dietzfelbinger 1996), in which any two keys have the same hash by chance only. */
+/* A hash of two numbers for tables whose keys are chosen by attackers. Its factors are random and
+ * secret: multiply-shift is a strongly universal family (Dietzfelbinger 1996), in which any two
+ * keys have the same hash by chance only. */
 struct zn_hash {
     uint64_t factors[4], offset;
 };

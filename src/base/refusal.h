@@ -1,31 +1,39 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Every reason to refuse a connection, or the bytes of a message: name, unit, help. Each reason is also a counter
- * (mesh/counters.h).
+ * Every reason to refuse a connection, or the bytes of a message: name, unit, help. Each reason is
+ * also a counter (mesh/counters.h).
  */
 #ifndef ZN_BASE_REFUSAL_H
 #define ZN_BASE_REFUSAL_H
 
 /* clang-format off */
 #define ZN_REFUSALS(X)                                                                             \
-    X(not_zmtp, "connections", "connections whose first bytes were no greeting of ZMTP 2 or later") \
+    X(not_zmtp, "connections",                                                                     \
+      "connections whose first bytes were no greeting of ZMTP 2 or later")                         \
     X(old_zmtp, "connections", "connections with ZMTP 2, while 3 is the oldest version accepted")  \
-    X(other_mechanism, "connections", "connections with a security mechanism that is not accepted") \
+    X(other_mechanism, "connections",                                                              \
+      "connections with a security mechanism that is not accepted")                                \
     X(wrong_socket, "connections", "connections of a type of socket that cannot talk with ours")   \
     X(early_message, "connections", "connections with a message before the end of the handshake")  \
     X(reserved_flags, "connections", "connections with a flag that ZMTP 3 does not define")        \
     X(frame_too_long, "connections", "connections with a frame above the limit")                   \
     X(bad_command, "connections", "connections with a malformed or unexpected command")            \
-    X(error_command, "connections", "connections that the other side refused with an ERROR command") \
-    X(wrong_key, "connections", "connections with bytes that were not sealed with the right key, or were changed or repeated") \
+    X(error_command, "connections",                                                                \
+      "connections that the other side refused with an ERROR command")                             \
+    X(wrong_key, "connections",                                                                    \
+      "connections with bytes that were not sealed with the right key, "                           \
+      "or were changed or repeated")                                                               \
     X(unknown_key, "connections", "connections with a key that is not in the peers file")          \
     X(slow_handshake, "connections", "connections whose handshake took too long")                  \
-    X(strangers_full, "connections", "connections closed without a valid message, to make room for another one") \
-    X(clients_full, "connections", "connections refused because as many clients were connected as are allowed") \
-    X(memory_full, "connections", "connections closed because the messages of all clients took too much memory") \
+    X(strangers_full, "connections",                                                               \
+      "connections closed without a valid message, to make room for another one")                  \
+    X(clients_full, "connections",                                                                 \
+      "connections refused because as many clients were connected as are allowed")                 \
+    X(memory_full, "connections",                                                                  \
+      "connections closed because the messages of all clients took too much memory")               \
     X(extra_frames, "messages", "messages with more than one frame behind their envelope")         \
     X(bad_envelope, "messages", "messages whose envelope had too many frames or bytes")            \
-    X(empty_message, "messages", "messages without a byte")           \
+    X(empty_message, "messages", "messages without a byte")                                        \
     X(bad_protobuf, "messages", "bytes that are not a protobuf Body")                              \
     X(oversize, "messages", "messages above the size limit")                                       \
     X(over_limit, "messages", "well-formed messages with a field above its limit")                 \

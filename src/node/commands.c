@@ -7,11 +7,12 @@
  * and ZN_COMMAND_BYTES_MAX bound the memory. An empty ring starts again at the first slot, so a
  * loop that keeps up always uses the same few cache lines.
  *
- * Calls leave ZN_ANSWERS_MAX slots to answers. So an answer without a reply always has room: without any
- * answer a message would stay open, and its repeats would wait for ever.
+ * Calls leave ZN_ANSWERS_MAX slots to answers. So an answer without a reply always fits: without
+ * any answer a message would stay open, and its retries would wait for ever.
  *
  * The loop reads `n` before it takes the lock, and may miss a new command. The wake-up of this
- * command then follows. Quiet pushes come from the loop itself, which looks again before it sleeps.
+ * command then follows. Quiet pushes come from the loop itself, which checks again before it
+ * sleeps.
  */
 #include "node/commands.h"
 
@@ -53,8 +54,10 @@ void zn_commands_close(struct zn_commands *c)
 /* The loop watches the eventfd for edges and never reads from it. */
 void zn_commands_wake(int fd)
 {
-    ssize_t n = fd >= 0 ? zn_wakeup_send(fd) : 0;
-    assert(n == 0);
+    if (fd < 0)
+        return;
+    int rc = zn_wakeup_send(fd);
+    assert(rc == 0);
 }
 
 int zn_commands_push(struct zn_commands *c, const struct zn_command *command, bool quiet)
@@ -88,6 +91,7 @@ size_t zn_commands_take(struct zn_commands *c, struct zn_command *out, size_t ma
     size_t n = c->n < max ? c->n : max;
     for (size_t i = 0; i < n; i++) {
         out[i] = c->ring[(c->head + i) % ZN_RING_MAX];
+        assert(c->bytes >= zn_blob_bytes(out[i].body));
         c->bytes -= zn_blob_bytes(out[i].body);
     }
     c->n -= (unsigned)n;

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The sink of the transport, in the loop: messages become events of core.
+ * The sink of the transport, in the loop: messages become events of the mesh.
  *
- * Core counts malformed messages under the name of the error. The sender gets an answer, because a
- * client would otherwise wait for ever.
+ * The mesh counts malformed messages under the name of the error. The sender gets an answer,
+ * because a client would otherwise wait for ever.
  */
 #include "node/node.h"
 
-static void body_moved(zmqnet_node *node, struct zmqnet_id id, zn_connection c)
+static void report_progress(zmqnet_node *node, struct zmqnet_id id, zn_connection c)
 {
     const struct zn_event event = {.type = ZN_EV_BODY_PROGRESS, .id = id, .connection = c};
     zn_node_step(node, &event);
@@ -17,28 +17,32 @@ static bool awaited(void *arg, zn_connection c, struct zmqnet_id id, bool moved)
 {
     zmqnet_node *node = arg;
     if (moved)
-        body_moved(node, id, c);
+        report_progress(node, id, c);
     return zn_mesh_waits(node->mesh, id, c);
 }
 
 /* ---- messages ---- */
 
-/* Returns whether the event, with its message, can go to core. An answer without room counts without its body. */
-static bool join(zmqnet_node *node, struct zn_event *event)
+/* Adds a chunk to its message. Returns whether the event is ready for the mesh. A reply that does
+ * not fit is delivered without its body. */
+static bool reassemble(zmqnet_node *node, struct zn_event *event)
 {
     struct zn_msg *msg = event->msg;
     int rc = zn_transport_reassemble(node->transport, zn_return_connection(event->from), msg,
-                               node->message_max);
+                                     node->message_max);
     if (rc == 1)
-        body_moved(node, msg->id, zn_return_connection(event->from));
+        report_progress(node, msg->id, zn_return_connection(event->from));
     if (rc < 0)
         zn_blob_drop(&msg->body);
     if (rc < 0 && msg->kind != ZN_REPLY) {
         event->type = ZN_EV_BAD;
         event->code = rc;
-        event->counter = rc == ZMQNET_ETOOBIG  ? ZN_COUNT_oversize
-                         : rc == ZMQNET_EPROTO ? ZN_COUNT_bad_protobuf
-                                               : ZN_COUNT_over_limit;
+        if (rc == ZMQNET_ETOOBIG)
+            event->counter = ZN_COUNT_oversize;
+        else if (rc == ZMQNET_EPROTO)
+            event->counter = ZN_COUNT_bad_protobuf;
+        else
+            event->counter = ZN_COUNT_over_limit;
     }
     return rc != 1;
 }
@@ -62,7 +66,7 @@ static bool message(void *arg, zn_return_address from, const uint8_t *bytes, siz
             .code = error == ZN_REFUSED_oversize ? ZMQNET_ETOOBIG : ZMQNET_EPROTO,
         };
     }
-    if ((msg.kind != ZN_PART && msg.body_bytes == 0) || join(node, &event))
+    if ((msg.kind != ZN_PART && msg.body_bytes == 0) || reassemble(node, &event))
         zn_node_step(node, &event);
     zn_blob_drop(&msg.body);
     return error == ZN_REFUSED_NOT;

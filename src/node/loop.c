@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * A turn of the loop has a fixed order: wait, read the clock, read connections, run commands, run
- * due timers, run the ordered log, send, give its writes to the disk, end. Only the wait blocks.
+ * due timers, run the replicated log, send, give its writes to the disk, end. Only the wait blocks.
  *
  * The loop reads the clock before the connections, and runs the timers afterwards, with the same
  * time. So a delay of the loop never looks like a silent peer: the peer's answer is read before the
  * verdict.
  *
- * Invariant before sleeping: no command waits, and timer_fd will be readable when core, the
- * transport or the ordered log is due.
+ * Invariant before sleeping: no command waits, and timer_fd will be readable when the mesh, the
+ * transport or the replicated log is due.
  */
 #include "node/node.h"
 
@@ -21,10 +21,10 @@
 #include "os/poller.h"
 #include "os/thread.h"
 
-#define EVENTS_MAX 1024     /* a crowd of clients does not hide a replica */
-#define COMMANDS_AT_ONCE 16 /* between two looks at the clock */
+#define EVENTS_MAX 1024     /* so that many clients cannot starve a replica */
+#define COMMANDS_AT_ONCE 16 /* between two readings of the clock */
 
-static void state_move(zmqnet_node *node, enum zn_node_state to)
+static void transition(zmqnet_node *node, enum zn_node_state to)
 {
     assert(to == node->state + 1);
     node->state = to;
@@ -52,7 +52,7 @@ static void flush(zmqnet_node *node)
 /* ---- commands ---- */
 
 /* The timeout runs from the user's call, not from the turn that takes the command. */
-static void take_waiting_time(const zmqnet_node *node, struct zn_pending *p)
+static void deduct_queueing_time(const zmqnet_node *node, struct zn_pending *p)
 {
     /* For a call made during this turn, time starts with the turn, as for its deliveries. */
     if (p->asked_us > node->now_us)
@@ -65,12 +65,14 @@ static void take_waiting_time(const zmqnet_node *node, struct zn_pending *p)
 static void call(zmqnet_node *node, struct zn_pending *p)
 {
     const struct zn_event event = {.type = ZN_EV_CALL, .call = &p->call};
-    p->call.target = *p->target ? zmqnet_peers_find(node->peers, p->target) : -1;
+    p->call.target = -1;
+    if (*p->target)
+        p->call.target = zmqnet_peers_find(node->peers, p->target);
     if (*p->target && p->call.target < 0) {
         zn_node_done(node, p, &(struct zn_action){.done = {.status = ZMQNET_ENOPEER, .via = ""}});
         return;
     }
-    take_waiting_time(node, p);
+    deduct_queueing_time(node, p);
     zn_node_step(node, &event);
 }
 
@@ -116,7 +118,7 @@ static void drain_if_asked(zmqnet_node *node)
     if (node->state != ZN_NODE_RUNNING || !zn_commands_stopping(&node->commands))
         return;
     commands_run_for(node, UINT64_MAX);
-    state_move(node, ZN_NODE_DRAINING);
+    transition(node, ZN_NODE_DRAINING);
     node->until_us = node->now_us + node->commands.grace_ms * ZN_MS;
     zn_node_step(node, &drain);
 }
@@ -127,8 +129,10 @@ static void timer_arm(zmqnet_node *node)
 {
     uint64_t next_us = zn_mesh_next_us(node->mesh);
     uint64_t transport_us = zn_transport_next_us(node->transport);
-    next_us = transport_us < next_us ? transport_us : next_us;
-    next_us = node->module_us < next_us ? node->module_us : next_us;
+    if (transport_us < next_us)
+        next_us = transport_us;
+    if (node->module_us < next_us)
+        next_us = node->module_us;
     if (node->state != ZN_NODE_RUNNING && node->until_us < next_us)
         next_us = node->until_us;
     if (node->armed_us <= node->now_us)
@@ -144,13 +148,14 @@ static void timer_arm(zmqnet_node *node)
     node->armed_us = next_us;
 }
 
-/* ---- the end ---- */
+/* ---- shutdown ---- */
 
 /* Settles all open calls, sends the last receipts and BYE. The connections stay open a moment
  * longer: if a connection closes with unread input, the kernel discards the last answers. */
-static void leave(zmqnet_node *node)
+static void begin_linger(zmqnet_node *node)
 {
-    const struct zn_event settle = {.type = ZN_EV_CLOSE}, bye = {.type = ZN_EV_BYE};
+    const struct zn_event settle = {.type = ZN_EV_CLOSE};
+    const struct zn_event bye = {.type = ZN_EV_BYE};
     if (node->module) {
         commands_run_for(node, UINT64_MAX); /* perhaps the node has never run */
         node->module->end(node->module->arg);
@@ -162,18 +167,18 @@ static void leave(zmqnet_node *node)
     flush(node);
     zn_node_step(node, &bye);
     zn_transport_flush(node->transport);
-    state_move(node, ZN_NODE_LEAVING);
+    transition(node, ZN_NODE_LINGERING);
     node->until_us = node->now_us + (node->self < 0 ? 0 : ZN_LINGER_US);
 }
 
-static void end_if_due(zmqnet_node *node)
+static void advance_shutdown(zmqnet_node *node)
 {
     if (node->state == ZN_NODE_DRAINING &&
         (node->now_us >= node->until_us ||
          (zn_mesh_open_count(node->mesh) == 0 && !zn_transport_is_sending(node->transport))))
-        leave(node);
-    if (node->state == ZN_NODE_LEAVING && node->now_us >= node->until_us)
-        state_move(node, ZN_NODE_ENDED);
+        begin_linger(node);
+    if (node->state == ZN_NODE_LINGERING && node->now_us >= node->until_us)
+        transition(node, ZN_NODE_ENDED);
 }
 
 /* ---- the turn ---- */
@@ -186,14 +191,14 @@ static void turn(zmqnet_node *node, const struct epoll_event *events, int events
     drain_if_asked(node);
     if (zn_mesh_next_us(node->mesh) <= node->now_us)
         zn_node_step(node, &tick);
-    if (node->module && node->state < ZN_NODE_LEAVING)
+    if (node->module && node->state < ZN_NODE_LINGERING)
         node->module_us = node->module->turn(node->module->arg, node->now_us);
-    if (node->guests_due)
+    if (node->pinned_due)
         zn_node_apply_pinned(node);
     flush(node);
-    if (node->module && node->state < ZN_NODE_LEAVING)
+    if (node->module && node->state < ZN_NODE_LINGERING)
         node->module->after_flush(node->module->arg);
-    end_if_due(node);
+    advance_shutdown(node);
 }
 
 /* Asserts that a single thread drives the node, and no callback. */
@@ -206,9 +211,9 @@ int zn_node_turn(zmqnet_node *node, bool wait)
     bool busy = atomic_exchange(&node->in_turn, true);
     assert(!busy);
     wait = wait && !zn_commands_waiting(&node->commands);
-    int n = !wait && zn_transport_expect(node->transport, events)
-                ? 1
-                : zn_poller_wait(node->epoll_fd, events, EVENTS_MAX, wait ? -1 : 0);
+    int n = 1;
+    if (wait || !zn_transport_expect(node->transport, events))
+        n = zn_poller_wait(node->epoll_fd, events, EVENTS_MAX, wait ? -1 : 0);
     assert(n >= 0 || errno == EINTR);
     node->now_us = zn_clock_us();
     zn_this_thread.node = node;
@@ -232,9 +237,9 @@ static void end_unused(zmqnet_node *node)
     const zmqnet_node *outer = zn_this_thread.node;
     zn_this_thread.node = node;
     node->now_us = zn_clock_us();
-    state_move(node, ZN_NODE_DRAINING);
-    leave(node);
-    state_move(node, ZN_NODE_ENDED);
+    transition(node, ZN_NODE_DRAINING);
+    begin_linger(node);
+    transition(node, ZN_NODE_ENDED);
     zn_this_thread.node = outer;
 }
 
@@ -265,7 +270,7 @@ int zn_node_start(zmqnet_node *node)
     return started ? 0 : ZMQNET_ESYSTEM;
 }
 
-/* ---- for the ordered log ---- */
+/* ---- for the replicated log ---- */
 
 void zn_node_wake(zmqnet_node *node) { zn_commands_wake(node->commands.wake_fd); }
 
@@ -290,6 +295,7 @@ int zn_node_call(zmqnet_node *node, struct zn_command command, const struct zn_p
     p->call.body = &p->body;
     p->call.tag = (uint64_t)(uintptr_t)p;
     p->asked_us = zn_clock_us();
+    assert(!target || strlen(target) < sizeof p->target);
     stpcpy(p->target, target ? target : "");
     command.pending = p;
     command.body = &p->body;

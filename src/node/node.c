@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * Opens and frees a node. The order of acquiring: commands, decoder, the transport, which listens,
- * and core. epoll, timer and eventfds follow when the node begins to run, because these descriptors
- * belong to the process that made them. The order of releasing is the reverse.
+ * and the mesh. epoll, timer and eventfds follow when the node begins to run, because these
+ * descriptors belong to the process that made them. The order of releasing is the reverse.
  *
- * A child of fork() has a copy of the memory, but no thread that runs the loop, and another thread may have been in the
- * middle of a change. So a client in a child opens all parts anew, and leaves the old ones where they are.
+ * A child of fork() has a copy of the memory, but no thread that runs the loop, and another thread
+ * may have been in the middle of a change. So a client in a child reopens all components, and leaks
+ * the old ones.
  */
 #include "node/node.h"
 
@@ -24,39 +25,43 @@
 
 /* Counts the calls of fork(). getpid() would cost a system call for each call of the user. */
 static atomic_uint generation = 1;
-/* Held while a client begins anew, and during fork(), so that a child of the child finds it whole. */
-static pthread_mutex_t renewal = PTHREAD_MUTEX_INITIALIZER;
+/* Held while a client is reopened, and during fork(), so that a grandchild never inherits a
+ * half-opened client. */
+static pthread_mutex_t reopen_lock = PTHREAD_MUTEX_INITIALIZER;
 
-static void before_fork(void) { zn_mutex_lock(&renewal); }
+static void before_fork(void) { zn_mutex_lock(&reopen_lock); }
 
-static void after_fork(void) { zn_mutex_unlock(&renewal); }
+static void after_fork(void) { zn_mutex_unlock(&reopen_lock); }
 
-static void generation_begins(void)
+static void after_fork_in_child(void)
 {
     atomic_fetch_add(&generation, 1);
     after_fork();
 }
 
-static void generations_count(void) { pthread_atfork(before_fork, after_fork, generation_begins); }
+static void register_fork_handlers(void)
+{
+    pthread_atfork(before_fork, after_fork, after_fork_in_child);
+}
 
 /* A number of this process, which a child of fork() does not have. */
 static unsigned this_generation(void)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
-    pthread_once(&once, generations_count);
+    pthread_once(&once, register_fork_handlers);
     return atomic_load(&generation);
 }
 
-/* Clients get half of the descriptors and strangers a quarter. Replicas and the program itself
- * share the rest. */
+/* Clients get half of the descriptors and unauthenticated connections a quarter. Replicas and the
+ * program itself share the rest. */
 static uint32_t connections_max(uint64_t divisor, uint32_t max)
 {
-    uint64_t share = zn_fd_limit() / divisor + 1;
-    return share < max ? (uint32_t)share : max;
+    uint64_t quota = zn_fd_limit() / divisor + 1;
+    return quota < max ? (uint32_t)quota : max;
 }
 
 /* Connections with all peers, the loop's own descriptors, and some for the program. */
-static int files_check(const zmqnet_node *node, struct zmqnet_diag *diag)
+static int check_fd_limit(const zmqnet_node *node, struct zmqnet_diag *diag)
 {
     uint64_t needed = (node->self < 0 ? 1 : 2) * node->peers->n + 16;
     if (zn_fd_limit() >= needed)
@@ -98,8 +103,8 @@ static int transport_open(zmqnet_node *node, const char *listen, struct zmqnet_d
         .keys = node->keys,
         .self = node->self,
         .listen = listen,
-        .frame_max = ZN_CLIENT_MESSAGE_MAX_MAX + ZN_BODY_OVERHEAD, /* core answers messages above
-                                                                    * message_max */
+        /* The mesh answers a message above message_max with an error. */
+        .frame_max = ZN_CLIENT_MESSAGE_MAX_MAX + ZN_BODY_OVERHEAD,
         .clients_max = connections_max(2, ZN_CLIENTS_MAX),
         .unauthenticated_max = connections_max(4, ZN_UNAUTHENTICATED_MAX),
         .seed = zn_rand_incarnation(),
@@ -134,9 +139,9 @@ static int mesh_open(zmqnet_node *node)
     return node->out.at ? 0 : ZMQNET_ENOMEM;
 }
 
-static int parts_open(zmqnet_node *node, const char *listen, struct zmqnet_diag *diag)
+static int components_open(zmqnet_node *node, const char *listen, struct zmqnet_diag *diag)
 {
-    int rc = files_check(node, diag);
+    int rc = check_fd_limit(node, diag);
     if (rc == 0)
         rc = zn_commands_open(&node->commands);
     if (rc == 0)
@@ -150,7 +155,7 @@ static int parts_open(zmqnet_node *node, const char *listen, struct zmqnet_diag 
     return rc;
 }
 
-static void parts_close(zmqnet_node *node)
+static void components_close(zmqnet_node *node)
 {
     zn_mesh_close(&node->mesh);
     free(node->out.at);
@@ -214,7 +219,9 @@ int zn_node_open(zmqnet_node **out, const zmqnet_peers *peers, const struct zmqn
     zmqnet_node *node = calloc(1, sizeof *node);
     if (!node)
         return zn_error_set(diag, ZMQNET_ENOMEM, "opening the node: out of memory");
-    node->epoll_fd = node->timer_fd = node->commands.wake_fd = -1;
+    node->epoll_fd = -1;
+    node->timer_fd = -1;
+    node->commands.wake_fd = -1;
     node->module_us = UINT64_MAX;
     shared_open(node);
     node->peers = zn_peers_ref(peers);
@@ -223,7 +230,7 @@ int zn_node_open(zmqnet_node **out, const zmqnet_peers *peers, const struct zmqn
     if (rc == 0)
         rc = zn_node_read_keys(node, node->peers, o->key, &node->keys, diag);
     if (rc == 0)
-        rc = parts_open(node, o->listen, diag);
+        rc = components_open(node, o->listen, diag);
     if (rc != 0) {
         zn_node_free(&node);
         return rc;
@@ -272,10 +279,13 @@ static void loop_close(zmqnet_node *node)
         zn_queue_forget(&node->queues[i]);
 }
 
-int zn_node_reserve_completion(zmqnet_node *node, void *arg, struct zn_completion **place)
+int zn_node_reserve_completion(zmqnet_node *node, void *arg, struct zn_completion **completion)
 {
-    *place = node->options.queued ? zn_completion_new(&node->queues[ZMQNET_QUEUE_RESULTS], arg) : NULL;
-    return *place ? 0 : node->options.queued ? ZMQNET_ENOMEM : ZMQNET_EINVAL;
+    *completion = NULL;
+    if (!node->options.queued)
+        return ZMQNET_EINVAL;
+    *completion = zn_completion_new(&node->queues[ZMQNET_QUEUE_RESULTS], arg);
+    return *completion ? 0 : ZMQNET_ENOMEM;
 }
 
 uint64_t zn_node_origin(zmqnet_node *node)
@@ -299,16 +309,20 @@ static int loop_open(zmqnet_node *node)
         rc = zn_node_watch(node, node->commands.wake_fd);
     if (rc == 0)
         rc = zn_transport_begin(node->transport, node->epoll_fd);
-    bool files_lack = errno == EMFILE || errno == ENFILE;
-    if (rc != 0)
-        loop_close(node);
-    return rc == 0 ? 0 : files_lack ? ZMQNET_ENOFILE : rc;
+    if (rc == 0)
+        return 0;
+    if (errno == EMFILE || errno == ENFILE)
+        rc = ZMQNET_ENOFILE;
+    loop_close(node);
+    return rc;
 }
 
 int zn_node_begin(zmqnet_node *node, bool thread)
 {
     zn_mutex_lock(&node->lock);
-    int rc = atomic_load(&node->owner) == 0 ? loop_open(node) : 0;
+    int rc = 0;
+    if (atomic_load(&node->owner) == 0)
+        rc = loop_open(node);
     if (rc == 0)
         atomic_store(&node->owner, this_generation());
     if (rc == 0 && thread)
@@ -329,22 +343,24 @@ void zn_node_forget(zmqnet_node *node)
     loop_close(node);
 }
 
-/* With new ids and secrets, since the parent goes on with the old ones. Other threads of the child wait until `opened`
- * says that the node belongs to this process. */
-static int begin_anew(zmqnet_node *node)
+/* With new ids and secrets, since the parent goes on with the old ones. Other threads of the child
+ * wait until `opened` says that the node belongs to this process. */
+static int reopen_after_fork(zmqnet_node *node)
 {
     struct zmqnet_diag diag = {0};
     bool threaded = atomic_load(&node->threaded);
+    assert(node->self < 0);
     if (node->commands.stopping)
         return ZMQNET_ECLOSED;
     zn_node_forget(node);
     shared_open(node);
     atomic_store(&node->in_turn, false);
-    node->reloading = node->flush_due = false;
+    node->reloading = false;
+    node->flush_due = false;
     node->out = (struct zn_actions){0};
     node->mesh = NULL;
     node->decoder = NULL;
-    int rc = parts_open(node, NULL, &diag);
+    int rc = components_open(node, NULL, &diag);
     if (rc == 0 && atomic_load(&node->owner) != 0)
         rc = loop_open(node);
     if (rc == 0 && threaded)
@@ -352,7 +368,7 @@ static int begin_anew(zmqnet_node *node)
     if (rc != 0) {
         atomic_store(&node->threaded, threaded);
         loop_close(node);
-        parts_close(node);
+        components_close(node);
         return rc;
     }
     atomic_store(&node->opened, atomic_load(&generation));
@@ -365,9 +381,9 @@ int zn_node_enter(zmqnet_node *node)
         return 0;
     if (node->self >= 0)
         return ZMQNET_ESTATE;
-    zn_mutex_lock(&renewal);
-    int rc = zn_node_is_inherited(node) ? begin_anew(node) : 0;
-    zn_mutex_unlock(&renewal);
+    zn_mutex_lock(&reopen_lock);
+    int rc = zn_node_is_inherited(node) ? reopen_after_fork(node) : 0;
+    zn_mutex_unlock(&reopen_lock);
     return rc;
 }
 
@@ -376,14 +392,14 @@ void zn_node_free(zmqnet_node **handle)
     zmqnet_node *node = *handle;
     if (atomic_load(&node->threaded))
         zn_thread_join(node->thread);
-    parts_close(node);
+    components_close(node);
     loop_close(node);
     for (int i = 0; i < ZN_QUEUES; i++)
         zn_queue_close(&node->queues[i]);
     zn_key_pair_free(&node->keys);
     zn_peers_drop(&node->peers);
     zn_peers_drop(&node->file);
-    zn_peers_drop(&node->guests);
+    zn_peers_drop(&node->pinned);
     pthread_mutex_destroy(&node->lock);
     free(node);
     *handle = NULL;

@@ -1,17 +1,18 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A node: an epoll loop between core and the transport. The rules of the protocol are in core.
+ * A node: an epoll loop between the mesh and the transport. The rules of the protocol are in the
+ * mesh.
  *
  * Each file calls only files further down; `make tidy` holds the order.
  *
  *   node.c      open and close; the order of acquiring and releasing
- *   loop.c      the turn: clock, sockets, commands, timers, flush; the thread; starting and stopping
- *   inbound.c   bytes -> messages -> events of core
- *   update.c    another peers file, and other keys
- *   post.c      messages of the ordered log
- *   outbound.c  steps of core; actions of core -> bytes -> connections; running the handler
- *   notes.c     notes of core -> log records and events
- *   results.c   completed calls and snapshots -> receipts and statuses for the user
+ *   loop.c      the turn: clock, sockets, commands, timers, flush; the thread; shutdown
+ *   inbound.c   bytes -> messages -> events of the mesh
+ *   update.c    reloading the peers file and the keys
+ *   post.c      messages of the replicated log
+ *   outbound.c  steps of the mesh; its actions -> bytes -> connections; running the handler
+ *   notes.c     notes of the mesh -> log records and events
+ *   results.c   completed calls and queries -> receipts and statuses for the user
  *   commands.c  commands of other threads for the loop
  *   queue.c     results and messages that the program takes itself
  *
@@ -37,13 +38,13 @@
 /* In this order. */
 enum zn_node_state {
     ZN_NODE_RUNNING,
-    ZN_NODE_DRAINING, /* takes nothing new, finishes what is open */
-    ZN_NODE_LEAVING,  /* has sent everything; the other sides are still reading */
+    ZN_NODE_DRAINING,  /* takes nothing new, finishes what is open */
+    ZN_NODE_LINGERING, /* has sent everything; the other sides are still reading */
     ZN_NODE_ENDED,
 };
 
-/* An open call of the user, with the body of the message behind this struct: a single block of malloc(),
- * which is freed with the last reference to the body. */
+/* An open call of the user, with the body of the message behind this struct: a single block of
+ * malloc(), which is freed with the last reference to the body. */
 struct zn_pending {
     struct zn_blob body; /* first */
     struct zn_call_spec call;
@@ -54,14 +55,14 @@ struct zn_pending {
     zmqnet_progress progress;
     void *progress_arg;
     zmqnet_got_status got_status; /* in place of `done` */
-    struct zmqnet_diag *diag; /* with got_status: gets the reason of a failed reload; NULL: unwanted */
+    struct zmqnet_diag *diag;     /* with got_status: why a reload failed; may be NULL */
 };
 static_assert(offsetof(struct zn_pending, body) == 0, "freed with the body");
 
-/* Another peers file for the node, from zmqnet_peers_update(). */
+/* A new peers file, from zmqnet_peers_update(). */
 struct zn_update_request {
     const zmqnet_peers *file;
-    struct zn_key_pair *keys; /* our own, which the node takes with the file; NULL: the last stay */
+    struct zn_key_pair *keys; /* our new key pair, which the node then owns; NULL: unchanged */
     bool force;
     struct zmqnet_diag *diag;
 };
@@ -101,12 +102,11 @@ struct zmqnet_node {
     atomic_bool threaded;
     struct zn_latch left; /* open when this thread has left the loop */
     atomic_uint opened;   /* the generation of the process that has opened the node */
-    atomic_uint owner;    /* the generation of the process that runs the node (node.c); 0: not
-                        * running */
+    atomic_uint owner;    /* that of the process that runs it (node.c); 0: not running */
 
     /* Of the loop. */
     struct zn_transport *transport;
-    const zmqnet_peers *peers; /* the peers file with the indices of core */
+    const zmqnet_peers *peers; /* the peers file with the indices of the mesh */
     struct zn_key_pair *keys;  /* our own; NULL: none */
     struct zn_mesh *mesh;
     struct zn_actions out;
@@ -115,14 +115,14 @@ struct zmqnet_node {
     uint64_t armed_us;      /* when timer_fd will be readable, UINT64_MAX: never */
     uint64_t now_us;        /* when this turn began */
     enum zn_node_state state;
-    uint64_t until_us; /* of DRAINING, LEAVING */
+    uint64_t until_us; /* of DRAINING, LINGERING */
     atomic_bool in_turn;
     bool reloading;                 /* on_reload is running, and may update the node */
-    bool flush_due;                 /* a step of core may have left messages to send */
+    bool flush_due;                 /* a step of the mesh may have left messages to send */
     const struct zn_module *module; /* NULL: none */
     uint64_t module_us;             /* when it wants a turn */
-    const zmqnet_peers *guests;     /* the replicas of zn_node_pin_peers(); NULL: none */
-    bool guests_due;                /* core does not know them yet */
+    const zmqnet_peers *pinned;     /* the replicas of zn_node_pin_peers(); NULL: none */
+    bool pinned_due;                /* the mesh does not know them yet */
     struct zn_post post;
     struct {
         zmqnet_status status;
@@ -136,25 +136,26 @@ int zn_node_open(zmqnet_node **out, const zmqnet_peers *peers, const struct zmqn
                  struct zmqnet_diag *diag);
 /* The loop must have ended. */
 void zn_node_free(zmqnet_node **node);
-/* Makes the loop's descriptors, unless they are there, and its thread if wanted. In the process that will run the loop.
- * Returns 0, ZMQNET_ENOFILE, ZMQNET_ESYSTEM, ZMQNET_ESTATE (there is a thread). */
+/* Makes the loop's descriptors, unless they are there, and its thread if wanted. In the process
+ * that will run the loop. Returns 0, ZMQNET_ENOFILE, ZMQNET_ESYSTEM, ZMQNET_ESTATE (there is a
+ * thread). */
 int zn_node_begin(zmqnet_node *node, bool thread);
 /* For such a child: closes the descriptors, but does not free the memory: another thread may have
  * been changing the memory during fork(). */
 void zn_node_forget(zmqnet_node *node);
-/* Before each use of a node: a client that was inherited from the parent process begins anew. Any thread. Returns 0,
- * ZMQNET_ESTATE (an inherited replica), ZMQNET_ECLOSED (the parent had stopped the client), ZMQNET_ENOFILE,
- * ZMQNET_ESYSTEM, ZMQNET_ENOMEM. */
+/* Before each use of a node: a client that was inherited from the parent process is reopened. Any
+ * thread. Returns 0, ZMQNET_ESTATE (an inherited replica), ZMQNET_ECLOSED (the parent had stopped
+ * the client), ZMQNET_ENOFILE, ZMQNET_ESYSTEM, ZMQNET_ENOMEM. */
 int zn_node_enter(zmqnet_node *node);
 
-/* Reads the node's own key from the file `path`, for a mesh with the keys of `peers`. *keys stays NULL if
- * no key is given and none is needed. Returns 0, ZMQNET_ESECURITY, ZMQNET_ENOMEM. */
+/* Reads the node's own key from the file `path`, for a mesh with the keys of `peers`. *keys stays
+ * NULL if no key is given and none is needed. Returns 0, ZMQNET_ESECURITY, ZMQNET_ENOMEM. */
 int zn_node_read_keys(const zmqnet_node *node, const zmqnet_peers *peers, const char *path,
                       struct zn_key_pair **keys, struct zmqnet_diag *diag);
 
 /* loop.c */
-/* Any thread. Has the loop begin a call, or answer with a status: as in `call`, with copies of target (may be NULL) and
- * body. */
+/* Any thread. Queues a call or a status query as described by `call`, with copies of `target` (may
+ * be NULL) and `body`. */
 int zn_node_call(zmqnet_node *node, struct zn_command command, const struct zn_pending *call,
                  const char *target, const void *body, size_t body_bytes);
 /* Runs one turn. `wait`: sleeps until the next event. Returns 0, or ZMQNET_ECLOSED after the end of
@@ -169,22 +170,23 @@ bool zn_node_in_callback(const zmqnet_node *node);
 struct zn_transport_sink zn_node_sink(zmqnet_node *node);
 
 /* outbound.c */
-/* Steps core and carries out the actions. */
+/* Steps the mesh and executes the resulting actions. */
 void zn_node_step(zmqnet_node *node, const struct zn_event *event);
-/* Carry out the actions of one step, in order. */
+/* Executes the actions of one step, in order. */
 void zn_node_execute_actions(zmqnet_node *node);
-/* Refuses the question with this id. */
+/* Refuses the request with this id. */
 void zn_node_refuse(zmqnet_node *node, zn_return_address to, struct zmqnet_id id, int code,
                     const char *text);
 
 /* update.c */
 /* Logs that the mesh has no keys, and this replica listens beyond this machine. */
 void zn_node_warn_if_open(const zmqnet_node *node);
-/* From the loop, outside of a step. Returns what zmqnet_peers_update() does; after an error nothing has changed. */
+/* From the loop, outside of a step. Returns what zmqnet_peers_update() does; after an error nothing
+ * has changed. */
 int zn_node_update(zmqnet_node *node, struct zn_update_request *r);
-/* Tells core the replicas of zn_node_pin_peers(). From the loop, outside of a step. */
+/* Passes the pinned peers to the mesh. From the loop, outside of a step. */
 void zn_node_apply_pinned(zmqnet_node *node);
-/* Has the user read the configuration again. */
+/* Runs the user's on_reload callback. */
 void zn_node_reload(zmqnet_node *node, const struct zn_command *c);
 
 /* results.c */
@@ -192,8 +194,8 @@ void zn_node_reload(zmqnet_node *node, const struct zn_command *c);
 void zn_node_done(zmqnet_node *node, struct zn_pending *p, struct zn_action *done);
 /* Answers with the status of this node. */
 void zn_node_report_status(zmqnet_node *node, struct zn_pending *p);
-/* Core's status with the part of the ordered log, if there is one. Valid until the next call. */
-const zmqnet_status *zn_node_status(zmqnet_node *node, const zmqnet_status *of_core);
+/* The status of the mesh, plus that of the replicated logs. Valid until the next call. */
+const zmqnet_status *zn_node_status(zmqnet_node *node, const zmqnet_status *of_mesh);
 
 /* notes.c */
 void zn_node_note(zmqnet_node *node, const struct zn_note *note);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Turns the notes of core into log records, and notes about peers also into events for the user.
- * ZN_NOTES in mesh/mesh.h and docs/events.md list the ids and levels.
+ * Turns the notes of the mesh into log records, and notes about peers also into events for the
+ * user. ZN_NOTES in mesh/mesh.h and docs/events.md list the ids and levels.
  */
 #include "node/node.h"
 
@@ -21,7 +21,8 @@ static const struct {
 
 static void log_failed(zmqnet_node *node, enum zmqnet_level level, const struct zn_note *n)
 {
-    char id[ZN_ID_TEXT_MAX], left_out[48] = "";
+    char id[ZN_ID_TEXT_MAX];
+    char left_out[48] = "";
     bool has_cause = n->cause != ZMQNET_CAUSE_NONE;
     zn_id_format(n->message, id);
     if (n->count > 0)
@@ -31,7 +32,7 @@ static void log_failed(zmqnet_node *node, enum zmqnet_level level, const struct 
                  zmqnet_cause_text(n->cause), has_cause ? "\"" : "", left_out);
 }
 
-static void tell_user(zmqnet_node *node, const struct zn_note *n)
+static void emit_event(zmqnet_node *node, const struct zn_note *n)
 {
     if (!n->state)
         return;
@@ -72,5 +73,5 @@ void zn_node_note(zmqnet_node *node, const struct zn_note *n)
         zn_log_write(&node->log, level, id, "peer=%s%s%s%s%s%s%s", n->name[0] ? n->name : "?",
                      has_cause ? " cause=\"" : "", has_cause ? zmqnet_cause_text(n->cause) : "",
                      has_cause ? "\"" : "", at, address, failed);
-    tell_user(node, n);
+    emit_event(node, n);
 }

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Carries out the actions of core, in the loop: messages for connections, handlers, completions,
+ * Executes the actions of the mesh, in the loop: messages for connections, handlers, completions,
  * notes.
  *
  * A message is encoded directly into the buffer of its connection, and a message to several peers
  * once for all.
  *
- * Core gets the handler's answer after the last action of the step.
+ * The mesh gets the handler's answer after the last action of the step.
  */
 #include "node/node.h"
 
@@ -14,7 +14,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* ---- texts for people; core has only codes ---- */
+/* ---- texts for people; the mesh has only codes ---- */
 
 static void legacy_text(const struct zn_msg *msg, char *text, size_t max)
 {
@@ -74,7 +74,8 @@ void zn_node_refuse(zmqnet_node *node, zn_return_address to, struct zmqnet_id id
 static void send_to_all(zmqnet_node *node, const struct zn_action *first, size_t n)
 {
     const struct zn_msg *msg = &first->msg;
-    uint8_t bytes[ZN_MESSAGE_HEAD_MAX + ZN_LONG_BYTES], *out;
+    uint8_t bytes[ZN_MESSAGE_HEAD_MAX + ZN_LONG_BYTES];
+    uint8_t *out;
     bool is_short = zn_blob_bytes(msg->body) <= ZN_LONG_BYTES;
     assert(!is_short || zn_wire_size_max(msg) <= sizeof bytes);
     size_t bytes_n = is_short ? zn_wire_write(msg, bytes) : 0;
@@ -120,10 +121,11 @@ static void send_action(zmqnet_node *node, struct zn_action *a)
 
 static int handle(zmqnet_node *node, const struct zn_action *a)
 {
-    if (a->channel == 0)
-        return node->options.handler
-                   ? node->options.handler(node, &a->message, node->options.handler_arg)
-                   : 0;
+    if (a->channel == 0) {
+        if (!node->options.handler)
+            return 0;
+        return node->options.handler(node, &a->message, node->options.handler_arg);
+    }
     for (size_t i = 0; i < node->channels_n; i++) {
         const struct zmqnet_service *service = &node->channels[i].service;
         if (node->channels[i].number == a->channel)
@@ -152,14 +154,16 @@ static void deliver(zmqnet_node *node, const struct zn_action *a, struct zn_even
 /* Later in this turn, outside of a step: the peers file may change. */
 static void reload(zmqnet_node *node, const struct zn_action *a)
 {
-    const struct zn_command c = {
-        .type = ZN_CMD_RELOAD, .token = a->to, .question = a->reload.id, .force = a->reload.force};
+    const struct zn_command c = {.type = ZN_CMD_RELOAD,
+                                 .token = a->to,
+                                 .request_id = a->reload.id,
+                                 .force = a->reload.force};
     int rc = zn_commands_push(&node->commands, &c, true);
     if (rc != 0)
         zn_node_refuse(node, a->to, a->reload.id, rc, "");
 }
 
-static void act(zmqnet_node *node, struct zn_action *a, struct zn_event *answer)
+static void execute(zmqnet_node *node, struct zn_action *a, struct zn_event *answer)
 {
     struct zn_pending *pending = (struct zn_pending *)(uintptr_t)a->tag;
     switch (a->type) {
@@ -193,7 +197,7 @@ void zn_node_execute_actions(zmqnet_node *node)
     struct zn_event answer;
     answer.type = 0;
     for (size_t i = 0; i < node->out.n; i++)
-        act(node, &node->out.at[i], &answer);
+        execute(node, &node->out.at[i], &answer);
     if (answer.type) /* leads to no action that delivers, so the recursion ends */
         zn_node_step(node, &answer);
 }

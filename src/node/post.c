@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* Messages of the ordered log, which have no answer. */
+/* Messages of the replicated log, which have no answer. */
 #include "node/node.h"
 
 static struct zn_msg message(const zmqnet_node *node, struct zn_blob *body)
@@ -19,6 +19,7 @@ uint8_t *zn_node_post(zmqnet_node *node, int peer, size_t n)
     uint8_t *out;
     if (to == 0 || !zn_transport_can_post(node->transport, to))
         return NULL;
+    assert(!post->body); /* the previous message was ended */
     post->to = to;
     if (n > ZN_LONG_BYTES)
         return zn_blob_make(n, &post->body) == 0 ? post->body->data : NULL;

@@ -27,7 +27,9 @@ void zn_queue_open(struct zn_queue *q)
 /* The caller holds the lock. */
 static void wake(struct zn_queue *q)
 {
-    ssize_t n = q->fds[1] >= 0 ? zn_pipe_write(q->fds[1], "", 1) : 1;
+    if (q->fds[1] < 0)
+        return;
+    ssize_t n = zn_pipe_write(q->fds[1], "", 1);
     assert(n == 1 || errno == EAGAIN);
 }
 
@@ -83,18 +85,20 @@ void zn_completion_post(struct zn_completion *p, enum zmqnet_item_kind kind, int
     p->item.status = status;
     p->item.data = data;
     zn_mutex_lock(&q->lock);
+    assert(*q->end == NULL);
     if (!q->first)
         wake(q);
     *q->end = p;
     q->end = &p->next;
-    q->records += kind == ZMQNET_ITEM_RECORD;
+    if (kind == ZMQNET_ITEM_RECORD)
+        q->records++;
     zn_mutex_unlock(&q->lock);
 }
 
-/* The place of the call is for its last receipt. */
-void zn_queue_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *place)
+/* The reserved completion is kept for the call's last receipt. */
+void zn_queue_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *completion)
 {
-    struct zn_completion *p = place;
+    struct zn_completion *p = completion;
     (void)node;
     if (receipt->follows)
         p = zn_completion_new(p->queue, p->item.arg);
@@ -108,9 +112,13 @@ int zn_queue_message(zmqnet_node *node, const struct zmqnet_message *m, void *qu
 {
     struct zn_queue *q = queue;
     size_t from_bytes = strlen(m->from) + 1;
-    struct zn_completion *p = q->bytes < ZN_QUEUED_BYTES_MAX ? zn_completion_new(q, NULL) : NULL;
-    struct zmqnet_message *copy = p ? malloc(sizeof *copy + m->body_bytes + from_bytes) : NULL;
     (void)node;
+    if (q->bytes >= ZN_QUEUED_BYTES_MAX)
+        return ZMQNET_CODE_TRY_ANOTHER;
+    struct zn_completion *p = zn_completion_new(q, NULL);
+    if (!p)
+        return ZMQNET_CODE_TRY_ANOTHER;
+    struct zmqnet_message *copy = malloc(sizeof *copy + m->body_bytes + from_bytes);
     if (!copy) {
         free(p);
         return ZMQNET_CODE_TRY_ANOTHER;
@@ -126,7 +134,7 @@ int zn_queue_message(zmqnet_node *node, const struct zmqnet_message *m, void *qu
     return ZMQNET_LATER;
 }
 
-/* Without room, or when nobody takes them, the newest records are lost. */
+/* Drops the record if the queue is full or memory is short. */
 void zn_queue_record(enum zmqnet_level level, const char *id, const char *text, void *queue)
 {
     struct zn_queue *q = queue;
@@ -134,8 +142,12 @@ void zn_queue_record(enum zmqnet_level level, const char *id, const char *text, 
     zn_mutex_lock(&q->lock);
     bool fits = q->records < ZN_QUEUED_RECORDS_MAX;
     zn_mutex_unlock(&q->lock);
-    struct zn_completion *p = fits ? zn_completion_new(q, NULL) : NULL;
-    char *copy = p ? malloc(bytes) : NULL;
+    if (!fits)
+        return;
+    struct zn_completion *p = zn_completion_new(q, NULL);
+    if (!p)
+        return;
+    char *copy = malloc(bytes);
     if (!copy) {
         free(p);
         return;
@@ -154,7 +166,10 @@ int zn_queue_take(struct zn_queue *q, struct zmqnet_item *items, size_t max)
     for (; n < max && q->first; n++) {
         struct zn_completion *p = q->first;
         items[n] = p->item;
-        q->records -= p->item.kind == ZMQNET_ITEM_RECORD;
+        if (p->item.kind == ZMQNET_ITEM_RECORD) {
+            assert(q->records > 0);
+            q->records--;
+        }
         q->bytes -= p->bytes;
         q->first = p->next;
         free(p);

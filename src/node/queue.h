@@ -2,8 +2,9 @@
 /*
  * What waits for zmqnet_take(): messages, results and log records. Any thread may put and take.
  *
- * A call allocates the place of its result before it begins, so a result always has room. Results are bounded by the calls
- * of the program, log records by ZN_QUEUED_RECORDS_MAX, and messages, which may outlive their calls, by ZN_QUEUED_BYTES_MAX.
+ * A call allocates its completion before it starts, so posting a result cannot fail. Results are
+ * bounded by the calls of the program, log records by ZN_QUEUED_RECORDS_MAX, and messages, which
+ * may outlive their calls, by ZN_QUEUED_BYTES_MAX.
  */
 #ifndef ZN_NODE_QUEUE_H
 #define ZN_NODE_QUEUE_H
@@ -23,8 +24,8 @@ struct zn_queue {
     unsigned records;    /* of the log, among them */
     atomic_size_t bytes; /* of the messages among them */
     bool ended;          /* the loop puts nothing more */
-    /* A pipe, readable while there is an item, or after the end; -1: the node has not begun. The event loop of Node.js can
-     * wait for a pipe, but not for an eventfd. */
+    /* A pipe, readable while there is an item, or after the end; -1: the node has not begun. The
+     * event loop of Node.js can wait for a pipe, but not for an eventfd. */
     int fds[2];
 };
 
@@ -37,15 +38,16 @@ void zn_queue_forget(struct zn_queue *q);
 /* Frees what nobody has taken. */
 void zn_queue_close(struct zn_queue *q);
 
-/* Moves the oldest items, at most `max`, to `items`. Returns how many, or ZMQNET_ECLOSED after the last one. */
+/* Moves the oldest items, at most `max`, to `items`. Returns how many, or ZMQNET_ECLOSED after the
+ * last one. */
 int zn_queue_take(struct zn_queue *q, struct zmqnet_item *items, size_t max);
 
 /* NULL: out of memory. */
 struct zn_completion *zn_completion_new(struct zn_queue *q, void *arg);
 
-/* Callbacks whose `arg` is the queue, and one whose `arg` is a place. */
+/* Callbacks whose `arg` is the queue, and one whose `arg` is a completion. */
 int zn_queue_message(zmqnet_node *node, const struct zmqnet_message *message, void *queue);
 void zn_queue_record(enum zmqnet_level level, const char *id, const char *text, void *queue);
-void zn_queue_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *place);
+void zn_queue_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *completion);
 
 #endif

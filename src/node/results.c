@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Results for the user. The receipt that a callback gets points into core's tables and into the received
- * message, so that nothing is copied or allocated. The copy of a receipt, or a status, is a single block of memory,
- * strings included, so a single free() suffices.
+ * Results for the user. The receipt that a callback gets points into the mesh's tables and into the
+ * received message, so that nothing is copied or allocated. The copy of a receipt, or a status, is
+ * a single block of memory, strings included, so a single free() suffices.
  */
 #include "node/node.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -85,15 +86,16 @@ zmqnet_receipt *zmqnet_receipt_copy(const zmqnet_receipt *from)
 
 /* ---- status ---- */
 
-/* Core knows nothing of an ordered log. */
-const zmqnet_status *zn_node_status(zmqnet_node *node, const zmqnet_status *of_core)
+/* The mesh knows nothing of a replicated log. */
+const zmqnet_status *zn_node_status(zmqnet_node *node, const zmqnet_status *of_mesh)
 {
     if (!node->module)
-        return of_core;
-    memcpy(node->view.peers, of_core->peers, of_core->peers_n * sizeof *of_core->peers);
-    node->view.status = *of_core;
+        return of_mesh;
+    assert(of_mesh->peers_n <= ZN_REPLICAS_MAX);
+    memcpy(node->view.peers, of_mesh->peers, of_mesh->peers_n * sizeof *of_mesh->peers);
+    node->view.status = *of_mesh;
     node->view.status.logs_n = node->module->status(node->module->arg, node->view.logs,
-                                                    node->view.peers, of_core->peers_n);
+                                                    node->view.peers, of_mesh->peers_n);
     node->view.status.peers = node->view.peers;
     node->view.status.logs = node->view.logs;
     return &node->view.status;

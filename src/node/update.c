@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Another peers file, and other keys, for a running node.
+ * Reloads the peers file and the keys of a running node.
  *
- * The loop runs both functions as commands, so neither core nor the transport is in the middle of an event. Core
- * decides whether the file can be taken, and gives each replica its index.
+ * The loop runs both functions as commands, so neither the mesh nor the transport is in the middle
+ * of an event. The mesh decides whether the file is accepted, and gives each replica its index.
  */
 #include <string.h>
 
@@ -11,8 +11,8 @@
 #include "node/node.h"
 #include "os/thread.h"
 
-static int refuse_for(const zmqnet_node *node, enum zn_update_fault fault, const char *name,
-                      struct zmqnet_diag *diag)
+static int describe_fault(const zmqnet_node *node, enum zn_update_fault fault, const char *name,
+                          struct zmqnet_diag *diag)
 {
     switch (fault) {
     case ZN_UPDATE_TAKEN: return 0;
@@ -32,7 +32,7 @@ static int refuse_for(const zmqnet_node *node, enum zn_update_fault fault, const
     case ZN_UPDATE_FULL:
         return zn_error_set(
             diag, ZMQNET_EFULL,
-            "there is no room for %s beside the present replicas: remove the old ones "
+            "there is no free slot for %s beside the present replicas: remove the old ones "
             "first, and reload again when their calls have ended",
             name);
     case ZN_UPDATE_NO_MEMORY: break;
@@ -65,9 +65,10 @@ static void log_change(const zmqnet_node *node, const zmqnet_peers *last)
     zn_node_warn_if_open(node);
 }
 
-static void take(zmqnet_node *node, struct zn_update_request *r, const zmqnet_peers *placed)
+static void install(zmqnet_node *node, struct zn_update_request *r, const zmqnet_peers *placed)
 {
-    const zmqnet_peers *last = node->peers, *last_file = node->file;
+    const zmqnet_peers *last = node->peers;
+    const zmqnet_peers *last_file = node->file;
     struct zn_key_pair *last_keys = r->keys ? node->keys : NULL;
     node->peers = zn_peers_ref(placed);
     if (r->keys)
@@ -86,38 +87,40 @@ static void take(zmqnet_node *node, struct zn_update_request *r, const zmqnet_pe
 
 int zn_node_update(zmqnet_node *node, struct zn_update_request *r)
 {
-    struct zn_update update = {.file = r->file, .guests = node->guests, .force = r->force};
+    struct zn_update update = {.file = r->file, .guests = node->pinned, .force = r->force};
     bool reloading = node->reloading;
     /* The new file may have another address for this replica. */
     int self = node->self < 0 ? -1 : zmqnet_peers_find(r->file, node->name);
-    int rc =
-        self < 0 ? 0 : zn_transport_rebind(node->transport, &r->file->replicas[self].shown, r->diag);
+    int rc = 0;
+    if (self >= 0)
+        rc = zn_transport_rebind(node->transport, &r->file->replicas[self].shown, r->diag);
     if (rc != 0)
         return rc;
     enum zn_update_fault fault = zn_mesh_update(node->mesh, node->now_us, &update, &node->out);
     /* The callbacks of the changes below may not update the node again. */
     node->reloading = false;
-    zn_node_execute_actions(node); /* after a refusal too: the first step of core dials the peers */
+    /* After a refusal too: the first step of the mesh dials the peers. */
+    zn_node_execute_actions(node);
     if (fault == ZN_UPDATE_TAKEN)
-        take(node, r, update.placed);
+        install(node, r, update.placed);
     else
         zn_transport_cancel_rebind(node->transport);
     node->reloading = reloading;
     node->flush_due = true;
-    return refuse_for(node, fault, update.name, r->diag);
+    return describe_fault(node, fault, update.name, r->diag);
 }
 
-/* ---- replicas that the ordered log needs ---- */
+/* ---- replicas that the replicated log needs ---- */
 
 int zn_node_pin_peers(zmqnet_node *node, const char *text, size_t bytes)
 {
-    zmqnet_peers *guests;
-    int rc = zmqnet_peers_parse(text, bytes, &guests, NULL, 0, NULL);
+    zmqnet_peers *pinned;
+    int rc = zmqnet_peers_parse(text, bytes, &pinned, NULL, 0, NULL);
     if (rc != 0)
         return rc;
-    zn_peers_drop(&node->guests);
-    node->guests = guests;
-    node->guests_due = true;
+    zn_peers_drop(&node->pinned);
+    node->pinned = pinned;
+    node->pinned_due = true;
     return 0;
 }
 
@@ -126,32 +129,35 @@ void zn_node_apply_pinned(zmqnet_node *node)
     struct zmqnet_diag diag;
     struct zn_update_request r = {.file = node->file, .force = true, .diag = &diag};
     /* If all ZN_REPLICAS_MAX slots are taken, one becomes free only when its calls have ended. */
-    node->guests_due = zn_node_update(node, &r) == ZMQNET_EFULL;
+    node->pinned_due = zn_node_update(node, &r) == ZMQNET_EFULL;
 }
 
 /* ---- reading the configuration again ---- */
 
-/* The client has asked for a status. Other codes than ECONFIG would blame its question. */
+/* The client has asked for a status. Other codes than ECONFIG would blame its request. */
 static void answer_client(zmqnet_node *node, const struct zn_command *c, int rc,
                           struct zmqnet_diag *diag)
 {
-    struct zn_msg question = {.type = ZN_BOUNCE, .kind = ZN_STATUS, .id = c->question};
-    question.sender = question.target = "";
+    struct zn_msg request = {.type = ZN_BOUNCE, .kind = ZN_STATUS, .id = c->request_id};
+    request.sender = "";
+    request.target = "";
     const struct zn_event event = {
         .type = ZN_EV_MSG,
         .from = c->token,
-        .msg = &question,
+        .msg = &request,
         .principal = zn_transport_principal(node->transport, zn_return_connection(c->token))};
     if (rc == 0)
         zn_node_step(node, &event);
     else
-        zn_node_refuse(node, c->token, c->question, ZMQNET_ECONFIG, diag->text);
+        zn_node_refuse(node, c->token, c->request_id, ZMQNET_ECONFIG, diag->text);
 }
 
 void zn_node_reload(zmqnet_node *node, const struct zn_command *c)
 {
-    struct zmqnet_diag unread = {0},
-                       *diag = c->pending && c->pending->diag ? c->pending->diag : &unread;
+    struct zmqnet_diag unread = {0};
+    struct zmqnet_diag *diag = &unread;
+    if (c->pending && c->pending->diag)
+        diag = c->pending->diag;
     int rc = ZMQNET_ESTATE;
     node->reloading = true;
     if (node->options.on_reload)

@@ -72,7 +72,7 @@ struct found {
     union zn_address at[ZN_ADDRESSES_MAX];
 };
 
-/* Nobody may read the result any more. The signal SIGPIPE is blocked here, like all others. */
+/* The reader may have closed the pipe. SIGPIPE is blocked in this thread, like all signals. */
 static void *lookup_main(void *arg)
 {
     struct lookup *l = arg;

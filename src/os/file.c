@@ -17,8 +17,12 @@ int zn_file_read(const char *path, int flags, char *text, size_t max, size_t *te
         return errno;
     ssize_t got = 0;
     *text_bytes = 0;
-    while (*text_bytes < max && (got = zn_fs_read(fd, text + *text_bytes, max - *text_bytes)) > 0)
+    while (*text_bytes < max) {
+        got = zn_fs_read(fd, text + *text_bytes, max - *text_bytes);
+        if (got <= 0)
+            break;
         *text_bytes += (size_t)got;
+    }
     int error = 0;
     if (got < 0 || zn_fs_fstat(fd, file) != 0)
         error = errno;
@@ -30,9 +34,9 @@ int zn_file_read(const char *path, int flags, char *text, size_t max, size_t *te
 
 #define OVERFLOW_UID 65534
 
-/* In a container with its own user ids, Linux shows this number for owners who have none there. Whoever made the
- * container has put such a file into it. */
-static bool is_from_outside(uid_t owner)
+/* In a user namespace, Linux reports the overflow uid for an unmapped owner. Such a file was put
+ * there by whoever set up the container. */
+static bool is_unmapped(uid_t owner)
 {
     unsigned inside, outside, count;
     char map[64] = ""; /* the first line is enough */
@@ -57,10 +61,10 @@ const char *zn_file_fault(const struct stat *file, const char *path, enum zn_fil
         [ZN_FILE_SETTINGS] = {022, 022, "other users can change this file", "go-w"},
         /* Service managers give secrets of root to the group of a service: systemd, Kubernetes. */
         [ZN_FILE_SECRET] = {077, 037, "other users can read this secret", "600"},
-        [ZN_FILE_DATA_DIR] = {002, 002, "every user can change this folder", "o-w"},
+        [ZN_FILE_DATA_DIR] = {002, 002, "every user can change this directory", "o-w"},
     };
     const uid_t self = zn_fs_user();
-    bool root = file->st_uid == 0 || is_from_outside(file->st_uid);
+    bool root = file->st_uid == 0 || is_unmapped(file->st_uid);
     if (!root && file->st_uid != self)
         snprintf(text, ZN_FILE_FAULT_MAX,
                  "it belongs to another user; run as that user, or chown %u %.256s", self, path);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A latch: threads wait until another thread opens the latch. The latch works once, and mostly belongs to a single waiter.
- * The waiters see all writes that came before the opening.
+ * A latch: threads wait until another thread opens the latch. The latch works once, and mostly
+ * belongs to a single waiter. The waiters see all writes that came before the opening.
  */
 #ifndef ZN_OS_LATCH_H
 #define ZN_OS_LATCH_H

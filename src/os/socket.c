@@ -45,7 +45,8 @@ int zn_socket_error(int fd)
 
 int zn_socket_addresses(int fd, union zn_address *here, union zn_address *there)
 {
-    socklen_t here_bytes = sizeof *here, there_bytes = sizeof *there;
+    socklen_t here_bytes = sizeof *here;
+    socklen_t there_bytes = sizeof *there;
     if (getpeername(fd, &there->any, &there_bytes) != 0)
         return -1;
     return getsockname(fd, &here->any, &here_bytes);

@@ -81,6 +81,7 @@ void *zn_uring_take(struct zn_uring *r, int *result)
     void *tag = io_uring_cqe_get_data(cqe);
     *result = cqe->res;
     io_uring_cqe_seen(&r->uring, cqe);
+    assert(r->in_flight > 0);
     r->in_flight--;
     return tag;
 }

@@ -370,7 +370,7 @@ CASE(calls_are_accepted_or_enomem)
     }
 }
 
-/* A third replica makes core allocate longer tables. */
+/* A third replica makes the mesh allocate longer tables. */
 CASE(update_is_done_or_enomem)
 {
     char text[512];
@@ -383,19 +383,19 @@ CASE(update_is_done_or_enomem)
                          (unsigned)zmqnet_peers_get(peers, BRAVO)->port);
     assert_int_equal(zmqnet_peers_parse(text, (size_t)bytes, &more, NULL, 0, NULL), 0);
     mesh_open();
-    size_t n = 0, told = 0;
+    size_t n = 0, reported = 0;
     for (bool failed = true; failed; n++) {
         broadcast_works(&seats[ALPHA]);
         allocs_fail(n, ALLOCS_OF_THIS_THREAD);
         int rc = zmqnet_peers_update(seats[ALPHA].node, more, NULL, false, NULL);
         failed = allocs_end();
-        told += rc == ZMQNET_ENOMEM;
+        reported += rc == ZMQNET_ENOMEM;
         if (rc == 0) /* perhaps only a message had no memory, which leaves later */
             assert_int_equal(zmqnet_peers_update(seats[ALPHA].node, peers, NULL, false, NULL), 0);
         else
             assert_int_equal(rc, ZMQNET_ENOMEM);
     }
-    assert_true(told >= 3);
+    assert_true(reported >= 3);
     zmqnet_peers_free(&more);
 }
 
@@ -418,7 +418,7 @@ static void receipt_is_true(const zmqnet_receipt *r, unsigned ran)
 static void broadcast_survives(int from)
 {
     struct seat *s = &seats[from];
-    size_t n = 0, told = 0;
+    size_t n = 0, reported = 0;
     mesh_open();
     broadcast_works(s);
     for (bool failed = true; failed; n++) {
@@ -432,12 +432,12 @@ static void broadcast_survives(int from)
             receipt_is_true(&s->receipt, seats[BRAVO].ran - ran);
         else
             assert_int_equal(rc, ZMQNET_ENOMEM);
-        told += rc != 0;
+        reported += rc != 0;
         broadcast_works(s);
         assert_int_equal(s->lasted, lasted + (rc == 0) + 1);
     }
     assert_true(n > 5);
-    assert_int_equal(told, 1);
+    assert_int_equal(reported, 1);
 }
 
 CASE(a_replica_loses_nothing) { broadcast_survives(ALPHA); }

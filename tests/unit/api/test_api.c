@@ -445,8 +445,8 @@ ALONE(test_full_queue)
     assert_int_equal(done.times, accepted);
 }
 
-/* The bytes of waiting calls leave no room for a reply, but the program can still end the message. */
-ALONE(test_an_answer_without_a_reply_has_room)
+/* The bytes of waiting calls leave no capacity for a reply, but the program can still end the message. */
+ALONE(test_an_answer_without_a_reply_always_fits)
 {
     static const char body[ZMQNET_MESSAGE_MAX];
     const struct zmqnet_call patient = {.timeout_ms = 60000, .attempts = 1};

@@ -10,7 +10,7 @@
 #define OPEN 7
 #define CLOSED (ZMQNET_CHANNEL_REPLICAS + 7)
 
-static bool down_told, down_logged, closed_told;
+static bool down_reported, down_logged, close_reported;
 
 static int answer_channel(zmqnet_node *node, const struct zmqnet_message *message, void *arg)
 {
@@ -21,8 +21,8 @@ static void on_event(zmqnet_node *node, const struct zmqnet_event *event, void *
 {
     (void)node, (void)arg;
     enter();
-    down_told =
-        down_told || (strcmp(event->peer, "alpha") == 0 && event->state == ZMQNET_STATE_DOWN);
+    down_reported =
+        down_reported || (strcmp(event->peer, "alpha") == 0 && event->state == ZMQNET_STATE_DOWN);
     leave();
 }
 
@@ -44,8 +44,8 @@ static void start(void)
         {.handler = answer_channel, .arg = closed},
     };
     const struct zmqnet_observer observer = {on_log, ZMQNET_LEVEL_INFO, on_event, on_close,
-                                             &closed_told};
-    down_told = down_logged = closed_told = false;
+                                             &close_reported};
+    down_reported = down_logged = close_reported = false;
     seat_open(BRAVO);
     assert_int_equal(zmqnet_observe(seats[BRAVO].node, &observer), 0);
     assert_int_equal(zmqnet_observe(seats[BRAVO].node, &observer), ZMQNET_ESTATE);
@@ -98,9 +98,9 @@ ALONE(test_an_observer_hears_it_all)
     start();
     assert_answer(seats[ALPHA].node, OPEN, "open");
     zmqnet_close(&seats[ALPHA].node);
-    AWAIT(down_told && down_logged);
+    AWAIT(down_reported && down_logged);
     assert_int_equal(zmqnet_observe(seats[BRAVO].node, NULL), ZMQNET_ESTATE);
-    assert_false(closed_told);
+    assert_false(close_reported);
     zmqnet_close(&seats[BRAVO].node);
-    assert_true(closed_told);
+    assert_true(close_reported);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* Bodies between replicas that are long enough to travel in parts. */
+/* Bodies between replicas that are long enough to travel in chunks. */
 #include "unit.h"
 
 #include <netinet/in.h>
@@ -10,7 +10,7 @@
 
 #include "api_driver.h"
 
-#define PART (64u << 10)
+#define CHUNK (64u << 10)
 #define MIB (1u << 20)
 
 static const struct zmqnet_call patient = {.timeout_ms = 60000, .attempts = 1};
@@ -20,7 +20,7 @@ static char *pattern(size_t n)
     char *body = malloc(n);
     assert_non_null(body);
     for (size_t i = 0; i < n; i++)
-        body[i] = (char)(i * 31 + i / PART);
+        body[i] = (char)(i * 31 + i / CHUNK);
     return body;
 }
 
@@ -47,7 +47,7 @@ static void compare(zmqnet_node *node, const zmqnet_receipt *r, void *arg)
 /* Each replica asks each other one, all at the same time. */
 MESH(test_all_ways)
 {
-    static const size_t lengths[] = {PART, PART + 1, 2 * PART, 5 * MIB + 7};
+    static const size_t lengths[] = {CHUNK, CHUNK + 1, 2 * CHUNK, 5 * MIB + 7};
     static struct echoed e;
     char *body = pattern(5 * MIB + 7);
     on_message_all(echo);
@@ -65,16 +65,16 @@ MESH(test_all_ways)
 }
 
 /* Ends the connections on which large bodies travel: only there the kernel may hold back little. */
-static int cut_large(void)
+static int sever_large(void)
 {
-    int cut = 0;
+    int severed = 0;
     for (int fd = 0; fd < 1024; fd++) {
         int unsent = 0;
         socklen_t n = sizeof unsent;
         if (getsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &unsent, &n) == 0 && unsent > 0)
-            cut += shutdown(fd, SHUT_RDWR) == 0;
+            severed += shutdown(fd, SHUT_RDWR) == 0;
     }
-    return cut;
+    return severed;
 }
 
 /* Their connection is lost again and again: every call ends well, and each ran once. */
@@ -89,12 +89,12 @@ MESH(test_lost)
         assert_int_equal(
             zmqnet_request_async(seats[ALPHA].node, "bravo", body, e.bytes, &patient, compare, &e),
             0);
-    int cut = 0;
+    int severed = 0;
     for (unsigned right = 0; right < CALLS / 2; right++) {
         AWAIT(e.right + e.wrong > right);
-        cut += cut_large();
+        severed += sever_large();
     }
-    assert_true(cut > 0);
+    assert_true(severed > 0);
     AWAIT(e.right + e.wrong == CALLS);
     assert_int_equal(e.wrong, 0);
     assert_int_equal(seats[BRAVO].handled, CALLS);

@@ -207,7 +207,7 @@ MESH(test_reload_of_a_replica_that_ends)
     assert_int_equal(zmqnet_reload(outsider.node, "alpha", false, 200, &s, &cause, &diag),
                      ZMQNET_ENEVERSENT);
     assert_int_equal(cause, ZMQNET_CAUSE_CLOSING);
-    assert_in_range(counter(outsider.node, "messages_out"), 1, 20); /* no repeat at once */
+    assert_in_range(counter(outsider.node, "messages_out"), 1, 20); /* no retry at once */
     assert_int_equal(zmqnet_answer(seats[CHARLIE].node, seats[CHARLIE].token, 0, NULL, 0), 0);
     pthread_join(thread, NULL);
 }

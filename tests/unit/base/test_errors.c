@@ -111,7 +111,7 @@ TEST(log_makes_records_from_its_level_on)
 }
 
 /* Of 511 bytes the last three are dots. */
-TEST(long_log_records_are_cut)
+TEST(long_log_records_are_truncated)
 {
     struct record r = {0};
     struct zn_log log = {.write = keep, .arg = &r};

@@ -25,25 +25,25 @@ struct row {
 
 static struct entry table[SLOTS_N];
 
-static void row_insert(struct row *r, uint32_t place, uint32_t slot)
+static void row_insert(struct row *r, uint32_t position, uint32_t slot)
 {
-    memmove(&r->at[place + 1], &r->at[place], (r->n - place) * sizeof r->at[0]);
-    r->at[place] = slot;
+    memmove(&r->at[position + 1], &r->at[position], (r->n - position) * sizeof r->at[0]);
+    r->at[position] = slot;
     r->n++;
 }
 
-static uint32_t row_place(const struct row *r, uint32_t slot)
+static uint32_t row_position(const struct row *r, uint32_t slot)
 {
-    uint32_t place = 0;
-    while (place < r->n && r->at[place] != slot)
-        place++;
-    return place;
+    uint32_t position = 0;
+    while (position < r->n && r->at[position] != slot)
+        position++;
+    return position;
 }
 
-static void row_remove(struct row *r, uint32_t place)
+static void row_remove(struct row *r, uint32_t position)
 {
     r->n--;
-    memmove(&r->at[place], &r->at[place + 1], (r->n - place) * sizeof r->at[0]);
+    memmove(&r->at[position], &r->at[position + 1], (r->n - position) * sizeof r->at[0]);
 }
 
 static const struct zn_links *links(struct zn_chain chain, uint32_t slot)
@@ -66,17 +66,17 @@ static void assert_same(const struct zn_list *list, struct zn_chain chain, const
 
 static void play(struct zn_rand *rand, struct zn_list *list, struct zn_chain chain, struct row *r)
 {
-    uint32_t slot = (uint32_t)zn_rand_below(rand, SLOTS_N), place = row_place(r, slot);
-    if (place < r->n) {
+    uint32_t slot = (uint32_t)zn_rand_below(rand, SLOTS_N), position = row_position(r, slot);
+    if (position < r->n) {
         zn_list_remove(list, chain, slot);
-        row_remove(r, place);
+        row_remove(r, position);
     } else if (zn_rand_below(rand, 3) == 0) {
         zn_list_append(list, chain, slot);
         row_insert(r, r->n, slot);
     } else {
-        place = (uint32_t)zn_rand_below(rand, r->n + 1);
-        zn_list_insert(list, chain, slot, place < r->n ? r->at[place] : ZN_LIST_NONE);
-        row_insert(r, place, slot);
+        position = (uint32_t)zn_rand_below(rand, r->n + 1);
+        zn_list_insert(list, chain, slot, position < r->n ? r->at[position] : ZN_LIST_NONE);
+        row_insert(r, position, slot);
     }
 }
 
