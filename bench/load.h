@@ -18,7 +18,8 @@ _Static_assert((uint8_t)ZMQNET_QUORUM_ALL == RAW_ALL &&
 /* The answer to this head settles the broadcast of `arg`. */
 static inline struct raw_head load_ask(const struct zmqnet_call *call, void *arg)
 {
-    return (struct raw_head){.kind = RAW_ASK, .votes = (uint8_t)call->quorum, .seq = (uintptr_t)arg};
+    return (struct raw_head){
+        .kind = RAW_ASK, .votes = (uint8_t)call->quorum, .seq = (uintptr_t)arg};
 }
 
 /* `answer` has the bytes of a struct raw_head. */

@@ -45,7 +45,7 @@ static inline void log_begin(struct log_load *l, unsigned ms)
     l->end_us = l->begin_us + (ms > 0 ? ms * ZN_MS : ZN_SECOND);
 }
 
-/* Prints a line when the time is over, and ends the program; or goes on, with a line for each second. */
+/* Prints a line when the time is over, and exits; or goes on, with a line for each second. */
 static inline void log_committed(struct log_load *l)
 {
     uint64_t now_us = zn_clock_us(), waited_us = l->last_us ? now_us - l->last_us : 0;

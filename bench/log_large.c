@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A replica with a large state in memory: log_large PEERS NAME FOLDER MIB RATE
+ * A replica with a large state in memory: log_large PEERS NAME DATA_DIR MIB RATE
  *
- * Prints "ready" when the replica has caught up, and "saved" for each save of its state. With a RATE, it appends so many
+ * Prints "ready" when the replica has caught up, and "saved" for each snapshot of its state. With a RATE, it appends so many
  * entries a second, each of which changes a page of the state, and prints a line of JSON each second: how many were
  * applied, how many took 10 ms more than the disk, the longest time in which none was applied, and the longest sync. What
  * the disk takes at this moment is the sync of a thread with a file of its own, twice: an entry waits for the sync that goes
@@ -107,7 +107,7 @@ static void done(const struct zmqnet_applied *applied, void *begun_us)
     seen.pause_us = seen.writes = seen.late = 0;
 }
 
-/* Each entry has its time. One that the log has no room for waits, and is late. */
+/* Each entry has its time. One that meets backpressure waits, and is late. */
 static _Noreturn void append(unsigned rate)
 {
     static const char body[LOG_ENTRY_BYTES];

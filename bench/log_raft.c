@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The same as log_zmqnet.c with libraft and its own disk and TCP: log_raft NUMBER FOLDER OPEN MS HOST:PORT...
+ * The same as log_zmqnet.c with libraft and its own disk and TCP: log_raft NUMBER DATA_DIR OPEN MS HOST:PORT...
  *
  * NUMBER counts from 0, and chooses the address of this server.
  */
@@ -64,7 +64,7 @@ static void append(struct raft_apply *request)
 }
 
 /* Begins the load if this server is the leader. */
-static void look(uv_timer_t *timer)
+static void on_tick(uv_timer_t *timer)
 {
     if (raft_state(&raft) != RAFT_LEADER)
         return;
@@ -95,7 +95,7 @@ int main(int argc, char **argv)
     open_max = log_number(argv[3]);
     uv_loop_init(&loop);
     check(raft_uv_tcp_init(&transport, &loop), "transport");
-    check(raft_uv_init(&io, &loop, argv[2], &transport), "folder");
+    check(raft_uv_init(&io, &loop, argv[2], &transport), "data directory");
     check(raft_init(&raft, &io, &fsm, self + 1u, argv[5 + self]), "server");
     raft_set_snapshot_threshold(&raft, SNAPSHOT_ENTRIES);
     raft_configuration_init(&members);
@@ -106,6 +106,6 @@ int main(int argc, char **argv)
     check(raft_start(&raft), "start");
     uv_timer_init(&loop, &timer);
     timer.data = &ms;
-    uv_timer_start(&timer, look, 10, 10);
+    uv_timer_start(&timer, on_tick, 10, 10);
     return uv_run(&loop, UV_RUN_DEFAULT);
 }

@@ -2,7 +2,7 @@
 /*
  * Clients append to one log or to several on the same mesh:
  *
- *     log_several PEERS NAME FOLDER LOGS
+ *     log_several PEERS NAME DATA_DIR LOGS
  *     log_several PEERS OPEN MS LOGS
  *
  * A replica with so many logs; and a process with the clients, which keep OPEN appends open, spread over the logs, for MS.
@@ -31,13 +31,13 @@ static int no_state(FILE *file, void *arg)
     return 0;
 }
 
-static void open_logs(const char *folder, unsigned logs)
+static void open_logs(const char *data_dir, unsigned logs)
 {
     char path[4096], name[12];
     struct zmqnet_diag diag;
     for (unsigned i = 1; i <= logs; i++) {
         snprintf(name, sizeof name, "%u", i);
-        snprintf(path, sizeof path, "%s-%u", folder, i);
+        snprintf(path, sizeof path, "%s-%u", data_dir, i);
         const struct zmqnet_raft_options log = {.folder = path,
                                                 .name = name,
                                                 .apply = apply,

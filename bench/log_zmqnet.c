@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A replica of zmqnet's ordered log under load:
+ * A replica of zmqnet's replicated log under load:
  *
- *     log_zmqnet PEERS NAME FOLDER OPEN MS loop|thread load|large|broadcasts|reads|hashes
+ *     log_zmqnet PEERS NAME DATA_DIR OPEN MS loop|thread load|large|broadcasts|reads|hashes
  *
  * The replica that is the leader keeps OPEN appends open for MS, counts the commits, and prints a line of JSON. `apply`
  * runs in the node's loop, or in a thread of its own. `large` entries have 64 KiB. With `broadcasts`, the leader also

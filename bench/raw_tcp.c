@@ -3,14 +3,14 @@
  * The floor of this machine: the same broadcasts over plain TCP, without ZeroMQ.
  *
  * Each replica listens, and connects to every other replica. Acks and answers go back on the
- * connection of the question. One thread and one epoll do all the work without blocking. Small
+ * connection of the request. One thread and one epoll do all the work without blocking. Small
  * frames for a connection leave in one write at the end of a turn; a large payload is written at
  * once, from the buffer where it was read.
  *
  * A connection that ends or sends nonsense is closed, and a lost replica is not connected again. At
  * most OUT_MAX bytes wait for a slow reader. Exit code 2: bad arguments; 1: the port is taken.
  *
- * A client reads once per wake-up, and then writes its next questions. This write may block, but not for
+ * A client reads once per wake-up, and then writes its next requests. This write may block, but not for
  * ever, because a replica always reads. Without its replica a client ends the program: there is nothing
  * to measure.
  */

@@ -19,19 +19,19 @@
 
 /* ---- bytes -------------------------------------------------------------------------------- */
 
-/* Makes room for n more bytes at the end. Without memory the process ends. */
+/* Reserves n more bytes at the end. Without memory the process exits. */
 static char *reserve(struct tcp_buffer *b, size_t n)
 {
     if (b->begin == b->end)
         b->begin = b->end = 0;
-    if (b->room - b->end < n && b->begin > 0) {
+    if (b->capacity - b->end < n && b->begin > 0) {
         memmove(b->bytes, b->bytes + b->begin, b->end - b->begin);
         b->end -= b->begin;
         b->begin = 0;
     }
-    if (b->room - b->end < n) {
-        b->room = 2 * (b->end + n);
-        b->bytes = realloc(b->bytes, b->room);
+    if (b->capacity - b->end < n) {
+        b->capacity = 2 * (b->end + n);
+        b->bytes = realloc(b->bytes, b->capacity);
         if (b->bytes == NULL)
             exit(EXIT_FAILURE);
     }

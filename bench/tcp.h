@@ -9,7 +9,7 @@
 /* The bytes from begin to end are waiting. A zeroed struct is empty; free(bytes) ends it. */
 struct tcp_buffer {
     char *bytes;
-    size_t begin, end, room;
+    size_t begin, end, capacity;
 };
 
 void tcp_append(struct tcp_buffer *b, const void *bytes, size_t n);

@@ -22,8 +22,10 @@ static atomic_long value; /* written by the node's thread, read by main() */
 /* Runs in the node's thread, here and on every other replica. */
 static int add(zmqnet_node *node, const struct zmqnet_message *message, void *arg)
 {
-    (void)node, (void)arg;
-    char text[32] = "", *end;
+    (void)node;
+    (void)arg;
+    char text[32] = "";
+    char *end;
     if (message->body_bytes == 0 || message->body_bytes >= sizeof text)
         return 1;
     memcpy(text, message->body, message->body_bytes);
@@ -53,8 +55,10 @@ int main(int argc, char **argv)
     struct zmqnet_diag diag = {0};
     zmqnet_peers *peers = NULL;
     zmqnet_node *node = NULL;
-    if (argc != 3)
-        return fprintf(stderr, "use: counter PEERS NAME\n"), 2;
+    if (argc != 3) {
+        fprintf(stderr, "use: counter PEERS NAME\n");
+        return 2;
+    }
     struct zmqnet_options options = {.name = argv[2], .handler = add};
     int rc = zmqnet_peers_load(argv[1], &peers, &diag, 1, NULL);
     if (rc == 0)

@@ -7,7 +7,7 @@
  *
  * The loop watches two descriptors, the standard input and the node. The program broadcasts each
  * line and prints each receipt as soon as the receipt is complete. Many broadcasts may be open at
- * once. At the end of the input the node finishes all open broadcasts, and the program ends.
+ * once. At the end of the input the node finishes all open broadcasts, and the program exits.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -18,7 +18,8 @@
 
 static int deliver(zmqnet_node *node, const struct zmqnet_message *message, void *arg)
 {
-    (void)node, (void)arg;
+    (void)node;
+    (void)arg;
     const char *text = message->body ? message->body : "";
     printf("deliver %s %.*s\n", message->from, (int)message->body_bytes, text);
     return 0;
@@ -26,7 +27,8 @@ static int deliver(zmqnet_node *node, const struct zmqnet_message *message, void
 
 static void complete(zmqnet_node *node, const zmqnet_receipt *receipt, void *arg)
 {
-    (void)node, (void)arg;
+    (void)node;
+    (void)arg;
     printf("receipt %u/%u %s\n", receipt->have, receipt->of, zmqnet_error_text(receipt->status));
 }
 
@@ -57,7 +59,8 @@ static int watch(int loop, int fd)
 /* Returns 0 when the node has ended, or a negative code. */
 static int run(zmqnet_node *node, int loop)
 {
-    int node_fd = zmqnet_fd(node), rc = 0;
+    int node_fd = zmqnet_fd(node);
+    int rc = 0;
     if (watch(loop, node_fd) != 0 || watch(loop, STDIN_FILENO) != 0)
         return ZMQNET_ESYSTEM;
     while (rc == 0) {
@@ -82,8 +85,10 @@ int main(int argc, char **argv)
     struct zmqnet_diag diag = {0};
     zmqnet_peers *peers = NULL;
     zmqnet_node *node = NULL;
-    if (argc != 3)
-        return fprintf(stderr, "use: embed PEERS NAME\n"), 2;
+    if (argc != 3) {
+        fprintf(stderr, "use: embed PEERS NAME\n");
+        return 2;
+    }
     setvbuf(stdout, NULL, _IOLBF, 0);
     int loop = epoll_create1(EPOLL_CLOEXEC);
     struct zmqnet_options options = {.name = argv[2], .handler = deliver};

@@ -5,8 +5,8 @@
  *     cc tally.c $(pkg-config --cflags --libs zmqnet-test) -o tally
  *     ./tally
  *
- * Messages are numbers. They are sent with call.idempotent, so a replica that has restarted may get one again. That is why
- * the file has the id of each message.
+ * Messages are numbers. They are sent with call.idempotent, so a replica that has restarted may get
+ * one again. That is why the file has the id of each message.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -34,7 +34,10 @@ static struct tally *tally_open(const char *path)
 {
     struct tally *t = calloc(1, sizeof *t);
     struct zmqnet_id id;
-    if (!t || !(t->file = fopen(path, "a+")))
+    if (!t)
+        abort();
+    t->file = fopen(path, "a+");
+    if (!t->file)
         abort();
     for (long number; next(t, &id, &number);)
         t->sum += number;
@@ -85,20 +88,24 @@ static void *open_tally(void)
     return tally_open(path);
 }
 
-static size_t random_number(char *body, size_t room)
+static size_t random_number(char *body, size_t capacity)
 {
-    return (size_t)snprintf(body, room, "%u", zmqnet_test_random(10));
+    return (size_t)snprintf(body, capacity, "%u", zmqnet_test_random(10));
 }
 
 /* What was acked counts once. Nobody knows whether the rest counts. */
 static const char *check(void *state, const struct zmqnet_test_message *messages, size_t n)
 {
     static char wrong[100];
-    long sum = ((struct tally *)state)->sum, least = 0, most = 0;
+    long sum = ((struct tally *)state)->sum;
+    long least = 0;
+    long most = 0;
     for (size_t i = 0; i < n; i++) {
         long number = *(const char *)messages[i].body - '0';
-        least += messages[i].outcome == ZMQNET_OUTCOME_ACKED ? number : 0;
-        most += messages[i].outcome == ZMQNET_OUTCOME_REFUSED ? 0 : number;
+        if (messages[i].outcome == ZMQNET_OUTCOME_ACKED)
+            least += number;
+        if (messages[i].outcome != ZMQNET_OUTCOME_REFUSED)
+            most += number;
     }
     if (least <= sum && sum <= most)
         return NULL;

@@ -32,7 +32,7 @@ export interface Receipt {
     reply: Buffer;
 }
 
-/** What became of an entry of the ordered log, or of a question. */
+/** What became of an entry of the replicated log, or of a question. */
 export interface Applied {
     status: number;
     id: string;
@@ -41,7 +41,8 @@ export interface Applied {
     reply: Buffer;
 }
 
-/** A call has failed. `receipt`: what became of the message or entry; undefined: it never left this program. */
+/** A call has failed. `receipt`: what became of the message or entry; undefined: it never left this
+ * program. */
 export class MeshError extends Error {
     readonly status: number;
     readonly receipt?: Receipt | Applied;
@@ -64,7 +65,8 @@ export interface CallOptions {
     quorum?: "all" | "majority" | number;
     /** a second run does no harm, so a replica that was restarted may be asked again */
     idempotent?: boolean;
-    /** only at a replica: wait for the last outcome everywhere, though the quorum is reached earlier */
+    /** only at a replica: wait for the last outcome everywhere, though the quorum is reached
+     * earlier */
     waitAll?: boolean;
     /** milliseconds, 1 to 300000 */
     timeout?: number;
@@ -75,14 +77,16 @@ declare class Calls {
     send(message: Body, options?: CallOptions): Promise<Receipt>;
     /** Ask one replica. */
     ask(name: string, message: Body, options?: Omit<CallOptions, "quorum">): Promise<Receipt>;
-    /** Append an entry to the ordered log. `again`: the error of an append that was Unknown: the entry is applied once. */
+    /** Append an entry to the replicated log. `again`: the error of an append that was Unknown: the
+     * entry is applied once. */
     append(entry: Body, options?: { again?: Unknown; timeout?: number }): Promise<Applied>;
     /** Ask the state behind the log, which has every entry that was acknowledged before. */
     read(question: Body, options?: { timeout?: number }): Promise<Applied>;
 }
 
 export class Client extends Calls {
-    /** key: the file with the client's key; else keys/client.key beside the peers file, if it is there. */
+    /** key: the file with the client's key; else keys/client.key beside the peers file, if it is
+     * there. */
     constructor(peers: string, options?: { via?: string; key?: string; timeout?: number });
     close(): void;
 }
@@ -96,7 +100,8 @@ export interface Message {
     refuse(code?: number, text?: string): void;
 }
 
-/** The same state and entry must give the same result at every replica. No function may be async. */
+/** The same state and entry must give the same result at every replica. No function may be
+ * async. */
 export interface State {
     apply(entry: { index: number | bigint; id: string; body: Buffer }): Body | void;
     save(): Body;
@@ -106,7 +111,8 @@ export interface State {
 }
 
 export class Replica extends Calls implements AsyncIterable<Message> {
-    /** http: "localhost:8080": the page, health, metrics and the rest of docs/http.md, at this address. Needs
+    /** http: "localhost:8080": the page, health, metrics and the rest of docs/http.md, at this
+     * address. Needs
      *  libzmqnet-http.so.0. httpToken: the file with the token that requests need. */
     constructor(
         peers: string,
@@ -120,7 +126,8 @@ export class Replica extends Calls implements AsyncIterable<Message> {
             httpToken?: string;
         },
     );
-    /** Show a number of the program on the page and in /metrics; "_total" ends the name if the number only grows. */
+    /** Show a number of the program on the page and in /metrics; "_total" ends the name if the
+     * number only grows. */
     number(name: string, value: number, help?: string): void;
     [Symbol.asyncIterator](): AsyncIterator<Message>;
     close(): Promise<void>;

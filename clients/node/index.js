@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: MIT
 /*
- * Clients and replicas of a zmqnet mesh. The library has a thread of its own for each, which never waits for JavaScript:
- * results and messages wait in queues, each with a pipe that wakes the event loop.
+ * Clients and replicas of a zmqnet mesh. The library has a thread of its own for each, which never
+ * waits for JavaScript: results and messages wait in queues, each with a pipe that wakes the event
+ * loop.
  */
 import { existsSync } from "node:fs";
 import { Socket } from "node:net";
@@ -26,23 +27,27 @@ import {
     readApplied,
     readReceipt,
     refusalOf,
-    repeated,
+    retryOf,
     toBytes,
 } from "./results.js";
 
 export { MeshError, NeverSent, NoQuorum, Refused, Unknown } from "./results.js";
 
-const MESSAGES = 0,
-    RESULTS = 1; // enum zmqnet_queue
-const MESSAGE = 1,
-    RECEIPT = 3; // enum zmqnet_item_kind
-const ITEM_BYTES = 24,
-    ITEMS_MAX = 64; // struct zmqnet_item: int kind, int status, arg, data
-const INFO = 1,
-    NOTHING = 4; // enum zmqnet_level, and more than all
-const QUORUMS = { all: 0, majority: -1 },
-    GRACE_MS = 1000,
-    TIMEOUT_MAX_MS = 300000;
+// enum zmqnet_queue
+const MESSAGES = 0;
+const RESULTS = 1;
+// enum zmqnet_item_kind
+const MESSAGE = 1;
+const RECEIPT = 3;
+// struct zmqnet_item: int kind, int status, arg, data
+const ITEM_BYTES = 24;
+const ITEMS_MAX = 64;
+// enum zmqnet_level, and more than all
+const INFO = 1;
+const NOTHING = 4;
+const QUORUMS = { all: 0, majority: -1 };
+const GRACE_MS = 1000;
+const TIMEOUT_MAX_MS = 300000;
 
 const TEXT = [(value) => typeof value === "string", "a string"];
 const FLAG = [(value) => typeof value === "boolean", "true or false"];
@@ -76,7 +81,8 @@ const ARGUMENTS = {
     ],
 };
 
-/* koffi ends the process when a field of a structure gets a value of another type. An argument may be undefined. */
+/* koffi aborts the process when a field of a structure gets a value of another type. An argument
+ * may be undefined. */
 function check(values) {
     for (const [name, value] of Object.entries(values)) {
         const [isRight, what] = ARGUMENTS[name];
@@ -85,7 +91,8 @@ function check(values) {
     }
 }
 
-/* Returns the options of a call, which has those of `names`. One that is misspelt would do nothing. */
+/* Returns the options of a call, which has those of `names`. One that is misspelt would do
+ * nothing. */
 function checked(options = {}, ...names) {
     if (typeof options !== "object" || options === null)
         throw new TypeError(`the options have to be an object: { ${names.join(", ")} }`);
@@ -102,7 +109,8 @@ function checkState(state) {
     for (const name of ["apply", "save", "load", "answer"])
         if (types.isAsyncFunction(state[name]))
             throw new TypeError(
-                `\`${name}\` of the state is async, and the log awaits nothing: make it a plain function`,
+                `\`${name}\` of the state is async, and the log awaits nothing: ` +
+                    "make it a plain function",
             );
     if (usedStates.has(state))
         throw new MeshError(
@@ -111,9 +119,9 @@ function checkState(state) {
 }
 
 function open(peersPath, name, via, key) {
-    const peers = [null],
-        node = [null],
-        diag = {};
+    const peers = [null];
+    const node = [null];
+    const diag = {};
     const beside = join(dirname(peersPath), "keys", `${name ?? "client"}.key`);
     const options = {
         name,
@@ -150,10 +158,15 @@ function watch(node, queue, each) {
                 );
     };
     pipe.on("data", takeAll);
-    return Object.assign(pipe, { end: () => (takeAll(), pipe.destroy()) });
+    const end = () => {
+        takeAll();
+        pipe.destroy();
+    };
+    return Object.assign(pipe, { end });
 }
 
-/* What clients and replicas can ask. Each call is a promise of what became of it, or rejects with a MeshError that has it. */
+/* What clients and replicas can ask. Each call is a promise of what became of it, or rejects with a
+ * MeshError that has it. */
 class Calls {
     #open = new Map();
     #number = 0n;
@@ -181,7 +194,7 @@ class Calls {
             }
             this.#forget(number);
         });
-        this.#results.unref(); // a program without open calls may end
+        this.#results.unref(); // a program without open calls may exit
     }
 
     /* The node has stopped. */
@@ -218,7 +231,8 @@ class Calls {
     #call({ quorum = "all", idempotent = false, waitAll = false, timeout = this.#timeout }) {
         if (waitAll && this instanceof Client)
             throw new TypeError(
-                "`waitAll` is for replicas: a client gets the outcomes that are known when the quorum is reached",
+                "`waitAll` is for replicas: a client gets the outcomes that are known " +
+                    "when the quorum is reached",
             );
         return {
             timeout_ms: timeout,
@@ -229,8 +243,8 @@ class Calls {
     }
 
     async send(message, options) {
-        const body = toBytes(message, "the message"),
-            call = this.#call(checked(options, "quorum", "idempotent", "waitAll", "timeout"));
+        const body = toBytes(message, "the message");
+        const call = this.#call(checked(options, "quorum", "idempotent", "waitAll", "timeout"));
         return this.#begin((...done) =>
             functions.broadcast_async(this._node, body, body.length, call, ...done),
         );
@@ -238,8 +252,8 @@ class Calls {
 
     async ask(name, message, options) {
         check({ name: name ?? null });
-        const body = toBytes(message, "the message"),
-            call = this.#call(checked(options, "idempotent", "waitAll", "timeout"));
+        const body = toBytes(message, "the message");
+        const call = this.#call(checked(options, "idempotent", "waitAll", "timeout"));
         return this.#begin((...done) =>
             functions.request_async(this._node, name, body, body.length, call, ...done),
         );
@@ -247,8 +261,8 @@ class Calls {
 
     async append(entry, options) {
         const { again, timeout = this.#timeout } = checked(options, "again", "timeout");
-        const body = toBytes(entry, "the entry"),
-            first = again ? repeated(again) : null;
+        const body = toBytes(entry, "the entry");
+        const first = again ? retryOf(again) : null;
         return this.#begin((...done) => {
             const what = [body, body.length, timeout, ...done];
             if (!this._log) return functions.raft_submit_async(this._node, CHANNEL, first, ...what);
@@ -342,8 +356,8 @@ export class Replica extends Calls {
         super(timeout);
         check({ name: name ?? null });
         if (state) checkState(state);
-        const node = open(peers, name, null, key),
-            diag = {};
+        const node = open(peers, name, null, key);
+        const diag = {};
         let log;
         try {
             log = state && new Log(state, folder, node);
@@ -360,7 +374,7 @@ export class Replica extends Calls {
             if (status !== 0) throw new MeshError(diag.text, status);
             this._start(node, log);
         } catch (error) {
-            // the program may try again, and needs the ports and the folder
+            // the program may try again, and needs the ports and the data directory
             if (log) log.discard();
             else functions.close([node]);
             if (this.#http[0] !== null) httpFunctions().http_close(this.#http);
@@ -413,10 +427,10 @@ export class Replica extends Calls {
     }
 
     async #close() {
-        const node = this._node,
-            log = this._log;
+        const node = this._node;
+        const log = this._log;
         if (this.#http[0] !== null) httpFunctions().http_ready(this.#http[0], false);
-        await log?.handOver();
+        await log?.transferLeadership();
         await new Promise((resolve) => functions.stop.async(node, GRACE_MS, resolve));
         this._stop();
         this.#pipe.end();

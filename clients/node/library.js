@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
-/* The C library: the structures and functions that include/zmqnet.h and zmqnet_raft.h describe, as far as they are used. */
+/* The C library: the structures and functions that include/zmqnet.h and zmqnet_raft.h describe, as
+ * far as they are used. */
 import koffi from "koffi";
 
 const path = process.env.ZMQNET_LIBRARY ?? "libzmqnet.so.0";
@@ -9,7 +10,8 @@ function load(name) {
         return koffi.load(name);
     } catch (error) {
         throw new Error(
-            `${name} cannot be loaded: install zmqnet, or set ZMQNET_LIBRARY to the path of libzmqnet.so.0`,
+            `${name} cannot be loaded: install zmqnet, ` +
+                "or set ZMQNET_LIBRARY to the path of libzmqnet.so.0",
             { cause: error },
         );
     }
@@ -101,12 +103,12 @@ for (const [name, fields] of Object.entries(structs)) koffi.struct(name, fields)
 
 const callbacks = {
     apply: "int apply(void *entry, void *reply, void *reply_bytes, void *arg)",
-    answer: "int answer(void *question, void *reply, void *reply_bytes, void *arg)",
+    answer: "int answer(void *query, void *reply, void *reply_bytes, void *arg)",
     save: "int save(void *file, void *arg)",
     save_begin: "int save_begin(void *arg)",
     load: "int load(void *file, void *arg)",
     trouble: "void trouble(void *diag, bool stopped, void *arg)",
-    look: "void look(int status, void *arg)",
+    on_read: "void on_read(int status, void *arg)",
 };
 for (const prototype of Object.values(callbacks)) koffi.proto(prototype);
 koffi.struct("zmqnet_raft_options", {
@@ -137,25 +139,34 @@ export const functions = Object.fromEntries(
         "const char *zmqnet_error_text(int code)",
         "const char *zmqnet_cause_text(int cause)",
         "const char *zmqnet_outcome_name(int outcome)",
-        "int zmqnet_peers_load(const char *path, _Out_ void **peers, _Out_ zmqnet_diag *diags, size_t max, void *n)",
+        "int zmqnet_peers_load(const char *path, _Out_ void **peers, " +
+            "_Out_ zmqnet_diag *diags, size_t max, void *n)",
         "void zmqnet_peers_free(_Inout_ void **peers)",
-        "int zmqnet_open(_Out_ void **node, void *peers, const zmqnet_options *options, _Out_ zmqnet_diag *diag)",
+        "int zmqnet_open(_Out_ void **node, void *peers, const zmqnet_options *options, " +
+            "_Out_ zmqnet_diag *diag)",
         "int zmqnet_start(void *node)",
         "int zmqnet_stop(void *node, uint32_t grace_ms)",
         "void zmqnet_close(_Inout_ void **node)",
         "int zmqnet_queue_fd(void *node, int queue)",
         "int zmqnet_take(void *node, int queue, _Out_ void *items, size_t max, int timeout_ms)",
         "int zmqnet_answer(void *node, uint64_t token, int code, const void *reply, size_t bytes)",
-        "int zmqnet_broadcast_async(void *node, const void *body, size_t n, const zmqnet_call *call, void *done, size_t arg)",
-        "int zmqnet_request_async(void *node, const char *peer, const void *body, size_t n, const zmqnet_call *call, void *done, size_t arg)",
-        "int zmqnet_raft_open(_Out_ void **raft, void *node, const zmqnet_raft_options *options, _Out_ zmqnet_diag *diag)",
+        "int zmqnet_broadcast_async(void *node, const void *body, size_t n, " +
+            "const zmqnet_call *call, void *done, size_t arg)",
+        "int zmqnet_request_async(void *node, const char *peer, const void *body, size_t n, " +
+            "const zmqnet_call *call, void *done, size_t arg)",
+        "int zmqnet_raft_open(_Out_ void **raft, void *node, " +
+            "const zmqnet_raft_options *options, _Out_ zmqnet_diag *diag)",
         "void zmqnet_raft_hand_over(void *raft)",
         "void zmqnet_raft_close(_Inout_ void **raft)",
-        "int zmqnet_raft_append_async(void *raft, const void *body, size_t n, uint32_t timeout_ms, void *done, size_t arg)",
-        "int zmqnet_raft_append_again(void *raft, const zmqnet_applied *again, const void *body, size_t n, uint32_t timeout_ms, void *done, size_t arg)",
-        "int zmqnet_raft_submit_async(void *node, uint channel, const zmqnet_applied *again, const void *body, size_t n, uint32_t timeout_ms, void *done, size_t arg)",
-        "int zmqnet_raft_ask_async(void *node, uint channel, const void *body, size_t n, uint32_t timeout_ms, void *done, size_t arg)",
-        "int zmqnet_raft_read_async(void *raft, uint32_t timeout_ms, void *look, void *arg)",
+        "int zmqnet_raft_append_async(void *raft, const void *body, size_t n, " +
+            "uint32_t timeout_ms, void *done, size_t arg)",
+        "int zmqnet_raft_append_again(void *raft, const zmqnet_applied *again, " +
+            "const void *body, size_t n, uint32_t timeout_ms, void *done, size_t arg)",
+        "int zmqnet_raft_submit_async(void *node, uint channel, const zmqnet_applied *again, " +
+            "const void *body, size_t n, uint32_t timeout_ms, void *done, size_t arg)",
+        "int zmqnet_raft_ask_async(void *node, uint channel, const void *body, size_t n, " +
+            "uint32_t timeout_ms, void *done, size_t arg)",
+        "int zmqnet_raft_read_async(void *raft, uint32_t timeout_ms, void *on_read, void *arg)",
     ].map(named(library)),
 );
 
@@ -164,7 +175,8 @@ let http;
 export const httpFunctions = () =>
     (http ??= Object.fromEntries(
         [
-            "int zmqnet_http_open(_Out_ void **http, void *node, void *raft, const char *address, const char *token_file, _Out_ zmqnet_diag *diag)",
+            "int zmqnet_http_open(_Out_ void **http, void *node, void *raft, " +
+                "const char *address, const char *token_file, _Out_ zmqnet_diag *diag)",
             "void zmqnet_http_close(_Inout_ void **http)",
             "void zmqnet_http_ready(void *http, bool ready)",
             "int zmqnet_http_number(void *http, const char *name, const char *help, double value)",
@@ -179,8 +191,8 @@ export const dup = libc.func("int dup(int fd)");
 
 /* For options.on_reload, whose argument stays in memory as long as the program. */
 export function readAgain(path) {
-    const bytes = Buffer.from(`${path}\0`),
-        arg = koffi.alloc("uint8_t", bytes.length);
+    const bytes = Buffer.from(`${path}\0`);
+    const arg = koffi.alloc("uint8_t", bytes.length);
     koffi.encode(arg, "uint8_t", bytes, bytes.length);
     return { on_reload: library.symbol("zmqnet_read_again"), reload_arg: arg };
 }
@@ -204,7 +216,7 @@ export function take(address, read) {
 }
 
 /* Memory that the library reads later. */
-export class Kept {
+export class ReplyBuffer {
     #address = null;
 
     set(bytes, address, size) {
@@ -217,14 +229,14 @@ export class Kept {
 }
 
 export function readFile(file) {
-    const parts = [];
+    const chunks = [];
     for (let n = 1; n > 0; ) {
-        const part = Buffer.alloc(1 << 16);
-        n = fread(part, 1, part.length, file);
-        parts.push(part.subarray(0, n));
+        const chunk = Buffer.alloc(1 << 16);
+        n = fread(chunk, 1, chunk.length, file);
+        chunks.push(chunk.subarray(0, n));
     }
     if (ferror(file)) throw new Error("the state cannot be read");
-    return Buffer.concat(parts);
+    return Buffer.concat(chunks);
 }
 
 export const writeFile = (file, bytes) => fwrite(bytes, 1, bytes.length, file) === bytes.length;

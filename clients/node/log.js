@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: MIT
-/* The state behind the ordered log at a replica. The library's threads wait while these functions run here. */
+/* The state behind the replicated log at a replica. The library's threads wait while these
+ * functions run here. */
 import {
-    Kept,
+    ReplyBuffer,
     bytesAt,
     callback,
     forget,
@@ -17,8 +18,8 @@ const REPLY_MAX = 1 << 20; // ZMQNET_ENTRY_MAX
 
 export class Log {
     #state;
-    #reply = new Kept();
-    #saved;
+    #reply = new ReplyBuffer();
+    #snapshot;
     #callbacks;
     #raft = [null];
 
@@ -34,20 +35,21 @@ export class Log {
                 });
                 if (result.length > REPLY_MAX)
                     console.error(
-                        `the reply of \`apply\` has ${result.length} bytes, and is lost: the limit is 1 MiB`,
+                        `the reply of \`apply\` has ${result.length} bytes, and is lost: ` +
+                            "the limit is 1 MiB",
                     );
                 return this.#give([code, result], reply, size);
             }),
-            answer: callback("answer", (question, reply, size) => {
-                const q = read(question, "zmqnet_message");
+            answer: callback("answer", (query, reply, size) => {
+                const q = read(query, "zmqnet_message");
                 return this.#give(this.run("answer", bytesAt(q.body, q.body_bytes)), reply, size);
             }),
             save_begin: callback("save_begin", () =>
                 this.#try("save", () => {
-                    this.#saved = toBytes(state.save(), "the result of `save`");
+                    this.#snapshot = toBytes(state.save(), "the result of `save`");
                 }),
             ),
-            save: callback("save", (file) => (writeFile(file, this.#saved) ? 0 : -1)),
+            save: callback("save", (file) => (writeFile(file, this.#snapshot) ? 0 : -1)),
             load: callback("load", (file) =>
                 this.#try("load", () => {
                     if (typeof state.load(readFile(file))?.then === "function")
@@ -58,8 +60,8 @@ export class Log {
             ),
             trouble: callback("trouble", (diag) => console.error(read(diag, "zmqnet_diag").text)),
         };
-        const diag = {},
-            options = { folder, clients: CHANNEL, ...this.#callbacks };
+        const diag = {};
+        const options = { folder, clients: CHANNEL, ...this.#callbacks };
         const status = functions.raft_open(this.#raft, node, options, diag);
         if (status !== 0) {
             this.discard();
@@ -77,7 +79,8 @@ export class Log {
             return this.#outcome(name, argument);
         } catch (error) {
             console.error(`\`${name}\` has failed:`, error);
-            return [1, Buffer.from(typeof error?.name === "string" ? error.name : "Error")]; // the same at every replica
+            // The reply has to be the same at every replica.
+            return [1, Buffer.from(typeof error?.name === "string" ? error.name : "Error")];
         }
     }
 
@@ -112,23 +115,23 @@ export class Log {
     }
 
     /* When this replica has everything that was acknowledged before. */
-    read(question, timeoutMs) {
+    read(query, timeoutMs) {
         return new Promise((resolve, reject) => {
-            const look = callback("look", (status) => {
-                setImmediate(forget, look);
+            const onRead = callback("on_read", (status) => {
+                setImmediate(forget, onRead);
                 if (status !== 0) return reject(failure(status));
-                const [code, reply] = this.run("answer", question);
+                const [code, reply] = this.run("answer", query);
                 return resolve({ status, id: "", index: 0, code, reply });
             });
-            const status = functions.raft_read_async(this.raft, timeoutMs, look, null);
+            const status = functions.raft_read_async(this.raft, timeoutMs, onRead, null);
             if (status !== 0) {
-                forget(look);
+                forget(onRead);
                 reject(failure(status));
             }
         });
     }
 
-    handOver() {
+    transferLeadership() {
         return new Promise((resolve) => functions.raft_hand_over.async(this.raft, resolve));
     }
 

@@ -3,15 +3,15 @@
 import { bytesAt, functions, read, readAll } from "./library.js";
 
 export const CLOSED = -11;
-const INVALID = -1,
-    NO_QUORUM = -14,
-    UNKNOWN = -15,
-    NEVER_SENT = -16,
-    REFUSED = -17;
+const INVALID = -1;
+const NO_QUORUM = -14;
+const UNKNOWN = -15;
+const NEVER_SENT = -16;
+const REFUSED = -17;
 const CODE_MAX = 65532; // of a refusal
 
-/* A call has failed. `status`: the error of zmqnet.h. `receipt`: what became of the message or entry; undefined: it never
- * left this program. */
+/* A call has failed. `status`: the error of zmqnet.h. `receipt`: what became of the message or
+ * entry; undefined: it never left this program. */
 export class MeshError extends Error {
     constructor(text, status = 0, receipt = undefined) {
         super(text);
@@ -25,7 +25,8 @@ export class NoQuorum extends MeshError {}
 export class Unknown extends MeshError {}
 export class NeverSent extends MeshError {}
 
-/* A handler or `apply` throws this to refuse, and the caller gets it with the same code and text. */
+/* A handler or `apply` throws this to refuse, and the caller gets it with the same code and
+ * text. */
 export class Refused extends MeshError {
     constructor(code = 1, text = "", receipt = undefined) {
         if (!Number.isInteger(code))
@@ -52,7 +53,8 @@ export function toBytes(value, what) {
     throw new TypeError(`${what} is ${value?.constructor?.name ?? value}, not a string or Buffer`);
 }
 
-/* The code and the reply. Checked again: a subclass may have set them, or the library, which has more codes. */
+/* The code and the reply. Checked again: a subclass may have set them, or the library, which has
+ * more codes. */
 export function refusalOf({ code, text }) {
     const valid = new Refused(code, text);
     return [valid.code, Buffer.from(valid.text)];
@@ -125,7 +127,7 @@ export function answered(applied) {
 }
 
 /* An append that was Unknown, for the library. */
-export function repeated({ receipt: { id, index } }) {
+export function retryOf({ receipt: { id, index } }) {
     const [origin, seq] = id.split("-");
     return { id: { origin: BigInt(`0x${origin}`), seq: BigInt(seq) }, index };
 }

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
-"""Builds the wheel, with the library and the shared libraries that it needs (PEP 517). Needs no other package:
+"""Builds the wheel, with the library and the shared libraries that it needs (PEP 517). Needs no
+other package:
 
     pip install --no-index .
 
@@ -17,33 +18,30 @@ import zipfile
 
 HERE = pathlib.Path(__file__).resolve().parent
 LIBRARY = HERE.parents[1] / "build-release/src/libzmqnet.so.0"
-GLIBC = re.compile(
-    r"(ld-linux|libc\.|libm\.|libdl\.|libpthread\.|librt\.|linux-vdso)"
-)  # every Linux has these
+# Every Linux has these.
+GLIBC = re.compile(r"(ld-linux|libc\.|libm\.|libdl\.|libpthread\.|librt\.|linux-vdso)")
 
 
 def _project():
-    """The lines `name = "value"` of pyproject.toml, for which older versions of Python have no parser."""
-    return dict(
-        re.findall(
-            r'^([\w-]+) = "(.*)"$', (HERE / "pyproject.toml").read_text(encoding="utf-8"), re.M
-        )
-    )
+    """The lines `name = "value"` of pyproject.toml, for which older versions of Python have no
+    parser."""
+    text = (HERE / "pyproject.toml").read_text(encoding="utf-8")
+    return dict(re.findall(r'^([\w-]+) = "(.*)"$', text, re.M))
 
 
 def _libraries(path):
-    """{name: path}, each behind those that it needs, so that a program can load one after the other."""
-    found, ordered = {}, {}
-    for name, where in re.findall(
-        r"(\S+) => (/\S+)", subprocess.check_output(["ldd", path], text=True)
-    ):
+    """{name: path}, each behind those that it needs, so that a program can load one after the
+    other."""
+    found = {}
+    ordered = {}
+    linked = subprocess.check_output(["ldd", path], text=True)
+    for name, where in re.findall(r"(\S+) => (/\S+)", linked):
         if not GLIBC.match(name):
             found[name] = where
 
     def add(name, where):
-        for needed in re.findall(
-            r"NEEDED.*\[(.*)\]", subprocess.check_output(["readelf", "-d", where], text=True)
-        ):
+        dynamic_section = subprocess.check_output(["readelf", "-d", where], text=True)
+        for needed in re.findall(r"NEEDED.*\[(.*)\]", dynamic_section):
             if needed in found and needed not in ordered:
                 add(needed, found[needed])
         ordered[name] = where
@@ -53,9 +51,12 @@ def _libraries(path):
 
 
 def _licences(libraries):
-    """{file name: text}: ours, and those of the Debian packages that the other libraries come from."""
+    """{file name: text}: ours, and those of the Debian packages that the other libraries come
+    from."""
     found = {"zmqnet": (HERE.parents[1] / "LICENSE").read_bytes()}
-    for name, path in libraries.items() if shutil.which("dpkg") else ():
+    if not shutil.which("dpkg"):
+        return found
+    for name, path in libraries.items():
         owner = subprocess.run(
             ["dpkg", "-S", f"*/{pathlib.Path(path).resolve().name}"], capture_output=True, text=True
         ).stdout
@@ -68,10 +69,16 @@ def _licences(libraries):
 def _metadata(project):
     return (
         f"Metadata-Version: 2.1\nName: {project['name']}\nVersion: {project['version']}\n"
-        f"Summary: {project['description']}\nLicense: MIT\nRequires-Python: {project['requires-python']}\n"
+        f"Summary: {project['description']}\nLicense: MIT\n"
+        f"Requires-Python: {project['requires-python']}\n"
         "Description-Content-Type: text/markdown\n\n"
         + (HERE / "README.md").read_text(encoding="utf-8")
     )
+
+
+def _record_line(name, data):
+    digest = base64.urlsafe_b64encode(hashlib.sha256(data).digest()).rstrip(b"=").decode()
+    return f"{name},sha256={digest},{len(data)}\n"
 
 
 def build_wheel(wheel_directory, config_settings=None, metadata_directory=None):
@@ -95,13 +102,9 @@ def build_wheel(wheel_directory, config_settings=None, metadata_directory=None):
     info = f"{project['name']}-{project['version']}.dist-info"
     files |= {f"{info}/licenses/{name}": text for name, text in _licences(libraries).items()}
     files[f"{info}/METADATA"] = _metadata(project).encode()
-    files[
-        f"{info}/WHEEL"
-    ] = f"Wheel-Version: 1.0\nGenerator: zmqnet\nRoot-Is-Purelib: false\nTag: {tag}\n".encode()
-    record = "".join(
-        f"{name},sha256={base64.urlsafe_b64encode(hashlib.sha256(data).digest()).rstrip(b'=').decode()},{len(data)}\n"
-        for name, data in files.items()
-    )
+    header = f"Wheel-Version: 1.0\nGenerator: zmqnet\nRoot-Is-Purelib: false\nTag: {tag}\n"
+    files[f"{info}/WHEEL"] = header.encode()
+    record = "".join(_record_line(name, data) for name, data in files.items())
     files[f"{info}/RECORD"] = f"{record}{info}/RECORD,,\n".encode()
     wheel = f"{project['name']}-{project['version']}-{tag}.whl"
     with zipfile.ZipFile(pathlib.Path(wheel_directory) / wheel, "w", zipfile.ZIP_DEFLATED) as out:

@@ -15,7 +15,8 @@ import { Dealer, Request } from "zeromq";
 
 const schema = fileURLToPath(new URL("../../proto/zmqnet.proto", import.meta.url));
 const Body = protobuf.loadSync(schema).lookupType("zmqnet.wire.Body");
-const { APPEND_TO: target = "" } = process.env; // the replica that appends the message to the ordered log
+// The replica that appends the message to the replicated log.
+const { APPEND_TO: target = "" } = process.env;
 const [sort, endpoint, message, keyFile, curveServerKey] = process.argv.slice(2);
 const socket = new { req: Request, dealer: Dealer }[sort]({ linger: 0, receiveTimeout: 2500 });
 if (keyFile) {
@@ -26,9 +27,10 @@ if (keyFile) {
     Object.assign(socket, { curveServerKey, curvePublicKey, curveSecretKey });
 }
 socket.connect(endpoint);
-const origin = protobuf.util.Long.fromString(randomBytes(8).toString("hex"), true, 16).shru(1); // the highest bit: says HELLO
-const body = Buffer.from((target && "0 1750\n") + message),
-    channel = target ? 1 : 0;
+// The highest bit of an origin is for clients that say HELLO.
+const origin = protobuf.util.Long.fromString(randomBytes(8).toString("hex"), true, 16).shru(1);
+const body = Buffer.from((target && "0 1750\n") + message);
+const channel = target ? 1 : 0;
 const ask = { kind: "SUBMIT", message: body, target, channel, origin, seq: 1, budgetMs: 2000 };
 await socket.send(Body.encode(Body.fromObject(ask)).finish());
 const [answer] = await socket.receive().catch(() => {

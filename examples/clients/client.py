@@ -21,7 +21,7 @@ if keys:  # the file with our own, and the public key of the replica
     socket.curve_publickey, socket.curve_secretkey = load_certificate(keys[0])
     socket.curve_serverkey = keys[1].encode()
 socket.connect(endpoint)
-log = os.environ.get("APPEND_TO", "")  # the replica that appends the message to the ordered log
+log = os.environ.get("APPEND_TO", "")  # the replica that appends the message to the replicated log
 ask = Body(
     kind=SUBMIT,
     message=(log and "0 1750\n").encode() + message.encode(),

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A replica with a page: it counts the votes that arrive, and shows its count beside the numbers of the mesh.
+ * A replica with a page: it counts the votes that arrive, and shows its count beside the numbers of
+ * the mesh.
  *
  *     cc votes.c $(pkg-config --cflags --libs zmqnet-http) -o votes
- *     ./votes peers.json alpha localhost:8080     a terminal for each replica, each with another port
+ *     ./votes peers.json alpha localhost:8080     one terminal and one port for each replica
  *     curl -d yes localhost:8080/send
  *     curl localhost:8080/metrics
  *
@@ -20,7 +21,8 @@ static zmqnet_http *http; /* set before the node starts */
 static int vote(zmqnet_node *node, const struct zmqnet_message *message, void *arg)
 {
     static double yes, no;
-    (void)node, (void)arg;
+    (void)node;
+    (void)arg;
     if (message->body_bytes == 3 && memcmp(message->body, "yes", 3) == 0)
         return zmqnet_http_number(http, "yes_total", "Votes in favour.", ++yes);
     if (message->body_bytes == 2 && memcmp(message->body, "no", 2) == 0)
@@ -33,8 +35,10 @@ int main(int argc, char **argv)
     struct zmqnet_diag diag = {0};
     zmqnet_peers *peers = NULL;
     zmqnet_node *node = NULL;
-    if (argc != 4)
-        return fprintf(stderr, "use: votes PEERS NAME ADDRESS:PORT\n"), 2;
+    if (argc != 4) {
+        fprintf(stderr, "use: votes PEERS NAME ADDRESS:PORT\n");
+        return 2;
+    }
     struct zmqnet_options options = {.name = argv[2], .handler = vote};
     int rc = zmqnet_peers_load(argv[1], &peers, &diag, 1, NULL);
     if (rc == 0)

@@ -34,10 +34,10 @@ static void change(zmqnet_node *node, const char *line)
     free(applied);
 }
 
-static bool ask(zmqnet_node *node, const char *question, uint32_t timeout_ms, char value[WORD_MAX])
+static bool ask(zmqnet_node *node, const char *query, uint32_t timeout_ms, char value[WORD_MAX])
 {
     struct zmqnet_applied *applied = NULL;
-    int rc = zmqnet_raft_ask(node, CHANNEL, question, strlen(question), timeout_ms, &applied);
+    int rc = zmqnet_raft_ask(node, CHANNEL, query, strlen(query), timeout_ms, &applied);
     bool answered = rc == 0 && applied->code == 0;
     if (answered)
         snprintf(value, WORD_MAX, "%.*s", (int)applied->reply_bytes,
@@ -63,10 +63,12 @@ static void get(zmqnet_node *node, const char *line)
 
 static void watch(zmqnet_node *node, const char *name)
 {
-    char question[80], known[WORD_MAX] = "", value[WORD_MAX];
+    char query[80];
+    char known[WORD_MAX] = "";
+    char value[WORD_MAX];
     for (;;) {
-        snprintf(question, sizeof question, "watch %s %s", name, known);
-        if (!ask(node, question, WATCH_MS, value) || strcmp(value, known) == 0)
+        snprintf(query, sizeof query, "watch %s %s", name, known);
+        if (!ask(node, query, WATCH_MS, value) || strcmp(value, known) == 0)
             continue;
         show(value);
         snprintf(known, sizeof known, "%s", value);
@@ -78,8 +80,10 @@ int main(int argc, char **argv)
     struct zmqnet_diag diag = {0};
     zmqnet_peers *peers = NULL;
     zmqnet_node *node = NULL;
-    if (argc != 2 && argc != 3)
-        return fprintf(stderr, "use: kv-client PEERS [NAME]\n"), 2;
+    if (argc != 2 && argc != 3) {
+        fprintf(stderr, "use: kv-client PEERS [NAME]\n");
+        return 2;
+    }
     const struct zmqnet_options options = {.via = argv[2]};
     int rc = zmqnet_peers_load(argv[1], &peers, &diag, 1, NULL);
     if (rc == 0)

@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A replica of a key-value store: kv-replica PEERS NAME FOLDER [BACKUP]
+ * A replica of a key-value store: kv-replica PEERS NAME DATA_DIR [BACKUP]
  *
  * Clients send two kinds of lines:
  *
  *     changes      put NAME VALUE     swap NAME OLD NEW     delete NAME
- *     questions    get NAME           watch NAME KNOWN      answered when the value is not KNOWN
+ *     queries      get NAME           watch NAME KNOWN      answered when the value is not KNOWN
  *
- * Every replica applies the same changes in the same order. A replica answers a question when its table has every
- * change that was acknowledged before. The callbacks run one at a time, so the table needs no lock.
+ * Every replica applies the same changes in the same order. A replica answers a query when its
+ * table has every change that was acknowledged before. The callbacks run one at a time, so the
+ * table needs no lock.
  */
 #include <signal.h>
 #include <stdlib.h>
@@ -30,22 +31,22 @@ static unsigned next_watcher;
 
 /* ---- watchers ---- */
 
-static void tell(struct watcher *w)
+static void notify(struct watcher *w)
 {
     const char *value = store_value(store, w->name);
     /* Without memory for the value, the refusal lets the watcher ask again. */
     if (w->token != 0 && zmqnet_answer(node, w->token, 0, value, strlen(value)) != 0 &&
         zmqnet_answer(node, w->token, 1, NULL, 0) != 0)
-        fprintf(stderr, "a watcher of %s gets no answer: this replica ends\n", w->name);
+        fprintf(stderr, "a watcher of %s gets no answer: this replica is stopping\n", w->name);
     w->token = 0;
 }
 
-static void tell_watchers(void)
+static void notify_watchers(void)
 {
     for (int i = 0; i < WATCHERS_MAX; i++)
         if (watchers[i].token != 0 &&
             strcmp(store_value(store, watchers[i].name), watchers[i].known) != 0)
-            tell(&watchers[i]);
+            notify(&watchers[i]);
 }
 
 /* ---- the callbacks of the log ---- */
@@ -54,26 +55,27 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
                  void *arg)
 {
     int code = store_apply(entry, reply, reply_bytes, arg);
-    tell_watchers();
+    notify_watchers();
     return code;
 }
 
-static int answer(const struct zmqnet_message *question, const void **reply, size_t *reply_bytes,
+static int answer(const struct zmqnet_message *query, const void **reply, size_t *reply_bytes,
                   void *arg)
 {
-    char line[128] = "", verb[8] = "";
-    struct watcher w = {.token = question->token};
+    char line[128] = "";
+    char verb[8] = "";
+    struct watcher w = {.token = query->token};
     (void)arg;
-    if (question->body_bytes == 0 || question->body_bytes >= sizeof line)
+    if (query->body_bytes == 0 || query->body_bytes >= sizeof line)
         return 1;
-    memcpy(line, question->body, question->body_bytes);
+    memcpy(line, query->body, query->body_bytes);
     if (sscanf(line, "%7s %31s %31s", verb, w.name, w.known) < 2)
         return 1;
     const char *value = store_value(store, w.name);
     if (strcmp(verb, "watch") == 0 && strcmp(value, w.known) == 0) {
-        struct watcher *place = &watchers[next_watcher++ % WATCHERS_MAX];
-        tell(place); /* makes room: the client asks again */
-        *place = w;
+        struct watcher *slot = &watchers[next_watcher++ % WATCHERS_MAX];
+        notify(slot); /* evicts the oldest watcher, whose client asks again */
+        *slot = w;
         return ZMQNET_LATER;
     }
     *reply = value;
@@ -84,11 +86,11 @@ static int answer(const struct zmqnet_message *question, const void **reply, siz
 static int load(FILE *from, void *arg)
 {
     int rc = store_load(from, arg);
-    tell_watchers();
+    notify_watchers();
     return rc;
 }
 
-static void trouble(const struct zmqnet_diag *diag, bool stopped, void *arg)
+static void on_event(const struct zmqnet_diag *diag, bool stopped, void *arg)
 {
     (void)arg;
     fprintf(stderr, "%s\n", diag->text);
@@ -103,12 +105,15 @@ int main(int argc, char **argv)
     struct zmqnet_diag diag = {0};
     zmqnet_peers *peers = NULL;
     zmqnet_raft *raft = NULL;
-    sigset_t ends;
+    sigset_t stop_signals;
     int number;
-    if (argc != 4 && argc != 5)
-        return fprintf(stderr, "use: kv-replica PEERS NAME FOLDER [BACKUP]\n"), 2;
+    if (argc != 4 && argc != 5) {
+        fprintf(stderr, "use: kv-replica PEERS NAME DATA_DIR [BACKUP]\n");
+        return 2;
+    }
     store = store_new();
-    /* After `zmqnet reload` the replica reads the peers file again, and the members of the log follow it. */
+    /* After `zmqnet reload` the replica reads the peers file again, and the members of the log
+     * follow it. */
     const struct zmqnet_options options = {
         .name = argv[2], .on_reload = zmqnet_read_again, .reload_arg = argv[1]};
     const struct zmqnet_raft_options log = {.folder = argv[3],
@@ -116,14 +121,15 @@ int main(int argc, char **argv)
                                             .apply = apply,
                                             .save = store_save, /* in a child process */
                                             .load = load,
-                                            .trouble = trouble,
+                                            .trouble = on_event,
                                             .arg = store,
                                             .clients = CHANNEL,
                                             .answer = answer};
-    sigemptyset(&ends);
-    sigaddset(&ends, SIGINT);
-    sigaddset(&ends, SIGTERM);
-    sigprocmask(SIG_BLOCK, &ends, NULL); /* before there are threads; sigwait() takes them */
+    sigemptyset(&stop_signals);
+    sigaddset(&stop_signals, SIGINT);
+    sigaddset(&stop_signals, SIGTERM);
+    /* Before there are threads; sigwait() takes them. */
+    sigprocmask(SIG_BLOCK, &stop_signals, NULL);
     int rc = store ? 0 : ZMQNET_ENOMEM;
     if (rc == 0)
         rc = zmqnet_peers_load(argv[1], &peers, &diag, 1, NULL);
@@ -136,7 +142,7 @@ int main(int argc, char **argv)
     if (rc == 0) {
         printf("ready %s\n", argv[2]);
         fflush(stdout);
-        sigwait(&ends, &number);
+        sigwait(&stop_signals, &number);
     } else {
         fprintf(stderr, "%s: %s\n", zmqnet_error_text(rc), diag.text);
     }

@@ -32,8 +32,9 @@ const char *store_value(const struct store *s, const char *name)
 
 static void set(struct store *s, int i, const char *name, const char *value)
 {
-    s->rows_n += i == s->rows_n;
-    s->rows[i] = (struct row){"", ""}; /* no rest of an earlier value: replicas save equal bytes */
+    if (i == s->rows_n)
+        s->rows_n++;
+    s->rows[i] = (struct row){"", ""}; /* zero the padding, so that snapshots are equal */
     snprintf(s->rows[i].name, WORD_MAX, "%s", name);
     snprintf(s->rows[i].value, WORD_MAX, "%s", value);
 }
@@ -43,18 +44,24 @@ int store_apply(const struct zmqnet_entry *entry, const void **reply, size_t *re
                 void *store)
 {
     struct store *s = store;
-    char line[128] = "", verb[8] = "", name[WORD_MAX] = "", a[WORD_MAX] = "", b[WORD_MAX] = "";
-    (void)reply, (void)reply_bytes;
+    char line[128] = "";
+    char verb[8] = "";
+    char name[WORD_MAX] = "";
+    char a[WORD_MAX] = "";
+    char b[WORD_MAX] = "";
+    (void)reply;
+    (void)reply_bytes;
     if (entry->body_bytes == 0 || entry->body_bytes >= sizeof line)
         return 1;
     memcpy(line, entry->body, entry->body_bytes);
-    int words = sscanf(line, "%7s %31s %31s %31s", verb, name, a, b), i = find(s, name);
-    bool there = i < s->rows_n;
+    int words = sscanf(line, "%7s %31s %31s %31s", verb, name, a, b);
+    int i = find(s, name);
+    bool exists = i < s->rows_n;
     if (strcmp(verb, "put") == 0 && words == 3 && i < ROWS_MAX)
         set(s, i, name, a);
-    else if (strcmp(verb, "swap") == 0 && words == 4 && there && strcmp(s->rows[i].value, a) == 0)
+    else if (strcmp(verb, "swap") == 0 && words == 4 && exists && strcmp(s->rows[i].value, a) == 0)
         set(s, i, name, b);
-    else if (strcmp(verb, "delete") == 0 && words == 2 && there)
+    else if (strcmp(verb, "delete") == 0 && words == 2 && exists)
         s->rows[i] = s->rows[--s->rows_n];
     else if (strcmp(verb, "delete") != 0 || words != 2)
         return 1;

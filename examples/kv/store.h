@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* The table of a replica, and its callbacks for the ordered log, whose `arg` is the table. */
+/* The table of a replica, and its callbacks for the replicated log, whose `arg` is the table. */
 #ifndef KV_STORE_H
 #define KV_STORE_H
 

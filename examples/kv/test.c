@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* Random lives of the replicas of this store: docs/testing.md. */
+/* Random schedules for the replicas of this store: docs/testing.md. */
 #include <stdlib.h>
 
 #include <zmqnet_test.h>
@@ -9,13 +9,15 @@
 static void *open_store(void) { return store_new(); }
 
 /* Few names and values, so that entries often meet the same ones. */
-static size_t random_entry(char *body, size_t room)
+static size_t random_entry(char *body, size_t capacity)
 {
-    unsigned name = zmqnet_test_random(8), a = zmqnet_test_random(3), b = zmqnet_test_random(3);
+    unsigned name = zmqnet_test_random(8);
+    unsigned a = zmqnet_test_random(3);
+    unsigned b = zmqnet_test_random(3);
     switch (zmqnet_test_random(4)) {
-    case 0: return (size_t)snprintf(body, room, "delete n%u", name);
-    case 1: return (size_t)snprintf(body, room, "swap n%u %u %u", name, a, b);
-    default: return (size_t)snprintf(body, room, "put n%u %u", name, a);
+    case 0: return (size_t)snprintf(body, capacity, "delete n%u", name);
+    case 1: return (size_t)snprintf(body, capacity, "swap n%u %u %u", name, a, b);
+    default: return (size_t)snprintf(body, capacity, "put n%u %u", name, a);
     }
 }
 

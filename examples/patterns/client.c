@@ -19,7 +19,7 @@ struct client {
     const struct options *options;
     const char *endpoint; /* of the asked replica */
     void *socket;
-    struct message question;
+    struct message request;
 };
 
 static void open_client(struct client *c, const struct mesh *mesh, const struct options *o,
@@ -28,10 +28,10 @@ static void open_client(struct client *c, const struct mesh *mesh, const struct 
     *c = (struct client){.mesh = mesh, .options = o};
     c->endpoint = mesh->replicas[mesh->self].endpoint;
     c->socket = connect_socket(mesh, ZMQ_REQ, c->endpoint);
-    c->question.from = CLIENT;
-    c->question.wait_us = (uint32_t)(o->timeout_us * 3 / 4); /* the rest is for the way back */
-    (void)!getrandom(&c->question.client, sizeof c->question.client, 0);
-    snprintf(c->question.text, sizeof c->question.text, "%s", text);
+    c->request.from = CLIENT;
+    c->request.wait_us = (uint32_t)(o->timeout_us * 3 / 4); /* the rest is for the way back */
+    (void)!getrandom(&c->request.client, sizeof c->request.client, 0);
+    snprintf(c->request.text, sizeof c->request.text, "%s", text);
 }
 
 /* One try; true if the replica answered. A ROUTER answers when the result is final. A REP answers
@@ -39,10 +39,11 @@ static void open_client(struct client *c, const struct mesh *mesh, const struct 
 static bool ask_once(struct client *c, struct result *result)
 {
     zmq_pollitem_t item = {.socket = c->socket, .events = ZMQ_POLLIN};
-    int64_t began_us = clock_us(), left_us = c->options->timeout_us;
+    int64_t began_us = clock_us();
+    int64_t left_us = c->options->timeout_us;
     bool answered = false;
     struct message m;
-    post(c->socket, &c->question);
+    post(c->socket, &c->request);
     while (left_us > 0 && zmq_poll(&item, 1, left_us / 1000 + 1) > 0) {
         if (receive(c->socket, &m)) {
             answered = true;
@@ -53,7 +54,7 @@ static bool ask_once(struct client *c, struct result *result)
              * PAUSE_MAX_US. */
             int64_t waited_us = clock_us() - began_us;
             usleep((useconds_t)(waited_us < PAUSE_MAX_US ? waited_us : PAUSE_MAX_US));
-            post(c->socket, &c->question);
+            post(c->socket, &c->request);
         }
         left_us = began_us + c->options->timeout_us - clock_us();
     }
@@ -61,11 +62,11 @@ static bool ask_once(struct client *c, struct result *result)
 }
 
 /* Lazy Pirate: a REQ cannot send while an answer is missing, so the next try needs a new REQ. The
- * message keeps its number, so the replicas recognize the repeat. */
+ * message keeps its number, so the replicas recognize the retry. */
 static bool ask(struct client *c, struct result *result)
 {
     bool answered = false;
-    c->question.number++;
+    c->request.number++;
     for (int i = 0; i < c->options->tries && !answered; i++) {
         answered = ask_once(c, result);
         if (!result->finished) {
@@ -149,14 +150,15 @@ static void *run_client(void *unused)
 
 static int compare(const void *a, const void *b)
 {
-    uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
+    uint32_t x = *(const uint32_t *)a;
+    uint32_t y = *(const uint32_t *)b;
     return (x > y) - (x < y);
 }
 
 /* null if no time was measured */
-static json_t *quantile(const struct times *t, double share)
+static json_t *quantile(const struct times *t, double fraction)
 {
-    return t->n > 0 ? json_integer(t->us[(size_t)((double)(t->n - 1) * share)]) : json_null();
+    return t->n > 0 ? json_integer(t->us[(size_t)((double)(t->n - 1) * fraction)]) : json_null();
 }
 
 static json_t *quantiles(const struct times *t)
@@ -176,8 +178,10 @@ static void print_load(int64_t took_us)
 {
     struct times *const all[] = {&load.answer, &load.first, &load.majority, &load.all};
     const struct times *t = &load.answer;
-    json_t *line = json_object(), *ok = json_integer((json_int_t)t->n);
-    double sum_us = 0, n = (double)t->n;
+    json_t *line = json_object();
+    json_t *ok = json_integer((json_int_t)t->n);
+    double sum_us = 0;
+    double n = (double)t->n;
     for (size_t i = 0; i < sizeof all / sizeof *all; i++)
         if (all[i]->n > 0)
             qsort(all[i]->us, all[i]->n, sizeof *all[i]->us, compare);

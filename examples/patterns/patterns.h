@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* Shared by the three patterns. Each pattern is a function that runs a replica until a signal ends
+/* Shared by the three patterns. Each pattern is a function that runs a replica until a signal kills
  * the process. */
 #ifndef PATTERNS_H
 #define PATTERNS_H
@@ -19,7 +19,7 @@
 /* The frame holds this struct up to the end of the text, in the byte order of the machine. */
 struct message {
     uint64_t client;  /* a random number; 0: a ping, which is answered and not delivered */
-    uint32_t number;  /* counts the messages of the client; a repeat keeps its number */
+    uint32_t number;  /* counts the messages of the client; a retry keeps its number */
     int32_t from;     /* the sender: index of a replica, or CLIENT */
     uint32_t wait_us; /* limit for gathering the acks */
     struct result {
@@ -46,13 +46,13 @@ struct replica {
     char name[65], endpoint[32], pub_endpoint[32], ack_endpoint[32];
     bool down;        /* no broadcast waits for this replica */
     int64_t heard_us; /* last answer */
-    int64_t asked_us; /* first question since the last answer; 0: none */
+    int64_t asked_us; /* first request since the last answer; 0: none */
 };
 
 struct mesh {
     void *context;
-    int count,
-        self; /* number of replicas; index of this replica, or of the replica asked by a client */
+    int count;                /* of replicas */
+    int self;                 /* index of this replica, or of the replica that a client asks */
     int64_t now_us, clock_us; /* see wait_for_input() */
     struct message ping;
     struct replica replicas[REPLICAS_MAX];
@@ -83,12 +83,13 @@ bool receive(void *socket, struct message *m); /* false: no message is there */
 void post(void *socket, const struct message *m);
 
 /* Messages. */
-struct broadcast *take(struct mesh *mesh,
-                       const struct message *m);   /* delivers m unless m is a repeat */
-void answer(struct mesh *mesh, struct message *m); /* takes m and turns m into the answer */
+/* Delivers m unless it is a retry. */
+struct broadcast *take(struct mesh *mesh, const struct message *m);
+/* Takes m and turns it into the answer. */
+void answer(struct mesh *mesh, struct message *m);
 void take_ack(struct mesh *mesh, const struct message *ack);
-bool is_open(const struct mesh *mesh,
-             struct broadcast *b); /* acks are missing and may still come */
+/* Whether acks are missing and may still come. */
+bool is_open(const struct mesh *mesh, struct broadcast *b);
 
 /* Which replicas answer. */
 void expect_answer(struct mesh *mesh, int replica);

@@ -26,7 +26,8 @@ void run_pubsub(struct mesh *mesh)
     void *rep = bind_socket(mesh, ZMQ_REP, self->endpoint);
     void *pub = bind_socket(mesh, ZMQ_PUB, self->pub_endpoint);
     void *pull = bind_socket(mesh, ZMQ_PULL, self->ack_endpoint);
-    void *sub = open_socket(mesh, ZMQ_SUB), *push[REPLICAS_MAX] = {NULL};
+    void *sub = open_socket(mesh, ZMQ_SUB);
+    void *push[REPLICAS_MAX] = {NULL};
     void *inputs[] = {rep, pull, sub};
 
     zmq_setsockopt(sub, ZMQ_SUBSCRIBE, "", 0); /* Without this a SUB gets nothing. */

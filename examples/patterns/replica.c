@@ -37,11 +37,14 @@ void *open_socket(const struct mesh *mesh, int type)
     static const struct {
         int option, value;
     } options[] = {
-        {ZMQ_LINGER, 0},           /* or else zmq_ctx_term() waits for ever for an unsent message */
-        {ZMQ_HEARTBEAT_IVL, 2000}, /* or else a cut connection looks idle for many minutes */
-        {ZMQ_CONNECT_TIMEOUT,
-         1000}, /* or else a connect to a dead host blocks the next try for minutes */
-        {ZMQ_HANDSHAKE_IVL, 2000}, /* or else a stopped peer blocks the next try for 30 s */
+        /* Or else zmq_ctx_term() waits for ever for an unsent message. */
+        {ZMQ_LINGER, 0},
+        /* Or else a partitioned connection looks idle for many minutes. */
+        {ZMQ_HEARTBEAT_IVL, 2000},
+        /* Or else a connect to a dead host blocks the next try for minutes. */
+        {ZMQ_CONNECT_TIMEOUT, 1000},
+        /* Or else a stopped peer blocks the next try for 30 s. */
+        {ZMQ_HANDSHAKE_IVL, 2000},
     };
     void *socket = zmq_socket(mesh->context, type);
     if (!socket)
@@ -74,12 +77,14 @@ void wait_for_input(struct mesh *mesh, void **sockets, int n)
     zmq_poll(items, n, TICK_MS);
     /* The clock of a replica skips the time for which the process was stopped. Otherwise all other
      * replicas would seem to have been silent meanwhile. */
-    int64_t now_us = clock_us(), passed_us = now_us - mesh->clock_us;
-    mesh->now_us += passed_us < SILENCE_US / 4 ? passed_us : 0;
+    int64_t now_us = clock_us();
+    int64_t passed_us = now_us - mesh->clock_us;
+    if (passed_us < SILENCE_US / 4)
+        mesh->now_us += passed_us;
     mesh->clock_us = now_us;
 }
 
-/* Garbage becomes a ping: a REP must answer even garbage before the next question can come in. */
+/* Garbage becomes a ping: a REP must answer even garbage before the next request can come in. */
 bool receive(void *socket, struct message *m)
 {
     const int head = offsetof(struct message, text);
@@ -111,7 +116,8 @@ void post(void *socket, const struct message *m)
 static void add_ack(const struct mesh *mesh, struct broadcast *b, int replica)
 {
     struct result *r = &b->message.result;
-    uint32_t us = (uint32_t)(mesh->now_us - b->began_us), count = (uint32_t)mesh->count;
+    uint32_t us = (uint32_t)(mesh->now_us - b->began_us);
+    uint32_t count = (uint32_t)mesh->count;
     if (b->taken >> replica & 1)
         return;
     b->taken |= UINT64_C(1) << replica;

@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * REQ and REP: a question, the answer, the next question.
+ * REQ and REP: a request, the answer, the next request.
  *
  *     alpha: REP <---- clients, and a REQ of each other replica
  *            REQ ----> REP of bravo
  *            REQ ----> REP of charlie
  *
- * A REP must answer a question before the next question can come in. If a replica let its client
- * wait for the acks of the others, it could not answer the others meanwhile, and two replicas with a
+ * A REP must answer a request before the next request can come in. If a replica let its client wait
+ * for the acks of the others, it could not answer the others meanwhile, and two replicas with a
  * broadcast at the same time would wait for each other. So this REP answers at once with the number
  * of acks so far, and the client asks again until the result is final.
  *
  * Not promised: a replica never gets the messages missed while it was down. A stopped replica may
- * deliver a message later, although the client got no ack from there. A repeated message is
+ * deliver a message later, although the client got no ack from there. A retried message is
  * delivered again if CLIENTS_MAX other clients came in between.
  */
 #include "patterns.h"
@@ -70,7 +70,7 @@ static void ask_next(struct mesh *mesh, int i, void **req)
         *req = connect_socket(mesh, ZMQ_REQ, mesh->replicas[i].endpoint);
     }
     if (mesh->replicas[i].asked_us != 0)
-        return; /* A REQ takes the next question only after the answer. */
+        return; /* A REQ takes the next request only after the answer. */
     const struct message *next = next_for(mesh, i);
     if (next) {
         post(*req, next);

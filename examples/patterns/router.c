@@ -1,24 +1,24 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * ROUTER and DEALER: many questions at a time, and no broker in between.
+ * ROUTER and DEALER: many requests at a time, and no broker in between.
  *
  *     alpha: ROUTER <---- clients, and a DEALER of each other replica
  *            DEALER ----> ROUTER of bravo
  *            DEALER ----> ROUTER of charlie
  *
- * A ROUTER gives the return address of each question, and answers in any order. So a replica can
+ * A ROUTER gives the return address of each request, and answers in any order. So a replica can
  * keep its clients waiting until all acks are there, and answer the other replicas meanwhile.
  *
  * Not promised: a replica misses the messages that were sent while it was down. Some of them may
  * still arrive after the restart, although the client got no ack from there; the same goes for a
- * stopped replica. A repeated message is delivered again if CLIENTS_MAX other clients came in
+ * stopped replica. A retried message is delivered again if CLIENTS_MAX other clients came in
  * between.
  */
 #include "patterns.h"
 
 #include <string.h>
 
-static void take_question(struct mesh *mesh, void **sockets);
+static void take_request(struct mesh *mesh, void **sockets);
 static void take_answer(struct mesh *mesh, int i, void **dealer);
 static void answer_clients(struct mesh *mesh, void *router);
 
@@ -33,15 +33,15 @@ void run_router(struct mesh *mesh)
         wait_for_input(mesh, sockets, mesh->count);
         for (int i = 0; i < mesh->count; i++)
             if (i == mesh->self)
-                take_question(mesh, sockets);
+                take_request(mesh, sockets);
             else
                 take_answer(mesh, i, &sockets[i]);
         answer_clients(mesh, sockets[mesh->self]);
     }
 }
 
-/* An answer begins with the return address and an empty frame, which a REQ expects. A ROUTER silently
- * drops the answer if the receiver is gone. */
+/* An answer begins with the return address and an empty frame, which a REQ expects. A ROUTER
+ * silently drops the answer if the receiver is gone. */
 static void reply(void *router, const uint8_t address[ADDRESS_BYTES], const struct message *m)
 {
     zmq_send(router, address, ADDRESS_BYTES, ZMQ_SNDMORE | ZMQ_DONTWAIT);
@@ -55,7 +55,7 @@ static void ask(struct mesh *mesh, int i, void *dealer, const struct message *m)
     expect_answer(mesh, i);
 }
 
-static void take_question(struct mesh *mesh, void **sockets)
+static void take_request(struct mesh *mesh, void **sockets)
 {
     void *router = sockets[mesh->self];
     uint8_t address[ADDRESS_BYTES];
@@ -71,7 +71,7 @@ static void take_question(struct mesh *mesh, void **sockets)
     memcpy(b->address, address, sizeof address);
     b->client_waits = true;
     if (b->sent_us != 0)
-        return; /* The client repeats a message that is under way already. */
+        return; /* The client retries a message that is under way already. */
     b->sent_us = mesh->now_us;
     for (int i = 0; i < mesh->count; i++)
         if (i != mesh->self)

@@ -8,8 +8,9 @@
 
 /* ---- SQL ---- */
 
-/* Other replicas may succeed with the same entry, so this one has to end. The next start tries again. */
-static void end(const struct database *d, const char *what)
+/* Other replicas may succeed with the same entry, so this one has to exit. The next start tries
+ * again. */
+static void die(const struct database *d, const char *what)
 {
     fprintf(stderr, "%s: %s\n", what, sqlite3_errmsg(d->db));
     exit(1);
@@ -18,13 +19,14 @@ static void end(const struct database *d, const char *what)
 static void run(const struct database *d, const char *sql)
 {
     if (sqlite3_exec(d->db, sql, NULL, NULL, NULL) != SQLITE_OK)
-        end(d, sql);
+        die(d, sql);
 }
 
 /* The result would not be the same at every replica. */
 static void refuse(sqlite3_context *call, int n, sqlite3_value **values)
 {
-    (void)n, (void)values;
+    (void)n;
+    (void)values;
     sqlite3_result_error(call, "no random numbers, no time, no history: write the value", -1);
 }
 
@@ -32,14 +34,16 @@ static void refuse(sqlite3_context *call, int n, sqlite3_value **values)
 static int allow(void *arg, int action, const char *a, const char *b, const char *c, const char *d)
 {
     bool of_log = (a && strcmp(a, "log") == 0) || (b && strcmp(b, "log") == 0);
-    (void)arg, (void)c, (void)d;
-    return of_log || action == SQLITE_TRANSACTION || action == SQLITE_SAVEPOINT ||
-                   action == SQLITE_PRAGMA || action == SQLITE_ATTACH || action == SQLITE_DETACH
-               ? SQLITE_DENY
-               : SQLITE_OK;
+    (void)arg;
+    (void)c;
+    (void)d;
+    if (of_log || action == SQLITE_TRANSACTION || action == SQLITE_SAVEPOINT ||
+        action == SQLITE_PRAGMA || action == SQLITE_ATTACH || action == SQLITE_DETACH)
+        return SQLITE_DENY;
+    return SQLITE_OK;
 }
 
-struct database *database_open(const char *folder)
+struct database *database_open(const char *data_dir)
 {
     static const char *const refused[] = {"random",        "randomblob",        "date",
                                           "time",          "datetime",          "julianday",
@@ -49,10 +53,10 @@ struct database *database_open(const char *folder)
     struct database *d = calloc(1, sizeof *d);
     if (!d)
         return NULL;
-    snprintf(d->path, sizeof d->path, "%s/state.db", folder);
+    snprintf(d->path, sizeof d->path, "%s/state.db", data_dir);
     snprintf(d->copy_path, sizeof d->copy_path, "%s.copy", d->path);
     if (sqlite3_open(d->path, &d->db) != SQLITE_OK)
-        end(d, d->path);
+        die(d, d->path);
     sqlite3_busy_timeout(d->db, TIMEOUT_MS);
     run(d, "PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL;" /* sync() does the rest */
            "CREATE TABLE IF NOT EXISTS log (last INTEGER, syncs INTEGER);"
@@ -81,7 +85,7 @@ int database_apply(const struct zmqnet_entry *entry, const void **reply, size_t 
     char *sql = sqlite3_mprintf("%.*s", (int)entry->body_bytes, entry->body ? entry->body : "");
     char *note = sqlite3_mprintf("UPDATE log SET last = %lld", (long long)entry->index);
     if (!sql || !note)
-        end(d, "apply");
+        die(d, "apply");
     run(d, "BEGIN IMMEDIATE");
     sqlite3_set_authorizer(d->db, allow, NULL);
     int rc = sqlite3_exec(d->db, sql, NULL, NULL, NULL);
@@ -89,7 +93,7 @@ int database_apply(const struct zmqnet_entry *entry, const void **reply, size_t 
     if (rc != SQLITE_OK) {
         if (rc != SQLITE_ERROR && rc != SQLITE_CONSTRAINT && rc != SQLITE_MISMATCH &&
             rc != SQLITE_AUTH && rc != SQLITE_TOOBIG)
-            end(d, sql);
+            die(d, sql);
         *reply_bytes = (size_t)snprintf(why, sizeof why, "%.200s", sqlite3_errmsg(d->db));
         *reply = why;
         if (!sqlite3_get_autocommit(d->db)) /* INSERT OR ROLLBACK has ended the transaction */
@@ -105,7 +109,8 @@ int database_apply(const struct zmqnet_entry *entry, const void **reply, size_t 
 
 static int take_number(void *index, int n, char **values, char **names)
 {
-    (void)n, (void)names;
+    (void)n;
+    (void)names;
     *(uint64_t *)index = strtoull(values[0], NULL, 10);
     return 0;
 }
@@ -116,18 +121,17 @@ int database_sync(uint64_t *index, void *database)
     struct database *d = database;
     run(d,
         "PRAGMA synchronous = FULL; UPDATE log SET syncs = syncs + 1; PRAGMA synchronous = NORMAL");
-    return sqlite3_exec(d->db, "SELECT last FROM log", take_number, index, NULL) == SQLITE_OK ? 0
-                                                                                              : -1;
+    int rc = sqlite3_exec(d->db, "SELECT last FROM log", take_number, index, NULL);
+    return rc == SQLITE_OK ? 0 : -1;
 }
 
 /* Copies a database in one transaction of both. */
 static int copy_database(sqlite3 *to, sqlite3 *from)
 {
     sqlite3_backup *backup = sqlite3_backup_init(to, "main", from, "main");
-    return backup && sqlite3_backup_step(backup, -1) == SQLITE_DONE &&
-                   sqlite3_backup_finish(backup) == SQLITE_OK
-               ? 0
-               : -1;
+    if (!backup || sqlite3_backup_step(backup, -1) != SQLITE_DONE)
+        return -1;
+    return sqlite3_backup_finish(backup) == SQLITE_OK ? 0 : -1;
 }
 
 static int copy_file(FILE *from, FILE *to)
@@ -139,8 +143,8 @@ static int copy_file(FILE *from, FILE *to)
     return ferror(from) ? -1 : 0;
 }
 
-/* Only for a replica that was away for long, or has lost its folder: holds the database as it is now, by the read
- * transaction of another connection. */
+/* Pins the current state with a read transaction on a second connection. A snapshot is only needed
+ * for a follower that lags far behind or has lost its data directory. */
 int database_save_begin(void *database)
 {
     struct database *d = database;

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The database of a replica, and its callbacks for the ordered log, whose `arg` is the database.
+ * The database of a replica, and its callbacks for the replicated log, whose `arg` is the database.
  *
- * The database has the number of the last entry, so the log applies none twice, and needs no copy of the database.
+ * The database has the number of the last entry, so the log applies none twice, and needs no
+ * snapshot of the database.
  */
 #ifndef SQLITE_DATABASE_H
 #define SQLITE_DATABASE_H
@@ -17,8 +18,8 @@ struct database {
     sqlite3 *db, *held;                   /* for apply, and for save */
 };
 
-/* folder exists. NULL: no memory. After another failure the program ends. */
-struct database *database_open(const char *folder);
+/* `data_dir` must exist. Returns NULL if out of memory, and exits on any other failure. */
+struct database *database_open(const char *data_dir);
 void database_close(void *database);
 
 int database_apply(const struct zmqnet_entry *entry, const void **reply, size_t *reply_bytes,

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A SQLite database that is equal at all replicas: sqlite-replica PEERS NAME FOLDER [BACKUP]
+ * A SQLite database that is equal at all replicas: sqlite-replica PEERS NAME DATA_DIR [BACKUP]
  *
- * Runs the SQL of its input, a line at a time. Changes go through the log to all replicas. SELECT reads the database of
- * this replica, once it has everything that was acknowledged before, anywhere.
+ * Runs the SQL of its input, a line at a time. Changes go through the log to all replicas. SELECT
+ * reads the database of this replica, once it has everything that was acknowledged before,
+ * anywhere.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -15,7 +16,7 @@
 #define TIMEOUT_MS 5000
 #define CHANNEL 1 /* of `zmqnet send --ordered` and `zmqnet backup` */
 
-static void trouble(const struct zmqnet_diag *diag, bool stopped, void *arg)
+static void on_event(const struct zmqnet_diag *diag, bool stopped, void *arg)
 {
     (void)arg;
     fprintf(stderr, "%s\n", diag->text);
@@ -27,7 +28,8 @@ static void trouble(const struct zmqnet_diag *diag, bool stopped, void *arg)
 
 static int print_row(void *arg, int n, char **values, char **names)
 {
-    (void)arg, (void)names;
+    (void)arg;
+    (void)names;
     for (int i = 0; i < n; i++)
         printf("%s%s", i > 0 ? "|" : "", values[i] ? values[i] : "");
     return puts("") == EOF;
@@ -35,7 +37,7 @@ static int print_row(void *arg, int n, char **values, char **names)
 
 static void nothing(void *arg) { (void)arg; }
 
-static void question(zmqnet_raft *raft, sqlite3 *reader, const char *sql)
+static void query(zmqnet_raft *raft, sqlite3 *reader, const char *sql)
 {
     if (zmqnet_raft_read(raft, nothing, NULL, TIMEOUT_MS) != 0)
         puts("not answered: no majority");
@@ -63,26 +65,31 @@ int main(int argc, char **argv)
     zmqnet_node *node = NULL;
     zmqnet_raft *raft = NULL;
     sqlite3 *reader = NULL;
-    char folder[4096], line[1 << 16];
-    if (argc != 4 && argc != 5)
-        return fprintf(stderr, "use: sqlite-replica PEERS NAME FOLDER [BACKUP]\n"), 2;
+    char log_dir[4096], line[1 << 16];
+    if (argc != 4 && argc != 5) {
+        fprintf(stderr, "use: sqlite-replica PEERS NAME DATA_DIR [BACKUP]\n");
+        return 2;
+    }
     mkdir(argv[3], 0700);
-    snprintf(folder, sizeof folder, "%s/log", argv[3]);
+    snprintf(log_dir, sizeof log_dir, "%s/log", argv[3]);
     struct database *database = database_open(argv[3]);
-    if (!database)
-        return fprintf(stderr, "out of memory\n"), 1;
+    if (!database) {
+        fprintf(stderr, "out of memory\n");
+        return 1;
+    }
 
-    /* After `zmqnet reload` the replica reads the peers file again, and the members of the log follow it. */
+    /* After `zmqnet reload` the replica reads the peers file again, and the members of the log
+     * follow it. */
     const struct zmqnet_options options = {
         .name = argv[2], .on_reload = zmqnet_read_again, .reload_arg = argv[1]};
-    const struct zmqnet_raft_options log = {.folder = folder,
+    const struct zmqnet_raft_options log = {.folder = log_dir,
                                             .restore = argv[4],
                                             .apply = database_apply,
                                             .sync = database_sync,
                                             .save_begin = database_save_begin,
                                             .save = database_save,
                                             .load = database_load,
-                                            .trouble = trouble,
+                                            .trouble = on_event,
                                             .arg = database,
                                             .clients = CHANNEL};
     int rc = zmqnet_peers_load(argv[1], &peers, &diag, 1, NULL);
@@ -94,12 +101,15 @@ int main(int argc, char **argv)
         rc = zmqnet_start(node);
     if (rc != 0)
         fprintf(stderr, "%s: %s\n", zmqnet_error_text(rc), diag.text);
-    if (rc == 0 && sqlite3_open_v2(database->path, &reader, SQLITE_OPEN_READONLY, NULL) != SQLITE_OK)
-        return fprintf(stderr, "%s: %s\n", database->path, sqlite3_errmsg(reader)), 1;
+    if (rc == 0 &&
+        sqlite3_open_v2(database->path, &reader, SQLITE_OPEN_READONLY, NULL) != SQLITE_OK) {
+        fprintf(stderr, "%s: %s\n", database->path, sqlite3_errmsg(reader));
+        return 1;
+    }
     while (rc == 0 && fgets(line, sizeof line, stdin)) {
         line[strcspn(line, "\n")] = '\0';
         if (strncasecmp(line, "select", 6) == 0)
-            question(raft, reader, line);
+            query(raft, reader, line);
         else
             change(raft, line);
         fflush(stdout);

@@ -26,16 +26,18 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
     return code;
 }
 
-static size_t random_entry(char *body, size_t room)
+static size_t random_entry(char *body, size_t capacity)
 {
     unsigned id = zmqnet_test_random(8);
     switch (zmqnet_test_random(6)) {
-    case 0: return (size_t)snprintf(body, room, "CREATE TABLE t (id INTEGER PRIMARY KEY, word)");
-    case 1: return (size_t)snprintf(body, room, "DELETE FROM t WHERE id = %u", id);
+    case 0:
+        return (size_t)snprintf(body, capacity, "CREATE TABLE t (id INTEGER PRIMARY KEY, word)");
+    case 1: return (size_t)snprintf(body, capacity, "DELETE FROM t WHERE id = %u", id);
     case 2:
-        return (size_t)snprintf(body, room, "UPDATE t SET word = word || 'x' WHERE id > %u", id);
-    case 3: return (size_t)snprintf(body, room, "INSERT INTO t VALUES (%u, random())", id);
-    default: return (size_t)snprintf(body, room, "INSERT INTO t VALUES (%u, 'a')", id);
+        return (size_t)snprintf(body, capacity, "UPDATE t SET word = word || 'x' WHERE id > %u",
+                                id);
+    case 3: return (size_t)snprintf(body, capacity, "INSERT INTO t VALUES (%u, random())", id);
+    default: return (size_t)snprintf(body, capacity, "INSERT INTO t VALUES (%u, 'a')", id);
     }
 }
 

@@ -109,10 +109,10 @@ with zmqnet.Replica("peers.json", "alpha", state=State()) as replica:
 print(json.dumps(said))""", f"{shlex.quote(str(env.ZMQNET))} -p peers.json backup copy >&2")
         assert said[:6] == [
             "the state, dict, has no method `apply`", "the code of a refusal is 1 to 65532, not 70000",
-            "this replica has no ordered log: give it state=",
-            "the replicas keep no ordered log, or answer no questions about its state",
+            "this replica has no replicated log: give it state=",
+            "the replicas keep no replicated log, or answer no queries about its state",
             "apply has failed: KeyError", "no such item"]
-        assert re.fullmatch("the ordered log has ended: .*the saved state cannot be loaded.*", said[6])
+        assert re.fullmatch("the replicated log has ended: .*the saved state cannot be loaded.*", said[6])
 
 
 PREAMBLES = {python: """

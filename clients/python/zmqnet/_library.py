@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
-"""The C library: its structures and functions, as include/zmqnet.h and zmqnet_raft.h describe them."""
+"""The C library: its structures and functions, as include/zmqnet.h and zmqnet_raft.h describe
+them."""
 
 import ctypes
 import functools
@@ -127,8 +128,8 @@ APPLY = ctypes.CFUNCTYPE(c_int, POINTER(Entry), *REPLY, c_void_p)
 ANSWER = ctypes.CFUNCTYPE(c_int, POINTER(Message), *REPLY, c_void_p)
 FILE = ctypes.CFUNCTYPE(c_int, c_void_p, c_void_p)
 BEGIN = ctypes.CFUNCTYPE(c_int, c_void_p)
-TROUBLE = ctypes.CFUNCTYPE(None, POINTER(Diag), c_bool, c_void_p)
-LOOK = ctypes.CFUNCTYPE(None, c_void_p)
+ON_EVENT = ctypes.CFUNCTYPE(None, POINTER(Diag), c_bool, c_void_p)
+ON_READ = ctypes.CFUNCTYPE(None, c_void_p)
 
 
 class LogOptions(ctypes.Structure):
@@ -143,7 +144,7 @@ class LogOptions(ctypes.Structure):
         ("save_begin", BEGIN),
         ("sync", c_void_p),
         ("load", FILE),
-        ("trouble", TROUBLE),
+        ("trouble", ON_EVENT),
         ("arg", c_void_p),
         ("apply_in_loop", c_bool),
         ("leases", c_bool),
@@ -157,8 +158,11 @@ class LogOptions(ctypes.Structure):
 MESSAGES, RESULTS = 0, 1  # enum zmqnet_queue
 MESSAGE, RECORD, RECEIPT, APPLIED = 1, 2, 3, 4  # enum zmqnet_item_kind
 
-NODE, OUT, BODY = c_void_p, POINTER(c_void_p), (c_char_p, c_size_t)
-AGAIN, DONE = POINTER(Applied), (c_void_p, c_void_p)
+NODE = c_void_p
+OUT = POINTER(c_void_p)
+BODY = (c_char_p, c_size_t)
+AGAIN = POINTER(Applied)
+DONE = (c_void_p, c_void_p)
 CALL = (*BODY, POINTER(Call))
 
 # Each function returns an int, if nothing else is said.
@@ -174,7 +178,7 @@ BLOCKING = {
     "zmqnet_raft_hand_over": (c_void_p,),
     "zmqnet_raft_close": (OUT,),
     "zmqnet_raft_append": (c_void_p, *BODY, c_uint32, OUT),
-    "zmqnet_raft_read": (c_void_p, LOOK, c_void_p, c_uint32),
+    "zmqnet_raft_read": (c_void_p, ON_READ, c_void_p, c_uint32),
     "zmqnet_raft_submit": (NODE, c_uint, *BODY, c_uint32, OUT),
     "zmqnet_raft_ask": (NODE, c_uint, *BODY, c_uint32, OUT),
 }
@@ -206,7 +210,8 @@ TEXTS = ("zmqnet_error_text", "zmqnet_cause_text", "zmqnet_outcome_name")
 
 
 def _load():
-    """The library beside this file, with the libraries that it needs, as in a wheel; or that of the system."""
+    """The library beside this file, with the libraries that it needs, as in a wheel; or that of the
+    system."""
     folder = pathlib.Path(__file__).parent / "lib"
     order = folder / "order"
     if not order.exists():
@@ -229,14 +234,13 @@ class _Functions:
 
 
 _path = _load()
-blocking = _Functions(ctypes.CDLL(_path), BLOCKING)  # other threads of Python go on meanwhile
-quick = _Functions(
-    ctypes.PyDLL(_path), QUICK
-)  # nothing else of Python runs meanwhile, so nobody can close the node
+# These release the GIL.
+blocking = _Functions(ctypes.CDLL(_path), BLOCKING)
+# These hold the GIL, so no other thread can close the node meanwhile.
+quick = _Functions(ctypes.PyDLL(_path), QUICK)
 
-read_again = ctypes.cast(
-    ctypes.CDLL(_path).zmqnet_read_again, c_void_p
-).value  # for Options.on_reload
+# For Options.on_reload.
+read_again = ctypes.cast(ctypes.CDLL(_path).zmqnet_read_again, c_void_p).value
 
 
 @functools.cache
@@ -246,9 +250,11 @@ def http():
 
 _libc = ctypes.PyDLL(None)
 free = _libc.free
-free.argtypes, free.restype = (c_void_p,), None
+free.argtypes = (c_void_p,)
+free.restype = None
 malloc_usable_size = _libc.malloc_usable_size
-malloc_usable_size.argtypes, malloc_usable_size.restype = (c_void_p,), c_size_t
+malloc_usable_size.argtypes = (c_void_p,)
+malloc_usable_size.restype = c_size_t
 
 
 def error_text(code):

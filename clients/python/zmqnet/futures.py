@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: MIT
 """Brings results to event loops.
 
-A node without a thread of its own is driven by the loop that asks, so that many calls leave together and nobody waits for
-another thread: this makes a client several times as fast. The node gets a thread as soon as a second loop, or a thread that
-blocks, wants to ask as well."""
+A node without a thread of its own is driven by the loop that asks, so that many calls leave
+together and nobody waits for another thread: this makes a client several times as fast. The node
+gets a thread as soon as a second loop, or a thread that blocks, wants to ask as well."""
 
 import asyncio
 import ctypes
@@ -20,13 +20,16 @@ ITEM = struct.Struct("iiPP")  # struct zmqnet_item, for speed
 
 
 class Futures:
-    """The open calls of event loops at a node. The functions of `quick` hold the lock of the interpreter, so no two threads
-    drive the node."""
+    """The open calls of event loops at a node. The functions of `quick` hold the GIL, so no two
+    threads drive the node."""
 
     def __init__(self, handle):
-        self._handle, self._process = handle, os.getpid()
-        self._open, self._numbers = {}, itertools.count(1)
-        self._descriptors, self._last = {}, None  # by loop; the loop that has asked last
+        self._handle = handle
+        self._process = os.getpid()
+        self._open = {}
+        self._numbers = itertools.count(1)
+        self._descriptors = {}  # by loop
+        self._last = None  # the loop that made the last call
 
     def begin(self, function, *arguments):
         loop = asyncio.get_running_loop()
@@ -34,9 +37,8 @@ class Futures:
             self._watch(loop)
         number = next(self._numbers)
         future = self._open[number] = loop.create_future()
-        handle = (
-            self._handle
-        )  # another thread may close the node, which must not be freed before the call
+        # Another thread may close the node, which must not be freed before the call.
+        handle = self._handle
         status = function(*arguments, None, number) if handle else CLOSED
         if status != 0:
             del self._open[number], handle
@@ -51,18 +53,20 @@ class Futures:
         if status not in (0, STARTED):  # by another thread, a moment ago
             raise failure(status)
         self._handle.threaded = True
-        self._tell_loops(self._move)
+        self._schedule_on_loops(self._move)
 
     def close(self):
         self._handle = None
-        self._tell_loops(self._leave)
+        self._schedule_on_loops(self._leave)
 
     # ---- loops ----
 
-    def _tell_loops(self, function):
-        """A child of fork() has nothing to say to the loops of its parent."""
-        for loop in list(self._descriptors) if os.getpid() == self._process else ():
-            tell(loop, function, loop)
+    def _schedule_on_loops(self, function):
+        """A child of fork() must not touch the loops of its parent."""
+        if os.getpid() != self._process:
+            return
+        for loop in list(self._descriptors):
+            schedule(loop, function, loop)
 
     def _watch(self, loop):
         for other in [other for other in list(self._descriptors) if other.is_closed()]:
@@ -109,17 +113,14 @@ class Futures:
                 pass
 
     def _take(self, loop, items):
-        n = (
-            max(0, lib.quick.take(self._handle.node, lib.RESULTS, items, ITEMS_MAX, 0))
-            if self._handle
-            else 0
-        )
+        if not self._handle:
+            return 0
+        n = max(0, lib.quick.take(self._handle.node, lib.RESULTS, items, ITEMS_MAX, 0))
         for kind, status, number, data in ITEM.iter_unpack(memoryview(items)[: n * ITEM.size]):
             result = error = None
             try:
-                result = result_of(
-                    status, data, take_receipt if kind == lib.RECEIPT else take_applied
-                )
+                take = take_receipt if kind == lib.RECEIPT else take_applied
+                result = result_of(status, data, take)
                 if result is None:  # another one follows
                     continue
             except Error as failed:
@@ -128,11 +129,11 @@ class Futures:
             if future.get_loop() is loop:
                 settle(future, result, error)
             else:
-                tell(future.get_loop(), settle, future, result, error)
+                schedule(future.get_loop(), settle, future, result, error)
         return n
 
 
-def tell(loop, function, *arguments):
+def schedule(loop, function, *arguments):
     try:
         loop.call_soon_threadsafe(function, *arguments)
     except RuntimeError:  # it is closed, and nobody waits there

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
-"""The state behind the ordered log at a replica in Python. Its methods run in threads of the library that may block."""
+"""The state behind the replicated log at a replica in Python. Its methods run in threads of the
+library that may block."""
 
 from __future__ import annotations
 
@@ -33,20 +34,21 @@ class Entry(typing.NamedTuple):
 
 
 class State(typing.Protocol):
-    """What a program replicates. All replicas apply the same entries in the same order, one at a time, so the same state
-    and entry must give the same result everywhere: no clock, no random numbers, nothing that can fail at one replica
-    alone. A program may also have `answer(question: bytes)`, for read(), which returns what `apply` may return.
-    """
+    """What a program replicates. All replicas apply the same entries in the same order, one at a
+    time, so the same state and entry must give the same result everywhere: no clock, no random
+    numbers, nothing that can fail at one replica alone. A program may also have `answer(query:
+    bytes)`, for read(), which returns what `apply` may return."""
 
     def apply(self, entry: Entry) -> bytes | str | None:
-        """Change the state. The result is the reply to append(); `raise Refused(...)` refuses the entry."""
+        """Change the state. The result is the reply to append(); `raise Refused(...)` refuses the
+        entry."""
 
     def save(self) -> bytes | typing.Callable[[typing.BinaryIO], object]:
-        """Return the state as it is now, in order with `apply`. Of a large state return a copy's function instead: it gets
-        a file, and writes beside `apply`."""
+        """Return a snapshot of the state; never concurrent with `apply`. For a large state, return
+        a function that writes a copy to the file it is given, concurrently with `apply`."""
 
     def load(self, file: typing.BinaryIO) -> None:
-        """Replace the whole state by a saved one."""
+        """Replace the whole state by a snapshot."""
 
 
 class File(io.RawIOBase):
@@ -60,7 +62,8 @@ class File(io.RawIOBase):
 
     def __init__(self, file, writes):
         super().__init__()
-        self._file, self._writes = file, writes
+        self._file = file
+        self._writes = writes
         self.written = 0
 
     def readable(self):
@@ -70,8 +73,8 @@ class File(io.RawIOBase):
         return self._writes
 
     def readinto(self, buffer):
-        room = (ctypes.c_char * len(buffer)).from_buffer(buffer)
-        n = File._read(room, 1, len(buffer), self._file)
+        target = (ctypes.c_char * len(buffer)).from_buffer(buffer)
+        n = File._read(target, 1, len(buffer), self._file)
         if File._has_failed(ctypes.c_void_p(self._file)):
             raise OSError("the state cannot be read")
         return n
@@ -85,7 +88,8 @@ class File(io.RawIOBase):
 
 
 class Log:
-    """The callbacks of struct zmqnet_raft_options. None of them ends the log but a failed `load`."""
+    """The callbacks of struct zmqnet_raft_options. None of them ends the log but a failed
+    `load`."""
 
     def __init__(self, state: State, folder: str | os.PathLike):
         if isinstance(state, type):
@@ -93,13 +97,17 @@ class Log:
         for name in "apply", "save", "load", "answer":
             if inspect.iscoroutinefunction(getattr(state, name, None)):
                 raise TypeError(
-                    f"`{name}` of the state is async, and the log awaits nothing: make it a plain method"
+                    f"`{name}` of the state is async, and the log awaits nothing: "
+                    "make it a plain method"
                 )
         for name in "apply", "save", "load":
             if not callable(getattr(state, name, None)):
                 raise TypeError(f"the state, {type(state).__name__}, has no method `{name}`")
-        self._state, self._saved, self._reply = state, b"", b""
-        self._used, self.ended = False, ""  # ended: why
+        self._state = state
+        self._snapshot = b""
+        self._reply = b""
+        self._used = False
+        self.ended = ""  # why the log has stopped
         self.options = lib.LogOptions(
             folder=os.fsencode(folder),
             clients=CHANNEL,
@@ -107,14 +115,15 @@ class Log:
             save_begin=lib.BEGIN(self._begin),
             save=lib.FILE(self._save),
             load=lib.FILE(self._load),
-            trouble=lib.TROUBLE(self._trouble),
+            trouble=lib.ON_EVENT(self._on_event),
             answer=lib.ANSWER(self._answer),
         )
 
     def check_unused(self):
         if self._used or id(self._state) in used:
             raise Error(
-                "the state has been used, and would get its entries twice: make a new Replica with a new state"
+                "the state has been used, and would get its entries twice: "
+                "make a new Replica with a new state"
             )
 
     def mark_used(self):
@@ -122,9 +131,9 @@ class Log:
         with contextlib.suppress(TypeError):  # a class with __slots__ has no weak references
             used[id(self._state)] = self._state
 
-    def answer(self, question):
+    def answer(self, query):
         """The code and the reply."""
-        return self._run("answer", question)
+        return self._run("answer", query)
 
     def _run(self, name, argument):
         this_thread.is_of_log = True
@@ -155,16 +164,18 @@ class Log:
             )
         return self._give((code, result), reply, reply_bytes)
 
-    def _answer(self, question, reply, reply_bytes, _arg):
-        q = question.contents
+    def _answer(self, query, reply, reply_bytes, _arg):
+        q = query.contents
         return self._give(self.answer(lib.memory(q.body, q.body_bytes)), reply, reply_bytes)
 
     def _begin(self, _arg):
-        return self._try("save", self._copy)
+        return self._try("save", self._take_snapshot)
 
-    def _copy(self):
-        saved = self._state.save()
-        self._saved = saved if callable(saved) else to_bytes(saved, "the result of `save`")
+    def _take_snapshot(self):
+        snapshot = self._state.save()
+        self._snapshot = (
+            snapshot if callable(snapshot) else to_bytes(snapshot, "the result of `save`")
+        )
 
     def _save(self, file, _arg):
         return self._try("save", self._write, file)
@@ -172,22 +183,21 @@ class Log:
     def _write(self, file):
         raw = File(file, writes=True)
         with io.BufferedWriter(raw) as out:
-            result = self._saved(out) if callable(self._saved) else out.write(self._saved)
-        if not raw.written and result not in (
-            None,
-            0,
-        ):  # the log would delete its entries for an empty snapshot
+            result = self._snapshot(out) if callable(self._snapshot) else out.write(self._snapshot)
+        # An empty snapshot would lose the state at the next compaction.
+        if not raw.written and result not in (None, 0):
             raise TypeError(
-                "the function that `save` returned has written nothing: it has to write the state to its file"
+                "the function that `save` returned has written nothing: "
+                "it has to write the state to its file"
             )
-        self._saved = b""
+        self._snapshot = b""
 
     def _load(self, file, _arg):
         return self._try("load", self._read, file)
 
     def _read(self, file):
-        with io.BufferedReader(File(file, writes=False)) as saved:
-            if inspect.isawaitable(self._state.load(saved)):
+        with io.BufferedReader(File(file, writes=False)) as snapshot:
+            if inspect.isawaitable(self._state.load(snapshot)):
                 raise TypeError("`load` has to be done when it returns: the log awaits nothing")
 
     @staticmethod
@@ -200,7 +210,7 @@ class Log:
             logger.exception("`%s` has failed", name)
             return -1
 
-    def _trouble(self, diag, stopped, _arg):
+    def _on_event(self, diag, stopped, _arg):
         text = diag.contents.text.decode()
         if stopped:
             self.ended = text

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
-"""Clients and replicas. The library has a thread of its own for each, which never waits for Python."""
+"""Clients and replicas. The library has a thread of its own for each, which never waits for
+Python."""
 
 from __future__ import annotations
 
@@ -17,7 +18,7 @@ import typing
 import weakref
 
 from . import _library as lib
-from .futures import ITEMS_MAX, Futures, tell
+from .futures import ITEMS_MAX, Futures, schedule
 from .log import CHANNEL, Log, State, this_thread
 from .results import (
     CLOSED,
@@ -28,7 +29,7 @@ from .results import (
     checked,
     failure,
     refusal_of,
-    repeated,
+    retry_of,
     result_of,
     take_applied,
     take_receipt,
@@ -48,13 +49,17 @@ running = weakref.WeakSet()  # replicas
 
 
 class Handle:
-    """The library's node. It is closed with the last reference, so never under a call of another thread. Where an exception
-    may be raised, no variable refers to a handle: the traceback would keep the port of a replica.
-    """
+    """The library's node. It is closed with the last reference, so never under a call of another
+    thread. Where an exception may be raised, no variable refers to a handle: the traceback would
+    keep the port of a replica."""
 
     def __init__(self, peers, name=None, via=None, key=None, log=None, http=None, http_token=None):
-        self.node, self.raft, self.http = ctypes.c_void_p(), ctypes.c_void_p(), ctypes.c_void_p()
-        self._callbacks, self._process, self.threaded = log, os.getpid(), False
+        self.node = ctypes.c_void_p()
+        self.raft = ctypes.c_void_p()
+        self.http = ctypes.c_void_p()
+        self._callbacks = log
+        self._process = os.getpid()
+        self.threaded = False
         try:
             self._open(peers, name, via, key, log, http, http_token)
         except BaseException:
@@ -63,7 +68,8 @@ class Handle:
 
     def _open(self, peers, name, via, key, log, http, http_token):
         self._path = ctypes.create_string_buffer(os.fsencode(peers))
-        diag, file = lib.Diag(), ctypes.c_void_p()
+        diag = lib.Diag()
+        file = ctypes.c_void_p()
         options = lib.Options(
             name=name and name.encode(),
             via=via and via.encode(),
@@ -74,7 +80,8 @@ class Handle:
         if not key:
             beside = pathlib.Path(peers).parent / "keys" / f"{name or 'client'}.key"
             options.key = os.fsencode(beside) if beside.exists() else None
-            options.on_reload, options.reload_arg = lib.read_again, ctypes.addressof(self._path)
+            options.on_reload = lib.read_again
+            options.reload_arg = ctypes.addressof(self._path)
         status = lib.blocking.peers_load(self._path, file, diag, 1, None)
         if status == 0:
             status = lib.blocking.open(self.node, file, options, diag)
@@ -101,14 +108,12 @@ class Handle:
         """The function, and its first arguments."""
         if not self.raft:
             return lib.quick.raft_submit_async, self.node, CHANNEL, again
-        return (
-            (lib.quick.raft_append_again, self.raft, again)
-            if again
-            else (lib.quick.raft_append_async, self.raft)
-        )
+        if again:
+            return lib.quick.raft_append_again, self.raft, again
+        return lib.quick.raft_append_async, self.raft
 
-    def read(self, look, timeout_ms):
-        return lib.blocking.raft_read(self.raft, look, None, timeout_ms)
+    def read(self, on_read, timeout_ms):
+        return lib.blocking.raft_read(self.raft, on_read, None, timeout_ms)
 
     def show(self, name, text, value):
         return lib.http().http_number(self.http, name, text, value) if self.http else 0
@@ -142,7 +147,7 @@ def to_ms(seconds):
 
 
 @functools.lru_cache(64)
-def how(timeout, quorum, idempotent, wait_all):
+def call_options(timeout, quorum, idempotent, wait_all):
     if quorum not in QUORUMS and not (isinstance(quorum, int) and 0 < quorum < 1 << 31):
         raise ValueError(
             f'`quorum` has to be "all", "majority" or a number of replicas, not {quorum!r}'
@@ -156,9 +161,9 @@ def how(timeout, quorum, idempotent, wait_all):
 
 
 class Calls:
-    """What clients and replicas can ask. Any thread may call. A call returns what became of the message, or raises an
-    Error that has it. The functions with _async begin at once, and return a future of the running event loop.
-    """
+    """What clients and replicas can ask. Any thread may call. A call returns what became of the
+    message, or raises an Error that has it. The functions with _async begin at once, and return a
+    future of the running event loop."""
 
     _handle: Handle | None = None
     _why_closed = "it is closed, or not started"
@@ -181,7 +186,7 @@ class Calls:
 
         quorum      how many have to ack: "all", "majority" or a number.
         idempotent  a second run does no harm, so a replica that was restarted may be asked again.
-        wait_all    only at a replica: wait for the last outcome everywhere, though the quorum is reached earlier.
+        wait_all    only at a replica: wait for every outcome, even after the quorum is reached.
         """
         return self._ask(
             lib.blocking.broadcast, *self._call(message, quorum, idempotent, wait_all, timeout)
@@ -225,17 +230,19 @@ class Calls:
     def append(
         self, entry: Body, *, again: Error | None = None, timeout: float | None = None
     ) -> Applied:
-        """Append an entry to the ordered log: when this returns, a majority has it on disk, and a replica has applied it.
+        """Append an entry to the replicated log: when this returns, a majority has it on disk, and
+        a replica has applied it.
 
-        again  the Unknown that the same append has raised: the entry keeps its id, and is applied once.
+        again  the Unknown that the same append has raised: the entry keeps its id, and is
+               applied once.
         """
         self._check_log()
-        if (
-            again
-        ):  # the library repeats only without blocking, and this thread may have an event loop already
+        if again:
+            # The library has no blocking retry, and this thread may have an event loop already.
             with concurrent.futures.ThreadPoolExecutor(1) as other:
                 return other.submit(asyncio.run, self._again(entry, again, timeout)).result()
-        body, applied = to_bytes(entry, "the entry"), ctypes.c_void_p()
+        body = to_bytes(entry, "the entry")
+        applied = ctypes.c_void_p()
         status = self._block().append(body, len(body), self._ms(timeout), applied)
         return result_of(status, applied, take_applied)
 
@@ -243,7 +250,8 @@ class Calls:
         self, entry: Body, *, again: Error | None = None, timeout: float | None = None
     ) -> asyncio.Future[Applied]:
         self._check_log()
-        body, first = to_bytes(entry, "the entry"), again and repeated(again)
+        body = to_bytes(entry, "the entry")
+        first = again and retry_of(again)
         return self._futures.begin(
             *self._use().append_async(first), body, len(body), self._ms(timeout)
         )
@@ -251,7 +259,7 @@ class Calls:
     async def _again(self, entry, again, timeout):
         return await self.append_async(entry, again=again, timeout=timeout)
 
-    # ---- how ----
+    # ---- helpers ----
 
     def _check_log(self):
         """Raise why there is no log to ask; a client asks that of others."""
@@ -259,10 +267,11 @@ class Calls:
     def _call(self, message, quorum, idempotent, wait_all, timeout):
         if wait_all and isinstance(self, Client):
             raise TypeError(
-                "`wait_all` is for replicas: a client gets the outcomes that are known when the quorum is reached"
+                "`wait_all` is for replicas: a client gets the outcomes that are known "
+                "when the quorum is reached"
             )
         body = to_bytes(message, "the message")
-        return body, len(body), how(timeout or self._timeout, quorum, idempotent, wait_all)
+        return body, len(body), call_options(timeout or self._timeout, quorum, idempotent, wait_all)
 
     def _ms(self, timeout):
         return to_ms(timeout or self._timeout)
@@ -295,11 +304,12 @@ class Client(Calls):
 
     peers    the path of a peers file
     via      the only replica to ask; None: any
-    key      the file with the client's key, in a mesh with keys; None: keys/client.key beside the peers file
+    key      the file with the client's key, in a mesh with keys; None: keys/client.key beside
+             the peers file
     timeout  seconds that a call may take
 
-    Any number of threads and event loops may share a client, and a child of fork() may go on with it.
-    """
+    Any number of threads and event loops may share a client, and a child of fork() may go on with
+    it."""
 
     def __init__(
         self,
@@ -313,8 +323,10 @@ class Client(Calls):
         self._futures = Futures(self._handle)
 
     def read(self, question: Body, *, timeout: float | None = None) -> Applied:
-        """Ask the state behind the ordered log, which has every entry that was acknowledged before."""
-        body, applied = to_bytes(question, "the question"), ctypes.c_void_p()
+        """Ask the state behind the replicated log, which has every entry that was acknowledged
+        before."""
+        body = to_bytes(question, "the question")
+        applied = ctypes.c_void_p()
         status = self._block().ask(
             lib.blocking.raft_ask, CHANNEL, body, len(body), self._ms(timeout), applied
         )
@@ -360,12 +372,13 @@ class Replica(Calls):
         with replica:
             replica.send("hello")
 
-    state, folder  of an ordered log: see State
-    http           "localhost:8080": the page, health, metrics and the rest of docs/http.md, at this address. Needs
-                   libzmqnet-http.so.0
+    state, folder  of a replicated log: see State
+    http           "localhost:8080": the page, health, metrics and the rest of docs/http.md, at
+                   this address. Needs libzmqnet-http.so.0
     http_token     the file with the token that requests need
-    The others are those of a Client. Without `key`, the replica uses keys/NAME.key beside the peers file, and `zmqnet reload`
-    has it read both again."""
+
+    The others are those of a Client. Without `key`, the replica uses keys/NAME.key beside the peers
+    file, and `zmqnet reload` has it read both again."""
 
     def __init__(
         self,
@@ -385,12 +398,14 @@ class Replica(Calls):
         self._log = Log(state, folder or f"{name}.log") if state is not None else None
         self._deliver: Handler = lambda message: None
         self._thread = self._handler_loop = self._inherited = None
-        self._tasks, self._stopping = set(), threading.RLock()  # the runs of an async handler
+        self._tasks = set()  # the runs of an async handler
+        self._stopping = threading.RLock()
 
     def handler(self, function: Handler) -> Handler:
-        """The decorated function gets each message. Its result, bytes, str or None, is the answer; `raise Refused(...)`
-        refuses the message. A function runs in a thread of its own, one message after the other, and may block; an
-        `async` function runs in the event loop that has started the replica."""
+        """The decorated function gets each message. Its result, bytes, str or None, is the answer;
+        `raise Refused(...)` refuses the message. A function runs in a thread of its own, one
+        message after the other, and may block; an `async` function runs in the event loop that has
+        started the replica."""
         self._deliver = function
         return function
 
@@ -413,32 +428,34 @@ class Replica(Calls):
         atexit.register(self.stop)
 
     def stop(self) -> None:
-        """Finish what is open, within a second, and end. A handler that runs is waited for; an async one is cancelled.
-        In a plain handler or a method of the state, this only begins the end."""
+        """Finish what is open, within a second, and end. A handler that runs is waited for; an
+        async one is cancelled. In a plain handler or a method of the state, this only begins the
+        end."""
         if self._inherited:
             self._inherited.close()
         elif threading.current_thread() is self._thread or hasattr(this_thread, "is_of_log"):
-            threading.Thread(
-                target=self.stop, daemon=False
-            ).start()  # a thread cannot wait for its own end
+            # A thread cannot join itself.
+            threading.Thread(target=self.stop, daemon=False).start()
         else:
             with self._stopping:
                 self._stop(GRACE_MS)
                 if self._thread:
                     self._thread.join()
                 if self._handler_loop:
-                    tell(self._handler_loop, self._cancel)
+                    schedule(self._handler_loop, self._cancel)
                 running.discard(self)
                 atexit.unregister(self.stop)
 
     close = stop
 
     def read(self, question: Body, *, timeout: float | None = None) -> Applied:
-        """Ask the state of this replica, when it has every entry that was acknowledged anywhere before."""
+        """Ask the state of this replica, when it has every entry that was acknowledged anywhere
+        before."""
         self._check_log()
-        body, answers = to_bytes(question, "the question"), []
-        look = lib.LOOK(lambda _: answers.append(self._log.answer(body)))
-        status = self._use().read(look, self._ms(timeout))
+        body = to_bytes(question, "the question")
+        answers = []
+        on_read = lib.ON_READ(lambda _: answers.append(self._log.answer(body)))
+        status = self._use().read(on_read, self._ms(timeout))
         if status != 0:
             raise failure(status)
         ((code, reply),) = answers
@@ -452,8 +469,8 @@ class Replica(Calls):
         )
 
     def number(self, name: str, value: float, help: str = "") -> None:
-        """Show a number of the program on the page and in /metrics. `name`: as for Prometheus, with "_total" at its end if the
-        number only grows."""
+        """Show a number of the program on the page and in /metrics. `name`: as for Prometheus, with
+        "_total" at its end if the number only grows."""
         status = self._use().show(name.encode(), help.encode(), value)
         if status != 0:
             raise failure(status)
@@ -481,31 +498,32 @@ class Replica(Calls):
     def _after_fork(self):
         """The child has none of the threads, so a call would wait for ever."""
         self._inherited, self._handle = self._handle or self._inherited, None
-        self._stopping, self._tasks, self._handler_loop = threading.RLock(), set(), None
+        self._stopping = threading.RLock()
+        self._tasks = set()
+        self._handler_loop = None
         self._why_closed = "a replica does not work in a child of fork(): use a Client there"
 
     def _check_log(self):
         if not self._log:
-            raise Error("this replica has no ordered log: give it state=")
+            raise Error("this replica has no replicated log: give it state=")
         if self._log.ended:
-            raise Error(f"the ordered log has ended: {self._log.ended}")
+            raise Error(f"the replicated log has ended: {self._log.ended}")
 
     # ---- being asked ----
 
     def _serve(self, handle):
         items = (lib.Item * ITEMS_MAX)()
-        while (
-            handle.node
-            and (n := lib.blocking.take(handle.node, lib.MESSAGES, items, ITEMS_MAX, -1)) >= 0
-        ):
+        while handle.node:
+            n = lib.blocking.take(handle.node, lib.MESSAGES, items, ITEMS_MAX, -1)
+            if n < 0:
+                break
             for item in items[:n]:
                 if item.kind == lib.RECORD:
                     logger.log(10 * (item.status + 1), "%s", ctypes.string_at(item.data).decode())
                 else:
                     m = lib.Message.from_address(item.data)
-                    self._run(
-                        handle, m.token, Message(m.from_.decode(), lib.memory(m.body, m.body_bytes))
-                    )
+                    message = Message(m.from_.decode(), lib.memory(m.body, m.body_bytes))
+                    self._run(handle, m.token, message)
                 lib.free(item.data)
 
     def _run(self, handle, token, message):
@@ -525,33 +543,31 @@ class Replica(Calls):
         task.add_done_callback(self._tasks.discard)
 
     async def _run_async(self, weak_handle, token, message):
-        """The reference is weak, so that a task does not keep the port of a replica that has stopped."""
+        """The reference is weak, so that a task does not keep the port of a replica that has
+        stopped."""
         try:
             result = await self._deliver(message)
             answer(weak_handle(), token, result)
         except (Exception, asyncio.CancelledError) as error:
-            if self._handle or not isinstance(
-                error, asyncio.CancelledError
-            ):  # else stop() has cancelled it
+            cancelled_by_stop = not self._handle and isinstance(error, asyncio.CancelledError)
+            if not cancelled_by_stop:
                 refuse(weak_handle(), token, error)
 
 
 os.register_at_fork(after_in_child=lambda: [replica._after_fork() for replica in running])
 
 
-def give(handle, token, code, reply):
+def send_answer(handle, token, code, reply):
     """After the end the sender has its outcome already, and the answer is dropped."""
-    status = (
-        lib.quick.answer(handle.node, token, code, reply, len(reply))
-        if handle and handle.node
-        else CLOSED
-    )
+    if not handle or not handle.node:
+        return 0
+    status = lib.quick.answer(handle.node, token, code, reply, len(reply))
     return 0 if status == CLOSED else status
 
 
 def answer(handle, token, result):
     reply = b"" if result is None else to_bytes(result, "the result of the handler")
-    status = give(handle, token, 0, reply)
+    status = send_answer(handle, token, 0, reply)
     if status != 0:
         raise failure(status)
 
@@ -567,5 +583,5 @@ def refuse(handle, token, error):
     except Exception:  # of the exception's own __str__(), for example
         logger.exception("the handler has raised what cannot be sent")
         code, reply = 1, type(error).__name__.encode()
-    if give(handle, token, code, reply) != 0:
-        give(handle, token, 1, b"")  # for which there is always room
+    if send_answer(handle, token, code, reply) != 0:
+        send_answer(handle, token, 1, b"")  # an answer without a reply always fits

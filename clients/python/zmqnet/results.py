@@ -10,7 +10,12 @@ import typing
 
 from . import _library as lib
 
-INVALID, CLOSED, NO_QUORUM, UNKNOWN, NEVER_SENT, REFUSED = -1, -11, -14, -15, -16, -17
+INVALID = -1
+CLOSED = -11
+NO_QUORUM = -14
+UNKNOWN = -15
+NEVER_SENT = -16
+REFUSED = -17
 CODE_MAX = 65532  # of a refusal
 
 
@@ -41,7 +46,7 @@ class Receipt:
         self._unread = address, memory
 
     def __getattr__(self, name):
-        """Programs look at few of their receipts, so the fields are read at the first look."""
+        """Programs inspect few of their receipts, so the fields are decoded on first access."""
         if name not in Receipt.__annotations__:
             raise AttributeError(name)
         unread = self.__dict__.get("_unread")
@@ -61,7 +66,7 @@ class Receipt:
 
 
 class Applied(typing.NamedTuple):
-    """What became of an entry of the ordered log."""
+    """What became of an entry of the replicated log."""
 
     status: int
     id: str
@@ -75,12 +80,13 @@ class Applied(typing.NamedTuple):
 
 
 class Error(Exception):
-    """A call has failed. `status`: the error of zmqnet.h. `receipt`: what became of the message or entry; None: it never
-    left this program."""
+    """A call has failed. `status`: the error of zmqnet.h. `receipt`: what became of the message or
+    entry; None: it never left this program."""
 
     def __init__(self, text: str, status: int = 0, receipt: Receipt | Applied | None = None):
         super().__init__(text)
-        self.status, self.receipt = status, receipt
+        self.status = status
+        self.receipt = receipt
 
     def __reduce__(self):
         """For pickle, which would give the text to __init__() of Refused as its code."""
@@ -100,8 +106,8 @@ class NeverSent(Error):
 
 
 class Refused(Error):
-    """A handler raises this to refuse a message, or `apply` an entry, and the caller gets it with the same code, 1 to
-    65532, and text."""
+    """A handler raises this to refuse a message, or `apply` an entry, and the caller gets it with
+    the same code, 1 to 65532, and text."""
 
     def __init__(self, code: int = 1, text: object = "", receipt: Receipt | Applied | None = None):
         if not isinstance(code, int):
@@ -112,14 +118,15 @@ class Refused(Error):
             raise ValueError(f"the code of a refusal is 1 to {CODE_MAX}, not {code}")
         text = str(text)
         super().__init__(text or f"refused with code {code}", REFUSED, receipt)
-        self.code, self.text = code, text
+        self.code = code
+        self.text = text
 
 
 ERRORS = {NO_QUORUM: NoQuorum, UNKNOWN: Unknown, NEVER_SENT: NeverSent}
-OF_LOG = {  # what an error means for an entry or a question
-    NO_QUORUM: "the ordered log has no leader",
+OF_LOG = {  # what an error means for an entry or a query
+    NO_QUORUM: "the replicated log has no leader",
     NEVER_SENT: "never sent: no replica was reached; `zmqnet status` shows why",
-    REFUSED: "the replicas keep no ordered log, or answer no questions about its state",
+    REFUSED: "the replicas keep no replicated log, or answer no queries about its state",
 }
 
 
@@ -136,7 +143,8 @@ def to_bytes(value, what):
 
 
 def refusal_of(refused):
-    """The code and the reply. Checked again: a subclass may have set them, or the library, which has more codes."""
+    """The code and the reply. Checked again: a subclass may have set them, or the library, which
+    has more codes."""
     valid = Refused(refused.code, refused.text)
     return valid.code, valid.text.encode(errors="replace")
 
@@ -153,10 +161,10 @@ def failure(status, result=None):
             text += ": `quorum` can be at most the number of replicas in the peers file"
         elif status == NEVER_SENT and not result.via:
             text += f": {result.why}; `zmqnet status` shows why"
-        else:
-            text += "".join(f"; {d.name}: {d.why or d.outcome}" for d in failed) or (
-                result.why and f"; {result.why}"
-            )
+        elif failed:
+            text += "".join(f"; {d.name}: {d.why or d.outcome}" for d in failed)
+        elif result.why:
+            text += f"; {result.why}"
     else:
         text = OF_LOG.get(status, text)
     return ERRORS.get(status, Error)(text, status, result)
@@ -180,7 +188,8 @@ def take_receipt(address):
 
 
 def read_receipt(address, memory):
-    """The fields of a Receipt. `memory` is a copy of what was at the address, where its pointers lead."""
+    """The fields of a Receipt. `memory` is a copy of what was at the address, where its pointers
+    lead."""
 
     def text(pointer):
         return memory[pointer - address : memory.index(0, pointer - address)].decode()
@@ -188,7 +197,8 @@ def read_receipt(address, memory):
     def reason(cause):
         return lib.quick.cause_text(cause).decode() if cause else ""
 
-    r, deliveries = lib.Receipt.from_buffer_copy(memory), {}
+    r = lib.Receipt.from_buffer_copy(memory)
+    deliveries = {}
     for d in (lib.Delivery * r.deliveries_n).from_buffer_copy(memory, r.deliveries - address):
         name, begin = text(d.name), (d.reply or address) - address
         deliveries[name] = Delivery(
@@ -203,7 +213,7 @@ def read_receipt(address, memory):
 
 
 def take_applied(address):
-    """As take_receipt(), of an entry or a question. Raises what the result says."""
+    """As take_receipt(), of an entry or a query. Raises what the result says."""
     a = lib.Applied.from_address(address)
     applied = Applied(a.status, id_text(a.id), a.index, a.code, lib.memory(a.reply, a.reply_bytes))
     lib.free(address)
@@ -218,7 +228,7 @@ def checked(applied):
     return applied
 
 
-def repeated(unknown):
+def retry_of(unknown):
     """An append that has raised Unknown, for the library."""
     if not isinstance(getattr(unknown, "receipt", None), Applied):
         raise TypeError("`again` has to be the Unknown that append() has raised")
