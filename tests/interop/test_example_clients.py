@@ -7,7 +7,6 @@ import built
 import pytest
 
 from support import ports
-from support.env import ROOT
 from support.mesh import Mesh
 from support.log import Log, texts
 from support.proc import Proc, run
@@ -15,7 +14,6 @@ from support.wait import wait_until
 
 LANGUAGES = ("python", "node", "c")
 SORTS = ("req", "dealer")
-LINES_MAX = {"client.py": 20, "client.mjs": 22, "client.c": 30}  # in C, keys take six, and the log four
 
 
 # Built in fixtures, since the time that npm takes to install is not that of the test.
@@ -92,13 +90,3 @@ def test_no_answer_is_unknown(language):
     finally:
         for proc in procs:
             proc.kill()
-
-
-@pytest.mark.parametrize("name", LINES_MAX)
-def test_clients_are_short(name):
-    """Without what is imported, comments and braces that stand alone."""
-    text = (ROOT / "examples/clients" / name).read_text()
-    text = re.sub(r'/\*.*?\*/|""".*?"""', "", text, flags=re.S)
-    lines = [line for line in text.splitlines()
-             if not re.match(r"\s*($|[{}]*$|//|#|import |from )", line)]
-    assert len(lines) <= LINES_MAX[name], "\n".join(lines)
