@@ -47,15 +47,15 @@ static void put_members(const struct zn_raft_command *configuration, bool json, 
     if (json)
         zn_json_add(out, "'members':[");
     for (int i = 0; i < members.n; i++) {
-        const char *role = zmqnet_role_name(members.at[i].role);
+        const char *role = zmqnet_role_name(members.members[i].role);
         char name[ZN_NAME_MAX + 1];
-        zn_raft_member_name(&members.at[i], name);
+        zn_raft_member_name(&members.members[i], name);
         if (json) {
             zn_json_add(out, "{'name':%s,'role':%s}", name, role);
             continue;
         }
         zn_text_printf(out, "%s%s", i > 0 ? ", " : "", name);
-        if (members.at[i].role != ZMQNET_ROLE_MEMBER)
+        if (members.members[i].role != ZMQNET_ROLE_MEMBER)
             zn_text_printf(out, " (%s)", role);
     }
     if (json)
