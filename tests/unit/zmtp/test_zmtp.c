@@ -136,7 +136,7 @@ TEST(test_frames)
 }
 
 /* The owner of the connection learns how much capacity the next frame needs, before it has come. */
-TEST(test_backpressure)
+TEST(test_frame_size_is_known_early)
 {
     struct side s;
     struct zn_zmtp_input in = {0};
