@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""zmqnet between regions, on emulated lines: beside plain TCP on the same lines, or beside what a line allows."""
+"""zmqnet between regions, on emulated links: beside plain TCP on the same links, or beside what a link allows."""
 import collections
 import contextlib
 import json
@@ -45,9 +45,9 @@ def _tcp(mesh):
         proc.kill()
 
 
-def _beside_tcp(figure, *load, **line):
+def _beside_tcp(figure, *load, **link):
     """Our figure, as a multiple of that of plain TCP. A failed broadcast spoils all."""
-    with WanMesh(**line) as mesh:
+    with WanMesh(**link) as mesh:
         load = ("-n", "alpha", *load)
         ours = _bench(mesh, *load)
         with _tcp(mesh) as measure:

@@ -49,22 +49,22 @@ def missing(log):
     return None
 
 
-def rate(log, open_, seconds, folder):
-    """Commits per second with this many entries open. The replicas keep their files below `folder`."""
-    with _scratch(folder) as (procs, scratch):
+def rate(log, open_, seconds, directory):
+    """Commits per second with this many entries open. The replicas keep their files below `directory`."""
+    with _scratch(directory) as (procs, scratch):
         return {"rate": START[log](procs, scratch, open_, round(1000 * seconds))["rate"]}
 
 
 @contextlib.contextmanager
-def _scratch(folder):
-    """A list for processes, and a folder for their files: both end with the measurement."""
-    procs, scratch = [], pathlib.Path(tempfile.mkdtemp(dir=folder))
+def _scratch(directory):
+    """A list for processes, and a directory for their files: both are removed after the measurement."""
+    procs, scratch = [], pathlib.Path(tempfile.mkdtemp(dir=directory))
     try:
         yield procs, scratch
     finally:
         for proc in procs:
             proc.kill()
-        # A child that saves a state may write for a moment more.
+        # A child that writes a snapshot may write for a moment more.
         wait_until(lambda: shutil.rmtree(scratch, ignore_errors=True) or not scratch.exists(), START_SECONDS, "no files")
 
 
@@ -78,31 +78,31 @@ def _result(procs, seconds):
     return json.loads(ended.out.text())
 
 
-def broadcast(apply, open_, seconds, folder):
+def broadcast(apply, open_, seconds, directory):
     """The median time of a broadcast of the leader beside so many open entries."""
-    with _scratch(folder) as (procs, scratch):
+    with _scratch(directory) as (procs, scratch):
         return {"broadcast_us": _zmqnet(procs, scratch, open_, round(1000 * seconds), apply, "broadcasts")["broadcast_us"]}
 
 
-def reads(seconds, folder):
+def reads(seconds, directory):
     """How many reads a leader with a lease answers in a second, from a single thread."""
-    with _scratch(folder) as (procs, scratch):
+    with _scratch(directory) as (procs, scratch):
         return _zmqnet(procs, scratch, 64, round(1000 * seconds), load="reads")
 
 
-def hash_share(seconds, folder):
+def hash_share(seconds, directory):
     """What part of a commit is the hash with which replicas compare their states. One is too short to be measured, so
     each entry gets a thousand more."""
     rates = []
     for load in ("load", "hashes"):
-        with _scratch(folder) as (procs, scratch):
+        with _scratch(directory) as (procs, scratch):
             rates.append(_zmqnet(procs, scratch, 64, round(1000 * seconds), load=load)["rate"])
     return {"share": (rates[0] / rates[1] - 1) / HASHES}
 
 
-def several(logs, seconds, folder):
+def several(logs, seconds, directory):
     """Commits per second of 64 clients, who are spread over so many logs on one mesh."""
-    with _scratch(folder) as (procs, scratch):
+    with _scratch(directory) as (procs, scratch):
         program, path = env.BUILD / "bench" / "log_several", _peers(scratch)
         procs += [Proc([program, path, name, scratch / name, logs], extra_env=_library()) for name in NAMES]
         clients = Proc([program, path, 64, round(1000 * seconds), logs], extra_env=_library())
@@ -110,9 +110,9 @@ def several(logs, seconds, folder):
         return _result([clients], seconds)
 
 
-def large(mib, folder):
-    """Pauses of writes while the replicas save a state of this size, and while one of them comes back without its folder."""
-    with _scratch(folder) as (procs, scratch):
+def large(mib, directory):
+    """Pauses of writes while the replicas snapshot a state of this size, and while one of them comes back without its data directory."""
+    with _scratch(directory) as (procs, scratch):
         path = _peers(scratch)
 
         def start(name):

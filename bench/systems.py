@@ -249,11 +249,11 @@ class OtherWork:
         return busy_us - (ended.ru_utime + ended.ru_stime) * 1e6 - sum(map(cpu_us, running))
 
 
-def disk(folder):
-    """The file system below a folder, and the time that it takes to sync 4 KiB."""
-    kind = _run(["findmnt", "-n", "-o", "FSTYPE", "-T", folder]).stdout.strip()
+def disk(directory):
+    """The file system below a directory, and the time that it takes to sync 4 KiB."""
+    kind = _run(["findmnt", "-n", "-o", "FSTYPE", "-T", directory]).stdout.strip()
     times_us = []
-    with tempfile.TemporaryFile(dir=folder) as file:
+    with tempfile.TemporaryFile(dir=directory) as file:
         for _ in range(500):
             begin = time.monotonic()
             os.pwrite(file.fileno(), bytes(4096), 0)
