@@ -99,7 +99,7 @@ tidy: $(BUILD)/build.ninja  ## layers, circles, banned calls, retired names, pla
 	@scripts/bootstrap tidy
 	@scripts/tidy --build $(BUILD)
 
-format:  ## format all C, and the Python and JavaScript of clients/ and examples/
+format:  ## format all C, the web page, and the Python and JavaScript of clients/ and examples/
 	@scripts/bootstrap tidy
 	@scripts/tidy --format
 

@@ -24,7 +24,8 @@ static void read_lines(char *text)
     words[0] = program;
     words_n = 1;
     variables_n = 0;
-    while ((line = strsep(&rest, "\n")) != NULL && words_n <= WORDS_MAX && variables_n < WORDS_MAX) {
+    while ((line = strsep(&rest, "\n")) != NULL && words_n <= WORDS_MAX &&
+           variables_n < WORDS_MAX) {
         if (line[0] == '$')
             variables[variables_n++] = line + 1;
         else
