@@ -22,7 +22,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "api_driver.h"
+#include "api/api_driver.h"
 #include "base/limits.h"
 #include "files.h"
 #include "node/module.h"
@@ -1285,7 +1285,7 @@ static void save_and_end(const char *path)
     struct zn_preallocation plan;
     assert_int_equal(zn_datadir_open(&dir, path, "alpha", &fault), 0);
     assert_int_equal(zn_wal_recover(&wal, &dir, &(struct zn_replay){take_last, &save}, &fault), 0);
-    save.first += save.entries_n;
+    save.first_index += save.entries_n;
     save.entries_n = save.promises_n = 0;
     assert_int_equal(zn_record_encode(&record, &save), 0);
     assert_true(zn_wal_plan_segment(&wal, record.bytes.n, &plan));
