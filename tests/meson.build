@@ -11,9 +11,11 @@ unit_tests = {
   'config': ['peers'],
   'wire': ['wire', 'wire_bad', 'wire_limits'],
   'mesh': ['failure_detector', 'mesh_calls', 'mesh_many', 'mesh_members', 'mesh_rare', 'mesh_rights', 'mesh_serve'],
-  'raft': ['raft_callers', 'raft_frame'],
+  'raft': ['raft_frame'],
+  'cluster': ['plan'],
   'storage': ['storage', 'storage_sweeps'],
-  'ordered': ['ordered', 'plan'],
+  'rsm': ['sessions'],
+  'service': ['replicated_log'],
   'zmtp': ['zmtp'],
   'keys': ['curve'],
   'transport': ['flow', 'transport', 'transport_keys', 'transport_limits', 'transport_zmq'],
@@ -63,7 +65,7 @@ storage_driver = static_library('storage_driver', 'unit/storage/storage_driver.c
   dependencies: cmocka_dep)
 unit_helpers = {
   'storage': declare_dependency(link_with: storage_driver, link_whole: files_lib, link_args: files_args),
-  'ordered': declare_dependency(link_with: api_driver, link_whole: files_lib, link_args: files_args),
+  'service': declare_dependency(link_with: api_driver, link_whole: files_lib, link_args: files_args),
   'api': declare_dependency(link_with: api_driver),
   'format': declare_dependency(link_with: zmqnet_a),
   'http': declare_dependency(link_with: zmqnet_a),
@@ -84,7 +86,7 @@ foreach layer, modules : unit_tests
   foreach module : modules
     program = executable('test_' + module, 'unit/@0@/test_@1@.c'.format(layer, module),
       include_directories: test_inc,
-      link_with: [layers[layer], unit_lib],
+      link_with: [layers.get(layer, layers['rsm']), unit_lib],
       dependencies: [unit_helpers.get(layer, []), cmocka_dep, threads_dep, jansson_dep, allocs_dep])
     test(module, program, suite: ['unit', layer])
   endforeach
@@ -134,7 +136,7 @@ fuzz_targets = {
   'envelope': [[layers['transport']], []],
   'node': [[layers['mesh']], [messages, mesh_check]],
   'options': [[cli_lib], []],
-  'ordered': [[layers['ordered']], []],
+  'raft': [[layers['raft']], []],
   'peers': [[layers['config']], []],
   'receipt': [[format_lib, zmqnet_a], []],
   'storage': [[layers['storage']], []],

@@ -23,7 +23,6 @@
  *   tracker.c        the known replicas, the configuration in effect, quorums
  *   progress.c       a leader's view of one follower
  *   log.c            the in-memory tail of the log
- *   callers.c        client sessions (6.3)
  *   configuration.c  configurations <-> bytes
  *   codec.c          frames and WAL records <-> bytes
  *   frame.c          messages <-> frames, their flat form on the wire

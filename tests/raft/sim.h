@@ -26,7 +26,7 @@
 
 #include "base/rand.h"
 #include "play/play.h"
-#include "raft/callers.h"
+#include "rsm/sessions.h"
 #include "raft/frame.h"
 #include "raft/raft.h"
 #include "zmqnet_test.h"
