@@ -86,7 +86,7 @@ foreach layer, modules : unit_tests
   foreach module : modules
     program = executable('test_' + module, 'unit/@0@/test_@1@.c'.format(layer, module),
       include_directories: test_inc,
-      link_with: [layers.get(layer, layers['rsm']), unit_lib],
+      link_with: [layers[layer], unit_lib],
       dependencies: [unit_helpers.get(layer, []), cmocka_dep, threads_dep, jansson_dep, allocs_dep])
     test(module, program, suite: ['unit', layer])
   endforeach

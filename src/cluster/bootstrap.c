@@ -1,209 +1,252 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * Which log this is, and how a log is formed.
- *
- * A log is known by a random number. The first replica by name forms the log when all other replicas have reported new
- * folders: its first entry is the list of all. The others join when they hear of the log from a replica that has them in the
- * list. A new folder joins later when a majority remembers the same log. With fewer, as in a log that grows, it waits until
- * a leader must have noticed that it has lost its followers.
- *
- * A log that begins with a backup is formed in the same way, when all replicas have the same copy on their disks. So
- * nobody votes without the copy, and members of the old log are members of another log.
- */
+#include "cluster/bootstrap.h"
+
+#include <assert.h>
+#include <stdlib.h>
 #include <string.h>
 
-#include "rsm/group.h"
-#include "os/entropy.h"
+#include "cluster/contact.h"
 
-/* ---- the beginning of core ---- */
+#define DISCOVER_INTERVAL_US (100 * ZN_MS)
+#define CHECK_QUORUM_WAIT_US (2 * ZN_RAFT_ELECTION_US)
 
-static void form(struct zn_job *job)
+void zn_bootstrap_init(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                       const struct zn_bootstrap_identity *own, bool may_found)
 {
-    struct zmqnet_raft *r = job->raft;
-    job->rc = zn_recover_core(r, &job->fault);
-    if (job->rc == 0)
-        job->rc = zn_datadir_set_origin(&r->dir, &r->origin, &job->fault);
+    assert(own->storage_id != 0);
+    bootstrap->own = *own;
+    bootstrap->state = own->log_id != 0 ? ZN_BOOTSTRAP_DONE : ZN_BOOTSTRAP_DISCOVERING;
+    bootstrap->replicas[roster->self] = (struct zn_discovered){
+        .storage_id = may_found ? own->storage_id : 0,
+        .backup_id = own->backup_id,
+    };
 }
 
-static void formed(struct zn_job *job)
+/* ---- Discover ---- */
+
+bool zn_bootstrap_is_discover_due(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                                  bool is_unlisted, uint64_t now_us)
 {
-    struct zmqnet_raft *r = job->raft;
-    struct zn_forming *f = &r->forming;
-    f->goes_on = false;
-    if (job->rc != 0) { /* if the disk is full or fails, the next answer of the others begins anew */
-        if (job->rc != ZMQNET_ESYSTEM || !f->has_failed)
-            zn_ordered_fault(r, job->rc == ZMQNET_ESYSTEM ? ZN_GOES_ON : ZN_STOPS, &job->fault,
-                             NULL);
-        f->has_failed = true;
-        zn_raft_close(&r->recovery.core);
-    } else {
-        r->log_id = r->origin.log_id;
-        zn_recover_adopt(r);
-        (void)zn_raft_read_index(r->core, r->now_us); /* for the reads that wait */
-        if (r->origin.members || r->founds)
-            zn_ordered_say(r, ZN_GOES_ON, ZMQNET_ESTATE,
-                           r->origin.backup_id != 0
-                               ? "a new log begins with the state of the copy"
-                               : "a new log begins, since the folders of all replicas are new");
-        else
-            zn_ordered_say(r, ZN_GOES_ON, ZMQNET_ECONFIG,
-                           "the folder is new, and the others have a log: they send it, and until "
-                           "then this replica neither votes nor counts");
+    if (now_us < bootstrap->next_discover_us || zn_roster_self(roster)->wanted == ZMQNET_ROLE_NONE)
+        return false;
+    if (bootstrap->state == ZN_BOOTSTRAP_DONE) {
+        bootstrap->next_discover_us = now_us + ZN_RAFT_ELECTION_US;
+        return is_unlisted;
     }
+    bootstrap->next_discover_us = now_us + DISCOVER_INTERVAL_US;
+    if (bootstrap->first_discover_us == 0)
+        bootstrap->first_discover_us = now_us;
+    return true;
 }
 
-/* Notes on disk which log this is, and begins to take part. log_id 0: forms a new log. */
-static void begin(struct zmqnet_raft *r, uint64_t log_id)
+struct zn_discover_response zn_bootstrap_respond(const struct zn_bootstrap *bootstrap,
+                                                 const struct zn_roster *roster,
+                                                 const struct zn_raft_status *raft,
+                                                 const struct zn_discover *request)
 {
-    struct zn_origin *f = &r->origin;
-    f->log_id = log_id != 0 ? log_id : zn_rand_incarnation();
-    zn_raft_command_drop(&f->members);
-    f->members = log_id != 0 ? NULL : zn_ordered_first_list(r);
-    if (log_id == 0 && !f->members) {
-        zn_ordered_say(r, ZN_STOPS, ZMQNET_ENOMEM, "out of memory: start the replica again");
-        return;
-    }
-    r->forming.goes_on = true;
-    zn_worker_put(&r->files, &r->forming.job, r, form, formed);
+    struct zn_discover_response response = {
+        .asker_id = request->member_id,
+        .storage_id = bootstrap->replicas[roster->self].storage_id,
+        .backup_id = bootstrap->own.backup_id,
+        .admission = ZN_ADMISSION_NONE,
+    };
+    bool is_first_configuration = raft->configuration_index == bootstrap->own.backup_index + 1;
+    if (is_first_configuration &&
+        zn_raft_configuration_has(raft->configuration, request->member_id))
+        response.admission = ZN_ADMISSION_AS_FOUNDER;
+    else if (raft->leader_id != 0)
+        response.admission = ZN_ADMISSION_BY_LEADER;
+    return response;
 }
 
-/* ---- which folders ---- */
+/* ---- founding: rule 1 ---- */
 
-void zn_ordered_ask(struct zmqnet_raft *r, int to)
+static bool may_found(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
 {
-    uint64_t number = r->core ? zn_ordered_state(r).member_id : r->storage_id;
-    for (int i = 0; i < r->n; i++)
-        if (i != r->self && (to < 0 || to == i))
-            zn_ordered_send(r, i, ZN_ORDERED_ASK, &number, 1);
-}
-
-void zn_ordered_tell(struct zmqnet_raft *r, int to, uint64_t asked)
-{
-    struct zn_raft_status s = zn_ordered_state(r);
-    bool begins = s.configuration_index == r->origin.backup_index + 1 && zn_raft_configuration_has(s.configuration, asked);
-    const uint64_t numbers[] = {asked, r->peers[r->self].folder, r->origin.backup_id,
-                                begins          ? ZN_JOINS_AS_FOUNDER
-                                : s.leader_id != 0 ? ZN_JOINS_BY_LEADER
-                                                : ZN_JOINS_NOT};
-    zn_ordered_send(r, to, ZN_ORDERED_TELL, numbers, 4);
-}
-
-/* Only a majority knows what was committed. */
-static bool majority_remembers(const struct zmqnet_raft *r, uint64_t log_id)
-{
-    int n = 0, members = 0;
-    for (int i = 0; i < r->n; i++) {
-        bool is_member = zn_raft_is_voter(r->peers[i].wanted);
-        members += is_member;
-        n += is_member && r->peers[i].log_id == log_id;
-    }
-    return n > members / 2;
-}
-
-/* All folders are new, and have the same copy of an earlier state, or none. The first member begins. */
-static bool may_begin(const struct zmqnet_raft *r)
-{
-    for (int i = 0; i < r->n; i++) {
-        const struct zn_ordered_peer *p = &r->peers[i];
-        bool is_first =
-            p->wanted != ZMQNET_ROLE_MEMBER || strcmp(r->peers[r->self].name, p->name) <= 0;
-        if (p->wanted != ZMQNET_ROLE_NONE &&
-            (p->folder == 0 || p->log_id != 0 || p->copy != r->origin.backup_id || !is_first))
+    const struct zn_replica *self = zn_roster_self(roster);
+    if (self->wanted != ZMQNET_ROLE_MEMBER)
+        return false;
+    for (int slot = 0; slot < roster->n; slot++) {
+        const struct zn_replica *replica = &roster->replicas[slot];
+        const struct zn_discovered *discovered = &bootstrap->replicas[slot];
+        if (replica->wanted == ZMQNET_ROLE_NONE)
+            continue;
+        if (replica->wanted == ZMQNET_ROLE_MEMBER && strcmp(replica->name, self->name) < 0)
+            return false;
+        if (discovered->storage_id == 0 || discovered->log_id != 0)
+            return false;
+        if (discovered->backup_id != bootstrap->own.backup_id)
             return false;
     }
-    return r->peers[r->self].wanted == ZMQNET_ROLE_MEMBER;
+    return true;
 }
 
-void zn_ordered_look_for_log(struct zmqnet_raft *r)
+enum zn_bootstrap_action zn_bootstrap_try_found(struct zn_bootstrap *bootstrap,
+                                                const struct zn_roster *roster)
 {
-    zn_ordered_ask(r, -1);
-    if (!r->forming.goes_on && may_begin(r))
-        begin(r, 0);
+    if (bootstrap->state != ZN_BOOTSTRAP_DISCOVERING || !may_found(bootstrap, roster))
+        return ZN_BOOTSTRAP_WAIT;
+    bootstrap->state = ZN_BOOTSTRAP_PERSISTING;
+    bootstrap->is_founder = true;
+    return ZN_BOOTSTRAP_FOUND;
 }
 
-/* All others have answered, and some remember a log that cannot go on. A log that begins looks like that for a moment. */
-static void report_lost_majority(struct zmqnet_raft *r)
+struct zn_raft_command *zn_bootstrap_first_configuration(const struct zn_bootstrap *bootstrap,
+                                                         const struct zn_roster *roster)
 {
-    bool any = false;
-    for (int i = 0; i < r->n; i++) {
-        if (i != r->self && r->peers[i].wanted != ZMQNET_ROLE_NONE &&
-            (!r->peers[i].heard || r->peers[i].joins != ZN_JOINS_NOT))
-            return;
-        any = any || r->peers[i].log_id != 0;
+    assert(bootstrap->state == ZN_BOOTSTRAP_PERSISTING);
+    char(*contacts)[ZN_CONTACT_MAX] = calloc(ZN_RAFT_MEMBERS_MAX, sizeof *contacts);
+    if (!contacts)
+        return NULL;
+    struct zn_raft_configuration conf = {0};
+    for (int slot = 0; slot < roster->n && conf.n < ZN_RAFT_MEMBERS_MAX; slot++) {
+        if (roster->replicas[slot].wanted == ZMQNET_ROLE_NONE)
+            continue;
+        char *contact = contacts[conf.n];
+        int index = zn_roster_file_index(roster, slot);
+        assert(bootstrap->replicas[slot].storage_id != 0);
+        conf.members[conf.n++] = (struct zn_raft_member){
+            .id = bootstrap->replicas[slot].storage_id,
+            .role = roster->replicas[slot].wanted,
+            .context_bytes = zn_contact_encode(roster->file, index, contact),
+            .context = contact,
+        };
     }
-    if (any)
-        zn_ordered_say(r, ZN_GOES_ON, ZMQNET_ECONFIG,
-                       "the folder is new, and most other replicas have lost theirs, too: start "
-                       "them with the folders that they had, or restore a backup");
+    struct zn_raft_command *encoded = zn_raft_configuration_encode(&conf);
+    free(contacts);
+    return encoded;
 }
 
-void zn_ordered_told(struct zmqnet_raft *r, int from, uint64_t log_id, struct zn_reader in)
+/* ---- joining: rules 2 and 3 ---- */
+
+static bool majority_has_log(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                             uint64_t log_id)
 {
-    struct zn_ordered_peer *p = &r->peers[from];
-    uint64_t n[4], own = r->origin.backup_id;
-    if (!zn_get_all(&in, n, 4) || r->log_id != 0 || r->forming.goes_on ||
-        r->peers[r->self].wanted == ZMQNET_ROLE_NONE || n[0] != r->storage_id)
-        return;
-    uint64_t copy = n[2], how = n[3];
-    p->folder = n[1];
-    bool is_news = !p->heard || p->log_id != log_id || p->copy != copy || p->joins != how;
+    int voters_n = 0;
+    int having_n = 0;
+    for (int slot = 0; slot < roster->n; slot++) {
+        if (!zn_raft_is_voter(roster->replicas[slot].wanted))
+            continue;
+        voters_n++;
+        having_n += bootstrap->replicas[slot].log_id == log_id;
+    }
+    return having_n > voters_n / 2;
+}
+
+static bool may_join(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                     const struct zn_discovered *responder, uint64_t now_us)
+{
+    if (responder->log_id == 0)
+        return false;
+    if (responder->admission == ZN_ADMISSION_AS_FOUNDER)
+        return true;
+    if (majority_has_log(bootstrap, roster, responder->log_id))
+        return true;
+    return responder->admission == ZN_ADMISSION_BY_LEADER &&
+           now_us >= bootstrap->first_discover_us + CHECK_QUORUM_WAIT_US;
+}
+
+bool zn_bootstrap_has_found_log(const struct zn_bootstrap *bootstrap,
+                                const struct zn_roster *roster)
+{
+    for (int slot = 0; slot < roster->n; slot++)
+        if (bootstrap->replicas[slot].log_id != 0)
+            return true;
+    return false;
+}
+
+/* All others have responded, some have a log, and none can admit this replica. A log that is just
+ * being founded looks the same for a moment. */
+static bool is_majority_lost(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
+{
+    for (int slot = 0; slot < roster->n; slot++) {
+        const struct zn_discovered *discovered = &bootstrap->replicas[slot];
+        if (slot == roster->self || roster->replicas[slot].wanted == ZMQNET_ROLE_NONE)
+            continue;
+        if (!discovered->has_responded || discovered->admission != ZN_ADMISSION_NONE)
+            return false;
+    }
+    return zn_bootstrap_has_found_log(bootstrap, roster);
+}
+
+/* Returns whether the response says anything new. */
+static bool record(struct zn_discovered *discovered, uint64_t log_id,
+                   const struct zn_discover_response *response)
+{
+    bool is_news = !discovered->has_responded || discovered->log_id != log_id ||
+                   discovered->backup_id != response->backup_id ||
+                   discovered->admission != response->admission;
+    discovered->has_responded = true;
+    discovered->storage_id = response->storage_id;
+    discovered->log_id = log_id;
+    discovered->backup_id = response->backup_id;
+    discovered->admission = response->admission;
+    return is_news;
+}
+
+enum zn_bootstrap_action
+zn_bootstrap_receive(struct zn_bootstrap *bootstrap, const struct zn_roster *roster, int from,
+                     uint64_t log_id, const struct zn_discover_response *response, uint64_t now_us)
+{
+    assert(0 <= from && from < roster->n && from != roster->self);
+    const struct zn_bootstrap_identity *own = &bootstrap->own;
+    if (bootstrap->state != ZN_BOOTSTRAP_DISCOVERING ||
+        zn_roster_self(roster)->wanted == ZMQNET_ROLE_NONE)
+        return ZN_BOOTSTRAP_WAIT;
+    if (response->asker_id != own->storage_id)
+        return ZN_BOOTSTRAP_WAIT; /* for an earlier data directory */
+
+    struct zn_discovered *responder = &bootstrap->replicas[from];
+    bool is_news = record(responder, log_id, response);
     if (is_news)
-        r->lost_us = r->now_us + 2 * ZN_RAFT_ELECTION_US;
-    p->heard = true;
-    p->joins = how;
-    p->log_id = log_id;
-    bool joins = how == ZN_JOINS_AS_FOUNDER || majority_remembers(r, log_id) ||
-                 (how == ZN_JOINS_BY_LEADER && r->now_us >= r->asked_us + 2 * ZN_RAFT_ELECTION_US);
-    p->copy = copy;
-    if (log_id != 0 && own != 0 && copy != own) {
-        zn_ordered_say(
-            r, ZN_STOPS, ZMQNET_ECONFIG,
-            "another replica still has a log: stop all replicas, keep their directories, "
-            "and start each with a new one and --restore");
-    } else if (log_id != 0 ? joins : may_begin(r)) {
-        r->founds = how == ZN_JOINS_AS_FOUNDER;
-        begin(r, log_id);
-    } else if (is_news && log_id == 0 && copy != own) {
-        zn_ordered_say(r, ZN_GOES_ON, ZMQNET_ECONFIG,
-                       "%s %s: start all replicas with --restore and the same copy", p->name,
-                       own == 0    ? "begins with a copy of the state, and this replica with none"
-                       : copy == 0 ? "begins with no copy of the state"
-                                   : "begins with a different copy of the state");
-    } else if (r->now_us >= r->lost_us) {
-        r->lost_us = UINT64_MAX;
-        report_lost_majority(r);
+        bootstrap->lost_majority_us = now_us + CHECK_QUORUM_WAIT_US;
+
+    bool has_other_backup = responder->backup_id != own->backup_id;
+    if (log_id != 0 && own->backup_id != 0 && has_other_backup)
+        return ZN_BOOTSTRAP_STOP_LOG_EXISTS;
+    if (may_join(bootstrap, roster, responder, now_us)) {
+        bootstrap->state = ZN_BOOTSTRAP_PERSISTING;
+        bootstrap->is_founder = responder->admission == ZN_ADMISSION_AS_FOUNDER;
+        return ZN_BOOTSTRAP_JOIN;
     }
+    if (log_id == 0 && zn_bootstrap_try_found(bootstrap, roster) == ZN_BOOTSTRAP_FOUND)
+        return ZN_BOOTSTRAP_FOUND;
+    if (log_id == 0 && is_news && has_other_backup)
+        return ZN_BOOTSTRAP_REPORT_BACKUP_MISMATCH;
+    if (now_us >= bootstrap->lost_majority_us) {
+        bootstrap->lost_majority_us = UINT64_MAX;
+        if (is_majority_lost(bootstrap, roster))
+            return ZN_BOOTSTRAP_REPORT_LOST_MAJORITY;
+    }
+    return ZN_BOOTSTRAP_WAIT;
+}
+
+void zn_bootstrap_persisted(struct zn_bootstrap *bootstrap, uint64_t log_id)
+{
+    assert(bootstrap->state == ZN_BOOTSTRAP_PERSISTING);
+    assert(bootstrap->own.log_id == 0);
+    bootstrap->own.log_id = log_id;
+    bootstrap->state = log_id != 0 ? ZN_BOOTSTRAP_DONE : ZN_BOOTSTRAP_DISCOVERING;
 }
 
 /* ---- another log ---- */
 
-/* The folder of another mesh may stand in the place of a replica's own. The replica that differs from a majority stops,
- * and the others ignore its messages. */
-bool zn_ordered_is_ours(struct zmqnet_raft *r, int from, enum zn_ordered_message type,
-                        uint64_t log_id)
+enum zn_log_id_verdict zn_bootstrap_check_log_id(struct zn_bootstrap *bootstrap,
+                                                 const struct zn_roster *roster, int from,
+                                                 uint64_t log_id)
 {
-    struct zn_ordered_peer *p = &r->peers[from];
-    int others = 0;
-    if (log_id == r->log_id || log_id == 0 || r->log_id == 0) {
-        p->is_other = false;
-        return true;
-    }
-    if (type != ZN_ORDERED_OTHER)
-        zn_ordered_send(r, from, ZN_ORDERED_OTHER, NULL, 0);
-    bool is_known = p->is_other;
-    p->is_other = true;
-    for (int i = 0; i < r->n; i++)
-        others += r->peers[i].is_other;
-    if (others > r->n / 2) {
-        zn_ordered_say(
-            r, ZN_STOPS, ZMQNET_ECONFIG,
-            "the folder belongs to a different log (%016llx) than those of the others (%016llx), "
-            "and is left alone: keep it until you know which log you need",
-            (unsigned long long)r->log_id, (unsigned long long)log_id);
-    } else if (!is_known) {
-        zn_ordered_say(r, ZN_GOES_ON, ZMQNET_ECONFIG,
-                       "%s has the folder of a different log (%016llx), and is ignored", p->name,
-                       (unsigned long long)log_id);
-    }
-    return false;
+    assert(0 <= from && from < roster->n && from != roster->self);
+    struct zn_discovered *sender = &bootstrap->replicas[from];
+    uint64_t own_id = bootstrap->own.log_id;
+    bool was_wrong = sender->has_wrong_log;
+    sender->has_wrong_log = log_id != 0 && own_id != 0 && log_id != own_id;
+    if (!sender->has_wrong_log)
+        return ZN_LOG_ID_OURS;
+
+    int wrong_n = 0;
+    for (int slot = 0; slot < roster->n; slot++)
+        wrong_n += bootstrap->replicas[slot].has_wrong_log;
+    if (wrong_n > roster->n / 2)
+        return ZN_LOG_ID_OUTVOTED;
+    return was_wrong ? ZN_LOG_ID_WRONG : ZN_LOG_ID_NEWLY_WRONG;
 }

@@ -1,190 +1,233 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * Do all replicas have the same state?
- *
- * Each replica adds up a hash of every entry that it applies, with the reply of `apply` and the program's digest. After the
- * same entry all have the same sum, unless their states differ, or have differed before. A replica that has not applied all
- * entries since its start goes on with the sum of the others. If a new version of the program replies differently, those
- * that got it early may keep a sum of the old one. That looks like a real difference, so it stays until they load a snapshot.
- *
- * Each second the leader asks for the sum after one of the last entries. If sums differ, it asks for sums in between, until
- * it knows the first entry that has made a difference. Each question also has the result of the last round.
- */
-#include "rsm/group.h"
+#include "cluster/divergence.h"
 
-#define ROUND_US ZN_SECOND /* for the answers to a question */
+#include <assert.h>
 
-/* ---- sums ---- */
+#define ROUND_US ZN_SECOND
+#define FIRST_BASE 1 /* of a checksum that begins; any number but 0 */
 
-void zn_compare_begin(struct zmqnet_raft *r, uint64_t index)
+/* ---- the running checksum ---- */
+
+void zn_divergence_applied(struct zn_divergence *divergence, uint64_t index, uint64_t sum)
 {
-    struct zn_comparison *c = &r->comparison;
-    uint64_t on_disk = r->callbacks.on_disk; /* these entries are not applied again */
-    c->first = on_disk > index ? on_disk : index;
-    c->before = c->first == 0;
-    zn_compare_applied(c, index, r->callbacks.sum);
+    struct zn_checksum_window *window = &divergence->window;
+    window->sums[index % ZN_RAFT_CHECKSUMS_KEPT] = sum;
+    window->last_index = index;
+    if (index >= window->first_index + ZN_RAFT_CHECKSUMS_KEPT)
+        window->first_index = index - ZN_RAFT_CHECKSUMS_KEPT + 1;
 }
 
-void zn_compare_applied(struct zn_comparison *c, uint64_t index, uint64_t sum)
+void zn_divergence_reset(struct zn_divergence *divergence, uint64_t index, uint64_t on_disk_index,
+                         uint64_t sum)
 {
-    c->sums[index % ZN_RAFT_CHECKSUMS_KEPT] = sum;
-    c->last = index;
-    if (index >= c->first + ZN_RAFT_CHECKSUMS_KEPT)
-        c->first = index - ZN_RAFT_CHECKSUMS_KEPT + 1;
+    struct zn_checksum_window *window = &divergence->window;
+    window->first_index = on_disk_index > index ? on_disk_index : index;
+    window->base = window->first_index == 0 ? FIRST_BASE : 0;
+    zn_divergence_applied(divergence, index, sum);
 }
 
-/* 0: not known. */
-static uint64_t sum_after(const struct zn_comparison *c, uint64_t index)
+static bool covers(const struct zn_checksum_window *window, uint64_t index)
 {
-    bool is_known = c->before != 0 && c->first <= index && index <= c->last;
-    return is_known ? c->sums[index % ZN_RAFT_CHECKSUMS_KEPT] + c->before : 0;
+    return window->first_index <= index && index <= window->last_index;
 }
 
-static void take_over(struct zn_comparison *c, uint64_t index, uint64_t sum)
+/* 0: unknown. */
+static uint64_t checksum_at(const struct zn_checksum_window *window, uint64_t index)
 {
-    if (c->before != 0 || sum == 0 || index < c->first || index > c->last)
+    if (window->base == 0 || !covers(window, index))
+        return 0;
+    return window->base + window->sums[index % ZN_RAFT_CHECKSUMS_KEPT];
+}
+
+/* Rule 2. */
+static void adopt_base(struct zn_checksum_window *window, uint64_t index, uint64_t checksum)
+{
+    if (window->base != 0 || checksum == 0 || !covers(window, index))
         return;
-    c->first = index;
-    c->before = sum - c->sums[index % ZN_RAFT_CHECKSUMS_KEPT];
+    window->first_index = index;
+    window->base = checksum - window->sums[index % ZN_RAFT_CHECKSUMS_KEPT];
 }
 
-/* Are there entries in between that the leader has not asked about? */
-static bool searches(const struct zn_comparison *c) { return c->different > c->equal + 1; }
+/* ---- the state of this replica: rule 5 ---- */
 
-/* What the last round says of this replica. */
-static void conclude(struct zmqnet_raft *r)
+static void conclude(struct zn_divergence *divergence, struct zn_divergence_actions *actions)
 {
-    struct zn_comparison *c = &r->comparison;
-    uint64_t own = sum_after(c, c->judged);
-    unsigned long long since = c->different;
+    uint64_t own = checksum_at(&divergence->window, divergence->judged_index);
     if (own == 0)
         return;
-    enum zn_difference now = since == 0 || own == c->right ? ZN_DIFFERS_NOT
-                             : c->right != 0               ? ZN_DIFFERS_ALONE
-                                                           : ZN_DIFFERS;
-    if (since != 0 && since != c->noted)
-        (void)!zn_entry_show(r, 0, since);
-    c->noted = since;
-    bool is_news = now != c->differs && now != ZN_DIFFERS_NOT;
-    c->differs = now;
-    if (!is_news)
+    if (divergence->first_divergent != divergence->kept_index)
+        actions->keep_index = divergence->first_divergent;
+    divergence->kept_index = divergence->first_divergent;
+
+    enum zn_divergence_state before = divergence->state;
+    if (divergence->first_divergent == 0 || own == divergence->majority_checksum)
+        divergence->state = ZN_DIVERGENCE_CONSISTENT;
+    else if (divergence->majority_checksum != 0)
+        divergence->state = ZN_DIVERGENCE_DIVERGED;
+    else
+        divergence->state = ZN_DIVERGENCE_DISPUTED;
+    actions->raise_alarm =
+        divergence->state != before && divergence->state != ZN_DIVERGENCE_CONSISTENT;
+}
+
+/* ---- the leader: rules 3 and 4 ---- */
+
+bool zn_divergence_has_state(const struct zn_replica *replica)
+{
+    return replica->wanted == ZMQNET_ROLE_MEMBER || replica->wanted == ZMQNET_ROLE_OBSERVER;
+}
+
+static bool is_bisecting(const struct zn_divergence *divergence)
+{
+    return divergence->first_divergent > divergence->last_equal + 1;
+}
+
+struct tally {
+    int replicas_n; /* that have a state */
+    bool have_all_answered;
+    int known_n;          /* answers with a checksum */
+    uint64_t most_common; /* of those checksums; 0: there are none */
+    int most_common_n;
+};
+
+static struct tally count_answers(const struct zn_checksum_round *round,
+                                  const struct zn_roster *roster)
+{
+    struct tally tally = {.have_all_answered = true};
+    for (int slot = 0; slot < roster->n; slot++) {
+        const struct zn_checksum_answer *answer = &round->answers[slot];
+        if (zn_divergence_has_state(&roster->replicas[slot])) {
+            tally.replicas_n++;
+            tally.have_all_answered &= answer->has_answered;
+        }
+        if (answer->checksum == 0)
+            continue;
+        tally.known_n++;
+        int equal_n = 0;
+        for (int other = 0; other < roster->n; other++)
+            equal_n += round->answers[other].checksum == answer->checksum;
+        if (equal_n > tally.most_common_n) {
+            tally.most_common = answer->checksum;
+            tally.most_common_n = equal_n;
+        }
+    }
+    return tally;
+}
+
+static void end_round(struct zn_divergence *divergence, const struct zn_roster *roster,
+                      struct zn_divergence_actions *actions)
+{
+    const struct tally tally = count_answers(&divergence->round, roster);
+    uint64_t index = divergence->round.index;
+    bool all_equal = tally.most_common_n == tally.known_n; /* also if nobody knows any more */
+    assert(index != 0);
+
+    if (is_bisecting(divergence)) {
+        if (all_equal)
+            divergence->last_equal = index;
+        else
+            divergence->first_divergent = index;
         return;
-    bool stops = now == ZN_DIFFERS_ALONE && r->options.stop_on_difference;
-    zn_ordered_say(
-        r, stops ? ZN_STOPS : ZN_GOES_ON, ZMQNET_EDIFFERS,
-        "since entry %llu the state is not that of %s: zmqnet diff %llu..%llu shows the entry",
-        since, now == ZN_DIFFERS ? "others" : "most replicas", since, since);
-}
-
-/* ---- the leader ---- */
-
-/* Only replicas that apply entries have a state. */
-static bool has_state(const struct zn_ordered_peer *p)
-{
-    return p->wanted == ZMQNET_ROLE_MEMBER || p->wanted == ZMQNET_ROLE_OBSERVER;
-}
-
-static bool have_all_answered(const struct zmqnet_raft *r)
-{
-    bool all = true;
-    for (int i = 0; i < r->n; i++)
-        all = all && (r->peers[i].has_summed || !has_state(&r->peers[i]));
-    return all;
-}
-
-static int count_equal(const struct zmqnet_raft *r, uint64_t sum)
-{
-    int n = 0;
-    for (int i = 0; i < r->n; i++)
-        n += r->peers[i].sum == sum;
-    return n;
-}
-
-/* At the end of a round. */
-static void judge(struct zmqnet_raft *r)
-{
-    struct zn_comparison *c = &r->comparison;
-    uint64_t most = 0; /* the sum of most replicas */
-    int all = 0, known = 0, n = 0;
-    for (int i = 0; i < r->n; i++) {
-        uint64_t sum = r->peers[i].sum;
-        all += has_state(&r->peers[i]);
-        known += sum != 0;
-        if (sum != 0 && count_equal(r, sum) > n)
-            n = count_equal(r, most = sum);
     }
-    bool is_equal = n == known;
-    if (searches(c)) { /* also behind an entry whose sum nobody knows any more */
-        *(is_equal ? &c->equal : &c->different) = c->asked;
-        return;
+
+    if (all_equal)
+        adopt_base(&divergence->window, index, tally.most_common);
+    if (divergence->window.base == 0 && tally.known_n == 0 && tally.have_all_answered)
+        divergence->window.base = FIRST_BASE; /* all have restarted */
+
+    if (all_equal && tally.have_all_answered) {
+        divergence->last_equal = index;
+        divergence->first_divergent = 0;
+    } else if (!all_equal && divergence->first_divergent == 0) {
+        if (divergence->last_equal >= index)
+            divergence->last_equal = 0;
+        divergence->first_divergent = index;
     }
-    if (is_equal)
-        take_over(c, c->asked, most);
-    if (c->before == 0 && known == 0 && have_all_answered(r))
-        c->before = 1; /* a new sum begins */
-    if (is_equal && have_all_answered(r)) {
-        c->equal = c->asked;
-        c->different = 0;
-    } else if (!is_equal && c->different == 0) {
-        c->equal = c->equal < c->asked ? c->equal : 0;
-        c->different = c->asked;
-    }
-    c->judged = c->asked;
-    c->right = is_equal || 2 * n > all ? most : 0;
-    if (!searches(c))
-        conclude(r);
+    bool has_majority = all_equal || 2 * tally.most_common_n > tally.replicas_n;
+    divergence->judged_index = index;
+    divergence->majority_checksum = has_majority ? tally.most_common : 0;
+    if (!is_bisecting(divergence))
+        conclude(divergence, actions);
 }
 
-static void begin_round(struct zmqnet_raft *r)
+static struct zn_divergence_actions next_round(struct zn_divergence *divergence,
+                                               const struct zn_roster *roster, uint64_t now_us)
 {
-    struct zn_comparison *c = &r->comparison;
-    if (c->asked != 0)
-        judge(r);
-    c->asked = searches(c) ? c->equal + (c->different - c->equal) / 2 : c->next;
-    c->asked_us = r->now_us;
-    c->next = c->last; /* by the next round, the others have applied it */
-    const uint64_t question[] = {c->asked, c->judged, c->right, searches(c) ? 0 : c->different};
-    for (int i = 0; i < r->n; i++) {
-        struct zn_ordered_peer *p = &r->peers[i];
-        p->sum = i == r->self ? sum_after(c, c->asked) : 0;
-        p->has_summed = i == r->self;
-        if (i != r->self && has_state(p))
-            zn_ordered_send(r, i, ZN_ORDERED_COMPARE, question, 4);
+    struct zn_checksum_round *round = &divergence->round;
+    struct zn_divergence_actions actions = {.send = true, .message.type = ZN_CLUSTER_MSG_CHECKSUM};
+    if (round->index != 0)
+        end_round(divergence, roster, &actions);
+
+    round->index = round->next_index;
+    if (is_bisecting(divergence)) {
+        uint64_t span = divergence->first_divergent - divergence->last_equal;
+        round->index = divergence->last_equal + span / 2;
     }
+    round->next_index = divergence->window.last_index;
+    round->started_us = now_us;
+    for (int slot = 0; slot < roster->n; slot++)
+        round->answers[slot] = (struct zn_checksum_answer){0};
+    round->answers[roster->self] = (struct zn_checksum_answer){
+        .has_answered = true,
+        .checksum = checksum_at(&divergence->window, round->index),
+    };
+
+    actions.message.checksum = (struct zn_checksum_request){
+        .index = round->index,
+        .judged_index = divergence->judged_index,
+        .majority_checksum = divergence->majority_checksum,
+        .first_divergent = is_bisecting(divergence) ? 0 : divergence->first_divergent,
+    };
+    return actions;
 }
 
-void zn_compare_tick(struct zmqnet_raft *r)
+struct zn_divergence_actions zn_divergence_tick(struct zn_divergence *divergence,
+                                                const struct zn_roster *roster, uint64_t now_us)
 {
-    if (r->appends.leader == r->self && r->now_us >= r->comparison.asked_us + ROUND_US)
-        begin_round(r);
+    if (now_us < divergence->round.started_us + ROUND_US)
+        return (struct zn_divergence_actions){0};
+    return next_round(divergence, roster, now_us);
 }
 
-void zn_compare_answered(struct zmqnet_raft *r, int from, struct zn_reader in)
+struct zn_divergence_actions
+zn_divergence_receive_response(struct zn_divergence *divergence, const struct zn_roster *roster,
+                               int from, const struct zn_checksum_response *response,
+                               uint64_t now_us)
 {
-    uint64_t n[2];
-    if (!zn_get_all(&in, n, 2) || n[0] != r->comparison.asked)
-        return;
-    r->peers[from].sum = n[1];
-    r->peers[from].has_summed = true;
-    if (searches(&r->comparison) && have_all_answered(r))
-        begin_round(r);
+    assert(0 <= from && from < roster->n && from != roster->self);
+    struct zn_checksum_round *round = &divergence->round;
+    if (response->index != round->index)
+        return (struct zn_divergence_actions){0};
+    round->answers[from] = (struct zn_checksum_answer){
+        .has_answered = true,
+        .checksum = response->checksum,
+    };
+    /* A search does not wait for the end of the round: the window moves on meanwhile. */
+    if (is_bisecting(divergence) && count_answers(round, roster).have_all_answered)
+        return next_round(divergence, roster, now_us);
+    return (struct zn_divergence_actions){0};
 }
 
 /* ---- the others ---- */
 
-void zn_compare_asked(struct zmqnet_raft *r, int from, struct zn_reader in)
+struct zn_divergence_actions
+zn_divergence_receive_request(struct zn_divergence *divergence,
+                              const struct zn_checksum_request *request)
 {
-    struct zn_comparison *c = &r->comparison;
-    uint64_t n[4];
-    if (!zn_get_all(&in, n, 4) || from != zn_ordered_leader(r))
-        return;
-    c->judged = n[1];
-    c->right = n[2];
-    c->different = n[3];
-    c->equal = c->different != 0 ? c->different - 1 : c->equal;
-    c->asked = 0;
-    take_over(c, c->judged, c->right);
-    conclude(r);
-    if (n[0] <= c->last)
-        zn_ordered_send(r, from, ZN_ORDERED_COMPARED, (uint64_t[]){n[0], sum_after(c, n[0])}, 2);
+    divergence->round.index = 0; /* if this replica has led, that is over */
+    divergence->judged_index = request->judged_index;
+    divergence->majority_checksum = request->majority_checksum;
+    divergence->first_divergent = request->first_divergent;
+    if (request->first_divergent != 0)
+        divergence->last_equal = request->first_divergent - 1;
+    adopt_base(&divergence->window, request->judged_index, request->majority_checksum);
+
+    struct zn_divergence_actions actions = {
+        .send = request->index <= divergence->window.last_index,
+        .message.type = ZN_CLUSTER_MSG_CHECKSUM_RESPONSE,
+        .message.checksum_response.index = request->index,
+        .message.checksum_response.checksum = checksum_at(&divergence->window, request->index),
+    };
+    conclude(divergence, &actions);
+    return actions;
 }

@@ -1,98 +1,129 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * A new replica learns before it votes, and an old one leaves when a new one votes in its place. So while replicas are
- * replaced, the log has one vote more at most.
- */
 #include "cluster/plan.h"
+
+#include <assert.h>
 
 #include "raft/configuration.h"
 
-static bool counts(const struct zn_plan_replica *p)
+static struct zn_plan_step step(enum zmqnet_change what, int slot, enum zmqnet_role role)
 {
-    return zn_raft_is_voter(p->now) && p->up && !p->renewed;
+    return (struct zn_plan_step){.what = what, .slot = slot, .role = role};
+}
+
+static bool counts_for_quorum(const struct zn_plan_replica *replica)
+{
+    return zn_raft_is_voter(replica->role) && replica->is_up && !replica->has_new_id;
 }
 
 /* The next role on the way to the wanted one. */
-static enum zmqnet_role next_role(const struct zn_plan_replica *p)
+static enum zmqnet_role next_role(const struct zn_plan_replica *replica)
 {
-    /* A witness has nothing to learn, so it leaves, and comes back with another number or role. */
-    bool is_witness = p->now == ZMQNET_ROLE_WITNESS;
-    if (is_witness ? p->renewed || p->wanted != p->now : p->wanted == ZMQNET_ROLE_WITNESS)
-        return p->now == ZMQNET_ROLE_NONE ? p->wanted : ZMQNET_ROLE_NONE;
-    if (p->wanted == ZMQNET_ROLE_MEMBER && (!zn_raft_is_voter(p->now) || p->renewed))
-        return p->now == ZMQNET_ROLE_LEARNER && !p->renewed ? ZMQNET_ROLE_MEMBER
-                                                            : ZMQNET_ROLE_LEARNER;
-    /* A member leaves before it comes back without a vote. */
-    return zn_raft_is_voter(p->now) && !zn_raft_is_voter(p->wanted) ? ZMQNET_ROLE_NONE : p->wanted;
-}
-
-/* Has the log a majority without this replica? */
-static bool goes_on_without(const struct zn_plan_replica *replicas, int n, int leaving)
-{
-    int voters = 0, up = 0;
-    for (int i = 0; i < n; i++) {
-        if (i == leaving)
-            continue;
-        voters += zn_raft_is_voter(replicas[i].now);
-        up += counts(&replicas[i]);
+    /* A witness has no log to catch up on. It is removed and added, to become one or to cease. */
+    if (replica->role == ZMQNET_ROLE_WITNESS) {
+        bool stays = replica->wanted == ZMQNET_ROLE_WITNESS && !replica->has_new_id;
+        return stays ? ZMQNET_ROLE_WITNESS : ZMQNET_ROLE_NONE;
     }
-    return up > voters / 2;
+    if (replica->wanted == ZMQNET_ROLE_WITNESS)
+        return replica->role == ZMQNET_ROLE_NONE ? ZMQNET_ROLE_WITNESS : ZMQNET_ROLE_NONE;
+
+    if (replica->wanted == ZMQNET_ROLE_MEMBER) {
+        bool has_log = replica->role == ZMQNET_ROLE_MEMBER || replica->role == ZMQNET_ROLE_LEARNER;
+        return has_log && !replica->has_new_id ? ZMQNET_ROLE_MEMBER : ZMQNET_ROLE_LEARNER;
+    }
+    /* A voter is removed before it comes back without a vote. */
+    return zn_raft_is_voter(replica->role) ? ZMQNET_ROLE_NONE : replica->wanted;
 }
 
-/* Nobody misses a replica that does not count. The leader leaves last. */
-static int leaves_first(const struct zn_plan_replica *replicas, int leader, int a, int b)
+static bool has_quorum_without(const struct zn_plan_replica *replicas, int n, int leaving)
 {
-    int a_after = counts(&replicas[a]) + (a == leader);
-    int b_after = counts(&replicas[b]) + (b == leader);
-    return a_after <= b_after ? a : b;
+    int voters_n = 0;
+    int up_n = 0;
+    for (int slot = 0; slot < n; slot++) {
+        if (slot == leaving)
+            continue;
+        voters_n += zn_raft_is_voter(replicas[slot].role);
+        up_n += counts_for_quorum(&replicas[slot]);
+    }
+    return up_n > voters_n / 2;
+}
+
+/* Voters leave in this order: those that do not count anyway, followers, the leader. */
+static int removal_rank(const struct zn_plan_replica *replicas, int slot, int leader)
+{
+    return counts_for_quorum(&replicas[slot]) + (slot == leader);
+}
+
+static bool keeps_any(const struct zn_plan_replica *replicas, int n)
+{
+    for (int slot = 0; slot < n; slot++)
+        if (replicas[slot].role != ZMQNET_ROLE_NONE && replicas[slot].wanted != ZMQNET_ROLE_NONE)
+            return true;
+    return false;
+}
+
+/* Whether a voter may leave without waiting for a successor. */
+static bool has_spare_voter(const struct zn_plan_replica *replicas, int n)
+{
+    int voters_n = 0;
+    int wanted_n = 0;
+    int joining_n = 0;
+    for (int slot = 0; slot < n; slot++) {
+        bool votes = zn_raft_is_voter(replicas[slot].role);
+        bool should_vote = zn_raft_is_voter(replicas[slot].wanted);
+        voters_n += votes;
+        wanted_n += should_vote;
+        joining_n += should_vote && !votes;
+    }
+    return voters_n > wanted_n || joining_n == 0;
 }
 
 struct zn_plan_step zn_plan_next(const struct zn_plan_replica *replicas, int n, int leader)
 {
-    struct zn_plan_step waits = {ZMQNET_CHANGE_COMPLETE, 0, ZMQNET_ROLE_NONE};
-    int voters = 0, wanted = 0, new_voters = 0, staying = 0, joins = -1, leaves = -1;
-    for (int i = 0; i < n; i++) {
-        const struct zn_plan_replica *p = &replicas[i];
-        voters += zn_raft_is_voter(p->now);
-        wanted += zn_raft_is_voter(p->wanted);
-        new_voters += zn_raft_is_voter(p->wanted) && !zn_raft_is_voter(p->now);
-        staying += p->now != ZMQNET_ROLE_NONE && p->wanted != ZMQNET_ROLE_NONE;
-    }
-    if (staying == 0)
-        return (struct zn_plan_step){ZMQNET_CHANGE_NONE_STAYS, 0, ZMQNET_ROLE_NONE};
-    for (int i = 0; i < n; i++) {
-        const struct zn_plan_replica *p = &replicas[i];
-        enum zmqnet_role role = next_role(p);
-        if (role == p->now && !p->moved && !p->renewed)
+    assert(0 <= leader && leader < n);
+    if (!keeps_any(replicas, n))
+        return step(ZMQNET_CHANGE_NONE_STAYS, 0, ZMQNET_ROLE_NONE);
+
+    /* Repairs, and changes that leave the quorum as it is, are done at once. Of the others, the
+     * loop picks one voter to remove and one to add. */
+    struct zn_plan_step waiting = step(ZMQNET_CHANGE_COMPLETE, 0, ZMQNET_ROLE_NONE);
+    int leaving = -1;
+    int joining = -1;
+    for (int slot = 0; slot < n; slot++) {
+        const struct zn_plan_replica *replica = &replicas[slot];
+        enum zmqnet_role role = next_role(replica);
+        if (role == replica->role && !replica->has_new_contact && !replica->has_new_id)
             continue;
-        /* Changes that are no wish, or that no majority notices, come first. */
-        if (p->renewed && role != ZMQNET_ROLE_NONE) {
-            if (!zn_raft_is_voter(p->now) || goes_on_without(replicas, n, i))
-                return (struct zn_plan_step){ZMQNET_CHANGE_BEGUN, i, role};
-            waits = (struct zn_plan_step){ZMQNET_CHANGE_AWAY, i, role};
-        } else if (p->moved) {
-            return (struct zn_plan_step){ZMQNET_CHANGE_BEGUN, i, p->now};
-        } else if (zn_raft_is_voter(p->now)) {
-            leaves = leaves < 0 ? i : leaves_first(replicas, leader, leaves, i);
-        } else if (!p->up && role != ZMQNET_ROLE_NONE) {
-            waits = (struct zn_plan_step){ZMQNET_CHANGE_AWAY, i, role};
+        if (replica->has_new_id && role != ZMQNET_ROLE_NONE) {
+            if (!zn_raft_is_voter(replica->role) || has_quorum_without(replicas, n, slot))
+                return step(ZMQNET_CHANGE_BEGUN, slot, role);
+            waiting = step(ZMQNET_CHANGE_AWAY, slot, role);
+        } else if (replica->has_new_contact) {
+            return step(ZMQNET_CHANGE_BEGUN, slot, replica->role);
+        } else if (zn_raft_is_voter(replica->role)) {
+            if (leaving < 0 ||
+                removal_rank(replicas, slot, leader) < removal_rank(replicas, leaving, leader))
+                leaving = slot;
+        } else if (!replica->is_up && role != ZMQNET_ROLE_NONE) {
+            waiting = step(ZMQNET_CHANGE_AWAY, slot, role);
         } else if (!zn_raft_is_voter(role)) {
-            return (struct zn_plan_step){ZMQNET_CHANGE_BEGUN, i, role};
-        } else if (!p->caught_up && role != ZMQNET_ROLE_WITNESS) {
-            waits = (struct zn_plan_step){ZMQNET_CHANGE_LEARNS, i, role};
-        } else if (joins < 0 || replicas[joins].wanted == ZMQNET_ROLE_WITNESS) {
-            joins = i;
+            return step(ZMQNET_CHANGE_BEGUN, slot, role);
+        } else if (!replica->is_caught_up && role != ZMQNET_ROLE_WITNESS) {
+            waiting = step(ZMQNET_CHANGE_LEARNS, slot, role);
+        } else if (joining < 0 || replicas[joining].wanted == ZMQNET_ROLE_WITNESS) {
+            joining = slot;
         }
     }
-    if (leaves >= 0 && (voters > wanted || new_voters == 0)) {
-        enum zmqnet_role role = next_role(&replicas[leaves]);
-        if (goes_on_without(replicas, n, leaves))
-            return (struct zn_plan_step){ZMQNET_CHANGE_BEGUN, leaves, role};
-        waits = (struct zn_plan_step){ZMQNET_CHANGE_NEEDED, leaves, role};
+
+    if (leaving >= 0 && has_spare_voter(replicas, n)) {
+        enum zmqnet_role role = next_role(&replicas[leaving]);
+        if (has_quorum_without(replicas, n, leaving))
+            return step(ZMQNET_CHANGE_BEGUN, leaving, role);
+        waiting = step(ZMQNET_CHANGE_NEEDED, leaving, role);
     }
-    /* With a single member, a witness would be one more machine that the log cannot do without. */
-    if (joins < 0 ||
-        (replicas[joins].wanted == ZMQNET_ROLE_WITNESS && waits.what != ZMQNET_CHANGE_COMPLETE))
-        return waits;
-    return (struct zn_plan_step){ZMQNET_CHANGE_BEGUN, joins, next_role(&replicas[joins])};
+    if (joining < 0)
+        return waiting;
+    /* A witness joins last: beside a single member it would be one more point of failure. */
+    if (replicas[joining].wanted == ZMQNET_ROLE_WITNESS && waiting.what != ZMQNET_CHANGE_COMPLETE)
+        return waiting;
+    return step(ZMQNET_CHANGE_BEGUN, joining, next_role(&replicas[joining]));
 }

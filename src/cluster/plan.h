@@ -1,32 +1,36 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The way from the present members of a log to those of the peers file, one change at a time.
+ * The way from the present configuration to the one that the peers file wants, by single-server
+ * changes (Raft dissertation, 4.1).
  *
- * A pure function: the leader asks for the next step each time, and remembers nothing. So another peers file takes a change
- * back half-way, and the next leader goes on where the last one stopped.
+ * A new member is a learner until it has caught up (4.2.1), and an old one leaves only when a new
+ * one votes in its place. So while replicas are replaced, there is at most one voter too many.
+ *
+ * A pure function: the leader asks for the next step each time, and remembers nothing. So another
+ * peers file takes a change back half-way, and the next leader goes on where the last one stopped.
  */
-#ifndef ZN_ORDERED_PLAN_H
-#define ZN_ORDERED_PLAN_H
+#ifndef ZN_CLUSTER_PLAN_H
+#define ZN_CLUSTER_PLAN_H
 
 #include "zmqnet.h"
 
-/* A replica of the log, of the peers file, or of both. */
+/* A replica of the configuration, of the peers file, or of both. */
 struct zn_plan_replica {
-    enum zmqnet_role now, wanted; /* NONE: not in the log; not in the file, or `none` there */
-    bool up;                      /* is connected, and counts if it votes */
-    bool caught_up;               /* of a learner */
-    bool moved;                   /* the log has another address or other keys than the file */
-    bool renewed; /* has forgotten its promises, and begins as a learner with a new number */
+    enum zmqnet_role role;   /* in the configuration; NONE: it is not there */
+    enum zmqnet_role wanted; /* by the file; NONE also if it is not there */
+    bool is_up;              /* is connected, and counts if it votes */
+    bool is_caught_up;       /* a learner that may be promoted */
+    bool has_new_contact;    /* the file has another address or other keys for it */
+    bool has_new_id;         /* has lost data, and starts over as a learner */
 };
 
 struct zn_plan_step {
-    enum zmqnet_change what; /* BEGUN: it can be done now */
-    int replica;
-    enum zmqnet_role
-        role; /* that it gets, with its present number and address; NONE: it leaves the log */
+    enum zmqnet_change what; /* BEGUN: it can be done now. Otherwise what it waits for */
+    int slot;
+    enum zmqnet_role role; /* that the replica gets; NONE: it leaves the configuration */
 };
 
-/* leader: leaves last, so that another one has to lead only once. */
+/* The leader is removed last, so that leadership changes only once. */
 struct zn_plan_step zn_plan_next(const struct zn_plan_replica *replicas, int n, int leader);
 
 #endif

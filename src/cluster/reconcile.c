@@ -1,181 +1,212 @@
 /* SPDX-License-Identifier: MIT */
-/* The members of the log follow the peers file: the leader changes one at a time, once a majority of them has the same file. */
-#include <string.h>
+#include "cluster/reconcile.h"
 
-#include "cluster/plan.h"
-#include "rsm/group.h"
+#include <assert.h>
 
-#define PREFER_US (10 * ZN_SECOND) /* before a new leader looks for a preferred one */
+#include "cluster/contact.h"
+
+/* How long a leader keeps its office against a preference. It may have got it for a better reason,
+ * such as a slow disk at the preferred member. */
+#define PREFERENCE_DELAY_US (10 * ZN_SECOND)
 
 /* ---- the next change ---- */
 
-/* A member with a different peers file than the leader, if that keeps the file from being that of a majority; -1: none does. */
-static int find_other_file(const struct zmqnet_raft *r)
+/* Rule 1. A voter with another file, if too many have one; otherwise ZN_NO_SLOT. */
+static int find_dissenter(const struct zn_reconcile_facts *facts)
 {
-    int voters = 0, agree = 0, other = -1;
-    for (int i = 0; i < r->n; i++) {
-        if (!zn_raft_is_voter(r->peers[i].listed.role))
+    const struct zn_roster *roster = facts->roster;
+    int voters_n = 0;
+    int agreeing_n = 0;
+    int dissenter = ZN_NO_SLOT;
+    for (int slot = 0; slot < roster->n; slot++) {
+        if (!zn_raft_is_voter(roster->replicas[slot].member.role))
             continue;
-        bool agrees = i == r->self || zn_node_config_matches(r->node, r->peers[i].number);
-        voters++;
-        agree += agrees;
-        other = agrees ? other : i;
+        voters_n++;
+        if (slot == roster->self || facts->has_same_file[slot])
+            agreeing_n++;
+        else
+            dissenter = slot;
     }
-    return agree > voters / 2 ? -1 : other;
+    return agreeing_n > voters_n / 2 ? ZN_NO_SLOT : dissenter;
 }
 
-/* The old folder of a replica may come back, perhaps because the disk was not mounted. So a new number has to wait until the
- * leader must have noticed who else is there. */
-static struct zn_plan_replica look_at(const struct zmqnet_raft *r, int i, bool by_file)
+/* Rule 3. */
+static bool has_new_id(const struct zn_replica *replica, uint64_t now_us)
 {
-    const struct zn_ordered_peer *p = &r->peers[i];
-    const struct zn_raft_member *member = &p->listed;
-    int f = zmqnet_peers_find(r->file, p->name);
-    char text[ZN_ORDERED_CONTACT_MAX];
-    if (member->id == 0)
-        return (struct zn_plan_replica){.wanted = by_file ? p->wanted : ZMQNET_ROLE_NONE,
-                                        .up = p->member != 0 && p->is_up};
-    struct zn_raft_member_status progress = zn_raft_member_status(r->core, member->id);
-    struct zn_plan_replica replica = {
-        .now = member->role,
-        .up = i == r->self || (p->is_up && progress.is_active),
-        .caught_up = progress.caught_up,
-        .renewed = p->member != member->id && r->now_us >= p->said_us + ZN_RAFT_ELECTION_US,
+    return replica->member_id != replica->member.id &&
+           now_us >= replica->announced_us + ZN_RAFT_ELECTION_US;
+}
+
+static struct zn_plan_replica describe(const struct zn_reconcile_facts *facts, int slot,
+                                       bool follows_file)
+{
+    const struct zn_roster *roster = facts->roster;
+    const struct zn_replica *replica = &roster->replicas[slot];
+    if (replica->member.id == 0) {
+        return (struct zn_plan_replica){
+            .wanted = follows_file ? replica->wanted : ZMQNET_ROLE_NONE,
+            .is_up = replica->is_up && replica->member_id != 0,
+        };
+    }
+    struct zn_plan_replica described = {
+        .role = replica->member.role,
+        .wanted = replica->member.role,
+        .is_up = slot == roster->self || (replica->is_up && facts->progress[slot].is_active),
+        .is_caught_up = facts->progress[slot].caught_up,
+        .has_new_id = has_new_id(replica, facts->now_us),
     };
-    replica.wanted = replica.now == ZMQNET_ROLE_LEARNER ? ZMQNET_ROLE_MEMBER : replica.now;
-    if (!by_file)
-        return replica;
-    replica.wanted = p->wanted;
-    replica.moved =
-        f >= 0 && ((uint32_t)zn_ordered_contact(r->file, f, text) != member->context_bytes ||
-                   memcmp(text, member->context, member->context_bytes) != 0);
-    return replica;
+    if (follows_file) {
+        int index = zn_roster_file_index(roster, slot);
+        described.wanted = replica->wanted;
+        described.has_new_contact =
+            index >= 0 && !zn_contact_matches(&replica->member, roster->file, index);
+    } else if (described.role == ZMQNET_ROLE_LEARNER) {
+        described.wanted = ZMQNET_ROLE_MEMBER; /* rule 2 */
+    }
+    return described;
 }
 
-/* Without a majority for the file, members only change what is no wish: a replica has lost its folder, or has caught up. */
-static struct zn_plan_step next_step(const struct zmqnet_raft *r, bool by_file)
+static struct zn_plan_step plan(const struct zn_reconcile_facts *facts, bool follows_file)
 {
+    const struct zn_roster *roster = facts->roster;
     struct zn_plan_replica replicas[ZN_REPLICAS_MAX];
-    for (int i = 0; i < r->n; i++)
-        replicas[i] = look_at(r, i, by_file);
-    return zn_plan_next(replicas, r->n, r->self);
+    for (int slot = 0; slot < roster->n; slot++)
+        replicas[slot] = describe(facts, slot, follows_file);
+    return zn_plan_next(replicas, roster->n, roster->self);
 }
 
-/* The list after this step. The text of a new member is in `text`. */
-static void take_step(const struct zmqnet_raft *r, const struct zn_plan_step *step, bool by_file,
-                      struct zn_raft_configuration *list, char text[ZN_ORDERED_CONTACT_MAX])
+/* The configuration after this step. NULL: it is full, or memory is. */
+static struct zn_raft_command *next_configuration(const struct zn_reconcile_facts *facts,
+                                                  const struct zn_plan_step *step,
+                                                  bool follows_file)
 {
-    const struct zn_ordered_peer *p = &r->peers[step->replica];
-    int m = zn_ordered_find_member(list, p->name), f = zmqnet_peers_find(r->file, p->name);
-    bool is_new = m < 0 || look_at(r, step->replica, by_file).renewed;
+    const struct zn_roster *roster = facts->roster;
+    const struct zn_replica *replica = &roster->replicas[step->slot];
+    struct zn_raft_configuration conf;
+    zn_raft_configuration_decode(roster->configuration, &conf);
+    int position = zn_contact_find(&conf, replica->name);
+
     if (step->role == ZMQNET_ROLE_NONE) {
-        list->members[m] = list->members[--list->n];
-        return;
+        assert(position >= 0);
+        conf.n--;
+        conf.members[position] = conf.members[conf.n];
+        return zn_raft_configuration_encode(&conf);
     }
-    if (m < 0)
-        list->members[m = list->n++] = (struct zn_raft_member){0};
-    struct zn_raft_member *member = &list->members[m];
-    member->id = is_new ? p->member : member->id;
+    if (position < 0) {
+        if (conf.n == ZN_RAFT_MEMBERS_MAX)
+            return NULL;
+        position = conf.n++;
+        conf.members[position] = (struct zn_raft_member){.id = replica->member_id};
+    } else if (has_new_id(replica, facts->now_us)) {
+        conf.members[position].id = replica->member_id;
+    }
+
+    struct zn_raft_member *member = &conf.members[position];
+    char contact[ZN_CONTACT_MAX];
+    int index = zn_roster_file_index(roster, step->slot);
     member->role = step->role;
-    if (by_file && f >= 0) {
-        member->context_bytes = (uint32_t)zn_ordered_contact(r->file, f, text);
-        member->context = text;
+    if (follows_file && index >= 0) {
+        member->context_bytes = zn_contact_encode(roster->file, index, contact);
+        member->context = contact;
     }
+    return zn_raft_configuration_encode(&conf);
 }
 
-/* The leaders of named logs spread over the replicas, as far as the file has no wish. One that leaves is the last choice: a
- * new member may not know it, and then refuses its connections. */
-static uint64_t wish_to_lead(const struct zmqnet_raft *r, int i)
+/* ---- the preferred leader: rule 4 ---- */
+
+/* The highest wins. The top two bits are the file's wish, and a hash breaks ties, so that the
+ * leaders of named logs spread over the replicas. A replica that the file drops comes last: a new
+ * member may not know it, and would refuse its connections. */
+static uint64_t leader_priority(const struct zn_reconcile_facts *facts, int slot)
 {
-    int f = zmqnet_peers_find(r->file, r->peers[i].name);
-    uint64_t lead = (uint64_t)(f < 0 ? 0 : 2 + zmqnet_peers_get(r->file, (size_t)f)->lead);
-    return lead << 62 | (r->name_hash ? zn_name_hash(r->peers[i].name, r->name_hash) >> 2 : 0);
+    const struct zn_roster *roster = facts->roster;
+    int index = zn_roster_file_index(roster, slot);
+    uint64_t wish = 0;
+    if (index >= 0)
+        wish = (uint64_t)(2 + zmqnet_peers_get(roster->file, (size_t)index)->lead);
+    uint64_t tie_break = 0;
+    if (facts->name_hash != 0)
+        tie_break = zn_name_hash(roster->replicas[slot].name, facts->name_hash);
+    return wish << 62 | tie_break >> 2;
 }
 
-/* The file may prefer another leader. One that hands over for a better reason, as a sick disk, leads again only for a while. */
-static void prefer_leader(struct zmqnet_raft *r)
+/* ZN_NO_SLOT: this replica. */
+static int find_preferred_leader(const struct zn_reconcile_facts *facts)
 {
-    int best = r->self;
-    if (r->now_us < r->prefer_us)
-        return;
-    for (int i = 0; i < r->n; i++) {
-        struct zn_plan_replica p = look_at(r, i, false);
-        if (p.now == ZMQNET_ROLE_MEMBER && p.up && p.caught_up &&
-            wish_to_lead(r, i) > wish_to_lead(r, best))
-            best = i;
+    const struct zn_roster *roster = facts->roster;
+    int best = roster->self;
+    for (int slot = 0; slot < roster->n; slot++) {
+        const struct zn_plan_replica replica = describe(facts, slot, false);
+        bool is_eligible =
+            replica.role == ZMQNET_ROLE_MEMBER && replica.is_up && replica.is_caught_up;
+        if (is_eligible && leader_priority(facts, slot) > leader_priority(facts, best))
+            best = slot;
     }
-    if (best != r->self)
-        (void)!zn_raft_transfer_leadership(r->core, r->now_us, r->peers[best].member);
-    r->prefer_us = r->now_us + PREFER_US;
+    return best == roster->self ? ZN_NO_SLOT : best;
 }
 
-void zn_ordered_change(struct zmqnet_raft *r)
+/* ---- steps ---- */
+
+bool zn_reconcile_is_due(struct zn_reconcile *reconcile, bool is_leader, uint64_t now_us)
 {
-    struct zn_raft_configuration list;
-    char text[ZN_ORDERED_CONTACT_MAX];
-    if (r->now_us < r->change_us)
-        return;
-    r->change_us = r->now_us + ZN_RAFT_HEARTBEAT_US;
-    if (zn_ordered_leader(r) != r->self) {
-        r->prefer_us = r->now_us + PREFER_US;
-        return;
+    if (now_us < reconcile->next_step_us)
+        return false;
+    reconcile->next_step_us = now_us + ZN_RAFT_HEARTBEAT_US;
+    if (!is_leader)
+        reconcile->next_preference_us = now_us + PREFERENCE_DELAY_US;
+    return is_leader;
+}
+
+void zn_reconcile_file_changed(struct zn_reconcile *reconcile)
+{
+    reconcile->next_preference_us = 0;
+}
+
+struct zn_reconcile_actions zn_reconcile_step(struct zn_reconcile *reconcile,
+                                              const struct zn_reconcile_facts *facts)
+{
+    const struct zn_roster *roster = facts->roster;
+    struct zn_reconcile_actions actions = {.transfer_to = ZN_NO_SLOT};
+    bool follows_file = find_dissenter(facts) == ZN_NO_SLOT;
+    const struct zn_plan_step step = plan(facts, follows_file);
+
+    bool is_dropped = zn_roster_file_index(roster, roster->self) < 0;
+    bool may_transfer = follows_file && (step.what == ZMQNET_CHANGE_COMPLETE || is_dropped);
+    if (may_transfer && facts->now_us >= reconcile->next_preference_us) {
+        actions.transfer_to = find_preferred_leader(facts);
+        reconcile->next_preference_us = facts->now_us + PREFERENCE_DELAY_US;
     }
-    zn_raft_configuration_decode(r->list, &list);
-    bool by_file = find_other_file(r) < 0;
-    struct zn_plan_step step = next_step(r, by_file);
-    bool leaves = zmqnet_peers_find(r->file, r->peers[r->self].name) < 0;
-    if (by_file && (step.what == ZMQNET_CHANGE_COMPLETE || leaves))
-        prefer_leader(r);
-    if (step.what != ZMQNET_CHANGE_BEGUN ||
-        (list.n == ZN_RAFT_MEMBERS_MAX && r->peers[step.replica].listed.id == 0))
-        return;
-    if (step.role == ZMQNET_ROLE_LEARNER)
-        r->peers[step.replica].learns_us = r->now_us;
-    take_step(r, &step, by_file, &list, text);
-    struct zn_raft_command *next = zn_raft_configuration_encode(&list);
-    if (next)
-        (void)!zn_raft_propose_configuration(r->core, r->now_us, next); /* or with the next heartbeat */
-    zn_raft_command_drop(&next);
+
+    if (step.what == ZMQNET_CHANGE_BEGUN)
+        actions.configuration = next_configuration(facts, &step, follows_file);
+    if (actions.configuration && step.role == ZMQNET_ROLE_LEARNER)
+        reconcile->learner_since_us[step.slot] = facts->now_us;
+    return actions;
 }
 
 /* ---- status ---- */
 
-/* Why the members are not those of the file, at the leader. */
-static void report_change(const struct zmqnet_raft *r, struct zmqnet_raft_status *log)
+struct zn_plan_step zn_reconcile_state(const struct zn_reconcile_facts *facts)
 {
-    int other = find_other_file(r);
-    struct zn_plan_step step = other < 0
-                                   ? next_step(r, true)
-                                   : (struct zn_plan_step){ZMQNET_CHANGE_FILE_DIFFERS, other, 0};
-    log->change = step.what;
-    if (step.what != ZMQNET_CHANGE_COMPLETE)
-        log->changing = r->peers[step.replica].name;
+    int dissenter = find_dissenter(facts);
+    if (dissenter != ZN_NO_SLOT)
+        return (struct zn_plan_step){.what = ZMQNET_CHANGE_FILE_DIFFERS, .slot = dissenter};
+    return plan(facts, true);
 }
 
-/* How much a learner has, and how long the rest takes if it goes on like that. */
-static void report_learner(const struct zmqnet_raft *r, int i, struct zmqnet_peer_status *p)
+void zn_reconcile_estimate_learner(const struct zn_reconcile *reconcile,
+                                   const struct zn_reconcile_facts *facts, int slot,
+                                   struct zmqnet_peer_status *status)
 {
-    struct zn_raft_member_status progress = zn_raft_member_status(r->core, r->peers[i].listed.id);
-    uint64_t last = zn_ordered_state(r).last_index, since_us = r->peers[i].learns_us;
-    uint64_t percent = progress.snapshot_bytes > 0 ? 100 * progress.snapshot_offset / progress.snapshot_bytes
-                                          : 100 * progress.match_index / (last + 1);
-    p->learned = (uint32_t)(percent < 99 ? percent : 99);
-    if (since_us != 0 && percent > 0)
-        p->learns_s = (uint32_t)((r->now_us - since_us) * (100 - p->learned) / percent / ZN_SECOND);
-}
+    const struct zn_raft_member_status *progress = &facts->progress[slot];
+    uint64_t percent = 100 * progress->match_index / (facts->last_index + 1);
+    if (progress->snapshot_bytes > 0)
+        percent = 100 * progress->snapshot_offset / progress->snapshot_bytes;
+    status->learned = (uint32_t)(percent < 99 ? percent : 99);
 
-void zn_ordered_status(struct zmqnet_raft *r, struct zmqnet_raft_status *log,
-                       struct zmqnet_peer_status *peers, size_t peers_n)
-{
-    bool leads = r->core && zn_ordered_leader(r) == r->self;
-    zmqnet_raft_status_get(r, log);
-    for (size_t i = 0; i < peers_n; i++) {
-        int place = zn_ordered_find_name(r, peers[i].name);
-        peers[i].synced = place < 0 ? 0 : zn_ordered_synced_at(r, place);
-        peers[i].role = place < 0 ? ZMQNET_ROLE_NONE : r->peers[place].listed.role;
-        if (leads && peers[i].role == ZMQNET_ROLE_LEARNER)
-            report_learner(r, place, &peers[i]);
-    }
-    if (leads)
-        report_change(r, log);
+    uint64_t since_us = reconcile->learner_since_us[slot];
+    if (since_us == 0 || percent == 0)
+        return;
+    uint64_t remaining_us = (facts->now_us - since_us) * (100 - status->learned) / percent;
+    status->learns_s = (uint32_t)(remaining_us / ZN_SECOND);
 }

@@ -1,78 +1,184 @@
 /* SPDX-License-Identifier: MIT */
-/* Finds a replica by its name or its number, and reads what the list of members says of it. */
+#include "cluster/roster.h"
+
+#include <assert.h>
 #include <stdio.h>
 #include <string.h>
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#include "rsm/group.h"
+#include "cluster/contact.h"
 
 uint64_t zn_name_hash(const char *name, uint64_t seed)
 {
     return XXH3_64bits_withSeed(name, strlen(name), seed);
 }
 
-int zn_ordered_find_name(const struct zmqnet_raft *r, const char *name)
+void zn_roster_close(struct zn_roster *roster)
 {
-    for (int i = 0; i < r->n; i++)
-        if (strcmp(r->peers[i].name, name) == 0)
-            return i;
-    return -1;
+    zn_raft_command_drop(&roster->configuration);
+    zmqnet_peers_free(&roster->file);
 }
 
-int zn_ordered_find(const struct zmqnet_raft *r, uint64_t member)
+/* ---- lookups ---- */
+
+int zn_roster_find_name(const struct zn_roster *roster, const char *name)
 {
-    for (int i = 0; i < r->n; i++)
-        if (member != 0 && r->peers[i].member == member)
-            return i;
-    return -1;
+    for (int slot = 0; slot < roster->n; slot++)
+        if (strcmp(roster->replicas[slot].name, name) == 0)
+            return slot;
+    return ZN_NO_SLOT;
 }
 
-int zn_ordered_leader(const struct zmqnet_raft *r)
+int zn_roster_find_id(const struct zn_roster *roster, uint64_t member_id)
 {
-    return zn_ordered_find(r, zn_ordered_state(r).leader_id);
+    if (member_id == 0)
+        return ZN_NO_SLOT;
+    for (int slot = 0; slot < roster->n; slot++)
+        if (roster->replicas[slot].member_id == member_id)
+            return slot;
+    return ZN_NO_SLOT;
 }
 
-/* ---- the list of members ---- */
-
-int zn_ordered_contact(const zmqnet_peers *file, int i, char text[ZN_ORDERED_CONTACT_MAX])
+int zn_roster_find_node_index(const struct zn_roster *roster, int node_index)
 {
-    const struct zmqnet_replica *replica = zmqnet_peers_get(file, (size_t)i);
-    struct zmqnet_key_owner owner;
-    zmqnet_peers_owner(file, (size_t)i, &owner);
-    const char *first = owner.keys[0], *second = owner.keys[1];
-    return snprintf(text, ZN_ORDERED_CONTACT_MAX,
-                    "{\"name\":\"%s\",\"ipaddr\":\"%s\",\"port\":%u%s%s%s%s%s}", replica->name,
-                    replica->host, replica->port, *first ? ",\"key\":[\"" : "", first,
-                    *second ? "\",\"" : "", second, *first ? "\"]" : "");
+    for (int slot = 0; slot < roster->n; slot++)
+        if (roster->replicas[slot].node_index == node_index)
+            return slot;
+    return ZN_NO_SLOT;
 }
 
-void zn_ordered_text_of(const struct zn_raft_member *m, char text[ZN_ORDERED_CONTACT_MAX])
+int zn_roster_file_index(const struct zn_roster *roster, int slot)
 {
-    snprintf(text, ZN_ORDERED_CONTACT_MAX, "%.*s", (int)m->context_bytes, (const char *)m->context);
+    assert(0 <= slot && slot < roster->n);
+    return zmqnet_peers_find(roster->file, roster->replicas[slot].name);
 }
 
-int zn_ordered_find_member(const struct zn_raft_configuration *list, const char *name)
+/* ---- a new peers file or configuration ---- */
+
+static int allocate_slot(struct zn_roster *roster, const struct zn_raft_configuration *conf)
 {
-    char other[ZN_NAME_MAX + 1];
-    for (int i = 0; i < list->n; i++) {
-        zn_raft_member_name(&list->members[i], other);
-        if (strcmp(name, other) == 0)
-            return i;
+    for (int slot = 0; slot < roster->n; slot++) {
+        const struct zn_replica *replica = &roster->replicas[slot];
+        if (slot == roster->self || replica->is_pinned)
+            continue;
+        if (zn_contact_find(conf, replica->name) < 0 && zn_roster_file_index(roster, slot) < 0)
+            return slot;
     }
-    return -1;
+    if (roster->n == ZN_REPLICAS_MAX)
+        return ZN_NO_SLOT;
+    return roster->n++;
 }
 
-bool zn_ordered_is_at_address_of(const struct zn_raft_member *a, const struct zn_raft_member *b)
+static void add_name(struct zn_roster *roster, const struct zn_raft_configuration *conf,
+                     const char *name, bool is_new[ZN_REPLICAS_MAX])
 {
-    static_assert(ZN_HOST_MAX == 253, "the format");
-    static const char format[] = "{\"name\":\"%*[^\"]\",\"ipaddr\":\"%253[^\"]\",\"port\":%u";
-    char hosts[2][ZN_HOST_MAX + 1] = {"", ""}, text[ZN_ORDERED_CONTACT_MAX];
-    unsigned ports[2] = {0, 0};
-    zn_ordered_text_of(a, text);
-    (void)!sscanf(text, format, hosts[0], &ports[0]);
-    zn_ordered_text_of(b, text);
-    (void)!sscanf(text, format, hosts[1], &ports[1]);
-    return ports[0] == ports[1] && strcmp(hosts[0], hosts[1]) == 0;
+    if (zn_roster_find_name(roster, name) != ZN_NO_SLOT)
+        return;
+    int slot = allocate_slot(roster, conf);
+    if (slot == ZN_NO_SLOT)
+        return; /* nor could the mesh connect to one more */
+    struct zn_replica *replica = &roster->replicas[slot];
+    *replica = (struct zn_replica){.node_index = -1};
+    snprintf(replica->name, sizeof replica->name, "%s", name);
+    is_new[slot] = true;
+}
+
+static enum zmqnet_role wanted_role(const struct zn_roster *roster, int slot)
+{
+    int index = zn_roster_file_index(roster, slot);
+    if (index < 0)
+        return ZMQNET_ROLE_NONE;
+    if (!roster->members_option)
+        return zmqnet_peers_get(roster->file, (size_t)index)->role;
+    char delimited[ZN_NAME_MAX + 3];
+    snprintf(delimited, sizeof delimited, ",%s,", roster->replicas[slot].name);
+    return strstr(roster->members_option, delimited) ? ZMQNET_ROLE_MEMBER : ZMQNET_ROLE_NONE;
+}
+
+static void refresh(struct zn_roster *roster, bool is_new[ZN_REPLICAS_MAX])
+{
+    assert(roster->file);
+    struct zn_raft_configuration conf;
+    zn_raft_configuration_decode(roster->configuration, &conf);
+    memset(is_new, 0, ZN_REPLICAS_MAX * sizeof *is_new);
+
+    for (size_t i = 0; i < zmqnet_peers_count(roster->file); i++)
+        add_name(roster, &conf, zmqnet_peers_get(roster->file, i)->name, is_new);
+    for (int i = 0; i < conf.n; i++) {
+        char name[ZN_NAME_MAX + 1];
+        zn_raft_member_name(&conf.members[i], name);
+        add_name(roster, &conf, name, is_new);
+    }
+
+    for (int slot = 0; slot < roster->n; slot++) {
+        struct zn_replica *replica = &roster->replicas[slot];
+        int position = zn_contact_find(&conf, replica->name);
+        replica->wanted = wanted_role(roster, slot);
+        replica->member = position < 0 ? (struct zn_raft_member){0} : conf.members[position];
+    }
+}
+
+void zn_roster_set_file(struct zn_roster *roster, zmqnet_peers *file, bool is_new[ZN_REPLICAS_MAX])
+{
+    zmqnet_peers_free(&roster->file);
+    roster->file = file;
+    refresh(roster, is_new);
+}
+
+void zn_roster_set_configuration(struct zn_roster *roster, struct zn_raft_command *configuration,
+                                 bool is_new[ZN_REPLICAS_MAX])
+{
+    zn_raft_command_drop(&roster->configuration);
+    roster->configuration = configuration;
+    refresh(roster, is_new);
+    for (int slot = 0; slot < roster->n; slot++) {
+        struct zn_replica *replica = &roster->replicas[slot];
+        /* A replica's later ids are higher, and its own announcement may be the newer one. */
+        if (slot != roster->self && replica->member_id < replica->member.id)
+            replica->member_id = replica->member.id;
+    }
+}
+
+bool zn_roster_knows_members_option(const struct zn_roster *roster)
+{
+    if (!roster->members_option)
+        return true;
+    int names_n = 0;
+    for (const char *at = roster->members_option + 1; *at; at++)
+        names_n += *at == ',';
+    int found_n = 0;
+    for (int slot = 0; slot < roster->n; slot++)
+        found_n += roster->replicas[slot].wanted == ZMQNET_ROLE_MEMBER;
+    return found_n == names_n;
+}
+
+/* ---- what a replica says of itself ---- */
+
+bool zn_roster_announce(struct zn_roster *roster, int slot, uint64_t member_id, uint64_t now_us)
+{
+    assert(0 <= slot && slot < roster->n);
+    assert(slot != roster->self);
+    if (member_id == 0)
+        return false;
+    int owner = zn_roster_find_id(roster, member_id);
+    if (owner != ZN_NO_SLOT)
+        return owner == slot;
+    roster->replicas[slot].member_id = member_id;
+    roster->replicas[slot].announced_us = now_us;
+    return true;
+}
+
+bool zn_roster_accept_incarnation(struct zn_roster *roster, int slot, uint64_t incarnation)
+{
+    assert(0 <= slot && slot < roster->n);
+    struct zn_replica *replica = &roster->replicas[slot];
+    if (incarnation == replica->former_incarnation)
+        return false;
+    if (incarnation != replica->incarnation) {
+        replica->former_incarnation = replica->incarnation;
+        replica->incarnation = incarnation;
+    }
+    return true;
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* Judges the failed reads of a running replica, and notes which files repair.c has to replace. */
+#include "rsm/bad_files.h"
+
 #include <assert.h>
 
 #include "rsm/group.h"
@@ -8,78 +9,96 @@
 #define STREAK_GAP_US (300 * ZN_SECOND)
 
 /* Whether the I/O error has lasted. The first one of a streak is reported. */
-static bool stays_unreadable(struct zmqnet_raft *r, const struct zn_datafile *file,
+static bool stays_unreadable(struct zmqnet_raft *group, const struct zn_datafile *file,
                              const struct zn_fault *fault)
 {
-    struct zn_read_failures *streak = &r->bad.failures[file->kind];
-    if (streak->error != fault->error || streak->number != file->number ||
-        r->now_us > streak->last_us + STREAK_GAP_US) {
-        *streak = (struct zn_read_failures){fault->error, file->number, 1, r->now_us};
-        zn_ordered_fault(r, ZN_GOES_ON, fault, NULL);
-    } else if (r->now_us >= streak->last_us + ZN_RAFT_RETRY_US) {
+    struct zn_read_failures *streak = &group->bad_files.failures[file->kind];
+    if (streak->error != fault->error || streak->file_number != file->number ||
+        group->now_us > streak->last_us + STREAK_GAP_US) {
+        *streak = (struct zn_read_failures){
+            .error = fault->error,
+            .file_number = file->number,
+            .n = 1,
+            .last_us = group->now_us,
+        };
+        zn_events_report_fault(group, ZN_CONTINUE, fault, NULL);
+    } else if (group->now_us >= streak->last_us + ZN_RAFT_RETRY_US) {
         streak->n++;
-        streak->last_us = r->now_us;
+        streak->last_us = group->now_us;
     }
     return fault->is_unreadable && streak->n >= ZN_UNREADABLE_TRIES;
 }
 
-static bool is_known(const struct zmqnet_raft *r, const struct zn_datafile *file)
+static bool is_known(const struct zmqnet_raft *group, const struct zn_datafile *file)
 {
+    const struct zn_bad_files *bad = &group->bad_files;
     switch (file->kind) {
-    case ZN_DATAFILE_MANIFEST: return r->bad.manifest;
-    case ZN_DATAFILE_SNAPSHOT: return file->number != 0 && file->number == r->bad.snapshot;
-    default: return file->number <= r->wal.retired;
+    case ZN_DATAFILE_MANIFEST: return bad->manifest;
+    case ZN_DATAFILE_SNAPSHOT: return file->number != 0 && file->number == bad->snapshot_index;
+    default: return file->number <= group->wal.retired;
     }
 }
 
-static void note_snapshot(struct zmqnet_raft *r, uint64_t index)
+static void give_up_snapshot(struct zmqnet_raft *group, uint64_t index)
 {
-    if (index == 0)
-        r->unapplied_backup.index = 0;
-    else if (index == r->latest)
-        r->bad.snapshot = index;
+    if (index == ZN_LEADERLESS_BACKUP_INDEX)
+        zn_snapshots_forget_leaderless_backup(&group->snapshots);
+    else if (index == group->snapshots.latest_index)
+        group->bad_files.snapshot_index = index;
     else
-        zn_raft_snapshot_replaced(r->core, index); /* it was kept for a transfer only */
-    r->bad.last_snapshot = index;
+        zn_raft_snapshot_replaced(group->raft, index); /* it was kept for a transfer only */
+    group->bad_files.last_snapshot_index = index;
 }
 
-bool zn_bad_file_note(struct zmqnet_raft *r, const struct zn_fault *fault)
+bool zn_bad_files_read_failed(struct zmqnet_raft *group, const struct zn_fault *fault)
 {
+    struct zn_bad_files *bad = &group->bad_files;
     struct zn_datafile file;
     bool is_ours = zn_datafile_parse(fault->file, &file);
     assert(is_ours && file.kind <= ZN_DATAFILE_SEGMENT);
-    if (is_known(r, &file))
+    if (is_known(group, &file))
         return true;
-    if (fault->error != 0 && !stays_unreadable(r, &file, fault))
+    if (fault->error != 0 && !stays_unreadable(group, &file, fault))
         return false;
-    r->bad.failures[file.kind] = (struct zn_read_failures){0};
-    zn_ordered_fault(r, ZN_GOES_ON, fault, "the replica repairs it from memory; check the disk");
+    bad->failures[file.kind] = (struct zn_read_failures){0};
+    zn_events_report_fault(group, ZN_CONTINUE, fault,
+                           "the replica repairs it from memory; check the disk");
     if (file.kind == ZN_DATAFILE_MANIFEST) {
-        r->bad.manifest = true;
+        bad->manifest = true;
     } else if (file.kind == ZN_DATAFILE_SNAPSHOT) {
-        note_snapshot(r, file.number);
+        give_up_snapshot(group, file.number);
     } else {
-        r->bad.segment = file.number;
-        zn_wal_retire(&r->wal, file.number);
+        bad->segment = file.number;
+        zn_wal_retire(&group->wal, file.number);
     }
     return true;
 }
 
-void zn_bad_file_new_snapshot(struct zmqnet_raft *r)
+void zn_bad_files_manifest_written(struct zmqnet_raft *group)
 {
-    if (r->bad.snapshot == 0)
+    if (!group->bad_files.manifest)
         return;
-    zn_raft_snapshot_replaced(r->core, r->bad.snapshot);
-    zn_ordered_say(r, ZN_GOES_ON, 0, "%s is repaired: a new snapshot has replaced it",
-                   zn_datafile_snapshot(r->bad.snapshot).name);
-    r->bad.snapshot = 0;
+    zn_events_report(group, ZN_CONTINUE, 0, "%s is repaired", ZN_MANIFEST_NAME);
+    group->bad_files.manifest = false;
 }
 
-void zn_bad_file_compacted(struct zmqnet_raft *r, uint64_t oldest_segment)
+void zn_bad_files_snapshot_taken(struct zmqnet_raft *group)
 {
-    if (r->bad.segment == 0 || r->bad.segment >= oldest_segment)
+    struct zn_bad_files *bad = &group->bad_files;
+    if (bad->snapshot_index == 0)
         return;
-    zn_ordered_say(r, ZN_GOES_ON, 0, "%s is repaired: other files have all that it had",
-                   zn_datafile_segment(r->bad.segment).name);
-    r->bad.segment = 0;
+    zn_raft_snapshot_replaced(group->raft, bad->snapshot_index);
+    zn_events_report(group, ZN_CONTINUE, 0, "%s is repaired: a new snapshot has replaced it",
+                     zn_datafile_snapshot(bad->snapshot_index).name);
+    bad->snapshot_index = 0;
+}
+
+void zn_bad_files_compacted(struct zmqnet_raft *group, uint64_t oldest_segment)
+{
+    struct zn_bad_files *bad = &group->bad_files;
+    if (bad->segment == 0 || bad->segment >= oldest_segment)
+        return;
+    zn_events_report(group, ZN_CONTINUE, 0, "%s is repaired: other files have all that it had",
+                     zn_datafile_segment(bad->segment).name);
+    bad->segment = 0;
 }

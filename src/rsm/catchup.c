@@ -1,103 +1,131 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * Entries that core has no longer in memory, from the files of the log to late replicas.
- *
- * A worker reads a whole file, and its entries stay in memory until the replica has been sent them all, or until the next
- * snapshot. They outlive terms, so they are committed ones only.
- */
+#include "rsm/catchup.h"
+
+#include <assert.h>
 #include <stdlib.h>
 
 #include "rsm/group.h"
 
-struct zn_old {
-    struct zn_job job;
-    bool is_read; /* until then, all this belongs to the worker */
+struct zn_catchup_read {
+    struct zn_job job; /* first */
+    bool is_done;      /* until then, all this belongs to the worker */
     int to;
-    struct zn_raft_message message;
-    struct zn_segment file;
-    struct zn_wal_entries old;
+    struct zn_raft_message message; /* that waits for the entries */
+    struct zn_segment segment;
+    struct zn_wal_entries wal;
 };
 
-static void forget(struct zmqnet_raft *r, int to)
+static void set_read(struct zmqnet_raft *group, int to, struct zn_catchup_read *read)
 {
-    struct zn_old *o = r->peers[to].old;
-    if (o)
-        zn_entries_free(&o->old.entries);
-    free(o);
-    r->peers[to].old = NULL;
+    struct zn_catchup_read *former = group->catchup.reads[to];
+    if (former) {
+        assert(former->is_done);
+        zn_entries_free(&former->wal.entries);
+        free(former);
+    }
+    group->catchup.reads[to] = read;
+    group->roster.replicas[to].is_pinned = read != NULL;
 }
 
-/* The entries behind m->index, as many as a message may have. */
-static void send_some(struct zmqnet_raft *r, int to, struct zn_raft_message m)
+void zn_catchup_release(struct zmqnet_raft *group)
 {
-    const struct zn_wal_entries *old = &r->peers[to].old->old;
-    uint64_t skipped = m.append_entries.prev_log_index + 1 - old->first, left = old->entries.n - skipped, bytes = 0;
-    const struct zn_raft_entry *e = old->entries.at + skipped;
-    m.append_entries.prev_log_term = skipped > 0 ? e[-1].term : old->before_term;
-    m.append_entries.entries = e;
-    while (m.append_entries.entries_n < left && m.append_entries.entries_n < ZN_RAFT_MESSAGE_ENTRIES_MAX &&
+    for (int slot = 0; slot < group->roster.n; slot++)
+        if (group->catchup.reads[slot] && group->catchup.reads[slot]->is_done)
+            set_read(group, slot, NULL);
+}
+
+static void report_sent(struct zmqnet_raft *group, const struct zn_raft_message *m,
+                        uint32_t entries_n)
+{
+    zn_raft_sent_from_wal(group->raft, group->now_us, m->to, m->append_entries.prev_log_index,
+                          entries_n);
+}
+
+static bool has_entry(const struct zn_wal_entries *wal, uint64_t index)
+{
+    return wal->first <= index && index < wal->first + wal->entries.n;
+}
+
+/* Fills in as many entries as a message may have. */
+static void send_entries(struct zmqnet_raft *group, int to, struct zn_raft_message m)
+{
+    const struct zn_wal_entries *wal = &group->catchup.reads[to]->wal;
+    struct zn_raft_append_entries *append = &m.append_entries;
+    assert(has_entry(wal, append->prev_log_index + 1));
+    assert(append->entries_n == 0);
+    uint64_t skipped_n = append->prev_log_index + 1 - wal->first;
+    uint64_t left_n = wal->entries.n - skipped_n;
+    append->prev_log_term = skipped_n > 0 ? wal->entries.at[skipped_n - 1].term : wal->before_term;
+    append->entries = wal->entries.at + skipped_n;
+
+    uint64_t bytes = 0;
+    while (append->entries_n < left_n && append->entries_n < ZN_RAFT_MESSAGE_ENTRIES_MAX &&
            bytes < ZN_RAFT_MESSAGE_BYTES_MAX) {
-        const struct zn_raft_command *c = e[m.append_entries.entries_n++].command;
-        bytes += c ? c->bytes : 0;
+        bytes += zn_raft_entry_bytes(&append->entries[append->entries_n]);
+        append->entries_n++;
     }
-    zn_ordered_send_core(r, &m, NULL);
-    zn_raft_sent_from_wal(r->core, r->now_us, m.to, m.append_entries.prev_log_index, m.append_entries.entries_n);
-    if (m.append_entries.entries_n == left)
-        forget(r, to);
+    zn_outbox_send_raft(group, &m, NULL);
+    report_sent(group, &m, append->entries_n);
+    if (append->entries_n == left_n)
+        set_read(group, to, NULL);
 }
 
-static void read_file(struct zn_job *job)
+static void read_segment(struct zn_job *job)
 {
-    struct zn_old *o = (struct zn_old *)job;
-    job->rc = zn_wal_read(&job->raft->dir, &o->file, &o->old, &job->fault);
+    const struct zmqnet_raft *group = job->arg;
+    struct zn_catchup_read *read = (struct zn_catchup_read *)job;
+    job->rc = zn_wal_read(&group->dir, &read->segment, &read->wal, &job->fault);
 }
 
-static void was_read(struct zn_job *job)
+static void segment_read(struct zn_job *job)
 {
-    struct zn_old *o = (struct zn_old *)job;
-    struct zmqnet_raft *r = job->raft;
-    o->is_read = true;
-    if (r->stopped)
+    struct zmqnet_raft *group = job->arg;
+    struct zn_catchup_read *read = (struct zn_catchup_read *)job;
+    read->is_done = true;
+    if (zn_group_is_stopped(group))
         return;
-    zn_ordered_set_line(r, o->to, 0);
+    zn_outbox_resume(group, read->to);
     if (job->rc != 0)
-        zn_bad_file_note(r, &job->fault);
-    if (o->old.entries.n > 0) {
-        send_some(r, o->to, o->message);
+        zn_bad_files_read_failed(group, &job->fault);
+    if (read->wal.entries.n > 0) {
+        send_entries(group, read->to, read->message);
     } else {
-        zn_raft_sent_from_wal(r->core, r->now_us, o->message.to, o->message.append_entries.prev_log_index, 0);
-        forget(r, o->to);
+        report_sent(group, &read->message, 0);
+        set_read(group, read->to, NULL);
     }
 }
 
-void zn_old_send(struct zmqnet_raft *r, const struct zn_raft_action *a)
+void zn_catchup_send(struct zmqnet_raft *group, const struct zn_raft_message *m)
 {
-    int to = zn_ordered_find(r, a->message.to);
-    struct zn_old *o = to < 0 ? NULL : r->peers[to].old;
-    if (to < 0 || (o && !o->is_read))
-        return; /* as if the message were lost */
-    uint64_t first = a->message.append_entries.prev_log_index + 1;
-    if (o && first >= o->old.first && first < o->old.first + o->old.entries.n) {
-        send_some(r, to, a->message);
+    assert(m->type == ZN_RAFT_MSG_APPEND_ENTRIES);
+    int to = zn_roster_find_id(&group->roster, m->to);
+    if (to == ZN_NO_SLOT)
+        return; /* like a lost message */
+    struct zn_catchup_read *read = group->catchup.reads[to];
+    if (read && !read->is_done)
+        return; /* so is this */
+    uint64_t first_index = m->append_entries.prev_log_index + 1;
+    if (read && has_entry(&read->wal, first_index)) {
+        send_entries(group, to, *m);
         return;
     }
-    forget(r, to);
-    struct zn_segment file;
-    uint64_t committed = zn_ordered_state(r).commit_index;
-    o = zn_wal_find(&r->wal, first, committed, &file) ? malloc(sizeof *o) : NULL;
-    if (!o) {
-        zn_raft_sent_from_wal(r->core, r->now_us, a->message.to, a->message.append_entries.prev_log_index, 0);
-        return;
-    }
-    *o = (struct zn_old){.to = to, .message = a->message, .file = file, .old.first = first};
-    r->peers[to].old = o;
-    zn_ordered_set_line(r, to, ZN_LINE_READS);
-    zn_worker_put(&r->files, &o->job, r, read_file, was_read);
-}
 
-void zn_old_forget(struct zmqnet_raft *r)
-{
-    for (int i = 0; i < r->n; i++)
-        if (r->peers[i].old && r->peers[i].old->is_read)
-            forget(r, i);
+    set_read(group, to, NULL);
+    struct zn_segment segment;
+    uint64_t commit_index = zn_group_raft_status(group).commit_index;
+    bool is_in_wal = zn_wal_find(&group->wal, first_index, commit_index, &segment);
+    read = is_in_wal ? malloc(sizeof *read) : NULL;
+    if (!read) {
+        report_sent(group, m, 0); /* Raft sends a snapshot instead */
+        return;
+    }
+    *read = (struct zn_catchup_read){
+        .to = to,
+        .message = *m,
+        .segment = segment,
+        .wal.first = first_index,
+    };
+    set_read(group, to, read);
+    zn_outbox_pause_for_disk(group, to);
+    zn_worker_submit(&group->file_worker, &read->job, read_segment, segment_read);
 }

@@ -1,110 +1,127 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * A replica that keeps no log passes appends and questions, those of its clients and its own, on to the members, one after the
- * other, until one can answer.
- *
- * A line in front has the id of the message. So the log applies an entry once, however many members have had it.
- */
-#include <inttypes.h>
-#include <stdio.h>
+#include "rsm/forward.h"
+
 #include <stdlib.h>
 #include <string.h>
 
-#include "rsm/group.h"
 #include "os/clock.h"
+#include "rsm/group.h"
+#include "wire/log_protocol.h"
 
-#define ID_MAX 48               /* "= ORIGIN SEQ\n" */
-#define TRY_MS 1000             /* before a member that is silent is left */
-#define PASS_US (8 * ZN_SECOND) /* then the caller has to try again */
+#define FORWARD_TIMEOUT_US (8 * ZN_SECOND) /* then the caller has to retry */
 
-struct passed {
-    struct zmqnet_raft *raft;
-    struct zmqnet_message message; /* without its body */
-    zn_passed done;
-    uint64_t end_us;
-    int next;         /* place of the next member to ask */
-    bool may_be_done; /* a member has had it, and did not answer */
+struct forward {
+    struct zmqnet_raft *group;
+    struct zmqnet_message original; /* without its body */
+    zn_forwarded_fn *done;
+    uint64_t deadline_us;
+    int next_slot;
+    bool may_be_applied; /* a member has had it, and could not say what became of it */
     size_t bytes;
-    char body[];
+    char request[];
 };
 
-bool zn_ordered_passes(const struct zmqnet_raft *r)
+bool zn_forward_is_needed(const struct zmqnet_raft *group)
 {
-    enum zmqnet_role role = r->peers[r->self].wanted;
+    enum zmqnet_role role = zn_roster_self(&group->roster)->wanted;
     return role == ZMQNET_ROLE_NONE || role == ZMQNET_ROLE_WITNESS;
 }
 
-static void on_answer(zmqnet_node *node, const zmqnet_receipt *receipt, void *arg);
+static void on_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *arg);
 
-/* Asks the next member that is up. False: there is none, or no time. */
-static bool ask_next(struct passed *p)
+/* Returns false if there is no further member that is up, or no time. */
+static bool ask_next_member(struct forward *forward)
 {
-    struct zmqnet_raft *r = p->raft;
+    struct zmqnet_raft *group = forward->group;
     const struct zmqnet_call call = {
-        .idempotent = true, .channel = r->options.clients, .timeout_ms = TRY_MS, .attempts = 1};
-    while (p->next < r->n && zn_clock_us() < p->end_us) {
-        const struct zn_ordered_peer *peer = &r->peers[p->next++];
-        if (peer->wanted == ZMQNET_ROLE_MEMBER && peer->is_up)
-            return zmqnet_request_async(r->node, peer->name, p->body, p->bytes, &call, on_answer,
-                                        p) == 0;
+        .idempotent = true,
+        .channel = group->options.clients,
+        .timeout_ms = ZN_FORWARD_ATTEMPT_MS,
+        .attempts = 1,
+    };
+    while (forward->next_slot < group->roster.n && zn_clock_us() < forward->deadline_us) {
+        const struct zn_replica *replica = &group->roster.replicas[forward->next_slot];
+        forward->next_slot++;
+        if (replica->wanted == ZMQNET_ROLE_MEMBER && replica->is_up)
+            return zmqnet_request_async(group->node, replica->name, forward->request,
+                                        forward->bytes, &call, on_receipt, forward) == 0;
     }
     return false;
 }
 
-static void on_answer(zmqnet_node *node, const zmqnet_receipt *receipt, void *arg)
+static int code_of(const struct zmqnet_delivery *delivery)
 {
-    struct passed *p = arg;
-    const struct zmqnet_delivery *d = receipt->deliveries_n == 1 ? &receipt->deliveries[0] : NULL;
-    int code = ZMQNET_RAFT_UNKNOWN;
+    if (!delivery)
+        return ZMQNET_RAFT_UNKNOWN;
+    if (delivery->outcome == ZMQNET_OUTCOME_NEVER_SENT)
+        return ZMQNET_RAFT_NO_LEADER;
+    bool has_answered =
+        delivery->outcome == ZMQNET_OUTCOME_ACKED || delivery->outcome == ZMQNET_OUTCOME_REFUSED;
+    /* Without its reply, the answer would pass for an empty one. */
+    if (!has_answered || delivery->cause == ZMQNET_CAUSE_REPLY_DROPPED)
+        return ZMQNET_RAFT_UNKNOWN;
+    return delivery->code;
+}
+
+static void on_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *arg)
+{
     (void)node;
-    if (d && d->cause != ZMQNET_CAUSE_REPLY_DROPPED && /* an empty reply would be wrong */
-        (d->outcome == ZMQNET_OUTCOME_ACKED || d->outcome == ZMQNET_OUTCOME_REFUSED))
-        code = d->code;
-    else if (d && d->outcome == ZMQNET_OUTCOME_NEVER_SENT)
-        code = ZMQNET_RAFT_NO_LEADER;
+    struct forward *forward = arg;
+    const struct zmqnet_delivery *answer = receipt->deliveries_n == 1 ? receipt->deliveries : NULL;
+    int code = code_of(answer);
     if (code == ZMQNET_RAFT_NO_LEADER || code == ZMQNET_RAFT_UNKNOWN) {
-        p->may_be_done |= code == ZMQNET_RAFT_UNKNOWN || d->cause == ZMQNET_CAUSE_EARLIER;
-        if (ask_next(p))
+        if (code == ZMQNET_RAFT_UNKNOWN || answer->cause == ZMQNET_CAUSE_EARLIER)
+            forward->may_be_applied = true;
+        if (ask_next_member(forward))
             return;
-        code = p->may_be_done ? ZMQNET_RAFT_UNKNOWN : ZMQNET_RAFT_NO_LEADER;
-        d = NULL;
+        code = forward->may_be_applied ? ZMQNET_RAFT_UNKNOWN : ZMQNET_RAFT_NO_LEADER;
+        answer = NULL;
     }
-    p->done(p->raft, &p->message, code, d);
-    free(p);
+    forward->done(forward->group, &forward->original, code, answer);
+    free(forward);
 }
 
-bool zn_pass_on(struct zmqnet_raft *r, const struct zmqnet_message *m, const char *head,
-                zn_passed done)
+static void add_bytes(struct forward *forward, const void *data, size_t bytes)
 {
-    size_t head_max = ID_MAX + strlen(head);
-    struct passed *p = malloc(sizeof *p + head_max + m->body_bytes);
-    if (!p)
+    if (bytes > 0)
+        memcpy(forward->request + forward->bytes, data, bytes);
+    forward->bytes += bytes;
+}
+
+bool zn_forward(struct zmqnet_raft *group, const struct zmqnet_message *m, const char *head,
+                zn_forwarded_fn *done)
+{
+    size_t head_bytes = strlen(head);
+    struct forward *forward =
+        malloc(sizeof *forward + ZN_LOG_FORWARDED_MAX + head_bytes + m->body_bytes);
+    if (!forward)
         return false;
-    *p = (struct passed){.raft = r, .message = *m, .done = done, .end_us = zn_clock_us() + PASS_US};
-    p->bytes = (size_t)snprintf(p->body, head_max, "= %" PRIx64 " %" PRIu64 "\n%s", m->id.origin,
-                                m->id.seq, head);
-    if (m->body_bytes > 0)
-        memcpy(p->body + p->bytes, m->body, m->body_bytes);
-    p->bytes += m->body_bytes;
-    if (ask_next(p))
+    *forward = (struct forward){
+        .group = group,
+        .original = *m,
+        .done = done,
+        .deadline_us = zn_clock_us() + FORWARD_TIMEOUT_US,
+    };
+    forward->bytes = zn_log_forwarded_encode(m->id, forward->request);
+    add_bytes(forward, head, head_bytes);
+    add_bytes(forward, m->body, m->body_bytes);
+    if (ask_next_member(forward))
         return true;
-    free(p);
+    free(forward);
     return false;
 }
 
-bool zn_pass_read(const struct zmqnet_message *m, struct zmqnet_message *of_client)
+bool zn_forward_unwrap(const struct zmqnet_message *m, struct zmqnet_message *original)
 {
-    char head[ID_MAX + 1] = "";
-    if (m->sender != ZMQNET_SENDER_REPLICA || m->body_bytes == 0)
+    if (m->sender != ZMQNET_SENDER_REPLICA)
         return false;
-    memcpy(head, m->body, m->body_bytes < ID_MAX ? m->body_bytes : ID_MAX);
-    const char *end = strchr(head, '\n');
-    *of_client = *m;
-    if (!end ||
-        sscanf(head, "= %" SCNx64 " %" SCNu64, &of_client->id.origin, &of_client->id.seq) != 2)
+    struct zmqnet_id id;
+    size_t head_bytes = zn_log_forwarded_decode(m->body, m->body_bytes, &id);
+    if (head_bytes == 0)
         return false;
-    size_t n = (size_t)(end + 1 - head);
-    of_client->body = (const char *)m->body + n;
-    of_client->body_bytes -= n;
+    *original = *m;
+    original->id = id;
+    original->body = (const char *)m->body + head_bytes;
+    original->body_bytes -= head_bytes;
     return true;
 }

@@ -1,191 +1,214 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * The replicas of the log, their names and numbers.
- *
- * Core knows replicas by numbers. A replica has a new one when its folder has lost something, and says so in each message;
- * the leader then puts the new number in the place of the old one.
- *
- * The list of members says how to connect to each, so that every replica does, whatever its own peers file says.
- */
+#include "rsm/membership.h"
+
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "rsm/group.h"
+#include "rsm/groups.h"
 
 #define REMIND_US (10 * ZN_SECOND)
 
-/* ---- which replicas there are ---- */
+/* ---- connections to the members ---- */
 
-/* A new name takes the place of one that is neither in the file nor in the list. */
-static void add_name(struct zmqnet_raft *r, const struct zn_raft_configuration *list, const char *name)
+/* A peers file with this replica, and the members of all groups of the node. NULL: out of
+ * memory. */
+static char *members_as_peers_file(const struct zmqnet_raft *group)
 {
-    int place = zn_ordered_find_name(r, name);
-    if (place >= 0)
-        return;
-    for (int i = 0; place < 0 && i < r->n; i++)
-        if (i != r->self && !r->peers[i].old &&
-            zn_ordered_find_member(list, r->peers[i].name) < 0 &&
-            zmqnet_peers_find(r->file, r->peers[i].name) < 0)
-            place = i;
-    if (place < 0 && r->n < ZN_REPLICAS_MAX)
-        place = r->n++;
-    if (place < 0)
-        return; /* nor has the mesh room for another one */
-    /* Another log of this node may have connected it already: then no event will say so. */
-    bool is_up = zn_node_is_up(r->node, zn_node_find(r->node, name));
-    r->peers[place] = (struct zn_ordered_peer){.is_up = is_up, .is_new = is_up};
-    snprintf(r->peers[place].name, sizeof r->peers[place].name, "%s", name);
-}
-
-/* Adds the members whose names and addresses are not in `all` yet. The last ones of a list are the newest. */
-static void add_members(const struct zn_raft_command *packed, struct zn_raft_configuration *all)
-{
-    struct zn_raft_configuration list;
-    char name[ZN_NAME_MAX + 1];
-    zn_raft_configuration_decode(packed, &list);
-    for (int i = list.n - 1; i >= 0 && all->n < ZN_RAFT_MEMBERS_MAX; i--) {
-        int k = 0;
-        while (k < all->n && !zn_ordered_is_at_address_of(&all->members[k], &list.members[i]))
-            k++;
-        zn_raft_member_name(&list.members[i], name);
-        if (k == all->n && zn_ordered_find_member(all, name) < 0)
-            all->members[all->n++] = list.members[i];
-    }
-}
-
-/* Has the node connected to the members of all its logs, and to this replica, whatever the peers file says now or later. */
-static void keep_members(struct zmqnet_raft *r)
-{
-    static const char head[] = "{\"security\":\"moving\",\"replicas\":[", tail[] = "]}";
-    struct zn_logs *logs = r->logs;
+    static const char head[] = "{\"security\":\"moving\",\"replicas\":[";
+    static const char tail[] = "]}";
     struct zn_raft_configuration all = {0};
-    for (int i = 0; i < logs->n; i++)
-        add_members(logs->at[i]->list, &all);
-    size_t max = sizeof head + sizeof tail + (1 + (size_t)all.n) * (ZN_ORDERED_CONTACT_MAX + 1);
-    char *text = malloc(max), name[ZN_NAME_MAX + 1], contact[ZN_ORDERED_CONTACT_MAX];
-    size_t n = 0;
+    for (int i = 0; i < group->groups->n; i++)
+        zn_contact_merge(&all, group->groups->all[i]->roster.configuration);
+
+    size_t capacity = sizeof head + sizeof tail + (1 + (size_t)all.n) * (ZN_CONTACT_MAX + 1);
+    char *text = malloc(capacity);
+    if (!text)
+        return NULL;
+    size_t n = (size_t)snprintf(text, capacity, "%s%s", head, group->membership.contact);
+    int self = zn_contact_find(&all, zn_roster_self(&group->roster)->name);
+    for (int i = 0; i < all.n; i++) {
+        char contact[ZN_CONTACT_MAX];
+        zn_contact_of_member(&all.members[i], contact);
+        if (i != self)
+            n += (size_t)snprintf(text + n, capacity - n, ",%s", contact);
+    }
+    n += (size_t)snprintf(text + n, capacity - n, "%s", tail);
+    assert(n < capacity);
+    return text;
+}
+
+static void pin_members(struct zmqnet_raft *group)
+{
+    struct zn_groups *groups = group->groups;
+    char *text = members_as_peers_file(group);
     if (!text)
         return; /* the next change tries again */
-    n += (size_t)snprintf(text, max, "%s%s", head, r->contact);
-    for (int i = 0; i < all.n; i++) {
-        zn_raft_member_name(&all.members[i], name);
-        zn_ordered_text_of(&all.members[i], contact);
-        if (strcmp(name, r->peers[r->self].name) != 0)
-            n += (size_t)snprintf(text + n, max - n, ",%s", contact);
-    }
-    n += (size_t)snprintf(text + n, max - n, "%s", tail);
-    bool is_news = !logs->kept || strcmp(text, logs->kept) != 0;
-    if (is_news)
-        (void)!zn_node_pin_peers(r->node, text, n);
-    free(is_news ? logs->kept : text);
-    logs->kept = is_news ? text : logs->kept;
-}
-
-/* The replicas that the file removes have it too, but only read it when they are told.
- * That read may fail, so they are told again for as long as they are members. */
-void zn_ordered_tell_if_removed(struct zmqnet_raft *r, int to)
-{
-    struct zn_ordered_peer *p = &r->peers[to];
-    p->remind_us = 0;
-    if (to != r->self && p->listed.id != 0 && zmqnet_peers_find(r->file, p->name) < 0 &&
-        !zn_node_config_matches(r->node, p->number)) {
-        zn_ordered_send(r, to, ZN_ORDERED_REMOVED, NULL, 0);
-        p->remind_us = r->now_us + REMIND_US;
-    }
-}
-
-/* The program's list of members leads, or else the peers file. */
-static enum zmqnet_role wanted_role(const struct zmqnet_raft *r,
-                                    const struct zmqnet_replica *replica)
-{
-    char name[ZN_NAME_MAX + 3];
-    snprintf(name, sizeof name, ",%s,", replica->name);
-    if (!r->options.members)
-        return replica->role;
-    return strstr(r->options.members, name) ? ZMQNET_ROLE_MEMBER : ZMQNET_ROLE_NONE;
-}
-
-static void take_names(struct zmqnet_raft *r)
-{
-    struct zn_raft_configuration list;
-    char name[ZN_NAME_MAX + 1];
-    zn_raft_configuration_decode(r->list, &list);
-    for (int i = 0; i < (int)zmqnet_peers_count(r->file); i++)
-        add_name(r, &list, zmqnet_peers_get(r->file, (size_t)i)->name);
-    for (int i = 0; i < list.n; i++) {
-        zn_raft_member_name(&list.members[i], name);
-        add_name(r, &list, name);
-    }
-    for (int i = 0; i < r->n; i++) {
-        struct zn_ordered_peer *p = &r->peers[i];
-        int f = zmqnet_peers_find(r->file, p->name);
-        p->number = zn_node_find(r->node, p->name);
-        p->wanted = f < 0 ? ZMQNET_ROLE_NONE : wanted_role(r, zmqnet_peers_get(r->file, (size_t)f));
-        int m = zn_ordered_find_member(&list, p->name);
-        p->listed = m < 0 ? (struct zn_raft_member){0} : list.members[m];
-    }
-    if (list.n > 0)
-        keep_members(r);
-}
-
-void zn_ordered_take_file(struct zmqnet_raft *r)
-{
-    zmqnet_peers *last = r->file;
-    r->next_us = 0;
-    r->file = zmqnet_node_peers(r->node);
-    int self = zmqnet_peers_find(r->file, zmqnet_node_name(r->node));
-    if (self >= 0)
-        zn_ordered_contact(r->file, self, r->contact);
-    take_names(r);
-    if (last && last != r->file) {
-        for (int i = 0; i < r->n; i++)
-            zn_ordered_tell_if_removed(r, i);
-        r->prefer_us = 0;
-    }
-    zmqnet_peers_free(&last);
-}
-
-/* ---- the list ---- */
-
-struct zn_raft_command *zn_ordered_first_list(const struct zmqnet_raft *r)
-{
-    struct zn_raft_configuration list = {0};
-    char(*texts)[ZN_ORDERED_CONTACT_MAX] = calloc(ZN_RAFT_MEMBERS_MAX, sizeof *texts);
-    for (int i = 0; texts && i < r->n && list.n < ZN_RAFT_MEMBERS_MAX; i++) {
-        const struct zn_ordered_peer *p = &r->peers[i];
-        char *text = texts[list.n];
-        if (p->wanted == ZMQNET_ROLE_NONE)
-            continue;
-        int n = zn_ordered_contact(r->file, zmqnet_peers_find(r->file, p->name), text);
-        list.members[list.n++] = (struct zn_raft_member){p->folder, p->wanted, (uint32_t)n, text};
-    }
-    struct zn_raft_command *first = texts ? zn_raft_configuration_encode(&list) : NULL;
-    free(texts);
-    return first;
-}
-
-bool zn_ordered_hear_number(struct zmqnet_raft *r, int from, uint64_t member)
-{
-    int owner = zn_ordered_find(r, member);
-    if (owner < 0 && member != 0) {
-        r->peers[from].member = member;
-        r->peers[from].said_us = r->now_us;
-    }
-    return member != 0 && (owner < 0 || owner == from);
-}
-
-/* Later numbers are higher. */
-void zn_ordered_follow_list(struct zmqnet_raft *r)
-{
-    struct zn_raft_status s = zn_ordered_state(r);
-    r->peers[r->self].member = s.member_id;
-    if (s.configuration == r->list)
+    if (groups->pinned_peers && strcmp(text, groups->pinned_peers) == 0) {
+        free(text);
         return;
-    zn_raft_command_drop(&r->list);
-    r->list = zn_raft_command_ref((struct zn_raft_command *)(uintptr_t)s.configuration);
-    take_names(r);
-    for (int i = 0; i < r->n; i++)
-        if (i != r->self && r->peers[i].member < r->peers[i].listed.id)
-            r->peers[i].member = r->peers[i].listed.id;
+    }
+    (void)!zn_node_pin_peers(group->node, text, strlen(text));
+    free(groups->pinned_peers);
+    groups->pinned_peers = text;
+}
+
+/* ---- the roster ---- */
+
+/* The slot has a new name: no module may take it for the former one. */
+static void reset_slot(struct zmqnet_raft *group, int slot)
+{
+    struct zn_replica *replica = &group->roster.replicas[slot];
+    assert(!group->catchup.reads[slot]);
+    /* Another group may have connected it already, and then no event will say so. */
+    replica->is_up = zn_node_is_up(group->node, replica->node_index);
+    group->membership.peers[slot] =
+        (struct zn_membership_peer){.has_new_connection = replica->is_up};
+    group->bootstrap.replicas[slot] = (struct zn_discovered){0};
+    group->reconcile.learner_since_us[slot] = 0;
+    group->divergence.round.answers[slot] = (struct zn_checksum_answer){0};
+    group->discovery.runs_0_1_0[slot] = false;
+    group->reports.match_index[slot] = 0;
+    group->outbox.links[slot] = (struct zn_outbox_link){0};
+}
+
+static void roster_changed(struct zmqnet_raft *group, const bool is_new[ZN_REPLICAS_MAX])
+{
+    for (int slot = 0; slot < group->roster.n; slot++) {
+        struct zn_replica *replica = &group->roster.replicas[slot];
+        replica->node_index = zn_node_find(group->node, replica->name);
+        if (is_new[slot])
+            reset_slot(group, slot);
+    }
+    if (group->roster.configuration)
+        pin_members(group);
+}
+
+/* A replica that the new file removes has that file too, but `reload` does not ask it. Its read may
+ * fail, so it is reminded for as long as it is a member. */
+static void remind_if_removed(struct zmqnet_raft *group, int slot)
+{
+    const struct zn_replica *replica = &group->roster.replicas[slot];
+    group->membership.peers[slot].remind_us = 0;
+    if (slot == group->roster.self || replica->member.id == 0)
+        return;
+    if (zn_roster_file_index(&group->roster, slot) >= 0)
+        return;
+    if (zn_node_config_matches(group->node, replica->node_index))
+        return;
+    zn_outbox_send(group, slot, &(struct zn_cluster_message){.type = ZN_CLUSTER_MSG_REMOVED});
+    group->membership.peers[slot].remind_us = group->now_us + REMIND_US;
+}
+
+void zn_membership_file_changed(struct zmqnet_raft *group)
+{
+    group->next_turn_us = 0;
+    zmqnet_peers *file = zmqnet_node_peers(group->node);
+    bool is_reload = group->roster.file && group->roster.file != file;
+    int self = zmqnet_peers_find(file, zmqnet_node_name(group->node));
+    if (self >= 0)
+        zn_contact_encode(file, self, group->membership.contact);
+
+    bool is_new[ZN_REPLICAS_MAX];
+    zn_roster_set_file(&group->roster, file, is_new);
+    roster_changed(group, is_new);
+    if (!is_reload)
+        return;
+    for (int slot = 0; slot < group->roster.n; slot++)
+        remind_if_removed(group, slot);
+    zn_reconcile_file_changed(&group->reconcile);
+}
+
+void zn_membership_follow_raft(struct zmqnet_raft *group)
+{
+    struct zn_roster *roster = &group->roster;
+    const struct zn_raft_status status = zn_group_raft_status(group);
+    roster->replicas[roster->self].member_id = status.member_id;
+    if (status.configuration == roster->configuration)
+        return;
+    /* Only the count of references changes. */
+    struct zn_raft_command *configuration = (void *)(uintptr_t)status.configuration;
+    bool is_new[ZN_REPLICAS_MAX];
+    zn_roster_set_configuration(roster, zn_raft_command_ref(configuration), is_new);
+    roster_changed(group, is_new);
+}
+
+void zn_membership_peer_changed(struct zmqnet_raft *group, int slot, enum zmqnet_state state)
+{
+    group->roster.replicas[slot].is_up = state == ZMQNET_STATE_UP || state == ZMQNET_STATE_SUSPECT;
+    /* Nothing is sent before the tick: the mesh's handshake has to leave first. */
+    if (state == ZMQNET_STATE_UP)
+        group->membership.peers[slot].has_new_connection = true;
+}
+
+void zn_membership_tick(struct zmqnet_raft *group, int slot)
+{
+    struct zn_membership_peer *peer = &group->membership.peers[slot];
+    bool is_reminder_due = peer->remind_us != 0 && group->now_us >= peer->remind_us;
+    if (peer->has_new_connection || is_reminder_due)
+        remind_if_removed(group, slot);
+    peer->has_new_connection = false;
+}
+
+/* ---- at the leader ---- */
+
+static void gather_facts(const struct zmqnet_raft *group, struct zn_reconcile_facts *facts)
+{
+    assert(group->raft);
+    facts->roster = &group->roster;
+    facts->now_us = group->now_us;
+    facts->name_hash = group->name_hash;
+    facts->last_index = zn_group_raft_status(group).last_index;
+    for (int slot = 0; slot < group->roster.n; slot++) {
+        const struct zn_replica *replica = &group->roster.replicas[slot];
+        facts->has_same_file[slot] = zn_node_config_matches(group->node, replica->node_index);
+        facts->progress[slot] = (struct zn_raft_member_status){0};
+        if (replica->member.id != 0)
+            facts->progress[slot] = zn_raft_member_status(group->raft, replica->member.id);
+    }
+}
+
+void zn_membership_reconcile(struct zmqnet_raft *group)
+{
+    if (!zn_reconcile_is_due(&group->reconcile, zn_group_is_leader(group), group->now_us))
+        return;
+    struct zn_reconcile_facts facts;
+    gather_facts(group, &facts);
+    struct zn_reconcile_actions actions = zn_reconcile_step(&group->reconcile, &facts);
+    if (actions.transfer_to != ZN_NO_SLOT) {
+        uint64_t member_id = group->roster.replicas[actions.transfer_to].member_id;
+        (void)!zn_raft_transfer_leadership(group->raft, group->now_us, member_id);
+    }
+    if (actions.configuration)
+        (void)!zn_raft_propose_configuration(group->raft, group->now_us, actions.configuration);
+    zn_raft_command_drop(&actions.configuration);
+}
+
+void zn_membership_status(struct zmqnet_raft *group, struct zmqnet_raft_status *log,
+                          struct zmqnet_peer_status *peers, size_t peers_n)
+{
+    const struct zn_roster *roster = &group->roster;
+    struct zn_reconcile_facts facts;
+    bool is_leader = zn_group_is_leader(group);
+    if (is_leader) {
+        gather_facts(group, &facts);
+        const struct zn_plan_step state = zn_reconcile_state(&facts);
+        log->change = state.what;
+        if (state.what != ZMQNET_CHANGE_COMPLETE)
+            log->changing = roster->replicas[state.slot].name;
+    }
+    for (size_t i = 0; i < peers_n; i++) {
+        struct zmqnet_peer_status *peer = &peers[i];
+        int slot = zn_roster_find_name(roster, peer->name);
+        peer->synced = 0;
+        peer->role = ZMQNET_ROLE_NONE;
+        if (slot == ZN_NO_SLOT)
+            continue;
+        peer->synced = zn_status_match_index(group, slot);
+        peer->role = roster->replicas[slot].member.role;
+        if (is_leader && peer->role == ZMQNET_ROLE_LEARNER)
+            zn_reconcile_estimate_learner(&group->reconcile, &facts, slot, peer);
+    }
 }

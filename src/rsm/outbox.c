@@ -1,67 +1,83 @@
 /* SPDX-License-Identifier: MIT */
-/* Messages to other replicas. They are written into the buffer of the connection. */
-#include <string.h>
+#include "rsm/outbox.h"
 
+#include <assert.h>
+
+#include "raft/codec.h"
 #include "rsm/group.h"
 
-/* Room for n bytes behind the head of a message; NULL: the message is lost. Then zn_node_post_end(). */
-static uint8_t *post(struct zmqnet_raft *r, int to, enum zn_ordered_message type, size_t n)
+/* ---- backpressure ---- */
+
+static void set_link(struct zmqnet_raft *group, int to, enum zn_outbox_link_state state,
+                     uint64_t connection)
 {
-    uint8_t *at = zn_node_post(r->node, r->peers[to].number, ZN_ORDERED_HEAD_BYTES + n);
-    if (!at)
-        return NULL;
-    zn_put_all(&at, &r->name_hash, 1);
-    *at++ = (uint8_t)type;
-    zn_put_all(&at, &r->log_id, 1);
-    return at;
+    group->outbox.links[to] = (struct zn_outbox_link){.state = state, .connection = connection};
+    zn_raft_set_backpressure(group->raft, group->now_us, group->roster.replicas[to].member_id,
+                             state != ZN_OUTBOX_IDLE);
 }
 
-void zn_ordered_send(struct zmqnet_raft *r, int to, enum zn_ordered_message type,
-                     const uint64_t *numbers, size_t n)
+void zn_outbox_pause_for_disk(struct zmqnet_raft *group, int to)
 {
-    uint8_t *at = post(r, to, type, 8 * n);
-    if (!at)
+    set_link(group, to, ZN_OUTBOX_READING, 0);
+}
+
+void zn_outbox_resume(struct zmqnet_raft *group, int to) { set_link(group, to, ZN_OUTBOX_IDLE, 0); }
+
+void zn_outbox_poll_backlogs(struct zmqnet_raft *group)
+{
+    if (!zn_group_is_running(group))
         return;
-    zn_put_all(&at, numbers, n);
-    zn_node_post_end(r->node);
-}
-
-void zn_ordered_send_core(struct zmqnet_raft *r, const struct zn_raft_message *m, const void *part)
-{
-    int to = zn_ordered_find(r, m->to);
-    uint8_t *at = to < 0 ? NULL : post(r, to, ZN_ORDERED_CORE, zn_raft_message_bytes(m));
-    if (!at)
-        return;
-    zn_raft_message_encode(at, m, part);
-    uint64_t line = zn_node_post_end(r->node);
-    if (r->peers[to].line != ZN_LINE_READS && zn_node_has_backlog(r->node, line))
-        zn_ordered_set_line(r, to, line);
-}
-
-void zn_ordered_set_line(struct zmqnet_raft *r, int to, uint64_t line)
-{
-    r->peers[to].line = line;
-    zn_raft_set_backpressure(r->core, r->now_us, r->peers[to].member, line != 0);
-}
-
-void zn_ordered_look_at_lines(struct zmqnet_raft *r)
-{
-    for (int i = 0; i < r->n && !r->stopped; i++) {
-        uint64_t line = r->peers[i].line;
-        if (line == 0 || line == ZN_LINE_READS || zn_node_has_backlog(r->node, line))
+    for (int slot = 0; slot < group->roster.n; slot++) {
+        const struct zn_outbox_link *link = &group->outbox.links[slot];
+        if (link->state != ZN_OUTBOX_BACKLOG || zn_node_has_backlog(group->node, link->connection))
             continue;
-        zn_ordered_set_line(r, i, 0);
-        r->next_us = 0;
-        zn_node_wake(r->node);
+        zn_outbox_resume(group, slot);
+        group->next_turn_us = 0;
+        zn_node_wake(group->node);
     }
 }
 
-void zn_ordered_offer(struct zmqnet_raft *r, int leader, const struct zn_raft_command *c)
+/* ---- sending ---- */
+
+/* Writes the header, and returns where the body goes; zn_node_post_end() has to follow. NULL: the
+ * message is lost. */
+static uint8_t *begin_message(struct zmqnet_raft *group, int to, enum zn_cluster_message_type type,
+                              size_t body_bytes)
 {
-    uint8_t *at = post(r, leader, ZN_ORDERED_APPEND, 3 * 8 + c->bytes);
+    assert(0 <= to && to < group->roster.n);
+    int peer = group->roster.replicas[to].node_index;
+    uint8_t *at = zn_node_post(group->node, peer, ZN_CLUSTER_HEADER_BYTES + body_bytes);
     if (!at)
+        return NULL;
+    const struct zn_cluster_header header = {
+        .name_hash = group->name_hash,
+        .type = type,
+        .log_id = group->bootstrap.own.log_id,
+    };
+    return zn_cluster_header_encode(at, &header);
+}
+
+void zn_outbox_send(struct zmqnet_raft *group, int to, const struct zn_cluster_message *m)
+{
+    uint8_t *body = begin_message(group, to, m->type, zn_cluster_message_bytes(m));
+    if (!body)
         return;
-    zn_put_all(&at, (uint64_t[]){c->id.origin, c->id.seq, c->since}, 3);
-    memcpy(at, c->body, c->bytes);
-    zn_node_post_end(r->node);
+    zn_cluster_message_encode(body, m);
+    zn_node_post_end(group->node);
+}
+
+void zn_outbox_send_raft(struct zmqnet_raft *group, const struct zn_raft_message *m,
+                         const void *chunk)
+{
+    int to = zn_roster_find_id(&group->roster, m->to);
+    if (to == ZN_NO_SLOT)
+        return;
+    uint8_t *body = begin_message(group, to, ZN_CLUSTER_MSG_RAFT, zn_raft_message_bytes(m));
+    if (!body)
+        return;
+    zn_raft_message_encode(body, m, chunk);
+    uint64_t connection = zn_node_post_end(group->node);
+    if (group->outbox.links[to].state != ZN_OUTBOX_READING &&
+        zn_node_has_backlog(group->node, connection))
+        set_link(group, to, ZN_OUTBOX_BACKLOG, connection);
 }

@@ -1,279 +1,325 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * Appends of callers at this replica.
- *
- * The command of an append goes to the leader, again after each change of leaders, until this replica has applied an
- * entry with the id of the command. The table of callers sees to it that only the first of several such entries
- * counts.
- */
+#include "rsm/proposals.h"
+
 #include <assert.h>
 #include <stdlib.h>
 
-#include "rsm/group.h"
-#include "os/clock.h"
 #include "os/entropy.h"
+#include "rsm/forward.h"
+#include "rsm/group.h"
+#include "wire/log_protocol.h"
 
 /* ---- the table ---- */
 
-int zn_appends_open(struct zn_appends *a)
+int zn_proposals_open(struct zn_proposals *proposals)
 {
-    a->origin = zn_rand_incarnation();
-    a->next_us = UINT64_MAX;
-    a->leader = -1;
-    a->at = calloc(ZN_RAFT_APPENDS_MAX, sizeof *a->at);
-    return a->at ? zn_index_init(&a->by_id, ZN_RAFT_APPENDS_MAX, zn_rand_incarnation())
-                 : ZMQNET_ENOMEM;
+    proposals->origin = zn_rand_incarnation();
+    proposals->next_us = UINT64_MAX;
+    proposals->open = calloc(ZN_RAFT_APPENDS_MAX, sizeof *proposals->open);
+    if (!proposals->open)
+        return ZMQNET_ENOMEM;
+    return zn_index_init(&proposals->by_id, ZN_RAFT_APPENDS_MAX, zn_rand_incarnation());
 }
 
-void zn_appends_close(struct zn_appends *a)
+void zn_proposals_close(struct zn_proposals *proposals)
 {
-    zn_index_free(&a->by_id);
-    free(a->at);
+    zn_index_free(&proposals->by_id);
+    free(proposals->open);
 }
 
-static uint64_t end_us(const struct zn_append *a)
+static uint32_t find(const struct zn_proposals *proposals, struct zmqnet_id id)
 {
-    return a->offered || a->leader_by_us == 0 ? a->deadline_us
-                                              : zn_earlier(a->leader_by_us, a->deadline_us);
+    return zn_index_find(&proposals->by_id, id.origin, id.seq);
 }
 
-static void put(struct zn_appends *all, uint32_t place, struct zn_append *a)
+static void put(struct zn_proposals *proposals, uint32_t slot, struct zn_proposal *proposal)
 {
-    all->at[place] = a;
-    zn_index_put(&all->by_id, place, a->command->id.origin, a->command->id.seq);
+    assert(slot < ZN_RAFT_APPENDS_MAX);
+    const struct zmqnet_id id = proposal->command->id;
+    proposals->open[slot] = proposal;
+    zn_index_put(&proposals->by_id, slot, id.origin, id.seq);
 }
 
-/* The last one takes its place. */
-static struct zn_append *take(struct zn_appends *all, uint32_t place)
+/* The last one moves into its slot. */
+static struct zn_proposal *take(struct zmqnet_raft *group, uint32_t slot)
 {
-    struct zn_append *a = all->at[place];
-    zn_quota_release(&all->clients, a->share, a->held);
-    zn_index_del(&all->by_id, place);
-    if (place != --all->n) {
-        zn_index_del(&all->by_id, all->n);
-        put(all, place, all->at[all->n]);
+    struct zn_proposals *proposals = &group->proposals;
+    assert(slot < proposals->open_n);
+    struct zn_proposal *proposal = proposals->open[slot];
+    zn_quota_release(&group->client_quotas, proposal->charge.bucket, proposal->charge.bytes);
+    zn_index_del(&proposals->by_id, slot);
+    proposals->open_n--;
+    if (slot != proposals->open_n) {
+        zn_index_del(&proposals->by_id, proposals->open_n);
+        put(proposals, slot, proposals->open[proposals->open_n]);
     }
-    return a;
+    return proposal;
 }
 
-struct zn_append *zn_append_take(struct zmqnet_raft *r, struct zmqnet_id id)
+static uint64_t timeout_us(const struct zn_proposal *proposal)
 {
-    uint32_t place = zn_index_find(&r->appends.by_id, id.origin, id.seq);
-    return place == ZN_INDEX_NONE ? NULL : take(&r->appends, place);
+    if (proposal->was_sent)
+        return proposal->deadline_us;
+    return zn_earlier(proposal->leader_deadline_us, proposal->deadline_us);
 }
 
-struct zn_append *zn_appends_take_failed(struct zmqnet_raft *r)
+static void schedule(struct zn_proposals *proposals, uint64_t at_us)
 {
-    struct zn_append *failed = r->appends.passed;
-    r->appends.passed = NULL;
-    bool was_useful = r->appends.useful;
-    r->appends.useful = zn_ordered_is_useful(r);
-    bool leave = was_useful && !r->appends.useful;
-    if (!r->stopped && !leave && r->appends.next_us > r->now_us)
-        return failed;
-    for (uint32_t i = 0; i < r->appends.n;) {
-        struct zn_append *a = r->appends.at[i];
-        if (!r->stopped && !(leave && a->leader_by_us == 0) && end_us(a) > r->now_us) {
-            i++;
-            continue;
-        }
-        a->status = a->offered ? ZMQNET_EUNKNOWN : r->stopped ? ZMQNET_ECLOSED : ZMQNET_ENOQUORUM;
-        a->next = failed;
-        failed = take(&r->appends, i);
-    }
-    return failed;
+    proposals->next_us = zn_earlier(proposals->next_us, at_us);
 }
 
 /* ---- at a replica that keeps no log ---- */
 
-static void passed(struct zmqnet_raft *r, const struct zmqnet_message *of, int code,
-                   const struct zmqnet_delivery *d)
+static void on_forwarded(struct zmqnet_raft *group, const struct zmqnet_message *original, int code,
+                         const struct zmqnet_delivery *answer)
 {
-    struct zn_appends *all = &r->appends;
-    struct zmqnet_applied applied = {.id = of->id};
-    if (r->stopped)
-        return; /* the last callbacks end all appends, perhaps in their thread */
-    uint32_t place = zn_index_find(&all->by_id, of->id.origin, of->id.seq);
-    if (place == ZN_INDEX_NONE)
+    struct zn_proposals *proposals = &group->proposals;
+    if (zn_group_is_stopped(group))
+        return; /* the applier ends all proposals, perhaps in its thread */
+    uint32_t slot = find(proposals, original->id);
+    if (slot == ZN_INDEX_NONE)
         return;
-    r->next_us = 0;
-    if (!d) { /* all members have refused, and are asked again */
-        all->at[place]->offer_us = r->now_us + ZN_RAFT_HEARTBEAT_US;
-        all->next_us = zn_earlier(all->next_us, all->at[place]->offer_us);
+    group->next_turn_us = 0;
+    if (!answer) { /* all members have refused, and are asked again */
+        proposals->open[slot]->resend_us = group->now_us + ZN_RAFT_HEARTBEAT_US;
+        schedule(proposals, proposals->open[slot]->resend_us);
         return;
     }
-    applied.status = code > ZMQNET_RAFT_CODE_MAX ? ZMQNET_EREFUSED : 0;
-    zn_applied_read(&applied, d, true);
-    struct zn_append *a = take(all, place);
-    a->passed = zn_applied_copy(&applied);
-    a->status = ZMQNET_ENOMEM;
-    a->next = all->passed;
-    all->passed = a;
+    struct zmqnet_applied applied = {
+        .status = code > ZMQNET_RAFT_CODE_MAX ? ZMQNET_EREFUSED : 0,
+        .id = original->id,
+    };
+    zn_applied_decode(&applied, answer, true);
+    struct zn_proposal *proposal = take(group, slot);
+    proposal->forwarded_result = zn_applied_copy(&applied);
+    proposal->status = ZMQNET_ENOMEM; /* without that copy */
+    proposal->next = proposals->answered;
+    proposals->answered = proposal;
 }
 
-/* What came from another replica would go round in circles. */
-static bool is_passed(const struct zmqnet_raft *r, const struct zn_append *a)
+/* Only our own: one that another replica has forwarded to us would go round in circles. */
+static bool goes_to_member(const struct zmqnet_raft *group, const struct zn_proposal *proposal)
 {
-    return r->options.clients && zn_ordered_passes(r) && a->command->id.origin == r->appends.origin;
+    return group->options.clients != 0 && zn_forward_is_needed(group) &&
+           proposal->command->id.origin == group->proposals.origin;
 }
 
-/* The head is that of clients.c: a member knows its own last entry, and looks for a leader for less than pass.c waits for it.
- * Returns when the members have to be asked again. */
-static uint64_t pass(struct zmqnet_raft *r, struct zn_append *a)
+static void send_to_member(struct zmqnet_raft *group, struct zn_proposal *proposal)
 {
+    const struct zn_raft_command *command = proposal->command;
     const struct zmqnet_message m = {
-        .id = a->command->id, .body = a->command->body, .body_bytes = a->command->bytes};
-    if (!zn_pass_on(r, &m, "0 900 0\n", passed))
-        return r->now_us + ZN_RAFT_HEARTBEAT_US;
-    a->offered = true;
-    return UINT64_MAX;
+        .id = command->id,
+        .body = command->body,
+        .body_bytes = command->bytes,
+    };
+    /* The member gives up before we give up on it. */
+    const struct zn_log_request request = {
+        .type = ZN_LOG_REQUEST_APPEND,
+        .timeout_ms = ZN_FORWARD_ATTEMPT_MS - 100,
+    };
+    char head[ZN_LOG_HEAD_MAX];
+    zn_log_request_encode(&request, head);
+    if (zn_forward(group, &m, head, on_forwarded)) {
+        proposal->was_sent = true;
+        proposal->resend_us = UINT64_MAX;
+    } else {
+        proposal->resend_us = group->now_us + ZN_RAFT_HEARTBEAT_US;
+    }
 }
 
 /* ---- to the leader ---- */
 
-static void offer(struct zmqnet_raft *r, struct zn_append *a)
+static void send_to_leader(struct zmqnet_raft *group, struct zn_proposal *proposal)
 {
-    int leader = r->appends.leader;
-    a->offer_us = r->now_us + ZN_RAFT_FORWARD_RETRY_US;
-    if (is_passed(r, a)) {
-        a->offer_us = pass(r, a);
-    } else if (leader >= 0 && leader != r->self) {
-        zn_ordered_offer(r, leader, a->command);
-        a->offered = true;
-    } else if (leader >= 0 && zn_raft_propose(r->core, a->command) == 0) {
-        a->offered = true;
-    } else if (leader >= 0) { /* the log is full until more is committed */
-        a->offer_us = r->now_us + ZN_RAFT_HEARTBEAT_US;
-    }
-    r->appends.next_us = zn_earlier(r->appends.next_us, zn_earlier(a->offer_us, end_us(a)));
+    const struct zn_raft_command *command = proposal->command;
+    const struct zn_cluster_message m = {
+        .type = ZN_CLUSTER_MSG_PROPOSE,
+        .propose.id = command->id,
+        .propose.since = command->since,
+        .propose.body = command->body,
+        .propose.body_bytes = command->bytes,
+    };
+    zn_outbox_send(group, group->leader, &m);
+    proposal->was_sent = true;
 }
 
-void zn_appends_tick(struct zmqnet_raft *r)
+static void propose_here(struct zmqnet_raft *group, struct zn_proposal *proposal)
 {
-    int leader = zn_ordered_leader(r);
-    bool other_leader = leader != r->appends.leader;
-    if (!other_leader && r->appends.next_us > r->now_us)
+    if (zn_raft_propose(group->raft, proposal->command) == 0)
+        proposal->was_sent = true;
+    else /* the log is full until more is committed */
+        proposal->resend_us = group->now_us + ZN_RAFT_HEARTBEAT_US;
+}
+
+static void send_proposal(struct zmqnet_raft *group, struct zn_proposal *proposal)
+{
+    proposal->resend_us = group->now_us + ZN_RAFT_FORWARD_RETRY_US;
+    if (goes_to_member(group, proposal))
+        send_to_member(group, proposal);
+    else if (group->leader == group->roster.self)
+        propose_here(group, proposal);
+    else if (group->leader != ZN_NO_SLOT)
+        send_to_leader(group, proposal);
+}
+
+void zn_proposals_tick(struct zmqnet_raft *group, bool has_leader_changed)
+{
+    struct zn_proposals *proposals = &group->proposals;
+    if (!has_leader_changed && group->now_us < proposals->next_us)
         return;
-    r->appends.leader = leader;
-    r->appends.next_us = UINT64_MAX;
-    for (uint32_t i = 0; i < r->appends.n; i++) {
-        struct zn_append *a = r->appends.at[i];
-        if (other_leader || a->offer_us <= r->now_us)
-            offer(r, a);
-        else
-            r->appends.next_us = zn_earlier(r->appends.next_us, zn_earlier(a->offer_us, end_us(a)));
+    proposals->next_us = UINT64_MAX;
+    for (uint32_t i = 0; i < proposals->open_n; i++) {
+        struct zn_proposal *proposal = proposals->open[i];
+        if (has_leader_changed || proposal->resend_us <= group->now_us)
+            send_proposal(group, proposal);
+        schedule(proposals, zn_earlier(proposal->resend_us, timeout_us(proposal)));
     }
 }
 
-/* ---- the user's calls ---- */
-
-/* In the loop. The caller has counted the call. An own append always has a place. */
-static int begin(struct zn_append *a)
+void zn_proposals_receive(struct zmqnet_raft *group, const struct zn_propose *propose)
 {
-    struct zmqnet_raft *r = a->raft;
-    struct zn_raft_command *c = a->command;
-    a->offered = c->id.origin == r->appends.origin; /* a repeat: a leader may have the first try */
-    if (c->id.origin == 0) {
-        c->id = (struct zmqnet_id){r->appends.origin, ++r->appends.seq};
-        c->since = zn_ordered_state(r).commit_index;
-    } else if (!a->offered) {
-        a->held = ZN_RAFT_CLIENT_APPEND_BYTES + c->bytes;
-        if (!zn_quota_allows(&r->appends.clients, a->share, ZN_RAFT_CLIENT_BYTES_MAX))
-            return ZMQNET_EFULL;
-        if (zn_index_find(&r->appends.by_id, c->id.origin, c->id.seq) != ZN_INDEX_NONE)
-            return ZMQNET_ESTATE;
+    if (!zn_group_is_running(group))
+        return;
+    struct zn_raft_command *command =
+        zn_raft_command_new(propose->id, propose->since, propose->body, propose->body_bytes);
+    if (command)
+        (void)!zn_raft_propose(group->raft, command); /* otherwise the follower resends it */
+    zn_raft_command_drop(&command);
+}
+
+/* ---- the start of a proposal ---- */
+
+/* The call was admitted, so the table has a slot for it. */
+static void open_proposal(struct zn_proposal *proposal)
+{
+    struct zmqnet_raft *group = proposal->group;
+    struct zn_proposals *proposals = &group->proposals;
+    zn_quota_charge(&group->client_quotas, proposal->charge.bucket, proposal->charge.bytes);
+    put(proposals, proposals->open_n, proposal);
+    proposals->open_n++;
+    group->next_turn_us = 0;
+    schedule(proposals, timeout_us(proposal));
+
+    /* After a change of leaders, the next tick sends all. */
+    bool knows_leader = group->leader != ZN_NO_SLOT && group->leader == zn_group_find_leader(group);
+    if (knows_leader || goes_to_member(group, proposal)) {
+        send_proposal(group, proposal);
+        schedule(proposals, proposal->resend_us);
     }
-    zn_quota_charge(&r->appends.clients, a->share, a->held);
-    put(&r->appends, r->appends.n++, a);
-    r->next_us = 0;
-    r->appends.next_us = zn_earlier(r->appends.next_us, end_us(a));
-    if (is_passed(r, a) || (r->appends.leader >= 0 && r->appends.leader == zn_ordered_leader(r)))
-        offer(r, a);
-    return 0;
 }
 
-static void begin_task(struct zn_task *task)
+static void open_own(struct zn_task *task)
 {
-    int rc = begin((struct zn_append *)task);
-    assert(rc == 0);
+    struct zn_proposal *proposal = (struct zn_proposal *)task;
+    struct zn_proposals *proposals = &proposal->group->proposals;
+    struct zn_raft_command *command = proposal->command;
+    if (command->id.origin == 0) {
+        proposals->last_seq++;
+        command->id = (struct zmqnet_id){proposals->origin, proposals->last_seq};
+        command->since = zn_group_raft_status(proposal->group).commit_index;
+    } else {
+        assert(command->id.origin == proposals->origin);
+        proposal->was_sent = true; /* a retry: a leader may have the first attempt */
+    }
+    open_proposal(proposal);
 }
 
-static int start(struct zn_append *a, bool is_in_loop)
+int zn_proposal_start_own(struct zn_proposal *proposal)
 {
-    struct zmqnet_raft *r = a->raft;
-    int rc = zn_ordered_call_begin(r);
+    struct zmqnet_raft *group = proposal->group;
+    int rc = zn_requests_admit(group);
     if (rc != 0)
         return rc;
-    a->task.run = begin_task;
-    rc = is_in_loop ? begin(a) : zn_node_run(r->node, &a->task);
+    proposal->task.run = open_own;
+    if (zn_requests_is_in_loop(group))
+        open_own(&proposal->task);
+    else
+        rc = zn_node_run(group->node, &proposal->task);
     if (rc != 0)
-        zn_ordered_call_end(r);
+        zn_requests_release(group);
     return rc;
 }
 
-int zn_append_begin(struct zn_append *a)
+int zn_proposal_start_client(struct zn_proposal *proposal)
 {
-    if (a->command->id.origin == a->raft->appends.origin)
-        return ZMQNET_ESTATE; /* a false replica has read our ids in the log */
-    return start(a, true);
-}
-
-/* unknown NULL: a new entry. */
-int zmqnet_raft_append_again(zmqnet_raft *r, const struct zmqnet_applied *unknown, const void *body,
-                             size_t body_bytes, uint32_t timeout_ms,
-                             void (*done)(const struct zmqnet_applied *applied, void *arg),
-                             void *arg)
-{
-    struct zmqnet_id id = unknown ? unknown->id : (struct zmqnet_id){0, 0};
-    if (timeout_ms == 0 || timeout_ms > ZMQNET_TIMEOUT_MAX_MS || (body_bytes > 0 && !body) ||
-        (unknown && id.origin != r->appends.origin))
-        return ZMQNET_EINVAL;
-    if (body_bytes > ZMQNET_ENTRY_MAX)
-        return ZMQNET_ETOOBIG;
-    struct zn_completion *place = NULL;
-    struct zn_append *a = malloc(sizeof *a);
-    struct zn_raft_command *c =
-        zn_raft_command_new(id, unknown ? unknown->index : 0, body, (uint32_t)body_bytes);
-    int rc = a && c ? 0 : ZMQNET_ENOMEM;
-    if (rc == 0 && !done) {
-        rc = zn_node_reserve_completion(r->node, arg, &place);
-        done = zn_applied_queue;
-        arg = place;
-    }
-    /* The loop looks for appends of its own callbacks when these have run. */
-    if (rc == 0) {
-        *a = (struct zn_append){.raft = r,
-                                .command = c,
-                                .deadline_us = zn_clock_us() + timeout_ms * ZN_MS,
-                                .leader_by_us = UINT64_MAX,
-                                .done = done,
-                                .arg = arg};
-        rc = start(a, zn_ordered_is_inside(r));
-    }
-    if (rc != 0) {
-        zn_raft_command_drop(&c);
-        free(a);
-        free(place);
-    }
-    return rc;
-}
-
-int zmqnet_raft_append_async(zmqnet_raft *r, const void *body, size_t body_bytes,
-                             uint32_t timeout_ms,
-                             void (*done)(const struct zmqnet_applied *applied, void *arg),
-                             void *arg)
-{
-    return zmqnet_raft_append_again(r, NULL, body, body_bytes, timeout_ms, done, arg);
-}
-
-int zmqnet_raft_append(zmqnet_raft *r, const void *body, size_t body_bytes, uint32_t timeout_ms,
-                       struct zmqnet_applied **applied)
-{
-    struct zn_waiter w = ZN_WAITER_INITIALIZER;
-    if (applied)
-        *applied = NULL;
-    int rc = zn_ordered_may_block(r);
+    struct zmqnet_raft *group = proposal->group;
+    const struct zmqnet_id id = proposal->command->id;
+    /* Origin 0 would make it a configuration. Ours, a faulty replica has read in the log. */
+    if (id.origin == 0 || id.origin == group->proposals.origin)
+        return ZMQNET_ESTATE;
+    int rc = zn_requests_admit(group);
+    if (rc != 0)
+        return rc;
+    if (!zn_quota_allows(&group->client_quotas, proposal->charge.bucket, ZN_RAFT_CLIENT_BYTES_MAX))
+        rc = ZMQNET_EFULL;
+    else if (find(&group->proposals, id) != ZN_INDEX_NONE)
+        rc = ZMQNET_ESTATE;
     if (rc == 0)
-        rc = zmqnet_raft_append_async(r, body, body_bytes, timeout_ms, zn_applied_wake, &w);
-    return rc == 0 ? zn_applied_wait(&w, applied) : rc;
+        open_proposal(proposal);
+    else
+        zn_requests_release(group);
+    return rc;
+}
+
+/* ---- the end of a proposal ---- */
+
+struct zn_proposal *zn_proposals_take(struct zmqnet_raft *group, struct zmqnet_id id)
+{
+    uint32_t slot = find(&group->proposals, id);
+    return slot == ZN_INDEX_NONE ? NULL : take(group, slot);
+}
+
+static int failure_status(const struct zmqnet_raft *group, const struct zn_proposal *proposal)
+{
+    if (proposal->was_sent)
+        return ZMQNET_EUNKNOWN;
+    return zn_group_is_stopped(group) ? ZMQNET_ECLOSED : ZMQNET_ENOQUORUM;
+}
+
+struct zn_proposal *zn_proposals_take_ended(struct zmqnet_raft *group)
+{
+    struct zn_proposals *proposals = &group->proposals;
+    struct zn_proposal *ended = proposals->answered;
+    proposals->answered = NULL;
+    bool is_stopped = zn_group_is_stopped(group);
+    bool is_serving = zn_status_is_serving(group);
+    bool has_ceased_serving = proposals->was_serving && !is_serving;
+    proposals->was_serving = is_serving;
+    if (!is_stopped && !has_ceased_serving && group->now_us < proposals->next_us)
+        return ended;
+
+    uint32_t slot = 0;
+    while (slot < proposals->open_n) {
+        struct zn_proposal *proposal = proposals->open[slot];
+        bool is_turned_away = has_ceased_serving && proposal->needs_serving;
+        if (is_stopped || is_turned_away || timeout_us(proposal) <= group->now_us) {
+            proposal->status = failure_status(group, proposal);
+            proposal->next = ended;
+            ended = take(group, slot);
+        } else {
+            slot++;
+        }
+    }
+    return ended;
+}
+
+void zn_proposal_complete(struct zn_proposal *proposal, const struct zmqnet_applied *applied)
+{
+    zn_requests_release(proposal->group); /* first: `done` may append again */
+    proposal->done(applied, proposal->arg);
+    zn_raft_command_drop(&proposal->command);
+    free(proposal->forwarded_result);
+    free(proposal);
+}
+
+void zn_proposals_complete_ended(struct zn_proposal **ended)
+{
+    while (*ended) {
+        struct zn_proposal *proposal = *ended;
+        const struct zmqnet_applied failure =
+            zn_applied_failure(proposal->command, proposal->status);
+        const struct zmqnet_applied *result = proposal->forwarded_result;
+        *ended = proposal->next;
+        zn_proposal_complete(proposal, result ? result : &failure);
+    }
 }

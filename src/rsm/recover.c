@@ -1,380 +1,400 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * Recovery: from the data directory to a Raft core, and what becomes of files that are no use.
- *
- *   corrupt      is quarantined at once, and the replica takes a new member id. Without another
- *                member to send the rest, the log does not open and nothing changes.
- *   unreadable   may be sound. The replica runs without a core, and tries again each second. Only
- *                a leader that has a majority without this replica lets it quarantine the file.
- *   quarantined  is deleted when the replica is a caught-up member again. On a full disk also
- *                earlier, if a leader says that a majority of full members has all that is
- *                committed.
- */
+#include "rsm/recover.h"
+
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
 
-#include "rsm/group.h"
 #include "os/clock.h"
 #include "os/entropy.h"
+#include "rsm/group.h"
 #include "storage/compaction.h"
 #include "storage/quarantine.h"
+#include "storage/snapshots.h"
 
-/* ---- in zmqnet_raft_open(), or in the worker for files ---- */
+/* ---- in zn_recover_open(), or in the file worker ---- */
 
-static int replay_into(const struct zn_raft_record *save, void *core)
+static int replay_record(const struct zn_raft_record *record, void *raft)
 {
-    return zn_raft_replay(core, save);
+    return zn_raft_replay(raft, record);
 }
 
-static int open_core(struct zmqnet_raft *r, struct zn_raft_command *members, struct zn_fault *fault)
+static int replay_wal(struct zmqnet_raft *group, struct zn_raft_command *configuration,
+                      struct zn_fault *fault)
 {
-    struct zn_recovery *recovery = &r->recovery;
-    const struct zn_manifest *manifest = &r->dir.manifest;
-    const struct zn_raft_options o = {
+    struct zn_recover *recover = &group->recover;
+    const struct zn_manifest *manifest = &group->dir.manifest;
+    const struct zn_raft_options options = {
         .seed = zn_rand_incarnation(),
         .now_us = zn_clock_us(),
         .unix_us = zn_clock_read_us(CLOCK_REALTIME),
-        .leases = r->options.leases,
-        .state = {.term = recovery->snapshot.term, .member_id = manifest->storage_id},
-        .snapshot = recovery->snapshot,
-        .configuration = members,
-        .partial = zn_snapshot_resume(&r->dir),
+        .leases = group->options.leases,
+        .state = {.term = recover->snapshot.term, .member_id = manifest->storage_id},
+        .snapshot = recover->snapshot,
+        .configuration = configuration,
+        .partial = zn_snapshot_resume(&group->dir),
     };
-    if (zn_raft_open(&recovery->core, &o) != 0)
+    if (zn_raft_open(&recover->raft, &options) != 0)
         return zn_fault_io(fault, "", ENOMEM);
-    /* A directory without records may be stale, too. After this empty one, core asks the others. */
-    (void)!zn_raft_replay(recovery->core, &(struct zn_raft_record){.state = o.state});
-    const struct zn_replay replay = {replay_into, recovery->core};
-    int rc = zn_wal_recover(&r->wal, &r->dir, &replay, fault);
+    /* A directory without records may be stale, too. After this empty one, Raft asks the others. */
+    (void)!zn_raft_replay(recover->raft, &(struct zn_raft_record){.state = options.state});
+    const struct zn_replay replay = {replay_record, recover->raft};
+    int rc = zn_wal_recover(&group->wal, &group->dir, &replay, fault);
     if (rc != 0)
         return rc;
 
-    /* The first entry may never have reached the WAL. In a later term, the founder has no entries
-     * because it has become the witness. */
-    struct zn_raft_status s;
-    zn_raft_status(recovery->core, &s);
-    if (r->origin.members && manifest->loss == 0 && s.last_index == r->origin.backup_index &&
-        s.term == o.snapshot.term)
-        zn_raft_bootstrap(recovery->core, r->origin.members);
-    zn_raft_repair(recovery->core, manifest->loss);
+    /* The founder's first entry may never have reached the WAL. In a later term, a founder without
+     * entries has become the witness. */
+    struct zn_raft_status status;
+    zn_raft_status(recover->raft, &status);
+    bool is_untouched = manifest->loss == 0 && status.last_index == recover->origin.backup_index &&
+                        status.term == options.snapshot.term;
+    if (recover->origin.members && is_untouched)
+        zn_raft_bootstrap(recover->raft, recover->origin.members);
+    zn_raft_repair(recover->raft, manifest->loss);
     return 0;
 }
 
-int zn_recover_core(struct zmqnet_raft *r, struct zn_fault *fault)
+int zn_recover_load_raft(struct zmqnet_raft *group, struct zn_fault *fault)
 {
-    struct zn_recovery *recovery = &r->recovery;
+    struct zn_recover *recover = &group->recover;
+    assert(!recover->raft);
     struct zn_snapshot_reader snapshot = {.input.fd = -1};
     int rc = 0;
-    if (r->dir.manifest.snapshot_index > 0)
-        rc = zn_snapshot_recover(&snapshot, r->dir.fd, &r->dir.manifest, fault);
-    recovery->snapshot = snapshot.header.of;
+    if (group->dir.manifest.snapshot_index > 0)
+        rc = zn_snapshot_recover(&snapshot, group->dir.fd, &group->dir.manifest, fault);
+    recover->snapshot = snapshot.header.of;
     if (rc == 0)
-        rc = open_core(r, snapshot.members, fault);
+        rc = replay_wal(group, snapshot.members, fault);
     zn_snapshot_close(&snapshot);
     if (rc != 0)
-        zn_raft_close(&recovery->core);
+        zn_raft_close(&recover->raft);
     return rc;
 }
 
-/* Each start writes a segment of its own, and without new entries no snapshot comes. */
-static void clean_up(struct zmqnet_raft *r)
+/* Each start writes a segment of its own, and without new entries no snapshot would come. */
+static void compact_at_startup(struct zmqnet_raft *group)
 {
-    struct zn_recovery *recovery = &r->recovery;
     struct zn_compaction compaction = {0};
     struct zn_fault fault;
-    recovery->has_quarantine = zn_compact_leftovers(&r->dir);
-    compaction.oldest_segment = zn_wal_compact(&r->wal, recovery->snapshot.index, 0);
-    compaction.checkpoint = zn_wal_checkpoint(&r->wal);
-    (void)zn_compact(&r->dir, &compaction, &fault); /* or with the next snapshot */
-    atomic_store(&r->disk_bytes, zn_datadir_used_bytes(&r->dir));
+    group->recover.has_quarantine = zn_compact_leftovers(&group->dir);
+    compaction.oldest_segment = zn_wal_compact(&group->wal, group->recover.snapshot.index, 0);
+    compaction.checkpoint = zn_wal_checkpoint(&group->wal);
+    (void)zn_compact(&group->dir, &compaction, &fault); /* or with the next snapshot */
+    zn_group_measure_disk(group);
 }
 
-static bool may_quarantine(const struct zn_recovery *recovery, const struct zn_fault *fault,
-                           bool gives_up)
+static bool may_quarantine(const struct zn_recover *recover, const struct zn_fault *fault,
+                           bool may_give_up)
 {
     if (fault->code == ZMQNET_EPROTO)
-        return recovery->has_helpers;
-    return fault->is_unreadable && gives_up && strcmp(fault->file, recovery->unreadable.file) == 0;
+        return recover->has_other_members;
+    return may_give_up && fault->is_unreadable &&
+           strcmp(fault->file, recover->unreadable.file) == 0;
 }
 
-/* Each round leaves fewer files to read. */
-static int recover(struct zmqnet_raft *r, struct zn_fault *fault)
+/* Ends, since each quarantine leaves fewer files to read. */
+static int load_or_quarantine(struct zmqnet_raft *group, struct zn_fault *fault)
 {
-    struct zn_recovery *recovery = &r->recovery;
-    bool gives_up = recovery->is_dispensable; /* on one file */
-    while (zn_recover_core(r, fault) != 0) {
-        if (!may_quarantine(recovery, fault, gives_up))
+    struct zn_recover *recover = &group->recover;
+    bool may_give_up = recover->is_dispensable; /* on one unreadable file */
+    while (zn_recover_load_raft(group, fault) != 0) {
+        if (!may_quarantine(recover, fault, may_give_up))
             return fault->code;
         const struct zn_fault cause = *fault;
-        gives_up = false;
-        int rc = zn_quarantine(&r->dir, cause.file, fault);
+        may_give_up = false;
+        int rc = zn_quarantine(&group->dir, cause.file, fault);
         if (rc != 0) {
             size_t n = strlen(fault->what);
             snprintf(fault->what + n, sizeof fault->what - n, ", while %s was quarantined (%s)",
                      cause.file, cause.what);
             return rc;
         }
-        if (recovery->quarantined.code == 0)
-            recovery->quarantined = cause;
+        if (recover->quarantine_cause.code == 0)
+            recover->quarantine_cause = cause;
     }
-    clean_up(r);
+    compact_at_startup(group);
     return 0;
 }
 
 /* ---- the result ---- */
 
-static void report_quarantine(struct zmqnet_raft *r)
+static void report_quarantine(struct zmqnet_raft *group)
 {
-    struct zn_fault *cause = &r->recovery.quarantined;
+    struct zn_fault *cause = &group->recover.quarantine_cause;
     if (cause->code != 0)
-        zn_ordered_fault(r, ZN_GOES_ON, cause,
-                         "what is left of it and of the WAL behind it is quarantined, and the "
-                         "other replicas send what is missing if a majority is intact");
+        zn_events_report_fault(group, ZN_CONTINUE, cause,
+                               "what is left of it and of the WAL behind it is quarantined, and "
+                               "the other replicas send what is missing if a majority is intact");
     cause->code = 0;
 }
 
-void zn_recover_adopt(struct zmqnet_raft *r)
+void zn_recover_start_raft(struct zmqnet_raft *group)
 {
-    struct zn_recovery *recovery = &r->recovery;
-    r->core = recovery->core;
-    recovery->core = NULL;
-    r->load_due = recovery->snapshot.index > 0;
-    r->to_load = recovery->snapshot;
-    r->latest = recovery->snapshot.index;
-    if (r->wal.torn != 0)
-        zn_ordered_say(r, ZN_GOES_ON, ZMQNET_ECONFIG,
-                       "%s: the last record is torn, as after a power loss, and is left out",
-                       zn_datafile_segment(r->wal.torn).name);
+    struct zn_recover *recover = &group->recover;
+    assert(recover->raft);
+    assert(!group->raft);
+    group->raft = recover->raft;
+    recover->raft = NULL;
+    if (!zn_group_is_stopped(group))
+        group->state = ZN_GROUP_RUNNING;
+    zn_snapshots_recovered(&group->snapshots, &recover->snapshot);
+    if (group->wal.torn != 0)
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+                         "%s: the last record is torn, as after a power loss, and is left out",
+                         zn_datafile_segment(group->wal.torn).name);
 }
 
-static void ask_leader(struct zmqnet_raft *r)
+/* To all, since a replica without a Raft instance knows no leader. */
+static void ask_for_quorum(struct zmqnet_raft *group)
 {
-    for (int i = 0; i < r->n; i++)
-        if (i != r->self)
-            zn_ordered_send(r, i, ZN_ORDERED_ASK_QUORUM, &r->now_us, 1);
+    const struct zn_cluster_message m = {
+        .type = ZN_CLUSTER_MSG_QUORUM,
+        .quorum.sent_us = group->now_us,
+    };
+    for (int slot = 0; slot < group->roster.n; slot++)
+        if (slot != group->roster.self)
+            zn_outbox_send(group, slot, &m);
 }
 
-static void note_unreadable(struct zmqnet_raft *r, const struct zn_fault *fault)
+static void wait_for_file(struct zmqnet_raft *group, const struct zn_fault *fault)
 {
-    struct zn_recovery *recovery = &r->recovery;
-    bool was_dispensable = recovery->is_dispensable; /* and yet it has failed: not again at once */
-    if (fault->error != recovery->unreadable.error ||
-        strcmp(fault->file, recovery->unreadable.file) != 0) {
-        recovery->failures_n = 0;
-        zn_ordered_fault(r, ZN_GOES_ON, fault,
-                         fault->is_unreadable ? "check the disk; the replica tries again" : NULL);
+    struct zn_recover *recover = &group->recover;
+    bool is_same_fault = fault->error == recover->unreadable.error &&
+                         strcmp(fault->file, recover->unreadable.file) == 0;
+    if (!is_same_fault) {
+        const char *remedy =
+            fault->is_unreadable ? "check the disk; the replica tries again" : NULL;
+        recover->failures_n = 0;
+        zn_events_report_fault(group, ZN_CONTINUE, fault, remedy);
     }
-    recovery->unreadable = *fault;
-    recovery->is_dispensable = false;
-    recovery->next_us = r->now_us + ZN_RAFT_RETRY_US;
-    if (++recovery->failures_n >= ZN_UNREADABLE_TRIES && !was_dispensable)
-        ask_leader(r);
+    recover->unreadable = *fault;
+    recover->failures_n++;
+    recover->next_us = group->now_us + ZN_RAFT_RETRY_US;
+    /* If it has failed even with a leader's permission, asking again at once would spin. */
+    if (recover->failures_n >= ZN_UNREADABLE_TRIES && !recover->is_dispensable)
+        ask_for_quorum(group);
+    recover->is_dispensable = false;
 }
 
-/* ---- the start ---- */
+/* ---- open and close ---- */
 
-static bool has_other_member(const struct zmqnet_raft *r)
+static bool wants_other_member(const struct zn_roster *roster)
 {
-    for (int i = 0; i < r->n; i++)
-        if (i != r->self && r->peers[i].wanted == ZMQNET_ROLE_MEMBER)
+    for (int slot = 0; slot < roster->n; slot++)
+        if (slot != roster->self && roster->replicas[slot].wanted == ZMQNET_ROLE_MEMBER)
             return true;
     return false;
 }
 
-static int refuse(const struct zmqnet_raft *r, const struct zn_fault *fault, const char *if_corrupt,
-                  struct zmqnet_diag *diag)
+static int refuse(const struct zmqnet_raft *group, const struct zn_fault *fault,
+                  const char *remedy_if_corrupt, struct zmqnet_diag *diag)
 {
-    const char *then = fault->code == ZMQNET_EPROTO ? if_corrupt : NULL;
-    return zn_datadir_explain(&r->dir, fault, then, diag);
+    const char *remedy = fault->code == ZMQNET_EPROTO ? remedy_if_corrupt : NULL;
+    return zn_datadir_explain(&group->dir, fault, remedy, diag);
 }
 
-static int restore(struct zmqnet_raft *r, struct zmqnet_diag *diag)
+static int restore(struct zmqnet_raft *group, struct zmqnet_diag *diag)
 {
-    const char *path = r->options.restore;
+    const char *path = group->options.restore;
     struct zn_fault fault;
     bool is_format_1;
-    if (zn_snapshot_restore(&r->dir, path, &is_format_1, &fault) != 0) {
+    if (zn_snapshot_restore(&group->dir, path, &is_format_1, &fault) != 0) {
         bool is_of_backup = strncmp(fault.file, path, sizeof fault.file - 1) == 0;
         if (!is_of_backup || (fault.error != ENOENT && fault.error != EACCES))
-            return refuse(r, &fault, "restore another backup", diag);
+            return refuse(group, &fault, "restore another backup", diag);
         fault.code = ZMQNET_ECONFIG;
-        return zn_datadir_explain(&r->dir, &fault,
+        return zn_datadir_explain(&group->dir, &fault,
                                   "name a file of `zmqnet backup` that this user can read", diag);
     }
     if (is_format_1)
-        zn_ordered_say(r, ZN_GOES_ON, ZMQNET_ECONFIG,
-                       "%.200s is a backup of zmqnet 0.1.0: its state is verified, but its header "
-                       "is unchecked, which says that it ends with entry %" PRIu64,
-                       path, r->dir.manifest.snapshot_index);
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+                         "%.200s is a backup of zmqnet 0.1.0: its state is verified, but its "
+                         "header is unchecked, which says that it ends with entry %" PRIu64,
+                         path, group->dir.manifest.snapshot_index);
     return 0;
 }
 
-int zn_recover_open(struct zmqnet_raft *r, struct zmqnet_diag *diag)
+int zn_recover_open(struct zmqnet_raft *group, struct zmqnet_diag *diag)
 {
     static const char alone[] = "no other member has the log: keep this directory, and restore a "
                                 "backup into a new one";
     static const char rejoin[] = "keep this directory, and start with a new one and --replace: "
                                  "the other replicas send the log";
-    struct zn_recovery *recovery = &r->recovery;
+    struct zn_recover *recover = &group->recover;
+    const char *name = zn_roster_self(&group->roster)->name;
     struct zn_fault fault;
-    if (zn_datadir_open(&r->dir, r->options.folder, r->peers[r->self].name, &fault) != 0)
-        return refuse(r, &fault, has_other_member(r) ? rejoin : alone, diag);
+    if (zn_datadir_open(&group->dir, group->options.folder, name, &fault) != 0)
+        return refuse(group, &fault, wants_other_member(&group->roster) ? rejoin : alone, diag);
     if (fault.code != 0)
-        zn_ordered_fault(r, ZN_GOES_ON, &fault, "its other copy is sound, and replaces this one");
-    if (r->options.restore && restore(r, diag) != 0)
+        zn_events_report_fault(group, ZN_CONTINUE, &fault,
+                               "its other copy is sound, and replaces this one");
+    if (group->options.restore && restore(group, diag) != 0)
         return diag->code;
-    r->storage_id = r->dir.manifest.storage_id;
-    r->origin = r->dir.manifest.origin;
-    zn_raft_command_ref(r->origin.members);
-    r->log_id = r->origin.log_id;
+    recover->origin = group->dir.manifest.origin;
+    zn_raft_command_ref(recover->origin.members);
 
-    recovery->has_helpers = r->log_id != 0 && has_other_member(r);
-    int rc = recover(r, &fault);
-    report_quarantine(r);
-    if (rc != 0 && fault.is_unreadable && recovery->has_helpers)
-        note_unreadable(r, &fault);
+    bool has_log = recover->origin.log_id != 0;
+    recover->has_other_members = has_log && wants_other_member(&group->roster);
+    int rc = load_or_quarantine(group, &fault);
+    report_quarantine(group);
+    if (rc != 0 && fault.is_unreadable && recover->has_other_members)
+        wait_for_file(group, &fault);
     else if (rc != 0)
-        return refuse(r, &fault, r->log_id != 0 ? alone : "start with --restore again", diag);
-    else if (r->log_id != 0)
-        zn_recover_adopt(r);
+        return refuse(group, &fault, has_log ? alone : "start with --restore again", diag);
+    else if (has_log)
+        zn_recover_start_raft(group);
     else
-        zn_raft_close(&recovery->core); /* form.c makes one when the log is known */
+        zn_raft_close(&recover->raft); /* discovery.c makes one when the log is known */
     return 0;
 }
 
-void zn_recover_close(struct zmqnet_raft *r)
+void zn_recover_close(struct zmqnet_raft *group)
 {
     struct zn_fault fault;
     /* If this fails, the next start is one after a crash. */
-    (void)zn_wal_finish(&r->wal, &r->dir, &fault);
-    zn_wal_close(&r->wal);
-    zn_datadir_close(&r->dir);
-    zn_raft_close(&r->recovery.core);
-    zn_raft_command_drop(&r->origin.members);
+    (void)zn_wal_finish(&group->wal, &group->dir, &fault);
+    zn_wal_close(&group->wal);
+    zn_datadir_close(&group->dir);
+    zn_raft_close(&group->recover.raft);
+    zn_raft_command_drop(&group->recover.origin.members);
 }
 
 /* ---- jobs ---- */
 
-static void retry(struct zn_job *job) { job->rc = recover(job->raft, &job->fault); }
+static void retry(struct zn_job *job) { job->rc = load_or_quarantine(job->arg, &job->fault); }
 
 static void retried(struct zn_job *job)
 {
-    struct zmqnet_raft *r = job->raft;
-    bool has_lost = r->recovery.quarantined.code != 0;
-    r->recovery.is_busy = false;
-    if (r->stopped)
+    struct zmqnet_raft *group = job->arg;
+    bool has_quarantined = group->recover.quarantine_cause.code != 0;
+    group->recover.is_busy = false;
+    if (zn_group_is_stopped(group))
         return;
-    report_quarantine(r);
+    report_quarantine(group);
     if (job->rc != 0 && job->fault.error == 0) {
-        zn_ordered_fault(r, ZN_STOPS, &job->fault, NULL);
+        zn_events_report_fault(group, ZN_STOP, &job->fault, NULL);
     } else if (job->rc != 0) {
-        note_unreadable(r, &job->fault);
+        wait_for_file(group, &job->fault);
     } else {
-        r->recovery.unreadable = (struct zn_fault){0};
-        zn_recover_adopt(r);
-        (void)zn_raft_read_index(r->core, r->now_us); /* for the reads that wait */
-        if (!has_lost)
-            zn_ordered_say(r, ZN_GOES_ON, 0, "the disk works again");
+        group->recover.unreadable = (struct zn_fault){0};
+        zn_recover_start_raft(group);
+        zn_reads_restart(group);
+        if (!has_quarantined)
+            zn_events_report(group, ZN_CONTINUE, 0, "the disk works again");
     }
 }
 
 static void release(struct zn_job *job)
 {
-    struct zmqnet_raft *r = job->raft;
-    job->rc = zn_quarantine_release(&r->dir, &r->recovery.released_n, &job->fault);
-    atomic_store(&r->disk_bytes, zn_datadir_used_bytes(&r->dir));
+    struct zmqnet_raft *group = job->arg;
+    job->rc = zn_quarantine_release(&group->dir, &group->recover.released_n, &job->fault);
+    zn_group_measure_disk(group);
 }
 
 static void released(struct zn_job *job)
 {
-    struct zmqnet_raft *r = job->raft;
-    struct zn_recovery *recovery = &r->recovery;
-    recovery->is_busy = false;
-    recovery->has_quarantine = job->rc != 0;
+    struct zmqnet_raft *group = job->arg;
+    struct zn_recover *recover = &group->recover;
+    recover->is_busy = false;
+    recover->has_quarantine = job->rc != 0;
     if (job->rc != 0) {
-        zn_ordered_fault(r, ZN_GOES_ON, &job->fault, NULL);
-        recovery->next_us = r->now_us + ZN_SCRUB_PAUSE_US;
-    } else if (recovery->released_n > 0) {
-        zn_ordered_say(r, ZN_GOES_ON, 0, "the quarantined files are no longer needed, and deleted");
+        zn_events_report_fault(group, ZN_CONTINUE, &job->fault, NULL);
+        recover->next_us = group->now_us + ZN_SCRUB_PAUSE_US;
+    } else if (recover->released_n > 0) {
+        zn_events_report(group, ZN_CONTINUE, 0,
+                         "the quarantined files are no longer needed, and deleted");
     }
 }
 
-static void start(struct zmqnet_raft *r, void (*work)(struct zn_job *job),
-                  void (*done)(struct zn_job *job))
+static void start_job(struct zmqnet_raft *group, zn_job_fn *work, zn_job_fn *done)
 {
-    r->recovery.is_busy = true;
-    zn_worker_put(&r->files, &r->recovery.job, r, work, done);
+    assert(!group->recover.is_busy);
+    group->recover.is_busy = true;
+    zn_worker_submit(&group->file_worker, &group->recover.job, work, done);
 }
 
-/* ---- whether the log can do without these files ---- */
+/* ---- whether the log can do without this replica's files ---- */
 
-void zn_recover_asked(struct zmqnet_raft *r, int from, struct zn_reader in)
+void zn_recover_receive(struct zmqnet_raft *group, int from,
+                        const struct zn_quorum_request *request)
 {
-    const struct zn_raft_status s = zn_ordered_state(r);
-    uint64_t asked_us;
+    const struct zn_roster *roster = &group->roster;
+    const struct zn_raft_status status = zn_group_raft_status(group);
     /* A leader knows what is committed only after an entry of its term (dissertation, 6.4). */
-    if (!zn_get_all(&in, &asked_us, 1) || zn_ordered_leader(r) != r->self ||
-        s.catch_up_index != s.commit_index)
+    if (!zn_group_is_leader(group) || status.catch_up_index != status.commit_index)
         return;
-    int voters_n = 0, heard_n = 0, complete_n = 0;
-    for (int i = 0; i < r->n; i++) {
-        const struct zn_raft_member *member = &r->peers[i].listed;
-        if (!zn_raft_is_voter(member->role))
+    int voters_n = 0;
+    int heard_n = 0;
+    int complete_n = 0;
+    for (int slot = 0; slot < roster->n; slot++) {
+        const struct zn_replica *replica = &roster->replicas[slot];
+        if (!zn_raft_is_voter(replica->member.role))
             continue;
         voters_n++;
-        const struct zn_raft_member_status progress = zn_raft_member_status(r->core, member->id);
-        if (i == from || (i != r->self && !(progress.is_active && r->peers[i].is_up)))
+        const struct zn_raft_member_status progress =
+            zn_raft_member_status(group->raft, replica->member.id);
+        bool is_heard = slot == roster->self || (progress.is_active && replica->is_up);
+        if (slot == from || !is_heard)
             continue;
         heard_n++;
-        if (member->role == ZMQNET_ROLE_MEMBER && progress.match_index >= s.commit_index)
+        if (replica->member.role == ZMQNET_ROLE_MEMBER &&
+            progress.match_index >= status.commit_index)
             complete_n++;
     }
-    const uint64_t answer[] = {asked_us, heard_n > voters_n / 2, complete_n > voters_n / 2};
-    zn_ordered_send(r, from, ZN_ORDERED_TELL_QUORUM, answer, 3);
+    const struct zn_cluster_message response = {
+        .type = ZN_CLUSTER_MSG_QUORUM_RESPONSE,
+        .quorum_response.sent_us = request->sent_us,
+        .quorum_response.has_majority = heard_n > voters_n / 2,
+        .quorum_response.has_copies = complete_n > voters_n / 2,
+    };
+    zn_outbox_send(group, from, &response);
 }
 
-void zn_recover_told(struct zmqnet_raft *r, struct zn_reader in)
+void zn_recover_receive_response(struct zmqnet_raft *group,
+                                 const struct zn_quorum_response *response)
 {
-    struct zn_recovery *recovery = &r->recovery;
-    uint64_t asked_us, has_majority, has_copies;
-    if (!zn_get_all(&in, &asked_us, 1) || !zn_get_all(&in, &has_majority, 1) ||
-        !zn_get_all(&in, &has_copies, 1) || r->now_us - asked_us > ZN_RAFT_ELECTION_US)
+    struct zn_recover *recover = &group->recover;
+    if (recover->is_busy || group->now_us - response->sent_us > ZN_RAFT_ELECTION_US)
         return;
-    if (recovery->is_busy)
-        return;
-    if (zn_recover_waits(r) && has_majority && recovery->failures_n >= ZN_UNREADABLE_TRIES) {
-        recovery->is_dispensable = true;
-        start(r, retry, retried);
-    } else if (r->core && recovery->has_quarantine && r->was_disk_full && has_copies) {
-        start(r, release, released);
+    if (zn_recover_is_waiting(recover) && response->has_majority &&
+        recover->failures_n >= ZN_UNREADABLE_TRIES) {
+        recover->is_dispensable = true;
+        start_job(group, retry, retried);
+    } else if (zn_group_is_running(group) && recover->has_quarantine &&
+               group->events.was_disk_full && response->has_copies) {
+        start_job(group, release, released);
     }
 }
 
 /* The configuration that has the new member id comes behind every entry that the old one has
  * acknowledged. So a disk that has this configuration has all that the quarantine could give. */
-static bool has_caught_up(const struct zmqnet_raft *r)
+static bool is_caught_up_member(const struct zmqnet_raft *group)
 {
-    const struct zn_raft_status s = zn_ordered_state(r);
-    if (s.role == ZMQNET_ROLE_WITNESS)
+    const struct zn_raft_status status = zn_group_raft_status(group);
+    if (status.role == ZMQNET_ROLE_WITNESS)
         return true;
-    return (s.role == ZMQNET_ROLE_MEMBER || s.role == ZMQNET_ROLE_OBSERVER) && r->catch_up.done &&
-           s.configuration_index <= s.commit_index &&
-           s.configuration_index <= zn_raft_member_status(r->core, s.member_id).match_index;
+    if (status.role != ZMQNET_ROLE_MEMBER && status.role != ZMQNET_ROLE_OBSERVER)
+        return false;
+    uint64_t persisted_index = zn_raft_member_status(group->raft, status.member_id).match_index;
+    return group->health.state == ZN_HEALTH_CAUGHT_UP &&
+           status.configuration_index <= status.commit_index &&
+           status.configuration_index <= persisted_index;
 }
 
-void zn_recover_tick(struct zmqnet_raft *r)
+void zn_recover_tick(struct zmqnet_raft *group)
 {
-    struct zn_recovery *recovery = &r->recovery;
-    if (recovery->is_busy || r->now_us < recovery->next_us)
+    struct zn_recover *recover = &group->recover;
+    if (recover->is_busy || group->now_us < recover->next_us)
         return;
-    recovery->next_us = r->now_us + ZN_RAFT_RETRY_US;
-    if (zn_recover_waits(r)) {
-        start(r, retry, retried);
-    } else if (r->core && recovery->has_quarantine) {
-        if (has_caught_up(r))
-            start(r, release, released);
-        else if (r->was_disk_full)
-            ask_leader(r);
+    recover->next_us = group->now_us + ZN_RAFT_RETRY_US;
+    if (zn_recover_is_waiting(recover)) {
+        start_job(group, retry, retried);
+    } else if (zn_group_is_running(group) && recover->has_quarantine) {
+        if (is_caught_up_member(group))
+            start_job(group, release, released);
+        else if (group->events.was_disk_full)
+            ask_for_quorum(group);
     }
 }

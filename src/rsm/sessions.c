@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Two tables: answers in the order in which they were added, and callers in the order of their last
- * answer. When an answer makes room, its caller keeps the highest number that was forgotten. There are as
- * many places for callers as for answers, so a caller that makes room has no answers left; `horizon`
- * covers all callers that did. A call that began after the horizon was not applied before it.
+ * Two tables: results in the order in which they were added, and sessions in LRU order. When a
+ * result is evicted, its session remembers the sequence number. There are as many slots for
+ * sessions as for results, so a session that is evicted has no results left. `horizon` covers all
+ * evicted sessions: a call that began after the horizon was not applied before it.
  */
 #include "rsm/sessions.h"
 
@@ -15,252 +15,322 @@
 #include "base/le64.h"
 #include "base/list.h"
 
-struct caller { /* a snapshot has the numbers, in this order */
+struct session {
     uint64_t origin;
-    uint64_t forgotten; /* answers up to this number are gone */
-    uint64_t horizon;   /* of the table when this caller was added */
-    uint64_t index;     /* of the last entry */
-    struct zn_links order;
+    uint64_t evicted_seq; /* results up to this sequence number are gone */
+    uint64_t horizon;     /* of the table when this session began */
+    uint64_t last_index;  /* of its last entry */
+    struct zn_links lru;
 };
 
-struct answer {
+struct cached_result {
     struct zmqnet_id id;
-    struct zn_raft_answer to; /* its reply is a copy */
+    struct zn_session_result result; /* owns its reply */
 };
 
-struct zn_raft_callers {
-    uint32_t max;
+struct zn_sessions {
+    uint32_t capacity;
     uint64_t reply_bytes, reply_bytes_max;
-    uint64_t horizon;
+    uint64_t horizon; /* the last index of any evicted session */
 
-    struct answer *answers; /* a ring: number i is in slot i % max */
-    uint64_t first, end;    /* numbers */
-    uint64_t replies;       /* earlier answers have no reply */
+    struct cached_result *results; /* a ring: number i is in slot i % capacity */
+    uint64_t first, end;           /* numbers */
+    uint64_t first_with_reply;     /* earlier results have lost theirs */
     struct zn_index by_id;
 
-    struct caller *callers;
-    uint32_t callers_n;
-    struct zn_list order; /* the one that was quiet longest is the head */
+    struct session *sessions;
+    uint32_t sessions_n;
+    struct zn_list lru; /* the head has been idle longest */
     struct zn_index by_origin;
 };
 
-int zn_raft_callers_open(struct zn_raft_callers **out, uint32_t answers_max,
-                         uint64_t reply_bytes_max, uint64_t seed)
+/* ---- eviction ---- */
+
+static void evict_reply(struct zn_sessions *table)
 {
-    struct zn_raft_callers *c = calloc(1, sizeof *c);
-    if (!c)
+    assert(table->first_with_reply < table->end);
+    struct zn_session_result *result =
+        &table->results[table->first_with_reply % table->capacity].result;
+    table->first_with_reply++;
+    if (result->bytes > 0)
+        result->is_lost = true;
+    table->reply_bytes -= result->bytes;
+    free((void *)(uintptr_t)result->reply);
+    result->reply = NULL;
+    result->bytes = 0;
+}
+
+static void evict_result(struct zn_sessions *table)
+{
+    assert(table->first < table->end);
+    if (table->first_with_reply == table->first)
+        evict_reply(table);
+    uint32_t slot = (uint32_t)(table->first % table->capacity);
+    const struct zmqnet_id id = table->results[slot].id;
+    table->first++;
+    zn_index_del(&table->by_id, slot);
+
+    /* The session is missing if a faulty leader's snapshot had them in a wrong order. */
+    uint32_t session = zn_index_find(&table->by_origin, id.origin, 0);
+    if (session != ZN_INDEX_NONE && table->sessions[session].evicted_seq < id.seq)
+        table->sessions[session].evicted_seq = id.seq;
+}
+
+static void clear(struct zn_sessions *table)
+{
+    while (table->first < table->end)
+        evict_result(table);
+    for (uint32_t i = 0; i < table->sessions_n; i++)
+        zn_index_del(&table->by_origin, i);
+    table->sessions_n = 0;
+    table->horizon = 0;
+    zn_list_init(&table->lru);
+}
+
+/* ---- open and close ---- */
+
+int zn_sessions_open(struct zn_sessions **out, uint32_t results_max, uint64_t reply_bytes_max,
+                     uint64_t seed)
+{
+    assert(results_max > 0);
+    struct zn_sessions *table = calloc(1, sizeof *table);
+    if (!table)
         return ZMQNET_ENOMEM;
-    c->max = answers_max;
-    c->reply_bytes_max = reply_bytes_max;
-    c->answers = calloc(answers_max, sizeof *c->answers);
-    c->callers = calloc(answers_max, sizeof *c->callers);
-    zn_list_init(&c->order);
-    if (!c->answers || !c->callers || zn_index_init(&c->by_id, answers_max, seed) != 0 ||
-        zn_index_init(&c->by_origin, answers_max, seed + 1) != 0) {
-        zn_raft_callers_close(&c);
+    table->capacity = results_max;
+    table->reply_bytes_max = reply_bytes_max;
+    table->results = calloc(results_max, sizeof *table->results);
+    table->sessions = calloc(results_max, sizeof *table->sessions);
+    zn_list_init(&table->lru);
+    if (!table->results || !table->sessions ||
+        zn_index_init(&table->by_id, results_max, seed) != 0 ||
+        zn_index_init(&table->by_origin, results_max, seed + 1) != 0) {
+        zn_sessions_close(&table);
         return ZMQNET_ENOMEM;
     }
-    *out = c;
+    *out = table;
     return 0;
 }
 
-static void forget_reply(struct zn_raft_callers *c)
+void zn_sessions_close(struct zn_sessions **sessions)
 {
-    struct zn_raft_answer *a = &c->answers[c->replies++ % c->max].to;
-    a->is_lost = a->is_lost || a->bytes > 0;
-    c->reply_bytes -= a->bytes;
-    a->bytes = 0;
-    free((void *)(uintptr_t)a->reply);
-    a->reply = NULL;
+    struct zn_sessions *table = *sessions;
+    if (!table)
+        return;
+    clear(table);
+    zn_index_free(&table->by_id);
+    zn_index_free(&table->by_origin);
+    free(table->results);
+    free(table->sessions);
+    free(table);
+    *sessions = NULL;
 }
 
-static void forget_answer(struct zn_raft_callers *c)
-{
-    if (c->replies == c->first)
-        forget_reply(c);
-    uint32_t slot = (uint32_t)(c->first++ % c->max);
-    struct answer *a = &c->answers[slot];
-    uint32_t caller = zn_index_find(&c->by_origin, a->id.origin, 0);
-    /* The caller is missing if a false leader has sent a snapshot with callers in a wrong order. */
-    if (caller != ZN_INDEX_NONE && c->callers[caller].forgotten < a->id.seq)
-        c->callers[caller].forgotten = a->id.seq;
-    zn_index_del(&c->by_id, slot);
-}
+/* ---- results ---- */
 
-static void clear(struct zn_raft_callers *c)
+enum zn_session_verdict zn_sessions_find(const struct zn_sessions *table, struct zmqnet_id id,
+                                         uint64_t since, struct zn_session_result *result)
 {
-    while (c->first < c->end)
-        forget_answer(c);
-    for (uint32_t i = 0; i < c->callers_n; i++)
-        zn_index_del(&c->by_origin, i);
-    c->callers_n = 0;
-    c->horizon = 0;
-    zn_list_init(&c->order);
-}
-
-void zn_raft_callers_close(struct zn_raft_callers **c)
-{
-    if (*c) {
-        if ((*c)->by_origin.slots)
-            clear(*c);
-        zn_index_free(&(*c)->by_id);
-        zn_index_free(&(*c)->by_origin);
-        free((*c)->answers);
-        free((*c)->callers);
-    }
-    free(*c);
-    *c = NULL;
-}
-
-enum zn_raft_seen zn_raft_callers_find(const struct zn_raft_callers *c, struct zmqnet_id id,
-                                       uint64_t since, struct zn_raft_answer *answer)
-{
-    uint32_t slot = zn_index_find(&c->by_id, id.origin, id.seq);
+    uint32_t slot = zn_index_find(&table->by_id, id.origin, id.seq);
     if (slot != ZN_INDEX_NONE) {
-        *answer = c->answers[slot].to;
-        return answer->is_lost ? ZN_RAFT_SEEN_MAYBE : ZN_RAFT_SEEN_DONE;
+        *result = table->results[slot].result;
+        return result->is_lost ? ZN_SESSION_EXPIRED : ZN_SESSION_APPLIED;
     }
-    slot = zn_index_find(&c->by_origin, id.origin, 0);
-    const struct caller *caller = slot == ZN_INDEX_NONE ? NULL : &c->callers[slot];
-    uint64_t horizon = caller ? caller->horizon : c->horizon;
-    bool maybe = (caller && id.seq <= caller->forgotten) || (since != 0 && since < horizon);
-    return maybe ? ZN_RAFT_SEEN_MAYBE : ZN_RAFT_SEEN_NEVER;
+    slot = zn_index_find(&table->by_origin, id.origin, 0);
+    const struct session *session = slot == ZN_INDEX_NONE ? NULL : &table->sessions[slot];
+    uint64_t horizon = session ? session->horizon : table->horizon;
+    bool is_evicted = session && id.seq <= session->evicted_seq;
+    bool is_before_horizon = since != 0 && since < horizon;
+    return is_evicted || is_before_horizon ? ZN_SESSION_EXPIRED : ZN_SESSION_NEW;
 }
 
-/* Moves the caller to the end of the order. A new caller takes the place of the head if all are taken. */
-static struct caller *use_caller(struct zn_raft_callers *c, uint64_t origin)
+/* Finds or begins the session, and makes it the most recently used. */
+static struct session *touch_session(struct zn_sessions *table, uint64_t origin)
 {
-    struct zn_chain chain = ZN_CHAIN(c->callers, order);
-    uint32_t slot = zn_index_find(&c->by_origin, origin, 0);
+    struct zn_chain chain = ZN_CHAIN(table->sessions, lru);
+    uint32_t slot = zn_index_find(&table->by_origin, origin, 0);
     if (slot != ZN_INDEX_NONE) {
-        zn_list_remove(&c->order, chain, slot);
+        zn_list_remove(&table->lru, chain, slot);
     } else {
-        slot = c->callers_n;
-        if (c->callers_n == c->max) {
-            slot = c->order.head;
-            c->horizon = c->callers[slot].index;
-            zn_list_remove(&c->order, chain, slot);
-            zn_index_del(&c->by_origin, slot);
+        if (table->sessions_n == table->capacity) {
+            slot = table->lru.head;
+            table->horizon = table->sessions[slot].last_index;
+            zn_list_remove(&table->lru, chain, slot);
+            zn_index_del(&table->by_origin, slot);
         } else {
-            c->callers_n++;
+            slot = table->sessions_n++;
         }
-        c->callers[slot] = (struct caller){.origin = origin, .horizon = c->horizon};
-        zn_index_put(&c->by_origin, slot, origin, 0);
+        table->sessions[slot] = (struct session){.origin = origin, .horizon = table->horizon};
+        zn_index_put(&table->by_origin, slot, origin, 0);
     }
-    zn_list_append(&c->order, chain, slot);
-    return &c->callers[slot];
+    zn_list_append(&table->lru, chain, slot);
+    return &table->sessions[slot];
 }
 
-int zn_raft_callers_add(struct zn_raft_callers *c, struct zmqnet_id id,
-                        const struct zn_raft_answer *answer)
+int zn_sessions_add(struct zn_sessions *table, struct zmqnet_id id,
+                    const struct zn_session_result *result)
 {
-    assert(answer->bytes <= c->reply_bytes_max);
-    void *reply = answer->bytes ? malloc(answer->bytes) : NULL;
-    if (answer->bytes && !reply)
-        return ZMQNET_ENOMEM;
-    if (reply)
-        memcpy(reply, answer->reply, answer->bytes);
-    if (c->end - c->first == c->max)
-        forget_answer(c);
-    while (c->reply_bytes + answer->bytes > c->reply_bytes_max)
-        forget_reply(c);
-    use_caller(c, id.origin)->index = answer->index;
-    uint32_t slot = (uint32_t)(c->end++ % c->max);
-    c->answers[slot] = (struct answer){id, *answer};
-    c->answers[slot].to.reply = reply;
-    c->reply_bytes += answer->bytes;
-    zn_index_put(&c->by_id, slot, id.origin, id.seq);
+    assert(result->bytes <= table->reply_bytes_max);
+    void *reply = NULL;
+    if (result->bytes > 0) {
+        reply = malloc(result->bytes);
+        if (!reply)
+            return ZMQNET_ENOMEM;
+        memcpy(reply, result->reply, result->bytes);
+    }
+    if (table->end - table->first == table->capacity)
+        evict_result(table);
+    while (table->reply_bytes + result->bytes > table->reply_bytes_max)
+        evict_reply(table);
+    touch_session(table, id.origin)->last_index = result->index;
+
+    uint32_t slot = (uint32_t)(table->end % table->capacity);
+    table->end++;
+    table->results[slot] = (struct cached_result){.id = id, .result = *result};
+    table->results[slot].result.reply = reply;
+    table->reply_bytes += result->bytes;
+    zn_index_put(&table->by_id, slot, id.origin, id.seq);
     return 0;
 }
 
-uint64_t zn_raft_callers_last(const struct zn_raft_callers *c)
+uint64_t zn_sessions_last_index(const struct zn_sessions *table)
 {
-    return c->first < c->end ? c->answers[(c->end - 1) % c->max].to.index : 0;
+    if (table->first == table->end)
+        return 0;
+    return table->results[(table->end - 1) % table->capacity].result.index;
 }
 
-/* ---- in a snapshot: numbers of 8 bytes, the lowest byte first ---- */
+/* ---- in a snapshot: a header, the sessions, then each result with its reply ---- */
 
-enum { HEAD_NUMBERS = 3, CALLER_NUMBERS = 4, ANSWER_NUMBERS = 5 };
+/* Each is a row of little-endian 64-bit words. */
+enum { HEADER_SESSIONS_N, HEADER_RESULTS_N, HEADER_HORIZON, HEADER_WORDS };
+enum { SESSION_ORIGIN, SESSION_EVICTED_SEQ, SESSION_HORIZON, SESSION_LAST_INDEX, SESSION_WORDS };
+enum { RESULT_ORIGIN, RESULT_SEQ, RESULT_INDEX, RESULT_CODE, RESULT_BYTES, RESULT_WORDS };
+#define LOST_SHIFT 32 /* is_lost, in the word of the code */
 
-static int put(int (*write)(const void *data, size_t bytes, void *arg), void *arg,
-               const uint64_t *numbers, size_t n)
+static int write_words(zn_sessions_write_fn *write, void *arg, const uint64_t *words, size_t n)
 {
-    uint8_t bytes[8 * ANSWER_NUMBERS];
+    uint8_t bytes[8 * RESULT_WORDS];
+    assert(n <= RESULT_WORDS);
     for (size_t i = 0; i < n; i++)
-        zn_le64_put(bytes + 8 * i, numbers[i]);
+        zn_le64_put(bytes + 8 * i, words[i]);
     return write(bytes, 8 * n, arg);
 }
 
-static int get(int (*read)(void *data, size_t bytes, void *arg), void *arg, uint64_t *numbers,
-               size_t n)
+static int read_words(zn_sessions_read_fn *read, void *arg, uint64_t *words, size_t n)
 {
-    uint8_t bytes[8 * ANSWER_NUMBERS];
+    uint8_t bytes[8 * RESULT_WORDS];
+    assert(n <= RESULT_WORDS);
     int rc = read(bytes, 8 * n, arg);
-    for (size_t i = 0; i < n && !rc; i++)
-        numbers[i] = zn_le64_get(bytes + 8 * i);
+    if (rc != 0)
+        return rc;
+    for (size_t i = 0; i < n; i++)
+        words[i] = zn_le64_get(bytes + 8 * i);
+    return 0;
+}
+
+static int save_session(const struct session *session, zn_sessions_write_fn *write, void *arg)
+{
+    const uint64_t words[SESSION_WORDS] = {
+        [SESSION_ORIGIN] = session->origin,
+        [SESSION_EVICTED_SEQ] = session->evicted_seq,
+        [SESSION_HORIZON] = session->horizon,
+        [SESSION_LAST_INDEX] = session->last_index,
+    };
+    return write_words(write, arg, words, SESSION_WORDS);
+}
+
+static int save_result(const struct cached_result *cached, zn_sessions_write_fn *write, void *arg)
+{
+    const struct zn_session_result *result = &cached->result;
+    const uint64_t words[RESULT_WORDS] = {
+        [RESULT_ORIGIN] = cached->id.origin,
+        [RESULT_SEQ] = cached->id.seq,
+        [RESULT_INDEX] = result->index,
+        [RESULT_CODE] = (uint32_t)result->code | (uint64_t)result->is_lost << LOST_SHIFT,
+        [RESULT_BYTES] = result->bytes,
+    };
+    int rc = write_words(write, arg, words, RESULT_WORDS);
+    if (rc == 0 && result->bytes > 0)
+        rc = write(result->reply, result->bytes, arg);
     return rc;
 }
 
-int zn_raft_callers_save(const struct zn_raft_callers *c,
-                         int (*write)(const void *data, size_t bytes, void *arg), void *arg)
+int zn_sessions_save(const struct zn_sessions *table, zn_sessions_write_fn *write, void *arg)
 {
-    int rc =
-        put(write, arg, (uint64_t[]){c->callers_n, c->end - c->first, c->horizon}, HEAD_NUMBERS);
-    for (uint32_t i = c->order.head; i != ZN_LIST_NONE && !rc; i = c->callers[i].order.next)
-        rc = put(write, arg, (const uint64_t *)&c->callers[i], CALLER_NUMBERS);
-    for (uint64_t i = c->first; i < c->end && !rc; i++) {
-        const struct zmqnet_id id = c->answers[i % c->max].id;
-        const struct zn_raft_answer *a = &c->answers[i % c->max].to;
-        uint64_t result = (uint32_t)a->code | (uint64_t)a->is_lost << 32;
-        rc = put(write, arg, (uint64_t[]){id.origin, id.seq, a->index, result, a->bytes},
-                 ANSWER_NUMBERS);
-        if (!rc && a->bytes)
-            rc = write(a->reply, a->bytes, arg);
-    }
+    const uint64_t header[HEADER_WORDS] = {
+        [HEADER_SESSIONS_N] = table->sessions_n,
+        [HEADER_RESULTS_N] = table->end - table->first,
+        [HEADER_HORIZON] = table->horizon,
+    };
+    int rc = write_words(write, arg, header, HEADER_WORDS);
+    for (uint32_t i = table->lru.head; rc == 0 && i != ZN_LIST_NONE;
+         i = table->sessions[i].lru.next)
+        rc = save_session(&table->sessions[i], write, arg);
+    for (uint64_t i = table->first; rc == 0 && i < table->end; i++)
+        rc = save_result(&table->results[i % table->capacity], write, arg);
     return rc;
 }
 
-static int load_answer(struct zn_raft_callers *c, int (*read)(void *data, size_t bytes, void *arg),
-                       void *arg)
+static int load_session(struct zn_sessions *table, zn_sessions_read_fn *read, void *arg)
 {
-    uint64_t n[ANSWER_NUMBERS];
-    int rc = get(read, arg, n, ANSWER_NUMBERS);
-    if (rc || n[4] > c->reply_bytes_max)
-        return rc ? rc : ZMQNET_EINVAL;
-    void *reply = malloc((size_t)n[4] + 1);
-    rc = reply ? 0 : ZMQNET_ENOMEM;
-    if (!rc && n[4])
-        rc = read(reply, (size_t)n[4], arg);
-    if (!rc)
-        rc = zn_raft_callers_add(c, (struct zmqnet_id){n[0], n[1]},
-                                 &(struct zn_raft_answer){.index = n[2],
-                                                          .code = (int32_t)n[3],
-                                                          .reply = reply,
-                                                          .bytes = (uint32_t)n[4],
-                                                          .is_lost = n[3] >> 32 != 0});
+    uint64_t words[SESSION_WORDS];
+    int rc = read_words(read, arg, words, SESSION_WORDS);
+    if (rc != 0)
+        return rc;
+    struct session *session = touch_session(table, words[SESSION_ORIGIN]);
+    session->evicted_seq = words[SESSION_EVICTED_SEQ];
+    session->horizon = words[SESSION_HORIZON];
+    session->last_index = words[SESSION_LAST_INDEX];
+    return 0;
+}
+
+static int load_result(struct zn_sessions *table, zn_sessions_read_fn *read, void *arg)
+{
+    uint64_t words[RESULT_WORDS];
+    int rc = read_words(read, arg, words, RESULT_WORDS);
+    if (rc != 0)
+        return rc;
+    if (words[RESULT_BYTES] > table->reply_bytes_max)
+        return ZMQNET_EINVAL;
+    size_t reply_bytes = (size_t)words[RESULT_BYTES];
+    void *reply = malloc(reply_bytes + 1);
+    if (!reply)
+        return ZMQNET_ENOMEM;
+
+    const struct zmqnet_id id = {words[RESULT_ORIGIN], words[RESULT_SEQ]};
+    const struct zn_session_result result = {
+        .index = words[RESULT_INDEX],
+        .code = (int32_t)words[RESULT_CODE],
+        .reply = reply,
+        .bytes = (uint32_t)reply_bytes,
+        .is_lost = words[RESULT_CODE] >> LOST_SHIFT != 0,
+    };
+    if (reply_bytes > 0)
+        rc = read(reply, reply_bytes, arg);
+    if (rc == 0)
+        rc = zn_sessions_add(table, id, &result);
     free(reply);
     return rc;
 }
 
-/* The order of the callers is that of their last answers, so adding the answers again leaves it as it is. */
-int zn_raft_callers_load(struct zn_raft_callers *c,
-                         int (*read)(void *data, size_t bytes, void *arg), void *arg)
+/* The sessions are in the order of their last results, so adding the results keeps that order. */
+int zn_sessions_load(struct zn_sessions *table, zn_sessions_read_fn *read, void *arg)
 {
-    uint64_t head[HEAD_NUMBERS], n[CALLER_NUMBERS];
-    clear(c);
-    int rc = get(read, arg, head, HEAD_NUMBERS);
-    if (!rc && (head[0] > c->max || head[1] > c->max))
-        rc = ZMQNET_EINVAL;
-    for (uint64_t i = 0; !rc && i < head[0]; i++) {
-        rc = get(read, arg, n, CALLER_NUMBERS);
-        if (!rc)
-            memcpy(use_caller(c, n[0]), n, sizeof n);
+    uint64_t header[HEADER_WORDS];
+    clear(table);
+    int rc = read_words(read, arg, header, HEADER_WORDS);
+    if (rc != 0)
+        return rc;
+    if (header[HEADER_SESSIONS_N] > table->capacity || header[HEADER_RESULTS_N] > table->capacity)
+        return ZMQNET_EINVAL;
+    for (uint64_t i = 0; rc == 0 && i < header[HEADER_SESSIONS_N]; i++)
+        rc = load_session(table, read, arg);
+    for (uint64_t i = 0; rc == 0 && i < header[HEADER_RESULTS_N]; i++)
+        rc = load_result(table, read, arg);
+    if (rc != 0) {
+        clear(table);
+        return rc;
     }
-    for (uint64_t i = 0; !rc && i < head[1]; i++)
-        rc = load_answer(c, read, arg);
-    if (rc)
-        clear(c);
-    else
-        c->horizon = head[2];
-    return rc;
+    table->horizon = header[HEADER_HORIZON];
+    return 0;
 }

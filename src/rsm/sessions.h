@@ -1,6 +1,14 @@
 /* SPDX-License-Identifier: MIT */
-#ifndef ZN_RAFT_CALLERS_H
-#define ZN_RAFT_CALLERS_H
+/*
+ * Client sessions (Raft dissertation, 6.3): the recent results of each client's commands.
+ *
+ * The table is a part of the replicated state. Every replica changes it in the same way, in the
+ * order of the log, and every snapshot has it. So a retry is applied once and gets the same result,
+ * at any replica and after any change of leaders. A session begins with the client's first command,
+ * and expires when the table needs its place.
+ */
+#ifndef ZN_RSM_SESSIONS_H
+#define ZN_RSM_SESSIONS_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -8,49 +16,47 @@
 
 #include "zmqnet.h"
 
-/*
- * The callers of a log and their last answers. This table is a part of the replicated state: every
- * replica uses it in the same way, in the order of the log, and every snapshot has it. So a retry is applied
- * once and gets the same answer, at any replica and after any change of leaders.
- */
-struct zn_raft_callers;
+struct zn_sessions;
 
-struct zn_raft_answer {
+struct zn_session_result {
     uint64_t index; /* of the entry that was applied */
     int32_t code;
     const void *reply; /* valid until the next call */
     uint32_t bytes;
-    bool is_lost; /* applied by a former process, which has not left the answer */
+    bool is_lost; /* the command was applied, but its result is not known any more */
 };
 
-enum zn_raft_seen {
-    ZN_RAFT_SEEN_NEVER, /* apply it, and tell the answer */
-    ZN_RAFT_SEEN_DONE,  /* the answer is known */
-    ZN_RAFT_SEEN_MAYBE, /* perhaps applied long ago, and the answer is gone: do not apply it */
+enum zn_session_verdict {
+    ZN_SESSION_NEW,     /* apply it, and add the result */
+    ZN_SESSION_APPLIED, /* a retry, whose result is known */
+    ZN_SESSION_EXPIRED, /* perhaps a retry, whose result is gone: do not apply it */
 };
 
-/* Of answers_max answers, the oldest ones make room for new ones. All replicas have to use the same number. Of replies
- * with more than reply_bytes_max bytes in all, the oldest ones are lost; what is applied does not depend on them. The
- * seed is secret, as that of zn_index_init(), and changes no result. Returns 0 or ZMQNET_ENOMEM. */
-int zn_raft_callers_open(struct zn_raft_callers **c, uint32_t answers_max, uint64_t reply_bytes_max,
-                         uint64_t seed);
-void zn_raft_callers_close(struct zn_raft_callers **c);
+/* Holds results_max results, and as many sessions; the oldest give way. All replicas have to use
+ * the same number. Beyond reply_bytes_max in all, the oldest replies are lost, which does not
+ * affect what is applied. The seed is secret, as that of zn_index_init(), and changes no result.
+ * Returns 0 or ZMQNET_ENOMEM. */
+int zn_sessions_open(struct zn_sessions **sessions, uint32_t results_max, uint64_t reply_bytes_max,
+                     uint64_t seed);
+void zn_sessions_close(struct zn_sessions **sessions);
 
 /* since: as in struct zn_raft_command. */
-enum zn_raft_seen zn_raft_callers_find(const struct zn_raft_callers *c, struct zmqnet_id id,
-                                       uint64_t since, struct zn_raft_answer *answer);
-/* After SEEN_NEVER; copies the reply, which has reply_bytes_max bytes at most. Returns 0 or ZMQNET_ENOMEM:
- * then this replica differs from the others, and must stop. */
-int zn_raft_callers_add(struct zn_raft_callers *c, struct zmqnet_id id,
-                        const struct zn_raft_answer *answer);
-/* The index of the last answer; 0: there was none. */
-uint64_t zn_raft_callers_last(const struct zn_raft_callers *c);
+enum zn_session_verdict zn_sessions_find(const struct zn_sessions *sessions, struct zmqnet_id id,
+                                         uint64_t since, struct zn_session_result *result);
+/* After NEW. Copies the reply, of at most reply_bytes_max bytes. Returns 0, or ZMQNET_ENOMEM: then
+ * this replica has diverged, and must stop. */
+int zn_sessions_add(struct zn_sessions *sessions, struct zmqnet_id id,
+                    const struct zn_session_result *result);
+/* The index of the last result; 0: there was none. */
+uint64_t zn_sessions_last_index(const struct zn_sessions *sessions);
 
-/* write and read: 0, or an error that is returned at once. Loading replaces everything; returns also
- * ZMQNET_EINVAL (no table of these limits) and ZMQNET_ENOMEM, and then the table is empty. */
-int zn_raft_callers_save(const struct zn_raft_callers *c,
-                         int (*write)(const void *data, size_t bytes, void *arg), void *arg);
-int zn_raft_callers_load(struct zn_raft_callers *c,
-                         int (*read)(void *data, size_t bytes, void *arg), void *arg);
+/* Both return 0, or an error, which ends the save or load. */
+typedef int zn_sessions_write_fn(const void *data, size_t bytes, void *arg);
+typedef int zn_sessions_read_fn(void *data, size_t bytes, void *arg);
+
+int zn_sessions_save(const struct zn_sessions *sessions, zn_sessions_write_fn *write, void *arg);
+/* Replaces everything. Also returns ZMQNET_EINVAL (no table of these limits) or ZMQNET_ENOMEM.
+ * After an error the table is empty. */
+int zn_sessions_load(struct zn_sessions *sessions, zn_sessions_read_fn *read, void *arg);
 
 #endif

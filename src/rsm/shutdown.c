@@ -1,60 +1,95 @@
 /* SPDX-License-Identifier: MIT */
-/* Threads of the user that wait for a state of the log: for another leader, or for the end. */
-#include "rsm/group.h"
+#include "rsm/shutdown.h"
+
 #include "os/clock.h"
+#include "rsm/group.h"
 
-#define TRANSFER_US (500 * ZN_MS)
+#define TRANSFER_TIMEOUT_US (500 * ZN_MS)
 
-struct zn_wait {
+struct zn_shutdown_waiter {
     struct zn_task task; /* first */
-    struct zmqnet_raft *raft;
-    struct zn_wait *next;
-    uint64_t until_us; /* UINT64_MAX: until all calls have ended */
+    struct zmqnet_raft *group;
+    struct zn_shutdown_waiter *next;
+    enum { FOR_TRANSFER, FOR_STOP } purpose;
+    uint64_t deadline_us; /* FOR_TRANSFER */
     struct zn_latch latch;
 };
 
-static bool is_over(const struct zmqnet_raft *r, const struct zn_wait *w)
+/* ---- in the loop ---- */
+
+static void start(struct zn_task *task)
 {
-    int leader = zn_ordered_leader(r);
-    bool saves = r->save.state == ZN_SAVE_WRITES && r->save.held;
-    if (w->until_us == UINT64_MAX)
-        return atomic_load(&r->calls_n) == 0 && !r->callbacks.running && !saves;
-    return r->stopped || r->now_us >= w->until_us || (leader >= 0 && leader != r->self);
+    struct zn_shutdown_waiter *waiter = (struct zn_shutdown_waiter *)task;
+    struct zmqnet_raft *group = waiter->group;
+    if (waiter->purpose == FOR_STOP)
+        group->state = ZN_GROUP_STOPPED;
+    else if (!zn_group_is_running(group) ||
+             zn_raft_transfer_leadership(group->raft, group->now_us, 0) != 0)
+        waiter->deadline_us = 0;
+    waiter->next = group->shutdown.waiters;
+    group->shutdown.waiters = waiter;
+    group->next_turn_us = 0;
 }
 
-void zn_waits_turn(struct zmqnet_raft *r, bool is_last)
+static bool is_over(const struct zmqnet_raft *group, const struct zn_shutdown_waiter *waiter)
 {
-    for (struct zn_wait **at = &r->waits; *at;) {
-        struct zn_wait *w = *at;
-        if (is_last || is_over(r, w)) {
-            *at = w->next;
-            zn_latch_open(&w->latch);
-        } else {
-            at = &w->next;
-        }
+    if (waiter->purpose == FOR_STOP)
+        return atomic_load(&group->shared.calls_n) == 0 && !group->applier.is_running &&
+               !zn_snapshot_take_is_in_thread(&group->snapshot_take);
+    if (zn_group_is_stopped(group) || group->now_us >= waiter->deadline_us)
+        return true;
+    int leader = zn_group_find_leader(group);
+    return leader != ZN_NO_SLOT && leader != group->roster.self;
+}
+
+/* The waiter is gone when this returns. */
+static void release(struct zn_shutdown_waiter **link)
+{
+    struct zn_shutdown_waiter *waiter = *link;
+    *link = waiter->next;
+    zn_latch_open(&waiter->latch);
+}
+
+void zn_shutdown_turn(struct zmqnet_raft *group)
+{
+    struct zn_shutdown_waiter **link = &group->shutdown.waiters;
+    while (*link) {
+        if (is_over(group, *link))
+            release(link);
+        else
+            link = &(*link)->next;
     }
 }
 
-static void begin(struct zn_task *task)
+void zn_shutdown_release_all(struct zn_shutdown *shutdown)
 {
-    struct zn_wait *w = (struct zn_wait *)task;
-    struct zmqnet_raft *r = w->raft;
-    if (w->until_us == UINT64_MAX)
-        r->stopped = true;
-    else if (!r->core || r->stopped || zn_raft_transfer_leadership(r->core, r->now_us, 0) != 0)
-        w->until_us = 0;
-    w->next = r->waits;
-    r->waits = w;
-    r->next_us = 0;
+    while (shutdown->waiters)
+        release(&shutdown->waiters);
 }
 
-static void wait_until(struct zmqnet_raft *r, uint64_t until_us)
+/* ---- in the waiting thread ---- */
+
+static void wait_for(struct zmqnet_raft *group, struct zn_shutdown_waiter *waiter)
 {
-    struct zn_wait w = {{begin}, r, NULL, until_us, ZN_LATCH_INITIALIZER};
-    if (zn_node_runs(r->node))
-        (void)zn_node_run_and_wait(r->node, &w.task, &w.latch);
+    waiter->task.run = start;
+    waiter->group = group;
+    if (zn_node_runs(group->node))
+        (void)zn_node_run_and_wait(group->node, &waiter->task, &waiter->latch);
 }
 
-void zn_wait_for_end(struct zmqnet_raft *r) { wait_until(r, UINT64_MAX); }
+void zn_shutdown_transfer_leadership(struct zmqnet_raft *group)
+{
+    struct zn_shutdown_waiter waiter = {
+        .purpose = FOR_TRANSFER,
+        .deadline_us = zn_clock_us() + TRANSFER_TIMEOUT_US,
+        .latch = ZN_LATCH_INITIALIZER,
+    };
+    wait_for(group, &waiter);
+}
 
-void zmqnet_raft_hand_over(zmqnet_raft *r) { wait_until(r, zn_clock_us() + TRANSFER_US); }
+void zn_shutdown_stop(struct zmqnet_raft *group)
+{
+    struct zn_shutdown_waiter waiter = {.purpose = FOR_STOP, .latch = ZN_LATCH_INITIALIZER};
+    atomic_store(&group->shared.is_closed, true);
+    wait_for(group, &waiter);
+}

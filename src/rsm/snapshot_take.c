@@ -1,293 +1,383 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * Saves the replicated state while entries are applied.
- *
- * Only a short part runs in order with `apply`: fork(), or `save_begin` or `sync` of the user. Then the child, or a
- * thread, writes the state as it was after that entry. A worker makes the file before, and gives it its name later.
- *
- * A state on disk needs no copy. The file then has only the answers to callers, until a replica needs the whole state.
- */
+#include "rsm/snapshot_take.h"
+
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 
+#include "raft/codec.h"
 #include "rsm/group.h"
 
-/* ---- before and after: in the worker for files, then in the loop ---- */
+/* Raft would ask again at once, so it hears of the failure only after a pause. */
+static void back_off(struct zmqnet_raft *group, struct zn_fault *fault)
+{
+    fault->code = ZMQNET_ESYSTEM; /* whatever it was, it is retried */
+    zn_events_report_fault(group, ZN_CONTINUE, fault, NULL);
+    group->snapshot_take.retry_us = group->now_us + ZN_RAFT_RETRY_US;
+}
+
+void zn_snapshot_take_tick(struct zmqnet_raft *group)
+{
+    if (group->now_us < group->snapshot_take.retry_us)
+        return;
+    group->snapshot_take.retry_us = UINT64_MAX;
+    zn_raft_snapshot_taken(group->raft, &(struct zn_raft_snapshot){0});
+}
+
+/* ---- CREATING ---- */
 
 static void create(struct zn_job *job)
 {
-    struct zmqnet_raft *r = job->raft;
-    job->rc = zn_snapshot_writer_open(&r->save.writer, r->dir.fd, &job->fault);
+    struct zmqnet_raft *group = job->arg;
+    job->rc = zn_snapshot_writer_open(&group->snapshot_take.writer, group->dir.fd, &job->fault);
 }
 
-static void failed(struct zmqnet_raft *r)
+static void copy_log_tail(struct zmqnet_raft *group)
 {
-    r->save.job.fault.code = ZMQNET_ESYSTEM; /* whatever it was, it is tried again */
-    zn_ordered_fault(r, ZN_GOES_ON, &r->save.job.fault, NULL);
-    r->save_retry_us = r->now_us + ZN_RAFT_RETRY_US;
-}
-
-/* For a copy that is made without a leader: also the entries that are not applied, acknowledged or not. */
-static void add_unapplied(struct zmqnet_raft *r)
-{
-    struct zn_save *s = &r->save;
-    struct zn_raft_status state = zn_ordered_state(r);
-    struct zn_raft_entry e = {0};
-    s->snapshot = (struct zn_raft_snapshot){.index = state.last_index, .term = state.term};
-    s->members = zn_raft_command_ref(r->list);
-    for (uint64_t i = atomic_load(&r->applied) + 1; (e.command = zn_raft_next_command(r->core, &i));
-         i++)
-        if (zn_raft_record_encode(&s->unapplied,
-                          &(struct zn_raft_record){
-                              .state.member_id = 1, .first_index = i, .entries = &e, .entries_n = 1}) != 0)
-            zn_ordered_say(r, ZN_STOPS, ZMQNET_ENOMEM, "out of memory: start the replica again");
+    struct zn_snapshot_take *take = &group->snapshot_take;
+    const struct zn_raft_status status = zn_group_raft_status(group);
+    take->snapshot = (struct zn_raft_snapshot){.index = status.last_index, .term = status.term};
+    take->configuration = zn_raft_command_ref(group->roster.configuration);
+    for (uint64_t index = zn_group_applied_index(group) + 1;; index++) {
+        const struct zn_raft_entry entry = {.command = zn_raft_next_command(group->raft, &index)};
+        if (!entry.command)
+            return;
+        const struct zn_raft_record record = {
+            .state.member_id = 1, /* unused, but a valid record has one */
+            .first_index = index,
+            .entries = &entry,
+            .entries_n = 1,
+        };
+        if (zn_raft_record_encode(&take->log_tail, &record) != 0)
+            zn_events_out_of_memory(group);
+    }
 }
 
 static void created(struct zn_job *job)
 {
-    struct zmqnet_raft *r = job->raft;
-    if (job->rc == 0 && !r->stopped && r->save.has_all)
-        add_unapplied(r);
-    bool is_due = job->rc == 0 && !r->stopped;
-    r->save.state = is_due ? ZN_SAVE_DUE : ZN_SAVE_NOT;
-    if (job->rc != 0 && !r->stopped)
-        failed(r);
-    else if (!is_due && job->rc == 0)
-        zn_snapshot_writer_close(&r->save.writer);
-}
-
-void zn_save_prepare(struct zmqnet_raft *r, uint64_t index)
-{
-    if (r->save.state != ZN_SAVE_NOT)
+    struct zmqnet_raft *group = job->arg;
+    struct zn_snapshot_take *take = &group->snapshot_take;
+    assert(take->state == ZN_TAKE_CREATING);
+    take->state = ZN_TAKE_IDLE;
+    if (job->rc != 0) {
+        if (!zn_group_is_stopped(group))
+            back_off(group, &job->fault);
         return;
-    r->save.state = ZN_SAVE_CREATES;
-    r->save.is_late = false;
-    r->save.snapshot = (struct zn_raft_snapshot){.index = index};
-    zn_worker_put(&r->files, &r->save.job, r, create, created);
+    }
+    if (take->is_leaderless_backup && !zn_group_is_stopped(group))
+        copy_log_tail(group);
+    if (zn_group_is_stopped(group))
+        zn_snapshot_writer_close(&take->writer);
+    else
+        take->state = ZN_TAKE_DUE;
 }
 
-bool zn_save_ensure_state(struct zmqnet_raft *r, uint64_t index)
+void zn_snapshot_take_request(struct zmqnet_raft *group, uint64_t index)
 {
-    struct zn_raft_status s = zn_ordered_state(r);
-    bool has_all = r->unapplied_backup.index >= s.last_index && r->unapplied_backup.term == s.term;
-    if (index != 0 && index == r->bad.snapshot)
-        return false; /* repair.c saves it */
-    if (index == 0 ? has_all : !r->options.sync || index == r->whole.index)
+    struct zn_snapshot_take *take = &group->snapshot_take;
+    if (take->state != ZN_TAKE_IDLE)
+        return;
+    take->state = ZN_TAKE_CREATING;
+    take->was_too_slow = false;
+    take->snapshot = (struct zn_raft_snapshot){.index = index};
+    zn_worker_submit(&group->file_worker, &take->job, create, created);
+}
+
+static bool can_start(const struct zn_snapshot_take *take)
+{
+    return take->state == ZN_TAKE_IDLE && !zn_snapshot_take_has_failed(take);
+}
+
+void zn_snapshot_take_for_repair(struct zmqnet_raft *group, uint64_t index)
+{
+    if (!can_start(&group->snapshot_take) || zn_group_applied_index(group) < index)
+        return;
+    if (index == group->snapshots.full.index)
+        group->snapshot_take.is_full = true; /* a follower may be waiting for it */
+    zn_snapshot_take_request(group, index);
+}
+
+static bool is_sendable(const struct zmqnet_raft *group, uint64_t index)
+{
+    const struct zn_snapshots *snapshots = &group->snapshots;
+    if (index != ZN_LEADERLESS_BACKUP_INDEX)
+        return !group->options.sync || index == snapshots->full.index;
+    const struct zn_raft_status status = zn_group_raft_status(group);
+    return snapshots->leaderless_backup.index >= status.last_index &&
+           snapshots->leaderless_backup.term == status.term;
+}
+
+bool zn_snapshot_take_ensure_full(struct zmqnet_raft *group, uint64_t index)
+{
+    struct zn_snapshot_take *take = &group->snapshot_take;
+    if (index != ZN_LEADERLESS_BACKUP_INDEX && index == group->bad_files.snapshot_index)
+        return false; /* repair.c replaces it */
+    if (is_sendable(group, index))
         return true;
-    if (r->save.state == ZN_SAVE_NOT && r->save_retry_us == UINT64_MAX) {
-        r->save.whole = true;
-        r->save.has_all = index == 0;
-        zn_save_prepare(r, index);
+    if (can_start(take)) {
+        take->is_full = true;
+        take->is_leaderless_backup = index == ZN_LEADERLESS_BACKUP_INDEX;
+        zn_snapshot_take_request(group, index);
     }
     return false;
 }
 
-/* The state of the latest snapshot on disk needs no other one, unless that is bad. */
-bool zn_save_is_due(const struct zmqnet_raft *r)
-{
-    uint64_t applied = atomic_load(&r->applied);
-    bool is_news = applied > r->latest || r->bad.snapshot != 0;
-    return r->save.state == ZN_SAVE_DUE && /* until then `snapshot` belongs to the worker */
-           (r->save.whole || (applied >= r->save.snapshot.index && is_news));
-}
+/* ---- PUBLISHING ---- */
 
 static void publish(struct zn_job *job)
 {
-    struct zmqnet_raft *r = job->raft;
-    struct zn_save *s = &r->save;
-    job->rc = zn_snapshot_publish(&r->dir, s->purpose, s->error, &s->snapshot, &job->fault);
+    struct zmqnet_raft *group = job->arg;
+    struct zn_snapshot_take *take = &group->snapshot_take;
+    job->rc =
+        zn_snapshot_publish(&group->dir, take->purpose, take->error, &take->snapshot, &job->fault);
 }
 
 static void published(struct zn_job *job)
 {
-    struct zmqnet_raft *r = job->raft;
-    struct zn_save *s = &r->save;
-    bool has_all = s->has_all;
-    s->state = ZN_SAVE_NOT;
-    s->has_all = false;
-    if (r->stopped)
+    struct zmqnet_raft *group = job->arg;
+    struct zn_snapshot_take *take = &group->snapshot_take;
+    struct zn_snapshots *snapshots = &group->snapshots;
+    assert(take->state == ZN_TAKE_PUBLISHING);
+    take->state = ZN_TAKE_IDLE;
+    take->is_leaderless_backup = false;
+    if (zn_group_is_stopped(group))
         return;
     if (job->rc != 0) {
-        failed(r);
+        back_off(group, &job->fault);
         return;
     }
-    if (has_all) {
-        r->unapplied_backup = s->snapshot;
-        s->whole = false;
-        zn_raft_snapshot_taken(r->core, &(struct zn_raft_snapshot){0}); /* core may wait for one */
+    bool is_full = take->is_full;
+    take->is_full = false;
+    if (take->purpose == ZN_SNAPSHOT_FOR_BACKUP) {
+        snapshots->leaderless_backup = take->snapshot;
+        /* Raft may have asked for a snapshot meanwhile, and this is none for it. */
+        zn_raft_snapshot_taken(group->raft, &(struct zn_raft_snapshot){0});
         return;
     }
-    if (s->whole)
-        r->whole = s->snapshot;
-    else if (r->whole.index == s->snapshot.index)
-        r->whole.index = 0; /* a repair has replaced that file */
-    s->whole = false;
-    zn_raft_snapshot_taken(r->core, &s->snapshot);
-    zn_bad_file_new_snapshot(r);
-    zn_snapshots_prune(r, &s->snapshot);
+    if (is_full)
+        snapshots->full = take->snapshot;
+    else if (snapshots->full.index == take->snapshot.index)
+        snapshots->full.index = 0; /* a repair has replaced that file */
+    zn_raft_snapshot_taken(group->raft, &take->snapshot);
+    zn_snapshots_add(group, &take->snapshot);
 }
 
-static void written(struct zn_job *job)
+static void release_captured(struct zn_snapshot_take *take)
 {
-    struct zmqnet_raft *r = job->raft;
-    r->save.state = ZN_SAVE_PUBLISHES;
-    if (r->save.has_all)
-        r->save.purpose = ZN_SNAPSHOT_FOR_BACKUP;
-    else if (r->bad.snapshot != 0 || r->bad.segment != 0)
-        r->save.purpose = ZN_SNAPSHOT_FOR_REPAIR;
+    free(take->sessions);
+    take->sessions = NULL;
+    zn_raft_command_drop(&take->configuration);
+    zn_bytes_free(&take->log_tail);
+}
+
+/* Whether or not writing has succeeded. */
+static void start_publishing(struct zmqnet_raft *group)
+{
+    struct zn_snapshot_take *take = &group->snapshot_take;
+    assert(take->state == ZN_TAKE_WRITING);
+    take->state = ZN_TAKE_PUBLISHING;
+    if (take->is_leaderless_backup)
+        take->purpose = ZN_SNAPSHOT_FOR_BACKUP;
+    else if (group->bad_files.snapshot_index != 0 || group->bad_files.segment != 0)
+        take->purpose = ZN_SNAPSHOT_FOR_REPAIR;
     else
-        r->save.purpose = ZN_SNAPSHOT_FOR_COMPACTION;
-    free(r->save.callers);
-    r->save.callers = NULL;
-    zn_raft_command_drop(&r->save.members);
-    zn_bytes_free(&r->save.unapplied);
-    zn_worker_put(&r->files, &r->save.job, r, publish, published);
+        take->purpose = ZN_SNAPSHOT_FOR_COMPACTION;
+    release_captured(take);
+    zn_worker_submit(&group->file_worker, &take->job, publish, published);
 }
 
-/* ---- the state: in a child process, or in a thread ---- */
+/* ---- WRITING: in the child, or in the thread ---- */
 
-static int put(const void *data, size_t bytes, void *file)
+static int write_stream(const void *data, size_t bytes, void *stream)
 {
-    return fwrite(data, bytes, 1, file) == 1 ? 0 : ZMQNET_ESYSTEM;
+    return fwrite(data, bytes, 1, stream) == 1 ? 0 : ZMQNET_ESYSTEM;
 }
 
-static int save(FILE *to, void *arg)
+static bool includes_program_state(const struct zmqnet_raft *group)
 {
-    struct zmqnet_raft *r = arg;
-    const struct zn_save *s = &r->save;
-    int rc = s->callers ? put(s->callers, s->callers_bytes, to)
-                        : zn_raft_callers_save(r->callbacks.callers, put, to);
-    bool has_state = !r->options.sync || s->whole;
-    return rc == 0 && has_state ? r->options.save(to, r->options.arg) : rc;
+    return !group->options.sync || group->snapshot_take.is_full;
+}
+
+static int write_payload(FILE *to, void *arg)
+{
+    struct zmqnet_raft *group = arg;
+    const struct zn_snapshot_take *take = &group->snapshot_take;
+    int rc;
+    if (take->sessions)
+        rc = write_stream(take->sessions, take->sessions_bytes, to);
+    else
+        rc = zn_sessions_save(group->state_machine.sessions, write_stream, to);
+    if (rc == 0 && includes_program_state(group))
+        rc = group->options.save(to, group->options.arg);
+    return rc;
 }
 
 /* Returns 0 or an errno. */
 static int write_file(void *arg)
 {
-    struct zmqnet_raft *r = arg;
-    struct zn_save *s = &r->save;
-    const struct zn_snapshot_contents contents = {.index = s->snapshot.index,
-                                                  .term = s->snapshot.term,
-                                                  .log_id = r->log_id,
-                                                  .members = s->members,
-                                                  .unapplied = &s->unapplied,
-                                                  .save = save,
-                                                  .arg = r};
-    return zn_snapshot_write(&s->writer, &contents);
+    struct zmqnet_raft *group = arg;
+    struct zn_snapshot_take *take = &group->snapshot_take;
+    const struct zn_snapshot_contents contents = {
+        .index = take->snapshot.index,
+        .term = take->snapshot.term,
+        .log_id = group->bootstrap.own.log_id,
+        .members = take->configuration,
+        .unapplied = &take->log_tail,
+        .save = write_payload,
+        .arg = group,
+    };
+    return zn_snapshot_write(&take->writer, &contents);
 }
 
-/* The child is killed when this thread exits, which lives as long as the log. */
-static int begin_child(struct zmqnet_raft *r)
+static void write_in_thread(struct zn_job *job)
 {
-    int error = zn_process_start(&r->save.child, write_file, r, r->save.writer.fd);
-    zn_snapshot_writer_close(&r->save.writer);
-    return error;
+    struct zmqnet_raft *group = job->arg;
+    zn_requests_enter_callback(group);
+    group->snapshot_take.error = write_file(group);
+    zn_snapshot_writer_close(&group->snapshot_take.writer);
+    zn_requests_leave_callback();
 }
 
-/* Once the state is on disk, the log may forget its entries. */
-static bool hold(struct zmqnet_raft *r)
-{
-    const struct zmqnet_raft_options *o = &r->options;
-    uint64_t index, needed = zn_raft_callers_last(r->callbacks.callers);
-    if (o->sync && (o->sync(&index, o->arg) != 0 || index < needed))
-        return false;
-    return (o->sync && !r->save.whole) || o->save_begin(o->arg) == 0;
-}
+static void written_in_thread(struct zn_job *job) { start_publishing(job->arg); }
 
-/* `apply` will change the answers to callers while the thread writes. */
-static int begin_thread(struct zmqnet_raft *r)
-{
-    struct zn_save *s = &r->save;
-    FILE *copy = open_memstream(&s->callers, &s->callers_bytes);
-    int rc = copy ? zn_raft_callers_save(r->callbacks.callers, put, copy) : ZMQNET_ENOMEM;
-    if (copy && fclose(copy) != 0)
-        rc = ZMQNET_ENOMEM;
-    s->held = rc == 0 && hold(r);
-    if (!s->held)
-        zn_snapshot_writer_close(&s->writer);
-    return rc == 0 ? 0 : ENOMEM;
-}
+/* ---- WRITING: in the loop ---- */
 
-void zn_save_begin(struct zmqnet_raft *r, uint64_t index, uint64_t term)
+void zn_snapshot_take_captured(struct zmqnet_raft *group)
 {
-    if (!r->save.has_all) {
-        r->save.snapshot = (struct zn_raft_snapshot){.index = index, .term = term};
-        r->save.members = zn_raft_command_ref(r->callbacks.members);
-    } else {
-        /* The state may be ahead of the WAL. A restored log has to go on behind both, or a state
-         * on disk would take new entries for those that it has. */
-        uint64_t of_state = index > r->callbacks.on_disk ? index : r->callbacks.on_disk;
-        if (r->save.snapshot.index < of_state)
-            r->save.snapshot.index = of_state;
-    }
-    r->save.error = r->options.save_begin ? begin_thread(r) : begin_child(r);
-}
-
-static void write_held(struct zn_job *job)
-{
-    struct zmqnet_raft *r = job->raft;
-    zn_ordered_call_back(r);
-    r->save.error = write_file(r);
-    zn_snapshot_writer_close(&r->save.writer);
-    zn_ordered_call_back(NULL);
-}
-
-void zn_save_begun(struct zmqnet_raft *r)
-{
-    struct zn_save *s = &r->save;
-    s->state = ZN_SAVE_WRITES;
-    if (s->held) {
-        zn_worker_put(&s->thread, &s->job, r, write_held, written);
-    } else if (!s->child) {
-        written(&s->job); /* nothing: a failure */
-    } else {
-        /* After a failure, the next heartbeat looks. */
-        (void)!zn_node_watch(r->node, zn_process_fd(s->child));
-    }
+    struct zn_snapshot_take *take = &group->snapshot_take;
+    assert(take->state == ZN_TAKE_DUE);
+    take->state = ZN_TAKE_WRITING;
+    if (take->is_held)
+        zn_worker_submit(&take->worker, &take->job, write_in_thread, written_in_thread);
+    else if (take->child) /* if this fails, the next heartbeat polls */
+        (void)!zn_node_watch(group->node, zn_process_fd(take->child));
+    else /* capturing has failed, and publishing reports that */
+        start_publishing(group);
 }
 
 /* Without an exit status, the file alone tells whether the snapshot is complete. */
-static bool collect_child(struct zn_save *s)
+static bool reap_child(struct zn_snapshot_take *take)
 {
     int status;
-    if (!zn_process_has_exited(s->child, &status))
+    if (!zn_process_has_exited(take->child, &status))
         return false;
-    s->error = status > 0 ? status : 0;
-    zn_process_close(&s->child);
+    take->error = status > 0 ? status : 0;
+    zn_process_close(&take->child);
     return true;
 }
 
 /* Perhaps for ever: a child waits in vain for a lock that another thread held during fork(). */
-static void report_late(struct zmqnet_raft *r)
+static void report_if_too_slow(struct zmqnet_raft *group)
 {
-    r->save.is_late = true;
-    zn_ordered_say(
-        r, ZN_GOES_ON, ZMQNET_ESYSTEM,
-        "the log gets longer until `save` has ended: check the disk, or whether `save` waits for a "
-        "lock (save_begin in zmqnet_raft.h)");
+    struct zn_snapshot_take *take = &group->snapshot_take;
+    if (take->was_too_slow || take->is_leaderless_backup ||
+        !zn_raft_is_snapshot_due(group->raft, take->snapshot.index))
+        return;
+    take->was_too_slow = true;
+    zn_events_report(group, ZN_CONTINUE, ZMQNET_ESYSTEM,
+                     "the log gets longer until `save` has ended: check the disk, or whether "
+                     "`save` waits for a lock (save_begin in zmqnet_raft.h)");
 }
 
-void zn_save_turn(struct zmqnet_raft *r)
+void zn_snapshot_take_poll(struct zmqnet_raft *group)
 {
-    struct zn_save *s = &r->save;
-    zn_worker_turn(&s->thread);
-    if (s->state != ZN_SAVE_WRITES || r->stopped)
+    struct zn_snapshot_take *take = &group->snapshot_take;
+    zn_worker_poll(&take->worker);
+    if (take->state != ZN_TAKE_WRITING || zn_group_is_stopped(group))
         return;
-    if (s->child && collect_child(s))
-        written(&s->job);
-    else if (!s->is_late && !s->has_all && zn_raft_is_snapshot_due(r->core, s->snapshot.index))
-        report_late(r);
+    if (take->child && reap_child(take))
+        start_publishing(group);
+    else
+        report_if_too_slow(group);
+}
+
+/* ---- DUE: in a run of the applier ---- */
+
+bool zn_snapshot_take_is_due(const struct zmqnet_raft *group)
+{
+    const struct zn_snapshot_take *take = &group->snapshot_take;
+    if (take->state != ZN_TAKE_DUE)
+        return false;
+    if (take->is_full)
+        return true;
+    /* The state of the latest snapshot needs no other one, unless that is bad. */
+    uint64_t applied_index = zn_group_applied_index(group);
+    bool is_of_use =
+        applied_index > group->snapshots.latest_index || group->bad_files.snapshot_index != 0;
+    return is_of_use && applied_index >= take->snapshot.index;
+}
+
+/* The child is killed when this thread exits, which lives as long as the group. */
+static int capture_by_fork(struct zmqnet_raft *group)
+{
+    struct zn_snapshot_take *take = &group->snapshot_take;
+    int error = zn_process_start(&take->child, write_file, group, take->writer.fd);
+    zn_snapshot_writer_close(&take->writer);
+    return error;
+}
+
+/* `apply` will change the sessions while the thread writes. */
+static bool copy_sessions(struct zmqnet_raft *group)
+{
+    struct zn_snapshot_take *take = &group->snapshot_take;
+    FILE *copy = open_memstream(&take->sessions, &take->sessions_bytes);
+    if (!copy)
+        return false;
+    int rc = zn_sessions_save(group->state_machine.sessions, write_stream, copy);
+    return fclose(copy) == 0 && rc == 0;
+}
+
+static bool hold_program_state(struct zmqnet_raft *group)
+{
+    const struct zmqnet_raft_options *options = &group->options;
+    if (options->sync) {
+        /* Compaction may drop only entries that the state has durably. */
+        uint64_t durable_index;
+        if (options->sync(&durable_index, options->arg) != 0 ||
+            durable_index < zn_sessions_last_index(group->state_machine.sessions))
+            return false;
+    }
+    return !includes_program_state(group) || options->save_begin(options->arg) == 0;
+}
+
+static int capture_for_thread(struct zmqnet_raft *group)
+{
+    struct zn_snapshot_take *take = &group->snapshot_take;
+    bool has_sessions = copy_sessions(group);
+    take->is_held = has_sessions && hold_program_state(group);
+    if (!take->is_held)
+        zn_snapshot_writer_close(&take->writer);
+    return has_sessions ? 0 : ENOMEM;
+}
+
+void zn_snapshot_take_capture(struct zmqnet_raft *group)
+{
+    struct zn_snapshot_take *take = &group->snapshot_take;
+    const struct zn_state_machine *machine = &group->state_machine;
+    uint64_t applied_index = zn_group_applied_index(group);
+    if (take->is_leaderless_backup) {
+        /* The state may be ahead of the WAL. A restored log has to go on behind both, or a state
+         * on disk would take new entries for those that it has. */
+        if (take->snapshot.index < applied_index)
+            take->snapshot.index = applied_index;
+        if (take->snapshot.index < machine->on_disk_index)
+            take->snapshot.index = machine->on_disk_index;
+    } else {
+        take->snapshot =
+            (struct zn_raft_snapshot){.index = applied_index, .term = machine->applied_term};
+        take->configuration = zn_raft_command_ref(machine->configuration);
+    }
+    take->error = group->options.save_begin ? capture_for_thread(group) : capture_by_fork(group);
 }
 
 /* ---- the end ---- */
 
-void zn_save_close(struct zmqnet_raft *r)
+void zn_snapshot_take_close(struct zmqnet_raft *group)
 {
-    struct zn_save *s = &r->save;
-    zn_worker_close(&s->thread);
-    zn_process_close(&s->child);
-    if (s->state == ZN_SAVE_DUE)
-        zn_snapshot_writer_close(&s->writer);
-    zn_raft_command_drop(&s->members);
-    zn_bytes_free(&s->unapplied);
+    struct zn_snapshot_take *take = &group->snapshot_take;
+    zn_worker_close(&take->worker);
+    zn_process_close(&take->child);
+    if (take->state == ZN_TAKE_DUE)
+        zn_snapshot_writer_close(&take->writer);
+    release_captured(take);
 }

@@ -1,243 +1,200 @@
 /* SPDX-License-Identifier: MIT */
-/* The status of the log. Only the leader knows how far the other replicas are, and reports that to them. */
+#include "rsm/status.h"
+
+#include <assert.h>
 #include <errno.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "rsm/group.h"
 #include "os/thread.h"
+#include "rsm/group.h"
+#include "rsm/groups.h"
 
-/* ---- trouble ---- */
-
-void zn_ordered_trouble(struct zmqnet_raft *r, const struct zmqnet_diag *diag, bool stops)
+void zn_status_init(struct zmqnet_raft *group)
 {
-    if (r->stopped)
-        return;
-    r->troubles_n += r->troubles_n < ZN_RAFT_TROUBLES_MAX;
-    r->troubles[r->troubles_n - 1] = *diag;
-    r->stopped = stops; /* the open calls end with the next callbacks */
-    if (stops)
-        atomic_store(&r->closed, true);
-}
-
-void zn_ordered_say(struct zmqnet_raft *r, enum zn_then then, int code, const char *format, ...)
-{
-    struct zmqnet_diag diag = {.code = code};
-    int n = snprintf(diag.text, sizeof diag.text, "%.200s: ", r->options.folder);
-    va_list args;
-    va_start(args, format);
-    vsnprintf(diag.text + n, sizeof diag.text - (size_t)n, format, args);
-    va_end(args);
-    zn_ordered_trouble(r, &diag, then == ZN_STOPS);
-}
-
-void zn_ordered_fault(struct zmqnet_raft *r, enum zn_then then, const struct zn_fault *fault,
-                      const char *remedy)
-{
-    struct zmqnet_diag diag;
-    if (fault->error == ENOSPC || fault->error == EDQUOT)
-        r->was_disk_full = true;
-    zn_datadir_explain(&r->dir, fault, remedy, &diag);
-    zn_ordered_trouble(r, &diag, then == ZN_STOPS);
+    zn_health_init(&group->health);
+    group->reports.reporter = ZN_NO_SLOT;
+    group->shared.status.name = group->options.name;
+    group->shared.status.leader = "";
+    group->shared.status.changing = "";
 }
 
 /* ---- how far each replica is ---- */
 
-void zn_ordered_report(struct zmqnet_raft *r)
+void zn_status_send_progress(struct zmqnet_raft *group)
 {
-    uint64_t numbers[2 * ZN_RAFT_MEMBERS_MAX];
-    size_t n = 0;
-    if (r->appends.leader != r->self || r->now_us < r->report_us)
+    const struct zn_roster *roster = &group->roster;
+    if (group->leader != roster->self || group->now_us < group->reports.next_us)
         return;
-    r->report_us = r->now_us + ZN_RAFT_REPORT_US;
-    for (int i = 0; i < r->n; i++) {
-        uint64_t member = r->peers[i].listed.id;
-        if (member == 0)
+    group->reports.next_us = group->now_us + ZN_RAFT_REPORT_US;
+
+    struct zn_match matches[ZN_RAFT_MEMBERS_MAX];
+    struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_PROGRESS, .progress.matches = matches};
+    for (int slot = 0; slot < roster->n; slot++) {
+        uint64_t member_id = roster->replicas[slot].member.id;
+        if (member_id == 0)
             continue;
-        numbers[n++] = member;
-        numbers[n++] = zn_raft_member_status(r->core, member).match_index;
+        assert(m.progress.matches_n < ZN_RAFT_MEMBERS_MAX);
+        matches[m.progress.matches_n++] = (struct zn_match){
+            .member_id = member_id,
+            .match_index = zn_raft_member_status(group->raft, member_id).match_index,
+        };
     }
-    for (int to = 0; to < r->n; to++)
-        if (to != r->self && r->peers[to].wanted != ZMQNET_ROLE_WITNESS)
-            zn_ordered_send(r, to, ZN_ORDERED_REPORT, numbers, n);
+    for (int slot = 0; slot < roster->n; slot++)
+        if (slot != roster->self && roster->replicas[slot].wanted != ZMQNET_ROLE_WITNESS)
+            zn_outbox_send(group, slot, &m);
 }
 
-void zn_ordered_reported(struct zmqnet_raft *r, int from, struct zn_reader in)
+void zn_status_receive_progress(struct zmqnet_raft *group, int from,
+                                const struct zn_progress *progress)
 {
-    uint64_t n[2];
-    r->reporter = from;
-    while (zn_get_all(&in, n, 2)) {
-        int i = zn_ordered_find(r, n[0]);
-        if (i >= 0)
-            r->peers[i].reported = n[1];
+    group->reports.reporter = from;
+    for (size_t i = 0; i < progress->matches_n; i++) {
+        int slot = zn_roster_find_id(&group->roster, progress->matches[i].member_id);
+        if (slot != ZN_NO_SLOT)
+            group->reports.match_index[slot] = progress->matches[i].match_index;
     }
 }
 
-uint64_t zn_ordered_synced_at(const struct zmqnet_raft *r, int i)
+uint64_t zn_status_match_index(const struct zmqnet_raft *group, int slot)
 {
-    int leader = r->appends.leader;
-    if (!r->core)
+    const struct zn_roster *roster = &group->roster;
+    if (!group->raft)
         return 0;
-    if (i == r->self || leader == r->self)
-        return zn_raft_member_status(r->core, r->peers[i].member).match_index;
-    return leader >= 0 && leader == r->reporter ? r->peers[i].reported : 0;
+    if (slot == roster->self || group->leader == roster->self)
+        return zn_raft_member_status(group->raft, roster->replicas[slot].member_id).match_index;
+    bool is_current = group->leader != ZN_NO_SLOT && group->leader == group->reports.reporter;
+    return is_current ? group->reports.match_index[slot] : 0;
 }
 
-/* ---- for other threads ---- */
+/* ---- health ---- */
 
-/* A replica whose disk is full, fails or hangs neither votes nor counts. Returns an errno; 0: the disk works. */
-static int disk_error(const struct zmqnet_raft *r)
+/* A replica whose disk is full, fails or hangs neither votes nor counts. Returns an errno, or 0. */
+static int disk_error(const struct zmqnet_raft *group)
 {
-    const struct zn_writer *w = &r->writer;
-    const struct zn_ring *ring = &r->logs->ring; /* the writes of other logs hold up this one */
-    if (zn_recover_waits(r))
-        return r->recovery.unreadable.error;
-    if (w->record.bytes.n > 0 && r->now_us >= w->begun_us + ZN_RAFT_ELECTION_US)
-        return w->failed != 0 ? w->failed : ETIMEDOUT;
-    bool waits = r->core && ring->writes_n > 0;
-    return waits && r->now_us >= ring->begun_us + ZN_RAFT_ELECTION_US ? ETIMEDOUT : 0;
+    const struct zn_wal_writer *writer = &group->wal_writer;
+    const struct zn_wal_ring *ring = &group->groups->wal_ring;
+    if (zn_recover_is_waiting(&group->recover))
+        return group->recover.unreadable.error;
+    if (writer->record.bytes.n > 0 && group->now_us >= writer->record_us + ZN_RAFT_ELECTION_US)
+        return writer->last_error != 0 ? writer->last_error : ETIMEDOUT;
+    /* The write of another group holds up the next batch. */
+    if (group->raft && ring->writes_n > 0 &&
+        group->now_us >= ring->last_write_us + ZN_RAFT_ELECTION_US)
+        return ETIMEDOUT;
+    return 0;
 }
 
-/* An election is no reason to send clients elsewhere. */
-static bool knows_leader(const struct zmqnet_raft *r)
+static bool is_another_disk_ahead(const struct zmqnet_raft *group)
 {
-    return r->now_us < r->catch_up.led_us + 2 * ZN_RAFT_ELECTION_US;
-}
-
-/* Another disk has entries that did not even reach this replica. */
-static bool is_behind(const struct zmqnet_raft *r)
-{
-    for (int i = 0; i < r->n; i++)
-        if (i != r->self && zn_ordered_synced_at(r, i) > atomic_load(&r->applied))
+    uint64_t applied_index = zn_group_applied_index(group);
+    for (int slot = 0; slot < group->roster.n; slot++)
+        if (slot != group->roster.self && zn_status_match_index(group, slot) > applied_index)
             return true;
     return false;
 }
 
-/* A member or an observer whose state is not known to be wrong. */
-static bool has_good_state(const struct zmqnet_raft *r)
+static struct zn_health_facts health_facts(const struct zmqnet_raft *group, enum zmqnet_role role)
 {
-    enum zmqnet_role role = zn_ordered_state(r).role;
-    return (role == ZMQNET_ROLE_MEMBER || role == ZMQNET_ROLE_OBSERVER) && !r->stopped &&
-           r->comparison.differs != ZN_DIFFERS_ALONE;
-}
-
-static bool reaches_most_voters(const struct zmqnet_raft *r)
-{
-    int voters = 0, up = 0;
-    for (int i = 0; i < r->n; i++) {
-        voters += zn_raft_is_voter(r->peers[i].wanted);
-        up += zn_raft_is_voter(r->peers[i].wanted) && r->peers[i].is_up;
-    }
-    return up > voters / 2;
-}
-
-/* In each turn. A new leader may not know yet what is committed: then the last round counts. */
-static void look_at_round(struct zmqnet_raft *r, const struct zn_raft_status *s)
-{
-    struct zn_catch_up *c = &r->catch_up;
-    uint64_t applied = atomic_load(&r->applied);
-    if (s->leader_id == 0)
-        return;
-    c->led_us = r->now_us;
-    if (applied < s->catch_up_index && r->now_us < c->begun_us + 2 * ZN_RAFT_ELECTION_US)
-        return;
-    c->done = applied >= s->catch_up_index || applied >= c->index;
-    c->was_done |= c->done;
-    c->index = s->catch_up_index;
-    c->begun_us = r->now_us;
-}
-
-/* Whether this replica does what its role is for. One that keeps no log only passes messages on. */
-static bool is_ready(const struct zmqnet_raft *r)
-{
-    enum zmqnet_role role = zn_ordered_state(r).role;
-    if (r->stopped || disk_error(r))
-        return false;
-    bool is_out = role == ZMQNET_ROLE_NONE || !knows_leader(r); /* a removed member hears none */
-    if (is_out && r->peers[r->self].wanted == ZMQNET_ROLE_NONE)
-        return reaches_most_voters(r);
-    return role == ZMQNET_ROLE_WITNESS ||
-           (has_good_state(r) && r->catch_up.done && knows_leader(r));
-}
-
-bool zn_ordered_is_useful(const struct zmqnet_raft *r)
-{
-    const struct zn_catch_up *c = &r->catch_up;
-    return has_good_state(r) && c->was_done && knows_leader(r) &&
-           (!disk_error(r) || zn_ordered_leader(r) == r->self || !is_behind(r));
-}
-
-/* The replica should keep the log, and the members do not rely on it yet: its folder is new, or has lost something. */
-static bool is_healing(const struct zmqnet_raft *r)
-{
-    enum zmqnet_role role = zn_ordered_state(r).role;
-    bool others_remember = false;
-    for (int i = 0; i < r->n; i++)
-        others_remember = others_remember || r->peers[i].log_id != 0;
-    if (r->peers[r->self].wanted == ZMQNET_ROLE_NONE)
-        return false;
-    return r->core ? role == ZMQNET_ROLE_NONE || role == ZMQNET_ROLE_LEARNER : others_remember;
-}
-
-void zn_ordered_publish(struct zmqnet_raft *r)
-{
-    const struct zn_raft_status s = zn_ordered_state(r);
-    int leader = zn_ordered_leader(r);
-    look_at_round(r, &s);
-    const struct zmqnet_raft_status status = {
-        .name = r->options.name,
-        .leader = leader < 0 ? "" : r->peers[leader].name,
-        .term = s.term,
-        .last = s.last_index,
-        .committed = s.commit_index,
-        .disk_bytes = r->disk_bytes,
-        .ready = is_ready(r),
-        .healing = is_healing(r),
-        .changing = "",
-        .differs_since = r->comparison.differs != ZN_DIFFERS_NOT ? r->comparison.different : 0,
-        .missing = s.missing_index,
-        .disk_error = (uint32_t)disk_error(r),
+    bool is_disk_failing = disk_error(group) != 0;
+    return (struct zn_health_facts){
+        .now_us = group->now_us,
+        .role = role,
+        .is_stopped = zn_group_is_stopped(group),
+        .is_diverged = group->divergence.state == ZN_DIVERGENCE_DIVERGED,
+        .is_disk_failing = is_disk_failing,
+        .is_left_behind =
+            is_disk_failing && !zn_group_is_leader(group) && is_another_disk_ahead(group),
     };
-    /* Only the loop writes. */
-    if (memcmp(&status, &r->view.status, sizeof status) == 0)
-        return;
-    zn_mutex_lock(&r->view.lock);
-    r->view.status = status;
-    zn_mutex_unlock(&r->view.lock);
 }
 
-const char *zn_ordered_leader_name(struct zmqnet_raft *r)
+bool zn_status_is_serving(const struct zmqnet_raft *group)
 {
-    zn_mutex_lock(&r->view.lock);
-    const char *name = r->view.status.leader;
-    zn_mutex_unlock(&r->view.lock);
+    const struct zn_health_facts facts = health_facts(group, zn_group_raft_status(group).role);
+    return zn_health_is_serving(&group->health, &facts);
+}
+
+/* The replica should keep the log, but nobody relies on it yet: its data directory is new, or has
+ * lost something. */
+static bool is_rejoining(const struct zmqnet_raft *group, enum zmqnet_role role)
+{
+    if (zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_NONE)
+        return false;
+    if (!group->raft)
+        return zn_bootstrap_has_found_log(&group->bootstrap, &group->roster);
+    return role == ZMQNET_ROLE_NONE || role == ZMQNET_ROLE_LEARNER;
+}
+
+/* ---- for other threads ---- */
+
+void zn_status_publish(struct zmqnet_raft *group)
+{
+    struct zn_shared *shared = &group->shared;
+    const struct zn_raft_status raft = zn_group_raft_status(group);
+    zn_health_update(&group->health, &raft, zn_group_applied_index(group), group->now_us);
+
+    const struct zn_health_facts facts = health_facts(group, raft.role);
+    int leader = zn_roster_find_id(&group->roster, raft.leader_id);
+    bool is_consistent = group->divergence.state == ZN_DIVERGENCE_CONSISTENT;
+    const struct zmqnet_raft_status status = {
+        .name = group->options.name,
+        .leader = leader == ZN_NO_SLOT ? "" : group->roster.replicas[leader].name,
+        .term = raft.term,
+        .last = raft.last_index,
+        .committed = raft.commit_index,
+        .disk_bytes = atomic_load(&shared->disk_bytes),
+        .ready = zn_health_is_ready(&group->health, &group->roster, &facts),
+        .healing = is_rejoining(group, raft.role),
+        .changing = "",
+        .differs_since = is_consistent ? 0 : group->divergence.first_divergent,
+        .missing = raft.missing_index,
+        .disk_error = (uint32_t)disk_error(group),
+    };
+    /* Only the loop writes, so it may read without the lock. */
+    if (memcmp(&status, &shared->status, sizeof status) == 0)
+        return;
+    zn_mutex_lock(&shared->lock);
+    shared->status = status;
+    zn_mutex_unlock(&shared->lock);
+}
+
+void zn_status_record_sync(struct zmqnet_raft *group, uint64_t duration_us)
+{
+    struct zn_shared *shared = &group->shared;
+    uint32_t clamped_us = duration_us < UINT32_MAX ? (uint32_t)duration_us : UINT32_MAX;
+    zn_mutex_lock(&shared->lock);
+    shared->sync_us[shared->syncs_n % ZN_RAFT_SYNCS_KEPT] = clamped_us;
+    shared->syncs_n++;
+    zn_mutex_unlock(&shared->lock);
+}
+
+const char *zn_status_leader_name(struct zmqnet_raft *group)
+{
+    zn_mutex_lock(&group->shared.lock);
+    const char *name = group->shared.status.leader;
+    zn_mutex_unlock(&group->shared.lock);
     return name;
 }
 
-void zn_ordered_synced(struct zmqnet_raft *r, uint64_t took_us)
+static int compare_u32(const void *a, const void *b)
 {
-    zn_mutex_lock(&r->view.lock);
-    r->view.syncs_us[r->view.syncs_n++ % ZN_RAFT_SYNCS_KEPT] =
-        took_us < UINT32_MAX ? (uint32_t)took_us : UINT32_MAX;
-    zn_mutex_unlock(&r->view.lock);
-}
-
-static int by_length(const void *a, const void *b)
-{
-    uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
+    uint32_t x = *(const uint32_t *)a;
+    uint32_t y = *(const uint32_t *)b;
     return (x > y) - (x < y);
 }
 
-void zmqnet_raft_status_get(zmqnet_raft *r, struct zmqnet_raft_status *status)
+void zn_status_get(struct zmqnet_raft *group, struct zmqnet_raft_status *status)
 {
-    uint32_t syncs_us[ZN_RAFT_SYNCS_KEPT];
-    zn_mutex_lock(&r->view.lock);
-    *status = r->view.status;
-    size_t n = r->view.syncs_n < ZN_RAFT_SYNCS_KEPT ? (size_t)r->view.syncs_n : ZN_RAFT_SYNCS_KEPT;
-    memcpy(syncs_us, r->view.syncs_us, n * sizeof *syncs_us);
-    zn_mutex_unlock(&r->view.lock);
-    status->applied = atomic_load(&r->applied);
-    qsort(syncs_us, n, sizeof *syncs_us, by_length);
-    status->sync_p99_us = n == 0 ? 0 : syncs_us[(n * 99 + 99) / 100 - 1];
+    struct zn_shared *shared = &group->shared;
+    uint32_t sync_us[ZN_RAFT_SYNCS_KEPT];
+    zn_mutex_lock(&shared->lock);
+    *status = shared->status;
+    size_t n = shared->syncs_n < ZN_RAFT_SYNCS_KEPT ? (size_t)shared->syncs_n : ZN_RAFT_SYNCS_KEPT;
+    memcpy(sync_us, shared->sync_us, n * sizeof *sync_us);
+    zn_mutex_unlock(&shared->lock);
+
+    status->applied = zn_group_applied_index(group);
+    qsort(sync_us, n, sizeof *sync_us, compare_u32);
+    size_t rank = (n * 99 + 99) / 100; /* nearest rank, from 1 */
+    status->sync_p99_us = n == 0 ? 0 : sync_us[rank - 1];
 }

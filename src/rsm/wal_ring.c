@@ -1,38 +1,46 @@
 /* SPDX-License-Identifier: MIT */
 #include "rsm/wal_ring.h"
 
+#include <assert.h>
+
 #include "base/limits.h"
 #include "node/module.h"
 #include "os/clock.h"
 
-bool zn_ring_write(struct zn_ring *r, zmqnet_node *node, zmqnet_raft *log,
-                   const struct zn_wal_write *w)
+static void probe(struct zn_wal_ring *ring, zmqnet_node *node)
 {
-    if (!r->is_probed) {
-        r->is_probed = true;
-        r->uring = zn_uring_open(ZN_RAFT_LOGS_MAX);
-        if (r->uring && zn_node_watch(node, zn_uring_fd(r->uring)) != 0)
-            zn_uring_close(&r->uring);
-    }
-    if (!r->uring)
+    ring->is_probed = true;
+    ring->uring = zn_uring_open(ZN_RAFT_LOGS_MAX);
+    if (ring->uring && zn_node_watch(node, zn_uring_fd(ring->uring)) != 0)
+        zn_uring_close(&ring->uring);
+}
+
+bool zn_wal_ring_write(struct zn_wal_ring *ring, zmqnet_node *node,
+                       const struct zn_wal_write *write, void *tag)
+{
+    assert(write->is_direct);
+    assert(ring->writes_n < ZN_RAFT_LOGS_MAX);
+    if (!ring->is_probed)
+        probe(ring, node);
+    if (!ring->uring)
         return false;
-    if (!zn_uring_write(r->uring, w->fd, w->data, w->bytes, w->offset, log)) {
-        zn_uring_close(&r->uring);
+    if (!zn_uring_write(ring->uring, write->fd, write->data, write->bytes, write->offset, tag)) {
+        zn_uring_close(&ring->uring);
         return false;
     }
-    r->writes_n++;
-    r->begun_us = zn_clock_us();
+    ring->writes_n++;
+    ring->last_write_us = zn_clock_us();
     return true;
 }
 
-zmqnet_raft *zn_ring_take_ended(struct zn_ring *r, int *result)
+void *zn_wal_ring_take_completed(struct zn_wal_ring *ring, int *result)
 {
-    if (r->writes_n == 0)
+    if (ring->writes_n == 0)
         return NULL;
-    zmqnet_raft *log = zn_uring_take(r->uring, result);
-    if (log)
-        r->writes_n--;
-    return log;
+    void *tag = zn_uring_take(ring->uring, result);
+    if (tag)
+        ring->writes_n--;
+    return tag;
 }
 
-void zn_ring_close(struct zn_ring *r) { zn_uring_close(&r->uring); }
+void zn_wal_ring_close(struct zn_wal_ring *ring) { zn_uring_close(&ring->uring); }

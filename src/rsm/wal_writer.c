@@ -1,136 +1,162 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * Saves to the disk, one after the other. The kernel writes (ring.c), or a worker where io_uring or direct writes are refused.
- */
+#include "rsm/wal_writer.h"
+
+#include <assert.h>
 #include <errno.h>
 
-#include "rsm/group.h"
 #include "os/clock.h"
+#include "rsm/group.h"
+#include "rsm/groups.h"
+#include "storage/io.h"
 
-#define LATE_US (5 * ZN_SECOND)
+#define TOO_SLOW_US (5 * ZN_SECOND)
 
-/* The first failure is reported; then the same is tried again and again. */
-static void failed(struct zmqnet_raft *r, uint64_t *again_us, const struct zn_fault *fault)
+/* The first failure of a kind is reported. */
+static void back_off(struct zmqnet_raft *group, uint64_t *retry_us, const struct zn_fault *fault)
 {
-    if (*again_us == 0 || r->writer.failed != fault->error)
-        zn_ordered_fault(r, ZN_GOES_ON, fault, NULL);
-    r->writer.failed = fault->error;
-    *again_us = r->now_us + ZN_RAFT_RETRY_US;
+    if (*retry_us == 0 || group->wal_writer.last_error != fault->error)
+        zn_events_report_fault(group, ZN_CONTINUE, fault, NULL);
+    group->wal_writer.last_error = fault->error;
+    *retry_us = group->now_us + ZN_RAFT_RETRY_US;
 }
 
-/* ---- room for the log ---- */
+/* ---- preallocation ---- */
 
-static void make_room(struct zn_job *job)
+static void preallocate(struct zn_job *job)
 {
-    struct zmqnet_raft *r = job->raft;
-    struct zn_making_room *m = &r->writer.making_room;
-    job->rc = zn_wal_preallocate(&r->dir, &m->plan, &job->fault);
-    atomic_store(&r->disk_bytes, zn_datadir_used_bytes(&r->dir));
+    struct zmqnet_raft *group = job->arg;
+    job->rc = zn_wal_preallocate(&group->dir, &group->wal_writer.preallocation.plan, &job->fault);
+    zn_group_measure_disk(group);
 }
 
-static void room_made(struct zn_job *job)
+static void preallocated(struct zn_job *job)
 {
-    struct zmqnet_raft *r = job->raft;
-    struct zn_making_room *m = &r->writer.making_room;
-    m->goes_on = false;
+    struct zmqnet_raft *group = job->arg;
+    struct zn_wal_writer *writer = &group->wal_writer;
+    writer->preallocation.is_running = false;
     if (job->rc != 0) {
-        failed(r, &r->writer.room_us, &job->fault);
-    } else {
-        r->writer.room_us = 0;
-        zn_wal_add_segment(&r->wal, &m->plan);
+        back_off(group, &writer->preallocation.retry_us, &job->fault);
+        return;
     }
+    writer->preallocation.retry_us = 0;
+    zn_wal_add_segment(&group->wal, &writer->preallocation.plan);
 }
 
-static void look_for_room(struct zmqnet_raft *r)
+static void preallocate_if_due(struct zmqnet_raft *group)
 {
-    struct zn_writer *w = &r->writer;
-    struct zn_making_room *m = &w->making_room;
-    if (m->goes_on || w->room_us > r->now_us ||
-        !zn_wal_plan_segment(&r->wal, w->record.bytes.n, &m->plan))
+    struct zn_wal_writer *writer = &group->wal_writer;
+    if (writer->preallocation.is_running || group->now_us < writer->preallocation.retry_us)
         return;
-    m->goes_on = true;
-    zn_worker_put(&r->files, &m->job, r, make_room, room_made);
+    if (!zn_wal_plan_segment(&group->wal, writer->record.bytes.n, &writer->preallocation.plan))
+        return;
+    writer->preallocation.is_running = true;
+    zn_worker_submit(&group->file_worker, &writer->preallocation.job, preallocate, preallocated);
 }
 
 /* ---- records ---- */
 
-static void write_now(struct zn_job *job)
+static void write_in_thread(struct zn_job *job)
 {
-    struct zn_writer *w = &job->raft->writer;
-    const struct zn_wal_write *to = &w->write;
-    w->error = zn_io_write(to->fd, to->data, to->bytes, to->offset) == 0 ? 0 : errno;
+    struct zmqnet_raft *group = job->arg;
+    const struct zn_wal_write *write = &group->wal_writer.write;
+    int rc = zn_io_write(write->fd, write->data, write->bytes, write->offset);
+    group->wal_writer.error = rc == 0 ? 0 : errno;
 }
 
-static void written(struct zn_job *job) { job->raft->writer.state = ZN_WRITE_ENDED; }
-
-void zn_write_ended(struct zmqnet_raft *r, int result)
+static void written_in_thread(struct zn_job *job)
 {
-    struct zn_writer *w = &r->writer;
-    w->error = result < 0 ? -result : (size_t)result < w->write.bytes ? ENOSPC : 0;
-    w->state = ZN_WRITE_ENDED;
-    r->next_us = 0;
+    struct zmqnet_raft *group = job->arg;
+    assert(group->wal_writer.state == ZN_WRITER_WRITING);
+    group->wal_writer.state = ZN_WRITER_COMPLETED;
 }
 
-void zn_write_begin(struct zmqnet_raft *r)
+void zn_wal_writer_completed(struct zmqnet_raft *group, int result)
 {
-    struct zn_writer *w = &r->writer;
-    struct zn_raft_record save;
-    if (r->core && !r->stopped && zn_raft_next_record(r->core, &save)) {
-        w->begun_us = zn_clock_us();
-        if (zn_record_encode(&w->record, &save) != 0)
-            zn_ordered_say(r, ZN_STOPS, ZMQNET_ENOMEM, "out of memory: start the replica again");
+    struct zn_wal_writer *writer = &group->wal_writer;
+    assert(writer->state == ZN_WRITER_WRITING);
+    if (result < 0)
+        writer->error = -result;
+    else if ((size_t)result < writer->write.bytes)
+        writer->error = ENOSPC;
+    else
+        writer->error = 0;
+    writer->state = ZN_WRITER_COMPLETED;
+    group->next_turn_us = 0;
+}
+
+void zn_wal_writer_start(struct zmqnet_raft *group)
+{
+    struct zn_wal_writer *writer = &group->wal_writer;
+    struct zn_raft_record record;
+    if (zn_group_is_running(group) && zn_raft_next_record(group->raft, &record)) {
+        assert(writer->state == ZN_WRITER_IDLE);
+        assert(writer->record.bytes.n == 0);
+        writer->record_us = zn_clock_us();
+        if (zn_record_encode(&writer->record, &record) != 0)
+            zn_events_out_of_memory(group);
     }
-    if (r->stopped || w->state != ZN_WRITE_IDLE || w->write_us > r->now_us ||
-        w->record.bytes.n == 0)
+    if (!zn_group_is_running(group) || writer->state != ZN_WRITER_IDLE)
         return;
-    if (zn_wal_place(&r->wal, &w->record, &w->write)) {
-        w->state = ZN_WRITE_RUNS;
-        if (!w->write.is_direct || !zn_ring_write(&r->logs->ring, r->node, r, &w->write))
-            zn_worker_put(&w->worker, &w->job, r, write_now, written);
+    if (writer->record.bytes.n == 0 || group->now_us < writer->retry_us)
+        return;
+
+    if (zn_wal_place(&group->wal, &writer->record, &writer->write)) {
+        writer->state = ZN_WRITER_WRITING;
+        bool is_in_ring =
+            writer->write.is_direct &&
+            zn_wal_ring_write(&group->groups->wal_ring, group->node, &writer->write, group);
+        if (!is_in_ring)
+            zn_worker_submit(&writer->worker, &writer->job, write_in_thread, written_in_thread);
     }
-    look_for_room(r);
+    preallocate_if_due(group);
 }
 
 /* A full disk reports itself, a hanging one never does. */
-static void report_late(struct zmqnet_raft *r)
+static void report_if_too_slow(struct zmqnet_raft *group)
 {
-    struct zn_writer *w = &r->writer;
-    if (w->state == ZN_WRITE_IDLE || w->is_late || r->now_us < w->begun_us + LATE_US)
+    struct zn_wal_writer *writer = &group->wal_writer;
+    if (writer->was_too_slow || group->now_us < writer->record_us + TOO_SLOW_US)
         return;
-    w->is_late = true;
-    zn_ordered_say(r, ZN_GOES_ON, ZMQNET_ESYSTEM, "a write takes longer than 5 s: check the disk");
+    writer->was_too_slow = true;
+    zn_events_report(group, ZN_CONTINUE, ZMQNET_ESYSTEM,
+                     "a write takes longer than 5 s: check the disk");
 }
 
-void zn_write_turn(struct zmqnet_raft *r)
+static void finish_write(struct zmqnet_raft *group)
 {
-    struct zn_writer *w = &r->writer;
-    zn_worker_turn(&w->worker);
-    if (w->state != ZN_WRITE_ENDED) {
-        report_late(r);
-        return;
-    }
-    w->state = ZN_WRITE_IDLE;
-    w->is_late = false;
-    if (w->error != 0) {
+    struct zn_wal_writer *writer = &group->wal_writer;
+    writer->state = ZN_WRITER_IDLE;
+    writer->was_too_slow = false;
+    if (writer->error != 0) {
         struct zn_fault fault;
-        zn_fault_io(&fault, zn_datafile_segment(r->wal.current.segment.number).name, w->error);
-        failed(r, &w->write_us, &fault);
+        const struct zn_datafile file = zn_datafile_segment(group->wal.current.segment.number);
+        zn_fault_io(&fault, file.name, writer->error);
+        back_off(group, &writer->retry_us, &fault);
         return;
     }
-    w->write_us = 0;
-    if (w->failed != 0 && w->room_us == 0) {
-        w->failed = 0;
-        zn_ordered_say(r, ZN_GOES_ON, 0, "the disk works again");
+    writer->retry_us = 0;
+    if (writer->last_error != 0 && writer->preallocation.retry_us == 0) {
+        writer->last_error = 0;
+        zn_events_report(group, ZN_CONTINUE, 0, "the disk works again");
     }
-    zn_ordered_synced(r, zn_clock_us() - w->begun_us);
-    zn_wal_written(&r->wal, &w->record);
-    w->record.bytes.n = 0;
-    if (!r->stopped)
-        zn_raft_persisted(r->core, r->now_us);
+    zn_status_record_sync(group, zn_clock_us() - writer->record_us);
+    zn_wal_written(&group->wal, &writer->record);
+    writer->record.bytes.n = 0;
+    if (!zn_group_is_stopped(group))
+        zn_raft_persisted(group->raft, group->now_us);
 }
 
-void zn_write_close(struct zmqnet_raft *r)
+void zn_wal_writer_poll(struct zmqnet_raft *group)
 {
-    zn_worker_close(&r->writer.worker);
-    zn_bytes_free(&r->writer.record.bytes);
+    zn_worker_poll(&group->wal_writer.worker);
+    if (group->wal_writer.state == ZN_WRITER_WRITING)
+        report_if_too_slow(group);
+    else if (group->wal_writer.state == ZN_WRITER_COMPLETED)
+        finish_write(group);
+}
+
+void zn_wal_writer_close(struct zn_wal_writer *writer)
+{
+    zn_worker_close(&writer->worker);
+    zn_bytes_free(&writer->record.bytes);
 }

@@ -1,92 +1,94 @@
 /* SPDX-License-Identifier: MIT */
-#include "rsm/group.h"
+#include "rsm/worker.h"
+
 #include "os/thread.h"
 
 static void *run(void *arg)
 {
-    struct zn_worker *w = arg;
-    zn_mutex_lock(&w->lock);
-    while (w->next || !w->ending) {
-        struct zn_job *job = w->next;
+    struct zn_worker *worker = arg;
+    zn_mutex_lock(&worker->lock);
+    while (worker->next || !worker->is_closing) {
+        struct zn_job *job = worker->next;
         if (!job) {
-            zn_cond_wait(&w->due, &w->lock);
+            zn_cond_wait(&worker->has_work, &worker->lock);
             continue;
         }
-        zn_mutex_unlock(&w->lock);
+        zn_mutex_unlock(&worker->lock);
         job->work(job);
-        zn_mutex_lock(&w->lock);
-        w->next = job->next;
-        if (!atomic_exchange(&job->raft->jobs_ended, true))
-            zn_node_wake(job->raft->node);
+        zn_mutex_lock(&worker->lock);
+        worker->next = job->next;
+        worker->wake(worker->arg);
     }
-    zn_mutex_unlock(&w->lock);
+    zn_mutex_unlock(&worker->lock);
     return NULL;
 }
 
-void zn_worker_open(struct zn_worker *w)
+void zn_worker_open(struct zn_worker *worker, void (*wake)(void *arg), void *arg)
 {
-    pthread_mutex_init(&w->lock, NULL);
-    pthread_cond_init(&w->due, NULL);
+    *worker = (struct zn_worker){.wake = wake, .arg = arg};
+    pthread_mutex_init(&worker->lock, NULL);
+    pthread_cond_init(&worker->has_work, NULL);
 }
 
-/* Without memory for a thread, the next job or turn tries again. */
-static void start(struct zn_worker *w)
+/* Without memory for a thread, the next job or poll tries again. */
+static void start_thread(struct zn_worker *worker)
 {
-    if (!w->started)
-        w->started = zn_thread_start(&w->thread, run, w);
+    if (!worker->is_started)
+        worker->is_started = zn_thread_start(&worker->thread, run, worker);
 }
 
-void zn_worker_put(struct zn_worker *w, struct zn_job *job, zmqnet_raft *raft,
-                   void (*work)(struct zn_job *job), void (*done)(struct zn_job *job))
+void zn_worker_submit(struct zn_worker *worker, struct zn_job *job, zn_job_fn *work,
+                      zn_job_fn *done)
 {
-    *job = (struct zn_job){.raft = raft, .work = work, .done = done};
-    zn_mutex_lock(&w->lock);
-    if (w->first)
-        w->last->next = job;
+    *job = (struct zn_job){.arg = worker->arg, .work = work, .done = done};
+    zn_mutex_lock(&worker->lock);
+    if (worker->first)
+        worker->last->next = job;
     else
-        w->first = job;
-    w->last = job;
-    w->next = w->next ? w->next : job;
-    zn_cond_signal(&w->due);
-    zn_mutex_unlock(&w->lock);
-    start(w);
+        worker->first = job;
+    worker->last = job;
+    if (!worker->next)
+        worker->next = job;
+    zn_cond_signal(&worker->has_work);
+    zn_mutex_unlock(&worker->lock);
+    start_thread(worker);
 }
 
-static struct zn_job *take_ended(struct zn_worker *w)
+static struct zn_job *take_ended(struct zn_worker *worker)
 {
-    zn_mutex_lock(&w->lock);
-    struct zn_job *job = w->first == w->next ? NULL : w->first;
+    zn_mutex_lock(&worker->lock);
+    struct zn_job *job = worker->first == worker->next ? NULL : worker->first;
     if (job)
-        w->first = job->next;
-    zn_mutex_unlock(&w->lock);
+        worker->first = job->next;
+    zn_mutex_unlock(&worker->lock);
     return job;
 }
 
-static void end_jobs(struct zn_worker *w)
+static void finish_ended(struct zn_worker *worker)
 {
-    for (struct zn_job *job; (job = take_ended(w)) != NULL;)
+    for (struct zn_job *job = take_ended(worker); job; job = take_ended(worker))
         job->done(job);
 }
 
-void zn_worker_turn(struct zn_worker *w)
+void zn_worker_poll(struct zn_worker *worker)
 {
-    if (!w->started && w->next)
-        start(w);
-    if (w->started)
-        end_jobs(w);
+    if (!worker->is_started && worker->next)
+        start_thread(worker);
+    if (worker->is_started)
+        finish_ended(worker);
 }
 
-void zn_worker_close(struct zn_worker *w)
+void zn_worker_close(struct zn_worker *worker)
 {
-    zn_mutex_lock(&w->lock);
-    w->ending = true;
-    zn_cond_signal(&w->due);
-    zn_mutex_unlock(&w->lock);
-    if (w->started)
-        zn_thread_join(w->thread);
+    zn_mutex_lock(&worker->lock);
+    worker->is_closing = true;
+    zn_cond_signal(&worker->has_work);
+    zn_mutex_unlock(&worker->lock);
+    if (worker->is_started)
+        zn_thread_join(worker->thread);
     else
-        (void)run(w);
-    end_jobs(w);
-    pthread_cond_destroy(&w->due);
-    pthread_mutex_destroy(&w->lock);
+        (void)run(worker);
+    finish_ended(worker);
+    pthread_cond_destroy(&worker->has_work);
+    pthread_mutex_destroy(&worker->lock);
 }

@@ -1,43 +1,50 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A thread for work that may block, beside the loop of a node: jobs run one after the other, and the loop hears of the
- * end of each (as with uv_queue_work() of libuv).
+ * A thread for work that may block, beside the loop of a node. Jobs run in order, and the loop
+ * hears of the end of each, as with uv_queue_work() of libuv.
  */
-#ifndef ZN_ORDERED_WORKER_H
-#define ZN_ORDERED_WORKER_H
+#ifndef ZN_RSM_WORKER_H
+#define ZN_RSM_WORKER_H
 
 #include <pthread.h>
 #include <stdbool.h>
 
 #include "storage/fault.h"
-#include "zmqnet_raft.h"
+
+struct zn_job;
+typedef void zn_job_fn(struct zn_job *job);
 
 struct zn_job {
     struct zn_job *next;
-    zmqnet_raft *raft;
-    void (*work)(struct zn_job *job); /* in the thread */
-    void (*done)(struct zn_job *job); /* then, in the loop; may free the job */
-    int rc;                           /* the result of `work`, for `done` */
-    struct zn_fault fault;            /* set by `work` if storage has failed */
+    void *arg;             /* the worker's */
+    zn_job_fn *work;       /* in the thread */
+    zn_job_fn *done;       /* then, in the loop; may free the job, or submit it again */
+    int rc;                /* the result of `work`, for `done` */
+    struct zn_fault fault; /* set by `work` if storage has failed */
 };
 
 struct zn_worker {
-    pthread_mutex_t lock;
-    pthread_cond_t due;
-    struct zn_job *first, *last; /* in order; the loop takes those that have ended */
-    struct zn_job *next;         /* runs, or is the next one to run; those before have ended */
-    bool ending;
-    bool started; /* of the loop, as is `thread` */
+    void (*wake)(void *arg); /* in the thread, after each job: the loop should poll */
+    void *arg;
+
+    /* The loop's. */
+    bool is_started;
     pthread_t thread;
+
+    pthread_mutex_t lock; /* for the rest */
+    pthread_cond_t has_work;
+    struct zn_job *first, *last;
+    struct zn_job *next; /* runs, or is the next to run; those before it have ended */
+    bool is_closing;
 };
 
-void zn_worker_open(struct zn_worker *w);
-/* From the loop. The first job starts the thread. When the job has ended, its log gets a turn. */
-void zn_worker_put(struct zn_worker *w, struct zn_job *job, zmqnet_raft *raft,
-                   void (*work)(struct zn_job *job), void (*done)(struct zn_job *job));
-/* From the loop: calls done() of the jobs that have ended. */
-void zn_worker_turn(struct zn_worker *w);
-/* After the end of the loop: waits for all jobs, and calls done() of each. */
-void zn_worker_close(struct zn_worker *w);
+void zn_worker_open(struct zn_worker *worker, void (*wake)(void *arg), void *arg);
+/* From the loop. The first job starts the thread. */
+void zn_worker_submit(struct zn_worker *worker, struct zn_job *job, zn_job_fn *work,
+                      zn_job_fn *done);
+/* From the loop: calls `done` of the jobs that have ended. */
+void zn_worker_poll(struct zn_worker *worker);
+/* After the end of the loop: waits for all jobs, and calls `done` of each. */
+void zn_worker_close(struct zn_worker *worker);
 
 #endif

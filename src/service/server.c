@@ -1,250 +1,217 @@
 /* SPDX-License-Identifier: MIT */
-/* Appends, questions and backups of clients of the mesh: docs/raft.md has the messages. */
+#include "service/server.h"
+
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "rsm/group.h"
 #include "os/clock.h"
+#include "rsm/forward.h"
+#include "rsm/group.h"
+#include "service/backup.h"
+#include "service/result.h"
+#include "wire/log_protocol.h"
 
-#define HEAD_MAX 72 /* four numbers, three spaces and a newline */
+static void answer_index(struct zmqnet_raft *group, uint64_t token, uint64_t index)
+{
+    char line[ZN_LOG_HEAD_MAX];
+    snprintf(line, sizeof line, "%" PRIu64 "\n", index);
+    zn_result_answer(group->node, token, 0, line, NULL, 0);
+}
 
-struct head {
-    /* How long the client waits: for the result, and for a leader. With a patience of 0 it asks another replica at once if
-     * the log does not work here. */
-    uint32_t timeout_ms, patience_ms;
-    uint64_t since;
-    uint64_t
-        again; /* the number of an earlier append of the client, which this one repeats; 0: none */
-};
+static struct zn_charge charge_for(struct zmqnet_raft *group, const struct zmqnet_message *m,
+                                   const struct zn_log_request *request)
+{
+    return (struct zn_charge){
+        .bucket = zn_node_quota_bucket(group->node, m->token),
+        .bytes = ZN_RAFT_CLIENT_APPEND_BYTES + (uint32_t)request->body_bytes,
+    };
+}
 
 /* ---- appends ---- */
 
-/* Without room for the reply, the client hears that the outcome is unknown. */
-static void answer(struct zmqnet_raft *r, uint64_t token, int code, const char *head,
-                   const void *rest, size_t rest_bytes)
+static void on_applied(const struct zmqnet_applied *applied, void *arg)
 {
-    struct zn_bytes b = {0};
-    size_t n = strlen(head);
-    uint8_t *at = zn_bytes_add(&b, n + rest_bytes + 1);
-    int rc = ZMQNET_ENOMEM;
-    if (at) {
-        memcpy(at, head, n);
-        if (rest_bytes > 0)
-            memcpy(at + n, rest, rest_bytes);
-        rc = zmqnet_answer(r->node, token, code, at, n + rest_bytes);
+    const struct zn_proposal *proposal = arg;
+    zmqnet_node *node = proposal->group->node;
+    char head[ZN_LOG_REPLY_HEAD_MAX];
+    zn_log_reply_encode(applied->index, zn_status_leader_name(proposal->group), head);
+    if (applied->status == 0) {
+        zn_result_answer(node, proposal->token, applied->code, head, applied->reply,
+                         applied->reply_bytes);
+        return;
     }
-    if (rc != 0) /* there is always room for an answer without a reply */
-        (void)!zmqnet_answer(r->node, token, ZMQNET_RAFT_UNKNOWN, NULL, 0);
-    zn_bytes_free(&b);
+    bool is_never_applied =
+        applied->status == ZMQNET_ENOQUORUM || applied->status == ZMQNET_ECLOSED;
+    int code = is_never_applied ? ZMQNET_RAFT_NO_LEADER : ZMQNET_RAFT_UNKNOWN;
+    zn_result_answer(node, proposal->token, code, zmqnet_error_text(applied->status), NULL, 0);
 }
 
-static void done(const struct zmqnet_applied *applied, void *arg)
+static int append(struct zmqnet_raft *group, const struct zmqnet_message *m,
+                  const struct zn_log_request *request)
 {
-    const struct zn_append *a = arg;
-    char head[HEAD_MAX + ZN_NAME_MAX];
-    int code = applied->code;
-    snprintf(head, sizeof head, "%" PRIu64 " %s\n", applied->index,
-             zn_ordered_leader_name(a->raft));
-    if (applied->status == ZMQNET_ENOQUORUM || applied->status == ZMQNET_ECLOSED)
-        code = ZMQNET_RAFT_NO_LEADER;
-    else if (applied->status != 0)
-        code = ZMQNET_RAFT_UNKNOWN;
-    if (applied->status != 0)
-        answer(a->raft, a->token, code, zmqnet_error_text(applied->status), NULL, 0);
-    else
-        answer(a->raft, a->token, code, head, applied->reply, applied->reply_bytes);
-}
-
-static int append(struct zmqnet_raft *r, const struct zmqnet_message *m, const char *entry,
-                  const struct head *h)
-{
-    const struct zmqnet_id id = {m->id.origin, h->again ? h->again : m->id.seq};
-    size_t bytes = m->body_bytes - (size_t)(entry - (const char *)m->body);
-    struct zn_append *a = malloc(sizeof *a);
-    struct zn_raft_command *c = bytes <= ZMQNET_ENTRY_MAX
-                                    ? zn_raft_command_new(id, h->since, entry, (uint32_t)bytes)
-                                    : NULL;
-    int rc = a && c ? 0 : ZMQNET_ENOMEM;
-    if (rc == 0) {
+    bool is_retry = request->retry_of != 0;
+    const struct zmqnet_id id = {m->id.origin, is_retry ? request->retry_of : m->id.seq};
+    struct zn_proposal *proposal = malloc(sizeof *proposal);
+    struct zn_raft_command *command = NULL;
+    if (request->body_bytes <= ZMQNET_ENTRY_MAX)
+        command =
+            zn_raft_command_new(id, request->since, request->body, (uint32_t)request->body_bytes);
+    if (proposal && command) {
         uint64_t now_us = zn_clock_us();
-        *a = (struct zn_append){.raft = r,
-                                .command = c,
-                                .deadline_us = now_us + h->timeout_ms * ZN_MS,
-                                .leader_by_us =
-                                    h->patience_ms > 0 ? now_us + h->patience_ms * ZN_MS : 0,
-                                .token = m->token,
-                                .share = zn_node_quota_bucket(r->node, m->token),
-                                .done = done,
-                                .arg = a};
-        rc = zn_append_begin(a);
+        *proposal = (struct zn_proposal){
+            .group = group,
+            .command = command,
+            .deadline_us = now_us + request->timeout_ms * ZN_MS,
+            .leader_deadline_us = UINT64_MAX,
+            .needs_serving = request->leader_wait_ms == 0,
+            .token = m->token,
+            .charge = charge_for(group, m, request),
+            .done = on_applied,
+            .arg = proposal,
+        };
+        if (request->leader_wait_ms > 0)
+            proposal->leader_deadline_us = now_us + request->leader_wait_ms * ZN_MS;
+        if (zn_proposal_start_client(proposal) == 0)
+            return ZMQNET_LATER;
     }
-    if (rc == 0)
-        return ZMQNET_LATER;
-    zn_raft_command_drop(&c);
-    free(a);
-    return h->again ? ZMQNET_RAFT_UNKNOWN : ZMQNET_RAFT_NO_LEADER;
+    zn_raft_command_drop(&command);
+    free(proposal);
+    /* The first attempt of a retry may still be applied. */
+    return is_retry ? ZMQNET_RAFT_UNKNOWN : ZMQNET_RAFT_NO_LEADER;
 }
 
-/* ---- questions ---- */
+/* ---- queries ---- */
 
-struct question {
-    struct zmqnet_raft *raft;
-    bool is_for_backup; /* "which entry have you applied?", which needs no callback */
+struct query {
+    struct zmqnet_raft *group;
+    enum zn_log_request_type type;
     struct zmqnet_message message;
     char body[];
 };
 
-static void answer_question(int status, void *arg)
+static void call_answer(const struct query *query)
 {
-    struct question *q = arg;
-    const struct zmqnet_raft_options *o = &q->raft->options;
+    const struct zmqnet_raft_options *options = &query->group->options;
     const void *reply = NULL;
-    size_t bytes = 0;
-    int code = ZMQNET_RAFT_NO_LEADER;
-    char index[HEAD_MAX];
-    if (status == 0 && q->is_for_backup) {
-        bytes = (size_t)snprintf(index, sizeof index, "%llu\n", atomic_load(&q->raft->applied));
-        reply = index;
-        code = 0;
-    } else if (status == 0) {
-        code = o->answer(&q->message, &reply, &bytes, o->arg);
-        code = code == ZMQNET_LATER ? code : zn_ordered_code(code);
-    }
+    size_t reply_bytes = 0;
+    int code = options->answer(&query->message, &reply, &reply_bytes, options->arg);
     if (code != ZMQNET_LATER)
-        answer(q->raft, q->message.token, code, "", reply, bytes);
-    free(q);
+        zn_result_answer(query->group->node, query->message.token, zn_application_code(code), "",
+                         reply, reply_bytes);
 }
 
-static int ask(struct zmqnet_raft *r, const struct zmqnet_message *m, const char *question,
-               const struct head *h, bool is_for_backup)
+static void on_read(int status, void *arg)
 {
-    uint32_t timeout_ms =
-        zn_ordered_leader(r) < 0 && h->patience_ms > 0 ? h->patience_ms : h->timeout_ms;
-    size_t bytes = m->body_bytes - (size_t)(question - (const char *)m->body);
-    if (!r->options.answer && !is_for_backup)
+    struct query *query = arg;
+    struct zmqnet_raft *group = query->group;
+    if (status != 0)
+        zn_result_answer(group->node, query->message.token, ZMQNET_RAFT_NO_LEADER, "", NULL, 0);
+    else if (query->type == ZN_LOG_REQUEST_APPLIED_INDEX)
+        answer_index(group, query->message.token, zn_group_applied_index(group));
+    else
+        call_answer(query);
+    free(query);
+}
+
+static int start_query(struct zmqnet_raft *group, const struct zmqnet_message *m,
+                       const struct zn_log_request *request)
+{
+    if (request->type == ZN_LOG_REQUEST_QUERY && !group->options.answer)
         return ZMQNET_CODE_MAX;
-    uint32_t share = zn_node_quota_bucket(r->node, m->token);
-    bool fits = zn_quota_allows(&r->appends.clients, share, ZN_RAFT_CLIENT_BYTES_MAX);
-    struct question *q = fits && bytes <= ZMQNET_ENTRY_MAX ? malloc(sizeof *q + bytes) : NULL;
-    if (!q)
+    const struct zn_charge charge = charge_for(group, m, request);
+    if (request->body_bytes > ZMQNET_ENTRY_MAX ||
+        !zn_quota_allows(&group->client_quotas, charge.bucket, ZN_RAFT_CLIENT_BYTES_MAX))
         return ZMQNET_RAFT_NO_LEADER;
-    *q = (struct question){r, is_for_backup, *m};
-    q->message.from = zmqnet_node_name(r->node);
-    q->message.body = bytes > 0 ? q->body : NULL;
-    q->message.body_bytes = bytes;
-    memcpy(q->body, question, bytes);
-    if (zn_read_begin(r, timeout_ms, answer_question, q, share,
-                      ZN_RAFT_CLIENT_APPEND_BYTES + (uint32_t)bytes) == 0)
+    struct query *query = malloc(sizeof *query + request->body_bytes);
+    if (!query)
+        return ZMQNET_RAFT_NO_LEADER;
+    *query = (struct query){.group = group, .type = request->type, .message = *m};
+    query->message.from = zmqnet_node_name(group->node);
+    query->message.body = request->body_bytes > 0 ? query->body : NULL;
+    query->message.body_bytes = request->body_bytes;
+    memcpy(query->body, request->body, request->body_bytes);
+
+    uint32_t timeout_ms = request->timeout_ms;
+    if (request->leader_wait_ms > 0 && zn_group_find_leader(group) == ZN_NO_SLOT)
+        timeout_ms = request->leader_wait_ms;
+    if (zn_reads_start(group, timeout_ms, on_read, query, charge) == 0)
         return ZMQNET_LATER;
-    free(q);
+    free(query);
     return ZMQNET_RAFT_NO_LEADER;
 }
 
-/* ---- backups ---- */
+/* ---- at a replica without a state ---- */
 
-static void send_part(struct zn_job *job)
+static void on_forwarded(struct zmqnet_raft *group, const struct zmqnet_message *original, int code,
+                         const struct zmqnet_delivery *answer)
 {
-    struct zn_part *p = (struct zn_part *)job;
-    struct zmqnet_raft *r = job->raft;
-    /* A client may ask for any file, also for one that has rightly gone. */
-    uint64_t index = p->message.install_snapshot.last_index;
-    bool has_to_exist = index == 0 ? r->unapplied_backup.index != 0 : index == r->latest;
-    if (job->rc != 0 && has_to_exist && !r->stopped) {
-        struct zmqnet_diag diag;
-        zn_bad_file_note(r, &job->fault);
-        zn_datadir_explain(&r->dir, &job->fault, NULL, &diag);
-        answer(r, p->whom, ZN_BACKUP_BEGIN_AGAIN, diag.text, NULL, 0);
-    } else if (p->got == 0) {
-        answer(r, p->whom, ZN_BACKUP_BEGIN_AGAIN, "the snapshot is gone", NULL, 0);
-    } else {
-        answer(r, p->whom, 0, "", p->bytes, p->got);
-    }
-    free(p);
+    const void *reply = answer ? answer->reply : NULL;
+    size_t reply_bytes = answer ? answer->reply_bytes : 0;
+    (void)!zmqnet_answer(group->node, original->token, code, reply, reply_bytes);
 }
 
-/* The first part is that of any snapshot with the entry `index`; 0: with all that this replica has. Until there is one, the
- * answer is empty, and the client asks again. So a replica remembers nothing about its clients but which snapshot has to stay. */
-static int copy(struct zmqnet_raft *r, uint64_t token, uint64_t index, uint64_t offset)
+/* All requests of a backup have to go to one replica, so they are not forwarded. */
+static int forward(struct zmqnet_raft *group, const struct zmqnet_message *m,
+                   const struct zn_log_request *request)
 {
-    bool is_first = offset == 0;
-    if (zn_recover_waits(r)) {
-        answer(r, token, 1, "this replica cannot read its files: see its log", NULL, 0);
-        return ZMQNET_LATER;
-    }
-    /* A former member still has the state of the day when it left. */
-    if (zn_ordered_passes(r) || zn_ordered_state(r).last_index == 0) {
-        answer(r, token, 1, "this replica keeps no entries, or has lost them: ask a member", NULL,
-               0);
-        return ZMQNET_LATER;
-    }
-    if (is_first && (r->latest < index || !zn_save_ensure_state(r, index > 0 ? r->latest : 0))) {
-        if (r->save_retry_us != UINT64_MAX) {
-            answer(r, token, 1, "the state cannot be saved: see the replica's log", NULL, 0);
-            return ZMQNET_LATER;
-        }
-        if (r->latest < index && index <= atomic_load(&r->applied))
-            zn_save_prepare(r, index);
-        return 0;
-    }
-    r->copied = is_first && index > 0 ? r->latest : index;
-    r->copied_us = r->now_us;
-    const struct zn_raft_message part = {
-        .install_snapshot = {.last_index = r->copied, .offset = offset, .chunk_bytes = ZN_RAFT_MESSAGE_BYTES_MAX}};
-    return zn_snapshots_read(r, token, &part, send_part) ? ZMQNET_LATER : 0;
+    if (request->type == ZN_LOG_REQUEST_BACKUP_CHUNK)
+        return zn_backup_serve_chunk(group, m->token, request->index, request->offset);
+    if (request->type == ZN_LOG_REQUEST_APPLIED_INDEX)
+        return ZMQNET_RAFT_NO_LEADER;
+    return zn_forward(group, m, "", on_forwarded) ? ZMQNET_LATER : ZMQNET_RAFT_NO_LEADER;
 }
 
 /* ---- the channel ---- */
 
-static void passed(struct zmqnet_raft *r, const struct zmqnet_message *of, int code,
-                   const struct zmqnet_delivery *d)
+static int serve(struct zmqnet_raft *group, const struct zmqnet_message *m,
+                 const struct zn_log_request *request)
 {
-    (void)!zmqnet_answer(r->node, of->token, code, d ? d->reply : NULL, d ? d->reply_bytes : 0);
-}
-
-static int on_client(zmqnet_node *node, const struct zmqnet_message *m, void *arg)
-{
-    struct zmqnet_raft *r = arg;
-    struct zmqnet_message of_client;
-    char head[HEAD_MAX + 1] = "";
-    uint64_t index, offset;
-    struct head h = {0};
-    (void)node;
-    /* All parts of a backup have to come from one replica, so "!" and "COPY" are not passed on. */
-    int first = m->body_bytes > 0 ? *(const char *)m->body : 0;
-    if (zn_pass_read(m, &of_client))
-        m = &of_client;
-    else if (zn_ordered_passes(r) && first != 'C')
-        return first != '!' && zn_pass_on(r, m, "", passed) ? ZMQNET_LATER : ZMQNET_RAFT_NO_LEADER;
-    if (m->body_bytes == 0) {
-        snprintf(head, sizeof head, "%" PRIu64 "\n", zn_ordered_state(r).commit_index);
-        answer(r, m->token, 0, head, NULL, 0);
+    switch (request->type) {
+    case ZN_LOG_REQUEST_COMMIT_INDEX:
+        answer_index(group, m->token, zn_group_raft_status(group).commit_index);
         return ZMQNET_LATER;
+    case ZN_LOG_REQUEST_BACKUP_CHUNK:
+        return zn_backup_serve_chunk(group, m->token, request->index, request->offset);
+    case ZN_LOG_REQUEST_ENTRY:
+        return zn_diff_answer(group, m->token, request->index) ? ZMQNET_LATER : ZN_LOG_REFUSED;
+    case ZN_LOG_REQUEST_APPEND:
+    case ZN_LOG_REQUEST_QUERY:
+    case ZN_LOG_REQUEST_APPLIED_INDEX: break;
     }
-    memcpy(head, m->body, m->body_bytes < HEAD_MAX ? m->body_bytes : HEAD_MAX);
-    char *end = strchr(head, '\n');
-    if (end)
-        *end = '\0'; /* the entry may begin with a number */
-    if (sscanf(head, "COPY %" SCNu64 " %" SCNu64, &index, &offset) == 2)
-        return copy(r, m->token, index, offset);
-    if (sscanf(head, "ENTRY %" SCNu64, &index) == 1)
-        return zn_entry_show(r, m->token, index);
-    bool is_for_backup = head[0] == '!', asks = head[0] == '?' || is_for_backup;
-    int n = asks ? 1 + sscanf(head + 1, "%" SCNu32 " %" SCNu32, &h.timeout_ms, &h.patience_ms)
-                 : sscanf(head, "%" SCNu64 " %" SCNu32 " %" SCNu32 " %" SCNu64, &h.since,
-                          &h.timeout_ms, &h.patience_ms, &h.again);
-    if (!end || n < 2 || h.timeout_ms == 0 || h.timeout_ms > ZMQNET_TIMEOUT_MAX_MS)
-        return 1;
-    if (n == 2 || h.patience_ms > h.timeout_ms)
-        h.patience_ms = h.timeout_ms;
-    if (h.patience_ms == 0 && !zn_ordered_is_useful(r))
+    if (request->leader_wait_ms == 0 && !zn_status_is_serving(group))
         return ZMQNET_RAFT_NO_LEADER;
-    const char *rest = (const char *)m->body + (end + 1 - head);
-    return asks ? ask(r, m, rest, &h, is_for_backup) : append(r, m, rest, &h);
+    if (request->type == ZN_LOG_REQUEST_APPEND)
+        return append(group, m, request);
+    return start_query(group, m, request);
 }
 
-int zn_ordered_open_clients(struct zmqnet_raft *r)
+static int on_request(zmqnet_node *node, const struct zmqnet_message *m, void *arg)
 {
-    const struct zmqnet_service service = {.handler = on_client, .arg = r};
-    return r->options.clients ? zmqnet_open_channel(r->node, r->options.clients, &service) : 0;
+    (void)node;
+    struct zmqnet_raft *group = arg;
+    struct zmqnet_message original;
+    bool was_forwarded = zn_forward_unwrap(m, &original);
+    if (was_forwarded)
+        m = &original;
+    struct zn_log_request request;
+    if (!zn_log_request_decode(m->body, m->body_bytes, &request))
+        return ZN_LOG_REFUSED;
+    if (!was_forwarded && zn_forward_is_needed(group))
+        return forward(group, m, &request);
+    return serve(group, m, &request);
+}
+
+int zn_server_open(struct zmqnet_raft *group)
+{
+    const struct zmqnet_service service = {.handler = on_request, .arg = group};
+    if (group->options.clients == 0)
+        return 0;
+    return zmqnet_open_channel(group->node, group->options.clients, &service);
+}
+
+void zn_server_close(struct zmqnet_raft *group)
+{
+    if (group->options.clients != 0)
+        (void)!zmqnet_open_channel(group->node, group->options.clients, NULL);
 }

@@ -237,8 +237,8 @@ static const char *describe(char text[4 * PLAY_QUOTE_MAX], const struct sim_answ
     return text;
 }
 
-void sim_check_answer(struct sim *s, int node, struct sim_write *w, const struct zn_raft_answer *a,
-                      bool is_new)
+void sim_check_answer(struct sim *s, int node, struct sim_write *w,
+                      const struct zn_session_result *a, bool is_new)
 {
     struct sim_answer now = {node, a->code, s->nodes[node].state.loaded,
                              sim_bytes_new(a->reply, a->bytes), 0};

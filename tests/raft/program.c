@@ -28,8 +28,8 @@ void sim_program_close(struct sim *s, int node)
 }
 
 /* The reply is read as late as a program has to expect it. */
-struct zn_raft_answer sim_program_apply(struct sim *s, int node, uint64_t index,
-                                        const struct zn_raft_command *c)
+struct zn_session_result sim_program_apply(struct sim *s, int node, uint64_t index,
+                                           const struct zn_raft_command *c)
 {
     const size_t number = sizeof(uint64_t), bytes = c->bytes - number;
     size_t reply_bytes = 0;
@@ -44,7 +44,7 @@ struct zn_raft_answer sim_program_apply(struct sim *s, int node, uint64_t index,
     if (reply_bytes > ZMQNET_ENTRY_MAX)
         log_fail(s, "the reply to entry %lu has more than ZMQNET_ENTRY_MAX bytes",
                  (unsigned long)index);
-    return (struct zn_raft_answer){
+    return (struct zn_session_result){
         .index = index, .code = code, .reply = reply, .bytes = (uint32_t)reply_bytes};
 }
 
@@ -115,7 +115,7 @@ void sim_program_load(struct sim *s, int node, const struct sim_bytes *from)
 void sim_program_sync(struct sim *s, int node)
 {
     struct sim_state *state = &s->nodes[node].state;
-    uint64_t last = zn_raft_callers_last(state->callers);
+    uint64_t last = zn_sessions_last_index(state->sessions);
     if (!play_program->log.sync)
         return;
     enter(s, node);

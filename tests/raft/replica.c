@@ -151,8 +151,8 @@ void log_start(struct sim *s, int node)
     int rc = zn_raft_open(&n->raft, &o);
     zn_raft_command_drop(&o.configuration);
     rc = rc ? rc
-            : zn_raft_callers_open(&n->state.callers, s->answers_max ? s->answers_max : 64,
-                                   ZN_RAFT_ANSWER_BYTES_MAX, o.seed);
+            : zn_sessions_open(&n->state.sessions, s->answers_max ? s->answers_max : 64,
+                               ZN_RAFT_ANSWER_BYTES_MAX, o.seed);
     assert(rc == 0);
     n->state.applied = n->state.loaded = n->state.held = n->state.on_disk = 0;
     sim_program_open(s, node);
@@ -179,7 +179,7 @@ static void stop(struct sim *s, int node)
     struct sim_node *n = &s->nodes[node];
     sim_program_close(s, node);
     zn_raft_close(&n->raft);
-    zn_raft_callers_close(&n->state.callers);
+    zn_sessions_close(&n->state.sessions);
     zn_raft_command_drop(&n->state.members);
     n->up = false;
     memset(n->reads, 0, sizeof n->reads);

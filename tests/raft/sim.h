@@ -26,9 +26,9 @@
 
 #include "base/rand.h"
 #include "play/play.h"
-#include "rsm/sessions.h"
 #include "raft/frame.h"
 #include "raft/raft.h"
+#include "rsm/sessions.h"
 #include "zmqnet_test.h"
 
 #define SIM_REPLICAS_MAX 7
@@ -89,7 +89,7 @@ struct sim_state {
     uint64_t began_us; /* the time of day when its process began */
     uint64_t held;     /* since save_begin, the state as of this entry; 0: none */
     uint64_t on_disk;  /* the program's own disk has everything up to this entry */
-    struct zn_raft_callers *callers;
+    struct zn_sessions *sessions;
     struct zn_raft_command *members; /* NULL: no entry has a configuration yet */
 };
 
@@ -284,8 +284,8 @@ struct zn_raft_command *sim_configuration_of(struct sim_bytes *saved);
 
 void sim_program_open(struct sim *s, int node);
 void sim_program_close(struct sim *s, int node);
-struct zn_raft_answer sim_program_apply(struct sim *s, int node, uint64_t index,
-                                        const struct zn_raft_command *c);
+struct zn_session_result sim_program_apply(struct sim *s, int node, uint64_t index,
+                                           const struct zn_raft_command *c);
 /* 0: it has none. */
 uint64_t sim_program_digest(struct sim *s, int node);
 /* `save_begin` holds the state. `save` comes later, as beside other callbacks, if a state is
@@ -327,8 +327,8 @@ void log_fail(struct sim *s, const char *format, ...) __attribute__((format(prin
 void sim_check(struct sim *s, int node);
 void sim_check_record(struct sim *s, int node, const struct zn_raft_record *record);
 /* is_new: the entry was just applied, not a retry. */
-void sim_check_answer(struct sim *s, int node, struct sim_write *w, const struct zn_raft_answer *a,
-                      bool is_new);
+void sim_check_answer(struct sim *s, int node, struct sim_write *w,
+                      const struct zn_session_result *a, bool is_new);
 /* What the program of this replica saves of the state that it holds. loaded: the state was just
  * loaded. */
 void sim_check_state(struct sim *s, int node, bool loaded, struct sim_bytes *state);

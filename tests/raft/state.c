@@ -56,7 +56,7 @@ struct sim_bytes *sim_save(const struct sim *s, int node)
         write_bytes(&state->members->bytes, sizeof state->members->bytes, &to);
         write_bytes(state->members->body, state->members->bytes, &to);
         write_bytes(&program, sizeof program, &to);
-        int rc = zn_raft_callers_save(state->callers, write_bytes, &to);
+        int rc = zn_sessions_save(state->sessions, write_bytes, &to);
         assert(rc == 0);
     }
     return to.bytes;
@@ -90,9 +90,9 @@ void sim_load(struct sim *s, int node, const struct sim_stored *from)
     zn_raft_command_drop(&state->members);
     state->members = read_members(&bytes);
     int rc = read_bytes(&expected, sizeof expected, &bytes);
-    rc = rc ? rc : zn_raft_callers_load(state->callers, read_bytes, &bytes);
+    rc = rc ? rc : zn_sessions_load(state->sessions, read_bytes, &bytes);
     state->applied = from->at.index;
-    if (play_program->log.sync && state->on_disk >= zn_raft_callers_last(state->callers))
+    if (play_program->log.sync && state->on_disk >= zn_sessions_last_index(state->sessions))
         return;
     sim_program_save(s, node, false);
     const struct sim_bytes *program = sim_state_at(s, from->at.index);
@@ -110,7 +110,7 @@ void sim_load(struct sim *s, int node, const struct sim_stored *from)
 }
 
 /* The client of this write hears the answer of the replica that it asked. */
-static void answer(struct sim *s, int node, struct sim_write *w, const struct zn_raft_answer *a,
+static void answer(struct sim *s, int node, struct sim_write *w, const struct zn_session_result *a,
                    bool is_new)
 {
     sim_check_answer(s, node, w, a, is_new);
@@ -124,15 +124,15 @@ static void answer(struct sim *s, int node, struct sim_write *w, const struct zn
 static void apply(struct sim *s, int node, uint64_t index, const struct zn_raft_command *c)
 {
     struct sim_state *state = &s->nodes[node].state;
-    struct zn_raft_answer a = {0};
+    struct zn_session_result a = {0};
     uint64_t number;
     memcpy(&number, c->body, sizeof number);
     struct sim_write *w = &s->writes[number];
-    enum zn_raft_seen seen = zn_raft_callers_find(state->callers, c->id, c->since, &a);
-    bool is_new = seen == ZN_RAFT_SEEN_NEVER;
+    enum zn_session_verdict seen = zn_sessions_find(state->sessions, c->id, c->since, &a);
+    bool is_new = seen == ZN_SESSION_NEW;
     if (is_new && index <= state->on_disk) {
-        a = (struct zn_raft_answer){.index = index, .is_lost = true};
-        seen = ZN_RAFT_SEEN_MAYBE;
+        a = (struct zn_session_result){.index = index, .is_lost = true};
+        seen = ZN_SESSION_EXPIRED;
     } else if (is_new) {
         if (w->index && w->index != index)
             log_fail(s, "%s applies write %lu twice, as entries %lu and %lu", sim_names[node],
@@ -140,9 +140,9 @@ static void apply(struct sim *s, int node, uint64_t index, const struct zn_raft_
         w->index = index;
         a = sim_program_apply(s, node, index, c);
     }
-    int rc = is_new ? zn_raft_callers_add(state->callers, c->id, &a) : 0;
+    int rc = is_new ? zn_sessions_add(state->sessions, c->id, &a) : 0;
     assert(rc == 0);
-    if (seen != ZN_RAFT_SEEN_MAYBE)
+    if (seen != ZN_SESSION_EXPIRED)
         answer(s, node, w, &a, is_new);
     else if (w->at == node)
         w->done = true; /* the client hears that its write may have been applied */

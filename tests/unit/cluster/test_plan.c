@@ -60,9 +60,9 @@ static enum zmqnet_role role_of(char letter)
 
 static void take(struct zn_plan_replica *p, enum zmqnet_role role)
 {
-    p->now = role;
-    p->caught_up = true;
-    p->moved = p->renewed = false;
+    p->role = role;
+    p->is_caught_up = true;
+    p->has_new_contact = p->has_new_id = false;
 }
 
 /* Goes as far as possible. Returns the last step, which is no change. */
@@ -72,9 +72,8 @@ static struct zn_plan_step go(struct zn_plan_replica *replicas, int n, int leade
     while ((step = zn_plan_next(replicas, n, leader)).what == ZMQNET_CHANGE_BEGUN) {
         size_t at = strlen(way);
         assert_true(at < 60);
-        snprintf(way + at, 64 - at, "%s%c%c", at > 0 ? " " : "", 'a' + step.replica,
-                 roles[step.role]);
-        take(&replicas[step.replica], step.role);
+        snprintf(way + at, 64 - at, "%s%c%c", at > 0 ? " " : "", 'a' + step.slot, roles[step.role]);
+        take(&replicas[step.slot], step.role);
     }
     return step;
 }
@@ -91,13 +90,13 @@ TEST(stories_go_their_way)
         int n = (int)strlen(story->now);
         char way[64] = "", end[64] = "";
         for (int i = 0; i < n; i++)
-            replicas[i] = (struct zn_plan_replica){.now = role_of(story->now[i]),
+            replicas[i] = (struct zn_plan_replica){.role = role_of(story->now[i]),
                                                    .wanted = role_of(story->wanted[i]),
-                                                   .caught_up = true,
-                                                   .up = !strchr(story->down, 'a' + i)};
+                                                   .is_caught_up = true,
+                                                   .is_up = !strchr(story->down, 'a' + i)};
         struct zn_plan_step step = go(replicas, n, 0, way);
         if (step.what != ZMQNET_CHANGE_COMPLETE)
-            snprintf(end, sizeof end, "%c %s", 'a' + step.replica, ends[step.what]);
+            snprintf(end, sizeof end, "%c %s", 'a' + step.slot, ends[step.what]);
         assert_string_equal(way, story->way);
         assert_string_equal(end, story->end);
     }
@@ -107,10 +106,13 @@ TEST(stories_go_their_way)
 TEST(replicas_with_news_come_first)
 {
     struct zn_plan_replica replicas[] = {
-        {.now = ZMQNET_ROLE_MEMBER, .wanted = ZMQNET_ROLE_MEMBER, .up = true},
-        {.now = ZMQNET_ROLE_MEMBER, .wanted = ZMQNET_ROLE_MEMBER, .moved = true},
-        {.now = ZMQNET_ROLE_MEMBER, .wanted = ZMQNET_ROLE_MEMBER, .up = true, .renewed = true},
-        {.now = ZMQNET_ROLE_MEMBER, .wanted = ZMQNET_ROLE_NONE, .up = true},
+        {.role = ZMQNET_ROLE_MEMBER, .wanted = ZMQNET_ROLE_MEMBER, .is_up = true},
+        {.role = ZMQNET_ROLE_MEMBER, .wanted = ZMQNET_ROLE_MEMBER, .has_new_contact = true},
+        {.role = ZMQNET_ROLE_MEMBER,
+         .wanted = ZMQNET_ROLE_MEMBER,
+         .is_up = true,
+         .has_new_id = true},
+        {.role = ZMQNET_ROLE_MEMBER, .wanted = ZMQNET_ROLE_NONE, .is_up = true},
     };
     char way[64] = "";
     assert_int_equal(go(replicas, 4, 0, way).what, ZMQNET_CHANGE_COMPLETE);
@@ -125,9 +127,9 @@ static void count(const struct zn_plan_replica *replicas, int *voters, int *up, 
 {
     *voters = *up = *wanted = 0;
     for (int i = 0; i < N; i++) {
-        bool votes = replicas[i].now == ZMQNET_ROLE_MEMBER;
+        bool votes = replicas[i].role == ZMQNET_ROLE_MEMBER;
         *voters += votes;
-        *up += votes && replicas[i].up;
+        *up += votes && replicas[i].is_up;
         *wanted += replicas[i].wanted == ZMQNET_ROLE_MEMBER;
     }
 }
@@ -135,7 +137,7 @@ static void count(const struct zn_plan_replica *replicas, int *voters, int *up, 
 static int find_member(const struct zn_plan_replica *replicas, int other_than)
 {
     for (int i = 0; i < N; i++)
-        if (i != other_than && replicas[i].now == ZMQNET_ROLE_MEMBER && replicas[i].up)
+        if (i != other_than && replicas[i].role == ZMQNET_ROLE_MEMBER && replicas[i].is_up)
             return i;
     return -1;
 }
@@ -155,10 +157,10 @@ static void check_edit(struct zn_plan_replica *replicas, bool all_up)
                         step.what == ZMQNET_CHANGE_NONE_STAYS);
             return;
         }
-        if (step.replica == leader) /* which hands over first */
+        if (step.slot == leader) /* which hands over first */
             leader = find_member(replicas, leader);
         assert_true(leader >= 0);
-        take(&replicas[step.replica], step.role);
+        take(&replicas[step.slot], step.role);
         count(replicas, &voters, &up, &wanted);
         assert_true(2 * up > voters);
         assert_true(voters <= (before > wanted ? before : wanted) + 1);
@@ -172,10 +174,10 @@ TEST(all_edits_end_and_keep_a_majority)
             struct zn_plan_replica replicas[N];
             bool has_member = false;
             for (int i = 0, rest = edit; i < N; i++, rest /= 12) {
-                replicas[i] = (struct zn_plan_replica){.now = (enum zmqnet_role)(rest % 4),
+                replicas[i] = (struct zn_plan_replica){.role = (enum zmqnet_role)(rest % 4),
                                                        .wanted = (enum zmqnet_role)(rest / 4),
-                                                       .up = i != down,
-                                                       .caught_up = true};
+                                                       .is_up = i != down,
+                                                       .is_caught_up = true};
                 has_member |= replicas[i].wanted == ZMQNET_ROLE_MEMBER;
             }
             if (has_member)

@@ -1,0 +1,125 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Bootstrap: how a replica with a new data directory founds a log, or joins one. Raft leaves this
+ * open (dissertation, 4.4); the rules are ours.
+ *
+ *                   found or join             the log id is durable
+ *     DISCOVERING ----------------> PERSISTING ----------------------> DONE
+ *          ^                            |
+ *          +------ the disk fails ------+
+ *
+ * A log is known by a random log id. While DISCOVERING, a replica keeps sending Discover to all.
+ *
+ *   1. The first member by name founds a log, when every replica that is to keep it has reported a
+ *      new data directory with the same backup, or all with none. The first configuration has
+ *      their storage ids. A majority would not do: the others might have a log.
+ *   2. A replica joins at once if the first configuration has its storage id.
+ *   3. Otherwise it joins when a majority of the voters has the same log, or when a replica still
+ *      reports a leader after two election timeouts. By then CheckQuorum has deposed a leader
+ *      whose followers have lost their disks.
+ *   4. A replica that restores a backup joins no log that began otherwise. So nobody votes without
+ *      the backup, and the members of the former log are members of another log.
+ *
+ * When DONE, messages of another log are ignored, and a replica stops if most have another log.
+ */
+#ifndef ZN_CLUSTER_BOOTSTRAP_H
+#define ZN_CLUSTER_BOOTSTRAP_H
+
+#include "cluster/message.h"
+#include "cluster/roster.h"
+#include "raft/raft.h"
+
+enum zn_bootstrap_state {
+    ZN_BOOTSTRAP_DISCOVERING,
+    ZN_BOOTSTRAP_PERSISTING,
+    ZN_BOOTSTRAP_DONE,
+};
+
+/* What a replica has said of its data directory. */
+struct zn_discovered {
+    bool has_responded;
+    uint64_t storage_id; /* 0: unknown, or no log may be founded with it */
+    uint64_t log_id;     /* 0: it belongs to no log */
+    uint64_t backup_id;
+    enum zn_admission admission;
+    bool has_wrong_log; /* by its last message of any type */
+};
+
+/* What this replica's data directory says. */
+struct zn_bootstrap_identity {
+    uint64_t storage_id;
+    uint64_t log_id;       /* not 0 if and only if DONE */
+    uint64_t backup_id;    /* of the backup with which the log begins; 0: with none */
+    uint64_t backup_index; /* the last entry of that backup */
+};
+
+struct zn_bootstrap {
+    enum zn_bootstrap_state state;
+    struct zn_bootstrap_identity own;
+    bool is_founder; /* in the first configuration; valid from PERSISTING on */
+    uint64_t next_discover_us;
+    uint64_t first_discover_us; /* 0: none was sent */
+    uint64_t lost_majority_us;  /* when to report that, unless the responses change */
+    struct zn_discovered replicas[ZN_REPLICAS_MAX];
+};
+
+enum zn_bootstrap_action {
+    ZN_BOOTSTRAP_WAIT,
+    /* Both enter PERSISTING: make a new log id durable, or that of the response. */
+    ZN_BOOTSTRAP_FOUND,
+    ZN_BOOTSTRAP_JOIN,
+    /* Rule 4: the responder has a log that did not begin with our backup. */
+    ZN_BOOTSTRAP_STOP_LOG_EXISTS,
+    /* The responder is new, too, and has another backup; or only one of the two has any. */
+    ZN_BOOTSTRAP_REPORT_BACKUP_MISMATCH,
+    /* Some replicas have a log, but too few to go on with it. */
+    ZN_BOOTSTRAP_REPORT_LOST_MAJORITY,
+};
+
+/* may_found false: this replica only joins, and keeps the others from founding a log, too. */
+void zn_bootstrap_init(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                       const struct zn_bootstrap_identity *own, bool may_found);
+
+/* Whether to send Discover to all now. It goes on when DONE while the configuration lacks this
+ * replica (`is_unlisted`): the leader needs the id that Discover announces. */
+bool zn_bootstrap_is_discover_due(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                                  bool is_unlisted, uint64_t now_us);
+
+/* Rule 1, which needs no response where there are no others. Returns FOUND or WAIT. */
+enum zn_bootstrap_action zn_bootstrap_try_found(struct zn_bootstrap *bootstrap,
+                                                const struct zn_roster *roster);
+
+struct zn_discover_response zn_bootstrap_respond(const struct zn_bootstrap *bootstrap,
+                                                 const struct zn_roster *roster,
+                                                 const struct zn_raft_status *raft,
+                                                 const struct zn_discover *request);
+
+/* log_id: from the header of the response. */
+enum zn_bootstrap_action
+zn_bootstrap_receive(struct zn_bootstrap *bootstrap, const struct zn_roster *roster, int from,
+                     uint64_t log_id, const struct zn_discover_response *response, uint64_t now_us);
+
+/* After FOUND. NULL: out of memory. */
+struct zn_raft_command *zn_bootstrap_first_configuration(const struct zn_bootstrap *bootstrap,
+                                                         const struct zn_roster *roster);
+
+/* Ends PERSISTING. log_id 0: the disk has failed. */
+void zn_bootstrap_persisted(struct zn_bootstrap *bootstrap, uint64_t log_id);
+
+/* Whether any replica has responded that it belongs to a log. */
+bool zn_bootstrap_has_found_log(const struct zn_bootstrap *bootstrap,
+                                const struct zn_roster *roster);
+
+enum zn_log_id_verdict {
+    ZN_LOG_ID_OURS,        /* or one of the two has no log yet */
+    ZN_LOG_ID_WRONG,       /* drop the message */
+    ZN_LOG_ID_NEWLY_WRONG, /* and report the sender */
+    ZN_LOG_ID_OUTVOTED,    /* and stop: it is our data directory that does not belong here */
+};
+
+/* For each message that arrives. */
+enum zn_log_id_verdict zn_bootstrap_check_log_id(struct zn_bootstrap *bootstrap,
+                                                 const struct zn_roster *roster, int from,
+                                                 uint64_t log_id);
+
+#endif

@@ -1,0 +1,57 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Health: whether a replica is ready, and whether clients should use it.
+ *
+ * Whether it keeps up is measured in rounds, as for a new member (Raft dissertation, 4.2.1). A
+ * round covers all that was committed when it began, and lasts two election timeouts at most.
+ *
+ *                 applies a whole round                 misses a round
+ *     STARTING --------------------------> CAUGHT_UP <------------------> LAGGING
+ *                                                      applies a whole one
+ *
+ *   ready    for probes and `status`: the replica does what its role is for.
+ *   serving  for clients, which otherwise try another replica. It is weaker: a replica that is only
+ *            slow refuses nobody, since all may be slow.
+ *
+ * An election alone changes neither: a leader counts as known for two election timeouts.
+ */
+#ifndef ZN_CLUSTER_HEALTH_H
+#define ZN_CLUSTER_HEALTH_H
+
+#include "cluster/roster.h"
+#include "raft/raft.h"
+
+enum zn_health_state {
+    ZN_HEALTH_STARTING,
+    ZN_HEALTH_CAUGHT_UP,
+    ZN_HEALTH_LAGGING,
+};
+
+struct zn_health {
+    enum zn_health_state state;
+    uint64_t round_index; /* the last entry of the round */
+    uint64_t round_started_us;
+    uint64_t leader_seen_us;
+};
+
+/* What the driver knows of this replica now. */
+struct zn_health_facts {
+    uint64_t now_us;
+    enum zmqnet_role role; /* in the configuration */
+    bool is_stopped;
+    bool is_diverged;
+    bool is_disk_failing; /* it is full, fails or hangs */
+    bool is_left_behind;  /* because of that: another disk has entries that are not applied here */
+};
+
+void zn_health_init(struct zn_health *health);
+
+/* In each turn. */
+void zn_health_update(struct zn_health *health, const struct zn_raft_status *raft,
+                      uint64_t applied_index, uint64_t now_us);
+
+bool zn_health_is_ready(const struct zn_health *health, const struct zn_roster *roster,
+                        const struct zn_health_facts *facts);
+bool zn_health_is_serving(const struct zn_health *health, const struct zn_health_facts *facts);
+
+#endif

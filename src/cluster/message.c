@@ -1,0 +1,192 @@
+/* SPDX-License-Identifier: MIT */
+#include "cluster/message.h"
+
+#include <assert.h>
+#include <string.h>
+
+#include "base/le64.h"
+#include "zmqnet_raft.h"
+
+#define WORD_BYTES 8u
+
+static void put(uint8_t **at, uint64_t word)
+{
+    zn_le64_put(*at, word);
+    *at += WORD_BYTES;
+}
+
+/* The caller has checked the length. */
+static uint64_t get(struct zn_reader *in)
+{
+    assert(zn_reader_left(in) >= WORD_BYTES);
+    uint64_t word = zn_le64_get(in->at);
+    in->at += WORD_BYTES;
+    return word;
+}
+
+/* ---- header ---- */
+
+uint8_t *zn_cluster_header_encode(uint8_t *at, const struct zn_cluster_header *header)
+{
+    put(&at, header->name_hash);
+    *at++ = (uint8_t)header->type;
+    put(&at, header->log_id);
+    return at;
+}
+
+bool zn_cluster_header_decode(struct zn_reader *in, struct zn_cluster_header *header)
+{
+    if (zn_reader_left(in) < ZN_CLUSTER_HEADER_BYTES)
+        return false;
+    header->name_hash = get(in);
+    header->type = *in->at++;
+    header->log_id = get(in);
+    return true;
+}
+
+/* ---- body ---- */
+
+/* Of the fields that every message of this type has. */
+static size_t fixed_bytes(enum zn_cluster_message_type type)
+{
+    switch (type) {
+    case ZN_CLUSTER_MSG_DISCOVER: return 1 * WORD_BYTES;
+    case ZN_CLUSTER_MSG_DISCOVER_RESPONSE: return 4 * WORD_BYTES;
+    case ZN_CLUSTER_MSG_PROPOSE: return 3 * WORD_BYTES;
+    case ZN_CLUSTER_MSG_CHECKSUM: return 4 * WORD_BYTES;
+    case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE: return 2 * WORD_BYTES;
+    case ZN_CLUSTER_MSG_QUORUM: return 1 * WORD_BYTES;
+    case ZN_CLUSTER_MSG_QUORUM_RESPONSE: return 3 * WORD_BYTES;
+    default: return 0;
+    }
+}
+
+size_t zn_cluster_message_bytes(const struct zn_cluster_message *m)
+{
+    size_t bytes = fixed_bytes(m->type);
+    if (m->type == ZN_CLUSTER_MSG_PROPOSE)
+        bytes += m->propose.body_bytes;
+    if (m->type == ZN_CLUSTER_MSG_PROGRESS)
+        bytes += m->progress.matches_n * 2 * WORD_BYTES;
+    return bytes;
+}
+
+void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
+{
+    assert(m->type != ZN_CLUSTER_MSG_RAFT);
+    const uint8_t *end = at + zn_cluster_message_bytes(m);
+    switch (m->type) {
+    case ZN_CLUSTER_MSG_DISCOVER: put(&at, m->discover.member_id); break;
+    case ZN_CLUSTER_MSG_DISCOVER_RESPONSE:
+        put(&at, m->discover_response.asker_id);
+        put(&at, m->discover_response.storage_id);
+        put(&at, m->discover_response.backup_id);
+        put(&at, m->discover_response.admission);
+        break;
+    case ZN_CLUSTER_MSG_PROPOSE:
+        put(&at, m->propose.id.origin);
+        put(&at, m->propose.id.seq);
+        put(&at, m->propose.since);
+        memcpy(at, m->propose.body, m->propose.body_bytes);
+        at += m->propose.body_bytes;
+        break;
+    case ZN_CLUSTER_MSG_PROGRESS:
+        for (size_t i = 0; i < m->progress.matches_n; i++) {
+            put(&at, m->progress.matches[i].member_id);
+            put(&at, m->progress.matches[i].match_index);
+        }
+        break;
+    case ZN_CLUSTER_MSG_CHECKSUM:
+        put(&at, m->checksum.index);
+        put(&at, m->checksum.judged_index);
+        put(&at, m->checksum.majority_checksum);
+        put(&at, m->checksum.first_divergent);
+        break;
+    case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE:
+        put(&at, m->checksum_response.index);
+        put(&at, m->checksum_response.checksum);
+        break;
+    case ZN_CLUSTER_MSG_QUORUM: put(&at, m->quorum.sent_us); break;
+    case ZN_CLUSTER_MSG_QUORUM_RESPONSE:
+        put(&at, m->quorum_response.sent_us);
+        put(&at, m->quorum_response.has_majority);
+        put(&at, m->quorum_response.has_copies);
+        break;
+    case ZN_CLUSTER_MSG_RAFT:
+    case ZN_CLUSTER_MSG_WRONG_LOG:
+    case ZN_CLUSTER_MSG_REMOVED: break;
+    }
+    assert(at == end);
+}
+
+static bool decode_discover_response(struct zn_reader *in, struct zn_discover_response *response)
+{
+    response->asker_id = get(in);
+    response->storage_id = get(in);
+    response->backup_id = get(in);
+    uint64_t admission = get(in);
+    if (admission > ZN_ADMISSION_AS_FOUNDER)
+        return false;
+    response->admission = (enum zn_admission)admission;
+    return true;
+}
+
+static bool decode_propose(struct zn_reader *in, struct zn_propose *propose)
+{
+    propose->id.origin = get(in);
+    propose->id.seq = get(in);
+    propose->since = get(in);
+    /* An origin of 0 would make it a configuration, which only a leader may propose. */
+    if (propose->id.origin == 0 || zn_reader_left(in) > ZMQNET_ENTRY_MAX)
+        return false;
+    propose->body = in->at;
+    propose->body_bytes = (uint32_t)zn_reader_left(in);
+    return true;
+}
+
+static void decode_progress(struct zn_reader *in, struct zn_progress *progress,
+                            struct zn_match matches[ZN_RAFT_MEMBERS_MAX])
+{
+    size_t n = 0;
+    for (; n < ZN_RAFT_MEMBERS_MAX && zn_reader_left(in) >= 2 * WORD_BYTES; n++) {
+        matches[n].member_id = get(in);
+        matches[n].match_index = get(in);
+    }
+    *progress = (struct zn_progress){.matches = matches, .matches_n = n};
+}
+
+bool zn_cluster_message_decode(struct zn_reader in, enum zn_cluster_message_type type,
+                               struct zn_cluster_message *m,
+                               struct zn_match matches[ZN_RAFT_MEMBERS_MAX])
+{
+    if (zn_reader_left(&in) < fixed_bytes(type))
+        return false;
+    m->type = type;
+    switch (type) {
+    case ZN_CLUSTER_MSG_DISCOVER: m->discover.member_id = get(&in); return true;
+    case ZN_CLUSTER_MSG_DISCOVER_RESPONSE:
+        return decode_discover_response(&in, &m->discover_response);
+    case ZN_CLUSTER_MSG_PROPOSE: return decode_propose(&in, &m->propose);
+    case ZN_CLUSTER_MSG_PROGRESS: decode_progress(&in, &m->progress, matches); return true;
+    case ZN_CLUSTER_MSG_CHECKSUM:
+        m->checksum.index = get(&in);
+        m->checksum.judged_index = get(&in);
+        m->checksum.majority_checksum = get(&in);
+        m->checksum.first_divergent = get(&in);
+        return true;
+    case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE:
+        m->checksum_response.index = get(&in);
+        m->checksum_response.checksum = get(&in);
+        return true;
+    case ZN_CLUSTER_MSG_QUORUM: m->quorum.sent_us = get(&in); return true;
+    case ZN_CLUSTER_MSG_QUORUM_RESPONSE:
+        m->quorum_response.sent_us = get(&in);
+        m->quorum_response.has_majority = get(&in) != 0;
+        m->quorum_response.has_copies = get(&in) != 0;
+        return true;
+    case ZN_CLUSTER_MSG_WRONG_LOG:
+    case ZN_CLUSTER_MSG_REMOVED: return true;
+    case ZN_CLUSTER_MSG_RAFT: return false;
+    }
+    return false;
+}

@@ -1,0 +1,130 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The messages between the drivers of two replicas. Any of them may be lost.
+ *
+ *     | hash of the log's name | type (1 byte) | the sender's log id | body |
+ *
+ * Every other number is a little-endian 64-bit word, in the order of the struct's fields.
+ */
+#ifndef ZN_CLUSTER_MESSAGE_H
+#define ZN_CLUSTER_MESSAGE_H
+
+#include "base/buffer.h"
+#include "base/limits.h"
+#include "zmqnet.h"
+
+#define ZN_CLUSTER_HEADER_BYTES (8 + 1 + 8)
+
+enum zn_cluster_message_type {
+    /* Lower types are those of zmqnet 0.1.0, whose snapshots have another format. */
+    ZN_CLUSTER_MSG_RAFT = 16, /* the body is one of raft/codec.h */
+    ZN_CLUSTER_MSG_DISCOVER,
+    ZN_CLUSTER_MSG_DISCOVER_RESPONSE,
+    ZN_CLUSTER_MSG_PROPOSE,
+    ZN_CLUSTER_MSG_WRONG_LOG, /* no body: the receiver has a different log than the sender */
+    ZN_CLUSTER_MSG_REMOVED,   /* no body: the receiver is not in the sender's peers file */
+    ZN_CLUSTER_MSG_PROGRESS,
+    ZN_CLUSTER_MSG_CHECKSUM,
+    ZN_CLUSTER_MSG_CHECKSUM_RESPONSE,
+    ZN_CLUSTER_MSG_QUORUM,
+    ZN_CLUSTER_MSG_QUORUM_RESPONSE,
+};
+
+struct zn_cluster_header {
+    uint64_t name_hash; /* 0: the log has no name */
+    enum zn_cluster_message_type type;
+    uint64_t log_id; /* 0: the sender belongs to no log yet */
+};
+
+/* Discover (bootstrap.h): is there a log? It also announces the sender's id to the leader. */
+struct zn_discover {
+    uint64_t member_id; /* of a new data directory: its storage id */
+};
+
+/* How the sender of a Discover could join the responder's log. */
+enum zn_admission {
+    ZN_ADMISSION_NONE,       /* there is no log, or it has no leader */
+    ZN_ADMISSION_BY_LEADER,  /* a leader can add it */
+    ZN_ADMISSION_AS_FOUNDER, /* the first configuration has its id */
+};
+
+struct zn_discover_response {
+    uint64_t asker_id;   /* echoed */
+    uint64_t storage_id; /* of the responder; 0: no log may be founded with it */
+    uint64_t backup_id;  /* of the backup with which its log begins; 0: with none */
+    enum zn_admission admission;
+};
+
+/* Propose: a follower forwards a command to the leader. There is no response; the follower sees
+ * the entry when it is committed. */
+struct zn_propose {
+    struct zmqnet_id id;
+    uint64_t since;
+    const void *body; /* the rest of the message */
+    uint32_t body_bytes;
+};
+
+struct zn_match {
+    uint64_t member_id;
+    uint64_t match_index;
+};
+
+/* Progress: the leader tells the others how far each member's disk is. */
+struct zn_progress {
+    const struct zn_match *matches;
+    size_t matches_n; /* up to ZN_RAFT_MEMBERS_MAX */
+};
+
+/* Checksum (divergence.h): the leader asks for a checksum, and passes on the last verdict. */
+struct zn_checksum_request {
+    uint64_t index;
+    uint64_t judged_index;      /* of the last round */
+    uint64_t majority_checksum; /* at judged_index; 0: there was no majority */
+    uint64_t first_divergent;   /* 0: none is known */
+};
+
+struct zn_checksum_response {
+    uint64_t index;
+    uint64_t checksum; /* 0: unknown */
+};
+
+/* Quorum (rsm/recover.h): can the log do without the sender's files? Only a leader responds. */
+struct zn_quorum_request {
+    uint64_t sent_us; /* on the sender's clock */
+};
+
+struct zn_quorum_response {
+    uint64_t sent_us;  /* echoed */
+    bool has_majority; /* the leader hears a majority that excludes the receiver */
+    bool has_copies;   /* such a majority, all full members, has every committed entry */
+};
+
+/* Any message but those of Raft. */
+struct zn_cluster_message {
+    enum zn_cluster_message_type type;
+    union {
+        struct zn_discover discover;
+        struct zn_discover_response discover_response;
+        struct zn_propose propose;
+        struct zn_progress progress;
+        struct zn_checksum_request checksum;
+        struct zn_checksum_response checksum_response;
+        struct zn_quorum_request quorum;
+        struct zn_quorum_response quorum_response;
+    };
+};
+
+/* Returns where the body begins. */
+uint8_t *zn_cluster_header_encode(uint8_t *at, const struct zn_cluster_header *header);
+/* Advances the reader to the body. Returns false if the message is too short. */
+bool zn_cluster_header_decode(struct zn_reader *in, struct zn_cluster_header *header);
+
+/* The body. A decoded message points into the input and into `matches`. Decoding returns false if
+ * the type is unknown or the body malformed; bytes behind the last field are ignored. */
+size_t zn_cluster_message_bytes(const struct zn_cluster_message *m);
+void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m);
+bool zn_cluster_message_decode(struct zn_reader in, enum zn_cluster_message_type type,
+                               struct zn_cluster_message *m,
+                               struct zn_match matches[ZN_RAFT_MEMBERS_MAX]);
+
+#endif

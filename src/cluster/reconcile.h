@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Reconciling the members: the leader changes the log's configuration, one member at a time, until
+ * it is what the peers file wants. The state is an enum zmqnet_change, which each step derives
+ * anew:
+ *
+ *   COMPLETE      configuration and file agree
+ *   FILE_DIFFERS  the leader's file is not that of a majority of the voters
+ *   BEGUN         a change can be proposed now; plan.h has their order
+ *   the others    the next change waits for a replica
+ *
+ *   1. The file counts only while a majority of the voters has the same one. So an edit that has
+ *      reached the leader alone changes nothing.
+ *   2. Two changes need no such majority, since nobody has asked for them: a member that has lost
+ *      data starts over as a learner, and a learner that has caught up is promoted.
+ *   3. A member's new id counts only after an election timeout. Its former data directory may come
+ *      back, as when a disk was not mounted, and the leader has to know by then who else is up.
+ *   4. When COMPLETE, or when the file drops the leader, leadership goes to the preferred member.
+ */
+#ifndef ZN_CLUSTER_RECONCILE_H
+#define ZN_CLUSTER_RECONCILE_H
+
+#include "cluster/plan.h"
+#include "cluster/roster.h"
+#include "raft/raft.h"
+
+struct zn_reconcile {
+    uint64_t next_step_us;
+    uint64_t next_preference_us;                /* no transfer by rule 4 before that */
+    uint64_t learner_since_us[ZN_REPLICAS_MAX]; /* when this leader added it; 0: it did not */
+};
+
+/* What the leader knows of its log now. The arrays are by slot. */
+struct zn_reconcile_facts {
+    const struct zn_roster *roster;
+    uint64_t now_us;
+    uint64_t name_hash; /* of the log; 0: it has no name */
+    uint64_t last_index;
+    bool has_same_file[ZN_REPLICAS_MAX];
+    struct zn_raft_member_status progress[ZN_REPLICAS_MAX];
+};
+
+struct zn_reconcile_actions {
+    int transfer_to; /* a slot; ZN_NO_SLOT: leadership stays */
+    /* To propose and drop; NULL: none. If Raft refuses it, the next step has it again. */
+    struct zn_raft_command *configuration;
+};
+
+/* At any replica, in each turn: whether to take a step now. */
+bool zn_reconcile_is_due(struct zn_reconcile *reconcile, bool is_leader, uint64_t now_us);
+struct zn_reconcile_actions zn_reconcile_step(struct zn_reconcile *reconcile,
+                                              const struct zn_reconcile_facts *facts);
+/* There is a new peers file, which may prefer another leader. */
+void zn_reconcile_file_changed(struct zn_reconcile *reconcile);
+
+/* For the status: the state, and the replica that it is about. */
+struct zn_plan_step zn_reconcile_state(const struct zn_reconcile_facts *facts);
+/* For the status: how much a learner has, and how long the rest takes at that pace. */
+void zn_reconcile_estimate_learner(const struct zn_reconcile *reconcile,
+                                   const struct zn_reconcile_facts *facts, int slot,
+                                   struct zmqnet_peer_status *status);
+
+#endif

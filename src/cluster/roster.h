@@ -1,0 +1,90 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The roster of a replicated log: every replica that the peers file or the log's configuration
+ * names. The file says which role is wanted; the configuration says which role a replica has.
+ *
+ * A replica has three handles:
+ *
+ *   name       what the operator knows. It outlives disks and machines.
+ *   member id  what Raft knows. A replica that has lost data takes a higher one, and announces it
+ *              in each message until the leader has replaced the old one.
+ *   slot       its index in the roster, and in the arrays of all other modules. A slot is reused
+ *              only when neither the file nor the configuration has its name.
+ *
+ * This layer decides, and does nothing: facts and the time go in, decisions come out, and src/rsm
+ * carries them out. Each file calls only files further down; `make tidy` checks the order.
+ *
+ *   bootstrap.c   founds a log or joins one; tells different logs apart
+ *   reconcile.c   makes the configuration follow the peers file
+ *   plan.c        the next single-server change on that way
+ *   divergence.c  compares checksums of the state machines
+ *   health.c      whether a replica is ready, and whether it serves clients
+ *   roster.c      names, member ids and slots
+ *   contact.c     a member's name, address and keys in the configuration
+ *   message.c     messages between the drivers of two replicas <-> bytes
+ */
+#ifndef ZN_CLUSTER_ROSTER_H
+#define ZN_CLUSTER_ROSTER_H
+
+#include "base/limits.h"
+#include "raft/configuration.h"
+
+#define ZN_NO_SLOT (-1)
+
+struct zn_replica {
+    char name[ZN_NAME_MAX + 1];
+    int node_index;               /* for node/module.h; -1: the node does not know it */
+    bool is_up;                   /* connected */
+    bool is_pinned;               /* a job refers to the slot, so it must not be reused */
+    enum zmqnet_role wanted;      /* by the peers file; NONE also if it is not there */
+    struct zn_raft_member member; /* in the configuration; id 0: it is not there */
+    /* The id that it uses: as announced by itself or by the configuration. 0: unknown. */
+    uint64_t member_id;
+    uint64_t announced_us; /* when it first announced that id */
+    uint64_t incarnation, former_incarnation;
+};
+
+struct zn_roster {
+    int self, n;
+    struct zn_replica replicas[ZN_REPLICAS_MAX];
+    zmqnet_peers *file;                    /* a reference */
+    struct zn_raft_command *configuration; /* a reference; NULL: unknown */
+    /* Overrides the roles of the file, as ",alpha,bravo,"; NULL: the file counts. */
+    const char *members_option;
+};
+
+void zn_roster_close(struct zn_roster *roster);
+
+static inline const struct zn_replica *zn_roster_self(const struct zn_roster *roster)
+{
+    return &roster->replicas[roster->self];
+}
+
+/* Each returns a slot, or ZN_NO_SLOT. */
+int zn_roster_find_name(const struct zn_roster *roster, const char *name);
+int zn_roster_find_id(const struct zn_roster *roster, uint64_t member_id);
+int zn_roster_find_node_index(const struct zn_roster *roster, int node_index);
+
+/* The replica's index in the peers file; -1: the file does not list it. */
+int zn_roster_file_index(const struct zn_roster *roster, int slot);
+
+/* Both take over the caller's reference, give each new name a slot, and update all roles. They set
+ * is_new[] for the slots that have got a new name, and clear it for the others. */
+void zn_roster_set_file(struct zn_roster *roster, zmqnet_peers *file, bool is_new[ZN_REPLICAS_MAX]);
+void zn_roster_set_configuration(struct zn_roster *roster, struct zn_raft_command *configuration,
+                                 bool is_new[ZN_REPLICAS_MAX]);
+
+/* Whether every name of `members_option` is in the peers file. */
+bool zn_roster_knows_members_option(const struct zn_roster *roster);
+
+/* The replica says that this is its member id. Returns false if that cannot be true. */
+bool zn_roster_announce(struct zn_roster *roster, int slot, uint64_t member_id, uint64_t now_us);
+
+/* A message has come from this incarnation of the replica. Returns false if a later one has been
+ * heard already: Raft must not see the messages of two processes interleaved. */
+bool zn_roster_accept_incarnation(struct zn_roster *roster, int slot, uint64_t incarnation);
+
+/* Not 0, but for one name in 2^64. */
+uint64_t zn_name_hash(const char *name, uint64_t seed);
+
+#endif

@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The applier runs the program's callbacks. They never overlap, and have the state to themselves.
+ *
+ * The loop gathers all that is due into one run. It does the run itself (apply_in_loop), or gives
+ * it to the applier's thread. Taking and loading a snapshot may always block, and so always go to
+ * the thread. What becomes due meanwhile waits for the next run.
+ */
+#ifndef ZN_RSM_APPLIER_H
+#define ZN_RSM_APPLIER_H
+
+#include "base/limits.h"
+#include "raft/raft.h"
+#include "rsm/worker.h"
+
+struct zmqnet_raft;
+
+struct zn_committed_entry {
+    uint64_t term;
+    struct zn_raft_command *command; /* a reference; NULL: a no-op */
+    struct zn_proposal *proposal;    /* of a caller that waits at this replica; or NULL */
+    uint64_t checksum;               /* of the state machine after it */
+};
+
+struct zn_applier_run {
+    enum zn_applier_run_kind {
+        ZN_RUN_CALLBACKS, /* the next five fields, in their order */
+        ZN_RUN_TAKE_SNAPSHOT,
+        ZN_RUN_LOAD_SNAPSHOT,
+    } kind;
+    struct zmqnet_diag event;  /* for `trouble`; without a text: none */
+    bool is_last_event;        /* the group has stopped */
+    struct zn_proposal *ended; /* without an entry that is applied here */
+    struct zn_read *reads;
+    uint32_t entries_n;               /* to apply: all that are queued, or none */
+    struct zn_raft_snapshot snapshot; /* to load */
+    int rc;
+};
+
+/* While `is_running`, the run, its entries and the state machine belong to the thread. */
+struct zn_applier {
+    struct zn_worker worker;
+    struct zn_job job;
+    struct zn_job last_job;
+    bool is_running;
+    struct zn_applier_run run;
+    /* From Raft, which gives no more until these are applied. */
+    struct zn_committed_entry queue[ZN_RAFT_MESSAGE_ENTRIES_MAX];
+    uint64_t first_index;
+    uint32_t queued_n;
+};
+
+/* For ZN_RAFT_ACT_APPLY. */
+void zn_applier_enqueue(struct zn_applier *applier, uint64_t first_index,
+                        const struct zn_raft_entry *entries, uint32_t entries_n);
+/* Starts a run if one is due. Returns true if it was done in the loop: then Raft may have new
+ * actions. */
+bool zn_applier_turn(struct zmqnet_raft *group);
+/* The loop ends. The thread takes its place, and ends all open calls. */
+void zn_applier_end(struct zmqnet_raft *group);
+/* After the end of the loop. Waits for the thread. */
+void zn_applier_close(struct zmqnet_raft *group);
+
+#endif

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Catch-up: AppendEntries for a lagging follower, with entries that Raft no longer has in memory.
+ *
+ * The file worker reads a whole WAL segment. Its entries stay in memory until the follower has been
+ * sent them all, or until the next snapshot. They outlive terms, so they are committed ones only.
+ */
+#ifndef ZN_RSM_CATCHUP_H
+#define ZN_RSM_CATCHUP_H
+
+#include "raft/raft.h"
+
+struct zmqnet_raft;
+
+struct zn_catchup {
+    struct zn_catchup_read *reads[ZN_REPLICAS_MAX]; /* by slot; NULL: none */
+};
+
+/* For ZN_RAFT_ACT_SEND_FROM_WAL. */
+void zn_catchup_send(struct zmqnet_raft *group, const struct zn_raft_message *m);
+/* Frees the entries that were read. */
+void zn_catchup_release(struct zmqnet_raft *group);
+
+#endif

@@ -1,0 +1,217 @@
+/* SPDX-License-Identifier: MIT */
+#include "rsm/discovery.h"
+
+#include <assert.h>
+#include <inttypes.h>
+
+#include "os/entropy.h"
+#include "rsm/group.h"
+
+void zn_discovery_init(struct zmqnet_raft *group)
+{
+    const struct zn_origin *origin = &group->recover.origin;
+    const struct zn_bootstrap_identity own = {
+        .storage_id = group->dir.manifest.storage_id,
+        .log_id = origin->log_id,
+        .backup_id = origin->backup_id,
+        .backup_index = origin->backup_index,
+    };
+    zn_bootstrap_init(&group->bootstrap, &group->roster, &own, !group->options.replace);
+}
+
+/* ---- making the log id durable ---- */
+
+static void persist(struct zn_job *job)
+{
+    struct zmqnet_raft *group = job->arg;
+    job->rc = zn_recover_load_raft(group, &job->fault);
+    if (job->rc == 0)
+        job->rc = zn_datadir_set_origin(&group->dir, &group->recover.origin, &job->fault);
+}
+
+/* After a full or failing disk, the next response tries again. */
+static void persist_failed(struct zmqnet_raft *group, const struct zn_fault *fault, int rc)
+{
+    if (rc != ZMQNET_ESYSTEM)
+        zn_events_report_fault(group, ZN_STOP, fault, NULL);
+    else if (!group->discovery.has_failed)
+        zn_events_report_fault(group, ZN_CONTINUE, fault, NULL);
+    group->discovery.has_failed = true;
+    zn_raft_close(&group->recover.raft);
+    zn_bootstrap_persisted(&group->bootstrap, 0);
+}
+
+static void persisted(struct zn_job *job)
+{
+    struct zmqnet_raft *group = job->arg;
+    if (job->rc != 0) {
+        persist_failed(group, &job->fault, job->rc);
+        return;
+    }
+    zn_bootstrap_persisted(&group->bootstrap, group->recover.origin.log_id);
+    zn_recover_start_raft(group);
+    zn_reads_restart(group);
+    if (!group->bootstrap.is_founder)
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+                         "the data directory is new, and the others have a log: they send it, and "
+                         "until then this replica neither votes nor counts");
+    else if (group->bootstrap.own.backup_id != 0)
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_ESTATE,
+                         "a new log begins with the state of the backup");
+    else
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_ESTATE,
+                         "a new log begins, since the data directories of all replicas are new");
+}
+
+/* Takes over the reference to the first configuration, which only the founder has. */
+static void start_persisting(struct zmqnet_raft *group, uint64_t log_id,
+                             struct zn_raft_command *first_configuration)
+{
+    struct zn_origin *origin = &group->recover.origin;
+    assert(group->bootstrap.state == ZN_BOOTSTRAP_PERSISTING);
+    assert(!group->raft);
+    origin->log_id = log_id;
+    zn_raft_command_drop(&origin->members);
+    origin->members = first_configuration;
+    zn_worker_submit(&group->file_worker, &group->discovery.job, persist, persisted);
+}
+
+static void found(struct zmqnet_raft *group)
+{
+    uint64_t log_id = zn_rand_incarnation();
+    struct zn_raft_command *first =
+        zn_bootstrap_first_configuration(&group->bootstrap, &group->roster);
+    if (first)
+        start_persisting(group, log_id, first);
+    else
+        zn_events_out_of_memory(group);
+}
+
+/* ---- Discover ---- */
+
+void zn_discovery_send(struct zmqnet_raft *group, int to)
+{
+    struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_DISCOVER};
+    m.discover.member_id = group->bootstrap.own.storage_id;
+    if (group->raft)
+        m.discover.member_id = zn_group_raft_status(group).member_id;
+    if (to != group->roster.self)
+        zn_outbox_send(group, to, &m);
+}
+
+static void send_to_all(struct zmqnet_raft *group)
+{
+    for (int slot = 0; slot < group->roster.n; slot++)
+        zn_discovery_send(group, slot);
+}
+
+void zn_discovery_tick(struct zmqnet_raft *group)
+{
+    bool is_unlisted = group->raft && zn_group_raft_status(group).role == ZMQNET_ROLE_NONE;
+    if (!zn_bootstrap_is_discover_due(&group->bootstrap, &group->roster, is_unlisted,
+                                      group->now_us))
+        return;
+    send_to_all(group);
+    if (zn_bootstrap_try_found(&group->bootstrap, &group->roster) == ZN_BOOTSTRAP_FOUND)
+        found(group);
+}
+
+void zn_discovery_check_member_id(struct zmqnet_raft *group)
+{
+    uint64_t before = group->discovery.member_id;
+    group->discovery.member_id = zn_group_raft_status(group).member_id;
+    if (before == 0 || before == group->discovery.member_id)
+        return;
+    send_to_all(group);
+    zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+                     "the data directory is stale: the other replicas send what is missing, and "
+                     "until then this replica neither votes nor counts");
+}
+
+void zn_discovery_receive(struct zmqnet_raft *group, int from, const struct zn_discover *request)
+{
+    const struct zn_raft_status status = zn_group_raft_status(group);
+    const struct zn_cluster_message response = {
+        .type = ZN_CLUSTER_MSG_DISCOVER_RESPONSE,
+        .discover_response =
+            zn_bootstrap_respond(&group->bootstrap, &group->roster, &status, request),
+    };
+    zn_outbox_send(group, from, &response);
+    (void)zn_roster_announce(&group->roster, from, request->member_id, group->now_us);
+}
+
+static void report_backup_mismatch(struct zmqnet_raft *group, int from, uint64_t its_backup_id)
+{
+    const char *what = "begins with a different backup";
+    if (group->bootstrap.own.backup_id == 0)
+        what = "begins with a backup, and this replica with none";
+    else if (its_backup_id == 0)
+        what = "begins with no backup";
+    zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+                     "%s %s: start all replicas with --restore and the same backup",
+                     group->roster.replicas[from].name, what);
+}
+
+void zn_discovery_receive_response(struct zmqnet_raft *group, int from, uint64_t log_id,
+                                   const struct zn_discover_response *response)
+{
+    switch (zn_bootstrap_receive(&group->bootstrap, &group->roster, from, log_id, response,
+                                 group->now_us)) {
+    case ZN_BOOTSTRAP_WAIT: break;
+    case ZN_BOOTSTRAP_FOUND: found(group); break;
+    case ZN_BOOTSTRAP_JOIN: start_persisting(group, log_id, NULL); break;
+    case ZN_BOOTSTRAP_STOP_LOG_EXISTS:
+        zn_events_report(group, ZN_STOP, ZMQNET_ECONFIG,
+                         "another replica still has a log: stop all replicas, keep their "
+                         "directories, and start each with a new one and --restore");
+        break;
+    case ZN_BOOTSTRAP_REPORT_BACKUP_MISMATCH:
+        report_backup_mismatch(group, from, response->backup_id);
+        break;
+    case ZN_BOOTSTRAP_REPORT_LOST_MAJORITY:
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+                         "the data directory is new, and most other replicas have lost theirs, "
+                         "too: start them with the directories that they had, or restore a backup");
+        break;
+    }
+}
+
+/* ---- another log ---- */
+
+static bool is_from_0_1_0(struct zmqnet_raft *group, int from, enum zn_cluster_message_type type)
+{
+    bool is_old = type < ZN_CLUSTER_MSG_RAFT;
+    if (is_old && !group->discovery.runs_0_1_0[from])
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+                         "%s runs the log of zmqnet 0.1.0, and is ignored: take a backup with that "
+                         "version, and restore it with this one at all replicas",
+                         group->roster.replicas[from].name);
+    group->discovery.runs_0_1_0[from] = is_old;
+    return is_old;
+}
+
+bool zn_discovery_is_same_log(struct zmqnet_raft *group, int from,
+                              const struct zn_cluster_header *header)
+{
+    if (is_from_0_1_0(group, from, header->type))
+        return false;
+    enum zn_log_id_verdict verdict =
+        zn_bootstrap_check_log_id(&group->bootstrap, &group->roster, from, header->log_id);
+    if (verdict == ZN_LOG_ID_OURS)
+        return true;
+
+    if (header->type != ZN_CLUSTER_MSG_WRONG_LOG)
+        zn_outbox_send(group, from, &(struct zn_cluster_message){.type = ZN_CLUSTER_MSG_WRONG_LOG});
+    if (verdict == ZN_LOG_ID_OUTVOTED)
+        zn_events_report(group, ZN_STOP, ZMQNET_ECONFIG,
+                         "the data directory belongs to a different log (%016" PRIx64 ") than "
+                         "those of the others (%016" PRIx64 "), and is left alone: keep it until "
+                         "you know which log you need",
+                         group->bootstrap.own.log_id, header->log_id);
+    else if (verdict == ZN_LOG_ID_NEWLY_WRONG)
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+                         "%s has the data directory of a different log (%016" PRIx64 "), and is "
+                         "ignored",
+                         group->roster.replicas[from].name, header->log_id);
+    return false;
+}

@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: MIT */
+/* Runs the bootstrap protocol of cluster/bootstrap.h: its messages, its disk write, its events. */
+#ifndef ZN_RSM_DISCOVERY_H
+#define ZN_RSM_DISCOVERY_H
+
+#include "cluster/message.h"
+#include "rsm/worker.h"
+
+struct zmqnet_raft;
+
+struct zn_discovery {
+    struct zn_job job;                /* while PERSISTING; owns recover.origin and recover.raft */
+    bool has_failed;                  /* that job, and it was reported */
+    uint64_t member_id;               /* of this replica in the last turn; 0: it had none */
+    bool runs_0_1_0[ZN_REPLICAS_MAX]; /* and that was reported */
+};
+
+/* After zn_recover_open(). */
+void zn_discovery_init(struct zmqnet_raft *group);
+
+/* Sends Discover to one replica. */
+void zn_discovery_send(struct zmqnet_raft *group, int to);
+void zn_discovery_tick(struct zmqnet_raft *group);
+/* Raft takes a new member id when it finds its data directory stale. The leader has to hear it. */
+void zn_discovery_check_member_id(struct zmqnet_raft *group);
+
+/* For each message that arrives. False: drop it. */
+bool zn_discovery_is_same_log(struct zmqnet_raft *group, int from,
+                              const struct zn_cluster_header *header);
+void zn_discovery_receive(struct zmqnet_raft *group, int from, const struct zn_discover *request);
+void zn_discovery_receive_response(struct zmqnet_raft *group, int from, uint64_t log_id,
+                                   const struct zn_discover_response *response);
+
+#endif

@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The driver of Raft (raft/raft.h): it feeds in messages and time, and carries out the actions.
+ *
+ * Messages and calls only change state. Then comes the group's turn: finished jobs, timers, Raft's
+ * actions, and the program's callbacks, which may append more. The WAL write follows when the
+ * loop has flushed the messages (groups.c).
+ */
+#ifndef ZN_RSM_DRIVER_H
+#define ZN_RSM_DRIVER_H
+
+#include "cluster/message.h"
+
+struct zmqnet_raft;
+
+/* `peer` is the sender's index in the node. */
+void zn_driver_receive(struct zmqnet_raft *group, int peer, uint64_t incarnation,
+                       const struct zn_cluster_header *header, struct zn_reader body);
+void zn_driver_peer_changed(struct zmqnet_raft *group, const struct zmqnet_event *event);
+
+bool zn_driver_is_due(const struct zmqnet_raft *group);
+void zn_driver_turn(struct zmqnet_raft *group);
+
+/* The loop ends, and there is no further turn. */
+void zn_driver_end(struct zmqnet_raft *group);
+
+#endif

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: MIT */
+/* Events for the operator. They wait here until the applier passes them to options.trouble. */
+#ifndef ZN_RSM_EVENTS_H
+#define ZN_RSM_EVENTS_H
+
+#include "storage/fault.h"
+
+struct zmqnet_raft;
+
+#define ZN_EVENTS_MAX 4 /* one more replaces the newest */
+
+struct zn_events {
+    struct zmqnet_diag queue[ZN_EVENTS_MAX];
+    size_t n;
+    bool was_disk_full; /* ever */
+};
+
+enum zn_consequence {
+    ZN_CONTINUE,
+    ZN_STOP, /* the group stops, and this is its last event */
+};
+
+/* The sentence follows the name of the data directory. A stopped group reports nothing. */
+void zn_events_report(struct zmqnet_raft *group, enum zn_consequence consequence, int code,
+                      const char *format, ...) __attribute__((format(printf, 4, 5)));
+/* remedy NULL: that for the fault's errno. */
+void zn_events_report_fault(struct zmqnet_raft *group, enum zn_consequence consequence,
+                            const struct zn_fault *fault, const char *remedy);
+/* Stops the group. */
+void zn_events_out_of_memory(struct zmqnet_raft *group);
+
+/* Takes the oldest event. Returns false, with an empty text, if there is none. */
+bool zn_events_take(struct zn_events *events, struct zmqnet_diag *event);
+
+#endif

@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Membership: keeps the roster in step with the peers file, the configuration and the connections,
+ * and at the leader runs cluster/reconcile.h.
+ *
+ * The node stays connected to every member, whatever its own peers file says.
+ */
+#ifndef ZN_RSM_MEMBERSHIP_H
+#define ZN_RSM_MEMBERSHIP_H
+
+#include "cluster/contact.h"
+
+struct zmqnet_raft;
+
+struct zn_membership {
+    char contact[ZN_CONTACT_MAX]; /* of this replica, from the last file that listed it */
+    struct zn_membership_peer {
+        bool has_new_connection; /* since the last tick */
+        uint64_t remind_us;      /* when it is told again that it is removed; 0: never */
+    } peers[ZN_REPLICAS_MAX];
+};
+
+/* The node has a new peers file, or new indices for the replicas. */
+void zn_membership_file_changed(struct zmqnet_raft *group);
+void zn_membership_peer_changed(struct zmqnet_raft *group, int slot, enum zmqnet_state state);
+/* Raft may have another configuration, or another id for this replica. */
+void zn_membership_follow_raft(struct zmqnet_raft *group);
+
+static inline bool zn_membership_has_new_connection(const struct zn_membership *membership,
+                                                    int slot)
+{
+    return membership->peers[slot].has_new_connection;
+}
+
+/* In each turn, for each replica. */
+void zn_membership_tick(struct zmqnet_raft *group, int slot);
+/* In each turn. A leader may propose a configuration, or transfer leadership. */
+void zn_membership_reconcile(struct zmqnet_raft *group);
+
+/* Adds the members' roles and progress, and a pending change, to the node's status. */
+void zn_membership_status(struct zmqnet_raft *group, struct zmqnet_raft_status *log,
+                          struct zmqnet_peer_status *peers, size_t peers_n);
+
+#endif

@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Messages to other replicas, encoded straight into the connection's buffer. Any may be lost.
+ *
+ * Backpressure: Raft sends a peer no entries or chunks while its link is not IDLE.
+ */
+#ifndef ZN_RSM_OUTBOX_H
+#define ZN_RSM_OUTBOX_H
+
+#include "cluster/message.h"
+#include "raft/message.h"
+
+struct zmqnet_raft;
+
+struct zn_outbox {
+    struct zn_outbox_link {
+        enum zn_outbox_link_state {
+            ZN_OUTBOX_IDLE,
+            ZN_OUTBOX_BACKLOG, /* messages are queued on `connection` */
+            ZN_OUTBOX_READING, /* the file worker reads what comes next */
+        } state;
+        uint64_t connection;
+    } links[ZN_REPLICAS_MAX];
+};
+
+void zn_outbox_send(struct zmqnet_raft *group, int to, const struct zn_cluster_message *m);
+/* `chunk` is the data of an InstallSnapshot. */
+void zn_outbox_send_raft(struct zmqnet_raft *group, const struct zn_raft_message *m,
+                         const void *chunk);
+
+/* Around a read from the disk for this peer. */
+void zn_outbox_pause_for_disk(struct zmqnet_raft *group, int to);
+void zn_outbox_resume(struct zmqnet_raft *group, int to);
+/* After the loop has flushed. Asks for another turn if a backlog has drained. */
+void zn_outbox_poll_backlogs(struct zmqnet_raft *group);
+
+#endif

@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Finds bad files while the replica runs (scrubbing), and repairs them.
+ *
+ * Its memory still has all that the files should have. So it needs no other replica and keeps its
+ * member id: it writes the contents anew, and the bad file stays until they are durable.
+ *
+ *   manifest   is written again.
+ *   snapshot   is replaced by another one of the state.
+ *   segment    takes no more records. A record in a later one has term and vote, and a snapshot
+ *              has the entries before that record, once they are committed.
+ */
+#ifndef ZN_RSM_REPAIR_H
+#define ZN_RSM_REPAIR_H
+
+#include "rsm/worker.h"
+#include "storage/scrub.h"
+
+struct zmqnet_raft;
+
+struct zn_repair {
+    struct zn_job job; /* a step of the scrubber, or a checkpoint; owns the next two structs */
+    struct zn_scrub scrub;
+    struct zn_checkpoint checkpoint;
+    bool is_busy;               /* the job runs */
+    bool has_checkpoint_failed; /* and that was reported */
+    uint64_t next_scrub_us;     /* 0: before the first tick */
+    uint64_t next_checkpoint_us;
+    uint64_t next_wal_repair_us;
+};
+
+void zn_repair_tick(struct zmqnet_raft *group);
+
+#endif

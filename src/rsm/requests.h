@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: MIT */
+/* What appends and reads have in common. Any thread may call these functions. */
+#ifndef ZN_RSM_REQUESTS_H
+#define ZN_RSM_REQUESTS_H
+
+#include "raft/entry.h"
+#include "zmqnet_raft.h"
+
+/* What an open call of a client holds of its owner's quota (base/quota.h). */
+struct zn_charge {
+    uint32_t bucket;
+    uint32_t bytes;
+};
+
+/* For the calls of this replica's own program. */
+#define ZN_NO_CHARGE ((struct zn_charge){0})
+
+/* Counts an open call, until zn_requests_release(). Returns 0, ZMQNET_ECLOSED, ZMQNET_EFULL. */
+int zn_requests_admit(struct zmqnet_raft *group);
+void zn_requests_release(struct zmqnet_raft *group);
+
+/* Around the program's callbacks, in the thread that runs them. */
+void zn_requests_enter_callback(const struct zmqnet_raft *group);
+void zn_requests_leave_callback(void);
+/* Whether this is a callback of the group in the loop, which may use what belongs to the loop. */
+bool zn_requests_is_in_loop(const struct zmqnet_raft *group);
+/* Returns 0, ZMQNET_EDEADLK (in a callback), ZMQNET_ESTATE (no other thread drives the node). */
+int zn_requests_may_block(const struct zmqnet_raft *group);
+
+/* The result of an append that was not applied here. It has what a retry needs. */
+static inline struct zmqnet_applied zn_applied_failure(const struct zn_raft_command *command,
+                                                       int status)
+{
+    return (struct zmqnet_applied){.status = status, .id = command->id, .index = command->since};
+}
+
+/* Fills in index, code and reply from a replica's answer to an append or a query. */
+void zn_applied_decode(struct zmqnet_applied *applied, const struct zmqnet_delivery *answer,
+                       bool is_append);
+/* With its reply, in one block for free(). NULL: out of memory. */
+struct zmqnet_applied *zn_applied_copy(const struct zmqnet_applied *applied);
+
+#endif

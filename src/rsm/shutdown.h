@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: MIT */
+/* Threads of the program that wait while a group shuts down. */
+#ifndef ZN_RSM_SHUTDOWN_H
+#define ZN_RSM_SHUTDOWN_H
+
+struct zmqnet_raft;
+
+struct zn_shutdown {
+    struct zn_shutdown_waiter *waiters; /* each on the stack of its thread */
+};
+
+/* Any thread but the loop's. Both block, and do nothing if the loop does not run. */
+/* Leadership transfer (Raft dissertation, 3.10); waits half a second at most. */
+void zn_shutdown_transfer_leadership(struct zmqnet_raft *group);
+/* Stops the group, and waits until all open calls have ended, so that clients get the results. */
+void zn_shutdown_stop(struct zmqnet_raft *group);
+
+/* Wakes the threads whose wait is over. */
+void zn_shutdown_turn(struct zmqnet_raft *group);
+/* When the loop ends. */
+void zn_shutdown_release_all(struct zn_shutdown *shutdown);
+
+#endif

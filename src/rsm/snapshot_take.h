@@ -1,0 +1,88 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Takes a snapshot while entries are applied (Raft dissertation, 5.1.1).
+ *
+ * Only capturing the state runs in order with `apply`: fork(), or the program's `save_begin` or
+ * `sync`. Then the child, or a thread, writes the state as it was at that entry.
+ */
+#ifndef ZN_RSM_SNAPSHOT_TAKE_H
+#define ZN_RSM_SNAPSHOT_TAKE_H
+
+#include "base/buffer.h"
+#include "os/process.h"
+#include "rsm/worker.h"
+#include "storage/snapshots.h"
+
+struct zmqnet_raft;
+
+/* A straight line, and back to IDLE. Each state says who owns the struct. */
+enum zn_snapshot_take_state {
+    ZN_TAKE_IDLE,
+    ZN_TAKE_CREATING,   /* the file worker creates the file */
+    ZN_TAKE_DUE,        /* the applier captures the state, once it has applied snapshot.index */
+    ZN_TAKE_WRITING,    /* the child or `worker` */
+    ZN_TAKE_PUBLISHING, /* the file worker gives it its name */
+};
+
+struct zn_snapshot_take {
+    enum zn_snapshot_take_state state;
+    uint64_t retry_us; /* when Raft hears of a failure; UINT64_MAX: there was none */
+    struct zn_job job;
+    struct zn_worker worker;
+
+    /* What is wanted; snapshots.h has the terms. */
+    struct zn_raft_snapshot snapshot;
+    bool is_full; /* stays set until such a snapshot has succeeded */
+    bool is_leaderless_backup;
+    enum zn_snapshot_purpose purpose;
+
+    /* What was captured. */
+    struct zn_process *child; /* NULL: none writes */
+    bool is_held;             /* by `save_begin` or `sync`, for the thread */
+    struct zn_raft_command *configuration;
+    char *sessions; /* a copy, for the thread */
+    size_t sessions_bytes;
+    struct zn_bytes log_tail; /* of a leaderless backup: WAL records */
+
+    struct zn_snapshot_writer writer;
+    int error;         /* of the writer: 0, or an errno */
+    bool was_too_slow; /* and that was reported */
+};
+
+/* Takes a snapshot once this index is applied. One that is under way will do: the caller asks
+ * again if that is too old. */
+void zn_snapshot_take_request(struct zmqnet_raft *group, uint64_t index);
+/* The same, unless that would have to wait. */
+void zn_snapshot_take_for_repair(struct zmqnet_raft *group, uint64_t index);
+/* Whether the snapshot at this index, or ZN_LEADERLESS_BACKUP_INDEX, can be sent. If not, one that
+ * can is taken: ask again. */
+bool zn_snapshot_take_ensure_full(struct zmqnet_raft *group, uint64_t index);
+
+/* For the applier: whether to capture; in its run; and after that, in the loop. */
+bool zn_snapshot_take_is_due(const struct zmqnet_raft *group);
+void zn_snapshot_take_capture(struct zmqnet_raft *group);
+void zn_snapshot_take_captured(struct zmqnet_raft *group);
+
+/* In each turn: has the child or the thread finished? */
+void zn_snapshot_take_poll(struct zmqnet_raft *group);
+void zn_snapshot_take_tick(struct zmqnet_raft *group);
+/* After zn_applier_close(), and before the file worker ends. */
+void zn_snapshot_take_close(struct zmqnet_raft *group);
+
+static inline bool zn_snapshot_take_has_failed(const struct zn_snapshot_take *take)
+{
+    return take->retry_us != UINT64_MAX;
+}
+
+static inline bool zn_snapshot_take_has_captured(const struct zn_snapshot_take *take)
+{
+    return take->state == ZN_TAKE_WRITING || take->state == ZN_TAKE_PUBLISHING;
+}
+
+/* Whether the program's `save` may be running in this process. */
+static inline bool zn_snapshot_take_is_in_thread(const struct zn_snapshot_take *take)
+{
+    return take->state == ZN_TAKE_WRITING && take->is_held;
+}
+
+#endif

@@ -1,0 +1,124 @@
+/* SPDX-License-Identifier: MIT */
+#include "rsm/snapshots.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "rsm/group.h"
+#include "storage/compaction.h"
+#include "storage/snapshot_file.h"
+
+/* ---- loading ---- */
+
+void zn_snapshots_request_load(struct zn_snapshots *snapshots, const struct zn_raft_snapshot *which)
+{
+    assert(which->index > 0);
+    snapshots->is_load_due = true;
+    snapshots->to_load = *which;
+}
+
+void zn_snapshots_recovered(struct zn_snapshots *snapshots, const struct zn_raft_snapshot *latest)
+{
+    snapshots->latest_index = latest->index;
+    if (latest->index > 0)
+        zn_snapshots_request_load(snapshots, latest);
+}
+
+struct zn_raft_snapshot zn_snapshots_take_due_load(struct zn_snapshots *snapshots)
+{
+    assert(snapshots->is_load_due);
+    snapshots->is_load_due = false;
+    return snapshots->to_load;
+}
+
+/* ---- compaction ---- */
+
+struct compaction_job {
+    struct zn_job job; /* first */
+    struct zn_compaction compaction;
+};
+
+static void compact_step(struct zn_job *job)
+{
+    struct zmqnet_raft *group = job->arg;
+    struct zn_compaction *compaction = &((struct compaction_job *)job)->compaction;
+    job->rc = zn_compact(&group->dir, compaction, &job->fault);
+    zn_group_measure_disk(group);
+}
+
+/* Between two steps, the worker can preallocate a WAL segment. */
+static void compact_step_done(struct zn_job *job)
+{
+    struct zmqnet_raft *group = job->arg;
+    const struct zn_compaction *compaction = &((struct compaction_job *)job)->compaction;
+    if (job->rc != 0)
+        zn_events_report_fault(group, ZN_CONTINUE, &job->fault, NULL);
+    else
+        zn_bad_files_compacted(group, compaction->oldest_segment);
+    if (compaction->has_more && !zn_group_is_stopped(group)) {
+        zn_worker_submit(&group->file_worker, job, compact_step, compact_step_done);
+        return;
+    }
+    assert(group->snapshots.compactions_n > 0);
+    group->snapshots.compactions_n--;
+    free(job);
+}
+
+static void compact(struct zmqnet_raft *group, uint64_t latest_bytes)
+{
+    struct zn_snapshots *snapshots = &group->snapshots;
+    struct compaction_job *job = calloc(1, sizeof *job);
+    if (!job)
+        return; /* the next compaction deletes more */
+    /* As much of the WAL stays as the state is long. A follower that receives the state then finds
+     * the entries that came meanwhile, provided that its link is faster than they come. */
+    uint64_t full_bytes = snapshots->full.bytes;
+    uint64_t kept_bytes = latest_bytes > full_bytes ? latest_bytes : full_bytes;
+
+    struct zn_compaction *compaction = &job->compaction;
+    compaction->oldest_segment = zn_wal_compact(&group->wal, snapshots->latest_index, kept_bytes);
+    compaction->checkpoint = zn_wal_checkpoint(&group->wal);
+    compaction->snapshot_index = snapshots->latest_index;
+    compaction->bad_snapshot = group->bad_files.last_snapshot_index;
+    zn_raft_snapshots_in_use(group->raft, compaction->in_use);
+    compaction->in_use_n = ZN_RAFT_PEERS_MAX;
+    if (group->now_us < snapshots->backup_read_us + ZN_RAFT_BACKUP_IDLE_US)
+        compaction->in_use[compaction->in_use_n++] = snapshots->backup_index;
+    zn_snapshots_forget_leaderless_backup(snapshots); /* no further client begins with it */
+    snapshots->compactions_n++;
+    zn_worker_submit(&group->file_worker, &job->job, compact_step, compact_step_done);
+}
+
+void zn_snapshots_compact(struct zmqnet_raft *group) { compact(group, 0); }
+
+void zn_snapshots_add(struct zmqnet_raft *group, const struct zn_raft_snapshot *latest)
+{
+    zn_bad_files_snapshot_taken(group);
+    group->snapshots.latest_index = latest->index;
+    compact(group, latest->bytes);
+}
+
+/* ---- reading ---- */
+
+static void read_chunk(struct zn_job *job)
+{
+    const struct zmqnet_raft *group = job->arg;
+    struct zn_chunk_read *read = (struct zn_chunk_read *)job;
+    struct zn_snapshot_reader reader;
+    const uint8_t *chunk;
+    job->rc = zn_snapshot_open(&reader, group->dir.fd, zn_datafile_snapshot(read->index),
+                               ZN_IO_CACHED, &job->fault);
+    if (job->rc == 0)
+        job->rc = zn_snapshot_read_chunk(&reader, read->offset, &read->bytes, &chunk, &job->fault);
+    if (job->rc != 0)
+        read->bytes = 0;
+    if (read->bytes > 0)
+        memcpy(read->data, chunk, read->bytes);
+    zn_snapshot_close(&reader);
+}
+
+void zn_snapshots_read_chunk(struct zmqnet_raft *group, struct zn_chunk_read *read, zn_job_fn *done)
+{
+    zn_worker_submit(&group->file_worker, &read->job, read_chunk, done);
+}

@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Which snapshots this replica has, and log compaction (Raft dissertation, 5.1) behind the latest.
+ *
+ * Of a state on disk (options.sync), an ordinary snapshot has only the client sessions. One that
+ * also has the program's state is called full, and is taken when a follower or a backup needs it.
+ * A leaderless backup is a full snapshot followed by the rest of the log, committed or not.
+ */
+#ifndef ZN_RSM_SNAPSHOTS_H
+#define ZN_RSM_SNAPSHOTS_H
+
+#include "raft/raft.h"
+#include "rsm/worker.h"
+
+struct zmqnet_raft;
+
+/* Stands for the leaderless backup wherever an index names a snapshot's file. */
+#define ZN_LEADERLESS_BACKUP_INDEX 0
+
+struct zn_snapshots {
+    uint64_t latest_index;        /* 0: there is none */
+    struct zn_raft_snapshot full; /* the last one that was taken as such */
+    /* The last index of the log, and the current term, when it was taken; index 0: none. */
+    struct zn_raft_snapshot leaderless_backup;
+    uint64_t backup_index;   /* of the one that a client is reading */
+    uint64_t backup_read_us; /* when it last asked for a chunk */
+    bool is_load_due;
+    struct zn_raft_snapshot to_load;
+    unsigned compactions_n; /* jobs that have not ended */
+};
+
+/* At startup: the data directory has this one, which has to be loaded; index 0: none. */
+void zn_snapshots_recovered(struct zn_snapshots *snapshots, const struct zn_raft_snapshot *latest);
+void zn_snapshots_request_load(struct zn_snapshots *snapshots,
+                               const struct zn_raft_snapshot *which);
+struct zn_raft_snapshot zn_snapshots_take_due_load(struct zn_snapshots *snapshots);
+
+/* A new snapshot is durable, and Raft knows it. Compacts. */
+void zn_snapshots_add(struct zmqnet_raft *group, const struct zn_raft_snapshot *latest);
+/* Deletes the WAL segments and the snapshots that nobody needs any more. */
+void zn_snapshots_compact(struct zmqnet_raft *group);
+
+static inline void zn_snapshots_forget_leaderless_backup(struct zn_snapshots *snapshots)
+{
+    snapshots->leaderless_backup.index = 0;
+}
+
+struct zn_chunk_read {
+    struct zn_job job; /* first */
+    uint64_t index;    /* of the snapshot */
+    uint64_t offset;
+    uint8_t *data;
+    size_t bytes; /* wanted; then those verified: fewer at the end, and none after a fault */
+};
+
+/* Reads a chunk of a snapshot's file in the file worker. */
+void zn_snapshots_read_chunk(struct zmqnet_raft *group, struct zn_chunk_read *read,
+                             zn_job_fn *done);
+
+#endif

@@ -1,0 +1,93 @@
+/* SPDX-License-Identifier: MIT */
+/* Opening and closing a log, and its status. */
+#include <assert.h>
+#include <string.h>
+
+#include "base/errors.h"
+#include "rsm/group.h"
+#include "rsm/groups.h"
+#include "service/server.h"
+
+#define MESSAGE_BYTES_MIN (4u << 20) /* with less, a leader's longest messages would be dropped */
+#define NAME_LETTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-"
+
+static bool is_valid_name(const char *name)
+{
+    return strlen(name) <= ZN_NAME_MAX && strspn(name, NAME_LETTERS) == strlen(name);
+}
+
+/* What is wrong with the options; NULL: nothing. */
+static const char *check_options(const zmqnet_node *node, const struct zmqnet_raft_options *options)
+{
+    static_assert(ZMQNET_CHANNEL_REPLICAS == 128 && ZN_NAME_MAX == 64, "the sentences");
+    bool is_replica = zmqnet_node_name(node)[0] != '\0';
+    if (!is_replica || !options->folder || !options->apply || !options->save || !options->load)
+        return "zmqnet_raft_open: a replica, folder, apply, save and load are needed";
+    if (zn_node_message_max(node) < MESSAGE_BYTES_MIN)
+        return "zmqnet_raft_open: the node's options.message_max has to be 4 MiB at least";
+    if (options->replace && options->restore)
+        return "`replace` prevents a new log, and `restore` begins one: leave one of them out";
+    if (options->sync && !options->save_begin)
+        return "zmqnet_raft_open: sync needs save_begin";
+    if (options->clients >= ZMQNET_CHANNEL_REPLICAS)
+        return "zmqnet_raft_open: the channel of clients is one of 1..127";
+    if (options->name && !is_valid_name(options->name))
+        return "zmqnet_raft_open: the name of a log has at most 64 of A-Z a-z 0-9 . _ -";
+    return NULL;
+}
+
+/* After an error, the node is as before. */
+static int attach_to_node(struct zmqnet_raft *group, struct zmqnet_diag *diag)
+{
+    int rc = zn_server_open(group);
+    if (rc == 0) {
+        rc = zn_groups_add(group);
+        if (rc == 0)
+            return 0;
+        zn_server_close(group);
+    }
+    const char *why = zmqnet_error_text(rc);
+    if (rc == ZMQNET_ESTATE)
+        why =
+            "open each log before zmqnet_start(), with a name and a channel of clients of its own";
+    return zn_error_set(diag, rc, "%.200s: %s", group->options.folder, why);
+}
+
+int zmqnet_raft_open(zmqnet_raft **raft, zmqnet_node *node,
+                     const struct zmqnet_raft_options *options, struct zmqnet_diag *diag)
+{
+    struct zmqnet_diag unread;
+    if (!diag)
+        diag = &unread;
+    *raft = NULL;
+    *diag = (struct zmqnet_diag){0};
+    const char *problem = check_options(node, options);
+    if (problem)
+        return zn_error_set(diag, ZMQNET_EINVAL, "%s", problem);
+
+    struct zmqnet_raft *group;
+    int rc = zn_group_open(&group, node, options, diag);
+    if (rc != 0)
+        return rc;
+    rc = attach_to_node(group, diag);
+    if (rc != 0) {
+        zn_group_discard(group);
+        return rc;
+    }
+    *raft = group;
+    return 0;
+}
+
+void zmqnet_raft_status_get(zmqnet_raft *raft, struct zmqnet_raft_status *status)
+{
+    zn_status_get(raft, status);
+}
+
+void zmqnet_raft_hand_over(zmqnet_raft *raft) { zn_shutdown_transfer_leadership(raft); }
+
+void zmqnet_raft_close(zmqnet_raft **raft)
+{
+    if (*raft)
+        zn_group_close(*raft);
+    *raft = NULL; /* only now: the last callbacks may have used the variable */
+}
