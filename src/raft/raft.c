@@ -178,7 +178,7 @@ static bool step_current_term(struct zn_raft *r, int from, const struct zn_raft_
         zn_raft_campaign(r);
         r->lease.predecessor_released = !m->leases;
         break;
-    default: assert(!"handled by step_any_term()");
+    default: assert(false); /* step_any_term() has handled the rest */
     }
     return false;
 }
