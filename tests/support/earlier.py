@@ -9,7 +9,8 @@ from support import env
 # The release before this commit. Until there is one, formats change freely: the last commit that
 # changed what is recorded of them, or the code that defines them. This file is in the list to rule
 # out the commits before it, which do not compile on every supported system.
-BASELINE = "tests/recorded src/storage src/raft/codec.c tests/support/earlier.py"
+BASELINE = ("tests/recorded src/storage src/raft/codec.c src/cluster/message.c src/wire/log_protocol.c "
+            "tests/support/earlier.py")
 COMMAND = f"""cd '{env.ROOT}'
 test -e .git
 git describe --tags --abbrev=0 HEAD~ 2> /dev/null || git log -1 --format=%H -- {BASELINE} | grep ."""
@@ -32,4 +33,6 @@ def root():
 
 
 def _run(command, folder):
-    subprocess.run(command, cwd=folder, shell=True, check=True, stdout=subprocess.DEVNULL)
+    done = subprocess.run(command, cwd=folder, shell=True, check=False, text=True,
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    assert done.returncode == 0, f"`{command}` failed in {folder}:\n{done.stdout[-4000:]}"
