@@ -112,7 +112,7 @@ print(json.dumps(said))""", f"{shlex.quote(str(env.ZMQNET))} -p peers.json backu
             "this replica has no replicated log: give it state=",
             "the replicas keep no replicated log, or answer no queries about its state",
             "apply has failed: KeyError", "no such item"]
-        assert re.fullmatch("the replicated log has ended: .*the saved state cannot be loaded.*", said[6])
+        assert re.fullmatch("the replicated log has ended: .*the snapshot cannot be loaded.*", said[6])
 
 
 PREAMBLES = {python: """

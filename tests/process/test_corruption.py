@@ -140,7 +140,7 @@ def test_scrubbing_repairs_every_file_of_every_replica():
             log.kill(name)
         log.begin(*log.names)
         assert log.append("three").json["index"] > index
-        assert not any(log.procs[name].err.matching("quarantined|old copy") for name in log.names)
+        assert not any(log.procs[name].err.matching("quarantined|is stale") for name in log.names)
 
 
 @pytest.mark.slow

@@ -207,7 +207,7 @@ def test_lost_data_dir(old_copy):
         log.begin("bravo")
         assert log.append("two", via="bravo").code == 0
         assert texts(log.wait_equal(2)) == ["one", "two"]
-        assert old_copy or log.procs["bravo"].err.matching("log.folder .*the folder is new, and the others have a log")
+        assert old_copy or log.procs["bravo"].err.matching("log.folder .*the data directory is new, and the others have a log")
         assert log.zmqnet("wait", "-t", "20s").code == 0
         log.end("charlie")  # the new data directory counts like the others
         assert log.append("three", "-t", "20s").code == 0
@@ -269,7 +269,7 @@ def test_data_dir_of_another_log(tmp_path):
         shutil.copytree(tmp_path / "alpha", log.dir / "alpha")
         log.adopt("alpha", log.spawn_zmqnet("serve", "-n", "alpha", "--data", log.dir / "alpha"))
         assert log.procs["alpha"].wait() == 2
-        assert log.procs["alpha"].err.matching("the folder belongs to a different log")
+        assert log.procs["alpha"].err.matching("the data directory belongs to a different log")
         assert log.procs["alpha"].out.all() == []
         assert log.append("two", via="bravo").code == 0
         shutil.rmtree(log.dir / "alpha")

@@ -892,7 +892,7 @@ LOG(an_old_copy_heals)
     lose_folder_named("aside");
     start(CHARLIE);
     start(BRAVO);
-    AWAIT(strstr(members[BRAVO].why, "the folder is an old copy"));
+    AWAIT(strstr(members[BRAVO].why, "the data directory is stale"));
     await_ready(BRAVO);
     stop(ALPHA);
     append(CHARLIE, "four");
