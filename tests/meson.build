@@ -116,7 +116,7 @@ foreach module : ['wire_protobuf_c', 'wire_random']
     suite: ['unit', 'wire'])
 endforeach
 
-# build/tests/zmqnet-sim: a whole cluster of cores in one thread, on a virtual clock; zmqnet-raft-sim: the same for the ordered log.
+# build/tests/zmqnet-sim: a whole mesh in one thread, on a virtual clock; zmqnet-raft-sim: the same for Raft.
 foreach name, source : {'zmqnet-sim': 'sim/main.c', 'zmqnet-raft-sim': 'raft/main.c'}
   executable(name, source, include_directories: test_inc, link_with: simulators_lib, dependencies: allocs_dep)
 endforeach
@@ -132,12 +132,13 @@ executable('zmqnet-system-sim', system_sim_sources,
 # build/tests/fuzz_NAME: fuzz/fuzz_NAME.c driven by libFuzzer, or, without it, by the inputs of
 # fuzz/corpus/NAME.txt. What each is linked with, and what it shares with others.
 fuzz_targets = {
+  'cluster': [[layers['cluster'], layers['wire']], []],
   'curve': [[layers['keys'], curve_driver], []],
   'envelope': [[layers['transport']], []],
   'node': [[layers['mesh']], [messages, mesh_check]],
   'options': [[cli_lib], []],
-  'raft': [[layers['raft']], []],
   'peers': [[layers['config']], []],
+  'raft': [[layers['raft']], []],
   'receipt': [[format_lib, zmqnet_a], []],
   'storage': [[layers['storage']], []],
   'wire': [[layers['wire'], wire_proto_lib], [messages, wire_proto[1]]],
