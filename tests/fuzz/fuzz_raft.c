@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The ordered log. The first byte chooses: 0 a message, 1 a list of saves, 2 a session.
+ * Raft. The first byte chooses: 0 a message, 1 WAL records, 2 a session.
  *
  * What can be read gives the same bytes when written again. In a session, two false replicas send messages to a correct
- * one, while time passes, its disk works and its process restarts. Core may believe them, but must not abort, spin, or
+ * one, while time passes, its disk works and its process restarts. Raft may believe them, but must not abort, spin, or
  * take back what it has applied.
  */
 #include "fuzz.h"
@@ -11,11 +11,11 @@
 #include "raft/codec.h"
 #include "raft/internal.h"
 
-static void write_message(struct zn_bytes *b, const struct zn_raft_frame *m, const void *part)
+static void write_message(struct zn_bytes *b, const struct zn_raft_frame *m, const void *chunk)
 {
     uint8_t *at = zn_bytes_add(b, zn_raft_frame_bytes(m));
     assert(at);
-    zn_raft_frame_encode(at, m, part);
+    zn_raft_frame_encode(at, m, chunk);
 }
 
 static void read_message(struct zn_reader r)
@@ -24,28 +24,28 @@ static void read_message(struct zn_reader r)
     struct zn_raft_frame m;
     struct zn_entries entries = {0};
     struct zn_bytes again = {0};
-    const void *part;
-    if (zn_raft_frame_decode(&r, &m, &entries, &part) == 0) {
+    const void *chunk;
+    if (zn_raft_frame_decode(&r, &m, &entries, &chunk) == 0) {
         assert(r.at == r.end && m.entries_n == entries.n);
-        write_message(&again, &m, part);
+        write_message(&again, &m, chunk);
         assert(again.n == (size_t)(r.end - begin) && memcmp(again.data, begin, again.n) == 0);
     }
     zn_bytes_free(&again);
     zn_entries_free(&entries);
 }
 
-static void read_saves(struct zn_reader r)
+static void read_records(struct zn_reader r)
 {
     int rc = 0;
     while (rc == 0) {
         const uint8_t *begin = r.at;
-        struct zn_raft_record save;
+        struct zn_raft_record record;
         struct zn_raft_promise promises[ZN_RAFT_PEERS_MAX];
         struct zn_entries entries = {0};
         struct zn_bytes again = {0};
-        rc = zn_raft_record_decode(&r, &save, &entries, promises);
+        rc = zn_raft_record_decode(&r, &record, &entries, promises);
         if (rc == 0) {
-            assert(zn_raft_record_encode(&again, &save) == 0);
+            assert(zn_raft_record_encode(&again, &record) == 0);
             assert(again.n == (size_t)(r.at - begin) && memcmp(again.data, begin, again.n) == 0);
         }
         zn_bytes_free(&again);
@@ -64,7 +64,7 @@ struct session {
     struct fuzz_in in;
     struct zn_raft *r;
     uint64_t now_us, recovered_bytes, applied, term;
-    struct zn_bytes disk; /* saves */
+    struct zn_bytes disk; /* WAL records */
     struct zn_raft_snapshot snapshot, incoming;
     struct zn_raft_command *members;
 };
@@ -95,11 +95,11 @@ static void start(struct session *s)
     struct zn_reader disk = {s->disk.data, s->disk.n ? s->disk.data + s->disk.n : NULL};
     assert(zn_raft_open(&s->r, &o) == 0);
     while (disk.at < disk.end) {
-        struct zn_raft_record save;
+        struct zn_raft_record record;
         struct zn_raft_promise promises[ZN_RAFT_PEERS_MAX];
         struct zn_entries entries = {0};
-        assert(zn_raft_record_decode(&disk, &save, &entries, promises) == 0);
-        assert(zn_raft_replay(s->r, &save) == 0);
+        assert(zn_raft_record_decode(&disk, &record, &entries, promises) == 0);
+        assert(zn_raft_replay(s->r, &record) == 0);
         zn_entries_free(&entries);
     }
     if (s->r->log.last == 0)
@@ -112,7 +112,7 @@ static void start(struct session *s)
 static void act(struct session *s)
 {
     struct zn_raft_action a;
-    struct zn_raft_record save;
+    struct zn_raft_record record;
     for (int n = 0; zn_raft_next(s->r, s->now_us, &a); n++) {
         assert(n < ACTIONS_MAX);
         if (a.type == ZN_RAFT_ACT_APPLY) {
@@ -127,17 +127,17 @@ static void act(struct session *s)
             assert(m->chunk_bytes <= m->total_bytes - m->offset);
         }
     }
-    if (zn_raft_next_record(s->r, &save)) {
-        assert(save.state.term >= s->term);
-        s->term = save.state.term;
-        assert(zn_raft_record_encode(&s->disk, &save) == 0);
+    if (zn_raft_next_record(s->r, &record)) {
+        assert(record.state.term >= s->term);
+        s->term = record.state.term;
+        assert(zn_raft_record_encode(&s->disk, &record) == 0);
     }
     /* Messages exceed the limit by one entry at most; a list is the longest. A start loads all entries behind the snapshot. */
     uint64_t bytes = zn_raft_log_bytes(&s->r->log, s->r->log.base, s->r->log.last);
     assert(bytes <= 2 * LOG_BYTES + s->members->bytes || bytes <= s->recovered_bytes);
 }
 
-/* Mostly a number that core knows, or a neighbour. */
+/* Mostly a number that the replica knows, or a neighbour. */
 static uint64_t near(struct session *s)
 {
     const struct zn_raft *r = s->r;
@@ -189,11 +189,11 @@ static void receive(struct session *s, uint64_t from)
     }
     struct zn_bytes wire = {0};
     struct zn_entries read = {0};
-    const void *part;
+    const void *chunk;
     write_message(&wire, &m, body);
     struct zn_reader reader = {wire.data, wire.data + wire.n};
     struct zn_raft_message message;
-    assert(zn_raft_message_decode(&reader, &message, &read, &part) == 0);
+    assert(zn_raft_message_decode(&reader, &message, &read, &chunk) == 0);
     (void)zn_raft_receive(s->r, s->now_us, &message);
     zn_entries_free(&read);
     zn_bytes_free(&wire);
@@ -278,7 +278,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
     if (what == 0)
         read_message(r);
     else if (what == 1)
-        read_saves(r);
+        read_records(r);
     else
         play(in);
     free(bytes);

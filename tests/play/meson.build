@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-# The simulators of core and of the ordered log, for our own tests, and as the library zmqnet-test for those of programs.
+# The simulators of the mesh and of Raft, for our own tests, and as the library zmqnet-test for those of programs.
 
 simulators_lib = static_library('simulators',
   'main.c',

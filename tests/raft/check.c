@@ -94,7 +94,7 @@ void sim_check_record(struct sim *s, int node, const struct zn_raft_record *reco
         if (index > r->log.wal_base && index <= s->nodes[node].checked &&
             (truth_at(s, index)->term != record->entries[i].term ||
              truth_at(s, index)->write != write_of(record->entries[i].command)))
-            log_fail(s, "%s saves a false entry %lu, which it may send to a late replica",
+            log_fail(s, "%s persists a false entry %lu, which it may send to a lagging follower",
                      sim_names[node], (unsigned long)index);
 }
 

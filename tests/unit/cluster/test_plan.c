@@ -102,7 +102,7 @@ TEST(stories_go_their_way)
     }
 }
 
-/* bravo has another address, charlie has lost its folder, and delta goes. */
+/* bravo has another address, charlie has lost its data directory, and delta goes. */
 TEST(replicas_with_news_come_first)
 {
     struct zn_plan_replica replicas[] = {
@@ -157,7 +157,7 @@ static void check_edit(struct zn_plan_replica *replicas, bool all_up)
                         step.what == ZMQNET_CHANGE_NONE_STAYS);
             return;
         }
-        if (step.slot == leader) /* which hands over first */
+        if (step.slot == leader) /* which transfers leadership first */
             leader = find_member(replicas, leader);
         assert_true(leader >= 0);
         take(&replicas[step.slot], step.role);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* The table of callers: answers are repeated, room is made for new ones, and a snapshot has everything. */
+/* Client sessions: a retry gets the first result, old results are evicted, and a snapshot has everything. */
 #include "unit.h"
 
 #include <string.h>
@@ -33,7 +33,7 @@ static enum zn_session_verdict find(struct zn_sessions *c, uint64_t origin, uint
     return zn_sessions_find(c, (struct zmqnet_id){origin, seq}, since, &a);
 }
 
-TEST(repeat_gets_the_same_answer)
+TEST(retry_gets_the_same_result)
 {
     struct zn_sessions *c = make();
     struct zn_session_result a;
@@ -47,7 +47,7 @@ TEST(repeat_gets_the_same_answer)
     zn_sessions_close(&c);
 }
 
-TEST(repeat_without_answer_is_not_applied)
+TEST(retry_without_result_is_not_applied)
 {
     struct zn_sessions *c = make();
     for (uint64_t seq = 1; seq <= ANSWERS_MAX + 1; seq++)
@@ -58,7 +58,7 @@ TEST(repeat_without_answer_is_not_applied)
     zn_sessions_close(&c);
 }
 
-TEST(long_replies_make_room_too)
+TEST(long_replies_evict_too)
 {
     struct zn_sessions *c = make();
     char reply[REPLY_BYTES_MAX];
@@ -89,8 +89,8 @@ TEST(lost_replies_change_nothing_else)
     zn_sessions_close(&other);
 }
 
-/* Caller 1 makes room for others. A call that began before that may be a repeat, a later one is new. */
-TEST(forgotten_caller_is_told_from_a_new_one)
+/* Session 1 is evicted. A call that began before that may be a retry, a later one is new. */
+TEST(evicted_session_is_told_from_a_new_one)
 {
     struct zn_sessions *c = make();
     for (uint64_t origin = 1; origin <= ANSWERS_MAX + 1; origin++)
@@ -156,12 +156,12 @@ TEST(short_snapshot_is_refused)
     zn_sessions_close(&c);
 }
 
-/* The first caller has an answer, and is said to have been quiet longest. */
+/* The first session has a result, and is said to have been idle longest. */
 TEST(snapshot_in_a_false_order_does_no_harm)
 {
     const uint64_t numbers[] = {ANSWERS_MAX, 1, 0, /* head */
                                 1,           0, 0, 1, 2, 0, 0, 2,
-                                3,           0, 0, 3, 4, 0, 0, 4, /* callers */
+                                3,           0, 0, 3, 4, 0, 0, 4, /* sessions */
                                 1,           1, 9, 0, 0};         /* an answer */
     struct zn_sessions *c = make();
     struct file f = {.n = 0};

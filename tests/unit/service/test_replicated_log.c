@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * An ordered log over loopback: three replicas in this process, whose states are the texts of all entries.
+ * A replicated log over loopback: three replicas in this process, whose states are the texts of all entries.
  */
 #include <dirent.h>
 #include <dlfcn.h>
@@ -40,7 +40,7 @@
 #define SECOND                                                                                     \
     SEATS /* the replicas of a second log, in the same nodes, come behind those of the first one */
 
-static char folder[64];
+static char base_dir[64];
 static const char *voters; /* of the logs that are opened; NULL: all */
 static bool apply_in_loop, save_in_thread, state_on_disk, stop_on_difference;
 
@@ -244,7 +244,7 @@ static void open_log(int i)
     struct zmqnet_diag diag;
     struct member *m = &members[i];
     bool is_second = i >= SECOND;
-    snprintf(path, sizeof path, "%s/%s%s", folder, names[i % SEATS], is_second ? "-second" : "");
+    snprintf(path, sizeof path, "%s/%s%s", base_dir, names[i % SEATS], is_second ? "-second" : "");
     const struct zmqnet_raft_options o = {.folder = path,
                                           .name = is_second ? "second" : NULL,
                                           .members = voters,
@@ -301,7 +301,7 @@ static void stop_all(void)
 static void lose_folder_named(const char *name)
 {
     char path[128];
-    snprintf(path, sizeof path, "%s/%s", folder, name);
+    snprintf(path, sizeof path, "%s/%s", base_dir, name);
     files_remove_folder(path);
 }
 
@@ -309,7 +309,7 @@ static void lose_folder(int i) { lose_folder_named(names[i]); }
 
 static int with_folder(void **state)
 {
-    snprintf(folder, sizeof folder, "/tmp/zmqnet-log-XXXXXX");
+    snprintf(base_dir, sizeof base_dir, "/tmp/zmqnet-log-XXXXXX");
     ring_refused = false;
     disk_is_full = false;
     tester = getpid();
@@ -317,7 +317,7 @@ static int with_folder(void **state)
     sem_init(&shared->go_on, 1, 0);
     for (int way = 0; way < SAVE_WAYS; way++)
         sem_init(&shared->begun[way], 1, 0);
-    return mkdtemp(folder) ? with_peers(state) : -1;
+    return mkdtemp(base_dir) ? with_peers(state) : -1;
 }
 
 /* The same with the callbacks in the loop. */
@@ -352,7 +352,7 @@ static int end_all(void **state)
         lose_folder_named(second);
     }
     voters = NULL;
-    files_remove_folder(folder);
+    files_remove_folder(base_dir);
     munmap(shared, sizeof *shared);
     apply_in_loop = save_in_thread = state_on_disk = stop_on_difference = false;
     memset(members, 0, sizeof members);
@@ -529,7 +529,7 @@ LOG(members_and_names_of_logs_are_checked)
     char path[128];
     struct zmqnet_diag diag;
     zmqnet_raft *raft;
-    snprintf(path, sizeof path, "%s/alpha-second", folder);
+    snprintf(path, sizeof path, "%s/alpha-second", base_dir);
     struct zmqnet_raft_options o = {.folder = path, .apply = apply, .save = save, .load = load};
     open_log(ALPHA);
     assert_int_equal(zmqnet_raft_open(&raft, seats[ALPHA].node, &o, &diag), ZMQNET_ESTATE);
@@ -545,7 +545,7 @@ LOG(members_and_names_of_logs_are_checked)
     zmqnet_raft_close(&raft);
 }
 
-LOG(a_leader_hands_over)
+LOG(a_leader_transfers_leadership)
 {
     start_all();
     append(ALPHA, "one ");
@@ -711,7 +711,7 @@ LOG(a_failed_open_leaves_the_node_unchanged)
     char path[128];
     struct zmqnet_diag diag;
     const struct zmqnet_service service = {.handler = answer_name};
-    snprintf(path, sizeof path, "%s/alpha", folder);
+    snprintf(path, sizeof path, "%s/alpha", base_dir);
     const struct zmqnet_raft_options o = {
         .folder = path, .apply = apply, .save = save, .load = load, .clients = CLIENTS};
     message_max =
@@ -740,7 +740,7 @@ LOG(a_node_without_a_thread_can_start_later)
     append(ALPHA, "one");
 }
 
-LOG(before_the_log_is_formed_appends_end_in_time)
+LOG(before_bootstrap_appends_end_in_time)
 {
     start(ALPHA);
     start(BRAVO);
@@ -754,7 +754,7 @@ static void *stop_alpha(void *arg)
 }
 
 /* A user would have seen: zmqnet_raft_close() never returns. */
-LOG(a_log_can_be_closed_while_it_is_formed)
+LOG(a_log_can_be_closed_during_bootstrap)
 {
     pthread_t closer;
     for (int i = 0; i < SEATS; i++)
@@ -772,11 +772,11 @@ LOG(a_log_can_be_closed_while_it_is_formed)
     pthread_join(closer, NULL);
 }
 
-/* A new folder, as it is made when the clock was set back. */
+/* A new data directory, as it is made when the clock was set back. */
 static void make_folder_with_low_number(int i)
 {
     char path[128];
-    snprintf(path, sizeof path, "%s/%s", folder, names[i]);
+    snprintf(path, sizeof path, "%s/%s", base_dir, names[i]);
     struct zn_datadir dir;
     struct zn_fault fault;
     assert_int_equal(zn_datadir_open(&dir, path, names[i], &fault), 0);
@@ -786,12 +786,12 @@ static void make_folder_with_low_number(int i)
 }
 
 /* The manifest cannot note which log this is. The replica tries again. */
-LOG(a_failure_while_the_log_is_formed_harms_nothing)
+LOG(a_failure_during_bootstrap_harms_nothing)
 {
     char path[128];
     struct zmqnet_raft_status status = {0};
     start(ALPHA);
-    snprintf(path, sizeof path, "%s/alpha/owner", folder);
+    snprintf(path, sizeof path, "%s/alpha/owner", base_dir);
     assert_int_equal(unlink(path), 0);
     assert_int_equal(mkdir(path, 0700), 0);
     start(BRAVO);
@@ -815,7 +815,7 @@ static void await_ready(int i)
     assert_true(status_of(i).ready);
 }
 
-LOG(a_lost_folder_heals)
+LOG(a_lost_data_directory_is_repaired)
 {
     start_all();
     append(ALPHA, "one ");
@@ -834,15 +834,15 @@ LOG(a_lost_folder_heals)
 }
 
 /* A user would have seen: a replica that lacks what it had acknowledged is of use again only after somebody has removed
- * its folder. */
-LOG(a_damaged_log_heals)
+ * its data directory. */
+LOG(a_corrupt_wal_is_repaired)
 {
     char path[128];
     start_all();
     append(ALPHA, "one ");
     append(BRAVO, "two ");
     stop(BRAVO);
-    snprintf(path, sizeof path, "%s/bravo/log-1", folder);
+    snprintf(path, sizeof path, "%s/bravo/log-1", base_dir);
     assert_int_equal(truncate(path, 0), 0);
     start(BRAVO);
     append(BRAVO, "three");
@@ -855,11 +855,11 @@ LOG(a_damaged_log_heals)
 static void copy_folder(const char *from, const char *to)
 {
     char path[128];
-    snprintf(path, sizeof path, "%s/%s", folder, from);
+    snprintf(path, sizeof path, "%s/%s", base_dir, from);
     DIR *d = opendir(path);
     assert_non_null(d);
     lose_folder_named(to);
-    snprintf(path, sizeof path, "%s/%s", folder, to);
+    snprintf(path, sizeof path, "%s/%s", base_dir, to);
     assert_int_equal(mkdir(path, 0700), 0);
     int target = open(path, O_RDONLY | O_DIRECTORY);
     for (struct dirent *e; (e = readdir(d)) != NULL;) {
@@ -874,9 +874,9 @@ static void copy_folder(const char *from, const char *to)
     closedir(d);
 }
 
-/* A user would have seen: an acknowledged entry is gone. Only alpha and bravo have it, and bravo's folder is replaced by
- * an old copy. */
-LOG(an_old_copy_heals)
+/* A user would have seen: an acknowledged entry is gone. Only alpha and bravo have it, and bravo's data directory is
+ * replaced by a stale one. */
+LOG(a_stale_data_directory_is_repaired)
 {
     start_all();
     append(ALPHA, "one ");
@@ -899,15 +899,15 @@ LOG(an_old_copy_heals)
     assert_true(has(CHARLIE, "one two three four"));
 }
 
-/* Only one replica remembers the log, and nobody knows what the two others had. Their folders may come back. Alpha would
+/* Only one replica remembers the log, and nobody knows what the two others had. Their disks may come back. Alpha would
  * form a new log. */
-LOG(a_minority_heals_nobody)
+LOG(a_minority_repairs_nobody)
 {
     char path[128], aside[128];
     start_all();
     append(BRAVO, "one");
-    snprintf(path, sizeof path, "%s/alpha", folder);
-    snprintf(aside, sizeof aside, "%s/aside", folder);
+    snprintf(path, sizeof path, "%s/alpha", base_dir);
+    snprintf(aside, sizeof aside, "%s/aside", base_dir);
     stop(ALPHA);
     stop(CHARLIE);
     assert_int_equal(rename(path, aside), 0);
@@ -968,7 +968,7 @@ LOG(clients_append_through_any_replica)
 }
 
 /* An operator would have seen: without a leader, the questions of a single client take gigabytes for five minutes. */
-LOG(questions_of_a_client_have_a_share)
+LOG(queries_of_a_client_have_a_quota)
 {
     static const char question[ZMQNET_ENTRY_MAX] = "? 300000\n";
     const struct zmqnet_call call = {.channel = CLIENTS, .timeout_ms = 300000, .attempts = 1};
@@ -998,10 +998,10 @@ static void note_applied(const struct zmqnet_applied *applied, void *arg)
 }
 
 /* A user would have seen: after "unknown", nobody can append the entry again without the danger that it is applied twice. */
-LOG(an_append_can_be_repeated)
+LOG(an_append_can_be_retried)
 {
     static struct submitted first, again;
-    struct zmqnet_applied stranger = {.id = {1, 1}};
+    struct zmqnet_applied foreign = {.id = {1, 1}};
     first = again = (struct submitted){0};
     start_all();
     AWAIT(all_up());
@@ -1017,7 +1017,7 @@ LOG(an_append_can_be_repeated)
     assert_int_equal(again.applied.status, 0);
     assert_true(first.applied.index > 0 && again.applied.index == first.applied.index);
     assert_int_equal(again.applied.id.seq, first.applied.id.seq);
-    assert_int_equal(zmqnet_raft_submit_async(outsider.node, CLIENTS, &stranger, "one ", 4, 20000,
+    assert_int_equal(zmqnet_raft_submit_async(outsider.node, CLIENTS, &foreign, "one ", 4, 20000,
                                               note_applied, &again),
                      ZMQNET_EINVAL);
 
@@ -1035,7 +1035,7 @@ LOG(an_append_can_be_repeated)
 }
 
 /* A user would have seen: the repeat says that the entry will never be applied, and the first try is applied later. */
-LOG(a_repeat_without_a_leader_is_unknown)
+LOG(a_retry_without_a_leader_is_unknown)
 {
     static struct submitted first, again;
     first = again = (struct submitted){0};
@@ -1267,27 +1267,27 @@ LOG(a_child_starts_a_log_of_one)
     assert_int_equal(in_child(start_alone), 0);
 }
 
-static int take_last(const struct zn_raft_record *save, void *last)
+static int take_last(const struct zn_raft_record *record, void *last)
 {
-    *(struct zn_raft_record *)last = *save;
+    *(struct zn_raft_record *)last = *record;
     return 0;
 }
 
-/* As a process that has a vote to save, and ends. */
+/* As a process that has a vote to persist, and exits. */
 static void save_and_end(const char *path)
 {
     struct zn_datadir dir;
     struct zn_wal wal = ZN_WAL_CLOSED;
     struct zn_fault fault;
-    struct zn_raft_record save;
+    struct zn_raft_record last;
     struct zn_record record = {0};
     struct zn_wal_write w;
     struct zn_preallocation plan;
     assert_int_equal(zn_datadir_open(&dir, path, "alpha", &fault), 0);
-    assert_int_equal(zn_wal_recover(&wal, &dir, &(struct zn_replay){take_last, &save}, &fault), 0);
-    save.first_index += save.entries_n;
-    save.entries_n = save.promises_n = 0;
-    assert_int_equal(zn_record_encode(&record, &save), 0);
+    assert_int_equal(zn_wal_recover(&wal, &dir, &(struct zn_replay){take_last, &last}, &fault), 0);
+    last.first_index += last.entries_n;
+    last.entries_n = last.promises_n = 0;
+    assert_int_equal(zn_record_encode(&record, &last), 0);
     assert_true(zn_wal_plan_segment(&wal, record.bytes.n, &plan));
     assert_int_equal(zn_wal_preallocate(&dir, &plan, &fault), 0);
     zn_wal_add_segment(&wal, &plan);
@@ -1302,7 +1302,7 @@ static void save_and_end(const char *path)
 LOG(many_starts_do_not_fill_the_disk)
 {
     char path[128];
-    snprintf(path, sizeof path, "%s/alpha", folder);
+    snprintf(path, sizeof path, "%s/alpha", base_dir);
     only_alpha();
     for (int round = 0; round < 2;
          round++) { /* the second one begins with a snapshot, and without new entries */
@@ -1360,7 +1360,7 @@ static struct zn_manifest manifest_of(int i)
     struct zn_manifest manifest;
     struct zn_fault fault;
     int other;
-    snprintf(path, sizeof path, "%s/%s", folder, names[i]);
+    snprintf(path, sizeof path, "%s/%s", base_dir, names[i]);
     int dir = open(path, O_RDONLY | O_DIRECTORY);
     assert_int_equal(zn_manifest_read(dir, &manifest, &other, &fault), 0);
     close(dir);
@@ -1436,7 +1436,7 @@ static bool somebody_says(const char *text)
 #define SAVED_AFTER (SMALL_LOG_ENTRIES / 4 + 3)
 
 /* The log begins the second save only when the first one is on the disk. */
-LOG(entries_are_applied_while_the_state_is_saved)
+LOG(entries_are_applied_during_a_snapshot)
 {
     start_all();
     append(ALPHA, "one ");
@@ -1503,7 +1503,7 @@ LOG(a_slow_apply_catches_up)
     AWAIT(has(CHARLIE, "one two"));
 }
 
-/* The log saves only the answers to callers, and up to which entry the state is. A user would have seen: changes that were
+/* A snapshot has only the client sessions, and the index of the state. A user would have seen: changes that were
  * made twice, or were lost with the power. */
 ON_DISK(a_state_on_disk_gets_each_entry_once)
 {
@@ -1546,7 +1546,7 @@ ON_DISK(a_lost_state_on_disk_is_noticed)
     assert_true(has(BRAVO, "one two"));
 }
 
-/* The volume with the folders is missing, and that with the databases is there. A user would have seen: a new log, whose
+/* The volume with the data directories is missing, and that with the databases is there. A user would have seen: a new log, whose
  * first entries are in no database. */
 ON_DISK(no_log_begins_with_an_old_state)
 {
@@ -1672,7 +1672,7 @@ static size_t snapshots_n(const char *name)
 {
     char pattern[128];
     glob_t found;
-    snprintf(pattern, sizeof pattern, "%s/%s/snapshot-*", folder, name);
+    snprintf(pattern, sizeof pattern, "%s/%s/snapshot-*", base_dir, name);
     size_t n = glob(pattern, 0, NULL, &found) == 0 ? found.gl_pathc : 0;
     globfree(&found);
     return n;
@@ -1692,7 +1692,7 @@ LOG(a_dead_replica_holds_back_one_snapshot)
 }
 
 /* A user would have seen: no append, while the state is being saved; and then a snapshot for each late replica. */
-LOG(a_late_replica_gets_entries_from_the_disk)
+LOG(a_lagging_follower_gets_entries_from_the_wal)
 {
     start_all();
     append(ALPHA, "one ");
@@ -1706,7 +1706,7 @@ LOG(a_late_replica_gets_entries_from_the_disk)
 }
 
 /* After a start, the others have only what follows their snapshots. */
-LOG(a_late_replica_gets_a_snapshot)
+LOG(a_lagging_follower_gets_a_snapshot)
 {
     start_all();
     append(ALPHA, "one ");
@@ -1750,12 +1750,12 @@ __attribute__((constructor)) static void add_again(void)
     IN_LOOP(a_majority_goes_on);
     IN_LOOP(a_stopped_disk_delays_only_the_log);
     IN_LOOP(a_read_sees_what_was_acknowledged_anywhere);
-    IN_LOOP(a_log_can_be_closed_while_it_is_formed);
+    IN_LOOP(a_log_can_be_closed_during_bootstrap);
     IN_LOOP(clients_append_through_any_replica);
-    IN_LOOP(a_late_replica_gets_a_snapshot);
+    IN_LOOP(a_lagging_follower_gets_a_snapshot);
     IN_LOOP(a_replica_with_another_state_is_named);
-    AGAIN(a_late_replica_gets_a_snapshot, " (state on disk)", with_state_on_disk);
-    AGAIN(entries_are_applied_while_the_state_is_saved, " (in a thread)", with_folder_and_thread);
+    AGAIN(a_lagging_follower_gets_a_snapshot, " (state on disk)", with_state_on_disk);
+    AGAIN(entries_are_applied_during_a_snapshot, " (in a thread)", with_folder_and_thread);
 }
 
 /* ---- files that cannot be read ---- */
@@ -1763,7 +1763,7 @@ __attribute__((constructor)) static void add_again(void)
 static void make_unreadable(int i)
 {
     char path[128];
-    snprintf(path, sizeof path, "%s/%s/log-1", folder, names[i]);
+    snprintf(path, sizeof path, "%s/%s/log-1", base_dir, names[i]);
     files_make_unreadable(path);
 }
 
