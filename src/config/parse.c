@@ -256,7 +256,7 @@ static void read_role(const struct reader *r, struct zmqnet_replica *replica)
         refuse(r, "lead", "is not known; write \"first\" or \"last\"");
     else if (replica->lead != 0 && replica->role != ZMQNET_ROLE_MEMBER)
         refuse(r, "lead",
-               "is for members of the ordered log; write \"log\": \"member\", or remove it");
+               "is for members of the replicated log; write \"log\": \"member\", or remove it");
 }
 
 static void read_replica(const struct reader *r, size_t i)
@@ -290,7 +290,7 @@ static void check_members(const struct reader *r)
     if (r->diags->errors_n == 0 && (log_n > ZN_RAFT_MEMBERS_MAX || (log_n > 0 && members_n == 0)))
         zn_diagnostics_add(
             r->diags, ZMQNET_ECONFIG, 0, 0,
-            "replicas: %zu members and %zu observers of the ordered log; write \"log\": "
+            "replicas: %zu members and %zu observers of the replicated log; write \"log\": "
             "\"member\" for at least one, and \"none\" for all above %d",
             members_n, log_n - members_n, ZN_RAFT_MEMBERS_MAX);
 }

@@ -67,7 +67,7 @@ def test_status():
         index = seen["last"]
         assert seen["leader"] in log.names and seen["term"] > 0 and index >= appended
         assert all(replica["log"]["disk_bytes"] > 0 and replica["log"]["sync_p99_us"] > 0 for replica in replicas)
-        assert f"ordered log: {seen['leader']} leads in term {seen['term']}, entry {index}\n" in human
+        assert f"replicated log: {seen['leader']} leads in term {seen['term']}, entry {index}\n" in human
         assert len(re.findall(rf"^  (alpha|bravo|charlie) +{index} +{index} +[\d.]+ \w+ +[\d.]+ \w+ +ready$", human, re.M)) == 3
         assert f"\nzmqnet_log_applied_entry {index}\n" in metrics
         assert f'\nzmqnet_peer_log_entry{{peer="charlie"}} {index}\n' in metrics

@@ -61,7 +61,7 @@ def test_what_blocks_a_configuration_change():
         assert log.zmqnet("reload", "-n", leader, "--force").code == 0
         wait_until(lambda: "has a different peers file than the leader" in log.zmqnet("status").out, 10, "status says why")
         done = log.zmqnet("reload")
-        assert "ordered log: delta has to run before it can join" in done.out, done
+        assert "replicated log: delta has to run before it can join" in done.out, done
         log.start("delta")
         assert "delta runs without a replicated log: start it with --data DIR" in log.zmqnet("reload").out
         assert log.end("delta") == 0
@@ -86,7 +86,7 @@ def test_roles():
         for name in "charlie", "delta":
             assert log.append(f"through {name}", via=name).code == 0
             assert log.zmqnet("status", "-n", name).code == 0
-        assert "ordered log: kept by other replicas" in log.zmqnet("status", "-n", "delta").out
+        assert "replicated log: kept by other replicas" in log.zmqnet("status", "-n", "delta").out
         wait_until(lambda: log.append("two").json["leader"] == "bravo", 40, "bravo leads")
         parts["charlie"] = {"log": "member"}
         log.edit_peers(lambda file: file.update(replicas=[

@@ -42,7 +42,7 @@ class Log(Mesh):
     def reload(self):
         """Return when the members have changed. New ones may take a moment to start."""
         done = wait_until(lambda: (done := self.zmqnet("reload")).code == 0 and done, 30, "all have the new file")
-        assert "ordered log: " in done.out, done
+        assert "replicated log: " in done.out, done
         self.wait_complete()
 
     def wait_complete(self):

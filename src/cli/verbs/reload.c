@@ -66,7 +66,7 @@ static void report_configuration(struct zn_views *v)
     else if (has_log && v->o->json)
         zn_json_add(&out, "{'v':1,'log_complete':false,'cause':%s}\n", zn_text_string(&why));
     else if (has_log)
-        zn_text_printf(&out, "ordered log: %s\n",
+        zn_text_printf(&out, "replicated log: %s\n",
                        is_complete ? "has the members of the peers file" : zn_text_string(&why));
     zn_output_text(&out);
     zn_text_free(&why);

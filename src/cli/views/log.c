@@ -217,7 +217,7 @@ static void put_row(const struct zn_views *v, const struct zmqnet_peer_status *p
 
 static void put_leader(const struct zmqnet_raft_status *log, struct zn_text *out)
 {
-    zn_text_printf(out, "ordered log%s%s: ", log->name[0] ? " " : "", log->name);
+    zn_text_printf(out, "replicated log%s%s: ", log->name[0] ? " " : "", log->name);
     if (log->term == 0 && log->ready)
         zn_text_add(out, "kept by other replicas\n");
     else if (log->term == 0)

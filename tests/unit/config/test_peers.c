@@ -112,7 +112,8 @@ static const struct row rows[] = {
       "\"none\"",
       "replicas[0].lead: 1 is not known; write \"first\" or \"last\""}},
     {R("{\"name\": \"a\", \"address\": \"h:1\", \"log\": \"observer\", \"lead\": \"first\"}"),
-     {"replicas[0].lead: \"first\" is for members of the ordered log; write \"log\": \"member\", "
+     {"replicas[0].lead: \"first\" is for members of the replicated log; write \"log\": "
+      "\"member\", "
       "or remove it"}},
     {R("{\"name\": \"a\", \"address\": \"h:1\"}, {\"name\": \"b\", \"address\": \"h:2\", \"log\": "
        "\"witness\"}"),
@@ -122,7 +123,7 @@ static const struct row rows[] = {
        "{\"name\": \"c\", \"address\": \"h:3\"}"),
      {0}},
     {R("{\"name\": \"a\", \"address\": \"h:1\", \"log\": \"observer\"}"),
-     {"replicas: 0 members and 1 observers of the ordered log; write \"log\": \"member\" for at "
+     {"replicas: 0 members and 1 observers of the replicated log; write \"log\": \"member\" for at "
       "least one, and \"none\" for all above 56"}},
 
     /* the shape */
