@@ -61,6 +61,19 @@ struct zn_discover_response zn_bootstrap_respond(const struct zn_bootstrap *boot
 
 /* ---- founding: rule 1 ---- */
 
+/* The storage ids become member ids, and a faulty replica may have sent another one's. */
+static bool is_storage_id_unique(const struct zn_bootstrap *bootstrap,
+                                 const struct zn_roster *roster, int slot)
+{
+    for (int other = 0; other < roster->n; other++) {
+        if (other == slot || roster->replicas[other].wanted == ZMQNET_ROLE_NONE)
+            continue;
+        if (bootstrap->replicas[other].storage_id == bootstrap->replicas[slot].storage_id)
+            return false;
+    }
+    return true;
+}
+
 static bool may_found(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
 {
     const struct zn_replica *self = zn_roster_self(roster);
@@ -76,6 +89,8 @@ static bool may_found(const struct zn_bootstrap *bootstrap, const struct zn_rost
         if (discovered->storage_id == 0 || discovered->log_id != 0)
             return false;
         if (discovered->backup_id != bootstrap->own.backup_id)
+            return false;
+        if (!is_storage_id_unique(bootstrap, roster, slot))
             return false;
     }
     return true;
@@ -146,8 +161,7 @@ static bool may_join(const struct zn_bootstrap *bootstrap, const struct zn_roste
            now_us >= bootstrap->first_discover_us + CHECK_QUORUM_WAIT_US;
 }
 
-bool zn_bootstrap_has_found_log(const struct zn_bootstrap *bootstrap,
-                                const struct zn_roster *roster)
+bool zn_bootstrap_any_has_log(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
 {
     for (int slot = 0; slot < roster->n; slot++)
         if (bootstrap->replicas[slot].log_id != 0)
@@ -166,7 +180,7 @@ static bool is_majority_lost(const struct zn_bootstrap *bootstrap, const struct 
         if (!discovered->has_responded || discovered->admission != ZN_ADMISSION_NONE)
             return false;
     }
-    return zn_bootstrap_has_found_log(bootstrap, roster);
+    return zn_bootstrap_any_has_log(bootstrap, roster);
 }
 
 /* Returns whether the response says anything new. */

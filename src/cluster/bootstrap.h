@@ -107,8 +107,7 @@ struct zn_raft_command *zn_bootstrap_first_configuration(const struct zn_bootstr
 void zn_bootstrap_persisted(struct zn_bootstrap *bootstrap, uint64_t log_id);
 
 /* Whether any replica has responded that it belongs to a log. */
-bool zn_bootstrap_has_found_log(const struct zn_bootstrap *bootstrap,
-                                const struct zn_roster *roster);
+bool zn_bootstrap_any_has_log(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster);
 
 enum zn_log_id_verdict {
     ZN_LOG_ID_OURS,        /* or one of the two has no log yet */

@@ -156,6 +156,16 @@ bool zn_roster_knows_members_option(const struct zn_roster *roster)
 
 /* ---- what a replica says of itself ---- */
 
+void zn_roster_set_own_id(struct zn_roster *roster, uint64_t member_id)
+{
+    if (zn_roster_self(roster)->member_id == member_id)
+        return;
+    int claimant = zn_roster_find_id(roster, member_id);
+    if (claimant != ZN_NO_SLOT)
+        roster->replicas[claimant].member_id = 0;
+    roster->replicas[roster->self].member_id = member_id;
+}
+
 bool zn_roster_announce(struct zn_roster *roster, int slot, uint64_t member_id, uint64_t now_us)
 {
     assert(0 <= slot && slot < roster->n);

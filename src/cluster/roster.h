@@ -77,6 +77,9 @@ void zn_roster_set_configuration(struct zn_roster *roster, struct zn_raft_comman
 /* Whether every name of `members_option` is in the peers file. */
 bool zn_roster_knows_members_option(const struct zn_roster *roster);
 
+/* A faulty replica that has announced this id before we knew it loses it. */
+void zn_roster_set_own_id(struct zn_roster *roster, uint64_t member_id);
+
 /* The replica says that this is its member id. Returns false if that cannot be true. */
 bool zn_roster_announce(struct zn_roster *roster, int slot, uint64_t member_id, uint64_t now_us);
 

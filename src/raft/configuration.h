@@ -18,7 +18,7 @@ struct zn_raft_member {
     uint64_t id;           /* not 0 */
     enum zmqnet_role role; /* not NONE */
     uint32_t context_bytes;
-    const void *context; /* the driver's: name, address, keys. Raft does not interpret it */
+    const void *context; /* the driver's: name, address, keys. No rule of Raft reads it */
 };
 
 struct zn_raft_configuration {

@@ -4,8 +4,8 @@
  * this directory refer to Ongaro's dissertation, "Consensus: Bridging Theory and Practice" (2014).
  * Rules that are not from there are marked "ours".
  *
- * This layer has no socket, disk, clock or thread, and allocates only at startup. After one event
- * or several, the driver carries out the actions:
+ * This layer has no socket, disk, clock or thread, and a struct zn_raft allocates only at startup.
+ * After one event or several, the driver carries out the actions:
  *
  *     while (zn_raft_next(r, now_us, &action))
  *         see enum zn_raft_action_type
@@ -49,7 +49,7 @@ struct zn_raft_hard_state {
     uint64_t voted_for; /* in this term; 0: nobody */
     uint64_t member_id; /* of this replica; replaced when it has lost data */
     uint64_t leases;    /* 1: a leader may hold a lease, which its successor has to wait out */
-    uint64_t loss;      /* the last one passed to zn_raft_repair(); 0: none */
+    uint64_t loss;      /* the last one passed to zn_raft_data_lost(); 0: none */
     /* The last entry acknowledged as a witness; 0: none. */
     uint64_t witnessed_index, witnessed_term;
 };
@@ -115,7 +115,7 @@ void zn_raft_bootstrap(struct zn_raft *r, struct zn_raft_command *configuration)
 /* After replay: the data directory has lost entries or votes. `loss` identifies the incident and
  * exceeds the old member id. The replica takes a still higher id, and is no member until the leader
  * has added that. Does nothing if `loss` is 0 or already recorded in the WAL. */
-void zn_raft_repair(struct zn_raft *r, uint64_t loss);
+void zn_raft_data_lost(struct zn_raft *r, uint64_t loss);
 
 void zn_raft_close(struct zn_raft **r);
 

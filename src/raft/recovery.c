@@ -122,7 +122,7 @@ static void take_new_member_id(struct zn_raft *r, uint64_t above)
     zn_raft_recovery_finish(r);
 }
 
-void zn_raft_repair(struct zn_raft *r, uint64_t loss)
+void zn_raft_data_lost(struct zn_raft *r, uint64_t loss)
 {
     if (loss == 0 || loss == r->state.loss)
         return;

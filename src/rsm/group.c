@@ -148,6 +148,7 @@ static void free_group(struct zmqnet_raft *group)
     zn_catchup_release(group);
     zn_raft_close(&group->raft);
     zn_recover_close(group);
+    zn_status_close(group);
     zn_roster_close(&group->roster);
     pthread_mutex_destroy(&group->shared.lock);
     free(group->option_strings);

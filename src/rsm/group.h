@@ -34,8 +34,9 @@
  *   wal_ring.c           the WAL writes of all groups, batched through io_uring
  *   worker.c             a thread for work that may block
  *
- * Threads. Everything belongs to the loop and needs no lock, with two exceptions: struct zn_shared
- * is for any thread, and a job (worker.h) owns what its module's header says until it is done.
+ * Threads. Everything belongs to the loop and needs no lock, with three exceptions: struct
+ * zn_shared is for any thread; a job (worker.h) owns what its module's header says until it is
+ * done; and any thread may read what no longer changes, such as the options and the log id.
  */
 #ifndef ZN_RSM_GROUP_H
 #define ZN_RSM_GROUP_H
@@ -80,7 +81,7 @@ enum zn_group_state {
     ZN_GROUP_STOPPED,
 };
 
-/* All that other threads may touch. */
+/* All that the loop changes while other threads may look. */
 struct zn_shared {
     atomic_bool is_closed;  /* takes no more calls */
     atomic_uint calls_n;    /* open appends and reads */
@@ -90,11 +91,12 @@ struct zn_shared {
 
     pthread_mutex_t lock; /* for the rest, which only the loop writes */
     struct zmqnet_raft_status status;
+    struct zn_leader_name *leader_names;  /* status.leader points into one; they never change */
     uint32_t sync_us[ZN_RAFT_SYNCS_KEPT]; /* a ring: how long the last WAL writes took */
     uint64_t syncs_n;
 };
 
-/* A module changes its own part only, and asks the others through their headers. */
+/* Each part has one module as its owner, whose header says what its fields mean. */
 struct zmqnet_raft {
     enum zn_group_state state;
     uint64_t now_us;       /* of this turn */

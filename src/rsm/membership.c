@@ -125,7 +125,7 @@ void zn_membership_follow_raft(struct zmqnet_raft *group)
 {
     struct zn_roster *roster = &group->roster;
     const struct zn_raft_status status = zn_group_raft_status(group);
-    roster->replicas[roster->self].member_id = status.member_id;
+    zn_roster_set_own_id(roster, status.member_id);
     if (status.configuration == roster->configuration)
         return;
     /* Only the count of references changes. */

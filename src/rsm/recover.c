@@ -52,7 +52,7 @@ static int replay_wal(struct zmqnet_raft *group, struct zn_raft_command *configu
                         status.term == options.snapshot.term;
     if (recover->origin.members && is_untouched)
         zn_raft_bootstrap(recover->raft, recover->origin.members);
-    zn_raft_repair(recover->raft, manifest->loss);
+    zn_raft_data_lost(recover->raft, manifest->loss);
     return 0;
 }
 

@@ -121,11 +121,39 @@ static bool is_rejoining(const struct zmqnet_raft *group, enum zmqnet_role role)
     if (zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_NONE)
         return false;
     if (!group->raft)
-        return zn_bootstrap_has_found_log(&group->bootstrap, &group->roster);
+        return zn_bootstrap_any_has_log(&group->bootstrap, &group->roster);
     return role == ZMQNET_ROLE_NONE || role == ZMQNET_ROLE_LEARNER;
 }
 
 /* ---- for other threads ---- */
+
+/* Returns "" without a leader, and without memory: the next turn then tries again. */
+static const char *intern_leader_name(struct zmqnet_raft *group, int slot)
+{
+    if (slot == ZN_NO_SLOT)
+        return "";
+    const char *text = group->roster.replicas[slot].name;
+    for (const struct zn_leader_name *name = group->shared.leader_names; name; name = name->next)
+        if (strcmp(name->text, text) == 0)
+            return name->text;
+
+    struct zn_leader_name *name = malloc(sizeof *name);
+    if (!name)
+        return "";
+    memcpy(name->text, text, sizeof name->text);
+    name->next = group->shared.leader_names;
+    group->shared.leader_names = name;
+    return name->text;
+}
+
+void zn_status_close(struct zmqnet_raft *group)
+{
+    while (group->shared.leader_names) {
+        struct zn_leader_name *name = group->shared.leader_names;
+        group->shared.leader_names = name->next;
+        free(name);
+    }
+}
 
 void zn_status_publish(struct zmqnet_raft *group)
 {
@@ -138,7 +166,7 @@ void zn_status_publish(struct zmqnet_raft *group)
     bool is_consistent = group->divergence.state == ZN_DIVERGENCE_CONSISTENT;
     const struct zmqnet_raft_status status = {
         .name = group->options.name,
-        .leader = leader == ZN_NO_SLOT ? "" : group->roster.replicas[leader].name,
+        .leader = intern_leader_name(group, leader),
         .term = raft.term,
         .last = raft.last_index,
         .committed = raft.commit_index,

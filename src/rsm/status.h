@@ -14,7 +14,15 @@ struct zn_progress_reports {
     uint64_t match_index[ZN_REPLICAS_MAX];
 };
 
+/* The name of a present or former leader. Other threads may hold it until the group is closed,
+ * while the roster reuses its slots. */
+struct zn_leader_name {
+    struct zn_leader_name *next;
+    char text[ZN_NAME_MAX + 1];
+};
+
 void zn_status_init(struct zmqnet_raft *group);
+void zn_status_close(struct zmqnet_raft *group);
 
 void zn_status_send_progress(struct zmqnet_raft *group);
 void zn_status_receive_progress(struct zmqnet_raft *group, int from,

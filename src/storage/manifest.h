@@ -35,7 +35,7 @@ struct zn_manifest {
     uint64_t sequence; /* counts updates */
     char replica[ZN_NAME_MAX + 1];
     uint64_t storage_id; /* in every WAL record; also the replica's first member id */
-    uint64_t loss;       /* names the last quarantine, for zn_raft_repair(); 0: there was none */
+    uint64_t loss;       /* names the last quarantine, for zn_raft_data_lost(); 0: there was none */
     struct zn_origin origin;
     uint64_t snapshot_index;  /* 0: there is no snapshot */
     uint64_t snapshot_log_id; /* in its header: after a restore, that of the former log */

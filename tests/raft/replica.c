@@ -170,7 +170,7 @@ void log_start(struct sim *s, int node)
         zn_raft_bootstrap(n->raft, s->first);
     n->stays = !n->was_stale && n->raft->state.member_id == n->member_id &&
                zn_raft_configuration_has(s->members, n->member_id);
-    zn_raft_repair(n->raft, n->loss);
+    zn_raft_data_lost(n->raft, n->loss);
     sim_act(s, node);
 }
 

@@ -116,7 +116,7 @@ struct sim_node {
 
     /* disk */
     struct zn_raft_hard_state kept; /* before the records */
-    uint64_t loss;                  /* for zn_raft_repair(); 0: it has never lost data */
+    uint64_t loss;                  /* for zn_raft_data_lost(); 0: it has never lost data */
     struct sim_record *records;
     uint32_t records_n, synced_n;
     bool syncing, hangs; /* hangs: writes nothing until it is healed, as a full one */
