@@ -12,7 +12,7 @@
  *
  *   1. The first member by name founds a log, when every replica that is to keep it has reported a
  *      new data directory with the same backup, or all with none. The first configuration has
- *      their storage ids. A majority would not do: the others might have a log.
+ *      their storage ids, which must differ. A majority would not do: the others might have a log.
  *   2. A replica joins at once if the first configuration has its storage id.
  *   3. Otherwise it joins when a majority of the voters has the same log, or when a replica still
  *      reports a leader after two election timeouts. By then CheckQuorum has deposed a leader
