@@ -768,7 +768,7 @@ struct zmqnet_peer_status {
 
 /* Why the configuration of a replicated log does not match the peers file: name, value, text that
  * follows the name of a replica. The values are part of the wire format: never renumber. UNKNOWN:
- * only the leader knows. COMPLETE: they are the same. */
+ * only the leader knows. COMPLETE: they are the same, and the configuration is committed. */
 #define ZMQNET_CHANGES(X)                                                                          \
     X(UNKNOWN, 0, "does not know")                                                                 \
     X(COMPLETE, 1, "needs no change")                                                              \
@@ -777,7 +777,9 @@ struct zmqnet_peer_status {
     X(FILE_DIFFERS, 4, "has a different peers file than the leader")                               \
     X(AWAY, 5, "has to run before it can join")                                                    \
     X(NEEDED, 6, "cannot leave while other members are down")                                      \
-    X(NONE_STAYS, 7, "would leave with all others: keep at least one in the peers file")
+    X(NONE_STAYS, 7, "would leave with all others: keep at least one in the peers file")           \
+    X(BLOCKED, 8, "cannot join while other members are down")                                      \
+    X(UNCOMMITTED, 9, "has yet to store the change")
 
 enum zmqnet_change {
 #define ZMQNET_CHANGE_ENUM(name, value, text) ZMQNET_CHANGE_##name = value,
@@ -810,6 +812,10 @@ struct zmqnet_raft_status {
     uint64_t differs_since;
     uint64_t missing;    /* the witness waits for this entry, which this replica lacks; 0: no */
     uint32_t disk_error; /* an errno: this replica's disk fails, so it does not count; or 0 */
+    /* Voters that the peers file no longer lists, and that are down, as in "charlie,delta". They
+     * count towards the size of a majority until they have left. Like `change`, only in a
+     * zmqnet_status. */
+    const char *absent;
 };
 
 /* The state of a connection, reported by the replica at one end. */

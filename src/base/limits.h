@@ -32,6 +32,8 @@
 #define ZN_CLIENT_MESSAGE_MAX_MAX (64u << 20)
 /* "tcp://[" host "]:65535" */
 #define ZN_ENDPOINT_MAX (ZN_HOST_MAX + 15)
+/* Names with commas between them, in a status. */
+#define ZN_NAME_LIST_MAX 255
 /* Counters in a status. */
 #define ZN_STATUS_COUNTERS_MAX 256
 /* Trace steps in a status. */

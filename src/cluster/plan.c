@@ -34,17 +34,32 @@ static enum zmqnet_role next_role(const struct zn_plan_replica *replica)
     return zn_raft_is_voter(replica->role) ? ZMQNET_ROLE_NONE : replica->wanted;
 }
 
-static bool has_quorum_without(const struct zn_plan_replica *replicas, int n, int leaving)
+struct census {
+    int members_n; /* of the configuration, in any role */
+    int voters_n;
+    int up_n; /* voters that count */
+};
+
+static struct census take_census(const struct zn_plan_replica *replicas, int n)
 {
-    int voters_n = 0;
-    int up_n = 0;
+    struct census census = {0};
     for (int slot = 0; slot < n; slot++) {
-        if (slot == leaving)
-            continue;
-        voters_n += zn_raft_is_voter(replicas[slot].role);
-        up_n += counts_for_quorum(&replicas[slot]);
+        census.members_n += replicas[slot].role != ZMQNET_ROLE_NONE;
+        census.voters_n += zn_raft_is_voter(replicas[slot].role);
+        census.up_n += counts_for_quorum(&replicas[slot]);
     }
-    return up_n > voters_n / 2;
+    return census;
+}
+
+static bool has_quorum_without(const struct census *census, const struct zn_plan_replica *voter)
+{
+    assert(zn_raft_is_voter(voter->role));
+    return census->up_n - counts_for_quorum(voter) > (census->voters_n - 1) / 2;
+}
+
+static bool has_quorum_with_new_witness(const struct census *census)
+{
+    return census->up_n > (census->voters_n + 1) / 2;
 }
 
 /* Voters leave in this order: those that do not count anyway, followers, the leader. */
@@ -82,19 +97,21 @@ struct zn_plan_step zn_plan_next(const struct zn_plan_replica *replicas, int n, 
     assert(0 <= leader && leader < n);
     if (!keeps_any(replicas, n))
         return step(ZMQNET_CHANGE_NONE_STAYS, 0, ZMQNET_ROLE_NONE);
+    const struct census census = take_census(replicas, n);
 
     /* Repairs, and changes that leave the quorum as it is, are done at once. Of the others, the
      * loop picks one voter to remove and one to add. */
     struct zn_plan_step waiting = step(ZMQNET_CHANGE_COMPLETE, 0, ZMQNET_ROLE_NONE);
     int leaving = -1;
     int joining = -1;
+    bool needs_room = false;
     for (int slot = 0; slot < n; slot++) {
         const struct zn_plan_replica *replica = &replicas[slot];
         enum zmqnet_role role = next_role(replica);
         if (role == replica->role && !replica->has_new_contact && !replica->has_new_id)
             continue;
         if (replica->has_new_id && role != ZMQNET_ROLE_NONE) {
-            if (!zn_raft_is_voter(replica->role) || has_quorum_without(replicas, n, slot))
+            if (!zn_raft_is_voter(replica->role) || has_quorum_without(&census, replica))
                 return step(ZMQNET_CHANGE_BEGUN, slot, role);
             waiting = step(ZMQNET_CHANGE_AWAY, slot, role);
         } else if (replica->has_new_contact) {
@@ -105,6 +122,8 @@ struct zn_plan_step zn_plan_next(const struct zn_plan_replica *replicas, int n, 
                 leaving = slot;
         } else if (!replica->is_up && role != ZMQNET_ROLE_NONE) {
             waiting = step(ZMQNET_CHANGE_AWAY, slot, role);
+        } else if (replica->role == ZMQNET_ROLE_NONE && census.members_n == ZN_RAFT_MEMBERS_MAX) {
+            needs_room = true;
         } else if (!zn_raft_is_voter(role)) {
             return step(ZMQNET_CHANGE_BEGUN, slot, role);
         } else if (!replica->is_caught_up && role != ZMQNET_ROLE_WITNESS) {
@@ -114,16 +133,22 @@ struct zn_plan_step zn_plan_next(const struct zn_plan_replica *replicas, int n, 
         }
     }
 
-    if (leaving >= 0 && has_spare_voter(replicas, n)) {
+    bool is_witness_next = joining >= 0 && replicas[joining].wanted == ZMQNET_ROLE_WITNESS;
+    if (is_witness_next && waiting.what != ZMQNET_CHANGE_COMPLETE) {
+        joining = -1; /* it joins last: beside a single member it is one more point of failure */
+    } else if (is_witness_next && !has_quorum_with_new_witness(&census)) {
+        waiting = step(ZMQNET_CHANGE_BLOCKED, joining, ZMQNET_ROLE_WITNESS);
+        joining = -1;
+        needs_room = true;
+    }
+
+    if (leaving >= 0 && (needs_room || has_spare_voter(replicas, n))) {
         enum zmqnet_role role = next_role(&replicas[leaving]);
-        if (has_quorum_without(replicas, n, leaving))
+        if (has_quorum_without(&census, &replicas[leaving]))
             return step(ZMQNET_CHANGE_BEGUN, leaving, role);
         waiting = step(ZMQNET_CHANGE_NEEDED, leaving, role);
     }
     if (joining < 0)
-        return waiting;
-    /* A witness joins last: beside a single member it would be one more point of failure. */
-    if (replicas[joining].wanted == ZMQNET_ROLE_WITNESS && waiting.what != ZMQNET_CHANGE_COMPLETE)
         return waiting;
     return step(ZMQNET_CHANGE_BEGUN, joining, next_role(&replicas[joining]));
 }

@@ -5,6 +5,11 @@
  *
  * A new member is a learner until it has caught up (4.2.1), and an old one leaves only when a new
  * one votes in its place. So while replicas are replaced, there is at most one voter too many.
+ * The old one leaves first only if the new one cannot join beside it:
+ *
+ *   - A witness joins only if the voters that are up are a majority without it (raft/confchange.c).
+ *     Two members and a dead witness are not, but they are once the dead one has left.
+ *   - The configuration is full.
  *
  * A pure function: the leader asks for the next step each time, and remembers nothing. So another
  * peers file takes a change back half-way, and the next leader goes on where the last one stopped.

@@ -24,8 +24,8 @@ static int find_dissenter(const struct zn_reconcile_facts *facts)
         voters_n++;
         if (slot == roster->self || facts->has_same_file[slot])
             agreeing_n++;
-        else
-            dissenter = slot;
+        else if (dissenter == ZN_NO_SLOT || roster->replicas[slot].is_up)
+            dissenter = slot; /* of one that is down, nobody knows the file */
     }
     return agreeing_n > voters_n / 2 ? ZN_NO_SLOT : dissenter;
 }
@@ -186,12 +186,34 @@ struct zn_reconcile_actions zn_reconcile_step(struct zn_reconcile *reconcile,
 
 /* ---- status ---- */
 
+/* A voter that holds up the commit. A witness lags anyway, unless a member does, too. */
+static int find_laggard(const struct zn_reconcile_facts *facts)
+{
+    const struct zn_roster *roster = facts->roster;
+    int laggard = roster->self;
+    for (int slot = 0; slot < roster->n; slot++) {
+        enum zmqnet_role role = roster->replicas[slot].member.role;
+        if (facts->progress[slot].match_index >= facts->uncommitted_index)
+            continue;
+        if (role == ZMQNET_ROLE_MEMBER)
+            return slot;
+        if (role == ZMQNET_ROLE_WITNESS)
+            laggard = slot;
+    }
+    return laggard;
+}
+
 struct zn_plan_step zn_reconcile_state(const struct zn_reconcile_facts *facts)
 {
     int dissenter = find_dissenter(facts);
     if (dissenter != ZN_NO_SLOT)
         return (struct zn_plan_step){.what = ZMQNET_CHANGE_FILE_DIFFERS, .slot = dissenter};
-    return plan(facts, true);
+    const struct zn_plan_step step = plan(facts, true);
+    bool waits_for_replica =
+        step.what != ZMQNET_CHANGE_COMPLETE && step.what != ZMQNET_CHANGE_BEGUN;
+    if (waits_for_replica || facts->uncommitted_index == 0)
+        return step;
+    return (struct zn_plan_step){.what = ZMQNET_CHANGE_UNCOMMITTED, .slot = find_laggard(facts)};
 }
 
 void zn_reconcile_estimate_learner(const struct zn_reconcile *reconcile,

@@ -4,7 +4,8 @@
  * it is what the peers file wants. The state is an enum zmqnet_change, which each step derives
  * anew:
  *
- *   COMPLETE      configuration and file agree
+ *   COMPLETE      configuration and file agree, and no later leader can undo that
+ *   UNCOMMITTED   the configuration, or the first entry of this leader's term, is not committed
  *   FILE_DIFFERS  the leader's file is not that of a majority of the voters
  *   BEGUN         a change can be proposed now; plan.h has their order
  *   the others    the next change waits for a replica
@@ -36,6 +37,8 @@ struct zn_reconcile_facts {
     uint64_t now_us;
     uint64_t name_hash; /* of the log; 0: it has no name */
     uint64_t last_index;
+    /* An entry that has to be committed before the configuration is certain; 0: it is. */
+    uint64_t uncommitted_index;
     bool has_same_file[ZN_REPLICAS_MAX];
     struct zn_raft_member_status progress[ZN_REPLICAS_MAX];
 };

@@ -55,6 +55,24 @@ int zn_roster_file_index(const struct zn_roster *roster, int slot)
     return zmqnet_peers_find(roster->file, roster->replicas[slot].name);
 }
 
+void zn_roster_list_absent(const struct zn_roster *roster, char names[ZN_NAME_LIST_MAX + 1])
+{
+    char *end = names;
+    *end = '\0';
+    for (int slot = 0; slot < roster->n; slot++) {
+        const struct zn_replica *replica = &roster->replicas[slot];
+        if (slot == roster->self || replica->is_up || !zn_raft_is_voter(replica->member.role))
+            continue;
+        if (zn_roster_file_index(roster, slot) >= 0)
+            continue;
+        if ((size_t)(end - names) + 1 + strlen(replica->name) > ZN_NAME_LIST_MAX)
+            return;
+        if (end > names)
+            *end++ = ',';
+        end = stpcpy(end, replica->name);
+    }
+}
+
 /* ---- a new peers file or configuration ---- */
 
 static int allocate_slot(struct zn_roster *roster, const struct zn_raft_configuration *conf)

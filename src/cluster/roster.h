@@ -68,6 +68,10 @@ int zn_roster_find_node_index(const struct zn_roster *roster, int node_index);
 /* The replica's index in the peers file; -1: the file does not list it. */
 int zn_roster_file_index(const struct zn_roster *roster, int slot);
 
+/* The voters that the peers file does not list and that are down: as many names as fit, with commas
+ * between them. */
+void zn_roster_list_absent(const struct zn_roster *roster, char names[ZN_NAME_LIST_MAX + 1]);
+
 /* Both take over the caller's reference, give each new name a slot, and update all roles. They set
  * is_new[] for the slots that have got a new name, and clear it for the others. */
 void zn_roster_set_file(struct zn_roster *roster, zmqnet_peers *file, bool is_new[ZN_REPLICAS_MAX]);

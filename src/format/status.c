@@ -41,6 +41,8 @@ static void log_json(const struct zmqnet_raft_status *log, struct zn_text *out)
     if (log->changing[0] != '\0')
         zn_json_add(out, "'changing':%s,'cause':%s", log->changing,
                     zmqnet_change_text(log->change));
+    if (log->absent[0] != '\0')
+        zn_json_add(out, "'absent':%s", log->absent);
     if (log->differs_since != 0)
         zn_json_add(out, "'differs_since':%ju", log->differs_since);
     if (log->disk_error != 0)

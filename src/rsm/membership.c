@@ -160,7 +160,14 @@ static void gather_facts(const struct zmqnet_raft *group, struct zn_reconcile_fa
     facts->roster = &group->roster;
     facts->now_us = group->now_us;
     facts->name_hash = group->name_hash;
-    facts->last_index = zn_group_raft_status(group).last_index;
+    const struct zn_raft_status status = zn_group_raft_status(group);
+    facts->last_index = status.last_index;
+    /* Until a leader has committed an entry, the configuration of an earlier one may come back. */
+    facts->uncommitted_index = 0;
+    if (status.catch_up_index > status.commit_index)
+        facts->uncommitted_index = status.last_index;
+    else if (status.configuration_index > status.commit_index)
+        facts->uncommitted_index = status.configuration_index;
     for (int slot = 0; slot < group->roster.n; slot++) {
         const struct zn_replica *replica = &group->roster.replicas[slot];
         facts->has_same_file[slot] = zn_node_config_matches(group->node, replica->node_index);
@@ -191,6 +198,8 @@ void zn_membership_status(struct zmqnet_raft *group, struct zmqnet_raft_status *
 {
     const struct zn_roster *roster = &group->roster;
     struct zn_reconcile_facts facts;
+    zn_roster_list_absent(roster, group->membership.absent);
+    log->absent = group->membership.absent;
     bool is_leader = zn_group_is_leader(group);
     if (is_leader) {
         gather_facts(group, &facts);

@@ -13,7 +13,8 @@
 struct zmqnet_raft;
 
 struct zn_membership {
-    char contact[ZN_CONTACT_MAX]; /* of this replica, from the last file that listed it */
+    char contact[ZN_CONTACT_MAX];      /* of this replica, from the last file that listed it */
+    char absent[ZN_NAME_LIST_MAX + 1]; /* for the last status */
     struct zn_membership_peer {
         bool has_new_connection; /* since the last tick */
         uint64_t remind_us;      /* when it is told again that it is removed; 0: never */

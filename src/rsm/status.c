@@ -17,6 +17,7 @@ void zn_status_init(struct zmqnet_raft *group)
     group->shared.status.name = group->options.name;
     group->shared.status.leader = "";
     group->shared.status.changing = "";
+    group->shared.status.absent = "";
 }
 
 /* ---- how far each replica is ---- */
@@ -174,6 +175,7 @@ void zn_status_publish(struct zmqnet_raft *group)
         .ready = zn_health_is_ready(&group->health, &group->roster, &facts),
         .healing = is_rejoining(group, raft.role),
         .changing = "",
+        .absent = "",
         .differs_since = is_consistent ? 0 : group->divergence.first_divergent,
         .missing = raft.missing_index,
         .disk_error = (uint32_t)disk_error(group),

@@ -148,7 +148,6 @@ static bool log_is_healthy(struct survey *survey, unsigned log)
     return true;
 }
 
-/* A leader calls a change complete as soon as it has appended it. */
 static bool log_has_caught_up(struct survey *survey, unsigned log)
 {
     uint64_t index = survey->complete[log].index;

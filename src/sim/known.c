@@ -27,16 +27,6 @@ static bool member_becomes_witness(const struct sim_violation *v)
            v->host->had_other_role;
 }
 
-/* The new witness is to join before the dead one leaves, which the Raft core refuses. */
-static bool replace_dead_witness(const struct sim_violation *v)
-{
-    if (v->lack != SIM_LACK_CHANGE || !v->host || v->host->listing.role != ZMQNET_ROLE_WITNESS)
-        return false;
-    const struct sim_host *former = &sim_world.hosts[sim_world.recipe.target];
-    return is_following(SIM_DO_REPLACE_DEAD) ||
-           (is_following(SIM_DO_REPLACE) && former->gave_up == ZMQNET_ENOPEER);
-}
-
 /* A member does not start with the file that removes it, though the change needs its vote. */
 static bool removed_member_restarts(const struct sim_violation *v)
 {
@@ -111,10 +101,13 @@ static bool timeout_waits_for_batch(const struct sim_violation *v)
     }
 
 const struct sim_known sim_known[] = {
-    ENDS_RUN(member_becomes_witness),      ENDS_RUN(replace_dead_witness),
-    ENDS_RUN(removed_member_restarts),     RUN_GOES_ON(removed_key_stays),
-    ENDS_RUN(restore_with_slow_clock),     ENDS_RUN(restart_during_restore),
-    ENDS_RUN(false_difference_new_leader), RUN_GOES_ON(slow_commit_multiplies_entries),
+    ENDS_RUN(member_becomes_witness),
+    ENDS_RUN(removed_member_restarts),
+    RUN_GOES_ON(removed_key_stays),
+    ENDS_RUN(restore_with_slow_clock),
+    ENDS_RUN(restart_during_restore),
+    ENDS_RUN(false_difference_new_leader),
+    RUN_GOES_ON(slow_commit_multiplies_entries),
     RUN_GOES_ON(timeout_waits_for_batch),
 };
 const size_t sim_known_n = SIM_COUNT(sim_known);

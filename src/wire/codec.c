@@ -27,7 +27,8 @@ static_assert(sizeof(struct zmqnet_connection) == 2, "a connection is two bytes,
 /* The numbers of a status take at most twice as much as in memory, each with its tag. */
 static size_t status_size_max(const zmqnet_status *s)
 {
-    return 2 * sizeof *s + ZN_NAME_MAX + s->logs_n * (2 * sizeof *s->logs + 3 * ZN_NAME_MAX) +
+    return 2 * sizeof *s + ZN_NAME_MAX +
+           s->logs_n * (2 * sizeof *s->logs + 3 * ZN_NAME_MAX + ZN_NAME_LIST_MAX) +
            s->peers_n * (2 * sizeof *s->peers + ZN_NAME_MAX + ZN_ENDPOINT_MAX) +
            s->counters_n * (2 * sizeof *s->counters + ZN_NAME_MAX) +
            s->heard_n * (2 * sizeof *s->heard + ZN_NAME_MAX + 2 * s->peers_n) +
@@ -65,6 +66,7 @@ ZN_PROTO_INLINE void put_text(struct zn_out *o, unsigned field, const char *s, s
 #define PUT_SIGNED(number, member) zn_proto_put_sint32(o, number, m->member)
 #define PUT_FIXED64(number, member) zn_proto_put_fixed64(o, number, m->member)
 #define PUT_NAME(number, member) put_text(o, number, m->member, ZN_NAME_MAX)
+#define PUT_NAMES(number, member) put_text(o, number, m->member, ZN_NAME_LIST_MAX)
 #define PUT_ENDPOINT(number, member) put_text(o, number, m->member, ZN_ENDPOINT_MAX)
 #define PUT_BODY(number, member)                                                                   \
     zn_proto_put_bytes(o, number, zn_blob_data(m->member), zn_blob_bytes(m->member))
@@ -259,6 +261,8 @@ static struct zn_span skip_unknown(struct zn_span in, uint64_t tag, unsigned n)
         break
 #define READ_NAME(number, member)                                                                  \
     READ_BYTES(number, m->member = take_text(d, zn_proto_take_bytes(&in), ZN_NAME_MAX))
+#define READ_NAMES(number, member)                                                                 \
+    READ_BYTES(number, m->member = take_text(d, zn_proto_take_bytes(&in), ZN_NAME_LIST_MAX))
 #define READ_ENDPOINT(number, member)                                                              \
     READ_BYTES(number, m->member = take_text(d, zn_proto_take_bytes(&in), ZN_ENDPOINT_MAX))
 #define READ_BODY(number, member) READ_BYTES(number, d->member = zn_proto_take_bytes(&in))
@@ -312,7 +316,7 @@ READER(peers, struct zmqnet_peer_status, ZN_REPLICAS_MAX, ZN_PEER_FIELDS, .name 
 READER(counters, struct zmqnet_counter, ZN_STATUS_COUNTERS_MAX, ZN_COUNTER_FIELDS, .name = "")
 READER(steps, struct zmqnet_step, ZN_STEPS_MAX, ZN_STEP_FIELDS, .peer = -1)
 READER(logs, struct zmqnet_raft_status, ZN_RAFT_LOGS_MAX, ZN_LOG_FIELDS, .name = "", .leader = "",
-       .changing = "")
+       .changing = "", .absent = "")
 
 static void read_heard(struct zn_decoder *d, struct zn_span in)
 {

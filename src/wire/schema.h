@@ -6,6 +6,7 @@
  * NUMBER, ENUM     any integer, bool or enum; an enum that protobuf sees as signed
  * SIGNED, FIXED64  as in protobuf
  * NAME, ENDPOINT   texts with the limits of base/limits.h
+ * NAMES            a text of names with commas between them
  * LIST, MESSAGE    messages in the message: an array with `member`_n of them; a pointer to one, or
  *                  NULL
  */
@@ -125,7 +126,8 @@
     FIELD(NAME,        12, name)            \
     FIELD(NUMBER,      13, differs_since)   \
     FIELD(NUMBER,      14, missing)         \
-    FIELD(NUMBER,      15, disk_error)
+    FIELD(NUMBER,      15, disk_error)      \
+    FIELD(NAMES,       16, absent)
 /* clang-format on */
 
 #endif

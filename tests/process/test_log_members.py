@@ -161,3 +161,17 @@ def test_wait_for_the_members_of_every_log(change, other_file, why):
                                                logs=[first, {**paris, "change": change, "changing": "alpha"}])
         wait_until(lambda: (done := mesh.zmqnet("wait", "--log", "-t", "1s")).code == (3 if why else 0) and why in done.err,
                    20, why or "wait returns")
+
+
+def test_status_names_voters_outside_the_file():
+    """Regression: the log waits for a majority of four, and status shows two replicas that run."""
+    with Log(4) as log:
+        log.begin(*log.names)
+        log.wait_complete()
+        for name in log.names:
+            log.kill(name)
+        log.keep("alpha", "bravo")
+        log.begin("alpha", "bravo")
+        wait_until(lambda: "still voting: charlie,delta" in log.zmqnet("status").out, 20, "status names them")
+        wait_until(lambda: "are down: charlie,delta" in log.zmqnet("wait", "--log", "-t", "1s").err, 20, "so does wait")
+        assert log.zmqnet("status", "-n", "alpha", "--json").json["log"]["absent"] == "charlie,delta"

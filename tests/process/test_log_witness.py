@@ -114,3 +114,20 @@ def test_missing_entries_are_named():
         assert log.append("too early", "-t", "1s").code != 0
         log.begin(last)
         assert log.append("again").code == 0
+
+
+@pytest.mark.parametrize("dead", ["witness", "member"])
+def test_a_witness_replaces_a_dead_voter(dead):
+    """Regression: the new witness was to join first, which two of four voters cannot commit."""
+    with Log(4) as log:
+        log.keep("alpha", "bravo", "charlie")
+        log.edit_peers(lambda file: file["replicas"][2].update(log=dead))
+        log.begin("alpha", "bravo", "charlie")
+        log.wait_complete()
+        log.kill("charlie")
+        log.keep("alpha", "bravo", "delta")
+        log.edit_peers(lambda file: file["replicas"][2].update(log="witness"))
+        log.begin("delta")
+        log.reload()
+        log.kill("bravo")
+        assert log.append("without bravo", "-t", "30s").code == 0

@@ -105,8 +105,8 @@ static bool log_is_healthy(struct waiting *w, uint64_t end_us)
         zn_views_query(v, QUERY_MS, end_us);
     }
     zn_text_free(&w->log);
-    bool is_healthy = zn_log_tolerates_failure(v, &w->log_ready) &&
-                      (!v->o->log || zn_log_is_complete(v, &w->log));
+    bool is_healthy = (!v->o->log || zn_log_is_complete(v, &w->log)) &&
+                      zn_log_tolerates_failure(v, &w->log_ready);
     v->n = asked;
     return is_healthy;
 }

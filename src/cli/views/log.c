@@ -63,6 +63,18 @@ static void put_change(const struct zn_views *v, const struct zmqnet_raft_status
     zn_text_printf(out, "%s %s", log->changing, text);
 }
 
+/* These voters have no row, and the command cannot ask them. */
+static void put_absent(const struct zmqnet_raft_status *log, struct zn_text *out)
+{
+    if (log->absent[0] == '\0')
+        return;
+    zn_text_printf(out, "  no longer in the peers file and down, but still voting: %s\n",
+                   log->absent);
+    if (log->leader[0] == '\0')
+        zn_text_add(out, "  a majority of all voters has to run for their removal: start them with "
+                         "the data directories that they had\n");
+}
+
 /* Votes, or will. */
 static bool is_voter(enum zmqnet_role role)
 {
@@ -75,6 +87,10 @@ static size_t members_n(const struct zn_views *v, const zmqnet_status *s)
     size_t n = 0;
     for (size_t i = 0; i < s->peers_n; i++)
         n += is_voter(s->peers[i].role);
+    const char *absent = s->logs->absent;
+    n += absent[0] != '\0';
+    for (const char *at = absent; *at != '\0'; at++)
+        n += *at == ',';
     return n > 0 ? n : zmqnet_peers_count(v->peers);
 }
 
@@ -136,6 +152,8 @@ bool zn_log_is_complete(const struct zn_views *v, struct zn_text *why)
         zn_text_add(why, "no replica that answers keeps one");
     } else if (strcmp(s->logs->leader, s->name) != 0) {
         zn_text_add(why, "its leader does not answer");
+        if (s->logs->absent[0] != '\0')
+            zn_text_printf(why, "; voters outside the peers file are down: %s", s->logs->absent);
     } else if (s->peers_hash != zmqnet_peers_hash(v->peers)) {
         zn_text_printf(why, "%s leads, and has a different peers file than this one", s->name);
     } else if (s->logs->change != ZMQNET_CHANGE_COMPLETE) {
@@ -272,6 +290,7 @@ void zn_log_text(const struct zn_views *v, struct zn_text *out)
     const struct zmqnet_raft_status *log = s->logs;
     put_leader(log, out);
     put_reasons(v, s, out);
+    put_absent(log, out);
     if (log->missing > 0)
         zn_text_printf(out,
                        "  the entries %" PRIu64 " to %" PRIu64 " were acknowledged, and no replica "
@@ -288,8 +307,13 @@ void zn_log_text(const struct zn_views *v, struct zn_text *out)
         put_change(v, log, out);
         zn_text_add(out, "\n");
     }
-    for (size_t i = 1; i < s->logs_n; i++)
+    for (size_t i = 1; i < s->logs_n; i++) {
+        const struct zmqnet_raft_status *led = at_leader(v, s->logs[i].name);
         put_leader(&s->logs[i], out);
+        put_absent(led != NULL ? led : &s->logs[i], out);
+        if (led != NULL && led->changing[0] != '\0')
+            zn_text_printf(out, "  %s %s\n", led->changing, zmqnet_change_text(led->change));
+    }
     for (size_t i = 0; i < v->n; i++) {
         const zmqnet_status *own = v->views[i].status;
         for (size_t k = 1; own != NULL && k < own->logs_n; k++)

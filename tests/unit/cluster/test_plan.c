@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "cluster/plan.h"
+#include "raft/configuration.h"
 
 /* A letter for each replica: its role in the log, in the file, and which are down. */
 static const char roles[] = {[ZMQNET_ROLE_NONE] = '.',
@@ -45,11 +46,17 @@ static const struct story stories[] = {
     {"MMW.", "M.WM", "b", "dl dM b.", ""},
     {"MMM", "MMW", "", "c. cW", ""},
     {"MMW", "MMM", "", "c. cl cM", ""},
+    /* a witness takes the place of one that runs, of a dead one, and of a dead member */
+    {"MMW.", "MM.W", "", "dW c.", ""},
+    {"MMW.", "MM.W", "c", "c. dW", ""},
+    {"MMM.", "MM.W", "c", "c. dW", ""},
     /* what the next step has to wait for */
     {"MMM.", "MM.M", "d", "", "d is away"},
     {"MMM..", "MMMMM", "e", "dl dM", "e is away"},
     {"MMM.", "MM..", "b", "", "c is needed"},
     {"MMMMM", "MMM..", "bc", "", "d is needed"},
+    {"MMW.", "MM.W", "b", "", "c is needed"},
+    {"MMM.", "MMMW", "c", "", "d is blocked"},
     {"MMM...", "...MMM", "", "", "a leaves with all others"},
 };
 
@@ -83,6 +90,7 @@ TEST(stories_go_their_way)
     static const char *const ends[] = {[ZMQNET_CHANGE_LEARNS] = "learns",
                                        [ZMQNET_CHANGE_AWAY] = "is away",
                                        [ZMQNET_CHANGE_NEEDED] = "is needed",
+                                       [ZMQNET_CHANGE_BLOCKED] = "is blocked",
                                        [ZMQNET_CHANGE_NONE_STAYS] = "leaves with all others"};
     for (size_t s = 0; s < sizeof stories / sizeof stories[0]; s++) {
         const struct story *story = &stories[s];
@@ -119,6 +127,19 @@ TEST(replicas_with_news_come_first)
     assert_string_equal(way, "bM cl cM d.");
 }
 
+TEST(a_full_configuration_makes_room)
+{
+    struct zn_plan_replica replicas[ZN_RAFT_MEMBERS_MAX + 1];
+    for (int i = 0; i <= ZN_RAFT_MEMBERS_MAX; i++)
+        replicas[i] = (struct zn_plan_replica){
+            .role = ZMQNET_ROLE_MEMBER, .wanted = ZMQNET_ROLE_MEMBER, .is_up = true};
+    replicas[1].role = ZMQNET_ROLE_NONE;
+    replicas[2].wanted = ZMQNET_ROLE_NONE;
+    char way[64] = "";
+    assert_int_equal(go(replicas, ZN_RAFT_MEMBERS_MAX + 1, 0, way).what, ZMQNET_CHANGE_COMPLETE);
+    assert_string_equal(way, "c. bl bM");
+}
+
 /* ---- all edits of four replicas ---- */
 
 #define N 4
@@ -127,10 +148,10 @@ static void count(const struct zn_plan_replica *replicas, int *voters, int *up, 
 {
     *voters = *up = *wanted = 0;
     for (int i = 0; i < N; i++) {
-        bool votes = replicas[i].role == ZMQNET_ROLE_MEMBER;
+        bool votes = zn_raft_is_voter(replicas[i].role);
         *voters += votes;
         *up += votes && replicas[i].is_up;
-        *wanted += replicas[i].wanted == ZMQNET_ROLE_MEMBER;
+        *wanted += zn_raft_is_voter(replicas[i].wanted);
     }
 }
 
@@ -142,8 +163,9 @@ static int find_member(const struct zn_plan_replica *replicas, int other_than)
     return -1;
 }
 
-/* One step at a time, as leaders do. With a replica down the way may end early, but never without a majority. */
-static void check_edit(struct zn_plan_replica *replicas, bool all_up)
+/* One step at a time, as leaders do. The way may end early only if a replica that the file wants is
+ * down, and never without a majority. */
+static void check_edit(struct zn_plan_replica *replicas, bool wanted_are_up)
 {
     int leader = find_member(replicas, -1), voters, up, wanted, before;
     count(replicas, &before, &up, &wanted);
@@ -153,7 +175,7 @@ static void check_edit(struct zn_plan_replica *replicas, bool all_up)
         struct zn_plan_step step = zn_plan_next(replicas, N, leader);
         assert_true(steps < 4 * N);
         if (step.what != ZMQNET_CHANGE_BEGUN) {
-            assert_true(!all_up || step.what == ZMQNET_CHANGE_COMPLETE ||
+            assert_true(!wanted_are_up || step.what == ZMQNET_CHANGE_COMPLETE ||
                         step.what == ZMQNET_CHANGE_NONE_STAYS);
             return;
         }
@@ -162,25 +184,36 @@ static void check_edit(struct zn_plan_replica *replicas, bool all_up)
         assert_true(leader >= 0);
         take(&replicas[step.slot], step.role);
         count(replicas, &voters, &up, &wanted);
-        assert_true(2 * up > voters);
+        /* Raft does not count a new witness. */
+        assert_true(2 * (up - (step.role == ZMQNET_ROLE_WITNESS)) > voters);
         assert_true(voters <= (before > wanted ? before : wanted) + 1);
     }
 }
 
+/* As the parser of the peers file has it. */
+static bool is_valid_file(const struct zn_plan_replica *replicas)
+{
+    int members = 0, witnesses = 0;
+    for (int i = 0; i < N; i++) {
+        if (replicas[i].wanted == ZMQNET_ROLE_LEARNER)
+            return false;
+        members += replicas[i].wanted == ZMQNET_ROLE_MEMBER;
+        witnesses += replicas[i].wanted == ZMQNET_ROLE_WITNESS;
+    }
+    return members >= 1 && witnesses <= (members >= 2);
+}
+
 TEST(all_edits_end_and_keep_a_majority)
 {
-    for (int edit = 0; edit < 12 * 12 * 12 * 12; edit++)
+    for (int edit = 0; edit < 25 * 25 * 25 * 25; edit++)
         for (int down = -1; down < N; down++) {
             struct zn_plan_replica replicas[N];
-            bool has_member = false;
-            for (int i = 0, rest = edit; i < N; i++, rest /= 12) {
-                replicas[i] = (struct zn_plan_replica){.role = (enum zmqnet_role)(rest % 4),
-                                                       .wanted = (enum zmqnet_role)(rest / 4),
+            for (int i = 0, rest = edit; i < N; i++, rest /= 25)
+                replicas[i] = (struct zn_plan_replica){.role = (enum zmqnet_role)(rest % 5),
+                                                       .wanted = (enum zmqnet_role)(rest / 5 % 5),
                                                        .is_up = i != down,
                                                        .is_caught_up = true};
-                has_member |= replicas[i].wanted == ZMQNET_ROLE_MEMBER;
-            }
-            if (has_member)
-                check_edit(replicas, down < 0);
+            if (is_valid_file(replicas))
+                check_edit(replicas, down < 0 || replicas[down].wanted == ZMQNET_ROLE_NONE);
         }
 }

@@ -71,9 +71,10 @@ TEST(bodies)
 /* A script that reads `log` finds the first log as before, and the others beside it. */
 TEST(each_log_is_shown)
 {
-    const struct zmqnet_raft_status logs[] = {{.name = "", .leader = "alpha", .changing = ""},
-                                              {.name = "users", .leader = "bravo", .changing = ""},
-                                              {.name = "paris", .leader = "", .changing = ""}};
+    const struct zmqnet_raft_status logs[] = {
+        {.name = "", .leader = "alpha", .changing = "", .absent = ""},
+        {.name = "users", .leader = "bravo", .changing = "", .absent = ""},
+        {.name = "paris", .leader = "", .changing = "", .absent = ""}};
     const zmqnet_status status = {.name = "alpha", .logs_n = 3, .logs = logs};
     struct zn_text text = {0};
     zn_status_json(&status, &text);

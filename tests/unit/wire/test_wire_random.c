@@ -144,6 +144,7 @@ static void want_status(const Zmqnet__Wire__StatusView *v)
         want_text(v->logs[i]->name, ZN_NAME_MAX);
         want_text(v->logs[i]->leader, ZN_NAME_MAX);
         want_text(v->logs[i]->changing, ZN_NAME_MAX);
+        want_text(v->logs[i]->absent, ZN_NAME_LIST_MAX);
     }
     for (size_t i = 0; i < v->n_peers; i++) {
         want_text(v->peers[i]->name, ZN_NAME_MAX);
@@ -265,6 +266,7 @@ static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status 
     to->missing = s->missing;
     to->disk_error = s->disk_error;
     to->changing = text(s->changing);
+    to->absent = text(s->absent);
     to->name = text(s->name);
 }
 
@@ -592,6 +594,7 @@ static struct zmqnet_raft_status some_log(void)
         .name = some_text(ZN_NAME_MAX),
         .leader = some_text(ZN_NAME_MAX),
         .changing = some_text(ZN_NAME_MAX),
+        .absent = some_text(ZN_NAME_LIST_MAX),
         .term = number(),
         .last = number(),
         .committed = number(),

@@ -468,7 +468,8 @@ void widest(struct zn_msg *msg, enum zn_type type, enum zn_kind kind, struct zn_
                                               long_name,
                                               UINT64_MAX,
                                               UINT64_MAX,
-                                              UINT32_MAX};
+                                              UINT32_MAX,
+                                              long_name};
     for (size_t i = 0; i < ZN_STEPS_MAX; i++)
         steps[i] = (struct zmqnet_step){
             .kind = (enum zmqnet_step_kind)INT32_MAX,

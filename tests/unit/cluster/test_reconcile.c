@@ -1,0 +1,94 @@
+/* SPDX-License-Identifier: MIT */
+/* Holds what a leader says of a change of members, and which peers files a replica accepts. */
+#include "unit.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "cluster/contact.h"
+#include "cluster/reconcile.h"
+
+#define N 4
+
+static struct zn_roster roster;
+
+/* A letter for each replica, from a: Member, Observer, Witness, . for none, - for not listed. */
+static zmqnet_peers *file_of(const char *roles)
+{
+    static const char letters[] = "MOW.";
+    static const char *const names[] = {"member", "observer", "witness", "none"};
+    char text[512] = "{\"replicas\":[";
+    for (int i = 0; roles[i]; i++)
+        if (roles[i] != '-')
+            sprintf(strchr(text, '\0'), "{\"name\":\"%c\",\"address\":\"h:%d\",\"log\":\"%s\"},",
+                    'a' + i, 1 + i, names[strchr(letters, roles[i]) - letters]);
+    strcpy(strrchr(text, ','), "]}");
+    zmqnet_peers *file;
+    assert_int_equal(zmqnet_peers_parse(text, strlen(text), &file, NULL, 0, NULL), 0);
+    return file;
+}
+
+/* The configuration is that of the file. a leads, and all are up and have entry 10. */
+static struct zn_reconcile_facts begin(const char *roles)
+{
+    struct zn_reconcile_facts facts = {.roster = &roster, .now_us = 100 * ZN_SECOND};
+    struct zn_raft_configuration conf = {0};
+    char contacts[N][ZN_CONTACT_MAX];
+    bool is_new[ZN_REPLICAS_MAX];
+    memset(&roster, 0, sizeof roster);
+    zn_roster_set_file(&roster, file_of(roles), is_new);
+    for (int slot = 0; slot < roster.n; slot++) {
+        roster.replicas[slot].is_up = true;
+        facts.has_same_file[slot] = true;
+        facts.progress[slot] = (struct zn_raft_member_status){.match_index = 10, .is_active = true};
+        if (roster.replicas[slot].wanted != ZMQNET_ROLE_NONE)
+            conf.members[conf.n++] = (struct zn_raft_member){
+                .id = 1 + (uint64_t)slot,
+                .role = roster.replicas[slot].wanted,
+                .context_bytes = zn_contact_encode(roster.file, slot, contacts[slot]),
+                .context = contacts[slot],
+            };
+    }
+    roster.replicas[0].member_id = 1;
+    zn_roster_set_configuration(&roster, zn_raft_configuration_encode(&conf), is_new);
+    return facts;
+}
+
+static void edit(const char *roles)
+{
+    bool is_new[ZN_REPLICAS_MAX];
+    zn_roster_set_file(&roster, file_of(roles), is_new);
+}
+
+TEST(a_change_is_complete_when_it_is_committed)
+{
+    struct zn_reconcile_facts facts = begin("MWM");
+    facts.uncommitted_index = 11;
+    facts.progress[0].match_index = 11;
+    struct zn_plan_step step = zn_reconcile_state(&facts);
+    assert_int_equal(step.what, ZMQNET_CHANGE_UNCOMMITTED);
+    assert_int_equal(step.slot, 2);
+
+    facts.uncommitted_index = 0;
+    assert_int_equal(zn_reconcile_state(&facts).what, ZMQNET_CHANGE_COMPLETE);
+    zn_roster_close(&roster);
+}
+
+TEST(only_voters_that_are_down_and_not_listed_are_absent)
+{
+    char names[ZN_NAME_LIST_MAX + 1];
+    begin("MMWO");
+    edit("M---");
+    zn_roster_list_absent(&roster, names);
+    assert_string_equal(names, "");
+
+    for (int slot = 0; slot < N; slot++)
+        roster.replicas[slot].is_up = false;
+    zn_roster_list_absent(&roster, names);
+    assert_string_equal(names, "b,c");
+
+    edit("MM--");
+    zn_roster_list_absent(&roster, names);
+    assert_string_equal(names, "c");
+    zn_roster_close(&roster);
+}
