@@ -184,6 +184,12 @@ struct zn_reconcile_actions zn_reconcile_step(struct zn_reconcile *reconcile,
     return actions;
 }
 
+bool zn_reconcile_is_restart_due(const struct zn_roster *roster, const struct zn_raft_status *raft)
+{
+    enum zmqnet_role wanted = zn_roster_self(roster)->wanted;
+    return raft->is_demoted && (wanted == ZMQNET_ROLE_WITNESS || wanted == ZMQNET_ROLE_NONE);
+}
+
 /* ---- status ---- */
 
 /* A voter that holds up the commit. A witness lags anyway, unless a member does, too. */

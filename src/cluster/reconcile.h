@@ -17,6 +17,12 @@
  *   3. A member's new id counts only after an election timeout. Its former data directory may come
  *      back, as when a disk was not mounted, and the leader has to know by then who else is up.
  *   4. When COMPLETE, or when the file drops the leader, leadership goes to the preferred member.
+ *
+ * And at the replica whose role changes:
+ *
+ *   5. One that stops keeping the log gets no entry that says so. When a peer tells it, and its own
+ *      file agrees, it restarts Raft, and so takes its role as it would at a start. The peer alone
+ *      would not do: a faulty one could make all others discard their logs.
  */
 #ifndef ZN_CLUSTER_RECONCILE_H
 #define ZN_CLUSTER_RECONCILE_H
@@ -55,6 +61,9 @@ struct zn_reconcile_actions zn_reconcile_step(struct zn_reconcile *reconcile,
                                               const struct zn_reconcile_facts *facts);
 /* There is a new peers file, which may prefer another leader. */
 void zn_reconcile_file_changed(struct zn_reconcile *reconcile);
+
+/* Rule 5, at any replica. */
+bool zn_reconcile_is_restart_due(const struct zn_roster *roster, const struct zn_raft_status *raft);
 
 /* For the status: the state, and the replica that it is about. */
 struct zn_plan_step zn_reconcile_state(const struct zn_reconcile_facts *facts);

@@ -139,6 +139,8 @@ static void recognize_leader(struct zn_raft *r, int from, const struct zn_raft_m
     zn_raft_reset_election_timer(r);
     r->tracker.peers[from].contact_us = r->now_us;
     r->recovery.removed = false;
+    if (m->type != ZN_RAFT_MSG_WITNESS)
+        r->recovery.demoted = false;
     r->candidate.drafted = false;
     r->candidate.missing_index = 0;
     /* Persisted with the next entries; responses to heartbeats need not wait for it. */
@@ -377,6 +379,7 @@ void zn_raft_status(const struct zn_raft *r, struct zn_raft_status *status)
         .catch_up_index = catch_up_index(r),
         .snapshot_index = r->snapshot.index,
         .role = ZMQNET_ROLE_NONE,
+        .is_demoted = r->recovery.demoted,
         .configuration = r->tracker.configuration,
         .configuration_index = r->tracker.configuration_index,
     };

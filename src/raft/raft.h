@@ -236,6 +236,13 @@ int zn_raft_propose(struct zn_raft *r, struct zn_raft_command *command);
 int zn_raft_propose_configuration(struct zn_raft *r, uint64_t now_us,
                                   struct zn_raft_command *configuration);
 
+/*
+ * Goes through recovery again, as after a restart of the process. Only there does a replica that
+ * has kept the log act on its removal, or become the witness. Returns 0, or ZMQNET_ESTATE unless a
+ * restart would find all as it is: the WAL lacks nothing, and a snapshot has all that is committed.
+ */
+int zn_raft_restart(struct zn_raft *r, uint64_t now_us);
+
 /* Starts a linearizable read, at any replica (6.4). Returns its read id; ids ascend. */
 uint64_t zn_raft_read_index(struct zn_raft *r, uint64_t now_us);
 
@@ -257,6 +264,8 @@ struct zn_raft_status {
     uint64_t snapshot_index;
     uint64_t missing_index; /* the witness denies its vote for lack of this entry; 0: it does not */
     enum zmqnet_role role;
+    /* A peer says that this replica was removed, or is the witness now. See zn_raft_restart(). */
+    bool is_demoted;
     /* In effect, and valid until the next event; NULL: unknown. */
     const struct zn_raft_command *configuration;
     /* Of its entry or of a later snapshot: the configuration is committed when this index is. */

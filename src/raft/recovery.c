@@ -93,6 +93,7 @@ void zn_raft_recovery_finish(struct zn_raft *r)
 {
     r->recovery.nonce = 0;
     r->recovery.requests_due = 0;
+    r->recovery.demoted = false;
     /* The leader will replicate an adopted configuration, but will not send it again to a witness
      * that still has the log of an earlier role. */
     bool has_adopted = r->tracker.configuration != r->log.configuration;
@@ -128,6 +129,31 @@ void zn_raft_data_lost(struct zn_raft *r, uint64_t loss)
         return;
     r->state.loss = loss;
     take_new_member_id(r, loss); /* not `loss` itself: a copy of this directory would reuse it */
+}
+
+static bool is_all_on_disk(const struct zn_raft *r)
+{
+    if (r->wal.writing || r->wal.state_dirty || r->wal.witnessed_dirty)
+        return false;
+    return r->log.persisted == r->log.last && r->snapshot.index == r->commit_index &&
+           r->incoming.phase == ZN_RAFT_INCOMING_RECEIVING;
+}
+
+int zn_raft_restart(struct zn_raft *r, uint64_t now_us)
+{
+    r->now_us = now_us;
+    if (r->role == ZN_RAFT_ROLE_LEADER || zn_raft_is_recovering(r) || !is_all_on_disk(r))
+        return ZMQNET_ESTATE;
+    zn_raft_become_follower(r, r->state.term, ZN_RAFT_NO_SLOT);
+    r->follower = (struct zn_raft_follower){0};
+    zn_raft_log_compact(&r->log, r->snapshot.index);
+    assert(r->log.base == r->commit_index);
+    r->recovery = (struct zn_raft_recovery_state){
+        .responded = zn_raft_bit(ZN_RAFT_SELF),
+        .seen = r->recovery.seen,
+    };
+    zn_raft_recovery_start(r);
+    return 0;
 }
 
 /* Peers that know a later id show that this data directory is stale. A running member ignores that:
@@ -194,6 +220,17 @@ static bool shows_removal(const struct zn_raft *r, const struct zn_raft_recovery
            !zn_raft_configuration_has(response->configuration->command, r->state.member_id);
 }
 
+static bool shows_new_witness(const struct zn_raft *r,
+                              const struct zn_raft_recovery_response *response)
+{
+    struct zn_raft_configuration conf;
+    zn_raft_configuration_decode(response->configuration->command, &conf);
+    for (int i = 0; i < conf.n; i++)
+        if (conf.members[i].id == r->state.member_id)
+            return conf.members[i].role == ZMQNET_ROLE_WITNESS && !zn_raft_is_empty_witness(r);
+    return false;
+}
+
 /*
  * A later configuration says whom else to ask: most of the members in this replica's log may be
  * gone. A removal is acted on only at the end of recovery, since a still later configuration may
@@ -210,8 +247,11 @@ static void learn_configuration(struct zn_raft *r, const struct zn_raft_recovery
         r->recovery.removed = shows_removal(r, response);
     else if (zn_raft_is_empty_witness(r))
         return;
-    if (!zn_raft_is_recovering(r))
+    if (!zn_raft_is_recovering(r)) {
+        if (r->recovery.removed || shows_new_witness(r, response))
+            r->recovery.demoted = true;
         return;
+    }
     if (r->tracker.voters == 0) /* only now can all members be asked */
         r->recovery.deadline_us = r->now_us + WAIT_FOR_ALL_US;
     r->recovery.adopted_index = peer_index;

@@ -98,6 +98,7 @@ void zn_raft_become_witness(struct zn_raft *r, struct zn_raft_command *configura
         s->witnessed_term = term;
     }
     zn_raft_log_clear(&r->log, configuration);
+    r->recovery.demoted = false;
 }
 
 static uint64_t witnessed_in_term(const struct zn_raft *r)
@@ -118,6 +119,7 @@ void zn_raft_recv_witness(struct zn_raft *r, const struct zn_raft_witness *reque
     r->state.witnessed_index = request->index;
     r->state.witnessed_term = r->state.term;
     r->wal.witnessed_dirty = true;
+    r->recovery.demoted = !zn_raft_is_empty_witness(r);
 
     /* A delayed message: this leader has since replicated entries here. */
     if (f->match_index > 0)

@@ -123,6 +123,8 @@ void zn_discovery_check_member_id(struct zmqnet_raft *group)
     if (before == 0 || before == group->discovery.member_id)
         return;
     send_to_all(group);
+    if (zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_NONE)
+        return; /* it has learned of its removal, and misses nothing */
     zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
                      "the data directory is stale: the other replicas send what is missing, and "
                      "until then this replica neither votes nor counts");

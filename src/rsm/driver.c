@@ -183,6 +183,7 @@ static void tick_running(struct zmqnet_raft *group)
     compact_if_due(group);
     if (zn_raft_next_us(group->raft) <= group->now_us)
         zn_raft_tick(group->raft, group->now_us);
+    zn_membership_follow_role(group);
     zn_membership_reconcile(group);
     zn_status_send_progress(group);
     zn_checksums_tick(group);

@@ -152,6 +152,19 @@ void zn_membership_tick(struct zmqnet_raft *group, int slot)
     peer->has_new_connection = false;
 }
 
+/* A start begins with the latest snapshot, but the program cannot undo what it has applied since.
+ * So the restart waits for a snapshot of all that. */
+void zn_membership_follow_role(struct zmqnet_raft *group)
+{
+    const struct zn_raft_status status = zn_group_raft_status(group);
+    if (!zn_reconcile_is_restart_due(&group->roster, &status))
+        return;
+    if (status.snapshot_index == status.commit_index)
+        (void)!zn_raft_restart(group->raft, group->now_us); /* or in a later turn */
+    else if (!zn_snapshot_take_has_failed(&group->snapshot_take))
+        zn_snapshot_take_request(group, status.commit_index);
+}
+
 /* ---- at the leader ---- */
 
 static void gather_facts(const struct zmqnet_raft *group, struct zn_reconcile_facts *facts)

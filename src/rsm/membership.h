@@ -35,6 +35,8 @@ static inline bool zn_membership_has_new_connection(const struct zn_membership *
 
 /* In each turn, for each replica. */
 void zn_membership_tick(struct zmqnet_raft *group, int slot);
+/* In each turn. A replica that has stopped keeping the log takes its new role. */
+void zn_membership_follow_role(struct zmqnet_raft *group);
 /* In each turn. A leader may propose a configuration, or transfer leadership. */
 void zn_membership_reconcile(struct zmqnet_raft *group);
 

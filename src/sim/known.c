@@ -20,13 +20,6 @@ static bool founder_has_withdrawn(const struct sim_violation *v)
 
 /* ---- members and keys ---- */
 
-/* A replica that becomes the witness while it runs is never ready. */
-static bool member_becomes_witness(const struct sim_violation *v)
-{
-    return v->lack == SIM_LACK_READY && v->host->listing.role == ZMQNET_ROLE_WITNESS &&
-           v->host->had_other_role;
-}
-
 /* A member does not start with the file that removes it, though the change needs its vote. */
 static bool removed_member_restarts(const struct sim_violation *v)
 {
@@ -101,13 +94,10 @@ static bool timeout_waits_for_batch(const struct sim_violation *v)
     }
 
 const struct sim_known sim_known[] = {
-    ENDS_RUN(member_becomes_witness),
-    ENDS_RUN(removed_member_restarts),
-    RUN_GOES_ON(removed_key_stays),
-    ENDS_RUN(restore_with_slow_clock),
-    ENDS_RUN(restart_during_restore),
-    ENDS_RUN(false_difference_new_leader),
-    RUN_GOES_ON(slow_commit_multiplies_entries),
+
+    ENDS_RUN(removed_member_restarts),     RUN_GOES_ON(removed_key_stays),
+    ENDS_RUN(restore_with_slow_clock),     ENDS_RUN(restart_during_restore),
+    ENDS_RUN(false_difference_new_leader), RUN_GOES_ON(slow_commit_multiplies_entries),
     RUN_GOES_ON(timeout_waits_for_batch),
 };
 const size_t sim_known_n = SIM_COUNT(sim_known);

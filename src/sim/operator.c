@@ -199,7 +199,6 @@ static void remove_replica(struct sim_host *host, bool with_successor)
 static void set_role(struct sim_host *host, enum zmqnet_role role)
 {
     host->listing.role = role;
-    host->had_other_role = true;
     publish_edit();
 }
 

@@ -86,7 +86,6 @@ struct sim_host {
     struct sim_host_log logs[SIM_LOGS_MAX];
 
     /* Only for known.c. */
-    bool had_other_role;
     bool skipped_entries; /* it has gone on from a snapshot, or from a state on disk */
 };
 

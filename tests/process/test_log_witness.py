@@ -131,3 +131,16 @@ def test_a_witness_replaces_a_dead_voter(dead):
         log.reload()
         log.kill("bravo")
         assert log.append("without bravo", "-t", "30s").code == 0
+
+
+def test_a_running_member_becomes_the_witness_and_a_member_again():
+    """Regression: it took itself for a member without a leader, and was never ready. It applies no entry twice."""
+    with log_with("before") as log:
+        wait_until(lambda: log.applied("charlie"), 20, "charlie applies")
+        log.edit_peers(lambda file: file["replicas"][2].update(log="witness"))
+        log.reload()
+        assert log.peer("charlie", of="charlie")["role"] == "witness"
+        assert log.append("meanwhile").code == 0
+        log.edit_peers(lambda file: file["replicas"][2].update(log="member"))
+        log.reload()
+        assert texts(log.wait_equal(2)) == ["before", "meanwhile"]

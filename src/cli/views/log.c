@@ -145,6 +145,18 @@ static const struct zmqnet_raft_status *at_leader(const struct zn_views *v, cons
     return NULL;
 }
 
+/* Whether the replica is ready in the role that the leader has given it, not in its former one. */
+static bool is_ready_as(const struct zn_views *v, const struct zmqnet_peer_status *member)
+{
+    const zmqnet_status *own = status_of(v, member->name);
+    if (own == NULL || own->logs_n == 0 || !own->logs->ready)
+        return false;
+    for (size_t i = 0; i < own->peers_n; i++)
+        if (strcmp(own->peers[i].name, member->name) == 0)
+            return own->peers[i].role == member->role;
+    return false;
+}
+
 bool zn_log_is_complete(const struct zn_views *v, struct zn_text *why)
 {
     const zmqnet_status *s = best_status(v);
@@ -163,8 +175,7 @@ bool zn_log_is_complete(const struct zn_views *v, struct zn_text *why)
                 put_progress(&s->peers[i], why);
     }
     for (size_t i = 0; s != NULL && why->n == 0 && i < s->peers_n; i++) {
-        const struct zmqnet_raft_status *log = log_of(v, s->peers[i].name);
-        if (s->peers[i].role != ZMQNET_ROLE_NONE && (log == NULL || !log->ready))
+        if (s->peers[i].role != ZMQNET_ROLE_NONE && !is_ready_as(v, &s->peers[i]))
             zn_text_printf(why, "%s has not caught up", s->peers[i].name);
     }
     for (size_t k = 1; s != NULL && why->n == 0 && k < s->logs_n; k++) {

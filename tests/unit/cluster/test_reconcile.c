@@ -92,3 +92,18 @@ TEST(only_voters_that_are_down_and_not_listed_are_absent)
     assert_string_equal(names, "c");
     zn_roster_close(&roster);
 }
+
+TEST(a_demoted_replica_restarts_only_if_its_file_agrees)
+{
+    const struct zn_raft_status demoted = {.is_demoted = true}, member = {0};
+    begin("MMM");
+    assert_false(zn_reconcile_is_restart_due(&roster, &demoted));
+    edit("OMM");
+    assert_false(zn_reconcile_is_restart_due(&roster, &demoted));
+    edit("WMM");
+    assert_false(zn_reconcile_is_restart_due(&roster, &member));
+    assert_true(zn_reconcile_is_restart_due(&roster, &demoted));
+    edit(".MM");
+    assert_true(zn_reconcile_is_restart_due(&roster, &demoted));
+    zn_roster_close(&roster);
+}
