@@ -572,10 +572,11 @@ ZMQNET_API const char *zmqnet_node_name(const zmqnet_node *node);
  *
  * At most two versions of the peers file may be in use. After a change from A to B, a replica
  * refuses C while a connected peer still has A: a majority of A and one of C might share no
- * replica. A client takes any file.
+ * replica. A replica with a replicated log also refuses a file that keeps none of the log's members
+ * as a member. A client takes any file.
  * peers      not NULL; the node keeps its own reference. Lists this replica.
  * key        as in struct zmqnet_options.
- * force      accept the file even if majorities might not intersect.
+ * force      accept the file even if majorities might not intersect, or no member stays.
  * diag       on failure: a sentence with the remedy; may be NULL.
  * Returns 0, ZMQNET_ECONFIG (refused), ZMQNET_EADDRINUSE, ZMQNET_EADDR and ZMQNET_ENOFILE (cannot
  * listen at the new address), ZMQNET_ESECURITY (key), ZMQNET_EFULL, ZMQNET_ECLOSED, ZMQNET_ESTATE

@@ -190,6 +190,26 @@ bool zn_reconcile_is_restart_due(const struct zn_roster *roster, const struct zn
     return raft->is_demoted && (wanted == ZMQNET_ROLE_WITNESS || wanted == ZMQNET_ROLE_NONE);
 }
 
+int zn_reconcile_check_file(const struct zn_roster *roster, const zmqnet_peers *file)
+{
+    /* A replica that has left hears of no further change, so its configuration proves nothing. */
+    const struct zn_replica *self = zn_roster_self(roster);
+    if (self->wanted == ZMQNET_ROLE_NONE || self->member.id != self->member_id)
+        return ZN_NO_SLOT;
+    int dropped = ZN_NO_SLOT;
+    for (int slot = roster->n - 1; slot >= 0; slot--) {
+        const struct zn_replica *replica = &roster->replicas[slot];
+        enum zmqnet_role role = replica->member.role;
+        if (role != ZMQNET_ROLE_MEMBER && role != ZMQNET_ROLE_LEARNER)
+            continue;
+        if (zn_roster_role_in(roster, file, replica->name) == ZMQNET_ROLE_MEMBER)
+            return ZN_NO_SLOT;
+        if (role == ZMQNET_ROLE_MEMBER)
+            dropped = slot;
+    }
+    return dropped;
+}
+
 /* ---- status ---- */
 
 /* A voter that holds up the commit. A witness lags anyway, unless a member does, too. */

@@ -18,11 +18,13 @@
  *      back, as when a disk was not mounted, and the leader has to know by then who else is up.
  *   4. When COMPLETE, or when the file drops the leader, leadership goes to the preferred member.
  *
- * And at the replica whose role changes:
+ * And at every replica:
  *
  *   5. One that stops keeping the log gets no entry that says so. When a peer tells it, and its own
  *      file agrees, it restarts Raft, and so takes its role as it would at a start. The peer alone
  *      would not do: a faulty one could make all others discard their logs.
+ *   6. A new file has to keep a member. The replicas of one that keeps none could not tell it from
+ *      the file of a new log.
  */
 #ifndef ZN_CLUSTER_RECONCILE_H
 #define ZN_CLUSTER_RECONCILE_H
@@ -64,6 +66,8 @@ void zn_reconcile_file_changed(struct zn_reconcile *reconcile);
 
 /* Rule 5, at any replica. */
 bool zn_reconcile_is_restart_due(const struct zn_roster *roster, const struct zn_raft_status *raft);
+/* Rule 6. Returns ZN_NO_SLOT if the file may be used, and otherwise a member that it could keep. */
+int zn_reconcile_check_file(const struct zn_roster *roster, const zmqnet_peers *file);
 
 /* For the status: the state, and the replica that it is about. */
 struct zn_plan_step zn_reconcile_state(const struct zn_reconcile_facts *facts);

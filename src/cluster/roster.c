@@ -103,15 +103,16 @@ static void add_name(struct zn_roster *roster, const struct zn_raft_configuratio
     is_new[slot] = true;
 }
 
-static enum zmqnet_role wanted_role(const struct zn_roster *roster, int slot)
+enum zmqnet_role zn_roster_role_in(const struct zn_roster *roster, const zmqnet_peers *file,
+                                   const char *name)
 {
-    int index = zn_roster_file_index(roster, slot);
+    int index = zmqnet_peers_find(file, name);
     if (index < 0)
         return ZMQNET_ROLE_NONE;
     if (!roster->members_option)
-        return zmqnet_peers_get(roster->file, (size_t)index)->role;
+        return zmqnet_peers_get(file, (size_t)index)->role;
     char delimited[ZN_NAME_MAX + 3];
-    snprintf(delimited, sizeof delimited, ",%s,", roster->replicas[slot].name);
+    snprintf(delimited, sizeof delimited, ",%s,", name);
     return strstr(roster->members_option, delimited) ? ZMQNET_ROLE_MEMBER : ZMQNET_ROLE_NONE;
 }
 
@@ -133,7 +134,7 @@ static void refresh(struct zn_roster *roster, bool is_new[ZN_REPLICAS_MAX])
     for (int slot = 0; slot < roster->n; slot++) {
         struct zn_replica *replica = &roster->replicas[slot];
         int position = zn_contact_find(&conf, replica->name);
-        replica->wanted = wanted_role(roster, slot);
+        replica->wanted = zn_roster_role_in(roster, roster->file, replica->name);
         replica->member = position < 0 ? (struct zn_raft_member){0} : conf.members[position];
     }
 }

@@ -68,6 +68,10 @@ int zn_roster_find_node_index(const struct zn_roster *roster, int node_index);
 /* The replica's index in the peers file; -1: the file does not list it. */
 int zn_roster_file_index(const struct zn_roster *roster, int slot);
 
+/* The role that a peers file wants for this name. */
+enum zmqnet_role zn_roster_role_in(const struct zn_roster *roster, const zmqnet_peers *file,
+                                   const char *name);
+
 /* The voters that the peers file does not list and that are down: as many names as fit, with commas
  * between them. */
 void zn_roster_list_absent(const struct zn_roster *roster, char names[ZN_NAME_LIST_MAX + 1]);

@@ -23,7 +23,9 @@ struct zn_module {
      * deadline, or UINT64_MAX if it has none. */
     uint64_t (*turn)(void *arg, uint64_t now_us);
     void (*after_flush)(void *arg); /* at the end of each turn */
-    void (*file)(void *arg);        /* the peers file or the indices of replicas have changed */
+    /* May refuse a new peers file, unless that is forced. Returns 0, or the code of `diag`. */
+    int (*check_file)(void *arg, const zmqnet_peers *file, struct zmqnet_diag *diag);
+    void (*file)(void *arg); /* the peers file or the indices of replicas have changed */
     /* Returns how many logs there are. */
     size_t (*status)(void *arg, struct zmqnet_raft_status logs[ZN_RAFT_LOGS_MAX],
                      struct zmqnet_peer_status *peers, size_t peers_n);

@@ -92,7 +92,9 @@ int zn_node_update(zmqnet_node *node, struct zn_update_request *r)
     /* The new file may have another address for this replica. */
     int self = node->self < 0 ? -1 : zmqnet_peers_find(r->file, node->name);
     int rc = 0;
-    if (self >= 0)
+    if (node->module && !r->force)
+        rc = node->module->check_file(node->module->arg, r->file, r->diag);
+    if (rc == 0 && self >= 0)
         rc = zn_transport_rebind(node->transport, &r->file->replicas[self].shown, r->diag);
     if (rc != 0)
         return rc;

@@ -29,6 +29,15 @@ static void on_event(void *arg, const struct zmqnet_event *event)
         zn_driver_peer_changed(groups->all[i], event);
 }
 
+static int on_check_file(void *arg, const zmqnet_peers *file, struct zmqnet_diag *diag)
+{
+    const struct zn_groups *groups = arg;
+    int rc = 0;
+    for (int i = 0; i < groups->n && rc == 0; i++)
+        rc = zn_membership_check_file(groups->all[i], file, diag);
+    return rc;
+}
+
 static void on_file(void *arg)
 {
     const struct zn_groups *groups = arg;
@@ -108,6 +117,7 @@ static struct zn_groups *groups_of(zmqnet_node *node)
         .arg = groups,
         .message = on_message,
         .event = on_event,
+        .check_file = on_check_file,
         .file = on_file,
         .turn = on_turn,
         .after_flush = on_flushed,

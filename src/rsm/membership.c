@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/errors.h"
 #include "rsm/group.h"
 #include "rsm/groups.h"
 
@@ -100,6 +101,20 @@ static void remind_if_removed(struct zmqnet_raft *group, int slot)
         return;
     zn_outbox_send(group, slot, &(struct zn_cluster_message){.type = ZN_CLUSTER_MSG_REMOVED});
     group->membership.peers[slot].remind_us = group->now_us + REMIND_US;
+}
+
+int zn_membership_check_file(const struct zmqnet_raft *group, const zmqnet_peers *file,
+                             struct zmqnet_diag *diag)
+{
+    int member = zn_reconcile_check_file(&group->roster, file);
+    if (member == ZN_NO_SLOT)
+        return 0;
+    const char *name = group->options.name;
+    return zn_error_set(diag, ZMQNET_ECONFIG,
+                        "the new peers file keeps no member of the log%s%s: keep %s a member until "
+                        "the new ones have joined (zmqnet wait --log), and remove it with the next "
+                        "edit",
+                        *name ? " " : "", name, group->roster.replicas[member].name);
 }
 
 void zn_membership_file_changed(struct zmqnet_raft *group)

@@ -21,6 +21,9 @@ struct zn_membership {
     } peers[ZN_REPLICAS_MAX];
 };
 
+/* Returns 0, or ZMQNET_ECONFIG if the log cannot follow this peers file. */
+int zn_membership_check_file(const struct zmqnet_raft *group, const zmqnet_peers *file,
+                             struct zmqnet_diag *diag);
 /* The node has a new peers file, or new indices for the replicas. */
 void zn_membership_file_changed(struct zmqnet_raft *group);
 void zn_membership_peer_changed(struct zmqnet_raft *group, int slot, enum zmqnet_state state);

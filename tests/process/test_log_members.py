@@ -175,3 +175,19 @@ def test_status_names_voters_outside_the_file():
         wait_until(lambda: "still voting: charlie,delta" in log.zmqnet("status").out, 20, "status names them")
         wait_until(lambda: "are down: charlie,delta" in log.zmqnet("wait", "--log", "-t", "1s").err, 20, "so does wait")
         assert log.zmqnet("status", "-n", "alpha", "--json").json["log"]["absent"] == "charlie,delta"
+
+
+def test_reload_refuses_a_file_that_keeps_no_member():
+    """Regression: the new members began an empty log beside the first."""
+    with Log(2) as log:
+        def give(*roles):
+            log.edit_peers(lambda file: [replica.update(log=role) for replica, role in zip(file["replicas"], roles)])
+        give("member", "observer")
+        log.begin(*log.names)
+        log.wait_complete()
+        before = log.path.read_text()
+        give("none", "member")
+        done = log.zmqnet("reload")
+        assert done.code != 0 and done.err.count("keeps no member of the log: keep alpha a member") == 2, done
+        log.path.write_text(before)
+        log.wait_complete()

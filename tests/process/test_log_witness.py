@@ -91,7 +91,9 @@ def test_a_member_becomes_the_witness():
         log.end("alpha")
         log.begin("alpha")
         assert log.append("two").code == 0
-        log.edit_peers(lambda file: [r.update(log="witness" if r["name"] == "alpha" else "member") for r in file["replicas"]])
+        log.edit_peers(lambda file: [replica.update(log="member") for replica in file["replicas"]])
+        log.reload()
+        log.edit_peers(lambda file: file["replicas"][0].update(log="witness"))
         assert log.zmqnet("reload").code == 0 and log.zmqnet("wait", "--log", "-t", "60s").code == 0
         for _ in range(2):
             log.end("alpha")

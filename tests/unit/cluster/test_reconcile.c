@@ -107,3 +107,30 @@ TEST(a_demoted_replica_restarts_only_if_its_file_agrees)
     assert_true(zn_reconcile_is_restart_due(&roster, &demoted));
     zn_roster_close(&roster);
 }
+
+static bool accepts(const char *roles)
+{
+    zmqnet_peers *file = file_of(roles);
+    bool is_accepted = zn_reconcile_check_file(&roster, file) == ZN_NO_SLOT;
+    zmqnet_peers_free(&file);
+    return is_accepted;
+}
+
+TEST(a_new_file_keeps_a_member)
+{
+    begin("MMWO");
+    assert_true(accepts("-M--"));
+    assert_true(accepts(".M.M"));
+    assert_false(accepts("--MM"));
+    assert_false(accepts("OW.MM"));
+    assert_false(accepts("...."));
+
+    /* e has not joined yet. */
+    edit("MMWOM");
+    assert_false(accepts("----M"));
+
+    /* a has left, and its configuration may be old. */
+    edit(".M--");
+    assert_true(accepts("...M"));
+    zn_roster_close(&roster);
+}
