@@ -202,6 +202,21 @@ bool zn_keys_have(const struct zn_keys *keys, const uint8_t key[ZN_KEY_BYTES])
     return false;
 }
 
+/* The index for zn_peers_at(), or -1. A guest loses a key that the file gives to another name, as
+ * when a member is renamed. */
+static int find_key(const zmqnet_peers *peers, const uint8_t key[ZN_KEY_BYTES])
+{
+    int guest = -1;
+    for (size_t i = 0; i < peers->n + peers->clients_n; i++) {
+        if (!zn_keys_have(&zn_peers_at(peers, i)->keys, key))
+            continue;
+        if (i >= peers->n || !zn_set_has(&peers->guests, (int)i))
+            return (int)i;
+        guest = (int)i;
+    }
+    return guest;
+}
+
 bool zn_peers_owner(const zmqnet_peers *peers, const uint8_t key[ZN_KEY_BYTES],
                     struct zn_principal *owner)
 {
@@ -210,19 +225,17 @@ bool zn_peers_owner(const zmqnet_peers *peers, const uint8_t key[ZN_KEY_BYTES],
         *owner = (struct zn_principal){.proof = open ? ZN_PROOF_NONE : ZN_PROOF_MISSING};
         return peers->security != ZMQNET_SECURITY_REQUIRED;
     }
-    for (size_t i = 0; i < peers->n + peers->clients_n; i++) {
-        const struct zn_owner *o = zn_peers_at(peers, i);
-        bool is_replica = i < peers->n;
-        if (!zn_keys_have(&o->keys, key))
-            continue;
-        /* All keys of an owner are the same owner, at every replica. */
-        *owner = (struct zn_principal){.proof = is_replica ? ZN_PROOF_REPLICA : ZN_PROOF_CLIENT,
-                                       .index = (int)(is_replica ? i : i - peers->n),
-                                       .may = o->may,
-                                       .owner = zn_le64_get(o->keys.bytes[0]) & ~ZN_OWNER_LOCAL};
-        return true;
-    }
-    return false;
+    int found = find_key(peers, key);
+    if (found < 0)
+        return false;
+    const struct zn_owner *o = zn_peers_at(peers, (size_t)found);
+    bool is_replica = (size_t)found < peers->n;
+    /* All keys of an owner are the same owner, at every replica. */
+    *owner = (struct zn_principal){.proof = is_replica ? ZN_PROOF_REPLICA : ZN_PROOF_CLIENT,
+                                   .index = is_replica ? found : found - (int)peers->n,
+                                   .may = o->may,
+                                   .owner = zn_le64_get(o->keys.bytes[0]) & ~ZN_OWNER_LOCAL};
+    return true;
 }
 
 const char *zmqnet_peers_mesh(const zmqnet_peers *peers) { return peers->mesh; }

@@ -191,3 +191,17 @@ def test_reload_refuses_a_file_that_keeps_no_member():
         assert done.code != 0 and done.err.count("keeps no member of the log: keep alpha a member") == 2, done
         log.path.write_text(before)
         log.wait_complete()
+
+
+def test_a_renamed_member_keeps_its_key():
+    """Regression: the others took the key for that of the former name, and the new one never joined."""
+    with Log(4, keyed=True) as log:
+        log.edit_peers(lambda file: file["replicas"].pop())
+        log.begin(*log.names[:3])
+        log.wait_complete()
+        log.kill("charlie")
+        log.edit_peers(lambda file: file["replicas"][2].update(name="delta"))
+        log.key_of("charlie").replace(log.key_of("delta"))
+        log.begin("delta", args=["--replace"])
+        log.reload()
+        assert members(log) == ["alpha", "bravo", "delta"]
