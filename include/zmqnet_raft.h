@@ -143,6 +143,16 @@ struct zmqnet_raft_options {
 #define ZMQNET_RAFT_UNKNOWN ZMQNET_CODE_MAYBE_DONE    /* the entry may still be applied */
 #define ZMQNET_RAFT_CODE_MAX 65532                    /* the largest code of `apply` */
 
+/* As zmqnet_open(), for a replica with a log. A member that the peers file removes still counts
+ * until that change is committed, and the change may need its vote. So if `peers` does not list
+ * options.name, the node listens at the address that the log has for it.
+ * data_dir   options.folder of a log that this replica keeps; it is only read. NULL: none.
+ * Returns as zmqnet_open(); ZMQNET_ENOPEER if neither the file nor that log has the replica.
+ * Any thread. Blocks while the data directory is read, if the file does not list the replica. */
+ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_open_node(zmqnet_node **node, const zmqnet_peers *peers,
+                                                    const struct zmqnet_options *options,
+                                                    const char *data_dir, struct zmqnet_diag *diag);
+
 /* Open the log of a replica.
  * raft       set on success; free with zmqnet_raft_close().
  * node       a replica that has not started. zmqnet_raft_close() of its last log closes the node,

@@ -134,7 +134,7 @@ int main(int argc, char **argv)
     if (rc == 0)
         rc = zmqnet_peers_load(argv[1], &peers, &diag, 1, NULL);
     if (rc == 0)
-        rc = zmqnet_open(&node, peers, &options, &diag);
+        rc = zmqnet_raft_open_node(&node, peers, &options, log.folder, &diag);
     if (rc == 0)
         rc = zmqnet_raft_open(&raft, node, &log, &diag);
     if (rc == 0)

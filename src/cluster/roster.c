@@ -160,6 +160,15 @@ void zn_roster_set_configuration(struct zn_roster *roster, struct zn_raft_comman
     }
 }
 
+void zn_roster_set_self(struct zn_roster *roster, const char *name, bool is_new[ZN_REPLICAS_MAX])
+{
+    struct zn_raft_configuration conf;
+    zn_raft_configuration_decode(roster->configuration, &conf);
+    add_name(roster, &conf, name, is_new);
+    roster->self = zn_roster_find_name(roster, name);
+    assert(roster->self != ZN_NO_SLOT); /* the node has a slot for it, too */
+}
+
 bool zn_roster_knows_members_option(const struct zn_roster *roster)
 {
     if (!roster->members_option)

@@ -82,6 +82,9 @@ void zn_roster_set_file(struct zn_roster *roster, zmqnet_peers *file, bool is_ne
 void zn_roster_set_configuration(struct zn_roster *roster, struct zn_raft_command *configuration,
                                  bool is_new[ZN_REPLICAS_MAX]);
 
+/* After the first file. If that does not list this replica, it gets a new slot. */
+void zn_roster_set_self(struct zn_roster *roster, const char *name, bool is_new[ZN_REPLICAS_MAX]);
+
 /* Whether every name of `members_option` is in the peers file. */
 bool zn_roster_knows_members_option(const struct zn_roster *roster);
 

@@ -32,6 +32,13 @@ struct zn_module {
     void (*end)(void *arg); /* the last call, before the final replies are sent */
 };
 
+/* As zmqnet_open(), for a replica that the peers file does not list. `contact` is its entry from an
+ * earlier file, with which it starts out pinned. Any thread. */
+int zn_node_open_unlisted(zmqnet_node **node, const zmqnet_peers *peers, const char *contact,
+                          const struct zmqnet_options *options, struct zmqnet_diag *diag);
+/* This replica's entry, from the last file that listed it: the one at *index of the result. */
+const zmqnet_peers *zn_node_own_entry(const zmqnet_node *node, int *index);
+
 /* The node's module slot. NULL until it is set, which happens before the node runs. */
 const struct zn_module **zn_node_module(zmqnet_node *node);
 

@@ -14,6 +14,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/errors.h"
 #include "base/id.h"
@@ -213,8 +214,31 @@ static void shared_open(zmqnet_node *node)
         zn_queue_open(&node->queues[i]);
 }
 
-int zn_node_open(zmqnet_node **out, const zmqnet_peers *peers, const struct zmqnet_options *o,
-                 struct zmqnet_diag *diag)
+/* Places this replica behind those of the file, as a guest. */
+static int pin_self(zmqnet_node *node, const char *contact, struct zmqnet_diag *diag)
+{
+    const zmqnet_peers *file = node->file;
+    char text[sizeof(struct zn_replica) + 2 * ZMQNET_KEYS_MAX * ZMQNET_KEY_TEXT_MAX];
+    snprintf(text, sizeof text, "{\"security\":\"moving\",\"replicas\":[%s]}", contact);
+    if (file->n == ZN_REPLICAS_MAX)
+        return 0; /* no slot is free, so the name stays unknown */
+    zmqnet_peers *self;
+    int rc = zmqnet_peers_parse(text, strlen(text), &self, diag, 1, NULL);
+    if (rc != 0)
+        return rc;
+    node->pinned = self;
+
+    uint8_t slots[ZN_REPLICAS_MAX];
+    for (size_t i = 0; i <= file->n; i++)
+        slots[i] = (uint8_t)i;
+    zn_peers_drop(&node->peers);
+    node->peers = zn_peers_place(file, self, slots);
+    return node->peers ? 0 : zn_error_set(diag, ZMQNET_ENOMEM, "opening the node: out of memory");
+}
+
+/* contact NULL: a client, or a replica of the file. */
+static int open_node(zmqnet_node **out, const zmqnet_peers *peers, const char *contact,
+                     const struct zmqnet_options *o, struct zmqnet_diag *diag)
 {
     zmqnet_node *node = calloc(1, sizeof *node);
     if (!node)
@@ -226,9 +250,11 @@ int zn_node_open(zmqnet_node **out, const zmqnet_peers *peers, const struct zmqn
     shared_open(node);
     node->peers = zn_peers_ref(peers);
     node->file = zn_peers_ref(peers);
-    int rc = options_read(node, o, diag);
+    int rc = contact ? pin_self(node, contact, diag) : 0;
     if (rc == 0)
-        rc = zn_node_read_keys(node, node->peers, o->key, &node->keys, diag);
+        rc = options_read(node, o, diag);
+    if (rc == 0)
+        rc = zn_node_read_keys(node, node->file, o->key, &node->keys, diag);
     if (rc == 0)
         rc = components_open(node, o->listen, diag);
     if (rc != 0) {
@@ -239,6 +265,29 @@ int zn_node_open(zmqnet_node **out, const zmqnet_peers *peers, const struct zmqn
     zn_node_warn_if_open(node);
     *out = node;
     return 0;
+}
+
+int zn_node_open(zmqnet_node **out, const zmqnet_peers *peers, const struct zmqnet_options *o,
+                 struct zmqnet_diag *diag)
+{
+    return open_node(out, peers, NULL, o, diag);
+}
+
+int zn_node_open_unlisted(zmqnet_node **out, const zmqnet_peers *peers, const char *contact,
+                          const struct zmqnet_options *o, struct zmqnet_diag *diag)
+{
+    int rc = open_node(out, peers, contact, o, diag);
+    if (rc == 0)
+        zn_log_write(&(*out)->log, ZMQNET_LEVEL_INFO, "peers.removed", "hash=%08x",
+                     (unsigned)(peers->hash >> 32));
+    return rc;
+}
+
+const zmqnet_peers *zn_node_own_entry(const zmqnet_node *node, int *index)
+{
+    assert(node->self >= 0);
+    *index = node->self;
+    return node->peers;
 }
 
 const struct zn_module **zn_node_module(zmqnet_node *node) { return &node->module; }

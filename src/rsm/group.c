@@ -68,8 +68,6 @@ static int open_roster(struct zmqnet_raft *group, const char *members, struct zm
     if (!zn_roster_knows_members_option(&group->roster))
         return zn_error_set(diag, ZMQNET_ECONFIG,
                             "members: the peers file lacks one of %s: correct the name", members);
-    group->roster.self = zn_roster_find_name(&group->roster, zmqnet_node_name(group->node));
-    assert(group->roster.self != ZN_NO_SLOT);
     return 0;
 }
 

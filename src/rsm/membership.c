@@ -122,12 +122,13 @@ void zn_membership_file_changed(struct zmqnet_raft *group)
     group->next_turn_us = 0;
     zmqnet_peers *file = zmqnet_node_peers(group->node);
     bool is_reload = group->roster.file && group->roster.file != file;
-    int self = zmqnet_peers_find(file, zmqnet_node_name(group->node));
-    if (self >= 0)
-        zn_contact_encode(file, self, group->membership.contact);
+    int self;
+    const zmqnet_peers *known = zn_node_own_entry(group->node, &self);
+    zn_contact_encode(known, self, group->membership.contact);
 
     bool is_new[ZN_REPLICAS_MAX];
     zn_roster_set_file(&group->roster, file, is_new);
+    zn_roster_set_self(&group->roster, zmqnet_node_name(group->node), is_new);
     roster_changed(group, is_new);
     if (!is_reload)
         return;

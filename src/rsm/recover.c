@@ -10,6 +10,7 @@
 #include "os/entropy.h"
 #include "rsm/group.h"
 #include "storage/compaction.h"
+#include "storage/inspect.h"
 #include "storage/quarantine.h"
 #include "storage/snapshots.h"
 
@@ -179,6 +180,23 @@ static void wait_for_file(struct zmqnet_raft *group, const struct zn_fault *faul
 }
 
 /* ---- open and close ---- */
+
+bool zn_recover_find_contact(const char *path, const char *name, char contact[ZN_CONTACT_MAX])
+{
+    struct zn_inspection inspection = {0};
+    struct zn_raft_configuration conf = {0};
+    struct zn_fault fault;
+    if (zn_inspect(&inspection, path, &fault) == 0 &&
+        strcmp(inspection.manifest.replica, name) == 0)
+        zn_raft_configuration_decode(inspection.members, &conf);
+    int position = zn_contact_find(&conf, name);
+    /* A learner may have missed its promotion. */
+    bool may_vote = position >= 0 && conf.members[position].role != ZMQNET_ROLE_OBSERVER;
+    if (may_vote)
+        zn_contact_of_member(&conf.members[position], contact);
+    zn_inspection_free(&inspection);
+    return may_vote;
+}
 
 static bool wants_other_member(const struct zn_roster *roster)
 {

@@ -14,6 +14,7 @@
 #ifndef ZN_RSM_RECOVER_H
 #define ZN_RSM_RECOVER_H
 
+#include "cluster/contact.h"
 #include "cluster/message.h"
 #include "raft/raft.h"
 #include "rsm/worker.h"
@@ -38,6 +39,10 @@ struct zn_recover {
     bool has_quarantine;
     size_t released_n; /* files that the last release has deleted */
 };
+
+/* Finds the replica in the last configuration in its data directory. Returns false if the log
+ * cannot need its vote. Blocks, and changes nothing. */
+bool zn_recover_find_contact(const char *path, const char *name, char contact[ZN_CONTACT_MAX]);
 
 /* Opens the data directory, and blocks. The group stays STARTING if that belongs to no log yet, or
  * has an unreadable file. */

@@ -53,6 +53,24 @@ static int attach_to_node(struct zmqnet_raft *group, struct zmqnet_diag *diag)
     return zn_error_set(diag, rc, "%.200s: %s", group->options.folder, why);
 }
 
+int zmqnet_raft_open_node(zmqnet_node **node, const zmqnet_peers *peers,
+                          const struct zmqnet_options *options, const char *data_dir,
+                          struct zmqnet_diag *diag)
+{
+    struct zmqnet_diag unread;
+    char contact[ZN_CONTACT_MAX];
+    int rc = zmqnet_open(node, peers, options, diag);
+    if (rc != ZMQNET_ENOPEER || !options->name || !data_dir)
+        return rc;
+    if (zmqnet_peers_find(peers, options->name) >= 0 ||
+        !zn_recover_find_contact(data_dir, options->name, contact))
+        return rc;
+    if (!diag)
+        diag = &unread;
+    *diag = (struct zmqnet_diag){0};
+    return zn_node_open_unlisted(node, peers, contact, options, diag);
+}
+
 int zmqnet_raft_open(zmqnet_raft **raft, zmqnet_node *node,
                      const struct zmqnet_raft_options *options, struct zmqnet_diag *diag)
 {

@@ -20,15 +20,6 @@ static bool founder_has_withdrawn(const struct sim_violation *v)
 
 /* ---- members and keys ---- */
 
-/* A member does not start with the file that removes it, though the change needs its vote. */
-static bool removed_member_restarts(const struct sim_violation *v)
-{
-    SIM_EACH_REPLICA (host)
-        if (host->enabled && host->gave_up == ZMQNET_ENOPEER)
-            return v->lack == SIM_LACK_LEADER;
-    return false;
-}
-
 /* A replica that gets no entries honours the keys of its last configuration, whatever its file
  * says. */
 static bool removed_key_stays(const struct sim_violation *v)
@@ -95,9 +86,11 @@ static bool timeout_waits_for_batch(const struct sim_violation *v)
 
 const struct sim_known sim_known[] = {
 
-    ENDS_RUN(removed_member_restarts),     RUN_GOES_ON(removed_key_stays),
-    ENDS_RUN(restore_with_slow_clock),     ENDS_RUN(restart_during_restore),
-    ENDS_RUN(false_difference_new_leader), RUN_GOES_ON(slow_commit_multiplies_entries),
+    RUN_GOES_ON(removed_key_stays),
+    ENDS_RUN(restore_with_slow_clock),
+    ENDS_RUN(restart_during_restore),
+    ENDS_RUN(false_difference_new_leader),
+    RUN_GOES_ON(slow_commit_multiplies_entries),
     RUN_GOES_ON(timeout_waits_for_batch),
 };
 const size_t sim_known_n = SIM_COUNT(sim_known);

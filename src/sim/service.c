@@ -107,6 +107,7 @@ static void poll_status(struct sim_host_log *log)
 static int read_configuration(struct sim_host *host, struct zmqnet_diag *diag)
 {
     const struct sim_path key = sim_path_of_key(host->name);
+    const struct sim_path data = sim_path_of_data(0);
     const struct zmqnet_options options = {
         .name = host->is_replica ? host->name : NULL,
         .key = sim_world.plan->keys ? key.text : NULL,
@@ -125,7 +126,7 @@ static int read_configuration(struct sim_host *host, struct zmqnet_diag *diag)
     if (rc == 0 && host->now.node)
         rc = zmqnet_peers_update(host->now.node, peers, options.key, false, diag);
     else if (rc == 0)
-        rc = zmqnet_open(&host->now.node, peers, &options, diag);
+        rc = zmqnet_raft_open_node(&host->now.node, peers, &options, data.text, diag);
     zmqnet_peers_free(&peers);
     return rc;
 }

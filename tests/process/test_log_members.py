@@ -205,3 +205,21 @@ def test_a_renamed_member_keeps_its_key():
         log.begin("delta", args=["--replace"])
         log.reload()
         assert members(log) == ["alpha", "bravo", "delta"]
+
+
+@pytest.mark.parametrize("keyed", [False, True])
+def test_a_member_starts_with_the_file_that_removes_it(keyed):
+    """Regression: after a power loss it refused to, though its removal needed its vote."""
+    with Log(4, keyed=keyed) as log:
+        log.begin(*log.names)
+        log.wait_complete()
+        for name in log.names:
+            log.kill(name)
+        log.edit_peers(lambda file: file.update(info={}, replicas=file["replicas"][:2]))
+        for data in "charlie", "new":
+            done = log.zmqnet("serve", "-n", "charly", "--data", log.dir / data)
+            assert done.code == 2 and "has no replica charly" in done.err, done
+        assert not (log.dir / "new").exists()
+        log.begin(*log.names)
+        log.wait_complete()
+        assert members(log) == ["alpha", "bravo"]

@@ -15,7 +15,6 @@
  * Exit 1: the port is taken, too few descriptors, the output cannot be written.
  * Exit 2: the name does not exist, or another replica runs under this name.
  */
-#include <assert.h>
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
@@ -73,9 +72,9 @@ static void request_stop(struct server *s, const struct zn_problem *problem)
 static void put_ready(struct server *s)
 {
     int i = zmqnet_peers_find(s->peers, s->o->name);
-    assert(i >= 0);
-    const struct zmqnet_replica *self = zmqnet_peers_get(s->peers, (size_t)i);
-    size_t others = zmqnet_peers_count(s->peers) - 1;
+    const struct zmqnet_replica removed = {.name = s->o->name, .endpoint = "-"};
+    const struct zmqnet_replica *self = i < 0 ? &removed : zmqnet_peers_get(s->peers, (size_t)i);
+    size_t others = zmqnet_peers_count(s->peers) - (i >= 0);
     struct zn_text line = {0};
     pthread_mutex_lock(&s->lock);
     if (!s->ready) {
@@ -307,7 +306,9 @@ static int open_node(struct server *s)
         .reload_arg = s,
     };
     struct zmqnet_diag diag = {0};
-    int rc = zmqnet_open(&s->node, s->peers, &options, &diag);
+    int rc = zmqnet_raft_open_node(&s->node, s->peers, &options, o->data, &diag);
+    if (rc == ZMQNET_ENOPEER)
+        zn_command_check_name(o, s->peers, o->name);
     if (rc == 0 && o->data != NULL)
         rc = open_log(s, &diag);
     if (rc == 0 && o->http != NULL)
@@ -400,7 +401,8 @@ int zn_cmd_serve(const struct zn_options *o)
     zn_command_raise_fd_limit();
     s.o = o;
     s.peers = zn_command_peers(o, true);
-    zn_command_check_name(o, s.peers, o->name); /* there has to be one */
+    if (o->name == NULL || o->data == NULL) /* otherwise the log may still know the name */
+        zn_command_check_name(o, s.peers, o->name);
     int signal_fd = zn_command_signal_fd(o, SIGHUP);
     zn_spool_open(&s.out, STDOUT_FILENO, &s.err);
     zn_spool_open(&s.err, STDERR_FILENO, NULL);
