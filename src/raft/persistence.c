@@ -72,6 +72,18 @@ void zn_raft_persisted(struct zn_raft *r, uint64_t now_us)
 
 void zn_raft_force_record(struct zn_raft *r) { r->wal.flush_us = r->now_us; }
 
+void zn_raft_rewrite_uncommitted(struct zn_raft *r)
+{
+    struct zn_raft_log *l = &r->log;
+    /* A record replaces the log from its first index on. If the entries took two, a crash between
+     * them would lose some that were acknowledged. */
+    bool fits_one_record = l->last - r->commit_index <= r->limits.log_entries;
+    if (r->role == ZN_RAFT_ROLE_LEADER || r->wal.writing || !fits_one_record)
+        return;
+    l->persisted = zn_raft_min(l->persisted, r->commit_index);
+    l->unstable = l->persisted + 1;
+}
+
 /* ---- replay ---- */
 
 static void replay_state(struct zn_raft *r, const struct zn_raft_record *record)

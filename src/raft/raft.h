@@ -191,6 +191,10 @@ void zn_raft_persisted(struct zn_raft *r, uint64_t now_us);
 /* Makes a record due although nothing has changed: a new WAL segment needs the hard state. */
 void zn_raft_force_record(struct zn_raft *r);
 
+/* Makes the uncommitted entries part of the next record once more, so that older records need only
+ * reach the commit index. Does nothing at a leader, or while a record is being written. */
+void zn_raft_rewrite_uncommitted(struct zn_raft *r);
+
 /* Completes APPLY. Only now does a leader announce the commit index: clients have often proposed
  * more by then, and the new entries carry it along. */
 void zn_raft_applied(struct zn_raft *r);

@@ -370,6 +370,12 @@ void zn_recover_receive(struct zmqnet_raft *group, int from,
     zn_outbox_send(group, from, &response);
 }
 
+static bool may_never_catch_up(const struct zmqnet_raft *group)
+{
+    return group->events.was_disk_full ||
+           zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_NONE;
+}
+
 void zn_recover_receive_response(struct zmqnet_raft *group,
                                  const struct zn_quorum_response *response)
 {
@@ -380,8 +386,8 @@ void zn_recover_receive_response(struct zmqnet_raft *group,
         recover->failures_n >= ZN_UNREADABLE_TRIES) {
         recover->is_dispensable = true;
         start_job(group, retry, retried);
-    } else if (zn_group_is_running(group) && recover->has_quarantine &&
-               group->events.was_disk_full && response->has_copies) {
+    } else if (zn_group_is_running(group) && recover->has_quarantine && may_never_catch_up(group) &&
+               response->has_copies) {
         start_job(group, release, released);
     }
 }
@@ -412,7 +418,7 @@ void zn_recover_tick(struct zmqnet_raft *group)
     } else if (zn_group_is_running(group) && recover->has_quarantine) {
         if (is_caught_up_member(group))
             start_job(group, release, released);
-        else if (group->events.was_disk_full)
+        else if (may_never_catch_up(group))
             ask_for_quorum(group);
     }
 }

@@ -7,9 +7,9 @@
  *                member to send the rest, the log does not open and nothing changes.
  *   unreadable   It may be sound. The group stays STARTING, and tries again each second. Only a
  *                leader that has a majority without this replica lets it quarantine the file.
- *   quarantined  It is deleted when the replica is a caught-up member again. On a full disk also
- *                earlier, if a leader says that a majority of full members has all that is
- *                committed.
+ *   quarantined  It is deleted when the replica is a caught-up member again. If the disk is full,
+ *                or the replica is to keep no log, also when a leader says that a majority of full
+ *                members has all that is committed.
  */
 #ifndef ZN_RSM_RECOVER_H
 #define ZN_RSM_RECOVER_H

@@ -78,8 +78,11 @@ static void start_job(struct zmqnet_raft *group)
 static void repair_wal(struct zmqnet_raft *group)
 {
     uint64_t index = zn_wal_index_to_retire(&group->wal);
+    bool keeps_log = zn_roster_self(&group->roster)->wanted != ZMQNET_ROLE_NONE;
     if (index == UINT64_MAX)
         zn_raft_force_record(group->raft);
+    else if (!keeps_log && index > zn_group_raft_status(group).commit_index)
+        zn_raft_rewrite_uncommitted(group->raft);
     else if (index > group->snapshots.latest_index)
         zn_snapshot_take_for_repair(group, index);
     else

@@ -8,7 +8,8 @@
  *   manifest   is written again.
  *   snapshot   is replaced by another one of the state.
  *   segment    takes no more records. A record in a later one has term and vote, and a snapshot
- *              has the entries before that record, once they are committed.
+ *              has the entries before that record, once they are committed. A replica that has
+ *              left the log hears of no further commit, and writes those entries again instead.
  */
 #ifndef ZN_RSM_REPAIR_H
 #define ZN_RSM_REPAIR_H

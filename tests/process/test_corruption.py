@@ -143,6 +143,29 @@ def test_scrubbing_repairs_every_file_of_every_replica():
         assert not any(log.procs[name].err.matching("quarantined|is stale") for name in log.names)
 
 
+@pytest.mark.limit(90)
+@pytest.mark.slow
+@pytest.mark.parametrize("found_by", ["start", "scrubbing"])
+def test_a_former_member_gets_rid_of_a_corrupt_segment(found_by):
+    """Regression: it waited for commits of which it no longer hears."""
+    with log_with("one") as log:
+        log.wait_equal(1)
+        log.end("charlie")
+        log.edit_peers(lambda file: file["replicas"][2].update(log="none"))
+        for name in "alpha", "bravo":
+            assert log.zmqnet("reload", "-n", name).code == 0
+        wait_until(lambda: log.peer("alpha", of="charlie")["role"] == "none", 30, "charlie is removed")
+        if found_by == "scrubbing":
+            log.begin("charlie")
+        flip(log.dir / "charlie" / "log-1", FIRST_RECORD)
+        if found_by == "start":
+            log.begin("charlie")
+        says(log, "charlie", "quarantined files are no longer needed" if found_by == "start" else "log-1 is repaired")
+        log.end("charlie")
+        done = log.zmqnet("inspect", "--entries", "1..99", "charlie")
+        assert done.code == 0 and (found_by == "start" or " one\n" in done.out), done
+
+
 @pytest.mark.slow
 def test_a_leader_verifies_the_snapshot_that_it_sends():
     """Regression: the snapshot is sent for ever, and the new replica blames its own disk."""
