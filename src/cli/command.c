@@ -83,7 +83,8 @@ zmqnet_peers *zn_command_peers(const struct zn_options *o, bool warnings)
             zn_output_warn("%s", found[i].text);
     if (peers == NULL)
         zn_command_exit(code);
-    if (o->name != NULL)
+    /* The log of a replica may know a name that the file has dropped. */
+    if (o->name != NULL && !(o->verb == ZN_VERB_serve && o->data != NULL))
         zn_command_check_name(o, peers, o->name);
     if (o->to != NULL)
         zn_command_check_name(o, peers, o->to);

@@ -401,8 +401,8 @@ int zn_cmd_serve(const struct zn_options *o)
     zn_command_raise_fd_limit();
     s.o = o;
     s.peers = zn_command_peers(o, true);
-    if (o->name == NULL || o->data == NULL) /* otherwise the log may still know the name */
-        zn_command_check_name(o, s.peers, o->name);
+    if (o->name == NULL)
+        zn_command_check_name(o, s.peers, NULL); /* there has to be one */
     int signal_fd = zn_command_signal_fd(o, SIGHUP);
     zn_spool_open(&s.out, STDOUT_FILENO, &s.err);
     zn_spool_open(&s.err, STDERR_FILENO, NULL);

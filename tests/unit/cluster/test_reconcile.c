@@ -17,12 +17,15 @@ static zmqnet_peers *file_of(const char *roles)
 {
     static const char letters[] = "MOW.";
     static const char *const names[] = {"member", "observer", "witness", "none"};
-    char text[512] = "{\"replicas\":[";
+    char text[512];
+    size_t n = 0;
     for (int i = 0; roles[i]; i++)
         if (roles[i] != '-')
-            sprintf(strchr(text, '\0'), "{\"name\":\"%c\",\"address\":\"h:%d\",\"log\":\"%s\"},",
-                    'a' + i, 1 + i, names[strchr(letters, roles[i]) - letters]);
-    strcpy(strrchr(text, ','), "]}");
+            n += (size_t)snprintf(text + n, sizeof text - n,
+                                  "%s{\"name\":\"%c\",\"address\":\"h:%d\",\"log\":\"%s\"}",
+                                  n > 0 ? "," : "{\"replicas\":[", 'a' + i, 1 + i,
+                                  names[strchr(letters, roles[i]) - letters]);
+    snprintf(text + n, sizeof text - n, "]}");
     zmqnet_peers *file;
     assert_int_equal(zmqnet_peers_parse(text, strlen(text), &file, NULL, 0, NULL), 0);
     return file;
