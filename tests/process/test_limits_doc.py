@@ -71,7 +71,8 @@ ROWS = {
 # Follow from other numbers, or bound no memory that others can make a replica use.
 UNTOLD = {"ZN_ENDPOINT_MAX", "ZN_MESSAGE_HEAD_MAX", "ZN_DELIVERY_HEAD_MAX", "ZN_STATUS_COUNTERS_MAX",
           "ZN_SEARCH_MAX", "ZN_EXPECTED_MAX", "ZN_FILES_MAX", "ZN_FLUSH_BYTES_MAX", "ZN_HTTP_EVENTS_MAX",
-          "ZN_HTTP_ARGUMENTS_MAX", "ZN_CHUNK_BYTES_MAX", "ZN_TIMEOUTS_MAX", "ZN_RAFT_PEERS_MAX"}
+          "ZN_HTTP_ARGUMENTS_MAX", "ZN_CHUNK_BYTES_MAX", "ZN_TIMEOUTS_MAX", "ZN_RAFT_PEERS_MAX",
+          "ZN_NAME_LIST_MAX"}
 
 
 def defined():
