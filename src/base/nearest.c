@@ -5,7 +5,9 @@
 #include "base/nearest.h"
 
 #include <assert.h>
+#include <ctype.h>
 #include <string.h>
+#include <strings.h>
 
 #define WORD_MAX 24 /* longer than every name; longer words are not compared */
 
@@ -15,7 +17,7 @@ static size_t smallest(size_t a, size_t b, size_t c)
     return ab < c ? ab : c;
 }
 
-/* The Levenshtein distance. */
+/* The Levenshtein distance, ignoring case. */
 static size_t edit_distance(const char *a, const char *b)
 {
     size_t n = strlen(b);
@@ -27,7 +29,8 @@ static size_t edit_distance(const char *a, const char *b)
         size_t diagonal = row[0];
         row[0] = i + 1;
         for (size_t k = 1; k <= n; k++) {
-            size_t change = diagonal + (a[i] != b[k - 1]);
+            bool differs = tolower((unsigned char)a[i]) != tolower((unsigned char)b[k - 1]);
+            size_t change = diagonal + differs;
             diagonal = row[k];
             row[k] = smallest(change, row[k] + 1, row[k - 1] + 1);
         }
@@ -41,7 +44,7 @@ bool zn_word_nearer(const char *word, const char *name, size_t *distance)
     if (n == 0 || n > WORD_MAX || strlen(name) > WORD_MAX)
         return false;
     /* The beginning of a name is as near as one typo. */
-    size_t d = strncmp(word, name, n) == 0 ? 1 : edit_distance(word, name);
+    size_t d = strncasecmp(word, name, n) == 0 ? 1 : edit_distance(word, name);
     if (d >= *distance || d > 2 || d >= strlen(name))
         return false;
     *distance = d;

@@ -67,6 +67,9 @@ zmqnet_peers *zn_command_read_peers(const struct zn_options *o,
         zn_command_fail(o, zn_problem_kind_of(rc), "", "%s: %s", o->peers, zmqnet_error_text(rc));
     if (*n > ZN_DIAGS_MAX)
         *n = ZN_DIAGS_MAX;
+    for (char **entry = environ; *entry != NULL && *n < ZN_DIAGS_MAX; entry++)
+        if (zn_option_variable_is_unknown(*entry, &found[*n]))
+            (*n)++;
     return peers;
 }
 

@@ -23,7 +23,8 @@ int zn_command_problem(const struct zn_options *o, enum zn_problem_kind kind, co
 /* Report such a problem, and exit with its code. */
 #define zn_command_fail(...) zn_command_exit(zn_command_problem(__VA_ARGS__))
 
-/* Read options->peers, and fill in the errors and warnings. Returns NULL if there are errors. */
+/* Read options->peers, and fill in its errors and warnings, and those of the environment. Returns
+ * NULL if there are errors. */
 zmqnet_peers *zn_command_read_peers(const struct zn_options *o,
                                     struct zmqnet_diag found[ZN_DIAGS_MAX], size_t *n);
 /* The same, but reports all errors and exits; with `warnings` it reports those too. Also validates

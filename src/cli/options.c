@@ -16,9 +16,13 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/errors.h"
 #include "base/nearest.h"
 #include "base/parse.h"
 #include "zmqnet.h"
+
+#define VARIABLE_PREFIX "ZMQNET_"
+#define BINDINGS_VARIABLE "ZMQNET_LIBRARY" /* of the packages for Python and Node.js */
 
 #define ON(verb) (1u << ZN_VERB_##verb)
 #define AT(field) offsetof(struct zn_options, field)
@@ -220,9 +224,34 @@ enum zn_verb zn_verb_find(const char *name)
 
 void zn_option_variable(const struct zn_option *row, char out[ZN_OPTION_VARIABLE_MAX])
 {
-    int n = snprintf(out, ZN_OPTION_VARIABLE_MAX, "ZMQNET_%s", row->name);
+    int n = snprintf(out, ZN_OPTION_VARIABLE_MAX, VARIABLE_PREFIX "%s", row->name);
     for (int i = 0; i < n && i < ZN_OPTION_VARIABLE_MAX - 1; i++)
         out[i] = out[i] == '-' ? '_' : (char)toupper((unsigned char)out[i]);
+}
+
+bool zn_option_variable_is_unknown(const char *entry, struct zmqnet_diag *warning)
+{
+    const size_t prefix_bytes = strlen(VARIABLE_PREFIX);
+    char name[2 * ZN_OPTION_VARIABLE_MAX]; /* never the value, which may be a secret */
+    snprintf(name, sizeof name, "%.*s", (int)strcspn(entry, "="), entry);
+    if (strncasecmp(name, VARIABLE_PREFIX, prefix_bytes) != 0)
+        return false;
+    if (strcmp(name, BINDINGS_VARIABLE) == 0)
+        return false;
+
+    char hint[128] = "zmqnet help VERB lists the options, and --some-flag is ZMQNET_SOME_FLAG";
+    size_t distance = SIZE_MAX;
+    for (size_t i = 0; i < ROWS; i++) {
+        char known[ZN_OPTION_VARIABLE_MAX];
+        zn_option_variable(&zn_option_rows[i], known);
+        if (strcmp(name, known) == 0)
+            return false;
+        if (zn_word_nearer(name + prefix_bytes, known + prefix_bytes, &distance))
+            snprintf(hint, sizeof hint, "did you mean %s?", known);
+    }
+    zn_make_printable(name);
+    zn_error_set(warning, 0, "environment: warning: %s: unknown variable, ignored; %s", name, hint);
+    return true;
 }
 
 /* ---- usage errors ---- */

@@ -80,6 +80,9 @@ extern const size_t zn_option_rows_n;
 /* "ZMQNET_SOME_FLAG" */
 #define ZN_OPTION_VARIABLE_MAX 40
 void zn_option_variable(const struct zn_option *row, char out[ZN_OPTION_VARIABLE_MAX]);
+/* Whether an entry of the environment, "NAME=VALUE", is a ZMQNET_ variable that no verb reads. If
+ * so, *warning says that, and names the nearest known one. */
+bool zn_option_variable_is_unknown(const char *entry, struct zmqnet_diag *warning);
 
 struct zn_option_list {
     const char *at[ZN_REPLICAS_MAX];

@@ -3,11 +3,12 @@
  * Reads the values of a peers file from JSON, and checks all values.
  *
  * One run reports all errors: the reader skips a bad value and continues. Unknown keys are allowed,
- * because other programs use the same file. A mesh without keys is open, as that of the legacy
- * program is.
+ * because other programs use the same file, but each gets a warning: it may be a typo. A mesh
+ * without keys is open, as that of the legacy program is.
  */
 #include "config/parse.h"
 
+#include <assert.h>
 #include <ctype.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -23,17 +24,35 @@
 #define CITE_BYTES_MAX 40
 #define NAME_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-"
 
+/* The keys of each kind of object. get() reads no others, so these lists cannot fall behind. Only
+ * the legacy program uses "updated" and "host". */
+static const char *const root_keys[] = {"replicas", "clients", "mesh", "security", "info", NULL};
+static const char *const info_keys[] = {"num_replicas", "updated", NULL};
+static const char *const replica_keys[] = {"name", "address", "ipaddr", "port", "key",
+                                           "log",  "lead",    "pid",    "host", NULL};
+static const char *const client_keys[] = {"name", "key", "may", NULL};
+
+static bool is_known(const char *const *known, const char *key)
+{
+    for (; *known; known++)
+        if (strcmp(*known, key) == 0)
+            return true;
+    return false;
+}
+
 /* ---- error messages ---- */
 
 struct reader {
     struct zn_diagnostics *diags;
     zmqnet_peers *peers;
-    const json_t *object; /* being read; a value that is no object has no keys */
-    char path[32];        /* "replicas[1]."; "": the root */
+    const json_t *object;     /* being read; a value that is no object has no keys */
+    const char *const *known; /* the keys that it may have */
+    char path[32];            /* "replicas[1]."; "": the root */
 };
 
 static const json_t *get(const struct reader *r, const char *key)
 {
+    assert(is_known(r->known, key));
     return json_object_get(r->object, key);
 }
 
@@ -45,18 +64,13 @@ static const char *get_text(const struct reader *r, const char *key)
 /* The unknown key of the object that was probably meant to be this one; NULL: there is none. */
 static const char *misspelt(const struct reader *r, const char *key)
 {
-    static const char known[] =
-        " info mesh security replicas clients num_replicas updated name pid address ipaddr port "
-        "host key log lead may ";
     const char *found;
     const char *best = NULL;
     size_t distance = SIZE_MAX;
     json_t *value;
     json_object_foreach((json_t *)r->object, found, value)
     {
-        char word[32];
-        snprintf(word, sizeof word, " %s ", found);
-        if (!strstr(known, word) && zn_word_nearer(found, key, &distance))
+        if (!is_known(r->known, found) && zn_word_nearer(found, key, &distance))
             best = found;
     }
     return best;
@@ -93,6 +107,8 @@ static void refuse(const struct reader *r, const char *key, const char *format, 
     else
         zn_diagnostics_add(r->diags, ZMQNET_ECONFIG, 0, 0, "%s%s: missing%s", r->path, key,
                            strchr(text, ';'));
+    if (other && !get(r, key))
+        json_object_del((json_t *)r->object, other); /* it needs no warning as well */
     free(value);
 }
 
@@ -310,13 +326,99 @@ static void read_client(const struct reader *r, size_t i)
     refuse(r, "may", "is not a right; write \"status\", \"send\" or \"operate\"");
 }
 
+/* ---- unknown keys ---- */
+
+/* Names the nearest known key; if none is near, all. */
+static void suggest_key(const char *const *known, const char *key, char *out, size_t capacity)
+{
+    const char *nearest = NULL;
+    size_t distance = SIZE_MAX;
+    for (size_t i = 0; known[i]; i++)
+        if (zn_word_nearer(key, known[i], &distance))
+            nearest = known[i];
+    if (nearest) {
+        snprintf(out, capacity, "did you mean \"%s\"?", nearest);
+        return;
+    }
+    size_t n = (size_t)snprintf(out, capacity, "the known ones are %s", known[0]);
+    for (size_t i = 1; known[i]; i++) {
+        assert(n < capacity);
+        n += (size_t)snprintf(out + n, capacity - n, ", %s", known[i]);
+    }
+}
+
+/* `others_n` more objects of the same list have this key. */
+static void warn_of_key(struct zn_diagnostics *diags, const char *path, const char *key,
+                        const char *const *known, size_t others_n)
+{
+    char suggestion[128];
+    char others[48] = "";
+    size_t n = strlen(key);
+    size_t cited = n > CITE_BYTES_MAX ? zn_utf8_prefix(key, CITE_BYTES_MAX) : n;
+    suggest_key(known, key, suggestion, sizeof suggestion);
+    if (others_n > 0)
+        snprintf(others, sizeof others, " here and in %zu more", others_n);
+    zn_diagnostics_add(diags, 0, 0, 0, "%s%.*s%s: unknown key, ignored%s; %s", path, (int)cited,
+                       key, cited < n ? "..." : "", others, suggestion);
+}
+
+static void check_object_keys(struct zn_diagnostics *diags, const char *path, const json_t *object,
+                              const char *const *known)
+{
+    const char *key;
+    json_t *value;
+    json_object_foreach((json_t *)object, key, value)
+    {
+        if (!is_known(known, key))
+            warn_of_key(diags, path, key, known, 0);
+    }
+}
+
+/* How many of the objects first..end-1 of the list have this key. */
+static size_t count_key(const json_t *list, size_t first, size_t end, const char *key)
+{
+    size_t n = 0;
+    for (size_t i = first; i < end; i++)
+        n += json_object_get(json_array_get(list, i), key) != NULL;
+    return n;
+}
+
+/* Another program's key is usually in each of the n objects, and gets one warning. */
+static void check_list_keys(const struct reader *root, const char *name, size_t n,
+                            const char *const *known)
+{
+    const json_t *list = get(root, name);
+    for (size_t i = 0; i < n; i++) {
+        char path[sizeof root->path];
+        snprintf(path, sizeof path, "%s[%zu].", name, i);
+        const char *key;
+        json_t *value;
+        json_object_foreach(json_array_get(list, i), key, value)
+        {
+            if (!is_known(known, key) && count_key(list, 0, i, key) == 0)
+                warn_of_key(root->diags, path, key, known, count_key(list, i + 1, n, key));
+        }
+    }
+}
+
+/* After all errors, which these warnings must not crowd out of the caller's array. */
+static void check_keys(const struct reader *root)
+{
+    check_object_keys(root->diags, "", root->object, root_keys);
+    check_list_keys(root, "replicas", root->peers->n, replica_keys);
+    check_list_keys(root, "clients", root->peers->clients_n, client_keys);
+    check_object_keys(root->diags, "info.", get(root, "info"), info_keys);
+}
+
 /* ---- the top level ---- */
 
 /* Reads the values of a list, *n of them. */
-static void read_list(const struct reader *root, const char *key, size_t min, size_t max, size_t *n,
+static void read_list(const struct reader *root, const char *key, const char *const *known,
+                      size_t min, size_t max, size_t *n,
                       void (*read)(const struct reader *r, size_t i))
 {
     struct reader r = *root;
+    r.known = known;
     const json_t *list = get(root, key);
     size_t listed = json_array_size(list);
     *n = listed < max ? listed : max;
@@ -395,15 +497,17 @@ int zn_peers_read(const char *text, size_t text_bytes, zmqnet_peers *peers,
     int rc = zn_peers_json(text, text_bytes, diags, &root);
     if (rc != 0)
         return rc;
-    const struct reader r = {.diags = diags, .peers = peers, .object = root};
-    read_list(&r, "replicas", 1, ZN_REPLICAS_MAX, &peers->n, read_replica);
+    const struct reader r = {.diags = diags, .peers = peers, .object = root, .known = root_keys};
+    read_list(&r, "replicas", replica_keys, 1, ZN_REPLICAS_MAX, &peers->n, read_replica);
     check_number(&r);
     check_members(&r);
     if (get(&r, "mesh"))
         read_name(&r, "mesh", peers->mesh);
     if (get(&r, "clients"))
-        read_list(&r, "clients", 0, ZN_KEYED_CLIENTS_MAX, &peers->clients_n, read_client);
+        read_list(&r, "clients", client_keys, 0, ZN_KEYED_CLIENTS_MAX, &peers->clients_n,
+                  read_client);
     read_security(&r);
+    check_keys(&r);
     json_decref(root);
     return diags->errors_n > 0 ? ZMQNET_ECONFIG : 0;
 }

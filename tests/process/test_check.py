@@ -8,8 +8,9 @@ import re
 import pytest
 
 from support.env import ROOT
-from support.mesh import peers_text
+from support.mesh import Mesh, peers_text
 from support.proc import zmqnet
+from support.wait import wait_until
 
 GOOD = json.loads(peers_text({"alpha": 3264, "bravo": 3265, "charlie": 3266}))
 
@@ -140,6 +141,40 @@ def test_good_file(tmp_path, content):
     path.write_text(content)
     done = zmqnet("check", "-p", path)
     assert done.code == 0, done
+
+
+@pytest.mark.parametrize("path, hint", [
+    (("replicas", 2, "Log"), 'did you mean "log"?'),
+    (("replicas", 2, "role"), "the known ones are name, address, "),
+    (("replicas", 2, "may"), ""),  # is known elsewhere
+    (("client",), 'did you mean "clients"?'),
+])
+def test_unknown_key_is_warned_of(tmp_path, path, hint):
+    file = tmp_path / "peers.json"
+    file.write_text(changed(path, "witness"))
+    done = zmqnet("check", "--json", "-p", file)
+    finding, = done.json["findings"]
+    assert done.code == 0 and finding["level"] == "warning", done
+    assert f"{path[-1]}: unknown key, ignored; {hint}" in finding["text"]
+
+
+def test_unknown_variable_is_warned_of():
+    known = {"ZMQNET_REPLACE": "1", "ZMQNET_HTTP_TOKEN": "file", "ZMQNET_LIBRARY": "file", "ZMQNETWORK": "1"}
+    unknown = {"ZMQNET_REPLCE": "secret", "zmqnet_data": "secret", "ZMQNET_\x1b" + "X" * 500: "secret"}
+    done = zmqnet("check", "-p", ROOT / "peers.json", extra_env=known | unknown)
+    assert done.code == 0 and done.out.count("warning") == len(unknown), done
+    assert "ZMQNET_REPLCE: unknown variable, ignored; did you mean ZMQNET_REPLACE?" in done.out
+    assert "did you mean ZMQNET_DATA?" in done.out
+    assert "secret" not in done.out and "\x1b" not in done.out
+
+
+def test_start_warns_of_typos():
+    with Mesh(1, run=0) as mesh:
+        mesh.edit_peers(lambda file: file["replicas"][0].update(Lead="first"))
+        alpha = mesh.spawn_zmqnet("serve", "-n", "alpha", extra_env={"ZMQNET_REPLCE": "1"})
+        mesh.adopt("alpha", alpha)
+        wait_until(lambda: alpha.err.matching("Lead: unknown key") and alpha.err.matching("ZMQNET_REPLCE"), 10,
+                   "both warnings")
 
 
 def test_shipped_file():

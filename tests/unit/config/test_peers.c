@@ -60,9 +60,13 @@ struct row {
 static const struct row rows[] = {
     {seed_file, {0}},
     {R(ALPHA), {0}},
-    {"{\"x\": {}, \"replicas\": [{\"y\": [1], \"pid\": 0, \"name\": \"A.b_c-9\", \"address\": "
+    {"{\"x\": {}, \"replicas\": [{\"rack\": [1], \"pid\": 0, \"name\": \"A.b_c-9\", \"address\": "
      "\"h:1\"}], \"info\": {\"z\": null}}",
-     {0}},
+     {"warning: x: unknown key, ignored; the known ones are replicas, clients, mesh, security, "
+      "info",
+      "warning: replicas[0].rack: unknown key, ignored; the known ones are name, address, ipaddr, "
+      "port, key, log, lead, pid, host",
+      "warning: info.z: unknown key, ignored; the known ones are num_replicas, updated"}},
     {R(ALPHA ", " BRAVO("\"ipaddr\": \"::1\", \"port\": 3264")), {0}},
 
     {"\xef\xbb\xbf" R(ALPHA), {0}},
@@ -176,8 +180,9 @@ static const struct row rows[] = {
      {"replicas[1].address: missing; write \"host:port\", or \"[::1]:3264\" for IPv6"}},
     {"{\"replica\": [" ALPHA "]}",
      {"replicas: missing; the key \"replica\" is unknown: did you mean \"replicas\"?"}},
-    {R(BRAVO("\"rack\": 7, \"addresses\": 1, \"cddress\": \"h:1\"")),
-     {"replicas[0].address: missing; the key \"cddress\" is unknown: did you mean \"address\"?"}},
+    {R(BRAVO("\"addresses\": 1, \"cddress\": \"h:1\"")),
+     {"replicas[0].address: missing; the key \"cddress\" is unknown: did you mean \"address\"?",
+      "warning: replicas[0].addresses: unknown key, ignored; did you mean \"address\"?"}},
     {R(BRAVO("\"ipadr\": \"10.0.0.1\", \"port\": 1")),
      {"replicas[0].address: missing; the key \"ipadr\" is unknown: did you mean \"ipaddr\"?"}},
     {R(BRAVO("\"ipaddr\": \"10.0.0.1\", \"prot\": 1")),
@@ -250,6 +255,17 @@ static const struct row rows[] = {
       "own"}},
     {R(ALPHA ", " BRAVO("\"ipaddr\": \"localhost\", \"port\": 3264")),
      {"replicas[1].ipaddr: \"localhost\" is the address of replicas[0] too; give each its own"}},
+
+    /* unknown keys */
+    {R(BRAVO("\"address\": \"h:1\", \"LOG\": \"witness\"")),
+     {"warning: replicas[0].LOG: unknown key, ignored; did you mean \"log\"?"}},
+    {R(ALPHA ", " BRAVO("\"address\": \"h:1\", \"laed\": 1") ", {\"name\": \"c\", \"address\": "
+                                                             "\"h:2\", \"laed\": 1}"),
+     {"warning: replicas[1].laed: unknown key, ignored here and in 1 more; did you mean "
+      "\"lead\"?"}},
+    {"{\"securty\": 1, \"info\": {\"a\\nb\": 1}, \"replicas\": [" ALPHA "]}",
+     {"warning: securty: unknown key, ignored; did you mean \"security\"?",
+      "warning: info.a?b: unknown key, ignored; the known ones are num_replicas, updated"}},
 
     /* all at once */
     {"{\"info\": {\"num_replicas\": 9},\n \"replicas\": [{\"name\": \"\", \"name\": \"a b\"}]}",
