@@ -57,11 +57,13 @@ struct zmqnet_raft_options {
     /* The replicas that vote, as "alpha,bravo,charlie", the same at all replicas; the others keep
      * no log. NULL: the members follow the peers file. */
     const char *members;
-    /* Join an existing log: never bootstrap, even if all data directories are empty. */
+    /* Join an existing log: never bootstrap, even if all data directories are empty, or from
+     * `restore`. */
     bool replace;
     /* A file from `zmqnet backup`. A new log bootstraps from it when all replicas have the same
      * backup and empty data directories; read by zmqnet_raft_open(). A regular file of this user or
-     * of root, which nobody else can write. NULL: none. */
+     * of root, which nobody else can write. If the log has begun with this backup, the option only
+     * warns, and an empty replica joins; any other log refuses it. NULL: none. */
     const char *restore;
 
     /* Apply an entry. At each start `load` gets the last snapshot, and then all later entries are

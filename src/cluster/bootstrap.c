@@ -10,16 +10,27 @@
 #define DISCOVER_INTERVAL_US (100 * ZN_MS)
 #define CHECK_QUORUM_WAIT_US (2 * ZN_RAFT_ELECTION_US)
 
-void zn_bootstrap_init(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
-                       const struct zn_bootstrap_identity *own, bool may_found)
+void zn_bootstrap_init(struct zn_bootstrap *bootstrap, const struct zn_bootstrap_identity *own,
+                       struct zn_bootstrap_options options)
 {
     assert(own->storage_id != 0);
+    assert(own->backup_id != 0 || !options.restores);
     bootstrap->own = *own;
+    bootstrap->options = options;
     bootstrap->state = own->log_id != 0 ? ZN_BOOTSTRAP_DONE : ZN_BOOTSTRAP_DISCOVERING;
-    bootstrap->replicas[roster->self] = (struct zn_discovered){
-        .storage_id = may_found ? own->storage_id : 0,
-        .backup_id = own->backup_id,
-    };
+}
+
+static bool is_to_keep_log(const struct zn_roster *roster, int slot)
+{
+    return roster->replicas[slot].wanted != ZMQNET_ROLE_NONE;
+}
+
+/* Whether a log may be founded with this replica: rule 5. */
+static bool consents(const struct zn_bootstrap *bootstrap)
+{
+    if (bootstrap->options.only_joins)
+        return false;
+    return bootstrap->options.restores || !bootstrap->own.knows_of_log;
 }
 
 /* ---- Discover ---- */
@@ -34,21 +45,24 @@ bool zn_bootstrap_is_discover_due(struct zn_bootstrap *bootstrap, const struct z
         return is_unlisted;
     }
     bootstrap->next_discover_us = now_us + DISCOVER_INTERVAL_US;
-    if (bootstrap->first_discover_us == 0)
+    if (bootstrap->first_discover_us == 0) {
         bootstrap->first_discover_us = now_us;
+        bootstrap->news_us = now_us;
+    }
     return true;
 }
 
 struct zn_discover_response zn_bootstrap_respond(const struct zn_bootstrap *bootstrap,
-                                                 const struct zn_roster *roster,
-                                                 const struct zn_raft_status *raft,
+                                                 const struct zn_raft_status *raft, bool is_removed,
                                                  const struct zn_discover *request)
 {
     struct zn_discover_response response = {
         .asker_id = request->member_id,
-        .storage_id = bootstrap->replicas[roster->self].storage_id,
+        .storage_id = consents(bootstrap) ? bootstrap->own.storage_id : 0,
         .backup_id = bootstrap->own.backup_id,
+        .backup_index = bootstrap->own.backup_index,
         .admission = ZN_ADMISSION_NONE,
+        .is_removed = is_removed,
     };
     bool is_first_configuration = raft->configuration_index == bootstrap->own.backup_index + 1;
     if (is_first_configuration &&
@@ -61,45 +75,79 @@ struct zn_discover_response zn_bootstrap_respond(const struct zn_bootstrap *boot
 
 /* ---- founding: rule 1 ---- */
 
+static uint64_t storage_id_of(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                              int slot)
+{
+    return slot == roster->self ? bootstrap->own.storage_id : bootstrap->replicas[slot].storage_id;
+}
+
 /* The storage ids become member ids, and a faulty replica may have sent another one's. */
 static bool is_storage_id_unique(const struct zn_bootstrap *bootstrap,
                                  const struct zn_roster *roster, int slot)
 {
     for (int other = 0; other < roster->n; other++) {
-        if (other == slot || roster->replicas[other].wanted == ZMQNET_ROLE_NONE)
+        if (other == slot || !is_to_keep_log(roster, other))
             continue;
-        if (bootstrap->replicas[other].storage_id == bootstrap->replicas[slot].storage_id)
+        if (storage_id_of(bootstrap, roster, other) == storage_id_of(bootstrap, roster, slot))
             return false;
     }
     return true;
 }
 
-static bool may_found(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
+static bool is_first_member(const struct zn_roster *roster)
 {
     const struct zn_replica *self = zn_roster_self(roster);
-    if (self->wanted != ZMQNET_ROLE_MEMBER)
-        return false;
     for (int slot = 0; slot < roster->n; slot++) {
         const struct zn_replica *replica = &roster->replicas[slot];
-        const struct zn_discovered *discovered = &bootstrap->replicas[slot];
-        if (replica->wanted == ZMQNET_ROLE_NONE)
-            continue;
         if (replica->wanted == ZMQNET_ROLE_MEMBER && strcmp(replica->name, self->name) < 0)
             return false;
-        if (discovered->storage_id == 0 || discovered->log_id != 0)
+    }
+    return self->wanted == ZMQNET_ROLE_MEMBER;
+}
+
+/* What keeps a log from being founded with this peer, or beside it. */
+static enum zn_obstacle_kind peer_obstacle(const struct zn_bootstrap *bootstrap,
+                                           const struct zn_roster *roster, int slot)
+{
+    const struct zn_discovered *peer = &bootstrap->replicas[slot];
+    assert(slot != roster->self);
+    if (!is_to_keep_log(roster, slot)) {
+        bool runs_log = peer->log_id != 0 && roster->replicas[slot].is_up;
+        return runs_log ? ZN_OBSTACLE_PEER_HAS_LOG : ZN_OBSTACLE_NONE;
+    }
+    if (!peer->has_responded)
+        return ZN_OBSTACLE_PEER_SILENT;
+    if (peer->log_id != 0)
+        return ZN_OBSTACLE_PEER_HAS_LOG;
+    if (peer->backup_id != bootstrap->own.backup_id)
+        return ZN_OBSTACLE_PEER_OTHER_BACKUP;
+    return peer->storage_id == 0 ? ZN_OBSTACLE_PEER_REFUSES : ZN_OBSTACLE_NONE;
+}
+
+static bool may_found(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                      uint64_t now_us)
+{
+    if (!consents(bootstrap) || !is_first_member(roster))
+        return false;
+    bool has_waited = bootstrap->first_discover_us != 0 &&
+                      now_us >= bootstrap->first_discover_us + ZN_RAFT_ELECTION_US;
+    for (int slot = 0; slot < roster->n; slot++) {
+        if (slot == roster->self)
+            continue;
+        if (peer_obstacle(bootstrap, roster, slot) != ZN_OBSTACLE_NONE)
             return false;
-        if (discovered->backup_id != bootstrap->own.backup_id)
+        if (!bootstrap->replicas[slot].has_responded && !has_waited)
             return false;
-        if (!is_storage_id_unique(bootstrap, roster, slot))
+        if (is_to_keep_log(roster, slot) && !is_storage_id_unique(bootstrap, roster, slot))
             return false;
     }
     return true;
 }
 
 enum zn_bootstrap_action zn_bootstrap_try_found(struct zn_bootstrap *bootstrap,
-                                                const struct zn_roster *roster)
+                                                const struct zn_roster *roster, uint64_t now_us)
 {
-    if (bootstrap->state != ZN_BOOTSTRAP_DISCOVERING || !may_found(bootstrap, roster))
+    if (bootstrap->state != ZN_BOOTSTRAP_DISCOVERING || !may_found(bootstrap, roster, now_us))
         return ZN_BOOTSTRAP_WAIT;
     bootstrap->state = ZN_BOOTSTRAP_PERSISTING;
     bootstrap->is_founder = true;
@@ -119,9 +167,10 @@ struct zn_raft_command *zn_bootstrap_first_configuration(const struct zn_bootstr
             continue;
         char *contact = contacts[conf.n];
         int index = zn_roster_file_index(roster, slot);
-        assert(bootstrap->replicas[slot].storage_id != 0);
+        uint64_t storage_id = storage_id_of(bootstrap, roster, slot);
+        assert(storage_id != 0);
         conf.members[conf.n++] = (struct zn_raft_member){
-            .id = bootstrap->replicas[slot].storage_id,
+            .id = storage_id,
             .role = roster->replicas[slot].wanted,
             .context_bytes = zn_contact_encode(roster->file, index, contact),
             .context = contact,
@@ -169,25 +218,12 @@ bool zn_bootstrap_any_has_log(const struct zn_bootstrap *bootstrap, const struct
     return false;
 }
 
-/* All others have responded, some have a log, and none can admit this replica. A log that is just
- * being founded looks the same for a moment. */
-static bool is_majority_lost(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
-{
-    for (int slot = 0; slot < roster->n; slot++) {
-        const struct zn_discovered *discovered = &bootstrap->replicas[slot];
-        if (slot == roster->self || roster->replicas[slot].wanted == ZMQNET_ROLE_NONE)
-            continue;
-        if (!discovered->has_responded || discovered->admission != ZN_ADMISSION_NONE)
-            return false;
-    }
-    return zn_bootstrap_any_has_log(bootstrap, roster);
-}
-
 /* Returns whether the response says anything new. */
 static bool record(struct zn_discovered *discovered, uint64_t log_id,
                    const struct zn_discover_response *response)
 {
     bool is_news = !discovered->has_responded || discovered->log_id != log_id ||
+                   discovered->storage_id != response->storage_id ||
                    discovered->backup_id != response->backup_id ||
                    discovered->admission != response->admission;
     discovered->has_responded = true;
@@ -203,36 +239,31 @@ zn_bootstrap_receive(struct zn_bootstrap *bootstrap, const struct zn_roster *ros
                      uint64_t log_id, const struct zn_discover_response *response, uint64_t now_us)
 {
     assert(0 <= from && from < roster->n && from != roster->self);
-    const struct zn_bootstrap_identity *own = &bootstrap->own;
+    struct zn_bootstrap_identity *own = &bootstrap->own;
     if (bootstrap->state != ZN_BOOTSTRAP_DISCOVERING ||
         zn_roster_self(roster)->wanted == ZMQNET_ROLE_NONE)
         return ZN_BOOTSTRAP_WAIT;
     if (response->asker_id != own->storage_id)
         return ZN_BOOTSTRAP_WAIT; /* for an earlier data directory */
 
+    bool restores = bootstrap->options.restores;
+    if (restores && response->is_removed && !is_to_keep_log(roster, from))
+        log_id = 0; /* rule 6 */
     struct zn_discovered *responder = &bootstrap->replicas[from];
-    bool is_news = record(responder, log_id, response);
-    if (is_news)
-        bootstrap->lost_majority_us = now_us + CHECK_QUORUM_WAIT_US;
+    if (record(responder, log_id, response))
+        bootstrap->news_us = now_us;
 
-    bool has_other_backup = responder->backup_id != own->backup_id;
-    if (log_id != 0 && own->backup_id != 0 && has_other_backup)
+    if (log_id == 0)
+        return zn_bootstrap_try_found(bootstrap, roster, now_us);
+    if (restores && response->backup_id != own->backup_id)
         return ZN_BOOTSTRAP_STOP_LOG_EXISTS;
-    if (may_join(bootstrap, roster, responder, now_us)) {
-        bootstrap->state = ZN_BOOTSTRAP_PERSISTING;
-        bootstrap->is_founder = responder->admission == ZN_ADMISSION_AS_FOUNDER;
-        return ZN_BOOTSTRAP_JOIN;
-    }
-    if (log_id == 0 && zn_bootstrap_try_found(bootstrap, roster) == ZN_BOOTSTRAP_FOUND)
-        return ZN_BOOTSTRAP_FOUND;
-    if (log_id == 0 && is_news && has_other_backup)
-        return ZN_BOOTSTRAP_REPORT_BACKUP_MISMATCH;
-    if (now_us >= bootstrap->lost_majority_us) {
-        bootstrap->lost_majority_us = UINT64_MAX;
-        if (is_majority_lost(bootstrap, roster))
-            return ZN_BOOTSTRAP_REPORT_LOST_MAJORITY;
-    }
-    return ZN_BOOTSTRAP_WAIT;
+    if (!may_join(bootstrap, roster, responder, now_us))
+        return ZN_BOOTSTRAP_WAIT;
+    bootstrap->state = ZN_BOOTSTRAP_PERSISTING;
+    bootstrap->is_founder = responder->admission == ZN_ADMISSION_AS_FOUNDER;
+    own->backup_id = response->backup_id;
+    own->backup_index = response->backup_index;
+    return ZN_BOOTSTRAP_JOIN;
 }
 
 void zn_bootstrap_persisted(struct zn_bootstrap *bootstrap, uint64_t log_id)
@@ -243,13 +274,90 @@ void zn_bootstrap_persisted(struct zn_bootstrap *bootstrap, uint64_t log_id)
     bootstrap->state = log_id != 0 ? ZN_BOOTSTRAP_DONE : ZN_BOOTSTRAP_DISCOVERING;
 }
 
+/* ---- for the operator ---- */
+
+static struct zn_obstacle find_peer_with(const struct zn_bootstrap *bootstrap,
+                                         const struct zn_roster *roster, enum zn_obstacle_kind kind)
+{
+    for (int slot = 0; slot < roster->n; slot++)
+        if (slot != roster->self && peer_obstacle(bootstrap, roster, slot) == kind)
+            return (struct zn_obstacle){kind, slot};
+    return (struct zn_obstacle){ZN_OBSTACLE_NONE, ZN_NO_SLOT};
+}
+
+static bool is_admitted(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
+{
+    for (int slot = 0; slot < roster->n; slot++)
+        if (roster->replicas[slot].is_up &&
+            bootstrap->replicas[slot].admission != ZN_ADMISSION_NONE)
+            return true;
+    return false;
+}
+
+/* A silent peer may have the log. Until it has responded, nothing is said that would make the
+ * operator give that log up. */
+static struct zn_obstacle find_obstacle(const struct zn_bootstrap *bootstrap,
+                                        const struct zn_roster *roster)
+{
+    const struct zn_obstacle none = {ZN_OBSTACLE_NONE, ZN_NO_SLOT};
+    bool restores = bootstrap->options.restores;
+    if (is_admitted(bootstrap, roster))
+        return none;
+    struct zn_obstacle found = find_peer_with(bootstrap, roster, ZN_OBSTACLE_PEER_SILENT);
+    if (found.kind != ZN_OBSTACLE_NONE)
+        return restores ? found : none;
+
+    found = find_peer_with(bootstrap, roster, ZN_OBSTACLE_PEER_HAS_LOG);
+    if (found.kind != ZN_OBSTACLE_NONE)
+        return restores ? found : (struct zn_obstacle){ZN_OBSTACLE_LOST_MAJORITY, ZN_NO_SLOT};
+    if (bootstrap->options.only_joins)
+        return (struct zn_obstacle){ZN_OBSTACLE_ONLY_JOINS, ZN_NO_SLOT};
+    if (!consents(bootstrap))
+        return (struct zn_obstacle){ZN_OBSTACLE_KNOWS_OF_LOG, ZN_NO_SLOT};
+
+    found = find_peer_with(bootstrap, roster, ZN_OBSTACLE_PEER_OTHER_BACKUP);
+    if (found.kind != ZN_OBSTACLE_NONE)
+        return found;
+    return find_peer_with(bootstrap, roster, ZN_OBSTACLE_PEER_REFUSES);
+}
+
+struct zn_obstacle zn_bootstrap_take_obstacle(struct zn_bootstrap *bootstrap,
+                                              const struct zn_roster *roster, uint64_t now_us)
+{
+    const struct zn_obstacle none = {ZN_OBSTACLE_NONE, ZN_NO_SLOT};
+    /* A log that is just being founded looks like any of them for a moment. */
+    if (bootstrap->state != ZN_BOOTSTRAP_DISCOVERING ||
+        now_us < bootstrap->news_us + CHECK_QUORUM_WAIT_US)
+        return none;
+    const struct zn_obstacle found = find_obstacle(bootstrap, roster);
+    if (found.kind == bootstrap->reported.kind && found.slot == bootstrap->reported.slot)
+        return none;
+    bootstrap->reported = found;
+    return found;
+}
+
 /* ---- another log ---- */
+
+static bool is_outvoted(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
+{
+    int keeping_n = 0;
+    int wrong_n = 0;
+    for (int slot = 0; slot < roster->n; slot++) {
+        if (!is_to_keep_log(roster, slot))
+            continue;
+        keeping_n++;
+        wrong_n += bootstrap->replicas[slot].has_wrong_log;
+    }
+    return wrong_n > keeping_n / 2;
+}
 
 enum zn_log_id_verdict zn_bootstrap_check_log_id(struct zn_bootstrap *bootstrap,
                                                  const struct zn_roster *roster, int from,
-                                                 uint64_t log_id)
+                                                 uint64_t log_id, bool is_removed)
 {
     assert(0 <= from && from < roster->n && from != roster->self);
+    if (log_id != 0)
+        bootstrap->own.knows_of_log = true;
     struct zn_discovered *sender = &bootstrap->replicas[from];
     uint64_t own_id = bootstrap->own.log_id;
     bool was_wrong = sender->has_wrong_log;
@@ -257,10 +365,8 @@ enum zn_log_id_verdict zn_bootstrap_check_log_id(struct zn_bootstrap *bootstrap,
     if (!sender->has_wrong_log)
         return ZN_LOG_ID_OURS;
 
-    int wrong_n = 0;
-    for (int slot = 0; slot < roster->n; slot++)
-        wrong_n += bootstrap->replicas[slot].has_wrong_log;
-    if (wrong_n > roster->n / 2)
+    bool is_former_member = is_removed && !is_to_keep_log(roster, roster->self);
+    if (!is_former_member && is_outvoted(bootstrap, roster))
         return ZN_LOG_ID_OUTVOTED;
     return was_wrong ? ZN_LOG_ID_WRONG : ZN_LOG_ID_NEWLY_WRONG;
 }

@@ -13,14 +13,23 @@
  *   1. The first member by name founds a log, when every replica that is to keep it has reported a
  *      new data directory with the same backup, or all with none. The first configuration has
  *      their storage ids, which must differ. A majority would not do: the others might have a log.
- *   2. A replica joins at once if the first configuration has its storage id.
+ *      So might the replicas that are to keep none; they need not run, and get an election timeout
+ *      to say so.
+ *   2. A replica joins at once if the first configuration has its storage id. That id outlasts
+ *      restarts, so a bootstrap can be interrupted anywhere.
  *   3. Otherwise it joins when a majority of the voters has the same log, or when a replica still
  *      reports a leader after two election timeouts. By then CheckQuorum has deposed a leader
  *      whose followers have lost their disks.
- *   4. A replica that restores a backup joins no log that began otherwise. So nobody votes without
- *      the backup, and the members of the former log are members of another log.
+ *   4. A replica that restores a backup stops if a peer has a log that began otherwise: one of the
+ *      two is a mistake, and only the operator knows which. Every replica that joins a log learns
+ *      how it began.
+ *   5. A replica that has heard of a log, or has begun to restore a backup of one, records that.
+ *      From then on no log is founded with it, except by a restore.
+ *   6. A former member, which knows that its removal is committed and is to keep no log, holds up
+ *      no restore. Neither does it stop when the others have another log.
  *
- * When DONE, messages of another log are ignored, and a replica stops if most have another log.
+ * When DONE, messages of another log are ignored, and a replica stops if most of those that are to
+ * keep the log have another one.
  */
 #ifndef ZN_CLUSTER_BOOTSTRAP_H
 #define ZN_CLUSTER_BOOTSTRAP_H
@@ -51,15 +60,42 @@ struct zn_bootstrap_identity {
     uint64_t log_id;       /* not 0 if and only if DONE */
     uint64_t backup_id;    /* of the backup with which the log begins; 0: with none */
     uint64_t backup_index; /* the last entry of that backup */
+    bool knows_of_log;     /* rule 5; the driver makes it durable */
+};
+
+/* What the operator has asked for at this start. */
+struct zn_bootstrap_options {
+    bool restores;   /* the data directory has the backup */
+    bool only_joins; /* no log is founded with this replica, not even by a restore */
+};
+
+/* Why a replica neither founds a log nor joins one. */
+enum zn_obstacle_kind {
+    ZN_OBSTACLE_NONE,          /* or none that time will not remove */
+    ZN_OBSTACLE_LOST_MAJORITY, /* some replicas have a log, but too few to go on with it */
+    ZN_OBSTACLE_ONLY_JOINS,    /* nobody has a log, and the options forbid one */
+    ZN_OBSTACLE_KNOWS_OF_LOG,  /* nobody has a log, and rule 5 forbids one */
+    /* The rest is about the peer in `slot`. */
+    ZN_OBSTACLE_PEER_HAS_LOG,      /* without a leader, from an earlier restore of this backup */
+    ZN_OBSTACLE_PEER_OTHER_BACKUP, /* or only one of the two has any */
+    ZN_OBSTACLE_PEER_REFUSES,      /* no log may be founded with it */
+    ZN_OBSTACLE_PEER_SILENT,       /* a restore waits for it */
+};
+
+struct zn_obstacle {
+    enum zn_obstacle_kind kind;
+    int slot;
 };
 
 struct zn_bootstrap {
     enum zn_bootstrap_state state;
     struct zn_bootstrap_identity own;
+    struct zn_bootstrap_options options;
     bool is_founder; /* in the first configuration; valid from PERSISTING on */
     uint64_t next_discover_us;
     uint64_t first_discover_us; /* 0: none was sent */
-    uint64_t lost_majority_us;  /* when to report that, unless the responses change */
+    uint64_t news_us;           /* when a response last said anything new */
+    struct zn_obstacle reported;
     struct zn_discovered replicas[ZN_REPLICAS_MAX];
 };
 
@@ -70,15 +106,10 @@ enum zn_bootstrap_action {
     ZN_BOOTSTRAP_JOIN,
     /* Rule 4: the responder has a log that did not begin with our backup. */
     ZN_BOOTSTRAP_STOP_LOG_EXISTS,
-    /* The responder is new, too, and has another backup; or only one of the two has any. */
-    ZN_BOOTSTRAP_REPORT_BACKUP_MISMATCH,
-    /* Some replicas have a log, but too few to go on with it. */
-    ZN_BOOTSTRAP_REPORT_LOST_MAJORITY,
 };
 
-/* may_found false: this replica only joins, and keeps the others from founding a log, too. */
-void zn_bootstrap_init(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
-                       const struct zn_bootstrap_identity *own, bool may_found);
+void zn_bootstrap_init(struct zn_bootstrap *bootstrap, const struct zn_bootstrap_identity *own,
+                       struct zn_bootstrap_options options);
 
 /* Whether to send Discover to all now. It goes on when DONE while the configuration lacks this
  * replica (`is_unlisted`): the leader needs the id that Discover announces. */
@@ -87,14 +118,18 @@ bool zn_bootstrap_is_discover_due(struct zn_bootstrap *bootstrap, const struct z
 
 /* Rule 1, which needs no response where there are no others. Returns FOUND or WAIT. */
 enum zn_bootstrap_action zn_bootstrap_try_found(struct zn_bootstrap *bootstrap,
-                                                const struct zn_roster *roster);
+                                                const struct zn_roster *roster, uint64_t now_us);
 
+/* Returns each obstacle once, when it has lasted for a while; else NONE. */
+struct zn_obstacle zn_bootstrap_take_obstacle(struct zn_bootstrap *bootstrap,
+                                              const struct zn_roster *roster, uint64_t now_us);
+
+/* is_removed: this replica knows that its removal is committed. */
 struct zn_discover_response zn_bootstrap_respond(const struct zn_bootstrap *bootstrap,
-                                                 const struct zn_roster *roster,
-                                                 const struct zn_raft_status *raft,
+                                                 const struct zn_raft_status *raft, bool is_removed,
                                                  const struct zn_discover *request);
 
-/* log_id: from the header of the response. */
+/* log_id: from the header of the response. After JOIN, `own` has the backup of that log. */
 enum zn_bootstrap_action
 zn_bootstrap_receive(struct zn_bootstrap *bootstrap, const struct zn_roster *roster, int from,
                      uint64_t log_id, const struct zn_discover_response *response, uint64_t now_us);
@@ -116,9 +151,9 @@ enum zn_log_id_verdict {
     ZN_LOG_ID_OUTVOTED,    /* and stop: it is our data directory that does not belong here */
 };
 
-/* For each message that arrives. */
+/* For each message that arrives. It may set own.knows_of_log. */
 enum zn_log_id_verdict zn_bootstrap_check_log_id(struct zn_bootstrap *bootstrap,
                                                  const struct zn_roster *roster, int from,
-                                                 uint64_t log_id);
+                                                 uint64_t log_id, bool is_removed);
 
 #endif

@@ -51,7 +51,7 @@ static size_t fixed_bytes(enum zn_cluster_message_type type)
 {
     switch (type) {
     case ZN_CLUSTER_MSG_DISCOVER: return 1 * WORD_BYTES;
-    case ZN_CLUSTER_MSG_DISCOVER_RESPONSE: return 4 * WORD_BYTES;
+    case ZN_CLUSTER_MSG_DISCOVER_RESPONSE: return 6 * WORD_BYTES;
     case ZN_CLUSTER_MSG_PROPOSE: return 3 * WORD_BYTES;
     case ZN_CLUSTER_MSG_CHECKSUM: return 4 * WORD_BYTES;
     case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE: return 2 * WORD_BYTES;
@@ -81,7 +81,9 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
         put(&at, m->discover_response.asker_id);
         put(&at, m->discover_response.storage_id);
         put(&at, m->discover_response.backup_id);
+        put(&at, m->discover_response.backup_index);
         put(&at, m->discover_response.admission);
+        put(&at, m->discover_response.is_removed);
         break;
     case ZN_CLUSTER_MSG_PROPOSE:
         put(&at, m->propose.id.origin);
@@ -124,7 +126,9 @@ static bool decode_discover_response(struct zn_reader *in, struct zn_discover_re
     response->asker_id = get(in);
     response->storage_id = get(in);
     response->backup_id = get(in);
+    response->backup_index = get(in);
     uint64_t admission = get(in);
+    response->is_removed = get(in) != 0;
     if (admission > ZN_ADMISSION_AS_FOUNDER)
         return false;
     response->admission = (enum zn_admission)admission;

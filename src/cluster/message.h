@@ -49,10 +49,12 @@ enum zn_admission {
 };
 
 struct zn_discover_response {
-    uint64_t asker_id;   /* echoed */
-    uint64_t storage_id; /* of the responder; 0: no log may be founded with it */
-    uint64_t backup_id;  /* of the backup with which its log begins; 0: with none */
+    uint64_t asker_id;     /* echoed */
+    uint64_t storage_id;   /* of the responder; 0: no log may be founded with it */
+    uint64_t backup_id;    /* of the backup with which its log begins; 0: with none */
+    uint64_t backup_index; /* the last entry of that backup */
     enum zn_admission admission;
+    bool is_removed; /* it knows that its removal from its log is committed */
 };
 
 /* Propose: a follower forwards a command to the leader. There is no response; the follower sees

@@ -305,7 +305,8 @@ bool zn_raft_next_recovery_message(struct zn_raft *r, int to, struct zn_raft_mes
             .commit_index = r->commit_index,
             .configuration_index = r->log.configuration_index,
         };
-        if (r->log.configuration) {
+        /* That of a restored backup is empty, and says as little as none. */
+        if (r->log.configuration && r->log.configuration->bytes > 0) {
             r->batch[0] = (struct zn_raft_entry){.command = r->log.configuration};
             m->recovery_response.configuration = r->batch;
         }

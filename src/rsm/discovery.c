@@ -6,6 +6,7 @@
 
 #include "os/entropy.h"
 #include "rsm/group.h"
+#include "storage/snapshots.h"
 
 void zn_discovery_init(struct zmqnet_raft *group)
 {
@@ -15,8 +16,55 @@ void zn_discovery_init(struct zmqnet_raft *group)
         .log_id = origin->log_id,
         .backup_id = origin->backup_id,
         .backup_index = origin->backup_index,
+        .knows_of_log = group->dir.manifest.knows_of_log,
     };
-    zn_bootstrap_init(&group->bootstrap, &group->roster, &own, !group->options.replace);
+    const struct zn_bootstrap_options options = {
+        .restores = group->options.restore != NULL,
+        .only_joins = group->options.replace,
+    };
+    zn_bootstrap_init(&group->bootstrap, &own, options);
+    group->discovery.record_us = own.knows_of_log ? UINT64_MAX : 0;
+}
+
+/* A replica that hears of its committed removal takes a new member id (raft/recovery.c), and keeps
+ * the configuration that has the old one. */
+static bool is_removed(const struct zmqnet_raft *group)
+{
+    const struct zn_replica *self = zn_roster_self(&group->roster);
+    const struct zn_raft_status status = zn_group_raft_status(group);
+    if (!group->raft || self->wanted != ZMQNET_ROLE_NONE || status.role != ZMQNET_ROLE_NONE)
+        return false;
+    return self->member.id != 0 || status.configuration_index <= status.commit_index;
+}
+
+/* ---- recording that there is a log ---- */
+
+static void record(struct zn_job *job)
+{
+    struct zmqnet_raft *group = job->arg;
+    job->rc = zn_datadir_set_knows_of_log(&group->dir, &job->fault);
+}
+
+static void recorded(struct zn_job *job)
+{
+    struct zmqnet_raft *group = job->arg;
+    if (job->rc == 0)
+        return;
+    if (!group->discovery.has_failed)
+        zn_events_report_fault(group, ZN_CONTINUE, &job->fault, NULL);
+    group->discovery.has_failed = true;
+    group->discovery.record_us = group->now_us + ZN_RAFT_RETRY_US;
+}
+
+static void record_if_due(struct zmqnet_raft *group)
+{
+    const struct zn_bootstrap *bootstrap = &group->bootstrap;
+    if (bootstrap->state != ZN_BOOTSTRAP_DISCOVERING || !bootstrap->own.knows_of_log)
+        return;
+    if (group->now_us < group->discovery.record_us)
+        return;
+    group->discovery.record_us = UINT64_MAX;
+    zn_worker_submit(&group->file_worker, &group->discovery.record_job, record, recorded);
 }
 
 /* ---- making the log id durable ---- */
@@ -24,7 +72,11 @@ void zn_discovery_init(struct zmqnet_raft *group)
 static void persist(struct zn_job *job)
 {
     struct zmqnet_raft *group = job->arg;
-    job->rc = zn_recover_load_raft(group, &job->fault);
+    job->rc = 0;
+    if (group->dir.manifest.origin.backup_id != group->recover.origin.backup_id)
+        job->rc = zn_snapshot_undo_restore(&group->dir, &job->fault);
+    if (job->rc == 0)
+        job->rc = zn_recover_load_raft(group, &job->fault);
     if (job->rc == 0)
         job->rc = zn_datadir_set_origin(&group->dir, &group->recover.origin, &job->fault);
 }
@@ -51,6 +103,8 @@ static void persisted(struct zn_job *job)
     zn_bootstrap_persisted(&group->bootstrap, group->recover.origin.log_id);
     zn_recover_start_raft(group);
     zn_reads_restart(group);
+    if (!group->bootstrap.is_founder && group->bootstrap.options.restores)
+        zn_recover_report_leftover_restore(group);
     if (!group->bootstrap.is_founder)
         zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
                          "the data directory is new, and the others have a log: they send it, and "
@@ -71,6 +125,8 @@ static void start_persisting(struct zmqnet_raft *group, uint64_t log_id,
     assert(group->bootstrap.state == ZN_BOOTSTRAP_PERSISTING);
     assert(!group->raft);
     origin->log_id = log_id;
+    origin->backup_id = group->bootstrap.own.backup_id;
+    origin->backup_index = group->bootstrap.own.backup_index;
     zn_raft_command_drop(&origin->members);
     origin->members = first_configuration;
     zn_worker_submit(&group->file_worker, &group->discovery.job, persist, persisted);
@@ -85,6 +141,66 @@ static void found(struct zmqnet_raft *group)
         start_persisting(group, log_id, first);
     else
         zn_events_out_of_memory(group);
+}
+
+/* ---- what the replica waits for ---- */
+
+static const char *backup_mismatch(const struct zn_bootstrap *bootstrap, int slot)
+{
+    if (bootstrap->own.backup_id == 0)
+        return "begins with a backup, and this replica with none";
+    if (bootstrap->replicas[slot].backup_id == 0)
+        return "begins with no backup";
+    return "begins with a different backup";
+}
+
+static void report_obstacle(struct zmqnet_raft *group, struct zn_obstacle obstacle)
+{
+    const char *peer = "";
+    if (obstacle.slot != ZN_NO_SLOT)
+        peer = group->roster.replicas[obstacle.slot].name;
+    switch (obstacle.kind) {
+    case ZN_OBSTACLE_NONE: break;
+    case ZN_OBSTACLE_LOST_MAJORITY:
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+                         "the data directory is new, and most other replicas have lost theirs, "
+                         "too: start them with the directories that they had, or restore a backup");
+        break;
+    case ZN_OBSTACLE_ONLY_JOINS:
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+                         "no replica has a log, and this one may only join one: start them with "
+                         "the directories that they had, or restore a backup without --replace");
+        break;
+    case ZN_OBSTACLE_KNOWS_OF_LOG:
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+                         "this replica has heard of a log, or has begun to restore one, and begins "
+                         "no empty one: start the members of that log, or start with --restore; "
+                         "for an empty log, name a new directory");
+        break;
+    case ZN_OBSTACLE_PEER_HAS_LOG:
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+                         "%s has a log that began with this backup, and may have gone on: start "
+                         "its members with the directories that they had, or restore what "
+                         "`zmqnet backup -n` gives",
+                         peer);
+        break;
+    case ZN_OBSTACLE_PEER_OTHER_BACKUP:
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+                         "%s %s: start all replicas with --restore and the same backup", peer,
+                         backup_mismatch(&group->bootstrap, obstacle.slot));
+        break;
+    case ZN_OBSTACLE_PEER_REFUSES:
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+                         "%s may only join a log, and no replica has one: its messages say why",
+                         peer);
+        break;
+    case ZN_OBSTACLE_PEER_SILENT:
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+                         "the restore waits for %s, which does not respond: start it, or remove it "
+                         "from all peers files",
+                         peer);
+        break;
+    }
 }
 
 /* ---- Discover ---- */
@@ -107,13 +223,16 @@ static void send_to_all(struct zmqnet_raft *group)
 
 void zn_discovery_tick(struct zmqnet_raft *group)
 {
+    record_if_due(group);
     bool is_unlisted = group->raft && zn_group_raft_status(group).role == ZMQNET_ROLE_NONE;
     if (!zn_bootstrap_is_discover_due(&group->bootstrap, &group->roster, is_unlisted,
                                       group->now_us))
         return;
     send_to_all(group);
-    if (zn_bootstrap_try_found(&group->bootstrap, &group->roster) == ZN_BOOTSTRAP_FOUND)
+    struct zn_bootstrap *bootstrap = &group->bootstrap;
+    if (zn_bootstrap_try_found(bootstrap, &group->roster, group->now_us) == ZN_BOOTSTRAP_FOUND)
         found(group);
+    report_obstacle(group, zn_bootstrap_take_obstacle(bootstrap, &group->roster, group->now_us));
 }
 
 void zn_discovery_check_member_id(struct zmqnet_raft *group)
@@ -136,22 +255,10 @@ void zn_discovery_receive(struct zmqnet_raft *group, int from, const struct zn_d
     const struct zn_cluster_message response = {
         .type = ZN_CLUSTER_MSG_DISCOVER_RESPONSE,
         .discover_response =
-            zn_bootstrap_respond(&group->bootstrap, &group->roster, &status, request),
+            zn_bootstrap_respond(&group->bootstrap, &status, is_removed(group), request),
     };
     zn_outbox_send(group, from, &response);
     (void)zn_roster_announce(&group->roster, from, request->member_id, group->now_us);
-}
-
-static void report_backup_mismatch(struct zmqnet_raft *group, int from, uint64_t its_backup_id)
-{
-    const char *what = "begins with a different backup";
-    if (group->bootstrap.own.backup_id == 0)
-        what = "begins with a backup, and this replica with none";
-    else if (its_backup_id == 0)
-        what = "begins with no backup";
-    zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
-                     "%s %s: start all replicas with --restore and the same backup",
-                     group->roster.replicas[from].name, what);
 }
 
 void zn_discovery_receive_response(struct zmqnet_raft *group, int from, uint64_t log_id,
@@ -164,16 +271,10 @@ void zn_discovery_receive_response(struct zmqnet_raft *group, int from, uint64_t
     case ZN_BOOTSTRAP_JOIN: start_persisting(group, log_id, NULL); break;
     case ZN_BOOTSTRAP_STOP_LOG_EXISTS:
         zn_events_report(group, ZN_STOP, ZMQNET_ECONFIG,
-                         "another replica still has a log: stop all replicas, keep their "
-                         "directories, and start each with a new one and --restore");
-        break;
-    case ZN_BOOTSTRAP_REPORT_BACKUP_MISMATCH:
-        report_backup_mismatch(group, from, response->backup_id);
-        break;
-    case ZN_BOOTSTRAP_REPORT_LOST_MAJORITY:
-        zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
-                         "the data directory is new, and most other replicas have lost theirs, "
-                         "too: start them with the directories that they had, or restore a backup");
+                         "%s still has a log, which did not begin with this backup, so nothing is "
+                         "restored: to join that log, start without --restore; to give it up, stop "
+                         "that replica first, and keep its directory",
+                         group->roster.replicas[from].name);
         break;
     }
 }
@@ -197,8 +298,8 @@ bool zn_discovery_is_same_log(struct zmqnet_raft *group, int from,
 {
     if (is_from_0_1_0(group, from, header->type))
         return false;
-    enum zn_log_id_verdict verdict =
-        zn_bootstrap_check_log_id(&group->bootstrap, &group->roster, from, header->log_id);
+    enum zn_log_id_verdict verdict = zn_bootstrap_check_log_id(
+        &group->bootstrap, &group->roster, from, header->log_id, is_removed(group));
     if (verdict == ZN_LOG_ID_OURS)
         return true;
 

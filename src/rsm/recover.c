@@ -213,19 +213,35 @@ static int refuse(const struct zmqnet_raft *group, const struct zn_fault *fault,
     return zn_datadir_explain(&group->dir, fault, remedy, diag);
 }
 
+void zn_recover_report_leftover_restore(struct zmqnet_raft *group)
+{
+    const char *remedy = "";
+    if (!group->options.replace)
+        remedy = ": add --replace, or machines that all boot without their disks restore it again";
+    zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+                     "the log has already begun with the backup of --restore, and goes on%s",
+                     remedy);
+}
+
 static int restore(struct zmqnet_raft *group, struct zmqnet_diag *diag)
 {
     const char *path = group->options.restore;
     struct zn_fault fault;
     bool is_format_1;
+    bool has_log = group->dir.manifest.origin.log_id != 0;
     if (zn_snapshot_restore(&group->dir, path, &is_format_1, &fault) != 0) {
         bool is_of_backup = strncmp(fault.file, path, sizeof fault.file - 1) == 0;
+        if (is_of_backup && has_log)
+            return zn_datadir_explain(&group->dir, &fault,
+                                      "the directory has a log: start without --restore", diag);
         if (!is_of_backup || (fault.error != ENOENT && fault.error != EACCES))
             return refuse(group, &fault, "restore another backup", diag);
         fault.code = ZMQNET_ECONFIG;
         return zn_datadir_explain(&group->dir, &fault,
                                   "name a file of `zmqnet backup` that this user can read", diag);
     }
+    if (has_log)
+        zn_recover_report_leftover_restore(group);
     if (is_format_1)
         zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
                          "%.200s is a backup of zmqnet 0.1.0: its state is verified, but its "

@@ -47,6 +47,8 @@ bool zn_recover_find_contact(const char *path, const char *name, char contact[ZN
 /* Opens the data directory, and blocks. The group stays STARTING if that belongs to no log yet, or
  * has an unreadable file. */
 int zn_recover_open(struct zmqnet_raft *group, struct zmqnet_diag *diag);
+/* Warns that options.restore has no effect. */
+void zn_recover_report_leftover_restore(struct zmqnet_raft *group);
 /* After the end of the loop and of the workers. */
 void zn_recover_close(struct zmqnet_raft *group);
 

@@ -25,8 +25,6 @@ static const char *check_options(const zmqnet_node *node, const struct zmqnet_ra
         return "zmqnet_raft_open: a replica, folder, apply, save and load are needed";
     if (zn_node_message_max(node) < MESSAGE_BYTES_MIN)
         return "zmqnet_raft_open: the node's options.message_max has to be 4 MiB at least";
-    if (options->replace && options->restore)
-        return "`replace` prevents a new log, and `restore` begins one: leave one of them out";
     if (options->sync && !options->save_begin)
         return "zmqnet_raft_open: sync needs save_begin";
     if (options->clients >= ZMQNET_CHANNEL_REPLICAS)

@@ -1,23 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "sim/known.h"
 
-static bool is_following(enum sim_action recipe)
-{
-    return sim_world.in_recipe && sim_world.recipe.action == recipe;
-}
-
-/* A restored log has no leader because a founder has taken its new directory for a stale one. */
-static bool founder_has_withdrawn(const struct sim_violation *v)
-{
-    if (!is_following(SIM_DO_RESTORE) && !is_following(SIM_DO_RESTORE_SURVIVOR))
-        return false;
-    SIM_EACH_REPLICA (host)
-        for (unsigned log = 0; host->listing.listed && log < sim_world.plan->logs; log++)
-            if (host->logs[log].is_repairing)
-                return v->lack == SIM_LACK_LEADER;
-    return false;
-}
-
 /* ---- members and keys ---- */
 
 /* A replica that gets no entries honours the keys of its last configuration, whatever its file
@@ -28,24 +11,7 @@ static bool removed_key_stays(const struct sim_violation *v)
            !v->key_of->listing.listed && !sim_host_has_state(v->host);
 }
 
-/* ---- restore and divergence ---- */
-
-/* Member ids come from the time of day, so a slow clock makes a new id look older than the one in
- * the backup. */
-static bool restore_with_slow_clock(const struct sim_violation *v)
-{
-    SIM_EACH_REPLICA (host)
-        if (host->listing.listed && host->machine->realtime_error_us < 0)
-            return founder_has_withdrawn(v);
-    return false;
-}
-
-/* A founder that asks the others at its start hears the configuration in the backup, which lacks
- * it. */
-static bool restart_during_restore(const struct sim_violation *v)
-{
-    return founder_has_withdrawn(v);
-}
+/* ---- divergence ---- */
 
 /* Replicas that have not applied every entry themselves adopt or restart the chain of checksums. */
 static bool false_difference_new_leader(const struct sim_violation *v)
@@ -85,10 +51,7 @@ static bool timeout_waits_for_batch(const struct sim_violation *v)
     }
 
 const struct sim_known sim_known[] = {
-
     RUN_GOES_ON(removed_key_stays),
-    ENDS_RUN(restore_with_slow_clock),
-    ENDS_RUN(restart_during_restore),
     ENDS_RUN(false_difference_new_leader),
     RUN_GOES_ON(slow_commit_multiplies_entries),
     RUN_GOES_ON(timeout_waits_for_batch),

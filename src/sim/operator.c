@@ -14,8 +14,9 @@
 #include "sim/thief.h"
 #include "sim/verdict.h"
 
-#define SETTLE_US (3 * ZN_SECOND) /* replicas record each other's progress within a second */
-#define ROT_MS 20000              /* at most, between a corruption and the next start */
+#define SETTLE_US (3 * ZN_SECOND)  /* replicas record each other's progress within a second */
+#define MISTAKE_US (4 * ZN_SECOND) /* until the operator notices one */
+#define ROT_MS 20000               /* at most, between a corruption and the next start */
 
 static uintptr_t recipe_thread;
 
@@ -70,7 +71,9 @@ static bool is_allowed(const struct sim_step *step, const struct sim_host *host)
     case SIM_DO_REVOKE_KEY: return host->listing.listed && sim_world.plan->keys;
     case SIM_DO_BACKUP:
     case SIM_DO_RESTORE:
+    case SIM_DO_RESTORE_MISTYPED:
     case SIM_DO_RESTORE_SURVIVOR: return sim_host_has_state(host);
+    case SIM_DO_SOLE_MEMBER: return is_replica && role == ZMQNET_ROLE_NONE;
     case SIM_DO_LOSE_DISK:
     case SIM_DO_FLIP_BIT:
     case SIM_DO_LOSE_FILE: return is_replica && can_be_lost(host);
@@ -235,6 +238,30 @@ static void move(struct sim_host *host)
     reload_all();
 }
 
+/* While all others are down, a replica that keeps no log gets a file in which only it does. */
+static void make_sole_member(struct sim_host *host)
+{
+    struct sim_listing right[SIM_REPLICAS_MAX];
+    wait_for_calm();
+    SIM_EACH_REPLICA (other) {
+        sim_service_kill(other);
+        right[other->number] = other->listing;
+        other->listing.role = other == host ? ZMQNET_ROLE_MEMBER : ZMQNET_ROLE_NONE;
+    }
+    copy_file(host);
+    SIM_EACH_REPLICA (other)
+        other->listing = right[other->number];
+    host->replace = false;
+    host->restore = false;
+    start(host);
+    sim_nemesis_resume();
+    sim_sleep(MISTAKE_US);
+
+    sim_service_kill(host);
+    copy_file(host);
+    for_each_replica(start);
+}
+
 /* ---- docs/security.md, "Tasks" ---- */
 
 static void rotate_key(struct sim_host *host)
@@ -286,8 +313,37 @@ static void start_from_backup(struct sim_host *host)
     start(host);
 }
 
-static void restore(const struct sim_host *source, bool is_sole_survivor)
+static bool has_begun_to_copy_backups(const struct sim_host *host)
 {
+    const struct sim_path path = sim_path_of_data(sim_world.plan->logs - 1);
+    const struct sim_inode *directory = sim_disk_find(host->machine->disk, path.text);
+    for (size_t i = 0; directory && i < directory->links.n; i++)
+        if (strstr(directory->links.at[i].name, "snapshot"))
+            return true;
+    return false;
+}
+
+/* The restore is interrupted, and the next start lacks the option. */
+static void start_from_backup_mistyped(struct sim_host *host)
+{
+    start_from_backup(host);
+    uint64_t until_us = sim_now_us() + 100 * ZN_MS;
+    while (sim_now_us() < until_us && !has_begun_to_copy_backups(host))
+        sim_sleep(100);
+    if (!has_begun_to_copy_backups(host))
+        return;
+    sim_service_kill(host);
+    host->restore = false;
+    start(host);
+    sim_sleep(sim_random_below(MISTAKE_US));
+    sim_service_kill(host);
+    host->restore = true;
+    start(host);
+}
+
+static void restore(const struct sim_host *source, enum sim_action how)
+{
+    bool is_sole_survivor = how == SIM_DO_RESTORE_SURVIVOR;
     uint64_t floors[SIM_LOGS_MAX] = {0};
     SIM_EACH_REPLICA (host)
         if (is_sole_survivor && host != source)
@@ -303,7 +359,8 @@ static void restore(const struct sim_host *source, bool is_sole_survivor)
     SIM_EACH_HOST (host)
         if (!host->is_replica && host->listing.listed)
             start(host);
-    for_each_replica(start_from_backup);
+    for_each_replica(how == SIM_DO_RESTORE_MISTYPED ? start_from_backup_mistyped
+                                                    : start_from_backup);
 }
 
 /* ---- "Replace a lost machine" ---- */
@@ -387,8 +444,10 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
     case SIM_DO_REVOKE_KEY: revoke_key(host); break;
     case SIM_DO_ROLLING_RESTART: for_each_replica(restart_and_wait); break;
     case SIM_DO_BACKUP: back_up(host); break;
-    case SIM_DO_RESTORE: restore(host, false); break;
-    case SIM_DO_RESTORE_SURVIVOR: restore(host, true); break;
+    case SIM_DO_RESTORE:
+    case SIM_DO_RESTORE_MISTYPED:
+    case SIM_DO_RESTORE_SURVIVOR: restore(host, step->action); break;
+    case SIM_DO_SOLE_MEMBER: make_sole_member(host); break;
     case SIM_DO_LOSE_DISK:
         lose_machine(host);
         start(host);
@@ -403,12 +462,12 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
     }
 }
 
-/* "Once the log exists, always run the replicas with --replace." */
+/* "Once the log exists, always run the replicas with --replace." --restore may be left over. */
 static void *finish_recipe(void *unused)
 {
     sim_command_wait();
     SIM_EACH_REPLICA (host) {
-        host->restore = false;
+        host->restore = host->restore && !sim_one_in(4);
         host->replace = true;
     }
     sim_world.in_recipe = false;

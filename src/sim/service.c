@@ -96,7 +96,6 @@ static void poll_status(struct sim_host_log *log)
         sim_note(SIM_STORY, log->host->name, "log %u: leads in term %" PRIu64 ", at entry %" PRIu64,
                  log->number, status.term, status.last);
     log->leads_term = leads ? status.term : 0;
-    log->is_repairing = status.healing;
     if (leads)
         sim_workload_check_amplification(log, &status);
 }

@@ -57,7 +57,6 @@ struct sim_host_log {
     struct sim_state held;    /* by save_begin */
     struct sim_state durable; /* by sync */
     uint64_t leads_term;      /* as of the last poll of its status; 0: it does not lead */
-    bool is_repairing;        /* likewise */
 };
 
 /* What the running process of a host has, and its next one has not. */

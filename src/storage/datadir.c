@@ -163,6 +163,13 @@ int zn_datadir_set_origin(struct zn_datadir *dir, const struct zn_origin *origin
     return zn_datadir_update(dir, next, fault);
 }
 
+int zn_datadir_set_knows_of_log(struct zn_datadir *dir, struct zn_fault *fault)
+{
+    struct zn_manifest next = dir->manifest;
+    next.knows_of_log = true;
+    return zn_datadir_update(dir, next, fault);
+}
+
 int zn_datadir_checkpoint(struct zn_datadir *dir, const struct zn_checkpoint *checkpoint,
                           struct zn_fault *fault)
 {

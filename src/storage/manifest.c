@@ -12,7 +12,7 @@
 
 #define COPIES 2
 #define COPY_BYTES ZN_MANIFEST_COPY_BYTES
-#define FIELDS_BYTES (13 * 8 + ZN_NAME_MAX)
+#define FIELDS_BYTES (14 * 8 + ZN_NAME_MAX)
 #define CONFIGURATION_BYTES_MAX (COPY_BYTES - ZN_STAMP_BYTES - FIELDS_BYTES - ZN_CHECKSUM_BYTES)
 
 /* ---- one copy ---- */
@@ -29,6 +29,7 @@ static uint8_t *encode(const struct zn_manifest *m)
     zn_field_put(&at, m->sequence);
     zn_field_put(&at, m->storage_id);
     zn_field_put(&at, m->loss);
+    zn_field_put(&at, m->knows_of_log);
     zn_field_put(&at, m->origin.log_id);
     zn_field_put(&at, m->origin.backup_id);
     zn_field_put(&at, m->origin.backup_index);
@@ -62,6 +63,7 @@ static int decode(const uint8_t *copy, struct zn_manifest *m, struct zn_fault *f
     m->sequence = zn_field_get(&at);
     m->storage_id = zn_field_get(&at);
     m->loss = zn_field_get(&at);
+    m->knows_of_log = zn_field_get(&at) != 0;
     m->origin.log_id = zn_field_get(&at);
     m->origin.backup_id = zn_field_get(&at);
     m->origin.backup_index = zn_field_get(&at);

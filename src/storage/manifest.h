@@ -19,7 +19,7 @@
 /* Which log a data directory belongs to, and how that log began. */
 struct zn_origin {
     uint64_t log_id;                 /* random; 0: of no log yet */
-    uint64_t backup_id;              /* of the backup that was restored here; 0: none was */
+    uint64_t backup_id;              /* of the backup with which the log begins; 0: with none */
     uint64_t backup_index;           /* the last entry of that backup */
     struct zn_raft_command *members; /* the first configuration, at the founder; else NULL */
 };
@@ -36,6 +36,7 @@ struct zn_manifest {
     char replica[ZN_NAME_MAX + 1];
     uint64_t storage_id; /* in every WAL record; also the replica's first member id */
     uint64_t loss;       /* names the last quarantine, for zn_raft_data_lost(); 0: there was none */
+    bool knows_of_log;   /* from a peer, or by a backup: cluster/bootstrap.h, rule 5 */
     struct zn_origin origin;
     uint64_t snapshot_index;  /* 0: there is no snapshot */
     uint64_t snapshot_log_id; /* in its header: after a restore, that of the former log */

@@ -194,10 +194,13 @@ static int copy_stream(FILE *to, void *from)
     return ferror(from);
 }
 
-/* Writes the contents of the backup as the unfinished snapshot, in the present format. */
+/* Writes the contents of the backup as the unfinished snapshot, in the present format, and with an
+ * empty configuration: the members of the former log, their ids and their keys have no say in the
+ * new one. */
 static int copy_backup(const struct zn_datadir *dir, struct zn_snapshot_reader *backup,
                        struct zn_fault *fault)
 {
+    static const struct zn_raft_command no_members = {0};
     struct zn_snapshot_writer writer;
     int rc = zn_snapshot_verify(backup, fault);
     if (rc == 0)
@@ -209,7 +212,7 @@ static int copy_backup(const struct zn_datadir *dir, struct zn_snapshot_reader *
     const struct zn_snapshot_contents contents = {.index = backup->header.of.index,
                                                   .term = backup->header.of.term,
                                                   .log_id = backup->header.log_id,
-                                                  .members = backup->members,
+                                                  .members = &no_members,
                                                   .unapplied = &backup->unapplied,
                                                   .save = copy_stream,
                                                   .arg = backup->stream};
@@ -222,22 +225,38 @@ static int copy_backup(const struct zn_datadir *dir, struct zn_snapshot_reader *
     return error == 0 ? 0 : zn_fault_io(fault, own.name, error);
 }
 
+int zn_snapshot_undo_restore(struct zn_datadir *dir, struct zn_fault *fault)
+{
+    struct zn_manifest next = dir->manifest;
+    assert(next.origin.log_id == 0);
+    if (next.snapshot_index == 0)
+        return 0;
+    const struct zn_datafile file = zn_datafile_snapshot(next.snapshot_index);
+    next.origin = (struct zn_origin){0};
+    next.snapshot_index = 0;
+    next.snapshot_log_id = 0;
+    int rc = zn_datadir_update(dir, next, fault);
+    if (rc == 0)
+        zn_fs_unlink(dir->fd, file.name);
+    return rc;
+}
+
+/* The storage id stays: the first configuration may have it from an earlier start. */
 static int restore(struct zn_datadir *dir, struct zn_snapshot_reader *backup,
                    struct zn_fault *fault)
 {
     struct zn_snapshot_header header;
-    int rc = copy_backup(dir, backup, fault);
+    /* First, so that what an interruption leaves does not pass for a new directory. */
+    int rc = zn_datadir_set_knows_of_log(dir, fault);
+    if (rc == 0)
+        rc = copy_backup(dir, backup, fault);
     if (rc == 0)
         rc = sync_unfinished(dir, &own, &backup->header.of, &header, fault);
+    /* The backup of an earlier start leaves the manifest first: its file may have the same name. */
+    if (rc == 0 && dir->manifest.origin.backup_id != backup->id)
+        rc = zn_snapshot_undo_restore(dir, fault);
 
-    /* A new storage id, so that nobody takes this backup for that of an earlier start. That one
-     * leaves the manifest first, since its file may have the same name. */
     struct zn_manifest next = dir->manifest;
-    next.storage_id = zn_datadir_new_id(0);
-    next.origin = (struct zn_origin){0};
-    next.snapshot_index = 0;
-    if (rc == 0)
-        rc = zn_datadir_update(dir, next, fault);
     next.origin.backup_id = backup->id;
     next.origin.backup_index = backup->header.of.index;
     if (rc == 0)
@@ -263,7 +282,7 @@ int zn_snapshot_restore(struct zn_datadir *dir, const char *path, bool *is_forma
     } else if (rc == 0 && manifest->origin.backup_id != backup.id) {
         rc = zn_fault_refused(fault, "",
                               "the directory has a log already, which has not begun with this "
-                              "backup: start without --restore, or name a new directory");
+                              "backup: start without --restore, or keep it and name a new one");
     }
     zn_snapshot_close(&backup);
     return rc;

@@ -108,7 +108,10 @@ static int check_snapshot(struct store *store)
     }
     if (rc == 0) {
         assert_int_equal(at, state_bytes);
-        assert_true(zn_raft_configuration_has(reader.members, 7));
+        if (reader.header.of.index == store->dir.manifest.origin.backup_index)
+            assert_int_equal(reader.members->bytes, 0); /* a restore drops the members */
+        else
+            assert_true(zn_raft_configuration_has(reader.members, 7));
         store->snapshot = reader.header.of;
     }
     zn_snapshot_close(&reader);
