@@ -179,7 +179,7 @@ static bool host_valid(const char *host)
 }
 
 /* `host` has n bytes. Returns the error, NULL: none. */
-static const char *keep_host(struct zn_replica *replica, const char *host, size_t n)
+static const char *keep_host(struct zn_peers_replica *replica, const char *host, size_t n)
 {
     if (n > ZN_HOST_MAX)
         return "has a host of more than 253 bytes; shorten it";
@@ -193,7 +193,7 @@ static const char *keep_host(struct zn_replica *replica, const char *host, size_
 }
 
 /* "host:port" or "[v6]:port" into the replica. Returns the error, NULL: none. */
-static const char *split_address(struct zn_replica *replica, const char *address)
+static const char *split_address(struct zn_peers_replica *replica, const char *address)
 {
     const char *colon = address ? strrchr(address, ':') : NULL;
     bool brackets = colon && address[0] == '[' && colon[-1] == ']';
@@ -210,7 +210,7 @@ static const char *split_address(struct zn_replica *replica, const char *address
 }
 
 /* "address", or else "ipaddr" and "port". */
-static void read_address(const struct reader *r, struct zn_replica *replica)
+static void read_address(const struct reader *r, struct zn_peers_replica *replica)
 {
     const char *ipaddr = get(r, "address") ? NULL : get_text(r, "ipaddr");
     const char *key = ipaddr ? "ipaddr" : "address";
@@ -241,7 +241,7 @@ static void read_address(const struct reader *r, struct zn_replica *replica)
 
 /* ---- replicas ---- */
 
-static void read_pid(const struct reader *r, struct zn_replica *replica)
+static void read_pid(const struct reader *r, struct zn_peers_replica *replica)
 {
     const json_t *value = get(r, "pid");
     replica->shown.pid = json_is_integer(value) ? json_integer_value(value) : -1;
@@ -277,7 +277,7 @@ static void read_role(const struct reader *r, struct zmqnet_replica *replica)
 
 static void read_replica(const struct reader *r, size_t i)
 {
-    struct zn_replica *replica = &r->peers->replicas[i];
+    struct zn_peers_replica *replica = &r->peers->replicas[i];
     read_name(r, "name", replica->owner.name);
     if (get(r, "key"))
         read_keys(r, &replica->owner.keys);

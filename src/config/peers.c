@@ -50,7 +50,7 @@ static uint64_t hash_keys(uint64_t h, const struct zn_keys *keys)
     return hash_text(h, "\n");
 }
 
-static uint64_t hash_replica(uint64_t h, const struct zn_replica *replica)
+static uint64_t hash_replica(uint64_t h, const struct zn_peers_replica *replica)
 {
     const struct zmqnet_replica *r = &replica->shown;
     h = hash_text(h, "%s%c%s%c%u", r->name, 0, r->host, 0, (unsigned)r->port);
@@ -84,7 +84,7 @@ static void hash_all(zmqnet_peers *peers)
     sort(peers, 0, peers->n, peers->sorted);
     sort(peers, peers->n, peers->clients_n, clients);
     for (size_t i = 0; i < peers->n; i++) {
-        const struct zn_replica *replica = &peers->replicas[peers->sorted[i]];
+        const struct zn_peers_replica *replica = &peers->replicas[peers->sorted[i]];
         hash = hash_replica(hash, replica);
         peers->names_hash = hash_text(peers->names_hash, "%s\n", replica->shown.name);
     }
@@ -104,7 +104,7 @@ static void hash_all(zmqnet_peers *peers)
 
 /* ---- construction ---- */
 
-static void point_to_texts(struct zn_replica *r)
+static void point_to_texts(struct zn_peers_replica *r)
 {
     r->shown.name = r->owner.name;
     r->shown.host = r->host;
@@ -116,7 +116,7 @@ void zn_peers_complete(zmqnet_peers *peers)
     assert(peers->n >= 1 && peers->n <= ZN_REPLICAS_MAX);
     atomic_init(&peers->refs, 1);
     peers->members_n = peers->n;
-    for (struct zn_replica *r = peers->replicas; r < peers->replicas + peers->n; r++) {
+    for (struct zn_peers_replica *r = peers->replicas; r < peers->replicas + peers->n; r++) {
         snprintf(r->endpoint, sizeof r->endpoint,
                  strchr(r->host, ':') ? "tcp://[%s]:%u" : "tcp://%s:%u", r->host,
                  (unsigned)r->shown.port);
@@ -125,7 +125,7 @@ void zn_peers_complete(zmqnet_peers *peers)
     hash_all(peers);
 }
 
-static void place(zmqnet_peers *placed, size_t to, const struct zn_replica *replica)
+static void place(zmqnet_peers *placed, size_t to, const struct zn_peers_replica *replica)
 {
     assert(to < ZN_REPLICAS_MAX);
     if (placed->n <= to)

@@ -35,7 +35,7 @@ struct zn_owner {
     struct zn_keys keys;
 };
 
-struct zn_replica {
+struct zn_peers_replica {
     struct zmqnet_replica shown; /* the public view; its strings point to the fields below */
     struct zn_owner owner;
     char host[ZN_HOST_MAX + 1], endpoint[ZN_ENDPOINT_MAX + 1];
@@ -68,8 +68,9 @@ struct zmqnet_peers {
     /* FNV-1a 64 (wire.md): over all that is read of the file, and over the names of the replicas
      * alone. */
     uint64_t hash, names_hash;
-    uint8_t sorted[ZN_REPLICAS_MAX];             /* members_n indices, by name in byte order */
-    struct zn_replica replicas[ZN_REPLICAS_MAX]; /* in the file's order; a free one has no name */
+    uint8_t sorted[ZN_REPLICAS_MAX]; /* members_n indices, by name in byte order */
+    struct zn_peers_replica
+        replicas[ZN_REPLICAS_MAX]; /* in the file's order; a free one has no name */
 
     char mesh[ZN_NAME_MAX + 1]; /* the name of the mesh; "": none */
     uint64_t mesh_hash;         /* of that name, as in wire.md; 0: there is no name */

@@ -218,7 +218,7 @@ static void shared_open(zmqnet_node *node)
 static int pin_self(zmqnet_node *node, const char *contact, struct zmqnet_diag *diag)
 {
     const zmqnet_peers *file = node->file;
-    char text[sizeof(struct zn_replica) + 2 * ZMQNET_KEYS_MAX * ZMQNET_KEY_TEXT_MAX];
+    char text[sizeof(struct zn_peers_replica) + 2 * ZMQNET_KEYS_MAX * ZMQNET_KEY_TEXT_MAX];
     snprintf(text, sizeof text, "{\"security\":\"moving\",\"replicas\":[%s]}", contact);
     if (file->n == ZN_REPLICAS_MAX)
         return 0; /* no slot is free, so the name stays unknown */

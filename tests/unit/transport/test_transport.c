@@ -373,7 +373,7 @@ CASE(test_remove_while_dialling)
     peers_make(2);
     fewer = peers;
     fewer.n = 1;
-    fewer.replicas[1] = (struct zn_replica){0};
+    fewer.replicas[1] = (struct zn_peers_replica){0};
     memcpy(peers.replicas[1].endpoint, "tcp://", sizeof "tcp://");
     struct host *a = host_open(0);
     zn_transport_dial(a->t, 1, false);
