@@ -206,6 +206,13 @@ struct zmqnet_key_owner {
     char keys[ZMQNET_KEYS_MAX][ZMQNET_KEY_TEXT_MAX]; /* public keys; "": none */
 };
 
+/* The role that the file wants for a replica in a replicated log: by "logs" if that lists the log,
+ * and otherwise the replica's own. NONE if the file lacks the replica.
+ * log   the name of the log; NULL or "": it has none.
+ * Any thread. Does not block. */
+ZMQNET_API enum zmqnet_role zmqnet_peers_role(const zmqnet_peers *peers, const char *log,
+                                              const char *name);
+
 /* The name of the mesh, "" if it has none; whether keys are used; the i-th owner of keys, replicas
  * first and then clients, false if there is none. Any thread. Do not block. */
 ZMQNET_API const char *zmqnet_peers_mesh(const zmqnet_peers *peers);

@@ -9,8 +9,8 @@
  *     zmqnet_raft_append(raft, body, n, 2000, &applied);   at any replica
  *     zmqnet_raft_close(&raft);                        closes the node, too
  *
- * The members of a log are the first 7 replicas of the peers file, unless `"log"` there or
- * `members` below says otherwise. A log is bootstrapped when every replica whose role is not "none"
+ * The members of a log are the first 7 replicas of the peers file, unless `"log"` or `"logs"`
+ * there says otherwise. A log is bootstrapped when every replica whose role is not "none"
  * has started with an empty data directory. From then on it is available while a majority runs and
  * is connected. Replicas with the role "none", and witnesses, have no state. They forward appends
  * and queries to the members.
@@ -54,9 +54,6 @@ struct zmqnet_raft_options {
     /* Tells the logs of a mesh apart: the same at all replicas. At most 64 characters of
      * [A-Za-z0-9._-]. NULL is the same as "". */
     const char *name;
-    /* The replicas that vote, as "alpha,bravo,charlie", the same at all replicas; the others keep
-     * no log. NULL: the members follow the peers file. */
-    const char *members;
     /* Join an existing log: never bootstrap, even if all data directories are empty, or from
      * `restore`. */
     bool replace;

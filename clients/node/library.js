@@ -114,7 +114,6 @@ for (const prototype of Object.values(callbacks)) koffi.proto(prototype);
 koffi.struct("zmqnet_raft_options", {
     folder: "const char *",
     name: "const char *",
-    members: "const char *",
     replace: "bool",
     restore: "const char *",
     apply: "void *",

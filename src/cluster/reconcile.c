@@ -202,7 +202,7 @@ int zn_reconcile_check_file(const struct zn_roster *roster, const zmqnet_peers *
         enum zmqnet_role role = replica->member.role;
         if (role != ZMQNET_ROLE_MEMBER && role != ZMQNET_ROLE_LEARNER)
             continue;
-        if (zn_roster_role_in(roster, file, replica->name) == ZMQNET_ROLE_MEMBER)
+        if (zmqnet_peers_role(file, roster->log_name, replica->name) == ZMQNET_ROLE_MEMBER)
             return ZN_NO_SLOT;
         if (role == ZMQNET_ROLE_MEMBER)
             dropped = slot;

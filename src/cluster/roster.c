@@ -103,19 +103,6 @@ static void add_name(struct zn_roster *roster, const struct zn_raft_configuratio
     is_new[slot] = true;
 }
 
-enum zmqnet_role zn_roster_role_in(const struct zn_roster *roster, const zmqnet_peers *file,
-                                   const char *name)
-{
-    int index = zmqnet_peers_find(file, name);
-    if (index < 0)
-        return ZMQNET_ROLE_NONE;
-    if (!roster->members_option)
-        return zmqnet_peers_get(file, (size_t)index)->role;
-    char delimited[ZN_NAME_MAX + 3];
-    snprintf(delimited, sizeof delimited, ",%s,", name);
-    return strstr(roster->members_option, delimited) ? ZMQNET_ROLE_MEMBER : ZMQNET_ROLE_NONE;
-}
-
 static void refresh(struct zn_roster *roster, bool is_new[ZN_REPLICAS_MAX])
 {
     assert(roster->file);
@@ -134,7 +121,7 @@ static void refresh(struct zn_roster *roster, bool is_new[ZN_REPLICAS_MAX])
     for (int slot = 0; slot < roster->n; slot++) {
         struct zn_replica *replica = &roster->replicas[slot];
         int position = zn_contact_find(&conf, replica->name);
-        replica->wanted = zn_roster_role_in(roster, roster->file, replica->name);
+        replica->wanted = zmqnet_peers_role(roster->file, roster->log_name, replica->name);
         replica->member = position < 0 ? (struct zn_raft_member){0} : conf.members[position];
     }
 }
@@ -167,19 +154,6 @@ void zn_roster_set_self(struct zn_roster *roster, const char *name, bool is_new[
     add_name(roster, &conf, name, is_new);
     roster->self = zn_roster_find_name(roster, name);
     assert(roster->self != ZN_NO_SLOT); /* the node has a slot for it, too */
-}
-
-bool zn_roster_knows_members_option(const struct zn_roster *roster)
-{
-    if (!roster->members_option)
-        return true;
-    int names_n = 0;
-    for (const char *at = roster->members_option + 1; *at; at++)
-        names_n += *at == ',';
-    int found_n = 0;
-    for (int slot = 0; slot < roster->n; slot++)
-        found_n += roster->replicas[slot].wanted == ZMQNET_ROLE_MEMBER;
-    return found_n == names_n;
 }
 
 /* ---- what a replica says of itself ---- */

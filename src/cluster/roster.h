@@ -49,8 +49,7 @@ struct zn_roster {
     struct zn_replica replicas[ZN_REPLICAS_MAX];
     zmqnet_peers *file;                    /* a reference */
     struct zn_raft_command *configuration; /* a reference; NULL: unknown */
-    /* Overrides the roles of the file, as ",alpha,bravo,"; NULL: the file counts. */
-    const char *members_option;
+    const char *log_name;                  /* "": the log has none */
 };
 
 void zn_roster_close(struct zn_roster *roster);
@@ -68,10 +67,6 @@ int zn_roster_find_node_index(const struct zn_roster *roster, int node_index);
 /* The replica's index in the peers file; -1: the file does not list it. */
 int zn_roster_file_index(const struct zn_roster *roster, int slot);
 
-/* The role that a peers file wants for this name. */
-enum zmqnet_role zn_roster_role_in(const struct zn_roster *roster, const zmqnet_peers *file,
-                                   const char *name);
-
 /* The voters that the peers file does not list and that are down: as many names as fit, with commas
  * between them. */
 void zn_roster_list_absent(const struct zn_roster *roster, char names[ZN_NAME_LIST_MAX + 1]);
@@ -84,9 +79,6 @@ void zn_roster_set_configuration(struct zn_roster *roster, struct zn_raft_comman
 
 /* After the first file. If that does not list this replica, it gets a new slot. */
 void zn_roster_set_self(struct zn_roster *roster, const char *name, bool is_new[ZN_REPLICAS_MAX]);
-
-/* Whether every name of `members_option` is in the peers file. */
-bool zn_roster_knows_members_option(const struct zn_roster *roster);
 
 /* A faulty replica that has announced this id before we knew it loses it. */
 void zn_roster_set_own_id(struct zn_roster *roster, uint64_t member_id);

@@ -26,10 +26,12 @@
 
 /* The keys of each kind of object. get() reads no others, so these lists cannot fall behind. Only
  * the legacy program uses "updated" and "host". */
-static const char *const root_keys[] = {"replicas", "clients", "mesh", "security", "info", NULL};
+static const char *const root_keys[] = {"replicas", "clients", "logs", "mesh",
+                                        "security", "info",    NULL};
 static const char *const info_keys[] = {"num_replicas", "updated", NULL};
 static const char *const replica_keys[] = {"name", "address", "ipaddr", "port", "key",
                                            "log",  "lead",    "pid",    "host", NULL};
+static const char *const log_keys[] = {"name", "members", NULL};
 static const char *const client_keys[] = {"name", "key", "may", NULL};
 
 static bool is_known(const char *const *known, const char *key)
@@ -326,6 +328,42 @@ static void read_client(const struct reader *r, size_t i)
     refuse(r, "may", "is not a right; write \"status\", \"send\" or \"operate\"");
 }
 
+/* ---- logs ---- */
+
+static void read_log_members(const struct reader *r, struct zn_set *members)
+{
+    const json_t *list = get(r, "members");
+    size_t n = json_array_size(list);
+    if (n == 0 || n > ZN_RAFT_MEMBERS_MAX) {
+        refuse(r, "members", "is no list of 1 to %d names; write [\"alpha\", \"bravo\", ...]",
+               ZN_RAFT_MEMBERS_MAX);
+        return;
+    }
+    for (size_t i = 0; i < n; i++) {
+        const char *name = json_string_value(json_array_get(list, i));
+        int index = zmqnet_peers_find(r->peers, name);
+        if (!zn_name_valid(name))
+            refuse(r, "members", "has something that is not a name; write those of replicas");
+        else if (index < 0)
+            refuse(r, "members", "has %s, which is not among the replicas; correct or remove it",
+                   name);
+        else if (zn_set_has(members, index))
+            refuse(r, "members", "has %s twice; name each member once", name);
+        else
+            zn_set_add(members, index);
+    }
+}
+
+static void read_log(const struct reader *r, size_t i)
+{
+    struct zn_peers_log *log = &r->peers->logs[i];
+    read_name(r, "name", log->name);
+    for (size_t k = 0; *log->name && k < i; k++)
+        if (strcmp(log->name, r->peers->logs[k].name) == 0)
+            refuse(r, "name", "is the name of logs[%zu] too; list each log once", k);
+    read_log_members(r, &log->members);
+}
+
 /* ---- unknown keys ---- */
 
 /* Names the nearest known key; if none is near, all. */
@@ -407,6 +445,7 @@ static void check_keys(const struct reader *root)
     check_object_keys(root->diags, "", root->object, root_keys);
     check_list_keys(root, "replicas", root->peers->n, replica_keys);
     check_list_keys(root, "clients", root->peers->clients_n, client_keys);
+    check_list_keys(root, "logs", root->peers->logs_n, log_keys);
     check_object_keys(root->diags, "info.", get(root, "info"), info_keys);
 }
 
@@ -506,6 +545,8 @@ int zn_peers_read(const char *text, size_t text_bytes, zmqnet_peers *peers,
     if (get(&r, "clients"))
         read_list(&r, "clients", client_keys, 0, ZN_KEYED_CLIENTS_MAX, &peers->clients_n,
                   read_client);
+    if (get(&r, "logs"))
+        read_list(&r, "logs", log_keys, 0, ZN_RAFT_LOGS_MAX, &peers->logs_n, read_log);
     read_security(&r);
     check_keys(&r);
     json_decref(root);

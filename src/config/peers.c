@@ -76,6 +76,15 @@ static void sort(const zmqnet_peers *peers, size_t first, size_t n, uint8_t *sor
     }
 }
 
+static uint64_t hash_log(uint64_t h, const zmqnet_peers *peers, const struct zn_peers_log *log)
+{
+    h = hash_text(h, "log%c%s", 0, log->name);
+    for (size_t i = 0; i < peers->n; i++)
+        if (zn_set_has(&log->members, peers->sorted[i]))
+            h = hash_text(h, "%c%s", 0, peers->replicas[peers->sorted[i]].owner.name);
+    return hash_text(h, "\n");
+}
+
 static void hash_all(zmqnet_peers *peers)
 {
     uint8_t clients[ZN_KEYED_CLIENTS_MAX];
@@ -99,6 +108,8 @@ static void hash_all(zmqnet_peers *peers)
     }
     if (peers->security == ZMQNET_SECURITY_MOVING)
         hash = hash_text(hash, "moving\n");
+    for (size_t i = 0; i < peers->logs_n; i++)
+        hash = hash_log(hash, peers, &peers->logs[i]);
     peers->hash = hash;
 }
 
@@ -109,6 +120,13 @@ static void point_to_texts(struct zn_peers_replica *r)
     r->shown.name = r->owner.name;
     r->shown.host = r->host;
     r->shown.endpoint = r->endpoint;
+}
+
+static int compare_logs(const void *a, const void *b)
+{
+    const struct zn_peers_log *first = a;
+    const struct zn_peers_log *second = b;
+    return strcmp(first->name, second->name);
 }
 
 void zn_peers_complete(zmqnet_peers *peers)
@@ -122,6 +140,7 @@ void zn_peers_complete(zmqnet_peers *peers)
                  (unsigned)r->shown.port);
         point_to_texts(r);
     }
+    qsort(peers->logs, peers->logs_n, sizeof *peers->logs, compare_logs);
     hash_all(peers);
 }
 
@@ -176,6 +195,19 @@ int zmqnet_peers_find(const zmqnet_peers *peers, const char *name)
         if (strcmp(peers->replicas[i].owner.name, name) == 0)
             return (int)i;
     return -1;
+}
+
+enum zmqnet_role zmqnet_peers_role(const zmqnet_peers *peers, const char *log, const char *name)
+{
+    int index = zmqnet_peers_find(peers, name);
+    if (index < 0)
+        return ZMQNET_ROLE_NONE;
+    for (size_t i = 0; log && i < peers->logs_n; i++) {
+        if (strcmp(peers->logs[i].name, log) != 0)
+            continue;
+        return zn_set_has(&peers->logs[i].members, index) ? ZMQNET_ROLE_MEMBER : ZMQNET_ROLE_NONE;
+    }
+    return peers->replicas[index].shown.role;
 }
 
 void zmqnet_peers_free(zmqnet_peers **peers)

@@ -41,6 +41,12 @@ struct zn_peers_replica {
     char host[ZN_HOST_MAX + 1], endpoint[ZN_ENDPOINT_MAX + 1];
 };
 
+/* A named log that has other members than the roles of the replicas say. */
+struct zn_peers_log {
+    char name[ZN_NAME_MAX + 1];
+    struct zn_set members; /* by their indices in the file as read */
+};
+
 /* The other side of a connection, as far as a key proves its name. */
 enum zn_proof {
     ZN_PROOF_NONE,    /* the mesh has no keys */
@@ -77,6 +83,8 @@ struct zmqnet_peers {
     enum zmqnet_security security;
     size_t clients_n;
     struct zn_owner clients[ZN_KEYED_CLIENTS_MAX];
+    size_t logs_n;
+    struct zn_peers_log logs[ZN_RAFT_LOGS_MAX]; /* by name in byte order */
 };
 
 /* Derives endpoints, name order and hashes from the parsed values, and sets one reference. */

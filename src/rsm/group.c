@@ -21,15 +21,12 @@ static int refuse(const struct zmqnet_raft *group, struct zmqnet_diag *diag, int
 static bool copy_options(struct zmqnet_raft *group, const struct zmqnet_raft_options *options)
 {
     const char *name = options->name ? options->name : "";
-    const char *members = options->members ? options->members : "";
-    if (asprintf(&group->option_strings, "%s%c%s%c,%s,", options->folder, 0, name, 0, members) < 0)
+    if (asprintf(&group->option_strings, "%s%c%s", options->folder, 0, name) < 0)
         return false;
     group->options = *options;
     group->options.folder = group->option_strings;
     group->options.name = group->options.folder + strlen(options->folder) + 1;
-    group->options.members = NULL;
-    if (*members)
-        group->roster.members_option = group->options.name + strlen(name) + 1;
+    group->roster.log_name = group->options.name;
     if (*name)
         group->name_hash = zn_name_hash(name, 0);
     return true;
@@ -61,16 +58,6 @@ static void init(struct zmqnet_raft *group, zmqnet_node *node)
     zn_worker_open(&group->snapshot_take.worker, on_job_ended, group);
 }
 
-static int open_roster(struct zmqnet_raft *group, const char *members, struct zmqnet_diag *diag)
-{
-    zn_membership_file_changed(group);
-    /* With an unknown name, the log would have fewer members than the program wants. */
-    if (!zn_roster_knows_members_option(&group->roster))
-        return zn_error_set(diag, ZMQNET_ECONFIG,
-                            "members: the peers file lacks one of %s: correct the name", members);
-    return 0;
-}
-
 /* A state on disk that has entries proves that there is a log: then no other may be founded. */
 static int open_state_on_disk(struct zmqnet_raft *group, struct zmqnet_diag *diag)
 {
@@ -92,11 +79,10 @@ static int open_state_on_disk(struct zmqnet_raft *group, struct zmqnet_diag *dia
     return 0;
 }
 
-static int open_modules(struct zmqnet_raft *group, const char *members, struct zmqnet_diag *diag)
+static int open_modules(struct zmqnet_raft *group, struct zmqnet_diag *diag)
 {
-    int rc = open_roster(group, members, diag);
-    if (rc == 0)
-        rc = zn_recover_open(group, diag);
+    zn_membership_file_changed(group);
+    int rc = zn_recover_open(group, diag);
     if (rc == 0)
         rc = open_state_on_disk(group, diag);
     if (rc != 0)
@@ -118,7 +104,7 @@ int zn_group_open(struct zmqnet_raft **out, zmqnet_node *node,
         return zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
     }
     init(group, node);
-    int rc = open_modules(group, options->members, diag);
+    int rc = open_modules(group, diag);
     if (rc != 0) {
         zn_group_discard(group);
         return rc;

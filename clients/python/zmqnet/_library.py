@@ -136,7 +136,6 @@ class LogOptions(ctypes.Structure):
     _fields_ = [
         ("folder", c_char_p),
         ("name", c_char_p),
-        ("members", c_char_p),
         ("replace", c_bool),
         ("restore", c_char_p),
         ("apply", APPLY),

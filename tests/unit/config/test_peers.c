@@ -52,12 +52,27 @@ static const char seed_file[] =
 #define SECURE(rest, clients)                                                                      \
     "{" rest "\"replicas\": [" KEYED("a", "1", "\"" KEY_1 "\"") "], \"clients\": [" clients "]}"
 
+#define LOGS(logs)                                                                                 \
+    "{\"replicas\": [" ALPHA "," BRAVO("\"address\": \"h:2\"") "], \"logs\": [" logs "]}"
+#define LOG(name, members) "{\"name\": \"" name "\", \"members\": [" members "]}"
+
 struct row {
     const char *json;
     const char *expected[6];
 };
 
 static const struct row rows[] = {
+    {LOGS(LOG("paris", "\"alpha\", \"delta\"")),
+     {"logs[0].members: [\"alpha\", \"delta\"] has delta, which is not among the replicas; correct "
+      "or remove it"}},
+    {LOGS(LOG("paris", "\"alpha\", \"alpha\", 7")),
+     {"logs[0].members: [\"alpha\", \"alpha\", 7] has alpha twice; name each member once",
+      "logs[0].members: [\"alpha\", \"alpha\", 7] has something that is not a name; write those "
+      "of replicas"}},
+    {LOGS(LOG("paris", "")),
+     {"logs[0].members: [] is no list of 1 to 56 names; write [\"alpha\", \"bravo\", ...]"}},
+    {LOGS(LOG("paris", "\"alpha\"") "," LOG("paris", "\"bravo\"")),
+     {"logs[1].name: \"paris\" is the name of logs[0] too; list each log once"}},
     {seed_file, {0}},
     {R(ALPHA), {0}},
     {"{\"x\": {}, \"replicas\": [{\"rack\": [1], \"pid\": 0, \"name\": \"A.b_c-9\", \"address\": "
@@ -386,6 +401,24 @@ TEST(hash_ignores_order_and_what_is_not_an_address)
     zmqnet_peers_free(&a);
     zmqnet_peers_free(&b);
     zmqnet_peers_free(&c);
+}
+
+TEST(a_named_log_may_have_its_own_members)
+{
+    zmqnet_peers *one = good(LOGS(LOG("a", "\"bravo\"") "," LOG("b", "\"alpha\", \"bravo\"")));
+    zmqnet_peers *same = good(LOGS(LOG("b", "\"bravo\", \"alpha\"") "," LOG("a", "\"bravo\"")));
+    zmqnet_peers *other = good(LOGS(LOG("a", "\"alpha\"") "," LOG("b", "\"alpha\", \"bravo\"")));
+    assert_int_equal(zmqnet_peers_role(one, "a", "alpha"), ZMQNET_ROLE_NONE);
+    assert_int_equal(zmqnet_peers_role(one, "a", "bravo"), ZMQNET_ROLE_MEMBER);
+    assert_int_equal(zmqnet_peers_role(one, "unlisted", "alpha"), ZMQNET_ROLE_MEMBER);
+    assert_int_equal(zmqnet_peers_role(one, NULL, "alpha"), ZMQNET_ROLE_MEMBER);
+    assert_int_equal(zmqnet_peers_role(one, NULL, "delta"), ZMQNET_ROLE_NONE);
+    /* So one replica's list changes no member: a leader follows only the file of a majority. */
+    assert_int_equal(zmqnet_peers_hash(one), zmqnet_peers_hash(same));
+    assert_int_not_equal(zmqnet_peers_hash(one), zmqnet_peers_hash(other));
+    zmqnet_peers_free(&one);
+    zmqnet_peers_free(&same);
+    zmqnet_peers_free(&other);
 }
 
 TEST(references_keep_it)

@@ -41,7 +41,7 @@
     SEATS /* the replicas of a second log, in the same nodes, come behind those of the first one */
 
 static char base_dir[64];
-static const char *voters; /* of the logs that are opened; NULL: all */
+static const char *first_name; /* of the first log; NULL: it has none */
 static bool apply_in_loop, save_in_thread, state_on_disk, stop_on_difference;
 
 static struct member {
@@ -246,8 +246,7 @@ static void open_log(int i)
     bool is_second = i >= SECOND;
     snprintf(path, sizeof path, "%s/%s%s", base_dir, names[i % SEATS], is_second ? "-second" : "");
     const struct zmqnet_raft_options o = {.folder = path,
-                                          .name = is_second ? "second" : NULL,
-                                          .members = voters,
+                                          .name = is_second ? "second" : first_name,
                                           .apply = apply,
                                           .save = save,
                                           .save_begin =
@@ -351,7 +350,7 @@ static int end_all(void **state)
         lose_folder(i);
         lose_folder_named(second);
     }
-    voters = NULL;
+    first_name = NULL;
     files_remove_folder(base_dir);
     munmap(shared, sizeof *shared);
     apply_in_loop = save_in_thread = state_on_disk = stop_on_difference = false;
@@ -503,7 +502,14 @@ LOG(two_logs_share_a_mesh)
 LOG(a_log_may_have_some_of_the_replicas)
 {
     struct zmqnet_applied *a;
-    voters = "alpha,charlie";
+    static const char logs[] =
+        ",\"logs\": [{\"name\": \"paris\", \"members\": [\"alpha\", \"charlie\"]}]}";
+    char text[1024];
+    peers_text(text, sizeof text - sizeof logs);
+    strcpy(strrchr(text, '}'), logs);
+    zmqnet_peers_free(&peers);
+    assert_int_equal(zmqnet_peers_parse(text, strlen(text), &peers, NULL, 0, NULL), 0);
+    first_name = "paris";
     start(ALPHA);
     start(CHARLIE);
     append(ALPHA, "one ");
@@ -523,8 +529,7 @@ LOG(a_log_may_have_some_of_the_replicas)
                      ZMQNET_EUNKNOWN);
 }
 
-/* With a misspelt name, fewer replicas would have every entry than the user thinks. */
-LOG(members_and_names_of_logs_are_checked)
+LOG(names_of_logs_are_checked)
 {
     char path[128];
     struct zmqnet_diag diag;
@@ -537,10 +542,6 @@ LOG(members_and_names_of_logs_are_checked)
     o.name = "a name";
     assert_int_equal(zmqnet_raft_open(&raft, seats[ALPHA].node, &o, NULL), ZMQNET_EINVAL);
     o.name = "second";
-    o.members = "alpha,charley";
-    assert_int_equal(zmqnet_raft_open(&raft, seats[ALPHA].node, &o, &diag), ZMQNET_ECONFIG);
-    assert_non_null(strstr(diag.text, "lacks one of alpha,charley"));
-    o.members = "alpha,charlie";
     assert_int_equal(zmqnet_raft_open(&raft, seats[ALPHA].node, &o, &diag), 0);
     zmqnet_raft_close(&raft);
 }
