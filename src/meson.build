@@ -42,6 +42,7 @@ foreach layer : [
     uring_dep.found() ? 'os/uring.c' : 'os/uring_absent.c',
   )],
   ['config', ['os'], [jansson_dep], files(
+    'config/contact.c',
     'config/diagnostics.c',
     'config/load.c',
     'config/parse.c',

@@ -12,7 +12,7 @@ unit_tests = {
   'wire': ['wire', 'wire_bad', 'wire_limits'],
   'mesh': ['failure_detector', 'mesh_calls', 'mesh_many', 'mesh_members', 'mesh_rare', 'mesh_rights', 'mesh_serve'],
   'raft': ['raft_frame'],
-  'cluster': ['bootstrap', 'plan', 'reconcile'],
+  'cluster': ['bootstrap', 'contact', 'plan', 'reconcile'],
   'storage': ['storage', 'storage_sweeps'],
   'rsm': ['sessions'],
   'service': ['replicated_log'],

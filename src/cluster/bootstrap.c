@@ -158,14 +158,14 @@ struct zn_raft_command *zn_bootstrap_first_configuration(const struct zn_bootstr
                                                          const struct zn_roster *roster)
 {
     assert(bootstrap->state == ZN_BOOTSTRAP_PERSISTING);
-    char(*contacts)[ZN_CONTACT_MAX] = calloc(ZN_RAFT_MEMBERS_MAX, sizeof *contacts);
+    uint8_t(*contacts)[ZN_CONTACT_BYTES_MAX] = calloc(ZN_RAFT_MEMBERS_MAX, sizeof *contacts);
     if (!contacts)
         return NULL;
     struct zn_raft_configuration conf = {0};
     for (int slot = 0; slot < roster->n && conf.n < ZN_RAFT_MEMBERS_MAX; slot++) {
         if (roster->replicas[slot].wanted == ZMQNET_ROLE_NONE)
             continue;
-        char *contact = contacts[conf.n];
+        uint8_t *contact = contacts[conf.n];
         int index = zn_roster_file_index(roster, slot);
         uint64_t storage_id = storage_id_of(bootstrap, roster, slot);
         assert(storage_id != 0);

@@ -2,88 +2,109 @@
 #include "cluster/contact.h"
 
 #include <assert.h>
-#include <stdio.h>
 #include <string.h>
 
-uint32_t zn_contact_encode(const zmqnet_peers *file, int index, char contact[ZN_CONTACT_MAX])
-{
-    assert(0 <= index && (size_t)index < zmqnet_peers_count(file));
-    const struct zmqnet_replica *replica = zmqnet_peers_get(file, (size_t)index);
-    struct zmqnet_key_owner owner;
-    zmqnet_peers_owner(file, (size_t)index, &owner);
+#include "base/buffer.h"
 
-    char keys[sizeof owner.keys + sizeof ",\"key\":[\"\",\"\"]"] = "";
-    if (owner.keys[1][0])
-        snprintf(keys, sizeof keys, ",\"key\":[\"%s\",\"%s\"]", owner.keys[0], owner.keys[1]);
-    else if (owner.keys[0][0])
-        snprintf(keys, sizeof keys, ",\"key\":[\"%s\"]", owner.keys[0]);
-    int n = snprintf(contact, ZN_CONTACT_MAX, "{\"name\":\"%s\",\"ipaddr\":\"%s\",\"port\":%u%s}",
-                     replica->name, replica->host, replica->port, keys);
-    assert(0 < n && n < ZN_CONTACT_MAX);
-    return (uint32_t)n;
+#define PORT_BYTES 2
+
+static_assert(ZN_NAME_MAX <= UINT8_MAX && ZN_HOST_MAX <= UINT8_MAX, "a length is one byte");
+
+static uint8_t *put_text(uint8_t *at, const char *text)
+{
+    size_t bytes = strlen(text);
+    *at++ = (uint8_t)bytes;
+    memcpy(at, text, bytes);
+    return at + bytes;
 }
 
-void zn_contact_of_member(const struct zn_raft_member *member, char contact[ZN_CONTACT_MAX])
+uint32_t zn_contact_encode(const zmqnet_peers *file, int index, uint8_t out[ZN_CONTACT_BYTES_MAX])
 {
-    snprintf(contact, ZN_CONTACT_MAX, "%.*s", (int)member->context_bytes,
-             (const char *)member->context);
+    const struct zn_contact contact = zn_contact_from_peers(file, index);
+    uint8_t *at = put_text(out, contact.name);
+    at = put_text(at, contact.host);
+    *at++ = (uint8_t)contact.port;
+    *at++ = (uint8_t)(contact.port >> 8);
+    memcpy(at, contact.keys.bytes, contact.keys.n * ZN_KEY_BYTES);
+    at += contact.keys.n * ZN_KEY_BYTES;
+    assert(at <= out + ZN_CONTACT_BYTES_MAX);
+    return (uint32_t)(at - out);
+}
+
+/* `text` has max + 1 bytes, all zero. */
+static bool get_text(struct zn_reader *in, char *text, size_t max)
+{
+    if (zn_reader_left(in) == 0)
+        return false;
+    size_t bytes = *in->at++;
+    if (bytes > max || bytes > zn_reader_left(in))
+        return false;
+    memcpy(text, in->at, bytes);
+    in->at += bytes;
+    return strlen(text) == bytes;
+}
+
+static bool decode(struct zn_reader in, struct zn_contact *contact)
+{
+    if (!get_text(&in, contact->name, ZN_NAME_MAX) || !get_text(&in, contact->host, ZN_HOST_MAX))
+        return false;
+    if (zn_reader_left(&in) < PORT_BYTES)
+        return false;
+    contact->port = (uint16_t)(in.at[0] | in.at[1] << 8);
+    in.at += PORT_BYTES;
+    size_t keys_bytes = zn_reader_left(&in);
+    if (keys_bytes % ZN_KEY_BYTES != 0 || keys_bytes > sizeof contact->keys.bytes)
+        return false;
+    contact->keys.n = keys_bytes / ZN_KEY_BYTES;
+    memcpy(contact->keys.bytes, in.at, keys_bytes);
+    return zn_contact_is_valid(contact);
+}
+
+struct zn_contact zn_contact_of_member(const struct zn_raft_member *member)
+{
+    const uint8_t *context = member->context;
+    struct zn_contact contact = {0};
+    if (!context || !decode((struct zn_reader){context, context + member->context_bytes}, &contact))
+        return (struct zn_contact){0};
+    return contact;
 }
 
 bool zn_contact_matches(const struct zn_raft_member *member, const zmqnet_peers *file, int index)
 {
-    char contact[ZN_CONTACT_MAX];
-    uint32_t bytes = zn_contact_encode(file, index, contact);
-    return bytes == member->context_bytes && memcmp(contact, member->context, bytes) == 0;
+    const struct zn_contact configured = zn_contact_of_member(member);
+    const struct zn_contact listed = zn_contact_from_peers(file, index);
+    return zn_contact_equal(&configured, &listed);
 }
 
 int zn_contact_find(const struct zn_raft_configuration *conf, const char *name)
 {
     for (int i = 0; i < conf->n; i++) {
-        char other[ZN_NAME_MAX + 1];
-        zn_raft_member_name(&conf->members[i], other);
-        if (strcmp(name, other) == 0)
+        const struct zn_contact contact = zn_contact_of_member(&conf->members[i]);
+        if (strcmp(name, contact.name) == 0)
             return i;
     }
     return -1;
 }
 
-struct address {
-    char host[ZN_HOST_MAX + 1];
-    unsigned port;
-};
-
-static struct address address_of(const struct zn_raft_member *member)
+static bool clashes(const struct zn_contacts *all, const struct zn_contact *contact)
 {
-    static_assert(ZN_HOST_MAX == 253, "the width in the format");
-    struct address address = {0};
-    char contact[ZN_CONTACT_MAX];
-    zn_contact_of_member(member, contact);
-    (void)!sscanf(contact, "{\"name\":\"%*[^\"]\",\"ipaddr\":\"%253[^\"]\",\"port\":%u",
-                  address.host, &address.port);
-    return address;
-}
-
-static bool has_address_of(const struct zn_raft_configuration *conf,
-                           const struct zn_raft_member *member)
-{
-    const struct address wanted = address_of(member);
-    for (int i = 0; i < conf->n; i++) {
-        const struct address other = address_of(&conf->members[i]);
-        if (other.port == wanted.port && strcmp(other.host, wanted.host) == 0)
+    for (size_t i = 0; i < all->n; i++) {
+        const struct zn_contact *other = &all->at[i];
+        if (strcmp(other->name, contact->name) == 0)
+            return true;
+        if (other->port == contact->port && strcmp(other->host, contact->host) == 0)
             return true;
     }
     return false;
 }
 
-void zn_contact_merge(struct zn_raft_configuration *all, const struct zn_raft_command *encoded)
+void zn_contact_merge(struct zn_contacts *all, const struct zn_raft_command *encoded)
 {
     struct zn_raft_configuration conf;
     zn_raft_configuration_decode(encoded, &conf);
-    for (int i = conf.n - 1; i >= 0 && all->n < ZN_RAFT_MEMBERS_MAX; i--) {
-        const struct zn_raft_member *member = &conf.members[i];
-        char name[ZN_NAME_MAX + 1];
-        zn_raft_member_name(member, name);
-        if (!has_address_of(all, member) && zn_contact_find(all, name) < 0)
-            all->members[all->n++] = *member;
+    for (int i = conf.n - 1; i >= 0 && all->n < ZN_REPLICAS_MAX; i--) {
+        const struct zn_contact contact = zn_contact_of_member(&conf.members[i]);
+        if (contact.name[0] != '\0' && !clashes(all, &contact))
+            all->at[all->n++] = contact;
     }
 }

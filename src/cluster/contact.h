@@ -1,23 +1,23 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A member's contact: its name, address and keys, as the context of its entry in the configuration.
- * So every replica can connect to every member, whatever its own peers file says.
+ * A member's contact is the context of its entry in the configuration. So every replica can connect
+ * to every member, whatever its own peers file says.
  *
- * A contact is the JSON text of one replica of a peers file.
+ *     | length (1) | name | length (1) | host | port (2, little-endian) | keys (32 each) |
  */
 #ifndef ZN_CLUSTER_CONTACT_H
 #define ZN_CLUSTER_CONTACT_H
 
+#include "config/contact.h"
 #include "raft/configuration.h"
 
-/* Holds a name, an address and two keys. */
-#define ZN_CONTACT_MAX 512
+#define ZN_CONTACT_BYTES_MAX (1 + ZN_NAME_MAX + 1 + ZN_HOST_MAX + 2 + ZMQNET_KEYS_MAX * ZN_KEY_BYTES)
 
 /* The contact of the replica with this index in the file. Returns its length. */
-uint32_t zn_contact_encode(const zmqnet_peers *file, int index, char contact[ZN_CONTACT_MAX]);
+uint32_t zn_contact_encode(const zmqnet_peers *file, int index, uint8_t out[ZN_CONTACT_BYTES_MAX]);
 
-/* The contact of a member; truncated if it is longer than any that a correct leader makes. */
-void zn_contact_of_member(const struct zn_raft_member *member, char contact[ZN_CONTACT_MAX]);
+/* All zero, and so without a name, if no correct leader has made the member's context. */
+struct zn_contact zn_contact_of_member(const struct zn_raft_member *member);
 
 /* Whether the member has the contact of the replica with this index in the file. */
 bool zn_contact_matches(const struct zn_raft_member *member, const zmqnet_peers *file, int index);
@@ -25,8 +25,14 @@ bool zn_contact_matches(const struct zn_raft_member *member, const zmqnet_peers 
 /* The position of the member with this name in the configuration; -1: there is none. */
 int zn_contact_find(const struct zn_raft_configuration *conf, const char *name);
 
+/* Replicas with different names and addresses. */
+struct zn_contacts {
+    size_t n;
+    struct zn_contact at[ZN_REPLICAS_MAX];
+};
+
 /* Adds the members of a configuration to `all`, unless that has their name or address. A new member
  * may have taken the address of a dead one, so the newest go first. */
-void zn_contact_merge(struct zn_raft_configuration *all, const struct zn_raft_command *encoded);
+void zn_contact_merge(struct zn_contacts *all, const struct zn_raft_command *encoded);
 
 #endif

@@ -102,7 +102,7 @@ static struct zn_raft_command *next_configuration(const struct zn_reconcile_fact
     }
 
     struct zn_raft_member *member = &conf.members[position];
-    char contact[ZN_CONTACT_MAX];
+    uint8_t contact[ZN_CONTACT_BYTES_MAX];
     int index = zn_roster_file_index(roster, step->slot);
     member->role = step->role;
     if (follows_file && index >= 0) {

@@ -113,9 +113,8 @@ static void refresh(struct zn_roster *roster, bool is_new[ZN_REPLICAS_MAX])
     for (size_t i = 0; i < zmqnet_peers_count(roster->file); i++)
         add_name(roster, &conf, zmqnet_peers_get(roster->file, i)->name, is_new);
     for (int i = 0; i < conf.n; i++) {
-        char name[ZN_NAME_MAX + 1];
-        zn_raft_member_name(&conf.members[i], name);
-        add_name(roster, &conf, name, is_new);
+        const struct zn_contact contact = zn_contact_of_member(&conf.members[i]);
+        add_name(roster, &conf, contact.name, is_new);
     }
 
     for (int slot = 0; slot < roster->n; slot++) {

@@ -168,8 +168,7 @@ static void check_owner(const struct reader *r, size_t i)
 
 /* ---- addresses ---- */
 
-/* A name, an IPv4 address, or, with colons, an IPv6 address with or without a zone. */
-static bool host_valid(const char *host)
+bool zn_host_valid(const char *host)
 {
     unsigned a[4];
     char more;
@@ -186,7 +185,7 @@ static const char *keep_host(struct zn_peers_replica *replica, const char *host,
     if (n > ZN_HOST_MAX)
         return "has a host of more than 253 bytes; shorten it";
     memcpy(replica->host, host, n);
-    if (!host_valid(replica->host))
+    if (!zn_host_valid(replica->host))
         return "has a host that is neither a name nor a numeric address; correct it";
     if (replica->host[strspn(replica->host, "0.:")] == '\0') /* 0.0.0.0, :: */
         return "cannot be reached from other machines; write an address of the machine, and listen "

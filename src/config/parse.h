@@ -18,5 +18,7 @@ int zn_peers_read(const char *text, size_t text_bytes, zmqnet_peers *peers,
 
 /* Is this a valid name for a replica, a client or a mesh? */
 bool zn_name_valid(const char *name);
+/* A name, an IPv4 address, or, with colons, an IPv6 address with or without a zone. */
+bool zn_host_valid(const char *host);
 
 #endif

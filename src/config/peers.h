@@ -5,6 +5,7 @@
  * Each file of config/ calls only files further down; `make tidy` enforces the order.
  *
  *   load.c         from a path or a text to a zmqnet_peers
+ *   contact.c      one replica's name, address and keys, without a file
  *   parse.c        parses and validates the JSON
  *   peers.c        derived fields, lookups, reference counting
  *   diagnostics.c  collects errors and warnings

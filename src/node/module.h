@@ -10,6 +10,7 @@
 #define ZN_NODE_MODULE_H
 
 #include "base/limits.h"
+#include "config/contact.h"
 #include "os/latch.h"
 #include "zmqnet.h"
 
@@ -34,10 +35,10 @@ struct zn_module {
 
 /* As zmqnet_open(), for a replica that the peers file does not list. `contact` is its entry from an
  * earlier file, with which it starts out pinned. Any thread. */
-int zn_node_open_unlisted(zmqnet_node **node, const zmqnet_peers *peers, const char *contact,
+int zn_node_open_unlisted(zmqnet_node **node, const zmqnet_peers *peers, const struct zn_contact *contact,
                           const struct zmqnet_options *options, struct zmqnet_diag *diag);
-/* This replica's entry, from the last file that listed it: the one at *index of the result. */
-const zmqnet_peers *zn_node_own_entry(const zmqnet_node *node, int *index);
+/* From the last file that listed this replica. */
+struct zn_contact zn_node_own_contact(const zmqnet_node *node);
 
 /* The node's module slot. NULL until it is set, which happens before the node runs. */
 const struct zn_module **zn_node_module(zmqnet_node *node);
@@ -48,10 +49,10 @@ int zn_node_find(const zmqnet_node *node, const char *name);
 /* Whether the peer, which may be -1, is connected; and whether its peers file equals ours. */
 bool zn_node_is_up(const zmqnet_node *node, int peer);
 bool zn_node_config_matches(const zmqnet_node *node, int peer);
-/* From the end of this turn on, keeps the node connected to the replicas in `text` (in the format
- * of a peers file), whatever its own file lists. A node that is pinned itself accepts a file
- * without its name. Returns 0, ZMQNET_ECONFIG, ZMQNET_ENOMEM. */
-int zn_node_pin_peers(zmqnet_node *node, const char *text, size_t bytes);
+/* From the end of this turn on, keeps the node connected to these replicas. Those that its own file
+ * does not list are guests (mesh/reconfigure.c). A node that is pinned itself accepts a file without
+ * its name. Returns 0 or ZMQNET_ENOMEM. */
+int zn_node_pin_peers(zmqnet_node *node, const struct zn_contact *contacts, size_t n);
 
 /* Reserves n bytes for a message to the module of a peer. zn_node_post_end() sends it, and returns
  * the connection; nothing else may be sent in between. Returns NULL without a connection or under

@@ -14,7 +14,6 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/errors.h"
 #include "base/id.h"
@@ -215,29 +214,25 @@ static void shared_open(zmqnet_node *node)
 }
 
 /* Places this replica behind those of the file, as a guest. */
-static int pin_self(zmqnet_node *node, const char *contact, struct zmqnet_diag *diag)
+static int pin_self(zmqnet_node *node, const struct zn_contact *contact, struct zmqnet_diag *diag)
 {
     const zmqnet_peers *file = node->file;
-    char text[sizeof(struct zn_peers_replica) + 2 * ZMQNET_KEYS_MAX * ZMQNET_KEY_TEXT_MAX];
-    snprintf(text, sizeof text, "{\"security\":\"moving\",\"replicas\":[%s]}", contact);
     if (file->n == ZN_REPLICAS_MAX)
         return 0; /* no slot is free, so the name stays unknown */
-    zmqnet_peers *self;
-    int rc = zmqnet_peers_parse(text, strlen(text), &self, diag, 1, NULL);
-    if (rc != 0)
-        return rc;
-    node->pinned = self;
+    node->pinned = zn_contacts_to_peers(contact, 1);
+    if (!node->pinned)
+        return zn_error_set(diag, ZMQNET_ENOMEM, "opening the node: out of memory");
 
     uint8_t slots[ZN_REPLICAS_MAX];
     for (size_t i = 0; i <= file->n; i++)
         slots[i] = (uint8_t)i;
     zn_peers_drop(&node->peers);
-    node->peers = zn_peers_place(file, self, slots);
+    node->peers = zn_peers_place(file, node->pinned, slots);
     return node->peers ? 0 : zn_error_set(diag, ZMQNET_ENOMEM, "opening the node: out of memory");
 }
 
 /* contact NULL: a client, or a replica of the file. */
-static int open_node(zmqnet_node **out, const zmqnet_peers *peers, const char *contact,
+static int open_node(zmqnet_node **out, const zmqnet_peers *peers, const struct zn_contact *contact,
                      const struct zmqnet_options *o, struct zmqnet_diag *diag)
 {
     zmqnet_node *node = calloc(1, sizeof *node);
@@ -273,7 +268,7 @@ int zn_node_open(zmqnet_node **out, const zmqnet_peers *peers, const struct zmqn
     return open_node(out, peers, NULL, o, diag);
 }
 
-int zn_node_open_unlisted(zmqnet_node **out, const zmqnet_peers *peers, const char *contact,
+int zn_node_open_unlisted(zmqnet_node **out, const zmqnet_peers *peers, const struct zn_contact *contact,
                           const struct zmqnet_options *o, struct zmqnet_diag *diag)
 {
     int rc = open_node(out, peers, contact, o, diag);
@@ -283,11 +278,10 @@ int zn_node_open_unlisted(zmqnet_node **out, const zmqnet_peers *peers, const ch
     return rc;
 }
 
-const zmqnet_peers *zn_node_own_entry(const zmqnet_node *node, int *index)
+struct zn_contact zn_node_own_contact(const zmqnet_node *node)
 {
     assert(node->self >= 0);
-    *index = node->self;
-    return node->peers;
+    return zn_contact_from_peers(node->peers, node->self);
 }
 
 const struct zn_module **zn_node_module(zmqnet_node *node) { return &node->module; }

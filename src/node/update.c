@@ -114,12 +114,25 @@ int zn_node_update(zmqnet_node *node, struct zn_update_request *r)
 
 /* ---- replicas that the replicated log needs ---- */
 
-int zn_node_pin_peers(zmqnet_node *node, const char *text, size_t bytes)
+static bool has_pinned(const zmqnet_node *node, const struct zn_contact *contacts, size_t n)
 {
-    zmqnet_peers *pinned;
-    int rc = zmqnet_peers_parse(text, bytes, &pinned, NULL, 0, NULL);
-    if (rc != 0)
-        return rc;
+    if (!node->pinned || node->pinned->n != n)
+        return false;
+    for (size_t i = 0; i < n; i++) {
+        const struct zn_contact pinned = zn_contact_from_peers(node->pinned, (int)i);
+        if (!zn_contact_equal(&pinned, &contacts[i]))
+            return false;
+    }
+    return true;
+}
+
+int zn_node_pin_peers(zmqnet_node *node, const struct zn_contact *contacts, size_t n)
+{
+    if (has_pinned(node, contacts, n))
+        return 0;
+    const zmqnet_peers *pinned = zn_contacts_to_peers(contacts, n);
+    if (!pinned)
+        return ZMQNET_ENOMEM;
     zn_peers_drop(&node->pinned);
     node->pinned = pinned;
     node->pinned_due = true;
@@ -130,8 +143,11 @@ void zn_node_apply_pinned(zmqnet_node *node)
 {
     struct zmqnet_diag diag;
     struct zn_update_request r = {.file = node->file, .force = true, .diag = &diag};
+    node->pinned_due = false; /* the update may pin others */
+    int rc = zn_node_update(node, &r);
     /* If all ZN_REPLICAS_MAX slots are taken, one becomes free only when its calls have ended. */
-    node->pinned_due = zn_node_update(node, &r) == ZMQNET_EFULL;
+    if (rc == ZMQNET_EFULL || rc == ZMQNET_ENOMEM)
+        node->pinned_due = true;
 }
 
 /* ---- reading the configuration again ---- */

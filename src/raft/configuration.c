@@ -77,15 +77,3 @@ bool zn_raft_configuration_has(const struct zn_raft_command *c, uint64_t member_
     struct zn_raft_configuration conf;
     return zn_raft_configuration_decode(c, &conf) && has_member(&conf, member_id);
 }
-
-void zn_raft_member_name(const struct zn_raft_member *m, char name[ZN_NAME_MAX + 1])
-{
-    static const char prefix[] = "{\"name\":\"";
-    const char *context = m->context;
-    size_t at = strlen(prefix);
-    size_t n = 0;
-    if (m->context_bytes > at && memcmp(context, prefix, at) == 0)
-        while (at < m->context_bytes && context[at] != '"' && n < ZN_NAME_MAX)
-            name[n++] = context[at++];
-    name[n] = '\0';
-}

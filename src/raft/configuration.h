@@ -35,9 +35,6 @@ bool zn_raft_configuration_decode(const struct zn_raft_command *c,
 
 bool zn_raft_configuration_has(const struct zn_raft_command *c, uint64_t member_id);
 
-/* The name at the start of a member's context, as in {"name":"alpha"; "" if there is none. */
-void zn_raft_member_name(const struct zn_raft_member *m, char name[ZN_NAME_MAX + 1]);
-
 static inline bool zn_raft_is_voter(enum zmqnet_role role)
 {
     return role == ZMQNET_ROLE_MEMBER || role == ZMQNET_ROLE_WITNESS;

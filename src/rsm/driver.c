@@ -192,6 +192,7 @@ static void tick_running(struct zmqnet_raft *group)
 
 static void tick(struct zmqnet_raft *group)
 {
+    zn_membership_pin(group);
     zn_recover_tick(group);
     if (!zn_recover_is_waiting(&group->recover)) {
         for (int slot = 0; slot < group->roster.n; slot++) {

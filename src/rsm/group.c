@@ -156,7 +156,6 @@ static void close_node(struct zn_groups *groups, zmqnet_node *node)
     zmqnet_close(&node);
     for (int i = 0; i < groups->n; i++)
         free_group(groups->all[i]);
-    free(groups->pinned_peers);
     free(groups);
 }
 

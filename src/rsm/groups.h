@@ -22,7 +22,6 @@ struct zn_groups {
     atomic_int open_n;
     struct zn_wal_ring wal_ring;
     int next_writer;    /* the group that writes first in the next batch */
-    char *pinned_peers; /* what zn_node_pin_peers() got last; NULL: nothing */
 };
 
 /* Before the node runs: the group gets its turns from now on. Returns 0, ZMQNET_ESTATE (the node

@@ -2,9 +2,7 @@
 #include "rsm/membership.h"
 
 #include <assert.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/errors.h"
 #include "rsm/group.h"
@@ -14,46 +12,21 @@
 
 /* ---- connections to the members ---- */
 
-/* A peers file with this replica, and the members of all groups of the node. NULL: out of
- * memory. */
-static char *members_as_peers_file(const struct zmqnet_raft *group)
+void zn_membership_pin(struct zmqnet_raft *group)
 {
-    static const char head[] = "{\"security\":\"moving\",\"replicas\":[";
-    static const char tail[] = "]}";
-    struct zn_raft_configuration all = {0};
-    for (int i = 0; i < group->groups->n; i++)
-        zn_contact_merge(&all, group->groups->all[i]->roster.configuration);
-
-    size_t capacity = sizeof head + sizeof tail + (1 + (size_t)all.n) * (ZN_CONTACT_MAX + 1);
-    char *text = malloc(capacity);
-    if (!text)
-        return NULL;
-    size_t n = (size_t)snprintf(text, capacity, "%s%s", head, group->membership.contact);
-    int self = zn_contact_find(&all, zn_roster_self(&group->roster)->name);
-    for (int i = 0; i < all.n; i++) {
-        char contact[ZN_CONTACT_MAX];
-        zn_contact_of_member(&all.members[i], contact);
-        if (i != self)
-            n += (size_t)snprintf(text + n, capacity - n, ",%s", contact);
-    }
-    n += (size_t)snprintf(text + n, capacity - n, "%s", tail);
-    assert(n < capacity);
-    return text;
-}
-
-static void pin_members(struct zmqnet_raft *group)
-{
-    struct zn_groups *groups = group->groups;
-    char *text = members_as_peers_file(group);
-    if (!text)
-        return; /* the next change tries again */
-    if (groups->pinned_peers && strcmp(text, groups->pinned_peers) == 0) {
-        free(text);
+    if (!group->membership.must_pin)
         return;
+    struct zn_contacts *all = malloc(sizeof *all);
+    if (!all)
+        return;
+    all->at[0] = zn_node_own_contact(group->node);
+    all->n = 1;
+    for (int i = 0; i < group->groups->n; i++) {
+        const struct zn_roster *roster = &group->groups->all[i]->roster;
+        zn_contact_merge(all, roster->configuration);
     }
-    (void)!zn_node_pin_peers(group->node, text, strlen(text));
-    free(groups->pinned_peers);
-    groups->pinned_peers = text;
+    group->membership.must_pin = zn_node_pin_peers(group->node, all->at, all->n) != 0;
+    free(all);
 }
 
 /* ---- the roster ---- */
@@ -83,8 +56,8 @@ static void roster_changed(struct zmqnet_raft *group, const bool is_new[ZN_REPLI
         if (is_new[slot])
             reset_slot(group, slot);
     }
-    if (group->roster.configuration)
-        pin_members(group);
+    group->membership.must_pin = group->roster.configuration != NULL;
+    zn_membership_pin(group);
 }
 
 /* A replica that the new file removes has that file too, but `reload` does not ask it. Its read may
@@ -122,10 +95,6 @@ void zn_membership_file_changed(struct zmqnet_raft *group)
     group->next_turn_us = 0;
     zmqnet_peers *file = zmqnet_node_peers(group->node);
     bool is_reload = group->roster.file && group->roster.file != file;
-    int self;
-    const zmqnet_peers *known = zn_node_own_entry(group->node, &self);
-    zn_contact_encode(known, self, group->membership.contact);
-
     bool is_new[ZN_REPLICAS_MAX];
     zn_roster_set_file(&group->roster, file, is_new);
     zn_roster_set_self(&group->roster, zmqnet_node_name(group->node), is_new);

@@ -13,7 +13,7 @@
 struct zmqnet_raft;
 
 struct zn_membership {
-    char contact[ZN_CONTACT_MAX];      /* of this replica, from the last file that listed it */
+    bool must_pin; /* the node has yet to hear whom to stay connected to */
     char absent[ZN_NAME_LIST_MAX + 1]; /* for the last status */
     struct zn_membership_peer {
         bool has_new_connection; /* since the last tick */
@@ -36,6 +36,8 @@ static inline bool zn_membership_has_new_connection(const struct zn_membership *
     return membership->peers[slot].has_new_connection;
 }
 
+/* In each turn. Tells the node whom the groups need beside the replicas of its file. */
+void zn_membership_pin(struct zmqnet_raft *group);
 /* In each turn, for each replica. */
 void zn_membership_tick(struct zmqnet_raft *group, int slot);
 /* In each turn. A replica that has stopped keeping the log takes its new role. */

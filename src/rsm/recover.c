@@ -181,7 +181,7 @@ static void wait_for_file(struct zmqnet_raft *group, const struct zn_fault *faul
 
 /* ---- open and close ---- */
 
-bool zn_recover_find_contact(const char *path, const char *name, char contact[ZN_CONTACT_MAX])
+bool zn_recover_find_contact(const char *path, const char *name, struct zn_contact *contact)
 {
     struct zn_inspection inspection = {0};
     struct zn_raft_configuration conf = {0};
@@ -191,9 +191,9 @@ bool zn_recover_find_contact(const char *path, const char *name, char contact[ZN
         zn_raft_configuration_decode(inspection.members, &conf);
     int position = zn_contact_find(&conf, name);
     /* A learner may have missed its promotion. */
-    bool may_vote = position >= 0 && conf.members[position].role != ZMQNET_ROLE_OBSERVER;
+    bool may_vote = *name && position >= 0 && conf.members[position].role != ZMQNET_ROLE_OBSERVER;
     if (may_vote)
-        zn_contact_of_member(&conf.members[position], contact);
+        *contact = zn_contact_of_member(&conf.members[position]);
     zn_inspection_free(&inspection);
     return may_vote;
 }

@@ -42,7 +42,7 @@ struct zn_recover {
 
 /* Finds the replica in the last configuration in its data directory. Returns false if the log
  * cannot need its vote. Blocks, and changes nothing. */
-bool zn_recover_find_contact(const char *path, const char *name, char contact[ZN_CONTACT_MAX]);
+bool zn_recover_find_contact(const char *path, const char *name, struct zn_contact *contact);
 
 /* Opens the data directory, and blocks. The group stays STARTING if that belongs to no log yet, or
  * has an unreadable file. */

@@ -56,17 +56,17 @@ int zmqnet_raft_open_node(zmqnet_node **node, const zmqnet_peers *peers,
                           struct zmqnet_diag *diag)
 {
     struct zmqnet_diag unread;
-    char contact[ZN_CONTACT_MAX];
+    struct zn_contact contact;
     int rc = zmqnet_open(node, peers, options, diag);
     if (rc != ZMQNET_ENOPEER || !options->name || !data_dir)
         return rc;
     if (zmqnet_peers_find(peers, options->name) >= 0 ||
-        !zn_recover_find_contact(data_dir, options->name, contact))
+        !zn_recover_find_contact(data_dir, options->name, &contact))
         return rc;
     if (!diag)
         diag = &unread;
     *diag = (struct zmqnet_diag){0};
-    return zn_node_open_unlisted(node, peers, contact, options, diag);
+    return zn_node_open_unlisted(node, peers, &contact, options, diag);
 }
 
 int zmqnet_raft_open(zmqnet_raft **raft, zmqnet_node *node,

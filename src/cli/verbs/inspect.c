@@ -12,6 +12,7 @@
 #include "cli/output.h"
 #include "cli/verbs/verbs.h"
 #include "format/json.h"
+#include "cluster/contact.h"
 #include "storage/inspect.h"
 
 /* A running replica may delete a file after we have read the manifest that lists it. */
@@ -48,8 +49,8 @@ static void put_members(const struct zn_raft_command *configuration, bool json, 
         zn_json_add(out, "'members':[");
     for (int i = 0; i < members.n; i++) {
         const char *role = zmqnet_role_name(members.members[i].role);
-        char name[ZN_NAME_MAX + 1];
-        zn_raft_member_name(&members.members[i], name);
+        const struct zn_contact contact = zn_contact_of_member(&members.members[i]);
+        const char *name = contact.name[0] != '\0' ? contact.name : "?"; /* as in 0.1.0 */
         if (json) {
             zn_json_add(out, "{'name':%s,'role':%s}", name, role);
             continue;

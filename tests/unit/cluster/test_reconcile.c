@@ -36,7 +36,7 @@ static struct zn_reconcile_facts begin(const char *roles)
 {
     struct zn_reconcile_facts facts = {.roster = &roster, .now_us = 100 * ZN_SECOND};
     struct zn_raft_configuration conf = {0};
-    char contacts[N][ZN_CONTACT_MAX];
+    uint8_t contacts[N][ZN_CONTACT_BYTES_MAX];
     bool is_new[ZN_REPLICAS_MAX];
     memset(&roster, 0, sizeof roster);
     zn_roster_set_file(&roster, file_of(roles), is_new);
