@@ -164,10 +164,12 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_peers_parse(const char *text, size_t text_b
 ZMQNET_API size_t zmqnet_peers_count(const zmqnet_peers *peers);
 ZMQNET_API const struct zmqnet_replica *zmqnet_peers_get(const zmqnet_peers *peers, size_t i);
 ZMQNET_API int zmqnet_peers_find(const zmqnet_peers *peers, const char *name);
-/* A hash of all that zmqnet reads in the file, keys and rights included, in any order. Two replicas
- * with the same hash admit the same keys. The commands print its first 8 digits. Any thread. Does
- * not block. */
+/* A hash of all that zmqnet reads in the file, keys and rights included, in any order. The commands
+ * print its first 8 digits. Any thread. Does not block. */
 ZMQNET_API uint64_t zmqnet_peers_hash(const zmqnet_peers *peers);
+/* The same for names, keys and rights alone: two files with the same hash admit the same keys. 0: the
+ * mesh has none. Any thread. Does not block. */
+ZMQNET_API uint64_t zmqnet_peers_keys_hash(const zmqnet_peers *peers);
 
 /* ---- keys in the peers file ---- */
 
@@ -888,7 +890,11 @@ typedef struct zmqnet_status {
     uint64_t incarnation; /* random, new for every incarnation of the replica */
     uint64_t uptime_us;
     uint64_t peers_hash; /* of its peers file (zmqnet_peers_hash()) */
-    size_t peers_n;      /* every replica of the peers file */
+    uint64_t keys_hash;  /* of that file (zmqnet_peers_keys_hash()) */
+    /* Members of a replicated log that the file does not list, as in "charlie,delta". Until they have
+     * left, they may vote and replicate under the keys that the log has for them. */
+    const char *guests;
+    size_t peers_n; /* every replica of the peers file */
     const struct zmqnet_peer_status *peers;
     size_t counters_n;
     const struct zmqnet_counter *counters;

@@ -11,7 +11,8 @@
 #include "config/contact.h"
 #include "raft/configuration.h"
 
-#define ZN_CONTACT_BYTES_MAX (1 + ZN_NAME_MAX + 1 + ZN_HOST_MAX + 2 + ZMQNET_KEYS_MAX * ZN_KEY_BYTES)
+#define ZN_CONTACT_BYTES_MAX                                                                       \
+    (1 + ZN_NAME_MAX + 1 + ZN_HOST_MAX + 2 + ZMQNET_KEYS_MAX * ZN_KEY_BYTES)
 
 /* The contact of the replica with this index in the file. Returns its length. */
 uint32_t zn_contact_encode(const zmqnet_peers *file, int index, uint8_t out[ZN_CONTACT_BYTES_MAX]);

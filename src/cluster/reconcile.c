@@ -170,7 +170,7 @@ struct zn_reconcile_actions zn_reconcile_step(struct zn_reconcile *reconcile,
     bool follows_file = find_dissenter(facts) == ZN_NO_SLOT;
     const struct zn_plan_step step = plan(facts, follows_file);
 
-    bool is_dropped = zn_roster_file_index(roster, roster->self) < 0;
+    bool is_dropped = !zn_roster_self(roster)->is_listed;
     bool may_transfer = follows_file && (step.what == ZMQNET_CHANGE_COMPLETE || is_dropped);
     if (may_transfer && facts->now_us >= reconcile->next_preference_us) {
         actions.transfer_to = find_preferred_leader(facts);

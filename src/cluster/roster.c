@@ -8,6 +8,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
+#include "base/names.h"
 #include "cluster/contact.h"
 
 uint64_t zn_name_hash(const char *name, uint64_t seed)
@@ -55,21 +56,22 @@ int zn_roster_file_index(const struct zn_roster *roster, int slot)
     return zmqnet_peers_find(roster->file, roster->replicas[slot].name);
 }
 
+bool zn_roster_needs_guests(const struct zn_roster *roster)
+{
+    const struct zn_replica *self = zn_roster_self(roster);
+    bool is_configured = self->member.id != 0 && self->member.id == self->member_id;
+    return is_configured || self->wanted != ZMQNET_ROLE_NONE;
+}
+
 void zn_roster_list_absent(const struct zn_roster *roster, char names[ZN_NAME_LIST_MAX + 1])
 {
-    char *end = names;
-    *end = '\0';
+    names[0] = '\0';
     for (int slot = 0; slot < roster->n; slot++) {
         const struct zn_replica *replica = &roster->replicas[slot];
         if (slot == roster->self || replica->is_up || !zn_raft_is_voter(replica->member.role))
             continue;
-        if (zn_roster_file_index(roster, slot) >= 0)
-            continue;
-        if ((size_t)(end - names) + 1 + strlen(replica->name) > ZN_NAME_LIST_MAX)
-            return;
-        if (end > names)
-            *end++ = ',';
-        end = stpcpy(end, replica->name);
+        if (!replica->is_listed)
+            zn_names_add(names, replica->name);
     }
 }
 
@@ -120,6 +122,7 @@ static void refresh(struct zn_roster *roster, bool is_new[ZN_REPLICAS_MAX])
     for (int slot = 0; slot < roster->n; slot++) {
         struct zn_replica *replica = &roster->replicas[slot];
         int position = zn_contact_find(&conf, replica->name);
+        replica->is_listed = zn_roster_file_index(roster, slot) >= 0;
         replica->wanted = zmqnet_peers_role(roster->file, roster->log_name, replica->name);
         replica->member = position < 0 ? (struct zn_raft_member){0} : conf.members[position];
     }
@@ -179,6 +182,23 @@ bool zn_roster_announce(struct zn_roster *roster, int slot, uint64_t member_id, 
     roster->replicas[slot].member_id = member_id;
     roster->replicas[slot].announced_us = now_us;
     return true;
+}
+
+bool zn_roster_may_send(const struct zn_roster *roster, int slot, enum zn_cluster_message_type type)
+{
+    const struct zn_replica *sender = &roster->replicas[slot];
+    if (sender->is_listed)
+        return true;
+    if (sender->member.id == 0 || !zn_roster_needs_guests(roster))
+        return false; /* it is connected for another log */
+    switch (type) {
+    case ZN_CLUSTER_MSG_RAFT:
+    case ZN_CLUSTER_MSG_DISCOVER: /* with its new member id */
+    case ZN_CLUSTER_MSG_PROGRESS:
+    case ZN_CLUSTER_MSG_QUORUM:
+    case ZN_CLUSTER_MSG_QUORUM_RESPONSE: return true;
+    default: return false;
+    }
 }
 
 bool zn_roster_accept_incarnation(struct zn_roster *roster, int slot, uint64_t incarnation)

@@ -27,6 +27,7 @@
 #define ZN_CLUSTER_ROSTER_H
 
 #include "base/limits.h"
+#include "cluster/message.h"
 #include "raft/configuration.h"
 
 #define ZN_NO_SLOT (-1)
@@ -36,6 +37,7 @@ struct zn_replica {
     int node_index;               /* for node/module.h; -1: the node does not know it */
     bool is_up;                   /* connected */
     bool is_pinned;               /* a job refers to the slot, so it must not be reused */
+    bool is_listed;               /* in the peers file */
     enum zmqnet_role wanted;      /* by the peers file; NONE also if it is not there */
     struct zn_raft_member member; /* in the configuration; id 0: it is not there */
     /* The id that it uses: as announced by itself or by the configuration. 0: unknown. */
@@ -67,6 +69,12 @@ int zn_roster_find_node_index(const struct zn_roster *roster, int node_index);
 /* The replica's index in the peers file; -1: the file does not list it. */
 int zn_roster_file_index(const struct zn_roster *roster, int slot);
 
+/* Whether this replica accepts members that its peers file does not list. One that has left the log
+ * hears of no further change, so its configuration may have keys that were revoked long ago. Nor
+ * can anybody need its vote: it gives up its member id only for a removal that is committed, or when
+ * it has lost data. */
+bool zn_roster_needs_guests(const struct zn_roster *roster);
+
 /* The voters that the peers file does not list and that are down: as many names as fit, with commas
  * between them. */
 void zn_roster_list_absent(const struct zn_roster *roster, char names[ZN_NAME_LIST_MAX + 1]);
@@ -85,6 +93,11 @@ void zn_roster_set_own_id(struct zn_roster *roster, uint64_t member_id);
 
 /* The replica says that this is its member id. Returns false if that cannot be true. */
 bool zn_roster_announce(struct zn_roster *roster, int slot, uint64_t member_id, uint64_t now_us);
+
+/* A replica that the peers file does not list may vote and replicate while the configuration has it,
+ * and no more: its key may be a stolen one. */
+bool zn_roster_may_send(const struct zn_roster *roster, int slot,
+                        enum zn_cluster_message_type type);
 
 /* A message has come from this incarnation of the replica. Returns false if a later one has been
  * heard already: Raft must not see the messages of two processes interleaved. */

@@ -61,6 +61,12 @@ static uint64_t hash_replica(uint64_t h, const struct zn_peers_replica *replica)
     return hash_keys(h, &replica->owner.keys);
 }
 
+static uint64_t hash_client(uint64_t h, const struct zn_owner *client)
+{
+    h = hash_text(h, "%s%c%s", client->name, 0, zmqnet_right_name(client->may));
+    return hash_keys(h, &client->keys);
+}
+
 /* The indices of n owners by name, because the order in the file makes no difference. */
 static void sort(const zmqnet_peers *peers, size_t first, size_t n, uint8_t *sorted)
 {
@@ -89,28 +95,34 @@ static void hash_all(zmqnet_peers *peers)
 {
     uint8_t clients[ZN_KEYED_CLIENTS_MAX];
     uint64_t hash = HASH_START;
+    uint64_t keys_hash = HASH_START;
     peers->names_hash = HASH_START;
     sort(peers, 0, peers->n, peers->sorted);
     sort(peers, peers->n, peers->clients_n, clients);
     for (size_t i = 0; i < peers->n; i++) {
         const struct zn_peers_replica *replica = &peers->replicas[peers->sorted[i]];
         hash = hash_replica(hash, replica);
+        keys_hash =
+            hash_keys(hash_text(keys_hash, "%s", replica->shown.name), &replica->owner.keys);
         peers->names_hash = hash_text(peers->names_hash, "%s\n", replica->shown.name);
     }
     for (size_t i = 0; i < peers->clients_n; i++) {
         const struct zn_owner *client = &peers->clients[clients[i]];
-        hash = hash_text(hash, "%s%c%s", client->name, 0, zmqnet_right_name(client->may));
-        hash = hash_keys(hash, &client->keys);
+        hash = hash_client(hash, client);
+        keys_hash = hash_client(keys_hash, client);
     }
     if (*peers->mesh) {
         hash = hash_text(hash, "mesh%c%s\n", 0, peers->mesh);
         peers->mesh_hash = hash_text(HASH_START, "%s", peers->mesh);
     }
-    if (peers->security == ZMQNET_SECURITY_MOVING)
+    if (peers->security == ZMQNET_SECURITY_MOVING) {
         hash = hash_text(hash, "moving\n");
+        keys_hash = hash_text(keys_hash, "moving\n");
+    }
     for (size_t i = 0; i < peers->logs_n; i++)
         hash = hash_log(hash, peers, &peers->logs[i]);
     peers->hash = hash;
+    peers->keys_hash = peers->security == ZMQNET_SECURITY_NONE ? 0 : keys_hash;
 }
 
 /* ---- construction ---- */
@@ -181,6 +193,8 @@ const zmqnet_peers *zn_peers_place(const zmqnet_peers *file, const zmqnet_peers 
 /* ---- replicas ---- */
 
 uint64_t zmqnet_peers_hash(const zmqnet_peers *peers) { return peers->hash; }
+
+uint64_t zmqnet_peers_keys_hash(const zmqnet_peers *peers) { return peers->keys_hash; }
 
 size_t zmqnet_peers_count(const zmqnet_peers *peers) { return peers->n; }
 

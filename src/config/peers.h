@@ -72,9 +72,9 @@ struct zmqnet_peers {
     size_t n;             /* 1..ZN_REPLICAS_MAX; after zn_peers_place() some of these may be free */
     size_t members_n;     /* replicas of the file; n for a file as read */
     struct zn_set guests; /* other replicas, to which connections are kept: zn_peers_place() */
-    /* FNV-1a 64 (wire.md): over all that is read of the file, and over the names of the replicas
-     * alone. */
-    uint64_t hash, names_hash;
+    /* FNV-1a 64 (wire.md): over all that is read of the file; over the names of the replicas alone;
+     * over who is admitted. */
+    uint64_t hash, names_hash, keys_hash;
     uint8_t sorted[ZN_REPLICAS_MAX]; /* members_n indices, by name in byte order */
     struct zn_peers_replica
         replicas[ZN_REPLICAS_MAX]; /* in the file's order; a free one has no name */

@@ -78,7 +78,10 @@ void zn_status_json(const zmqnet_status *s, struct zn_text *out)
                 s->incarnation, s->uptime_us, ZN_HASH(s->peers_hash));
     for (size_t i = 0; i < s->peers_n; i++)
         peer_json(&s->peers[i], s->logs_n > 0, out);
-    zn_json_add(out, "],'counters':{");
+    zn_json_add(out, "]");
+    if (s->guests[0] != '\0')
+        zn_json_add(out, "'guests':%s", s->guests);
+    zn_json_add(out, "'counters':{");
     for (size_t i = 0; i < s->counters_n; i++)
         zn_json_add(out, "%s:%ju", s->counters[i].name, s->counters[i].value);
     zn_json_add(out, "}");

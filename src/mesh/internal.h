@@ -118,6 +118,12 @@ static inline bool zn_is_member(const struct zn_mesh *m, int peer)
     return m->peers[peer].name && !zn_set_has(&m->peer_file->guests, peer);
 }
 
+/* Connected only because a replicated log has it as a member (reconfigure.c). */
+static inline bool zn_is_guest(const struct zn_mesh *m, int peer)
+{
+    return zn_set_has(&m->peer_file->guests, peer);
+}
+
 static inline struct zmqnet_delivery *zn_call_delivery(struct zn_mesh *m, const struct zn_call *c,
                                                        int peer)
 {

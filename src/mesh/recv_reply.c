@@ -84,6 +84,11 @@ static void delivery_misdirected(struct zn_mesh *m, struct zn_call *c, int peer,
     bool is_reload = c->spec.ask == ZN_ASK_STATUS;
     if (zn_is_client(m) && zn_quorum_redirect(m, c))
         return;
+    /* We are its guest, and may have become that after an earlier attempt. */
+    if (!zn_is_client(m) && code == ZMQNET_ECONFIG) {
+        delivery_not_run(m, c, peer, ZMQNET_CAUSE_STRANGER);
+        return;
+    }
     enum zmqnet_cause cause = ZMQNET_CAUSE_REJECTED;
     if (code == ZMQNET_ECONFIG && !is_reload)
         cause = ZMQNET_CAUSE_STRANGER;

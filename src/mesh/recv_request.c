@@ -159,7 +159,14 @@ static void serve_run(struct zn_mesh *m, zn_return_address from, struct zn_msg *
 void zn_recv_request(struct zn_mesh *m, int peer, zn_return_address from, struct zn_msg *msg)
 {
     const struct zn_peer *p = &m->peers[peer];
-    if (msg->id.seq == 0 && msg->id.origin == p->incarnation) { /* posted: without an answer */
+    bool is_post = msg->id.seq == 0 && msg->id.origin == p->incarnation; /* without an answer */
+    if (zn_is_guest(m, peer) && !(is_post && msg->channel == ZMQNET_CHANNEL_MAX)) {
+        zn_count_bad(m, ZN_COUNT_no_right, peer);
+        if (!is_post)
+            zn_recv_request_refuse(m, from, msg, ZMQNET_ECONFIG);
+        return;
+    }
+    if (is_post) {
         if (m->phase < ZN_PHASE_CLOSING) {
             struct zn_action *a = zn_actions_deliver(
                 m, ZN_TOKEN_NONE, p->name, ZMQNET_SENDER_REPLICA, msg->id, msg->channel, msg->body);
@@ -251,6 +258,8 @@ static void serve_submit(struct zn_mesh *m, zn_return_address from, struct zn_ms
 {
     struct zmqnet_id id = {origin_of(who, msg->id.origin), msg->id.seq};
     int target = *msg->target ? zmqnet_peers_find(m->peer_file, msg->target) : -1;
+    if (target >= 0 && target != m->self && zn_is_guest(m, target))
+        target = -1;
     bool known = !*msg->target || target >= 0;
     bool possible = known && msg->quorum >= ZMQNET_QUORUM_MAJORITY &&
                     msg->quorum <= (int32_t)m->members_n && msg->channel < ZMQNET_CHANNEL_REPLICAS;
@@ -373,6 +382,13 @@ static bool client_may(enum zmqnet_right may, const struct zn_msg *msg)
     }
 }
 
+/* A guest may open a link, and is no client. A REQUEST gets the usual refusal for lack of a link. */
+static bool guest_may(const struct zn_msg *msg)
+{
+    return msg->kind == ZN_HELLO || msg->kind == ZN_PING || msg->kind == ZN_PONG ||
+           msg->kind == ZN_REQUEST || msg->kind == ZN_REPLY;
+}
+
 static bool is_authorized(const struct zn_mesh *m, const struct zn_principal *who,
                           const struct zn_msg *msg)
 {
@@ -381,6 +397,8 @@ static bool is_authorized(const struct zn_mesh *m, const struct zn_principal *wh
     case ZN_PROOF_MISSING: return !msg->reload;
     case ZN_PROOF_CLIENT: return client_may(who->may, msg);
     case ZN_PROOF_REPLICA:
+        if (zn_is_guest(m, who->index) && !guest_may(msg))
+            return false;
         return msg->kind == ZN_REQUEST || strcmp(msg->sender, m->peers[who->index].name) == 0;
     }
     return false;

@@ -7,6 +7,7 @@
 
 #include <string.h>
 
+#include "base/names.h"
 #include "mesh/internal.h"
 #include "mesh/reachability.h"
 
@@ -63,9 +64,13 @@ const zmqnet_status *zn_mesh_status(struct zn_mesh *m, uint64_t now_us)
     if (now_us < m->now_us)
         now_us = m->now_us;
     size_t peers_n = 0;
-    for (int p = 0; p < (int)m->n; p++)
+    m->view.guests[0] = '\0';
+    for (int p = 0; p < (int)m->n; p++) {
         if (zn_is_member(m, p))
             m->view.peers[peers_n++] = peer_view(m, p, now_us);
+        else if (zn_is_guest(m, p) && p != m->self)
+            zn_names_add(m->view.guests, m->peers[p].name);
+    }
     for (enum zn_counter c = 0; c < ZN_COUNTERS_N; c++)
         m->view.counters[c] = (struct zmqnet_counter){zn_counter_name(c), m->counts.at[c]};
     m->view.status = (zmqnet_status){
@@ -73,6 +78,8 @@ const zmqnet_status *zn_mesh_status(struct zn_mesh *m, uint64_t now_us)
         .incarnation = m->incarnation,
         .uptime_us = now_us - m->opened_us,
         .peers_hash = m->peer_file->hash,
+        .keys_hash = m->peer_file->keys_hash,
+        .guests = m->view.guests,
         .peers_n = peers_n,
         .peers = m->view.peers,
         .counters_n = ZN_COUNTERS_N,

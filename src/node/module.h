@@ -35,8 +35,9 @@ struct zn_module {
 
 /* As zmqnet_open(), for a replica that the peers file does not list. `contact` is its entry from an
  * earlier file, with which it starts out pinned. Any thread. */
-int zn_node_open_unlisted(zmqnet_node **node, const zmqnet_peers *peers, const struct zn_contact *contact,
-                          const struct zmqnet_options *options, struct zmqnet_diag *diag);
+int zn_node_open_unlisted(zmqnet_node **node, const zmqnet_peers *peers,
+                          const struct zn_contact *contact, const struct zmqnet_options *options,
+                          struct zmqnet_diag *diag);
 /* From the last file that listed this replica. */
 struct zn_contact zn_node_own_contact(const zmqnet_node *node);
 

@@ -268,8 +268,9 @@ int zn_node_open(zmqnet_node **out, const zmqnet_peers *peers, const struct zmqn
     return open_node(out, peers, NULL, o, diag);
 }
 
-int zn_node_open_unlisted(zmqnet_node **out, const zmqnet_peers *peers, const struct zn_contact *contact,
-                          const struct zmqnet_options *o, struct zmqnet_diag *diag)
+int zn_node_open_unlisted(zmqnet_node **out, const zmqnet_peers *peers,
+                          const struct zn_contact *contact, const struct zmqnet_options *o,
+                          struct zmqnet_diag *diag)
 {
     int rc = open_node(out, peers, contact, o, diag);
     if (rc == 0)

@@ -74,8 +74,9 @@ void zn_raft_election_timeout(struct zn_raft *r)
 {
     assert(r->role != ZN_RAFT_ROLE_LEADER);
     /* The silence may mean that this replica was removed. For a witness it is normal. */
-    if (!zn_raft_has(r->tracker.witnesses, ZN_RAFT_SELF))
+    if (!zn_raft_has(r->tracker.witnesses, ZN_RAFT_SELF) || r->recovery.expects_removal)
         zn_raft_recovery_ask_all(r);
+    r->recovery.expects_removal = false;
     forget_leader(r);
     if (can_campaign(r) && zn_raft_state_is_persisted(r)) {
         r->candidate.pre_votes = zn_raft_bit(ZN_RAFT_SELF);

@@ -247,6 +247,10 @@ int zn_raft_propose_configuration(struct zn_raft *r, uint64_t now_us,
  */
 int zn_raft_restart(struct zn_raft *r, uint64_t now_us);
 
+/* A witness takes its leader's silence for normal. After this call, it asks at its next election
+ * timeout whether it was removed, as other replicas always do. */
+void zn_raft_expect_removal(struct zn_raft *r);
+
 /* Starts a linearizable read, at any replica (6.4). Returns its read id; ids ascend. */
 uint64_t zn_raft_read_index(struct zn_raft *r, uint64_t now_us);
 

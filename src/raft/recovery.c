@@ -156,6 +156,8 @@ int zn_raft_restart(struct zn_raft *r, uint64_t now_us)
     return 0;
 }
 
+void zn_raft_expect_removal(struct zn_raft *r) { r->recovery.expects_removal = true; }
+
 /* Peers that know a later id show that this data directory is stale. A running member ignores that:
  * otherwise one faulty replica could make all the others give up their identities. */
 void zn_raft_misaddressed(struct zn_raft *r, uint64_t member_id)

@@ -60,6 +60,8 @@ void zn_driver_receive(struct zmqnet_raft *group, int peer, uint64_t incarnation
     int from = zn_roster_find_node_index(&group->roster, peer);
     if (from == ZN_NO_SLOT || from == group->roster.self || zn_group_is_stopped(group))
         return;
+    if (!zn_roster_may_send(&group->roster, from, header->type))
+        return;
     if (!zn_roster_accept_incarnation(&group->roster, from, incarnation))
         return;
     if (!zn_discovery_is_same_log(group, from, header))

@@ -91,6 +91,8 @@ static void add_bytes(struct forward *forward, const void *data, size_t bytes)
 bool zn_forward(struct zmqnet_raft *group, const struct zmqnet_message *m, const char *head,
                 zn_forwarded_fn *done)
 {
+    if (!zn_roster_self(&group->roster)->is_listed)
+        return false; /* the members would refuse it */
     size_t head_bytes = strlen(head);
     struct forward *forward =
         malloc(sizeof *forward + ZN_LOG_FORWARDED_MAX + head_bytes + m->body_bytes);

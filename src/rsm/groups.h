@@ -21,7 +21,7 @@ struct zn_groups {
     int n;
     atomic_int open_n;
     struct zn_wal_ring wal_ring;
-    int next_writer;    /* the group that writes first in the next batch */
+    int next_writer; /* the group that writes first in the next batch */
 };
 
 /* Before the node runs: the group gets its turns from now on. Returns 0, ZMQNET_ESTATE (the node

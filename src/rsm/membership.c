@@ -23,7 +23,8 @@ void zn_membership_pin(struct zmqnet_raft *group)
     all->n = 1;
     for (int i = 0; i < group->groups->n; i++) {
         const struct zn_roster *roster = &group->groups->all[i]->roster;
-        zn_contact_merge(all, roster->configuration);
+        if (zn_roster_needs_guests(roster))
+            zn_contact_merge(all, roster->configuration);
     }
     group->membership.must_pin = zn_node_pin_peers(group->node, all->at, all->n) != 0;
     free(all);
@@ -68,7 +69,7 @@ static void remind_if_removed(struct zmqnet_raft *group, int slot)
     group->membership.peers[slot].remind_us = 0;
     if (slot == group->roster.self || replica->member.id == 0)
         return;
-    if (zn_roster_file_index(&group->roster, slot) >= 0)
+    if (replica->is_listed)
         return;
     if (zn_node_config_matches(group->node, replica->node_index))
         return;
@@ -110,7 +111,10 @@ void zn_membership_follow_raft(struct zmqnet_raft *group)
 {
     struct zn_roster *roster = &group->roster;
     const struct zn_raft_status status = zn_group_raft_status(group);
-    zn_roster_set_own_id(roster, status.member_id);
+    if (status.member_id != zn_roster_self(roster)->member_id) {
+        zn_roster_set_own_id(roster, status.member_id);
+        group->membership.must_pin = true;
+    }
     if (status.configuration == roster->configuration)
         return;
     /* Only the count of references changes. */
@@ -142,6 +146,9 @@ void zn_membership_tick(struct zmqnet_raft *group, int slot)
 void zn_membership_follow_role(struct zmqnet_raft *group)
 {
     const struct zn_raft_status status = zn_group_raft_status(group);
+    bool is_unwanted = zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_NONE;
+    if (is_unwanted && status.role == ZMQNET_ROLE_WITNESS)
+        zn_raft_expect_removal(group->raft);
     if (!zn_reconcile_is_restart_due(&group->roster, &status))
         return;
     if (status.snapshot_index == status.commit_index)

@@ -13,7 +13,7 @@
 struct zmqnet_raft;
 
 struct zn_membership {
-    bool must_pin; /* the node has yet to hear whom to stay connected to */
+    bool must_pin;                     /* the node has yet to hear whom to stay connected to */
     char absent[ZN_NAME_LIST_MAX + 1]; /* for the last status */
     struct zn_membership_peer {
         bool has_new_connection; /* since the last tick */

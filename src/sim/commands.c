@@ -72,15 +72,13 @@ struct survey {
     } complete[SIM_LOGS_MAX];
 };
 
-__attribute__((format(printf, 4, 5))) static bool lacks(struct survey *survey, enum sim_lack lack,
-                                                        const struct sim_host *host,
-                                                        const char *format, ...)
+__attribute__((format(printf, 3, 4))) static bool
+lacks(struct survey *survey, const struct sim_host *host, const char *format, ...)
 {
     va_list args;
     va_start(args, format);
     vsnprintf(survey->problem, sizeof survey->problem, format, args);
     va_end(args);
-    survey->wait.lack = lack;
     survey->wait.host = host;
     return false;
 }
@@ -93,15 +91,16 @@ static bool ask_all(struct survey *survey, const struct client *client)
         if (!host->listing.listed)
             continue;
         if (zmqnet_status_get(client->node, host->name, TIMEOUT_MS, status, &cause) != 0)
-            return lacks(survey, SIM_LACK_OTHER, host, "does not answer: %s",
-                         zmqnet_cause_text(cause));
+            return lacks(survey, host, "does not answer: %s", zmqnet_cause_text(cause));
         if ((*status)->peers_hash != client->peers_hash)
-            return lacks(survey, SIM_LACK_OTHER, host, "has another peers file");
+            return lacks(survey, host, "has another peers file");
+        if ((*status)->guests[0] != '\0')
+            return lacks(survey, host, "still accepts %s", (*status)->guests);
         for (size_t i = 0; i < (*status)->peers_n; i++) {
             const struct zmqnet_peer_status *peer = &(*status)->peers[i];
             bool is_up = peer->state == ZMQNET_STATE_UP || peer->state == ZMQNET_STATE_SELF;
             if (!is_up && sim_host_named(peer->name)->listing.listed)
-                return lacks(survey, SIM_LACK_OTHER, host, "does not reach %s: %s", peer->name,
+                return lacks(survey, host, "does not reach %s: %s", peer->name,
                              zmqnet_cause_text(peer->cause));
         }
         assert((*status)->logs_n == sim_world.plan->logs);
@@ -126,19 +125,18 @@ static bool log_is_healthy(struct survey *survey, unsigned log)
 {
     const struct zmqnet_raft_status *leader = find_leader(survey, log);
     if (!leader)
-        return lacks(survey, SIM_LACK_LEADER, NULL, "log %u has no leader", log);
+        return lacks(survey, NULL, "log %u has no leader", log);
     if (leader->change != ZMQNET_CHANGE_COMPLETE) {
         const struct sim_host *host = *leader->changing ? sim_host_named(leader->changing) : NULL;
-        return lacks(survey, SIM_LACK_CHANGE, host,
-                     "log %u: the change of members waits: \"%s %s\"", log, leader->changing,
-                     zmqnet_change_text(leader->change));
+        return lacks(survey, host, "log %u: the change of members waits: \"%s %s\"", log,
+                     leader->changing, zmqnet_change_text(leader->change));
     }
     SIM_EACH_REPLICA (host) {
         if (!host->listing.listed)
             continue;
         const struct zmqnet_raft_status *status = &survey->of[host->number]->logs[log];
         if (!status->ready || status->healing)
-            return lacks(survey, SIM_LACK_READY, host, "log %u: is not ready as %s", log,
+            return lacks(survey, host, "log %u: is not ready as %s", log,
                          zmqnet_role_name(host->listing.role));
     }
     if (survey->complete[log].term != leader->term) {
@@ -153,8 +151,7 @@ static bool log_has_caught_up(struct survey *survey, unsigned log)
     uint64_t index = survey->complete[log].index;
     SIM_EACH_REPLICA (host)
         if (sim_host_has_state(host) && survey->of[host->number]->logs[log].applied < index)
-            return lacks(survey, SIM_LACK_OTHER, host, "log %u: does not apply entry %" PRIu64, log,
-                         index);
+            return lacks(survey, host, "log %u: does not apply entry %" PRIu64, log, index);
     return true;
 }
 

@@ -1,16 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "sim/known.h"
 
-/* ---- members and keys ---- */
-
-/* A replica that gets no entries honours the keys of its last configuration, whatever its file
- * says. */
-static bool removed_key_stays(const struct sim_violation *v)
-{
-    return v->check == SIM_CHECK_REVOKED_KEY && v->key_of->is_replica &&
-           !v->key_of->listing.listed && !sim_host_has_state(v->host);
-}
-
 /* ---- divergence ---- */
 
 /* Replicas that have not applied every entry themselves adopt or restart the chain of checksums. */
@@ -51,7 +41,6 @@ static bool timeout_waits_for_batch(const struct sim_violation *v)
     }
 
 const struct sim_known sim_known[] = {
-    RUN_GOES_ON(removed_key_stays),
     ENDS_RUN(false_difference_new_leader),
     RUN_GOES_ON(slow_commit_multiplies_entries),
     RUN_GOES_ON(timeout_waits_for_batch),

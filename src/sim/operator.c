@@ -62,6 +62,7 @@ static bool is_allowed(const struct sim_step *step, const struct sim_host *host)
     case SIM_DO_ADD: return spare_machine() && may_exchange(ZMQNET_ROLE_NONE, step->role);
     case SIM_DO_REMOVE: return is_replica && may_exchange(role, ZMQNET_ROLE_NONE);
     case SIM_DO_REPLACE: return is_replaceable;
+    case SIM_DO_REPLACE_STOLEN: return is_replaceable && sim_world.plan->keys;
     case SIM_DO_REPLACE_DEAD: return is_replaceable && can_be_lost(host);
     case SIM_DO_SET_ROLE:
     case SIM_DO_TAKE_BACK:
@@ -197,6 +198,26 @@ static void remove_replica(struct sim_host *host, bool with_successor)
     sim_command_wait();
     sim_service_stop(host);
     sim_thief_attack(&loot);
+}
+
+/* Until its successor runs, the log has the replica and its key, which no peers file has. */
+static void replace_stolen(struct sim_host *host)
+{
+    struct sim_loot loot = sim_thief_steal(host);
+    struct sim_host *successor = spare_machine();
+    sim_service_stop(host);
+    host->listing.listed = false;
+    sim_deploy_list(successor, host->listing.role);
+    successor->may_give_up = true; /* so it is not asked to reload */
+    publish_edit();
+    sim_thief_attack(&loot);
+
+    successor->may_give_up = false;
+    start(successor);
+    copy_file(host);
+    start(host); /* the change may need its vote */
+    sim_command_wait();
+    sim_service_stop(host);
 }
 
 static void set_role(struct sim_host *host, enum zmqnet_role role)
@@ -437,6 +458,7 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
         lose_machine(host);
         remove_replica(host, true);
         break;
+    case SIM_DO_REPLACE_STOLEN: replace_stolen(host); break;
     case SIM_DO_SET_ROLE: set_role(host, step->role); break;
     case SIM_DO_TAKE_BACK: take_back(host, step->role); break;
     case SIM_DO_MOVE: move(host); break;

@@ -98,6 +98,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR };
     X(REMOVE, "remove", OPERATOR, 0)                                                               \
     X(REPLACE, "replace", OPERATOR, 0)                                                             \
     X(REPLACE_DEAD, "replace-dead", OPERATOR, 0)                                                   \
+    X(REPLACE_STOLEN, "replace-stolen", OPERATOR, 0)                                               \
     X(SET_ROLE, "set-role", OPERATOR, 0)                                                           \
     X(TAKE_BACK, "take-back", OPERATOR, 0)                                                         \
     X(MOVE, "move", OPERATOR, 0)                                                                   \

@@ -63,10 +63,7 @@ static struct sim_body *body_receive(const struct sim_host *host, const void *da
         SIM_FAIL(INTEGRITY, host, "gets other bytes than call %" PRIu64 " has sent", id);
     sim_free(sent);
     if (body->stolen_from)
-        sim_violate(&(struct sim_violation){.check = SIM_CHECK_REVOKED_KEY,
-                                            .host = host,
-                                            .key_of = body->stolen_from},
-                    "honours the revoked key of %s", body->stolen_from->name);
+        SIM_FAIL(REVOKED_KEY, host, "honours the revoked key of %s", body->stolen_from->name);
     return body;
 }
 

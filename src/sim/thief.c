@@ -3,6 +3,8 @@
 
 #include <assert.h>
 
+#include "cluster/message.h"
+#include "node/module.h"
 #include "sim/deployment.h"
 #include "sim/kernel/memory.h"
 #include "sim/program.h"
@@ -28,6 +30,44 @@ static void ignore_result(const struct zmqnet_applied *result, void *arg)
     (void)arg;
 }
 
+/* What a follower would send to its leader. */
+struct proposal {
+    struct zn_task task; /* first */
+    struct zn_latch done;
+    zmqnet_node *node;
+    struct zn_cluster_message message;
+};
+
+static void propose_to_all(struct zn_task *task)
+{
+    struct proposal *proposal = (struct proposal *)task;
+    const struct zn_cluster_header header = {.type = ZN_CLUSTER_MSG_PROPOSE};
+    size_t bytes = ZN_CLUSTER_HEADER_BYTES + zn_cluster_message_bytes(&proposal->message);
+    SIM_EACH_REPLICA (host) {
+        uint8_t *at = zn_node_post(proposal->node, zn_node_find(proposal->node, host->name), bytes);
+        if (!at)
+            continue;
+        zn_cluster_message_encode(zn_cluster_header_encode(at, &header), &proposal->message);
+        zn_node_post_end(proposal->node);
+    }
+    zn_latch_open(&proposal->done);
+}
+
+static void propose(zmqnet_node *node, const struct sim_body *body, const void *data)
+{
+    struct proposal proposal = {
+        .task.run = propose_to_all,
+        .done = ZN_LATCH_INITIALIZER,
+        .node = node,
+        .message.type = ZN_CLUSTER_MSG_PROPOSE,
+        .message.propose.id = {.origin = body->id + 1, .seq = 1},
+        .message.propose.body = data,
+        .message.propose.body_bytes = (uint32_t)body->bytes,
+    };
+    int rc = zn_node_run_and_wait(node, &proposal.task, &proposal.done);
+    assert(rc == 0);
+}
+
 /* replica NULL: as a client. */
 static void attack_as(const struct sim_loot *loot, const char *replica)
 {
@@ -48,6 +88,8 @@ static void attack_as(const struct sim_loot *loot, const char *replica)
         rc = zmqnet_raft_submit_async(node, sim_log_channel(0), NULL, data, body->bytes, ROUND_MS,
                                       ignore_result, NULL);
         assert(rc == 0);
+        if (replica)
+            propose(node, body, data);
         sim_free(data);
         sim_sleep(ROUND_MS * ZN_MS);
     }

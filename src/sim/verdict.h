@@ -28,18 +28,13 @@ enum sim_check {
 #undef X
 };
 
-/* What a wait for the cluster has not seen. */
-enum sim_lack { SIM_LACK_OTHER, SIM_LACK_LEADER, SIM_LACK_CHANGE, SIM_LACK_READY };
-
 /* A failed check, with what known.c needs to tell a known defect from a new one. */
 struct sim_violation {
     enum sim_check check;
     const struct sim_host *host; /* where, or whom it is about; may be NULL */
     int code;                    /* the error of the library, or 0 */
-    enum sim_lack lack;
-    const struct sim_host *key_of; /* whose revoked key was used */
-    uint64_t since_us;             /* when the call or the wait began */
-    bool in_callbacks;             /* the call ends in the thread of the log's callbacks */
+    uint64_t since_us;           /* when the call or the wait began */
+    bool in_callbacks;           /* the call ends in the thread of the log's callbacks */
 };
 
 #define SIM_TEXT_MAX 768

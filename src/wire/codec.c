@@ -27,7 +27,7 @@ static_assert(sizeof(struct zmqnet_connection) == 2, "a connection is two bytes,
 /* The numbers of a status take at most twice as much as in memory, each with its tag. */
 static size_t status_size_max(const zmqnet_status *s)
 {
-    return 2 * sizeof *s + ZN_NAME_MAX +
+    return 2 * sizeof *s + ZN_NAME_MAX + ZN_NAME_LIST_MAX +
            s->logs_n * (2 * sizeof *s->logs + 3 * ZN_NAME_MAX + ZN_NAME_LIST_MAX) +
            s->peers_n * (2 * sizeof *s->peers + ZN_NAME_MAX + ZN_ENDPOINT_MAX) +
            s->counters_n * (2 * sizeof *s->counters + ZN_NAME_MAX) +
@@ -335,6 +335,7 @@ static void read_status(struct zn_decoder *d, struct zn_span in)
     zmqnet_status *m = &d->status;
     if (!d->msg->status)
         *m = (zmqnet_status){.name = "",
+                             .guests = "",
                              .peers = d->peers,
                              .counters = d->counters,
                              .heard = d->heard,

@@ -67,7 +67,9 @@
     FIELD(LIST,         7, steps)           \
     FIELD(NUMBER,       8, steps_age_us)    \
     FIELD(LIST,         9, logs)            \
-    FIELD(FIXED64,     10, peers_hash)
+    FIELD(FIXED64,     10, peers_hash)      \
+    FIELD(FIXED64,     11, keys_hash)       \
+    FIELD(NAMES,       12, guests)
 
 #define ZN_PEER_FIELDS(FIELD)               \
     FIELD(NAME,         1, name)            \

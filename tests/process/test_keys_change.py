@@ -148,3 +148,18 @@ def test_bad_file_changes_nothing():
         wait_until(lambda: mesh.procs["bravo"].err.matching("reload.refused .*is not a key"), 5, "refusal")
         mesh.path.write_text(good)
         assert mesh.send("still there").code == 0
+
+
+def test_reload_fails_unless_all_have_read_the_keys():
+    """The edit has not reached the replicas' machines, so the key that it removes still works."""
+    with Mesh(2, keyed=True) as mesh:
+        key = mesh.zmqnet("keys", "new", "ops", "--json").json["key"]
+        edited = mesh.dir / "edited.json"
+        edited.write_text(mesh.path.read_text())
+        mesh.edit_peers(lambda file: file["clients"].append({"name": "ops", "key": key, "may": "send"}))
+        assert mesh.zmqnet("reload").code == 0
+        done = mesh.zmqnet("reload", "-p", edited)
+        assert done.code == 2 and "alpha: has read a peers file with other keys" in done.err, done
+        done = mesh.zmqnet("status", "-p", edited)
+        assert done.code == 3 and "bravo has other keys than this peers file" in done.out, done
+        assert mesh.zmqnet("status", "-n", "alpha", "-p", edited).code == 3

@@ -223,3 +223,32 @@ def test_a_member_starts_with_the_file_that_removes_it(keyed):
         log.begin(*log.names)
         log.wait_complete()
         assert members(log) == ["alpha", "bravo"]
+
+
+def test_a_former_member_has_no_guests():
+    """delta hears of no change after it has left. It would accept the key of echo for good, and forward its appends."""
+    with Log(5, keyed=True) as log:
+        log.begin(*log.names)
+        log.wait_complete()
+        log.edit_peers(lambda file: file["replicas"][3].update(log="none"))
+        log.reload()
+        log.kill("echo")
+        log.edit_peers(lambda file: (file["replicas"].pop(), file.pop("info", None)))
+        log.reload()
+        assert "guests" not in log.view("delta")
+        log.kill("delta")
+        log.begin("delta")
+        log.wait_complete()
+        assert "guests" not in log.view("delta")
+
+
+def test_a_guest_is_named():
+    """The log cannot remove bravo without its vote, and so accepts its key."""
+    with Log(2, keyed=True) as log:
+        log.begin(*log.names)
+        log.wait_complete()
+        log.kill("bravo")
+        log.edit_peers(lambda file: (file["replicas"].pop(), file.pop("info", None)))
+        assert log.zmqnet("reload").code == 0
+        done = log.zmqnet("status")
+        assert done.code == 3 and "alpha still accepts the key of bravo" in done.out, done

@@ -11,8 +11,8 @@
 #include "cli/command.h"
 #include "cli/output.h"
 #include "cli/verbs/verbs.h"
-#include "format/json.h"
 #include "cluster/contact.h"
+#include "format/json.h"
 #include "storage/inspect.h"
 
 /* A running replica may delete a file after we have read the manifest that lists it. */

@@ -2,7 +2,7 @@
 /*
  * `zmqnet reload`: each replica, or the replica of -n, reads its peers file and its key again, one
  * after the other. A replica that refuses the new files changes nothing. Replicas that do not
- * answer are named, and left out.
+ * answer are named, and left out. Exit code 0 says that all have read the keys of our file.
  */
 #include "cli/output.h"
 #include "cli/verbs/verbs.h"
@@ -31,6 +31,12 @@ static int reload(const struct zn_views *v, const struct zn_view *view)
         if (cause == ZMQNET_CAUSE_NONE)
             why = zmqnet_error_text(rc);
         return zn_command_problem(v->o, zn_problem_kind_for(rc, cause), "", "%s: %s", name, why);
+    }
+    if (status->keys_hash != zmqnet_peers_keys_hash(v->peers)) {
+        zmqnet_status_free(&status);
+        return zn_command_problem(
+            v->o, ZN_PROBLEM_CONFIG, "copy this file to its machine, and reload again",
+            "%s: has read a peers file with other keys than %s", name, v->o->peers);
     }
     if (v->o->json)
         zn_json_add(&out, "{'v':1,'ok':true,'name':%s,'peers_hash':%s,'replicas':%zu}\n", name,

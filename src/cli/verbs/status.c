@@ -10,6 +10,8 @@
  * not, and the connectivity matrix. Exit 0: all answer, all reach all, and the replicated log
  * tolerates the failure of any one replica, as for `zmqnet wait`; 3: a replica reaches a majority;
  * 4: no replica is known to reach a majority; 7: none answers, and one refuses our key.
+ *
+ * Neither exits with 0 while a replica accepts a key that our peers file lacks.
  */
 #include <string.h>
 
@@ -21,6 +23,16 @@
 #include "format/status.h"
 
 #define QUERY_MS 1000
+
+/* Adds a line for each replica that may accept a key which our peers file lacks. Returns whether there
+ * is none. */
+static bool check_keys(const struct zn_views *v, struct zn_text *lines)
+{
+    for (size_t i = 0; i < v->n; i++)
+        if (zn_view_has_other_keys(v, &v->views[i], lines))
+            zn_text_add(lines, "\n");
+    return lines->n == 0;
+}
 
 /* ---- one view ---- */
 
@@ -77,6 +89,8 @@ static int status_of_one(const struct zn_views *v)
     struct zn_text out = {0};
     if (view->status == NULL)
         return zn_view_report(v, view);
+    struct zn_text keys = {0};
+    bool has_our_keys = check_keys(v, &keys);
     if (v->o->json) {
         zn_json_add(&out, "{'v':1,'name':%s", view->status->name);
         zn_status_json(view->status, &out);
@@ -84,9 +98,11 @@ static int status_of_one(const struct zn_views *v)
     } else {
         view_text(view, &out);
         zn_log_text(v, &out);
+        zn_text_add(&out, zn_text_string(&keys));
     }
+    zn_text_free(&keys);
     zn_output_text(&out);
-    if (view->up == view->status->peers_n && !zn_status_unready(view->status))
+    if (view->up == view->status->peers_n && !zn_status_unready(view->status) && has_our_keys)
         return 0;
     return view->up * 2 > view->status->peers_n ? ZN_EXIT_DEGRADED : ZN_EXIT_NO_QUORUM;
 }
@@ -140,7 +156,8 @@ static void all_json(const struct zn_views *v, const struct zn_connectivity *m, 
                     view->replica->endpoint, view->state, view->up);
         if (view->status != NULL) {
             zn_status_json(view->status, out);
-            zn_json_add(out, "'config_differs':%hhd}", view->differs);
+            zn_json_add(out, "'config_differs':%hhd,'keys_differ':%hhd}", view->differs,
+                        (bool)(view->status->keys_hash != zmqnet_peers_keys_hash(v->peers)));
         } else {
             zn_json_add(out, "'cause':%s}", view->why);
         }
@@ -166,6 +183,8 @@ static int status_of_all(const struct zn_views *v)
         sees_all += v->views[i].sees_all;
     }
     zn_connectivity_analyze(&m);
+    struct zn_text keys = {0};
+    bool has_our_keys = check_keys(v, &keys);
     if (v->o->json) {
         all_json(v, &m, &out);
     } else {
@@ -174,12 +193,14 @@ static int status_of_all(const struct zn_views *v)
         zn_connectivity_text(&m, &out);
         findings_text(v, &m, &out);
         zn_log_text(v, &out);
+        zn_text_add(&out, zn_text_string(&keys));
     }
+    zn_text_free(&keys);
     zn_output_text(&out);
     if (zn_set_is_empty(&m.majority))
         return ZN_EXIT_NO_QUORUM;
-    bool is_healthy =
-        zn_connectivity_is_full(&m) && sees_all == v->n && zn_log_tolerates_failure(v, &ready);
+    bool is_healthy = zn_connectivity_is_full(&m) && sees_all == v->n && has_our_keys &&
+                      zn_log_tolerates_failure(v, &ready);
     return is_healthy ? 0 : ZN_EXIT_DEGRADED;
 }
 

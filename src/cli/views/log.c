@@ -186,6 +186,8 @@ bool zn_log_is_complete(const struct zn_views *v, struct zn_text *why)
             zn_text_printf(why, "in log %s, %s %s", log->name, log->changing,
                            zmqnet_change_text(log->change));
     }
+    for (size_t i = 0; why->n == 0 && i < v->n; i++)
+        zn_view_has_other_keys(v, &v->views[i], why);
     return why->n == 0;
 }
 

@@ -11,6 +11,7 @@
 #include "cli/views/views.h"
 
 #include <assert.h>
+#include <string.h>
 
 #include "format/status.h"
 #include "os/clock.h"
@@ -112,6 +113,39 @@ static void classify(const struct zn_views *v, struct zn_view *view, bool timed_
     view->sees_all =
         s != NULL && view->up == s->peers_n && s->peers_n >= zmqnet_peers_count(v->peers);
     view->differs = s != NULL && s->peers_hash != zmqnet_peers_hash(v->peers);
+}
+
+static bool is_reached_by_another(const struct zn_views *v, const char *name)
+{
+    for (size_t i = 0; i < v->n; i++) {
+        const zmqnet_status *s = v->views[i].status;
+        for (size_t k = 0; s != NULL && k < s->peers_n; k++)
+            if (strcmp(s->peers[k].name, name) == 0 && zn_status_is_up(s->peers[k].state))
+                return true;
+    }
+    return false;
+}
+
+bool zn_view_has_other_keys(const struct zn_views *v, const struct zn_view *view,
+                            struct zn_text *why)
+{
+    const zmqnet_status *s = view->status;
+    const char *name = view->replica->name;
+    uint64_t keys_hash = zmqnet_peers_keys_hash(v->peers);
+    if (s == NULL) {
+        if (keys_hash == 0 || !is_reached_by_another(v, name))
+            return false;
+        zn_text_printf(why, "%s runs, and does not say which keys it accepts", name);
+    } else if (s->keys_hash != keys_hash) {
+        zn_text_printf(
+            why, "%s has other keys than this peers file: copy the file there, and reload", name);
+    } else if (keys_hash != 0 && s->guests[0] != '\0') {
+        zn_text_printf(why, "%s still accepts the key of %s, until the removal is committed there",
+                       name, s->guests);
+    } else {
+        return false;
+    }
+    return true;
 }
 
 int zn_view_report(const struct zn_views *v, const struct zn_view *view)

@@ -49,6 +49,11 @@ struct zn_views *zn_views_open(const struct zn_options *o);
  * and one refuses our key. */
 void zn_views_query(struct zn_views *v, uint32_t timeout_ms, uint64_t end_us);
 
+/* Whether the replica may accept a key that our peers file does not have. If so, adds a sentence that
+ * says why. */
+bool zn_view_has_other_keys(const struct zn_views *v, const struct zn_view *view,
+                            struct zn_text *why);
+
 /* Report why a replica has not answered, and the remedy. Returns the exit code. */
 int zn_view_report(const struct zn_views *v, const struct zn_view *view);
 

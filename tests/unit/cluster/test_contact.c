@@ -9,7 +9,8 @@
 static const char file_text[] =
     "{\"security\": \"moving\", \"replicas\": [{\"name\": \"alpha\", \"address\": \"[::1]:3264\"},"
     "{\"name\": \"bravo\", \"address\": \"h:1\", \"key\": "
-    "[\"Yne@$w-vo<fVvi]a<NY6T1ed:M$fCG*[IaLV{hID\", \"rq:rM>}U?@Lns47E1%kR.o@n%FcmmsL/@{H8]yf7\"]}]}";
+    "[\"Yne@$w-vo<fVvi]a<NY6T1ed:M$fCG*[IaLV{hID\", "
+    "\"rq:rM>}U?@Lns47E1%kR.o@n%FcmmsL/@{H8]yf7\"]}]}";
 
 static zmqnet_peers *file;
 static uint8_t bytes[ZN_CONTACT_BYTES_MAX];

@@ -136,6 +136,7 @@ static void want_text(const char *s, size_t max)
 static void want_status(const Zmqnet__Wire__StatusView *v)
 {
     want_text(v->name, ZN_NAME_MAX);
+    want_text(v->guests, ZN_NAME_LIST_MAX);
     want(v->n_peers <= ZN_REPLICAS_MAX && v->n_counters <= ZN_STATUS_COUNTERS_MAX,
          ZN_REFUSED_over_limit);
     want(v->n_heard <= ZN_REPLICAS_MAX, ZN_REFUSED_over_limit);
@@ -290,6 +291,8 @@ static Zmqnet__Wire__StatusView *fill_status(const zmqnet_status *s)
     to->incarnation = s->incarnation;
     to->uptime_us = s->uptime_us;
     to->peers_hash = s->peers_hash;
+    to->keys_hash = s->keys_hash;
+    to->guests = text(s->guests);
     to->n_peers = s->peers_n;
     to->peers = theirs.peers_at;
     for (size_t i = 0; i < s->peers_n; i++)
@@ -618,6 +621,8 @@ static const zmqnet_status *some_status(void)
         .incarnation = number(),
         .uptime_us = number(),
         .peers_hash = number(),
+        .keys_hash = number(),
+        .guests = some_text(ZN_NAME_LIST_MAX),
         .peers_n = some_length(ZN_REPLICAS_MAX),
         .peers = ours.peers,
         .counters_n = some_length(ZN_STATUS_COUNTERS_MAX),

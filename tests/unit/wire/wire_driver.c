@@ -181,6 +181,7 @@ static const struct zmqnet_raft_status golden_log = {
 static const zmqnet_status golden_log_status = {
     .name = "bravo", .incarnation = INCARNATION_B, .uptime_us = 1500000,
     .peers_n = 3, .peers = golden_synced_peers, .logs_n = 1, .logs = &golden_log,
+    .keys_hash = 0x0807060504030201, .guests = "delta",
 };
 
 /* `body` is the text of the body. */
@@ -362,12 +363,13 @@ const struct golden goldens[GOLDENS] = {
      *   peers{name:"alpha" state:2 synced:300} peers{name:"bravo" state:4 synced:300}
      *   peers{name:"charlie" state:2 synced:299} log{leader:"alpha" term:2 last:300 committed:300
      *   applied:299 disk_bytes:65536 sync_p99_us:1500 ready:true healing:true differs_since:299
-     *   disk_error:28}} */
+     *   disk_error:28} keys_hash:0x807060504030201 guests:"delta"} */
     {"",
      {.kind = ZN_REPLY, .id = {INCARNATION_C, 4}, .status = &golden_log_status},
-     "200629eeffc000eeffc0003004ba01670a05627261766f11a6d2ae2816157e2b18e0c65b220d"
+     "200629eeffc000eeffc0003004ba01770a05627261766f11a6d2ae2816157e2b18e0c65b220d"
      "0a05616c70686118029801ac02220d0a05627261766f18049801ac02220f0a07636861726c696518029801ab02"
-     "4a220a05616c706861100218ac0220ac0228ab023080800438dc0b4001480168ab02781c"},
+     "4a220a05616c706861100218ac0220ac0228ab023080800438dc0b4001480168ab02781c"
+     "590102030405060708620564656c7461"},
     /* type:BOUNCE kind:HELLO seq:1 secret:0x0123456789abcdef target:"bravo"
      * incarnation:0xdcd06162b3a25ba8 version:1 peers_hash:0x609d819aef0a8f4a abilities:1 */
     {"",
