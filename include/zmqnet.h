@@ -167,8 +167,8 @@ ZMQNET_API int zmqnet_peers_find(const zmqnet_peers *peers, const char *name);
 /* A hash of all that zmqnet reads in the file, keys and rights included, in any order. The commands
  * print its first 8 digits. Any thread. Does not block. */
 ZMQNET_API uint64_t zmqnet_peers_hash(const zmqnet_peers *peers);
-/* The same for names, keys and rights alone: two files with the same hash admit the same keys. 0: the
- * mesh has none. Any thread. Does not block. */
+/* The same for names, keys and rights alone: two files with the same hash admit the same keys. 0:
+ * the mesh has none. Any thread. Does not block. */
 ZMQNET_API uint64_t zmqnet_peers_keys_hash(const zmqnet_peers *peers);
 
 /* ---- keys in the peers file ---- */
@@ -820,7 +820,8 @@ struct zmqnet_raft_status {
     const char *changing;      /* the replica that the change waits for; "": none */
     /* The entry at which the state diverged from that of other replicas; 0: no known divergence. */
     uint64_t differs_since;
-    uint64_t missing;    /* the witness waits for this entry, which this replica lacks; 0: no */
+    bool diverged;    /* a majority contradicts this replica; otherwise nobody knows who is right */
+    uint64_t missing; /* the witness waits for this entry, which this replica lacks; 0: no */
     uint32_t disk_error; /* an errno: this replica's disk fails, so it does not count; or 0 */
     /* Voters that the peers file no longer lists, and that are down, as in "charlie,delta". They
      * count towards the size of a majority until they have left. Like `change`, only in a
@@ -891,8 +892,8 @@ typedef struct zmqnet_status {
     uint64_t uptime_us;
     uint64_t peers_hash; /* of its peers file (zmqnet_peers_hash()) */
     uint64_t keys_hash;  /* of that file (zmqnet_peers_keys_hash()) */
-    /* Members of a replicated log that the file does not list, as in "charlie,delta". Until they have
-     * left, they may vote and replicate under the keys that the log has for them. */
+    /* Members of a replicated log that the file does not list, as in "charlie,delta". Until they
+     * have left, they may vote and replicate under the keys that the log has for them. */
     const char *guests;
     size_t peers_n; /* every replica of the peers file */
     const struct zmqnet_peer_status *peers;

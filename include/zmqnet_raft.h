@@ -100,7 +100,7 @@ struct zmqnet_raft_options {
      * then the log stops in any case. */
     int (*load)(FILE *from, void *arg);
     /* An event for the operator, described by diag->text. By diag->code:
-     * 0                the disk works again, or a file was repaired
+     * 0                a trouble with the disk has ended, or a file was repaired
      * ZMQNET_ESYSTEM   the log cannot read or write a file, and retries
      * ZMQNET_EREFUSED  messages that no correct replica sends
      * ZMQNET_ECONFIG   a data directory is new, corrupt, or belongs to another log
@@ -132,7 +132,8 @@ struct zmqnet_raft_options {
      * once. NULL: there is none. */
     uint64_t (*digest)(void *arg);
     /* Stop the log at this replica if its state diverges from that of a majority; also if a new
-     * version of the program replies differently, and the others do not have it yet. */
+     * version of the program replies differently, and the others do not have it yet. It then stops
+     * at each start, too. */
     bool stop_on_difference;
 };
 
@@ -175,6 +176,7 @@ struct zmqnet_applied {
     /* 0: on the disks of a majority, and applied at this replica, or at a member if this one keeps
      * no log. ENOQUORUM: there was no leader, and the entry will never be applied. EUNKNOWN: the
      * entry may be applied later. EREFUSED: the members have no such channel of clients.
+     * EDIFFERS: the state of this replica has diverged, and the entry will never be applied.
      * ECLOSED. */
     int status;
     struct zmqnet_id id;
@@ -259,14 +261,15 @@ zmqnet_raft_ask_async(zmqnet_node *client, unsigned channel, const void *questio
  * everything that was acknowledged anywhere before this call. A replica that keeps no log has no
  * state: there, use zmqnet_raft_ask().
  * Returns 0, ZMQNET_EINVAL, ZMQNET_ENOQUORUM (no leader within timeout_ms: look does not run),
+ * ZMQNET_EDIFFERS (the state has diverged: nor does it then),
  * ZMQNET_EFULL, ZMQNET_ECLOSED, ZMQNET_EDEADLK, ZMQNET_ESTATE, ZMQNET_ENOMEM. Blocks until look has
  * run, or for timeout_ms and the time of a callback. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_read(zmqnet_raft *raft, void (*look)(void *arg),
                                                void *arg, uint32_t timeout_ms);
 
 /* The same without blocking. `look` runs, as a callback of the log, if and only if the function
- * returns 0: with status 0, or with ZMQNET_ENOQUORUM or ZMQNET_ECLOSED when the state may be
- * stale. */
+ * returns 0: with status 0, or with ZMQNET_ENOQUORUM, ZMQNET_EDIFFERS or ZMQNET_ECLOSED when the
+ * state may be stale or wrong. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_read_async(zmqnet_raft *raft, uint32_t timeout_ms,
                                                      void (*look)(int status, void *arg),
                                                      void *arg);
@@ -275,6 +278,29 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_read_async(zmqnet_raft *raft, uint32_t
  * same in `logs`, and in `synced` of each peer how far the other replicas are. Any thread. Does not
  * block. */
 ZMQNET_API void zmqnet_raft_status_get(zmqnet_raft *raft, struct zmqnet_raft_status *status);
+
+/* A histogram of durations since the log was opened. counts[i] is the number of those above the
+ * bound before it, and up to ZMQNET_TIMING_BOUND_US(i); the last bucket has no bound. */
+#define ZMQNET_TIMING_BUCKETS 22
+#define ZMQNET_TIMING_BOUND_US(i) (UINT64_C(32) << (i))
+struct zmqnet_timing {
+    uint64_t counts[ZMQNET_TIMING_BUCKETS];
+    uint64_t sum_us;
+};
+
+struct zmqnet_raft_timings {
+    struct zmqnet_timing commit;   /* while leading: of one entry at a time, from its append */
+    struct zmqnet_timing fsync;    /* of each WAL record, until it is durable */
+    struct zmqnet_timing apply;    /* of each batch of entries */
+    struct zmqnet_timing snapshot; /* of each one that was taken here, until it is durable */
+};
+
+/* The timings of a log of this node.
+ * log        its index in `logs` of the node's zmqnet_status.
+ * Returns 0, or ZMQNET_EINVAL: there is no such log. Any thread, once all logs are open. Does not
+ * block. */
+ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_timings_get(zmqnet_node *node, size_t log,
+                                                      struct zmqnet_raft_timings *timings);
 
 /* Leadership transfer (Raft dissertation, 3.10), if another replica can take over. For programs
  * that stop the node themselves before zmqnet_raft_close(). Blocks for half a second at most. */

@@ -109,7 +109,9 @@ foreach layer : [
     'cluster/message.c',
     'cluster/plan.c',
     'cluster/reconcile.c',
+    'cluster/redundancy.c',
     'cluster/roster.c',
+    'cluster/survivors.c',
   )],
   ['storage', ['os', 'raft'], [xxhash_dep], files(
     'storage/compaction.c',
@@ -186,6 +188,7 @@ foreach layer : [
     'rsm/outbox.c',
     'rsm/proposals.c',
     'rsm/reads.c',
+    'rsm/records.c',
     'rsm/recover.c',
     'rsm/repair.c',
     'rsm/requests.c',

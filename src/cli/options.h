@@ -96,7 +96,7 @@ struct zn_options {
     int args_n;
     const char *peers, *name, *to, *listen, *key, *dir, *http, *http_token, *entries;
     const char *data, *restore; /* the data directory; a backup to bootstrap from */
-    bool replace, ordered, force, log;
+    bool replace, ordered, force, log, survivors, accept;
     bool json, quiet, no_color, help, version, restart;
     bool quorum_given;  /* on the command line */
     uint64_t verbose;   /* how often -v was given; already subtracted from verbosity */

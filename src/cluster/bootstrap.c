@@ -186,15 +186,11 @@ struct zn_raft_command *zn_bootstrap_first_configuration(const struct zn_bootstr
 static bool majority_has_log(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
                              uint64_t log_id)
 {
-    int voters_n = 0;
-    int having_n = 0;
-    for (int slot = 0; slot < roster->n; slot++) {
-        if (!zn_raft_is_voter(roster->replicas[slot].wanted))
-            continue;
-        voters_n++;
-        having_n += bootstrap->replicas[slot].log_id == log_id;
-    }
-    return having_n > voters_n / 2;
+    struct zn_set having = {0};
+    for (int slot = 0; slot < roster->n; slot++)
+        if (bootstrap->replicas[slot].log_id == log_id)
+            zn_set_add(&having, slot);
+    return zn_roster_is_wanted_majority(roster, &having);
 }
 
 static bool may_join(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,

@@ -156,4 +156,10 @@ enum zn_log_id_verdict zn_bootstrap_check_log_id(struct zn_bootstrap *bootstrap,
                                                  const struct zn_roster *roster, int from,
                                                  uint64_t log_id, bool is_removed);
 
+/* The slot has a new name. */
+static inline void zn_bootstrap_forget(struct zn_bootstrap *bootstrap, int slot)
+{
+    bootstrap->replicas[slot] = (struct zn_discovered){0};
+}
+
 #endif

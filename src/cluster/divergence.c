@@ -2,232 +2,378 @@
 #include "cluster/divergence.h"
 
 #include <assert.h>
+#include <string.h>
 
 #define ROUND_US ZN_SECOND
-#define FIRST_BASE 1 /* of a checksum that begins; any number but 0 */
+/* Rule 4: time for the opponent to have a round of its own, and to tell us the result. */
+#define DISPUTE_AFTER_US (3 * ROUND_US)
 
-/* ---- the running checksum ---- */
+enum zn_divergence_state zn_alarm_state(const struct zn_alarm *alarm)
+{
+    if (alarm->is_diverged)
+        return ZN_DIVERGENCE_DIVERGED;
+    return alarm->index != 0 ? ZN_DIVERGENCE_DISPUTED : ZN_DIVERGENCE_CONSISTENT;
+}
+
+void zn_divergence_init(struct zn_divergence *divergence, const struct zn_alarm *saved)
+{
+    divergence->alarm = *saved;
+    divergence->saved = *saved;
+}
+
+void zn_divergence_forget(struct zn_divergence *divergence, int slot)
+{
+    divergence->peers[slot] = (struct zn_divergence_peer){0};
+}
+
+static bool is_full_member(const struct zn_roster *roster, int slot)
+{
+    return roster->replicas[slot].member.role == ZMQNET_ROLE_MEMBER;
+}
+
+static bool has_state(const struct zn_replica *replica)
+{
+    return replica->member.role != ZMQNET_ROLE_NONE && replica->member.role != ZMQNET_ROLE_WITNESS;
+}
+
+/* ---- the chain: rule 1 ---- */
 
 void zn_divergence_applied(struct zn_divergence *divergence, uint64_t index, uint64_t sum)
 {
-    struct zn_checksum_window *window = &divergence->window;
-    window->sums[index % ZN_RAFT_CHECKSUMS_KEPT] = sum;
-    window->last_index = index;
-    if (index >= window->first_index + ZN_RAFT_CHECKSUMS_KEPT)
-        window->first_index = index - ZN_RAFT_CHECKSUMS_KEPT + 1;
+    struct zn_checksum_chain *chain = &divergence->chain;
+    chain->sums[index % ZN_RAFT_CHECKSUMS_KEPT] = sum;
+    chain->last_index = index;
+    if (index >= chain->first_index + ZN_RAFT_CHECKSUMS_KEPT)
+        chain->first_index = index - ZN_RAFT_CHECKSUMS_KEPT + 1;
 }
 
-void zn_divergence_reset(struct zn_divergence *divergence, uint64_t index, uint64_t on_disk_index,
-                         uint64_t sum)
+static void restart_comparisons(struct zn_divergence *divergence, uint64_t chain_id)
 {
-    struct zn_checksum_window *window = &divergence->window;
-    window->first_index = on_disk_index > index ? on_disk_index : index;
-    window->base = window->first_index == 0 ? FIRST_BASE : 0;
+    divergence->chain.id = chain_id;
+    for (int slot = 0; slot < ZN_REPLICAS_MAX; slot++)
+        divergence->peers[slot].comparison = (struct zn_chain_comparison){0};
+}
+
+void zn_divergence_begin_chain(struct zn_divergence *divergence, uint64_t chain_id, uint64_t index,
+                               uint64_t on_disk_index, uint64_t sum)
+{
+    restart_comparisons(divergence, chain_id);
+    divergence->chain.first_index = on_disk_index > index ? on_disk_index : index;
     zn_divergence_applied(divergence, index, sum);
 }
 
-static bool covers(const struct zn_checksum_window *window, uint64_t index)
+static bool covers(const struct zn_checksum_chain *chain, uint64_t index)
 {
-    return window->first_index <= index && index <= window->last_index;
+    return chain->first_index <= index && index <= chain->last_index;
 }
 
-/* 0: unknown. */
-static uint64_t checksum_at(const struct zn_checksum_window *window, uint64_t index)
+static uint64_t sum_at(const struct zn_checksum_chain *chain, uint64_t index)
 {
-    if (window->base == 0 || !covers(window, index))
+    assert(covers(chain, index));
+    return chain->sums[index % ZN_RAFT_CHECKSUMS_KEPT];
+}
+
+/* ---- comparing two chains: rule 2 ---- */
+
+static uint64_t max(uint64_t a, uint64_t b) { return a > b ? a : b; }
+
+/* As early as possible, but the ring must not have dropped it when the answer comes. */
+static uint64_t index_for_offset(const struct zn_checksum_chain *chain)
+{
+    if (chain->last_index < chain->first_index + ZN_RAFT_CHECKSUMS_KEPT / 2)
+        return chain->first_index;
+    return chain->last_index - ZN_RAFT_CHECKSUMS_KEPT / 2;
+}
+
+/* The next index of the bisection; 0: it has ended, or a ring has dropped what it needs. */
+static uint64_t index_to_probe(const struct zn_checksum_chain *chain,
+                               const struct zn_chain_comparison *comparison)
+{
+    if (comparison->first_divergent <= comparison->last_equal + 1)
         return 0;
-    return window->base + window->sums[index % ZN_RAFT_CHECKSUMS_KEPT];
+    uint64_t span = comparison->first_divergent - comparison->last_equal;
+    uint64_t oldest = max(chain->first_index, comparison->their_first_index);
+    uint64_t index = max(comparison->last_equal + span / 2, oldest);
+    return index < comparison->first_divergent ? index : 0;
 }
 
-/* Rule 2. */
-static void adopt_base(struct zn_checksum_window *window, uint64_t index, uint64_t checksum)
+static void compare(struct zn_chain_comparison *comparison, uint64_t index, uint64_t offset)
 {
-    if (window->base != 0 || checksum == 0 || !covers(window, index))
+    if (!comparison->has_offset) {
+        comparison->has_offset = true;
+        comparison->offset = offset;
+        comparison->index = index;
+        comparison->last_equal = index;
         return;
-    window->first_index = index;
-    window->base = checksum - window->sums[index % ZN_RAFT_CHECKSUMS_KEPT];
-}
-
-/* ---- the state of this replica: rule 5 ---- */
-
-static void conclude(struct zn_divergence *divergence, struct zn_divergence_actions *actions)
-{
-    uint64_t own = checksum_at(&divergence->window, divergence->judged_index);
-    if (own == 0)
+    }
+    uint64_t drift = offset - comparison->offset;
+    if (index > comparison->index) {
+        comparison->index = index;
+        comparison->recent_drift = drift - comparison->drift;
+        comparison->drift = drift;
+    }
+    bool is_known = index <= comparison->last_equal ||
+                    (comparison->first_divergent != 0 && index >= comparison->first_divergent);
+    if (is_known)
         return;
-    if (divergence->first_divergent != divergence->kept_index)
-        actions->keep_index = divergence->first_divergent;
-    divergence->kept_index = divergence->first_divergent;
-
-    enum zn_divergence_state before = divergence->state;
-    if (divergence->first_divergent == 0 || own == divergence->majority_checksum)
-        divergence->state = ZN_DIVERGENCE_CONSISTENT;
-    else if (divergence->majority_checksum != 0)
-        divergence->state = ZN_DIVERGENCE_DIVERGED;
+    if (drift == 0)
+        comparison->last_equal = index;
     else
-        divergence->state = ZN_DIVERGENCE_DISPUTED;
-    actions->raise_alarm =
-        divergence->state != before && divergence->state != ZN_DIVERGENCE_CONSISTENT;
+        comparison->first_divergent = index;
 }
 
-/* ---- the leader: rules 3 and 4 ---- */
-
-bool zn_divergence_has_state(const struct zn_replica *replica)
+static void request(struct zn_divergence_peer *peer, uint64_t index)
 {
-    return replica->wanted == ZMQNET_ROLE_MEMBER || replica->wanted == ZMQNET_ROLE_OBSERVER;
+    peer->is_request_due = true;
+    peer->request_index = index;
 }
 
-static bool is_bisecting(const struct zn_divergence *divergence)
+static void start_round(struct zn_divergence *divergence, const struct zn_roster *roster)
 {
-    return divergence->first_divergent > divergence->last_equal + 1;
-}
-
-struct tally {
-    int replicas_n; /* that have a state */
-    bool have_all_answered;
-    int known_n;          /* answers with a checksum */
-    uint64_t most_common; /* of those checksums; 0: there are none */
-    int most_common_n;
-};
-
-static struct tally count_answers(const struct zn_checksum_round *round,
-                                  const struct zn_roster *roster)
-{
-    struct tally tally = {.have_all_answered = true};
+    const struct zn_checksum_chain *chain = &divergence->chain;
+    bool has_alarm = divergence->saved.index != 0;
+    divergence->round_index = chain->last_index;
     for (int slot = 0; slot < roster->n; slot++) {
-        const struct zn_checksum_answer *answer = &round->answers[slot];
-        if (zn_divergence_has_state(&roster->replicas[slot])) {
-            tally.replicas_n++;
-            tally.have_all_answered &= answer->has_answered;
-        }
-        if (answer->checksum == 0)
+        struct zn_divergence_peer *peer = &divergence->peers[slot];
+        const struct zn_chain_comparison *comparison = &peer->comparison;
+        if (slot == roster->self || !is_full_member(roster, slot))
             continue;
-        tally.known_n++;
-        int equal_n = 0;
-        for (int other = 0; other < roster->n; other++)
-            equal_n += round->answers[other].checksum == answer->checksum;
-        if (equal_n > tally.most_common_n) {
-            tally.most_common = answer->checksum;
-            tally.most_common_n = equal_n;
-        }
+        /* So an idle log sends nothing. Otherwise the messages also say who is DIVERGED. */
+        bool is_settled = comparison->last_equal >= chain->last_index && !has_alarm &&
+                          peer->contradiction.index == 0;
+        if (!comparison->has_offset)
+            request(peer, index_for_offset(chain));
+        else if (!is_settled)
+            request(peer, divergence->round_index);
     }
-    return tally;
 }
 
-static void end_round(struct zn_divergence *divergence, const struct zn_roster *roster,
-                      struct zn_divergence_actions *actions)
+/* ---- DIVERGED: rule 3 ---- */
+
+static bool may_testify(const struct zn_divergence *divergence, const struct zn_roster *roster,
+                        int slot)
 {
-    const struct tally tally = count_answers(&divergence->round, roster);
-    uint64_t index = divergence->round.index;
-    bool all_equal = tally.most_common_n == tally.known_n; /* also if nobody knows any more */
+    return slot != roster->self && is_full_member(roster, slot) &&
+           !divergence->peers[slot].sender.is_diverged;
+}
+
+/* Whether two members contradict us in the same way. The drift shows that if both comparisons began
+ * before the divergence; the recent drift if one began later, and entries go on diverging. */
+static bool agree(const struct zn_chain_comparison *a, const struct zn_chain_comparison *b)
+{
+    if (a->index != b->index)
+        return false;
+    if (a->drift != 0 && a->drift == b->drift)
+        return true;
+    return a->recent_drift != 0 && a->recent_drift == b->recent_drift;
+}
+
+static void judge(struct zn_divergence *divergence, const struct zn_roster *roster, int accuser)
+{
+    const struct zn_chain_comparison *accusation = &divergence->peers[accuser].comparison;
+    uint64_t index = accusation->first_divergent;
+    int members_n = 0;
+    int agreeing_n = 0;
     assert(index != 0);
-
-    if (is_bisecting(divergence)) {
-        if (all_equal)
-            divergence->last_equal = index;
-        else
-            divergence->first_divergent = index;
+    for (int slot = 0; slot < roster->n; slot++) {
+        const struct zn_chain_comparison *comparison = &divergence->peers[slot].comparison;
+        members_n += is_full_member(roster, slot);
+        agreeing_n += may_testify(divergence, roster, slot) && agree(accusation, comparison);
+    }
+    if (agreeing_n <= members_n / 2 || divergence->alarm.is_diverged)
         return;
-    }
-
-    if (all_equal)
-        adopt_base(&divergence->window, index, tally.most_common);
-    if (divergence->window.base == 0 && tally.known_n == 0 && tally.have_all_answered)
-        divergence->window.base = FIRST_BASE; /* all have restarted */
-
-    if (all_equal && tally.have_all_answered) {
-        divergence->last_equal = index;
-        divergence->first_divergent = 0;
-    } else if (!all_equal && divergence->first_divergent == 0) {
-        if (divergence->last_equal >= index)
-            divergence->last_equal = 0;
-        divergence->first_divergent = index;
-    }
-    bool has_majority = all_equal || 2 * tally.most_common_n > tally.replicas_n;
-    divergence->judged_index = index;
-    divergence->majority_checksum = has_majority ? tally.most_common : 0;
-    if (!is_bisecting(divergence))
-        conclude(divergence, actions);
+    if (divergence->alarm.index != 0 && divergence->alarm.index < index)
+        index = divergence->alarm.index;
+    divergence->alarm = (struct zn_alarm){.index = index, .is_diverged = true};
 }
 
-static struct zn_divergence_actions next_round(struct zn_divergence *divergence,
-                                               const struct zn_roster *roster, uint64_t now_us)
-{
-    struct zn_checksum_round *round = &divergence->round;
-    struct zn_divergence_actions actions = {.send = true, .message.type = ZN_CLUSTER_MSG_CHECKSUM};
-    if (round->index != 0)
-        end_round(divergence, roster, &actions);
+/* ---- DISPUTED: rule 4 ---- */
 
-    round->index = round->next_index;
-    if (is_bisecting(divergence)) {
-        uint64_t span = divergence->first_divergent - divergence->last_equal;
-        round->index = divergence->last_equal + span / 2;
+static void note_contradiction(struct zn_divergence *divergence, const struct zn_roster *roster,
+                               int slot, uint64_t now_us)
+{
+    struct zn_divergence_peer *peer = &divergence->peers[slot];
+    struct zn_contradiction *contradiction = &peer->contradiction;
+    if (contradiction->index == 0) {
+        contradiction->member_id = roster->replicas[slot].member.id;
+        contradiction->since_us = now_us;
     }
-    round->next_index = divergence->window.last_index;
-    round->started_us = now_us;
+    if (contradiction->index == 0 || peer->comparison.first_divergent < contradiction->index)
+        contradiction->index = peer->comparison.first_divergent;
+}
+
+static bool still_opposes(const struct zn_divergence *divergence, const struct zn_roster *roster,
+                          uint64_t member_id)
+{
     for (int slot = 0; slot < roster->n; slot++)
-        round->answers[slot] = (struct zn_checksum_answer){0};
-    round->answers[roster->self] = (struct zn_checksum_answer){
-        .has_answered = true,
-        .checksum = checksum_at(&divergence->window, round->index),
-    };
-
-    actions.message.checksum = (struct zn_checksum_request){
-        .index = round->index,
-        .judged_index = divergence->judged_index,
-        .majority_checksum = divergence->majority_checksum,
-        .first_divergent = is_bisecting(divergence) ? 0 : divergence->first_divergent,
-    };
-    return actions;
+        if (roster->replicas[slot].member.id == member_id)
+            return has_state(&roster->replicas[slot]) &&
+                   !divergence->peers[slot].sender.is_diverged;
+    return false;
 }
 
-struct zn_divergence_actions zn_divergence_tick(struct zn_divergence *divergence,
-                                                const struct zn_roster *roster, uint64_t now_us)
+static void add_opponent(struct zn_alarm *alarm, const struct zn_contradiction *contradiction)
 {
-    if (now_us < divergence->round.started_us + ROUND_US)
-        return (struct zn_divergence_actions){0};
-    return next_round(divergence, roster, now_us);
+    if (alarm->index == 0 || contradiction->index < alarm->index)
+        alarm->index = contradiction->index;
+    for (uint32_t i = 0; i < alarm->opponents_n; i++)
+        if (alarm->opponents[i] == contradiction->member_id)
+            return;
+    assert(alarm->opponents_n < ZN_RAFT_MEMBERS_MAX); /* all are in the configuration */
+    alarm->opponents[alarm->opponents_n++] = contradiction->member_id;
 }
 
-struct zn_divergence_actions
-zn_divergence_receive_response(struct zn_divergence *divergence, const struct zn_roster *roster,
-                               int from, const struct zn_checksum_response *response,
-                               uint64_t now_us)
+static void update_dispute(struct zn_divergence *divergence, const struct zn_roster *roster,
+                           uint64_t now_us)
+{
+    const struct zn_alarm *before = &divergence->alarm;
+    /* Until the replica has got that far again, its configuration may be from before the
+     * dispute. */
+    if (before->is_diverged || divergence->chain.last_index < before->index)
+        return;
+    struct zn_alarm alarm = {0};
+    for (uint32_t i = 0; i < before->opponents_n; i++) {
+        const struct zn_contradiction old = {.index = before->index,
+                                             .member_id = before->opponents[i]};
+        if (still_opposes(divergence, roster, old.member_id))
+            add_opponent(&alarm, &old);
+    }
+    for (int slot = 0; slot < roster->n; slot++) {
+        struct zn_contradiction *contradiction = &divergence->peers[slot].contradiction;
+        if (contradiction->index == 0)
+            continue;
+        if (!still_opposes(divergence, roster, contradiction->member_id))
+            *contradiction = (struct zn_contradiction){0};
+        else if (now_us >= contradiction->since_us + DISPUTE_AFTER_US)
+            add_opponent(&alarm, contradiction);
+    }
+    if (before->index != 0 && alarm.index == 0)
+        divergence->end = ZN_ALARM_END_OPPONENTS_GONE;
+    divergence->alarm = alarm;
+}
+
+/* ---- the alarm on disk: rule 5 ---- */
+
+void zn_divergence_clear(struct zn_divergence *divergence, uint64_t chain_id, enum zn_alarm_end end)
+{
+    struct zn_checksum_chain *chain = &divergence->chain;
+    chain->first_index = max(chain->first_index, chain->last_index);
+    restart_comparisons(divergence, chain_id);
+    for (int slot = 0; slot < ZN_REPLICAS_MAX; slot++)
+        divergence->peers[slot].contradiction = (struct zn_contradiction){0};
+    divergence->alarm = (struct zn_alarm){0};
+    divergence->end = end;
+}
+
+bool zn_divergence_must_save(const struct zn_divergence *divergence)
+{
+    const struct zn_alarm *a = &divergence->alarm;
+    const struct zn_alarm *b = &divergence->saved;
+    if (a->index != b->index || a->is_diverged != b->is_diverged ||
+        a->opponents_n != b->opponents_n)
+        return true;
+    return memcmp(a->opponents, b->opponents, a->opponents_n * sizeof *a->opponents) != 0;
+}
+
+void zn_divergence_saved(struct zn_divergence *divergence, const struct zn_alarm *alarm)
+{
+    divergence->saved = *alarm;
+    divergence->next_round_us = 0; /* which tells the others */
+}
+
+/* ---- events ---- */
+
+void zn_divergence_tick(struct zn_divergence *divergence, const struct zn_roster *roster,
+                        uint64_t now_us)
+{
+    if (now_us < divergence->next_round_us || !has_state(zn_roster_self(roster)))
+        return;
+    divergence->next_round_us = now_us + ROUND_US;
+    update_dispute(divergence, roster, now_us);
+    start_round(divergence, roster);
+}
+
+static void hear(struct zn_divergence_peer *peer, const struct zn_checksum_sender *sender)
+{
+    if (sender->chain_id != peer->sender.chain_id)
+        peer->comparison = (struct zn_chain_comparison){0};
+    if (sender->is_diverged)
+        peer->contradiction = (struct zn_contradiction){0};
+    peer->sender = *sender;
+}
+
+void zn_divergence_receive_request(struct zn_divergence *divergence, int from,
+                                   const struct zn_checksum_request *request)
+{
+    struct zn_divergence_peer *peer = &divergence->peers[from];
+    hear(peer, &request->sender);
+    peer->is_response_due = true;
+    peer->response_index = request->index;
+}
+
+void zn_divergence_receive_response(struct zn_divergence *divergence,
+                                    const struct zn_roster *roster, int from,
+                                    const struct zn_checksum_response *response, uint64_t now_us)
 {
     assert(0 <= from && from < roster->n && from != roster->self);
-    struct zn_checksum_round *round = &divergence->round;
-    if (response->index != round->index)
-        return (struct zn_divergence_actions){0};
-    round->answers[from] = (struct zn_checksum_answer){
-        .has_answered = true,
-        .checksum = response->checksum,
-    };
-    /* A search does not wait for the end of the round: the window moves on meanwhile. */
-    if (is_bisecting(divergence) && count_answers(round, roster).have_all_answered)
-        return next_round(divergence, roster, now_us);
-    return (struct zn_divergence_actions){0};
+    const struct zn_checksum_chain *chain = &divergence->chain;
+    struct zn_divergence_peer *peer = &divergence->peers[from];
+    struct zn_chain_comparison *comparison = &peer->comparison;
+    hear(peer, &response->sender);
+    if (!is_full_member(roster, from) || !covers(chain, response->index))
+        return;
+    bool is_first = !comparison->has_offset;
+    bool was_found = comparison->first_divergent != 0 && index_to_probe(chain, comparison) == 0;
+    comparison->their_first_index = response->first_index;
+    compare(comparison, response->index, sum_at(chain, response->index) - response->sum);
+    if (is_first && divergence->round_index > response->index)
+        request(peer, divergence->round_index);
+    if (comparison->first_divergent == 0)
+        return;
+
+    if (may_testify(divergence, roster, from))
+        note_contradiction(divergence, roster, from, now_us);
+    uint64_t probe = index_to_probe(chain, comparison);
+    if (probe != 0) {
+        request(peer, probe);
+        return;
+    }
+    if (!was_found && divergence->alarm.index == 0)
+        divergence->keep_index = comparison->first_divergent;
+    judge(divergence, roster, from);
 }
 
-/* ---- the others ---- */
+/* ---- actions ---- */
 
-struct zn_divergence_actions
-zn_divergence_receive_request(struct zn_divergence *divergence,
-                              const struct zn_checksum_request *request)
+bool zn_divergence_next_message(struct zn_divergence *divergence, int to,
+                                struct zn_cluster_message *m)
 {
-    divergence->round.index = 0; /* if this replica has led, that is over */
-    divergence->judged_index = request->judged_index;
-    divergence->majority_checksum = request->majority_checksum;
-    divergence->first_divergent = request->first_divergent;
-    if (request->first_divergent != 0)
-        divergence->last_equal = request->first_divergent - 1;
-    adopt_base(&divergence->window, request->judged_index, request->majority_checksum);
-
-    struct zn_divergence_actions actions = {
-        .send = request->index <= divergence->window.last_index,
-        .message.type = ZN_CLUSTER_MSG_CHECKSUM_RESPONSE,
-        .message.checksum_response.index = request->index,
-        .message.checksum_response.checksum = checksum_at(&divergence->window, request->index),
+    const struct zn_checksum_chain *chain = &divergence->chain;
+    struct zn_divergence_peer *peer = &divergence->peers[to];
+    const struct zn_checksum_sender self = {chain->id, divergence->saved.is_diverged};
+    if (peer->is_request_due) {
+        peer->is_request_due = false;
+        m->type = ZN_CLUSTER_MSG_CHECKSUM;
+        m->checksum = (struct zn_checksum_request){.sender = self, .index = peer->request_index};
+        return true;
+    }
+    uint64_t index = max(peer->response_index, chain->first_index);
+    if (!peer->is_response_due || !covers(chain, index))
+        return false;
+    peer->is_response_due = false;
+    m->type = ZN_CLUSTER_MSG_CHECKSUM_RESPONSE;
+    m->checksum_response = (struct zn_checksum_response){
+        .sender = self,
+        .first_index = chain->first_index,
+        .index = index,
+        .sum = sum_at(chain, index),
     };
-    conclude(divergence, &actions);
-    return actions;
+    return true;
+}
+
+uint64_t zn_divergence_take_keep_index(struct zn_divergence *divergence)
+{
+    uint64_t index = divergence->keep_index;
+    divergence->keep_index = 0;
+    return index;
 }

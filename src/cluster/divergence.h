@@ -3,91 +3,126 @@
  * Divergence: do all replicas have the same state? Raft guarantees the same entries; that `apply`
  * is deterministic is up to the program. The rules are ours.
  *
- *   1. Each replica keeps a running checksum: the sum of a hash of every entry that it applies,
- *      with the reply and the program's digest.
- *   2. A replica that has not applied the log from its start lacks the base of that sum, and adopts
- *      the one that the others agree on.
- *   3. Each second, the leader asks for the checksum at a recent index. Each request also carries
- *      the result of the previous round.
- *   4. If the answers differ, the leader bisects until it has the first divergent entry.
- *   5. Then each replica compares its own checksum with that of the majority, which gives its
- *      state: CONSISTENT, DIVERGED, or DISPUTED if there is no majority.
+ *                    a member contradicts it
+ *     CONSISTENT <---------------------------> DISPUTED
+ *        |   ^       all opponents are gone       |
+ *        |   +-------------- DIVERGED <-----------+
+ *        +----------------------^  a majority contradicts it
  *
- * If a new version of the program replies differently, that looks like divergence, and stays so
- * until the replica loads a snapshot.
+ *   1. A replica sums a hash of each entry that it applies, with the reply and the program's
+ *      digest. This chain of sums begins anew whenever it gets a state in any other way.
+ *   2. Each second it asks every full member for its sum at one index. The first answer gives the
+ *      offset between the two chains. If the offset ever changes, the two have applied some entry
+ *      differently, and bisection finds it. So only entries that both have applied themselves are
+ *      compared, and a deterministic program raises no alarm.
+ *   3. It is DIVERGED if a majority of all full members, none of them DIVERGED, agree with each
+ *      other and not with it.
+ *   4. Otherwise it is DISPUTED when a member has contradicted it, and is not DIVERGED after a
+ *      while. That ends when each such opponent is DIVERGED, or has left the configuration, as it
+ *      does when it gets a new data directory.
+ *   5. Both are durable before anybody hears of them. Both end when the replica gets the state of
+ *      another one, or when the operator accepts the difference.
  */
 #ifndef ZN_CLUSTER_DIVERGENCE_H
 #define ZN_CLUSTER_DIVERGENCE_H
 
+#include "base/alarm.h"
 #include "cluster/message.h"
 #include "cluster/roster.h"
 
 enum zn_divergence_state {
     ZN_DIVERGENCE_CONSISTENT,
-    ZN_DIVERGENCE_DIVERGED, /* a majority has another state than this replica */
-    ZN_DIVERGENCE_DISPUTED, /* states differ, and none is that of a majority */
+    ZN_DIVERGENCE_DISPUTED,
+    ZN_DIVERGENCE_DIVERGED,
 };
 
-/* The running checksum at each index of first_index..last_index. */
-struct zn_checksum_window {
-    uint64_t sums[ZN_RAFT_CHECKSUMS_KEPT]; /* a ring, without `base` */
+enum zn_alarm_end {
+    ZN_ALARM_END_OPPONENTS_GONE,
+    ZN_ALARM_END_STATE_REPLACED,
+    ZN_ALARM_END_ACCEPTED,
+};
+
+/* The sum after each entry of first_index..last_index. */
+struct zn_checksum_chain {
+    uint64_t id;
     uint64_t first_index, last_index;
-    uint64_t base; /* rule 2; 0: unknown, and so is every checksum */
+    uint64_t sums[ZN_RAFT_CHECKSUMS_KEPT]; /* a ring */
 };
 
-/* The leader's round. */
-struct zn_checksum_round {
-    uint64_t index;      /* that it asks for; 0: there is no round */
-    uint64_t next_index; /* for the next round, by when the others will have applied it */
-    uint64_t started_us;
-    struct zn_checksum_answer {
-        bool has_answered;
-        uint64_t checksum; /* 0: unknown */
-    } answers[ZN_REPLICAS_MAX];
+/* Of our chain with that of a member. All zero: it has not begun. */
+struct zn_chain_comparison {
+    bool has_offset;
+    uint64_t offset;       /* our sum minus theirs, at the first common index */
+    uint64_t index;        /* of their latest answer */
+    uint64_t drift;        /* how far the offset has changed by then */
+    uint64_t recent_drift; /* and how far since the answer before */
+    /* The first divergent entry lies in (last_equal, first_divergent]. */
+    uint64_t last_equal;
+    uint64_t first_divergent; /* 0: there is none */
+    uint64_t their_first_index;
+};
+
+struct zn_divergence_peer {
+    struct zn_checksum_sender sender; /* as of its last message */
+    struct zn_chain_comparison comparison;
+    /* Rule 4. It outlives the comparison, which a restart of the member ends. */
+    struct zn_contradiction {
+        uint64_t index; /* 0: there is none */
+        uint64_t member_id;
+        uint64_t since_us;
+    } contradiction;
+
+    bool is_request_due;
+    uint64_t request_index;
+    bool is_response_due; /* as soon as this replica has applied response_index */
+    uint64_t response_index;
 };
 
 struct zn_divergence {
-    enum zn_divergence_state state;
-    struct zn_checksum_window window;
-    struct zn_checksum_round round;
-    /* The result of the last round. */
-    uint64_t judged_index;
-    uint64_t majority_checksum; /* 0: there is no majority */
-    /* The first divergent entry lies in (last_equal, first_divergent]. */
-    uint64_t last_equal;
-    uint64_t first_divergent; /* 0: no divergence is known */
-    uint64_t kept_index;      /* the last one given as `keep_index` */
+    struct zn_alarm alarm; /* as concluded */
+    struct zn_alarm saved; /* as the data directory has it, and as others are told */
+    enum zn_alarm_end end; /* of the last one */
+    struct zn_checksum_chain chain;
+    uint64_t round_index;
+    uint64_t next_round_us;
+    uint64_t keep_index; /* see zn_divergence_take_keep_index() */
+    struct zn_divergence_peer peers[ZN_REPLICAS_MAX];
 };
 
-/* What the driver has to do, in this order. */
-struct zn_divergence_actions {
-    uint64_t keep_index; /* keep this entry for `zmqnet diff`, before compaction drops it; or 0 */
-    bool raise_alarm;    /* `state` has become DIVERGED or DISPUTED */
-    bool send;           /* `message`: a request to all others with a state, or the response */
-    struct zn_cluster_message message;
-};
+enum zn_divergence_state zn_alarm_state(const struct zn_alarm *alarm);
+
+/* `saved` is from the data directory. zn_divergence_begin_chain() has to follow. */
+void zn_divergence_init(struct zn_divergence *divergence, const struct zn_alarm *saved);
+/* The slot has a new name. */
+void zn_divergence_forget(struct zn_divergence *divergence, int slot);
 
 /* The state machine has been set to `index`, where the running sum is `sum`. A state on disk may
- * have more, up to on_disk_index: those entries are not applied again, and so not summed. */
-void zn_divergence_reset(struct zn_divergence *divergence, uint64_t index, uint64_t on_disk_index,
-                         uint64_t sum);
+ * have more, up to on_disk_index: those entries are not applied again. chain_id is random. */
+void zn_divergence_begin_chain(struct zn_divergence *divergence, uint64_t chain_id, uint64_t index,
+                               uint64_t on_disk_index, uint64_t sum);
 /* The next entry has been applied. */
 void zn_divergence_applied(struct zn_divergence *divergence, uint64_t index, uint64_t sum);
 
-/* Whether this replica is asked for checksums. */
-bool zn_divergence_has_state(const struct zn_replica *replica);
+/* Rule 5. What was applied so far is never compared again. */
+void zn_divergence_clear(struct zn_divergence *divergence, uint64_t chain_id,
+                         enum zn_alarm_end end);
 
-/* At the leader. */
-struct zn_divergence_actions zn_divergence_tick(struct zn_divergence *divergence,
-                                                const struct zn_roster *roster, uint64_t now_us);
-struct zn_divergence_actions
-zn_divergence_receive_response(struct zn_divergence *divergence, const struct zn_roster *roster,
-                               int from, const struct zn_checksum_response *response,
-                               uint64_t now_us);
+/* Whether `alarm` has to be made durable; and after that. */
+bool zn_divergence_must_save(const struct zn_divergence *divergence);
+void zn_divergence_saved(struct zn_divergence *divergence, const struct zn_alarm *alarm);
 
-/* At the others, for a request of their leader. */
-struct zn_divergence_actions
-zn_divergence_receive_request(struct zn_divergence *divergence,
-                              const struct zn_checksum_request *request);
+void zn_divergence_tick(struct zn_divergence *divergence, const struct zn_roster *roster,
+                        uint64_t now_us);
+void zn_divergence_receive_request(struct zn_divergence *divergence, int from,
+                                   const struct zn_checksum_request *request);
+void zn_divergence_receive_response(struct zn_divergence *divergence,
+                                    const struct zn_roster *roster, int from,
+                                    const struct zn_checksum_response *response, uint64_t now_us);
+
+/* The next message for this replica; false: none is due. */
+bool zn_divergence_next_message(struct zn_divergence *divergence, int to,
+                                struct zn_cluster_message *m);
+/* An entry that was found to diverge, and that `zmqnet diff` needs after compaction; 0: none. */
+uint64_t zn_divergence_take_keep_index(struct zn_divergence *divergence);
 
 #endif

@@ -2,6 +2,7 @@
 #include "cluster/health.h"
 
 #define ROUND_US (2 * ZN_RAFT_ELECTION_US)
+#define IMPAIRED_LASTS_US (2 * ZN_RAFT_ELECTION_US) /* after the last word of it */
 #define LEADERLESS_GRACE_US (2 * ZN_RAFT_ELECTION_US)
 
 void zn_health_init(struct zn_health *health)
@@ -40,31 +41,34 @@ static bool has_usable_state(const struct zn_health_facts *facts)
 
 static bool reaches_majority(const struct zn_roster *roster)
 {
-    int voters_n = 0;
-    int up_n = 0;
-    for (int slot = 0; slot < roster->n; slot++) {
-        if (!zn_raft_is_voter(roster->replicas[slot].wanted))
-            continue;
-        voters_n++;
-        up_n += roster->replicas[slot].is_up;
-    }
-    return up_n > voters_n / 2;
+    struct zn_set up = {0};
+    for (int slot = 0; slot < roster->n; slot++)
+        if (roster->replicas[slot].is_up)
+            zn_set_add(&up, slot);
+    return zn_roster_is_wanted_majority(roster, &up);
 }
 
-bool zn_health_is_ready(const struct zn_health *health, const struct zn_roster *roster,
-                        const struct zn_health_facts *facts)
+enum zn_unready zn_health_readiness(const struct zn_health *health, const struct zn_roster *roster,
+                                    const struct zn_health_facts *facts)
 {
-    if (facts->is_stopped || facts->is_disk_failing)
-        return false;
+    if (facts->is_stopped)
+        return ZN_UNREADY_STOPPED;
+    if (facts->is_disk_failing)
+        return ZN_UNREADY_DISK;
     /* A replica without a log only forwards. A removed member may never hear of its removal, but
      * then it hears no leader either. */
     bool is_outside = facts->role == ZMQNET_ROLE_NONE || !knows_leader(health, facts->now_us);
     if (is_outside && zn_roster_self(roster)->wanted == ZMQNET_ROLE_NONE)
-        return reaches_majority(roster);
+        return reaches_majority(roster) ? ZN_READY : ZN_UNREADY_NO_MAJORITY;
     if (facts->role == ZMQNET_ROLE_WITNESS)
-        return true;
-    return has_usable_state(facts) && health->state == ZN_HEALTH_CAUGHT_UP &&
-           knows_leader(health, facts->now_us);
+        return ZN_READY;
+    if (facts->is_diverged)
+        return ZN_UNREADY_DIVERGED;
+    if (!has_usable_state(facts))
+        return ZN_UNREADY_NO_ROLE;
+    if (!knows_leader(health, facts->now_us))
+        return ZN_UNREADY_NO_LEADER;
+    return health->state == ZN_HEALTH_CAUGHT_UP ? ZN_READY : ZN_UNREADY_BEHIND;
 }
 
 bool zn_health_is_serving(const struct zn_health *health, const struct zn_health_facts *facts)
@@ -72,3 +76,30 @@ bool zn_health_is_serving(const struct zn_health *health, const struct zn_health
     return has_usable_state(facts) && health->state != ZN_HEALTH_STARTING &&
            knows_leader(health, facts->now_us) && !facts->is_left_behind;
 }
+
+/* ---- impaired replicas ---- */
+
+bool zn_health_is_impaired(const struct zn_health_facts *facts)
+{
+    return facts->is_diverged || (facts->is_disk_failing && !facts->is_disk_slow);
+}
+
+bool zn_health_is_impaired_due(struct zn_health *health, const struct zn_health_facts *facts)
+{
+    if (!zn_health_is_impaired(facts) || facts->now_us < health->next_impaired_us)
+        return false;
+    health->next_impaired_us = facts->now_us + ZN_RAFT_REPORT_US;
+    return true;
+}
+
+void zn_health_receive_impaired(struct zn_health *health, int from, uint64_t now_us)
+{
+    health->impaired_until_us[from] = now_us + IMPAIRED_LASTS_US;
+}
+
+bool zn_health_is_peer_impaired(const struct zn_health *health, int slot, uint64_t now_us)
+{
+    return now_us < health->impaired_until_us[slot];
+}
+
+void zn_health_forget(struct zn_health *health, int slot) { health->impaired_until_us[slot] = 0; }

@@ -12,8 +12,10 @@
  *   ready    for probes and `status`: the replica does what its role is for.
  *   serving  for clients, which otherwise try another replica. It is weaker: a replica that is only
  *            slow refuses nobody, since all may be slow.
+ *   impaired it should not lead: its state has diverged, or its disk is full or fails. It keeps
+ *            telling the members, so that any leader knows. It still votes and stores entries.
  *
- * An election alone changes neither: a leader counts as known for two election timeouts.
+ * An election alone changes none of these: a leader counts as known for two election timeouts.
  */
 #ifndef ZN_CLUSTER_HEALTH_H
 #define ZN_CLUSTER_HEALTH_H
@@ -32,6 +34,8 @@ struct zn_health {
     uint64_t round_index; /* the last entry of the round */
     uint64_t round_started_us;
     uint64_t leader_seen_us;
+    uint64_t next_impaired_us;                   /* when it says that again */
+    uint64_t impaired_until_us[ZN_REPLICAS_MAX]; /* of the others, by their own word */
 };
 
 /* What the driver knows of this replica now. */
@@ -41,6 +45,7 @@ struct zn_health_facts {
     bool is_stopped;
     bool is_diverged;
     bool is_disk_failing; /* it is full, fails or hangs */
+    bool is_disk_slow;    /* only the last. All disks may be; raft/transfer.c compares them */
     bool is_left_behind;  /* because of that: another disk has entries that are not applied here */
 };
 
@@ -50,8 +55,33 @@ void zn_health_init(struct zn_health *health);
 void zn_health_update(struct zn_health *health, const struct zn_raft_status *raft,
                       uint64_t applied_index, uint64_t now_us);
 
-bool zn_health_is_ready(const struct zn_health *health, const struct zn_roster *roster,
-                        const struct zn_health_facts *facts);
+/* Why a replica is not ready: name, text. */
+#define ZN_UNREADY(X)                                                                              \
+    X(STOPPED, "the log has stopped")                                                              \
+    X(DISK, "its disk is full, fails or hangs")                                                    \
+    X(NO_MAJORITY, "it reaches no majority of the members")                                        \
+    X(NO_ROLE, "it has not joined the log")                                                        \
+    X(DIVERGED, "its state has diverged")                                                          \
+    X(NO_LEADER, "it knows no leader")                                                             \
+    X(BEHIND, "it has not caught up")
+
+enum zn_unready {
+    ZN_READY,
+#define ZN_UNREADY_ENUM(name, text) ZN_UNREADY_##name,
+    ZN_UNREADY(ZN_UNREADY_ENUM)
+#undef ZN_UNREADY_ENUM
+};
+
+enum zn_unready zn_health_readiness(const struct zn_health *health, const struct zn_roster *roster,
+                                    const struct zn_health_facts *facts);
 bool zn_health_is_serving(const struct zn_health *health, const struct zn_health_facts *facts);
+
+bool zn_health_is_impaired(const struct zn_health_facts *facts);
+/* Whether to send Impaired to the members now. */
+bool zn_health_is_impaired_due(struct zn_health *health, const struct zn_health_facts *facts);
+void zn_health_receive_impaired(struct zn_health *health, int from, uint64_t now_us);
+bool zn_health_is_peer_impaired(const struct zn_health *health, int slot, uint64_t now_us);
+/* The slot has a new name. */
+void zn_health_forget(struct zn_health *health, int slot);
 
 #endif

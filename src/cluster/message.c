@@ -53,8 +53,8 @@ static size_t fixed_bytes(enum zn_cluster_message_type type)
     case ZN_CLUSTER_MSG_DISCOVER: return 1 * WORD_BYTES;
     case ZN_CLUSTER_MSG_DISCOVER_RESPONSE: return 6 * WORD_BYTES;
     case ZN_CLUSTER_MSG_PROPOSE: return 3 * WORD_BYTES;
-    case ZN_CLUSTER_MSG_CHECKSUM: return 4 * WORD_BYTES;
-    case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE: return 2 * WORD_BYTES;
+    case ZN_CLUSTER_MSG_CHECKSUM: return 3 * WORD_BYTES;
+    case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE: return 5 * WORD_BYTES;
     case ZN_CLUSTER_MSG_QUORUM: return 1 * WORD_BYTES;
     case ZN_CLUSTER_MSG_QUORUM_RESPONSE: return 3 * WORD_BYTES;
     default: return 0;
@@ -69,6 +69,18 @@ size_t zn_cluster_message_bytes(const struct zn_cluster_message *m)
     if (m->type == ZN_CLUSTER_MSG_PROGRESS)
         bytes += m->progress.matches_n * 2 * WORD_BYTES;
     return bytes;
+}
+
+static void put_checksum_sender(uint8_t **at, const struct zn_checksum_sender *sender)
+{
+    put(at, sender->chain_id);
+    put(at, sender->is_diverged);
+}
+
+static void get_checksum_sender(struct zn_reader *in, struct zn_checksum_sender *sender)
+{
+    sender->chain_id = get(in);
+    sender->is_diverged = get(in) != 0;
 }
 
 void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
@@ -99,14 +111,14 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
         }
         break;
     case ZN_CLUSTER_MSG_CHECKSUM:
+        put_checksum_sender(&at, &m->checksum.sender);
         put(&at, m->checksum.index);
-        put(&at, m->checksum.judged_index);
-        put(&at, m->checksum.majority_checksum);
-        put(&at, m->checksum.first_divergent);
         break;
     case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE:
+        put_checksum_sender(&at, &m->checksum_response.sender);
+        put(&at, m->checksum_response.first_index);
         put(&at, m->checksum_response.index);
-        put(&at, m->checksum_response.checksum);
+        put(&at, m->checksum_response.sum);
         break;
     case ZN_CLUSTER_MSG_QUORUM: put(&at, m->quorum.sent_us); break;
     case ZN_CLUSTER_MSG_QUORUM_RESPONSE:
@@ -115,6 +127,7 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
         put(&at, m->quorum_response.has_copies);
         break;
     case ZN_CLUSTER_MSG_RAFT:
+    case ZN_CLUSTER_MSG_IMPAIRED:
     case ZN_CLUSTER_MSG_WRONG_LOG:
     case ZN_CLUSTER_MSG_REMOVED: break;
     }
@@ -173,14 +186,14 @@ bool zn_cluster_message_decode(struct zn_reader in, enum zn_cluster_message_type
     case ZN_CLUSTER_MSG_PROPOSE: return decode_propose(&in, &m->propose);
     case ZN_CLUSTER_MSG_PROGRESS: decode_progress(&in, &m->progress, matches); return true;
     case ZN_CLUSTER_MSG_CHECKSUM:
+        get_checksum_sender(&in, &m->checksum.sender);
         m->checksum.index = get(&in);
-        m->checksum.judged_index = get(&in);
-        m->checksum.majority_checksum = get(&in);
-        m->checksum.first_divergent = get(&in);
         return true;
     case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE:
+        get_checksum_sender(&in, &m->checksum_response.sender);
+        m->checksum_response.first_index = get(&in);
         m->checksum_response.index = get(&in);
-        m->checksum_response.checksum = get(&in);
+        m->checksum_response.sum = get(&in);
         return true;
     case ZN_CLUSTER_MSG_QUORUM: m->quorum.sent_us = get(&in); return true;
     case ZN_CLUSTER_MSG_QUORUM_RESPONSE:
@@ -188,6 +201,7 @@ bool zn_cluster_message_decode(struct zn_reader in, enum zn_cluster_message_type
         m->quorum_response.has_majority = get(&in) != 0;
         m->quorum_response.has_copies = get(&in) != 0;
         return true;
+    case ZN_CLUSTER_MSG_IMPAIRED:
     case ZN_CLUSTER_MSG_WRONG_LOG:
     case ZN_CLUSTER_MSG_REMOVED: return true;
     case ZN_CLUSTER_MSG_RAFT: return false;

@@ -28,7 +28,9 @@ enum zn_cluster_message_type {
     ZN_CLUSTER_MSG_CHECKSUM_RESPONSE,
     ZN_CLUSTER_MSG_QUORUM,
     ZN_CLUSTER_MSG_QUORUM_RESPONSE,
+    ZN_CLUSTER_MSG_IMPAIRED, /* no body: the sender should not lead (health.h) */
 };
+#define ZN_CLUSTER_MSG_LAST ZN_CLUSTER_MSG_IMPAIRED
 
 struct zn_cluster_header {
     uint64_t name_hash; /* 0: the log has no name */
@@ -77,20 +79,25 @@ struct zn_progress {
     size_t matches_n; /* up to ZN_RAFT_MEMBERS_MAX */
 };
 
-/* Checksum (divergence.h): the leader asks for a checksum, and passes on the last verdict. */
+/* Checksum (divergence.h): any replica with a state asks a full member for its running sum. */
+struct zn_checksum_sender {
+    uint64_t chain_id;
+    bool is_diverged;
+};
+
 struct zn_checksum_request {
+    struct zn_checksum_sender sender;
     uint64_t index;
-    uint64_t judged_index;      /* of the last round */
-    uint64_t majority_checksum; /* at judged_index; 0: there was no majority */
-    uint64_t first_divergent;   /* 0: none is known */
 };
 
 struct zn_checksum_response {
-    uint64_t index;
-    uint64_t checksum; /* 0: unknown */
+    struct zn_checksum_sender sender;
+    uint64_t first_index; /* the oldest sum that it has */
+    uint64_t index;       /* that of the request, unless that is older */
+    uint64_t sum;
 };
 
-/* Quorum (rsm/recover.h): can the log do without the sender's files? Only a leader responds. */
+/* Quorum (redundancy.h): can the log do without the sender's files? Only a leader responds. */
 struct zn_quorum_request {
     uint64_t sent_us; /* on the sender's clock */
 };

@@ -139,7 +139,8 @@ static int find_preferred_leader(const struct zn_reconcile_facts *facts)
         const struct zn_plan_replica replica = describe(facts, slot, false);
         bool is_eligible =
             replica.role == ZMQNET_ROLE_MEMBER && replica.is_up && replica.is_caught_up;
-        if (is_eligible && leader_priority(facts, slot) > leader_priority(facts, best))
+        if (is_eligible && !facts->progress[slot].is_impaired &&
+            leader_priority(facts, slot) > leader_priority(facts, best))
             best = slot;
     }
     return best == roster->self ? ZN_NO_SLOT : best;

@@ -76,4 +76,10 @@ void zn_reconcile_estimate_learner(const struct zn_reconcile *reconcile,
                                    const struct zn_reconcile_facts *facts, int slot,
                                    struct zmqnet_peer_status *status);
 
+/* The slot has a new name. */
+static inline void zn_reconcile_forget(struct zn_reconcile *reconcile, int slot)
+{
+    reconcile->learner_since_us[slot] = 0;
+}
+
 #endif

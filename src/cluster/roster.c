@@ -56,6 +56,19 @@ int zn_roster_file_index(const struct zn_roster *roster, int slot)
     return zmqnet_peers_find(roster->file, roster->replicas[slot].name);
 }
 
+bool zn_roster_is_wanted_majority(const struct zn_roster *roster, const struct zn_set *slots)
+{
+    int voters_n = 0;
+    int included_n = 0;
+    for (int slot = 0; slot < roster->n; slot++) {
+        if (!zn_raft_is_voter(roster->replicas[slot].wanted))
+            continue;
+        voters_n++;
+        included_n += zn_set_has(slots, slot);
+    }
+    return included_n > voters_n / 2;
+}
+
 bool zn_roster_needs_guests(const struct zn_roster *roster)
 {
     const struct zn_replica *self = zn_roster_self(roster);
@@ -195,6 +208,7 @@ bool zn_roster_may_send(const struct zn_roster *roster, int slot, enum zn_cluste
     case ZN_CLUSTER_MSG_RAFT:
     case ZN_CLUSTER_MSG_DISCOVER: /* with its new member id */
     case ZN_CLUSTER_MSG_PROGRESS:
+    case ZN_CLUSTER_MSG_IMPAIRED:
     case ZN_CLUSTER_MSG_QUORUM:
     case ZN_CLUSTER_MSG_QUORUM_RESPONSE: return true;
     default: return false;

@@ -18,6 +18,8 @@
  *   reconcile.c   makes the configuration follow the peers file
  *   plan.c        the next single-server change on that way
  *   divergence.c  compares checksums of the state machines
+ *   redundancy.c  whether the log can do without one replica's files
+ *   survivors.c   whose backup to restore when the majority is lost
  *   health.c      whether a replica is ready, and whether it serves clients
  *   roster.c      names, member ids and slots
  *   contact.c     a member's name, address and keys in the configuration
@@ -27,6 +29,7 @@
 #define ZN_CLUSTER_ROSTER_H
 
 #include "base/limits.h"
+#include "base/set.h"
 #include "cluster/message.h"
 #include "raft/configuration.h"
 
@@ -69,10 +72,13 @@ int zn_roster_find_node_index(const struct zn_roster *roster, int node_index);
 /* The replica's index in the peers file; -1: the file does not list it. */
 int zn_roster_file_index(const struct zn_roster *roster, int slot);
 
+/* Whether these slots are a majority of the voters that the peers file wants. */
+bool zn_roster_is_wanted_majority(const struct zn_roster *roster, const struct zn_set *slots);
+
 /* Whether this replica accepts members that its peers file does not list. One that has left the log
  * hears of no further change, so its configuration may have keys that were revoked long ago. Nor
- * can anybody need its vote: it gives up its member id only for a removal that is committed, or when
- * it has lost data. */
+ * can anybody need its vote: it gives up its member id only for a removal that is committed, or
+ * when it has lost data. */
 bool zn_roster_needs_guests(const struct zn_roster *roster);
 
 /* The voters that the peers file does not list and that are down: as many names as fit, with commas
@@ -94,8 +100,8 @@ void zn_roster_set_own_id(struct zn_roster *roster, uint64_t member_id);
 /* The replica says that this is its member id. Returns false if that cannot be true. */
 bool zn_roster_announce(struct zn_roster *roster, int slot, uint64_t member_id, uint64_t now_us);
 
-/* A replica that the peers file does not list may vote and replicate while the configuration has it,
- * and no more: its key may be a stolen one. */
+/* A replica that the peers file does not list may vote and replicate while the configuration has
+ * it, and no more: its key may be a stolen one. */
 bool zn_roster_may_send(const struct zn_roster *roster, int slot,
                         enum zn_cluster_message_type type);
 

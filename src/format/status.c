@@ -44,7 +44,7 @@ static void log_json(const struct zmqnet_raft_status *log, struct zn_text *out)
     if (log->absent[0] != '\0')
         zn_json_add(out, "'absent':%s", log->absent);
     if (log->differs_since != 0)
-        zn_json_add(out, "'differs_since':%ju", log->differs_since);
+        zn_json_add(out, "'differs_since':%ju,'diverged':%hhd", log->differs_since, log->diverged);
     if (log->disk_error != 0)
         zn_json_add(out, "'disk_error':%s", strerror((int)log->disk_error));
     if (log->missing > 0)

@@ -88,6 +88,7 @@ enum MHD_Result zn_http_handle_send(struct zn_http_exchange *x);
 /* The view of a replica in the text format of Prometheus, version 0.0.4; and a number of the
  * program. */
 void zn_metrics_text(const zmqnet_status *status, struct zn_text *out);
+void zn_metrics_histograms(zmqnet_node *node, const zmqnet_status *status, struct zn_text *out);
 void zn_metrics_number(const struct zn_http_number *number, struct zn_text *out);
 
 /* Keeps h->node as it is. POSIX lets readers starve a writer; the turnstile stops a stream of

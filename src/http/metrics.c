@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "format/status.h"
@@ -40,6 +41,7 @@
     X(log_applied_entry, 1, "The last entry that this replica has applied.", log->applied)         \
     X(log_differs_entry, 1, "The entry at which the state diverged; 0: no divergence.",            \
       log->differs_since)                                                                          \
+    X(log_diverged, 1, "Whether a majority contradicts the state of this replica.", log->diverged) \
     X(log_disk_bytes, 1, "Size of the data directory.", log->disk_bytes)                           \
     X(log_sync_p99_seconds, 1e6, "99th percentile of recent disk sync latency.", log->sync_p99_us)
 
@@ -124,6 +126,53 @@ void zn_metrics_text(const zmqnet_status *s, struct zn_text *out)
                        c->name, zmqnet_counter_text(c->name), c->name, c->name, c->value);
     }
 }
+
+/* ---- histograms ---- */
+
+/* Name, field of struct zmqnet_raft_timings, help. */
+#define LOG_HISTOGRAMS(X)                                                                          \
+    X(log_commit_seconds, commit, "Time from the leader's append to the commit, sampled.")         \
+    X(log_fsync_seconds, fsync, "Time until a WAL record is durable.")                             \
+    X(log_apply_seconds, apply, "Time to apply a batch of entries.")                               \
+    X(log_snapshot_seconds, snapshot, "Time to take a snapshot.")
+
+static void histogram(struct zn_text *out, const char *metric, const char *log,
+                      const struct zmqnet_timing *timing)
+{
+    char name[64];
+    uint64_t count = 0;
+    for (unsigned i = 0; i < ZMQNET_TIMING_BUCKETS; i++) {
+        count += timing->counts[i];
+        zn_text_printf(out, "zmqnet_%s_bucket{", metric);
+        if (log[0] != '\0')
+            zn_text_printf(out, "log=\"%s\",", log);
+        if (i + 1 < ZMQNET_TIMING_BUCKETS)
+            zn_text_printf(out, "le=\"%.15g\"", (double)ZMQNET_TIMING_BOUND_US(i) / 1e6);
+        else
+            zn_text_add(out, "le=\"+Inf\"");
+        zn_text_printf(out, "} %" PRIu64 "\n", count);
+    }
+    snprintf(name, sizeof name, "%s_sum", metric);
+    log_sample(out, name, log, (double)timing->sum_us / 1e6);
+    snprintf(name, sizeof name, "%s_count", metric);
+    log_sample(out, name, log, (double)count);
+}
+
+void zn_metrics_histograms(zmqnet_node *node, const zmqnet_status *s, struct zn_text *out)
+{
+    struct zmqnet_raft_timings timings;
+    if (s->logs_n == 0)
+        return;
+#define LOG_HISTOGRAM(metric, field, help)                                                         \
+    metadata(out, #metric, "histogram", help);                                                     \
+    for (size_t i = 0; i < s->logs_n; i++)                                                         \
+        if (zmqnet_raft_timings_get(node, i, &timings) == 0)                                       \
+            histogram(out, #metric, s->logs[i].name, &timings.field);
+    LOG_HISTOGRAMS(LOG_HISTOGRAM)
+#undef LOG_HISTOGRAM
+}
+
+/* ---- the program's ---- */
 
 void zn_metrics_number(const struct zn_http_number *number, struct zn_text *out)
 {

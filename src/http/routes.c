@@ -77,6 +77,10 @@ static enum MHD_Result handle_metrics(struct zn_http_exchange *x)
     struct zmqnet_http *h = x->http;
     struct zn_text text = {0};
     zn_metrics_text(x->status, &text);
+    zn_http_lock_node(h);
+    if (h->node != NULL)
+        zn_metrics_histograms(h->node, x->status, &text);
+    zn_http_unlock_node(h);
     pthread_mutex_lock(&h->lock);
     for (size_t i = 0; i < h->numbers_n; i++)
         zn_metrics_number(&h->numbers[i], &text);

@@ -18,9 +18,10 @@ enum zn_handler_state { ZN_HANDLER_NONE, ZN_HANDLER_RUNS, ZN_HANDLER_DONE };
  * coordinator. */
 struct zn_dedup_entry {
     bool used;
-    uint8_t answers; /* ZN_ANSWER_... due */
-    bool traced;     /* whether steps are recorded, as for zn_call.traced */
-    bool redirected; /* the client was told to ask another coordinator, and so is each retry */
+    uint8_t answers;  /* ZN_ANSWER_... due */
+    bool traced;      /* whether steps are recorded, as for zn_call.traced */
+    bool redirected;  /* the client was told to ask another coordinator, and so is each retry */
+    bool may_operate; /* a client with that right has submitted it here */
     enum zn_handler_state handler;
     enum zn_kind kind; /* of the first message */
     enum zn_type type;

@@ -298,6 +298,8 @@ const char *zn_counter_name(enum zn_counter counter);
 
 /* The quota bucket (base/quota.h) of a message whose handler is running. */
 uint32_t zn_mesh_share(struct zn_mesh *m, uint64_t token);
+/* Whether that message has come straight from a client with the right to operate. */
+bool zn_mesh_may_operate(struct zn_mesh *m, uint64_t token);
 /* Has this call sent a request on the connection of a link, and no answer yet? */
 bool zn_mesh_waits(struct zn_mesh *m, struct zmqnet_id id, zn_connection link);
 /* The number of incomplete calls and served requests. While draining, this includes unsent

@@ -15,8 +15,8 @@
  * majority. A removed replica cannot block the change, since its key may be stolen.
  *
  * Guests are replicas outside the file that stay connected because a replicated log needs them.
- * They get no calls and count towards no quorum. Their keys may be revoked ones, so nothing that they
- * send reaches a handler: only their posts to the log are accepted (recv_request.c).
+ * They get no calls and count towards no quorum. Their keys may be revoked ones, so nothing that
+ * they send reaches a handler: only their posts to the log are accepted (recv_request.c).
  */
 #include "mesh/reconfigure.h"
 

@@ -48,6 +48,12 @@ uint32_t zn_mesh_share(struct zn_mesh *m, uint64_t token)
     return s ? s->bucket : (uint32_t)m->self; /* otherwise a call of our own user */
 }
 
+bool zn_mesh_may_operate(struct zn_mesh *m, uint64_t token)
+{
+    const struct zn_dedup_entry *s = served_by_token(m, token);
+    return s && s->may_operate;
+}
+
 void zn_recv_request_refuse(struct zn_mesh *m, zn_return_address from, const struct zn_msg *msg,
                             int code)
 {
@@ -183,6 +189,13 @@ void zn_recv_request(struct zn_mesh *m, int peer, zn_return_address from, struct
 
 /* ---- a client's message: we coordinate ---- */
 
+static bool may_operate(const struct zn_principal *who)
+{
+    if (who->proof == ZN_PROOF_CLIENT)
+        return who->may >= ZMQNET_RIGHT_OPERATE;
+    return who->proof != ZN_PROOF_MISSING;
+}
+
 static void coordinate(struct zn_mesh *m, zn_return_address from, struct zn_msg *msg,
                        struct zn_dedup_entry *s, int target, const struct zn_principal *who)
 {
@@ -212,6 +225,7 @@ static void coordinate(struct zn_mesh *m, zn_return_address from, struct zn_msg 
     c->low_watermark = zn_dedup_low_watermark(m, s, msg->low_watermark);
     s->call = c->slot;
     s->submit_return = from;
+    s->may_operate = may_operate(who);
     if (target != m->self)
         m->origins.at[s->origin].broadcasts = true;
     s->client_origin = msg->id.origin ? msg->id.origin : s->id.origin;
@@ -382,7 +396,8 @@ static bool client_may(enum zmqnet_right may, const struct zn_msg *msg)
     }
 }
 
-/* A guest may open a link, and is no client. A REQUEST gets the usual refusal for lack of a link. */
+/* A guest may open a link, and is no client. A REQUEST gets the usual refusal for lack of a
+ * link. */
 static bool guest_may(const struct zn_msg *msg)
 {
     return msg->kind == ZN_HELLO || msg->kind == ZN_PING || msg->kind == ZN_PONG ||

@@ -10,6 +10,7 @@
 #define ZN_NODE_MODULE_H
 
 #include "base/limits.h"
+#include "base/log.h"
 #include "config/contact.h"
 #include "os/latch.h"
 #include "zmqnet.h"
@@ -51,8 +52,8 @@ int zn_node_find(const zmqnet_node *node, const char *name);
 bool zn_node_is_up(const zmqnet_node *node, int peer);
 bool zn_node_config_matches(const zmqnet_node *node, int peer);
 /* From the end of this turn on, keeps the node connected to these replicas. Those that its own file
- * does not list are guests (mesh/reconfigure.c). A node that is pinned itself accepts a file without
- * its name. Returns 0 or ZMQNET_ENOMEM. */
+ * does not list are guests (mesh/reconfigure.c). A node that is pinned itself accepts a file
+ * without its name. Returns 0 or ZMQNET_ENOMEM. */
 int zn_node_pin_peers(zmqnet_node *node, const struct zn_contact *contacts, size_t n);
 
 /* Reserves n bytes for a message to the module of a peer. zn_node_post_end() sends it, and returns
@@ -72,6 +73,11 @@ void zn_node_request_reload(zmqnet_node *node);
 
 /* The quota bucket (base/quota.h) of the sender of a message that is being handled. */
 uint32_t zn_node_quota_bucket(zmqnet_node *node, uint64_t token);
+/* Whether that sender is a client of this replica with the right to operate. */
+bool zn_node_may_operate(zmqnet_node *node, uint64_t token);
+
+/* For the node's records (docs/events.md). */
+const struct zn_log *zn_node_log(const zmqnet_node *node);
 
 /* Wakes the loop when the descriptor becomes readable. Edge-triggered, so it need not be read.
  * Returns 0, ZMQNET_ESYSTEM. */

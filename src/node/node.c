@@ -307,6 +307,13 @@ uint32_t zn_node_quota_bucket(zmqnet_node *node, uint64_t token)
     return zn_mesh_share(node->mesh, token);
 }
 
+bool zn_node_may_operate(zmqnet_node *node, uint64_t token)
+{
+    return zn_mesh_may_operate(node->mesh, token);
+}
+
+const struct zn_log *zn_node_log(const zmqnet_node *node) { return &node->log; }
+
 int zn_node_watch(zmqnet_node *node, int fd)
 {
     /* The transport skips events with data of 1 << 32 and above. */

@@ -141,6 +141,22 @@ int zn_raft_record_encode(struct zn_bytes *b, const struct zn_raft_record *recor
     return 0;
 }
 
+/* A checksum says that the disk has kept a record, not that a correct program wrote it. */
+static bool are_entries_valid(const struct zn_raft_record *record)
+{
+    uint64_t term = record->prev_term == ZN_RAFT_NO_TERM ? 0 : record->prev_term;
+    for (uint32_t i = 0; i < record->entries_n; i++) {
+        const struct zn_raft_entry *entry = &record->entries[i];
+        if (entry->term < term)
+            return false;
+        if (zn_raft_is_configuration(entry->command) &&
+            !zn_raft_configuration_is_valid(entry->command))
+            return false;
+        term = entry->term;
+    }
+    return true;
+}
+
 int zn_raft_record_decode(struct zn_reader *r, struct zn_raft_record *record,
                           struct zn_entries *entries, struct zn_raft_promise *promises)
 {
@@ -174,6 +190,8 @@ int zn_raft_record_decode(struct zn_reader *r, struct zn_raft_record *record,
     int rc = get_entries(r, entries_n, entries);
     record->entries = entries->at;
     record->entries_n = entries->n;
+    if (rc == 0 && !are_entries_valid(record))
+        return ZMQNET_EPROTO;
     return rc;
 }
 

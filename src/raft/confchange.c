@@ -17,12 +17,6 @@ static bool is_active(const struct zn_raft *r, int slot)
     return peer->progress.acked_round > 0 && zn_raft_in_contact(r, slot);
 }
 
-/* A round of catching up takes less than an election timeout (4.2.1). */
-static bool has_caught_up(const struct zn_raft *r, int slot)
-{
-    return r->tracker.peers[slot].progress.catch_up.took_us < zn_raft_timeout_us(r, slot);
-}
-
 static bool may_start_change(const struct zn_raft *r)
 {
     if (r->role != ZN_RAFT_ROLE_LEADER || r->leader.transferee != ZN_RAFT_NO_SLOT)
@@ -51,7 +45,7 @@ static int check_role(const struct zn_raft *r, int slot, enum zmqnet_role role)
     /* A full member first catches up without a vote (4.2.1). */
     if (!is_member)
         return ZMQNET_EINVAL;
-    return has_caught_up(r, slot) ? 0 : ZMQNET_ESTATE;
+    return zn_raft_has_caught_up(r, slot) ? 0 : ZMQNET_ESTATE;
 }
 
 /* Finds the set of voters of `next`. Returns as check_role(). */
@@ -108,7 +102,7 @@ int zn_raft_propose_configuration(struct zn_raft *r, uint64_t now_us,
         return ZMQNET_ENOQUORUM;
     /* A leader leaves its own removal to its successor (4.2.2). */
     if (!zn_raft_has(voters, ZN_RAFT_SELF)) {
-        zn_raft_resign(r);
+        zn_raft_resign(r, ZN_RAFT_LEADER_CHANGE_REMOVAL);
         return ZMQNET_ESTATE;
     }
     if (!zn_raft_reserve_entry(r))
@@ -140,7 +134,8 @@ struct zn_raft_member_status zn_raft_member_status(const struct zn_raft *r, uint
     const struct zn_raft_progress *p = &r->tracker.peers[slot].progress;
     status.match_index = p->match_index;
     status.is_active = is_active(r, slot);
-    status.caught_up = has_caught_up(r, slot);
+    status.is_impaired = r->tracker.peers[slot].impaired;
+    status.caught_up = zn_raft_has_caught_up(r, slot);
     if (p->state == ZN_RAFT_PROGRESS_SNAPSHOT) {
         status.snapshot_offset = p->acked_bytes;
         status.snapshot_bytes = p->snapshot.bytes;

@@ -72,6 +72,12 @@ bool zn_raft_configuration_decode(const struct zn_raft_command *c,
     return true;
 }
 
+bool zn_raft_configuration_is_valid(const struct zn_raft_command *c)
+{
+    struct zn_raft_configuration conf;
+    return zn_raft_is_configuration(c) && zn_raft_configuration_decode(c, &conf);
+}
+
 bool zn_raft_configuration_has(const struct zn_raft_command *c, uint64_t member_id)
 {
     struct zn_raft_configuration conf;

@@ -33,6 +33,7 @@ struct zn_raft_command *zn_raft_configuration_encode(const struct zn_raft_config
 bool zn_raft_configuration_decode(const struct zn_raft_command *c,
                                   struct zn_raft_configuration *conf);
 
+bool zn_raft_configuration_is_valid(const struct zn_raft_command *c);
 bool zn_raft_configuration_has(const struct zn_raft_command *c, uint64_t member_id);
 
 static inline bool zn_raft_is_voter(enum zmqnet_role role)

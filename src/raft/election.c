@@ -64,8 +64,9 @@ static void request_votes(struct zn_raft *r, enum zn_raft_role role)
     zn_raft_tally_votes(r); /* a sole voter needs no response */
 }
 
-static void forget_leader(struct zn_raft *r)
+static void forget_leader(struct zn_raft *r, enum zn_raft_leader_change cause)
 {
+    zn_raft_note_leader_change(r, cause);
     r->leader_slot = ZN_RAFT_NO_SLOT;
     r->reads.requested_id = 0;
 }
@@ -77,7 +78,7 @@ void zn_raft_election_timeout(struct zn_raft *r)
     if (!zn_raft_has(r->tracker.witnesses, ZN_RAFT_SELF) || r->recovery.expects_removal)
         zn_raft_recovery_ask_all(r);
     r->recovery.expects_removal = false;
-    forget_leader(r);
+    forget_leader(r, ZN_RAFT_LEADER_CHANGE_TIMEOUT);
     if (can_campaign(r) && zn_raft_state_is_persisted(r)) {
         r->candidate.pre_votes = zn_raft_bit(ZN_RAFT_SELF);
         request_votes(r, ZN_RAFT_ROLE_PRECANDIDATE);
@@ -241,7 +242,7 @@ void zn_raft_leader_lost(struct zn_raft *r)
             r->election_us += head_start_us(r, slot);
     }
     grant_eligible_pre_votes(r);
-    forget_leader(r);
+    forget_leader(r, ZN_RAFT_LEADER_CHANGE_DISCONNECTED);
 }
 
 /* ---- outgoing messages ---- */

@@ -23,8 +23,8 @@
  *   tracker.c        the known replicas, the configuration in effect, quorums
  *   progress.c       a leader's view of one follower
  *   log.c            the in-memory tail of the log
- *   configuration.c  configurations <-> bytes
  *   codec.c          frames and WAL records <-> bytes
+ *   configuration.c  configurations <-> bytes
  *   frame.c          messages <-> frames, their flat form on the wire
  *   entry.c          reference-counted commands
  *
@@ -70,6 +70,7 @@ struct zn_raft_peer {
 
     bool disconnected;
     bool backpressure;
+    bool impaired;
     uint64_t rtt_us;     /* 0: unknown */
     uint64_t contact_us; /* its last message as our leader or follower */
 
@@ -140,9 +141,10 @@ struct zn_raft_leader {
     uint64_t heartbeat_us; /* when the next round is due */
     bool needs_witness;    /* the responsive full members are no majority */
     int transferee;        /* slot, or ZN_RAFT_NO_SLOT */
+    enum zn_raft_leader_change transfer_cause;
     uint64_t transfer_deadline_us;
     struct zn_raft_disk_probe disk_probe;
-    uint64_t resign_after_us; /* rate limit for transfers because of a slow disk */
+    uint64_t resign_after_us; /* rate limit for transfers that the leader itself wants */
 };
 
 /* ---- in any role ---- */
@@ -230,6 +232,7 @@ struct zn_raft {
     int leader_slot;      /* the leader, while it is believed alive; or ZN_RAFT_NO_SLOT */
     int elected_slot;     /* the same, but until the term ends */
     uint64_t election_us; /* when the election timer fires */
+    enum zn_raft_leader_change leader_change; /* for the status only */
     struct zn_raft_follower follower;
     struct zn_raft_candidate candidate;
     struct zn_raft_leader leader;
@@ -356,8 +359,9 @@ bool zn_raft_next_install_action(struct zn_raft *r, struct zn_raft_action *a);
 /* transfer.c */
 
 /* Transfers leadership to the best voter, if there is one. */
-void zn_raft_resign(struct zn_raft *r);
+void zn_raft_resign(struct zn_raft *r, enum zn_raft_leader_change cause);
 void zn_raft_resign_if_disk_is_slow(struct zn_raft *r);
+void zn_raft_resign_if_impaired(struct zn_raft *r);
 bool zn_raft_next_timeout_now(struct zn_raft *r, int to, struct zn_raft_message *m);
 
 /* read_index.c */
@@ -424,6 +428,8 @@ const struct zn_raft_entry *zn_raft_batch(struct zn_raft *r, uint64_t first_inde
 
 /* term.c */
 
+/* Before the leader is forgotten, if there is one. */
+void zn_raft_note_leader_change(struct zn_raft *r, enum zn_raft_leader_change cause);
 /* In this term or a later one. leader_slot may be ZN_RAFT_NO_SLOT. */
 void zn_raft_become_follower(struct zn_raft *r, uint64_t term, int leader_slot);
 void zn_raft_reset_election_timer(struct zn_raft *r);
@@ -431,6 +437,7 @@ void zn_raft_reset_election_timer(struct zn_raft *r);
 uint64_t zn_raft_timeout_us(const struct zn_raft *r, int slot);
 /* Whether the last contact is more recent than that. */
 bool zn_raft_in_contact(const struct zn_raft *r, int slot);
+bool zn_raft_has_caught_up(const struct zn_raft *r, int slot);
 
 /* tracker.c */
 

@@ -82,6 +82,8 @@ void zn_raft_heartbeat(struct zn_raft *r)
     leader->round++;
     leader->heartbeat_us = r->now_us + ZN_RAFT_HEARTBEAT_US;
     zn_raft_lease_on_heartbeat(r);
+    if (r->now_us >= leader->transfer_deadline_us)
+        leader->transferee = ZN_RAFT_NO_SLOT;
     for (int slot = 1; slot < r->tracker.n; slot++) {
         struct zn_raft_progress *p = &r->tracker.peers[slot].progress;
         p->heartbeat_due = true;
@@ -91,17 +93,17 @@ void zn_raft_heartbeat(struct zn_raft *r)
             zn_raft_retransmit(r, slot);
     }
     zn_raft_update_needs_witness(r);
-    if (r->now_us >= leader->transfer_deadline_us)
-        leader->transferee = ZN_RAFT_NO_SLOT;
 
     if (!check_quorum(r)) {
+        r->leader_change = ZN_RAFT_LEADER_CHANGE_NO_QUORUM;
         zn_raft_become_follower(r, r->state.term, ZN_RAFT_NO_SLOT);
         return;
     }
+    zn_raft_resign_if_impaired(r);
     if (zn_raft_has(r->tracker.voters, ZN_RAFT_SELF))
         zn_raft_resign_if_disk_is_slow(r);
-    else if (leader->transferee == ZN_RAFT_NO_SLOT)
-        zn_raft_resign(r); /* a non-voter leads only until a voter can */
+    else if (leader->transferee == ZN_RAFT_NO_SLOT) /* a non-voter leads only until a voter can */
+        zn_raft_resign(r, ZN_RAFT_LEADER_CHANGE_REMOVAL);
     zn_raft_leader_advance(r);
 }
 

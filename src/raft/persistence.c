@@ -4,9 +4,6 @@
 
 #include <assert.h>
 
-/* As prev_term: matches no entry. */
-#define NO_TERM UINT64_MAX
-
 /* ---- writing ---- */
 
 static bool is_record_due(const struct zn_raft *r)
@@ -23,7 +20,7 @@ static void store_witness_configuration(struct zn_raft *r, struct zn_raft_record
     r->batch[0] = (struct zn_raft_entry){r->snapshot.term, r->log.configuration};
     r->log.wal_base = r->snapshot.index;
     record->first_index = r->snapshot.index;
-    record->prev_term = NO_TERM;
+    record->prev_term = ZN_RAFT_NO_TERM;
     record->entries_n = 1;
 }
 

@@ -11,6 +11,8 @@ void zn_raft_progress_reset(struct zn_raft_progress *p, enum zn_raft_progress_st
     p->state = state;
     p->match_index = 0;
     p->next_index = next_index;
+    p->sent_bytes = 0;
+    p->acked_bytes = 0;
     p->sent_commit = 0;
     p->acked_round = 0;
     p->advanced_us = now_us;
@@ -53,6 +55,8 @@ void zn_raft_progress_ack_entries(struct zn_raft_progress *p, uint64_t match_ind
     if (p->state == ZN_RAFT_PROGRESS_PROBE || installed) {
         p->state = ZN_RAFT_PROGRESS_REPLICATE;
         p->next_index = p->match_index + 1;
+        p->sent_bytes = 0;
+        p->acked_bytes = 0;
         p->paused = false;
     }
     if (p->next_index <= p->match_index)

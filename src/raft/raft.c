@@ -178,6 +178,7 @@ static bool step_current_term(struct zn_raft *r, int from, const struct zn_raft_
     case ZN_RAFT_MSG_TIMEOUT_NOW:
         /* Without PreVote, which the others would deny: they have a leader (3.10, 4.2.3). */
         zn_raft_campaign(r);
+        r->leader_change = ZN_RAFT_LEADER_CHANGE_TRANSFER;
         r->lease.predecessor_released = !m->leases;
         break;
     default: assert(false); /* step_any_term() has handled the rest */
@@ -373,8 +374,12 @@ void zn_raft_status(const struct zn_raft *r, struct zn_raft_status *status)
 {
     *status = (struct zn_raft_status){
         .member_id = r->state.member_id,
+        .leader_change = r->leader_change,
         .term = r->state.term,
         .last_index = r->log.last,
+        .last_term = zn_raft_log_last_term(&r->log),
+        .witnessed_index = r->state.witnessed_index,
+        .witnessed_term = r->state.witnessed_term,
         .commit_index = r->commit_index,
         .catch_up_index = catch_up_index(r),
         .snapshot_index = r->snapshot.index,

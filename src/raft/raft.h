@@ -62,6 +62,9 @@ struct zn_raft_promise {
     uint64_t log_index, log_term; /* an entry that was on its disk in that term; 0: unknown */
 };
 
+/* As prev_term: matches no entry. */
+#define ZN_RAFT_NO_TERM UINT64_MAX
+
 /*
  * One WAL record. `entries`, possibly none, replace the log from first_index on, so truncation
  * needs no record of its own. A witness has no log: it stores its configuration at the index of its
@@ -183,6 +186,10 @@ void zn_raft_set_rtt(struct zn_raft *r, uint64_t member_id, uint64_t rtt_us);
  * there, and none are presumed lost. */
 void zn_raft_set_backpressure(struct zn_raft *r, uint64_t now_us, uint64_t member_id, bool on);
 
+/* Whether a member, which may be this replica, should not lead (ours, transfer.c). No leadership is
+ * transferred to it, and as the leader it transfers its own. It votes and campaigns as before. */
+void zn_raft_set_impaired(struct zn_raft *r, uint64_t member_id, bool is_impaired);
+
 /* ---- events: storage and state machine ---- */
 
 /* The record from zn_raft_next_record() is durable. */
@@ -260,11 +267,32 @@ int zn_raft_transfer_leadership(struct zn_raft *r, uint64_t now_us, uint64_t mem
 
 /* ---- status ---- */
 
+/* Why the last leader ceased to lead, as this replica saw it: name, text. */
+#define ZN_RAFT_LEADER_CHANGES(X)                                                                  \
+    X(START, "this replica has started")                                                           \
+    X(TIMEOUT, "the last leader was silent for an election timeout")                               \
+    X(DISCONNECTED, "the connection to the last leader was closed")                                \
+    X(NO_QUORUM, "this replica led, and heard from no majority")                                   \
+    X(HIGHER_TERM, "another replica has begun an election")                                        \
+    X(TRANSFER, "leadership was transferred")                                                      \
+    X(IMPAIRED, "this replica is impaired, and has transferred leadership")                        \
+    X(SLOW_DISK, "this replica has a slow disk, and has transferred leadership")                   \
+    X(REMOVAL, "this replica is no longer to vote, and has transferred leadership")
+
+enum zn_raft_leader_change {
+#define ZN_RAFT_LEADER_CHANGE_ENUM(name, text) ZN_RAFT_LEADER_CHANGE_##name,
+    ZN_RAFT_LEADER_CHANGES(ZN_RAFT_LEADER_CHANGE_ENUM)
+#undef ZN_RAFT_LEADER_CHANGE_ENUM
+};
+
 struct zn_raft_status {
     uint64_t member_id; /* changes when this replica has lost data or was removed */
     uint64_t leader_id; /* 0: unknown */
+    enum zn_raft_leader_change leader_change;
     uint64_t term;
     uint64_t last_index;
+    uint64_t last_term;                       /* of that entry */
+    uint64_t witnessed_index, witnessed_term; /* as in the hard state */
     uint64_t commit_index;
     /* This replica has caught up once it has applied this: the leader's commit index, plus one
      * while no entry of the current term is committed here. */
@@ -285,7 +313,8 @@ struct zn_raft_member_status {
     uint64_t match_index;
     uint64_t snapshot_offset, snapshot_bytes; /* of a snapshot transfer; 0: there is none */
     bool is_active;                           /* has responded within an election timeout */
-    bool caught_up;                           /* may be promoted to voter */
+    bool is_impaired;
+    bool caught_up; /* may be promoted to voter */
 };
 /* The leader's view of a member. Other replicas know only themselves, and otherwise return 0s. */
 struct zn_raft_member_status zn_raft_member_status(const struct zn_raft *r, uint64_t member_id);

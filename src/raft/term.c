@@ -16,6 +16,12 @@ bool zn_raft_in_contact(const struct zn_raft *r, int slot)
     return r->now_us < r->tracker.peers[slot].contact_us + zn_raft_timeout_us(r, slot);
 }
 
+/* A round of catching up takes less than an election timeout (4.2.1). */
+bool zn_raft_has_caught_up(const struct zn_raft *r, int slot)
+{
+    return r->tracker.peers[slot].progress.catch_up.took_us < zn_raft_timeout_us(r, slot);
+}
+
 /* Randomized between one and two timeouts, to avoid split votes (3.4). */
 void zn_raft_reset_election_timer(struct zn_raft *r)
 {
@@ -28,6 +34,14 @@ void zn_raft_reset_election_timer(struct zn_raft *r)
             timeout_us = zn_raft_max(timeout_us, zn_raft_timeout_us(r, slot));
     }
     r->election_us = r->now_us + timeout_us + zn_rand_below(&r->rand, timeout_us);
+}
+
+void zn_raft_note_leader_change(struct zn_raft *r, enum zn_raft_leader_change cause)
+{
+    if (r->role == ZN_RAFT_ROLE_LEADER && r->leader.transferee != ZN_RAFT_NO_SLOT)
+        r->leader_change = r->leader.transfer_cause;
+    else if (r->leader_slot != ZN_RAFT_NO_SLOT)
+        r->leader_change = cause;
 }
 
 static void enter_term(struct zn_raft *r, uint64_t term)
@@ -43,8 +57,10 @@ static void enter_term(struct zn_raft *r, uint64_t term)
 void zn_raft_become_follower(struct zn_raft *r, uint64_t term, int leader_slot)
 {
     assert(term >= r->state.term);
-    if (term > r->state.term)
+    if (term > r->state.term) {
+        zn_raft_note_leader_change(r, ZN_RAFT_LEADER_CHANGE_HIGHER_TERM);
         enter_term(r, term);
+    }
     if (r->role == ZN_RAFT_ROLE_LEADER)
         zn_raft_reset_election_timer(r);
     if (r->leader_slot != leader_slot)

@@ -13,10 +13,13 @@
 #define SLOW_US (ZN_RAFT_ELECTION_US / 2)
 #define STALLED_US (8 * ZN_RAFT_ELECTION_US)
 #define RESIGN_INTERVAL_US (10 * ZN_SECOND) /* each attempt blocks proposals for a moment */
+#define IMPAIRED_INTERVAL_US (3 * ZN_RAFT_ELECTION_US)
 
 static bool is_eligible(const struct zn_raft *r, int slot)
 {
     if (zn_raft_has(r->tracker.witnesses, slot) || zn_raft_persisted_index(r, slot) == 0)
+        return false;
+    if (r->tracker.peers[slot].impaired)
         return false;
     /* Repeated transfers to an unreachable voter would block proposals for good. */
     return !r->tracker.peers[slot].disconnected && zn_raft_in_contact(r, slot);
@@ -41,16 +44,44 @@ int zn_raft_transfer_leadership(struct zn_raft *r, uint64_t now_us, uint64_t mem
     if (best == ZN_RAFT_NO_SLOT)
         return ZMQNET_ENOPEER;
     assert(zn_raft_has(r->tracker.voters, best));
+    if (r->leader.transferee != ZN_RAFT_NO_SLOT)
+        r->tracker.peers[r->leader.transferee].progress.timeout_now_due = false;
     r->leader.transferee = best;
+    r->leader.transfer_cause = ZN_RAFT_LEADER_CHANGE_TRANSFER;
     r->leader.transfer_deadline_us = now_us + zn_raft_timeout_us(r, best);
     r->tracker.peers[best].progress.timeout_now_due = true;
     return 0;
 }
 
-void zn_raft_resign(struct zn_raft *r)
+void zn_raft_resign(struct zn_raft *r, enum zn_raft_leader_change cause)
 {
     int rc = zn_raft_transfer_leadership(r, r->now_us, 0);
     assert(rc == 0 || rc == ZMQNET_ENOPEER);
+    if (rc == 0)
+        r->leader.transfer_cause = cause;
+}
+
+void zn_raft_set_impaired(struct zn_raft *r, uint64_t member_id, bool is_impaired)
+{
+    int slot = zn_raft_find(r, member_id);
+    if (slot != ZN_RAFT_NO_SLOT)
+        r->tracker.peers[slot].impaired = is_impaired;
+}
+
+/* Ours. It leads until a healthy member has caught up: it may have entries without which nobody
+ * else can win. */
+void zn_raft_resign_if_impaired(struct zn_raft *r)
+{
+    assert(r->role == ZN_RAFT_ROLE_LEADER);
+    if (!r->tracker.peers[ZN_RAFT_SELF].impaired || r->now_us < r->leader.resign_after_us)
+        return;
+    for (int slot = 1; slot < r->tracker.n; slot++) {
+        if (is_eligible(r, slot) && zn_raft_has_caught_up(r, slot)) {
+            r->leader.resign_after_us = r->now_us + IMPAIRED_INTERVAL_US;
+            zn_raft_resign(r, ZN_RAFT_LEADER_CHANGE_IMPAIRED);
+            return;
+        }
+    }
 }
 
 static bool any_follower_has(const struct zn_raft *r, uint64_t index)
@@ -83,7 +114,7 @@ void zn_raft_resign_if_disk_is_slow(struct zn_raft *r)
     limit_us = zn_raft_min(limit_us, STALLED_US);
     if (elapsed_us >= limit_us && r->now_us >= r->leader.resign_after_us) {
         r->leader.resign_after_us = r->now_us + RESIGN_INTERVAL_US;
-        zn_raft_resign(r);
+        zn_raft_resign(r, ZN_RAFT_LEADER_CHANGE_SLOW_DISK);
     }
 }
 
@@ -92,6 +123,7 @@ bool zn_raft_next_timeout_now(struct zn_raft *r, int to, struct zn_raft_message 
     struct zn_raft_progress *p = &r->tracker.peers[to].progress;
     if (!p->timeout_now_due || p->match_index != r->log.last)
         return false;
+    assert(to == r->leader.transferee);
     p->timeout_now_due = false;
     /* The target will not wait for the lease to expire (6.4.1). */
     zn_raft_lease_release(r);

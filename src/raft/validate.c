@@ -40,9 +40,7 @@ static uint64_t named_log_term(const struct zn_raft_message *m)
 
 static bool is_valid_configuration(const struct zn_raft_entry *entry)
 {
-    struct zn_raft_configuration conf;
-    return zn_raft_is_configuration(entry->command) &&
-           zn_raft_configuration_decode(entry->command, &conf);
+    return zn_raft_configuration_is_valid(entry->command);
 }
 
 static bool are_configurations_valid(const struct zn_raft_message *m)

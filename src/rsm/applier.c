@@ -4,6 +4,8 @@
 #include <assert.h>
 #include <stdio.h>
 
+#include "os/clock.h"
+#include "os/entropy.h"
 #include "rsm/group.h"
 
 /* ---- a run: in the loop or in the thread ---- */
@@ -13,6 +15,9 @@ static void apply_entries(struct zmqnet_raft *group)
     struct zn_applier *applier = &group->applier;
     struct zn_state_machine *machine = &group->state_machine;
     struct zn_applier_run *run = &applier->run;
+    if (run->entries_n == 0)
+        return;
+    uint64_t start_us = zn_clock_us();
     for (uint32_t i = 0; i < run->entries_n; i++) {
         struct zn_committed_entry *entry = &applier->queue[i];
         struct zmqnet_applied applied = {.status = ZMQNET_EUNKNOWN};
@@ -25,6 +30,7 @@ static void apply_entries(struct zmqnet_raft *group)
         if (entry->proposal)
             zn_proposal_complete(entry->proposal, &applied);
     }
+    run->apply_us = zn_clock_us() - start_us;
 }
 
 static void do_run(struct zmqnet_raft *group, struct zn_fault *fault)
@@ -60,11 +66,14 @@ static void snapshot_loaded(struct zmqnet_raft *group, const struct zn_fault *fa
                                fault->code == ZMQNET_ECONFIG ? NULL : remedy);
         return;
     }
-    zn_divergence_reset(&group->divergence, run->snapshot.index, machine->on_disk_index,
-                        machine->checksum);
+    zn_divergence_begin_chain(&group->divergence, zn_rand_incarnation(), run->snapshot.index,
+                              machine->on_disk_index, machine->checksum);
     bool is_from_leader = run->snapshot.index > group->recover.snapshot.index;
     if (!is_from_leader)
         return;
+    if (machine->was_replaced)
+        zn_divergence_clear(&group->divergence, zn_rand_incarnation(), ZN_ALARM_END_STATE_REPLACED);
+    zn_records_installed(group, &run->snapshot);
     zn_raft_snapshot_installed(group->raft, group->now_us, machine->configuration);
     zn_snapshots_add(group, &run->snapshot);
     /* The snapshot may cover the entries of open proposals. Only a retry gets their results. */
@@ -80,6 +89,8 @@ static void callbacks_ended(struct zmqnet_raft *group)
         zn_divergence_applied(&group->divergence, applier->first_index + i, entry->checksum);
         zn_raft_command_drop(&entry->command);
     }
+    if (applied_n > 0)
+        zn_status_record_time(group, ZN_TIMING_APPLY, applier->run.apply_us);
     assert(applied_n == 0 || applied_n == applier->queued_n);
     applier->queued_n -= applied_n;
     applier->run.entries_n = 0;

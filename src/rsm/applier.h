@@ -34,6 +34,7 @@ struct zn_applier_run {
     struct zn_read *reads;
     uint32_t entries_n;               /* to apply: all that are queued, or none */
     struct zn_raft_snapshot snapshot; /* to load */
+    uint64_t apply_us;                /* how long the entries took */
     int rc;
 };
 

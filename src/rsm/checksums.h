@@ -1,16 +1,29 @@
 /* SPDX-License-Identifier: MIT */
-/* Runs the comparison of cluster/divergence.h: its messages and its alarm. */
+/* Runs cluster/divergence.h: its messages, its disk write, its events. */
 #ifndef ZN_RSM_CHECKSUMS_H
 #define ZN_RSM_CHECKSUMS_H
 
-#include "cluster/message.h"
+#include "base/alarm.h"
+#include "rsm/worker.h"
 
 struct zmqnet_raft;
 
+struct zn_checksums {
+    struct zn_job job;
+    bool is_saving; /* the job runs, and owns `to_save` */
+    struct zn_alarm to_save;
+    uint64_t retry_us;        /* of a job that has failed; 0: none has */
+    struct zn_alarm reported; /* to the operator */
+    uint64_t accept_token;    /* of a client that waits for the job; 0: none does */
+};
+
+/* After zn_recover_open(), when the state on disk is known. */
+void zn_checksums_init(struct zmqnet_raft *group);
+/* In each turn. */
 void zn_checksums_tick(struct zmqnet_raft *group);
-void zn_checksums_receive(struct zmqnet_raft *group, int from,
-                          const struct zn_checksum_request *request);
-void zn_checksums_receive_response(struct zmqnet_raft *group, int from,
-                                   const struct zn_checksum_response *response);
+
+/* For `zmqnet diff --accept`: ends an alarm at an entry of first..last, and answers the message
+ * when that is durable. Returns as a handler. */
+int zn_checksums_accept(struct zmqnet_raft *group, uint64_t token, uint64_t first, uint64_t last);
 
 #endif

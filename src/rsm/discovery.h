@@ -33,4 +33,10 @@ void zn_discovery_receive(struct zmqnet_raft *group, int from, const struct zn_d
 void zn_discovery_receive_response(struct zmqnet_raft *group, int from, uint64_t log_id,
                                    const struct zn_discover_response *response);
 
+/* The slot has a new name. */
+static inline void zn_discovery_forget(struct zn_discovery *discovery, int slot)
+{
+    discovery->runs_0_1_0[slot] = false;
+}
+
 #endif

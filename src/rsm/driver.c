@@ -6,7 +6,6 @@
 
 #include "os/clock.h"
 #include "raft/codec.h"
-#include "rsm/checksums.h"
 #include "rsm/group.h"
 
 /* For callbacks in the loop; the rest waits for the next turn. */
@@ -36,6 +35,20 @@ static void report_refused(struct zmqnet_raft *group)
                      refused.count, name, reasons[refused.why], name);
 }
 
+/* A type that this version does not know is no fault: a later one may have it. */
+static void report_malformed(struct zmqnet_raft *group, int from, enum zn_cluster_message_type type)
+{
+    if (type > ZN_CLUSTER_MSG_LAST || group->now_us < group->next_malformed_us)
+        return;
+    group->next_malformed_us = group->now_us + ZN_SECOND;
+    const char *name = group->roster.replicas[from].name;
+    zn_events_report(
+        group, ZN_CONTINUE, ZMQNET_EREFUSED,
+        "refused a malformed message of type %d from %s. If %s runs the right program, "
+        "somebody else has its key: give it a new one",
+        (int)type, name, name);
+}
+
 static void receive_raft(struct zmqnet_raft *group, int from, struct zn_reader body)
 {
     if (!zn_group_is_running(group))
@@ -43,8 +56,10 @@ static void receive_raft(struct zmqnet_raft *group, int from, struct zn_reader b
     struct zn_raft_message m;
     struct zn_entries entries = {0};
     const void *chunk;
-    if (zn_raft_message_decode(&body, &m, &entries, &chunk) == 0 &&
-        zn_roster_announce(&group->roster, from, m.from, group->now_us)) {
+    int rc = zn_raft_message_decode(&body, &m, &entries, &chunk);
+    if (rc == ZMQNET_EPROTO)
+        report_malformed(group, from, ZN_CLUSTER_MSG_RAFT);
+    if (rc == 0 && zn_roster_announce(&group->roster, from, m.from, group->now_us)) {
         bool must_store_chunk = zn_raft_receive(group->raft, group->now_us, &m);
         if (must_store_chunk)
             zn_snapshot_transfer_store_chunk(group, &m.install_snapshot, chunk);
@@ -73,8 +88,10 @@ void zn_driver_receive(struct zmqnet_raft *group, int peer, uint64_t incarnation
 
     struct zn_cluster_message m;
     struct zn_match matches[ZN_RAFT_MEMBERS_MAX];
-    if (!zn_cluster_message_decode(body, header->type, &m, matches))
+    if (!zn_cluster_message_decode(body, header->type, &m, matches)) {
+        report_malformed(group, from, header->type);
         return;
+    }
     switch (m.type) {
     case ZN_CLUSTER_MSG_PROPOSE: zn_proposals_receive(group, &m.propose); break;
     case ZN_CLUSTER_MSG_DISCOVER: zn_discovery_receive(group, from, &m.discover); break;
@@ -82,9 +99,15 @@ void zn_driver_receive(struct zmqnet_raft *group, int peer, uint64_t incarnation
         zn_discovery_receive_response(group, from, header->log_id, &m.discover_response);
         break;
     case ZN_CLUSTER_MSG_PROGRESS: zn_status_receive_progress(group, from, &m.progress); break;
-    case ZN_CLUSTER_MSG_CHECKSUM: zn_checksums_receive(group, from, &m.checksum); break;
+    case ZN_CLUSTER_MSG_IMPAIRED:
+        zn_health_receive_impaired(&group->health, from, group->now_us);
+        break;
+    case ZN_CLUSTER_MSG_CHECKSUM:
+        zn_divergence_receive_request(&group->divergence, from, &m.checksum);
+        break;
     case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE:
-        zn_checksums_receive_response(group, from, &m.checksum_response);
+        zn_divergence_receive_response(&group->divergence, &group->roster, from,
+                                       &m.checksum_response, group->now_us);
         break;
     case ZN_CLUSTER_MSG_QUORUM: zn_recover_receive(group, from, &m.quorum); break;
     case ZN_CLUSTER_MSG_QUORUM_RESPONSE:
@@ -121,6 +144,8 @@ static void send_raft(struct zmqnet_raft *group, const struct zn_raft_message *m
     const struct zn_raft_install_snapshot *install = &m->install_snapshot;
     if (m->type != ZN_RAFT_MSG_INSTALL_SNAPSHOT || install->chunk_bytes == 0)
         zn_outbox_send_raft(group, m, NULL);
+    else if (zn_group_is_diverged(group))
+        return; /* the follower has to wait for a healthy leader */
     else if (install->offset > 0 || zn_snapshot_take_ensure_full(group, install->last_index))
         zn_snapshot_transfer_send_chunk(group, m);
 }
@@ -180,6 +205,7 @@ static void tick_running(struct zmqnet_raft *group)
         uint32_t rtt_us = zn_node_rtt_us(group->node, replica->node_index);
         zn_raft_set_rtt(group->raft, replica->member_id, rtt_us);
     }
+    zn_status_share_impairment(group);
     zn_snapshot_take_tick(group);
     zn_snapshot_transfer_tick(group);
     compact_if_due(group);
@@ -188,8 +214,8 @@ static void tick_running(struct zmqnet_raft *group)
     zn_membership_follow_role(group);
     zn_membership_reconcile(group);
     zn_status_send_progress(group);
-    zn_checksums_tick(group);
     zn_repair_tick(group);
+    zn_checksums_tick(group);
 }
 
 static void tick(struct zmqnet_raft *group)
@@ -265,8 +291,7 @@ void zn_driver_turn(struct zmqnet_raft *group)
 
 void zn_driver_end(struct zmqnet_raft *group)
 {
-    group->state = ZN_GROUP_STOPPED;
-    atomic_store(&group->shared.is_closed, true);
+    zn_group_stop(group);
     zn_shutdown_release_all(&group->shutdown);
     zn_applier_end(group);
 }

@@ -17,10 +17,8 @@ static void enqueue(struct zmqnet_raft *group, enum zn_consequence consequence,
     if (events->n < ZN_EVENTS_MAX)
         events->n++;
     events->queue[events->n - 1] = *event;
-    if (consequence == ZN_STOP) { /* the open calls end with the applier's next run */
-        group->state = ZN_GROUP_STOPPED;
-        atomic_store(&group->shared.is_closed, true);
-    }
+    if (consequence == ZN_STOP)
+        zn_group_stop(group);
 }
 
 void zn_events_report(struct zmqnet_raft *group, enum zn_consequence consequence, int code,
@@ -43,6 +41,23 @@ void zn_events_report_fault(struct zmqnet_raft *group, enum zn_consequence conse
     struct zmqnet_diag event;
     zn_datadir_explain(&group->dir, fault, remedy, &event);
     enqueue(group, consequence, &event);
+}
+
+void zn_events_track(struct zmqnet_raft *group, enum zn_trouble trouble,
+                     const struct zn_fault *fault)
+{
+    static const char *const ends[] = {
+#define END(name, text) [ZN_TROUBLE_##name] = text,
+        ZN_TROUBLES(END)
+#undef END
+    };
+    struct zn_open_trouble *open = &group->events.troubles[trouble];
+    if (!fault && open->is_open)
+        zn_events_report(group, ZN_CONTINUE, 0, "%s", ends[trouble]);
+    else if (fault && (!open->is_open || open->error != fault->error))
+        zn_events_report_fault(group, ZN_CONTINUE, fault, NULL);
+    open->is_open = fault != NULL;
+    open->error = fault ? fault->error : 0;
 }
 
 void zn_events_out_of_memory(struct zmqnet_raft *group)

@@ -21,12 +21,6 @@ struct forward {
     char request[];
 };
 
-bool zn_forward_is_needed(const struct zmqnet_raft *group)
-{
-    enum zmqnet_role role = zn_roster_self(&group->roster)->wanted;
-    return role == ZMQNET_ROLE_NONE || role == ZMQNET_ROLE_WITNESS;
-}
-
 static void on_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *arg);
 
 /* Returns false if there is no further member that is up, or no time. */

@@ -12,9 +12,6 @@
 
 #define ZN_FORWARD_ATTEMPT_MS 1000 /* then the next member is asked */
 
-/* Whether this replica has no state. */
-bool zn_forward_is_needed(const struct zmqnet_raft *group);
-
 /* Gets a member's answer with its code; or NULL with ZMQNET_RAFT_NO_LEADER or ZMQNET_RAFT_UNKNOWN.
  * The original has no body any more. */
 typedef void zn_forwarded_fn(struct zmqnet_raft *group, const struct zmqnet_message *original,

@@ -88,7 +88,7 @@ static int open_modules(struct zmqnet_raft *group, struct zmqnet_diag *diag)
     if (rc != 0)
         return rc;
     zn_discovery_init(group);
-    zn_divergence_reset(&group->divergence, 0, group->state_machine.on_disk_index, 0);
+    zn_checksums_init(group);
     rc = zn_proposals_open(&group->proposals);
     if (rc == 0)
         rc = zn_state_machine_open(&group->state_machine);
@@ -133,6 +133,7 @@ static void free_group(struct zmqnet_raft *group)
     zn_raft_close(&group->raft);
     zn_recover_close(group);
     zn_status_close(group);
+    zn_records_close(&group->records);
     zn_roster_close(&group->roster);
     pthread_mutex_destroy(&group->shared.lock);
     free(group->option_strings);

@@ -29,6 +29,7 @@
  *   sessions.c           client sessions
  *   requests.c           what appends and reads have in common
  *   status.c             runs cluster/health.h, and publishes the status
+ *   records.c            what has happened, as records of the node
  *   events.c             what the operator has to hear of
  *   outbox.c             messages to other replicas; backpressure
  *   wal_ring.c           the WAL writes of all groups, batched through io_uring
@@ -54,6 +55,7 @@
 #include "rsm/applier.h"
 #include "rsm/bad_files.h"
 #include "rsm/catchup.h"
+#include "rsm/checksums.h"
 #include "rsm/diff.h"
 #include "rsm/discovery.h"
 #include "rsm/events.h"
@@ -61,6 +63,7 @@
 #include "rsm/outbox.h"
 #include "rsm/proposals.h"
 #include "rsm/reads.h"
+#include "rsm/records.h"
 #include "rsm/recover.h"
 #include "rsm/repair.h"
 #include "rsm/shutdown.h"
@@ -88,6 +91,7 @@ struct zn_shared {
     atomic_bool jobs_ended; /* a worker has finished a job since the last turn */
     atomic_ullong applied_index;
     atomic_ullong disk_bytes;
+    struct zn_timing timings[ZN_TIMINGS];
 
     pthread_mutex_t lock; /* for the rest, which only the loop writes */
     struct zmqnet_raft_status status;
@@ -99,10 +103,11 @@ struct zn_shared {
 /* Each part has one module as its owner, whose header says what its fields mean. */
 struct zmqnet_raft {
     enum zn_group_state state;
-    uint64_t now_us;       /* of this turn */
-    uint64_t next_turn_us; /* 0: something has happened since the last one */
-    struct zn_raft *raft;  /* NULL until RUNNING */
-    int leader;            /* its slot when proposals were last sent; or ZN_NO_SLOT */
+    uint64_t now_us;            /* of this turn */
+    uint64_t next_turn_us;      /* 0: something has happened since the last one */
+    struct zn_raft *raft;       /* NULL until RUNNING */
+    int leader;                 /* its slot when proposals were last sent; or ZN_NO_SLOT */
+    uint64_t next_malformed_us; /* when another malformed message may be reported */
     struct zn_shared shared;
 
     /* Constant after zn_group_open(). */
@@ -120,7 +125,9 @@ struct zmqnet_raft {
     struct zn_health health;
     struct zn_discovery discovery;
     struct zn_membership membership;
+    struct zn_checksums checksums;
     struct zn_progress_reports reports;
+    struct zn_commit_probe commit_probe;
     struct zn_outbox outbox;
 
     /* The disk. */
@@ -144,6 +151,7 @@ struct zmqnet_raft {
     struct zn_quotas client_quotas; /* bytes of open appends and queries, by owner */
     struct zn_diff diff;
     struct zn_events events;
+    struct zn_records records;
     struct zn_shutdown shutdown;
 };
 
@@ -169,6 +177,13 @@ static inline bool zn_group_is_running(const struct zmqnet_raft *group)
 static inline bool zn_group_is_stopped(const struct zmqnet_raft *group)
 {
     return group->state == ZN_GROUP_STOPPED;
+}
+
+/* The open calls end with the applier's next run. */
+static inline void zn_group_stop(struct zmqnet_raft *group)
+{
+    group->state = ZN_GROUP_STOPPED;
+    atomic_store(&group->shared.is_closed, true);
 }
 
 /* Any thread. */
@@ -198,6 +213,32 @@ static inline int zn_group_find_leader(const struct zmqnet_raft *group)
 static inline bool zn_group_is_leader(const struct zmqnet_raft *group)
 {
     return zn_group_find_leader(group) == group->roster.self;
+}
+
+/* What Raft knows of each slot; all zero for a replica outside the configuration. */
+static inline void zn_group_progress(const struct zmqnet_raft *group,
+                                     struct zn_raft_member_status progress[ZN_REPLICAS_MAX])
+{
+    for (int slot = 0; slot < group->roster.n; slot++) {
+        uint64_t member_id = group->roster.replicas[slot].member.id;
+        progress[slot] = (struct zn_raft_member_status){0};
+        if (group->raft && member_id != 0)
+            progress[slot] = zn_raft_member_status(group->raft, member_id);
+    }
+}
+
+/* By the peers file. Otherwise it forwards, whatever is left in its data directory. */
+static inline bool zn_group_keeps_state(const struct zmqnet_raft *group)
+{
+    enum zmqnet_role role = zn_roster_self(&group->roster)->wanted;
+    return role != ZMQNET_ROLE_NONE && role != ZMQNET_ROLE_WITNESS;
+}
+
+/* Then it gives its state to nobody, and no result to any caller. That begins before the verdict is
+ * durable, and ends after. */
+static inline bool zn_group_is_diverged(const struct zmqnet_raft *group)
+{
+    return group->divergence.alarm.is_diverged || group->divergence.saved.is_diverged;
 }
 
 /* In the file worker, after files have come or gone. */

@@ -41,12 +41,13 @@ static void reset_slot(struct zmqnet_raft *group, int slot)
     replica->is_up = zn_node_is_up(group->node, replica->node_index);
     group->membership.peers[slot] =
         (struct zn_membership_peer){.has_new_connection = replica->is_up};
-    group->bootstrap.replicas[slot] = (struct zn_discovered){0};
-    group->reconcile.learner_since_us[slot] = 0;
-    group->divergence.round.answers[slot] = (struct zn_checksum_answer){0};
-    group->discovery.runs_0_1_0[slot] = false;
-    group->reports.match_index[slot] = 0;
-    group->outbox.links[slot] = (struct zn_outbox_link){0};
+    zn_bootstrap_forget(&group->bootstrap, slot);
+    zn_reconcile_forget(&group->reconcile, slot);
+    zn_divergence_forget(&group->divergence, slot);
+    zn_health_forget(&group->health, slot);
+    zn_discovery_forget(&group->discovery, slot);
+    zn_status_forget(&group->reports, slot);
+    zn_outbox_forget(&group->outbox, slot);
 }
 
 static void roster_changed(struct zmqnet_raft *group, const bool is_new[ZN_REPLICAS_MAX])
@@ -176,10 +177,8 @@ static void gather_facts(const struct zmqnet_raft *group, struct zn_reconcile_fa
     for (int slot = 0; slot < group->roster.n; slot++) {
         const struct zn_replica *replica = &group->roster.replicas[slot];
         facts->has_same_file[slot] = zn_node_config_matches(group->node, replica->node_index);
-        facts->progress[slot] = (struct zn_raft_member_status){0};
-        if (replica->member.id != 0)
-            facts->progress[slot] = zn_raft_member_status(group->raft, replica->member.id);
     }
+    zn_group_progress(group, facts->progress);
 }
 
 void zn_membership_reconcile(struct zmqnet_raft *group)

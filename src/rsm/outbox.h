@@ -34,4 +34,10 @@ void zn_outbox_resume(struct zmqnet_raft *group, int to);
 /* After the loop has flushed. Asks for another turn if a backlog has drained. */
 void zn_outbox_poll_backlogs(struct zmqnet_raft *group);
 
+/* The slot has a new name. */
+static inline void zn_outbox_forget(struct zn_outbox *outbox, int slot)
+{
+    outbox->links[slot] = (struct zn_outbox_link){0};
+}
+
 #endif

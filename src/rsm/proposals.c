@@ -100,7 +100,7 @@ static void on_forwarded(struct zmqnet_raft *group, const struct zmqnet_message 
 /* Only our own: one that another replica has forwarded to us would go round in circles. */
 static bool goes_to_member(const struct zmqnet_raft *group, const struct zn_proposal *proposal)
 {
-    return group->options.clients != 0 && zn_forward_is_needed(group) &&
+    return group->options.clients != 0 && !zn_group_keeps_state(group) &&
            proposal->command->id.origin == group->proposals.origin;
 }
 
@@ -151,9 +151,17 @@ static void propose_here(struct zmqnet_raft *group, struct zn_proposal *proposal
         proposal->resend_us = group->now_us + ZN_RAFT_HEARTBEAT_US;
 }
 
+/* Its result would come from the wrong state. */
+static bool is_refused_as_diverged(const struct zmqnet_raft *group)
+{
+    return zn_group_is_diverged(group) && zn_group_keeps_state(group);
+}
+
 static void send_proposal(struct zmqnet_raft *group, struct zn_proposal *proposal)
 {
     proposal->resend_us = group->now_us + ZN_RAFT_FORWARD_RETRY_US;
+    if (is_refused_as_diverged(group))
+        return;
     if (goes_to_member(group, proposal))
         send_to_member(group, proposal);
     else if (group->leader == group->roster.self)
@@ -273,7 +281,9 @@ static int failure_status(const struct zmqnet_raft *group, const struct zn_propo
 {
     if (proposal->was_sent)
         return ZMQNET_EUNKNOWN;
-    return zn_group_is_stopped(group) ? ZMQNET_ECLOSED : ZMQNET_ENOQUORUM;
+    if (zn_group_is_stopped(group))
+        return ZMQNET_ECLOSED;
+    return is_refused_as_diverged(group) ? ZMQNET_EDIFFERS : ZMQNET_ENOQUORUM;
 }
 
 struct zn_proposal *zn_proposals_take_ended(struct zmqnet_raft *group)
@@ -281,18 +291,18 @@ struct zn_proposal *zn_proposals_take_ended(struct zmqnet_raft *group)
     struct zn_proposals *proposals = &group->proposals;
     struct zn_proposal *ended = proposals->answered;
     proposals->answered = NULL;
-    bool is_stopped = zn_group_is_stopped(group);
+    bool ends_all = zn_group_is_stopped(group) || is_refused_as_diverged(group);
     bool is_serving = zn_status_is_serving(group);
     bool has_ceased_serving = proposals->was_serving && !is_serving;
     proposals->was_serving = is_serving;
-    if (!is_stopped && !has_ceased_serving && group->now_us < proposals->next_us)
+    if (!ends_all && !has_ceased_serving && group->now_us < proposals->next_us)
         return ended;
 
     uint32_t slot = 0;
     while (slot < proposals->open_n) {
         struct zn_proposal *proposal = proposals->open[slot];
         bool is_turned_away = has_ceased_serving && proposal->needs_serving;
-        if (is_stopped || is_turned_away || timeout_us(proposal) <= group->now_us) {
+        if (ends_all || is_turned_away || timeout_us(proposal) <= group->now_us) {
             proposal->status = failure_status(group, proposal);
             proposal->next = ended;
             ended = take(group, slot);

@@ -90,6 +90,8 @@ static bool has_ended(const struct zmqnet_raft *group, struct zn_read *read, uin
 {
     if (zn_group_is_stopped(group))
         read->status = ZMQNET_ECLOSED;
+    else if (zn_group_is_diverged(group))
+        read->status = ZMQNET_EDIFFERS;
     else if (read->read_index <= applied_index)
         read->status = 0;
     else if (read->deadline_us <= group->now_us)

@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "cluster/redundancy.h"
 #include "os/clock.h"
 #include "os/entropy.h"
 #include "rsm/group.h"
@@ -354,36 +355,12 @@ static void start_job(struct zmqnet_raft *group, zn_job_fn *work, zn_job_fn *don
 void zn_recover_receive(struct zmqnet_raft *group, int from,
                         const struct zn_quorum_request *request)
 {
-    const struct zn_roster *roster = &group->roster;
     const struct zn_raft_status status = zn_group_raft_status(group);
-    /* A leader knows what is committed only after an entry of its term (dissertation, 6.4). */
-    if (!zn_group_is_leader(group) || status.catch_up_index != status.commit_index)
-        return;
-    int voters_n = 0;
-    int heard_n = 0;
-    int complete_n = 0;
-    for (int slot = 0; slot < roster->n; slot++) {
-        const struct zn_replica *replica = &roster->replicas[slot];
-        if (!zn_raft_is_voter(replica->member.role))
-            continue;
-        voters_n++;
-        const struct zn_raft_member_status progress =
-            zn_raft_member_status(group->raft, replica->member.id);
-        bool is_heard = slot == roster->self || (progress.is_active && replica->is_up);
-        if (slot == from || !is_heard)
-            continue;
-        heard_n++;
-        if (replica->member.role == ZMQNET_ROLE_MEMBER &&
-            progress.match_index >= status.commit_index)
-            complete_n++;
-    }
-    const struct zn_cluster_message response = {
-        .type = ZN_CLUSTER_MSG_QUORUM_RESPONSE,
-        .quorum_response.sent_us = request->sent_us,
-        .quorum_response.has_majority = heard_n > voters_n / 2,
-        .quorum_response.has_copies = complete_n > voters_n / 2,
-    };
-    zn_outbox_send(group, from, &response);
+    struct zn_raft_member_status progress[ZN_REPLICAS_MAX];
+    struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_QUORUM_RESPONSE};
+    zn_group_progress(group, progress);
+    if (zn_redundancy_respond(&group->roster, &status, progress, from, request, &m.quorum_response))
+        zn_outbox_send(group, from, &m);
 }
 
 static bool may_never_catch_up(const struct zmqnet_raft *group)
@@ -396,7 +373,7 @@ void zn_recover_receive_response(struct zmqnet_raft *group,
                                  const struct zn_quorum_response *response)
 {
     struct zn_recover *recover = &group->recover;
-    if (recover->is_busy || group->now_us - response->sent_us > ZN_RAFT_ELECTION_US)
+    if (recover->is_busy || !zn_redundancy_is_fresh(response, group->now_us))
         return;
     if (zn_recover_is_waiting(recover) && response->has_majority &&
         recover->failures_n >= ZN_UNREADABLE_TRIES) {

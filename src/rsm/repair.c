@@ -33,7 +33,7 @@ static void scrubbed(struct zn_job *job)
 static void write_checkpoint(struct zn_job *job)
 {
     struct zmqnet_raft *group = job->arg;
-    if (group->bad_files.manifest)
+    if (group->repair.rewrites_manifest)
         group->dir.is_unsure = true;
     job->rc = zn_datadir_checkpoint(&group->dir, &group->repair.checkpoint, &job->fault);
 }
@@ -44,10 +44,9 @@ static void checkpoint_written(struct zn_job *job)
     struct zn_repair *repair = &group->repair;
     repair->is_busy = false;
     repair->next_checkpoint_us = group->now_us + ZN_CHECKPOINT_US;
-    if (job->rc == 0)
+    if (job->rc == 0 && repair->rewrites_manifest)
         zn_bad_files_manifest_written(group);
-    else if (!repair->has_checkpoint_failed)
-        zn_events_report_fault(group, ZN_CONTINUE, &job->fault, NULL);
+    zn_events_track(group, ZN_TROUBLE_MANIFEST, job->rc == 0 ? NULL : &job->fault);
     repair->has_checkpoint_failed = job->rc != 0;
 }
 
@@ -62,6 +61,7 @@ static void start_job(struct zmqnet_raft *group)
     bool is_urgent = group->bad_files.manifest && !repair->has_checkpoint_failed;
     if (is_urgent || group->now_us >= repair->next_checkpoint_us) {
         repair->checkpoint = zn_wal_checkpoint(&group->wal);
+        repair->rewrites_manifest = group->bad_files.manifest;
         repair->is_busy = true;
         zn_worker_submit(&group->file_worker, &repair->job, write_checkpoint, checkpoint_written);
     } else if (group->now_us >= repair->next_scrub_us) {

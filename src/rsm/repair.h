@@ -23,6 +23,7 @@ struct zn_repair {
     struct zn_job job; /* a step of the scrubber, or a checkpoint; owns the next two structs */
     struct zn_scrub scrub;
     struct zn_checkpoint checkpoint;
+    bool rewrites_manifest;     /* even if the checkpoint has not moved */
     bool is_busy;               /* the job runs */
     bool has_checkpoint_failed; /* and that was reported */
     uint64_t next_scrub_us;     /* 0: before the first tick */

@@ -22,7 +22,7 @@ static void start(struct zn_task *task)
     struct zn_shutdown_waiter *waiter = (struct zn_shutdown_waiter *)task;
     struct zmqnet_raft *group = waiter->group;
     if (waiter->purpose == FOR_STOP)
-        group->state = ZN_GROUP_STOPPED;
+        zn_group_stop(group);
     else if (!zn_group_is_running(group) ||
              zn_raft_transfer_leadership(group->raft, group->now_us, 0) != 0)
         waiter->deadline_us = 0;

@@ -12,7 +12,8 @@
 static void back_off(struct zmqnet_raft *group, struct zn_fault *fault)
 {
     fault->code = ZMQNET_ESYSTEM; /* whatever it was, it is retried */
-    zn_events_report_fault(group, ZN_CONTINUE, fault, NULL);
+    zn_events_track(group, ZN_TROUBLE_SNAPSHOT, fault);
+    group->snapshot_take.is_leaderless_backup = false; /* its client asks again */
     group->snapshot_take.retry_us = group->now_us + ZN_RAFT_RETRY_US;
 }
 
@@ -79,6 +80,7 @@ void zn_snapshot_take_request(struct zmqnet_raft *group, uint64_t index)
         return;
     take->state = ZN_TAKE_CREATING;
     take->was_too_slow = false;
+    take->started_us = group->now_us;
     take->snapshot = (struct zn_raft_snapshot){.index = index};
     zn_worker_submit(&group->file_worker, &take->job, create, created);
 }
@@ -132,11 +134,19 @@ static void publish(struct zn_job *job)
         zn_snapshot_publish(&group->dir, take->purpose, take->error, &take->snapshot, &job->fault);
 }
 
+static const char *cause_of(const struct zn_snapshot_take *take)
+{
+    if (take->purpose == ZN_SNAPSHOT_FOR_BACKUP)
+        return "a backup without a leader";
+    if (take->purpose == ZN_SNAPSHOT_FOR_REPAIR)
+        return "the repair of a file";
+    return take->is_full ? "a follower or a backup needs the state" : "log compaction, or a backup";
+}
+
 static void published(struct zn_job *job)
 {
     struct zmqnet_raft *group = job->arg;
     struct zn_snapshot_take *take = &group->snapshot_take;
-    struct zn_snapshots *snapshots = &group->snapshots;
     assert(take->state == ZN_TAKE_PUBLISHING);
     take->state = ZN_TAKE_IDLE;
     take->is_leaderless_backup = false;
@@ -146,18 +156,20 @@ static void published(struct zn_job *job)
         back_off(group, &job->fault);
         return;
     }
+    uint64_t took_us = group->now_us - take->started_us;
+    zn_events_track(group, ZN_TROUBLE_SNAPSHOT, NULL);
+    zn_records_snapshot(group, &take->snapshot, took_us, cause_of(take));
+    zn_status_record_time(group, ZN_TIMING_SNAPSHOT, took_us);
+
     bool is_full = take->is_full;
     take->is_full = false;
     if (take->purpose == ZN_SNAPSHOT_FOR_BACKUP) {
-        snapshots->leaderless_backup = take->snapshot;
+        zn_snapshots_set_leaderless_backup(&group->snapshots, &take->snapshot);
         /* Raft may have asked for a snapshot meanwhile, and this is none for it. */
         zn_raft_snapshot_taken(group->raft, &(struct zn_raft_snapshot){0});
         return;
     }
-    if (is_full)
-        snapshots->full = take->snapshot;
-    else if (snapshots->full.index == take->snapshot.index)
-        snapshots->full.index = 0; /* a repair has replaced that file */
+    zn_snapshots_set_full(&group->snapshots, &take->snapshot, is_full);
     zn_raft_snapshot_taken(group->raft, &take->snapshot);
     zn_snapshots_add(group, &take->snapshot);
 }

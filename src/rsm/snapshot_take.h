@@ -27,6 +27,7 @@ enum zn_snapshot_take_state {
 struct zn_snapshot_take {
     enum zn_snapshot_take_state state;
     uint64_t retry_us; /* when Raft hears of a failure; UINT64_MAX: there was none */
+    uint64_t started_us;
     struct zn_job job;
     struct zn_worker worker;
 

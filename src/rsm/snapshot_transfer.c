@@ -95,6 +95,8 @@ static void install(struct zn_job *job)
 static void installed(struct zn_job *job)
 {
     struct zmqnet_raft *group = job->arg;
+    if (job->rc != ZMQNET_EPROTO)
+        zn_events_track(group, ZN_TROUBLE_INSTALL, job->rc == 0 ? NULL : &job->fault);
     if (job->rc == 0) {
         zn_snapshots_request_load(&group->snapshots, &group->snapshot_transfer.snapshot);
         return;
@@ -103,8 +105,6 @@ static void installed(struct zn_job *job)
         zn_events_report(group, ZN_CONTINUE, ZMQNET_ESYSTEM,
                          "the snapshot from the leader did not arrive whole (%s), and comes again",
                          job->fault.what);
-    else
-        zn_events_report_fault(group, ZN_CONTINUE, &job->fault, NULL);
     group->snapshot_transfer.retry_us = group->now_us + ZN_RAFT_RETRY_US;
 }
 

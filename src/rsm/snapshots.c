@@ -52,9 +52,8 @@ static void compact_step_done(struct zn_job *job)
 {
     struct zmqnet_raft *group = job->arg;
     const struct zn_compaction *compaction = &((struct compaction_job *)job)->compaction;
-    if (job->rc != 0)
-        zn_events_report_fault(group, ZN_CONTINUE, &job->fault, NULL);
-    else
+    zn_events_track(group, ZN_TROUBLE_COMPACTION, job->rc == 0 ? NULL : &job->fault);
+    if (job->rc == 0)
         zn_bad_files_compacted(group, compaction->oldest_segment);
     if (compaction->has_more && !zn_group_is_stopped(group)) {
         zn_worker_submit(&group->file_worker, job, compact_step, compact_step_done);
@@ -100,6 +99,21 @@ void zn_snapshots_add(struct zmqnet_raft *group, const struct zn_raft_snapshot *
 }
 
 /* ---- reading ---- */
+
+void zn_snapshots_set_full(struct zn_snapshots *snapshots, const struct zn_raft_snapshot *taken,
+                           bool is_full)
+{
+    if (is_full)
+        snapshots->full = *taken;
+    else if (snapshots->full.index == taken->index)
+        snapshots->full.index = 0; /* a repair has replaced that file */
+}
+
+void zn_snapshots_hold_for_backup(struct zn_snapshots *snapshots, uint64_t index, uint64_t now_us)
+{
+    snapshots->backup_index = index;
+    snapshots->backup_read_us = now_us;
+}
 
 static void read_chunk(struct zn_job *job)
 {

@@ -40,6 +40,18 @@ void zn_snapshots_add(struct zmqnet_raft *group, const struct zn_raft_snapshot *
 /* Deletes the WAL segments and the snapshots that nobody needs any more. */
 void zn_snapshots_compact(struct zmqnet_raft *group);
 
+/* Whether a snapshot that was just taken here has the program's state. */
+void zn_snapshots_set_full(struct zn_snapshots *snapshots, const struct zn_raft_snapshot *taken,
+                           bool is_full);
+/* A client reads this snapshot as a backup, so compaction leaves it alone for a while. */
+void zn_snapshots_hold_for_backup(struct zn_snapshots *snapshots, uint64_t index, uint64_t now_us);
+
+static inline void zn_snapshots_set_leaderless_backup(struct zn_snapshots *snapshots,
+                                                      const struct zn_raft_snapshot *taken)
+{
+    snapshots->leaderless_backup = *taken;
+}
+
 static inline void zn_snapshots_forget_leaderless_backup(struct zn_snapshots *snapshots)
 {
     snapshots->leaderless_backup.index = 0;

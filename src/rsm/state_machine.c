@@ -138,6 +138,7 @@ static int load_state_on_disk(struct zmqnet_raft *group, FILE *stream)
     int first = fgetc(stream);
     if (first == EOF || ungetc(first, stream) == EOF)
         return needed_index == 0 ? 0 : ZMQNET_ESTATE;
+    machine->was_replaced = true;
     if (options->load(stream, options->arg) != 0 || ferror(stream))
         return ZMQNET_EINVAL;
     if (options->sync(&machine->on_disk_index, options->arg) != 0)
@@ -148,6 +149,7 @@ static int load_state_on_disk(struct zmqnet_raft *group, FILE *stream)
 static int load_program_state(struct zmqnet_raft *group, FILE *stream)
 {
     const struct zmqnet_raft_options *options = &group->options;
+    group->state_machine.was_replaced = !options->sync;
     if (options->sync)
         return load_state_on_disk(group, stream);
     return options->load(stream, options->arg) == 0 ? 0 : ZMQNET_EINVAL;

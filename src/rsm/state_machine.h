@@ -18,6 +18,7 @@ struct zn_state_machine {
     uint64_t checksum; /* the running sum since the process began (cluster/divergence.h) */
     /* A state on disk had the entries up to here when it was opened or loaded. */
     uint64_t on_disk_index;
+    bool was_replaced; /* by the last snapshot; not so a state on disk that had all of it */
 };
 
 /* Returns 0 or ZMQNET_ENOMEM. */

@@ -97,13 +97,15 @@ static bool is_another_disk_ahead(const struct zmqnet_raft *group)
 
 static struct zn_health_facts health_facts(const struct zmqnet_raft *group, enum zmqnet_role role)
 {
-    bool is_disk_failing = disk_error(group) != 0;
+    int error = disk_error(group);
+    bool is_disk_failing = error != 0;
     return (struct zn_health_facts){
         .now_us = group->now_us,
         .role = role,
         .is_stopped = zn_group_is_stopped(group),
-        .is_diverged = group->divergence.state == ZN_DIVERGENCE_DIVERGED,
+        .is_diverged = zn_group_is_diverged(group),
         .is_disk_failing = is_disk_failing,
+        .is_disk_slow = error == ETIMEDOUT,
         .is_left_behind =
             is_disk_failing && !zn_group_is_leader(group) && is_another_disk_ahead(group),
     };
@@ -115,6 +117,26 @@ bool zn_status_is_serving(const struct zmqnet_raft *group)
     return zn_health_is_serving(&group->health, &facts);
 }
 
+void zn_status_share_impairment(struct zmqnet_raft *group)
+{
+    const struct zn_roster *roster = &group->roster;
+    const struct zn_health_facts facts = health_facts(group, zn_roster_self(roster)->member.role);
+    bool is_due = zn_health_is_impaired_due(&group->health, &facts);
+    bool is_leader = group->leader == roster->self;
+    for (int slot = 0; (is_due || is_leader) && slot < roster->n; slot++) {
+        const struct zn_raft_member *member = &roster->replicas[slot].member;
+        if (slot == roster->self) {
+            zn_raft_set_impaired(group->raft, member->id, zn_health_is_impaired(&facts));
+        } else if (member->role == ZMQNET_ROLE_MEMBER) {
+            zn_raft_set_impaired(group->raft, member->id,
+                                 zn_health_is_peer_impaired(&group->health, slot, group->now_us));
+            if (is_due)
+                zn_outbox_send(group, slot,
+                               &(struct zn_cluster_message){.type = ZN_CLUSTER_MSG_IMPAIRED});
+        }
+    }
+}
+
 /* The replica should keep the log, but nobody relies on it yet: its data directory is new, or has
  * lost something. */
 static bool is_rejoining(const struct zmqnet_raft *group, enum zmqnet_role role)
@@ -124,6 +146,56 @@ static bool is_rejoining(const struct zmqnet_raft *group, enum zmqnet_role role)
     if (!group->raft)
         return zn_bootstrap_any_has_log(&group->bootstrap, &group->roster);
     return role == ZMQNET_ROLE_NONE || role == ZMQNET_ROLE_LEARNER;
+}
+
+/* ---- timings ---- */
+
+/* There is one writer, so this needs no locked instruction. */
+static void add(atomic_ullong *counter, uint64_t n)
+{
+    uint64_t sum = atomic_load_explicit(counter, memory_order_relaxed) + n;
+    atomic_store_explicit(counter, sum, memory_order_relaxed);
+}
+
+void zn_status_record_time(struct zmqnet_raft *group, enum zn_timing_kind kind,
+                           uint64_t duration_us)
+{
+    struct zn_timing *timing = &group->shared.timings[kind];
+    unsigned bucket = 0;
+    while (bucket < ZMQNET_TIMING_BUCKETS - 1 && duration_us > ZMQNET_TIMING_BOUND_US(bucket))
+        bucket++;
+    add(&timing->counts[bucket], 1);
+    add(&timing->sum_us, duration_us);
+}
+
+static void time_commit(struct zmqnet_raft *group, const struct zn_raft_status *raft)
+{
+    struct zn_commit_probe *probe = &group->commit_probe;
+    if (probe->index != 0 && probe->term == raft->term) {
+        if (raft->commit_index < probe->index)
+            return;
+        zn_status_record_time(group, ZN_TIMING_COMMIT, group->now_us - probe->start_us);
+    }
+    probe->index = 0;
+    if (raft->leader_id == raft->member_id && raft->last_index > raft->commit_index)
+        *probe = (struct zn_commit_probe){raft->term, raft->last_index, group->now_us};
+}
+
+static struct zmqnet_timing read_timing(const struct zn_timing *timing)
+{
+    struct zmqnet_timing copy = {.sum_us = atomic_load(&timing->sum_us)};
+    for (unsigned i = 0; i < ZMQNET_TIMING_BUCKETS; i++)
+        copy.counts[i] = atomic_load(&timing->counts[i]);
+    return copy;
+}
+
+void zn_status_get_timings(const struct zmqnet_raft *group, struct zmqnet_raft_timings *timings)
+{
+    const struct zn_timing *all = group->shared.timings;
+    timings->commit = read_timing(&all[ZN_TIMING_COMMIT]);
+    timings->fsync = read_timing(&all[ZN_TIMING_FSYNC]);
+    timings->apply = read_timing(&all[ZN_TIMING_APPLY]);
+    timings->snapshot = read_timing(&all[ZN_TIMING_SNAPSHOT]);
 }
 
 /* ---- for other threads ---- */
@@ -164,7 +236,12 @@ void zn_status_publish(struct zmqnet_raft *group)
 
     const struct zn_health_facts facts = health_facts(group, raft.role);
     int leader = zn_roster_find_id(&group->roster, raft.leader_id);
-    bool is_consistent = group->divergence.state == ZN_DIVERGENCE_CONSISTENT;
+    enum zn_unready readiness = zn_health_readiness(&group->health, &group->roster, &facts);
+    zn_records_update(group, &raft, readiness);
+    time_commit(group, &raft);
+
+    const struct zn_alarm *alarm = &group->divergence.saved;
+    bool has_state = zn_group_keeps_state(group);
     const struct zmqnet_raft_status status = {
         .name = group->options.name,
         .leader = intern_leader_name(group, leader),
@@ -172,11 +249,12 @@ void zn_status_publish(struct zmqnet_raft *group)
         .last = raft.last_index,
         .committed = raft.commit_index,
         .disk_bytes = atomic_load(&shared->disk_bytes),
-        .ready = zn_health_is_ready(&group->health, &group->roster, &facts),
+        .ready = readiness == ZN_READY,
         .healing = is_rejoining(group, raft.role),
         .changing = "",
         .absent = "",
-        .differs_since = is_consistent ? 0 : group->divergence.first_divergent,
+        .differs_since = has_state ? alarm->index : 0,
+        .diverged = has_state && alarm->is_diverged,
         .missing = raft.missing_index,
         .disk_error = (uint32_t)disk_error(group),
     };
@@ -191,6 +269,7 @@ void zn_status_publish(struct zmqnet_raft *group)
 void zn_status_record_sync(struct zmqnet_raft *group, uint64_t duration_us)
 {
     struct zn_shared *shared = &group->shared;
+    zn_status_record_time(group, ZN_TIMING_FSYNC, duration_us);
     uint32_t clamped_us = duration_us < UINT32_MAX ? (uint32_t)duration_us : UINT32_MAX;
     zn_mutex_lock(&shared->lock);
     shared->sync_us[shared->syncs_n % ZN_RAFT_SYNCS_KEPT] = clamped_us;

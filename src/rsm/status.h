@@ -3,6 +3,8 @@
 #ifndef ZN_RSM_STATUS_H
 #define ZN_RSM_STATUS_H
 
+#include <stdatomic.h>
+
 #include "cluster/message.h"
 #include "zmqnet_raft.h"
 
@@ -21,6 +23,26 @@ struct zn_leader_name {
     char text[ZN_NAME_MAX + 1];
 };
 
+enum zn_timing_kind {
+    ZN_TIMING_COMMIT,
+    ZN_TIMING_FSYNC,
+    ZN_TIMING_APPLY,
+    ZN_TIMING_SNAPSHOT,
+    ZN_TIMINGS,
+};
+
+/* A struct zmqnet_timing that the loop writes while other threads read it. */
+struct zn_timing {
+    atomic_ullong counts[ZMQNET_TIMING_BUCKETS];
+    atomic_ullong sum_us;
+};
+
+/* The leader times one entry at a time, which costs no reading of the clock. */
+struct zn_commit_probe {
+    uint64_t term, index; /* index 0: there is none */
+    uint64_t start_us;
+};
+
 void zn_status_init(struct zmqnet_raft *group);
 void zn_status_close(struct zmqnet_raft *group);
 
@@ -30,6 +52,8 @@ void zn_status_receive_progress(struct zmqnet_raft *group, int from,
 /* The last entry on that replica's disk; 0: unknown. */
 uint64_t zn_status_match_index(const struct zmqnet_raft *group, int slot);
 
+/* In each turn: tells the members if this replica is impaired, and Raft which members are. */
+void zn_status_share_impairment(struct zmqnet_raft *group);
 /* Whether clients should use this replica. */
 bool zn_status_is_serving(const struct zmqnet_raft *group);
 
@@ -37,9 +61,19 @@ bool zn_status_is_serving(const struct zmqnet_raft *group);
 void zn_status_publish(struct zmqnet_raft *group);
 /* A WAL record has become durable after this time. */
 void zn_status_record_sync(struct zmqnet_raft *group, uint64_t duration_us);
+void zn_status_record_time(struct zmqnet_raft *group, enum zn_timing_kind kind,
+                           uint64_t duration_us);
 
+/* Any thread. */
+void zn_status_get_timings(const struct zmqnet_raft *group, struct zmqnet_raft_timings *timings);
 /* Any thread. The second is a cheap part of the first. */
 void zn_status_get(struct zmqnet_raft *group, struct zmqnet_raft_status *status);
 const char *zn_status_leader_name(struct zmqnet_raft *group);
+
+/* The slot has a new name. */
+static inline void zn_status_forget(struct zn_progress_reports *reports, int slot)
+{
+    reports->match_index[slot] = 0;
+}
 
 #endif

@@ -126,6 +126,8 @@ static void finish_write(struct zmqnet_raft *group)
 {
     struct zn_wal_writer *writer = &group->wal_writer;
     writer->state = ZN_WRITER_IDLE;
+    if (writer->was_too_slow && writer->error == 0 && writer->last_error == 0)
+        zn_events_report(group, ZN_CONTINUE, 0, "the disk works again");
     writer->was_too_slow = false;
     if (writer->error != 0) {
         struct zn_fault fault;

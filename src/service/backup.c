@@ -3,7 +3,6 @@
 
 #include <stdlib.h>
 
-#include "rsm/forward.h"
 #include "rsm/group.h"
 #include "service/result.h"
 #include "storage/snapshot_file.h"
@@ -46,8 +45,7 @@ static void on_chunk_read(struct zn_job *job)
 
 static int send_chunk(struct zmqnet_raft *group, uint64_t token, uint64_t index, uint64_t offset)
 {
-    group->snapshots.backup_index = index;
-    group->snapshots.backup_read_us = group->now_us;
+    zn_snapshots_hold_for_backup(&group->snapshots, index, group->now_us);
     struct backup_chunk *chunk = malloc(sizeof *chunk);
     if (!chunk)
         return NOT_YET;
@@ -89,10 +87,43 @@ int zn_backup_serve_chunk(struct zmqnet_raft *group, uint64_t token, uint64_t in
     if (zn_recover_is_waiting(&group->recover))
         return refuse(group, token, "this replica cannot read its files: see its log");
     /* A former member still has the state of the day when it left. */
-    if (zn_forward_is_needed(group) || zn_group_raft_status(group).last_index == 0)
+    if (!zn_group_keeps_state(group) || zn_group_raft_status(group).last_index == 0)
         return refuse(group, token,
                       "this replica keeps no entries, or has lost them: ask a member");
+    if (zn_group_is_diverged(group) && index != ZN_LEADERLESS_BACKUP_INDEX)
+        return refuse(group, token, "the state of this replica has diverged: ask another one");
     if (offset == 0)
         return send_first_chunk(group, token, index);
     return send_chunk(group, token, index, offset);
+}
+
+static enum zn_log_holding holding(const struct zmqnet_raft *group,
+                                   const struct zn_raft_status *raft)
+{
+    if (zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_WITNESS && group->raft)
+        return ZN_LOG_HOLDS_POSITION;
+    if (!zn_group_keeps_state(group) || raft->last_index == 0)
+        return ZN_LOG_HOLDS_NOTHING;
+    if (zn_group_is_diverged(group))
+        return ZN_LOG_HOLDS_DIVERGED_STATE;
+    return group->divergence.saved.index != 0 ? ZN_LOG_HOLDS_DISPUTED_STATE : ZN_LOG_HOLDS_STATE;
+}
+
+int zn_backup_serve_position(struct zmqnet_raft *group, uint64_t token)
+{
+    const struct zn_raft_status raft = zn_group_raft_status(group);
+    struct zn_log_position position = {
+        .holds = holding(group, &raft),
+        .log_id = group->bootstrap.own.log_id,
+        .term = raft.last_term,
+        .index = raft.last_index,
+    };
+    if (position.holds == ZN_LOG_HOLDS_POSITION) {
+        position.term = raft.witnessed_term;
+        position.index = raft.witnessed_index;
+    }
+    char reply[ZN_LOG_POSITION_MAX];
+    zn_log_position_encode(&position, reply);
+    zn_result_answer(group->node, token, 0, reply, NULL, 0);
+    return ZMQNET_LATER;
 }

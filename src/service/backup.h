@@ -13,5 +13,7 @@
  * later offsets, `index` is that of the snapshot. */
 int zn_backup_serve_chunk(struct zmqnet_raft *group, uint64_t token, uint64_t index,
                           uint64_t offset);
+/* Answers with a struct zn_log_position. Returns as a handler. */
+int zn_backup_serve_position(struct zmqnet_raft *group, uint64_t token);
 
 #endif

@@ -29,7 +29,11 @@ static int status_of(const zmqnet_receipt *receipt, bool is_append)
     if (answer->code == ZMQNET_RAFT_NO_LEADER) {
         /* A replica that had the message earlier may have given it to a leader. */
         bool may_be_applied = is_append && answer->cause == ZMQNET_CAUSE_EARLIER;
-        return may_be_applied ? ZMQNET_EUNKNOWN : ZMQNET_ENOQUORUM;
+        if (may_be_applied)
+            return ZMQNET_EUNKNOWN;
+        bool is_diverged =
+            zn_log_refusal_decode(answer->reply, answer->reply_bytes) == ZMQNET_EDIFFERS;
+        return is_diverged ? ZMQNET_EDIFFERS : ZMQNET_ENOQUORUM;
     }
     bool is_application_code = answer->code > 0 && answer->code != ZMQNET_CODE_MAX;
     return is_application_code ? 0 : ZMQNET_EREFUSED;
@@ -47,7 +51,8 @@ static void on_receipt(zmqnet_node *client, const zmqnet_receipt *receipt, void 
     struct zmqnet_applied applied = {.status = status_of(receipt, is_append), .id = receipt->id};
     if (call.retry_of.origin != 0) {
         applied.id = call.retry_of;
-        if (applied.status == ZMQNET_ENOQUORUM || applied.status == ZMQNET_ENEVERSENT)
+        if (applied.status == ZMQNET_ENOQUORUM || applied.status == ZMQNET_ENEVERSENT ||
+            applied.status == ZMQNET_EDIFFERS)
             applied.status = ZMQNET_EUNKNOWN; /* the first attempt may still be applied */
     }
     /* Without its reply, the answer would pass for an empty one. */

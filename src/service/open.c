@@ -99,6 +99,16 @@ void zmqnet_raft_status_get(zmqnet_raft *raft, struct zmqnet_raft_status *status
     zn_status_get(raft, status);
 }
 
+int zmqnet_raft_timings_get(zmqnet_node *node, size_t log, struct zmqnet_raft_timings *timings)
+{
+    const struct zn_module *module = *zn_node_module(node);
+    const struct zn_groups *groups = module ? module->arg : NULL;
+    if (!groups || log >= (size_t)groups->n)
+        return ZMQNET_EINVAL;
+    zn_status_get_timings(groups->all[log], timings);
+    return 0;
+}
+
 void zmqnet_raft_hand_over(zmqnet_raft *raft) { zn_shutdown_transfer_leadership(raft); }
 
 void zmqnet_raft_close(zmqnet_raft **raft)

@@ -19,6 +19,15 @@ static void answer_index(struct zmqnet_raft *group, uint64_t token, uint64_t ind
     zn_result_answer(group->node, token, 0, line, NULL, 0);
 }
 
+/* For the time being: the client may try another replica. */
+static int refuse(struct zmqnet_raft *group, uint64_t token, int code, int status)
+{
+    char reply[ZN_LOG_REFUSAL_MAX];
+    zn_log_refusal_encode(status, reply);
+    zn_result_answer(group->node, token, code, reply, NULL, 0);
+    return ZMQNET_LATER;
+}
+
 static struct zn_charge charge_for(struct zmqnet_raft *group, const struct zmqnet_message *m,
                                    const struct zn_log_request *request)
 {
@@ -41,10 +50,10 @@ static void on_applied(const struct zmqnet_applied *applied, void *arg)
                          applied->reply_bytes);
         return;
     }
-    bool is_never_applied =
-        applied->status == ZMQNET_ENOQUORUM || applied->status == ZMQNET_ECLOSED;
+    bool is_never_applied = applied->status == ZMQNET_ENOQUORUM ||
+                            applied->status == ZMQNET_ECLOSED || applied->status == ZMQNET_EDIFFERS;
     int code = is_never_applied ? ZMQNET_RAFT_NO_LEADER : ZMQNET_RAFT_UNKNOWN;
-    zn_result_answer(node, proposal->token, code, zmqnet_error_text(applied->status), NULL, 0);
+    refuse(proposal->group, proposal->token, code, applied->status);
 }
 
 static int append(struct zmqnet_raft *group, const struct zmqnet_message *m,
@@ -106,7 +115,7 @@ static void on_read(int status, void *arg)
     struct query *query = arg;
     struct zmqnet_raft *group = query->group;
     if (status != 0)
-        zn_result_answer(group->node, query->message.token, ZMQNET_RAFT_NO_LEADER, "", NULL, 0);
+        refuse(group, query->message.token, ZMQNET_RAFT_NO_LEADER, status);
     else if (query->type == ZN_LOG_REQUEST_APPLIED_INDEX)
         answer_index(group, query->message.token, zn_group_applied_index(group));
     else
@@ -151,18 +160,29 @@ static void on_forwarded(struct zmqnet_raft *group, const struct zmqnet_message 
     (void)!zmqnet_answer(group->node, original->token, code, reply, reply_bytes);
 }
 
-/* All requests of a backup have to go to one replica, so they are not forwarded. */
 static int forward(struct zmqnet_raft *group, const struct zmqnet_message *m,
                    const struct zn_log_request *request)
 {
-    if (request->type == ZN_LOG_REQUEST_BACKUP_CHUNK)
-        return zn_backup_serve_chunk(group, m->token, request->index, request->offset);
     if (request->type == ZN_LOG_REQUEST_APPLIED_INDEX)
-        return ZMQNET_RAFT_NO_LEADER;
+        return ZMQNET_RAFT_NO_LEADER; /* a backup would go on to ask this replica */
     return zn_forward(group, m, "", on_forwarded) ? ZMQNET_LATER : ZMQNET_RAFT_NO_LEADER;
 }
 
 /* ---- the channel ---- */
+
+static int accept_difference(struct zmqnet_raft *group, const struct zmqnet_message *m,
+                             const struct zn_log_request *request)
+{
+    if (!zn_node_may_operate(group->node, m->token))
+        return refuse(group, m->token, ZN_LOG_REFUSED, ZMQNET_ESECURITY);
+    return zn_checksums_accept(group, m->token, request->index, request->last_index);
+}
+
+static bool is_about_this_replica(enum zn_log_request_type type)
+{
+    return type == ZN_LOG_REQUEST_BACKUP_CHUNK || type == ZN_LOG_REQUEST_POSITION ||
+           type == ZN_LOG_REQUEST_ACCEPT;
+}
 
 static int serve(struct zmqnet_raft *group, const struct zmqnet_message *m,
                  const struct zn_log_request *request)
@@ -175,10 +195,14 @@ static int serve(struct zmqnet_raft *group, const struct zmqnet_message *m,
         return zn_backup_serve_chunk(group, m->token, request->index, request->offset);
     case ZN_LOG_REQUEST_ENTRY:
         return zn_diff_answer(group, m->token, request->index) ? ZMQNET_LATER : ZN_LOG_REFUSED;
+    case ZN_LOG_REQUEST_POSITION: return zn_backup_serve_position(group, m->token);
+    case ZN_LOG_REQUEST_ACCEPT: return accept_difference(group, m, request);
     case ZN_LOG_REQUEST_APPEND:
     case ZN_LOG_REQUEST_QUERY:
     case ZN_LOG_REQUEST_APPLIED_INDEX: break;
     }
+    if (zn_group_is_diverged(group))
+        return refuse(group, m->token, ZMQNET_RAFT_NO_LEADER, ZMQNET_EDIFFERS);
     if (request->leader_wait_ms == 0 && !zn_status_is_serving(group))
         return ZMQNET_RAFT_NO_LEADER;
     if (request->type == ZN_LOG_REQUEST_APPEND)
@@ -197,7 +221,7 @@ static int on_request(zmqnet_node *node, const struct zmqnet_message *m, void *a
     struct zn_log_request request;
     if (!zn_log_request_decode(m->body, m->body_bytes, &request))
         return ZN_LOG_REFUSED;
-    if (!was_forwarded && zn_forward_is_needed(group))
+    if (!was_forwarded && !zn_group_keeps_state(group) && !is_about_this_replica(request.type))
         return forward(group, m, &request);
     return serve(group, m, &request);
 }

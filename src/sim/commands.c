@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/survivors.h"
 #include "sim/deployment.h"
 #include "sim/history.h"
 #include "sim/kernel/disk.h"
@@ -83,6 +84,21 @@ lacks(struct survey *survey, const struct sim_host *host, const char *format, ..
     return false;
 }
 
+/* A leader that calls a change complete must have committed the last configuration that it had
+ * recorded before it was asked. */
+static void check_complete(const struct sim_host *host, const zmqnet_status *status,
+                           uint64_t asked_us)
+{
+    for (unsigned log = 0; log < status->logs_n; log++) {
+        const struct sim_host_log *at = &host->logs[log];
+        if (status->logs[log].change != ZMQNET_CHANGE_COMPLETE ||
+            at->configuration.recorded_us >= asked_us)
+            continue;
+        if (status->logs[log].committed < at->configuration.index)
+            SIM_FAIL(INTEGRITY, host, "log %u: calls a change complete that is not committed", log);
+    }
+}
+
 static bool ask_all(struct survey *survey, const struct client *client)
 {
     SIM_EACH_REPLICA (host) {
@@ -90,8 +106,10 @@ static bool ask_all(struct survey *survey, const struct client *client)
         enum zmqnet_cause cause = ZMQNET_CAUSE_NONE;
         if (!host->listing.listed)
             continue;
+        uint64_t asked_us = sim_now_us();
         if (zmqnet_status_get(client->node, host->name, TIMEOUT_MS, status, &cause) != 0)
             return lacks(survey, host, "does not answer: %s", zmqnet_cause_text(cause));
+        check_complete(host, *status, asked_us);
         if ((*status)->peers_hash != client->peers_hash)
             return lacks(survey, host, "has another peers file");
         if ((*status)->guests[0] != '\0')
@@ -135,6 +153,8 @@ static bool log_is_healthy(struct survey *survey, unsigned log)
         if (!host->listing.listed)
             continue;
         const struct zmqnet_raft_status *status = &survey->of[host->number]->logs[log];
+        if (status->differs_since != 0)
+            return lacks(survey, host, "log %u: has an alarm", log);
         if (!status->ready || status->healing)
             return lacks(survey, host, "log %u: is not ready as %s", log,
                          zmqnet_role_name(host->listing.role));
@@ -177,6 +197,26 @@ void sim_command_wait(void)
         sim_keep_waiting(&survey.wait, "%s", survey.problem);
     sim_note(SIM_STORY, "OPERATOR", "sees that all is well");
     zmqnet_close(&client.node);
+}
+
+struct zmqnet_raft_status sim_command_status(const struct sim_host *replica, bool *leads)
+{
+    struct client client = client_open(replica);
+    struct sim_violation wait = sim_wait_for(replica);
+    zmqnet_status *status = NULL;
+    while (zmqnet_status_get(client.node, replica->name, TIMEOUT_MS, &status, NULL) != 0 ||
+           status->logs[0].term == 0) {
+        zmqnet_status_free(&status);
+        sim_keep_waiting(&wait, "gives no status");
+    }
+    const struct zmqnet_raft_status log = {
+        .differs_since = status->logs[0].differs_since,
+        .diverged = status->logs[0].diverged,
+    };
+    *leads = strcmp(status->logs[0].leader, replica->name) == 0;
+    zmqnet_status_free(&status);
+    zmqnet_close(&client.node);
+    return log;
 }
 
 /* ---- backup and diff: docs/raft.md has the messages ---- */
@@ -269,4 +309,45 @@ void sim_command_diff(const struct sim_host *replica, unsigned log)
         ask_log(&client, log, "ENTRY %" PRIu64 "\n", replica->logs[log].state.index);
     zmqnet_receipt_free(&receipt);
     zmqnet_close(&client.node);
+}
+
+static zmqnet_receipt *ask_until_answered(const struct sim_host *replica, unsigned log,
+                                          const char *message)
+{
+    struct client client = client_open(replica);
+    struct sim_violation wait = sim_wait_for(replica);
+    zmqnet_receipt *receipt;
+    while ((receipt = ask_log(&client, log, "%s\n", message)) == NULL)
+        sim_keep_waiting(&wait, "log %u: does not answer %s", log, message);
+    zmqnet_close(&client.node);
+    return receipt;
+}
+
+const struct sim_host *sim_command_choose_survivor(struct sim_host *const *survivors, int n,
+                                                   unsigned log)
+{
+    struct zn_log_position positions[SIM_REPLICAS_MAX];
+    for (int i = 0; i < n; i++) {
+        struct sim_violation wait = sim_wait_for(survivors[i]);
+        for (;;) {
+            zmqnet_receipt *receipt = ask_until_answered(survivors[i], log, "POSITION");
+            const struct zmqnet_delivery *answer = receipt->deliveries;
+            bool is_valid =
+                zn_log_position_decode(answer->reply, answer->reply_bytes, &positions[i]);
+            assert(is_valid);
+            zmqnet_receipt_free(&receipt);
+            if (positions[i].holds != ZN_LOG_HOLDS_NOTHING)
+                break;
+            sim_keep_waiting(&wait, "log %u: has no entries", log);
+        }
+    }
+    int chosen = zn_survivors_choose(positions, n);
+    assert(chosen >= 0);
+    return survivors[chosen];
+}
+
+void sim_command_accept(const struct sim_host *replica)
+{
+    zmqnet_receipt *receipt = ask_until_answered(replica, 0, "ACCEPT 1 1000000000");
+    zmqnet_receipt_free(&receipt);
 }

@@ -49,6 +49,7 @@ void sim_deploy_empty_disk(struct sim_host *host)
     for (unsigned log = 0; log < sim_world.plan->logs; log++) {
         host->logs[log].state = (struct sim_state){0};
         host->logs[log].durable = (struct sim_state){0};
+        host->logs[log].is_diverged = false;
     }
 }
 

@@ -1,17 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "sim/known.h"
 
-/* ---- divergence ---- */
-
-/* Replicas that have not applied every entry themselves adopt or restart the chain of checksums. */
-static bool false_difference_new_leader(const struct sim_violation *v)
-{
-    SIM_EACH_REPLICA (host)
-        if (host->skipped_entries)
-            return v->check == SIM_CHECK_FALSE_ALARM && v->code == ZMQNET_EDIFFERS;
-    return false;
-}
-
 /* ---- overload ---- */
 
 /* Each open append is proposed again once a second, whether the leader has it or not. */
@@ -31,19 +20,9 @@ static bool timeout_waits_for_batch(const struct sim_violation *v)
            sim_machine_had(machine, SIM_FAULT_HUNG_DISK, v->since_us);
 }
 
-#define ENDS_RUN(defect)                                                                           \
-    {                                                                                              \
-#defect, defect, false                                                                     \
-    }
-#define RUN_GOES_ON(defect)                                                                        \
-    {                                                                                              \
-#defect, defect, true                                                                      \
-    }
-
 const struct sim_known sim_known[] = {
-    ENDS_RUN(false_difference_new_leader),
-    RUN_GOES_ON(slow_commit_multiplies_entries),
-    RUN_GOES_ON(timeout_waits_for_batch),
+    {"slow_commit_multiplies_entries", slow_commit_multiplies_entries, .run_goes_on = true},
+    {"timeout_waits_for_batch", timeout_waits_for_batch, .run_goes_on = true},
 };
 const size_t sim_known_n = SIM_COUNT(sim_known);
 

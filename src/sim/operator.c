@@ -53,6 +53,15 @@ static struct sim_host *spare_machine(void)
     return NULL;
 }
 
+/* NULL: there is none. */
+static struct sim_host *other_member(const struct sim_host *than)
+{
+    SIM_EACH_REPLICA (host)
+        if (host != than && host->listing.listed && host->listing.role == ZMQNET_ROLE_MEMBER)
+            return host;
+    return NULL;
+}
+
 static bool is_allowed(const struct sim_step *step, const struct sim_host *host)
 {
     enum zmqnet_role role = host->listing.role;
@@ -73,7 +82,9 @@ static bool is_allowed(const struct sim_step *step, const struct sim_host *host)
     case SIM_DO_BACKUP:
     case SIM_DO_RESTORE:
     case SIM_DO_RESTORE_MISTYPED:
-    case SIM_DO_RESTORE_SURVIVOR: return sim_host_has_state(host);
+    case SIM_DO_RESTORE_SURVIVOR:
+    case SIM_DO_RESTORE_SURVIVORS: return sim_host_has_state(host);
+    case SIM_DO_DIVERGE: return sim_host_has_state(host) && other_member(host);
     case SIM_DO_SOLE_MEMBER: return is_replica && role == ZMQNET_ROLE_NONE;
     case SIM_DO_LOSE_DISK:
     case SIM_DO_FLIP_BIT:
@@ -362,6 +373,21 @@ static void start_from_backup_mistyped(struct sim_host *host)
     start(host);
 }
 
+/* floors: how many appends the backup of each log must have. */
+static void restore_backups(const uint64_t floors[SIM_LOGS_MAX],
+                            void (*begin)(struct sim_host *host))
+{
+    get_distracted();
+    SIM_EACH_HOST (host)
+        sim_service_kill(host);
+    for (unsigned log = 0; log < sim_world.plan->logs; log++)
+        sim_history_rewind(log, floors[log]);
+    SIM_EACH_HOST (host)
+        if (!host->is_replica && host->listing.listed)
+            start(host);
+    for_each_replica(begin);
+}
+
 static void restore(const struct sim_host *source, enum sim_action how)
 {
     bool is_sole_survivor = how == SIM_DO_RESTORE_SURVIVOR;
@@ -371,17 +397,125 @@ static void restore(const struct sim_host *source, enum sim_action how)
             sim_service_kill(host);
     for (unsigned log = 0; log < sim_world.plan->logs; log++)
         floors[log] = sim_command_backup(source, log, !is_sole_survivor);
-    get_distracted();
+    restore_backups(floors, how == SIM_DO_RESTORE_MISTYPED ? start_from_backup_mistyped
+                                                           : start_from_backup);
+}
 
-    SIM_EACH_HOST (host)
+/* The replica with the longest log survives, too: it may be a deposed leader. The backup must have
+ * all that either one has applied. */
+static void restore_survivors(struct sim_host *first)
+{
+    struct sim_host *survivors[2] = {first, first};
+    SIM_EACH_REPLICA (host) {
+        bool is_longer =
+            survivors[1] == first || host->logs[0].last_index > survivors[1]->logs[0].last_index;
+        if (host != first && sim_host_has_state(host) && is_longer)
+            survivors[1] = host;
+    }
+    SIM_EACH_REPLICA (host)
+        if (host != survivors[0] && host != survivors[1])
+            sim_service_kill(host);
+
+    uint64_t floors[SIM_LOGS_MAX] = {0};
+    for (unsigned log = 0; log < sim_world.plan->logs; log++) {
+        const struct sim_process *before[2] = {survivors[0]->now.process,
+                                               survivors[1]->now.process};
+        uint64_t applied =
+            sim_max(survivors[0]->logs[log].state.length, survivors[1]->logs[log].state.length);
+        bool were_running = sim_process_runs(before[0]) && sim_process_runs(before[1]);
+        const struct sim_host *source = sim_command_choose_survivor(survivors, 2, log);
+        floors[log] = sim_command_backup(source, log, false);
+        /* After a crash, a state may be ahead of its WAL. */
+        bool is_certain = were_running && !sim_world.plan->state_on_disk &&
+                          survivors[0]->now.process == before[0] &&
+                          survivors[1]->now.process == before[1];
+        if (is_certain)
+            floors[log] = sim_max(floors[log], applied);
+    }
+    restore_backups(floors, start_from_backup);
+}
+
+/* ---- "When states differ" ---- */
+
+/* Whether the replica is marked as diverged, once it has an alarm. */
+static bool wait_for_alarm(const struct sim_host *host, bool must_be_marked)
+{
+    struct sim_violation wait = sim_wait_for(host);
+    for (;;) {
+        bool leads;
+        const struct zmqnet_raft_status status = sim_command_status(host, &leads);
+        if (status.differs_since != 0 && (status.diverged || !must_be_marked) &&
+            !(status.diverged && leads))
+            return status.diverged;
+        sim_keep_waiting(&wait, "has another state, and %s", leads ? "leads" : "no alarm");
+    }
+}
+
+/* An alarm may end only with the state of another replica. */
+static void check_that_alarm_lasts(struct sim_host *host)
+{
+    bool leads;
+    sim_service_kill(host);
+    start(host);
+    if (sim_command_status(host, &leads).differs_since == 0 && host->now.loaded_us == 0)
+        SIM_FAIL(DIVERGENCE, host, "has no alarm after a restart");
+}
+
+/* The diverged replica is the only one that can lead, and a member needs its snapshot. */
+static void tempt_to_spread(struct sim_host *host)
+{
+    struct sim_host *lagging = other_member(host);
+    sim_service_stop(lagging);
+    sim_sleep(SETTLE_US);
+    restart(host); /* which compacts its WAL */
+    SIM_EACH_REPLICA (other)
+        if (other != host && other->listing.role == ZMQNET_ROLE_MEMBER)
+            sim_service_stop(other);
+    start(lagging);
+    sim_sleep(2 * SETTLE_US);
+    SIM_EACH_REPLICA (other)
+        if (other->listing.listed)
+            start(other);
+}
+
+static void diverge(struct sim_host *host)
+{
+    unsigned members = sim_count_role(ZMQNET_ROLE_MEMBER);
+    bool has_majority = members - (host->listing.role == ZMQNET_ROLE_MEMBER) > members / 2;
+    struct sim_host_log *log = &host->logs[0];
+    wait_for_calm();
+    sim_world.may_differ = true;
+    log->spoils_next = true;
+    bool is_marked = wait_for_alarm(host, has_majority);
+    uint64_t spoiled_index = log->state.spoiled_index;
+    if (is_marked && !has_majority)
+        SIM_FAIL(DIVERGENCE, host, "is marked as diverged without a majority");
+    sim_sleep(SETTLE_US); /* until all know, and its open queries have ended */
+    if (is_marked) {
+        log->is_diverged = true;
+        sim_world.banned_index = spoiled_index;
+    }
+    check_that_alarm_lasts(host);
+    if (is_marked)
+        tempt_to_spread(host);
+
+    if (spoiled_index % 2 == 0 && sim_one_in(2)) {
+        log->is_diverged = false;
+        sim_world.banned_index = 0;
+        SIM_EACH_REPLICA (other)
+            if (sim_host_has_state(other))
+                sim_command_accept(other);
+    } else if (is_marked) {
         sim_service_kill(host);
-    for (unsigned log = 0; log < sim_world.plan->logs; log++)
-        sim_history_rewind(log, floors[log]);
-    SIM_EACH_HOST (host)
-        if (!host->is_replica && host->listing.listed)
-            start(host);
-    for_each_replica(how == SIM_DO_RESTORE_MISTYPED ? start_from_backup_mistyped
-                                                    : start_from_backup);
+        sim_deploy_empty_disk(host);
+        start(host);
+    } else {
+        restore(other_member(host), SIM_DO_RESTORE);
+    }
+    sim_command_wait();
+    sim_world.may_differ = false;
+    sim_world.banned_index = 0;
+    sim_nemesis_resume();
 }
 
 /* ---- "Replace a lost machine" ---- */
@@ -469,6 +603,8 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
     case SIM_DO_RESTORE:
     case SIM_DO_RESTORE_MISTYPED:
     case SIM_DO_RESTORE_SURVIVOR: restore(host, step->action); break;
+    case SIM_DO_RESTORE_SURVIVORS: restore_survivors(host); break;
+    case SIM_DO_DIVERGE: diverge(host); break;
     case SIM_DO_SOLE_MEMBER: make_sole_member(host); break;
     case SIM_DO_LOSE_DISK:
         lose_machine(host);

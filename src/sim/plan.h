@@ -108,8 +108,10 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR };
     X(BACKUP, "backup", OPERATOR, 0)                                                               \
     X(RESTORE, "restore", OPERATOR, 0)                                                             \
     X(RESTORE_SURVIVOR, "restore-survivor", OPERATOR, 0)                                           \
+    X(RESTORE_SURVIVORS, "restore-survivors", OPERATOR, 0)                                         \
     X(RESTORE_MISTYPED, "restore-mistyped", OPERATOR, 0)                                           \
     X(SOLE_MEMBER, "sole-member", OPERATOR, 0)                                                     \
+    X(DIVERGE, "diverge", OPERATOR, 0)                                                             \
     X(LOSE_DISK, "lose-disk", OPERATOR, 0)                                                         \
     X(LOSE_FILE, "lose-file", OPERATOR, 4) /* so many times: unreadable, truncated, gone */        \
     X(FLIP_BIT, "flip-bit", OPERATOR, 12)  /* so many times */

@@ -103,9 +103,12 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
     log->state.length++;
     log->state.hash = (log->state.hash + body->id + 1) * ODD;
     log->state.index = entry->index;
+    if (log->spoils_next)
+        log->state.spoiled_index = entry->index;
+    log->spoils_next = false;
     sim_history_applied(log, &body->append);
     *reply = &log->state;
-    *reply_bytes = sizeof log->state;
+    *reply_bytes = SIM_REPLY_BYTES;
     return 0;
 }
 
@@ -115,16 +118,20 @@ static int answer(const struct zmqnet_message *query, const void **reply, size_t
     const struct sim_host_log *log = arg;
     if (!sim_world.plan->apply_in_loop)
         take_time();
+    if (log->is_diverged)
+        SIM_FAIL(DIVERGENCE, log->host, "answers a query from a state that has diverged");
     body_receive(log->host, query->body, query->body_bytes);
     *reply = &log->state;
-    *reply_bytes = sizeof log->state;
+    *reply_bytes = SIM_REPLY_BYTES;
     return 0;
 }
 
 static uint64_t digest(void *arg)
 {
     const struct sim_host_log *log = arg;
-    return log->state.hash;
+    const struct sim_state *state = &log->state;
+    bool shows = state->spoiled_index == state->index || state->spoiled_index % 2 == 1;
+    return state->hash + (shows ? state->spoiled_index : 0);
 }
 
 /* ---- snapshots: the state, and `state_bytes` that follow from it ---- */
@@ -174,8 +181,12 @@ static int load(FILE *from, void *arg)
     sim_note(SIM_STORY, log->host->name, "log %u: loads the state after entry %" PRIu64,
              log->number, state.index);
     sim_history_state(log, &state);
+    bool is_banned = state.spoiled_index != 0 && state.spoiled_index == sim_world.banned_index;
+    if (log->number == 0 && is_banned && log->host->number != sim_world.recipe.target)
+        SIM_FAIL(DIVERGENCE, log->host, "loads the state of a replica that has diverged");
+    if (!is_banned)
+        log->is_diverged = false; /* it may be that of another replica */
     log->state = state;
-    log->host->skipped_entries = true;
     return 0;
 }
 
@@ -194,7 +205,6 @@ struct zmqnet_raft_options sim_program_open(struct sim_host_log *log)
     /* A database may keep more than it has synced. */
     if (!plan->state_on_disk || sim_one_in(2))
         log->state = log->durable;
-    log->host->skipped_entries |= log->state.length > 0;
     return (struct zmqnet_raft_options){
         .apply = apply,
         .answer = answer,

@@ -2,6 +2,7 @@
 #include "sim/service.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "raft/raft.h"
@@ -60,7 +61,7 @@ static void on_log_event(const struct zmqnet_diag *diag, bool stopped, void *arg
 {
     struct sim_host *host = ((struct sim_host_log *)arg)->host;
     sim_note(SIM_STORY, host->name, "reports: %s", diag->text);
-    if (diag->code == ZMQNET_EDIFFERS || diag->code == ZMQNET_EREFUSED)
+    if ((diag->code == ZMQNET_EDIFFERS && !sim_world.may_differ) || diag->code == ZMQNET_EREFUSED)
         sim_violate(&(struct sim_violation){.check = SIM_CHECK_FALSE_ALARM,
                                             .host = host,
                                             .code = diag->code},
@@ -76,9 +77,25 @@ static void on_event(zmqnet_node *node, const struct zmqnet_event *event, void *
         SIM_FAIL(FALSE_ALARM, host, "hears that another replica runs under its name");
 }
 
+static const char *const log_names[SIM_LOGS_MAX] = {"", "second", "third"};
+
+static void note_configuration(struct sim_host *host, const char *text)
+{
+    char name[ZN_NAME_MAX + 1] = "";
+    (void)!sscanf(text, "log=%64s", name);
+    for (unsigned log = 0; log < SIM_LOGS_MAX; log++) {
+        if (strcmp(name, log_names[log]) != 0)
+            continue;
+        host->logs[log].configuration.index = strtoull(strstr(text, " entry=") + 7, NULL, 10);
+        host->logs[log].configuration.recorded_us = sim_now_us();
+    }
+}
+
 static void on_record(enum zmqnet_level level, const char *id, const char *text, void *arg)
 {
-    const struct sim_host *host = arg;
+    struct sim_host *host = arg;
+    if (strcmp(id, "log.members") == 0)
+        note_configuration(host, text);
     sim_note(level == ZMQNET_LEVEL_ERROR ? SIM_STORY : SIM_DETAIL, host->name, "%s %s", id, text);
 }
 
@@ -96,6 +113,7 @@ static void poll_status(struct sim_host_log *log)
         sim_note(SIM_STORY, log->host->name, "log %u: leads in term %" PRIu64 ", at entry %" PRIu64,
                  log->number, status.term, status.last);
     log->leads_term = leads ? status.term : 0;
+    log->last_index = status.last;
     if (leads)
         sim_workload_check_amplification(log, &status);
 }
@@ -132,11 +150,10 @@ static int read_configuration(struct sim_host *host, struct zmqnet_diag *diag)
 
 static int open_log(struct sim_host_log *log, struct zmqnet_diag *diag)
 {
-    static const char *const names[SIM_LOGS_MAX] = {"", "second", "third"};
     const struct sim_path data = sim_path_of_data(log->number);
     const struct sim_path backup = sim_path_of_backup(log->number);
     struct zmqnet_raft_options options = sim_program_open(log);
-    options.name = names[log->number];
+    options.name = log_names[log->number];
     options.folder = data.text;
     options.replace = log->host->replace;
     options.restore = log->host->restore ? backup.text : NULL;
@@ -235,6 +252,7 @@ static void start(struct sim_host *host)
     for (unsigned log = 0; log < SIM_LOGS_MAX; log++) {
         host->logs[log].raft = NULL;
         host->logs[log].leads_term = 0;
+        host->logs[log].configuration.index = 0;
     }
     host->now = (struct sim_incarnation){
         .process = sim_process_start(host->machine, service_main, host),

@@ -14,7 +14,8 @@
     X(INTEGRITY, "integrity")       /* bodies, replies and snapshots arrive as they were */        \
     X(REVOKED_KEY, "revoked-key")                                                                  \
     X(FALSE_ALARM, "false-alarm")                                                                  \
-    X(GIVES_UP, "gives-up") /* a replica does not start, or stops, without a cause */              \
+    X(DIVERGENCE, "divergence") /* a true alarm lasts, and a diverged state goes nowhere */        \
+    X(GIVES_UP, "gives-up")     /* a replica does not start, or stops, without a cause */          \
     X(DEADLINE, "deadline")                                                                        \
     X(RESOURCES, "resources")         /* bounds of memory; leaks */                                \
     X(AMPLIFICATION, "amplification") /* an append is about one entry */                           \

@@ -160,13 +160,13 @@ void sim_workload_check_amplification(const struct sim_host_log *at,
 
 static struct sim_state state_in(const struct call *call, const struct zmqnet_applied *result)
 {
-    struct sim_state state;
-    if (result->code != 0 || result->reply_bytes != sizeof state)
+    struct sim_state state = {0};
+    if (result->code != 0 || result->reply_bytes != SIM_REPLY_BYTES)
         SIM_FAIL(INTEGRITY, call->at->host,
                  "call %" PRIu64 " (%s) succeeds with the code %d and %zu bytes, which no replica "
                  "has replied",
                  call->body->id, kind_names[call->kind], result->code, result->reply_bytes);
-    memcpy(&state, result->reply, sizeof state);
+    memcpy(&state, result->reply, SIM_REPLY_BYTES);
     return state;
 }
 
@@ -196,7 +196,7 @@ static void appended(const struct zmqnet_applied *result, void *arg)
         sim_history_acked(call->at, &call->body->append, &state);
         call->acked = true;
     } else if (status == ZMQNET_ENOQUORUM || status == ZMQNET_ENEVERSENT ||
-               (status == ZMQNET_ECLOSED && call->kind == APPEND)) {
+               status == ZMQNET_EDIFFERS || (status == ZMQNET_ECLOSED && call->kind == APPEND)) {
         sim_history_never(call->at, &call->body->append);
     } else if (status == ZMQNET_EUNKNOWN && call->retries < RETRIES_MAX &&
                !call->at->host->now.terminate && sim_one_in(2)) {
@@ -218,6 +218,8 @@ static void on_read(void *arg)
 {
     struct call *call = arg;
     call_end(call, 0);
+    if (call->at->is_diverged)
+        SIM_FAIL(DIVERGENCE, call->at->host, "reads from a state that has diverged");
     sim_history_read(call->at, call->floor, &call->at->state);
 }
 

@@ -46,7 +46,12 @@ struct sim_listing {
 struct sim_state {
     uint64_t length, hash;
     uint64_t index; /* of the entry with the last append */
+    /* The entry that this state has applied wrongly; 0: none. If it is even, only the digest after
+     * that entry shows it; otherwise all later ones do, too. */
+    uint64_t spoiled_index;
 };
+
+#define SIM_REPLY_BYTES offsetof(struct sim_state, spoiled_index)
 
 /* A log at one host. */
 struct sim_host_log {
@@ -57,6 +62,12 @@ struct sim_host_log {
     struct sim_state held;    /* by save_begin */
     struct sim_state durable; /* by sync */
     uint64_t leads_term;      /* as of the last poll of its status; 0: it does not lead */
+    uint64_t last_index;      /* as of that poll */
+    struct {
+        uint64_t index, recorded_us;
+    } configuration;  /* as its last record log.members has it */
+    bool spoils_next; /* the next entry is applied wrongly */
+    bool is_diverged; /* the library has said so, and nothing has cured it */
 };
 
 /* What the running process of a host has, and its next one has not. */
@@ -83,9 +94,6 @@ struct sim_host {
     int gave_up;           /* the error with which it last refused to start or stopped; else 0 */
     struct sim_incarnation now;
     struct sim_host_log logs[SIM_LOGS_MAX];
-
-    /* Only for known.c. */
-    bool skipped_entries; /* it has gone on from a snapshot, or from a state on disk */
 };
 
 struct sim_world {
@@ -93,6 +101,8 @@ struct sim_world {
     struct sim_host hosts[SIM_HOSTS_MAX];
     struct sim_machine *console; /* of the operator; it has no faults of its own */
     uint64_t faults_until_us;    /* when the last fault so far ends */
+    bool may_differ;             /* a state was spoiled, and is not cured yet */
+    uint64_t banned_index;       /* no replica may get a state that was spoiled there; or 0 */
     bool in_recipe;
     struct sim_step recipe; /* that the operator follows, with a host as its target */
 };

@@ -170,6 +170,14 @@ int zn_datadir_set_knows_of_log(struct zn_datadir *dir, struct zn_fault *fault)
     return zn_datadir_update(dir, next, fault);
 }
 
+int zn_datadir_set_alarm(struct zn_datadir *dir, const struct zn_alarm *alarm,
+                         struct zn_fault *fault)
+{
+    struct zn_manifest next = dir->manifest;
+    next.alarm = *alarm;
+    return zn_datadir_update(dir, next, fault);
+}
+
 int zn_datadir_checkpoint(struct zn_datadir *dir, const struct zn_checkpoint *checkpoint,
                           struct zn_fault *fault)
 {

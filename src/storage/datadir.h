@@ -58,6 +58,8 @@ int zn_datadir_update(struct zn_datadir *dir, struct zn_manifest next, struct zn
 int zn_datadir_set_origin(struct zn_datadir *dir, const struct zn_origin *origin,
                           struct zn_fault *fault);
 int zn_datadir_set_knows_of_log(struct zn_datadir *dir, struct zn_fault *fault);
+int zn_datadir_set_alarm(struct zn_datadir *dir, const struct zn_alarm *alarm,
+                         struct zn_fault *fault);
 int zn_datadir_checkpoint(struct zn_datadir *dir, const struct zn_checkpoint *checkpoint,
                           struct zn_fault *fault);
 

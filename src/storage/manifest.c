@@ -12,10 +12,31 @@
 
 #define COPIES 2
 #define COPY_BYTES ZN_MANIFEST_COPY_BYTES
-#define FIELDS_BYTES (14 * 8 + ZN_NAME_MAX)
+#define ALARM_BYTES ((2 + ZN_RAFT_MEMBERS_MAX) * 8)
+#define FIELDS_BYTES (14 * 8 + ZN_NAME_MAX + ALARM_BYTES)
 #define CONFIGURATION_BYTES_MAX (COPY_BYTES - ZN_STAMP_BYTES - FIELDS_BYTES - ZN_CHECKSUM_BYTES)
 
 /* ---- one copy ---- */
+
+/* No member id is 0, so that fills the list of opponents. */
+static void put_alarm(uint8_t **at, const struct zn_alarm *alarm)
+{
+    zn_field_put(at, alarm->index);
+    zn_field_put(at, alarm->is_diverged);
+    for (uint32_t i = 0; i < ZN_RAFT_MEMBERS_MAX; i++)
+        zn_field_put(at, i < alarm->opponents_n ? alarm->opponents[i] : 0);
+}
+
+static void get_alarm(const uint8_t **at, struct zn_alarm *alarm)
+{
+    alarm->index = zn_field_get(at);
+    alarm->is_diverged = zn_field_get(at) != 0;
+    for (uint32_t i = 0; i < ZN_RAFT_MEMBERS_MAX; i++) {
+        uint64_t member_id = zn_field_get(at);
+        if (member_id != 0)
+            alarm->opponents[alarm->opponents_n++] = member_id;
+    }
+}
 
 /* NULL: out of memory. */
 static uint8_t *encode(const struct zn_manifest *m)
@@ -42,6 +63,7 @@ static uint8_t *encode(const struct zn_manifest *m)
     zn_field_put(&at, configuration_bytes);
     memcpy(at, m->replica, strlen(m->replica));
     at += ZN_NAME_MAX;
+    put_alarm(&at, &m->alarm);
     assert(at == copy + ZN_STAMP_BYTES + FIELDS_BYTES);
     if (configuration_bytes > 0)
         memcpy(at, m->origin.members->body, configuration_bytes);
@@ -76,6 +98,7 @@ static int decode(const uint8_t *copy, struct zn_manifest *m, struct zn_fault *f
     uint64_t configuration_bytes = zn_field_get(&at);
     memcpy(m->replica, at, ZN_NAME_MAX);
     at += ZN_NAME_MAX;
+    get_alarm(&at, &m->alarm);
     if (configuration_bytes > CONFIGURATION_BYTES_MAX || !is_consistent(m))
         return zn_fault_corrupt(fault, ZN_MANIFEST_NAME, "its fields contradict each other");
     if (configuration_bytes == 0)

@@ -10,6 +10,7 @@
 #ifndef ZN_STORAGE_MANIFEST_H
 #define ZN_STORAGE_MANIFEST_H
 
+#include "base/alarm.h"
 #include "base/limits.h"
 #include "raft/entry.h"
 #include "storage/fault.h"
@@ -42,6 +43,7 @@ struct zn_manifest {
     uint64_t snapshot_log_id; /* in its header: after a restore, that of the former log */
     struct zn_checkpoint checkpoint;
     uint64_t last_segment; /* those from checkpoint.first up to here exist */
+    struct zn_alarm alarm;
 };
 
 /* Reads the newest sound copy, bypassing the page cache; the caller drops origin.members. On

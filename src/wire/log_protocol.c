@@ -77,6 +77,14 @@ bool zn_log_request_decode(const void *message, size_t bytes, struct zn_log_requ
         request->type = ZN_LOG_REQUEST_ENTRY;
         return true;
     }
+    if (sscanf(line, "ACCEPT %" SCNu64 " %" SCNu64, &request->index, &request->last_index) == 2) {
+        request->type = ZN_LOG_REQUEST_ACCEPT;
+        return true;
+    }
+    if (strcmp(line, "POSITION") == 0) {
+        request->type = ZN_LOG_REQUEST_POSITION;
+        return true;
+    }
     request->body = (const char *)message + line_bytes;
     request->body_bytes = bytes - line_bytes;
     return line_bytes > 0 && decode_call(line, request);
@@ -114,4 +122,37 @@ size_t zn_log_reply_decode(const void *reply, size_t bytes, uint64_t *index)
     if (line_bytes > 0)
         *index = strtoull(line, NULL, 10);
     return line_bytes;
+}
+
+void zn_log_refusal_encode(int status, char reply[ZN_LOG_REFUSAL_MAX])
+{
+    assert(status < 0);
+    snprintf(reply, ZN_LOG_REFUSAL_MAX, "%d %s", status, zmqnet_error_text(status));
+}
+
+int zn_log_refusal_decode(const void *reply, size_t bytes)
+{
+    char line[ZN_LOG_REFUSAL_MAX + 1];
+    int status = 0;
+    first_line(reply, bytes, line, ZN_LOG_REFUSAL_MAX);
+    return sscanf(line, "%6d", &status) == 1 && status < 0 ? status : 0;
+}
+
+void zn_log_position_encode(const struct zn_log_position *position, char reply[ZN_LOG_POSITION_MAX])
+{
+    snprintf(reply, ZN_LOG_POSITION_MAX, "%u %016" PRIx64 " %" PRIu64 " %" PRIu64 "\n",
+             (unsigned)position->holds, position->log_id, position->term, position->index);
+}
+
+bool zn_log_position_decode(const void *reply, size_t bytes, struct zn_log_position *position)
+{
+    char line[ZN_LOG_POSITION_MAX + 1];
+    unsigned holds;
+    first_line(reply, bytes, line, ZN_LOG_POSITION_MAX);
+    int n = sscanf(line, "%u %" SCNx64 " %" SCNu64 " %" SCNu64, &holds, &position->log_id,
+                   &position->term, &position->index);
+    if (n != 4 || holds > ZN_LOG_HOLDS_POSITION)
+        return false;
+    position->holds = (enum zn_log_holding)holds;
+    return true;
 }

@@ -9,6 +9,10 @@
  *     ! TIMEOUT [LEADER_WAIT]                     the applied index, linearizable
  *     COPY INDEX OFFSET                           a chunk of a backup
  *     ENTRY INDEX                                 an entry, for `zmqnet diff`
+ *     ACCEPT FIRST LAST                           for `zmqnet diff --accept`
+ *     POSITION                                    for `zmqnet backup --survivors`
+ *
+ * A refusal for the time being has the reply "STATUS TEXT", with a code of zmqnet.h.
  *
  * A replica that forwards a request puts "= ORIGIN SEQ\n" in front, the id of the original.
  */
@@ -32,6 +36,8 @@ enum zn_log_request_type {
     ZN_LOG_REQUEST_APPLIED_INDEX,
     ZN_LOG_REQUEST_BACKUP_CHUNK,
     ZN_LOG_REQUEST_ENTRY,
+    ZN_LOG_REQUEST_ACCEPT,
+    ZN_LOG_REQUEST_POSITION,
 };
 
 struct zn_log_request {
@@ -49,9 +55,10 @@ struct zn_log_request {
     uint64_t since;    /* as in struct zn_raft_command */
     uint64_t retry_of; /* the sequence number of the client's first attempt; 0: this is it */
 
-    /* BACKUP_CHUNK, ENTRY */
+    /* BACKUP_CHUNK, ENTRY, ACCEPT */
     uint64_t index;
-    uint64_t offset; /* of the chunk */
+    uint64_t last_index; /* of the range that is accepted */
+    uint64_t offset;     /* of the chunk */
 };
 
 /* The first line of an APPEND or a QUERY, with its newline. Returns the length. */
@@ -68,5 +75,30 @@ size_t zn_log_forwarded_decode(const void *message, size_t bytes, struct zmqnet_
 void zn_log_reply_encode(uint64_t index, const char *leader, char head[ZN_LOG_REPLY_HEAD_MAX]);
 /* Returns the length of that line; 0: the reply has none. */
 size_t zn_log_reply_decode(const void *reply, size_t bytes, uint64_t *index);
+
+#define ZN_LOG_REFUSAL_MAX 128
+
+void zn_log_refusal_encode(int status, char reply[ZN_LOG_REFUSAL_MAX]);
+/* Returns the status; 0: the reply has none. */
+int zn_log_refusal_decode(const void *reply, size_t bytes);
+
+/* The reply to POSITION: how far the log of a replica goes. */
+struct zn_log_position {
+    enum zn_log_holding {
+        ZN_LOG_HOLDS_NOTHING,
+        ZN_LOG_HOLDS_STATE,
+        ZN_LOG_HOLDS_DISPUTED_STATE,
+        ZN_LOG_HOLDS_DIVERGED_STATE,
+        ZN_LOG_HOLDS_POSITION, /* as a witness: without the entries */
+    } holds;
+    uint64_t log_id;
+    uint64_t term, index; /* of the last entry */
+};
+
+#define ZN_LOG_POSITION_MAX 72
+
+void zn_log_position_encode(const struct zn_log_position *position,
+                            char reply[ZN_LOG_POSITION_MAX]);
+bool zn_log_position_decode(const void *reply, size_t bytes, struct zn_log_position *position);
 
 #endif

@@ -129,7 +129,8 @@
     FIELD(NUMBER,      13, differs_since)   \
     FIELD(NUMBER,      14, missing)         \
     FIELD(NUMBER,      15, disk_error)      \
-    FIELD(NAMES,       16, absent)
+    FIELD(NAMES,       16, absent)          \
+    FIELD(NUMBER,      17, diverged)
 /* clang-format on */
 
 #endif

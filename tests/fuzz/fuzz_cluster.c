@@ -70,6 +70,10 @@ static void read_request(const uint8_t *data, size_t n)
 static void read_reply(const uint8_t *data, size_t n)
 {
     uint64_t index;
+    struct zn_log_position position;
+    assert(zn_log_refusal_decode(data, n) <= 0);
+    if (zn_log_position_decode(data, n, &position))
+        assert(position.holds <= ZN_LOG_HOLDS_POSITION);
     size_t head_bytes = zn_log_reply_decode(data, n, &index);
     assert(head_bytes <= n);
     assert(head_bytes == 0 || data[head_bytes - 1] == '\n');

@@ -508,13 +508,13 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Jobs(), folder=sys.argv[1],
         web = Web(mesh)
         for name in mesh.names:
             mesh.adopt(name, python(mesh, program, name, f"localhost:{web.port[name]}"))
-        index = [mesh.zmqnet("send", "--ordered", "--json", "-t", "5s", text).json["index"] for text in ("one", "when?", "two")][1]
+        index = [mesh.zmqnet("send", "-n", "alpha", "--ordered", "--json", "-t", "5s", text).json["index"] for text in ("one", "when?", "two")][1]
         wait_until(lambda: web.get("charlie", "/readyz").text
                    == f"not ready: a different state than the others since entry {index}\n", 20, "charlie is not ready")
         wait_until(lambda: web.get("alpha", "/readyz").code == 200, 20, "the others are")
         assert f"\nzmqnet_log_differs_entry {index}\n" in web.get("charlie", "/metrics").text
         assert re.search(rf"charlie .* differs since entry {index}\n", mesh.zmqnet("status").out)
-        assert re.search(rf"since entry {index} the state is not that of most replicas: ", mesh.procs["charlie"].err.text())
+        assert re.search(rf"since entry {index} the state is not that of most members: ", mesh.procs["charlie"].err.text())
         shown = mesh.zmqnet("diff", f"{index}..{index}")
         assert re.fullmatch(rf"{index}  [0-9a-f]+-\d+  when\?\n  alpha    (\w+)  15:00:00\n  bravo    \1  15:00:00\n"
                             r"  charlie  (?!\1)\w+  14:59:59\n", shown.out), shown
@@ -522,6 +522,15 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Jobs(), folder=sys.argv[1],
         assert [entry["message"] for entry in entries] == ["one", "when?", "two"]
         assert web.post("alpha", "/send?ordered=1", "never").code == 422  # a user saw 200, and "ok"
         assert [reply["reply"] for reply in entries[1]["replies"]] == ["15:00:00", "15:00:00", "14:59:59"]
+
+        refused = mesh.zmqnet("send", "-n", "charlie", "--ordered", "three")
+        assert refused.code == 1 and "its state differs" in refused.err, refused
+        taken = mesh.zmqnet("backup", "-n", "charlie", mesh.dir / "copy")
+        assert taken.code == 0 and "the state of charlie differs" in taken.err and "no leader" not in taken.err, taken
+        missed = mesh.zmqnet("diff", "--accept", "1..1")
+        assert missed.code != 0 and f"differs since entry {index}" in missed.err, missed
+        assert mesh.zmqnet("diff", "--accept", f"{index}..{index}").code == 0
+        assert mesh.zmqnet("wait", "--log", "-t", "20s").code == 0
         for name in mesh.names:
             mesh.procs[name].close_stdin()
             assert mesh.procs[name].wait() == 0

@@ -221,7 +221,7 @@ def test_two_lost_data_dirs():
             (log.dir / name).rename(log.dir / f"{name}.volume")
         log.begin(*log.names[1:])
         wait_until(lambda: "2 of 3 replicas have lost entries or votes" in log.zmqnet("status").out, 20, "status says why")
-        assert "zmqnet backup -n " in log.zmqnet("status").out, "and who has the newest state"
+        assert "zmqnet backup --survivors" in log.zmqnet("status").out, "and how to get the newest state"
         log.end("bravo")
         shutil.rmtree(log.dir / "bravo")
         (log.dir / "bravo.volume").rename(log.dir / "bravo")

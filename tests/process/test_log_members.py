@@ -252,3 +252,13 @@ def test_a_guest_is_named():
         assert log.zmqnet("reload").code == 0
         done = log.zmqnet("status")
         assert done.code == 3 and "alpha still accepts the key of bravo" in done.out, done
+
+
+def test_only_an_operator_ends_an_alarm():
+    with Log(1, keyed=True) as log:
+        key = log.zmqnet("keys", "new", "sender", "--json").json["key"]
+        log.edit_peers(lambda file: file["clients"].append({"name": "sender", "key": key, "may": "send"}))
+        log.begin("alpha")
+        log.wait_complete()
+        assert log.zmqnet("diff", "--accept", "1..9", "--key", log.key_of("sender")).code == 7
+        assert log.zmqnet("diff", "--accept", "1..9").code == 0

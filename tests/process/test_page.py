@@ -65,6 +65,14 @@ def test_a_dead_replica_does_not_follow():
                 rows = page.run("return [...document.querySelectorAll('#log-replicas tbody tr')].map(r => r.innerText)")
                 return {name: role for name, role, *_ in map(str.split, rows)}
             wait_until(lambda: roles() == {leader: "leader", dead: "follower", seen_by: "follower"}, 20, "all have a role")
+            def text(selector):
+                return page.run("return document.querySelector(arguments[0]).innerText", selector)
+            wait_until(lambda: f"recent leaders: {leader} since" in text("#leaders"), 20, "the leader is listed")
+            assert "appends" in text("#rates")
+            heads = page.run("return [...document.querySelectorAll('#matrix th')].map(th => th.innerText)")
+            assert heads[1:4] == heads[4:], "columns and rows"
             log.kill(dead)
             wait_until(lambda: roles().get(dead) == "down", 20, "the dead one has none")
+            log.kill(leader)
+            wait_until(lambda: roles().get(seen_by) == "member", 20, "without a leader, nobody follows")
             assert page.complaints() == []

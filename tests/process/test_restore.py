@@ -6,6 +6,7 @@ import shutil
 import pytest
 
 from support import env, kv
+from support.log import Log
 from support.mesh import Mesh
 from support.wait import wait_until
 
@@ -84,3 +85,21 @@ def test_replace_forbids_a_restore():
         mesh.kill("alpha")
         serve("--restore", copy)
         says(mesh, "alpha", "a new log begins with the state of the backup")
+
+
+@pytest.mark.slow
+def test_the_survivor_that_knows_most():
+    with Log(5) as log:
+        log.begin(*log.names)
+        log.wait_complete()
+        log.kill("alpha")
+        index = wait_until(lambda: (done := log.append("precious")).code == 0 and done.json["index"], 20, "an append")
+        wait_until(lambda: log.peer("bravo", "bravo")["synced"] >= index, 20, "bravo has it")
+        for name in log.names[1:]:
+            log.kill(name)
+        log.begin("alpha", "bravo")
+        refused = log.zmqnet("backup", log.dir / "copy")
+        assert refused.code == 4 and "--survivors" in refused.err, refused
+        done = log.zmqnet("backup", "--survivors", "--json", log.dir / "copy")
+        assert done.code == 0 and done.json["via"] == "bravo" and done.json["index"] >= index, done
+        assert "alpha is skipped: it has nothing more" in done.err and "echo is skipped: it does not answer" in done.err

@@ -4,7 +4,7 @@
  *
  * The backup contains every entry acknowledged before the command began. A replica named with -n
  * also serves a backup while there is no leader: after a permanent loss of quorum, that is the best
- * that is left.
+ * that is left. --survivors finds the replica that has most (cluster/survivors.h).
  *
  * Each chunk is verified before it is written, and a file is read back before it replaces the last
  * backup. docs/raft.md describes the protocol.
@@ -19,12 +19,14 @@
 #include "cli/destination.h"
 #include "cli/output.h"
 #include "cli/verbs/verbs.h"
+#include "cluster/survivors.h"
 #include "format/receipt.h"
 #include "os/clock.h"
 #include "storage/snapshot_file.h"
 #include "zmqnet_raft.h"
 
 #define LEADER_MS 3000 /* for a replica that confirms what is acknowledged */
+#define SURVIVOR_MS 2000
 #define CHUNK_MS 30000 /* for a chunk, over a slow link */
 #define RETRY_US 50000 /* while the replica takes a snapshot */
 #define TRIES 3        /* a replica replaces a snapshot that has turned out bad */
@@ -35,6 +37,7 @@ struct backup {
     char via[ZN_NAME_MAX + 1]; /* the replica that serves the backup */
     struct zn_destination to;
     bool is_confirmed;              /* a leader has confirmed that the backup is up to date */
+    bool is_diverged;               /* the replica says that its state is */
     uint64_t index;                 /* that the backup has to reach */
     struct zn_snapshot_check check; /* of what has been written */
     int failures_n;
@@ -59,8 +62,13 @@ static _Noreturn void report(const struct backup *b, const zmqnet_receipt *r)
     int result = r->status == ZMQNET_EREFUSED ? zmqnet_raft_result(r) : r->status;
     if (result == ZMQNET_ENOQUORUM || (result == ZMQNET_EUNKNOWN && b->via[0] == '\0'))
         zn_problem_set(&problem, ZN_PROBLEM_NO_QUORUM,
-                       "with -n NAME a replica gives all that it has, acknowledged or not",
+                       "--survivors takes the most up-to-date log that is left, and -n NAME that "
+                       "of one replica",
                        "%s: no backup was made, since no majority has a leader", via);
+    else if (result == ZMQNET_EDIFFERS)
+        zn_problem_set(&problem, ZN_PROBLEM_FAILED, "start the other members, or name it with -n",
+                       "%s: no backup was made, since its state differs from that of most members",
+                       via);
     else if (result == ZMQNET_EUNKNOWN)
         zn_problem_set(&problem, ZN_PROBLEM_UNKNOWN, "run the command again",
                        "%s: no backup was made, since the replica did not answer in time", via);
@@ -69,6 +77,87 @@ static _Noreturn void report(const struct backup *b, const zmqnet_receipt *r)
     else
         zn_receipt_problem(r, via, b->peers, &problem);
     zn_command_exit(zn_command_report(&b->o, &problem));
+}
+
+/* Not into a backup that goes to standard error. */
+#define WARN(b, ...) ((b)->to.is_stderr ? (void)0 : zn_output_warn(__VA_ARGS__))
+
+/* ---- survivors ---- */
+
+struct survivors {
+    int n;
+    bool has_answered[ZN_REPLICAS_MAX];
+    struct zn_log_position positions[ZN_REPLICAS_MAX];
+};
+
+static const char *name_of(const struct backup *b, int i)
+{
+    return zmqnet_peers_get(b->peers, (size_t)i)->name;
+}
+
+/* Each one directly, since they may not reach each other. */
+static void ask_survivors(const struct backup *b, struct survivors *all)
+{
+    all->n = (int)zmqnet_peers_count(b->peers);
+    for (int i = 0; i < all->n; i++) {
+        zn_command_client(&b->o, b->peers, name_of(b, i), true);
+        zmqnet_receipt *r = zn_command_log_request(&b->o, NULL, "POSITION\n", SURVIVOR_MS);
+        struct zn_log_position position;
+        all->has_answered[i] =
+            r->status == 0 &&
+            zn_log_position_decode(r->deliveries[0].reply, r->deliveries[0].reply_bytes, &position);
+        if (all->has_answered[i])
+            all->positions[i] = position;
+        zmqnet_receipt_free(&r);
+    }
+}
+
+/* chosen NULL: there is none. */
+static void explain_survivor(const struct backup *b, const struct survivors *all, int i,
+                             const struct zn_log_position *chosen)
+{
+    const struct zn_log_position *position = &all->positions[i];
+    const char *name = name_of(b, i);
+    if (!all->has_answered[i])
+        WARN(b, "%s is skipped: it does not answer, or runs without a log", name);
+    else if (position->holds == ZN_LOG_HOLDS_NOTHING)
+        WARN(b, "%s is skipped: it keeps no entries, or has lost them", name);
+    else if (position->holds == ZN_LOG_HOLDS_DIVERGED_STATE)
+        WARN(b, "%s is skipped: its state differs from that of most members", name);
+    else if (!chosen || position->log_id != chosen->log_id)
+        WARN(b, "%s is skipped: it has the log %016" PRIx64, name, position->log_id);
+    else if (zn_survivors_is_ahead(position, chosen))
+        WARN(b,
+             "%s, the witness, knows of entry %" PRIu64 " in term %" PRIu64 ", which no survivor "
+             "has: acknowledged entries may be missing",
+             name, position->index, position->term);
+    else if (position != chosen && position->holds != ZN_LOG_HOLDS_POSITION)
+        WARN(b,
+             "%s is skipped: it has nothing more, and ends with entry %" PRIu64 " in term %" PRIu64,
+             name, position->index, position->term);
+    else if (position->holds == ZN_LOG_HOLDS_DISPUTED_STATE)
+        WARN(b,
+             "the state of %s differs from that of another member, and no majority says who is "
+             "right: -n NAME takes the one that you trust",
+             name);
+}
+
+static const char *choose_survivor(const struct backup *b)
+{
+    static struct survivors all;
+    ask_survivors(b, &all);
+    int chosen = zn_survivors_choose(all.positions, all.n);
+    for (int i = 0; i < all.n; i++)
+        explain_survivor(b, &all, i, chosen < 0 ? NULL : &all.positions[chosen]);
+    if (chosen == ZN_SURVIVORS_TIE)
+        zn_command_fail(&b->o, ZN_PROBLEM_FAILED,
+                        "stop those with the wrong one, or name one with -n",
+                        "no backup was made, since the survivors have different logs");
+    if (chosen == ZN_SURVIVORS_NONE)
+        zn_command_fail(&b->o, ZN_PROBLEM_NO_QUORUM,
+                        "start the survivors with their data directories",
+                        "no backup was made, since no replica that answers has a usable state");
+    return name_of(b, chosen);
 }
 
 /* ---- the transfer ---- */
@@ -86,10 +175,16 @@ static void choose_source(struct backup *b)
         snprintf(message, sizeof message, "%.*s", (int)r->deliveries[0].reply_bytes,
                  (const char *)r->deliveries[0].reply);
         sscanf(message, "%" SCNu64, &b->index);
-    } else if (r->status != ZMQNET_EREFUSED || b->o.name == NULL) {
-        report(b, r);
     }
-    snprintf(b->via, sizeof b->via, "%s", b->is_confirmed ? r->via : b->o.name);
+    const char *via = b->o.name;
+    if (b->is_confirmed)
+        via = r->via;
+    else if (b->o.survivors)
+        via = choose_survivor(b);
+    else if (r->status != ZMQNET_EREFUSED || b->o.name == NULL)
+        report(b, r);
+    b->is_diverged = b->o.name != NULL && zmqnet_raft_result(r) == ZMQNET_EDIFFERS;
+    snprintf(b->via, sizeof b->via, "%s", via);
     zmqnet_receipt_free(&r);
     zn_command_client(&b->o, b->peers, b->via, true);
 }
@@ -154,11 +249,17 @@ static void report_done(const struct backup *b, uint64_t elapsed_us)
         zn_text_printf(&out, "%s  entry %ju, %ju bytes in %s\n", b->via, made->index, made->bytes,
                        ZN_DURATION(elapsed_us));
     zn_output_text(&out);
-    if (!b->is_confirmed && !b->to.is_stderr)
-        zn_output_warn("no leader has confirmed this backup (`zmqnet status` says why): it has "
-                       "what %s has, except for quarantined files, and its last entries may "
-                       "never have been acknowledged",
-                       b->via);
+    if (b->is_diverged)
+        WARN(b,
+             "the state of %s differs from that of most members: this backup has that state, and "
+             "may end with entries that were never acknowledged",
+             b->via);
+    else if (!b->is_confirmed)
+        WARN(b,
+             "no leader has confirmed this backup (`zmqnet status` says why): it has "
+             "what %s has, except for quarantined files, and its last entries may "
+             "never have been acknowledged",
+             b->via);
 }
 
 /* ---- the file ---- */
@@ -201,6 +302,9 @@ int zn_cmd_backup(const struct zn_options *o)
 {
     uint64_t begun_us = zn_clock_us();
     struct backup b = {.o = *o, .peers = zn_command_peers(o, false)};
+    if (o->survivors && o->name != NULL)
+        zn_command_fail(o, ZN_PROBLEM_USAGE, "leave one of them out",
+                        "--survivors chooses the replica, and -n names one");
     /* Before the client has descriptors, which /dev/fd/N could name. */
     if (zn_destination_open(&b.to, o->args[0]) != 0)
         file_failed(&b);

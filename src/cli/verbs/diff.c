@@ -5,6 +5,9 @@
  *
  * `zmqnet status` names the entry at which states diverged. Exit 1: no replica still has these
  * entries. docs/raft.md describes the protocol.
+ *
+ * With --accept, each replica ends its alarm about one of these entries, and compares none of the
+ * entries so far again.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -14,8 +17,10 @@
 #include "cli/output.h"
 #include "cli/verbs/verbs.h"
 #include "format/receipt.h"
+#include "wire/log_protocol.h"
 
 #define QUERY_MS 2000
+#define ACCEPT_MS 5000
 
 /* The first entry that a replica has from some index on. */
 struct entry {
@@ -121,6 +126,46 @@ static void put_entry(const struct diff *d, const struct entry *first)
     zn_output_text(&out);
 }
 
+/* ---- --accept ---- */
+
+/* Directly: only a replica that has seen the client's key knows its right. Returns an exit code. */
+static int accept_at(const struct diff *d, const char *name, uint64_t first, uint64_t last)
+{
+    char message[64];
+    struct zn_problem problem = {0};
+    struct zn_text out = {0};
+    snprintf(message, sizeof message, "ACCEPT %" PRIu64 " %" PRIu64 "\n", first, last);
+    zn_command_client(d->o, d->peers, name, true);
+    zmqnet_receipt *r = zn_command_log_request(d->o, NULL, message, ACCEPT_MS);
+    const struct zmqnet_delivery *answer = r->status == ZMQNET_EREFUSED ? r->deliveries : NULL;
+    if (answer && zn_log_refusal_decode(answer->reply, answer->reply_bytes) == ZMQNET_ESECURITY)
+        zn_problem_set(&problem, ZN_PROBLEM_SECURITY, "use a key that may \"operate\"",
+                       "%s: the right of this key does not allow this", name);
+    else if (r->status != 0)
+        zn_receipt_problem(r, name, d->peers, &problem);
+    zmqnet_receipt_free(&r);
+    if (problem.exit != 0)
+        return zn_command_report(d->o, &problem);
+    if (d->o->json)
+        zn_json_add(&out, "{'v':1,'ok':true,'name':%s}\n", name);
+    else
+        zn_text_printf(&out, "%-*s  has no alarm\n", zn_command_names_width(d->peers), name);
+    zn_output_text(&out);
+    return 0;
+}
+
+/* Returns the highest exit code. */
+static int accept_at_all(const struct diff *d, uint64_t first, uint64_t last)
+{
+    int worst = 0;
+    for (int i = 0; i < d->n; i++) {
+        int code = accept_at(d, d->entries[i].name, first, last);
+        if (code > worst)
+            worst = code;
+    }
+    return worst;
+}
+
 /* ---- the command ---- */
 
 /* Returns the last entry that was shown; 0: there was none. */
@@ -149,12 +194,14 @@ int zn_cmd_diff(const struct zn_options *o)
     zn_command_range(o, o->args[0], &first, &last);
     d.o = o;
     d.peers = zn_command_peers(o, false);
-    zn_command_client(o, d.peers, NULL, true);
     for (size_t i = 0; i < zmqnet_peers_count(d.peers); i++) {
         const struct zmqnet_replica *p = zmqnet_peers_get(d.peers, i);
         if (p->role == ZMQNET_ROLE_MEMBER || p->role == ZMQNET_ROLE_OBSERVER)
             d.entries[d.n++].name = p->name;
     }
+    if (o->accept)
+        return accept_at_all(&d, first, last);
+    zn_command_client(o, d.peers, NULL, true);
     bool is_empty = show(&d, first, last) == 0;
     if (is_empty && d.problem.exit != 0)
         return zn_command_report(o, &d.problem);

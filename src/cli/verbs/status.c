@@ -24,8 +24,8 @@
 
 #define QUERY_MS 1000
 
-/* Adds a line for each replica that may accept a key which our peers file lacks. Returns whether there
- * is none. */
+/* Adds a line for each replica that may accept a key which our peers file lacks. Returns whether
+ * there is none. */
 static bool check_keys(const struct zn_views *v, struct zn_text *lines)
 {
     for (size_t i = 0; i < v->n; i++)

@@ -233,7 +233,8 @@ static void put_row(const struct zn_views *v, const struct zmqnet_peer_status *p
         if (own->disk_error != 0)
             zn_text_printf(out, "disk error: %s", strerror((int)own->disk_error));
         else if (own->differs_since != 0)
-            zn_text_printf(out, "differs since entry %" PRIu64, own->differs_since);
+            zn_text_printf(out, "differs since entry %" PRIu64 "%s", own->differs_since,
+                           own->diverged ? "" : ", disputed");
         else
             zn_text_add(out, state_name(p->role, own));
         put_progress(p, out);
@@ -269,15 +270,12 @@ static void put_reasons(const struct zn_views *v, const zmqnet_status *s, struct
     size_t members = members_n(v, s);
     size_t healing = 0;
     size_t writable = 0;
-    const zmqnet_status *last = s; /* that has the most entries */
     for (size_t i = 0; i < s->peers_n && s->logs->term != 0; i++) {
         const zmqnet_status *own = status_of(v, s->peers[i].name);
         enum zmqnet_role role = s->peers[i].role;
         if (own != NULL && own->logs_n > 0) {
             writable += is_voter(role) && own->logs->disk_error == 0;
             healing += own->logs->healing && role != ZMQNET_ROLE_OBSERVER;
-            if (own->logs->last > last->logs->last)
-                last = own;
         } else if (!has_leader && (role == ZMQNET_ROLE_MEMBER || role == ZMQNET_ROLE_WITNESS)) {
             zn_text_printf(out, "  %s votes, and does not answer: start it\n", s->peers[i].name);
         }
@@ -286,13 +284,12 @@ static void put_reasons(const struct zn_views *v, const zmqnet_status *s, struct
         zn_text_printf(out, "  nothing is appended: only %zu of %zu members can write\n", writable,
                        members);
     if (!has_leader && healing >= members - members / 2)
-        zn_text_printf(
-            out,
-            "  %zu of %zu replicas have lost entries or votes, and a majority has to "
-            "remember them:\n  start them with the data directories that they had, or "
-            "restore a backup, or bootstrap a new log\n  with the state of %s, which has entry "
-            "%" PRIu64 ": zmqnet backup -n %s FILE\n",
-            healing, members, last->name, last->logs->last, last->name);
+        zn_text_printf(out,
+                       "  %zu of %zu replicas have lost entries or votes, and a majority has to "
+                       "remember them:\n  start them with the data directories that they had, or "
+                       "restore a backup, or bootstrap a new log\n  with what is left: zmqnet "
+                       "backup --survivors FILE\n",
+                       healing, members);
 }
 
 void zn_log_text(const struct zn_views *v, struct zn_text *out)

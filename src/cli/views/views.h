@@ -49,8 +49,8 @@ struct zn_views *zn_views_open(const struct zn_options *o);
  * and one refuses our key. */
 void zn_views_query(struct zn_views *v, uint32_t timeout_ms, uint64_t end_us);
 
-/* Whether the replica may accept a key that our peers file does not have. If so, adds a sentence that
- * says why. */
+/* Whether the replica may accept a key that our peers file does not have. If so, adds a sentence
+ * that says why. */
 bool zn_view_has_other_keys(const struct zn_views *v, const struct zn_view *view,
                             struct zn_text *why);
 

@@ -77,7 +77,8 @@ static const struct row rows[] = {
     {R(ALPHA), {0}},
     {"{\"x\": {}, \"replicas\": [{\"rack\": [1], \"pid\": 0, \"name\": \"A.b_c-9\", \"address\": "
      "\"h:1\"}], \"info\": {\"z\": null}}",
-     {"warning: x: unknown key, ignored; the known ones are replicas, clients, mesh, security, "
+     {"warning: x: unknown key, ignored; the known ones are replicas, clients, logs, mesh, "
+      "security, "
       "info",
       "warning: replicas[0].rack: unknown key, ignored; the known ones are name, address, ipaddr, "
       "port, key, log, lead, pid, host",

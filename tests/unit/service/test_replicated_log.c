@@ -506,7 +506,7 @@ LOG(a_log_may_have_some_of_the_replicas)
         ",\"logs\": [{\"name\": \"paris\", \"members\": [\"alpha\", \"charlie\"]}]}";
     char text[1024];
     peers_text(text, sizeof text - sizeof logs);
-    strcpy(strrchr(text, '}'), logs);
+    memcpy(strrchr(text, '}'), logs, sizeof logs);
     zmqnet_peers_free(&peers);
     assert_int_equal(zmqnet_peers_parse(text, strlen(text), &peers, NULL, 0, NULL), 0);
     first_name = "paris";
@@ -1609,9 +1609,14 @@ LOG(a_replica_with_another_state_is_named)
     append(ALPHA, "one ");
     append(BRAVO, "two ");
     uint64_t index = append_fault(ALPHA);
-    append(CHARLIE, "three ");
+    append(BRAVO, "three ");
     await_difference(CHARLIE, index);
+    assert_true(status_of(CHARLIE).diverged);
     assert_false(status_of(CHARLIE).ready);
+    assert_int_equal(zmqnet_raft_append(members[CHARLIE].raft, "four", 4, 20000, NULL),
+                     ZMQNET_EDIFFERS);
+    assert_int_equal(zmqnet_raft_ask(seats[CHARLIE].node, CLIENTS, "all", 3, 20000, NULL),
+                     ZMQNET_EDIFFERS);
     await_ready(ALPHA);
     await_ready(BRAVO);
     stop(CHARLIE);

@@ -268,6 +268,7 @@ static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status 
     to->disk_error = s->disk_error;
     to->changing = text(s->changing);
     to->absent = text(s->absent);
+    to->diverged = s->diverged;
     to->name = text(s->name);
 }
 
@@ -598,6 +599,7 @@ static struct zmqnet_raft_status some_log(void)
         .leader = some_text(ZN_NAME_MAX),
         .changing = some_text(ZN_NAME_MAX),
         .absent = some_text(ZN_NAME_LIST_MAX),
+        .diverged = number() % 2,
         .term = number(),
         .last = number(),
         .committed = number(),

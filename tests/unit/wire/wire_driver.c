@@ -469,6 +469,7 @@ void widest(struct zn_msg *msg, enum zn_type type, enum zn_kind kind, struct zn_
                                               ZMQNET_CHANGE_NONE_STAYS,
                                               long_name,
                                               UINT64_MAX,
+                                              true,
                                               UINT64_MAX,
                                               UINT32_MAX,
                                               long_name};

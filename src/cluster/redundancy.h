@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Redundancy: can the log do without one replica's files? A replica asks with Quorum before it
+ * gives up a file that it cannot read, or deletes what it has quarantined. The rules are ours.
+ *
+ *   1. Only a leader responds, and only once it knows what is committed (Raft dissertation, 6.4).
+ *   2. It counts neither the asker, nor a voter that it does not hear.
+ *   3. A response holds for an election timeout from the request.
+ */
+#ifndef ZN_CLUSTER_REDUNDANCY_H
+#define ZN_CLUSTER_REDUNDANCY_H
+
+#include "cluster/message.h"
+#include "cluster/roster.h"
+#include "raft/raft.h"
+
+/* progress: by slot, as this replica's Raft knows it. Returns false if there is no response. */
+bool zn_redundancy_respond(const struct zn_roster *roster, const struct zn_raft_status *raft,
+                           const struct zn_raft_member_status *progress, int from,
+                           const struct zn_quorum_request *request,
+                           struct zn_quorum_response *response);
+
+bool zn_redundancy_is_fresh(const struct zn_quorum_response *response, uint64_t now_us);
+
+#endif

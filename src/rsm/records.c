@@ -1,0 +1,204 @@
+/* SPDX-License-Identifier: MIT */
+#include "rsm/records.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "rsm/group.h"
+
+#define TEXT_MAX 512
+
+__attribute__((format(printf, 4, 5))) static void record(const struct zmqnet_raft *group,
+                                                         enum zmqnet_level level, const char *id,
+                                                         const char *format, ...)
+{
+    const struct zn_log *log = zn_node_log(group->node);
+    char text[TEXT_MAX];
+    va_list args;
+    va_start(args, format);
+    vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    if (group->options.name[0] == '\0')
+        zn_log_write(log, level, id, "%s", text);
+    else
+        zn_log_write(log, level, id, "log=%s %s", group->options.name, text);
+}
+
+/* ---- the leader ---- */
+
+static void update_leader(struct zmqnet_raft *group, const struct zn_raft_status *raft)
+{
+    static const char *const causes[] = {
+#define CAUSE(name, text) [ZN_RAFT_LEADER_CHANGE_##name] = text,
+        ZN_RAFT_LEADER_CHANGES(CAUSE)
+#undef CAUSE
+    };
+    struct zn_records *records = &group->records;
+    if (raft->term == records->leader_term)
+        return;
+    int slot = zn_roster_find_id(&group->roster, raft->leader_id);
+    if (slot == ZN_NO_SLOT)
+        return;
+    const char *leader = group->roster.replicas[slot].name;
+    record(group, ZMQNET_LEVEL_INFO, "log.leader", "leader=%s term=%" PRIu64 " was=%s cause=\"%s\"",
+           leader, raft->term, records->leader_term == 0 ? "-" : records->leader,
+           causes[raft->leader_change]);
+    records->leader_term = raft->term;
+    memcpy(records->leader, leader, sizeof records->leader);
+}
+
+/* ---- the configuration ---- */
+
+/* A member of either may be NULL. Returns NULL if they are the same. */
+static const char *cause_of_change(const struct zn_raft_member *before,
+                                   const struct zn_raft_member *now, enum zmqnet_role wanted)
+{
+    if (!before)
+        return "the peers file has added it";
+    if (!now && zn_raft_is_voter(before->role) && wanted != ZMQNET_ROLE_NONE)
+        return "it leaves to take another role, or to return with a new data directory";
+    if (!now)
+        return "the peers file has removed it";
+    if (before->id != now->id)
+        return "it has lost data, and returns under a new member id";
+    if (before->role == ZMQNET_ROLE_LEARNER && now->role == ZMQNET_ROLE_MEMBER)
+        return "it has caught up";
+    if (before->role != now->role)
+        return "the peers file has changed its role";
+    const struct zn_contact old = zn_contact_of_member(before);
+    const struct zn_contact new = zn_contact_of_member(now);
+    return zn_contact_equal(&old, &new) ? NULL : "the peers file has changed its address or keys";
+}
+
+static const struct zn_raft_member *find_member(const struct zn_raft_configuration *conf,
+                                                const char *name)
+{
+    int position = zn_contact_find(conf, name);
+    return position < 0 ? NULL : &conf->members[position];
+}
+
+static void record_member(struct zmqnet_raft *group, const char *name,
+                          const struct zn_raft_member *before, const struct zn_raft_member *now,
+                          uint64_t index)
+{
+    enum zmqnet_role wanted = zmqnet_peers_role(group->roster.file, group->options.name, name);
+    const char *cause = cause_of_change(before, now, wanted);
+    if (!cause)
+        return;
+    record(group, ZMQNET_LEVEL_INFO, "log.members",
+           "replica=%s role=%s was=%s entry=%" PRIu64 " cause=\"%s\"", name,
+           zmqnet_role_name(now ? now->role : ZMQNET_ROLE_NONE),
+           zmqnet_role_name(before ? before->role : ZMQNET_ROLE_NONE), index, cause);
+}
+
+/* A change of one voter gives one record. A replica that catches up sees several at once. */
+static void update_configuration(struct zmqnet_raft *group, uint64_t index)
+{
+    struct zn_records *records = &group->records;
+    if (records->configuration == group->roster.configuration)
+        return;
+    struct zn_raft_configuration before;
+    struct zn_raft_configuration now;
+    zn_raft_configuration_decode(records->configuration, &before);
+    zn_raft_configuration_decode(group->roster.configuration, &now);
+    for (int i = 0; i < before.n; i++) {
+        const struct zn_contact contact = zn_contact_of_member(&before.members[i]);
+        record_member(group, contact.name, &before.members[i], find_member(&now, contact.name),
+                      index);
+    }
+    /* The first configuration that a process knows is no change. */
+    for (int i = 0; before.n > 0 && i < now.n; i++) {
+        const struct zn_contact contact = zn_contact_of_member(&now.members[i]);
+        if (!find_member(&before, contact.name))
+            record_member(group, contact.name, NULL, &now.members[i], index);
+    }
+    zn_raft_command_drop(&records->configuration);
+    records->configuration = zn_raft_command_ref(group->roster.configuration);
+}
+
+static void update_role(struct zmqnet_raft *group, const struct zn_raft_status *raft)
+{
+    struct zn_records *records = &group->records;
+    const char *cause = "the configuration has changed";
+    if (records->member_id == 0)
+        cause = "this replica has started";
+    else if (records->member_id != raft->member_id && zn_group_keeps_state(group))
+        cause = "its data directory is stale";
+    else if (records->member_id != raft->member_id)
+        cause = "it has learned of its removal";
+    if (records->role != raft->role)
+        record(group, ZMQNET_LEVEL_INFO, "log.role", "role=%s was=%s cause=\"%s\"",
+               zmqnet_role_name(raft->role), zmqnet_role_name(records->role), cause);
+    records->member_id = raft->member_id;
+    records->role = raft->role;
+}
+
+/* ---- readiness: the beginning and the end of any trouble ---- */
+
+static void update_readiness(struct zmqnet_raft *group, enum zn_unready readiness)
+{
+    static const char *const causes[] = {
+#define CAUSE(name, text) [ZN_UNREADY_##name] = text,
+        ZN_UNREADY(CAUSE)
+#undef CAUSE
+    };
+    struct zn_records *records = &group->records;
+    if (readiness != ZN_READY && records->unready_since_us == 0) {
+        records->unready_since_us = group->now_us;
+        records->readiness = readiness;
+        if (records->was_ever_ready)
+            record(group, ZMQNET_LEVEL_WARN, "log.unready", "cause=\"%s\"", causes[readiness]);
+    } else if (readiness == ZN_READY && records->unready_since_us != 0) {
+        const char *trouble =
+            records->was_ever_ready ? causes[records->readiness] : "it was starting";
+        record(group, ZMQNET_LEVEL_INFO, "log.ready", "after_ms=%" PRIu64 " was=\"%s\"",
+               (uint64_t)((group->now_us - records->unready_since_us) / ZN_MS), trouble);
+        records->unready_since_us = 0;
+    }
+    records->was_ever_ready = records->was_ever_ready || readiness == ZN_READY;
+}
+
+/* ---- the turn ---- */
+
+void zn_records_update(struct zmqnet_raft *group, const struct zn_raft_status *raft,
+                       enum zn_unready readiness)
+{
+    if (zn_group_is_stopped(group))
+        return;
+    update_configuration(group, raft->configuration_index);
+    update_role(group, raft);
+    update_leader(group, raft);
+    update_readiness(group, readiness);
+}
+
+void zn_records_close(struct zn_records *records) { zn_raft_command_drop(&records->configuration); }
+
+/* ---- the state ---- */
+
+void zn_records_snapshot(struct zmqnet_raft *group, const struct zn_raft_snapshot *taken,
+                         uint64_t took_us, const char *cause)
+{
+    record(group, ZMQNET_LEVEL_INFO, "log.snapshot",
+           "entry=%" PRIu64 " bytes=%" PRIu64 " took_ms=%" PRIu64 " cause=\"%s\"", taken->index,
+           taken->bytes, (uint64_t)(took_us / ZN_MS), cause);
+}
+
+void zn_records_installed(struct zmqnet_raft *group, const struct zn_raft_snapshot *installed)
+{
+    record(group, ZMQNET_LEVEL_INFO, "log.installed",
+           "entry=%" PRIu64 " bytes=%" PRIu64 " cause=\"%s\"", installed->index, installed->bytes,
+           "the leader has compacted entries that this replica lacks");
+}
+
+void zn_records_agrees(struct zmqnet_raft *group, uint64_t index, enum zn_alarm_end end)
+{
+    static const char *const causes[] = {
+        [ZN_ALARM_END_OPPONENTS_GONE] = "those that contradicted it have diverged, or left",
+        [ZN_ALARM_END_STATE_REPLACED] = "it has got the state of the leader",
+        [ZN_ALARM_END_ACCEPTED] = "the operator has accepted the difference",
+    };
+    record(group, ZMQNET_LEVEL_INFO, "log.agrees", "entry=%" PRIu64 " cause=\"%s\"", index,
+           causes[end]);
+}

@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * What happened to a log, as records of the node (docs/events.md): one for each change, with its
+ * cause. Most are found by comparing each turn with the last, so no path can forget one.
+ */
+#ifndef ZN_RSM_RECORDS_H
+#define ZN_RSM_RECORDS_H
+
+#include "cluster/divergence.h"
+#include "cluster/health.h"
+#include "raft/raft.h"
+
+struct zmqnet_raft;
+
+/* As last recorded. */
+struct zn_records {
+    uint64_t leader_term; /* 0: there was no leader yet */
+    char leader[ZN_NAME_MAX + 1];
+    uint64_t member_id; /* 0: there was no Raft instance yet */
+    enum zmqnet_role role;
+    struct zn_raft_command *configuration; /* a reference */
+    bool was_ever_ready;
+    enum zn_unready readiness;
+    uint64_t unready_since_us; /* 0: it is ready */
+};
+
+/* In each turn. */
+void zn_records_update(struct zmqnet_raft *group, const struct zn_raft_status *raft,
+                       enum zn_unready readiness);
+void zn_records_close(struct zn_records *records);
+
+void zn_records_snapshot(struct zmqnet_raft *group, const struct zn_raft_snapshot *taken,
+                         uint64_t took_us, const char *cause);
+void zn_records_installed(struct zmqnet_raft *group, const struct zn_raft_snapshot *installed);
+/* The alarm about this entry has ended. */
+void zn_records_agrees(struct zmqnet_raft *group, uint64_t index, enum zn_alarm_end end);
+
+#endif

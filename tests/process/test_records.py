@@ -1,0 +1,59 @@
+# SPDX-License-Identifier: MIT
+"""What an operator finds in the morning: the records and the histograms of a replicated log."""
+
+import re
+
+from support.log import Log
+from support.wait import wait_until
+from support.web import Web
+
+
+def recorded(log, name, pattern):
+    return wait_until(lambda: log.procs[name].err.matching(pattern), 20, f"{name} records {pattern}")
+
+
+def test_leaders_members_and_snapshots():
+    with Log(4) as log:
+        log.keep(*log.names[:3])
+        log.begin(*log.names[:3])
+        log.wait_complete()
+        old = log.append("one").json["leader"]
+        stays, _ = [name for name in log.names[:3] if name != old]
+        log.kill(old)
+        recorded(log, stays, rf' log.leader leader=\w+ term=\d+ was={old} cause="\w')
+        log.begin(old)
+        recorded(log, old, ' log.role role=member was=none cause="this replica has started"')
+
+        log.keep(*log.names)
+        log.begin("delta")
+        log.reload()
+        assert len(recorded(log, stays, ' log.members replica=delta role=learner was=none .*"the peers file has added it"')) == 1
+        assert len(recorded(log, stays, ' log.members replica=delta role=member was=learner .*"it has caught up"')) == 1
+        recorded(log, "delta", " log.role role=member ")
+
+        assert log.zmqnet("backup", "-n", stays, log.dir / "copy").code == 0
+        recorded(log, stays, r" log.snapshot entry=\d+ bytes=\d+ took_ms=\d+ cause=")
+
+
+def test_the_end_of_a_trouble():
+    with Log(2) as log:
+        log.begin(*log.names)
+        log.wait_complete()
+        log.kill("bravo")
+        recorded(log, "alpha", ' log.unready cause="it knows no leader"')
+        log.begin("bravo")
+        recorded(log, "alpha", r' log.ready after_ms=\d+ was="it knows no leader"')
+
+
+def test_histograms():
+    with Log(1) as log:
+        web = Web(log)
+        log.begin("alpha", args=("--http", f"localhost:{web.port['alpha']}"))
+        assert log.append("one").code == 0
+        assert log.zmqnet("backup", log.dir / "copy").code == 0
+        metrics = web.get("alpha", "/metrics").text
+        for kind in "commit", "fsync", "apply", "snapshot":
+            name = f"zmqnet_log_{kind}_seconds"
+            buckets = [int(n) for n in re.findall(rf'(?m)^{name}_bucket{{le="[^"]+"}} (\d+)$', metrics)]
+            assert f"# TYPE {name} histogram" in metrics and buckets == sorted(buckets)
+            assert buckets[-1] > 0 and f"\n{name}_count {buckets[-1]}\n" in metrics, kind

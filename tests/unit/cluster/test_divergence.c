@@ -1,0 +1,211 @@
+/* SPDX-License-Identifier: MIT */
+/* The rules of cluster/divergence.h, among three members with a perfect network and disk. */
+#include "unit.h"
+
+#include <string.h>
+
+#include "cluster/divergence.h"
+
+enum { ALPHA, BRAVO, CHARLIE, N };
+
+static struct replica {
+    struct zn_roster roster;
+    struct zn_divergence divergence;
+    bool is_down;
+    uint64_t sum;
+} replicas[N];
+static uint64_t now_us, last_chain_id, messages_n;
+
+/* With a state that has all up to this index. */
+static void restart(int i, uint64_t index)
+{
+    struct replica *r = &replicas[i];
+    const struct zn_alarm saved = r->divergence.saved;
+    memset(&r->divergence, 0, sizeof r->divergence);
+    r->is_down = false;
+    r->sum = 0;
+    zn_divergence_init(&r->divergence, &saved);
+    zn_divergence_begin_chain(&r->divergence, ++last_chain_id, index, 0, 0);
+}
+
+static void begin(void)
+{
+    memset(replicas, 0, sizeof replicas);
+    for (int i = 0; i < N; i++) {
+        replicas[i].roster.self = i;
+        replicas[i].roster.n = N;
+        for (int k = 0; k < N; k++)
+            replicas[i].roster.replicas[k].member =
+                (struct zn_raft_member){.id = 1 + (uint64_t)k, .role = ZMQNET_ROLE_MEMBER};
+        restart(i, 0);
+    }
+}
+
+/* The hash of each entry from `first_wrong` to `last_wrong` is off by `error`. */
+static void apply_wrongly(int i, uint64_t last, uint64_t first_wrong, uint64_t last_wrong,
+                          uint64_t error)
+{
+    struct replica *r = &replicas[i];
+    for (uint64_t index = r->divergence.chain.last_index + 1; index <= last; index++) {
+        r->sum += index * index + (first_wrong <= index && index <= last_wrong ? error : 0);
+        zn_divergence_applied(&r->divergence, index, r->sum);
+    }
+}
+
+static void apply(int i, uint64_t last) { apply_wrongly(i, last, 0, 0, 0); }
+
+static bool deliver(int from, int to)
+{
+    struct replica *r = &replicas[to];
+    struct zn_cluster_message m;
+    if (replicas[from].is_down || !zn_divergence_next_message(&replicas[from].divergence, to, &m))
+        return false;
+    messages_n++;
+    if (!r->is_down && m.type == ZN_CLUSTER_MSG_CHECKSUM)
+        zn_divergence_receive_request(&r->divergence, from, &m.checksum);
+    else if (!r->is_down)
+        zn_divergence_receive_response(&r->divergence, &r->roster, from, &m.checksum_response,
+                                       now_us);
+    return true;
+}
+
+static void run(unsigned seconds)
+{
+    for (unsigned tick = 0; tick < 2 * seconds; tick++) {
+        now_us += ZN_SECOND / 2;
+        for (struct replica *r = replicas; r < replicas + N; r++) {
+            if (r->is_down)
+                continue;
+            if (zn_divergence_must_save(&r->divergence))
+                zn_divergence_saved(&r->divergence, &r->divergence.alarm);
+            zn_divergence_tick(&r->divergence, &r->roster, now_us);
+        }
+        for (bool is_busy = true; is_busy;) {
+            is_busy = false;
+            for (int pair = 0; pair < N * N; pair++)
+                is_busy = deliver(pair / N, pair % N) || is_busy;
+        }
+    }
+}
+
+/* A letter for each replica: . consistent, ? disputed, ! diverged. */
+static void assert_states(const char *expected)
+{
+    char states[N + 1] = "";
+    for (int i = 0; i < N; i++)
+        states[i] = ".?!"[zn_alarm_state(&replicas[i].divergence.saved)];
+    assert_string_equal(states, expected);
+}
+
+TEST(restarts_raise_no_alarm_and_an_idle_log_is_silent)
+{
+    begin();
+    for (uint64_t round = 1; round <= 12; round++) {
+        restart((int)(round % N), round > 1 ? 100 * round - 150 : 0);
+        for (int i = 0; i < N; i++)
+            apply(i, 100 * round);
+        run(2);
+    }
+    assert_states("...");
+    messages_n = 0;
+    run(5);
+    assert_int_equal(messages_n, 0);
+}
+
+TEST(the_majority_marks_one_replica_at_the_right_entry)
+{
+    begin();
+    apply_wrongly(ALPHA, 1000, 617, 617, 1);
+    apply(BRAVO, 1000);
+    apply(CHARLIE, 1000);
+    run(10);
+    assert_states("!..");
+    assert_int_equal(replicas[ALPHA].divergence.saved.index, 617);
+    assert_int_equal(zn_divergence_take_keep_index(&replicas[BRAVO].divergence), 617);
+
+    restart(ALPHA, 1000);
+    run(10);
+    assert_states("!..");
+    zn_divergence_clear(&replicas[ALPHA].divergence, ++last_chain_id, ZN_ALARM_END_STATE_REPLACED);
+    run(10);
+    assert_states("...");
+}
+
+TEST(an_entry_that_the_ring_has_dropped_is_still_noticed)
+{
+    begin();
+    run(1);
+    apply_wrongly(ALPHA, 3 * ZN_RAFT_CHECKSUMS_KEPT, 5, 5, 1);
+    apply(BRAVO, 3 * ZN_RAFT_CHECKSUMS_KEPT);
+    apply(CHARLIE, 3 * ZN_RAFT_CHECKSUMS_KEPT);
+    run(10);
+    assert_states("!..");
+}
+
+TEST(three_different_states_mark_nobody)
+{
+    begin();
+    for (int i = 0; i < N; i++)
+        apply_wrongly(i, 10, 5, 5, (uint64_t)i);
+    run(10);
+    assert_states("???");
+}
+
+static void dispute(uint64_t last_wrong)
+{
+    begin();
+    replicas[CHARLIE].is_down = true;
+    apply_wrongly(ALPHA, 10, 5, last_wrong, 1);
+    apply(BRAVO, 10);
+    run(10);
+    assert_states("??.");
+}
+
+TEST(a_dispute_survives_restarts_and_ends_with_the_opponent)
+{
+    dispute(5);
+    restart(ALPHA, 10);
+    restart(BRAVO, 10);
+    run(10);
+    assert_states("??.");
+    replicas[BRAVO].roster.replicas[ALPHA].member.id = 99;
+    run(2);
+    assert_states("?..");
+}
+
+TEST(a_member_that_applies_the_entry_later_settles_it)
+{
+    dispute(5);
+    restart(CHARLIE, 0);
+    apply(CHARLIE, 10);
+    run(10);
+    assert_states("!..");
+}
+
+TEST(so_does_one_that_began_later_if_entries_go_on_diverging)
+{
+    dispute(UINT64_MAX);
+    restart(CHARLIE, 10);
+    run(5);
+    assert_states("??.");
+    apply_wrongly(ALPHA, 20, 5, UINT64_MAX, 1);
+    apply(BRAVO, 20);
+    apply(CHARLIE, 20);
+    run(10);
+    assert_states("!..");
+    assert_int_equal(replicas[ALPHA].divergence.saved.index, 5);
+}
+
+TEST(a_diverged_member_marks_no_other)
+{
+    begin();
+    apply_wrongly(ALPHA, 10, 5, 5, 1);
+    apply(BRAVO, 10);
+    apply(CHARLIE, 10);
+    run(10);
+    apply(ALPHA, 20);
+    apply_wrongly(BRAVO, 20, 15, 15, 1);
+    apply(CHARLIE, 20);
+    run(10);
+    assert_states("!??");
+}
