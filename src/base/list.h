@@ -72,9 +72,21 @@ static inline void zn_list_append(struct zn_list *list, struct zn_chain chain, u
 static inline void zn_list_remove(struct zn_list *list, struct zn_chain chain, uint32_t slot)
 {
     struct zn_links out = *zn_list_links(chain, slot);
-    assert((out.prev == ZN_LIST_NONE) == (list->head == slot));
-    assert((out.next == ZN_LIST_NONE) == (list->tail == slot));
-    zn_list_join(list, chain, out.prev, out.next);
+    /* Not zn_list_join(): with the checks in its branches, each costs one comparison. */
+    if (out.prev == ZN_LIST_NONE) {
+        assert(list->head == slot);
+        list->head = out.next;
+    } else {
+        assert(list->head != slot);
+        zn_list_links(chain, out.prev)->next = out.next;
+    }
+    if (out.next == ZN_LIST_NONE) {
+        assert(list->tail == slot);
+        list->tail = out.prev;
+    } else {
+        assert(list->tail != slot);
+        zn_list_links(chain, out.next)->prev = out.prev;
+    }
 }
 
 #endif

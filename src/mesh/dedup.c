@@ -32,6 +32,11 @@ static uint32_t slot_of(const struct zn_mesh *m, const struct zn_dedup_entry *s)
     return (uint32_t)(s - m->dedup.at);
 }
 
+static struct zn_quotas *quotas_for(struct zn_mesh *m, enum zn_handler_state state)
+{
+    return state == ZN_HANDLER_RUNS ? &m->dedup.running : &m->dedup.idle;
+}
+
 /* ---- eviction ---- */
 
 bool zn_dedup_is_answered(const struct zn_mesh *m, const struct zn_dedup_entry *s)
@@ -55,8 +60,8 @@ void zn_dedup_forget(struct zn_mesh *m, struct zn_dedup_entry *s)
     zn_index_del(&m->dedup.by_id, slot);
     zn_list_remove(&m->dedup.by_age[s->bucket], ZN_CHAIN(m->dedup.at, in_age), slot);
     zn_quota_release(&m->dedup.bytes, s->bucket, zn_blob_bytes(s->reply));
-    zn_dedup_set_handler(m, s, ZN_HANDLER_NONE);
-    zn_quota_release(&m->dedup.idle, s->bucket, 1);
+    zn_quota_release(quotas_for(m, s->handler), s->bucket, 1);
+    s->handler = ZN_HANDLER_NONE;
     zn_blob_drop(&s->reply);
     s->used = false;
     s->in_age.next = m->dedup.free;
@@ -118,11 +123,6 @@ static bool answers_fit(struct zn_mesh *m, uint32_t bucket)
         if (!evict_from_largest(m, &m->dedup.bytes, bucket))
             return false;
     return true;
-}
-
-static struct zn_quotas *quotas_for(struct zn_mesh *m, enum zn_handler_state state)
-{
-    return state == ZN_HANDLER_RUNS ? &m->dedup.running : &m->dedup.idle;
 }
 
 void zn_dedup_set_handler(struct zn_mesh *m, struct zn_dedup_entry *s, enum zn_handler_state to)
