@@ -22,15 +22,15 @@ void zn_checksums_init(struct zmqnet_raft *group)
 static void report_dispute(struct zmqnet_raft *group, const struct zn_alarm *alarm)
 {
     char names[ZN_NAME_LIST_MAX + 1] = "";
-    for (uint32_t i = 0; i < alarm->opponents_n; i++) {
-        int slot = zn_roster_find_id(&group->roster, alarm->opponents[i]);
-        zn_names_add(names, slot == ZN_NO_SLOT ? "?" : group->roster.replicas[slot].name);
-    }
+    for (uint32_t i = 0; i < alarm->opponents_n; i++)
+        for (int slot = 0; slot < group->roster.n; slot++)
+            if (group->roster.replicas[slot].member.id == alarm->opponents[i])
+                zn_names_add(names, group->roster.replicas[slot].name);
     zn_events_report(group, ZN_CONTINUE, ZMQNET_EDIFFERS,
                      "since entry %" PRIu64
                      " the state is not that of %.100s, and no majority says "
                      "who is right: zmqnet diff %" PRIu64 "..%" PRIu64 " shows the entry",
-                     alarm->index, names, alarm->index, alarm->index);
+                     alarm->index, *names ? names : "other members", alarm->index, alarm->index);
 }
 
 static void report(struct zmqnet_raft *group)
