@@ -90,6 +90,8 @@ bool zn_delivery_is_ready(const struct zn_mesh *m, int peer)
     if (head == ZN_NONE || p->link.state != ZN_LINK_OPEN ||
         (p->link.legacy && p->link.legacy_inflight > 0))
         return false;
+    if (zn_is_guest(m, peer))
+        return false; /* the next tick gives it up */
     /* A resend is always within the limit. */
     if (p->sendings[head].state == ZN_DELIVERY_RETRY)
         return true;
@@ -349,6 +351,9 @@ void zn_delivery_undo(struct zn_mesh *m, struct zn_call *c, int peer)
 void zn_delivery_peer_changed(struct zn_mesh *m, int peer)
 {
     struct zn_peer *p = &m->peers[peer];
+    while (zn_is_guest(m, peer) && p->deliveries.tail != ZN_NONE)
+        zn_delivery_give_up(m, &m->calls.at[p->deliveries.tail], peer, ZMQNET_CAUSE_REMOVED);
+
     bool closing = p->state == ZMQNET_STATE_CLOSING; /* it still answers what is in flight */
     for (uint32_t slot = p->deliveries.tail, older; slot != ZN_NONE; slot = older) {
         older = p->sendings[slot].links.prev;

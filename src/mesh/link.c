@@ -622,6 +622,8 @@ void zn_link_tick(struct zn_mesh *m, int peer)
         zn_delivery_peer_changed(m, peer);
         return;
     }
+    if (zn_is_guest(m, peer))
+        zn_delivery_peer_changed(m, peer);
     enum zn_verdict verdict =
         zn_failure_detector_check(&p->detector, m->now_us, is_answer_due(p), idle_us(m, p));
     if (verdict != ZN_VERDICT_NONE && p->link.state == ZN_LINK_HELLO_SENT)

@@ -15,8 +15,9 @@
  * majority. A removed replica cannot block the change, since its key may be stolen.
  *
  * Guests are replicas outside the file that stay connected because a replicated log needs them.
- * They get no calls and count towards no quorum. Their keys may be revoked ones, so nothing that
- * they send reaches a handler: only their posts to the log are accepted (recv_request.c).
+ * They get no calls, not even open ones, and count towards no quorum. Their keys may be revoked
+ * ones, so nothing that they send reaches a handler: only their posts to the log are accepted
+ * (recv_request.c).
  */
 #include "mesh/reconfigure.h"
 
@@ -281,6 +282,9 @@ static void change(struct zn_mesh *m, const zmqnet_peers *placed)
     zn_reconfigure_dial(m);
     if (!zn_is_client(m))
         zn_link_announce_config(m);
+    for (uint32_t p = 0; p < m->n; p++) /* as in member_remove() */
+        if (zn_is_guest(m, (int)p) && m->peers[p].deliveries.tail != ZN_NONE)
+            zn_timer_set(&m->heap, &m->peers[p].timer, m->now_us);
 }
 
 enum zn_update_fault zn_reconfigure_apply(struct zn_mesh *m, struct zn_update *u)

@@ -141,3 +141,18 @@ TEST(a_removed_replica_coordinates_no_retry)
     assert_int_equal(d->reply.status, ZMQNET_ECONFIG);
     drive_close(&d);
 }
+
+/* A user would have seen: a request that was open when its replica left the file went to whoever
+ * had that replica's revoked key. */
+TEST(a_new_guest_gets_no_open_request)
+{
+    struct driver *d = drive_open_greeted(3, 1, (struct zn_mesh_config){.calls_max = 8});
+    drive_ask(d, 2);
+    assert_int_equal(take(d, 1, 1), ZN_UPDATE_TAKEN);
+    drive_flush(d);
+    drive_tick(d);
+    drive_flush(d);
+    assert_int_equal(d->done.status, ZMQNET_ENEVERSENT);
+    assert_int_equal(d->done.deliveries[0].cause, ZMQNET_CAUSE_REMOVED);
+    drive_close(&d);
+}
