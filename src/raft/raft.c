@@ -384,6 +384,7 @@ void zn_raft_status(const struct zn_raft *r, struct zn_raft_status *status)
         .catch_up_index = catch_up_index(r),
         .snapshot_index = r->snapshot.index,
         .role = ZMQNET_ROLE_NONE,
+        .is_recovering = zn_raft_is_recovering(r),
         .is_demoted = r->recovery.demoted,
         .configuration = r->tracker.configuration,
         .configuration_index = r->tracker.configuration_index,

@@ -300,6 +300,7 @@ struct zn_raft_status {
     uint64_t snapshot_index;
     uint64_t missing_index; /* the witness denies its vote for lack of this entry; 0: it does not */
     enum zmqnet_role role;
+    bool is_recovering; /* then role and configuration may be a peer's, for a moment */
     /* A peer says that this replica was removed, or is the witness now. See zn_raft_restart(). */
     bool is_demoted;
     /* In effect, and valid until the next event; NULL: unknown. */

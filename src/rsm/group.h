@@ -234,6 +234,13 @@ static inline bool zn_group_keeps_state(const struct zmqnet_raft *group)
     return role != ZMQNET_ROLE_NONE && role != ZMQNET_ROLE_WITNESS;
 }
 
+/* Its removal is committed. What it still knows of the log is of that day. */
+static inline bool zn_group_has_left(const struct zmqnet_raft *group)
+{
+    return zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_NONE &&
+           zn_group_raft_status(group).role == ZMQNET_ROLE_NONE;
+}
+
 /* Then it gives its state to nobody, and no result to any caller. That begins before the verdict is
  * durable, and ends after. */
 static inline bool zn_group_is_diverged(const struct zmqnet_raft *group)

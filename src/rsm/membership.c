@@ -203,12 +203,15 @@ void zn_membership_status(struct zmqnet_raft *group, struct zmqnet_raft_status *
     const struct zn_roster *roster = &group->roster;
     struct zn_reconcile_facts facts;
     zn_roster_list_absent(roster, group->membership.absent);
-    log->absent = group->membership.absent;
+    log->absent = zn_group_has_left(group) ? "" : group->membership.absent;
     bool is_leader = zn_group_is_leader(group);
     if (is_leader) {
         gather_facts(group, &facts);
         const struct zn_plan_step state = zn_reconcile_state(&facts);
         log->change = state.what;
+        /* As fresh as the change: what was published is from the last turn. */
+        log->last = facts.last_index;
+        log->committed = zn_group_raft_status(group).commit_index;
         if (state.what != ZMQNET_CHANGE_COMPLETE)
             log->changing = roster->replicas[state.slot].name;
     }
@@ -217,7 +220,7 @@ void zn_membership_status(struct zmqnet_raft *group, struct zmqnet_raft_status *
         int slot = zn_roster_find_name(roster, peer->name);
         peer->synced = 0;
         peer->role = ZMQNET_ROLE_NONE;
-        if (slot == ZN_NO_SLOT)
+        if (slot == ZN_NO_SLOT || zn_group_has_left(group))
             continue;
         peer->synced = zn_status_match_index(group, slot);
         peer->role = roster->replicas[slot].member.role;

@@ -60,9 +60,9 @@ static const char *cause_of_change(const struct zn_raft_member *before,
     if (!now && zn_raft_is_voter(before->role) && wanted != ZMQNET_ROLE_NONE)
         return "it leaves to take another role, or to return with a new data directory";
     if (!now)
-        return "the peers file has removed it";
+        return "the peers file has removed it, or gives it the role none";
     if (before->id != now->id)
-        return "it has lost data, and returns under a new member id";
+        return "it returns under a new member id, having lost data or left the log";
     if (before->role == ZMQNET_ROLE_LEARNER && now->role == ZMQNET_ROLE_MEMBER)
         return "it has caught up";
     if (before->role != now->role)
@@ -167,8 +167,10 @@ void zn_records_update(struct zmqnet_raft *group, const struct zn_raft_status *r
 {
     if (zn_group_is_stopped(group))
         return;
-    update_configuration(group, raft->configuration_index);
-    update_role(group, raft);
+    if (!raft->is_recovering) {
+        update_configuration(group, raft->configuration_index);
+        update_role(group, raft);
+    }
     update_leader(group, raft);
     update_readiness(group, readiness);
 }

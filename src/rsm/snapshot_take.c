@@ -104,6 +104,8 @@ static bool is_sendable(const struct zmqnet_raft *group, uint64_t index)
     const struct zn_snapshots *snapshots = &group->snapshots;
     if (index != ZN_LEADERLESS_BACKUP_INDEX)
         return !group->options.sync || index == snapshots->full.index;
+    if (group->now_us < snapshots->leaderless_awaited_us)
+        return true;
     const struct zn_raft_status status = zn_group_raft_status(group);
     return snapshots->leaderless_backup.index >= status.last_index &&
            snapshots->leaderless_backup.term == status.term;
@@ -164,7 +166,7 @@ static void published(struct zn_job *job)
     bool is_full = take->is_full;
     take->is_full = false;
     if (take->purpose == ZN_SNAPSHOT_FOR_BACKUP) {
-        zn_snapshots_set_leaderless_backup(&group->snapshots, &take->snapshot);
+        zn_snapshots_set_leaderless_backup(&group->snapshots, &take->snapshot, group->now_us);
         /* Raft may have asked for a snapshot meanwhile, and this is none for it. */
         zn_raft_snapshot_taken(group->raft, &(struct zn_raft_snapshot){0});
         return;

@@ -113,6 +113,8 @@ void zn_snapshots_hold_for_backup(struct zn_snapshots *snapshots, uint64_t index
 {
     snapshots->backup_index = index;
     snapshots->backup_read_us = now_us;
+    if (index == ZN_LEADERLESS_BACKUP_INDEX)
+        snapshots->leaderless_awaited_us = 0;
 }
 
 static void read_chunk(struct zn_job *job)

@@ -16,12 +16,15 @@ struct zmqnet_raft;
 
 /* Stands for the leaderless backup wherever an index names a snapshot's file. */
 #define ZN_LEADERLESS_BACKUP_INDEX 0
+#define ZN_LEADERLESS_AWAITED_US (2 * ZN_SECOND)
 
 struct zn_snapshots {
     uint64_t latest_index;        /* 0: there is none */
     struct zn_raft_snapshot full; /* the last one that was taken as such */
     /* The last index of the log, and the current term, when it was taken; index 0: none. */
     struct zn_raft_snapshot leaderless_backup;
+    /* Until then it is for the client that has asked for it, even if the log has grown since. */
+    uint64_t leaderless_awaited_us;
     uint64_t backup_index;   /* of the one that a client is reading */
     uint64_t backup_read_us; /* when it last asked for a chunk */
     bool is_load_due;
@@ -47,14 +50,17 @@ void zn_snapshots_set_full(struct zn_snapshots *snapshots, const struct zn_raft_
 void zn_snapshots_hold_for_backup(struct zn_snapshots *snapshots, uint64_t index, uint64_t now_us);
 
 static inline void zn_snapshots_set_leaderless_backup(struct zn_snapshots *snapshots,
-                                                      const struct zn_raft_snapshot *taken)
+                                                      const struct zn_raft_snapshot *taken,
+                                                      uint64_t now_us)
 {
+    snapshots->leaderless_awaited_us = now_us + ZN_LEADERLESS_AWAITED_US;
     snapshots->leaderless_backup = *taken;
 }
 
 static inline void zn_snapshots_forget_leaderless_backup(struct zn_snapshots *snapshots)
 {
     snapshots->leaderless_backup.index = 0;
+    snapshots->leaderless_awaited_us = 0;
 }
 
 struct zn_chunk_read {

@@ -242,7 +242,7 @@ void zn_status_publish(struct zmqnet_raft *group)
 
     const struct zn_alarm *alarm = &group->divergence.saved;
     bool has_state = zn_group_keeps_state(group);
-    const struct zmqnet_raft_status status = {
+    struct zmqnet_raft_status status = {
         .name = group->options.name,
         .leader = intern_leader_name(group, leader),
         .term = raft.term,
@@ -258,6 +258,10 @@ void zn_status_publish(struct zmqnet_raft *group)
         .missing = raft.missing_index,
         .disk_error = (uint32_t)disk_error(group),
     };
+    if (zn_group_has_left(group)) { /* like a replica that never kept the log */
+        status.leader = "";
+        status.term = 0;
+    }
     /* Only the loop writes, so it may read without the lock. */
     if (memcmp(&status, &shared->status, sizeof status) == 0)
         return;

@@ -86,6 +86,8 @@ int zn_backup_serve_chunk(struct zmqnet_raft *group, uint64_t token, uint64_t in
 {
     if (zn_recover_is_waiting(&group->recover))
         return refuse(group, token, "this replica cannot read its files: see its log");
+    if (zn_group_is_stopped(group))
+        return refuse(group, token, "the log has stopped at this replica: see its messages");
     /* A former member still has the state of the day when it left. */
     if (!zn_group_keeps_state(group) || zn_group_raft_status(group).last_index == 0)
         return refuse(group, token,
@@ -102,7 +104,7 @@ static enum zn_log_holding holding(const struct zmqnet_raft *group,
 {
     if (zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_WITNESS && group->raft)
         return ZN_LOG_HOLDS_POSITION;
-    if (!zn_group_keeps_state(group) || raft->last_index == 0)
+    if (!zn_group_keeps_state(group) || raft->last_index == 0 || zn_group_is_stopped(group))
         return ZN_LOG_HOLDS_NOTHING;
     if (zn_group_is_diverged(group))
         return ZN_LOG_HOLDS_DIVERGED_STATE;

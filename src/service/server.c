@@ -194,7 +194,10 @@ static int serve(struct zmqnet_raft *group, const struct zmqnet_message *m,
     case ZN_LOG_REQUEST_BACKUP_CHUNK:
         return zn_backup_serve_chunk(group, m->token, request->index, request->offset);
     case ZN_LOG_REQUEST_ENTRY:
-        return zn_diff_answer(group, m->token, request->index) ? ZMQNET_LATER : ZN_LOG_REFUSED;
+        if (zn_diff_answer(group, m->token, request->index))
+            return ZMQNET_LATER;
+        return refuse(group, m->token, ZN_LOG_REFUSED,
+                      zn_group_is_stopped(group) ? ZMQNET_ECLOSED : ZMQNET_EFULL);
     case ZN_LOG_REQUEST_POSITION: return zn_backup_serve_position(group, m->token);
     case ZN_LOG_REQUEST_ACCEPT: return accept_difference(group, m, request);
     case ZN_LOG_REQUEST_APPEND:

@@ -16,6 +16,7 @@ struct history {
     size_t length, capacity;
     uint64_t floor;
     bool rewinding;
+    struct sim_state restored; /* that the last backup must lead to */
 };
 
 static struct history histories[SIM_LOGS_MAX];
@@ -26,6 +27,8 @@ void sim_history_rewind(unsigned log, uint64_t floor)
 {
     histories[log].floor = floor;
     histories[log].rewinding = true;
+    histories[log].restored =
+        floor > 0 ? histories[log].list[floor - 1].after : (struct sim_state){0};
 }
 
 static bool is_prefix(const struct history *history, const struct sim_state *state)
@@ -48,10 +51,7 @@ void sim_history_state(const struct sim_host_log *at, const struct sim_state *st
                  at->number, state->length, state->index, history->length);
     if (!history->rewinding)
         return;
-    if (state->length < history->floor)
-        SIM_FAIL(LINEARIZABLE, at->host,
-                 "log %u: the backup has %" PRIu64 " appends, but %" PRIu64 " were acknowledged",
-                 at->number, state->length, history->floor);
+    /* A backup without a leader may have more entries behind its state. */
     while (history->length > state->length)
         history->list[--history->length].append->position = 0;
     history->rewinding = false;
@@ -66,6 +66,10 @@ void sim_history_applied(const struct sim_host_log *at, struct sim_append *appen
     if (append->position != 0 && append->position < position)
         SIM_FAIL(AT_MOST_ONCE, at->host, "applies call %" PRIu64 " again, as entry %" PRIu64,
                  append->id, at->state.index);
+    if (position == history->restored.length && at->state.hash != history->restored.hash)
+        SIM_FAIL(LINEARIZABLE, at->host,
+                 "log %u: the backup lacks some of the %" PRIu64 " appends that were acknowledged",
+                 at->number, position);
     if (position > history->length) {
         history->list =
             sim_grow(history->list, &history->capacity, history->length + 1, sizeof *history->list);

@@ -536,6 +536,35 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Jobs(), folder=sys.argv[1],
             assert mesh.procs[name].wait() == 0
 
 
+def test_a_dispute_fails_the_status():
+    """Of two members, both stay ready and serve."""
+    program = """
+import sys, zmqnet
+class Named:
+    def apply(self, entry):
+        return sys.argv[1]
+    def save(self):
+        return b""
+    def load(self, file):
+        pass
+with zmqnet.Replica("peers.json", sys.argv[1], state=Named(), folder=sys.argv[1]):
+    print("ready", sys.argv[1], flush=True)
+    sys.stdin.read()
+"""
+    with Mesh(2, run=0) as mesh:
+        for name in mesh.names:
+            mesh.adopt(name, python(mesh, program, name))
+        assert mesh.zmqnet("send", "--ordered", "-t", "20s", "who?").code == 0
+        wait_until(lambda: mesh.zmqnet("status").out.count(", disputed") == 2, 30, "both have an alarm")
+        assert mesh.zmqnet("status").code == 3
+        assert mesh.zmqnet("send", "--ordered", "-t", "20s", "still there?").code == 0
+        mesh.kill("bravo")
+        assert "no alarm was ended" in mesh.zmqnet("diff", "--accept", "1..100").err
+        assert ", disputed" in mesh.zmqnet("status").out
+        mesh.procs["alpha"].close_stdin()
+        assert mesh.procs["alpha"].wait() == 0
+
+
 def test_wheel(tmp_path):
     """The package for Python is built without another one, and carries the libraries that it needs."""
     wheel = subprocess.run([sys.executable, "-Bc", f"import backend; print(backend.build_wheel('{tmp_path}'))"], cwd=PACKAGE,

@@ -18,6 +18,8 @@ def test_leaders_members_and_snapshots():
         log.begin(*log.names[:3])
         log.wait_complete()
         old = log.append("one").json["leader"]
+        for name in log.names[:3]:
+            assert len(recorded(log, name, " log.role ")) == 1 and not log.procs[name].err.matching(" log.members ")
         stays, _ = [name for name in log.names[:3] if name != old]
         log.kill(old)
         recorded(log, stays, rf' log.leader leader=\w+ term=\d+ was={old} cause="\w')
@@ -57,3 +59,14 @@ def test_histograms():
             buckets = [int(n) for n in re.findall(rf'(?m)^{name}_bucket{{le="[^"]+"}} (\d+)$', metrics)]
             assert f"# TYPE {name} histogram" in metrics and buckets == sorted(buckets)
             assert buckets[-1] > 0 and f"\n{name}_count {buckets[-1]}\n" in metrics, kind
+
+
+def test_a_former_member_tells_nothing_of_the_day_when_it_left():
+    with Log(3) as log:
+        log.begin(*log.names)
+        log.wait_complete()
+        log.edit_peers(lambda file: file["replicas"][2].update(log="none"))
+        log.reload()
+        log.wait_complete()
+        wait_until(lambda: "kept by other replicas" in log.zmqnet("status", "-n", "charlie").out, 20, "charlie has left")
+        assert "start it" not in log.zmqnet("status", "-n", "charlie").out

@@ -154,9 +154,27 @@ static int accept_at(const struct diff *d, const char *name, uint64_t first, uin
     return 0;
 }
 
+/* Otherwise a diverged replica might serve again while nobody is there to contradict it. */
+static void exit_unless_all_answer(const struct diff *d)
+{
+    for (int i = 0; i < d->n; i++) {
+        const char *name = d->entries[i].name;
+        zn_command_client(d->o, d->peers, name, true);
+        zmqnet_receipt *r = zn_command_log_request(d->o, NULL, "POSITION\n", ACCEPT_MS);
+        if (r->status != 0) {
+            struct zn_problem problem;
+            zn_receipt_problem(r, name, d->peers, &problem);
+            zn_output_warn("no alarm was ended: all members and observers have to answer");
+            zn_command_exit(zn_command_report(d->o, &problem));
+        }
+        zmqnet_receipt_free(&r);
+    }
+}
+
 /* Returns the highest exit code. */
 static int accept_at_all(const struct diff *d, uint64_t first, uint64_t last)
 {
+    exit_unless_all_answer(d);
     int worst = 0;
     for (int i = 0; i < d->n; i++) {
         int code = accept_at(d, d->entries[i].name, first, last);

@@ -11,7 +11,8 @@
  * tolerates the failure of any one replica, as for `zmqnet wait`; 3: a replica reaches a majority;
  * 4: no replica is known to reach a majority; 7: none answers, and one refuses our key.
  *
- * Neither exits with 0 while a replica accepts a key that our peers file lacks.
+ * Neither exits with 0 while a replica accepts a key that our peers file lacks, or while states
+ * differ.
  */
 #include <string.h>
 
@@ -32,6 +33,18 @@ static bool check_keys(const struct zn_views *v, struct zn_text *lines)
         if (zn_view_has_other_keys(v, &v->views[i], lines))
             zn_text_add(lines, "\n");
     return lines->n == 0;
+}
+
+/* A disputed replica is ready, but somebody has to look. */
+static bool has_alarm(const struct zn_views *v)
+{
+    for (size_t i = 0; i < v->n; i++) {
+        const zmqnet_status *s = v->views[i].status;
+        for (size_t k = 0; s != NULL && k < s->logs_n; k++)
+            if (s->logs[k].differs_since != 0)
+                return true;
+    }
+    return false;
 }
 
 /* ---- one view ---- */
@@ -102,7 +115,8 @@ static int status_of_one(const struct zn_views *v)
     }
     zn_text_free(&keys);
     zn_output_text(&out);
-    if (view->up == view->status->peers_n && !zn_status_unready(view->status) && has_our_keys)
+    if (view->up == view->status->peers_n && !zn_status_unready(view->status) && has_our_keys &&
+        !has_alarm(v))
         return 0;
     return view->up * 2 > view->status->peers_n ? ZN_EXIT_DEGRADED : ZN_EXIT_NO_QUORUM;
 }
@@ -200,7 +214,7 @@ static int status_of_all(const struct zn_views *v)
     if (zn_set_is_empty(&m.majority))
         return ZN_EXIT_NO_QUORUM;
     bool is_healthy = zn_connectivity_is_full(&m) && sees_all == v->n && has_our_keys &&
-                      zn_log_tolerates_failure(v, &ready);
+                      !has_alarm(v) && zn_log_tolerates_failure(v, &ready);
     return is_healthy ? 0 : ZN_EXIT_DEGRADED;
 }
 

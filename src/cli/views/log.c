@@ -41,6 +41,14 @@ static const zmqnet_status *status_of(const struct zn_views *v, const char *name
     return NULL;
 }
 
+static bool was_asked(const struct zn_views *v, const char *name)
+{
+    for (size_t i = 0; i < v->n; i++)
+        if (strcmp(v->views[i].replica->name, name) == 0)
+            return true;
+    return false;
+}
+
 /* NULL: the replica does not answer, or keeps no log. */
 static const struct zmqnet_raft_status *log_of(const struct zn_views *v, const char *name)
 {
@@ -175,7 +183,17 @@ bool zn_log_is_complete(const struct zn_views *v, struct zn_text *why)
                 put_progress(&s->peers[i], why);
     }
     for (size_t i = 0; s != NULL && why->n == 0 && i < s->peers_n; i++) {
-        if (s->peers[i].role != ZMQNET_ROLE_NONE && !is_ready_as(v, &s->peers[i]))
+        const struct zmqnet_raft_status *own = log_of(v, s->peers[i].name);
+        if (s->peers[i].role == ZMQNET_ROLE_NONE || is_ready_as(v, &s->peers[i]))
+            continue;
+        if (own != NULL && own->diverged)
+            zn_text_printf(why, "%s differs since entry %" PRIu64, s->peers[i].name,
+                           own->differs_since);
+        else if (own == NULL && was_asked(v, s->peers[i].name))
+            zn_text_printf(why, "%s does not answer, or keeps no log", s->peers[i].name);
+        else if (own != NULL && own->leader[0] == '\0' && s->peers[i].role != ZMQNET_ROLE_WITNESS)
+            zn_text_printf(why, "%s does not hear the leader", s->peers[i].name);
+        else
             zn_text_printf(why, "%s has not caught up", s->peers[i].name);
     }
     for (size_t k = 1; s != NULL && why->n == 0 && k < s->logs_n; k++) {
@@ -240,7 +258,7 @@ static void put_row(const struct zn_views *v, const struct zmqnet_peer_status *p
         put_progress(p, out);
         if (p->role == ZMQNET_ROLE_OBSERVER || p->role == ZMQNET_ROLE_WITNESS)
             zn_text_printf(out, ", %s", zmqnet_role_name(p->role));
-    } else if (v->n > 1) { /* it was asked */
+    } else if (was_asked(v, p->name)) {
         zn_text_add(out, status_of(v, p->name) ? "\t-\t-\t-\truns without a log"
                                                : "\t-\t-\t-\tdoes not answer");
     }
@@ -276,7 +294,8 @@ static void put_reasons(const struct zn_views *v, const zmqnet_status *s, struct
         if (own != NULL && own->logs_n > 0) {
             writable += is_voter(role) && own->logs->disk_error == 0;
             healing += own->logs->healing && role != ZMQNET_ROLE_OBSERVER;
-        } else if (!has_leader && (role == ZMQNET_ROLE_MEMBER || role == ZMQNET_ROLE_WITNESS)) {
+        } else if (!has_leader && was_asked(v, s->peers[i].name) &&
+                   (role == ZMQNET_ROLE_MEMBER || role == ZMQNET_ROLE_WITNESS)) {
             zn_text_printf(out, "  %s votes, and does not answer: start it\n", s->peers[i].name);
         }
     }
@@ -327,7 +346,10 @@ void zn_log_text(const struct zn_views *v, struct zn_text *out)
     for (size_t i = 0; i < v->n; i++) {
         const zmqnet_status *own = v->views[i].status;
         for (size_t k = 1; own != NULL && k < own->logs_n; k++)
-            if (!own->logs[k].ready)
+            if (own->logs[k].differs_since != 0)
+                zn_text_printf(out, "  %s differs since entry %" PRIu64 " in log %s\n", own->name,
+                               own->logs[k].differs_since, own->logs[k].name);
+            else if (!own->logs[k].ready)
                 zn_text_printf(out, "  %s is not ready in log %s\n", own->name, own->logs[k].name);
     }
 }

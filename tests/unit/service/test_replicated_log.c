@@ -1646,6 +1646,13 @@ LOG(of_two_replicas_both_are_named)
     assert_true(status_of(BRAVO).ready && status_of(CHARLIE).ready);
     start(ALPHA);
     AWAIT(members[BRAVO].trouble == ZMQNET_EDIFFERS);
+
+    /* An empty answer would have `zmqnet backup` wait for ever. */
+    const struct zmqnet_call call = {.channel = CLIENTS, .timeout_ms = 20000, .idempotent = true};
+    zmqnet_receipt *receipt;
+    assert_int_equal(zmqnet_request(seats[ALPHA].node, "bravo", "COPY 0 0\n", 9, &call, &receipt),
+                     ZMQNET_EREFUSED);
+    zmqnet_receipt_free(&receipt);
 }
 
 /* The program does not know its replies from before the start. A user would have seen: after each restart, a difference that
