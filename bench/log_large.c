@@ -86,7 +86,7 @@ static uint64_t sync_us(uint64_t since_us, uint64_t now_us)
     return longest;
 }
 
-static void done(const struct zmqnet_applied *applied, void *begun_us)
+static void done(const zmqnet_result *applied, void *begun_us)
 {
     struct zmqnet_raft_status status;
     uint64_t now_us = zn_clock_us(), took_us = now_us - (uintptr_t)begun_us;
@@ -146,7 +146,7 @@ int main(int argc, char **argv)
     const struct zmqnet_options options = {
         .name = argv[2], .on_reload = zmqnet_read_again, .reload_arg = argv[1]};
     const struct zmqnet_raft_options log = {
-        .folder = argv[3], .apply = apply, .save = save, .load = restore, .clients = 1};
+        .data_dir = argv[3], .apply = apply, .save = save, .load = restore, .clients = 1};
     if (zmqnet_peers_load(argv[1], &peers, &diag, 1, NULL) != 0 ||
         zmqnet_open(&node, peers, &options, &diag) != 0 ||
         zmqnet_raft_open(&raft, node, &log, &diag) != 0 || zmqnet_start(node) != 0)

@@ -38,7 +38,7 @@ static void open_logs(const char *data_dir, unsigned logs)
     for (unsigned i = 1; i <= logs; i++) {
         snprintf(name, sizeof name, "%u", i);
         snprintf(path, sizeof path, "%s-%u", data_dir, i);
-        const struct zmqnet_raft_options log = {.folder = path,
+        const struct zmqnet_raft_options log = {.data_dir = path,
                                                 .name = name,
                                                 .apply = apply,
                                                 .save = no_state,
@@ -54,7 +54,7 @@ static void open_logs(const char *data_dir, unsigned logs)
 /* The arg is the channel. */
 static void append(void *channel);
 
-static void done(const struct zmqnet_applied *applied, void *channel)
+static void done(const zmqnet_result *applied, void *channel)
 {
     if (applied->status != 0)
         log_fail("an append", zmqnet_error_text(applied->status));

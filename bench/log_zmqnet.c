@@ -57,7 +57,7 @@ static uint64_t hash_often(void *arg)
 
 static void append(void);
 
-static void done(const struct zmqnet_applied *applied, void *arg)
+static void done(const zmqnet_result *applied, void *arg)
 {
     (void)arg;
     if (applied->status != 0)
@@ -133,7 +133,7 @@ int main(int argc, char **argv)
     if (strcmp(argv[7], "large") == 0)
         entry_bytes = LOG_LARGE_BYTES;
     const struct zmqnet_options options = {.name = argv[2]};
-    const struct zmqnet_raft_options log = {.folder = argv[3],
+    const struct zmqnet_raft_options log = {.data_dir = argv[3],
                                             .apply = apply,
                                             .save = save,
                                             .load = restore,

@@ -75,7 +75,11 @@ extern "C" {
     X(ECLASH, -21, "another replica runs under this name")                                         \
     X(EPROTO, -22, "the message cannot be understood")                                             \
     X(ESECURITY, -23, "refused for security")                                                      \
-    X(EDIFFERS, -24, "the states of replicas differ")
+    X(EDIFFERS, -24, "the states of replicas differ")                                              \
+    X(ENOLEADER, -25, "there was no leader: never applied")                                        \
+    X(ENOLOG, -26, "no such replicated log, or it takes no clients")                               \
+    X(EAPPLY, -27, "the replica cannot apply an entry, and has stopped before it")                 \
+    X(EREPLY, -28, "done, but the reply is above the size limit")
 
 enum zmqnet_error {
     ZMQNET_OK = 0,
@@ -420,7 +424,9 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_answer(zmqnet_node *node, uint64_t token, i
                                             const void *reply, size_t reply_bytes);
 
 /* Channels separate the messages of several parts of a program. The messages of channel 0 go to
- * options.handler. From ZMQNET_CHANNEL_REPLICAS on, a channel takes messages of replicas only. */
+ * options.handler. From ZMQNET_CHANNEL_REPLICAS on, a channel takes messages of replicas only.
+ * Replicated logs use ZMQNET_CHANNEL_LOG for their clients, and ZMQNET_CHANNEL_MAX. */
+#define ZMQNET_CHANNEL_LOG 127
 #define ZMQNET_CHANNEL_REPLICAS 128
 #define ZMQNET_CHANNEL_MAX 255
 
@@ -623,7 +629,9 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_process(zmqnet_node *node);
 ZMQNET_API int zmqnet_stop(zmqnet_node *node, uint32_t grace_ms);
 
 /* Stop the node with a grace of 0 unless it has stopped, free everything, and set *node to NULL.
- * All completion callbacks have run before the return. *node may be NULL. Not from a callback. */
+ * All completion callbacks have run before the return. *node may be NULL. Not from a callback.
+ * A node that has had a replicated log takes a grace of 100 ms, for the last answers. Logs that are
+ * still open stop without a leadership transfer; zmqnet_raft_close() is all that they take then. */
 ZMQNET_API void zmqnet_close(zmqnet_node **node);
 
 /* ---- requests and broadcasts ---------------------------------------------------------------- */
@@ -716,14 +724,14 @@ enum zmqnet_item_kind {
     ZMQNET_ITEM_RECORD,
     /* Results. */
     ZMQNET_ITEM_RECEIPT, /* data: zmqnet_receipt; NULL if no memory was left */
-    ZMQNET_ITEM_APPLIED, /* data: struct zmqnet_applied (zmqnet_raft.h), as for a receipt */
+    ZMQNET_ITEM_RESULT,  /* data: zmqnet_result (zmqnet_raft.h), as for a receipt */
 };
 
 struct zmqnet_item {
     enum zmqnet_item_kind kind;
-    int status; /* of the receipt, or of `applied` */
+    int status; /* of the receipt, or of the result */
     void *arg;  /* of the call */
-    void *data; /* free with zmqnet_item_free() or free() */
+    void *data; /* free with zmqnet_item_free() */
 };
 
 /* A descriptor for poll() or epoll, readable while zmqnet_take() has something, and after the end.
@@ -789,7 +797,8 @@ struct zmqnet_peer_status {
     X(NEEDED, 6, "cannot leave while other members are down")                                      \
     X(NONE_STAYS, 7, "would leave with all others: keep at least one in the peers file")           \
     X(BLOCKED, 8, "cannot join while other members are down")                                      \
-    X(UNCOMMITTED, 9, "has yet to store the change")
+    X(UNCOMMITTED, 9, "has yet to store the change")                                               \
+    X(LAST_HEALTHY, 10, "cannot leave while all members that stay are impaired")
 
 enum zmqnet_change {
 #define ZMQNET_CHANGE_ENUM(name, value, text) ZMQNET_CHANGE_##name = value,
@@ -815,7 +824,7 @@ struct zmqnet_raft_status {
      * members. */
     bool ready;
     /* In recovery after data loss: counts for no quorum until the others have repaired it. */
-    bool healing;
+    bool recovering;
     enum zmqnet_change change; /* of the configuration; UNKNOWN unless this replica leads */
     const char *changing;      /* the replica that the change waits for; "": none */
     /* The entry at which the state diverged from that of other replicas; 0: no known divergence. */
@@ -827,6 +836,13 @@ struct zmqnet_raft_status {
      * count towards the size of a majority until they have left. Like `change`, only in a
      * zmqnet_status. */
     const char *absent;
+    const char *program;        /* that this replica runs: `program` of its options */
+    uint32_t version;           /* of the program, as of the last applied entry; 0: not known */
+    uint32_t announced_version; /* by this replica */
+    /* At the leader: the full members that hold up a version which another one announces, as in
+     * "charlie,delta". Only in a zmqnet_status. */
+    const char *outdated;
+    uint64_t stopped_at; /* the entry that this replica cannot apply; 0: there is none */
 };
 
 /* The state of a connection, reported by the replica at one end. */

@@ -7,7 +7,7 @@
  *     zmqnet_http_open(&http, node, NULL, "localhost:8080", NULL, &diag);
  *     zmqnet_start(node);
  *     ...
- *     zmqnet_close(&node);                             or zmqnet_raft_close()
+ *     zmqnet_close(&node);
  *     zmqnet_http_close(&http);                        last, so that open requests are answered
  *
  * This is a library of its own, `pkg-config --libs zmqnet-http`, which needs libmicrohttpd. It

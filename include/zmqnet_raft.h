@@ -3,11 +3,16 @@
  * A durable replicated log (Raft) on a mesh: all replicas apply the same entries in the same order,
  * also after restarts.
  *
- *     zmqnet_open(&node, peers, &options, ...);        a replica
- *     zmqnet_raft_open(&raft, node, &log, ...);        the log, with its data directory
+ *     zmqnet_raft_open_node(&node, peers, &options, ...);    a replica
+ *     zmqnet_raft_open(&raft, node, &log, ...);              the log, with its data directory
  *     zmqnet_start(node);
- *     zmqnet_raft_append(raft, body, n, 2000, &applied);   at any replica
- *     zmqnet_raft_close(&raft);                        closes the node, too
+ *     zmqnet_raft_append(raft, body, n, NULL, &result);      at any replica
+ *     zmqnet_raft_close(&raft);
+ *     zmqnet_close(&node);
+ *
+ *                                   in a replica's own process    from a client of the mesh
+ *     change the state              zmqnet_raft_append()          zmqnet_raft_submit()
+ *     read it, linearizably         zmqnet_raft_read()            zmqnet_raft_query()
  *
  * The members of a log are the first 7 replicas of the peers file, unless `"log"` or `"logs"`
  * there says otherwise. A log is bootstrapped when every replica whose role is not "none"
@@ -38,22 +43,110 @@ extern "C" {
 
 typedef struct zmqnet_raft zmqnet_raft;
 
-#define ZMQNET_ENTRY_MAX (1u << 20) /* bytes of an entry, and of a reply */
+#define ZMQNET_ENTRY_MAX (1u << 20) /* bytes of an entry, of a query, and of the reply of `apply` */
 
+/* ---- what the callbacks get ----------------------------------------------------------------- */
+
+/* Everything in it is the same at every replica, and on every replay. */
 struct zmqnet_entry {
     uint64_t index;      /* increasing, with gaps */
     struct zmqnet_id id; /* of the append, which is applied once */
     const void *body;    /* NULL if body_bytes is 0 */
     size_t body_bytes;
+    /* Of the leader that has appended it. (term, index) grows from entry to entry, and is a fencing
+     * token. The index alone is none: it goes back when a backup is restored. */
+    uint64_t term;
+    uint64_t log_id;  /* random and not 0; new for each log, also for a restored one */
+    uint32_t version; /* of the program: the one in force at this entry */
 };
 
+struct zmqnet_query {
+    const void *body; /* NULL if body_bytes is 0 */
+    size_t body_bytes;
+    uint64_t token;   /* for zmqnet_raft_answer() */
+    uint32_t version; /* of the program: the one in force */
+};
+
+struct zmqnet_snapshot {
+    uint64_t index;   /* the last entry that it covers */
+    uint64_t log_id;  /* of this log. A backup was taken from another one */
+    uint32_t version; /* of the program: the one in force in its state */
+};
+
+/* How far a state on disk is: `log_id` and `index` of its last entry, or both 0. Never grows. */
+struct zmqnet_position {
+    uint64_t log_id;
+    uint64_t index;
+};
+
+/* The result of `apply` for an entry that this replica cannot apply, although others may. */
+#define ZMQNET_CANNOT_APPLY (-1001)
+
+/* What an operator has to hear of: name, value, text.
+ * BOOTSTRAPPED   a new log begins, empty or with a backup
+ * JOINING        the data directory is new or stale, and the others send the log
+ * WAITING        the replica can neither found a log nor join one, until the operator acts
+ * MISMATCH       a data directory, a backup, a state or a peer belongs to another log or program
+ * CORRUPTION     a file is corrupt or torn
+ * DISK_ERROR     the log cannot read or write a file, and retries
+ * RECOVERED      an error of the disk has ended, or a file was repaired
+ * BAD_MESSAGE    a peer has sent what no correct replica sends
+ * DIVERGENCE     the states of replicas differ since the entry `index`
+ * CANNOT_APPLY   the replica has stopped before the entry `index`
+ * SLOW_CALLBACK  a callback of the program holds up the log
+ * NO_MEMORY      always fatal */
+#define ZMQNET_RAFT_EVENTS(X)                                                                      \
+    X(BOOTSTRAPPED, 1, "bootstrapped")                                                             \
+    X(JOINING, 2, "joining")                                                                       \
+    X(WAITING, 3, "waiting")                                                                       \
+    X(MISMATCH, 4, "mismatch")                                                                     \
+    X(CORRUPTION, 5, "corruption")                                                                 \
+    X(DISK_ERROR, 6, "disk_error")                                                                 \
+    X(RECOVERED, 7, "recovered")                                                                   \
+    X(BAD_MESSAGE, 8, "bad_message")                                                               \
+    X(DIVERGENCE, 9, "divergence")                                                                 \
+    X(CANNOT_APPLY, 10, "cannot_apply")                                                            \
+    X(SLOW_CALLBACK, 11, "slow_callback")                                                          \
+    X(NO_MEMORY, 12, "no_memory")
+
+enum zmqnet_raft_event_kind {
+#define ZMQNET_RAFT_EVENT_ENUM(name, value, text) ZMQNET_RAFT_EVENT_##name = value,
+    ZMQNET_RAFT_EVENTS(ZMQNET_RAFT_EVENT_ENUM)
+#undef ZMQNET_RAFT_EVENT_ENUM
+};
+
+/* The text of a kind; "?" for any other number. Static text. Any thread. Does not block. */
+ZMQNET_API const char *zmqnet_raft_event_name(enum zmqnet_raft_event_kind kind);
+
+/* Valid until the callback returns. */
+struct zmqnet_raft_event {
+    enum zmqnet_raft_event_kind kind; /* a later version may have more */
+    bool fatal;       /* the log has stopped at this replica, which should exit; the last event */
+    uint64_t index;   /* the entry that it is about; 0: none */
+    const char *text; /* for people: the data directory, what has happened, and the remedy */
+};
+
+/* ---- a log ---------------------------------------------------------------------------------- */
+
 struct zmqnet_raft_options {
-    /* The data directory, exclusive to this log and replica; created if missing, but not its
-     * parent. */
-    const char *folder;
+    /* Exclusive to this log and replica; created if missing, but not its parent. */
+    const char *data_dir;
     /* Tells the logs of a mesh apart: the same at all replicas. At most 64 characters of
      * [A-Za-z0-9._-]. NULL is the same as "". */
     const char *name;
+
+    /* The name of the program, with the same limits. The log keeps the name with which it began. A
+     * replica of another program cannot hold its state, nor restore its backups. */
+    const char *program;
+    /* The highest version of the program's entries that this replica can apply; it must apply all
+     * lower ones as they always were. 0 is the same as 1. The leader puts a higher version in force
+     * once every full member announces it. A replica that cannot apply that version stops there, as
+     * after ZMQNET_CANNOT_APPLY. (As the machine versions of RabbitMQ's ra.) */
+    uint32_t version;
+    /* 1..version; 0: `version`. While one member announces the version in force, every replica can
+     * be rolled back. */
+    uint32_t announced_version;
+
     /* Join an existing log: never bootstrap, even if all data directories are empty, or from
      * `restore`. */
     bool replace;
@@ -65,20 +158,29 @@ struct zmqnet_raft_options {
 
     /* Apply an entry. At each start `load` gets the last snapshot, and then all later entries are
      * applied again: so change the state, and nothing else. Must be deterministic, with the same
-     * result at every replica: no clock, no random numbers, nothing that can fail at one replica
-     * alone.
+     * result at every replica: no clock, no random numbers.
      * reply, reply_bytes   may be set, to at most ZMQNET_ENTRY_MAX bytes that stay valid until the
-     *                      next callback.
-     * Returns 0, or a code of 1..ZMQNET_RAFT_CODE_MAX, which the caller gets. Any other value
-     * counts as 1. */
+     *                      next callback. For a longer one, the caller gets ZMQNET_EREPLY.
+     * Returns 0, or a code of 1..ZMQNET_CODE_MAX, which the caller gets. Any other value counts as
+     * 1, except ZMQNET_CANNOT_APPLY: the entry has failed for a reason of this replica, such as a
+     * full disk, and the state is as before it. The reply then says why, as text. The replica
+     * applies nothing more, serves no reads, sends its callers elsewhere and gives up leadership.
+     * It still votes and stores entries. Its next start tries again. */
     int (*apply)(const struct zmqnet_entry *entry, const void **reply, size_t *reply_bytes,
+                 void *arg);
+    /* Answer zmqnet_raft_query(), and change nothing. Linearizable: the state includes everything
+     * acknowledged anywhere before the query arrived. The reply may be as long as a message.
+     * Returns a code as `apply` does, or ZMQNET_LATER: zmqnet_raft_answer() gives the answer.
+     * NULL: queries fail with ZMQNET_ENOLOG. */
+    int (*query)(const struct zmqnet_query *query, const void **reply, size_t *reply_bytes,
                  void *arg);
     /* Write a snapshot of the whole state, for log compaction, lagging followers and backups.
      * Returns 0, or -1: the log tries again later. Runs in a child process, which has the memory as
      * it was after an entry, while `apply` goes on. As after every fork() there is no other thread:
      * take no lock that another thread may have held. malloc() and stdio of glibc work. Only
      * descriptors 0..2 are open, and `to` has none: fileno() fails. The program gets SIGCHLD when
-     * the child exits. */
+     * the child exits. Every replica that supports the version in force has to be able to load
+     * it. */
     int (*save)(FILE *to, void *arg);
     /* For programs that cannot take a snapshot in a child, for example because the state is behind
      * locks: hold the state as it is now, with a read transaction or a copy. Runs in order with
@@ -86,67 +188,61 @@ struct zmqnet_raft_options {
      * writes what is held. Or -1: the log tries again later. NULL: `save` runs in a child. */
     int (*save_begin)(void *arg);
     /* For programs whose state is on disk, for example in a database; beside save_begin. `apply`
-     * writes entry->index there in one transaction with its changes, also if it refuses the entry.
-     * This function makes the state durable, and sets *index to that number, 0 before the first
-     * entry. After a restart only what the state lacks is applied, and `save_begin` and `save` run
-     * only when another replica needs the state. `load` replaces it in one transaction, with the
-     * number. Runs in zmqnet_raft_open(), and then in order with `apply`. Returns 0, or -1: the log
-     * tries again later, or does not open. NULL: the state is in memory. */
-    int (*sync)(uint64_t *index, void *arg);
+     * writes entry->log_id and entry->index there in one transaction with its changes, also if it
+     * refuses the entry. This function makes the state durable, and sets *position to them. After a
+     * restart only what the state lacks is applied, and `save_begin` and `save` run only when
+     * another replica needs the state. `load` replaces it in one transaction, in which it keeps
+     * the saved index and writes snapshot->log_id. A state of another log is never served: `load`
+     * replaces it, or the log stops. Runs in zmqnet_raft_open(), and then in order with `apply`.
+     * Returns 0, or -1: the log tries again later, or does not open. NULL: the state is in memory.
+     */
+    int (*sync)(struct zmqnet_position *position, void *arg);
     /* Replace the whole state by a snapshot. Returns 0, or -1: the log stops. A backup that was
      * taken while there was no leader also holds entries that were not applied yet: `apply` then
      * runs for each, in the thread of `load`. `from` gives verified bytes only. It can seek, and
      * has no descriptor: fileno() fails. After a short read, ferror() tells a failure from the end;
      * then the log stops in any case. */
-    int (*load)(FILE *from, void *arg);
-    /* An event for the operator, described by diag->text. By diag->code:
-     * 0                a trouble with the disk has ended, or a file was repaired
-     * ZMQNET_ESYSTEM   the log cannot read or write a file, and retries
-     * ZMQNET_EREFUSED  messages that no correct replica sends
-     * ZMQNET_ECONFIG   a data directory is new, corrupt, or belongs to another log
-     * ZMQNET_ESTATE    a new log is bootstrapped
-     * ZMQNET_EDIFFERS  the states of replicas have diverged
-     * With `stopped`, the log has halted at this replica, which should exit. May be NULL. */
-    void (*trouble)(const struct zmqnet_diag *diag, bool stopped, void *arg);
-    void *arg;
-    /* Run `apply`, `answer` and the callbacks of the calls below in the node's loop, which saves
-     * two context switches for each entry. None of them may block then. `save_begin`, `sync` and
-     * `load` always run in a thread of the log. */
+    int (*load)(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg);
+    /* The replicas compare checksums of what `apply` replies, to detect divergence. A program that
+     * keeps a digest of its state, for example the sum of the hashes of all records, can have that
+     * compared, too. Runs after each `apply`, and returns at once. Only replicas with the same
+     * `version` compare. NULL: there is none. */
+    uint64_t (*digest)(void *arg);
+
+    /* This replica leads in `term`, and has applied all entries of earlier terms. With 0: it has
+     * ceased to lead, or has diverged, `apply` has stopped, or the log closes. The two alternate,
+     * beginning with a term, and run in order with `apply`. The call with 0 waits only for the
+     * running callback. A leadership that has ended before its turn gets neither call. Elections
+     * wait for neither.
+     * This is no mutual exclusion: a replica that is paused or partitioned hears late that another
+     * one leads. The term is a fencing token; have whatever the leader writes to refuse lower ones.
+     * It grows across a restore only by the clock: a restored log begins above the backup's term,
+     * and above the Unix time of its founder, in seconds. May be NULL. */
+    void (*on_leadership)(uint64_t term, void *arg);
+    /* May be NULL. */
+    void (*on_event)(const struct zmqnet_raft_event *event, void *arg);
+    void *arg; /* of all callbacks */
+
+    /* Clients of the mesh may append and query. Without it they get ZMQNET_ENOLOG, and `zmqnet
+     * backup` and `zmqnet diff` need a key that may operate. */
+    bool clients;
+    /* Run all callbacks in the node's loop, except those for snapshots. That saves two context
+     * switches for each entry. None of them may block then. */
     bool apply_in_loop;
     /* Leader leases (Raft dissertation, 6.4.1): the leader serves reads without a round of
      * messages, and a follower asks only the leader. After a leader crashes, writes wait a second
      * longer. Reads may be stale if one monotonic clock runs more than four times as fast as
      * another. With false, reads use ReadIndex (6.4) and depend on no clock. */
     bool leases;
-    /* The channel of clients, and of replicas that keep no log; below ZMQNET_CHANNEL_REPLICAS. The
-     * same at all replicas, and another one for each log. 0: none of them can append. */
-    unsigned clients;
-    /* Answer a client's query. Linearizable: the state includes everything acknowledged anywhere
-     * before the query arrived. Reply and result as in apply; or ZMQNET_LATER: zmqnet_answer()
-     * gives the answer. NULL: queries are refused. */
-    int (*answer)(const struct zmqnet_message *question, const void **reply, size_t *reply_bytes,
-                  void *arg);
-    /* The replicas compare checksums of what `apply` replies, to detect divergence
-     * (ZMQNET_EDIFFERS). A program that keeps a digest of its state, for example the sum of the
-     * hashes of all records, can have that compared, too. Runs after each `apply`, and returns at
-     * once. NULL: there is none. */
-    uint64_t (*digest)(void *arg);
-    /* Stop the log at this replica if its state diverges from that of a majority; also if a new
-     * version of the program replies differently, and the others do not have it yet. It then stops
-     * at each start, too. */
+    /* Stop the log at this replica if its state diverges from that of a majority. It then stops at
+     * each start, too. */
     bool stop_on_difference;
 };
-
-/* Refusals on the channel of clients, beside the codes of `apply`. zmqnet_raft_result() turns them
- * into a status. */
-#define ZMQNET_RAFT_NO_LEADER ZMQNET_CODE_TRY_ANOTHER /* this attempt has appended nothing */
-#define ZMQNET_RAFT_UNKNOWN ZMQNET_CODE_MAYBE_DONE    /* the entry may still be applied */
-#define ZMQNET_RAFT_CODE_MAX 65532                    /* the largest code of `apply` */
 
 /* As zmqnet_open(), for a replica with a log. A member that the peers file removes still counts
  * until that change is committed, and the change may need its vote. So if `peers` does not list
  * options.name, the node listens at the address that the log has for it.
- * data_dir   options.folder of a log that this replica keeps; it is only read. NULL: none.
+ * data_dir   of a log that this replica keeps; it is only read. NULL: none.
  * Returns as zmqnet_open(); ZMQNET_ENOPEER if neither the file nor that log has the replica.
  * Any thread. Blocks while the data directory is read, if the file does not list the replica. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_open_node(zmqnet_node **node, const zmqnet_peers *peers,
@@ -155,124 +251,157 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_open_node(zmqnet_node **node, const zm
 
 /* Open the log of a replica.
  * raft       set on success; free with zmqnet_raft_close().
- * node       a replica that has not started. zmqnet_raft_close() of its last log closes the node,
- *            too. The log uses the channel ZMQNET_CHANNEL_MAX. The limit options.message_max of the
- *            node must be at least 4 MiB.
+ * node       a replica that has not started, with an options.message_max of at least 4 MiB.
  * options    copied.
  * diag       on failure: the problem and the remedy; may be NULL.
- * Returns 0, ZMQNET_EINVAL, ZMQNET_ECONFIG (the data directory belongs to another replica, is used
- * by another process, does not fit `restore`, or has corruption that no other replica can repair),
- * ZMQNET_ESYSTEM, ZMQNET_ENOMEM, ZMQNET_ESTATE (the node runs, or has this name of a log or this
- * channel already), ZMQNET_EFULL. After an error the node is unchanged. Other corruption is no
- * error: it is reported to `trouble`, and the others send what is missing. Nor is a file that the
- * disk cannot read, if there are other members: the log waits for it (docs/storage.md).
- * Blocks while the data directory is read. */
+ * Returns 0, ZMQNET_EINVAL, ZMQNET_ECONFIG (the data directory belongs to another replica or
+ * program, is used by another process, does not fit `restore` or the state on disk, or has
+ * corruption that no other replica can repair), ZMQNET_ESYSTEM, ZMQNET_ENOMEM, ZMQNET_ESTATE (the
+ * node runs, has a log of this name, or uses ZMQNET_CHANNEL_LOG otherwise), ZMQNET_EFULL. After an
+ * error the node is unchanged. Other corruption is no error: it is an event, and the others send
+ * what is missing. Nor is a file that the disk cannot read, if there are other members: the log
+ * waits for it (docs/storage.md).
+ * Not from several threads at once. Blocks while the data directory is read. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_open(zmqnet_raft **raft, zmqnet_node *node,
                                                const struct zmqnet_raft_options *options,
                                                struct zmqnet_diag *diag);
 
-/* The result of an append. */
-struct zmqnet_applied {
-    /* 0: on the disks of a majority, and applied at this replica, or at a member if this one keeps
-     * no log. ENOQUORUM: there was no leader, and the entry will never be applied. EUNKNOWN: the
-     * entry may be applied later. EREFUSED: the members have no such channel of clients.
-     * EDIFFERS: the state of this replica has diverged, and the entry will never be applied.
-     * ECLOSED. */
-    int status;
+/* ---- appends, queries and reads ------------------------------------------------------------- */
+
+/* What a retry needs of the first try. All zero: there was none. Never grows. */
+struct zmqnet_ticket {
     struct zmqnet_id id;
-    uint64_t index;    /* status 0: of the entry. Otherwise private: a retry needs it unchanged */
-    int code;          /* status 0: the result of apply */
-    const void *reply; /* NULL if reply_bytes is 0 */
-    size_t reply_bytes;
+    uint64_t since; /* an entry that was committed before the first try */
 };
 
-/* Append an entry, and wait until this replica has applied it.
+struct zmqnet_raft_call {
+    uint32_t timeout_ms; /* 1..ZMQNET_TIMEOUT_MAX_MS; 0: ZMQNET_TIMEOUT_MS */
+    /* Of an append: the ticket of a result with ZMQNET_EUNKNOWN, from the same log and handle, with
+     * the same body. All tries together are applied once at most. A retry that fails ends as
+     * ZMQNET_EUNKNOWN again; so it does for good once its client session has expired (Raft
+     * dissertation, 6.3), which takes 65536 later appends. */
+    struct zmqnet_ticket retry;
+};
+
+/* The result of an append or a query. Read only. */
+typedef struct zmqnet_result {
+    /* 0           an append is on the disks of a majority, and applied; a query is answered
+     * EREPLY      the same, but the reply is missing: it was too long, or memory was short
+     * EUNKNOWN    an append may have been applied, or may be later: retry with `ticket`
+     * After any other status, an append was not applied and never will be:
+     * ENOLEADER   no replica that was asked knew a leader in time
+     * ENOLOG      the replicas have no such log, or it takes no clients or no queries
+     * EDIFFERS    the state of the replica has diverged
+     * EAPPLY      the replica has stopped before an entry that it cannot apply
+     * ENEVERSENT  no replica was reached
+     * and EFULL, ECLOSED, ESECURITY, EPROTO. */
+    int status;
+    /* Of a client's failure in the mesh, if known. ZMQNET_CAUSE_TOO_OLD: the client session has
+     * expired, and no retry can tell more. */
+    enum zmqnet_cause cause;
+    struct zmqnet_id id; /* of an append, as in its entry; 0 if it never had one */
+    uint64_t index;      /* status 0 or EREPLY of an append: of its entry. Otherwise 0 */
+    int code;            /* status 0: what `apply` or `query` has returned */
+    const void *reply;   /* NULL if reply_bytes is 0 */
+    size_t reply_bytes;
+    struct zmqnet_ticket ticket; /* all zero, unless an append has ended as EUNKNOWN */
+} zmqnet_result;
+
+/* Copy a result, to keep what a callback gets. Free the copy with zmqnet_result_free(). Returns
+ * NULL if no memory is left. Any thread. Does not block. */
+ZMQNET_API ZMQNET_CHECKED zmqnet_result *zmqnet_result_copy(const zmqnet_result *result);
+
+/* Free *result and set the pointer to NULL; *result may be NULL. Any thread. */
+ZMQNET_API void zmqnet_result_free(zmqnet_result **result);
+
+/* A call is complete. `result` is valid during the callback. */
+typedef void zmqnet_raft_done(const zmqnet_result *result, void *arg);
+
+/* Append an entry, and wait until this replica has applied it; or a member, if this replica has no
+ * state. Entries of calls that are open at the same time have no certain order.
  * body       body_bytes bytes, at most ZMQNET_ENTRY_MAX; copied; may be NULL if 0.
- * timeout_ms 1..ZMQNET_TIMEOUT_MAX_MS.
- * applied    set if the append began, unless there is no memory for the result; free with free().
- *            May be NULL.
- * Returns the status, or, with *applied left NULL, ZMQNET_EINVAL, ZMQNET_ETOOBIG, ZMQNET_EFULL
- * (24576 appends and reads are open), ZMQNET_ECLOSED, ZMQNET_EDEADLK (from a callback),
- * ZMQNET_ESTATE (no zmqnet_start()), ZMQNET_ENOMEM (the entry may have been applied all the same).
- * Blocks for at most timeout_ms, and the time of a callback. */
+ * call       NULL: every default.
+ * result     set whenever the call was accepted, whatever its status; free with
+ *            zmqnet_result_free(). May be NULL.
+ * Returns the result's status. Or, with *result left NULL, ZMQNET_EINVAL, ZMQNET_ETOOBIG,
+ * ZMQNET_EFULL (24576 appends and reads are open), ZMQNET_ECLOSED, ZMQNET_EDEADLK (from a
+ * callback), ZMQNET_ESTATE (no zmqnet_start()), ZMQNET_ENOMEM: then this call has done nothing, and
+ * the ticket of a retry is still good.
+ * Any thread. Blocks for at most the timeout, and the time of a callback. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_append(zmqnet_raft *raft, const void *body,
-                                                 size_t body_bytes, uint32_t timeout_ms,
-                                                 struct zmqnet_applied **applied);
+                                                 size_t body_bytes,
+                                                 const struct zmqnet_raft_call *call,
+                                                 zmqnet_result **result);
 
 /* The same without blocking. `done` runs, as a callback of the log, if and only if the function
- * returns 0; `applied` is valid during the callback. NULL: zmqnet_take() gives the result. */
-ZMQNET_API ZMQNET_CHECKED int
-zmqnet_raft_append_async(zmqnet_raft *raft, const void *body, size_t body_bytes,
-                         uint32_t timeout_ms,
-                         void (*done)(const struct zmqnet_applied *applied, void *arg), void *arg);
-
-/* After ZMQNET_EUNKNOWN: retry the append under its original id, so that it is applied once.
- * unknown    the result of an append of this log since it was opened; `body` is the same.
- * Otherwise as zmqnet_raft_append_async(). The status is 0, or ZMQNET_EUNKNOWN again: the first
- * attempt may still be applied. */
-ZMQNET_API ZMQNET_CHECKED int
-zmqnet_raft_append_again(zmqnet_raft *raft, const struct zmqnet_applied *unknown, const void *body,
-                         size_t body_bytes, uint32_t timeout_ms,
-                         void (*done)(const struct zmqnet_applied *applied, void *arg), void *arg);
+ * returns 0. NULL: zmqnet_take() gives the result. Any thread, also inside callbacks. */
+ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_append_async(zmqnet_raft *raft, const void *body,
+                                                       size_t body_bytes,
+                                                       const struct zmqnet_raft_call *call,
+                                                       zmqnet_raft_done *done, void *arg);
 
 /* Append an entry from a client of the mesh, and wait until a replica has applied it.
  * client     a node with a thread of its own. One without a name asks options.via, or else any
  *            replica where the log works: after a refusal or a timeout another one. A replica asks
- *            itself. The log applies the entry once.
- * channel    options.clients of the replicas; 1 for `zmqnet serve --data`.
- * The other parameters, the result and the errors are those of zmqnet_raft_append().
- * ZMQNET_ENEVERSENT: no replica was reached. ZMQNET_EREFUSED: the replicas keep no log, or have
- * another channel. Also the errors of zmqnet_request(). */
-ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_submit(zmqnet_node *client, unsigned channel,
+ *            itself.
+ * log        the name of the log. NULL: the only one of the replicas; ZMQNET_ENOLOG if they have
+ *            several.
+ * Otherwise as zmqnet_raft_append(). Blocks for at most the timeout. */
+ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_submit(zmqnet_node *client, const char *log,
                                                  const void *body, size_t body_bytes,
-                                                 uint32_t timeout_ms,
-                                                 struct zmqnet_applied **applied);
+                                                 const struct zmqnet_raft_call *call,
+                                                 zmqnet_result **result);
 
-/* The same without blocking: `done` runs in the loop of the client if, and only if, the function
- * returns 0; NULL: zmqnet_take() gives the result.
- * again      NULL: a new entry. After ZMQNET_EUNKNOWN: the result of the first attempt, and the
- *            same body. The entry keeps its id, and is applied once. Only the client that made the
- *            id can retry it. Its client session (Raft dissertation, 6.3) expires when 65536 other
- *            clients have appended since its last entry. */
-ZMQNET_API ZMQNET_CHECKED int
-zmqnet_raft_submit_async(zmqnet_node *client, unsigned channel, const struct zmqnet_applied *again,
-                         const void *body, size_t body_bytes, uint32_t timeout_ms,
-                         void (*done)(const struct zmqnet_applied *applied, void *arg), void *arg);
+/* The same without blocking. `done` runs in the loop of the client if, and only if, the function
+ * returns 0. NULL: zmqnet_take() gives the result. Any thread, also inside callbacks. */
+ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_submit_async(zmqnet_node *client, const char *log,
+                                                       const void *body, size_t body_bytes,
+                                                       const struct zmqnet_raft_call *call,
+                                                       zmqnet_raft_done *done, void *arg);
 
-/* The status of an append, as in struct zmqnet_applied, for a client that sends the messages of
- * docs/raft.md itself, without blocking. ZMQNET_EREFUSED: the replica keeps no log. Any thread.
- * Does not block. */
-ZMQNET_API int zmqnet_raft_result(const zmqnet_receipt *receipt);
+/* Query the state, from a client of the mesh or from any replica: `query` of the options gives the
+ * reply and the code. Otherwise as zmqnet_raft_submit() and zmqnet_raft_submit_async(). */
+ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_query(zmqnet_node *client, const char *log,
+                                                const void *body, size_t body_bytes,
+                                                const struct zmqnet_raft_call *call,
+                                                zmqnet_result **result);
+ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_query_async(zmqnet_node *client, const char *log,
+                                                      const void *body, size_t body_bytes,
+                                                      const struct zmqnet_raft_call *call,
+                                                      zmqnet_raft_done *done, void *arg);
 
-/* Query the state, from a client of the mesh or from any replica: `answer` of the options gives the
- * reply and the code. Otherwise as zmqnet_raft_submit(); `index` is 0. ZMQNET_ENOQUORUM: no replica
- * could confirm in time that its state is up to date. */
-ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_ask(zmqnet_node *client, unsigned channel,
-                                              const void *question, size_t question_bytes,
-                                              uint32_t timeout_ms, struct zmqnet_applied **applied);
+/* Answer a query whose callback returned, or is going to return, ZMQNET_LATER.
+ * token      from the query.
+ * code       0..ZMQNET_CODE_MAX.
+ * reply      reply_bytes bytes; copied; may be NULL if 0.
+ * Returns 0, or ZMQNET_EINVAL: the query stays open. If the reply cannot be sent, the client gets
+ * ZMQNET_EREPLY, or asks again. Any thread, also inside callbacks. Does not block. */
+ZMQNET_API int zmqnet_raft_answer(zmqnet_raft *raft, uint64_t token, int code, const void *reply,
+                                  size_t reply_bytes);
 
-/* The same without blocking; `done` as in zmqnet_raft_submit_async(). */
-ZMQNET_API ZMQNET_CHECKED int
-zmqnet_raft_ask_async(zmqnet_node *client, unsigned channel, const void *question,
-                      size_t question_bytes, uint32_t timeout_ms,
-                      void (*done)(const struct zmqnet_applied *applied, void *arg), void *arg);
+/* Gets 0 if it may read the state now; otherwise the status of a read that has failed. */
+typedef void zmqnet_raft_reader(int status, void *arg);
 
-/* A linearizable read: run look(arg) as a callback of the log, once this replica has applied
- * everything that was acknowledged anywhere before this call. A replica that keeps no log has no
- * state: there, use zmqnet_raft_ask().
- * Returns 0, ZMQNET_EINVAL, ZMQNET_ENOQUORUM (no leader within timeout_ms: look does not run),
- * ZMQNET_EDIFFERS (the state has diverged: nor does it then),
- * ZMQNET_EFULL, ZMQNET_ECLOSED, ZMQNET_EDEADLK, ZMQNET_ESTATE, ZMQNET_ENOMEM. Blocks until look has
- * run, or for timeout_ms and the time of a callback. */
-ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_read(zmqnet_raft *raft, void (*look)(void *arg),
-                                               void *arg, uint32_t timeout_ms);
+/* A linearizable read: run reader(0, arg) as a callback of the log, once this replica has applied
+ * everything that was acknowledged anywhere before this call. A replica without a state has to use
+ * zmqnet_raft_query().
+ * call       NULL: every default.
+ * reader     runs only with the status 0. May be NULL, for a state that any thread can read.
+ * Returns 0, ZMQNET_ENOLEADER (none has confirmed the read in time), ZMQNET_EDIFFERS,
+ * ZMQNET_EAPPLY, ZMQNET_EINVAL, ZMQNET_EFULL, ZMQNET_ECLOSED, ZMQNET_EDEADLK, ZMQNET_ESTATE,
+ * ZMQNET_ENOMEM.
+ * Any thread. Blocks until `reader` has run, or for the timeout and the time of a callback. */
+ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_read(zmqnet_raft *raft,
+                                               const struct zmqnet_raft_call *call,
+                                               zmqnet_raft_reader *reader, void *arg);
 
-/* The same without blocking. `look` runs, as a callback of the log, if and only if the function
- * returns 0: with status 0, or with ZMQNET_ENOQUORUM, ZMQNET_EDIFFERS or ZMQNET_ECLOSED when the
- * state may be stale or wrong. */
-ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_read_async(zmqnet_raft *raft, uint32_t timeout_ms,
-                                                     void (*look)(int status, void *arg),
-                                                     void *arg);
+/* The same without blocking. `reader` is not NULL, and runs, with any status, if and only if the
+ * function returns 0. Any thread, also inside callbacks. */
+ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_read_async(zmqnet_raft *raft,
+                                                     const struct zmqnet_raft_call *call,
+                                                     zmqnet_raft_reader *reader, void *arg);
+
+/* ---- status, and the end -------------------------------------------------------------------- */
 
 /* The log at this replica. `leader` is valid until zmqnet_raft_close(). zmqnet_status_get() has the
  * same in `logs`, and in `synced` of each peer how far the other replicas are. Any thread. Does not
@@ -296,23 +425,22 @@ struct zmqnet_raft_timings {
 };
 
 /* The timings of a log of this node.
- * log        its index in `logs` of the node's zmqnet_status.
+ * log        its name; "" if it has none.
  * Returns 0, or ZMQNET_EINVAL: there is no such log. Any thread, once all logs are open. Does not
  * block. */
-ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_timings_get(zmqnet_node *node, size_t log,
+ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_timings_get(zmqnet_node *node, const char *log,
                                                       struct zmqnet_raft_timings *timings);
 
 /* Leadership transfer (Raft dissertation, 3.10), if another replica can take over. For programs
  * that stop the node themselves before zmqnet_raft_close(). Blocks for half a second at most. */
-ZMQNET_API void zmqnet_raft_hand_over(zmqnet_raft *raft);
+ZMQNET_API void zmqnet_raft_transfer_leadership(zmqnet_raft *raft);
 
-/* Transfer leadership, stop the log, and set *raft to NULL; *raft may be NULL. Open appends end as
- * EUNKNOWN, or as ECLOSED if no leader has had them. The last log also closes the node, after 100
- * ms for answers in flight, and only then the data directories and the memory of all its logs are
- * free. After zmqnet_stop(), callbacks may run until then, too. In a child of fork(), close only
- * the child's copy.
- * Not from a callback. Blocks for a second at most, and the time of a callback, or of a `save` in a
- * thread. The last log also waits for the disk, to note where each WAL ends. */
+/* Transfer leadership, stop the log, release its data directory, and set *raft to NULL; *raft may
+ * be NULL. The node and its other logs go on. Open appends end as EUNKNOWN, or as ECLOSED if no
+ * leader has had them. No callback runs afterwards, except for calls on a node that has yet to
+ * start: they end when it starts or closes. In a child of fork(), close only the child's copy.
+ * Not from a callback. Blocks for half a second at most, and for the running callback, a `save` in
+ * a thread, and the disk calls in flight. */
 ZMQNET_API void zmqnet_raft_close(zmqnet_raft **raft);
 
 #ifdef __cplusplus

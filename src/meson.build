@@ -112,6 +112,7 @@ foreach layer : [
     'cluster/redundancy.c',
     'cluster/roster.c',
     'cluster/survivors.c',
+    'cluster/upgrade.c',
   )],
   ['storage', ['os', 'raft'], [xxhash_dep], files(
     'storage/compaction.c',
@@ -184,6 +185,7 @@ foreach layer : [
     'rsm/forward.c',
     'rsm/group.c',
     'rsm/groups.c',
+    'rsm/leadership.c',
     'rsm/membership.c',
     'rsm/outbox.c',
     'rsm/proposals.c',
@@ -192,6 +194,7 @@ foreach layer : [
     'rsm/recover.c',
     'rsm/repair.c',
     'rsm/requests.c',
+    'rsm/respond.c',
     'rsm/sessions.c',
     'rsm/shutdown.c',
     'rsm/snapshot_take.c',

@@ -25,7 +25,7 @@
 
 static void change(zmqnet_node *node, const char *line)
 {
-    struct zmqnet_applied *applied = NULL;
+    zmqnet_result *applied = NULL;
     int rc = zmqnet_raft_submit(node, CHANNEL, line, strlen(line), TIMEOUT_MS, &applied);
     if (rc == 0)
         puts(applied->code == 0 ? "ok" : "refused");
@@ -36,7 +36,7 @@ static void change(zmqnet_node *node, const char *line)
 
 static bool ask(zmqnet_node *node, const char *query, uint32_t timeout_ms, char value[WORD_MAX])
 {
-    struct zmqnet_applied *applied = NULL;
+    zmqnet_result *applied = NULL;
     int rc = zmqnet_raft_ask(node, CHANNEL, query, strlen(query), timeout_ms, &applied);
     bool answered = rc == 0 && applied->code == 0;
     if (answered)

@@ -116,7 +116,7 @@ int main(int argc, char **argv)
      * follow it. */
     const struct zmqnet_options options = {
         .name = argv[2], .on_reload = zmqnet_read_again, .reload_arg = argv[1]};
-    const struct zmqnet_raft_options log = {.folder = argv[3],
+    const struct zmqnet_raft_options log = {.data_dir = argv[3],
                                             .restore = argv[4], /* NULL: no new log begins */
                                             .apply = apply,
                                             .save = store_save, /* in a child process */
@@ -134,7 +134,7 @@ int main(int argc, char **argv)
     if (rc == 0)
         rc = zmqnet_peers_load(argv[1], &peers, &diag, 1, NULL);
     if (rc == 0)
-        rc = zmqnet_raft_open_node(&node, peers, &options, log.folder, &diag);
+        rc = zmqnet_raft_open_node(&node, peers, &options, log.data_dir, &diag);
     if (rc == 0)
         rc = zmqnet_raft_open(&raft, node, &log, &diag);
     if (rc == 0)

@@ -47,7 +47,7 @@ static void query(zmqnet_raft *raft, sqlite3 *reader, const char *sql)
 
 static void change(zmqnet_raft *raft, const char *sql)
 {
-    struct zmqnet_applied *applied = NULL;
+    zmqnet_result *applied = NULL;
     int rc = zmqnet_raft_append(raft, sql, strlen(sql), TIMEOUT_MS, &applied);
     if (rc != 0)
         puts(rc == ZMQNET_ENOQUORUM ? "not done" : "unknown");
@@ -82,7 +82,7 @@ int main(int argc, char **argv)
      * follow it. */
     const struct zmqnet_options options = {
         .name = argv[2], .on_reload = zmqnet_read_again, .reload_arg = argv[1]};
-    const struct zmqnet_raft_options log = {.folder = log_dir,
+    const struct zmqnet_raft_options log = {.data_dir = log_dir,
                                             .restore = argv[4],
                                             .apply = database_apply,
                                             .sync = database_sync,
@@ -94,7 +94,7 @@ int main(int argc, char **argv)
                                             .clients = CHANNEL};
     int rc = zmqnet_peers_load(argv[1], &peers, &diag, 1, NULL);
     if (rc == 0)
-        rc = zmqnet_raft_open_node(&node, peers, &options, log.folder, &diag);
+        rc = zmqnet_raft_open_node(&node, peers, &options, log.data_dir, &diag);
     if (rc == 0)
         rc = zmqnet_raft_open(&raft, node, &log, &diag);
     if (rc == 0)

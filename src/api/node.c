@@ -9,6 +9,8 @@
 #include "node/node.h"
 #include "os/thread.h"
 
+#define LOG_GRACE_MS 100 /* for the last answers of a replicated log */
+
 int zmqnet_open(zmqnet_node **node, const zmqnet_peers *peers, const struct zmqnet_options *options,
                 struct zmqnet_diag *diag)
 {
@@ -112,15 +114,22 @@ void zmqnet_close(zmqnet_node **handle)
     if (!node)
         return;
     if (zn_node_is_inherited(node)) {
+        if (node->module)
+            node->module->forget(node->module->arg);
         zn_node_forget(node);
         *handle = NULL;
         return;
     }
     assert(!zn_node_in_callback(node));
-    int rc = zmqnet_stop(node, 0);
+    const struct zn_module *module = node->module;
+    int rc = zmqnet_stop(node, module ? LOG_GRACE_MS : 0);
     assert(rc == 0);
     zn_node_finish(node);
+    if (module)
+        module->close(module->arg);
     if (node->observer.on_close)
         node->observer.on_close(node->observer.arg);
     zn_node_free(handle);
+    if (module)
+        module->free(module->arg);
 }

@@ -4,6 +4,7 @@
  * numbers of later versions, so an unlisted number has a text too. No state; any thread.
  */
 #include "base/errors.h"
+#include "zmqnet_raft.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -52,4 +53,5 @@ TEXTS(zmqnet_state_name, enum zmqnet_state, ZMQNET_STATES, "?")
 TEXTS(zmqnet_step_name, enum zmqnet_step_kind, ZMQNET_STEPS, "?")
 TEXTS(zmqnet_role_name, enum zmqnet_role, ZMQNET_ROLES, "?")
 TEXTS(zmqnet_change_text, enum zmqnet_change, ZMQNET_CHANGES, "?")
+TEXTS(zmqnet_raft_event_name, enum zmqnet_raft_event_kind, ZMQNET_RAFT_EVENTS, "?")
 TEXTS(zmqnet_right_name, enum zmqnet_right, ZMQNET_RIGHTS, "?")

@@ -310,4 +310,9 @@ static_assert(ZN_STEPS_MAX > ZN_REPLICAS_MAX, "an outcome at each replica, and t
 static_assert(ZN_FILES_MAX > 2 * ZN_CLIENTS_MAX, "half of them are for clients");
 static_assert(ZN_BENCH_INFLIGHT_MAX <= ZN_INFLIGHT_MESSAGES_MAX, "an open message has been sent");
 
+/* Logs of which a client remembers a committed index, to save a round trip before an append. */
+#define ZN_HEARD_INDEXES_MAX 61
+/* And for how long. An append with an index older than all client sessions ends as unknown. */
+#define ZN_HEARD_INDEX_US (2 * ZN_SECOND)
+
 #endif

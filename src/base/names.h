@@ -1,11 +1,31 @@
 /* SPDX-License-Identifier: MIT */
-/* A list of names with commas between them, as a status has it. */
+/* Names of logs and programs; and lists of names with commas between them, as a status has them. */
 #ifndef ZN_BASE_NAMES_H
 #define ZN_BASE_NAMES_H
 
+#include <stdbool.h>
 #include <string.h>
 
 #include "base/limits.h"
+
+/* It may be empty. */
+static inline bool zn_name_is_valid(const char *name)
+{
+    size_t n = strspn(name, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-");
+    return n <= ZN_NAME_MAX && name[n] == '\0';
+}
+
+/* From untrusted bytes. Returns false, and leaves "", unless they are a valid name. */
+static inline bool zn_name_copy(char name[ZN_NAME_MAX + 1], const void *from, size_t bytes)
+{
+    memset(name, 0, ZN_NAME_MAX + 1);
+    if (0 < bytes && bytes <= ZN_NAME_MAX)
+        memcpy(name, from, bytes);
+    if (strlen(name) == bytes && zn_name_is_valid(name))
+        return true;
+    name[0] = '\0';
+    return false;
+}
 
 /* Leaves out a name that does not fit. The first one always does. */
 static inline void zn_names_add(char list[ZN_NAME_LIST_MAX + 1], const char *name)

@@ -14,10 +14,12 @@
 
 #include "base/limits.h"
 #include "base/log.h"
+#include "base/names.h"
 #include "base/parse.h"
 #include "cli/keys.h"
 #include "cli/notify.h"
 #include "cli/output.h"
+#include "format/receipt.h"
 #include "os/clock.h"
 
 static zmqnet_node *client; /* of this command; NULL: none */
@@ -222,17 +224,54 @@ zmqnet_node *zn_command_client(const struct zn_options *o, const zmqnet_peers *p
     return node;
 }
 
-zmqnet_receipt *zn_command_log_request(const struct zn_options *o, const char *to,
-                                       const char *message, uint32_t timeout_ms)
+struct zn_log_request zn_command_log_request(const struct zn_options *o,
+                                             enum zn_log_operation operation)
+{
+    if (o->log_name != NULL && !zn_name_is_valid(o->log_name))
+        zn_command_fail(o, ZN_PROBLEM_USAGE, "zmqnet status shows the logs",
+                        "--log-name: a name has at most 64 of A-Z a-z 0-9 . _ -");
+    struct zn_log_request request = {.operation = operation};
+    zn_log_request_set_name(&request, o->log_name);
+    return request;
+}
+
+struct zn_log_answer zn_command_ask_log(const struct zn_options *o, const char *to,
+                                        const struct zn_log_request *request, uint32_t timeout_ms)
 {
     const struct zmqnet_call call = {
-        .timeout_ms = timeout_ms, .idempotent = true, .channel = ZN_LOG_CHANNEL};
-    zmqnet_receipt *receipt;
+        .timeout_ms = timeout_ms, .idempotent = true, .channel = ZMQNET_CHANNEL_LOG};
+    uint8_t message[256];
+    struct zn_log_answer answer;
     assert(client != NULL);
-    int rc = zmqnet_request(client, to, message, strlen(message), &call, &receipt);
-    if (receipt == NULL)
+    assert(zn_log_request_bytes_max(request) <= sizeof message);
+    size_t bytes = zn_log_request_encode(request, message);
+    int rc = zmqnet_request(client, to, message, bytes, &call, &answer.receipt);
+    if (answer.receipt == NULL)
         zn_command_fail(o, zn_problem_kind_of(rc), "", "%s", zmqnet_error_text(rc));
-    return receipt;
+    answer.response = zn_log_response_of(answer.receipt, request->operation);
+    return answer;
+}
+
+void zn_command_log_problem(const struct zn_log_answer *answer, const char *via,
+                            const zmqnet_peers *peers, struct zn_problem *problem)
+{
+    const struct zn_log_response *response = &answer->response;
+    int in_mesh = answer->receipt->status;
+    struct zn_text why = {0};
+    zn_text_escaped(&why, response->text, response->text_bytes);
+    if (in_mesh != 0 && in_mesh != ZMQNET_EREFUSED)
+        zn_receipt_problem(answer->receipt, via, peers, problem);
+    else if (response->status == ZMQNET_ESECURITY)
+        zn_problem_set(problem, ZN_PROBLEM_SECURITY, "use a key that may \"operate\"",
+                       "%s: the right of this key does not allow this", via);
+    else if (why.n == 0)
+        zn_append_problem(via, response->status, problem);
+    else if (response->status == ZMQNET_ENOLOG)
+        zn_problem_set(problem, ZN_PROBLEM_CONFIG, "--log-name names a log", "%s: %s", via,
+                       zn_text_string(&why));
+    else
+        zn_problem_set(problem, ZN_PROBLEM_REFUSED, "", "%s: %s", via, zn_text_string(&why));
+    zn_text_free(&why);
 }
 
 void zn_command_close_client(void) { zmqnet_close(&client); }

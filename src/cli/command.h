@@ -4,13 +4,13 @@
 
 #include "cli/options.h"
 #include "format/hints.h"
+#include "wire/log_protocol.h"
 #include "zmqnet.h"
 
 /* Shared by all verbs: exiting, the peers file, a client, logging, signals. The peers file and the
  * client live until the process exits. Main thread only. */
 
 #define ZN_DIAGS_MAX 256
-#define ZN_LOG_CHANNEL 1 /* of `serve --data` and `send --ordered` */
 
 /* Exit with this code, or with that of a received signal. */
 _Noreturn void zn_command_exit(int code);
@@ -44,10 +44,20 @@ struct zmqnet_call zn_command_call(const struct zn_options *o);
  * closes it. */
 zmqnet_node *zn_command_client(const struct zn_options *o, const zmqnet_peers *peers,
                                const char *via, bool starts);
-/* Ask a replica, or any if `to` is NULL, on the channel of the replicated log; docs/raft.md
- * describes the protocol. The handlers there may get the message twice. */
-zmqnet_receipt *zn_command_log_request(const struct zn_options *o, const char *to,
-                                       const char *message, uint32_t timeout_ms);
+/* A request to the replicated log that --log-name names. */
+struct zn_log_request zn_command_log_request(const struct zn_options *o,
+                                             enum zn_log_operation operation);
+/* The answer to that. The response points into the receipt, which the caller frees. */
+struct zn_log_answer {
+    zmqnet_receipt *receipt;
+    struct zn_log_response response;
+};
+/* Ask a replica, or any if `to` is NULL. The request has no body, and may arrive twice. */
+struct zn_log_answer zn_command_ask_log(const struct zn_options *o, const char *to,
+                                        const struct zn_log_request *request, uint32_t timeout_ms);
+/* What has gone wrong with it, in the mesh or at the replica `via`. */
+void zn_command_log_problem(const struct zn_log_answer *answer, const char *via,
+                            const zmqnet_peers *peers, struct zn_problem *problem);
 /* Close the client of this command, if it has one. */
 void zn_command_close_client(void);
 /* Exits, reporting errno, if fd is negative. */

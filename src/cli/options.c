@@ -84,6 +84,8 @@ const struct zn_option zn_option_rows[] = {
      "join an existing log: never bootstrap from an empty data directory", 0, 0},
     {"restore", 0, TEXT, ON(serve), AT(restore), "FILE", NULL,
      "bootstrap a new log from this backup, in an empty data directory", 0, 0},
+    {"log-name", 0, TEXT, ON(send) | ON(backup) | ON(diff), AT(log_name), "NAME", NULL,
+     "which replicated log, if the replicas have several", 0, 0},
     {"survivors", 0, FLAG, ON(backup), AT(survivors), NULL, NULL,
      "without a leader: take the most up-to-date log of those that answer", 0, 0},
     {"accept", 0, FLAG, ON(diff), AT(accept), NULL, NULL,

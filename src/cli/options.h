@@ -95,6 +95,7 @@ struct zn_options {
     char **args; /* the words after the verb */
     int args_n;
     const char *peers, *name, *to, *listen, *key, *dir, *http, *http_token, *entries;
+    const char *log_name;       /* NULL: the only log */
     const char *data, *restore; /* the data directory; a backup to bootstrap from */
     bool replace, ordered, force, log, survivors, accept;
     bool json, quiet, no_color, help, version, restart;

@@ -25,6 +25,11 @@ static bool is_to_keep_log(const struct zn_roster *roster, int slot)
     return roster->replicas[slot].wanted != ZMQNET_ROLE_NONE;
 }
 
+static bool is_to_keep_state(const struct zn_roster *roster, int slot)
+{
+    return is_to_keep_log(roster, slot) && roster->replicas[slot].wanted != ZMQNET_ROLE_WITNESS;
+}
+
 /* Whether a log may be founded with this replica: rule 5. */
 static bool consents(const struct zn_bootstrap *bootstrap)
 {
@@ -63,6 +68,7 @@ struct zn_discover_response zn_bootstrap_respond(const struct zn_bootstrap *boot
         .backup_index = bootstrap->own.backup_index,
         .admission = ZN_ADMISSION_NONE,
         .is_removed = is_removed,
+        .program = bootstrap->options.program,
     };
     bool is_first_configuration = raft->configuration_index == bootstrap->own.backup_index + 1;
     if (is_first_configuration &&
@@ -121,6 +127,9 @@ static enum zn_obstacle_kind peer_obstacle(const struct zn_bootstrap *bootstrap,
         return ZN_OBSTACLE_PEER_HAS_LOG;
     if (peer->backup_id != bootstrap->own.backup_id)
         return ZN_OBSTACLE_PEER_OTHER_BACKUP;
+    bool both_keep_state = is_to_keep_state(roster, slot) && is_to_keep_state(roster, roster->self);
+    if (both_keep_state && !zn_program_has_name(&peer->program, bootstrap->options.program.name))
+        return ZN_OBSTACLE_PEER_OTHER_PROGRAM;
     return peer->storage_id == 0 ? ZN_OBSTACLE_PEER_REFUSES : ZN_OBSTACLE_NONE;
 }
 
@@ -154,6 +163,23 @@ enum zn_bootstrap_action zn_bootstrap_try_found(struct zn_bootstrap *bootstrap,
     return ZN_BOOTSTRAP_FOUND;
 }
 
+/* Rule 2 of upgrade.h. */
+static struct zn_program first_program(const struct zn_bootstrap *bootstrap,
+                                       const struct zn_roster *roster)
+{
+    if (bootstrap->own.backup_program.version != 0)
+        return bootstrap->own.backup_program;
+    struct zn_program program = bootstrap->options.program;
+    for (int slot = 0; slot < roster->n; slot++) {
+        uint32_t version = bootstrap->replicas[slot].program.version;
+        bool is_other_member =
+            slot != roster->self && roster->replicas[slot].wanted == ZMQNET_ROLE_MEMBER;
+        if (is_other_member && version != 0 && version < program.version)
+            program.version = version;
+    }
+    return program;
+}
+
 struct zn_raft_command *zn_bootstrap_first_configuration(const struct zn_bootstrap *bootstrap,
                                                          const struct zn_roster *roster)
 {
@@ -161,7 +187,7 @@ struct zn_raft_command *zn_bootstrap_first_configuration(const struct zn_bootstr
     uint8_t(*contacts)[ZN_CONTACT_BYTES_MAX] = calloc(ZN_RAFT_MEMBERS_MAX, sizeof *contacts);
     if (!contacts)
         return NULL;
-    struct zn_raft_configuration conf = {0};
+    struct zn_raft_configuration conf = {.program = first_program(bootstrap, roster)};
     for (int slot = 0; slot < roster->n && conf.n < ZN_RAFT_MEMBERS_MAX; slot++) {
         if (roster->replicas[slot].wanted == ZMQNET_ROLE_NONE)
             continue;
@@ -227,6 +253,7 @@ static bool record(struct zn_discovered *discovered, uint64_t log_id,
     discovered->log_id = log_id;
     discovered->backup_id = response->backup_id;
     discovered->admission = response->admission;
+    discovered->program = response->program;
     return is_news;
 }
 
@@ -312,6 +339,9 @@ static struct zn_obstacle find_obstacle(const struct zn_bootstrap *bootstrap,
         return (struct zn_obstacle){ZN_OBSTACLE_KNOWS_OF_LOG, ZN_NO_SLOT};
 
     found = find_peer_with(bootstrap, roster, ZN_OBSTACLE_PEER_OTHER_BACKUP);
+    if (found.kind != ZN_OBSTACLE_NONE)
+        return found;
+    found = find_peer_with(bootstrap, roster, ZN_OBSTACLE_PEER_OTHER_PROGRAM);
     if (found.kind != ZN_OBSTACLE_NONE)
         return found;
     return find_peer_with(bootstrap, roster, ZN_OBSTACLE_PEER_REFUSES);

@@ -14,7 +14,7 @@
  *      new data directory with the same backup, or all with none. The first configuration has
  *      their storage ids, which must differ. A majority would not do: the others might have a log.
  *      So might the replicas that are to keep none; they need not run, and get an election timeout
- *      to say so.
+ *      to say so. Those that are to keep a state must run the same program.
  *   2. A replica joins at once if the first configuration has its storage id. That id outlasts
  *      restarts, so a bootstrap can be interrupted anywhere.
  *   3. Otherwise it joins when a majority of the voters has the same log, or when a replica still
@@ -51,22 +51,25 @@ struct zn_discovered {
     uint64_t log_id;     /* 0: it belongs to no log */
     uint64_t backup_id;
     enum zn_admission admission;
+    struct zn_program program;
     bool has_wrong_log; /* by its last message of any type */
 };
 
 /* What this replica's data directory says. */
 struct zn_bootstrap_identity {
     uint64_t storage_id;
-    uint64_t log_id;       /* not 0 if and only if DONE */
-    uint64_t backup_id;    /* of the backup with which the log begins; 0: with none */
-    uint64_t backup_index; /* the last entry of that backup */
-    bool knows_of_log;     /* rule 5; the driver makes it durable */
+    uint64_t log_id;                  /* not 0 if and only if DONE */
+    uint64_t backup_id;               /* of the backup with which the log begins; 0: with none */
+    uint64_t backup_index;            /* the last entry of that backup */
+    bool knows_of_log;                /* rule 5; the driver makes it durable */
+    struct zn_program backup_program; /* not known for a backup of zmqnet 0.1.0 */
 };
 
 /* What the operator has asked for at this start. */
 struct zn_bootstrap_options {
-    bool restores;   /* the data directory has the backup */
-    bool only_joins; /* no log is founded with this replica, not even by a restore */
+    bool restores;             /* the data directory has the backup */
+    bool only_joins;           /* no log is founded with this replica, not even by a restore */
+    struct zn_program program; /* as announced */
 };
 
 /* Why a replica neither founds a log nor joins one. */
@@ -78,8 +81,9 @@ enum zn_obstacle_kind {
     /* The rest is about the peer in `slot`. */
     ZN_OBSTACLE_PEER_HAS_LOG,      /* without a leader, from an earlier restore of this backup */
     ZN_OBSTACLE_PEER_OTHER_BACKUP, /* or only one of the two has any */
-    ZN_OBSTACLE_PEER_REFUSES,      /* no log may be founded with it */
-    ZN_OBSTACLE_PEER_SILENT,       /* a restore waits for it */
+    ZN_OBSTACLE_PEER_OTHER_PROGRAM,
+    ZN_OBSTACLE_PEER_REFUSES, /* no log may be founded with it */
+    ZN_OBSTACLE_PEER_SILENT,  /* a restore waits for it */
 };
 
 struct zn_obstacle {

@@ -320,6 +320,8 @@ void zn_divergence_receive_response(struct zn_divergence *divergence,
     struct zn_divergence_peer *peer = &divergence->peers[from];
     struct zn_chain_comparison *comparison = &peer->comparison;
     hear(peer, &response->sender);
+    if (response->sender.version != divergence->version)
+        return;
     if (!is_full_member(roster, from) || !covers(chain, response->index))
         return;
     bool is_first = !comparison->has_offset;
@@ -345,12 +347,29 @@ void zn_divergence_receive_response(struct zn_divergence *divergence,
 
 /* ---- actions ---- */
 
+bool zn_divergence_may_share(const struct zn_divergence *divergence, const struct zn_roster *roster,
+                             uint64_t index)
+{
+    if (divergence->alarm.is_diverged || divergence->saved.is_diverged)
+        return false;
+    if (divergence->alarm.index != 0)
+        return index < divergence->alarm.index;
+    for (int slot = 0; slot < roster->n; slot++) {
+        const struct zn_contradiction *contradiction = &divergence->peers[slot].contradiction;
+        if (contradiction->index != 0 &&
+            contradiction->member_id == roster->replicas[slot].member.id)
+            return false;
+    }
+    return true;
+}
+
 bool zn_divergence_next_message(struct zn_divergence *divergence, int to,
                                 struct zn_cluster_message *m)
 {
     const struct zn_checksum_chain *chain = &divergence->chain;
     struct zn_divergence_peer *peer = &divergence->peers[to];
-    const struct zn_checksum_sender self = {chain->id, divergence->saved.is_diverged};
+    const struct zn_checksum_sender self = {chain->id, divergence->saved.is_diverged,
+                                            divergence->version};
     if (peer->is_request_due) {
         peer->is_request_due = false;
         m->type = ZN_CLUSTER_MSG_CHECKSUM;

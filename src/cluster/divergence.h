@@ -14,7 +14,8 @@
  *   2. Each second it asks every full member for its sum at one index. The first answer gives the
  *      offset between the two chains. If the offset ever changes, the two have applied some entry
  *      differently, and bisection finds it. So only entries that both have applied themselves are
- *      compared, and a deterministic program raises no alarm.
+ *      compared, and a deterministic program raises no alarm. Nor are replicas compared that run
+ *      different versions of the program, which may word a reply differently.
  *   3. It is DIVERGED if a majority of all full members, none of them DIVERGED, agree with each
  *      other and not with it.
  *   4. Otherwise it is DISPUTED when a member has contradicted it, and is not DIVERGED after a
@@ -22,6 +23,8 @@
  *      does when it gets a new data directory.
  *   5. Both are durable before anybody hears of them. Both end when the replica gets the state of
  *      another one, or when the operator accepts the difference.
+ *   6. A state that is DIVERGED, or that a member contradicts, goes to no other replica. The copy
+ *      would testify for it, and could outvote the right one.
  */
 #ifndef ZN_CLUSTER_DIVERGENCE_H
 #define ZN_CLUSTER_DIVERGENCE_H
@@ -79,6 +82,7 @@ struct zn_divergence_peer {
 };
 
 struct zn_divergence {
+    uint32_t version;      /* of this replica's program; the driver sets it */
     struct zn_alarm alarm; /* as concluded */
     struct zn_alarm saved; /* as the data directory has it, and as others are told */
     enum zn_alarm_end end; /* of the last one */
@@ -106,6 +110,10 @@ void zn_divergence_applied(struct zn_divergence *divergence, uint64_t index, uin
 /* Rule 5. What was applied so far is never compared again. */
 void zn_divergence_clear(struct zn_divergence *divergence, uint64_t chain_id,
                          enum zn_alarm_end end);
+
+/* Rule 6: whether another replica may get this one's state as of `index`. */
+bool zn_divergence_may_share(const struct zn_divergence *divergence, const struct zn_roster *roster,
+                             uint64_t index);
 
 /* Whether `alarm` has to be made durable; and after that. */
 bool zn_divergence_must_save(const struct zn_divergence *divergence);

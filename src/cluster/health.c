@@ -36,7 +36,7 @@ static bool knows_leader(const struct zn_health *health, uint64_t now_us)
 static bool has_usable_state(const struct zn_health_facts *facts)
 {
     bool has_state = facts->role == ZMQNET_ROLE_MEMBER || facts->role == ZMQNET_ROLE_OBSERVER;
-    return has_state && !facts->is_stopped && !facts->is_diverged;
+    return has_state && !facts->is_stopped && !facts->is_diverged && !facts->cannot_apply;
 }
 
 static bool reaches_majority(const struct zn_roster *roster)
@@ -64,6 +64,8 @@ enum zn_unready zn_health_readiness(const struct zn_health *health, const struct
         return ZN_READY;
     if (facts->is_diverged)
         return ZN_UNREADY_DIVERGED;
+    if (facts->cannot_apply)
+        return ZN_UNREADY_CANNOT_APPLY;
     if (!has_usable_state(facts))
         return ZN_UNREADY_NO_ROLE;
     if (!knows_leader(health, facts->now_us))
@@ -81,7 +83,8 @@ bool zn_health_is_serving(const struct zn_health *health, const struct zn_health
 
 bool zn_health_is_impaired(const struct zn_health_facts *facts)
 {
-    return facts->is_diverged || (facts->is_disk_failing && !facts->is_disk_slow);
+    return facts->is_diverged || facts->cannot_apply ||
+           (facts->is_disk_failing && !facts->is_disk_slow);
 }
 
 bool zn_health_is_impaired_due(struct zn_health *health, const struct zn_health_facts *facts)

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/le64.h"
+#include "base/names.h"
 #include "zmqnet_raft.h"
 
 #define WORD_BYTES 8u
@@ -51,10 +52,10 @@ static size_t fixed_bytes(enum zn_cluster_message_type type)
 {
     switch (type) {
     case ZN_CLUSTER_MSG_DISCOVER: return 1 * WORD_BYTES;
-    case ZN_CLUSTER_MSG_DISCOVER_RESPONSE: return 6 * WORD_BYTES;
+    case ZN_CLUSTER_MSG_DISCOVER_RESPONSE: return 7 * WORD_BYTES + ZN_NAME_MAX;
     case ZN_CLUSTER_MSG_PROPOSE: return 3 * WORD_BYTES;
-    case ZN_CLUSTER_MSG_CHECKSUM: return 3 * WORD_BYTES;
-    case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE: return 5 * WORD_BYTES;
+    case ZN_CLUSTER_MSG_CHECKSUM: return 4 * WORD_BYTES;
+    case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE: return 6 * WORD_BYTES;
     case ZN_CLUSTER_MSG_QUORUM: return 1 * WORD_BYTES;
     case ZN_CLUSTER_MSG_QUORUM_RESPONSE: return 3 * WORD_BYTES;
     default: return 0;
@@ -75,12 +76,31 @@ static void put_checksum_sender(uint8_t **at, const struct zn_checksum_sender *s
 {
     put(at, sender->chain_id);
     put(at, sender->is_diverged);
+    put(at, sender->version);
 }
 
 static void get_checksum_sender(struct zn_reader *in, struct zn_checksum_sender *sender)
 {
     sender->chain_id = get(in);
     sender->is_diverged = get(in) != 0;
+    sender->version = (uint32_t)get(in);
+}
+
+static void put_program(uint8_t **at, const struct zn_program *program)
+{
+    put(at, program->version);
+    memset(*at, 0, ZN_NAME_MAX);
+    memcpy(*at, program->name, strlen(program->name));
+    *at += ZN_NAME_MAX;
+}
+
+static bool get_program(struct zn_reader *in, struct zn_program *program)
+{
+    uint64_t version = get(in);
+    const char *name = (const char *)in->at;
+    in->at += ZN_NAME_MAX;
+    program->version = (uint32_t)version;
+    return zn_name_copy(program->name, name, strnlen(name, ZN_NAME_MAX)) && version <= UINT32_MAX;
 }
 
 void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
@@ -96,6 +116,7 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
         put(&at, m->discover_response.backup_index);
         put(&at, m->discover_response.admission);
         put(&at, m->discover_response.is_removed);
+        put_program(&at, &m->discover_response.program);
         break;
     case ZN_CLUSTER_MSG_PROPOSE:
         put(&at, m->propose.id.origin);
@@ -142,7 +163,7 @@ static bool decode_discover_response(struct zn_reader *in, struct zn_discover_re
     response->backup_index = get(in);
     uint64_t admission = get(in);
     response->is_removed = get(in) != 0;
-    if (admission > ZN_ADMISSION_AS_FOUNDER)
+    if (!get_program(in, &response->program) || admission > ZN_ADMISSION_AS_FOUNDER)
         return false;
     response->admission = (enum zn_admission)admission;
     return true;

@@ -11,6 +11,7 @@
 
 #include "base/buffer.h"
 #include "base/limits.h"
+#include "base/program.h"
 #include "zmqnet.h"
 
 #define ZN_CLUSTER_HEADER_BYTES (8 + 1 + 8)
@@ -56,7 +57,8 @@ struct zn_discover_response {
     uint64_t backup_id;    /* of the backup with which its log begins; 0: with none */
     uint64_t backup_index; /* the last entry of that backup */
     enum zn_admission admission;
-    bool is_removed; /* it knows that its removal from its log is committed */
+    bool is_removed;           /* it knows that its removal from its log is committed */
+    struct zn_program program; /* its version, then its name in ZN_NAME_MAX bytes, padded with 0 */
 };
 
 /* Propose: a follower forwards a command to the leader. There is no response; the follower sees
@@ -83,6 +85,7 @@ struct zn_progress {
 struct zn_checksum_sender {
     uint64_t chain_id;
     bool is_diverged;
+    uint32_t version; /* the highest that its program supports */
 };
 
 struct zn_checksum_request {

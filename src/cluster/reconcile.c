@@ -4,10 +4,14 @@
 #include <assert.h>
 
 #include "cluster/contact.h"
+#include "cluster/upgrade.h"
 
 /* How long a leader keeps its office against a preference. It may have got it for a better reason,
  * such as a slow disk at the preferred member. */
 #define PREFERENCE_DELAY_US (10 * ZN_SECOND)
+/* Rule 7. A leader that has the file transfers leadership sooner. */
+#define DROPPED_LEADER_US (3 * ZN_RAFT_ELECTION_US)
+#define IGNORE_US (5 * ZN_RAFT_ELECTION_US)
 
 /* ---- the next change ---- */
 
@@ -66,13 +70,31 @@ static struct zn_plan_replica describe(const struct zn_reconcile_facts *facts, i
     return described;
 }
 
+/* Whether this member is to leave, and every one that stays is impaired. */
+static bool is_last_healthy_member(const struct zn_reconcile_facts *facts,
+                                   const struct zn_plan_replica *replicas, int leaving)
+{
+    const struct zn_plan_replica *replica = &replicas[leaving];
+    if (replica->role != ZMQNET_ROLE_MEMBER || replica->wanted == ZMQNET_ROLE_MEMBER ||
+        facts->progress[leaving].is_impaired)
+        return false;
+    for (int slot = 0; slot < facts->roster->n; slot++)
+        if (replicas[slot].role == ZMQNET_ROLE_MEMBER &&
+            replicas[slot].wanted == ZMQNET_ROLE_MEMBER && !facts->progress[slot].is_impaired)
+            return false;
+    return true;
+}
+
 static struct zn_plan_step plan(const struct zn_reconcile_facts *facts, bool follows_file)
 {
     const struct zn_roster *roster = facts->roster;
     struct zn_plan_replica replicas[ZN_REPLICAS_MAX];
     for (int slot = 0; slot < roster->n; slot++)
         replicas[slot] = describe(facts, slot, follows_file);
-    return zn_plan_next(replicas, roster->n, roster->self);
+    struct zn_plan_step step = zn_plan_next(replicas, roster->n, roster->self);
+    if (step.what == ZMQNET_CHANGE_BEGUN && is_last_healthy_member(facts, replicas, step.slot))
+        step.what = ZMQNET_CHANGE_LAST_HEALTHY;
+    return step;
 }
 
 /* The configuration after this step. NULL: it is full, or memory is. */
@@ -182,7 +204,40 @@ struct zn_reconcile_actions zn_reconcile_step(struct zn_reconcile *reconcile,
         actions.configuration = next_configuration(facts, &step, follows_file);
     if (actions.configuration && step.role == ZMQNET_ROLE_LEARNER)
         reconcile->learner_since_us[step.slot] = facts->now_us;
+    if (step.what != ZMQNET_CHANGE_BEGUN)
+        actions.configuration = zn_upgrade_next_configuration(roster);
     return actions;
+}
+
+static bool can_do_without(const struct zn_reconcile_facts *facts, int leader)
+{
+    const struct zn_roster *roster = facts->roster;
+    int voters_n = 0;
+    int agreeing_n = 0;
+    for (int slot = 0; slot < roster->n; slot++) {
+        const struct zn_replica *replica = &roster->replicas[slot];
+        voters_n += zn_raft_is_voter(replica->member.role);
+        if (slot == leader || replica->member.role != ZMQNET_ROLE_MEMBER)
+            continue;
+        bool is_same_member = replica->member_id == replica->member.id;
+        agreeing_n += is_same_member && (slot == roster->self || facts->has_same_file[slot]);
+    }
+    return agreeing_n > voters_n / 2;
+}
+
+void zn_reconcile_watch_leader(struct zn_reconcile *reconcile,
+                               const struct zn_reconcile_facts *facts, int leader)
+{
+    const struct zn_roster *roster = facts->roster;
+    if (leader == ZN_NO_SLOT || leader == roster->self || roster->replicas[leader].is_listed ||
+        facts->has_same_file[leader] || !can_do_without(facts, leader)) {
+        reconcile->dropped_leader_us = 0;
+    } else if (reconcile->dropped_leader_us == 0) {
+        reconcile->dropped_leader_us = facts->now_us;
+    } else if (facts->now_us >= reconcile->dropped_leader_us + DROPPED_LEADER_US) {
+        reconcile->dropped_leader_us = 0;
+        reconcile->ignored_until_us[leader] = facts->now_us + IGNORE_US;
+    }
 }
 
 bool zn_reconcile_is_restart_due(const struct zn_roster *roster, const struct zn_raft_status *raft)

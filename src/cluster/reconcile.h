@@ -16,6 +16,7 @@
  *      data starts over as a learner, and a learner that has caught up is promoted.
  *   3. A member's new id counts only after an election timeout. Its former data directory may come
  *      back, as when a disk was not mounted, and the leader has to know by then who else is up.
+ *      And no healthy member leaves while all that stay are impaired.
  *   4. When COMPLETE, or when the file drops the leader, leadership goes to the preferred member.
  *
  * And at every replica:
@@ -25,6 +26,9 @@
  *      would not do: a faulty one could make all others discard their logs.
  *   6. A new file has to keep a member. The replicas of one that keeps none could not tell it from
  *      the file of a new log.
+ *   7. A leader that has missed the file which drops it would lead for ever, with its old keys. If
+ *      the full members that have this file are a majority, they ignore it for a while, and elect
+ *      one of their own. To Raft that is a loss of messages.
  */
 #ifndef ZN_CLUSTER_RECONCILE_H
 #define ZN_CLUSTER_RECONCILE_H
@@ -37,6 +41,8 @@ struct zn_reconcile {
     uint64_t next_step_us;
     uint64_t next_preference_us;                /* no transfer by rule 4 before that */
     uint64_t learner_since_us[ZN_REPLICAS_MAX]; /* when this leader added it; 0: it did not */
+    uint64_t dropped_leader_us;                 /* since when rule 7 applies; 0: it does not */
+    uint64_t ignored_until_us[ZN_REPLICAS_MAX];
 };
 
 /* What the leader knows of its log now. The arrays are by slot. */
@@ -66,6 +72,15 @@ void zn_reconcile_file_changed(struct zn_reconcile *reconcile);
 
 /* Rule 5, at any replica. */
 bool zn_reconcile_is_restart_due(const struct zn_roster *roster, const struct zn_raft_status *raft);
+/* Rule 7, at any replica: in each turn, with the slot of the leader or ZN_NO_SLOT; and for each
+ * message of Raft. */
+void zn_reconcile_watch_leader(struct zn_reconcile *reconcile,
+                               const struct zn_reconcile_facts *facts, int leader);
+static inline bool zn_reconcile_ignores(const struct zn_reconcile *reconcile, int slot,
+                                        uint64_t now_us)
+{
+    return now_us < reconcile->ignored_until_us[slot];
+}
 /* Rule 6. Returns ZN_NO_SLOT if the file may be used, and otherwise a member that it could keep. */
 int zn_reconcile_check_file(const struct zn_roster *roster, const zmqnet_peers *file);
 
@@ -80,6 +95,7 @@ void zn_reconcile_estimate_learner(const struct zn_reconcile *reconcile,
 static inline void zn_reconcile_forget(struct zn_reconcile *reconcile, int slot)
 {
     reconcile->learner_since_us[slot] = 0;
+    reconcile->ignored_until_us[slot] = 0;
 }
 
 #endif

@@ -72,8 +72,9 @@ bool zn_roster_is_wanted_majority(const struct zn_roster *roster, const struct z
 bool zn_roster_needs_guests(const struct zn_roster *roster)
 {
     const struct zn_replica *self = zn_roster_self(roster);
-    bool is_configured = self->member.id != 0 && self->member.id == self->member_id;
-    return is_configured || self->wanted != ZMQNET_ROLE_NONE;
+    if (self->member.id != 0)
+        return self->member.id == self->member_id;
+    return self->wanted != ZMQNET_ROLE_NONE; /* it joins, with the configuration of a leader */
 }
 
 void zn_roster_list_absent(const struct zn_roster *roster, char names[ZN_NAME_LIST_MAX + 1])
@@ -153,6 +154,7 @@ void zn_roster_set_configuration(struct zn_roster *roster, struct zn_raft_comman
 {
     zn_raft_command_drop(&roster->configuration);
     roster->configuration = configuration;
+    roster->program = zn_raft_configuration_program(configuration);
     refresh(roster, is_new);
     for (int slot = 0; slot < roster->n; slot++) {
         struct zn_replica *replica = &roster->replicas[slot];
@@ -224,6 +226,7 @@ bool zn_roster_accept_incarnation(struct zn_roster *roster, int slot, uint64_t i
     if (incarnation != replica->incarnation) {
         replica->former_incarnation = replica->incarnation;
         replica->incarnation = incarnation;
+        replica->announced = (struct zn_program){0};
     }
     return true;
 }

@@ -16,6 +16,7 @@
  *
  *   bootstrap.c   founds a log or joins one; tells different logs apart
  *   reconcile.c   makes the configuration follow the peers file
+ *   upgrade.c     which version of the program is in force
  *   plan.c        the next single-server change on that way
  *   divergence.c  compares checksums of the state machines
  *   redundancy.c  whether the log can do without one replica's files
@@ -47,6 +48,7 @@ struct zn_replica {
     uint64_t member_id;
     uint64_t announced_us; /* when it first announced that id */
     uint64_t incarnation, former_incarnation;
+    struct zn_program announced; /* on its present connection (upgrade.h) */
 };
 
 struct zn_roster {
@@ -54,6 +56,7 @@ struct zn_roster {
     struct zn_replica replicas[ZN_REPLICAS_MAX];
     zmqnet_peers *file;                    /* a reference */
     struct zn_raft_command *configuration; /* a reference; NULL: unknown */
+    struct zn_program program;             /* of that configuration */
     const char *log_name;                  /* "": the log has none */
 };
 

@@ -46,7 +46,9 @@ enum zn_problem_kind zn_problem_kind_of(int zmqnet_code)
     case ZMQNET_ENOPEER:
     case ZMQNET_ETOOBIG: return ZN_PROBLEM_USAGE;
     case ZMQNET_ECONFIG:
+    case ZMQNET_ENOLOG:
     case ZMQNET_ECLASH: return ZN_PROBLEM_CONFIG;
+    case ZMQNET_ENOLEADER:
     case ZMQNET_ENOQUORUM: return ZN_PROBLEM_NO_QUORUM;
     case ZMQNET_EREFUSED: return ZN_PROBLEM_REFUSED;
     case ZMQNET_EUNKNOWN: return ZN_PROBLEM_UNKNOWN;

@@ -174,10 +174,10 @@ void zn_receipt_json(const zmqnet_receipt *r, const char *via, const struct zn_p
 
 void zn_append_problem(const char *via, int status, struct zn_problem *problem)
 {
-    if (status == ZMQNET_EREFUSED)
+    if (status == ZMQNET_ENOLOG)
         zn_problem_set(problem, ZN_PROBLEM_CONFIG, "start the replicas with --data",
-                       "%s takes no entries of clients", via);
-    else if (status == ZMQNET_ENOQUORUM)
+                       "%s keeps no replicated log", via);
+    else if (status == ZMQNET_ENOLEADER)
         zn_problem_set(problem, ZN_PROBLEM_NO_QUORUM, "zmqnet status shows which replicas are up",
                        "%s: no majority has elected a leader in time; the message was not appended",
                        via);
@@ -185,6 +185,9 @@ void zn_append_problem(const char *via, int status, struct zn_problem *problem)
         zn_problem_set(
             problem, ZN_PROBLEM_FAILED, "use another replica; zmqnet status shows the entry",
             "%s: its state differs from that of most members, so it takes no messages", via);
+    else if (status == ZMQNET_EAPPLY)
+        zn_problem_set(problem, ZN_PROBLEM_FAILED, "use another replica; its messages say why",
+                       "%s: it cannot apply an entry, so it takes no messages", via);
     else if (status == ZMQNET_EUNKNOWN)
         zn_problem_set(problem, ZN_PROBLEM_UNKNOWN,
                        "zmqnet status shows whether the replicated log works",

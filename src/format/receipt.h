@@ -24,8 +24,7 @@ struct zn_appended {
     const char *leader; /* on success only, like `index` */
     uint64_t index, elapsed_us;
 };
-/* The problem of an append with this status, of struct zmqnet_applied; ZMQNET_EREFUSED: the replica
- * keeps no log. */
+/* The problem of an append with this status of a zmqnet_result. */
 void zn_append_problem(const char *via, int status, struct zn_problem *problem);
 /* The append as a line of JSON; `problem` NULL: a success. */
 void zn_append_json(const struct zn_appended *append, const struct zn_problem *problem,

@@ -35,7 +35,7 @@ static void log_json(const struct zmqnet_raft_status *log, struct zn_text *out)
                 "'leader':%s,'term':%ju,'last':%ju,'committed':%ju,'applied':%ju,"
                 "'disk_bytes':%ju,'sync_p99_us':%u,'ready':%hhd,'healing':%hhd",
                 log->leader, log->term, log->last, log->committed, log->applied, log->disk_bytes,
-                log->sync_p99_us, log->ready, log->healing);
+                log->sync_p99_us, log->ready, log->recovering);
     if (log->change != ZMQNET_CHANGE_UNKNOWN)
         zn_json_add(out, "'members_complete':%hhd", (bool)(log->change == ZMQNET_CHANGE_COMPLETE));
     if (log->changing[0] != '\0')
@@ -49,6 +49,12 @@ static void log_json(const struct zmqnet_raft_status *log, struct zn_text *out)
         zn_json_add(out, "'disk_error':%s", strerror((int)log->disk_error));
     if (log->missing > 0)
         zn_json_add(out, "'missing':%ju", log->missing);
+    if (log->stopped_at != 0)
+        zn_json_add(out, "'stopped_at':%ju", log->stopped_at);
+    zn_json_add(out, "'program':%s,'version':%u,'announced_version':%u", log->program, log->version,
+                log->announced_version);
+    if (log->outdated[0] != '\0')
+        zn_json_add(out, "'outdated':%s", log->outdated);
     zn_json_add(out, "}");
 }
 

@@ -42,6 +42,9 @@
     X(log_differs_entry, 1, "The entry at which the state diverged; 0: no divergence.",            \
       log->differs_since)                                                                          \
     X(log_diverged, 1, "Whether a majority contradicts the state of this replica.", log->diverged) \
+    X(log_stopped_entry, 1, "The entry that this replica cannot apply; 0: there is none.",         \
+      log->stopped_at)                                                                             \
+    X(log_version, 1, "The version of the program that is in force.", log->version)                \
     X(log_disk_bytes, 1, "Size of the data directory.", log->disk_bytes)                           \
     X(log_sync_p99_seconds, 1e6, "99th percentile of recent disk sync latency.", log->sync_p99_us)
 
@@ -166,7 +169,7 @@ void zn_metrics_histograms(zmqnet_node *node, const zmqnet_status *s, struct zn_
 #define LOG_HISTOGRAM(metric, field, help)                                                         \
     metadata(out, #metric, "histogram", help);                                                     \
     for (size_t i = 0; i < s->logs_n; i++)                                                         \
-        if (zmqnet_raft_timings_get(node, i, &timings) == 0)                                       \
+        if (zmqnet_raft_timings_get(node, s->logs[i].name, &timings) == 0)                         \
             histogram(out, #metric, s->logs[i].name, &timings.field);
     LOG_HISTOGRAMS(LOG_HISTOGRAM)
 #undef LOG_HISTOGRAM

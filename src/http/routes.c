@@ -32,6 +32,10 @@ static enum MHD_Result handle_readyz(struct zn_http_exchange *x)
     else if (log && log->differs_since != 0)
         zn_text_printf(&line, "a different state than the others since entry %ju\n",
                        log->differs_since);
+    else if (log && log->stopped_at != 0)
+        zn_text_printf(&line, "entry %ju cannot be applied\n", log->stopped_at);
+    else if (ready && s->logs_n > 0 && s->logs->term == 0)
+        zn_text_add(&line, "other replicas keep the replicated log, and are reached\n");
     else if (log && log->leader[0] == '\0')
         zn_text_add(&line, "the replicated log has no leader\n");
     else if (s->logs_n > 0)

@@ -148,18 +148,20 @@ static enum MHD_Result send_message(struct zn_http_exchange *x, struct query *q,
 static enum MHD_Result append(struct zn_http_exchange *x)
 {
     struct zmqnet_http *h = x->http;
-    struct zmqnet_applied *applied = NULL;
+    zmqnet_result *applied = NULL;
     struct zmqnet_raft_status log = {.leader = ""};
     struct zn_problem problem;
     struct zn_text text = {0};
     uint64_t begun_us = zn_clock_us();
-    int rc = h->raft != NULL ? ZMQNET_ECLOSED : ZMQNET_EREFUSED;
+    int rc = h->raft != NULL ? ZMQNET_ECLOSED : ZMQNET_ENOLOG;
     zn_http_lock_node(h);
     if (h->node != NULL && h->raft != NULL) {
-        rc = zmqnet_raft_append(h->raft, x->body.bytes, x->body.n, ZMQNET_TIMEOUT_MS, &applied);
+        rc = zmqnet_raft_append(h->raft, x->body.bytes, x->body.n, NULL, &applied);
         zmqnet_raft_status_get(h->raft, &log);
     }
-    unsigned status = rc == ZMQNET_EREFUSED ? MHD_HTTP_BAD_REQUEST : zn_http_status_of(rc);
+    if (rc == ZMQNET_EREPLY)
+        rc = 0; /* the reply is not shown anyway */
+    unsigned status = rc == ZMQNET_ENOLOG ? MHD_HTTP_BAD_REQUEST : zn_http_status_of(rc);
     if (rc != 0) {
         zn_append_problem(h->name, rc, &problem);
     } else if (applied->code != 0) {
@@ -181,7 +183,7 @@ static enum MHD_Result append(struct zn_http_exchange *x)
         zn_problem_object(&problem, &text);
     }
     zn_http_unlock_node(h);
-    free(applied);
+    zmqnet_result_free(&applied);
     return zn_http_respond(x, status, "application/json", &text);
 }
 

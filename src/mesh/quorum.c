@@ -169,7 +169,8 @@ bool zn_quorum_try_another(struct zn_mesh *m, struct zn_call *c, int code)
     if (!for_any_replica || !c->spec.idempotent || !zn_delivery_is_unpinned(m, c) || c->via < 0)
         return false;
     struct zn_sending *t = zn_call_sending(m, c, c->via);
-    if (t->sends == 0)
+    /* IDLE: the call has just come back to this one, and several attempts were due at once. */
+    if (t->sends == 0 || t->state == ZN_DELIVERY_IDLE)
         return false;
     t->unfit = code != 0;
     m->peers[c->via].avoid_until_us = m->now_us + ZN_AVOID_US;

@@ -31,7 +31,13 @@ struct zn_module {
     /* Returns how many logs there are. */
     size_t (*status)(void *arg, struct zmqnet_raft_status logs[ZN_RAFT_LOGS_MAX],
                      struct zmqnet_peer_status *peers, size_t peers_n);
-    void (*end)(void *arg); /* the last call, before the final replies are sent */
+    void (*end)(void *arg); /* the loop's last call, before the final replies are sent */
+
+    /* In zmqnet_close(), which may block: when the loop has ended; and when no observer is left.
+     * In a child of fork(), `forget` takes the place of both. */
+    void (*close)(void *arg);
+    void (*free)(void *arg);
+    void (*forget)(void *arg);
 };
 
 /* As zmqnet_open(), for a replica that the peers file does not list. `contact` is its entry from an
@@ -105,6 +111,11 @@ void zn_completion_post(struct zn_completion *completion, enum zmqnet_item_kind 
 
 /* The origin of the ids of a client in this process; 0: it cannot begin here. Any thread. */
 uint64_t zn_node_origin(zmqnet_node *node);
+
+/* The last index that this node has heard to be committed in a log, which `key` stands for. Returns
+ * 0 if it has heard none for a while. Any thread. */
+uint64_t zn_node_recent_index(zmqnet_node *node, uint64_t key);
+void zn_node_heard_index(zmqnet_node *node, uint64_t key, uint64_t index);
 
 /* May this thread wait for the loop? Any thread. Returns 0, ZMQNET_EDEADLK (from a callback),
  * ZMQNET_ESTATE (no thread drives the node). */

@@ -339,6 +339,23 @@ int zn_node_reserve_completion(zmqnet_node *node, void *arg, struct zn_completio
     return *completion ? 0 : ZMQNET_ENOMEM;
 }
 
+uint64_t zn_node_recent_index(zmqnet_node *node, uint64_t key)
+{
+    zn_mutex_lock(&node->lock);
+    const struct zn_heard_index heard = node->heard[key % ZN_HEARD_INDEXES_MAX];
+    zn_mutex_unlock(&node->lock);
+    bool is_recent = zn_clock_us() < heard.at_us + ZN_HEARD_INDEX_US;
+    return heard.key == key && is_recent ? heard.index : 0;
+}
+
+void zn_node_heard_index(zmqnet_node *node, uint64_t key, uint64_t index)
+{
+    const struct zn_heard_index heard = {key, index, zn_clock_us()};
+    zn_mutex_lock(&node->lock);
+    node->heard[key % ZN_HEARD_INDEXES_MAX] = heard;
+    zn_mutex_unlock(&node->lock);
+}
+
 uint64_t zn_node_origin(zmqnet_node *node)
 {
     return zn_node_enter(node) == 0 ? node->incarnation : 0;

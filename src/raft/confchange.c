@@ -126,6 +126,7 @@ struct zn_raft_member_status zn_raft_member_status(const struct zn_raft *r, uint
         status.match_index = r->log.persisted;
         status.is_active = true;
         status.caught_up = true;
+        status.is_impaired = r->tracker.peers[slot].impaired;
         return status;
     }
     if (r->role != ZN_RAFT_ROLE_LEADER || slot == ZN_RAFT_NO_SLOT ||

@@ -5,31 +5,67 @@
 #include <string.h>
 
 #include "base/le64.h"
+#include "base/names.h"
 
 /* Each member is three 64-bit words, followed by its context. */
 enum { ID_AT = 0, ROLE_AT = 8, CONTEXT_BYTES_AT = 16, HEADER_BYTES = 24 };
+/* A known program comes first, in the same shape: its version, this tag, and its name. */
+#define PROGRAM_TAG 256u
+
+static uint8_t *put_record(uint8_t *at, uint64_t id, uint64_t role, const void *context,
+                           uint32_t context_bytes)
+{
+    zn_le64_put(at + ID_AT, id);
+    zn_le64_put(at + ROLE_AT, role);
+    zn_le64_put(at + CONTEXT_BYTES_AT, context_bytes);
+    if (context_bytes > 0)
+        memcpy(at + HEADER_BYTES, context, context_bytes);
+    return at + HEADER_BYTES + context_bytes;
+}
 
 struct zn_raft_command *zn_raft_configuration_encode(const struct zn_raft_configuration *conf)
 {
     assert(conf->n <= ZN_RAFT_MEMBERS_MAX);
-    uint32_t bytes = 0;
+    const struct zn_program *program = &conf->program;
+    uint32_t name_bytes = (uint32_t)strlen(program->name);
+    uint32_t bytes = program->version != 0 ? HEADER_BYTES + name_bytes : 0;
     for (int i = 0; i < conf->n; i++)
         bytes += HEADER_BYTES + conf->members[i].context_bytes;
     struct zn_raft_command *c = zn_raft_command_new((struct zmqnet_id){0, 0}, 0, NULL, bytes);
     if (!c)
         return NULL;
     uint8_t *at = c->body;
+    if (program->version != 0)
+        at = put_record(at, program->version, PROGRAM_TAG, program->name, name_bytes);
     for (int i = 0; i < conf->n; i++) {
         const struct zn_raft_member *m = &conf->members[i];
-        zn_le64_put(at + ID_AT, m->id);
-        zn_le64_put(at + ROLE_AT, (uint64_t)m->role);
-        zn_le64_put(at + CONTEXT_BYTES_AT, m->context_bytes);
-        if (m->context_bytes > 0)
-            memcpy(at + HEADER_BYTES, m->context, m->context_bytes);
-        at += HEADER_BYTES + m->context_bytes;
+        at = put_record(at, m->id, (uint64_t)m->role, m->context, m->context_bytes);
     }
     assert(at == c->body + bytes);
     return c;
+}
+
+/* Returns where the members begin; NULL: it is malformed. */
+static const uint8_t *take_program(const struct zn_raft_command *c, struct zn_program *program)
+{
+    if (c->bytes < HEADER_BYTES || zn_le64_get(c->body + ROLE_AT) != PROGRAM_TAG)
+        return c->body;
+    uint64_t version = zn_le64_get(c->body + ID_AT);
+    uint64_t name_bytes = zn_le64_get(c->body + CONTEXT_BYTES_AT);
+    if (version == 0 || version > UINT32_MAX || name_bytes > c->bytes - HEADER_BYTES)
+        return NULL;
+    if (!zn_name_copy(program->name, c->body + HEADER_BYTES, (size_t)name_bytes))
+        return NULL;
+    program->version = (uint32_t)version;
+    return c->body + HEADER_BYTES + name_bytes;
+}
+
+struct zn_program zn_raft_configuration_program(const struct zn_raft_command *c)
+{
+    struct zn_program program = {0};
+    if (c)
+        (void)take_program(c, &program);
+    return program;
 }
 
 static bool has_member(const struct zn_raft_configuration *conf, uint64_t member_id)
@@ -44,10 +80,13 @@ bool zn_raft_configuration_decode(const struct zn_raft_command *c,
                                   struct zn_raft_configuration *conf)
 {
     conf->n = 0;
+    conf->program = (struct zn_program){0};
     if (!c)
         return true;
-    const uint8_t *at = c->body;
-    const uint8_t *end = at + c->bytes;
+    const uint8_t *at = take_program(c, &conf->program);
+    const uint8_t *end = c->body + c->bytes;
+    if (!at)
+        return false;
     while (at < end) {
         if (end - at < HEADER_BYTES || conf->n == ZN_RAFT_MEMBERS_MAX)
             return false;

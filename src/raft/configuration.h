@@ -12,6 +12,7 @@
 #include <stdbool.h>
 
 #include "base/limits.h"
+#include "base/program.h"
 #include "raft/entry.h"
 
 struct zn_raft_member {
@@ -24,6 +25,7 @@ struct zn_raft_member {
 struct zn_raft_configuration {
     int n;
     struct zn_raft_member members[ZN_RAFT_MEMBERS_MAX];
+    struct zn_program program; /* the driver's. No rule of Raft reads it */
 };
 
 /* The command of a configuration entry; NULL: out of memory. Any thread. */
@@ -32,6 +34,9 @@ struct zn_raft_command *zn_raft_configuration_encode(const struct zn_raft_config
 /* Contexts point into the command. NULL decodes as empty. Returns false if it is malformed. */
 bool zn_raft_configuration_decode(const struct zn_raft_command *c,
                                   struct zn_raft_configuration *conf);
+
+/* Of a valid configuration, or of NULL. */
+struct zn_program zn_raft_configuration_program(const struct zn_raft_command *c);
 
 bool zn_raft_configuration_is_valid(const struct zn_raft_command *c);
 bool zn_raft_configuration_has(const struct zn_raft_command *c, uint64_t member_id);

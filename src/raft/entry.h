@@ -14,7 +14,7 @@ struct zn_raft_command {
     atomic_uint refs;
     uint32_t bytes;
     struct zmqnet_id id; /* client and sequence number (6.3); a retry has the same */
-    uint64_t since;      /* an index that was committed when the call began; 0: unknown */
+    uint64_t since;      /* an index that was committed before its first try */
     uint8_t body[];
 };
 

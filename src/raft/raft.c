@@ -70,6 +70,10 @@ void zn_raft_bootstrap(struct zn_raft *r, struct zn_raft_command *configuration)
 {
     assert(r->log.last == r->snapshot.index);
     assert(zn_raft_is_configuration(configuration));
+    if (r->snapshot.index > 0) {
+        uint64_t unix_s = (r->unix_offset_us + r->now_us) / ZN_SECOND;
+        r->state.term = zn_raft_max(r->state.term, unix_s);
+    }
     zn_raft_log_append(&r->log, (struct zn_raft_entry){r->state.term, configuration});
     zn_raft_refresh_configuration(r);
 }
@@ -289,6 +293,13 @@ void zn_raft_applied(struct zn_raft *r)
     r->applying = 0;
 }
 
+void zn_raft_apply_stopped(struct zn_raft *r, uint32_t applied_n)
+{
+    assert(applied_n < r->applying);
+    r->last_applied += applied_n;
+    r->applying -= applied_n; /* and so no further APPLY is due */
+}
+
 static bool next_message_to(struct zn_raft *r, int to, struct zn_raft_message *m)
 {
     if (to != ZN_RAFT_SELF && zn_raft_next_recovery_message(r, to, m))
@@ -395,6 +406,12 @@ void zn_raft_status(const struct zn_raft *r, struct zn_raft_status *status)
         status->missing_index = r->candidate.missing_index;
     if (zn_raft_has(r->tracker.members, ZN_RAFT_SELF))
         status->role = r->tracker.peers[ZN_RAFT_SELF].role;
+}
+
+struct zn_raft_entry zn_raft_unapplied_entry(const struct zn_raft *r, uint64_t index)
+{
+    assert(r->log.base < index && index <= r->log.last);
+    return zn_raft_log_entry(&r->log, index);
 }
 
 struct zn_raft_command *zn_raft_next_command(const struct zn_raft *r, uint64_t *index)

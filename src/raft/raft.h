@@ -112,7 +112,9 @@ int zn_raft_open(struct zn_raft **r, const struct zn_raft_options *options);
 int zn_raft_replay(struct zn_raft *r, const struct zn_raft_record *record);
 
 /* After replay: makes this configuration the first entry of an empty log (4.4). All founders must
- * pass the same one. A replica that joins later starts empty and gets it from the leader. */
+ * pass the same one. A replica that joins later starts empty and gets it from the leader.
+ * Behind a snapshot, which is then a backup, the term becomes at least the Unix time in seconds
+ * (ours): terms are fencing tokens, and the log of the backup may have gone on to later ones. */
 void zn_raft_bootstrap(struct zn_raft *r, struct zn_raft_command *configuration);
 
 /* After replay: the data directory has lost entries or votes. `loss` identifies the incident and
@@ -205,6 +207,8 @@ void zn_raft_rewrite_uncommitted(struct zn_raft *r);
 /* Completes APPLY. Only now does a leader announce the commit index: clients have often proposed
  * more by then, and the new entries carry it along. */
 void zn_raft_applied(struct zn_raft *r);
+/* Instead: the state machine has stopped for good after so many entries of APPLY, not all. */
+void zn_raft_apply_stopped(struct zn_raft *r, uint32_t applied_n);
 
 /* Completes SEND_FROM_WAL. entries_n 0: the WAL no longer has them. */
 void zn_raft_sent_from_wal(struct zn_raft *r, uint64_t now_us, uint64_t member_id,
@@ -320,6 +324,8 @@ struct zn_raft_member_status {
 /* The leader's view of a member. Other replicas know only themselves, and otherwise return 0s. */
 struct zn_raft_member_status zn_raft_member_status(const struct zn_raft *r, uint64_t member_id);
 
+/* The entry at an index of snapshot_index + 1..last_index that has not been applied. */
+struct zn_raft_entry zn_raft_unapplied_entry(const struct zn_raft *r, uint64_t index);
 /* The first client command in memory at or after *index, which is set to its index; or NULL. */
 struct zn_raft_command *zn_raft_next_command(const struct zn_raft *r, uint64_t *index);
 

@@ -2,6 +2,7 @@
 #include "rsm/applier.h"
 
 #include <assert.h>
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "os/clock.h"
@@ -20,43 +21,96 @@ static void apply_entries(struct zmqnet_raft *group)
     uint64_t start_us = zn_clock_us();
     for (uint32_t i = 0; i < run->entries_n; i++) {
         struct zn_committed_entry *entry = &applier->queue[i];
-        struct zmqnet_applied applied = {.status = ZMQNET_EUNKNOWN};
+        zmqnet_result result;
         if (run->rc == 0) {
             const struct zn_raft_entry committed = {entry->term, entry->command};
-            run->rc = zn_state_machine_apply(group, applier->first_index + i, &committed, &applied);
+            run->rc = zn_state_machine_apply(group, applier->first_index + i, &committed, &result);
             entry->checksum = machine->checksum;
+            run->applied_n += run->rc == 0;
+            zn_leadership_tell(group);
         }
+        if (!entry->proposal)
+            continue;
+        if (run->rc != 0)
+            result = zn_result_failure(zn_ticket_of(entry->command), ZMQNET_EUNKNOWN);
         /* By now the status shows the entry, so its caller cannot find it missing there. */
-        if (entry->proposal)
-            zn_proposal_complete(entry->proposal, &applied);
+        zn_proposal_complete(entry->proposal, &result);
+        zn_leadership_tell(group);
     }
     run->apply_us = zn_clock_us() - start_us;
+}
+
+static void call_on_event(const struct zmqnet_raft *group, const struct zn_raft_event *event)
+{
+    const struct zmqnet_raft_event shown = {
+        .kind = event->kind,
+        .fatal = event->is_fatal,
+        .index = event->index,
+        .text = event->text,
+    };
+    if (group->options.on_event)
+        group->options.on_event(&shown, group->options.arg);
+}
+
+static void run_callbacks(struct zmqnet_raft *group)
+{
+    struct zn_applier_run *run = &group->applier.run;
+    if (run->event.kind != 0) {
+        call_on_event(group, &run->event);
+        zn_leadership_tell(group);
+    }
+    while (run->ended) {
+        zn_proposals_complete_first(&run->ended);
+        zn_leadership_tell(group);
+    }
+    while (run->reads) {
+        zn_reads_complete_first(&run->reads);
+        zn_leadership_tell(group);
+    }
+    apply_entries(group);
 }
 
 static void do_run(struct zmqnet_raft *group, struct zn_fault *fault)
 {
     struct zn_applier_run *run = &group->applier.run;
     zn_requests_enter_callback(group);
+    zn_leadership_tell(group);
     switch (run->kind) {
-    case ZN_RUN_CALLBACKS:
-        if (run->event.text[0] && group->options.trouble)
-            group->options.trouble(&run->event, run->is_last_event, group->options.arg);
-        zn_proposals_complete_ended(&run->ended);
-        zn_reads_complete(&run->reads);
-        apply_entries(group);
-        break;
+    case ZN_RUN_CALLBACKS: run_callbacks(group); break;
     case ZN_RUN_TAKE_SNAPSHOT: zn_snapshot_take_capture(group); break;
-    case ZN_RUN_LOAD_SNAPSHOT: run->rc = zn_state_machine_load(group, &run->snapshot, fault); break;
+    case ZN_RUN_LOAD_SNAPSHOT:
+        run->rc = zn_state_machine_load(group, &run->snapshot, run->must_replace, fault);
+        break;
     }
     zn_requests_leave_callback();
 }
 
 /* ---- in the loop: the results ---- */
 
+static void stop_before(struct zmqnet_raft *group, uint64_t index, const char *what)
+{
+    group->applier.stopped_index = index;
+    zn_leadership_publish(group);
+    zn_events_report_entry(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_CANNOT_APPLY, index,
+                           "%s %" PRIu64 " cannot be applied: %s. The replica still votes, but "
+                           "serves nobody: remove the cause, and start it again",
+                           what, index, group->state_machine.refusal);
+}
+
+static bool is_from_leader(const struct zmqnet_raft *group, const struct zn_raft_snapshot *snapshot)
+{
+    return snapshot->index > group->recover.snapshot.index;
+}
+
 static void snapshot_loaded(struct zmqnet_raft *group, const struct zn_fault *fault)
 {
     const struct zn_applier_run *run = &group->applier.run;
     const struct zn_state_machine *machine = &group->state_machine;
+    if (run->rc == ZMQNET_EAPPLY) {
+        stop_before(group, run->snapshot.index, "the snapshot at entry");
+        zn_snapshots_request_load(&group->snapshots, &run->snapshot); /* for good */
+        return;
+    }
     if (run->rc != 0) {
         /* The state may be half loaded, so only a new start can try again. */
         char remedy[128];
@@ -68,8 +122,7 @@ static void snapshot_loaded(struct zmqnet_raft *group, const struct zn_fault *fa
     }
     zn_divergence_begin_chain(&group->divergence, zn_rand_incarnation(), run->snapshot.index,
                               machine->on_disk_index, machine->checksum);
-    bool is_from_leader = run->snapshot.index > group->recover.snapshot.index;
-    if (!is_from_leader)
+    if (!is_from_leader(group, &run->snapshot))
         return;
     if (machine->was_replaced)
         zn_divergence_clear(&group->divergence, zn_rand_incarnation(), ZN_ALARM_END_STATE_REPLACED);
@@ -83,21 +136,32 @@ static void snapshot_loaded(struct zmqnet_raft *group, const struct zn_fault *fa
 static void callbacks_ended(struct zmqnet_raft *group)
 {
     struct zn_applier *applier = &group->applier;
-    uint32_t applied_n = applier->run.entries_n;
-    for (uint32_t i = 0; i < applied_n; i++) {
+    struct zn_applier_run *run = &applier->run;
+    if (run->entries_n == 0)
+        return;
+    assert(run->entries_n == applier->queued_n);
+    for (uint32_t i = 0; i < run->entries_n; i++) {
         struct zn_committed_entry *entry = &applier->queue[i];
-        zn_divergence_applied(&group->divergence, applier->first_index + i, entry->checksum);
+        if (i < run->applied_n)
+            zn_divergence_applied(&group->divergence, applier->first_index + i, entry->checksum);
         zn_raft_command_drop(&entry->command);
     }
-    if (applied_n > 0)
-        zn_status_record_time(group, ZN_TIMING_APPLY, applier->run.apply_us);
-    assert(applied_n == 0 || applied_n == applier->queued_n);
-    applier->queued_n -= applied_n;
-    applier->run.entries_n = 0;
-    if (applier->run.rc != 0)
-        zn_events_out_of_memory(group);
-    else if (applied_n > 0 && !zn_group_is_stopped(group))
-        zn_raft_applied(group->raft);
+    zn_status_record_time(group, ZN_TIMING_APPLY, run->apply_us);
+    applier->queued_n = 0;
+    run->entries_n = 0;
+    if (zn_group_is_stopped(group))
+        return;
+    switch (run->rc) {
+    case 0: zn_raft_applied(group->raft); break;
+    case ZMQNET_EAPPLY:
+        zn_raft_apply_stopped(group->raft, run->applied_n);
+        stop_before(group, applier->first_index + run->applied_n, "entry");
+        break;
+    case ZMQNET_ECONFIG:
+        zn_events_report(group, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH, ZN_FOREIGN_STATE_TEXT);
+        break;
+    default: zn_events_out_of_memory(group);
+    }
 }
 
 static void end_run(struct zmqnet_raft *group)
@@ -134,6 +198,8 @@ void zn_applier_enqueue(struct zn_applier *applier, uint64_t first_index,
 static bool may_load(const struct zmqnet_raft *group)
 {
     const struct zn_applier *applier = &group->applier;
+    if (applier->stopped_index != 0)
+        return false;
     /* Entries that the snapshot covers were committed before it came, and are applied first. */
     if (applier->queued_n > 0 && applier->first_index <= group->snapshots.to_load.index)
         return false;
@@ -155,16 +221,18 @@ static bool gather_callbacks(struct zmqnet_raft *group)
     struct zn_applier *applier = &group->applier;
     struct zn_applier_run *run = &applier->run;
     bool has_event = zn_events_take(&group->events, &run->event);
-    run->is_last_event = zn_group_is_stopped(group) && group->events.n == 0;
     run->ended = zn_proposals_take_ended(group);
     run->reads = zn_reads_take_ended(group);
-    run->entries_n = zn_group_is_stopped(group) ? 0 : applier->queued_n;
+    bool may_apply = !zn_group_is_stopped(group) && applier->stopped_index == 0;
+    run->entries_n = may_apply ? applier->queued_n : 0;
+    run->applied_n = 0;
     for (uint32_t i = 0; i < run->entries_n; i++) {
         struct zn_committed_entry *entry = &applier->queue[i];
         if (entry->command && !zn_raft_is_configuration(entry->command))
             entry->proposal = zn_proposals_take(group, entry->command->id);
     }
-    return has_event || run->ended || run->reads || run->entries_n > 0;
+    return has_event || run->ended || run->reads || run->entries_n > 0 ||
+           zn_leadership_is_due(group);
 }
 
 /* Returns false if nothing is due. */
@@ -174,8 +242,10 @@ static bool prepare_run(struct zmqnet_raft *group)
     assert(!group->applier.is_running);
     run->kind = next_kind(group);
     run->rc = 0;
-    if (run->kind == ZN_RUN_LOAD_SNAPSHOT)
+    if (run->kind == ZN_RUN_LOAD_SNAPSHOT) {
         run->snapshot = zn_snapshots_take_due_load(&group->snapshots);
+        run->must_replace = zn_group_is_diverged(group) && is_from_leader(group, &run->snapshot);
+    }
     return run->kind != ZN_RUN_CALLBACKS || gather_callbacks(group);
 }
 

@@ -11,6 +11,7 @@
 
 #include "base/limits.h"
 #include "raft/raft.h"
+#include "rsm/events.h"
 #include "rsm/worker.h"
 
 struct zmqnet_raft;
@@ -24,16 +25,17 @@ struct zn_committed_entry {
 
 struct zn_applier_run {
     enum zn_applier_run_kind {
-        ZN_RUN_CALLBACKS, /* the next five fields, in their order */
+        ZN_RUN_CALLBACKS, /* the next four fields, in their order */
         ZN_RUN_TAKE_SNAPSHOT,
         ZN_RUN_LOAD_SNAPSHOT,
     } kind;
-    struct zmqnet_diag event;  /* for `trouble`; without a text: none */
-    bool is_last_event;        /* the group has stopped */
+    struct zn_raft_event event;
     struct zn_proposal *ended; /* without an entry that is applied here */
     struct zn_read *reads;
     uint32_t entries_n;               /* to apply: all that are queued, or none */
     struct zn_raft_snapshot snapshot; /* to load */
+    bool must_replace;                /* even a state on disk that has all of it */
+    uint32_t applied_n;               /* fewer than entries_n if rc is not 0 */
     uint64_t apply_us;                /* how long the entries took */
     int rc;
 };
@@ -49,6 +51,9 @@ struct zn_applier {
     struct zn_committed_entry queue[ZN_RAFT_MESSAGE_ENTRIES_MAX];
     uint64_t first_index;
     uint32_t queued_n;
+    /* The entry, or the last one of the snapshot, that the program cannot apply; 0: there is none.
+     * Nothing is applied or loaded any more. */
+    uint64_t stopped_index;
 };
 
 /* For ZN_RAFT_ACT_APPLY. */

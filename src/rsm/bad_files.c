@@ -78,7 +78,8 @@ void zn_bad_files_manifest_written(struct zmqnet_raft *group)
 {
     if (!group->bad_files.manifest)
         return;
-    zn_events_report(group, ZN_CONTINUE, 0, "%s is repaired", ZN_MANIFEST_NAME);
+    zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_RECOVERED, "%s is repaired",
+                     ZN_MANIFEST_NAME);
     group->bad_files.manifest = false;
 }
 
@@ -88,7 +89,8 @@ void zn_bad_files_snapshot_taken(struct zmqnet_raft *group)
     if (bad->snapshot_index == 0)
         return;
     zn_raft_snapshot_replaced(group->raft, bad->snapshot_index);
-    zn_events_report(group, ZN_CONTINUE, 0, "%s is repaired: a new snapshot has replaced it",
+    zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_RECOVERED,
+                     "%s is repaired: a new snapshot has replaced it",
                      zn_datafile_snapshot(bad->snapshot_index).name);
     bad->snapshot_index = 0;
 }
@@ -98,7 +100,8 @@ void zn_bad_files_compacted(struct zmqnet_raft *group, uint64_t oldest_segment)
     struct zn_bad_files *bad = &group->bad_files;
     if (bad->segment == 0 || bad->segment >= oldest_segment)
         return;
-    zn_events_report(group, ZN_CONTINUE, 0, "%s is repaired: other files have all that it had",
+    zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_RECOVERED,
+                     "%s is repaired: other files have all that it had",
                      zn_datafile_segment(bad->segment).name);
     bad->segment = 0;
 }

@@ -8,11 +8,12 @@
 #include "base/names.h"
 #include "os/entropy.h"
 #include "rsm/group.h"
-#include "wire/log_protocol.h"
+#include "rsm/respond.h"
 
 void zn_checksums_init(struct zmqnet_raft *group)
 {
     zn_divergence_init(&group->divergence, &group->dir.manifest.alarm);
+    group->divergence.version = group->options.version;
     zn_divergence_begin_chain(&group->divergence, zn_rand_incarnation(), 0,
                               group->state_machine.on_disk_index, 0);
 }
@@ -26,11 +27,11 @@ static void report_dispute(struct zmqnet_raft *group, const struct zn_alarm *ala
         for (int slot = 0; slot < group->roster.n; slot++)
             if (group->roster.replicas[slot].member.id == alarm->opponents[i])
                 zn_names_add(names, group->roster.replicas[slot].name);
-    zn_events_report(group, ZN_CONTINUE, ZMQNET_EDIFFERS,
-                     "since entry %" PRIu64
-                     " the state is not that of %.100s, and no majority says "
-                     "who is right: zmqnet diff %" PRIu64 "..%" PRIu64 " shows the entry",
-                     alarm->index, *names ? names : "other members", alarm->index, alarm->index);
+    zn_events_report_entry(
+        group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DIVERGENCE, alarm->index,
+        "since entry %" PRIu64 " the state is not that of %.100s, and no majority says "
+        "who is right: zmqnet diff %" PRIu64 "..%" PRIu64 " shows the entry",
+        alarm->index, *names ? names : "other members", alarm->index, alarm->index);
 }
 
 static void report(struct zmqnet_raft *group)
@@ -46,21 +47,26 @@ static void report(struct zmqnet_raft *group)
         break;
     case ZN_DIVERGENCE_DISPUTED: report_dispute(group, alarm); break;
     case ZN_DIVERGENCE_DIVERGED:
-        zn_events_report(group, group->options.stop_on_difference ? ZN_STOP : ZN_CONTINUE,
-                         ZMQNET_EDIFFERS,
-                         "since entry %" PRIu64 " the state is not that of most members: zmqnet "
-                         "diff %" PRIu64 "..%" PRIu64 " shows the entry",
-                         alarm->index, alarm->index, alarm->index);
+        zn_events_report_entry(group, group->options.stop_on_difference ? ZN_STOP : ZN_CONTINUE,
+                               ZMQNET_RAFT_EVENT_DIVERGENCE, alarm->index,
+                               "since entry %" PRIu64
+                               " the state is not that of most members: zmqnet "
+                               "diff %" PRIu64 "..%" PRIu64 " shows the entry",
+                               alarm->index, alarm->index, alarm->index);
         break;
     }
     checksums->reported = *alarm;
 }
 
-static void answer_accept(struct zmqnet_raft *group, int code, const char *text)
+/* why NULL: it has succeeded. */
+static void answer_accept(struct zmqnet_raft *group, const char *why)
 {
-    if (group->checksums.accept_token != 0)
-        (void)!zmqnet_answer(group->node, group->checksums.accept_token, code, text, strlen(text));
+    uint64_t token = group->checksums.accept_token;
     group->checksums.accept_token = 0;
+    if (token != 0 && why)
+        zn_respond_failure(group->node, token, ZN_LOG_ACCEPT, ZMQNET_ESTATE, why);
+    else if (token != 0)
+        zn_respond(group->node, token, &(struct zn_log_response){.operation = ZN_LOG_ACCEPT});
 }
 
 int zn_checksums_accept(struct zmqnet_raft *group, uint64_t token, uint64_t first, uint64_t last)
@@ -73,7 +79,7 @@ int zn_checksums_accept(struct zmqnet_raft *group, uint64_t token, uint64_t firs
         char text[128];
         snprintf(text, sizeof text, "its state differs since entry %" PRIu64 ", outside the range",
                  index);
-        answer_accept(group, ZN_LOG_REFUSED, text);
+        answer_accept(group, text);
         return ZMQNET_LATER;
     }
     zn_divergence_clear(&group->divergence, zn_rand_incarnation(), ZN_ALARM_END_ACCEPTED);
@@ -99,7 +105,7 @@ static void saved(struct zn_job *job)
     checksums->retry_us = job->rc == 0 ? 0 : group->now_us + ZN_RAFT_RETRY_US;
     zn_events_track(group, ZN_TROUBLE_MANIFEST, job->rc == 0 ? NULL : &job->fault);
     if (job->rc != 0)
-        answer_accept(group, ZN_LOG_REFUSED, "it cannot write to its disk: see its log");
+        answer_accept(group, "it cannot write to its disk: see its log");
 }
 
 static void save_if_due(struct zmqnet_raft *group)
@@ -108,7 +114,7 @@ static void save_if_due(struct zmqnet_raft *group)
     if (checksums->is_saving)
         return;
     if (checksums->retry_us == 0 && !zn_divergence_must_save(&group->divergence)) {
-        answer_accept(group, 0, "");
+        answer_accept(group, NULL);
     } else if (group->now_us >= checksums->retry_us) {
         checksums->is_saving = true;
         checksums->to_save = group->divergence.alarm;

@@ -2,15 +2,13 @@
 #include "rsm/diff.h"
 
 #include <assert.h>
-#include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#include "base/id.h"
 #include "rsm/group.h"
+#include "rsm/respond.h"
 
 #define LEADER_WAIT_MS 500 /* without a leader, the answer comes then */
 
@@ -22,53 +20,56 @@ struct lookup {
     struct zn_raft_command *command; /* at `index`; NULL: there is none any more, or not yet */
 };
 
-/* A line of numbers, then the beginnings of the entry and of the reply. */
-static void describe(const struct lookup *lookup, struct zn_bytes *out)
+static size_t at_most(size_t bytes, size_t max) { return bytes < max ? bytes : max; }
+
+/* Only a callback may use the sessions, into which the response points. */
+static void describe(const struct lookup *lookup, struct zn_log_response *response)
 {
     const struct zn_raft_command *command = lookup->command;
     struct zn_session_result result = {0};
     enum zn_session_verdict verdict = zn_sessions_find(lookup->group->state_machine.sessions,
                                                        command->id, command->since, &result);
-    int code = verdict == ZN_SESSION_APPLIED ? result.code : -1;
-    uint64_t reply_hash = result.bytes > 0 ? XXH3_64bits(result.reply, result.bytes) : 0;
-
-    char id[ZN_ID_TEXT_MAX];
-    char line[160];
-    size_t line_bytes = (size_t)snprintf(
-        line, sizeof line, "%" PRIu64 " %s %u %d %u %016" PRIx64 "\n", lookup->index,
-        zn_id_format(command->id, id), command->bytes, code, result.bytes, reply_hash);
-    size_t entry_bytes =
-        command->bytes < ZN_DIFF_ENTRY_BYTES ? command->bytes : ZN_DIFF_ENTRY_BYTES;
-    size_t reply_bytes = result.bytes < ZN_DIFF_REPLY_BYTES ? result.bytes : ZN_DIFF_REPLY_BYTES;
-    uint8_t *at = zn_bytes_add(out, line_bytes + entry_bytes + reply_bytes);
-    if (!at)
-        return;
-    memcpy(at, line, line_bytes);
-    memcpy(at + line_bytes, command->body, entry_bytes);
-    if (reply_bytes > 0)
-        memcpy(at + line_bytes + entry_bytes, result.reply, reply_bytes);
+    response->index = lookup->index;
+    response->code = result.code == ZN_SESSION_REPLY_TOO_LONG ? 0 : result.code;
+    response->reply = result.reply;
+    response->reply_bytes = at_most(result.bytes, ZN_DIFF_REPLY_BYTES);
+    response->entry = (struct zn_log_entry){
+        .id = command->id,
+        .bytes = command->bytes,
+        .beginning = command->body,
+        .beginning_bytes = at_most(command->bytes, ZN_DIFF_ENTRY_BYTES),
+        .has_result = verdict == ZN_SESSION_APPLIED,
+        .reply_bytes = result.bytes,
+        .reply_hash = result.bytes > 0 ? XXH3_64bits(result.reply, result.bytes) : 0,
+    };
 }
 
-/* As a read, since only callbacks may use the sessions. A stale state will do. */
+static void keep(struct zn_diff *diff, const struct zn_log_response *response)
+{
+    zn_bytes_free(&diff->kept);
+    uint8_t *at = zn_bytes_add(&diff->kept, zn_log_response_bytes_max(response));
+    diff->kept.n = at ? zn_log_response_encode(response, at) : 0;
+    diff->kept_index = at ? response->index : 0;
+}
+
+/* As a read, for the sake of the sessions. A stale state will do. */
 static void on_read(int status, void *arg)
 {
     (void)status;
     struct lookup *lookup = arg;
     struct zn_diff *diff = &lookup->group->diff;
-    struct zn_bytes found = {0};
+    struct zn_log_response response = {.operation = ZN_LOG_ENTRY};
     if (lookup->command)
-        describe(lookup, &found);
+        describe(lookup, &response);
 
     if (lookup->token == 0) {
-        zn_bytes_free(&diff->kept);
-        diff->kept = found;
-        diff->kept_index = lookup->index;
+        keep(diff, &response);
     } else {
-        bool is_kept_first = diff->kept_index >= lookup->wanted_index &&
+        bool is_kept_first = diff->kept_index != 0 && diff->kept_index >= lookup->wanted_index &&
                              (!lookup->command || diff->kept_index < lookup->index);
-        const struct zn_bytes *reply = is_kept_first ? &diff->kept : &found;
-        (void)!zmqnet_answer(lookup->group->node, lookup->token, 0, reply->data, reply->n);
-        zn_bytes_free(&found);
+        if (is_kept_first)
+            (void)zn_log_response_decode(diff->kept.data, diff->kept.n, &response);
+        zn_respond(lookup->group->node, lookup->token, &response);
     }
     zn_raft_command_drop(&lookup->command);
     free(lookup);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* Entries with this replica's replies, for `zmqnet diff`. docs/raft.md has the format. */
+/* Entries with this replica's replies, for `zmqnet diff`. */
 #ifndef ZN_RSM_DIFF_H
 #define ZN_RSM_DIFF_H
 
@@ -10,8 +10,8 @@ struct zmqnet_raft;
 /* The first divergent entry, which a busy log would forget within seconds. Belongs to the
  * callbacks, as the client sessions do. */
 struct zn_diff {
-    uint64_t kept_index; /* 0: there is none */
-    struct zn_bytes kept;
+    uint64_t kept_index;  /* 0: there is none */
+    struct zn_bytes kept; /* an encoded response */
 };
 
 void zn_diff_close(struct zn_diff *diff);

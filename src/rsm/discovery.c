@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <inttypes.h>
 
+#include "cluster/upgrade.h"
 #include "os/entropy.h"
 #include "rsm/group.h"
 #include "storage/snapshots.h"
@@ -17,10 +18,12 @@ void zn_discovery_init(struct zmqnet_raft *group)
         .backup_id = origin->backup_id,
         .backup_index = origin->backup_index,
         .knows_of_log = group->dir.manifest.knows_of_log,
+        .backup_program = group->recover.snapshot_program,
     };
     const struct zn_bootstrap_options options = {
         .restores = group->options.restore != NULL,
         .only_joins = group->options.replace,
+        .program = zn_roster_self(&group->roster)->announced,
     };
     zn_bootstrap_init(&group->bootstrap, &own, options);
     group->discovery.record_us = own.knows_of_log ? UINT64_MAX : 0;
@@ -106,14 +109,14 @@ static void persisted(struct zn_job *job)
     if (!group->bootstrap.is_founder && group->bootstrap.options.restores)
         zn_recover_report_leftover_restore(group);
     if (!group->bootstrap.is_founder)
-        zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_JOINING,
                          "the data directory is new, and the others have a log: they send it, and "
                          "until then this replica neither votes nor counts");
     else if (group->bootstrap.own.backup_id != 0)
-        zn_events_report(group, ZN_CONTINUE, ZMQNET_ESTATE,
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_BOOTSTRAPPED,
                          "a new log begins with the state of the backup");
     else
-        zn_events_report(group, ZN_CONTINUE, ZMQNET_ESTATE,
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_BOOTSTRAPPED,
                          "a new log begins, since the data directories of all replicas are new");
 }
 
@@ -162,40 +165,48 @@ static void report_obstacle(struct zmqnet_raft *group, struct zn_obstacle obstac
     switch (obstacle.kind) {
     case ZN_OBSTACLE_NONE: break;
     case ZN_OBSTACLE_LOST_MAJORITY:
-        zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
                          "the data directory is new, and most other replicas have lost theirs, "
                          "too: start them with the directories that they had, or restore a backup");
         break;
     case ZN_OBSTACLE_ONLY_JOINS:
-        zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
                          "no replica has a log, and this one may only join one: start them with "
                          "the directories that they had, or restore a backup without --replace");
         break;
     case ZN_OBSTACLE_KNOWS_OF_LOG:
-        zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
                          "this replica has heard of a log, or has begun to restore one, and begins "
                          "no empty one: start the members of that log, or start with --restore; "
                          "for an empty log, name a new directory");
         break;
     case ZN_OBSTACLE_PEER_HAS_LOG:
-        zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
                          "%s has a log that began with this backup, and may have gone on: start "
                          "its members with the directories that they had, or restore what "
                          "`zmqnet backup -n` gives",
                          peer);
         break;
     case ZN_OBSTACLE_PEER_OTHER_BACKUP:
-        zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
                          "%s %s: start all replicas with --restore and the same backup", peer,
                          backup_mismatch(&group->bootstrap, obstacle.slot));
         break;
+    case ZN_OBSTACLE_PEER_OTHER_PROGRAM:
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
+                         "%s runs the program %s, and this replica %s: start the same one at all "
+                         "members and observers",
+                         peer,
+                         zn_program_text(group->bootstrap.replicas[obstacle.slot].program.name),
+                         zn_program_text(group->options.program));
+        break;
     case ZN_OBSTACLE_PEER_REFUSES:
-        zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
                          "%s may only join a log, and no replica has one: its messages say why",
                          peer);
         break;
     case ZN_OBSTACLE_PEER_SILENT:
-        zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
                          "the restore waits for %s, which does not respond: start it, or remove it "
                          "from all peers files",
                          peer);
@@ -221,9 +232,20 @@ static void send_to_all(struct zmqnet_raft *group)
         zn_discovery_send(group, slot);
 }
 
+static void ask_for_programs(struct zmqnet_raft *group)
+{
+    if (group->leader != group->roster.self || group->now_us < group->discovery.ask_programs_us)
+        return;
+    group->discovery.ask_programs_us = group->now_us + ZN_RAFT_HEARTBEAT_US;
+    for (int slot = 0; slot < group->roster.n; slot++)
+        if (zn_upgrade_must_ask(&group->roster, slot))
+            zn_discovery_send(group, slot);
+}
+
 void zn_discovery_tick(struct zmqnet_raft *group)
 {
     record_if_due(group);
+    ask_for_programs(group);
     bool is_unlisted = group->raft && zn_group_raft_status(group).role == ZMQNET_ROLE_NONE;
     if (!zn_bootstrap_is_discover_due(&group->bootstrap, &group->roster, is_unlisted,
                                       group->now_us))
@@ -244,7 +266,7 @@ void zn_discovery_check_member_id(struct zmqnet_raft *group)
     send_to_all(group);
     if (zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_NONE)
         return; /* it has learned of its removal, and misses nothing */
-    zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+    zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_JOINING,
                      "the data directory is stale: the other replicas send what is missing, and "
                      "until then this replica neither votes nor counts");
 }
@@ -264,13 +286,15 @@ void zn_discovery_receive(struct zmqnet_raft *group, int from, const struct zn_d
 void zn_discovery_receive_response(struct zmqnet_raft *group, int from, uint64_t log_id,
                                    const struct zn_discover_response *response)
 {
+    if (group->roster.replicas[from].is_up)
+        group->roster.replicas[from].announced = response->program;
     switch (zn_bootstrap_receive(&group->bootstrap, &group->roster, from, log_id, response,
                                  group->now_us)) {
     case ZN_BOOTSTRAP_WAIT: break;
     case ZN_BOOTSTRAP_FOUND: found(group); break;
     case ZN_BOOTSTRAP_JOIN: start_persisting(group, log_id, NULL); break;
     case ZN_BOOTSTRAP_STOP_LOG_EXISTS:
-        zn_events_report(group, ZN_STOP, ZMQNET_ECONFIG,
+        zn_events_report(group, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH,
                          "%s still has a log, which did not begin with this backup, so nothing is "
                          "restored: to join that log, start without --restore; to give it up, stop "
                          "that replica first, and keep its directory",
@@ -285,7 +309,7 @@ static bool is_from_0_1_0(struct zmqnet_raft *group, int from, enum zn_cluster_m
 {
     bool is_old = type < ZN_CLUSTER_MSG_RAFT;
     if (is_old && !group->discovery.runs_0_1_0[from])
-        zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_MISMATCH,
                          "%s runs the log of zmqnet 0.1.0, and is ignored: take a backup with that "
                          "version, and restore it with this one at all replicas",
                          group->roster.replicas[from].name);
@@ -306,13 +330,13 @@ bool zn_discovery_is_same_log(struct zmqnet_raft *group, int from,
     if (header->type != ZN_CLUSTER_MSG_WRONG_LOG)
         zn_outbox_send(group, from, &(struct zn_cluster_message){.type = ZN_CLUSTER_MSG_WRONG_LOG});
     if (verdict == ZN_LOG_ID_OUTVOTED)
-        zn_events_report(group, ZN_STOP, ZMQNET_ECONFIG,
+        zn_events_report(group, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH,
                          "the data directory belongs to a different log (%016" PRIx64 ") than "
                          "those of the others (%016" PRIx64 "), and is left alone: keep it until "
                          "you know which log you need",
                          group->bootstrap.own.log_id, header->log_id);
     else if (verdict == ZN_LOG_ID_NEWLY_WRONG)
-        zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_MISMATCH,
                          "%s has the data directory of a different log (%016" PRIx64 "), and is "
                          "ignored",
                          group->roster.replicas[from].name, header->log_id);

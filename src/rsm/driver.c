@@ -28,7 +28,7 @@ static void report_refused(struct zmqnet_raft *group)
         return;
     int from = zn_roster_find_id(&group->roster, refused.from);
     const char *name = from == ZN_NO_SLOT ? "?" : group->roster.replicas[from].name;
-    zn_events_report(group, ZN_CONTINUE, ZMQNET_EREFUSED,
+    zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_BAD_MESSAGE,
                      "refused %" PRIu64 " messages that no correct replica sends, the last one "
                      "from %s: %s. If %s runs the right program, somebody else has its key: give "
                      "it a new one",
@@ -43,7 +43,7 @@ static void report_malformed(struct zmqnet_raft *group, int from, enum zn_cluste
     group->next_malformed_us = group->now_us + ZN_SECOND;
     const char *name = group->roster.replicas[from].name;
     zn_events_report(
-        group, ZN_CONTINUE, ZMQNET_EREFUSED,
+        group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_BAD_MESSAGE,
         "refused a malformed message of type %d from %s. If %s runs the right program, "
         "somebody else has its key: give it a new one",
         (int)type, name, name);
@@ -51,7 +51,7 @@ static void report_malformed(struct zmqnet_raft *group, int from, enum zn_cluste
 
 static void receive_raft(struct zmqnet_raft *group, int from, struct zn_reader body)
 {
-    if (!zn_group_is_running(group))
+    if (!zn_group_is_running(group) || zn_reconcile_ignores(&group->reconcile, from, group->now_us))
         return;
     struct zn_raft_message m;
     struct zn_entries entries = {0};
@@ -144,8 +144,8 @@ static void send_raft(struct zmqnet_raft *group, const struct zn_raft_message *m
     const struct zn_raft_install_snapshot *install = &m->install_snapshot;
     if (m->type != ZN_RAFT_MSG_INSTALL_SNAPSHOT || install->chunk_bytes == 0)
         zn_outbox_send_raft(group, m, NULL);
-    else if (zn_group_is_diverged(group))
-        return; /* the follower has to wait for a healthy leader */
+    else if (!zn_divergence_may_share(&group->divergence, &group->roster, install->last_index))
+        return; /* the follower has to wait for a healthy leader, or for the operator */
     else if (install->offset > 0 || zn_snapshot_take_ensure_full(group, install->last_index))
         zn_snapshot_transfer_send_chunk(group, m);
 }
@@ -174,6 +174,7 @@ static void execute_all(struct zmqnet_raft *group)
     if (!zn_group_is_running(group))
         return;
     zn_membership_follow_raft(group);
+    zn_membership_stop_other_program(group);
     struct zn_raft_action action;
     while (zn_group_is_running(group) && zn_raft_next(group->raft, zn_clock_us(), &action))
         execute(group, &action);
@@ -239,7 +240,7 @@ static void tick(struct zmqnet_raft *group)
 static uint64_t next_turn_us(const struct zmqnet_raft *group)
 {
     if (zn_group_is_stopped(group))
-        return UINT64_MAX;
+        return group->shutdown.waiters ? group->now_us + ZN_RAFT_HEARTBEAT_US : UINT64_MAX;
     uint64_t next_us = zn_earlier(group->proposals.next_us, zn_reads_next_us(&group->reads));
     if (group->applier.is_running && next_us <= group->now_us)
         next_us = UINT64_MAX; /* calls that are overdue end after the running callbacks */
@@ -282,16 +283,17 @@ void zn_driver_turn(struct zmqnet_raft *group)
         execute_all(group);
         zn_discovery_check_member_id(group);
         zn_status_publish(group);
+        zn_leadership_publish(group);
         has_called_back = zn_applier_turn(group);
     } while (has_called_back && zn_clock_us() < group->now_us + CALLBACKS_BUDGET_US);
 
-    zn_shutdown_turn(group);
     group->next_turn_us = has_called_back ? group->now_us : next_turn_us(group);
+    zn_shutdown_turn(group); /* last: another thread may go on to close the group */
 }
 
 void zn_driver_end(struct zmqnet_raft *group)
 {
     zn_group_stop(group);
-    zn_shutdown_release_all(&group->shutdown);
     zn_applier_end(group);
+    zn_shutdown_release_all(&group->shutdown);
 }

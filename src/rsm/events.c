@@ -9,7 +9,7 @@
 #include "rsm/group.h"
 
 static void enqueue(struct zmqnet_raft *group, enum zn_consequence consequence,
-                    const struct zmqnet_diag *event)
+                    const struct zn_raft_event *event)
 {
     struct zn_events *events = &group->events;
     if (zn_group_is_stopped(group))
@@ -17,20 +17,47 @@ static void enqueue(struct zmqnet_raft *group, enum zn_consequence consequence,
     if (events->n < ZN_EVENTS_MAX)
         events->n++;
     events->queue[events->n - 1] = *event;
+    events->queue[events->n - 1].is_fatal = consequence == ZN_STOP;
     if (consequence == ZN_STOP)
         zn_group_stop(group);
 }
 
-void zn_events_report(struct zmqnet_raft *group, enum zn_consequence consequence, int code,
-                      const char *format, ...)
+__attribute__((format(printf, 4, 0))) static void report(struct zmqnet_raft *group,
+                                                         enum zn_consequence consequence,
+                                                         struct zn_raft_event *event,
+                                                         const char *format, va_list args)
 {
-    struct zmqnet_diag event = {.code = code};
-    int n = snprintf(event.text, sizeof event.text, "%.200s: ", group->options.folder);
+    int n = snprintf(event->text, sizeof event->text, "%.200s: ", group->options.data_dir);
+    vsnprintf(event->text + n, sizeof event->text - (size_t)n, format, args);
+    enqueue(group, consequence, event);
+}
+
+void zn_events_report(struct zmqnet_raft *group, enum zn_consequence consequence,
+                      enum zmqnet_raft_event_kind kind, const char *format, ...)
+{
     va_list args;
     va_start(args, format);
-    vsnprintf(event.text + n, sizeof event.text - (size_t)n, format, args);
+    report(group, consequence, &(struct zn_raft_event){.kind = kind}, format, args);
     va_end(args);
-    enqueue(group, consequence, &event);
+}
+
+void zn_events_report_entry(struct zmqnet_raft *group, enum zn_consequence consequence,
+                            enum zmqnet_raft_event_kind kind, uint64_t index, const char *format,
+                            ...)
+{
+    va_list args;
+    va_start(args, format);
+    report(group, consequence, &(struct zn_raft_event){.kind = kind, .index = index}, format, args);
+    va_end(args);
+}
+
+static enum zmqnet_raft_event_kind kind_of(const struct zn_fault *fault)
+{
+    switch (fault->code) {
+    case ZMQNET_EPROTO: return ZMQNET_RAFT_EVENT_CORRUPTION;
+    case ZMQNET_ECONFIG: return ZMQNET_RAFT_EVENT_MISMATCH;
+    default: return ZMQNET_RAFT_EVENT_DISK_ERROR;
+    }
 }
 
 void zn_events_report_fault(struct zmqnet_raft *group, enum zn_consequence consequence,
@@ -38,8 +65,10 @@ void zn_events_report_fault(struct zmqnet_raft *group, enum zn_consequence conse
 {
     if (fault->error == ENOSPC || fault->error == EDQUOT)
         group->events.was_disk_full = true;
-    struct zmqnet_diag event;
-    zn_datadir_explain(&group->dir, fault, remedy, &event);
+    struct zmqnet_diag diag;
+    struct zn_raft_event event = {.kind = kind_of(fault)};
+    zn_datadir_explain(&group->dir, fault, remedy, &diag);
+    snprintf(event.text, sizeof event.text, "%s", diag.text);
     enqueue(group, consequence, &event);
 }
 
@@ -53,7 +82,7 @@ void zn_events_track(struct zmqnet_raft *group, enum zn_trouble trouble,
     };
     struct zn_open_trouble *open = &group->events.troubles[trouble];
     if (!fault && open->is_open)
-        zn_events_report(group, ZN_CONTINUE, 0, "%s", ends[trouble]);
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_RECOVERED, "%s", ends[trouble]);
     else if (fault && (!open->is_open || open->error != fault->error))
         zn_events_report_fault(group, ZN_CONTINUE, fault, NULL);
     open->is_open = fault != NULL;
@@ -62,13 +91,14 @@ void zn_events_track(struct zmqnet_raft *group, enum zn_trouble trouble,
 
 void zn_events_out_of_memory(struct zmqnet_raft *group)
 {
-    zn_events_report(group, ZN_STOP, ZMQNET_ENOMEM, "out of memory: start the replica again");
+    zn_events_report(group, ZN_STOP, ZMQNET_RAFT_EVENT_NO_MEMORY,
+                     "out of memory: start the replica again");
 }
 
-bool zn_events_take(struct zn_events *events, struct zmqnet_diag *event)
+bool zn_events_take(struct zn_events *events, struct zn_raft_event *event)
 {
     if (events->n == 0) {
-        event->text[0] = '\0';
+        event->kind = 0;
         return false;
     }
     *event = events->queue[0];

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: MIT */
-/* Events for the operator. They wait here until the applier passes them to options.trouble. */
+/* Events for the operator. They wait here until the applier passes them to options.on_event. */
 #ifndef ZN_RSM_EVENTS_H
 #define ZN_RSM_EVENTS_H
 
 #include "storage/fault.h"
+#include "zmqnet_raft.h"
 
 struct zmqnet_raft;
 
@@ -23,8 +24,15 @@ enum zn_trouble {
         ZN_TROUBLES_N
 };
 
+struct zn_raft_event {
+    enum zmqnet_raft_event_kind kind; /* 0: there is none */
+    bool is_fatal;
+    uint64_t index;
+    char text[512];
+};
+
 struct zn_events {
-    struct zmqnet_diag queue[ZN_EVENTS_MAX];
+    struct zn_raft_event queue[ZN_EVENTS_MAX];
     size_t n;
     bool was_disk_full; /* ever */
     struct zn_open_trouble {
@@ -39,8 +47,13 @@ enum zn_consequence {
 };
 
 /* The sentence follows the name of the data directory. A stopped group reports nothing. */
-void zn_events_report(struct zmqnet_raft *group, enum zn_consequence consequence, int code,
-                      const char *format, ...) __attribute__((format(printf, 4, 5)));
+void zn_events_report(struct zmqnet_raft *group, enum zn_consequence consequence,
+                      enum zmqnet_raft_event_kind kind, const char *format, ...)
+    __attribute__((format(printf, 4, 5)));
+/* The same for an event that is about an entry. */
+void zn_events_report_entry(struct zmqnet_raft *group, enum zn_consequence consequence,
+                            enum zmqnet_raft_event_kind kind, uint64_t index, const char *format,
+                            ...) __attribute__((format(printf, 5, 6)));
 /* remedy NULL: that for the fault's errno. */
 void zn_events_report_fault(struct zmqnet_raft *group, enum zn_consequence consequence,
                             const struct zn_fault *fault, const char *remedy);
@@ -50,7 +63,7 @@ void zn_events_track(struct zmqnet_raft *group, enum zn_trouble trouble,
 /* Stops the group. */
 void zn_events_out_of_memory(struct zmqnet_raft *group);
 
-/* Takes the oldest event. Returns false, with an empty text, if there is none. */
-bool zn_events_take(struct zn_events *events, struct zmqnet_diag *event);
+/* Takes the oldest event. Returns false, with a kind of 0, if there is none. */
+bool zn_events_take(struct zn_events *events, struct zn_raft_event *event);
 
 #endif

@@ -1,123 +1,113 @@
 /* SPDX-License-Identifier: MIT */
 #include "rsm/forward.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "os/clock.h"
 #include "rsm/group.h"
-#include "wire/log_protocol.h"
 
-#define FORWARD_TIMEOUT_US (8 * ZN_SECOND) /* then the caller has to retry */
+#define ATTEMPT_MS 1000 /* then the next member is asked */
 
 struct forward {
     struct zmqnet_raft *group;
-    struct zmqnet_message original; /* without its body */
+    struct zn_log_request request;
+    uint64_t token;
     zn_forwarded_fn *done;
     uint64_t deadline_us;
     int next_slot;
     bool may_be_applied; /* a member has had it, and could not say what became of it */
-    size_t bytes;
-    char request[];
+    uint8_t body[];
 };
 
 static void on_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *arg);
 
+static bool ask(struct forward *forward, const char *member, uint64_t left_ms)
+{
+    const struct zmqnet_call call = {
+        .idempotent = true,
+        .channel = ZMQNET_CHANNEL_LOG,
+        .timeout_ms = left_ms < ATTEMPT_MS ? (uint32_t)left_ms : ATTEMPT_MS,
+        .attempts = 1,
+    };
+    /* The member gives up before we give up on it. */
+    struct zn_log_request request = forward->request;
+    request.timeout_ms = call.timeout_ms - call.timeout_ms / 8;
+    request.leader_wait_ms = 0;
+    uint8_t *message = malloc(zn_log_request_bytes_max(&request));
+    if (!message)
+        return false;
+    size_t bytes = zn_log_request_encode(&request, message);
+    int rc = zmqnet_request_async(forward->group->node, member, message, bytes, &call, on_receipt,
+                                  forward);
+    free(message);
+    return rc == 0;
+}
+
 /* Returns false if there is no further member that is up, or no time. */
 static bool ask_next_member(struct forward *forward)
 {
-    struct zmqnet_raft *group = forward->group;
-    const struct zmqnet_call call = {
-        .idempotent = true,
-        .channel = group->options.clients,
-        .timeout_ms = ZN_FORWARD_ATTEMPT_MS,
-        .attempts = 1,
-    };
-    while (forward->next_slot < group->roster.n && zn_clock_us() < forward->deadline_us) {
+    const struct zmqnet_raft *group = forward->group;
+    uint64_t now_us = zn_clock_us();
+    if (zn_group_is_stopped(group) || now_us + ZN_MS > forward->deadline_us)
+        return false;
+    while (forward->next_slot < group->roster.n) {
         const struct zn_replica *replica = &group->roster.replicas[forward->next_slot];
         forward->next_slot++;
         if (replica->wanted == ZMQNET_ROLE_MEMBER && replica->is_up)
-            return zmqnet_request_async(group->node, replica->name, forward->request,
-                                        forward->bytes, &call, on_receipt, forward) == 0;
+            return ask(forward, replica->name, (forward->deadline_us - now_us) / ZN_MS);
     }
     return false;
 }
 
-static int code_of(const struct zmqnet_delivery *delivery)
+static bool is_final(int status)
 {
-    if (!delivery)
-        return ZMQNET_RAFT_UNKNOWN;
-    if (delivery->outcome == ZMQNET_OUTCOME_NEVER_SENT)
-        return ZMQNET_RAFT_NO_LEADER;
-    bool has_answered =
-        delivery->outcome == ZMQNET_OUTCOME_ACKED || delivery->outcome == ZMQNET_OUTCOME_REFUSED;
-    /* Without its reply, the answer would pass for an empty one. */
-    if (!has_answered || delivery->cause == ZMQNET_CAUSE_REPLY_DROPPED)
-        return ZMQNET_RAFT_UNKNOWN;
-    return delivery->code;
+    return zn_log_is_done(status) || status == ZMQNET_ENOLOG || status == ZMQNET_EPROTO ||
+           status == ZMQNET_ETOOBIG;
 }
 
 static void on_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *arg)
 {
     (void)node;
     struct forward *forward = arg;
-    const struct zmqnet_delivery *answer = receipt->deliveries_n == 1 ? receipt->deliveries : NULL;
-    int code = code_of(answer);
-    if (code == ZMQNET_RAFT_NO_LEADER || code == ZMQNET_RAFT_UNKNOWN) {
-        if (code == ZMQNET_RAFT_UNKNOWN || answer->cause == ZMQNET_CAUSE_EARLIER)
-            forward->may_be_applied = true;
+    enum zn_log_operation operation = forward->request.operation;
+    struct zn_log_response response = zn_log_response_of(receipt, operation);
+    if (response.status == ZMQNET_EUNKNOWN && operation == ZN_LOG_APPEND)
+        forward->may_be_applied = true;
+    if (!is_final(response.status) && !response.is_expired) {
         if (ask_next_member(forward))
             return;
-        code = forward->may_be_applied ? ZMQNET_RAFT_UNKNOWN : ZMQNET_RAFT_NO_LEADER;
-        answer = NULL;
+        response = (struct zn_log_response){.operation = operation, .status = ZMQNET_ENOLEADER};
     }
-    forward->done(forward->group, &forward->original, code, answer);
+    if (forward->may_be_applied && !zn_log_is_done(response.status))
+        response.status = ZMQNET_EUNKNOWN;
+    forward->done(forward->group, forward->request.id, forward->token, &response);
     free(forward);
 }
 
-static void add_bytes(struct forward *forward, const void *data, size_t bytes)
-{
-    if (bytes > 0)
-        memcpy(forward->request + forward->bytes, data, bytes);
-    forward->bytes += bytes;
-}
-
-bool zn_forward(struct zmqnet_raft *group, const struct zmqnet_message *m, const char *head,
+bool zn_forward(struct zmqnet_raft *group, const struct zn_log_request *request, uint64_t token,
                 zn_forwarded_fn *done)
 {
+    assert(request->id.origin != 0);
     if (!zn_roster_self(&group->roster)->is_listed)
         return false; /* the members would refuse it */
-    size_t head_bytes = strlen(head);
-    struct forward *forward =
-        malloc(sizeof *forward + ZN_LOG_FORWARDED_MAX + head_bytes + m->body_bytes);
+    struct forward *forward = malloc(sizeof *forward + request->body_bytes);
     if (!forward)
         return false;
     *forward = (struct forward){
         .group = group,
-        .original = *m,
+        .request = *request,
+        .token = token,
         .done = done,
-        .deadline_us = zn_clock_us() + FORWARD_TIMEOUT_US,
+        .deadline_us = zn_clock_us() + request->timeout_ms * ZN_MS,
     };
-    forward->bytes = zn_log_forwarded_encode(m->id, forward->request);
-    add_bytes(forward, head, head_bytes);
-    add_bytes(forward, m->body, m->body_bytes);
+    if (request->body_bytes > 0)
+        memcpy(forward->body, request->body, request->body_bytes);
+    forward->request.body = forward->body;
+    zn_log_request_set_name(&forward->request, group->options.name);
     if (ask_next_member(forward))
         return true;
     free(forward);
     return false;
-}
-
-bool zn_forward_unwrap(const struct zmqnet_message *m, struct zmqnet_message *original)
-{
-    if (m->sender != ZMQNET_SENDER_REPLICA)
-        return false;
-    struct zmqnet_id id;
-    size_t head_bytes = zn_log_forwarded_decode(m->body, m->body_bytes, &id);
-    if (head_bytes == 0)
-        return false;
-    *original = *m;
-    original->id = id;
-    original->body = (const char *)m->body + head_bytes;
-    original->body_bytes -= head_bytes;
-    return true;
 }

@@ -6,27 +6,33 @@
 #include <string.h>
 
 #include "base/errors.h"
+#include "rsm/driver.h"
 #include "rsm/groups.h"
-
-#define GRACE_MS 100 /* for replies in flight, when the node closes */
 
 /* ---- open ---- */
 
 static int refuse(const struct zmqnet_raft *group, struct zmqnet_diag *diag, int code,
                   const char *why)
 {
-    return zn_error_set(diag, code, "%.200s: %s", group->options.folder, why);
+    return zn_error_set(diag, code, "%.200s: %s", group->options.data_dir, why);
 }
 
 static bool copy_options(struct zmqnet_raft *group, const struct zmqnet_raft_options *options)
 {
     const char *name = options->name ? options->name : "";
-    if (asprintf(&group->option_strings, "%s%c%s", options->folder, 0, name) < 0)
+    const char *program = options->program ? options->program : "";
+    if (asprintf(&group->option_strings, "%s%c%s%c%s", options->data_dir, 0, name, 0, program) < 0)
         return false;
-    group->options = *options;
-    group->options.folder = group->option_strings;
-    group->options.name = group->options.folder + strlen(options->folder) + 1;
-    group->roster.log_name = group->options.name;
+    struct zmqnet_raft_options *own = &group->options;
+    *own = *options;
+    own->data_dir = group->option_strings;
+    own->name = own->data_dir + strlen(own->data_dir) + 1;
+    own->program = own->name + strlen(own->name) + 1;
+    if (own->version == 0)
+        own->version = 1;
+    if (own->announced_version == 0)
+        own->announced_version = own->version;
+    group->roster.log_name = own->name;
     if (*name)
         group->name_hash = zn_name_hash(name, 0);
     return true;
@@ -46,6 +52,7 @@ static void init(struct zmqnet_raft *group, zmqnet_node *node)
     group->state = ZN_GROUP_STARTING;
     group->leader = ZN_NO_SLOT;
     group->node = node;
+    group->owners_n = 2;
     group->dir = ZN_DATADIR_CLOSED;
     group->wal = ZN_WAL_CLOSED;
     group->snapshot_take.retry_us = UINT64_MAX;
@@ -58,24 +65,31 @@ static void init(struct zmqnet_raft *group, zmqnet_node *node)
     zn_worker_open(&group->snapshot_take.worker, on_job_ended, group);
 }
 
-/* A state on disk that has entries proves that there is a log: then no other may be founded. */
+/* Beside a new data directory, nothing says which log a state belongs to, or whether it was marked
+ * as diverged. Nor can the others replace it: they may have no snapshot, only entries. */
 static int open_state_on_disk(struct zmqnet_raft *group, struct zmqnet_diag *diag)
 {
-    struct zmqnet_raft_options *options = &group->options;
+    const struct zmqnet_raft_options *options = &group->options;
     const struct zn_origin *origin = &group->recover.origin;
-    uint64_t *index = &group->state_machine.on_disk_index;
-    if (options->sync && options->sync(index, options->arg) != 0)
+    struct zn_state_machine *machine = &group->state_machine;
+    struct zmqnet_position position = {0};
+    if (options->sync && options->sync(&position, options->arg) != 0)
         return refuse(group, diag, ZMQNET_ECONFIG, "the program cannot use its state");
-    if (origin->log_id != 0 || *index == 0)
+    if (position.index == 0)
         return 0;
-    if (origin->backup_id != 0)
+    if (origin->log_id == 0 && origin->backup_id != 0)
         return refuse(group, diag, ZMQNET_ECONFIG,
                       "the program has a state already: move it aside, so that the backup can take "
                       "its place");
-    options->replace = true;
-    zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
-                     "the data directory is new, but the program's state is not: waiting for the "
-                     "log of the others; to begin a new log, move the state aside");
+    if (origin->log_id == 0)
+        return refuse(group, diag, ZMQNET_ECONFIG,
+                      "the data directory is new, but the program's state on disk is not: start "
+                      "with the directory that belongs to it; or move the state aside, and the "
+                      "other members send theirs");
+    machine->is_foreign = position.log_id != origin->log_id;
+    machine->on_disk_index = machine->is_foreign ? 0 : position.index;
+    if (machine->is_foreign && group->dir.manifest.snapshot_index == 0)
+        return refuse(group, diag, ZMQNET_ECONFIG, ZN_FOREIGN_STATE_TEXT);
     return 0;
 }
 
@@ -83,6 +97,8 @@ static int open_modules(struct zmqnet_raft *group, struct zmqnet_diag *diag)
 {
     zn_membership_file_changed(group);
     int rc = zn_recover_open(group, diag);
+    if (rc == 0)
+        rc = zn_membership_check_program(group, diag);
     if (rc == 0)
         rc = open_state_on_disk(group, diag);
     if (rc != 0)
@@ -115,77 +131,43 @@ int zn_group_open(struct zmqnet_raft **out, zmqnet_node *node,
 
 /* ---- close ---- */
 
-/* After the end of the loop, which the threads wake, or before the loop knows the group. */
-static void join_threads(struct zmqnet_raft *group)
-{
-    zn_applier_close(group);
-    zn_state_machine_close(&group->state_machine);
-    zn_snapshot_take_close(group);
-    zn_worker_close(&group->file_worker);
-    zn_wal_writer_close(&group->wal_writer);
-}
-
-static void free_group(struct zmqnet_raft *group)
-{
-    zn_diff_close(&group->diff);
-    zn_proposals_close(&group->proposals);
-    zn_catchup_release(group);
-    zn_raft_close(&group->raft);
-    zn_recover_close(group);
-    zn_status_close(group);
-    zn_records_close(&group->records);
-    zn_roster_close(&group->roster);
-    pthread_mutex_destroy(&group->shared.lock);
-    free(group->option_strings);
-    free(group);
-}
-
 void zn_group_discard(struct zmqnet_raft *group)
 {
     assert(!group->groups);
-    join_threads(group);
-    free_group(group);
+    zn_groups_release(group);
+    zn_groups_free_group(group);
 }
 
-static void close_node(struct zn_groups *groups, zmqnet_node *node)
+/* Returns false if the loop still needs the group, for calls that it has yet to see. */
+static bool detach(struct zmqnet_raft *group)
 {
-    zmqnet_stop(node, GRACE_MS);
-    zn_node_finish(node);
-    for (int i = 0; i < groups->n; i++)
-        join_threads(groups->all[i]);
-    zn_wal_ring_close(&groups->wal_ring);
-    zmqnet_close(&node);
-    for (int i = 0; i < groups->n; i++)
-        free_group(groups->all[i]);
-    free(groups);
-}
-
-/* In a child of fork(), only descriptors are closed. The memory stays: another thread of the parent
- * may have been changing it. */
-static void close_inherited(struct zmqnet_raft *group)
-{
-    struct zn_groups *groups = group->groups;
     zmqnet_node *node = group->node;
-    zn_wal_forget(&group->wal);
-    zn_datadir_forget(&group->dir);
-    if (atomic_fetch_sub(&groups->open_n, 1) == 1) {
-        zn_wal_ring_close(&groups->wal_ring);
-        zmqnet_close(&node);
+    zn_shutdown_transfer_leadership(group);
+    zn_shutdown_stop(group);
+    if (group->is_detached)
+        return true;
+    if (zn_node_runs(node)) { /* and has been told to stop */
+        (void)zmqnet_stop(node, 0);
+        zn_node_finish(node);
+        return true;
     }
+    zn_group_stop(group);
+    if (atomic_load(&group->shared.calls_n) > 0)
+        return false;
+    zn_driver_end(group);
+    group->is_detached = true;
+    return true;
 }
 
 void zn_group_close(struct zmqnet_raft *group)
 {
     assert(group->groups);
-    if (zn_node_is_inherited(group->node)) {
-        close_inherited(group);
+    if (!group->has_no_threads && zn_node_is_inherited(group->node)) {
+        zn_groups_forget_group(group);
         return;
     }
-    zn_shutdown_transfer_leadership(group);
-    zn_shutdown_stop(group);
-    /* After the decrement, another thread may free this group. */
-    struct zn_groups *groups = group->groups;
-    zmqnet_node *node = group->node;
-    if (atomic_fetch_sub(&groups->open_n, 1) == 1)
-        close_node(groups, node);
+    if (!group->has_no_threads && detach(group))
+        zn_groups_release(group);
+    if (atomic_fetch_sub(&group->owners_n, 1) == 1)
+        zn_groups_free_group(group);
 }

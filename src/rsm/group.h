@@ -16,6 +16,7 @@
  *   recover.c            from the data directory to a Raft instance; quarantine
  *   repair.c             scrubbing, and the repair of bad files
  *   applier.c            schedules the program's callbacks
+ *   leadership.c         tells the program when this replica leads
  *   proposals.c          appends, from the call until their entry is applied
  *   forward.c            to a member, at a replica that keeps no log
  *   reads.c              linearizable reads (ReadIndex)
@@ -28,6 +29,7 @@
  *   state_machine.c      applies an entry once; loads a snapshot
  *   sessions.c           client sessions
  *   requests.c           what appends and reads have in common
+ *   respond.c            answers a request of a client
  *   status.c             runs cluster/health.h, and publishes the status
  *   records.c            what has happened, as records of the node
  *   events.c             what the operator has to hear of
@@ -59,6 +61,7 @@
 #include "rsm/diff.h"
 #include "rsm/discovery.h"
 #include "rsm/events.h"
+#include "rsm/leadership.h"
 #include "rsm/membership.h"
 #include "rsm/outbox.h"
 #include "rsm/proposals.h"
@@ -91,6 +94,8 @@ struct zn_shared {
     atomic_bool jobs_ended; /* a worker has finished a job since the last turn */
     atomic_ullong applied_index;
     atomic_ullong disk_bytes;
+    atomic_ullong leader_term; /* leadership.h; 0: this replica does not lead, or should not */
+    atomic_uint version;       /* of the program, as of applied_index */
     struct zn_timing timings[ZN_TIMINGS];
 
     pthread_mutex_t lock; /* for the rest, which only the loop writes */
@@ -109,6 +114,11 @@ struct zmqnet_raft {
     int leader;                 /* its slot when proposals were last sent; or ZN_NO_SLOT */
     uint64_t next_malformed_us; /* when another malformed message may be reported */
     struct zn_shared shared;
+
+    /* The end (group.c). */
+    bool is_detached;    /* the loop has let go of it */
+    bool has_no_threads; /* then they are joined, and the data directory is free */
+    atomic_int owners_n; /* of its memory: the program's handle, and the node */
 
     /* Constant after zn_group_open(). */
     struct zmqnet_raft_options options;
@@ -146,6 +156,7 @@ struct zmqnet_raft {
     /* The program and its clients. */
     struct zn_state_machine state_machine;
     struct zn_applier applier;
+    struct zn_leadership leadership;
     struct zn_proposals proposals;
     struct zn_reads reads;
     struct zn_quotas client_quotas; /* bytes of open appends and queries, by owner */
@@ -184,6 +195,7 @@ static inline void zn_group_stop(struct zmqnet_raft *group)
 {
     group->state = ZN_GROUP_STOPPED;
     atomic_store(&group->shared.is_closed, true);
+    atomic_store(&group->shared.leader_term, 0);
 }
 
 /* Any thread. */
@@ -246,6 +258,21 @@ static inline bool zn_group_has_left(const struct zmqnet_raft *group)
 static inline bool zn_group_is_diverged(const struct zmqnet_raft *group)
 {
     return group->divergence.alarm.is_diverged || group->divergence.saved.is_diverged;
+}
+
+/* Why the state serves no caller: ZMQNET_EDIFFERS or ZMQNET_EAPPLY; or 0. */
+static inline int zn_group_state_error(const struct zmqnet_raft *group)
+{
+    if (zn_group_is_diverged(group))
+        return ZMQNET_EDIFFERS;
+    return group->applier.stopped_index != 0 ? ZMQNET_EAPPLY : 0;
+}
+
+/* For the `since` of a command. The first entry is a configuration, so 1 is always true enough. */
+static inline uint64_t zn_group_committed_index(const struct zmqnet_raft *group)
+{
+    uint64_t index = zn_group_raft_status(group).commit_index;
+    return index > 0 ? index : 1;
 }
 
 /* In the file worker, after files have come or gone. */

@@ -2,8 +2,11 @@
 #include "rsm/groups.h"
 
 #include <assert.h>
+#include <limits.h>
 #include <stdlib.h>
+#include <string.h>
 
+#include "os/thread.h"
 #include "rsm/driver.h"
 #include "rsm/group.h"
 
@@ -18,7 +21,7 @@ static void on_message(void *arg, int peer, uint64_t incarnation, const uint8_t 
     if (!zn_cluster_header_decode(&in, &header))
         return;
     for (int i = 0; i < groups->n; i++)
-        if (groups->all[i]->name_hash == header.name_hash)
+        if (groups->all[i]->name_hash == header.name_hash && !groups->all[i]->is_detached)
             zn_driver_receive(groups->all[i], peer, incarnation, &header, in);
 }
 
@@ -26,7 +29,8 @@ static void on_event(void *arg, const struct zmqnet_event *event)
 {
     const struct zn_groups *groups = arg;
     for (int i = 0; i < groups->n; i++)
-        zn_driver_peer_changed(groups->all[i], event);
+        if (!groups->all[i]->is_detached)
+            zn_driver_peer_changed(groups->all[i], event);
 }
 
 static int on_check_file(void *arg, const zmqnet_peers *file, struct zmqnet_diag *diag)
@@ -34,7 +38,8 @@ static int on_check_file(void *arg, const zmqnet_peers *file, struct zmqnet_diag
     const struct zn_groups *groups = arg;
     int rc = 0;
     for (int i = 0; i < groups->n && rc == 0; i++)
-        rc = zn_membership_check_file(groups->all[i], file, diag);
+        if (!groups->all[i]->is_detached)
+            rc = zn_membership_check_file(groups->all[i], file, diag);
     return rc;
 }
 
@@ -42,7 +47,8 @@ static void on_file(void *arg)
 {
     const struct zn_groups *groups = arg;
     for (int i = 0; i < groups->n; i++)
-        zn_membership_file_changed(groups->all[i]);
+        if (!groups->all[i]->is_detached)
+            zn_membership_file_changed(groups->all[i]);
 }
 
 static uint64_t on_turn(void *arg, uint64_t now_us)
@@ -58,6 +64,8 @@ static uint64_t on_turn(void *arg, uint64_t now_us)
     uint64_t next_us = UINT64_MAX;
     for (int i = 0; i < groups->n; i++) {
         struct zmqnet_raft *group = groups->all[i];
+        if (group->is_detached)
+            continue;
         group->now_us = now_us; /* also for the messages before the next turn */
         if (zn_driver_is_due(group))
             zn_driver_turn(group);
@@ -77,6 +85,8 @@ static void on_flushed(void *arg)
     for (int k = 0; k < groups->n; k++) {
         int i = (first + k) % groups->n;
         unsigned writes_n = ring->writes_n;
+        if (groups->all[i]->is_detached)
+            continue;
         if (may_start_batch && writes_n < BATCH_WRITES_MAX)
             zn_wal_writer_start(groups->all[i]);
         if (ring->writes_n > writes_n)
@@ -90,29 +100,133 @@ static size_t on_status(void *arg, struct zmqnet_raft_status *logs,
                         struct zmqnet_peer_status *peers, size_t peers_n)
 {
     const struct zn_groups *groups = arg;
+    size_t logs_n = 0;
+    for (int i = 0; i < groups->n; i++)
+        logs_n += !groups->all[i]->is_detached;
+    struct zmqnet_raft_status *log = logs + logs_n;
     for (int i = groups->n - 1; i >= 0; i--) {
-        zn_status_get(groups->all[i], &logs[i]);
-        zn_membership_status(groups->all[i], &logs[i], peers, peers_n);
+        if (groups->all[i]->is_detached)
+            continue;
+        log--;
+        zn_status_get(groups->all[i], log);
+        zn_membership_status(groups->all[i], log, peers, peers_n);
     }
-    return (size_t)groups->n;
+    return logs_n;
 }
 
 static void on_end(void *arg)
 {
     const struct zn_groups *groups = arg;
     for (int i = 0; i < groups->n; i++)
-        zn_driver_end(groups->all[i]);
+        if (!groups->all[i]->is_detached)
+            zn_driver_end(groups->all[i]);
 }
 
-/* NULL: out of memory. */
-static struct zn_groups *groups_of(zmqnet_node *node)
+/* ---- the end ---- */
+
+static void release(struct zmqnet_raft *group)
 {
-    const struct zn_module **module = zn_node_module(node);
-    if (*module)
-        return (*module)->arg;
+    if (group->has_no_threads)
+        return;
+    zn_applier_close(group);
+    zn_snapshot_take_close(group);
+    zn_worker_close(&group->file_worker);
+    if (group->groups && !group->is_detached) /* the loop has ended, perhaps during a write */
+        zn_wal_ring_close(&group->groups->wal_ring);
+    zn_wal_writer_close(&group->wal_writer);
+    zn_state_machine_close(&group->state_machine);
+    zn_recover_close(group);
+    group->has_no_threads = true;
+}
+
+void zn_groups_release(struct zmqnet_raft *group)
+{
+    struct zn_groups *groups = group->groups;
+    bool shares_ring = groups && !group->is_detached;
+    if (shares_ring)
+        zn_mutex_lock(&groups->release_lock);
+    release(group);
+    if (shares_ring)
+        zn_mutex_unlock(&groups->release_lock);
+}
+
+void zn_groups_free_group(struct zmqnet_raft *group)
+{
+    assert(group->has_no_threads);
+    zn_diff_close(&group->diff);
+    zn_proposals_close(&group->proposals);
+    zn_catchup_release(group);
+    zn_raft_close(&group->raft);
+    zn_status_close(group);
+    zn_records_close(&group->records);
+    zn_roster_close(&group->roster);
+    pthread_mutex_destroy(&group->shared.lock);
+    free(group->option_strings);
+    free(group);
+}
+
+void zn_groups_forget_group(struct zmqnet_raft *group)
+{
+    zn_wal_forget(&group->wal);
+    zn_datadir_forget(&group->dir);
+    group->has_no_threads = true;
+    group->owners_n = INT_MAX;
+}
+
+static void on_close(void *arg)
+{
+    struct zn_groups *groups = arg;
+    for (int i = 0; i < groups->n; i++)
+        zn_groups_release(groups->all[i]);
+    zn_wal_ring_close(&groups->wal_ring);
+}
+
+static void on_free(void *arg)
+{
+    struct zn_groups *groups = arg;
+    for (int i = 0; i < groups->n; i++)
+        if (atomic_fetch_sub(&groups->all[i]->owners_n, 1) == 1)
+            zn_groups_free_group(groups->all[i]);
+    pthread_mutex_destroy(&groups->release_lock);
+    free(groups);
+}
+
+static void on_forget(void *arg)
+{
+    struct zn_groups *groups = arg;
+    for (int i = 0; i < groups->n; i++)
+        zn_groups_forget_group(groups->all[i]);
+    zn_wal_ring_close(&groups->wal_ring);
+}
+
+/* ---- the beginning ---- */
+
+struct zn_groups *zn_groups_of(zmqnet_node *node)
+{
+    const struct zn_module *module = *zn_node_module(node);
+    return module ? module->arg : NULL;
+}
+
+struct zmqnet_raft *zn_groups_find(const struct zn_groups *groups, const char *name)
+{
+    for (int i = 0; i < groups->n; i++)
+        if (!groups->all[i]->is_detached && strcmp(groups->all[i]->options.name, name) == 0)
+            return groups->all[i];
+    return NULL;
+}
+
+static int open_module(zmqnet_node *node, zmqnet_handler on_request)
+{
     struct zn_groups *groups = calloc(1, sizeof *groups);
     if (!groups)
-        return NULL;
+        return ZMQNET_ENOMEM;
+    const struct zmqnet_service service = {.handler = on_request, .arg = groups};
+    int rc = zmqnet_open_channel(node, ZMQNET_CHANNEL_LOG, &service);
+    if (rc != 0) {
+        free(groups);
+        return rc;
+    }
+    pthread_mutex_init(&groups->release_lock, NULL);
     groups->module = (struct zn_module){
         .arg = groups,
         .message = on_message,
@@ -123,26 +237,28 @@ static struct zn_groups *groups_of(zmqnet_node *node)
         .after_flush = on_flushed,
         .status = on_status,
         .end = on_end,
+        .close = on_close,
+        .free = on_free,
+        .forget = on_forget,
     };
-    *module = &groups->module;
-    return groups;
+    *zn_node_module(node) = &groups->module;
+    return 0;
 }
 
-int zn_groups_add(struct zmqnet_raft *group)
+int zn_groups_add(struct zmqnet_raft *group, zmqnet_handler on_request)
 {
     assert(!group->groups);
     if (zn_node_runs(group->node))
         return ZMQNET_ESTATE;
-    struct zn_groups *groups = groups_of(group->node);
-    if (!groups)
-        return ZMQNET_ENOMEM;
-    for (int i = 0; i < groups->n; i++)
-        if (groups->all[i]->name_hash == group->name_hash)
-            return ZMQNET_ESTATE;
+    int rc = zn_groups_of(group->node) ? 0 : open_module(group->node, on_request);
+    if (rc != 0)
+        return rc;
+    struct zn_groups *groups = zn_groups_of(group->node);
+    if (zn_groups_find(groups, group->options.name))
+        return ZMQNET_ESTATE;
     if (groups->n == ZN_RAFT_LOGS_MAX)
         return ZMQNET_EFULL;
     group->groups = groups;
     groups->all[groups->n++] = group;
-    groups->open_n++;
     return 0;
 }

@@ -2,13 +2,13 @@
 /*
  * The Raft groups of a node, as one module of its loop. They share the connections and the disk.
  *
- * A closed group stays here until the last one is closed, and with it the node: the loop, the
- * workers and the kernel may still use its memory.
+ * A closed group is detached: it gets no more turns, and has no threads or files. Its memory stays
+ * until the node is closed, since answers to its forwarded requests may still come.
  */
 #ifndef ZN_RSM_GROUPS_H
 #define ZN_RSM_GROUPS_H
 
-#include <stdatomic.h>
+#include <pthread.h>
 
 #include "node/module.h"
 #include "rsm/wal_ring.h"
@@ -19,13 +19,27 @@ struct zn_groups {
     struct zn_module module;
     struct zmqnet_raft *all[ZN_RAFT_LOGS_MAX];
     int n;
-    atomic_int open_n;
+    pthread_mutex_t release_lock; /* threads may close groups at the same time */
     struct zn_wal_ring wal_ring;
     int next_writer; /* the group that writes first in the next batch */
 };
 
-/* Before the node runs: the group gets its turns from now on. Returns 0, ZMQNET_ESTATE (the node
- * runs, or has a log of this name), ZMQNET_EFULL, ZMQNET_ENOMEM. */
-int zn_groups_add(struct zmqnet_raft *group);
+/* NULL: the node has never had a log. */
+struct zn_groups *zn_groups_of(zmqnet_node *node);
+/* The open group with this name; NULL: there is none. In the loop, or before it runs. */
+struct zmqnet_raft *zn_groups_find(const struct zn_groups *groups, const char *name);
+
+/* When the loop has let go of the group, or has ended: joins its threads, and closes its files. */
+void zn_groups_release(struct zmqnet_raft *group);
+/* After that. */
+void zn_groups_free_group(struct zmqnet_raft *group);
+/* Instead of both, in a child of fork(): closes descriptors. The memory stays, since another thread
+ * of the parent may have been changing it. */
+void zn_groups_forget_group(struct zmqnet_raft *group);
+
+/* Before the node runs: the group gets its turns from now on. The first one opens the channel of
+ * clients, whose handler gets the struct zn_groups. Returns 0, ZMQNET_ESTATE (the node runs, or has
+ * a log of this name, or that channel), ZMQNET_EFULL, ZMQNET_ENOMEM. */
+int zn_groups_add(struct zmqnet_raft *group, zmqnet_handler on_request);
 
 #endif

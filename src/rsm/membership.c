@@ -2,9 +2,11 @@
 #include "rsm/membership.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/errors.h"
+#include "cluster/upgrade.h"
 #include "rsm/group.h"
 #include "rsm/groups.h"
 
@@ -23,7 +25,7 @@ void zn_membership_pin(struct zmqnet_raft *group)
     all->n = 1;
     for (int i = 0; i < group->groups->n; i++) {
         const struct zn_roster *roster = &group->groups->all[i]->roster;
-        if (zn_roster_needs_guests(roster))
+        if (!group->groups->all[i]->is_detached && zn_roster_needs_guests(roster))
             zn_contact_merge(all, roster->configuration);
     }
     group->membership.must_pin = zn_node_pin_peers(group->node, all->at, all->n) != 0;
@@ -100,6 +102,9 @@ void zn_membership_file_changed(struct zmqnet_raft *group)
     bool is_new[ZN_REPLICAS_MAX];
     zn_roster_set_file(&group->roster, file, is_new);
     zn_roster_set_self(&group->roster, zmqnet_node_name(group->node), is_new);
+    struct zn_program *announced = &group->roster.replicas[group->roster.self].announced;
+    snprintf(announced->name, sizeof announced->name, "%s", group->options.program);
+    announced->version = group->options.announced_version;
     roster_changed(group, is_new);
     if (!is_reload)
         return;
@@ -128,6 +133,8 @@ void zn_membership_follow_raft(struct zmqnet_raft *group)
 void zn_membership_peer_changed(struct zmqnet_raft *group, int slot, enum zmqnet_state state)
 {
     group->roster.replicas[slot].is_up = state == ZMQNET_STATE_UP || state == ZMQNET_STATE_SUSPECT;
+    if (state != ZMQNET_STATE_SUSPECT)
+        group->roster.replicas[slot].announced = (struct zn_program){0};
     /* Nothing is sent before the tick: the mesh's handshake has to leave first. */
     if (state == ZMQNET_STATE_UP)
         group->membership.peers[slot].has_new_connection = true;
@@ -158,6 +165,35 @@ void zn_membership_follow_role(struct zmqnet_raft *group)
         zn_snapshot_take_request(group, status.commit_index);
 }
 
+/* ---- another program ---- */
+
+#define OTHER_PROGRAM_TEXT                                                                         \
+    "the log is that of the program %s, and %s cannot hold its state: start that program here"
+
+static bool is_other_program(const struct zmqnet_raft *group, const struct zn_program *program)
+{
+    return zn_group_keeps_state(group) && zn_program_is_other(program, group->options.program);
+}
+
+int zn_membership_check_program(const struct zmqnet_raft *group, struct zmqnet_diag *diag)
+{
+    const struct zn_program program =
+        zn_raft_configuration_program(zn_group_raft_status(group).configuration);
+    if (!is_other_program(group, &program))
+        return 0;
+    return zn_error_set(diag, ZMQNET_ECONFIG, "%.200s: " OTHER_PROGRAM_TEXT,
+                        group->options.data_dir, zn_program_text(program.name),
+                        zn_program_text(group->options.program));
+}
+
+void zn_membership_stop_other_program(struct zmqnet_raft *group)
+{
+    const struct zn_program *program = &group->roster.program;
+    if (is_other_program(group, program))
+        zn_events_report(group, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH, OTHER_PROGRAM_TEXT,
+                         zn_program_text(program->name), zn_program_text(group->options.program));
+}
+
 /* ---- at the leader ---- */
 
 static void gather_facts(const struct zmqnet_raft *group, struct zn_reconcile_facts *facts)
@@ -183,9 +219,15 @@ static void gather_facts(const struct zmqnet_raft *group, struct zn_reconcile_fa
 
 void zn_membership_reconcile(struct zmqnet_raft *group)
 {
-    if (!zn_reconcile_is_due(&group->reconcile, zn_group_is_leader(group), group->now_us))
-        return;
     struct zn_reconcile_facts facts;
+    int leader = zn_group_find_leader(group);
+    bool is_dropped = leader != ZN_NO_SLOT && !group->roster.replicas[leader].is_listed;
+    if (is_dropped || group->reconcile.dropped_leader_us != 0) {
+        gather_facts(group, &facts);
+        zn_reconcile_watch_leader(&group->reconcile, &facts, leader);
+    }
+    if (!zn_reconcile_is_due(&group->reconcile, leader == group->roster.self, group->now_us))
+        return;
     gather_facts(group, &facts);
     struct zn_reconcile_actions actions = zn_reconcile_step(&group->reconcile, &facts);
     if (actions.transfer_to != ZN_NO_SLOT) {
@@ -209,6 +251,8 @@ void zn_membership_status(struct zmqnet_raft *group, struct zmqnet_raft_status *
         gather_facts(group, &facts);
         const struct zn_plan_step state = zn_reconcile_state(&facts);
         log->change = state.what;
+        zn_upgrade_list_outdated(roster, group->membership.outdated);
+        log->outdated = group->membership.outdated;
         /* As fresh as the change: what was published is from the last turn. */
         log->last = facts.last_index;
         log->committed = zn_group_raft_status(group).commit_index;

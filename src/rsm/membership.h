@@ -15,6 +15,7 @@ struct zmqnet_raft;
 struct zn_membership {
     bool must_pin;                     /* the node has yet to hear whom to stay connected to */
     char absent[ZN_NAME_LIST_MAX + 1]; /* for the last status */
+    char outdated[ZN_NAME_LIST_MAX + 1];
     struct zn_membership_peer {
         bool has_new_connection; /* since the last tick */
         uint64_t remind_us;      /* when it is told again that it is removed; 0: never */
@@ -40,6 +41,10 @@ static inline bool zn_membership_has_new_connection(const struct zn_membership *
 void zn_membership_pin(struct zmqnet_raft *group);
 /* In each turn, for each replica. */
 void zn_membership_tick(struct zmqnet_raft *group, int slot);
+/* A replica that is to keep the state has to run the log's program. At the start, where this
+ * returns 0 or ZMQNET_ECONFIG; and before any entry is applied, where it stops the group. */
+int zn_membership_check_program(const struct zmqnet_raft *group, struct zmqnet_diag *diag);
+void zn_membership_stop_other_program(struct zmqnet_raft *group);
 /* In each turn. A replica that has stopped keeping the log takes its new role. */
 void zn_membership_follow_role(struct zmqnet_raft *group);
 /* In each turn. A leader may propose a configuration, or transfer leadership. */

@@ -7,7 +7,6 @@
 #include "os/entropy.h"
 #include "rsm/forward.h"
 #include "rsm/group.h"
-#include "wire/log_protocol.h"
 
 /* ---- the table ---- */
 
@@ -70,57 +69,80 @@ static void schedule(struct zn_proposals *proposals, uint64_t at_us)
 
 /* ---- at a replica that keeps no log ---- */
 
-static void on_forwarded(struct zmqnet_raft *group, const struct zmqnet_message *original, int code,
-                         const struct zmqnet_delivery *answer)
+static void send_to_member(struct zmqnet_raft *group, struct zn_proposal *proposal);
+
+/* It ends with the applier's next run. */
+static void end_early(struct zn_proposal *proposal, int status)
 {
+    struct zn_proposals *proposals = &proposal->group->proposals;
+    proposal->status = status;
+    proposal->next = proposals->answered;
+    proposals->answered = proposal;
+    proposal->group->next_turn_us = 0;
+}
+
+static void on_forwarded(struct zmqnet_raft *group, struct zmqnet_id id, uint64_t token,
+                         const struct zn_log_response *response)
+{
+    (void)token;
     struct zn_proposals *proposals = &group->proposals;
     if (zn_group_is_stopped(group))
         return; /* the applier ends all proposals, perhaps in its thread */
-    uint32_t slot = find(proposals, original->id);
+    uint32_t slot = find(proposals, id);
     if (slot == ZN_INDEX_NONE)
         return;
+    struct zn_proposal *proposal = proposals->open[slot];
+    int status = response->status;
     group->next_turn_us = 0;
-    if (!answer) { /* all members have refused, and are asked again */
-        proposals->open[slot]->resend_us = group->now_us + ZN_RAFT_HEARTBEAT_US;
-        schedule(proposals, proposals->open[slot]->resend_us);
-        return;
+    bool is_answered = zn_log_is_done(status) || response->is_expired;
+    if (is_answered) /* an index of 0 says that ours was too old */
+        zn_node_heard_index(group->node, group->name_hash, response->index);
+
+    if (!is_answered && (status == ZMQNET_ENOLEADER || status == ZMQNET_EUNKNOWN)) {
+        /* All are asked again. */
+        proposal->resend_us = group->now_us + ZN_RAFT_HEARTBEAT_US;
+        schedule(proposals, proposal->resend_us);
+    } else if (!is_answered) {
+        end_early(take(group, slot), proposal->was_sent ? ZMQNET_EUNKNOWN : status);
+    } else if (response->operation == ZN_LOG_COMMIT_INDEX) {
+        if (proposal->command->since == 0)
+            proposal->command->since = response->index;
+        send_to_member(group, proposal);
+        schedule(proposals, proposal->resend_us);
+    } else {
+        const zmqnet_result result =
+            zn_result_of_response(zn_ticket_of(proposal->command), response);
+        proposal->forwarded_result = zmqnet_result_copy(&result);
+        end_early(take(group, slot), ZMQNET_EUNKNOWN); /* without that copy */
     }
-    struct zmqnet_applied applied = {
-        .status = code > ZMQNET_RAFT_CODE_MAX ? ZMQNET_EREFUSED : 0,
-        .id = original->id,
-    };
-    zn_applied_decode(&applied, answer, true);
-    struct zn_proposal *proposal = take(group, slot);
-    proposal->forwarded_result = zn_applied_copy(&applied);
-    proposal->status = ZMQNET_ENOMEM; /* without that copy */
-    proposal->next = proposals->answered;
-    proposals->answered = proposal;
 }
 
 /* Only our own: one that another replica has forwarded to us would go round in circles. */
 static bool goes_to_member(const struct zmqnet_raft *group, const struct zn_proposal *proposal)
 {
-    return group->options.clients != 0 && !zn_group_keeps_state(group) &&
-           proposal->command->id.origin == group->proposals.origin;
+    return !zn_group_keeps_state(group) && proposal->command->id.origin == group->proposals.origin;
 }
 
+/* Without a `since`, it asks for that first. */
 static void send_to_member(struct zmqnet_raft *group, struct zn_proposal *proposal)
 {
-    const struct zn_raft_command *command = proposal->command;
-    const struct zmqnet_message m = {
+    struct zn_raft_command *command = proposal->command;
+    if (command->since == 0)
+        command->since = zn_node_recent_index(group->node, group->name_hash);
+    uint64_t left_us = proposal->deadline_us - zn_earlier(group->now_us, proposal->deadline_us);
+    struct zn_log_request request = {
+        .operation = ZN_LOG_COMMIT_INDEX,
+        .timeout_ms = (uint32_t)(left_us / ZN_MS),
         .id = command->id,
-        .body = command->body,
-        .body_bytes = command->bytes,
     };
-    /* The member gives up before we give up on it. */
-    const struct zn_log_request request = {
-        .type = ZN_LOG_REQUEST_APPEND,
-        .timeout_ms = ZN_FORWARD_ATTEMPT_MS - 100,
-    };
-    char head[ZN_LOG_HEAD_MAX];
-    zn_log_request_encode(&request, head);
-    if (zn_forward(group, &m, head, on_forwarded)) {
-        proposal->was_sent = true;
+    if (command->since != 0) {
+        request.operation = ZN_LOG_APPEND;
+        request.since = command->since;
+        request.body = command->body;
+        request.body_bytes = command->bytes;
+    }
+    if (zn_forward(group, &request, 0, on_forwarded)) {
+        proposal->was_sent = proposal->was_sent || request.operation == ZN_LOG_APPEND;
         proposal->resend_us = UINT64_MAX;
     } else {
         proposal->resend_us = group->now_us + ZN_RAFT_HEARTBEAT_US;
@@ -151,22 +173,28 @@ static void propose_here(struct zmqnet_raft *group, struct zn_proposal *proposal
         proposal->resend_us = group->now_us + ZN_RAFT_HEARTBEAT_US;
 }
 
-/* Its result would come from the wrong state. */
-static bool is_refused_as_diverged(const struct zmqnet_raft *group)
+/* Its result would come from the wrong state, or never. */
+static int state_error(const struct zmqnet_raft *group)
 {
-    return zn_group_is_diverged(group) && zn_group_keeps_state(group);
+    return zn_group_keeps_state(group) ? zn_group_state_error(group) : 0;
 }
 
 static void send_proposal(struct zmqnet_raft *group, struct zn_proposal *proposal)
 {
     proposal->resend_us = group->now_us + ZN_RAFT_FORWARD_RETRY_US;
-    if (is_refused_as_diverged(group))
+    if (state_error(group) != 0)
         return;
-    if (goes_to_member(group, proposal))
+    if (goes_to_member(group, proposal)) {
         send_to_member(group, proposal);
-    else if (group->leader == group->roster.self)
+        return;
+    }
+    if (group->leader == ZN_NO_SLOT)
+        return;
+    if (proposal->command->since == 0) /* as late as can be, and nobody else has the command yet */
+        proposal->command->since = zn_group_committed_index(group);
+    if (group->leader == group->roster.self)
         propose_here(group, proposal);
-    else if (group->leader != ZN_NO_SLOT)
+    else
         send_to_leader(group, proposal);
 }
 
@@ -224,12 +252,13 @@ static void open_own(struct zn_task *task)
     if (command->id.origin == 0) {
         proposals->last_seq++;
         command->id = (struct zmqnet_id){proposals->origin, proposals->last_seq};
-        command->since = zn_group_raft_status(proposal->group).commit_index;
-    } else {
-        assert(command->id.origin == proposals->origin);
-        proposal->was_sent = true; /* a retry: a leader may have the first attempt */
     }
-    open_proposal(proposal);
+    assert(command->id.origin == proposals->origin);
+    proposal->was_sent = command->since != 0; /* a retry: a leader may have the first try */
+    if (find(proposals, command->id) == ZN_INDEX_NONE)
+        open_proposal(proposal);
+    else /* the caller retries twice at once */
+        end_early(proposal, ZMQNET_EUNKNOWN);
 }
 
 int zn_proposal_start_own(struct zn_proposal *proposal)
@@ -283,7 +312,7 @@ static int failure_status(const struct zmqnet_raft *group, const struct zn_propo
         return ZMQNET_EUNKNOWN;
     if (zn_group_is_stopped(group))
         return ZMQNET_ECLOSED;
-    return is_refused_as_diverged(group) ? ZMQNET_EDIFFERS : ZMQNET_ENOQUORUM;
+    return state_error(group) != 0 ? state_error(group) : ZMQNET_ENOLEADER;
 }
 
 struct zn_proposal *zn_proposals_take_ended(struct zmqnet_raft *group)
@@ -291,7 +320,7 @@ struct zn_proposal *zn_proposals_take_ended(struct zmqnet_raft *group)
     struct zn_proposals *proposals = &group->proposals;
     struct zn_proposal *ended = proposals->answered;
     proposals->answered = NULL;
-    bool ends_all = zn_group_is_stopped(group) || is_refused_as_diverged(group);
+    bool ends_all = zn_group_is_stopped(group) || state_error(group) != 0;
     bool is_serving = zn_status_is_serving(group);
     bool has_ceased_serving = proposals->was_serving && !is_serving;
     proposals->was_serving = is_serving;
@@ -313,23 +342,21 @@ struct zn_proposal *zn_proposals_take_ended(struct zmqnet_raft *group)
     return ended;
 }
 
-void zn_proposal_complete(struct zn_proposal *proposal, const struct zmqnet_applied *applied)
+void zn_proposal_complete(struct zn_proposal *proposal, const zmqnet_result *result)
 {
     zn_requests_release(proposal->group); /* first: `done` may append again */
-    proposal->done(applied, proposal->arg);
+    proposal->done(result, proposal->arg);
     zn_raft_command_drop(&proposal->command);
-    free(proposal->forwarded_result);
+    zmqnet_result_free(&proposal->forwarded_result);
     free(proposal);
 }
 
-void zn_proposals_complete_ended(struct zn_proposal **ended)
+void zn_proposals_complete_first(struct zn_proposal **ended)
 {
-    while (*ended) {
-        struct zn_proposal *proposal = *ended;
-        const struct zmqnet_applied failure =
-            zn_applied_failure(proposal->command, proposal->status);
-        const struct zmqnet_applied *result = proposal->forwarded_result;
-        *ended = proposal->next;
-        zn_proposal_complete(proposal, result ? result : &failure);
-    }
+    struct zn_proposal *proposal = *ended;
+    const zmqnet_result failure =
+        zn_result_failure(zn_ticket_of(proposal->command), proposal->status);
+    *ended = proposal->next;
+    zn_proposal_complete(proposal,
+                         proposal->forwarded_result ? proposal->forwarded_result : &failure);
 }

@@ -14,20 +14,18 @@
 #include "node/module.h"
 #include "rsm/requests.h"
 
-typedef void zn_applied_fn(const struct zmqnet_applied *applied, void *arg);
-
 struct zn_proposal {
     struct zn_task task; /* first */
 
     /* From the caller. */
     struct zmqnet_raft *group;
-    struct zn_raft_command *command; /* with an origin of 0, it gets a new id of this replica */
+    struct zn_raft_command *command; /* of this replica, it gets its id and `since` if they are 0 */
     uint64_t deadline_us;
     uint64_t leader_deadline_us; /* it fails unless it was sent by then; UINT64_MAX: no limit */
     bool needs_serving;          /* it fails as soon as this replica is not serving */
     uint64_t token;              /* of a client's message */
     struct zn_charge charge;
-    zn_applied_fn *done;
+    zmqnet_raft_done *done;
     void *arg;
 
     bool was_sent;      /* a leader may have the command, so a failure is "unknown" */
@@ -36,7 +34,7 @@ struct zn_proposal {
     /* When it has ended without an entry that is applied here. */
     struct zn_proposal *next;
     int status;
-    struct zmqnet_applied *forwarded_result; /* a member's, which counts instead; or NULL */
+    zmqnet_result *forwarded_result; /* a member's, which counts instead; or NULL */
 };
 
 struct zn_proposals {
@@ -54,7 +52,7 @@ int zn_proposals_open(struct zn_proposals *proposals);
 void zn_proposals_close(struct zn_proposals *proposals);
 
 /* If these return 0, `done` will run, and then the proposal and its command are freed. Otherwise:
- * ZMQNET_ECLOSED, ZMQNET_EFULL, or for a client ZMQNET_ESTATE (the id is taken). */
+ * ZMQNET_ECLOSED, ZMQNET_EFULL, or for a client ZMQNET_ESTATE (an earlier try is open). */
 int zn_proposal_start_own(struct zn_proposal *proposal);    /* any thread */
 int zn_proposal_start_client(struct zn_proposal *proposal); /* in the loop */
 
@@ -68,8 +66,8 @@ struct zn_proposal *zn_proposals_take(struct zmqnet_raft *group, struct zmqnet_i
 /* Takes the list of those that have timed out or were answered; after a stop, of all. */
 struct zn_proposal *zn_proposals_take_ended(struct zmqnet_raft *group);
 
-/* In a run of the applier: calls `done`, and frees. The second one empties the list. */
-void zn_proposal_complete(struct zn_proposal *proposal, const struct zmqnet_applied *applied);
-void zn_proposals_complete_ended(struct zn_proposal **ended);
+/* In a run of the applier: calls `done`, and frees. The second one takes it off the list. */
+void zn_proposal_complete(struct zn_proposal *proposal, const zmqnet_result *result);
+void zn_proposals_complete_first(struct zn_proposal **ended);
 
 #endif

@@ -17,7 +17,7 @@ struct zn_read {
     uint64_t read_index; /* or UNCONFIRMED */
     uint64_t deadline_us;
     struct zn_charge charge;
-    zn_read_fn *callback;
+    zmqnet_raft_reader *callback;
     void *arg;
     int status; /* when it has ended */
 };
@@ -33,8 +33,8 @@ static void open_read(struct zn_task *task)
         read->read_id = zn_raft_read_index(group->raft, group->now_us);
 }
 
-int zn_reads_start(struct zmqnet_raft *group, uint32_t timeout_ms, zn_read_fn *callback, void *arg,
-                   struct zn_charge charge)
+int zn_reads_start(struct zmqnet_raft *group, uint32_t timeout_ms, zmqnet_raft_reader *callback,
+                   void *arg, struct zn_charge charge)
 {
     assert(0 < timeout_ms && timeout_ms <= ZMQNET_TIMEOUT_MAX_MS);
     struct zn_read *read = malloc(sizeof *read);
@@ -90,12 +90,12 @@ static bool has_ended(const struct zmqnet_raft *group, struct zn_read *read, uin
 {
     if (zn_group_is_stopped(group))
         read->status = ZMQNET_ECLOSED;
-    else if (zn_group_is_diverged(group))
-        read->status = ZMQNET_EDIFFERS;
+    else if (zn_group_state_error(group) != 0)
+        read->status = zn_group_state_error(group);
     else if (read->read_index <= applied_index)
         read->status = 0;
     else if (read->deadline_us <= group->now_us)
-        read->status = ZMQNET_ENOQUORUM;
+        read->status = ZMQNET_ENOLEADER;
     else
         return false;
     return true;
@@ -120,13 +120,11 @@ struct zn_read *zn_reads_take_ended(struct zmqnet_raft *group)
     return ended;
 }
 
-void zn_reads_complete(struct zn_read **ended)
+void zn_reads_complete_first(struct zn_read **ended)
 {
-    while (*ended) {
-        struct zn_read *read = *ended;
-        *ended = read->next;
-        zn_requests_release(read->group); /* first: the callback may read again */
-        read->callback(read->status, read->arg);
-        free(read);
-    }
+    struct zn_read *read = *ended;
+    *ended = read->next;
+    zn_requests_release(read->group); /* first: the callback may read again */
+    read->callback(read->status, read->arg);
+    free(read);
 }

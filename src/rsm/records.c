@@ -108,6 +108,10 @@ static void update_configuration(struct zmqnet_raft *group, uint64_t index)
         record_member(group, contact.name, &before.members[i], find_member(&now, contact.name),
                       index);
     }
+    if (before.n > 0 && now.program.version > before.program.version)
+        record(group, ZMQNET_LEVEL_INFO, "log.version",
+               "version=%u was=%u entry=%" PRIu64 " cause=\"every full member has announced it\"",
+               now.program.version, before.program.version, index);
     /* The first configuration that a process knows is no change. */
     for (int i = 0; before.n > 0 && i < now.n; i++) {
         const struct zn_contact contact = zn_contact_of_member(&now.members[i]);

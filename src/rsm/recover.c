@@ -67,6 +67,7 @@ int zn_recover_load_raft(struct zmqnet_raft *group, struct zn_fault *fault)
     if (group->dir.manifest.snapshot_index > 0)
         rc = zn_snapshot_recover(&snapshot, group->dir.fd, &group->dir.manifest, fault);
     recover->snapshot = snapshot.header.of;
+    recover->snapshot_program = zn_raft_configuration_program(rc == 0 ? snapshot.members : NULL);
     if (rc == 0)
         rc = replay_wal(group, snapshot.members, fault);
     zn_snapshot_close(&snapshot);
@@ -143,7 +144,7 @@ void zn_recover_start_raft(struct zmqnet_raft *group)
         group->state = ZN_GROUP_RUNNING;
     zn_snapshots_recovered(&group->snapshots, &recover->snapshot);
     if (group->wal.torn != 0)
-        zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_CORRUPTION,
                          "%s: the last record is torn, as after a power loss, and is left out",
                          zn_datafile_segment(group->wal.torn).name);
 }
@@ -219,7 +220,7 @@ void zn_recover_report_leftover_restore(struct zmqnet_raft *group)
     const char *remedy = "";
     if (!group->options.replace)
         remedy = ": add --replace, or machines that all boot without their disks restore it again";
-    zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+    zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_MISMATCH,
                      "the log has already begun with the backup of --restore, and goes on%s",
                      remedy);
 }
@@ -230,7 +231,10 @@ static int restore(struct zmqnet_raft *group, struct zmqnet_diag *diag)
     struct zn_fault fault;
     bool is_format_1;
     bool has_log = group->dir.manifest.origin.log_id != 0;
-    if (zn_snapshot_restore(&group->dir, path, &is_format_1, &fault) != 0) {
+    struct zn_program own = zn_roster_self(&group->roster)->announced;
+    own.version = group->options.version;
+    const struct zn_program *restorer = zn_group_keeps_state(group) ? &own : NULL;
+    if (zn_snapshot_restore(&group->dir, path, restorer, &is_format_1, &fault) != 0) {
         bool is_of_backup = strncmp(fault.file, path, sizeof fault.file - 1) == 0;
         if (is_of_backup && has_log)
             return zn_datadir_explain(&group->dir, &fault,
@@ -244,7 +248,7 @@ static int restore(struct zmqnet_raft *group, struct zmqnet_diag *diag)
     if (has_log)
         zn_recover_report_leftover_restore(group);
     if (is_format_1)
-        zn_events_report(group, ZN_CONTINUE, ZMQNET_ECONFIG,
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_MISMATCH,
                          "%.200s is a backup of zmqnet 0.1.0: its state is verified, but its "
                          "header is unchecked, which says that it ends with entry %" PRIu64,
                          path, group->dir.manifest.snapshot_index);
@@ -260,7 +264,7 @@ int zn_recover_open(struct zmqnet_raft *group, struct zmqnet_diag *diag)
     struct zn_recover *recover = &group->recover;
     const char *name = zn_roster_self(&group->roster)->name;
     struct zn_fault fault;
-    if (zn_datadir_open(&group->dir, group->options.folder, name, &fault) != 0)
+    if (zn_datadir_open(&group->dir, group->options.data_dir, name, &fault) != 0)
         return refuse(group, &fault, wants_other_member(&group->roster) ? rejoin : alone, diag);
     if (fault.code != 0)
         zn_events_report_fault(group, ZN_CONTINUE, &fault,
@@ -317,7 +321,8 @@ static void retried(struct zn_job *job)
         zn_recover_start_raft(group);
         zn_reads_restart(group);
         if (!has_quarantined)
-            zn_events_report(group, ZN_CONTINUE, 0, "the disk works again");
+            zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_RECOVERED,
+                             "the disk works again");
     }
 }
 
@@ -338,7 +343,7 @@ static void released(struct zn_job *job)
         zn_events_report_fault(group, ZN_CONTINUE, &job->fault, NULL);
         recover->next_us = group->now_us + ZN_SCRUB_PAUSE_US;
     } else if (recover->released_n > 0) {
-        zn_events_report(group, ZN_CONTINUE, 0,
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_RECOVERED,
                          "the quarantined files are no longer needed, and deleted");
     }
 }

@@ -35,6 +35,7 @@ struct zn_recover {
     struct zn_origin origin;          /* as in the manifest, or about to be */
     struct zn_raft *raft;             /* until zn_recover_start_raft() */
     struct zn_raft_snapshot snapshot; /* with which that instance begins */
+    struct zn_program snapshot_program;
     struct zn_fault quarantine_cause; /* until it is reported; code 0: there is none */
     bool has_quarantine;
     size_t released_n; /* files that the last release has deleted */

@@ -7,18 +7,18 @@
 
 #include "os/thread.h"
 #include "rsm/group.h"
-#include "wire/log_protocol.h"
 
 /* ---- the limit of open calls ---- */
 
 int zn_requests_admit(struct zmqnet_raft *group)
 {
-    if (atomic_load(&group->shared.is_closed))
-        return ZMQNET_ECLOSED;
-    if (atomic_fetch_add(&group->shared.calls_n, 1) < ZN_RAFT_APPENDS_MAX)
+    /* Counted first: whoever has closed the group, and then sees no call, will never see one. */
+    unsigned before = atomic_fetch_add(&group->shared.calls_n, 1);
+    bool is_closed = atomic_load(&group->shared.is_closed);
+    if (!is_closed && before < ZN_RAFT_APPENDS_MAX)
         return 0;
     zn_requests_release(group);
-    return ZMQNET_EFULL;
+    return is_closed ? ZMQNET_ECLOSED : ZMQNET_EFULL;
 }
 
 void zn_requests_release(struct zmqnet_raft *group)
@@ -47,26 +47,49 @@ int zn_requests_may_block(const struct zmqnet_raft *group)
 
 /* ---- results ---- */
 
-void zn_applied_decode(struct zmqnet_applied *applied, const struct zmqnet_delivery *answer,
-                       bool is_append)
+zmqnet_result zn_result_failure(struct zmqnet_ticket ticket, int status)
 {
-    size_t head_bytes = 0;
-    if (is_append)
-        head_bytes = zn_log_reply_decode(answer->reply, answer->reply_bytes, &applied->index);
-    applied->code = answer->code;
-    applied->reply_bytes = answer->reply_bytes - head_bytes;
-    applied->reply = applied->reply_bytes > 0 ? (const char *)answer->reply + head_bytes : NULL;
+    assert(!zn_log_is_done(status));
+    zmqnet_result result = {.status = status, .id = ticket.id};
+    if (status == ZMQNET_EUNKNOWN)
+        result.ticket = ticket;
+    return result;
 }
 
-struct zmqnet_applied *zn_applied_copy(const struct zmqnet_applied *applied)
+zmqnet_result zn_result_of_response(struct zmqnet_ticket ticket,
+                                    const struct zn_log_response *response)
 {
-    struct zmqnet_applied *copy = malloc(sizeof *copy + applied->reply_bytes);
+    if (!zn_log_is_done(response->status)) {
+        zmqnet_result failure = zn_result_failure(ticket, response->status);
+        failure.cause = response->is_expired ? ZMQNET_CAUSE_TOO_OLD : ZMQNET_CAUSE_NONE;
+        return failure;
+    }
+    return (zmqnet_result){
+        .status = response->status,
+        .id = ticket.id,
+        .index = response->index,
+        .code = response->code,
+        .reply = response->reply,
+        .reply_bytes = response->reply_bytes,
+    };
+}
+
+/* With its reply, in one block. */
+zmqnet_result *zmqnet_result_copy(const zmqnet_result *result)
+{
+    zmqnet_result *copy = malloc(sizeof *copy + result->reply_bytes);
     if (!copy)
         return NULL;
-    *copy = *applied;
-    if (applied->reply_bytes > 0) {
-        memcpy(copy + 1, applied->reply, applied->reply_bytes);
+    *copy = *result;
+    if (result->reply_bytes > 0) {
+        memcpy(copy + 1, result->reply, result->reply_bytes);
         copy->reply = copy + 1;
     }
     return copy;
+}
+
+void zmqnet_result_free(zmqnet_result **result)
+{
+    free(*result);
+    *result = NULL;
 }

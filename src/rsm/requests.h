@@ -4,6 +4,7 @@
 #define ZN_RSM_REQUESTS_H
 
 #include "raft/entry.h"
+#include "wire/log_protocol.h"
 #include "zmqnet_raft.h"
 
 /* What an open call of a client holds of its owner's quota (base/quota.h). */
@@ -27,17 +28,14 @@ bool zn_requests_is_in_loop(const struct zmqnet_raft *group);
 /* Returns 0, ZMQNET_EDEADLK (in a callback), ZMQNET_ESTATE (no other thread drives the node). */
 int zn_requests_may_block(const struct zmqnet_raft *group);
 
-/* The result of an append that was not applied here. It has what a retry needs. */
-static inline struct zmqnet_applied zn_applied_failure(const struct zn_raft_command *command,
-                                                       int status)
+static inline struct zmqnet_ticket zn_ticket_of(const struct zn_raft_command *command)
 {
-    return (struct zmqnet_applied){.status = status, .id = command->id, .index = command->since};
+    return (struct zmqnet_ticket){command->id, command->since};
 }
 
-/* Fills in index, code and reply from a replica's answer to an append or a query. */
-void zn_applied_decode(struct zmqnet_applied *applied, const struct zmqnet_delivery *answer,
-                       bool is_append);
-/* With its reply, in one block for free(). NULL: out of memory. */
-struct zmqnet_applied *zn_applied_copy(const struct zmqnet_applied *applied);
+/* The result of a call without a reply; and that of one which another replica has served. */
+zmqnet_result zn_result_failure(struct zmqnet_ticket ticket, int status);
+zmqnet_result zn_result_of_response(struct zmqnet_ticket ticket,
+                                    const struct zn_log_response *response);
 
 #endif

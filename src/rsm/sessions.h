@@ -18,6 +18,8 @@
 
 struct zn_sessions;
 
+#define ZN_SESSION_REPLY_TOO_LONG (-1) /* in place of the application's code */
+
 struct zn_session_result {
     uint64_t index; /* of the entry that was applied */
     int32_t code;
@@ -40,7 +42,7 @@ int zn_sessions_open(struct zn_sessions **sessions, uint32_t results_max, uint64
                      uint64_t seed);
 void zn_sessions_close(struct zn_sessions **sessions);
 
-/* since: as in struct zn_raft_command. */
+/* since: as in struct zn_raft_command; 0: no session can have expired. */
 enum zn_session_verdict zn_sessions_find(const struct zn_sessions *sessions, struct zmqnet_id id,
                                          uint64_t since, struct zn_session_result *result);
 /* After NEW. Copies the reply, of at most reply_bytes_max bytes. Returns 0, or ZMQNET_ENOMEM: then

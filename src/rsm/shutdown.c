@@ -31,11 +31,20 @@ static void start(struct zn_task *task)
     group->next_turn_us = 0;
 }
 
+/* All jobs end in the loop, so that the thread which closes the group shares nothing with it. */
+static bool is_idle(const struct zmqnet_raft *group)
+{
+    bool has_callbacks = atomic_load(&group->shared.calls_n) > 0 || group->applier.is_running ||
+                         group->events.n > 0 || zn_leadership_is_due(group);
+    return !has_callbacks && group->wal_writer.state != ZN_WRITER_WRITING &&
+           zn_worker_is_idle(&group->snapshot_take.worker) &&
+           zn_worker_is_idle(&group->file_worker);
+}
+
 static bool is_over(const struct zmqnet_raft *group, const struct zn_shutdown_waiter *waiter)
 {
     if (waiter->purpose == FOR_STOP)
-        return atomic_load(&group->shared.calls_n) == 0 && !group->applier.is_running &&
-               !zn_snapshot_take_is_in_thread(&group->snapshot_take);
+        return is_idle(group);
     if (zn_group_is_stopped(group) || group->now_us >= waiter->deadline_us)
         return true;
     int leader = zn_group_find_leader(group);
@@ -54,10 +63,15 @@ void zn_shutdown_turn(struct zmqnet_raft *group)
 {
     struct zn_shutdown_waiter **link = &group->shutdown.waiters;
     while (*link) {
-        if (is_over(group, *link))
-            release(link);
-        else
+        if (!is_over(group, *link)) {
             link = &(*link)->next;
+        } else if ((*link)->purpose == FOR_STOP) {
+            group->is_detached = true;
+            zn_shutdown_release_all(&group->shutdown);
+            return;
+        } else {
+            release(link);
+        }
     }
 }
 

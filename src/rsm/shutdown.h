@@ -12,7 +12,8 @@ struct zn_shutdown {
 /* Any thread but the loop's. Both block, and do nothing if the loop does not run. */
 /* Leadership transfer (Raft dissertation, 3.10); waits half a second at most. */
 void zn_shutdown_transfer_leadership(struct zmqnet_raft *group);
-/* Stops the group, and waits until all open calls have ended, so that clients get the results. */
+/* Stops the group, and waits until its calls and jobs have ended. The loop then detaches it, unless
+ * the loop itself ends first. */
 void zn_shutdown_stop(struct zmqnet_raft *group);
 
 /* Wakes the threads whose wait is over. */

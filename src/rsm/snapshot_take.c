@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "raft/codec.h"
 #include "rsm/group.h"
@@ -33,23 +34,32 @@ static void create(struct zn_job *job)
     job->rc = zn_snapshot_writer_open(&group->snapshot_take.writer, group->dir.fd, &job->fault);
 }
 
+/* Returns 0 or ZMQNET_ENOMEM. */
+static int add_to_tail(struct zn_bytes *tail, uint64_t index, const struct zn_raft_entry *entry)
+{
+    const struct zn_raft_record record = {
+        .state.member_id = 1, /* unused, but a valid record has one */
+        .state.term = entry->term,
+        .first_index = index,
+        .entries = entry,
+        .entries_n = 1,
+    };
+    return zn_raft_record_encode(tail, &record);
+}
+
+/* With the configurations, for their versions of the program. */
 static void copy_log_tail(struct zmqnet_raft *group)
 {
     struct zn_snapshot_take *take = &group->snapshot_take;
     const struct zn_raft_status status = zn_group_raft_status(group);
     take->snapshot = (struct zn_raft_snapshot){.index = status.last_index, .term = status.term};
     take->configuration = zn_raft_command_ref(group->roster.configuration);
-    for (uint64_t index = zn_group_applied_index(group) + 1;; index++) {
-        const struct zn_raft_entry entry = {.command = zn_raft_next_command(group->raft, &index)};
-        if (!entry.command)
-            return;
-        const struct zn_raft_record record = {
-            .state.member_id = 1, /* unused, but a valid record has one */
-            .first_index = index,
-            .entries = &entry,
-            .entries_n = 1,
-        };
-        if (zn_raft_record_encode(&take->log_tail, &record) != 0)
+    uint64_t covered_index = zn_group_applied_index(group);
+    if (covered_index < status.snapshot_index)
+        covered_index = status.snapshot_index; /* it is loaded before the state is captured */
+    for (uint64_t index = covered_index + 1; index <= status.last_index; index++) {
+        const struct zn_raft_entry entry = zn_raft_unapplied_entry(group->raft, index);
+        if (entry.command && add_to_tail(&take->log_tail, index, &entry) != 0)
             zn_events_out_of_memory(group);
     }
 }
@@ -78,6 +88,8 @@ void zn_snapshot_take_request(struct zmqnet_raft *group, uint64_t index)
     struct zn_snapshot_take *take = &group->snapshot_take;
     if (take->state != ZN_TAKE_IDLE)
         return;
+    if (group->applier.stopped_index != 0 && index >= group->applier.stopped_index)
+        return; /* it would wait for ever */
     take->state = ZN_TAKE_CREATING;
     take->was_too_slow = false;
     take->started_us = group->now_us;
@@ -288,7 +300,7 @@ static void report_if_too_slow(struct zmqnet_raft *group)
         !zn_raft_is_snapshot_due(group->raft, take->snapshot.index))
         return;
     take->was_too_slow = true;
-    zn_events_report(group, ZN_CONTINUE, ZMQNET_ESYSTEM,
+    zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_SLOW_CALLBACK,
                      "the log gets longer until `save` has ended: check the disk, or whether "
                      "`save` waits for a lock (save_begin in zmqnet_raft.h)");
 }
@@ -312,13 +324,16 @@ bool zn_snapshot_take_is_due(const struct zmqnet_raft *group)
     const struct zn_snapshot_take *take = &group->snapshot_take;
     if (take->state != ZN_TAKE_DUE)
         return false;
+    if (group->state_machine.is_foreign)
+        return false;
     if (take->is_full)
         return true;
     /* The state of the latest snapshot needs no other one, unless that is bad. */
     uint64_t applied_index = zn_group_applied_index(group);
     bool is_of_use =
         applied_index > group->snapshots.latest_index || group->bad_files.snapshot_index != 0;
-    return is_of_use && applied_index >= take->snapshot.index;
+    bool is_last = group->applier.stopped_index != 0; /* state that this process will have */
+    return is_of_use && (applied_index >= take->snapshot.index || is_last);
 }
 
 /* The child is killed when this thread exits, which lives as long as the group. */
@@ -346,9 +361,9 @@ static bool hold_program_state(struct zmqnet_raft *group)
     const struct zmqnet_raft_options *options = &group->options;
     if (options->sync) {
         /* Compaction may drop only entries that the state has durably. */
-        uint64_t durable_index;
-        if (options->sync(&durable_index, options->arg) != 0 ||
-            durable_index < zn_sessions_last_index(group->state_machine.sessions))
+        struct zmqnet_position durable = {0};
+        if (options->sync(&durable, options->arg) != 0 ||
+            durable.index < zn_sessions_last_index(group->state_machine.sessions))
             return false;
     }
     return !includes_program_state(group) || options->save_begin(options->arg) == 0;
@@ -362,6 +377,25 @@ static int capture_for_thread(struct zmqnet_raft *group)
     if (!take->is_held)
         zn_snapshot_writer_close(&take->writer);
     return has_sessions ? 0 : ENOMEM;
+}
+
+/* See set_saved_version() in state_machine.c. Returns false if memory is short. */
+static bool begin_tail_with_configuration(struct zmqnet_raft *group)
+{
+    struct zn_snapshot_take *take = &group->snapshot_take;
+    const struct zn_state_machine *machine = &group->state_machine;
+    const struct zn_raft_entry first = {machine->applied_term, machine->configuration};
+    if (take->log_tail.n == 0 || !first.command)
+        return true;
+    struct zn_bytes tail = {0};
+    uint8_t *rest = NULL;
+    if (add_to_tail(&tail, zn_group_applied_index(group), &first) == 0)
+        rest = zn_bytes_add(&tail, take->log_tail.n);
+    if (rest)
+        memcpy(rest, take->log_tail.data, take->log_tail.n);
+    zn_bytes_free(&take->log_tail);
+    take->log_tail = tail;
+    return rest != NULL;
 }
 
 void zn_snapshot_take_capture(struct zmqnet_raft *group)
@@ -380,6 +414,12 @@ void zn_snapshot_take_capture(struct zmqnet_raft *group)
         take->snapshot =
             (struct zn_raft_snapshot){.index = applied_index, .term = machine->applied_term};
         take->configuration = zn_raft_command_ref(machine->configuration);
+    }
+    if (!begin_tail_with_configuration(group)) {
+        zn_snapshot_writer_close(&take->writer);
+        take->is_held = false;
+        take->error = ENOMEM;
+        return;
     }
     take->error = group->options.save_begin ? capture_for_thread(group) : capture_by_fork(group);
 }

@@ -80,10 +80,4 @@ static inline bool zn_snapshot_take_has_captured(const struct zn_snapshot_take *
     return take->state == ZN_TAKE_WRITING || take->state == ZN_TAKE_PUBLISHING;
 }
 
-/* Whether the program's `save` may be running in this process. */
-static inline bool zn_snapshot_take_is_in_thread(const struct zn_snapshot_take *take)
-{
-    return take->state == ZN_TAKE_WRITING && take->is_held;
-}
-
 #endif

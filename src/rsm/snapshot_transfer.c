@@ -102,7 +102,7 @@ static void installed(struct zn_job *job)
         return;
     }
     if (job->rc == ZMQNET_EPROTO)
-        zn_events_report(group, ZN_CONTINUE, ZMQNET_ESYSTEM,
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DISK_ERROR,
                          "the snapshot from the leader did not arrive whole (%s), and comes again",
                          job->fault.what);
     group->snapshot_transfer.retry_us = group->now_us + ZN_RAFT_RETRY_US;

@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdio.h>
+#include <string.h>
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
@@ -48,71 +49,149 @@ static uint64_t hash_entry(const struct zn_raft_command *command,
     return XXH3_64bits_withSeed(command->body, bytes, seed);
 }
 
-static struct zn_session_result call_apply(struct zmqnet_raft *group, uint64_t index,
-                                           const struct zn_raft_command *command)
+/* The reply of `apply` is the reason, which goes to the operator's terminal. */
+static int refuse_entry(struct zn_state_machine *machine, const char *why, size_t why_bytes)
+{
+    if (!why || why_bytes == 0) {
+        why = "the program gives no reason";
+        why_bytes = strlen(why);
+    }
+    size_t n = 0;
+    for (; n < why_bytes && n < sizeof machine->refusal - 1; n++) {
+        bool is_printable = ' ' <= why[n] && why[n] <= '~';
+        machine->refusal[n] = is_printable ? why[n] : '?';
+    }
+    machine->refusal[n] = '\0';
+    return ZMQNET_EAPPLY;
+}
+
+/* Returns 0 or ZMQNET_EAPPLY. */
+static int call_apply(struct zmqnet_raft *group, uint64_t index,
+                      const struct zn_raft_entry *committed, struct zn_session_result *result)
 {
     const struct zmqnet_raft_options *options = &group->options;
+    const struct zn_raft_command *command = committed->command;
+    struct zn_state_machine *machine = &group->state_machine;
     const struct zmqnet_entry entry = {
         .index = index,
         .id = command->id,
         .body = command->bytes > 0 ? command->body : NULL,
         .body_bytes = command->bytes,
+        .term = committed->term,
+        .log_id = group->bootstrap.own.log_id,
+        .version = machine->version,
     };
     const void *reply = NULL;
     size_t reply_bytes = 0;
     int code = options->apply(&entry, &reply, &reply_bytes, options->arg);
+    if (code == ZMQNET_CANNOT_APPLY)
+        return refuse_entry(machine, reply, reply_bytes);
 
-    struct zn_session_result result = {.index = index, .code = zn_application_code(code)};
-    if (0 < reply_bytes && reply_bytes <= ZMQNET_ENTRY_MAX) {
-        result.reply = reply;
-        result.bytes = (uint32_t)reply_bytes;
+    *result = (struct zn_session_result){.index = index, .code = zn_application_code(code)};
+    if (reply_bytes > ZMQNET_ENTRY_MAX) {
+        result->code = ZN_SESSION_REPLY_TOO_LONG;
+    } else if (reply_bytes > 0) {
+        result->reply = reply;
+        result->bytes = (uint32_t)reply_bytes;
     }
     uint64_t digest = options->digest ? options->digest(options->arg) : 0;
-    group->state_machine.checksum += hash_entry(command, &result, digest);
-    return result;
-}
-
-static int apply_command(struct zmqnet_raft *group, uint64_t index,
-                         const struct zn_raft_command *command, struct zmqnet_applied *applied)
-{
-    struct zn_state_machine *machine = &group->state_machine;
-    struct zn_session_result result = {0};
-    *applied = zn_applied_failure(command, ZMQNET_EUNKNOWN);
-    switch (zn_sessions_find(machine->sessions, command->id, command->since, &result)) {
-    case ZN_SESSION_EXPIRED: return 0;
-    case ZN_SESSION_APPLIED: break;
-    case ZN_SESSION_NEW:
-        if (index <= machine->on_disk_index)
-            result = (struct zn_session_result){.index = index, .is_lost = true};
-        else
-            result = call_apply(group, index, command);
-        int rc = zn_sessions_add(machine->sessions, command->id, &result);
-        if (rc != 0 || result.is_lost)
-            return rc;
-        break;
-    }
-    *applied = (struct zmqnet_applied){
-        .id = command->id,
-        .index = result.index,
-        .code = result.code,
-        .reply = result.reply,
-        .reply_bytes = result.bytes,
-    };
+    machine->checksum += hash_entry(command, result, digest);
     return 0;
 }
 
+static zmqnet_result result_of(struct zmqnet_id id, const struct zn_session_result *cached)
+{
+    if (cached->code == ZN_SESSION_REPLY_TOO_LONG)
+        return (zmqnet_result){.status = ZMQNET_EREPLY, .id = id, .index = cached->index};
+    return (zmqnet_result){
+        .id = id,
+        .index = cached->index,
+        .code = cached->code,
+        .reply = cached->reply,
+        .reply_bytes = cached->bytes,
+    };
+}
+
+static int apply_command(struct zmqnet_raft *group, uint64_t index,
+                         const struct zn_raft_entry *entry, zmqnet_result *result)
+{
+    struct zn_state_machine *machine = &group->state_machine;
+    const struct zn_raft_command *command = entry->command;
+    struct zn_session_result cached = {.index = index, .is_lost = true};
+    *result = zn_result_failure(zn_ticket_of(command), ZMQNET_EUNKNOWN);
+    result->cause = ZMQNET_CAUSE_TOO_OLD;
+    enum zn_session_verdict verdict =
+        zn_sessions_find(machine->sessions, command->id, command->since, &cached);
+    /* The call began in the log of which this one is a backup, and `since` proves nothing here. */
+    bool is_from_other_log = command->since >= index;
+    if (verdict == ZN_SESSION_EXPIRED || (verdict == ZN_SESSION_NEW && is_from_other_log))
+        return 0;
+    if (verdict == ZN_SESSION_NEW) {
+        int rc = index > machine->on_disk_index ? call_apply(group, index, entry, &cached) : 0;
+        if (rc == 0)
+            rc = zn_sessions_add(machine->sessions, command->id, &cached);
+        if (rc != 0 || cached.is_lost)
+            return rc;
+    }
+    *result = result_of(command->id, &cached);
+    return 0;
+}
+
+/* Returns 0 or ZMQNET_EAPPLY. */
+static int check_program(struct zmqnet_raft *group, const struct zn_program *program)
+{
+    struct zn_state_machine *machine = &group->state_machine;
+    if (zn_program_is_other(program, group->options.program)) {
+        snprintf(machine->refusal, sizeof machine->refusal, "the log is that of the program %s",
+                 zn_program_text(program->name));
+        return ZMQNET_EAPPLY;
+    }
+    if (program->version <= group->options.version)
+        return 0;
+    snprintf(machine->refusal, sizeof machine->refusal,
+             "it needs version %u of the program, and this is version %u", program->version,
+             group->options.version);
+    return ZMQNET_EAPPLY;
+}
+
+/* A backup of zmqnet 0.1.0 has no version. */
+static void raise_version(struct zmqnet_raft *group, uint32_t version)
+{
+    struct zn_state_machine *machine = &group->state_machine;
+    if (version > machine->version)
+        machine->version = version;
+    atomic_store(&group->shared.version, machine->version);
+}
+
+static int apply_configuration(struct zmqnet_raft *group, struct zn_raft_command *configuration)
+{
+    const struct zn_program program = zn_raft_configuration_program(configuration);
+    int rc = check_program(group, &program);
+    if (rc != 0)
+        return rc;
+    raise_version(group, program.version);
+    set_configuration(&group->state_machine, configuration);
+    return 0;
+}
+
+static int apply_entry(struct zmqnet_raft *group, uint64_t index, const struct zn_raft_entry *entry,
+                       zmqnet_result *result)
+{
+    if (zn_raft_is_configuration(entry->command))
+        return apply_configuration(group, entry->command);
+    return entry->command ? apply_command(group, index, entry, result) : 0;
+}
+
 int zn_state_machine_apply(struct zmqnet_raft *group, uint64_t index,
-                           const struct zn_raft_entry *entry, struct zmqnet_applied *applied)
+                           const struct zn_raft_entry *entry, zmqnet_result *result)
 {
     struct zn_state_machine *machine = &group->state_machine;
     assert(index == zn_group_applied_index(group) + 1);
-    if (zn_raft_is_configuration(entry->command)) {
-        set_configuration(machine, entry->command);
-    } else if (entry->command) {
-        int rc = apply_command(group, index, entry->command, applied);
-        if (rc != 0)
-            return rc;
-    }
+    if (machine->is_foreign)
+        return ZMQNET_ECONFIG;
+    int rc = apply_entry(group, index, entry, result);
+    if (rc != 0)
+        return rc;
     machine->applied_term = entry->term;
     atomic_store(&group->shared.applied_index, index);
     return 0;
@@ -125,86 +204,144 @@ static int read_stream(void *data, size_t bytes, void *stream)
     return fread(data, bytes, 1, stream) == 1 ? 0 : ZMQNET_EINVAL;
 }
 
-/* A state on disk may have everything already. Returns ZMQNET_ESTATE if it is older than a snapshot
- * that has only the sessions, and ZMQNET_EINVAL if the program has failed. */
-static int load_state_on_disk(struct zmqnet_raft *group, FILE *stream)
+static int call_load(struct zmqnet_raft *group, struct zn_snapshot_reader *reader)
+{
+    const struct zmqnet_snapshot snapshot = {
+        .index = reader->header.of.index,
+        .log_id = group->bootstrap.own.log_id,
+        .version = group->state_machine.version,
+    };
+    group->state_machine.was_replaced = true;
+    int rc = group->options.load(reader->stream, &snapshot, group->options.arg);
+    return rc == 0 && !ferror(reader->stream) ? 0 : ZMQNET_EINVAL;
+}
+
+/* A state on disk may have everything already. Of a snapshot that has only the sessions, returns
+ * ZMQNET_ESTATE if the state is older, and ZMQNET_ECONFIG if it is foreign. ZMQNET_EINVAL: the
+ * program has failed. */
+static int load_state_on_disk(struct zmqnet_raft *group, struct zn_snapshot_reader *reader,
+                              bool must_replace)
 {
     const struct zmqnet_raft_options *options = &group->options;
     struct zn_state_machine *machine = &group->state_machine;
     uint64_t needed_index = zn_sessions_last_index(machine->sessions);
     /* An empty state takes what there is: that of a backup may be ahead of its sessions. */
-    if (machine->on_disk_index > 0 && machine->on_disk_index >= needed_index)
+    if (!must_replace && machine->on_disk_index > 0 && machine->on_disk_index >= needed_index)
         return 0;
-    int first = fgetc(stream);
-    if (first == EOF || ungetc(first, stream) == EOF)
-        return needed_index == 0 ? 0 : ZMQNET_ESTATE;
-    machine->was_replaced = true;
-    if (options->load(stream, options->arg) != 0 || ferror(stream))
-        return ZMQNET_EINVAL;
-    if (options->sync(&machine->on_disk_index, options->arg) != 0)
-        return ZMQNET_EINVAL;
-    return machine->on_disk_index >= needed_index ? 0 : ZMQNET_EINVAL;
-}
+    int first = fgetc(reader->stream);
+    if (first == EOF && machine->is_foreign)
+        return ZMQNET_ECONFIG;
+    if (first == EOF || ungetc(first, reader->stream) == EOF)
+        return needed_index <= machine->on_disk_index ? 0 : ZMQNET_ESTATE;
 
-static int load_program_state(struct zmqnet_raft *group, FILE *stream)
-{
-    const struct zmqnet_raft_options *options = &group->options;
-    group->state_machine.was_replaced = !options->sync;
-    if (options->sync)
-        return load_state_on_disk(group, stream);
-    return options->load(stream, options->arg) == 0 ? 0 : ZMQNET_EINVAL;
+    struct zmqnet_position position = {0};
+    if (call_load(group, reader) != 0 || options->sync(&position, options->arg) != 0)
+        return ZMQNET_EINVAL;
+    if (position.index > 0 && position.log_id != group->bootstrap.own.log_id)
+        return ZMQNET_ECONFIG; /* `load` has not recorded the id */
+    machine->is_foreign = false;
+    machine->on_disk_index = position.index;
+    return position.index >= needed_index ? 0 : ZMQNET_EINVAL;
 }
 
 /* A leaderless backup ends with the entries that were not applied yet, a WAL record for each. */
+static int take_tail_entry(struct zn_reader *in, uint64_t *index, struct zn_entries *entries)
+{
+    struct zn_raft_promise promises[ZN_RAFT_PEERS_MAX];
+    struct zn_raft_record record;
+    int rc = zn_raft_record_decode(in, &record, entries, promises);
+    if (rc != 0)
+        return rc;
+    *index = record.first_index;
+    return entries->n == 1 && entries->at[0].command ? 0 : ZMQNET_EINVAL;
+}
+
 static int apply_log_tail(struct zmqnet_raft *group, const struct zn_bytes *records)
 {
     struct zn_reader in = {records->data, records->data + records->n};
     int rc = 0;
     while (rc == 0 && zn_reader_left(&in) > 0) {
-        struct zn_raft_promise promises[ZN_RAFT_PEERS_MAX];
-        struct zn_raft_record record;
         struct zn_entries entries = {0};
-        struct zmqnet_applied applied;
-        rc = zn_raft_record_decode(&in, &record, &entries, promises);
-        if (rc == 0 && (entries.n != 1 || !entries.at[0].command))
-            rc = ZMQNET_EINVAL;
+        uint64_t index;
+        zmqnet_result result;
+        rc = take_tail_entry(&in, &index, &entries);
         if (rc == 0)
-            rc = apply_command(group, record.first_index, entries.at[0].command, &applied);
+            rc = apply_entry(group, index, &entries.at[0], &result);
         zn_entries_free(&entries);
     }
     return rc;
 }
 
-static int load_payload(struct zmqnet_raft *group, struct zn_snapshot_reader *reader,
-                        struct zn_fault *fault)
+/* Such a tail begins with the configuration of the saved state, whose version may be a lower one
+ * than the snapshot's. */
+static int set_saved_version(struct zmqnet_raft *group, const struct zn_snapshot_reader *reader,
+                             uint32_t version)
 {
-    const char *name = reader->file.name;
-    int rc = zn_sessions_load(group->state_machine.sessions, read_stream, reader->stream);
+    int rc = 0;
+    if (reader->unapplied.n > 0) {
+        const struct zn_bytes *records = &reader->unapplied;
+        struct zn_reader in = {records->data, records->data + records->n};
+        struct zn_entries entries = {0};
+        uint64_t index;
+        rc = take_tail_entry(&in, &index, &entries);
+        if (rc == 0 && zn_raft_is_configuration(entries.at[0].command))
+            version = zn_raft_configuration_program(entries.at[0].command).version;
+        zn_entries_free(&entries);
+    }
+    group->state_machine.version = 1;
+    raise_version(group, version);
+    return rc;
+}
+
+static int explain(struct zmqnet_raft *group, int rc, const char *file, struct zn_fault *fault)
+{
+    switch (rc) {
+    case 0: return 0;
+    case ZMQNET_ENOMEM: return zn_fault_io(fault, file, ENOMEM);
+    case ZMQNET_ECONFIG: return zn_fault_refused(fault, "", ZN_FOREIGN_STATE_TEXT);
+    case ZMQNET_EAPPLY:
+        return zn_fault_refused(fault, file, "an entry of the backup cannot be applied: %.100s",
+                                group->state_machine.refusal);
+    case ZMQNET_ESTATE:
+        return zn_fault_refused(fault, "",
+                                "the program's state is older than the log: bring the state back; "
+                                "or, if other members have it, move both aside and start again");
+    default:
+        return zn_fault_refused(fault, file,
+                                "the snapshot cannot be loaded; if it is that of a different "
+                                "program, start that one again");
+    }
+}
+
+static int load_payload(struct zmqnet_raft *group, struct zn_snapshot_reader *reader,
+                        bool must_replace, struct zn_fault *fault)
+{
+    struct zn_state_machine *machine = &group->state_machine;
+    const struct zn_program program = zn_raft_configuration_program(reader->members);
+    int rc = check_program(group, &program);
+    if (rc != 0)
+        return rc;
+    machine->was_replaced = false;
+    rc = set_saved_version(group, reader, program.version);
     if (rc == 0)
-        rc = load_program_state(group, reader->stream);
+        rc = zn_sessions_load(machine->sessions, read_stream, reader->stream);
+    if (rc == 0 && group->options.sync)
+        rc = load_state_on_disk(group, reader, must_replace);
+    else if (rc == 0)
+        rc = call_load(group, reader);
     if (reader->failed.code != 0) { /* even if `load` has taken that for the end of the file */
         *fault = reader->failed;
         return fault->code;
     }
     if (rc == 0 && reader->unapplied.n > 0)
         rc = apply_log_tail(group, &reader->unapplied);
-    switch (rc) {
-    case 0: return 0;
-    case ZMQNET_ENOMEM: return zn_fault_io(fault, name, ENOMEM);
-    case ZMQNET_ESTATE:
-        return zn_fault_refused(fault, "",
-                                "the program's state is older than the log: bring the state back; "
-                                "or, if other members have it, keep this directory and start with "
-                                "a new one");
-    default:
-        return zn_fault_refused(fault, name,
-                                "the snapshot cannot be loaded; if it is that of a different "
-                                "program, start that one again");
-    }
+    raise_version(group, program.version);
+    set_configuration(machine, reader->members);
+    return explain(group, rc, reader->file.name, fault);
 }
 
 int zn_state_machine_load(struct zmqnet_raft *group, const struct zn_raft_snapshot *snapshot,
-                          struct zn_fault *fault)
+                          bool must_replace, struct zn_fault *fault)
 {
     assert(snapshot->index > 0);
     struct zn_snapshot_reader reader;
@@ -213,8 +350,7 @@ int zn_state_machine_load(struct zmqnet_raft *group, const struct zn_raft_snapsh
     if (rc == 0)
         rc = zn_snapshot_begin_payload(&reader, fault);
     if (rc == 0)
-        rc = load_payload(group, &reader, fault);
-    set_configuration(&group->state_machine, reader.members);
+        rc = load_payload(group, &reader, must_replace, fault);
     zn_snapshot_close(&reader);
     if (rc != 0)
         return rc;

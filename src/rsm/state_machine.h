@@ -18,6 +18,9 @@ struct zn_state_machine {
     uint64_t checksum; /* the running sum since the process began (cluster/divergence.h) */
     /* A state on disk had the entries up to here when it was opened or loaded. */
     uint64_t on_disk_index;
+    bool is_foreign;   /* a state on disk that belongs to another log, until it is replaced */
+    uint32_t version;  /* of the program, in force as of the last applied entry */
+    char refusal[256]; /* why the last result was ZMQNET_EAPPLY */
     bool was_replaced; /* by the last snapshot; not so a state on disk that had all of it */
 };
 
@@ -26,20 +29,27 @@ int zn_state_machine_open(struct zn_state_machine *machine);
 void zn_state_machine_close(struct zn_state_machine *machine);
 
 /* Applies the next entry, unless it is a retry (Raft dissertation, 6.3). For a client's command,
- * sets the result, whose reply is valid until the next call. Returns 0, or ZMQNET_ENOMEM: then the
- * replica has to stop. */
+ * sets the result, whose reply is valid until the next call. Returns 0, or:
+ *   ZMQNET_EAPPLY   the program cannot apply it, and all is as before
+ *   ZMQNET_ECONFIG  the state is foreign
+ *   ZMQNET_ENOMEM   the replica has to stop */
 int zn_state_machine_apply(struct zmqnet_raft *group, uint64_t index,
-                           const struct zn_raft_entry *entry, struct zmqnet_applied *applied);
+                           const struct zn_raft_entry *entry, zmqnet_result *result);
 
-/* Replaces the state by a snapshot of the data directory. Blocks. After an error the state is
- * undefined. */
+/* Replaces the state by a snapshot of the data directory; a state on disk that has all of it only
+ * if `must_replace`. Blocks. Returns 0, ZMQNET_EAPPLY (the snapshot is of a later version, and all
+ * is as before), or the code of `fault`: then the state is undefined. */
 int zn_state_machine_load(struct zmqnet_raft *group, const struct zn_raft_snapshot *snapshot,
-                          struct zn_fault *fault);
+                          bool must_replace, struct zn_fault *fault);
 
-/* A result of `apply` or `answer`. Codes above ZMQNET_RAFT_CODE_MAX are the library's. */
+#define ZN_FOREIGN_STATE_TEXT                                                                      \
+    "the program's state on disk belongs to another log: bring back the right one; or, if other "  \
+    "members have it, move both aside and start again"
+
+/* A result of `apply` or `query`. */
 static inline int zn_application_code(int code)
 {
-    return code >= 0 && code <= ZMQNET_RAFT_CODE_MAX ? code : 1;
+    return code >= 0 && code <= ZMQNET_CODE_MAX ? code : 1;
 }
 
 #endif

@@ -18,6 +18,9 @@ void zn_status_init(struct zmqnet_raft *group)
     group->shared.status.leader = "";
     group->shared.status.changing = "";
     group->shared.status.absent = "";
+    group->shared.status.outdated = "";
+    group->shared.status.program = group->options.program;
+    group->shared.status.announced_version = group->options.announced_version;
 }
 
 /* ---- how far each replica is ---- */
@@ -104,6 +107,7 @@ static struct zn_health_facts health_facts(const struct zmqnet_raft *group, enum
         .role = role,
         .is_stopped = zn_group_is_stopped(group),
         .is_diverged = zn_group_is_diverged(group),
+        .cannot_apply = group->applier.stopped_index != 0,
         .is_disk_failing = is_disk_failing,
         .is_disk_slow = error == ETIMEDOUT,
         .is_left_behind =
@@ -250,9 +254,13 @@ void zn_status_publish(struct zmqnet_raft *group)
         .committed = raft.commit_index,
         .disk_bytes = atomic_load(&shared->disk_bytes),
         .ready = readiness == ZN_READY,
-        .healing = is_rejoining(group, raft.role),
+        .recovering = is_rejoining(group, raft.role),
         .changing = "",
         .absent = "",
+        .outdated = "",
+        .program = group->options.program,
+        .announced_version = group->options.announced_version,
+        .stopped_at = has_state ? group->applier.stopped_index : 0,
         .differs_since = has_state ? alarm->index : 0,
         .diverged = has_state && alarm->is_diverged,
         .missing = raft.missing_index,
@@ -307,6 +315,7 @@ void zn_status_get(struct zmqnet_raft *group, struct zmqnet_raft_status *status)
     zn_mutex_unlock(&shared->lock);
 
     status->applied = zn_group_applied_index(group);
+    status->version = atomic_load(&shared->version);
     qsort(sync_us, n, sizeof *sync_us, compare_u32);
     size_t rank = (n * 99 + 99) / 100; /* nearest rank, from 1 */
     status->sync_p99_us = n == 0 ? 0 : sync_us[rank - 1];

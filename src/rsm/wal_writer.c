@@ -118,7 +118,7 @@ static void report_if_too_slow(struct zmqnet_raft *group)
     if (writer->was_too_slow || group->now_us < writer->record_us + TOO_SLOW_US)
         return;
     writer->was_too_slow = true;
-    zn_events_report(group, ZN_CONTINUE, ZMQNET_ESYSTEM,
+    zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DISK_ERROR,
                      "a write takes longer than 5 s: check the disk");
 }
 
@@ -127,7 +127,7 @@ static void finish_write(struct zmqnet_raft *group)
     struct zn_wal_writer *writer = &group->wal_writer;
     writer->state = ZN_WRITER_IDLE;
     if (writer->was_too_slow && writer->error == 0 && writer->last_error == 0)
-        zn_events_report(group, ZN_CONTINUE, 0, "the disk works again");
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_RECOVERED, "the disk works again");
     writer->was_too_slow = false;
     if (writer->error != 0) {
         struct zn_fault fault;
@@ -139,7 +139,7 @@ static void finish_write(struct zmqnet_raft *group)
     writer->retry_us = 0;
     if (writer->last_error != 0 && writer->preallocation.retry_us == 0) {
         writer->last_error = 0;
-        zn_events_report(group, ZN_CONTINUE, 0, "the disk works again");
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_RECOVERED, "the disk works again");
     }
     zn_status_record_sync(group, zn_clock_us() - writer->record_us);
     zn_wal_written(&group->wal, &writer->record);

@@ -78,6 +78,8 @@ void zn_worker_poll(struct zn_worker *worker)
         finish_ended(worker);
 }
 
+bool zn_worker_is_idle(const struct zn_worker *worker) { return worker->first == NULL; }
+
 void zn_worker_close(struct zn_worker *worker)
 {
     zn_mutex_lock(&worker->lock);

@@ -2,13 +2,10 @@
 #include "service/backup.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "rsm/group.h"
-#include "service/result.h"
-#include "storage/snapshot_file.h"
-#include "wire/log_protocol.h"
-
-#define NOT_YET 0 /* an empty answer */
+#include "rsm/respond.h"
 
 struct backup_chunk {
     struct zn_chunk_read read; /* first */
@@ -28,19 +25,31 @@ static void on_chunk_read(struct zn_job *job)
 {
     struct zmqnet_raft *group = job->arg;
     struct backup_chunk *chunk = (struct backup_chunk *)job;
+    struct zmqnet_diag diag = {.text = "the snapshot is gone"};
+    struct zn_log_response response = {
+        .operation = ZN_LOG_BACKUP_CHUNK,
+        .reply = chunk->data,
+        .reply_bytes = chunk->read.bytes,
+    };
     if (job->rc != 0 && has_to_exist(&group->snapshots, chunk->read.index) &&
         !zn_group_is_stopped(group)) {
-        struct zmqnet_diag diag;
         zn_bad_files_read_failed(group, &job->fault);
         zn_datadir_explain(&group->dir, &job->fault, NULL, &diag);
-        zn_result_answer(group->node, chunk->token, ZN_BACKUP_BEGIN_AGAIN, diag.text, NULL, 0);
-    } else if (chunk->read.bytes == 0) {
-        zn_result_answer(group->node, chunk->token, ZN_BACKUP_BEGIN_AGAIN, "the snapshot is gone",
-                         NULL, 0);
-    } else {
-        zn_result_answer(group->node, chunk->token, 0, "", chunk->data, chunk->read.bytes);
     }
+    if (chunk->read.bytes == 0) {
+        response.status = ZMQNET_ESTATE;
+        response.may_retry = true;
+        response.text = diag.text;
+        response.text_bytes = strlen(diag.text);
+    }
+    zn_respond(group->node, chunk->token, &response);
     free(chunk);
+}
+
+static int not_yet(struct zmqnet_raft *group, uint64_t token)
+{
+    const struct zn_log_response empty = {.operation = ZN_LOG_BACKUP_CHUNK};
+    return zn_respond(group->node, token, &empty);
 }
 
 static int send_chunk(struct zmqnet_raft *group, uint64_t token, uint64_t index, uint64_t offset)
@@ -48,7 +57,7 @@ static int send_chunk(struct zmqnet_raft *group, uint64_t token, uint64_t index,
     zn_snapshots_hold_for_backup(&group->snapshots, index, group->now_us);
     struct backup_chunk *chunk = malloc(sizeof *chunk);
     if (!chunk)
-        return NOT_YET;
+        return not_yet(group, token);
     chunk->token = token;
     chunk->read = (struct zn_chunk_read){
         .index = index,
@@ -62,8 +71,7 @@ static int send_chunk(struct zmqnet_raft *group, uint64_t token, uint64_t index,
 
 static int refuse(struct zmqnet_raft *group, uint64_t token, const char *why)
 {
-    zn_result_answer(group->node, token, ZN_LOG_REFUSED, why, NULL, 0);
-    return ZMQNET_LATER;
+    return zn_respond_failure(group->node, token, ZN_LOG_BACKUP_CHUNK, ZMQNET_ESTATE, why);
 }
 
 static int send_first_chunk(struct zmqnet_raft *group, uint64_t token, uint64_t least_index)
@@ -78,7 +86,13 @@ static int send_first_chunk(struct zmqnet_raft *group, uint64_t token, uint64_t 
         return refuse(group, token, "the state cannot be saved: see the replica's log");
     if (is_too_old && least_index <= zn_group_applied_index(group))
         zn_snapshot_take_request(group, least_index);
-    return NOT_YET;
+    return not_yet(group, token);
+}
+
+/* Then its state is not that of its log. */
+static bool cannot_load(const struct zmqnet_raft *group)
+{
+    return group->applier.stopped_index != 0 && group->snapshots.is_load_due;
 }
 
 int zn_backup_serve_chunk(struct zmqnet_raft *group, uint64_t token, uint64_t index,
@@ -94,6 +108,8 @@ int zn_backup_serve_chunk(struct zmqnet_raft *group, uint64_t token, uint64_t in
                       "this replica keeps no entries, or has lost them: ask a member");
     if (zn_group_is_diverged(group) && index != ZN_LEADERLESS_BACKUP_INDEX)
         return refuse(group, token, "the state of this replica has diverged: ask another one");
+    if (cannot_load(group))
+        return refuse(group, token, "this replica cannot load its snapshot: see its messages");
     if (offset == 0)
         return send_first_chunk(group, token, index);
     return send_chunk(group, token, index, offset);
@@ -106,6 +122,8 @@ static enum zn_log_holding holding(const struct zmqnet_raft *group,
         return ZN_LOG_HOLDS_POSITION;
     if (!zn_group_keeps_state(group) || raft->last_index == 0 || zn_group_is_stopped(group))
         return ZN_LOG_HOLDS_NOTHING;
+    if (cannot_load(group))
+        return ZN_LOG_HOLDS_NOTHING;
     if (zn_group_is_diverged(group))
         return ZN_LOG_HOLDS_DIVERGED_STATE;
     return group->divergence.saved.index != 0 ? ZN_LOG_HOLDS_DISPUTED_STATE : ZN_LOG_HOLDS_STATE;
@@ -114,7 +132,8 @@ static enum zn_log_holding holding(const struct zmqnet_raft *group,
 int zn_backup_serve_position(struct zmqnet_raft *group, uint64_t token)
 {
     const struct zn_raft_status raft = zn_group_raft_status(group);
-    struct zn_log_position position = {
+    struct zn_log_response position = {
+        .operation = ZN_LOG_POSITION,
         .holds = holding(group, &raft),
         .log_id = group->bootstrap.own.log_id,
         .term = raft.last_term,
@@ -124,8 +143,5 @@ int zn_backup_serve_position(struct zmqnet_raft *group, uint64_t token)
         position.term = raft.witnessed_term;
         position.index = raft.witnessed_index;
     }
-    char reply[ZN_LOG_POSITION_MAX];
-    zn_log_position_encode(&position, reply);
-    zn_result_answer(group->node, token, 0, reply, NULL, 0);
-    return ZMQNET_LATER;
+    return zn_respond(group->node, token, &position);
 }

@@ -1,69 +1,34 @@
 /* SPDX-License-Identifier: MIT */
-/* Appends and queries from a client of the mesh: the other side of server.c. */
+/*
+ * Appends and queries from a client of the mesh: the other side of server.c.
+ *
+ * Every try of an append has to carry the same `since`, an index that was committed before the
+ * first one: only so can the log tell a new call from a retry whose session has expired. A client
+ * takes it from a recent response, and otherwise asks for it first.
+ */
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/names.h"
+#include "cluster/roster.h"
 #include "node/module.h"
-#include "rsm/proposals.h"
+#include "os/clock.h"
+#include "rsm/requests.h"
 #include "service/result.h"
-#include "wire/log_protocol.h"
 
-#define ATTEMPT_MS 1000 /* then a silent replica is left for another */
+#define ATTEMPT_MS 1000  /* then a silent replica is left for another */
+#define SHORT_BYTES 1024 /* most requests need no allocation */
+#define ONLY_LOG_KEY 1   /* for zn_node_recent_index(), beside the hashes of names */
 
 struct call {
-    enum zn_log_request_type type; /* APPEND or QUERY */
-    struct zmqnet_id retry_of;     /* the id of the first attempt; all 0: this is it */
-    zn_applied_fn *done;
+    zmqnet_node *client;
+    struct zn_log_request request; /* APPEND or QUERY; a retry has the first try's `id.seq` */
+    uint64_t log_key;
+    uint64_t deadline_us;
+    zmqnet_raft_done *done;
     void *arg;
+    uint8_t body[]; /* only while the call waits for its `since` */
 };
-
-/* ---- results ---- */
-
-static int status_of(const zmqnet_receipt *receipt, bool is_append)
-{
-    if (receipt->status != ZMQNET_EREFUSED || receipt->deliveries_n != 1)
-        return receipt->status;
-    const struct zmqnet_delivery *answer = &receipt->deliveries[0];
-    if (answer->code == ZMQNET_RAFT_UNKNOWN)
-        return ZMQNET_EUNKNOWN;
-    if (answer->code == ZMQNET_RAFT_NO_LEADER) {
-        /* A replica that had the message earlier may have given it to a leader. */
-        bool may_be_applied = is_append && answer->cause == ZMQNET_CAUSE_EARLIER;
-        if (may_be_applied)
-            return ZMQNET_EUNKNOWN;
-        bool is_diverged =
-            zn_log_refusal_decode(answer->reply, answer->reply_bytes) == ZMQNET_EDIFFERS;
-        return is_diverged ? ZMQNET_EDIFFERS : ZMQNET_ENOQUORUM;
-    }
-    bool is_application_code = answer->code > 0 && answer->code != ZMQNET_CODE_MAX;
-    return is_application_code ? 0 : ZMQNET_EREFUSED;
-}
-
-int zmqnet_raft_result(const zmqnet_receipt *receipt) { return status_of(receipt, true); }
-
-static void on_receipt(zmqnet_node *client, const zmqnet_receipt *receipt, void *arg)
-{
-    (void)client;
-    const struct call call = *(struct call *)arg;
-    free(arg);
-    bool is_append = call.type == ZN_LOG_REQUEST_APPEND;
-    const struct zmqnet_delivery *answer = receipt->deliveries;
-    struct zmqnet_applied applied = {.status = status_of(receipt, is_append), .id = receipt->id};
-    if (call.retry_of.origin != 0) {
-        applied.id = call.retry_of;
-        if (applied.status == ZMQNET_ENOQUORUM || applied.status == ZMQNET_ENEVERSENT ||
-            applied.status == ZMQNET_EDIFFERS)
-            applied.status = ZMQNET_EUNKNOWN; /* the first attempt may still be applied */
-    }
-    /* Without its reply, the answer would pass for an empty one. */
-    if (applied.status == 0 && !is_append && answer->cause == ZMQNET_CAUSE_REPLY_DROPPED)
-        applied.status = ZMQNET_EFULL;
-    if (applied.status == 0)
-        zn_applied_decode(&applied, answer, is_append);
-    call.done(&applied, call.arg);
-}
-
-/* ---- requests ---- */
 
 static uint32_t attempts_within(uint32_t timeout_ms)
 {
@@ -73,61 +38,146 @@ static uint32_t attempts_within(uint32_t timeout_ms)
     return attempts < ZMQNET_ATTEMPTS_MAX ? attempts : ZMQNET_ATTEMPTS_MAX;
 }
 
-static int send_request(zmqnet_node *client, unsigned channel, struct call *call, const void *body,
-                        size_t body_bytes, uint32_t timeout_ms)
+static int send_request(struct call *call, struct zn_log_request request, uint32_t timeout_ms,
+                        zmqnet_done on_receipt)
 {
     /* A replica asks itself, and so has to wait for a leader. A client can try another replica. */
-    const char *self = zmqnet_node_name(client);
+    const char *self = zmqnet_node_name(call->client);
     bool is_replica = self[0] != '\0';
-    uint32_t server_timeout_ms = timeout_ms - timeout_ms / 8; /* it gives up first, and says why */
-    const struct zn_log_request request = {
-        .type = call->type,
-        .timeout_ms = server_timeout_ms,
-        .leader_wait_ms = is_replica ? server_timeout_ms : 0,
-        .retry_of = call->retry_of.seq,
-    };
-    char *message = malloc(ZN_LOG_HEAD_MAX + body_bytes);
+    request.timeout_ms = timeout_ms - timeout_ms / 8; /* it gives up first, and says why */
+    request.leader_wait_ms = is_replica ? request.timeout_ms : 0;
+
+    uint8_t small[SHORT_BYTES];
+    size_t bytes_max = zn_log_request_bytes_max(&request);
+    uint8_t *message = bytes_max <= sizeof small ? small : malloc(bytes_max);
     if (!message)
         return ZMQNET_ENOMEM;
-    size_t head_bytes = zn_log_request_encode(&request, message);
-    if (body_bytes > 0)
-        memcpy(message + head_bytes, body, body_bytes);
-
     const struct zmqnet_call options = {
         .idempotent = true,
-        .channel = channel,
+        .channel = ZMQNET_CHANNEL_LOG,
         .timeout_ms = timeout_ms,
         .attempts = attempts_within(timeout_ms),
     };
-    int rc = zmqnet_request_async(client, is_replica ? self : NULL, message,
-                                  head_bytes + body_bytes, &options, on_receipt, call);
-    free(message);
+    size_t bytes = zn_log_request_encode(&request, message);
+    int rc = zmqnet_request_async(call->client, is_replica ? self : NULL, message, bytes, &options,
+                                  on_receipt, call);
+    if (message != small)
+        free(message);
     return rc;
 }
 
-static int start(zmqnet_node *client, unsigned channel, struct call wanted, const void *body,
-                 size_t body_bytes, uint32_t timeout_ms)
+/* ---- results ---- */
+
+static void complete(struct call *call, zmqnet_result result, const zmqnet_receipt *receipt)
 {
-    if (timeout_ms == 0 || timeout_ms > ZMQNET_TIMEOUT_MAX_MS || (body_bytes > 0 && !body))
+    if (!zn_log_is_done(result.status) && result.cause == ZMQNET_CAUSE_NONE)
+        result.cause = receipt->cause;
+    call->done(&result, call->arg);
+    free(call);
+}
+
+static void on_response(zmqnet_node *client, const zmqnet_receipt *receipt, void *arg)
+{
+    struct call *call = arg;
+    const struct zn_log_request *request = &call->request;
+    struct zn_log_response response = zn_log_response_of(receipt, request->operation);
+    struct zmqnet_ticket ticket = {0};
+    if (request->operation == ZN_LOG_APPEND) {
+        bool is_retry = request->id.seq != 0;
+        ticket = (struct zmqnet_ticket){receipt->id, request->since};
+        if (is_retry)
+            ticket.id = (struct zmqnet_id){zn_node_origin(client), request->id.seq};
+        if (zn_log_is_done(response.status) || response.is_expired) /* the latter with 0 */
+            zn_node_heard_index(client, call->log_key, response.index);
+        else if (is_retry)
+            response.status = ZMQNET_EUNKNOWN; /* the first try may still be applied */
+    }
+    complete(call, zn_result_of_response(ticket, &response), receipt);
+}
+
+static void on_commit_index(zmqnet_node *client, const zmqnet_receipt *receipt, void *arg)
+{
+    struct call *call = arg;
+    const struct zn_log_response response = zn_log_response_of(receipt, ZN_LOG_COMMIT_INDEX);
+    uint64_t now_us = zn_clock_us();
+    int rc = response.status;
+    if (rc == ZMQNET_EREPLY || (rc == 0 && response.index == 0))
+        rc = ZMQNET_EPROTO;
+    if (rc == ZMQNET_EUNKNOWN || (rc == 0 && now_us + ZN_MS > call->deadline_us))
+        rc = ZMQNET_ENEVERSENT; /* of the append */
+    if (rc == 0) {
+        zn_node_heard_index(client, call->log_key, response.index);
+        call->request.since = response.index;
+        uint32_t left_ms = (uint32_t)((call->deadline_us - now_us) / ZN_MS);
+        rc = send_request(call, call->request, left_ms, on_response);
+    }
+    if (rc != 0)
+        complete(call, zn_result_failure((struct zmqnet_ticket){0}, rc), receipt);
+}
+
+/* ---- calls ---- */
+
+/* The request has its operation, name and body. NULL: out of memory. */
+static struct call *call_new(zmqnet_node *client, struct zn_log_request request,
+                             const struct zmqnet_raft_call *options)
+{
+    uint64_t log_key = request.has_name ? zn_name_hash(request.name, 0) : ONLY_LOG_KEY;
+    size_t kept_bytes = 0;
+    if (request.operation == ZN_LOG_APPEND) {
+        request.id.seq = options->retry.id.seq;
+        request.since = options->retry.since;
+        if (request.since == 0)
+            request.since = zn_node_recent_index(client, log_key);
+        if (request.since == 0)
+            kept_bytes = request.body_bytes;
+    }
+    struct call *call = malloc(sizeof *call + kept_bytes);
+    if (!call)
+        return NULL;
+    *call = (struct call){.client = client, .request = request, .log_key = log_key};
+    if (kept_bytes > 0)
+        call->request.body = memcpy(call->body, request.body, kept_bytes);
+    return call;
+}
+
+static int send_first_request(struct call *call, uint32_t timeout_ms)
+{
+    if (call->request.operation == ZN_LOG_QUERY || call->request.since != 0)
+        return send_request(call, call->request, timeout_ms, on_response);
+    struct zn_log_request request = call->request;
+    request.operation = ZN_LOG_COMMIT_INDEX;
+    request.body_bytes = 0;
+    call->deadline_us = zn_clock_us() + timeout_ms * ZN_MS;
+    return send_request(call, request, timeout_ms, on_commit_index);
+}
+
+static int start(enum zn_log_operation operation, zmqnet_node *client, const char *log,
+                 const void *body, size_t body_bytes, const struct zmqnet_raft_call *options,
+                 zmqnet_raft_done *done, void *arg)
+{
+    struct zmqnet_raft_call own;
+    int rc = zn_call_check(body, body_bytes, options, &own);
+    if (rc != 0)
+        return rc;
+    uint64_t origin = zn_node_origin(client); /* in a child of fork(), this renews the client */
+    if (origin == 0)
+        return ZMQNET_ESTATE;
+    if ((log && !zn_name_is_valid(log)) || (own.retry.since != 0 && own.retry.id.origin != origin))
         return ZMQNET_EINVAL;
-    if (wanted.retry_of.origin != 0 && wanted.retry_of.origin != zn_node_origin(client))
-        return ZMQNET_EINVAL;
-    if (body_bytes > ZMQNET_ENTRY_MAX)
-        return ZMQNET_ETOOBIG;
-    struct call *call = malloc(sizeof *call);
+    struct zn_log_request request = {
+        .operation = operation, .body = body, .body_bytes = body_bytes};
+    zn_log_request_set_name(&request, log);
+    struct call *call = call_new(client, request, &own);
     if (!call)
         return ZMQNET_ENOMEM;
-    *call = wanted;
 
     struct zn_completion *completion = NULL;
-    int rc = 0;
-    if (!wanted.done) {
-        rc = zn_node_reserve_completion(client, wanted.arg, &completion);
-        call->done = zn_result_post;
-        call->arg = completion;
-    }
+    if (!done)
+        rc = zn_node_reserve_completion(client, arg, &completion);
+    call->done = done ? done : zn_result_post;
+    call->arg = done ? arg : completion;
     if (rc == 0)
-        rc = send_request(client, channel, call, body, body_bytes, timeout_ms);
+        rc = send_first_request(call, own.timeout_ms);
     if (rc != 0) {
         free(completion);
         free(call);
@@ -135,52 +185,41 @@ static int start(zmqnet_node *client, unsigned channel, struct call wanted, cons
     return rc;
 }
 
-int zmqnet_raft_submit_async(zmqnet_node *client, unsigned channel,
-                             const struct zmqnet_applied *again, const void *body,
-                             size_t body_bytes, uint32_t timeout_ms, zn_applied_fn *done, void *arg)
+static int start_and_wait(enum zn_log_operation operation, zmqnet_node *client, const char *log,
+                          const void *body, size_t body_bytes, const struct zmqnet_raft_call *call,
+                          zmqnet_result **result)
 {
-    struct call call = {.type = ZN_LOG_REQUEST_APPEND, .done = done, .arg = arg};
-    if (again && again->id.origin != 0)
-        call.retry_of = again->id;
-    return start(client, channel, call, body, body_bytes, timeout_ms);
-}
-
-int zmqnet_raft_ask_async(zmqnet_node *client, unsigned channel, const void *question,
-                          size_t question_bytes, uint32_t timeout_ms, zn_applied_fn *done,
-                          void *arg)
-{
-    const struct call call = {.type = ZN_LOG_REQUEST_QUERY, .done = done, .arg = arg};
-    return start(client, channel, call, question, question_bytes, timeout_ms);
-}
-
-/* ---- blocking ---- */
-
-static int start_and_wait(zmqnet_node *client, unsigned channel, enum zn_log_request_type type,
-                          const void *body, size_t body_bytes, uint32_t timeout_ms,
-                          struct zmqnet_applied **applied)
-{
-    if (applied)
-        *applied = NULL;
     struct zn_waiter waiter = ZN_WAITER_INITIALIZER;
-    const struct call call = {.type = type, .done = zn_result_wake, .arg = &waiter};
     int rc = zn_node_may_block(client);
     if (rc == 0)
-        rc = start(client, channel, call, body, body_bytes, timeout_ms);
-    if (rc != 0)
-        return rc;
-    return zn_result_wait(&waiter, applied);
+        rc = zn_result_prepare(&waiter);
+    if (rc == 0)
+        rc = start(operation, client, log, body, body_bytes, call, zn_result_wake, &waiter);
+    return zn_result_wait(&waiter, rc, result);
 }
 
-int zmqnet_raft_submit(zmqnet_node *client, unsigned channel, const void *body, size_t body_bytes,
-                       uint32_t timeout_ms, struct zmqnet_applied **applied)
+int zmqnet_raft_submit(zmqnet_node *client, const char *log, const void *body, size_t body_bytes,
+                       const struct zmqnet_raft_call *call, zmqnet_result **result)
 {
-    return start_and_wait(client, channel, ZN_LOG_REQUEST_APPEND, body, body_bytes, timeout_ms,
-                          applied);
+    return start_and_wait(ZN_LOG_APPEND, client, log, body, body_bytes, call, result);
 }
 
-int zmqnet_raft_ask(zmqnet_node *client, unsigned channel, const void *question,
-                    size_t question_bytes, uint32_t timeout_ms, struct zmqnet_applied **applied)
+int zmqnet_raft_submit_async(zmqnet_node *client, const char *log, const void *body,
+                             size_t body_bytes, const struct zmqnet_raft_call *call,
+                             zmqnet_raft_done *done, void *arg)
 {
-    return start_and_wait(client, channel, ZN_LOG_REQUEST_QUERY, question, question_bytes,
-                          timeout_ms, applied);
+    return start(ZN_LOG_APPEND, client, log, body, body_bytes, call, done, arg);
+}
+
+int zmqnet_raft_query(zmqnet_node *client, const char *log, const void *body, size_t body_bytes,
+                      const struct zmqnet_raft_call *call, zmqnet_result **result)
+{
+    return start_and_wait(ZN_LOG_QUERY, client, log, body, body_bytes, call, result);
+}
+
+int zmqnet_raft_query_async(zmqnet_node *client, const char *log, const void *body,
+                            size_t body_bytes, const struct zmqnet_raft_call *call,
+                            zmqnet_raft_done *done, void *arg)
+{
+    return start(ZN_LOG_QUERY, client, log, body, body_bytes, call, done, arg);
 }

@@ -4,51 +4,44 @@
 #include <string.h>
 
 #include "base/errors.h"
+#include "base/names.h"
 #include "rsm/group.h"
 #include "rsm/groups.h"
 #include "service/server.h"
 
 #define MESSAGE_BYTES_MIN (4u << 20) /* with less, a leader's longest messages would be dropped */
-#define NAME_LETTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-"
-
-static bool is_valid_name(const char *name)
-{
-    return strlen(name) <= ZN_NAME_MAX && strspn(name, NAME_LETTERS) == strlen(name);
-}
 
 /* What is wrong with the options; NULL: nothing. */
 static const char *check_options(const zmqnet_node *node, const struct zmqnet_raft_options *options)
 {
-    static_assert(ZMQNET_CHANNEL_REPLICAS == 128 && ZN_NAME_MAX == 64, "the sentences");
+    static_assert(ZN_NAME_MAX == 64, "the sentences");
     bool is_replica = zmqnet_node_name(node)[0] != '\0';
-    if (!is_replica || !options->folder || !options->apply || !options->save || !options->load)
-        return "zmqnet_raft_open: a replica, folder, apply, save and load are needed";
+    if (!is_replica || !options->data_dir || !options->apply || !options->save || !options->load)
+        return "zmqnet_raft_open: a replica, data_dir, apply, save and load are needed";
     if (zn_node_message_max(node) < MESSAGE_BYTES_MIN)
         return "zmqnet_raft_open: the node's options.message_max has to be 4 MiB at least";
     if (options->sync && !options->save_begin)
         return "zmqnet_raft_open: sync needs save_begin";
-    if (options->clients >= ZMQNET_CHANNEL_REPLICAS)
-        return "zmqnet_raft_open: the channel of clients is one of 1..127";
-    if (options->name && !is_valid_name(options->name))
+    if (options->name && !zn_name_is_valid(options->name))
         return "zmqnet_raft_open: the name of a log has at most 64 of A-Z a-z 0-9 . _ -";
+    if (options->program && !zn_name_is_valid(options->program))
+        return "zmqnet_raft_open: the name of a program has at most 64 of A-Z a-z 0-9 . _ -";
+    if (options->announced_version > 1 && options->announced_version > options->version)
+        return "zmqnet_raft_open: announced_version is above version";
     return NULL;
 }
 
 /* After an error, the node is as before. */
 static int attach_to_node(struct zmqnet_raft *group, struct zmqnet_diag *diag)
 {
-    int rc = zn_server_open(group);
-    if (rc == 0) {
-        rc = zn_groups_add(group);
-        if (rc == 0)
-            return 0;
-        zn_server_close(group);
-    }
+    int rc = zn_groups_add(group, zn_server_handle);
+    if (rc == 0)
+        return 0;
     const char *why = zmqnet_error_text(rc);
     if (rc == ZMQNET_ESTATE)
-        why =
-            "open each log before zmqnet_start(), with a name and a channel of clients of its own";
-    return zn_error_set(diag, rc, "%.200s: %s", group->options.folder, why);
+        why = "open each log before zmqnet_start(), with a name of its own, and leave the channel "
+              "ZMQNET_CHANNEL_LOG to the logs";
+    return zn_error_set(diag, rc, "%.200s: %s", group->options.data_dir, why);
 }
 
 int zmqnet_raft_open_node(zmqnet_node **node, const zmqnet_peers *peers,
@@ -99,17 +92,20 @@ void zmqnet_raft_status_get(zmqnet_raft *raft, struct zmqnet_raft_status *status
     zn_status_get(raft, status);
 }
 
-int zmqnet_raft_timings_get(zmqnet_node *node, size_t log, struct zmqnet_raft_timings *timings)
+int zmqnet_raft_timings_get(zmqnet_node *node, const char *log, struct zmqnet_raft_timings *timings)
 {
-    const struct zn_module *module = *zn_node_module(node);
-    const struct zn_groups *groups = module ? module->arg : NULL;
-    if (!groups || log >= (size_t)groups->n)
-        return ZMQNET_EINVAL;
-    zn_status_get_timings(groups->all[log], timings);
-    return 0;
+    const struct zn_groups *groups = zn_groups_of(node);
+    /* Not zn_groups_find(), which belongs to the loop. The last of a name is the open one. */
+    for (int i = groups ? groups->n - 1 : -1; i >= 0; i--) {
+        if (strcmp(groups->all[i]->options.name, log) == 0) {
+            zn_status_get_timings(groups->all[i], timings);
+            return 0;
+        }
+    }
+    return ZMQNET_EINVAL;
 }
 
-void zmqnet_raft_hand_over(zmqnet_raft *raft) { zn_shutdown_transfer_leadership(raft); }
+void zmqnet_raft_transfer_leadership(zmqnet_raft *raft) { zn_shutdown_transfer_leadership(raft); }
 
 void zmqnet_raft_close(zmqnet_raft **raft)
 {

@@ -2,49 +2,70 @@
 #include "service/result.h"
 
 #include <stdlib.h>
-#include <string.h>
 
-#include "base/buffer.h"
 #include "node/module.h"
-#include "rsm/requests.h"
 
-void zn_result_answer(zmqnet_node *node, uint64_t token, int code, const char *head,
-                      const void *rest, size_t rest_bytes)
+int zn_call_check(const void *body, size_t body_bytes, const struct zmqnet_raft_call *call,
+                  struct zmqnet_raft_call *own)
 {
-    struct zn_bytes buffer = {0};
-    size_t head_bytes = strlen(head);
-    uint8_t *reply = zn_bytes_add(&buffer, head_bytes + rest_bytes + 1);
-    int rc = ZMQNET_ENOMEM;
-    if (reply) {
-        memcpy(reply, head, head_bytes);
-        if (rest_bytes > 0)
-            memcpy(reply + head_bytes, rest, rest_bytes);
-        rc = zmqnet_answer(node, token, code, reply, head_bytes + rest_bytes);
-    }
-    if (rc != 0) /* an answer without a reply always fits */
-        (void)!zmqnet_answer(node, token, ZMQNET_RAFT_UNKNOWN, NULL, 0);
-    zn_bytes_free(&buffer);
+    *own = call ? *call : (struct zmqnet_raft_call){0};
+    if (own->timeout_ms == 0)
+        own->timeout_ms = ZMQNET_TIMEOUT_MS;
+    if (own->timeout_ms > ZMQNET_TIMEOUT_MAX_MS || (body_bytes > 0 && !body))
+        return ZMQNET_EINVAL;
+    const struct zmqnet_ticket *retry = &own->retry;
+    bool is_empty = retry->id.origin == 0 && retry->id.seq == 0 && retry->since == 0;
+    bool is_whole = retry->id.origin != 0 && retry->id.seq != 0 && retry->since != 0;
+    if (!is_empty && !is_whole)
+        return ZMQNET_EINVAL;
+    return body_bytes > ZMQNET_ENTRY_MAX ? ZMQNET_ETOOBIG : 0;
 }
 
-void zn_result_wake(const struct zmqnet_applied *applied, void *waiter)
+/* What a caller gets if there is no memory for the reply. */
+static zmqnet_result without_reply(const zmqnet_result *result)
 {
-    struct zmqnet_applied *copy = zn_applied_copy(applied);
-    zn_waiter_end(waiter, copy ? applied->status : ZMQNET_ENOMEM, copy);
+    zmqnet_result bare = *result;
+    if (bare.reply_bytes > 0)
+        bare = (zmqnet_result){.status = ZMQNET_EREPLY, .id = bare.id, .index = bare.index};
+    return bare;
 }
 
-void zn_result_post(const struct zmqnet_applied *applied, void *completion)
+void zn_result_post(const zmqnet_result *result, void *completion)
 {
-    struct zmqnet_applied *copy = zn_applied_copy(applied);
-    int status = copy ? applied->status : ZMQNET_ENOMEM;
-    zn_completion_post(completion, ZMQNET_ITEM_APPLIED, status, copy);
+    zmqnet_result *copy = zmqnet_result_copy(result);
+    int status = result->status;
+    if (!copy && status == 0)
+        status = ZMQNET_EREPLY;
+    zn_completion_post(completion, ZMQNET_ITEM_RESULT, status, copy);
 }
 
-int zn_result_wait(struct zn_waiter *waiter, struct zmqnet_applied **applied)
+int zn_result_prepare(struct zn_waiter *waiter)
 {
-    zn_latch_wait(&waiter->latch); /* from here on, the log may be closed already */
-    if (applied)
-        *applied = waiter->result;
-    else
+    waiter->result = zmqnet_result_copy(&(zmqnet_result){0});
+    return waiter->result ? 0 : ZMQNET_ENOMEM;
+}
+
+void zn_result_wake(const zmqnet_result *result, void *arg)
+{
+    struct zn_waiter *waiter = arg;
+    zmqnet_result *own = result->reply_bytes > 0 ? zmqnet_result_copy(result) : NULL;
+    if (own) {
         free(waiter->result);
-    return waiter->rc;
+    } else {
+        own = waiter->result;
+        *own = without_reply(result);
+    }
+    zn_waiter_end(waiter, own->status, own);
+}
+
+int zn_result_wait(struct zn_waiter *waiter, int rc, zmqnet_result **result)
+{
+    if (rc == 0)
+        zn_latch_wait(&waiter->latch); /* from here on, the log may be closed already */
+    zmqnet_result *own = waiter->result;
+    if (rc != 0 || !result)
+        zmqnet_result_free(&own);
+    if (result)
+        *result = own;
+    return rc != 0 ? rc : waiter->rc;
 }

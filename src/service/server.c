@@ -1,244 +1,313 @@
 /* SPDX-License-Identifier: MIT */
 #include "service/server.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/names.h"
 #include "os/clock.h"
 #include "rsm/forward.h"
 #include "rsm/group.h"
+#include "rsm/groups.h"
+#include "rsm/respond.h"
 #include "service/backup.h"
-#include "service/result.h"
-#include "wire/log_protocol.h"
 
-static void answer_index(struct zmqnet_raft *group, uint64_t token, uint64_t index)
+/* A request that is being handled. Its `id` is whole. */
+struct incoming {
+    struct zmqnet_raft *group;
+    struct zn_log_request request;
+    uint64_t token;
+    bool was_forwarded;
+};
+
+static int refuse(const struct incoming *in, int status, const char *why)
 {
-    char line[ZN_LOG_HEAD_MAX];
-    snprintf(line, sizeof line, "%" PRIu64 "\n", index);
-    zn_result_answer(group->node, token, 0, line, NULL, 0);
+    return zn_respond_failure(in->group->node, in->token, in->request.operation, status, why);
 }
 
-/* For the time being: the client may try another replica. */
-static int refuse(struct zmqnet_raft *group, uint64_t token, int code, int status)
+/* That this replica closes, or has no memory, is nothing for the client to know. */
+static int status_for_client(int status)
 {
-    char reply[ZN_LOG_REFUSAL_MAX];
-    zn_log_refusal_encode(status, reply);
-    zn_result_answer(group->node, token, code, reply, NULL, 0);
-    return ZMQNET_LATER;
+    return status == ZMQNET_ECLOSED || status == ZMQNET_ENOMEM ? ZMQNET_ENOLEADER : status;
 }
 
-static struct zn_charge charge_for(struct zmqnet_raft *group, const struct zmqnet_message *m,
-                                   const struct zn_log_request *request)
+static struct zn_charge charge_for(const struct incoming *in)
 {
     return (struct zn_charge){
-        .bucket = zn_node_quota_bucket(group->node, m->token),
-        .bytes = ZN_RAFT_CLIENT_APPEND_BYTES + (uint32_t)request->body_bytes,
+        .bucket = zn_node_quota_bucket(in->group->node, in->token),
+        .bytes = ZN_RAFT_CLIENT_APPEND_BYTES + (uint32_t)in->request.body_bytes,
     };
 }
 
 /* ---- appends ---- */
 
-static void on_applied(const struct zmqnet_applied *applied, void *arg)
+static void on_applied(const zmqnet_result *result, void *arg)
 {
     const struct zn_proposal *proposal = arg;
-    zmqnet_node *node = proposal->group->node;
-    char head[ZN_LOG_REPLY_HEAD_MAX];
-    zn_log_reply_encode(applied->index, zn_status_leader_name(proposal->group), head);
-    if (applied->status == 0) {
-        zn_result_answer(node, proposal->token, applied->code, head, applied->reply,
-                         applied->reply_bytes);
-        return;
-    }
-    bool is_never_applied = applied->status == ZMQNET_ENOQUORUM ||
-                            applied->status == ZMQNET_ECLOSED || applied->status == ZMQNET_EDIFFERS;
-    int code = is_never_applied ? ZMQNET_RAFT_NO_LEADER : ZMQNET_RAFT_UNKNOWN;
-    refuse(proposal->group, proposal->token, code, applied->status);
+    struct zn_log_response response = {
+        .operation = ZN_LOG_APPEND,
+        .status = status_for_client(result->status),
+        .is_expired = result->cause == ZMQNET_CAUSE_TOO_OLD,
+        .index = result->index,
+        .code = result->code,
+        .reply = result->reply,
+        .reply_bytes = result->reply_bytes,
+    };
+    const char *leader = zn_status_leader_name(proposal->group);
+    memcpy(response.leader, leader, strlen(leader) + 1);
+    zn_respond(proposal->group->node, proposal->token, &response);
 }
 
-static int append(struct zmqnet_raft *group, const struct zmqnet_message *m,
-                  const struct zn_log_request *request)
+static int append(const struct incoming *in)
 {
-    bool is_retry = request->retry_of != 0;
-    const struct zmqnet_id id = {m->id.origin, is_retry ? request->retry_of : m->id.seq};
+    const struct zn_log_request *request = &in->request;
     struct zn_proposal *proposal = malloc(sizeof *proposal);
-    struct zn_raft_command *command = NULL;
-    if (request->body_bytes <= ZMQNET_ENTRY_MAX)
-        command =
-            zn_raft_command_new(id, request->since, request->body, (uint32_t)request->body_bytes);
+    struct zn_raft_command *command = zn_raft_command_new(
+        request->id, request->since, request->body, (uint32_t)request->body_bytes);
+    int rc = ZMQNET_ENOMEM;
     if (proposal && command) {
         uint64_t now_us = zn_clock_us();
         *proposal = (struct zn_proposal){
-            .group = group,
+            .group = in->group,
             .command = command,
             .deadline_us = now_us + request->timeout_ms * ZN_MS,
             .leader_deadline_us = UINT64_MAX,
             .needs_serving = request->leader_wait_ms == 0,
-            .token = m->token,
-            .charge = charge_for(group, m, request),
+            .token = in->token,
+            .charge = charge_for(in),
             .done = on_applied,
             .arg = proposal,
         };
         if (request->leader_wait_ms > 0)
             proposal->leader_deadline_us = now_us + request->leader_wait_ms * ZN_MS;
-        if (zn_proposal_start_client(proposal) == 0)
-            return ZMQNET_LATER;
+        rc = zn_proposal_start_client(proposal);
     }
+    if (rc == 0)
+        return ZMQNET_LATER;
     zn_raft_command_drop(&command);
     free(proposal);
-    /* The first attempt of a retry may still be applied. */
-    return is_retry ? ZMQNET_RAFT_UNKNOWN : ZMQNET_RAFT_NO_LEADER;
+    return refuse(in, rc == ZMQNET_ESTATE ? ZMQNET_EUNKNOWN : status_for_client(rc), NULL);
 }
 
-/* ---- queries ---- */
+/* ---- what needs a read ---- */
 
 struct query {
     struct zmqnet_raft *group;
-    enum zn_log_request_type type;
-    struct zmqnet_message message;
+    enum zn_log_operation operation;
+    uint64_t token;
+    size_t body_bytes;
     char body[];
 };
 
-static void call_answer(const struct query *query)
+int zmqnet_raft_answer(zmqnet_raft *raft, uint64_t token, int code, const void *reply,
+                       size_t reply_bytes)
 {
-    const struct zmqnet_raft_options *options = &query->group->options;
+    if (code < 0 || code > ZMQNET_CODE_MAX || (reply_bytes > 0 && !reply))
+        return ZMQNET_EINVAL;
+    const struct zn_log_response response = {
+        .operation = ZN_LOG_QUERY,
+        .code = code,
+        .reply = reply,
+        .reply_bytes = reply_bytes,
+    };
+    zn_respond(raft->node, token, &response);
+    return 0;
+}
+
+static void call_query(const struct query *query)
+{
+    struct zmqnet_raft *group = query->group;
+    const struct zmqnet_query shown = {
+        .body = query->body_bytes > 0 ? query->body : NULL,
+        .body_bytes = query->body_bytes,
+        .token = query->token,
+        .version = group->state_machine.version,
+    };
     const void *reply = NULL;
     size_t reply_bytes = 0;
-    int code = options->answer(&query->message, &reply, &reply_bytes, options->arg);
+    int code = group->options.query(&shown, &reply, &reply_bytes, group->options.arg);
     if (code != ZMQNET_LATER)
-        zn_result_answer(query->group->node, query->message.token, zn_application_code(code), "",
-                         reply, reply_bytes);
+        zmqnet_raft_answer(group, query->token, zn_application_code(code), reply,
+                           reply ? reply_bytes : 0);
 }
 
 static void on_read(int status, void *arg)
 {
     struct query *query = arg;
-    struct zmqnet_raft *group = query->group;
-    if (status != 0)
-        refuse(group, query->message.token, ZMQNET_RAFT_NO_LEADER, status);
-    else if (query->type == ZN_LOG_REQUEST_APPLIED_INDEX)
-        answer_index(group, query->message.token, zn_group_applied_index(group));
-    else
-        call_answer(query);
+    struct zn_log_response response = {
+        .operation = query->operation,
+        .status = status_for_client(status),
+    };
+    if (status == 0 && query->operation == ZN_LOG_QUERY) {
+        call_query(query);
+    } else {
+        response.index = status == 0 ? zn_group_applied_index(query->group) : 0;
+        zn_respond(query->group->node, query->token, &response);
+    }
     free(query);
 }
 
-static int start_query(struct zmqnet_raft *group, const struct zmqnet_message *m,
-                       const struct zn_log_request *request)
+static int start_read(const struct incoming *in)
 {
-    if (request->type == ZN_LOG_REQUEST_QUERY && !group->options.answer)
-        return ZMQNET_CODE_MAX;
-    const struct zn_charge charge = charge_for(group, m, request);
-    if (request->body_bytes > ZMQNET_ENTRY_MAX ||
-        !zn_quota_allows(&group->client_quotas, charge.bucket, ZN_RAFT_CLIENT_BYTES_MAX))
-        return ZMQNET_RAFT_NO_LEADER;
+    struct zmqnet_raft *group = in->group;
+    const struct zn_log_request *request = &in->request;
+    if (request->operation == ZN_LOG_QUERY && !group->options.query)
+        return refuse(in, ZMQNET_ENOLOG, "the log takes no queries");
+    const struct zn_charge charge = charge_for(in);
+    if (!zn_quota_allows(&group->client_quotas, charge.bucket, ZN_RAFT_CLIENT_BYTES_MAX))
+        return refuse(in, ZMQNET_EFULL, NULL);
     struct query *query = malloc(sizeof *query + request->body_bytes);
     if (!query)
-        return ZMQNET_RAFT_NO_LEADER;
-    *query = (struct query){.group = group, .type = request->type, .message = *m};
-    query->message.from = zmqnet_node_name(group->node);
-    query->message.body = request->body_bytes > 0 ? query->body : NULL;
-    query->message.body_bytes = request->body_bytes;
-    memcpy(query->body, request->body, request->body_bytes);
+        return ZMQNET_CODE_TRY_ANOTHER;
+    *query = (struct query){group, request->operation, in->token, request->body_bytes};
+    if (request->body_bytes > 0)
+        memcpy(query->body, request->body, request->body_bytes);
 
     uint32_t timeout_ms = request->timeout_ms;
     if (request->leader_wait_ms > 0 && zn_group_find_leader(group) == ZN_NO_SLOT)
         timeout_ms = request->leader_wait_ms;
-    if (zn_reads_start(group, timeout_ms, on_read, query, charge) == 0)
+    int rc = zn_reads_start(group, timeout_ms, on_read, query, charge);
+    if (rc == 0)
         return ZMQNET_LATER;
     free(query);
-    return ZMQNET_RAFT_NO_LEADER;
+    return refuse(in, status_for_client(rc), NULL);
 }
 
 /* ---- at a replica without a state ---- */
 
-static void on_forwarded(struct zmqnet_raft *group, const struct zmqnet_message *original, int code,
-                         const struct zmqnet_delivery *answer)
+static void on_forwarded(struct zmqnet_raft *group, struct zmqnet_id id, uint64_t token,
+                         const struct zn_log_response *response)
 {
-    const void *reply = answer ? answer->reply : NULL;
-    size_t reply_bytes = answer ? answer->reply_bytes : 0;
-    (void)!zmqnet_answer(group->node, original->token, code, reply, reply_bytes);
+    (void)id;
+    zn_respond(group->node, token, response);
 }
 
-static int forward(struct zmqnet_raft *group, const struct zmqnet_message *m,
-                   const struct zn_log_request *request)
+static int forward(const struct incoming *in)
 {
-    if (request->type == ZN_LOG_REQUEST_APPLIED_INDEX)
-        return ZMQNET_RAFT_NO_LEADER; /* a backup would go on to ask this replica */
-    return zn_forward(group, m, "", on_forwarded) ? ZMQNET_LATER : ZMQNET_RAFT_NO_LEADER;
+    /* After a READ_INDEX, a backup would go on to ask this replica. */
+    bool may_forward = !in->was_forwarded && in->request.operation != ZN_LOG_READ_INDEX;
+    if (may_forward && zn_forward(in->group, &in->request, in->token, on_forwarded))
+        return ZMQNET_LATER;
+    return refuse(in, ZMQNET_ENOLEADER, NULL);
+}
+
+/* ---- operations ---- */
+
+/* The operations that need a working log, and which another replica may serve as well. */
+static int serve_call(const struct incoming *in)
+{
+    struct zmqnet_raft *group = in->group;
+    const struct zn_log_request *request = &in->request;
+    if (request->body_bytes > ZMQNET_ENTRY_MAX)
+        return refuse(in, ZMQNET_ETOOBIG, NULL);
+    if (!zn_group_keeps_state(group))
+        return forward(in);
+    if (zn_group_state_error(group) != 0)
+        return refuse(in, zn_group_state_error(group), NULL);
+    bool is_serving = zn_status_is_serving(group);
+    if (request->leader_wait_ms == 0 && !is_serving)
+        return refuse(in, ZMQNET_ENOLEADER, NULL);
+    if (request->operation == ZN_LOG_APPEND)
+        return append(in);
+    if (request->operation != ZN_LOG_COMMIT_INDEX || !is_serving)
+        return start_read(in);
+    const struct zn_log_response response = {
+        .operation = ZN_LOG_COMMIT_INDEX,
+        .index = zn_group_committed_index(group),
+    };
+    return zn_respond(group->node, in->token, &response);
+}
+
+static int serve(const struct incoming *in)
+{
+    struct zmqnet_raft *group = in->group;
+    const struct zn_log_request *request = &in->request;
+    switch (request->operation) {
+    case ZN_LOG_BACKUP_CHUNK:
+        return zn_backup_serve_chunk(group, in->token, request->index, request->offset);
+    case ZN_LOG_POSITION: return zn_backup_serve_position(group, in->token);
+    case ZN_LOG_ACCEPT:
+        return zn_checksums_accept(group, in->token, request->index, request->last_index);
+    case ZN_LOG_ENTRY:
+        if (zn_diff_answer(group, in->token, request->index))
+            return ZMQNET_LATER;
+        if (zn_group_is_stopped(group))
+            return refuse(in, ZMQNET_ESTATE, "the log has stopped there: see its messages");
+        return refuse(in, ZMQNET_EFULL, NULL);
+    default: return serve_call(in);
+    }
+}
+
+/* Whoever may append can read the state anyway, so only a log without clients guards its backup.
+ * Only the replica that has seen a client's key knows its right. */
+static int authorize_and_serve(const struct incoming *in)
+{
+    const struct zn_log_request *request = &in->request;
+    bool takes_clients = in->group->options.clients;
+    bool is_of_operator = request->operation >= ZN_LOG_READ_INDEX;
+    if (!is_of_operator && request->is_for_client && !takes_clients)
+        return refuse(in, ZMQNET_ENOLOG, "the log takes no clients");
+    bool needs_right = request->operation == ZN_LOG_ACCEPT || (is_of_operator && !takes_clients);
+    if (needs_right && !zn_node_may_operate(in->group->node, in->token))
+        return refuse(in, ZMQNET_ESECURITY, NULL);
+    return serve(in);
 }
 
 /* ---- the channel ---- */
 
-static int accept_difference(struct zmqnet_raft *group, const struct zmqnet_message *m,
-                             const struct zn_log_request *request)
+/* NULL: there is none, or more than one. */
+static struct zmqnet_raft *only_group(const struct zn_groups *groups)
 {
-    if (!zn_node_may_operate(group->node, m->token))
-        return refuse(group, m->token, ZN_LOG_REFUSED, ZMQNET_ESECURITY);
-    return zn_checksums_accept(group, m->token, request->index, request->last_index);
-}
-
-static bool is_about_this_replica(enum zn_log_request_type type)
-{
-    return type == ZN_LOG_REQUEST_BACKUP_CHUNK || type == ZN_LOG_REQUEST_POSITION ||
-           type == ZN_LOG_REQUEST_ACCEPT;
-}
-
-static int serve(struct zmqnet_raft *group, const struct zmqnet_message *m,
-                 const struct zn_log_request *request)
-{
-    switch (request->type) {
-    case ZN_LOG_REQUEST_COMMIT_INDEX:
-        answer_index(group, m->token, zn_group_raft_status(group).commit_index);
-        return ZMQNET_LATER;
-    case ZN_LOG_REQUEST_BACKUP_CHUNK:
-        return zn_backup_serve_chunk(group, m->token, request->index, request->offset);
-    case ZN_LOG_REQUEST_ENTRY:
-        if (zn_diff_answer(group, m->token, request->index))
-            return ZMQNET_LATER;
-        return refuse(group, m->token, ZN_LOG_REFUSED,
-                      zn_group_is_stopped(group) ? ZMQNET_ECLOSED : ZMQNET_EFULL);
-    case ZN_LOG_REQUEST_POSITION: return zn_backup_serve_position(group, m->token);
-    case ZN_LOG_REQUEST_ACCEPT: return accept_difference(group, m, request);
-    case ZN_LOG_REQUEST_APPEND:
-    case ZN_LOG_REQUEST_QUERY:
-    case ZN_LOG_REQUEST_APPLIED_INDEX: break;
+    struct zmqnet_raft *found = NULL;
+    for (int i = 0; i < groups->n; i++) {
+        if (groups->all[i]->is_detached)
+            continue;
+        if (found)
+            return NULL;
+        found = groups->all[i];
     }
-    if (zn_group_is_diverged(group))
-        return refuse(group, m->token, ZMQNET_RAFT_NO_LEADER, ZMQNET_EDIFFERS);
-    if (request->leader_wait_ms == 0 && !zn_status_is_serving(group))
-        return ZMQNET_RAFT_NO_LEADER;
-    if (request->type == ZN_LOG_REQUEST_APPEND)
-        return append(group, m, request);
-    return start_query(group, m, request);
+    return found;
 }
 
-static int on_request(zmqnet_node *node, const struct zmqnet_message *m, void *arg)
+static int refuse_name(zmqnet_node *node, const struct zn_groups *groups, const struct incoming *in)
 {
-    (void)node;
-    struct zmqnet_raft *group = arg;
-    struct zmqnet_message original;
-    bool was_forwarded = zn_forward_unwrap(m, &original);
-    if (was_forwarded)
-        m = &original;
-    struct zn_log_request request;
-    if (!zn_log_request_decode(m->body, m->body_bytes, &request))
-        return ZN_LOG_REFUSED;
-    if (!was_forwarded && !zn_group_keeps_state(group) && !is_about_this_replica(request.type))
-        return forward(group, m, &request);
-    return serve(group, m, &request);
+    const struct zn_log_request *request = &in->request;
+    char names[ZN_NAME_LIST_MAX + 1] = "";
+    for (int i = 0; i < groups->n; i++) {
+        const char *name = groups->all[i]->options.name;
+        bool is_meant = request->has_name ? strcmp(name, request->name) == 0 : groups->n == 1;
+        if (is_meant) /* and closed: the other replicas go on */
+            return ZMQNET_CODE_TRY_ANOTHER;
+        if (!groups->all[i]->is_detached)
+            zn_names_add(names, *name ? name : "\"\"");
+    }
+    char why[ZN_LOG_TEXT_MAX];
+    if (names[0] == '\0')
+        return ZMQNET_CODE_TRY_ANOTHER;
+    if (request->has_name)
+        snprintf(why, sizeof why, "it has no log \"%s\", but %.400s", request->name, names);
+    else
+        snprintf(why, sizeof why, "it has several logs: %.400s", names);
+    return zn_respond_failure(node, in->token, request->operation, ZMQNET_ENOLOG, why);
 }
 
-int zn_server_open(struct zmqnet_raft *group)
+int zn_server_handle(zmqnet_node *node, const struct zmqnet_message *m, void *arg)
 {
-    const struct zmqnet_service service = {.handler = on_request, .arg = group};
-    if (group->options.clients == 0)
-        return 0;
-    return zmqnet_open_channel(group->node, group->options.clients, &service);
-}
-
-void zn_server_close(struct zmqnet_raft *group)
-{
-    if (group->options.clients != 0)
-        (void)!zmqnet_open_channel(group->node, group->options.clients, NULL);
+    const struct zn_groups *groups = arg;
+    struct incoming in = {.token = m->token};
+    struct zn_log_request *request = &in.request;
+    bool is_valid = zn_log_request_decode(m->body, m->body_bytes, request);
+    in.was_forwarded = request->id.origin != 0;
+    /* Otherwise a client could pass for any other one. */
+    if (!is_valid || m->id.origin == 0 || (in.was_forwarded && m->sender != ZMQNET_SENDER_REPLICA))
+        return zn_respond_failure(node, m->token, ZN_LOG_NONE, ZMQNET_EPROTO,
+                                  "the request is malformed: see proto/zmqnet_log.proto");
+    if (!in.was_forwarded) {
+        request->is_for_client = m->sender != ZMQNET_SENDER_REPLICA;
+        request->id.origin = m->id.origin;
+        if (request->id.seq == 0)
+            request->id.seq = m->id.seq;
+    }
+    in.group = request->has_name ? zn_groups_find(groups, request->name) : only_group(groups);
+    return in.group ? authorize_and_serve(&in) : refuse_name(node, groups, &in);
 }

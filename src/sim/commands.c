@@ -89,7 +89,7 @@ lacks(struct survey *survey, const struct sim_host *host, const char *format, ..
 static void check_complete(const struct sim_host *host, const zmqnet_status *status,
                            uint64_t asked_us)
 {
-    for (unsigned log = 0; log < status->logs_n; log++) {
+    for (unsigned log = 0; log < status->logs_n && status->logs_n == sim_world.plan->logs; log++) {
         const struct sim_host_log *at = &host->logs[log];
         if (status->logs[log].change != ZMQNET_CHANGE_COMPLETE ||
             at->configuration.recorded_us >= asked_us)
@@ -121,7 +121,8 @@ static bool ask_all(struct survey *survey, const struct client *client)
                 return lacks(survey, host, "does not reach %s: %s", peer->name,
                              zmqnet_cause_text(peer->cause));
         }
-        assert((*status)->logs_n == sim_world.plan->logs);
+        if ((*status)->logs_n != sim_world.plan->logs)
+            return lacks(survey, host, "has closed a log");
     }
     return true;
 }
@@ -153,9 +154,11 @@ static bool log_is_healthy(struct survey *survey, unsigned log)
         if (!host->listing.listed)
             continue;
         const struct zmqnet_raft_status *status = &survey->of[host->number]->logs[log];
+        if (sim_host_has_state(host) && status->version != sim_world.version_max)
+            return lacks(survey, host, "log %u: has version %u", log, status->version);
         if (status->differs_since != 0)
             return lacks(survey, host, "log %u: has an alarm", log);
-        if (!status->ready || status->healing)
+        if (!status->ready || status->recovering)
             return lacks(survey, host, "log %u: is not ready as %s", log,
                          zmqnet_role_name(host->listing.role));
     }
@@ -205,7 +208,7 @@ struct zmqnet_raft_status sim_command_status(const struct sim_host *replica, boo
     struct sim_violation wait = sim_wait_for(replica);
     zmqnet_status *status = NULL;
     while (zmqnet_status_get(client.node, replica->name, TIMEOUT_MS, &status, NULL) != 0 ||
-           status->logs[0].term == 0) {
+           status->logs_n != sim_world.plan->logs || status->logs[0].term == 0) {
         zmqnet_status_free(&status);
         sim_keep_waiting(&wait, "gives no status");
     }
@@ -221,19 +224,20 @@ struct zmqnet_raft_status sim_command_status(const struct sim_host *replica, boo
 
 /* ---- backup and diff: docs/raft.md has the messages ---- */
 
-/* NULL: refused, or not answered. */
-__attribute__((format(printf, 3, 4))) static zmqnet_receipt *
-ask_log(const struct client *client, unsigned log, const char *format, ...)
+/* NULL: refused, or not answered. The response points into the receipt. */
+static zmqnet_receipt *ask_log(const struct client *client, unsigned log,
+                               struct zn_log_request request, struct zn_log_response *response)
 {
     const struct zmqnet_call call = {
-        .timeout_ms = TIMEOUT_MS, .idempotent = true, .channel = sim_log_channel(log)};
+        .timeout_ms = TIMEOUT_MS, .idempotent = true, .channel = ZMQNET_CHANNEL_LOG};
     zmqnet_receipt *receipt;
-    char message[64];
-    va_list args;
-    va_start(args, format);
-    vsnprintf(message, sizeof message, format, args);
-    va_end(args);
-    if (zmqnet_request(client->node, NULL, message, strlen(message), &call, &receipt) != 0)
+    uint8_t message[256];
+    zn_log_request_set_name(&request, sim_log_name(log));
+    size_t bytes = zn_log_request_encode(&request, message);
+    *response = (struct zn_log_response){.status = ZMQNET_EUNKNOWN};
+    if (zmqnet_request(client->node, NULL, message, bytes, &call, &receipt) == 0)
+        *response = zn_log_response_of(receipt, request.operation);
+    if (response->status != 0)
         zmqnet_receipt_free(&receipt);
     return receipt;
 }
@@ -241,13 +245,14 @@ ask_log(const struct client *client, unsigned log, const char *format, ...)
 /* An entry that is at or after all that were acknowledged. 0: the replica does not say. */
 static uint64_t ask_read_index(const struct client *client, unsigned log)
 {
-    char text[32] = "";
-    zmqnet_receipt *receipt = ask_log(client, log, "!%d 0\n", TIMEOUT_MS / 2);
-    if (receipt && receipt->deliveries[0].reply)
-        snprintf(text, sizeof text, "%.*s", (int)receipt->deliveries[0].reply_bytes,
-                 (const char *)receipt->deliveries[0].reply);
+    const struct zn_log_request request = {
+        .operation = ZN_LOG_READ_INDEX,
+        .timeout_ms = TIMEOUT_MS / 2,
+    };
+    struct zn_log_response response;
+    zmqnet_receipt *receipt = ask_log(client, log, request, &response);
     zmqnet_receipt_free(&receipt);
-    return strtoull(text, NULL, 10);
+    return response.index;
 }
 
 /* index 0: all that the replica has. Returns the last entry of the verified file, or 0. */
@@ -259,12 +264,17 @@ static uint64_t copy_snapshot(const struct client *client, unsigned log, uint64_
     struct zn_snapshot_check check = {0};
     struct zn_fault fault;
     while (file->bytes == 0 || file->bytes < check.header.of.bytes) {
-        zmqnet_receipt *receipt =
-            ask_log(client, log, "COPY %" PRIu64 " %" PRIu64 "\n", index, file->bytes);
+        const struct zn_log_request request = {
+            .operation = ZN_LOG_BACKUP_CHUNK,
+            .index = index,
+            .offset = file->bytes,
+        };
+        struct zn_log_response response;
+        zmqnet_receipt *receipt = ask_log(client, log, request, &response);
         if (!receipt)
             return 0;
-        const uint8_t *chunk = receipt->deliveries[0].reply;
-        size_t bytes = receipt->deliveries[0].reply_bytes;
+        const uint8_t *chunk = response.reply;
+        size_t bytes = response.reply_bytes;
         bool fits = bytes == 0 || zn_snapshot_check_chunk(&check, chunk, bytes, "", &fault) == 0;
         sim_file_write(file, chunk, bytes, file->bytes);
         zmqnet_receipt_free(&receipt);
@@ -305,22 +315,29 @@ uint64_t sim_command_backup(const struct sim_host *replica, unsigned log, bool h
 void sim_command_diff(const struct sim_host *replica, unsigned log)
 {
     struct client client = client_open(replica);
-    zmqnet_receipt *receipt =
-        ask_log(&client, log, "ENTRY %" PRIu64 "\n", replica->logs[log].state.index);
+    const struct zn_log_request request = {
+        .operation = ZN_LOG_ENTRY,
+        .index = replica->logs[log].state.index,
+    };
+    struct zn_log_response response;
+    zmqnet_receipt *receipt = ask_log(&client, log, request, &response);
     zmqnet_receipt_free(&receipt);
     zmqnet_close(&client.node);
 }
 
-static zmqnet_receipt *ask_until_answered(const struct sim_host *replica, unsigned log,
-                                          const char *message)
+/* The response has only its numbers. */
+static struct zn_log_response ask_until_answered(const struct sim_host *replica, unsigned log,
+                                                 struct zn_log_request request)
 {
     struct client client = client_open(replica);
     struct sim_violation wait = sim_wait_for(replica);
+    struct zn_log_response response;
     zmqnet_receipt *receipt;
-    while ((receipt = ask_log(&client, log, "%s\n", message)) == NULL)
-        sim_keep_waiting(&wait, "log %u: does not answer %s", log, message);
+    while ((receipt = ask_log(&client, log, request, &response)) == NULL)
+        sim_keep_waiting(&wait, "log %u: does not answer operation %d", log, request.operation);
+    zmqnet_receipt_free(&receipt);
     zmqnet_close(&client.node);
-    return receipt;
+    return response;
 }
 
 const struct sim_host *sim_command_choose_survivor(struct sim_host *const *survivors, int n,
@@ -330,12 +347,9 @@ const struct sim_host *sim_command_choose_survivor(struct sim_host *const *survi
     for (int i = 0; i < n; i++) {
         struct sim_violation wait = sim_wait_for(survivors[i]);
         for (;;) {
-            zmqnet_receipt *receipt = ask_until_answered(survivors[i], log, "POSITION");
-            const struct zmqnet_delivery *answer = receipt->deliveries;
-            bool is_valid =
-                zn_log_position_decode(answer->reply, answer->reply_bytes, &positions[i]);
-            assert(is_valid);
-            zmqnet_receipt_free(&receipt);
+            const struct zn_log_request request = {.operation = ZN_LOG_POSITION};
+            const struct zn_log_response response = ask_until_answered(survivors[i], log, request);
+            positions[i] = zn_log_position_of(&response);
             if (positions[i].holds != ZN_LOG_HOLDS_NOTHING)
                 break;
             sim_keep_waiting(&wait, "log %u: has no entries", log);
@@ -348,6 +362,10 @@ const struct sim_host *sim_command_choose_survivor(struct sim_host *const *survi
 
 void sim_command_accept(const struct sim_host *replica)
 {
-    zmqnet_receipt *receipt = ask_until_answered(replica, 0, "ACCEPT 1 1000000000");
-    zmqnet_receipt_free(&receipt);
+    const struct zn_log_request request = {
+        .operation = ZN_LOG_ACCEPT,
+        .index = 1,
+        .last_index = UINT64_MAX,
+    };
+    (void)ask_until_answered(replica, 0, request);
 }

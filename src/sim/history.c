@@ -77,6 +77,10 @@ void sim_history_applied(const struct sim_host_log *at, struct sim_append *appen
         append->position = position;
     }
     const struct position *first = &history->list[position - 1];
+    if (first->append == append && first->after.hash != at->state.hash)
+        SIM_FAIL(LINEARIZABLE, at->host,
+                 "log %u: applies entry %" PRIu64 " with another term or version than before",
+                 at->number, at->state.index);
     if (first->append != append || first->after.index != at->state.index)
         SIM_FAIL(LINEARIZABLE, at->host,
                  "log %u: applies call %" PRIu64 " (entry %" PRIu64 ") where call %" PRIu64

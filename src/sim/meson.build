@@ -3,7 +3,8 @@
 # that call the system.
 
 system_sim_link_args = []
-foreach function : ['malloc', 'calloc', 'realloc', 'aligned_alloc', 'free', 'zn_raft_open']
+foreach function : ['malloc', 'calloc', 'realloc', 'aligned_alloc', 'free', 'zn_raft_open',
+                    'zn_sessions_open']
   system_sim_link_args += '-Wl,--wrap=' + function
 endforeach
 
@@ -12,6 +13,7 @@ system_sim_sources = files(
   'deployment.c',
   'history.c',
   'known.c',
+  'leadership.c',
   'main.c',
   'nemesis.c',
   'operator.c',

@@ -129,6 +129,9 @@ static void strike_host(struct sim_host *host, const struct sim_step *step, uint
     case SIM_DO_MUTE: isolate(host, step->action, until_us); break;
     case SIM_DO_SPLIT: split(host, until_us); break;
     case SIM_DO_RESET: sim_tcp_reset_some(machine); break;
+    case SIM_DO_CANNOT_APPLY:
+        host->refuses_until_us = sim_max(host->refuses_until_us, until_us);
+        break;
     case SIM_DO_BURST:
         host->now.burst += step->amount;
         if (sim_process_runs(host->now.process))
@@ -162,6 +165,7 @@ static void end_faults(void)
         for (size_t i = 0; i < SIM_MACHINES_MAX; i++)
             faults->partitioned_until_us[i] = 0;
         faults->tripwire_changes = 0;
+        host->refuses_until_us = 0;
         sim_event_set(&ambushes[host->number].event, SIM_NEVER);
     }
     sim_world.faults_until_us = sim_min(sim_world.faults_until_us, now_us);

@@ -9,6 +9,7 @@
 #include "sim/deployment.h"
 #include "sim/history.h"
 #include "sim/kernel/disk.h"
+#include "sim/leadership.h"
 #include "sim/nemesis.h"
 #include "sim/service.h"
 #include "sim/thief.h"
@@ -86,6 +87,10 @@ static bool is_allowed(const struct sim_step *step, const struct sim_host *host)
     case SIM_DO_RESTORE_SURVIVORS: return sim_host_has_state(host);
     case SIM_DO_DIVERGE: return sim_host_has_state(host) && other_member(host);
     case SIM_DO_SOLE_MEMBER: return is_replica && role == ZMQNET_ROLE_NONE;
+    case SIM_DO_ROLL_BACK: return sim_host_has_state(host) && sim_world.version_max > 1;
+    case SIM_DO_OTHER_PROGRAM: return sim_host_has_state(host) && can_be_lost(host);
+    case SIM_DO_FOREIGN_STATE:
+        return sim_host_has_state(host) && can_be_lost(host) && sim_world.plan->state_on_disk;
     case SIM_DO_LOSE_DISK:
     case SIM_DO_FLIP_BIT:
     case SIM_DO_LOSE_FILE: return is_replica && can_be_lost(host);
@@ -121,6 +126,8 @@ static void for_each_replica(void (*act)(struct sim_host *host))
 
 static void copy_file(struct sim_host *host)
 {
+    if (host->misses_files)
+        return;
     sim_note(SIM_STORY, host->name, "gets the new peers file");
     sim_deploy_peers(host->machine);
 }
@@ -202,6 +209,10 @@ static void remove_replica(struct sim_host *host, bool with_successor)
 {
     struct sim_loot loot = sim_thief_steal(host);
     host->listing.listed = false;
+    /* Nobody is there to give it the file. With a witness, the others may need its entries. */
+    bool misses_file = !with_successor && sim_count_role(ZMQNET_ROLE_MEMBER) >= 2 &&
+                       sim_count_role(ZMQNET_ROLE_WITNESS) == 0 && sim_one_in(2);
+    host->misses_files = misses_file;
     if (with_successor)
         add(host->listing.role);
     else
@@ -294,6 +305,102 @@ static void make_sole_member(struct sim_host *host)
     for_each_replica(start);
 }
 
+/* ---- "Upgrade a program" ---- */
+
+static void install_next_version(struct sim_host *host)
+{
+    host->version = sim_world.version_max + 1;
+    restart_and_wait(host);
+    if (!sim_one_in(4))
+        return;
+    sim_note(SIM_STORY, host->name, "is rolled back");
+    host->version = sim_world.version_max;
+    restart_and_wait(host);
+    host->version = sim_world.version_max + 1;
+    restart_and_wait(host);
+}
+
+static bool do_all_members_announce(uint32_t version)
+{
+    SIM_EACH_REPLICA (host)
+        if (host->listing.listed && host->listing.role == ZMQNET_ROLE_MEMBER &&
+            host->announced_version < version)
+            return false;
+    return true;
+}
+
+static void announce_next_version(struct sim_host *host)
+{
+    host->announced_version = host->version;
+    if (do_all_members_announce(host->version))
+        sim_world.version_max = host->version;
+    restart_and_wait(host);
+}
+
+/* First every replica supports the next version, and then they announce it. */
+static void upgrade(void)
+{
+    uint32_t version = sim_world.version_max + 1;
+    for_each_replica(install_next_version);
+    for_each_replica(announce_next_version);
+    SIM_EACH_REPLICA (host) { /* also on the machines that are added later */
+        host->version = version;
+        host->announced_version = version;
+    }
+}
+
+/* Too late: the replica has to stop before the entry with the present version. */
+static void roll_back(struct sim_host *host)
+{
+    sim_service_stop(host);
+    host->version--;
+    host->announced_version--;
+    host->may_give_up = host->restore; /* it may not even read the backup */
+    start(host);
+    sim_sleep(MISTAKE_US);
+    sim_service_stop(host);
+    host->may_give_up = false;
+    host->version++;
+    host->announced_version++;
+    start(host);
+}
+
+/* ---- mistakes with a new machine ---- */
+
+static void start_other_program(struct sim_host *host)
+{
+    lose_machine(host);
+    host->has_other_program = true;
+    host->may_give_up = true;
+    start(host);
+    sim_sleep(MISTAKE_US);
+    sim_service_kill(host);
+    host->has_other_program = false;
+    host->may_give_up = false;
+    start(host);
+}
+
+static void start_with_foreign_state(struct sim_host *host)
+{
+    struct sim_host_log *log = &host->logs[0];
+    wait_for_calm();
+    sim_service_stop(host);
+    if (log->state.index != 0) {
+        log->state.log_id++;
+        log->durable = log->state;
+        log->is_foreign = true;
+    }
+    host->may_give_up = true;
+    start(host);
+    sim_sleep(MISTAKE_US);
+    sim_service_kill(host);
+    sim_deploy_empty_disk(host);
+    host->may_give_up = false;
+    start(host);
+    sim_command_wait();
+    sim_nemesis_resume();
+}
+
 /* ---- docs/security.md, "Tasks" ---- */
 
 static void rotate_key(struct sim_host *host)
@@ -382,6 +489,7 @@ static void restore_backups(const uint64_t floors[SIM_LOGS_MAX],
         sim_service_kill(host);
     for (unsigned log = 0; log < sim_world.plan->logs; log++)
         sim_history_rewind(log, floors[log]);
+    sim_leadership_restored();
     SIM_EACH_HOST (host)
         if (!host->is_replica && host->listing.listed)
             start(host);
@@ -478,6 +586,27 @@ static void tempt_to_spread(struct sim_host *host)
             start(other);
 }
 
+/* A new observer needs a snapshot during a dispute, and must get neither side's. */
+static void tempt_to_outvote(struct sim_host *host, uint64_t spoiled_index)
+{
+    SIM_EACH_REPLICA (observer) {
+        if (!observer->listing.listed || observer->listing.role != ZMQNET_ROLE_OBSERVER)
+            continue;
+        sim_service_kill(observer);
+        sim_sleep(2 * SETTLE_US);
+        sim_world.banned_index = spoiled_index;
+        SIM_EACH_REPLICA (other)
+            if (other != host && other->listing.role == ZMQNET_ROLE_MEMBER)
+                sim_service_kill(other); /* so that the spoiled one leads next */
+        restart(host);
+        SIM_EACH_REPLICA (other)
+            if (other->listing.listed)
+                start(other);
+        sim_sleep(2 * SETTLE_US);
+        sim_world.banned_index = 0;
+    }
+}
+
 static void diverge(struct sim_host *host)
 {
     unsigned members = sim_count_role(ZMQNET_ROLE_MEMBER);
@@ -498,6 +627,8 @@ static void diverge(struct sim_host *host)
     check_that_alarm_lasts(host);
     if (is_marked)
         tempt_to_spread(host);
+    else if (host->listing.role == ZMQNET_ROLE_MEMBER)
+        tempt_to_outvote(host, spoiled_index);
 
     if (spoiled_index % 2 == 0 && sim_one_in(2)) {
         log->is_diverged = false;
@@ -599,6 +730,10 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
     case SIM_DO_ROTATE_KEY: rotate_key(host); break;
     case SIM_DO_REVOKE_KEY: revoke_key(host); break;
     case SIM_DO_ROLLING_RESTART: for_each_replica(restart_and_wait); break;
+    case SIM_DO_UPGRADE: upgrade(); break;
+    case SIM_DO_ROLL_BACK: roll_back(host); break;
+    case SIM_DO_OTHER_PROGRAM: start_other_program(host); break;
+    case SIM_DO_FOREIGN_STATE: start_with_foreign_state(host); break;
     case SIM_DO_BACKUP: back_up(host); break;
     case SIM_DO_RESTORE:
     case SIM_DO_RESTORE_MISTYPED:

@@ -46,6 +46,7 @@
     X(log_entries, 0, 0, 1 << 18) /* limits of the Raft core; 0: as in production */               \
     X(message_entries, 0, 0, 1024)                                                                 \
     X(message_bytes, 0, 0, 256 << 10)                                                              \
+    X(sessions, 0, 0, 1 << 16) /* client sessions that the log remembers; 0: as in production */   \
     /* The load. */                                                                                \
     X(clients, 1, 0, SIM_CLIENTS_MAX)                                                              \
     X(calls_per_s, 20, 1, 100000)                                                                  \
@@ -79,6 +80,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR };
     X(NO_DESCRIPTORS, "no-descriptors", NEMESIS, 8)   /* one in so many calls fails */             \
     X(SLOW_CALLBACKS, "slow-callbacks", NEMESIS, 400) /* ms */                                     \
     X(HUNG_CALLBACKS, "hung-callbacks", NEMESIS, 0)                                                \
+    X(CANNOT_APPLY, "cannot-apply", NEMESIS, 0)                                                    \
     X(PARTITION, "partition", NEMESIS, 0)                                                          \
     X(SPLIT, "split", NEMESIS, 0)                                                                  \
     X(CUT_LINKS, "cut-links", NEMESIS, 0)                                                          \
@@ -105,6 +107,10 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR };
     X(ROTATE_KEY, "rotate-key", OPERATOR, 0)                                                       \
     X(REVOKE_KEY, "revoke-key", OPERATOR, 0)                                                       \
     X(ROLLING_RESTART, "rolling-restart", OPERATOR, 0)                                             \
+    X(UPGRADE, "upgrade", OPERATOR, 0)                                                             \
+    X(ROLL_BACK, "roll-back", OPERATOR, 0)                                                         \
+    X(OTHER_PROGRAM, "other-program", OPERATOR, 0)                                                 \
+    X(FOREIGN_STATE, "foreign-state", OPERATOR, 0)                                                 \
     X(BACKUP, "backup", OPERATOR, 0)                                                               \
     X(RESTORE, "restore", OPERATOR, 0)                                                             \
     X(RESTORE_SURVIVOR, "restore-survivor", OPERATOR, 0)                                           \

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "sim/kernel/memory.h"
+#include "sim/leadership.h"
 #include "sim/verdict.h"
 
 #define CHUNK_BYTES 4096
@@ -87,6 +88,29 @@ static void take_time(void)
     sim_hang(SIM_FAULT_HUNG_CALLBACKS);
 }
 
+static void check_fit(const struct sim_host_log *log, const char *use)
+{
+    if (log->now.refused_index != 0 || log->now.has_stopped)
+        SIM_FAIL(UNFIT, log->host, "log %u: %s after it has stopped", log->number, use);
+    if (log->host->now.is_other_program)
+        SIM_FAIL(UNFIT, log->host, "log %u: %s as another program", log->number, use);
+}
+
+void sim_program_check_state(const struct sim_host_log *log, const char *use)
+{
+    check_fit(log, use);
+    if (log->is_foreign)
+        SIM_FAIL(UNFIT, log->host, "log %u: %s with the state of another log", log->number, use);
+}
+
+static void check_version(const struct sim_host_log *log, uint32_t version)
+{
+    if (version == 0 || version > log->host->now.version)
+        SIM_FAIL(UNFIT, log->host, "gets version %u, and has %u", version, log->host->now.version);
+    if (version > sim_world.version_max)
+        SIM_FAIL(UNFIT, log->host, "gets version %u before all members announce it", version);
+}
+
 static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *reply_bytes,
                  void *arg)
 {
@@ -99,9 +123,19 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
     if (entry->index <= log->state.index)
         SIM_FAIL(AT_MOST_ONCE, log->host, "applies entry %" PRIu64 " after entry %" PRIu64,
                  entry->index, log->state.index);
+    sim_program_check_state(log, "applies an entry");
+    check_version(log, entry->version);
+    sim_leadership_applying(log, entry);
+    bool is_of_backup = entry->index <= log->now.loaded_index;
+    if (sim_now_us() < log->host->refuses_until_us && !is_of_backup) {
+        log->now.refused_index = entry->index;
+        return ZMQNET_CANNOT_APPLY;
+    }
     sim_history_state(log, &log->state);
     log->state.length++;
-    log->state.hash = (log->state.hash + body->id + 1) * ODD;
+    /* So all replicas have to agree on the term and the version, also on replay. */
+    log->state.hash = (log->state.hash + body->id + (entry->term << 32) + entry->version) * ODD;
+    log->state.log_id = entry->log_id;
     log->state.index = entry->index;
     if (log->spoils_next)
         log->state.spoiled_index = entry->index;
@@ -112,7 +146,7 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
     return 0;
 }
 
-static int answer(const struct zmqnet_message *query, const void **reply, size_t *reply_bytes,
+static int answer(const struct zmqnet_query *query, const void **reply, size_t *reply_bytes,
                   void *arg)
 {
     const struct sim_host_log *log = arg;
@@ -120,6 +154,8 @@ static int answer(const struct zmqnet_message *query, const void **reply, size_t
         take_time();
     if (log->is_diverged)
         SIM_FAIL(DIVERGENCE, log->host, "answers a query from a state that has diverged");
+    sim_program_check_state(log, "answers a query");
+    check_version(log, query->version);
     body_receive(log->host, query->body, query->body_bytes);
     *reply = &log->state;
     *reply_bytes = SIM_REPLY_BYTES;
@@ -131,8 +167,11 @@ static uint64_t digest(void *arg)
     const struct sim_host_log *log = arg;
     const struct sim_state *state = &log->state;
     bool shows = state->spoiled_index == state->index || state->spoiled_index % 2 == 1;
-    return state->hash + (shows ? state->spoiled_index : 0);
+    /* Each version has another digest, which must raise no alarm. */
+    return state->hash * log->host->now.version + (shows ? state->spoiled_index : 0);
 }
+
+static void on_leadership(uint64_t term, void *log) { sim_leadership_told(log, term); }
 
 /* ---- snapshots: the state, and `state_bytes` that follow from it ---- */
 
@@ -161,11 +200,14 @@ static int save(FILE *to, void *arg)
     return written ? 0 : -1;
 }
 
-static int load(FILE *from, void *arg)
+static int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg)
 {
     struct sim_host_log *log = arg;
     struct sim_state state;
     uint8_t chunk[CHUNK_BYTES], saved[CHUNK_BYTES];
+    check_fit(log, "loads a snapshot");
+    check_version(log, snapshot->version);
+    log->now.loaded_index = snapshot->index;
     log->host->now.loaded_us = SIM_NEVER / 2;
     take_time();
     bool read = fread(&state, sizeof state, 1, from) == 1;
@@ -187,27 +229,34 @@ static int load(FILE *from, void *arg)
     if (!is_banned)
         log->is_diverged = false; /* it may be that of another replica */
     log->state = state;
+    log->state.log_id = snapshot->log_id;
+    log->is_foreign = false;
     return 0;
 }
 
-static int sync_state(uint64_t *index, void *arg)
+static int sync_state(struct zmqnet_position *position, void *arg)
 {
     struct sim_host_log *log = arg;
     sim_sleep(sim_latency_us(sim_world.plan->sync_us));
     log->durable = log->state;
-    *index = log->state.index;
+    *position = (struct zmqnet_position){log->state.log_id, log->state.index};
     return 0;
 }
 
 struct zmqnet_raft_options sim_program_open(struct sim_host_log *log)
 {
     const struct sim_plan *plan = sim_world.plan;
+    log->host->now.version = log->host->version;
     /* A database may keep more than it has synced. */
     if (!plan->state_on_disk || sim_one_in(2))
         log->state = log->durable;
     return (struct zmqnet_raft_options){
+        .program = log->host->now.is_other_program ? "other" : "list",
+        .version = log->host->version,
+        .announced_version = log->host->announced_version,
         .apply = apply,
-        .answer = answer,
+        .query = answer,
+        .on_leadership = on_leadership,
         .digest = digest,
         .save_begin = save_begin,
         .save = save,
@@ -216,6 +265,6 @@ struct zmqnet_raft_options sim_program_open(struct sim_host_log *log)
         .arg = log,
         .apply_in_loop = plan->apply_in_loop,
         .leases = plan->leases,
-        .clients = sim_log_channel(log->number),
+        .clients = true,
     };
 }

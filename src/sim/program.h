@@ -26,6 +26,8 @@ void *sim_body_encode(const struct sim_body *body);
 
 /* At the start of a process: sets the state, and returns the callbacks. */
 struct zmqnet_raft_options sim_program_open(struct sim_host_log *log);
+/* The library lets the program use its state in this way. */
+void sim_program_check_state(const struct sim_host_log *log, const char *use);
 /* A zmqnet_handler, whose `arg` is the host. */
 int sim_program_handle(zmqnet_node *node, const struct zmqnet_message *message, void *host);
 

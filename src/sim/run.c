@@ -6,6 +6,7 @@
 #include "sim/commands.h"
 #include "sim/history.h"
 #include "sim/kernel/memory.h"
+#include "sim/leadership.h"
 #include "sim/nemesis.h"
 #include "sim/operator.h"
 #include "sim/service.h"
@@ -51,6 +52,9 @@ static void check_that_states_converge(unsigned log)
             sim_keep_waiting(&wait, "log %u: has %" PRIu64 " of %" PRIu64 " acknowledged appends",
                              log, state->length, floor);
     }
+    struct sim_violation wait = sim_wait_for(NULL);
+    while (!sim_leadership_is_held(log))
+        sim_keep_waiting(&wait, "log %u: no program is told that it leads", log);
     sim_note(SIM_STORY, "cluster", "log %u: all states have its %" PRIu64 " appends", log, floor);
 }
 

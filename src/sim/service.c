@@ -6,7 +6,9 @@
 #include <string.h>
 
 #include "raft/raft.h"
+#include "rsm/sessions.h"
 #include "sim/deployment.h"
+#include "sim/leadership.h"
 #include "sim/program.h"
 #include "sim/verdict.h"
 #include "sim/workload.h"
@@ -24,8 +26,8 @@
 int __real_zn_raft_open(struct zn_raft **raft, const struct zn_raft_options *options);
 int __wrap_zn_raft_open(struct zn_raft **raft, const struct zn_raft_options *options);
 
-/* The one place where the simulator reaches into the library: with the limits of production, a run
- * would need 65 536 entries for each snapshot. */
+/* Here the simulator reaches into the library: with the limits of production, a run would need
+ * 65 536 entries for each snapshot, and as many clients for a session to expire. */
 int __wrap_zn_raft_open(struct zn_raft **raft, const struct zn_raft_options *options)
 {
     const struct sim_plan *plan = sim_world.plan;
@@ -39,6 +41,18 @@ int __wrap_zn_raft_open(struct zn_raft **raft, const struct zn_raft_options *opt
         small.limits.message_entries = (uint32_t)sim_min(wanted, plan->log_entries);
     }
     return __real_zn_raft_open(raft, &small);
+}
+
+int __real_zn_sessions_open(struct zn_sessions **sessions, uint32_t results_max,
+                            uint64_t reply_bytes_max, uint64_t seed);
+int __wrap_zn_sessions_open(struct zn_sessions **sessions, uint32_t results_max,
+                            uint64_t reply_bytes_max, uint64_t seed);
+
+int __wrap_zn_sessions_open(struct zn_sessions **sessions, uint32_t results_max,
+                            uint64_t reply_bytes_max, uint64_t seed)
+{
+    uint32_t wanted = sim_world.plan->sessions;
+    return __real_zn_sessions_open(sessions, wanted ? wanted : results_max, reply_bytes_max, seed);
 }
 
 /* ---- what the library reports ---- */
@@ -57,17 +71,27 @@ static void give_up(struct sim_host *host, int code, const char *text)
     sim_service_terminate(host);
 }
 
-static void on_log_event(const struct zmqnet_diag *diag, bool stopped, void *arg)
+static void note_stop(struct sim_host_log *log, const struct zmqnet_raft_event *event)
 {
-    struct sim_host *host = ((struct sim_host_log *)arg)->host;
-    sim_note(SIM_STORY, host->name, "reports: %s", diag->text);
-    if ((diag->code == ZMQNET_EDIFFERS && !sim_world.may_differ) || diag->code == ZMQNET_EREFUSED)
-        sim_violate(&(struct sim_violation){.check = SIM_CHECK_FALSE_ALARM,
-                                            .host = host,
-                                            .code = diag->code},
-                    "%s", diag->text);
-    if (stopped && !host->now.terminate)
-        give_up(host, diag->code, diag->text);
+    bool is_outdated = log->host->now.version < sim_world.version_max;
+    if (event->index != log->now.refused_index && !is_outdated)
+        SIM_FAIL(FALSE_ALARM, log->host, "%s", event->text);
+    log->now.has_stopped = true;
+    sim_leadership_must_be_over(log);
+}
+
+static void on_log_event(const struct zmqnet_raft_event *event, void *arg)
+{
+    struct sim_host_log *log = arg;
+    struct sim_host *host = log->host;
+    sim_note(SIM_STORY, host->name, "reports: %s", event->text);
+    bool is_false_divergence = event->kind == ZMQNET_RAFT_EVENT_DIVERGENCE && !sim_world.may_differ;
+    if (is_false_divergence || event->kind == ZMQNET_RAFT_EVENT_BAD_MESSAGE)
+        SIM_FAIL(FALSE_ALARM, host, "%s", event->text);
+    if (event->kind == ZMQNET_RAFT_EVENT_CANNOT_APPLY)
+        note_stop(log, event);
+    if (event->fatal && !host->now.terminate)
+        give_up(host, ZMQNET_ECLOSED, event->text);
 }
 
 static void on_event(zmqnet_node *node, const struct zmqnet_event *event, void *host)
@@ -77,14 +101,12 @@ static void on_event(zmqnet_node *node, const struct zmqnet_event *event, void *
         SIM_FAIL(FALSE_ALARM, host, "hears that another replica runs under its name");
 }
 
-static const char *const log_names[SIM_LOGS_MAX] = {"", "second", "third"};
-
 static void note_configuration(struct sim_host *host, const char *text)
 {
     char name[ZN_NAME_MAX + 1] = "";
     (void)!sscanf(text, "log=%64s", name);
     for (unsigned log = 0; log < SIM_LOGS_MAX; log++) {
-        if (strcmp(name, log_names[log]) != 0)
+        if (strcmp(name, sim_log_name(log)) != 0)
             continue;
         host->logs[log].configuration.index = strtoull(strstr(text, " entry=") + 7, NULL, 10);
         host->logs[log].configuration.recorded_us = sim_now_us();
@@ -108,7 +130,7 @@ static void poll_status(struct sim_host_log *log)
              "log %u: term %" PRIu64 ", leader \"%s\", last %" PRIu64 ", committed %" PRIu64
              ", applied %" PRIu64 "%s%s",
              log->number, status.term, status.leader, status.last, status.committed, status.applied,
-             status.ready ? ", ready" : "", status.healing ? ", healing" : "");
+             status.ready ? ", ready" : "", status.recovering ? ", healing" : "");
     if (leads && status.term != log->leads_term)
         sim_note(SIM_STORY, log->host->name, "log %u: leads in term %" PRIu64 ", at entry %" PRIu64,
                  log->number, status.term, status.last);
@@ -153,11 +175,11 @@ static int open_log(struct sim_host_log *log, struct zmqnet_diag *diag)
     const struct sim_path data = sim_path_of_data(log->number);
     const struct sim_path backup = sim_path_of_backup(log->number);
     struct zmqnet_raft_options options = sim_program_open(log);
-    options.name = log_names[log->number];
-    options.folder = data.text;
+    options.name = sim_log_name(log->number);
+    options.data_dir = data.text;
     options.replace = log->host->replace;
     options.restore = log->host->restore ? backup.text : NULL;
-    options.trouble = on_log_event;
+    options.on_event = on_log_event;
     return zmqnet_raft_open(&log->raft, log->host->now.node, &options, diag);
 }
 
@@ -175,6 +197,14 @@ static void check_heap(const struct sim_host *host, uint64_t opened_bytes)
                  opened_bytes >> 20, peak >> 20, data_bytes >> 10);
 }
 
+static bool has_refused(const struct sim_host *host)
+{
+    for (unsigned log = 0; log < sim_world.plan->logs; log++)
+        if (host->logs[log].now.refused_index != 0)
+            return true;
+    return false;
+}
+
 static void serve(struct sim_host *host)
 {
     uint64_t opened_bytes = host->now.process->heap_peak_bytes;
@@ -189,6 +219,8 @@ static void serve(struct sim_host *host)
         }
         for (unsigned log = 0; host->is_replica && log < sim_world.plan->logs; log++)
             poll_status(&host->logs[log]);
+        if (has_refused(host) && sim_now_us() > host->refuses_until_us)
+            sim_service_terminate(host); /* "remove the cause, and start it again" */
         check_heap(host, opened_bytes);
         sim_workload_check_open(host);
     }
@@ -200,10 +232,13 @@ static void serve(struct sim_host *host)
 static void close_and_check(struct sim_host *host)
 {
     const struct sim_process *process = host->now.process;
-    if (!host->logs[0].raft)
-        zmqnet_close(&host->now.node);
-    for (unsigned log = 0; log < sim_world.plan->logs; log++)
+    if (sim_one_in(8))
+        zmqnet_close(&host->now.node); /* either order works */
+    for (unsigned log = 0; log < sim_world.plan->logs; log++) {
         zmqnet_raft_close(&host->logs[log].raft);
+        sim_leadership_must_be_over(&host->logs[log]);
+    }
+    zmqnet_close(&host->now.node);
     sim_workload_check_closed(host);
 
     sim_thread_join_all(); /* look-ups of names end by themselves */
@@ -251,12 +286,14 @@ static void start(struct sim_host *host)
 {
     for (unsigned log = 0; log < SIM_LOGS_MAX; log++) {
         host->logs[log].raft = NULL;
+        host->logs[log].now = (struct sim_log_run){0};
         host->logs[log].leads_term = 0;
         host->logs[log].configuration.index = 0;
     }
     host->now = (struct sim_incarnation){
         .process = sim_process_start(host->machine, service_main, host),
         .started_us = sim_now_us(),
+        .is_other_program = host->has_other_program,
     };
 }
 

@@ -44,6 +44,7 @@ static void draw_program(struct sim_plan *plan, struct zn_rand *r)
         plan->message_bytes = PICK(r, 0, 0, 2048, 32768);
     }
     plan->message_entries = PICK(r, 0, 0, 2, 16);
+    plan->sessions = PICK(r, 0, 0, 0, 0, 0, 4, 64);
     plan->clients = PICK(r, 0, 1, 1, 2);
     plan->calls_per_s = PICK(r, 2, 10, 20, 20, 50);
     plan->body_bytes = PICK(r, 64, 64, 64, 2000, 2000, 60000);

@@ -24,7 +24,7 @@ static void ignore_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, voi
     (void)arg;
 }
 
-static void ignore_result(const struct zmqnet_applied *result, void *arg)
+static void ignore_result(const zmqnet_result *result, void *arg)
 {
     (void)result;
     (void)arg;
@@ -61,6 +61,7 @@ static void propose(zmqnet_node *node, const struct sim_body *body, const void *
         .node = node,
         .message.type = ZN_CLUSTER_MSG_PROPOSE,
         .message.propose.id = {.origin = body->id + 1, .seq = 1},
+        .message.propose.since = 1,
         .message.propose.body = data,
         .message.propose.body_bytes = (uint32_t)body->bytes,
     };
@@ -74,6 +75,7 @@ static void attack_as(const struct sim_loot *loot, const char *replica)
     const struct sim_path key = sim_path_of_key("stolen");
     const struct zmqnet_options options = {.name = replica, .key = key.text, .listen = "0.0.0.0"};
     const struct zmqnet_call call = {.timeout_ms = ROUND_MS, .quorum = 1};
+    const struct zmqnet_raft_call append = {.timeout_ms = ROUND_MS};
     zmqnet_node *node;
     int rc = zmqnet_open(&node, loot->peers, &options, NULL);
     assert(rc == 0);
@@ -85,7 +87,7 @@ static void attack_as(const struct sim_loot *loot, const char *replica)
         body->stolen_from = loot->owner;
         rc = zmqnet_broadcast_async(node, data, body->bytes, &call, ignore_receipt, NULL);
         assert(rc == 0);
-        rc = zmqnet_raft_submit_async(node, sim_log_channel(0), NULL, data, body->bytes, ROUND_MS,
+        rc = zmqnet_raft_submit_async(node, sim_log_name(0), data, body->bytes, &append,
                                       ignore_result, NULL);
         assert(rc == 0);
         if (replica)

@@ -15,7 +15,9 @@
     X(REVOKED_KEY, "revoked-key")                                                                  \
     X(FALSE_ALARM, "false-alarm")                                                                  \
     X(DIVERGENCE, "divergence") /* a true alarm lasts, and a diverged state goes nowhere */        \
-    X(GIVES_UP, "gives-up")     /* a replica does not start, or stops, without a cause */          \
+    X(LEADERSHIP, "leadership") /* the rules of on_leadership */                                   \
+    X(UNFIT, "unfit") /* a stopped, outdated or other program, or a foreign state, is used */      \
+    X(GIVES_UP, "gives-up") /* a replica does not start, or stops, without a cause */              \
     X(DEADLINE, "deadline")                                                                        \
     X(RESOURCES, "resources")         /* bounds of memory; leaks */                                \
     X(AMPLIFICATION, "amplification") /* an append is about one entry */                           \

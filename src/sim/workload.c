@@ -158,7 +158,7 @@ void sim_workload_check_amplification(const struct sim_host_log *at,
 
 /* ---- results ---- */
 
-static struct sim_state state_in(const struct call *call, const struct zmqnet_applied *result)
+static struct sim_state state_in(const struct call *call, const zmqnet_result *result)
 {
     struct sim_state state = {0};
     if (result->code != 0 || result->reply_bytes != SIM_REPLY_BYTES)
@@ -170,9 +170,9 @@ static struct sim_state state_in(const struct call *call, const struct zmqnet_ap
     return state;
 }
 
-static int append_async(struct call *call, const struct zmqnet_applied *unknown, const void *data);
+static int append_async(struct call *call, const zmqnet_result *unknown, const void *data);
 
-static void retry(struct call *call, const struct zmqnet_applied *unknown)
+static void retry(struct call *call, const zmqnet_result *unknown)
 {
     void *data = sim_body_encode(call->body);
     call->retries++;
@@ -183,7 +183,7 @@ static void retry(struct call *call, const struct zmqnet_applied *unknown)
     sim_free(data);
 }
 
-static void appended(const struct zmqnet_applied *result, void *arg)
+static void appended(const zmqnet_result *result, void *arg)
 {
     struct call *call = arg;
     int status = result->status;
@@ -195,8 +195,9 @@ static void appended(const struct zmqnet_applied *result, void *arg)
                      state.index, result->index);
         sim_history_acked(call->at, &call->body->append, &state);
         call->acked = true;
-    } else if (status == ZMQNET_ENOQUORUM || status == ZMQNET_ENEVERSENT ||
-               status == ZMQNET_EDIFFERS || (status == ZMQNET_ECLOSED && call->kind == APPEND)) {
+    } else if (status != ZMQNET_EUNKNOWN && status != ZMQNET_EREPLY) {
+        if (call->retries > 0)
+            SIM_FAIL(NEVER, call->at->host, "a retry ends as %s", zmqnet_error_name(status));
         sim_history_never(call->at, &call->body->append);
     } else if (status == ZMQNET_EUNKNOWN && call->retries < RETRIES_MAX &&
                !call->at->host->now.terminate && sim_one_in(2)) {
@@ -204,7 +205,7 @@ static void appended(const struct zmqnet_applied *result, void *arg)
     }
 }
 
-static void queried(const struct zmqnet_applied *result, void *arg)
+static void queried(const zmqnet_result *result, void *arg)
 {
     struct call *call = arg;
     call_end(call, result->status);
@@ -214,21 +215,16 @@ static void queried(const struct zmqnet_applied *result, void *arg)
     }
 }
 
-static void on_read(void *arg)
+static void on_read(int status, void *arg)
 {
     struct call *call = arg;
-    call_end(call, 0);
+    call_end(call, status);
+    if (status != 0)
+        return;
     if (call->at->is_diverged)
         SIM_FAIL(DIVERGENCE, call->at->host, "reads from a state that has diverged");
+    sim_program_check_state(call->at, "reads");
     sim_history_read(call->at, call->floor, &call->at->state);
-}
-
-static void on_read_done(int status, void *call)
-{
-    if (status == 0)
-        on_read(call);
-    else
-        call_end(call, status);
 }
 
 static void delivered(zmqnet_node *node, const zmqnet_receipt *receipt, void *arg)
@@ -241,27 +237,33 @@ static void delivered(zmqnet_node *node, const zmqnet_receipt *receipt, void *ar
 
 /* ---- calls: each of these returns 0 if the call has had its completion, or will ---- */
 
-static int append_async(struct call *call, const struct zmqnet_applied *unknown, const void *data)
+static const char *name_for(const struct sim_host_log *at)
+{
+    return sim_world.plan->logs == 1 && sim_one_in(2) ? NULL : sim_log_name(at->number);
+}
+
+static int append_async(struct call *call, const zmqnet_result *unknown, const void *data)
 {
     const struct sim_host_log *at = call->at;
     size_t bytes = call->body->bytes;
-    if (call->kind == SUBMIT)
-        return zmqnet_raft_submit_async(at->host->now.node, sim_log_channel(at->number), unknown,
-                                        data, bytes, call->timeout_ms, appended, call);
+    struct zmqnet_raft_call options = {.timeout_ms = call->timeout_ms};
     if (unknown)
-        return zmqnet_raft_append_again(at->raft, unknown, data, bytes, call->timeout_ms, appended,
-                                        call);
-    return zmqnet_raft_append_async(at->raft, data, bytes, call->timeout_ms, appended, call);
+        options.retry = unknown->ticket;
+    if (call->kind == SUBMIT)
+        return zmqnet_raft_submit_async(at->host->now.node, name_for(at), data, bytes, &options,
+                                        appended, call);
+    return zmqnet_raft_append_async(at->raft, data, bytes, &options, appended, call);
 }
 
 static int call_log_async(struct call *call, const void *data)
 {
     const struct sim_host_log *at = call->at;
+    const struct zmqnet_raft_call options = {.timeout_ms = call->timeout_ms};
     if (call->kind == READ)
-        return zmqnet_raft_read_async(at->raft, call->timeout_ms, on_read_done, call);
+        return zmqnet_raft_read_async(at->raft, &options, on_read, call);
     if (call->kind == QUERY)
-        return zmqnet_raft_ask_async(at->host->now.node, sim_log_channel(at->number), data,
-                                     call->body->bytes, call->timeout_ms, queried, call);
+        return zmqnet_raft_query_async(at->host->now.node, name_for(at), data, call->body->bytes,
+                                       &options, queried, call);
     int rc = append_async(call, NULL, data);
     if (rc != 0)
         sim_history_never(at, &call->body->append);
@@ -271,25 +273,26 @@ static int call_log_async(struct call *call, const void *data)
 static int call_log_and_wait(struct call *call, const void *data)
 {
     zmqnet_node *node = call->at->host->now.node;
-    unsigned channel = sim_log_channel(call->at->number);
+    const char *log = name_for(call->at);
+    const struct zmqnet_raft_call options = {.timeout_ms = call->timeout_ms};
     size_t bytes = call->body->bytes;
-    struct zmqnet_applied *result = NULL;
+    zmqnet_result *result = NULL;
     int rc;
     if (call->kind == READ)
-        rc = zmqnet_raft_read(call->at->raft, on_read, call, call->timeout_ms);
+        rc = zmqnet_raft_read(call->at->raft, &options, on_read, call);
     else if (call->kind == QUERY)
-        rc = zmqnet_raft_ask(node, channel, data, bytes, call->timeout_ms, &result);
+        rc = zmqnet_raft_query(node, log, data, bytes, &options, &result);
     else if (call->kind == SUBMIT)
-        rc = zmqnet_raft_submit(node, channel, data, bytes, call->timeout_ms, &result);
+        rc = zmqnet_raft_submit(node, log, data, bytes, &options, &result);
     else
-        rc = zmqnet_raft_append(call->at->raft, data, bytes, call->timeout_ms, &result);
+        rc = zmqnet_raft_append(call->at->raft, data, bytes, &options, &result);
     if (!result)
         return rc;
     if (call->kind == QUERY)
         queried(result, call);
     else
         appended(result, call);
-    free(result);
+    zmqnet_result_free(&result);
     return 0;
 }
 

@@ -27,10 +27,13 @@ static struct sim_machine *machine_new(const char *name, const struct sim_plan *
 void sim_world_open(const struct sim_plan *plan)
 {
     sim_world.plan = plan;
+    sim_world.version_max = 1;
     for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
         struct sim_host *host = &sim_world.hosts[i];
         host->name = sim_target_names[i];
         host->number = i;
+        host->version = 1;
+        host->announced_version = 1;
         host->is_replica = i < SIM_REPLICAS_MAX;
         host->machine = machine_new(host->name, plan);
         for (unsigned log = 0; log < plan->logs; log++)

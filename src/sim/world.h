@@ -16,6 +16,7 @@
  *   deployment.c  the peers file and the keys, at the operator and on each machine
  *   workload.c    the calls of programs, and their deadlines
  *   program.c     the replicated state machine, and the handler of messages
+ *   leadership.c  checks on_leadership
  *   history.c     checks that each log is linearizable
  *   receipts.c    checks that receipts of the mesh tell the truth
  *   verdict.c     how a run ends
@@ -49,6 +50,7 @@ struct sim_state {
     /* The entry that this state has applied wrongly; 0: none. If it is even, only the digest after
      * that entry shows it; otherwise all later ones do, too. */
     uint64_t spoiled_index;
+    uint64_t log_id;
 };
 
 #define SIM_REPLY_BYTES offsetof(struct sim_state, spoiled_index)
@@ -68,12 +70,23 @@ struct sim_host_log {
     } configuration;  /* as its last record log.members has it */
     bool spoils_next; /* the next entry is applied wrongly */
     bool is_diverged; /* the library has said so, and nothing has cured it */
+    bool is_foreign;  /* the state on disk is that of another log */
+    struct sim_log_run {
+        uint64_t told_term;     /* by on_leadership */
+        uint64_t deposed_us;    /* when `apply` first saw that term to be over; or 0 */
+        unsigned deposed_n;     /* how often it has since */
+        uint64_t loaded_index;  /* of the last snapshot */
+        uint64_t refused_index; /* `apply` has said that it cannot; or 0 */
+        bool has_stopped;       /* the library has reported that, or a version that is too high */
+    } now;                      /* of the running process */
 };
 
 /* What the running process of a host has, and its next one has not. */
 struct sim_incarnation {
     struct sim_process *process;
     uint64_t started_us;
+    uint32_t version; /* as it was installed then */
+    bool is_other_program;
     zmqnet_node *node;
     bool terminate, hang_up; /* SIGTERM, SIGHUP */
     uint32_t burst;          /* appends to make at once */
@@ -88,10 +101,14 @@ struct sim_host {
     struct sim_machine *machine;
     struct sim_listing listing;
 
-    bool enabled;          /* the service manager keeps it running */
-    bool replace, restore; /* its options */
-    bool may_give_up;      /* the operator knows that its key or its data is bad */
-    int gave_up;           /* the error with which it last refused to start or stopped; else 0 */
+    bool enabled;                        /* the service manager keeps it running */
+    bool replace, restore;               /* its options */
+    uint32_t version, announced_version; /* of the program that is installed */
+    bool has_other_program;
+    bool misses_files;         /* the operator forgets to copy the peers file there */
+    uint64_t refuses_until_us; /* its `apply` cannot apply entries */
+    bool may_give_up;          /* the operator knows that its key or its data is bad */
+    int gave_up; /* the error with which it last refused to start or stopped; else 0 */
     struct sim_incarnation now;
     struct sim_host_log logs[SIM_LOGS_MAX];
 };
@@ -103,6 +120,8 @@ struct sim_world {
     uint64_t faults_until_us;    /* when the last fault so far ends */
     bool may_differ;             /* a state was spoiled, and is not cured yet */
     uint64_t banned_index;       /* no replica may get a state that was spoiled there; or 0 */
+    uint32_t version_max;        /* the highest that all full members have been set to announce */
+    bool was_restored;
     bool in_recipe;
     struct sim_step recipe; /* that the operator follows, with a host as its target */
 };
@@ -133,6 +152,10 @@ static inline bool sim_host_has_state(const struct sim_host *host)
     return host->listing.listed && (role == ZMQNET_ROLE_MEMBER || role == ZMQNET_ROLE_OBSERVER);
 }
 
-static inline unsigned sim_log_channel(unsigned log) { return log + 1; }
+static inline const char *sim_log_name(unsigned log)
+{
+    static const char *const names[SIM_LOGS_MAX] = {"", "second", "third"};
+    return names[log];
+}
 
 #endif

@@ -37,9 +37,6 @@ int zn_snapshot_header_decode(const uint8_t *data, size_t bytes, struct zn_snaps
 
 /* ---- a file that arrives in chunks ---- */
 
-/* The code with which a replica refuses a chunk of a backup, if a new try may work. */
-#define ZN_BACKUP_BEGIN_AGAIN 2
-
 /* All zero: at the beginning. The file is whole when `offset` has reached header.of.bytes. */
 struct zn_snapshot_check {
     struct zn_snapshot_header header;

@@ -195,24 +195,19 @@ static int copy_stream(FILE *to, void *from)
 }
 
 /* Writes the contents of the backup as the unfinished snapshot, in the present format, and with an
- * empty configuration: the members of the former log, their ids and their keys have no say in the
- * new one. */
-static int copy_backup(const struct zn_datadir *dir, struct zn_snapshot_reader *backup,
-                       struct zn_fault *fault)
+ * configuration that has only the program: the members of the former log, their ids and their keys
+ * have no say in the new one. */
+static int write_copy(const struct zn_datadir *dir, struct zn_snapshot_reader *backup,
+                      const struct zn_raft_command *no_members, struct zn_fault *fault)
 {
-    static const struct zn_raft_command no_members = {0};
     struct zn_snapshot_writer writer;
-    int rc = zn_snapshot_verify(backup, fault);
-    if (rc == 0)
-        rc = zn_snapshot_begin_payload(backup, fault);
-    if (rc == 0)
-        rc = zn_snapshot_writer_open(&writer, dir->fd, fault);
+    int rc = zn_snapshot_writer_open(&writer, dir->fd, fault);
     if (rc != 0)
         return rc;
     const struct zn_snapshot_contents contents = {.index = backup->header.of.index,
                                                   .term = backup->header.of.term,
                                                   .log_id = backup->header.log_id,
-                                                  .members = &no_members,
+                                                  .members = no_members,
                                                   .unapplied = &backup->unapplied,
                                                   .save = copy_stream,
                                                   .arg = backup->stream};
@@ -223,6 +218,40 @@ static int copy_backup(const struct zn_datadir *dir, struct zn_snapshot_reader *
         return fault->code;
     }
     return error == 0 ? 0 : zn_fault_io(fault, own.name, error);
+}
+
+static int copy_backup(const struct zn_datadir *dir, struct zn_snapshot_reader *backup,
+                       struct zn_fault *fault)
+{
+    const struct zn_raft_configuration conf = {
+        .program = zn_raft_configuration_program(backup->members),
+    };
+    struct zn_raft_command *no_members = zn_raft_configuration_encode(&conf);
+    if (!no_members)
+        return zn_fault_io(fault, own.name, ENOMEM);
+    int rc = write_copy(dir, backup, no_members, fault);
+    zn_raft_command_drop(&no_members);
+    return rc;
+}
+
+static int check_backup(struct zn_snapshot_reader *backup, const char *path,
+                        const struct zn_program *restorer, struct zn_fault *fault)
+{
+    int rc = zn_snapshot_verify(backup, fault);
+    if (rc == 0)
+        rc = zn_snapshot_begin_payload(backup, fault);
+    if (rc != 0 || !restorer)
+        return rc;
+    const struct zn_program program = zn_raft_configuration_program(backup->members);
+    if (zn_program_is_other(&program, restorer->name))
+        return zn_fault_refused(fault, path, "a backup of the program %s: restore it with that one",
+                                zn_program_text(program.name));
+    if (program.version > restorer->version)
+        return zn_fault_refused(fault, path,
+                                "a backup of version %u of the program, and this is version %u: "
+                                "restore it with a later one",
+                                program.version, restorer->version);
+    return 0;
 }
 
 int zn_snapshot_undo_restore(struct zn_datadir *dir, struct zn_fault *fault)
@@ -242,12 +271,14 @@ int zn_snapshot_undo_restore(struct zn_datadir *dir, struct zn_fault *fault)
 }
 
 /* The storage id stays: the first configuration may have it from an earlier start. */
-static int restore(struct zn_datadir *dir, struct zn_snapshot_reader *backup,
-                   struct zn_fault *fault)
+static int restore(struct zn_datadir *dir, struct zn_snapshot_reader *backup, const char *path,
+                   const struct zn_program *restorer, struct zn_fault *fault)
 {
     struct zn_snapshot_header header;
     /* First, so that what an interruption leaves does not pass for a new directory. */
     int rc = zn_datadir_set_knows_of_log(dir, fault);
+    if (rc == 0)
+        rc = check_backup(backup, path, restorer, fault);
     if (rc == 0)
         rc = copy_backup(dir, backup, fault);
     if (rc == 0)
@@ -266,8 +297,8 @@ static int restore(struct zn_datadir *dir, struct zn_snapshot_reader *backup,
     return rc;
 }
 
-int zn_snapshot_restore(struct zn_datadir *dir, const char *path, bool *is_format_1,
-                        struct zn_fault *fault)
+int zn_snapshot_restore(struct zn_datadir *dir, const char *path, const struct zn_program *restorer,
+                        bool *is_format_1, struct zn_fault *fault)
 {
     const struct zn_manifest *manifest = &dir->manifest;
     struct zn_snapshot_reader backup;
@@ -278,7 +309,7 @@ int zn_snapshot_restore(struct zn_datadir *dir, const char *path, bool *is_forma
         rc = zn_fault_refused(fault, path, "%s", distrust);
     if (rc == 0 && manifest->origin.log_id == 0 && manifest->last_segment == 0) {
         *is_format_1 = backup.is_format_1;
-        rc = restore(dir, &backup, fault);
+        rc = restore(dir, &backup, path, restorer, fault);
     } else if (rc == 0 && manifest->origin.backup_id != backup.id) {
         rc = zn_fault_refused(fault, "",
                               "the directory has a log already, which has not begun with this "

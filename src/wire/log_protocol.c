@@ -2,157 +2,278 @@
 #include "wire/log_protocol.h"
 
 #include <assert.h>
-#include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
-/* Copies the first line, without its newline, into a string of line_max + 1 bytes. Returns its
- * length with the newline; 0: it does not end within line_max bytes. */
-static size_t first_line(const void *message, size_t bytes, char *line, size_t line_max)
+#include "base/names.h"
+#include "wire/protobuf.h"
+
+#define FIELD_BYTES_MAX (2 + ZN_VARINT_BYTES_MAX) /* a tag, and a number or a length */
+
+#define VARINT(field) ZN_PROTO_TAG(field, ZN_PROTO_VARINT)
+#define FIXED64(field) ZN_PROTO_TAG(field, ZN_PROTO_FIXED64)
+#define BYTES(field) ZN_PROTO_TAG(field, ZN_PROTO_BYTES)
+
+/* A reader needs a span that is not NULL. */
+static struct zn_span span_of(const void *message, size_t bytes)
 {
-    size_t n = bytes < line_max ? bytes : line_max;
-    if (n > 0)
-        memcpy(line, message, n);
-    line[n] = '\0';
-    char *end = strchr(line, '\n');
-    if (!end)
-        return 0;
-    *end = '\0';
-    return (size_t)(end + 1 - line);
+    const uint8_t *at = bytes > 0 ? message : (const void *)"";
+    return (struct zn_span){at, at + bytes};
+}
+
+static void take_bytes(struct zn_span *in, const void **data, size_t *bytes)
+{
+    const struct zn_span value = zn_proto_take_bytes(in);
+    *bytes = zn_span_bytes(value);
+    *data = *bytes > 0 ? value.at : NULL;
+}
+
+/* These two fail as a malformed field does. */
+static void take_name(struct zn_span *in, char name[ZN_NAME_MAX + 1])
+{
+    const struct zn_span value = zn_proto_take_bytes(in);
+    if (!zn_name_copy(name, value.at, zn_span_bytes(value)))
+        *in = (struct zn_span){0};
+}
+
+static uint32_t take_at_most(struct zn_span *in, uint32_t most)
+{
+    uint64_t value = zn_proto_take_number(in);
+    if (value <= most)
+        return (uint32_t)value;
+    *in = (struct zn_span){0};
+    return 0;
 }
 
 /* ---- requests ---- */
 
-size_t zn_log_request_encode(const struct zn_log_request *request, char head[ZN_LOG_HEAD_MAX])
+enum {
+    REQUEST_OPERATION = 1,
+    REQUEST_LOG,
+    REQUEST_TIMEOUT_MS,
+    REQUEST_LEADER_WAIT_MS,
+    REQUEST_SINCE,
+    REQUEST_SEQ,
+    REQUEST_ORIGIN,
+    REQUEST_FOR_CLIENT,
+    REQUEST_INDEX,
+    REQUEST_LAST_INDEX,
+    REQUEST_OFFSET,
+    REQUEST_BODY,
+    REQUEST_FIELDS = REQUEST_BODY,
+};
+
+void zn_log_request_set_name(struct zn_log_request *request, const char *name)
 {
-    int n;
-    if (request->type == ZN_LOG_REQUEST_QUERY) {
-        n = snprintf(head, ZN_LOG_HEAD_MAX, "? %" PRIu32 " %" PRIu32 "\n", request->timeout_ms,
-                     request->leader_wait_ms);
-    } else if (request->retry_of == 0) {
-        assert(request->type == ZN_LOG_REQUEST_APPEND);
-        n = snprintf(head, ZN_LOG_HEAD_MAX, "%" PRIu64 " %" PRIu32 " %" PRIu32 "\n", request->since,
-                     request->timeout_ms, request->leader_wait_ms);
-    } else {
-        assert(request->type == ZN_LOG_REQUEST_APPEND);
-        n = snprintf(head, ZN_LOG_HEAD_MAX, "%" PRIu64 " %" PRIu32 " %" PRIu32 " %" PRIu64 "\n",
-                     request->since, request->timeout_ms, request->leader_wait_ms,
-                     request->retry_of);
-    }
-    assert(0 < n && n < ZN_LOG_HEAD_MAX);
-    return (size_t)n;
+    request->has_name = name != NULL;
+    if (!name)
+        return;
+    assert(strlen(name) <= ZN_NAME_MAX);
+    memcpy(request->name, name, strlen(name) + 1);
 }
 
-/* The line of an APPEND, a QUERY or an APPLIED_INDEX. */
-static bool decode_call(const char *line, struct zn_log_request *request)
+size_t zn_log_request_bytes_max(const struct zn_log_request *request)
 {
-    request->leader_wait_ms = UINT32_MAX; /* unless the line has one */
-    if (line[0] == '?' || line[0] == '!') {
-        request->type = line[0] == '?' ? ZN_LOG_REQUEST_QUERY : ZN_LOG_REQUEST_APPLIED_INDEX;
-        (void)!sscanf(line + 1, "%" SCNu32 " %" SCNu32, &request->timeout_ms,
-                      &request->leader_wait_ms);
-    } else {
-        request->type = ZN_LOG_REQUEST_APPEND;
-        (void)!sscanf(line, "%" SCNu64 " %" SCNu32 " %" SCNu32 " %" SCNu64, &request->since,
-                      &request->timeout_ms, &request->leader_wait_ms, &request->retry_of);
+    return REQUEST_FIELDS * FIELD_BYTES_MAX + ZN_NAME_MAX + request->body_bytes;
+}
+
+size_t zn_log_request_encode(const struct zn_log_request *request, uint8_t *to)
+{
+    struct zn_out out = {to};
+    zn_proto_put_number(&out, REQUEST_OPERATION, request->operation);
+    if (request->has_name && request->name[0] == '\0') { /* present, though empty */
+        zn_proto_put_tag(&out, REQUEST_LOG, ZN_PROTO_BYTES);
+        zn_proto_put_varint(&out, 0);
+    } else if (request->has_name) {
+        zn_proto_put_bytes(&out, REQUEST_LOG, request->name, strlen(request->name));
     }
-    if (request->leader_wait_ms > request->timeout_ms)
-        request->leader_wait_ms = request->timeout_ms;
-    return 0 < request->timeout_ms && request->timeout_ms <= ZMQNET_TIMEOUT_MAX_MS;
+    zn_proto_put_number(&out, REQUEST_TIMEOUT_MS, request->timeout_ms);
+    zn_proto_put_number(&out, REQUEST_LEADER_WAIT_MS, request->leader_wait_ms);
+    zn_proto_put_number(&out, REQUEST_SINCE, request->since);
+    zn_proto_put_number(&out, REQUEST_SEQ, request->id.seq);
+    zn_proto_put_fixed64(&out, REQUEST_ORIGIN, request->id.origin);
+    zn_proto_put_number(&out, REQUEST_FOR_CLIENT, request->is_for_client);
+    zn_proto_put_number(&out, REQUEST_INDEX, request->index);
+    zn_proto_put_number(&out, REQUEST_LAST_INDEX, request->last_index);
+    zn_proto_put_number(&out, REQUEST_OFFSET, request->offset);
+    zn_proto_put_bytes(&out, REQUEST_BODY, request->body, request->body_bytes);
+    return (size_t)(out.at - to);
+}
+
+static void take_request_field(struct zn_span *in, struct zn_log_request *r)
+{
+    uint64_t tag = zn_proto_take_varint(in, ZN_TAG_BYTES_MAX);
+    switch (tag) {
+    case VARINT(REQUEST_OPERATION): r->operation = take_at_most(in, ZN_LOG_POSITION); break;
+    case BYTES(REQUEST_LOG):
+        r->has_name = true;
+        take_name(in, r->name);
+        break;
+    case VARINT(REQUEST_TIMEOUT_MS): r->timeout_ms = take_at_most(in, ZMQNET_TIMEOUT_MAX_MS); break;
+    case VARINT(REQUEST_LEADER_WAIT_MS): r->leader_wait_ms = take_at_most(in, UINT32_MAX); break;
+    case VARINT(REQUEST_SINCE): r->since = zn_proto_take_number(in); break;
+    case VARINT(REQUEST_SEQ): r->id.seq = zn_proto_take_number(in); break;
+    case FIXED64(REQUEST_ORIGIN): r->id.origin = zn_proto_take_fixed64(in); break;
+    case VARINT(REQUEST_FOR_CLIENT): r->is_for_client = zn_proto_take_number(in) != 0; break;
+    case VARINT(REQUEST_INDEX): r->index = zn_proto_take_number(in); break;
+    case VARINT(REQUEST_LAST_INDEX): r->last_index = zn_proto_take_number(in); break;
+    case VARINT(REQUEST_OFFSET): r->offset = zn_proto_take_number(in); break;
+    case BYTES(REQUEST_BODY): take_bytes(in, &r->body, &r->body_bytes); break;
+    default: *in = zn_proto_skip(*in, tag);
+    }
 }
 
 bool zn_log_request_decode(const void *message, size_t bytes, struct zn_log_request *request)
 {
-    *request = (struct zn_log_request){.type = ZN_LOG_REQUEST_COMMIT_INDEX};
-    if (bytes == 0)
-        return true;
-    char line[ZN_LOG_HEAD_MAX + 1];
-    size_t line_bytes = first_line(message, bytes, line, ZN_LOG_HEAD_MAX);
-    if (sscanf(line, "COPY %" SCNu64 " %" SCNu64, &request->index, &request->offset) == 2) {
-        request->type = ZN_LOG_REQUEST_BACKUP_CHUNK;
-        return true;
-    }
-    if (sscanf(line, "ENTRY %" SCNu64, &request->index) == 1) {
-        request->type = ZN_LOG_REQUEST_ENTRY;
-        return true;
-    }
-    if (sscanf(line, "ACCEPT %" SCNu64 " %" SCNu64, &request->index, &request->last_index) == 2) {
-        request->type = ZN_LOG_REQUEST_ACCEPT;
-        return true;
-    }
-    if (strcmp(line, "POSITION") == 0) {
-        request->type = ZN_LOG_REQUEST_POSITION;
-        return true;
-    }
-    request->body = (const char *)message + line_bytes;
-    request->body_bytes = bytes - line_bytes;
-    return line_bytes > 0 && decode_call(line, request);
-}
-
-/* ---- forwarding ---- */
-
-size_t zn_log_forwarded_encode(struct zmqnet_id id, char head[ZN_LOG_FORWARDED_MAX])
-{
-    int n = snprintf(head, ZN_LOG_FORWARDED_MAX, "= %" PRIx64 " %" PRIu64 "\n", id.origin, id.seq);
-    assert(0 < n && n < ZN_LOG_FORWARDED_MAX);
-    return (size_t)n;
-}
-
-size_t zn_log_forwarded_decode(const void *message, size_t bytes, struct zmqnet_id *id)
-{
-    char line[ZN_LOG_FORWARDED_MAX + 1];
-    size_t line_bytes = first_line(message, bytes, line, ZN_LOG_FORWARDED_MAX);
-    if (sscanf(line, "= %" SCNx64 " %" SCNu64, &id->origin, &id->seq) != 2)
-        return 0;
-    return line_bytes;
-}
-
-/* ---- replies ---- */
-
-void zn_log_reply_encode(uint64_t index, const char *leader, char head[ZN_LOG_REPLY_HEAD_MAX])
-{
-    snprintf(head, ZN_LOG_REPLY_HEAD_MAX, "%" PRIu64 " %s\n", index, leader);
-}
-
-size_t zn_log_reply_decode(const void *reply, size_t bytes, uint64_t *index)
-{
-    char line[ZN_LOG_REPLY_HEAD_MAX + 1];
-    size_t line_bytes = first_line(reply, bytes, line, ZN_LOG_REPLY_HEAD_MAX);
-    if (line_bytes > 0)
-        *index = strtoull(line, NULL, 10);
-    return line_bytes;
-}
-
-void zn_log_refusal_encode(int status, char reply[ZN_LOG_REFUSAL_MAX])
-{
-    assert(status < 0);
-    snprintf(reply, ZN_LOG_REFUSAL_MAX, "%d %s", status, zmqnet_error_text(status));
-}
-
-int zn_log_refusal_decode(const void *reply, size_t bytes)
-{
-    char line[ZN_LOG_REFUSAL_MAX + 1];
-    int status = 0;
-    first_line(reply, bytes, line, ZN_LOG_REFUSAL_MAX);
-    return sscanf(line, "%6d", &status) == 1 && status < 0 ? status : 0;
-}
-
-void zn_log_position_encode(const struct zn_log_position *position, char reply[ZN_LOG_POSITION_MAX])
-{
-    snprintf(reply, ZN_LOG_POSITION_MAX, "%u %016" PRIx64 " %" PRIu64 " %" PRIu64 "\n",
-             (unsigned)position->holds, position->log_id, position->term, position->index);
-}
-
-bool zn_log_position_decode(const void *reply, size_t bytes, struct zn_log_position *position)
-{
-    char line[ZN_LOG_POSITION_MAX + 1];
-    unsigned holds;
-    first_line(reply, bytes, line, ZN_LOG_POSITION_MAX);
-    int n = sscanf(line, "%u %" SCNx64 " %" SCNu64 " %" SCNu64, &holds, &position->log_id,
-                   &position->term, &position->index);
-    if (n != 4 || holds > ZN_LOG_HOLDS_POSITION)
+    *request = (struct zn_log_request){0};
+    struct zn_span in = span_of(message, bytes);
+    while (in.at != in.end)
+        take_request_field(&in, request);
+    if (!in.at || request->operation == ZN_LOG_NONE)
         return false;
-    position->holds = (enum zn_log_holding)holds;
-    return true;
+    if (request->leader_wait_ms > request->timeout_ms)
+        request->leader_wait_ms = request->timeout_ms;
+    if (request->operation == ZN_LOG_APPEND && request->since == 0)
+        return false;
+    return request->operation > ZN_LOG_READ_INDEX || request->timeout_ms > 0;
+}
+
+/* ---- responses ---- */
+
+enum {
+    RESPONSE_OPERATION = 1,
+    RESPONSE_STATUS,
+    RESPONSE_TEXT,
+    RESPONSE_INDEX,
+    RESPONSE_CODE,
+    RESPONSE_LEADER,
+    RESPONSE_RETRY,
+    RESPONSE_HOLDS,
+    RESPONSE_LOG_ID,
+    RESPONSE_TERM,
+    RESPONSE_ORIGIN,
+    RESPONSE_SEQ,
+    RESPONSE_ENTRY_BYTES,
+    RESPONSE_ENTRY,
+    RESPONSE_HAS_RESULT,
+    RESPONSE_REPLY_BYTES,
+    RESPONSE_REPLY_HASH,
+    RESPONSE_REPLY,
+    RESPONSE_EXPIRED,
+    RESPONSE_FIELDS = RESPONSE_EXPIRED,
+};
+
+static size_t sent_text_bytes(const struct zn_log_response *response)
+{
+    return response->text_bytes < ZN_LOG_TEXT_MAX ? response->text_bytes : ZN_LOG_TEXT_MAX;
+}
+
+size_t zn_log_response_bytes_max(const struct zn_log_response *response)
+{
+    return RESPONSE_FIELDS * FIELD_BYTES_MAX + ZN_NAME_MAX + sent_text_bytes(response) +
+           response->entry.beginning_bytes + response->reply_bytes;
+}
+
+size_t zn_log_response_encode(const struct zn_log_response *response, uint8_t *to)
+{
+    const struct zn_log_entry *entry = &response->entry;
+    struct zn_out out = {to};
+    assert(response->status <= 0 && response->code >= 0);
+    zn_proto_put_number(&out, RESPONSE_OPERATION, response->operation);
+    zn_proto_put_sint32(&out, RESPONSE_STATUS, response->status);
+    zn_proto_put_bytes(&out, RESPONSE_TEXT, response->text, sent_text_bytes(response));
+    zn_proto_put_number(&out, RESPONSE_INDEX, response->index);
+    zn_proto_put_number(&out, RESPONSE_CODE, (uint64_t)response->code);
+    zn_proto_put_bytes(&out, RESPONSE_LEADER, response->leader, strlen(response->leader));
+    zn_proto_put_number(&out, RESPONSE_RETRY, response->may_retry);
+    zn_proto_put_number(&out, RESPONSE_HOLDS, response->holds);
+    zn_proto_put_fixed64(&out, RESPONSE_LOG_ID, response->log_id);
+    zn_proto_put_number(&out, RESPONSE_TERM, response->term);
+    zn_proto_put_fixed64(&out, RESPONSE_ORIGIN, entry->id.origin);
+    zn_proto_put_number(&out, RESPONSE_SEQ, entry->id.seq);
+    zn_proto_put_number(&out, RESPONSE_ENTRY_BYTES, entry->bytes);
+    zn_proto_put_bytes(&out, RESPONSE_ENTRY, entry->beginning, entry->beginning_bytes);
+    zn_proto_put_number(&out, RESPONSE_HAS_RESULT, entry->has_result);
+    zn_proto_put_number(&out, RESPONSE_REPLY_BYTES, entry->reply_bytes);
+    zn_proto_put_fixed64(&out, RESPONSE_REPLY_HASH, entry->reply_hash);
+    zn_proto_put_bytes(&out, RESPONSE_REPLY, response->reply, response->reply_bytes);
+    zn_proto_put_number(&out, RESPONSE_EXPIRED, response->is_expired);
+    return (size_t)(out.at - to);
+}
+
+static void take_response_field(struct zn_span *in, struct zn_log_response *r)
+{
+    struct zn_log_entry *entry = &r->entry;
+    const void *text;
+    uint64_t tag = zn_proto_take_varint(in, ZN_TAG_BYTES_MAX);
+    switch (tag) {
+    case VARINT(RESPONSE_OPERATION): r->operation = take_at_most(in, ZN_LOG_POSITION); break;
+    case VARINT(RESPONSE_STATUS): r->status = zn_proto_take_sint32(in); break;
+    case BYTES(RESPONSE_TEXT):
+        take_bytes(in, &text, &r->text_bytes);
+        r->text = text;
+        break;
+    case VARINT(RESPONSE_INDEX): r->index = zn_proto_take_number(in); break;
+    case VARINT(RESPONSE_CODE): r->code = (int)take_at_most(in, ZMQNET_CODE_MAX); break;
+    case BYTES(RESPONSE_LEADER): take_name(in, r->leader); break;
+    case VARINT(RESPONSE_RETRY): r->may_retry = zn_proto_take_number(in) != 0; break;
+    case VARINT(RESPONSE_HOLDS): r->holds = take_at_most(in, ZN_LOG_HOLDS_POSITION); break;
+    case FIXED64(RESPONSE_LOG_ID): r->log_id = zn_proto_take_fixed64(in); break;
+    case VARINT(RESPONSE_TERM): r->term = zn_proto_take_number(in); break;
+    case FIXED64(RESPONSE_ORIGIN): entry->id.origin = zn_proto_take_fixed64(in); break;
+    case VARINT(RESPONSE_SEQ): entry->id.seq = zn_proto_take_number(in); break;
+    case VARINT(RESPONSE_ENTRY_BYTES): entry->bytes = zn_proto_take_number(in); break;
+    case BYTES(RESPONSE_ENTRY): take_bytes(in, &entry->beginning, &entry->beginning_bytes); break;
+    case VARINT(RESPONSE_HAS_RESULT): entry->has_result = zn_proto_take_number(in) != 0; break;
+    case VARINT(RESPONSE_REPLY_BYTES): entry->reply_bytes = zn_proto_take_number(in); break;
+    case FIXED64(RESPONSE_REPLY_HASH): entry->reply_hash = zn_proto_take_fixed64(in); break;
+    case BYTES(RESPONSE_REPLY): take_bytes(in, &r->reply, &r->reply_bytes); break;
+    case VARINT(RESPONSE_EXPIRED): r->is_expired = zn_proto_take_number(in) != 0; break;
+    default: *in = zn_proto_skip(*in, tag);
+    }
+}
+
+bool zn_log_response_decode(const void *message, size_t bytes, struct zn_log_response *response)
+{
+    *response = (struct zn_log_response){0};
+    struct zn_span in = span_of(message, bytes);
+    while (in.at != in.end)
+        take_response_field(&in, response);
+    return in.at != NULL && response->status <= 0;
+}
+
+/* ---- receipts ---- */
+
+static int status_of_answer(const struct zmqnet_delivery *answer, enum zn_log_operation operation,
+                            struct zn_log_response *response)
+{
+    if (!zn_log_response_decode(answer->reply, answer->reply_bytes, response))
+        *response = (struct zn_log_response){0};
+    if (answer->code == 0 && response->operation == operation)
+        return response->status;
+    if (answer->code == 0 || answer->code == ZMQNET_CODE_MAYBE_DONE)
+        return ZMQNET_EUNKNOWN; /* the first: its reply was dropped, or is none of ours */
+    if (!zn_log_is_done(response->status))
+        return response->status;
+    if (answer->code == ZMQNET_CODE_TRY_ANOTHER)
+        return ZMQNET_ENOLEADER;
+    return answer->code == ZMQNET_CODE_MAX ? ZMQNET_ENOLOG : ZMQNET_EPROTO;
+}
+
+struct zn_log_response zn_log_response_of(const zmqnet_receipt *receipt,
+                                          enum zn_log_operation operation)
+{
+    struct zn_log_response response = {0};
+    int status = receipt->status == 0 ? ZMQNET_EUNKNOWN : receipt->status;
+    bool may_have_run = status == ZMQNET_ENOMEM; /* there is none for the deliveries */
+    bool is_answered = receipt->status == 0 || receipt->status == ZMQNET_EREFUSED;
+    if (is_answered && receipt->deliveries_n == 1) {
+        status = status_of_answer(receipt->deliveries, operation, &response);
+        /* A replica that had the message earlier may have given it to a leader. */
+        may_have_run = receipt->deliveries->cause == ZMQNET_CAUSE_EARLIER;
+    }
+    if (operation == ZN_LOG_APPEND && may_have_run && !zn_log_is_done(status))
+        status = ZMQNET_EUNKNOWN;
+    response.operation = operation;
+    response.status = status;
+    return response;
 }

@@ -1,20 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * What clients of a replicated log send, and what replicas reply (docs/raft.md). A message is a
- * line of text, then the application's bytes.
+ * What clients of a replicated log send, and what replicas reply: proto/zmqnet_log.proto.
  *
- *     (empty)                                     the commit index
- *     SINCE TIMEOUT [LEADER_WAIT [RETRY_OF]]      an append; the reply begins "INDEX LEADER\n"
- *     ? TIMEOUT [LEADER_WAIT]                     a query
- *     ! TIMEOUT [LEADER_WAIT]                     the applied index, linearizable
- *     COPY INDEX OFFSET                           a chunk of a backup
- *     ENTRY INDEX                                 an entry, for `zmqnet diff`
- *     ACCEPT FIRST LAST                           for `zmqnet diff --accept`
- *     POSITION                                    for `zmqnet backup --survivors`
- *
- * A refusal for the time being has the reply "STATUS TEXT", with a code of zmqnet.h.
- *
- * A replica that forwards a request puts "= ORIGIN SEQ\n" in front, the id of the original.
+ * A result has three layers, which never mix. The handler's code tells the mesh whether to ask
+ * another replica. The response's status is the library's. Its code is the application's.
  */
 #ifndef ZN_WIRE_LOG_PROTOCOL_H
 #define ZN_WIRE_LOG_PROTOCOL_H
@@ -22,38 +11,39 @@
 #include "base/limits.h"
 #include "zmqnet.h"
 
-#define ZN_LOG_HEAD_MAX 72      /* four numbers, three spaces and a newline */
-#define ZN_LOG_FORWARDED_MAX 48 /* "= ORIGIN SEQ\n" */
-#define ZN_LOG_REPLY_HEAD_MAX (ZN_LOG_HEAD_MAX + ZN_NAME_MAX)
-
-/* The code for a request that is malformed, or that this replica cannot serve. */
-#define ZN_LOG_REFUSED 1
-
-enum zn_log_request_type {
-    ZN_LOG_REQUEST_COMMIT_INDEX,
-    ZN_LOG_REQUEST_APPEND,
-    ZN_LOG_REQUEST_QUERY,
-    ZN_LOG_REQUEST_APPLIED_INDEX,
-    ZN_LOG_REQUEST_BACKUP_CHUNK,
-    ZN_LOG_REQUEST_ENTRY,
-    ZN_LOG_REQUEST_ACCEPT,
-    ZN_LOG_REQUEST_POSITION,
+enum zn_log_operation {
+    ZN_LOG_NONE,
+    ZN_LOG_COMMIT_INDEX,
+    ZN_LOG_APPEND,
+    ZN_LOG_QUERY,
+    ZN_LOG_READ_INDEX,
+    ZN_LOG_BACKUP_CHUNK,
+    ZN_LOG_ENTRY,
+    ZN_LOG_ACCEPT,
+    ZN_LOG_POSITION,
 };
 
-struct zn_log_request {
-    enum zn_log_request_type type;
+/* The handler's code for a failure that another replica would not cure. */
+#define ZN_LOG_REFUSED 1
 
-    /* APPEND, QUERY, APPLIED_INDEX */
+struct zn_log_request {
+    enum zn_log_operation operation;
+    bool has_name; /* false: for the only log of the replica */
+    char name[ZN_NAME_MAX + 1];
+
+    /* COMMIT_INDEX, APPEND, QUERY, READ_INDEX */
     uint32_t timeout_ms;
     /* How long to wait for a leader, at most timeout_ms. 0: refuse at once unless this replica is
      * serving, since the client can try another. */
     uint32_t leader_wait_ms;
     const void *body;
     size_t body_bytes;
+    /* The caller's id, where that is not the message's: a retry has the `seq` of the first try, and
+     * a replica that forwards gives both parts. */
+    struct zmqnet_id id;
+    bool is_for_client; /* of a forwarded one */
 
-    /* APPEND */
-    uint64_t since;    /* as in struct zn_raft_command */
-    uint64_t retry_of; /* the sequence number of the client's first attempt; 0: this is it */
+    uint64_t since; /* APPEND: as in struct zn_raft_command */
 
     /* BACKUP_CHUNK, ENTRY, ACCEPT */
     uint64_t index;
@@ -61,28 +51,7 @@ struct zn_log_request {
     uint64_t offset;     /* of the chunk */
 };
 
-/* The first line of an APPEND or a QUERY, with its newline. Returns the length. */
-size_t zn_log_request_encode(const struct zn_log_request *request, char head[ZN_LOG_HEAD_MAX]);
-/* The request points into the message. Returns false if it is malformed. */
-bool zn_log_request_decode(const void *message, size_t bytes, struct zn_log_request *request);
-
-/* The line in front of a forwarded request. Returns the length. */
-size_t zn_log_forwarded_encode(struct zmqnet_id id, char head[ZN_LOG_FORWARDED_MAX]);
-/* Returns the length of that line; 0: the message has none. */
-size_t zn_log_forwarded_decode(const void *message, size_t bytes, struct zmqnet_id *id);
-
-/* The line in front of the reply to an APPEND. */
-void zn_log_reply_encode(uint64_t index, const char *leader, char head[ZN_LOG_REPLY_HEAD_MAX]);
-/* Returns the length of that line; 0: the reply has none. */
-size_t zn_log_reply_decode(const void *reply, size_t bytes, uint64_t *index);
-
-#define ZN_LOG_REFUSAL_MAX 128
-
-void zn_log_refusal_encode(int status, char reply[ZN_LOG_REFUSAL_MAX]);
-/* Returns the status; 0: the reply has none. */
-int zn_log_refusal_decode(const void *reply, size_t bytes);
-
-/* The reply to POSITION: how far the log of a replica goes. */
+/* How far the log of a replica goes. */
 struct zn_log_position {
     enum zn_log_holding {
         ZN_LOG_HOLDS_NOTHING,
@@ -95,10 +64,64 @@ struct zn_log_position {
     uint64_t term, index; /* of the last entry */
 };
 
-#define ZN_LOG_POSITION_MAX 72
+#define ZN_LOG_TEXT_MAX 512
 
-void zn_log_position_encode(const struct zn_log_position *position,
-                            char reply[ZN_LOG_POSITION_MAX]);
-bool zn_log_position_decode(const void *reply, size_t bytes, struct zn_log_position *position);
+struct zn_log_response {
+    enum zn_log_operation operation;
+    int status;
+    const char *text; /* not terminated; at most ZN_LOG_TEXT_MAX bytes are sent */
+    size_t text_bytes;
+    uint64_t index;
+    int code;
+    const void *reply;
+    size_t reply_bytes;
+    char leader[ZN_NAME_MAX + 1]; /* APPEND */
+    bool is_expired;              /* APPEND, with ZMQNET_EUNKNOWN: no further try can tell more */
+    bool may_retry;               /* BACKUP_CHUNK */
+
+    /* POSITION */
+    enum zn_log_holding holds;
+    uint64_t log_id;
+    uint64_t term;
+
+    /* ENTRY; `index` 0: there is none. `reply` is only the beginning, too. */
+    struct zn_log_entry {
+        struct zmqnet_id id;
+        uint64_t bytes;
+        const void *beginning;
+        size_t beginning_bytes;
+        bool has_result;
+        uint64_t reply_bytes;
+        uint64_t reply_hash;
+    } entry;
+};
+
+/* `name` is NULL or fits. */
+void zn_log_request_set_name(struct zn_log_request *request, const char *name);
+
+/* Encoding needs so many bytes at most, and returns how many it has written. */
+size_t zn_log_request_bytes_max(const struct zn_log_request *request);
+size_t zn_log_request_encode(const struct zn_log_request *request, uint8_t *to);
+size_t zn_log_response_bytes_max(const struct zn_log_response *response);
+size_t zn_log_response_encode(const struct zn_log_response *response, uint8_t *to);
+
+/* The struct points into the message. Both return false if that is malformed; a request also if it
+ * breaks a rule of its operation. */
+bool zn_log_request_decode(const void *message, size_t bytes, struct zn_log_request *request);
+bool zn_log_response_decode(const void *message, size_t bytes, struct zn_log_response *response);
+
+/* What became of a request, by its receipt, into which the response points. Of an APPEND, the
+ * status is ZMQNET_EUNKNOWN unless the entry is certainly applied, or certainly never will be. */
+struct zn_log_response zn_log_response_of(const zmqnet_receipt *receipt,
+                                          enum zn_log_operation operation);
+
+/* The operation was carried out. */
+static inline bool zn_log_is_done(int status) { return status == 0 || status == ZMQNET_EREPLY; }
+
+static inline struct zn_log_position zn_log_position_of(const struct zn_log_response *response)
+{
+    return (struct zn_log_position){response->holds, response->log_id, response->term,
+                                    response->index};
+}
 
 #endif

@@ -122,7 +122,7 @@
     FIELD(NUMBER,       6, disk_bytes)      \
     FIELD(NUMBER,       7, sync_p99_us)     \
     FIELD(NUMBER,       8, ready)           \
-    FIELD(NUMBER,       9, healing)         \
+    FIELD(NUMBER,       9, recovering)      \
     FIELD(NUMBER,      10, change)          \
     FIELD(NAME,        11, changing)        \
     FIELD(NAME,        12, name)            \
@@ -130,7 +130,12 @@
     FIELD(NUMBER,      14, missing)         \
     FIELD(NUMBER,      15, disk_error)      \
     FIELD(NAMES,       16, absent)          \
-    FIELD(NUMBER,      17, diverged)
+    FIELD(NUMBER,      17, diverged)        \
+    FIELD(NAME,        18, program)         \
+    FIELD(NUMBER,      19, version)         \
+    FIELD(NUMBER,      20, announced_version) \
+    FIELD(NAMES,       21, outdated)        \
+    FIELD(NUMBER,      22, stopped_at)
 /* clang-format on */
 
 #endif

@@ -54,7 +54,7 @@ static void make_plain(Zmqnet__Wire__Body *b)
     for (size_t i = 0; i < v->n_logs; i++) {
         forget_unknown(&v->logs[i]->base);
         v->logs[i]->ready = v->logs[i]->ready != 0;
-        v->logs[i]->healing = v->logs[i]->healing != 0;
+        v->logs[i]->recovering = v->logs[i]->recovering != 0;
     }
     for (size_t i = 0; i < v->n_counters; i++)
         forget_unknown(&v->counters[i]->base);

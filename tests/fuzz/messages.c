@@ -59,7 +59,7 @@ static void same_log(const struct zmqnet_raft_status *a, const struct zmqnet_raf
     assert(a->term == b->term && a->last == b->last);
     assert(a->committed == b->committed && a->applied == b->applied);
     assert(a->disk_bytes == b->disk_bytes && a->sync_p99_us == b->sync_p99_us);
-    assert(a->ready == b->ready && a->healing == b->healing && a->change == b->change);
+    assert(a->ready == b->ready && a->recovering == b->recovering && a->change == b->change);
     assert(a->differs_since == b->differs_since && a->disk_error == b->disk_error);
 }
 

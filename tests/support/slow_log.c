@@ -43,7 +43,7 @@ int main(int argc, char **argv)
         return 2;
     const struct zmqnet_options options = {.name = argv[2]};
     const struct zmqnet_raft_options log = {
-        .folder = argv[3], .apply = apply, .save = save, .load = load, .clients = 1};
+        .data_dir = argv[3], .apply = apply, .save = save, .load = load, .clients = 1};
     sigset_t end;
     sigemptyset(&end);
     sigaddset(&end, SIGTERM);

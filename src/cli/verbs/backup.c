@@ -55,12 +55,12 @@ static _Noreturn void file_failed(const struct backup *b)
 
 /* ---- messages ---- */
 
-static _Noreturn void report(const struct backup *b, const zmqnet_receipt *r)
+static _Noreturn void report(const struct backup *b, const struct zn_log_answer *answer)
 {
     struct zn_problem problem;
-    const char *via = b->o.name != NULL ? b->o.name : r->via;
-    int result = r->status == ZMQNET_EREFUSED ? zmqnet_raft_result(r) : r->status;
-    if (result == ZMQNET_ENOQUORUM || (result == ZMQNET_EUNKNOWN && b->via[0] == '\0'))
+    const char *via = b->o.name != NULL ? b->o.name : answer->receipt->via;
+    int result = answer->response.status;
+    if (result == ZMQNET_ENOLEADER || (result == ZMQNET_EUNKNOWN && b->via[0] == '\0'))
         zn_problem_set(&problem, ZN_PROBLEM_NO_QUORUM,
                        "--survivors takes the most up-to-date log that is left, and -n NAME that "
                        "of one replica",
@@ -69,13 +69,14 @@ static _Noreturn void report(const struct backup *b, const zmqnet_receipt *r)
         zn_problem_set(&problem, ZN_PROBLEM_FAILED, "start the other members, or name it with -n",
                        "%s: no backup was made, since its state differs from that of most members",
                        via);
+    else if (result == ZMQNET_EAPPLY)
+        zn_problem_set(&problem, ZN_PROBLEM_FAILED, "start the other members, or name it with -n",
+                       "%s: no backup was made, since it cannot apply an entry", via);
     else if (result == ZMQNET_EUNKNOWN)
         zn_problem_set(&problem, ZN_PROBLEM_UNKNOWN, "run the command again",
                        "%s: no backup was made, since the replica did not answer in time", via);
-    else if (r->status == ZMQNET_EREFUSED && result != 0)
-        zn_append_problem(via, result, &problem);
     else
-        zn_receipt_problem(r, via, b->peers, &problem);
+        zn_command_log_problem(answer, via, b->peers, &problem);
     zn_command_exit(zn_command_report(&b->o, &problem));
 }
 
@@ -99,16 +100,14 @@ static const char *name_of(const struct backup *b, int i)
 static void ask_survivors(const struct backup *b, struct survivors *all)
 {
     all->n = (int)zmqnet_peers_count(b->peers);
+    const struct zn_log_request request = zn_command_log_request(&b->o, ZN_LOG_POSITION);
     for (int i = 0; i < all->n; i++) {
         zn_command_client(&b->o, b->peers, name_of(b, i), true);
-        zmqnet_receipt *r = zn_command_log_request(&b->o, NULL, "POSITION\n", SURVIVOR_MS);
-        struct zn_log_position position;
-        all->has_answered[i] =
-            r->status == 0 &&
-            zn_log_position_decode(r->deliveries[0].reply, r->deliveries[0].reply_bytes, &position);
+        struct zn_log_answer answer = zn_command_ask_log(&b->o, NULL, &request, SURVIVOR_MS);
+        all->has_answered[i] = answer.response.status == 0;
         if (all->has_answered[i])
-            all->positions[i] = position;
-        zmqnet_receipt_free(&r);
+            all->positions[i] = zn_log_position_of(&answer.response);
+        zmqnet_receipt_free(&answer.receipt);
     }
 }
 
@@ -135,11 +134,6 @@ static void explain_survivor(const struct backup *b, const struct survivors *all
         WARN(b,
              "%s is skipped: it has nothing more, and ends with entry %" PRIu64 " in term %" PRIu64,
              name, position->index, position->term);
-    else if (position->holds == ZN_LOG_HOLDS_DISPUTED_STATE)
-        WARN(b,
-             "the state of %s differs from that of another member, and no majority says who is "
-             "right: -n NAME takes the one that you trust",
-             name);
 }
 
 static const char *choose_survivor(const struct backup *b)
@@ -162,31 +156,49 @@ static const char *choose_survivor(const struct backup *b)
 
 /* ---- the transfer ---- */
 
+/* The replica runs and has the log, but cannot confirm that it is up to date. */
+static bool is_unconfirmed(const struct zn_log_answer *answer)
+{
+    int status = answer->response.status;
+    return answer->receipt->status == ZMQNET_EREFUSED && status != ZMQNET_ENOLOG &&
+           status != ZMQNET_ESECURITY;
+}
+
+static bool is_disputed(const struct backup *b)
+{
+    const struct zn_log_request request = zn_command_log_request(&b->o, ZN_LOG_POSITION);
+    struct zn_log_answer answer = zn_command_ask_log(&b->o, NULL, &request, SURVIVOR_MS);
+    zmqnet_receipt_free(&answer.receipt);
+    return answer.response.holds == ZN_LOG_HOLDS_DISPUTED_STATE;
+}
+
 /* Chooses a replica, and gets the read index that the backup must reach. */
 static void choose_source(struct backup *b)
 {
-    char message[32];
+    struct zn_log_request request = zn_command_log_request(&b->o, ZN_LOG_READ_INDEX);
+    request.timeout_ms = LEADER_MS - LEADER_MS / 8; /* it gives up first, and can say why */
     zn_command_client(&b->o, b->peers, b->o.name, true);
-    /* The replica gives up first, and can say why. */
-    snprintf(message, sizeof message, "!%d 0\n", LEADER_MS - LEADER_MS / 8);
-    zmqnet_receipt *r = zn_command_log_request(&b->o, NULL, message, LEADER_MS);
-    b->is_confirmed = r->status == 0;
-    if (b->is_confirmed) {
-        snprintf(message, sizeof message, "%.*s", (int)r->deliveries[0].reply_bytes,
-                 (const char *)r->deliveries[0].reply);
-        sscanf(message, "%" SCNu64, &b->index);
-    }
+    struct zn_log_answer answer = zn_command_ask_log(&b->o, NULL, &request, LEADER_MS);
+    const struct zn_log_response *response = &answer.response;
+    b->is_confirmed = response->status == 0;
+    b->index = response->index;
+    bool is_bad_name = response->status == ZMQNET_ENOLOG && response->text_bytes > 0;
     const char *via = b->o.name;
     if (b->is_confirmed)
-        via = r->via;
-    else if (b->o.survivors)
+        via = answer.receipt->via;
+    else if (b->o.survivors && !is_bad_name)
         via = choose_survivor(b);
-    else if (r->status != ZMQNET_EREFUSED || b->o.name == NULL)
-        report(b, r);
-    b->is_diverged = b->o.name != NULL && zmqnet_raft_result(r) == ZMQNET_EDIFFERS;
+    else if (b->o.name == NULL || !is_unconfirmed(&answer))
+        report(b, &answer);
+    b->is_diverged = b->o.name != NULL && response->status == ZMQNET_EDIFFERS;
     snprintf(b->via, sizeof b->via, "%s", via);
-    zmqnet_receipt_free(&r);
+    zmqnet_receipt_free(&answer.receipt);
     zn_command_client(&b->o, b->peers, b->via, true);
+    if (is_disputed(b))
+        WARN(b,
+             "the state of %s differs from that of another member, and no majority says who is "
+             "right: -n NAME takes the one that you trust",
+             b->via);
 }
 
 /* Only a file can be rewound: a stream fails once anything has been written. */
@@ -217,23 +229,22 @@ static void store_chunk(struct backup *b, const uint8_t *chunk, size_t bytes)
 
 static void fetch_chunk(struct backup *b)
 {
-    char message[64];
-    uint64_t index = b->check.offset == 0 ? b->index : b->check.header.of.index;
-    snprintf(message, sizeof message, "COPY %" PRIu64 " %" PRIu64 "\n", b->is_confirmed ? index : 0,
-             b->check.offset);
-    zmqnet_receipt *r = zn_command_log_request(&b->o, NULL, message, CHUNK_MS);
-    const struct zmqnet_delivery *answer = r->deliveries;
-    if (r->status == ZMQNET_EREFUSED && r->deliveries_n > 0 &&
-        answer->code == ZN_BACKUP_BEGIN_AGAIN && answer->reply_bytes > 0)
-        restart_transfer(b, "run the command again, or ask another replica with -n", answer->reply,
-                         answer->reply_bytes);
-    else if (r->status != 0)
-        report(b, r);
-    else if (answer->reply_bytes == 0)
+    struct zn_log_request request = zn_command_log_request(&b->o, ZN_LOG_BACKUP_CHUNK);
+    request.offset = b->check.offset;
+    if (b->is_confirmed)
+        request.index = b->check.offset == 0 ? b->index : b->check.header.of.index;
+    struct zn_log_answer answer = zn_command_ask_log(&b->o, NULL, &request, CHUNK_MS);
+    const struct zn_log_response *response = &answer.response;
+    if (response->status != 0 && response->may_retry && response->text_bytes > 0)
+        restart_transfer(b, "run the command again, or ask another replica with -n", response->text,
+                         response->text_bytes);
+    else if (response->status != 0)
+        report(b, &answer);
+    else if (response->reply_bytes == 0)
         usleep(RETRY_US);
     else
-        store_chunk(b, answer->reply, answer->reply_bytes);
-    zmqnet_receipt_free(&r);
+        store_chunk(b, response->reply, response->reply_bytes);
+    zmqnet_receipt_free(&answer.receipt);
 }
 
 static void report_done(const struct backup *b, uint64_t elapsed_us)

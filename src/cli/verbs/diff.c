@@ -16,21 +16,14 @@
 #include "cli/command.h"
 #include "cli/output.h"
 #include "cli/verbs/verbs.h"
-#include "format/receipt.h"
-#include "wire/log_protocol.h"
 
 #define QUERY_MS 2000
 #define ACCEPT_MS 5000
 
 /* The first entry that a replica has from some index on. */
 struct entry {
-    const char *name;        /* of the replica; NULL: it does not answer */
-    zmqnet_receipt *receipt; /* with the texts */
-    uint64_t index;          /* 0: there is none */
-    uint64_t bytes, reply_bytes;
-    int code; /* -1: the reply is not known any more */
-    char id[ZN_ID_TEXT_MAX], hash[17];
-    const char *text, *reply;
+    const char *name;            /* of the replica; NULL: it does not answer */
+    struct zn_log_answer answer; /* with an index of 0 if there is none */
 };
 
 struct diff {
@@ -41,85 +34,75 @@ struct diff {
     struct zn_problem problem; /* of a replica that does not answer; exit 0: there is none */
 };
 
-static size_t shown(uint64_t bytes, size_t max) { return bytes < max ? (size_t)bytes : max; }
-
-/* The reply is untrusted input. */
-static void parse_entry(struct entry *e)
+static uint64_t index_of(const struct entry *e)
 {
-    const char *reply = e->receipt->deliveries[0].reply;
-    size_t bytes = e->receipt->deliveries[0].reply_bytes;
-    char line[160] = "";
-    int n = 0;
-    if (bytes > 0)
-        snprintf(line, sizeof line, "%.*s", (int)bytes, reply);
-    uint64_t index;
-    if (sscanf(line, "%" SCNu64 " %37s %" SCNu64 " %d %" SCNu64 " %16s%n", &index, e->id, &e->bytes,
-               &e->code, &e->reply_bytes, e->hash, &n) != 6)
-        return;
-    size_t text = (size_t)n + 1;
-    size_t end = text + shown(e->bytes, ZN_DIFF_ENTRY_BYTES);
-    e->text = reply + text;
-    e->reply = reply + end;
-    if (bytes == end + shown(e->reply_bytes, ZN_DIFF_REPLY_BYTES))
-        e->index = index;
+    return e->name != NULL ? e->answer.response.index : 0;
 }
 
 static void fetch_entry(struct diff *d, struct entry *e, uint64_t index)
 {
-    char message[32];
-    snprintf(message, sizeof message, "ENTRY %" PRIu64 "\n", index);
-    zmqnet_receipt_free(&e->receipt);
-    e->index = 0;
     if (e->name == NULL)
         return;
-    e->receipt = zn_command_log_request(d->o, e->name, message, QUERY_MS);
-    if (e->receipt->status == 0) {
-        parse_entry(e);
-        return;
+    struct zn_log_request request = zn_command_log_request(d->o, ZN_LOG_ENTRY);
+    request.index = index;
+    zmqnet_receipt_free(&e->answer.receipt);
+    e->answer = zn_command_ask_log(d->o, e->name, &request, QUERY_MS);
+    if (e->answer.response.status == ZMQNET_ESECURITY) {
+        /* Only a replica that has seen the client's key knows its right. */
+        zmqnet_receipt_free(&e->answer.receipt);
+        zn_command_client(d->o, d->peers, e->name, true);
+        e->answer = zn_command_ask_log(d->o, NULL, &request, QUERY_MS);
     }
-    zn_receipt_problem(e->receipt, e->name, d->peers, &d->problem);
+    if (e->answer.response.status == 0)
+        return;
+    zn_command_log_problem(&e->answer, e->name, d->peers, &d->problem);
     e->name = NULL;
 }
 
 /* ---- output ---- */
 
-static void put_text(struct zn_text *out, const char *text, uint64_t bytes, size_t max)
+static void put_text(struct zn_text *out, const void *beginning, size_t shown_bytes, uint64_t bytes)
 {
-    zn_text_escaped(out, text, shown(bytes, max));
-    if (bytes > max)
+    zn_text_escaped(out, beginning, shown_bytes);
+    if (bytes > shown_bytes)
         zn_text_printf(out, "... (%ju bytes)", bytes);
     zn_text_add(out, "\n");
 }
 
 static void put_reply(const struct diff *d, const struct entry *e, struct zn_text *out)
 {
+    const struct zn_log_response *r = &e->answer.response;
+    char hash[17];
+    snprintf(hash, sizeof hash, "%016" PRIx64, r->entry.reply_hash);
     if (d->o->json) {
-        zn_json_add(out, "{'name':%s,'code':%d,'bytes':%ju,'hash':%s", e->name, e->code,
-                    e->reply_bytes, e->hash);
-        zn_json_body(out, "reply", e->reply, shown(e->reply_bytes, ZN_DIFF_REPLY_BYTES));
+        zn_json_add(out, "{'name':%s,'code':%d,'bytes':%ju,'hash':%s", e->name, r->code,
+                    r->entry.reply_bytes, hash);
+        zn_json_body(out, "reply", r->reply, r->reply_bytes);
         zn_json_add(out, "}");
         return;
     }
-    zn_text_printf(out, "  %-*s  %.8s  ", zn_command_names_width(d->peers), e->name, e->hash);
-    if (e->code != 0)
-        zn_text_printf(out, "refused with code %d: ", e->code);
-    put_text(out, e->reply, e->reply_bytes, ZN_DIFF_REPLY_BYTES);
+    zn_text_printf(out, "  %-*s  %.8s  ", zn_command_names_width(d->peers), e->name, hash);
+    if (r->code != 0)
+        zn_text_printf(out, "refused with code %d: ", r->code);
+    put_text(out, r->reply, r->reply_bytes, r->entry.reply_bytes);
 }
 
 static void put_entry(const struct diff *d, const struct entry *first)
 {
+    const struct zn_log_entry *entry = &first->answer.response.entry;
+    uint64_t index = index_of(first);
     struct zn_text out = {0};
     if (d->o->json) {
-        zn_json_add(&out, "{'v':1,'index':%ju,'id':%s,'bytes':%ju", first->index, first->id,
-                    first->bytes);
-        zn_json_body(&out, "message", first->text, shown(first->bytes, ZN_DIFF_ENTRY_BYTES));
+        zn_json_add(&out, "{'v':1,'index':%ju,'id':%s,'bytes':%ju", index, ZN_ID(entry->id),
+                    entry->bytes);
+        zn_json_body(&out, "message", entry->beginning, entry->beginning_bytes);
         zn_json_add(&out, "'replies':[");
     } else {
-        zn_text_printf(&out, "%ju  %s  ", first->index, first->id);
-        put_text(&out, first->text, first->bytes, ZN_DIFF_ENTRY_BYTES);
+        zn_text_printf(&out, "%ju  %s  ", index, ZN_ID(entry->id));
+        put_text(&out, entry->beginning, entry->beginning_bytes, entry->bytes);
     }
     for (const struct entry *e = d->entries; e < d->entries + d->n; e++)
-        if (e->index == first->index && e->code >= 0)
+        if (index_of(e) == index && e->answer.response.entry.has_result)
             put_reply(d, e, &out);
     if (d->o->json)
         zn_json_add(&out, "]}\n");
@@ -131,25 +114,22 @@ static void put_entry(const struct diff *d, const struct entry *first)
 /* Directly: only a replica that has seen the client's key knows its right. Returns an exit code. */
 static int accept_at(const struct diff *d, const char *name, uint64_t first, uint64_t last)
 {
-    char message[64];
+    struct zn_log_request request = zn_command_log_request(d->o, ZN_LOG_ACCEPT);
     struct zn_problem problem = {0};
     struct zn_text out = {0};
-    snprintf(message, sizeof message, "ACCEPT %" PRIu64 " %" PRIu64 "\n", first, last);
+    request.index = first;
+    request.last_index = last;
     zn_command_client(d->o, d->peers, name, true);
-    zmqnet_receipt *r = zn_command_log_request(d->o, NULL, message, ACCEPT_MS);
-    const struct zmqnet_delivery *answer = r->status == ZMQNET_EREFUSED ? r->deliveries : NULL;
-    if (answer && zn_log_refusal_decode(answer->reply, answer->reply_bytes) == ZMQNET_ESECURITY)
-        zn_problem_set(&problem, ZN_PROBLEM_SECURITY, "use a key that may \"operate\"",
-                       "%s: the right of this key does not allow this", name);
-    else if (r->status != 0)
-        zn_receipt_problem(r, name, d->peers, &problem);
-    zmqnet_receipt_free(&r);
+    struct zn_log_answer answer = zn_command_ask_log(d->o, NULL, &request, ACCEPT_MS);
+    if (answer.response.status != 0)
+        zn_command_log_problem(&answer, name, d->peers, &problem);
+    zmqnet_receipt_free(&answer.receipt);
     if (problem.exit != 0)
         return zn_command_report(d->o, &problem);
     if (d->o->json)
         zn_json_add(&out, "{'v':1,'ok':true,'name':%s}\n", name);
     else
-        zn_text_printf(&out, "%-*s  has no alarm\n", zn_command_names_width(d->peers), name);
+        zn_text_printf(&out, "%-*s  has no alarm now\n", zn_command_names_width(d->peers), name);
     zn_output_text(&out);
     return 0;
 }
@@ -157,17 +137,18 @@ static int accept_at(const struct diff *d, const char *name, uint64_t first, uin
 /* Otherwise a diverged replica might serve again while nobody is there to contradict it. */
 static void exit_unless_all_answer(const struct diff *d)
 {
+    const struct zn_log_request request = zn_command_log_request(d->o, ZN_LOG_POSITION);
     for (int i = 0; i < d->n; i++) {
         const char *name = d->entries[i].name;
         zn_command_client(d->o, d->peers, name, true);
-        zmqnet_receipt *r = zn_command_log_request(d->o, NULL, "POSITION\n", ACCEPT_MS);
-        if (r->status != 0) {
+        struct zn_log_answer answer = zn_command_ask_log(d->o, NULL, &request, ACCEPT_MS);
+        if (answer.response.status != 0) {
             struct zn_problem problem;
-            zn_receipt_problem(r, name, d->peers, &problem);
+            zn_command_log_problem(&answer, name, d->peers, &problem);
             zn_output_warn("no alarm was ended: all members and observers have to answer");
             zn_command_exit(zn_command_report(d->o, &problem));
         }
-        zmqnet_receipt_free(&r);
+        zmqnet_receipt_free(&answer.receipt);
     }
 }
 
@@ -194,13 +175,13 @@ static uint64_t show(struct diff *d, uint64_t first, uint64_t last)
         const struct entry *next = NULL;
         for (struct entry *e = d->entries; e < d->entries + d->n; e++) {
             fetch_entry(d, e, index);
-            if (e->index != 0 && (next == NULL || e->index < next->index))
+            if (index_of(e) != 0 && (next == NULL || index_of(e) < index_of(next)))
                 next = e;
         }
-        if (next == NULL || next->index > last)
+        if (next == NULL || index_of(next) > last)
             break;
         put_entry(d, next);
-        shown = next->index;
+        shown = index_of(next);
     }
     return shown;
 }
@@ -214,7 +195,8 @@ int zn_cmd_diff(const struct zn_options *o)
     d.peers = zn_command_peers(o, false);
     for (size_t i = 0; i < zmqnet_peers_count(d.peers); i++) {
         const struct zmqnet_replica *p = zmqnet_peers_get(d.peers, i);
-        if (p->role == ZMQNET_ROLE_MEMBER || p->role == ZMQNET_ROLE_OBSERVER)
+        enum zmqnet_role role = zmqnet_peers_role(d.peers, o->log_name, p->name);
+        if (role == ZMQNET_ROLE_MEMBER || role == ZMQNET_ROLE_OBSERVER)
             d.entries[d.n++].name = p->name;
     }
     if (o->accept)

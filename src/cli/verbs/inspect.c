@@ -74,6 +74,10 @@ static void put_summary(const struct zn_inspection *x, struct zn_text *out)
         zn_text_printf(out, "log id\t%016" PRIx64 "\n", x->log_id);
     else if (x->manifest.storage_id != 0)
         zn_text_add(out, "log id\tnone yet\n");
+    const struct zn_program program = zn_raft_configuration_program(x->members);
+    if (program.version != 0)
+        zn_text_printf(out, "program\t%s, version %u\n", zn_program_text(program.name),
+                       program.version);
     if (x->members) {
         zn_text_add(out, "members\t");
         put_members(x->members, false, out);
@@ -104,6 +108,9 @@ static void put_summary_json(const struct zn_inspection *x, struct zn_text *out)
     zn_json_add(out, "{'v':1,'ok':%hhd,'kind':%s,'replica':%s,'log_id':%s", x->is_sound,
                 kinds[x->kind], x->manifest.replica, log_id);
     put_members(x->members, true, out);
+    const struct zn_program program = zn_raft_configuration_program(x->members);
+    if (program.version != 0)
+        zn_json_add(out, "'program':%s,'version':%u", program.name, program.version);
     zn_json_add(out, "'term':%ju,'snapshot':%ju,'first':%ju,'last':%ju,'files':[", x->term,
                 x->snapshot.index, first_index(x), last_index(x));
     for (const struct zn_inspected_file *f = x->files; f < x->files + x->files_n; f++)

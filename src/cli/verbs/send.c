@@ -11,6 +11,7 @@
  */
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -108,9 +109,8 @@ static bool warn_if_unreachable(const struct sender *s, uint64_t end_us)
 }
 
 /* Returns 0 with the receipt, ZMQNET_ECLOSED or ZMQNET_ENOMEM. */
-static int wait_for_receipt(struct sender *s)
+static int wait_for_receipt(struct sender *s, uint64_t end_us)
 {
-    uint64_t end_us = zn_clock_us() + s->call.timeout_ms * ZN_MS;
     struct zmqnet_item item;
     bool warned = s->o->quiet;
     int n;
@@ -145,52 +145,42 @@ static void warn_of_omitted(const struct sender *s, const char *via)
     zn_text_free(&names);
 }
 
-/* The answer to an append is "INDEX LEADER\n"; docs/raft.md describes the protocol. */
-static void put_append(const struct sender *s, const char *via, const struct zn_problem *problem,
-                       struct zn_text *out)
+/* Frees the receipt. Returns the exit code. */
+static int finish_report(struct sender *s, struct zn_problem *problem)
 {
-    const zmqnet_receipt *r = s->receipt;
-    char head[ZN_NAME_MAX + 32] = "";
-    char leader[ZN_NAME_MAX + 1] = "";
-    unsigned long long index = 0;
-    if (r->status == 0)
-        snprintf(head, sizeof head, "%.*s", (int)r->deliveries[0].reply_bytes,
-                 (const char *)r->deliveries[0].reply);
-    sscanf(head, "%llu %64s", &index, leader);
-    if (s->o->json)
-        zn_append_json(&(struct zn_appended){r->id, via, leader, index, r->elapsed_us},
-                       r->status == 0 ? NULL : problem, out);
-    else if (r->status == 0)
-        zn_text_printf(out, "%s  %s  entry %llu in %s\n", via, ZN_ID(r->id), index,
-                       ZN_DURATION(r->elapsed_us));
+    if (problem->exit != 0)
+        zn_output_problem(problem);
+    zmqnet_receipt_free(&s->receipt);
+    return problem->exit;
+}
+
+static const char *via_of(const struct sender *s)
+{
+    return s->o->name != NULL ? s->o->name : s->receipt->via;
+}
+
+static void note_signal(struct zn_problem *problem)
+{
+    if (problem->exit != 0 && zn_command_signal(0) != 0)
+        problem->exit = zn_command_signal_exit(zn_command_signal(0));
 }
 
 static int report(struct sender *s)
 {
     const zmqnet_receipt *r = s->receipt;
-    const char *via = s->o->name != NULL ? s->o->name : r->via;
-    int result = s->o->ordered && r->status == ZMQNET_EREFUSED ? zmqnet_raft_result(r) : 0;
+    const char *via = via_of(s);
     struct zn_problem problem = {.exit = 0};
     struct zn_text out = {0};
-    if (result != 0)
-        zn_append_problem(via, result, &problem);
-    else
-        zn_receipt_problem(r, via, s->peers, &problem);
-    if (problem.exit != 0 && zn_command_signal(0) != 0)
-        problem.exit = zn_command_signal_exit(zn_command_signal(0));
-    if (s->o->ordered)
-        put_append(s, via, &problem, &out);
-    else if (s->o->json)
+    zn_receipt_problem(r, via, s->peers, &problem);
+    note_signal(&problem);
+    if (s->o->json)
         zn_receipt_json(r, via, &problem, &out);
     else
         zn_receipt_text(r, via, s->peers, &out);
     zn_output_text(&out);
-    if (!s->o->ordered && s->o->to == NULL && r->config_differs)
+    if (s->o->to == NULL && r->config_differs)
         warn_of_omitted(s, via);
-    if (problem.exit != 0)
-        zn_output_problem(&problem);
-    zmqnet_receipt_free(&s->receipt);
-    return problem.exit;
+    return finish_report(s, &problem);
 }
 
 /* `rc` 0: interrupted by a signal. */
@@ -203,19 +193,75 @@ static int report_not_sent(const struct sender *s, int number, int rc)
                               zmqnet_error_text(rc));
 }
 
-static int begin_append(struct sender *s, struct zn_text body)
+/* ---- --ordered: as service/client.c, but with the options and the receipts of the command ---- */
+
+static int report_append(struct sender *s, const struct zn_log_response *response,
+                         uint64_t elapsed_us)
 {
-    struct zn_text message = {0};
-    int rc = body.n > ZMQNET_ENTRY_MAX ? ZMQNET_ETOOBIG : 0;
-    /* The replica gives up first, and can say why. */
-    zn_text_printf(&message, "0 %u 0\n", s->call.timeout_ms - s->call.timeout_ms / 8);
-    zn_text_bytes(&message, body.bytes, body.n);
-    if (rc == 0 && message.failed)
-        rc = ZMQNET_ENOMEM;
+    const struct zn_log_answer answer = {s->receipt, *response};
+    const struct zn_appended appended = {
+        s->receipt->id, via_of(s), response->leader, response->index, elapsed_us,
+    };
+    struct zn_problem problem = {.exit = 0};
+    struct zn_text out = {0};
+    if (response->status == ZMQNET_EUNKNOWN && response->operation != ZN_LOG_APPEND)
+        zn_problem_set(&problem, ZN_PROBLEM_NEVER_SENT, "zmqnet status shows which replicas are up",
+                       "%s: no answer in time; the message was not appended", appended.via);
+    else if (!zn_log_is_done(response->status))
+        zn_command_log_problem(&answer, appended.via, s->peers, &problem);
+    else if (response->code != 0)
+        zn_problem_set(&problem, ZN_PROBLEM_REFUSED, "", "%s refused entry %ju with code %d",
+                       appended.via, (uintmax_t)response->index, response->code);
+    note_signal(&problem);
+    if (s->o->json)
+        zn_append_json(&appended, problem.exit == 0 ? NULL : &problem, &out);
+    else if (problem.exit == 0)
+        zn_text_printf(&out, "%s  %s  entry %ju in %s\n", appended.via, ZN_ID(appended.id),
+                       (uintmax_t)appended.index, ZN_DURATION(elapsed_us));
+    zn_output_text(&out);
+    return finish_report(s, &problem);
+}
+
+static int ask_log(struct sender *s, struct zn_log_request *request, uint64_t end_us,
+                   struct zn_log_response *response)
+{
+    struct zmqnet_call call = s->call;
+    uint64_t now_us = zn_clock_us();
+    call.timeout_ms = end_us > now_us + ZN_MS ? (uint32_t)((end_us - now_us) / ZN_MS) : 1;
+    call.channel = ZMQNET_CHANNEL_LOG;
+    call.idempotent = true; /* the log applies each message once */
+    request->timeout_ms = call.timeout_ms - call.timeout_ms / 8; /* it can then say why */
+    uint8_t *message = malloc(zn_log_request_bytes_max(request));
+    if (message == NULL)
+        return ZMQNET_ENOMEM;
+    size_t bytes = zn_log_request_encode(request, message);
+    int rc = zmqnet_request_async(s->node, NULL, message, bytes, &call, NULL, NULL);
+    free(message);
+    zmqnet_receipt_free(&s->receipt);
     if (rc == 0)
-        rc = zmqnet_request_async(s->node, NULL, message.bytes, message.n, &s->call, NULL, NULL);
-    zn_text_free(&message);
+        rc = wait_for_receipt(s, end_us);
+    if (rc == 0)
+        *response = zn_log_response_of(s->receipt, request->operation);
     return rc;
+}
+
+static int append(struct sender *s, int number, struct zn_text body)
+{
+    uint64_t begun_us = zn_clock_us();
+    uint64_t end_us = begun_us + s->call.timeout_ms * ZN_MS;
+    struct zn_log_request request = zn_command_log_request(s->o, ZN_LOG_COMMIT_INDEX);
+    struct zn_log_response response;
+    int rc = body.n > ZMQNET_ENTRY_MAX ? ZMQNET_ETOOBIG : ask_log(s, &request, end_us, &response);
+    if (rc == 0 && response.status == 0) {
+        request.operation = ZN_LOG_APPEND;
+        request.since = response.index;
+        request.body = body.bytes;
+        request.body_bytes = body.n;
+        rc = ask_log(s, &request, end_us, &response);
+    }
+    if (rc != 0)
+        return report_not_sent(s, number, rc);
+    return report_append(s, &response, zn_clock_us() - begun_us);
 }
 
 static int send_one(struct sender *s, int number, struct zn_text body)
@@ -224,13 +270,13 @@ static int send_one(struct sender *s, int number, struct zn_text body)
     if (zn_command_signal((unsigned)(s->o->delay_us / 1000)) != 0)
         return report_not_sent(s, number, 0);
     if (s->o->ordered)
-        rc = begin_append(s, body);
-    else if (s->o->to != NULL)
+        return append(s, number, body);
+    if (s->o->to != NULL)
         rc = zmqnet_request_async(s->node, s->o->to, body.bytes, body.n, &s->call, NULL, NULL);
     else
         rc = zmqnet_broadcast_async(s->node, body.bytes, body.n, &s->call, NULL, NULL);
     if (rc == 0)
-        rc = wait_for_receipt(s);
+        rc = wait_for_receipt(s, zn_clock_us() + s->call.timeout_ms * ZN_MS);
     if (rc != 0)
         return report_not_sent(s, number, rc);
     return report(s);
@@ -251,10 +297,8 @@ int zn_cmd_send(const struct zn_options *o)
         zn_command_fail(o, ZN_PROBLEM_USAGE, "leave the others out",
                         "only one of --to, --quorum and --ordered can be given");
     s.call = zn_command_call(o);
-    if (o->ordered) {
-        s.call.channel = ZN_LOG_CHANNEL;
-        s.call.idempotent = true; /* the log applies each message once */
-    }
+    if (o->log_name != NULL && !o->ordered)
+        zn_command_fail(o, ZN_PROBLEM_USAGE, "add --ordered", "--log-name is for a replicated log");
     check_input(&s, messages, n);
     zn_command_block_signals();
     s.node = zn_command_client(o, s.peers, o->name, true);

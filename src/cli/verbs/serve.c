@@ -44,7 +44,7 @@ struct server {
     const struct zn_options *o;
     zmqnet_peers *peers;
     zmqnet_node *node;
-    zmqnet_raft *raft; /* closes the node too; NULL: no --data */
+    zmqnet_raft *raft; /* NULL: no --data */
     zmqnet_http *http; /* NULL: no --http */
     struct zn_spool out, err;
 
@@ -174,28 +174,50 @@ static int save_nothing(FILE *to, void *arg)
     return 0;
 }
 
-/* The state of another program would be lost with the next snapshot. */
-static int load_nothing(FILE *from, void *arg)
+/* A backup of zmqnet 0.1.0 does not name its program, and that one's state would be lost with the
+ * next snapshot. */
+static int load_nothing(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg)
 {
+    (void)snapshot;
     (void)arg;
     return fgetc(from) == EOF ? 0 : -1;
 }
 
-static void on_raft_event(const struct zmqnet_diag *diag, bool stopped, void *arg)
+static void log_raft_event(struct server *s, const struct zmqnet_raft_event *event)
+{
+    const char *text = event->text;
+    switch (event->kind) {
+    case ZMQNET_RAFT_EVENT_BOOTSTRAPPED: log_event(s, ZMQNET_LEVEL_WARN, "log.formed", text); break;
+    case ZMQNET_RAFT_EVENT_JOINING:
+    case ZMQNET_RAFT_EVENT_WAITING:
+    case ZMQNET_RAFT_EVENT_MISMATCH:
+    case ZMQNET_RAFT_EVENT_CORRUPTION: log_event(s, ZMQNET_LEVEL_WARN, "log.folder", text); break;
+    case ZMQNET_RAFT_EVENT_RECOVERED: log_event(s, ZMQNET_LEVEL_INFO, "log.disk", text); break;
+    case ZMQNET_RAFT_EVENT_DISK_ERROR:
+    case ZMQNET_RAFT_EVENT_NO_MEMORY: log_event(s, ZMQNET_LEVEL_ERROR, "log.disk", text); break;
+    case ZMQNET_RAFT_EVENT_BAD_MESSAGE:
+        log_event(s, ZMQNET_LEVEL_ERROR, "log.refused", text);
+        break;
+    case ZMQNET_RAFT_EVENT_DIVERGENCE: log_event(s, ZMQNET_LEVEL_ERROR, "log.differs", text); break;
+    case ZMQNET_RAFT_EVENT_CANNOT_APPLY:
+    case ZMQNET_RAFT_EVENT_SLOW_CALLBACK:
+        log_event(s, ZMQNET_LEVEL_ERROR, "log.stalled", text);
+        break;
+    }
+}
+
+static void on_raft_event(const struct zmqnet_raft_event *event, void *arg)
 {
     struct server *s = arg;
-    struct zn_problem problem;
-    if (!stopped) {
-        switch (diag->code) {
-        case 0: log_event(s, ZMQNET_LEVEL_INFO, "log.disk", diag->text); return;
-        case ZMQNET_EREFUSED: log_event(s, ZMQNET_LEVEL_ERROR, "log.refused", diag->text); return;
-        case ZMQNET_ECONFIG: log_event(s, ZMQNET_LEVEL_WARN, "log.folder", diag->text); return;
-        case ZMQNET_ESTATE: log_event(s, ZMQNET_LEVEL_WARN, "log.formed", diag->text); return;
-        case ZMQNET_EDIFFERS: log_event(s, ZMQNET_LEVEL_ERROR, "log.differs", diag->text); return;
-        default: log_event(s, ZMQNET_LEVEL_ERROR, "log.disk", diag->text); return;
-        }
+    if (!event->fatal) {
+        log_raft_event(s, event);
+        return;
     }
-    zn_problem_set(&problem, zn_problem_kind_of(diag->code), "", "%s: %s", s->o->name, diag->text);
+    struct zn_problem problem;
+    bool is_of_files =
+        event->kind == ZMQNET_RAFT_EVENT_MISMATCH || event->kind == ZMQNET_RAFT_EVENT_CORRUPTION;
+    zn_problem_set(&problem, is_of_files ? ZN_PROBLEM_CONFIG : ZN_PROBLEM_FAILED, "", "%s: %s",
+                   s->o->name, event->text);
     request_stop(s, &problem);
 }
 
@@ -212,20 +234,22 @@ static void on_first_read(int status, void *arg)
 static int open_log(struct server *s, struct zmqnet_diag *diag)
 {
     const struct zmqnet_raft_options options = {
-        .folder = s->o->data,
+        .data_dir = s->o->data,
+        .program = "zmqnet-serve",
         .replace = s->o->replace,
         .restore = s->o->restore,
         .apply = on_apply,
         .save = save_nothing,
         .load = load_nothing,
-        .trouble = on_raft_event,
+        .on_event = on_raft_event,
         .arg = s,
-        .clients = ZN_LOG_CHANNEL,
+        .clients = true,
     };
     int rc = zmqnet_raft_open(&s->raft, s->node, &options, diag);
     if (rc != 0)
         return rc;
-    return zmqnet_raft_read_async(s->raft, FIRST_READ_MS, on_first_read, s);
+    const struct zmqnet_raft_call call = {.timeout_ms = FIRST_READ_MS};
+    return zmqnet_raft_read_async(s->raft, &call, on_first_read, s);
 }
 
 static void on_event(zmqnet_node *node, const struct zmqnet_event *event, void *arg)
@@ -375,7 +399,7 @@ static void stop(struct server *s)
     if (s->http != NULL)
         zmqnet_http_ready(s->http, false);
     if (s->raft != NULL)
-        zmqnet_raft_hand_over(s->raft);
+        zmqnet_raft_transfer_leadership(s->raft);
     zmqnet_stop(s->node, GRACE_MS);
 }
 
@@ -408,10 +432,8 @@ int zn_cmd_serve(const struct zn_options *o)
     zn_spool_open(&s.err, STDERR_FILENO, NULL);
     if (s.out.error == 0)
         rc = run(&s, signal_fd);
-    if (s.raft != NULL)
-        zmqnet_raft_close(&s.raft); /* closes the node */
-    else
-        zmqnet_close(&s.node);
+    zmqnet_raft_close(&s.raft);
+    zmqnet_close(&s.node);
     zmqnet_http_close(&s.http);
     zn_spool_close(&s.out);
     zn_spool_close(&s.err);

@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/program.h"
 #include "format/status.h"
 
 /* The most authoritative status: the leader's own, else that of a replica which knows a leader. The
@@ -64,7 +65,9 @@ static void put_change(const struct zn_views *v, const struct zmqnet_raft_status
     const zmqnet_status *s = status_of(v, log->changing);
     const char *text = zmqnet_change_text(log->change);
     if (log->change == ZMQNET_CHANGE_BEGUN)
-        text = zmqnet_peers_find(v->peers, log->changing) < 0 ? "is leaving" : "is joining";
+        text = zmqnet_peers_role(v->peers, log->name, log->changing) == ZMQNET_ROLE_NONE
+                   ? "is leaving"
+                   : "is joining";
     if (log->change == ZMQNET_CHANGE_AWAY && s != NULL)
         text = s->logs_n > 0 ? "runs, and has not joined yet"
                              : "runs without a replicated log: start it with --data DIR";
@@ -189,6 +192,9 @@ bool zn_log_is_complete(const struct zn_views *v, struct zn_text *why)
         if (own != NULL && own->diverged)
             zn_text_printf(why, "%s differs since entry %" PRIu64, s->peers[i].name,
                            own->differs_since);
+        else if (own != NULL && own->stopped_at != 0)
+            zn_text_printf(why, "%s cannot apply entry %" PRIu64, s->peers[i].name,
+                           own->stopped_at);
         else if (own == NULL && was_asked(v, s->peers[i].name))
             zn_text_printf(why, "%s does not answer, or keeps no log", s->peers[i].name);
         else if (own != NULL && own->leader[0] == '\0' && s->peers[i].role != ZMQNET_ROLE_WITNESS)
@@ -224,7 +230,7 @@ static const char *state_name(enum zmqnet_role role, const struct zmqnet_raft_st
         return "learner";
     if (log->ready)
         return "ready";
-    if (log->healing)
+    if (log->recovering)
         return "recovering";
     if (log->leader[0] == '\0')
         return "knows no leader";
@@ -250,6 +256,8 @@ static void put_row(const struct zn_views *v, const struct zmqnet_peer_status *p
                        ZN_DURATION(own->sync_p99_us));
         if (own->disk_error != 0)
             zn_text_printf(out, "disk error: %s", strerror((int)own->disk_error));
+        else if (own->stopped_at != 0)
+            zn_text_printf(out, "cannot apply entry %" PRIu64, own->stopped_at);
         else if (own->differs_since != 0)
             zn_text_printf(out, "differs since entry %" PRIu64 "%s", own->differs_since,
                            own->diverged ? "" : ", disputed");
@@ -293,7 +301,7 @@ static void put_reasons(const struct zn_views *v, const zmqnet_status *s, struct
         enum zmqnet_role role = s->peers[i].role;
         if (own != NULL && own->logs_n > 0) {
             writable += is_voter(role) && own->logs->disk_error == 0;
-            healing += own->logs->healing && role != ZMQNET_ROLE_OBSERVER;
+            healing += own->logs->recovering && role != ZMQNET_ROLE_OBSERVER;
         } else if (!has_leader && was_asked(v, s->peers[i].name) &&
                    (role == ZMQNET_ROLE_MEMBER || role == ZMQNET_ROLE_WITNESS)) {
             zn_text_printf(out, "  %s votes, and does not answer: start it\n", s->peers[i].name);
@@ -320,6 +328,9 @@ void zn_log_text(const struct zn_views *v, struct zn_text *out)
     put_leader(log, out);
     put_reasons(v, s, out);
     put_absent(log, out);
+    if (log->outdated[0] != '\0')
+        zn_text_printf(out, "  version %u of %s is in force; the next one waits for %s\n",
+                       log->version, zn_program_text(log->program), log->outdated);
     if (log->missing > 0)
         zn_text_printf(out,
                        "  the entries %" PRIu64 " to %" PRIu64 " were acknowledged, and no replica "

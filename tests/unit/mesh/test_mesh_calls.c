@@ -292,3 +292,24 @@ TEST(nonsense_is_no_receipt)
     assert_int_equal(d->done.status, 0);
     drive_close(&d);
 }
+
+/* A user would have seen: a client that was paused for the time of several attempts aborts. */
+TEST(attempts_that_are_due_together_fail_over_once)
+{
+    struct driver *d = client_open(2, (struct zn_mesh_config){.via = -1, .calls_max = 8});
+    drive_call(d, (struct zn_call_spec){
+                      .ask = ZN_ASK_ONE,
+                      .target = -1,
+                      .idempotent = true,
+                      .attempts = 100,
+                      .timeout_us = ZN_SECOND,
+                  });
+    drive_flush(d);
+    for (int attempts = 1; attempts < 4; attempts++) {
+        d->now_us += (uint64_t)attempts * 10 * ZN_MS;
+        drive_tick(d);
+        drive_flush(d);
+    }
+    assert_int_equal(d->dones, 0);
+    drive_close(&d);
+}

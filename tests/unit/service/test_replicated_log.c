@@ -245,7 +245,7 @@ static void open_log(int i)
     struct member *m = &members[i];
     bool is_second = i >= SECOND;
     snprintf(path, sizeof path, "%s/%s%s", base_dir, names[i % SEATS], is_second ? "-second" : "");
-    const struct zmqnet_raft_options o = {.folder = path,
+    const struct zmqnet_raft_options o = {.data_dir = path,
                                           .name = is_second ? "second" : first_name,
                                           .apply = apply,
                                           .save = save,
@@ -360,7 +360,7 @@ static int end_all(void **state)
 
 static void append(int i, const char *text)
 {
-    struct zmqnet_applied *applied;
+    zmqnet_result *applied;
     int rc = zmqnet_raft_append(members[i].raft, text, strlen(text), 20000, &applied);
     if (rc != 0)
         fail_msg("%s: %s", names[i % SEATS], zmqnet_error_text(rc));
@@ -473,7 +473,7 @@ LOG(two_logs_share_a_mesh)
     int leader = leader_of(SECOND + BRAVO);
     while (leader < 0 || leader == leader_of(ALPHA)) {
         if (leader >= 0)
-            zmqnet_raft_hand_over(members[SECOND + leader].raft);
+            zmqnet_raft_transfer_leadership(members[SECOND + leader].raft);
         append(SECOND + BRAVO, "");
         leader = leader_of(SECOND + BRAVO);
     }
@@ -501,7 +501,7 @@ LOG(two_logs_share_a_mesh)
 /* A log that names its members needs no other replica, but others can append and ask. */
 LOG(a_log_may_have_some_of_the_replicas)
 {
-    struct zmqnet_applied *a;
+    zmqnet_result *a;
     static const char logs[] =
         ",\"logs\": [{\"name\": \"paris\", \"members\": [\"alpha\", \"charlie\"]}]}";
     char text[1024];
@@ -535,7 +535,7 @@ LOG(names_of_logs_are_checked)
     struct zmqnet_diag diag;
     zmqnet_raft *raft;
     snprintf(path, sizeof path, "%s/alpha-second", base_dir);
-    struct zmqnet_raft_options o = {.folder = path, .apply = apply, .save = save, .load = load};
+    struct zmqnet_raft_options o = {.data_dir = path, .apply = apply, .save = save, .load = load};
     open_log(ALPHA);
     assert_int_equal(zmqnet_raft_open(&raft, seats[ALPHA].node, &o, &diag), ZMQNET_ESTATE);
     assert_non_null(strstr(diag.text, "a name and a channel of clients of its own"));
@@ -551,7 +551,7 @@ LOG(a_leader_transfers_leadership)
     start_all();
     append(ALPHA, "one ");
     int leader = find_leader();
-    zmqnet_raft_hand_over(members[leader].raft);
+    zmqnet_raft_transfer_leadership(members[leader].raft);
     AWAIT(follows_another(leader));
     append(leader, "two");
     assert_true(has(leader, "one two"));
@@ -583,7 +583,7 @@ LOG(a_slow_apply_delays_neither_disk_nor_elections)
         assert_true(--rounds > 0);
 }
 
-static void ignore(const struct zmqnet_applied *applied, void *arg) { (void)applied, (void)arg; }
+static void ignore(const zmqnet_result *applied, void *arg) { (void)applied, (void)arg; }
 
 /* A backup may freeze the file system for seconds. The broadcast follows the entry on the same connections. */
 LOG(a_stopped_disk_delays_only_the_log)
@@ -674,7 +674,7 @@ LOG(without_a_majority_nothing_is_applied)
     assert_true(has(ALPHA, "one "));
 }
 
-static void note_and_wait(const struct zmqnet_applied *applied, void *status)
+static void note_and_wait(const zmqnet_result *applied, void *status)
 {
     enter();
     *(int *)status = applied->status;
@@ -714,7 +714,7 @@ LOG(a_failed_open_leaves_the_node_unchanged)
     const struct zmqnet_service service = {.handler = answer_name};
     snprintf(path, sizeof path, "%s/alpha", base_dir);
     const struct zmqnet_raft_options o = {
-        .folder = path, .apply = apply, .save = save, .load = load, .clients = CLIENTS};
+        .data_dir = path, .apply = apply, .save = save, .load = load, .clients = CLIENTS};
     message_max =
         ZMQNET_ENTRY_MAX; /* the others would drop long entries, and the log would stand still */
     seat_open(BRAVO);
@@ -948,7 +948,7 @@ LOG(clients_append_through_any_replica)
     assert_answer("", "");
     assert_answer("0 20000\none ", "one ");
     assert_answer("1 20000\ntwo ", "two ");
-    struct zmqnet_applied *a = NULL;
+    zmqnet_result *a = NULL;
     assert_int_equal(zmqnet_raft_submit(outsider.node, CLIENTS, "three", 5, 20000, &a), 0);
     assert_true(a->status == 0 && a->code == 0 && a->index > 0 && a->reply_bytes == 5);
     assert_memory_equal(a->reply, "three", 5);
@@ -984,11 +984,11 @@ LOG(queries_of_a_client_have_a_quota)
 }
 
 struct submitted {
-    struct zmqnet_applied applied;
+    zmqnet_result applied;
     unsigned times;
 };
 
-static void note_applied(const struct zmqnet_applied *applied, void *arg)
+static void note_applied(const zmqnet_result *applied, void *arg)
 {
     struct submitted *s = arg;
     enter();
@@ -1002,7 +1002,7 @@ static void note_applied(const struct zmqnet_applied *applied, void *arg)
 LOG(an_append_can_be_retried)
 {
     static struct submitted first, again;
-    struct zmqnet_applied foreign = {.id = {1, 1}};
+    zmqnet_result foreign = {.id = {1, 1}};
     first = again = (struct submitted){0};
     start_all();
     AWAIT(all_up());
@@ -1092,7 +1092,7 @@ LOG(clients_of_any_replica_notice_no_restart)
 LOG(other_results_of_callbacks_count_as_1)
 {
     static const char text[NO_CODE_BYTES];
-    struct zmqnet_applied *a = NULL;
+    zmqnet_result *a = NULL;
     start_all();
     AWAIT(sees(&seats[ALPHA], CHARLIE, ZMQNET_STATE_UP));
     client_start("alpha");
@@ -1403,7 +1403,7 @@ LOG(a_false_replica_is_refused_and_named)
 
 static unsigned open_n, applied_n;
 
-static void count(const struct zmqnet_applied *applied, void *arg)
+static void count(const zmqnet_result *applied, void *arg)
 {
     (void)arg;
     enter();
@@ -1551,7 +1551,7 @@ ON_DISK(a_lost_state_on_disk_is_noticed)
  * first entries are in no database. */
 ON_DISK(no_log_begins_with_an_old_state)
 {
-    struct zmqnet_applied *applied = NULL;
+    zmqnet_result *applied = NULL;
     for (int members_n = SEATS; members_n > 0; members_n -= SEATS - 1) {
         if (members_n == 1)
             only_alpha();
@@ -1580,7 +1580,7 @@ ON_DISK(no_log_begins_with_an_old_state)
 /* The index of a new entry. */
 static uint64_t append_fault(int i)
 {
-    struct zmqnet_applied *applied;
+    zmqnet_result *applied;
     assert_int_equal(zmqnet_raft_append(members[i].raft, FAULT, strlen(FAULT), 20000, &applied), 0);
     uint64_t index = applied->index;
     free(applied);

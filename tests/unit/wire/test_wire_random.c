@@ -261,7 +261,7 @@ static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status 
     to->disk_bytes = s->disk_bytes;
     to->sync_p99_us = s->sync_p99_us;
     to->ready = s->ready;
-    to->healing = s->healing;
+    to->recovering = s->recovering;
     to->change = s->change;
     to->differs_since = s->differs_since;
     to->missing = s->missing;
@@ -440,7 +440,7 @@ static void make_bools(Body *b)
     for (size_t i = 0; b->status && i < b->status->n_logs; i++) {
         Zmqnet__Wire__LogView *log = b->status->logs[i];
         log->ready = log->ready != 0;
-        log->healing = log->healing != 0;
+        log->recovering = log->recovering != 0;
     }
 }
 
@@ -610,7 +610,7 @@ static struct zmqnet_raft_status some_log(void)
         .sync_p99_us = (uint32_t)number(),
         .disk_error = (uint32_t)number(),
         .ready = one_in(2),
-        .healing = one_in(2),
+        .recovering = one_in(2),
         .change = (enum zmqnet_change)below(9),
     };
 }

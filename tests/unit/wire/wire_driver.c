@@ -176,7 +176,7 @@ static const struct zmqnet_peer_status golden_synced_peers[] = {
 };
 static const struct zmqnet_raft_status golden_log = {
     .leader = "alpha", .term = 2, .last = 300, .committed = 300, .applied = 299, .disk_bytes = 65536,
-    .sync_p99_us = 1500, .ready = true, .healing = true, .differs_since = 299, .disk_error = 28,
+    .sync_p99_us = 1500, .ready = true, .recovering = true, .differs_since = 299, .disk_error = 28,
 };
 static const zmqnet_status golden_log_status = {
     .name = "bravo", .incarnation = INCARNATION_B, .uptime_us = 1500000,

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Upgrades: which version of the program is in force. After the machine versions of RabbitMQ's ra.
+ *
+ *   1. The configuration has the program's name and version. So a version takes force at one entry
+ *      of the log, the same at every replica and on every replay, and every snapshot has it.
+ *   2. A new log has the name that all its full members announce, and the lowest of their versions.
+ *      A restored log has those of the backup.
+ *   3. Each DiscoverResponse announces the responder's program. That holds for the connection: the
+ *      next process may be an older one. The leader asks those of whom it knows nothing.
+ *   4. The leader proposes a higher version once every full member announces it, or a still higher
+ *      one. Learners count, since they are about to be members; observers and witnesses do not.
+ *   5. The version never goes down.
+ */
+#ifndef ZN_CLUSTER_UPGRADE_H
+#define ZN_CLUSTER_UPGRADE_H
+
+#include "cluster/roster.h"
+
+/* Rule 3: whether the leader has to ask this replica. */
+bool zn_upgrade_must_ask(const struct zn_roster *roster, int slot);
+
+/* Rule 4: the configuration to propose and drop. NULL: none is due, or memory is short. */
+struct zn_raft_command *zn_upgrade_next_configuration(const struct zn_roster *roster);
+
+/* The full members that hold up a version which another one announces: as many names as fit, with
+ * commas between them. */
+void zn_upgrade_list_outdated(const struct zn_roster *roster, char names[ZN_NAME_LIST_MAX + 1]);
+
+#endif

@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: MIT */
+/* Checks the promises of on_leadership, in zmqnet_raft.h. */
+#ifndef ZN_SIM_LEADERSHIP_H
+#define ZN_SIM_LEADERSHIP_H
+
+#include "sim/world.h"
+
+/* From that callback; and from `apply`, before the entry. */
+void sim_leadership_told(struct sim_host_log *at, uint64_t term);
+void sim_leadership_applying(struct sim_host_log *at, const struct zmqnet_entry *entry);
+/* The log is closed, or has reported that `apply` has stopped. */
+void sim_leadership_must_be_over(const struct sim_host_log *at);
+/* Whether some running replica has been told that it leads this log. */
+bool sim_leadership_is_held(unsigned log);
+/* A backup is restored, whose terms may be used again. */
+void sim_leadership_restored(void);
+
+#endif
