@@ -296,20 +296,23 @@ TEST(nonsense_is_no_receipt)
 /* A user would have seen: a client that was paused for the time of several attempts aborts. */
 TEST(attempts_that_are_due_together_fail_over_once)
 {
-    struct driver *d = client_open(2, (struct zn_mesh_config){.via = -1, .calls_max = 8});
-    drive_call(d, (struct zn_call_spec){
-                      .ask = ZN_ASK_ONE,
-                      .target = -1,
-                      .idempotent = true,
-                      .attempts = 100,
-                      .timeout_us = ZN_SECOND,
-                  });
-    drive_flush(d);
-    for (int attempts = 1; attempts < 4; attempts++) {
-        d->now_us += (uint64_t)attempts * 10 * ZN_MS;
+    const struct zn_call_spec spec = {
+        .ask = ZN_ASK_ONE,
+        .target = -1,
+        .idempotent = true,
+        .attempts = 100,
+        .timeout_us = 100 * ZN_AVOID_US,
+    };
+    for (int replicas = 2; replicas <= 3; replicas++) {
+        struct driver *d =
+            client_open(replicas, (struct zn_mesh_config){.via = -1, .calls_max = 8});
+        for (int calls = 0; calls < 3; calls++)
+            drive_call(d, spec);
+        drive_for(d, 3 * ZN_AVOID_US + ZN_MS); /* each call has been at each replica */
+        d->now_us += 3 * ZN_AVOID_US;
         drive_tick(d);
         drive_flush(d);
+        assert_int_equal(d->dones, 0);
+        drive_close(&d);
     }
-    assert_int_equal(d->dones, 0);
-    drive_close(&d);
 }
