@@ -25,6 +25,7 @@
 #define LATE_US (10 * ZN_MS)
 #define SYNCS_MAX 1024
 
+static const struct zmqnet_raft_call call = {.timeout_ms = 10000};
 static zmqnet_raft *raft;
 static uint8_t *state;
 static size_t state_bytes;
@@ -53,8 +54,9 @@ static int save(FILE *to, void *arg)
     return rc;
 }
 
-static int restore(FILE *from, void *arg)
+static int restore(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg)
 {
+    (void)snapshot;
     (void)arg;
     return fread(state, state_bytes, 1, from) == 1 ? 0 : -1;
 }
@@ -86,12 +88,12 @@ static uint64_t sync_us(uint64_t since_us, uint64_t now_us)
     return longest;
 }
 
-static void done(const zmqnet_result *applied, void *begun_us)
+static void done(const zmqnet_result *result, void *begun_us)
 {
     struct zmqnet_raft_status status;
     uint64_t now_us = zn_clock_us(), took_us = now_us - (uintptr_t)begun_us;
-    if (applied->status != 0)
-        log_fail("an append", zmqnet_error_text(applied->status));
+    if (result->status != 0)
+        log_fail("an append", zmqnet_error_text(result->status));
     seen.writes++;
     seen.late += took_us > LATE_US && took_us > LATE_US + 2 * sync_us((uintptr_t)begun_us, now_us);
     if (seen.last_us != 0 && now_us - seen.last_us > seen.pause_us)
@@ -115,7 +117,7 @@ static _Noreturn void append(unsigned rate)
     for (;; usleep(1000)) {
         int rc = 0;
         for (; rc == 0 && due_us <= zn_clock_us(); due_us += rc == 0 ? ZN_SECOND / rate : 0)
-            rc = zmqnet_raft_append_async(raft, body, sizeof body, 10000, done,
+            rc = zmqnet_raft_append_async(raft, body, sizeof body, &call, done,
                                           (void *)(uintptr_t)due_us);
         if (rc != 0 && rc != ZMQNET_EFULL)
             log_fail("an append", zmqnet_error_text(rc));
@@ -146,7 +148,7 @@ int main(int argc, char **argv)
     const struct zmqnet_options options = {
         .name = argv[2], .on_reload = zmqnet_read_again, .reload_arg = argv[1]};
     const struct zmqnet_raft_options log = {
-        .data_dir = argv[3], .apply = apply, .save = save, .load = restore, .clients = 1};
+        .data_dir = argv[3], .apply = apply, .save = save, .load = restore, .clients = true};
     if (zmqnet_peers_load(argv[1], &peers, &diag, 1, NULL) != 0 ||
         zmqnet_open(&node, peers, &options, &diag) != 0 ||
         zmqnet_raft_open(&raft, node, &log, &diag) != 0 || zmqnet_start(node) != 0)

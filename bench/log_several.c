@@ -12,9 +12,11 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/limits.h"
 #include "log.h"
 #include "zmqnet_raft.h"
 
+static const struct zmqnet_raft_call call = {.timeout_ms = 10000};
 static zmqnet_node *node;
 static struct log_load load;
 
@@ -25,9 +27,15 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
     return 0;
 }
 
-static int no_state(FILE *file, void *arg)
+static int save(FILE *to, void *arg)
 {
-    (void)file, (void)arg;
+    (void)to, (void)arg;
+    return 0;
+}
+
+static int restore(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg)
+{
+    (void)from, (void)snapshot, (void)arg;
     return 0;
 }
 
@@ -41,32 +49,30 @@ static void open_logs(const char *data_dir, unsigned logs)
         const struct zmqnet_raft_options log = {.data_dir = path,
                                                 .name = name,
                                                 .apply = apply,
-                                                .save = no_state,
-                                                .load = no_state,
+                                                .save = save,
+                                                .load = restore,
                                                 .apply_in_loop = true,
-                                                .clients = i};
+                                                .clients = true};
         zmqnet_raft *raft;
         if (zmqnet_raft_open(&raft, node, &log, &diag) != 0)
             log_fail(name, diag.text);
     }
 }
 
-/* The arg is the channel. */
-static void append(void *channel);
+static void append(void *log_name);
 
-static void done(const zmqnet_result *applied, void *channel)
+static void done(const zmqnet_result *result, void *log_name)
 {
-    if (applied->status != 0)
-        log_fail("an append", zmqnet_error_text(applied->status));
+    if (result->status != 0)
+        log_fail("an append", zmqnet_error_text(result->status));
     log_committed(&load);
-    append(channel);
+    append(log_name);
 }
 
-static void append(void *channel)
+static void append(void *log_name)
 {
     static const char body[LOG_ENTRY_BYTES];
-    int rc = zmqnet_raft_submit_async(node, (unsigned)(uintptr_t)channel, NULL, body, sizeof body,
-                                      10000, done, channel);
+    int rc = zmqnet_raft_submit_async(node, log_name, body, sizeof body, &call, done, log_name);
     if (rc != 0)
         log_fail("an append", zmqnet_error_text(rc));
 }
@@ -74,12 +80,18 @@ static void append(void *channel)
 /* Once each log has a leader. */
 static void run_clients(unsigned open, unsigned ms, unsigned logs)
 {
-    for (unsigned i = 1; i <= logs; i++)
-        while (zmqnet_raft_submit(node, i, NULL, 0, 10000, NULL) != 0)
+    static char names[ZN_RAFT_LOGS_MAX][12];
+    char *log_names[ZN_RAFT_LOGS_MAX] = {NULL}; /* a single log may have any name */
+    for (unsigned i = 0; i < logs && logs > 1; i++) {
+        snprintf(names[i], sizeof names[i], "%u", i + 1);
+        log_names[i] = names[i];
+    }
+    for (unsigned i = 0; i < logs; i++)
+        while (zmqnet_raft_submit(node, log_names[i], NULL, 0, &call, NULL) != 0)
             usleep(10000);
     log_begin(&load, ms);
-    for (uintptr_t i = 0; i < open; i++)
-        append((void *)(1 + i % logs)); /* NOLINT(performance-no-int-to-ptr) */
+    for (unsigned i = 0; i < open; i++)
+        append(log_names[i % logs]);
 }
 
 int main(int argc, char **argv)
@@ -90,6 +102,8 @@ int main(int argc, char **argv)
         return 2;
     bool is_client = argv[2][0] >= '0' && argv[2][0] <= '9';
     unsigned logs = log_number(argv[4]);
+    if (logs == 0 || logs > ZN_RAFT_LOGS_MAX)
+        return 2;
     const struct zmqnet_options options = {.name = is_client ? NULL : argv[2]};
     if (zmqnet_peers_load(argv[1], &peers, &diag, 1, NULL) != 0 ||
         zmqnet_open(&node, peers, &options, &diag) != 0)

@@ -22,6 +22,7 @@
 #include "log.h"
 #include "zmqnet_raft.h"
 
+static const struct zmqnet_raft_call call = {.timeout_ms = 10000};
 static zmqnet_raft *raft;
 static struct log_load load;
 static size_t entry_bytes = LOG_ENTRY_BYTES;
@@ -39,8 +40,9 @@ static int save(FILE *to, void *arg)
     return 0;
 }
 
-static int restore(FILE *from, void *arg)
+static int restore(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg)
 {
+    (void)snapshot;
     (void)from, (void)arg;
     return 0;
 }
@@ -57,11 +59,11 @@ static uint64_t hash_often(void *arg)
 
 static void append(void);
 
-static void done(const zmqnet_result *applied, void *arg)
+static void done(const zmqnet_result *result, void *arg)
 {
     (void)arg;
-    if (applied->status != 0)
-        log_fail("an append", zmqnet_error_text(applied->status));
+    if (result->status != 0)
+        log_fail("an append", zmqnet_error_text(result->status));
     log_committed(&load);
     append();
 }
@@ -69,7 +71,7 @@ static void done(const zmqnet_result *applied, void *arg)
 static void append(void)
 {
     static const char body[LOG_LARGE_BYTES];
-    int rc = zmqnet_raft_append_async(raft, body, entry_bytes, 10000, done, NULL);
+    int rc = zmqnet_raft_append_async(raft, body, entry_bytes, &call, done, NULL);
     if (rc != 0)
         log_fail("an append", zmqnet_error_text(rc));
 }
@@ -87,7 +89,7 @@ static void answered(int status, void *arg)
 
 static void ask(void)
 {
-    int rc = zmqnet_raft_read_async(raft, 10000, answered, NULL);
+    int rc = zmqnet_raft_read_async(raft, &call, answered, NULL);
     if (rc != 0)
         log_fail("a read", zmqnet_error_text(rc));
 }

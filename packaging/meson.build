@@ -79,4 +79,4 @@ foreach name : ['zmqnet-config.cmake', 'zmqnet-config-version.cmake']
     install_dir: get_option('libdir') / 'cmake' / 'zmqnet')
 endforeach
 
-install_data('../proto/zmqnet.proto', install_dir: datadir / 'zmqnet')
+install_data('../proto/zmqnet.proto', '../proto/zmqnet_log.proto', install_dir: datadir / 'zmqnet')

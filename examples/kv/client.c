@@ -18,7 +18,6 @@
 
 #include <zmqnet_raft.h>
 
-#define CHANNEL 1 /* as in replica.c */
 #define WORD_MAX 32
 #define TIMEOUT_MS 5000
 #define WATCH_MS 60000 /* then the client asks again */
@@ -26,23 +25,25 @@
 static void change(zmqnet_node *node, const char *line)
 {
     zmqnet_result *applied = NULL;
-    int rc = zmqnet_raft_submit(node, CHANNEL, line, strlen(line), TIMEOUT_MS, &applied);
+    int rc = zmqnet_raft_submit(node, NULL, line, strlen(line),
+                                &(struct zmqnet_raft_call){.timeout_ms = TIMEOUT_MS}, &applied);
     if (rc == 0)
         puts(applied->code == 0 ? "ok" : "refused");
     else
-        puts(rc == ZMQNET_ENOQUORUM || rc == ZMQNET_ENEVERSENT ? "not done" : "unknown");
-    free(applied);
+        puts(rc == ZMQNET_ENOLEADER || rc == ZMQNET_ENEVERSENT ? "not done" : "unknown");
+    zmqnet_result_free(&applied);
 }
 
 static bool ask(zmqnet_node *node, const char *query, uint32_t timeout_ms, char value[WORD_MAX])
 {
     zmqnet_result *applied = NULL;
-    int rc = zmqnet_raft_ask(node, CHANNEL, query, strlen(query), timeout_ms, &applied);
+    int rc = zmqnet_raft_query(node, NULL, query, strlen(query),
+                               &(struct zmqnet_raft_call){.timeout_ms = timeout_ms}, &applied);
     bool answered = rc == 0 && applied->code == 0;
     if (answered)
         snprintf(value, WORD_MAX, "%.*s", (int)applied->reply_bytes,
                  applied->reply_bytes > 0 ? (const char *)applied->reply : "");
-    free(applied);
+    zmqnet_result_free(&applied);
     return answered;
 }
 

@@ -17,10 +17,10 @@
 
 #include "store.h"
 
-#define CHANNEL 1 /* as in client.c */
 #define WATCHERS_MAX 256
 
 static zmqnet_node *node;
+static zmqnet_raft *raft;
 static struct store *store;
 
 static struct watcher {
@@ -35,8 +35,8 @@ static void notify(struct watcher *w)
 {
     const char *value = store_value(store, w->name);
     /* Without memory for the value, the refusal lets the watcher ask again. */
-    if (w->token != 0 && zmqnet_answer(node, w->token, 0, value, strlen(value)) != 0 &&
-        zmqnet_answer(node, w->token, 1, NULL, 0) != 0)
+    if (w->token != 0 && zmqnet_raft_answer(raft, w->token, 0, value, strlen(value)) != 0 &&
+        zmqnet_raft_answer(raft, w->token, 1, NULL, 0) != 0)
         fprintf(stderr, "a watcher of %s gets no answer: this replica is stopping\n", w->name);
     w->token = 0;
 }
@@ -59,7 +59,7 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
     return code;
 }
 
-static int answer(const struct zmqnet_message *query, const void **reply, size_t *reply_bytes,
+static int answer(const struct zmqnet_query *query, const void **reply, size_t *reply_bytes,
                   void *arg)
 {
     char line[128] = "";
@@ -83,18 +83,18 @@ static int answer(const struct zmqnet_message *query, const void **reply, size_t
     return 0;
 }
 
-static int load(FILE *from, void *arg)
+static int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg)
 {
-    int rc = store_load(from, arg);
+    int rc = store_load(from, snapshot, arg);
     notify_watchers();
     return rc;
 }
 
-static void on_event(const struct zmqnet_diag *diag, bool stopped, void *arg)
+static void on_event(const struct zmqnet_raft_event *event, void *arg)
 {
     (void)arg;
-    fprintf(stderr, "%s\n", diag->text);
-    if (stopped)
+    fprintf(stderr, "%s\n", event->text);
+    if (event->fatal)
         exit(1);
 }
 
@@ -104,7 +104,6 @@ int main(int argc, char **argv)
 {
     struct zmqnet_diag diag = {0};
     zmqnet_peers *peers = NULL;
-    zmqnet_raft *raft = NULL;
     sigset_t stop_signals;
     int number;
     if (argc != 4 && argc != 5) {
@@ -121,10 +120,10 @@ int main(int argc, char **argv)
                                             .apply = apply,
                                             .save = store_save, /* in a child process */
                                             .load = load,
-                                            .trouble = on_event,
+                                            .on_event = on_event,
                                             .arg = store,
-                                            .clients = CHANNEL,
-                                            .answer = answer};
+                                            .clients = true,
+                                            .query = answer};
     sigemptyset(&stop_signals);
     sigaddset(&stop_signals, SIGINT);
     sigaddset(&stop_signals, SIGTERM);
@@ -146,10 +145,8 @@ int main(int argc, char **argv)
     } else {
         fprintf(stderr, "%s: %s\n", zmqnet_error_text(rc), diag.text);
     }
-    if (raft)
-        zmqnet_raft_close(&raft); /* closes the node, too */
-    else
-        zmqnet_close(&node);
+    zmqnet_raft_close(&raft);
+    zmqnet_close(&node);
     zmqnet_peers_free(&peers);
     free(store);
     return rc == 0 ? 0 : 1;

@@ -76,8 +76,9 @@ int store_save(FILE *to, void *store)
     return ferror(to) ? -1 : 0;
 }
 
-int store_load(FILE *from, void *store)
+int store_load(FILE *from, const struct zmqnet_snapshot *snapshot, void *store)
 {
+    (void)snapshot;
     struct store *s = store;
     if (fread(&s->rows_n, sizeof s->rows_n, 1, from) != 1 || s->rows_n < 0 || s->rows_n > ROWS_MAX)
         return -1;

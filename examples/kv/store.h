@@ -16,6 +16,6 @@ const char *store_value(const struct store *s, const char *name);
 int store_apply(const struct zmqnet_entry *entry, const void **reply, size_t *reply_bytes,
                 void *store);
 int store_save(FILE *to, void *store);
-int store_load(FILE *from, void *store);
+int store_load(FILE *from, const struct zmqnet_snapshot *snapshot, void *store);
 
 #endif

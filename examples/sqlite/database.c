@@ -116,12 +116,12 @@ static int take_number(void *index, int n, char **values, char **names)
 }
 
 /* A commit with synchronous = FULL makes all earlier ones durable. */
-int database_sync(uint64_t *index, void *database)
+int database_sync(struct zmqnet_position *position, void *database)
 {
     struct database *d = database;
     run(d,
         "PRAGMA synchronous = FULL; UPDATE log SET syncs = syncs + 1; PRAGMA synchronous = NORMAL");
-    int rc = sqlite3_exec(d->db, "SELECT last FROM log", take_number, index, NULL);
+    int rc = sqlite3_exec(d->db, "SELECT last FROM log", take_number, &position->index, NULL);
     return rc == SQLITE_OK ? 0 : -1;
 }
 
@@ -172,8 +172,9 @@ int database_save(FILE *to, void *database)
     return rc;
 }
 
-int database_load(FILE *from, void *database)
+int database_load(FILE *from, const struct zmqnet_snapshot *snapshot, void *database)
 {
+    (void)snapshot;
     struct database *d = database;
     sqlite3 *copy = NULL;
     FILE *file = fopen(d->copy_path, "w");

@@ -24,9 +24,9 @@ void database_close(void *database);
 
 int database_apply(const struct zmqnet_entry *entry, const void **reply, size_t *reply_bytes,
                    void *database);
-int database_sync(uint64_t *index, void *database);
+int database_sync(struct zmqnet_position *position, void *database);
 int database_save_begin(void *database);
 int database_save(FILE *to, void *database);
-int database_load(FILE *from, void *database);
+int database_load(FILE *from, const struct zmqnet_snapshot *snapshot, void *database);
 
 #endif

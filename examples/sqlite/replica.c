@@ -14,13 +14,12 @@
 #include "database.h"
 
 #define TIMEOUT_MS 5000
-#define CHANNEL 1 /* of `zmqnet send --ordered` and `zmqnet backup` */
 
-static void on_event(const struct zmqnet_diag *diag, bool stopped, void *arg)
+static void on_event(const struct zmqnet_raft_event *event, void *arg)
 {
     (void)arg;
-    fprintf(stderr, "%s\n", diag->text);
-    if (stopped)
+    fprintf(stderr, "%s\n", event->text);
+    if (event->fatal)
         exit(1);
 }
 
@@ -35,11 +34,10 @@ static int print_row(void *arg, int n, char **values, char **names)
     return puts("") == EOF;
 }
 
-static void nothing(void *arg) { (void)arg; }
-
 static void query(zmqnet_raft *raft, sqlite3 *reader, const char *sql)
 {
-    if (zmqnet_raft_read(raft, nothing, NULL, TIMEOUT_MS) != 0)
+    if (zmqnet_raft_read(raft, &(struct zmqnet_raft_call){.timeout_ms = TIMEOUT_MS}, NULL, NULL) !=
+        0)
         puts("not answered: no majority");
     else if (sqlite3_exec(reader, sql, print_row, NULL, NULL) != SQLITE_OK)
         printf("refused: %s\n", sqlite3_errmsg(reader));
@@ -48,14 +46,15 @@ static void query(zmqnet_raft *raft, sqlite3 *reader, const char *sql)
 static void change(zmqnet_raft *raft, const char *sql)
 {
     zmqnet_result *applied = NULL;
-    int rc = zmqnet_raft_append(raft, sql, strlen(sql), TIMEOUT_MS, &applied);
+    int rc = zmqnet_raft_append(raft, sql, strlen(sql),
+                                &(struct zmqnet_raft_call){.timeout_ms = TIMEOUT_MS}, &applied);
     if (rc != 0)
-        puts(rc == ZMQNET_ENOQUORUM ? "not done" : "unknown");
+        puts(rc == ZMQNET_ENOLEADER ? "not done" : "unknown");
     else if (applied->code != 0)
         printf("refused: %.*s\n", (int)applied->reply_bytes, (const char *)applied->reply);
     else
         puts("ok");
-    free(applied);
+    zmqnet_result_free(&applied);
 }
 
 int main(int argc, char **argv)
@@ -89,9 +88,9 @@ int main(int argc, char **argv)
                                             .save_begin = database_save_begin,
                                             .save = database_save,
                                             .load = database_load,
-                                            .trouble = on_event,
+                                            .on_event = on_event,
                                             .arg = database,
-                                            .clients = CHANNEL};
+                                            .clients = true};
     int rc = zmqnet_peers_load(argv[1], &peers, &diag, 1, NULL);
     if (rc == 0)
         rc = zmqnet_raft_open_node(&node, peers, &options, log.data_dir, &diag);
@@ -114,10 +113,8 @@ int main(int argc, char **argv)
             change(raft, line);
         fflush(stdout);
     }
-    if (raft)
-        zmqnet_raft_close(&raft); /* closes the node, too */
-    else
-        zmqnet_close(&node);
+    zmqnet_raft_close(&raft);
+    zmqnet_close(&node);
     zmqnet_peers_free(&peers);
     sqlite3_close(reader);
     database_close(database);

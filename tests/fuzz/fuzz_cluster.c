@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * What a replicated log reads besides Raft's messages. The first byte chooses: 0 a message from the
- * driver of another replica, 1 a client's request, 2 a replica's reply.
+ * driver of another replica, 1 a client's request, 2 a replica's response.
  *
  * What can be decoded stays within the input, and means the same when it is encoded again.
  */
@@ -43,40 +43,55 @@ static void read_message(const uint8_t *data, size_t n)
     free(second);
 }
 
-static void read_request(const uint8_t *data, size_t n)
+static bool is_within(const void *part, size_t bytes, const uint8_t *data, size_t n)
 {
-    struct zmqnet_id id;
-    size_t forwarded_bytes = zn_log_forwarded_decode(data, n, &id);
-    assert(forwarded_bytes <= n);
-    struct zn_log_request request;
-    if (!zn_log_request_decode(data + forwarded_bytes, n - forwarded_bytes, &request))
-        return;
-    if (request.type != ZN_LOG_REQUEST_APPEND && request.type != ZN_LOG_REQUEST_QUERY)
-        return;
-    assert(request.body_bytes < n);
-    assert((const uint8_t *)request.body + request.body_bytes == data + n);
-    assert(0 < request.timeout_ms && request.timeout_ms <= ZMQNET_TIMEOUT_MAX_MS);
-
-    char head[ZN_LOG_HEAD_MAX];
-    struct zn_log_request again;
-    assert(zn_log_request_decode(head, zn_log_request_encode(&request, head), &again));
-    assert(again.type == request.type);
-    assert(again.since == request.since);
-    assert(again.retry_of == request.retry_of);
-    assert(again.timeout_ms == request.timeout_ms);
-    assert(again.leader_wait_ms == request.leader_wait_ms);
+    const uint8_t *at = part;
+    return bytes == 0 || (at >= data && bytes <= n && (size_t)(at - data) <= n - bytes);
 }
 
-static void read_reply(const uint8_t *data, size_t n)
+static void read_request(const uint8_t *data, size_t n)
 {
-    uint64_t index;
-    struct zn_log_position position;
-    assert(zn_log_refusal_decode(data, n) <= 0);
-    if (zn_log_position_decode(data, n, &position))
-        assert(position.holds <= ZN_LOG_HOLDS_POSITION);
-    size_t head_bytes = zn_log_reply_decode(data, n, &index);
-    assert(head_bytes <= n);
-    assert(head_bytes == 0 || data[head_bytes - 1] == '\n');
+    struct zn_log_request request, again;
+    if (!zn_log_request_decode(data, n, &request))
+        return;
+    assert(request.operation != ZN_LOG_NONE && request.operation <= ZN_LOG_POSITION);
+    assert(request.operation != ZN_LOG_APPEND || request.since != 0);
+    assert(request.operation > ZN_LOG_READ_INDEX || request.timeout_ms > 0);
+    assert(request.leader_wait_ms <= request.timeout_ms);
+    assert(request.timeout_ms <= ZMQNET_TIMEOUT_MAX_MS);
+    assert(is_within(request.body, request.body_bytes, data, n));
+
+    uint8_t *first = malloc(zn_log_request_bytes_max(&request));
+    uint8_t *second = malloc(zn_log_request_bytes_max(&request));
+    assert(first && second);
+    size_t bytes = zn_log_request_encode(&request, first);
+    assert(zn_log_request_decode(first, bytes, &again));
+    assert(again.has_name == request.has_name && again.body_bytes == request.body_bytes);
+    assert(zn_log_request_encode(&again, second) == bytes && memcmp(first, second, bytes) == 0);
+    free(first);
+    free(second);
+}
+
+static void read_response(const uint8_t *data, size_t n)
+{
+    struct zn_log_response response, again;
+    if (!zn_log_response_decode(data, n, &response))
+        return;
+    assert(response.status <= 0 && response.code >= 0 && response.code <= ZMQNET_CODE_MAX);
+    assert(response.holds <= ZN_LOG_HOLDS_POSITION);
+    assert(is_within(response.text, response.text_bytes, data, n));
+    assert(is_within(response.reply, response.reply_bytes, data, n));
+    assert(is_within(response.entry.beginning, response.entry.beginning_bytes, data, n));
+
+    uint8_t *first = malloc(zn_log_response_bytes_max(&response));
+    uint8_t *second = malloc(zn_log_response_bytes_max(&response));
+    assert(first && second);
+    size_t bytes = zn_log_response_encode(&response, first);
+    assert(zn_log_response_decode(first, bytes, &again));
+    assert(again.status == response.status && again.reply_bytes == response.reply_bytes);
+    assert(zn_log_response_encode(&again, second) == bytes && memcmp(first, second, bytes) == 0);
+    free(first);
+    free(second);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
@@ -86,7 +101,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
     switch (data[0] % 3) {
     case 0: read_message(data + 1, n - 1); break;
     case 1: read_request(data + 1, n - 1); break;
-    case 2: read_reply(data + 1, n - 1); break;
+    case 2: read_response(data + 1, n - 1); break;
     }
     return 0;
 }

@@ -55,7 +55,10 @@ static void same_log(const struct zmqnet_raft_status *a, const struct zmqnet_raf
     assert(strcmp(a->leader, b->leader) == 0);
     same_text(a->changing, b->changing);
     same_text(a->absent, b->absent);
-    assert(a->diverged == b->diverged);
+    same_text(a->program, b->program);
+    same_text(a->outdated, b->outdated);
+    assert(a->version == b->version && a->announced_version == b->announced_version);
+    assert(a->diverged == b->diverged && a->stopped_at == b->stopped_at);
     assert(a->term == b->term && a->last == b->last);
     assert(a->committed == b->committed && a->applied == b->applied);
     assert(a->disk_bytes == b->disk_bytes && a->sync_p99_us == b->sync_p99_us);

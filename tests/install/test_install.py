@@ -70,6 +70,7 @@ def run(*argv, **kwargs):
     "bin/zmqnet", "include/zmqnet.h", "share/man/man1/zmqnet.1", "share/man/man3/zmqnet.3",
     "share/bash-completion/completions/zmqnet", "share/zsh/site-functions/_zmqnet",
     "share/fish/vendor_completions.d/zmqnet.fish", "share/zmqnet/zmqnet.proto",
+    "share/zmqnet/zmqnet_log.proto",
     "lib/systemd/system/zmqnet@.service"])
 def test_file_is_installed(installed, path):
     assert (installed.prefix / path).stat().st_size > 0

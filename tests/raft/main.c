@@ -24,8 +24,9 @@ static int save(FILE *to, void *hash)
     return fwrite(hash, sizeof(uint64_t), 1, to) == 1 ? 0 : -1;
 }
 
-static int load(FILE *from, void *hash)
+static int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *hash)
 {
+    (void)snapshot;
     return fread(hash, sizeof(uint64_t), 1, from) == 1 ? 0 : -1;
 }
 

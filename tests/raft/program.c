@@ -39,7 +39,7 @@ struct zn_session_result sim_program_apply(struct sim *s, int node, uint64_t ind
                                        play_give("entry", index, c->body + number, bytes), bytes};
     int code = play_program->log.apply(&entry, &reply, &reply_bytes, s->nodes[node].state.program);
     play_leave();
-    if (code < 0 || code > ZMQNET_RAFT_CODE_MAX)
+    if (code < 0 || code > ZMQNET_CODE_MAX)
         code = 1;
     if (reply_bytes > ZMQNET_ENTRY_MAX)
         log_fail(s, "the reply to entry %lu has more than ZMQNET_ENTRY_MAX bytes",
@@ -105,7 +105,8 @@ void sim_program_load(struct sim *s, int node, const struct sim_bytes *from)
     FILE *file = fmemopen((void *)(uintptr_t)from->data, from->n, "r");
     assert(file);
     enter(s, node);
-    int rc = play_program->log.load(file, s->nodes[node].state.program);
+    int rc =
+        play_program->log.load(file, &(struct zmqnet_snapshot){0}, s->nodes[node].state.program);
     play_leave();
     fclose(file);
     if (rc != 0)

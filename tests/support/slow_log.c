@@ -4,7 +4,7 @@
  * snapshots take several chunks, and each has another length.
  *
  * use: slow_log PEERS NAME FOLDER Prints "ready NAME", and a line for each entry. Exits with 0 on
- * SIGTERM. Clients append on channel 1, as with `zmqnet serve --data`.
+ * SIGTERM. Clients may append.
  */
 #include <poll.h>
 #include <signal.h>
@@ -31,7 +31,11 @@ static int save(FILE *to, void *arg)
     return fwrite(zeros, sizeof zeros - (size_t)getpid() % 65536, 1, to) == 1 ? 0 : -1;
 }
 
-static int load(FILE *from, void *arg) { return (void)from, (void)arg, 0; }
+static int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg)
+{
+    (void)from, (void)snapshot, (void)arg;
+    return 0;
+}
 
 int main(int argc, char **argv)
 {
@@ -43,7 +47,7 @@ int main(int argc, char **argv)
         return 2;
     const struct zmqnet_options options = {.name = argv[2]};
     const struct zmqnet_raft_options log = {
-        .data_dir = argv[3], .apply = apply, .save = save, .load = load, .clients = 1};
+        .data_dir = argv[3], .apply = apply, .save = save, .load = load, .clients = true};
     sigset_t end;
     sigemptyset(&end);
     sigaddset(&end, SIGTERM);
@@ -56,6 +60,7 @@ int main(int argc, char **argv)
     printf("ready %s\n", argv[2]);
     sigwait(&end, &(int){0});
     zmqnet_raft_close(&raft);
+    zmqnet_close(&node);
     zmqnet_peers_free(&peers);
     return 0;
 }

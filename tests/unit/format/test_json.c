@@ -71,10 +71,24 @@ TEST(bodies)
 /* A script that reads `log` finds the first log as before, and the others beside it. */
 TEST(each_log_is_shown)
 {
-    const struct zmqnet_raft_status logs[] = {
-        {.name = "", .leader = "alpha", .changing = "", .absent = ""},
-        {.name = "users", .leader = "bravo", .changing = "", .absent = ""},
-        {.name = "paris", .leader = "", .changing = "", .absent = ""}};
+    const struct zmqnet_raft_status logs[] = {{.name = "",
+                                               .leader = "alpha",
+                                               .changing = "",
+                                               .absent = "",
+                                               .program = "",
+                                               .outdated = ""},
+                                              {.name = "users",
+                                               .leader = "bravo",
+                                               .changing = "",
+                                               .absent = "",
+                                               .program = "",
+                                               .outdated = ""},
+                                              {.name = "paris",
+                                               .leader = "",
+                                               .changing = "",
+                                               .absent = "",
+                                               .program = "",
+                                               .outdated = ""}};
     const zmqnet_status status = {.name = "alpha", .guests = "", .logs_n = 3, .logs = logs};
     struct zn_text text = {0};
     zn_status_json(&status, &text);

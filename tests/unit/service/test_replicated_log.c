@@ -30,15 +30,24 @@
 #include "small_log.h"
 #include "storage/wal.h"
 #include "unit.h"
+#include "wire/log_protocol.h"
 #include "zmqnet_raft.h"
 
 #define STATE_MAX (4 * (64u << 10))
-#define CLIENTS 9 /* a channel */
 #define NO_CODE_BYTES                                                                              \
     99 /* the callbacks return no code for an entry, or a question, of this length */
 
 #define SECOND                                                                                     \
     SEATS /* the replicas of a second log, in the same nodes, come behind those of the first one */
+
+#define WITHIN(ms) (&(struct zmqnet_raft_call){.timeout_ms = (ms)})
+/* As if the first try had ended as unknown. */
+#define RETRY(first, ms) (&(struct zmqnet_raft_call){.timeout_ms = (ms), .retry = {(first)->id, 1}})
+
+/* As AWAIT(), for what changes without a callback. */
+#define POLL(condition)                                                                            \
+    for (uint64_t until_ms = now_ms() + DEADLINE_S * 1000; !(condition); poll(NULL, 0, 1))         \
+    assert_true(now_ms() < until_ms)
 
 static char base_dir[64];
 static const char *first_name; /* of the first log; NULL: it has none */
@@ -48,8 +57,9 @@ static struct member {
     zmqnet_raft *raft;
     char text[STATE_MAX];
     size_t n;
-    uint64_t index; /* of the last entry */
-    int trouble, loads, syncs;
+    uint64_t log_id, index;            /* of the last entry */
+    enum zmqnet_raft_event_kind fatal; /* 0: the log runs */
+    int loads, syncs;
     int applies;          /* begun ones */
     bool is_faulty;       /* its state becomes another one with the entry FAULT */
     uint64_t wrong;       /* how often it did */
@@ -133,6 +143,7 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
     if (entry->body_bytes > 0)
         memcpy(m->text + m->n, entry->body, entry->body_bytes);
     m->n += entry->body_bytes;
+    m->log_id = entry->log_id;
     m->index = entry->index;
     m->wrong += m->is_faulty && entry->body_bytes == strlen(FAULT);
     leave();
@@ -159,12 +170,12 @@ static int save_begin(void *arg)
     return 0;
 }
 
-static int sync_state(uint64_t *index, void *arg)
+static int sync_state(struct zmqnet_position *position, void *arg)
 {
     struct member *m = arg;
     enter();
     held[m - members] = *m;
-    *index = m->index;
+    *position = (struct zmqnet_position){m->index > 0 ? m->log_id : 0, m->index};
     m->syncs++;
     leave();
     return 0;
@@ -203,34 +214,35 @@ static void await_saves(int way, int n)
     }
 }
 
-static int load(FILE *from, void *arg)
+static int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg)
 {
     struct member *m = arg;
     enter();
     m->loads++;
+    m->log_id = snapshot->log_id;
     bool loaded = fread(&m->index, sizeof m->index, 1, from) == 1 &&
                   fread(&m->n, sizeof m->n, 1, from) == 1 && fread(m->text, m->n + 1, 1, from) == 1;
     leave();
     return loaded ? 0 : -1;
 }
 
-static void trouble(const struct zmqnet_diag *diag, bool stopped, void *arg)
+static void on_event(const struct zmqnet_raft_event *event, void *arg)
 {
     struct member *m = arg;
     enter();
-    m->trouble = stopped ? diag->code : 0;
-    snprintf(m->why, sizeof m->why, "%s", diag->text);
+    m->fatal = event->fatal ? event->kind : 0;
+    snprintf(m->why, sizeof m->why, "%s", event->text);
     leave();
 }
 
-static int answer(const struct zmqnet_message *question, const void **reply, size_t *reply_bytes,
+static int answer(const struct zmqnet_query *query, const void **reply, size_t *reply_bytes,
                   void *arg)
 {
     const struct member *m = arg;
-    if (question->body_bytes == 0)
+    if (query->body_bytes == 0)
         return REFUSAL;
-    if (question->body_bytes == NO_CODE_BYTES)
-        return ZMQNET_RAFT_CODE_MAX + 1;
+    if (query->body_bytes == NO_CODE_BYTES)
+        return ZMQNET_CODE_MAX + 1;
     *reply = m->text;
     *reply_bytes = m->n;
     return 0;
@@ -255,13 +267,14 @@ static void open_log(int i)
                                           .load = load,
                                           .digest = digest,
                                           .stop_on_difference = stop_on_difference,
-                                          .trouble = trouble,
+                                          .on_event = on_event,
                                           .arg = &members[i],
                                           .apply_in_loop = apply_in_loop,
                                           .leases = apply_in_loop,
-                                          .clients = CLIENTS + is_second,
-                                          .answer = answer};
-    m->trouble = m->loads = m->syncs = m->applies = 0;
+                                          .clients = true,
+                                          .query = answer};
+    m->fatal = 0;
+    m->loads = m->syncs = m->applies = 0;
     if (!state_on_disk)
         *m = (struct member){.gate = PTHREAD_MUTEX_INITIALIZER, .is_faulty = m->is_faulty};
     if (!is_second)
@@ -281,7 +294,7 @@ static void stop(int i)
     int seat = i % SEATS;
     zmqnet_raft_close(&members[i].raft);
     if (!members[seat].raft && !members[SECOND + seat].raft)
-        seats[seat].node = NULL;
+        zmqnet_close(&seats[seat].node);
 }
 
 static void start_all(void)
@@ -361,14 +374,14 @@ static int end_all(void **state)
 static void append(int i, const char *text)
 {
     zmqnet_result *applied;
-    int rc = zmqnet_raft_append(members[i].raft, text, strlen(text), 20000, &applied);
+    int rc = zmqnet_raft_append(members[i].raft, text, strlen(text), WITHIN(20000), &applied);
     if (rc != 0)
         fail_msg("%s: %s", names[i % SEATS], zmqnet_error_text(rc));
     assert_true(applied->index > 0);
     assert_int_equal(applied->code, strlen(text) == 1 ? REFUSAL : 0);
     assert_int_equal(applied->reply_bytes, strlen(text));
     assert_memory_equal(applied->reply, text, strlen(text));
-    free(applied);
+    zmqnet_result_free(&applied);
 }
 
 static bool has(int i, const char *text)
@@ -398,6 +411,38 @@ static int leader_of(int i)
     return -1;
 }
 
+/* Sends bytes to the replica as a client of the log does. The response is valid until the next one. */
+static struct zn_log_response send_bytes(zmqnet_node *from, int to, enum zn_log_operation operation,
+                                         const void *message, size_t bytes)
+{
+    static uint8_t reply[ZMQNET_ENTRY_MAX];
+    const struct zmqnet_call call = {
+        .channel = ZMQNET_CHANNEL_LOG, .timeout_ms = 20000, .idempotent = true};
+    zmqnet_receipt *receipt = NULL;
+    int rc = zmqnet_request(from, names[to], message, bytes, &call, &receipt);
+    assert_true(rc == 0 || rc == ZMQNET_EREFUSED);
+    const struct zn_log_response received = zn_log_response_of(receipt, operation);
+    const struct zn_log_response response = {
+        .status = received.status,
+        .index = received.index,
+        .reply = reply,
+        .reply_bytes = received.reply_bytes,
+        .entry = {.bytes = received.entry.bytes, .has_result = received.entry.has_result}};
+    if (received.reply_bytes > 0)
+        memcpy(reply, received.reply, received.reply_bytes);
+    zmqnet_receipt_free(&receipt);
+    return response;
+}
+
+static struct zn_log_response send_request(zmqnet_node *from, int to,
+                                           const struct zn_log_request *request)
+{
+    uint8_t message[512];
+    assert_true(zn_log_request_bytes_max(request) <= sizeof message);
+    return send_bytes(from, to, request->operation, message,
+                      zn_log_request_encode(request, message));
+}
+
 /* ---- tests ---- */
 
 #define LOG(name) TEST_WITH(name, with_folder, end_all)
@@ -416,19 +461,18 @@ LOG(all_replicas_apply_the_same)
     AWAIT(all_have("one two 3 four"));
 }
 
-static void look(void *arg)
+static void look(int status, void *arg)
 {
+    (void)status;
     char *text = arg;
     snprintf(text, 64, "%.*s", (int)members[CHARLIE].n, members[CHARLIE].text);
 }
-
-static void look_at_nothing(void *arg) { (void)arg; }
 
 static int find_leader(void)
 {
     int leader;
     do { /* on a busy machine, a leader may just have stepped down */
-        assert_int_equal(zmqnet_raft_read(members[ALPHA].raft, look_at_nothing, NULL, 20000), 0);
+        assert_int_equal(zmqnet_raft_read(members[ALPHA].raft, WITHIN(20000), NULL, NULL), 0);
         leader = leader_of(ALPHA);
     } while (leader < 0);
     return leader;
@@ -518,14 +562,14 @@ LOG(a_log_may_have_some_of_the_replicas)
     append(BRAVO, "two ");
     append(BRAVO, "3");
     for (int i = 0; i < SEATS; i++) {
-        assert_int_equal(zmqnet_raft_ask(seats[i].node, CLIENTS, "all", 3, 20000, &a), 0);
+        assert_int_equal(zmqnet_raft_query(seats[i].node, NULL, "all", 3, WITHIN(20000), &a), 0);
         assert_int_equal(a->reply_bytes, 9);
         assert_memory_equal(a->reply, "one two 3", 9);
-        free(a);
+        zmqnet_result_free(&a);
     }
     assert_true(has(BRAVO, ""));
     stop(CHARLIE);
-    assert_int_equal(zmqnet_raft_append(members[BRAVO].raft, "late", 4, 500, NULL),
+    assert_int_equal(zmqnet_raft_append(members[BRAVO].raft, "late", 4, WITHIN(500), NULL),
                      ZMQNET_EUNKNOWN);
 }
 
@@ -594,7 +638,8 @@ LOG(a_stopped_disk_delays_only_the_log)
     append(ALPHA, "one ");
     int leader = find_leader();
     disk_stop(true);
-    int appended = zmqnet_raft_append_async(members[leader].raft, "two", 3, 20000, ignore, NULL);
+    int appended =
+        zmqnet_raft_append_async(members[leader].raft, "two", 3, WITHIN(20000), ignore, NULL);
     int sent = zmqnet_broadcast(seats[leader].node, "hello", 5, NULL, &receipt);
     enter();
     bool waits = has(leader, "one ");
@@ -620,7 +665,7 @@ LOG(a_full_disk_delays_entries)
     append(ALPHA, "one ");
     AWAIT(all_have("one "));
     disk_is_full = true;
-    int rc = zmqnet_raft_append_async(members[ALPHA].raft, "two", 3, 20000, ignore, NULL);
+    int rc = zmqnet_raft_append_async(members[ALPHA].raft, "two", 3, WITHIN(20000), ignore, NULL);
     AWAIT(is_full(ALPHA) + is_full(BRAVO) + is_full(CHARLIE) >= 2 && all_have("one "));
     disk_is_full = false;
     assert_int_equal(rc, 0);
@@ -657,7 +702,7 @@ LOG(a_read_sees_what_was_acknowledged_anywhere)
     for (int i = 0; i < 20; i++) {
         append(i % 2 ? ALPHA : BRAVO, i % 2 ? "ab" : "cd");
         snprintf(wanted + strlen(wanted), 3, "%s", i % 2 ? "ab" : "cd");
-        assert_int_equal(zmqnet_raft_read(members[CHARLIE].raft, look, seen, 20000), 0);
+        assert_int_equal(zmqnet_raft_read(members[CHARLIE].raft, WITHIN(20000), look, seen), 0);
         assert_string_equal(seen, wanted);
     }
 }
@@ -669,8 +714,9 @@ LOG(without_a_majority_nothing_is_applied)
     append(ALPHA, "one ");
     stop(BRAVO);
     stop(CHARLIE);
-    assert_int_not_equal(zmqnet_raft_append(members[ALPHA].raft, "two", 3, 300, NULL), 0);
-    assert_int_equal(zmqnet_raft_read(members[ALPHA].raft, look, seen, 300), ZMQNET_ENOQUORUM);
+    assert_int_not_equal(zmqnet_raft_append(members[ALPHA].raft, "two", 3, WITHIN(300), NULL), 0);
+    assert_int_equal(zmqnet_raft_read(members[ALPHA].raft, WITHIN(300), look, seen),
+                     ZMQNET_ENOLEADER);
     assert_true(has(ALPHA, "one "));
 }
 
@@ -695,14 +741,15 @@ LOG(an_append_that_has_failed_is_never_applied)
     while (leader_of(ALPHA) >= 0)
         sched_yield();
     pthread_mutex_lock(&members[ALPHA].gate);
-    int rc = zmqnet_raft_append_async(members[ALPHA].raft, "two ", 4, 1, note_and_wait, &status);
+    int rc =
+        zmqnet_raft_append_async(members[ALPHA].raft, "two ", 4, WITHIN(1), note_and_wait, &status);
     AWAIT(rc != 0 || status != 0);
     start(BRAVO);
     while (leader_of(ALPHA) < 0)
         sched_yield();
     pthread_mutex_unlock(&members[ALPHA].gate);
     assert_int_equal(rc, 0);
-    assert_int_equal(status, ZMQNET_ENOQUORUM);
+    assert_int_equal(status, ZMQNET_ENOLEADER);
     append(ALPHA, "three");
     assert_true(has(ALPHA, "one three"));
 }
@@ -714,7 +761,7 @@ LOG(a_failed_open_leaves_the_node_unchanged)
     const struct zmqnet_service service = {.handler = answer_name};
     snprintf(path, sizeof path, "%s/alpha", base_dir);
     const struct zmqnet_raft_options o = {
-        .data_dir = path, .apply = apply, .save = save, .load = load, .clients = CLIENTS};
+        .data_dir = path, .apply = apply, .save = save, .load = load, .clients = true};
     message_max =
         ZMQNET_ENTRY_MAX; /* the others would drop long entries, and the log would stand still */
     seat_open(BRAVO);
@@ -723,10 +770,10 @@ LOG(a_failed_open_leaves_the_node_unchanged)
     message_max = 0;
     seat_open(ALPHA);
     zmqnet_node *node = seats[ALPHA].node;
-    assert_int_equal(zmqnet_open_channel(node, CLIENTS, &service), 0);
+    assert_int_equal(zmqnet_open_channel(node, ZMQNET_CHANNEL_LOG, &service), 0);
     assert_int_equal(zmqnet_raft_open(&members[ALPHA].raft, node, &o, &diag), ZMQNET_ESTATE);
     assert_null(members[ALPHA].raft);
-    assert_int_equal(zmqnet_open_channel(node, CLIENTS, NULL), 0);
+    assert_int_equal(zmqnet_open_channel(node, ZMQNET_CHANNEL_LOG, NULL), 0);
     assert_int_equal(zmqnet_raft_open(&members[ALPHA].raft, node, &o, &diag), 0);
 }
 
@@ -745,7 +792,8 @@ LOG(before_bootstrap_appends_end_in_time)
 {
     start(ALPHA);
     start(BRAVO);
-    assert_int_equal(zmqnet_raft_append(members[ALPHA].raft, "x", 1, 100, NULL), ZMQNET_ENOQUORUM);
+    assert_int_equal(zmqnet_raft_append(members[ALPHA].raft, "x", 1, WITHIN(100), NULL),
+                     ZMQNET_ENOLEADER);
 }
 
 static void *stop_alpha(void *arg)
@@ -767,7 +815,7 @@ LOG(a_log_can_be_closed_during_bootstrap)
     AWAIT(disk_waits > 0); /* of alpha, which forms the log */
     zmqnet_raft *raft = members[ALPHA].raft;
     assert_int_equal(pthread_create(&closer, NULL, stop_alpha, NULL), 0);
-    while (zmqnet_raft_append_async(raft, "x", 1, 20000, ignore, NULL) != ZMQNET_ECLOSED)
+    while (zmqnet_raft_append_async(raft, "x", 1, WITHIN(20000), ignore, NULL) != ZMQNET_ECLOSED)
         sched_yield();
     disk_stop(false);
     pthread_join(closer, NULL);
@@ -925,134 +973,98 @@ LOG(a_minority_repairs_nobody)
     assert_true(has(CHARLIE, "one two"));
 }
 
-static void assert_answer(const char *text, const char *wanted)
-{
-    const struct zmqnet_call call = {.channel = CLIENTS, .timeout_ms = 20000, .idempotent = true};
-    zmqnet_receipt *r = NULL;
-    int rc = zmqnet_request(outsider.node, "charlie", text, strlen(text), &call, &r);
-    if (rc != 0)
-        fail_msg("%s", zmqnet_error_text(rc));
-    const struct zmqnet_delivery *d = &r->deliveries[0];
-    const char *end = memchr(d->reply, '\n', d->reply_bytes);
-    assert_non_null(end);
-    assert_int_equal(d->reply_bytes - (size_t)(end + 1 - (const char *)d->reply), strlen(wanted));
-    assert_memory_equal(end + 1, wanted, strlen(wanted));
-    zmqnet_receipt_free(&r);
-}
-
 LOG(clients_append_through_any_replica)
 {
     start_all();
     AWAIT(sees(&seats[ALPHA], CHARLIE, ZMQNET_STATE_UP));
     client_start("alpha");
-    assert_answer("", "");
-    assert_answer("0 20000\none ", "one ");
-    assert_answer("1 20000\ntwo ", "two ");
+    assert_int_equal(zmqnet_raft_submit(outsider.node, NULL, "one two ", 8, WITHIN(20000), NULL),
+                     0);
     zmqnet_result *a = NULL;
-    assert_int_equal(zmqnet_raft_submit(outsider.node, CLIENTS, "three", 5, 20000, &a), 0);
+    assert_int_equal(zmqnet_raft_submit(outsider.node, NULL, "three", 5, WITHIN(20000), &a), 0);
     assert_true(a->status == 0 && a->code == 0 && a->index > 0 && a->reply_bytes == 5);
     assert_memory_equal(a->reply, "three", 5);
-    free(a);
-    assert_int_equal(zmqnet_raft_submit(outsider.node, CLIENTS, "!", 1, 20000, &a), 0);
+    zmqnet_result_free(&a);
+    assert_int_equal(zmqnet_raft_submit(outsider.node, NULL, "!", 1, WITHIN(20000), &a), 0);
     assert_true(a->status == 0 && a->code == REFUSAL && a->index > 0 && a->reply_bytes == 1);
-    free(a);
-    assert_int_equal(zmqnet_raft_ask(outsider.node, CLIENTS, "all", 3, 20000, &a), 0);
+    zmqnet_result_free(&a);
+    assert_int_equal(zmqnet_raft_query(outsider.node, NULL, "all", 3, WITHIN(20000), &a), 0);
     assert_true(a->status == 0 && a->code == 0 && a->index == 0 && a->reply_bytes == 14);
     assert_memory_equal(a->reply, "one two three!", 14);
-    free(a);
-    assert_int_equal(zmqnet_raft_ask(outsider.node, CLIENTS, NULL, 0, 20000, &a), 0);
+    zmqnet_result_free(&a);
+    assert_int_equal(zmqnet_raft_query(outsider.node, NULL, NULL, 0, WITHIN(20000), &a), 0);
     assert_int_equal(a->code, REFUSAL);
-    free(a);
+    zmqnet_result_free(&a);
     AWAIT(all_have("one two three!"));
-    assert_int_equal(zmqnet_raft_submit(outsider.node, CLIENTS + 1, "x", 1, 20000, NULL),
-                     ZMQNET_EREFUSED);
+    assert_int_equal(zmqnet_raft_submit(outsider.node, "other", "x", 1, WITHIN(20000), NULL),
+                     ZMQNET_ENOLOG);
 }
 
 /* An operator would have seen: without a leader, the questions of a single client take gigabytes for five minutes. */
 LOG(queries_of_a_client_have_a_quota)
 {
-    static const char question[ZMQNET_ENTRY_MAX] = "? 300000\n";
-    const struct zmqnet_call call = {.channel = CLIENTS, .timeout_ms = 300000, .attempts = 1};
+    static uint8_t body[ZMQNET_ENTRY_MAX], query[2 * ZMQNET_ENTRY_MAX];
+    const struct zn_log_request request = {.operation = ZN_LOG_QUERY,
+                                           .timeout_ms = 300000,
+                                           .leader_wait_ms = 300000,
+                                           .body = body,
+                                           .body_bytes = sizeof body - 16};
+    size_t query_bytes = zn_log_request_encode(&request, query);
+    const struct zmqnet_call call = {
+        .channel = ZMQNET_CHANNEL_LOG, .timeout_ms = 300000, .attempts = 1};
     start(ALPHA);
     client_start("alpha");
     for (int i = 0; i < 33; i++)
-        assert_int_equal(zmqnet_request_async(outsider.node, "alpha", question, sizeof question,
-                                              &call, collect, &done),
-                         0);
+        assert_int_equal(
+            zmqnet_request_async(outsider.node, "alpha", query, query_bytes, &call, collect, &done),
+            0);
     AWAIT(done.times == 1);
-    assert_int_equal(done.receipt->deliveries[0].code, ZMQNET_RAFT_NO_LEADER);
-}
-
-struct submitted {
-    zmqnet_result applied;
-    unsigned times;
-};
-
-static void note_applied(const zmqnet_result *applied, void *arg)
-{
-    struct submitted *s = arg;
-    enter();
-    s->applied = *applied;
-    s->applied.reply = NULL;
-    s->times++;
-    leave();
+    assert_int_equal(done.receipt->deliveries[0].code, ZMQNET_CODE_TRY_ANOTHER);
 }
 
 /* A user would have seen: after "unknown", nobody can append the entry again without the danger that it is applied twice. */
 LOG(an_append_can_be_retried)
 {
-    static struct submitted first, again;
-    zmqnet_result foreign = {.id = {1, 1}};
-    first = again = (struct submitted){0};
+    zmqnet_result *first, *again;
     start_all();
     AWAIT(all_up());
     client_start(NULL);
-    assert_int_equal(zmqnet_raft_submit_async(outsider.node, CLIENTS, NULL, "one ", 4, 20000,
-                                              note_applied, &first),
-                     0);
-    AWAIT(first.times == 1);
-    assert_int_equal(zmqnet_raft_submit_async(outsider.node, CLIENTS, &first.applied, "one ", 4,
-                                              20000, note_applied, &again),
-                     0);
-    AWAIT(again.times == 1);
-    assert_int_equal(again.applied.status, 0);
-    assert_true(first.applied.index > 0 && again.applied.index == first.applied.index);
-    assert_int_equal(again.applied.id.seq, first.applied.id.seq);
-    assert_int_equal(zmqnet_raft_submit_async(outsider.node, CLIENTS, &foreign, "one ", 4, 20000,
-                                              note_applied, &again),
-                     ZMQNET_EINVAL);
-
+    assert_int_equal(zmqnet_raft_submit(outsider.node, NULL, "one ", 4, WITHIN(20000), &first), 0);
     assert_int_equal(
-        zmqnet_raft_append_async(members[BRAVO].raft, "two ", 4, 20000, note_applied, &first), 0);
-    AWAIT(first.times == 2);
-    first.applied.index = 0; /* as after "unknown" */
-    assert_int_equal(zmqnet_raft_append_again(members[BRAVO].raft, &first.applied, "two ", 4, 20000,
-                                              note_applied, &again),
-                     0);
-    AWAIT(again.times == 2);
-    assert_int_equal(again.applied.status, 0);
+        zmqnet_raft_submit(outsider.node, NULL, "one ", 4, RETRY(first, 20000), &again), 0);
+    assert_true(first->index > 0 && again->index == first->index);
+    assert_int_equal(again->id.seq, first->id.seq);
+    zmqnet_result_free(&first);
+    zmqnet_result_free(&again);
+    const zmqnet_result foreign = {.id = {1, 1}};
+    assert_int_equal(
+        zmqnet_raft_submit(outsider.node, NULL, "one ", 4, RETRY(&foreign, 20000), NULL),
+        ZMQNET_EINVAL);
+
+    zmqnet_raft *raft = members[BRAVO].raft;
+    assert_int_equal(zmqnet_raft_append(raft, "two ", 4, WITHIN(20000), &first), 0);
+    assert_int_equal(zmqnet_raft_append(raft, "two ", 4, RETRY(first, 20000), NULL), 0);
+    zmqnet_result_free(&first);
     append(CHARLIE, "three");
     AWAIT(all_have("one two three"));
 }
 
-/* A user would have seen: the repeat says that the entry will never be applied, and the first try is applied later. */
+/* A user would have seen: the retry says that the entry will never be applied, and the first try is applied later. */
 LOG(a_retry_without_a_leader_is_unknown)
 {
-    static struct submitted first, again;
-    first = again = (struct submitted){0};
+    zmqnet_result *first, *again;
     start_all();
-    assert_int_equal(
-        zmqnet_raft_append_async(members[ALPHA].raft, "one ", 4, 20000, note_applied, &first), 0);
-    AWAIT(first.times == 1);
+    zmqnet_raft *raft = members[ALPHA].raft;
+    assert_int_equal(zmqnet_raft_append(raft, "one ", 4, WITHIN(20000), &first), 0);
     stop(BRAVO);
     stop(CHARLIE);
-    AWAIT(leader_of(ALPHA) < 0);
-    assert_int_equal(zmqnet_raft_append_again(members[ALPHA].raft, &first.applied, "one ", 4, 50,
-                                              note_applied, &again),
-                     0);
-    AWAIT(again.times == 1);
-    assert_int_equal(again.applied.status, ZMQNET_EUNKNOWN);
-    assert_int_equal(again.applied.id.seq, first.applied.id.seq);
+    POLL(leader_of(ALPHA) < 0);
+    assert_int_equal(zmqnet_raft_append(raft, "one ", 4, RETRY(first, 50), &again),
+                     ZMQNET_EUNKNOWN);
+    assert_int_equal(again->ticket.id.seq, first->id.seq);
+    assert_int_equal(again->ticket.since, 1);
+    zmqnet_result_free(&first);
+    zmqnet_result_free(&again);
 }
 
 static _Atomic bool restarts;
@@ -1060,7 +1072,8 @@ static _Atomic bool restarts;
 static void *submit_meanwhile(void *failed)
 {
     while (restarts)
-        *(int *)failed += zmqnet_raft_submit(outsider.node, CLIENTS, NULL, 0, 20000, NULL) != 0;
+        *(int *)failed +=
+            zmqnet_raft_submit(outsider.node, NULL, NULL, 0, WITHIN(20000), NULL) != 0;
     return NULL;
 }
 
@@ -1096,12 +1109,14 @@ LOG(other_results_of_callbacks_count_as_1)
     start_all();
     AWAIT(sees(&seats[ALPHA], CHARLIE, ZMQNET_STATE_UP));
     client_start("alpha");
-    assert_int_equal(zmqnet_raft_submit(outsider.node, CLIENTS, text, sizeof text, 20000, &a), 0);
+    assert_int_equal(zmqnet_raft_submit(outsider.node, NULL, text, sizeof text, WITHIN(20000), &a),
+                     0);
     assert_int_equal(a->code, 1);
-    free(a);
-    assert_int_equal(zmqnet_raft_ask(outsider.node, CLIENTS, text, sizeof text, 20000, &a), 0);
+    zmqnet_result_free(&a);
+    assert_int_equal(zmqnet_raft_query(outsider.node, NULL, text, sizeof text, WITHIN(20000), &a),
+                     0);
     assert_int_equal(a->code, 1);
-    free(a);
+    zmqnet_result_free(&a);
 }
 
 /* ---- a caller that sleeps longer than the log lives ---- */
@@ -1173,10 +1188,10 @@ LOG(a_node_may_stop_during_a_close)
     append(ALPHA, "one ");
     pthread_mutex_lock(&members[ALPHA].gate);
     zmqnet_raft *raft = members[ALPHA].raft;
-    assert_int_equal(zmqnet_raft_append_async(raft, "two", 3, 20000, ignore, NULL), 0);
+    assert_int_equal(zmqnet_raft_append_async(raft, "two", 3, WITHIN(20000), ignore, NULL), 0);
     AWAIT(members[ALPHA].applies == 2);
     assert_int_equal(pthread_create(&closer, NULL, stop_alpha, NULL), 0);
-    while (zmqnet_raft_append_async(raft, "x", 1, 20000, ignore, NULL) != ZMQNET_ECLOSED)
+    while (zmqnet_raft_append_async(raft, "x", 1, WITHIN(20000), ignore, NULL) != ZMQNET_ECLOSED)
         sched_yield();
     assert_int_equal(zmqnet_stop(seats[ALPHA].node, 0), 0);
     pthread_mutex_unlock(&members[ALPHA].gate);
@@ -1334,7 +1349,7 @@ LOG(a_late_call_does_not_keep_the_loop_awake)
     zmqnet_node *node = seats[ALPHA].node;
     struct pollfd fd = {.fd = zmqnet_fd(node), .events = POLLIN};
     pthread_mutex_lock(&members[ALPHA].gate);
-    int rc = zmqnet_raft_append_async(members[ALPHA].raft, "one", 3, 20000, ignore, NULL);
+    int rc = zmqnet_raft_append_async(members[ALPHA].raft, "one", 3, WITHIN(20000), ignore, NULL);
     for (bool applies = false; rc == 0 && !applies;) {
         rc = poll(&fd, 1, 1000 * DEADLINE_S) == 1 ? zmqnet_process(node) : -1;
         enter();
@@ -1342,7 +1357,7 @@ LOG(a_late_call_does_not_keep_the_loop_awake)
         leave();
     }
     if (rc == 0)
-        rc = zmqnet_raft_read_async(members[ALPHA].raft, 1, look_late, NULL);
+        rc = zmqnet_raft_read_async(members[ALPHA].raft, WITHIN(1), look_late, NULL);
     for (uint64_t late_us = zn_clock_us() + 2 * ZN_MS; rc == 0 && zn_clock_us() < late_us;)
         rc = zmqnet_process(node);
     for (int turns = 0; rc == 0 && !sleeps && turns < 1000; turns++) {
@@ -1420,8 +1435,8 @@ static void append_empty(unsigned n)
         enter();
         open_n++;
         leave();
-        assert_int_equal(zmqnet_raft_append_async(members[ALPHA].raft, NULL, 0, 60000, count, NULL),
-                         0);
+        assert_int_equal(
+            zmqnet_raft_append_async(members[ALPHA].raft, NULL, 0, WITHIN(60000), count, NULL), 0);
     }
     AWAIT(open_n == 0);
     assert_int_equal(applied_n, n);
@@ -1538,7 +1553,7 @@ ON_DISK(a_lost_state_on_disk_is_noticed)
     stop(BRAVO);
     bravo->index = bravo->n = 0;
     start(BRAVO);
-    AWAIT(bravo->trouble == ZMQNET_ECONFIG);
+    AWAIT(bravo->fatal == ZMQNET_RAFT_EVENT_MISMATCH);
     assert_non_null(strstr(bravo->why, "state is older than the log"));
     stop(BRAVO);
     lose_folder(BRAVO);
@@ -1560,9 +1575,10 @@ ON_DISK(no_log_begins_with_an_old_state)
                 start(i);
             if (round == 1) {
                 AWAIT(strstr(members[ALPHA].why, "the program's state is not"));
-                assert_int_equal(zmqnet_raft_append(members[ALPHA].raft, "two", 3, 1000, &applied),
-                                 ZMQNET_ENOQUORUM);
-                free(applied);
+                assert_int_equal(
+                    zmqnet_raft_append(members[ALPHA].raft, "two", 3, WITHIN(1000), &applied),
+                    ZMQNET_ENOLEADER);
+                zmqnet_result_free(&applied);
             } else {
                 append(ALPHA, "one");
             }
@@ -1581,9 +1597,10 @@ ON_DISK(no_log_begins_with_an_old_state)
 static uint64_t append_fault(int i)
 {
     zmqnet_result *applied;
-    assert_int_equal(zmqnet_raft_append(members[i].raft, FAULT, strlen(FAULT), 20000, &applied), 0);
+    assert_int_equal(
+        zmqnet_raft_append(members[i].raft, FAULT, strlen(FAULT), WITHIN(20000), &applied), 0);
     uint64_t index = applied->index;
-    free(applied);
+    zmqnet_result_free(&applied);
     return index;
 }
 
@@ -1613,9 +1630,9 @@ LOG(a_replica_with_another_state_is_named)
     await_difference(CHARLIE, index);
     assert_true(status_of(CHARLIE).diverged);
     assert_false(status_of(CHARLIE).ready);
-    assert_int_equal(zmqnet_raft_append(members[CHARLIE].raft, "four", 4, 20000, NULL),
+    assert_int_equal(zmqnet_raft_append(members[CHARLIE].raft, "four", 4, WITHIN(20000), NULL),
                      ZMQNET_EDIFFERS);
-    assert_int_equal(zmqnet_raft_ask(seats[CHARLIE].node, CLIENTS, "all", 3, 20000, NULL),
+    assert_int_equal(zmqnet_raft_query(seats[CHARLIE].node, NULL, "all", 3, WITHIN(20000), NULL),
                      ZMQNET_EDIFFERS);
     await_ready(ALPHA);
     await_ready(BRAVO);
@@ -1645,14 +1662,11 @@ LOG(of_two_replicas_both_are_named)
     await_difference(CHARLIE, index);
     assert_true(status_of(BRAVO).ready && status_of(CHARLIE).ready);
     start(ALPHA);
-    AWAIT(members[BRAVO].trouble == ZMQNET_EDIFFERS);
+    AWAIT(members[BRAVO].fatal == ZMQNET_RAFT_EVENT_DIVERGENCE);
 
     /* An empty answer would have `zmqnet backup` wait for ever. */
-    const struct zmqnet_call call = {.channel = CLIENTS, .timeout_ms = 20000, .idempotent = true};
-    zmqnet_receipt *receipt;
-    assert_int_equal(zmqnet_request(seats[ALPHA].node, "bravo", "COPY 0 0\n", 9, &call, &receipt),
-                     ZMQNET_EREFUSED);
-    zmqnet_receipt_free(&receipt);
+    const struct zn_log_request backup = {.operation = ZN_LOG_BACKUP_CHUNK};
+    assert_int_not_equal(send_request(seats[ALPHA].node, BRAVO, &backup).status, 0);
 }
 
 /* The program does not know its replies from before the start. A user would have seen: after each restart, a difference that
@@ -1700,7 +1714,8 @@ LOG(a_dead_replica_holds_back_one_snapshot)
     stop(CHARLIE);
     for (int i = 0; i < 330; i++) /* a snapshot for each 64 MiB */
         assert_int_equal(
-            zmqnet_raft_append(members[ALPHA].raft, padding, sizeof padding, 60000, NULL), 0);
+            zmqnet_raft_append(members[ALPHA].raft, padding, sizeof padding, WITHIN(60000), NULL),
+            0);
     AWAIT(snapshots_n("alpha") <= 2 && snapshots_n("bravo") <= 2);
 }
 
@@ -1736,20 +1751,17 @@ LOG(a_lagging_follower_gets_a_snapshot)
 /* A user would have seen: by the time that somebody looks, the log has forgotten what made the difference. */
 LOG(an_entry_that_made_a_difference_is_remembered)
 {
-    const struct zmqnet_call call = {.channel = CLIENTS, .timeout_ms = 20000, .idempotent = true};
-    zmqnet_receipt *receipt;
-    char question[64];
     members[CHARLIE].is_faulty = true;
     start_all();
     uint64_t index = append_fault(ALPHA);
     await_difference(CHARLIE, index);
     append_empty(ENTRIES);
-    int n = snprintf(question, sizeof question, "ENTRY %llu\n", (unsigned long long)index);
-    assert_int_equal(
-        zmqnet_request(seats[ALPHA].node, "bravo", question, (size_t)n, &call, &receipt), 0);
-    const struct zmqnet_delivery *d = receipt->deliveries;
-    assert_non_null(memmem(d->reply, d->reply_bytes, FAULT FAULT, 2 * strlen(FAULT)));
-    zmqnet_receipt_free(&receipt);
+    const struct zn_log_request request = {.operation = ZN_LOG_ENTRY, .index = index};
+    const struct zn_log_response response = send_request(seats[ALPHA].node, BRAVO, &request);
+    assert_true(response.status == 0 && response.index == index && response.entry.has_result);
+    assert_int_equal(response.entry.bytes, strlen(FAULT));
+    assert_int_equal(response.reply_bytes, strlen(FAULT));
+    assert_memory_equal(response.reply, FAULT, strlen(FAULT));
 }
 
 /* ---- some of them again ---- */
@@ -1800,8 +1812,8 @@ LOG(unreadable_files_stay_while_there_is_no_leader)
     AWAIT(strstr(members[ALPHA].why, "log-1: Input/output error"));
     const int reads_n = 2 * 3 * (ZN_UNREADABLE_TRIES + 2); /* of two replicas, three at a time */
     for (int i = 0; i < 100 && files_unreadable_reads() < before + reads_n; i++)
-        assert_int_equal(zmqnet_raft_read(members[ALPHA].raft, look_at_nothing, NULL, 200),
-                         ZMQNET_ENOQUORUM);
+        assert_int_equal(zmqnet_raft_read(members[ALPHA].raft, WITHIN(200), NULL, NULL),
+                         ZMQNET_ENOLEADER);
     assert_true(files_unreadable_reads() >= before + reads_n);
     assert_true(!status_of(ALPHA).ready && status_of(ALPHA).disk_error == EIO);
     files_end();

@@ -146,6 +146,8 @@ static void want_status(const Zmqnet__Wire__StatusView *v)
         want_text(v->logs[i]->leader, ZN_NAME_MAX);
         want_text(v->logs[i]->changing, ZN_NAME_MAX);
         want_text(v->logs[i]->absent, ZN_NAME_LIST_MAX);
+        want_text(v->logs[i]->program, ZN_NAME_MAX);
+        want_text(v->logs[i]->outdated, ZN_NAME_LIST_MAX);
     }
     for (size_t i = 0; i < v->n_peers; i++) {
         want_text(v->peers[i]->name, ZN_NAME_MAX);
@@ -269,6 +271,11 @@ static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status 
     to->changing = text(s->changing);
     to->absent = text(s->absent);
     to->diverged = s->diverged;
+    to->program = text(s->program);
+    to->version = s->version;
+    to->announced_version = s->announced_version;
+    to->outdated = text(s->outdated);
+    to->stopped_at = s->stopped_at;
     to->name = text(s->name);
 }
 
@@ -600,6 +607,11 @@ static struct zmqnet_raft_status some_log(void)
         .changing = some_text(ZN_NAME_MAX),
         .absent = some_text(ZN_NAME_LIST_MAX),
         .diverged = number() % 2,
+        .program = some_text(ZN_NAME_MAX),
+        .version = (uint32_t)number(),
+        .announced_version = (uint32_t)number(),
+        .outdated = some_text(ZN_NAME_LIST_MAX),
+        .stopped_at = number(),
         .term = number(),
         .last = number(),
         .committed = number(),

@@ -362,7 +362,7 @@ const struct golden goldens[GOLDENS] = {
      * status{name:"bravo" incarnation:0x2b7e151628aed2a6 uptime_us:1500000
      *   peers{name:"alpha" state:2 synced:300} peers{name:"bravo" state:4 synced:300}
      *   peers{name:"charlie" state:2 synced:299} log{leader:"alpha" term:2 last:300 committed:300
-     *   applied:299 disk_bytes:65536 sync_p99_us:1500 ready:true healing:true differs_since:299
+     *   applied:299 disk_bytes:65536 sync_p99_us:1500 ready:true recovering:true differs_since:299
      *   disk_error:28} keys_hash:0x807060504030201 guests:"delta"} */
     {"",
      {.kind = ZN_REPLY, .id = {INCARNATION_C, 4}, .status = &golden_log_status},
