@@ -18,6 +18,7 @@ pkg = import('pkgconfig')
 numeric_version = meson.project_version().split('-')[0]
 
 add_project_arguments('-D_GNU_SOURCE',
+  '-DZMQNET_INTERNAL', # ZMQNET_PRIVATE in zmqnet.h
   '-UNDEBUG', # asserts are part of the program, whatever a parent project chooses
   # The same bytes come out wherever the tree stands.
   '-ffile-prefix-map=@0@=.'.format(meson.project_source_root()),

@@ -101,7 +101,7 @@ static void done(const zmqnet_result *result, void *begun_us)
     seen.last_us = now_us;
     if (now_us < seen.begin_us + ZN_SECOND)
         return;
-    zmqnet_raft_status_get(raft, &status);
+    zmqnet_raft_status_get(raft, &status, sizeof status);
     printf("{\"writes\":%u,\"late\":%u,\"pause_us\":%" PRIu64 ",\"sync_us\":%" PRIu64
            ",\"leader\":\"%s\"}\n",
            seen.writes, seen.late, seen.pause_us, sync_us(seen.begin_us, now_us), status.leader);
@@ -127,7 +127,7 @@ static _Noreturn void append(unsigned rate)
 static bool is_ready(void)
 {
     struct zmqnet_raft_status status;
-    zmqnet_raft_status_get(raft, &status);
+    zmqnet_raft_status_get(raft, &status, sizeof status);
     return status.ready;
 }
 

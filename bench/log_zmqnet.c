@@ -119,7 +119,7 @@ static void broadcast(zmqnet_node *node, unsigned ms)
 static bool leads(const char *name)
 {
     struct zmqnet_raft_status status;
-    zmqnet_raft_status_get(raft, &status);
+    zmqnet_raft_status_get(raft, &status, sizeof status);
     return strcmp(status.leader, name) == 0 && status.committed > 0;
 }
 

@@ -25,6 +25,15 @@
  *
  * Text. Every `const char *` is UTF-8 and NUL-terminated.
  *
+ * Compatibility. A program runs with every later library of the same soversion, although structs
+ * grow at their end, unless their comment says that they never do.
+ * - A struct that the program fills in begins with `size`. C and C++ may leave it 0, which means
+ *   the struct of the release that the program is built with. Whoever finds functions with dlsym(),
+ *   as bindings do, sets it. Members that the program does not know get their defaults. Those that
+ *   the library does not know must be zero, or the call fails with ZMQNET_EINVAL (as openat2(2)).
+ * - A function that fills in a struct of the program takes its size, and zeroes what it lacks.
+ * - All other structs are made by the library alone. Their arrays are read through accessors.
+ *
  * "The legacy program" is the older Go program that zmqnet grew out of, and still understands.
  */
 #ifndef ZMQNET_H
@@ -44,6 +53,13 @@ extern "C" {
 #else
 #define ZMQNET_API
 #define ZMQNET_CHECKED
+#endif
+
+/* An array whose elements may grow. Only the library can index it, and others use its accessor. */
+#ifdef ZMQNET_INTERNAL
+#define ZMQNET_PRIVATE(member) member
+#else
+#define ZMQNET_PRIVATE(member) private_##member
 #endif
 
 #define ZMQNET_VERSION "0.2.0-dev"
@@ -98,7 +114,8 @@ ZMQNET_API const char *zmqnet_version(void);
 
 /* An error or a warning about the input. `text` is a sentence without a full stop: the location,
  * the problem and the remedy ("peers.json: replicas[1].port: 70000 is not a port (1..65535)"). The
- * location is the file, with line and column if known, or the path of the value. */
+ * location is the file, with line and column if known, or the path of the value. Never grows:
+ * programs have arrays of it, and the text can say whatever is new. */
 struct zmqnet_diag {
     int code;         /* ZMQNET_E...; 0: a warning */
     int line, column; /* from 1; 0: not known */
@@ -220,11 +237,12 @@ ZMQNET_API enum zmqnet_role zmqnet_peers_role(const zmqnet_peers *peers, const c
                                               const char *name);
 
 /* The name of the mesh, "" if it has none; whether keys are used; the i-th owner of keys, replicas
- * first and then clients, false if there is none. Any thread. Do not block. */
+ * first and then clients, false if there is none; `size` is sizeof *owner. Any thread. Do not
+ * block. */
 ZMQNET_API const char *zmqnet_peers_mesh(const zmqnet_peers *peers);
 ZMQNET_API enum zmqnet_security zmqnet_peers_security(const zmqnet_peers *peers);
 ZMQNET_API bool zmqnet_peers_owner(const zmqnet_peers *peers, size_t i,
-                                   struct zmqnet_key_owner *owner);
+                                   struct zmqnet_key_owner *owner, size_t size);
 
 /* Make the keys of a mesh. Each replica and client of the peers file that has no key gets one. If
  * the file lists no clients, there will be one, "client", which may operate. The secret keys go to
@@ -250,6 +268,7 @@ ZMQNET_API void zmqnet_peers_free(zmqnet_peers **peers);
 
 typedef struct zmqnet_node zmqnet_node;
 
+/* Of a call. Never grows. */
 struct zmqnet_id {
     uint64_t origin; /* random, new for every incarnation of the caller; 0: no id */
     uint64_t seq;    /* counts up from 1 */
@@ -366,8 +385,13 @@ typedef struct zmqnet_receipt {
     uint64_t peers_hash;
     bool config_differs; /* client: `via` has a different peers file than the client */
     size_t deliveries_n; /* request: 1; broadcast: every replica of that peers file */
-    const struct zmqnet_delivery *deliveries;
+    const struct zmqnet_delivery *ZMQNET_PRIVATE(deliveries);
 } zmqnet_receipt;
+
+/* The i-th delivery of a receipt, which owns it; NULL from deliveries_n on. Any thread. Does not
+ * block. */
+ZMQNET_API const struct zmqnet_delivery *zmqnet_receipt_delivery(const zmqnet_receipt *receipt,
+                                                                 size_t i);
 
 /* Copy a receipt, to keep what a callback gets. Free the copy with zmqnet_receipt_free(). Returns
  * NULL if no memory is left. Any thread. Does not block. */
@@ -489,6 +513,7 @@ ZMQNET_API int zmqnet_read_again(zmqnet_node *node, bool force, struct zmqnet_di
 #define ZMQNET_MESSAGE_MAX (16u << 20) /* default limit of one message body, bytes */
 
 struct zmqnet_options {
+    size_t size;      /* 0, or sizeof this struct */
     const char *name; /* the name of this replica; NULL: a client */
     const char *via;  /* client: the only replica to use as coordinator; NULL: any */
     /* File with the node's own key; NULL: none. Required if the peers file requires keys. */
@@ -536,6 +561,7 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_open(zmqnet_node **node, const zmqnet_peers
 
 /* A part of a program with a channel of its own. */
 struct zmqnet_service {
+    size_t size;            /* 0, or sizeof this struct */
     zmqnet_handler handler; /* for the messages of the channel; not NULL */
     void *arg;
 };
@@ -554,6 +580,7 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_open_channel(zmqnet_node *node, unsigned ch
 /* Receives what a node reports, in addition to the callbacks of its options. For libraries that a
  * program adds to its node, as zmqnet_http.h does. Each function may be NULL. */
 struct zmqnet_observer {
+    size_t size; /* 0, or sizeof this struct */
     zmqnet_log log;
     enum zmqnet_level log_level; /* the lowest level for this `log` */
     zmqnet_on_event on_event;
@@ -564,8 +591,8 @@ struct zmqnet_observer {
 
 /* Set the observer of a node that has not started.
  * observer   copied; NULL: take it away again.
- * Returns 0, ZMQNET_ESTATE (started, or there is an observer already, or none). Not from several
- * threads at once. Does not block. */
+ * Returns 0, ZMQNET_EINVAL, ZMQNET_ESTATE (started, or there is an observer already, or none). Not
+ * from several threads at once. Does not block. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_observe(zmqnet_node *node,
                                              const struct zmqnet_observer *observer);
 
@@ -653,6 +680,7 @@ typedef void (*zmqnet_progress)(zmqnet_node *node, struct zmqnet_id id,
 typedef void (*zmqnet_done)(zmqnet_node *node, const zmqnet_receipt *receipt, void *arg);
 
 struct zmqnet_call {
+    size_t size; /* 0, or sizeof this struct */
     /* All attempts together, 1..ZMQNET_TIMEOUT_MAX_MS; 0: the default. Starts again (not at a
      * client) while a body above 16 KiB moves: the call then takes at most ten times as long, and
      * never more than ZMQNET_TIMEOUT_MAX_MS. */
@@ -727,11 +755,12 @@ enum zmqnet_item_kind {
     ZMQNET_ITEM_RESULT,  /* data: zmqnet_result (zmqnet_raft.h), as for a receipt */
 };
 
+/* Never grows: programs have arrays of it, and what is new becomes a kind, or part of `data`. */
 struct zmqnet_item {
     enum zmqnet_item_kind kind;
     int status; /* of the receipt, or of the result */
     void *arg;  /* of the call */
-    void *data; /* free with zmqnet_item_free() */
+    void *data; /* free with zmqnet_item_free(), or as any receipt or result */
 };
 
 /* A descriptor for poll() or epoll, readable while zmqnet_take() has something, and after the end.
@@ -775,13 +804,6 @@ struct zmqnet_peer_status {
     uint64_t retries, late; /* sends after the first; answers after completion */
     bool config_differs;    /* the peer has a different peers file */
     bool without_key;       /* the mesh moves to keys, and this connection has none yet */
-    /* The last entry of the replicated log on the disk of this peer, as the leader has said within
-     * the last second; 0: not known. */
-    uint64_t synced;
-    enum zmqnet_role role; /* in the replicated log, whatever the peers file says */
-    /* Of a learner, as the leader knows: how much of the log it has, in percent, and about how long
-     * the rest takes; 0: not known. */
-    uint32_t learned, learns_s;
 };
 
 /* Why the configuration of a replicated log does not match the peers file: name, value, text that
@@ -809,7 +831,18 @@ enum zmqnet_change {
 /* The text of a change; "?" for any other number. Static text. Any thread. Does not block. */
 ZMQNET_API const char *zmqnet_change_text(enum zmqnet_change change);
 
-/* The replicated log of a replica (zmqnet_raft.h), as this replica knows it. */
+/* A replica of the peers file that is in the configuration of a replicated log. */
+struct zmqnet_raft_member {
+    const char *name;
+    enum zmqnet_role role; /* in this log, whatever the peers file says; not NONE */
+    /* The last entry on its disk, as the leader has said within the last second; 0: not known. */
+    uint64_t synced;
+    /* Of a learner, at the leader: how much of the log it has, and about how long the rest takes;
+     * 0: not known. */
+    uint32_t learned_percent, learns_s;
+};
+
+/* A replicated log of a replica (zmqnet_raft.h), as this replica knows it. */
 struct zmqnet_raft_status {
     const char *name;     /* of the log; "" if it has none */
     const char *leader;   /* "" while none is known */
@@ -843,9 +876,16 @@ struct zmqnet_raft_status {
      * "charlie,delta". Only in a zmqnet_status. */
     const char *outdated;
     uint64_t stopped_at; /* the entry that this replica cannot apply; 0: there is none */
+    size_t members_n;    /* in the order of the peers file. Only in a zmqnet_status */
+    const struct zmqnet_raft_member *ZMQNET_PRIVATE(members);
 };
 
-/* The state of a connection, reported by the replica at one end. */
+/* The i-th member of a log, owned by the status; NULL from members_n on. Any thread. Does not
+ * block. */
+ZMQNET_API const struct zmqnet_raft_member *
+zmqnet_raft_status_member(const struct zmqnet_raft_status *log, size_t i);
+
+/* The state of a connection, reported by the replica at one end. Never grows. */
 struct zmqnet_connection {
     uint8_t state; /* enum zmqnet_state; 0: not known; a later version may have other numbers */
     uint8_t cause; /* enum zmqnet_cause; a later version may have other numbers */
@@ -891,7 +931,7 @@ ZMQNET_API const char *zmqnet_step_name(enum zmqnet_step_kind kind);
 
 struct zmqnet_step {
     enum zmqnet_step_kind kind;
-    int peer;        /* index in zmqnet_status.peers; -1: none, or a client */
+    int peer;        /* for zmqnet_status_peer(); -1: none, or a client */
     uint64_t age_us; /* since the end of the step; 0: not over */
     /* OUTCOME, SENT: since the first sending, or, if nothing was sent, since the beginning;
      * RECEIPT, OPEN: since the beginning; else 0. */
@@ -912,19 +952,29 @@ typedef struct zmqnet_status {
      * have left, they may vote and replicate under the keys that the log has for them. */
     const char *guests;
     size_t peers_n; /* every replica of the peers file */
-    const struct zmqnet_peer_status *peers;
+    const struct zmqnet_peer_status *ZMQNET_PRIVATE(peers);
     size_t counters_n;
-    const struct zmqnet_counter *counters;
+    const struct zmqnet_counter *ZMQNET_PRIVATE(counters);
     size_t heard_n; /* recent reports of other replicas */
-    const struct zmqnet_heard *heard;
-    /* The replicated logs of the replica; what `peers` says of a log is about the first one. */
-    size_t logs_n;
-    const struct zmqnet_raft_status *logs;
+    const struct zmqnet_heard *ZMQNET_PRIVATE(heard);
+    size_t logs_n; /* the replicated logs of the replica, in the order of opening */
+    const struct zmqnet_raft_status *ZMQNET_PRIVATE(logs);
     /* Only from zmqnet_trace_async(): */
     size_t steps_n; /* the newest first */
-    const struct zmqnet_step *steps;
+    const struct zmqnet_step *ZMQNET_PRIVATE(steps);
     uint64_t steps_age_us; /* the replica remembers every step that is younger */
 } zmqnet_status;
+
+/* The i-th peer, counter, report, log or step of a status, which owns it; NULL if there are no
+ * more. Any thread. Do not block. */
+ZMQNET_API const struct zmqnet_peer_status *zmqnet_status_peer(const zmqnet_status *status,
+                                                               size_t i);
+ZMQNET_API const struct zmqnet_counter *zmqnet_status_counter(const zmqnet_status *status,
+                                                              size_t i);
+ZMQNET_API const struct zmqnet_heard *zmqnet_status_heard(const zmqnet_status *status, size_t i);
+ZMQNET_API const struct zmqnet_raft_status *zmqnet_status_log(const zmqnet_status *status,
+                                                              size_t i);
+ZMQNET_API const struct zmqnet_step *zmqnet_status_step(const zmqnet_status *status, size_t i);
 
 /* Take a snapshot of this node (peer NULL), or, on a client, ask the replica `peer` for its view.
  * timeout_ms  for the answer of `peer`, 1..ZMQNET_TIMEOUT_MAX_MS; 0: the default.

@@ -10,7 +10,8 @@
  *     zmqnet_close(&node);
  *     zmqnet_http_close(&http);                        last, so that open requests are answered
  *
- * This is a library of its own, `pkg-config --libs zmqnet-http`, which needs libmicrohttpd. It
+ * This is a library of its own, `pkg-config --libs zmqnet-http`, which needs libmicrohttpd, and
+ * libzmqnet of the very same release. It
  * answers in threads of its own, in which all signals are blocked. The node needs its own thread
  * (zmqnet_start()).
  */
@@ -34,7 +35,7 @@ typedef struct zmqnet_http zmqnet_http;
  * token_file  holds the token that requests need, at least 16 characters, and nobody else may read
  *             it. NULL: everybody who reaches the address may ask; but in a mesh with keys nobody,
  *             except for the health.
- * diag        on failure: the problem and the remedy; not NULL.
+ * diag        on failure: the problem and the remedy; may be NULL.
  * Returns 0, ZMQNET_EINVAL (the address, or the token), ZMQNET_ESECURITY (others can read the
  * token), ZMQNET_EADDRINUSE, ZMQNET_EADDR, ZMQNET_ESTATE, ZMQNET_ESYSTEM, ZMQNET_ENOMEM. Become a
  * daemon before this call.

@@ -129,6 +129,7 @@ struct zmqnet_raft_event {
 /* ---- a log ---------------------------------------------------------------------------------- */
 
 struct zmqnet_raft_options {
+    size_t size; /* 0, or sizeof this struct */
     /* Exclusive to this log and replica; created if missing, but not its parent. */
     const char *data_dir;
     /* Tells the logs of a mesh apart: the same at all replicas. At most 64 characters of
@@ -275,6 +276,7 @@ struct zmqnet_ticket {
 };
 
 struct zmqnet_raft_call {
+    size_t size;         /* 0, or sizeof this struct */
     uint32_t timeout_ms; /* 1..ZMQNET_TIMEOUT_MAX_MS; 0: ZMQNET_TIMEOUT_MS */
     /* Of an append: the ticket of a result with ZMQNET_EUNKNOWN, from the same log and handle, with
      * the same body. All tries together are applied once at most. A retry that fails ends as
@@ -404,12 +406,15 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_read_async(zmqnet_raft *raft,
 /* ---- status, and the end -------------------------------------------------------------------- */
 
 /* The log at this replica. `leader` is valid until zmqnet_raft_close(). zmqnet_status_get() has the
- * same in `logs`, and in `synced` of each peer how far the other replicas are. Any thread. Does not
- * block. */
-ZMQNET_API void zmqnet_raft_status_get(zmqnet_raft *raft, struct zmqnet_raft_status *status);
+ * same, and also the members, and how far each is.
+ * size       sizeof *status.
+ * Any thread. Does not block. */
+ZMQNET_API void zmqnet_raft_status_get(zmqnet_raft *raft, struct zmqnet_raft_status *status,
+                                       size_t size);
 
 /* A histogram of durations since the log was opened. counts[i] is the number of those above the
- * bound before it, and up to ZMQNET_TIMING_BOUND_US(i); the last bucket has no bound. */
+ * bound before it, and up to ZMQNET_TIMING_BOUND_US(i); the last bucket has no bound. Never
+ * grows. */
 #define ZMQNET_TIMING_BUCKETS 22
 #define ZMQNET_TIMING_BOUND_US(i) (UINT64_C(32) << (i))
 struct zmqnet_timing {
@@ -426,10 +431,12 @@ struct zmqnet_raft_timings {
 
 /* The timings of a log of this node.
  * log        its name; "" if it has none.
+ * size       sizeof *timings.
  * Returns 0, or ZMQNET_EINVAL: there is no such log. Any thread, once all logs are open. Does not
  * block. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_timings_get(zmqnet_node *node, const char *log,
-                                                      struct zmqnet_raft_timings *timings);
+                                                      struct zmqnet_raft_timings *timings,
+                                                      size_t size);
 
 /* Leadership transfer (Raft dissertation, 3.10), if another replica can take over. For programs
  * that stop the node themselves before zmqnet_raft_close(). Blocks for half a second at most. */

@@ -166,6 +166,7 @@ foreach layer : [
     'node/update.c',
   )],
   ['api', ['node'], [jansson_dep, threads_dep], files(
+    'api/accessors.c',
     'api/call.c',
     'api/keys.c',
     'api/node.c',
@@ -227,13 +228,17 @@ endforeach
 library_layers = layers.keys()
 zmqnet_deps = [crypto_dep, jansson_dep, sodium_dep, threads_dep, uring_dep]
 
+# Of all shared libraries. CONTRIBUTING.md, "What a release promises", says when these change.
+versioned = {'version': numeric_version, 'soversion': '1', 'link_depends': files('zmqnet.map')}
+symbol_versions = '-Wl,--version-script=' + meson.current_source_dir() / 'zmqnet.map'
+
 zmqnet_so = shared_library('zmqnet',
   objects: zmqnet_objects,
   dependencies: zmqnet_deps,
-  version: numeric_version,
-  soversion: '0',
-  link_args: '-Wl,-z,nodelete', # the loop and look-ups of names have threads that dlclose() would crash
-  install: true)
+  # The loop and look-ups of names have threads that dlclose() would crash.
+  link_args: [symbol_versions, '-Wl,-z,nodelete'],
+  install: true,
+  kwargs: versioned)
 
 # Only the very compiler that wrote LTO bytecode can read it. So with LTO, the archive for users is
 # compiled apart from the one for our own programs.
@@ -290,10 +295,9 @@ if microhttpd_dep.found()
     objects: http_lib.extract_all_objects(recursive: true),
     link_with: [format_lib, zmqnet_so],
     dependencies: [microhttpd_dep, threads_dep],
-    link_args: '-Wl,--exclude-libs,ALL',
-    version: numeric_version,
-    soversion: '0',
-    install: true)
+    link_args: [symbol_versions, '-Wl,--exclude-libs,ALL'],
+    install: true,
+    kwargs: versioned)
 else
   http_lib = static_library('http', 'cli/http_absent.c', link_with: layers['base'], kwargs: hidden)
 endif

@@ -113,7 +113,7 @@ export interface State {
 export class Replica extends Calls implements AsyncIterable<Message> {
     /** http: "localhost:8080": the page, health, metrics and the rest of docs/http.md, at this
      * address. Needs
-     *  libzmqnet-http.so.0. httpToken: the file with the token that requests need. */
+     *  libzmqnet-http.so.1. httpToken: the file with the token that requests need. */
     constructor(
         peers: string,
         name: string,

@@ -3,7 +3,7 @@
  * far as they are used. */
 import koffi from "koffi";
 
-const path = process.env.ZMQNET_LIBRARY ?? "libzmqnet.so.0";
+const path = process.env.ZMQNET_LIBRARY ?? "libzmqnet.so.1";
 
 function load(name) {
     try {
@@ -11,7 +11,7 @@ function load(name) {
     } catch (error) {
         throw new Error(
             `${name} cannot be loaded: install zmqnet, ` +
-                "or set ZMQNET_LIBRARY to the path of libzmqnet.so.0",
+                "or set ZMQNET_LIBRARY to the path of libzmqnet.so.1",
             { cause: error },
         );
     }

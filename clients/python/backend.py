@@ -17,7 +17,7 @@ import subprocess
 import zipfile
 
 HERE = pathlib.Path(__file__).resolve().parent
-LIBRARY = HERE.parents[1] / "build-release/src/libzmqnet.so.0"
+LIBRARY = HERE.parents[1] / "build-release/src/libzmqnet.so.1"
 # Every Linux has these.
 GLIBC = re.compile(r"(ld-linux|libc\.|libm\.|libdl\.|libpthread\.|librt\.|linux-vdso)")
 
@@ -46,7 +46,7 @@ def _libraries(path):
                 add(needed, found[needed])
         ordered[name] = where
 
-    add("libzmqnet.so.0", path)
+    add("libzmqnet.so.1", path)
     return ordered
 
 

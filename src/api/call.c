@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/abi.h"
 #include "node/node.h"
 #include "os/latch.h"
 
@@ -46,20 +47,20 @@ static int body_check(const zmqnet_node *node, const void *body, size_t bytes)
 static int ask(zmqnet_node *node, enum zn_ask ask, const char *target, const void *body,
                size_t body_bytes, const struct zmqnet_call *call, zmqnet_done done, void *arg)
 {
-    static const struct zmqnet_call defaults = {0};
+    struct zmqnet_call own;
     struct zn_pending p = {.call.ask = ask, .done = done, .arg = arg};
     struct zn_completion *completion = NULL;
     if (ask == ZN_ASK_ONE && !target && node->self >= 0)
         return ZMQNET_EINVAL;
     if (target && (!*target || strlen(target) > ZN_NAME_MAX))
         return ZMQNET_ENOPEER;
-    if (!call)
-        call = &defaults;
-    p.progress = call->progress;
-    p.progress_arg = call->progress_arg;
+    if (zn_abi_copy_in(&own, sizeof own, call, ZN_CALL_SIZE_0_2) != 0)
+        return ZMQNET_EINVAL;
+    p.progress = own.progress;
+    p.progress_arg = own.progress_arg;
     int rc = zn_node_enter(node);
     if (rc == 0)
-        rc = spec_fill(node, call, &p.call);
+        rc = spec_fill(node, &own, &p.call);
     if (rc == 0)
         rc = body_check(node, body, body_bytes);
     if (rc == 0 && !done) {

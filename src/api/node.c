@@ -5,6 +5,7 @@
  */
 #include <assert.h>
 
+#include "base/abi.h"
 #include "base/errors.h"
 #include "node/node.h"
 #include "os/thread.h"
@@ -14,19 +15,24 @@
 int zmqnet_open(zmqnet_node **node, const zmqnet_peers *peers, const struct zmqnet_options *options,
                 struct zmqnet_diag *diag)
 {
-    static const struct zmqnet_options defaults = {0};
+    struct zmqnet_options own;
     struct zmqnet_diag unread;
     struct zmqnet_diag *d = diag ? diag : &unread;
     *d = (struct zmqnet_diag){0};
     if (!node || !peers)
         return zn_error_set(d, ZMQNET_EINVAL, "zmqnet_open: node and peers must not be NULL");
     *node = NULL;
-    return zn_node_open(node, peers, options ? options : &defaults, d);
+    if (zn_abi_copy_in(&own, sizeof own, options, ZN_OPTIONS_SIZE_0_2) != 0)
+        return zn_error_set(d, ZMQNET_EINVAL, "zmqnet_open: " ZN_ABI_PROBLEM);
+    return zn_node_open(node, peers, &own, d);
 }
 
 int zmqnet_open_channel(zmqnet_node *node, unsigned channel, const struct zmqnet_service *service)
 {
-    if (channel == 0 || channel > ZMQNET_CHANNEL_MAX || (service && !service->handler))
+    struct zmqnet_service own;
+    if (zn_abi_copy_in(&own, sizeof own, service, ZN_SERVICE_SIZE_0_2) != 0)
+        return ZMQNET_EINVAL;
+    if (channel == 0 || channel > ZMQNET_CHANNEL_MAX || (service && !own.handler))
         return ZMQNET_EINVAL;
     if (node->self < 0 || atomic_load(&node->owner) != 0)
         return ZMQNET_ESTATE;
@@ -43,15 +49,18 @@ int zmqnet_open_channel(zmqnet_node *node, unsigned channel, const struct zmqnet
     }
     if (node->channels_n == ZN_CHANNELS_MAX)
         return ZMQNET_EFULL;
-    node->channels[node->channels_n++] = (struct zn_channel){channel, *service};
+    node->channels[node->channels_n++] = (struct zn_channel){channel, own};
     return 0;
 }
 
 int zmqnet_observe(zmqnet_node *node, const struct zmqnet_observer *observer)
 {
+    struct zmqnet_observer own;
+    if (zn_abi_copy_in(&own, sizeof own, observer, ZN_OBSERVER_SIZE_0_2) != 0)
+        return ZMQNET_EINVAL;
     if (atomic_load(&node->owner) != 0 || (node->log.next != NULL) == (observer != NULL))
         return ZMQNET_ESTATE;
-    node->observer = observer ? *observer : (struct zmqnet_observer){0};
+    node->observer = own;
     node->observer_log =
         (struct zn_log){node->observer.log, node->observer.arg, node->observer.log_level, NULL};
     node->log.next = observer ? &node->observer_log : NULL;

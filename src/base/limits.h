@@ -13,6 +13,8 @@
 
 /* ---- Configuration ---- */
 
+/* The `size` of a caller's struct. A larger one was not initialised. */
+#define ZN_STRUCT_BYTES_MAX 4096
 /* Replicas in a peers file. */
 #define ZN_REPLICAS_MAX 256
 /* The name of a replica or client. */
@@ -39,7 +41,7 @@
 /* Trace steps in a status. */
 #define ZN_STEPS_MAX 512
 /* Fields decoded of one message, nested messages included. */
-#define ZN_MESSAGE_FIELDS_MAX 32768
+#define ZN_MESSAGE_FIELDS_MAX 73728
 /* A message without its bodies: numbers, two names, the connections of a replica, a text. */
 #define ZN_MESSAGE_HEAD_MAX 1024
 /* A delivery without its reply. */

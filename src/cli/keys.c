@@ -52,7 +52,8 @@ void zn_keys_explain(const struct zn_options *o, const zmqnet_peers *peers, stru
     size_t without = 0;
     struct zmqnet_key_owner owner;
     zn_text_printf(out, "%s: %s", o->peers, words[security]);
-    for (size_t i = 0; security != ZMQNET_SECURITY_NONE && zmqnet_peers_owner(peers, i, &owner);
+    for (size_t i = 0;
+         security != ZMQNET_SECURITY_NONE && zmqnet_peers_owner(peers, i, &owner, sizeof owner);
          i++) {
         if (i >= replicas) {
             zn_text_printf(out, "%s%s may %s", i > replicas ? ", " : "; ", owner.name,

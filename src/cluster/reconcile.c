@@ -300,17 +300,17 @@ struct zn_plan_step zn_reconcile_state(const struct zn_reconcile_facts *facts)
 
 void zn_reconcile_estimate_learner(const struct zn_reconcile *reconcile,
                                    const struct zn_reconcile_facts *facts, int slot,
-                                   struct zmqnet_peer_status *status)
+                                   struct zmqnet_raft_member *status)
 {
     const struct zn_raft_member_status *progress = &facts->progress[slot];
     uint64_t percent = 100 * progress->match_index / (facts->last_index + 1);
     if (progress->snapshot_bytes > 0)
         percent = 100 * progress->snapshot_offset / progress->snapshot_bytes;
-    status->learned = (uint32_t)(percent < 99 ? percent : 99);
+    status->learned_percent = (uint32_t)(percent < 99 ? percent : 99);
 
     uint64_t since_us = reconcile->learner_since_us[slot];
     if (since_us == 0 || percent == 0)
         return;
-    uint64_t remaining_us = (facts->now_us - since_us) * (100 - status->learned) / percent;
+    uint64_t remaining_us = (facts->now_us - since_us) * (100 - status->learned_percent) / percent;
     status->learns_s = (uint32_t)(remaining_us / ZN_SECOND);
 }

@@ -89,7 +89,7 @@ struct zn_plan_step zn_reconcile_state(const struct zn_reconcile_facts *facts);
 /* For the status: how much a learner has, and how long the rest takes at that pace. */
 void zn_reconcile_estimate_learner(const struct zn_reconcile *reconcile,
                                    const struct zn_reconcile_facts *facts, int slot,
-                                   struct zmqnet_peer_status *status);
+                                   struct zmqnet_raft_member *status);
 
 /* The slot has a new name. */
 static inline void zn_reconcile_forget(struct zn_reconcile *reconcile, int slot)

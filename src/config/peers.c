@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/abi.h"
 #include "base/le64.h"
 
 /* ---- hashes, as docs/wire.md has them ---- */
@@ -288,14 +289,15 @@ const char *zmqnet_peers_mesh(const zmqnet_peers *peers) { return peers->mesh; }
 
 enum zmqnet_security zmqnet_peers_security(const zmqnet_peers *peers) { return peers->security; }
 
-bool zmqnet_peers_owner(const zmqnet_peers *peers, size_t i, struct zmqnet_key_owner *out)
+bool zmqnet_peers_owner(const zmqnet_peers *peers, size_t i, struct zmqnet_key_owner *out,
+                        size_t size)
 {
     const struct zn_owner *owner = zn_peers_at(peers, i);
     if (!owner)
         return false;
-    out->name = owner->name;
-    out->may = owner->may;
-    keys_text(&owner->keys, out->keys);
+    struct zmqnet_key_owner own = {.name = owner->name, .may = owner->may};
+    keys_text(&owner->keys, own.keys);
+    zn_abi_copy_out(out, size, &own, sizeof own);
     return true;
 }
 

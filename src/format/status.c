@@ -26,6 +26,22 @@ const struct zmqnet_raft_status *zn_status_unready(const zmqnet_status *status)
     return NULL;
 }
 
+struct zmqnet_raft_member zn_status_member(const struct zmqnet_raft_status *log, const char *name)
+{
+    for (size_t i = 0; i < log->members_n; i++)
+        if (strcmp(log->members[i].name, name) == 0)
+            return log->members[i];
+    return (struct zmqnet_raft_member){.name = name, .role = ZMQNET_ROLE_NONE};
+}
+
+static void member_json(struct zmqnet_raft_member member, struct zn_text *out)
+{
+    zn_json_add(out, "'synced':%ju,'role':%s", member.synced, zmqnet_role_name(member.role));
+    if (member.role == ZMQNET_ROLE_LEARNER)
+        zn_json_add(out, "'learned_percent':%u,'learns_s':%u", member.learned_percent,
+                    member.learns_s);
+}
+
 static void log_json(const struct zmqnet_raft_status *log, struct zn_text *out)
 {
     zn_json_add(out, "{");
@@ -55,10 +71,18 @@ static void log_json(const struct zmqnet_raft_status *log, struct zn_text *out)
                 log->announced_version);
     if (log->outdated[0] != '\0')
         zn_json_add(out, "'outdated':%s", log->outdated);
-    zn_json_add(out, "}");
+    zn_json_add(out, "'members':[");
+    for (size_t i = 0; i < log->members_n; i++) {
+        zn_json_add(out, "{'name':%s", log->members[i].name);
+        member_json(log->members[i], out);
+        zn_json_add(out, "}");
+    }
+    zn_json_add(out, "]}");
 }
 
-static void peer_json(const struct zmqnet_peer_status *p, bool has_log, struct zn_text *out)
+/* A peer repeats its row of the first log, which may be NULL. */
+static void peer_json(const struct zmqnet_peer_status *p,
+                      const struct zmqnet_raft_status *first_log, struct zn_text *out)
 {
     zn_json_add(out, "{'name':%s,'endpoint':%s,'state':%s,'since_us':%ju", p->name, p->endpoint,
                 zmqnet_state_name(p->state), p->since_us);
@@ -71,10 +95,8 @@ static void peer_json(const struct zmqnet_peer_status *p, bool has_log, struct z
                 "'late':%ju,'config_differs':%hhd,'without_key':%hhd",
                 p->sent, p->acked, p->refused, p->unknown, p->never_sent, p->retries, p->late,
                 p->config_differs, p->without_key);
-    if (has_log)
-        zn_json_add(out, "'synced':%ju,'role':%s", p->synced, zmqnet_role_name(p->role));
-    if (p->role == ZMQNET_ROLE_LEARNER)
-        zn_json_add(out, "'learned_percent':%u,'learns_s':%u", p->learned, p->learns_s);
+    if (first_log != NULL)
+        member_json(zn_status_member(first_log, p->name), out);
     zn_json_add(out, "}");
 }
 
@@ -83,7 +105,7 @@ void zn_status_json(const zmqnet_status *s, struct zn_text *out)
     zn_json_add(out, "'incarnation':'%016jx','uptime_us':%ju,'peers_hash':%s,'peers':[",
                 s->incarnation, s->uptime_us, ZN_HASH(s->peers_hash));
     for (size_t i = 0; i < s->peers_n; i++)
-        peer_json(&s->peers[i], s->logs_n > 0, out);
+        peer_json(&s->peers[i], s->logs_n > 0 ? s->logs : NULL, out);
     zn_json_add(out, "]");
     if (s->guests[0] != '\0')
         zn_json_add(out, "'guests':%s", s->guests);

@@ -11,6 +11,8 @@ bool zn_status_is_up(enum zmqnet_state state);
 size_t zn_status_reached(const zmqnet_status *status);
 /* The first of its replicated logs that is not ready; NULL: none. */
 const struct zmqnet_raft_status *zn_status_unready(const zmqnet_status *status);
+/* The replica in this log; with the role NONE if it is no member. */
+struct zmqnet_raft_member zn_status_member(const struct zmqnet_raft_status *log, const char *name);
 
 /* Add the view of a replica to an open object. */
 void zn_status_json(const zmqnet_status *status, struct zn_text *out);

@@ -84,15 +84,49 @@ static void log_metrics(const zmqnet_status *s, struct zn_text *out)
         log_sample(out, #metric, log->name, (double)(value) / (unit));
     LOG_METRICS(LOG_METRIC)
 #undef LOG_METRIC
+}
+
+/* The name and the labels of a sample, without the closing brace. */
+static void member_labels(struct zn_text *out, const char *metric, const char *log,
+                          const char *member)
+{
+    zn_text_printf(out, "zmqnet_%s{", metric);
+    if (log[0] != '\0')
+        zn_text_printf(out, "log=\"%s\",", log);
+    zn_text_printf(out, "member=\"%s\"", member);
+}
+
+static void member_metrics(const zmqnet_status *s, struct zn_text *out)
+{
+    const struct zmqnet_raft_status *end = s->logs + s->logs_n;
+    metadata(out, "log_member_entry", "gauge", "The last entry on a member's disk; 0: not known.");
+    for (const struct zmqnet_raft_status *log = s->logs; log < end; log++) {
+        for (size_t i = 0; i < log->members_n; i++) {
+            member_labels(out, "log_member_entry", log->name, log->members[i].name);
+            zn_text_printf(out, "} %" PRIu64 "\n", log->members[i].synced);
+        }
+    }
+    metadata(out, "log_member_role", "gauge", "What a member does in a log, as a label.");
+    for (const struct zmqnet_raft_status *log = s->logs; log < end; log++) {
+        for (size_t i = 0; i < log->members_n; i++) {
+            member_labels(out, "log_member_role", log->name, log->members[i].name);
+            zn_text_printf(out, ",role=\"%s\"} 1\n", zmqnet_role_name(log->members[i].role));
+        }
+    }
+}
+
+/* The same by peer, of the first log alone. */
+static void peer_log_metrics(const zmqnet_status *s, struct zn_text *out)
+{
     metadata(out, "peer_log_entry", "gauge", "The last entry on the disk of a peer; 0: not known.");
     for (size_t i = 0; i < s->peers_n; i++)
         if (s->peers[i].state != ZMQNET_STATE_SELF)
             zn_text_printf(out, "zmqnet_peer_log_entry{peer=\"%s\"} %" PRIu64 "\n",
-                           s->peers[i].name, s->peers[i].synced);
+                           s->peers[i].name, zn_status_member(s->logs, s->peers[i].name).synced);
     metadata(out, "peer_log_role", "gauge", "What a peer does in the replicated log, as a label.");
     for (size_t i = 0; i < s->peers_n; i++)
         zn_text_printf(out, "zmqnet_peer_log_role{peer=\"%s\",role=\"%s\"} 1\n", s->peers[i].name,
-                       zmqnet_role_name(s->peers[i].role));
+                       zmqnet_role_name(zn_status_member(s->logs, s->peers[i].name).role));
 }
 
 void zn_metrics_text(const zmqnet_status *s, struct zn_text *out)
@@ -118,8 +152,11 @@ void zn_metrics_text(const zmqnet_status *s, struct zn_text *out)
     PEER_METRICS(PEER_METRIC)
 #undef PEER_METRIC
     deliveries(s, out);
-    if (s->logs_n > 0)
+    if (s->logs_n > 0) {
         log_metrics(s, out);
+        member_metrics(s, out);
+        peer_log_metrics(s, out);
+    }
 
     for (size_t i = 0; i < s->counters_n; i++) {
         const struct zmqnet_counter *c = &s->counters[i];
@@ -169,7 +206,7 @@ void zn_metrics_histograms(zmqnet_node *node, const zmqnet_status *s, struct zn_
 #define LOG_HISTOGRAM(metric, field, help)                                                         \
     metadata(out, #metric, "histogram", help);                                                     \
     for (size_t i = 0; i < s->logs_n; i++)                                                         \
-        if (zmqnet_raft_timings_get(node, s->logs[i].name, &timings) == 0)                         \
+        if (zmqnet_raft_timings_get(node, s->logs[i].name, &timings, sizeof timings) == 0)         \
             histogram(out, #metric, s->logs[i].name, &timings.field);
     LOG_HISTOGRAMS(LOG_HISTOGRAM)
 #undef LOG_HISTOGRAM

@@ -157,7 +157,7 @@ static enum MHD_Result append(struct zn_http_exchange *x)
     zn_http_lock_node(h);
     if (h->node != NULL && h->raft != NULL) {
         rc = zmqnet_raft_append(h->raft, x->body.bytes, x->body.n, NULL, &applied);
-        zmqnet_raft_status_get(h->raft, &log);
+        zmqnet_raft_status_get(h->raft, &log, sizeof log);
     }
     if (rc == ZMQNET_EREPLY)
         rc = 0; /* the reply is not shown anyway */

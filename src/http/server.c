@@ -322,6 +322,9 @@ int zmqnet_http_open(zmqnet_http **out, zmqnet_node *node, zmqnet_raft *log, con
 {
     const char *name = zmqnet_node_name(node);
     *out = NULL;
+    struct zmqnet_diag unread;
+    if (diag == NULL)
+        diag = &unread;
     *diag = (struct zmqnet_diag){0};
     if (name[0] == '\0')
         return zn_error_set(diag, ZMQNET_EINVAL, "HTTP is for replicas");
@@ -345,7 +348,11 @@ int zmqnet_http_open(zmqnet_http **out, zmqnet_node *node, zmqnet_raft *log, con
     if (self >= 0)
         snprintf(h->host, sizeof h->host, "%s", zmqnet_peers_get(peers, (size_t)self)->host);
     zmqnet_peers_free(&peers);
-    const struct zmqnet_observer observer = {on_log, ZMQNET_LEVEL_INFO, on_event, on_close, h};
+    const struct zmqnet_observer observer = {.log = on_log,
+                                             .log_level = ZMQNET_LEVEL_INFO,
+                                             .on_event = on_event,
+                                             .on_close = on_close,
+                                             .arg = h};
     int rc = token_file != NULL ? read_token(h, token_file, diag) : 0;
     if (rc == 0)
         rc = listen_at(h, address, diag);

@@ -30,7 +30,7 @@ struct zn_module {
     void (*file)(void *arg); /* the peers file or the indices of replicas have changed */
     /* Returns how many logs there are. */
     size_t (*status)(void *arg, struct zmqnet_raft_status logs[ZN_RAFT_LOGS_MAX],
-                     struct zmqnet_peer_status *peers, size_t peers_n);
+                     const struct zmqnet_peer_status *peers, size_t peers_n);
     void (*end)(void *arg); /* the loop's last call, before the final replies are sent */
 
     /* In zmqnet_close(), which may block: when the loop has ended; and when no observer is left.

@@ -130,7 +130,6 @@ struct zmqnet_node {
     struct {
         zmqnet_status status;
         struct zmqnet_raft_status logs[ZN_RAFT_LOGS_MAX];
-        struct zmqnet_peer_status peers[ZN_REPLICAS_MAX];
     } view; /* of zn_node_status() */
 };
 

@@ -6,7 +6,6 @@
  */
 #include "node/node.h"
 
-#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -91,12 +90,9 @@ const zmqnet_status *zn_node_status(zmqnet_node *node, const zmqnet_status *of_m
 {
     if (!node->module)
         return of_mesh;
-    assert(of_mesh->peers_n <= ZN_REPLICAS_MAX);
-    memcpy(node->view.peers, of_mesh->peers, of_mesh->peers_n * sizeof *of_mesh->peers);
     node->view.status = *of_mesh;
-    node->view.status.logs_n = node->module->status(node->module->arg, node->view.logs,
-                                                    node->view.peers, of_mesh->peers_n);
-    node->view.status.peers = node->view.peers;
+    node->view.status.logs_n =
+        node->module->status(node->module->arg, node->view.logs, of_mesh->peers, of_mesh->peers_n);
     node->view.status.logs = node->view.logs;
     return &node->view.status;
 }

@@ -95,19 +95,15 @@ static void on_flushed(void *arg)
     }
 }
 
-/* What the peers' rows say is of the first log, which therefore comes last. */
 static size_t on_status(void *arg, struct zmqnet_raft_status *logs,
-                        struct zmqnet_peer_status *peers, size_t peers_n)
+                        const struct zmqnet_peer_status *peers, size_t peers_n)
 {
     const struct zn_groups *groups = arg;
     size_t logs_n = 0;
-    for (int i = 0; i < groups->n; i++)
-        logs_n += !groups->all[i]->is_detached;
-    struct zmqnet_raft_status *log = logs + logs_n;
-    for (int i = groups->n - 1; i >= 0; i--) {
+    for (int i = 0; i < groups->n; i++) {
         if (groups->all[i]->is_detached)
             continue;
-        log--;
+        struct zmqnet_raft_status *log = &logs[logs_n++];
         zn_status_get(groups->all[i], log);
         zn_membership_status(groups->all[i], log, peers, peers_n);
     }

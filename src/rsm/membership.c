@@ -240,7 +240,7 @@ void zn_membership_reconcile(struct zmqnet_raft *group)
 }
 
 void zn_membership_status(struct zmqnet_raft *group, struct zmqnet_raft_status *log,
-                          struct zmqnet_peer_status *peers, size_t peers_n)
+                          const struct zmqnet_peer_status *peers, size_t peers_n)
 {
     const struct zn_roster *roster = &group->roster;
     struct zn_reconcile_facts facts;
@@ -259,16 +259,19 @@ void zn_membership_status(struct zmqnet_raft *group, struct zmqnet_raft_status *
         if (state.what != ZMQNET_CHANGE_COMPLETE)
             log->changing = roster->replicas[state.slot].name;
     }
-    for (size_t i = 0; i < peers_n; i++) {
-        struct zmqnet_peer_status *peer = &peers[i];
-        int slot = zn_roster_find_name(roster, peer->name);
-        peer->synced = 0;
-        peer->role = ZMQNET_ROLE_NONE;
-        if (slot == ZN_NO_SLOT || zn_group_has_left(group))
+    log->members = group->membership.members;
+    for (size_t i = 0; i < peers_n && !zn_group_has_left(group); i++) {
+        int slot = zn_roster_find_name(roster, peers[i].name);
+        if (slot == ZN_NO_SLOT || roster->replicas[slot].member.role == ZMQNET_ROLE_NONE)
             continue;
-        peer->synced = zn_status_match_index(group, slot);
-        peer->role = roster->replicas[slot].member.role;
-        if (is_leader && peer->role == ZMQNET_ROLE_LEARNER)
-            zn_reconcile_estimate_learner(&group->reconcile, &facts, slot, peer);
+        assert(log->members_n < ZN_RAFT_MEMBERS_MAX);
+        struct zmqnet_raft_member *member = &group->membership.members[log->members_n++];
+        *member = (struct zmqnet_raft_member){
+            .name = peers[i].name,
+            .role = roster->replicas[slot].member.role,
+            .synced = zn_status_match_index(group, slot),
+        };
+        if (is_leader && member->role == ZMQNET_ROLE_LEARNER)
+            zn_reconcile_estimate_learner(&group->reconcile, &facts, slot, member);
     }
 }

@@ -16,6 +16,7 @@ struct zn_membership {
     bool must_pin;                     /* the node has yet to hear whom to stay connected to */
     char absent[ZN_NAME_LIST_MAX + 1]; /* for the last status */
     char outdated[ZN_NAME_LIST_MAX + 1];
+    struct zmqnet_raft_member members[ZN_RAFT_MEMBERS_MAX];
     struct zn_membership_peer {
         bool has_new_connection; /* since the last tick */
         uint64_t remind_us;      /* when it is told again that it is removed; 0: never */
@@ -50,8 +51,8 @@ void zn_membership_follow_role(struct zmqnet_raft *group);
 /* In each turn. A leader may propose a configuration, or transfer leadership. */
 void zn_membership_reconcile(struct zmqnet_raft *group);
 
-/* Adds the members' roles and progress, and a pending change, to the node's status. */
+/* Adds the members' roles and progress, and a pending change, to the log's status. */
 void zn_membership_status(struct zmqnet_raft *group, struct zmqnet_raft_status *log,
-                          struct zmqnet_peer_status *peers, size_t peers_n);
+                          const struct zmqnet_peer_status *peers, size_t peers_n);
 
 #endif

@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "base/abi.h"
 #include "base/errors.h"
 #include "base/names.h"
 #include "rsm/group.h"
@@ -59,7 +60,10 @@ int zmqnet_raft_open_node(zmqnet_node **node, const zmqnet_peers *peers,
     if (!diag)
         diag = &unread;
     *diag = (struct zmqnet_diag){0};
-    return zn_node_open_unlisted(node, peers, &contact, options, diag);
+    struct zmqnet_options own;
+    rc = zn_abi_copy_in(&own, sizeof own, options, ZN_OPTIONS_SIZE_0_2);
+    assert(rc == 0); /* zmqnet_open() has taken them */
+    return zn_node_open_unlisted(node, peers, &contact, &own, diag);
 }
 
 int zmqnet_raft_open(zmqnet_raft **raft, zmqnet_node *node,
@@ -70,12 +74,15 @@ int zmqnet_raft_open(zmqnet_raft **raft, zmqnet_node *node,
         diag = &unread;
     *raft = NULL;
     *diag = (struct zmqnet_diag){0};
-    const char *problem = check_options(node, options);
+    struct zmqnet_raft_options own;
+    if (zn_abi_copy_in(&own, sizeof own, options, ZN_RAFT_OPTIONS_SIZE_0_2) != 0)
+        return zn_error_set(diag, ZMQNET_EINVAL, "zmqnet_raft_open: " ZN_ABI_PROBLEM);
+    const char *problem = check_options(node, &own);
     if (problem)
         return zn_error_set(diag, ZMQNET_EINVAL, "%s", problem);
 
     struct zmqnet_raft *group;
-    int rc = zn_group_open(&group, node, options, diag);
+    int rc = zn_group_open(&group, node, &own, diag);
     if (rc != 0)
         return rc;
     rc = attach_to_node(group, diag);
@@ -87,18 +94,23 @@ int zmqnet_raft_open(zmqnet_raft **raft, zmqnet_node *node,
     return 0;
 }
 
-void zmqnet_raft_status_get(zmqnet_raft *raft, struct zmqnet_raft_status *status)
+void zmqnet_raft_status_get(zmqnet_raft *raft, struct zmqnet_raft_status *status, size_t size)
 {
-    zn_status_get(raft, status);
+    struct zmqnet_raft_status own;
+    zn_status_get(raft, &own);
+    zn_abi_copy_out(status, size, &own, sizeof own);
 }
 
-int zmqnet_raft_timings_get(zmqnet_node *node, const char *log, struct zmqnet_raft_timings *timings)
+int zmqnet_raft_timings_get(zmqnet_node *node, const char *log, struct zmqnet_raft_timings *timings,
+                            size_t size)
 {
     const struct zn_groups *groups = zn_groups_of(node);
     /* Not zn_groups_find(), which belongs to the loop. The last of a name is the open one. */
     for (int i = groups ? groups->n - 1 : -1; i >= 0; i--) {
         if (strcmp(groups->all[i]->options.name, log) == 0) {
-            zn_status_get_timings(groups->all[i], timings);
+            struct zmqnet_raft_timings own = {0};
+            zn_status_get_timings(groups->all[i], &own);
+            zn_abi_copy_out(timings, size, &own, sizeof own);
             return 0;
         }
     }

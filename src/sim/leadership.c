@@ -55,7 +55,7 @@ void sim_leadership_applying(struct sim_host_log *at, const struct zmqnet_entry 
         SIM_FAIL(LEADERSHIP, at->host, "leads in term %" PRIu64 " before it has entry %" PRIu64,
                  now->told_term, entry->index);
     struct zmqnet_raft_status status = {0};
-    zmqnet_raft_status_get(at->raft, &status);
+    zmqnet_raft_status_get(at->raft, &status, sizeof status);
     if (status.term == now->told_term && strcmp(status.leader, at->host->name) == 0)
         return;
     if (now->deposed_n++ == 0)

@@ -124,7 +124,7 @@ static void on_record(enum zmqnet_level level, const char *id, const char *text,
 static void poll_status(struct sim_host_log *log)
 {
     struct zmqnet_raft_status status;
-    zmqnet_raft_status_get(log->raft, &status);
+    zmqnet_raft_status_get(log->raft, &status, sizeof status);
     bool leads = strcmp(status.leader, log->host->name) == 0;
     sim_note(SIM_DETAIL, log->host->name,
              "log %u: term %" PRIu64 ", leader \"%s\", last %" PRIu64 ", committed %" PRIu64

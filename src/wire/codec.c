@@ -27,8 +27,12 @@ static_assert(sizeof(struct zmqnet_connection) == 2, "a connection is two bytes,
 /* The numbers of a status take at most twice as much as in memory, each with its tag. */
 static size_t status_size_max(const zmqnet_status *s)
 {
+    size_t members_n = 0;
+    for (size_t i = 0; i < s->logs_n; i++)
+        members_n += s->logs[i].members_n;
     return 2 * sizeof *s + ZN_NAME_MAX + ZN_NAME_LIST_MAX +
-           s->logs_n * (2 * sizeof *s->logs + 3 * ZN_NAME_MAX + ZN_NAME_LIST_MAX) +
+           s->logs_n * (2 * sizeof *s->logs + 4 * ZN_NAME_MAX + 2 * ZN_NAME_LIST_MAX) +
+           members_n * (2 * sizeof *s->logs->members + ZN_NAME_MAX) +
            s->peers_n * (2 * sizeof *s->peers + ZN_NAME_MAX + ZN_ENDPOINT_MAX) +
            s->counters_n * (2 * sizeof *s->counters + ZN_NAME_MAX) +
            s->heard_n * (2 * sizeof *s->heard + ZN_NAME_MAX + 2 * s->peers_n) +
@@ -73,6 +77,7 @@ ZN_PROTO_INLINE void put_text(struct zn_out *o, unsigned field, const char *s, s
 #define PUT_REPLY(number, member) zn_proto_put_bytes(o, number, m->member, m->member##_bytes)
 #define PUT_CONNECTIONS(number, member) zn_proto_put_bytes(o, number, m->member, 2 * connections_n)
 #define PUT_LIST(number, member) put_##member(o, number, m->member, m->member##_n)
+#define PUT_MEMBERS PUT_LIST
 #define PUT_HEARD(number, member) put_heard(o, number, m->member, m->member##_n, m->peers_n)
 #define PUT_MESSAGE(number, member) put_##member(o, number, m->member, m->member != NULL)
 
@@ -115,6 +120,7 @@ static void put_heard(struct zn_out *o, unsigned number, const struct zmqnet_hea
 WRITER(peers, struct zmqnet_peer_status, ZN_PEER_FIELDS)
 WRITER(counters, struct zmqnet_counter, ZN_COUNTER_FIELDS)
 WRITER(steps, struct zmqnet_step, ZN_STEP_FIELDS)
+WRITER(members, struct zmqnet_raft_member, ZN_MEMBER_FIELDS)
 WRITER(logs, struct zmqnet_raft_status, ZN_LOG_FIELDS)
 WRITER(status, zmqnet_status, ZN_STATUS_FIELDS)
 
@@ -138,8 +144,9 @@ size_t zn_wire_begin_body(size_t n, uint8_t *out)
 
 /* ---- decoding ---- */
 
+#define MEMBERS_MAX (ZN_RAFT_LOGS_MAX * ZN_RAFT_MEMBERS_MAX) /* of all logs */
 /* Enough for all strings of the largest message. */
-#define TEXTS_MAX (4 * ZN_REPLICAS_MAX * (ZN_ENDPOINT_MAX + 1))
+#define TEXTS_MAX (4 * ZN_REPLICAS_MAX * (ZN_ENDPOINT_MAX + 1) + MEMBERS_MAX * (ZN_NAME_MAX + 1))
 
 /* Unused parts of the arrays are never touched. */
 struct zn_decoder {
@@ -157,6 +164,7 @@ struct zn_decoder {
     struct zn_msg *msg;
     struct zmqnet_delivery deliveries[ZN_REPLICAS_MAX];
     struct zmqnet_raft_status logs[ZN_RAFT_LOGS_MAX];
+    struct zmqnet_raft_member members[ZN_RAFT_LOGS_MAX][ZN_RAFT_MEMBERS_MAX];
     struct zmqnet_peer_status peers[ZN_REPLICAS_MAX];
     struct zmqnet_counter counters[ZN_STATUS_COUNTERS_MAX];
     struct zmqnet_heard heard[ZN_REPLICAS_MAX];
@@ -271,6 +279,8 @@ static struct zn_span skip_unknown(struct zn_span in, uint64_t tag, unsigned n)
 #define READ_CONNECTIONS(number, member)                                                           \
     READ_BYTES(number, m->member = take_connections(d, zn_proto_take_bytes(&in), &connections_n))
 #define READ_LIST(number, member) READ_BYTES(number, read_##member(d, zn_proto_take_bytes(&in)))
+#define READ_MEMBERS(number, member)                                                               \
+    READ_BYTES(number, read_members(d, zn_proto_take_bytes(&in), m))
 #define READ_HEARD READ_LIST
 #define READ_MESSAGE READ_LIST
 
@@ -282,7 +292,8 @@ static_assert(ZN_MESSAGE_FIELDS_MAX >
                                           COUNT(ZN_HEARD_FIELDS)) +
                        ZN_STATUS_COUNTERS_MAX * COUNT(ZN_COUNTER_FIELDS) +
                        ZN_STEPS_MAX * COUNT(ZN_STEP_FIELDS) +
-                       ZN_RAFT_LOGS_MAX * COUNT(ZN_LOG_FIELDS)),
+                       ZN_RAFT_LOGS_MAX * COUNT(ZN_LOG_FIELDS) +
+                       MEMBERS_MAX * COUNT(ZN_MEMBER_FIELDS)),
               "twice what a message has if it has everything");
 
 #define READ_ALL(FIELDS)                                                                           \
@@ -300,6 +311,15 @@ static void read_deliveries(struct zn_decoder *d, struct zn_span in)
     READ_ALL(ZN_DELIVERY_FIELDS)
     check(d, m->outcome >= ZMQNET_OUTCOME_SELF && m->outcome <= ZMQNET_OUTCOME_NEVER_SENT,
           ZN_REFUSED_over_limit);
+}
+
+static void read_members(struct zn_decoder *d, struct zn_span in, struct zmqnet_raft_status *log)
+{
+    struct zmqnet_raft_member *all = d->members[log - d->logs];
+    struct zmqnet_raft_member *m = &all[next_index(d, &log->members_n, ZN_RAFT_MEMBERS_MAX)];
+    log->members = all;
+    *m = (struct zmqnet_raft_member){.name = ""};
+    READ_ALL(ZN_MEMBER_FIELDS)
 }
 
 /* Reads one element of a list in the status. The variadic arguments are its non-zero defaults. */

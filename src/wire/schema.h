@@ -89,11 +89,7 @@
     FIELD(NUMBER,      15, retries)         \
     FIELD(NUMBER,      16, late)            \
     FIELD(NUMBER,      17, config_differs)  \
-    FIELD(NUMBER,      18, without_key)     \
-    FIELD(NUMBER,      19, synced)          \
-    FIELD(NUMBER,      20, role)            \
-    FIELD(NUMBER,      21, learned)         \
-    FIELD(NUMBER,      22, learns_s)
+    FIELD(NUMBER,      18, without_key)
 
 #define ZN_COUNTER_FIELDS(FIELD)            \
     FIELD(NAME,         1, name)            \
@@ -135,7 +131,15 @@
     FIELD(NUMBER,      19, version)         \
     FIELD(NUMBER,      20, announced_version) \
     FIELD(NAMES,       21, outdated)        \
-    FIELD(NUMBER,      22, stopped_at)
+    FIELD(NUMBER,      22, stopped_at)      \
+    FIELD(MEMBERS,     23, members)
+
+#define ZN_MEMBER_FIELDS(FIELD)             \
+    FIELD(NAME,         1, name)            \
+    FIELD(NUMBER,       2, role)            \
+    FIELD(NUMBER,       3, synced)          \
+    FIELD(NUMBER,       4, learned_percent) \
+    FIELD(NUMBER,       5, learns_s)
 /* clang-format on */
 
 #endif

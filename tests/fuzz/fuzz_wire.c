@@ -53,6 +53,8 @@ static void make_plain(Zmqnet__Wire__Body *b)
     forget_unknown(&v->base);
     for (size_t i = 0; i < v->n_logs; i++) {
         forget_unknown(&v->logs[i]->base);
+        for (size_t k = 0; k < v->logs[i]->n_members; k++)
+            forget_unknown(&v->logs[i]->members[k]->base);
         v->logs[i]->ready = v->logs[i]->ready != 0;
         v->logs[i]->recovering = v->logs[i]->recovering != 0;
     }

@@ -38,8 +38,6 @@ static void same_peer(const struct zmqnet_peer_status *a, const struct zmqnet_pe
     assert(a->refused == b->refused && a->unknown == b->unknown);
     assert(a->never_sent == b->never_sent && a->retries == b->retries && a->late == b->late);
     assert(a->config_differs == b->config_differs && a->without_key == b->without_key);
-    assert(a->synced == b->synced && a->role == b->role);
-    assert(a->learned == b->learned && a->learns_s == b->learns_s);
 }
 
 static void same_connections(const struct zmqnet_connection *a, const struct zmqnet_connection *b,
@@ -49,8 +47,18 @@ static void same_connections(const struct zmqnet_connection *a, const struct zmq
         assert(a[i].state == b[i].state && a[i].cause == b[i].cause);
 }
 
+static void same_member(const struct zmqnet_raft_member *a, const struct zmqnet_raft_member *b)
+{
+    same_text(a->name, b->name);
+    assert(a->synced == b->synced && a->role == b->role);
+    assert(a->learned_percent == b->learned_percent && a->learns_s == b->learns_s);
+}
+
 static void same_log(const struct zmqnet_raft_status *a, const struct zmqnet_raft_status *b)
 {
+    assert(a->members_n == b->members_n);
+    for (size_t i = 0; i < a->members_n; i++)
+        same_member(&a->members[i], &b->members[i]);
     same_text(a->name, b->name);
     assert(strcmp(a->leader, b->leader) == 0);
     same_text(a->changing, b->changing);

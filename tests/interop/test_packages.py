@@ -568,7 +568,7 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Named(), folder=sys.argv[1]
 def test_wheel(tmp_path):
     """The package for Python is built without another one, and carries the libraries that it needs."""
     wheel = subprocess.run([sys.executable, "-Bc", f"import backend; print(backend.build_wheel('{tmp_path}'))"], cwd=PACKAGE,
-                           env=env.clean({"ZMQNET_LIBRARY": str(env.BUILD / "src/libzmqnet.so.0")}), check=True,
+                           env=env.clean({"ZMQNET_LIBRARY": str(env.BUILD / "src/libzmqnet.so.1")}), check=True,
                            capture_output=True, text=True).stdout.strip()
     zipfile.ZipFile(tmp_path / wheel).extractall(tmp_path)
     loaded = subprocess.run([sys.executable, "-Bc", "import zmqnet; print(open('/proc/self/maps').read())"], check=True,

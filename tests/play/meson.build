@@ -42,7 +42,6 @@ simulators_lib = static_library('simulators',
 zmqnet_test_so = shared_library('zmqnet-test',
   objects: simulators_lib.extract_all_objects(recursive: true),
   link_with: [layers['mesh'], layers['raft']],
-  link_args: '-Wl,--exclude-libs,ALL',
-  version: numeric_version,
-  soversion: '0',
-  install: true)
+  link_args: [symbol_versions, '-Wl,--exclude-libs,ALL'],
+  install: true,
+  kwargs: versioned)

@@ -71,10 +71,11 @@ def test_status():
         assert len(re.findall(rf"^  (alpha|bravo|charlie) +{index} +{index} +[\d.]+ \w+ +[\d.]+ \w+ +ready$", human, re.M)) == 3
         assert f"\nzmqnet_log_applied_entry {index}\n" in metrics
         assert f'\nzmqnet_peer_log_entry{{peer="charlie"}} {index}\n' in metrics
+        assert f'\nzmqnet_log_member_entry{{member="charlie"}} {index}\n' in metrics
         with Browser(f"http://localhost:{web.port['alpha']}/") as page:
             def shows_all():
                 last = web.get("alpha", "/status").json["log"]["last"]
-                rows = page.run("return document.querySelector('#log-replicas').innerText")
+                rows = page.run("return document.querySelector('#log-members-0').innerText")
                 return rows.count(f"\t{last}\t0") == 3
             wait_until(shows_all, 20, "the page shows all three")
             assert page.complaints() == []

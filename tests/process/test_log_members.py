@@ -2,6 +2,7 @@
 """The members of a replicated log follow the peers file, and no append fails meanwhile."""
 
 import concurrent.futures
+import re
 import threading
 
 import pytest
@@ -138,22 +139,28 @@ def test_sixteen_logs_share_a_mesh():
 @pytest.mark.parametrize("ready", [True, False])
 def test_wait_checks_every_log(ready):
     """Regression: a rolling restart goes on, while a replica that is only in the second log still recovers."""
-    peers = [{"name": "alpha", "state": 2, "role": 1}, {"name": "bravo", "state": 2, "role": 0}]
-    log = {"leader": "alpha", "term": 1, "change": 1, "ready": True}
+    peers = [{"name": name, "state": 2} for name in ("alpha", "bravo")]
+    members = [{"name": "alpha", "role": 1, "synced": 7}, {"name": "bravo", "role": 1, "synced": 5}]
+    log = {"leader": "alpha", "term": 1, "change": 1, "ready": True, "members": members[:1]}
+    paris = {**log, "name": "paris", "members": members}
     with Mesh(2, run=0) as mesh, FakeReplica(mesh, "alpha") as alpha, FakeReplica(mesh, "bravo") as bravo:
-        alpha.status = wire.proto().StatusView(name="alpha", peers=peers, logs=[log, {**log, "name": "paris"}])
-        bravo.status = wire.proto().StatusView(name="bravo", peers=peers, logs=[log, {**log, "name": "paris", "ready": ready}])
+        alpha.status = wire.proto().StatusView(name="alpha", peers=peers, logs=[log, paris])
+        bravo.status = wire.proto().StatusView(name="bravo", peers=peers, logs=[log, {**paris, "ready": ready}])
         for verb in ["wait", "-t", "20s" if ready else "1s"], ["status", "-n", "bravo"]:
             assert (mesh.zmqnet(*verb).code == 0) == ready
-        assert ("bravo is not ready in log paris" in mesh.zmqnet("status").out) != ready
+        first, second = mesh.zmqnet("status").out.split("replicated log")[1:]
+        assert "bravo" not in first
+        assert re.search(rf"^ paris: .*\n  bravo +5 [^\n]* {'ready' if ready else 'catching up'}\n", second, re.S), second
+        shown = mesh.zmqnet("status", "--json", "-n", "bravo").out
+        assert '"members":[{"name":"alpha","synced":7,"role":"member"},{"name":"bravo","synced":5,"role":"member"}]' in shown
 
 
 @pytest.mark.parametrize("change, other_file, why", [
-    (1, False, ""), (3, False, "in log paris, alpha learns"), (1, True, "log paris has no leader with this peers file")])
+    (1, False, ""), (3, False, "in log paris, alpha learns"), (1, True, "in log paris, bravo leads, and has a different peers file")])
 def test_wait_for_the_members_of_every_log(change, other_file, why):
     """Regression: `wait --log` allows stopping an old machine, which a second log still needs."""
-    peers = [{"name": name, "state": 2, "role": 1} for name in ("alpha", "bravo")]
-    first = {"leader": "alpha", "term": 1, "ready": True}
+    peers = [{"name": name, "state": 2} for name in ("alpha", "bravo")]
+    first = {"leader": "alpha", "term": 1, "ready": True, "members": [{"name": p["name"], "role": 1} for p in peers]}
     paris = {**first, "name": "paris", "leader": "bravo"}
     with Mesh(2, run=0) as mesh, FakeReplica(mesh, "alpha") as alpha, FakeReplica(mesh, "bravo") as bravo:
         alpha.status = wire.proto().StatusView(name="alpha", peers=peers, logs=[{**first, "change": 1}, paris])

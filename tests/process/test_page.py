@@ -62,7 +62,7 @@ def test_a_dead_replica_does_not_follow():
         dead, seen_by = sorted(set(log.names) - {leader})
         with Browser(f"http://localhost:{web.port[seen_by]}/") as page:
             def roles():
-                rows = page.run("return [...document.querySelectorAll('#log-replicas tbody tr')].map(r => r.innerText)")
+                rows = page.run("return [...document.querySelectorAll('#log-members-0 tbody tr')].map(r => r.innerText)")
                 return {name: role for name, role, *_ in map(str.split, rows)}
             wait_until(lambda: roles() == {leader: "leader", dead: "follower", seen_by: "follower"}, 20, "all have a role")
             def text(selector):

@@ -214,7 +214,7 @@ def _load():
     folder = pathlib.Path(__file__).parent / "lib"
     order = folder / "order"
     if not order.exists():
-        return "libzmqnet.so.0"
+        return "libzmqnet.so.1"
     *needed, path = (str(folder / name) for name in order.read_text(encoding="utf-8").split())
     for other in needed:  # the linker then finds them by their names
         ctypes.CDLL(other)
@@ -244,7 +244,7 @@ read_again = ctypes.cast(ctypes.CDLL(_path).zmqnet_read_again, c_void_p).value
 
 @functools.cache
 def http():
-    return _Functions(ctypes.CDLL("libzmqnet-http.so.0"), HTTP)
+    return _Functions(ctypes.CDLL("libzmqnet-http.so.1"), HTTP)
 
 
 _libc = ctypes.PyDLL(None)

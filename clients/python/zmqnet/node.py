@@ -374,7 +374,7 @@ class Replica(Calls):
 
     state, folder  of a replicated log: see State
     http           "localhost:8080": the page, health, metrics and the rest of docs/http.md, at
-                   this address. Needs libzmqnet-http.so.0
+                   this address. Needs libzmqnet-http.so.1
     http_token     the file with the token that requests need
 
     The others are those of a Client. Without `key`, the replica uses keys/NAME.key beside the peers

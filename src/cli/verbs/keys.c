@@ -27,7 +27,7 @@ static int show(const struct zn_options *o)
     zmqnet_peers *peers = zn_command_peers(o, true);
     if (o->json)
         zn_json_add(&out, "{'v':1,'ok':true,'owners':[");
-    for (size_t i = 0; zmqnet_peers_owner(peers, i, &owner); i++) {
+    for (size_t i = 0; zmqnet_peers_owner(peers, i, &owner, sizeof owner); i++) {
         const char *role =
             owner.may == ZMQNET_RIGHT_NONE ? "replica" : zmqnet_right_name(owner.may);
         if (o->json)

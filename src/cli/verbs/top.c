@@ -16,6 +16,7 @@
 #include "cli/output.h"
 #include "cli/verbs/verbs.h"
 #include "cli/views/views.h"
+#include "format/status.h"
 #include "os/clock.h"
 
 #define INTERVAL_US 1000000ull
@@ -97,15 +98,16 @@ static struct row row_of_replica(const struct zn_view *view)
         row.values[WAITING] += peer.values[WAITING];
         if (peer.values[RTT] > row.values[RTT])
             row.values[RTT] = peer.values[RTT];
-        row.is_learner |=
-            s->peers[i].state == ZMQNET_STATE_SELF && s->peers[i].role == ZMQNET_ROLE_LEARNER;
     }
     if (s != NULL) {
         row.values[CALLS] = counter(s, "broadcasts") + counter(s, "requests");
         row.values[ANSWERS] = counter(s, "delivered");
         row.has_log = s->logs_n > 0;
-        row.is_leader = row.has_log && strcmp(s->logs->leader, s->name) == 0;
-        row.values[ENTRIES] = row.has_log ? (double)s->logs->applied : 0;
+    }
+    for (size_t i = 0; s != NULL && i < s->logs_n; i++) {
+        row.is_leader |= strcmp(s->logs[i].leader, s->name) == 0;
+        row.is_learner |= zn_status_member(&s->logs[i], s->name).role == ZMQNET_ROLE_LEARNER;
+        row.values[ENTRIES] += (double)s->logs[i].applied;
     }
     return row;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The part of `zmqnet status` about the replicated log. Each replica that answers reports its own
- * log. For the others, only the leader's last report is known.
+ * The part of `zmqnet status` about the replicated logs. Each replica that answers reports its own
+ * logs. For the others, only the leader's last report is known.
  */
 #include "cli/views/log.h"
 
@@ -11,26 +11,61 @@
 #include "base/program.h"
 #include "format/status.h"
 
-/* The most authoritative status: the leader's own, else that of a replica which knows a leader. The
- * highest term breaks ties. NULL: no log. */
-static const zmqnet_status *best_status(const struct zn_views *v)
+/* One log, as the replica that knows best reports it. */
+struct report {
+    const struct zn_views *views;
+    const zmqnet_status *status; /* of that replica */
+    const struct zmqnet_raft_status *log;
+};
+
+/* NULL: there is no status, or it has no such log. */
+static const struct zmqnet_raft_status *find_log(const zmqnet_status *s, const char *name)
 {
-    const zmqnet_status *best = NULL;
+    for (size_t i = 0; s != NULL && i < s->logs_n; i++)
+        if (strcmp(s->logs[i].name, name) == 0)
+            return &s->logs[i];
+    return NULL;
+}
+
+/* The most authoritative report: the leader's own, else that of a replica which knows a leader. The
+ * highest term breaks ties. */
+static struct report best_report(const struct zn_views *v, const char *name)
+{
+    struct report best = {.views = v};
     int best_rank = 0;
     for (size_t i = 0; i < v->n; i++) {
         const zmqnet_status *s = v->views[i].status;
-        if (s == NULL || s->logs_n == 0)
+        const struct zmqnet_raft_status *log = find_log(s, name);
+        if (log == NULL)
             continue;
-        bool has_leader = s->logs->leader[0] != '\0';
-        bool is_leader = strcmp(s->logs->leader, s->name) == 0;
+        bool has_leader = log->leader[0] != '\0';
+        bool is_leader = strcmp(log->leader, s->name) == 0;
         int rank = has_leader + is_leader;
-        if (best == NULL || rank > best_rank ||
-            (rank == best_rank && s->logs->term > best->logs->term)) {
-            best = s;
+        if (best.log == NULL || rank > best_rank ||
+            (rank == best_rank && log->term > best.log->term)) {
+            best.status = s;
+            best.log = log;
             best_rank = rank;
         }
     }
     return best;
+}
+
+/* A report for each log that an answering replica has opened. Returns their number. */
+static size_t gather_reports(const struct zn_views *v, struct report reports[ZN_RAFT_LOGS_MAX])
+{
+    size_t n = 0;
+    for (size_t i = 0; i < v->n; i++) {
+        const zmqnet_status *s = v->views[i].status;
+        for (size_t k = 0; s != NULL && k < s->logs_n && n < ZN_RAFT_LOGS_MAX; k++) {
+            size_t known = 0;
+            while (known < n && strcmp(reports[known].log->name, s->logs[k].name) != 0)
+                known++;
+            if (known == n)
+                reports[n++] = best_report(v, s->logs[k].name);
+        }
+    }
+    return n;
 }
 
 /* As the replica itself answers; NULL: it does not. */
@@ -50,27 +85,26 @@ static bool was_asked(const struct zn_views *v, const char *name)
     return false;
 }
 
-/* NULL: the replica does not answer, or keeps no log. */
-static const struct zmqnet_raft_status *log_of(const struct zn_views *v, const char *name)
+/* The same log, as that replica reports it. NULL: it does not answer, or lacks the log. */
+static const struct zmqnet_raft_status *log_at(const struct report *r, const char *name)
 {
-    const zmqnet_status *s = status_of(v, name);
-    return s != NULL && s->logs_n > 0 ? s->logs : NULL;
+    return find_log(status_of(r->views, name), r->log->name);
 }
 
 /* Why the members are not those of the file. The leader cannot tell a replica without a log from
  * one that is down. */
-static void put_change(const struct zn_views *v, const struct zmqnet_raft_status *log,
-                       struct zn_text *out)
+static void put_change(const struct report *r, struct zn_text *out)
 {
-    const zmqnet_status *s = status_of(v, log->changing);
+    const struct zmqnet_raft_status *log = r->log;
+    const zmqnet_status *s = status_of(r->views, log->changing);
     const char *text = zmqnet_change_text(log->change);
     if (log->change == ZMQNET_CHANGE_BEGUN)
-        text = zmqnet_peers_role(v->peers, log->name, log->changing) == ZMQNET_ROLE_NONE
+        text = zmqnet_peers_role(r->views->peers, log->name, log->changing) == ZMQNET_ROLE_NONE
                    ? "is leaving"
                    : "is joining";
     if (log->change == ZMQNET_CHANGE_AWAY && s != NULL)
-        text = s->logs_n > 0 ? "runs, and has not joined yet"
-                             : "runs without a replicated log: start it with --data DIR";
+        text = find_log(s, log->name) ? "runs, and has not joined yet"
+                                      : "runs without a replicated log: start it with --data DIR";
     zn_text_printf(out, "%s %s", log->changing, text);
 }
 
@@ -93,122 +127,113 @@ static bool is_voter(enum zmqnet_role role)
 }
 
 /* Before bootstrap, all replicas of the peers file. */
-static size_t members_n(const struct zn_views *v, const zmqnet_status *s)
+static size_t voters_n(const struct report *r)
 {
     size_t n = 0;
-    for (size_t i = 0; i < s->peers_n; i++)
-        n += is_voter(s->peers[i].role);
-    const char *absent = s->logs->absent;
+    for (size_t i = 0; i < r->log->members_n; i++)
+        n += is_voter(r->log->members[i].role);
+    const char *absent = r->log->absent;
     n += absent[0] != '\0';
     for (const char *at = absent; *at != '\0'; at++)
         n += *at == ',';
-    return n > 0 ? n : zmqnet_peers_count(v->peers);
+    return n > 0 ? n : zmqnet_peers_count(r->views->peers);
+}
+
+static bool tolerates_failure(const struct report *r, size_t *ready)
+{
+    const struct zmqnet_raft_status *log = r->log;
+    *ready = 0;
+    for (size_t i = 0; i < log->members_n && log->leader[0] != '\0'; i++) {
+        const struct zmqnet_raft_status *own = log_at(r, log->members[i].name);
+        if (own == NULL || !own->ready)
+            continue;
+        enum zmqnet_role role = log->members[i].role;
+        bool same_leader = strcmp(own->leader, log->leader) == 0;
+        if (role == ZMQNET_ROLE_WITNESS || (role == ZMQNET_ROLE_MEMBER && same_leader))
+            *ready += 1;
+    }
+    size_t voters = voters_n(r);
+    if (*ready > voters / 2 + 1)
+        return true;
+    /* Fewer than three members can never tolerate a failure, so all being ready is enough; unless a
+     * third one is rejoining after the loss of its data directory. */
+    return voters < 3 && *ready == voters && log->change == ZMQNET_CHANGE_COMPLETE;
 }
 
 bool zn_log_tolerates_failure(const struct zn_views *v, size_t *ready)
 {
-    const zmqnet_status *best = best_status(v);
-    /* The roles are those of the first log. A further one may need any replica. */
+    struct report reports[ZN_RAFT_LOGS_MAX];
+    size_t n = gather_reports(v, reports);
     *ready = 0;
-    for (size_t i = 0; i < v->n; i++)
-        *ready += v->views[i].status != NULL && !zn_status_unready(v->views[i].status);
-    if (best != NULL && best->logs_n > 1 && *ready < v->n)
-        return false;
-    *ready = 0;
-    if (best == NULL)
-        return true;
-    for (size_t i = 0; i < best->peers_n && best->logs->leader[0] != '\0'; i++) {
-        const struct zmqnet_raft_status *log = log_of(v, best->peers[i].name);
-        if (log == NULL || !log->ready)
-            continue;
-        enum zmqnet_role role = best->peers[i].role;
-        bool same_leader = strcmp(log->leader, best->logs->leader) == 0;
-        if (role == ZMQNET_ROLE_WITNESS || (role == ZMQNET_ROLE_MEMBER && same_leader))
-            *ready += 1;
-    }
-    if (*ready > members_n(v, best) / 2 + 1)
-        return true;
-    /* Fewer than three members can never tolerate a failure, so all being ready is enough; unless a
-     * third one is rejoining after the loss of its data directory. */
-    return members_n(v, best) < 3 && *ready == members_n(v, best) &&
-           best->logs->change == ZMQNET_CHANGE_COMPLETE;
+    for (size_t i = 0; i < n; i++)
+        if (!tolerates_failure(&reports[i], ready))
+            return false;
+    return true;
 }
 
 /* The catch-up progress of a learner. */
-static void put_progress(const struct zmqnet_peer_status *p, struct zn_text *out)
+static void put_progress(struct zmqnet_raft_member member, struct zn_text *out)
 {
-    if (p->learned > 0)
-        zn_text_printf(out, ", %" PRIu32 " %%", p->learned);
-    if (p->learns_s > 0)
-        zn_text_printf(out, ", about %" PRIu32 " s", p->learns_s);
+    if (member.learned_percent > 0)
+        zn_text_printf(out, ", %" PRIu32 " %%", member.learned_percent);
+    if (member.learns_s > 0)
+        zn_text_printf(out, ", about %" PRIu32 " s", member.learns_s);
 }
 
-/* Each log has its own leader, and only that one knows the state of a change. NULL: no leader with
- * our peers file answers. */
-static const struct zmqnet_raft_status *at_leader(const struct zn_views *v, const char *log)
+/* Adds nothing if the replica is ready in the role that the leader has given it, not in its former
+ * one. */
+static void put_unready(const struct report *r, struct zmqnet_raft_member member,
+                        struct zn_text *why)
 {
-    for (size_t i = 0; i < v->n; i++) {
-        const zmqnet_status *s = v->views[i].differs ? NULL : v->views[i].status;
-        for (size_t k = 0; s != NULL && k < s->logs_n; k++)
-            if (strcmp(s->logs[k].name, log) == 0 && strcmp(s->logs[k].leader, s->name) == 0)
-                return &s->logs[k];
+    const char *name = member.name;
+    const struct zmqnet_raft_status *own = log_at(r, name);
+    if (own != NULL && own->ready && zn_status_member(own, name).role == member.role)
+        return;
+    if (own != NULL && own->diverged)
+        zn_text_printf(why, "%s differs since entry %" PRIu64, name, own->differs_since);
+    else if (own != NULL && own->stopped_at != 0)
+        zn_text_printf(why, "%s cannot apply entry %" PRIu64, name, own->stopped_at);
+    else if (own == NULL && was_asked(r->views, name))
+        zn_text_printf(why, "%s does not answer, or keeps no log", name);
+    else if (own != NULL && own->leader[0] == '\0' && member.role != ZMQNET_ROLE_WITNESS)
+        zn_text_printf(why, "%s does not hear the leader", name);
+    else
+        zn_text_printf(why, "%s has not caught up", name);
+}
+
+/* `why` is empty, and stays so if the log is complete. Only the leader knows that. */
+static void put_incomplete(const struct report *r, struct zn_text *why)
+{
+    const struct zmqnet_raft_status *log = r->log;
+    if (strcmp(log->leader, r->status->name) != 0) {
+        zn_text_add(why, "its leader does not answer");
+        if (log->absent[0] != '\0')
+            zn_text_printf(why, "; voters outside the peers file are down: %s", log->absent);
+    } else if (r->status->peers_hash != zmqnet_peers_hash(r->views->peers)) {
+        zn_text_printf(why, "%s leads, and has a different peers file than this one", log->leader);
+    } else if (log->change != ZMQNET_CHANGE_COMPLETE) {
+        put_change(r, why);
+        if (log->change == ZMQNET_CHANGE_LEARNS)
+            put_progress(zn_status_member(log, log->changing), why);
     }
-    return NULL;
-}
-
-/* Whether the replica is ready in the role that the leader has given it, not in its former one. */
-static bool is_ready_as(const struct zn_views *v, const struct zmqnet_peer_status *member)
-{
-    const zmqnet_status *own = status_of(v, member->name);
-    if (own == NULL || own->logs_n == 0 || !own->logs->ready)
-        return false;
-    for (size_t i = 0; i < own->peers_n; i++)
-        if (strcmp(own->peers[i].name, member->name) == 0)
-            return own->peers[i].role == member->role;
-    return false;
+    for (size_t i = 0; why->n == 0 && i < log->members_n; i++)
+        put_unready(r, log->members[i], why);
 }
 
 bool zn_log_is_complete(const struct zn_views *v, struct zn_text *why)
 {
-    const zmqnet_status *s = best_status(v);
-    if (s == NULL) {
+    struct report reports[ZN_RAFT_LOGS_MAX];
+    size_t n = gather_reports(v, reports);
+    if (n == 0)
         zn_text_add(why, "no replica that answers keeps one");
-    } else if (strcmp(s->logs->leader, s->name) != 0) {
-        zn_text_add(why, "its leader does not answer");
-        if (s->logs->absent[0] != '\0')
-            zn_text_printf(why, "; voters outside the peers file are down: %s", s->logs->absent);
-    } else if (s->peers_hash != zmqnet_peers_hash(v->peers)) {
-        zn_text_printf(why, "%s leads, and has a different peers file than this one", s->name);
-    } else if (s->logs->change != ZMQNET_CHANGE_COMPLETE) {
-        put_change(v, s->logs, why);
-        for (size_t i = 0; i < s->peers_n && s->logs->change == ZMQNET_CHANGE_LEARNS; i++)
-            if (strcmp(s->peers[i].name, s->logs->changing) == 0)
-                put_progress(&s->peers[i], why);
-    }
-    for (size_t i = 0; s != NULL && why->n == 0 && i < s->peers_n; i++) {
-        const struct zmqnet_raft_status *own = log_of(v, s->peers[i].name);
-        if (s->peers[i].role == ZMQNET_ROLE_NONE || is_ready_as(v, &s->peers[i]))
-            continue;
-        if (own != NULL && own->diverged)
-            zn_text_printf(why, "%s differs since entry %" PRIu64, s->peers[i].name,
-                           own->differs_since);
-        else if (own != NULL && own->stopped_at != 0)
-            zn_text_printf(why, "%s cannot apply entry %" PRIu64, s->peers[i].name,
-                           own->stopped_at);
-        else if (own == NULL && was_asked(v, s->peers[i].name))
-            zn_text_printf(why, "%s does not answer, or keeps no log", s->peers[i].name);
-        else if (own != NULL && own->leader[0] == '\0' && s->peers[i].role != ZMQNET_ROLE_WITNESS)
-            zn_text_printf(why, "%s does not hear the leader", s->peers[i].name);
-        else
-            zn_text_printf(why, "%s has not caught up", s->peers[i].name);
-    }
-    for (size_t k = 1; s != NULL && why->n == 0 && k < s->logs_n; k++) {
-        const struct zmqnet_raft_status *log = at_leader(v, s->logs[k].name);
-        if (log == NULL)
-            zn_text_printf(why, "log %s has no leader with this peers file", s->logs[k].name);
-        else if (log->change != ZMQNET_CHANGE_COMPLETE)
-            zn_text_printf(why, "in log %s, %s %s", log->name, log->changing,
-                           zmqnet_change_text(log->change));
+    for (size_t i = 0; why->n == 0 && i < n; i++) {
+        struct zn_text reason = {0};
+        put_incomplete(&reports[i], &reason);
+        if (reason.n > 0 && reports[i].log->name[0] != '\0')
+            zn_text_printf(why, "in log %s, ", reports[i].log->name);
+        if (reason.n > 0)
+            zn_text_add(why, zn_text_string(&reason));
+        zn_text_free(&reason);
     }
     for (size_t i = 0; why->n == 0 && i < v->n; i++)
         zn_view_has_other_keys(v, &v->views[i], why);
@@ -237,21 +262,26 @@ static const char *state_name(enum zmqnet_role role, const struct zmqnet_raft_st
     return "catching up";
 }
 
-static void put_row(const struct zn_views *v, const struct zmqnet_peer_status *p,
-                    struct zn_text *out)
+/* As far as any replica knows. */
+static uint64_t synced_index(const struct report *r, const char *name)
 {
-    const struct zmqnet_raft_status *own = log_of(v, p->name);
-    uint64_t synced = 0; /* as far as any replica knows */
-    for (size_t i = 0; i < v->n; i++)
-        for (size_t k = 0; v->views[i].status != NULL && k < v->views[i].status->peers_n; k++) {
-            const struct zmqnet_peer_status *seen = &v->views[i].status->peers[k];
-            if (strcmp(seen->name, p->name) == 0 && seen->synced > synced)
-                synced = seen->synced;
-        }
-    zn_text_printf(out, "  %s", p->name);
-    put_index(synced, out);
+    uint64_t highest = 0;
+    for (size_t i = 0; i < r->views->n; i++) {
+        const struct zmqnet_raft_status *log = find_log(r->views->views[i].status, r->log->name);
+        uint64_t synced = log != NULL ? zn_status_member(log, name).synced : 0;
+        if (synced > highest)
+            highest = synced;
+    }
+    return highest;
+}
+
+static void put_row(const struct report *r, struct zmqnet_raft_member member, struct zn_text *out)
+{
+    const struct zmqnet_raft_status *own = log_at(r, member.name);
+    zn_text_printf(out, "  %s", member.name);
+    put_index(synced_index(r, member.name), out);
     if (own != NULL) {
-        put_index(p->role == ZMQNET_ROLE_WITNESS ? 0 : own->applied, out);
+        put_index(member.role == ZMQNET_ROLE_WITNESS ? 0 : own->applied, out);
         zn_text_printf(out, "\t%.1f MiB\t%s\t", (double)own->disk_bytes / (1 << 20),
                        ZN_DURATION(own->sync_p99_us));
         if (own->disk_error != 0)
@@ -262,13 +292,13 @@ static void put_row(const struct zn_views *v, const struct zmqnet_peer_status *p
             zn_text_printf(out, "differs since entry %" PRIu64 "%s", own->differs_since,
                            own->diverged ? "" : ", disputed");
         else
-            zn_text_add(out, state_name(p->role, own));
-        put_progress(p, out);
-        if (p->role == ZMQNET_ROLE_OBSERVER || p->role == ZMQNET_ROLE_WITNESS)
-            zn_text_printf(out, ", %s", zmqnet_role_name(p->role));
-    } else if (was_asked(v, p->name)) {
-        zn_text_add(out, status_of(v, p->name) ? "\t-\t-\t-\truns without a log"
-                                               : "\t-\t-\t-\tdoes not answer");
+            zn_text_add(out, state_name(member.role, own));
+        put_progress(member, out);
+        if (member.role == ZMQNET_ROLE_OBSERVER || member.role == ZMQNET_ROLE_WITNESS)
+            zn_text_printf(out, ", %s", zmqnet_role_name(member.role));
+    } else if (was_asked(r->views, member.name)) {
+        zn_text_add(out, status_of(r->views, member.name) ? "\t-\t-\t-\truns without a log"
+                                                          : "\t-\t-\t-\tdoes not answer");
     }
     zn_text_add(out, "\n");
 }
@@ -290,43 +320,42 @@ static void put_leader(const struct zmqnet_raft_status *log, struct zn_text *out
 }
 
 /* Why the log makes no progress. If most data directories are lost, so is the commit index. */
-static void put_reasons(const struct zn_views *v, const zmqnet_status *s, struct zn_text *out)
+static void put_reasons(const struct report *r, struct zn_text *out)
 {
-    bool has_leader = s->logs->leader[0] != '\0';
-    size_t members = members_n(v, s);
-    size_t healing = 0;
+    const struct zmqnet_raft_status *log = r->log;
+    bool has_leader = log->leader[0] != '\0';
+    size_t members = voters_n(r);
+    size_t recovering = 0;
     size_t writable = 0;
-    for (size_t i = 0; i < s->peers_n && s->logs->term != 0; i++) {
-        const zmqnet_status *own = status_of(v, s->peers[i].name);
-        enum zmqnet_role role = s->peers[i].role;
-        if (own != NULL && own->logs_n > 0) {
-            writable += is_voter(role) && own->logs->disk_error == 0;
-            healing += own->logs->recovering && role != ZMQNET_ROLE_OBSERVER;
-        } else if (!has_leader && was_asked(v, s->peers[i].name) &&
+    for (size_t i = 0; i < r->status->peers_n && log->term != 0; i++) {
+        const char *name = r->status->peers[i].name; /* one that recovers may be no member now */
+        const struct zmqnet_raft_status *own = log_at(r, name);
+        enum zmqnet_role role = zn_status_member(log, name).role;
+        if (own != NULL) {
+            writable += is_voter(role) && own->disk_error == 0;
+            recovering += own->recovering && role != ZMQNET_ROLE_OBSERVER;
+        } else if (!has_leader && was_asked(r->views, name) &&
                    (role == ZMQNET_ROLE_MEMBER || role == ZMQNET_ROLE_WITNESS)) {
-            zn_text_printf(out, "  %s votes, and does not answer: start it\n", s->peers[i].name);
+            zn_text_printf(out, "  %s votes, and does not answer: start it\n", name);
         }
     }
-    if (has_leader && s->logs->last > s->logs->committed && writable <= members / 2)
+    if (has_leader && log->last > log->committed && writable <= members / 2)
         zn_text_printf(out, "  nothing is appended: only %zu of %zu members can write\n", writable,
                        members);
-    if (!has_leader && healing >= members - members / 2)
+    if (!has_leader && recovering >= members - members / 2)
         zn_text_printf(out,
                        "  %zu of %zu replicas have lost entries or votes, and a majority has to "
                        "remember them:\n  start them with the data directories that they had, or "
                        "restore a backup, or bootstrap a new log\n  with what is left: zmqnet "
                        "backup --survivors FILE\n",
-                       healing, members);
+                       recovering, members);
 }
 
-void zn_log_text(const struct zn_views *v, struct zn_text *out)
+static void put_log(const struct report *r, struct zn_text *out)
 {
-    const zmqnet_status *s = best_status(v);
-    if (s == NULL)
-        return;
-    const struct zmqnet_raft_status *log = s->logs;
+    const struct zmqnet_raft_status *log = r->log;
     put_leader(log, out);
-    put_reasons(v, s, out);
+    put_reasons(r, out);
     put_absent(log, out);
     if (log->outdated[0] != '\0')
         zn_text_printf(out, "  version %u of %s is in force; the next one waits for %s\n",
@@ -338,29 +367,24 @@ void zn_log_text(const struct zn_views *v, struct zn_text *out)
                        log->last + 1, log->missing);
     size_t table = out->n;
     zn_text_add(out, "  name\ton disk\tapplied\tsize\tsync p99\tstate\n");
-    for (size_t i = 0; i < s->peers_n; i++)
-        if (s->peers[i].role != ZMQNET_ROLE_NONE || (log->term == 0 && !log->ready))
-            put_row(v, &s->peers[i], out);
+    bool awaits_bootstrap = log->term == 0 && !log->ready;
+    for (size_t i = 0; i < r->status->peers_n; i++) {
+        const struct zmqnet_raft_member member = zn_status_member(log, r->status->peers[i].name);
+        if (member.role != ZMQNET_ROLE_NONE || awaits_bootstrap)
+            put_row(r, member, out);
+    }
     zn_text_columns(out, table);
     if (log->changing[0] != '\0') {
         zn_text_add(out, "  ");
-        put_change(v, log, out);
+        put_change(r, out);
         zn_text_add(out, "\n");
     }
-    for (size_t i = 1; i < s->logs_n; i++) {
-        const struct zmqnet_raft_status *led = at_leader(v, s->logs[i].name);
-        put_leader(&s->logs[i], out);
-        put_absent(led != NULL ? led : &s->logs[i], out);
-        if (led != NULL && led->changing[0] != '\0')
-            zn_text_printf(out, "  %s %s\n", led->changing, zmqnet_change_text(led->change));
-    }
-    for (size_t i = 0; i < v->n; i++) {
-        const zmqnet_status *own = v->views[i].status;
-        for (size_t k = 1; own != NULL && k < own->logs_n; k++)
-            if (own->logs[k].differs_since != 0)
-                zn_text_printf(out, "  %s differs since entry %" PRIu64 " in log %s\n", own->name,
-                               own->logs[k].differs_since, own->logs[k].name);
-            else if (!own->logs[k].ready)
-                zn_text_printf(out, "  %s is not ready in log %s\n", own->name, own->logs[k].name);
-    }
+}
+
+void zn_log_text(const struct zn_views *v, struct zn_text *out)
+{
+    struct report reports[ZN_RAFT_LOGS_MAX];
+    size_t n = gather_reports(v, reports);
+    for (size_t i = 0; i < n; i++)
+        put_log(&reports[i], out);
 }

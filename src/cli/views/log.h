@@ -4,13 +4,13 @@
 
 #include "cli/views/views.h"
 
-/* The replicated log, with a row for each replica of the peers file; nothing if no answering
- * replica keeps a log. */
+/* Each replicated log, with a row for each member; nothing if no answering replica keeps a log. */
 void zn_log_text(const struct zn_views *views, struct zn_text *out);
-/* Whether the log survives the failure of any one replica. Also true without a log, and for fewer
- * than three members that are all ready. Sets *ready to the number of ready replicas. */
+/* Whether every log survives the failure of any one replica. Also true without a log, and for fewer
+ * than three members that are all ready. If not, sets *ready to the number of ready members
+ * of the first log that does not. */
 bool zn_log_tolerates_failure(const struct zn_views *views, size_t *ready);
-/* Whether every log has followed our peers file, and the first one is up to date everywhere. If
+/* Whether every log has followed our peers file, and is up to date everywhere. If
  * not, `why` gets the reason. */
 bool zn_log_is_complete(const struct zn_views *views, struct zn_text *why);
 

@@ -43,8 +43,11 @@ static void start(void)
         {.handler = answer_channel, .arg = open},
         {.handler = answer_channel, .arg = closed},
     };
-    const struct zmqnet_observer observer = {on_log, ZMQNET_LEVEL_INFO, on_event, on_close,
-                                             &close_reported};
+    const struct zmqnet_observer observer = {.log = on_log,
+                                             .log_level = ZMQNET_LEVEL_INFO,
+                                             .on_event = on_event,
+                                             .on_close = on_close,
+                                             .arg = &close_reported};
     down_reported = down_logged = close_reported = false;
     seat_open(BRAVO);
     assert_int_equal(zmqnet_observe(seats[BRAVO].node, &observer), 0);

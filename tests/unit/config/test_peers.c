@@ -676,13 +676,13 @@ TEST(owners_of_keys)
     assert_int_equal(zmqnet_peers_parse(text, strlen(text), &peers, NULL, 0, NULL), 0);
     assert_string_equal(zmqnet_peers_mesh(peers), "shop");
     assert_int_equal(zmqnet_peers_security(peers), ZMQNET_SECURITY_REQUIRED);
-    assert_true(zmqnet_peers_owner(peers, 0, &owner));
+    assert_true(zmqnet_peers_owner(peers, 0, &owner, sizeof owner));
     assert_string_equal(owner.keys[0], KEY_1);
     assert_string_equal(owner.keys[1], "");
-    assert_true(zmqnet_peers_owner(peers, 1, &owner));
+    assert_true(zmqnet_peers_owner(peers, 1, &owner, sizeof owner));
     assert_string_equal(owner.name, "ops");
     assert_int_equal(owner.may, ZMQNET_RIGHT_SEND);
-    assert_false(zmqnet_peers_owner(peers, 2, &owner));
+    assert_false(zmqnet_peers_owner(peers, 2, &owner, sizeof owner));
 
     assert_true(zn_key_read(KEY_2, strlen(KEY_2), key));
     assert_true(zn_peers_owner(peers, key, &who));

@@ -397,7 +397,7 @@ static bool all_have(const char *text)
 static struct zmqnet_raft_status status_of(int i)
 {
     struct zmqnet_raft_status status;
-    zmqnet_raft_status_get(members[i].raft, &status);
+    zmqnet_raft_status_get(members[i].raft, &status, sizeof status);
     return status;
 }
 
@@ -852,7 +852,7 @@ LOG(a_failure_during_bootstrap_harms_nothing)
     start(ALPHA);
     for (uint64_t end_us = zn_clock_us() + DEADLINE_S * ZN_SECOND;
          status.term == 0 && zn_clock_us() < end_us;)
-        zmqnet_raft_status_get(members[ALPHA].raft, &status);
+        zmqnet_raft_status_get(members[ALPHA].raft, &status, sizeof status);
     assert_true(status.last > 0);
 }
 

@@ -142,6 +142,9 @@ static void want_status(const Zmqnet__Wire__StatusView *v)
     want(v->n_heard <= ZN_REPLICAS_MAX, ZN_REFUSED_over_limit);
     want(v->n_logs <= ZN_RAFT_LOGS_MAX, ZN_REFUSED_over_limit);
     for (size_t i = 0; i < v->n_logs; i++) {
+        want(v->logs[i]->n_members <= ZN_RAFT_MEMBERS_MAX, ZN_REFUSED_over_limit);
+        for (size_t k = 0; k < v->logs[i]->n_members; k++)
+            want_text(v->logs[i]->members[k]->name, ZN_NAME_MAX);
         want_text(v->logs[i]->name, ZN_NAME_MAX);
         want_text(v->logs[i]->leader, ZN_NAME_MAX);
         want_text(v->logs[i]->changing, ZN_NAME_MAX);
@@ -196,6 +199,8 @@ static struct {
     Zmqnet__Wire__Delivery deliveries[ZN_REPLICAS_MAX], *deliveries_at[ZN_REPLICAS_MAX];
     Zmqnet__Wire__StatusView status;
     Zmqnet__Wire__LogView logs[ZN_RAFT_LOGS_MAX], *logs_at[ZN_RAFT_LOGS_MAX];
+    Zmqnet__Wire__LogMember members[ZN_RAFT_LOGS_MAX][ZN_RAFT_MEMBERS_MAX];
+    Zmqnet__Wire__LogMember *members_at[ZN_RAFT_LOGS_MAX][ZN_RAFT_MEMBERS_MAX];
     Zmqnet__Wire__StatusPeer peers[ZN_REPLICAS_MAX], *peers_at[ZN_REPLICAS_MAX];
     Zmqnet__Wire__Counter counters[ZN_STATUS_COUNTERS_MAX], *counters_at[ZN_STATUS_COUNTERS_MAX];
     Zmqnet__Wire__Heard heard[ZN_REPLICAS_MAX], *heard_at[ZN_REPLICAS_MAX];
@@ -246,15 +251,25 @@ static void fill_peer(Zmqnet__Wire__StatusPeer *to, const struct zmqnet_peer_sta
     to->late = s->late;
     to->config_differs = s->config_differs;
     to->without_key = s->without_key;
-    to->synced = s->synced;
+}
+
+static void fill_member(Zmqnet__Wire__LogMember *to, const struct zmqnet_raft_member *s)
+{
+    zmqnet__wire__log_member__init(to);
+    to->name = text(s->name);
     to->role = s->role;
-    to->learned = s->learned;
+    to->synced = s->synced;
+    to->learned_percent = s->learned_percent;
     to->learns_s = s->learns_s;
 }
 
 static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status *s)
 {
     zmqnet__wire__log_view__init(to);
+    to->n_members = s->members_n;
+    to->members = theirs.members_at[to - theirs.logs];
+    for (size_t i = 0; i < s->members_n; i++)
+        fill_member(to->members[i] = &theirs.members[to - theirs.logs][i], &s->members[i]);
     to->leader = text(s->leader);
     to->term = s->term;
     to->last = s->last;
@@ -500,6 +515,7 @@ static struct {
     struct zmqnet_heard heard[ZN_REPLICAS_MAX];
     struct zmqnet_step steps[ZN_STEPS_MAX];
     struct zmqnet_raft_status logs[ZN_RAFT_LOGS_MAX];
+    struct zmqnet_raft_member members[ZN_RAFT_MEMBERS_MAX];
     zmqnet_status status;
     char texts[3 + 4 * ZN_REPLICAS_MAX + ZN_STATUS_COUNTERS_MAX + 3 * ZN_RAFT_LOGS_MAX]
               [ZN_ENDPOINT_MAX + 1];
@@ -592,16 +608,14 @@ static struct zmqnet_peer_status some_peer(void)
         .late = number(),
         .config_differs = one_in(2),
         .without_key = one_in(2),
-        .synced = number(),
-        .role = (enum zmqnet_role)below(6),
-        .learned = (uint32_t)number(),
-        .learns_s = (uint32_t)number(),
     };
 }
 
 static struct zmqnet_raft_status some_log(void)
 {
     return (struct zmqnet_raft_status){
+        .members_n = some_length(ZN_RAFT_MEMBERS_MAX),
+        .members = ours.members, /* the logs share them */
         .name = some_text(ZN_NAME_MAX),
         .leader = some_text(ZN_NAME_MAX),
         .changing = some_text(ZN_NAME_MAX),
@@ -649,6 +663,14 @@ static const zmqnet_status *some_status(void)
         .logs_n = some_length(ZN_RAFT_LOGS_MAX),
         .logs = ours.logs,
     };
+    for (size_t i = 0; i < ZN_RAFT_MEMBERS_MAX; i++)
+        ours.members[i] = (struct zmqnet_raft_member){
+            .name = some_text(ZN_NAME_MAX),
+            .role = (enum zmqnet_role)below(6),
+            .synced = number(),
+            .learned_percent = (uint32_t)number(),
+            .learns_s = (uint32_t)number(),
+        };
     for (size_t i = 0; i < s->logs_n; i++)
         ours.logs[i] = some_log();
     for (size_t i = 0; i < s->peers_n; i++)

@@ -169,18 +169,19 @@ static const zmqnet_status golden_steps_status = {
 };
 
 /* alpha leads the replicated log, and charlie is behind. */
-static const struct zmqnet_peer_status golden_synced_peers[] = {
-    {.name = "alpha", .state = ZMQNET_STATE_UP, .synced = 300},
-    {.name = "bravo", .state = ZMQNET_STATE_SELF, .synced = 300},
-    {.name = "charlie", .state = ZMQNET_STATE_UP, .synced = 299},
+static const struct zmqnet_raft_member golden_members[] = {
+    {.name = "alpha", .role = ZMQNET_ROLE_MEMBER, .synced = 300},
+    {.name = "bravo", .role = ZMQNET_ROLE_MEMBER, .synced = 300},
+    {.name = "charlie", .role = ZMQNET_ROLE_LEARNER, .synced = 299, .learned_percent = 99, .learns_s = 1},
 };
 static const struct zmqnet_raft_status golden_log = {
+    .members_n = 3, .members = golden_members,
     .leader = "alpha", .term = 2, .last = 300, .committed = 300, .applied = 299, .disk_bytes = 65536,
     .sync_p99_us = 1500, .ready = true, .recovering = true, .differs_since = 299, .disk_error = 28,
 };
 static const zmqnet_status golden_log_status = {
     .name = "bravo", .incarnation = INCARNATION_B, .uptime_us = 1500000,
-    .peers_n = 3, .peers = golden_synced_peers, .logs_n = 1, .logs = &golden_log,
+    .peers_n = 3, .peers = golden_short_peers, .logs_n = 1, .logs = &golden_log,
     .keys_hash = 0x0807060504030201, .guests = "delta",
 };
 
@@ -360,16 +361,18 @@ const struct golden goldens[GOLDENS] = {
      "02280530023a0a080310011888863d380e40e0c65b"},
     /* kind:REPLY origin:0xc0ffee00c0ffee seq:4
      * status{name:"bravo" incarnation:0x2b7e151628aed2a6 uptime_us:1500000
-     *   peers{name:"alpha" state:2 synced:300} peers{name:"bravo" state:4 synced:300}
-     *   peers{name:"charlie" state:2 synced:299} log{leader:"alpha" term:2 last:300 committed:300
+     *   peers{name:"alpha" state:2} peers{name:"bravo" state:4}
+     *   peers{name:"charlie" state:3} log{leader:"alpha" term:2 last:300 committed:300
      *   applied:299 disk_bytes:65536 sync_p99_us:1500 ready:true recovering:true differs_since:299
-     *   disk_error:28} keys_hash:0x807060504030201 guests:"delta"} */
+     *   disk_error:28 members{name:"alpha" role:1 synced:300} members{name:"bravo" role:1 synced:300}
+     *   members{name:"charlie" role:3 synced:299 learned_percent:99 learns_s:1}}
+     *   keys_hash:0x807060504030201 guests:"delta"} */
     {"",
      {.kind = ZN_REPLY, .id = {INCARNATION_C, 4}, .status = &golden_log_status},
-     "200629eeffc000eeffc0003004ba01770a05627261766f11a6d2ae2816157e2b18e0c65b220d"
-     "0a05616c70686118029801ac02220d0a05627261766f18049801ac02220f0a07636861726c696518029801ab02"
-     "4a220a05616c706861100218ac0220ac0228ab023080800438dc0b4001480168ab02781c"
-     "590102030405060708620564656c7461"},
+     "200629eeffc000eeffc0003004ba019e010a05627261766f11a6d2ae2816157e2b18e0c65b22090a05616c70"
+     "6861180222090a05627261766f1804220b0a07636861726c696518034a550a05616c706861100218ac0220ac"
+     "0228ab023080800438dc0b4001480168ab02781cba010c0a05616c706861100118ac02ba010c0a0562726176"
+     "6f100118ac02ba01120a07636861726c6965100318ab0220632801590102030405060708620564656c7461"},
     /* type:BOUNCE kind:HELLO seq:1 secret:0x0123456789abcdef target:"bravo"
      * incarnation:0xdcd06162b3a25ba8 version:1 peers_hash:0x609d819aef0a8f4a abilities:1 */
     {"",
@@ -412,6 +415,7 @@ static struct zmqnet_connection connections[ZN_REPLICAS_MAX];
 static struct zmqnet_heard heard[ZN_REPLICAS_MAX];
 static struct zmqnet_step steps[ZN_STEPS_MAX];
 static struct zmqnet_raft_status logs[ZN_RAFT_LOGS_MAX];
+static struct zmqnet_raft_member members[ZN_RAFT_MEMBERS_MAX];
 static zmqnet_status status;
 
 void widest(struct zn_msg *msg, enum zn_type type, enum zn_kind kind, struct zn_blob *body)
@@ -445,10 +449,6 @@ void widest(struct zn_msg *msg, enum zn_type type, enum zn_kind kind, struct zn_
             .late = UINT64_MAX,
             .config_differs = i % 2,
             .without_key = i % 3 == 0,
-            .synced = UINT64_MAX,
-            .role = ZMQNET_ROLE_LEARNER,
-            .learned = 99,
-            .learns_s = UINT32_MAX,
         };
         connections[i] = (struct zmqnet_connection){(uint8_t)(255 - i), (uint8_t)(i % 2 * 255)};
         heard[i] = (struct zmqnet_heard){long_name, UINT64_MAX - i, connections};
@@ -456,23 +456,35 @@ void widest(struct zn_msg *msg, enum zn_type type, enum zn_kind kind, struct zn_
     for (size_t i = 0; i < 256; i++)
         counters[i] = (struct zmqnet_counter){long_name, UINT64_MAX - i};
     for (size_t i = 0; i < ZN_RAFT_LOGS_MAX; i++)
-        logs[i] = (struct zmqnet_raft_status){long_name,
-                                              long_name,
-                                              UINT64_MAX,
-                                              UINT64_MAX,
-                                              UINT64_MAX,
-                                              UINT64_MAX,
-                                              UINT64_MAX,
-                                              UINT32_MAX,
-                                              true,
-                                              true,
-                                              ZMQNET_CHANGE_NONE_STAYS,
-                                              long_name,
-                                              UINT64_MAX,
-                                              true,
-                                              UINT64_MAX,
-                                              UINT32_MAX,
-                                              long_name};
+        logs[i] = (struct zmqnet_raft_status){
+            .name = long_name,
+            .leader = long_name,
+            .changing = long_name,
+            .absent = long_name,
+            .program = long_name,
+            .outdated = long_name,
+            .term = UINT64_MAX,
+            .last = UINT64_MAX,
+            .committed = UINT64_MAX,
+            .applied = UINT64_MAX,
+            .disk_bytes = UINT64_MAX,
+            .differs_since = UINT64_MAX,
+            .missing = UINT64_MAX,
+            .stopped_at = UINT64_MAX,
+            .sync_p99_us = UINT32_MAX,
+            .disk_error = UINT32_MAX,
+            .version = UINT32_MAX,
+            .announced_version = UINT32_MAX,
+            .ready = true,
+            .recovering = true,
+            .diverged = true,
+            .change = ZMQNET_CHANGE_NONE_STAYS,
+            .members_n = ZN_RAFT_MEMBERS_MAX,
+            .members = members,
+        };
+    for (size_t i = 0; i < ZN_RAFT_MEMBERS_MAX; i++)
+        members[i] =
+            (struct zmqnet_raft_member){long_name, ZMQNET_ROLE_LEARNER, UINT64_MAX, 99, UINT32_MAX};
     for (size_t i = 0; i < ZN_STEPS_MAX; i++)
         steps[i] = (struct zmqnet_step){
             .kind = (enum zmqnet_step_kind)INT32_MAX,

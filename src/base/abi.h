@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Structs that the caller allocates, and that may be smaller or larger than this library's. The
+ * rules are those of openat2(2), "Extensibility". CONTRIBUTING.md says how a struct grows.
+ */
+#ifndef ZN_BASE_ABI_H
+#define ZN_BASE_ABI_H
+
+#include <string.h>
+
+#include "base/limits.h"
+#include "zmqnet_raft.h"
+
+/* The size of a struct as of the release in which `member` was its last. */
+#define ZN_SIZE_THROUGH(type, member)                                                              \
+    ((offsetof(type, member) + sizeof((type *)0)->member + _Alignof(size_t) - 1) &                 \
+     ~(_Alignof(size_t) - 1))
+
+/* What a `size` of 0 means to the functions of the symbol version ZMQNET_0.2. */
+#define ZN_OPTIONS_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_options, queued)
+#define ZN_SERVICE_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_service, arg)
+#define ZN_OBSERVER_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_observer, arg)
+#define ZN_CALL_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_call, follow_up)
+#define ZN_RAFT_OPTIONS_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_raft_options, stop_on_difference)
+#define ZN_RAFT_CALL_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_raft_call, retry)
+
+/* For a diagnostic, after the name of the function. */
+#define ZN_ABI_PROBLEM "options.size is wrong, or an option needs a later version of the library"
+
+/* Copies the caller's struct, which begins with its size, to ours. Members that it lacks are zero,
+ * and all are if `theirs` is NULL. `least_size` is what a size of 0 stands for. Returns 0, or
+ * ZMQNET_EINVAL: the size is impossible, or a member that we lack is set.
+ * Inline, so that the usual case is a copy of constant length. */
+static inline int zn_abi_copy_in(void *ours, size_t our_size, const void *theirs, size_t least_size)
+{
+    memset(ours, 0, our_size);
+    if (!theirs)
+        return 0;
+    size_t size;
+    memcpy(&size, theirs, sizeof size);
+    if (size == 0) {
+        memcpy(ours, theirs, least_size);
+        return 0;
+    }
+    if (size < least_size || size > ZN_STRUCT_BYTES_MAX)
+        return ZMQNET_EINVAL;
+    for (size_t i = our_size; i < size; i++)
+        if (((const unsigned char *)theirs)[i] != 0)
+            return ZMQNET_EINVAL;
+    memcpy(ours, theirs, size < our_size ? size : our_size);
+    memcpy(ours, &our_size, sizeof our_size); /* the copy may be passed on */
+    return 0;
+}
+
+/* Copies our struct to the caller's. Members that we lack are zero. */
+static inline void zn_abi_copy_out(void *theirs, size_t their_size, const void *ours,
+                                   size_t our_size)
+{
+    memset(theirs, 0, their_size);
+    memcpy(theirs, ours, their_size < our_size ? their_size : our_size);
+}
+
+#endif
