@@ -32,28 +32,34 @@ export interface Receipt {
     reply: Buffer;
 }
 
-/** What became of an entry of the replicated log, or of a question. */
-export interface Applied {
+/** What became of an entry of the replicated log, or of a query. */
+export interface Result {
     status: number;
     id: string;
     index: number | bigint;
     code: number;
     reply: Buffer;
+    /** of an append that is Unknown: what its retry needs; opaque */
+    ticket?: string;
 }
 
 /** A call has failed. `receipt`: what became of the message or entry; undefined: it never left this
  * program. */
 export class MeshError extends Error {
     readonly status: number;
-    readonly receipt?: Receipt | Applied;
+    readonly receipt?: Receipt | Result;
 }
-/** Too few replicas have acked, or the log has no leader. */
+/** Too few replicas have acked. */
 export class NoQuorum extends MeshError {}
+/** The replicated log has no leader. The entry was not applied, and never will be. */
+export class NoLeader extends MeshError {}
+/** The entry was applied, or the query answered, but the reply was too long. */
+export class ReplyLost extends MeshError {}
 /** It may have happened, or may still happen. */
 export class Unknown extends MeshError {}
 /** It has not happened, and never will. */
 export class NeverSent extends MeshError {}
-/** `apply` or `answer` throws this to refuse. The caller gets it, as after Message.refuse(). */
+/** `apply` or `query` throws this to refuse. The caller gets it, as after Message.refuse(). */
 export class Refused extends MeshError {
     constructor(code?: number, text?: string);
     readonly code: number;
@@ -77,17 +83,20 @@ declare class Calls {
     send(message: Body, options?: CallOptions): Promise<Receipt>;
     /** Ask one replica. */
     ask(name: string, message: Body, options?: Omit<CallOptions, "quorum">): Promise<Receipt>;
-    /** Append an entry to the replicated log. `again`: the error of an append that was Unknown: the
-     * entry is applied once. */
-    append(entry: Body, options?: { again?: Unknown; timeout?: number }): Promise<Applied>;
+    /** Append an entry to the replicated log. `retry`: the error of an append that was Unknown. With
+     * its ticket, all tries together are applied once at most. */
+    append(entry: Body, options?: { retry?: Unknown; timeout?: number }): Promise<Result>;
     /** Ask the state behind the log, which has every entry that was acknowledged before. */
-    read(question: Body, options?: { timeout?: number }): Promise<Applied>;
+    read(query: Body, options?: { timeout?: number }): Promise<Result>;
 }
 
 export class Client extends Calls {
     /** key: the file with the client's key; else keys/client.key beside the peers file, if it is
-     * there. */
-    constructor(peers: string, options?: { via?: string; key?: string; timeout?: number });
+     * there. log: the name of the replicated log to use; else the only one. */
+    constructor(
+        peers: string,
+        options?: { via?: string; key?: string; timeout?: number; log?: string },
+    );
     close(): void;
 }
 
@@ -107,7 +116,7 @@ export interface State {
     save(): Body;
     load(saved: Buffer): void;
     /** for read() */
-    answer?(question: Buffer): Body | void;
+    query?(body: Buffer): Body | void;
 }
 
 export class Replica extends Calls implements AsyncIterable<Message> {
@@ -121,7 +130,9 @@ export class Replica extends Calls implements AsyncIterable<Message> {
             key?: string;
             timeout?: number;
             state?: State;
-            folder?: string;
+            dataDir?: string;
+            /** the name of the log, if it has one */
+            log?: string;
             http?: string;
             httpToken?: string;
         },

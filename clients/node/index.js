@@ -15,23 +15,31 @@ import {
     httpFunctions,
     read,
     readAgain,
-    take,
+    sized,
     textAt,
 } from "./library.js";
-import { CHANNEL, Log } from "./log.js";
+import { Log } from "./log.js";
 import {
     CLOSED,
     MeshError,
     answered,
     failure,
-    readApplied,
     readReceipt,
+    readResult,
     refusalOf,
-    retryOf,
+    ticketOf,
     toBytes,
 } from "./results.js";
 
-export { MeshError, NeverSent, NoQuorum, Refused, Unknown } from "./results.js";
+export {
+    MeshError,
+    NeverSent,
+    NoLeader,
+    NoQuorum,
+    Refused,
+    ReplyLost,
+    Unknown,
+} from "./results.js";
 
 // enum zmqnet_queue
 const MESSAGES = 0;
@@ -55,7 +63,8 @@ const ARGUMENTS = {
     name: TEXT,
     via: TEXT,
     key: TEXT,
-    folder: TEXT,
+    dataDir: TEXT,
+    log: TEXT,
     http: TEXT,
     httpToken: TEXT,
     help: TEXT,
@@ -65,8 +74,8 @@ const ARGUMENTS = {
         (value) => Number.isInteger(value) && value > 0 && value <= TIMEOUT_MAX_MS,
         `a whole number of milliseconds, 1 to ${TIMEOUT_MAX_MS}`,
     ],
-    again: [
-        (value) => !value || (value instanceof MeshError && value.receipt?.index !== undefined),
+    retry: [
+        (value) => !value || (value instanceof MeshError && value.receipt?.ticket !== undefined),
         "the Unknown of an append",
     ],
     quorum: [
@@ -106,7 +115,7 @@ function checked(options = {}, ...names) {
 const usedStates = new WeakSet();
 
 function checkState(state) {
-    for (const name of ["apply", "save", "load", "answer"])
+    for (const name of ["apply", "save", "load", "query"])
         if (types.isAsyncFunction(state[name]))
             throw new TypeError(
                 `\`${name}\` of the state is async, and the log awaits nothing: ` +
@@ -118,24 +127,38 @@ function checkState(state) {
         );
 }
 
-function open(peersPath, name, via, key) {
+function open(peersPath, name, via, key, dataDir = null) {
     const peers = [null];
     const node = [null];
     const diag = {};
     const beside = join(dirname(peersPath), "keys", `${name ?? "client"}.key`);
-    const options = {
+    const options = sized("zmqnet_options", {
         name,
         via,
         key: key ?? (existsSync(beside) ? beside : null),
         queued: true,
         log_level: name ? INFO : NOTHING,
         ...(name && !key ? readAgain(peersPath) : {}),
-    };
+    });
     let status = functions.peers_load(peersPath, peers, diag, 1, null);
-    if (status === 0) status = functions.open(node, peers[0], options, diag);
+    if (status === 0) status = functions.raft_open_node(node, peers[0], options, dataDir, diag);
     functions.peers_free(peers);
     if (status !== 0) throw new MeshError(diag.text || functions.error_text(status), status);
     return node[0];
+}
+
+/* Calls `each` with the members of a struct zmqnet_item, whose data is freed afterwards. */
+function consume(item, each) {
+    try {
+        each(
+            item.readInt32LE(0),
+            item.readInt32LE(4),
+            item.readBigUInt64LE(8),
+            item.readBigUInt64LE(16),
+        );
+    } finally {
+        functions.item_free(item);
+    }
 }
 
 /* Calls `each` for all that comes into a queue. */
@@ -150,12 +173,7 @@ function watch(node, queue, each) {
         let n;
         while (!pipe.destroyed && (n = functions.take(node, queue, items, ITEMS_MAX, 0)) > 0)
             for (let at = 0; at < n * ITEM_BYTES; at += ITEM_BYTES)
-                each(
-                    items.readInt32LE(at),
-                    items.readInt32LE(at + 4),
-                    items.readBigUInt64LE(at + 8),
-                    items.readBigUInt64LE(at + 16),
-                );
+                consume(items.subarray(at, at + ITEM_BYTES), each);
     };
     pipe.on("data", takeAll);
     const end = () => {
@@ -171,9 +189,11 @@ class Calls {
     #open = new Map();
     #number = 0n;
     #timeout;
+    #logName;
     #results;
 
-    constructor(timeout) {
+    constructor(timeout, logName = null) {
+        this.#logName = logName;
         this.#timeout = timeout;
     }
 
@@ -186,7 +206,7 @@ class Calls {
             const call = this.#open.get(number);
             try {
                 if (data === 0n) throw failure(status);
-                const result = take(data, kind === RECEIPT ? readReceipt : readApplied);
+                const result = kind === RECEIPT ? readReceipt(data) : readResult(data);
                 if (result === undefined) return;
                 call.resolve(result);
             } catch (error) {
@@ -234,12 +254,12 @@ class Calls {
                 "`waitAll` is for replicas: a client gets the outcomes that are known " +
                     "when the quorum is reached",
             );
-        return {
+        return sized("zmqnet_call", {
             timeout_ms: timeout,
             quorum: QUORUMS[quorum] ?? quorum,
             idempotent,
             follow_up: waitAll,
-        };
+        });
     }
 
     async send(message, options) {
@@ -260,33 +280,34 @@ class Calls {
     }
 
     async append(entry, options) {
-        const { again, timeout = this.#timeout } = checked(options, "again", "timeout");
+        const { retry, timeout = this.#timeout } = checked(options, "retry", "timeout");
         const body = toBytes(entry, "the entry");
-        const first = again ? retryOf(again) : null;
+        const call = sized("zmqnet_raft_call", { timeout_ms: timeout });
+        if (retry) call.retry = ticketOf(retry);
         return this.#begin((...done) => {
-            const what = [body, body.length, timeout, ...done];
-            if (!this._log) return functions.raft_submit_async(this._node, CHANNEL, first, ...what);
-            return again
-                ? functions.raft_append_again(this._log.raft, first, ...what)
-                : functions.raft_append_async(this._log.raft, ...what);
+            const what = [body, body.length, call, ...done];
+            return this._log
+                ? functions.raft_append_async(this._log.raft, ...what)
+                : functions.raft_submit_async(this._node, this.#logName, ...what);
         });
     }
 
-    async read(question, options) {
+    async read(query, options) {
         const { timeout = this.#timeout } = checked(options, "timeout");
-        const body = toBytes(question, "the question");
+        const body = toBytes(query, "the query");
+        const call = sized("zmqnet_raft_call", { timeout_ms: timeout });
         this._checkOpen();
-        if (this._log) return answered(await this._log.read(body, timeout));
+        if (this._log) return answered(await this._log.read(body, call));
         return this.#begin((...done) =>
-            functions.raft_ask_async(this._node, CHANNEL, body, body.length, timeout, ...done),
+            functions.raft_query_async(this._node, this.#logName, body, body.length, call, ...done),
         );
     }
 }
 
 export class Client extends Calls {
     constructor(peers, options) {
-        const { via, key, timeout = 6000 } = checked(options, "via", "key", "timeout");
-        super(timeout);
+        const { via, key, timeout = 6000, log } = checked(options, "via", "key", "timeout", "log");
+        super(timeout, log);
         const node = open(peers, null, via, key);
         try {
             this._start(node);
@@ -349,18 +370,19 @@ export class Replica extends Calls {
             key,
             timeout = 6000,
             state,
-            folder = `${name}.log`,
+            dataDir = `${name}.log`,
+            log: logName,
             http,
             httpToken,
-        } = checked(options, "key", "timeout", "state", "folder", "http", "httpToken");
-        super(timeout);
+        } = checked(options, "key", "timeout", "state", "dataDir", "log", "http", "httpToken");
+        super(timeout, logName);
         check({ name: name ?? null });
         if (state) checkState(state);
-        const node = open(peers, name, null, key);
+        const node = open(peers, name, null, key, state ? dataDir : null);
         const diag = {};
         let log;
         try {
-            log = state && new Log(state, folder, node);
+            log = state && new Log(state, dataDir, logName, node);
             const status = http
                 ? httpFunctions().http_open(
                       this.#http,
@@ -375,19 +397,15 @@ export class Replica extends Calls {
             this._start(node, log);
         } catch (error) {
             // the program may try again, and needs the ports and the data directory
-            if (log) log.discard();
-            else functions.close([node]);
+            log?.discard();
+            functions.close([node]);
             if (this.#http[0] !== null) httpFunctions().http_close(this.#http);
             throw error;
         }
         if (state) usedStates.add(state);
         this.#pipe = watch(node, MESSAGES, (kind, _status, _arg, data) => {
-            const message = take(data, (address) =>
-                kind === MESSAGE
-                    ? new Message(() => this._node, address)
-                    : console.error(textAt(address)),
-            );
-            if (message) this.#give(message);
+            if (kind === MESSAGE) this.#give(new Message(() => this._node, data));
+            else console.error(textAt(data));
         });
     }
 
@@ -434,7 +452,8 @@ export class Replica extends Calls {
         await new Promise((resolve) => functions.stop.async(node, GRACE_MS, resolve));
         this._stop();
         this.#pipe.end();
-        await (log ? log.close() : functions.close([node]));
+        await log?.close();
+        functions.close([node]);
         if (this.#http[0] !== null)
             await new Promise((resolve) => httpFunctions().http_close.async(this.#http, resolve));
         for (const waiting of this.#waiting.splice(0)) waiting({ value: undefined, done: true });

@@ -59,9 +59,10 @@ const structs = {
         peers_hash: "uint64_t",
         config_differs: "bool",
         deliveries_n: "size_t",
-        deliveries: "void *",
+        private_deliveries: "void *",
     },
     zmqnet_call: {
+        size: "size_t",
         timeout_ms: "uint32_t",
         attempts: "uint32_t",
         quorum: "int",
@@ -72,6 +73,7 @@ const structs = {
         follow_up: "bool",
     },
     zmqnet_options: {
+        size: "size_t",
         name: "const char *",
         via: "const char *",
         key: "const char *",
@@ -90,44 +92,55 @@ const structs = {
     },
     zmqnet_item: { kind: "int", status: "int", arg: "size_t", data: "void *" },
     zmqnet_entry: { index: "uint64_t", id: "zmqnet_id", body: "void *", body_bytes: "size_t" },
-    zmqnet_applied: {
+    zmqnet_query: { body: "void *", body_bytes: "size_t" },
+    zmqnet_raft_event: { kind: "int", fatal: "bool", index: "uint64_t", text: "const char *" },
+    zmqnet_ticket: { id: "zmqnet_id", since: "uint64_t" },
+    zmqnet_raft_call: { size: "size_t", timeout_ms: "uint32_t", retry: "zmqnet_ticket" },
+    zmqnet_result: {
         status: "int",
+        cause: "int",
         id: "zmqnet_id",
         index: "uint64_t",
         code: "int",
         reply: "void *",
         reply_bytes: "size_t",
+        ticket: "zmqnet_ticket",
     },
 };
 for (const [name, fields] of Object.entries(structs)) koffi.struct(name, fields);
 
 const callbacks = {
     apply: "int apply(void *entry, void *reply, void *reply_bytes, void *arg)",
-    answer: "int answer(void *query, void *reply, void *reply_bytes, void *arg)",
+    query: "int query(void *query, void *reply, void *reply_bytes, void *arg)",
     save: "int save(void *file, void *arg)",
     save_begin: "int save_begin(void *arg)",
-    load: "int load(void *file, void *arg)",
-    trouble: "void trouble(void *diag, bool stopped, void *arg)",
-    on_read: "void on_read(int status, void *arg)",
+    load: "int load(void *file, void *snapshot, void *arg)",
+    on_event: "void on_event(void *event, void *arg)",
+    reader: "void reader(int status, void *arg)",
 };
 for (const prototype of Object.values(callbacks)) koffi.proto(prototype);
 koffi.struct("zmqnet_raft_options", {
-    folder: "const char *",
+    size: "size_t",
+    data_dir: "const char *",
     name: "const char *",
+    program: "const char *",
+    version: "uint32_t",
+    announced_version: "uint32_t",
     replace: "bool",
     restore: "const char *",
     apply: "void *",
+    query: "void *",
     save: "void *",
     save_begin: "void *",
     sync: "void *",
     load: "void *",
-    trouble: "void *",
+    digest: "void *",
+    on_leadership: "void *",
+    on_event: "void *",
     arg: "void *",
+    clients: "bool",
     apply_in_loop: "bool",
     leases: "bool",
-    clients: "uint",
-    answer: "void *",
-    digest: "void *",
     stop_on_difference: "bool",
 });
 
@@ -141,13 +154,15 @@ export const functions = Object.fromEntries(
         "int zmqnet_peers_load(const char *path, _Out_ void **peers, " +
             "_Out_ zmqnet_diag *diags, size_t max, void *n)",
         "void zmqnet_peers_free(_Inout_ void **peers)",
-        "int zmqnet_open(_Out_ void **node, void *peers, const zmqnet_options *options, " +
-            "_Out_ zmqnet_diag *diag)",
+        "int zmqnet_raft_open_node(_Out_ void **node, void *peers, " +
+            "const zmqnet_options *options, const char *data_dir, _Out_ zmqnet_diag *diag)",
         "int zmqnet_start(void *node)",
         "int zmqnet_stop(void *node, uint32_t grace_ms)",
         "void zmqnet_close(_Inout_ void **node)",
         "int zmqnet_queue_fd(void *node, int queue)",
         "int zmqnet_take(void *node, int queue, _Out_ void *items, size_t max, int timeout_ms)",
+        "void zmqnet_item_free(void *item)",
+        "void *zmqnet_receipt_delivery(size_t receipt, size_t i)",
         "int zmqnet_answer(void *node, uint64_t token, int code, const void *reply, size_t bytes)",
         "int zmqnet_broadcast_async(void *node, const void *body, size_t n, " +
             "const zmqnet_call *call, void *done, size_t arg)",
@@ -155,17 +170,16 @@ export const functions = Object.fromEntries(
             "const zmqnet_call *call, void *done, size_t arg)",
         "int zmqnet_raft_open(_Out_ void **raft, void *node, " +
             "const zmqnet_raft_options *options, _Out_ zmqnet_diag *diag)",
-        "void zmqnet_raft_hand_over(void *raft)",
+        "void zmqnet_raft_transfer_leadership(void *raft)",
         "void zmqnet_raft_close(_Inout_ void **raft)",
         "int zmqnet_raft_append_async(void *raft, const void *body, size_t n, " +
-            "uint32_t timeout_ms, void *done, size_t arg)",
-        "int zmqnet_raft_append_again(void *raft, const zmqnet_applied *again, " +
-            "const void *body, size_t n, uint32_t timeout_ms, void *done, size_t arg)",
-        "int zmqnet_raft_submit_async(void *node, uint channel, const zmqnet_applied *again, " +
-            "const void *body, size_t n, uint32_t timeout_ms, void *done, size_t arg)",
-        "int zmqnet_raft_ask_async(void *node, uint channel, const void *body, size_t n, " +
-            "uint32_t timeout_ms, void *done, size_t arg)",
-        "int zmqnet_raft_read_async(void *raft, uint32_t timeout_ms, void *on_read, void *arg)",
+            "const zmqnet_raft_call *call, void *done, size_t arg)",
+        "int zmqnet_raft_submit_async(void *node, const char *log, const void *body, size_t n, " +
+            "const zmqnet_raft_call *call, void *done, size_t arg)",
+        "int zmqnet_raft_query_async(void *node, const char *log, const void *body, size_t n, " +
+            "const zmqnet_raft_call *call, void *done, size_t arg)",
+        "int zmqnet_raft_read_async(void *raft, const zmqnet_raft_call *call, void *reader, " +
+            "void *arg)",
     ].map(named(library)),
 );
 
@@ -182,7 +196,6 @@ export const httpFunctions = () =>
         ].map(named(load(path.replace(/libzmqnet(?=[^/]*$)/, "libzmqnet-http")))),
     ));
 
-const free = libc.func("void free(void *memory)");
 const ferror = libc.func("int ferror(void *file)");
 const fread = libc.func("size_t fread(_Out_ void *to, size_t size, size_t n, void *file)");
 const fwrite = libc.func("size_t fwrite(const void *from, size_t size, size_t n, void *file)");
@@ -200,19 +213,13 @@ export function readAgain(path) {
 export const callback = (name, run) => koffi.register(run, `${name} *`);
 export const forget = (registered) => koffi.unregister(registered);
 
+/* A structure that we fill in. Its size tells a later library which members we know. */
+export const sized = (type, members) => ({ size: koffi.sizeof(type), ...members });
+
 export const read = (address, type) => koffi.decode(address, type);
-export const readAll = (address, type, n) => (n > 0 ? koffi.decode(address, type, n) : []);
+const readAll = (address, type, n) => (n > 0 ? koffi.decode(address, type, n) : []);
 export const textAt = (address) => koffi.decode.string(address);
 export const bytesAt = (address, n) => Buffer.from(readAll(address, "uint8_t", n));
-
-/* As read(), of a result whose memory is the program's. */
-export function take(address, read) {
-    try {
-        return read(address);
-    } finally {
-        free(address);
-    }
-}
 
 /* Memory that the library reads later. */
 export class ReplyBuffer {

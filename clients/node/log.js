@@ -9,11 +9,11 @@ import {
     functions,
     read,
     readFile,
+    sized,
     writeFile,
 } from "./library.js";
 import { MeshError, Refused, failure, idText, refusalOf, toBytes } from "./results.js";
 
-export const CHANNEL = 1; // of clients, as in `zmqnet serve`
 const REPLY_MAX = 1 << 20; // ZMQNET_ENTRY_MAX
 
 export class Log {
@@ -23,7 +23,7 @@ export class Log {
     #callbacks;
     #raft = [null];
 
-    constructor(state, folder, node) {
+    constructor(state, dataDir, name, node) {
         this.#state = state;
         this.#callbacks = {
             apply: callback("apply", (entry, reply, size) => {
@@ -40,9 +40,9 @@ export class Log {
                     );
                 return this.#give([code, result], reply, size);
             }),
-            answer: callback("answer", (query, reply, size) => {
-                const q = read(query, "zmqnet_message");
-                return this.#give(this.run("answer", bytesAt(q.body, q.body_bytes)), reply, size);
+            query: callback("query", (query, reply, size) => {
+                const q = read(query, "zmqnet_query");
+                return this.#give(this.run("query", bytesAt(q.body, q.body_bytes)), reply, size);
             }),
             save_begin: callback("save_begin", () =>
                 this.#try("save", () => {
@@ -58,10 +58,17 @@ export class Log {
                         );
                 }),
             ),
-            trouble: callback("trouble", (diag) => console.error(read(diag, "zmqnet_diag").text)),
+            on_event: callback("on_event", (event) =>
+                console.error(read(event, "zmqnet_raft_event").text),
+            ),
         };
         const diag = {};
-        const options = { folder, clients: CHANNEL, ...this.#callbacks };
+        const options = sized("zmqnet_raft_options", {
+            data_dir: dataDir,
+            name,
+            clients: true,
+            ...this.#callbacks,
+        });
         const status = functions.raft_open(this.#raft, node, options, diag);
         if (status !== 0) {
             this.discard();
@@ -115,24 +122,26 @@ export class Log {
     }
 
     /* When this replica has everything that was acknowledged before. */
-    read(query, timeoutMs) {
+    read(query, call) {
         return new Promise((resolve, reject) => {
-            const onRead = callback("on_read", (status) => {
-                setImmediate(forget, onRead);
+            const reader = callback("reader", (status) => {
+                setImmediate(forget, reader);
                 if (status !== 0) return reject(failure(status));
-                const [code, reply] = this.run("answer", query);
+                const [code, reply] = this.run("query", query);
                 return resolve({ status, id: "", index: 0, code, reply });
             });
-            const status = functions.raft_read_async(this.raft, timeoutMs, onRead, null);
+            const status = functions.raft_read_async(this.raft, call, reader, null);
             if (status !== 0) {
-                forget(onRead);
+                forget(reader);
                 reject(failure(status));
             }
         });
     }
 
     transferLeadership() {
-        return new Promise((resolve) => functions.raft_hand_over.async(this.raft, resolve));
+        return new Promise((resolve) =>
+            functions.raft_transfer_leadership.async(this.raft, resolve),
+        );
     }
 
     /* Close a log whose node has not started: no thread waits for a callback. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* What became of a message or an entry, and the errors that carry it. */
-import { bytesAt, functions, read, readAll } from "./library.js";
+import { bytesAt, functions, read } from "./library.js";
 
 export const CLOSED = -11;
 const INVALID = -1;
@@ -8,6 +8,8 @@ const NO_QUORUM = -14;
 const UNKNOWN = -15;
 const NEVER_SENT = -16;
 const REFUSED = -17;
+const NO_LEADER = -25;
+const REPLY_LOST = -28;
 const CODE_MAX = 65532; // of a refusal
 
 /* A call has failed. `status`: the error of zmqnet.h. `receipt`: what became of the message or
@@ -22,6 +24,8 @@ export class MeshError extends Error {
 }
 
 export class NoQuorum extends MeshError {}
+export class NoLeader extends MeshError {}
+export class ReplyLost extends MeshError {}
 export class Unknown extends MeshError {}
 export class NeverSent extends MeshError {}
 
@@ -42,7 +46,13 @@ export class Refused extends MeshError {
     }
 }
 
-const ERRORS = { [NO_QUORUM]: NoQuorum, [UNKNOWN]: Unknown, [NEVER_SENT]: NeverSent };
+const ERRORS = {
+    [NO_QUORUM]: NoQuorum,
+    [UNKNOWN]: Unknown,
+    [NEVER_SENT]: NeverSent,
+    [NO_LEADER]: NoLeader,
+    [REPLY_LOST]: ReplyLost,
+};
 const OUTCOMES = Array.from({ length: 6 }, (_, outcome) => functions.outcome_name(outcome));
 
 export const idText = ({ origin, seq }) =>
@@ -82,8 +92,9 @@ function checked(result) {
 export function readReceipt(address) {
     const r = read(address, "zmqnet_receipt");
     if (r.follows) return undefined;
+    const delivery = (_, i) => read(functions.receipt_delivery(address, i), "zmqnet_delivery");
     const deliveries = Object.fromEntries(
-        readAll(r.deliveries, "zmqnet_delivery", r.deliveries_n).map((d) => [
+        Array.from({ length: r.deliveries_n }, delivery).map((d) => [
             d.name,
             {
                 name: d.name,
@@ -108,26 +119,30 @@ export function readReceipt(address) {
     });
 }
 
-export function readApplied(address) {
-    const a = read(address, "zmqnet_applied");
+export function readResult(address) {
+    const r = read(address, "zmqnet_result");
     return answered(
         checked({
-            status: a.status,
-            id: idText(a.id),
-            index: a.index,
-            code: a.code,
-            reply: bytesAt(a.reply, a.reply_bytes),
+            status: r.status,
+            id: idText(r.id),
+            index: r.index,
+            code: r.code,
+            reply: bytesAt(r.reply, r.reply_bytes),
+            ...(r.ticket.since ? { ticket: ticketText(r.ticket) } : {}),
         }),
     );
 }
 
-export function answered(applied) {
-    if (applied.code !== 0) throw new Refused(applied.code, String(applied.reply), applied);
-    return applied;
+export function answered(result) {
+    if (result.code !== 0) throw new Refused(result.code, String(result.reply), result);
+    return result;
 }
 
-/* An append that was Unknown, for the library. */
-export function retryOf({ receipt: { id, index } }) {
-    const [origin, seq] = id.split("-");
-    return { id: { origin: BigInt(`0x${origin}`), seq: BigInt(seq) }, index };
+/* As text, since JSON.stringify() refuses a BigInt. */
+const ticketText = ({ id, since }) => `${idText(id)}-${since}`;
+
+/* Of an append that was Unknown, for the library. */
+export function ticketOf({ receipt: { ticket } }) {
+    const [origin, seq, since] = ticket.split("-");
+    return { id: { origin: BigInt(`0x${origin}`), seq: BigInt(seq) }, since: BigInt(since) };
 }

@@ -110,7 +110,7 @@ print(json.dumps(said))""", f"{shlex.quote(str(env.ZMQNET))} -p peers.json backu
         assert said[:6] == [
             "the state, dict, has no method `apply`", "the code of a refusal is 1 to 65532, not 70000",
             "this replica has no replicated log: give it state=",
-            "the replicas keep no replicated log, or answer no queries about its state",
+            "the replicas keep no such log, or it takes no clients or queries; with several logs, give log=",
             "apply has failed: KeyError", "no such item"]
         assert re.fullmatch("the replicated log has ended: .*the snapshot cannot be loaded.*", said[6])
 
@@ -132,13 +132,13 @@ const state = more => ({ apply() {}, save: () => "", load() {}, ...more });
 const alpha = more => new Replica("peers.json", "alpha", more), client = new Client("peers.json", { timeout: 20000 });
 """}
 MISTAKES = {  # what a user would have seen: the language, what is said now (output, then errors), the program
-    "entries twice, a lost reply, an empty snapshot": (python, "been used.*been used.*1 MiB.*written nothing", """
+    "entries twice, a lost reply, an empty snapshot": (python, "ReplyLost.*been used.*been used.*1 MiB.*written nothing", """
 with alpha(state=(used := state(apply=lambda s, e: bytes(2 << 20), save=lambda s: lambda file: "data"))) as replica:
-    client.append("x"), os.system(sys.argv[1])
+    say(client.append, "x"), os.system(sys.argv[1])
 say(replica.start), say(alpha(state=used).start)"""),
-    "entries twice, a lost reply, a late load": (node, "been used.*`load` of the state is async.*1 MiB", """
+    "entries twice, a lost reply, a late load": (node, "ReplyLost.*been used.*`load` of the state is async.*1 MiB", """
 const used = state({ apply: () => Buffer.alloc(2 << 20) }), replica = alpha({ state: used });
-await client.append("x"); await replica.close();
+await say(() => client.append("x")); await replica.close();
 for (const wrong of [used, state({ async load() {} })]) await say(() => alpha({ state: wrong }).close());"""),
     "a handler is dead after a refusal, which cannot be pickled": (python, "Refused no..Refused no", """
 def refuse(*_):
@@ -149,7 +149,7 @@ with alpha(state=state(apply=refuse)) as replica:
 const replica = alpha({ state: state({ apply(entry) { throw new Refused(Number(entry.body), { a: 1 }); } }) });
 await say(() => client.append("0")); await say(() => client.append("404")); await replica.close();"""),
     "a crash at close, a port in use after a failed start": (node, "nowhere.*is 1 to 65532.*it is closed", """
-for (const wrong of [{ folder: "peers.json/x" }, { http: "nowhere" }]) await say(() => alpha({ state: state(), ...wrong }));
+for (const wrong of [{ dataDir: "peers.json/x" }, { http: "nowhere" }]) await say(() => alpha({ state: state(), ...wrong }));
 const replica = alpha({ state: state() });
 client.ask("alpha", "x").catch(() => {});
 for await (const message of replica) {
@@ -438,18 +438,18 @@ def test_a_failed_append_can_be_retried():
     program = """
 import asyncio, sys, zmqnet
 async def append(line):  # in an event loop, a retry once raised RuntimeError
-    replica.append(line, again=unknown)
+    replica.append(line, retry=unknown)
 class Lines(list):
     def apply(self, entry):
         self.append(entry.body.decode())
-    def answer(self, question):
+    def query(self, body):
         return " ".join(self)
     def save(self):
         copy = list(self)
         return lambda file: file.write("\\n".join(copy).encode())
     def load(self, file):
         self[:] = file.read().decode().split("\\n")
-with zmqnet.Replica("peers.json", sys.argv[1], state=Lines(), folder=sys.argv[1], timeout=1) as replica:
+with zmqnet.Replica("peers.json", sys.argv[1], state=Lines(), data_dir=sys.argv[1], timeout=1) as replica:
     unknown = None
     print("ready", sys.argv[1], flush=True)
     for line in sys.stdin:
@@ -460,8 +460,8 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Lines(), folder=sys.argv[1]
         except zmqnet.Unknown as error:
             unknown = error
             print("unknown", flush=True)
-        except zmqnet.NoQuorum:
-            print("no quorum", flush=True)
+        except zmqnet.NoLeader:
+            print("no leader", flush=True)
 """
     with Mesh(run=0) as mesh:
         for name in mesh.names:
@@ -479,12 +479,58 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Lines(), folder=sys.argv[1]
             said[0] += 1
         mesh.resume("bravo"), mesh.resume("charlie")
         said[0] += 1
-        while (answer := say("two")) in ("unknown", "no quorum"):
+        while (answer := say("two")) in ("unknown", "no leader"):
             said[0] += 1
         assert answer == "one two"
         for name in mesh.names:
             mesh.procs[name].close_stdin()
             assert mesh.procs[name].wait() == 0
+
+
+@pytest.mark.parametrize("start, program", [(python, """
+with alpha(state=state(apply=lambda s, e: "done"), log="jobs"):
+    for log in "jobs", None, "other":
+        say(lambda: zmqnet.Client("peers.json", timeout=20, log=log).append("x").reply.decode())
+    print(pickle.loads(pickle.dumps(client.ask("alpha", "x"))).deliveries["alpha"].outcome)"""), (node, """
+const replica = alpha({ state: state({ apply: () => "done" }), log: "jobs" });
+(async () => { for await (const message of replica) message.answer(); })();
+for (const log of ["jobs", undefined, "other"])
+    await say(async () => String((await new Client("peers.json", { timeout: 20000, log }).append("x")).reply));
+console.log((await client.ask("alpha", "x")).deliveries.alpha.outcome);
+await replica.close();""")], ids=["python", "node"])
+def test_a_log_has_a_name(start, program):
+    with Mesh(1, run=0) as mesh:
+        proc = start(mesh, PREAMBLES[start] + program)
+        assert proc.wait() == 0, proc.err.text()
+        proc.out.finish()
+        assert re.fullmatch(r"done done .*no such .*log.* self", " ".join(proc.out.all()))
+
+
+def test_node_retries_with_the_ticket():
+    """A slow `apply` at alpha leaves the first try unknown."""
+    with Mesh(1, run=0) as mesh:
+        alpha = python(mesh, PREAMBLES[python] + """
+import threading
+applied = []
+def apply(_, entry):
+    applied.append(entry.body)
+    if entry.body == b"slow":
+        sys.stdin.readline()
+    return str(applied.count(b"slow"))
+with alpha(state=state(apply=apply)):
+    threading.Event().wait()""")
+        client = node(mesh, PREAMBLES[node] + """
+await client.append("first");
+let retry;
+while (retry?.name !== "Unknown") retry = await client.append("slow", { timeout: 500 }).catch(error => error);
+console.log("unknown");
+const retried = await client.append("slow", { retry });
+console.log(retried.id === retry.receipt.id, String((await client.append("last")).reply));""")
+        wait_until(client.out.all, 30, "the first try has ended")
+        alpha.close_stdin()
+        assert client.wait() == 0, client.err.text()
+        client.out.finish()
+        assert client.out.all() == ["unknown", "true 1"]
 
 
 def test_nondeterministic_apply_is_detected():
@@ -500,7 +546,7 @@ class Jobs:
         return b""
     def load(self, file):
         pass
-with zmqnet.Replica("peers.json", sys.argv[1], state=Jobs(), folder=sys.argv[1], http=sys.argv[2]):
+with zmqnet.Replica("peers.json", sys.argv[1], state=Jobs(), data_dir=sys.argv[1], http=sys.argv[2]):
     print("ready", sys.argv[1], flush=True)
     sys.stdin.read()
 """
@@ -547,7 +593,7 @@ class Named:
         return b""
     def load(self, file):
         pass
-with zmqnet.Replica("peers.json", sys.argv[1], state=Named(), folder=sys.argv[1]):
+with zmqnet.Replica("peers.json", sys.argv[1], state=Named(), data_dir=sys.argv[1]):
     print("ready", sys.argv[1], flush=True)
     sys.stdin.read()
 """
@@ -582,14 +628,14 @@ def test_structures_are_those_of_the_header(tmp_path):
     layout = """
 import ctypes, zmqnet._library as lib
 for name, struct in vars(lib).items():
-    if isinstance(struct, type) and issubclass(struct, ctypes.Structure):
-        name = {"LogOptions": "raft_options"}.get(name, name.lower())
+    if isinstance(struct, type) and issubclass(struct, ctypes.Structure) and struct is not lib.Sized:
+        name = name.replace("Log", "raft_").lower()
         for field, _ in struct._fields_:
             print(f'_Static_assert(offsetof(struct zmqnet_{name}, {field.rstrip("_")}) == {getattr(struct, field).offset}, "");')
         print(f'_Static_assert(sizeof(struct zmqnet_{name}) == {ctypes.sizeof(struct)}, "");')
 for name in "MESSAGES", "RESULTS":
     print(f'_Static_assert(ZMQNET_QUEUE_{name} == {getattr(lib, name)}, "");')
-for name in "MESSAGE", "RECORD", "RECEIPT", "APPLIED":
+for name in "MESSAGE", "RECORD", "RECEIPT", "RESULT":
     print(f'_Static_assert(ZMQNET_ITEM_{name} == {getattr(lib, name)}, "");')
 """
     lines = subprocess.run([sys.executable, "-Bc", layout], check=True, capture_output=True, text=True,

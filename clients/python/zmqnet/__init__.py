@@ -8,20 +8,33 @@
 
 from .log import Entry, State
 from .node import Client, Message, Replica
-from .results import Applied, Delivery, Error, NeverSent, NoQuorum, Receipt, Refused, Unknown
+from .results import (
+    Delivery,
+    Error,
+    NeverSent,
+    NoLeader,
+    NoQuorum,
+    Receipt,
+    Refused,
+    ReplyLost,
+    Result,
+    Unknown,
+)
 
 __all__ = [
-    "Applied",
     "Client",
     "Delivery",
     "Entry",
     "Error",
     "Message",
     "NeverSent",
+    "NoLeader",
     "NoQuorum",
     "Receipt",
     "Refused",
     "Replica",
+    "ReplyLost",
+    "Result",
     "State",
     "Unknown",
 ]

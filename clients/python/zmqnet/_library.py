@@ -21,6 +21,13 @@ from ctypes import (
 )
 
 
+class Sized(ctypes.Structure):
+    """A structure that we fill in. Its size tells a later library which members we know."""
+
+    def __init__(self, **members):
+        super().__init__(size=ctypes.sizeof(self), **members)
+
+
 class Id(ctypes.Structure):
     _fields_ = [("origin", c_uint64), ("seq", c_uint64)]
 
@@ -42,7 +49,7 @@ class Message(ctypes.Structure):
 
 class Delivery(ctypes.Structure):
     _fields_ = [
-        ("name", c_void_p),
+        ("name", c_char_p),
         ("outcome", c_int),
         ("rtt_us", c_uint32),
         ("code", c_int32),
@@ -57,7 +64,7 @@ class Receipt(ctypes.Structure):
         ("status", c_int),
         ("cause", c_int),
         ("id", Id),
-        ("via", c_void_p),
+        ("via", c_char_p),
         ("need", c_uint32),
         ("have", c_uint32),
         ("of", c_uint32),
@@ -67,12 +74,13 @@ class Receipt(ctypes.Structure):
         ("peers_hash", c_uint64),
         ("config_differs", c_bool),
         ("deliveries_n", c_size_t),
-        ("deliveries", c_void_p),
+        ("private_deliveries", c_void_p),
     ]
 
 
-class Call(ctypes.Structure):
+class Call(Sized):
     _fields_ = [
+        ("size", c_size_t),
         ("timeout_ms", c_uint32),
         ("attempts", c_uint32),
         ("quorum", c_int),
@@ -84,8 +92,9 @@ class Call(ctypes.Structure):
     ]
 
 
-class Options(ctypes.Structure):
+class Options(Sized):
     _fields_ = [
+        ("size", c_size_t),
         ("name", c_char_p),
         ("via", c_char_p),
         ("key", c_char_p),
@@ -109,77 +118,114 @@ class Item(ctypes.Structure):
 
 
 class Entry(ctypes.Structure):
-    _fields_ = [("index", c_uint64), ("id", Id), ("body", c_void_p), ("body_bytes", c_size_t)]
+    _fields_ = [
+        ("index", c_uint64),
+        ("id", Id),
+        ("body", c_void_p),
+        ("body_bytes", c_size_t),
+        ("term", c_uint64),
+        ("log_id", c_uint64),
+        ("version", c_uint32),
+    ]
 
 
-class Applied(ctypes.Structure):
+class Query(ctypes.Structure):
+    _fields_ = [
+        ("body", c_void_p),
+        ("body_bytes", c_size_t),
+        ("token", c_uint64),
+        ("version", c_uint32),
+    ]
+
+
+class LogEvent(ctypes.Structure):
+    _fields_ = [("kind", c_int), ("fatal", c_bool), ("index", c_uint64), ("text", c_char_p)]
+
+
+class Ticket(ctypes.Structure):
+    _fields_ = [("id", Id), ("since", c_uint64)]
+
+
+class LogCall(Sized):
+    _fields_ = [("size", c_size_t), ("timeout_ms", c_uint32), ("retry", Ticket)]
+
+
+class Result(ctypes.Structure):
     _fields_ = [
         ("status", c_int),
+        ("cause", c_int),
         ("id", Id),
         ("index", c_uint64),
         ("code", c_int),
         ("reply", c_void_p),
         ("reply_bytes", c_size_t),
+        ("ticket", Ticket),
     ]
 
 
 REPLY = (POINTER(c_void_p), POINTER(c_size_t))
 APPLY = ctypes.CFUNCTYPE(c_int, POINTER(Entry), *REPLY, c_void_p)
-ANSWER = ctypes.CFUNCTYPE(c_int, POINTER(Message), *REPLY, c_void_p)
-FILE = ctypes.CFUNCTYPE(c_int, c_void_p, c_void_p)
-BEGIN = ctypes.CFUNCTYPE(c_int, c_void_p)
-ON_EVENT = ctypes.CFUNCTYPE(None, POINTER(Diag), c_bool, c_void_p)
-ON_READ = ctypes.CFUNCTYPE(None, c_void_p)
+QUERY = ctypes.CFUNCTYPE(c_int, POINTER(Query), *REPLY, c_void_p)
+SAVE = ctypes.CFUNCTYPE(c_int, c_void_p, c_void_p)
+SAVE_BEGIN = ctypes.CFUNCTYPE(c_int, c_void_p)
+LOAD = ctypes.CFUNCTYPE(c_int, c_void_p, c_void_p, c_void_p)
+ON_EVENT = ctypes.CFUNCTYPE(None, POINTER(LogEvent), c_void_p)
+READER = ctypes.CFUNCTYPE(None, c_int, c_void_p)
 
 
-class LogOptions(ctypes.Structure):
+class LogOptions(Sized):
     _fields_ = [
-        ("folder", c_char_p),
+        ("size", c_size_t),
+        ("data_dir", c_char_p),
         ("name", c_char_p),
+        ("program", c_char_p),
+        ("version", c_uint32),
+        ("announced_version", c_uint32),
         ("replace", c_bool),
         ("restore", c_char_p),
         ("apply", APPLY),
-        ("save", FILE),
-        ("save_begin", BEGIN),
+        ("query", QUERY),
+        ("save", SAVE),
+        ("save_begin", SAVE_BEGIN),
         ("sync", c_void_p),
-        ("load", FILE),
-        ("trouble", ON_EVENT),
+        ("load", LOAD),
+        ("digest", c_void_p),
+        ("on_leadership", c_void_p),
+        ("on_event", ON_EVENT),
         ("arg", c_void_p),
+        ("clients", c_bool),
         ("apply_in_loop", c_bool),
         ("leases", c_bool),
-        ("clients", c_uint),
-        ("answer", ANSWER),
-        ("digest", c_void_p),
         ("stop_on_difference", c_bool),
     ]
 
 
 MESSAGES, RESULTS = 0, 1  # enum zmqnet_queue
-MESSAGE, RECORD, RECEIPT, APPLIED = 1, 2, 3, 4  # enum zmqnet_item_kind
+MESSAGE, RECORD, RECEIPT, RESULT = 1, 2, 3, 4  # enum zmqnet_item_kind
 
 NODE = c_void_p
 OUT = POINTER(c_void_p)
 BODY = (c_char_p, c_size_t)
-AGAIN = POINTER(Applied)
 DONE = (c_void_p, c_void_p)
 CALL = (*BODY, POINTER(Call))
+LOG_CALL = (*BODY, POINTER(LogCall))
 
-# Each function returns an int, if nothing else is said.
+# Each function returns an int, unless RETURNS says otherwise.
 BLOCKING = {
     "zmqnet_peers_load": (c_char_p, OUT, POINTER(Diag), c_size_t, POINTER(c_size_t)),
-    "zmqnet_open": (OUT, c_void_p, POINTER(Options), POINTER(Diag)),
+    "zmqnet_raft_open_node": (OUT, c_void_p, POINTER(Options), c_char_p, POINTER(Diag)),
     "zmqnet_stop": (NODE, c_uint32),
     "zmqnet_close": (OUT,),
     "zmqnet_take": (NODE, c_int, c_void_p, c_size_t, c_int),
     "zmqnet_broadcast": (NODE, *CALL, OUT),
     "zmqnet_request": (NODE, c_char_p, *CALL, OUT),
     "zmqnet_raft_open": (OUT, NODE, POINTER(LogOptions), POINTER(Diag)),
-    "zmqnet_raft_hand_over": (c_void_p,),
+    "zmqnet_raft_transfer_leadership": (c_void_p,),
     "zmqnet_raft_close": (OUT,),
-    "zmqnet_raft_append": (c_void_p, *BODY, c_uint32, OUT),
-    "zmqnet_raft_read": (c_void_p, ON_READ, c_void_p, c_uint32),
-    "zmqnet_raft_submit": (NODE, c_uint, *BODY, c_uint32, OUT),
-    "zmqnet_raft_ask": (NODE, c_uint, *BODY, c_uint32, OUT),
+    "zmqnet_raft_append": (c_void_p, *LOG_CALL, OUT),
+    "zmqnet_raft_read": (c_void_p, POINTER(LogCall), READER, c_void_p),
+    "zmqnet_raft_submit": (NODE, c_char_p, *LOG_CALL, OUT),
+    "zmqnet_raft_query": (NODE, c_char_p, *LOG_CALL, OUT),
 }
 HTTP = {  # of a library of its own
     "zmqnet_http_open": (OUT, NODE, c_void_p, c_char_p, c_char_p, POINTER(Diag)),
@@ -192,6 +238,10 @@ QUICK = {
     "zmqnet_cause_text": (c_int,),
     "zmqnet_outcome_name": (c_int,),
     "zmqnet_peers_free": (OUT,),
+    "zmqnet_item_free": (POINTER(Item),),
+    "zmqnet_receipt_free": (OUT,),
+    "zmqnet_result_free": (OUT,),
+    "zmqnet_receipt_delivery": (c_void_p, c_size_t),
     "zmqnet_start": (NODE,),
     "zmqnet_fd": (NODE,),
     "zmqnet_process": (NODE,),
@@ -200,12 +250,16 @@ QUICK = {
     "zmqnet_answer": (NODE, c_uint64, c_int, *BODY),
     "zmqnet_broadcast_async": (NODE, *CALL, *DONE),
     "zmqnet_request_async": (NODE, c_char_p, *CALL, *DONE),
-    "zmqnet_raft_append_async": (c_void_p, *BODY, c_uint32, *DONE),
-    "zmqnet_raft_append_again": (c_void_p, AGAIN, *BODY, c_uint32, *DONE),
-    "zmqnet_raft_submit_async": (NODE, c_uint, AGAIN, *BODY, c_uint32, *DONE),
-    "zmqnet_raft_ask_async": (NODE, c_uint, *BODY, c_uint32, *DONE),
+    "zmqnet_raft_append_async": (c_void_p, *LOG_CALL, *DONE),
+    "zmqnet_raft_submit_async": (NODE, c_char_p, *LOG_CALL, *DONE),
+    "zmqnet_raft_query_async": (NODE, c_char_p, *LOG_CALL, *DONE),
 }
-TEXTS = ("zmqnet_error_text", "zmqnet_cause_text", "zmqnet_outcome_name")
+RETURNS = {
+    "zmqnet_error_text": c_char_p,
+    "zmqnet_cause_text": c_char_p,
+    "zmqnet_outcome_name": c_char_p,
+    "zmqnet_receipt_delivery": POINTER(Delivery),
+}
 
 
 def _load():
@@ -228,7 +282,7 @@ class _Functions:
         for name, arguments in functions.items():
             function = library[name]
             function.argtypes = arguments
-            function.restype = c_char_p if name in TEXTS else c_int
+            function.restype = RETURNS.get(name, c_int)
             setattr(self, name.removeprefix("zmqnet_"), function)
 
 
@@ -245,15 +299,6 @@ read_again = ctypes.cast(ctypes.CDLL(_path).zmqnet_read_again, c_void_p).value
 @functools.cache
 def http():
     return _Functions(ctypes.CDLL("libzmqnet-http.so.1"), HTTP)
-
-
-_libc = ctypes.PyDLL(None)
-free = _libc.free
-free.argtypes = (c_void_p,)
-free.restype = None
-malloc_usable_size = _libc.malloc_usable_size
-malloc_usable_size.argtypes = (c_void_p,)
-malloc_usable_size.restype = c_size_t
 
 
 def error_text(code):

@@ -12,7 +12,7 @@ import os
 import struct
 
 from . import _library as lib
-from .results import CLOSED, UNKNOWN, Error, failure, result_of, take_applied, take_receipt
+from .results import CLOSED, UNKNOWN, Error, failure, result_of, take_receipt, take_result
 
 STARTED = -9  # ZMQNET_ESTATE
 ITEMS_MAX = 64
@@ -119,7 +119,7 @@ class Futures:
         for kind, status, number, data in ITEM.iter_unpack(memoryview(items)[: n * ITEM.size]):
             result = error = None
             try:
-                take = take_receipt if kind == lib.RECEIPT else take_applied
+                take = take_receipt if kind == lib.RECEIPT else take_result
                 result = result_of(status, data, take)
                 if result is None:  # another one follows
                     continue

@@ -17,7 +17,6 @@ import weakref
 from . import _library as lib
 from .results import Error, Refused, id_text, refusal_of, to_bytes
 
-CHANNEL = 1  # of clients, as in `zmqnet serve`
 REPLY_MAX = 1 << 20  # ZMQNET_ENTRY_MAX
 
 logger = logging.getLogger("zmqnet")
@@ -36,7 +35,7 @@ class Entry(typing.NamedTuple):
 class State(typing.Protocol):
     """What a program replicates. All replicas apply the same entries in the same order, one at a
     time, so the same state and entry must give the same result everywhere: no clock, no random
-    numbers, nothing that can fail at one replica alone. A program may also have `answer(query:
+    numbers, nothing that can fail at one replica alone. A program may also have `query(body:
     bytes)`, for read(), which returns what `apply` may return."""
 
     def apply(self, entry: Entry) -> bytes | str | None:
@@ -91,32 +90,33 @@ class Log:
     """The callbacks of struct zmqnet_raft_options. None of them ends the log but a failed
     `load`."""
 
-    def __init__(self, state: State, folder: str | os.PathLike):
+    def __init__(self, state: State, data_dir: str | os.PathLike, name: str | None):
         if isinstance(state, type):
             raise TypeError(f"the state is a class: give an object, state={state.__name__}()")
-        for name in "apply", "save", "load", "answer":
-            if inspect.iscoroutinefunction(getattr(state, name, None)):
+        for method in "apply", "save", "load", "query":
+            if inspect.iscoroutinefunction(getattr(state, method, None)):
                 raise TypeError(
-                    f"`{name}` of the state is async, and the log awaits nothing: "
+                    f"`{method}` of the state is async, and the log awaits nothing: "
                     "make it a plain method"
                 )
-        for name in "apply", "save", "load":
-            if not callable(getattr(state, name, None)):
-                raise TypeError(f"the state, {type(state).__name__}, has no method `{name}`")
+        for method in "apply", "save", "load":
+            if not callable(getattr(state, method, None)):
+                raise TypeError(f"the state, {type(state).__name__}, has no method `{method}`")
         self._state = state
         self._snapshot = b""
         self._reply = b""
         self._used = False
         self.ended = ""  # why the log has stopped
         self.options = lib.LogOptions(
-            folder=os.fsencode(folder),
-            clients=CHANNEL,
+            data_dir=os.fsencode(data_dir),
+            name=name and name.encode(),
+            clients=True,
             apply=lib.APPLY(self._apply),
-            save_begin=lib.BEGIN(self._begin),
-            save=lib.FILE(self._save),
-            load=lib.FILE(self._load),
-            trouble=lib.ON_EVENT(self._on_event),
-            answer=lib.ANSWER(self._answer),
+            save_begin=lib.SAVE_BEGIN(self._begin),
+            save=lib.SAVE(self._save),
+            load=lib.LOAD(self._load),
+            on_event=lib.ON_EVENT(self._on_event),
+            query=lib.QUERY(self._query),
         )
 
     def check_unused(self):
@@ -131,9 +131,9 @@ class Log:
         with contextlib.suppress(TypeError):  # a class with __slots__ has no weak references
             used[id(self._state)] = self._state
 
-    def answer(self, query):
+    def query(self, body):
         """The code and the reply."""
-        return self._run("answer", query)
+        return self._run("query", body)
 
     def _run(self, name, argument):
         this_thread.is_of_log = True
@@ -164,9 +164,9 @@ class Log:
             )
         return self._give((code, result), reply, reply_bytes)
 
-    def _answer(self, query, reply, reply_bytes, _arg):
+    def _query(self, query, reply, reply_bytes, _arg):
         q = query.contents
-        return self._give(self.answer(lib.memory(q.body, q.body_bytes)), reply, reply_bytes)
+        return self._give(self.query(lib.memory(q.body, q.body_bytes)), reply, reply_bytes)
 
     def _begin(self, _arg):
         return self._try("save", self._take_snapshot)
@@ -192,7 +192,7 @@ class Log:
             )
         self._snapshot = b""
 
-    def _load(self, file, _arg):
+    def _load(self, file, _snapshot, _arg):
         return self._try("load", self._read, file)
 
     def _read(self, file):
@@ -210,8 +210,8 @@ class Log:
             logger.exception("`%s` has failed", name)
             return -1
 
-    def _on_event(self, diag, stopped, _arg):
-        text = diag.contents.text.decode()
-        if stopped:
+    def _on_event(self, event, _arg):
+        text, fatal = event.contents.text.decode(errors="replace"), event.contents.fatal
+        if fatal:
             self.ended = text
-        logger.log(logging.CRITICAL if stopped else logging.WARNING, "%s", text)
+        logger.log(logging.CRITICAL if fatal else logging.WARNING, "%s", text)

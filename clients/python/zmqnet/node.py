@@ -6,7 +6,6 @@ from __future__ import annotations
 
 import asyncio
 import atexit
-import concurrent.futures
 import ctypes
 import functools
 import inspect
@@ -19,20 +18,20 @@ import weakref
 
 from . import _library as lib
 from .futures import ITEMS_MAX, Futures, schedule
-from .log import CHANNEL, Log, State, this_thread
+from .log import Log, State, this_thread
 from .results import (
     CLOSED,
-    Applied,
     Error,
     Receipt,
     Refused,
+    Result,
     checked,
     failure,
     refusal_of,
-    retry_of,
     result_of,
-    take_applied,
     take_receipt,
+    take_result,
+    ticket_of,
     to_bytes,
 )
 
@@ -84,7 +83,8 @@ class Handle:
             options.reload_arg = ctypes.addressof(self._path)
         status = lib.blocking.peers_load(self._path, file, diag, 1, None)
         if status == 0:
-            status = lib.blocking.open(self.node, file, options, diag)
+            data_dir = log.options.data_dir if log else None
+            status = lib.blocking.raft_open_node(self.node, file, options, data_dir, diag)
             lib.quick.peers_free(file)
         if status == 0 and log:
             status = lib.blocking.raft_open(self.raft, self.node, log.options, diag)
@@ -99,21 +99,19 @@ class Handle:
     def ask(self, function, *arguments):
         return function(self.node, *arguments)
 
-    def append(self, *arguments):
+    def append(self, log_name, *arguments):
         if self.raft:
             return lib.blocking.raft_append(self.raft, *arguments)
-        return lib.blocking.raft_submit(self.node, CHANNEL, *arguments)
+        return lib.blocking.raft_submit(self.node, log_name, *arguments)
 
-    def append_async(self, again):
+    def append_async(self, log_name):
         """The function, and its first arguments."""
         if not self.raft:
-            return lib.quick.raft_submit_async, self.node, CHANNEL, again
-        if again:
-            return lib.quick.raft_append_again, self.raft, again
+            return lib.quick.raft_submit_async, self.node, log_name
         return lib.quick.raft_append_async, self.raft
 
-    def read(self, on_read, timeout_ms):
-        return lib.blocking.raft_read(self.raft, on_read, None, timeout_ms)
+    def read(self, call, reader):
+        return lib.blocking.raft_read(self.raft, call, reader, None)
 
     def show(self, name, text, value):
         return lib.http().http_number(self.http, name, text, value) if self.http else 0
@@ -122,14 +120,13 @@ class Handle:
         if self.http:
             lib.http().http_ready(self.http, False)
         if self.raft:
-            lib.blocking.raft_hand_over(self.raft)
+            lib.blocking.raft_transfer_leadership(self.raft)
         lib.blocking.stop(self.node, grace_ms)
 
     def close(self):
         if self.raft:
             lib.blocking.raft_close(self.raft)
-            self.node.value = None  # the log has closed it
-        elif self.node:
+        if self.node:
             lib.blocking.close(self.node)
         if self.http and self._process == os.getpid():
             lib.http().http_close(self.http)
@@ -160,6 +157,11 @@ def call_options(timeout, quorum, idempotent, wait_all):
     )
 
 
+@functools.lru_cache(64)
+def log_call_options(timeout):
+    return lib.LogCall(timeout_ms=to_ms(timeout))
+
+
 class Calls:
     """What clients and replicas can ask. Any thread may call. A call returns what became of the
     message, or raises an Error that has it. The functions with _async begin at once, and return a
@@ -168,10 +170,11 @@ class Calls:
     _handle: Handle | None = None
     _why_closed = "it is closed, or not started"
 
-    def __init__(self, timeout):
+    def __init__(self, timeout, log):
         to_ms(timeout)  # a wrong one fails here, and not in each call
         self._futures = Futures(None)
         self._timeout = timeout
+        self._log_name = None if log is None else log.encode()
 
     def send(
         self,
@@ -228,36 +231,28 @@ class Calls:
         )
 
     def append(
-        self, entry: Body, *, again: Error | None = None, timeout: float | None = None
-    ) -> Applied:
+        self, entry: Body, *, retry: Error | None = None, timeout: float | None = None
+    ) -> Result:
         """Append an entry to the replicated log: when this returns, a majority has it on disk, and
         a replica has applied it.
 
-        again  the Unknown that the same append has raised: the entry keeps its id, and is
-               applied once.
+        retry  the Unknown that the same append has raised here. With its ticket, all tries
+               together are applied once at most.
         """
         self._check_log()
-        if again:
-            # The library has no blocking retry, and this thread may have an event loop already.
-            with concurrent.futures.ThreadPoolExecutor(1) as other:
-                return other.submit(asyncio.run, self._again(entry, again, timeout)).result()
         body = to_bytes(entry, "the entry")
-        applied = ctypes.c_void_p()
-        status = self._block().append(body, len(body), self._ms(timeout), applied)
-        return result_of(status, applied, take_applied)
+        result = ctypes.c_void_p()
+        call = self._log_call(timeout, retry)
+        status = self._block().append(self._log_name, body, len(body), call, result)
+        return result_of(status, result, take_result)
 
     def append_async(
-        self, entry: Body, *, again: Error | None = None, timeout: float | None = None
-    ) -> asyncio.Future[Applied]:
+        self, entry: Body, *, retry: Error | None = None, timeout: float | None = None
+    ) -> asyncio.Future[Result]:
         self._check_log()
         body = to_bytes(entry, "the entry")
-        first = again and retry_of(again)
-        return self._futures.begin(
-            *self._use().append_async(first), body, len(body), self._ms(timeout)
-        )
-
-    async def _again(self, entry, again, timeout):
-        return await self.append_async(entry, again=again, timeout=timeout)
+        call = self._log_call(timeout, retry)
+        return self._futures.begin(*self._use().append_async(self._log_name), body, len(body), call)
 
     # ---- helpers ----
 
@@ -273,8 +268,11 @@ class Calls:
         body = to_bytes(message, "the message")
         return body, len(body), call_options(timeout or self._timeout, quorum, idempotent, wait_all)
 
-    def _ms(self, timeout):
-        return to_ms(timeout or self._timeout)
+    def _log_call(self, timeout, retry=None):
+        timeout = timeout or self._timeout
+        if retry is None:
+            return log_call_options(timeout)
+        return lib.LogCall(timeout_ms=to_ms(timeout), retry=ticket_of(retry))
 
     def _use(self):
         if not self._handle:
@@ -307,6 +305,7 @@ class Client(Calls):
     key      the file with the client's key, in a mesh with keys; None: keys/client.key beside
              the peers file
     timeout  seconds that a call may take
+    log      the name of the replicated log to use; None: the only one
 
     Any number of threads and event loops may share a client, and a child of fork() may go on with
     it."""
@@ -317,27 +316,36 @@ class Client(Calls):
         via: str | None = None,
         key: str | os.PathLike | None = None,
         timeout: float = 6.0,
+        log: str | None = None,
     ):
-        super().__init__(timeout)
+        super().__init__(timeout, log)
         self._handle = Handle(peers, via=via, key=key)
         self._futures = Futures(self._handle)
 
-    def read(self, question: Body, *, timeout: float | None = None) -> Applied:
+    def read(self, query: Body, *, timeout: float | None = None) -> Result:
         """Ask the state behind the replicated log, which has every entry that was acknowledged
         before."""
-        body = to_bytes(question, "the question")
-        applied = ctypes.c_void_p()
+        body = to_bytes(query, "the query")
+        result = ctypes.c_void_p()
         status = self._block().ask(
-            lib.blocking.raft_ask, CHANNEL, body, len(body), self._ms(timeout), applied
+            lib.blocking.raft_query,
+            self._log_name,
+            body,
+            len(body),
+            self._log_call(timeout),
+            result,
         )
-        return result_of(status, applied, take_applied)
+        return result_of(status, result, take_result)
 
-    def read_async(
-        self, question: Body, *, timeout: float | None = None
-    ) -> asyncio.Future[Applied]:
-        body = to_bytes(question, "the question")
+    def read_async(self, query: Body, *, timeout: float | None = None) -> asyncio.Future[Result]:
+        body = to_bytes(query, "the query")
         return self._futures.begin(
-            lib.quick.raft_ask_async, self._use().node, CHANNEL, body, len(body), self._ms(timeout)
+            lib.quick.raft_query_async,
+            self._use().node,
+            self._log_name,
+            body,
+            len(body),
+            self._log_call(timeout),
         )
 
     def close(self) -> None:
@@ -372,10 +380,12 @@ class Replica(Calls):
         with replica:
             replica.send("hello")
 
-    state, folder  of a replicated log: see State
-    http           "localhost:8080": the page, health, metrics and the rest of docs/http.md, at
-                   this address. Needs libzmqnet-http.so.1
-    http_token     the file with the token that requests need
+    state       of a replicated log: see State
+    data_dir    of that log; None: NAME.log
+    log         its name, if it has one
+    http        "localhost:8080": the page, health, metrics and the rest of docs/http.md, at this
+                address. Needs libzmqnet-http.so.1
+    http_token  the file with the token that requests need
 
     The others are those of a Client. Without `key`, the replica uses keys/NAME.key beside the peers
     file, and `zmqnet reload` has it read both again."""
@@ -387,15 +397,16 @@ class Replica(Calls):
         key: str | os.PathLike | None = None,
         timeout: float = 6.0,
         state: State | None = None,
-        folder: str | os.PathLike | None = None,
+        data_dir: str | os.PathLike | None = None,
         http: str | None = None,
         http_token: str | os.PathLike | None = None,
+        log: str | None = None,
     ):
-        super().__init__(timeout)
+        super().__init__(timeout, log)
         self._open = functools.partial(
             Handle, peers, name, key=key, http=http, http_token=http_token
         )
-        self._log = Log(state, folder or f"{name}.log") if state is not None else None
+        self._log = Log(state, data_dir or f"{name}.log", log) if state is not None else None
         self._deliver: Handler = lambda message: None
         self._thread = self._handler_loop = self._inherited = None
         self._tasks = set()  # the runs of an async handler
@@ -448,24 +459,23 @@ class Replica(Calls):
 
     close = stop
 
-    def read(self, question: Body, *, timeout: float | None = None) -> Applied:
+    def read(self, query: Body, *, timeout: float | None = None) -> Result:
         """Ask the state of this replica, when it has every entry that was acknowledged anywhere
         before."""
         self._check_log()
-        body = to_bytes(question, "the question")
+        body = to_bytes(query, "the query")
         answers = []
-        on_read = lib.ON_READ(lambda _: answers.append(self._log.answer(body)))
-        status = self._use().read(on_read, self._ms(timeout))
+        reader = lib.READER(lambda _status, _arg: answers.append(self._log.query(body)))
+        call = self._log_call(timeout)
+        status = self._use().read(call, reader)
         if status != 0:
             raise failure(status)
         ((code, reply),) = answers
-        return checked(Applied(0, "", 0, code, reply))
+        return checked(Result(0, "", 0, code, reply))
 
-    def read_async(
-        self, question: Body, *, timeout: float | None = None
-    ) -> asyncio.Future[Applied]:
+    def read_async(self, query: Body, *, timeout: float | None = None) -> asyncio.Future[Result]:
         return asyncio.get_running_loop().run_in_executor(
-            None, functools.partial(self.read, question, timeout=timeout)
+            None, functools.partial(self.read, query, timeout=timeout)
         )
 
     def number(self, name: str, value: float, help: str = "") -> None:
@@ -524,7 +534,7 @@ class Replica(Calls):
                     m = lib.Message.from_address(item.data)
                     message = Message(m.from_.decode(), lib.memory(m.body, m.body_bytes))
                     self._run(handle, m.token, message)
-                lib.free(item.data)
+                lib.quick.item_free(item)
 
     def _run(self, handle, token, message):
         try:

@@ -16,6 +16,9 @@ NO_QUORUM = -14
 UNKNOWN = -15
 NEVER_SENT = -16
 REFUSED = -17
+NO_LEADER = -25
+NO_LOG = -26
+REPLY_LOST = -28
 CODE_MAX = 65532  # of a refusal
 
 
@@ -30,6 +33,19 @@ class Delivery(typing.NamedTuple):
     reply: bytes
 
 
+class UnreadReceipt:
+    """Owns a receipt of the library."""
+
+    __slots__ = ("address",)
+    _free = lib.quick.receipt_free  # the module may be gone when the last one is deleted
+
+    def __init__(self, address):
+        self.address = ctypes.c_void_p(address)
+
+    def __del__(self):
+        self._free(self.address)
+
+
 @dataclasses.dataclass(init=False)
 class Receipt:
     """What became of a message at each replica."""
@@ -42,8 +58,12 @@ class Receipt:
     have: int
     deliveries: dict[str, Delivery]  # by the name of the replica
 
-    def __init__(self, address, memory):
-        self._unread = address, memory
+    def __init__(self, address):
+        self._unread = UnreadReceipt(address)
+
+    def __getstate__(self):
+        """For pickle and copy, which must not get the library's memory."""
+        return {name: getattr(self, name) for name in Receipt.__annotations__}
 
     def __getattr__(self, name):
         """Programs inspect few of their receipts, so the fields are decoded on first access."""
@@ -51,7 +71,7 @@ class Receipt:
             raise AttributeError(name)
         unread = self.__dict__.get("_unread")
         if unread:  # else another thread has read them a moment ago
-            self.__dict__.update(zip(Receipt.__annotations__, read_receipt(*unread)))
+            self.__dict__.update(zip(Receipt.__annotations__, read_receipt(unread.address)))
             self.__dict__.pop("_unread", None)
         return self.__dict__[name]
 
@@ -65,14 +85,15 @@ class Receipt:
         return next(iter(self.deliveries.values())).reply if len(self.deliveries) == 1 else b""
 
 
-class Applied(typing.NamedTuple):
-    """What became of an entry of the replicated log."""
+class Result(typing.NamedTuple):
+    """What became of an entry of the replicated log, or of a query."""
 
     status: int
     id: str
     index: int  # of the entry
     code: int  # of a refusal by `apply`
     reply: bytes  # of `apply`
+    ticket: bytes = b""  # of an append that is Unknown: what its retry needs; opaque
 
     @property
     def ok(self) -> bool:
@@ -83,7 +104,7 @@ class Error(Exception):
     """A call has failed. `status`: the error of zmqnet.h. `receipt`: what became of the message or
     entry; None: it never left this program."""
 
-    def __init__(self, text: str, status: int = 0, receipt: Receipt | Applied | None = None):
+    def __init__(self, text: str, status: int = 0, receipt: Receipt | Result | None = None):
         super().__init__(text)
         self.status = status
         self.receipt = receipt
@@ -94,7 +115,15 @@ class Error(Exception):
 
 
 class NoQuorum(Error):
-    """Too few replicas have acked, or the log has no leader."""
+    """Too few replicas have acked."""
+
+
+class NoLeader(Error):
+    """The replicated log has no leader. The entry was not applied, and never will be."""
+
+
+class ReplyLost(Error):
+    """The entry was applied, or the query answered, but the reply was too long."""
 
 
 class Unknown(Error):
@@ -109,7 +138,7 @@ class Refused(Error):
     """A handler raises this to refuse a message, or `apply` an entry, and the caller gets it with
     the same code, 1 to 65532, and text."""
 
-    def __init__(self, code: int = 1, text: object = "", receipt: Receipt | Applied | None = None):
+    def __init__(self, code: int = 1, text: object = "", receipt: Receipt | Result | None = None):
         if not isinstance(code, int):
             raise TypeError(
                 "the code of Refused has to be a whole number, and its text comes second"
@@ -122,11 +151,17 @@ class Refused(Error):
         self.text = text
 
 
-ERRORS = {NO_QUORUM: NoQuorum, UNKNOWN: Unknown, NEVER_SENT: NeverSent}
+ERRORS = {
+    NO_QUORUM: NoQuorum,
+    UNKNOWN: Unknown,
+    NEVER_SENT: NeverSent,
+    NO_LEADER: NoLeader,
+    REPLY_LOST: ReplyLost,
+}
 OF_LOG = {  # what an error means for an entry or a query
-    NO_QUORUM: "the replicated log has no leader",
+    NO_LEADER: "the replicated log has no leader",
     NEVER_SENT: "never sent: no replica was reached; `zmqnet status` shows why",
-    REFUSED: "the replicas keep no replicated log, or answer no queries about its state",
+    NO_LOG: "the replicas keep no such log, or it takes no clients or queries; with several logs, give log=",
 }
 
 
@@ -181,59 +216,53 @@ def result_of(status, data, take):
 
 
 def take_receipt(address):
-    """Out of the library's memory, which is freed. None: another one follows."""
-    memory = ctypes.string_at(address, lib.malloc_usable_size(address))
-    lib.free(address)
-    return None if memory[lib.Receipt.follows.offset] else Receipt(address, memory)
+    """Takes over the library's memory. None: another one follows."""
+    receipt = Receipt(address)
+    return None if lib.Receipt.from_address(address).follows else receipt
 
 
-def read_receipt(address, memory):
-    """The fields of a Receipt. `memory` is a copy of what was at the address, where its pointers
-    lead."""
-
-    def text(pointer):
-        return memory[pointer - address : memory.index(0, pointer - address)].decode()
+def read_receipt(address):
+    """The fields of a Receipt."""
 
     def reason(cause):
         return lib.quick.cause_text(cause).decode() if cause else ""
 
-    r = lib.Receipt.from_buffer_copy(memory)
+    r = lib.Receipt.from_address(address.value)
     deliveries = {}
-    for d in (lib.Delivery * r.deliveries_n).from_buffer_copy(memory, r.deliveries - address):
-        name, begin = text(d.name), (d.reply or address) - address
+    for i in range(r.deliveries_n):
+        d = lib.quick.receipt_delivery(address, i).contents
+        name, reply = d.name.decode(), lib.memory(d.reply, d.reply_bytes)
         deliveries[name] = Delivery(
-            name,
-            OUTCOMES[d.outcome],
-            d.rtt_us,
-            d.code,
-            reason(d.cause),
-            memory[begin : begin + d.reply_bytes],
+            name, OUTCOMES[d.outcome], d.rtt_us, d.code, reason(d.cause), reply
         )
-    return r.status, id_text(r.id), text(r.via), reason(r.cause), r.need, r.have, deliveries
+    return r.status, id_text(r.id), r.via.decode(), reason(r.cause), r.need, r.have, deliveries
 
 
-def take_applied(address):
-    """As take_receipt(), of an entry or a query. Raises what the result says."""
-    a = lib.Applied.from_address(address)
-    applied = Applied(a.status, id_text(a.id), a.index, a.code, lib.memory(a.reply, a.reply_bytes))
-    lib.free(address)
-    return checked(applied)
+def take_result(address):
+    """Of an entry or a query, whose memory is freed. Raises what the result says."""
+    r = lib.Result.from_address(address)
+    ticket = bytes(r.ticket) if r.status == UNKNOWN and r.ticket.since else b""
+    result = Result(
+        r.status, id_text(r.id), r.index, r.code, lib.memory(r.reply, r.reply_bytes), ticket
+    )
+    lib.quick.result_free(ctypes.c_void_p(address))
+    return checked(result)
 
 
-def checked(applied):
-    if applied.status != 0:
-        raise failure(applied.status, applied)
-    if applied.code != 0:
-        raise Refused(applied.code, applied.reply.decode(errors="replace"), applied)
-    return applied
+def checked(result):
+    if result.status != 0:
+        raise failure(result.status, result)
+    if result.code != 0:
+        raise Refused(result.code, result.reply.decode(errors="replace"), result)
+    return result
 
 
-def retry_of(unknown):
-    """An append that has raised Unknown, for the library."""
-    if not isinstance(getattr(unknown, "receipt", None), Applied):
-        raise TypeError("`again` has to be the Unknown that append() has raised")
-    origin, _, seq = unknown.receipt.id.partition("-")
-    return lib.Applied(id=lib.Id(int(origin, 16), int(seq)), index=unknown.receipt.index)
+def ticket_of(unknown):
+    """Of an append that has raised Unknown, for the library."""
+    ticket = getattr(getattr(unknown, "receipt", None), "ticket", None)
+    if not ticket:
+        raise TypeError("`retry` has to be the Unknown that append() has raised")
+    return lib.Ticket.from_buffer_copy(ticket)
 
 
 OUTCOMES = [lib.quick.outcome_name(number).decode() for number in range(6)]
