@@ -57,6 +57,7 @@ static void make_plain(Zmqnet__Wire__Body *b)
             forget_unknown(&v->logs[i]->members[k]->base);
         v->logs[i]->ready = v->logs[i]->ready != 0;
         v->logs[i]->recovering = v->logs[i]->recovering != 0;
+        v->logs[i]->diverged = v->logs[i]->diverged != 0;
     }
     for (size_t i = 0; i < v->n_counters; i++)
         forget_unknown(&v->counters[i]->base);

@@ -463,6 +463,7 @@ static void make_bools(Body *b)
         Zmqnet__Wire__LogView *log = b->status->logs[i];
         log->ready = log->ready != 0;
         log->recovering = log->recovering != 0;
+        log->diverged = log->diverged != 0;
     }
 }
 
