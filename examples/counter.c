@@ -43,7 +43,7 @@ static void add_everywhere(zmqnet_node *node, const char *line)
     if (rc != 0)
         fprintf(stderr, "%s: %s\n", line, zmqnet_error_text(rc));
     for (size_t i = 0; rc != 0 && receipt && i < receipt->deliveries_n; i++) {
-        const struct zmqnet_delivery *delivery = &receipt->deliveries[i];
+        const struct zmqnet_delivery *delivery = zmqnet_receipt_delivery(receipt, i);
         fprintf(stderr, "  %s: %s %s\n", delivery->name, zmqnet_outcome_name(delivery->outcome),
                 zmqnet_cause_text(delivery->cause));
     }

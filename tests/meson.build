@@ -6,7 +6,7 @@ cmocka_dep = dependency('cmocka')
 test_inc = [inc, include_directories('.', 'unit')]
 
 unit_tests = {
-  'base': ['blob', 'errors', 'heap', 'histogram', 'id', 'index', 'key', 'list', 'nearest', 'parse'],
+  'base': ['abi', 'blob', 'errors', 'heap', 'histogram', 'id', 'index', 'key', 'list', 'nearest', 'parse'],
   'os': ['address', 'file', 'rand', 'process', 'thread'],
   'config': ['peers'],
   'wire': ['wire', 'wire_bad', 'wire_limits'],

@@ -10,7 +10,7 @@ import subprocess
 
 import pytest
 
-from support import env, ports
+from support import abi, env, ports
 from support.mesh import peers_text
 from support.smoke import smoke
 
@@ -110,7 +110,9 @@ def test_libraries_are_installed(installed):
 def test_exports_are_those_of_the_headers(installed, library):
     declared = re.findall(r"^ZMQNET_API\b[^;]*?\b(zmqnet_\w+)\(", header(library), re.M)
     listed = run("nm", "-D", "--defined-only", installed.lib / library)
-    exported = [line.split()[2].split("@")[0] for line in listed.splitlines()]
+    symbols = [line.split()[2] for line in listed.splitlines() if line.split()[1] != "A"]  # A: a version itself
+    assert all(re.fullmatch(r"\w+@@?ZMQNET_[\d.]+", symbol) for symbol in symbols), symbols
+    exported = {symbol.split("@")[0] for symbol in symbols}
     assert len(declared) > 4
     assert sorted(exported) == sorted(declared)
     assert all(installed.only(f"{name}.3").stat().st_size > 0 for name in declared)
@@ -134,7 +136,11 @@ def test_declarations_are_those_of_the_first_release():
         path.write_text("\n".join(_declarations()) + "\n")
     now = {line: set(re.split("[{},;]", line)) for line in _declarations()}
 
-    def is_kept(line):  # an enum or a message may have got more
+    growable = abi.growable()
+
+    def is_kept(line):  # an enum or a message may have got more, and a struct at its end
+        if (struct := re.match(r"(?:typedef )?struct (\w+) \{[^}]*", line)) and struct[1] in growable:
+            return any(later.startswith(struct[0]) for later in now)
         parts = set(re.split("[{},;]", line)) if line.startswith(("enum", "message")) else {line}
         return line in now or any(parts <= more for more in now.values())
     changed = [line for line in path.read_text().splitlines() if not is_kept(line)]
