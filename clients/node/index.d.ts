@@ -83,8 +83,8 @@ declare class Calls {
     send(message: Body, options?: CallOptions): Promise<Receipt>;
     /** Ask one replica. */
     ask(name: string, message: Body, options?: Omit<CallOptions, "quorum">): Promise<Receipt>;
-    /** Append an entry to the replicated log. `retry`: the error of an append that was Unknown. With
-     * its ticket, all tries together are applied once at most. */
+    /** Append an entry to the replicated log. `retry`: the error of an append that was Unknown.
+     * With its ticket, all tries together are applied once at most. */
     append(entry: Body, options?: { retry?: Unknown; timeout?: number }): Promise<Result>;
     /** Ask the state behind the log, which has every entry that was acknowledged before. */
     read(query: Body, options?: { timeout?: number }): Promise<Result>;

@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "base/limits.h"
-#include "zmqnet_raft.h"
+#include "zmqnet.h"
 
 /* The size of a struct as of the release in which `member` was its last. */
 #define ZN_SIZE_THROUGH(type, member)                                                              \

@@ -161,7 +161,10 @@ ERRORS = {
 OF_LOG = {  # what an error means for an entry or a query
     NO_LEADER: "the replicated log has no leader",
     NEVER_SENT: "never sent: no replica was reached; `zmqnet status` shows why",
-    NO_LOG: "the replicas keep no such log, or it takes no clients or queries; with several logs, give log=",
+    NO_LOG: (
+        "the replicas keep no such log, or it takes no clients or queries; "
+        "with several logs, give log="
+    ),
 }
 
 
