@@ -114,7 +114,7 @@ int main(int argc, char **argv)
         log_fail(argv[2], "zmqnet_start");
     if (is_client)
         run_clients(log_number(argv[2]), log_number(argv[3]), logs);
-    while (!is_client || zmqnet_read_again(node, false, &diag, argv[1]) == 0)
+    while (!is_client || zmqnet_reload_file(node, false, &diag, argv[1]) == 0)
         sleep(1);
     log_fail(argv[1], diag.text);
 }

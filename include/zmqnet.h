@@ -314,7 +314,7 @@ ZMQNET_API const char *zmqnet_outcome_name(enum zmqnet_outcome outcome);
     X(LEFT, 11, "ended")                                                                           \
     X(NAME, 12, "another replica answers there")                                                   \
     X(OURSELVES, 13, "this replica itself answers there")                                          \
-    X(STRANGER, 14, "one of the two is not in the other's peers file")                             \
+    X(UNLISTED, 14, "one of the two is not in the other's peers file")                             \
     X(VERSION, 15, "a different protocol version")                                                 \
     X(ONE_WAY, 16, "cannot connect back")                                                          \
     X(LEGACY, 17, "the legacy program answers there, only replicas can ask it")                    \
@@ -333,7 +333,7 @@ ZMQNET_API const char *zmqnet_outcome_name(enum zmqnet_outcome outcome);
     X(NO_REPLICA, 30, "no replica was reached")                                                    \
     X(NO_RECEIPT, 31, "its coordinator did not answer")                                            \
     X(NOT_REACHED, 32, "its coordinator was not reached")                                          \
-    X(NO_ROOM, 33, "given up to make room")                                                        \
+    X(EVICTED, 33, "given up to make room")                                                        \
     X(REPLY_DROPPED, 34, "its reply did not fit the receipt")                                      \
     X(EARLIER, 35, "an earlier coordinator may have sent it")                                      \
     X(MESH, 36, "belongs to a different mesh")                                                     \
@@ -505,8 +505,8 @@ typedef int (*zmqnet_on_reload)(zmqnet_node *node, bool force, struct zmqnet_dia
 
 /* An on_reload for most programs: `path` is the peers file, a regular file. The key is
  * keys/NAME.key beside it, if that exists. */
-ZMQNET_API int zmqnet_read_again(zmqnet_node *node, bool force, struct zmqnet_diag *diag,
-                                 void *path);
+ZMQNET_API int zmqnet_reload_file(zmqnet_node *node, bool force, struct zmqnet_diag *diag,
+                                  void *path);
 
 /* ---- a node ------------------------------------------------------------------------------- */
 

@@ -14,7 +14,7 @@ import {
     functions,
     httpFunctions,
     read,
-    readAgain,
+    reloadFile,
     sized,
     textAt,
 } from "./library.js";
@@ -138,7 +138,7 @@ function open(peersPath, name, via, key, dataDir = null) {
         key: key ?? (existsSync(beside) ? beside : null),
         queued: true,
         log_level: name ? INFO : NOTHING,
-        ...(name && !key ? readAgain(peersPath) : {}),
+        ...(name && !key ? reloadFile(peersPath) : {}),
     });
     let status = functions.peers_load(peersPath, peers, diag, 1, null);
     if (status === 0) status = functions.raft_open_node(node, peers[0], options, dataDir, diag);

@@ -202,11 +202,11 @@ const fwrite = libc.func("size_t fwrite(const void *from, size_t size, size_t n,
 export const dup = libc.func("int dup(int fd)");
 
 /* For options.on_reload, whose argument stays in memory as long as the program. */
-export function readAgain(path) {
+export function reloadFile(path) {
     const bytes = Buffer.from(`${path}\0`);
     const arg = koffi.alloc("uint8_t", bytes.length);
     koffi.encode(arg, "uint8_t", bytes, bytes.length);
-    return { on_reload: library.symbol("zmqnet_read_again"), reload_arg: arg };
+    return { on_reload: library.symbol("zmqnet_reload_file"), reload_arg: arg };
 }
 
 /* A callback that any thread of the library may call: it runs here, while that thread waits. */

@@ -114,7 +114,7 @@ int main(int argc, char **argv)
     /* After `zmqnet reload` the replica reads the peers file again, and the members of the log
      * follow it. */
     const struct zmqnet_options options = {
-        .name = argv[2], .on_reload = zmqnet_read_again, .reload_arg = argv[1]};
+        .name = argv[2], .on_reload = zmqnet_reload_file, .reload_arg = argv[1]};
     const struct zmqnet_raft_options log = {.data_dir = argv[3],
                                             .restore = argv[4], /* NULL: no new log begins */
                                             .apply = apply,

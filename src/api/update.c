@@ -60,7 +60,7 @@ int zmqnet_peers_update(zmqnet_node *node, const zmqnet_peers *peers, const char
     return rc;
 }
 
-int zmqnet_read_again(zmqnet_node *node, bool force, struct zmqnet_diag *diag, void *path)
+int zmqnet_reload_file(zmqnet_node *node, bool force, struct zmqnet_diag *diag, void *path)
 {
     const char *file = path;
     const char *slash = strrchr(file, '/');

@@ -41,7 +41,7 @@ static void begin_row(struct zn_connectivity *m, int row, uint64_t age_us)
     m->age_us[row] = age_us;
     for (int i = 0; i < m->n; i++)
         m->cells[row][i] = (struct zn_link_report){
-            .cause = ZMQNET_CAUSE_STRANGER, .endpoint = "", .absent = i != row};
+            .cause = ZMQNET_CAUSE_UNLISTED, .endpoint = "", .absent = i != row};
 }
 
 void zn_connectivity_add(struct zn_connectivity *m, int at, const zmqnet_status *s)

@@ -157,7 +157,7 @@ static void put_fix(const struct zn_connectivity *m, struct zn_text *out)
     }
     zn_text_printf(out, "fix first: %s -> %s", from, to);
     put_cause(cell->endpoint, cell->cause, out);
-    if (cell->cause == ZMQNET_CAUSE_STRANGER)
+    if (cell->cause == ZMQNET_CAUSE_UNLISTED)
         zn_text_printf(out, ": %s", ZN_REMEDY(to, cell->cause));
     zn_text_add(out, "\n");
 }

@@ -31,7 +31,7 @@ static bool evict_oldest(struct zn_mesh *m, uint32_t bucket, const struct zn_cal
         slot = old->links.next;
         if (old == c || (s && !zn_dedup_is_answered(m, s)))
             continue;
-        zn_delivery_give_up_all(m, old, ZMQNET_CAUSE_NO_ROOM);
+        zn_delivery_give_up_all(m, old, ZMQNET_CAUSE_EVICTED);
         if (s)
             zn_dedup_free(m, s);
         else

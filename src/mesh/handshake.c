@@ -77,7 +77,7 @@ static enum zmqnet_cause refusal_of(int code)
     switch (code) {
     case ZMQNET_CAUSE_NAME:
     case ZMQNET_CAUSE_OURSELVES:
-    case ZMQNET_CAUSE_STRANGER:
+    case ZMQNET_CAUSE_UNLISTED:
     case ZMQNET_CAUSE_VERSION:
     case ZMQNET_CAUSE_ONE_WAY:
     case ZMQNET_CAUSE_CLASH:
@@ -107,7 +107,7 @@ enum zmqnet_cause zn_handshake_check(const struct zn_mesh *m, int peer, const st
         return ZMQNET_CAUSE_NONE;
     if (peer == m->self)
         return ZMQNET_CAUSE_CLASH;
-    return peer < 0 ? ZMQNET_CAUSE_STRANGER : ZMQNET_CAUSE_NONE;
+    return peer < 0 ? ZMQNET_CAUSE_UNLISTED : ZMQNET_CAUSE_NONE;
 }
 
 void zn_handshake_record(struct zn_mesh *m, int peer, const struct zn_msg *msg, bool proven)

@@ -355,7 +355,7 @@ void zn_link_enable(struct zn_mesh *m, int peer)
 void zn_link_disable(struct zn_mesh *m, int peer)
 {
     if (m->peers[peer].link.waiting.from != 0)
-        refuse_waiting(m, peer, ZMQNET_CAUSE_STRANGER);
+        refuse_waiting(m, peer, ZMQNET_CAUSE_UNLISTED);
     if (m->peers[peer].link.state != ZN_LINK_IDLE)
         set_state(m, peer, ZN_LINK_IDLE, 0);
 }

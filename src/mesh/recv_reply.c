@@ -86,12 +86,12 @@ static void delivery_misdirected(struct zn_mesh *m, struct zn_call *c, int peer,
         return;
     /* We are its guest, and may have become that after an earlier attempt. */
     if (!zn_is_client(m) && code == ZMQNET_ECONFIG) {
-        delivery_not_run(m, c, peer, ZMQNET_CAUSE_STRANGER);
+        delivery_not_run(m, c, peer, ZMQNET_CAUSE_UNLISTED);
         return;
     }
     enum zmqnet_cause cause = ZMQNET_CAUSE_REJECTED;
     if (code == ZMQNET_ECONFIG && !is_reload)
-        cause = ZMQNET_CAUSE_STRANGER;
+        cause = ZMQNET_CAUSE_UNLISTED;
     zn_delivery_settle(m, c, peer, ZMQNET_OUTCOME_NEVER_SENT, cause);
 }
 

@@ -251,7 +251,7 @@ static bool is_unlisted(const struct zn_mesh *m)
     uint32_t rejecting_n = 0;
     for (int p = 0; p < (int)m->n; p++)
         if (zn_is_member(m, p) && m->peers[p].state == ZMQNET_STATE_DOWN &&
-            m->peers[p].cause == ZMQNET_CAUSE_STRANGER)
+            m->peers[p].cause == ZMQNET_CAUSE_UNLISTED)
             rejecting_n++;
     return 2 * rejecting_n >= m->members_n || !zn_is_member(m, m->self);
 }

@@ -157,7 +157,7 @@ static int read_configuration(struct sim_host *host, struct zmqnet_diag *diag)
         .log_level = ZMQNET_LEVEL_INFO,
         .on_event = on_event,
         .event_arg = host,
-        .on_reload = zmqnet_read_again,
+        .on_reload = zmqnet_reload_file,
         .reload_arg = SIM_PEERS_PATH,
     };
     zmqnet_peers *peers = NULL;

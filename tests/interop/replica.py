@@ -214,7 +214,7 @@ class Replica:
         if hello.sender == self.name:
             raise Refusal(Delivery.OURSELVES if hello.incarnation == self.incarnation else Delivery.CLASH, "this is my name")
         if hello.sender and hello.sender not in self.addresses:
-            raise Refusal(Delivery.STRANGER, f"{hello.sender} is not in the peers file")
+            raise Refusal(Delivery.UNLISTED, f"{hello.sender} is not in the peers file")
         if hello.version != VERSION:
             raise Refusal(Delivery.VERSION, f"version {hello.version} is not {VERSION}")
 

@@ -293,7 +293,7 @@ blocking = _Functions(ctypes.CDLL(_path), BLOCKING)
 quick = _Functions(ctypes.PyDLL(_path), QUICK)
 
 # For Options.on_reload.
-read_again = ctypes.cast(ctypes.CDLL(_path).zmqnet_read_again, c_void_p).value
+reload_file = ctypes.cast(ctypes.CDLL(_path).zmqnet_reload_file, c_void_p).value
 
 
 @functools.cache

@@ -79,7 +79,7 @@ class Handle:
         if not key:
             beside = pathlib.Path(peers).parent / "keys" / f"{name or 'client'}.key"
             options.key = os.fsencode(beside) if beside.exists() else None
-            options.on_reload = lib.read_again
+            options.on_reload = lib.reload_file
             options.reload_arg = ctypes.addressof(self._path)
         status = lib.blocking.peers_load(self._path, file, diag, 1, None)
         if status == 0:

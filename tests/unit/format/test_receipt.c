@@ -172,7 +172,7 @@ CASE(request_names_the_failing_replica)
         {ZMQNET_CAUSE_REFUSED, "start it with zmqnet serve -n charlie and its usual options"},
         {ZMQNET_CAUSE_CONNECTING, "is charlie stopped"},
         {ZMQNET_CAUSE_SILENT, "kill -CONT"},
-        {ZMQNET_CAUSE_STRANGER, "the same peers file"},
+        {ZMQNET_CAUSE_UNLISTED, "the same peers file"},
         {ZMQNET_CAUSE_HANDSHAKE, "kill -CONT"},
         {ZMQNET_CAUSE_UNRESOLVED, "check the address in the peers file"},
     };

@@ -192,7 +192,7 @@ TEST(a_refused_hello_has_no_cause_but_its_own)
     static const struct {
         int code;
         enum zmqnet_cause cause;
-    } rows[] = {{ZMQNET_CAUSE_STRANGER, ZMQNET_CAUSE_STRANGER},
+    } rows[] = {{ZMQNET_CAUSE_UNLISTED, ZMQNET_CAUSE_UNLISTED},
                 {ZMQNET_CAUSE_REMOVED, ZMQNET_CAUSE_REJECTED},
                 {256 + ZMQNET_CAUSE_LEFT, ZMQNET_CAUSE_REJECTED},
                 {-1, ZMQNET_CAUSE_REJECTED}};
