@@ -12,7 +12,7 @@ import built
 import pytest
 
 from support import env, kv, ports
-from support.mesh import Mesh
+from support.mesh import Mesh, peers_text
 from support.wait import wait_until
 from support.web import Web
 
@@ -504,6 +504,22 @@ def test_a_log_has_a_name(start, program):
         assert proc.wait() == 0, proc.err.text()
         proc.out.finish()
         assert re.fullmatch(r"done done .*no such .*log.* self", " ".join(proc.out.all()))
+
+
+@pytest.mark.parametrize("start, program", [(python, """
+with alpha(state=state()):
+    if sys.argv[1] == "append":
+        client.append("x")"""), (node, """
+const replica = alpha({ state: state() });
+if (process.argv[2] === "append") await client.append("x");
+await replica.close();""")], ids=["python", "node"])
+def test_a_member_starts_with_the_file_that_removes_it(start, program):
+    with Mesh(1, run=0) as mesh:
+        proc = start(mesh, PREAMBLES[start] + program, "append")
+        assert proc.wait() == 0, proc.err.text()
+        (mesh.dir / "peers.json").write_text(peers_text({"bravo": ports.take(1)[0]}))
+        proc = start(mesh, PREAMBLES[start] + program, "only start")
+        assert proc.wait() == 0, proc.err.text()
 
 
 def test_node_retries_with_the_ticket():

@@ -20,6 +20,7 @@ ROWS = {
     "entry of an ordered log; reply to it": "ZMQNET_ENTRY_MAX B",
     "replies of one receipt, together": "ZN_CLIENT_MESSAGE_MAX_MAX B",
     "ZeroMQ envelope, with routing id and delimiter": "ZN_ENVELOPE_FRAMES_MAX, ZN_ENVELOPE_BYTES_MAX B",
+    "`size` of a struct that a program passes": "ZN_STRUCT_BYTES_MAX B",
     "fields in one incoming message": "ZN_MESSAGE_FIELDS_MAX",
     "request table: open calls, and receipts kept for repeats": "ZN_CALLS_MAX",
     "its bodies and replies": "ZN_CALL_BYTES_MAX B",
