@@ -124,7 +124,7 @@ def _declarations():
     plain = run("cc", "-E", "-P", "-U__GNUC__", "-xc", "-", input=re.sub("^#include.*", "", text, flags=re.M))
     lines = re.findall(r"^#define ZMQNET_\w+ +[-(\d].*?(?= */\*|$)", text, re.M)
     lines += re.findall(r"(?:[^;{]|\{[^}]*\})+;", plain)
-    proto = re.sub("//.*", "", (env.ROOT / "proto" / "zmqnet.proto").read_text())
+    proto = re.sub("//.*", "", "".join(path.read_text() for path in sorted((env.ROOT / "proto").glob("*.proto"))))
     lines += re.findall(r"^(?:message|enum) .*?^\}", proto, re.M | re.S)
     return [" ".join(line.split()) for line in lines]
 

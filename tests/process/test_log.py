@@ -141,9 +141,9 @@ def test_flood_of_appends_starves_nobody():
         with attackers.connect(log.port["alpha"], "127.0.0.5") as crowd, log.client("alpha") as client:
             attackers.shake_hands(crowd)
             for seq in range(1, 20000):
-                crowd.sendall(attackers.frame(0, client.submit_body(
-                    "0 100000\nx", channel=1, target="alpha", origin=5, seq=seq, budget_ms=1).SerializeToString()))
-            client.send(client.submit_body("0 100000\nmine", channel=1, target="alpha", budget_ms=100_000))
+                crowd.sendall(attackers.frame(0, client.append_body(
+                    "x", 100_000, target="alpha", origin=5, seq=seq, budget_ms=1).SerializeToString()))
+            client.send(client.append_body("mine", 100_000, target="alpha", budget_ms=100_000))
             log.begin("bravo")
             answer = client.recv(20)
         assert answer.code == 0, answer

@@ -6,10 +6,9 @@ import subprocess
 import threading
 import time
 
-from support import env
+from support import env, wire
 from support.wait import wait_until
 
-CHANNEL = 1  # as in examples/kv
 START_SECONDS = 20
 WRITES = 300  # acknowledged before and after a leader failure
 
@@ -29,10 +28,10 @@ def leader(mesh, among=None):
     def ask():
         for name in among or mesh.running():
             with mesh.client(name) as client:
-                client.send(client.submit_body("0 1000\nput leader asked", target=name, channel=CHANNEL))
+                client.send(client.append_body("put leader asked", 1000, target=name))
                 answer = client.recv(1)
             if answer and answer.code == 0:
-                return answer.deliveries[0].reply.split()[1].decode()
+                return wire.log_response(answer).leader
         return None
     return wait_until(ask, START_SECONDS, "a leader")
 

@@ -14,18 +14,20 @@ import zmq.auth
 
 from support.env import DEADLINE_SCALE, ROOT
 
+LOG_CHANNEL = 127
+
 _random = random.SystemRandom()
 
 
 @functools.cache
-def proto():
-    """The Python module that protoc makes of proto/zmqnet.proto."""
+def proto(name="zmqnet"):
+    """The Python module that protoc makes of a file in proto/."""
     with tempfile.TemporaryDirectory() as out:
         subprocess.run(["protoc", f"--proto_path={ROOT / 'proto'}", f"--python_out={out}",
-                        "zmqnet.proto"], check=True)
+                        f"{name}.proto"], check=True)
         sys.path.insert(0, out)
         try:
-            return importlib.import_module("zmqnet_pb2")
+            return importlib.import_module(f"{name}_pb2")
         finally:
             sys.path.remove(out)
 
@@ -40,6 +42,10 @@ def new_origin():
 
 def decode(data):
     return proto().Body.FromString(data)
+
+
+def log_response(answer):
+    return proto("zmqnet_log").Response.FromString(answer.deliveries[0].reply)
 
 
 def cause(row):
@@ -107,6 +113,13 @@ class Client(contextlib.AbstractContextManager):
                       origin=self.origin, seq=self.seq, budget_ms=5000)
         values.update(fields)
         return body(**values)
+
+    def append_body(self, text, timeout_ms, **fields):
+        """A SUBMIT that appends to the replicated log, whose first entry is committed."""
+        log = proto("zmqnet_log")
+        request = log.Request(operation=log.APPEND, since=1, timeout_ms=timeout_ms, leader_wait_ms=timeout_ms,
+                              body=text.encode())
+        return self.submit_body("", message=request.SerializeToString(), channel=LOG_CHANNEL, **fields)
 
     def submit(self, text, **fields):
         return self.ask(self.submit_body(text, **fields))
