@@ -12,10 +12,10 @@ unit_tests = {
   'wire': ['wire', 'wire_bad', 'wire_limits'],
   'mesh': ['failure_detector', 'mesh_calls', 'mesh_many', 'mesh_members', 'mesh_rare', 'mesh_rights', 'mesh_serve'],
   'raft': ['progress', 'raft_frame', 'record'],
-  'cluster': ['bootstrap', 'contact', 'divergence', 'health', 'plan', 'reconcile', 'survivors'],
+  'cluster': ['bootstrap', 'contact', 'divergence', 'health', 'plan', 'reconcile', 'survivors', 'upgrade'],
   'storage': ['storage', 'storage_sweeps'],
   'rsm': ['sessions'],
-  'service': ['replicated_log'],
+  'service': ['log_rules', 'replicated_log'],
   'zmtp': ['zmtp'],
   'keys': ['curve'],
   'transport': ['flow', 'transport', 'transport_keys', 'transport_limits', 'transport_zmq'],
@@ -115,6 +115,20 @@ foreach module : ['wire_protobuf_c', 'wire_random']
       dependencies: [cmocka_dep, protobuf_c_dep]),
     suite: ['unit', 'wire'])
 endforeach
+
+log_proto = custom_target('zmqnet_log.pb-c',
+  input: '../proto/zmqnet_log.proto',
+  output: ['zmqnet_log.pb-c.c', 'zmqnet_log.pb-c.h'],
+  command: [find_program('protoc-c'), '--proto_path=@CURRENT_SOURCE_DIR@/../proto', '--c_out=@OUTDIR@', 'zmqnet_log.proto'])
+log_proto_lib = static_library('log_proto', log_proto,
+  dependencies: protobuf_c_dep,
+  c_args: ['-Wno-conversion', '-Wno-sign-conversion', '-Wno-shadow'])
+test('log_protocol',
+  executable('test_log_protocol', 'unit/wire/test_log_protocol.c', log_proto[1],
+    include_directories: test_inc,
+    link_with: [layers['wire'], log_proto_lib, unit_lib],
+    dependencies: [cmocka_dep, protobuf_c_dep]),
+  suite: ['unit', 'wire'])
 
 # build/tests/zmqnet-sim: a whole mesh in one thread, on a virtual clock; zmqnet-raft-sim: the same for Raft.
 foreach name, source : {'zmqnet-sim': 'sim/main.c', 'zmqnet-raft-sim': 'raft/main.c'}

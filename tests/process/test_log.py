@@ -292,4 +292,4 @@ def test_replica_without_a_log():
     with Mesh() as mesh:
         sent = mesh.zmqnet("send", "--ordered", "-n", "bravo", "one")
         assert sent.code == 2 and sent.out == "", sent
-        assert sent.err == "zmqnet: bravo takes no entries of clients; start the replicas with --data\n", sent
+        assert sent.err == "zmqnet: bravo keeps no replicated log; start the replicas with --data\n", sent

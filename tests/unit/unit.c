@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "unit.h"
 
-#define TESTS_MAX 64
+#define TESTS_MAX 128
 
 static struct CMUnitTest tests[TESTS_MAX]; /* cmocka passes over empty places */
 static size_t tests_n;

@@ -209,3 +209,39 @@ TEST(a_diverged_member_marks_no_other)
     run(10);
     assert_states("!??");
 }
+
+static bool may_share(int i, uint64_t index)
+{
+    return zn_divergence_may_share(&replicas[i].divergence, &replicas[i].roster, index);
+}
+
+TEST(a_contradicted_state_goes_to_nobody)
+{
+    begin();
+    replicas[CHARLIE].is_down = true;
+    apply_wrongly(ALPHA, 100, 50, 50, 1);
+    apply(BRAVO, 100);
+    assert_true(may_share(ALPHA, 100));
+    run(20);
+    assert_states("??.");
+    for (int i = ALPHA; i <= BRAVO; i++)
+        assert_true(may_share(i, 49) && !may_share(i, 50));
+
+    restart(CHARLIE, 0);
+    apply(CHARLIE, 100);
+    run(20);
+    assert_states("!..");
+    assert_false(may_share(ALPHA, 49));
+    assert_true(may_share(BRAVO, 100) && may_share(CHARLIE, 100));
+}
+
+TEST(only_replicas_of_one_version_are_compared)
+{
+    begin();
+    replicas[ALPHA].divergence.version = 2;
+    apply_wrongly(ALPHA, 100, 50, 50, 1);
+    apply(BRAVO, 100);
+    apply(CHARLIE, 100);
+    run(20);
+    assert_states("...");
+}

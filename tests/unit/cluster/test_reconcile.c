@@ -137,3 +137,65 @@ TEST(a_new_file_keeps_a_member)
     assert_true(accepts("...M"));
     zn_roster_close(&roster);
 }
+
+TEST(the_last_healthy_member_stays)
+{
+    struct zn_reconcile_facts facts = begin("MMM");
+    edit("MM.");
+    facts.progress[0].is_impaired = true;
+    assert_int_equal(zn_reconcile_state(&facts).what, ZMQNET_CHANGE_BEGUN);
+    facts.progress[1].is_impaired = true;
+    const struct zn_plan_step step = zn_reconcile_state(&facts);
+    assert_int_equal(step.what, ZMQNET_CHANGE_LAST_HEALTHY);
+    assert_int_equal(step.slot, 2);
+    facts.progress[2].is_impaired = true;
+    assert_int_equal(zn_reconcile_state(&facts).what, ZMQNET_CHANGE_BEGUN);
+    zn_roster_close(&roster);
+}
+
+/* c leads with the first file, and a watches it with the second one for so many election timeouts. */
+static bool ignores_leader(const char *roles, const char *edited, bool b_has_file,
+                           unsigned timeouts)
+{
+    struct zn_reconcile reconcile = {0};
+    struct zn_reconcile_facts facts = begin(roles);
+    edit(edited);
+    facts.has_same_file[1] = b_has_file;
+    facts.has_same_file[2] = false;
+    for (unsigned i = 0; i <= timeouts; i++) {
+        facts.now_us += ZN_RAFT_ELECTION_US;
+        zn_reconcile_watch_leader(&reconcile, &facts, 2);
+    }
+    zn_roster_close(&roster);
+    assert_false(zn_reconcile_ignores(&reconcile, 1, facts.now_us));
+    assert_false(zn_reconcile_ignores(&reconcile, 2, facts.now_us + 10 * ZN_RAFT_ELECTION_US));
+    return zn_reconcile_ignores(&reconcile, 2, facts.now_us);
+}
+
+TEST(a_majority_ignores_a_leader_that_has_missed_its_removal)
+{
+    assert_true(ignores_leader("MMM", "MM-", true, 3));
+    assert_false(ignores_leader("MMM", "MM-", true, 2));
+    assert_false(ignores_leader("MMM", "MM-", false, 3));
+    assert_false(ignores_leader("MMM", "MM.", true, 3));   /* its key is still good */
+    assert_false(ignores_leader("MWMM", "MW-M", true, 3)); /* a witness does not count */
+}
+
+/* Its configuration is as old as its removal, and may have keys that were revoked since. */
+TEST(a_former_member_accepts_no_guests_when_it_is_wanted_again)
+{
+    begin("MMM");
+    edit(".MM");
+    assert_true(zn_roster_needs_guests(&roster));
+    zn_roster_set_own_id(&roster, 99);
+    assert_false(zn_roster_needs_guests(&roster));
+    edit("MMM");
+    assert_false(zn_roster_needs_guests(&roster));
+    zn_roster_close(&roster);
+
+    begin(".MM");
+    assert_false(zn_roster_needs_guests(&roster));
+    edit("MMM");
+    assert_true(zn_roster_needs_guests(&roster));
+    zn_roster_close(&roster);
+}

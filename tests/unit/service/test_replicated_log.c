@@ -582,7 +582,7 @@ LOG(names_of_logs_are_checked)
     struct zmqnet_raft_options o = {.data_dir = path, .apply = apply, .save = save, .load = load};
     open_log(ALPHA);
     assert_int_equal(zmqnet_raft_open(&raft, seats[ALPHA].node, &o, &diag), ZMQNET_ESTATE);
-    assert_non_null(strstr(diag.text, "a name and a channel of clients of its own"));
+    assert_non_null(strstr(diag.text, "with a name of its own"));
     o.name = "a name";
     assert_int_equal(zmqnet_raft_open(&raft, seats[ALPHA].node, &o, NULL), ZMQNET_EINVAL);
     o.name = "second";
@@ -1205,8 +1205,7 @@ static int close_inherited(void)
     char byte = 0;
     alarm(DEADLINE_S);
     close(bell[0]);
-    for (int i = 0; i < SEATS; i++)
-        zmqnet_raft_close(&members[i].raft);
+    stop_all();
     return write(bell[1], &byte, 1) != 1 || read(bell[1], &byte, 1) != 0;
 }
 
@@ -1240,8 +1239,7 @@ static int start_opened(void)
         if (zmqnet_start(seats[i].node) != 0)
             return 1;
     append(ALPHA, "one");
-    for (int i = 0; i < SEATS; i++)
-        zmqnet_raft_close(&members[i].raft);
+    stop_all();
     return 0;
 }
 
@@ -1272,7 +1270,7 @@ static int start_alone(void)
     if (zmqnet_start(seats[ALPHA].node) != 0)
         return 1;
     append(ALPHA, "one");
-    zmqnet_raft_close(&members[ALPHA].raft);
+    stop(ALPHA);
     return 0;
 }
 
@@ -1566,29 +1564,25 @@ ON_DISK(a_lost_state_on_disk_is_noticed)
  * first entries are in no database. */
 ON_DISK(no_log_begins_with_an_old_state)
 {
-    zmqnet_result *applied = NULL;
-    for (int members_n = SEATS; members_n > 0; members_n -= SEATS - 1) {
-        if (members_n == 1)
-            only_alpha();
-        for (int round = 0; round < 2; round++) {
-            for (int i = 0; i < members_n; i++)
-                start(i);
-            if (round == 1) {
-                AWAIT(strstr(members[ALPHA].why, "the program's state is not"));
-                assert_int_equal(
-                    zmqnet_raft_append(members[ALPHA].raft, "two", 3, WITHIN(1000), &applied),
-                    ZMQNET_ENOLEADER);
-                zmqnet_result_free(&applied);
-            } else {
-                append(ALPHA, "one");
-            }
-            for (int i = 0; i < members_n; i++) {
-                stop(i);
-                lose_folder(i);
-            }
-        }
-        members[ALPHA].index = 0;
-    }
+    char path[128];
+    struct zmqnet_diag diag;
+    snprintf(path, sizeof path, "%s/alpha", base_dir);
+    const struct zmqnet_raft_options o = {.data_dir = path,
+                                          .apply = apply,
+                                          .save = save,
+                                          .save_begin = save_begin,
+                                          .sync = sync_state,
+                                          .load = load,
+                                          .arg = &members[ALPHA]};
+    only_alpha();
+    start(ALPHA);
+    append(ALPHA, "one");
+    stop(ALPHA);
+    lose_folder(ALPHA);
+    seat_open(ALPHA);
+    assert_int_equal(zmqnet_raft_open(&members[ALPHA].raft, seats[ALPHA].node, &o, &diag),
+                     ZMQNET_ECONFIG);
+    assert_non_null(strstr(diag.text, "the program's state on disk is not"));
 }
 
 /* ---- states that differ ---- */
@@ -1762,6 +1756,26 @@ LOG(an_entry_that_made_a_difference_is_remembered)
     assert_int_equal(response.entry.bytes, strlen(FAULT));
     assert_int_equal(response.reply_bytes, strlen(FAULT));
     assert_memory_equal(response.reply, FAULT, strlen(FAULT));
+}
+
+/* Its index says that it has all of the snapshot, and more. */
+ON_DISK(a_diverged_state_on_disk_is_replaced_whatever_its_index)
+{
+    struct member *charlie = &members[CHARLIE];
+    charlie->is_faulty = true;
+    start_all();
+    await_difference(CHARLIE, append_fault(ALPHA));
+    stop(CHARLIE);
+    append_empty(ENTRIES);
+    AWAIT(snapshots_n("alpha") > 0 && snapshots_n("bravo") > 0);
+    stop(ALPHA);
+    stop(BRAVO);
+    charlie->index = 2 * ENTRIES;
+    charlie->n = charlie->wrong = 0;
+    start_all();
+    append(ALPHA, "two");
+    AWAIT(has(CHARLIE, FAULT "two") && charlie->loads > 0);
+    POLL(status_of(CHARLIE).ready);
 }
 
 /* ---- some of them again ---- */

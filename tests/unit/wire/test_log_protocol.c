@@ -1,0 +1,193 @@
+/* SPDX-License-Identifier: MIT */
+/* proto/zmqnet_log.proto: golden bytes, the same from protobuf-c, and what a receipt means. */
+#include "unit.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "wire/log_protocol.h"
+#include "zmqnet_log.pb-c.h"
+
+#define BYTES(text) ((ProtobufCBinaryData){strlen(text), (uint8_t *)(uintptr_t)(text)})
+
+static void assert_hex(const uint8_t *bytes, size_t n, const char *expected)
+{
+    char hex[512] = "";
+    for (size_t i = 0; i < n; i++)
+        snprintf(hex + 2 * i, 3, "%02x", bytes[i]);
+    assert_string_equal(hex, expected);
+}
+
+static void assert_request(const struct zn_log_request *ours, const Zmqnet__Log__Request *theirs,
+                           const char *golden)
+{
+    uint8_t bytes[256], again[256];
+    struct zn_log_request decoded;
+    assert_hex(bytes, zn_log_request_encode(ours, bytes), golden);
+    size_t n = zmqnet__log__request__pack(theirs, bytes);
+    assert_hex(bytes, n, golden);
+    assert_true(zn_log_request_decode(bytes, n, &decoded));
+    assert_hex(again, zn_log_request_encode(&decoded, again), golden);
+}
+
+TEST(a_request_with_every_field)
+{
+    const struct zn_log_request ours = {.operation = ZN_LOG_APPEND,
+                                        .has_name = true,
+                                        .name = "kv",
+                                        .timeout_ms = 2000,
+                                        .leader_wait_ms = 100,
+                                        .since = 5,
+                                        .id = {0x0807060504030201, 6},
+                                        .is_for_client = true,
+                                        .index = 9,
+                                        .last_index = 10,
+                                        .offset = 11,
+                                        .body = "hi",
+                                        .body_bytes = 2};
+    Zmqnet__Log__Request theirs = ZMQNET__LOG__REQUEST__INIT;
+    theirs.operation = ZMQNET__LOG__OPERATION__APPEND;
+    theirs.named_case = ZMQNET__LOG__REQUEST__NAMED_LOG;
+    theirs.log = (char[]){"kv"};
+    theirs.timeout_ms = 2000;
+    theirs.leader_wait_ms = 100;
+    theirs.since = 5;
+    theirs.seq = 6;
+    theirs.origin = 0x0807060504030201;
+    theirs.for_client = true;
+    theirs.index = 9;
+    theirs.last_index = 10;
+    theirs.offset = 11;
+    theirs.body = BYTES("hi");
+    assert_int_equal(zmqnet__log__request__descriptor.n_fields, 12);
+    assert_request(&ours, &theirs,
+                   "080212026b7618d00f20642805300639010203040506070840014809500a580b62026869");
+}
+
+TEST(the_empty_name_is_not_the_absent_one)
+{
+    struct zn_log_request ours = {.operation = ZN_LOG_POSITION};
+    Zmqnet__Log__Request theirs = ZMQNET__LOG__REQUEST__INIT;
+    theirs.operation = ZMQNET__LOG__OPERATION__POSITION;
+    assert_request(&ours, &theirs, "0808");
+    zn_log_request_set_name(&ours, "");
+    theirs.named_case = ZMQNET__LOG__REQUEST__NAMED_LOG;
+    theirs.log = (char[]){""};
+    assert_request(&ours, &theirs, "08081200");
+}
+
+TEST(a_response_with_every_field)
+{
+    static const char golden[] =
+        "0806101d1a026e6f2004280532016138014002490900000000000000500a590b00000000000000"
+        "600c680d72016578018001108901110000000000000092010172980101";
+    const struct zn_log_response ours = {.operation = ZN_LOG_ENTRY,
+                                         .status = ZMQNET_EUNKNOWN,
+                                         .text = "no",
+                                         .text_bytes = 2,
+                                         .index = 4,
+                                         .code = 5,
+                                         .leader = "a",
+                                         .may_retry = true,
+                                         .holds = ZN_LOG_HOLDS_DISPUTED_STATE,
+                                         .log_id = 9,
+                                         .term = 10,
+                                         .entry = {{11, 12}, 13, "e", 1, true, 16, 17},
+                                         .reply = "r",
+                                         .reply_bytes = 1,
+                                         .is_expired = true};
+    Zmqnet__Log__Response theirs = ZMQNET__LOG__RESPONSE__INIT;
+    theirs.operation = ZMQNET__LOG__OPERATION__ENTRY;
+    theirs.status = ZMQNET_EUNKNOWN;
+    theirs.text = (char[]){"no"};
+    theirs.index = 4;
+    theirs.code = 5;
+    theirs.leader = (char[]){"a"};
+    theirs.retry = true;
+    theirs.holds = ZMQNET__LOG__RESPONSE__HOLDING__DISPUTED_STATE;
+    theirs.log_id = 9;
+    theirs.term = 10;
+    theirs.origin = 11;
+    theirs.seq = 12;
+    theirs.entry_bytes = 13;
+    theirs.entry = BYTES("e");
+    theirs.has_result = true;
+    theirs.reply_bytes = 16;
+    theirs.reply_hash = 17;
+    theirs.reply = BYTES("r");
+    theirs.expired = true;
+    assert_int_equal(zmqnet__log__response__descriptor.n_fields, 19);
+
+    uint8_t bytes[256], again[256];
+    struct zn_log_response decoded;
+    assert_hex(bytes, zn_log_response_encode(&ours, bytes), golden);
+    size_t n = zmqnet__log__response__pack(&theirs, bytes);
+    assert_hex(bytes, n, golden);
+    assert_true(zn_log_response_decode(bytes, n, &decoded));
+    assert_hex(again, zn_log_response_encode(&decoded, again), golden);
+}
+
+#define SAME_OPERATION(name) assert_int_equal(ZMQNET__LOG__OPERATION__##name, ZN_LOG_##name)
+#define SAME_HOLDING(theirs, ours)                                                                 \
+    assert_int_equal(ZMQNET__LOG__RESPONSE__HOLDING__##theirs, ZN_LOG_HOLDS_##ours)
+
+TEST(enums_have_the_numbers_of_the_proto)
+{
+    SAME_OPERATION(COMMIT_INDEX);
+    SAME_OPERATION(APPEND);
+    SAME_OPERATION(QUERY);
+    SAME_OPERATION(READ_INDEX);
+    SAME_OPERATION(BACKUP_CHUNK);
+    SAME_OPERATION(ENTRY);
+    SAME_OPERATION(ACCEPT);
+    SAME_OPERATION(POSITION);
+    SAME_HOLDING(STATE, STATE);
+    SAME_HOLDING(DISPUTED_STATE, DISPUTED_STATE);
+    SAME_HOLDING(DIVERGED_STATE, DIVERGED_STATE);
+    SAME_HOLDING(POSITION_ONLY, POSITION);
+}
+
+#define IS_REQUEST(text) zn_log_request_decode(text, sizeof(text) - 1, &(struct zn_log_request){0})
+
+TEST(a_request_has_to_keep_the_rules)
+{
+    assert_true(IS_REQUEST("\x08\x02\x18\x01\x28\x01"));
+    assert_true(IS_REQUEST("\x08\x02\x18\x01\x28\x01\x78\x01")); /* a field of a later version */
+    assert_false(IS_REQUEST(""));
+    assert_false(IS_REQUEST("\x08\x09\x18\x01\x28\x01"));          /* a later operation */
+    assert_false(IS_REQUEST("\x08\x02\x18\x01"));                  /* no since */
+    assert_false(IS_REQUEST("\x08\x02\x28\x01"));                  /* no timeout */
+    assert_false(IS_REQUEST("\x08\x02\x18\xe1\xa7\x12\x28\x01"));  /* 300001 ms */
+    assert_false(IS_REQUEST("\x08\x02\x18\x01\x28\x01\x12\x01 ")); /* no name */
+    assert_false(IS_REQUEST("\x08\x02\x18\x01\x28\x01\x62\x02x")); /* cut off */
+}
+
+/* Of an append that a handler has answered with this code and response. */
+static int status_of(int code, enum zn_log_operation operation, int status, enum zmqnet_cause cause)
+{
+    uint8_t bytes[512];
+    const struct zn_log_response response = {.operation = operation, .status = status};
+    const struct zmqnet_delivery delivery = {.code = code,
+                                             .cause = cause,
+                                             .reply = bytes,
+                                             .reply_bytes =
+                                                 zn_log_response_encode(&response, bytes)};
+    const zmqnet_receipt receipt = {
+        .status = code == 0 ? 0 : ZMQNET_EREFUSED, .deliveries_n = 1, .deliveries = &delivery};
+    return zn_log_response_of(&receipt, ZN_LOG_APPEND).status;
+}
+
+TEST(an_append_is_unknown_unless_it_is_certain)
+{
+    const enum zmqnet_cause none = ZMQNET_CAUSE_NONE;
+    const int another = ZMQNET_CODE_TRY_ANOTHER;
+    assert_int_equal(status_of(0, ZN_LOG_APPEND, 0, none), 0);
+    assert_int_equal(status_of(0, ZN_LOG_APPEND, ZMQNET_EREPLY, none), ZMQNET_EREPLY);
+    assert_int_equal(status_of(0, ZN_LOG_NONE, 0, none), ZMQNET_EUNKNOWN); /* an empty ack */
+    assert_int_equal(status_of(ZMQNET_CODE_MAYBE_DONE, ZN_LOG_NONE, 0, none), ZMQNET_EUNKNOWN);
+    assert_int_equal(status_of(ZMQNET_CODE_MAX, ZN_LOG_NONE, 0, none), ZMQNET_ENOLOG);
+    assert_int_equal(status_of(another, ZN_LOG_NONE, 0, none), ZMQNET_ENOLEADER);
+    assert_int_equal(status_of(another, ZN_LOG_APPEND, ZMQNET_EAPPLY, none), ZMQNET_EAPPLY);
+    assert_int_equal(status_of(another, ZN_LOG_APPEND, ZMQNET_ENOLEADER, ZMQNET_CAUSE_EARLIER),
+                     ZMQNET_EUNKNOWN);
+}
