@@ -412,7 +412,7 @@ CASE(a_write_that_failed_is_repeated)
 
 CASE(a_state_has_any_length_and_can_be_sought)
 {
-    const size_t fills_a_block = ZN_SNAPSHOT_BLOCK_BYTES - ZN_SNAPSHOT_HEADER_BYTES - 8 - 8 - 29;
+    const size_t fills_a_block = ZN_SNAPSHOT_BLOCK_BYTES - ZN_SNAPSHOT_HEADER_BYTES - 8 - 8 - 55;
     const size_t lengths[] = {0, fills_a_block - 1, fills_a_block, fills_a_block + 1, 2200000};
     struct zn_snapshot_reader reader;
     store_open(&s);
