@@ -97,8 +97,7 @@ if microhttpd_dep.found()
 endif
 pkg.generate(zmqnet_test_so,
   name: 'zmqnet-test',
-  description: 'Random schedules for the replicas of a program, to find what they do wrong',
-  requires: 'zmqnet')
+  description: 'zmqnet on simulated machines, to test a program. Link it instead of zmqnet')
 
 # For a project that has this one as a subproject.
 zmqnet_dep = declare_dependency(link_with: zmqnet_so, include_directories: public_inc)
@@ -110,7 +109,7 @@ else
   meson.override_dependency('zmqnet', zmqnet_static_dep, static: true)
 endif
 meson.override_dependency('zmqnet-test',
-  declare_dependency(link_with: zmqnet_test_so, dependencies: zmqnet_dep))
+  declare_dependency(link_with: zmqnet_test_so, include_directories: public_inc))
 if microhttpd_dep.found()
   meson.override_dependency('zmqnet-http',
     declare_dependency(link_with: zmqnet_http_so, dependencies: zmqnet_dep))
@@ -136,20 +135,30 @@ if get_option('tests') and not meson.is_subproject()
     link_with: zmqnet_so)
   executable('kv-test', 'examples/kv/test.c', 'examples/kv/store.c',
     include_directories: public_inc,
-    link_with: [zmqnet_test_so, zmqnet_so])
+    link_with: zmqnet_test_so)
 
-  executable('tally-test', 'examples/tally.c', include_directories: public_inc, link_with: [zmqnet_test_so, zmqnet_so])
+  executable('locks-replica', 'examples/locks/replica.c', 'examples/locks/locks.c',
+    include_directories: public_inc,
+    link_with: zmqnet_so)
+  executable('locks-test', 'examples/locks/test.c', 'examples/locks/locks.c',
+    include_directories: public_inc,
+    link_with: zmqnet_test_so)
+
+  executable('log-counter', 'examples/log_counter.c', include_directories: public_inc, link_with: zmqnet_so)
+  executable('counter-test', 'tests/counter/test.c', include_directories: public_inc, link_with: zmqnet_test_so)
+  executable('planted-test', 'tests/planted/test.c', include_directories: public_inc, link_with: zmqnet_test_so)
+  executable('tally-test', 'examples/tally.c', include_directories: public_inc, link_with: zmqnet_test_so)
 
   sqlite_dep = dependency('sqlite3', required: false)
   if sqlite_dep.found()
-    executable('sqlite-replica', 'examples/sqlite/replica.c', 'examples/sqlite/database.c',
+    executable('sqlite-replica', 'examples/sqlite/replica.c', 'examples/sqlite/database.c', 'examples/sqlite/sandbox.c',
       include_directories: public_inc,
       dependencies: sqlite_dep,
       link_with: zmqnet_so)
-    executable('sqlite-test', 'examples/sqlite/test.c', 'examples/sqlite/database.c',
+    executable('sqlite-test', 'examples/sqlite/test.c', 'examples/sqlite/database.c', 'examples/sqlite/sandbox.c',
       include_directories: public_inc,
       dependencies: sqlite_dep,
-      link_with: [zmqnet_test_so, zmqnet_so])
+      link_with: zmqnet_test_so)
   endif
 
   subdir('tests')

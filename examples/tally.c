@@ -84,7 +84,7 @@ static int add(zmqnet_node *node, const struct zmqnet_message *message, void *st
 static void *open_tally(void)
 {
     char path[256];
-    snprintf(path, sizeof path, "%s/tally", zmqnet_test_folder());
+    snprintf(path, sizeof path, "%s/tally", zmqnet_test_data_dir());
     return tally_open(path);
 }
 
@@ -119,7 +119,7 @@ int main(int argc, char **argv)
                                             .idempotent = true,
                                             .open = open_tally,
                                             .close = tally_close,
-                                            .entry = random_number,
+                                            .message = random_number,
                                             .check = check};
     return zmqnet_test_main(argc, argv, &test);
 }

@@ -1,21 +1,26 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Test a program on the replicated log, or one with a handler for messages: its replicas run in one
- * process, on a virtual clock, through random schedules of crashes, restarts, slow replicas, lost
- * connections and changes of leaders.
+ * Deterministic simulation testing for your own program. Its replicas and some clients run in one
+ * process, on the very code of libzmqnet, with a simulated network, disks and clocks. Each seed
+ * draws crashes, partitions, slow replicas and lost disks.
  *
+ *     static const struct zmqnet_raft_options log = {.apply = apply, .save = save, .load = load};
  *     static const struct zmqnet_test test = {
- *         .log = {.apply = apply, .save = save, .load = load},         as for zmqnet_raft_open()
- *         .open = open_table, .close = close_table, .entry = random_entry};
+ *         .log = &log, .open = open_table, .close = close_table, .entry = random_entry};
  *     int main(int argc, char **argv) { return zmqnet_test_main(argc, argv, &test); }
  *
- * On the log, the replicas must give the same reply to the same entry, and save the same state
- * after it. A program with a handler gives `.handler` instead of `.log`, and says with `.check`
- * what its state should be. docs/testing.md has an example of each, and the usual causes of
- * failures.
+ * After the same entry, all replicas must have given the same reply, have the same state, and
+ * answer a query alike: also after `save` and `load`, and after a restart. docs/testing.md has
+ * examples, and the usual causes of failures.
  *
- * This is a library of its own, `pkg-config --libs zmqnet-test`. It replaces the clocks of libc:
- * while a callback runs, each replica has another time of day.
+ * Link with `pkg-config --libs zmqnet-test` INSTEAD OF zmqnet. This library has all functions of
+ * zmqnet.h and zmqnet_raft.h, which work only inside the callbacks. It also replaces
+ * clock_gettime(), gettimeofday(), time(), getpid(), gethostname() and uname(): each replica has
+ * its own virtual clocks, pid and host name, and its own TZ, LANG, HOME, USER and HOSTNAME.
+ *
+ * All callbacks run in one real thread, on stacks of 8 MiB. They must start no threads, and hold no
+ * lock during a call of zmqnet that blocks. Each run is a new process, so a test may keep what it
+ * observes in global variables. The program under test may not: all replicas would share them.
  */
 #ifndef ZMQNET_TEST_H
 #define ZMQNET_TEST_H
@@ -26,7 +31,7 @@
 extern "C" {
 #endif
 
-/* A message that the handler of a replica has got, and what the sender knows. */
+/* A message that the handler of a replica has got, and what the sender knows. Never grows. */
 struct zmqnet_test_message {
     const void *body; /* NULL if body_bytes is 0 */
     size_t body_bytes;
@@ -38,49 +43,75 @@ struct zmqnet_test_message {
     enum zmqnet_outcome outcome;
 };
 
+/* Write a random body of at most `capacity` bytes, with zmqnet_test_random(), and return its size.
+ * Bodies that often touch the same keys or rows find the most bugs. */
+typedef size_t zmqnet_test_generator(char *body, size_t capacity);
+
+/* It needs `open`, `close`, and either `log` and `entry`, or `handler` and `message`, or both. A
+ * check returns NULL, or what is wrong, as text that stays valid until the next callback. */
 struct zmqnet_test {
-    /* The callbacks, as the program gives them to zmqnet_raft_open(). Of the rest nothing is
-     * used. */
-    struct zmqnet_raft_options log;
-    /* The state of a replica that starts, before the first entry or message. It becomes `arg` of
-     * the callbacks, so they must not use global variables: all replicas are in one process. */
+    size_t size; /* 0, or sizeof this struct */
+
+    /* ---- the process of a replica ---- */
+
+    /* The state of a replica that starts. It becomes `arg` of the callbacks. */
     void *(*open)(void);
-    /* Free a state: the process of its replica has exited or crashed. */
+    /* The node and its log are open, and have yet to start. `raft` is NULL without `log`. */
+    void (*start)(void *state, zmqnet_node *node, zmqnet_raft *raft);
+    /* Runs about every 100 ms, beside the other callbacks, as the program's main thread would. */
+    void (*tick)(void *state);
+    /* Free a state: its process has exited or crashed. The node and the log are gone. */
     void (*close)(void *state);
-    /* Generate an entry or a message of at most `room` bytes in body, with zmqnet_test_random().
-     * Returns its size. Entries that often touch the same keys or rows find the most bugs. */
-    size_t (*entry)(char *body, size_t room);
+    /* Is this state right? Runs after each entry, `load`, change of leadership and tick. */
+    const char *(*invariant)(void *state);
 
-    /* ---- a program without a log ---- */
+    /* ---- a program on the log ---- */
 
-    /* As in struct zmqnet_options. Of the functions of zmqnet.h that take a node, it can call
-     * zmqnet_answer() and zmqnet_node_name(). NULL: the program is on the log. */
-    zmqnet_handler handler;
+    /* As for zmqnet_raft_open(). Used are `program`, `version`, `apply_in_loop`, `leases`, and the
+     * callbacks except `on_event`. States are compared by `digest`; without one by what `save`
+     * writes, unless the state is on disk. `save` never runs in a child: it must change nothing. */
+    const struct zmqnet_raft_options *log;
+    zmqnet_test_generator *entry;
+    /* Queries whose answer depends on the state alone. NULL: they are empty, or like entries. */
+    zmqnet_test_generator *query;
+    /* Is this the right result for the client of that entry or query? It may have any status. */
+    const char *(*check_result)(const void *body, size_t body_bytes, const zmqnet_result *result);
+    /* The release before this one. The replicas begin with it, and get a rolling upgrade, in which
+     * some are rolled back before the new version is in force. Used are its `log`, its `handler`,
+     * and the callbacks for the process of a replica. */
+    const struct zmqnet_test *previous;
+
+    /* ---- a program with a handler ---- */
+
+    zmqnet_handler handler; /* as in struct zmqnet_options */
+    zmqnet_test_generator *message;
     /* The program sends its messages with call.idempotent: they may run again after a restart. */
     bool idempotent;
     /* Is this the right state after these messages? Runs after each start, message and receipt of a
-     * replica. NULL: only a crash of the program is a failure.
+     * replica.
      * messages   in the order in which they came first, each once, however often it was sent or has
      *            run; owned by the caller. Those before the last start of the replica are missing,
-     *            since a crash forgets them, unless the program has used zmqnet_test_folder().
-     * Returns NULL, or what is wrong, as text that stays valid until the next call. */
+     *            since a crash forgets them, unless the program has used zmqnet_test_data_dir(). */
     const char *(*check)(void *state, const struct zmqnet_test_message *messages, size_t n);
 };
 
-/* For a program whose state is on disk (on the log: with `sync`): a directory of the replica whose
- * callback runs, which survives restarts. Valid until the next call. */
-ZMQNET_API const char *zmqnet_test_folder(void);
+/* For a program whose state is on disk: a real directory of the replica whose callback runs. It
+ * survives restarts, and is new after the loss of a disk. Valid until the next call. */
+ZMQNET_API const char *zmqnet_test_data_dir(void);
 
-/* A random number below n, which is not 0. The same schedule gets the same numbers. */
+/* A random number below n, which is not 0. The same run gets the same numbers. Only in
+ * callbacks. */
 ZMQNET_API uint32_t zmqnet_test_random(uint32_t n);
 
-/* Run random schedules.
- * argc, argv   those of the program. Without arguments: 1000 schedules, or up to the first that
- *              fails. docs/testing.md has the others.
- * Returns the exit code of the program: 0, 1 (a schedule failed), 2 (wrong arguments). Prints for
- * each failure the seed, a shortened schedule that fails, and the first entry at which two replicas
- * differ, or the first message after which `check` found something. Blocks, and starts processes;
- * the callbacks run there, in one thread. */
+/* The time since the run began, which no replica knows: for checks that compare replicas. */
+ZMQNET_API uint64_t zmqnet_test_now_us(void);
+
+/* Run the test.
+ * argc, argv   those of the program. Without arguments: 30 seeds, or up to the first that fails.
+ *              --help lists the others.
+ * Returns the exit code of the program: 0, 1 (a seed has failed), 2 (wrong arguments, or a wrong
+ * `test`). For a failure it prints the seed, the entry or message and the likely cause, and a
+ * shrunk plan that fails, too. Blocks, and forks a process for each run. */
 ZMQNET_API int zmqnet_test_main(int argc, char **argv, const struct zmqnet_test *test);
 
 #ifdef __cplusplus

@@ -139,9 +139,8 @@ endforeach
 executable('zmqnet-system-sim', system_sim_sources,
   objects: system_sim_objects,
   include_directories: inc,
-  c_args: get_option('b_coverage') ? ['-DSIM_COVERAGE'] : [],
   link_args: system_sim_link_args,
-  dependencies: [crypto_dep, jansson_dep, sodium_dep, threads_dep, xxhash_dep, dependency('dl')])
+  dependencies: system_sim_deps)
 
 # build/tests/fuzz_NAME: fuzz/fuzz_NAME.c driven by libFuzzer, or, without it, by the inputs of
 # fuzz/corpus/NAME.txt. What each is linked with, and what it shares with others.

@@ -8,43 +8,55 @@
  *     swap NAME OLD NEW       ok, or refused if the value is not OLD
  *     delete NAME             ok
  *     get NAME                the value, or (none)
- *     watch NAME              the value, and each new value
+ *     watch NAME              the value, and then every change. If it has fallen too far behind:
+ *                             "compacted", and the value again
  *
  * "not done" is certain. "unknown" means that a change may have happened, or may still happen.
  */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
-#include <zmqnet_raft.h>
+#include "store.h"
 
-#define WORD_MAX 32
-#define TIMEOUT_MS 5000
+#define REPLY_MAX 128
+#define TIMEOUT_MS 2500 /* of one try */
+#define TRIES_MAX 2
+#define QUERY_MS 5000
 #define WATCH_MS 60000 /* then the client asks again */
 
-static void change(zmqnet_node *node, const char *line)
+static const char *change(zmqnet_node *node, const char *line)
 {
-    zmqnet_result *applied = NULL;
-    int rc = zmqnet_raft_submit(node, NULL, line, strlen(line),
-                                &(struct zmqnet_raft_call){.timeout_ms = TIMEOUT_MS}, &applied);
-    if (rc == 0)
-        puts(applied->code == 0 ? "ok" : "refused");
-    else
-        puts(rc == ZMQNET_ENOLEADER || rc == ZMQNET_ENEVERSENT ? "not done" : "unknown");
-    zmqnet_result_free(&applied);
+    struct zmqnet_raft_call call = {.timeout_ms = TIMEOUT_MS};
+    for (int tries = 0; tries < TRIES_MAX; tries++) {
+        zmqnet_result *result = NULL;
+        int rc = zmqnet_raft_submit(node, NULL, line, strlen(line), &call, &result);
+        int code = result ? result->code : 0;
+        if (rc == ZMQNET_EUNKNOWN)
+            call.retry = result->ticket; /* with it, all tries together are applied once at most */
+        zmqnet_result_free(&result);
+        if (rc == 0)
+            return code == STORE_OK ? "ok" : "refused";
+        if (rc != ZMQNET_EUNKNOWN)
+            return tries == 0 && rc != ZMQNET_EREPLY ? "not done" : "unknown";
+    }
+    return "unknown";
 }
 
-static bool ask(zmqnet_node *node, const char *query, uint32_t timeout_ms, char value[WORD_MAX])
+/* Returns the code of the store, or a negative one of zmqnet. */
+static int ask(zmqnet_node *node, const char *query, uint32_t timeout_ms, char reply[REPLY_MAX])
 {
-    zmqnet_result *applied = NULL;
-    int rc = zmqnet_raft_query(node, NULL, query, strlen(query),
-                               &(struct zmqnet_raft_call){.timeout_ms = timeout_ms}, &applied);
-    bool answered = rc == 0 && applied->code == 0;
-    if (answered)
-        snprintf(value, WORD_MAX, "%.*s", (int)applied->reply_bytes,
-                 applied->reply_bytes > 0 ? (const char *)applied->reply : "");
-    zmqnet_result_free(&applied);
-    return answered;
+    const struct zmqnet_raft_call call = {.timeout_ms = timeout_ms};
+    zmqnet_result *result = NULL;
+    int rc = zmqnet_raft_query(node, NULL, query, strlen(query), &call, &result);
+    reply[0] = '\0';
+    if (rc == 0 && result->reply_bytes > 0)
+        snprintf(reply, REPLY_MAX, "%.*s", (int)result->reply_bytes, (const char *)result->reply);
+    if (rc == 0)
+        rc = result->code;
+    zmqnet_result_free(&result);
+    return rc;
 }
 
 static void show(const char *value)
@@ -55,24 +67,29 @@ static void show(const char *value)
 
 static void get(zmqnet_node *node, const char *line)
 {
-    char value[WORD_MAX];
-    if (ask(node, line, TIMEOUT_MS, value))
+    char value[REPLY_MAX];
+    if (ask(node, line, QUERY_MS, value) == STORE_OK)
         show(value);
     else
         puts("not done");
 }
 
+/* The cursor is all that a watch needs to go on at any replica. */
 static void watch(zmqnet_node *node, const char *name)
 {
-    char query[80];
-    char known[WORD_MAX] = "";
-    char value[WORD_MAX];
+    char cursor[48] = "";
     for (;;) {
-        snprintf(query, sizeof query, "watch %s %s", name, known);
-        if (!ask(node, query, WATCH_MS, value) || strcmp(value, known) == 0)
+        char query[REPLY_MAX], reply[REPLY_MAX], value[WORD_MAX] = "";
+        snprintf(query, sizeof query, "watch %s %s", name, cursor);
+        int code = ask(node, query, WATCH_MS, reply);
+        if (sscanf(reply, "%47s %31s", cursor, value) < 1) {
+            sleep(1); /* no replica has answered */
             continue;
-        show(value);
-        snprintf(known, sizeof known, "%s", value);
+        }
+        if (code == STORE_COMPACTED)
+            puts("compacted");
+        if (code != STORE_UNCHANGED)
+            show(value);
     }
 }
 
@@ -103,7 +120,7 @@ int main(int argc, char **argv)
             get(node, line);
         else if (strncmp(line, "put ", 4) == 0 || strncmp(line, "swap ", 5) == 0 ||
                  strncmp(line, "delete ", 7) == 0)
-            change(node, line);
+            puts(change(node, line));
         else
             puts("use: put NAME VALUE, swap NAME OLD NEW, delete NAME, get NAME, or watch NAME");
         fflush(stdout);

@@ -1,19 +1,64 @@
 /* SPDX-License-Identifier: MIT */
+/* The callbacks run one at a time, so the store needs no lock. */
 #include "store.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #define ROWS_MAX 1000
+#define WATCHERS_MAX 256
+#define LINE_MAX_BYTES 128
 
-struct store {
-    int rows_n;
-    struct row {
-        char name[WORD_MAX], value[WORD_MAX];
-    } rows[ROWS_MAX];
+struct row {
+    char name[WORD_MAX], value[WORD_MAX];
 };
 
-struct store *store_new(void) { return calloc(1, sizeof(struct store)); }
+struct watcher {
+    bool waits;
+    uint64_t token; /* for the answer */
+    char name[WORD_MAX];
+    uint64_t log_id, revision; /* its cursor */
+};
+
+struct store {
+    /* The replicated state. */
+    int rows_n;
+    struct row rows[ROWS_MAX];
+    uint64_t revision;               /* of the last change */
+    struct row history[HISTORY_MAX]; /* a ring, by revision. The value "" is a deletion */
+
+    uint64_t log_id;
+    uint64_t rows_digest; /* the sum of their hashes */
+    unsigned history_max;
+
+    /* Of this replica alone. */
+    zmqnet_raft *raft;
+    struct watcher watchers[WATCHERS_MAX];
+    unsigned next_watcher;
+    char reply[LINE_MAX_BYTES];
+};
+
+struct store *store_new(unsigned history_max)
+{
+    struct store *s = calloc(1, sizeof *s);
+    if (s)
+        s->history_max = history_max;
+    return s;
+}
+
+void store_attach(struct store *s, zmqnet_raft *raft) { s->raft = raft; }
+
+/* ---- the table ---- */
+
+/* FNV-1a. */
+static uint64_t hash(const struct row *row)
+{
+    uint64_t sum = 0xcbf29ce484222325;
+    for (size_t i = 0; i < sizeof *row; i++)
+        sum = (sum ^ ((const unsigned char *)row)[i]) * 0x100000001b3;
+    return sum;
+}
 
 /* The row of a name, or else the one behind the last. */
 static int find(const struct store *s, const char *name)
@@ -24,36 +69,108 @@ static int find(const struct store *s, const char *name)
     return i;
 }
 
-const char *store_value(const struct store *s, const char *name)
+static const char *value_of(const struct store *s, const char *name)
 {
     int i = find(s, name);
     return i < s->rows_n ? s->rows[i].value : "";
 }
 
+/* The value "" deletes the row, which must exist then. */
 static void set(struct store *s, int i, const char *name, const char *value)
 {
-    if (i == s->rows_n)
+    struct row row = {"", ""}; /* all zero, so that equal rows have equal hashes */
+    snprintf(row.name, WORD_MAX, "%s", name);
+    snprintf(row.value, WORD_MAX, "%s", value);
+    s->history[++s->revision % s->history_max] = row;
+
+    if (i < s->rows_n)
+        s->rows_digest -= hash(&s->rows[i]);
+    else
         s->rows_n++;
-    s->rows[i] = (struct row){"", ""}; /* zero the padding, so that snapshots are equal */
-    snprintf(s->rows[i].name, WORD_MAX, "%s", name);
-    snprintf(s->rows[i].value, WORD_MAX, "%s", value);
+    if (*value == '\0') {
+        s->rows[i] = s->rows[--s->rows_n];
+    } else {
+        s->rows[i] = row;
+        s->rows_digest += hash(&row);
+    }
 }
 
-/* The result must be the same at every replica. 1: refused. */
-int store_apply(const struct zmqnet_entry *entry, const void **reply, size_t *reply_bytes,
-                void *store)
+/* ---- watches ---- */
+
+static int reply_with_cursor(struct store *s, int code, uint64_t revision, const char *value)
+{
+    snprintf(s->reply, sizeof s->reply, "%" PRIx64 ":%" PRIu64 " %s", s->log_id, revision, value);
+    return code;
+}
+
+/* Returns a code, and sets s->reply. */
+static int next_change(struct store *s, const struct watcher *w)
+{
+    bool is_of_this_log = w->log_id == s->log_id || w->revision == 0;
+    if (!is_of_this_log || w->revision > s->revision || s->revision - w->revision > s->history_max)
+        return reply_with_cursor(s, STORE_COMPACTED, s->revision, value_of(s, w->name));
+    for (uint64_t revision = w->revision + 1; revision <= s->revision; revision++) {
+        const struct row *change = &s->history[revision % s->history_max];
+        if (strcmp(change->name, w->name) == 0)
+            return reply_with_cursor(s, STORE_OK, revision, change->value);
+    }
+    return reply_with_cursor(s, STORE_UNCHANGED, s->revision, "");
+}
+
+static void notify(struct store *s, struct watcher *w)
+{
+    int code = next_change(s, w);
+    zmqnet_raft_answer(s->raft, w->token, code, s->reply, strlen(s->reply));
+    w->waits = false;
+}
+
+/* The watcher of a quiet name gets a later cursor before the history has left its own behind. */
+static bool is_falling_behind(const struct store *s, const struct watcher *w)
+{
+    return s->revision - w->revision >= s->history_max / 2;
+}
+
+/* `name` has changed; NULL: any may have. */
+static void notify_watchers(struct store *s, const char *name)
+{
+    for (struct watcher *w = s->watchers; w < s->watchers + WATCHERS_MAX; w++)
+        if (w->waits && (!name || strcmp(w->name, name) == 0 || is_falling_behind(s, w)))
+            notify(s, w);
+}
+
+static int watch(struct store *s, const struct watcher *w)
+{
+    int code = next_change(s, w);
+    if (code != STORE_UNCHANGED || is_falling_behind(s, w))
+        return code;
+    struct watcher *slot = &s->watchers[s->next_watcher++ % WATCHERS_MAX];
+    if (slot->waits)
+        notify(s, slot); /* evicts the oldest watcher, whose client asks again */
+    *slot = *w;
+    return ZMQNET_LATER;
+}
+
+/* ---- the callbacks of the log ---- */
+
+/* A body that is too long counts as empty. */
+static void copy_line(char line[LINE_MAX_BYTES], const void *body, size_t body_bytes)
+{
+    memset(line, 0, LINE_MAX_BYTES);
+    if (body_bytes > 0 && body_bytes < LINE_MAX_BYTES)
+        memcpy(line, body, body_bytes);
+}
+
+/* The result must be the same at every replica. */
+static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *reply_bytes,
+                 void *store)
 {
     struct store *s = store;
-    char line[128] = "";
-    char verb[8] = "";
-    char name[WORD_MAX] = "";
-    char a[WORD_MAX] = "";
-    char b[WORD_MAX] = "";
+    char line[LINE_MAX_BYTES];
+    char verb[8] = "", name[WORD_MAX] = "", a[WORD_MAX] = "", b[WORD_MAX] = "";
     (void)reply;
     (void)reply_bytes;
-    if (entry->body_bytes == 0 || entry->body_bytes >= sizeof line)
-        return 1;
-    memcpy(line, entry->body, entry->body_bytes);
+    s->log_id = entry->log_id;
+    copy_line(line, entry->body, entry->body_bytes);
     int words = sscanf(line, "%7s %31s %31s %31s", verb, name, a, b);
     int i = find(s, name);
     bool exists = i < s->rows_n;
@@ -62,26 +179,79 @@ int store_apply(const struct zmqnet_entry *entry, const void **reply, size_t *re
     else if (strcmp(verb, "swap") == 0 && words == 4 && exists && strcmp(s->rows[i].value, a) == 0)
         set(s, i, name, b);
     else if (strcmp(verb, "delete") == 0 && words == 2 && exists)
-        s->rows[i] = s->rows[--s->rows_n];
-    else if (strcmp(verb, "delete") != 0 || words != 2)
-        return 1;
-    return 0;
+        set(s, i, name, "");
+    else
+        return strcmp(verb, "delete") == 0 && words == 2 ? STORE_OK : STORE_REFUSED;
+    notify_watchers(s, name);
+    return STORE_OK;
 }
 
-int store_save(FILE *to, void *store)
+static int query(const struct zmqnet_query *asked, const void **reply, size_t *reply_bytes,
+                 void *store)
+{
+    struct store *s = store;
+    struct watcher w = {.waits = true, .token = asked->token};
+    char line[LINE_MAX_BYTES];
+    char verb[8] = "";
+    int code = STORE_OK;
+    copy_line(line, asked->body, asked->body_bytes);
+    int words = sscanf(line, "%7s %31s %" SCNx64 ":%" SCNu64, verb, w.name, &w.log_id, &w.revision);
+    if (strcmp(verb, "get") == 0 && words == 2)
+        snprintf(s->reply, sizeof s->reply, "%s", value_of(s, w.name));
+    else if (strcmp(verb, "watch") == 0 && words == 2)
+        code = reply_with_cursor(s, STORE_OK, s->revision, value_of(s, w.name));
+    else if (strcmp(verb, "watch") == 0 && words == 4)
+        code = watch(s, &w);
+    else
+        return STORE_REFUSED;
+    *reply = s->reply;
+    *reply_bytes = strlen(s->reply);
+    return code;
+}
+
+/* With it the replicas notice if their tables ever differ. */
+static uint64_t digest(void *store)
+{
+    const struct store *s = store;
+    return s->rows_digest + s->revision;
+}
+
+/* In a child process. */
+static int save(FILE *to, void *store)
 {
     const struct store *s = store;
     fwrite(&s->rows_n, sizeof s->rows_n, 1, to);
     fwrite(s->rows, sizeof *s->rows, (size_t)s->rows_n, to);
+    fwrite(&s->revision, sizeof s->revision, 1, to);
+    fwrite(s->history, sizeof *s->history, s->history_max, to);
     return ferror(to) ? -1 : 0;
 }
 
-int store_load(FILE *from, const struct zmqnet_snapshot *snapshot, void *store)
+static int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *store)
 {
-    (void)snapshot;
     struct store *s = store;
     if (fread(&s->rows_n, sizeof s->rows_n, 1, from) != 1 || s->rows_n < 0 || s->rows_n > ROWS_MAX)
         return -1;
-    size_t rows_n = (size_t)s->rows_n;
-    return fread(s->rows, sizeof *s->rows, rows_n, from) == rows_n ? 0 : -1;
+    if (fread(s->rows, sizeof *s->rows, (size_t)s->rows_n, from) != (size_t)s->rows_n)
+        return -1;
+    if (fread(&s->revision, sizeof s->revision, 1, from) != 1)
+        s->revision = 0; /* the snapshots of 0.1.0 end here */
+    else if (fread(s->history, sizeof *s->history, s->history_max, from) != s->history_max)
+        return -1;
+
+    s->log_id = snapshot->log_id;
+    s->rows_digest = 0;
+    for (int i = 0; i < s->rows_n; i++)
+        s->rows_digest += hash(&s->rows[i]);
+    notify_watchers(s, NULL);
+    return 0;
 }
+
+const struct zmqnet_raft_options store_callbacks = {
+    .program = "kv",
+    .apply = apply,
+    .query = query,
+    .digest = digest,
+    .save = save,
+    .load = load,
+};

@@ -1,21 +1,37 @@
 /* SPDX-License-Identifier: MIT */
-/* The table of a replica, and its callbacks for the replicated log, whose `arg` is the table. */
+/*
+ * The table of a replica, its recent changes, and its watchers. Clients send lines:
+ *
+ *     entries    put NAME VALUE      swap NAME OLD NEW      delete NAME
+ *     queries    get NAME            replies VALUE
+ *                watch NAME          replies CURSOR VALUE
+ *                watch NAME CURSOR   the same, for the first change after CURSOR; waits for one
+ *
+ * Each change has the next revision, as in etcd. A cursor is the id of the log and a revision, as
+ * in "9f3c:41": a log that is restored from a backup uses revisions again.
+ */
 #ifndef KV_STORE_H
 #define KV_STORE_H
-
-#include <stdio.h>
 
 #include <zmqnet_raft.h>
 
 #define WORD_MAX 32 /* of a name, and of a value */
+#define HISTORY_MAX 1024
 
-struct store *store_new(void); /* NULL: no memory */
-/* "" if there is none. */
-const char *store_value(const struct store *s, const char *name);
+enum store_code {
+    STORE_OK,
+    STORE_REFUSED,
+    STORE_COMPACTED, /* of a watch: the changes after its cursor are not known any more */
+    STORE_UNCHANGED, /* of a watch: ask again, with the later cursor in the reply */
+};
 
-int store_apply(const struct zmqnet_entry *entry, const void **reply, size_t *reply_bytes,
-                void *store);
-int store_save(FILE *to, void *store);
-int store_load(FILE *from, const struct zmqnet_snapshot *snapshot, void *store);
+/* Their `arg` is the store. */
+extern const struct zmqnet_raft_options store_callbacks;
+
+/* It remembers so many changes: 2..HISTORY_MAX, the same at all replicas. Free it with free().
+ * NULL: no memory. */
+struct store *store_new(unsigned history_max);
+/* Before the node starts. */
+void store_attach(struct store *s, zmqnet_raft *raft);
 
 #endif

@@ -4,66 +4,42 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define TIMEOUT_MS 5000
+#include "sandbox.h"
 
-/* ---- SQL ---- */
+#define BUSY_TIMEOUT_MS 5000
 
-/* Other replicas may succeed with the same entry, so this one has to exit. The next start tries
- * again. */
-static void die(const struct database *d, const char *what)
+static bool run(sqlite3 *db, const char *sql)
 {
-    fprintf(stderr, "%s: %s\n", what, sqlite3_errmsg(d->db));
-    exit(1);
+    return sqlite3_exec(db, sql, NULL, NULL, NULL) == SQLITE_OK;
 }
 
-static void run(const struct database *d, const char *sql)
+/* The table of 0.1.0 lacks the column. */
+static bool add_log_id_column(sqlite3 *db)
 {
-    if (sqlite3_exec(d->db, sql, NULL, NULL, NULL) != SQLITE_OK)
-        die(d, sql);
-}
-
-/* The result would not be the same at every replica. */
-static void refuse(sqlite3_context *call, int n, sqlite3_value **values)
-{
-    (void)n;
-    (void)values;
-    sqlite3_result_error(call, "no random numbers, no time, no history: write the value", -1);
-}
-
-/* Changes of tables, except that of the log. */
-static int allow(void *arg, int action, const char *a, const char *b, const char *c, const char *d)
-{
-    bool of_log = (a && strcmp(a, "log") == 0) || (b && strcmp(b, "log") == 0);
-    (void)arg;
-    (void)c;
-    (void)d;
-    if (of_log || action == SQLITE_TRANSACTION || action == SQLITE_SAVEPOINT ||
-        action == SQLITE_PRAGMA || action == SQLITE_ATTACH || action == SQLITE_DETACH)
-        return SQLITE_DENY;
-    return SQLITE_OK;
+    return run(db, "SELECT log_id FROM log") ||
+           run(db, "ALTER TABLE log ADD COLUMN log_id INTEGER DEFAULT 0");
 }
 
 struct database *database_open(const char *data_dir)
 {
-    static const char *const refused[] = {"random",        "randomblob",        "date",
-                                          "time",          "datetime",          "julianday",
-                                          "unixepoch",     "strftime",          "current_date",
-                                          "current_time",  "current_timestamp", "changes",
-                                          "total_changes", "last_insert_rowid"};
     struct database *d = calloc(1, sizeof *d);
-    if (!d)
+    if (!d) {
+        perror(data_dir);
         return NULL;
+    }
     snprintf(d->path, sizeof d->path, "%s/state.db", data_dir);
     snprintf(d->copy_path, sizeof d->copy_path, "%s.copy", d->path);
-    if (sqlite3_open(d->path, &d->db) != SQLITE_OK)
-        die(d, d->path);
-    sqlite3_busy_timeout(d->db, TIMEOUT_MS);
-    run(d, "PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL;" /* sync() does the rest */
-           "CREATE TABLE IF NOT EXISTS log (last INTEGER, syncs INTEGER);"
-           "INSERT INTO log SELECT 0, 0 WHERE NOT EXISTS (SELECT * FROM log)");
-    for (size_t i = 0; i < sizeof refused / sizeof *refused; i++)
-        sqlite3_create_function(d->db, refused[i], -1, SQLITE_UTF8, NULL, refuse, NULL, NULL);
-    return d;
+    if (sqlite3_open(d->path, &d->db) == SQLITE_OK &&
+        sqlite3_busy_timeout(d->db, BUSY_TIMEOUT_MS) == SQLITE_OK &&
+        run(d->db,
+            "PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL;" /* see sync_state() */
+            "CREATE TABLE IF NOT EXISTS log (last INTEGER, syncs INTEGER, log_id INTEGER);"
+            "INSERT INTO log (last, syncs) SELECT 0, 0 WHERE NOT EXISTS (SELECT * FROM log)") &&
+        add_log_id_column(d->db) && sandbox_prepare(d->db) == SQLITE_OK)
+        return d;
+    fprintf(stderr, "%s: %s\n", d->path, sqlite3_errmsg(d->db));
+    database_close(d);
+    return NULL;
 }
 
 void database_close(void *database)
@@ -74,116 +50,155 @@ void database_close(void *database)
     free(d);
 }
 
-/* ---- the callbacks of the log ---- */
+/* ---- entries ---- */
 
-/* The whole line, or nothing; and the number of the entry in the same transaction. 1: refused. */
-int database_apply(const struct zmqnet_entry *entry, const void **reply, size_t *reply_bytes,
-                   void *database)
+/* Begins a transaction that has the entry's position. That also loads the schema, whose steps must
+ * not count for the entry: only some replicas have to take them. */
+static bool begin(struct database *d, const struct zmqnet_entry *entry)
 {
-    struct database *d = database;
-    static char why[256];
-    char *sql = sqlite3_mprintf("%.*s", (int)entry->body_bytes, entry->body ? entry->body : "");
-    char *note = sqlite3_mprintf("UPDATE log SET last = %lld", (long long)entry->index);
-    if (!sql || !note)
-        die(d, "apply");
-    run(d, "BEGIN IMMEDIATE");
-    sqlite3_set_authorizer(d->db, allow, NULL);
-    int rc = sqlite3_exec(d->db, sql, NULL, NULL, NULL);
-    sqlite3_set_authorizer(d->db, NULL, NULL);
-    if (rc != SQLITE_OK) {
-        if (rc != SQLITE_ERROR && rc != SQLITE_CONSTRAINT && rc != SQLITE_MISMATCH &&
-            rc != SQLITE_AUTH && rc != SQLITE_TOOBIG)
-            die(d, sql);
-        *reply_bytes = (size_t)snprintf(why, sizeof why, "%.200s", sqlite3_errmsg(d->db));
-        *reply = why;
-        if (!sqlite3_get_autocommit(d->db)) /* INSERT OR ROLLBACK has ended the transaction */
-            run(d, "ROLLBACK");
-        run(d, "BEGIN IMMEDIATE");
-    }
-    run(d, note);
-    run(d, "COMMIT");
-    sqlite3_free(sql);
-    sqlite3_free(note);
-    return rc == SQLITE_OK ? 0 : 1;
+    char sql[128];
+    snprintf(sql, sizeof sql, "BEGIN IMMEDIATE; UPDATE log SET last = %lld, log_id = %lld",
+             (long long)entry->index, (long long)entry->log_id);
+    return run(d->db, sql);
 }
 
-static int take_number(void *index, int n, char **values, char **names)
+/* Some failures have ended the transaction already. */
+static bool roll_back(struct database *d)
 {
-    (void)n;
-    (void)names;
-    *(uint64_t *)index = strtoull(values[0], NULL, 10);
-    return 0;
+    return sqlite3_get_autocommit(d->db) || run(d->db, "ROLLBACK");
+}
+
+/* Returns the code of the entry. Unless that is 0, d->reply says why. */
+static int run_entry(struct database *d, const struct zmqnet_entry *entry)
+{
+    if (begin(d, entry)) {
+        enum sandbox_verdict verdict =
+            sandbox_run(d->db, entry->body, entry->body_bytes, d->reply, sizeof d->reply);
+        if (verdict == SANDBOX_FAILED)
+            return ZMQNET_CANNOT_APPLY;
+        if (verdict == SANDBOX_DONE && run(d->db, "COMMIT"))
+            return 0;
+        if (verdict == SANDBOX_REFUSED && roll_back(d) && begin(d, entry) && run(d->db, "COMMIT"))
+            return 1;
+    }
+    snprintf(d->reply, sizeof d->reply, "%s", sqlite3_errmsg(d->db));
+    return ZMQNET_CANNOT_APPLY;
+}
+
+/* All statements of the entry, or none. */
+static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *reply_bytes,
+                 void *database)
+{
+    struct database *d = database;
+    int code = run_entry(d, entry);
+    if (code == ZMQNET_CANNOT_APPLY)
+        roll_back(d); /* if this fails, too, closing the connection does it */
+    *reply = d->reply;
+    *reply_bytes = code == 0 ? 0 : strlen(d->reply);
+    return code;
 }
 
 /* A commit with synchronous = FULL makes all earlier ones durable. */
-int database_sync(struct zmqnet_position *position, void *database)
+static int sync_state(struct zmqnet_position *position, void *database)
 {
     struct database *d = database;
-    run(d,
-        "PRAGMA synchronous = FULL; UPDATE log SET syncs = syncs + 1; PRAGMA synchronous = NORMAL");
-    int rc = sqlite3_exec(d->db, "SELECT last FROM log", take_number, &position->index, NULL);
-    return rc == SQLITE_OK ? 0 : -1;
+    sqlite3_stmt *select = NULL;
+    bool is_durable = run(d->db, "PRAGMA synchronous = FULL; UPDATE log SET syncs = syncs + 1");
+    bool has_row =
+        run(d->db, "PRAGMA synchronous = NORMAL") &&
+        sqlite3_prepare_v2(d->db, "SELECT log_id, last FROM log", -1, &select, NULL) == SQLITE_OK &&
+        sqlite3_step(select) == SQLITE_ROW;
+    if (has_row) {
+        position->log_id = (uint64_t)sqlite3_column_int64(select, 0);
+        position->index = (uint64_t)sqlite3_column_int64(select, 1);
+    }
+    sqlite3_finalize(select);
+    return is_durable && has_row ? 0 : -1;
 }
 
-/* Copies a database in one transaction of both. */
-static int copy_database(sqlite3 *to, sqlite3 *from)
+/* ---- snapshots: only for a follower that lags far behind, or has lost its data directory ---- */
+
+/* In one transaction of both. */
+static bool copy_database(sqlite3 *to, sqlite3 *from)
 {
     sqlite3_backup *backup = sqlite3_backup_init(to, "main", from, "main");
-    if (!backup || sqlite3_backup_step(backup, -1) != SQLITE_DONE)
-        return -1;
-    return sqlite3_backup_finish(backup) == SQLITE_OK ? 0 : -1;
+    bool is_done = backup && sqlite3_backup_step(backup, -1) == SQLITE_DONE;
+    return sqlite3_backup_finish(backup) == SQLITE_OK && is_done;
 }
 
-static int copy_file(FILE *from, FILE *to)
+static bool copy_file(FILE *to, FILE *from)
 {
     char bytes[1 << 16];
     for (size_t n; (n = fread(bytes, 1, sizeof bytes, from)) > 0;)
         if (fwrite(bytes, 1, n, to) != n)
-            return -1;
-    return ferror(from) ? -1 : 0;
+            return false;
+    return !ferror(from);
 }
 
-/* Pins the current state with a read transaction on a second connection. A snapshot is only needed
- * for a follower that lags far behind or has lost its data directory. */
-int database_save_begin(void *database)
+/* With the journals that a crash may have left, which SQLite would apply to the next copy. */
+static void remove_copy(const struct database *d)
+{
+    static const char *const suffixes[] = {"-wal", "-shm", "-journal", ""};
+    for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes; i++) {
+        char path[sizeof d->copy_path + 16];
+        snprintf(path, sizeof path, "%s%s", d->copy_path, suffixes[i]);
+        remove(path);
+    }
+}
+
+/* Pins the current state with a read transaction on a second connection. */
+static int save_begin(void *database)
 {
     struct database *d = database;
     sqlite3_close(d->held);
-    if (sqlite3_open(d->path, &d->held) != SQLITE_OK ||
-        sqlite3_exec(d->held, "BEGIN; SELECT * FROM log", NULL, NULL, NULL) != SQLITE_OK)
-        return -1;
-    return 0;
+    bool is_held =
+        sqlite3_open(d->path, &d->held) == SQLITE_OK && run(d->held, "BEGIN; SELECT * FROM log");
+    return is_held ? 0 : -1;
 }
 
-int database_save(FILE *to, void *database)
+static int save(FILE *to, void *database)
 {
     struct database *d = database;
     sqlite3 *copy = NULL;
-    remove(d->copy_path);
-    int rc = sqlite3_open(d->copy_path, &copy) == SQLITE_OK ? copy_database(copy, d->held) : -1;
+    remove_copy(d);
+    bool ok = sqlite3_open(d->copy_path, &copy) == SQLITE_OK && copy_database(copy, d->held);
     sqlite3_close(copy);
     sqlite3_close(d->held);
     d->held = NULL;
-    FILE *file = rc == 0 ? fopen(d->copy_path, "r") : NULL;
-    rc = file ? copy_file(file, to) : -1;
+
+    FILE *file = ok ? fopen(d->copy_path, "r") : NULL;
+    ok = file && copy_file(to, file);
     if (file)
         fclose(file);
-    remove(d->copy_path);
-    return rc;
+    remove_copy(d);
+    return ok ? 0 : -1;
 }
 
-int database_load(FILE *from, const struct zmqnet_snapshot *snapshot, void *database)
+/* The copy gets the id of this log first, so that one transaction replaces both state and id. */
+static int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *database)
 {
-    (void)snapshot;
     struct database *d = database;
     sqlite3 *copy = NULL;
+    char set_log_id[80];
+    snprintf(set_log_id, sizeof set_log_id, "UPDATE log SET log_id = %lld WHERE last > 0",
+             (long long)snapshot->log_id);
+    remove_copy(d);
     FILE *file = fopen(d->copy_path, "w");
-    int rc = file ? copy_file(from, file) : -1;
+    bool ok = file && copy_file(file, from);
     if (file && fclose(file) != 0)
-        rc = -1;
-    if (rc == 0)
-        rc = sqlite3_open(d->copy_path, &copy) == SQLITE_OK ? copy_database(d->db, copy) : -1;
+        ok = false;
+    ok = ok && sqlite3_open(d->copy_path, &copy) == SQLITE_OK && add_log_id_column(copy) &&
+         run(copy, set_log_id) && copy_database(d->db, copy);
     sqlite3_close(copy);
-    remove(d->copy_path);
-    return rc;
+    remove_copy(d);
+    return ok ? 0 : -1;
 }
+
+const struct zmqnet_raft_options database_callbacks = {
+    .program = "sqlite",
+    .apply = apply,
+    .sync = sync_state,
+    .save_begin = save_begin,
+    .save = save,
+    .load = load,
+};

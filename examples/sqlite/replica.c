@@ -36,9 +36,10 @@ static int print_row(void *arg, int n, char **values, char **names)
 
 static void query(zmqnet_raft *raft, sqlite3 *reader, const char *sql)
 {
-    if (zmqnet_raft_read(raft, &(struct zmqnet_raft_call){.timeout_ms = TIMEOUT_MS}, NULL, NULL) !=
-        0)
-        puts("not answered: no majority");
+    const struct zmqnet_raft_call call = {.timeout_ms = TIMEOUT_MS};
+    int rc = zmqnet_raft_read(raft, &call, NULL, NULL);
+    if (rc != 0)
+        printf("not answered: %s\n", zmqnet_error_text(rc));
     else if (sqlite3_exec(reader, sql, print_row, NULL, NULL) != SQLITE_OK)
         printf("refused: %s\n", sqlite3_errmsg(reader));
 }
@@ -49,7 +50,7 @@ static void change(zmqnet_raft *raft, const char *sql)
     int rc = zmqnet_raft_append(raft, sql, strlen(sql),
                                 &(struct zmqnet_raft_call){.timeout_ms = TIMEOUT_MS}, &applied);
     if (rc != 0)
-        puts(rc == ZMQNET_ENOLEADER ? "not done" : "unknown");
+        puts(rc == ZMQNET_EUNKNOWN || rc == ZMQNET_EREPLY ? "unknown" : "not done");
     else if (applied->code != 0)
         printf("refused: %.*s\n", (int)applied->reply_bytes, (const char *)applied->reply);
     else
@@ -72,25 +73,19 @@ int main(int argc, char **argv)
     mkdir(argv[3], 0700);
     snprintf(log_dir, sizeof log_dir, "%s/log", argv[3]);
     struct database *database = database_open(argv[3]);
-    if (!database) {
-        fprintf(stderr, "out of memory\n");
+    if (!database)
         return 1;
-    }
 
     /* After `zmqnet reload` the replica reads the peers file again, and the members of the log
      * follow it. */
     const struct zmqnet_options options = {
         .name = argv[2], .on_reload = zmqnet_reload_file, .reload_arg = argv[1]};
-    const struct zmqnet_raft_options log = {.data_dir = log_dir,
-                                            .restore = argv[4],
-                                            .apply = database_apply,
-                                            .sync = database_sync,
-                                            .save_begin = database_save_begin,
-                                            .save = database_save,
-                                            .load = database_load,
-                                            .on_event = on_event,
-                                            .arg = database,
-                                            .clients = true};
+    struct zmqnet_raft_options log = database_callbacks;
+    log.data_dir = log_dir;
+    log.restore = argv[4];
+    log.on_event = on_event;
+    log.arg = database;
+    log.clients = true;
     int rc = zmqnet_peers_load(argv[1], &peers, &diag, 1, NULL);
     if (rc == 0)
         rc = zmqnet_raft_open_node(&node, peers, &options, log.data_dir, &diag);

@@ -154,7 +154,8 @@ static bool log_is_healthy(struct survey *survey, unsigned log)
         if (!host->listing.listed)
             continue;
         const struct zmqnet_raft_status *status = &survey->of[host->number]->logs[log];
-        if (sim_host_has_state(host) && status->version != sim_world.version_max)
+        uint32_t version = sim_world.subject->version_of(sim_world.version_max);
+        if (sim_host_has_state(host) && status->version != version)
             return lacks(survey, host, "log %u: has version %u", log, status->version);
         if (status->differs_since != 0)
             return lacks(survey, host, "log %u: has an alarm", log);

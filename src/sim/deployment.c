@@ -46,6 +46,7 @@ void sim_deploy_empty_disk(struct sim_host *host)
     assert(!sim_process_runs(host->now.process));
     sim_note(SIM_STORY, host->name, "has an empty disk");
     sim_disk_replace(host->machine->disk, "/data", true);
+    host->disks_lost++;
     for (unsigned log = 0; log < sim_world.plan->logs; log++) {
         host->logs[log].state = (struct sim_state){0};
         host->logs[log].durable = (struct sim_state){0};

@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: MIT */
-#include <getopt.h>
+/* zmqnet-system-sim: the simulator with its built-in subject, which tests zmqnet itself. */
 #include <inttypes.h>
-#include <limits.h>
-#include <stdlib.h>
-#include <string.h>
-#include <sys/resource.h>
 
-#include "base/parse.h"
-#include "sim/known.h"
-#include "sim/runner.h"
-#include "sim/shrink.h"
+#include "sim/campaign.h"
+#include "sim/commands.h"
+#include "sim/history.h"
+#include "sim/leadership.h"
+#include "sim/program.h"
 #include "sim/swarm.h"
+#include "sim/verdict.h"
+#include "sim/workload.h"
 
-#define JOBS_MAX 256
+/* Longer than a replica stays ready without a leader, and than two comparisons of the states. */
+#define HOLD_US (4 * ZN_SECOND)
 
 static const char usage[] =
     "usage: zmqnet-system-sim random [OPTION...]     each seed draws its own plan\n"
@@ -33,254 +33,60 @@ static const char usage[] =
     "\n"
     "Exit code 0: nothing has failed but what is expected; 1: something has; 2: bad usage.\n";
 
-struct campaign {
-    const char *program, *file, *out, *find;
-    struct sim_plan script; /* of `file` */
-    uint32_t seed, seeds, jobs;
-    bool has_seed, first, twice, verbose;
-    struct sim_run_options run;
-};
-
-struct tally {
-    uint32_t passed, cut_short, failed;
-    uint64_t virtual_us;
-    struct {
-        uint32_t runs, first_seed;
-    } known[SIM_KNOWN_MAX];
-    uint32_t failed_seed; /* the lowest one */
-    struct sim_outcome failure;
-};
-
-/* ---- the command line ---- */
-
-static _Noreturn void refuse(const char *word, const char *problem)
+static void check_that_calls_succeed(void)
 {
-    fprintf(stderr, "%s: %s\n\n%s", word, problem, usage);
-    exit(2);
-}
-
-static uint32_t number(const char *text, uint32_t least, uint32_t most)
-{
-    uint64_t value;
-    if (zn_parse_u64(text, least, most, &value) != 0)
-        refuse(text, "no number, or out of range");
-    return (uint32_t)value;
-}
-
-static uint32_t known_bit(const char *name)
-{
-    for (size_t i = 0; i < sim_known_n; i++)
-        if (strcmp(sim_known[i].name, name) == 0)
-            return 1u << i;
-    refuse(name, "no expected failure");
-}
-
-static void read_options(struct campaign *c, int argc, char **argv)
-{
-    static const struct option options[] = {
-        {"seed", required_argument, NULL, 's'},
-        {"seeds", required_argument, NULL, 'n'},
-        {"jobs", required_argument, NULL, 'j'},
-        {"out", required_argument, NULL, 'o'},
-        {"find", required_argument, NULL, 'k'},
-        {"first", no_argument, NULL, 'f'},
-        {"twice", no_argument, NULL, 't'},
-        {"verbose", no_argument, NULL, 'v'},
-        {"strict", no_argument, NULL, 'x'},
-        {"help", no_argument, NULL, 'h'},
-        {0},
-    };
-    for (int option; (option = getopt_long(argc, argv, ":", options, NULL)) != -1;) {
-        switch (option) {
-        case 's':
-            c->seed = number(optarg, 0, UINT32_MAX);
-            c->has_seed = true;
-            break;
-        case 'n': c->seeds = number(optarg, 1, UINT32_MAX); break;
-        case 'j': c->jobs = number(optarg, 1, JOBS_MAX); break;
-        case 'o': c->out = optarg; break;
-        case 'k':
-            c->find = optarg;
-            c->run.unexpected = known_bit(optarg);
-            break;
-        case 'x': c->run.unexpected = SIM_STRICT; break;
-        case 'f': c->first = true; break;
-        case 't': c->twice = true; break;
-        case 'v': c->verbose = true; break;
-        case 'h': fputs(usage, stdout); exit(0);
-        default: refuse(argv[optind - 1], "no option, or its value is missing");
-        }
+    sim_workload_probe();
+    sim_sleep(HOLD_US);
+    SIM_EACH_HOST (host) {
+        struct sim_violation wait = sim_wait_for(host);
+        for (unsigned log = 0; host->listing.listed && log < sim_world.plan->logs; log++)
+            for (const char *kind; (kind = sim_workload_unproved(&host->logs[log])) != NULL;)
+                sim_keep_waiting(&wait, "log %u: no %s succeeds here", log, kind);
     }
 }
 
-/* ---- runs ---- */
-
-static struct sim_plan plan_of(const struct campaign *c, uint32_t seed)
+static void check_that_states_converge(unsigned log)
 {
-    struct sim_plan plan = c->script;
-    plan.seed = seed;
-    if (!c->file)
-        sim_swarm_draw(&plan, seed);
-    return plan;
-}
-
-static struct sim_outcome run_aloud(const struct campaign *c, const struct sim_plan *plan)
-{
-    struct sim_run_options options = c->run;
-    options.verbosity = c->verbose ? SIM_DETAIL : SIM_STORY;
-    sim_plan_write(plan, stdout);
-    putchar('\n');
-    return sim_runner_run(plan, &options);
-}
-
-static void check_repeatable(const struct campaign *c, uint32_t seed, struct sim_outcome *outcome)
-{
-    const struct sim_plan plan = plan_of(c, seed);
-    uint64_t hash = sim_runner_run(&plan, &c->run).hash;
-    if (hash == outcome->hash)
-        return;
-    outcome->failed = SIM_CHECK_DETERMINISM;
-    snprintf(outcome->text, sizeof outcome->text, "the trace %016" PRIx64 ", then %016" PRIx64,
-             outcome->hash, hash);
-}
-
-static void count(const struct campaign *c, struct tally *t, uint32_t seed,
-                  struct sim_outcome outcome)
-{
-    if (c->twice && outcome.failed == SIM_CHECK_NONE)
-        check_repeatable(c, seed, &outcome);
-    if (c->verbose || c->seeds == 0)
-        printf("seed %u: trace %016" PRIx64 "\n", seed, outcome.hash);
-    t->virtual_us += outcome.virtual_us;
-    for (size_t i = 0; i < sim_known_n; i++) {
-        if (!(outcome.known & 1u << i))
-            continue;
-        if (t->known[i].runs++ == 0 || seed < t->known[i].first_seed)
-            t->known[i].first_seed = seed;
+    uint64_t floor = sim_history_floor(log);
+    SIM_EACH_REPLICA (host) {
+        struct sim_violation wait = sim_wait_for(host);
+        const struct sim_state *state = &host->logs[log].state;
+        while (sim_host_has_state(host) && state->length < floor)
+            sim_keep_waiting(&wait, "log %u: has %" PRIu64 " of %" PRIu64 " acknowledged appends",
+                             log, state->length, floor);
     }
-    if (outcome.failed == SIM_CHECK_NONE) {
-        t->passed += outcome.complete;
-        t->cut_short += !outcome.complete;
-        return;
-    }
-    printf("seed %u FAILED: %s: %s\n", seed, sim_check_name(outcome.failed), outcome.text);
-    if (t->failed++ == 0 || seed < t->failed_seed) {
-        t->failed_seed = seed;
-        t->failure = outcome;
-    }
+    struct sim_violation wait = sim_wait_for(NULL);
+    while (!sim_leadership_is_held(log))
+        sim_keep_waiting(&wait, "log %u: no program is told that it leads", log);
+    sim_note(SIM_STORY, "cluster", "log %u: all states have its %" PRIu64 " appends", log, floor);
 }
 
-static void run_many(const struct campaign *c, struct tally *t)
+static void check_recovery(void)
 {
-    struct job {
-        struct sim_child child;
-        uint32_t seed;
-    } jobs[JOBS_MAX];
-    uint32_t started = 0, running = 0;
-    for (;;) {
-        while (running < c->jobs && started < c->seeds && !(c->first && t->failed > 0)) {
-            const struct sim_plan plan = plan_of(c, c->seed + started++);
-            jobs[running++] = (struct job){sim_runner_start(&plan, &c->run), plan.seed};
-        }
-        if (running == 0)
-            return;
-        pid_t pid = sim_runner_wait_any();
-        struct job *job = jobs;
-        while (job->child.pid != pid)
-            job++;
-        count(c, t, job->seed, sim_runner_finish(job->child));
-        *job = jobs[--running];
-    }
+    check_that_calls_succeed();
+    sim_command_wait();
+    for (unsigned log = 0; log < sim_world.plan->logs; log++)
+        check_that_states_converge(log);
 }
 
-/* ---- reports ---- */
+static uint32_t version_of(uint32_t release) { return release; }
 
-static void print_replay(const struct campaign *c, const char *file, uint32_t seed)
-{
-    printf("replay: %s %s%s --seed %u", c->program, file ? "run " : "random", file ? file : "",
-           seed);
-    if (c->find)
-        printf(" --find %s", c->find);
-    if (c->run.unexpected == SIM_STRICT)
-        printf(" --strict");
-    putchar('\n');
-}
-
-static void print_speed_and_known(const struct campaign *c, const struct tally *t)
-{
-    struct rusage used;
-    getrusage(RUSAGE_CHILDREN, &used);
-    double cpu_s = (double)(used.ru_utime.tv_sec + used.ru_stime.tv_sec) +
-                   (double)(used.ru_utime.tv_usec + used.ru_stime.tv_usec) / ZN_SECOND;
-    double virtual_s = (double)t->virtual_us / ZN_SECOND * (c->twice ? 2 : 1);
-    for (size_t i = 0; i < sim_known_n; i++)
-        if (t->known[i].runs > 0)
-            printf("expected failure %s: in %u runs, first with seed %u\n", sim_known[i].name,
-                   t->known[i].runs, t->known[i].first_seed);
-    printf("%.0f virtual seconds in %.1f s of CPU: %.0f to one\n", virtual_s, cpu_s,
-           virtual_s / cpu_s);
-}
-
-static void shrink_and_save(const struct campaign *c, const struct tally *t)
-{
-    struct sim_plan plan = plan_of(c, t->failed_seed);
-    char path[PATH_MAX];
-    printf("\nshrinking the %zu steps of seed %u:\n", plan.steps_n, t->failed_seed);
-    sim_shrink(&plan, &t->failure, c->run.unexpected);
-    const struct sim_outcome outcome = run_aloud(c, &plan);
-
-    snprintf(path, sizeof path, "%s/zmqnet-system-sim-%u.txt", c->out, t->failed_seed);
-    FILE *to = fopen(path, "we");
-    if (to) {
-        fprintf(to, "# %s: %s\n", sim_check_name(outcome.failed), outcome.text);
-        sim_plan_write(&plan, to);
-    }
-    if (to && fclose(to) == 0)
-        print_replay(c, path, plan.seed);
-    else
-        perror(path);
-}
+static void check_closed(struct sim_host *host) { sim_workload_check_closed(host); }
 
 int main(int argc, char **argv)
 {
-    static struct campaign c = {.seed = 1, .jobs = 1};
-    static struct tally tally;
-    setvbuf(stdout, NULL, _IOLBF, 0); /* a crash loses no line */
-    c.program = argv[0];
-    read_options(&c, argc, argv);
-    int words = argc - optind;
-    const char *verb = words > 0 ? argv[optind] : c.program;
-    if (words == 1 && strcmp(verb, "known") == 0) {
-        for (size_t i = 0; i < sim_known_n; i++)
-            puts(sim_known[i].name);
-        return 0;
-    }
-    if (words == 2 && strcmp(verb, "run") == 0) {
-        c.file = argv[optind + 1];
-        if (!sim_plan_read(&c.script, c.file))
-            return 2;
-        if (!c.has_seed)
-            c.seed = c.script.seed;
-    } else if (words != 1 || strcmp(verb, "random") != 0) {
-        refuse(verb, "say one of these");
-    }
-
-    if (c.seeds > 0) {
-        run_many(&c, &tally);
-    } else {
-        const struct sim_plan plan = plan_of(&c, c.seed);
-        count(&c, &tally, c.seed, run_aloud(&c, &plan));
-    }
-    print_speed_and_known(&c, &tally);
-    if (tally.failed > 0)
-        print_replay(&c, c.file, tally.failed_seed);
-    if (tally.failed > 0 && c.out && tally.failure.failed != SIM_CHECK_DETERMINISM)
-        shrink_and_save(&c, &tally);
-    printf("%u passed, %u ended by an expected failure, %u failed\n", tally.passed, tally.cut_short,
-           tally.failed);
-    /* Normally a few in a hundred. A new defect may look like a known one, but not be as rare. */
-    bool too_many = !c.file && c.seeds >= 20 && tally.cut_short > c.seeds / 4;
-    if (too_many)
-        puts("FAILED: expected failures have ended more than a quarter of the runs");
-    return tally.failed > 0 || too_many;
+    static const struct sim_subject built_in = {
+        .name = "zmqnet-system-sim",
+        .usage = usage,
+        .is_built_in = true,
+        .draw = sim_swarm_draw,
+        .releases = UINT32_MAX,
+        .version_of = version_of,
+        .open_log = sim_program_open,
+        .handle = sim_program_handle,
+        .work = sim_workload_main,
+        .closed = check_closed,
+        .check_recovery = check_recovery,
+    };
+    return sim_campaign_main(argc, argv, &built_in);
 }

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-# The parts of zmqnet-system-sim: the very objects of libzmqnet, with kernel/ in the place of those
+# The parts of zmqnet-system-sim and of libzmqnet-test: the very objects of libzmqnet, with kernel/ in the place of those
 # that call the system.
 
 system_sim_link_args = []
@@ -8,13 +8,13 @@ foreach function : ['malloc', 'calloc', 'realloc', 'aligned_alloc', 'free', 'zn_
   system_sim_link_args += '-Wl,--wrap=' + function
 endforeach
 
-system_sim_sources = files(
+simulator_sources = files(
+  'campaign.c',
   'commands.c',
   'deployment.c',
   'history.c',
   'known.c',
   'leadership.c',
-  'main.c',
   'nemesis.c',
   'operator.c',
   'plan.c',
@@ -56,3 +56,31 @@ foreach name : library_layers
     system_sim_objects += layers[name].extract_all_objects(recursive: true)
   endif
 endforeach
+
+system_sim_deps = [crypto_dep, jansson_dep, sodium_dep, threads_dep, xxhash_dep, dependency('dl')]
+simulator_lib = static_library('simulator', simulator_sources,
+  c_args: get_option('b_coverage') ? ['-DSIM_COVERAGE'] : [],
+  dependencies: system_sim_deps,
+  kwargs: hidden)
+system_sim_objects += simulator_lib.extract_all_objects(recursive: false)
+system_sim_sources = files('main.c')
+
+# Its calls of its own functions stay inside, even if libzmqnet is loaded, too.
+zmqnet_test_so = shared_library('zmqnet-test',
+  'user/calls.c',
+  'user/compare.c',
+  'user/handler.c',
+  'user/libc.c',
+  'user/log.c',
+  'user/replica.c',
+  'user/test.c',
+  objects: system_sim_objects,
+  include_directories: inc,
+  gnu_symbol_visibility: 'hidden',
+  dependencies: system_sim_deps,
+  link_args: [system_sim_link_args, '-Wl,-Bsymbolic-functions',
+              '-Wl,--version-script=' + meson.current_source_dir() / 'user/zmqnet-test.map'],
+  link_depends: 'user/zmqnet-test.map',
+  version: versioned['version'],
+  soversion: versioned['soversion'],
+  install: true)

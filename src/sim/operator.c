@@ -87,6 +87,7 @@ static bool is_allowed(const struct sim_step *step, const struct sim_host *host)
     case SIM_DO_RESTORE_SURVIVORS: return sim_host_has_state(host);
     case SIM_DO_DIVERGE: return sim_host_has_state(host) && other_member(host);
     case SIM_DO_SOLE_MEMBER: return is_replica && role == ZMQNET_ROLE_NONE;
+    case SIM_DO_UPGRADE: return sim_world.version_max < sim_world.subject->releases;
     case SIM_DO_ROLL_BACK: return sim_host_has_state(host) && sim_world.version_max > 1;
     case SIM_DO_OTHER_PROGRAM: return sim_host_has_state(host) && can_be_lost(host);
     case SIM_DO_FOREIGN_STATE:

@@ -52,12 +52,17 @@ struct sim_outcome sim_runner_finish(struct sim_child child)
     assert(pid == child.pid);
     struct sim_outcome outcome = *child.shared;
     munmap(child.shared, sizeof outcome);
-    if (status == 0)
+    if (status == 0 && outcome.has_verdict)
         return outcome;
-    outcome.failed = SIM_CHECK_CRASH;
+
+    char how[64];
     if (WIFSIGNALED(status))
-        snprintf(outcome.text, sizeof outcome.text, "%s", strsignal(WTERMSIG(status)));
+        snprintf(how, sizeof how, "%s", strsignal(WTERMSIG(status)));
     else
-        snprintf(outcome.text, sizeof outcome.text, "exit code %d", WEXITSTATUS(status));
+        snprintf(how, sizeof how, "exit code %d", WEXITSTATUS(status));
+    outcome.failed = SIM_CHECK_CRASH;
+    outcome.is_endless = WIFSIGNALED(status) && WTERMSIG(status) == SIGXCPU;
+    snprintf(outcome.text, sizeof outcome.text, "%s%s%s", how, *outcome.activity ? " while " : "",
+             outcome.activity);
     return outcome;
 }

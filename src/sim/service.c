@@ -136,7 +136,7 @@ static void poll_status(struct sim_host_log *log)
                  log->number, status.term, status.last);
     log->leads_term = leads ? status.term : 0;
     log->last_index = status.last;
-    if (leads)
+    if (leads && sim_world.subject->is_built_in)
         sim_workload_check_amplification(log, &status);
 }
 
@@ -150,7 +150,7 @@ static int read_configuration(struct sim_host *host, struct zmqnet_diag *diag)
     const struct zmqnet_options options = {
         .name = host->is_replica ? host->name : NULL,
         .key = sim_world.plan->keys ? key.text : NULL,
-        .handler = sim_program_handle,
+        .handler = sim_world.subject->handle,
         .handler_arg = host,
         .log = on_record,
         .log_arg = host,
@@ -174,7 +174,7 @@ static int open_log(struct sim_host_log *log, struct zmqnet_diag *diag)
 {
     const struct sim_path data = sim_path_of_data(log->number);
     const struct sim_path backup = sim_path_of_backup(log->number);
-    struct zmqnet_raft_options options = sim_program_open(log);
+    struct zmqnet_raft_options options = sim_world.subject->open_log(log);
     options.name = sim_log_name(log->number);
     options.data_dir = data.text;
     options.replace = log->host->replace;
@@ -208,7 +208,7 @@ static bool has_refused(const struct sim_host *host)
 static void serve(struct sim_host *host)
 {
     uint64_t opened_bytes = host->now.process->heap_peak_bytes;
-    uintptr_t workload = sim_thread_start(sim_workload_main, host);
+    uintptr_t workload = sim_thread_start(sim_world.subject->work, host);
     while (!host->now.terminate) {
         struct zmqnet_diag diag;
         sim_wait(host, sim_now_us() + STATUS_US);
@@ -221,8 +221,10 @@ static void serve(struct sim_host *host)
             poll_status(&host->logs[log]);
         if (has_refused(host) && sim_now_us() > host->refuses_until_us)
             sim_service_terminate(host); /* "remove the cause, and start it again" */
-        check_heap(host, opened_bytes);
-        sim_workload_check_open(host);
+        if (sim_world.subject->is_built_in) {
+            check_heap(host, opened_bytes);
+            sim_workload_check_open(host);
+        }
     }
     if (sim_one_in(2))
         zmqnet_stop(host->now.node, sim_one_in(2) ? 0 : GRACE_MS);
@@ -239,7 +241,7 @@ static void close_and_check(struct sim_host *host)
         sim_leadership_must_be_over(&host->logs[log]);
     }
     zmqnet_close(&host->now.node);
-    sim_workload_check_closed(host);
+    sim_world.subject->closed(host);
 
     sim_thread_join_all(); /* look-ups of names end by themselves */
     if (process->heap_bytes > 0)
@@ -253,9 +255,13 @@ static void *service_main(void *arg)
 {
     struct sim_host *host = arg;
     struct zmqnet_diag diag = {0};
+    if (sim_world.subject->begin)
+        sim_world.subject->begin(host);
     int rc = read_configuration(host, &diag);
     for (unsigned log = 0; rc == 0 && host->is_replica && log < sim_world.plan->logs; log++)
         rc = open_log(&host->logs[log], &diag);
+    if (rc == 0 && sim_world.subject->opened)
+        sim_world.subject->opened(host);
     if (rc == 0)
         rc = zmqnet_start(host->now.node);
     if (rc == 0) {

@@ -4,6 +4,7 @@
 #include "base/rand.h"
 
 #define FAULTS_MS 30000 /* steps begin within this time */
+#define USER_FAULTS_MS 5000
 
 static uint32_t below(struct zn_rand *r, size_t n) { return (uint32_t)zn_rand_below(r, n); }
 
@@ -143,4 +144,37 @@ void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
     draw_hardware(plan, &r);
     draw_steps(plan, &r, SIM_OPERATOR, PICK(&r, 0, 0, 1, 2, 4, 6));
     draw_steps(plan, &r, SIM_NEMESIS, PICK(&r, 2, 6, 12, 12, 24, 40));
+}
+
+void sim_swarm_draw_for_user(struct sim_plan *plan, uint32_t seed, struct sim_traits traits)
+{
+    struct zn_rand r;
+    zn_rand_seed(&r, ~(uint64_t)seed);
+    sim_plan_init(plan);
+    plan->seed = seed;
+    plan->members = PICK(&r, 3, 3, 3, 3, 3, 5);
+    plan->clients = PICK(&r, 1, 1, 2);
+    plan->calls_per_s = PICK(&r, 10, 20, 40);
+    plan->latency_us = PICK(&r, 200, 200, 5000);
+    plan->drift_percent = PICK(&r, 0, 1);
+    plan->disk_mib = 4;
+    if (traits.has_log)
+        plan->log_entries = PICK(&r, 32, 32, 64, 256);
+
+    for (uint32_t n = PICK(&r, 3, 6, 12); n > 0; n--) {
+        enum sim_action action =
+            PICK(&r, SIM_DO_KILL, SIM_DO_KILL, SIM_DO_KILL, SIM_DO_TERMINATE, SIM_DO_POWER_LOSS,
+                 SIM_DO_PAUSE, SIM_DO_PARTITION, SIM_DO_PARTITION, SIM_DO_SPLIT, SIM_DO_MUTE,
+                 SIM_DO_RESET, SIM_DO_SLOW_CALLBACKS, SIM_DO_BURST, SIM_DO_LOSE_DISK);
+        struct sim_step step = draw_step(plan, &r, action);
+        step.at_ms %= USER_FAULTS_MS;
+        step.for_ms = any_magnitude(&r, USER_FAULTS_MS);
+        step.amount = (step.amount + 3) / 4;
+        sim_plan_add(plan, &step);
+    }
+    if (traits.has_upgrade) {
+        struct sim_step step = draw_step(plan, &r, SIM_DO_UPGRADE);
+        step.at_ms %= USER_FAULTS_MS;
+        sim_plan_add(plan, &step);
+    }
 }

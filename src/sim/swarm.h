@@ -9,5 +9,10 @@
 #include "sim/plan.h"
 
 void sim_swarm_draw(struct sim_plan *plan, uint32_t seed);
+/* For the program of a user: short, and only with faults that a program can notice. */
+struct sim_traits {
+    bool has_log, has_upgrade;
+};
+void sim_swarm_draw_for_user(struct sim_plan *plan, uint32_t seed, struct sim_traits traits);
 
 #endif

@@ -33,6 +33,7 @@ void sim_verdict_open(struct sim_outcome *shared, uint32_t unexpected_defects)
 /* Not by exit(), which would flush the streams of killed processes. */
 static _Noreturn void end_run(void)
 {
+    outcome->has_verdict = true;
     outcome->hash = sim_trace_hash();
     outcome->virtual_us = sim_now_us();
     fflush(stdout);
@@ -41,6 +42,11 @@ static _Noreturn void end_run(void)
     __gcov_dump();
 #endif
     _exit(0);
+}
+
+void sim_verdict_blame(const char *activity)
+{
+    snprintf(outcome->activity, sizeof outcome->activity, "%s", activity);
 }
 
 void sim_verdict_pass(void)

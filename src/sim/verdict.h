@@ -22,6 +22,9 @@
     X(RESOURCES, "resources")         /* bounds of memory; leaks */                                \
     X(AMPLIFICATION, "amplification") /* an append is about one entry */                           \
     X(LIVENESS, "liveness")                                                                        \
+    X(REPLICAS_DIFFER, "replicas-differ") /* this and the next two: of a user's program */         \
+    X(INVARIANT, "invariant")                                                                      \
+    X(CALLBACK, "callback") /* one fails, or breaks its contract */                                \
     X(DETERMINISM, "determinism")                                                                  \
     X(PLAN, "plan") /* with SIM_STRICT: a step was skipped */
 
@@ -46,8 +49,11 @@ struct sim_violation {
 struct sim_outcome {
     enum sim_check failed; /* by no known defect */
     char text[SIM_TEXT_MAX];
-    uint32_t known; /* a bit for each entry of sim_known[] that was met */
-    bool complete;  /* no known defect has ended the run early */
+    uint32_t known;   /* a bit for each entry of sim_known[] that was met */
+    bool complete;    /* no known defect has ended the run early */
+    bool has_verdict; /* not if the program under test has called exit(0) */
+    bool is_endless;  /* it has used up its CPU time, as each try to shrink it would */
+    char activity[SIM_TEXT_MAX / 2]; /* what a crash at this moment is blamed on; or "" */
     uint64_t hash, virtual_us;
 };
 
@@ -59,6 +65,8 @@ const char *sim_check_name(enum sim_check check);
 /* `unexpected`: bits of known defects that count as failures, or SIM_STRICT. */
 void sim_verdict_open(struct sim_outcome *outcome, uint32_t unexpected);
 _Noreturn void sim_verdict_pass(void);
+/* Until the next call, a crash or an exit happens "while ...". */
+void sim_verdict_blame(const char *activity);
 /* The step does not apply to the cluster as it is. */
 void sim_verdict_skip(const struct sim_step *step);
 

@@ -4,7 +4,8 @@
  * says how to use it. kernel/ takes the place of src/os, and knows nothing of zmqnet. The files
  * here use the public API. Each calls only files further down; `make tidy` checks the order.
  *
- *   main.c        the command line
+ *   main.c        the built-in subject (subject.h); user/ is the other one
+ *   campaign.c    the command line
  *   shrink.c      a smaller plan that fails in the same way
  *   runner.c      runs plans, each in a real process of its own
  *   run.c         one run: set-up, faults, then the check of liveness
@@ -33,7 +34,7 @@
 #include "sim/kernel/process.h"
 #include "sim/kernel/trace.h"
 #include "sim/plan.h"
-#include "zmqnet_raft.h"
+#include "sim/subject.h"
 
 /* A host's line in the operator's peers file. */
 struct sim_listing {
@@ -100,6 +101,7 @@ struct sim_host {
     bool is_replica;
     struct sim_machine *machine;
     struct sim_listing listing;
+    unsigned disks_lost;
 
     bool enabled;                        /* the service manager keeps it running */
     bool replace, restore;               /* its options */
@@ -114,6 +116,7 @@ struct sim_host {
 };
 
 struct sim_world {
+    const struct sim_subject *subject;
     const struct sim_plan *plan;
     struct sim_host hosts[SIM_HOSTS_MAX];
     struct sim_machine *console; /* of the operator; it has no faults of its own */

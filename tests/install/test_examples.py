@@ -116,7 +116,7 @@ def test_sqlite_database_is_equal_everywhere(example):
     into the database."""
     if subprocess.run(["pkg-config", "--exists", "sqlite3"], check=False).returncode != 0:
         pytest.skip("SQLite is not installed")
-    replica = example("sqlite/replica", "sqlite3", more=["sqlite/database"])
+    replica = example("sqlite/replica", "sqlite3", more=["sqlite/database", "sqlite/sandbox"])
     with Mesh(run=0) as mesh:
         def start(name, *backup):
             return mesh.spawn(*replica, mesh.path, name, mesh.dir / (name + "-new" * len(backup)), *backup)

@@ -38,9 +38,9 @@ class Installed:
         assert len(found) == 1, f"{name}: {found}"
         return found[0]
 
-    def pkg_config(self, *args):
+    def pkg_config(self, *args, package="zmqnet"):
         done = subprocess.run(
-            ["pkg-config", f"--define-variable=prefix={self.prefix}", *args, "zmqnet"], check=True,
+            ["pkg-config", f"--define-variable=prefix={self.prefix}", *args, package], check=True,
             stdout=subprocess.PIPE, text=True,
             env={**os.environ, "PKG_CONFIG_PATH": str(self.pc.parent)})
         return done.stdout.split()
@@ -279,15 +279,30 @@ def test_program_of_the_page_about_tests(installed, tmp_path):
     def test(program):
         (tmp_path / "test.c").write_text(program)
         run("cc", *env.warnings(), "test.c", "-o", "test",
-            *installed.pkg_config("--cflags", "--libs", "zmqnet-test"), cwd=tmp_path)
+            *installed.pkg_config("--cflags", "--libs", package="zmqnet-test"), cwd=tmp_path)
         return subprocess.run(["./test"], cwd=tmp_path, env={"LD_LIBRARY_PATH": installed.lib},
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
     done = test(text.replace("return 1; /* refused */", "exit(0);"))
-    assert done.returncode == 1 and re.search('^entry .*: the process ends while .* applies it$', done.stdout, re.M), done
+    assert done.returncode == 1 and re.search(r"exit code 0 while \w+ applies entry ", done.stdout), done
     done = test(text)
     assert done.returncode == 1 and "which has loaded the state after entry" in done.stdout, done
     done = test(text.replace("&s->goods, sizeof s->goods, 1", "s, sizeof *s, 1"))
-    assert (done.returncode, done.stdout) == (0, "1000 passed, 0 failed\n")
+    assert (done.returncode, done.stdout) == (0, "30 passed, 0 failed\n")
+
+
+def test_the_test_library_takes_the_place_of_the_real_one(installed, tmp_path):
+    """It has the same functions, shows none of its own, and refuses to run behind the real one."""
+    def exports(library):
+        listed = run("nm", "-D", "--defined-only", installed.lib / library)
+        return {line.split()[2].split("@")[0] for line in listed.splitlines()} - {"_init", "_fini"}
+    assert exports("libzmqnet-test.so.1") == exports("libzmqnet.so.1") | {
+        "zmqnet_test_main", "zmqnet_test_random", "zmqnet_test_now_us", "zmqnet_test_data_dir",
+        "clock_gettime", "gettimeofday", "time", "getpid", "gethostname", "uname"}
+    run("cc", env.ROOT / "examples" / "tally.c", "-o", "test", "-Wl,--no-as-needed",
+        *installed.pkg_config("--cflags", "--libs"), "-lzmqnet-test", cwd=tmp_path)
+    done = subprocess.run(["./test"], cwd=tmp_path, env={"LD_LIBRARY_PATH": installed.lib},
+                          stderr=subprocess.PIPE, text=True, check=False)
+    assert done.returncode == 2 and "instead of zmqnet" in done.stderr, done
 
 
 def test_bootstrap_installs_nothing_twice(tmp_path):

@@ -1,9 +1,8 @@
 # SPDX-License-Identifier: MIT
-# The simulators of the mesh and of Raft, for our own tests, and as the library zmqnet-test for those of programs.
+# The simulators of the mesh and of Raft.
 
 simulators_lib = static_library('simulators',
   'main.c',
-  'program.c',
   'queue.c',
   'random.c',
   'shrink.c',
@@ -14,7 +13,6 @@ simulators_lib = static_library('simulators',
   '../raft/commands.c',
   '../raft/liar.c',
   '../raft/members.c',
-  '../raft/program.c',
   '../raft/random.c',
   '../raft/replica.c',
   '../raft/state.c',
@@ -30,7 +28,6 @@ simulators_lib = static_library('simulators',
   '../sim/members.c',
   '../sim/network.c',
   '../sim/posts.c',
-  '../sim/program.c',
   '../sim/schedule.c',
   '../sim/tables.c',
   '../sim/trace.c',
@@ -39,9 +36,3 @@ simulators_lib = static_library('simulators',
   link_with: [layers['mesh'], layers['raft']],
   gnu_symbol_visibility: 'hidden',
   pic: true)
-zmqnet_test_so = shared_library('zmqnet-test',
-  objects: simulators_lib.extract_all_objects(recursive: true),
-  link_with: [layers['mesh'], layers['raft']],
-  link_args: [symbol_versions, '-Wl,--exclude-libs,ALL'],
-  install: true,
-  kwargs: versioned)

@@ -7,7 +7,6 @@
  *     transcript.c   commands in, trace lines out
  *     random.c       plays the schedules of many seeds
  *     shrink.c       a failing schedule becomes a short transcript
- *     program.c      the callbacks of a program under test: zmqnet_test.h
  */
 #ifndef ZN_TESTS_PLAY_H
 #define ZN_TESTS_PLAY_H
@@ -16,8 +15,6 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
-
-#include "zmqnet_test.h"
 
 /* Commands, a line each. */
 struct schedule {
@@ -91,25 +88,5 @@ int play_seed(uint64_t seed, bool hour);
 struct sim *play_schedule(const struct schedule *l, FILE *trace);
 /* Leaves out what a failure does not need, and writes the rest as a transcript. */
 void play_shrink(const struct schedule *all, const char *path);
-
-/* ---- program.c ---- */
-
-extern const struct zmqnet_test *play_program; /* under test; NULL: the simulator has its own */
-extern bool play_on_disk;                      /* it has asked for a data directory */
-
-/* For zmqnet_test_random(). */
-void play_program_seed(uint64_t seed);
-/* Before and after each callback. This is the time of day at the replica. */
-void play_enter(const char *replica, uint64_t time_us);
-void play_leave(void);
-/* What the callback gets, until it returns: a copy. If the process exits before, `kind` and
- * `number` name it. */
-const void *play_give(const char *kind, uint64_t number, const void *data, size_t n);
-/* The data directory of the replica is gone. */
-void play_lose_data_dir(const char *replica);
-/* Data as text in quotes, as much as fits; without the beginning if the difference is far behind
- * it. */
-#define PLAY_QUOTE_MAX 64
-const char *play_quote(char text[PLAY_QUOTE_MAX], const void *data, size_t n, long difference);
 
 #endif

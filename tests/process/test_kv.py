@@ -115,7 +115,7 @@ def test_serve_refuses_the_state_of_another_program():
             assert mesh.zmqnet("backup", mesh.dir / "copy").code == 0  # the replica has taken a snapshot
             mesh.kill("alpha")
             refused = mesh.spawn_zmqnet("serve", "-n", "alpha", "--data", mesh.dir / "alpha")
-            assert refused.wait() == 2 and "if it is that of a different program" in refused.err.text()
+            assert refused.wait() == 2 and "the log is that of the program kv" in refused.err.text()
             kv.start(mesh, "alpha")
             assert client.ask("get colour") == "red"
 

@@ -204,100 +204,42 @@ void sim_check(struct sim *s, int node)
             check_lease(s, i), check_vote(s, node, i), check_vote(s, i, node);
 }
 
-/* ---- the program ---- */
-
-/* The entry of a write. */
-static const char *quote_entry(char text[PLAY_QUOTE_MAX], const struct sim_write *w)
-{
-    return play_quote(text, w->entry->data + sizeof(uint64_t), w->entry->n - sizeof(uint64_t), 0);
-}
-
-/* The first byte that differs; -1: none. */
-static long difference(const struct sim_bytes *a, const struct sim_bytes *b)
-{
-    uint32_t i = 0;
-    while (i < a->n && i < b->n && a->data[i] == b->data[i])
-        i++;
-    return i == a->n && i == b->n ? -1 : (long)i;
-}
-
-/* "bravo, which has loaded the state after entry 8, returns 0 with the reply "x"" */
-static const char *describe(char text[4 * PLAY_QUOTE_MAX], const struct sim_answer *a, long byte)
-{
-    char loaded[PLAY_QUOTE_MAX] = "", reply[PLAY_QUOTE_MAX];
-    if (a->loaded)
-        snprintf(loaded, sizeof loaded, ", which has loaded the state after entry %lu,",
-                 (unsigned long)a->loaded);
-    int n =
-        snprintf(text, 4 * PLAY_QUOTE_MAX, "%s%s returns %d with the reply %s", sim_names[a->node],
-                 loaded, a->code, play_quote(reply, a->reply->data, a->reply->n, byte));
-    if (a->digest)
-        snprintf(text + n, 4 * PLAY_QUOTE_MAX - (size_t)n, " and the digest %lx",
-                 (unsigned long)a->digest);
-    return text;
-}
+/* ---- the state ---- */
 
 void sim_check_answer(struct sim *s, int node, struct sim_write *w,
-                      const struct zn_session_result *a, bool is_new)
+                      const struct zn_session_result *a)
 {
-    struct sim_answer now = {node, a->code, s->nodes[node].state.loaded,
-                             sim_bytes_new(a->reply, a->bytes), 0};
-    now.digest = is_new ? sim_program_digest(s, node) : w->answer.digest;
-    char entry[PLAY_QUOTE_MAX], first[4 * PLAY_QUOTE_MAX], second[4 * PLAY_QUOTE_MAX];
+    uint64_t hash = 0;
+    if (a->bytes == sizeof hash)
+        memcpy(&hash, a->reply, sizeof hash);
     if (a->index != w->index)
         log_fail(s, "%s says that entry %lu is entry %lu", sim_names[node], (unsigned long)w->index,
                  (unsigned long)a->index);
-    if (!w->answer.reply) {
-        w->answer = now;
-        if (play_program->entry)
-            sim_trace(s, "entry %lu %s: %s", (unsigned long)w->index, quote_entry(entry, w),
-                      describe(first, &now, 0));
-        return;
+    if (!w->has_reply) {
+        w->has_reply = true;
+        w->reply = hash;
     }
-    long byte = difference(w->answer.reply, now.reply);
-    if (now.code != w->answer.code || byte >= 0 || now.digest != w->answer.digest)
-        log_fail(s, "entry %lu %s: %s; %s", (unsigned long)w->index, quote_entry(entry, w),
-                 describe(first, &w->answer, byte), describe(second, &now, byte));
-    sim_bytes_drop(&now.reply);
+    if (a->code != 0 || a->bytes != sizeof hash || hash != w->reply)
+        log_fail(s, "entry %lu: %s has another reply than the first replica had",
+                 (unsigned long)w->index, sim_names[node]);
 }
 
-const struct sim_bytes *sim_state_at(const struct sim *s, uint64_t index)
+void sim_check_state(struct sim *s, int node, bool loaded)
 {
-    return index < s->truth_max ? s->truth[index].state : NULL;
-}
-
-static void fail_state(struct sim *s, int node, uint64_t index, long byte)
-{
-    const struct sim_truth *t = truth_at(s, index);
-    bool is_write = t->write > 0 && t->write <= s->writes_n; /* else members, or a new leader */
-    const struct sim_write *w = is_write ? &s->writes[t->write] : NULL;
-    char entry[PLAY_QUOTE_MAX], reply[PLAY_QUOTE_MAX], about[3 * PLAY_QUOTE_MAX] = "";
-    if (w && w->answer.reply)
-        snprintf(about, sizeof about, " %s, after the same reply, %s", quote_entry(entry, w),
-                 play_quote(reply, w->answer.reply->data, w->answer.reply->n, 0));
-    log_fail(s, "entry %lu%s: %s and %s save different states: byte %ld differs",
-             (unsigned long)index, about, sim_names[t->first], sim_names[node], byte);
-}
-
-void sim_check_state(struct sim *s, int node, bool loaded, struct sim_bytes *state)
-{
-    uint64_t index = s->nodes[node].state.held;
+    const struct sim_state *state = &s->nodes[node].state;
     if (s->betrayed)
         return;
-    struct sim_truth *t = truth_at(s, index);
-    if (!t->state) {
-        t->state = state;
+    struct sim_truth *t = truth_at(s, state->applied);
+    if (!t->has_state && loaded)
+        log_fail(s, "%s loads a state that no replica has had", sim_names[node]);
+    if (!t->has_state) {
+        t->has_state = true;
+        t->state = state->hash;
         t->first = node;
-        state->refs++;
     }
-    /* A database, or a program with a digest, may save equal states in different ways. */
-    bool is_free = play_program->log.sync || play_program->log.digest;
-    long byte = is_free ? -1 : difference(t->state, state);
-    if (byte >= 0 && loaded)
-        log_fail(s, "%s loads the state after entry %lu, and saves another one: byte %ld differs",
-                 sim_names[node], (unsigned long)index, byte);
-    else if (byte >= 0)
-        fail_state(s, node, index, byte);
+    if (t->state != state->hash)
+        log_fail(s, "entry %lu: %s and %s have different states", (unsigned long)state->applied,
+                 sim_names[t->first], sim_names[node]);
 }
 
 static bool has_leader_with_hung_disk(const struct sim *s)

@@ -9,7 +9,7 @@
 #include "base/limits.h"
 
 #define RETRY_US (300 * ZN_MS)
-#define ENTRY_MAX 4096        /* of the program */
+
 #define NOTICE_US (2 * ZN_MS) /* until the others know that a process has exited */
 
 const char *const sim_names[SIM_REPLICAS_MAX] = {"alpha", "bravo",   "charlie", "delta",
@@ -23,11 +23,10 @@ void sim_acknowledge(struct sim *s, int node, uint64_t index)
     *a = (struct sim_acks){node, a->n + 1, index, s->now_us};
 }
 
-/* The trace of a program has a line for each entry instead. */
 void sim_say_acks(struct sim *s)
 {
     const struct sim_acks *a = &s->acks;
-    if (s->out && a->n > 0 && !play_program->entry) {
+    if (s->out && a->n > 0) {
         fprintf(s->out, "%10.3fms %s acknowledges entry %lu", (double)a->last_us / 1000,
                 sim_names[a->node], (unsigned long)a->index);
         if (a->n > 1)
@@ -197,21 +196,10 @@ void log_kill(struct sim *s, int node)
 
 /* ---- clients ---- */
 
-static struct sim_bytes *new_entry(uint64_t number)
-{
-    char text[ENTRY_MAX];
-    size_t n = play_program->entry ? play_program->entry(text, sizeof text) : 0;
-    assert(n <= sizeof text);
-    struct sim_bytes *entry = sim_bytes_new(NULL, (uint32_t)(sizeof number + n));
-    memcpy(entry->data, &number, sizeof number);
-    memcpy(entry->data + sizeof number, text, n);
-    return entry;
-}
-
 struct zn_raft_command *sim_command(const struct sim *s, uint64_t write)
 {
     const struct sim_write *w = &s->writes[write];
-    struct zn_raft_command *c = zn_raft_command_new(w->id, w->since, w->entry->data, w->entry->n);
+    struct zn_raft_command *c = zn_raft_command_new(w->id, w->since, &write, sizeof write);
     assert(c);
     return c;
 }
@@ -220,10 +208,8 @@ void sim_write(struct sim *s, int at)
 {
     uint64_t n = ++s->writes_n;
     s->writes = play_grow(s->writes, (size_t)n, sizeof *s->writes);
-    s->writes[n] = (struct sim_write){.id = {1 + zn_rand_below(&s->rand, SIM_ORIGINS), n},
-                                      .at = at,
-                                      .once = at >= 0,
-                                      .entry = new_entry(n)};
+    s->writes[n] = (struct sim_write){
+        .id = {1 + zn_rand_below(&s->rand, SIM_ORIGINS), n}, .at = at, .once = at >= 0};
     sim_try(s, n);
 }
 
@@ -349,13 +335,11 @@ void log_run(struct sim *s, uint64_t until_us)
 void log_open(struct sim *s, int n, uint64_t founders, uint64_t witnesses, uint64_t seed)
 {
     s->n = n;
-    s->on_disk |= play_program->log.sync != NULL;
     s->founders = s->voters = founders;
     s->witnesses = witnesses;
     s->now_us = 1;
     s->delay_us = ZN_MS;
     zn_rand_seed(&s->rand, seed);
-    play_program_seed(seed);
     for (int i = 0; i < n; i++) {
         s->nodes[i].kept = (struct zn_raft_hard_state){
             .member_id = 1 + (unsigned)i + 8 * zn_rand_below(&s->rand, 1u << 19)};
@@ -387,18 +371,11 @@ static void free_sim(struct sim *s)
             sim_crash(s, i);
         sim_disk_free(&s->nodes[i]);
         sim_disk_free(&s->copies[i]);
-        play_lose_data_dir(sim_names[i]);
     }
     zn_raft_command_drop(&s->first);
     zn_raft_command_drop(&s->members);
     while (s->queue.n)
         event_free(play_queue_take(&s->queue));
-    for (uint64_t i = 1; i <= s->writes_n; i++) {
-        sim_bytes_drop(&s->writes[i].entry);
-        sim_bytes_drop(&s->writes[i].answer.reply);
-    }
-    for (uint64_t i = 0; i < s->truth_max; i++)
-        sim_bytes_drop(&s->truth[i].state);
     free(s->queue.at);
     free(s->writes);
     free(s->truth);

@@ -347,44 +347,11 @@ static void add_fault(struct schedule *l, struct zn_rand *r, int n, uint64_t whi
     }
 }
 
-/* For a program on the log: its replicas crash, lag, and often load a state, since the log is
- * short. */
-static struct schedule program_schedule(uint64_t seed)
-{
-    struct schedule lines = {0}, *l = &lines;
-    struct zn_rand r;
-    zn_rand_seed(&r, seed);
-    int n = 2 + (int)zn_rand_below(&r, 3);
-    add(l, "cluster %d seed=%" PRIu64 " log=%d message=%d bytes=65536 answers=%d old=%d", n, seed,
-        32 << zn_rand_below(&r, 2), 1 << zn_rand_below(&r, 4), 4 << zn_rand_below(&r, 5),
-        (int)zn_rand_below(&r, 16));
-    add(l, "lead");
-    for (int steps = 2 + (int)zn_rand_below(&r, 10); steps > 0; steps--) {
-        const char *name = any(&r, n);
-        switch (zn_rand_below(&r, 8)) {
-        case 0: add(l, "kill %s", name); break;
-        case 1: add(l, "start %s", name); break;
-        case 2: add_restart(l, &r, n, 1 + (int)zn_rand_below(&r, (uint64_t)n)); break;
-        case 3: add(l, "pause %s %dms", name, (int)zn_rand_below(&r, 500)); break;
-        case 4: add_only(l, &r, n); break;
-        case 5: add(l, "heal"); break;
-        case 6: add(l, "lose %s", name); break;
-        default: add(l, "transfer");
-        }
-        add(l, "write %d", 1 + (int)zn_rand_below(&r, 12));
-        add(l, "run %dms", 1 << zn_rand_below(&r, 8));
-    }
-    add(l, "end");
-    return lines;
-}
-
 /* Each seed has some kinds of faults and not the others, so that each meets each alone. */
 struct schedule log_schedule(uint64_t seed, bool hour)
 {
     struct schedule lines = {0}, *l = &lines;
     (void)hour;
-    if (play_program->entry)
-        return program_schedule(seed);
     static const int sizes[] = {1, 2, 3, 3, 3, 3, 4, 5, 5, 7};
     struct zn_rand r;
     zn_rand_seed(&r, seed);

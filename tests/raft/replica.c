@@ -154,9 +154,8 @@ void log_start(struct sim *s, int node)
             : zn_sessions_open(&n->state.sessions, s->answers_max ? s->answers_max : 64,
                                ZN_RAFT_ANSWER_BYTES_MAX, o.seed);
     assert(rc == 0);
-    n->state.applied = n->state.loaded = n->state.held = n->state.on_disk = 0;
-    sim_program_open(s, node);
-    sim_program_sync(s, node);
+    n->state.applied = 0;
+    n->state.hash = 0;
     if (o.snapshot.index)
         sim_load(s, node, &n->snapshots[0]);
     for (uint32_t i = 0; i < n->records_n; i++) {
@@ -177,7 +176,6 @@ void log_start(struct sim *s, int node)
 static void stop(struct sim *s, int node)
 {
     struct sim_node *n = &s->nodes[node];
-    sim_program_close(s, node);
     zn_raft_close(&n->raft);
     zn_sessions_close(&n->state.sessions);
     zn_raft_command_drop(&n->state.members);
@@ -207,7 +205,6 @@ void sim_lose(struct sim *s, int node, bool all)
         record_drop(&n->records[--n->records_n]);
     n->syncing = false;
     if (all) {
-        play_lose_data_dir(sim_names[node]);
         sim_disk_free(n);
         n->kept = (struct zn_raft_hard_state){.member_id = n->kept.member_id};
     }
@@ -320,7 +317,6 @@ void sim_happen(struct sim *s, const struct sim_event *e)
         zn_raft_persisted(n->raft, now_us);
         break;
     case SIM_SNAPSHOT:
-        sim_program_save(s, e->node, false);
         if (n->hangs || zn_rand_below(&s->rand, 16) == 0) {
             zn_raft_snapshot_taken(n->raft, &(struct zn_raft_snapshot){0}); /* the disk was full */
             break;
@@ -384,10 +380,6 @@ static void take_snapshot(struct sim *s, int node, bool whole)
     later.message.log_term = zn_raft_log_term(&n->raft->log, later.number);
     later.message.total = whole;
     later.bytes = sim_save(s, node);
-    if (!whole)
-        sim_program_sync(s, node);
-    else if (play_program->log.save_begin)
-        sim_program_save_begin(s, node);
     sim_later(s, s->save_hangs ? UINT64_MAX / 4 : sim_jitter(s, 20 * ZN_MS), later);
 }
 

@@ -5,7 +5,6 @@
  *     cluster.c   the queue of what happens next; the network; clients that write and read
  *     replica.c   a driver of src/raft: disk, snapshots
  *     state.c     the replicated state
- *     program.c   the callbacks of the program under test, which has a part of that state
  *     members.c   membership changes, by the leader
  *     check.c     the rules, checked after every step
  *     commands.c  the commands of transcripts and schedules, a line each
@@ -15,7 +14,7 @@
  * tests/play has the command line, which plays transcripts and schedules.
  *
  * The same commands and seed give the same trace, byte for byte. The functions that tests/sim has
- * too begin with log_, since programs under test are linked with both.
+ * too begin with log_, since both are in one library.
  */
 #ifndef ZN_TESTS_RAFT_SIM_H
 #define ZN_TESTS_RAFT_SIM_H
@@ -29,7 +28,7 @@
 #include "raft/frame.h"
 #include "raft/raft.h"
 #include "rsm/sessions.h"
-#include "zmqnet_test.h"
+#include "zmqnet_raft.h"
 
 #define SIM_REPLICAS_MAX 7
 #define SIM_SNAPSHOTS_MAX 8
@@ -84,11 +83,7 @@ struct sim_stored {
 /* The replicated state: equal at the same index on every replica. */
 struct sim_state {
     uint64_t applied;
-    uint64_t loaded; /* the state as of this entry was loaded; 0: none was */
-    void *program;
-    uint64_t began_us; /* the time of day when its process began */
-    uint64_t held;     /* since save_begin, the state as of this entry; 0: none */
-    uint64_t on_disk;  /* the program's own disk has everything up to this entry */
+    uint64_t hash; /* of all writes: equal only after the same ones in the same order */
     struct zn_sessions *sessions;
     struct zn_raft_command *members; /* NULL: no entry has a configuration yet */
 };
@@ -130,20 +125,13 @@ struct sim_node {
 
 /* ---- the truth ---- */
 
-struct sim_answer {
-    int node, code;
-    uint64_t loaded;         /* as in struct sim_state */
-    struct sim_bytes *reply; /* NULL: there is no answer yet */
-    uint64_t digest;         /* of the state after the entry; 0: the program has none */
-};
-
 struct sim_write {
     struct zmqnet_id id;
     uint64_t since;
-    int at;                   /* the replica that was asked last */
-    uint64_t index;           /* where it was applied, 0: nowhere */
-    struct sim_bytes *entry;  /* its number, and the entry of the program */
-    struct sim_answer answer; /* of the first replica that applied it */
+    int at;         /* the replica that was asked last */
+    uint64_t index; /* where it was applied, 0: nowhere */
+    bool has_reply;
+    uint64_t reply; /* of the first replica that applied it */
     bool once, done;
 };
 
@@ -154,7 +142,8 @@ struct sim_member_id { /* every member id that a replica ever had */
 
 struct sim_truth { /* an entry that was committed */
     uint64_t term, write;
-    struct sim_bytes *state; /* of the program, as the first replica saved it; NULL: none has */
+    bool has_state;
+    uint64_t state; /* the hash, as the first replica had it */
     int first;
 };
 
@@ -280,23 +269,6 @@ void sim_load(struct sim *s, int node, const struct sim_stored *from);
  * replica has sent something else. */
 struct zn_raft_command *sim_configuration_of(struct sim_bytes *saved);
 
-/* ---- program.c ---- */
-
-void sim_program_open(struct sim *s, int node);
-void sim_program_close(struct sim *s, int node);
-struct zn_session_result sim_program_apply(struct sim *s, int node, uint64_t index,
-                                           const struct zn_raft_command *c);
-/* 0: it has none. */
-uint64_t sim_program_digest(struct sim *s, int node);
-/* `save_begin` holds the state. `save` comes later, as beside other callbacks, if a state is
- * held. */
-void sim_program_save_begin(struct sim *s, int node);
-void sim_program_save(struct sim *s, int node, bool loaded);
-void sim_program_load(struct sim *s, int node, const struct sim_bytes *from);
-void sim_program_sync(struct sim *s, int node);
-/* Saves the state, and compares it with that of the others after the same entry. */
-void sim_program_check(struct sim *s, int node, bool loaded);
-
 /* ---- members.c ---- */
 
 /* Who has, or had, this member id; -1: nobody. */
@@ -326,14 +298,10 @@ bool sim_is_configuration_final(const struct sim *s);
 void log_fail(struct sim *s, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void sim_check(struct sim *s, int node);
 void sim_check_record(struct sim *s, int node, const struct zn_raft_record *record);
-/* is_new: the entry was just applied, not a retry. */
 void sim_check_answer(struct sim *s, int node, struct sim_write *w,
-                      const struct zn_session_result *a, bool is_new);
-/* What the program of this replica saves of the state that it holds. loaded: the state was just
- * loaded. */
-void sim_check_state(struct sim *s, int node, bool loaded, struct sim_bytes *state);
-/* NULL: nobody has saved it. */
-const struct sim_bytes *sim_state_at(const struct sim *s, uint64_t index);
+                      const struct zn_session_result *a);
+/* The replica has just applied an entry, or loaded a snapshot. */
+void sim_check_state(struct sim *s, int node, bool loaded);
 /* With all replicas running and connected, all become equal, and nothing is lost. */
 void log_check_end(struct sim *s);
 /* With this set connected, a new entry is committed within some seconds, if the set is a

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* The replicated state of a replica: that of the program, the client sessions, and the members. */
+/* The replicated state of a replica: a hash of all writes, the client sessions, and the members. */
 #include "sim.h"
 
 #include <assert.h>
@@ -29,33 +29,16 @@ static int read_bytes(void *data, size_t n, void *arg)
     return 0;
 }
 
-/* 0: nobody has saved that state, as after forged messages, or it is saved later. */
-static uint64_t digest(const struct sim_bytes *b)
-{
-    if (!b || play_program->log.save_begin)
-        return 0;
-    uint64_t sum = b->n + 1ull;
-    for (uint32_t i = 0; i < b->n; i += (uint32_t)sizeof sum) {
-        uint64_t word = 0;
-        memcpy(&word, b->data + i, b->n - i < sizeof word ? b->n - i : sizeof word);
-        sum = (sum ^ word) * 0x9e3779b97f4a7c15u;
-        sum ^= sum >> 32;
-    }
-    return sum;
-}
-
-/* What the program saves may be long, and stays where check.c keeps it. Only its digest travels. */
 struct sim_bytes *sim_save(const struct sim *s, int node)
 {
     const struct sim_state *state = &s->nodes[node].state;
-    const uint64_t program = digest(sim_state_at(s, state->applied));
     struct stream to = {0};
     for (int pass = 0; pass < 2; pass++) { /* the first one counts the bytes */
         if (pass)
             to = (struct stream){.bytes = sim_bytes_new(NULL, to.at)};
         write_bytes(&state->members->bytes, sizeof state->members->bytes, &to);
         write_bytes(state->members->body, state->members->bytes, &to);
-        write_bytes(&program, sizeof program, &to);
+        write_bytes(&state->hash, sizeof state->hash, &to);
         int rc = zn_sessions_save(state->sessions, write_bytes, &to);
         assert(rc == 0);
     }
@@ -86,34 +69,21 @@ void sim_load(struct sim *s, int node, const struct sim_stored *from)
 {
     struct sim_state *state = &s->nodes[node].state;
     struct stream bytes = {.bytes = from->bytes};
-    uint64_t expected;
     zn_raft_command_drop(&state->members);
     state->members = read_members(&bytes);
-    int rc = read_bytes(&expected, sizeof expected, &bytes);
+    int rc = read_bytes(&state->hash, sizeof state->hash, &bytes);
     rc = rc ? rc : zn_sessions_load(state->sessions, read_bytes, &bytes);
     state->applied = from->at.index;
-    if (play_program->log.sync && state->on_disk >= zn_sessions_last_index(state->sessions))
-        return;
-    sim_program_save(s, node, false);
-    const struct sim_bytes *program = sim_state_at(s, from->at.index);
-    if (!program && play_program->log.sync)
-        log_fail(s, "%s starts with entry %lu on its own disk, but sync has returned a later one",
-                 sim_names[node], (unsigned long)state->on_disk);
-    if (rc != 0 || bytes.at != from->bytes->n || !program || digest(program) != expected) {
+    if (rc != 0 || bytes.at != from->bytes->n)
         log_fail(s, "%s cannot read its snapshot", sim_names[node]);
-        return;
-    }
-    state->loaded = from->at.index;
-    sim_program_load(s, node, program);
-    sim_program_sync(s, node);
-    sim_program_check(s, node, true);
+    else
+        sim_check_state(s, node, true);
 }
 
 /* The client of this write hears the answer of the replica that it asked. */
-static void answer(struct sim *s, int node, struct sim_write *w, const struct zn_session_result *a,
-                   bool is_new)
+static void answer(struct sim *s, int node, struct sim_write *w, const struct zn_session_result *a)
 {
-    sim_check_answer(s, node, w, a, is_new);
+    sim_check_answer(s, node, w, a);
     if (w->at != node || w->done)
         return;
     w->done = true;
@@ -130,20 +100,19 @@ static void apply(struct sim *s, int node, uint64_t index, const struct zn_raft_
     struct sim_write *w = &s->writes[number];
     enum zn_session_verdict seen = zn_sessions_find(state->sessions, c->id, c->since, &a);
     bool is_new = seen == ZN_SESSION_NEW;
-    if (is_new && index <= state->on_disk) {
-        a = (struct zn_session_result){.index = index, .is_lost = true};
-        seen = ZN_SESSION_EXPIRED;
-    } else if (is_new) {
+    if (is_new) {
         if (w->index && w->index != index)
             log_fail(s, "%s applies write %lu twice, as entries %lu and %lu", sim_names[node],
                      (unsigned long)number, (unsigned long)w->index, (unsigned long)index);
         w->index = index;
-        a = sim_program_apply(s, node, index, c);
+        state->hash = (state->hash ^ c->id.seq) * 0x9e3779b97f4a7c15u;
+        a = (struct zn_session_result){
+            .index = index, .reply = &state->hash, .bytes = sizeof state->hash};
     }
     int rc = is_new ? zn_sessions_add(state->sessions, c->id, &a) : 0;
     assert(rc == 0);
     if (seen != ZN_SESSION_EXPIRED)
-        answer(s, node, w, &a, is_new);
+        answer(s, node, w, &a);
     else if (w->at == node)
         w->done = true; /* the client hears that its write may have been applied */
 }
@@ -162,5 +131,5 @@ void sim_apply(struct sim *s, int node, uint64_t index, struct zn_raft_command *
     } else if (c) {
         apply(s, node, index, c);
     }
-    sim_program_check(s, node, false);
+    sim_check_state(s, node, false);
 }

@@ -119,11 +119,6 @@ static void carry_deliver(struct sim *s, int node, const struct zn_action *a)
     const struct sim_handler *h = &n->handler;
     char id[128], does[SIM_TEXT_MAX], then[SIM_TEXT_MAX];
     bool posted = a->message.token == ZN_TOKEN_NONE;
-    if (n->program) {
-        sim_ghost_ran(s, node, a->message.id);
-        sim_program_handle(s, node, a);
-        return;
-    }
     snprintf(does, sizeof does, "runs %s from", sim_id_text(s, a->message.id, id, sizeof id));
     snprintf(then, sizeof then, ", %s", posted ? "without an answer" : sim_handler_does[h->kind]);
     sim_share(s, n->name, does, a->message.from, then);
@@ -241,8 +236,6 @@ void sim_carry_out(struct sim *s, int node)
             sim_order_deliveries(s, &a->done);
             sim_say_done(s, node, a);
             sim_ghost_done(s, node, a);
-            if (play_program)
-                sim_program_done(s, &a->done);
             break;
         case ZN_ACT_RELOAD: sim_fail(s, "a reload without a key"); break;
         case ZN_ACT_NOTE:

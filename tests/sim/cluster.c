@@ -12,11 +12,6 @@
 
 #define MESSAGE_MAX (1u << 20)
 #define SETTLE_US (10 * ZN_SECOND)
-#define PROGRAM_CHECK_EVERY 1000 /* the mesh's tables, while a program is under test */
-
-/* Enough for a schedule of a program, and soon made. */
-static const struct sim_tables program_tables = {
-    .calls = 64, .served = 256, .origins = 128, .queue = 64, .inflight = 32};
 
 const char *const sim_replica_names[SIM_REPLICAS_MAX] = {
     "alpha", "bravo", "charlie", "delta", "echo", "foxtrot", "golf", "hotel", "india", "r10",
@@ -145,8 +140,6 @@ void sim_start(struct sim *s, int node)
     if (!n->next_legacy)
         open_mesh(s, n);
     s->legacies |= n->next_legacy;
-    if (play_program && n->self >= 0)
-        sim_program_begin(s, node);
     sim_turn_soon(s, node);
 }
 
@@ -372,11 +365,6 @@ void sim_open(struct sim *s, const struct sim_options *options, FILE *out)
     s->options = *options;
     s->out = out;
     s->replicas_n = options->replicas_n;
-    if (play_program) {
-        play_program_seed(options->seed);
-        s->options.tables = program_tables;
-        s->options.check_every = PROGRAM_CHECK_EVERY;
-    }
     s->now_us = ZN_SECOND;
     s->delay_min_us = s->delay_max_us = 500;
     if (!s->options.message_max)
@@ -416,7 +404,6 @@ void sim_close(struct sim *s)
         free(due);
     }
     free(s->queue.at);
-    sim_program_free(s);
     sim_ghost_free(s);
     free(s->calls);
     free(s->posts);

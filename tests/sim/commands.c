@@ -256,8 +256,7 @@ static const char *do_client(struct sim *s, char **w, int n)
     if (via && index < 0)
         return "no such replica";
     int node = sim_add_client(s, w[1], index);
-    if (!play_program)
-        s->nodes[node].tables = tables_of(w, n);
+    s->nodes[node].tables = tables_of(w, n);
     sim_start(s, node);
     return NULL;
 }
@@ -478,7 +477,7 @@ static void prove_health(struct sim *s)
 {
     struct zn_call_spec spec = {.ask = ZN_ASK_ALL, .timeout_us = 2 * ZN_SECOND, .attempts = 1};
     for (int i = 0; i < s->nodes_n && !s->failed; i++) {
-        if (!sim_has_mesh(s, i) || play_program) /* which may refuse this */
+        if (!sim_has_mesh(s, i))
             continue;
         uint64_t tag = sim_ask(s, i, spec, "all", 3);
         sim_run(s, s->now_us + ZN_SECOND);

@@ -14,8 +14,6 @@
 #include <string.h>
 
 #define STEPS 120
-#define PROGRAM_STEPS 40 /* for a program under test */
-#define PROGRAM_BODY 900 /* bytes of its messages */
 #define HOUR_US (3600 * ZN_SECOND)
 #define REST_EVERY_US (600 * ZN_SECOND) /* of an hour: a rest shows the faults so far */
 #define CLIENTS 3
@@ -69,19 +67,6 @@ static const char *quorum_any(struct maker *k, char *out, size_t n)
     return out;
 }
 
-/* A message of the program under test, as a word of a command. */
-static const char *body_make(char word[4 * PROGRAM_BODY + 1])
-{
-    char body[PROGRAM_BODY];
-    size_t n = play_program->entry(body, sizeof body), end = 0;
-    word[0] = '\0';
-    for (size_t i = 0; i < n; i++) {
-        bool is_plain = body[i] >= ' ' && body[i] <= '~' && !strchr("\"\\=", body[i]);
-        end += (size_t)snprintf(word + end, 5, is_plain ? "%c" : "\\x%02x", (unsigned char)body[i]);
-    }
-    return word;
-}
-
 /* `verb` is call or flood; `tail` has the options of a flood. */
 static void one_call(struct maker *k, const char *verb, const char *tail)
 {
@@ -93,13 +78,6 @@ static void one_call(struct maker *k, const char *verb, const char *tail)
         return;
     }
     const char *whom = chance(k, 75) ? "all" : client && chance(k, 10) ? "self" : names[target];
-    if (play_program) {
-        char word[4 * PROGRAM_BODY + 1];
-        add(k, "%s %s %s \"%s\" quorum=%s timeout=%" PRIu64 "ms attempts=%" PRIu64 "%s", verb,
-            name_of(k, node), whom, body_make(word), quorum_any(k, quorum, sizeof quorum),
-            500 + below(k, 3500), 1 + below(k, 5), play_program->idempotent ? " idempotent" : "");
-        return;
-    }
     bool text = !k->legacy || chance(k, 90);
     uint64_t timeout_ms = chance(k, 50) ? 20 + below(k, 500) : 500 + below(k, 3500);
     timeout_ms += chance(k, 10) ? below(k, 8000) : 0;
@@ -350,16 +328,6 @@ static const struct thing things[] = {
     {6, posts},  {0, NULL},
 };
 
-/* What happens to a program that has to be right. */
-static const struct thing program_things[] = {
-    {30, calls}, {3, break_connection},
-    {2, crash},  {1, end},
-    {12, start}, {8, restart},
-    {2, stop},   {8, cont},
-    {1, cut},    {3, heal},
-    {1, slow},   {0, NULL},
-};
-
 static void one_thing(struct maker *k, const struct thing *of)
 {
     unsigned sum = 0;
@@ -445,30 +413,12 @@ static void things_make(struct maker *k)
     add(k, "rest");
 }
 
-/* Half of the pauses are so short that messages and answers are on the way. */
-static void program_schedule(struct maker *k, uint64_t seed)
-{
-    k->replicas_n = 2 + below(k, 3);
-    play_program_seed(seed);
-    add(k, "cluster %" PRIu64 " seed=%" PRIu64, k->replicas_n, seed);
-    clients_make(k, "");
-    for (int i = 0; i < PROGRAM_STEPS; i++) {
-        one_thing(k, program_things);
-        pass(k, below(k, chance(k, 50) ? 3 * ZN_MS : 300 * ZN_MS));
-    }
-    add(k, "rest");
-}
-
 struct schedule sim_schedule(uint64_t seed, bool hour)
 {
     struct schedule lines = {0};
     struct maker k = {.lines = &lines, .hour = hour};
     char tables[SIM_TEXT_MAX];
     zn_rand_seed(&k.rand, seed);
-    if (play_program) {
-        program_schedule(&k, seed);
-        return lines;
-    }
     k.replicas_n = 3 + below(&k, 7);
     if (seed % MANY_EVERY == 0 && !hour)
         k.replicas_n = 11 + below(&k, 25);

@@ -8,7 +8,6 @@
  *     carry.c       the actions of a mesh: messages, handlers, connections
  *     members.c     peers files that change
  *     legacy.c      a process of the legacy program
- *     program.c     the handler of a program under test
  *     ghost.c       a record of the messages, runs and answers
  *     invariants.c  the rules for each receipt, status and step
  *     liveness.c    the rules for the states of peers
@@ -232,8 +231,6 @@ struct sim_node {
     struct sim_inbox inbox, soon;
     struct sim_pending *pending;
     struct sim_handler handler;
-    void *program;     /* the state of the program under test */
-    uint64_t began_us; /* the time of day there when its process began */
     struct sim_tables tables;
     bool next_legacy;                 /* from the next start */
     const zmqnet_peers *file;         /* the peers file */
@@ -302,10 +299,9 @@ struct sim_truth {
     bool acked, refused;
     uint64_t acked_us;
     int code;
-    bool never;               /* a receipt said never_sent, or that the handler has done nothing */
-    bool maybe_done;          /* a run has said so */
-    uint32_t turned_away_n;   /* the incarnation that refused the request because of its shutdown */
-    enum zmqnet_outcome told; /* to a program under test; 0: nothing yet */
+    bool never;             /* a receipt said never_sent, or that the handler has done nothing */
+    bool maybe_done;        /* a run has said so */
+    uint32_t turned_away_n; /* the incarnation that refused the request because of its shutdown */
 };
 
 /* An incarnation of a process that sent an id, and the answers. */
@@ -333,12 +329,6 @@ struct sim_ghost {
 };
 
 #define SIM_GHOST_BUCKETS 1024
-
-/* A message that the program under test has got. */
-struct sim_heard {
-    struct zmqnet_id id;
-    struct zn_blob *body;
-};
 
 struct sim_options {
     int replicas_n;
@@ -389,8 +379,6 @@ struct sim {
     struct sim_post *posts;
     size_t posts_n;
     struct sim_ghost *ghosts[SIM_GHOST_BUCKETS];
-    struct sim_heard *heard; /* in the order of their first runs */
-    size_t heard_n;
     bool impostors;  /* two processes under one name, the same for the ghost */
     bool legacies;   /* there is a legacy program */
     uint64_t liars;  /* replicas in whose name somebody has lied */
@@ -533,14 +521,6 @@ void sim_handler_due(struct sim *s, const struct sim_due *due);
 void sim_pend(struct sim_node *n, const struct zn_action *a);
 /* The message with this token, to be freed; NULL: it waits for no answer. */
 struct sim_pending *sim_pending_take(struct sim_node *n, uint64_t token);
-
-/* ---- program.c ---- */
-
-void sim_program_begin(struct sim *s, int node);
-void sim_program_end(struct sim *s, int node);
-void sim_program_handle(struct sim *s, int node, const struct zn_action *a);
-void sim_program_done(struct sim *s, const zmqnet_receipt *receipt);
-void sim_program_free(struct sim *s);
 
 /* ---- posts.c ---- */
 

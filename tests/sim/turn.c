@@ -292,8 +292,6 @@ void sim_die(struct sim *s, int node)
     for (uint64_t t = 1; t <= s->calls_n; t++)
         if (s->calls[t].node == node && !s->calls[t].done_n)
             s->calls[t].forgotten = true;
-    if (n->program)
-        sim_program_end(s, node);
     zn_mesh_close(&n->mesh);
     free(n->out.at);
     n->out = (struct zn_actions){0};

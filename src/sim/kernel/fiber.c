@@ -17,7 +17,6 @@
 
 #include "sim/kernel/memory.h"
 
-#define STACK_BYTES (1u << 20)
 #define GUARD_BYTES (64u << 10) /* at its low end; a multiple of every page size */
 
 struct context {
@@ -33,6 +32,7 @@ struct sim_fiber {
     struct sim_fiber *next_idle;
 };
 
+static size_t stack_bytes = 1u << 20;
 static struct context scheduler;
 static struct sim_fiber *volatile running;
 static struct sim_fiber *idle; /* those that have returned: a new stack costs six system calls */
@@ -85,7 +85,7 @@ static void raise_on_stack(void)
     void *fake_stack = NULL;
     if (sigsetjmp(scheduler.registers, 0) == 0) {
         if (__sanitizer_start_switch_fiber)
-            __sanitizer_start_switch_fiber(&fake_stack, running->mapping, STACK_BYTES);
+            __sanitizer_start_switch_fiber(&fake_stack, running->mapping, stack_bytes);
         raise(SIGUSR2);
         assert(false && "the signal is not blocked");
     }
@@ -95,15 +95,16 @@ static void raise_on_stack(void)
 
 static void give_stack(struct sim_fiber *fiber)
 {
-    fiber->mapping = mmap(NULL, STACK_BYTES, PROT_READ | PROT_WRITE,
+    fiber->mapping = mmap(NULL, stack_bytes, PROT_READ | PROT_WRITE,
                           MAP_PRIVATE | MAP_ANONYMOUS | MAP_STACK, -1, 0);
     assert(fiber->mapping != MAP_FAILED);
+    madvise(fiber->mapping, stack_bytes, MADV_NOHUGEPAGE); /* few of its pages are used */
     mprotect(fiber->mapping, GUARD_BYTES, PROT_NONE);
     fiber->context.stack = fiber->mapping;
-    fiber->context.stack_bytes = STACK_BYTES;
+    fiber->context.stack_bytes = stack_bytes;
 
     const struct sigaction action = {.sa_handler = enter, .sa_flags = SA_ONSTACK | SA_NODEFER};
-    const stack_t stack = {.ss_sp = fiber->mapping, .ss_size = STACK_BYTES};
+    const stack_t stack = {.ss_sp = fiber->mapping, .ss_size = stack_bytes};
     stack_t before;
     sigaction(SIGUSR2, &action, NULL);
     int rc = sigaltstack(&stack, &before);
@@ -111,6 +112,8 @@ static void give_stack(struct sim_fiber *fiber)
     raise_on_stack();
     sigaltstack(&before, NULL);
 }
+
+void sim_fiber_set_stack_bytes(size_t bytes) { stack_bytes = bytes; }
 
 struct sim_fiber *sim_fiber_new(void (*run)(void))
 {
@@ -142,8 +145,8 @@ void sim_fiber_free(struct sim_fiber *fiber)
         return;
     }
     if (fiber->mapping && __asan_unpoison_memory_region)
-        __asan_unpoison_memory_region(fiber->mapping, STACK_BYTES);
+        __asan_unpoison_memory_region(fiber->mapping, stack_bytes);
     if (fiber->mapping)
-        munmap(fiber->mapping, STACK_BYTES);
+        munmap(fiber->mapping, stack_bytes);
     sim_free(fiber);
 }

@@ -4,6 +4,7 @@
 #define ZN_SIM_KERNEL_FIBER_H
 
 #include <stdbool.h>
+#include <stddef.h>
 
 struct sim_fiber;
 
@@ -14,5 +15,8 @@ bool sim_fiber_resume(struct sim_fiber *fiber);
 void sim_fiber_suspend(void);
 /* Nothing on the stack of a suspended fiber is unwound, as after SIGKILL. */
 void sim_fiber_free(struct sim_fiber *fiber);
+
+/* Before the first fiber. Otherwise a stack has 1 MiB. */
+void sim_fiber_set_stack_bytes(size_t bytes);
 
 #endif

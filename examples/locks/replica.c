@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: MIT */
+/* A replica of a lock service: locks-replica PEERS NAME DATA_DIR */
+#include <inttypes.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include "locks.h"
+
+static void print_job(uint64_t term, void *name)
+{
+    printf("%s runs the job in term %" PRIu64 "\n", (const char *)name, term);
+    fflush(stdout);
+}
+
+static void on_event(const struct zmqnet_raft_event *event, void *arg)
+{
+    (void)arg;
+    fprintf(stderr, "%s: %s\n", zmqnet_raft_event_name(event->kind), event->text);
+    if (event->fatal)
+        exit(1);
+}
+
+int main(int argc, char **argv)
+{
+    if (argc != 4) {
+        fprintf(stderr, "use: locks-replica PEERS NAME DATA_DIR\n");
+        return 2;
+    }
+    /* Before there are threads; sigtimedwait() takes them. */
+    sigset_t stop_signals;
+    sigemptyset(&stop_signals);
+    sigaddset(&stop_signals, SIGINT);
+    sigaddset(&stop_signals, SIGTERM);
+    sigprocmask(SIG_BLOCK, &stop_signals, NULL);
+
+    struct locks *table = locks_new(print_job, argv[2]);
+    const struct zmqnet_options options = {
+        .name = argv[2], .on_reload = zmqnet_reload_file, .reload_arg = argv[1]};
+    struct zmqnet_raft_options log = locks_callbacks;
+    log.data_dir = argv[3];
+    log.on_event = on_event;
+    log.arg = table;
+    log.clients = true;
+
+    struct zmqnet_diag diag = {0};
+    zmqnet_peers *peers = NULL;
+    zmqnet_node *node = NULL;
+    zmqnet_raft *raft = NULL;
+    int rc = table ? zmqnet_peers_load(argv[1], &peers, &diag, 1, NULL) : ZMQNET_ENOMEM;
+    if (rc == 0)
+        rc = zmqnet_raft_open_node(&node, peers, &options, log.data_dir, &diag);
+    if (rc == 0)
+        rc = zmqnet_raft_open(&raft, node, &log, &diag);
+    if (rc == 0) {
+        locks_attach(table, raft);
+        rc = zmqnet_start(node);
+    }
+    if (rc != 0)
+        fprintf(stderr, "%s: %s\n", zmqnet_error_text(rc), diag.text);
+
+    const struct timespec tick = {.tv_nsec = 100 * 1000 * 1000};
+    while (rc == 0 && sigtimedwait(&stop_signals, NULL, &tick) < 0)
+        locks_tick(table);
+
+    zmqnet_raft_close(&raft);
+    zmqnet_close(&node);
+    zmqnet_peers_free(&peers);
+    free(table);
+    return rc == 0 ? 0 : 1;
+}

@@ -1,0 +1,11 @@
+/* SPDX-License-Identifier: MIT */
+/* The callbacks that the log gets. Each calls the program's, and checks what that has done. */
+#ifndef ZN_SIM_USER_LOG_H
+#define ZN_SIM_USER_LOG_H
+
+#include "sim/world.h"
+
+struct zmqnet_raft_options sim_user_log_open(struct sim_host_log *log);
+uint32_t sim_user_version_of(uint32_t release);
+
+#endif

@@ -1,0 +1,50 @@
+# SPDX-License-Identifier: MIT
+"""zmqnet_test.h finds each bug of tests/planted/test.c with its default seeds, and names the cause."""
+
+import re
+import subprocess
+
+import pytest
+
+from support import env
+
+OF_THE_MACHINE = "Likely cause: the program uses a clock"
+BUGS = {
+    "clock": OF_THE_MACHINE,
+    "zone": OF_THE_MACHINE,
+    "environment": OF_THE_MACHINE,
+    "pid": OF_THE_MACHINE,
+    "host": OF_THE_MACHINE,
+    "random": OF_THE_MACHINE,
+    "leadership": r'entry \d+ "[-+]": ',
+    "query": "the query .* changes the state",
+    "save": "then the query .* Likely cause: `save` or `load` forgets",
+    "load": "`load` keeps a part of the old one",
+    "save_begin": "Likely cause: `save` writes a later state",
+    "version": r"\(previous release\).* does not keep to entry->version",
+    "invariant": r"invariant: \w+: after .*: a leader counts to six",
+    "exit": r'exit code 0 while \w+ applies entry \d+ "\+"',
+    "cannot_apply": "returns ZMQNET_CANNOT_APPLY at each start",
+}
+
+
+def run(bug, *args, cwd=None):
+    return subprocess.run([env.BUILD / "planted-test", *args], env={**env.clean(), "BUG": bug}, cwd=cwd,
+                          stdout=subprocess.PIPE, text=True, check=False)
+
+
+@pytest.mark.limit(120)
+@pytest.mark.parametrize("bug", BUGS)
+def test_bug_is_found(bug):
+    done = run(bug, "random", "--seeds", "30", "--first")
+    assert done.returncode == 1 and re.search(rf"seed \d+ FAILED: .*{BUGS[bug]}", done.stdout), done.stdout
+
+
+@pytest.mark.limit(120)
+def test_shrunk_plan_fails_again(tmp_path):
+    done = run("clock", cwd=tmp_path)
+    plan, = tmp_path.glob("planted-test-*.txt")
+    assert done.returncode == 1 and f"run ./{plan.name}" in done.stdout, done.stdout
+    assert not re.search(r"(?m)^\d+ ", plan.read_text()), "this bug needs no fault"
+    assert run("clock", "run", plan).returncode == 1
+    assert run("none", "run", plan).returncode == 0
