@@ -158,7 +158,7 @@ def test_backup_of_0_1_0(name):
         wait_until(lambda: client.ask("get colour") == name, 20, "the same command line works again")
         assert "program" not in mesh.zmqnet("inspect", "--json", copy).json
         assert mesh.zmqnet("backup", "new").code == 0
-        assert mesh.zmqnet("inspect", "--json", "new").json["version"] >= 1  # of the program that has restored it
+        assert mesh.zmqnet("inspect", "--json", "new").json["program"] == "kv"  # which has restored it
         flip(copy, copy.stat().st_size - 1)
         assert not is_sound(mesh, copy)
 

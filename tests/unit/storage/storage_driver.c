@@ -109,8 +109,11 @@ static int check_snapshot(struct store *store)
     }
     if (rc == 0) {
         assert_int_equal(at, state_bytes);
+        struct zn_raft_configuration conf;
+        assert_true(zn_raft_configuration_decode(reader.members, &conf));
+        assert_true(zn_program_has_name(&conf.program, "kv") && conf.program.version == 2);
         if (reader.header.of.index == store->dir.manifest.origin.backup_index)
-            assert_int_equal(reader.members->bytes, 0); /* a restore drops the members */
+            assert_int_equal(conf.n, 0); /* a restore drops the members */
         else
             assert_true(zn_raft_configuration_has(reader.members, 7));
         store->snapshot = reader.header.of;
