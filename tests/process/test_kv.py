@@ -3,6 +3,7 @@
 
 import os
 import shutil
+import signal
 import subprocess
 
 import pytest
@@ -33,6 +34,28 @@ def test_commands():
             assert client.ask("delete colour") == "ok"
             assert other.ask("get colour") == "(none)"
             wait_until(lambda: watcher.out.all()[-1:] == ["(none)"], 10, "the watcher sees the end")
+
+
+@pytest.mark.limit(120)
+def test_watch_misses_no_change_or_says_so():
+    with Mesh(1, run=0) as mesh, kv.Client(mesh) as client:
+        kv.start(mesh, "alpha")
+        watcher = mesh.spawn(env.BUILD / "kv-client", mesh.path)
+        watcher.write("watch n\n")
+        wait_until(lambda: watcher.out.all() == ["(none)"], 20, "the watch begins")
+
+        def put_while_the_watcher_is_paused(values):
+            os.kill(watcher.pid, signal.SIGSTOP)
+            for value in values:
+                assert client.ask(f"put n {value}") == "ok"
+            os.kill(watcher.pid, signal.SIGCONT)
+            wait_until(lambda: watcher.out.all()[-1] == values[-1], 30, "the watcher sees the last value")
+
+        few = ["a", "b", "a", "a", "c"]
+        put_while_the_watcher_is_paused(few)
+        assert watcher.out.all() == ["(none)", *few]
+        put_while_the_watcher_is_paused([str(n) for n in range(1100)])  # more than the history holds
+        assert watcher.out.all()[-2:] == ["compacted", "1099"]
 
 
 @pytest.mark.slow
