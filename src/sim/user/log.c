@@ -265,6 +265,25 @@ static void check_new_state(struct sim_replica *replica, uint64_t index, bool wa
         check_state(replica, record, was_on_disk ? "a restart" : "`load`");
 }
 
+static struct zmqnet_position call_sync(struct sim_replica *replica)
+{
+    struct zmqnet_position position = {0};
+    sim_replica_enter(replica, "runs `sync` after entry %" PRIu64, replica->index);
+    if (replica->release->log.sync(&position, replica->state) != 0)
+        SIM_FAIL(CALLBACK, replica->host, "`sync` fails after entry %" PRIu64, replica->index);
+    return position;
+}
+
+/* A state on disk may be ahead of its snapshot: that of a replica which was still replaying its log
+ * after a restart. */
+static uint64_t index_after_load(struct sim_replica *replica,
+                                 const struct zmqnet_snapshot *snapshot)
+{
+    if (!replica->release->log.sync)
+        return snapshot->index;
+    return sim_max(call_sync(replica).index, snapshot->index);
+}
+
 static int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *log)
 {
     struct sim_replica *replica = replica_of(log);
@@ -291,16 +310,14 @@ static int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *log)
                  sim_user.releases_n > 1 ? ", perhaps in the other release" : "");
     fclose(copy);
     sim_free(data);
-    check_new_state(replica, snapshot->index, false);
+    check_new_state(replica, index_after_load(replica, snapshot), false);
     return 0;
 }
 
 static int sync_state(struct zmqnet_position *position, void *log)
 {
     struct sim_replica *replica = replica_of(log);
-    sim_replica_enter(replica, "runs `sync` after entry %" PRIu64, replica->index);
-    if (replica->release->log.sync(position, replica->state) != 0)
-        SIM_FAIL(CALLBACK, replica->host, "`sync` fails after entry %" PRIu64, replica->index);
+    *position = call_sync(replica);
     if (!replica->has_synced)
         check_new_state(replica, position->index, true);
     replica->has_synced = true;
