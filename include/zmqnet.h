@@ -681,9 +681,8 @@ typedef void (*zmqnet_done)(zmqnet_node *node, const zmqnet_receipt *receipt, vo
 
 struct zmqnet_call {
     size_t size; /* 0, or sizeof this struct */
-    /* All attempts together, 1..ZMQNET_TIMEOUT_MAX_MS; 0: the default. Starts again (not at a
-     * client) while a body above 16 KiB moves: the call then takes at most ten times as long, and
-     * never more than ZMQNET_TIMEOUT_MAX_MS. */
+    /* A limit for all attempts together, 1..ZMQNET_TIMEOUT_MAX_MS. 0: the default, which at a
+     * replica starts again while a body above 16 KiB moves, to ten times as long at most. */
     uint32_t timeout_ms;
     uint32_t attempts; /* 1..ZMQNET_ATTEMPTS_MAX, in equal parts of the time; 0: the default */
     /* Broadcast: ZMQNET_QUORUM_..., or a number of replicas, from 1. If the peers file lists fewer,
@@ -878,6 +877,16 @@ struct zmqnet_raft_status {
     uint64_t stopped_at; /* the entry that this replica cannot apply; 0: there is none */
     size_t members_n;    /* in the order of the peers file. Only in a zmqnet_status */
     const struct zmqnet_raft_member *ZMQNET_PRIVATE(members);
+    /* A callback that has not returned for 2 s, as "apply", or a "save" for 20 s; "": none. */
+    const char *stuck;
+    uint32_t stuck_s; /* for how long */
+    /* At the leader: a follower that does not gain on the writers; "": none. They are slowed for it
+     * while `throttled`; otherwise that was tried, and has not helped. */
+    const char *lagging;
+    bool throttled;
+    /* At the leader: the witness stands in for a member, so the latest acknowledged entries are on
+     * this disk alone. */
+    bool one_disk;
 };
 
 /* The i-th member of a log, owned by the status; NULL from members_n on. Any thread. Does not

@@ -25,11 +25,12 @@
  * disk. There is no ordering between logs.
  *
  * Threads. The callbacks of a log run one at a time, in a thread of their own, and may block; with
- * `apply_in_loop` most of them run in the node's loop. Only `save` runs beside the others. Any
- * thread may call the functions. Functions that block must not be called from callbacks of the log
- * or of the node, and need a thread that drives the node (zmqnet_start()). The log has no thread
- * before the node runs, so a program may become a daemon in between. If the program forks while the
- * log runs, the child may only call zmqnet_raft_close().
+ * `apply_in_loop` most of them run in the node's loop. While one has not returned for 2 s, the
+ * replica is impaired: it sends its clients elsewhere, and transfers leadership. Only `save` runs
+ * beside the others. Any thread may call the functions. Functions that block must not be called
+ * from callbacks of the log or of the node, and need a thread that drives the node
+ * (zmqnet_start()). The log has no thread before the node runs, so a program may become a daemon in
+ * between. If the program forks while the log runs, the child may only call zmqnet_raft_close().
  */
 #ifndef ZMQNET_RAFT_H
 #define ZMQNET_RAFT_H
@@ -202,7 +203,8 @@ struct zmqnet_raft_options {
      * taken while there was no leader also holds entries that were not applied yet: `apply` then
      * runs for each, in the thread of `load`. `from` gives verified bytes only. It can seek, and
      * has no descriptor: fileno() fails. After a short read, ferror() tells a failure from the end;
-     * then the log stops in any case. */
+     * then the log stops in any case. The copy of a state on disk may be ahead of
+     * snapshot->index. */
     int (*load)(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg);
     /* The replicas compare checksums of what `apply` replies, to detect divergence. A program that
      * keeps a digest of its state, for example the sum of the hashes of all records, can have that
@@ -296,7 +298,8 @@ typedef struct zmqnet_result {
      * EDIFFERS    the state of the replica has diverged
      * EAPPLY      the replica has stopped before an entry that it cannot apply
      * ENEVERSENT  no replica was reached
-     * and EFULL, ECLOSED, ESECURITY, EPROTO. */
+     * EFULL       the log is overloaded, and had no room for the call in time
+     * and ECLOSED, ESECURITY, EPROTO. */
     int status;
     /* Of a client's failure in the mesh, if known. ZMQNET_CAUSE_TOO_OLD: the client session has
      * expired, and no retry can tell more. */
@@ -326,17 +329,19 @@ typedef void zmqnet_raft_done(const zmqnet_result *result, void *arg);
  * result     set whenever the call was accepted, whatever its status; free with
  *            zmqnet_result_free(). May be NULL.
  * Returns the result's status. Or, with *result left NULL, ZMQNET_EINVAL, ZMQNET_ETOOBIG,
- * ZMQNET_EFULL (24576 appends and reads are open), ZMQNET_ECLOSED, ZMQNET_EDEADLK (from a
- * callback), ZMQNET_ESTATE (no zmqnet_start()), ZMQNET_ENOMEM: then this call has done nothing, and
- * the ticket of a retry is still good.
- * Any thread. Blocks for at most the timeout, and the time of a callback. */
+ * ZMQNET_EFULL (24576 appends and reads, or 256 MiB, are open), ZMQNET_ECLOSED, ZMQNET_EDEADLK
+ * (from a callback), ZMQNET_ESTATE (no zmqnet_start()), ZMQNET_ENOMEM: then this call has done
+ * nothing, and the ticket of a retry is still good.
+ * Any thread. Blocks for at most the timeout, whatever the callbacks do; unless they run in the
+ * node's loop. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_append(zmqnet_raft *raft, const void *body,
                                                  size_t body_bytes,
                                                  const struct zmqnet_raft_call *call,
                                                  zmqnet_result **result);
 
 /* The same without blocking. `done` runs, as a callback of the log, if and only if the function
- * returns 0. NULL: zmqnet_take() gives the result. Any thread, also inside callbacks. */
+ * returns 0; after a timeout it waits only for the running callback. NULL: zmqnet_take() gives the
+ * result. Any thread, also inside callbacks. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_append_async(zmqnet_raft *raft, const void *body,
                                                        size_t body_bytes,
                                                        const struct zmqnet_raft_call *call,
@@ -390,9 +395,10 @@ typedef void zmqnet_raft_reader(int status, void *arg);
  * call       NULL: every default.
  * reader     runs only with the status 0. May be NULL, for a state that any thread can read.
  * Returns 0, ZMQNET_ENOLEADER (none has confirmed the read in time), ZMQNET_EDIFFERS,
- * ZMQNET_EAPPLY, ZMQNET_EINVAL, ZMQNET_EFULL, ZMQNET_ECLOSED, ZMQNET_EDEADLK, ZMQNET_ESTATE,
- * ZMQNET_ENOMEM.
- * Any thread. Blocks until `reader` has run, or for the timeout and the time of a callback. */
+ * ZMQNET_EAPPLY, ZMQNET_EINVAL, ZMQNET_EFULL (too many calls are open, or the callbacks had no time
+ * for this one), ZMQNET_ECLOSED, ZMQNET_EDEADLK, ZMQNET_ESTATE, ZMQNET_ENOMEM.
+ * Any thread. Blocks for at most the timeout; or, if `reader` has begun by then, until it returns.
+ * It never runs afterwards. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_read(zmqnet_raft *raft,
                                                const struct zmqnet_raft_call *call,
                                                zmqnet_raft_reader *reader, void *arg);
@@ -447,7 +453,8 @@ ZMQNET_API void zmqnet_raft_transfer_leadership(zmqnet_raft *raft);
  * leader has had them. No callback runs afterwards, except for calls on a node that has yet to
  * start: they end when it starts or closes. In a child of fork(), close only the child's copy.
  * Not from a callback. Blocks for half a second at most, and for the running callback, a `save` in
- * a thread, and the disk calls in flight. */
+ * a thread, the disk calls in flight, and one completion of each open call; not for entries that
+ * wait to be applied. */
 ZMQNET_API void zmqnet_raft_close(zmqnet_raft **raft);
 
 #ifdef __cplusplus

@@ -102,6 +102,7 @@ foreach layer : [
     'raft/witness.c',
   )],
   ['cluster', ['config', 'raft'], [xxhash_dep], files(
+    'cluster/admission.c',
     'cluster/bootstrap.c',
     'cluster/contact.c',
     'cluster/divergence.c',
@@ -112,6 +113,7 @@ foreach layer : [
     'cluster/redundancy.c',
     'cluster/roster.c',
     'cluster/survivors.c',
+    'cluster/throttle.c',
     'cluster/upgrade.c',
   )],
   ['storage', ['os', 'raft'], [xxhash_dep], files(
@@ -186,6 +188,7 @@ foreach layer : [
     'rsm/forward.c',
     'rsm/group.c',
     'rsm/groups.c',
+    'rsm/intake.c',
     'rsm/leadership.c',
     'rsm/membership.c',
     'rsm/outbox.c',

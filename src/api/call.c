@@ -4,12 +4,21 @@
  * the loop. A blocking function then waits for the completion. Any thread may call, but
  * callbacks must not block: the loop would wait for itself.
  */
+#include "api/call.h"
+
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/abi.h"
 #include "node/node.h"
 #include "os/latch.h"
+
+/* Whom a call is for. */
+struct addressee {
+    enum zn_ask ask;
+    const char *target; /* NULL: all, or any */
+    uint32_t preferred; /* as in struct zn_call_spec */
+};
 
 /* ---- queueing ---- */
 
@@ -26,6 +35,7 @@ static int spec_fill(const zmqnet_node *node, const struct zmqnet_call *call,
     if (all && call->quorum < ZMQNET_QUORUM_MAJORITY)
         return ZMQNET_EINVAL;
     spec->timeout_us = timeout_ms * ZN_MS;
+    spec->is_firm = call->timeout_ms != 0;
     spec->attempts = attempts;
     spec->quorum = all ? call->quorum : 0;
     spec->idempotent = call->idempotent;
@@ -44,13 +54,15 @@ static int body_check(const zmqnet_node *node, const void *body, size_t bytes)
 
 /* The loop resolves the target, since the peers file may change. If `done` is NULL, the receipt
  * goes to zmqnet_take(). */
-static int ask(zmqnet_node *node, enum zn_ask ask, const char *target, const void *body,
-               size_t body_bytes, const struct zmqnet_call *call, zmqnet_done done, void *arg)
+static int ask(zmqnet_node *node, struct addressee to, const void *body, size_t body_bytes,
+               const struct zmqnet_call *call, zmqnet_done done, void *arg)
 {
     struct zmqnet_call own;
-    struct zn_pending p = {.call.ask = ask, .done = done, .arg = arg};
+    struct zn_pending p = {
+        .call.ask = to.ask, .call.preferred = to.preferred, .done = done, .arg = arg};
     struct zn_completion *completion = NULL;
-    if (ask == ZN_ASK_ONE && !target && node->self >= 0)
+    const char *target = to.target;
+    if (to.ask == ZN_ASK_ONE && !target && node->self >= 0)
         return ZMQNET_EINVAL;
     if (target && (!*target || strlen(target) > ZN_NAME_MAX))
         return ZMQNET_ENOPEER;
@@ -79,13 +91,21 @@ static int ask(zmqnet_node *node, enum zn_ask ask, const char *target, const voi
 int zmqnet_broadcast_async(zmqnet_node *node, const void *body, size_t body_bytes,
                            const struct zmqnet_call *call, zmqnet_done done, void *arg)
 {
-    return ask(node, ZN_ASK_ALL, NULL, body, body_bytes, call, done, arg);
+    return ask(node, (struct addressee){.ask = ZN_ASK_ALL}, body, body_bytes, call, done, arg);
 }
 
 int zmqnet_request_async(zmqnet_node *node, const char *peer, const void *body, size_t body_bytes,
                          const struct zmqnet_call *call, zmqnet_done done, void *arg)
 {
-    return ask(node, ZN_ASK_ONE, peer, body, body_bytes, call, done, arg);
+    const struct addressee to = {.ask = ZN_ASK_ONE, .target = peer};
+    return ask(node, to, body, body_bytes, call, done, arg);
+}
+
+int zn_request_any_async(zmqnet_node *client, int preferred, const void *body, size_t body_bytes,
+                         const struct zmqnet_call *call, zmqnet_done done, void *arg)
+{
+    const struct addressee to = {.ask = ZN_ASK_ONE, .preferred = (uint32_t)(preferred + 1)};
+    return ask(client, to, body, body_bytes, call, done, arg);
 }
 
 int zmqnet_answer(zmqnet_node *node, uint64_t token, int code, const void *reply,
@@ -137,7 +157,8 @@ static int ask_and_wait(zmqnet_node *node, enum zn_ask how, const char *target, 
         return ZMQNET_ENOMEM;
     *empty = (zmqnet_receipt){.status = ZMQNET_ENOMEM, .via = ""};
     w.result = empty;
-    rc = ask(node, how, target, body, body_bytes, call, complete, &w);
+    rc = ask(node, (struct addressee){.ask = how, .target = target}, body, body_bytes, call,
+             complete, &w);
     if (rc != 0) {
         free(empty);
         return rc;

@@ -70,6 +70,9 @@
 /* The send queue of a peer. It always admits the longest message. */
 #define ZN_QUEUE_MESSAGES_MAX 2048
 #define ZN_QUEUE_BYTES_MAX (64u << 20)
+/* A call that needs a peer waits beyond these limits, unless the peer has answered nothing for so
+ * long. */
+#define ZN_STALLED_US ZN_SECOND
 /* The in-flight limit per peer. Near peers get a quarter. */
 #define ZN_INFLIGHT_MESSAGES_MAX 6000
 /* Each ZN_FAR_US of round trip allows ZN_FAR_MESSAGES more in flight. */
@@ -238,8 +241,23 @@
 /* What `zmqnet diff` shows of an entry, and of its reply. */
 #define ZN_DIFF_ENTRY_BYTES 1024
 #define ZN_DIFF_REPLY_BYTES 256
-/* Before a command is forwarded to the leader again. */
-#define ZN_RAFT_FORWARD_RETRY_US ZN_SECOND
+/* The bodies of pending appends. */
+#define ZN_RAFT_APPEND_BYTES_MAX (256u << 20)
+/* Commands that the leader remembers until they are applied, or that wait for room there. */
+#define ZN_ADMISSION_ITEMS_MAX 32768
+/* The bodies of those that wait. */
+#define ZN_ADMISSION_BYTES_MAX (256u << 20)
+/* How much work for `apply` and the disk the leader lets into its log. */
+#define ZN_ADMISSION_BACKLOG_US (250 * ZN_MS)
+/* Silence before proposals go to the leader again; it doubles up to the second. */
+#define ZN_PROPOSE_SILENCE_US ZN_SECOND
+#define ZN_PROPOSE_SILENCE_MAX_US (8 * ZN_SECOND)
+/* After this long, the applier lets the loop see what else has become due. */
+#define ZN_APPLIER_SLICE_US (5 * ZN_MS)
+/* A callback that has run this long is stuck, and its replica impaired. */
+#define ZN_CALLBACK_STUCK_US (2 * ZN_SECOND)
+/* The same for `save`, which holds up nobody, and is only reported. */
+#define ZN_SNAPSHOT_SLOW_US (20 * ZN_SECOND)
 /* The retry delay after a disk error. */
 #define ZN_RAFT_RETRY_US ZN_SECOND
 /* Between the leader's reports about all replicas. */
@@ -313,7 +331,7 @@ static_assert(ZN_FILES_MAX > 2 * ZN_CLIENTS_MAX, "half of them are for clients")
 static_assert(ZN_BENCH_INFLIGHT_MAX <= ZN_INFLIGHT_MESSAGES_MAX, "an open message has been sent");
 
 /* Logs of which a client remembers a committed index, to save a round trip before an append. */
-#define ZN_HEARD_INDEXES_MAX 61
+#define ZN_LOG_HINTS_MAX 61
 /* And for how long. An append with an index older than all client sessions ends as unknown. */
 #define ZN_HEARD_INDEX_US (2 * ZN_SECOND)
 

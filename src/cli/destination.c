@@ -23,7 +23,7 @@
 static char temporary[48];
 static volatile sig_atomic_t temporary_directory = -1; /* -1: there is no such file */
 
-static void remove_temporary(void)
+void zn_destination_discard(void)
 {
     if (temporary_directory != -1)
         unlinkat(temporary_directory, temporary, 0);
@@ -31,7 +31,7 @@ static void remove_temporary(void)
 
 static void exit_by_signal(int signal)
 {
-    remove_temporary();
+    zn_destination_discard();
     _exit(zn_command_signal_exit(signal));
 }
 
@@ -159,7 +159,7 @@ static int open_temporary(struct zn_destination *to)
     if (signal(SIGHUP, exit_by_signal) == SIG_IGN)
         signal(SIGHUP, SIG_IGN); /* nohup(1) */
     signal(SIGXFSZ, SIG_IGN);
-    atexit(remove_temporary);
+    atexit(zn_destination_discard);
     snprintf(temporary, sizeof temporary, ".zmqnet-backup-%016" PRIx64, zn_rand_incarnation());
     to->fd = zn_fs_open(to->directory_fd, temporary, O_CREAT | O_EXCL | O_WRONLY);
     if (to->fd < 0)

@@ -29,6 +29,8 @@ int zn_destination_write(struct zn_destination *to, const void *data, size_t byt
 int zn_destination_rewind(struct zn_destination *to);
 /* Makes what was written durable. */
 int zn_destination_sync(struct zn_destination *to);
+/* Removes the temporary file, if there is one. May be called from a signal handler. */
+void zn_destination_discard(void);
 /* Gives the temporary file its name, durably. */
 int zn_destination_publish(struct zn_destination *to);
 

@@ -98,6 +98,8 @@ const struct zn_option zn_option_rows[] = {
      "timeout of one attempt", 1, YEAR_US},
     {"timeout", 't', DURATION, ON(wait), AT(timeout_us), "DUR", "10s", "give up after this time",
      1, YEAR_US},
+    {"timeout", 't', DURATION, ON(backup), AT(timeout_us), "DUR", NULL,
+     "give up after this time (default: never)", 1, YEAR_US},
     {"retries", 'r', NUMBER, ON(send) | ON(bench), AT(retries), "N", "3", "attempts in total",
      1, ZMQNET_ATTEMPTS_MAX},
     {"delay", 'd', DURATION, ON(send), AT(delay_us), "DUR", "0s", "wait before each message",

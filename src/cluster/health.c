@@ -66,6 +66,8 @@ enum zn_unready zn_health_readiness(const struct zn_health *health, const struct
         return ZN_UNREADY_DIVERGED;
     if (facts->cannot_apply)
         return ZN_UNREADY_CANNOT_APPLY;
+    if (facts->is_stuck)
+        return ZN_UNREADY_STUCK;
     if (!has_usable_state(facts))
         return ZN_UNREADY_NO_ROLE;
     if (!knows_leader(health, facts->now_us))
@@ -76,14 +78,14 @@ enum zn_unready zn_health_readiness(const struct zn_health *health, const struct
 bool zn_health_is_serving(const struct zn_health *health, const struct zn_health_facts *facts)
 {
     return has_usable_state(facts) && health->state != ZN_HEALTH_STARTING &&
-           knows_leader(health, facts->now_us) && !facts->is_left_behind;
+           knows_leader(health, facts->now_us) && !facts->is_left_behind && !facts->is_stuck;
 }
 
 /* ---- impaired replicas ---- */
 
 bool zn_health_is_impaired(const struct zn_health_facts *facts)
 {
-    return facts->is_diverged || facts->cannot_apply ||
+    return facts->is_diverged || facts->cannot_apply || facts->is_stuck ||
            (facts->is_disk_failing && !facts->is_disk_slow);
 }
 

@@ -12,10 +12,9 @@
  *   ready    for probes and `status`: the replica does what its role is for.
  *   serving  for clients, which otherwise try another replica. It is weaker: a replica that is only
  *            slow refuses nobody, since all may be slow.
- *   impaired it should not lead: its state has diverged, `apply` has stopped, or its disk is full
- *   or
- *            fails. It keeps telling the members, so that any leader knows. It still votes and
- *            stores entries.
+ *   impaired it should not lead: its state has diverged, `apply` has stopped, a callback is stuck,
+ *            or its disk is full or fails. It keeps telling the members, so that any leader knows.
+ *            It still votes and stores entries.
  *
  * An election alone changes none of these: a leader counts as known for two election timeouts.
  */
@@ -47,6 +46,7 @@ struct zn_health_facts {
     bool is_stopped;
     bool is_diverged;
     bool cannot_apply;
+    bool is_stuck;        /* in a callback */
     bool is_disk_failing; /* it is full, fails or hangs */
     bool is_disk_slow;    /* only the last. All disks may be; raft/transfer.c compares them */
     bool is_left_behind;  /* because of that: another disk has entries that are not applied here */
@@ -66,6 +66,7 @@ void zn_health_update(struct zn_health *health, const struct zn_raft_status *raf
     X(NO_ROLE, "it has not joined the log")                                                        \
     X(DIVERGED, "its state has diverged")                                                          \
     X(CANNOT_APPLY, "it cannot apply an entry")                                                    \
+    X(STUCK, "a callback does not return")                                                         \
     X(NO_LEADER, "it knows no leader")                                                             \
     X(BEHIND, "it has not caught up")
 

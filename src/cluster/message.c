@@ -53,7 +53,8 @@ static size_t fixed_bytes(enum zn_cluster_message_type type)
     switch (type) {
     case ZN_CLUSTER_MSG_DISCOVER: return 1 * WORD_BYTES;
     case ZN_CLUSTER_MSG_DISCOVER_RESPONSE: return 7 * WORD_BYTES + ZN_NAME_MAX;
-    case ZN_CLUSTER_MSG_PROPOSE: return 3 * WORD_BYTES;
+    case ZN_CLUSTER_MSG_PROPOSE: return 4 * WORD_BYTES;
+    case ZN_CLUSTER_MSG_PROPOSE_REFUSED: return 3 * WORD_BYTES;
     case ZN_CLUSTER_MSG_CHECKSUM: return 4 * WORD_BYTES;
     case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE: return 6 * WORD_BYTES;
     case ZN_CLUSTER_MSG_QUORUM: return 1 * WORD_BYTES;
@@ -122,8 +123,14 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
         put(&at, m->propose.id.origin);
         put(&at, m->propose.id.seq);
         put(&at, m->propose.since);
+        put(&at, m->propose.budget_us);
         memcpy(at, m->propose.body, m->propose.body_bytes);
         at += m->propose.body_bytes;
+        break;
+    case ZN_CLUSTER_MSG_PROPOSE_REFUSED:
+        put(&at, m->propose_refused.id.origin);
+        put(&at, m->propose_refused.id.seq);
+        put(&at, m->propose_refused.is_full);
         break;
     case ZN_CLUSTER_MSG_PROGRESS:
         for (size_t i = 0; i < m->progress.matches_n; i++) {
@@ -174,6 +181,9 @@ static bool decode_propose(struct zn_reader *in, struct zn_propose *propose)
     propose->id.origin = get(in);
     propose->id.seq = get(in);
     propose->since = get(in);
+    propose->budget_us = get(in);
+    if (propose->since == 0 || propose->budget_us > ZMQNET_TIMEOUT_MAX_MS * ZN_MS)
+        return false;
     /* An origin of 0 would make it a configuration, which only a leader may propose. */
     if (propose->id.origin == 0 || zn_reader_left(in) > ZMQNET_ENTRY_MAX)
         return false;
@@ -205,6 +215,11 @@ bool zn_cluster_message_decode(struct zn_reader in, enum zn_cluster_message_type
     case ZN_CLUSTER_MSG_DISCOVER_RESPONSE:
         return decode_discover_response(&in, &m->discover_response);
     case ZN_CLUSTER_MSG_PROPOSE: return decode_propose(&in, &m->propose);
+    case ZN_CLUSTER_MSG_PROPOSE_REFUSED:
+        m->propose_refused.id.origin = get(&in);
+        m->propose_refused.id.seq = get(&in);
+        m->propose_refused.is_full = get(&in) != 0;
+        return true;
     case ZN_CLUSTER_MSG_PROGRESS: decode_progress(&in, &m->progress, matches); return true;
     case ZN_CLUSTER_MSG_CHECKSUM:
         get_checksum_sender(&in, &m->checksum.sender);

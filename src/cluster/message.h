@@ -30,8 +30,9 @@ enum zn_cluster_message_type {
     ZN_CLUSTER_MSG_QUORUM,
     ZN_CLUSTER_MSG_QUORUM_RESPONSE,
     ZN_CLUSTER_MSG_IMPAIRED, /* no body: the sender should not lead (health.h) */
+    ZN_CLUSTER_MSG_PROPOSE_REFUSED,
 };
-#define ZN_CLUSTER_MSG_LAST ZN_CLUSTER_MSG_IMPAIRED
+#define ZN_CLUSTER_MSG_LAST ZN_CLUSTER_MSG_PROPOSE_REFUSED
 
 struct zn_cluster_header {
     uint64_t name_hash; /* 0: the log has no name */
@@ -61,13 +62,19 @@ struct zn_discover_response {
     struct zn_program program; /* its version, then its name in ZN_NAME_MAX bytes, padded with 0 */
 };
 
-/* Propose: a follower forwards a command to the leader. There is no response; the follower sees
- * the entry when it is committed. */
+/* Propose: a follower forwards a command to the leader. The follower sees the entry when it is
+ * committed. Whoever drops the command instead responds with ProposeRefused. */
 struct zn_propose {
     struct zmqnet_id id;
     uint64_t since;
-    const void *body; /* the rest of the message */
+    uint64_t budget_us; /* the rest of the caller's time */
+    const void *body;   /* the rest of the message */
     uint32_t body_bytes;
+};
+
+struct zn_propose_refused {
+    struct zmqnet_id id;
+    bool is_full; /* otherwise the responder does not lead */
 };
 
 struct zn_match {
@@ -118,6 +125,7 @@ struct zn_cluster_message {
         struct zn_discover discover;
         struct zn_discover_response discover_response;
         struct zn_propose propose;
+        struct zn_propose_refused propose_refused;
         struct zn_progress progress;
         struct zn_checksum_request checksum;
         struct zn_checksum_response checksum_response;

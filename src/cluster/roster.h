@@ -18,6 +18,8 @@
  *   reconcile.c   makes the configuration follow the peers file
  *   upgrade.c     which version of the program is in force
  *   plan.c        the next single-server change on that way
+ *   admission.c   which command the leader appends when
+ *   throttle.c    slows the writers for a lagging follower
  *   divergence.c  compares checksums of the state machines
  *   redundancy.c  whether the log can do without one replica's files
  *   survivors.c   whose backup to restore when the majority is lost

@@ -71,6 +71,12 @@ static void log_json(const struct zmqnet_raft_status *log, struct zn_text *out)
                 log->announced_version);
     if (log->outdated[0] != '\0')
         zn_json_add(out, "'outdated':%s", log->outdated);
+    if (log->stuck[0] != '\0')
+        zn_json_add(out, "'stuck':%s,'stuck_s':%u", log->stuck, log->stuck_s);
+    if (log->lagging[0] != '\0')
+        zn_json_add(out, "'lagging':%s,'throttled':%hhd", log->lagging, log->throttled);
+    if (log->one_disk)
+        zn_json_add(out, "'one_disk':%hhd", log->one_disk);
     zn_json_add(out, "'members':[");
     for (size_t i = 0; i < log->members_n; i++) {
         zn_json_add(out, "{'name':%s", log->members[i].name);

@@ -44,6 +44,11 @@
     X(log_diverged, 1, "Whether a majority contradicts the state of this replica.", log->diverged) \
     X(log_stopped_entry, 1, "The entry that this replica cannot apply; 0: there is none.",         \
       log->stopped_at)                                                                             \
+    X(log_stuck_seconds, 1, "For how long a callback has been stuck; 0: none is.", log->stuck_s)   \
+    X(log_throttled, 1, "Whether this leader slows the writers for a lagging follower.",           \
+      log->throttled)                                                                              \
+    X(log_one_disk, 1, "Whether acknowledged entries are on the disk of this leader alone.",       \
+      log->one_disk)                                                                               \
     X(log_version, 1, "The version of the program that is in force.", log->version)                \
     X(log_disk_bytes, 1, "Size of the data directory.", log->disk_bytes)                           \
     X(log_sync_p99_seconds, 1e6, "99th percentile of recent disk sync latency.", log->sync_p99_us)

@@ -34,6 +34,8 @@ static enum MHD_Result handle_readyz(struct zn_http_exchange *x)
                        log->differs_since);
     else if (log && log->stopped_at != 0)
         zn_text_printf(&line, "entry %ju cannot be applied\n", log->stopped_at);
+    else if (log && log->stuck[0] != '\0')
+        zn_text_printf(&line, "`%s` has not returned for %u s\n", log->stuck, log->stuck_s);
     else if (ready && s->logs_n > 0 && s->logs->term == 0)
         zn_text_add(&line, "other replicas keep the replicated log, and are reached\n");
     else if (log && log->leader[0] == '\0')

@@ -75,7 +75,8 @@ int zn_coordinator_choose(struct zn_mesh *m, const struct zn_call *c)
     if (soonest_us == NEVER_US)
         return find_refusal(m, c);
 
-    /* Round-robin among those within 1/16 plus a millisecond of the best. */
+    /* Round-robin among those within 1/16 plus a millisecond of the best, unless the caller prefers
+     * one of them. */
     uint64_t equal_us = soonest_us + soonest_us % ASKED_US / 16 + ZN_MS;
     int candidates[ZN_REPLICAS_MAX];
     uint32_t candidates_n = 0;
@@ -84,6 +85,9 @@ int zn_coordinator_choose(struct zn_mesh *m, const struct zn_call *c)
             candidates[candidates_n++] = p;
     assert(candidates_n > 0);
     int chosen = candidates[c->id.seq % candidates_n];
+    uint32_t preferred = c->spec.preferred;
+    if (preferred != 0 && preferred <= m->n && us[preferred - 1] <= equal_us)
+        chosen = (int)preferred - 1;
 
     struct zn_route *w = &m->peers[chosen].routes[c->spec.ask];
     if (is_forgotten(m, w))

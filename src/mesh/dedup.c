@@ -303,6 +303,8 @@ static struct zn_origin *origin_touch(struct zn_mesh *m, uint64_t origin, uint32
     struct zn_origin *o = slot == ZN_NONE ? origin_new(m, origin, bucket) : &t->at[slot];
     if (!o || o->low_watermark == UINT64_MAX) /* after BYE every id is too old */
         return o;
+    if (o->state == ZN_ORIGIN_ENDING) /* it lingers, and this is a straggler */
+        return o;
     if (o->state == ZN_ORIGIN_SPARE && !origin_fits(m, o->bucket))
         return NULL;
     if (slot != t->lists[ZN_ORIGIN_ACTIVE].tail)
@@ -325,6 +327,10 @@ void zn_dedup_disown(struct zn_mesh *m, int peer)
 /* The other replicas may forget the origin only when none of its messages is in flight to them. */
 static void origin_end(struct zn_mesh *m, struct zn_origin *o)
 {
+    if (m->now_us < o->linger_us) {
+        origin_set_state(m, o, ZN_ORIGIN_ENDING);
+        return;
+    }
     low_watermark_raise(m, o, UINT64_MAX);
     bool ended = o->served.head == ZN_NONE;
     for (int p = 0; ended && o->broadcasts && p < (int)m->n; p++) {
@@ -336,11 +342,15 @@ static void origin_end(struct zn_mesh *m, struct zn_origin *o)
     origin_set_state(m, o, ended ? ZN_ORIGIN_SPARE : ZN_ORIGIN_ENDING);
 }
 
-void zn_dedup_bye(struct zn_mesh *m, uint64_t origin)
+void zn_dedup_bye(struct zn_mesh *m, uint64_t origin, uint32_t linger_ms)
 {
     uint32_t slot = zn_index_find(&m->origins.by_number, origin, 0);
-    if (slot != ZN_NONE && m->origins.at[slot].state == ZN_ORIGIN_ACTIVE)
-        origin_end(m, &m->origins.at[slot]);
+    if (slot == ZN_NONE || m->origins.at[slot].state != ZN_ORIGIN_ACTIVE)
+        return;
+    if (linger_ms > ZMQNET_TIMEOUT_MAX_MS)
+        linger_ms = ZMQNET_TIMEOUT_MAX_MS;
+    m->origins.at[slot].linger_us = m->now_us + linger_ms * ZN_MS;
+    origin_end(m, &m->origins.at[slot]);
 }
 
 void zn_dedup_free_ended(struct zn_mesh *m)

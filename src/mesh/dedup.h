@@ -69,6 +69,7 @@ struct zn_origin {
     uint64_t origin;
     uint64_t low_watermark; /* ids up to this one are finished or forgotten: never run */
     uint64_t heard_us;
+    uint64_t linger_us;    /* ENDING: other coordinators may pass its messages on until then */
     struct zn_list served; /* in order of arrival */
     bool out_of_order;     /* arrival order differs from id order */
     struct zn_links links;
@@ -107,8 +108,8 @@ void zn_dedup_keep_reply(struct zn_mesh *m, struct zn_dedup_entry *s, struct zn_
 /* Detaches the open requests of a removed replica, since another one may get its slot. They get no
  * answer. */
 void zn_dedup_disown(struct zn_mesh *m, int peer);
-/* Handles a client's BYE: all its ids are finished. */
-void zn_dedup_bye(struct zn_mesh *m, uint64_t origin);
+/* Handles a client's BYE: all its ids are finished, once `linger_ms` have passed. */
+void zn_dedup_bye(struct zn_mesh *m, uint64_t origin, uint32_t linger_ms);
 /* Frees the origins of clients that have sent BYE, and notifies the other replicas. */
 void zn_dedup_free_ended(struct zn_mesh *m);
 /* Caps a client's low watermark to what a coordinator may forward to its peers. */

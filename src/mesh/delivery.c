@@ -117,12 +117,50 @@ bool zn_delivery_fits_queue(const struct zn_mesh *m, const struct zn_call *c, in
            p->queue.bytes + zn_blob_bytes(c->spec.body) <= m->limits.queue_bytes_max;
 }
 
+/* Whether the call fails without this peer, or has to wait in some other full queue instead. */
+static bool is_needed(struct zn_mesh *m, const struct zn_call *c, int peer)
+{
+    if (zn_is_client(m) || c->spec.ask != ZN_ASK_ALL)
+        return true;
+    uint32_t likely_n = c->have;
+    for (int p = 0; p < (int)m->n; p++) {
+        if (p == peer || p == m->self || !zn_call_delivery(m, c, p)->name)
+            continue;
+        enum zn_delivery_state state = zn_call_sending(m, c, p)->state;
+        if (state == ZN_DELIVERY_IDLE)
+            likely_n += !is_unavailable(m, &m->peers[p]) && zn_delivery_fits_queue(m, c, p);
+        else
+            likely_n += state != ZN_DELIVERY_SETTLED;
+    }
+    return likely_n < c->need;
+}
+
+/* It has answered lately, or has not been waited for long. */
+static bool makes_progress(const struct zn_mesh *m, const struct zn_peer *p)
+{
+    if (p->inflight_n == 0 || m->now_us < p->answered_us + ZN_STALLED_US)
+        return true;
+    return m->now_us < p->sendings[p->deliveries.head].sent_us + ZN_STALLED_US;
+}
+
+/* The limit of a queue keeps the stragglers of one slow peer from filling the table of calls. A
+ * call that needs the peer is in that table anyway, and waits for room. A quarter of the table
+ * stays for calls to other peers. */
+static bool may_wait_for_room(struct zn_mesh *m, const struct zn_call *c, int peer)
+{
+    const struct zn_peer *p = &m->peers[peer];
+    uint64_t bytes = p->queue.bytes + zn_blob_bytes(c->spec.body);
+    return p->queue.n + p->inflight_n < m->limits.calls_max - m->limits.calls_max / 4 &&
+           bytes <= m->limits.call_bytes_max - m->limits.call_bytes_max / 4 &&
+           makes_progress(m, p) && is_needed(m, c, peer);
+}
+
 void zn_delivery_begin(struct zn_mesh *m, struct zn_call *c, int peer)
 {
     const struct zn_peer *p = &m->peers[peer];
     if (is_unavailable(m, p)) {
         zn_delivery_settle(m, c, peer, ZMQNET_OUTCOME_NEVER_SENT, p->cause);
-    } else if (!zn_delivery_fits_queue(m, c, peer)) {
+    } else if (!zn_delivery_fits_queue(m, c, peer) && !may_wait_for_room(m, c, peer)) {
         zn_count(m, ZN_COUNT_queue_full);
         zn_delivery_settle(m, c, peer, ZMQNET_OUTCOME_NEVER_SENT, ZMQNET_CAUSE_QUEUE_FULL);
     } else {
@@ -188,8 +226,10 @@ void zn_delivery_settle(struct zn_mesh *m, struct zn_call *c, int peer, enum zmq
     if (outcome == ZMQNET_OUTCOME_NEVER_SENT && (t->maybe_ran || c->ran))
         r->outcome = ZMQNET_OUTCOME_UNKNOWN;
     r->cause = cause;
-    if (outcome != ZMQNET_OUTCOME_UNKNOWN && outcome != ZMQNET_OUTCOME_NEVER_SENT)
+    if (outcome != ZMQNET_OUTCOME_UNKNOWN && outcome != ZMQNET_OUTCOME_NEVER_SENT) {
         r->rtt_us = took_us;
+        m->peers[peer].answered_us = m->now_us;
+    }
     if (peer != m->self)
         m->peers[peer].counts.outcomes[outcome]++;
     if (c->traced) {

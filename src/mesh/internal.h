@@ -87,7 +87,8 @@ struct zn_mesh {
     zn_connection link_connections[ZN_REPLICAS_MAX]; /* 0 unless HELLO_SENT or OPEN */
     struct zn_set queued;                            /* the queue may hold deliveries */
     struct zn_set submitted;                         /* client only: coordinators that were used */
-    struct zn_set watched;                           /* pinged often, even if the mesh is large */
+    uint64_t stragglers_until_us;        /* client only: they may pass on its messages until then */
+    struct zn_set watched;               /* pinged often, even if the mesh is large */
     struct zn_set silent;                /* found silent, and not yet reported to others */
     struct zn_rate_limit silent_reports; /* limits those reports */
 

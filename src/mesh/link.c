@@ -486,18 +486,21 @@ void zn_link_bye(struct zn_mesh *m, int peer)
     consider_waiting(m, peer);
 }
 
-/* A client that has used only one coordinator says BYE there. Any other client says nothing: after
- * a BYE the replicas would refuse as too old a message still in progress between them. */
+/* A client says BYE to each coordinator that it has used. One of them would then refuse as too old
+ * a message that another is still passing on, so the BYE says how long that may go on. */
 void zn_link_send_byes(struct zn_mesh *m)
 {
-    bool one = zn_set_count(&m->submitted) == 1;
+    uint64_t linger_us = 0;
+    if (zn_set_count(&m->submitted) > 1 && m->now_us < m->stragglers_until_us)
+        linger_us = m->stragglers_until_us - m->now_us;
     for (int p = 0; p < (int)m->n; p++) {
         const struct zn_link *link = &m->peers[p].link;
         zn_timer_clear(&m->heap, &m->peers[p].timer);
         if (link->state == ZN_LINK_OPEN && !link->legacy &&
-            (!zn_is_client(m) || (one && zn_set_has(&m->submitted, p)))) {
+            (!zn_is_client(m) || zn_set_has(&m->submitted, p))) {
             struct zn_action *bye = zn_actions_send(m, m->link_connections[p], ZN_BOUNCE, ZN_BYE);
             bye->msg.incarnation = m->incarnation;
+            bye->msg.budget_ms = (uint32_t)((linger_us + ZN_MS - 1) / ZN_MS);
         }
     }
 }

@@ -71,6 +71,9 @@ struct zn_call_spec {
     int32_t quorum;
     uint32_t channel;
     bool idempotent;
+    bool is_firm; /* the caller has set the timeout, so no long body extends it */
+    /* Of a client's call for any replica: the one to prefer, plus 1; 0: none. */
+    uint32_t preferred;
     bool progress;  /* PROGRESS actions wanted */
     bool follow_up; /* ASK_ALL: a second DONE with the final outcomes, if there are stragglers */
     enum zn_reload reload; /* ASK_STATUS: the replica reads its configuration again first */

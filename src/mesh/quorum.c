@@ -109,10 +109,34 @@ static void deliveries_show_pending(struct zn_mesh *m, struct zn_call *c)
     }
 }
 
+/* Whether a coordinator may still be passing the client's message on. */
+static bool may_have_stragglers(struct zn_mesh *m, const struct zn_call *c,
+                                const struct zn_msg *receipt)
+{
+    if (c->spec.ask == ZN_ASK_STATUS || (c->spec.ask == ZN_ASK_ONE && c->spec.target < 0))
+        return false;
+    if (!receipt || c->via < 0 || zn_call_sending(m, c, c->via)->maybe_ran)
+        return true;
+    for (size_t i = 0; i < receipt->deliveries_n; i++)
+        if (receipt->deliveries[i].outcome == ZMQNET_OUTCOME_UNKNOWN)
+            return true;
+    return false;
+}
+
+/* The coordinator's clock began when the message arrived. */
+static void note_stragglers(struct zn_mesh *m, const struct zn_call *c)
+{
+    uint64_t until_us = m->now_us + c->spec.timeout_us;
+    if (m->stragglers_until_us < until_us)
+        m->stragglers_until_us = until_us;
+}
+
 void zn_quorum_complete(struct zn_mesh *m, struct zn_call *c, int status,
                         const struct zn_msg *receipt)
 {
     c->status = status;
+    if (zn_is_client(m) && may_have_stragglers(m, c, receipt))
+        note_stragglers(m, c);
     c->clock.linger_us = UINT64_MAX;
     zn_call_set_state(c, ZN_CALL_REPORTED);
     zn_call_table_release_quota(m, c);

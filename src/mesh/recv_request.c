@@ -461,7 +461,7 @@ static void serve_bye(struct zn_mesh *m, const struct zn_msg *msg, const struct 
     if (msg->sender[0] != '\0')
         zn_count_bad(m, ZN_COUNT_no_hello, -1);
     else
-        zn_dedup_bye(m, origin_of(who, msg->incarnation));
+        zn_dedup_bye(m, origin_of(who, msg->incarnation), msg->budget_ms);
 }
 
 void zn_recv_request_unlinked(struct zn_mesh *m, zn_return_address from, struct zn_msg *msg,

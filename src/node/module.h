@@ -112,10 +112,15 @@ void zn_completion_post(struct zn_completion *completion, enum zmqnet_item_kind 
 /* The origin of the ids of a client in this process; 0: it cannot begin here. Any thread. */
 uint64_t zn_node_origin(zmqnet_node *node);
 
-/* The last index that this node has heard to be committed in a log, which `key` stands for. Returns
- * 0 if it has heard none for a while. Any thread. */
-uint64_t zn_node_recent_index(zmqnet_node *node, uint64_t key);
-void zn_node_heard_index(zmqnet_node *node, uint64_t key, uint64_t index);
+/* What this node has last heard of a log, as its client. */
+struct zn_log_hint {
+    uint64_t index; /* it was committed a moment ago; 0: none is known */
+    int leader;     /* its index among the replicas, which a new file may have changed; or -1 */
+};
+/* `key` stands for the log. Any thread. */
+struct zn_log_hint zn_node_log_hint(zmqnet_node *node, uint64_t key);
+/* `leader` may be "". */
+void zn_node_set_log_hint(zmqnet_node *node, uint64_t key, uint64_t index, const char *leader);
 
 /* May this thread wait for the loop? Any thread. Returns 0, ZMQNET_EDEADLK (from a callback),
  * ZMQNET_ESTATE (no thread drives the node). */

@@ -339,20 +339,28 @@ int zn_node_reserve_completion(zmqnet_node *node, void *arg, struct zn_completio
     return *completion ? 0 : ZMQNET_ENOMEM;
 }
 
-uint64_t zn_node_recent_index(zmqnet_node *node, uint64_t key)
+struct zn_log_hint zn_node_log_hint(zmqnet_node *node, uint64_t key)
 {
     zn_mutex_lock(&node->lock);
-    const struct zn_heard_index heard = node->heard[key % ZN_HEARD_INDEXES_MAX];
+    struct zn_heard_hint heard = node->heard[key % ZN_LOG_HINTS_MAX];
     zn_mutex_unlock(&node->lock);
-    bool is_recent = zn_clock_us() < heard.at_us + ZN_HEARD_INDEX_US;
-    return heard.key == key && is_recent ? heard.index : 0;
+    if (heard.key != key)
+        return (struct zn_log_hint){.leader = -1};
+    if (zn_clock_us() >= heard.at_us + ZN_HEARD_INDEX_US)
+        heard.hint.index = 0;
+    return heard.hint;
 }
 
-void zn_node_heard_index(zmqnet_node *node, uint64_t key, uint64_t index)
+void zn_node_set_log_hint(zmqnet_node *node, uint64_t key, uint64_t index, const char *leader)
 {
-    const struct zn_heard_index heard = {key, index, zn_clock_us()};
+    struct zn_heard_hint heard = {
+        .key = key,
+        .at_us = node->now_us,
+        .hint.index = index,
+        .hint.leader = *leader ? zmqnet_peers_find(node->peers, leader) : -1,
+    };
     zn_mutex_lock(&node->lock);
-    node->heard[key % ZN_HEARD_INDEXES_MAX] = heard;
+    node->heard[key % ZN_LOG_HINTS_MAX] = heard;
     zn_mutex_unlock(&node->lock);
 }
 

@@ -97,11 +97,12 @@ struct zmqnet_node {
     struct zn_commands commands;
     struct zn_queue queues[ZN_QUEUES];
     pthread_mutex_t lock; /* of `file` and `heard`, and of the beginning of the loop */
-    struct zn_heard_index {
-        uint64_t key, index, at_us;
-    } heard[ZN_HEARD_INDEXES_MAX]; /* a cache: logs may displace each other */
-    const zmqnet_peers *file;      /* the peers file as read */
-    pthread_t thread;              /* of the loop, if `threaded` */
+    struct zn_heard_hint {
+        uint64_t key, at_us;
+        struct zn_log_hint hint;
+    } heard[ZN_LOG_HINTS_MAX]; /* a cache: logs may displace each other */
+    const zmqnet_peers *file;  /* the peers file as read */
+    pthread_t thread;          /* of the loop, if `threaded` */
     atomic_bool threaded;
     struct zn_latch left; /* open when this thread has left the loop */
     atomic_uint opened;   /* the generation of the process that has opened the node */

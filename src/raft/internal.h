@@ -168,7 +168,8 @@ struct zn_raft_incoming {
     } phase;
     struct zn_raft_snapshot snapshot;
     uint64_t received_bytes;
-    bool inherited; /* from an earlier term or incarnation */
+    uint64_t unwritten_bytes; /* by the driver; perhaps of an earlier transfer */
+    bool inherited;           /* from an earlier term or incarnation */
 };
 
 /* Reads that were started at this replica: confirmed_id <= last_id. */

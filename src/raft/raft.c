@@ -293,11 +293,11 @@ void zn_raft_applied(struct zn_raft *r)
     r->applying = 0;
 }
 
-void zn_raft_apply_stopped(struct zn_raft *r, uint32_t applied_n)
+void zn_raft_applied_part(struct zn_raft *r, uint32_t applied_n)
 {
     assert(applied_n < r->applying);
     r->last_applied += applied_n;
-    r->applying -= applied_n; /* and so no further APPLY is due */
+    r->applying -= applied_n;
 }
 
 static bool next_message_to(struct zn_raft *r, int to, struct zn_raft_message *m)
@@ -395,6 +395,8 @@ void zn_raft_status(const struct zn_raft *r, struct zn_raft_status *status)
         .catch_up_index = catch_up_index(r),
         .snapshot_index = r->snapshot.index,
         .role = ZMQNET_ROLE_NONE,
+        .needs_witness =
+            r->role == ZN_RAFT_ROLE_LEADER && r->leader.needs_witness && r->tracker.witnesses != 0,
         .is_recovering = zn_raft_is_recovering(r),
         .is_demoted = r->recovery.demoted,
         .configuration = r->tracker.configuration,

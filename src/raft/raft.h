@@ -207,8 +207,8 @@ void zn_raft_rewrite_uncommitted(struct zn_raft *r);
 /* Completes APPLY. Only now does a leader announce the commit index: clients have often proposed
  * more by then, and the new entries carry it along. */
 void zn_raft_applied(struct zn_raft *r);
-/* Instead: the state machine has stopped for good after so many entries of APPLY, not all. */
-void zn_raft_apply_stopped(struct zn_raft *r, uint32_t applied_n);
+/* The state machine has applied so many more entries of APPLY, and not the last one. */
+void zn_raft_applied_part(struct zn_raft *r, uint32_t applied_n);
 
 /* Completes SEND_FROM_WAL. entries_n 0: the WAL no longer has them. */
 void zn_raft_sent_from_wal(struct zn_raft *r, uint64_t now_us, uint64_t member_id,
@@ -221,6 +221,10 @@ void zn_raft_snapshot_taken(struct zn_raft *r, const struct zn_raft_snapshot *ta
 /* The snapshot at `index` is corrupt, and zn_raft_snapshot_taken() has reported a replacement,
  * perhaps at the same index. Transfers of the corrupt one start over. */
 void zn_raft_snapshot_replaced(struct zn_raft *r, uint64_t index);
+
+/* How much of the chunks that zn_raft_receive() has accepted is not written yet. The leader gets
+ * credit only for the rest. */
+void zn_raft_set_unwritten_chunks(struct zn_raft *r, uint64_t bytes);
 
 /* Completes INSTALL_SNAPSHOT, with the snapshot's configuration. NULL: it could not be written or
  * loaded, the old state remains, and the leader sends it again. */
@@ -304,6 +308,7 @@ struct zn_raft_status {
     uint64_t snapshot_index;
     uint64_t missing_index; /* the witness denies its vote for lack of this entry; 0: it does not */
     enum zmqnet_role role;
+    bool needs_witness; /* at the leader: the witness stands in for a member */
     bool is_recovering; /* then role and configuration may be a peer's, for a moment */
     /* A peer says that this replica was removed, or is the witness now. See zn_raft_restart(). */
     bool is_demoted;

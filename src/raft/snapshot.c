@@ -152,15 +152,25 @@ bool zn_raft_recv_install_snapshot(struct zn_raft *r,
     return true;
 }
 
+void zn_raft_set_unwritten_chunks(struct zn_raft *r, uint64_t bytes)
+{
+    struct zn_raft_incoming *in = &r->incoming;
+    bool is_of_this_leader = in->snapshot.index != 0 && !in->inherited;
+    if (bytes < in->unwritten_bytes && is_of_this_leader && r->role == ZN_RAFT_ROLE_FOLLOWER)
+        r->follower.snapshot_response_due = true;
+    in->unwritten_bytes = bytes;
+}
+
 bool zn_raft_next_install_snapshot_response(struct zn_raft *r, struct zn_raft_message *m)
 {
     if (!r->follower.snapshot_response_due)
         return false;
     r->follower.snapshot_response_due = false;
+    uint64_t received_bytes = r->incoming.received_bytes;
     m->type = ZN_RAFT_MSG_INSTALL_SNAPSHOT_RESPONSE;
     m->install_snapshot_response = (struct zn_raft_install_snapshot_response){
         .last_index = r->incoming.snapshot.index,
-        .next_offset = r->incoming.received_bytes,
+        .next_offset = received_bytes - zn_raft_min(r->incoming.unwritten_bytes, received_bytes),
         .round = r->follower.round,
     };
     return true;

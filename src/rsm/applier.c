@@ -11,31 +11,63 @@
 
 /* ---- a run: in the loop or in the thread ---- */
 
-static void apply_entries(struct zmqnet_raft *group)
+/* Before each callback of a run, for a loop that wants to know what it waits for. Returns whether
+ * the run has time left. */
+static bool announce(struct zmqnet_raft *group, const char *callback)
+{
+    const struct zn_applier_run *run = &group->applier.run;
+    if (!run->is_in_thread)
+        return true;
+    uint64_t now_us = zn_clock_us();
+    atomic_store_explicit(&group->shared.callback, callback, memory_order_relaxed);
+    atomic_store_explicit(&group->shared.callback_us, now_us, memory_order_release);
+    return now_us < run->slice_end_us;
+}
+
+static void tell_leadership(struct zmqnet_raft *group)
+{
+    if (!zn_leadership_is_due(group))
+        return;
+    (void)announce(group, "on_leadership");
+    zn_leadership_tell(group);
+}
+
+static void complete_proposal(struct zmqnet_raft *group, struct zn_committed_entry *entry,
+                              const zmqnet_result *result)
+{
+    if (!atomic_load_explicit(&entry->proposal, memory_order_relaxed))
+        return;
+    struct zn_proposal *proposal = atomic_exchange(&entry->proposal, NULL);
+    if (!proposal)
+        return;
+    if (proposal->kind == ZN_COMPLETION_CALLBACK)
+        (void)announce(group, "done");
+    /* By now the status shows the entry, so its caller cannot find it missing there. */
+    zn_proposal_complete(proposal, result);
+    tell_leadership(group);
+}
+
+/* At least one, if `must_progress`. */
+static void apply_entries(struct zmqnet_raft *group, bool must_progress)
 {
     struct zn_applier *applier = &group->applier;
-    struct zn_state_machine *machine = &group->state_machine;
     struct zn_applier_run *run = &applier->run;
     if (run->entries_n == 0)
         return;
     uint64_t start_us = zn_clock_us();
-    for (uint32_t i = 0; i < run->entries_n; i++) {
-        struct zn_committed_entry *entry = &applier->queue[i];
+    while (run->applied_n < run->entries_n && (announce(group, "apply") || must_progress)) {
+        struct zn_committed_entry *entry = &applier->queue[run->applied_n];
+        const struct zn_raft_entry committed = {entry->term, entry->command};
         zmqnet_result result;
-        if (run->rc == 0) {
-            const struct zn_raft_entry committed = {entry->term, entry->command};
-            run->rc = zn_state_machine_apply(group, applier->first_index + i, &committed, &result);
-            entry->checksum = machine->checksum;
-            run->applied_n += run->rc == 0;
-            zn_leadership_tell(group);
-        }
-        if (!entry->proposal)
-            continue;
+        must_progress = false;
+        run->rc = zn_state_machine_apply(group, applier->first_index + run->applied_n, &committed,
+                                         &result);
+        tell_leadership(group);
         if (run->rc != 0)
-            result = zn_result_failure(zn_ticket_of(entry->command), ZMQNET_EUNKNOWN);
-        /* By now the status shows the entry, so its caller cannot find it missing there. */
-        zn_proposal_complete(entry->proposal, &result);
-        zn_leadership_tell(group);
+            break;
+        entry->checksum = group->state_machine.checksum;
+        run->applied_n++;
+        complete_proposal(group, entry, &result);
     }
     run->apply_us = zn_clock_us() - start_us;
 }
@@ -56,33 +88,52 @@ static void run_callbacks(struct zmqnet_raft *group)
 {
     struct zn_applier_run *run = &group->applier.run;
     if (run->event.kind != 0) {
+        (void)announce(group, "on_event");
         call_on_event(group, &run->event);
-        zn_leadership_tell(group);
+        tell_leadership(group);
     }
     while (run->ended) {
+        (void)announce(group, "done");
         zn_proposals_complete_first(&run->ended);
-        zn_leadership_tell(group);
+        tell_leadership(group);
     }
+    /* When time is short, reads and entries take turns. */
+    bool must_progress = true;
+    bool skips_reads = run->are_entries_first && run->entries_n > 0;
     while (run->reads) {
+        bool has_time = announce(group, "query");
+        if (zn_reads_is_success(run->reads)) {
+            if (skips_reads || (!has_time && !must_progress))
+                break;
+            must_progress = false;
+        }
         zn_reads_complete_first(&run->reads);
-        zn_leadership_tell(group);
+        tell_leadership(group);
     }
-    apply_entries(group);
+    apply_entries(group, must_progress);
+    run->are_entries_first = run->entries_n > 0 && run->applied_n == 0;
 }
 
 static void do_run(struct zmqnet_raft *group, struct zn_fault *fault)
 {
     struct zn_applier_run *run = &group->applier.run;
+    if (run->is_in_thread)
+        run->slice_end_us = zn_clock_us() + ZN_APPLIER_SLICE_US;
     zn_requests_enter_callback(group);
-    zn_leadership_tell(group);
+    tell_leadership(group);
     switch (run->kind) {
     case ZN_RUN_CALLBACKS: run_callbacks(group); break;
-    case ZN_RUN_TAKE_SNAPSHOT: zn_snapshot_take_capture(group); break;
+    case ZN_RUN_TAKE_SNAPSHOT:
+        (void)announce(group, group->options.sync ? "sync" : "save_begin");
+        zn_snapshot_take_capture(group);
+        break;
     case ZN_RUN_LOAD_SNAPSHOT:
+        (void)announce(group, "load");
         run->rc = zn_state_machine_load(group, &run->snapshot, run->must_replace, fault);
         break;
     }
     zn_requests_leave_callback();
+    atomic_store_explicit(&group->shared.callback_us, 0, memory_order_relaxed);
 }
 
 /* ---- in the loop: the results ---- */
@@ -129,8 +180,30 @@ static void snapshot_loaded(struct zmqnet_raft *group, const struct zn_fault *fa
     zn_records_installed(group, &run->snapshot);
     zn_raft_snapshot_installed(group->raft, group->now_us, machine->configuration);
     zn_snapshots_add(group, &run->snapshot);
-    /* The snapshot may cover the entries of open proposals. Only a retry gets their results. */
-    group->leader = ZN_NO_SLOT;
+    zn_proposals_find_results(group);
+}
+
+/* Takes the applied entries off the queue, and gives the proposals of the others back. */
+static void dequeue(struct zmqnet_raft *group)
+{
+    struct zn_applier *applier = &group->applier;
+    const struct zn_applier_run *run = &applier->run;
+    assert(run->entries_n == applier->queued_n);
+    for (uint32_t i = 0; i < run->applied_n; i++) {
+        struct zn_committed_entry *entry = &applier->queue[i];
+        zn_divergence_applied(&group->divergence, applier->first_index + i, entry->checksum);
+        zn_raft_command_drop(&entry->command);
+    }
+    for (uint32_t i = run->applied_n; i < run->entries_n; i++) {
+        struct zn_committed_entry *entry = &applier->queue[i];
+        struct zn_proposal *proposal = atomic_exchange(&entry->proposal, NULL);
+        if (proposal)
+            zn_proposals_put_back(proposal);
+        applier->queue[i - run->applied_n].term = entry->term;
+        applier->queue[i - run->applied_n].command = entry->command;
+    }
+    applier->first_index += run->applied_n;
+    applier->queued_n -= run->applied_n;
 }
 
 static void callbacks_ended(struct zmqnet_raft *group)
@@ -139,24 +212,21 @@ static void callbacks_ended(struct zmqnet_raft *group)
     struct zn_applier_run *run = &applier->run;
     if (run->entries_n == 0)
         return;
-    assert(run->entries_n == applier->queued_n);
-    for (uint32_t i = 0; i < run->entries_n; i++) {
-        struct zn_committed_entry *entry = &applier->queue[i];
-        if (i < run->applied_n)
-            zn_divergence_applied(&group->divergence, applier->first_index + i, entry->checksum);
-        zn_raft_command_drop(&entry->command);
-    }
-    zn_status_record_time(group, ZN_TIMING_APPLY, run->apply_us);
-    applier->queued_n = 0;
+    dequeue(group);
     run->entries_n = 0;
     if (zn_group_is_stopped(group))
         return;
+    if (run->applied_n > 0) {
+        zn_status_record_time(group, ZN_TIMING_APPLY, run->apply_us);
+        zn_admission_time_apply(&group->intake.queue, run->applied_n, run->apply_us);
+    }
+    if (applier->queued_n == 0)
+        zn_raft_applied(group->raft);
+    else
+        zn_raft_applied_part(group->raft, run->applied_n);
     switch (run->rc) {
-    case 0: zn_raft_applied(group->raft); break;
-    case ZMQNET_EAPPLY:
-        zn_raft_apply_stopped(group->raft, run->applied_n);
-        stop_before(group, applier->first_index + run->applied_n, "entry");
-        break;
+    case 0: break;
+    case ZMQNET_EAPPLY: stop_before(group, applier->first_index, "entry"); break;
     case ZMQNET_ECONFIG:
         zn_events_report(group, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH, ZN_FOREIGN_STATE_TEXT);
         break;
@@ -222,14 +292,20 @@ static bool gather_callbacks(struct zmqnet_raft *group)
     struct zn_applier_run *run = &applier->run;
     bool has_event = zn_events_take(&group->events, &run->event);
     run->ended = zn_proposals_take_ended(group);
-    run->reads = zn_reads_take_ended(group);
+    run->reads = zn_reads_gather(group);
     bool may_apply = !zn_group_is_stopped(group) && applier->stopped_index == 0;
     run->entries_n = may_apply ? applier->queued_n : 0;
     run->applied_n = 0;
     for (uint32_t i = 0; i < run->entries_n; i++) {
         struct zn_committed_entry *entry = &applier->queue[i];
+        struct zn_proposal *proposal = NULL;
         if (entry->command && !zn_raft_is_configuration(entry->command))
-            entry->proposal = zn_proposals_take(group, entry->command->id);
+            proposal = zn_proposals_take(group, entry->command->id);
+        bool is_direct = proposal && proposal->kind == ZN_COMPLETION_DIRECT;
+        entry->deadline_us = is_direct ? proposal->deadline_us : UINT64_MAX;
+        entry->needs_serving = is_direct && proposal->needs_serving;
+        applier->next_deadline_us = zn_earlier(applier->next_deadline_us, entry->deadline_us);
+        atomic_store_explicit(&entry->proposal, proposal, memory_order_relaxed);
     }
     return has_event || run->ended || run->reads || run->entries_n > 0 ||
            zn_leadership_is_due(group);
@@ -242,6 +318,8 @@ static bool prepare_run(struct zmqnet_raft *group)
     assert(!group->applier.is_running);
     run->kind = next_kind(group);
     run->rc = 0;
+    run->is_in_thread = !group->options.apply_in_loop || run->kind != ZN_RUN_CALLBACKS;
+    group->applier.next_deadline_us = UINT64_MAX;
     if (run->kind == ZN_RUN_LOAD_SNAPSHOT) {
         run->snapshot = zn_snapshots_take_due_load(&group->snapshots);
         run->must_replace = zn_group_is_diverged(group) && is_from_leader(group, &run->snapshot);
@@ -258,12 +336,42 @@ static void done(struct zn_job *job)
         end_run(group);
 }
 
+/* `entries_n` and the deadlines do not change while the run is under way. */
+static void watch_run(struct zmqnet_raft *group)
+{
+    struct zn_applier *applier = &group->applier;
+    if (applier->next_deadline_us == UINT64_MAX)
+        return;
+    bool is_stuck = zn_group_stuck_us(group) != 0; /* then clients go elsewhere */
+    if (!is_stuck && group->now_us < applier->next_deadline_us)
+        return;
+    applier->next_deadline_us = UINT64_MAX;
+    for (uint32_t i = 0; i < applier->run.entries_n; i++) {
+        struct zn_committed_entry *entry = &applier->queue[i];
+        if (entry->deadline_us == UINT64_MAX)
+            continue;
+        if (entry->deadline_us > group->now_us && !(is_stuck && entry->needs_serving)) {
+            applier->next_deadline_us = zn_earlier(applier->next_deadline_us, entry->deadline_us);
+            continue;
+        }
+        entry->deadline_us = UINT64_MAX;
+        struct zn_proposal *proposal = atomic_exchange(&entry->proposal, NULL);
+        const zmqnet_result unknown =
+            zn_result_failure(zn_ticket_of(entry->command), ZMQNET_EUNKNOWN);
+        if (proposal)
+            zn_proposal_complete(proposal, &unknown);
+    }
+}
+
 bool zn_applier_turn(struct zmqnet_raft *group)
 {
     struct zn_applier *applier = &group->applier;
+    zn_reads_expire(group);
+    if (applier->is_running)
+        watch_run(group);
     if (applier->is_running || !prepare_run(group))
         return false;
-    if (group->options.apply_in_loop && applier->run.kind == ZN_RUN_CALLBACKS) {
+    if (!applier->run.is_in_thread) {
         do_run(group, NULL);
         end_run(group);
         return true;

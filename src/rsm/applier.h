@@ -4,10 +4,15 @@
  *
  * The loop gathers all that is due into one run. It does the run itself (apply_in_loop), or gives
  * it to the applier's thread. Taking and loading a snapshot may always block, and so always go to
- * the thread. What becomes due meanwhile waits for the next run.
+ * the thread. What becomes due meanwhile waits for the next run. So a run in the thread ends after
+ * the callback with which it has used up its time slice, and leaves the rest to the next one.
+ *
+ * While a callback hangs, the loop fails the overdue calls whose completion is direct (requests.h).
  */
 #ifndef ZN_RSM_APPLIER_H
 #define ZN_RSM_APPLIER_H
+
+#include <stdatomic.h>
 
 #include "base/limits.h"
 #include "raft/raft.h"
@@ -19,8 +24,11 @@ struct zmqnet_raft;
 struct zn_committed_entry {
     uint64_t term;
     struct zn_raft_command *command; /* a reference; NULL: a no-op */
-    struct zn_proposal *proposal;    /* of a caller that waits at this replica; or NULL */
-    uint64_t checksum;               /* of the state machine after it */
+    /* Of a caller that waits at this replica; or NULL. Whoever takes it out completes it. */
+    _Atomic(struct zn_proposal *) proposal;
+    uint64_t deadline_us; /* of that, if its completion is direct; else UINT64_MAX */
+    bool needs_serving;   /* as in that */
+    uint64_t checksum;    /* of the state machine after it */
 };
 
 struct zn_applier_run {
@@ -35,8 +43,11 @@ struct zn_applier_run {
     uint32_t entries_n;               /* to apply: all that are queued, or none */
     struct zn_raft_snapshot snapshot; /* to load */
     bool must_replace;                /* even a state on disk that has all of it */
-    uint32_t applied_n;               /* fewer than entries_n if rc is not 0 */
-    uint64_t apply_us;                /* how long the entries took */
+    uint32_t applied_n;               /* fewer than entries_n if rc is not 0, or time is up */
+    uint64_t slice_end_us;
+    bool is_in_thread;
+    bool are_entries_first; /* the last run has used up its time on reads */
+    uint64_t apply_us;      /* how long the entries took */
     int rc;
 };
 
@@ -54,6 +65,7 @@ struct zn_applier {
     /* The entry, or the last one of the snapshot, that the program cannot apply; 0: there is none.
      * Nothing is applied or loaded any more. */
     uint64_t stopped_index;
+    uint64_t next_deadline_us; /* of the running run's entries */
 };
 
 /* For ZN_RAFT_ACT_APPLY. */
@@ -62,6 +74,11 @@ void zn_applier_enqueue(struct zn_applier *applier, uint64_t first_index,
 /* Starts a run if one is due. Returns true if it was done in the loop: then Raft may have new
  * actions. */
 bool zn_applier_turn(struct zmqnet_raft *group);
+/* While a run is under way: when a direct call of it is overdue. */
+static inline uint64_t zn_applier_next_us(const struct zn_applier *applier)
+{
+    return applier->is_running ? applier->next_deadline_us : UINT64_MAX;
+}
 /* The loop ends. The thread takes its place, and ends all open calls. */
 void zn_applier_end(struct zmqnet_raft *group);
 /* After the end of the loop. Waits for the thread. */

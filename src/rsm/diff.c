@@ -86,7 +86,8 @@ static bool look_up(struct zmqnet_raft *group, uint64_t token, uint64_t index)
         lookup->command = zn_raft_command_ref(zn_raft_next_command(group->raft, &lookup->index));
     if (lookup->index > zn_group_applied_index(group))
         zn_raft_command_drop(&lookup->command);
-    if (zn_reads_start(group, LEADER_WAIT_MS, on_read, lookup, ZN_NO_CHARGE) == 0)
+    if (zn_reads_start(group, LEADER_WAIT_MS, on_read, lookup, ZN_COMPLETION_CALLBACK,
+                       ZN_NO_CHARGE) == 0)
         return true;
     zn_raft_command_drop(&lookup->command);
     free(lookup);

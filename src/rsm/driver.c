@@ -93,7 +93,8 @@ void zn_driver_receive(struct zmqnet_raft *group, int peer, uint64_t incarnation
         return;
     }
     switch (m.type) {
-    case ZN_CLUSTER_MSG_PROPOSE: zn_proposals_receive(group, &m.propose); break;
+    case ZN_CLUSTER_MSG_PROPOSE: zn_intake_receive(group, from, &m.propose); break;
+    case ZN_CLUSTER_MSG_PROPOSE_REFUSED: zn_proposals_refused(group, &m.propose_refused); break;
     case ZN_CLUSTER_MSG_DISCOVER: zn_discovery_receive(group, from, &m.discover); break;
     case ZN_CLUSTER_MSG_DISCOVER_RESPONSE:
         zn_discovery_receive_response(group, from, header->log_id, &m.discover_response);
@@ -130,6 +131,8 @@ void zn_driver_peer_changed(struct zmqnet_raft *group, const struct zmqnet_event
     zn_membership_peer_changed(group, slot, event->state);
     if (!zn_group_is_running(group))
         return;
+    if (slot == group->leader && event->state == ZMQNET_STATE_UP)
+        group->proposals.must_resend = true;
     uint64_t member_id = group->roster.replicas[slot].member_id;
     if (event->state == ZMQNET_STATE_UP)
         zn_raft_connected(group->raft, group->now_us, member_id);
@@ -214,6 +217,7 @@ static void tick_running(struct zmqnet_raft *group)
         zn_raft_tick(group->raft, group->now_us);
     zn_membership_follow_role(group);
     zn_membership_reconcile(group);
+    zn_intake_tick(group);
     zn_status_send_progress(group);
     zn_repair_tick(group);
     zn_checksums_tick(group);
@@ -239,11 +243,13 @@ static void tick(struct zmqnet_raft *group)
 /* A turn for each heartbeat is enough for all that is retried. */
 static uint64_t next_turn_us(const struct zmqnet_raft *group)
 {
+    uint64_t next_us = zn_reads_next_us(&group->reads, group->now_us);
+    next_us = zn_earlier(next_us, zn_applier_next_us(&group->applier));
+    if (zn_group_is_stopped(group) && !group->shutdown.waiters)
+        return next_us;
     if (zn_group_is_stopped(group))
-        return group->shutdown.waiters ? group->now_us + ZN_RAFT_HEARTBEAT_US : UINT64_MAX;
-    uint64_t next_us = zn_earlier(group->proposals.next_us, zn_reads_next_us(&group->reads));
-    if (group->applier.is_running && next_us <= group->now_us)
-        next_us = UINT64_MAX; /* calls that are overdue end after the running callbacks */
+        return zn_earlier(next_us, group->now_us + ZN_RAFT_HEARTBEAT_US);
+    next_us = zn_earlier(next_us, zn_proposals_next_us(group));
     if (group->raft)
         next_us = zn_earlier(next_us, zn_raft_next_us(group->raft));
     return zn_earlier(next_us, group->now_us + ZN_RAFT_HEARTBEAT_US);
@@ -259,14 +265,6 @@ bool zn_driver_is_due(const struct zmqnet_raft *group)
     return group->shutdown.waiters || group->snapshot_take.state == ZN_TAKE_WRITING;
 }
 
-static void send_proposals(struct zmqnet_raft *group)
-{
-    int leader = zn_group_find_leader(group);
-    bool has_leader_changed = leader != group->leader;
-    group->leader = leader;
-    zn_proposals_tick(group, has_leader_changed);
-}
-
 void zn_driver_turn(struct zmqnet_raft *group)
 {
     atomic_store(&group->shared.jobs_ended, false);
@@ -279,7 +277,7 @@ void zn_driver_turn(struct zmqnet_raft *group)
 
     bool has_called_back;
     do {
-        send_proposals(group); /* first, so that they leave with a new leader's first entry */
+        zn_proposals_turn(group); /* first, so that they leave with a new leader's first entry */
         execute_all(group);
         zn_discovery_check_member_id(group);
         zn_status_publish(group);

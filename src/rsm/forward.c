@@ -25,10 +25,12 @@ static void on_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *a
 
 static bool ask(struct forward *forward, const char *member, uint64_t left_ms)
 {
+    /* A long body may need all the time there is. */
+    bool is_last_attempt = left_ms < ATTEMPT_MS || forward->request.body_bytes > ZN_LONG_BYTES;
     const struct zmqnet_call call = {
         .idempotent = true,
         .channel = ZMQNET_CHANNEL_LOG,
-        .timeout_ms = left_ms < ATTEMPT_MS ? (uint32_t)left_ms : ATTEMPT_MS,
+        .timeout_ms = is_last_attempt ? (uint32_t)left_ms : ATTEMPT_MS,
         .attempts = 1,
     };
     /* The member gives up before we give up on it. */

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/errors.h"
+#include "os/entropy.h"
 #include "rsm/driver.h"
 #include "rsm/groups.h"
 
@@ -106,6 +107,8 @@ static int open_modules(struct zmqnet_raft *group, struct zmqnet_diag *diag)
     zn_discovery_init(group);
     zn_checksums_init(group);
     rc = zn_proposals_open(&group->proposals);
+    if (rc == 0)
+        rc = zn_admission_open(&group->intake.queue, zn_rand_incarnation());
     if (rc == 0)
         rc = zn_state_machine_open(&group->state_machine);
     return rc == 0 ? 0 : refuse(group, diag, rc, zmqnet_error_text(rc));

@@ -18,6 +18,7 @@
  *   applier.c            schedules the program's callbacks
  *   leadership.c         tells the program when this replica leads
  *   proposals.c          appends, from the call until their entry is applied
+ *   intake.c             runs cluster/admission.h and cluster/throttle.h
  *   forward.c            to a member, at a replica that keeps no log
  *   reads.c              linearizable reads (ReadIndex)
  *   snapshot_take.c      takes a snapshot while entries are applied
@@ -61,6 +62,7 @@
 #include "rsm/diff.h"
 #include "rsm/discovery.h"
 #include "rsm/events.h"
+#include "rsm/intake.h"
 #include "rsm/leadership.h"
 #include "rsm/membership.h"
 #include "rsm/outbox.h"
@@ -89,18 +91,22 @@ enum zn_group_state {
 
 /* All that the loop changes while other threads may look. */
 struct zn_shared {
-    atomic_bool is_closed;  /* takes no more calls */
-    atomic_uint calls_n;    /* open appends and reads */
-    atomic_bool jobs_ended; /* a worker has finished a job since the last turn */
+    atomic_bool is_closed;    /* takes no more calls */
+    atomic_uint calls_n;      /* open appends and reads */
+    atomic_ullong call_bytes; /* of their bodies */
+    atomic_bool jobs_ended;   /* a worker has finished a job since the last turn */
     atomic_ullong applied_index;
     atomic_ullong disk_bytes;
     atomic_ullong leader_term; /* leadership.h; 0: this replica does not lead, or should not */
     atomic_uint version;       /* of the program, as of applied_index */
+    /* The callback that runs in the applier's thread, which writes these. */
+    _Atomic(const char *) callback;
+    atomic_ullong callback_us; /* since when; 0: none does */
     struct zn_timing timings[ZN_TIMINGS];
 
     pthread_mutex_t lock; /* for the rest, which only the loop writes */
     struct zmqnet_raft_status status;
-    struct zn_leader_name *leader_names;  /* status.leader points into one; they never change */
+    struct zn_interned_name *names;       /* the status points into these; they never change */
     uint32_t sync_us[ZN_RAFT_SYNCS_KEPT]; /* a ring: how long the last WAL writes took */
     uint64_t syncs_n;
 };
@@ -158,6 +164,7 @@ struct zmqnet_raft {
     struct zn_applier applier;
     struct zn_leadership leadership;
     struct zn_proposals proposals;
+    struct zn_intake intake;
     struct zn_reads reads;
     struct zn_quotas client_quotas; /* bytes of open appends and queries, by owner */
     struct zn_diff diff;
@@ -266,6 +273,14 @@ static inline int zn_group_state_error(const struct zmqnet_raft *group)
     if (zn_group_is_diverged(group))
         return ZMQNET_EDIFFERS;
     return group->applier.stopped_index != 0 ? ZMQNET_EAPPLY : 0;
+}
+
+/* How long the running callback has taken, if that is too long; else 0. */
+static inline uint64_t zn_group_stuck_us(const struct zmqnet_raft *group)
+{
+    uint64_t since_us = atomic_load(&group->shared.callback_us);
+    bool is_stuck = since_us != 0 && group->now_us >= since_us + ZN_CALLBACK_STUCK_US;
+    return is_stuck ? group->now_us - since_us : 0;
 }
 
 /* For the `since` of a command. The first entry is a configuration, so 1 is always true enough. */

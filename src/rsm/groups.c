@@ -151,6 +151,7 @@ void zn_groups_free_group(struct zmqnet_raft *group)
     assert(group->has_no_threads);
     zn_diff_close(&group->diff);
     zn_proposals_close(&group->proposals);
+    zn_admission_close(&group->intake.queue);
     zn_catchup_release(group);
     zn_raft_close(&group->raft);
     zn_status_close(group);

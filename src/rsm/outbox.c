@@ -12,6 +12,8 @@ static void set_link(struct zmqnet_raft *group, int to, enum zn_outbox_link_stat
                      uint64_t connection)
 {
     group->outbox.links[to] = (struct zn_outbox_link){.state = state, .connection = connection};
+    if (state == ZN_OUTBOX_BACKLOG)
+        group->outbox.had_backlog[to] = true;
     zn_raft_set_backpressure(group->raft, group->now_us, group->roster.replicas[to].member_id,
                              state != ZN_OUTBOX_IDLE);
 }
@@ -57,13 +59,14 @@ static uint8_t *begin_message(struct zmqnet_raft *group, int to, enum zn_cluster
     return zn_cluster_header_encode(at, &header);
 }
 
-void zn_outbox_send(struct zmqnet_raft *group, int to, const struct zn_cluster_message *m)
+bool zn_outbox_send(struct zmqnet_raft *group, int to, const struct zn_cluster_message *m)
 {
     uint8_t *body = begin_message(group, to, m->type, zn_cluster_message_bytes(m));
     if (!body)
-        return;
+        return false;
     zn_cluster_message_encode(body, m);
     zn_node_post_end(group->node);
+    return true;
 }
 
 void zn_outbox_send_raft(struct zmqnet_raft *group, const struct zn_raft_message *m,

@@ -21,9 +21,11 @@ struct zn_outbox {
         } state;
         uint64_t connection;
     } links[ZN_REPLICAS_MAX];
+    bool had_backlog[ZN_REPLICAS_MAX];
 };
 
-void zn_outbox_send(struct zmqnet_raft *group, int to, const struct zn_cluster_message *m);
+/* Returns false if the message has certainly not left. */
+bool zn_outbox_send(struct zmqnet_raft *group, int to, const struct zn_cluster_message *m);
 /* `chunk` is the data of an InstallSnapshot. */
 void zn_outbox_send_raft(struct zmqnet_raft *group, const struct zn_raft_message *m,
                          const void *chunk);
@@ -33,6 +35,14 @@ void zn_outbox_pause_for_disk(struct zmqnet_raft *group, int to);
 void zn_outbox_resume(struct zmqnet_raft *group, int to);
 /* After the loop has flushed. Asks for another turn if a backlog has drained. */
 void zn_outbox_poll_backlogs(struct zmqnet_raft *group);
+
+/* Whether messages to this peer have been queued since the last call. */
+static inline bool zn_outbox_take_had_backlog(struct zn_outbox *outbox, int slot)
+{
+    bool had_backlog = outbox->had_backlog[slot];
+    outbox->had_backlog[slot] = outbox->links[slot].state == ZN_OUTBOX_BACKLOG;
+    return had_backlog;
+}
 
 /* The slot has a new name. */
 static inline void zn_outbox_forget(struct zn_outbox *outbox, int slot)

@@ -8,12 +8,16 @@
 #include "rsm/forward.h"
 #include "rsm/group.h"
 
+/* A scan of all proposals takes time, so what falls due this close together shares one. */
+#define SCAN_US (2 * ZN_MS)
+
 /* ---- the table ---- */
 
 int zn_proposals_open(struct zn_proposals *proposals)
 {
     proposals->origin = zn_rand_incarnation();
     proposals->next_us = UINT64_MAX;
+    proposals->silence.limit_us = ZN_PROPOSE_SILENCE_US;
     proposals->open = calloc(ZN_RAFT_APPENDS_MAX, sizeof *proposals->open);
     if (!proposals->open)
         return ZMQNET_ENOMEM;
@@ -57,7 +61,7 @@ static struct zn_proposal *take(struct zmqnet_raft *group, uint32_t slot)
 
 static uint64_t timeout_us(const struct zn_proposal *proposal)
 {
-    if (proposal->was_sent)
+    if (proposal->tries_n > 0 || proposal->was_too_many)
         return proposal->deadline_us;
     return zn_earlier(proposal->leader_deadline_us, proposal->deadline_us);
 }
@@ -67,19 +71,49 @@ static void schedule(struct zn_proposals *proposals, uint64_t at_us)
     proposals->next_us = zn_earlier(proposals->next_us, at_us);
 }
 
+/* ---- the end of a proposal without an entry ---- */
+
+void zn_proposal_complete(struct zn_proposal *proposal, const zmqnet_result *result)
+{
+    /* First: `done` may append again. */
+    zn_requests_release(proposal->group, proposal->command->bytes);
+    proposal->done(result, proposal->arg);
+    zn_raft_command_drop(&proposal->command);
+    zmqnet_result_free(&proposal->forwarded_result);
+    free(proposal);
+}
+
+void zn_proposals_complete_first(struct zn_proposal **ended)
+{
+    struct zn_proposal *proposal = *ended;
+    const zmqnet_result failure =
+        zn_result_failure(zn_ticket_of(proposal->command), proposal->status);
+    *ended = proposal->next;
+    zn_proposal_complete(proposal,
+                         proposal->forwarded_result ? proposal->forwarded_result : &failure);
+}
+
+/* It is not open. */
+static void end_early(struct zn_proposal *proposal, int status)
+{
+    struct zmqnet_raft *group = proposal->group;
+    proposal->status = status;
+    proposal->next = group->proposals.ended;
+    group->proposals.ended = proposal;
+    group->next_turn_us = 0;
+    if (proposal->kind == ZN_COMPLETION_DIRECT)
+        zn_proposals_complete_first(&group->proposals.ended);
+}
+
+static void end_with_result(struct zn_proposal *proposal, const zmqnet_result *result)
+{
+    proposal->forwarded_result = zmqnet_result_copy(result);
+    end_early(proposal, ZMQNET_EUNKNOWN); /* without that copy */
+}
+
 /* ---- at a replica that keeps no log ---- */
 
 static void send_to_member(struct zmqnet_raft *group, struct zn_proposal *proposal);
-
-/* It ends with the applier's next run. */
-static void end_early(struct zn_proposal *proposal, int status)
-{
-    struct zn_proposals *proposals = &proposal->group->proposals;
-    proposal->status = status;
-    proposal->next = proposals->answered;
-    proposals->answered = proposal;
-    proposal->group->next_turn_us = 0;
-}
 
 static void on_forwarded(struct zmqnet_raft *group, struct zmqnet_id id, uint64_t token,
                          const struct zn_log_response *response)
@@ -96,14 +130,14 @@ static void on_forwarded(struct zmqnet_raft *group, struct zmqnet_id id, uint64_
     group->next_turn_us = 0;
     bool is_answered = zn_log_is_done(status) || response->is_expired;
     if (is_answered) /* an index of 0 says that ours was too old */
-        zn_node_heard_index(group->node, group->name_hash, response->index);
+        zn_node_set_log_hint(group->node, group->name_hash, response->index, "");
 
     if (!is_answered && (status == ZMQNET_ENOLEADER || status == ZMQNET_EUNKNOWN)) {
         /* All are asked again. */
         proposal->resend_us = group->now_us + ZN_RAFT_HEARTBEAT_US;
         schedule(proposals, proposal->resend_us);
     } else if (!is_answered) {
-        end_early(take(group, slot), proposal->was_sent ? ZMQNET_EUNKNOWN : status);
+        end_early(take(group, slot), proposal->tries_n > 0 ? ZMQNET_EUNKNOWN : status);
     } else if (response->operation == ZN_LOG_COMMIT_INDEX) {
         if (proposal->command->since == 0)
             proposal->command->since = response->index;
@@ -112,8 +146,7 @@ static void on_forwarded(struct zmqnet_raft *group, struct zmqnet_id id, uint64_
     } else {
         const zmqnet_result result =
             zn_result_of_response(zn_ticket_of(proposal->command), response);
-        proposal->forwarded_result = zmqnet_result_copy(&result);
-        end_early(take(group, slot), ZMQNET_EUNKNOWN); /* without that copy */
+        end_with_result(take(group, slot), &result);
     }
 }
 
@@ -128,7 +161,7 @@ static void send_to_member(struct zmqnet_raft *group, struct zn_proposal *propos
 {
     struct zn_raft_command *command = proposal->command;
     if (command->since == 0)
-        command->since = zn_node_recent_index(group->node, group->name_hash);
+        command->since = zn_node_log_hint(group->node, group->name_hash).index;
     uint64_t left_us = proposal->deadline_us - zn_earlier(group->now_us, proposal->deadline_us);
     struct zn_log_request request = {
         .operation = ZN_LOG_COMMIT_INDEX,
@@ -142,7 +175,7 @@ static void send_to_member(struct zmqnet_raft *group, struct zn_proposal *propos
         request.body_bytes = command->bytes;
     }
     if (zn_forward(group, &request, 0, on_forwarded)) {
-        proposal->was_sent = proposal->was_sent || request.operation == ZN_LOG_APPEND;
+        proposal->tries_n += request.operation == ZN_LOG_APPEND;
         proposal->resend_us = UINT64_MAX;
     } else {
         proposal->resend_us = group->now_us + ZN_RAFT_HEARTBEAT_US;
@@ -151,26 +184,42 @@ static void send_to_member(struct zmqnet_raft *group, struct zn_proposal *propos
 
 /* ---- to the leader ---- */
 
-static void send_to_leader(struct zmqnet_raft *group, struct zn_proposal *proposal)
+/* Exponential back-off, from a few milliseconds on: the usual refusal is that of a leader who has
+ * just been deposed, or has yet to notice its election. */
+static void pause_after_refusal(struct zn_proposal *proposal)
+{
+    struct zmqnet_raft *group = proposal->group;
+    uint64_t pause_us = proposal->pause_us == 0 ? 10 * ZN_MS : 2 * (uint64_t)proposal->pause_us;
+    proposal->pause_us = (uint32_t)zn_earlier(pause_us, ZN_SECOND);
+    proposal->resend_us = group->now_us + proposal->pause_us;
+    schedule(&group->proposals, zn_earlier(proposal->resend_us, timeout_us(proposal)));
+}
+
+void zn_proposals_refused(struct zmqnet_raft *group, const struct zn_propose_refused *refusal)
+{
+    uint32_t slot = find(&group->proposals, refusal->id);
+    if (slot == ZN_INDEX_NONE)
+        return;
+    struct zn_proposal *proposal = group->proposals.open[slot];
+    if (proposal->tries_n > 0)
+        proposal->tries_n--;
+    proposal->was_too_many = refusal->is_full;
+    pause_after_refusal(proposal);
+}
+
+static bool send_to_leader(struct zmqnet_raft *group, const struct zn_proposal *proposal)
 {
     const struct zn_raft_command *command = proposal->command;
+    uint64_t left_us = proposal->deadline_us - zn_earlier(group->now_us, proposal->deadline_us);
     const struct zn_cluster_message m = {
         .type = ZN_CLUSTER_MSG_PROPOSE,
         .propose.id = command->id,
         .propose.since = command->since,
+        .propose.budget_us = zn_earlier(left_us, ZMQNET_TIMEOUT_MAX_MS * ZN_MS),
         .propose.body = command->body,
         .propose.body_bytes = command->bytes,
     };
-    zn_outbox_send(group, group->leader, &m);
-    proposal->was_sent = true;
-}
-
-static void propose_here(struct zmqnet_raft *group, struct zn_proposal *proposal)
-{
-    if (zn_raft_propose(group->raft, proposal->command) == 0)
-        proposal->was_sent = true;
-    else /* the log is full until more is committed */
-        proposal->resend_us = group->now_us + ZN_RAFT_HEARTBEAT_US;
+    return zn_outbox_send(group, group->leader, &m);
 }
 
 /* Its result would come from the wrong state, or never. */
@@ -181,8 +230,8 @@ static int state_error(const struct zmqnet_raft *group)
 
 static void send_proposal(struct zmqnet_raft *group, struct zn_proposal *proposal)
 {
-    proposal->resend_us = group->now_us + ZN_RAFT_FORWARD_RETRY_US;
-    if (state_error(group) != 0)
+    proposal->resend_us = UINT64_MAX;
+    if (zn_group_is_stopped(group) || state_error(group) != 0)
         return;
     if (goes_to_member(group, proposal)) {
         send_to_member(group, proposal);
@@ -192,56 +241,84 @@ static void send_proposal(struct zmqnet_raft *group, struct zn_proposal *proposa
         return;
     if (proposal->command->since == 0) /* as late as can be, and nobody else has the command yet */
         proposal->command->since = zn_group_committed_index(group);
-    if (group->leader == group->roster.self)
-        propose_here(group, proposal);
-    else
-        send_to_leader(group, proposal);
+    bool is_here = group->leader == group->roster.self;
+    if (is_here ? zn_intake_offer(group, proposal->command, proposal->deadline_us)
+                : send_to_leader(group, proposal)) {
+        proposal->tries_n++;
+        return;
+    }
+    proposal->was_too_many = is_here;
+    pause_after_refusal(proposal);
 }
 
-void zn_proposals_tick(struct zmqnet_raft *group, bool has_leader_changed)
+/* Every loss should have a reason that this replica sees. This is for those that have none. */
+static bool is_silence_too_long(struct zmqnet_raft *group, const struct zn_raft_status *raft)
+{
+    struct zn_silence *silence = &group->proposals.silence;
+    if (group->now_us < silence->looked_us + silence->limit_us)
+        return false;
+    uint64_t applied_index = zn_group_applied_index(group);
+    bool has_moved =
+        raft->last_index != silence->last_index || applied_index != silence->applied_index;
+    bool makes_progress = has_moved && applied_index < raft->last_index;
+    silence->last_index = raft->last_index;
+    silence->applied_index = applied_index;
+    silence->looked_us = group->now_us;
+    if (makes_progress && group->now_us < silence->since_us + ZN_PROPOSE_SILENCE_MAX_US)
+        return false;
+    silence->since_us = group->now_us;
+    silence->limit_us = zn_earlier(2 * silence->limit_us, ZN_PROPOSE_SILENCE_MAX_US);
+    /* A replica that is behind would only have its commands appended once more. */
+    return applied_index >= raft->commit_index && raft->last_index >= raft->catch_up_index;
+}
+
+static void end_silence(struct zmqnet_raft *group)
+{
+    struct zn_silence *silence = &group->proposals.silence;
+    silence->since_us = group->now_us;
+    silence->looked_us = group->now_us;
+    silence->limit_us = ZN_PROPOSE_SILENCE_US;
+}
+
+static bool has_reason_to_resend_all(struct zmqnet_raft *group)
 {
     struct zn_proposals *proposals = &group->proposals;
-    if (!has_leader_changed && group->now_us < proposals->next_us)
-        return;
-    proposals->next_us = UINT64_MAX;
-    for (uint32_t i = 0; i < proposals->open_n; i++) {
-        struct zn_proposal *proposal = proposals->open[i];
-        if (has_leader_changed || proposal->resend_us <= group->now_us)
-            send_proposal(group, proposal);
-        schedule(proposals, zn_earlier(proposal->resend_us, timeout_us(proposal)));
+    const struct zn_raft_status raft = zn_group_raft_status(group);
+    int leader = zn_roster_find_id(&group->roster, raft.leader_id);
+    bool has_reason =
+        leader != group->leader || raft.term != proposals->term || proposals->must_resend;
+    group->leader = leader;
+    proposals->term = raft.term;
+    proposals->must_resend = false;
+    if (has_reason || proposals->open_n == 0) {
+        end_silence(group);
+        return has_reason;
     }
-}
-
-void zn_proposals_receive(struct zmqnet_raft *group, const struct zn_propose *propose)
-{
-    if (!zn_group_is_running(group))
-        return;
-    struct zn_raft_command *command =
-        zn_raft_command_new(propose->id, propose->since, propose->body, propose->body_bytes);
-    if (command)
-        (void)!zn_raft_propose(group->raft, command); /* otherwise the follower resends it */
-    zn_raft_command_drop(&command);
+    return leader != ZN_NO_SLOT && is_silence_too_long(group, &raft);
 }
 
 /* ---- the start of a proposal ---- */
 
 /* The call was admitted, so the table has a slot for it. */
-static void open_proposal(struct zn_proposal *proposal)
+static void insert(struct zn_proposal *proposal)
 {
     struct zmqnet_raft *group = proposal->group;
     struct zn_proposals *proposals = &group->proposals;
     zn_quota_charge(&group->client_quotas, proposal->charge.bucket, proposal->charge.bytes);
     put(proposals, proposals->open_n, proposal);
     proposals->open_n++;
-    group->next_turn_us = 0;
     schedule(proposals, timeout_us(proposal));
+}
 
-    /* After a change of leaders, the next tick sends all. */
-    bool knows_leader = group->leader != ZN_NO_SLOT && group->leader == zn_group_find_leader(group);
-    if (knows_leader || goes_to_member(group, proposal)) {
-        send_proposal(group, proposal);
-        schedule(proposals, proposal->resend_us);
-    }
+static void open_proposal(struct zn_proposal *proposal)
+{
+    struct zmqnet_raft *group = proposal->group;
+    if (group->proposals.open_n == 0)
+        end_silence(group);
+    insert(proposal);
+    group->next_turn_us = 0;
+    send_proposal(group, proposal); /* to a former leader, perhaps, which refuses it */
+    schedule(&group->proposals, proposal->resend_us);
 }
 
 static void open_own(struct zn_task *task)
@@ -254,7 +331,12 @@ static void open_own(struct zn_task *task)
         command->id = (struct zmqnet_id){proposals->origin, proposals->last_seq};
     }
     assert(command->id.origin == proposals->origin);
-    proposal->was_sent = command->since != 0; /* a retry: a leader may have the first try */
+    if (command->since == 0) {
+        open_proposal(proposal);
+        return;
+    }
+    /* A retry: a leader may have earlier tries, whose refusals may still be on their way. */
+    proposal->tries_n = UINT32_MAX / 2;
     if (find(proposals, command->id) == ZN_INDEX_NONE)
         open_proposal(proposal);
     else /* the caller retries twice at once */
@@ -264,7 +346,8 @@ static void open_own(struct zn_task *task)
 int zn_proposal_start_own(struct zn_proposal *proposal)
 {
     struct zmqnet_raft *group = proposal->group;
-    int rc = zn_requests_admit(group);
+    uint32_t bytes = proposal->command->bytes;
+    int rc = zn_requests_admit(group, bytes);
     if (rc != 0)
         return rc;
     proposal->task.run = open_own;
@@ -273,7 +356,7 @@ int zn_proposal_start_own(struct zn_proposal *proposal)
     else
         rc = zn_node_run(group->node, &proposal->task);
     if (rc != 0)
-        zn_requests_release(group);
+        zn_requests_release(group, bytes);
     return rc;
 }
 
@@ -282,81 +365,126 @@ int zn_proposal_start_client(struct zn_proposal *proposal)
     struct zmqnet_raft *group = proposal->group;
     const struct zmqnet_id id = proposal->command->id;
     /* Origin 0 would make it a configuration. Ours, a faulty replica has read in the log. */
-    if (id.origin == 0 || id.origin == group->proposals.origin)
+    if (id.origin == 0 || id.origin == group->proposals.origin ||
+        find(&group->proposals, id) != ZN_INDEX_NONE)
         return ZMQNET_ESTATE;
-    int rc = zn_requests_admit(group);
-    if (rc != 0)
-        return rc;
     if (!zn_quota_allows(&group->client_quotas, proposal->charge.bucket, ZN_RAFT_CLIENT_BYTES_MAX))
-        rc = ZMQNET_EFULL;
-    else if (find(&group->proposals, id) != ZN_INDEX_NONE)
-        rc = ZMQNET_ESTATE;
+        return ZMQNET_EFULL;
+    int rc = zn_requests_admit(group, proposal->command->bytes);
     if (rc == 0)
         open_proposal(proposal);
-    else
-        zn_requests_release(group);
     return rc;
 }
 
-/* ---- the end of a proposal ---- */
+/* ---- entries ---- */
 
 struct zn_proposal *zn_proposals_take(struct zmqnet_raft *group, struct zmqnet_id id)
 {
     uint32_t slot = find(&group->proposals, id);
-    return slot == ZN_INDEX_NONE ? NULL : take(group, slot);
+    if (slot == ZN_INDEX_NONE)
+        return NULL;
+    end_silence(group);
+    return take(group, slot);
 }
+
+void zn_proposals_put_back(struct zn_proposal *proposal)
+{
+    proposal->tries_n = UINT32_MAX / 2; /* its entry is committed */
+    proposal->resend_us = UINT64_MAX;
+    if (find(&proposal->group->proposals, proposal->command->id) == ZN_INDEX_NONE)
+        insert(proposal);
+    else /* a retry has come meanwhile, and gets the result */
+        end_early(proposal, ZMQNET_EUNKNOWN);
+}
+
+void zn_proposals_find_results(struct zmqnet_raft *group)
+{
+    struct zn_proposals *proposals = &group->proposals;
+    for (uint32_t slot = proposals->open_n; slot-- > 0;) {
+        zmqnet_result result;
+        const struct zn_proposal *proposal = proposals->open[slot];
+        if (proposal->tries_n > 0 &&
+            zn_state_machine_find_result(group, proposal->command, &result))
+            end_with_result(take(group, slot), &result);
+    }
+}
+
+/* ---- the turn ---- */
 
 static int failure_status(const struct zmqnet_raft *group, const struct zn_proposal *proposal)
 {
-    if (proposal->was_sent)
+    if (proposal->tries_n > 0)
         return ZMQNET_EUNKNOWN;
     if (zn_group_is_stopped(group))
         return ZMQNET_ECLOSED;
-    return state_error(group) != 0 ? state_error(group) : ZMQNET_ENOLEADER;
+    if (state_error(group) != 0)
+        return state_error(group);
+    return proposal->was_too_many ? ZMQNET_EFULL : ZMQNET_ENOLEADER;
 }
 
-struct zn_proposal *zn_proposals_take_ended(struct zmqnet_raft *group)
+/* From the last slot down, since a slot that is emptied gets the last proposal. */
+static void end_overdue(struct zmqnet_raft *group, bool ends_all, bool turns_clients_away)
 {
     struct zn_proposals *proposals = &group->proposals;
-    struct zn_proposal *ended = proposals->answered;
-    proposals->answered = NULL;
+    for (uint32_t slot = proposals->open_n; slot-- > 0;) {
+        const struct zn_proposal *proposal = proposals->open[slot];
+        bool is_turned_away = turns_clients_away && proposal->needs_serving;
+        if (ends_all || is_turned_away || timeout_us(proposal) <= group->now_us) {
+            int status = failure_status(group, proposal);
+            end_early(take(group, slot), status);
+        }
+    }
+}
+
+static void send_due(struct zmqnet_raft *group, bool sends_all)
+{
+    struct zn_proposals *proposals = &group->proposals;
+    proposals->next_us = UINT64_MAX;
+    for (uint32_t i = 0; i < proposals->open_n; i++) {
+        struct zn_proposal *proposal = proposals->open[i];
+        /* A forwarded one does not depend on the leader that this replica knows. */
+        bool is_affected = sends_all && !goes_to_member(group, proposal);
+        if (is_affected || proposal->resend_us <= group->now_us)
+            send_proposal(group, proposal);
+        schedule(proposals, zn_earlier(proposal->resend_us, timeout_us(proposal)));
+    }
+    if (proposals->next_us < group->now_us + SCAN_US)
+        proposals->next_us = group->now_us + SCAN_US;
+}
+
+static void run_intake(struct zmqnet_raft *group)
+{
+    struct zn_propose_refused refusal;
+    while (zn_intake_run(group, &refusal))
+        zn_proposals_refused(group, &refusal);
+}
+
+void zn_proposals_turn(struct zmqnet_raft *group)
+{
+    struct zn_proposals *proposals = &group->proposals;
+    bool sends_all = has_reason_to_resend_all(group);
+    run_intake(group);
     bool ends_all = zn_group_is_stopped(group) || state_error(group) != 0;
     bool is_serving = zn_status_is_serving(group);
     bool has_ceased_serving = proposals->was_serving && !is_serving;
     proposals->was_serving = is_serving;
-    if (!ends_all && !has_ceased_serving && group->now_us < proposals->next_us)
-        return ended;
+    if (!sends_all && !ends_all && !has_ceased_serving && group->now_us < proposals->next_us)
+        return;
+    end_overdue(group, ends_all, has_ceased_serving);
+    send_due(group, sends_all);
+    run_intake(group);
+}
 
-    uint32_t slot = 0;
-    while (slot < proposals->open_n) {
-        struct zn_proposal *proposal = proposals->open[slot];
-        bool is_turned_away = has_ceased_serving && proposal->needs_serving;
-        if (ends_all || is_turned_away || timeout_us(proposal) <= group->now_us) {
-            proposal->status = failure_status(group, proposal);
-            proposal->next = ended;
-            ended = take(group, slot);
-        } else {
-            slot++;
-        }
-    }
+uint64_t zn_proposals_next_us(const struct zmqnet_raft *group)
+{
+    return zn_earlier(group->proposals.next_us, zn_intake_next_us(group));
+}
+
+struct zn_proposal *zn_proposals_take_ended(struct zmqnet_raft *group)
+{
+    if (zn_group_is_stopped(group)) /* there may be no further turn */
+        end_overdue(group, true, false);
+    struct zn_proposal *ended = group->proposals.ended;
+    group->proposals.ended = NULL;
     return ended;
-}
-
-void zn_proposal_complete(struct zn_proposal *proposal, const zmqnet_result *result)
-{
-    zn_requests_release(proposal->group); /* first: `done` may append again */
-    proposal->done(result, proposal->arg);
-    zn_raft_command_drop(&proposal->command);
-    zmqnet_result_free(&proposal->forwarded_result);
-    free(proposal);
-}
-
-void zn_proposals_complete_first(struct zn_proposal **ended)
-{
-    struct zn_proposal *proposal = *ended;
-    const zmqnet_result failure =
-        zn_result_failure(zn_ticket_of(proposal->command), proposal->status);
-    *ended = proposal->next;
-    zn_proposal_complete(proposal,
-                         proposal->forwarded_result ? proposal->forwarded_result : &failure);
 }

@@ -2,9 +2,10 @@
 /*
  * Proposals: the open appends of this replica's program and of its clients.
  *
- * A command is sent to the leader, again after each change of leaders and each second, until this
- * replica applies an entry with its id. So the log may have it several times; the client sessions
- * make sure that only the first entry counts.
+ * A command is sent to the leader, and is open until this replica applies an entry with its id. It
+ * is sent again only for a reason: a new term, a new connection, a refusal, or a silence in which
+ * nothing makes progress. The log may still have it several times; the client sessions make sure
+ * that only the first entry counts.
  */
 #ifndef ZN_RSM_PROPOSALS_H
 #define ZN_RSM_PROPOSALS_H
@@ -26,10 +27,13 @@ struct zn_proposal {
     uint64_t token;              /* of a client's message */
     struct zn_charge charge;
     zmqnet_raft_done *done;
+    enum zn_completion_kind kind;
     void *arg;
 
-    bool was_sent;      /* a leader may have the command, so a failure is "unknown" */
-    uint64_t resend_us; /* UINT64_MAX: a member has it, and will answer */
+    uint32_t tries_n;   /* that a leader may have; unless there is none, a failure is "unknown" */
+    bool was_too_many;  /* a leader has refused it for lack of room */
+    uint32_t pause_us;  /* after the last refusal */
+    uint64_t resend_us; /* UINT64_MAX: not without a new reason */
 
     /* When it has ended without an entry that is applied here. */
     struct zn_proposal *next;
@@ -41,10 +45,18 @@ struct zn_proposals {
     struct zn_proposal **open; /* ZN_RAFT_APPENDS_MAX, in no order */
     uint32_t open_n;
     struct zn_index by_id;
-    struct zn_proposal *answered; /* a list: forwarded, and no longer open */
-    uint64_t origin, last_seq;    /* of this replica's ids; `origin` is constant */
-    uint64_t next_us;             /* when one has to be resent, or times out */
+    struct zn_proposal *ended; /* a list: no longer open, and waiting for the applier */
+    uint64_t origin, last_seq; /* of this replica's ids; `origin` is constant */
+    uint64_t next_us;          /* when one has to be resent, or times out */
     bool was_serving;
+    uint64_t term;    /* in which all were sent to group->leader */
+    bool must_resend; /* there is a new connection to that one */
+    struct zn_silence {
+        uint64_t since_us; /* when one was last applied, or all were sent */
+        uint64_t limit_us;
+        uint64_t last_index, applied_index; /* at the last look */
+        uint64_t looked_us;
+    } silence;
 };
 
 /* Returns 0 or ZMQNET_ENOMEM. */
@@ -56,14 +68,21 @@ void zn_proposals_close(struct zn_proposals *proposals);
 int zn_proposal_start_own(struct zn_proposal *proposal);    /* any thread */
 int zn_proposal_start_client(struct zn_proposal *proposal); /* in the loop */
 
-/* Sends those that are due to group->leader; all, if that has changed. */
-void zn_proposals_tick(struct zmqnet_raft *group, bool has_leader_changed);
-/* At the leader: a follower's proposal. */
-void zn_proposals_receive(struct zmqnet_raft *group, const struct zn_propose *propose);
+/* In each turn: sends those that are due, runs the leader's intake, and ends those that are
+ * overdue. */
+void zn_proposals_turn(struct zmqnet_raft *group);
+/* When that is due again. */
+uint64_t zn_proposals_next_us(const struct zmqnet_raft *group);
+/* A message has brought this refusal. */
+void zn_proposals_refused(struct zmqnet_raft *group, const struct zn_propose_refused *refusal);
+/* Between runs of the applier, after a snapshot from the leader: that may have their results. */
+void zn_proposals_find_results(struct zmqnet_raft *group);
 
 /* For the applier. Takes the open proposal with this id; NULL: there is none. */
 struct zn_proposal *zn_proposals_take(struct zmqnet_raft *group, struct zmqnet_id id);
-/* Takes the list of those that have timed out or were answered; after a stop, of all. */
+/* The run has not got to its entry. */
+void zn_proposals_put_back(struct zn_proposal *proposal);
+/* Takes the list of those that have ended without an entry; after a stop, of all. */
 struct zn_proposal *zn_proposals_take_ended(struct zmqnet_raft *group);
 
 /* In a run of the applier: calls `done`, and frees. The second one takes it off the list. */

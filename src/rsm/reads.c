@@ -13,28 +13,34 @@ struct zn_read {
     struct zn_task task; /* first */
     struct zmqnet_raft *group;
     struct zn_read *next;
+    struct zn_read *next_in_run;
+    atomic_bool is_claimed; /* by the loop or by the applier, whichever calls back */
+    enum zn_completion_kind kind;
     uint64_t read_id;    /* 0: it began without a Raft instance, and any later id will do */
     uint64_t read_index; /* or UNCONFIRMED */
     uint64_t deadline_us;
     struct zn_charge charge;
     zmqnet_raft_reader *callback;
     void *arg;
-    int status; /* when it has ended */
+    int status; /* for the run */
 };
 
 static void open_read(struct zn_task *task)
 {
     struct zn_read *read = (struct zn_read *)task;
     struct zmqnet_raft *group = read->group;
-    read->next = group->reads.open;
-    group->reads.open = read;
+    if (group->reads.open)
+        group->reads.last->next = read;
+    else
+        group->reads.open = read;
+    group->reads.last = read;
     group->next_turn_us = 0;
     if (zn_group_is_running(group))
         read->read_id = zn_raft_read_index(group->raft, group->now_us);
 }
 
 int zn_reads_start(struct zmqnet_raft *group, uint32_t timeout_ms, zmqnet_raft_reader *callback,
-                   void *arg, struct zn_charge charge)
+                   void *arg, enum zn_completion_kind kind, struct zn_charge charge)
 {
     assert(0 < timeout_ms && timeout_ms <= ZMQNET_TIMEOUT_MAX_MS);
     struct zn_read *read = malloc(sizeof *read);
@@ -45,18 +51,19 @@ int zn_reads_start(struct zmqnet_raft *group, uint32_t timeout_ms, zmqnet_raft_r
         .group = group,
         .read_index = UNCONFIRMED,
         .deadline_us = zn_clock_us() + timeout_ms * ZN_MS,
+        .kind = kind,
         .charge = charge,
         .callback = callback,
         .arg = arg,
     };
-    int rc = zn_requests_admit(group);
+    int rc = zn_requests_admit(group, 0);
     if (rc != 0) {
         free(read);
         return rc;
     }
     rc = zn_node_run(group->node, &read->task);
     if (rc != 0) {
-        zn_requests_release(group);
+        zn_requests_release(group, 0);
         free(read);
         return rc;
     }
@@ -77,54 +84,94 @@ void zn_reads_confirm(struct zn_reads *reads, uint64_t read_id, uint64_t read_in
             read->read_index = read_index;
 }
 
-uint64_t zn_reads_next_us(const struct zn_reads *reads)
+uint64_t zn_reads_next_us(const struct zn_reads *reads, uint64_t now_us)
 {
     uint64_t next_us = UINT64_MAX;
     for (const struct zn_read *read = reads->open; read; read = read->next)
-        next_us = zn_earlier(next_us, read->deadline_us);
+        if (read->deadline_us > now_us)
+            next_us = zn_earlier(next_us, read->deadline_us);
     return next_us;
 }
 
-/* If so, sets its status. */
-static bool has_ended(const struct zmqnet_raft *group, struct zn_read *read, uint64_t applied_index)
+static void complete(struct zn_read *read, int status)
 {
-    if (zn_group_is_stopped(group))
-        read->status = ZMQNET_ECLOSED;
-    else if (zn_group_state_error(group) != 0)
-        read->status = zn_group_state_error(group);
-    else if (read->read_index <= applied_index)
-        read->status = 0;
-    else if (read->deadline_us <= group->now_us)
-        read->status = ZMQNET_ENOLEADER;
-    else
-        return false;
-    return true;
+    if (atomic_exchange(&read->is_claimed, true))
+        return;
+    zn_requests_release(read->group, 0); /* first: the callback may read again */
+    read->callback(status, read->arg);
 }
 
-struct zn_read *zn_reads_take_ended(struct zmqnet_raft *group)
+/* Why a read cannot succeed; 0: it still may. */
+static int failure_of(const struct zmqnet_raft *group, const struct zn_read *read)
 {
-    uint64_t applied_index = zn_group_applied_index(group);
-    struct zn_read *ended = NULL;
+    if (zn_group_is_stopped(group))
+        return ZMQNET_ECLOSED;
+    if (zn_group_state_error(group) != 0)
+        return zn_group_state_error(group);
+    if (read->deadline_us > group->now_us)
+        return 0;
+    /* With a read index, it has waited for this replica's own callbacks. */
+    return read->read_index == UNCONFIRMED ? ZMQNET_ENOLEADER : ZMQNET_EFULL;
+}
+
+void zn_reads_expire(struct zmqnet_raft *group)
+{
+    /* A client's query should go to another replica. */
+    bool is_stuck = zn_group_stuck_us(group) != 0;
+    for (struct zn_read *read = group->reads.open; read; read = read->next) {
+        int status = failure_of(group, read);
+        if (status == 0 && is_stuck && read->charge.bytes > 0)
+            status = ZMQNET_EFULL;
+        if (status != 0 && read->kind == ZN_COMPLETION_DIRECT)
+            complete(read, status);
+    }
+}
+
+static void free_claimed(struct zmqnet_raft *group)
+{
     struct zn_read **link = &group->reads.open;
     while (*link) {
         struct zn_read *read = *link;
-        if (!has_ended(group, read, applied_index)) {
+        if (!atomic_load(&read->is_claimed)) {
+            group->reads.last = read;
             link = &read->next;
             continue;
         }
         zn_quota_release(&group->client_quotas, read->charge.bucket, read->charge.bytes);
         *link = read->next;
-        read->next = ended;
-        ended = read;
+        free(read);
     }
-    return ended;
 }
 
-void zn_reads_complete_first(struct zn_read **ended)
+/* Failures come first: they take no time, and are due already. */
+struct zn_read *zn_reads_gather(struct zmqnet_raft *group)
 {
-    struct zn_read *read = *ended;
-    *ended = read->next;
-    zn_requests_release(read->group); /* first: the callback may read again */
-    read->callback(read->status, read->arg);
-    free(read);
+    uint64_t applied_index = zn_group_applied_index(group);
+    struct zn_read *failed = NULL;
+    struct zn_read *ready = NULL;
+    struct zn_read **failed_end = &failed;
+    struct zn_read **ready_end = &ready;
+    free_claimed(group);
+    for (struct zn_read *read = group->reads.open; read; read = read->next) {
+        read->status = failure_of(group, read);
+        if (read->status != 0) {
+            *failed_end = read;
+            failed_end = &read->next_in_run;
+        } else if (read->read_index <= applied_index) {
+            *ready_end = read;
+            ready_end = &read->next_in_run;
+        }
+    }
+    *ready_end = NULL;
+    *failed_end = ready;
+    return failed;
+}
+
+bool zn_reads_is_success(const struct zn_read *first) { return first->status == 0; }
+
+void zn_reads_complete_first(struct zn_read **chain)
+{
+    struct zn_read *read = *chain;
+    *chain = read->next_in_run;
+    complete(read, read->status);
 }

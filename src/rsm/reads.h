@@ -11,22 +11,29 @@
 #include "rsm/requests.h"
 
 struct zn_reads {
-    struct zn_read *open; /* a list, the newest first */
+    struct zn_read *open; /* a list, the oldest first */
+    struct zn_read *last;
 };
 
 /* As zmqnet_raft_read_async(). Any thread, but only the loop may pass a charge. */
 int zn_reads_start(struct zmqnet_raft *group, uint32_t timeout_ms, zmqnet_raft_reader *callback,
-                   void *arg, struct zn_charge charge);
+                   void *arg, enum zn_completion_kind kind, struct zn_charge charge);
 /* There is a Raft instance now, for the reads that have begun without one. */
 void zn_reads_restart(struct zmqnet_raft *group);
 /* For ZN_RAFT_ACT_READ. */
 void zn_reads_confirm(struct zn_reads *reads, uint64_t read_id, uint64_t read_index);
-/* When the first one times out. */
-uint64_t zn_reads_next_us(const struct zn_reads *reads);
+/* When the next one times out; not one that has. */
+uint64_t zn_reads_next_us(const struct zn_reads *reads, uint64_t now_us);
 
-/* For the applier. Takes the list of those that can run or have timed out; after a stop, of all. */
-struct zn_read *zn_reads_take_ended(struct zmqnet_raft *group);
-/* In a run of the applier: calls the first one back, and takes it off the list. */
-void zn_reads_complete_first(struct zn_read **ended);
+/* In each turn: fails the direct reads that are overdue, also those of a running run. */
+void zn_reads_expire(struct zmqnet_raft *group);
+
+/* For the applier, between runs. Frees the reads that have ended, and chains up those that can run
+ * or have failed; after a stop, all. They stay open, so a run need not get to all of them. */
+struct zn_read *zn_reads_gather(struct zmqnet_raft *group);
+/* In that run: calls the first one back, and takes it off the chain. */
+void zn_reads_complete_first(struct zn_read **chain);
+/* Whether that one may read the state; otherwise it only fails. */
+bool zn_reads_is_success(const struct zn_read *first);
 
 #endif

@@ -164,6 +164,40 @@ static void update_readiness(struct zmqnet_raft *group, enum zn_unready readines
     records->was_ever_ready = records->was_ever_ready || readiness == ZN_READY;
 }
 
+/* ---- overload ---- */
+
+static void record_throttle(struct zmqnet_raft *group, const struct zmqnet_raft_status *before,
+                            const struct zmqnet_raft_status *now)
+{
+    if (now->throttled && !before->throttled)
+        record(group, ZMQNET_LEVEL_WARN, "log.throttled", "replica=%s per_s=%" PRIu64, now->lagging,
+               (uint64_t)(ZN_SECOND / group->intake.throttle.entry_us));
+    if (now->throttled || !before->throttled)
+        return;
+    if (now->lagging[0] != '\0')
+        record(group, ZMQNET_LEVEL_WARN, "log.unthrottled", "replica=%s cause=\"%s\"",
+               before->lagging, "it does not catch up even so");
+    else
+        record(group, ZMQNET_LEVEL_INFO, "log.unthrottled", "replica=%s cause=\"%s\"",
+               before->lagging, "it has caught up or is gone, or this replica no longer leads");
+}
+
+void zn_records_overload(struct zmqnet_raft *group, const struct zmqnet_raft_status *before,
+                         const struct zmqnet_raft_status *now)
+{
+    if (zn_group_is_stopped(group))
+        return;
+    if (now->stuck[0] != '\0' && before->stuck[0] == '\0')
+        record(group, ZMQNET_LEVEL_WARN, "log.stuck", "callback=%s for_s=%u", now->stuck,
+               now->stuck_s);
+    if (now->one_disk && !before->one_disk)
+        record(group, ZMQNET_LEVEL_WARN, "log.one_disk", "entry=%" PRIu64 " cause=\"%s\"",
+               now->committed, "the witness stands in for a member");
+    if (before->one_disk && !now->one_disk && zn_group_is_leader(group))
+        record(group, ZMQNET_LEVEL_INFO, "log.redundant", "entry=%" PRIu64, now->committed);
+    record_throttle(group, before, now);
+}
+
 /* ---- the turn ---- */
 
 void zn_records_update(struct zmqnet_raft *group, const struct zn_raft_status *raft,

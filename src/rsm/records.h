@@ -27,6 +27,9 @@ struct zn_records {
 /* In each turn. */
 void zn_records_update(struct zmqnet_raft *group, const struct zn_raft_status *raft,
                        enum zn_unready readiness);
+/* When the status changes. */
+void zn_records_overload(struct zmqnet_raft *group, const struct zmqnet_raft_status *before,
+                         const struct zmqnet_raft_status *now);
 void zn_records_close(struct zn_records *records);
 
 void zn_records_snapshot(struct zmqnet_raft *group, const struct zn_raft_snapshot *taken,

@@ -10,19 +10,22 @@
 
 /* ---- the limit of open calls ---- */
 
-int zn_requests_admit(struct zmqnet_raft *group)
+int zn_requests_admit(struct zmqnet_raft *group, uint32_t body_bytes)
 {
     /* Counted first: whoever has closed the group, and then sees no call, will never see one. */
     unsigned before = atomic_fetch_add(&group->shared.calls_n, 1);
     bool is_closed = atomic_load(&group->shared.is_closed);
-    if (!is_closed && before < ZN_RAFT_APPENDS_MAX)
+    uint64_t bytes = atomic_fetch_add(&group->shared.call_bytes, body_bytes) + body_bytes;
+    bool fits = body_bytes == 0 || bytes <= ZN_RAFT_APPEND_BYTES_MAX;
+    if (!is_closed && before < ZN_RAFT_APPENDS_MAX && fits)
         return 0;
-    zn_requests_release(group);
+    zn_requests_release(group, body_bytes);
     return is_closed ? ZMQNET_ECLOSED : ZMQNET_EFULL;
 }
 
-void zn_requests_release(struct zmqnet_raft *group)
+void zn_requests_release(struct zmqnet_raft *group, uint32_t body_bytes)
 {
+    atomic_fetch_sub(&group->shared.call_bytes, body_bytes);
     unsigned before = atomic_fetch_sub(&group->shared.calls_n, 1);
     assert(before > 0);
 }

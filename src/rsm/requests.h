@@ -17,8 +17,16 @@ struct zn_charge {
 #define ZN_NO_CHARGE ((struct zn_charge){0})
 
 /* Counts an open call, until zn_requests_release(). Returns 0, ZMQNET_ECLOSED, ZMQNET_EFULL. */
-int zn_requests_admit(struct zmqnet_raft *group);
-void zn_requests_release(struct zmqnet_raft *group);
+int zn_requests_admit(struct zmqnet_raft *group, uint32_t body_bytes);
+void zn_requests_release(struct zmqnet_raft *group, uint32_t body_bytes);
+
+/* Where the completion of a call may run. */
+enum zn_completion_kind {
+    ZN_COMPLETION_CALLBACK, /* it is the program's, so only in a run of the applier */
+    /* It is ours, never blocks, and touches the state only on success. So a failure need not wait
+     * for the program: the loop completes the call, even while a callback hangs. */
+    ZN_COMPLETION_DIRECT,
+};
 
 /* Around the program's callbacks, in the thread that runs them. */
 void zn_requests_enter_callback(const struct zmqnet_raft *group);

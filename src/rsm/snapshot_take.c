@@ -183,7 +183,7 @@ static void published(struct zn_job *job)
         zn_raft_snapshot_taken(group->raft, &(struct zn_raft_snapshot){0});
         return;
     }
-    zn_snapshots_set_full(&group->snapshots, &take->snapshot, is_full);
+    zn_snapshots_set_full(&group->snapshots, &take->snapshot, is_full, group->now_us);
     zn_raft_snapshot_taken(group->raft, &take->snapshot);
     zn_snapshots_add(group, &take->snapshot);
 }
@@ -296,13 +296,15 @@ static bool reap_child(struct zn_snapshot_take *take)
 static void report_if_too_slow(struct zmqnet_raft *group)
 {
     struct zn_snapshot_take *take = &group->snapshot_take;
-    if (take->was_too_slow || take->is_leaderless_backup ||
-        !zn_raft_is_snapshot_due(group->raft, take->snapshot.index))
+    bool is_next_due =
+        !take->is_leaderless_backup && zn_raft_is_snapshot_due(group->raft, take->snapshot.index);
+    if (take->was_too_slow || !(is_next_due || zn_snapshot_take_slow_us(take, group->now_us) != 0))
         return;
     take->was_too_slow = true;
-    zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_SLOW_CALLBACK,
-                     "the log gets longer until `save` has ended: check the disk, or whether "
-                     "`save` waits for a lock (save_begin in zmqnet_raft.h)");
+    zn_events_report(
+        group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_SLOW_CALLBACK,
+        "`save` is slow, and compaction and backups wait for it: check the disk, or whether "
+        "`save` waits for a lock (save_begin in zmqnet_raft.h)");
 }
 
 void zn_snapshot_take_poll(struct zmqnet_raft *group)

@@ -75,6 +75,15 @@ static inline bool zn_snapshot_take_has_failed(const struct zn_snapshot_take *ta
     return take->retry_us != UINT64_MAX;
 }
 
+/* How long the snapshot that is being written has taken, if that is too long; else 0. */
+static inline uint64_t zn_snapshot_take_slow_us(const struct zn_snapshot_take *take,
+                                                uint64_t now_us)
+{
+    bool is_slow =
+        take->state == ZN_TAKE_WRITING && now_us >= take->started_us + ZN_SNAPSHOT_SLOW_US;
+    return is_slow ? now_us - take->started_us : 0;
+}
+
 static inline bool zn_snapshot_take_has_captured(const struct zn_snapshot_take *take)
 {
     return take->state == ZN_TAKE_WRITING || take->state == ZN_TAKE_PUBLISHING;

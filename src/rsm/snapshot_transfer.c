@@ -71,7 +71,14 @@ static void write_chunk(struct zn_job *job)
     zn_snapshot_receive(&group->dir, chunk->offset, chunk->data, chunk->bytes);
 }
 
-static void free_chunk(struct zn_job *job) { free(job); }
+static void chunk_written(struct zn_job *job)
+{
+    struct zmqnet_raft *group = job->arg;
+    struct incoming_chunk *chunk = (struct incoming_chunk *)job;
+    group->snapshot_transfer.unwritten_bytes -= chunk->bytes;
+    zn_raft_set_unwritten_chunks(group->raft, group->snapshot_transfer.unwritten_bytes);
+    free(chunk);
+}
 
 void zn_snapshot_transfer_store_chunk(struct zmqnet_raft *group,
                                       const struct zn_raft_install_snapshot *m, const void *data)
@@ -83,7 +90,9 @@ void zn_snapshot_transfer_store_chunk(struct zmqnet_raft *group,
     *chunk = (struct incoming_chunk){.offset = m->offset, .bytes = bytes};
     if (bytes > 0)
         memcpy(chunk->data, data, bytes);
-    zn_worker_submit(&group->file_worker, &chunk->job, write_chunk, free_chunk);
+    group->snapshot_transfer.unwritten_bytes += bytes;
+    zn_raft_set_unwritten_chunks(group->raft, group->snapshot_transfer.unwritten_bytes);
+    zn_worker_submit(&group->file_worker, &chunk->job, write_chunk, chunk_written);
 }
 
 static void install(struct zn_job *job)

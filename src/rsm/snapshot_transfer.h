@@ -12,7 +12,8 @@ struct zmqnet_raft;
 struct zn_snapshot_transfer {
     struct zn_job job; /* verifies what was received, and gives it its name */
     struct zn_raft_snapshot snapshot;
-    uint64_t retry_us; /* when Raft hears that the job has failed; UINT64_MAX: it has not */
+    uint64_t retry_us;        /* when Raft hears that the job has failed; UINT64_MAX: it has not */
+    uint64_t unwritten_bytes; /* of chunks that wait for the file worker */
 };
 
 /* At the leader: reads the chunk that the message names, then sends both. */

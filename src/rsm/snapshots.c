@@ -84,6 +84,7 @@ static void compact(struct zmqnet_raft *group, uint64_t latest_bytes)
     compaction->in_use_n = ZN_RAFT_PEERS_MAX;
     if (group->now_us < snapshots->backup_read_us + ZN_RAFT_BACKUP_IDLE_US)
         compaction->in_use[compaction->in_use_n++] = snapshots->backup_index;
+    compaction->in_use[compaction->in_use_n++] = zn_snapshots_recent_full(snapshots, group->now_us);
     zn_snapshots_forget_leaderless_backup(snapshots); /* no further client begins with it */
     snapshots->compactions_n++;
     zn_worker_submit(&group->file_worker, &job->job, compact_step, compact_step_done);
@@ -101,12 +102,14 @@ void zn_snapshots_add(struct zmqnet_raft *group, const struct zn_raft_snapshot *
 /* ---- reading ---- */
 
 void zn_snapshots_set_full(struct zn_snapshots *snapshots, const struct zn_raft_snapshot *taken,
-                           bool is_full)
+                           bool is_full, uint64_t now_us)
 {
-    if (is_full)
+    if (is_full) {
         snapshots->full = *taken;
-    else if (snapshots->full.index == taken->index)
+        snapshots->full_us = now_us;
+    } else if (snapshots->full.index == taken->index) {
         snapshots->full.index = 0; /* a repair has replaced that file */
+    }
 }
 
 void zn_snapshots_hold_for_backup(struct zn_snapshots *snapshots, uint64_t index, uint64_t now_us)

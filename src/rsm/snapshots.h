@@ -21,6 +21,7 @@ struct zmqnet_raft;
 struct zn_snapshots {
     uint64_t latest_index;        /* 0: there is none */
     struct zn_raft_snapshot full; /* the last one that was taken as such */
+    uint64_t full_us;             /* when; it stays for a while, for whoever has asked for it */
     /* The last index of the log, and the current term, when it was taken; index 0: none. */
     struct zn_raft_snapshot leaderless_backup;
     /* Until then it is for the client that has asked for it, even if the log has grown since. */
@@ -45,7 +46,13 @@ void zn_snapshots_compact(struct zmqnet_raft *group);
 
 /* Whether a snapshot that was just taken here has the program's state. */
 void zn_snapshots_set_full(struct zn_snapshots *snapshots, const struct zn_raft_snapshot *taken,
-                           bool is_full);
+                           bool is_full, uint64_t now_us);
+/* That one's index, while its file is certain to be there; else 0. */
+static inline uint64_t zn_snapshots_recent_full(const struct zn_snapshots *snapshots,
+                                                uint64_t now_us)
+{
+    return now_us < snapshots->full_us + ZN_RAFT_BACKUP_IDLE_US ? snapshots->full.index : 0;
+}
 /* A client reads this snapshot as a backup, so compaction leaves it alone for a while. */
 void zn_snapshots_hold_for_backup(struct zn_snapshots *snapshots, uint64_t index, uint64_t now_us);
 

@@ -112,29 +112,44 @@ static zmqnet_result result_of(struct zmqnet_id id, const struct zn_session_resu
     };
 }
 
+static zmqnet_result expired(const struct zn_raft_command *command)
+{
+    zmqnet_result result = zn_result_failure(zn_ticket_of(command), ZMQNET_EUNKNOWN);
+    result.cause = ZMQNET_CAUSE_TOO_OLD;
+    return result;
+}
+
+bool zn_state_machine_find_result(const struct zmqnet_raft *group,
+                                  const struct zn_raft_command *command, zmqnet_result *result)
+{
+    struct zn_session_result cached;
+    enum zn_session_verdict verdict =
+        zn_sessions_find(group->state_machine.sessions, command->id, command->since, &cached);
+    if (verdict == ZN_SESSION_NEW)
+        return false;
+    *result = verdict == ZN_SESSION_APPLIED ? result_of(command->id, &cached) : expired(command);
+    return true;
+}
+
 static int apply_command(struct zmqnet_raft *group, uint64_t index,
                          const struct zn_raft_entry *entry, zmqnet_result *result)
 {
     struct zn_state_machine *machine = &group->state_machine;
     const struct zn_raft_command *command = entry->command;
-    struct zn_session_result cached = {.index = index, .is_lost = true};
-    *result = zn_result_failure(zn_ticket_of(command), ZMQNET_EUNKNOWN);
-    result->cause = ZMQNET_CAUSE_TOO_OLD;
-    enum zn_session_verdict verdict =
-        zn_sessions_find(machine->sessions, command->id, command->since, &cached);
-    /* The call began in the log of which this one is a backup, and `since` proves nothing here. */
-    bool is_from_other_log = command->since >= index;
-    if (verdict == ZN_SESSION_EXPIRED || (verdict == ZN_SESSION_NEW && is_from_other_log))
+    if (zn_state_machine_find_result(group, command, result))
         return 0;
-    if (verdict == ZN_SESSION_NEW) {
-        int rc = index > machine->on_disk_index ? call_apply(group, index, entry, &cached) : 0;
-        if (rc == 0)
-            rc = zn_sessions_add(machine->sessions, command->id, &cached);
-        if (rc != 0 || cached.is_lost)
-            return rc;
+    /* The call began in the log of which this one is a backup, and `since` proves nothing here. */
+    if (command->since >= index) {
+        *result = expired(command);
+        return 0;
     }
-    *result = result_of(command->id, &cached);
-    return 0;
+    struct zn_session_result cached = {.index = index, .is_lost = true};
+    int rc = index > machine->on_disk_index ? call_apply(group, index, entry, &cached) : 0;
+    if (rc == 0)
+        rc = zn_sessions_add(machine->sessions, command->id, &cached);
+    if (rc == 0)
+        *result = cached.is_lost ? expired(command) : result_of(command->id, &cached);
+    return rc;
 }
 
 /* Returns 0 or ZMQNET_EAPPLY. */

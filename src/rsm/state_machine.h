@@ -36,6 +36,11 @@ void zn_state_machine_close(struct zn_state_machine *machine);
 int zn_state_machine_apply(struct zmqnet_raft *group, uint64_t index,
                            const struct zn_raft_entry *entry, zmqnet_result *result);
 
+/* The result of a command that the state has already, or whose session has expired. Returns false
+ * if the command is new. */
+bool zn_state_machine_find_result(const struct zmqnet_raft *group,
+                                  const struct zn_raft_command *command, zmqnet_result *result);
+
 /* Replaces the state by a snapshot of the data directory; a state on disk that has all of it only
  * if `must_replace`. Blocks. Returns 0, ZMQNET_EAPPLY (the snapshot is of a later version, and all
  * is as before), or the code of `fault`: then the state is undefined. */

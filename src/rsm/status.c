@@ -19,6 +19,8 @@ void zn_status_init(struct zmqnet_raft *group)
     group->shared.status.changing = "";
     group->shared.status.absent = "";
     group->shared.status.outdated = "";
+    group->shared.status.stuck = "";
+    group->shared.status.lagging = "";
     group->shared.status.program = group->options.program;
     group->shared.status.announced_version = group->options.announced_version;
 }
@@ -108,6 +110,7 @@ static struct zn_health_facts health_facts(const struct zmqnet_raft *group, enum
         .is_stopped = zn_group_is_stopped(group),
         .is_diverged = zn_group_is_diverged(group),
         .cannot_apply = group->applier.stopped_index != 0,
+        .is_stuck = zn_group_stuck_us(group) != 0,
         .is_disk_failing = is_disk_failing,
         .is_disk_slow = error == ETIMEDOUT,
         .is_left_behind =
@@ -204,32 +207,48 @@ void zn_status_get_timings(const struct zmqnet_raft *group, struct zmqnet_raft_t
 
 /* ---- for other threads ---- */
 
-/* Returns "" without a leader, and without memory: the next turn then tries again. */
-static const char *intern_leader_name(struct zmqnet_raft *group, int slot)
+/* Returns "" for ZN_NO_SLOT, and without memory: the next turn then tries again. */
+static const char *intern_name(struct zmqnet_raft *group, int slot)
 {
     if (slot == ZN_NO_SLOT)
         return "";
     const char *text = group->roster.replicas[slot].name;
-    for (const struct zn_leader_name *name = group->shared.leader_names; name; name = name->next)
+    for (const struct zn_interned_name *name = group->shared.names; name; name = name->next)
         if (strcmp(name->text, text) == 0)
             return name->text;
 
-    struct zn_leader_name *name = malloc(sizeof *name);
+    struct zn_interned_name *name = malloc(sizeof *name);
     if (!name)
         return "";
     memcpy(name->text, text, sizeof name->text);
-    name->next = group->shared.leader_names;
-    group->shared.leader_names = name;
+    name->next = group->shared.names;
+    group->shared.names = name;
     return name->text;
 }
 
 void zn_status_close(struct zmqnet_raft *group)
 {
-    while (group->shared.leader_names) {
-        struct zn_leader_name *name = group->shared.leader_names;
-        group->shared.leader_names = name->next;
+    while (group->shared.names) {
+        struct zn_interned_name *name = group->shared.names;
+        group->shared.names = name->next;
         free(name);
     }
+}
+
+static void describe_overload(struct zmqnet_raft *group, struct zmqnet_raft_status *status)
+{
+    const struct zn_throttle *throttle = &group->intake.throttle;
+    uint64_t stuck_us = zn_group_stuck_us(group);
+    status->stuck = stuck_us == 0 ? "" : atomic_load(&group->shared.callback);
+    if (stuck_us == 0) {
+        stuck_us = zn_snapshot_take_slow_us(&group->snapshot_take, group->now_us);
+        status->stuck = stuck_us == 0 ? "" : "save";
+    }
+    status->stuck_s = (uint32_t)(stuck_us / ZN_SECOND);
+    bool lags = throttle->state != ZN_THROTTLE_IDLE;
+    status->lagging = intern_name(group, lags ? throttle->slot : ZN_NO_SLOT);
+    status->throttled = throttle->state == ZN_THROTTLE_SLOWING;
+    status->one_disk = zn_intake_is_on_one_disk(&group->intake);
 }
 
 void zn_status_publish(struct zmqnet_raft *group)
@@ -248,7 +267,7 @@ void zn_status_publish(struct zmqnet_raft *group)
     bool has_state = zn_group_keeps_state(group);
     struct zmqnet_raft_status status = {
         .name = group->options.name,
-        .leader = intern_leader_name(group, leader),
+        .leader = intern_name(group, leader),
         .term = raft.term,
         .last = raft.last_index,
         .committed = raft.commit_index,
@@ -266,6 +285,7 @@ void zn_status_publish(struct zmqnet_raft *group)
         .missing = raft.missing_index,
         .disk_error = (uint32_t)disk_error(group),
     };
+    describe_overload(group, &status);
     if (zn_group_has_left(group)) { /* like a replica that never kept the log */
         status.leader = "";
         status.term = 0;
@@ -273,6 +293,7 @@ void zn_status_publish(struct zmqnet_raft *group)
     /* Only the loop writes, so it may read without the lock. */
     if (memcmp(&status, &shared->status, sizeof status) == 0)
         return;
+    zn_records_overload(group, &shared->status, &status);
     zn_mutex_lock(&shared->lock);
     shared->status = status;
     zn_mutex_unlock(&shared->lock);

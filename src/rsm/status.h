@@ -16,10 +16,10 @@ struct zn_progress_reports {
     uint64_t match_index[ZN_REPLICAS_MAX];
 };
 
-/* The name of a present or former leader. Other threads may hold it until the group is closed,
+/* A name that a status has shown. Other threads may hold it until the group is closed,
  * while the roster reuses its slots. */
-struct zn_leader_name {
-    struct zn_leader_name *next;
+struct zn_interned_name {
+    struct zn_interned_name *next;
     char text[ZN_NAME_MAX + 1];
 };
 

@@ -141,7 +141,9 @@ static void finish_write(struct zmqnet_raft *group)
         writer->last_error = 0;
         zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_RECOVERED, "the disk works again");
     }
-    zn_status_record_sync(group, zn_clock_us() - writer->record_us);
+    uint64_t took_us = zn_clock_us() - writer->record_us;
+    zn_status_record_sync(group, took_us);
+    zn_admission_time_write(&group->intake.queue, writer->record.bytes.n, took_us);
     zn_wal_written(&group->wal, &writer->record);
     writer->record.bytes.n = 0;
     if (!zn_group_is_stopped(group))

@@ -77,6 +77,10 @@ static int refuse(struct zmqnet_raft *group, uint64_t token, const char *why)
 static int send_first_chunk(struct zmqnet_raft *group, uint64_t token, uint64_t least_index)
 {
     uint64_t index = group->snapshots.latest_index;
+    /* Under load, an ordinary snapshot of a state on disk follows the full one at once. */
+    uint64_t full_index = zn_snapshots_recent_full(&group->snapshots, group->now_us);
+    if (full_index >= least_index && full_index > group->bad_files.last_snapshot_index)
+        index = full_index;
     if (least_index == ZN_LEADERLESS_BACKUP_INDEX)
         index = ZN_LEADERLESS_BACKUP_INDEX;
     bool is_too_old = index < least_index;

@@ -5,10 +5,13 @@
  * Every try of an append has to carry the same `since`, an index that was committed before the
  * first one: only so can the log tell a new call from a retry whose session has expired. A client
  * takes it from a recent response, and otherwise asks for it first.
+ *
+ * Responses name the leader. The next append goes there, unless another replica answers sooner.
  */
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/call.h"
 #include "base/names.h"
 #include "cluster/roster.h"
 #include "node/module.h"
@@ -18,12 +21,13 @@
 
 #define ATTEMPT_MS 1000  /* then a silent replica is left for another */
 #define SHORT_BYTES 1024 /* most requests need no allocation */
-#define ONLY_LOG_KEY 1   /* for zn_node_recent_index(), beside the hashes of names */
+#define ONLY_LOG_KEY 1   /* for zn_node_log_hint(), beside the hashes of names */
 
 struct call {
     zmqnet_node *client;
     struct zn_log_request request; /* APPEND or QUERY; a retry has the first try's `id.seq` */
     uint64_t log_key;
+    int leader; /* as in struct zn_log_hint */
     uint64_t deadline_us;
     zmqnet_raft_done *done;
     void *arg;
@@ -59,8 +63,12 @@ static int send_request(struct call *call, struct zn_log_request request, uint32
         .attempts = attempts_within(timeout_ms),
     };
     size_t bytes = zn_log_request_encode(&request, message);
-    int rc = zmqnet_request_async(call->client, is_replica ? self : NULL, message, bytes, &options,
-                                  on_receipt, call);
+    int rc;
+    if (is_replica)
+        rc = zmqnet_request_async(call->client, self, message, bytes, &options, on_receipt, call);
+    else
+        rc = zn_request_any_async(call->client, call->leader, message, bytes, &options, on_receipt,
+                                  call);
     if (message != small)
         free(message);
     return rc;
@@ -88,7 +96,7 @@ static void on_response(zmqnet_node *client, const zmqnet_receipt *receipt, void
         if (is_retry)
             ticket.id = (struct zmqnet_id){zn_node_origin(client), request->id.seq};
         if (zn_log_is_done(response.status) || response.is_expired) /* the latter with 0 */
-            zn_node_heard_index(client, call->log_key, response.index);
+            zn_node_set_log_hint(client, call->log_key, response.index, response.leader);
         else if (is_retry)
             response.status = ZMQNET_EUNKNOWN; /* the first try may still be applied */
     }
@@ -106,7 +114,7 @@ static void on_commit_index(zmqnet_node *client, const zmqnet_receipt *receipt, 
     if (rc == ZMQNET_EUNKNOWN || (rc == 0 && now_us + ZN_MS > call->deadline_us))
         rc = ZMQNET_ENEVERSENT; /* of the append */
     if (rc == 0) {
-        zn_node_heard_index(client, call->log_key, response.index);
+        zn_node_set_log_hint(client, call->log_key, response.index, response.leader);
         call->request.since = response.index;
         uint32_t left_ms = (uint32_t)((call->deadline_us - now_us) / ZN_MS);
         rc = send_request(call, call->request, left_ms, on_response);
@@ -122,19 +130,22 @@ static struct call *call_new(zmqnet_node *client, struct zn_log_request request,
                              const struct zmqnet_raft_call *options)
 {
     uint64_t log_key = request.has_name ? zn_name_hash(request.name, 0) : ONLY_LOG_KEY;
+    struct zn_log_hint hint = {.leader = -1}; /* a query loads the leader least at a follower */
     size_t kept_bytes = 0;
     if (request.operation == ZN_LOG_APPEND) {
+        hint = zn_node_log_hint(client, log_key);
         request.id.seq = options->retry.id.seq;
         request.since = options->retry.since;
         if (request.since == 0)
-            request.since = zn_node_recent_index(client, log_key);
+            request.since = hint.index;
         if (request.since == 0)
             kept_bytes = request.body_bytes;
     }
     struct call *call = malloc(sizeof *call + kept_bytes);
     if (!call)
         return NULL;
-    *call = (struct call){.client = client, .request = request, .log_key = log_key};
+    *call = (struct call){
+        .client = client, .request = request, .log_key = log_key, .leader = hint.leader};
     if (kept_bytes > 0)
         call->request.body = memcpy(call->body, request.body, kept_bytes);
     return call;

@@ -11,6 +11,7 @@
 int zmqnet_raft_append_async(zmqnet_raft *raft, const void *body, size_t body_bytes,
                              const struct zmqnet_raft_call *call, zmqnet_raft_done *done, void *arg)
 {
+    bool is_direct = !done || done == zn_result_wake;
     struct zmqnet_raft_call own;
     int rc = zn_call_check(body, body_bytes, call, &own);
     if (rc != 0)
@@ -32,6 +33,7 @@ int zmqnet_raft_append_async(zmqnet_raft *raft, const void *body, size_t body_by
             .deadline_us = zn_clock_us() + own.timeout_ms * ZN_MS,
             .leader_deadline_us = UINT64_MAX,
             .done = done ? done : zn_result_post,
+            .kind = is_direct ? ZN_COMPLETION_DIRECT : ZN_COMPLETION_CALLBACK,
             .arg = done ? arg : completion,
         };
         rc = zn_proposal_start_own(proposal);
@@ -58,14 +60,20 @@ int zmqnet_raft_append(zmqnet_raft *raft, const void *body, size_t body_bytes,
 
 /* ---- reads ---- */
 
-int zmqnet_raft_read_async(zmqnet_raft *raft, const struct zmqnet_raft_call *call,
-                           zmqnet_raft_reader *reader, void *arg)
+static int start_read(zmqnet_raft *raft, const struct zmqnet_raft_call *call,
+                      zmqnet_raft_reader *reader, void *arg, enum zn_completion_kind kind)
 {
     struct zmqnet_raft_call own;
     int rc = reader ? zn_call_check(NULL, 0, call, &own) : ZMQNET_EINVAL;
     if (rc != 0)
         return rc;
-    return zn_reads_start(raft, own.timeout_ms, reader, arg, ZN_NO_CHARGE);
+    return zn_reads_start(raft, own.timeout_ms, reader, arg, kind, ZN_NO_CHARGE);
+}
+
+int zmqnet_raft_read_async(zmqnet_raft *raft, const struct zmqnet_raft_call *call,
+                           zmqnet_raft_reader *reader, void *arg)
+{
+    return start_read(raft, call, reader, arg, ZN_COMPLETION_CALLBACK);
 }
 
 struct blocking_read {
@@ -88,7 +96,7 @@ int zmqnet_raft_read(zmqnet_raft *raft, const struct zmqnet_raft_call *call,
     struct blocking_read read = {.waiter = ZN_WAITER_INITIALIZER, .reader = reader, .arg = arg};
     int rc = zn_requests_may_block(raft);
     if (rc == 0)
-        rc = zmqnet_raft_read_async(raft, call, read_and_wake, &read);
+        rc = start_read(raft, call, read_and_wake, &read, ZN_COMPLETION_DIRECT);
     if (rc != 0)
         return rc;
     zn_latch_wait(&read.waiter.latch);

@@ -76,6 +76,7 @@ static int append(const struct incoming *in)
             .token = in->token,
             .charge = charge_for(in),
             .done = on_applied,
+            .kind = ZN_COMPLETION_DIRECT,
             .arg = proposal,
         };
         if (request->leader_wait_ms > 0)
@@ -166,7 +167,7 @@ static int start_read(const struct incoming *in)
     uint32_t timeout_ms = request->timeout_ms;
     if (request->leader_wait_ms > 0 && zn_group_find_leader(group) == ZN_NO_SLOT)
         timeout_ms = request->leader_wait_ms;
-    int rc = zn_reads_start(group, timeout_ms, on_read, query, charge);
+    int rc = zn_reads_start(group, timeout_ms, on_read, query, ZN_COMPLETION_DIRECT, charge);
     if (rc == 0)
         return ZMQNET_LATER;
     free(query);

@@ -9,14 +9,13 @@
 #include <sys/resource.h>
 
 #include "base/parse.h"
-#include "sim/known.h"
 #include "sim/runner.h"
 #include "sim/shrink.h"
 
 #define JOBS_MAX 256
 
 struct campaign {
-    const char *program, *file, *out, *find;
+    const char *program, *file, *out;
     struct sim_plan script; /* of `file` */
     uint32_t seed, seeds, jobs;
     bool has_seed, first, twice, verbose;
@@ -24,11 +23,8 @@ struct campaign {
 };
 
 struct tally {
-    uint32_t passed, cut_short, failed;
+    uint32_t passed, failed;
     uint64_t virtual_us;
-    struct {
-        uint32_t runs, first_seed;
-    } known[SIM_KNOWN_MAX];
     uint32_t failed_seed; /* the lowest one */
     struct sim_outcome failure;
 };
@@ -49,28 +45,14 @@ static uint32_t number(const char *text, uint32_t least, uint32_t most)
     return (uint32_t)value;
 }
 
-static uint32_t known_bit(const char *name)
-{
-    for (size_t i = 0; i < sim_known_n; i++)
-        if (strcmp(sim_known[i].name, name) == 0)
-            return 1u << i;
-    refuse(name, "no expected failure");
-}
-
 static void read_options(struct campaign *c, int argc, char **argv)
 {
     static const struct option options[] = {
-        {"seed", required_argument, NULL, 's'},
-        {"seeds", required_argument, NULL, 'n'},
-        {"jobs", required_argument, NULL, 'j'},
-        {"out", required_argument, NULL, 'o'},
-        {"find", required_argument, NULL, 'k'},
-        {"first", no_argument, NULL, 'f'},
-        {"twice", no_argument, NULL, 't'},
-        {"verbose", no_argument, NULL, 'v'},
-        {"strict", no_argument, NULL, 'x'},
-        {"help", no_argument, NULL, 'h'},
-        {0},
+        {"seed", required_argument, NULL, 's'}, {"seeds", required_argument, NULL, 'n'},
+        {"jobs", required_argument, NULL, 'j'}, {"out", required_argument, NULL, 'o'},
+        {"first", no_argument, NULL, 'f'},      {"twice", no_argument, NULL, 't'},
+        {"verbose", no_argument, NULL, 'v'},    {"strict", no_argument, NULL, 'x'},
+        {"help", no_argument, NULL, 'h'},       {0},
     };
     for (int option; (option = getopt_long(argc, argv, ":", options, NULL)) != -1;) {
         switch (option) {
@@ -81,11 +63,7 @@ static void read_options(struct campaign *c, int argc, char **argv)
         case 'n': c->seeds = number(optarg, 1, UINT32_MAX); break;
         case 'j': c->jobs = number(optarg, 1, JOBS_MAX); break;
         case 'o': c->out = optarg; break;
-        case 'k':
-            c->find = optarg;
-            c->run.unexpected = known_bit(optarg);
-            break;
-        case 'x': c->run.unexpected = SIM_STRICT; break;
+        case 'x': c->run.is_strict = true; break;
         case 'f': c->first = true; break;
         case 't': c->twice = true; break;
         case 'v': c->verbose = true; break;
@@ -143,15 +121,8 @@ static void count(const struct campaign *c, struct tally *t, uint32_t seed,
     if (c->verbose || c->seeds == 0)
         printf("seed %u: trace %016" PRIx64 "\n", seed, outcome.hash);
     t->virtual_us += outcome.virtual_us;
-    for (size_t i = 0; i < sim_known_n; i++) {
-        if (!(outcome.known & 1u << i))
-            continue;
-        if (t->known[i].runs++ == 0 || seed < t->known[i].first_seed)
-            t->known[i].first_seed = seed;
-    }
     if (outcome.failed == SIM_CHECK_NONE) {
-        t->passed += outcome.complete;
-        t->cut_short += !outcome.complete;
+        t->passed++;
         return;
     }
     printf("seed %u FAILED: %s: %s\n", seed, sim_check_name(outcome.failed), outcome.text);
@@ -190,24 +161,18 @@ static void print_replay(const struct campaign *c, const char *file, uint32_t se
 {
     printf("replay: %s %s%s --seed %u", c->program, file ? "run " : "random", file ? file : "",
            seed);
-    if (c->find)
-        printf(" --find %s", c->find);
-    if (c->run.unexpected == SIM_STRICT)
+    if (c->run.is_strict)
         printf(" --strict");
     putchar('\n');
 }
 
-static void print_speed_and_known(const struct campaign *c, const struct tally *t)
+static void print_speed(const struct campaign *c, const struct tally *t)
 {
     struct rusage used;
     getrusage(RUSAGE_CHILDREN, &used);
     double cpu_s = (double)(used.ru_utime.tv_sec + used.ru_stime.tv_sec) +
                    (double)(used.ru_utime.tv_usec + used.ru_stime.tv_usec) / ZN_SECOND;
     double virtual_s = (double)t->virtual_us / ZN_SECOND * (c->twice ? 2 : 1);
-    for (size_t i = 0; i < sim_known_n; i++)
-        if (t->known[i].runs > 0)
-            printf("expected failure %s: in %u runs, first with seed %u\n", sim_known[i].name,
-                   t->known[i].runs, t->known[i].first_seed);
     printf("%.0f virtual seconds in %.1f s of CPU: %.0f to one\n", virtual_s, cpu_s,
            virtual_s / cpu_s);
 }
@@ -217,7 +182,7 @@ static void shrink_and_save(const struct campaign *c, const struct tally *t)
     struct sim_plan plan = plan_of(c, t->failed_seed);
     char path[PATH_MAX];
     printf("\nshrinking the %zu steps of seed %u:\n", plan.steps_n, t->failed_seed);
-    sim_shrink(&plan, &t->failure, c->run.unexpected);
+    sim_shrink(&plan, &t->failure, c->run.is_strict);
     const struct sim_outcome outcome =
         sim_world.subject->is_built_in ? run_aloud(c, &plan) : run_briefly(c, &plan);
 
@@ -243,11 +208,6 @@ int sim_campaign_main(int argc, char **argv, const struct sim_subject *subject)
     read_options(&c, argc, argv);
     int words = argc - optind;
     const char *verb = words > 0 ? argv[optind] : c.program;
-    if (words == 1 && strcmp(verb, "known") == 0) {
-        for (size_t i = 0; i < sim_known_n; i++)
-            puts(sim_known[i].name);
-        return 0;
-    }
     if (words == 2 && strcmp(verb, "run") == 0) {
         c.file = argv[optind + 1];
         if (!sim_plan_read(&c.script, c.file))
@@ -265,19 +225,12 @@ int sim_campaign_main(int argc, char **argv, const struct sim_subject *subject)
         count(&c, &tally, c.seed, run_aloud(&c, &plan));
     }
     if (subject->is_built_in)
-        print_speed_and_known(&c, &tally);
+        print_speed(&c, &tally);
     if (tally.failed > 0)
         print_replay(&c, c.file, tally.failed_seed);
     if (tally.failed > 0 && c.out && tally.failure.failed != SIM_CHECK_DETERMINISM &&
         !tally.failure.is_endless)
         shrink_and_save(&c, &tally);
-    printf("%u passed, ", tally.passed);
-    if (subject->is_built_in)
-        printf("%u ended by an expected failure, ", tally.cut_short);
-    printf("%u failed\n", tally.failed);
-    /* Normally a few in a hundred. A new defect may look like a known one, but not be as rare. */
-    bool too_many = !c.file && c.seeds >= 20 && tally.cut_short > c.seeds / 4;
-    if (too_many)
-        puts("FAILED: expected failures have ended more than a quarter of the runs");
-    return tally.failed > 0 || too_many;
+    printf("%u passed, %u failed\n", tally.passed, tally.failed);
+    return tally.failed > 0;
 }

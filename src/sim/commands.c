@@ -43,7 +43,7 @@ static struct client client_open(const struct sim_host *via)
 void sim_command_reload(const struct sim_host *replica)
 {
     struct client client = client_open(replica);
-    struct sim_violation wait = sim_wait_for(replica);
+    struct sim_wait wait = sim_wait_for(replica);
     for (;;) {
         zmqnet_status *status = NULL;
         enum zmqnet_cause cause = ZMQNET_CAUSE_NONE;
@@ -65,7 +65,7 @@ void sim_command_reload(const struct sim_host *replica)
 /* What the replicas say in one round of queries, and the first thing that is wrong with it. */
 struct survey {
     zmqnet_status *of[SIM_REPLICAS_MAX]; /* NULL: not listed */
-    struct sim_violation wait;
+    struct sim_wait wait;
     char problem[SIM_TEXT_MAX];
     /* The last entry of each leader when it first called the change complete; term 0: not yet. */
     struct {
@@ -206,7 +206,7 @@ void sim_command_wait(void)
 struct zmqnet_raft_status sim_command_status(const struct sim_host *replica, bool *leads)
 {
     struct client client = client_open(replica);
-    struct sim_violation wait = sim_wait_for(replica);
+    struct sim_wait wait = sim_wait_for(replica);
     zmqnet_status *status = NULL;
     while (zmqnet_status_get(client.node, replica->name, TIMEOUT_MS, &status, NULL) != 0 ||
            status->logs_n != sim_world.plan->logs || status->logs[0].term == 0) {
@@ -258,7 +258,7 @@ static uint64_t ask_read_index(const struct client *client, unsigned log)
 
 /* index 0: all that the replica has. Returns the last entry of the verified file, or 0. */
 static uint64_t copy_snapshot(const struct client *client, unsigned log, uint64_t index,
-                              struct sim_violation *wait)
+                              const struct sim_wait *wait)
 {
     struct sim_inode *file =
         sim_disk_replace(sim_world.console->disk, sim_path_of_backup(log).text, false);
@@ -292,7 +292,7 @@ static uint64_t copy_snapshot(const struct client *client, unsigned log, uint64_
 uint64_t sim_command_backup(const struct sim_host *replica, unsigned log, bool has_leader)
 {
     struct client client = client_open(replica);
-    struct sim_violation wait = sim_wait_for(replica);
+    struct sim_wait wait = sim_wait_for(replica);
     const struct sim_process *process = replica->now.process;
     uint64_t floor = has_leader ? sim_history_floor(log) : replica->logs[log].state.length;
     uint64_t last = 0;
@@ -331,7 +331,7 @@ static struct zn_log_response ask_until_answered(const struct sim_host *replica,
                                                  struct zn_log_request request)
 {
     struct client client = client_open(replica);
-    struct sim_violation wait = sim_wait_for(replica);
+    struct sim_wait wait = sim_wait_for(replica);
     struct zn_log_response response;
     zmqnet_receipt *receipt;
     while ((receipt = ask_log(&client, log, request, &response)) == NULL)
@@ -346,7 +346,7 @@ const struct sim_host *sim_command_choose_survivor(struct sim_host *const *survi
 {
     struct zn_log_position positions[SIM_REPLICAS_MAX];
     for (int i = 0; i < n; i++) {
-        struct sim_violation wait = sim_wait_for(survivors[i]);
+        struct sim_wait wait = sim_wait_for(survivors[i]);
         for (;;) {
             const struct zn_log_request request = {.operation = ZN_LOG_POSITION};
             const struct zn_log_response response = ask_until_answered(survivors[i], log, request);

@@ -17,7 +17,6 @@
 static const char usage[] =
     "usage: zmqnet-system-sim random [OPTION...]     each seed draws its own plan\n"
     "       zmqnet-system-sim run FILE [OPTION...]   the plan of a file\n"
-    "       zmqnet-system-sim known                  lists the expected failures\n"
     "\n"
     "Without --seeds there is one run, which prints its plan and its timeline.\n"
     "\n"
@@ -26,19 +25,18 @@ static const char usage[] =
     "  --jobs N      runs at a time\n"
     "  --first       stop at the first failure\n"
     "  --out DIR     shrink the first failure, print its timeline, and write its plan there\n"
-    "  --find NAME   this expected failure counts as a failure\n"
-    "  --strict      all of them do, and so does a step that is skipped\n"
+    "  --strict      a step that is skipped counts as a failure\n"
     "  --twice       run each seed again, and fail unless the trace hash is the same\n"
     "  --verbose     one run: also each call, entry and disk write. Many: the hash of each\n"
     "\n"
-    "Exit code 0: nothing has failed but what is expected; 1: something has; 2: bad usage.\n";
+    "Exit code 0: nothing has failed; 1: something has; 2: bad usage.\n";
 
 static void check_that_calls_succeed(void)
 {
     sim_workload_probe();
     sim_sleep(HOLD_US);
     SIM_EACH_HOST (host) {
-        struct sim_violation wait = sim_wait_for(host);
+        struct sim_wait wait = sim_wait_for(host);
         for (unsigned log = 0; host->listing.listed && log < sim_world.plan->logs; log++)
             for (const char *kind; (kind = sim_workload_unproved(&host->logs[log])) != NULL;)
                 sim_keep_waiting(&wait, "log %u: no %s succeeds here", log, kind);
@@ -49,13 +47,13 @@ static void check_that_states_converge(unsigned log)
 {
     uint64_t floor = sim_history_floor(log);
     SIM_EACH_REPLICA (host) {
-        struct sim_violation wait = sim_wait_for(host);
+        struct sim_wait wait = sim_wait_for(host);
         const struct sim_state *state = &host->logs[log].state;
         while (sim_host_has_state(host) && state->length < floor)
             sim_keep_waiting(&wait, "log %u: has %" PRIu64 " of %" PRIu64 " acknowledged appends",
                              log, state->length, floor);
     }
-    struct sim_violation wait = sim_wait_for(NULL);
+    struct sim_wait wait = sim_wait_for(NULL);
     while (!sim_leadership_is_held(log))
         sim_keep_waiting(&wait, "log %u: no program is told that it leads", log);
     sim_note(SIM_STORY, "cluster", "log %u: all states have its %" PRIu64 " appends", log, floor);

@@ -13,7 +13,6 @@ simulator_sources = files(
   'commands.c',
   'deployment.c',
   'history.c',
-  'known.c',
   'leadership.c',
   'nemesis.c',
   'operator.c',

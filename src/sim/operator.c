@@ -549,7 +549,7 @@ static void restore_survivors(struct sim_host *first)
 /* Whether the replica is marked as diverged, once it has an alarm. */
 static bool wait_for_alarm(const struct sim_host *host, bool must_be_marked)
 {
-    struct sim_violation wait = sim_wait_for(host);
+    struct sim_wait wait = sim_wait_for(host);
     for (;;) {
         bool leads;
         const struct zmqnet_raft_status status = sim_command_status(host, &leads);

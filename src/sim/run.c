@@ -50,7 +50,7 @@ void sim_run(const struct sim_plan *plan, const struct sim_run_options *options,
         fitted.logs = 0;
     sim_memory_open();
     sim_trace_open(options->verbosity);
-    sim_verdict_open(outcome, options->unexpected);
+    sim_verdict_open(outcome, options->is_strict);
     sim_events_open(plan->seed);
     sim_world_open(&fitted);
     sim_process_start(sim_world.console, console_main, NULL);

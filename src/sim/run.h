@@ -7,8 +7,8 @@
 
 struct sim_run_options {
     enum sim_verbosity verbosity;
-    uint32_t unexpected; /* bits of known defects that count as failures */
-    bool hide_crash;     /* no message of an assertion or a sanitizer */
+    bool is_strict;  /* a step that is skipped fails the run */
+    bool hide_crash; /* no message of an assertion or a sanitizer */
 };
 
 /* Fills the outcome, and exits this real process. */

@@ -64,9 +64,7 @@ static void give_up(struct sim_host *host, int code, const char *text)
     if (host->gave_up != code)
         sim_note(SIM_STORY, host->name, "gives up: %s", *text ? text : zmqnet_error_text(code));
     if (host->now.process->injected_errors == 0 && !host->may_give_up && !is_removed)
-        sim_violate(
-            &(struct sim_violation){.check = SIM_CHECK_GIVES_UP, .host = host, .code = code}, "%s",
-            text);
+        SIM_FAIL(GIVES_UP, host, "%s", text);
     host->gave_up = code;
     sim_service_terminate(host);
 }
@@ -330,7 +328,7 @@ void sim_service_hang_up(struct sim_host *host)
 
 void sim_service_stop(struct sim_host *host)
 {
-    struct sim_violation wait = sim_wait_for(host);
+    struct sim_wait wait = sim_wait_for(host);
     host->enabled = false;
     sim_service_terminate(host);
     while (sim_process_runs(host->now.process))

@@ -22,8 +22,7 @@ static bool try_plan(struct shrinker *s, struct sim_plan *candidate)
     for (unsigned i = 0; i < s->seeds && s->runs_left > 0; i++) {
         s->runs_left--;
         const struct sim_outcome outcome = sim_runner_run(candidate, &s->options);
-        bool same_defect = ((outcome.known ^ s->failure->known) & s->options.unexpected) == 0;
-        if (outcome.failed == s->failure->failed && same_defect) {
+        if (outcome.failed == s->failure->failed) {
             *s->best = *candidate;
             return true;
         }
@@ -58,12 +57,12 @@ static void reset_settings(struct shrinker *s)
     }
 }
 
-void sim_shrink(struct sim_plan *plan, const struct sim_outcome *failure, uint32_t unexpected)
+void sim_shrink(struct sim_plan *plan, const struct sim_outcome *failure, bool is_strict)
 {
     struct shrinker s = {
         .best = plan,
         .failure = failure,
-        .options = {.unexpected = unexpected, .hide_crash = true},
+        .options = {.is_strict = is_strict, .hide_crash = true},
         .runs_left = RUNS_MAX,
     };
     for (s.seeds = 1; s.seeds <= SEEDS_MAX; s.seeds *= SEEDS_MAX) {

@@ -9,6 +9,6 @@
 
 #include "sim/run.h"
 
-void sim_shrink(struct sim_plan *plan, const struct sim_outcome *failure, uint32_t unexpected);
+void sim_shrink(struct sim_plan *plan, const struct sim_outcome *failure, bool is_strict);
 
 #endif

@@ -133,6 +133,19 @@ static void draw_steps(struct sim_plan *plan, struct zn_rand *r, enum sim_actor 
     }
 }
 
+/* Ten times the usual load, or more, while one part is slow. */
+static void draw_overload(struct sim_plan *plan, struct zn_rand *r)
+{
+    plan->calls_per_s = PICK(r, 200, 200, 400);
+    plan->body_bytes = PICK(r, 64, 2000);
+    for (uint32_t i = PICK(r, 1, 2, 3); i > 0; i--) {
+        enum sim_action action = PICK(r, SIM_DO_SLOW_CALLBACKS, SIM_DO_HUNG_CALLBACKS,
+                                      SIM_DO_SLOW_DISK, SIM_DO_SLOW_LINK, SIM_DO_BURST);
+        const struct sim_step step = draw_step(plan, r, action);
+        sim_plan_add(plan, &step);
+    }
+}
+
 void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
 {
     struct zn_rand r;
@@ -144,6 +157,8 @@ void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
     draw_hardware(plan, &r);
     draw_steps(plan, &r, SIM_OPERATOR, PICK(&r, 0, 0, 1, 2, 4, 6));
     draw_steps(plan, &r, SIM_NEMESIS, PICK(&r, 2, 6, 12, 12, 24, 40));
+    if (one_in(&r, 16))
+        draw_overload(plan, &r);
 }
 
 void sim_swarm_draw_for_user(struct sim_plan *plan, uint32_t seed, struct sim_traits traits)

@@ -62,6 +62,7 @@ static void propose(zmqnet_node *node, const struct sim_body *body, const void *
         .message.type = ZN_CLUSTER_MSG_PROPOSE,
         .message.propose.id = {.origin = body->id + 1, .seq = 1},
         .message.propose.since = 1,
+        .message.propose.budget_us = ZN_SECOND,
         .message.propose.body = data,
         .message.propose.body_bytes = (uint32_t)body->bytes,
     };

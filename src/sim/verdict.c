@@ -4,15 +4,13 @@
 #include <stdarg.h>
 #include <unistd.h>
 
-#include "sim/known.h"
-
 /* Twice what TCP may need to notice that a partition has healed, or to give up. */
 #define LIVENESS_TIMEOUT_US (60 * ZN_SECOND)
 
 void __gcov_dump(void);
 
 static struct sim_outcome *outcome;
-static uint32_t unexpected;
+static bool fails_skipped_steps;
 
 const char *sim_check_name(enum sim_check check)
 {
@@ -24,10 +22,10 @@ const char *sim_check_name(enum sim_check check)
     return names[check];
 }
 
-void sim_verdict_open(struct sim_outcome *shared, uint32_t unexpected_defects)
+void sim_verdict_open(struct sim_outcome *shared, bool is_strict)
 {
     outcome = shared;
-    unexpected = unexpected_defects;
+    fails_skipped_steps = is_strict;
 }
 
 /* Not by exit(), which would flush the streams of killed processes. */
@@ -49,51 +47,31 @@ void sim_verdict_blame(const char *activity)
     snprintf(outcome->activity, sizeof outcome->activity, "%s", activity);
 }
 
-void sim_verdict_pass(void)
-{
-    outcome->complete = true;
-    end_run();
-}
+void sim_verdict_pass(void) { end_run(); }
 
-static void judge(const struct sim_violation *violation, const char *what)
+void sim_fail(enum sim_check check, const struct sim_host *host, const char *format, ...)
 {
-    const char *who = violation->host ? violation->host->name : "cluster";
-    const char *check = sim_check_name(violation->check);
-    const struct sim_known *known = sim_known_match(violation);
-    uint32_t bit = known ? 1u << (known - sim_known) : 0;
-    bool is_new = !(outcome->known & bit);
-    outcome->known |= bit;
-    if (!known || (unexpected & bit)) {
-        sim_note(SIM_STORY, who, "FAILED %s: %s", check, what);
-        outcome->failed = violation->check;
-        snprintf(outcome->text, sizeof outcome->text, "%s: %s", who, what);
-        end_run();
-    }
-    if (is_new)
-        sim_note(SIM_STORY, who, "KNOWN as %s, %s: %s", known->name, check, what);
-    if (!known->run_goes_on)
-        end_run();
-}
-
-void sim_violate(const struct sim_violation *violation, const char *format, ...)
-{
+    const char *who = host ? host->name : "cluster";
     char what[SIM_TEXT_MAX];
     va_list args;
     va_start(args, format);
     vsnprintf(what, sizeof what, format, args);
     va_end(args);
-    judge(violation, what);
+    sim_note(SIM_STORY, who, "FAILED %s: %s", sim_check_name(check), what);
+    outcome->failed = check;
+    snprintf(outcome->text, sizeof outcome->text, "%s: %.700s", who, what);
+    end_run();
 }
 
 void sim_verdict_skip(const struct sim_step *step)
 {
     char text[SIM_STEP_TEXT_MAX];
     sim_note(SIM_STORY, "plan", "skips %s", sim_step_text(step, text));
-    if (unexpected == SIM_STRICT)
+    if (fails_skipped_steps)
         SIM_FAIL(PLAN, NULL, "the step \"%s\" does not apply", text);
 }
 
-void sim_keep_waiting(struct sim_violation *wait, const char *format, ...)
+void sim_keep_waiting(const struct sim_wait *wait, const char *format, ...)
 {
     if (sim_now_us() > sim_max(wait->since_us, sim_world.faults_until_us) + LIVENESS_TIMEOUT_US) {
         char what[SIM_TEXT_MAX];
@@ -101,7 +79,7 @@ void sim_keep_waiting(struct sim_violation *wait, const char *format, ...)
         va_start(args, format);
         vsnprintf(what, sizeof what, format, args);
         va_end(args);
-        judge(wait, what);
+        SIM_FAIL(LIVENESS, wait->host, "%s", what);
     }
     uint64_t backoff_us = sim_min((sim_now_us() - wait->since_us) / 2, ZN_SECOND);
     sim_sleep(20 * ZN_MS + sim_random_below((size_t)backoff_us + 1));

@@ -26,7 +26,7 @@
     X(INVARIANT, "invariant")                                                                      \
     X(CALLBACK, "callback") /* one fails, or breaks its contract */                                \
     X(DETERMINISM, "determinism")                                                                  \
-    X(PLAN, "plan") /* with SIM_STRICT: a step was skipped */
+    X(PLAN, "plan") /* in a strict run: a step was skipped */
 
 enum sim_check {
 #define X(name, text) SIM_CHECK_##name,
@@ -34,23 +34,12 @@ enum sim_check {
 #undef X
 };
 
-/* A failed check, with what known.c needs to tell a known defect from a new one. */
-struct sim_violation {
-    enum sim_check check;
-    const struct sim_host *host; /* where, or whom it is about; may be NULL */
-    int code;                    /* the error of the library, or 0 */
-    uint64_t since_us;           /* when the call or the wait began */
-    bool in_callbacks;           /* the call ends in the thread of the log's callbacks */
-};
-
 #define SIM_TEXT_MAX 768
 
 /* In memory that the runner shares, so it outlives a crash. */
 struct sim_outcome {
-    enum sim_check failed; /* by no known defect */
+    enum sim_check failed;
     char text[SIM_TEXT_MAX];
-    uint32_t known;   /* a bit for each entry of sim_known[] that was met */
-    bool complete;    /* no known defect has ended the run early */
     bool has_verdict; /* not if the program under test has called exit(0) */
     bool is_endless;  /* it has used up its CPU time, as each try to shrink it would */
     char activity[SIM_TEXT_MAX / 2]; /* what a crash at this moment is blamed on; or "" */
@@ -59,31 +48,31 @@ struct sim_outcome {
 
 const char *sim_check_name(enum sim_check check);
 
-/* For regression plans: no failure is expected, and no step may be skipped. */
-#define SIM_STRICT UINT32_MAX
-
-/* `unexpected`: bits of known defects that count as failures, or SIM_STRICT. */
-void sim_verdict_open(struct sim_outcome *outcome, uint32_t unexpected);
+/* `is_strict`, for regression plans: no step may be skipped. */
+void sim_verdict_open(struct sim_outcome *outcome, bool is_strict);
 _Noreturn void sim_verdict_pass(void);
 /* Until the next call, a crash or an exit happens "while ...". */
 void sim_verdict_blame(const char *activity);
 /* The step does not apply to the cluster as it is. */
 void sim_verdict_skip(const struct sim_step *step);
 
-/* Ends the run, unless this is a known defect after which the other checks still make sense. */
-void sim_violate(const struct sim_violation *violation, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
-#define SIM_FAIL(name, where, ...)                                                                 \
-    sim_violate(&(struct sim_violation){.check = SIM_CHECK_##name, .host = where}, __VA_ARGS__)
+/* Ends the run. `host` is where, or whom it is about; it may be NULL. */
+_Noreturn void sim_fail(enum sim_check check, const struct sim_host *host, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+#define SIM_FAIL(name, host, ...) sim_fail(SIM_CHECK_##name, host, __VA_ARGS__)
+
+struct sim_wait {
+    const struct sim_host *host; /* for whom; may be NULL */
+    uint64_t since_us;
+};
 
 /* For a loop that waits for something: sleeps a little, and fails the check of liveness if neither
  * a fault nor the beginning of the wait is recent. `format` says what is missing. */
-void sim_keep_waiting(struct sim_violation *wait, const char *format, ...)
+void sim_keep_waiting(const struct sim_wait *wait, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
-static inline struct sim_violation sim_wait_for(const struct sim_host *host)
+static inline struct sim_wait sim_wait_for(const struct sim_host *host)
 {
-    return (struct sim_violation){
-        .check = SIM_CHECK_LIVENESS, .host = host, .since_us = sim_now_us()};
+    return (struct sim_wait){.host = host, .since_us = sim_now_us()};
 }
 
 #endif

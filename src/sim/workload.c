@@ -32,6 +32,7 @@ struct call {
     uint64_t floor; /* of the log, when it began */
     uint32_t timeout_ms;
     unsigned retries;
+    bool is_blocking; /* in its first try */
     bool open, acked;
     uint64_t made_us;
     uint64_t begun_us, ended_us; /* of the last try */
@@ -65,30 +66,24 @@ static uint64_t deadline_us(const struct call *call)
     const struct sim_faults *faults = &host->machine->faults;
     uint64_t from_us = sim_max(call->begun_us, faults->until_us[SIM_FAULT_PAUSED]);
     uint64_t timeout_us = sim_machine_to_virtual_us(host->machine, call->timeout_ms * ZN_MS);
-    if (call->kind == APPEND || call->kind == READ) {
+    bool is_waited_for = call->is_blocking && call->retries == 0 && !sim_world.plan->apply_in_loop;
+    if ((call->kind == APPEND || call->kind == READ) && !is_waited_for) {
         /* These end in the thread of the callbacks, once that exists and is not in one. */
         from_us = sim_max(from_us, faults->until_us[SIM_FAULT_NO_MEMORY]);
         from_us = sim_max(from_us, faults->until_us[SIM_FAULT_HUNG_CALLBACKS]);
         from_us = sim_max(from_us, host->now.loaded_us);
         timeout_us += faults->amount[SIM_FAULT_SLOW_CALLBACKS] * ZN_MS;
-    } else if (host->is_replica && call->body->bytes > ZN_LONG_BYTES) {
-        timeout_us *= ZN_TIMEOUTS_MAX;
     }
     return from_us + timeout_us + SLACK_US;
 }
 
 static void check_deadline(const struct call *call)
 {
-    const struct sim_violation late = {
-        .check = SIM_CHECK_DEADLINE,
-        .host = call->at->host,
-        .since_us = call->begun_us,
-        .in_callbacks = call->kind == APPEND || call->kind == READ,
-    };
     if (sim_now_us() > deadline_us(call))
-        sim_violate(&late, "call %" PRIu64 " (%s) has a timeout of %u ms, and has taken %llu ms",
-                    call->body->id, kind_names[call->kind], call->timeout_ms,
-                    (sim_now_us() - call->begun_us) / ZN_MS);
+        SIM_FAIL(DEADLINE, call->at->host,
+                 "call %" PRIu64 " (%s) has a timeout of %u ms, and has taken %llu ms",
+                 call->body->id, kind_names[call->kind], call->timeout_ms,
+                 (sim_now_us() - call->begun_us) / ZN_MS);
 }
 
 static void call_end(struct call *call, int status)
@@ -136,7 +131,7 @@ void sim_workload_check_amplification(const struct sim_host_log *at,
 
     /* The tries that may have reached this leader in the window. One that has timed out may have
      * been held up on its way. */
-    uint64_t tries = 0, slowest_us = 0;
+    uint64_t tries = 0;
     for (const struct call *call = calls; call; call = call->next) {
         if ((call->kind != APPEND && call->kind != SUBMIT) || call->at->number != at->number)
             continue;
@@ -144,16 +139,11 @@ void sim_workload_check_amplification(const struct sim_host_log *at,
         if (ended_us + (call->acked ? 0 : RECENT_US) < window->begun_us)
             continue;
         tries += 1 + call->retries;
-        slowest_us = sim_max(slowest_us, ended_us - call->begun_us);
     }
-    if (entries > 2 * tries + OWN_ENTRIES_MAX) {
-        const struct sim_violation violation = {.check = SIM_CHECK_AMPLIFICATION,
-                                                .host = at->host,
-                                                .since_us = sim_now_us() - slowest_us};
-        sim_violate(&violation,
-                    "log %u: %" PRIu64 " appends become %" PRIu64 " entries in one term",
-                    at->number, tries, entries);
-    }
+    if (entries > 2 * tries + OWN_ENTRIES_MAX)
+        SIM_FAIL(AMPLIFICATION, at->host,
+                 "log %u: %" PRIu64 " appends become %" PRIu64 " entries in one term", at->number,
+                 tries, entries);
 }
 
 /* ---- results ---- */
@@ -332,6 +322,7 @@ static void make_call(struct sim_host_log *at, enum kind kind, uint32_t timeout_
         .body = sim_body_new(sim_random_below(bytes_max + 1)),
         .floor = sim_history_floor(at->number),
         .timeout_ms = timeout_ms,
+        .is_blocking = blocking,
         .made_us = sim_now_us(),
     };
     calls = call;

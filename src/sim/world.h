@@ -21,7 +21,6 @@
  *   history.c     checks that each log is linearizable
  *   receipts.c    checks that receipts of the mesh tell the truth
  *   verdict.c     how a run ends
- *   known.c       the expected failures
  *   world.c       the hosts
  *   swarm.c       the plan of a seed
  *   plan.c        settings and steps, and their text

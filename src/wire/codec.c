@@ -336,7 +336,7 @@ READER(peers, struct zmqnet_peer_status, ZN_REPLICAS_MAX, ZN_PEER_FIELDS, .name 
 READER(counters, struct zmqnet_counter, ZN_STATUS_COUNTERS_MAX, ZN_COUNTER_FIELDS, .name = "")
 READER(steps, struct zmqnet_step, ZN_STEPS_MAX, ZN_STEP_FIELDS, .peer = -1)
 READER(logs, struct zmqnet_raft_status, ZN_RAFT_LOGS_MAX, ZN_LOG_FIELDS, .name = "", .leader = "",
-       .changing = "", .absent = "", .program = "", .outdated = "")
+       .changing = "", .absent = "", .program = "", .outdated = "", .stuck = "", .lagging = "")
 
 static void read_heard(struct zn_decoder *d, struct zn_span in)
 {

@@ -132,7 +132,12 @@
     FIELD(NUMBER,      20, announced_version) \
     FIELD(NAMES,       21, outdated)        \
     FIELD(NUMBER,      22, stopped_at)      \
-    FIELD(MEMBERS,     23, members)
+    FIELD(MEMBERS,     23, members)         \
+    FIELD(NAME,        24, stuck)           \
+    FIELD(NUMBER,      25, stuck_s)         \
+    FIELD(NAME,        26, lagging)         \
+    FIELD(NUMBER,      27, throttled)       \
+    FIELD(NUMBER,      28, one_disk)
 
 #define ZN_MEMBER_FIELDS(FIELD)             \
     FIELD(NAME,         1, name)            \

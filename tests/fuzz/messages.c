@@ -65,6 +65,9 @@ static void same_log(const struct zmqnet_raft_status *a, const struct zmqnet_raf
     same_text(a->absent, b->absent);
     same_text(a->program, b->program);
     same_text(a->outdated, b->outdated);
+    same_text(a->stuck, b->stuck);
+    same_text(a->lagging, b->lagging);
+    assert(a->stuck_s == b->stuck_s && a->throttled == b->throttled && a->one_disk == b->one_disk);
     assert(a->version == b->version && a->announced_version == b->announced_version);
     assert(a->diverged == b->diverged && a->stopped_at == b->stopped_at);
     assert(a->term == b->term && a->last == b->last);

@@ -51,12 +51,15 @@ ROWS = {
         "ZN_QUEUED_BYTES_MAX B, ZN_QUEUED_MESSAGE_BYTES B",
     "diagnostic records that a program has not taken from its queue": "ZN_QUEUED_RECORDS_MAX",
     "replicas that keep an ordered log": "ZN_RAFT_MEMBERS_MAX",
-    "ordered logs of a node (the next six rows apply to each log)": "ZN_RAFT_LOGS_MAX",
+    "ordered logs of a node (the next seven rows apply to each log)": "ZN_RAFT_LOGS_MAX",
     "entries of an ordered log in memory; their bytes":
         "ZN_RAFT_LOG_ENTRIES_MAX, ZN_RAFT_LOG_BYTES_MAX B",
     "entries in one message of the log; their bytes":
         "ZN_RAFT_MESSAGE_ENTRIES_MAX, ZN_RAFT_MESSAGE_BYTES_MAX B",
-    "open appends plus open reads of a log, at one replica": "ZN_RAFT_APPENDS_MAX",
+    "open appends plus open reads of a log, at one replica; the bodies of the appends":
+        "ZN_RAFT_APPENDS_MAX, ZN_RAFT_APPEND_BYTES_MAX B",
+    "commands that wait for room at the leader; their bodies":
+        "ZN_ADMISSION_ITEMS_MAX, ZN_ADMISSION_BYTES_MAX B",
     "bytes of the open appends and reads of clients; minimum charged for each append or read":
         "ZN_RAFT_CLIENT_BYTES_MAX B, ZN_RAFT_CLIENT_APPEND_BYTES B",
     "answers of the log, kept for repeats; their bytes":
@@ -73,7 +76,7 @@ ROWS = {
 UNTOLD = {"ZN_ENDPOINT_MAX", "ZN_MESSAGE_HEAD_MAX", "ZN_DELIVERY_HEAD_MAX", "ZN_STATUS_COUNTERS_MAX",
           "ZN_SEARCH_MAX", "ZN_EXPECTED_MAX", "ZN_FILES_MAX", "ZN_FLUSH_BYTES_MAX", "ZN_HTTP_EVENTS_MAX",
           "ZN_HTTP_ARGUMENTS_MAX", "ZN_CHUNK_BYTES_MAX", "ZN_TIMEOUTS_MAX", "ZN_RAFT_PEERS_MAX",
-          "ZN_NAME_LIST_MAX", "ZN_HEARD_INDEXES_MAX"}
+          "ZN_NAME_LIST_MAX", "ZN_LOG_HINTS_MAX"}
 
 
 def defined():
@@ -118,7 +121,8 @@ def test_the_table_lists_every_maximum():
 
 
 def test_the_page_states_the_memory_of_all_tables():
-    once = ("CALL", "SERVED", "COMMAND", "CLIENT", "QUEUED", "RAFT_LOG", "RAFT_CLIENT", "RAFT_ANSWER")
+    once = ("CALL", "SERVED", "COMMAND", "CLIENT", "QUEUED", "RAFT_LOG", "RAFT_CLIENT", "RAFT_ANSWER",
+            "RAFT_APPEND", "ADMISSION")
     for_each_other = ("QUEUE", "UNSENT", "QUEUE")  # messages, written bytes, messages of the log
     total = sum(number(f"ZN_{table}_BYTES_MAX") for table in once + 2 * for_each_other)
     assert f"all tables full would take {round(total / (1 << 30))} GiB" in SECTION

@@ -554,13 +554,21 @@ static void check_peer_view(struct sim *s, int node, const struct zmqnet_peer_st
     uint64_t settled = p->acked + p->refused + p->unknown;
     uint64_t inflight = inflight_max(n);
     uint64_t queue = sim_limit(n->tables.queue, ZN_QUEUE_MESSAGES_MAX);
+    /* A call that needs the peer waits beyond the limit, but leaves room in the table of calls. */
+    uint64_t calls = sim_limit(n->tables.calls, ZN_CALLS_MAX);
+    uint64_t call_bytes = n->tables.call_bytes ? n->tables.call_bytes : ZN_CALL_BYTES_MAX;
+    uint64_t queue_bytes = n->tables.queue_bytes;
+    if (queue < calls - calls / 4)
+        queue = calls - calls / 4;
+    if (queue_bytes < call_bytes - call_bytes / 4)
+        queue_bytes = call_bytes - call_bytes / 4;
     /* Resends wait in the queue too, beyond the limit, but never more than the flight held. A
      * delivery refused at every sending is sent and yet never_sent. */
     if (p->inflight > inflight || p->queue_messages > queue + inflight)
         sim_fail(s, "%s: %" PRIu64 " queued and %" PRIu64 " in flight for %s", n->name,
                  p->queue_messages, p->inflight, p->name);
     if (n->tables.queue_bytes && p->queue_messages <= queue &&
-        p->queue_bytes > n->tables.queue_bytes + inflight * s->options.message_max)
+        p->queue_bytes > queue_bytes + inflight * s->options.message_max)
         sim_fail(s, "%s: %" PRIu64 " bytes queued for %s", n->name, p->queue_bytes, p->name);
     if (p->sent < settled || p->sent < settled + p->inflight ||
         p->sent > settled + p->never_sent + p->inflight + p->queue_messages)

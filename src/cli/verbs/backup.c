@@ -11,8 +11,10 @@
  */
 #include <errno.h>
 #include <inttypes.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/time.h>
 #include <unistd.h>
 
 #include "cli/command.h"
@@ -29,7 +31,8 @@
 #define SURVIVOR_MS 2000
 #define CHUNK_MS 30000 /* for a chunk, over a slow link */
 #define RETRY_US 50000 /* while the replica takes a snapshot */
-#define TRIES 3        /* a replica replaces a snapshot that has turned out bad */
+#define PROGRESS_US (5 * ZN_SECOND)
+#define TRIES 3 /* a replica replaces a snapshot that has turned out bad */
 
 struct backup {
     struct zn_options o;
@@ -41,6 +44,7 @@ struct backup {
     uint64_t index;                 /* that the backup has to reach */
     struct zn_snapshot_check check; /* of what has been written */
     int failures_n;
+    uint64_t begun_us, progress_us; /* when the progress was last shown */
 };
 
 static _Noreturn void file_failed(const struct backup *b)
@@ -82,6 +86,56 @@ static _Noreturn void report(const struct backup *b, const struct zn_log_answer 
 
 /* Not into a backup that goes to standard error. */
 #define WARN(b, ...) ((b)->to.is_stderr ? (void)0 : zn_output_warn(__VA_ARGS__))
+
+static void show_progress(struct backup *b)
+{
+    uint64_t now_us = zn_clock_us();
+    if (b->o.quiet || b->o.json || now_us < b->progress_us + PROGRESS_US)
+        return;
+    b->progress_us = now_us;
+    if (b->check.offset == 0)
+        WARN(b, "%s is taking a snapshot, for %" PRIu64 " s now", b->via,
+             (uint64_t)((now_us - b->begun_us) / ZN_SECOND));
+    else
+        WARN(b, "%s has sent %.1f of %.1f MiB", b->via, (double)b->check.offset / (1 << 20),
+             (double)b->check.header.of.bytes / (1 << 20));
+}
+
+/* ---- the timeout ---- */
+
+/* A signal ends the command, since it may be waiting for a replica, a pipe or a file system. What
+ * the handler writes is made beforehand. */
+static struct zn_text timeout_object, timeout_line;
+
+static void on_timeout(int signal)
+{
+    (void)signal;
+    zn_destination_discard();
+    (void)!write(STDOUT_FILENO, timeout_object.bytes, timeout_object.n);
+    (void)!write(STDERR_FILENO, timeout_line.bytes, timeout_line.n);
+    _exit(ZN_EXIT_UNKNOWN);
+}
+
+/* 0 ends it. */
+static void set_timer(uint64_t after_us)
+{
+    const struct itimerval timer = {
+        .it_value = {(time_t)(after_us / ZN_SECOND), (suseconds_t)(after_us % ZN_SECOND)}};
+    setitimer(ITIMER_REAL, &timer, NULL);
+}
+
+static void begin_timeout(const struct zn_options *o)
+{
+    struct zn_problem problem;
+    zn_problem_set(&problem, ZN_PROBLEM_UNKNOWN,
+                   "`zmqnet status` shows a `save` that hangs; otherwise give more time",
+                   "no backup was made within %s", ZN_DURATION(o->timeout_us));
+    if (o->json && strcmp(o->args[0], "-") != 0)
+        zn_problem_object(&problem, &timeout_object);
+    zn_text_printf(&timeout_line, "zmqnet: %s; %s\n", problem.message, problem.hint);
+    signal(SIGALRM, on_timeout);
+    set_timer(o->timeout_us);
+}
 
 /* ---- survivors ---- */
 
@@ -302,20 +356,27 @@ static void finish_file(struct backup *b)
         zn_command_fail(&b->o, ZN_PROBLEM_FAILED, "redirect with >, or name the file",
                         "%s: the file has other bytes beside the backup, and cannot be restored",
                         b->o.args[0]);
-    if (!b->to.temporary)
-        return;
-    read_back(b);
-    if (zn_destination_publish(&b->to) != 0)
+    if (b->to.temporary)
+        read_back(b);
+    set_timer(0); /* the backup is whole */
+    if (b->to.temporary && zn_destination_publish(&b->to) != 0)
         file_failed(b);
 }
 
 int zn_cmd_backup(const struct zn_options *o)
 {
     uint64_t begun_us = zn_clock_us();
-    struct backup b = {.o = *o, .peers = zn_command_peers(o, false)};
+    struct backup b = {
+        .o = *o,
+        .peers = zn_command_peers(o, false),
+        .begun_us = begun_us,
+        .progress_us = begun_us,
+    };
     if (o->survivors && o->name != NULL)
         zn_command_fail(o, ZN_PROBLEM_USAGE, "leave one of them out",
                         "--survivors chooses the replica, and -n names one");
+    if (o->timeout_us != 0)
+        begin_timeout(o);
     /* Before the client has descriptors, which /dev/fd/N could name. */
     if (zn_destination_open(&b.to, o->args[0]) != 0)
         file_failed(&b);
@@ -325,8 +386,10 @@ int zn_cmd_backup(const struct zn_options *o)
     if (b.to.is_stdout)
         b.o.json = false; /* stdout carries nothing but the backup */
     choose_source(&b);
-    while (b.check.offset == 0 || b.check.offset < b.check.header.of.bytes)
+    while (b.check.offset == 0 || b.check.offset < b.check.header.of.bytes) {
+        show_progress(&b);
         fetch_chunk(&b);
+    }
     finish_file(&b);
     report_done(&b, zn_clock_us() - begun_us);
     return 0;

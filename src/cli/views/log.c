@@ -153,6 +153,8 @@ static bool tolerates_failure(const struct report *r, size_t *ready)
             *ready += 1;
     }
     size_t voters = voters_n(r);
+    if (log->one_disk)
+        return false;
     if (*ready > voters / 2 + 1)
         return true;
     /* Fewer than three members can never tolerate a failure, so all being ready is enough; unless a
@@ -193,6 +195,8 @@ static void put_unready(const struct report *r, struct zmqnet_raft_member member
         zn_text_printf(why, "%s differs since entry %" PRIu64, name, own->differs_since);
     else if (own != NULL && own->stopped_at != 0)
         zn_text_printf(why, "%s cannot apply entry %" PRIu64, name, own->stopped_at);
+    else if (own != NULL && own->stuck[0] != '\0')
+        zn_text_printf(why, "%s is stuck in `%s`", name, own->stuck);
     else if (own == NULL && was_asked(r->views, name))
         zn_text_printf(why, "%s does not answer, or keeps no log", name);
     else if (own != NULL && own->leader[0] == '\0' && member.role != ZMQNET_ROLE_WITNESS)
@@ -288,6 +292,8 @@ static void put_row(const struct report *r, struct zmqnet_raft_member member, st
             zn_text_printf(out, "disk error: %s", strerror((int)own->disk_error));
         else if (own->stopped_at != 0)
             zn_text_printf(out, "cannot apply entry %" PRIu64, own->stopped_at);
+        else if (own->stuck[0] != '\0')
+            zn_text_printf(out, "stuck in `%s` for %" PRIu32 " s", own->stuck, own->stuck_s);
         else if (own->differs_since != 0)
             zn_text_printf(out, "differs since entry %" PRIu64 "%s", own->differs_since,
                            own->diverged ? "" : ", disputed");
@@ -351,12 +357,27 @@ static void put_reasons(const struct report *r, struct zn_text *out)
                        recovering, members);
 }
 
+static void put_redundancy(const struct zmqnet_raft_status *log, struct zn_text *out)
+{
+    if (log->one_disk)
+        zn_text_printf(out, "  the latest acknowledged entries are on one disk only, that of %s\n",
+                       log->leader);
+    if (log->lagging[0] != '\0' && log->throttled)
+        zn_text_printf(out, "  writers are slowed until %s has caught up\n", log->lagging);
+    else if (log->lagging[0] != '\0')
+        zn_text_printf(out,
+                       "  %s does not catch up, and slowing the writers has not helped: check its "
+                       "disk and its link\n",
+                       log->lagging);
+}
+
 static void put_log(const struct report *r, struct zn_text *out)
 {
     const struct zmqnet_raft_status *log = r->log;
     put_leader(log, out);
     put_reasons(r, out);
     put_absent(log, out);
+    put_redundancy(log, out);
     if (log->outdated[0] != '\0')
         zn_text_printf(out, "  version %u of %s is in force; the next one waits for %s\n",
                        log->version, zn_program_text(log->program), log->outdated);

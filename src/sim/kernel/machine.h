@@ -70,13 +70,6 @@ static inline bool sim_machine_has(const struct sim_machine *machine, enum sim_f
     return sim_now_us() < machine->faults.until_us[fault];
 }
 
-/* At any moment since then. */
-static inline bool sim_machine_had(const struct sim_machine *machine, enum sim_fault fault,
-                                   uint64_t since_us)
-{
-    return since_us < machine->faults.until_us[fault];
-}
-
 /* A time on the machine's clock in virtual time, rounded up; and the reverse. */
 uint64_t sim_machine_to_virtual_us(const struct sim_machine *machine, uint64_t local_us);
 uint64_t sim_machine_to_local_us(const struct sim_machine *machine, uint64_t virtual_us);

@@ -71,3 +71,14 @@ TEST(a_slow_disk_impairs_nobody)
     facts.is_disk_slow = true;
     assert_false(zn_health_is_impaired(&facts));
 }
+
+TEST(a_replica_is_impaired_while_a_callback_is_stuck)
+{
+    begin();
+    facts.is_stuck = true;
+    assert_health(ZN_UNREADY_STUCK, false);
+    assert_true(zn_health_is_impaired(&facts));
+    facts.is_stuck = false;
+    assert_health(ZN_READY, true);
+    assert_false(zn_health_is_impaired(&facts));
+}

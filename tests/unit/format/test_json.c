@@ -76,19 +76,25 @@ TEST(each_log_is_shown)
                                                .changing = "",
                                                .absent = "",
                                                .program = "",
-                                               .outdated = ""},
+                                               .outdated = "",
+                                               .stuck = "",
+                                               .lagging = ""},
                                               {.name = "users",
                                                .leader = "bravo",
                                                .changing = "",
                                                .absent = "",
                                                .program = "",
-                                               .outdated = ""},
+                                               .outdated = "",
+                                               .stuck = "",
+                                               .lagging = ""},
                                               {.name = "paris",
                                                .leader = "",
                                                .changing = "",
                                                .absent = "",
                                                .program = "",
-                                               .outdated = ""}};
+                                               .outdated = "",
+                                               .stuck = "",
+                                               .lagging = ""}};
     const zmqnet_status status = {.name = "alpha", .guests = "", .logs_n = 3, .logs = logs};
     struct zn_text text = {0};
     zn_status_json(&status, &text);

@@ -151,6 +151,8 @@ static void want_status(const Zmqnet__Wire__StatusView *v)
         want_text(v->logs[i]->absent, ZN_NAME_LIST_MAX);
         want_text(v->logs[i]->program, ZN_NAME_MAX);
         want_text(v->logs[i]->outdated, ZN_NAME_LIST_MAX);
+        want_text(v->logs[i]->stuck, ZN_NAME_MAX);
+        want_text(v->logs[i]->lagging, ZN_NAME_MAX);
     }
     for (size_t i = 0; i < v->n_peers; i++) {
         want_text(v->peers[i]->name, ZN_NAME_MAX);
@@ -291,6 +293,11 @@ static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status 
     to->announced_version = s->announced_version;
     to->outdated = text(s->outdated);
     to->stopped_at = s->stopped_at;
+    to->stuck = text(s->stuck);
+    to->stuck_s = s->stuck_s;
+    to->lagging = text(s->lagging);
+    to->throttled = s->throttled;
+    to->one_disk = s->one_disk;
     to->name = text(s->name);
 }
 
@@ -464,6 +471,8 @@ static void make_bools(Body *b)
         log->ready = log->ready != 0;
         log->recovering = log->recovering != 0;
         log->diverged = log->diverged != 0;
+        log->throttled = log->throttled != 0;
+        log->one_disk = log->one_disk != 0;
     }
 }
 
@@ -627,6 +636,11 @@ static struct zmqnet_raft_status some_log(void)
         .announced_version = (uint32_t)number(),
         .outdated = some_text(ZN_NAME_LIST_MAX),
         .stopped_at = number(),
+        .stuck = some_text(ZN_NAME_MAX),
+        .stuck_s = (uint32_t)number(),
+        .lagging = some_text(ZN_NAME_MAX),
+        .throttled = number() % 2,
+        .one_disk = number() % 2,
         .term = number(),
         .last = number(),
         .committed = number(),

@@ -1,0 +1,143 @@
+/* SPDX-License-Identifier: MIT */
+#include "rsm/intake.h"
+
+#include "rsm/group.h"
+
+static uint64_t leading_term(const struct zn_raft_status *raft)
+{
+    return raft->leader_id != 0 && raft->leader_id == raft->member_id ? raft->term : 0;
+}
+
+static uint64_t applied_index(const struct zmqnet_raft *group, const struct zn_raft_status *raft)
+{
+    uint64_t index = zn_group_applied_index(group);
+    return index > raft->snapshot_index ? index : raft->snapshot_index; /* which is being loaded */
+}
+
+/* Commands of an earlier term are refused first. */
+static void follow_term(struct zmqnet_raft *group, const struct zn_raft_status *raft)
+{
+    struct zn_admission_queue *queue = &group->intake.queue;
+    if (queue->term == leading_term(raft))
+        return;
+    queue->term = 0;
+    zn_admission_applied(queue, UINT64_MAX);
+    zn_throttle_reset(&group->intake.throttle);
+    if (leading_term(raft) == 0 || zn_admission_has_waiting(queue))
+        return;
+    queue->term = raft->term;
+    for (uint64_t index = applied_index(group, raft) + 1;; index++) {
+        const struct zn_raft_command *command = zn_raft_next_command(group->raft, &index);
+        if (!command)
+            return;
+        zn_admission_adopt(queue, command, index);
+    }
+}
+
+/* ---- commands ---- */
+
+bool zn_intake_offer(struct zmqnet_raft *group, struct zn_raft_command *command,
+                     uint64_t deadline_us)
+{
+    return zn_admission_offer(&group->intake.queue, command, group->roster.self, deadline_us);
+}
+
+static void send_refusal(struct zmqnet_raft *group, int to, struct zn_propose_refused refusal)
+{
+    const struct zn_cluster_message m = {
+        .type = ZN_CLUSTER_MSG_PROPOSE_REFUSED,
+        .propose_refused = refusal,
+    };
+    zn_outbox_send(group, to, &m);
+}
+
+void zn_intake_receive(struct zmqnet_raft *group, int from, const struct zn_propose *propose)
+{
+    struct zn_admission_queue *queue = &group->intake.queue;
+    struct zn_raft_command *command =
+        zn_raft_command_new(propose->id, propose->since, propose->body, propose->body_bytes);
+    if (!command || !zn_admission_offer(queue, command, from, group->now_us + propose->budget_us))
+        send_refusal(group, from, (struct zn_propose_refused){propose->id, queue->term != 0});
+    zn_raft_command_drop(&command);
+}
+
+bool zn_intake_run(struct zmqnet_raft *group, struct zn_propose_refused *own_refusal)
+{
+    struct zn_intake *intake = &group->intake;
+    struct zn_admission_queue *queue = &intake->queue;
+    const struct zn_raft_status raft = zn_group_raft_status(group);
+    follow_term(group, &raft);
+    uint64_t applied = applied_index(group, &raft);
+    uint64_t last_index = raft.last_index;
+    zn_admission_applied(queue, applied);
+    for (;;) {
+        uint64_t unapplied_n = last_index > applied ? last_index - applied : 0;
+        enum zn_admission_verdict verdict = zn_admission_judge(queue, unapplied_n, group->now_us);
+        if (verdict == ZN_ADMISSION_WAIT)
+            break;
+        const struct zn_admission_item *head = zn_admission_head(queue);
+        if (verdict == ZN_ADMISSION_APPEND) {
+            /* Raft has no room until more is committed, or is transferring leadership. */
+            if (group->now_us < zn_throttle_next_us(&intake->throttle) ||
+                zn_raft_propose(group->raft, head->command) != 0)
+                break;
+            zn_throttle_appended(&intake->throttle, group->now_us);
+            zn_admission_pop(queue, ++last_index);
+            continue;
+        }
+        const struct zn_propose_refused refusal = {head->command->id, queue->term != 0};
+        int from = head->from;
+        zn_admission_pop(queue, 0);
+        if (from == group->roster.self) {
+            *own_refusal = refusal;
+            return true;
+        }
+        send_refusal(group, from, refusal);
+    }
+    follow_term(group, &raft);
+    return false;
+}
+
+uint64_t zn_intake_next_us(const struct zmqnet_raft *group)
+{
+    uint64_t next_us = zn_throttle_next_us(&group->intake.throttle);
+    bool waits = zn_admission_has_waiting(&group->intake.queue) && next_us > group->now_us;
+    return waits ? next_us : UINT64_MAX;
+}
+
+/* ---- lagging followers ---- */
+
+static bool is_only_copy(const struct zmqnet_raft *group, const struct zn_throttle_facts *facts)
+{
+    for (int slot = 0; slot < group->roster.n; slot++)
+        if (slot != group->roster.self &&
+            group->roster.replicas[slot].member.role == ZMQNET_ROLE_MEMBER &&
+            facts->progress[slot].match_index >= facts->commit_index)
+            return false;
+    return facts->needs_witness;
+}
+
+void zn_intake_tick(struct zmqnet_raft *group)
+{
+    struct zn_intake *intake = &group->intake;
+    if (intake->queue.term == 0)
+        intake->one_disk_since_us = 0;
+    if (intake->queue.term == 0 || !zn_throttle_is_sample_due(&intake->throttle, group->now_us))
+        return;
+    const struct zn_raft_status raft = zn_group_raft_status(group);
+    struct zn_throttle_facts facts = {
+        .roster = &group->roster,
+        .now_us = group->now_us,
+        .commit_index = raft.commit_index,
+        .needs_witness = raft.needs_witness,
+    };
+    for (int slot = 0; slot < group->roster.n; slot++)
+        facts.has_backlog[slot] = zn_outbox_take_had_backlog(&group->outbox, slot);
+    zn_group_progress(group, facts.progress);
+    zn_throttle_sample(&intake->throttle, &facts);
+
+    if (!is_only_copy(group, &facts))
+        intake->one_disk_since_us = 0;
+    else if (intake->one_disk_since_us == 0)
+        intake->one_disk_since_us = group->now_us;
+}

@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: MIT */
+/* The leader's intake of commands: runs cluster/admission.h and cluster/throttle.h. */
+#ifndef ZN_RSM_INTAKE_H
+#define ZN_RSM_INTAKE_H
+
+#include "cluster/admission.h"
+#include "cluster/message.h"
+#include "cluster/throttle.h"
+
+struct zmqnet_raft;
+
+struct zn_intake {
+    struct zn_admission_queue queue;
+    struct zn_throttle throttle;
+    uint64_t one_disk_since_us; /* acknowledged entries are on this disk alone; 0: they are not */
+};
+
+/* A command of this replica. Returns false if it is refused. */
+bool zn_intake_offer(struct zmqnet_raft *group, struct zn_raft_command *command,
+                     uint64_t deadline_us);
+/* A follower's. */
+void zn_intake_receive(struct zmqnet_raft *group, int from, const struct zn_propose *propose);
+
+/* Appends what there is room for, and refuses what is late. Stops at a refusal that is for this
+ * replica, and returns true: call it again. */
+bool zn_intake_run(struct zmqnet_raft *group, struct zn_propose_refused *own_refusal);
+/* In each turn. */
+void zn_intake_tick(struct zmqnet_raft *group);
+/* When the throttle lets the next command in; UINT64_MAX: nothing waits for that. */
+uint64_t zn_intake_next_us(const struct zmqnet_raft *group);
+
+/* For a second or longer. */
+static inline bool zn_intake_is_on_one_disk(const struct zn_intake *intake)
+{
+    uint64_t since_us = intake->one_disk_since_us;
+    return since_us != 0 && intake->throttle.sampled_us > since_us;
+}
+
+#endif

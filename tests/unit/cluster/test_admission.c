@@ -1,0 +1,147 @@
+/* SPDX-License-Identifier: MIT */
+/* The rules of cluster/admission.h. */
+#include "unit.h"
+
+#include <stdlib.h>
+
+#include "cluster/admission.h"
+
+#define NOW_US (100 * ZN_SECOND)
+#define LATE_US (NOW_US + 60 * ZN_SECOND)
+
+static struct zn_admission_queue queue;
+
+static void begin(void)
+{
+    queue = (struct zn_admission_queue){.term = 1};
+    assert_int_equal(zn_admission_open(&queue, 7), 0);
+}
+
+static bool offer_bytes(uint64_t seq, uint32_t bytes, int from, uint64_t deadline_us)
+{
+    static const uint8_t zeros[1 << 20];
+    struct zn_raft_command *command =
+        zn_raft_command_new((struct zmqnet_id){9, seq}, 1, zeros, bytes);
+    bool is_taken = zn_admission_offer(&queue, command, from, deadline_us);
+    zn_raft_command_drop(&command);
+    return is_taken;
+}
+
+static bool offer(uint64_t seq) { return offer_bytes(seq, 1, 0, LATE_US); }
+
+static void append(uint64_t seq, uint64_t index)
+{
+    assert_int_equal(zn_admission_judge(&queue, 0, NOW_US), ZN_ADMISSION_APPEND);
+    assert_int_equal(zn_admission_head(&queue)->command->id.seq, seq);
+    zn_admission_pop(&queue, index);
+}
+
+TEST(a_retry_is_no_second_entry_until_the_first_is_applied)
+{
+    begin();
+    assert_true(offer(1));
+    assert_true(offer(1));
+    append(1, 10);
+    assert_true(offer(1));
+    zn_admission_applied(&queue, 9);
+    assert_true(offer(1));
+    assert_false(zn_admission_has_waiting(&queue));
+
+    /* Whoever asks now has missed the entry, and needs another. */
+    zn_admission_applied(&queue, 10);
+    assert_true(offer(1));
+    append(1, 11);
+    zn_admission_close(&queue);
+}
+
+TEST(a_refused_command_may_come_again)
+{
+    begin();
+    assert_true(offer(1));
+    zn_admission_pop(&queue, 0);
+    assert_true(offer(1));
+    append(1, 10);
+    zn_admission_close(&queue);
+}
+
+TEST(a_new_leader_knows_the_unapplied_entries_of_its_log)
+{
+    begin();
+    struct zn_raft_command *command = zn_raft_command_new((struct zmqnet_id){9, 1}, 1, "x", 1);
+    zn_admission_adopt(&queue, command, 10);
+    zn_raft_command_drop(&command);
+    assert_true(offer(1));
+    assert_false(zn_admission_has_waiting(&queue));
+    zn_admission_close(&queue);
+}
+
+TEST(the_queue_is_bounded_in_number_and_keeps_the_order)
+{
+    begin();
+    for (uint64_t seq = 1; seq <= ZN_ADMISSION_ITEMS_MAX; seq++)
+        assert_true(offer(seq));
+    assert_false(offer(ZN_ADMISSION_ITEMS_MAX + 1));
+    append(1, 1);
+    assert_true(offer(ZN_ADMISSION_ITEMS_MAX + 1));
+    for (uint64_t seq = 2; seq <= ZN_ADMISSION_ITEMS_MAX + 1; seq++)
+        append(seq, seq);
+    zn_admission_applied(&queue, UINT64_MAX);
+    assert_int_equal(queue.unapplied_bytes, 0);
+    zn_admission_close(&queue);
+}
+
+TEST(the_queue_is_bounded_in_bytes)
+{
+    begin();
+    uint64_t seq = 1;
+    while (offer_bytes(seq, 1 << 20, 0, LATE_US))
+        seq++;
+    assert_int_equal(seq - 1, ZN_ADMISSION_BYTES_MAX >> 20);
+    zn_admission_close(&queue);
+}
+
+TEST(a_slow_apply_keeps_the_log_short)
+{
+    begin();
+    zn_admission_time_apply(&queue, 1, 10 * ZN_MS);
+    assert_true(offer(1));
+    assert_int_equal(zn_admission_judge(&queue, 24, NOW_US), ZN_ADMISSION_APPEND);
+    assert_int_equal(zn_admission_judge(&queue, 25, NOW_US), ZN_ADMISSION_WAIT);
+    zn_admission_close(&queue);
+}
+
+TEST(a_slow_disk_keeps_the_log_short)
+{
+    begin();
+    zn_admission_time_write(&queue, 1 << 20, ZN_SECOND);
+    for (uint64_t seq = 1; seq <= 5; seq++)
+        assert_true(offer_bytes(seq, 1 << 20, 0, LATE_US));
+    for (uint64_t seq = 1; seq <= 4; seq++)
+        append(seq, seq);
+    assert_int_equal(zn_admission_judge(&queue, 4, NOW_US), ZN_ADMISSION_WAIT);
+    zn_admission_applied(&queue, 1);
+    append(5, 5);
+    zn_admission_close(&queue);
+}
+
+TEST(a_command_that_would_be_late_is_refused_unless_another_replica_relies_on_it)
+{
+    begin();
+    zn_admission_time_apply(&queue, 1, 10 * ZN_MS);
+    assert_true(offer_bytes(1, 1, 0, NOW_US + 100 * ZN_MS));
+    assert_int_equal(zn_admission_judge(&queue, 0, NOW_US), ZN_ADMISSION_APPEND);
+    assert_int_equal(zn_admission_judge(&queue, 20, NOW_US), ZN_ADMISSION_REFUSE);
+    assert_true(offer_bytes(1, 1, 1, NOW_US + 100 * ZN_MS));
+    assert_int_equal(zn_admission_judge(&queue, 20, NOW_US), ZN_ADMISSION_APPEND);
+    zn_admission_close(&queue);
+}
+
+TEST(a_former_leader_refuses_all)
+{
+    begin();
+    assert_true(offer(1));
+    queue.term = 0;
+    assert_int_equal(zn_admission_judge(&queue, 0, NOW_US), ZN_ADMISSION_REFUSE);
+    assert_false(offer(2));
+    zn_admission_close(&queue);
+}
