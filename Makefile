@@ -51,10 +51,10 @@ check: bootstrap  ## test with -Werror + tidy, model and mutants in small + the 
 	@$(MESON) configure $(BUILD) -Dwerror=true
 	@scripts/test --build $(BUILD) --check
 
-platforms:  ## other compilers, musl, Arm and Debian 13; ONLY="musl armhf" chooses: docs/platforms.md
+platforms:  ## other compilers, musl, Arm and Debian 13; ONLY="musl armhf" chooses: docs/reference/platforms.md
 	@scripts/platforms $(ONLY)
 
-bench:  ## zmqnet beside plain libzmq, and its log beside libraft and etcd: docs/bench.md; QUICK=1: four minutes
+bench:  ## zmqnet beside plain libzmq, and its log beside libraft and etcd: docs/benchmarks.md; QUICK=1: four minutes
 	@scripts/bootstrap test bench
 	@test ! -d $(BUILD) -o -x $(BUILD)/bench/log_raft || $(MESON) setup --reconfigure $(BUILD) > /dev/null  # finds libraft
 	@$(MAKE) --no-print-directory built release
@@ -64,7 +64,7 @@ far: bootstrap  ## replicas far from each other, on emulated links: how near the
 	@$(MAKE) --no-print-directory built release
 	@scripts/bench --build $(BUILD) --command $(RELEASE)/zmqnet --far --quick
 
-sim: with-tests  ## SEEDS=n runs of the whole system under faults, from SEED=n on: docs/simulator.md
+sim: with-tests  ## SEEDS=n runs of the whole system under faults, from SEED=n on: docs/internals/simulator.md
 	@$(call build_in,$(BUILD),tests/zmqnet-system-sim)
 	@$(BUILD)/tests/zmqnet-system-sim random --seed $(SEED) --seeds $(SEEDS) --jobs $(JOBS) --out $(BUILD)
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Turns the results of scripts/bench into docs/bench.md and its plot.
+"""Turns the results of scripts/bench into docs/benchmarks.md and its plot.
 
 A figure is the median of the rounds. A ratio is the median of the ratios within the rounds, because
 both sides of such a ratio had the same minute of the machine.
@@ -237,7 +237,7 @@ such a trial is the longest time without an acknowledged write.
 ## Goals of zmqnet
 
 The rows that name a round trip, and the row of the distant client, use emulated network links. A witness is a replica that \
-votes but keeps no entries ([raft.md](raft.md#a-witness)). In the row "share of late writes", each write has an allowance: 10 ms, plus \
+votes but keeps no entries ([raft.md](internals/raft.md#a-witness)). In the row "share of late writes", each write has an allowance: 10 ms, plus \
 twice the time of the slowest disk sync that overlapped with it. A write that takes longer is late. In the rows "time of a broadcast \
 during appends", a result below 1 means that broadcasts were faster with appends than without.
 
@@ -260,7 +260,7 @@ replicas and logs are on one disk: {m["disk"]}.
 
 def write(results, folder):
     """Returns the text for the terminal."""
-    report, picture_path = (os.path.join(folder, name) for name in ("bench.md", "bench.svg"))
+    report, picture_path = (os.path.join(folder, name) for name in ("benchmarks.md", "bench.svg"))
     with open(picture_path, "w", encoding="utf-8") as file:
         file.write(picture(results))
     with open(report, "w", encoding="utf-8") as file:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The part of docs/bench.md about the replicated log."""
+"""The part of docs/benchmarks.md about the replicated log."""
 import statistics
 
 from logs import LOGS, OPEN, WAYS

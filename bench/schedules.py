@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""How soon the test of a program passes, or finds a fault: docs/testing.md, with examples/kv and examples/tally.c."""
+"""How soon the test of a program passes, or finds a fault: docs/guides/testing.md, with examples/kv and examples/tally.c."""
 import os
 import subprocess
 

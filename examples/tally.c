@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A sum that survives restarts, and its test: docs/testing.md.
+ * A sum that survives restarts, and its test: docs/guides/testing.md.
  *
  *     cc tally.c $(pkg-config --cflags --libs zmqnet-test) -o tally
  *     ./tally

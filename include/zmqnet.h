@@ -458,12 +458,12 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_answer(zmqnet_node *node, uint64_t token, i
 
 enum zmqnet_level { ZMQNET_LEVEL_DEBUG, ZMQNET_LEVEL_INFO, ZMQNET_LEVEL_WARN, ZMQNET_LEVEL_ERROR };
 
-/* Receive a log record. docs/events.md lists every `id` ("peer.down"). `text` is "key=value
- * ...". */
+/* Receive a log record. docs/reference/events.md lists every `id` ("peer.down"). `text` is
+ * "key=value ...". */
 typedef void (*zmqnet_log)(enum zmqnet_level level, const char *id, const char *text, void *arg);
 
 /* The states of a peer, as a replica sees them: name, value, text. The values are part of the wire
- * format: never renumber. docs/failure-detector.md has the rules.
+ * format: never renumber. docs/internals/failure-detector.md has the rules.
  * CONNECTING  no connection, or no HELLO on the connection yet; requests wait
  * UP          the peer answers
  * DOWN        the peer does not answer; requests are NEVER_SENT at once
@@ -782,7 +782,7 @@ ZMQNET_API void zmqnet_item_free(struct zmqnet_item *item);
 /* ---- status ------------------------------------------------------------------------------- */
 
 struct zmqnet_counter {
-    const char *name; /* listed in docs/events.md */
+    const char *name; /* listed in docs/reference/events.md */
     uint64_t value;
 };
 

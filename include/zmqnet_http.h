@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * An HTTP server for a replica: status page, metrics, health checks, events, and sending without a
- * mesh client. docs/http.md describes the routes.
+ * mesh client. docs/reference/http.md describes the routes.
  *
  *     zmqnet_open(&node, peers, &options, &diag);
  *     zmqnet_http_open(&http, node, NULL, "localhost:8080", NULL, &diag);

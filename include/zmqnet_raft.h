@@ -263,7 +263,7 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_open_node(zmqnet_node **node, const zm
  * node runs, has a log of this name, or uses ZMQNET_CHANNEL_LOG otherwise), ZMQNET_EFULL. After an
  * error the node is unchanged. Other corruption is no error: it is an event, and the others send
  * what is missing. Nor is a file that the disk cannot read, if there are other members: the log
- * waits for it (docs/storage.md).
+ * waits for it (docs/internals/storage.md).
  * Not from several threads at once. Blocks while the data directory is read. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_open(zmqnet_raft **raft, zmqnet_node *node,
                                                const struct zmqnet_raft_options *options,

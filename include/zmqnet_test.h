@@ -10,8 +10,8 @@
  *     int main(int argc, char **argv) { return zmqnet_test_main(argc, argv, &test); }
  *
  * After the same entry, all replicas must have given the same reply, have the same state, and
- * answer a query alike: also after `save` and `load`, and after a restart. docs/testing.md has
- * examples, and the usual causes of failures.
+ * answer a query alike: also after `save` and `load`, and after a restart. docs/guides/testing.md
+ * has examples, and the usual causes of failures.
  *
  * Link with `pkg-config --libs zmqnet-test` INSTEAD OF zmqnet. This library has all functions of
  * zmqnet.h and zmqnet_raft.h, which work only inside the callbacks. It also replaces

@@ -136,7 +136,7 @@ foreach name, source : {'zmqnet-sim': 'sim/main.c', 'zmqnet-raft-sim': 'raft/mai
   executable(name, source, include_directories: test_inc, link_with: simulators_lib, dependencies: allocs_dep)
 endforeach
 
-# build/tests/zmqnet-system-sim: the whole library on simulated machines (docs/simulator.md).
+# build/tests/zmqnet-system-sim: the whole library on simulated machines (docs/internals/simulator.md).
 executable('zmqnet-system-sim', system_sim_sources,
   objects: system_sim_objects,
   include_directories: inc,

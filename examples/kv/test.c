@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* This store in the simulator (docs/testing.md), with a check that no watch misses a change. */
+/* This store in the simulator (docs/guides/testing.md), and a check that watches miss nothing. */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>

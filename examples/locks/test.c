@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The lock service in the simulator (docs/testing.md). Beside the replicas, an observer follows the
- * replies, and knows the true time.
+ * The lock service in the simulator (docs/guides/testing.md). Beside the replicas, an observer
+ * follows the replies, and knows the true time.
  */
 #include <inttypes.h>
 #include <stdlib.h>

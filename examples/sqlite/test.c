@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* This database in the simulator (docs/testing.md), with ordinary and with hostile SQL. */
+/* This database in the simulator (docs/guides/testing.md), with ordinary and with hostile SQL. */
 #include <string.h>
 
 #include <zmqnet_test.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * Message ids: their text form, "8f3c21d09ab4e671-1", and how their origins are derived
- * (docs/wire.md, section 4).
+ * (docs/reference/wire.md, section 4).
  */
 #ifndef ZN_BASE_ID_H
 #define ZN_BASE_ID_H

@@ -14,7 +14,7 @@
 #include "base/abi.h"
 #include "base/le64.h"
 
-/* ---- hashes, as docs/wire.md has them ---- */
+/* ---- hashes, as docs/reference/wire.md has them ---- */
 
 #define HASH_START 14695981039346656037u
 

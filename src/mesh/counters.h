@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The counters of a replica: name, unit, help. `status --json` shows the names, and docs/events.md
- * lists the counters; `make tidy` compares the two lists.
+ * The counters of a replica: name, unit, help. `status --json` shows the names, and
+ * docs/reference/events.md lists the counters; `make tidy` compares the two lists.
  */
 #ifndef ZN_MESH_COUNTERS_H
 #define ZN_MESH_COUNTERS_H

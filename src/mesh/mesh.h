@@ -138,7 +138,7 @@ enum zn_action_type {
     ZN_ACT_NOTE, /* note: for the log and the user */
 };
 
-/* The subjects of notes, with id and level; docs/events.md explains them. */
+/* The subjects of notes, with id and level; docs/reference/events.md explains them. */
 #define ZN_NOTES(X)                                                                                \
     X(PEER_UP, "peer.up", ZMQNET_LEVEL_INFO)                                                       \
     X(PEER_CONNECTING, "peer.connecting", ZMQNET_LEVEL_INFO)                                       \

@@ -82,7 +82,7 @@ uint32_t zn_node_quota_bucket(zmqnet_node *node, uint64_t token);
 /* Whether that sender is a client of this replica with the right to operate. */
 bool zn_node_may_operate(zmqnet_node *node, uint64_t token);
 
-/* For the node's records (docs/events.md). */
+/* For the node's records (docs/reference/events.md). */
 const struct zn_log *zn_node_log(const zmqnet_node *node);
 
 /* Wakes the loop when the descriptor becomes readable. Edge-triggered, so it need not be read.

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * Turns the notes of the mesh into log records, and notes about peers also into events for the
- * user. ZN_NOTES in mesh/mesh.h and docs/events.md list the ids and levels.
+ * user. ZN_NOTES in mesh/mesh.h and docs/reference/events.md list the ids and levels.
  */
 #include "node/node.h"
 

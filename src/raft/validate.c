@@ -4,7 +4,8 @@
  *
  * No message of a correct replica fails these checks, however delayed or duplicated. They keep
  * outside input from reaching an assertion. A replica must still trust a peer that claims to have
- * won an election, persisted entries or cast a vote; docs/security.md has the consequences.
+ * won an election, persisted entries or cast a vote; docs/reference/security.md has the
+ * consequences.
  */
 #include "raft/internal.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * What happened to a log, as records of the node (docs/events.md): one for each change, with its
- * cause. Most are found by comparing each turn with the last, so no path can forget one.
+ * What happened to a log, as records of the node (docs/reference/events.md): one for each change,
+ * with its cause. Most are found by comparing each turn with the last, so no path can forget one.
  */
 #ifndef ZN_RSM_RECORDS_H
 #define ZN_RSM_RECORDS_H

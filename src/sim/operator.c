@@ -402,7 +402,7 @@ static void start_with_foreign_state(struct sim_host *host)
     sim_nemesis_resume();
 }
 
-/* ---- docs/security.md, "Tasks" ---- */
+/* ---- docs/reference/security.md, "Tasks" ---- */
 
 static void rotate_key(struct sim_host *host)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Storage: the files of one replica of a replicated log. docs/storage.md specifies them.
+ * Storage: the files of one replica of a replicated log. docs/internals/storage.md specifies them.
  *
  * This layer knows no node and no thread. It trusts no byte without a checksum, never takes an I/O
  * error for corruption, and deletes a file only when a durable manifest no longer needs it.

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * What all formats share (docs/storage.md). Every file begins with a header:
+ * What all formats share (docs/internals/storage.md). Every file begins with a header:
  *
  *     | magic | version | checksum of both | fields ... | checksum of all before |
  *

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * One file of the WAL: a header block, then records, each in blocks of its own (docs/storage.md).
+ * One file of the WAL: a header block, then records, each in blocks of its own
+ * (docs/internals/storage.md).
  *
  * A record names its data directory, its segment and its offset. So no old or misdirected bytes
  * pass for a record, and a segment can be recycled without being cleared. Each record is durable

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The format of a snapshot, which is also that of a backup (docs/storage.md).
+ * The format of a snapshot, which is also that of a backup (docs/internals/storage.md).
  *
  *     | header  payload  checksum | payload  checksum | ... | payload  checksum |
  *     0                           64 KiB

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* Long messages between replicas. They wait in a queue while short messages overtake them, and are
  * sent in chunks, each a message of its own. The receiver reassembles them in one block of memory.
- * The format is in docs/wire.md, section 4, "Long messages". */
+ * The format is in docs/reference/wire.md, section 4, "Long messages". */
 #ifndef ZN_TRANSPORT_CHUNKS_H
 #define ZN_TRANSPORT_CHUNKS_H
 

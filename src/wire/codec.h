@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Message <-> bytes, by protobuf. docs/wire.md is the specification.
+ * Message <-> bytes, by protobuf. docs/reference/wire.md is the specification.
  */
 #ifndef ZN_WIRE_CODEC_H
 #define ZN_WIRE_CODEC_H

@@ -421,7 +421,7 @@ static uint8_t *message_make(struct world *w, struct fuzz_in *in, bool answer, s
     return frame;
 }
 
-/* Replicas trust a coordinator that names a client (docs/security.md). */
+/* Replicas trust a coordinator that names a client (docs/reference/security.md). */
 static bool is_for_customer(const struct world *w, zn_connection from, const struct zn_msg *msg)
 {
     bool claims = (msg->kind == ZN_REQUEST || msg->kind == ZN_BYE) && zn_link_find(w->m, from) >= 0;

@@ -274,7 +274,7 @@ def test_program_of_the_readme_under_a_prefix_of_its_own(tmp_path):
 
 def test_program_of_the_page_about_tests(installed, tmp_path):
     """A newcomer copies it: the test finds the state that `save` forgets, and passes when that is fixed."""
-    text = re.search(r"```c\n(.*?)```", (env.ROOT / "docs" / "testing.md").read_text(), re.S).group(1)
+    text = re.search(r"```c\n(.*?)```", (env.ROOT / "docs" / "guides" / "testing.md").read_text(), re.S).group(1)
 
     def test(program):
         (tmp_path / "test.c").write_text(program)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""A replica written from docs/wire.md alone: replica.py PEERS NAME
+"""A replica written from docs/reference/wire.md alone: replica.py PEERS NAME
 
 It shares no code with zmqnet, and with the tests only the schema. One thread, one ROUTER for all that
 connect, and a DEALER for each peer that it dials (replica_peer.py). The handler refuses

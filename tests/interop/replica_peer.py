@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The one connection of replica.py to a peer: docs/wire.md, section 4.
+"""The one connection of replica.py to a peer: docs/reference/wire.md, section 4.
 
 An address is a pair: a socket, and the envelope that leads to the receiver. The rules have the numbers
 of that section. The limit on dials that attackers cause is left out.

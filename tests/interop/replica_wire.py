@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""What replica.py knows of docs/wire.md without sockets: limits, frames, and the peers file."""
+"""What replica.py knows of docs/reference/wire.md without sockets: limits, frames, and the peers file."""
 
 import hashlib
 import ipaddress

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Clients in Python that know docs/wire.md and the .proto file; one is the program that stands in that document."""
+"""Clients in Python that know docs/reference/wire.md and the .proto file; one is the program that stands in that document."""
 
 import re
 import sys
@@ -43,8 +43,8 @@ def test_wrong_target_is_refused():
 
 
 def test_the_program_of_the_document(tmp_path):
-    """The Python in docs/wire.md runs as it stands there, but for the port."""
-    text = (ROOT / "docs/wire.md").read_text()
+    """The Python in docs/reference/wire.md runs as it stands there, but for the port."""
+    text = (ROOT / "docs/reference/wire.md").read_text()
     program = next(block for block in re.findall(r"```python\n(.*?)```", text, re.S)
                    if "SUBMIT" in block)
     with Mesh() as mesh:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""replica.py, which knows docs/wire.md and nothing else, as a full peer in a mesh with ours."""
+"""replica.py, which knows docs/reference/wire.md and nothing else, as a full peer in a mesh with ours."""
 
 import contextlib
 import itertools

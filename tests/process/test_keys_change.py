@@ -35,7 +35,7 @@ def set_key(mesh, name, key):
 
 
 def rotate(mesh, name):
-    """As docs/security.md says."""
+    """As docs/reference/security.md says."""
     old = mesh.public_key(name)
     new = mesh.zmqnet("keys", "new", name, "--dir", mesh.dir / "new", "--json").json
     set_key(mesh, name, [old, new["key"]])

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""docs/promises.md lists every maximum of src/base/limits.h with the right value, and docs/wire.md has the right bytes."""
+"""docs/guarantees.md lists every maximum of src/base/limits.h with the right value, and docs/reference/wire.md has the right bytes."""
 
 import re
 
@@ -7,7 +7,7 @@ from support import env
 
 LIMITS = (env.ROOT / "src" / "base" / "limits.h").read_text()
 HEADER = "".join((env.ROOT / "include" / name).read_text() for name in ("zmqnet.h", "zmqnet_raft.h"))
-SECTION = re.search(r"^## 5\. .*?(?=^## 6\. )", (env.ROOT / "docs" / "promises.md").read_text(),
+SECTION = re.search(r"^## 5\. .*?(?=^## 6\. )", (env.ROOT / "docs" / "guarantees.md").read_text(),
                     re.M | re.S)[0]
 
 # The numbers of each row of the table, by its first cell.
@@ -129,6 +129,6 @@ def test_the_page_states_the_memory_of_all_tables():
 
 
 def test_the_examples_of_the_wire_are_golden_bytes():
-    told = re.findall(r"^[0-9a-f]{40,}$", (env.ROOT / "docs" / "wire.md").read_text(), re.M)
+    told = re.findall(r"^[0-9a-f]{40,}$", (env.ROOT / "docs" / "reference" / "wire.md").read_text(), re.M)
     golden = (env.ROOT / "tests" / "unit" / "wire" / "wire_driver.c").read_text().replace('"\n     "', "")
     assert told and [line for line in told if f'"{line}"' not in golden] == []

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The commands of docs/operations.md, as they stand, on two hosts: network namespaces with a directory each."""
+"""The commands of docs/guides/operations.md, as they stand, on two hosts: network namespaces with a directory each."""
 
 import os
 import re
@@ -13,7 +13,7 @@ from support.wait import wait_until
 
 pytestmark = pytest.mark.needs("network namespaces")
 
-PAGE = (env.ROOT / "docs" / "operations.md").read_text()
+PAGE = (env.ROOT / "docs" / "guides" / "operations.md").read_text()
 
 
 def commands(title):

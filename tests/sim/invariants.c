@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The promises of docs/promises.md, checked against the ghost's records of the truth. ghost.c finds
+ * The promises of docs/guarantees.md, checked against the ghost's records of the truth. ghost.c finds
  * what is wrong with a single message.
  *
  *   - a call completes exactly once, and in time if the process runs; then nothing of the call is

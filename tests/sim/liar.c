@@ -9,7 +9,7 @@
  * working. What only concerns this replica is not checked from then on; all promises that the
  * others make to each other are.
  *
- * The lies leave out the ids of clients: docs/security.md says that replicas trust a coordinator
+ * The lies leave out the ids of clients: docs/reference/security.md says that replicas trust a coordinator
  * there.
  */
 #include "mesh/internal.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * Compares the states that processes report of each other with the truth in the simulation: the
- * rules of the failure detector (docs/failure-detector.md), of the connection of each pair
+ * rules of the failure detector (docs/internals/failure-detector.md), of the connection of each pair
  * (mesh/link.c), and of the rows in `status`.
  *
  *   - a process that runs and answers is neither down nor suspect for a process with a way there,

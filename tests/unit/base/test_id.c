@@ -50,7 +50,7 @@ TEST(no_other_text_is_an_id)
             fail_msg("\"%s\" was read as an id", bad[i]);
 }
 
-/* docs/wire.md, section 4 */
+/* docs/reference/wire.md, section 4 */
 TEST(origins_of_clients)
 {
     assert_true(zn_id_proved(0x0123456789abcdef) == 0xdcd06162b3a25ba8);

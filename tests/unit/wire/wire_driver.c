@@ -4,7 +4,7 @@
  * and messages to make others from: the golden ones, and one with all that a message can hold.
  *
  * The golden bytes were made by another implementation (protoc --encode) from the text beside them;
- * docs/wire.md shows the same ones.
+ * docs/reference/wire.md shows the same ones.
  */
 #include "wire_driver.h"
 
