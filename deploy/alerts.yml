@@ -1,0 +1,147 @@
+# Alert rules for Prometheus. docs/guides/runbook.md has an entry for each, by its name.
+#
+# critical: requests fail, or acknowledged data is at risk. warning: the mesh works, and needs care.
+# The rules assume a scrape job named zmqnet, with an interval of at most 30 s.
+groups:
+  - name: zmqnet-mesh
+    rules:
+      # If all replicas are dead, no other rule has a sample.
+      - alert: ZmqnetScrapeFailed
+        expr: up{job="zmqnet"} == 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} is down, cannot be reached, or refuses the token"
+
+      # A normal restart takes less than a minute.
+      - alert: ZmqnetReplicaDown
+        expr: zmqnet_peer_up == 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} does not reach {{ $labels.peer }}"
+
+      - alert: ZmqnetNoMajority
+        expr: zmqnet_replicas_reached * 2 <= zmqnet_replicas
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} reaches no majority of the replicas"
+
+      # An upgrade restarts a replica twice.
+      - alert: ZmqnetRestarting
+        expr: resets(zmqnet_uptime_seconds[30m]) > 2
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has restarted {{ $value }} times in 30 minutes"
+
+      - alert: ZmqnetPeersFileDiffers
+        expr: zmqnet_peer_config_differs == 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} and {{ $labels.peer }} have different peers files"
+
+      - alert: ZmqnetUnknownOutcomes
+        expr: rate(zmqnet_peer_deliveries_total{outcome="unknown"}[5m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.peer }} does not answer {{ $labels.instance }} in time"
+
+      - alert: ZmqnetOverloaded
+        expr: >-
+          rate(zmqnet_queue_full_total[5m]) + rate(zmqnet_calls_full_total[5m])
+          + rate(zmqnet_served_full_total[5m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} refuses requests because a queue or a table is full"
+
+      - alert: ZmqnetUnauthorized
+        expr: rate(zmqnet_unknown_key_total[5m]) + rate(zmqnet_no_right_total[5m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} refuses an unknown key, or a key that lacks a right"
+
+  - name: zmqnet-log
+    rules:
+      # A witness, or a replica that keeps no log, may be ready without knowing the leader.
+      - alert: ZmqnetNoLeader
+        expr: zmqnet_log_has_leader == 0 and zmqnet_log_ready == 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} knows no leader"
+
+      - alert: ZmqnetLogStalled
+        expr: >-
+          zmqnet_log_last_entry > zmqnet_log_committed_entry
+          and changes(zmqnet_log_committed_entry[1m]) == 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has entries that are not being committed"
+
+      - alert: ZmqnetReplicaNotReady
+        expr: zmqnet_log_ready == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} is not ready; the log may not survive another failure"
+
+      - alert: ZmqnetDiskFailed
+        expr: zmqnet_log_disk_failed == 1
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is full, fails or hangs"
+
+      - alert: ZmqnetStateDiffers
+        expr: zmqnet_log_differs_entry > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: 'The state of {{ $labels.instance }} differs since entry {{ printf "%.0f" $value }}'
+
+      - alert: ZmqnetCannotApply
+        expr: zmqnet_log_stopped_entry > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.instance }} cannot apply entry {{ printf "%.0f" $value }}'
+
+      - alert: ZmqnetCallbackStuck
+        expr: zmqnet_log_stuck_seconds > 60
+        labels:
+          severity: warning
+        annotations:
+          summary: "A callback of {{ $labels.instance }} has not returned for {{ $value }} s"
+
+      # This is expected while a member beside a witness restarts.
+      - alert: ZmqnetOneDisk
+        expr: zmqnet_log_one_disk == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The latest acknowledged entries are only on the disk of {{ $labels.instance }}"
+
+      # Throttling that does not help pauses for a minute, which would reset a plain `for`.
+      - alert: ZmqnetWritersThrottled
+        expr: max_over_time(zmqnet_log_throttled[5m]) == 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} keeps slowing the writers for a lagging follower"
