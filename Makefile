@@ -103,9 +103,9 @@ format:  ## format all C, the web page, and the Python and JavaScript of clients
 	@scripts/bootstrap tidy
 	@scripts/tidy --format
 
-wheel: release  ## the package for Python, in build/; needs no package index
+wheel: release  ## the package for Python on this machine, in build/; a portable one: make platforms ONLY=python
 	@mkdir -p $(BUILD)
-	@cd clients/python && python3 -Bc 'import backend, sys; print(backend.build_wheel(sys.argv[1]))' "$(abspath $(BUILD))"
+	@cd clients/python && ZMQNET_BUILD_DIR="$(CURDIR)/$(RELEASE)" python3 -Bc 'import backend, sys; print(backend.build_wheel(sys.argv[1]))' "$(abspath $(BUILD))"
 
 dist:  ## a tarball in build/, which passes `make test` without git and without a network
 	@scripts/bootstrap

@@ -68,7 +68,6 @@ endif
 inc = [public_inc, include_directories('src')]
 
 subdir('src')
-subdir('tests/play')
 
 # The command stands at the top of the build directory. It is linked statically with the library, so
 # that it runs from there, and wherever it is copied to.
@@ -161,6 +160,7 @@ if get_option('tests') and not meson.is_subproject()
       link_with: zmqnet_test_so)
   endif
 
+  subdir('tests/play')
   subdir('tests')
   subdir('bench')
 endif

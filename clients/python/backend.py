@@ -1,25 +1,36 @@
 # SPDX-License-Identifier: MIT
-"""Builds the wheel, with the library and the shared libraries that it needs (PEP 517). Needs no
-other package:
+"""The build backend of the package (PEP 517). It compiles the C libraries with Meson, from the
+checkout around this file or from the copy in an sdist, and puts them into the wheel. With
+ZMQNET_BUILD_DIR it takes those of a build directory that exists.
 
-    pip install --no-index .
-
-The library is that of $ZMQNET_LIBRARY, or the one that `make release` has built."""
+Such a wheel uses jansson, libsodium and OpenSSL of the machine, as its tag says. `make platforms
+ONLY=python` has auditwheel make a portable one of it."""
 
 import base64
+import calendar
 import hashlib
+import io
 import os
 import pathlib
-import platform
 import re
 import shutil
 import subprocess
+import sysconfig
+import tarfile
+import tempfile
 import zipfile
 
 HERE = pathlib.Path(__file__).resolve().parent
-LIBRARY = HERE.parents[1] / "build-release/src/libzmqnet.so.1"
-# Every Linux has these.
-GLIBC = re.compile(r"(ld-linux|libc\.|libm\.|libdl\.|libpthread\.|librt\.|linux-vdso)")
+SOURCES = HERE / "native" if (HERE / "native").is_dir() else HERE.parents[1]
+# What Meson reads of a subproject.
+SOURCE_PATHS = ("LICENSE", "meson.build", "meson_options.txt", "include", "src", "scripts/embed")
+LIBRARIES = ("zmqnet", "zmqnet-http", "zmqnet-test")
+DATE = (2020, 1, 1, 0, 0, 0)  # of all files in the archives
+NEEDS = (
+    "zmqnet cannot be compiled. It needs a C compiler, pkg-config, and the headers of jansson, "
+    "libsodium, OpenSSL and xxHash; for `http`, those of libmicrohttpd. In a checkout, "
+    "`scripts/bootstrap build` installs them."
+)
 
 
 def _project():
@@ -29,51 +40,79 @@ def _project():
     return dict(re.findall(r'^([\w-]+) = "(.*)"$', text, re.M))
 
 
-def _libraries(path):
-    """{name: path}, each behind those that it needs, so that a program can load one after the
-    other."""
-    found = {}
-    ordered = {}
-    linked = subprocess.check_output(["ldd", path], text=True)
-    for name, where in re.findall(r"(\S+) => (/\S+)", linked):
-        if not GLIBC.match(name):
-            found[name] = where
-
-    def add(name, where):
-        dynamic_section = subprocess.check_output(["readelf", "-d", where], text=True)
-        for needed in re.findall(r"NEEDED.*\[(.*)\]", dynamic_section):
-            if needed in found and needed not in ordered:
-                add(needed, found[needed])
-        ordered[name] = where
-
-    add("libzmqnet.so.1", path)
-    return ordered
-
-
-def _licences(libraries):
-    """{file name: text}: ours, and those of the Debian packages that the other libraries come
-    from."""
-    found = {"zmqnet": (HERE.parents[1] / "LICENSE").read_bytes()}
-    if not shutil.which("dpkg"):
-        return found
-    for name, path in libraries.items():
-        owner = subprocess.run(
-            ["dpkg", "-S", f"*/{pathlib.Path(path).resolve().name}"], capture_output=True, text=True
-        ).stdout
-        text = pathlib.Path("/usr/share/doc", owner.partition(":")[0], "copyright")
-        if owner and text.exists():
-            found[name] = text.read_bytes()
-    return found
-
-
 def _metadata(project):
-    return (
+    text = (
         f"Metadata-Version: 2.1\nName: {project['name']}\nVersion: {project['version']}\n"
         f"Summary: {project['description']}\nLicense: MIT\n"
         f"Requires-Python: {project['requires-python']}\n"
         "Description-Content-Type: text/markdown\n\n"
-        + (HERE / "README.md").read_text(encoding="utf-8")
     )
+    return text.encode() + (HERE / "README.md").read_bytes()
+
+
+def _files(root, *paths):
+    """{name below root: path} of these files and directories."""
+    found = (file for path in paths for file in (root / path, *sorted((root / path).rglob("*"))))
+    return {
+        str(file.relative_to(root)): file
+        for file in found
+        if file.is_file() and "__pycache__" not in file.parts
+    }
+
+
+# ---- the libraries ----
+
+
+def _run(tool, *arguments):
+    environment = dict(os.environ)
+    if "pip-build-env" not in (shutil.which(tool) or ""):
+        environment.pop("PYTHONPATH", None)  # by which pip hides the modules of the system's Meson
+    try:
+        subprocess.run([tool, *arguments], env=environment, check=True)
+    except (OSError, subprocess.CalledProcessError) as error:
+        raise SystemExit(f"{error}\n{NEEDS}") from None
+
+
+def _configure(scratch):
+    """As a subproject, zmqnet needs neither its tests nor its manual. Returns the build directory,
+    and the targets in it."""
+    (scratch / "meson.build").write_text("project('wheel', 'c')\nsubproject('zmqnet')\n")
+    (scratch / "subprojects").mkdir()
+    (scratch / "subprojects/zmqnet").symlink_to(SOURCES)
+    build = scratch / "build"
+    _run("meson", "setup", "--buildtype=release", build, scratch)
+    # Meson has made the link to each library that it can build.
+    links = (path for name in LIBRARIES for path in build.rglob(f"lib{name}.so.1"))
+    return build, [path.resolve().relative_to(build.resolve()) for path in links]
+
+
+def _read_libraries(build):
+    found = {}
+    for name in LIBRARIES:
+        file = f"lib{name}.so.1"
+        for directory in "src", "src/sim":
+            if (build / directory / file).exists():
+                found[f"zmqnet/lib/{file}"] = (build / directory / file).read_bytes()
+    if "zmqnet/lib/libzmqnet.so.1" not in found:
+        raise SystemExit(f"{build} has no libzmqnet.so.1")
+    return found
+
+
+def _libraries():
+    if "ZMQNET_BUILD_DIR" in os.environ:
+        return _read_libraries(pathlib.Path(os.environ["ZMQNET_BUILD_DIR"]))
+    with tempfile.TemporaryDirectory() as scratch:
+        build, targets = _configure(pathlib.Path(scratch))
+        _run("ninja", "-C", build, *targets)
+        return _read_libraries(build / "subprojects/zmqnet")
+
+
+# ---- the hooks of PEP 517 ----
+
+
+def get_requires_for_build_wheel(config_settings=None):
+    """No package index is needed on a machine that has both."""
+    return [tool for tool in ("meson", "ninja") if not shutil.which(tool)]
 
 
 def _record_line(name, data):
@@ -83,35 +122,43 @@ def _record_line(name, data):
 
 def build_wheel(wheel_directory, config_settings=None, metadata_directory=None):
     project = _project()
-    library = pathlib.Path(os.environ.get("ZMQNET_LIBRARY", LIBRARY))
-    if not library.exists():
-        raise SystemExit(
-            f"{library} is not there: run `make release`, or name the library in ZMQNET_LIBRARY"
-        )
-    libraries = _libraries(library)
-    files = {
-        f"zmqnet/{path.name}": path.read_bytes()
-        for path in (HERE / "zmqnet").iterdir()
-        if path.is_file()
-    }
-    files |= {
-        f"zmqnet/lib/{name}": pathlib.Path(path).read_bytes() for name, path in libraries.items()
-    }
-    files["zmqnet/lib/order"] = "\n".join(libraries).encode()
-    tag = f"py3-none-manylinux_{platform.libc_ver()[1].replace('.', '_')}_{platform.machine()}"
-    info = f"{project['name']}-{project['version']}.dist-info"
-    files |= {f"{info}/licenses/{name}": text for name, text in _licences(libraries).items()}
-    files[f"{info}/METADATA"] = _metadata(project).encode()
+    release = f"{project['name']}-{project['version']}"
+    tag = "py3-none-" + re.sub(r"\W", "_", sysconfig.get_platform())
+    info = f"{release}.dist-info"
     header = f"Wheel-Version: 1.0\nGenerator: zmqnet\nRoot-Is-Purelib: false\nTag: {tag}\n"
+
+    files = {name: path.read_bytes() for name, path in _files(HERE, "zmqnet").items()}
+    files |= _libraries()
+    files[f"{info}/licenses/LICENSE"] = (SOURCES / "LICENSE").read_bytes()
+    files[f"{info}/METADATA"] = _metadata(project)
     files[f"{info}/WHEEL"] = header.encode()
     record = "".join(_record_line(name, data) for name, data in files.items())
     files[f"{info}/RECORD"] = f"{record}{info}/RECORD,,\n".encode()
-    wheel = f"{project['name']}-{project['version']}-{tag}.whl"
-    with zipfile.ZipFile(pathlib.Path(wheel_directory) / wheel, "w", zipfile.ZIP_DEFLATED) as out:
+
+    wheel = f"{release}-{tag}.whl"
+    with zipfile.ZipFile(pathlib.Path(wheel_directory) / wheel, "w") as out:
         for name, data in files.items():
-            out.writestr(name, data)
+            member = zipfile.ZipInfo(name, DATE)
+            member.external_attr = 0o100644 << 16
+            out.writestr(member, data, zipfile.ZIP_DEFLATED)
     return wheel
 
 
 def build_sdist(sdist_directory, config_settings=None):
-    raise NotImplementedError("the sources are those of zmqnet: build a wheel")
+    project = _project()
+    release = f"{project['name']}-{project['version']}"
+    paths = _files(HERE, "README.md", "backend.py", "pyproject.toml", "zmqnet")
+    paths |= {f"native/{name}": path for name, path in _files(SOURCES, *SOURCE_PATHS).items()}
+    paths["LICENSE"] = SOURCES / "LICENSE"
+
+    def add(name, data, mode):
+        member = tarfile.TarInfo(f"{release}/{name}")
+        member.size, member.mode, member.mtime = len(data), mode, calendar.timegm(DATE)
+        out.addfile(member, io.BytesIO(data))
+
+    sdist = f"{release}.tar.gz"
+    with tarfile.open(pathlib.Path(sdist_directory) / sdist, "w:gz") as out:
+        add("PKG-INFO", _metadata(project), 0o644)
+        for name, path in paths.items():
+            add(name, path.read_bytes(), 0o755 if path.stat().st_mode & 0o100 else 0o644)
+    return sdist

@@ -4,9 +4,7 @@
 import json
 import re
 import shlex
-import subprocess
 import sys
-import zipfile
 
 import built
 import pytest
@@ -625,38 +623,3 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Named(), data_dir=sys.argv[
         assert ", disputed" in mesh.zmqnet("status").out
         mesh.procs["alpha"].close_stdin()
         assert mesh.procs["alpha"].wait() == 0
-
-
-def test_wheel(tmp_path):
-    """The package for Python is built without another one, and carries the libraries that it needs."""
-    wheel = subprocess.run([sys.executable, "-Bc", f"import backend; print(backend.build_wheel('{tmp_path}'))"], cwd=PACKAGE,
-                           env=env.clean({"ZMQNET_LIBRARY": str(env.BUILD / "src/libzmqnet.so.1")}), check=True,
-                           capture_output=True, text=True).stdout.strip()
-    zipfile.ZipFile(tmp_path / wheel).extractall(tmp_path)
-    loaded = subprocess.run([sys.executable, "-Bc", "import zmqnet; print(open('/proc/self/maps').read())"], check=True,
-                            env=env.clean({"PYTHONPATH": str(tmp_path)}), capture_output=True, text=True).stdout
-    for library in ("libzmqnet", "libjansson", "libsodium"):
-        assert re.search(rf"{tmp_path}/zmqnet/lib/{library}", loaded), library
-
-
-def test_structures_are_those_of_the_header(tmp_path):
-    """Python knows the layout of the library's structures by name and offset, and some constants."""
-    layout = """
-import ctypes, zmqnet._library as lib
-for name, struct in vars(lib).items():
-    if isinstance(struct, type) and issubclass(struct, ctypes.Structure) and struct is not lib.Sized:
-        name = name.replace("Log", "raft_").lower()
-        for field, _ in struct._fields_:
-            print(f'_Static_assert(offsetof(struct zmqnet_{name}, {field.rstrip("_")}) == {getattr(struct, field).offset}, "");')
-        print(f'_Static_assert(sizeof(struct zmqnet_{name}) == {ctypes.sizeof(struct)}, "");')
-for name in "MESSAGES", "RESULTS":
-    print(f'_Static_assert(ZMQNET_QUEUE_{name} == {getattr(lib, name)}, "");')
-for name in "MESSAGE", "RECORD", "RECEIPT", "RESULT":
-    print(f'_Static_assert(ZMQNET_ITEM_{name} == {getattr(lib, name)}, "");')
-"""
-    lines = subprocess.run([sys.executable, "-Bc", layout], check=True, capture_output=True, text=True,
-                           env=env.clean({"PYTHONPATH": str(PACKAGE), "LD_LIBRARY_PATH": str(env.BUILD / "src")})).stdout
-    assert lines.count("_Static_assert") > 80
-    source = tmp_path / "layout.c"
-    source.write_text("#include <stddef.h>\n#include <zmqnet_raft.h>\n" + lines)
-    subprocess.run(["cc", "-fsyntax-only", f"-I{env.ROOT / 'include'}", source], check=True)

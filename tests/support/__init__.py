@@ -16,6 +16,8 @@ wan.py      the same on emulated WAN links (wan_emulator.c), as between regions
 fake.py     a replica in Python that can misbehave
 attackers.py hostile, unauthenticated connections
 build.py    C programs compiled against the built library
+public.py   what the public headers declare, for the bindings
+python.py   programs that use the package for Python
 needs.py    what a machine may refuse, which skips a test
 plugin.py   time limit and turns, for every test
 """

@@ -6,8 +6,12 @@
     print(receipt.deliveries["alpha"].outcome)
 """
 
-from .log import Entry, State
-from .node import Client, Message, Replica
+from ._library import version as library_version
+from ._inbox import Message
+from .log import Log
+from .node import Client, Node
+from .peers import KeyOwner, Peer, Peers, init_keys, new_key
+from .replica import Replica
 from .results import (
     Delivery,
     Error,
@@ -20,21 +24,59 @@ from .results import (
     Result,
     Unknown,
 )
+from .state import Entry, Query, Snapshot, State, Stop
+from .status import (
+    Connection,
+    Heard,
+    LogEvent,
+    LogStatus,
+    Member,
+    PeerEvent,
+    PeerStatus,
+    Status,
+    Step,
+    Timing,
+    Timings,
+    counter_text,
+)
 
 __all__ = [
     "Client",
+    "Connection",
     "Delivery",
     "Entry",
     "Error",
+    "Heard",
+    "KeyOwner",
+    "Log",
+    "LogEvent",
+    "LogStatus",
+    "Member",
     "Message",
     "NeverSent",
     "NoLeader",
     "NoQuorum",
+    "Node",
+    "Peer",
+    "PeerEvent",
+    "PeerStatus",
+    "Peers",
+    "Query",
     "Receipt",
     "Refused",
     "Replica",
     "ReplyLost",
     "Result",
+    "Snapshot",
     "State",
+    "Status",
+    "Step",
+    "Stop",
+    "Timing",
+    "Timings",
     "Unknown",
+    "counter_text",
+    "init_keys",
+    "library_version",
+    "new_key",
 ]

@@ -1,10 +1,15 @@
 # SPDX-License-Identifier: MIT
-"""The C library: its structures and functions, as include/zmqnet.h and zmqnet_raft.h describe
-them."""
+"""The C library: its structures and functions, as the headers in include/ describe them."""
 
+from __future__ import annotations
+
+import contextlib
 import ctypes
 import functools
+import importlib
 import pathlib
+import re
+import typing
 from ctypes import (
     POINTER,
     c_bool,
@@ -13,18 +18,23 @@ from ctypes import (
     c_double,
     c_int,
     c_int32,
+    c_int64,
     c_size_t,
     c_uint,
+    c_uint8,
+    c_uint16,
     c_uint32,
     c_uint64,
     c_void_p,
 )
 
+VERSION = "0.2.0"  # the oldest library that has all of this file
+
 
 class Sized(ctypes.Structure):
     """A structure that we fill in. Its size tells a later library which members we know."""
 
-    def __init__(self, **members):
+    def __init__(self, **members: object) -> None:
         super().__init__(size=ctypes.sizeof(self), **members)
 
 
@@ -163,16 +173,6 @@ class Result(ctypes.Structure):
     ]
 
 
-REPLY = (POINTER(c_void_p), POINTER(c_size_t))
-APPLY = ctypes.CFUNCTYPE(c_int, POINTER(Entry), *REPLY, c_void_p)
-QUERY = ctypes.CFUNCTYPE(c_int, POINTER(Query), *REPLY, c_void_p)
-SAVE = ctypes.CFUNCTYPE(c_int, c_void_p, c_void_p)
-SAVE_BEGIN = ctypes.CFUNCTYPE(c_int, c_void_p)
-LOAD = ctypes.CFUNCTYPE(c_int, c_void_p, c_void_p, c_void_p)
-ON_EVENT = ctypes.CFUNCTYPE(None, POINTER(LogEvent), c_void_p)
-READER = ctypes.CFUNCTYPE(None, c_int, c_void_p)
-
-
 class LogOptions(Sized):
     _fields_ = [
         ("size", c_size_t),
@@ -183,15 +183,15 @@ class LogOptions(Sized):
         ("announced_version", c_uint32),
         ("replace", c_bool),
         ("restore", c_char_p),
-        ("apply", APPLY),
-        ("query", QUERY),
-        ("save", SAVE),
-        ("save_begin", SAVE_BEGIN),
+        ("apply", c_void_p),
+        ("query", c_void_p),
+        ("save", c_void_p),
+        ("save_begin", c_void_p),
         ("sync", c_void_p),
-        ("load", LOAD),
+        ("load", c_void_p),
         ("digest", c_void_p),
         ("on_leadership", c_void_p),
-        ("on_event", ON_EVENT),
+        ("on_event", c_void_p),
         ("arg", c_void_p),
         ("clients", c_bool),
         ("apply_in_loop", c_bool),
@@ -200,110 +200,371 @@ class LogOptions(Sized):
     ]
 
 
+class Snapshot(ctypes.Structure):
+    _fields_ = [("index", c_uint64), ("log_id", c_uint64), ("version", c_uint32)]
+
+
+class Position(ctypes.Structure):
+    _fields_ = [("log_id", c_uint64), ("index", c_uint64)]
+
+
+class Service(Sized):
+    _fields_ = [("size", c_size_t), ("handler", c_void_p), ("arg", c_void_p)]
+
+
+class Event(ctypes.Structure):
+    _fields_ = [("code", c_int), ("peer", c_char_p), ("state", c_int), ("cause", c_int)]
+
+
+class Replica(ctypes.Structure):
+    _fields_ = [
+        ("name", c_char_p),
+        ("endpoint", c_char_p),
+        ("host", c_char_p),
+        ("port", c_uint16),
+        ("pid", c_int64),
+        ("role", c_int),
+        ("lead", c_int),
+    ]
+
+
+KeyText = c_char * 41
+
+
+class KeyOwner(ctypes.Structure):
+    _fields_ = [("name", c_char_p), ("may", c_int), ("keys", KeyText * 2)]
+
+
+class Counter(ctypes.Structure):
+    _fields_ = [("name", c_char_p), ("value", c_uint64)]
+
+
+class PeerStatus(ctypes.Structure):
+    _fields_ = [
+        ("name", c_char_p),
+        ("endpoint", c_char_p),
+        ("state", c_int),
+        ("since_us", c_uint64),
+        ("cause", c_int),
+        ("rtt_us", c_uint32),
+        ("queue_messages", c_uint64),
+        ("queue_bytes", c_uint64),
+        ("inflight", c_uint64),
+        ("sent", c_uint64),
+        ("acked", c_uint64),
+        ("refused", c_uint64),
+        ("unknown", c_uint64),
+        ("never_sent", c_uint64),
+        ("retries", c_uint64),
+        ("late", c_uint64),
+        ("config_differs", c_bool),
+        ("without_key", c_bool),
+    ]
+
+
+class LogMember(ctypes.Structure):
+    _fields_ = [
+        ("name", c_char_p),
+        ("role", c_int),
+        ("synced", c_uint64),
+        ("learned_percent", c_uint32),
+        ("learns_s", c_uint32),
+    ]
+
+
+class LogStatus(ctypes.Structure):
+    _fields_ = [
+        ("name", c_char_p),
+        ("leader", c_char_p),
+        ("term", c_uint64),
+        ("last", c_uint64),
+        ("committed", c_uint64),
+        ("applied", c_uint64),
+        ("disk_bytes", c_uint64),
+        ("sync_p99_us", c_uint32),
+        ("ready", c_bool),
+        ("recovering", c_bool),
+        ("change", c_int),
+        ("changing", c_char_p),
+        ("differs_since", c_uint64),
+        ("diverged", c_bool),
+        ("missing", c_uint64),
+        ("disk_error", c_uint32),
+        ("absent", c_char_p),
+        ("program", c_char_p),
+        ("version", c_uint32),
+        ("announced_version", c_uint32),
+        ("outdated", c_char_p),
+        ("stopped_at", c_uint64),
+        ("members_n", c_size_t),
+        ("private_members", c_void_p),
+        ("stuck", c_char_p),
+        ("stuck_s", c_uint32),
+        ("lagging", c_char_p),
+        ("throttled", c_bool),
+        ("one_disk", c_bool),
+    ]
+
+
+class Connection(ctypes.Structure):
+    _fields_ = [("state", c_uint8), ("cause", c_uint8)]
+
+
+class Heard(ctypes.Structure):
+    _fields_ = [("name", c_char_p), ("age_us", c_uint64), ("connections", POINTER(Connection))]
+
+
+class Step(ctypes.Structure):
+    _fields_ = [
+        ("kind", c_int),
+        ("peer", c_int),
+        ("age_us", c_uint64),
+        ("took_us", c_uint32),
+        ("outcome", c_int),
+        ("cause", c_int),
+        ("code", c_int32),
+    ]
+
+
+class Status(ctypes.Structure):
+    _fields_ = [
+        ("name", c_char_p),
+        ("incarnation", c_uint64),
+        ("uptime_us", c_uint64),
+        ("peers_hash", c_uint64),
+        ("keys_hash", c_uint64),
+        ("guests", c_char_p),
+        ("peers_n", c_size_t),
+        ("private_peers", c_void_p),
+        ("counters_n", c_size_t),
+        ("private_counters", c_void_p),
+        ("heard_n", c_size_t),
+        ("private_heard", c_void_p),
+        ("logs_n", c_size_t),
+        ("private_logs", c_void_p),
+        ("steps_n", c_size_t),
+        ("private_steps", c_void_p),
+        ("steps_age_us", c_uint64),
+    ]
+
+
+class Timing(ctypes.Structure):
+    _fields_ = [("counts", c_uint64 * 22), ("sum_us", c_uint64)]
+
+
+class LogTimings(ctypes.Structure):
+    _fields_ = [("commit", Timing), ("fsync", Timing), ("apply", Timing), ("snapshot", Timing)]
+
+
 MESSAGES, RESULTS = 0, 1  # enum zmqnet_queue
 MESSAGE, RECORD, RECEIPT, RESULT = 1, 2, 3, 4  # enum zmqnet_item_kind
 
-NODE = c_void_p
+# Constants of the headers, without "ZMQNET_".
+EINVAL = -1
+ECONFIG = -3
+ESTATE = -9
+EDEADLK = -10
+ECLOSED = -11
+EFULL = -12
+ENOQUORUM = -14
+EUNKNOWN = -15
+ENEVERSENT = -16
+EREFUSED = -17
+ECLASH = -21
+ENOLEADER = -25
+ENOLOG = -26
+EREPLY = -28
+LATER = -1000
+CANNOT_APPLY = -1001
+CODE_MAYBE_DONE = 65533
+CODE_TRY_ANOTHER = 65534
+ENTRY_MAX = 1 << 20
+SENDER_CLIENT = 1
+LEVEL_DEBUG = 0
+LEVEL_INFO = 1
+LEVEL_ERROR = 3
+QUORUM_ALL = 0
+QUORUM_MAJORITY = -1
+TIMEOUT_MS = 6000
+TIMEOUT_MAX_MS = 300000
+ATTEMPTS_MAX = 100
+CHANNEL_MAX = 255
+
+NODE = RAFT = PEERS = FILE = ARG = c_void_p
 OUT = POINTER(c_void_p)
+DIAG = POINTER(Diag)
+REPLY = (OUT, POINTER(c_size_t))
+
+# Callbacks.
+HANDLER = ctypes.CFUNCTYPE(c_int, NODE, POINTER(Message), ARG)
+ON_EVENT = ctypes.CFUNCTYPE(None, NODE, POINTER(Event), ARG)
+ON_RELOAD = ctypes.CFUNCTYPE(c_int, NODE, c_bool, DIAG, ARG)
+PROGRESS = ctypes.CFUNCTYPE(None, NODE, Id, POINTER(Delivery), ARG)
+GOT_STATUS = ctypes.CFUNCTYPE(None, NODE, c_int, c_void_p, c_int, ARG)
+APPLY = ctypes.CFUNCTYPE(c_int, POINTER(Entry), *REPLY, ARG)
+QUERY = ctypes.CFUNCTYPE(c_int, POINTER(Query), *REPLY, ARG)
+SAVE = ctypes.CFUNCTYPE(c_int, FILE, ARG)
+SAVE_BEGIN = ctypes.CFUNCTYPE(c_int, ARG)
+SYNC = ctypes.CFUNCTYPE(c_int, POINTER(Position), ARG)
+LOAD = ctypes.CFUNCTYPE(c_int, FILE, POINTER(Snapshot), ARG)
+DIGEST = ctypes.CFUNCTYPE(c_uint64, ARG)
+ON_LEADERSHIP = ctypes.CFUNCTYPE(None, c_uint64, ARG)
+ON_LOG_EVENT = ctypes.CFUNCTYPE(None, POINTER(LogEvent), ARG)
+READER = ctypes.CFUNCTYPE(None, c_int, ARG)
+
 BODY = (c_char_p, c_size_t)
-DONE = (c_void_p, c_void_p)
-CALL = (*BODY, POINTER(Call))
-LOG_CALL = (*BODY, POINTER(LogCall))
+DONE = (c_void_p, ARG)
+CALL = (*BODY, POINTER(Call), *DONE)
+LOG_CALL = (*BODY, POINTER(LogCall), *DONE)
+PEERS_READ = (OUT, DIAG, c_size_t, POINTER(c_size_t))
 
-# Each function returns an int, unless RETURNS says otherwise.
-BLOCKING = {
-    "zmqnet_peers_load": (c_char_p, OUT, POINTER(Diag), c_size_t, POINTER(c_size_t)),
-    "zmqnet_raft_open_node": (OUT, c_void_p, POINTER(Options), c_char_p, POINTER(Diag)),
-    "zmqnet_stop": (NODE, c_uint32),
-    "zmqnet_close": (OUT,),
-    "zmqnet_take": (NODE, c_int, c_void_p, c_size_t, c_int),
-    "zmqnet_broadcast": (NODE, *CALL, OUT),
-    "zmqnet_request": (NODE, c_char_p, *CALL, OUT),
-    "zmqnet_raft_open": (OUT, NODE, POINTER(LogOptions), POINTER(Diag)),
-    "zmqnet_raft_transfer_leadership": (c_void_p,),
-    "zmqnet_raft_close": (OUT,),
-    "zmqnet_raft_append": (c_void_p, *LOG_CALL, OUT),
-    "zmqnet_raft_read": (c_void_p, POINTER(LogCall), READER, c_void_p),
-    "zmqnet_raft_submit": (NODE, c_char_p, *LOG_CALL, OUT),
-    "zmqnet_raft_query": (NODE, c_char_p, *LOG_CALL, OUT),
+# Functions, without "zmqnet_": the result, and then the parameters.
+Prototypes = dict[str, tuple[typing.Any, ...]]
+BLOCKING: Prototypes = {
+    "peers_load": (c_int, c_char_p, *PEERS_READ),
+    "peers_update": (c_int, NODE, PEERS, c_char_p, c_bool, DIAG),
+    "keys_init": (c_int, c_char_p, c_char_p, DIAG),
+    "key_new": (c_int, c_char_p, c_char_p, DIAG),
+    "reload": (c_int, NODE, c_char_p, c_bool, c_uint32, OUT, POINTER(c_int), DIAG),
+    "stop": (c_int, NODE, c_uint32),
+    "close": (None, OUT),
+    "take": (c_int, NODE, c_int, c_void_p, c_size_t, c_int),
+    "raft_open_node": (c_int, OUT, PEERS, POINTER(Options), c_char_p, DIAG),
+    "raft_open": (c_int, OUT, NODE, POINTER(LogOptions), DIAG),
+    "raft_transfer_leadership": (None, RAFT),
+    "raft_close": (None, OUT),
 }
-HTTP = {  # of a library of its own
-    "zmqnet_http_open": (OUT, NODE, c_void_p, c_char_p, c_char_p, POINTER(Diag)),
-    "zmqnet_http_close": (OUT,),
-    "zmqnet_http_ready": (c_void_p, c_bool),
-    "zmqnet_http_number": (c_void_p, c_char_p, c_char_p, c_double),
+QUICK: Prototypes = {
+    "error_name": (c_char_p, c_int),
+    "error_text": (c_char_p, c_int),
+    "cause_text": (c_char_p, c_int),
+    "change_text": (c_char_p, c_int),
+    "counter_text": (c_char_p, c_char_p),
+    "outcome_name": (c_char_p, c_int),
+    "raft_event_name": (c_char_p, c_int),
+    "right_name": (c_char_p, c_int),
+    "role_name": (c_char_p, c_int),
+    "state_name": (c_char_p, c_int),
+    "step_name": (c_char_p, c_int),
+    "peers_parse": (c_int, *BODY, *PEERS_READ),
+    "peers_count": (c_size_t, PEERS),
+    "peers_get": (POINTER(Replica), PEERS, c_size_t),
+    "peers_hash": (c_uint64, PEERS),
+    "peers_keys_hash": (c_uint64, PEERS),
+    "peers_mesh": (c_char_p, PEERS),
+    "peers_owner": (c_bool, PEERS, c_size_t, POINTER(KeyOwner), c_size_t),
+    "peers_role": (c_int, PEERS, c_char_p, c_char_p),
+    "peers_security": (c_int, PEERS),
+    "peers_free": (None, OUT),
+    "node_peers": (PEERS, NODE),
+    "open_channel": (c_int, NODE, c_uint, POINTER(Service)),
+    "start": (c_int, NODE),
+    "fd": (c_int, NODE),
+    "process": (c_int, NODE),
+    "take": BLOCKING["take"],
+    "item_free": (None, POINTER(Item)),
+    "answer": (c_int, NODE, c_uint64, c_int, *BODY),
+    "broadcast_async": (c_int, NODE, *CALL),
+    "request_async": (c_int, NODE, c_char_p, *CALL),
+    "receipt_delivery": (POINTER(Delivery), c_void_p, c_size_t),
+    "receipt_free": (None, OUT),
+    "raft_append_async": (c_int, RAFT, *LOG_CALL),
+    "raft_submit_async": (c_int, NODE, c_char_p, *LOG_CALL),
+    "raft_query_async": (c_int, NODE, c_char_p, *LOG_CALL),
+    "raft_read_async": (c_int, RAFT, POINTER(LogCall), READER, ARG),
+    "raft_answer": (c_int, RAFT, c_uint64, c_int, *BODY),
+    "raft_status_get": (None, RAFT, POINTER(LogStatus), c_size_t),
+    "raft_status_member": (POINTER(LogMember), POINTER(LogStatus), c_size_t),
+    "raft_timings_get": (c_int, NODE, c_char_p, POINTER(LogTimings), c_size_t),
+    "result_free": (None, OUT),
+    "status_async": (c_int, NODE, c_char_p, c_uint32, GOT_STATUS, ARG),
+    "trace_async": (c_int, NODE, c_char_p, Id, c_uint32, GOT_STATUS, ARG),
+    "status_peer": (POINTER(PeerStatus), c_void_p, c_size_t),
+    "status_counter": (POINTER(Counter), c_void_p, c_size_t),
+    "status_heard": (POINTER(Heard), c_void_p, c_size_t),
+    "status_log": (POINTER(LogStatus), c_void_p, c_size_t),
+    "status_step": (POINTER(Step), c_void_p, c_size_t),
+    "status_free": (None, OUT),
 }
-QUICK = {
-    "zmqnet_error_text": (c_int,),
-    "zmqnet_cause_text": (c_int,),
-    "zmqnet_outcome_name": (c_int,),
-    "zmqnet_peers_free": (OUT,),
-    "zmqnet_item_free": (POINTER(Item),),
-    "zmqnet_receipt_free": (OUT,),
-    "zmqnet_result_free": (OUT,),
-    "zmqnet_receipt_delivery": (c_void_p, c_size_t),
-    "zmqnet_start": (NODE,),
-    "zmqnet_fd": (NODE,),
-    "zmqnet_process": (NODE,),
-    "zmqnet_queue_fd": (NODE, c_int),
-    "zmqnet_take": (NODE, c_int, c_void_p, c_size_t, c_int),
-    "zmqnet_answer": (NODE, c_uint64, c_int, *BODY),
-    "zmqnet_broadcast_async": (NODE, *CALL, *DONE),
-    "zmqnet_request_async": (NODE, c_char_p, *CALL, *DONE),
-    "zmqnet_raft_append_async": (c_void_p, *LOG_CALL, *DONE),
-    "zmqnet_raft_submit_async": (NODE, c_char_p, *LOG_CALL, *DONE),
-    "zmqnet_raft_query_async": (NODE, c_char_p, *LOG_CALL, *DONE),
-}
-RETURNS = {
-    "zmqnet_error_text": c_char_p,
-    "zmqnet_cause_text": c_char_p,
-    "zmqnet_outcome_name": c_char_p,
-    "zmqnet_receipt_delivery": POINTER(Delivery),
+HTTP: Prototypes = {
+    "http_open": (c_int, OUT, NODE, RAFT, c_char_p, c_char_p, DIAG),
+    "http_close": (None, OUT),
+    "http_ready": (None, c_void_p, c_bool),
+    "http_number": (c_int, c_void_p, c_char_p, c_char_p, c_double),
+    "http_log": (None, c_void_p, c_int, c_char_p, c_char_p),
 }
 
 
-def _load():
-    """The library beside this file, with the libraries that it needs, as in a wheel; or that of the
-    system."""
-    folder = pathlib.Path(__file__).parent / "lib"
-    order = folder / "order"
-    if not order.exists():
-        return "libzmqnet.so.1"
-    *needed, path = (str(folder / name) for name in order.read_text(encoding="utf-8").split())
-    for other in needed:  # the linker then finds them by their names
-        ctypes.CDLL(other)
-    return path
+class Functions:
+    """Functions of a library, as attributes."""
+
+    def __init__(self, library: ctypes.CDLL, prototypes: Prototypes, prefix: str = "zmqnet_"):
+        for name, (result, *parameters) in prototypes.items():
+            function = library[prefix + name]
+            function.argtypes = parameters
+            function.restype = result
+            setattr(self, name, function)
+
+    if typing.TYPE_CHECKING:
+
+        def __getattr__(self, name: str) -> typing.Any:
+            ...
 
 
-class _Functions:
-    """The functions by their names without "zmqnet_"."""
-
-    def __init__(self, library, functions):
-        for name, arguments in functions.items():
-            function = library[name]
-            function.argtypes = arguments
-            function.restype = RETURNS.get(name, c_int)
-            setattr(self, name.removeprefix("zmqnet_"), function)
+def path_of(name: str) -> str:
+    """A wheel has the libraries in the package. Otherwise they are those of the system."""
+    directory = pathlib.Path(__file__).parent / "lib"
+    file = f"lib{name}.so.1"
+    return str(directory / file) if directory.is_dir() else file
 
 
-_path = _load()
-# These release the GIL.
-blocking = _Functions(ctypes.CDLL(_path), BLOCKING)
-# These hold the GIL, so no other thread can close the node meanwhile.
-quick = _Functions(ctypes.PyDLL(_path), QUICK)
+def _load() -> tuple[ctypes.CDLL, str]:
+    """The soversion excludes a library that is too new, but not one that is too old."""
 
-# For Options.on_reload.
-reload_file = ctypes.cast(ctypes.CDLL(_path).zmqnet_reload_file, c_void_p).value
+    def numbers(version: str) -> list[int]:
+        return [int(number) for number in re.findall(r"\d+", version)[:3]]
+
+    # A process has one libcrypto.so.3. If ours were first, and older than that of the interpreter,
+    # as it is in conda, `import ssl` would fail. A portable wheel has renamed its own.
+    with contextlib.suppress(ImportError):
+        importlib.import_module("ssl")
+    try:
+        library = ctypes.CDLL(path_of("zmqnet"))
+    except OSError as error:
+        raise ImportError(f"{error}: install the package with pip, or run `make install`") from None
+    library.zmqnet_version.restype = c_char_p
+    version = library.zmqnet_version().decode()
+    if numbers(version) < numbers(VERSION):
+        raise ImportError(f"libzmqnet is {version}, and this package needs {VERSION}: upgrade it")
+    return library, version
+
+
+_library, version = _load()
+blocking = Functions(_library, BLOCKING)  # these release the GIL
+quick = Functions(ctypes.PyDLL(path_of("zmqnet")), QUICK)  # these hold it, which is cheaper
 
 
 @functools.cache
-def http():
-    return _Functions(ctypes.CDLL("libzmqnet-http.so.1"), HTTP)
+def http() -> Functions:
+    return Functions(ctypes.CDLL(path_of("zmqnet-http")), HTTP)
 
 
-def error_text(code):
-    return quick.error_text(code).decode()
+def address_of(callback: typing.Any) -> int | None:
+    """For a structure. The caller keeps the callback alive."""
+    return ctypes.cast(callback, c_void_p).value
 
 
-def memory(address, size):
+def text(string: bytes | None) -> str:
+    return string.decode(errors="replace") if string else ""
+
+
+def memory(address: int, size: int) -> bytes:
     return ctypes.string_at(address, size) if size else b""
+
+
+def elements(accessor: typing.Any, owner: object) -> list[typing.Any]:
+    """The structures of an array, whose accessor gives NULL behind the last one."""
+    found: list[typing.Any] = []
+    while element := accessor(owner, len(found)):
+        found.append(element.contents)
+    return found

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The state behind the replicated log at a replica in Python. Its methods run in threads of the
-library that may block."""
+"""A replicated log at a replica: its options, and the callbacks between the library and a state."""
 
 from __future__ import annotations
 
@@ -10,208 +9,237 @@ import inspect
 import io
 import logging
 import os
-import threading
 import typing
 import weakref
 
 from . import _library as lib
-from .results import Error, Refused, id_text, refusal_of, to_bytes
+from . import state as states
+from ._answers import Answer, logger
+from ._handle import Handle, this_thread
+from .results import Error, Path, check, id_text
+from .state import Entry, File, Query, State, Stop, Writer
+from .status import LogEvent, convert
 
-REPLY_MAX = 1 << 20  # ZMQNET_ENTRY_MAX
+VERSION_MAX = (1 << 32) - 1
+ROUTINE_EVENTS = ("bootstrapped", "joining", "recovered")
 
-logger = logging.getLogger("zmqnet")
-this_thread = threading.local()  # has `is_of_log` in the threads of the library
-used = weakref.WeakValueDictionary()  # the states that a log has had, by id(): a dict has no hash
-
-
-class Entry(typing.NamedTuple):
-    """An entry of the log."""
-
-    index: int  # grows; some numbers are left out
-    id: str
-    body: bytes
-
-
-class State(typing.Protocol):
-    """What a program replicates. All replicas apply the same entries in the same order, one at a
-    time, so the same state and entry must give the same result everywhere: no clock, no random
-    numbers, nothing that can fail at one replica alone. A program may also have `query(body:
-    bytes)`, for read(), which returns what `apply` may return."""
-
-    def apply(self, entry: Entry) -> bytes | str | None:
-        """Change the state. The result is the reply to append(); `raise Refused(...)` refuses the
-        entry."""
-
-    def save(self) -> bytes | typing.Callable[[typing.BinaryIO], object]:
-        """Return a snapshot of the state; never concurrent with `apply`. For a large state, return
-        a function that writes a copy to the file it is given, concurrently with `apply`."""
-
-    def load(self, file: typing.BinaryIO) -> None:
-        """Replace the whole state by a snapshot."""
-
-
-class File(io.RawIOBase):
-    """A FILE of the library."""
-
-    _read, _write = (getattr(ctypes.CDLL(None), name) for name in ("fread", "fwrite"))
-    _has_failed = ctypes.CDLL(None).ferror
-    for _function in _read, _write:
-        _function.argtypes = (ctypes.c_void_p, ctypes.c_size_t, ctypes.c_size_t, ctypes.c_void_p)
-        _function.restype = ctypes.c_size_t
-
-    def __init__(self, file, writes):
-        super().__init__()
-        self._file = file
-        self._writes = writes
-        self.written = 0
-
-    def readable(self):
-        return not self._writes
-
-    def writable(self):
-        return self._writes
-
-    def readinto(self, buffer):
-        target = (ctypes.c_char * len(buffer)).from_buffer(buffer)
-        n = File._read(target, 1, len(buffer), self._file)
-        if File._has_failed(ctypes.c_void_p(self._file)):
-            raise OSError("the state cannot be read")
-        return n
-
-    def write(self, data):
-        data = bytes(data)
-        if File._write(data, 1, len(data), self._file) != len(data):
-            raise OSError("the state cannot be written")
-        self.written += len(data)
-        return len(data)
+# The states that a log has had, by id(): a dict has no hash.
+used: weakref.WeakValueDictionary[int, State] = weakref.WeakValueDictionary()
 
 
 class Log:
-    """The callbacks of struct zmqnet_raft_options. None of them ends the log but a failed
-    `load`."""
+    """A replicated log with its state, for `logs=` of a Replica. include/zmqnet_raft.h has the
+    details of each option.
 
-    def __init__(self, state: State, data_dir: str | os.PathLike, name: str | None):
-        if isinstance(state, type):
-            raise TypeError(f"the state is a class: give an object, state={state.__name__}()")
-        for method in "apply", "save", "load", "query":
-            if inspect.iscoroutinefunction(getattr(state, method, None)):
-                raise TypeError(
-                    f"`{method}` of the state is async, and the log awaits nothing: "
-                    "make it a plain method"
-                )
-        for method in "apply", "save", "load":
-            if not callable(getattr(state, method, None)):
-                raise TypeError(f"the state, {type(state).__name__}, has no method `{method}`")
-        self._state = state
-        self._snapshot = b""
-        self._reply = b""
-        self._used = False
-        self.ended = ""  # why the log has stopped
-        self.options = lib.LogOptions(
+    state               see State. Each start applies the log again, so it needs a new state.
+    data_dir            for this log and replica alone; made if it is missing.
+    name                tells the logs of a mesh apart.
+    program             the name of the program: no other one can hold its state or backups.
+    version             the highest version of the program's entries that this replica can apply.
+                        It comes into force, as Entry.version, once all members announce it.
+    announced_version   1..version; None: `version`. A lower one keeps a rollback possible.
+    replace             this replica joins an existing log, and never founds one.
+    restore             a file from `zmqnet backup`, from which a new log begins.
+    clients             clients of the mesh may append and read.
+    leases              faster reads, which rely on clocks running at similar rates.
+    stop_on_difference  stop the log here if the state diverges from that of a majority.
+    on_leadership       gets the term when this replica begins to lead, and 0 when it ceases to.
+                        Runs in order with `apply`. The term is a fencing token."""
+
+    def __init__(
+        self,
+        state: State,
+        data_dir: Path,
+        name: str = "",
+        *,
+        program: str = "",
+        version: int = 1,
+        announced_version: int | None = None,
+        replace: bool = False,
+        restore: Path | None = None,
+        clients: bool = True,
+        leases: bool = False,
+        stop_on_difference: bool = False,
+        on_leadership: typing.Callable[[int], object] | None = None,
+    ) -> None:
+        states.check_state(state)
+        announced_version = version if announced_version is None else announced_version
+        if not 1 <= announced_version <= version <= VERSION_MAX:
+            raise ValueError("`version` is a number from 1, and `announced_version` is not higher")
+        if inspect.iscoroutinefunction(on_leadership):
+            raise TypeError("`on_leadership` is async: make it a plain function")
+        self.name = name
+        self._state: typing.Any = state
+        self._on_leadership = on_leadership
+        self._options = lib.LogOptions(
             data_dir=os.fsencode(data_dir),
-            name=name and name.encode(),
-            clients=True,
-            apply=lib.APPLY(self._apply),
-            save_begin=lib.SAVE_BEGIN(self._begin),
-            save=lib.SAVE(self._save),
-            load=lib.LOAD(self._load),
-            on_event=lib.ON_EVENT(self._on_event),
-            query=lib.QUERY(self._query),
+            name=name.encode(),
+            program=program.encode(),
+            version=version,
+            announced_version=announced_version,
+            replace=replace,
+            restore=os.fsencode(restore) if restore else None,
+            clients=clients,
+            leases=leases,
+            stop_on_difference=stop_on_difference,
         )
+        self._raft = ctypes.c_void_p()
+        self._is_used = False
+        self._why_ended = ""
+        self._has_digest = states.has_method(state, "digest")
+        self._digest = 0  # after the last entry
+        self._reply = b""  # the library reads it until the next callback
+        self._writer: Writer | None = None  # between save_begin and save
+        self._is_torn = False  # `apply` has failed halfway
 
-    def check_unused(self):
-        if self._used or id(self._state) in used:
+    def _check_unused(self) -> None:
+        if self._is_used or id(self._state) in used:
             raise Error(
                 "the state has been used, and would get its entries twice: "
                 "make a new Replica with a new state"
             )
 
-    def mark_used(self):
-        self._used = True
+    def _mark_used(self) -> None:
+        self._is_used = True
         with contextlib.suppress(TypeError):  # a class with __slots__ has no weak references
             used[id(self._state)] = self._state
 
-    def query(self, body):
-        """The code and the reply."""
-        return self._run("query", body)
+    def _open(self, handle: Handle, report: typing.Callable[[LogEvent], None]) -> None:
+        self._handle = handle
+        self._report = report
+        callbacks = {
+            "apply": lib.APPLY(self._apply),
+            "save_begin": lib.SAVE_BEGIN(self._save_begin),
+            "save": lib.SAVE(self._save),
+            "load": lib.LOAD(self._load),
+            "on_event": lib.ON_LOG_EVENT(self._on_event),
+        }
+        if states.has_method(self._state, "query"):
+            callbacks["query"] = lib.QUERY(self._query)
+        if states.has_method(self._state, "sync"):
+            callbacks["sync"] = lib.SYNC(self._sync)
+        if self._has_digest:
+            callbacks["digest"] = lib.DIGEST(lambda _arg: self._digest)
+        if self._on_leadership:
+            callbacks["on_leadership"] = lib.ON_LEADERSHIP(self._lead)
+        for name, callback in callbacks.items():
+            setattr(self._options, name, handle.keep(callback))
+        diag = lib.Diag()
+        check(lib.blocking.raft_open(self._raft, handle.node, self._options, diag), diag)
+        handle.rafts[self.name] = self._raft
 
-    def _run(self, name, argument):
-        this_thread.is_of_log = True
+    # ---- callbacks: an exception that left one would make its result arbitrary ----
+
+    def _set_reply(self, data: bytes, reply: typing.Any, reply_bytes: typing.Any) -> None:
+        self._reply = data
+        reply[0] = ctypes.cast(ctypes.c_char_p(data), ctypes.c_void_p).value
+        reply_bytes[0] = len(data)
+
+    def _apply(self, entry: typing.Any, reply: typing.Any, reply_bytes: typing.Any, _: int) -> int:
         try:
-            try:
-                result = getattr(self._state, name)(argument)
-            except Refused as refused:
-                return refusal_of(refused)
-            return 0, b"" if result is None else to_bytes(result, f"the result of `{name}`")
-        except BaseException as error:  # the same at every replica, so the text may not differ
-            logger.exception("`%s` has failed", name)
-            return 1, f"{name} has failed: {type(error).__name__}".encode()
-
-    def _give(self, result, reply, reply_bytes):
-        code, self._reply = result  # kept until the next callback
-        reply[0] = ctypes.cast(ctypes.c_char_p(self._reply), ctypes.c_void_p).value
-        reply_bytes[0] = len(self._reply)
+            this_thread.callback = True
+            e = entry.contents
+            body = lib.memory(e.body, e.body_bytes)
+            code, data = states.apply(
+                self._state, Entry(e.index, id_text(e.id), body, e.term, e.log_id, e.version)
+            )
+            if len(data) > lib.ENTRY_MAX:
+                text = "the reply of `apply` has %d bytes, and is lost: the limit is 1 MiB"
+                logger.error(text, len(data))
+            self._set_reply(data, reply, reply_bytes)
+        except BaseException as error:
+            self._is_torn = not isinstance(error, Stop)
+            return self._cannot_apply(error, reply, reply_bytes)
+        try:
+            if self._has_digest:  # here, since the library's own callback cannot fail
+                self._digest = states.digest(self._state)
+        except BaseException as error:
+            self._is_torn = True
+            return self._cannot_apply(error, reply, reply_bytes)
         return code
 
-    def _apply(self, entry, reply, reply_bytes, _arg):
-        e = entry.contents
-        code, result = self._run(
-            "apply", Entry(e.index, id_text(e.id), lib.memory(e.body, e.body_bytes))
-        )
-        if len(result) > REPLY_MAX:
-            logger.error(
-                "the reply of `apply` has %d bytes, and is lost: the limit is 1 MiB", len(result)
-            )
-        return self._give((code, result), reply, reply_bytes)
-
-    def _query(self, query, reply, reply_bytes, _arg):
-        q = query.contents
-        return self._give(self.query(lib.memory(q.body, q.body_bytes)), reply, reply_bytes)
-
-    def _begin(self, _arg):
-        return self._try("save", self._take_snapshot)
-
-    def _take_snapshot(self):
-        snapshot = self._state.save()
-        self._snapshot = (
-            snapshot if callable(snapshot) else to_bytes(snapshot, "the result of `save`")
-        )
-
-    def _save(self, file, _arg):
-        return self._try("save", self._write, file)
-
-    def _write(self, file):
-        raw = File(file, writes=True)
-        with io.BufferedWriter(raw) as out:
-            result = self._snapshot(out) if callable(self._snapshot) else out.write(self._snapshot)
-        # An empty snapshot would lose the state at the next compaction.
-        if not raw.written and result not in (None, 0):
-            raise TypeError(
-                "the function that `save` returned has written nothing: "
-                "it has to write the state to its file"
-            )
-        self._snapshot = b""
-
-    def _load(self, file, _snapshot, _arg):
-        return self._try("load", self._read, file)
-
-    def _read(self, file):
-        with io.BufferedReader(File(file, writes=False)) as snapshot:
-            if inspect.isawaitable(self._state.load(snapshot)):
-                raise TypeError("`load` has to be done when it returns: the log awaits nothing")
-
-    @staticmethod
-    def _try(name, function, *arguments):
-        this_thread.is_of_log = True
+    def _cannot_apply(
+        self, error: BaseException, reply: typing.Any, reply_bytes: typing.Any
+    ) -> int:
         try:
-            function(*arguments)
-            return 0
-        except BaseException:
-            logger.exception("`%s` has failed", name)
-            return -1
+            why = f"{type(error).__name__}: {error}".removesuffix(": ")
+            self._set_reply(why.encode(errors="replace"), reply, reply_bytes)
+            logger.critical("this replica cannot apply an entry, and stops", exc_info=error)
+        except BaseException:  # memory is still short
+            pass
+        return lib.CANNOT_APPLY
 
-    def _on_event(self, event, _arg):
-        text, fatal = event.contents.text.decode(errors="replace"), event.contents.fatal
-        if fatal:
-            self.ended = text
-        logger.log(logging.CRITICAL if fatal else logging.WARNING, "%s", text)
+    def _query(self, query: typing.Any, reply: typing.Any, reply_bytes: typing.Any, _: int) -> int:
+        try:
+            this_thread.callback = True
+            q = query.contents
+            question = Query(lib.memory(q.body, q.body_bytes))
+            question.version = q.version
+            code, data = states.query(self._state, question)
+            if code == lib.LATER:
+                self._answer_later(q.token, data)
+            else:
+                self._set_reply(data, reply, reply_bytes)
+            return code
+        except MemoryError:
+            return 1
+
+    def _answer_later(self, token: int, future: object) -> None:
+        answer = Answer(self._handle, lib.quick.raft_answer, self._raft, token, "`query`")
+        answer.give(lambda: future)
+
+    def _save_begin(self, _arg: int) -> int:
+        def begin() -> None:
+            self._writer = states.take_snapshot(self._state)
+
+        # A snapshot would make half an entry permanent.
+        return -1 if self._is_torn else attempt("save", begin)
+
+    def _save(self, file: int, _arg: int) -> int:
+        def save() -> None:
+            writer, self._writer = self._writer, None
+            assert writer
+            with io.BufferedWriter(File(file, writes=True)) as out:
+                states.write_snapshot(writer, out)
+
+        return attempt("save", save)
+
+    def _load(self, file: int, snapshot: typing.Any, _arg: int) -> int:
+        def load() -> None:
+            s = snapshot.contents
+            states.load(self._state, File(file, writes=False), s.index, s.log_id, s.version)
+
+        return attempt("load", load)
+
+    def _sync(self, position: typing.Any, _arg: int) -> int:
+        def sync() -> None:
+            position.contents.log_id, position.contents.index = self._state.sync()
+
+        return -1 if self._is_torn else attempt("sync", sync)
+
+    def _lead(self, term: int, _arg: int) -> None:
+        attempt("on_leadership", lambda: self._on_leadership and self._on_leadership(term))
+
+    def _on_event(self, pointer: typing.Any, _arg: int) -> None:
+        kind = lib.text(lib.quick.raft_event_name(pointer.contents.kind))
+        event = convert(LogEvent, pointer.contents, log=self.name, kind=kind)
+        level = logging.INFO if kind in ROUTINE_EVENTS else logging.WARNING
+        if event.fatal:
+            self._why_ended = event.text
+            level = logging.CRITICAL
+        logger.log(level, "%s", event.text)
+        self._report(event)
+
+
+def attempt(name: str, function: typing.Callable[[], object]) -> int:
+    """0, or -1 after an exception. `sync` also runs in a thread of the program."""
+    this_thread.callback = True
+    try:
+        function()
+        return 0
+    except BaseException:
+        with contextlib.suppress(MemoryError):
+            logger.exception("`%s` has failed", name)
+        return -1
+    finally:
+        this_thread.callback = False

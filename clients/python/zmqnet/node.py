@@ -1,141 +1,54 @@
 # SPDX-License-Identifier: MIT
-"""Clients and replicas. The library has a thread of its own for each, which never waits for
-Python."""
+"""What clients and replicas have in common, and the client."""
 
 from __future__ import annotations
 
 import asyncio
-import atexit
+import concurrent.futures
 import ctypes
 import functools
-import inspect
-import logging
 import os
 import pathlib
+import re
 import threading
 import typing
 import weakref
 
 from . import _library as lib
-from .futures import ITEMS_MAX, Futures, schedule
-from .log import Log, State, this_thread
+from ._calls import Call, Calls
+from ._handle import Handle, in_callback
+from .peers import Peers
 from .results import (
-    CLOSED,
+    Body,
+    Delivery,
     Error,
+    Path,
     Receipt,
-    Refused,
     Result,
-    checked,
+    cause_text,
+    check,
     failure,
-    refusal_of,
-    result_of,
-    take_receipt,
-    take_result,
     ticket_of,
     to_bytes,
 )
+from .status import Status, take_status
 
-Body = typing.Union[str, bytes, bytearray, memoryview]
-Quorum = typing.Union[int, str]
+Quorum = typing.Union[int, typing.Literal["all", "majority"]]
+Progress = typing.Callable[[Delivery], object]
+AnyClient = typing.TypeVar("AnyClient", bound="Client")
 
-QUORUMS = {"all": 0, "majority": -1}
-GRACE_MS = 1000
-TIMEOUT_MAX_S = 300  # ZMQNET_TIMEOUT_MAX_MS
-INFO, NOTHING = 1, 4  # enum zmqnet_level, and more than all
+QUORUMS: dict[object, int] = {"all": lib.QUORUM_ALL, "majority": lib.QUORUM_MAJORITY}
+TIMEOUT_MAX_S = lib.TIMEOUT_MAX_MS // 1000
+MESSAGE_MAX_MAX = 1 << 30
+NO_RECORDS = lib.LEVEL_ERROR + 1
 
-logger = logging.getLogger("zmqnet")
-running = weakref.WeakSet()  # replicas
-
-
-class Handle:
-    """The library's node. It is closed with the last reference, so never under a call of another
-    thread. Where an exception may be raised, no variable refers to a handle: the traceback would
-    keep the port of a replica."""
-
-    def __init__(self, peers, name=None, via=None, key=None, log=None, http=None, http_token=None):
-        self.node = ctypes.c_void_p()
-        self.raft = ctypes.c_void_p()
-        self.http = ctypes.c_void_p()
-        self._callbacks = log
-        self._process = os.getpid()
-        self.threaded = False
-        try:
-            self._open(peers, name, via, key, log, http, http_token)
-        except BaseException:
-            self.close()  # the traceback refers to this handle
-            raise
-
-    def _open(self, peers, name, via, key, log, http, http_token):
-        self._path = ctypes.create_string_buffer(os.fsencode(peers))
-        diag = lib.Diag()
-        file = ctypes.c_void_p()
-        options = lib.Options(
-            name=name and name.encode(),
-            via=via and via.encode(),
-            key=key and os.fsencode(key),
-            queued=True,
-            log_level=INFO if name else NOTHING,
-        )
-        if not key:
-            beside = pathlib.Path(peers).parent / "keys" / f"{name or 'client'}.key"
-            options.key = os.fsencode(beside) if beside.exists() else None
-            options.on_reload = lib.reload_file
-            options.reload_arg = ctypes.addressof(self._path)
-        status = lib.blocking.peers_load(self._path, file, diag, 1, None)
-        if status == 0:
-            data_dir = log.options.data_dir if log else None
-            status = lib.blocking.raft_open_node(self.node, file, options, data_dir, diag)
-            lib.quick.peers_free(file)
-        if status == 0 and log:
-            status = lib.blocking.raft_open(self.raft, self.node, log.options, diag)
-        if status == 0 and http:
-            token = os.fsencode(http_token) if http_token else None
-            status = lib.http().http_open(
-                self.http, self.node, self.raft, http.encode(), token, diag
-            )
-        if status != 0:
-            raise Error(diag.text.decode() or lib.error_text(status), status)
-
-    def ask(self, function, *arguments):
-        return function(self.node, *arguments)
-
-    def append(self, log_name, *arguments):
-        if self.raft:
-            return lib.blocking.raft_append(self.raft, *arguments)
-        return lib.blocking.raft_submit(self.node, log_name, *arguments)
-
-    def append_async(self, log_name):
-        """The function, and its first arguments."""
-        if not self.raft:
-            return lib.quick.raft_submit_async, self.node, log_name
-        return lib.quick.raft_append_async, self.raft
-
-    def read(self, call, reader):
-        return lib.blocking.raft_read(self.raft, call, reader, None)
-
-    def show(self, name, text, value):
-        return lib.http().http_number(self.http, name, text, value) if self.http else 0
-
-    def stop(self, grace_ms):
-        if self.http:
-            lib.http().http_ready(self.http, False)
-        if self.raft:
-            lib.blocking.raft_transfer_leadership(self.raft)
-        lib.blocking.stop(self.node, grace_ms)
-
-    def close(self):
-        if self.raft:
-            lib.blocking.raft_close(self.raft)
-        if self.node:
-            lib.blocking.close(self.node)
-        if self.http and self._process == os.getpid():
-            lib.http().http_close(self.http)
-
-    __del__ = close
+nodes: weakref.WeakSet[Node] = weakref.WeakSet()
 
 
-@functools.lru_cache(64)
-def to_ms(seconds):
+def to_ms(seconds: float | None) -> int:
+    """None is 0, the library's default."""
+    if seconds is None:
+        return 0
     if not isinstance(seconds, (int, float)) or not 0 < seconds <= TIMEOUT_MAX_S:
         raise ValueError(
             f"`timeout` is in seconds, above 0 and at most {TIMEOUT_MAX_S}, not {seconds!r}"
@@ -143,38 +56,71 @@ def to_ms(seconds):
     return max(1, int(1000 * seconds))
 
 
+def in_range(name: str, value: int, low: int, high: int) -> int:
+    """ctypes would cut off the high bits in silence."""
+    if not isinstance(value, int) or not low <= value <= high:
+        raise ValueError(f"`{name}` has to be a whole number from {low} to {high}, not {value!r}")
+    return value
+
+
 @functools.lru_cache(64)
-def call_options(timeout, quorum, idempotent, wait_all):
+def call_options(
+    timeout: float | None,
+    quorum: Quorum,
+    idempotent: bool,
+    attempts: int | None,
+    channel: int,
+    wait_all: bool,
+) -> lib.Call:
     if quorum not in QUORUMS and not (isinstance(quorum, int) and 0 < quorum < 1 << 31):
         raise ValueError(
             f'`quorum` has to be "all", "majority" or a number of replicas, not {quorum!r}'
         )
     return lib.Call(
         timeout_ms=to_ms(timeout),
+        attempts=0 if attempts is None else in_range("attempts", attempts, 1, lib.ATTEMPTS_MAX),
         quorum=QUORUMS.get(quorum, quorum),
         idempotent=idempotent,
+        channel=in_range("channel", channel, 0, lib.CHANNEL_MAX),
         follow_up=wait_all,
     )
 
 
-@functools.lru_cache(64)
-def log_call_options(timeout):
-    return lib.LogCall(timeout_ms=to_ms(timeout))
+def encode(name: str | None) -> bytes | None:
+    return None if name is None else name.encode()
 
 
-class Calls:
-    """What clients and replicas can ask. Any thread may call. A call returns what became of the
-    message, or raises an Error that has it. The functions with _async begin at once, and return a
-    future of the running event loop."""
+class Node:
+    """The calls of a Client and of a Replica, for any thread.
 
-    _handle: Handle | None = None
-    _why_closed = "it is closed, or not started"
+    A call returns what became of the message, or raises an Error that has it. A wrong argument
+    raises TypeError or ValueError. `timeout` is in seconds, at most 300; None: that of the node.
 
-    def __init__(self, timeout, log):
+    Each function with _async is its twin for asyncio. It returns a future of the running event
+    loop, and the call begins at once, or in its turn if a thousand are open. A call that is
+    cancelled before its turn is never sent; afterwards it may still happen."""
+
+    name = ""  # of a replica
+
+    def __init__(
+        self,
+        peers: Path | Peers,
+        key: Path | None,
+        timeout: float | None,
+        message_max: int | None,
+    ) -> None:
         to_ms(timeout)  # a wrong one fails here, and not in each call
-        self._futures = Futures(None)
+        self._source: str | Peers = peers if isinstance(peers, Peers) else os.fspath(peers)
+        self._key = key
         self._timeout = timeout
-        self._log_name = None if log is None else log.encode()
+        self._message_max = 0
+        if message_max is not None:
+            self._message_max = in_range("message_max", message_max, 1, MESSAGE_MAX_MAX)
+        self._handle = Handle()
+        self._calls = Calls(self._handle)
+        nodes.add(self)
+
+    # ---- messages ----
 
     def send(
         self,
@@ -182,18 +128,26 @@ class Calls:
         quorum: Quorum = "all",
         *,
         idempotent: bool = False,
+        attempts: int | None = None,
+        channel: int = 0,
         wait_all: bool = False,
+        progress: Progress | None = None,
         timeout: float | None = None,
     ) -> Receipt:
         """Hand a message to every replica.
 
         quorum      how many have to ack: "all", "majority" or a number.
         idempotent  a second run does no harm, so a replica that was restarted may be asked again.
+        attempts    1..100, in equal parts of the timeout; None: 3.
+        channel     of the handler, 0..255; from 128 on only for replicas.
         wait_all    only at a replica: wait for every outcome, even after the quorum is reached.
-        """
-        return self._ask(
-            lib.blocking.broadcast, *self._call(message, quorum, idempotent, wait_all, timeout)
+        progress    only at a replica: gets each Delivery as it ends, in the caller's thread.
+
+        Raises NoQuorum, Refused (by the coordinator), Unknown, NeverSent, or another Error."""
+        options = call_options(
+            self._or_default(timeout), quorum, idempotent, attempts, channel, wait_all
         )
+        return typing.cast(Receipt, self._calls.wait(self._broadcast(message, options, progress)))
 
     def send_async(
         self,
@@ -201,397 +155,333 @@ class Calls:
         quorum: Quorum = "all",
         *,
         idempotent: bool = False,
+        attempts: int | None = None,
+        channel: int = 0,
         wait_all: bool = False,
+        progress: Progress | None = None,
         timeout: float | None = None,
     ) -> asyncio.Future[Receipt]:
-        return self._futures.begin(
-            lib.quick.broadcast_async,
-            self._use().node,
-            *self._call(message, quorum, idempotent, wait_all, timeout),
+        """As send()."""
+        options = call_options(
+            self._or_default(timeout), quorum, idempotent, attempts, channel, wait_all
         )
+        return self._calls.future(self._broadcast(message, options, progress))
 
     def ask(
-        self, name: str, message: Body, *, idempotent: bool = False, timeout: float | None = None
+        self,
+        name: str | None,
+        message: Body,
+        *,
+        idempotent: bool = False,
+        attempts: int | None = None,
+        channel: int = 0,
+        timeout: float | None = None,
     ) -> Receipt:
-        """Ask one replica; its answer is the receipt's `reply`."""
-        return self._ask(
-            lib.blocking.request,
-            name.encode(),
-            *self._call(message, "all", idempotent, False, timeout),
+        """Ask the replica `name`; a client may ask any one with None. The answer is the receipt's
+        `reply`. The options are those of send().
+
+        Raises Refused, Unknown, NeverSent, or another Error."""
+        options = call_options(
+            self._or_default(timeout), "all", idempotent, attempts, channel, False
         )
+        return typing.cast(Receipt, self._calls.wait(self._request(name, message, options)))
 
     def ask_async(
-        self, name: str, message: Body, *, idempotent: bool = False, timeout: float | None = None
+        self,
+        name: str | None,
+        message: Body,
+        *,
+        idempotent: bool = False,
+        attempts: int | None = None,
+        channel: int = 0,
+        timeout: float | None = None,
     ) -> asyncio.Future[Receipt]:
-        return self._futures.begin(
-            lib.quick.request_async,
-            self._use().node,
-            name.encode(),
-            *self._call(message, "all", idempotent, False, timeout),
+        """As ask()."""
+        options = call_options(
+            self._or_default(timeout), "all", idempotent, attempts, channel, False
         )
+        return self._calls.future(self._request(name, message, options))
+
+    # ---- the replicated log ----
 
     def append(
-        self, entry: Body, *, retry: Error | None = None, timeout: float | None = None
+        self,
+        entry: Body,
+        *,
+        log: str | None = None,
+        retry: Error | None = None,
+        timeout: float | None = None,
     ) -> Result:
-        """Append an entry to the replicated log: when this returns, a majority has it on disk, and
-        a replica has applied it.
+        """Append an entry of at most 1 MiB to the replicated log: when this returns, a majority has
+        it on disk, and a replica has applied it.
 
+        log    the name of the log; None: the one that this node was given.
         retry  the Unknown that the same append has raised here. With its ticket, all tries
                together are applied once at most.
-        """
-        self._check_log()
-        body = to_bytes(entry, "the entry")
-        result = ctypes.c_void_p()
-        call = self._log_call(timeout, retry)
-        status = self._block().append(self._log_name, body, len(body), call, result)
-        return result_of(status, result, take_result)
+
+        Raises Refused (by `apply`), ReplyLost (applied), Unknown (perhaps applied). After NoLeader,
+        NeverSent or another Error, the entry is never applied."""
+        return typing.cast(Result, self._calls.wait(self._append(entry, log, retry, timeout)))
 
     def append_async(
-        self, entry: Body, *, retry: Error | None = None, timeout: float | None = None
+        self,
+        entry: Body,
+        *,
+        log: str | None = None,
+        retry: Error | None = None,
+        timeout: float | None = None,
     ) -> asyncio.Future[Result]:
-        self._check_log()
-        body = to_bytes(entry, "the entry")
-        call = self._log_call(timeout, retry)
-        return self._futures.begin(*self._use().append_async(self._log_name), body, len(body), call)
+        """As append(). Entries that are open at the same time have no certain order."""
+        return self._calls.future(self._append(entry, log, retry, timeout))
+
+    def read(self, query: Body, *, log: str | None = None, timeout: float | None = None) -> Result:
+        """Ask `query` of a state that has every entry that was acknowledged anywhere before. A
+        replica asks its own state, or a member if it keeps none. Otherwise as append()."""
+        return typing.cast(Result, self._calls.wait(self._query(query, log, timeout)))
+
+    def read_async(
+        self, query: Body, *, log: str | None = None, timeout: float | None = None
+    ) -> asyncio.Future[Result]:
+        """As read()."""
+        return self._calls.future(self._query(query, log, timeout))
+
+    # ---- operation ----
+
+    def status(self, name: str | None = None, *, timeout: float | None = None) -> Status:
+        """The view of this node; or, at a client, that of the replica `name`.
+
+        Raises NeverSent, Unknown, or another Error."""
+        return typing.cast(Status, self._calls.wait(self._status(name, timeout)))
+
+    def status_async(
+        self, name: str | None = None, *, timeout: float | None = None
+    ) -> asyncio.Future[Status]:
+        """As status()."""
+        return self._calls.future(self._status(name, timeout))
+
+    @property
+    def peers(self) -> Peers:
+        """The peers file that this node uses now. Raises Error if it is closed."""
+        with self._handle.lock:
+            self._handle.check()
+            return Peers(ctypes.c_void_p(lib.quick.node_peers(self._handle.node)))
+
+    def update_peers(
+        self, peers: Path | Peers, *, key: Path | None = None, force: bool = False
+    ) -> None:
+        """Use another peers file from now on, while calls go on.
+
+        key    the file with this node's key; None: the one that it was opened with.
+        force  also if the majorities of the old and the new file might not intersect.
+
+        Raises Error, and then nothing has changed."""
+        new = peers if isinstance(peers, Peers) else Peers.load(peers)
+        path = os.fsencode(key) if key else self._key_path()
+        diag = lib.Diag()
+        check(self._block(lib.blocking.peers_update, new, path, force, diag), diag)
+
+    def reload(
+        self, name: str | None = None, *, force: bool = False, timeout: float | None = None
+    ) -> Status:
+        """As `zmqnet reload`: a client has the replica `name`, and a replica has itself, read its
+        peers file and key again. `force` is that of update_peers(). Returns its view afterwards.
+
+        Raises Error; NeverSent if a client has changed nothing."""
+        view, cause, diag = ctypes.c_void_p(), ctypes.c_int(), lib.Diag()
+        timeout_ms = to_ms(self._or_default(timeout))
+        code = self._block(lib.blocking.reload, encode(name), force, timeout_ms, view, cause, diag)
+        if not view.value:
+            raise failure(code, lib.text(diag.text) or cause_text(cause.value))
+        return take_status(view.value)
 
     # ---- helpers ----
 
-    def _check_log(self):
-        """Raise why there is no log to ask; a client asks that of others."""
+    def _open(self, options: lib.Options, data_dir: bytes | None) -> None:
+        peers = self._source
+        if isinstance(peers, str):
+            self._source = os.path.abspath(peers)  # the program may change its directory
+            peers = Peers.load(peers)
+        self._key = self._key and os.path.abspath(self._key)
+        options.key = self._key_path()
+        options.message_max = self._message_max
+        options.queued = True
+        diag = lib.Diag()
+        check(lib.blocking.raft_open_node(self._handle.node, peers, options, data_dir, diag), diag)
 
-    def _call(self, message, quorum, idempotent, wait_all, timeout):
-        if wait_all and isinstance(self, Client):
+    def _key_path(self) -> bytes | None:
+        if self._key:
+            return os.fsencode(self._key)
+        if isinstance(self._source, Peers):
+            return None
+        beside = pathlib.Path(self._source).parent / "keys" / f"{self.name or 'client'}.key"
+        return os.fsencode(beside) if beside.exists() else None
+
+    def _or_default(self, timeout: float | None) -> float | None:
+        return self._timeout if timeout is None else timeout
+
+    def _block(self, function: typing.Any, *arguments: object) -> int:
+        """For the functions that have no _async twin: another thread waits in C, where Ctrl-C would
+        not act."""
+        if in_callback():
+            raise Error("a callback of the log must not wait for a call", lib.EDEADLK)
+        handle = self._handle
+        done: concurrent.futures.Future[int] = concurrent.futures.Future()
+        with handle.lock:
+            handle.check()
+            self._calls.start_collector()
+            handle.spawn("call", lambda: done.set_result(function(handle.node, *arguments)))
+        return done.result()
+
+    def _broadcast(self, message: Body, options: lib.Call, progress: Progress | None) -> Call:
+        if not self.name and (options.follow_up or progress):
             raise TypeError(
-                "`wait_all` is for replicas: a client gets the outcomes that are known "
-                "when the quorum is reached"
+                f"`{'progress' if progress else 'wait_all'}` is for replicas: "
+                "a client gets the outcomes that are known when the quorum is reached"
             )
+        if progress:
+            options = lib.Call.from_buffer_copy(options)  # the cache has the original
         body = to_bytes(message, "the message")
-        return body, len(body), call_options(timeout or self._timeout, quorum, idempotent, wait_all)
+        arguments = (self._handle.node, body, len(body), options, None)
+        call = Call(self, lib.quick.broadcast_async, arguments, len(body), options.timeout_ms)
+        if progress:
+            call.progress = progress
+            options.progress = lib.address_of(self._calls.progress)
+            options.progress_arg = call.number
+        return call
 
-    def _log_call(self, timeout, retry=None):
-        timeout = timeout or self._timeout
-        if retry is None:
-            return log_call_options(timeout)
-        return lib.LogCall(timeout_ms=to_ms(timeout), retry=ticket_of(retry))
+    def _request(self, name: str | None, message: Body, options: lib.Call) -> Call:
+        body = to_bytes(message, "the message")
+        arguments = (self._handle.node, encode(name), body, len(body), options, None)
+        return Call(self, lib.quick.request_async, arguments, len(body), options.timeout_ms)
 
-    def _use(self):
-        if not self._handle:
-            raise Error(self._why_closed)
-        return self._handle
+    def _log_name(self, log: str | None) -> str | None:
+        """Of the log that a call means. None: the only one of the replicas."""
+        raise NotImplementedError
 
-    def _block(self):
-        """A thread that blocks needs another one that drives the node."""
-        self._use()
-        self._futures.begin_thread()
-        return self._use()
+    def _append(
+        self, entry: Body, log: str | None, retry: Error | None, timeout: float | None
+    ) -> Call:
+        name = self._log_name(log)
+        body = to_bytes(entry, "the entry")
+        options = lib.LogCall(timeout_ms=to_ms(self._or_default(timeout)))
+        if retry is not None:
+            options.retry = ticket_of(retry)
+        arguments: tuple[object, ...] = (body, len(body), options, None)
+        if name in self._handle.rafts:
+            function = lib.quick.raft_append_async
+            arguments = (self._handle.rafts[name], *arguments)
+        else:
+            function = lib.quick.raft_submit_async
+            arguments = (self._handle.node, encode(name), *arguments)
+        return Call(self, function, arguments, len(body), options.timeout_ms)
 
-    def _ask(self, function, *arguments):
-        receipt = ctypes.c_void_p()
-        return result_of(self._block().ask(function, *arguments, receipt), receipt, take_receipt)
+    def _query(self, query: Body, log: str | None, timeout: float | None) -> Call:
+        name = encode(self._log_name(log))
+        body = to_bytes(query, "the query")
+        options = lib.LogCall(timeout_ms=to_ms(self._or_default(timeout)))
+        arguments = (self._handle.node, name, body, len(body), options, None)
+        return Call(self, lib.quick.raft_query_async, arguments, len(body), options.timeout_ms)
 
-    def _stop(self, grace_ms):
-        """Open calls end as Unknown."""
-        handle, self._handle = self._handle, None
-        if handle:
-            self._futures.close()
-            handle.stop(grace_ms)
+    def _status(self, name: str | None, timeout: float | None) -> Call:
+        if self.name and name not in (None, self.name):
+            raise ValueError("a replica has only its own status: ask others with a Client")
+        peer = None if self.name else encode(name)
+        timeout_ms = to_ms(self._or_default(timeout))
+        arguments = (self._handle.node, peer, timeout_ms, self._calls.got_status)
+        return Call(self, lib.quick.status_async, arguments, 0, timeout_ms)
+
+    def _after_fork(self) -> None:
+        self._handle.after_fork()
+        self._calls.reset()
 
 
-class Client(Calls):
+def after_fork() -> None:
+    for node in nodes:
+        node._after_fork()
+
+
+os.register_at_fork(after_in_child=after_fork)
+
+
+class Client(Node):
     """A client of a mesh, which asks through any replica.
 
-    peers    the path of a peers file
-    via      the only replica to ask; None: any
-    key      the file with the client's key, in a mesh with keys; None: keys/client.key beside
-             the peers file
-    timeout  seconds that a call may take
-    log      the name of the replicated log to use; None: the only one
+    peers        the path of a peers file, or a Peers.
+    via          the only replica to ask; None: any.
+    key          the file with the client's key, in a mesh with keys; None: keys/client.key beside
+                 the peers file.
+    timeout      seconds that a call may take; None: 6.
+    log          the name of the replicated log to use; None: the only one.
+    message_max  bytes of the longest message or reply, up to 64 MiB; None: 16 MiB.
 
-    Any number of threads and event loops may share a client, and a child of fork() may go on with
-    it."""
+    Raises Error for a wrong peers file or key. Any number of threads and event loops may share a
+    client, and a child of fork() may go on with it."""
 
     def __init__(
         self,
-        peers: str | os.PathLike,
+        peers: Path | Peers,
         via: str | None = None,
-        key: str | os.PathLike | None = None,
-        timeout: float = 6.0,
+        key: Path | None = None,
+        timeout: float | None = None,
         log: str | None = None,
-    ):
-        super().__init__(timeout, log)
-        self._handle = Handle(peers, via=via, key=key)
-        self._futures = Futures(self._handle)
+        *,
+        message_max: int | None = None,
+    ) -> None:
+        super().__init__(peers, key, timeout, message_max)
+        self._log = log
+        self._open(lib.Options(via=encode(via), log_level=NO_RECORDS), None)
+        self._finalizer = weakref.finalize(self, close_client, self._handle, self._calls)
 
-    def read(self, query: Body, *, timeout: float | None = None) -> Result:
-        """Ask the state behind the replicated log, which has every entry that was acknowledged
-        before."""
-        body = to_bytes(query, "the query")
-        result = ctypes.c_void_p()
-        status = self._block().ask(
-            lib.blocking.raft_query,
-            self._log_name,
-            body,
-            len(body),
-            self._log_call(timeout),
-            result,
-        )
-        return result_of(status, result, take_result)
+    def trace(self, name: str, id: str, *, timeout: float | None = None) -> Status:
+        """As status(), with the `steps` that the replica remembers of the message with that `id`,
+        which its Receipt has."""
+        return typing.cast(Status, self._calls.wait(self._trace(name, id, timeout)))
 
-    def read_async(self, query: Body, *, timeout: float | None = None) -> asyncio.Future[Result]:
-        body = to_bytes(query, "the query")
-        return self._futures.begin(
-            lib.quick.raft_query_async,
-            self._use().node,
-            self._log_name,
-            body,
-            len(body),
-            self._log_call(timeout),
-        )
+    def trace_async(
+        self, name: str, id: str, *, timeout: float | None = None
+    ) -> asyncio.Future[Status]:
+        """As trace()."""
+        return self._calls.future(self._trace(name, id, timeout))
 
     def close(self) -> None:
-        self._stop(0)
+        """End at once. Open calls raise Unknown or NeverSent."""
+        self._finalizer()
 
-    def __enter__(self):
+    def __enter__(self: AnyClient) -> AnyClient:
         return self
 
-    def __exit__(self, *_):
+    def __exit__(self, *_: object) -> None:
         self.close()
 
-
-class Message(typing.NamedTuple):
-    """A message for the handler. `origin`: the name of the replica that it came through."""
-
-    origin: str
-    body: bytes
-
-
-Handler = typing.Callable[[Message], typing.Any]
-
-
-class Replica(Calls):
-    """The replica `name` of a peers file.
-
-        replica = Replica("peers.json", "alpha")
-
-        @replica.handler
-        def deliver(message):
-            return b"got " + message.body
-
-        with replica:
-            replica.send("hello")
-
-    state       of a replicated log: see State
-    data_dir    of that log; None: NAME.log
-    log         its name, if it has one
-    http        "localhost:8080": the page, health, metrics and the rest of docs/http.md, at this
-                address. Needs libzmqnet-http.so.1
-    http_token  the file with the token that requests need
-
-    The others are those of a Client. Without `key`, the replica uses keys/NAME.key beside the peers
-    file, and `zmqnet reload` has it read both again."""
-
-    def __init__(
-        self,
-        peers: str | os.PathLike,
-        name: str,
-        key: str | os.PathLike | None = None,
-        timeout: float = 6.0,
-        state: State | None = None,
-        data_dir: str | os.PathLike | None = None,
-        http: str | None = None,
-        http_token: str | os.PathLike | None = None,
-        log: str | None = None,
-    ):
-        super().__init__(timeout, log)
-        self._open = functools.partial(
-            Handle, peers, name, key=key, http=http, http_token=http_token
-        )
-        self._log = Log(state, data_dir or f"{name}.log", log) if state is not None else None
-        self._deliver: Handler = lambda message: None
-        self._thread = self._handler_loop = self._inherited = None
-        self._tasks = set()  # the runs of an async handler
-        self._stopping = threading.RLock()
-
-    def handler(self, function: Handler) -> Handler:
-        """The decorated function gets each message. Its result, bytes, str or None, is the answer;
-        `raise Refused(...)` refuses the message. A function runs in a thread of its own, one
-        message after the other, and may block; an `async` function runs in the event loop that has
-        started the replica."""
-        self._deliver = function
-        return function
-
-    def start(self) -> None:
-        """A replica with a state starts only once."""
-        if self._handle or self._inherited:
-            raise Error("the replica runs already")
-        if inspect.iscoroutinefunction(self._deliver):
-            self._handler_loop = asyncio.get_running_loop()
-        if self._log:
-            self._log.check_unused()
-        self._handle = self._open(log=self._log)
-        if self._log:
-            self._log.mark_used()
-        self._futures = Futures(self._handle)
-        self._futures.begin_thread()
-        self._thread = threading.Thread(target=self._serve, args=(self._handle,), daemon=True)
-        self._thread.start()
-        running.add(self)
-        atexit.register(self.stop)
-
-    def stop(self) -> None:
-        """Finish what is open, within a second, and end. A handler that runs is waited for; an
-        async one is cancelled. In a plain handler or a method of the state, this only begins the
-        end."""
-        if self._inherited:
-            self._inherited.close()
-        elif threading.current_thread() is self._thread or hasattr(this_thread, "is_of_log"):
-            # A thread cannot join itself.
-            threading.Thread(target=self.stop, daemon=False).start()
-        else:
-            with self._stopping:
-                self._stop(GRACE_MS)
-                if self._thread:
-                    self._thread.join()
-                if self._handler_loop:
-                    schedule(self._handler_loop, self._cancel)
-                running.discard(self)
-                atexit.unregister(self.stop)
-
-    close = stop
-
-    def read(self, query: Body, *, timeout: float | None = None) -> Result:
-        """Ask the state of this replica, when it has every entry that was acknowledged anywhere
-        before."""
-        self._check_log()
-        body = to_bytes(query, "the query")
-        answers = []
-        reader = lib.READER(lambda _status, _arg: answers.append(self._log.query(body)))
-        call = self._log_call(timeout)
-        status = self._use().read(call, reader)
-        if status != 0:
-            raise failure(status)
-        ((code, reply),) = answers
-        return checked(Result(0, "", 0, code, reply))
-
-    def read_async(self, query: Body, *, timeout: float | None = None) -> asyncio.Future[Result]:
-        return asyncio.get_running_loop().run_in_executor(
-            None, functools.partial(self.read, query, timeout=timeout)
-        )
-
-    def number(self, name: str, value: float, help: str = "") -> None:
-        """Show a number of the program on the page and in /metrics. `name`: as for Prometheus, with
-        "_total" at its end if the number only grows."""
-        status = self._use().show(name.encode(), help.encode(), value)
-        if status != 0:
-            raise failure(status)
-
-    def __enter__(self):
-        self.start()
+    async def __aenter__(self: AnyClient) -> AnyClient:
         return self
 
-    def __exit__(self, *_):
-        self.stop()
+    async def __aexit__(self, *_: object) -> None:
+        self.close()
 
-    async def __aenter__(self):
-        self.start()
-        return self
+    def _log_name(self, log: str | None) -> str | None:
+        return self._log if log is None else log
 
-    async def __aexit__(self, *_):
-        await asyncio.get_running_loop().run_in_executor(None, self.stop)
-        if others := self._tasks - {asyncio.current_task()}:
-            await asyncio.wait(others)
-
-    def _cancel(self):
-        for task in self._tasks:
-            task.cancel()
-
-    def _after_fork(self):
-        """The child has none of the threads, so a call would wait for ever."""
-        self._inherited, self._handle = self._handle or self._inherited, None
-        self._stopping = threading.RLock()
-        self._tasks = set()
-        self._handler_loop = None
-        self._why_closed = "a replica does not work in a child of fork(): use a Client there"
-
-    def _check_log(self):
-        if not self._log:
-            raise Error("this replica has no replicated log: give it state=")
-        if self._log.ended:
-            raise Error(f"the replicated log has ended: {self._log.ended}")
-
-    # ---- being asked ----
-
-    def _serve(self, handle):
-        items = (lib.Item * ITEMS_MAX)()
-        while handle.node:
-            n = lib.blocking.take(handle.node, lib.MESSAGES, items, ITEMS_MAX, -1)
-            if n < 0:
-                break
-            for item in items[:n]:
-                if item.kind == lib.RECORD:
-                    logger.log(10 * (item.status + 1), "%s", ctypes.string_at(item.data).decode())
-                else:
-                    m = lib.Message.from_address(item.data)
-                    message = Message(m.from_.decode(), lib.memory(m.body, m.body_bytes))
-                    self._run(handle, m.token, message)
-                lib.quick.item_free(item)
-
-    def _run(self, handle, token, message):
-        try:
-            if self._handler_loop:
-                self._handler_loop.call_soon_threadsafe(
-                    self._begin_task, weakref.ref(handle), token, message
-                )
-            else:
-                answer(handle, token, self._deliver(message))
-        except BaseException as error:  # also a handler that calls sys.exit()
-            refuse(handle, token, error)
-
-    def _begin_task(self, weak_handle, token, message):
-        task = asyncio.create_task(self._run_async(weak_handle, token, message))
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
-
-    async def _run_async(self, weak_handle, token, message):
-        """The reference is weak, so that a task does not keep the port of a replica that has
-        stopped."""
-        try:
-            result = await self._deliver(message)
-            answer(weak_handle(), token, result)
-        except (Exception, asyncio.CancelledError) as error:
-            cancelled_by_stop = not self._handle and isinstance(error, asyncio.CancelledError)
-            if not cancelled_by_stop:
-                refuse(weak_handle(), token, error)
+    def _trace(self, name: str, id: str, timeout: float | None) -> Call:
+        parts = re.fullmatch(r"([0-9a-f]{16})-([0-9]{1,19})", id)
+        if not parts:
+            raise ValueError(f"{id!r} is not the id of a message")
+        traced = lib.Id(int(parts[1], 16), int(parts[2]))
+        timeout_ms = to_ms(self._or_default(timeout))
+        arguments = (self._handle.node, name.encode(), traced, timeout_ms, self._calls.got_status)
+        return Call(self, lib.quick.trace_async, arguments, 0, timeout_ms)
 
 
-os.register_at_fork(after_in_child=lambda: [replica._after_fork() for replica in running])
+def close_client(handle: Handle, calls: Calls) -> None:
+    """Runs once, in whichever thread closes the client or drops its last reference."""
 
+    def close() -> None:
+        handle.stop(0)
+        handle.join()
+        calls.abandon()
+        handle.free()
 
-def send_answer(handle, token, code, reply):
-    """After the end the sender has its outcome already, and the answer is dropped."""
-    if not handle or not handle.node:
-        return 0
-    status = lib.quick.answer(handle.node, token, code, reply, len(reply))
-    return 0 if status == CLOSED else status
-
-
-def answer(handle, token, result):
-    reply = b"" if result is None else to_bytes(result, "the result of the handler")
-    status = send_answer(handle, token, 0, reply)
-    if status != 0:
-        raise failure(status)
-
-
-def refuse(handle, token, error):
-    """A defect of the handler is the sender's to know, and no reason to end."""
-    if not isinstance(error, Refused):
-        logger.error("the handler has failed", exc_info=error)
-    try:
-        code, reply = refusal_of(
-            error if isinstance(error, Refused) else Refused(1, f"{type(error).__name__}: {error}")
-        )
-    except Exception:  # of the exception's own __str__(), for example
-        logger.exception("the handler has raised what cannot be sent")
-        code, reply = 1, type(error).__name__.encode()
-    if send_answer(handle, token, code, reply) != 0:
-        send_answer(handle, token, 1, b"")  # an answer without a reply always fits
+    if handle.would_wait_for_itself():
+        threading.Thread(target=close, daemon=False).start()
+    else:
+        close()

@@ -6,20 +6,16 @@ from __future__ import annotations
 import copyreg
 import ctypes
 import dataclasses
+import os
 import typing
 
 from . import _library as lib
 
-INVALID = -1
-CLOSED = -11
-NO_QUORUM = -14
-UNKNOWN = -15
-NEVER_SENT = -16
-REFUSED = -17
-NO_LEADER = -25
-NO_LOG = -26
-REPLY_LOST = -28
-CODE_MAX = 65532  # of a refusal
+Body = typing.Union[str, bytes, bytearray, memoryview]
+Path = typing.Union[str, "os.PathLike[str]"]
+
+CODE_MAX = lib.CODE_MAYBE_DONE - 1  # of those that are free for programs
+OUTCOMES = [lib.text(lib.quick.outcome_name(number)) for number in range(6)]
 
 
 class Delivery(typing.NamedTuple):
@@ -39,10 +35,10 @@ class UnreadReceipt:
     __slots__ = ("address",)
     _free = lib.quick.receipt_free  # the module may be gone when the last one is deleted
 
-    def __init__(self, address):
+    def __init__(self, address: int) -> None:
         self.address = ctypes.c_void_p(address)
 
-    def __del__(self):
+    def __del__(self) -> None:
         self._free(self.address)
 
 
@@ -55,28 +51,36 @@ class Receipt:
     via: str  # the coordinator; "": none answered
     why: str  # of a failure, if known
     need: int  # the quorum
-    have: int
+    have: int  # acks
+    of: int  # replicas that were asked
+    elapsed_us: int
+    attempts: int
+    peers_hash: int  # of the coordinator's peers file
+    config_differs: bool  # that is not the file of this client
     deliveries: dict[str, Delivery]  # by the name of the replica
 
-    def __init__(self, address):
+    def __init__(self, address: int) -> None:
         self._unread = UnreadReceipt(address)
 
-    def __getstate__(self):
+    def __getstate__(self) -> dict[str, object]:
         """For pickle and copy, which must not get the library's memory."""
-        return {name: getattr(self, name) for name in Receipt.__annotations__}
+        return {field.name: getattr(self, field.name) for field in dataclasses.fields(self)}
 
-    def __getattr__(self, name):
-        """Programs inspect few of their receipts, so the fields are decoded on first access."""
-        if name not in Receipt.__annotations__:
-            raise AttributeError(name)
-        unread = self.__dict__.get("_unread")
-        if unread:  # else another thread has read them a moment ago
-            self.__dict__.update(zip(Receipt.__annotations__, read_receipt(unread.address)))
-            self.__dict__.pop("_unread", None)
-        return self.__dict__[name]
+    if not typing.TYPE_CHECKING:  # a type checker would accept every misspelt field
+
+        def __getattr__(self, name):
+            """Programs inspect few of their receipts, so the fields are decoded on first access."""
+            if name not in self.__dataclass_fields__:
+                raise AttributeError(name)
+            unread = self.__dict__.get("_unread")
+            if unread:  # else another thread has read them a moment ago
+                self.__dict__.update(read_receipt(unread.address.value))
+                self.__dict__.pop("_unread", None)
+            return self.__dict__[name]
 
     @property
     def ok(self) -> bool:
+        """The quorum was reached, or the one replica has acked."""
         return self.status == 0
 
     @property
@@ -85,33 +89,41 @@ class Receipt:
         return next(iter(self.deliveries.values())).reply if len(self.deliveries) == 1 else b""
 
 
-class Result(typing.NamedTuple):
+@dataclasses.dataclass
+class Result:
     """What became of an entry of the replicated log, or of a query."""
 
-    status: int
+    status: int  # 0: success, or an error of zmqnet.h
     id: str
     index: int  # of the entry
     code: int  # of a refusal by `apply`
     reply: bytes  # of `apply`
-    ticket: bytes = b""  # of an append that is Unknown: what its retry needs; opaque
+    why: str  # of a failure, if known
+    ticket: bytes  # of an append that is Unknown: what its retry needs; opaque
 
     @property
     def ok(self) -> bool:
+        """The entry was applied, or the query answered."""
         return self.status == 0
 
 
 class Error(Exception):
-    """A call has failed. `status`: the error of zmqnet.h. `receipt`: what became of the message or
-    entry; None: it never left this program."""
+    """A call has failed. `status`: the error of zmqnet.h, or 0. `receipt`: what became of the
+    message or entry; None: it never left this program."""
 
     def __init__(self, text: str, status: int = 0, receipt: Receipt | Result | None = None):
         super().__init__(text)
         self.status = status
         self.receipt = receipt
 
-    def __reduce__(self):
+    @property
+    def name(self) -> str:
+        """Of the status, as in zmqnet.h: "EFULL". "" if there is none."""
+        return lib.text(lib.quick.error_name(self.status)) if self.status else ""
+
+    def __reduce__(self) -> tuple[typing.Any, ...]:
         """For pickle, which would give the text to __init__() of Refused as its code."""
-        return copyreg.__newobj__, (type(self), *self.args), self.__dict__
+        return getattr(copyreg, "__newobj__"), (type(self), *self.args), self.__dict__
 
 
 class NoQuorum(Error):
@@ -136,136 +148,140 @@ class NeverSent(Error):
 
 class Refused(Error):
     """A handler raises this to refuse a message, or `apply` an entry, and the caller gets it with
-    the same code, 1 to 65532, and text."""
+    the same code, 1 to 65532, and text.
+
+    Two more codes say that this replica cannot handle a message now, so that an idempotent request
+    may go to another one: TRY_ANOTHER (the handler has done nothing) and MAYBE_DONE."""
+
+    TRY_ANOTHER = lib.CODE_TRY_ANOTHER
+    MAYBE_DONE = lib.CODE_MAYBE_DONE
 
     def __init__(self, code: int = 1, text: object = "", receipt: Receipt | Result | None = None):
         if not isinstance(code, int):
             raise TypeError(
                 "the code of Refused has to be a whole number, and its text comes second"
             )
-        if receipt is None and not 1 <= code <= CODE_MAX:
+        if receipt is None and not 1 <= code <= Refused.TRY_ANOTHER:
             raise ValueError(f"the code of a refusal is 1 to {CODE_MAX}, not {code}")
-        text = str(text)
-        super().__init__(text or f"refused with code {code}", REFUSED, receipt)
         self.code = code
-        self.text = text
+        self.text = str(text)
+        super().__init__(self.text or f"refused with code {code}", lib.EREFUSED, receipt)
 
 
 ERRORS = {
-    NO_QUORUM: NoQuorum,
-    UNKNOWN: Unknown,
-    NEVER_SENT: NeverSent,
-    NO_LEADER: NoLeader,
-    REPLY_LOST: ReplyLost,
+    lib.ENOQUORUM: NoQuorum,
+    lib.EUNKNOWN: Unknown,
+    lib.ENEVERSENT: NeverSent,
+    lib.ENOLEADER: NoLeader,
+    lib.EREPLY: ReplyLost,
 }
 OF_LOG = {  # what an error means for an entry or a query
-    NO_LEADER: "the replicated log has no leader",
-    NEVER_SENT: "never sent: no replica was reached; `zmqnet status` shows why",
-    NO_LOG: (
+    lib.ENOLEADER: "the replicated log has no leader",
+    lib.ENEVERSENT: "never sent: no replica was reached; `zmqnet status` shows why",
+    lib.ENOLOG: (
         "the replicas keep no such log, or it takes no clients or queries; "
         "with several logs, give log="
     ),
 }
 
 
-def id_text(id_):
+def id_text(id_: lib.Id) -> str:
     return f"{id_.origin:016x}-{id_.seq}"
 
 
-def to_bytes(value, what):
-    if isinstance(value, (bytes, bytearray, memoryview)):
-        return bytes(value)
+def cause_text(cause: int) -> str:
+    return lib.text(lib.quick.cause_text(cause)) if cause else ""
+
+
+def to_bytes(value: object, what: str) -> bytes:
+    if type(value) is bytes:
+        return value
     if isinstance(value, str):
         return value.encode()
+    if isinstance(value, (bytes, bytearray, memoryview)):
+        return bytes(value)
     raise TypeError(f"{what} is {type(value).__name__}, not bytes or str")
 
 
-def refusal_of(refused):
-    """The code and the reply. Checked again: a subclass may have set them, or the library, which
-    has more codes."""
+def refusal_of(refused: Refused) -> tuple[int, bytes]:
+    """The code and the reply. Checked again: a subclass may have set them."""
     valid = Refused(refused.code, refused.text)
-    return valid.code, valid.text.encode(errors="replace")
+    # What another replica has said about its own handler is not true of this one.
+    is_passed_on = refused.receipt is not None and valid.code > CODE_MAX
+    return 1 if is_passed_on else valid.code, valid.text.encode(errors="replace")
 
 
-def failure(status, result=None):
+def failure(status: int, text: str = "", result: Receipt | Result | None = None) -> Error:
     """The exception for a status that is not 0."""
-    text = lib.error_text(status)
-    if isinstance(result, Receipt):
-        failed = [d for d in result.deliveries.values() if d.outcome not in ("self", "acked")]
-        refusal = next((d for d in failed if d.outcome == "refused"), None)
-        if status == REFUSED and refusal:
-            return Refused(refusal.code, refusal.reply.decode(errors="replace"), result)
-        if status == INVALID:
-            text += ": `quorum` can be at most the number of replicas in the peers file"
-        elif status == NEVER_SENT and not result.via:
-            text += f": {result.why}; `zmqnet status` shows why"
-        elif failed:
-            text += "".join(f"; {d.name}: {d.why or d.outcome}" for d in failed)
-        elif result.why:
-            text += f"; {result.why}"
-    else:
-        text = OF_LOG.get(status, text)
+    text = text or lib.text(lib.quick.error_text(status))
     return ERRORS.get(status, Error)(text, status, result)
 
 
-def result_of(status, data, take):
-    """data: the address of a receipt, or none. Returns None if another receipt follows."""
-    if not data:
-        raise failure(status)
-    result = take(data.value if isinstance(data, ctypes.c_void_p) else data)
-    if status != 0 and result is not None:
-        raise failure(status, result)
-    return result
+def check(status: int, diag: lib.Diag | None = None) -> None:
+    if status != 0:
+        raise failure(status, lib.text(diag.text) if diag else "")
 
 
-def take_receipt(address):
-    """Takes over the library's memory. None: another one follows."""
-    receipt = Receipt(address)
-    return None if lib.Receipt.from_address(address).follows else receipt
+def error_of_receipt(receipt: Receipt) -> Error:
+    status = receipt.status
+    text = lib.text(lib.quick.error_text(status))
+    failed = [d for d in receipt.deliveries.values() if d.outcome not in ("self", "acked")]
+    refusal = next((d for d in failed if d.outcome == "refused"), None)
+    if status == lib.EREFUSED and refusal:
+        return Refused(refusal.code, lib.text(refusal.reply), receipt)
+    if status == lib.EINVAL:
+        text += ": `quorum` can be at most the number of replicas in the peers file"
+    elif status == lib.ENEVERSENT and not receipt.via:
+        text += f": {receipt.why}; `zmqnet status` shows why"
+    elif failed:
+        text += "".join(f"; {d.name}: {d.why or d.outcome}" for d in failed)
+    elif receipt.why:
+        text += f"; {receipt.why}"
+    return failure(status, text, receipt)
 
 
-def read_receipt(address):
-    """The fields of a Receipt."""
-
-    def reason(cause):
-        return lib.quick.cause_text(cause).decode() if cause else ""
-
-    r = lib.Receipt.from_address(address.value)
-    deliveries = {}
-    for i in range(r.deliveries_n):
-        d = lib.quick.receipt_delivery(address, i).contents
-        name, reply = d.name.decode(), lib.memory(d.reply, d.reply_bytes)
-        deliveries[name] = Delivery(
-            name, OUTCOMES[d.outcome], d.rtt_us, d.code, reason(d.cause), reply
-        )
-    return r.status, id_text(r.id), r.via.decode(), reason(r.cause), r.need, r.have, deliveries
-
-
-def take_result(address):
-    """Of an entry or a query, whose memory is freed. Raises what the result says."""
-    r = lib.Result.from_address(address)
-    ticket = bytes(r.ticket) if r.status == UNKNOWN and r.ticket.since else b""
-    result = Result(
-        r.status, id_text(r.id), r.index, r.code, lib.memory(r.reply, r.reply_bytes), ticket
-    )
-    lib.quick.result_free(ctypes.c_void_p(address))
-    return checked(result)
-
-
-def checked(result):
+def error_of_result(result: Result) -> Error | None:
     if result.status != 0:
-        raise failure(result.status, result)
+        return failure(result.status, OF_LOG.get(result.status, ""), result)
     if result.code != 0:
-        raise Refused(result.code, result.reply.decode(errors="replace"), result)
-    return result
+        return Refused(result.code, lib.text(result.reply), result)
+    return None
 
 
-def ticket_of(unknown):
+def read_delivery(d: lib.Delivery) -> Delivery:
+    reply = lib.memory(d.reply, d.reply_bytes)
+    outcome = OUTCOMES[d.outcome] if d.outcome < len(OUTCOMES) else "?"
+    return Delivery(lib.text(d.name), outcome, d.rtt_us, d.code, cause_text(d.cause), reply)
+
+
+def read_receipt(address: int) -> dict[str, object]:
+    """The fields of a Receipt."""
+    r = lib.Receipt.from_address(address)
+    deliveries = map(read_delivery, lib.elements(lib.quick.receipt_delivery, address))
+    numbers = "status need have of elapsed_us attempts peers_hash config_differs".split()
+    return {
+        **{name: getattr(r, name) for name in numbers},
+        "id": id_text(r.id),
+        "via": lib.text(r.via),
+        "why": cause_text(r.cause),
+        "deliveries": {delivery.name: delivery for delivery in deliveries},
+    }
+
+
+def take_result(address: int) -> Result:
+    """Of an entry or a query, whose memory is freed."""
+    r = lib.Result.from_address(address)
+    try:
+        ticket = bytes(r.ticket) if r.status == lib.EUNKNOWN and r.ticket.since else b""
+        reply = lib.memory(r.reply, r.reply_bytes)
+        return Result(r.status, id_text(r.id), r.index, r.code, reply, cause_text(r.cause), ticket)
+    finally:
+        lib.quick.result_free(ctypes.c_void_p(address))
+
+
+def ticket_of(unknown: Error) -> lib.Ticket:
     """Of an append that has raised Unknown, for the library."""
     ticket = getattr(getattr(unknown, "receipt", None), "ticket", None)
     if not ticket:
         raise TypeError("`retry` has to be the Unknown that append() has raised")
     return lib.Ticket.from_buffer_copy(ticket)
-
-
-OUTCOMES = [lib.quick.outcome_name(number).decode() for number in range(6)]

@@ -1,0 +1,63 @@
+# SPDX-License-Identifier: MIT
+"""How the result or the exception of a handler or a query becomes an answer."""
+
+from __future__ import annotations
+
+import concurrent.futures
+import ctypes
+import logging
+import typing
+
+from . import _library as lib
+from ._handle import Handle
+from .results import Refused, failure, refusal_of, to_bytes
+
+logger = logging.getLogger("zmqnet")
+
+
+class Answer:
+    """The answer to one message or query. `function` is zmqnet_answer() with the node as `target`,
+    or zmqnet_raft_answer() with the log. `source` is for errors: "the handler"."""
+
+    def __init__(
+        self, handle: Handle, function: typing.Any, target: ctypes.c_void_p, token: int, source: str
+    ) -> None:
+        self._handle = handle
+        self._function = function
+        self._target = target
+        self._token = token
+        self._source = source
+
+    def give(self, compute: typing.Callable[[], object]) -> None:
+        """Send what `compute` returns or raises. A future is answered when it is done."""
+        try:
+            result = compute()
+            if isinstance(result, concurrent.futures.Future):
+                result.add_done_callback(lambda future: self.give(future.result))
+                return
+            reply = b"" if result is None else to_bytes(result, f"the result of {self._source}")
+            if status := self._send(0, reply):
+                raise failure(status)
+        except BaseException as error:  # also sys.exit(), which could end only this thread
+            self.refuse(error)
+
+    def refuse(self, error: BaseException) -> None:
+        """A defect of the program is the sender's to know, and no reason to end."""
+        try:
+            if not isinstance(error, Refused):
+                logger.error("%s has failed", self._source, exc_info=error)
+                error = Refused(1, f"{type(error).__name__}: {error}")
+            code, reply = refusal_of(error)
+        except Exception:  # of the exception's own __str__(), for example
+            logger.exception("%s has raised what cannot be sent", self._source)
+            code, reply = 1, type(error).__name__.encode()
+        if self._send(code, reply) != 0:
+            self._send(code, b"")  # an answer without a reply always fits
+
+    def _send(self, code: int, reply: bytes) -> int:
+        """After the end the sender has its outcome already, and the answer is dropped."""
+        with self._handle.lock:
+            if self._handle.why_closed:
+                return 0
+            status: int = self._function(self._target, self._token, code, reply, len(reply))
+        return 0 if status == lib.ECLOSED else status

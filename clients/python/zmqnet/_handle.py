@@ -1,0 +1,97 @@
+# SPDX-License-Identifier: MIT
+"""The library's node, and the rules that keep it from being freed under a call.
+
+A function that does not block is called with `lock` held, after check(). One that blocks is called
+only in a thread of spawn(), and close() joins these before it frees anything."""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import threading
+import typing
+
+from . import _library as lib
+from .results import Error, check
+
+# `callback` is true while a thread of the library runs code of the program.
+this_thread = threading.local()
+
+
+def in_callback() -> bool:
+    return getattr(this_thread, "callback", False)
+
+
+class Handle:
+    """A node with its logs and its HTTP server."""
+
+    def __init__(self) -> None:
+        self.node = ctypes.c_void_p()
+        self.rafts: dict[str, ctypes.c_void_p] = {}  # by the name of the log
+        self.http = ctypes.c_void_p()
+        self.callbacks: list[object] = []  # what the library points to
+        self.lock = threading.RLock()
+        self.why_closed = ""
+        self.is_threaded = False  # otherwise an event loop drives the node
+        self._threads: list[threading.Thread] = []
+        self._process = os.getpid()
+
+    def check(self) -> None:
+        if self.why_closed:
+            raise Error(self.why_closed, lib.ECLOSED)
+
+    def keep(self, callback: typing.Any) -> int | None:
+        """The address of a callback, which stays valid."""
+        self.callbacks.append(callback)
+        return lib.address_of(callback)
+
+    def start(self) -> None:
+        """A thread of the library drives the node from now on. Needs `lock`."""
+        if not self.is_threaded:
+            check(lib.quick.start(self.node))
+            self.is_threaded = True
+
+    def spawn(self, name: str, function: typing.Callable[[], object]) -> threading.Thread:
+        """The function has to return once the node has stopped. Needs `lock`."""
+        thread = threading.Thread(target=function, name=f"zmqnet {name}", daemon=True)
+        self._threads = [thread, *filter(threading.Thread.is_alive, self._threads)]
+        thread.start()
+        return thread
+
+    def would_wait_for_itself(self) -> bool:
+        """Of stop(), join() and free() in this thread. It holds the lock if a signal handler or a
+        finalizer has interrupted a call."""
+        holds_lock = getattr(self.lock, "_is_owned")()
+        return holds_lock or in_callback() or threading.current_thread() in self._threads
+
+    # ---- the end, in this order; each step may be repeated ----
+
+    def stop(self, grace_ms: int) -> None:
+        """Calls and answers go on during the grace."""
+        if grace_ms > 0 and not self.why_closed:
+            if self.http:
+                lib.http().http_ready(self.http, False)
+            for raft in self.rafts.values():
+                lib.blocking.raft_transfer_leadership(raft)
+            lib.blocking.stop(self.node, grace_ms)
+        with self.lock:
+            self.why_closed = self.why_closed or "it is closed"
+        if self.node:
+            lib.blocking.stop(self.node, 0)
+
+    def join(self) -> None:
+        for thread in filter(threading.Thread.is_alive, self._threads):
+            thread.join()
+
+    def free(self) -> None:
+        for raft in self.rafts.values():
+            lib.blocking.raft_close(raft)
+        lib.blocking.close(self.node)
+        if self.http and self._process == os.getpid():
+            lib.http().http_close(self.http)
+        self.callbacks.clear()
+
+    def after_fork(self) -> None:
+        """The child has none of the other threads, of which one may have held the lock."""
+        self.lock = threading.RLock()
+        self._threads = []

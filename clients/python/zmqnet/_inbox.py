@@ -1,0 +1,229 @@
+# SPDX-License-Identifier: MIT
+"""Brings messages, events and log records from a replica's node to the program, in threads of
+Python, so that the node's loop never runs code of the program."""
+
+from __future__ import annotations
+
+import asyncio
+import concurrent.futures
+import ctypes
+import functools
+import inspect
+import queue
+import threading
+import typing
+
+from . import _library as lib
+from ._answers import Answer, logger
+from ._calls import in_handler, schedule
+from ._handle import Handle
+from .results import Body, check, id_text
+
+ITEMS_MAX = 16
+# As for the library's own queue of messages.
+BACKLOG_BYTES_MAX = 256 << 20
+BACKLOG_ITEM_BYTES = 1024
+
+
+class Message(typing.NamedTuple):
+    """A message for a handler."""
+
+    origin: str  # the name of the replica that it came through
+    body: bytes
+    id: str
+    from_client: bool  # written by a client of `origin`, and not by that replica itself
+
+
+Reply = typing.Optional[Body]
+Handler = typing.Callable[
+    [Message], typing.Union[Reply, typing.Awaitable[Reply], "concurrent.futures.Future[typing.Any]"]
+]
+Job = typing.Callable[[], object]
+
+
+class Backlog:
+    """Counts the memory of what the program has yet to finish."""
+
+    def __init__(self) -> None:
+        self._bytes = 0
+        self._is_closed = False
+        self._changed = threading.Condition()
+
+    def add(self, body_bytes: int, wait: bool) -> bool:
+        """False: there is no room."""
+        with self._changed:
+            while wait and self._bytes >= BACKLOG_BYTES_MAX and not self._is_closed:
+                self._changed.wait()
+            if self._is_closed or self._bytes >= BACKLOG_BYTES_MAX:
+                return False
+            self._bytes += BACKLOG_ITEM_BYTES + body_bytes
+            return True
+
+    def remove(self, body_bytes: int) -> None:
+        with self._changed:
+            self._bytes -= BACKLOG_ITEM_BYTES + body_bytes
+            self._changed.notify_all()
+
+    def close(self) -> None:
+        with self._changed:
+            self._is_closed = True
+            self._changed.notify_all()
+
+
+class Worker:
+    """A bounded queue of jobs, which one thread runs in order."""
+
+    def __init__(self, name: str) -> None:
+        self.name = name
+        self._jobs: queue.SimpleQueue[tuple[Job, int] | None] = queue.SimpleQueue()
+        self._backlog = Backlog()
+
+    def offer(self, job: Job, body_bytes: int = 0) -> bool:
+        """False: the queue is full."""
+        fits = self._backlog.add(body_bytes, wait=False)
+        if fits:
+            self._jobs.put((job, body_bytes))
+        return fits
+
+    def run(self) -> None:
+        for job, body_bytes in iter(self._jobs.get, None):
+            try:
+                job()
+            except BaseException:
+                logger.exception("%s has failed", self.name)
+            self._backlog.remove(body_bytes)
+
+    def close(self) -> None:
+        self._backlog.close()
+        self._jobs.put(None)
+
+
+class Inbox:
+    """Of one run of a replica. `handlers`: by channel, which the program may replace meanwhile."""
+
+    def __init__(self, handle: Handle, handlers: dict[int, Handler]) -> None:
+        self._handle = handle
+        self._handlers = handlers
+        self._workers: list[Worker] = []
+        self._task_backlog = Backlog()
+        self.tasks: set[asyncio.Task[None]] = set()  # the runs of async handlers
+        self._loop: asyncio.AbstractEventLoop | None = None
+        try:
+            self._loop = asyncio.get_running_loop()
+        except RuntimeError:
+            if any(map(inspect.iscoroutinefunction, handlers.values())):
+                raise RuntimeError("an async handler needs `async with replica:`") from None
+
+    def listener(
+        self, name: str, function: typing.Callable[[typing.Any], object] | None
+    ) -> typing.Callable[[object], None]:
+        """A function that hands an event to `function`, and returns at once."""
+        if not function:
+            return lambda event: None
+        if inspect.iscoroutinefunction(function):
+            raise TypeError(f"`{name}` is async: make it a plain function")
+        worker = Worker(name)
+        self._workers.append(worker)
+
+        def offer(event: object) -> None:
+            assert function
+            if not worker.offer(functools.partial(function, event)) and not self._handle.why_closed:
+                logger.error("`%s` is too slow, and misses %s", name, event)
+
+        return offer
+
+    def open_channels(self) -> None:
+        """Only channel 0 has a queue in the library. The others take the GIL in the node's loop."""
+        for channel in self._handlers.keys() - {0}:
+            worker = Worker(f"channel {channel}")
+            self._workers.append(worker)
+            callback = lib.HANDLER(functools.partial(self._on_message, channel, worker))
+            service = lib.Service(handler=self._handle.keep(callback))
+            check(lib.quick.open_channel(self._handle.node, channel, service))
+
+    def start(self) -> None:
+        """Needs the lock of the handle."""
+        self._handle.spawn("handler", self._serve)
+        for worker in self._workers:
+            self._handle.spawn(worker.name, worker.run)
+
+    def close(self) -> None:
+        """After the node has stopped."""
+        self._task_backlog.close()
+        for worker in self._workers:
+            worker.close()
+        if self._loop:
+            schedule(self._loop, self._cancel_tasks)
+
+    # ---- messages ----
+
+    def _serve(self) -> None:
+        items = (lib.Item * ITEMS_MAX)()
+        while (n := lib.blocking.take(self._handle.node, lib.MESSAGES, items, ITEMS_MAX, -1)) >= 0:
+            for item in items[:n]:
+                try:
+                    self._take(item)
+                except Exception:  # for example a MemoryError: the sender runs into its timeout
+                    logger.exception("a message is lost")
+                lib.quick.item_free(item)
+
+    def _take(self, item: lib.Item) -> None:
+        if item.kind == lib.RECORD:
+            logger.log(10 * (item.status + 1), "%s", lib.text(ctypes.string_at(item.data)))
+        elif item.kind == lib.MESSAGE:
+            m = lib.Message.from_address(item.data)
+            self._run(0, m.token, read_message(m))
+
+    def _on_message(
+        self, channel: int, worker: Worker, _node: int, message: typing.Any, _arg: int
+    ) -> int:
+        try:
+            m = message.contents
+            job = functools.partial(self._run, channel, m.token, read_message(m))
+            return lib.LATER if worker.offer(job, m.body_bytes) else lib.CODE_TRY_ANOTHER
+        except MemoryError:
+            return lib.CODE_TRY_ANOTHER
+
+    def _run(self, channel: int, token: int, message: Message) -> None:
+        if self._handle.why_closed:  # the sender has its outcome already
+            return
+        handler = self._handlers[channel]
+        answer = Answer(self._handle, lib.quick.answer, self._handle.node, token, "the handler")
+        if not self._loop or not inspect.iscoroutinefunction(handler):
+            answer.give(lambda: handler(message))
+        elif self._task_backlog.add(len(message.body), wait=True):
+            if not schedule(self._loop, self._begin_task, handler, message, answer):
+                self._task_backlog.remove(len(message.body))
+                answer.refuse(RuntimeError("the event loop of the handler is closed"))
+
+    # ---- async handlers, in their event loop ----
+
+    def _begin_task(self, handler: typing.Any, message: Message, answer: Answer) -> None:
+        if self._handle.why_closed:
+            return
+
+        async def run() -> None:
+            in_handler.set(True)
+            try:
+                result = await handler(message)
+                answer.give(lambda: result)
+            except (Exception, asyncio.CancelledError) as error:
+                if not self._handle.why_closed:
+                    answer.refuse(error)
+
+        def forget(task: asyncio.Task[None]) -> None:
+            self.tasks.discard(task)
+            self._task_backlog.remove(len(message.body))
+
+        task = asyncio.create_task(run())
+        self.tasks.add(task)
+        task.add_done_callback(forget)
+
+    def _cancel_tasks(self) -> None:
+        for task in self.tasks:
+            task.cancel()
+
+
+def read_message(m: lib.Message) -> Message:
+    body = lib.memory(m.body, m.body_bytes)
+    return Message(lib.text(m.from_), body, id_text(m.id), m.sender == lib.SENDER_CLIENT)

@@ -1,0 +1,378 @@
+# SPDX-License-Identifier: MIT
+"""A replica: a node that answers messages, and may keep replicated logs."""
+
+from __future__ import annotations
+
+import asyncio
+import atexit
+import ctypes
+import logging
+import os
+import threading
+import typing
+
+from . import _library as lib
+from ._answers import logger
+from ._calls import Call, Calls
+from ._handle import Handle, this_thread
+from ._inbox import Handler, Inbox
+from .log import Log
+from .node import Node, encode, in_range, to_ms
+from .peers import Peers
+from .results import Error, Path, check, failure
+from .state import State
+from .status import LogEvent, LogStatus, PeerEvent, Timings, convert, read_log_status, read_timings
+
+T = typing.TypeVar("T")
+AnyHandler = typing.TypeVar("AnyHandler", bound=Handler)
+AnyReplica = typing.TypeVar("AnyReplica", bound="Replica")
+
+GRACE_MAX_S = 60
+
+
+class Replica(Node):
+    """The replica `name` of a peers file. It runs inside of `with`, or from start() to stop().
+
+        replica = Replica("peers.json", "alpha")
+
+        @replica.handler
+        def deliver(message):
+            return b"got " + message.body
+
+        with replica:
+            replica.send("hello")
+
+    peers, timeout  as for a Client.
+    key             the file with its key; None: keys/NAME.key beside the peers file, if it exists.
+    listen          "ADDRESS[:PORT]"; None: the address in the peers file.
+    message_max     bytes of the longest message or reply, up to 1 GiB; None: 16 MiB.
+    http            "localhost:8080": where to serve the page, health checks and metrics.
+    http_token      the file with the token that those requests need.
+    on_event        gets each PeerEvent, in a thread of its own.
+    on_log_event    the same for each LogEvent, which also goes to the logger "zmqnet".
+    on_reload       returns the peers for `zmqnet reload`; None: the file is read again. It holds up
+                    the replica, and so must not block.
+
+    With `state` the replica keeps a replicated log. `data_dir` is NAME.log by default, `log` is its
+    name, and the options from `program` to `on_leadership` are those of Log. `logs` has further
+    ones. Calls without `log=` mean the first."""
+
+    def __init__(
+        self,
+        peers: Path | Peers,
+        name: str,
+        *,
+        key: Path | None = None,
+        timeout: float | None = None,
+        listen: str | None = None,
+        message_max: int | None = None,
+        http: str | None = None,
+        http_token: Path | None = None,
+        on_event: typing.Callable[[PeerEvent], object] | None = None,
+        on_log_event: typing.Callable[[LogEvent], object] | None = None,
+        on_reload: typing.Callable[[], Peers] | None = None,
+        state: State | None = None,
+        data_dir: Path | None = None,
+        log: str = "",
+        program: str = "",
+        version: int = 1,
+        announced_version: int | None = None,
+        replace: bool = False,
+        restore: Path | None = None,
+        clients: bool = True,
+        leases: bool = False,
+        stop_on_difference: bool = False,
+        on_leadership: typing.Callable[[int], object] | None = None,
+        logs: typing.Iterable[Log] = (),
+    ) -> None:
+        if not name:
+            raise ValueError("a replica needs a name of the peers file")
+        self.name = name
+        self._logs = list(logs)
+        if state is not None:
+            first = Log(
+                state,
+                data_dir or f"{name}.log",
+                log,
+                program=program,
+                version=version,
+                announced_version=announced_version,
+                replace=replace,
+                restore=restore,
+                clients=clients,
+                leases=leases,
+                stop_on_difference=stop_on_difference,
+                on_leadership=on_leadership,
+            )
+            self._logs.insert(0, first)
+        elif data_dir or log or program or replace or restore or on_leadership:
+            raise TypeError("the options of a replicated log need state=")
+        self._listen = listen
+        self._http = http
+        self._http_token = http_token
+        self._on_event = on_event
+        self._on_log_event = on_log_event
+        self._on_reload = on_reload
+        self._handlers: dict[int, Handler] = {0: lambda message: None}
+        self._inbox: Inbox | None = None
+        self._transition = threading.RLock()  # one start or stop at a time
+        self._is_in_transition = False
+        super().__init__(peers, key, timeout, message_max)
+        self._handle.why_closed = "it is not started"
+
+    def handler(self, function: AnyHandler) -> AnyHandler:
+        """The decorated function gets each Message. Its result, bytes, str or None, is the answer;
+        a concurrent.futures.Future of one answers later. `raise Refused(...)` refuses the message,
+        and so does any other exception, with code 1.
+
+        A plain function runs in a thread of its own, one message after the other, and may block.
+        An `async` one runs in the event loop that has started the replica."""
+        self._handlers[0] = function
+        return function
+
+    def channel(self, number: int) -> typing.Callable[[AnyHandler], AnyHandler]:
+        """`@replica.channel(7)` is as `@replica.handler`, for the messages with `channel=7`. The
+        number is 1..254, but not 127; from 128 on only replicas may send. Raises Error once the
+        replica runs."""
+        in_range("number", number, 1, lib.CHANNEL_MAX)
+
+        def register(function: AnyHandler) -> AnyHandler:
+            if self._handle.node:
+                raise Error("a channel has to be opened before the replica starts", lib.ESTATE)
+            self._handlers[number] = function
+            return function
+
+        return register
+
+    # ---- start and stop ----
+
+    def start(self) -> None:
+        """Listen, read the data directories, and begin to serve. Raises Error with the problem and
+        its remedy. A replica with a state starts only once."""
+        with self._transition:
+            if self._handle.node:
+                raise Error("the replica runs already", lib.ESTATE)
+            for log in self._logs:
+                log._check_unused()
+            handle = Handle()
+            handle.why_closed = "it is not started"
+            self._inbox = Inbox(handle, self._handlers)
+            self._handle, self._calls = handle, Calls(handle)
+            try:
+                self._is_in_transition = True
+                self._start(handle, self._inbox)
+            except BaseException:
+                self._stop(0)
+                raise
+            finally:
+                self._is_in_transition = False
+            atexit.register(self.stop)
+
+    def _start(self, handle: Handle, inbox: Inbox) -> None:
+        wants_debug = logger.isEnabledFor(logging.DEBUG)
+        options = lib.Options(
+            name=self.name.encode(),
+            listen=encode(self._listen),
+            log_level=lib.LEVEL_DEBUG if wants_debug else lib.LEVEL_INFO,
+        )
+        if self._on_reload or not isinstance(self._source, Peers):
+            options.on_reload = handle.keep(lib.ON_RELOAD(self._reload))
+        if self._on_event:
+            report = inbox.listener("on_event", self._on_event)
+            callback = lib.ON_EVENT(lambda _node, event, _arg: report(read_event(event.contents)))
+            options.on_event = handle.keep(callback)
+        self._open(options, self._logs[0]._options.data_dir if self._logs else None)
+
+        report_log_event = inbox.listener("on_log_event", self._on_log_event)
+        for log in self._logs:
+            log._open(handle, report_log_event)
+        inbox.open_channels()
+        if self._http:
+            self._open_http(self._http)
+
+        for log in self._logs:
+            log._mark_used()
+        with handle.lock:
+            self._calls.start_collector()
+            handle.why_closed = ""
+            inbox.start()
+
+    def _open_http(self, address: str) -> None:
+        try:
+            http_open = lib.http().http_open
+        except OSError as error:
+            raise Error(
+                f"`http` needs a zmqnet that was built with libmicrohttpd: {error}"
+            ) from None
+        handle, diag = self._handle, lib.Diag()
+        raft = next(iter(handle.rafts.values()), None)
+        token = os.fsencode(self._http_token) if self._http_token else None
+        check(http_open(handle.http, handle.node, raft, address.encode(), token, diag), diag)
+
+    def stop(self, grace: float = 1.0) -> None:
+        """Transfer leadership, finish what is open within `grace` seconds, 0..60, and end. A
+        handler that runs is waited for; an async one is cancelled. In a plain handler or a callback
+        this only begins the end."""
+        if not 0 <= grace <= GRACE_MAX_S:
+            raise ValueError(f"`grace` is in seconds, from 0 to {GRACE_MAX_S}, not {grace!r}")
+        if not self._handle.would_wait_for_itself():
+            with self._transition:
+                # Otherwise a signal handler has interrupted start() or stop().
+                if not self._is_in_transition:
+                    try:
+                        self._is_in_transition = True
+                        self._stop(max(1, int(1000 * grace)))
+                    finally:
+                        self._is_in_transition = False
+                    return
+        threading.Thread(target=self.stop, args=(grace,), daemon=False).start()
+
+    close = stop
+
+    def _stop(self, grace_ms: int) -> None:
+        self._handle.stop(grace_ms)
+        if self._inbox:
+            self._inbox.close()
+        self._handle.join()
+        self._calls.abandon()
+        self._handle.free()
+        atexit.unregister(self.stop)
+
+    def __enter__(self: AnyReplica) -> AnyReplica:
+        self.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.stop()
+
+    async def __aenter__(self: AnyReplica) -> AnyReplica:
+        self.start()
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await asyncio.to_thread(self.stop)
+        if self._inbox and (others := self._inbox.tasks - {asyncio.current_task()}):
+            await asyncio.wait(others)
+
+    def _after_fork(self) -> None:
+        """The child has none of the threads, so a call would wait for ever."""
+        super()._after_fork()
+        self._transition = threading.RLock()
+        self._is_in_transition = False
+        self._inbox = None
+        if self._handle.node:
+            why = "a replica does not work in a child of fork(): use a Client there"
+            self._handle.why_closed = why
+
+    def _reload(self, node: int, force: bool, diag: typing.Any, _arg: int) -> int:
+        """In the node's loop. zmqnet_reload_file() would not know the path of the key."""
+        this_thread.callback = True
+        try:
+            peers = self._on_reload() if self._on_reload else Peers.load(str(self._source))
+            if not isinstance(peers, Peers):
+                raise TypeError(f"the result of `on_reload` is {type(peers).__name__}, not Peers")
+            return int(lib.blocking.peers_update(node, peers, self._key_path(), force, diag))
+        except BaseException as error:
+            text = str(error).partition("\n")[0].encode(errors="replace")
+            diag.contents.text = text[: lib.Diag.text.size - 1].decode(errors="ignore").encode()
+            diag.contents.code = lib.ECONFIG
+            return lib.ECONFIG
+
+    # ---- the logs of this replica ----
+
+    def read_local(
+        self,
+        function: typing.Callable[[], T],
+        *,
+        log: str | None = None,
+        timeout: float | None = None,
+    ) -> T:
+        """Run `function` between two entries, once this replica has applied all that was
+        acknowledged anywhere before, and return its result. It may read the state, and must not
+        change it. A replica that keeps no state has to use read().
+
+        Raises what the function raises, NoLeader, or another Error."""
+        return typing.cast(T, self._calls.wait(self._read_local(function, log, timeout)))
+
+    def read_local_async(
+        self,
+        function: typing.Callable[[], T],
+        *,
+        log: str | None = None,
+        timeout: float | None = None,
+    ) -> asyncio.Future[T]:
+        """As read_local()."""
+        return self._calls.future(self._read_local(function, log, timeout))
+
+    def log_status(self, log: str | None = None) -> LogStatus:
+        """A log at this replica, without waiting; also in callbacks. Only status() has `members`,
+        `change`, `absent` and `outdated`. Raises Error if the replica does not run."""
+        status = lib.LogStatus()
+        with self._handle.lock:
+            self._handle.check()
+            lib.quick.raft_status_get(self._find(log)._raft, status, ctypes.sizeof(status))
+            return read_log_status(status)
+
+    def timings(self, log: str | None = None) -> Timings:
+        """How long commits, disk syncs, `apply` and snapshots have taken. Otherwise as
+        log_status()."""
+        timings = lib.LogTimings()
+        name = self._find(log).name.encode()
+        with self._handle.lock:
+            self._handle.check()
+            size = ctypes.sizeof(timings)
+            check(lib.quick.raft_timings_get(self._handle.node, name, timings, size))
+        return read_timings(timings)
+
+    def _find(self, name: str | None) -> Log:
+        for log in self._logs:
+            if name in (None, log.name):
+                return log
+        if self._logs:
+            raise failure(lib.ENOLOG, f"this replica has no replicated log {name!r}")
+        raise failure(lib.ENOLOG, "this replica has no replicated log: give it state=")
+
+    def _log_name(self, log: str | None) -> str:
+        found = self._find(log)
+        if found._why_ended:
+            raise failure(lib.ECLOSED, f"the replicated log has ended: {found._why_ended}")
+        return found.name
+
+    def _read_local(
+        self, function: typing.Callable[[], object], log: str | None, timeout: float | None
+    ) -> Call:
+        options = lib.LogCall(timeout_ms=to_ms(self._or_default(timeout)))
+        arguments = (self._find(self._log_name(log))._raft, options, self._calls.reader)
+        call = Call(self, lib.quick.raft_read_async, arguments, 0, options.timeout_ms)
+        call.reader = function
+        return call
+
+    # ---- HTTP; without `http` these do nothing ----
+
+    def number(self, name: str, value: float, help: str = "") -> None:
+        """Show a number of the program on the page and in /metrics. `name`: as for Prometheus, with
+        "_total" at its end if the number only grows. Raises Error for a wrong name, or the 65th."""
+        check(self._tell_http("http_number", name.encode(), help.encode(), value) or 0)
+
+    def set_ready(self, ready: bool) -> None:
+        """Whether /readyz may say that the replica is ready; True at first. Raises Error if the
+        replica does not run."""
+        self._tell_http("http_ready", ready)
+
+    def record(self, id: str, text: str, level: int = logging.INFO) -> None:
+        """Add a record of the program to /events: an `id` such as "job.done", a `text` of
+        "key=value ...", and a level of `logging`. Raises Error if the replica does not run."""
+        native_level = min(max(level // 10 - 1, lib.LEVEL_DEBUG), lib.LEVEL_ERROR)
+        self._tell_http("http_log", native_level, id.encode(), text.encode())
+
+    def _tell_http(self, function: str, *arguments: object) -> int | None:
+        with self._handle.lock:
+            self._handle.check()
+            if not self._handle.http:
+                return None
+            result: int | None = getattr(lib.http(), function)(self._handle.http, *arguments)
+            return result
+
+
+def read_event(event: lib.Event) -> PeerEvent:
+    return convert(PeerEvent, event, clash=event.code == lib.ECLASH)

@@ -1,0 +1,236 @@
+# SPDX-License-Identifier: MIT
+"""The state behind a replicated log: what its methods get, and what their exceptions mean."""
+
+from __future__ import annotations
+
+import concurrent.futures
+import ctypes
+import dataclasses
+import errno
+import inspect
+import io
+import typing
+
+from . import _library as lib
+from ._answers import logger
+from .results import CODE_MAX, Body, Refused, refusal_of, to_bytes
+
+Writer = typing.Callable[[typing.BinaryIO], object]
+
+
+@dataclasses.dataclass
+class Entry:
+    """An entry of the log. All of it is the same at every replica, and on every replay."""
+
+    index: int  # grows; some numbers are left out
+    id: str
+    body: bytes
+    term: int  # (term, index) is a fencing token: it grows from entry to entry
+    log_id: int  # new for each log, also for a restored one
+    version: int  # of the program: the one in force at this entry
+
+
+class Query(bytes):
+    """The body of a query."""
+
+    version: int  # of the program: the one in force
+
+
+class Snapshot(io.BufferedReader):
+    """A snapshot, as a binary file that can seek."""
+
+    index: int  # the last entry that it covers
+    log_id: int  # of this log. A backup was taken from another one
+    version: int  # of the program: the one in force in its state
+
+
+class Stop(Exception):
+    """`apply` raises this, before it has changed anything, for an entry that this replica cannot
+    apply although others may. The replica stops before the entry, and its next start tries
+    again."""
+
+
+class State(typing.Protocol):
+    """What a program replicates. All replicas apply the same entries in the same order, so the
+    same state and entry must give the same result everywhere: no clock, no random numbers, no
+    order of a set. The methods run one at a time, in a thread of the library, and may block.
+
+    A state may also have:
+
+    query(self, query: Query)
+        Answer read(), and change nothing. Returns what `apply` may return, or a
+        concurrent.futures.Future of it.
+    digest(self) -> int
+        A hash of the state, of 64 bits. Runs after each entry, so keep it up to date in `apply`.
+        The replicas compare it, beside the replies, to detect divergence.
+    sync(self) -> tuple[int, int]
+        For a state on disk: make it durable, and return the `log_id` and `index` that `apply` or
+        `load` has stored with its changes, or (0, 0). See `sync` in include/zmqnet_raft.h."""
+
+    def apply(self, __entry: Entry) -> Body | None:
+        """Change the state. The result, of 1 MiB at most, is the reply to append().
+
+        Refused refuses the entry, and so does any other exception, with code 1. But Stop,
+        MemoryError, OSError, SystemError, SystemExit and KeyboardInterrupt are failures of this
+        replica, and no result: it stops before the entry."""
+
+    def save(self) -> Body | Writer:
+        """Return a snapshot of the state. For a large state, return a function that writes a copy
+        to the file it is given, concurrently with `apply`."""
+
+    def load(self, __file: Snapshot) -> None:
+        """Replace the whole state by a snapshot. An exception stops the log."""
+
+
+def check_state(state: object) -> None:
+    if isinstance(state, type):
+        raise TypeError(f"the state is a class: give an object, state={state.__name__}()")
+    for method in "apply", "save", "load", "query", "digest", "sync":
+        if inspect.iscoroutinefunction(getattr(state, method, None)):
+            raise TypeError(
+                f"`{method}` of the state is async, and the log awaits nothing: "
+                "make it a plain method"
+            )
+    for method in "apply", "save", "load":
+        if not has_method(state, method):
+            raise TypeError(f"the state, {type(state).__name__}, has no method `{method}`")
+
+
+def has_method(state: object, name: str) -> bool:
+    return callable(getattr(state, name, None))
+
+
+def is_local(error: BaseException) -> bool:
+    """Whether other replicas may apply the same entry without this error."""
+    pending, seen = [error], set()
+    while pending:
+        error = pending.pop()
+        if not isinstance(error, Exception):
+            return True
+        if isinstance(error, (Stop, MemoryError, OSError, SystemError)):
+            return True
+        seen.add(id(error))
+        group = getattr(error, "exceptions", ())  # of an ExceptionGroup
+        inner = [error.__cause__, *(group if isinstance(group, tuple) else ())]
+        pending += [e for e in inner if isinstance(e, BaseException) and id(e) not in seen]
+    return False
+
+
+def apply(state: State, entry: Entry) -> tuple[int, bytes]:
+    """The code and the reply. Raises a failure that is local."""
+    try:
+        try:
+            result = state.apply(entry)
+        except Refused as refused:
+            code, text = refusal_of(refused)
+            return code if code <= CODE_MAX else 1, text
+        return 0, b"" if result is None else to_bytes(result, "the result of `apply`")
+    except Exception as error:
+        if is_local(error):
+            raise
+        logger.exception("`apply` has failed")
+        # The replicas compare replies, and the text of an exception may hold an address.
+        return 1, f"apply has failed: {type(error).__name__}".encode()
+
+
+def query(state: typing.Any, question: Query) -> tuple[int, typing.Any]:
+    """The code and the reply, or LATER and a future."""
+    try:
+        try:
+            result = state.query(question)
+        except Refused as refused:
+            return refusal_of(refused)
+        if isinstance(result, concurrent.futures.Future):
+            return lib.LATER, result
+        return 0, b"" if result is None else to_bytes(result, "the result of `query`")
+    except BaseException as error:
+        logger.exception("`query` has failed")
+        return 1, f"query has failed: {type(error).__name__}".encode()
+
+
+def digest(state: typing.Any) -> int:
+    value = state.digest()
+    if not isinstance(value, int):
+        raise TypeError(f"the result of `digest` is {type(value).__name__}, not int")
+    return value % (1 << 64)
+
+
+def take_snapshot(state: State) -> Writer:
+    snapshot = state.save()
+    if callable(snapshot):
+        return snapshot
+    data = to_bytes(snapshot, "the result of `save`")
+    return lambda file: file.write(data)
+
+
+def write_snapshot(writer: Writer, file: typing.BinaryIO) -> None:
+    result = writer(file)
+    # An empty snapshot would lose the state at the next compaction.
+    if result not in (None, 0) and not file.closed and file.tell() == 0:
+        raise TypeError(
+            "the function that `save` returned has written nothing: "
+            "it has to write the state to its file"
+        )
+
+
+def load(state: typing.Any, raw: typing.Any, index: int, log_id: int, version: int) -> None:
+    with Snapshot(raw) as file:
+        file.index, file.log_id, file.version = index, log_id, version
+        if inspect.isawaitable(state.load(file)):
+            raise TypeError("`load` has to be done when it returns: the log awaits nothing")
+
+
+STDIO: lib.Prototypes = {
+    "fread": (ctypes.c_size_t, ctypes.c_void_p, ctypes.c_size_t, ctypes.c_size_t, lib.FILE),
+    "fwrite": (ctypes.c_size_t, ctypes.c_void_p, ctypes.c_size_t, ctypes.c_size_t, lib.FILE),
+    "ferror": (ctypes.c_int, lib.FILE),
+    "fseek": (ctypes.c_int, lib.FILE, ctypes.c_long, ctypes.c_int),
+    "ftell": (ctypes.c_long, lib.FILE),
+}
+stdio = lib.Functions(ctypes.CDLL(None), STDIO, prefix="")
+
+
+class File(io.RawIOBase):
+    """A FILE of the library."""
+
+    def __init__(self, file: int, writes: bool) -> None:
+        super().__init__()
+        self._file = file
+        self._writes = writes
+        self._written = 0
+        # The library has read its own part of the snapshot.
+        self._start: int = 0 if writes else stdio.ftell(file)
+
+    def readable(self) -> bool:
+        return not self._writes
+
+    def writable(self) -> bool:
+        return self._writes
+
+    def seekable(self) -> bool:
+        return not self._writes
+
+    def readinto(self, buffer: typing.Any) -> int:
+        target = (ctypes.c_char * len(buffer)).from_buffer(buffer)
+        n: int = stdio.fread(target, 1, len(buffer), self._file)
+        if stdio.ferror(self._file):
+            raise OSError("the snapshot cannot be read")
+        return n
+
+    def write(self, buffer: typing.Any) -> int:
+        data = bytes(buffer)
+        if stdio.fwrite(data, 1, len(data), self._file) != len(data):
+            raise OSError("the snapshot cannot be written")
+        self._written += len(data)
+        return len(data)
+
+    def seek(self, offset: int, whence: int = io.SEEK_SET) -> int:
+        if whence == io.SEEK_SET:
+            offset += self._start
+        if stdio.fseek(self._file, offset, whence) != 0 or self.tell() < 0:
+            stdio.fseek(self._file, self._start, io.SEEK_SET)
+            raise OSError(errno.EINVAL, "the snapshot has no such position")
+        return self.tell()
+
+    def tell(self) -> int:
+        return self._written if self._writes else int(stdio.ftell(self._file)) - self._start

@@ -1,0 +1,516 @@
+# SPDX-License-Identifier: MIT
+"""What only the package for Python has to get right: exceptions, threads, asyncio and signals; and
+a service in Python through the recipes of docs/guides/operations.md."""
+
+import json
+import shutil
+import signal
+
+import pytest
+
+from support import ports, python
+from support.mesh import Mesh
+from support.wait import wait_until
+
+pytestmark = python.unsanitized
+
+PREAMBLE = """
+import asyncio, concurrent.futures, json, os, queue, signal, sys, threading, time, zmqnet
+class Sum:
+    n = 0
+    def apply(self, entry):
+        self.n += int(entry.body)
+        return str(self.n)
+    def query(self, query):
+        return str(self.n)
+    def save(self):
+        return str(self.n)
+    def load(self, file):
+        self.n = int(file.read())
+def replica(name="alpha", **options):
+    return zmqnet.Replica("peers.json", name, **{"timeout": 60, **options})
+def raised(call, *args, **options):
+    try:
+        call(*args, **options)
+    except Exception as error:
+        return error
+    raise AssertionError("nothing was raised")
+def until(condition):
+    while not (result := condition()):
+        time.sleep(0.01)
+    return result
+client = zmqnet.Client("peers.json", timeout=60)
+"""
+
+
+def passes(mesh, program, *args):
+    """The program has the assertions."""
+    proc = python.start(mesh, PREAMBLE + program, *args)
+    assert proc.wait(60) == 0, proc.err.text()
+    assert "Exception ignored" not in proc.err.text()
+    return proc
+
+
+def alone(program, *args):
+    with Mesh(1, run=0) as mesh:
+        return passes(mesh, program, *args)
+
+
+def command(mesh, *args):
+    done = mesh.zmqnet(*args, seconds=60)
+    assert done.code == 0, done
+    return done
+
+
+# ---- a local failure is no result ----
+
+
+def test_which_exceptions_stop_a_replica():
+    """Its next start applies the entry."""
+    alone("""
+def wrapped():
+    raise RuntimeError("of a database") from OSError(28, "full")
+def throw(error):
+    raise error
+def failing(fail):
+    class Failing(Sum):
+        def apply(self, entry):
+            if entry.body == b"7":
+                fail()
+            return super().apply(entry)
+    return Failing()
+local = [lambda: bytes(1 << 60), lambda: open("/nowhere"), sys.exit, wrapped,
+         lambda: throw(zmqnet.Stop("no room")), lambda: throw(KeyboardInterrupt())]
+for i, fail in enumerate(local):
+    events = queue.Queue()
+    with replica(state=failing(fail), data_dir=str(i), on_log_event=events.put) as alpha:
+        before = alpha.append("1").index
+        error = raised(alpha.append, "7", timeout=1)
+        assert not isinstance(error, zmqnet.Refused)
+        event = next(event for event in iter(events.get, None) if event.kind == "cannot_apply")
+        assert event.index == until(lambda: alpha.log_status().stopped_at) > before
+        assert raised(alpha.read, "").name == "EAPPLY"
+    with replica(state=Sum(), data_dir=str(i)) as alpha:
+        assert alpha.read("").reply == b"8"
+with replica(state=failing(lambda: throw(RecursionError()))) as alpha:
+    assert [raised(alpha.append, entry).code for entry in ("7", "x")] == [1, 1]
+    assert alpha.append("2").reply == b"2"
+""")
+
+
+def test_half_an_entry_is_never_saved():
+    alone("""
+class Torn(Sum):
+    def apply(self, entry):
+        super().apply(entry)
+        raise MemoryError
+log = zmqnet.Log(Torn(), "data")
+with replica(logs=[log]) as alpha:
+    alpha.read("")
+    assert log._save_begin(None) == 0
+    raised(alpha.append, "1", timeout=1)
+    until(lambda: alpha.log_status().stopped_at)
+    assert log._save_begin(None) == -1
+""")
+
+
+def test_the_others_go_on_without_a_stopped_replica():
+    with Mesh(run=0) as mesh:
+        passes(mesh, """
+class Short(Sum):
+    def apply(self, entry):
+        raise MemoryError
+with replica(state=Sum()) as alpha, replica("bravo", state=Sum()), replica("charlie", state=Short()) as charlie:
+    assert alpha.append("5").reply == b"5"
+    until(lambda: charlie.log_status().stopped_at)
+    assert raised(charlie.read, "").name == "EAPPLY"
+    assert [client.read("").reply for _ in range(6)] == [b"5"] * 6
+""")
+
+
+def test_a_digest_shows_a_difference_without_replies():
+    with Mesh(run=0) as mesh:
+        passes(mesh, """
+class Silent(Sum):
+    def __init__(self, step):
+        self.step = step
+    def apply(self, entry):
+        self.n += self.step
+    def digest(self):
+        return -self.n
+events = queue.Queue()
+with replica(state=Silent(1)) as alpha, replica("bravo", state=Silent(1)):
+    with replica("charlie", state=Silent(2), on_log_event=events.put, stop_on_difference=True):
+        index = alpha.append("").index
+        event = next(event for event in iter(events.get, None) if event.kind == "divergence" and event.fatal)
+        assert event.index == index, event
+""")
+
+
+# ---- async is async ----
+
+
+@pytest.mark.limit(120)
+@pytest.mark.parametrize("calls, n", [("client.append_async", 50000), ("client.send_async", 10000),
+                                      ("alpha.append_async", 30000), ("alpha.read_async", 10000)])
+def test_calls_wait_their_turn(calls, n):
+    """Each number is above the library's limit for these calls."""
+    alone("""
+async def main():
+    async with replica(state=Sum()) as alpha:
+        await alpha.read_async("")
+        threads = threading.active_count()
+        futures = list(map(eval(sys.argv[1]), ["1"] * int(sys.argv[2])))
+        assert threading.active_count() == threads
+        assert all(result.ok for result in await asyncio.gather(*futures))
+        assert int((await alpha.read_async("")).reply) == len(futures) * ("append" in sys.argv[1])
+asyncio.run(main())""", calls, n)
+
+
+def test_long_bodies_wait_their_turn():
+    """Together they are above the library's 256 MiB."""
+    alone("""
+async def main():
+    async with replica():
+        await asyncio.gather(*map(client.send_async, [bytes(1 << 20)] * 300))
+asyncio.run(main())""")
+
+
+def test_a_call_that_waits_can_be_cancelled_expire_or_be_refused():
+    alone("""
+zmqnet._calls.WAITING_MAX = 3
+async def main():
+    alpha, bodies, goes_on = replica(), [], asyncio.Event()
+    @alpha.handler
+    async def hold(message):
+        bodies.append(message.body)
+        await goes_on.wait()
+    async with alpha:
+        first = [client.send_async("first") for _ in range(zmqnet._calls.OPEN_MAX)]
+        cancelled, late, last = client.send_async("no"), client.send_async("no", timeout=0.1), client.send_async("last")
+        assert client.send_async("no").exception().name == "EFULL"
+        cancelled.cancel(), first.pop().cancel()
+        await asyncio.wait([late])
+        assert isinstance(late.exception(), zmqnet.NeverSent)
+        goes_on.set()
+        await asyncio.gather(*first, last)
+        assert set(bodies) == {b"first", b"last"}
+
+        goes_on.clear()
+        futures = [client.send_async("x") for _ in range(zmqnet._calls.OPEN_MAX + 1)]
+        client.close()
+        errors = await asyncio.gather(*futures, return_exceptions=True)
+        assert all(isinstance(error, zmqnet.Error) for error in errors) and isinstance(errors[-1], zmqnet.NeverSent)
+asyncio.run(main())""")
+
+
+def test_calls_of_handlers_do_not_wait_behind_their_callers():
+    alone("""
+async def main():
+    alpha = replica(state=Sum())
+    @alpha.handler
+    async def append(message):
+        await alpha.append_async("1")
+    async with alpha:
+        await asyncio.gather(*map(alpha.send_async, [""] * 3000))
+        assert (await alpha.read_async("")).reply == b"3000"
+asyncio.run(main())""")
+
+
+def test_a_slow_handler_has_a_bounded_backlog():
+    """On a channel; the library bounds that of channel 0."""
+    alone("""
+zmqnet._inbox.BACKLOG_BYTES_MAX = 4 * zmqnet._inbox.BACKLOG_ITEM_BYTES
+alpha, goes_on = replica(), threading.Event()
+alpha.channel(7)(lambda message: goes_on.wait() and None)
+async def main():
+    futures = [client.ask_async("alpha", "", channel=7) for _ in range(5)]
+    await asyncio.wait(futures, return_when=asyncio.FIRST_COMPLETED)
+    goes_on.set()
+    results = await asyncio.gather(*futures, return_exceptions=True)
+    assert [r.code for r in results if isinstance(r, zmqnet.Refused)] == [zmqnet.Refused.TRY_ANOTHER]
+with alpha:
+    asyncio.run(main())""")
+
+
+@pytest.mark.parametrize("call", ["alpha.append('1')", "alpha.read('')", "client.ask('alpha', '')",
+                                  "asyncio.run(append())"])
+def test_ctrl_c(call):
+    """There is no leader, and the handler never answers. The timeouts are far beyond that of the test."""
+    with Mesh(run=0) as mesh:
+        proc = python.start(mesh, PREAMBLE + """
+signal.signal(signal.SIGINT, signal.default_int_handler)
+async def append():
+    await alpha.append_async("1")
+def report():
+    until(lambda: alpha._calls._open or client._calls._open), print("waits")
+client = zmqnet.Client("peers.json", timeout=300)
+with replica(state=Sum(), timeout=300) as alpha:
+    alpha.handler(lambda message: concurrent.futures.Future())
+    threading.Thread(target=report).start()
+    eval(sys.argv[1])""", call)
+        wait_until(proc.out.all, 20, "the call waits")
+        proc.signal(signal.SIGINT)
+        assert proc.wait(15) == -signal.SIGINT and "KeyboardInterrupt" in proc.err.text()
+
+
+def test_a_signal_handler_may_stop_a_busy_replica():
+    alone("""
+for i in range(10):
+    with replica() as alpha:
+        signal.signal(signal.SIGALRM, lambda *_: alpha.stop(0))
+        signal.setitimer(signal.ITIMER_REAL, 0.002 * (i + 1))
+        try:
+            while True:
+                alpha.send(""), alpha.peers
+        except zmqnet.Error:
+            pass
+    for thread in threading.enumerate():
+        if not thread.daemon and thread is not threading.main_thread():
+            thread.join()""")
+
+
+def test_a_client_ends_with_its_last_reference():
+    alone("""
+def descriptors():
+    return len(os.listdir("/proc/self/fd"))
+async def send():
+    assert (await zmqnet.Client("peers.json", timeout=60).send_async("")).ok
+with replica():
+    before, threads = descriptors(), threading.active_count()
+    for _ in range(5):
+        assert zmqnet.Client("peers.json", timeout=60).send("").ok
+        asyncio.run(send())
+    until(lambda: descriptors() <= before and threading.active_count() == threads)""")
+
+
+# ---- the rest of the library ----
+
+
+def test_answers_channels_and_progress():
+    alone("""
+pool = concurrent.futures.ThreadPoolExecutor()
+def refuse():
+    raise zmqnet.Refused(9, "later")
+class Later(Sum):
+    def query(self, query):
+        return pool.submit(refuse if query == b"no" else lambda: f"version {query.version}")
+    def apply(self, entry):
+        return raised(alpha.append, "").name
+alpha = replica(state=Later(), version=3, message_max=4 << 20)
+alpha.handler(lambda m: pool.submit(refuse if m.body == b"no" else lambda: f"{m.id} {m.from_client}"))
+alpha.channel(200)(lambda m: f"{m.origin} {m.from_client}")
+with alpha:
+    receipt = client.ask(None, "", attempts=1)
+    assert receipt.reply.decode() == f"{receipt.id} True" and (receipt.of, receipt.attempts) == (1, 1)
+    steps = client.trace("alpha", client.send("").id).steps
+    assert ("receipt", "") in [(step.kind, step.peer) for step in steps], steps
+    assert alpha.ask("alpha", "", channel=200).reply == b"alpha False"
+    assert raised(client.ask, "alpha", "", channel=5).code == 65535
+    assert raised(alpha.send, bytes(5 << 20)).name == "ETOOBIG"
+    assert (raised(client.send, "no").code, raised(client.read, "no").text) == (9, "later")
+    until(lambda: client.read("").reply == b"version 3")
+    assert alpha.append("").reply == b"EDEADLK"
+    seen = []
+    alpha.send("", progress=seen.append)
+    async def send():
+        await alpha.send_async("", progress=seen.append)
+    asyncio.run(send())
+    assert [delivery.outcome for delivery in seen] == ["self"] * 2""")
+
+
+def test_status_events_and_a_witness():
+    with Mesh(run=0) as mesh:
+        mesh.edit_peers(lambda file: file["replicas"][2].update(log="witness"))
+        passes(mesh, """
+events, state = queue.Queue(), Sum()
+with replica(state=state, program="sum", on_event=events.put) as alpha, replica("bravo", state=Sum(), program="sum"):
+    with replica("charlie", state=Sum(), program="sum") as charlie:
+        index = charlie.append("7").index
+        assert charlie.read("").reply == b"7" and alpha.read_local(lambda: state.n) == 7
+        assert isinstance(raised(alpha.read_local, lambda: 1 / 0), ZeroDivisionError)
+        until(lambda: alpha.log_status().applied >= index and sum(alpha.timings().apply.counts))
+        until(lambda: alpha.status().peers["charlie"].state == "up")
+        log = client.status("alpha").logs[""]
+        assert (log.program, log.members["charlie"].role) == ("sum", "witness"), log
+        assert all(map(zmqnet.counter_text, alpha.status().counters))
+        until(lambda: "charlie" in alpha.status().heard)
+        assert list(alpha.status().heard["charlie"].connections) == ["alpha", "bravo", "charlie"]
+    next(event for event in iter(events.get, None) if (event.peer, event.state) == ("charlie", "down"))
+    assert isinstance(raised(client.status, "charlie", timeout=0.2), zmqnet.NeverSent)""")
+
+
+def test_several_logs_and_a_state_on_disk():
+    alone("""
+import sqlite3
+class Stored:
+    def __init__(self):
+        self.db, self.applied = sqlite3.connect("state.db", check_same_thread=False), 0
+        self.db.execute("CREATE TABLE IF NOT EXISTS s AS SELECT '0' log, 0 position, 0 n")
+    def apply(self, entry):
+        self.applied += 1
+        with self.db:
+            self.db.execute("UPDATE s SET log = ?, position = ?, n = n + 1", (str(entry.log_id), entry.index))
+    def sync(self):
+        return tuple(map(int, self.db.execute("SELECT log, position FROM s").fetchone()))
+    def query(self, query):
+        return str(self.db.execute("SELECT n FROM s").fetchone()[0])
+    save = load = sync  # never called here
+for run in "12":
+    stored = Stored()
+    with replica(state=Sum(), log="sum", logs=[zmqnet.Log(stored, "data", "stored", clients=False)]) as alpha:
+        alpha.append("", log="stored"), client.append("5", log="sum")
+        assert (alpha.read("", log="stored").reply.decode(), stored.applied) == (run, 1)
+        assert int(alpha.read("").reply) == 5 * int(run)
+        assert raised(client.read, "", log="stored").name == raised(alpha.read, "", log="other").name == "ENOLOG"
+""")
+
+
+def test_peers_keys_and_reload():
+    """Regression: `key=` turns reloads off."""
+    alone("""
+zmqnet.init_keys("peers.json", "secrets")
+text = open("peers.json").read()
+peers = zmqnet.Peers.parse(text)
+assert [(owner.name, owner.may) for owner in peers.owners] == [("alpha", ""), ("client", "operate")]
+assert peers.security == "required" and peers.role("alpha") == peers.replicas["alpha"].role == "member"
+assert len(zmqnet.new_key("other.key")) == 40 and raised(zmqnet.new_key, "other.key").name == "ESTATE"
+assert raised(zmqnet.Peers.parse, "{").name == "ECONFIG"
+client, path = zmqnet.Client(peers, key="secrets/client.key", timeout=60), os.path.abspath("peers.json")
+file = json.loads(text)
+file["replicas"][0]["lead"] = "first"
+changed = zmqnet.Peers.parse(json.dumps(file))
+assert changed.hash != peers.hash and changed.keys_hash == peers.keys_hash
+with replica(key="secrets/alpha.key") as alpha:
+    os.chdir("/")
+    open(path, "w").write(json.dumps(file))
+    assert client.reload("alpha").peers_hash == alpha.peers.hash == changed.hash
+    open(path, "w").write("{")
+    assert "peers.json" in str(raised(alpha.reload))
+    alpha.update_peers(peers)
+    assert alpha.peers.hash == peers.hash
+with zmqnet.Replica(peers, "alpha", key=os.path.dirname(path) + "/secrets/alpha.key", on_reload=lambda: changed) as alpha:
+    assert alpha.reload().peers_hash == changed.hash""")
+
+
+def test_http_has_what_the_program_says():
+    alone("""
+import urllib.request
+def get(path):
+    return urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://{sys.argv[1]}/{path}")
+with replica(http=sys.argv[1]) as alpha:
+    alpha.set_ready(False)
+    assert raised(get, "readyz").code == 503
+    alpha.set_ready(True), get("readyz")
+    events = get("events")
+    alpha.record("job.done", "n=7")
+    next(line for line in events if b"job.done" in line)""", f"localhost:{ports.take(1)[0]}")
+
+
+# ---- the README ----
+
+
+def test_the_clients_of_the_readme():
+    with Mesh(obedient=("alpha", "bravo", "charlie")) as mesh:
+        for title, said in ("A client", "said yes"), ("asyncio", "5000 were acked"):
+            proc = python.start(mesh, python.readme(title))
+            assert proc.wait(60) == 0 and said in proc.out.text(), proc.err.text()
+
+
+def test_the_job_of_the_readme_moves_with_a_higher_token():
+    def tokens(names):
+        return {int(line.split()[-1]): name for name in names for line in mesh.procs[name].out.all()}
+
+    with Mesh(run=0) as mesh:
+        for name in mesh.names:
+            mesh.adopt(name, python.start(mesh, python.readme("A job that one replica runs"), name))
+        token, first = max(wait_until(lambda: tokens(mesh.names), 30, "the job runs").items())
+        others = [name for name in mesh.names if name != first]
+        mesh.kill(first)
+        wait_until(lambda: max(tokens(others), default=0) > token, 30, "another replica runs it")
+        stale = mesh.zmqnet("send", "--ordered", "-t", "20s", f"{token} late report")
+        assert stale.code != 0 and "with code 409" in stale.err, stale
+        for name in others:
+            mesh.kill(name)
+
+
+# ---- the recipes of docs/guides/operations.md ----
+
+SERVICE = PREAMBLE + """
+options = json.loads(sys.argv[2])
+class Bank(Sum):
+    def apply(self, entry):
+        if entry.body == b"double" and entry.version >= 2:
+            assert options["version"] >= 2
+            return super().apply(zmqnet.Entry(**{**vars(entry), "body": str(self.n).encode()}))
+        if entry.body == b"double":
+            raise zmqnet.Refused(400, "not yet")
+        return super().apply(entry)
+    def load(self, file):
+        assert file.tell() == 0 < file.seek(0, os.SEEK_END) < 9 and file.index > 0 and file.version <= options.get("version", 1)
+        file.seek(0)
+        super().load(file)
+ends = queue.SimpleQueue()
+signal.signal(signal.SIGTERM, lambda *_: ends.put(None))
+with replica(sys.argv[1], state=Bank(), data_dir=sys.argv[1], program="bank", **options):
+    print("ready", sys.argv[1])
+    ends.get()
+"""
+
+
+@pytest.mark.limit(120)
+def test_a_service_goes_through_the_recipes():
+    def start(*names, **options):
+        for name in names:
+            mesh.adopt(name, python.start(mesh, SERVICE, name, json.dumps(options)))
+        command(mesh, "wait", "--log", "-t", "60s")
+
+    def restart(*names, **options):
+        for name in names:
+            mesh.end(name)
+            start(name, **options)
+            command(mesh, "wait", "-t", "60s")
+
+    def check(program):
+        passes(mesh, f"""
+def sums():
+    return [int(zmqnet.Client("peers.json", via=name, timeout=60).read("").reply) for name in client.peers.replicas]
+{program}""")
+
+    with Mesh(run=0) as mesh:
+        start(*mesh.names)
+        check("client.append('7')")
+
+        # Back up an ordered log; restore a backup.
+        command(mesh, "backup", mesh.dir / "last.copy")
+        check("client.append('100')")
+        for name in mesh.names:
+            mesh.kill(name)
+            shutil.rmtree(mesh.dir / name)
+        start(*mesh.names, restore="last.copy")
+        check("assert sums() == [7] * 3; client.append('3')")
+
+        # Replace a lost machine.
+        mesh.kill("bravo")
+        shutil.rmtree(mesh.dir / "bravo")
+        start("bravo", replace=True)
+        command(mesh, "wait", "-t", "60s")
+        check("assert sums() == [10] * 3")
+
+        # Upgrade a program, with a rollback on the way.
+        restart("alpha", version=2, announced_version=1)
+        restart("alpha")
+        restart("alpha", "bravo", version=2)
+        restart("charlie", version=2, announced_version=1)
+        check("assert raised(client.append, 'double').text == 'not yet'")
+        restart("charlie", version=2)
+        check("""
+until(lambda: client.status("alpha").logs[""].version == 2)
+client.append("double")
+assert sums() == [20] * 3""")
+
+
+def test_a_replacement_founds_no_log():
+    alone("""
+with replica(state=Sum(), replace=True) as alpha:
+    assert isinstance(raised(alpha.append, "1", timeout=1), zmqnet.NoLeader) and alpha.log_status().term == 0""")

@@ -1,0 +1,26 @@
+# SPDX-License-Identifier: MIT
+"""Programs that use the package of clients/python, with the libraries of this build."""
+
+import re
+import sys
+
+import pytest
+
+from support import env
+
+PACKAGE = env.ROOT / "clients/python"
+ENVIRONMENT = {"PYTHONPATH": str(PACKAGE), "PYTHONUNBUFFERED": "1", "PYTHONDONTWRITEBYTECODE": "1",
+               "LD_LIBRARY_PATH": f"{env.BUILD / 'src'}:{env.BUILD / 'src/sim'}"}
+
+unsanitized = pytest.mark.skipif(env.sanitizers() != "", reason="interpreters cannot load a sanitized library")
+
+
+def start(mesh, program, *args, **environment):
+    """Beside the peers file."""
+    return mesh.spawn(sys.executable, "-c", program, *args, extra_env=ENVIRONMENT | environment)
+
+
+def readme(title):
+    """The program below a heading."""
+    text = (PACKAGE / "README.md").read_text()
+    return re.search(f"^#+ {title}\n.*?```python\n(.*?)```", text, re.S | re.M)[1]
