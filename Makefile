@@ -54,15 +54,15 @@ check: bootstrap  ## test with -Werror + tidy, model and mutants in small + the 
 platforms:  ## other compilers, musl, Arm and Debian 13; ONLY="musl armhf" chooses: docs/reference/platforms.md
 	@scripts/platforms $(ONLY)
 
-bench:  ## zmqnet beside plain libzmq, and its log beside libraft and etcd: docs/benchmarks.md; QUICK=1: four minutes
+bench:  ## zmqnet beside plain libzmq, and its log beside libraft and etcd: docs/benchmarks.md; ONLY=log chooses, QUICK=1 shortens
 	@scripts/bootstrap test bench
 	@test ! -d $(BUILD) -o -x $(BUILD)/bench/log_raft || $(MESON) setup --reconfigure $(BUILD) > /dev/null  # finds libraft
 	@$(MAKE) --no-print-directory built release
-	@scripts/bench --build $(BUILD) --command $(RELEASE)/zmqnet $(if $(QUICK),--quick)
+	@scripts/bench --build $(BUILD) --command $(RELEASE)/zmqnet $(if $(QUICK),--quick) $(ONLY)
 
 far: bootstrap  ## replicas far from each other, on emulated links: how near they come to plain TCP; as root
 	@$(MAKE) --no-print-directory built release
-	@scripts/bench --build $(BUILD) --command $(RELEASE)/zmqnet --far --quick
+	@scripts/bench --build $(BUILD) --command $(RELEASE)/zmqnet --quick far
 
 sim: with-tests  ## SEEDS=n runs of the whole system under faults, from SEED=n on: docs/internals/simulator.md
 	@$(call build_in,$(BUILD),tests/zmqnet-system-sim)

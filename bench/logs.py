@@ -1,18 +1,21 @@
 # SPDX-License-Identifier: MIT
 """Starts the replicated logs that `make bench` compares, and ends leaders to measure the pause of writes."""
+import collections
 import contextlib
 import functools
 import importlib.util
 import json
+import os
 import pathlib
 import shutil
 import socket
+import subprocess
 import sys
 import tempfile
 import time
 import urllib.request
 
-from systems import Failed
+from systems import Failed, resident_bytes
 
 from support import env, kv, ports
 from support.disks import SICK, file_system
@@ -21,14 +24,28 @@ from support.log import BusyLog, kill_either_machine, grow_and_shrink, replace_e
 from support.proc import Proc
 from support.wait import wait_until
 
-LOGS = ("zmqnet", "zmqnet, apply in a thread", "libraft", "etcd", "NATS", "PySyncObj")
-OPEN = (64, 1)
+IN_LOOP, IN_THREAD, CLIENT = "zmqnet, `apply` in the loop", "zmqnet, `apply` in a thread", "zmqnet"
+# The logs that are compared, by the number of open appends.
+EMBEDDED = {1: (IN_LOOP, IN_THREAD, "libraft", "PySyncObj"), 64: (IN_LOOP, IN_THREAD, "libraft", "PySyncObj"),
+            4000: (IN_LOOP, IN_THREAD, "libraft")}
+CLIENTS = {1: (CLIENT, "etcd", "NATS"), 64: (CLIENT, "etcd", "NATS"), 1000: (CLIENT, "etcd", IN_LOOP)}
+OFFERED = (1000, 2000, 5000, 10_000, 20_000, 50_000, 100_000, 200_000, 500_000, 1_000_000)  # appends a second
+KEEPS_UP = 0.9  # the share of an offered load that a log completes, unless it is saturated
+ENTRY_BYTES = 32  # bench/log.h
+
+Bottleneck = collections.namedtuple("Bottleneck", "apply_us disk_bytes_per_s entry_bytes")
+BOTTLENECKS = {"slow `apply`": Bottleneck(1000, None, ENTRY_BYTES), "slow disk": Bottleneck(0, 16 << 20, 8192)}
+OVERLOAD = 10  # times the best rate
+BEST_OPEN = 128  # appends: they keep either bottleneck busy, and none is refused
+SAMPLE_SECONDS = 0.5  # of memory
+
 SEVERAL = (16, 1)  # logs on one mesh
 NAMES = ("alpha", "bravo", "charlie")
 START_SECONDS = 20
 PYSYNCOBJ = pathlib.Path(__file__).parent / "log_pysyncobj.py"
+GOPATH = pathlib.Path("/usr/share/gocode")  # of Debian's packages
 HASHES = 1000  # bench/log.h
-CLIENTS = 6  # of the key-value store, for the pauses
+COUNTERS = 6  # of the key-value store, for the pauses
 WRITES = 5000  # a second, with a large state
 LARGE_SECONDS = 120  # at most until all replicas have saved a large state
 WAYS = {"kill -9": Mesh.kill, "SIGTERM": Mesh.end}
@@ -38,10 +55,12 @@ CHANGES = {"growing from 3 replicas to 5 and back": grow_and_shrink, "replacing 
 
 def missing(log):
     """Why this log cannot be measured here; None: it can."""
-    if log == "libraft" and not (env.BUILD / "bench" / "log_raft").exists():
+    if log == "libraft" and not _program("log_raft").exists():
         return "not measured: apt-get install libraft-dev libuv1-dev"
     if log == "etcd" and not shutil.which("etcd"):
         return "not measured: apt-get install etcd-server"
+    if log == "etcd" and not (shutil.which("go") and (GOPATH / "src/go.etcd.io/etcd/clientv3").exists()):
+        return "not measured: apt-get install golang-go golang-etcd-server-dev"
     if log == "NATS" and not shutil.which("nats-server"):
         return "not measured: apt-get install nats-server"
     if log == "PySyncObj" and not importlib.util.find_spec("pysyncobj"):
@@ -53,6 +72,40 @@ def rate(log, open_, seconds, directory):
     """Commits per second with this many entries open. The replicas keep their files below `directory`."""
     with _scratch(directory) as (procs, scratch):
         return {"rate": START[log](procs, scratch, open_, round(1000 * seconds))["rate"]}
+
+
+def latencies(log, seconds, directory):
+    """The results of rising offered loads, up to the first that saturates the log. `log` is CLIENT or "etcd"."""
+    with _scratch(directory) as (procs, scratch):
+        if log == CLIENT:
+            command = [_program("log_offered"), "rate", _start_several(procs, scratch, 1)]
+        else:
+            command = [_etcd_client(), "rate", _start_etcd(procs, scratch)]
+        steps = []
+        for offered in OFFERED:
+            steps.append({"offered": offered, **_client(procs, seconds, *command, offered, round(1000 * seconds), ENTRY_BYTES)})
+            if steps[-1]["rate"] < KEEPS_UP * offered:
+                break
+        return {"steps": steps}
+
+
+def overload(bottleneck, seconds, directory):
+    """The best rate of a log with this bottleneck, from a closed loop; and then the same log under OVERLOAD times as much."""
+    apply_us, disk_bytes_per_s, entry_bytes = BOTTLENECKS[bottleneck]
+    disk = {"LD_PRELOAD": str(_program("libslow_disk.so")), "DISK_BYTES_PER_S": str(disk_bytes_per_s)} if disk_bytes_per_s else {}
+    with _scratch(directory) as (procs, scratch):
+        program, path = _program("log_offered"), _peers(scratch)
+        replicas = [Proc([program, "serve", path, name, scratch / name, apply_us], extra_env=_library() | disk) for name in NAMES]
+        procs += replicas
+        best = _client(procs, seconds, program, "open", path, BEST_OPEN, round(1000 * seconds), entry_bytes)["rate"]
+        client = Proc([program, "rate", path, round(OVERLOAD * best), round(1000 * seconds), entry_bytes], extra_env=_library())
+        procs.append(client)
+        wait_until(lambda: client.out.matching("^loading$"), START_SECONDS, "the load")
+        begin, memory = time.monotonic(), []
+        while (at := time.monotonic() - begin) < seconds:
+            memory.append({"at": at, "replica": max(resident_bytes(proc.pid) for proc in replicas), "client": resident_bytes(client.pid)})
+            time.sleep(SAMPLE_SECONDS)
+        return {"best": best, "memory": memory, **_result([client], seconds)}
 
 
 @contextlib.contextmanager
@@ -75,7 +128,16 @@ def _result(procs, seconds):
     ended.wait()
     if ended.code != 0:
         raise Failed(ended.err.text())
-    return json.loads(ended.out.text())
+    return json.loads(ended.out.all()[-1])
+
+
+def _client(procs, seconds, *command):
+    procs.append(Proc(command, extra_env=_library()))
+    return _result(procs[-1:], seconds)
+
+
+def _program(name):
+    return env.BUILD / "bench" / name
 
 
 def broadcast(apply, open_, seconds, directory):
@@ -103,11 +165,7 @@ def hash_share(seconds, directory):
 def several(logs, seconds, directory):
     """Commits per second of 64 clients, who are spread over so many logs on one mesh."""
     with _scratch(directory) as (procs, scratch):
-        program, path = env.BUILD / "bench" / "log_several", _peers(scratch)
-        procs += [Proc([program, path, name, scratch / name, logs], extra_env=_library()) for name in NAMES]
-        clients = Proc([program, path, 64, round(1000 * seconds), logs], extra_env=_library())
-        procs.append(clients)
-        return _result([clients], seconds)
+        return _submit(procs, scratch, 64, round(1000 * seconds), logs)
 
 
 def large(mib, directory):
@@ -116,7 +174,7 @@ def large(mib, directory):
         path = _peers(scratch)
 
         def start(name):
-            procs.append(Proc([env.BUILD / "bench" / "log_large", path, name, scratch / name, mib,
+            procs.append(Proc([_program("log_large"), path, name, scratch / name, mib,
                                WRITES if name == writer else 0], extra_env=_library()))
             return procs[-1]
 
@@ -169,36 +227,51 @@ def _peers(scratch):
 
 def _zmqnet(procs, scratch, open_, ms, apply="loop", load="load"):
     path = _peers(scratch)
-    procs += [Proc([env.BUILD / "bench" / "log_zmqnet", path, name, scratch / name, open_, ms, apply, load],
+    procs += [Proc([_program("log_zmqnet"), path, name, scratch / name, open_, ms, apply, load],
                    extra_env=_library())
               for name in NAMES]
     return _result(procs, ms / 1000)
+
+
+def _start_several(procs, scratch, logs):
+    """Returns the peers file."""
+    path = _peers(scratch)
+    procs += [Proc([_program("log_several"), path, name, scratch / name, logs], extra_env=_library()) for name in NAMES]
+    return path
+
+
+def _submit(procs, scratch, open_, ms, logs=1):
+    return _client(procs, ms / 1000, _program("log_several"), _start_several(procs, scratch, logs), open_, ms, logs)
 
 
 def _libraft(procs, scratch, open_, ms):
     addresses = [f"127.0.0.1:{port}" for port in ports.take(3)]
     for i, name in enumerate(NAMES):
         (scratch / name).mkdir()
-        procs.append(Proc([env.BUILD / "bench" / "log_raft", i, scratch / name, open_, ms, *addresses]))
+        procs.append(Proc([_program("log_raft"), i, scratch / name, open_, ms, *addresses]))
     return _result(procs, ms / 1000)
 
 
+@functools.cache
+def _etcd_client():
+    subprocess.run(["go", "build", "-o", _program("log_etcd"), env.ROOT / "bench" / "log_etcd.go"], check=True,
+                   env=os.environ | {"GO111MODULE": "off", "GOPATH": str(GOPATH)})
+    return _program("log_etcd")
+
+
 def _etcd(procs, scratch, open_, ms):
-    """The clients ask the leader."""
+    return _client(procs, ms / 1000, _etcd_client(), "open", _start_etcd(procs, scratch), open_, ms, ENTRY_BYTES)
+
+
+def _start_etcd(procs, scratch):
+    """Returns the address of the leader."""
     clients, peers = ([f"127.0.0.1:{port}" for port in ports.take(3)] for _ in range(2))
     cluster = ",".join(f"{name}=http://{peer}" for name, peer in zip(NAMES, peers))
     for name, client, peer in zip(NAMES, clients, peers):
         procs.append(Proc(["etcd", "--name", name, "--data-dir", scratch / name, "--initial-cluster", cluster,
                            "--listen-client-urls", f"http://{client}", "--advertise-client-urls", f"http://{client}",
                            "--listen-peer-urls", f"http://{peer}", "--initial-advertise-peer-urls", f"http://{peer}"]))
-    leader = wait_until(lambda: next(filter(_leads_etcd, clients), None), START_SECONDS, "a leader of etcd")
-    return _clients("etcd", procs, open_, ms, leader)
-
-
-def _clients(log, procs, open_, ms, address):
-    load = Proc([env.BUILD / "bench" / "log_clients", log, open_, ms, address])
-    procs.append(load)
-    return _result([load], ms / 1000)
+    return wait_until(lambda: next(filter(_leads_etcd, clients), None), START_SECONDS, "a leader of etcd")
 
 
 def _leads_etcd(address):
@@ -221,7 +294,7 @@ jetstream {{ store_dir: {scratch / name} }}
 cluster {{ name: logs, listen: {peer}, routes: [{", ".join(f"nats://{route}" for route in peers)}] }}""")
         procs.append(Proc(["nats-server", "-c", config]))
     stream = wait_until(lambda: _make_stream(clients[0]), START_SECONDS, "a stream of NATS")
-    return _clients("nats", procs, open_, ms, clients[NAMES.index(stream["cluster"]["leader"])])
+    return _client(procs, ms / 1000, _program("log_nats"), open_, ms, clients[NAMES.index(stream["cluster"]["leader"])])
 
 
 def _make_stream(address):
@@ -243,7 +316,7 @@ def _pysyncobj(procs, scratch, open_, ms):
     return _result(procs, ms / 1000)
 
 
-START = {"zmqnet": _zmqnet, "zmqnet, apply in a thread": functools.partial(_zmqnet, apply="thread"),
+START = {IN_LOOP: _zmqnet, IN_THREAD: functools.partial(_zmqnet, apply="thread"), CLIENT: _submit,
          "libraft": _libraft, "etcd": _etcd, "NATS": _nats, "PySyncObj": _pysyncobj}
 
 
@@ -251,7 +324,7 @@ START = {"zmqnet": _zmqnet, "zmqnet, apply in a thread": functools.partial(_zmqn
 def _counters(mesh):
     """The key-value store under load."""
     kv.start(mesh, *mesh.names)
-    counters = [kv.Counter(mesh, f"client{i}") for i in range(CLIENTS)]
+    counters = [kv.Counter(mesh, f"client{i}") for i in range(COUNTERS)]
     kv.wait_for_writes(counters)
     yield counters
     for counter in counters:

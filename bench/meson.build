@@ -21,11 +21,20 @@ executable('log_several', 'log_several.c',
   include_directories: inc,
   link_with: [zmqnet_so, layers['os']])
 
+executable('log_offered', 'log_offered.c',
+  include_directories: inc,
+  link_with: [zmqnet_so, layers['os']],
+  dependencies: threads_dep)
+
+shared_module('slow_disk', 'slow_disk.c',
+  include_directories: inc,
+  link_with: layers['os'])
+
 executable('log_large', 'log_large.c',
   include_directories: inc,
   link_with: [zmqnet_so, layers['os']])
 
-executable('log_clients', 'log_clients.c', 'raw.c', 'tcp.c',
+executable('log_nats', 'log_nats.c', 'raw.c', 'tcp.c',
   include_directories: inc,
   link_with: layers['os'])
 

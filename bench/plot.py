@@ -1,14 +1,28 @@
 # SPDX-License-Identifier: MIT
-"""Draws horizontal bars in SVG. Every bar begins at zero and has a figure at the end."""
+"""Draws bars and curves in SVG."""
+import collections
+import math
 
 PANEL, GAP, MARGIN = 300, 24, 16  # widths
 NAME, FIGURE = 62, 66             # widths beside a bar, for the name and the figure
 TOP, ROW, BAR = 62, 30, 20        # heights
 FIRST, OTHERS = "#1f4e9c", "#9aa7b8"
 
+CHART, CHART_HEIGHT, AXIS = 380, 240, 62  # the area of curves, and the room for the ticks to its left
+COLOURS = (FIRST, "#c4620a")
+
+# ticks: {value: text}, ascending; the first and the last are the ends of the axis.
+Axis = collections.namedtuple("Axis", "title ticks is_log", defaults=(False,))
+
 
 def _text(x, y, text, style=""):
     return f'<text x="{x:g}" y="{y:g}" {style}>{text}</text>'
+
+
+def _svg(width, height, parts):
+    return "\n".join([f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height:g}" '
+                      f'width="{width}" height="{height:g}" font-family="sans-serif" font-size="13">',
+                      '<rect width="100%" height="100%" fill="white"/>', *parts, "</svg>", ""])
 
 
 def _panel(left, title, hint, bars):
@@ -25,13 +39,56 @@ def _panel(left, title, hint, bars):
     return parts
 
 
-def svg(panels):
-    """panels: (title, hint, bars) from left to right."""
+def bars(panels):
+    """panels: (title, hint, bars) from left to right. Every bar begins at zero and has a figure at the end."""
     width = 2 * MARGIN + len(panels) * PANEL + (len(panels) - 1) * GAP
-    height = TOP + max(len(bars) for _, _, bars in panels) * ROW + MARGIN / 2
-    lines = [f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height:g}" '
-             f'width="{width}" height="{height:g}" font-family="sans-serif" font-size="13">',
-             '<rect width="100%" height="100%" fill="white"/>']
-    for i, panel in enumerate(panels):
-        lines += _panel(MARGIN + i * (PANEL + GAP), *panel)
-    return "\n".join([*lines, "</svg>", ""])
+    height = TOP + max(len(rows) for _, _, rows in panels) * ROW + MARGIN / 2
+    return _svg(width, height, [part for i, panel in enumerate(panels) for part in _panel(MARGIN + i * (PANEL + GAP), *panel)])
+
+
+def log_axis(title, values, text):
+    powers = range(math.floor(math.log10(min(values))), math.floor(math.log10(max(values))) + 2)
+    return Axis(title, {10 ** power: text(10 ** power) for power in powers}, True)
+
+
+def linear_axis(title, most):
+    step = next(step for power in range(10) for digit in (1, 2, 5) if 5 * (step := digit * 10 ** power) >= most)
+    return Axis(title, {i * step: str(i * step) for i in range(math.ceil(most / step) + 1)})
+
+
+def _share(axis, value):
+    scale = math.log if axis.is_log else float
+    low, *_, high = map(scale, axis.ticks)
+    return (scale(value) - low) / (high - low)
+
+
+def _chart(left, title, across, up, lines):
+    """lines: {name: [(x, y, lowest y, highest y)]}"""
+    def x(value):
+        return round(left + CHART * _share(across, value), 1)
+
+    def y(value):
+        return round(bottom - CHART_HEIGHT * _share(up, value), 1)
+
+    bottom = TOP + CHART_HEIGHT
+    parts = [_text(left, 24, title, 'font-weight="bold"'), _text(left, 44, up.title, 'fill="#666"'),
+             _text(left + CHART / 2, bottom + 40, across.title, 'text-anchor="middle" fill="#666"')]
+    for value, text in across.ticks.items():
+        parts += [f'<path d="M{x(value)} {TOP}V{bottom}" stroke="#ddd"/>', _text(x(value), bottom + 18, text, 'text-anchor="middle"')]
+    for value, text in up.ticks.items():
+        parts += [f'<path d="M{left} {y(value)}h{CHART}" stroke="#ddd"/>', _text(left - 6, y(value) + 4, text, 'text-anchor="end"')]
+    for i, (name, points) in enumerate(lines.items()):
+        colour, corners = COLOURS[i], " ".join(f"{x(at)},{y(value)}" for at, value, _, _ in points)
+        parts += [_text(left + CHART, 24 + 20 * i, f"● {name}", f'text-anchor="end" fill="{colour}"'),
+                  f'<polyline points="{corners}" fill="none" stroke="{colour}" stroke-width="2"/>']
+        for at, value, lowest, highest in points:
+            parts += [f'<path d="M{x(at)} {y(lowest)}V{y(highest)}" stroke="{colour}" stroke-width="3" opacity="0.3"/>',
+                      f'<circle cx="{x(at)}" cy="{y(value)}" r="2.5" fill="{colour}"/>']
+    return parts
+
+
+def curves(charts):
+    """charts: (title, horizontal axis, vertical axis, lines) from left to right."""
+    step = AXIS + CHART + GAP
+    return _svg(len(charts) * step + MARGIN, TOP + CHART_HEIGHT + 54,
+                [part for i, chart in enumerate(charts) for part in _chart(AXIS + i * step, *chart)])

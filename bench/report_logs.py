@@ -1,97 +1,165 @@
 # SPDX-License-Identifier: MIT
-"""The part of docs/benchmarks.md about the replicated log."""
-import statistics
+"""The reports of scripts/bench about the replicated log."""
+import plot
+from logs import BOTTLENECKS, CLIENT, CLIENTS, EMBEDDED, IN_LOOP, IN_THREAD, KEEPS_UP, OFFERED, OVERLOAD, WAYS
+from report import MIB, Report, median, number, ratios, spread, table
 
-from logs import LOGS, OPEN, WAYS
-
-IN_LOOP, IN_THREAD = "zmqnet", "zmqnet, apply in a thread"
-# By open entries, against libraft.
-RATIO_GOALS = {IN_LOOP: {64: 3.5, 1: 0.95}, IN_THREAD: {64: 2.5, 1: 0.85}}
+# By open appends, against libraft.
+EMBEDDED_GOALS = {IN_LOOP: {1: 0.95, 64: 3.5, 4000: 15}, IN_THREAD: {1: 0.85, 64: 2.5}}
 BESIDE_GOALS = {"loop": 2.2, "thread": 2.5}
 MEDIAN_GOALS_MS = {"kill -9": 150, "SIGTERM": 50}
 LONGEST_GOALS_MS = {"kill -9": 500}
 
 
-def rates(results, log, open_):
-    """{round: commits per second}"""
-    return {r["round"]: r["rate"] for r in results.of("log") if (r["system"], r["open"]) == (log, open_)}
+def _rounds(results, section, key, **having):
+    """{round: figure}"""
+    return {r["round"]: r[key] for r in results.of(section, **having)}
 
 
-def ratio(results, log, open_):
-    """The median of the ratios to libraft within the rounds."""
-    ours, floor = rates(results, log, open_), rates(results, "libraft", open_)
-    ratios = [ours[r] / floor[r] for r in ours if r in floor]
-    return statistics.median(ratios) if ratios else None
+def _left_out(results):
+    return "".join(f"\n{r['system']}: {r['reason']}.\n" for r in results.of("missing"))
 
 
-def beside(results, apply):
+# ---- commits a second ----
+
+def _ratios(results, ours, theirs, open_):
+    return ratios(*(_rounds(results, "log", "rate", system=log, open=open_) for log in (ours, theirs)))
+
+
+def _rates_table(results, cases, ours, theirs):
+    rows = [[log, *(spread(_rounds(results, "log", "rate", system=log, open=open_).values()) for open_ in cases)]
+            for log in cases[1]]
+    rows.append([f"**{ours} / {theirs}**", *(spread(_ratios(results, ours, theirs, open_), 1) for open_ in cases)])
+    return table(["commits a second", *(f"{number(open_)} open" for open_ in cases)], rows) + _left_out(results)
+
+
+def embedded(results):
+    return Report(_rates_table(results, EMBEDDED, IN_LOOP, "libraft"),
+                  [(f"commits in the leader's process, {number(open_)} open; {log}", "at least", goal,
+                    median(_ratios(results, log, "libraft", open_)), "x the rate of libraft")
+                   for log, goals in EMBEDDED_GOALS.items() for open_, goal in goals.items()])
+
+
+def clients(results):
+    return Report(_rates_table(results, CLIENTS, CLIENT, "etcd"),
+                  [("commits from a client, 1 000 open", "at least", 0.6, median(_ratios(results, CLIENT, IN_LOOP, 1000)),
+                    "x the rate in the leader's process"),
+                   ("commits from a client, 64 open", "at least", 12, median(_ratios(results, CLIENT, "etcd", 64)),
+                    "x the rate of etcd through gRPC")])
+
+
+# ---- latency against offered load ----
+
+def _sustained(results, log):
+    """{offered load: its results}, for the loads that the log has kept up with in most rounds. A round that has not still counts."""
+    rounds = results.of("latency", system=log)
+    steps = {offered: [step for r in rounds for step in r["steps"] if step["offered"] == offered] for offered in OFFERED}
+    return {offered: found for offered, found in steps.items()
+            if 2 * sum(step["rate"] >= KEEPS_UP * offered for step in found) > len(rounds)}
+
+
+def _point(at, values):
+    return at, median(values), min(values), max(values)
+
+
+def latency(results):
+    logs = {log: loads for log in (CLIENT, "etcd") if (loads := _sustained(results, log))}
+    if not logs:
+        return Report("No log has kept up with any load.\n")
+    keys = {"Median": "p50_us", "99th percentile": "p99_us"}
+    times = [step[key] for loads in logs.values() for steps in loads.values() for step in steps for key in keys.values() if step[key]]
+    offered = sorted({load for loads in logs.values() for load in loads})
+    across = plot.log_axis("offered load, appends a second", offered, number)
+    up = plot.log_axis("latency of an append", times, lambda us: f"{us / 1000:g} ms")
+    charts = [(title, across, up, {log: [_point(load, [step[key] for step in steps if step[key]]) for load, steps in loads.items()]
+                                   for log, loads in logs.items()})
+              for title, key in keys.items()]
+    rows = [[number(load), *(spread([step[key] / 1000 for step in loads.get(load, ())], 2)
+                             for loads in logs.values() for key in keys.values())] for load in offered]
+    head = ["offered, a second", *(f"{log}: {title.lower()}, ms" for log in logs for title in keys)]
+    return Report("![Median and 99th percentile of latency against offered load](bench-latency.svg)\n\n" + table(head, rows) + _left_out(results),
+                  plots={"bench-latency.svg": plot.curves(charts)})
+
+
+# ---- overload ----
+
+def _growth(memory):
+    """Of the largest replica: its peak in the last quarter of the run, against its peak in the first half."""
+    sizes = [sample["replica"] for sample in memory]
+    return max(sizes[len(sizes) * 3 // 4:]) / max(sizes[:len(sizes) // 2])
+
+
+def _memory_lines(rounds):
+    moments = list(zip(*(r["memory"] for r in rounds)))
+    return {name: [_point(samples[0]["at"], [sample[key] / MIB for sample in samples]) for samples in moments]
+            for name, key in (("largest replica", "replica"), ("client", "client"))}
+
+
+def overload(results):
+    cases = {name: results.of("overload", bottleneck=name) for name in BOTTLENECKS}
+    figures = [("best rate, appends a second", lambda r: r["best"], 0),
+               (f"completed a second, at {OVERLOAD} times that load", lambda r: r["rate"], 0),
+               ("**completed / best rate**", lambda r: r["rate"] / r["best"], 2),
+               ("refused a second (`ZMQNET_EFULL`)", lambda r: r["refused"], 0),
+               ("other failures a second, such as `ZMQNET_EUNKNOWN`", lambda r: r["failed"], 0),
+               ("median latency of the completed, ms", lambda r: r["p50_us"] / 1000, 0),
+               ("peak memory of a replica, MiB", lambda r: max(sample["replica"] for sample in r["memory"]) / MIB, 0)]
+    rows = [[title, *(spread([figure(r) for r in rounds], digits) for rounds in cases.values())] for title, figure, digits in figures]
+    goals, charts = [], []
+    for name, rounds in cases.items():
+        goals += [(f"{name}: completed appends at {OVERLOAD} times the load that it can take", "at least", 0.9,
+                   median([r["rate"] / r["best"] for r in rounds]), "x the best rate"),
+                  (f"{name}: peak memory of a replica in the last quarter of that run", "under", 1.1,
+                   median([_growth(r["memory"]) for r in rounds]), "x that in the first half")]
+        if rounds:
+            lines = _memory_lines(rounds)
+            points = [point for line in lines.values() for point in line]
+            charts.append((name.replace("`", "").capitalize(), plot.linear_axis("seconds of overload", max(p[0] for p in points)),
+                           plot.linear_axis("resident memory, MiB", max(p[3] for p in points)), lines))
+    return Report(table(["", *cases], rows) + "\n![Memory over time, under overload](bench-overload.svg)\n", goals,
+                  {"bench-overload.svg": plot.curves(charts)})
+
+
+# ---- faults, and large states ----
+
+def failover(results):
+    pauses = {way: [r["pause_ms"] for r in results.of("end of leader", way=way)] for way in WAYS}
+    rows = [[way, str(len(times)), number(median(times)), number(max(times, default=None))] for way, times in pauses.items()]
+    return Report(table(["signal", "trials", "median pause, ms", "longest pause, ms"], rows),
+                  [(f"pause of writes after {way} of the leader, {kind}", "under", goal, choose(pauses[way]) if pauses[way] else None, "ms")
+                   for goals, kind, choose in ((MEDIAN_GOALS_MS, "median", median), (LONGEST_GOALS_MS, "longest", max))
+                   for way, goal in goals.items()])
+
+
+def _beside(results, apply):
     """The median time of a broadcast beside an entry that is always open, as a multiple of that without one."""
-    times = {(r["round"], r["open"]): r["broadcast_us"] for r in results.of("beside") if r["apply"] == apply}
-    ratios = [times[number, 1] / us for (number, open_), us in times.items() if open_ == 0 and (number, 1) in times]
-    return statistics.median(ratios) if ratios else None
+    return median(ratios(*(_rounds(results, "beside", "broadcast_us", apply=apply, open=open_) for open_ in (1, 0))))
 
 
-def several(results):
+def _several(results):
     """The median of what 16 logs take in a second, as a part of what one takes."""
-    rates_of = {(r["round"], r["logs"]): r["rate"] for r in results.of("several logs")}
-    ratios = [rates_of[number, 16] / rate for (number, logs), rate in rates_of.items() if logs == 1 and (number, 16) in rates_of]
-    return statistics.median(ratios) if ratios else None
+    return median(ratios(*(_rounds(results, "several logs", "rate", logs=logs) for logs in (16, 1))))
 
 
-def pauses(results, way):
-    """In ms, sorted."""
-    return sorted(r["pause_ms"] for r in results.of("end of leader") if r["way"] == way)
-
-
-def rates_rows(results, number):
-    def text(log, open_):
-        of = ratio(results, log, open_)
-        return number(statistics.median(rates(results, log, open_).values() or [0]) or None) + \
-            (f" ({of:.2f})" if of else "")
-    return ["commits a second", *LOGS], [[f"{open_} in flight", *(text(log, open_) for log in LOGS)]
-                                         for open_ in OPEN]
-
-
-def pauses_rows(results, number):
-    rows = []
-    for way in WAYS:
-        times = pauses(results, way) or [None]
-        median = statistics.median(times) if times[0] is not None else None
-        rows.append([way, str(len(pauses(results, way))), number(median), number(times[-1])])
-    return ["signal", "trials", "median pause, ms", "longest pause, ms"], rows
-
-
-def goals(results):
-    """Rows for the table of goals."""
-    rows = [(f"commits with {open_} in flight, `apply` in {where}", "at least", goal, ratio(results, log, open_), "x the rate of libraft")
-            for log, where in ((IN_LOOP, "the loop"), (IN_THREAD, "a thread")) for open_, goal in RATIO_GOALS[log].items()]
-    rows += [(f"time of a broadcast during appends, `apply` in the {apply}", "under", goal, beside(results, apply),
-              "x the time without appends") for apply, goal in BESIDE_GOALS.items()]
+def states(results):
+    rows = [(f"time of a broadcast during appends, `apply` in the {apply}", "under", goal, _beside(results, apply),
+             "x the time without appends") for apply, goal in BESIDE_GOALS.items()]
     for r in results.of("large"):
         state = f"{r['mib']} MiB of state, 5000 writes a second"
         rows += [(f"{state}: longest pause of writes during snapshots (the slowest sync of the disk took {r['sync_ms']:.0f} ms)",
                   "under", 50, r["pause_ms"], "ms"),
                  (f"{state}: share of late writes",
                   "under", 0.1, 100 * r["late"], "%"),
-                 (f"{state}: time until a follower has recovered from the loss of its folder", "under", 20, r["back_seconds"], "s"),
+                 (f"{state}: time until a follower has recovered from the loss of its data directory", "under", 20, r["back_seconds"], "s"),
                  (f"{state}: longest pause of writes during that recovery", "under", 50, r["back_pause_ms"], "ms")]
     rows += [(f"{r['change']}, {r['mib']} MiB of state: longest pause of writes", "under",
               150 if "witness" in r["change"] else 100, r["pause_ms"], "ms") for r in results.of("members")]
     rows += [(f"pause of writes when the disk of the leader is {r['how']}", "under", 1000, r["pause_ms"], "ms")
              for r in results.of("sick disk")]
     rows.append(("reads by one thread, at a leader with a lease", "at least", 500_000,
-                 statistics.median([r["rate"] for r in results.of("reads")] or [0]) or None, "a second"))
+                 median([r["rate"] for r in results.of("reads")]), "a second"))
     rows.append(("time for the hash with which replicas compare their states", "under", 1,
-                 100 * statistics.median([r["share"] for r in results.of("hash")] or [0]) or None, "% of the time of a commit"))
-    rows.append(("total commits of 16 logs on one mesh, with 4 clients each", "at least", 0.5, several(results),
+                 median([100 * r["share"] for r in results.of("hash")]), "% of the time of a commit"))
+    rows.append(("total commits of 16 logs on one mesh, with 4 clients each", "at least", 0.5, _several(results),
                  "x the rate of one log with 64 clients"))
-    for wanted, kind, choose in ((MEDIAN_GOALS_MS, "median", statistics.median), (LONGEST_GOALS_MS, "longest", max)):
-        for way, goal in wanted.items():
-            times = pauses(results, way)
-            rows.append((f"pause of writes after {way} of the leader, {kind}", "under", goal,
-                         choose(times) if times else None, "ms"))
-    return rows
-
-
-def left_out(results):
-    return "".join(f"\n{r['system']}: {r['reason']}.\n" for r in results.of("missing"))
+    return Report(goals=rows)

@@ -193,7 +193,7 @@ class Mesh:
 
     def largest_bytes(self):
         """Resident memory of the largest replica."""
-        return max(_resident_bytes(proc.pid) for proc in self._procs)
+        return max(resident_bytes(proc.pid) for proc in self._procs)
 
 
 def _wait_ready(proc):
@@ -223,7 +223,7 @@ def cpu_us(pid):
     return total_ns / 1000
 
 
-def _resident_bytes(pid):
+def resident_bytes(pid):
     with open(f"/proc/{pid}/status", encoding="ascii", errors="replace") as file:
         return next(int(line.split()[1]) * 1024 for line in file if line.startswith("VmRSS"))
 
@@ -267,5 +267,7 @@ def machine():
     with open("/proc/cpuinfo", encoding="ascii", errors="replace") as file:
         model = next((line.split(":")[1].strip() for line in file if line.startswith("model name")),
                      "unknown processor")
-    return {"cpu": model, "cores": len(os.sched_getaffinity(0)), "pinned": can_pin(),
+    commit = _run(["sh", "-c", 'git -C "$0" rev-parse --short=8 HEAD', env.ROOT]).stdout.strip()
+    return {"commit": commit or "unknown", "load_average": os.getloadavg()[0],
+            "cpu": model, "cores": len(os.sched_getaffinity(0)), "pinned": can_pin(),
             "kernel": f"{os.uname().sysname} {os.uname().release}"}
