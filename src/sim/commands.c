@@ -223,7 +223,7 @@ struct zmqnet_raft_status sim_command_status(const struct sim_host *replica, boo
     return log;
 }
 
-/* ---- backup and diff: docs/internals/raft.md has the messages ---- */
+/* ---- backup and diff: docs/reference/log-protocol.md has the messages ---- */
 
 /* NULL: refused, or not answered. The response points into the receipt. */
 static zmqnet_receipt *ask_log(const struct client *client, unsigned log,

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* Checks requests and broadcasts against docs/guarantees.md, sections 2 and 3. */
+/* Checks requests and broadcasts against docs/guarantees.md, "Messages". */
 #ifndef ZN_SIM_RECEIPTS_H
 #define ZN_SIM_RECEIPTS_H
 

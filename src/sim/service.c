@@ -16,7 +16,7 @@
 #define MANAGER_US (20 * ZN_MS)
 #define RESTART_US ZN_SECOND /* after a process has given up */
 #define STATUS_US (500 * ZN_MS)
-#define HEAP_BYTES_MAX (UINT64_C(2) << 30)    /* for each log: docs/guarantees.md, section 5 */
+#define HEAP_BYTES_MAX (UINT64_C(2) << 30)    /* for each log: docs/reference/limits.md */
 #define HEAP_SLACK_BYTES (UINT64_C(32) << 20) /* for each log: its slots, buffers, larger tables */
 #define COPIES_MAX 16 /* of a body: one for each peer, and for some retries */
 #define GRACE_MS 1000

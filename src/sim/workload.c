@@ -59,7 +59,7 @@ static void call_begin(struct call *call)
              call->timeout_ms);
 }
 
-/* docs/guarantees.md, section 1, and the comments of zmqnet_raft.h. */
+/* docs/reference/messages.md, and the comments of zmqnet_raft.h. */
 static uint64_t deadline_us(const struct call *call)
 {
     const struct sim_host *host = call->at->host;

@@ -252,12 +252,12 @@ def test_meson_subproject(tmp_path):
     assert done.returncode != 0 and "built without libmicrohttpd" in done.stderr, done
 
 
-def test_program_of_the_readme_under_a_prefix_of_its_own(tmp_path):
+def test_program_of_the_docs_under_a_prefix_of_its_own(tmp_path):
     """The lines that `make install` prints are enough for the compile line; without a peers file the
     program names the file that is missing."""
-    readme = (env.ROOT / "README.md").read_text()
-    (tmp_path / "replica.c").write_text(re.search(r"```c\n(.*?)```", readme, re.S).group(1))
-    compile_line = re.search(r"^    (cc replica\.c .*)$", readme, re.M).group(1)
+    page = (env.ROOT / "docs" / "reference" / "platforms.md").read_text()
+    (tmp_path / "replica.c").write_text(re.search(r"```c\n(.*?)```", page, re.S).group(1))
+    compile_line = re.search(r"^    (cc replica\.c .*)$", page, re.M).group(1)
     installed = Installed(tmp_path / "root")
     text = installed.pc.read_text()
     installed.pc.write_text(re.sub("^prefix=.*", f"prefix={installed.prefix}", text, flags=re.M))

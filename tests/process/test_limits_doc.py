@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""docs/guarantees.md lists every maximum of src/base/limits.h with the right value, and docs/reference/wire.md has the right bytes."""
+"""docs/reference/limits.md lists every maximum of src/base/limits.h with the right value, and wire.md has the right bytes."""
 
 import re
 
@@ -7,69 +7,64 @@ from support import env
 
 LIMITS = (env.ROOT / "src" / "base" / "limits.h").read_text()
 HEADER = "".join((env.ROOT / "include" / name).read_text() for name in ("zmqnet.h", "zmqnet_raft.h"))
-SECTION = re.search(r"^## 5\. .*?(?=^## 6\. )", (env.ROOT / "docs" / "guarantees.md").read_text(),
-                    re.M | re.S)[0]
+PAGE = (env.ROOT / "docs" / "reference" / "limits.md").read_text()
+TABLES = PAGE.partition("\n## Quotas")[0]
 
 # The numbers of each row of the table, by its first cell.
 ROWS = {
     "replicas in a peers file": "ZN_REPLICAS_MAX",
     "name of a replica; host; peers file": "ZN_NAME_MAX B, ZN_HOST_MAX B, ZN_PEERS_FILE_MAX B",
     "clients with a key in the peers file": "ZN_KEYED_CLIENTS_MAX",
-    "body of a message, if the program does not set `message_max`": "ZMQNET_MESSAGE_MAX B",
+    "body of a message, unless the program sets `message_max`": "ZMQNET_MESSAGE_MAX B",
     "`message_max` of a replica; of a client": "ZN_MESSAGE_MAX_MAX B, ZN_CLIENT_MESSAGE_MAX_MAX B",
-    "entry of an ordered log; reply to it": "ZMQNET_ENTRY_MAX B",
     "replies of one receipt, together": "ZN_CLIENT_MESSAGE_MAX_MAX B",
     "ZeroMQ envelope, with routing id and delimiter": "ZN_ENVELOPE_FRAMES_MAX, ZN_ENVELOPE_BYTES_MAX B",
-    "`size` of a struct that a program passes": "ZN_STRUCT_BYTES_MAX B",
     "fields in one incoming message": "ZN_MESSAGE_FIELDS_MAX",
-    "request table: open calls, and receipts kept for repeats": "ZN_CALLS_MAX",
-    "its bodies and replies": "ZN_CALL_BYTES_MAX B",
-    "dedup table: requests served, and stored answers": "ZN_SERVED_MAX",
-    "its answers": "ZN_SERVED_BYTES_MAX B",
-    "callers remembered": "ZN_ORIGINS_MAX, ZN_ORIGIN_KEEP_US s",
-    "steps that a replica keeps for `zmqnet trace`; steps that it reports for one message": "ZN_TRACE_MAX, ZN_STEPS_MAX",
-    "unsent requests in the queue of a peer; their bodies": "ZN_QUEUE_MESSAGES_MAX, ZN_QUEUE_BYTES_MAX B",
-    "in flight to a peer: sent, not answered": "ZN_INFLIGHT_MESSAGES_MAX",
-    "calls and answers (`zmqnet_answer()`) that other threads have queued for the loop; their bytes":
-        "ZN_COMMANDS_MAX, ZN_COMMAND_BYTES_MAX B",
-    "connections of clients": "ZN_CLIENTS_MAX",
-    "connections that have not sent a valid message": "ZN_UNAUTHENTICATED_MAX",
-    "where keys are required: connections that have not proved a key": "ZN_UNAUTHENTICATED_CURVE_MAX",
-    "slots reserved for connections of replicas, also those being set up": "ZN_REPLICA_CONNS_MAX",
-    "memory of all clients together: unfinished messages, unread answers, envelopes":
-        "ZN_CLIENT_BYTES_MAX B, ZN_CLIENT_QUOTA_BYTES B",
-    "answers that a client has not read": "ZN_UNREAD_BYTES_MAX B",
-    "bytes that wait to be sent to one replica": "ZN_UNSENT_BYTES_MAX B",
-    "messages of an ordered log that wait to be sent to one replica": "ZN_QUEUE_BYTES_MAX B",
-    "envelopes kept for the answers of one connection": "ZN_ENVELOPES_BYTES B",
-    "bytes read at a time, from a replica; from anybody else":
-        "ZN_READ_BYTES B, ZN_READ_CLIENT_BYTES B",
-    "addresses that get smaller packets, since their route drops large ones": "ZN_SMALL_PATHS_MAX",
-    "connections accepted in one turn": "ZN_ACCEPTS_MAX",
+    "`size` of a struct that a program passes": "ZN_STRUCT_BYTES_MAX B",
     "open channels of a node, beside channel 0": "ZN_CHANNELS_MAX",
-    "bytes of the messages that wait until the program fetches them (`zmqnet_take()`); overhead charged for each":
-        "ZN_QUEUED_BYTES_MAX B, ZN_QUEUED_MESSAGE_BYTES B",
-    "diagnostic records that a program has not taken from its queue": "ZN_QUEUED_RECORDS_MAX",
-    "replicas that keep an ordered log": "ZN_RAFT_MEMBERS_MAX",
-    "ordered logs of a node (the next seven rows apply to each log)": "ZN_RAFT_LOGS_MAX",
-    "entries of an ordered log in memory; their bytes":
-        "ZN_RAFT_LOG_ENTRIES_MAX, ZN_RAFT_LOG_BYTES_MAX B",
-    "entries in one message of the log; their bytes":
-        "ZN_RAFT_MESSAGE_ENTRIES_MAX, ZN_RAFT_MESSAGE_BYTES_MAX B",
-    "open appends plus open reads of a log, at one replica; the bodies of the appends":
+    "logs of a node": "ZN_RAFT_LOGS_MAX",
+    "replicas that keep a log": "ZN_RAFT_MEMBERS_MAX",
+    "an entry; its reply": "ZMQNET_ENTRY_MAX B",
+    "entries in memory; their bytes": "ZN_RAFT_LOG_ENTRIES_MAX, ZN_RAFT_LOG_BYTES_MAX B",
+    "entries in one AppendEntries; their bytes": "ZN_RAFT_MESSAGE_ENTRIES_MAX, ZN_RAFT_MESSAGE_BYTES_MAX B",
+    "open appends and reads at one replica; the bodies of the appends":
         "ZN_RAFT_APPENDS_MAX, ZN_RAFT_APPEND_BYTES_MAX B",
-    "commands that wait for room at the leader; their bodies":
+    "commands that wait for admission at the leader; their bodies":
         "ZN_ADMISSION_ITEMS_MAX, ZN_ADMISSION_BYTES_MAX B",
-    "bytes of the open appends and reads of clients; minimum charged for each append or read":
+    "open appends and reads of clients; minimum charged for each":
         "ZN_RAFT_CLIENT_BYTES_MAX B, ZN_RAFT_CLIENT_APPEND_BYTES B",
-    "answers of the log, kept for repeats; their bytes":
-        "ZN_RAFT_ANSWERS_MAX, ZN_RAFT_ANSWER_BYTES_MAX B",
-    "segments of the WAL": "ZN_WAL_SEGMENTS_MAX",
+    "replies in client sessions; their bytes": "ZN_RAFT_ANSWERS_MAX, ZN_RAFT_ANSWER_BYTES_MAX B",
+    "WAL segments": "ZN_WAL_SEGMENTS_MAX",
+    "Raft messages that wait to be sent to one replica": "ZN_QUEUE_BYTES_MAX B",
+    "request table: open calls, and receipts kept for retries": "ZN_CALLS_MAX",
+    "its bodies and replies": "ZN_CALL_BYTES_MAX B",
+    "dedup table: requests being served, and stored replies": "ZN_SERVED_MAX",
+    "its replies": "ZN_SERVED_BYTES_MAX B",
+    "callers that it remembers": "ZN_ORIGINS_MAX, ZN_ORIGIN_KEEP_US s",
+    "unsent requests for a peer; their bodies": "ZN_QUEUE_MESSAGES_MAX, ZN_QUEUE_BYTES_MAX B",
+    "requests in flight to a peer": "ZN_INFLIGHT_MESSAGES_MAX",
+    "calls and answers that other threads have queued for the loop; their bytes":
+        "ZN_COMMANDS_MAX, ZN_COMMAND_BYTES_MAX B",
+    "messages that wait for `zmqnet_take()`; overhead charged for each":
+        "ZN_QUEUED_BYTES_MAX B, ZN_QUEUED_MESSAGE_BYTES B",
+    "log records that wait for `zmqnet_take()`": "ZN_QUEUED_RECORDS_MAX",
+    "steps kept for `zmqnet trace`; steps reported for one message": "ZN_TRACE_MAX, ZN_STEPS_MAX",
+    "connections of clients": "ZN_CLIENTS_MAX",
+    "unauthenticated connections, which have sent no valid message": "ZN_UNAUTHENTICATED_MAX",
+    "the same where keys are required": "ZN_UNAUTHENTICATED_CURVE_MAX",
+    "slots reserved for connections of replicas": "ZN_REPLICA_CONNS_MAX",
+    "buffers of all clients; what each may hold beyond that": "ZN_CLIENT_BYTES_MAX B, ZN_CLIENT_QUOTA_BYTES B",
+    "replies that a client has not read": "ZN_UNREAD_BYTES_MAX B",
+    "unsent bytes for one replica, without long bodies": "ZN_UNSENT_BYTES_MAX B",
+    "envelopes kept for the replies of one connection": "ZN_ENVELOPES_BYTES B",
+    "bytes read in one turn from a replica; from anybody else": "ZN_READ_BYTES B, ZN_READ_CLIENT_BYTES B",
+    "connections accepted in one turn": "ZN_ACCEPTS_MAX",
+    "remembered path MTU black holes": "ZN_SMALL_PATHS_MAX",
     "output of `serve` that nobody reads": "ZN_SPOOL_MAX B",
     "body in a line of `serve`; with `--json`": "ZN_PRINTED_MAX B, ZN_PRINTED_JSON_MAX B",
-    "connections of `serve --http`": "ZN_HTTP_CONNECTIONS_MAX",
-    "bodies of all open HTTP requests, together": "ZN_HTTP_BODIES_MAX B",
-    "metrics that the program adds to HTTP": "ZN_HTTP_NUMBERS_MAX",
+    "HTTP connections": "ZN_HTTP_CONNECTIONS_MAX",
+    "bodies of all open HTTP requests": "ZN_HTTP_BODIES_MAX B",
+    "metrics that the program adds": "ZN_HTTP_NUMBERS_MAX",
 }
 
 # Follow from other numbers, or bound no memory that others can make a replica use.
@@ -106,7 +101,7 @@ def as_documented(spec):
 
 
 def test_the_table_has_the_numbers_of_the_code():
-    table = dict(re.findall(r"^\| (.+?) \| (.*) \|$", SECTION, re.M))
+    table = dict(re.findall(r"^\| (.+?) \| (.*) \|$", TABLES, re.M))
     told = {what: re.findall(r"\b\d+\b(?: (?:B|KiB|MiB|ms|s)\b)?", rest)
             for what, rest in table.items() if what != "maximum"}
     assert told == {what: [as_documented(spec) for spec in specs.split(", ") if spec]
@@ -125,7 +120,7 @@ def test_the_page_states_the_memory_of_all_tables():
             "RAFT_APPEND", "ADMISSION")
     for_each_other = ("QUEUE", "UNSENT", "QUEUE")  # messages, written bytes, messages of the log
     total = sum(number(f"ZN_{table}_BYTES_MAX") for table in once + 2 * for_each_other)
-    assert f"all tables full would take {round(total / (1 << 30))} GiB" in SECTION
+    assert f"all tables full would take {round(total / (1 << 30))} GiB" in PAGE
 
 
 def test_the_examples_of_the_wire_are_golden_bytes():

@@ -1,14 +1,17 @@
 # SPDX-License-Identifier: MIT
-"""The commands in the README of the legacy program work to the letter, except the port numbers."""
+"""The README works to the letter, except for the port numbers. So do the commands of the legacy program's."""
 
+import json
 import os
 import re
 import shlex
 
-from support import env
+from support import env, python
 from support.mesh import Mesh
 from support.proc import run
 from support.wait import wait_until
+
+README = (env.ROOT / "README.md").read_text()
 
 
 def _path():
@@ -16,29 +19,75 @@ def _path():
     return {"PATH": f"{env.BUILD}{os.pathsep}{os.environ['PATH']}"}
 
 
+def _session(word):
+    """The commands of the README's terminal session that has this word, each with its output."""
+    block, = (block for block in re.findall(r"```text\n(.*?)```", README, re.S) if word in block)
+    return re.findall(r"^\$ (.*)\n((?:[^$\n].*\n)*)", block, re.M)
+
+
+def _steady(output):
+    """Without ids, times and ports."""
+    return re.sub(r"[0-9a-f]{16}-\d+|[\d.]+ m?s\b|(?<=localhost:)\d+", "", output).split()
+
+
+def _send(mesh, command, shown):
+    sent = run(*shlex.split(command), cwd=mesh.dir, extra_env=_path())
+    assert (sent.code, _steady(sent.out)) == (0, _steady(shown)), sent
+    return sent.out.split()[1]
+
+
 def test_four_terminals():
+    listed = json.loads((env.ROOT / "peers.json").read_text())["replicas"]
+    assert json.loads(re.search(r"```json\n(.*?)```", README, re.S)[1]) == {
+        "replicas": [{"name": replica["name"], "address": replica["address"]} for replica in listed]}
+    *serves, send = _session(" serve ")
     with Mesh(run=0, host="localhost") as mesh:
-        for name in mesh.names:
-            command = shlex.split(f"zmqnet -p peers.json serve -n {name}")
-            mesh.procs[name] = mesh.spawn(*command, extra_env=_path())
-        for name in mesh.names:
+        for name, (command, shown) in zip(mesh.names, serves):
+            mesh.procs[name] = mesh.spawn(*shlex.split(command), extra_env=_path())
             mesh.wait_ready(name)
-            port = mesh.port[name]
-            assert mesh.procs[name].out.all() == [
-                f"ready {name} tcp://localhost:{port} 2 peers"]
+            assert mesh.procs[name].out.all() == [re.sub(r":\d+", f":{mesh.port[name]}", shown.strip())]
         mesh.linked()
 
-        command = shlex.split('zmqnet -p peers.json send -n bravo "this is a test message"')
-        sent = run(*command, cwd=mesh.dir, extra_env=_path())
-        assert sent.code == 0, sent
-        head = re.match(r"bravo  ([0-9a-f]{16}-\d+)  quorum 3/3 in [\d.]+ m?s\n", sent.out)
-        assert head, sent
-        assert re.search(r"^  alpha +acked +[\d.]+ ms$", sent.out, re.M), sent
-        assert re.search(r"^  charlie +acked +[\d.]+ ms$", sent.out, re.M), sent
-
+        message_id = _send(mesh, *send)
         for name in mesh.names:
             assert mesh.wait_delivered(name, "this is a test message") == [
-                ("bravo", head[1], "this is a test message")]
+                ("bravo", message_id, "this is a test message")]
+
+
+def test_receipts_before_and_after_a_kill():
+    before, kill, after = _session("kill")
+    assert kill == ("kill -9 $charlie", "")
+    with Mesh(host="localhost") as mesh:
+        mesh.linked()
+        _send(mesh, *before)
+        mesh.lose("charlie")
+        _send(mesh, *after)
+
+
+@python.unsanitized
+def test_the_counter_survives_kills():
+    program = re.search(r"```python\n(.*?)```", README, re.S)[1]
+
+    def add(replica, number):
+        printed = len(replica.out.all())
+        replica.write(f"{number}\n")
+        wait_until(lambda: len(replica.out.all()) > printed, 20, "the total")
+        return int(replica.out.all()[-1])
+
+    def start():
+        replicas = [python.start(mesh, program, name) for name in mesh.names]
+        assert mesh.zmqnet("wait", "--log", "-t", "20s").code == 0
+        return replicas
+
+    with Mesh(run=0) as mesh:
+        alpha, bravo, charlie = start()
+        assert (add(alpha, 5), add(bravo, 2)) == (5, 7)
+        alpha.kill()
+        assert add(charlie, 3) == 10
+        bravo.kill()
+        charlie.kill()
+        alpha, _, _ = start()
+        assert add(alpha, 1) == 11
 
 
 def test_peers_path_variable():

@@ -200,7 +200,7 @@ static void restore(struct sim *s, int node, bool outage)
     sim_trace(s, "%s starts with a stale data directory", sim_names[node]);
     sim_restore(s, node);
     log_start(s, node);
-    s->betrayed = !sim_knows_members(s, node); /* it has nobody to ask: docs/internals/raft.md */
+    s->betrayed = !sim_knows_members(s, node); /* it has nobody to ask */
     const struct zn_raft *r = s->nodes[node].raft;
     while (!s->failed && (r->recovery.nonce || !zn_raft_state_is_persisted(r)) &&
            s->now_us < until_us)

@@ -7,7 +7,7 @@
  * that is left. --survivors finds the replica that has most (cluster/survivors.h).
  *
  * Each chunk is verified before it is written, and a file is read back before it replaces the last
- * backup. docs/internals/raft.md describes the protocol.
+ * backup. docs/reference/log-protocol.md describes the protocol.
  */
 #include <errno.h>
 #include <inttypes.h>

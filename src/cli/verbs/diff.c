@@ -4,7 +4,7 @@
  * them.
  *
  * `zmqnet status` names the entry at which states diverged. Exit 1: no replica still has these
- * entries. docs/internals/raft.md describes the protocol.
+ * entries. docs/reference/log-protocol.md describes the protocol.
  *
  * With --accept, each replica ends its alarm about one of these entries, and compares none of the
  * entries so far again.
