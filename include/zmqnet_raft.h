@@ -331,7 +331,8 @@ typedef void zmqnet_raft_done(const zmqnet_result *result, void *arg);
  * Returns the result's status. Or, with *result left NULL, ZMQNET_EINVAL, ZMQNET_ETOOBIG,
  * ZMQNET_EFULL (24576 appends and reads, or 256 MiB, are open), ZMQNET_ECLOSED, ZMQNET_EDEADLK
  * (from a callback), ZMQNET_ESTATE (no zmqnet_start()), ZMQNET_ENOMEM: then this call has done
- * nothing, and the ticket of a retry is still good.
+ * nothing. A retry ends as ZMQNET_EUNKNOWN instead of EFULL or ECLOSED; and instead of ENOMEM,
+ * unless there is no memory even for that result.
  * Any thread. Blocks for at most the timeout, whatever the callbacks do; unless they run in the
  * node's loop. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_append(zmqnet_raft *raft, const void *body,
@@ -340,8 +341,8 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_append(zmqnet_raft *raft, const void *
                                                  zmqnet_result **result);
 
 /* The same without blocking. `done` runs, as a callback of the log, if and only if the function
- * returns 0; after a timeout it waits only for the running callback. NULL: zmqnet_take() gives the
- * result. Any thread, also inside callbacks. */
+ * returns 0; after a timeout it waits only for the running callback. Any other value says nothing
+ * of an earlier try. NULL: zmqnet_take() gives the result. Any thread, also inside callbacks. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_append_async(zmqnet_raft *raft, const void *body,
                                                        size_t body_bytes,
                                                        const struct zmqnet_raft_call *call,

@@ -206,7 +206,7 @@ static int start_and_wait(enum zn_log_operation operation, zmqnet_node *client, 
         rc = zn_result_prepare(&waiter);
     if (rc == 0)
         rc = start(operation, client, log, body, body_bytes, call, zn_result_wake, &waiter);
-    return zn_result_wait(&waiter, rc, result);
+    return zn_result_wait(&waiter, rc, operation == ZN_LOG_APPEND ? call : NULL, result);
 }
 
 int zmqnet_raft_submit(zmqnet_node *client, const char *log, const void *body, size_t body_bytes,

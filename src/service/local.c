@@ -55,7 +55,7 @@ int zmqnet_raft_append(zmqnet_raft *raft, const void *body, size_t body_bytes,
         rc = zn_result_prepare(&waiter);
     if (rc == 0)
         rc = zmqnet_raft_append_async(raft, body, body_bytes, call, zn_result_wake, &waiter);
-    return zn_result_wait(&waiter, rc, result);
+    return zn_result_wait(&waiter, rc, call, result);
 }
 
 /* ---- reads ---- */

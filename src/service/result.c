@@ -60,8 +60,16 @@ void zn_result_wake(const zmqnet_result *result, void *arg)
     zn_waiter_end(waiter, own->status, own);
 }
 
-int zn_result_wait(struct zn_waiter *waiter, int rc, zmqnet_result **result)
+int zn_result_wait(struct zn_waiter *waiter, int rc, const struct zmqnet_raft_call *call,
+                   zmqnet_result **result)
 {
+    /* These would say "never applied", although an earlier try may be. */
+    bool is_turned_down = rc == ZMQNET_EFULL || rc == ZMQNET_ECLOSED || rc == ZMQNET_ENOMEM;
+    if (is_turned_down && waiter->result && call && call->retry.since != 0) {
+        const zmqnet_result unknown = zn_result_failure(call->retry, ZMQNET_EUNKNOWN);
+        zn_result_wake(&unknown, waiter);
+        rc = 0;
+    }
     if (rc == 0)
         zn_latch_wait(&waiter->latch); /* from here on, the log may be closed already */
     zmqnet_result *own = waiter->result;

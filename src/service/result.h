@@ -20,8 +20,9 @@ void zn_result_post(const zmqnet_result *result, void *completion);
 int zn_result_prepare(struct zn_waiter *waiter);
 /* The completion callback for that. */
 void zn_result_wake(const zmqnet_result *result, void *waiter);
-/* Waits for it, unless the call has failed to start with `rc`. Returns rc or the status. `result`
- * may be NULL. */
-int zn_result_wait(struct zn_waiter *waiter, int rc, zmqnet_result **result);
+/* Waits for it, unless the call has failed to start with `rc`. Returns rc or the status. `call` is
+ * that of an append, or NULL; `result` may be NULL. */
+int zn_result_wait(struct zn_waiter *waiter, int rc, const struct zmqnet_raft_call *call,
+                   zmqnet_result **result);
 
 #endif

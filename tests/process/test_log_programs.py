@@ -7,42 +7,9 @@ import time
 
 import pytest
 
-from support import build, env
-from support.log import Log
+from support import env
+from support.log import Log, Tally
 from support.wait import wait_until
-
-
-class Tally(Log):
-    """Replicas of support/tally.c."""
-
-    def spawn_tally(self, name, **options):
-        if self.public_key(name):
-            options["key"] = self.key_of(name)
-        return self.spawn("env", *(f"{key.upper()}={value}" for key, value in options.items()),
-                          build.program("tally.c"), self.path, name, self.dir / name)
-
-    def run(self, *names, **options):
-        for name in names:
-            if name in self.running():
-                assert self.end(name) == 0
-            self.adopt(name, self.spawn_tally(name, **options))
-            self.wait_ready(name)
-
-    def refusal(self, name, **options):
-        refused = self.spawn_tally(name, **options)
-        assert refused.wait() == 1
-        return refused.err.text()
-
-    def wipe(self, *names):
-        for name in names:
-            self.kill(name)
-            shutil.rmtree(self.dir / name)
-
-    def status_says(self, text):
-        return wait_until(lambda: text in (done := self.zmqnet("status")).out and done, 20, f"status says: {text}")
-
-    def prints(self, name, line):
-        return wait_until(lambda: self.procs[name].out.matching(line), 20, f"{name} prints {line}")
 
 
 def test_several_logs_need_a_name():

@@ -4,11 +4,13 @@
  *
  * The environment has its options: PROGRAM, VERSION, RESTORE, KEY, NO_CLIENTS, LOG and
  * SECOND_LOG (their names), FULL (it cannot apply "grow").
+ * `apply` waits while there is a file DATA_DIR.apply, and `save` while there is DATA_DIR.save.
  * Prints "ready NAME", each entry and snapshot with its version, and on stderr each event.
  */
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "zmqnet_raft.h"
 
@@ -20,6 +22,16 @@ static struct tally {
     unsigned count;
 } tallies[LOGS_MAX];
 
+static const char *first_data_dir;
+
+static void wait_while_held(const char *callback)
+{
+    char path[4096];
+    snprintf(path, sizeof path, "%s.%s", first_data_dir, callback);
+    while (access(path, F_OK) == 0)
+        usleep(20000);
+}
+
 static bool is_entry(const struct zmqnet_entry *entry, const char *text)
 {
     return entry->body_bytes == strlen(text) && memcmp(entry->body, text, strlen(text)) == 0;
@@ -30,6 +42,7 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
 {
     struct tally *tally = arg;
     (void)reply, (void)reply_bytes;
+    wait_while_held("apply");
     if (getenv("FULL") && is_entry(entry, "grow"))
         return ZMQNET_CANNOT_APPLY;
     printf("apply %u version=%u term=%llu\n", ++tally->count, entry->version,
@@ -40,6 +53,7 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
 static int save(FILE *to, void *arg)
 {
     const struct tally *tally = arg;
+    wait_while_held("save");
     return fprintf(to, "%u entries of <%s>", tally->count, tally->name) < 0 ? -1 : 0;
 }
 
@@ -97,6 +111,7 @@ int main(int argc, char **argv)
     pthread_sigmask(SIG_BLOCK, &end, NULL);
     setvbuf(stdout, NULL, _IOLBF, 0);
 
+    first_data_dir = argv[3];
     tallies[0].name = env_or("LOG", "");
     tallies[1].name = getenv("SECOND_LOG");
     const struct zmqnet_options options = {.name = argv[2], .key = getenv("KEY")};

@@ -645,3 +645,30 @@ LOG(log_and_node_close_in_any_order)
     for (int i = 0; i < SEATS; i++)
         assert_int_equal(count_at(i), 1);
 }
+
+/* ---- overload ---- */
+
+static void ignore_result(const zmqnet_result *result, void *arg) { (void)result, (void)arg; }
+
+/* alpha has no leader, so all stay open. */
+LOG(open_appends_are_bounded_in_bytes_and_a_retry_stays_unknown)
+{
+    static const char body[ZMQNET_ENTRY_MAX];
+    zmqnet_result *first, *again;
+    start_all();
+    assert_int_equal(zmqnet_raft_append(counters[ALPHA].raft, "x", 1, &patient, &first), 0);
+    stop(BRAVO);
+    stop(CHARLIE);
+    size_t open_n = 0;
+    while (zmqnet_raft_append_async(counters[ALPHA].raft, body, sizeof body, &patient,
+                                    ignore_result, NULL) == 0)
+        assert_true(++open_n <= 256);
+    assert_int_equal(open_n, 256);
+    assert_int_equal(try_append(ALPHA, "x"), ZMQNET_EFULL);
+
+    const struct zmqnet_raft_call retry = {.retry = {first->id, 1}};
+    assert_int_equal(call_at(NULL, "x", &retry, &again), ZMQNET_EUNKNOWN);
+    assert_memory_equal(&again->ticket, &retry.retry, sizeof retry.retry);
+    zmqnet_result_free(&first);
+    zmqnet_result_free(&again);
+}
