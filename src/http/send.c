@@ -119,6 +119,9 @@ static enum MHD_Result send_message(struct zn_http_exchange *x, struct query *q,
                                .changed = PTHREAD_COND_INITIALIZER};
     q->call.progress = streaming ? add_delivery : NULL;
     q->call.progress_arg = s;
+    /* A peer that trickles its answer could extend the default, and hold this connection. */
+    if (x->body.n <= ZN_LONG_BYTES)
+        q->call.timeout_ms = ZMQNET_TIMEOUT_MS;
     zn_http_lock_node(h);
     if (h->node != NULL && q->to != NULL)
         rc = zmqnet_request_async(h->node, q->to, x->body.bytes, x->body.n, &q->call, add_receipt,

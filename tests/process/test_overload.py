@@ -1,13 +1,17 @@
 # SPDX-License-Identifier: MIT
 """What an operator sees of a stuck callback, and of entries on one disk. The simulator has the timing of overload."""
 
+import concurrent.futures
 import re
 
 import pytest
 
-from support import env
+from support import env, wire
+from support.fake import FakeReplica
 from support.log import Log, Tally
+from support.mesh import Mesh
 from support.wait import wait_until
+from support.web import Web
 
 
 def leader_of(log):
@@ -90,3 +94,23 @@ def test_one_client_opens_thousands_of_appends():
         assert clients.code is None, clients.err.text()
         for name in log.running():
             log.kill(name)
+
+
+@pytest.mark.slow
+@pytest.mark.limit(60)
+def test_an_answer_that_trickles_moves_no_deadline():
+    """Regression: each byte began the timeout anew, for a minute."""
+    with Mesh(2, run=0) as mesh, FakeReplica(mesh, "bravo") as fake, concurrent.futures.ThreadPoolExecutor() as pool:
+        fake.on_request = lambda message: [fake.reply(message, body_bytes=10 << 20)]
+        web = Web(mesh)
+        web.start("alpha")
+        wait_until(lambda: "peer.up" in mesh.procs["alpha"].err.text(), 20, "alpha sees the fake")
+        posted = pool.submit(web.post, "alpha", "/send", "hello")
+        wait_until(lambda: fake.requests, 20, "the request")
+
+        def trickle():
+            fake.say("alpha", wire.body(type=wire.proto().BOUNCE, kind=wire.proto().PART, message=b"x"))
+            return posted.done()
+
+        wait_until(trickle, 40, "the response")
+        assert posted.result().code != 200
