@@ -29,7 +29,7 @@ IN_LOOP, IN_THREAD, CLIENT = "zmqnet, `apply` in the loop", "zmqnet, `apply` in 
 EMBEDDED = {1: (IN_LOOP, IN_THREAD, "libraft", "PySyncObj"), 64: (IN_LOOP, IN_THREAD, "libraft", "PySyncObj"),
             4000: (IN_LOOP, IN_THREAD, "libraft")}
 CLIENTS = {1: (CLIENT, "etcd", "NATS"), 64: (CLIENT, "etcd", "NATS"), 1000: (CLIENT, "etcd", IN_LOOP)}
-OFFERED = (1000, 2000, 5000, 10_000, 20_000, 50_000, 100_000, 200_000, 500_000, 1_000_000)  # appends a second
+OFFERED = (200, 500, 1000, 2000, 5000, 10_000, 20_000, 50_000, 100_000, 200_000, 500_000, 1_000_000)  # appends a second
 KEEPS_UP = 0.9  # the share of an offered load that a log completes, unless it is saturated
 ENTRY_BYTES = 32  # bench/log.h
 

@@ -8,7 +8,7 @@ NAME, FIGURE = 62, 66             # widths beside a bar, for the name and the fi
 TOP, ROW, BAR = 62, 30, 20        # heights
 FIRST, OTHERS = "#1f4e9c", "#9aa7b8"
 
-CHART, CHART_HEIGHT, AXIS = 380, 240, 62  # the area of curves, and the room for the ticks to its left
+CHART, CHART_HEIGHT, AXIS = 380, 240, 76  # the area of curves, and the room for the ticks to its left
 COLOURS = (FIRST, "#c4620a")
 
 # ticks: {value: text}, ascending; the first and the last are the ends of the axis.
