@@ -46,7 +46,7 @@ test: bootstrap  ## all but the slowest tests; the last line says how many passe
 	@scripts/test --build $(BUILD)
 
 check: bootstrap  ## test with -Werror + tidy, model and mutants in small + the tests again under the sanitizers
-	@scripts/bootstrap tidy
+	@scripts/bootstrap tidy deploy
 	@$(MAKE) --no-print-directory with-tests
 	@$(MESON) configure $(BUILD) -Dwerror=true
 	@scripts/test --build $(BUILD) --check

@@ -1,0 +1,123 @@
+# SPDX-License-Identifier: MIT
+"""The commands of docs/guides/deploy.md and the files of deploy/, with real replicas."""
+
+import dataclasses
+import json
+import os
+import re
+import shutil
+
+import pytest
+from engines import IMAGE_USER, Compose, Kubernetes
+
+from support import env
+from support.wait import wait_until
+
+pytestmark = [pytest.mark.needs("network namespaces"), pytest.mark.needs("mounts"), pytest.mark.limit(90)]
+
+GUIDE = (env.ROOT / "docs/guides/deploy.md").read_text()
+
+
+def commands(title):
+    """The blocks of commands below this title."""
+    section = re.search(rf"^## {title}\n(.*?)^## ", GUIDE, re.M | re.S)[1]
+    return re.findall(r"^```sh\n(.*?)^```", section, re.M | re.S)
+
+
+def token(engine):
+    return "--user", ":" + (engine.files / "keys/http.token").read_text().strip()
+
+
+def wait_refuses_to_bootstrap(engine):
+    for name in engine.replicas:
+        wait_until(lambda: engine.procs[name].err.matching("log.folder.*--replace"), 20, f"{name} waits for a log")
+
+
+def test_compose():
+    start, forbid_new_log = commands("Compose")
+    with Compose() as compose:
+        compose.follow(start)
+        for name in compose.replicas:
+            compose.wait_applied(name, "hello")
+            [published] = compose.file["services"][name]["ports"]
+            assert compose.get(name, published.rpartition(":")[2], "/", *token(compose)) == 200
+
+        compose.follow(forbid_new_log)
+        for name in compose.replicas:
+            compose.wait_applied(name, "hello")
+
+        for name in compose.replicas:
+            compose.stop_container(name)
+            shutil.rmtree(compose.volumes / name)
+        compose.follow("docker compose up -d")
+        wait_refuses_to_bootstrap(compose)
+
+
+def test_compose_needs_the_chown():
+    start, _ = commands("Compose")
+    with Compose() as compose:
+        compose.follow(start.partition("sudo chown")[0])
+        done = compose.run_in(compose.container("client"), "zmqnet", "status")
+        assert done.code == 2 and "peers.json" in done.err, done
+
+
+def test_kubernetes():
+    start, forbid_new_log, reload = commands("Kubernetes")
+    with Kubernetes() as cluster:
+        cluster.follow(start)
+        for name in cluster.replicas:
+            cluster.wait_applied(name, "hello")
+
+        cluster.follow(forbid_new_log)
+        for name in cluster.replicas:
+            cluster.wait_applied(name, "hello")
+
+        peers = json.loads((cluster.files / "peers.json").read_text())
+        made = cluster.zmqnet("keys", "new", "monitor", "--json", "--dir", cluster.dir)
+        peers["clients"].append({"name": "monitor", "key": made.json["key"], "may": "status"})
+        (cluster.files / "peers.json").write_text(json.dumps(peers))
+        cluster.follow(reload)
+        os.chown(cluster.dir / "monitor.key", IMAGE_USER, IMAGE_USER)
+        monitor = cluster.containers["zmqnet-0"]
+        monitor = dataclasses.replace(monitor, mounts=[*monitor.mounts, (cluster.dir / "monitor.key", "/key", "ro")])
+        done = cluster.run_in(monitor, "zmqnet", "wait", "--key", "/key", "-t", "30s")
+        assert done.code == 0, done
+
+        cluster.stop_container("zmqnet-1")
+        shutil.rmtree(cluster.claim("zmqnet-1"))
+        cluster.start_pod("zmqnet-1")
+        cluster.wait_probe("zmqnet-1", "readinessProbe")
+        cluster.follow("kubectl exec zmqnet-1 -- zmqnet send --ordered again")
+        cluster.wait_applied("zmqnet-1", "again")
+
+        for name in cluster.replicas:
+            cluster.stop_container(name)
+            shutil.rmtree(cluster.claim(name))
+        cluster.follow("kubectl apply -f zmqnet.yml")
+        wait_refuses_to_bootstrap(cluster)
+
+
+def test_a_pod_is_alive_and_unready_until_the_others_start():
+    """So the pods have to start together, and have to find each other while they are unready."""
+    with Kubernetes() as cluster:
+        assert cluster.set["podManagementPolicy"] == "Parallel"
+        assert cluster.objects["Service"]["spec"]["publishNotReadyAddresses"]
+        cluster.follow(commands("Kubernetes")[0].partition("kubectl apply")[0])
+        first, *others = cluster.replicas
+        cluster.start_pod(first)
+        cluster.wait_probe(first, "startupProbe")
+        assert cluster.probe(first, "livenessProbe") == 200
+        assert cluster.probe(first, "readinessProbe") == 503
+        for name in others:
+            cluster.start_pod(name)
+        cluster.wait_probe(first, "readinessProbe")
+
+
+def test_prometheus_can_scrape_the_pods():
+    targets = json.loads(re.search(r"targets: (.*)", GUIDE)[1])
+    with Kubernetes() as cluster:
+        cluster.follow(commands("Kubernetes")[0])
+        for name, target in zip(cluster.replicas, targets, strict=True):
+            request = name, target.rpartition(":")[2], "/metrics", "--header", f"Host: {target}"
+            assert cluster.get(*request) == 401
+            assert cluster.get(*request, *token(cluster)) == 200
