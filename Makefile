@@ -20,7 +20,7 @@ build_in = $(NINJA) -C $(1) -n $(2) | grep -q 'no work to do' || $(NINJA) -C $(1
 absolute = $(if $(filter-out /%,$(firstword $(1))),$(CURDIR)/)$(1)
 
 .PHONY: all built with-tests release demo demo-kv test check bench far sim sim-cores sim-mutants faults fuzz model analyse cov \
-        platforms tidy format docs wheel dist deb image record install clean help bootstrap
+        platforms tidy format docs wheel npm dist deb image record install clean help bootstrap
 
 all: with-tests  ## build the command (build/zmqnet), the library and the tests
 	@$(NINJA) -C $(BUILD) $(NINJAFLAGS)
@@ -106,6 +106,12 @@ format:  ## format all C, the web page, and the Python and JavaScript of clients
 wheel: release  ## the package for Python on this machine, in build/; a portable one: make platforms ONLY=python
 	@mkdir -p $(BUILD)
 	@cd clients/python && ZMQNET_BUILD_DIR="$(CURDIR)/$(RELEASE)" python3 -Bc 'import backend, sys; print(backend.build_wheel(sys.argv[1]))' "$(abspath $(BUILD))"
+
+npm: $(RELEASE)/build.ninja  ## the package for Node.js on this machine, in build/; a portable one: make platforms ONLY=npm
+	@$(MESON) configure $(RELEASE) -Dnode=true
+	@$(call build_in,$(RELEASE),clients/node/zmqnet.node)
+	@mkdir -p $(BUILD)
+	@scripts/npm-package $(RELEASE) $(BUILD)
 
 docs:  ## the documentation and the API reference as a searchable site, in build/site; fails on a broken link
 	@scripts/bootstrap docs

@@ -81,6 +81,11 @@ if get_option('b_sanitize') == 'none' and not meson.is_subproject()
   subdir('packaging')
 endif
 
+# Node.js cannot load a sanitized library.
+if get_option('node') or (get_option('tests') and get_option('b_sanitize') == 'none' and not meson.is_subproject())
+  subdir('clients/node')
+endif
+
 install_headers(public_headers)
 
 pkg.generate(zmqnet_so,

@@ -1,52 +1,21 @@
 // SPDX-License-Identifier: MIT
+/// <reference types="node" />
+import { EventEmitter } from "node:events";
+
+/** A string goes as UTF-8. */
 export type Body = string | Uint8Array;
 
-export interface Delivery {
-    name: string;
-    /** "unknown": it may have happened */
-    outcome: "self" | "acked" | "refused" | "unknown" | "never_sent";
-    rttUs: number;
-    /** refused: the handler's own */
-    code: number;
-    /** unknown, never_sent */
-    why: string;
-    reply: Buffer;
-}
+/** The version of the library, and of this package. */
+export const version: string;
 
-/** What became of a message at each replica. */
-export interface Receipt {
-    /** 0: success, or an error of zmqnet.h */
-    status: number;
-    /** as logs and commands show it */
-    id: string;
-    /** the coordinator; "": none answered */
-    via: string;
-    /** of a failure, if known */
-    why: string;
-    /** the quorum */
-    need: number;
-    have: number;
-    /** by the name of the replica */
-    deliveries: Record<string, Delivery>;
-    /** of the only replica that was asked */
-    reply: Buffer;
-}
+/* ---- errors ---- */
 
-/** What became of an entry of the replicated log, or of a query. */
-export interface Result {
-    status: number;
-    id: string;
-    index: number | bigint;
-    code: number;
-    reply: Buffer;
-    /** of an append that is Unknown: what its retry needs; opaque */
-    ticket?: string;
-}
-
-/** A call has failed. `receipt`: what became of the message or entry; undefined: it never left this
- * program. */
+/** What the library reports. A wrong argument is a TypeError or RangeError instead. */
 export class MeshError extends Error {
+    /** The error of zmqnet.h: its number, and its name, such as "ENOLOG". */
     readonly status: number;
+    readonly kind: string;
+    /** What became of the message or entry; undefined: it never left this program. */
     readonly receipt?: Receipt | Result;
 }
 /** Too few replicas have acked. */
@@ -59,87 +28,549 @@ export class ReplyLost extends MeshError {}
 export class Unknown extends MeshError {}
 /** It has not happened, and never will. */
 export class NeverSent extends MeshError {}
+/** There was no room for the call in time, here or in the log. It has done nothing. */
+export class Full extends MeshError {}
 /** `apply` or `query` throws this to refuse. The caller gets it, as after Message.refuse(). */
 export class Refused extends MeshError {
+    /** @param code 1 to 65532; 1 by default */
     constructor(code?: number, text?: string);
     readonly code: number;
     readonly text: string;
 }
+/** `apply` throws this if it fails for a reason of this replica. The replica stops before the
+ * entry, and tries again at its next start. */
+export class Stop extends Error {}
+
+/** The reason of a failure or of a state, if one is known. */
+export interface Reason {
+    /** For programs: a name of ZMQNET_CAUSES in zmqnet.h, such as "TOO_OLD", or "NONE". */
+    cause: string;
+    /** For people; may be "". */
+    why: string;
+}
+
+/* ---- peers and keys ---- */
+
+/** The path of a peers file, or its contents. Only a file can be reloaded. */
+export type PeersSource = string | { replicas: object[]; [field: string]: unknown };
+
+export type Role = "none" | "member" | "observer" | "learner" | "witness";
+
+export interface Peers {
+    /** "" if it has no name. */
+    mesh: string;
+    security: "none" | "moving" | "required";
+    /** Of all that zmqnet reads in the file; of names, keys and rights alone. 16 hex digits. */
+    hash: string;
+    keysHash: string;
+    replicas: {
+        name: string;
+        endpoint: string;
+        host: string;
+        port: number;
+        /** -1: none. */
+        pid: number;
+        role: Role;
+        /** The leader preference: 1 first, -1 last, 0 none. */
+        lead: number;
+    }[];
+    /** Who has public keys. Only clients have `may`. */
+    owners: { name: string; may?: "status" | "send" | "operate"; keys: string[] }[];
+}
+
+/**
+ * Read and check a peers file.
+ * @param options.log gives the roles in this log, and not the replicas' own
+ * @throws {MeshError} ECONFIG, with the first error of the file
+ */
+export function readPeers(
+    peers: PeersSource,
+    options?: { log?: string },
+): Peers & { warnings: string[] };
+
+/**
+ * Make the keys that the peers file lacks, as `zmqnet keys init`.
+ * @param dir for the secret keys; by default `keys` beside the file
+ * @throws {MeshError} ECONFIG, ESECURITY, ESYSTEM
+ */
+export function initKeys(path: string, dir?: string): void;
+
+/**
+ * Write a secret key to a new file, and return the public one.
+ * @throws {MeshError} ESTATE (the file exists), ESYSTEM
+ */
+export function newKey(path: string): string;
+
+/* ---- results ---- */
+
+/** After "unknown" the handler may have run; after "never_sent" it has not, and never will. */
+export type Outcome = "self" | "acked" | "refused" | "unknown" | "never_sent";
+
+export interface Delivery extends Reason {
+    name: string;
+    outcome: Outcome;
+    rttUs: number;
+    /** Of a refusal; else 0. */
+    code: number;
+    reply: Buffer;
+}
+
+/** What became of a message at each replica. */
+export interface Receipt extends Reason {
+    /** 0, or an error of zmqnet.h. */
+    status: number;
+    /** As records and commands show it. */
+    id: string;
+    /** The coordinator; "": none answered. */
+    via: string;
+    /** Acks that the quorum needs, acks received, and replicas asked. */
+    need: number;
+    have: number;
+    of: number;
+    elapsedUs: number;
+    attempts: number;
+    /** Of the coordinator's peers file; whether a client has a different one. */
+    peersHash: string;
+    configDiffers: boolean;
+    /** By the name of the replica. */
+    deliveries: Record<string, Delivery>;
+    /** Of the only replica that was asked. */
+    reply: Buffer;
+}
+
+/** What became of an entry of the replicated log, or of a query. */
+export interface Result extends Reason {
+    status: number;
+    id: string;
+    /** Of the entry; 0 for a query. */
+    index: number;
+    code: number;
+    reply: Buffer;
+    /** Of an append that is Unknown: what its retry needs. Opaque. */
+    ticket?: string;
+}
+
+/* ---- status: zmqnet.h explains the members. Lists of names read "charlie,delta". ---- */
+
+export type PeerState = "connecting" | "up" | "down" | "self" | "suspect" | "closing";
+
+export interface PeerChange extends Reason {
+    name: string;
+    state: PeerState;
+}
+
+export interface PeerStatus extends PeerChange {
+    endpoint: string;
+    sinceUs: number;
+    rttUs: number;
+    queueMessages: number;
+    queueBytes: number;
+    inflight: number;
+    sent: number;
+    acked: number;
+    refused: number;
+    unknown: number;
+    neverSent: number;
+    retries: number;
+    late: number;
+    configDiffers: boolean;
+    withoutKey: boolean;
+}
+
+export interface LogStatus {
+    name: string;
+    /** "" while none is known. */
+    leader: string;
+    term: number;
+    last: number;
+    committed: number;
+    applied: number;
+    diskBytes: number;
+    syncP99Us: number;
+    ready: boolean;
+    recovering: boolean;
+    /** A name of ZMQNET_CHANGES, such as "COMPLETE"; its text; the replica that it is about. */
+    change: string;
+    changeText: string;
+    changing: string;
+    differsSince: number;
+    diverged: boolean;
+    missing: number;
+    /** An errno, or 0. */
+    diskError: number;
+    absent: string;
+    program: string;
+    /** The one in force. */
+    version: number;
+    announcedVersion: number;
+    outdated: string;
+    /** The entry that this replica cannot apply, or 0. */
+    stoppedAt: number;
+    members: {
+        name: string;
+        role: Role;
+        synced: number;
+        learnedPercent: number;
+        learnsS: number;
+    }[];
+    stuck: string;
+    stuckS: number;
+    lagging: string;
+    throttled: boolean;
+    oneDisk: boolean;
+}
+
+export interface Step extends Reason {
+    kind: "outcome" | "receipt" | "handled" | "late" | "open" | "waiting" | "sent" | "running";
+    /** "": none, or a client. */
+    peer: string;
+    ageUs: number;
+    tookUs: number;
+    outcome?: Outcome;
+    code: number;
+}
+
+export interface Status {
+    name: string;
+    incarnation: string;
+    uptimeUs: number;
+    peersHash: string;
+    keysHash: string;
+    guests: string;
+    peers: PeerStatus[];
+    counters: { name: string; value: number; text: string }[];
+    /** What other replicas have said of their connections, in the order of `peers`. */
+    heard: { name: string; ageUs: number; connections: (Reason & { state: PeerState | "?" })[] }[];
+    logs: LogStatus[];
+    /** Only from trace(): the newest first. */
+    steps: Step[];
+    stepsAgeUs: number;
+}
+
+/** A histogram: counts[i] durations were at most boundsUs[i]. The last bucket has no bound. */
+export interface Timing {
+    counts: number[];
+    boundsUs: number[];
+    sumUs: number;
+}
+
+export interface Timings {
+    commit: Timing;
+    fsync: Timing;
+    apply: Timing;
+    snapshot: Timing;
+}
+
+/* ---- events ---- */
+
+export type Level = "debug" | "info" | "warn" | "error";
+
+/** docs/reference/events.md lists the ids. */
+export interface LogRecord {
+    level: Level;
+    id: string;
+    text: string;
+}
+
+export interface Leadership {
+    log: string;
+    /** The fencing token: have whatever the leader writes to refuse lower ones. */
+    term: number;
+    /** Aborted when this replica learns that it no longer leads, which may be late. */
+    signal: AbortSignal;
+}
+
+export interface LogEvent {
+    log: string;
+    kind:
+        | "bootstrapped"
+        | "joining"
+        | "waiting"
+        | "mismatch"
+        | "corruption"
+        | "disk_error"
+        | "recovered"
+        | "bad_message"
+        | "divergence"
+        | "cannot_apply"
+        | "slow_callback"
+        | "no_memory";
+    /** The log has stopped at this replica. "error" follows. */
+    fatal: boolean;
+    /** The entry that it is about, or 0. */
+    index: number;
+    /** What has happened, and the remedy. */
+    text: string;
+}
+
+/** While the event loop is blocked, about 1 MiB of "peer" and "record" wait. More are dropped. */
+export interface NodeEvents {
+    peer: [PeerChange];
+    /** Without a listener, records go to console.error(). */
+    record: [LogRecord];
+    /** Another replica runs under this name, or a log has stopped. As always in Node.js, the
+     * process exits unless there is a listener. */
+    error: [MeshError];
+}
+
+export interface ReplicaEvents extends NodeEvents {
+    /** This replica leads, and has applied all entries of earlier terms. */
+    leadership: [Leadership];
+    /** Without a listener, the text goes to console.error(). */
+    logEvent: [LogEvent];
+}
+
+/* ---- calls ---- */
 
 export interface CallOptions {
-    /** how many have to ack: "all" (default), "majority" or a number */
-    quorum?: "all" | "majority" | number;
-    /** a second run does no harm, so a replica that was restarted may be asked again */
-    idempotent?: boolean;
-    /** only at a replica: wait for the last outcome everywhere, though the quorum is reached
-     * earlier */
-    waitAll?: boolean;
-    /** milliseconds, 1 to 300000 */
+    /** Milliseconds, 1 to 300000, from the call's turn on; by default that of the node, or 6000. */
     timeout?: number;
+    /** Rejects the call at once, with the signal's reason. If it has had its turn, it may still
+     * take effect. */
+    signal?: AbortSignal;
 }
 
-declare class Calls {
-    /** Hand a message to every replica. */
-    send(message: Body, options?: CallOptions): Promise<Receipt>;
-    /** Ask one replica. */
-    ask(name: string, message: Body, options?: Omit<CallOptions, "quorum">): Promise<Receipt>;
-    /** Append an entry to the replicated log. `retry`: the error of an append that was Unknown.
-     * With its ticket, all tries together are applied once at most. */
-    append(entry: Body, options?: { retry?: Unknown; timeout?: number }): Promise<Result>;
-    /** Ask the state behind the log, which has every entry that was acknowledged before. */
-    read(query: Body, options?: { timeout?: number }): Promise<Result>;
+export interface AskOptions extends CallOptions {
+    /** 1 to 100, in equal parts of the timeout; 3 by default. */
+    attempts?: number;
+    /** A second run does no harm, so a replica that has restarted may be asked again. */
+    idempotent?: boolean;
+    /** One of the replicas' `channels`; 0 by default. */
+    channel?: number;
 }
 
-export class Client extends Calls {
-    /** key: the file with the client's key; else keys/client.key beside the peers file, if it is
-     * there. log: the name of the replicated log to use; else the only one. */
-    constructor(
-        peers: string,
-        options?: { via?: string; key?: string; timeout?: number; log?: string },
-    );
-    close(): void;
+export interface SendOptions extends AskOptions {
+    /** How many have to ack; "all" by default. */
+    quorum?: "all" | "majority" | number;
+    /** Only at a replica: wait for every last outcome, though the quorum is reached earlier. */
+    waitAll?: boolean;
+    /** Only at a replica: gets each outcome as it comes. */
+    onProgress?: (delivery: Delivery) => void;
 }
+
+export interface ReadOptions extends CallOptions {
+    /** The name of the log; by default that of the node, or the only one. */
+    log?: string;
+}
+
+export interface AppendOptions extends ReadOptions {
+    /** The error of an earlier try with the same entry. All tries are applied once at most. */
+    retry?: Unknown;
+}
+
+export interface NodeOptions {
+    /** The file with the secret key; by default keys/NAME.key or keys/client.key beside the peers
+     * file, if it is there. */
+    key?: string;
+    /** The default for calls, in milliseconds. */
+    timeout?: number;
+    /** The name of the log that calls use; also of the log of `state`. */
+    log?: string;
+    /** Bytes of the largest message or reply; 16 MiB by default. */
+    messageMax?: number;
+    /** The lowest level of records; by default "info" at a replica, and none at a client. */
+    logLevel?: Level;
+}
+
+/** What clients and replicas have in common. Every call may also reject with Full, or with a
+ * MeshError such as ECLOSED or ETOOBIG. */
+declare class MeshNode<
+    Events extends Record<keyof Events, unknown[]>,
+> extends EventEmitter<Events> {
+    /**
+     * Hand a message to every replica.
+     * @throws {NoQuorum | Refused | Unknown | NeverSent}
+     */
+    send(message: Body, options?: SendOptions): Promise<Receipt>;
+    /**
+     * Ask one replica.
+     * @param name at a client, null is any replica
+     * @throws {Refused | Unknown | NeverSent}
+     */
+    ask(name: string | null, message: Body, options?: AskOptions): Promise<Receipt>;
+    /**
+     * Append an entry of at most 1 MiB, and wait until a majority has it on disk and it is applied.
+     * @throws {Refused | Unknown | NoLeader | NeverSent | ReplyLost}
+     */
+    append(entry: Body, options?: AppendOptions): Promise<Result>;
+    /**
+     * Ask `query` of a state that has every entry that was acknowledged before.
+     * @throws {Refused | NoLeader | NeverSent | ReplyLost}
+     */
+    read(query: Body, options?: ReadOptions): Promise<Result>;
+    /**
+     * The view of this node; or, at a client, that of the replica `name`.
+     * @throws {Unknown | NeverSent}
+     */
+    status(name?: string, options?: CallOptions): Promise<Status>;
+    /**
+     * Have this replica, or from a client the replica `name`, read its peers file and key again.
+     * @param options.force even if majorities of the old and the new file might not intersect
+     * @throws {MeshError} with the replica's reason
+     */
+    reload(name?: string, options?: CallOptions & { force?: boolean }): Promise<Status>;
+    /** The peers in use, as from readPeers(). */
+    peers(options?: { log?: string }): Peers;
+    /**
+     * Use other peers from now on, while calls go on.
+     * @throws {MeshError} ECONFIG, ESECURITY, EADDRINUSE: nothing has changed
+     */
+    updatePeers(peers: PeersSource, options?: { key?: string; force?: boolean }): void;
+    /**
+     * Transfer leadership, finish what is open, and release everything. May be repeated.
+     * @param options.grace milliseconds for open calls and messages, 0 to 60000; by default 1000
+     * at a replica, and 0 at a client
+     */
+    close(options?: { grace?: number }): Promise<void>;
+}
+
+export interface ClientOptions extends NodeOptions {
+    /** The only replica to use as coordinator; by default any. */
+    via?: string;
+}
+
+/** Keeps the process running only while it has open calls. */
+export class Client extends MeshNode<NodeEvents> {
+    /** @throws {MeshError} ECONFIG, ENOPEER, ESECURITY */
+    constructor(peers: PeersSource, options?: ClientOptions);
+    /**
+     * The view of a replica, with the `steps` that it remembers of the message `id`.
+     * @throws {Unknown | NeverSent}
+     */
+    trace(name: string, id: string, options?: CallOptions): Promise<Status>;
+}
+
+/* ---- replicas ---- */
+
+/** Codes for Message.refuse(): the replica cannot handle the message now, and has done nothing; or
+ * may have done something. A client's idempotent ask(null, ...) then goes to another replica. */
+export const TRY_ANOTHER: 65534;
+export const MAYBE_DONE: 65533;
 
 export interface Message {
-    /** the replica that it came through */
+    /** The replica that it came through. */
     readonly origin: string;
+    /** Who wrote it: a client of `origin`, or `origin` itself. */
+    readonly sender: "client" | "replica";
+    readonly id: string;
+    readonly channel: number;
     readonly body: Buffer;
+    /** @throws {MeshError} ETOOBIG, EFULL: the message stays open */
     answer(reply?: Body): void;
-    /** code: 1 to 65532 */
+    /** @param code 1 to 65532, TRY_ANOTHER or MAYBE_DONE; 1 by default */
     refuse(code?: number, text?: string): void;
 }
 
-/** The same state and entry must give the same result at every replica. No function may be
- * async. */
-export interface State {
-    apply(entry: { index: number | bigint; id: string; body: Buffer }): Body | void;
-    save(): Body;
-    load(saved: Buffer): void;
-    /** for read() */
-    query?(body: Buffer): Body | void;
+/** Where a state is in a log. */
+export interface Position {
+    /** 16 hex digits; new for each log, also for a restored one. */
+    logId: string;
+    index: number;
 }
 
-export class Replica extends Calls implements AsyncIterable<Message> {
-    /** http: "localhost:8080": the page, health, metrics and the rest of docs/http.md, at this
-     * address. Needs
-     *  libzmqnet-http.so.1. httpToken: the file with the token that requests need. */
-    constructor(
-        peers: string,
-        name: string,
-        options?: {
-            key?: string;
-            timeout?: number;
-            state?: State;
-            dataDir?: string;
-            /** the name of the log, if it has one */
-            log?: string;
-            http?: string;
-            httpToken?: string;
-        },
-    );
-    /** Show a number of the program on the page and in /metrics; "_total" ends the name if the
-     * number only grows. */
-    number(name: string, value: number, help?: string): void;
-    [Symbol.asyncIterator](): AsyncIterator<Message>;
-    close(): Promise<void>;
+export interface Snapshot extends Position {
+    /** Of the program: the one in force. */
+    version: number;
 }
+
+/** The same at every replica, and on every replay. (term, index) is a fencing token. */
+export interface Entry extends Snapshot {
+    id: string;
+    body: Buffer;
+    term: number;
+}
+
+/** The same state and entry must give the same result at every replica. Only `query` may be
+ * async. */
+export interface State {
+    /**
+     * Change the state, and nothing else. Returns the reply, of at most 1 MiB.
+     * @throws {Refused} the caller gets it. So it does, with code 1, after any other exception,
+     * except these, which stop the replica: Stop, an error of a system call, and out of memory.
+     */
+    apply(entry: Entry): Body | void;
+    /** The whole state. After an exception the log tries again later. */
+    save(): Body;
+    /** Replace the whole state. An exception stops the log. */
+    load(saved: Buffer, snapshot: Snapshot): void;
+    /** Answer read(), and change nothing. May throw Refused. */
+    query?(body: Buffer, query: { version: number }): Body | void | Promise<Body | void>;
+    /** A 64-bit hash of the state, which the replicas compare. Runs after each entry, so keep it
+     * up to date in `apply`. */
+    digest?(): bigint | number;
+    /** For a state on disk (`sync` in zmqnet_raft.h): make it durable, and return the position that
+     * `apply` or `load` has stored last, if any. First runs in the constructor of the replica. */
+    sync?(): Position | undefined;
+}
+
+export interface LogOptions {
+    state: State;
+    /** The name of the log; it need not have one. */
+    log?: string;
+    /** By default NAME.log, or NAME.LOG.log, in the current directory. */
+    dataDir?: string;
+    /** The name of the program. A replica of another one cannot hold this state. */
+    program?: string;
+    /** The highest version of entries that this program can apply; 1 by default. */
+    version?: number;
+    /** By default `version`. A lower one keeps a rollback possible. */
+    announcedVersion?: number;
+    /** Join an existing log, and never begin one. */
+    replace?: boolean;
+    /** A file from `zmqnet backup`, with which a new log begins. */
+    restore?: string;
+    /** Whether clients may append and read; true by default. */
+    clients?: boolean;
+    /** Leader leases: faster reads, which depend on clocks. */
+    leases?: boolean;
+    /** Stop the log at this replica if its state diverges from that of a majority. */
+    stopOnDifference?: boolean;
+}
+
+export interface ReplicaOptions extends NodeOptions, Partial<LogOptions> {
+    /** "ADDRESS[:PORT]"; by default the address in the peers file. */
+    listen?: string;
+    /** Take the messages of these channels, 1 to 255, beside those of 0. From 128 on only replicas
+     * can send. Logs use 127 and 255. */
+    channels?: number[];
+    /** More logs, each with a name of its own. */
+    logs?: LogOptions[];
+    /** "ADDRESS:PORT" for the page, health checks and metrics (docs/reference/http.md). */
+    http?: string;
+    /** The file with the token that HTTP requests need. */
+    httpToken?: string;
+}
+
+/** Runs from its construction, and keeps the process running until close(). The methods that take
+ * the name of a log throw ENOLOG if this replica does not keep it. */
+export class Replica extends MeshNode<ReplicaEvents> implements AsyncIterable<Message> {
+    /** @throws {MeshError} ECONFIG, ENOPEER, EADDRINUSE, ESECURITY, ESYSTEM */
+    constructor(peers: PeersSource, name: string, options?: ReplicaOptions);
+    readonly name: string;
+    /** The messages for this replica. Ends with close(). */
+    [Symbol.asyncIterator](): AsyncIterator<Message>;
+    /**
+     * Wait until this replica's state has every entry that was acknowledged before. Reading the
+     * state is then linearizable. Not at a witness, or another replica that keeps no entries.
+     * @throws {NoLeader | MeshError} EDIFFERS, EAPPLY
+     */
+    barrier(options?: ReadOptions): Promise<void>;
+    /** As in status(), but at once, and without `members`, `absent` and `outdated`. */
+    logStatus(log?: string): LogStatus;
+    /** Durations since the log was opened. */
+    timings(log?: string): Timings;
+    /** Let another replica lead, if one can. Takes half a second at most. */
+    transferLeadership(log?: string): Promise<void>;
+    /** Whether /readyz may say that the replica is ready; true at first. */
+    setReady(ready: boolean): void;
+    /**
+     * Show a number on the page and in /metrics.
+     * @param name of a Prometheus metric; ends with "_total" if the number only grows
+     * @throws {MeshError} EINVAL (the name), EFULL (more than 64 names)
+     */
+    number(name: string, value: number, help?: string): void;
+    /** Add a record of the program to /events. */
+    record(level: Level, id: string, text?: string): void;
+}
+
+export {};

@@ -1,461 +1,365 @@
 // SPDX-License-Identifier: MIT
-/*
- * Clients and replicas of a zmqnet mesh. The library has a thread of its own for each, which never
- * waits for JavaScript: results and messages wait in queues, each with a pipe that wakes the event
- * loop.
- */
+/* Clients and replicas of a zmqnet mesh. index.d.ts documents all that is public here. */
+import { EventEmitter } from "node:events";
 import { existsSync } from "node:fs";
-import { Socket } from "node:net";
-import { dirname, join } from "node:path";
-import { types } from "node:util";
-import {
-    bytesAt,
-    dup,
-    functions,
-    httpFunctions,
-    read,
-    reloadFile,
-    sized,
-    textAt,
-} from "./library.js";
-import { Log } from "./log.js";
-import {
-    CLOSED,
-    MeshError,
-    answered,
-    failure,
-    readReceipt,
-    readResult,
-    refusalOf,
-    ticketOf,
-    toBytes,
-} from "./results.js";
+import { dirname, join, resolve } from "node:path";
+import { addon } from "./addon.js";
+import { LEVELS, QUORUMS, checkOptions, checkRequired, toBytes, toPeers } from "./arguments.js";
+import { STATUS, errorOf, errorOfReceipt, errorOfResult, errorOfStatus } from "./errors.js";
+import { Handle, checkStatus } from "./handle.js";
+import { LOG_OPTIONS, Log } from "./log.js";
+import { Inbox, Message } from "./messages.js";
 
 export {
+    Full,
+    MAYBE_DONE,
     MeshError,
     NeverSent,
     NoLeader,
     NoQuorum,
     Refused,
     ReplyLost,
+    Stop,
+    TRY_ANOTHER,
     Unknown,
-} from "./results.js";
+} from "./errors.js";
 
-// enum zmqnet_queue
-const MESSAGES = 0;
-const RESULTS = 1;
-// enum zmqnet_item_kind
-const MESSAGE = 1;
-const RECEIPT = 3;
-// struct zmqnet_item: int kind, int status, arg, data
-const ITEM_BYTES = 24;
-const ITEMS_MAX = 64;
-// enum zmqnet_level, and more than all
-const INFO = 1;
-const NOTHING = 4;
-const QUORUMS = { all: 0, majority: -1 };
+const NODE_OPTIONS = ["key", "timeout", "log", "messageMax", "logLevel"];
+const CLIENT_OPTIONS = [...NODE_OPTIONS, "via"];
+const REPLICA_OPTIONS = [...NODE_OPTIONS, "listen", "channels", "http", "httpToken", "logs"];
+const CALL_OPTIONS = ["timeout", "signal"];
+const ASK_OPTIONS = [...CALL_OPTIONS, "attempts", "idempotent", "channel"];
+const SEND_OPTIONS = [...ASK_OPTIONS, "quorum", "waitAll", "onProgress"];
+const READ_OPTIONS = [...CALL_OPTIONS, "log"];
+const APPEND_OPTIONS = [...READ_OPTIONS, "retry"];
 const GRACE_MS = 1000;
-const TIMEOUT_MAX_MS = 300000;
 
-const TEXT = [(value) => typeof value === "string", "a string"];
-const FLAG = [(value) => typeof value === "boolean", "true or false"];
-const ARGUMENTS = {
-    name: TEXT,
-    via: TEXT,
-    key: TEXT,
-    dataDir: TEXT,
-    log: TEXT,
-    http: TEXT,
-    httpToken: TEXT,
-    help: TEXT,
-    idempotent: FLAG,
-    waitAll: FLAG,
-    timeout: [
-        (value) => Number.isInteger(value) && value > 0 && value <= TIMEOUT_MAX_MS,
-        `a whole number of milliseconds, 1 to ${TIMEOUT_MAX_MS}`,
-    ],
-    retry: [
-        (value) => !value || (value instanceof MeshError && value.receipt?.ticket !== undefined),
-        "the Unknown of an append",
-    ],
-    quorum: [
-        (value) =>
-            Object.hasOwn(QUORUMS, value) ||
-            (Number.isInteger(value) && value > 0 && value < 2 ** 31),
-        '"all", "majority" or a number of replicas',
-    ],
-    state: [
-        (value) => ["apply", "save", "load"].every((name) => typeof value?.[name] === "function"),
-        "an object with the functions `apply`, `save` and `load`, such as `new State()`",
-    ],
-};
+export const version = addon.version;
 
-/* koffi aborts the process when a field of a structure gets a value of another type. An argument
- * may be undefined. */
-function check(values) {
-    for (const [name, value] of Object.entries(values)) {
-        const [isRight, what] = ARGUMENTS[name];
-        if (value !== undefined && !isRight(value))
-            throw new TypeError(`\`${name}\` has to be ${what}`);
-    }
+/* ---- peers and keys ---- */
+
+export function readPeers(peers, options) {
+    return addon.readPeers(toPeers(peers), checkOptions(options, ["log"]).log);
 }
 
-/* Returns the options of a call, which has those of `names`. One that is misspelt would do
- * nothing. */
-function checked(options = {}, ...names) {
-    if (typeof options !== "object" || options === null)
-        throw new TypeError(`the options have to be an object: { ${names.join(", ")} }`);
-    for (const name of Object.keys(options))
-        if (!names.includes(name))
-            throw new TypeError(`\`${name}\` is no option here; there are ${names.join(", ")}`);
-    check(Object.fromEntries(names.map((name) => [name, options[name]])));
-    return options;
+export function initKeys(path, dir = join(dirname(path), "keys")) {
+    checkRequired({ path, dir });
+    addon.initKeys(path, dir);
 }
 
-const usedStates = new WeakSet();
-
-function checkState(state) {
-    for (const name of ["apply", "save", "load", "query"])
-        if (types.isAsyncFunction(state[name]))
-            throw new TypeError(
-                `\`${name}\` of the state is async, and the log awaits nothing: ` +
-                    "make it a plain function",
-            );
-    if (usedStates.has(state))
-        throw new MeshError(
-            "the state has been used, and would get its entries twice: make a new state",
-        );
+export function newKey(path) {
+    checkRequired({ path });
+    return addon.newKey(path);
 }
 
-function open(peersPath, name, via, key, dataDir = null) {
-    const peers = [null];
-    const node = [null];
-    const diag = {};
-    const beside = join(dirname(peersPath), "keys", `${name ?? "client"}.key`);
-    const options = sized("zmqnet_options", {
+/* Where `zmqnet keys init` has put the key; undefined if it is not there. */
+function keyBeside(peers, owner) {
+    if (typeof peers !== "string") return undefined;
+    const path = join(dirname(peers), "keys", `${owner}.key`);
+    return existsSync(path) ? path : undefined;
+}
+
+/* ---- completions. Without a value, memory was short, and the status says Unknown. ---- */
+
+function settleReceipt(receipt, status) {
+    if (!receipt) throw errorOf(status);
+    const all = receipt.deliveries;
+    receipt.deliveries = Object.fromEntries(all.map((delivery) => [delivery.name, delivery]));
+    receipt.reply = all.length === 1 ? all[0].reply : Buffer.alloc(0);
+    if (status !== 0) throw errorOfReceipt(receipt);
+    return receipt;
+}
+
+function settleResult(result, status) {
+    if (!result) throw errorOf(status);
+    if (status !== 0 || result.code !== 0) throw errorOfResult(result);
+    return result;
+}
+
+function settleStatus(value, status) {
+    if (!value) throw errorOf(status);
+    if (status !== 0) throw errorOfStatus(status, value);
+    return value;
+}
+
+/* ---- what clients and replicas have in common ---- */
+
+/* A node that has yet to start. `name` is undefined for a client. */
+function open(peers, name, { key, via, listen, messageMax, logLevel }, dataDir) {
+    const reloads = name !== undefined && typeof peers === "string";
+    return new Handle(toPeers(peers), {
         name,
         via,
-        key: key ?? (existsSync(beside) ? beside : null),
-        queued: true,
-        log_level: name ? INFO : NOTHING,
-        ...(name && !key ? reloadFile(peersPath) : {}),
+        key: key ?? keyBeside(peers, name ?? "client"),
+        listen,
+        messageMax,
+        logLevel: logLevel === undefined ? LEVELS.length : LEVELS.indexOf(logLevel),
+        dataDir,
+        // Absolute, since the program may change its directory.
+        reloadPeers: reloads ? resolve(peers) : undefined,
+        reloadKey: reloads && key !== undefined ? resolve(key) : undefined,
     });
-    let status = functions.peers_load(peersPath, peers, diag, 1, null);
-    if (status === 0) status = functions.raft_open_node(node, peers[0], options, dataDir, diag);
-    functions.peers_free(peers);
-    if (status !== 0) throw new MeshError(diag.text || functions.error_text(status), status);
-    return node[0];
 }
 
-/* Calls `each` with the members of a struct zmqnet_item, whose data is freed afterwards. */
-function consume(item, each) {
-    try {
-        each(
-            item.readInt32LE(0),
-            item.readInt32LE(4),
-            item.readBigUInt64LE(8),
-            item.readBigUInt64LE(16),
-        );
-    } finally {
-        functions.item_free(item);
-    }
-}
-
-/* Calls `each` for all that comes into a queue. */
-function watch(node, queue, each) {
-    const items = Buffer.alloc(ITEMS_MAX * ITEM_BYTES);
-    const pipe = new Socket({
-        fd: dup(functions.queue_fd(node, queue)),
-        readable: true,
-        writable: false,
-    });
-    const takeAll = () => {
-        let n;
-        while (!pipe.destroyed && (n = functions.take(node, queue, items, ITEMS_MAX, 0)) > 0)
-            for (let at = 0; at < n * ITEM_BYTES; at += ITEM_BYTES)
-                consume(items.subarray(at, at + ITEM_BYTES), each);
-    };
-    pipe.on("data", takeAll);
-    const end = () => {
-        takeAll();
-        pipe.destroy();
-    };
-    return Object.assign(pipe, { end });
-}
-
-/* What clients and replicas can ask. Each call is a promise of what became of it, or rejects with a
- * MeshError that has it. */
-class Calls {
-    #open = new Map();
-    #number = 0n;
+class MeshNode extends EventEmitter {
+    #handle;
+    #name;
+    #key;
     #timeout;
     #logName;
-    #results;
+    #logs;
 
-    constructor(timeout, logName = null) {
-        this.#logName = logName;
+    constructor(handle, name, { key, timeout, log }, logs) {
+        super();
+        this.#handle = handle;
+        this.#name = name;
+        this.#key = key === undefined ? undefined : resolve(key);
         this.#timeout = timeout;
-    }
-
-    _start(node, log) {
-        this._node = node;
-        this._log = log;
-        const status = functions.start(node);
-        if (status !== 0) throw failure(status);
-        this.#results = watch(node, RESULTS, (kind, status, number, data) => {
-            const call = this.#open.get(number);
-            try {
-                if (data === 0n) throw failure(status);
-                const result = kind === RECEIPT ? readReceipt(data) : readResult(data);
-                if (result === undefined) return;
-                call.resolve(result);
-            } catch (error) {
-                call.reject(error);
-            }
-            this.#forget(number);
-        });
-        this.#results.unref(); // a program without open calls may exit
-    }
-
-    /* The node has stopped. */
-    _stop() {
-        this.#results.end();
-        for (const [number, call] of this.#open) {
-            call.reject(failure(-15));
-            this.#forget(number);
-        }
-        this._node = undefined;
-    }
-
-    /* The library must never get a node that is freed. */
-    _checkOpen() {
-        if (this._node === undefined) throw new MeshError("it is closed");
-    }
-
-    #forget(number) {
-        this.#open.delete(number);
-        if (this.#open.size === 0) this.#results.unref();
-    }
-
-    #begin(run) {
-        return new Promise((resolve, reject) => {
-            this._checkOpen();
-            const number = ++this.#number;
-            const status = run(null, number);
-            if (status !== 0) throw failure(status);
-            this.#open.set(number, { resolve, reject });
-            this.#results.ref();
-        });
-    }
-
-    #call({ quorum = "all", idempotent = false, waitAll = false, timeout = this.#timeout }) {
-        if (waitAll && this instanceof Client)
-            throw new TypeError(
-                "`waitAll` is for replicas: a client gets the outcomes that are known " +
-                    "when the quorum is reached",
-            );
-        return sized("zmqnet_call", {
-            timeout_ms: timeout,
-            quorum: QUORUMS[quorum] ?? quorum,
-            idempotent,
-            follow_up: waitAll,
-        });
-    }
-
-    async send(message, options) {
-        const body = toBytes(message, "the message");
-        const call = this.#call(checked(options, "quorum", "idempotent", "waitAll", "timeout"));
-        return this.#begin((...done) =>
-            functions.broadcast_async(this._node, body, body.length, call, ...done),
-        );
-    }
-
-    async ask(name, message, options) {
-        check({ name: name ?? null });
-        const body = toBytes(message, "the message");
-        const call = this.#call(checked(options, "idempotent", "waitAll", "timeout"));
-        return this.#begin((...done) =>
-            functions.request_async(this._node, name, body, body.length, call, ...done),
-        );
-    }
-
-    async append(entry, options) {
-        const { retry, timeout = this.#timeout } = checked(options, "retry", "timeout");
-        const body = toBytes(entry, "the entry");
-        const call = sized("zmqnet_raft_call", { timeout_ms: timeout });
-        if (retry) call.retry = ticketOf(retry);
-        return this.#begin((...done) => {
-            const what = [body, body.length, call, ...done];
-            return this._log
-                ? functions.raft_append_async(this._log.raft, ...what)
-                : functions.raft_submit_async(this._node, this.#logName, ...what);
-        });
-    }
-
-    async read(query, options) {
-        const { timeout = this.#timeout } = checked(options, "timeout");
-        const body = toBytes(query, "the query");
-        const call = sized("zmqnet_raft_call", { timeout_ms: timeout });
-        this._checkOpen();
-        if (this._log) return answered(await this._log.read(body, call));
-        return this.#begin((...done) =>
-            functions.raft_query_async(this._node, this.#logName, body, body.length, call, ...done),
-        );
-    }
-}
-
-export class Client extends Calls {
-    constructor(peers, options) {
-        const { via, key, timeout = 6000, log } = checked(options, "via", "key", "timeout", "log");
-        super(timeout, log);
-        const node = open(peers, null, via, key);
-        try {
-            this._start(node);
-        } catch (error) {
-            functions.close([node]);
-            throw error;
-        }
-    }
-
-    close() {
-        const node = this._node;
-        if (node === undefined) return;
-        functions.stop(node, 0);
-        this._stop();
-        functions.close([node]);
-    }
-}
-
-/* A message for this replica. */
-class Message {
-    #node;
-    #token;
-
-    constructor(node, address) {
-        const m = read(address, "zmqnet_message");
-        this.#node = node;
-        this.#token = m.token;
-        this.origin = m.from;
-        this.body = bytesAt(m.body, m.body_bytes);
-    }
-
-    answer(reply = "") {
-        this.#give(0, toBytes(reply, "the answer"));
-    }
-
-    refuse(code = 1, text = "") {
-        this.#give(...refusalOf({ code, text }));
-    }
-
-    /* After close() the sender has its outcome already, and the answer is dropped. */
-    #give(code, reply) {
-        const node = this.#node();
-        const status =
-            node === undefined
-                ? CLOSED
-                : functions.answer(node, this.#token, code, reply, reply.length);
-        if (status !== 0 && status !== CLOSED) throw failure(status);
-    }
-}
-
-export class Replica extends Calls {
-    #messages = [];
-    #waiting = [];
-    #pipe;
-    #http = [null];
-    #closed;
-
-    constructor(peers, name, options) {
-        const {
-            key,
-            timeout = 6000,
-            state,
-            dataDir = `${name}.log`,
-            log: logName,
-            http,
-            httpToken,
-        } = checked(options, "key", "timeout", "state", "dataDir", "log", "http", "httpToken");
-        super(timeout, logName);
-        check({ name: name ?? null });
-        if (state) checkState(state);
-        const node = open(peers, name, null, key, state ? dataDir : null);
-        const diag = {};
-        let log;
-        try {
-            log = state && new Log(state, dataDir, logName, node);
-            const status = http
-                ? httpFunctions().http_open(
-                      this.#http,
-                      node,
-                      log?.raft ?? null,
-                      http,
-                      httpToken ?? null,
-                      diag,
-                  )
-                : 0;
-            if (status !== 0) throw new MeshError(diag.text, status);
-            this._start(node, log);
-        } catch (error) {
-            // the program may try again, and needs the ports and the data directory
-            log?.discard();
-            functions.close([node]);
-            if (this.#http[0] !== null) httpFunctions().http_close(this.#http);
-            throw error;
-        }
-        if (state) usedStates.add(state);
-        this.#pipe = watch(node, MESSAGES, (kind, _status, _arg, data) => {
-            if (kind === MESSAGE) this.#give(new Message(() => this._node, data));
-            else console.error(textAt(data));
-        });
-    }
-
-    #give(message) {
-        const waiting = this.#waiting.shift();
-        if (waiting) waiting({ value: message, done: false });
-        else this.#messages.push(message);
-    }
-
-    /* for await (const message of replica) message.answer("noted"); */
-    [Symbol.asyncIterator]() {
-        return {
-            next: () =>
-                new Promise((resolve) => {
-                    if (this.#messages.length > 0)
-                        resolve({ value: this.#messages.shift(), done: false });
-                    else if (this._node === undefined) resolve({ value: undefined, done: true });
-                    else this.#waiting.push(resolve);
-                }),
+        this.#logName = log;
+        this.#logs = logs;
+        handle.handlers.record = (level, { id, text }) => {
+            const isHeard = this.emit("record", { level: LEVELS[level], id, text });
+            if (!isHeard) console.error(`${id} ${text}`);
+        };
+        handle.handlers.peer = (_, change, status) => {
+            if (status === 0) this.emit("peer", change);
+            else this.emit("error", errorOf(status));
         };
     }
 
-    /* For the page and /metrics. */
+    /* With the defaults of this node. */
+    #options(given, names) {
+        const options = { ...checkOptions(given, names) };
+        options.timeout ??= this.#timeout;
+        options.log ??= this.#logName;
+        return options;
+    }
+
+    async send(message, given) {
+        const options = this.#options(given, SEND_OPTIONS);
+        for (const name of ["waitAll", "onProgress"])
+            if (options[name] && this.#name === undefined)
+                throw new TypeError(
+                    `\`${name}\` is for replicas: a client gets the outcomes that are known ` +
+                        "when the quorum is reached",
+                );
+        options.isBroadcast = true;
+        options.quorum = QUORUMS[options.quorum] ?? options.quorum;
+        options.hasProgress = options.onProgress !== undefined;
+        return this.#send(undefined, message, options);
+    }
+
+    async ask(name, message, given) {
+        if (name !== null || this.#name !== undefined) checkRequired({ name });
+        return this.#send(name, message, this.#options(given, ASK_OPTIONS));
+    }
+
+    #send(peer, message, options) {
+        const body = toBytes(message, "the message");
+        options.bytes = body.length;
+        const start = (native, call) => addon.send(native, call, options, body, peer);
+        return this.#handle.call("mesh", options, start, settleReceipt);
+    }
+
+    async append(entry, given) {
+        const options = this.#options(given, APPEND_OPTIONS);
+        const body = toBytes(entry, "the entry");
+        const own = this.#logs.find(({ name }) => name === options.log);
+        options.bytes = body.length;
+        options.ticket = options.retry?.receipt?.ticket;
+        const start = (native, call) =>
+            addon.append(native, call, options, body, options.log, own?.number);
+        return this.#handle.call("log", options, start, settleResult);
+    }
+
+    async read(query, given) {
+        const options = this.#options(given, READ_OPTIONS);
+        const body = toBytes(query, "the query");
+        options.bytes = body.length;
+        const start = (native, call) => addon.query(native, call, options, body, options.log);
+        return this.#handle.call("log", options, start, settleResult);
+    }
+
+    async status(name, given) {
+        if (name !== undefined) checkRequired({ name });
+        const options = this.#options(given, CALL_OPTIONS);
+        const start = (native, call) => addon.status(native, call, options, name);
+        return this.#handle.call("status", options, start, settleStatus);
+    }
+
+    async reload(name, given) {
+        if (name !== undefined) checkRequired({ name });
+        const options = this.#options(given, [...CALL_OPTIONS, "force"]);
+        const start = (native, call) => addon.reload(native, call, options, name);
+        return this.#handle.call("errand", options, start, settleStatus);
+    }
+
+    peers(options) {
+        return addon.peers(this.#handle.native, checkOptions(options, ["log"]).log);
+    }
+
+    updatePeers(peers, options) {
+        const { force, key = this.#key } = checkOptions(options, ["force", "key"]);
+        const keyPath = key ?? keyBeside(peers, this.#name ?? "client");
+        addon.updatePeers(this.#handle.native, toPeers(peers), keyPath, force);
+    }
+}
+
+export class Client extends MeshNode {
+    #handle;
+    #timeout;
+
+    constructor(peers, given) {
+        const options = checkOptions(given, CLIENT_OPTIONS);
+        const handle = open(peers, undefined, options);
+        super(handle, undefined, options, []);
+        this.#handle = handle;
+        this.#timeout = options.timeout;
+        try {
+            addon.start(handle.native);
+        } catch (error) {
+            handle.destroy();
+            throw error;
+        }
+        handle.release(); // a program without open calls may exit
+    }
+
+    async trace(name, id, given) {
+        checkRequired({ name, id });
+        if (!/^(?!0{16})[0-9a-f]{16}-\d+$/.test(id))
+            throw new TypeError("`id` has to be that of a receipt or a message");
+        const { signal, timeout = this.#timeout } = checkOptions(given, CALL_OPTIONS);
+        const start = (native, call) => addon.status(native, call, { timeout }, name, id);
+        return this.#handle.call("status", { signal, timeout }, start, settleStatus);
+    }
+
+    close(options) {
+        return this.#handle.close(checkOptions(options, ["grace"]).grace ?? 0);
+    }
+}
+
+/* The log whose options stand among those of the replica, if any, and those of `logs`. */
+function logsOf(replicaName, options) {
+    const given = LOG_OPTIONS.filter((name) => options[name] !== undefined);
+    const first = Object.fromEntries(given.map((name) => [name, options[name]]));
+    const hasFirst = given.some((name) => name !== "log"); // `log` alone is the default of calls
+    const all = [...(hasFirst ? [first] : []), ...(options.logs ?? [])];
+    return all.map((log, i) => new Log(i + 1, replicaName, log));
+}
+
+export class Replica extends MeshNode {
+    #handle;
+    #timeout;
+    #logName;
+    #logs;
+    #inbox = new Inbox();
+
+    constructor(peers, name, given) {
+        checkRequired({ name });
+        const options = { ...checkOptions(given, [...REPLICA_OPTIONS, ...LOG_OPTIONS]) };
+        const logs = logsOf(name, options);
+        options.logLevel ??= "info";
+        if (options.state || logs.length === 1) options.log ??= logs[0].name;
+        const handle = open(peers, name, options, logs[0]?.dataDir);
+        super(handle, name, options, logs);
+        this.name = name;
+        this.#handle = handle;
+        this.#timeout = options.timeout;
+        this.#logName = options.log;
+        this.#logs = logs;
+        this.#addHandlers();
+        try {
+            this.#start(options);
+        } catch (error) {
+            handle.destroy(); // the program may try again, and needs the ports and the directory
+            throw error;
+        }
+    }
+
+    #addHandlers() {
+        const { handlers, native } = this.#handle;
+        const logOf = (number) => this.#logs[number - 1];
+        for (const callback of ["apply", "query", "save", "load", "sync"])
+            handlers[callback] = (number, value) => logOf(number)[callback](value);
+        handlers.message = (channel, message) =>
+            this.#inbox.add(new Message(native, channel, message));
+        handlers.leadership = (number, term) => {
+            const leadership = logOf(number).changeLeadership(term);
+            if (leadership) this.emit("leadership", leadership);
+            return { code: 0 };
+        };
+        handlers.logEvent = (number, event) => {
+            const isHeard = this.emit("logEvent", { log: logOf(number).name, ...event });
+            if (event.fatal) this.emit("error", errorOf(STATUS.ECLOSED, event.text));
+            else if (!isHeard) console.error(event.text);
+            return { code: 0 };
+        };
+    }
+
+    #start({ channels = [], http, httpToken }) {
+        const { native } = this.#handle;
+        for (const channel of channels) addon.openChannel(native, channel);
+        for (const log of this.#logs) log.open(native);
+        const appendedTo = this.#logs.find(({ name }) => name === this.#logName);
+        if (http !== undefined) addon.openHttp(native, appendedTo?.number, http, httpToken);
+        addon.start(native);
+        for (const log of this.#logs) log.markUsed();
+    }
+
+    [Symbol.asyncIterator]() {
+        return { next: () => this.#inbox.next() };
+    }
+
+    /* ---- its own logs ---- */
+
+    #ownLog(wanted = this.#logName) {
+        const log = this.#logs.find(({ name }) => name === wanted);
+        if (!log)
+            throw errorOf(STATUS.ENOLOG, "this replica keeps no such log: see `state` and `log`");
+        return log;
+    }
+
+    async barrier(given) {
+        const { log, signal, timeout = this.#timeout } = checkOptions(given, READ_OPTIONS);
+        const { number } = this.#ownLog(log);
+        const start = (native, call) => addon.barrier(native, call, { timeout }, number);
+        return this.#handle.call("log", { signal, timeout }, start, checkStatus);
+    }
+
+    logStatus(log) {
+        return addon.logStatus(this.#handle.native, this.#ownLog(log).number);
+    }
+
+    timings(log) {
+        return addon.timings(this.#handle.native, this.#ownLog(log).name);
+    }
+
+    async transferLeadership(log) {
+        const { number } = this.#ownLog(log);
+        return this.#handle.errand((native, call) =>
+            addon.transferLeadership(native, call, number),
+        );
+    }
+
+    /* ---- HTTP ---- */
+
+    setReady(ready) {
+        checkRequired({ ready });
+        addon.httpReady(this.#handle.native, ready);
+    }
+
     number(name, value, help = "") {
-        check({ name: name ?? null, help });
-        this._checkOpen();
-        const status =
-            this.#http[0] === null
-                ? 0
-                : httpFunctions().http_number(this.#http[0], name, help, value);
-        if (status !== 0) throw failure(status);
+        checkRequired({ name, value, help });
+        addon.httpNumber(this.#handle.native, name, help, value);
     }
 
-    /* Finish what is open, within a second, and end. All calls get the same promise. */
-    close() {
-        return (this.#closed ??= this.#close());
+    record(level, id, text = "") {
+        checkRequired({ level, id, text });
+        addon.httpRecord(this.#handle.native, LEVELS.indexOf(level), id, text);
     }
 
-    async #close() {
-        const node = this._node;
-        const log = this._log;
-        if (this.#http[0] !== null) httpFunctions().http_ready(this.#http[0], false);
-        await log?.transferLeadership();
-        await new Promise((resolve) => functions.stop.async(node, GRACE_MS, resolve));
-        this._stop();
-        this.#pipe.end();
-        await log?.close();
-        functions.close([node]);
-        if (this.#http[0] !== null)
-            await new Promise((resolve) => httpFunctions().http_close.async(this.#http, resolve));
-        for (const waiting of this.#waiting.splice(0)) waiting({ value: undefined, done: true });
+    close(options) {
+        const { grace = GRACE_MS } = checkOptions(options, ["grace"]);
+        return this.#handle.close(grace).finally(() => this.#inbox.end());
     }
 }

@@ -1,162 +1,209 @@
 // SPDX-License-Identifier: MIT
-/* The state behind the replicated log at a replica. The library's threads wait while these
- * functions run here. */
-import {
-    ReplyBuffer,
-    bytesAt,
-    callback,
-    forget,
-    functions,
-    read,
-    readFile,
-    sized,
-    writeFile,
-} from "./library.js";
-import { MeshError, Refused, failure, idText, refusalOf, toBytes } from "./results.js";
+/* A replicated log at a replica: runs the program's state for the callbacks of addon/log.c, each of
+ * which waits for an answer with a `code`. */
+import { types } from "node:util";
+import { addon } from "./addon.js";
+import { checkOptions, toBytes } from "./arguments.js";
+import { MeshError, Refused, STATUS, Stop, checkCode } from "./errors.js";
 
+export const LOG_OPTIONS = [
+    "state",
+    "log",
+    "dataDir",
+    "program",
+    "version",
+    "announcedVersion",
+    "replace",
+    "restore",
+    "clients",
+    "leases",
+    "stopOnDifference",
+];
+
+const LATER = -1000; // ZMQNET_LATER
+const CANNOT_APPLY = -1001; // ZMQNET_CANNOT_APPLY
 const REPLY_MAX = 1 << 20; // ZMQNET_ENTRY_MAX
+const CAUSES_MAX = 16; // a chain of `cause` may be a circle
+const DONE = { code: 0 };
+const FAILED = { code: -1 };
+
+const usedStates = new WeakSet();
+
+const isPromise = (value) => typeof value?.then === "function";
+
+function isOutOfMemory(error) {
+    if (error.code === "ERR_MEMORY_ALLOCATION_FAILED") return true;
+    // V8 gives these no code.
+    const said = /allocation failed|could not allocate memory|out of memory/i;
+    return types.isNativeError(error) && error.name === "RangeError" && said.test(error.message);
+}
+
+/* Whether the exception may be one that other replicas do not get for the same entry. */
+function isLocalFailure(error) {
+    for (let i = 0; i < CAUSES_MAX && error; i++) {
+        if (error instanceof Stop || typeof error.syscall === "string" || isOutOfMemory(error))
+            return true;
+        error = error.cause;
+    }
+    return false;
+}
+
+function answerOf(name, result) {
+    if (result === undefined) return DONE;
+    return { code: 0, reply: toBytes(result, `the result of \`${name}\``) };
+}
+
+/* The reply has to be the same at every replica, which a message or a stack is not. */
+function refusalOf(name, error) {
+    if (error instanceof Refused) {
+        try {
+            checkCode(error.code); // a subclass may have set it, or it is that of another call
+            return { code: error.code, reply: Buffer.from(String(error.text)) };
+        } catch (wrongCode) {
+            error = wrongCode;
+        }
+    }
+    console.error(`\`${name}\` has failed:`, error);
+    return { code: 1, reply: Buffer.from(typeof error?.name === "string" ? error.name : "Error") };
+}
+
+function stopAt(entry, error) {
+    console.error(`entry ${entry.index} cannot be applied:`, error);
+    return { code: CANNOT_APPLY, reply: Buffer.from(String(error)) };
+}
+
+/* For the callbacks that only succeed or fail. */
+function attempt(name, run) {
+    try {
+        return run();
+    } catch (error) {
+        console.error(`\`${name}\` has failed:`, error);
+        return FAILED;
+    }
+}
 
 export class Log {
+    /* For the addon: from 1. */
+    number;
+    name;
+    dataDir;
+    #options;
     #state;
-    #reply = new ReplyBuffer();
-    #snapshot;
-    #callbacks;
-    #raft = [null];
+    #native;
+    #leadership; // an AbortController, while this replica leads
 
-    constructor(state, dataDir, name, node) {
+    constructor(number, replicaName, options) {
+        const { state, log = "", dataDir } = checkOptions(options, LOG_OPTIONS);
+        if (!state) throw new TypeError("a log needs a `state`");
+        for (const name of ["apply", "save", "load", "digest", "sync"])
+            if (types.isAsyncFunction(state[name]))
+                throw new TypeError(
+                    `\`${name}\` of the state is async, and the log awaits nothing: ` +
+                        "make it a plain function",
+                );
+        if (usedStates.has(state))
+            throw new MeshError(
+                "the state has been used, and would get its entries twice: make a new state",
+            );
+        this.number = number;
+        this.name = log;
+        this.dataDir = dataDir ?? [replicaName, log, "log"].filter(Boolean).join(".");
+        this.#options = options;
         this.#state = state;
-        this.#callbacks = {
-            apply: callback("apply", (entry, reply, size) => {
-                const e = read(entry, "zmqnet_entry");
-                const [code, result] = this.run("apply", {
-                    index: e.index,
-                    id: idText(e.id),
-                    body: bytesAt(e.body, e.body_bytes),
-                });
-                if (result.length > REPLY_MAX)
-                    console.error(
-                        `the reply of \`apply\` has ${result.length} bytes, and is lost: ` +
-                            "the limit is 1 MiB",
-                    );
-                return this.#give([code, result], reply, size);
-            }),
-            query: callback("query", (query, reply, size) => {
-                const q = read(query, "zmqnet_query");
-                return this.#give(this.run("query", bytesAt(q.body, q.body_bytes)), reply, size);
-            }),
-            save_begin: callback("save_begin", () =>
-                this.#try("save", () => {
-                    this.#snapshot = toBytes(state.save(), "the result of `save`");
-                }),
-            ),
-            save: callback("save", (file) => (writeFile(file, this.#snapshot) ? 0 : -1)),
-            load: callback("load", (file) =>
-                this.#try("load", () => {
-                    if (typeof state.load(readFile(file))?.then === "function")
-                        throw new TypeError(
-                            "`load` has to be done when it returns: the log awaits nothing",
-                        );
-                }),
-            ),
-            on_event: callback("on_event", (event) =>
-                console.error(read(event, "zmqnet_raft_event").text),
-            ),
-        };
-        const diag = {};
-        const options = sized("zmqnet_raft_options", {
-            data_dir: dataDir,
-            name,
-            clients: true,
-            ...this.#callbacks,
-        });
-        const status = functions.raft_open(this.#raft, node, options, diag);
-        if (status !== 0) {
-            this.discard();
-            throw new MeshError(diag.text, status);
-        }
     }
 
-    get raft() {
-        return this.#raft[0];
-    }
-
-    /* The code and the reply. */
-    run(name, argument) {
-        try {
-            return this.#outcome(name, argument);
-        } catch (error) {
-            console.error(`\`${name}\` has failed:`, error);
-            // The reply has to be the same at every replica.
-            return [1, Buffer.from(typeof error?.name === "string" ? error.name : "Error")];
-        }
-    }
-
-    #outcome(name, argument) {
-        try {
-            const result = this.#state[name](argument);
-            return [
-                0,
-                result === undefined
-                    ? Buffer.alloc(0)
-                    : toBytes(result, `the result of \`${name}\``),
-            ];
-        } catch (error) {
-            if (error instanceof Refused) return refusalOf(error);
-            throw error;
-        }
-    }
-
-    #give([code, reply], address, size) {
-        this.#reply.set(reply, address, size);
-        return code;
-    }
-
-    #try(name, run) {
-        try {
-            run();
-            return 0;
-        } catch (error) {
-            console.error(`\`${name}\` has failed:`, error);
-            return -1;
-        }
-    }
-
-    /* When this replica has everything that was acknowledged before. */
-    read(query, call) {
-        return new Promise((resolve, reject) => {
-            const reader = callback("reader", (status) => {
-                setImmediate(forget, reader);
-                if (status !== 0) return reject(failure(status));
-                const [code, reply] = this.run("query", query);
-                return resolve({ status, id: "", index: 0, code, reply });
-            });
-            const status = functions.raft_read_async(this.raft, call, reader, null);
-            if (status !== 0) {
-                forget(reader);
-                reject(failure(status));
-            }
+    open(native) {
+        this.#native = native;
+        addon.openLog(native, this.number, {
+            ...this.#options,
+            dataDir: this.dataDir,
+            clients: this.#options.clients ?? true,
+            hasQuery: this.#state.query !== undefined,
+            hasSync: this.#state.sync !== undefined,
         });
     }
 
-    transferLeadership() {
-        return new Promise((resolve) =>
-            functions.raft_transfer_leadership.async(this.raft, resolve),
-        );
+    /* Once its node has started. Until then the program may try again with the same state. */
+    markUsed() {
+        usedStates.add(this.#state);
     }
 
-    /* Close a log whose node has not started: no thread waits for a callback. */
-    discard() {
-        functions.raft_close(this.#raft);
-        Object.values(this.#callbacks).forEach(forget);
+    apply(entry) {
+        let answer;
+        try {
+            answer = answerOf("apply", this.#state.apply(entry));
+        } catch (error) {
+            if (isLocalFailure(error)) return stopAt(entry, error);
+            answer = refusalOf("apply", error);
+        }
+        if (answer.reply?.length > REPLY_MAX)
+            console.error(
+                `the reply of \`apply\` has ${answer.reply.length} bytes, and is lost: ` +
+                    "the limit is 1 MiB",
+            );
+        if (!this.#state.digest) return answer;
+        try {
+            return { ...answer, digest: BigInt.asUintN(64, BigInt(this.#state.digest())) };
+        } catch (error) {
+            return stopAt(entry, error);
+        }
     }
 
-    /* The callbacks run here meanwhile. */
-    close() {
-        return new Promise((resolve) =>
-            functions.raft_close.async(this.#raft, () => {
-                Object.values(this.#callbacks).forEach(forget);
-                resolve();
-            }),
-        );
+    query({ body, token, version }) {
+        try {
+            const result = this.#state.query(body, { version });
+            if (!isPromise(result)) return answerOf("query", result);
+            this.#answerLater(token, result);
+            return { code: LATER };
+        } catch (error) {
+            return refusalOf("query", error);
+        }
+    }
+
+    async #answerLater(token, promise) {
+        let answer;
+        try {
+            answer = answerOf("query", await promise);
+        } catch (error) {
+            answer = refusalOf("query", error);
+        }
+        try {
+            addon.answerQuery(this.#native, this.number, token, answer.code, answer.reply);
+        } catch (error) {
+            if (error.status !== STATUS.ECLOSED) throw error;
+        }
+    }
+
+    save() {
+        return attempt("save", () => ({
+            code: 0,
+            reply: toBytes(this.#state.save(), "the result of `save`"),
+        }));
+    }
+
+    load({ saved, ...snapshot }) {
+        return attempt("load", () => {
+            if (isPromise(this.#state.load(saved, snapshot)))
+                throw new TypeError("`load` has to be done when it returns");
+            return DONE;
+        });
+    }
+
+    sync() {
+        return attempt("sync", () => {
+            const position = this.#state.sync();
+            if (position === undefined) return DONE;
+            const { logId, index } = position;
+            if (!/^[0-9a-f]{16}$/.test(logId) || !Number.isSafeInteger(index) || index < 0)
+                throw new TypeError("`sync` has to return `logId` and `index` of an entry");
+            return { code: 0, logId: BigInt(`0x${logId}`), index };
+        });
+    }
+
+    /* Returns what listeners get; undefined for the term 0, with which a leadership ends. */
+    changeLeadership(term) {
+        this.#leadership?.abort();
+        this.#leadership = term === 0 ? undefined : new AbortController();
+        return this.#leadership && { log: this.name, term, signal: this.#leadership.signal };
     }
 }

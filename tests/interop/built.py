@@ -18,7 +18,7 @@ import tempfile
 import pytest
 
 from support import needs
-from support.env import ROOT, clean, warnings
+from support.env import BUILD, ROOT, clean, warnings
 
 CLIENTS = ROOT / "examples/clients"
 _scratch = tempfile.TemporaryDirectory(prefix="zmqnet-test-clients-")
@@ -57,9 +57,21 @@ def client_node():
     return _node_copy(CLIENTS, ROOT / "proto/zmqnet.proto") / "client.mjs"
 
 
+@functools.cache
 def package_node():
-    """A copy of clients/node, with its modules beside it."""
-    return _node_copy(ROOT / "clients/node")
+    """A copy of clients/node, with the addon of this build."""
+    addon = BUILD / "clients/node/zmqnet.node"
+    if not addon.exists():
+        pytest.fail(f"{addon} is not there: run scripts/bootstrap, and `meson setup --reconfigure {BUILD}`")
+    copy = pathlib.Path(_scratch.name, "node_modules/zmqnet")
+    shutil.copytree(ROOT / "clients/node", copy, ignore=shutil.ignore_patterns("node_modules"))
+    (copy / addon.name).symlink_to(addon)
+    return copy
+
+
+def node_types():
+    """A node_modules with TypeScript and the types of Node.js."""
+    return _node_copy(ROOT / "clients/node") / "node_modules"
 
 
 @functools.cache

@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The functions that JavaScript calls, each with its arguments. They throw the library's errors.
+ * `peers` is a path, or a Buffer with JSON. `log` is the number of a log of this replica. A
+ * function with `call` returns at once, and handlers.completed(call, value, status) follows.
+ */
+#ifndef ZN_ADDON_ADDON_H
+#define ZN_ADDON_ADDON_H
+
+#include "values.h"
+
+#define ADDON_FUNCTIONS(X)                                                                         \
+    /* node.c */                                                                                   \
+    X(read_peers, readPeers)     /* peers, logName */                                              \
+    X(init_keys, initKeys)       /* peersPath, dir */                                              \
+    X(new_key, newKey)           /* path */                                                        \
+    X(open, open)                /* peers, options, handlers */                                    \
+    X(open_channel, openChannel) /* handle, channel */                                             \
+    X(start, start)              /* handle */                                                      \
+    X(peers, peers)              /* handle, logName */                                             \
+    X(update_peers, updatePeers) /* handle, peers, key, force */                                   \
+    X(answer, answer)            /* handle, token, code, reply */                                  \
+    X(open_http, openHttp)       /* handle, log, address, tokenFile */                             \
+    X(http_ready, httpReady)     /* handle, ready */                                               \
+    X(http_number, httpNumber)   /* handle, name, help, value */                                   \
+    X(http_record, httpRecord)   /* handle, level, id, text */                                     \
+    /* log.c */                                                                                    \
+    X(open_log, openLog)         /* handle, log, options */                                        \
+    X(answer_query, answerQuery) /* handle, log, token, code, reply */                             \
+    X(log_status, logStatus)     /* handle, log */                                                 \
+    X(timings, timings)          /* handle, logName */                                             \
+    /* calls.c */                                                                                  \
+    X(send, send)       /* handle, call, options, body, peer */                                    \
+    X(append, append)   /* handle, call, options, body, logName, log */                            \
+    X(query, query)     /* handle, call, options, body, logName */                                 \
+    X(barrier, barrier) /* handle, call, options, log */                                           \
+    X(status, status)   /* handle, call, options, peer, id */                                      \
+    /* errands.c */                                                                                \
+    X(reload, reload)                          /* handle, call, options, peer */                   \
+    X(transfer_leadership, transferLeadership) /* handle, call, log */                             \
+    X(stop, stop)                              /* handle, call, grace */                           \
+    X(close, close)                            /* handle, call */
+
+#define ADDON_DECLARE(name, js_name) napi_value addon_##name(napi_env env, napi_callback_info info);
+ADDON_FUNCTIONS(ADDON_DECLARE)
+#undef ADDON_DECLARE
+
+#endif

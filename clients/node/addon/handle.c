@@ -1,0 +1,125 @@
+/* SPDX-License-Identifier: MIT */
+#include "handle.h"
+
+#include <stdlib.h>
+
+/* What may wait for a JavaScript thread that is busy. */
+#define MESSAGES_BYTES_MAX (64u << 20)
+#define NOTICES_BYTES_MAX (1u << 20)
+
+static void drop_owner(napi_env env, void *arg, void *hint)
+{
+    struct handle *handle = arg;
+    (void)env;
+    (void)hint;
+    if (--handle->owners_n > 0)
+        return;
+    free(handle->peers_path);
+    free(handle->key_path);
+    free(handle);
+}
+
+void handle_join_errand(struct handle *handle)
+{
+    if (handle->has_errand)
+        pthread_join(handle->errand, NULL);
+    handle->has_errand = false;
+}
+
+void handle_close_library(struct handle *handle)
+{
+    while (handle->logs) {
+        struct log *log = handle->logs;
+        handle->logs = log->next;
+        zmqnet_raft_close(&log->raft);
+        free(log->last.reply);
+        free(log->saved.reply);
+        free(log);
+    }
+    zmqnet_close(&handle->node);
+    zmqnet_http_close(&handle->http);
+}
+
+/* Also Node.js's cleanup hook, which is all that runs after worker.terminate(). */
+static void close_now(void *arg)
+{
+    struct handle *handle = arg;
+    handle->is_closed = true;
+    mailbox_shut(&handle->mailbox);
+    handle_join_errand(handle);
+    handle_close_library(handle);
+    mailbox_close(&handle->mailbox);
+}
+
+void handle_destroy(struct handle *handle)
+{
+    if (handle->mailbox.is_shut)
+        return;
+    napi_remove_env_cleanup_hook(handle->mailbox.env, close_now, handle);
+    close_now(handle);
+}
+
+napi_value handle_new(napi_env env, napi_value handlers, struct handle **result)
+{
+    struct handle *handle = calloc(1, sizeof *handle);
+    if (!handle || !mailbox_open(&handle->mailbox, env, handlers, drop_owner, handle)) {
+        free(handle);
+        return js_check(env, ZMQNET_ENOMEM, NULL);
+    }
+    handle->owners_n = 1;
+    handle->messages.max_bytes = MESSAGES_BYTES_MAX;
+    handle->notices.max_bytes = NOTICES_BYTES_MAX;
+    /* Hooks run in reverse order, so this one runs while the mailbox's queue still exists. */
+    napi_add_env_cleanup_hook(env, close_now, handle);
+
+    napi_value value = NULL;
+    if (napi_create_external(env, handle, drop_owner, NULL, &value) != napi_ok) {
+        handle_destroy(handle);
+        return js_check(env, ZMQNET_ENOMEM, NULL);
+    }
+    handle->owners_n++;
+    *result = handle;
+    return value;
+}
+
+static struct handle *unwrap(napi_env env, napi_value value)
+{
+    void *handle = NULL;
+    napi_get_value_external(env, value, &handle);
+    return handle;
+}
+
+struct handle *handle_of(napi_env env, napi_value value)
+{
+    struct handle *handle = unwrap(env, value);
+    if (handle && !handle->is_closed)
+        return handle;
+    js_check(env, ZMQNET_ECLOSED, "it is closed");
+    return NULL;
+}
+
+zmqnet_raft *handle_find_log(const struct handle *handle, napi_value number)
+{
+    uint64_t wanted = js_to_count(handle->mailbox.env, number);
+    for (const struct log *log = handle->logs; log; log = log->next)
+        if (log->number == wanted)
+            return log->raft;
+    return NULL;
+}
+
+napi_value addon_destroy(napi_env env, napi_callback_info info)
+{
+    struct handle *handle = unwrap(env, js_arguments(env, info).at[0]);
+    if (handle)
+        handle_destroy(handle);
+    return NULL;
+}
+
+napi_value addon_keep_alive(napi_env env, napi_callback_info info)
+{
+    struct js_arguments arguments = js_arguments(env, info);
+    struct handle *handle = unwrap(env, arguments.at[0]);
+    if (handle)
+        mailbox_keep_alive(&handle->mailbox, js_to_bool(env, arguments.at[1]));
+    return NULL;
+}

@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: MIT */
+/* All that belongs to one Client or Replica. JavaScript holds it as an opaque value. */
+#ifndef ZN_ADDON_HANDLE_H
+#define ZN_ADDON_HANDLE_H
+
+#include <zmqnet_http.h>
+
+#include "mailbox.h"
+
+struct log {
+    struct log *next;
+    struct mailbox *mailbox;
+    uint64_t number; /* JavaScript's name for it, from 1 */
+    zmqnet_raft *raft;
+    struct answer last;  /* of `apply` or `query`, whose reply the library may still use */
+    struct answer saved; /* from save_begin until save */
+};
+
+/* The argument of a channel's handler, since a message does not name its channel. */
+struct channel {
+    struct handle *handle;
+    unsigned number;
+};
+
+struct handle {
+    struct mailbox mailbox;
+    struct quota messages;
+    struct quota notices; /* records, and changes of peers */
+    zmqnet_node *node;
+    zmqnet_http *http; /* may be NULL */
+    struct log *logs;
+    struct channel channels[ZMQNET_CHANNEL_MAX + 1];
+    char *peers_path; /* for reloads; NULL: the peers are no file */
+    char *key_path;   /* for reloads; NULL: the key lies beside the peers file, if anywhere */
+
+    /* Only for the JavaScript thread. */
+    pthread_t errand; /* see errands.c */
+    bool has_errand;
+    bool is_closed;    /* `node`, `http` and `logs` are gone, or belong to the errand */
+    unsigned owners_n; /* the JavaScript value, and the mailbox */
+};
+
+/* A handle without a node. Returns its value, or throws and returns NULL. */
+napi_value handle_new(napi_env env, napi_value handlers, struct handle **handle);
+
+/* Throws and returns NULL if the handle is closed. */
+struct handle *handle_of(napi_env env, napi_value value);
+
+/* NULL if there is none, as for undefined. */
+zmqnet_raft *handle_find_log(const struct handle *handle, napi_value number);
+
+void handle_join_errand(struct handle *handle);
+
+/* Closes the logs, the node and the HTTP server. Blocks, and needs the JavaScript thread to answer,
+ * unless the mailbox is shut. */
+void handle_close_library(struct handle *handle);
+
+/* Closes everything at once, without running JavaScript. May be repeated. */
+void handle_destroy(struct handle *handle);
+
+/* destroy(handle), keepAlive(handle, keeps) */
+napi_value addon_destroy(napi_env env, napi_callback_info info);
+napi_value addon_keep_alive(napi_env env, napi_callback_info info);
+
+#endif

@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The one way from the library's threads to JavaScript. Events arrive in order, each as the call
+ * handlers[handler](subject, value, status).
+ *
+ * The node's loop only posts, and never waits for JavaScript. The threads of a log ask, and wait
+ * for the answer. When the JavaScript thread ends, it shuts the mailbox, and whoever waits gives
+ * up. The library can then be closed without running any JavaScript.
+ */
+#ifndef ZN_ADDON_MAILBOX_H
+#define ZN_ADDON_MAILBOX_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+#include "values.h"
+
+/* Bounds the memory of events that the program has not asked for. */
+struct quota {
+    atomic_size_t used_bytes;
+    size_t max_bytes; /* the last event may exceed it, so that one of any size fits */
+};
+
+/* What a handler of a log returns. */
+struct answer {
+    int code;
+    void *reply; /* the asker frees it */
+    size_t reply_bytes;
+    uint64_t digest;
+    struct zmqnet_position position;
+};
+
+struct event {
+    const char *handler;
+    uint64_t subject; /* the number of a call, of a log, or of a channel */
+    int status;
+    /* Makes the value of `data`. If either is NULL, the value is undefined. */
+    napi_value (*to_js)(napi_env env, const void *data);
+    const void *data;
+    void (*free_data)(void *data); /* NULL: `data` is borrowed, or lies in `extra` */
+
+    /* Set by the mailbox. */
+    struct mailbox *mailbox;
+    struct quota *quota; /* may be NULL */
+    size_t charged_bytes;
+    struct question *question; /* NULL: nobody waits */
+    _Alignas(max_align_t) char extra[];
+};
+
+struct mailbox {
+    napi_env env;
+    pthread_t js_thread;
+    napi_ref handlers;
+    napi_threadsafe_function queue;
+    pthread_mutex_t lock;
+    pthread_cond_t answered;
+    bool is_shut; /* only the JavaScript thread writes it, under the lock */
+};
+
+/* In the JavaScript thread. After mailbox_close(), `finalize` gets `arg` when Node.js has no more
+ * use for the mailbox. Returns false if the thread is being terminated. */
+bool mailbox_open(struct mailbox *mailbox, napi_env env, napi_value handlers,
+                  napi_finalize finalize, void *arg);
+/* Whether the open mailbox keeps the event loop running; at first it does. */
+void mailbox_keep_alive(struct mailbox *mailbox, bool keeps);
+/* From now on events are dropped, and questions fail. */
+void mailbox_shut(struct mailbox *mailbox);
+/* Once it is shut, and no other thread uses it. */
+void mailbox_close(struct mailbox *mailbox);
+
+/* The rest is for any thread. */
+
+/* An event with extra_bytes bytes of `extra`. `quota` may be NULL. Returns NULL if the quota is
+ * used up, or memory is short. An event that is not posted, and has no quota, takes free(). */
+struct event *event_new(struct mailbox *mailbox, const char *handler, uint64_t subject,
+                        struct quota *quota, size_t extra_bytes);
+/* Hands the event over. Does not block. */
+void event_post(struct event *event);
+
+/* Runs a handler, and waits for its answer. Returns false if there is none: the mailbox is shut, or
+ * memory is short. */
+bool mailbox_ask(struct mailbox *mailbox, const char *handler, uint64_t subject,
+                 napi_value (*to_js)(napi_env env, const void *data), const void *data,
+                 struct answer *answer);
+
+#endif

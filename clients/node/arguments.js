@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: MIT
+/* Checks of what programs pass. The addon would take a value of the wrong type for "default". */
+import { MeshError } from "./errors.js";
+
+export const LEVELS = ["debug", "info", "warn", "error"]; // enum zmqnet_level
+export const QUORUMS = { all: 0, majority: -1 }; // ZMQNET_QUORUM_...
+const TEXT_BYTES_MAX = 4095; // PATH_MAX, for which the addon has room
+
+const isText = (value) =>
+    typeof value === "string" &&
+    !value.includes("\0") &&
+    Buffer.byteLength(value) <= TEXT_BYTES_MAX;
+const isBetween = (value, min, max) => Number.isInteger(value) && min <= value && value <= max;
+const isFunction = (value) => typeof value === "function";
+
+/* A rule is a test, and what it wants. */
+const TEXT = [isText, `a string of at most ${TEXT_BYTES_MAX} bytes, without NUL`];
+const FLAG = [(value) => typeof value === "boolean", "true or false"];
+const LEVEL = [(value) => LEVELS.includes(value), `one of ${LEVELS.join(", ")}`];
+const whole = (min, max, unit = "") => [
+    (value) => isBetween(value, min, max),
+    `a whole number${unit && ` of ${unit}`}, ${min} to ${max}`,
+];
+
+const RULES = {
+    name: TEXT,
+    path: TEXT,
+    dir: TEXT,
+    help: TEXT,
+    text: TEXT,
+    id: TEXT,
+    level: LEVEL,
+    value: [(value) => typeof value === "number", "a number"],
+    ready: FLAG,
+
+    via: TEXT,
+    key: TEXT,
+    listen: TEXT,
+    messageMax: whole(1, 2 ** 30, "bytes"),
+    logLevel: LEVEL,
+    channels: [
+        (value) => Array.isArray(value) && value.every((channel) => isBetween(channel, 1, 255)),
+        "an array of numbers, 1 to 255",
+    ],
+    http: TEXT,
+    httpToken: TEXT,
+    logs: [Array.isArray, "an array, with the options of each log"],
+
+    state: [
+        (value) => ["apply", "save", "load"].every((name) => isFunction(value?.[name])),
+        "an object with the functions `apply`, `save` and `load`, such as `new State()`",
+    ],
+    dataDir: TEXT,
+    log: TEXT,
+    program: TEXT,
+    version: whole(1, 2 ** 32 - 1),
+    announcedVersion: whole(1, 2 ** 32 - 1),
+    replace: FLAG,
+    restore: TEXT,
+    clients: FLAG,
+    leases: FLAG,
+    stopOnDifference: FLAG,
+
+    timeout: whole(1, 300000, "milliseconds"),
+    signal: [(value) => value instanceof AbortSignal, "an AbortSignal"],
+    attempts: whole(1, 100),
+    quorum: [
+        (value) => Object.keys(QUORUMS).includes(value) || isBetween(value, 1, 2 ** 31 - 1),
+        '"all", "majority" or a number of replicas',
+    ],
+    idempotent: FLAG,
+    channel: whole(0, 255),
+    onProgress: [isFunction, "a function"],
+    waitAll: FLAG,
+    retry: [
+        (value) => !value || (value instanceof MeshError && value.receipt?.ticket !== undefined),
+        "the Unknown of an append",
+    ],
+    force: FLAG,
+    grace: whole(0, 60000, "milliseconds"),
+};
+
+function check(name, value) {
+    const [isRight, what] = RULES[name];
+    if (!isRight(value)) throw new TypeError(`\`${name}\` has to be ${what}`);
+}
+
+/* checkRequired({ name, path }) */
+export function checkRequired(values) {
+    for (const [name, value] of Object.entries(values)) check(name, value);
+}
+
+/* Returns the options, which may have those of `names`. One that is misspelt would do nothing. */
+export function checkOptions(options = {}, names) {
+    if (typeof options !== "object" || options === null)
+        throw new TypeError(`the options have to be an object: { ${names.join(", ")} }`);
+    for (const name of Object.keys(options))
+        if (!names.includes(name))
+            throw new TypeError(`\`${name}\` is no option here; there are ${names.join(", ")}`);
+    for (const name of names) if (options[name] !== undefined) check(name, options[name]);
+    return options;
+}
+
+/* A copy, since a call may wait while the program reuses its buffer. */
+export function toBytes(value, what) {
+    if (typeof value === "string" || value instanceof Uint8Array) return Buffer.from(value);
+    throw new TypeError(`${what} is ${value?.constructor?.name ?? value}, not a string or Buffer`);
+}
+
+/* As the addon takes them. */
+export function toPeers(peers) {
+    if (isText(peers)) return peers;
+    if (Array.isArray(peers?.replicas)) return Buffer.from(JSON.stringify(peers));
+    throw new TypeError("the peers have to be the path of a file, or an object with `replicas`");
+}

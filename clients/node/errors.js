@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: MIT
+/* The library's errors as exceptions. */
+import { addon } from "./addon.js";
+
+/* STATUS.EINVAL is -1, and so on. */
+export const STATUS = Object.fromEntries(
+    Object.entries(addon.errors).map(([status, { name }]) => [name, Number(status)]),
+);
+
+export const MAYBE_DONE = 65533; // ZMQNET_CODE_MAYBE_DONE
+export const TRY_ANOTHER = 65534; // ZMQNET_CODE_TRY_ANOTHER
+const CODE_MAX = 65532; // of those that are free for programs
+
+export class MeshError extends Error {
+    constructor(text, status = STATUS.EINVAL, receipt = undefined) {
+        super(text);
+        this.name = new.target.name;
+        this.status = status;
+        this.kind = addon.errors[status]?.name ?? "EUNLISTED";
+        this.receipt = receipt;
+    }
+}
+
+export class NoQuorum extends MeshError {}
+export class NoLeader extends MeshError {}
+export class ReplyLost extends MeshError {}
+export class Unknown extends MeshError {}
+export class NeverSent extends MeshError {}
+export class Full extends MeshError {}
+
+export function checkCode(code) {
+    if (!Number.isInteger(code))
+        throw new TypeError("the code of a refusal is a whole number, and its text comes second");
+    if (code < 1 || code > CODE_MAX)
+        throw new RangeError(`the code of a refusal is 1 to ${CODE_MAX}, not ${code}`);
+}
+
+export class Refused extends MeshError {
+    constructor(code = 1, text = "", receipt = undefined) {
+        if (receipt === undefined) checkCode(code); // the library has more codes
+        text = String(text);
+        super(text || `refused with code ${code}`, STATUS.EREFUSED, receipt);
+        this.code = code;
+        this.text = text;
+    }
+}
+
+export class Stop extends Error {
+    name = "Stop";
+}
+
+const CLASSES = {
+    [STATUS.ENOQUORUM]: NoQuorum,
+    [STATUS.ENOLEADER]: NoLeader,
+    [STATUS.EREPLY]: ReplyLost,
+    [STATUS.EUNKNOWN]: Unknown,
+    [STATUS.ENEVERSENT]: NeverSent,
+    [STATUS.EFULL]: Full,
+};
+
+const textOf = (status) => addon.errors[status]?.text ?? `error ${status}`;
+
+export function errorOf(status, text, receipt) {
+    const Class = CLASSES[status] ?? MeshError;
+    return new Class(text || textOf(status), status, receipt);
+}
+
+addon.setErrorFactory(errorOf);
+
+/* Of a broadcast or request that has failed. */
+export function errorOfReceipt(receipt) {
+    const failed = Object.values(receipt.deliveries).filter(
+        ({ outcome }) => outcome !== "self" && outcome !== "acked",
+    );
+    if (receipt.status === STATUS.EREFUSED && failed[0]?.outcome === "refused")
+        return new Refused(failed[0].code, failed[0].reply, receipt);
+    const why =
+        receipt.status === STATUS.EINVAL
+            ? ": `quorum` can be at most the number of replicas in the peers file"
+            : failed.map(({ name, why, outcome }) => `; ${name}: ${why || outcome}`).join("");
+    return errorOf(receipt.status, textOf(receipt.status) + why, receipt);
+}
+
+/* Of an append or query that has failed or was refused. */
+export function errorOfResult(result) {
+    if (result.status === 0) return new Refused(result.code, result.reply, result);
+    const why = result.why && `: ${result.why}`;
+    return errorOf(result.status, textOf(result.status) + why, result);
+}
+
+/* Of a call for a status. */
+export function errorOfStatus(status, { text, why }) {
+    return errorOf(status, text || textOf(status) + (why && `: ${why}`));
+}

@@ -1,0 +1,146 @@
+// SPDX-License-Identifier: MIT
+/* A node of the library from open to close, and its calls as promises. */
+import { addon } from "./addon.js";
+import { STATUS, errorOf } from "./errors.js";
+import { Window } from "./window.js";
+
+/* Half of the library's send queue for a peer, which is its smallest. */
+const WINDOW_CALLS = 1024;
+const WINDOW_BYTES = 32 << 20;
+const TIMEOUT_MS = 6000; // ZMQNET_TIMEOUT_MS
+/* The results of calls that may have taken their whole timeout. */
+const UNANSWERED = ["EUNKNOWN", "ENEVERSENT", "ENOQUORUM", "ENOLEADER", "EFULL"].map(
+    (name) => STATUS[name],
+);
+
+/* process.exit() runs no cleanup hook, and would free OpenSSL under the library's threads. */
+const unclosed = new Set();
+process.on("exit", () => unclosed.forEach((handle) => handle.destroy()));
+
+/* One listener for each signal: adding one takes time in proportion to those that are there. */
+const callsOfSignals = new WeakMap();
+
+function callsOf(signal) {
+    if (!callsOfSignals.has(signal)) {
+        const calls = new Set();
+        callsOfSignals.set(signal, calls);
+        signal.addEventListener("abort", () => calls.forEach((call) => call.abort(signal.reason)));
+    }
+    return callsOfSignals.get(signal);
+}
+
+export class Handle {
+    /* For the addon's functions. */
+    native;
+    /* The addon calls these by name, with a subject, a value and a status. Owners add more. */
+    handlers = {
+        completed: (number, value, status) => this.#complete(number, value, status),
+        progress: (number, delivery) => this.#inFlight.get(number).onProgress?.(delivery),
+    };
+    /* Each kind of call has its window, so that a handler can append while messages wait. */
+    #windows = {
+        mesh: new Window(WINDOW_CALLS, WINDOW_BYTES),
+        log: new Window(WINDOW_CALLS, WINDOW_BYTES),
+        status: new Window(WINDOW_CALLS),
+        errand: new Window(1),
+    };
+    #inFlight = new Map();
+    #lastNumber = 0;
+    /* What keeps the event loop running: open calls, and a replica itself. */
+    #holds = 1;
+    #closed;
+
+    constructor(peers, options) {
+        this.native = addon.open(peers, options, this.handlers);
+        unclosed.add(this);
+    }
+
+    hold() {
+        if (this.#holds++ === 0) addon.keepAlive(this.native, true);
+    }
+
+    release() {
+        if (--this.#holds === 0) addon.keepAlive(this.native, false);
+    }
+
+    /*
+     * start(native, number) starts the call in the addon.
+     * settle(value, status) makes the promise's value of its completion, or throws.
+     */
+    call(kind, { bytes = 0, timeout = TIMEOUT_MS, signal, onProgress }, start, settle) {
+        return new Promise((resolve, reject) => {
+            signal?.throwIfAborted();
+            const window = this.#windows[kind];
+            let isSettled = false;
+            const end = (report, outcome) => {
+                if (isSettled) return;
+                isSettled = true;
+                call.onProgress = undefined;
+                if (signal) callsOf(signal).delete(call);
+                this.release();
+                report(outcome);
+            };
+            const call = {
+                window,
+                bytes,
+                patience: timeout,
+                onProgress,
+                settle,
+                start: () => {
+                    const number = ++this.#lastNumber;
+                    start(this.native, number);
+                    this.#inFlight.set(number, call);
+                },
+                resolve: (value) => end(resolve, value),
+                reject: (error) => end(reject, error),
+                abort: (reason) => {
+                    window.cancel(call);
+                    call.reject(reason);
+                },
+            };
+            this.hold();
+            if (signal) callsOf(signal).add(call);
+            window.add(call);
+        });
+    }
+
+    /* A call without a value, that waits for its turn however long. */
+    errand(start) {
+        return this.call("errand", { timeout: Infinity }, start, checkStatus);
+    }
+
+    #complete(number, value, status) {
+        const call = this.#inFlight.get(number);
+        this.#inFlight.delete(number);
+        try {
+            call.resolve(call.settle(value, status));
+        } catch (error) {
+            call.reject(error);
+        }
+        call.window.complete(call, !UNANSWERED.includes(status));
+    }
+
+    close(graceMs) {
+        return (this.#closed ??= this.#close(graceMs));
+    }
+
+    async #close(graceMs) {
+        try {
+            addon.httpReady(this.native, false);
+            await this.errand((native, number) => addon.stop(native, number, graceMs));
+            await this.errand(addon.close);
+        } finally {
+            this.destroy();
+        }
+    }
+
+    /* Blocks until the library is closed. No handler runs afterwards. */
+    destroy() {
+        unclosed.delete(this);
+        addon.destroy(this.native);
+    }
+}
+
+export function checkStatus(_value, status) {
+    if (status !== 0) throw errorOf(status);
+}

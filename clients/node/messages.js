@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: MIT
+/* The messages for a replica, from their arrival until the program takes them. */
+import { addon } from "./addon.js";
+import { toBytes } from "./arguments.js";
+import { MAYBE_DONE, STATUS, TRY_ANOTHER, checkCode } from "./errors.js";
+
+const UNREAD_BYTES_MAX = 64 << 20;
+const OVERHEAD_BYTES = 4096; // charged for each message, so at most 16384 wait
+const END = { value: undefined, done: true };
+
+export class Message {
+    #native;
+    #token;
+
+    constructor(native, channel, { origin, sender, id, body, token }) {
+        this.#native = native;
+        this.#token = token;
+        Object.assign(this, { origin, sender, id, channel, body });
+    }
+
+    answer(reply = "") {
+        this.#give(0, toBytes(reply, "the answer"));
+    }
+
+    refuse(code = 1, text = "") {
+        if (code !== TRY_ANOTHER && code !== MAYBE_DONE) checkCode(code);
+        this.#give(code, Buffer.from(String(text)));
+    }
+
+    /* After close() the sender has its outcome already, and the answer is dropped. */
+    #give(code, reply) {
+        try {
+            addon.answer(this.#native, this.#token, code, reply);
+        } catch (error) {
+            if (error.status !== STATUS.ECLOSED) throw error;
+        }
+    }
+}
+
+const sizeOf = (message) => OVERHEAD_BYTES + message.body.length;
+
+/* An async iterator. */
+export class Inbox {
+    #unread = [];
+    #unreadBytes = 0;
+    #readers = [];
+    #hasEnded = false;
+
+    add(message) {
+        if (this.#readers.length > 0) {
+            this.#readers.shift()({ value: message, done: false });
+        } else if (this.#unreadBytes >= UNREAD_BYTES_MAX) {
+            message.refuse(TRY_ANOTHER);
+        } else {
+            this.#unread.push(message);
+            this.#unreadBytes += sizeOf(message);
+        }
+    }
+
+    async next() {
+        if (this.#hasEnded) return END;
+        if (this.#unread.length === 0) return new Promise((resolve) => this.#readers.push(resolve));
+        const message = this.#unread.shift();
+        this.#unreadBytes -= sizeOf(message);
+        return { value: message, done: false };
+    }
+
+    end() {
+        this.#hasEnded = true;
+        this.#unread = [];
+        for (const reader of this.#readers.splice(0)) reader(END);
+    }
+}

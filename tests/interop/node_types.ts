@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: MIT
+/* Never runs: test_node.py has `tsc --strict` accept it, which needs an error at each marked line. */
+import { Client, MeshError, Replica, State, Unknown } from "zmqnet";
+
+const state: State = { apply: ({ term }) => String(term), save: () => "", load() {} };
+const replica = new Replica("peers.json", "alpha", { state, logs: [{ log: "jobs", state }] });
+const client = new Client({ replicas: [] }, { via: "alpha" });
+
+replica.on("leadership", ({ term, signal }) => term > 0 && signal.aborted);
+replica.on("error", (error: MeshError) => error.kind);
+for await (const message of replica) message.answer(message.body);
+try {
+    await client.append("x", { signal: AbortSignal.timeout(1000) });
+} catch (error) {
+    if (error instanceof Unknown) await client.append("x", { retry: error });
+}
+
+// @ts-expect-error: misspelt
+replica.apend("x");
+// @ts-expect-error: no such quorum
+client.send("x", { quorum: "half" });
+// @ts-expect-error: a client does not lead
+client.on("leadership", () => {});
+// @ts-expect-error: the term is a number
+replica.on("leadership", ({ term }) => term.length);
+// @ts-expect-error: `apply` may not be async
+new Replica("peers.json", "alpha", { state: { ...state, apply: async () => "" } });

@@ -1,0 +1,89 @@
+# SPDX-License-Identifier: MIT
+"""The npm package, from its file, in an empty project. `make platforms` names the portable one in ZMQNET_NPM_PACKAGE."""
+
+import json
+import os
+import re
+
+import pytest
+
+from support import env, ports, proc
+from support.mesh import Mesh
+
+PORTABLE = os.environ.get("ZMQNET_NPM_PACKAGE")
+pytestmark = pytest.mark.skipif(env.sanitizers() != "", reason="Node.js cannot load a sanitized library")
+
+# A mesh with keys encrypts through OpenSSL, and so does the TLS that runs before, beside and after it.
+PROGRAM = """
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import tls from "node:tls";
+
+async function echoOverTls() {
+    const psk = Buffer.alloc(32, 7), ciphers = "PSK-AES256-GCM-SHA384";
+    const server = tls.createServer({ ciphers, pskCallback: () => psk }, (socket) => socket.pipe(socket));
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    const socket = tls.connect({ host: "127.0.0.1", port: server.address().port, ciphers, maxVersion: "TLSv1.2",
+        checkServerIdentity() {}, pskCallback: () => ({ psk, identity: "test" }) });
+    socket.end("hello");
+    assert.equal(String(await once(socket, "data")), "hello");
+    server.close();
+}
+const libraries = () => new Set(readFileSync("/proc/self/maps", "utf8").match(/\\/\\S+\\.(so|node)\\b\\S*/g));
+
+await echoOverTls();
+const before = libraries();
+const { Client, Replica, initKeys } = await import("zmqnet");
+const loaded = [...libraries()].filter((path) => !before.has(path));
+
+initKeys("peers.json");
+const http = process.argv[2], state = () => ({ apply: ({ body }) => body, save: () => "", load() {} });
+const replicas = [new Replica("peers.json", "alpha", { state: state(), http }),
+                  new Replica("peers.json", "bravo", { state: state() })];
+const client = new Client("peers.json", { timeout: 60000 }), entry = Buffer.alloc(100000, "x");
+for (let i = 0; i < 5; i++) {
+    const [{ reply }] = await Promise.all([client.append(entry), echoOverTls()]);
+    assert.ok(reply.equals(entry));
+}
+assert.ok((await fetch(`http://${http}/livez`)).ok);
+await Promise.all([client, ...replicas].map((node) => node.close()));
+await echoOverTls();
+console.log(JSON.stringify(loaded));
+"""
+
+
+def succeed(*argv, **more):
+    done = proc.run(*argv, **more)
+    assert done.code == 0, done
+    return done.out
+
+
+def check_portable(package, loaded):
+    of_glibc = r"/lib(c|m|dl|pthread|rt)\.so"
+    assert [path for path in loaded if not path.startswith(str(package)) and not re.search(of_glibc, path)] == []
+    libraries = list((package / "lib").iterdir())
+    assert all(library.name.startswith("zmqnet-") for library in libraries)
+    needed = re.findall(r"GLIBC_2\.(\d+)", succeed("objdump", "-T", package / "zmqnet.node", *libraries))
+    assert max(map(int, needed)) <= 28
+    licensed = " ".join(path.name for path in (package / "licenses").iterdir() if any(path.iterdir()))
+    for library in libraries:
+        assert re.search(r"-lib(.+?)\.so", library.name)[1].replace("hogweed", "nettle") in licensed
+
+
+@pytest.mark.limit(60)
+def test_package():
+    with Mesh(2, run=0) as mesh:
+        file = PORTABLE or succeed(env.ROOT / "scripts/npm-package", env.BUILD, mesh.dir).strip()
+        (mesh.dir / "package.json").write_text('{"type": "module"}')
+        succeed("npm", "install", "--offline", "--no-audit", "--no-fund", file, cwd=mesh.dir)
+        package = mesh.dir.resolve() / "node_modules/zmqnet"
+        assert (package / "LICENSE").read_text() == (env.ROOT / "LICENSE").read_text()
+        assert (package / "index.d.ts").exists()
+
+        (mesh.dir / "program.js").write_text(PROGRAM)
+        loaded = json.loads(succeed("node", "program.js", f"127.0.0.1:{ports.take(1)[0]}", cwd=mesh.dir))
+        assert str(package / "zmqnet.node") in loaded
+        assert not [path for path in loaded if re.search(r"/[^/]*lib(crypto|ssl|zmqnet)[^/]*$", path)]
+        if PORTABLE:
+            check_portable(package, loaded)
