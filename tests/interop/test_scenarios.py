@@ -1,0 +1,253 @@
+# SPDX-License-Identifier: MIT
+"""One set of scenarios for C and each binding, among them the recipes of docs/guides/operations.md.
+
+sum/ has the same service in each language: `sum NAME DATA_DIR`, beside peers.json, until its input ends. Its
+state is a number. The entry "increment" adds 1, and from version 2 on "double" doubles it.
+
+environment   KEY, VERSION, ANNOUNCED, REPLACE, RESTORE: the options of these names
+              FAILS: "increment" fails for a reason of this replica; SKEW: it adds that much more
+input         append ENTRY | read QUERY | send MESSAGE | ask MESSAGE PEER | status
+output        "= ..." for each line of input; "peer NAME STATE", "leads TERM", "event KIND TEXT"
+"""
+
+import contextlib
+import pathlib
+import shutil
+import sys
+
+import built
+import pytest
+
+from support import build, ports, python
+from support.mesh import Mesh
+from support.wait import wait_until
+
+SOURCES = pathlib.Path(__file__).parent / "sum"
+LANGUAGES = ("c", "python", "node")
+
+pytestmark = pytest.mark.limit(60)
+
+
+def command(language):
+    if language == "c":
+        return [build.program(SOURCES / "sum.c")]
+    if language == "python":
+        return ["env", *(f"{name}={value}" for name, value in python.ENVIRONMENT.items()), sys.executable, SOURCES / "sum.py"]
+    return ["node", shutil.copy(SOURCES / "sum.mjs", built.package_node().parents[1])]
+
+
+class Service:
+    """The replicas of a mesh, which take turns at the languages."""
+
+    def __init__(self, mesh, languages):
+        self.mesh = mesh
+        self._commands = [command(language) for language in languages]
+
+    def start(self, *names, data_dir="data", **environment):
+        for name in names:
+            argv = self._commands[self.mesh.names.index(name) % len(self._commands)]
+            self.mesh.adopt(name, self.mesh.spawn(*argv, name, f"{name}.{data_dir}", extra_env=environment))
+        for name in names:
+            self.mesh.wait_ready(name)
+
+    def stop(self, *names):
+        for name in names:
+            self.mesh.procs[name].close_stdin()
+        assert [self.mesh.procs[name].wait() for name in names] == [0] * len(names)
+
+    def restart(self, name, **environment):
+        self.stop(name)
+        self.start(name, **environment)
+        self.run("wait", "-t", "60s")
+
+    def run(self, *args):
+        done = self.mesh.zmqnet(*args)
+        assert done.code == 0, done
+
+    def say(self, name, line):
+        proc = self.mesh.procs[name]
+        before = len(proc.out.matching("^= "))
+        proc.write(line + "\n")
+        return wait_until(lambda: proc.out.matching("^= ")[before:], 20, f"{name} answers {line}")[0][2:]
+
+    def wait_answer(self, name, line, answer):
+        wait_until(lambda: self.say(name, line) == answer, 20, f"{name} answers {line} with {answer}")
+
+    def wait_printed(self, name, pattern):
+        return wait_until(lambda: self.mesh.procs[name].out.matching(pattern), 20, f"{name} prints {pattern}")
+
+    def append(self, name, entry):
+        """Without a leader nothing is applied, so another try is safe."""
+        def answered():
+            answer = self.say(name, f"append {entry}")
+            return answer != "ENOLEADER" and answer
+        return wait_until(answered, 20, f"{name} appends {entry}")
+
+    def increment(self, name):
+        assert self.append(name, "increment") == "0 done"
+
+    def terms(self, name):
+        return [int(line.split()[1]) for line in self.mesh.procs[name].out.matching("^leads ")]
+
+    def wait_leader(self, above=0):
+        """The name and the term."""
+        def leaders():
+            return [(name, term) for name in self.mesh.running() for term in self.terms(name)[-1:] if term > above]
+        return wait_until(leaders, 20, "a replica leads")[0]
+
+
+@contextlib.contextmanager
+def service_in(languages):
+    with Mesh(run=0) as mesh:
+        service = Service(mesh, languages)
+        yield service
+        service.stop(*mesh.running())
+
+
+each_language = pytest.mark.parametrize("language", [
+    pytest.param(language, marks=[] if language == "c" else [python.unsanitized]) for language in LANGUAGES])
+
+
+@each_language
+def test_calls(language):
+    """With keys that do not lie beside the peers file, and a replica that keeps no state."""
+    with service_in([language]) as service:
+        mesh = service.mesh
+        mesh.edit_peers(lambda file: file["replicas"][2].update(log="witness"))
+        mesh.make_keys()
+        for name in mesh.names:
+            service.start(name, KEY=str(mesh.key_of(name).rename(mesh.dir / f"{name}.secret")))
+        service.run("wait", "-t", "60s")
+        service.run("reload")
+
+        assert service.say("alpha", "send hello") == "3 of 3"
+        assert service.say("alpha", "ask hello bravo") == "0 bravo"
+        assert service.say("alpha", "ask refuse bravo") == "42 no thanks"
+        assert service.say("alpha", "ask hello zulu") == "ENOPEER"
+        for count, name in enumerate(mesh.names, 1):
+            service.increment(name)
+            assert service.append(name, "nonsense") == "404 no such entry"
+            service.wait_answer(name, "read now", f"0 {count}")
+            service.wait_answer(name, "read later", f"0 {count}")
+
+        service.wait_printed("alpha", "^peer charlie up")
+        mesh.lose("charlie")
+        service.wait_printed("alpha", "^peer charlie down")
+        assert service.say("alpha", "send hello") == "ENOQUORUM"
+        assert service.say("alpha", "ask hello charlie") == "ENEVERSENT"
+
+
+@each_language
+def test_each_leader_has_a_higher_fencing_token(language):
+    with service_in([language]) as service:
+        service.start(*service.mesh.names)
+        first, term = service.wait_leader()
+        service.stop(first)
+        assert service.terms(first)[-1] == 0
+        service.wait_leader(above=term)
+
+
+@each_language
+def test_a_local_failure_stops_only_its_replica(language):
+    with service_in([language]) as service:
+        service.start("alpha", "bravo")
+        service.start("charlie", FAILS="1")
+        service.run("wait", "-t", "60s")
+        service.increment("alpha")
+        service.wait_printed("charlie", "^event cannot_apply .*the disk is full")
+        service.wait_answer("charlie", "status", "version 1 stopped 1 diverged 0")
+        service.wait_answer("bravo", "read now", "0 1")
+        service.restart("charlie")
+        service.wait_answer("charlie", "read now", "0 1")
+
+
+@each_language
+def test_the_digest_finds_a_divergence_that_no_reply_shows(language):
+    with service_in([language]) as service:
+        service.start("alpha", "bravo")
+        service.start("charlie", SKEW="1")
+        service.run("wait", "-t", "60s")
+        service.increment("alpha")
+        service.wait_printed("charlie", "^event divergence")
+        service.wait_answer("charlie", "status", "version 1 stopped 0 diverged 1")
+        assert service.append("charlie", "increment") == "EDIFFERS"
+
+
+def back_up_and_restore(service):
+    """From the sum 1 to the sum 2."""
+    names = service.mesh.names
+    service.run("backup", "last.copy")
+    service.increment("bravo")  # which the backup lacks
+    service.stop(*names)
+    service.start(*names, data_dir="restored", RESTORE="last.copy")
+    service.run("wait", "--log", "-t", "60s")
+    service.increment("charlie")
+    for name in names:
+        service.wait_answer(name, "read now", "0 2")
+
+
+@each_language
+def test_back_up_and_restore(language):
+    with service_in([language]) as service:
+        service.start(*service.mesh.names)
+        service.run("wait", "-t", "60s")
+        service.increment("alpha")
+        back_up_and_restore(service)
+
+
+@each_language
+def test_replace_a_machine(language):
+    """The new one has another address, and an empty disk."""
+    with service_in([language]) as service:
+        mesh = service.mesh
+        service.start(*mesh.names)
+        service.run("wait", "-t", "60s")
+        service.increment("alpha")
+        mesh.lose("charlie")
+        port = mesh.port["charlie"] = ports.take(1)[0]
+        mesh.edit_peers(lambda file: file["replicas"][2].update(address=f"127.0.0.1:{port}", port=port))
+        service.start("charlie", data_dir="new", REPLACE="1")
+        service.run("reload")
+        service.run("wait", "-t", "60s")
+        service.stop("alpha")  # the log now needs charlie
+        service.increment("charlie")
+        service.wait_answer("charlie", "read now", "0 2")
+
+        # Were all disks missing, no new log would begin.
+        service.stop("bravo", "charlie")
+        service.start(*mesh.names, data_dir="missing", REPLACE="1")
+        service.wait_printed("alpha", "^event waiting")
+        assert not mesh.procs["alpha"].out.matching("^event bootstrapped")
+
+
+@each_language
+def test_upgrade_with_a_new_entry_type(language):
+    with service_in([language]) as service:
+        names = service.mesh.names
+        service.start(*names)
+        service.run("wait", "-t", "60s")
+        service.increment("alpha")
+        for name in names:
+            service.restart(name, VERSION="2", ANNOUNCED="1")
+        assert service.append("alpha", "double") == "404 no such entry"
+        for name in names:
+            service.restart(name, VERSION="2")
+        service.wait_answer("alpha", "status", "version 2 stopped 0 diverged 0")
+        assert service.append("alpha", "double") == "0 done"
+        service.wait_answer("charlie", "read now", "0 2")  # the replay has refused the first again
+
+        service.stop("charlie")
+        service.start("charlie")  # the old program
+        service.wait_printed("charlie", "^event cannot_apply .*needs version 2")
+
+
+@python.unsanitized
+def test_all_languages_in_one_log():
+    """Their replies, digests and snapshots are the same."""
+    with service_in(LANGUAGES) as service:
+        service.start(*service.mesh.names)
+        service.run("wait", "-t", "60s")
+        service.increment("alpha")
+        back_up_and_restore(service)
+        service.run("diff", "1..100")
+        service.run("status")
