@@ -369,7 +369,7 @@ struct zmqnet_delivery {
 /* The result of a request or broadcast. Read only. */
 typedef struct zmqnet_receipt {
     /* 0: quorum reached (broadcast), acked (request). A failure is ENOQUORUM, EREFUSED, EUNKNOWN,
-     * ENEVERSENT, or another code if nothing was sent. */
+     * ENEVERSENT, or another code if nothing was sent, such as EFULL. */
     int status;
     enum zmqnet_cause cause; /* status != 0: the reason, if known */
     struct zmqnet_id id;

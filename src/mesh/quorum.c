@@ -91,6 +91,9 @@ static void emit_done(struct zn_mesh *m, struct zn_call *c, const struct zn_msg 
         a->done.deliveries = zn_quorum_receipt(m, c, &a->done.deliveries_n);
     }
     a->done.cause = status_cause(m, c, &a->done, receipt != NULL);
+    /* To its caller, this is one more table that has had no room for the call. */
+    if (c->status == ZMQNET_ENEVERSENT && a->done.cause == ZMQNET_CAUSE_QUEUE_FULL)
+        a->done.status = ZMQNET_EFULL;
     a->status_view = receipt ? receipt->status : NULL;
     a->text = NULL;
     if (c->spec.ask == ZN_ASK_STATUS && !receipt)

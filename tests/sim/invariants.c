@@ -308,8 +308,10 @@ static void check_request(struct sim *s, const struct sim_call *c, const struct 
 {
     const zmqnet_receipt *d = &a->done;
     int target = c->spec.target >= 0 ? c->spec.target : a->peer;
+    bool had_no_room = d->status == ZMQNET_EFULL && d->cause == ZMQNET_CAUSE_QUEUE_FULL;
+    int status = had_no_room ? ZMQNET_ENEVERSENT : d->status; /* of which it is one kind */
     for (int i = 0; i < s->replicas_n && sim_has_ghost(s, d->id); i++)
-        if (d->status == ZMQNET_ENEVERSENT && sim_ghost_of(s, d->id)->at[i].runs > 0 &&
+        if (status == ZMQNET_ENEVERSENT && sim_ghost_of(s, d->id)->at[i].runs > 0 &&
             !sim_is_liar(s, i))
             sim_fail(s, "call %" PRIu64 ": never sent, but %s ran it", a->tag, s->nodes[i].name);
     if (target < 0 && d->deliveries_n == 0 && d->status == ZMQNET_ENEVERSENT)
@@ -317,7 +319,7 @@ static void check_request(struct sim *s, const struct sim_call *c, const struct 
     if (d->deliveries_n != 1 || target < 0 ||
         strcmp(d->deliveries[0].name, s->nodes[target].name) != 0)
         sim_fail(s, "call %" PRIu64 ": a request has one delivery, that of whom it asked", a->tag);
-    else if (d->status != status_of(d->deliveries[0].outcome))
+    else if (status != status_of(d->deliveries[0].outcome))
         sim_fail(s, "call %" PRIu64 ": %s, but the delivery says %s", a->tag,
                  zmqnet_error_name(d->status), zmqnet_outcome_name(d->deliveries[0].outcome));
 }
