@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * An operator who follows docs/guides/operations.md and docs/reference/security.md to the letter,
- * one recipe at a time, and is called away at any step, while the faults go on. So files reach some
- * machines long before others, and replicas restart in every intermediate state.
+ * An operator who follows docs/guides/ to the letter, one recipe at a time, and is called away at
+ * any step, while the faults go on. So files reach some machines long before others, and replicas
+ * restart in every intermediate state.
  */
 #ifndef ZN_SIM_OPERATOR_H
 #define ZN_SIM_OPERATOR_H

@@ -14,7 +14,7 @@ from support import abi, env, ports
 from support.mesh import peers_text
 from support.smoke import smoke
 
-# tally.c is a test: test_program_of_the_page_about_tests shows that those build.
+# tally.c is a test: test_guides.py shows that those build.
 EXAMPLES = sorted(p.name for p in (env.ROOT / "examples").glob("*.c") if p.name != "tally.c")
 CONSUMER = env.ROOT / "tests" / "install" / "consumer"
 
@@ -270,24 +270,6 @@ def test_program_of_the_docs_under_a_prefix_of_its_own(tmp_path):
     assert done.returncode == 1
     assert done.stderr.startswith("peers.json: No such file or directory; "), done.stderr
     assert run("sh", "-ec", f'{lines}\n"$@"', "sh", *hint) == "", "nothing more is to be set"
-
-
-def test_program_of_the_page_about_tests(installed, tmp_path):
-    """A newcomer copies it: the test finds the state that `save` forgets, and passes when that is fixed."""
-    text = re.search(r"```c\n(.*?)```", (env.ROOT / "docs" / "guides" / "testing.md").read_text(), re.S).group(1)
-
-    def test(program):
-        (tmp_path / "test.c").write_text(program)
-        run("cc", *env.warnings(), "test.c", "-o", "test",
-            *installed.pkg_config("--cflags", "--libs", package="zmqnet-test"), cwd=tmp_path)
-        return subprocess.run(["./test"], cwd=tmp_path, env={"LD_LIBRARY_PATH": installed.lib},
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
-    done = test(text.replace("return 1; /* refused */", "exit(0);"))
-    assert done.returncode == 1 and re.search(r"exit code 0 while \w+ applies entry ", done.stdout), done
-    done = test(text)
-    assert done.returncode == 1 and "which has loaded the state after entry" in done.stdout, done
-    done = test(text.replace("&s->goods, sizeof s->goods, 1", "s, sizeof *s, 1"))
-    assert (done.returncode, done.stdout) == (0, "30 passed, 0 failed\n")
 
 
 def test_the_test_library_takes_the_place_of_the_real_one(installed, tmp_path):

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 """What only the package for Python has to get right: exceptions, threads, asyncio and signals; and
-a service in Python through the recipes of docs/guides/operations.md."""
+a service in Python through the recipes of docs/guides/."""
 
 import json
 import shutil
@@ -434,7 +434,7 @@ def test_the_job_of_the_readme_moves_with_a_higher_token():
             mesh.kill(name)
 
 
-# ---- the recipes of docs/guides/operations.md ----
+# ---- the recipes of docs/guides/ ----
 
 SERVICE = PREAMBLE + """
 options = json.loads(sys.argv[2])

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""One set of scenarios for C and each binding, among them the recipes of docs/guides/operations.md.
+"""One set of scenarios for C and each binding, among them the recipes of docs/guides/.
 
 sum/ has the same service in each language: `sum NAME DATA_DIR`, beside peers.json, until its input ends. Its
 state is a number. The entry "increment" adds 1, and from version 2 on "double" doubles it.

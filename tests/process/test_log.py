@@ -185,8 +185,6 @@ def test_ready():
         assert log.append("one").code == 0
         assert waits("500ms").code != 0
         assert web.get("alpha", "/readyz").code == 200
-        alerts = re.findall(r"\bzmqnet_log_\w+", (env.ROOT / "docs" / "guides" / "operations.md").read_text())
-        assert set(alerts) <= set(re.findall(r"^\w+", web.get("alpha", "/metrics").text, re.M))
         log.lose("bravo")
         wait_until(lambda: "no leader" in web.get("alpha", "/readyz").text, 20, "alpha is not ready alone")
         assert "charlie votes, and does not answer: start it" in log.zmqnet("status").out

@@ -1,0 +1,151 @@
+# SPDX-License-Identifier: MIT
+"""The tutorials and guides, followed to the letter with the installed library (support/pages.py)."""
+
+import os
+import re
+import shutil
+import sys
+
+import pytest
+from test_install import Installed, pytestmark  # noqa: F401 - the skip is ours too
+
+from support import env, netns
+from support.pages import Reader, blocks
+
+C_SERVICE = ("tutorials/c.md", "The state machine", "Snapshots", "The replica", "A client", "Run it")
+
+
+@pytest.fixture(name="environment", scope="module")
+def _environment(tmp_path_factory):
+    installed = Installed(tmp_path_factory.mktemp("destdir"))
+    for pc in installed.pc.parent.glob("*.pc"):
+        pc.write_text(re.sub("^prefix=.*", f"prefix={installed.prefix}", pc.read_text(), flags=re.M))
+    programs = installed.prefix / "bin"
+    (programs / "python3").symlink_to(sys.executable)
+    (programs / "cc").write_text(f'#!/bin/sh\nexec {shutil.which("cc")} {" ".join(env.warnings())} "$@"\n')
+    (programs / "cc").chmod(0o755)
+    return {
+        "PATH": f"{programs}{os.pathsep}{os.environ['PATH']}",
+        "PKG_CONFIG_PATH": str(installed.pc.parent),
+        "LD_LIBRARY_PATH": str(installed.lib),
+        "PYTHONPATH": str(env.ROOT / "clients/python"),
+        "PYTHONDONTWRITEBYTECODE": "1",
+        "ZMQNET_TIMEOUT": "60s",  # the machine may be busy
+    }
+
+
+@pytest.fixture(name="reader")
+def _reader(environment, tmp_path):
+    """Not yet entered, so that it sees the failure of its test."""
+    return Reader(tmp_path, environment)
+
+
+@pytest.mark.limit(120)
+@pytest.mark.parametrize("tutorial", ["messages", "c", pytest.param("python", marks=pytest.mark.slow)])
+def test_tutorial(reader, tutorial):
+    with reader:
+        reader.follow(f"tutorials/{tutorial}.md")
+
+
+def test_tutorial_in_node(reader):
+    package = reader.dir / "node_modules/zmqnet"
+    with reader:
+        shutil.copytree(env.ROOT / "clients/node", package, ignore=shutil.ignore_patterns("node_modules"))
+        shutil.copy(env.BUILD / "clients/node/zmqnet.node", package)
+        reader.follow("tutorials/node.md")
+
+
+@pytest.mark.parametrize("guide", [
+    "corruption", "network", "replace",
+    *(pytest.param(guide, marks=pytest.mark.slow) for guide in ("backup", "keys", "members"))])
+def test_guide_in_the_sandbox(reader, guide):
+    with reader:
+        reader.follow("guides/sandbox.md")
+        reader.follow(f"guides/{guide}.md")
+
+
+def test_rolling_restart(reader):
+    with reader:
+        reader.follow("guides/sandbox.md")
+        reader.follow("guides/upgrades.md", "A rolling restart")
+        assert reader.run("grep -c ^ready *.log") == (0, "alpha.log:2\nbravo.log:2\ncharlie.log:2\n")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("guide", [["production.md"], ["divergence.md"], ["upgrades.md", "Upgrade your program"]],
+                         ids=lambda guide: guide[0])
+def test_guide_with_the_service_in_c(reader, guide):
+    with reader:
+        reader.follow(*C_SERVICE)
+        reader.follow(f"guides/{guide[0]}", *guide[1:])
+
+
+@pytest.mark.slow
+def test_leader_jobs(reader):
+    with reader:
+        reader.follow("tutorials/python.md", "The state machine", "The replica")
+        reader.follow("guides/leader-jobs.md")
+
+
+def test_monitoring_names_metrics_that_exist(reader):
+    with reader:
+        reader.follow("guides/sandbox.md")
+        reader.follow("guides/monitoring.md")
+        _, metrics = reader.run(reader.with_ports('curl -su ":$(cat http.token)" localhost:8080/metrics'))
+    named = re.findall(r"\bzmqnet_\w+", (env.ROOT / "docs/guides/monitoring.md").read_text())
+    assert set(named) <= set(re.findall(r"^\w+", metrics, re.M))
+
+
+def test_runbook_has_an_entry_for_each_alert():
+    alerts = re.findall(r"- alert: (\w+)", (env.ROOT / "deploy/alerts.yml").read_text())
+    assert re.findall(r"^## (.*)", (env.ROOT / "docs/guides/runbook.md").read_text(), re.M) == alerts
+
+
+@pytest.mark.slow
+@pytest.mark.limit(120)
+def test_testing(reader):
+    """Also, a program that exits in a callback does not pass."""
+    with reader:
+        reader.follow("guides/testing.md", "A program on the log")
+        code, said = reader.run("""sed -i 's|return 1; /. refused ./|exit(0);|' test.c &&
+            cc test.c $(pkg-config --cflags --libs zmqnet-test) -o test && ./test""")
+        assert code == 1 and re.search(r"exit code 0 while \w+ applies entry ", said), said
+
+
+@pytest.fixture(name="hosts")
+def _hosts():
+    """The commands that enter two network namespaces, with the addresses 10.0.0.1 and 10.0.0.2."""
+    first, second = spaces = [f"zn{os.getpid()}-{number}" for number in (1, 2)]
+    for space in spaces:
+        netns.run("ip", "netns", "add", space)
+    try:
+        netns.run("ip", "link", "add", "name", "eth0", "netns", first, "type", "veth", "peer", "name", "eth0", "netns", second)
+        for number, space in enumerate(spaces, 1):
+            netns.run("ip", "-n", space, "addr", "add", f"10.0.0.{number}/24", "dev", "eth0")
+            for device in ("lo", "eth0"):
+                netns.run("ip", "-n", space, "link", "set", device, "up")
+        yield [("ip", "netns", "exec", space) for space in spaces]
+    finally:
+        for space in spaces:
+            netns.run("ip", "netns", "del", space)
+
+
+@pytest.mark.needs("network namespaces")
+def test_two_hosts(environment, hosts, tmp_path):
+    with Reader(tmp_path / "first", environment, hosts[0]) as first, \
+            Reader(tmp_path / "second", environment, hosts[1]) as second:
+        first.follow("guides/hosts.md", "On the first host")
+        (second.dir / "keys").mkdir()
+        for path in ("peers.json", "keys/bravo.key", "http.token"):
+            shutil.copy(first.dir / path, second.dir / path)
+        second.follow("guides/hosts.md", "On the second host")
+        first.follow("guides/hosts.md", "Try it")
+
+
+def test_every_page_with_commands_has_a_test():
+    """The deployment guides have theirs beside their files."""
+    tests = open(__file__).read()
+    for path in [*env.ROOT.glob("docs/tutorials/*.md"), *env.ROOT.glob("docs/guides/*.md")]:
+        has_commands = any(block.language == "console" for block in blocks(path))
+        if has_commands and not path.name.startswith("deploy"):
+            assert re.search(rf'["/]{path.stem}(\.md)?"', tests), path

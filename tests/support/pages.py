@@ -1,0 +1,152 @@
+# SPDX-License-Identifier: MIT
+"""A reader who follows pages of the documentation, with an editor and one bash.
+
+Of the fenced blocks of a page, the reader takes these, in order:
+
+    after "create `FILE`:"      the block is the file
+    after "append to `FILE`:"   it goes to the end of the file
+    after "change `FILE`:"      it is a diff, whose hunks are separated by a line "@@"
+    ```console                  "$ " begins a command, "> " continues it, and the rest is its output
+
+A command has to exit with 0, or as its comment "# exit code N" says. If the page shows output, the real one has to be the
+same, except for what VARYING lists; "..." stands for any text, and on a line of its own for any lines.
+"""
+
+import contextlib
+import dataclasses
+import re
+
+from support import env, ports
+from support.proc import Proc
+from support.wait import wait_until
+
+# Commands that only look. A reader repeats them until the system has got there.
+OBSERVERS = re.compile(r"(zmqnet (status|trace)|cat|curl|grep|tail)\b")
+
+VARYING = [
+    (r"[ \t]+", " "),
+    (r"\d{4}-\d\d-\d\dT[\d:.]+Z", "TIME"),
+    (r"\b([0-9a-f]{16}(-\d+)?|[0-9a-f]{8})\b", "ID"),
+    (r"-?\b[\d.]+ m?s\b", "DURATION"),
+    (r"\b[\d.]+ (bytes|[KM]iB)\b", "SIZE"),
+    (r"\b(term|entry|entries|token|byte|seed) \d+(\.\.\d+)?", r"\1 N"),
+    (r"\btest-\d+\.txt", "test-N.txt"),
+    (r"\w+ leads\b", "ONE leads"),
+    (r"(\d+|-) (\d+|-) SIZE", "N N SIZE"),  # the table of `zmqnet status`
+    (r"(?m)^ | $", ""),
+]
+
+
+@dataclasses.dataclass
+class Block:
+    section: str
+    lead: str  # the text before it
+    language: str
+    text: str
+
+
+def blocks(page):
+    """The fenced blocks of a page, whose path is relative to docs/."""
+    section, found = "", []
+    text = (env.ROOT / "docs" / page).read_text()
+    for lead, language, body in re.findall(r"(.*?)^```(\w*)\n(.*?)^```$", text, re.M | re.S):
+        section = [section, *re.findall(r"^## (.*)", lead, re.M)][-1]
+        found.append(Block(section, " ".join(lead.split()), language, body))
+    return found
+
+
+def commands(block):
+    """Each command of a console block, with the output that the page shows."""
+    found = re.findall(r"^\$ (.*\n(?:> .*\n)*)((?:(?!\$ ).*\n)*)", block.text, re.M)
+    return [(command.replace("\n> ", "\n").rstrip(), shown) for command, shown in found]
+
+
+def _steady(text):
+    for pattern, word in VARYING:
+        text = re.sub(pattern, word, text)
+    return text
+
+
+def _is_as_shown(output, shown):
+    lines = ["(?:.*\n)*" if line == "..." else ".*".join(map(re.escape, line.split("..."))) + "\n"
+             for line in _steady(shown).splitlines()]
+    return not shown or re.fullmatch("".join(lines), _steady(output))
+
+
+class Reader(contextlib.AbstractContextManager):
+    """Works in directory/work. Its ports are free ones, unless it has a network of its own: `prefix` is then the
+    command that enters it."""
+
+    def __init__(self, directory, extra_env, prefix=()):
+        self.dir = directory / "work"
+        self.dir.mkdir(parents=True)
+        self._outputs = []
+        self._ports = {}
+        if not prefix:
+            http, = ports.take(1, above=(1, 2))
+            self._ports = {**dict(zip(range(3264, 3270), ports.take(6))), **{8080 + i: http + i for i in range(3)}}
+        # If the tests are killed, so is the outer shell. The inner one then reads EOF, and takes its jobs along.
+        self._shell = Proc([*prefix, "sh", "-c", "bash; :"], cwd=self.dir, extra_env=extra_env)
+        self._shell.write("trap 'kill -9 0' EXIT\n")
+
+    def follow(self, page, *sections):
+        """Follow these sections of a page, or all of it."""
+        taken = [block for block in blocks(page) if not sections or block.section in sections]
+        assert taken and set(sections) <= {block.section for block in taken}, f"{page} has no blocks in {sections}"
+        for block in taken:
+            self._take(block)
+
+    def with_ports(self, text):
+        return re.sub(r"(?<=:)\d{4}\b", lambda port: str(self._ports.get(int(port[0]), port[0])), text)
+
+    def _take(self, block):
+        text = self.with_ports(block.text)
+        if edit := re.search(r"(create|append to|change) `([\w./]+)`:$", block.lead, re.I):
+            self._edit(edit[1].lower(), self.dir / edit[2], text)
+        elif block.language == "console":
+            for command, shown in commands(dataclasses.replace(block, text=text)):
+                self._check(command, shown)
+
+    def _edit(self, verb, path, text):
+        if verb == "append to":
+            text = path.read_text() + "\n" + text
+        elif verb == "change":
+            hunks, text = text.split("@@\n"), path.read_text()
+            for hunk in hunks:
+                old, new = ("".join(line[1:] + "\n" for line in hunk.splitlines() if line[:1] != other) for other in "+-")
+                assert text.count(old) == 1, f"{path.name} does not have this once:\n{old}"
+                text = text.replace(old, new)
+        path.write_text(text)
+
+    def run(self, command):
+        """The exit code and the output."""
+        output = self.dir.parent / f"output-{len(self._outputs)}"
+        self._outputs.append((command, output))
+        # A process is gone before a person has typed the next command.
+        killed = re.fullmatch(r"kill (?:-9 )?(\$[^#]*)(#.*)?", command)
+        then = f"wait {killed[1]}" if killed else ""
+        self._shell.write(f"{{ {command}\n}} < /dev/null > {output} 2>&1; code=$?; {then}\necho $code\n")
+        wait_until(lambda: len(self._shell.out.all()) == len(self._outputs), 60, f"the end of `{command}`")
+        return int(self._shell.out.all()[-1]), output.read_text(errors="replace")
+
+    def _check(self, command, shown):
+        code = int(said[1]) if (said := re.search(r"# exit code (\d+)", command)) else 0
+
+        def passes():
+            real_code, output = self.run(command)
+            return real_code == code and _is_as_shown(output, shown)
+        what = f"`{command}` exits with {code}, and prints\n{shown}"
+        if OBSERVERS.match(command):
+            wait_until(passes, 10, what)
+        else:
+            assert passes(), what
+
+    def __exit__(self, kind, _value, _trace):
+        self._shell.kill()
+        if kind:
+            following = [command for command, _ in self._outputs[1:]]
+            for (command, output), next_command in zip(self._outputs, [*following, None]):
+                if command != next_command:  # the last of an observer's tries
+                    print(f"$ {command}\n{output.read_text(errors='replace')}", end="")
+            for path in sorted(self.dir.glob("*.log")):
+                print(f"---- {path.name}\n{path.read_text(errors='replace')}")
