@@ -194,7 +194,7 @@ static void lose_machine(struct sim_host *host)
     get_distracted();
 }
 
-/* ---- "Change the replicas", "Change the members of an ordered log" ---- */
+/* ---- docs/guides/members.md ---- */
 
 static void add(enum zmqnet_role role)
 {
@@ -306,7 +306,7 @@ static void make_sole_member(struct sim_host *host)
     for_each_replica(start);
 }
 
-/* ---- "Upgrade a program" ---- */
+/* ---- docs/guides/upgrades.md ---- */
 
 static void install_next_version(struct sim_host *host)
 {
@@ -402,7 +402,7 @@ static void start_with_foreign_state(struct sim_host *host)
     sim_nemesis_resume();
 }
 
-/* ---- docs/reference/security.md, "Tasks" ---- */
+/* ---- docs/guides/keys.md ---- */
 
 static void rotate_key(struct sim_host *host)
 {
@@ -431,7 +431,7 @@ static void revoke_key(struct sim_host *host)
     start(host);
 }
 
-/* ---- "Back up an ordered log", "Restore a backup" ---- */
+/* ---- docs/guides/backup.md ---- */
 
 static void back_up(const struct sim_host *host)
 {
@@ -544,7 +544,7 @@ static void restore_survivors(struct sim_host *first)
     restore_backups(floors, start_from_backup);
 }
 
-/* ---- "When states differ" ---- */
+/* ---- docs/guides/divergence.md ---- */
 
 /* Whether the replica is marked as diverged, once it has an alarm. */
 static bool wait_for_alarm(const struct sim_host *host, bool must_be_marked)
@@ -650,7 +650,7 @@ static void diverge(struct sim_host *host)
     sim_nemesis_resume();
 }
 
-/* ---- "Replace a lost machine" ---- */
+/* ---- docs/guides/replace.md ---- */
 
 /* NULL: there is none. Snapshots are few beside the segments, and get more than their share. */
 static const struct sim_link *choose_file(const struct sim_links *files)
