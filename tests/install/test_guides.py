@@ -7,7 +7,7 @@ import shutil
 import sys
 
 import pytest
-from test_install import Installed, pytestmark  # noqa: F401 - the skip is ours too
+from test_install import Installed, pytestmark, run  # noqa: F401 - the skip is ours too
 
 from support import env, netns
 from support.pages import Reader, blocks
@@ -112,6 +112,44 @@ def test_testing(reader):
         assert code == 1 and re.search(r"exit code 0 while \w+ applies entry ", said), said
 
 
+def test_the_check_of_the_guide_is_that_of_the_example():
+    check, = (block for block in blocks("guides/testing.md")
+              if (block.section, block.language) == ("A program with a handler", "c"))
+    assert check.text in (env.ROOT / "examples/tally.c").read_text()
+
+
+# A program around the fragments of a guide, which take the places of {} in their order.
+AROUND_FRAGMENTS = {
+    "append-and-read": """
+        void append(zmqnet_raft *raft, const void *body, size_t n) { {} }
+        enum { DISK_FULL = 1 };
+        int write_row(void *database, const struct zmqnet_entry *entry);
+        int apply(void *database, const struct zmqnet_entry *entry) { {} return 0; }""",
+    "large-state": """
+        struct service { struct table *table, *frozen; };
+        struct table *table_copy(const struct table *table);
+        int table_write(const struct table *table, FILE *to);
+        void table_free(struct table *table);
+        {}
+        const struct zmqnet_raft_options options = {.save_begin = save_begin, .save = save};""",
+    "several-logs": """
+        struct { zmqnet_raft *raft; } users, paris;
+        int apply(const struct zmqnet_entry *entry, const void **reply, size_t *reply_bytes, void *arg);
+        int save(FILE *to, void *arg);
+        int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg);
+        int open_logs(zmqnet_node *node, struct zmqnet_diag diag) { int rc; {} return rc; }""",
+}
+
+
+@pytest.mark.parametrize("guide", AROUND_FRAGMENTS)
+def test_fragments_compile(guide):
+    fragments = [block.text for block in blocks(f"guides/{guide}.md") if block.language == "c"]
+    first, *others = AROUND_FRAGMENTS[guide].split("{}")
+    program = first + "".join(fragment + text for fragment, text in zip(fragments, others, strict=True))
+    run("cc", "-Werror=implicit-function-declaration", "-Werror=incompatible-pointer-types", "-Werror=int-conversion",
+        "-fsyntax-only", "-I", env.ROOT / "include", "-include", "zmqnet_raft.h", "-xc", "-", input=program)
+
+
 @pytest.fixture(name="hosts")
 def _hosts():
     """The commands that enter two network namespaces, with the addresses 10.0.0.1 and 10.0.0.2."""
@@ -142,10 +180,9 @@ def test_two_hosts(environment, hosts, tmp_path):
         first.follow("guides/hosts.md", "Try it")
 
 
-def test_every_page_with_commands_has_a_test():
-    """The deployment guides have theirs beside their files."""
+def test_every_page_with_code_has_a_test():
+    """tests/deploy has that of deploy.md."""
     tests = open(__file__).read()
     for path in [*env.ROOT.glob("docs/tutorials/*.md"), *env.ROOT.glob("docs/guides/*.md")]:
-        has_commands = any(block.language == "console" for block in blocks(path))
-        if has_commands and not path.name.startswith("deploy"):
+        if any(block.language in ("console", "c", "python", "js") for block in blocks(path)):
             assert re.search(rf'["/]{path.stem}(\.md)?"', tests), path
