@@ -73,6 +73,19 @@ def test_retired_names_are_refused_as_whole_words(tidy):
     assert tidy("check_retired_names", files) == "src/a.c:2: zn_a is retired: write zn_b"
 
 
+def test_retired_phrases_are_refused_in_prose_only(tidy):
+    page = "`log.folder`\n\n```\nfolder\n```\n\nAn ordered\nlog.\n"
+    assert tidy("check_retired_phrases", {"docs/a.md": page}) == \
+        'docs/a.md:7: "ordered log" is retired: write replicated log'
+
+
+def test_a_package_needs_its_reason(tidy):
+    files = {"packaging/debian-deps-a.txt": "# a b\nclang\nclang-tidy\n",
+             "docs/reference/dependencies.md": "| clang-tidy 14 | |"}
+    assert tidy("check_dependencies", files) == \
+        "packaging/debian-deps-a.txt: clang is not in docs/reference/dependencies.md"
+
+
 def test_a_circle_of_calls_is_refused_in_any_layer(tidy):
     chain = {"src/new/a.c": "void a(void) { b(); }", "src/new/b.c": "int *b(void)\n{ c(); }",
              "src/new/c.c": "void a(void);\nvoid c(void) { x->a(); /* a() */ }"}
