@@ -18,6 +18,7 @@ struct addressee {
     enum zn_ask ask;
     const char *target; /* NULL: all, or any */
     uint32_t preferred; /* as in struct zn_call_spec */
+    bool is_patient;    /* likewise */
 };
 
 /* ---- queueing ---- */
@@ -59,7 +60,12 @@ static int ask(zmqnet_node *node, struct addressee to, const void *body, size_t 
 {
     struct zmqnet_call own;
     struct zn_pending p = {
-        .call.ask = to.ask, .call.preferred = to.preferred, .done = done, .arg = arg};
+        .call.ask = to.ask,
+        .call.preferred = to.preferred,
+        .call.is_patient = to.is_patient,
+        .done = done,
+        .arg = arg,
+    };
     struct zn_completion *completion = NULL;
     const char *target = to.target;
     if (to.ask == ZN_ASK_ONE && !target && node->self >= 0)
@@ -104,7 +110,8 @@ int zmqnet_request_async(zmqnet_node *node, const char *peer, const void *body, 
 int zn_request_any_async(zmqnet_node *client, int preferred, const void *body, size_t body_bytes,
                          const struct zmqnet_call *call, zmqnet_done done, void *arg)
 {
-    const struct addressee to = {.ask = ZN_ASK_ONE, .preferred = (uint32_t)(preferred + 1)};
+    const struct addressee to = {
+        .ask = ZN_ASK_ONE, .preferred = (uint32_t)(preferred + 1), .is_patient = true};
     return ask(client, to, body, body_bytes, call, done, arg);
 }
 

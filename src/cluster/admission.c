@@ -29,6 +29,27 @@ void zn_admission_close(struct zn_admission_queue *queue)
 
 static uint32_t slot_of(uint64_t number) { return (uint32_t)(number % ZN_ADMISSION_ITEMS_MAX); }
 
+/* ---- estimates ---- */
+
+/* How long `apply` and the disk need for so much, at their recent pace. */
+static uint64_t work_us(const struct zn_admission_queue *queue, uint64_t entries_n, uint64_t bytes)
+{
+    uint64_t apply_us = 0;
+    uint64_t disk_us = 0;
+    if (entries_n >= BACKLOG_ENTRIES_MIN)
+        apply_us = entries_n * queue->apply_ns / 1000;
+    if (bytes >= BACKLOG_BYTES_MIN && queue->disk_bytes_per_s != 0)
+        disk_us = bytes * ZN_SECOND / queue->disk_bytes_per_s;
+    return apply_us > disk_us ? apply_us : disk_us;
+}
+
+/* With a half more for the error of the estimate. A short wait is the normal state. */
+static bool is_too_late(uint64_t wait_us, uint64_t deadline_us, uint64_t now_us)
+{
+    uint64_t needed_us = wait_us < ZN_ADMISSION_BACKLOG_US / 2 ? 0 : wait_us + wait_us / 2;
+    return deadline_us <= now_us + needed_us;
+}
+
 /* ---- the front: entries ---- */
 
 static void forget_first(struct zn_admission_queue *queue)
@@ -77,7 +98,7 @@ void zn_admission_adopt(struct zn_admission_queue *queue, const struct zn_raft_c
 }
 
 bool zn_admission_offer(struct zn_admission_queue *queue, struct zn_raft_command *command, int from,
-                        uint64_t deadline_us)
+                        uint64_t deadline_us, uint64_t now_us)
 {
     if (queue->term == 0)
         return false;
@@ -92,6 +113,12 @@ bool zn_admission_offer(struct zn_admission_queue *queue, struct zn_raft_command
     if (queue->end - queue->admitted == ZN_ADMISSION_ITEMS_MAX ||
         queue->waiting_bytes + command->bytes > ZN_ADMISSION_BYTES_MAX)
         return false;
+    if (zn_admission_has_waiting(queue)) {
+        uint64_t ahead_bytes = queue->unapplied_bytes + queue->waiting_bytes;
+        if (is_too_late(work_us(queue, queue->end - queue->first, ahead_bytes), deadline_us,
+                        now_us))
+            return false;
+    }
     struct zn_admission_item *item = push(queue, command);
     item->command = zn_raft_command_ref(command);
     item->deadline_us = deadline_us;
@@ -102,29 +129,16 @@ bool zn_admission_offer(struct zn_admission_queue *queue, struct zn_raft_command
 
 /* ---- the first one that waits ---- */
 
-static uint64_t backlog_us(const struct zn_admission_queue *queue, uint64_t unapplied_n)
-{
-    uint64_t apply_us = 0;
-    uint64_t disk_us = 0;
-    if (unapplied_n >= BACKLOG_ENTRIES_MIN)
-        apply_us = unapplied_n * queue->apply_ns / 1000;
-    if (queue->unapplied_bytes >= BACKLOG_BYTES_MIN && queue->disk_bytes_per_s != 0)
-        disk_us = queue->unapplied_bytes * ZN_SECOND / queue->disk_bytes_per_s;
-    return apply_us > disk_us ? apply_us : disk_us;
-}
-
 enum zn_admission_verdict zn_admission_judge(const struct zn_admission_queue *queue,
                                              uint64_t unapplied_n, uint64_t now_us)
 {
     if (!zn_admission_has_waiting(queue))
         return ZN_ADMISSION_WAIT;
     const struct zn_admission_item *head = zn_admission_head(queue);
-    uint64_t wait_us = backlog_us(queue, unapplied_n);
+    uint64_t wait_us = work_us(queue, unapplied_n, queue->unapplied_bytes);
     if (wait_us > ZN_ADMISSION_BACKLOG_US + ZN_SECOND)
         wait_us = ZN_ADMISSION_BACKLOG_US + ZN_SECOND; /* one hang spoils the average for a while */
-    /* A half more for the error of the estimate. A short backlog is the normal state. */
-    uint64_t needed_us = wait_us < ZN_ADMISSION_BACKLOG_US / 2 ? 0 : wait_us + wait_us / 2;
-    if (queue->term == 0 || (head->deadline_us <= now_us + needed_us && !head->is_shared))
+    if (queue->term == 0 || (is_too_late(wait_us, head->deadline_us, now_us) && !head->is_shared))
         return ZN_ADMISSION_REFUSE;
     return wait_us < ZN_ADMISSION_BACKLOG_US ? ZN_ADMISSION_APPEND : ZN_ADMISSION_WAIT;
 }

@@ -10,8 +10,9 @@
  *      bytes; beyond that, a command is refused.
  *   3. There is room while `apply` and the disk can work off what is in the log within
  *      ZN_ADMISSION_BACKLOG_US, at their recent pace. A longer backlog would only add latency.
- *   4. A command whose caller would give up before that backlog is worked off is refused. So under
- *      overload, the work goes to callers that still wait (load shedding).
+ *   4. A command whose caller would give up before all that is ahead of it is worked off is
+ *      refused: when it arrives, and again when it is first in the queue. So under overload, the
+ *      work goes to callers that still wait (load shedding).
  *   5. A new term refuses all that wait.
  */
 #ifndef ZN_CLUSTER_ADMISSION_H
@@ -46,9 +47,9 @@ struct zn_admission_queue {
 int zn_admission_open(struct zn_admission_queue *queue, uint64_t seed);
 void zn_admission_close(struct zn_admission_queue *queue);
 
-/* Rules 1 and 2. Takes a reference. Returns false if the command is refused. */
+/* Rules 1, 2 and 4. Takes a reference. Returns false if the command is refused. */
 bool zn_admission_offer(struct zn_admission_queue *queue, struct zn_raft_command *command, int from,
-                        uint64_t deadline_us);
+                        uint64_t deadline_us, uint64_t now_us);
 
 enum zn_admission_verdict {
     ZN_ADMISSION_WAIT, /* or nothing waits */

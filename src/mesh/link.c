@@ -107,12 +107,17 @@ static uint64_t idle_us(const struct zn_mesh *m, const struct zn_peer *p)
     return zn_set_has(&m->watched, (int)(p - m->peers)) ? ZN_WATCH_US : zn_idle_us(m->n);
 }
 
+/* Only then does the failure detector run. */
+static bool is_connected(const struct zn_peer *p)
+{
+    return p->link.state == ZN_LINK_HELLO_SENT || p->link.state == ZN_LINK_OPEN;
+}
+
 static void arm(struct zn_mesh *m, int peer)
 {
     struct zn_peer *p = &m->peers[peer];
-    bool connected = p->link.state == ZN_LINK_HELLO_SENT || p->link.state == ZN_LINK_OPEN;
     uint64_t at_us = zn_failure_detector_next_us(&p->detector, is_answer_due(p), idle_us(m, p));
-    if (connected && at_us < NEVER_US)
+    if (is_connected(p) && at_us < NEVER_US)
         zn_timer_set(&m->heap, &p->timer, at_us);
     else
         zn_timer_clear(&m->heap, &p->timer);
@@ -627,6 +632,8 @@ void zn_link_tick(struct zn_mesh *m, int peer)
     }
     if (zn_is_guest(m, peer))
         zn_delivery_peer_changed(m, peer);
+    if (!is_connected(p)) /* the timer was set for those deliveries alone */
+        return;
     enum zn_verdict verdict =
         zn_failure_detector_check(&p->detector, m->now_us, is_answer_due(p), idle_us(m, p));
     if (verdict != ZN_VERDICT_NONE && p->link.state == ZN_LINK_HELLO_SENT)

@@ -74,6 +74,8 @@ struct zn_call_spec {
     bool is_firm; /* the caller has set the timeout, so no long body extends it */
     /* Of a client's call for any replica: the one to prefer, plus 1; 0: none. */
     uint32_t preferred;
+    /* Such a call stays with a replica that is slow, as long as that answers other calls. */
+    bool is_patient;
     bool progress;  /* PROGRESS actions wanted */
     bool follow_up; /* ASK_ALL: a second DONE with the final outcomes, if there are stragglers */
     enum zn_reload reload; /* ASK_STATUS: the replica reads its configuration again first */
@@ -301,6 +303,8 @@ const char *zn_counter_name(enum zn_counter counter);
 
 /* The quota bucket (base/quota.h) of a message whose handler is running. */
 uint32_t zn_mesh_share(struct zn_mesh *m, uint64_t token);
+/* How much longer its sender waits; UINT64_MAX for a call of our own user. */
+uint64_t zn_mesh_budget_us(struct zn_mesh *m, uint64_t token);
 /* Whether that message has come straight from a client with the right to operate. */
 bool zn_mesh_may_operate(struct zn_mesh *m, uint64_t token);
 /* Has this call sent a request on the connection of a link, and no answer yet? */

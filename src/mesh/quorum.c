@@ -190,6 +190,13 @@ bool zn_quorum_redirect(struct zn_mesh *m, struct zn_call *c)
     return true;
 }
 
+/* Has the coordinator answered any call during this one's last attempt? */
+static bool makes_progress(const struct zn_mesh *m, const struct zn_call *c)
+{
+    uint64_t answered_us = m->peers[c->via].routes[c->spec.ask].answered_us;
+    return answered_us != 0 && m->now_us - answered_us < c->spec.timeout_us / c->spec.attempts;
+}
+
 bool zn_quorum_try_another(struct zn_mesh *m, struct zn_call *c, int code)
 {
     bool for_any_replica = c->spec.ask == ZN_ASK_ONE && c->spec.target < 0;
@@ -198,6 +205,8 @@ bool zn_quorum_try_another(struct zn_mesh *m, struct zn_call *c, int code)
     struct zn_sending *t = zn_call_sending(m, c, c->via);
     /* IDLE: the call has just come back to this one, and several attempts were due at once. */
     if (t->sends == 0 || t->state == ZN_DELIVERY_IDLE)
+        return false;
+    if (code == 0 && c->spec.is_patient && makes_progress(m, c))
         return false;
     t->unfit = code != 0;
     m->peers[c->via].avoid_until_us = m->now_us + ZN_AVOID_US;

@@ -48,6 +48,14 @@ uint32_t zn_mesh_share(struct zn_mesh *m, uint64_t token)
     return s ? s->bucket : (uint32_t)m->self; /* otherwise a call of our own user */
 }
 
+uint64_t zn_mesh_budget_us(struct zn_mesh *m, uint64_t token)
+{
+    const struct zn_dedup_entry *s = served_by_token(m, token);
+    if (!s)
+        return UINT64_MAX;
+    return s->expires_us > m->now_us ? s->expires_us - m->now_us : 0;
+}
+
 bool zn_mesh_may_operate(struct zn_mesh *m, uint64_t token)
 {
     const struct zn_dedup_entry *s = served_by_token(m, token);

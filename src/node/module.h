@@ -79,6 +79,8 @@ void zn_node_request_reload(zmqnet_node *node);
 
 /* The quota bucket (base/quota.h) of the sender of a message that is being handled. */
 uint32_t zn_node_quota_bucket(zmqnet_node *node, uint64_t token);
+/* How much longer that sender waits; UINT64_MAX if it is this node. */
+uint64_t zn_node_budget_us(zmqnet_node *node, uint64_t token);
 /* Whether that sender is a client of this replica with the right to operate. */
 bool zn_node_may_operate(zmqnet_node *node, uint64_t token);
 

@@ -307,6 +307,11 @@ uint32_t zn_node_quota_bucket(zmqnet_node *node, uint64_t token)
     return zn_mesh_share(node->mesh, token);
 }
 
+uint64_t zn_node_budget_us(zmqnet_node *node, uint64_t token)
+{
+    return zn_mesh_budget_us(node->mesh, token);
+}
+
 bool zn_node_may_operate(zmqnet_node *node, uint64_t token)
 {
     return zn_mesh_may_operate(node->mesh, token);

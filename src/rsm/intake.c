@@ -39,7 +39,8 @@ static void follow_term(struct zmqnet_raft *group, const struct zn_raft_status *
 bool zn_intake_offer(struct zmqnet_raft *group, struct zn_raft_command *command,
                      uint64_t deadline_us)
 {
-    return zn_admission_offer(&group->intake.queue, command, group->roster.self, deadline_us);
+    return zn_admission_offer(&group->intake.queue, command, group->roster.self, deadline_us,
+                              group->now_us);
 }
 
 static void send_refusal(struct zmqnet_raft *group, int to, struct zn_propose_refused refusal)
@@ -56,7 +57,8 @@ void zn_intake_receive(struct zmqnet_raft *group, int from, const struct zn_prop
     struct zn_admission_queue *queue = &group->intake.queue;
     struct zn_raft_command *command =
         zn_raft_command_new(propose->id, propose->since, propose->body, propose->body_bytes);
-    if (!command || !zn_admission_offer(queue, command, from, group->now_us + propose->budget_us))
+    uint64_t deadline_us = group->now_us + propose->budget_us;
+    if (!command || !zn_admission_offer(queue, command, from, deadline_us, group->now_us))
         send_refusal(group, from, (struct zn_propose_refused){propose->id, queue->term != 0});
     zn_raft_command_drop(&command);
 }

@@ -185,11 +185,13 @@ static void send_to_member(struct zmqnet_raft *group, struct zn_proposal *propos
 /* ---- to the leader ---- */
 
 /* Exponential back-off, from a few milliseconds on: the usual refusal is that of a leader who has
- * just been deposed, or has yet to notice its election. */
+ * just been deposed, or has yet to notice its election. One that is full needs longer. */
 static void pause_after_refusal(struct zn_proposal *proposal)
 {
     struct zmqnet_raft *group = proposal->group;
     uint64_t pause_us = proposal->pause_us == 0 ? 10 * ZN_MS : 2 * (uint64_t)proposal->pause_us;
+    if (proposal->was_too_many && pause_us < ZN_ADMISSION_BACKLOG_US)
+        pause_us = ZN_ADMISSION_BACKLOG_US;
     proposal->pause_us = (uint32_t)zn_earlier(pause_us, ZN_SECOND);
     proposal->resend_us = group->now_us + proposal->pause_us;
     schedule(&group->proposals, zn_earlier(proposal->resend_us, timeout_us(proposal)));
@@ -247,7 +249,7 @@ static void send_proposal(struct zmqnet_raft *group, struct zn_proposal *proposa
         proposal->tries_n++;
         return;
     }
-    proposal->was_too_many = is_here;
+    proposal->was_too_many = is_here && group->intake.queue.term != 0;
     pause_after_refusal(proposal);
 }
 
@@ -285,11 +287,13 @@ static bool has_reason_to_resend_all(struct zmqnet_raft *group)
     struct zn_proposals *proposals = &group->proposals;
     const struct zn_raft_status raft = zn_group_raft_status(group);
     int leader = zn_roster_find_id(&group->roster, raft.leader_id);
-    bool has_reason =
-        leader != group->leader || raft.term != proposals->term || proposals->must_resend;
+    /* One that is stuck or left behind cannot tell which of its commands the log has already. */
+    bool has_reconnected = proposals->must_resend && zn_status_is_serving(group);
+    bool has_reason = leader != group->leader || raft.term != proposals->term || has_reconnected;
     group->leader = leader;
     proposals->term = raft.term;
-    proposals->must_resend = false;
+    if (has_reason)
+        proposals->must_resend = false;
     if (has_reason || proposals->open_n == 0) {
         end_silence(group);
         return has_reason;

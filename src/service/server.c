@@ -292,6 +292,15 @@ static int refuse_name(zmqnet_node *node, const struct zn_groups *groups, const 
     return zn_respond_failure(node, in->token, request->operation, ZMQNET_ENOLOG, why);
 }
 
+/* The request was encoded once, for the first attempt. The mesh knows how much time is left now. */
+static void shorten_timeout(zmqnet_node *node, struct incoming *in)
+{
+    uint64_t left_ms = zn_node_budget_us(node, in->token) / ZN_MS;
+    left_ms -= left_ms / 16; /* the log gives up before the mesh, and says why */
+    if (left_ms < in->request.timeout_ms)
+        in->request.timeout_ms = left_ms > 0 ? (uint32_t)left_ms : 1;
+}
+
 int zn_server_handle(zmqnet_node *node, const struct zmqnet_message *m, void *arg)
 {
     const struct zn_groups *groups = arg;
@@ -309,6 +318,7 @@ int zn_server_handle(zmqnet_node *node, const struct zmqnet_message *m, void *ar
         if (request->id.seq == 0)
             request->id.seq = m->id.seq;
     }
+    shorten_timeout(node, &in);
     in.group = request->has_name ? zn_groups_find(groups, request->name) : only_group(groups);
     return in.group ? authorize_and_serve(&in) : refuse_name(node, groups, &in);
 }

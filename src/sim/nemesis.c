@@ -110,6 +110,10 @@ static void strike_host(struct sim_host *host, const struct sim_step *step, uint
     struct sim_machine *machine = host->machine;
     enum sim_fault fault = fault_of(step->action);
     int64_t clock_error_us = (int64_t)(step->amount * ZN_SECOND);
+    if (fault == SIM_FAULT_SLOW_CALLBACKS) {
+        uint64_t *end_us = &machine->faults.earlier_slow_callbacks_until_us;
+        *end_us = sim_max(*end_us, sim_now_us() + machine->faults.amount[fault] * ZN_MS);
+    }
     if (fault != SIM_FAULTS) {
         machine->faults.until_us[fault] = sim_max(machine->faults.until_us[fault], until_us);
         machine->faults.amount[fault] = step->amount;

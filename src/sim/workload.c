@@ -71,6 +71,7 @@ static uint64_t deadline_us(const struct call *call)
         /* These end in the thread of the callbacks, once that exists and is not in one. */
         from_us = sim_max(from_us, faults->until_us[SIM_FAULT_NO_MEMORY]);
         from_us = sim_max(from_us, faults->until_us[SIM_FAULT_HUNG_CALLBACKS]);
+        from_us = sim_max(from_us, faults->earlier_slow_callbacks_until_us);
         from_us = sim_max(from_us, host->now.loaded_us);
         timeout_us += faults->amount[SIM_FAULT_SLOW_CALLBACKS] * ZN_MS;
     }

@@ -31,6 +31,7 @@ enum sim_fault {
 struct sim_faults {
     uint64_t until_us[SIM_FAULTS];
     uint32_t amount[SIM_FAULTS];
+    uint64_t earlier_slow_callbacks_until_us;        /* those that began under an earlier amount */
     uint64_t partitioned_until_us[SIM_MACHINES_MAX]; /* packets to that machine are lost */
     /* Fires right after so many more changes to names on the disk, to aim a crash at them. */
     struct sim_event *tripwire;

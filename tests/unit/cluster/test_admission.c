@@ -22,7 +22,7 @@ static bool offer_bytes(uint64_t seq, uint32_t bytes, int from, uint64_t deadlin
     static const uint8_t zeros[1 << 20];
     struct zn_raft_command *command =
         zn_raft_command_new((struct zmqnet_id){9, seq}, 1, zeros, bytes);
-    bool is_taken = zn_admission_offer(&queue, command, from, deadline_us);
+    bool is_taken = zn_admission_offer(&queue, command, from, deadline_us, NOW_US);
     zn_raft_command_drop(&command);
     return is_taken;
 }
@@ -133,6 +133,20 @@ TEST(a_command_that_would_be_late_is_refused_unless_another_replica_relies_on_it
     assert_int_equal(zn_admission_judge(&queue, 20, NOW_US), ZN_ADMISSION_REFUSE);
     assert_true(offer_bytes(1, 1, 1, NOW_US + 100 * ZN_MS));
     assert_int_equal(zn_admission_judge(&queue, 20, NOW_US), ZN_ADMISSION_APPEND);
+    zn_admission_close(&queue);
+}
+
+/* Else all would wait until just before their deadlines, and the least delay would waste them. */
+TEST(the_queue_holds_only_what_can_be_done_in_time)
+{
+    begin();
+    zn_admission_time_apply(&queue, 1, 10 * ZN_MS);
+    uint64_t seq = 1;
+    while (offer_bytes(seq, 1, 0, NOW_US + 900 * ZN_MS))
+        seq++;
+    assert_int_equal(seq - 1, 60);
+    assert_true(offer_bytes(1, 1, 0, NOW_US + 900 * ZN_MS)); /* it is here already */
+    assert_true(offer(seq));                                 /* this caller has more time */
     zn_admission_close(&queue);
 }
 

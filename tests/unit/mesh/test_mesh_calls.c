@@ -293,6 +293,43 @@ TEST(nonsense_is_no_receipt)
     drive_close(&d);
 }
 
+/* A user would have seen: an overloaded log gets each append three times, and completes few. */
+TEST(a_patient_call_leaves_only_a_replica_that_answers_nothing)
+{
+    const struct zn_call_spec spec = {
+        .ask = ZN_ASK_ONE,
+        .target = -1,
+        .timeout_us = 300 * ZN_MS,
+        .attempts = 3,
+        .idempotent = true,
+        .preferred = 1,
+        .is_patient = true,
+    };
+    struct driver *d = client_open(2, (struct zn_mesh_config){.via = -1, .calls_max = 8});
+    d->m->peers[0].routes[ZN_ASK_ONE] = (struct zn_route){.seq = 1, .took_us = 1};
+    d->m->calls.seq = 1; /* it has answered a first call at once */
+    drive_call(d, spec);
+    drive_call(d, spec);
+    drive_flush(d);
+    assert_int_equal(d->requests_to[0], 2);
+    d->now_us += 50 * ZN_MS;
+    struct zmqnet_delivery deliveries[2];
+    struct zn_msg receipt = receipt_for(d, 0, deliveries);
+    receipt.deliveries_n = 1;
+    drive_peer_msg(d, 0, receipt);
+    assert_int_equal(d->dones, 1);
+
+    d->now_us += 50 * ZN_MS;
+    drive_tick(d);
+    drive_flush(d);
+    assert_int_equal(d->requests_to[1], 0);
+    d->now_us += 100 * ZN_MS;
+    drive_tick(d);
+    drive_flush(d);
+    assert_int_equal(d->requests_to[1], 1);
+    drive_close(&d);
+}
+
 /* A user would have seen: a client that was paused for the time of several attempts aborts. */
 TEST(attempts_that_are_due_together_fail_over_once)
 {

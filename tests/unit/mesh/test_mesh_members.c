@@ -156,3 +156,19 @@ TEST(a_new_guest_gets_no_open_request)
     assert_int_equal(d->done.deliveries[0].cause, ZMQNET_CAUSE_REMOVED);
     drive_close(&d);
 }
+
+/* A user would have seen: a reload aborts a replica that has open calls to an unreachable one. */
+TEST(a_new_guest_may_be_without_a_connection)
+{
+    struct driver *d = drive_open(3, 1, (struct zn_mesh_config){.calls_max = 8});
+    drive_tick(d);
+    drive_call(d,
+               (struct zn_call_spec){.ask = ZN_ASK_ONE, .target = 2, .timeout_us = ZN_SECOND * 60});
+    d->now_us += 10 * ZN_SECOND;
+    assert_int_equal(take(d, 1, 1), ZN_UPDATE_TAKEN);
+    drive_tick(d);
+    drive_flush(d);
+    assert_int_equal(d->done.status, ZMQNET_ENEVERSENT);
+    assert_int_equal(d->sent[ZN_PING], 0);
+    drive_close(&d);
+}
