@@ -99,7 +99,6 @@ int zn_coordinator_choose(struct zn_mesh *m, const struct zn_call *c)
 void zn_coordinator_answered(struct zn_mesh *m, const struct zn_call *c, int peer, int code)
 {
     struct zn_route *w = &m->peers[peer].routes[c->spec.ask];
-    w->answered_us = m->now_us;
     bool failed = code != 0 && code != ZMQNET_EREFUSED;
     uint64_t us = failed ? c->spec.timeout_us : m->now_us - zn_call_sending(m, c, peer)->sent_us;
     if (c->spec.target < 0 && zn_blob_bytes(c->spec.body) <= ZN_LONG_BYTES)

@@ -8,9 +8,8 @@
 
 /* The latency of a client's calls through one coordinator. */
 struct zn_route {
-    uint64_t seq;         /* of the last call that went there; 0: none yet */
-    uint64_t took_us;     /* smoothed; 0: unknown */
-    uint64_t answered_us; /* when the last receipt came; 0: never */
+    uint64_t seq;     /* of the last call that went there; 0: none yet */
+    uint64_t took_us; /* smoothed; 0: unknown */
 };
 
 /* Returns the coordinator with the lowest expected latency, round-robin among equals. If none is

@@ -347,9 +347,10 @@ void zn_dedup_bye(struct zn_mesh *m, uint64_t origin, uint32_t linger_ms)
     uint32_t slot = zn_index_find(&m->origins.by_number, origin, 0);
     if (slot == ZN_NONE || m->origins.at[slot].state != ZN_ORIGIN_ACTIVE)
         return;
-    if (linger_ms > ZMQNET_TIMEOUT_MAX_MS)
-        linger_ms = ZMQNET_TIMEOUT_MAX_MS;
-    m->origins.at[slot].linger_us = m->now_us + linger_ms * ZN_MS;
+    uint64_t linger_us = linger_ms * ZN_MS;
+    if (linger_us > ZMQNET_TIMEOUT_MAX_MS * ZN_MS) /* it ends as a silent origin does */
+        return;
+    m->origins.at[slot].linger_us = m->now_us + linger_us;
     origin_end(m, &m->origins.at[slot]);
 }
 

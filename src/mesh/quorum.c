@@ -126,10 +126,24 @@ static bool may_have_stragglers(struct zn_mesh *m, const struct zn_call *c,
     return false;
 }
 
-/* The coordinator's clock began when the message arrived. */
-static void note_stragglers(struct zn_mesh *m, const struct zn_call *c)
+/* Was it sent to a coordinator that has not answered? */
+static bool is_abandoned(struct zn_mesh *m, const struct zn_call *c, bool has_receipt)
 {
-    uint64_t until_us = m->now_us + c->spec.timeout_us;
+    for (int p = 0; p < (int)m->n; p++) {
+        const struct zn_sending *t = zn_call_sending(m, c, p);
+        bool has_answered = p == c->via ? has_receipt : t->left != ZMQNET_OUTCOME_UNKNOWN;
+        if (t->sends > t->refusals && !has_answered)
+            return true;
+    }
+    return false;
+}
+
+/* A coordinator's clock begins when it reads the message. One that has not answered may be paused,
+ * and read it at any time. */
+static void note_stragglers(struct zn_mesh *m, const struct zn_call *c, bool has_receipt)
+{
+    uint64_t for_us = is_abandoned(m, c, has_receipt) ? ZN_ORIGIN_KEEP_US : c->spec.timeout_us;
+    uint64_t until_us = m->now_us + for_us;
     if (m->stragglers_until_us < until_us)
         m->stragglers_until_us = until_us;
 }
@@ -139,7 +153,7 @@ void zn_quorum_complete(struct zn_mesh *m, struct zn_call *c, int status,
 {
     c->status = status;
     if (zn_is_client(m) && may_have_stragglers(m, c, receipt))
-        note_stragglers(m, c);
+        note_stragglers(m, c, receipt != NULL);
     c->clock.linger_us = UINT64_MAX;
     zn_call_set_state(c, ZN_CALL_REPORTED);
     zn_call_table_release_quota(m, c);
@@ -193,7 +207,7 @@ bool zn_quorum_redirect(struct zn_mesh *m, struct zn_call *c)
 /* Has the coordinator answered any call during this one's last attempt? */
 static bool makes_progress(const struct zn_mesh *m, const struct zn_call *c)
 {
-    uint64_t answered_us = m->peers[c->via].routes[c->spec.ask].answered_us;
+    uint64_t answered_us = m->peers[c->via].answered_us;
     return answered_us != 0 && m->now_us - answered_us < c->spec.timeout_us / c->spec.attempts;
 }
 

@@ -259,6 +259,9 @@ TEST(notes_of_failed_deliveries_are_few)
     drive_greet(d, 1, incarnation_of(1));
     d->now_us += ZN_SECOND;
     drive_ask(d, 1);
+    drive_flush(d);
+    d->now_us += ZN_STALLED_US; /* else calls would wait for room */
+    drive_ask(d, 1);
     size_t before = d->notes;
     for (int i = 0; i < ZN_FAILED_NOTES + 7; i++)
         drive_ask(d, 1);
