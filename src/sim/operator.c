@@ -28,7 +28,7 @@ static bool votes(const struct sim_host *host)
     return host->listing.role == ZMQNET_ROLE_MEMBER || host->listing.role == ZMQNET_ROLE_WITNESS;
 }
 
-/* "A log of three voters survives one lost folder at a time, and a log of two none." */
+/* A log of three voters survives one lost data directory at a time, and a log of two none. */
 static bool can_be_lost(const struct sim_host *host)
 {
     return !votes(host) ||
@@ -139,7 +139,7 @@ static void reload(struct sim_host *host)
         sim_command_reload(host);
 }
 
-/* "Give the new file to client programs after the reload." */
+/* "Give the new file to clients last." */
 static void reload_all(void)
 {
     for_each_replica(reload);
@@ -258,7 +258,7 @@ static void perhaps_copy_and_reload(struct sim_host *host)
         reload(host);
 }
 
-/* "To take a change back, even an unfinished one, restore the old peers.json." */
+/* "To take an edit back, even an unfinished one, reload the previous file." */
 static void take_back(struct sim_host *host, enum zmqnet_role role)
 {
     enum zmqnet_role before = host->listing.role;
@@ -756,7 +756,7 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
     }
 }
 
-/* "Once the log exists, always run the replicas with --replace." --restore may be left over. */
+/* Once the log exists, the replicas always run with --replace. --restore may be left over. */
 static void *finish_recipe(void *unused)
 {
     sim_command_wait();

@@ -181,8 +181,8 @@ static int open_log(struct sim_host_log *log, struct zmqnet_diag *diag)
     return zmqnet_raft_open(&log->raft, log->host->now.node, &options, diag);
 }
 
-/* "Except for the entries of an ordered log, the slots of all tables are allocated when a node is
- * opened." So what comes later is in proportion to the data, long before the documented total. */
+/* Except for the entries of a replicated log, the slots of all tables are allocated when a node is
+ * opened. So what comes later is in proportion to the data, long before the documented total. */
 static void check_heap(const struct sim_host *host, uint64_t opened_bytes)
 {
     const struct sim_plan *plan = sim_world.plan;
