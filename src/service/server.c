@@ -48,6 +48,7 @@ static void on_applied(const zmqnet_result *result, void *arg)
         .operation = ZN_LOG_APPEND,
         .status = status_for_client(result->status),
         .is_expired = result->cause == ZMQNET_CAUSE_TOO_OLD,
+        .is_shed = result->status == ZMQNET_EFULL,
         .index = result->index,
         .code = result->code,
         .reply = result->reply,

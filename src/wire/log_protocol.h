@@ -77,6 +77,7 @@ struct zn_log_response {
     size_t reply_bytes;
     char leader[ZN_NAME_MAX + 1]; /* APPEND */
     bool is_expired;              /* APPEND, with ZMQNET_EUNKNOWN: no further try can tell more */
+    bool is_shed;                 /* APPEND: the leader has no room. Not on the wire */
     bool may_retry;               /* BACKUP_CHUNK */
 
     /* POSITION */
