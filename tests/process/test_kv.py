@@ -120,7 +120,7 @@ def test_backup_after_a_power_failure():
             assert (last.code, last.json["complete"]) == (0, False), last
             assert "may never have been acknowledged" in last.err
             assert mesh.zmqnet("backup", "-n", "charlie", copy).code == 0, "the same again"
-            assert "the log gets longer" not in mesh.procs["charlie"].err.text()
+            assert "`save` is slow" not in mesh.procs["charlie"].err.text()
             mesh.kill("charlie")
             for name in mesh.names:
                 shutil.rmtree(mesh.dir / name)

@@ -601,21 +601,24 @@ LOG(a_leader_transfers_leadership)
     assert_true(has(leader, "one two"));
 }
 
-/* Without a sign of the leader the others would elect another one within two time-outs. Returns whether none was
- * elected while `apply` did not return at the leader. */
+/* Without a sign of the leader the others would elect another one within two time-outs. Returns whether it has led for
+ * longer than that while `apply` did not return: until it counted as stuck, and transferred leadership. */
 static bool goes_on_without_apply(void)
 {
     int leader = find_leader();
     const struct zmqnet_raft_status before = status_of(leader);
     pthread_mutex_lock(&members[leader].gate);
-    for (uint64_t end_us = zn_clock_us() + 2 * ZN_RAFT_ELECTION_US + ZN_SECOND / 2;
-         zn_clock_us() < end_us;)
+    uint64_t begin_us = zn_clock_us();
+    while (status_of((leader + 1) % SEATS).term == before.term) {
+        assert_true(zn_clock_us() < begin_us + DEADLINE_S * ZN_SECOND);
         append((leader + 1) % SEATS, "xx");
+    }
+    uint64_t led_us = zn_clock_us() - begin_us;
     const struct zmqnet_raft_status after = status_of(leader);
     pthread_mutex_unlock(&members[leader].gate);
     assert_true(after.applied < after.committed);
     assert_true(after.committed > before.committed + 2);
-    return after.term == before.term;
+    return led_us >= 2 * ZN_RAFT_ELECTION_US;
 }
 
 LOG(a_slow_apply_delays_neither_disk_nor_elections)
@@ -1465,7 +1468,7 @@ LOG(entries_are_applied_during_a_snapshot)
     append(BRAVO, "two ");
     AWAIT(all_have("one two "));
     append_empty(SAVED_AFTER / 2);
-    AWAIT(somebody_says("the log gets longer"));
+    AWAIT(somebody_says("`save` is slow"));
     shared->way = SAVE_WORKS;
     for (int i = 0; i < SEATS && save_in_thread; i++) /* a child is killed */
         sem_post(&shared->go_on);
