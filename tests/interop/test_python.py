@@ -151,8 +151,9 @@ with replica(state=Silent(1)) as alpha, replica("bravo", state=Silent(1)):
 
 
 @pytest.mark.limit(120)
-@pytest.mark.parametrize("calls, n", [("client.append_async", 50000), ("client.send_async", 10000),
-                                      ("alpha.append_async", 30000), ("alpha.read_async", 10000)])
+@pytest.mark.parametrize("calls, n", [pytest.param("client.append_async", 50000, marks=pytest.mark.slow),
+                                      pytest.param("alpha.append_async", 30000, marks=pytest.mark.slow),
+                                      ("client.send_async", 10000), ("alpha.read_async", 10000)])
 def test_calls_wait_their_turn(calls, n):
     """Each number is above the library's limit for these calls."""
     alone("""

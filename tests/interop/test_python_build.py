@@ -30,6 +30,7 @@ def test_a_wheel_carries_our_libraries_and_no_others(tmp_path):
         f"{tmp_path}/zmqnet/lib/libzmqnet{name}.so.1" for name in ("", "-http")}
 
 
+@pytest.mark.slow
 @pytest.mark.limit(120)
 def test_the_sdist_has_all_that_meson_needs(tmp_path):
     sdist = run(f"import backend; print(backend.build_sdist({str(tmp_path)!r}))", python.PACKAGE)

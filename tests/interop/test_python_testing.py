@@ -110,6 +110,7 @@ def test_it_passes(tmp_path, state):
     assert done.returncode == 0, done.stdout
 
 
+@pytest.mark.slow
 def test_the_test_of_the_readme(tmp_path):
     (tmp_path / "colours.py").write_text(python.readme("A replicated dict"))
     (tmp_path / "test_colours.py").write_text(python.readme("Test your state"))

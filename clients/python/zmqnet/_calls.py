@@ -264,8 +264,7 @@ class Calls:
             for number, outcome in outcomes:
                 if call := self._remove(number):
                     finished.append((call, outcome))
-                    is_answered = outcome[1] is None or isinstance(outcome[1], Refused)
-                    if call.lane and call.lane.waiting and is_answered:
+                    if call.lane and call.lane.waiting and is_answer(outcome):
                         call.lane.moved_at = time.monotonic()
             for lane in self._lanes:
                 self._admit(lane, finished)
@@ -313,6 +312,11 @@ class Calls:
         self._finish([(number, outcome)])
 
 
+def is_answer(outcome: Outcome) -> bool:
+    _, error = outcome
+    return error is None or isinstance(error, Refused)
+
+
 def new_items() -> ctypes.Array[ctypes.c_char]:
     return ctypes.create_string_buffer(ITEMS_MAX * ITEM.size)
 
@@ -358,12 +362,12 @@ def settle(finished: Finished) -> None:
         assert call.future
         if call.future.cancelled():
             continue
-        if isinstance(error, StopIteration):  # of a reader; no future takes it
-            error = RuntimeError("the function has raised StopIteration")
-        if error:
-            call.future.set_exception(error)
-        else:
+        if error is None:
             call.future.set_result(result)
+        elif isinstance(error, StopIteration):  # of a reader; no future takes it
+            call.future.set_exception(RuntimeError("the function has raised StopIteration"))
+        else:
+            call.future.set_exception(error)
 
 
 def schedule(loop: Loop, function: typing.Callable[..., object], *arguments: object) -> bool:
