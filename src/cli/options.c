@@ -22,7 +22,6 @@
 #include "zmqnet.h"
 
 #define VARIABLE_PREFIX "ZMQNET_"
-#define BINDINGS_VARIABLE "ZMQNET_LIBRARY" /* of the packages for Python and Node.js */
 
 #define ON(verb) (1u << ZN_VERB_##verb)
 #define AT(field) offsetof(struct zn_options, field)
@@ -243,8 +242,6 @@ bool zn_option_variable_is_unknown(const char *entry, struct zmqnet_diag *warnin
     char name[2 * ZN_OPTION_VARIABLE_MAX]; /* never the value, which may be a secret */
     snprintf(name, sizeof name, "%.*s", (int)strcspn(entry, "="), entry);
     if (strncasecmp(name, VARIABLE_PREFIX, prefix_bytes) != 0)
-        return false;
-    if (strcmp(name, BINDINGS_VARIABLE) == 0)
         return false;
 
     char hint[128] = "zmqnet help VERB lists the options, and --some-flag is ZMQNET_SOME_FLAG";

@@ -159,8 +159,9 @@ def test_unknown_key_is_warned_of(tmp_path, path, hint):
 
 
 def test_unknown_variable_is_warned_of():
-    known = {"ZMQNET_REPLACE": "1", "ZMQNET_HTTP_TOKEN": "file", "ZMQNET_LIBRARY": "file", "ZMQNETWORK": "1"}
-    unknown = {"ZMQNET_REPLCE": "secret", "zmqnet_data": "secret", "ZMQNET_\x1b" + "X" * 500: "secret"}
+    known = {"ZMQNET_REPLACE": "1", "ZMQNET_HTTP_TOKEN": "file", "ZMQNETWORK": "1"}
+    unknown = {"ZMQNET_REPLCE": "secret", "zmqnet_data": "secret", "ZMQNET_LIBRARY": "secret",
+               "ZMQNET_\x1b" + "X" * 500: "secret"}
     done = zmqnet("check", "-p", ROOT / "peers.json", extra_env=known | unknown)
     assert done.code == 0 and done.out.count("warning") == len(unknown), done
     assert "ZMQNET_REPLCE: unknown variable, ignored; did you mean ZMQNET_REPLACE?" in done.out
