@@ -205,6 +205,17 @@ async def main():
 asyncio.run(main())""")
 
 
+def test_the_bytes_of_waiting_calls_are_bounded():
+    alone("""
+zmqnet._calls.OPEN_MAX, zmqnet._calls.WAITING_BYTES_MAX = 1, 100
+async def main():
+    async with replica():
+        for _ in range(2):  # calls that have had their turn no longer count
+            results = await asyncio.gather(*map(client.send_async, [bytes(50)] * 4), return_exceptions=True)
+            assert [getattr(result, "name", "ok") for result in results] == ["ok", "ok", "ok", "EFULL"]
+asyncio.run(main())""")
+
+
 def test_calls_of_handlers_do_not_wait_behind_their_callers():
     alone("""
 async def main():

@@ -43,6 +43,7 @@ from .status import take_status
 OPEN_MAX = 1000
 OPEN_BYTES_MAX = 16 << 20
 WAITING_MAX = 1 << 20
+WAITING_BYTES_MAX = 1 << 30
 
 ITEMS_MAX = 256
 ITEM = struct.Struct("iiPP")  # struct zmqnet_item, for speed
@@ -88,10 +89,25 @@ class Lane:
         self.open = 0
         self.open_bytes = 0
         self.waiting: collections.OrderedDict[int, Call] = collections.OrderedDict()
+        self.waiting_bytes = 0
         self.moved_at = 0.0  # the last answer while calls were waiting, by time.monotonic()
 
     def has_room(self) -> bool:
         return self.open < OPEN_MAX and self.open_bytes < OPEN_BYTES_MAX
+
+    def enqueue(self, call: Call) -> bool:
+        """False: too many wait already."""
+        if len(self.waiting) >= WAITING_MAX or self.waiting_bytes >= WAITING_BYTES_MAX:
+            return False
+        self.waiting[call.number] = call
+        self.waiting_bytes += call.body_bytes
+        return True
+
+    def dequeue(self, number: int | None = None) -> Call:
+        """None: the first."""
+        call = self.waiting.pop(next(iter(self.waiting)) if number is None else number)
+        self.waiting_bytes -= call.body_bytes
+        return call
 
 
 class Descriptor:
@@ -163,11 +179,10 @@ class Calls:
             if not lane.waiting and lane.has_room():
                 if error := self._begin(call):
                     future.set_exception(error)
-            elif len(lane.waiting) < WAITING_MAX:
-                lane.waiting[call.number] = call
+            elif lane.enqueue(call):
                 loop.call_later(call.timeout_ms / 1000, self._expire, lane, call.number)
             else:
-                future.set_exception(failure(lib.EFULL, f"{WAITING_MAX} calls wait for their turn"))
+                future.set_exception(failure(lib.EFULL, "too many calls wait for their turn"))
         return future
 
     def _begin(self, call: Call) -> Error | None:
@@ -190,7 +205,7 @@ class Calls:
 
     def _admit(self, lane: Lane, finished: Finished) -> None:
         while lane.waiting and lane.has_room() and not self._handle.why_closed:
-            _, call = lane.waiting.popitem(last=False)
+            call = lane.dequeue()
             assert call.future
             is_abandoned = call.future.cancelled() or call.future.get_loop().is_closed()
             if not is_abandoned and (error := self._begin(call)):
@@ -207,7 +222,7 @@ class Calls:
             if left > 0:
                 call.future.get_loop().call_later(left, self._expire, lane, number)
                 return
-            del lane.waiting[number]
+            lane.dequeue(number)
         error = failure(lib.ENEVERSENT, "never sent: the calls before it were not answered in time")
         settle([(call, (None, error))])
 
@@ -280,7 +295,7 @@ class Calls:
             for lane in self._lanes:
                 while lane.waiting:
                     error = failure(lib.ENEVERSENT, "never sent: closed before its turn")
-                    finished.append((lane.waiting.popitem()[1], (None, error)))
+                    finished.append((lane.dequeue(), (None, error)))
         deliver(finished, None)
 
     def _got_status(self, _node: int, status: int, view: int, cause: int, number: int) -> None:
