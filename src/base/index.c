@@ -15,9 +15,14 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#define HEADS_IN_CACHE_LINE 16
+
+/* `b` is usually a sequence number. Consecutive ones get neighbouring chains, which saves most
+ * cache misses in a large table. Where such a run lies is as secret as any hash. */
 static uint32_t chain_of(const struct zn_index *x, uint64_t a, uint64_t b)
 {
-    return zn_hash(&x->hash, a, b) & (x->heads_n - 1);
+    uint32_t run = zn_hash(&x->hash, a, b / HEADS_IN_CACHE_LINE);
+    return (run ^ (uint32_t)(b % HEADS_IN_CACHE_LINE)) & (x->heads_n - 1);
 }
 
 int zn_index_init(struct zn_index *x, uint32_t slots_max, uint64_t seed)

@@ -8,11 +8,20 @@
 
 #include "base/limits.h"
 
+/* Not strspn(), which builds a table in each call: every message has a name. */
+static inline bool zn_name_allows(char c)
+{
+    bool is_letter = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
+    return is_letter || (c >= '0' && c <= '9') || c == '.' || c == '_' || c == '-';
+}
+
 /* It may be empty. */
 static inline bool zn_name_is_valid(const char *name)
 {
-    size_t n = strspn(name, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-");
-    return n <= ZN_NAME_MAX && name[n] == '\0';
+    for (size_t n = 0; name[n] != '\0'; n++)
+        if (n == ZN_NAME_MAX || !zn_name_allows(name[n]))
+            return false;
+    return true;
 }
 
 /* From untrusted bytes. Returns false, and leaves "", unless they are a valid name. */
