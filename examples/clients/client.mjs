@@ -13,10 +13,14 @@ import { fileURLToPath } from "node:url";
 import protobuf from "protobufjs";
 import { Dealer, Request } from "zeromq";
 
-const schema = fileURLToPath(new URL("../../proto/zmqnet.proto", import.meta.url));
-const Body = protobuf.loadSync(schema).lookupType("zmqnet.wire.Body");
+const LOG_CHANNEL = 127;
+const proto = (name) => fileURLToPath(new URL(`../../proto/${name}`, import.meta.url));
+const schema = protobuf.loadSync([proto("zmqnet.proto"), proto("zmqnet_log.proto")]);
+const Body = schema.lookupType("zmqnet.wire.Body");
+const LogRequest = schema.lookupType("zmqnet.log.Request");
+const LogResponse = schema.lookupType("zmqnet.log.Response");
 // The replica that appends the message to the replicated log.
-const { APPEND_TO: target = "" } = process.env;
+const { APPEND_TO: target } = process.env;
 const [sort, endpoint, message, keyFile, curveServerKey] = process.argv.slice(2);
 const socket = new { req: Request, dealer: Dealer }[sort]({ linger: 0, receiveTimeout: 2500 });
 if (keyFile) {
@@ -29,15 +33,36 @@ if (keyFile) {
 socket.connect(endpoint);
 // The highest bit of an origin is for clients that say HELLO.
 const origin = protobuf.util.Long.fromString(randomBytes(8).toString("hex"), true, 16).shru(1);
-const body = Buffer.from((target && "0 1750\n") + message);
-const channel = target ? 1 : 0;
-const ask = { kind: "SUBMIT", message: body, target, channel, origin, seq: 1, budgetMs: 2000 };
-await socket.send(Body.encode(Body.fromObject(ask)).finish());
-const [answer] = await socket.receive().catch(() => {
-    console.error("unknown: no answer in time, it may have happened");
-    process.exit(5);
-});
-const receipt = Body.toObject(Body.decode(answer), { enums: String, defaults: true });
+
+async function submit(seq, fields) {
+    const ask = { kind: "SUBMIT", origin, seq, budgetMs: 2000, ...fields };
+    await socket.send(Body.encode(Body.fromObject(ask)).finish());
+    const [answer] = await socket.receive().catch(() => {
+        console.error("unknown: no answer in time, it may have happened");
+        process.exit(5);
+    });
+    return Body.toObject(Body.decode(answer), { enums: String, defaults: true });
+}
+
+function askLog(seq, fields) {
+    const request = LogRequest.fromObject({ timeoutMs: 1750, ...fields });
+    return submit(seq, {
+        message: LogRequest.encode(request).finish(),
+        target,
+        channel: LOG_CHANNEL,
+    });
+}
+
+// An append names an entry that was committed before it, so the first one asks for that.
+async function append(body) {
+    const receipt = await askLog(1, { operation: "COMMIT_INDEX" });
+    if (receipt.code !== 0) return receipt;
+    const since = LogResponse.decode(receipt.deliveries[0].reply).index;
+    return askLog(2, { operation: "APPEND", since, body });
+}
+
+const body = Buffer.from(message);
+const receipt = target ? await append(body) : await submit(1, { message: body });
 for (const { name, outcome, cause } of receipt.deliveries)
     console.log(
         name.padEnd(10),

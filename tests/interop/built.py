@@ -21,6 +21,7 @@ from support import needs
 from support.env import BUILD, ROOT, clean, warnings
 
 CLIENTS = ROOT / "examples/clients"
+SCHEMAS = ("zmqnet.proto", "zmqnet_log.proto")
 _scratch = tempfile.TemporaryDirectory(prefix="zmqnet-test-clients-")
 
 
@@ -30,10 +31,10 @@ def _compile(*argv):
 
 @functools.cache
 def python_path():
-    """A directory with zmqnet_pb2.py."""
+    """A directory with zmqnet_pb2.py and zmqnet_log_pb2.py."""
     out = pathlib.Path(_scratch.name) / "python"
     out.mkdir()
-    _compile("protoc", "-I", ROOT / "proto", f"--python_out={out}", "zmqnet.proto")
+    _compile("protoc", "-I", ROOT / "proto", f"--python_out={out}", *SCHEMAS)
     return out
 
 
@@ -46,15 +47,15 @@ def python(program, *args):
 def client_c():
     out = pathlib.Path(_scratch.name) / "c"
     out.mkdir()
-    _compile("protoc-c", "-I", ROOT / "proto", f"--c_out={out}", "zmqnet.proto")
+    _compile("protoc-c", "-I", ROOT / "proto", f"--c_out={out}", *SCHEMAS)
     _compile("cc", *warnings(), f"-I{out}", CLIENTS / "client.c",
-             out / "zmqnet.pb-c.c", "-lzmq", "-lprotobuf-c", "-o", out / "client")
+             out / "zmqnet.pb-c.c", out / "zmqnet_log.pb-c.c", "-lzmq", "-lprotobuf-c", "-o", out / "client")
     return out / "client"
 
 
 def client_node():
     """client.mjs in a copy of the two directories that it takes, with its modules beside it."""
-    return _node_copy(CLIENTS, ROOT / "proto/zmqnet.proto") / "client.mjs"
+    return _node_copy(CLIENTS, *(ROOT / "proto" / name for name in SCHEMAS)) / "client.mjs"
 
 
 @functools.cache

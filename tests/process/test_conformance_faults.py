@@ -10,7 +10,7 @@ from support import wire
 from support.fake import FakeReplica
 from support.load import MAJORITY, take_answers
 from support.mesh import NEVER, Mesh
-from support.wait import wait_until
+from support.wait import holds_for, wait_until
 
 
 def outcomes(receipt):
@@ -139,6 +139,7 @@ def test_peer_restarted_with_the_request_open():
 
 # ---- overloaded ----
 
+STALLED_S = 1.1  # ZN_STALLED_US, and a little
 INFLIGHT, QUEUE = 4096, 2048  # messages for a peer: sent, at most, and waiting; src/base/limits.h
 
 
@@ -147,14 +148,16 @@ def outcome(answer, name):
 
 
 def test_backpressure_of_a_full_queue():
-    """One peer takes no more messages: requests beyond its queue are refused at once, and other peers
+    """One peer makes no progress: requests beyond its queue are refused at once, and other peers
     get theirs. Then the peer goes on, and runs all queued messages once."""
     count = INFLIGHT + QUEUE + 100
     with Mesh(obedient=["charlie"]) as mesh, \
             mesh.client("alpha", "dealer") as many:
-        for number in range(count):
-            text = f"number {number}" if number else "hold all"
-            many.send(many.submit_body(text, target="charlie", budget_ms=25_000))
+        many.send(many.submit_body("hold all", target="charlie", budget_ms=25_000))
+        wait_until(lambda: mesh.deliveries("charlie"), 5, "charlie holds the first")
+        holds_for(lambda: len(mesh.running()) == 3, STALLED_S, "until then, requests would wait for room")
+        for number in range(1, count):
+            many.send(many.submit_body(f"number {number}", target="charlie", budget_ms=25_000))
         wait_until(lambda: mesh.counters("alpha")["requests"] == count, 10, "alpha has them all")
         extra = mesh.counters("alpha")["queue_full"]
         room = count - extra

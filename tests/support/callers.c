@@ -33,9 +33,11 @@ static void print_failure(const struct zmqnet_call *call, bool all, const zmqnet
     printf("failed: %s %s, %s via %s: %s", all ? "broadcast" : "request",
            call->idempotent ? "idempotent" : "once", zmqnet_error_name(rc), r ? r->via : "-",
            r ? zmqnet_cause_text(r->cause) : "");
-    for (size_t i = 0; r && i < r->deliveries_n; i++)
-        printf(", %s %s (%s)", r->deliveries[i].name, zmqnet_outcome_name(r->deliveries[i].outcome),
-               zmqnet_cause_text(r->deliveries[i].cause));
+    for (size_t i = 0; r && i < r->deliveries_n; i++) {
+        const struct zmqnet_delivery *delivery = zmqnet_receipt_delivery(r, i);
+        printf(", %s %s (%s)", delivery->name, zmqnet_outcome_name(delivery->outcome),
+               zmqnet_cause_text(delivery->cause));
+    }
     putchar('\n');
 }
 
