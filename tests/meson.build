@@ -11,7 +11,7 @@ unit_tests = {
   'config': ['peers'],
   'wire': ['wire', 'wire_bad', 'wire_limits'],
   'mesh': ['failure_detector', 'mesh_calls', 'mesh_many', 'mesh_members', 'mesh_rare', 'mesh_rights', 'mesh_serve'],
-  'raft': ['progress', 'raft_frame', 'record'],
+  'raft': ['progress', 'raft_frame', 'record', 'snapshot'],
   'cluster': ['admission', 'bootstrap', 'contact', 'divergence', 'health', 'plan', 'reconcile', 'survivors',
               'throttle', 'upgrade'],
   'storage': ['storage', 'storage_sweeps'],

@@ -293,6 +293,26 @@ TEST(nonsense_is_no_receipt)
     drive_close(&d);
 }
 
+TEST(the_preferred_replica_is_asked_unless_another_answers_sooner)
+{
+    const struct zn_call_spec spec = {.ask = ZN_ASK_ONE, .target = -1, .preferred = 2};
+    struct driver *d = client_open(3, (struct zn_mesh_config){.via = -1, .calls_max = 8});
+    d->m->calls.seq = 1; /* each has answered a call */
+    for (int p = 0; p < 3; p++)
+        d->m->peers[p].routes[ZN_ASK_ONE] = (struct zn_route){.seq = 1, .took_us = ZN_MS};
+    for (int calls = 0; calls < 3; calls++)
+        drive_call(d, spec);
+    drive_flush(d);
+    assert_int_equal(d->requests_to[1], 3);
+
+    d->m->peers[1].routes[ZN_ASK_ONE].took_us = 50 * ZN_MS;
+    drive_call(d, spec);
+    drive_flush(d);
+    assert_int_equal(d->requests_to[1], 3);
+    assert_int_equal(d->requests_to[0] + d->requests_to[2], 1);
+    drive_close(&d);
+}
+
 /* A user would have seen: an overloaded log gets each append three times, and completes few. */
 TEST(a_patient_call_leaves_only_a_replica_that_answers_nothing)
 {

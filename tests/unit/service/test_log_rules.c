@@ -672,3 +672,19 @@ LOG(open_appends_are_bounded_in_bytes_and_a_retry_stays_unknown)
     zmqnet_result_free(&first);
     zmqnet_result_free(&again);
 }
+
+/* A later attempt of a client has the first one's `timeout_ms`, and less time. A user would have
+ * seen: an overloaded log spends its capacity on callers that have given up. */
+LOG(a_proposal_ends_with_its_caller)
+{
+    start(ALPHA); /* alone, so without a leader */
+    client_start("alpha");
+    uint8_t message[256];
+    size_t bytes = zn_log_request_encode(&valid, message);
+    const struct zmqnet_call call = {.channel = ZMQNET_CHANNEL_LOG, .timeout_ms = 500};
+    assert_int_not_equal(zmqnet_request(outsider.node, "alpha", message, bytes, &call, NULL), 0);
+    start(BRAVO);
+    start(CHARLIE);
+    append(ALPHA, "x");
+    assert_int_equal(count_at(ALPHA), 1);
+}
