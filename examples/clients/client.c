@@ -78,6 +78,7 @@ static Zmqnet__Wire__Body *append(char *replica, ProtobufCBinaryData body)
     Zmqnet__Log__Request request = ZMQNET__LOG__REQUEST__INIT;
     request.operation = ZMQNET__LOG__OPERATION__COMMIT_INDEX;
     request.timeout_ms = 1750;
+    request.leader_wait_ms = 1750; /* since we ask no other replica */
     Zmqnet__Wire__Body *receipt = ask_log(replica, &request);
     if (receipt->code != 0 || receipt->n_deliveries != 1)
         return receipt;

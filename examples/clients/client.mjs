@@ -45,7 +45,8 @@ async function submit(seq, fields) {
 }
 
 function askLog(seq, fields) {
-    const request = LogRequest.fromObject({ timeoutMs: 1750, ...fields });
+    // We ask no other replica, so this one should wait for a leader.
+    const request = LogRequest.fromObject({ timeoutMs: 1750, leaderWaitMs: 1750, ...fields });
     return submit(seq, {
         message: LogRequest.encode(request).finish(),
         target,

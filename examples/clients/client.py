@@ -37,7 +37,8 @@ def submit(seq, message, **fields):
 
 
 def ask_log(replica, seq, **fields):
-    request = Request(timeout_ms=1750, **fields)
+    # We ask no other replica, so this one should wait for a leader.
+    request = Request(timeout_ms=1750, leader_wait_ms=1750, **fields)
     return submit(seq, request.SerializeToString(), target=replica, channel=LOG_CHANNEL)
 
 

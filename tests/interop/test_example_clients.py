@@ -6,7 +6,8 @@ import re
 import built
 import pytest
 
-from support import ports
+from support import ports, wire
+from support.fake import FakeReplica
 from support.mesh import Mesh
 from support.log import Log, texts
 from support.proc import Proc, run
@@ -44,12 +45,24 @@ def test_receipt(language):
         assert len(set(ids)) == len(ids) >= 4, "a new id each time"
 
 
+def append(mesh, language, name):
+    return run("env", f"APPEND_TO={name}", *built.command(language, "dealer", mesh.endpoint("bravo"), "grüße"))
+
+
+def test_append_lets_the_replica_wait_for_a_leader(language):
+    """Regression: a log that had just started refused at once, and the client asks no other replica."""
+    with Mesh(run=2) as mesh, FakeReplica(mesh, "charlie") as fake:
+        wait_until(lambda: append(mesh, language, "charlie") and fake.requests, 20, "a request")
+        request = wire.proto("zmqnet_log").Request.FromString(fake.requests[0].message)
+        assert request.leader_wait_ms == request.timeout_ms > 0
+
+
 def test_append(language):
     with Log() as log:
         log.begin(*log.names)
-        done = answered(lambda: run("env", "APPEND_TO=charlie", *built.command(
-            language, "dealer", log.endpoint("bravo"), "grüße")))
-        assert (done.code, deliveries(done)) in ((0, {"charlie": "ACKED"}), (0, {"charlie": "SELF"})), done
+        # The first election may take longer than the client waits.
+        done = wait_until(lambda: (done := append(log, language, "charlie")).code == 0 and done, 20, "an append")
+        assert deliveries(done) in ({"charlie": "ACKED"}, {"charlie": "SELF"}), done
         wait_until(lambda: set(texts(log.equal())) == {"grüße"}, 10, "all have the entry")
 
 
