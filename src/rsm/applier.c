@@ -114,6 +114,16 @@ static void run_callbacks(struct zmqnet_raft *group)
     run->are_entries_first = run->entries_n > 0 && run->applied_n == 0;
 }
 
+static void apply_tail(struct zmqnet_raft *group, struct zn_fault *fault)
+{
+    struct zn_applier_run *run = &group->applier.run;
+    (void)announce(group, "apply");
+    do {
+        run->rc = zn_state_machine_apply_tail(group, fault);
+    } while (run->rc == 0 && zn_state_machine_has_tail(&group->state_machine) &&
+             announce(group, "apply"));
+}
+
 static void do_run(struct zmqnet_raft *group, struct zn_fault *fault)
 {
     struct zn_applier_run *run = &group->applier.run;
@@ -131,6 +141,7 @@ static void do_run(struct zmqnet_raft *group, struct zn_fault *fault)
         (void)announce(group, "load");
         run->rc = zn_state_machine_load(group, &run->snapshot, run->must_replace, fault);
         break;
+    case ZN_RUN_APPLY_TAIL: apply_tail(group, fault); break;
     }
     zn_requests_leave_callback();
     atomic_store_explicit(&group->shared.callback_us, 0, memory_order_relaxed);
@@ -171,6 +182,8 @@ static void snapshot_loaded(struct zmqnet_raft *group, const struct zn_fault *fa
                                fault->code == ZMQNET_ECONFIG ? NULL : remedy);
         return;
     }
+    if (zn_state_machine_has_tail(machine))
+        return;
     zn_divergence_begin_chain(&group->divergence, zn_rand_incarnation(), run->snapshot.index,
                               machine->on_disk_index, machine->checksum);
     if (!is_from_leader(group, &run->snapshot))
@@ -242,6 +255,7 @@ static void end_run(struct zmqnet_raft *group)
     case ZN_RUN_CALLBACKS: callbacks_ended(group); break;
     case ZN_RUN_TAKE_SNAPSHOT: zn_snapshot_take_captured(group); break;
     case ZN_RUN_LOAD_SNAPSHOT:
+    case ZN_RUN_APPLY_TAIL:
         if (!zn_group_is_stopped(group))
             snapshot_loaded(group, &applier->job.fault);
         break;
@@ -281,6 +295,9 @@ static enum zn_applier_run_kind next_kind(const struct zmqnet_raft *group)
 {
     if (!zn_group_is_running(group))
         return ZN_RUN_CALLBACKS;
+    /* The tail takes turns with the calls that fail meanwhile. */
+    if (zn_state_machine_has_tail(&group->state_machine))
+        return group->applier.run.kind == ZN_RUN_CALLBACKS ? ZN_RUN_APPLY_TAIL : ZN_RUN_CALLBACKS;
     if (group->snapshots.is_load_due)
         return may_load(group) ? ZN_RUN_LOAD_SNAPSHOT : ZN_RUN_CALLBACKS;
     return zn_snapshot_take_is_due(group) ? ZN_RUN_TAKE_SNAPSHOT : ZN_RUN_CALLBACKS;
@@ -293,7 +310,10 @@ static bool gather_callbacks(struct zmqnet_raft *group)
     bool has_event = zn_events_take(&group->events, &run->event);
     run->ended = zn_proposals_take_ended(group);
     run->reads = zn_reads_gather(group);
-    bool may_apply = !zn_group_is_stopped(group) && applier->stopped_index == 0;
+    /* Then even an empty run is due, since the tail goes on after it. */
+    bool is_loading =
+        zn_group_is_running(group) && zn_state_machine_has_tail(&group->state_machine);
+    bool may_apply = !zn_group_is_stopped(group) && applier->stopped_index == 0 && !is_loading;
     run->entries_n = may_apply ? applier->queued_n : 0;
     run->applied_n = 0;
     for (uint32_t i = 0; i < run->entries_n; i++) {
@@ -308,7 +328,7 @@ static bool gather_callbacks(struct zmqnet_raft *group)
         atomic_store_explicit(&entry->proposal, proposal, memory_order_relaxed);
     }
     return has_event || run->ended || run->reads || run->entries_n > 0 ||
-           zn_leadership_is_due(group);
+           zn_leadership_is_due(group) || is_loading;
 }
 
 /* Returns false if nothing is due. */

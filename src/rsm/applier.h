@@ -36,6 +36,7 @@ struct zn_applier_run {
         ZN_RUN_CALLBACKS, /* the next four fields, in their order */
         ZN_RUN_TAKE_SNAPSHOT,
         ZN_RUN_LOAD_SNAPSHOT,
+        ZN_RUN_APPLY_TAIL, /* of that snapshot (struct zn_log_tail) */
     } kind;
     struct zn_raft_event event;
     struct zn_proposal *ended; /* without an entry that is applied here */

@@ -23,8 +23,16 @@ int zn_state_machine_open(struct zn_state_machine *machine)
                             zn_rand_incarnation());
 }
 
+static void free_tail(struct zn_log_tail *tail)
+{
+    zn_bytes_free(&tail->records);
+    zn_raft_command_drop(&tail->configuration);
+    *tail = (struct zn_log_tail){0};
+}
+
 void zn_state_machine_close(struct zn_state_machine *machine)
 {
+    free_tail(&machine->tail);
     zn_sessions_close(&machine->sessions);
     zn_raft_command_drop(&machine->configuration);
 }
@@ -202,6 +210,7 @@ int zn_state_machine_apply(struct zmqnet_raft *group, uint64_t index,
 {
     struct zn_state_machine *machine = &group->state_machine;
     assert(index == zn_group_applied_index(group) + 1);
+    assert(!zn_state_machine_has_tail(machine));
     if (machine->is_foreign)
         return ZMQNET_ECONFIG;
     int rc = apply_entry(group, index, entry, result);
@@ -259,7 +268,6 @@ static int load_state_on_disk(struct zmqnet_raft *group, struct zn_snapshot_read
     return position.index >= needed_index ? 0 : ZMQNET_EINVAL;
 }
 
-/* A leaderless backup ends with the entries that were not applied yet, a WAL record for each. */
 static int take_tail_entry(struct zn_reader *in, uint64_t *index, struct zn_entries *entries)
 {
     struct zn_raft_promise promises[ZN_RAFT_PEERS_MAX];
@@ -271,23 +279,7 @@ static int take_tail_entry(struct zn_reader *in, uint64_t *index, struct zn_entr
     return entries->n == 1 && entries->at[0].command ? 0 : ZMQNET_EINVAL;
 }
 
-static int apply_log_tail(struct zmqnet_raft *group, const struct zn_bytes *records)
-{
-    struct zn_reader in = {records->data, records->data + records->n};
-    int rc = 0;
-    while (rc == 0 && zn_reader_left(&in) > 0) {
-        struct zn_entries entries = {0};
-        uint64_t index;
-        zmqnet_result result;
-        rc = take_tail_entry(&in, &index, &entries);
-        if (rc == 0)
-            rc = apply_entry(group, index, &entries.at[0], &result);
-        zn_entries_free(&entries);
-    }
-    return rc;
-}
-
-/* Such a tail begins with the configuration of the saved state, whose version may be a lower one
+/* A tail begins with the configuration of the saved state, whose version may be a lower one
  * than the snapshot's. */
 static int set_saved_version(struct zmqnet_raft *group, const struct zn_snapshot_reader *reader,
                              uint32_t version)
@@ -348,17 +340,23 @@ static int load_payload(struct zmqnet_raft *group, struct zn_snapshot_reader *re
         *fault = reader->failed;
         return fault->code;
     }
-    if (rc == 0 && reader->unapplied.n > 0)
-        rc = apply_log_tail(group, &reader->unapplied);
-    raise_version(group, program.version);
-    set_configuration(machine, reader->members);
     return explain(group, rc, reader->file.name, fault);
+}
+
+static void finish_load(struct zmqnet_raft *group, const struct zn_raft_snapshot *snapshot,
+                        struct zn_raft_command *configuration)
+{
+    raise_version(group, zn_raft_configuration_program(configuration).version);
+    set_configuration(&group->state_machine, configuration);
+    group->state_machine.applied_term = snapshot->term;
+    atomic_store(&group->shared.applied_index, snapshot->index);
 }
 
 int zn_state_machine_load(struct zmqnet_raft *group, const struct zn_raft_snapshot *snapshot,
                           bool must_replace, struct zn_fault *fault)
 {
     assert(snapshot->index > 0);
+    assert(!zn_state_machine_has_tail(&group->state_machine));
     struct zn_snapshot_reader reader;
     int rc = zn_snapshot_open(&reader, group->dir.fd, zn_datafile_snapshot(snapshot->index),
                               ZN_IO_CACHED, fault);
@@ -366,10 +364,41 @@ int zn_state_machine_load(struct zmqnet_raft *group, const struct zn_raft_snapsh
         rc = zn_snapshot_begin_payload(&reader, fault);
     if (rc == 0)
         rc = load_payload(group, &reader, must_replace, fault);
+    if (rc == 0 && reader.unapplied.n == 0) {
+        finish_load(group, snapshot, reader.members);
+    } else if (rc == 0) {
+        group->state_machine.tail = (struct zn_log_tail){
+            .records = reader.unapplied,
+            .snapshot = *snapshot,
+            .configuration = zn_raft_command_ref(reader.members),
+        };
+        reader.unapplied = (struct zn_bytes){0};
+    }
     zn_snapshot_close(&reader);
-    if (rc != 0)
-        return rc;
-    group->state_machine.applied_term = snapshot->term;
-    atomic_store(&group->shared.applied_index, snapshot->index);
+    return rc;
+}
+
+int zn_state_machine_apply_tail(struct zmqnet_raft *group, struct zn_fault *fault)
+{
+    assert(zn_state_machine_has_tail(&group->state_machine));
+    struct zn_log_tail *tail = &group->state_machine.tail;
+    const uint8_t *records = tail->records.data;
+    struct zn_reader in = {records + tail->applied_bytes, records + tail->records.n};
+    struct zn_entries entries = {0};
+    uint64_t index;
+    zmqnet_result result;
+    int rc = take_tail_entry(&in, &index, &entries);
+    if (rc == 0)
+        rc = apply_entry(group, index, &entries.at[0], &result);
+    zn_entries_free(&entries);
+    if (rc != 0) {
+        const struct zn_datafile file = zn_datafile_snapshot(tail->snapshot.index);
+        return explain(group, rc, file.name, fault);
+    }
+    tail->applied_bytes = (size_t)(in.at - records);
+    if (zn_reader_left(&in) == 0) {
+        finish_load(group, &tail->snapshot, tail->configuration);
+        free_tail(tail);
+    }
     return 0;
 }

@@ -6,10 +6,20 @@
 #ifndef ZN_RSM_STATE_MACHINE_H
 #define ZN_RSM_STATE_MACHINE_H
 
+#include "base/buffer.h"
 #include "raft/raft.h"
 #include "rsm/sessions.h"
 #include "storage/fault.h"
 #include "zmqnet_raft.h"
+
+/* A leaderless backup ends with the entries that were not applied yet. Its state is whole only once
+ * they are. All zero: no such snapshot is being loaded. */
+struct zn_log_tail {
+    struct zn_bytes records;               /* a WAL record for each entry */
+    size_t applied_bytes;                  /* of these */
+    struct zn_raft_snapshot snapshot;      /* that they belong to */
+    struct zn_raft_command *configuration; /* of that */
+};
 
 struct zn_state_machine {
     struct zn_sessions *sessions;
@@ -22,6 +32,7 @@ struct zn_state_machine {
     uint32_t version;  /* of the program, in force as of the last applied entry */
     char refusal[256]; /* why the last result was ZMQNET_EAPPLY */
     bool was_replaced; /* by the last snapshot; not so a state on disk that had all of it */
+    struct zn_log_tail tail;
 };
 
 /* Returns 0 or ZMQNET_ENOMEM. */
@@ -46,6 +57,15 @@ bool zn_state_machine_find_result(const struct zmqnet_raft *group,
  * is as before), or the code of `fault`: then the state is undefined. */
 int zn_state_machine_load(struct zmqnet_raft *group, const struct zn_raft_snapshot *snapshot,
                           bool must_replace, struct zn_fault *fault);
+
+/* Whether the load has yet to be completed, by zn_state_machine_apply_tail(). */
+static inline bool zn_state_machine_has_tail(const struct zn_state_machine *machine)
+{
+    return machine->tail.applied_bytes < machine->tail.records.n;
+}
+
+/* Applies one entry of the tail. Returns 0, or the code of `fault`: then the state is undefined. */
+int zn_state_machine_apply_tail(struct zmqnet_raft *group, struct zn_fault *fault);
 
 #define ZN_FOREIGN_STATE_TEXT                                                                      \
     "the program's state on disk belongs to another log: bring back the right one; or, if other "  \
