@@ -44,7 +44,8 @@ struct backup {
     uint64_t index;                 /* that the backup has to reach */
     struct zn_snapshot_check check; /* of what has been written */
     int failures_n;
-    uint64_t begun_us, progress_us; /* when the progress was last shown */
+    uint64_t asked_us;    /* for the first chunk */
+    uint64_t progress_us; /* when the progress was last shown */
 };
 
 static _Noreturn void file_failed(const struct backup *b)
@@ -95,7 +96,7 @@ static void show_progress(struct backup *b)
     b->progress_us = now_us;
     if (b->check.offset == 0)
         WARN(b, "%s is taking a snapshot, for %" PRIu64 " s now", b->via,
-             (uint64_t)((now_us - b->begun_us) / ZN_SECOND));
+             (uint64_t)((now_us - b->asked_us) / ZN_SECOND));
     else
         WARN(b, "%s has sent %.1f of %.1f MiB", b->via, (double)b->check.offset / (1 << 20),
              (double)b->check.header.of.bytes / (1 << 20));
@@ -366,12 +367,7 @@ static void finish_file(struct backup *b)
 int zn_cmd_backup(const struct zn_options *o)
 {
     uint64_t begun_us = zn_clock_us();
-    struct backup b = {
-        .o = *o,
-        .peers = zn_command_peers(o, false),
-        .begun_us = begun_us,
-        .progress_us = begun_us,
-    };
+    struct backup b = {.o = *o, .peers = zn_command_peers(o, false)};
     if (o->survivors && o->name != NULL)
         zn_command_fail(o, ZN_PROBLEM_USAGE, "leave one of them out",
                         "--survivors chooses the replica, and -n names one");
@@ -386,6 +382,8 @@ int zn_cmd_backup(const struct zn_options *o)
     if (b.to.is_stdout)
         b.o.json = false; /* stdout carries nothing but the backup */
     choose_source(&b);
+    b.asked_us = zn_clock_us();
+    b.progress_us = b.asked_us;
     while (b.check.offset == 0 || b.check.offset < b.check.header.of.bytes) {
         show_progress(&b);
         fetch_chunk(&b);
