@@ -264,6 +264,8 @@
 #define ZN_RAFT_REPORT_US (200 * ZN_MS)
 /* Samples of sync latency. */
 #define ZN_RAFT_SYNCS_KEPT 1000
+/* Chunks of backups that wait for the disk. */
+#define ZN_RAFT_BACKUP_CHUNKS_MAX 16
 /* A backup is abandoned if its next chunk is not requested for this long. */
 #define ZN_RAFT_BACKUP_IDLE_US (30 * ZN_SECOND)
 

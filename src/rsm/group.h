@@ -167,6 +167,7 @@ struct zmqnet_raft {
     struct zn_intake intake;
     struct zn_reads reads;
     struct zn_quotas client_quotas; /* bytes of open appends and queries, by owner */
+    struct zn_quotas backup_quotas; /* chunks that are being read, by owner */
     struct zn_diff diff;
     struct zn_events events;
     struct zn_records records;

@@ -10,6 +10,7 @@
 struct backup_chunk {
     struct zn_chunk_read read; /* first */
     uint64_t token;
+    uint32_t bucket; /* of its owner's quota */
     uint8_t data[ZN_RAFT_MESSAGE_BYTES_MAX];
 };
 
@@ -43,6 +44,7 @@ static void on_chunk_read(struct zn_job *job)
         response.text_bytes = strlen(diag.text);
     }
     zn_respond(group->node, chunk->token, &response);
+    zn_quota_release(&group->backup_quotas, chunk->bucket, 1);
     free(chunk);
 }
 
@@ -55,9 +57,15 @@ static int not_yet(struct zmqnet_raft *group, uint64_t token)
 static int send_chunk(struct zmqnet_raft *group, uint64_t token, uint64_t index, uint64_t offset)
 {
     zn_snapshots_hold_for_backup(&group->snapshots, index, group->now_us);
+    /* Few at a time: the preallocation of the WAL waits behind them in the file worker. */
+    uint32_t bucket = zn_node_quota_bucket(group->node, token);
+    if (!zn_quota_allows(&group->backup_quotas, bucket, ZN_RAFT_BACKUP_CHUNKS_MAX))
+        return not_yet(group, token);
     struct backup_chunk *chunk = malloc(sizeof *chunk);
     if (!chunk)
         return not_yet(group, token);
+    zn_quota_charge(&group->backup_quotas, bucket, 1);
+    chunk->bucket = bucket;
     chunk->token = token;
     chunk->read = (struct zn_chunk_read){
         .index = index,

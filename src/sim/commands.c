@@ -15,6 +15,7 @@
 #include "storage/snapshot_file.h"
 
 #define TIMEOUT_MS 3000
+#define GREEDY_CHUNKS 500
 
 struct client {
     zmqnet_node *node;
@@ -289,6 +290,29 @@ static uint64_t copy_snapshot(const struct client *client, unsigned log, uint64_
     return check.header.of.index;
 }
 
+static void ignore_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *arg)
+{
+    (void)node;
+    (void)receipt;
+    (void)arg;
+}
+
+/* As a home-made client may: all at once, and beyond the end. The replica's heap has to stand it. */
+static void ask_greedily(const struct client *client, unsigned log, uint64_t index)
+{
+    const struct zmqnet_call call = {.timeout_ms = TIMEOUT_MS, .channel = ZMQNET_CHANNEL_LOG};
+    struct zn_log_request request = {.operation = ZN_LOG_BACKUP_CHUNK, .index = index};
+    zn_log_request_set_name(&request, sim_log_name(log));
+    for (unsigned i = 0; i < GREEDY_CHUNKS; i++) {
+        uint8_t message[256];
+        request.offset += ZN_RAFT_MESSAGE_BYTES_MAX;
+        size_t bytes = zn_log_request_encode(&request, message);
+        (void)!zmqnet_request_async(client->node, NULL, message, bytes, &call, ignore_receipt,
+                                    NULL);
+    }
+    (void)ask_read_index(client, log); /* behind them */
+}
+
 uint64_t sim_command_backup(const struct sim_host *replica, unsigned log, bool has_leader)
 {
     struct client client = client_open(replica);
@@ -308,6 +332,8 @@ uint64_t sim_command_backup(const struct sim_host *replica, unsigned log, bool h
     if (!has_leader && replica->now.process != process)
         floor = 0;
     sim_history_backup(&replica->logs[log], floor, last);
+    if (has_leader && sim_one_in(2))
+        ask_greedily(&client, log, last);
     sim_note(SIM_STORY, replica->name, "log %u: has given a backup", log);
     zmqnet_close(&client.node);
     return floor;
