@@ -213,7 +213,7 @@
 /* The tail of the log that is kept in memory. */
 #define ZN_RAFT_LOG_ENTRIES_MAX 262144
 #define ZN_RAFT_LOG_BYTES_MAX (256u << 20)
-/* One AppendEntries, or one WAL record. A single entry may be longer. */
+/* One AppendEntries. A single entry may be longer. */
 #define ZN_RAFT_MESSAGE_ENTRIES_MAX 1024
 #define ZN_RAFT_MESSAGE_BYTES_MAX (256u << 10)
 /* Logs of one node. */

@@ -12,6 +12,9 @@
 #define CAPACITY_MIN (256u << 10)
 #define CAPACITY_MAX (16u << 20)
 #define SEGMENTS_PER_DISK 16
+/* One write of zeros. A short one holds up the records least. */
+#define ZEROS_BYTES_MIN (256u << 10)
+#define ZEROS_BYTES_MAX (4u << 20)
 #define RECYCLABLE_MAX 4
 
 /* ---- the sequence of segments ---- */
@@ -296,7 +299,10 @@ bool zn_wal_plan_segment(struct zn_wal *wal, size_t record_bytes, struct zn_prea
     const struct zn_segment *current = &wal->current.segment;
     uint64_t bytes = zn_whole_blocks(record_bytes);
     bool stays_half_empty = accepts(wal, &wal->current, bytes + current->capacity / 2);
-    if (stays_half_empty || accepts(wal, &wal->next, bytes) || !reserve(wal))
+    /* Long records may saturate the disk. To be done before this segment is full, the zeros then
+     * have to begin at once, and get half of the disk: in writes that are as long. */
+    bool is_long = bytes > ZEROS_BYTES_MIN;
+    if ((stays_half_empty && !is_long) || accepts(wal, &wal->next, bytes) || !reserve(wal))
         return false;
 
     uint64_t capacity = wal->current.fd < 0 ? CAPACITY_MIN : 2 * current->capacity;
@@ -307,7 +313,10 @@ bool zn_wal_plan_segment(struct zn_wal *wal, size_t record_bytes, struct zn_prea
     *plan = (struct zn_preallocation){
         .made = {zn_segment_empty(wal->storage_id, current->number + 1, capacity), .fd = -1},
         .checkpoint = zn_wal_checkpoint(wal),
+        .zeros_bytes = ZEROS_BYTES_MIN,
     };
+    if (is_long)
+        plan->zeros_bytes = bytes < ZEROS_BYTES_MAX ? (size_t)bytes : ZEROS_BYTES_MAX;
     zn_fs_close(&wal->next.fd); /* too short for this record, and replaced under the same name */
     if (wal->recyclable_n > 0 && wal->closed[0].capacity == capacity) {
         plan->recycled = wal->closed[0].number;
@@ -330,15 +339,17 @@ static bool recycle(const struct zn_datadir *dir, const struct zn_preallocation 
 }
 
 /* Writes the header, and zeros up to `end`. Returns 0, or -1 with errno. */
-static int format_segment(int fd, const struct zn_segment *segment, uint64_t end)
+static int format_segment(int fd, const struct zn_preallocation *plan, uint64_t end)
 {
-    static const _Alignas(ZN_BLOCK_BYTES) uint8_t zeros[CAPACITY_MIN];
+    /* Not const, so that it takes no space in the library's file. */
+    static _Alignas(ZN_BLOCK_BYTES) uint8_t zeros[ZEROS_BYTES_MAX];
+    assert(0 < plan->zeros_bytes && plan->zeros_bytes <= sizeof zeros);
     _Alignas(ZN_BLOCK_BYTES) uint8_t header[ZN_SEGMENT_HEADER_BYTES];
-    zn_segment_encode_header(segment, header);
+    zn_segment_encode_header(&plan->made.segment, header);
     if (zn_io_write(fd, header, sizeof header, 0) != 0)
         return -1;
-    for (uint64_t at = sizeof header; at < end; at += sizeof zeros) {
-        size_t n = end - at < sizeof zeros ? (size_t)(end - at) : sizeof zeros;
+    for (uint64_t at = sizeof header; at < end; at += plan->zeros_bytes) {
+        size_t n = end - at < plan->zeros_bytes ? (size_t)(end - at) : plan->zeros_bytes;
         if (zn_io_write(fd, zeros, n, at) != 0)
             return -1;
     }
@@ -360,7 +371,7 @@ static int make_segment(const struct zn_datadir *dir, const struct zn_preallocat
     int fd = zn_io_open_direct(dir->fd, ZN_NEW_SEGMENT_NAME, O_WRONLY | O_NOFOLLOW, &is_direct);
     if (fd < 0)
         return -1;
-    int rc = format_segment(fd, &plan->made.segment, end);
+    int rc = format_segment(fd, plan, end);
     zn_fs_close(&fd);
     return rc;
 }

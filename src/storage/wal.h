@@ -76,6 +76,7 @@ struct zn_preallocation {
     struct zn_open_segment made;
     uint64_t recycled; /* the number of an obsolete segment that can take its place; or 0 */
     struct zn_checkpoint checkpoint;
+    size_t zeros_bytes;  /* in one write */
     uint64_t free_bytes; /* afterwards */
 };
 

@@ -77,6 +77,21 @@ static void preallocate(void)
 
 /* ---- the directory ---- */
 
+/* Otherwise a saturated disk stands still, after each segment, for as long as the next one takes. */
+CASE(preallocation_keeps_up_with_long_records)
+{
+    struct zn_preallocation plan;
+    write_and_close(1, 1);
+    store_open(&s);
+    for (uint64_t index = 2; s.wal.current.segment.capacity < (4u << 20); index++)
+        OK(store_append(&s, index, 200u << 10));
+    assert_false(zn_wal_plan_segment(&s.wal, 1, &plan));
+    assert_true(zn_wal_plan_segment(&s.wal, 1u << 20, &plan));
+    assert_int_equal(plan.zeros_bytes, 1u << 20);
+    OK(store_preallocate(&s, &plan));
+    store_close(&s);
+}
+
 CASE(records_come_back)
 {
     store_open(&s);
