@@ -6,9 +6,10 @@
 
 /* There is always room for so much, so that batches can form and the pace is measured anew. */
 #define BACKLOG_ENTRIES_MIN 4
-#define BACKLOG_BYTES_MIN (4u << 20)
+#define BACKLOG_BYTES_MIN (512u << 10)
 /* The time of a shorter WAL record is that of the sync, not of its bytes. */
 #define LONG_RECORD_BYTES (128u << 10)
+#define DISK_WINDOW_US (2 * ZN_SECOND)
 
 int zn_admission_open(struct zn_admission_queue *queue, uint64_t seed)
 {
@@ -38,15 +39,15 @@ static uint64_t work_us(const struct zn_admission_queue *queue, uint64_t entries
     uint64_t disk_us = 0;
     if (entries_n >= BACKLOG_ENTRIES_MIN)
         apply_us = entries_n * queue->apply_ns / 1000;
-    if (bytes >= BACKLOG_BYTES_MIN && queue->disk_bytes_per_s != 0)
-        disk_us = bytes * ZN_SECOND / queue->disk_bytes_per_s;
+    if (bytes >= BACKLOG_BYTES_MIN && queue->written_bytes != 0)
+        disk_us = bytes * queue->written_us / queue->written_bytes;
     return apply_us > disk_us ? apply_us : disk_us;
 }
 
 /* With a half more for the error of the estimate. A short wait is the normal state. */
 static bool is_too_late(uint64_t wait_us, uint64_t deadline_us, uint64_t now_us)
 {
-    uint64_t needed_us = wait_us < ZN_ADMISSION_BACKLOG_US / 2 ? 0 : wait_us + wait_us / 2;
+    uint64_t needed_us = wait_us < ZN_ADMISSION_BACKLOG_US / 8 ? 0 : wait_us + wait_us / 2;
     return deadline_us <= now_us + needed_us;
 }
 
@@ -170,8 +171,15 @@ void zn_admission_time_apply(struct zn_admission_queue *queue, uint32_t entries_
     average(&queue->apply_ns, took_us * 1000 / entries_n);
 }
 
+/* Sums, since an average of rates would all but ignore the one write in many that stalls. */
 void zn_admission_time_write(struct zn_admission_queue *queue, uint64_t bytes, uint64_t took_us)
 {
-    if (bytes >= LONG_RECORD_BYTES)
-        average(&queue->disk_bytes_per_s, bytes * ZN_SECOND / (took_us + 1));
+    if (bytes < LONG_RECORD_BYTES)
+        return;
+    if (queue->written_us > DISK_WINDOW_US) {
+        queue->written_bytes /= 2;
+        queue->written_us /= 2;
+    }
+    queue->written_bytes += bytes;
+    queue->written_us += took_us;
 }

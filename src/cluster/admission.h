@@ -38,9 +38,9 @@ struct zn_admission_queue {
     uint64_t waiting_bytes;
     uint64_t unapplied_bytes;
     uint64_t term; /* in which this replica leads; 0: it does not */
-    /* Moving averages; 0: not known. */
-    uint64_t apply_ns;         /* for an entry */
-    uint64_t disk_bytes_per_s; /* of long WAL records */
+    /* The recent pace; 0: not known. */
+    uint64_t apply_ns;                  /* a moving average, for an entry */
+    uint64_t written_bytes, written_us; /* decaying sums, of long WAL records */
 };
 
 /* Returns 0 or ZMQNET_ENOMEM. The seed is secret. An all-zero queue may be closed. */

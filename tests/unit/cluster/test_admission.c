@@ -113,14 +113,30 @@ TEST(a_slow_apply_keeps_the_log_short)
 TEST(a_slow_disk_keeps_the_log_short)
 {
     begin();
-    zn_admission_time_write(&queue, 1 << 20, ZN_SECOND);
+    zn_admission_time_write(&queue, 128 << 10, ZN_SECOND);
     for (uint64_t seq = 1; seq <= 5; seq++)
-        assert_true(offer_bytes(seq, 1 << 20, 0, LATE_US));
+        assert_true(offer_bytes(seq, 128 << 10, 0, LATE_US));
     for (uint64_t seq = 1; seq <= 4; seq++)
         append(seq, seq);
     assert_int_equal(zn_admission_judge(&queue, 4, NOW_US), ZN_ADMISSION_WAIT);
     zn_admission_applied(&queue, 1);
     append(5, 5);
+    zn_admission_close(&queue);
+}
+
+TEST(a_write_that_has_stalled_counts_for_a_while)
+{
+    begin();
+    assert_true(offer_bytes(1, 1 << 20, 0, LATE_US));
+    append(1, 1);
+    assert_true(offer_bytes(2, 1, 0, NOW_US + 100 * ZN_MS));
+    zn_admission_time_write(&queue, 1 << 20, ZN_SECOND);
+    for (int i = 0; i < 9; i++)
+        zn_admission_time_write(&queue, 1 << 20, 10 * ZN_MS);
+    assert_int_equal(zn_admission_judge(&queue, 1, NOW_US), ZN_ADMISSION_REFUSE);
+    for (int i = 0; i < 100; i++)
+        zn_admission_time_write(&queue, 1 << 20, 10 * ZN_MS);
+    append(2, 2);
     zn_admission_close(&queue);
 }
 
