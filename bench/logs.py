@@ -90,14 +90,22 @@ def latencies(log, seconds, directory):
 
 
 def overload(bottleneck, seconds, directory):
-    """The best rate of a log with this bottleneck, from a closed loop; and then the same log under OVERLOAD times as much."""
+    """The best rate of a log with this bottleneck, from a closed loop; and then a new log under OVERLOAD times as much. The same
+    log would be faster by then, since it recycles its WAL segments."""
     apply_us, disk_bytes_per_s, entry_bytes = BOTTLENECKS[bottleneck]
     disk = {"LD_PRELOAD": str(_program("libslow_disk.so")), "DISK_BYTES_PER_S": str(disk_bytes_per_s)} if disk_bytes_per_s else {}
+    program = _program("log_offered")
+
+    def start(procs, scratch):
+        path = _peers(scratch)
+        procs += [Proc([program, "serve", path, name, scratch / name, apply_us], extra_env=_library() | disk) for name in NAMES]
+        return path
+
     with _scratch(directory) as (procs, scratch):
-        program, path = _program("log_offered"), _peers(scratch)
-        replicas = [Proc([program, "serve", path, name, scratch / name, apply_us], extra_env=_library() | disk) for name in NAMES]
-        procs += replicas
-        best = _client(procs, seconds, program, "open", path, BEST_OPEN, round(1000 * seconds), entry_bytes)["rate"]
+        best = _client(procs, seconds, program, "open", start(procs, scratch), BEST_OPEN, round(1000 * seconds), entry_bytes)["rate"]
+    with _scratch(directory) as (procs, scratch):
+        path = start(procs, scratch)
+        replicas = list(procs)
         client = Proc([program, "rate", path, round(OVERLOAD * best), round(1000 * seconds), entry_bytes], extra_env=_library())
         procs.append(client)
         wait_until(lambda: client.out.matching("^loading$"), START_SECONDS, "the load")
