@@ -197,3 +197,9 @@ def test_port_in_the_ephemeral_range_is_warned_of(tmp_path):
     path.write_text(peers_text({"alpha": 40000, "bravo": 3265}))
     warned = warnings(path)
     assert len(warned) == 1 and "alpha: port 40000 is" in warned[0], warned
+
+
+def test_a_witness_is_shown(tmp_path):
+    (tmp_path / "peers.json").write_text(changed(["replicas", 2, "log"], "witness"))
+    done = zmqnet("-p", tmp_path / "peers.json", "check")
+    assert ":3265, charlie 127.0.0.1:3266 (witness);" in done.out, done

@@ -49,6 +49,8 @@ static void put_text(const struct zn_options *o, const zmqnet_peers *peers,
     for (size_t i = 0; i < count; i++) {
         const struct zmqnet_replica *r = zmqnet_peers_get(peers, i);
         zn_text_printf(out, "%s %s %s", i > 0 ? "," : "", r->name, r->endpoint + strlen("tcp://"));
+        if (r->role == ZMQNET_ROLE_WITNESS || r->role == ZMQNET_ROLE_OBSERVER)
+            zn_text_printf(out, " (%s)", zmqnet_role_name(r->role));
     }
     zn_text_printf(out, "; hash %s\n", ZN_HASH(zmqnet_peers_hash(peers)));
     zn_keys_explain(o, peers, out);
