@@ -43,9 +43,23 @@ static int on_check_file(void *arg, const zmqnet_peers *file, struct zmqnet_diag
     return rc;
 }
 
+/* Probably a typo; but the next version of the program may open it. */
+static void warn_of_unknown_logs(const struct zn_groups *groups)
+{
+    zmqnet_node *node = groups->all[0]->node;
+    zmqnet_peers *file = zmqnet_node_peers(node);
+    for (size_t i = 0; i < file->logs_n; i++)
+        if (!zn_groups_find(groups, file->logs[i].name))
+            zn_log_write(zn_node_log(node), ZMQNET_LEVEL_WARN, "peers.unknown_log", "name=%s",
+                         file->logs[i].name);
+    zmqnet_peers_free(&file);
+}
+
 static void on_file(void *arg)
 {
     const struct zn_groups *groups = arg;
+    if (groups->n > 0)
+        warn_of_unknown_logs(groups);
     for (int i = 0; i < groups->n; i++)
         if (!groups->all[i]->is_detached)
             zn_membership_file_changed(groups->all[i]);

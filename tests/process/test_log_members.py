@@ -269,3 +269,11 @@ def test_only_an_operator_ends_an_alarm():
         log.wait_complete()
         assert log.zmqnet("diff", "--accept", "1..9", "--key", log.key_of("sender")).code == 7
         assert log.zmqnet("diff", "--accept", "1..9").code == 0
+
+
+def test_reload_warns_of_a_log_that_is_not_open():
+    with Log(1) as log:
+        log.begin("alpha")
+        log.edit_peers(lambda file: file.update(logs=[{"name": "pairs", "members": ["alpha"]}]))
+        log.reload()
+        wait_until(lambda: log.procs["alpha"].err.matching("warn +peers.unknown_log name=pairs"), 5, "the warning")
