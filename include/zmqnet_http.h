@@ -11,9 +11,8 @@
  *     zmqnet_http_close(&http);                        last, so that open requests are answered
  *
  * This is a library of its own, `pkg-config --libs zmqnet-http`, which needs libmicrohttpd, and
- * libzmqnet of the very same release. It
- * answers in threads of its own, in which all signals are blocked. The node needs its own thread
- * (zmqnet_start()).
+ * libzmqnet of the very same release. It answers in threads of its own, in which all signals are
+ * blocked. The node needs its own thread (zmqnet_start()).
  */
 #ifndef ZMQNET_HTTP_H
 #define ZMQNET_HTTP_H
@@ -37,8 +36,8 @@ typedef struct zmqnet_http zmqnet_http;
  *             except for the health.
  * diag        on failure: the problem and the remedy; may be NULL.
  * Returns 0, ZMQNET_EINVAL (the address, or the token), ZMQNET_ESECURITY (others can read the
- * token), ZMQNET_EADDRINUSE, ZMQNET_EADDR, ZMQNET_ESTATE, ZMQNET_ESYSTEM, ZMQNET_ENOMEM. Become a
- * daemon before this call.
+ * token), ZMQNET_EADDRINUSE, ZMQNET_EADDR, ZMQNET_ESTATE (also: libzmqnet is of another release),
+ * ZMQNET_ESYSTEM, ZMQNET_ENOMEM. Become a daemon before this call.
  * Blocks only to read the file. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_http_open(zmqnet_http **http, zmqnet_node *node,
                                                zmqnet_raft *log, const char *address,

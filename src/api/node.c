@@ -142,3 +142,6 @@ void zmqnet_close(zmqnet_node **handle)
     if (module)
         module->free(module->arg);
 }
+
+/* Not in base/, of which libzmqnet-http has a copy. */
+const char *zmqnet_version(void) { return ZMQNET_VERSION; }

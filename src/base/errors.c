@@ -19,8 +19,6 @@ int zn_error_set(struct zmqnet_diag *diag, int code, const char *format, ...)
     return code;
 }
 
-const char *zmqnet_version(void) { return ZMQNET_VERSION; }
-
 #define CASE_NAME(name, value, text)                                                               \
     case value: return #name;
 

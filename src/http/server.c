@@ -326,6 +326,11 @@ int zmqnet_http_open(zmqnet_http **out, zmqnet_node *node, zmqnet_raft *log, con
     if (diag == NULL)
         diag = &unread;
     *diag = (struct zmqnet_diag){0};
+    if (strcmp(zmqnet_version(), ZMQNET_VERSION) != 0)
+        return zn_error_set(
+            diag, ZMQNET_ESTATE,
+            "libzmqnet-http is %s, and libzmqnet is %s: install both of one release",
+            ZMQNET_VERSION, zmqnet_version());
     if (name[0] == '\0')
         return zn_error_set(diag, ZMQNET_EINVAL, "HTTP is for replicas");
     struct zmqnet_http *h = calloc(1, sizeof *h);

@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from support import abi, env, ports
+from support import abi, build, env, ports
 from support.mesh import peers_text
 
 INCLUDE = env.ROOT / "include"
@@ -44,6 +44,18 @@ def test_program_runs(tmp_path, grown):
     done = subprocess.run([tmp_path / "program"], cwd=tmp_path, capture_output=True, text=True, check=False,
                           env={**os.environ, "LD_LIBRARY_PATH": str(tmp_path if grown else env.BUILD / "src")})
     assert (done.returncode, done.stdout) == (0, f"a delivery has grown by {24 * grown} bytes\n"), done.stderr
+
+
+def test_http_library_refuses_another_release(tmp_path):
+    """Unlike a program, it indexes the arrays of a status."""
+    subprocess.run(["cc", "-I", INCLUDE, env.ROOT / "examples/http/votes.c", "-L", env.BUILD / "src", "-lzmqnet-http", "-lzmqnet",
+                    "-o", tmp_path / "votes"], check=True)
+    port, http_port = ports.take(2)
+    (tmp_path / "peers.json").write_text(peers_text({"alpha": port}))
+    done = subprocess.run([tmp_path / "votes", "peers.json", "alpha", f"127.0.0.1:{http_port}"], cwd=tmp_path, input="",
+                          capture_output=True, text=True, check=False,
+                          env={"LD_LIBRARY_PATH": env.BUILD / "src", "LD_PRELOAD": build.preload("other_release.c")})
+    assert done.returncode == 1 and "libzmqnet is 99.0.0" in done.stderr, done
 
 
 def test_only_small_values_never_grow():

@@ -223,7 +223,7 @@ CASE(looking_up_allocates_nothing)
     size_t before = allocs_calls();
     assert_non_null(zmqnet_error_name(ZMQNET_ENOMEM));
     assert_non_null(zmqnet_error_text(ZMQNET_ENOMEM));
-    assert_non_null(zmqnet_version());
+    assert_string_equal(zmqnet_version(), ZMQNET_VERSION);
     assert_non_null(zmqnet_outcome_name(ZMQNET_OUTCOME_SELF));
     assert_non_null(zmqnet_state_name(ZMQNET_STATE_UP));
     assert_int_equal(zmqnet_peers_count(peers), 2);

@@ -77,8 +77,6 @@ TEST(causes_have_texts)
     assert_string_equal(zmqnet_cause_text((enum zmqnet_cause)UINT32_MAX), "another cause");
 }
 
-TEST(version_is_that_of_the_header) { assert_string_equal(zmqnet_version(), ZMQNET_VERSION); }
-
 struct record {
     int n;
     enum zmqnet_level level;
