@@ -173,6 +173,7 @@ struct zmqnet_raft_options {
     /* Answer zmqnet_raft_query(), and change nothing. Linearizable: the state includes everything
      * acknowledged anywhere before the query arrived. The reply may be as long as a message.
      * Returns a code as `apply` does, or ZMQNET_LATER: zmqnet_raft_answer() gives the answer.
+     * ZMQNET_CANNOT_APPLY stops nothing here, and sends this caller to another replica.
      * NULL: queries fail with ZMQNET_ENOLOG. */
     int (*query)(const struct zmqnet_query *query, const void **reply, size_t *reply_bytes,
                  void *arg);

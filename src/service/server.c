@@ -128,7 +128,9 @@ static void call_query(const struct query *query)
     const void *reply = NULL;
     size_t reply_bytes = 0;
     int code = group->options.query(&shown, &reply, &reply_bytes, group->options.arg);
-    if (code != ZMQNET_LATER)
+    if (code == ZMQNET_CANNOT_APPLY)
+        zn_respond_failure(group->node, query->token, ZN_LOG_QUERY, ZMQNET_EAPPLY, NULL);
+    else if (code != ZMQNET_LATER)
         zmqnet_raft_answer(group, query->token, zn_application_code(code), reply,
                            reply ? reply_bytes : 0);
 }
