@@ -58,6 +58,8 @@ const CLASSES = {
     [STATUS.EFULL]: Full,
 };
 
+const TURNED_DOWN = ["EFULL", "ECLOSED", "ENOMEM", "EUNKNOWN"];
+
 const textOf = (status) => addon.errors[status]?.text ?? `error ${status}`;
 
 export function errorOf(status, text, receipt) {
@@ -86,6 +88,14 @@ export function errorOfResult(result) {
     if (result.status === 0) return new Refused(result.code, result.reply, result);
     const why = result.why && `: ${result.why}`;
     return errorOf(result.status, textOf(result.status) + why, result);
+}
+
+/* A retry that the library has not taken must not say "never applied", nor lose the ticket. */
+export function errorOfRetry(error, earlier) {
+    const isTurnedDown = error instanceof MeshError && TURNED_DOWN.includes(error.kind);
+    if (!isTurnedDown || error.receipt !== undefined) return error;
+    const text = `an earlier try may be applied; this one: ${error.message}`;
+    return errorOf(STATUS.EUNKNOWN, text, earlier.receipt);
 }
 
 /* Of a call for a status. */

@@ -5,7 +5,14 @@ import { existsSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { addon } from "./addon.js";
 import { LEVELS, QUORUMS, checkOptions, checkRequired, toBytes, toPeers } from "./arguments.js";
-import { STATUS, errorOf, errorOfReceipt, errorOfResult, errorOfStatus } from "./errors.js";
+import {
+    STATUS,
+    errorOf,
+    errorOfReceipt,
+    errorOfResult,
+    errorOfRetry,
+    errorOfStatus,
+} from "./errors.js";
 import { Handle, checkStatus } from "./handle.js";
 import { LOG_OPTIONS, Log } from "./log.js";
 import { Inbox, Message } from "./messages.js";
@@ -169,7 +176,11 @@ class MeshNode extends EventEmitter {
         options.ticket = options.retry?.receipt?.ticket;
         const start = (native, call) =>
             addon.append(native, call, options, body, options.log, own?.number);
-        return this.#handle.call("log", options, start, settleResult);
+        try {
+            return await this.#handle.call("log", options, start, settleResult);
+        } catch (error) {
+            throw options.retry ? errorOfRetry(error, options.retry) : error;
+        }
     }
 
     async read(query, given) {

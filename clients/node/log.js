@@ -40,6 +40,7 @@ function isOutOfMemory(error) {
 
 /* Whether the exception may be one that other replicas do not get for the same entry. */
 function isLocalFailure(error) {
+    if (error instanceof Refused) return false;
     for (let i = 0; i < CAUSES_MAX && error; i++) {
         if (error instanceof Stop || typeof error.syscall === "string" || isOutOfMemory(error))
             return true;

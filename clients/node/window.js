@@ -22,7 +22,7 @@ export class Window {
     #waitingBytes = 0;
     #first = 0;
     #end = 0;
-    #answeredAt = 0;
+    #answeredAt = -Infinity;
 
     constructor(callsMax, bytesMax = Infinity) {
         this.#callsMax = callsMax;
@@ -35,14 +35,16 @@ export class Window {
             return;
         }
         call.position = this.#end++;
-        call.addedAt = performance.now();
         this.#waiting.set(call.position, call);
         this.#waitingBytes += call.bytes;
         this.#advance();
+        if (this.#waiting.has(call.position) && call.patience < Infinity)
+            this.#expireAfter(call, call.patience);
     }
 
     /* A call that is in flight keeps its place until it is complete. */
     cancel(call) {
+        clearTimeout(call.timer);
         if (this.#waiting.delete(call.position)) this.#waitingBytes -= call.bytes;
     }
 
@@ -50,7 +52,6 @@ export class Window {
         this.#inFlight--;
         this.#inFlightBytes -= call.bytes;
         if (isAnswered) this.#answeredAt = performance.now();
-        else this.#rejectStale();
         this.#advance();
     }
 
@@ -80,14 +81,19 @@ export class Window {
         return true;
     }
 
-    #rejectStale() {
-        const now = performance.now();
-        for (; this.#first < this.#end; this.#first++) {
-            const call = this.#waiting.get(this.#first);
-            if (!call) continue;
-            if (now - Math.max(call.addedAt, this.#answeredAt) < call.patience) return;
-            this.cancel(call);
-            call.reject(errorOf(STATUS.EFULL, "not sent: the calls before it got no answer"));
+    /* If the event loop was blocked, the answers of that time come before the immediate. */
+    #expireAfter(call, ms) {
+        call.timer = setTimeout(setImmediate, Math.ceil(ms), () => this.#expire(call));
+    }
+
+    #expire(call) {
+        if (!this.#waiting.has(call.position)) return;
+        const left = this.#answeredAt + call.patience - performance.now();
+        if (left > 0) {
+            this.#expireAfter(call, left);
+            return;
         }
+        this.cancel(call);
+        call.reject(errorOf(STATUS.EFULL, "not sent: the calls before it got no answer"));
     }
 }

@@ -282,6 +282,7 @@ await replica.close();""", f"127.0.0.1:{ports.take(1)[0]}")
     ('JSON.parse("{")', False),
     ("new Array(-1)", False),
     ("throw null", False),
+    ('throw Object.assign(new Refused(400), { cause: { syscall: "open" } })', False),
 ])
 def test_a_local_failure_is_no_result(failure, stops):
     run_alone(f"""
@@ -290,6 +291,27 @@ await assert.rejects(replica.append("x"), {{ name: "{'Unknown' if stops else 'Re
 if ({json.dumps(stops)}) await until(() => replica.logStatus().stoppedAt > 0);
 else await replica.barrier();
 await replica.close();""")
+
+
+@pytest.mark.parametrize("method", ["apply", "digest"])
+def test_half_an_entry_is_never_saved(method):
+    """Regression: the backup had its changes, and the entry too, which a restore then applied again."""
+    run_alone(f"""
+import {{ execFile }} from "node:child_process";
+import {{ promisify }} from "node:util";
+const replica = alpha({{ state: state({{ {method}() {{ throw new Stop("half way"); }} }}) }});
+await assert.rejects(replica.append("x"));
+await until(() => replica.logStatus().stoppedAt > 0);
+await assert.rejects(promisify(execFile)("{env.ZMQNET}", ["backup", "-n", "alpha", "copy"]), /the state cannot be saved/);
+await replica.close();""")
+
+
+def test_a_retry_that_fails_here_stays_unknown():
+    run_alone("""
+const replica = alpha({ state: state({ apply() { throw new Stop("why"); } }) });
+const retry = await replica.append("x").catch((error) => error);
+await replica.close();
+await assert.rejects(replica.append("x", { retry }), { name: "Unknown", receipt: retry.receipt });""")
 
 
 def test_an_exit_in_apply_is_no_result():
@@ -363,6 +385,15 @@ assert.ok(all.at(-1).reason instanceof zmqnet.Full);
 await replica.close({ grace: 0 });""")
 
 
+def test_a_waiting_call_does_not_wait_for_the_timeouts_of_others():
+    run_alone("""
+const replica = alpha({ timeout: 300000 });  // it never answers
+const calls = Promise.allSettled(Array.from({ length: 2000 }, () => replica.send("x")));
+await assert.rejects(replica.send("x", { timeout: 50 }), { name: "Full" });
+await replica.close({ grace: 0 });
+await calls;""")
+
+
 def test_close_ends_all_calls():
     run_alone("""
 const replica = alpha({ timeout: 300000 });
@@ -397,6 +428,24 @@ if (workerData === "closing") replica.close(), block("closing");
 if (workerData === "exit") parentPort.postMessage("now"), process.exit();
 parentPort.postMessage("now");
 """
+
+
+def test_a_worker_that_is_terminated_in_a_query_gives_no_result():
+    with Mesh(1, run=0) as mesh:
+        (mesh.dir / "worker.mjs").write_text(PREAMBLE + """
+import { parentPort } from "node:worker_threads";
+await alpha({ state: state({ query() { for (parentPort.postMessage("now"); ; ); } }) }).barrier();
+parentPort.postMessage("ready");""")
+        run(mesh, """
+import { Worker } from "node:worker_threads";
+const worker = new Worker("./worker.mjs");
+await once(worker, "message");
+const outcome = client().read("").catch((error) => error);
+await once(worker, "message");
+await worker.terminate();
+const replica = alpha({ state: state({ query: () => "answer" }) });
+assert.ok(!((await outcome) instanceof Refused));
+await replica.close();""")
 
 
 @pytest.mark.parametrize("moment", ["idle", "busy", "in apply", "closing", "exit"])

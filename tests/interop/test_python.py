@@ -8,14 +8,14 @@ import signal
 
 import pytest
 
-from support import ports, python
+from support import env, ports, python
 from support.mesh import Mesh
 from support.wait import wait_until
 
 pytestmark = python.unsanitized
 
 PREAMBLE = """
-import asyncio, concurrent.futures, json, os, queue, signal, sys, threading, time, zmqnet
+import asyncio, concurrent.futures, json, os, queue, signal, subprocess, sys, threading, time, zmqnet
 class Sum:
     n = 0
     def apply(self, entry):
@@ -98,19 +98,74 @@ with replica(state=failing(lambda: throw(RecursionError()))) as alpha:
 """)
 
 
-def test_half_an_entry_is_never_saved():
-    alone("""
+@pytest.mark.parametrize("failure", ["MemoryError", "zmqnet.Stop", "zmqnet.Stop from OSError()"])
+def test_half_an_entry_is_never_saved(failure):
+    """Regression: the backup had its changes, and the entry too, which a restore then applied again."""
+    alone(f"""
 class Torn(Sum):
     def apply(self, entry):
         super().apply(entry)
-        raise MemoryError
-log = zmqnet.Log(Torn(), "data")
-with replica(logs=[log]) as alpha:
-    alpha.read("")
-    assert log._save_begin(None) == 0
-    raised(alpha.append, "1", timeout=1)
+        raise {failure}
+with replica(state=Torn()) as alpha:
+    raised(alpha.append, "1")
     until(lambda: alpha.log_status().stopped_at)
-    assert log._save_begin(None) == -1
+    done = subprocess.run([sys.argv[1], "backup", "-n", "alpha", "copy"], capture_output=True, text=True)
+    assert "the state cannot be saved" in done.stderr and not os.path.exists("copy"), done
+""", env.ZMQNET)
+
+
+def test_a_refusal_is_one_whatever_its_cause():
+    alone("""
+class Careful(Sum):
+    def apply(self, entry):
+        raise zmqnet.Refused(400) from OSError("not a gzipped file")
+with replica(state=Careful()) as alpha:
+    assert raised(alpha.append, "1").code == 400
+""")
+
+
+HELD = """
+begun, goes_on = threading.Event(), threading.Event()
+class Held(Sum):
+    def apply(self, entry):
+        begun.set()
+        goes_on.wait()
+        return super().apply(entry)
+"""
+
+
+def test_a_retry_that_fails_here_stays_unknown():
+    """Regression: NeverSent and EFULL said that the entry is never applied."""
+    alone(HELD + """
+def check(error):
+    assert isinstance(error, zmqnet.Unknown) and error.receipt.ticket == first.receipt.ticket, repr(error)
+async def main():
+    zmqnet._calls.OPEN_MAX, zmqnet._calls.WAITING_MAX = 0, 2
+    late, waiting, refused = (alpha.append_async("1", retry=first, timeout=t) for t in (0.1, 60, 60))
+    await asyncio.wait([late])
+    check(late.exception()), check(refused.exception())
+    assert alpha.append("1", retry=late.exception()).reply == b"1"
+    alpha.close()
+    await asyncio.wait([waiting])
+    check(waiting.exception()), check(raised(alpha.append_async, "1", retry=first))
+with replica(state=Held()) as alpha:
+    alpha.read("")
+    first = until(lambda: isinstance(error := raised(alpha.append, "1", timeout=0.2), zmqnet.Unknown) and error)
+    goes_on.set()
+    asyncio.run(main())
+check(raised(alpha.append, "1", retry=first))
+""")
+
+
+def test_read_local_ends_while_apply_hangs():
+    alone(HELD + """
+with replica(state=Held()) as alpha, concurrent.futures.ThreadPoolExecutor() as pool:
+    pool.submit(alpha.append, "1")
+    begun.wait()
+    ran = []
+    assert raised(alpha.read_local, lambda: ran.append(1), timeout=0.1).name == "EFULL"
+    goes_on.set()
+    assert alpha.read_local(lambda: ran) == []
 """)
 
 
@@ -506,6 +561,7 @@ def sums():
         mesh.kill("bravo")
         shutil.rmtree(mesh.dir / "bravo")
         start("bravo", replace=True)
+        wait_until(lambda: "the data directory is new" in mesh.procs["bravo"].err.text(), 20, "bravo says so")
         command(mesh, "wait", "-t", "60s")
         check("assert sums() == [10] * 3")
 

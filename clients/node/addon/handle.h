@@ -14,6 +14,7 @@ struct log {
     zmqnet_raft *raft;
     struct answer last;  /* of `apply` or `query`, whose reply the library may still use */
     struct answer saved; /* from save_begin until save */
+    bool is_torn; /* `apply` has stopped, perhaps halfway: a snapshot would make that permanent */
 };
 
 /* The argument of a channel's handler, since a message does not name its channel. */

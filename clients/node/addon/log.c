@@ -29,10 +29,12 @@ static int on_apply(const struct zmqnet_entry *entry, const void **reply, size_t
     struct log *log = arg;
     forget(&log->last);
     if (!mailbox_ask(log->mailbox, "apply", log->number, entry_to_js, entry, &log->last)) {
+        log->is_torn = true;
         *reply = no_answer;
         *reply_bytes = strlen(no_answer);
         return ZMQNET_CANNOT_APPLY;
     }
+    log->is_torn = log->last.code == ZMQNET_CANNOT_APPLY;
     *reply = log->last.reply;
     *reply_bytes = log->last.reply_bytes;
     return log->last.code;
@@ -51,7 +53,7 @@ static int on_query(const struct zmqnet_query *query, const void **reply, size_t
     struct log *log = arg;
     forget(&log->last);
     if (!mailbox_ask(log->mailbox, "query", log->number, query_to_js, query, &log->last))
-        return ZMQNET_CODE_TRY_ANOTHER;
+        return ZMQNET_CANNOT_APPLY;
     *reply = log->last.reply;
     *reply_bytes = log->last.reply_bytes;
     return log->last.code;
@@ -63,6 +65,8 @@ static int on_query(const struct zmqnet_query *query, const void **reply, size_t
 static int on_save_begin(void *arg)
 {
     struct log *log = arg;
+    if (log->is_torn)
+        return -1;
     forget(&log->saved);
     bool is_answered = mailbox_ask(log->mailbox, "save", log->number, NULL, NULL, &log->saved);
     return is_answered ? log->saved.code : -1;
@@ -121,7 +125,7 @@ static int on_sync(struct zmqnet_position *position, void *arg)
 {
     struct log *log = arg;
     struct answer answer;
-    if (!mailbox_ask(log->mailbox, "sync", log->number, NULL, NULL, &answer))
+    if (log->is_torn || !mailbox_ask(log->mailbox, "sync", log->number, NULL, NULL, &answer))
         return -1;
     *position = answer.position;
     return answer.code;

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import collections
+import contextlib
 import contextvars
 import ctypes
 import itertools
@@ -33,6 +34,7 @@ from .results import (
     cause_text,
     error_of_receipt,
     error_of_result,
+    error_of_retry,
     failure,
     read_delivery,
     take_result,
@@ -44,6 +46,8 @@ OPEN_MAX = 1000
 OPEN_BYTES_MAX = 16 << 20
 WAITING_MAX = 1 << 20
 WAITING_BYTES_MAX = 1 << 30
+
+READ_GRACE_SECONDS = 0.05  # for the library to say why a read has timed out
 
 ITEMS_MAX = 256
 ITEM = struct.Struct("iiPP")  # struct zmqnet_item, for speed
@@ -64,7 +68,8 @@ class Call:
     mailbox: queue.SimpleQueue[Delivery | Outcome]  # of one that blocks
     lane: Lane | None = None
     progress: typing.Callable[[Delivery], object] | None = None
-    reader: typing.Callable[[], object]  # of zmqnet_raft_read_async()
+    reader: typing.Callable[[], object] | None = None  # of read_local(), until it begins
+    retry: Error | None = None  # of an append
 
     def __init__(
         self,
@@ -80,6 +85,10 @@ class Call:
         self.body_bytes = body_bytes
         self.timeout_ms = timeout_ms or lib.TIMEOUT_MS
         self.number = next(numbers)
+
+    def failure(self, status: int, text: str = "") -> Error:
+        """For an end without a result of the library."""
+        return error_of_retry(failure(status, text), self.retry)
 
 
 class Lane:
@@ -156,11 +165,12 @@ class Calls:
             raise Error("a callback of the log must not wait for a call", lib.EDEADLK)
         call.mailbox = queue.SimpleQueue()
         with self._handle.lock:
-            self._handle.check()
+            if self._handle.why_closed:
+                raise call.failure(lib.ECLOSED, self._handle.why_closed)
             self.start_collector()
             if error := self._begin(call):
                 raise error
-        while isinstance(news := call.mailbox.get(), Delivery):
+        while isinstance(news := self._receive(call), Delivery):
             assert call.progress
             call.progress(news)
         result, exception = news
@@ -168,12 +178,28 @@ class Calls:
             raise exception
         return result
 
+    def _receive(self, call: Call) -> Delivery | Outcome:
+        """The library ends a read between two callbacks, and the running one may hang."""
+        if call.reader:
+            with contextlib.suppress(queue.Empty):
+                return call.mailbox.get(timeout=call.timeout_ms / 1000 + READ_GRACE_SECONDS)
+            if self._claim_reader(call):
+                return None, failure(lib.EFULL, "a callback of the log has not returned in time")
+        return call.mailbox.get()
+
+    def _claim_reader(self, call: Call) -> typing.Callable[[], object] | None:
+        """Either the log's thread gets it, to run it, or the caller, to give up."""
+        with self._handle.lock:
+            reader, call.reader = call.reader, None
+        return reader
+
     def future(self, call: Call) -> asyncio.Future[typing.Any]:
         loop = asyncio.get_running_loop()
         future = call.future = loop.create_future()
         lane = call.lane = self._lanes[in_handler.get()]
         with self._handle.lock:
-            self._handle.check()
+            if self._handle.why_closed:
+                raise call.failure(lib.ECLOSED, self._handle.why_closed)
             if loop is not self._last_loop:
                 self._meet(loop)
             if not lane.waiting and lane.has_room():
@@ -182,7 +208,7 @@ class Calls:
             elif lane.enqueue(call):
                 loop.call_later(call.timeout_ms / 1000, self._expire, lane, call.number)
             else:
-                future.set_exception(failure(lib.EFULL, "too many calls wait for their turn"))
+                future.set_exception(call.failure(lib.EFULL, "too many calls wait for their turn"))
         return future
 
     def _begin(self, call: Call) -> Error | None:
@@ -194,7 +220,7 @@ class Calls:
         if status == 0:
             return None
         self._remove(call.number)
-        return failure(status)
+        return call.failure(status)
 
     def _remove(self, number: int) -> Call | None:
         call = self._open.pop(number, None)
@@ -223,8 +249,8 @@ class Calls:
                 call.future.get_loop().call_later(left, self._expire, lane, number)
                 return
             lane.dequeue(number)
-        error = failure(lib.ENEVERSENT, "never sent: the calls before it were not answered in time")
-        settle([(call, (None, error))])
+        text = "never sent: the calls before it were not answered in time"
+        settle([(call, (None, call.failure(lib.ENEVERSENT, text)))])
 
     # ---- who drives the node ----
 
@@ -291,11 +317,13 @@ class Calls:
         with self._handle.lock:
             self._dismiss_driver()
             while self._open:
-                finished.append((self._open.popitem()[1], (None, failure(lib.EUNKNOWN))))
+                _, call = self._open.popitem()
+                finished.append((call, (None, call.failure(lib.EUNKNOWN))))
             for lane in self._lanes:
                 while lane.waiting:
-                    error = failure(lib.ENEVERSENT, "never sent: closed before its turn")
-                    finished.append((lane.dequeue(), (None, error)))
+                    call = lane.dequeue()
+                    error = call.failure(lib.ENEVERSENT, "never sent: closed before its turn")
+                    finished.append((call, (None, error)))
         deliver(finished, None)
 
     def _got_status(self, _node: int, status: int, view: int, cause: int, number: int) -> None:
@@ -318,10 +346,11 @@ class Calls:
     def _read(self, status: int, number: int) -> None:
         outcome: Outcome = (None, failure(status) if status else None)
         call = self._open.get(number)
-        if call and status == 0:
+        reader = self._claim_reader(call) if call else None
+        if reader and status == 0:
             this_thread.callback = True
             try:
-                outcome = (call.reader(), None)
+                outcome = (reader(), None)
             except BaseException as error:
                 outcome = (None, error)
         self._finish([(number, outcome)])

@@ -361,6 +361,7 @@ MESSAGE, RECORD, RECEIPT, RESULT = 1, 2, 3, 4  # enum zmqnet_item_kind
 
 # Constants of the headers, without "ZMQNET_".
 EINVAL = -1
+ENOMEM = -2
 ECONFIG = -3
 ESTATE = -9
 EDEADLK = -10

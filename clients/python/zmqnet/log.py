@@ -17,11 +17,11 @@ from . import state as states
 from ._answers import Answer, logger
 from ._handle import Handle, this_thread
 from .results import Error, Path, check, id_text
-from .state import Entry, File, Query, State, Stop, Writer
+from .state import Entry, File, Query, State, Writer
 from .status import LogEvent, convert
 
 VERSION_MAX = (1 << 32) - 1
-ROUTINE_EVENTS = ("bootstrapped", "joining", "recovered")
+ROUTINE_EVENTS = ("bootstrapped", "recovered")
 
 # The states that a log has had, by id(): a dict has no hash.
 used: weakref.WeakValueDictionary[int, State] = weakref.WeakValueDictionary()
@@ -90,7 +90,7 @@ class Log:
         self._digest = 0  # after the last entry
         self._reply = b""  # the library reads it until the next callback
         self._writer: Writer | None = None  # between save_begin and save
-        self._is_torn = False  # `apply` has failed halfway
+        self._is_torn = False  # `apply` has stopped, perhaps halfway
 
     def _check_unused(self) -> None:
         if self._is_used or id(self._state) in used:
@@ -147,10 +147,6 @@ class Log:
                 text = "the reply of `apply` has %d bytes, and is lost: the limit is 1 MiB"
                 logger.error(text, len(data))
             self._set_reply(data, reply, reply_bytes)
-        except BaseException as error:
-            self._is_torn = not isinstance(error, Stop)
-            return self._cannot_apply(error, reply, reply_bytes)
-        try:
             if self._has_digest:  # here, since the library's own callback cannot fail
                 self._digest = states.digest(self._state)
         except BaseException as error:
@@ -182,7 +178,7 @@ class Log:
                 self._set_reply(data, reply, reply_bytes)
             return code
         except MemoryError:
-            return 1
+            return lib.CANNOT_APPLY
 
     def _answer_later(self, token: int, future: object) -> None:
         answer = Answer(self._handle, lib.quick.raft_answer, self._raft, token, "`query`")

@@ -27,6 +27,7 @@ from .results import (
     Result,
     cause_text,
     check,
+    error_of_retry,
     failure,
     ticket_of,
     to_bytes,
@@ -217,7 +218,7 @@ class Node:
 
         log    the name of the log; None: the one that this node was given.
         retry  the Unknown that the same append has raised here. With its ticket, all tries
-               together are applied once at most.
+               together are applied once at most. A retry that fails raises Unknown again.
 
         Raises Refused (by `apply`), ReplyLost (applied), Unknown (perhaps applied). After NoLeader,
         NeverSent or another Error, the entry is never applied."""
@@ -361,11 +362,14 @@ class Node:
     def _append(
         self, entry: Body, log: str | None, retry: Error | None, timeout: float | None
     ) -> Call:
-        name = self._log_name(log)
         body = to_bytes(entry, "the entry")
         options = lib.LogCall(timeout_ms=to_ms(self._or_default(timeout)))
         if retry is not None:
             options.retry = ticket_of(retry)
+        try:
+            name = self._log_name(log)
+        except Error as error:
+            raise error_of_retry(error, retry) from None
         arguments: tuple[object, ...] = (body, len(body), options, None)
         if name in self._handle.rafts:
             function = lib.quick.raft_append_async
@@ -373,7 +377,9 @@ class Node:
         else:
             function = lib.quick.raft_submit_async
             arguments = (self._handle.node, encode(name), *arguments)
-        return Call(self, function, arguments, len(body), options.timeout_ms)
+        call = Call(self, function, arguments, len(body), options.timeout_ms)
+        call.retry = retry
+        return call
 
     def _query(self, query: Body, log: str | None, timeout: float | None) -> Call:
         name = encode(self._log_name(log))

@@ -291,7 +291,8 @@ class Replica(Node):
         acknowledged anywhere before, and return its result. It may read the state, and must not
         change it. A replica that keeps no state has to use read().
 
-        Raises what the function raises, NoLeader, or another Error."""
+        Raises what the function raises, NoLeader, or another Error. After a timeout the function
+        does not run."""
         return typing.cast(T, self._calls.wait(self._read_local(function, log, timeout)))
 
     def read_local_async(
@@ -301,7 +302,7 @@ class Replica(Node):
         log: str | None = None,
         timeout: float | None = None,
     ) -> asyncio.Future[T]:
-        """As read_local()."""
+        """As read_local(), but a timeout waits for the callback of the log that is running."""
         return self._calls.future(self._read_local(function, log, timeout))
 
     def log_status(self, log: str | None = None) -> LogStatus:

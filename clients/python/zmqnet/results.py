@@ -175,6 +175,7 @@ ERRORS = {
     lib.ENOLEADER: NoLeader,
     lib.EREPLY: ReplyLost,
 }
+TURNED_DOWN = (lib.EFULL, lib.ECLOSED, lib.ENOMEM, lib.ENEVERSENT, lib.EUNKNOWN)
 OF_LOG = {  # what an error means for an entry or a query
     lib.ENOLEADER: "the replicated log has no leader",
     lib.ENEVERSENT: "never sent: no replica was reached; `zmqnet status` shows why",
@@ -246,6 +247,16 @@ def error_of_result(result: Result) -> Error | None:
     if result.code != 0:
         return Refused(result.code, lib.text(result.reply), result)
     return None
+
+
+def error_of_retry(error: Error, earlier: Error | None) -> Error:
+    """For a call that the library has not taken, or not completed. If it retries an append that was
+    `earlier` Unknown, it must not say "never applied", nor lose the ticket."""
+    if earlier is None or error.status not in TURNED_DOWN:
+        return error
+    return failure(
+        lib.EUNKNOWN, f"an earlier try may be applied; this one: {error}", earlier.receipt
+    )
 
 
 def read_delivery(d: lib.Delivery) -> Delivery:

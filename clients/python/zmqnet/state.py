@@ -45,9 +45,9 @@ class Snapshot(io.BufferedReader):
 
 
 class Stop(Exception):
-    """`apply` raises this, before it has changed anything, for an entry that this replica cannot
-    apply although others may. The replica stops before the entry, and its next start tries
-    again."""
+    """`apply` raises this for an entry that this replica cannot apply although others may. The
+    replica stops before the entry, and its next start tries again. Until then its state is neither
+    read nor saved, so only a state on disk has to roll back what `apply` has changed."""
 
 
 class State(typing.Protocol):
