@@ -52,11 +52,11 @@ static struct course course_of(const struct zn_throttle *throttle,
     enum zmqnet_role role = facts->roster->replicas[slot].member.role;
     bool is_stood_in_for = facts->needs_witness && role == ZMQNET_ROLE_MEMBER;
     uint64_t writers = writers_per_s(throttle, facts);
+    uint64_t due_index = is_stood_in_for ? facts->commit_index : throttle->commit_index;
     struct course course = {
         .per_s = per_second(throttle, before->match_index, now->match_index, facts->now_us),
-        .lags = now->match_index<(is_stood_in_for ? facts->commit_index : throttle->commit_index),
-                                 .is_getting_snapshot = now->snapshot_offset>
-                    before->snapshot_offset,
+        .lags = (now->match_index < due_index),
+        .is_getting_snapshot = (now->snapshot_offset > before->snapshot_offset),
     };
     course.counts = (role == ZMQNET_ROLE_MEMBER || role == ZMQNET_ROLE_LEARNER) &&
                     slot != facts->roster->self && now->is_active &&
@@ -78,13 +78,15 @@ static void begin(struct zn_throttle *throttle, const struct zn_throttle_facts *
 {
     uint64_t writers = writers_per_s(throttle, facts);
     uint64_t per_s = writers / 2;
-    if (facts->needs_witness && course->per_s / 2 < per_s)
-        per_s = course->per_s / 2 > writers / 4 ? course->per_s / 2 : (writers + 3) / 4;
+    uint64_t least_per_s = facts->needs_witness ? (writers + 3) / 4 : per_s;
+    if (course->per_s / 2 < per_s)
+        per_s = course->per_s / 2 > least_per_s ? course->per_s / 2 : least_per_s;
     enter(throttle, ZN_THROTTLE_SLOWING, facts->now_us);
     throttle->slot = slot;
     throttle->entry_us = ZN_SECOND / per_s; /* rounded down, in favour of the writers */
     if (throttle->entry_us == 0)
         throttle->entry_us = 1;
+    throttle->entry_max_us = ZN_SECOND / least_per_s;
     throttle->empty_us = facts->now_us;
     throttle->former_per_s = course->per_s;
 }
@@ -119,8 +121,14 @@ static void follow_laggard(struct zn_throttle *throttle, const struct zn_throttl
     bool is_faster = course.per_s > throttle->former_per_s + throttle->former_per_s / 8;
     bool helps = course.gains && (is_faster || facts->needs_witness);
     throttle->misses_n = helps ? 0 : throttle->misses_n + 1;
-    if (throttle->misses_n >= MISSES_MAX)
+    if (throttle->misses_n < MISSES_MAX)
+        return;
+    if (throttle->entry_us < throttle->entry_max_us) {
+        throttle->entry_us = throttle->entry_max_us;
+        throttle->misses_n = 0;
+    } else {
         enter(throttle, ZN_THROTTLE_GIVEN_UP, facts->now_us);
+    }
 }
 
 void zn_throttle_sample(struct zn_throttle *throttle, const struct zn_throttle_facts *facts)

@@ -15,8 +15,8 @@
  *   3. They get half of the rate that they had beside that follower. TCP shares a link fairly, so
  *      that is at least a quarter of their rate without it. Beside a witness they have not shared
  *      anything, and get half of the follower's rate, but a quarter of their own at least.
- *   4. Throttling ends if the follower does not gain; without a witness also if it gets no faster,
- *      for then the limit is its own.
+ *   4. Throttling ends if the follower does not gain even at that lowest rate; without a witness
+ *      also if it gets no faster, for then the limit is its own.
  */
 #ifndef ZN_CLUSTER_THROTTLE_H
 #define ZN_CLUSTER_THROTTLE_H
@@ -36,7 +36,8 @@ struct zn_throttle {
     uint64_t since_us; /* in this state */
 
     /* SLOWING: a token bucket, as the time at which it is empty. */
-    uint64_t entry_us; /* between two entries */
+    uint64_t entry_us;     /* between two entries */
+    uint64_t entry_max_us; /* at the lowest rate that the writers may get */
     uint64_t empty_us;
     uint64_t former_per_s; /* the follower's rate before */
     unsigned misses_n;     /* samples in a row in which it has not gained */

@@ -297,7 +297,7 @@ static void ignore_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, voi
     (void)arg;
 }
 
-/* As a home-made client may: all at once, and beyond the end. The replica's heap has to stand it. */
+/* As a home-made client may: all at once, and beyond the end. The heap has to stand it. */
 static void ask_greedily(const struct client *client, unsigned log, uint64_t index)
 {
     const struct zmqnet_call call = {.timeout_ms = TIMEOUT_MS, .channel = ZMQNET_CHANNEL_LOG};

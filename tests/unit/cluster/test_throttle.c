@@ -67,6 +67,18 @@ TEST(writers_keep_a_quarter_of_their_rate_beside_a_witness)
     assert_int_equal(admitted_per_s(), 100);
 }
 
+/* The follower's rate is that of one second, which may have been a lucky one. */
+TEST(the_quarter_is_tried_before_giving_up)
+{
+    begin(ZMQNET_ROLE_MEMBER, true, true);
+    pass(2, 100, 90);
+    pass(4, 45, 40);
+    assert_int_equal(throttle.state, ZN_THROTTLE_SLOWING);
+    assert_int_equal(throttle.entry_us, ZN_SECOND / 25);
+    pass(4, 25, 20);
+    assert_int_equal(throttle.state, ZN_THROTTLE_GIVEN_UP);
+}
+
 TEST(throttling_that_does_not_help_ends_for_a_minute)
 {
     begin(ZMQNET_ROLE_LEARNER, true, false);
