@@ -26,7 +26,7 @@ FLOOD_NAMES = {"statuses": "status requests", "callers": "messages under ever ne
 COMPARISONS += [Comparison(f"median time of a broadcast, while others flood the replica with {FLOOD_NAMES[flood]}", "1 client", "p50_us", flood,
                            "the time in a control run (flood at another mesh)", "under", 2) for flood in attackers.FLOODS]
 COMPARISONS.append(Comparison("one Python client (asyncio) with 27 broadcasts in flight", "27 open", "throughput (msg/sec)", "asyncio",
-                              "the rate of such a client in C", "at least", 0.25))
+                              "the rate of such a client in C", "at least", 0.35))
 
 
 @contextlib.contextmanager
