@@ -164,6 +164,9 @@ with replica(state=Held()) as alpha, concurrent.futures.ThreadPoolExecutor() as 
     begun.wait()
     ran = []
     assert raised(alpha.read_local, lambda: ran.append(1), timeout=0.1).name == "EFULL"
+    async def read():
+        await alpha.read_local_async(lambda: ran.append(2), timeout=0.1)
+    assert raised(asyncio.run, read()).name == "EFULL"
     goes_on.set()
     assert alpha.read_local(lambda: ran) == []
 """)

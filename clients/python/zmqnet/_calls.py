@@ -48,6 +48,7 @@ WAITING_MAX = 1 << 20
 WAITING_BYTES_MAX = 1 << 30
 
 READ_GRACE_SECONDS = 0.05  # for the library to say why a read has timed out
+READ_EXPIRED = "a callback of the log has not returned in time"
 
 ITEMS_MAX = 256
 ITEM = struct.Struct("iiPP")  # struct zmqnet_item, for speed
@@ -89,6 +90,10 @@ class Call:
     def failure(self, status: int, text: str = "") -> Error:
         """For an end without a result of the library."""
         return error_of_retry(failure(status, text), self.retry)
+
+    def read_seconds(self) -> float:
+        """How long the caller waits for `reader` to begin."""
+        return self.timeout_ms / 1000 + READ_GRACE_SECONDS
 
 
 class Lane:
@@ -182,10 +187,16 @@ class Calls:
         """The library ends a read between two callbacks, and the running one may hang."""
         if call.reader:
             with contextlib.suppress(queue.Empty):
-                return call.mailbox.get(timeout=call.timeout_ms / 1000 + READ_GRACE_SECONDS)
+                return call.mailbox.get(timeout=call.read_seconds())
             if self._claim_reader(call):
-                return None, failure(lib.EFULL, "a callback of the log has not returned in time")
+                return None, failure(lib.EFULL, READ_EXPIRED)
         return call.mailbox.get()
+
+    def _expire_read(self, number: int) -> None:
+        """As _receive(), for asyncio. The call stays open until the library ends it."""
+        call = self._open.get(number)
+        if call and self._claim_reader(call):
+            settle([(call, (None, failure(lib.EFULL, READ_EXPIRED)))])
 
     def _claim_reader(self, call: Call) -> typing.Callable[[], object] | None:
         """Either the log's thread gets it, to run it, or the caller, to give up."""
@@ -217,10 +228,13 @@ class Calls:
             lane.open += 1
             lane.open_bytes += call.body_bytes
         status = call.function(*call.arguments, call.number)
-        if status == 0:
-            return None
-        self._remove(call.number)
-        return call.failure(status)
+        if status != 0:
+            self._remove(call.number)
+            return call.failure(status)
+        if call.reader and call.future:
+            loop = call.future.get_loop()
+            schedule(loop, loop.call_later, call.read_seconds(), self._expire_read, call.number)
+        return None
 
     def _remove(self, number: int) -> Call | None:
         call = self._open.pop(number, None)
@@ -404,7 +418,7 @@ def deliver(finished: Finished, here: Loop | None) -> None:
 def settle(finished: Finished) -> None:
     for call, (result, error) in finished:
         assert call.future
-        if call.future.cancelled():
+        if call.future.done():  # cancelled, or a read that has expired
             continue
         if error is None:
             call.future.set_result(result)

@@ -302,7 +302,7 @@ class Replica(Node):
         log: str | None = None,
         timeout: float | None = None,
     ) -> asyncio.Future[T]:
-        """As read_local(), but a timeout waits for the callback of the log that is running."""
+        """As read_local()."""
         return self._calls.future(self._read_local(function, log, timeout))
 
     def log_status(self, log: str | None = None) -> LogStatus:
