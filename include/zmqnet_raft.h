@@ -297,7 +297,8 @@ typedef struct zmqnet_result {
      * ENOLEADER   no replica that was asked knew a leader in time
      * ENOLOG      the replicas have no such log, or it takes no clients or no queries
      * EDIFFERS    the state of the replica has diverged
-     * EAPPLY      the replica has stopped before an entry that it cannot apply
+     * EAPPLY      the replica has stopped before an entry that it cannot apply, or its `query`
+     *             has returned ZMQNET_CANNOT_APPLY
      * ENEVERSENT  no replica was reached
      * EFULL       the log is overloaded, and had no room for the call in time
      * and ECLOSED, ESECURITY, EPROTO. */
@@ -381,7 +382,7 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_query_async(zmqnet_node *client, const
 
 /* Answer a query whose callback returned, or is going to return, ZMQNET_LATER.
  * token      from the query.
- * code       0..ZMQNET_CODE_MAX.
+ * code       0..ZMQNET_CODE_MAX, or ZMQNET_CANNOT_APPLY as from `query`.
  * reply      reply_bytes bytes; copied; may be NULL if 0.
  * Returns 0, or ZMQNET_EINVAL: the query stays open. If the reply cannot be sent, the client gets
  * ZMQNET_EREPLY, or asks again. Any thread, also inside callbacks. Does not block. */

@@ -493,7 +493,8 @@ export interface State {
     save(): Body;
     /** Replace the whole state. An exception stops the log. */
     load(saved: Buffer, snapshot: Snapshot): void;
-    /** Answer read(), and change nothing. May throw Refused. */
+    /** Answer read(), and change nothing. May throw Refused. An exception that would stop the
+     * replica in `apply` only sends a client to another one. */
     query?(body: Buffer, query: { version: number }): Body | void | Promise<Body | void>;
     /** A 64-bit hash of the state, which the replicas compare. Runs after each entry, so keep it
      * up to date in `apply`. */

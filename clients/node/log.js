@@ -73,6 +73,13 @@ function stopAt(entry, error) {
     return { code: CANNOT_APPLY, reply: Buffer.from(String(error)) };
 }
 
+/* After a local failure, a client asks another replica. */
+function failureOfQuery(error) {
+    if (!isLocalFailure(error)) return refusalOf("query", error);
+    console.error("`query` has failed:", error);
+    return { code: CANNOT_APPLY };
+}
+
 /* For the callbacks that only succeed or fail. */
 function attempt(name, run) {
     try {
@@ -157,7 +164,7 @@ export class Log {
             this.#answerLater(token, result);
             return { code: LATER };
         } catch (error) {
-            return refusalOf("query", error);
+            return failureOfQuery(error);
         }
     }
 
@@ -166,7 +173,7 @@ export class Log {
         try {
             answer = answerOf("query", await promise);
         } catch (error) {
-            answer = refusalOf("query", error);
+            answer = failureOfQuery(error);
         }
         try {
             addon.answerQuery(this.#native, this.number, token, answer.code, answer.reply);

@@ -104,6 +104,10 @@ struct query {
 int zmqnet_raft_answer(zmqnet_raft *raft, uint64_t token, int code, const void *reply,
                        size_t reply_bytes)
 {
+    if (code == ZMQNET_CANNOT_APPLY) {
+        zn_respond_failure(raft->node, token, ZN_LOG_QUERY, ZMQNET_EAPPLY, NULL);
+        return 0;
+    }
     if (code < 0 || code > ZMQNET_CODE_MAX || (reply_bytes > 0 && !reply))
         return ZMQNET_EINVAL;
     const struct zn_log_response response = {
@@ -129,7 +133,7 @@ static void call_query(const struct query *query)
     size_t reply_bytes = 0;
     int code = group->options.query(&shown, &reply, &reply_bytes, group->options.arg);
     if (code == ZMQNET_CANNOT_APPLY)
-        zn_respond_failure(group->node, query->token, ZN_LOG_QUERY, ZMQNET_EAPPLY, NULL);
+        zmqnet_raft_answer(group, query->token, code, NULL, 0);
     else if (code != ZMQNET_LATER)
         zmqnet_raft_answer(group, query->token, zn_application_code(code), reply,
                            reply ? reply_bytes : 0);

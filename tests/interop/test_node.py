@@ -306,6 +306,16 @@ await assert.rejects(promisify(execFile)("{env.ZMQNET}", ["backup", "-n", "alpha
 await replica.close();""")
 
 
+@pytest.mark.parametrize("method", ["query", "async query"])
+def test_a_local_failure_in_a_query_is_no_result(method):
+    run_alone(f"""
+const attempts = [() => fs.readFileSync("missing"), () => {{ throw new Stop(); }}, () => "answer", () => null.x];
+const replica = alpha({{ state: state({{ {method}() {{ return attempts.shift()(); }} }}) }});
+assert.equal(String((await client().read("")).reply), "answer");
+await assert.rejects(client().read(""), {{ name: "Refused", code: 1 }});
+await replica.close();""")
+
+
 def test_a_retry_that_fails_here_stays_unknown():
     run_alone("""
 const replica = alpha({ state: state({ apply() { throw new Stop("why"); } }) });

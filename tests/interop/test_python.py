@@ -124,6 +124,24 @@ with replica(state=Careful()) as alpha:
 """)
 
 
+@pytest.mark.parametrize("answer", ["attempt()", "pool.submit(attempt)"])
+def test_a_local_failure_in_a_query_is_no_result(answer):
+    alone(f"""
+def attempt():
+    if failures:
+        raise failures.pop()
+    return "answer"
+class Failing(Sum):
+    def query(self, query):
+        return {answer}
+with replica(state=Failing()) as alpha, concurrent.futures.ThreadPoolExecutor() as pool:
+    failures = [MemoryError, OSError, zmqnet.Stop]
+    assert client.read("").reply == b"answer"
+    failures = [KeyError]
+    assert raised(client.read, "").code == 1
+""")
+
+
 HELD = """
 begun, goes_on = threading.Event(), threading.Event()
 class Held(Sum):

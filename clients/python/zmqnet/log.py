@@ -16,7 +16,7 @@ from . import _library as lib
 from . import state as states
 from ._answers import Answer, logger
 from ._handle import Handle, this_thread
-from .results import Error, Path, check, id_text
+from .results import Error, Path, Refused, check, id_text
 from .state import Entry, File, Query, State, Writer
 from .status import LogEvent, convert
 
@@ -181,7 +181,7 @@ class Log:
             return lib.CANNOT_APPLY
 
     def _answer_later(self, token: int, future: object) -> None:
-        answer = Answer(self._handle, lib.quick.raft_answer, self._raft, token, "`query`")
+        answer = QueryAnswer(self._handle, lib.quick.raft_answer, self._raft, token, "`query`")
         answer.give(lambda: future)
 
     def _save_begin(self, _arg: int) -> int:
@@ -225,6 +225,17 @@ class Log:
             level = logging.CRITICAL
         logger.log(level, "%s", event.text)
         self._report(event)
+
+
+class QueryAnswer(Answer):
+    """After a local failure, a client asks another replica."""
+
+    def refuse(self, error: BaseException) -> None:
+        if isinstance(error, Refused) or not states.is_local(error):
+            super().refuse(error)
+            return
+        logger.error("`query` has failed", exc_info=error)
+        self._send(lib.CANNOT_APPLY, b"")
 
 
 def attempt(name: str, function: typing.Callable[[], object]) -> int:

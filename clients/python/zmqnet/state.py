@@ -59,7 +59,8 @@ class State(typing.Protocol):
 
     query(self, query: Query)
         Answer read(), and change nothing. Returns what `apply` may return, or a
-        concurrent.futures.Future of it.
+        concurrent.futures.Future of it. An exception that would stop the replica in `apply` only
+        sends a client to another one.
     digest(self) -> int
         A hash of the state, of 64 bits. Runs after each entry, so keep it up to date in `apply`.
         The replicas compare it, beside the replies, to detect divergence.
@@ -145,6 +146,8 @@ def query(state: typing.Any, question: Query) -> tuple[int, typing.Any]:
         return 0, b"" if result is None else to_bytes(result, "the result of `query`")
     except BaseException as error:
         logger.exception("`query` has failed")
+        if is_local(error):
+            return lib.CANNOT_APPLY, b""
         return 1, f"query has failed: {type(error).__name__}".encode()
 
 
