@@ -94,7 +94,7 @@ extern "C" {
     X(EDIFFERS, -24, "the states of replicas differ")                                              \
     X(ENOLEADER, -25, "there was no leader: never applied")                                        \
     X(ENOLOG, -26, "no such replicated log, or it takes no clients")                               \
-    X(EAPPLY, -27, "the replica cannot apply an entry, and has stopped before it")                 \
+    X(EAPPLY, -27, "the replica has stopped before an entry, or failed at a query")                \
     X(EREPLY, -28, "done, but the reply is above the size limit")
 
 enum zmqnet_error {

@@ -58,6 +58,8 @@ const CLASSES = {
     [STATUS.EFULL]: Full,
 };
 
+const FOREIGN_TICKET =
+    "only the client or replica of the first try can retry it; that try may be applied";
 const TURNED_DOWN = ["EFULL", "ECLOSED", "ENOMEM", "EUNKNOWN"];
 
 const textOf = (status) => addon.errors[status]?.text ?? `error ${status}`;
@@ -92,8 +94,9 @@ export function errorOfResult(result) {
 
 /* A retry that the library has not taken must not say "never applied", nor lose the ticket. */
 export function errorOfRetry(error, earlier) {
-    const isTurnedDown = error instanceof MeshError && TURNED_DOWN.includes(error.kind);
-    if (!isTurnedDown || error.receipt !== undefined) return error;
+    if (!(error instanceof MeshError) || error.receipt !== undefined) return error;
+    if (error.kind === "EINVAL") return errorOf(error.status, FOREIGN_TICKET, earlier.receipt);
+    if (!TURNED_DOWN.includes(error.kind)) return error;
     const text = `an earlier try may be applied; this one: ${error.message}`;
     return errorOf(STATUS.EUNKNOWN, text, earlier.receipt);
 }

@@ -320,6 +320,7 @@ def test_a_retry_that_fails_here_stays_unknown():
     run_alone("""
 const replica = alpha({ state: state({ apply() { throw new Stop("why"); } }) });
 const retry = await replica.append("x").catch((error) => error);
+await assert.rejects(client().append("x", { retry }), /that try may be applied/);
 await replica.close();
 await assert.rejects(replica.append("x", { retry }), { name: "Unknown", receipt: retry.receipt });""")
 

@@ -172,6 +172,7 @@ with replica(state=Held()) as alpha:
     goes_on.set()
     asyncio.run(main())
 check(raised(alpha.append, "1", retry=first))
+assert "that try may be applied" in str(raised(client.append, "1", retry=first))
 """)
 
 

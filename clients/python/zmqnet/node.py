@@ -221,7 +221,7 @@ class Node:
                together are applied once at most. A retry that fails raises Unknown again.
 
         Raises Refused (by `apply`), ReplyLost (applied), Unknown (perhaps applied). After NoLeader,
-        NeverSent or another Error, the entry is never applied."""
+        NeverSent or another Error, this try is never applied."""
         return typing.cast(Result, self._calls.wait(self._append(entry, log, retry, timeout)))
 
     def append_async(

@@ -252,6 +252,9 @@ def error_of_result(result: Result) -> Error | None:
 def error_of_retry(error: Error, earlier: Error | None) -> Error:
     """For a call that the library has not taken, or not completed. If it retries an append that was
     `earlier` Unknown, it must not say "never applied", nor lose the ticket."""
+    if earlier is not None and error.status == lib.EINVAL:
+        text = "only the client or replica of the first try can retry it; that try may be applied"
+        return failure(lib.EINVAL, text, earlier.receipt)
     if earlier is None or error.status not in TURNED_DOWN:
         return error
     return failure(
