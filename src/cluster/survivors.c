@@ -13,7 +13,17 @@ bool zn_survivors_is_ahead(const struct zn_log_position *a, const struct zn_log_
 
 static bool is_candidate(const struct zn_log_position *position)
 {
-    return position->holds == ZN_LOG_HOLDS_STATE || position->holds == ZN_LOG_HOLDS_DISPUTED_STATE;
+    return position->holds == ZN_LOG_HOLDS_STATE ||
+           position->holds == ZN_LOG_HOLDS_DISPUTED_STATE ||
+           position->holds == ZN_LOG_HOLDS_STOPPED_STATE;
+}
+
+/* A program whose `apply` has stopped may refuse to save. That is no reason to lose entries. */
+static bool is_better(const struct zn_log_position *a, const struct zn_log_position *b)
+{
+    if (zn_survivors_is_ahead(b, a))
+        return false;
+    return zn_survivors_is_ahead(a, b) || b->holds == ZN_LOG_HOLDS_STOPPED_STATE;
 }
 
 static int count_log(const struct zn_log_position *positions, int n, uint64_t log_id)
@@ -40,7 +50,7 @@ int zn_survivors_choose(const struct zn_log_position *positions, int n)
             is_tie = false;
         } else if (position->log_id != positions[best].log_id) {
             is_tie = is_tie || having_n == best_having_n;
-        } else if (zn_survivors_is_ahead(position, &positions[best])) {
+        } else if (is_better(position, &positions[best])) {
             best = i;
         }
     }

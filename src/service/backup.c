@@ -82,6 +82,14 @@ static int refuse(struct zmqnet_raft *group, uint64_t token, const char *why)
     return zn_respond_failure(group->node, token, ZN_LOG_BACKUP_CHUNK, ZMQNET_ESTATE, why);
 }
 
+static const char *why_unsaved(const struct zmqnet_raft *group)
+{
+    if (group->applier.stopped_index != 0)
+        return "the state cannot be saved, since `apply` has stopped: remove the cause and restart "
+               "this replica, or ask another one";
+    return "the state cannot be saved: see the replica's log";
+}
+
 static int send_first_chunk(struct zmqnet_raft *group, uint64_t token, uint64_t least_index)
 {
     uint64_t index = group->snapshots.latest_index;
@@ -95,7 +103,7 @@ static int send_first_chunk(struct zmqnet_raft *group, uint64_t token, uint64_t 
     if (!is_too_old && zn_snapshot_take_ensure_full(group, index))
         return send_chunk(group, token, index, 0);
     if (zn_snapshot_take_has_failed(&group->snapshot_take))
-        return refuse(group, token, "the state cannot be saved: see the replica's log");
+        return refuse(group, token, why_unsaved(group));
     if (is_too_old && least_index <= zn_group_applied_index(group))
         zn_snapshot_take_request(group, least_index);
     return not_yet(group, token);
@@ -138,7 +146,9 @@ static enum zn_log_holding holding(const struct zmqnet_raft *group,
         return ZN_LOG_HOLDS_NOTHING;
     if (zn_group_is_diverged(group))
         return ZN_LOG_HOLDS_DIVERGED_STATE;
-    return group->divergence.saved.index != 0 ? ZN_LOG_HOLDS_DISPUTED_STATE : ZN_LOG_HOLDS_STATE;
+    if (group->divergence.saved.index != 0)
+        return ZN_LOG_HOLDS_DISPUTED_STATE;
+    return group->applier.stopped_index != 0 ? ZN_LOG_HOLDS_STOPPED_STATE : ZN_LOG_HOLDS_STATE;
 }
 
 int zn_backup_serve_position(struct zmqnet_raft *group, uint64_t token)

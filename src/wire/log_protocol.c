@@ -216,7 +216,7 @@ static void take_response_field(struct zn_span *in, struct zn_log_response *r)
     case VARINT(RESPONSE_CODE): r->code = (int)take_at_most(in, ZMQNET_CODE_MAX); break;
     case BYTES(RESPONSE_LEADER): take_name(in, r->leader); break;
     case VARINT(RESPONSE_RETRY): r->may_retry = zn_proto_take_number(in) != 0; break;
-    case VARINT(RESPONSE_HOLDS): r->holds = take_at_most(in, ZN_LOG_HOLDS_POSITION); break;
+    case VARINT(RESPONSE_HOLDS): r->holds = take_at_most(in, ZN_LOG_HOLDS_STOPPED_STATE); break;
     case FIXED64(RESPONSE_LOG_ID): r->log_id = zn_proto_take_fixed64(in); break;
     case VARINT(RESPONSE_TERM): r->term = zn_proto_take_number(in); break;
     case FIXED64(RESPONSE_ORIGIN): entry->id.origin = zn_proto_take_fixed64(in); break;

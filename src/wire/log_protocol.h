@@ -58,7 +58,8 @@ struct zn_log_position {
         ZN_LOG_HOLDS_STATE,
         ZN_LOG_HOLDS_DISPUTED_STATE,
         ZN_LOG_HOLDS_DIVERGED_STATE,
-        ZN_LOG_HOLDS_POSITION, /* as a witness: without the entries */
+        ZN_LOG_HOLDS_POSITION,      /* as a witness: without the entries */
+        ZN_LOG_HOLDS_STOPPED_STATE, /* before an entry that it cannot apply */
     } holds;
     uint64_t log_id;
     uint64_t term, index; /* of the last entry */

@@ -30,6 +30,13 @@ TEST(only_an_undiverged_state_will_do)
     assert_int_equal(CHOOSE({ZN_LOG_HOLDS_DIVERGED_STATE, LOG, 3, 9}, {0}), ZN_SURVIVORS_NONE);
 }
 
+TEST(a_replica_that_has_stopped_is_chosen_only_if_it_has_more)
+{
+    assert_int_equal(CHOOSE({ZN_LOG_HOLDS_STOPPED_STATE, LOG, 1, 9}, STATE(1, 9)), 1);
+    assert_int_equal(CHOOSE(STATE(1, 9), {ZN_LOG_HOLDS_STOPPED_STATE, LOG, 1, 9}), 0);
+    assert_int_equal(CHOOSE({ZN_LOG_HOLDS_STOPPED_STATE, LOG, 1, 9}, STATE(1, 8)), 0);
+}
+
 TEST(positions_of_different_logs_are_not_compared)
 {
     assert_int_equal(CHOOSE({ZN_LOG_HOLDS_STATE, OTHER_LOG, 9, 9}, STATE(1, 2), STATE(1, 3)), 2);

@@ -145,6 +145,7 @@ TEST(enums_have_the_numbers_of_the_proto)
     SAME_HOLDING(DISPUTED_STATE, DISPUTED_STATE);
     SAME_HOLDING(DIVERGED_STATE, DIVERGED_STATE);
     SAME_HOLDING(POSITION_ONLY, POSITION);
+    SAME_HOLDING(STOPPED_STATE, STOPPED_STATE);
 }
 
 #define IS_REQUEST(text) zn_log_request_decode(text, sizeof(text) - 1, &(struct zn_log_request){0})
