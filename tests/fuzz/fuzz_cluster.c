@@ -78,7 +78,7 @@ static void read_response(const uint8_t *data, size_t n)
     if (!zn_log_response_decode(data, n, &response))
         return;
     assert(response.status <= 0 && response.code >= 0 && response.code <= ZMQNET_CODE_MAX);
-    assert(response.holds <= ZN_LOG_HOLDS_POSITION);
+    assert(response.holds <= ZN_LOG_HOLDS_STOPPED_STATE);
     assert(is_within(response.text, response.text_bytes, data, n));
     assert(is_within(response.reply, response.reply_bytes, data, n));
     assert(is_within(response.entry.beginning, response.entry.beginning_bytes, data, n));
