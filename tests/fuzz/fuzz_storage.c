@@ -42,8 +42,10 @@ static void make_segment(uint8_t *file, struct fuzz_in in)
         struct zn_record record = {
             .bytes = {file + segment.bytes, ZN_RECORD_HEADER_BYTES + bytes, ZN_BLOCK_BYTES}};
         memcpy(record.bytes.data + ZN_RECORD_HEADER_BYTES, payload, bytes);
-        zn_record_seal(&record, &segment, 0);
-        zn_segment_add(&segment, &record);
+        if (bytes > 0) { /* the writer makes no empty record */
+            zn_record_seal(&record, &segment, 0);
+            zn_segment_add(&segment, &record);
+        }
         free(payload);
     }
 }
