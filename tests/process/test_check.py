@@ -174,6 +174,7 @@ def test_start_warns_of_typos():
         mesh.edit_peers(lambda file: file["replicas"][0].update(Lead="first"))
         alpha = mesh.spawn_zmqnet("serve", "-n", "alpha", extra_env={"ZMQNET_REPLCE": "1"})
         mesh.adopt("alpha", alpha)
+        mesh.wait_ready("alpha")  # the warnings come before it handles SIGTERM
         wait_until(lambda: alpha.err.matching("Lead: unknown key") and alpha.err.matching("ZMQNET_REPLCE"), 10,
                    "both warnings")
 
