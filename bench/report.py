@@ -41,7 +41,7 @@ def ratios(ours, theirs):
 
 
 def number(value, digits=0):
-    return "–" if value is None else f"{value:,.{digits}f}".replace(",", " ")
+    return "–" if value is None else f"{value:,.{digits}f}".replace(",", "\N{NO-BREAK SPACE}")
 
 
 def extremes(values, digits=0):
