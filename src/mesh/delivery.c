@@ -345,7 +345,8 @@ void zn_delivery_fail_over(struct zn_mesh *m, struct zn_call *c, int next,
         forget_sending(m, from, c->via);
     else if (from->sends > 0)
         m->peers[c->via].counts.outcomes[outcome]++;
-    set_state(m, c, c->via, ZN_DELIVERY_IDLE);
+    if (from->state != ZN_DELIVERY_IDLE) /* else the call has come here in this same step */
+        set_state(m, c, c->via, ZN_DELIVERY_IDLE);
     c->via = next;
     zn_call_changed(m, c);
     if (next < 0)

@@ -255,8 +255,9 @@ static void replace_coordinator(struct zn_mesh *m, struct zn_call *c)
 {
     const struct zn_sending *t = zn_call_sending(m, c, c->via);
     int next = zn_coordinator_choose(m, c);
-    /* A retry that is still queued says nothing new about this coordinator. */
-    enum zmqnet_outcome outcome = t->state == ZN_DELIVERY_QUEUED ? t->left : ZMQNET_OUTCOME_UNKNOWN;
+    /* A retry that has not left yet says nothing new about this coordinator. */
+    bool is_unsent = t->state == ZN_DELIVERY_IDLE || t->state == ZN_DELIVERY_QUEUED;
+    enum zmqnet_outcome outcome = is_unsent ? t->left : ZMQNET_OUTCOME_UNKNOWN;
     if (next >= 0)
         zn_delivery_fail_over(m, c, next, outcome);
     else if (!m->peers[c->via].name)

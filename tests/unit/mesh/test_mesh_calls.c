@@ -373,3 +373,31 @@ TEST(attempts_that_are_due_together_fail_over_once)
         drive_close(&d);
     }
 }
+
+/* A user would have seen: a client aborts when the replicas fall silent. An attempt times out, and
+ * the next timer of the same tick finds the call's new coordinator down. */
+TEST(a_coordinator_may_go_down_before_it_gets_the_call)
+{
+    const struct zn_call_spec spec = {
+        .ask = ZN_ASK_ONE,
+        .target = -1,
+        .idempotent = true,
+        .attempts = 100,
+        .timeout_us = 100 * ZN_PING_US,
+    };
+    for (uint64_t tick_us = 50 * ZN_MS; tick_us <= 500 * ZN_MS; tick_us += 10 * ZN_MS) {
+        struct driver *d = client_open(2, (struct zn_mesh_config){.via = -1, .calls_max = 512});
+        zn_set_remove(&d->alive, 1);
+        /* A suspect replica is chosen only if the other one is suspect, too. */
+        drive_for(d, ZN_PING_US + ZN_PING_US / 2);
+        zn_set_remove(&d->alive, 0);
+        while (d->m->peers[1].state != ZMQNET_STATE_DOWN) {
+            drive_call(d, spec);
+            drive_flush(d);
+            d->now_us += tick_us;
+            drive_for(d, 0);
+        }
+        assert_int_equal(d->dones, 0);
+        drive_close(&d);
+    }
+}
