@@ -34,12 +34,13 @@ bool zn_raft_next_take_snapshot(struct zn_raft *r, struct zn_raft_action *a)
 }
 
 /* The driver may have dropped a first chunk to take this snapshot (snapshot.c). Resend at once: by
- * the retransmission timeout, the latest snapshot may again be one without the state. */
+ * the retransmission timeout, the latest snapshot may again be one without the state. A chunk that
+ * is on its way keeps its snapshot, or a transfer on a slow link would start over without end. */
 static void resend_first_chunks(struct zn_raft *r)
 {
     for (int slot = 0; slot < r->tracker.n; slot++) {
         struct zn_raft_progress *p = &r->tracker.peers[slot].progress;
-        if (p->state == ZN_RAFT_PROGRESS_SNAPSHOT && p->acked_bytes == 0)
+        if (p->state == ZN_RAFT_PROGRESS_SNAPSHOT && p->acked_bytes == 0 && p->is_chunk_dropped)
             p->sent_bytes = 0;
     }
 }

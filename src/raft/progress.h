@@ -43,6 +43,7 @@ struct zn_raft_progress {
     struct zn_raft_snapshot snapshot;
     uint64_t acked_bytes;
     uint64_t sent_bytes;
+    bool is_chunk_dropped; /* the last one, by the driver: zn_raft_first_chunk_dropped() */
 };
 
 /* For a new leader or a new member. */

@@ -218,6 +218,10 @@ void zn_raft_sent_from_wal(struct zn_raft *r, uint64_t now_us, uint64_t member_i
  * The action is then repeated at once, so the driver should back off before it reports failure. */
 void zn_raft_snapshot_taken(struct zn_raft *r, const struct zn_raft_snapshot *taken);
 
+/* The driver has not sent the first chunk of a snapshot to this member, and takes one that it can
+ * send. The transfer starts over after the next zn_raft_snapshot_taken(). */
+void zn_raft_first_chunk_dropped(struct zn_raft *r, uint64_t member_id);
+
 /* The snapshot at `index` is corrupt, and zn_raft_snapshot_taken() has reported a replacement,
  * perhaps at the same index. Transfers of the corrupt one start over. */
 void zn_raft_snapshot_replaced(struct zn_raft *r, uint64_t index);

@@ -55,7 +55,15 @@ bool zn_raft_next_install_snapshot(struct zn_raft *r, int to, struct zn_raft_mes
     uint64_t chunk_bytes = zn_raft_min(remaining, r->limits.message_bytes);
     build_request(r, p, chunk_bytes, m);
     p->sent_bytes += chunk_bytes;
+    p->is_chunk_dropped = false;
     return true;
+}
+
+void zn_raft_first_chunk_dropped(struct zn_raft *r, uint64_t member_id)
+{
+    int slot = zn_raft_find(r, member_id);
+    if (slot != ZN_RAFT_NO_SLOT)
+        r->tracker.peers[slot].progress.is_chunk_dropped = true;
 }
 
 void zn_raft_recv_install_snapshot_response(

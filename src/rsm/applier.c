@@ -153,6 +153,10 @@ static void stop_before(struct zmqnet_raft *group, uint64_t index, const char *w
 {
     group->applier.stopped_index = index;
     zn_leadership_publish(group);
+    /* A snapshot may be the first to name the program, since Raft hears of it only once loaded. */
+    zn_membership_stop_other_program(group, &group->state_machine.other_program);
+    if (zn_group_is_stopped(group))
+        return;
     zn_events_report_entry(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_CANNOT_APPLY, index,
                            "%s %" PRIu64 " cannot be applied: %s. The replica still votes, but "
                            "serves nobody: remove the cause, and start it again",

@@ -151,6 +151,8 @@ static void send_raft(struct zmqnet_raft *group, const struct zn_raft_message *m
         return; /* the follower has to wait for a healthy leader, or for the operator */
     else if (install->offset > 0 || zn_snapshot_take_ensure_full(group, install->last_index))
         zn_snapshot_transfer_send_chunk(group, m);
+    else
+        zn_raft_first_chunk_dropped(group->raft, m->to);
 }
 
 static void execute(struct zmqnet_raft *group, const struct zn_raft_action *action)
@@ -177,7 +179,7 @@ static void execute_all(struct zmqnet_raft *group)
     if (!zn_group_is_running(group))
         return;
     zn_membership_follow_raft(group);
-    zn_membership_stop_other_program(group);
+    zn_membership_stop_other_program(group, &group->roster.program);
     struct zn_raft_action action;
     while (zn_group_is_running(group) && zn_raft_next(group->raft, zn_clock_us(), &action))
         execute(group, &action);

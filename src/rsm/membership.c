@@ -186,9 +186,8 @@ int zn_membership_check_program(const struct zmqnet_raft *group, struct zmqnet_d
                         zn_program_text(group->options.program));
 }
 
-void zn_membership_stop_other_program(struct zmqnet_raft *group)
+void zn_membership_stop_other_program(struct zmqnet_raft *group, const struct zn_program *program)
 {
-    const struct zn_program *program = &group->roster.program;
     if (is_other_program(group, program))
         zn_events_report(group, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH, OTHER_PROGRAM_TEXT,
                          zn_program_text(program->name), zn_program_text(group->options.program));

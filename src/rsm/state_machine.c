@@ -165,6 +165,7 @@ static int check_program(struct zmqnet_raft *group, const struct zn_program *pro
 {
     struct zn_state_machine *machine = &group->state_machine;
     if (zn_program_is_other(program, group->options.program)) {
+        machine->other_program = *program;
         snprintf(machine->refusal, sizeof machine->refusal, "the log is that of the program %s",
                  zn_program_text(program->name));
         return ZMQNET_EAPPLY;

@@ -32,6 +32,7 @@ struct zn_state_machine {
     uint32_t version;  /* of the program, in force as of the last applied entry */
     char refusal[256]; /* why the last result was ZMQNET_EAPPLY */
     bool was_replaced; /* by the last snapshot; not so a state on disk that had all of it */
+    struct zn_program other_program; /* if that was the reason for the refusal; else all zero */
     struct zn_log_tail tail;
 };
 
