@@ -114,6 +114,20 @@ static void run_callbacks(struct zmqnet_raft *group)
     run->are_entries_first = run->entries_n > 0 && run->applied_n == 0;
 }
 
+static void load_snapshot(struct zmqnet_raft *group, struct zn_fault *fault)
+{
+    struct zn_applier_run *run = &group->applier.run;
+    const struct zn_job *opened = &group->applier.open_job;
+    assert(fault);
+    if (opened->rc != 0) {
+        run->rc = opened->rc;
+        *fault = opened->fault;
+        return;
+    }
+    (void)announce(group, "load");
+    run->rc = zn_state_machine_load(group, &run->snapshot, run->must_replace, fault);
+}
+
 static void apply_tail(struct zmqnet_raft *group, struct zn_fault *fault)
 {
     struct zn_applier_run *run = &group->applier.run;
@@ -137,10 +151,7 @@ static void do_run(struct zmqnet_raft *group, struct zn_fault *fault)
         (void)announce(group, group->options.sync ? "sync" : "save_begin");
         zn_snapshot_take_capture(group);
         break;
-    case ZN_RUN_LOAD_SNAPSHOT:
-        (void)announce(group, "load");
-        run->rc = zn_state_machine_load(group, &run->snapshot, run->must_replace, fault);
-        break;
+    case ZN_RUN_LOAD_SNAPSHOT: load_snapshot(group, fault); break;
     case ZN_RUN_APPLY_TAIL: apply_tail(group, fault); break;
     }
     zn_requests_leave_callback();
@@ -295,6 +306,38 @@ static bool may_load(const struct zmqnet_raft *group)
     return !zn_snapshot_take_has_captured(&group->snapshot_take);
 }
 
+static void open_snapshot(struct zn_job *job)
+{
+    struct zmqnet_raft *group = job->arg;
+    job->rc = zn_state_machine_open_snapshot(group, group->applier.run.snapshot.index, &job->fault);
+}
+
+static void snapshot_opened(struct zn_job *job)
+{
+    struct zmqnet_raft *group = job->arg;
+    assert(group->applier.load_state == ZN_LOAD_OPENING);
+    group->applier.load_state = ZN_LOAD_OPENED;
+}
+
+/* Between two runs: whether the state is in part that of a snapshot. */
+static bool is_loading(const struct zmqnet_raft *group)
+{
+    return group->applier.load_state != ZN_LOAD_IDLE ||
+           zn_state_machine_has_tail(&group->state_machine);
+}
+
+static void open_due_snapshot(struct zmqnet_raft *group)
+{
+    struct zn_applier *applier = &group->applier;
+    if (!group->snapshots.is_load_due || !zn_group_is_running(group))
+        return;
+    if (is_loading(group) || !may_load(group))
+        return;
+    applier->run.snapshot = zn_snapshots_take_due_load(&group->snapshots);
+    applier->load_state = ZN_LOAD_OPENING;
+    zn_worker_submit(&group->file_worker, &applier->open_job, open_snapshot, snapshot_opened);
+}
+
 static enum zn_applier_run_kind next_kind(const struct zmqnet_raft *group)
 {
     if (!zn_group_is_running(group))
@@ -302,8 +345,10 @@ static enum zn_applier_run_kind next_kind(const struct zmqnet_raft *group)
     /* The tail takes turns with the calls that fail meanwhile. */
     if (zn_state_machine_has_tail(&group->state_machine))
         return group->applier.run.kind == ZN_RUN_CALLBACKS ? ZN_RUN_APPLY_TAIL : ZN_RUN_CALLBACKS;
-    if (group->snapshots.is_load_due)
-        return may_load(group) ? ZN_RUN_LOAD_SNAPSHOT : ZN_RUN_CALLBACKS;
+    if (group->applier.load_state == ZN_LOAD_OPENED)
+        return ZN_RUN_LOAD_SNAPSHOT;
+    if (group->applier.load_state == ZN_LOAD_OPENING || group->snapshots.is_load_due)
+        return ZN_RUN_CALLBACKS;
     return zn_snapshot_take_is_due(group) ? ZN_RUN_TAKE_SNAPSHOT : ZN_RUN_CALLBACKS;
 }
 
@@ -313,11 +358,11 @@ static bool gather_callbacks(struct zmqnet_raft *group)
     struct zn_applier_run *run = &applier->run;
     bool has_event = zn_events_take(&group->events, &run->event);
     run->ended = zn_proposals_take_ended(group);
-    run->reads = zn_reads_gather(group);
+    run->reads = zn_reads_gather(group, !is_loading(group));
     /* Then even an empty run is due, since the tail goes on after it. */
-    bool is_loading =
-        zn_group_is_running(group) && zn_state_machine_has_tail(&group->state_machine);
-    bool may_apply = !zn_group_is_stopped(group) && applier->stopped_index == 0 && !is_loading;
+    bool has_tail = zn_group_is_running(group) && zn_state_machine_has_tail(&group->state_machine);
+    bool may_apply =
+        !zn_group_is_stopped(group) && applier->stopped_index == 0 && !is_loading(group);
     run->entries_n = may_apply ? applier->queued_n : 0;
     run->applied_n = 0;
     for (uint32_t i = 0; i < run->entries_n; i++) {
@@ -332,7 +377,7 @@ static bool gather_callbacks(struct zmqnet_raft *group)
         atomic_store_explicit(&entry->proposal, proposal, memory_order_relaxed);
     }
     return has_event || run->ended || run->reads || run->entries_n > 0 ||
-           zn_leadership_is_due(group) || is_loading;
+           zn_leadership_is_due(group) || has_tail;
 }
 
 /* Returns false if nothing is due. */
@@ -340,12 +385,13 @@ static bool prepare_run(struct zmqnet_raft *group)
 {
     struct zn_applier_run *run = &group->applier.run;
     assert(!group->applier.is_running);
+    open_due_snapshot(group);
     run->kind = next_kind(group);
     run->rc = 0;
     run->is_in_thread = !group->options.apply_in_loop || run->kind != ZN_RUN_CALLBACKS;
     group->applier.next_deadline_us = UINT64_MAX;
     if (run->kind == ZN_RUN_LOAD_SNAPSHOT) {
-        run->snapshot = zn_snapshots_take_due_load(&group->snapshots);
+        group->applier.load_state = ZN_LOAD_IDLE;
         run->must_replace = zn_group_is_diverged(group) && is_from_leader(group, &run->snapshot);
     }
     return run->kind != ZN_RUN_CALLBACKS || gather_callbacks(group);

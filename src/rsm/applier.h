@@ -7,6 +7,9 @@
  * the thread. What becomes due meanwhile waits for the next run. So a run in the thread ends after
  * the callback with which it has used up its time slice, and leaves the rest to the next one.
  *
+ * The file worker opens a snapshot before it is loaded, so that only `load` itself can hold the
+ * thread at a slow disk. Meanwhile runs complete the calls that fail, and leave the state alone.
+ *
  * While a callback hangs, the loop fails the overdue calls whose completion is direct (requests.h).
  */
 #ifndef ZN_RSM_APPLIER_H
@@ -59,6 +62,12 @@ struct zn_applier {
     struct zn_job last_job;
     bool is_running;
     struct zn_applier_run run;
+    enum zn_load_state {
+        ZN_LOAD_IDLE,
+        ZN_LOAD_OPENING, /* run.snapshot, by open_job, which has the state machine */
+        ZN_LOAD_OPENED,  /* or open_job has failed; ZN_RUN_LOAD_SNAPSHOT is due */
+    } load_state;
+    struct zn_job open_job;
     /* From Raft, which gives no more until these are applied. */
     struct zn_committed_entry queue[ZN_RAFT_MESSAGE_ENTRIES_MAX];
     uint64_t first_index;

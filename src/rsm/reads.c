@@ -144,7 +144,7 @@ static void free_claimed(struct zmqnet_raft *group)
 }
 
 /* Failures come first: they take no time, and are due already. */
-struct zn_read *zn_reads_gather(struct zmqnet_raft *group)
+struct zn_read *zn_reads_gather(struct zmqnet_raft *group, bool is_state_whole)
 {
     uint64_t applied_index = zn_group_applied_index(group);
     struct zn_read *failed = NULL;
@@ -157,7 +157,7 @@ struct zn_read *zn_reads_gather(struct zmqnet_raft *group)
         if (read->status != 0) {
             *failed_end = read;
             failed_end = &read->next_in_run;
-        } else if (read->read_index <= applied_index) {
+        } else if (is_state_whole && read->read_index <= applied_index) {
             *ready_end = read;
             ready_end = &read->next_in_run;
         }

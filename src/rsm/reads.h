@@ -29,8 +29,9 @@ uint64_t zn_reads_next_us(const struct zn_reads *reads, uint64_t now_us);
 void zn_reads_expire(struct zmqnet_raft *group);
 
 /* For the applier, between runs. Frees the reads that have ended, and chains up those that can run
- * or have failed; after a stop, all. They stay open, so a run need not get to all of them. */
-struct zn_read *zn_reads_gather(struct zmqnet_raft *group);
+ * or have failed; after a stop, all. They stay open, so a run need not get to all of them. None
+ * can run unless `is_state_whole`. */
+struct zn_read *zn_reads_gather(struct zmqnet_raft *group, bool is_state_whole);
 /* In that run: calls the first one back, and takes it off the chain. */
 void zn_reads_complete_first(struct zn_read **chain);
 /* Whether that one may read the state; otherwise it only fails. */

@@ -30,8 +30,16 @@ static void free_tail(struct zn_log_tail *tail)
     *tail = (struct zn_log_tail){0};
 }
 
+static void close_snapshot(struct zn_state_machine *machine)
+{
+    if (machine->has_open_snapshot)
+        zn_snapshot_close(&machine->reader);
+    machine->has_open_snapshot = false;
+}
+
 void zn_state_machine_close(struct zn_state_machine *machine)
 {
+    close_snapshot(machine);
     free_tail(&machine->tail);
     zn_sessions_close(&machine->sessions);
     zn_raft_command_drop(&machine->configuration);
@@ -321,27 +329,49 @@ static int explain(struct zmqnet_raft *group, int rc, const char *file, struct z
     }
 }
 
-static int load_payload(struct zmqnet_raft *group, struct zn_snapshot_reader *reader,
-                        bool must_replace, struct zn_fault *fault)
+static int explain_read(struct zmqnet_raft *group, int rc, struct zn_fault *fault)
 {
-    struct zn_state_machine *machine = &group->state_machine;
-    const struct zn_program program = zn_raft_configuration_program(reader->members);
-    int rc = check_program(group, &program);
-    if (rc != 0)
-        return rc;
-    machine->was_replaced = false;
-    rc = set_saved_version(group, reader, program.version);
-    if (rc == 0)
-        rc = zn_sessions_load(machine->sessions, read_stream, reader->stream);
-    if (rc == 0 && group->options.sync)
-        rc = load_state_on_disk(group, reader, must_replace);
-    else if (rc == 0)
-        rc = call_load(group, reader);
+    const struct zn_snapshot_reader *reader = &group->state_machine.reader;
     if (reader->failed.code != 0) { /* even if `load` has taken that for the end of the file */
         *fault = reader->failed;
         return fault->code;
     }
     return explain(group, rc, reader->file.name, fault);
+}
+
+static int load_own_part(struct zmqnet_raft *group, struct zn_fault *fault)
+{
+    struct zn_state_machine *machine = &group->state_machine;
+    struct zn_snapshot_reader *reader = &machine->reader;
+    const struct zn_program program = zn_raft_configuration_program(reader->members);
+    int rc = check_program(group, &program);
+    if (rc != 0)
+        return rc;
+    rc = set_saved_version(group, reader, program.version);
+    if (rc == 0)
+        rc = zn_sessions_load(machine->sessions, read_stream, reader->stream);
+    if (rc == 0) /* load_state_on_disk() looks at the next byte, and must not wait for it */
+        ungetc(fgetc(reader->stream), reader->stream);
+    return explain_read(group, rc, fault);
+}
+
+int zn_state_machine_open_snapshot(struct zmqnet_raft *group, uint64_t index,
+                                   struct zn_fault *fault)
+{
+    struct zn_state_machine *machine = &group->state_machine;
+    assert(index > 0);
+    assert(!machine->has_open_snapshot);
+    assert(!zn_state_machine_has_tail(machine));
+    machine->has_open_snapshot = true;
+    int rc = zn_snapshot_open(&machine->reader, group->dir.fd, zn_datafile_snapshot(index),
+                              ZN_IO_CACHED, fault);
+    if (rc == 0)
+        rc = zn_snapshot_begin_payload(&machine->reader, fault);
+    if (rc == 0)
+        rc = load_own_part(group, fault);
+    if (rc != 0)
+        close_snapshot(machine);
+    return rc;
 }
 
 static void finish_load(struct zmqnet_raft *group, const struct zn_raft_snapshot *snapshot,
@@ -356,26 +386,28 @@ static void finish_load(struct zmqnet_raft *group, const struct zn_raft_snapshot
 int zn_state_machine_load(struct zmqnet_raft *group, const struct zn_raft_snapshot *snapshot,
                           bool must_replace, struct zn_fault *fault)
 {
-    assert(snapshot->index > 0);
-    assert(!zn_state_machine_has_tail(&group->state_machine));
-    struct zn_snapshot_reader reader;
-    int rc = zn_snapshot_open(&reader, group->dir.fd, zn_datafile_snapshot(snapshot->index),
-                              ZN_IO_CACHED, fault);
-    if (rc == 0)
-        rc = zn_snapshot_begin_payload(&reader, fault);
-    if (rc == 0)
-        rc = load_payload(group, &reader, must_replace, fault);
-    if (rc == 0 && reader.unapplied.n == 0) {
-        finish_load(group, snapshot, reader.members);
+    struct zn_state_machine *machine = &group->state_machine;
+    struct zn_snapshot_reader *reader = &machine->reader;
+    assert(machine->has_open_snapshot);
+    assert(reader->header.of.index == snapshot->index);
+    machine->was_replaced = false;
+    int rc;
+    if (group->options.sync)
+        rc = load_state_on_disk(group, reader, must_replace);
+    else
+        rc = call_load(group, reader);
+    rc = explain_read(group, rc, fault);
+    if (rc == 0 && reader->unapplied.n == 0) {
+        finish_load(group, snapshot, reader->members);
     } else if (rc == 0) {
-        group->state_machine.tail = (struct zn_log_tail){
-            .records = reader.unapplied,
+        machine->tail = (struct zn_log_tail){
+            .records = reader->unapplied,
             .snapshot = *snapshot,
-            .configuration = zn_raft_command_ref(reader.members),
+            .configuration = zn_raft_command_ref(reader->members),
         };
-        reader.unapplied = (struct zn_bytes){0};
+        reader->unapplied = (struct zn_bytes){0};
     }
-    zn_snapshot_close(&reader);
+    close_snapshot(machine);
     return rc;
 }
 

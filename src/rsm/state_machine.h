@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * The replicated state: the program's, behind `apply` and `load`, and the library's own part of it.
- * Only a run of the applier may use it.
+ * Only a run of the applier may use it; or, while no run does, the job that opens a snapshot.
  */
 #ifndef ZN_RSM_STATE_MACHINE_H
 #define ZN_RSM_STATE_MACHINE_H
@@ -10,6 +10,7 @@
 #include "raft/raft.h"
 #include "rsm/sessions.h"
 #include "storage/fault.h"
+#include "storage/snapshot_file.h"
 #include "zmqnet_raft.h"
 
 /* A leaderless backup ends with the entries that were not applied yet. Its state is whole only once
@@ -33,6 +34,8 @@ struct zn_state_machine {
     char refusal[256]; /* why the last result was ZMQNET_EAPPLY */
     bool was_replaced; /* by the last snapshot; not so a state on disk that had all of it */
     struct zn_program other_program; /* if that was the reason for the refusal; else all zero */
+    bool has_open_snapshot;
+    struct zn_snapshot_reader reader; /* of that, where the program's state begins */
     struct zn_log_tail tail;
 };
 
@@ -53,9 +56,14 @@ int zn_state_machine_apply(struct zmqnet_raft *group, uint64_t index,
 bool zn_state_machine_find_result(const struct zmqnet_raft *group,
                                   const struct zn_raft_command *command, zmqnet_result *result);
 
-/* Replaces the state by a snapshot of the data directory; a state on disk that has all of it only
- * if `must_replace`. Blocks. Returns 0, ZMQNET_EAPPLY (the snapshot is of a later version, and all
- * is as before), or the code of `fault`: then the state is undefined. */
+/* Opens a snapshot of the data directory, and loads the library's part. Blocks, and runs no
+ * callback. Returns 0, ZMQNET_EAPPLY (the snapshot is of a later version or another program, and
+ * all is as before), or the code of `fault`: then the state is undefined. */
+int zn_state_machine_open_snapshot(struct zmqnet_raft *group, uint64_t index,
+                                   struct zn_fault *fault);
+
+/* After that: replaces the program's state; one on disk that has all of the snapshot only if
+ * `must_replace`. Blocks. Returns 0, or the code of `fault`: then the state is undefined. */
 int zn_state_machine_load(struct zmqnet_raft *group, const struct zn_raft_snapshot *snapshot,
                           bool must_replace, struct zn_fault *fault);
 
