@@ -358,11 +358,12 @@ static bool gather_callbacks(struct zmqnet_raft *group)
     struct zn_applier_run *run = &applier->run;
     bool has_event = zn_events_take(&group->events, &run->event);
     run->ended = zn_proposals_take_ended(group);
-    run->reads = zn_reads_gather(group, !is_loading(group));
+    run->is_state_whole = !is_loading(group);
+    run->reads = zn_reads_gather(group, run->is_state_whole);
     /* Then even an empty run is due, since the tail goes on after it. */
     bool has_tail = zn_group_is_running(group) && zn_state_machine_has_tail(&group->state_machine);
     bool may_apply =
-        !zn_group_is_stopped(group) && applier->stopped_index == 0 && !is_loading(group);
+        !zn_group_is_stopped(group) && applier->stopped_index == 0 && run->is_state_whole;
     run->entries_n = may_apply ? applier->queued_n : 0;
     run->applied_n = 0;
     for (uint32_t i = 0; i < run->entries_n; i++) {

@@ -27,8 +27,10 @@ static void describe(const struct lookup *lookup, struct zn_log_response *respon
 {
     const struct zn_raft_command *command = lookup->command;
     struct zn_session_result result = {0};
-    enum zn_session_verdict verdict = zn_sessions_find(lookup->group->state_machine.sessions,
-                                                       command->id, command->since, &result);
+    const struct zmqnet_raft *group = lookup->group;
+    bool has_result = group->applier.run.is_state_whole &&
+                      zn_sessions_find(group->state_machine.sessions, command->id, command->since,
+                                       &result) == ZN_SESSION_APPLIED;
     response->index = lookup->index;
     response->code = result.code == ZN_SESSION_REPLY_TOO_LONG ? 0 : result.code;
     response->reply = result.reply;
@@ -38,7 +40,7 @@ static void describe(const struct lookup *lookup, struct zn_log_response *respon
         .bytes = command->bytes,
         .beginning = command->body,
         .beginning_bytes = at_most(command->bytes, ZN_DIFF_ENTRY_BYTES),
-        .has_result = verdict == ZN_SESSION_APPLIED,
+        .has_result = has_result,
         .reply_bytes = result.bytes,
         .reply_hash = result.bytes > 0 ? XXH3_64bits(result.reply, result.bytes) : 0,
     };
