@@ -165,9 +165,12 @@ static void stop_before(struct zmqnet_raft *group, uint64_t index, const char *w
     group->applier.stopped_index = index;
     zn_leadership_publish(group);
     /* A snapshot may be the first to name the program, since Raft hears of it only once loaded. */
-    zn_membership_stop_other_program(group, &group->state_machine.other_program);
-    if (zn_group_is_stopped(group))
+    const struct zn_program *other = &group->state_machine.other_program;
+    if (zn_program_is_other(other, group->options.program)) {
+        zn_events_report(group, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH, ZN_OTHER_PROGRAM_TEXT,
+                         zn_program_text(other->name), zn_program_text(group->options.program));
         return;
+    }
     zn_events_report_entry(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_CANNOT_APPLY, index,
                            "%s %" PRIu64 " cannot be applied: %s. The replica still votes, but "
                            "serves nobody: remove the cause, and start it again",

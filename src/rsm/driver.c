@@ -179,7 +179,7 @@ static void execute_all(struct zmqnet_raft *group)
     if (!zn_group_is_running(group))
         return;
     zn_membership_follow_raft(group);
-    zn_membership_stop_other_program(group, &group->roster.program);
+    zn_membership_stop_other_program(group);
     struct zn_raft_action action;
     while (zn_group_is_running(group) && zn_raft_next(group->raft, zn_clock_us(), &action))
         execute(group, &action);

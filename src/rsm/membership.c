@@ -167,9 +167,6 @@ void zn_membership_follow_role(struct zmqnet_raft *group)
 
 /* ---- another program ---- */
 
-#define OTHER_PROGRAM_TEXT                                                                         \
-    "the log is that of the program %s, and %s cannot hold its state: start that program here"
-
 static bool is_other_program(const struct zmqnet_raft *group, const struct zn_program *program)
 {
     return zn_group_keeps_state(group) && zn_program_is_other(program, group->options.program);
@@ -181,15 +178,16 @@ int zn_membership_check_program(const struct zmqnet_raft *group, struct zmqnet_d
         zn_raft_configuration_program(zn_group_raft_status(group).configuration);
     if (!is_other_program(group, &program))
         return 0;
-    return zn_error_set(diag, ZMQNET_ECONFIG, "%.200s: " OTHER_PROGRAM_TEXT,
+    return zn_error_set(diag, ZMQNET_ECONFIG, "%.200s: " ZN_OTHER_PROGRAM_TEXT,
                         group->options.data_dir, zn_program_text(program.name),
                         zn_program_text(group->options.program));
 }
 
-void zn_membership_stop_other_program(struct zmqnet_raft *group, const struct zn_program *program)
+void zn_membership_stop_other_program(struct zmqnet_raft *group)
 {
+    const struct zn_program *program = &group->roster.program;
     if (is_other_program(group, program))
-        zn_events_report(group, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH, OTHER_PROGRAM_TEXT,
+        zn_events_report(group, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH, ZN_OTHER_PROGRAM_TEXT,
                          zn_program_text(program->name), zn_program_text(group->options.program));
 }
 

@@ -45,7 +45,7 @@ void zn_membership_tick(struct zmqnet_raft *group, int slot);
 /* A replica that is to keep the state has to run the log's program. At the start, where this
  * returns 0 or ZMQNET_ECONFIG; and before any entry is applied, where it stops the group. */
 int zn_membership_check_program(const struct zmqnet_raft *group, struct zmqnet_diag *diag);
-void zn_membership_stop_other_program(struct zmqnet_raft *group, const struct zn_program *program);
+void zn_membership_stop_other_program(struct zmqnet_raft *group);
 /* In each turn. A replica that has stopped keeping the log takes its new role. */
 void zn_membership_follow_role(struct zmqnet_raft *group);
 /* In each turn. A leader may propose a configuration, or transfer leadership. */

@@ -76,6 +76,9 @@ static inline bool zn_state_machine_has_tail(const struct zn_state_machine *mach
 /* Applies one entry of the tail. Returns 0, or the code of `fault`: then the state is undefined. */
 int zn_state_machine_apply_tail(struct zmqnet_raft *group, struct zn_fault *fault);
 
+#define ZN_OTHER_PROGRAM_TEXT                                                                      \
+    "the log is that of the program %s, and %s cannot hold its state: start that program here"
+
 #define ZN_FOREIGN_STATE_TEXT                                                                      \
     "the program's state on disk belongs to another log: bring back the right one; or, if other "  \
     "members have it, move both aside and start again"
