@@ -350,8 +350,11 @@ static int load_own_part(struct zmqnet_raft *group, struct zn_fault *fault)
     rc = set_saved_version(group, reader, program.version);
     if (rc == 0)
         rc = zn_sessions_load(machine->sessions, read_stream, reader->stream);
-    if (rc == 0) /* load_state_on_disk() looks at the next byte, and must not wait for it */
-        ungetc(fgetc(reader->stream), reader->stream);
+    if (rc == 0 && group->options.sync) {
+        /* load_state_on_disk() looks at the next byte, and must not wait for it. */
+        int next = fgetc(reader->stream);
+        ungetc(next, reader->stream);
+    }
     return explain_read(group, rc, fault);
 }
 
