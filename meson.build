@@ -149,8 +149,8 @@ if get_option('tests') and not meson.is_subproject()
     link_with: zmqnet_test_so)
 
   executable('log-counter', 'examples/log_counter.c', include_directories: public_inc, link_with: zmqnet_so)
-  executable('counter-test', 'tests/counter/test.c', include_directories: public_inc, link_with: zmqnet_test_so)
-  executable('planted-test', 'tests/planted/test.c', include_directories: public_inc, link_with: zmqnet_test_so)
+  executable('counter-test', 'tests/programs/counter/test.c', include_directories: public_inc, link_with: zmqnet_test_so)
+  executable('planted-test', 'tests/programs/planted/test.c', include_directories: public_inc, link_with: zmqnet_test_so)
   executable('tally-test', 'examples/tally.c', include_directories: public_inc, link_with: zmqnet_test_so)
 
   sqlite_dep = dependency('sqlite3', required: false)
@@ -165,7 +165,7 @@ if get_option('tests') and not meson.is_subproject()
       link_with: zmqnet_test_so)
   endif
 
-  subdir('tests/play')
+  subdir('tests/sim/harness')
   subdir('tests')
   subdir('bench')
 endif

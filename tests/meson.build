@@ -31,7 +31,7 @@ unit_tests = {
 unit_lib = static_library('unit', 'unit/unit.c', dependencies: cmocka_dep)
 
 # What the tests of one layer share; a program is linked with what it uses of it.
-mesh_check = files('sim/tables.c')
+mesh_check = files('sim/mesh/tables.c')
 mesh_driver = static_library('mesh_driver', 'unit/mesh/mesh_driver.c', mesh_check,
   include_directories: test_inc,
   dependencies: cmocka_dep)
@@ -132,7 +132,7 @@ test('log_protocol',
   suite: ['unit', 'wire'])
 
 # build/tests/zmqnet-sim: a whole mesh in one thread, on a virtual clock; zmqnet-raft-sim: the same for Raft.
-foreach name, source : {'zmqnet-sim': 'sim/main.c', 'zmqnet-raft-sim': 'raft/main.c'}
+foreach name, source : {'zmqnet-sim': 'sim/mesh/main.c', 'zmqnet-raft-sim': 'sim/raft/main.c'}
   executable(name, source, include_directories: test_inc, link_with: simulators_lib, dependencies: allocs_dep)
 endforeach
 

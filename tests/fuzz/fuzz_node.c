@@ -24,7 +24,7 @@
 #include <stdio.h>
 
 #include "mesh/internal.h"
-#include "sim/tables.h"
+#include "sim/mesh/tables.h"
 
 #define REPLICAS_MAX 4
 #define CALLS_MAX 256

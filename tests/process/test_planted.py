@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""zmqnet_test.h finds each bug of tests/planted/test.c with its default seeds, and names the cause."""
+"""zmqnet_test.h finds each bug of tests/programs/planted/test.c with its default seeds, and names the cause."""
 
 import re
 import subprocess

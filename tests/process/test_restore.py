@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""A restore ends well whatever options are left over, and whoever else runs. tests/system has its interruptions."""
+"""A restore ends well whatever options are left over, and whoever else runs. tests/sim/system has its interruptions."""
 
 import shutil
 

@@ -13,7 +13,7 @@
 #include <string.h>
 
 #include "allocs.h"
-#include "sim/tables.h"
+#include "sim/mesh/tables.h"
 #include "unit.h"
 
 #define SLOTS_CHECKED_ALWAYS 512u

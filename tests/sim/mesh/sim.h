@@ -18,7 +18,7 @@
  *     liar.c        a false member, which sends random ones
  *     schedule.c    a seed becomes a list of commands
  *
- * tests/play has the command line, which plays transcripts and schedules.
+ * tests/sim/harness has the command line, which plays transcripts and schedules.
  *
  * Nothing here reads a clock or an address: the same commands and seed give the same trace, byte
  * for byte. A process is a node; node i < replicas_n is the replica with index i in the peers file,
@@ -34,7 +34,7 @@
 
 #include "base/rand.h"
 #include "mesh/mesh.h"
-#include "play/play.h"
+#include "sim/harness/play.h"
 #include "wire/codec.h"
 
 #define SIM_REPLICAS_MAX 60

@@ -3,7 +3,7 @@
  * The invariants of the mesh's tables between two steps: counts against lists, sizes against
  * limits.
  */
-#include "sim/tables.h"
+#include "sim/mesh/tables.h"
 
 #include "mesh/internal.h"
 

@@ -15,7 +15,7 @@
 #include <stdlib.h>
 
 #include "mesh/internal.h"
-#include "sim/tables.h"
+#include "sim/mesh/tables.h"
 
 /* ---- the inbox ---- */
 

@@ -4,7 +4,7 @@
 
 int example_main(int argc, char **argv);
 #define main example_main
-#include "../../examples/log_counter.c"
+#include "../../../examples/log_counter.c"
 #undef main
 
 static void *open_counter(void) { return calloc(1, sizeof(struct counter)); }

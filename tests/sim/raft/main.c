@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* zmqnet-raft-sim: the proof of src/raft. */
-#include "play/play.h"
+#include "sim/harness/play.h"
 
 int main(int argc, char **argv)
 {

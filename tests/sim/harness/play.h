@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The command line of both simulators: tests/sim plays the mesh, tests/raft the replicated log.
+ * The command line of both simulators: tests/sim/mesh plays the mesh, tests/sim/raft the replicated log.
  *
  *     main.c         options
  *     queue.c        the coming events
@@ -41,8 +41,9 @@ struct play_simulator {
     bool has_hours; /* schedules of an hour of virtual time, beside those of some seconds */
 };
 
-extern const struct play_simulator sim_simulator, log_simulator; /* tests/sim, tests/raft */
-extern const struct play_simulator *play_with;                   /* the one that plays */
+extern const struct play_simulator sim_simulator,
+    log_simulator;                             /* tests/sim/mesh, tests/sim/raft */
+extern const struct play_simulator *play_with; /* the one that plays */
 
 /* ---- queue.c ---- */
 

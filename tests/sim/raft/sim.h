@@ -11,9 +11,9 @@
  *     liar.c      messages of a Byzantine replica
  *     random.c    a seed becomes a list of commands
  *
- * tests/play has the command line, which plays transcripts and schedules.
+ * tests/sim/harness has the command line, which plays transcripts and schedules.
  *
- * The same commands and seed give the same trace, byte for byte. The functions that tests/sim has
+ * The same commands and seed give the same trace, byte for byte. The functions that tests/sim/mesh has
  * too begin with log_, since both are in one library.
  */
 #ifndef ZN_TESTS_RAFT_SIM_H
@@ -24,10 +24,10 @@
 #include <stdio.h>
 
 #include "base/rand.h"
-#include "play/play.h"
 #include "raft/frame.h"
 #include "raft/raft.h"
 #include "rsm/sessions.h"
+#include "sim/harness/play.h"
 #include "zmqnet_raft.h"
 
 #define SIM_REPLICAS_MAX 7
