@@ -8,6 +8,7 @@ hidden = {
   'pic': true,
 }
 layers = {}
+layer_sources = {}
 zmqnet_objects = []
 zmqnet_sources = []
 
@@ -189,6 +190,7 @@ foreach layer : [
     'rsm/group.c',
     'rsm/groups.c',
     'rsm/intake.c',
+    'rsm/invariants.c',
     'rsm/leadership.c',
     'rsm/membership.c',
     'rsm/outbox.c',
@@ -225,6 +227,7 @@ foreach layer : [
   endforeach
   lib = static_library(layer[0], layer[3], link_with: below, dependencies: layer[2], kwargs: hidden)
   layers += {layer[0]: lib}
+  layer_sources += {layer[0]: layer[3]}
   zmqnet_sources += layer[3]
   zmqnet_objects += lib.extract_all_objects(recursive: true)
 endforeach

@@ -4,6 +4,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/simulation.h"
+
 /* There is always room for so much, so that batches can form and the pace is measured anew. */
 #define BACKLOG_ENTRIES_MIN 4
 #define BACKLOG_BYTES_MIN (512u << 10)
@@ -93,6 +95,7 @@ void zn_admission_adopt(struct zn_admission_queue *queue, const struct zn_raft_c
                         uint64_t index)
 {
     assert(!zn_admission_has_waiting(queue));
+    ZN_SOMETIMES(true, "a new leader adopts an unapplied command");
     push(queue, command)->index = index;
     queue->admitted++;
     queue->unapplied_bytes += command->bytes;
@@ -106,6 +109,7 @@ bool zn_admission_offer(struct zn_admission_queue *queue, struct zn_raft_command
     uint32_t slot = zn_index_find(&queue->by_id, command->id.origin, command->id.seq);
     if (slot != ZN_INDEX_NONE) {
         struct zn_admission_item *known = &queue->items[slot];
+        ZN_SOMETIMES(known->from != from, "one command reaches the leader through two replicas");
         known->is_shared = known->is_shared || known->from != from;
         if (known->deadline_us < deadline_us)
             known->deadline_us = deadline_us;
@@ -113,6 +117,8 @@ bool zn_admission_offer(struct zn_admission_queue *queue, struct zn_raft_command
     }
     if (queue->end - queue->admitted == ZN_ADMISSION_ITEMS_MAX ||
         queue->waiting_bytes + command->bytes > ZN_ADMISSION_BYTES_MAX)
+        return false;
+    if (ZN_BUGGIFY(NEEDLESS_REFUSAL))
         return false;
     if (zn_admission_has_waiting(queue)) {
         uint64_t ahead_bytes = queue->unapplied_bytes + queue->waiting_bytes;
@@ -141,6 +147,7 @@ enum zn_admission_verdict zn_admission_judge(const struct zn_admission_queue *qu
         wait_us = ZN_ADMISSION_BACKLOG_US + ZN_SECOND; /* one hang spoils the average for a while */
     if (queue->term == 0 || (is_too_late(wait_us, head->deadline_us, now_us) && !head->is_shared))
         return ZN_ADMISSION_REFUSE;
+    ZN_SOMETIMES(wait_us >= ZN_ADMISSION_BACKLOG_US, "a command waits for the backlog");
     return wait_us < ZN_ADMISSION_BACKLOG_US ? ZN_ADMISSION_APPEND : ZN_ADMISSION_WAIT;
 }
 

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/simulation.h"
 #include "cluster/contact.h"
 
 #define DISCOVER_INTERVAL_US (100 * ZN_MS)
@@ -284,6 +285,8 @@ zn_bootstrap_receive(struct zn_bootstrap *bootstrap, const struct zn_roster *ros
         return ZN_BOOTSTRAP_WAIT;
     bootstrap->state = ZN_BOOTSTRAP_PERSISTING;
     bootstrap->is_founder = responder->admission == ZN_ADMISSION_AS_FOUNDER;
+    ZN_SOMETIMES(own->backup_id != response->backup_id,
+                 "a replica joins a restored log without the backup");
     own->backup_id = response->backup_id;
     own->backup_index = response->backup_index;
     return ZN_BOOTSTRAP_JOIN;
@@ -293,6 +296,7 @@ void zn_bootstrap_persisted(struct zn_bootstrap *bootstrap, uint64_t log_id)
 {
     assert(bootstrap->state == ZN_BOOTSTRAP_PERSISTING);
     assert(bootstrap->own.log_id == 0);
+    ZN_SOMETIMES(log_id == 0, "founding or joining fails at the disk");
     bootstrap->own.log_id = log_id;
     bootstrap->state = log_id != 0 ? ZN_BOOTSTRAP_DONE : ZN_BOOTSTRAP_DISCOVERING;
 }
@@ -358,6 +362,7 @@ struct zn_obstacle zn_bootstrap_take_obstacle(struct zn_bootstrap *bootstrap,
     const struct zn_obstacle found = find_obstacle(bootstrap, roster);
     if (found.kind == bootstrap->reported.kind && found.slot == bootstrap->reported.slot)
         return none;
+    ZN_SOMETIMES(found.kind == ZN_OBSTACLE_KNOWS_OF_LOG, "a replica refuses to found a second log");
     bootstrap->reported = found;
     return found;
 }

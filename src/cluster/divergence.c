@@ -4,6 +4,8 @@
 #include <assert.h>
 #include <string.h>
 
+#include "base/simulation.h"
+
 #define ROUND_US ZN_SECOND
 /* Rule 4: time for the opponent to have a round of its own, and to tell us the result. */
 #define DISPUTE_AFTER_US (3 * ROUND_US)
@@ -184,6 +186,7 @@ static void judge(struct zn_divergence *divergence, const struct zn_roster *rost
         return;
     if (divergence->alarm.index != 0 && divergence->alarm.index < index)
         index = divergence->alarm.index;
+    ZN_SOMETIMES(true, "a majority marks a replica as diverged");
     divergence->alarm = (struct zn_alarm){.index = index, .is_diverged = true};
 }
 
@@ -220,6 +223,7 @@ static void add_opponent(struct zn_alarm *alarm, const struct zn_contradiction *
         if (alarm->opponents[i] == contradiction->member_id)
             return;
     assert(alarm->opponents_n < ZN_RAFT_MEMBERS_MAX); /* all are in the configuration */
+    ZN_SOMETIMES(true, "a divergence is disputed");
     alarm->opponents[alarm->opponents_n++] = contradiction->member_id;
 }
 
@@ -261,6 +265,8 @@ void zn_divergence_clear(struct zn_divergence *divergence, uint64_t chain_id, en
     restart_comparisons(divergence, chain_id);
     for (int slot = 0; slot < ZN_REPLICAS_MAX; slot++)
         divergence->peers[slot].contradiction = (struct zn_contradiction){0};
+    ZN_SOMETIMES(divergence->alarm.index != 0 && end == ZN_ALARM_END_STATE_REPLACED,
+                 "a leader's snapshot ends an alarm");
     divergence->alarm = (struct zn_alarm){0};
     divergence->end = end;
 }

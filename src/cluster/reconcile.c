@@ -3,6 +3,7 @@
 
 #include <assert.h>
 
+#include "base/simulation.h"
 #include "cluster/contact.h"
 #include "cluster/upgrade.h"
 
@@ -94,6 +95,8 @@ static struct zn_plan_step plan(const struct zn_reconcile_facts *facts, bool fol
     struct zn_plan_step step = zn_plan_next(replicas, roster->n, roster->self);
     if (step.what == ZMQNET_CHANGE_BEGUN && is_last_healthy_member(facts, replicas, step.slot))
         step.what = ZMQNET_CHANGE_LAST_HEALTHY;
+    ZN_SOMETIMES(step.what == ZMQNET_CHANGE_LAST_HEALTHY,
+                 "a change would remove the last healthy member");
     return step;
 }
 
@@ -120,6 +123,7 @@ static struct zn_raft_command *next_configuration(const struct zn_reconcile_fact
         position = conf.n++;
         conf.members[position] = (struct zn_raft_member){.id = replica->member_id};
     } else if (has_new_id(replica, facts->now_us)) {
+        ZN_SOMETIMES(true, "a member id is replaced in place");
         conf.members[position].id = replica->member_id;
     }
 
@@ -193,6 +197,8 @@ struct zn_reconcile_actions zn_reconcile_step(struct zn_reconcile *reconcile,
     bool follows_file = find_dissenter(facts) == ZN_NO_SLOT;
     const struct zn_plan_step step = plan(facts, follows_file);
 
+    ZN_SOMETIMES(!follows_file && step.what == ZMQNET_CHANGE_BEGUN,
+                 "a change goes on while the peers files differ");
     bool is_dropped = !zn_roster_self(roster)->is_listed;
     bool may_transfer = follows_file && (step.what == ZMQNET_CHANGE_COMPLETE || is_dropped);
     if (may_transfer && facts->now_us >= reconcile->next_preference_us) {
@@ -236,6 +242,7 @@ void zn_reconcile_watch_leader(struct zn_reconcile *reconcile,
         reconcile->dropped_leader_us = facts->now_us;
     } else if (facts->now_us >= reconcile->dropped_leader_us + DROPPED_LEADER_US) {
         reconcile->dropped_leader_us = 0;
+        ZN_SOMETIMES(true, "followers depose a leader that their file has dropped");
         reconcile->ignored_until_us[leader] = facts->now_us + IGNORE_US;
     }
 }

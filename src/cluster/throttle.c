@@ -4,6 +4,8 @@
 #include <assert.h>
 #include <string.h>
 
+#include "base/simulation.h"
+
 #define SAMPLE_US ZN_SECOND
 #define LOSSES_MAX 2 /* then the writers are slowed */
 #define MISSES_MAX 4 /* then they are no longer; queues on the way have to drain first */
@@ -81,6 +83,7 @@ static void begin(struct zn_throttle *throttle, const struct zn_throttle_facts *
     uint64_t least_per_s = facts->needs_witness ? (writers + 3) / 4 : per_s;
     if (course->per_s / 2 < per_s)
         per_s = course->per_s / 2 > least_per_s ? course->per_s / 2 : least_per_s;
+    ZN_SOMETIMES(true, "writers are slowed for a lagging follower");
     enter(throttle, ZN_THROTTLE_SLOWING, facts->now_us);
     throttle->slot = slot;
     throttle->entry_us = ZN_SECOND / per_s; /* rounded down, in favour of the writers */

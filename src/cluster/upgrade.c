@@ -2,6 +2,7 @@
 #include "cluster/upgrade.h"
 
 #include "base/names.h"
+#include "base/simulation.h"
 
 static bool has_say(const struct zn_replica *replica)
 {
@@ -19,6 +20,9 @@ static uint32_t announced_version(const struct zn_roster *roster, const struct z
 bool zn_upgrade_must_ask(const struct zn_roster *roster, int slot)
 {
     const struct zn_replica *replica = &roster->replicas[slot];
+    ZN_SOMETIMES(has_say(replica) && !replica->is_up && slot != roster->self &&
+                     announced_version(roster, zn_roster_self(roster)) > roster->program.version,
+                 "a version waits for a member that is down");
     return has_say(replica) && replica->is_listed && replica->is_up &&
            replica->announced.version == 0;
 }

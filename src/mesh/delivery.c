@@ -16,6 +16,7 @@
 
 #include <assert.h>
 
+#include "base/simulation.h"
 #include "mesh/actions.h"
 #include "mesh/call_table.h"
 #include "mesh/internal.h"
@@ -294,6 +295,8 @@ static void delivery_finds_peer_up(struct zn_mesh *m, struct zn_call *c, int pee
     const struct zn_peer *p = &m->peers[peer];
     struct zn_sending *t = zn_call_sending(m, c, peer);
     bool crosses = t->incarnation != 0 && t->incarnation != p->incarnation;
+    ZN_SOMETIMES(crosses && !c->spec.idempotent, "a request is given up at a restarted peer");
+    ZN_SOMETIMES(crosses && c->spec.idempotent, "an idempotent request goes to a restarted peer");
     if (crosses && !c->spec.idempotent) {
         /* Each connection to the legacy program counts as an incarnation. */
         zn_delivery_settle(m, c, peer, ZMQNET_OUTCOME_UNKNOWN,
@@ -340,6 +343,8 @@ void zn_delivery_fail_over(struct zn_mesh *m, struct zn_call *c, int next,
     assert(zn_is_client(m));
     assert(c->via >= 0);
     struct zn_sending *from = zn_call_sending(m, c, c->via);
+    ZN_SOMETIMES(outcome == ZMQNET_OUTCOME_UNKNOWN,
+                 "a client leaves a coordinator that may have run its call");
     from->left = outcome;
     if (outcome == ZMQNET_OUTCOME_NEVER_SENT)
         forget_sending(m, from, c->via);
@@ -353,6 +358,7 @@ void zn_delivery_fail_over(struct zn_mesh *m, struct zn_call *c, int next,
         return;
     struct zn_sending *to = zn_call_sending(m, c, next);
     if (to->sends > 0) { /* failing back to an earlier coordinator */
+        ZN_SOMETIMES(true, "a client goes back to an earlier coordinator");
         m->peers[next].counts.outcomes[to->left]--;
         to->incarnation = m->peers[next].incarnation;
     }
@@ -383,6 +389,7 @@ void zn_delivery_undo(struct zn_mesh *m, struct zn_call *c, int peer)
 {
     struct zn_sending *t = zn_call_sending(m, c, peer);
     forget_sending(m, t, peer);
+    ZN_SOMETIMES(true, "a request crosses its peer's shutdown");
     t->cause = ZMQNET_CAUSE_CLOSING;
     set_state(m, c, peer, ZN_DELIVERY_QUEUED);
     delivery_finds_peer_away(m, c, peer);

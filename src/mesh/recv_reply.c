@@ -13,6 +13,7 @@
 
 #include <assert.h>
 
+#include "base/simulation.h"
 #include "mesh/actions.h"
 #include "mesh/call.h"
 #include "mesh/call_table.h"
@@ -50,6 +51,7 @@ static void delivery_not_run(struct zn_mesh *m, struct zn_call *c, int peer,
     struct zn_call_clock *k = &c->clock;
     if (t->not_run) /* a duplicate refusal */
         return;
+    ZN_SOMETIMES(cause == ZMQNET_CAUSE_PEER_FULL, "a full peer refuses a request");
     t->not_run = true;
     t->refusals++;
     t->cause = cause;
@@ -82,6 +84,7 @@ static void delivery_turned_away(struct zn_mesh *m, struct zn_call *c, int peer)
 static void delivery_misdirected(struct zn_mesh *m, struct zn_call *c, int peer, int code)
 {
     bool is_reload = c->spec.ask == ZN_ASK_STATUS;
+    ZN_SOMETIMES(!is_reload, "a request meets another peers file");
     if (zn_is_client(m) && zn_quorum_redirect(m, c))
         return;
     /* We are its guest, and may have become that after an earlier attempt. */
@@ -142,6 +145,7 @@ static void receipt_mark_uncertain(struct zn_msg *msg)
 
 static void client_answered(struct zn_mesh *m, struct zn_call *c, int peer, struct zn_msg *msg)
 {
+    ZN_SOMETIMES(peer != c->via, "an earlier coordinator answers first");
     if (peer != c->via) /* an earlier coordinator has answered first */
         zn_delivery_fail_over(m, c, peer, ZMQNET_OUTCOME_UNKNOWN);
     if (zn_call_sending(m, c, peer)->maybe_ran)

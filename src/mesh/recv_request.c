@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "base/id.h"
+#include "base/simulation.h"
 #include "mesh/actions.h"
 #include "mesh/call.h"
 #include "mesh/call_table.h"
@@ -125,11 +126,16 @@ static struct zn_dedup_entry *admit(struct zn_mesh *m, zn_return_address from,
     } else {
         rc = zn_dedup_find(m, id, bucket, msg->low_watermark, &s);
     }
+    if (rc == ZN_DEDUP_NEW && ZN_BUGGIFY(NEEDLESS_REFUSAL)) {
+        zn_dedup_forget(m, s);
+        rc = ZMQNET_EFULL;
+    }
     if (rc == ZN_DEDUP_NEW && m->phase >= ZN_PHASE_DRAINING) {
         zn_dedup_forget(m, s);
         zn_count(m, ZN_COUNT_closing);
         rc = ZMQNET_ECLOSED;
     }
+    ZN_SOMETIMES(rc == ZMQNET_ETOOOLD, "a request comes below the low watermark");
     if (rc < 0) {
         zn_recv_request_refuse(m, from, msg, rc);
         return NULL;
@@ -162,6 +168,7 @@ static void serve_run(struct zn_mesh *m, zn_return_address from, struct zn_msg *
     struct zn_dedup_entry *s = admit(m, from, msg, msg->id, bucket);
     if (!s)
         return;
+    ZN_SOMETIMES(s->handler == ZN_HANDLER_DONE, "a retried request gets the stored answer");
     s->from = peer;
     s->request_return = from;
     if (s->handler == ZN_HANDLER_NONE)

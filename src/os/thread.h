@@ -28,8 +28,9 @@ void zn_cond_broadcast(pthread_cond_t *cond);
 
 /* All thread-local variables of the library, so that the simulator can switch them. */
 struct zn_thread_locals {
-    const void *node; /* whose turn this thread is running, callbacks included */
-    const void *log;  /* whose callbacks this thread is running */
+    const void *node;   /* whose turn this thread is running, callbacks included */
+    const void *log;    /* whose callbacks this thread is running */
+    const void *worker; /* whose jobs this thread is running */
 };
 extern _Thread_local struct zn_thread_locals zn_this_thread;
 

@@ -33,6 +33,8 @@ void zn_raft_evict(struct zn_raft *r)
 {
     struct zn_raft_log *l = &r->log;
     uint64_t evictable = zn_raft_min(r->last_applied, l->persisted);
+    if (ZN_BUGGIFY(EARLY_EVICTION))
+        zn_raft_log_compact(l, evictable);
     while (l->base < evictable && is_memory_full(r))
         zn_raft_log_compact(l, l->base + 1 + (evictable - l->base) / ZN_RAFT_LOG_QUARTERS);
 }
@@ -55,6 +57,8 @@ void zn_raft_infer_commit(struct zn_raft *r)
     /* No-ops are appended even to a full pipeline. */
     while (index > r->commit_index && !zn_raft_log_entry(&r->log, index).command)
         index--;
+    ZN_SOMETIMES(index > r->commit_index && is_pipeline_full(r, index - 1),
+                 "a new leader infers commits from a full pipeline");
     while (index > r->commit_index && is_pipeline_full(r, index - 1))
         r->commit_index++;
 }

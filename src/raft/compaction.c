@@ -56,6 +56,7 @@ static void compact(struct zn_raft *r)
     while (base < index &&
            (index - base > trailing_entries || zn_raft_log_bytes(l, base, index) > trailing_bytes))
         base++;
+    ZN_SOMETIMES(l->unstable <= index, "a snapshot overtakes the WAL");
     zn_raft_log_cover(l, index);
     zn_raft_log_compact(l, base);
 }

@@ -88,6 +88,9 @@ int zn_raft_propose_configuration(struct zn_raft *r, uint64_t now_us,
                                   struct zn_raft_command *configuration)
 {
     r->now_us = now_us;
+    ZN_SOMETIMES(r->role == ZN_RAFT_ROLE_LEADER && !zn_raft_committed_in_term(r) &&
+                     r->tracker.configuration_index <= r->commit_index,
+                 "a change waits for the leader's first commit");
     if (!may_start_change(r))
         return ZMQNET_ESTATE;
     struct zn_raft_configuration next;
@@ -102,6 +105,7 @@ int zn_raft_propose_configuration(struct zn_raft *r, uint64_t now_us,
         return ZMQNET_ENOQUORUM;
     /* A leader leaves its own removal to its successor (4.2.2). */
     if (!zn_raft_has(voters, ZN_RAFT_SELF)) {
+        ZN_SOMETIMES(true, "a leader resigns to be removed");
         zn_raft_resign(r, ZN_RAFT_LEADER_CHANGE_REMOVAL);
         return ZMQNET_ESTATE;
     }
@@ -115,6 +119,8 @@ int zn_raft_propose_configuration(struct zn_raft *r, uint64_t now_us,
         if (zn_raft_has(r->tracker.members & ~old_members, slot))
             zn_raft_init_follower(r, slot);
     zn_raft_leader_advance(r);
+    if (ZN_BUGGIFY(STEP_DOWN_AFTER_CHANGE))
+        zn_raft_become_follower(r, r->state.term, ZN_RAFT_NO_SLOT);
     return 0;
 }
 

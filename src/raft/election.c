@@ -126,6 +126,8 @@ void zn_raft_recv_pre_vote_response(struct zn_raft *r, int from, const struct zn
         }
         return;
     }
+    ZN_SOMETIMES(m->pre_vote_response.witnessed_index > r->log.last,
+                 "a candidate lacks what the witness has acknowledged");
     if (m->pre_vote_response.witnessed_index > 0)
         r->candidate.missing_index = m->pre_vote_response.witnessed_index;
     if (m->term > r->state.term) {
@@ -189,6 +191,9 @@ void zn_raft_recv_request_vote(struct zn_raft *r, int from, const struct zn_raft
     assert(m->term == r->state.term);
     peer->vote.due = true;
     peer->vote.eligible = is_up_to_date(r, &m->request_vote);
+    ZN_SOMETIMES(peer->vote.eligible && r->state.voted_for != 0 && r->state.voted_for != m->from,
+                 "two candidates ask for one vote");
+    ZN_SOMETIMES(!peer->vote.eligible, "a vote is denied to a log that is behind");
     peer->vote.request = m->request_vote;
     if (r->state.voted_for == 0 && peer->vote.eligible) {
         r->state.voted_for = m->from;

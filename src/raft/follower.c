@@ -46,10 +46,16 @@ static uint64_t append_entries(struct zn_raft *r, const struct zn_raft_append_en
             continue;
         /* A conflicting entry is deleted with all that follow it (3.5). */
         if (index <= r->log.last) {
+            ZN_SOMETIMES(true, "a follower truncates entries");
+            ZN_SOMETIMES(index <= r->log.configuration_index,
+                         "a follower truncates a configuration");
+            ZN_SOMETIMES(r->log.persisted + 1 < r->log.unstable && index < r->log.unstable,
+                         "entries are truncated while they are written");
             assert(index > r->commit_index);
             assert(index > r->follower.match_index);
             zn_raft_log_truncate(&r->log, index);
         }
+        ZN_SOMETIMES(is_log_full(r), "a follower has no room for an entry");
         if (is_log_full(r))
             return index - 1;
         assert(index == r->log.last + 1);

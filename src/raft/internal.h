@@ -36,6 +36,7 @@
 
 #include "base/limits.h"
 #include "base/rand.h"
+#include "base/simulation.h"
 #include "raft/log.h"
 #include "raft/progress.h"
 #include "raft/raft.h"

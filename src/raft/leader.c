@@ -23,6 +23,11 @@ void zn_raft_become_leader(struct zn_raft *r)
     assert(r->elected_slot == ZN_RAFT_NO_SLOT);
     assert(r->state.voted_for == r->state.member_id);
     assert(zn_raft_state_is_persisted(r));
+    ZN_SOMETIMES(r->role == ZN_RAFT_ROLE_PRECANDIDATE, "a candidate wins after its timeout");
+    ZN_SOMETIMES(!zn_raft_has(r->tracker.voters, ZN_RAFT_SELF),
+                 "a replica without a vote is elected");
+    ZN_SOMETIMES(r->commit_index > 0 && r->tracker.configuration_index > r->commit_index,
+                 "a leader inherits an uncommitted configuration");
     r->role = ZN_RAFT_ROLE_LEADER;
     r->leader_slot = ZN_RAFT_SELF;
     r->elected_slot = ZN_RAFT_SELF;
@@ -49,6 +54,8 @@ int zn_raft_propose(struct zn_raft *r, struct zn_raft_command *command)
     if (!zn_raft_reserve_entry(r))
         return ZMQNET_EFULL;
     zn_raft_log_append(&r->log, (struct zn_raft_entry){r->state.term, command});
+    if (ZN_BUGGIFY(STEP_DOWN_AFTER_APPEND))
+        zn_raft_become_follower(r, r->state.term, ZN_RAFT_NO_SLOT);
     return 0;
 }
 
@@ -125,6 +132,10 @@ void zn_raft_leader_advance(struct zn_raft *r)
     if (r->role != ZN_RAFT_ROLE_LEADER)
         return;
     maybe_commit(r);
+    ZN_SOMETIMES(r->commit_index > r->log.persisted, "an entry commits without the leader's disk");
+    ZN_SOMETIMES(!zn_raft_committed_in_term(r) && r->now_us >= r->lease.commit_after_us &&
+                     zn_raft_quorum_index(r, 0) > r->commit_index,
+                 "a majority has an entry of an earlier term, which has to wait");
     zn_raft_lease_extend(r);
     /* The heartbeat comes back here once, and then finds no unscheduled read. */
     if (zn_raft_schedule_reads(r))

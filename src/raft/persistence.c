@@ -111,6 +111,7 @@ static int replay_entries(struct zn_raft *r, const struct zn_raft_record *record
     uint64_t end = first + record->entries_n;
     if (first > l->last + 1)
         return 0;
+    ZN_SOMETIMES(first > l->base && first <= l->last, "a replayed record replaces entries");
     uint64_t first_uncovered = zn_raft_max(first, l->base + 1);
     zn_raft_log_truncate(l, first_uncovered);
     if (end <= l->base)
@@ -127,6 +128,7 @@ static int replay_entries(struct zn_raft *r, const struct zn_raft_record *record
     for (uint64_t index = first_uncovered; index < end; index++) {
         /* Nothing can be evicted before it is known to be committed. */
         bool is_full = zn_raft_log_available(l) <= l->capacity / ZN_RAFT_LOG_QUARTERS;
+        ZN_SOMETIMES(is_full, "a replay outgrows the log in memory");
         if (is_full && zn_raft_log_grow(l) != 0)
             return ZMQNET_ENOMEM;
         zn_raft_log_append(l, entries[index - first]);

@@ -210,6 +210,9 @@ bool zn_raft_receive(struct zn_raft *r, uint64_t now_us, const struct zn_raft_me
     if (step_any_term(r, from, m) || zn_raft_is_recovering(r))
         return false;
 
+    ZN_SOMETIMES(m->term < r->state.term && r->role == ZN_RAFT_ROLE_LEADER &&
+                     zn_raft_is_response_to_leader(m),
+                 "a leader gets a response from its earlier term");
     /* A request of an earlier term is rejected; a later term is adopted (3.3). */
     if (m->term < r->state.term) {
         if (m->type == ZN_RAFT_MSG_REQUEST_VOTE || zn_raft_is_leader_request(m))
@@ -220,6 +223,9 @@ bool zn_raft_receive(struct zn_raft *r, uint64_t now_us, const struct zn_raft_me
         zn_raft_become_follower(r, m->term, ZN_RAFT_NO_SLOT);
     bool write_chunk = step_current_term(r, from, m);
     zn_raft_record_promise(r, from, m);
+    /* As if the pre-votes of an earlier timeout had come late. */
+    if (m->type == ZN_RAFT_MSG_APPEND_ENTRIES && ZN_BUGGIFY(NEEDLESS_ELECTION))
+        zn_raft_campaign(r);
     return write_chunk;
 }
 
@@ -280,6 +286,8 @@ static bool next_apply(struct zn_raft *r, struct zn_raft_action *a)
     if (r->last_applied == r->commit_index)
         return false;
     r->applying = zn_raft_min(r->commit_index - r->last_applied, r->limits.message_entries);
+    if (ZN_BUGGIFY(SMALLEST_BATCH))
+        r->applying = 1;
     a->type = ZN_RAFT_ACT_APPLY;
     a->index = r->last_applied + 1;
     a->entries = zn_raft_batch(r, a->index, r->applying);

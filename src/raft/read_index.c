@@ -45,6 +45,9 @@ void zn_raft_lease_on_elected(struct zn_raft *r)
     bool is_sole_voter = r->tracker.voters == zn_raft_bit(ZN_RAFT_SELF);
     if (r->state.leases && !r->lease.predecessor_released && !is_sole_voter)
         r->lease.commit_after_us = WAIT_NOT_STARTED;
+    ZN_SOMETIMES(r->lease.commit_after_us != 0, "a new leader waits for a lease to end");
+    ZN_SOMETIMES(r->state.leases && r->lease.predecessor_released,
+                 "a lease is released for a transfer");
     if (r->lease.enabled)
         r->state.leases = true;
 }

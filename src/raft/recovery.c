@@ -98,6 +98,7 @@ void zn_raft_recovery_finish(struct zn_raft *r)
      * that still has the log of an earlier role. */
     bool has_adopted = r->tracker.configuration != r->log.configuration;
     if (has_adopted && zn_raft_has(r->tracker.witnesses, ZN_RAFT_SELF)) {
+        ZN_SOMETIMES(true, "recovery makes a replica the witness");
         zn_raft_become_witness(r, r->tracker.configuration);
         r->wal.state_dirty = true;
     }
@@ -184,6 +185,7 @@ static void maybe_finish(struct zn_raft *r)
 {
     if (!has_enough_responses(r))
         return;
+    ZN_SOMETIMES(r->recovery.removed, "recovery learns of a removal");
     if (r->recovery.removed)
         take_new_member_id(r, r->state.member_id);
     else
@@ -285,6 +287,10 @@ void zn_raft_recv_recovery_response(struct zn_raft *r, int from,
     if (!zn_raft_is_recovering(r))
         return;
     r->recovery.responded |= zn_raft_bit(from);
+    ZN_SOMETIMES(is_stale(r, response) && response->promised_term > r->state.term,
+                 "a stale data directory lacks a term");
+    ZN_SOMETIMES(is_stale(r, response) && response->promised_term == r->state.term,
+                 "a stale data directory lacks a vote or an entry");
     if (is_stale(r, response))
         take_new_member_id(r, r->state.member_id);
     else

@@ -62,6 +62,8 @@ static bool is_window_full(const struct zn_raft *r, const struct zn_raft_progres
 static uint64_t batch_size(const struct zn_raft *r, uint64_t prev_index)
 {
     assert(prev_index < r->log.last);
+    if (ZN_BUGGIFY(SMALLEST_BATCH))
+        return 1;
     uint64_t most = zn_raft_min(r->log.last - prev_index, r->limits.message_entries);
     uint64_t n = 1;
     while (n < most &&
@@ -160,6 +162,7 @@ static void back_up(const struct zn_raft *r, struct zn_raft_progress *p,
 {
     uint64_t rejected = rejection->prev_log_index;
     bool is_outdated = rejected <= p->match_index || rejected >= p->next_index;
+    ZN_SOMETIMES(is_outdated, "a rejection is outdated");
     if (is_outdated || p->state == ZN_RAFT_PROGRESS_SNAPSHOT)
         return;
     uint64_t probe =

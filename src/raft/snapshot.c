@@ -126,6 +126,7 @@ static void start_transfer(struct zn_raft_incoming *in,
                    in->snapshot.bytes == offered.bytes;
     if (!is_same || in->received_bytes >= offered.bytes)
         in->received_bytes = 0;
+    ZN_SOMETIMES(in->received_bytes > 0, "a snapshot transfer resumes");
     in->snapshot = offered;
     in->inherited = false;
 }
@@ -190,6 +191,7 @@ bool zn_raft_next_install_action(struct zn_raft *r, struct zn_raft_action *a)
     if (in->phase != ZN_RAFT_INCOMING_COMPLETE)
         return false;
     if (in->snapshot.index <= r->commit_index) {
+        ZN_SOMETIMES(true, "entries overtake a received snapshot");
         /* The entries have arrived in the meantime. */
         in->phase = ZN_RAFT_INCOMING_RECEIVING;
         in->snapshot = (struct zn_raft_snapshot){0};
@@ -206,6 +208,8 @@ static void restore(struct zn_raft *r, struct zn_raft_command *configuration)
     struct zn_raft_follower *f = &r->follower;
     assert(r->applying == 0);
     assert(r->incoming.snapshot.index > r->commit_index);
+    ZN_SOMETIMES(r->log.last > r->commit_index, "a snapshot is installed over uncommitted entries");
+    ZN_SOMETIMES(r->incoming.inherited, "the term changes while a snapshot is installed");
     r->snapshot = r->incoming.snapshot;
     r->commit_index = r->snapshot.index;
     r->last_applied = r->snapshot.index;

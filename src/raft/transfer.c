@@ -78,6 +78,7 @@ void zn_raft_resign_if_impaired(struct zn_raft *r)
     for (int slot = 1; slot < r->tracker.n; slot++) {
         if (is_eligible(r, slot) && zn_raft_has_caught_up(r, slot)) {
             r->leader.resign_after_us = r->now_us + IMPAIRED_INTERVAL_US;
+            ZN_SOMETIMES(true, "an impaired leader resigns");
             zn_raft_resign(r, ZN_RAFT_LEADER_CHANGE_IMPAIRED);
             return;
         }
@@ -114,6 +115,7 @@ void zn_raft_resign_if_disk_is_slow(struct zn_raft *r)
     limit_us = zn_raft_min(limit_us, STALLED_US);
     if (elapsed_us >= limit_us && r->now_us >= r->leader.resign_after_us) {
         r->leader.resign_after_us = r->now_us + RESIGN_INTERVAL_US;
+        ZN_SOMETIMES(true, "a leader resigns for its slow disk");
         zn_raft_resign(r, ZN_RAFT_LEADER_CHANGE_SLOW_DISK);
     }
 }

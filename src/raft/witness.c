@@ -70,6 +70,7 @@ bool zn_raft_next_witness(struct zn_raft *r, int to, struct zn_raft_message *m)
     if (index == requested && !repeats)
         return false;
 
+    ZN_SOMETIMES(index > r->commit_index, "a witness stands in for a member");
     p->next_index = index + 1;
     p->heartbeat_due = false;
     m->type = ZN_RAFT_MSG_WITNESS;

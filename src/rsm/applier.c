@@ -21,7 +21,7 @@ static bool announce(struct zmqnet_raft *group, const char *callback)
     uint64_t now_us = zn_clock_us();
     atomic_store_explicit(&group->shared.callback, callback, memory_order_relaxed);
     atomic_store_explicit(&group->shared.callback_us, now_us, memory_order_release);
-    return now_us < run->slice_end_us;
+    return now_us < run->slice_end_us && !ZN_BUGGIFY(SMALLEST_BATCH);
 }
 
 static void tell_leadership(struct zmqnet_raft *group)
@@ -74,6 +74,7 @@ static void apply_entries(struct zmqnet_raft *group, bool must_progress)
 
 static void call_on_event(const struct zmqnet_raft *group, const struct zn_raft_event *event)
 {
+    assert(zn_group_is_in_applier(group));
     const struct zmqnet_raft_event shown = {
         .kind = event->kind,
         .fatal = event->is_fatal,
@@ -143,7 +144,7 @@ static void do_run(struct zmqnet_raft *group, struct zn_fault *fault)
     struct zn_applier_run *run = &group->applier.run;
     if (run->is_in_thread)
         run->slice_end_us = zn_clock_us() + ZN_APPLIER_SLICE_US;
-    zn_requests_enter_callback(group);
+    const void *outer = zn_requests_enter_callback(group);
     tell_leadership(group);
     switch (run->kind) {
     case ZN_RUN_CALLBACKS: run_callbacks(group); break;
@@ -154,7 +155,7 @@ static void do_run(struct zmqnet_raft *group, struct zn_fault *fault)
     case ZN_RUN_LOAD_SNAPSHOT: load_snapshot(group, fault); break;
     case ZN_RUN_APPLY_TAIL: apply_tail(group, fault); break;
     }
-    zn_requests_leave_callback();
+    zn_requests_leave_callback(outer);
     atomic_store_explicit(&group->shared.callback_us, 0, memory_order_relaxed);
 }
 
@@ -188,6 +189,7 @@ static void snapshot_loaded(struct zmqnet_raft *group, const struct zn_fault *fa
     const struct zn_state_machine *machine = &group->state_machine;
     if (run->rc == ZMQNET_EAPPLY) {
         stop_before(group, run->snapshot.index, "the snapshot at entry");
+        ZN_SOMETIMES(true, "the program cannot load a snapshot");
         zn_snapshots_request_load(&group->snapshots, &run->snapshot); /* for good */
         return;
     }
@@ -430,6 +432,7 @@ static void watch_run(struct zmqnet_raft *group)
         }
         entry->deadline_us = UINT64_MAX;
         struct zn_proposal *proposal = atomic_exchange(&entry->proposal, NULL);
+        ZN_SOMETIMES(proposal != NULL, "an append times out while its entry waits for `apply`");
         const zmqnet_result unknown =
             zn_result_failure(zn_ticket_of(entry->command), ZMQNET_EUNKNOWN);
         if (proposal)
@@ -439,6 +442,7 @@ static void watch_run(struct zmqnet_raft *group)
 
 bool zn_applier_turn(struct zmqnet_raft *group)
 {
+    assert(zn_group_is_in_loop(group));
     struct zn_applier *applier = &group->applier;
     zn_reads_expire(group);
     if (applier->is_running)

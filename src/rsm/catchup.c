@@ -64,6 +64,9 @@ static void send_entries(struct zmqnet_raft *group, int to, struct zn_raft_messa
         bytes += zn_raft_entry_bytes(&append->entries[append->entries_n]);
         append->entries_n++;
     }
+    ZN_SOMETIMES(true, "a follower is served from the WAL");
+    ZN_SOMETIMES(m.term != zn_group_raft_status(group).term,
+                 "the term changes while the WAL is read");
     zn_outbox_send_raft(group, &m, NULL);
     report_sent(group, &m, append->entries_n);
     if (append->entries_n == left_n)
@@ -73,6 +76,7 @@ static void send_entries(struct zmqnet_raft *group, int to, struct zn_raft_messa
 static void read_segment(struct zn_job *job)
 {
     const struct zmqnet_raft *group = job->arg;
+    assert(zn_group_is_in_file_worker(group));
     struct zn_catchup_read *read = (struct zn_catchup_read *)job;
     job->rc = zn_wal_read(&group->dir, &read->segment, &read->wal, &job->fault);
 }
@@ -114,7 +118,7 @@ void zn_catchup_send(struct zmqnet_raft *group, const struct zn_raft_message *m)
     struct zn_segment segment;
     uint64_t commit_index = zn_group_raft_status(group).commit_index;
     bool is_in_wal = zn_wal_find(&group->wal, first_index, commit_index, &segment);
-    read = is_in_wal ? malloc(sizeof *read) : NULL;
+    read = is_in_wal && !ZN_BUGGIFY(NEEDLESS_SNAPSHOT) ? malloc(sizeof *read) : NULL;
     if (!read) {
         report_sent(group, m, 0); /* Raft sends a snapshot instead */
         return;

@@ -92,6 +92,7 @@ int zn_checksums_accept(struct zmqnet_raft *group, uint64_t token, uint64_t firs
 static void save(struct zn_job *job)
 {
     struct zmqnet_raft *group = job->arg;
+    assert(zn_group_is_in_file_worker(group));
     job->rc = zn_datadir_set_alarm(&group->dir, &group->checksums.to_save, &job->fault);
 }
 

@@ -45,6 +45,7 @@ static bool is_removed(const struct zmqnet_raft *group)
 static void record(struct zn_job *job)
 {
     struct zmqnet_raft *group = job->arg;
+    assert(zn_group_is_in_file_worker(group));
     job->rc = zn_datadir_set_knows_of_log(&group->dir, &job->fault);
 }
 

@@ -7,6 +7,7 @@
 #include "os/clock.h"
 #include "raft/codec.h"
 #include "rsm/group.h"
+#include "rsm/invariants.h"
 
 /* For callbacks in the loop; the rest waits for the next turn. */
 #define CALLBACKS_BUDGET_US (5 * ZN_MS)
@@ -71,6 +72,7 @@ static void receive_raft(struct zmqnet_raft *group, int from, struct zn_reader b
 void zn_driver_receive(struct zmqnet_raft *group, int peer, uint64_t incarnation,
                        const struct zn_cluster_header *header, struct zn_reader body)
 {
+    assert(zn_group_is_in_loop(group));
     group->next_turn_us = 0;
     int from = zn_roster_find_node_index(&group->roster, peer);
     if (from == ZN_NO_SLOT || from == group->roster.self || zn_group_is_stopped(group))
@@ -124,6 +126,7 @@ void zn_driver_receive(struct zmqnet_raft *group, int peer, uint64_t incarnation
 
 void zn_driver_peer_changed(struct zmqnet_raft *group, const struct zmqnet_event *event)
 {
+    assert(zn_group_is_in_loop(group));
     group->next_turn_us = 0;
     int slot = zn_roster_find_name(&group->roster, event->peer);
     if (slot == ZN_NO_SLOT || slot == group->roster.self || zn_group_is_stopped(group))
@@ -193,7 +196,7 @@ static void compact_if_due(struct zmqnet_raft *group)
     uint64_t latest_index = group->snapshots.latest_index;
     if (!zn_snapshot_take_has_failed(&group->snapshot_take) &&
         zn_group_applied_index(group) > latest_index &&
-        zn_wal_wants_snapshot(&group->wal, SEGMENTS_MAX))
+        (zn_wal_wants_snapshot(&group->wal, SEGMENTS_MAX) || ZN_BUGGIFY(NEEDLESS_SNAPSHOT)))
         zn_snapshot_take_request(group, latest_index + 1);
 
     /* Each record of a witness replaces all before it, so it needs no snapshot. */
@@ -217,6 +220,8 @@ static void tick_running(struct zmqnet_raft *group)
     compact_if_due(group);
     if (zn_raft_next_us(group->raft) <= group->now_us)
         zn_raft_tick(group->raft, group->now_us);
+    if (ZN_BUGGIFY(NEEDLESS_TRANSFER))
+        (void)!zn_raft_transfer_leadership(group->raft, group->now_us, 0);
     zn_membership_follow_role(group);
     zn_membership_reconcile(group);
     zn_intake_tick(group);
@@ -288,6 +293,7 @@ void zn_driver_turn(struct zmqnet_raft *group)
     } while (has_called_back && zn_clock_us() < group->now_us + CALLBACKS_BUDGET_US);
 
     group->next_turn_us = has_called_back ? group->now_us : next_turn_us(group);
+    zn_invariants_assert(group);
     zn_shutdown_turn(group); /* last: another thread may go on to close the group */
 }
 

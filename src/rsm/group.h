@@ -8,6 +8,7 @@
  *   group.c              opens and closes a group
  *   groups.c             the groups of a node, as a module of its loop
  *   driver.c             the turn of a group: messages and time in, Raft's actions out
+ *   invariants.c         what holds after each turn
  *   shutdown.c           threads that wait for a leadership transfer, or for the end
  *   discovery.c          runs cluster/bootstrap.h
  *   membership.c         runs cluster/roster.h and cluster/reconcile.h
@@ -41,6 +42,7 @@
  * Threads. Everything belongs to the loop and needs no lock, with three exceptions: struct
  * zn_shared is for any thread; a job (worker.h) owns what its module's header says until it is
  * done; and any thread may read what no longer changes, such as the options and the log id.
+ * Where work passes to another thread, it asserts one of zn_group_is_in_*().
  */
 #ifndef ZN_RSM_GROUP_H
 #define ZN_RSM_GROUP_H
@@ -49,12 +51,14 @@
 #include <stdatomic.h>
 
 #include "base/quota.h"
+#include "base/simulation.h"
 #include "cluster/bootstrap.h"
 #include "cluster/divergence.h"
 #include "cluster/health.h"
 #include "cluster/reconcile.h"
 #include "cluster/roster.h"
 #include "node/module.h"
+#include "os/thread.h"
 #include "rsm/applier.h"
 #include "rsm/bad_files.h"
 #include "rsm/catchup.h"
@@ -186,6 +190,23 @@ void zn_group_close(struct zmqnet_raft *group);
 static inline uint64_t zn_earlier(uint64_t a_us, uint64_t b_us)
 {
     return a_us < b_us ? a_us : b_us;
+}
+
+static inline bool zn_group_is_in_loop(const struct zmqnet_raft *group)
+{
+    return zn_this_thread.node == group->node;
+}
+
+/* In a run of the applier, in the loop or in its thread. */
+static inline bool zn_group_is_in_applier(const struct zmqnet_raft *group)
+{
+    return zn_this_thread.log == group && zn_this_thread.worker != &group->snapshot_take.worker;
+}
+
+/* zn_group_open() stands in for that worker. */
+static inline bool zn_group_is_in_file_worker(const struct zmqnet_raft *group)
+{
+    return !group->groups || zn_worker_is_this_thread(&group->file_worker);
 }
 
 static inline bool zn_group_is_running(const struct zmqnet_raft *group)

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "rsm/leadership.h"
 
+#include <assert.h>
+
 #include "rsm/group.h"
 
 void zn_leadership_publish(struct zmqnet_raft *group)
@@ -28,6 +30,7 @@ bool zn_leadership_is_due(const struct zmqnet_raft *group)
 
 void zn_leadership_tell(struct zmqnet_raft *group)
 {
+    assert(zn_group_is_in_applier(group));
     struct zn_leadership *leadership = &group->leadership;
     while (zn_leadership_is_due(group)) { /* it may change while the callback runs */
         uint64_t term = leadership->told_term != 0 ? 0 : due_term(group);

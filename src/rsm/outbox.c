@@ -46,6 +46,7 @@ void zn_outbox_poll_backlogs(struct zmqnet_raft *group)
 static uint8_t *begin_message(struct zmqnet_raft *group, int to, enum zn_cluster_message_type type,
                               size_t body_bytes)
 {
+    assert(zn_group_is_in_loop(group));
     assert(0 <= to && to < group->roster.n);
     int peer = group->roster.replicas[to].node_index;
     uint8_t *at = zn_node_post(group->node, peer, ZN_CLUSTER_HEADER_BYTES + body_bytes);
@@ -73,7 +74,7 @@ void zn_outbox_send_raft(struct zmqnet_raft *group, const struct zn_raft_message
                          const void *chunk)
 {
     int to = zn_roster_find_id(&group->roster, m->to);
-    if (to == ZN_NO_SLOT)
+    if (to == ZN_NO_SLOT || ZN_BUGGIFY(LOST_MESSAGE))
         return;
     uint8_t *body = begin_message(group, to, ZN_CLUSTER_MSG_RAFT, zn_raft_message_bytes(m));
     if (!body)

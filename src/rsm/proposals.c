@@ -107,6 +107,8 @@ static void end_early(struct zn_proposal *proposal, int status)
 
 static void end_with_result(struct zn_proposal *proposal, const zmqnet_result *result)
 {
+    ZN_SOMETIMES(zn_group_keeps_state(proposal->group),
+                 "an append finds its result in a leader's snapshot");
     proposal->forwarded_result = zmqnet_result_copy(result);
     end_early(proposal, ZMQNET_EUNKNOWN); /* without that copy */
 }
@@ -298,7 +300,8 @@ static bool has_reason_to_resend_all(struct zmqnet_raft *group)
         end_silence(group);
         return has_reason;
     }
-    return leader != ZN_NO_SLOT && is_silence_too_long(group, &raft);
+    return leader != ZN_NO_SLOT &&
+           (is_silence_too_long(group, &raft) || ZN_BUGGIFY(NEEDLESS_RETRY));
 }
 
 /* ---- the start of a proposal ---- */
@@ -317,6 +320,7 @@ static void insert(struct zn_proposal *proposal)
 static void open_proposal(struct zn_proposal *proposal)
 {
     struct zmqnet_raft *group = proposal->group;
+    assert(zn_group_is_in_loop(group));
     if (group->proposals.open_n == 0)
         end_silence(group);
     insert(proposal);

@@ -29,6 +29,7 @@ static void open_read(struct zn_task *task)
 {
     struct zn_read *read = (struct zn_read *)task;
     struct zmqnet_raft *group = read->group;
+    assert(zn_group_is_in_loop(group));
     if (group->reads.open)
         group->reads.last->next = read;
     else

@@ -60,6 +60,7 @@ static int replay_wal(struct zmqnet_raft *group, struct zn_raft_command *configu
 
 int zn_recover_load_raft(struct zmqnet_raft *group, struct zn_fault *fault)
 {
+    assert(zn_group_is_in_file_worker(group));
     struct zn_recover *recover = &group->recover;
     assert(!recover->raft);
     struct zn_snapshot_reader snapshot = {.input.fd = -1};
@@ -329,6 +330,7 @@ static void retried(struct zn_job *job)
 static void release(struct zn_job *job)
 {
     struct zmqnet_raft *group = job->arg;
+    assert(zn_group_is_in_file_worker(group));
     job->rc = zn_quarantine_release(&group->dir, &group->recover.released_n, &job->fault);
     zn_group_measure_disk(group);
 }
@@ -382,6 +384,7 @@ void zn_recover_receive_response(struct zmqnet_raft *group,
         return;
     if (zn_recover_is_waiting(recover) && response->has_majority &&
         recover->failures_n >= ZN_UNREADABLE_TRIES) {
+        ZN_SOMETIMES(true, "a leader lets a replica give up an unreadable file");
         recover->is_dispensable = true;
         start_job(group, retry, retried);
     } else if (zn_group_is_running(group) && recover->has_quarantine && may_never_catch_up(group) &&

@@ -11,6 +11,7 @@
 static void scrub(struct zn_job *job)
 {
     struct zmqnet_raft *group = job->arg;
+    assert(zn_group_is_in_file_worker(group));
     job->rc = zn_scrub_step(&group->repair.scrub, &group->dir, &job->fault);
 }
 
@@ -33,6 +34,7 @@ static void scrubbed(struct zn_job *job)
 static void write_checkpoint(struct zn_job *job)
 {
     struct zmqnet_raft *group = job->arg;
+    assert(zn_group_is_in_file_worker(group));
     if (group->repair.rewrites_manifest)
         group->dir.is_unsure = true;
     job->rc = zn_datadir_checkpoint(&group->dir, &group->repair.checkpoint, &job->fault);

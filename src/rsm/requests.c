@@ -32,9 +32,14 @@ void zn_requests_release(struct zmqnet_raft *group, uint32_t body_bytes)
 
 /* ---- threads ---- */
 
-void zn_requests_enter_callback(const struct zmqnet_raft *group) { zn_this_thread.log = group; }
+const void *zn_requests_enter_callback(const struct zmqnet_raft *group)
+{
+    const void *outer = zn_this_thread.log;
+    zn_this_thread.log = group;
+    return outer;
+}
 
-void zn_requests_leave_callback(void) { zn_this_thread.log = NULL; }
+void zn_requests_leave_callback(const void *outer) { zn_this_thread.log = outer; }
 
 bool zn_requests_is_in_loop(const struct zmqnet_raft *group)
 {

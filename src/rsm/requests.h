@@ -28,9 +28,10 @@ enum zn_completion_kind {
     ZN_COMPLETION_DIRECT,
 };
 
-/* Around the program's callbacks, in the thread that runs them. */
-void zn_requests_enter_callback(const struct zmqnet_raft *group);
-void zn_requests_leave_callback(void);
+/* Around the program's callbacks, in the thread that runs them. They nest if a callback drives
+ * another node: pass on what the first one returns. */
+const void *zn_requests_enter_callback(const struct zmqnet_raft *group);
+void zn_requests_leave_callback(const void *outer);
 /* Whether this is a callback of the group in the loop, which may use what belongs to the loop. */
 bool zn_requests_is_in_loop(const struct zmqnet_raft *group);
 /* Returns 0, ZMQNET_EDEADLK (in a callback), ZMQNET_ESTATE (no other thread drives the node). */

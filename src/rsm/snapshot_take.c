@@ -12,6 +12,7 @@
 /* Raft would ask again at once, so it hears of the failure only after a pause. */
 static void back_off(struct zmqnet_raft *group, struct zn_fault *fault)
 {
+    ZN_SOMETIMES(true, "taking a snapshot fails");
     fault->code = ZMQNET_ESYSTEM; /* whatever it was, it is retried */
     zn_events_track(group, ZN_TROUBLE_SNAPSHOT, fault);
     group->snapshot_take.is_leaderless_backup = false; /* its client asks again */
@@ -31,6 +32,7 @@ void zn_snapshot_take_tick(struct zmqnet_raft *group)
 static void create(struct zn_job *job)
 {
     struct zmqnet_raft *group = job->arg;
+    assert(zn_group_is_in_file_worker(group));
     job->rc = zn_snapshot_writer_open(&group->snapshot_take.writer, group->dir.fd, &job->fault);
 }
 
@@ -143,6 +145,7 @@ bool zn_snapshot_take_ensure_full(struct zmqnet_raft *group, uint64_t index)
 static void publish(struct zn_job *job)
 {
     struct zmqnet_raft *group = job->arg;
+    assert(zn_group_is_in_file_worker(group));
     struct zn_snapshot_take *take = &group->snapshot_take;
     job->rc =
         zn_snapshot_publish(&group->dir, take->purpose, take->error, &take->snapshot, &job->fault);
@@ -175,6 +178,7 @@ static void published(struct zn_job *job)
     zn_records_snapshot(group, &take->snapshot, took_us, cause_of(take));
     zn_status_record_time(group, ZN_TIMING_SNAPSHOT, took_us);
 
+    ZN_SOMETIMES(take->purpose == ZN_SNAPSHOT_FOR_REPAIR, "a snapshot repairs a bad file");
     bool is_full = take->is_full;
     take->is_full = false;
     if (take->purpose == ZN_SNAPSHOT_FOR_BACKUP) {
@@ -258,10 +262,11 @@ static int write_file(void *arg)
 static void write_in_thread(struct zn_job *job)
 {
     struct zmqnet_raft *group = job->arg;
-    zn_requests_enter_callback(group);
+    assert(zn_worker_is_this_thread(&group->snapshot_take.worker));
+    const void *outer = zn_requests_enter_callback(group);
     group->snapshot_take.error = write_file(group);
     zn_snapshot_writer_close(&group->snapshot_take.writer);
-    zn_requests_leave_callback();
+    zn_requests_leave_callback(outer);
 }
 
 static void written_in_thread(struct zn_job *job) { start_publishing(job->arg); }
@@ -402,6 +407,7 @@ static bool begin_tail_with_configuration(struct zmqnet_raft *group)
 
 void zn_snapshot_take_capture(struct zmqnet_raft *group)
 {
+    assert(zn_worker_is_this_thread(&group->applier.worker));
     struct zn_snapshot_take *take = &group->snapshot_take;
     const struct zn_state_machine *machine = &group->state_machine;
     uint64_t applied_index = zn_group_applied_index(group);

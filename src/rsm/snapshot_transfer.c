@@ -67,6 +67,7 @@ struct incoming_chunk {
 static void write_chunk(struct zn_job *job)
 {
     struct zmqnet_raft *group = job->arg;
+    assert(zn_group_is_in_file_worker(group));
     const struct incoming_chunk *chunk = (struct incoming_chunk *)job;
     zn_snapshot_receive(&group->dir, chunk->offset, chunk->data, chunk->bytes);
 }
@@ -98,12 +99,14 @@ void zn_snapshot_transfer_store_chunk(struct zmqnet_raft *group,
 static void install(struct zn_job *job)
 {
     struct zmqnet_raft *group = job->arg;
+    assert(zn_group_is_in_file_worker(group));
     job->rc = zn_snapshot_install(&group->dir, &group->snapshot_transfer.snapshot, &job->fault);
 }
 
 static void installed(struct zn_job *job)
 {
     struct zmqnet_raft *group = job->arg;
+    ZN_SOMETIMES(job->rc != 0, "a received snapshot cannot be installed");
     if (job->rc != ZMQNET_EPROTO)
         zn_events_track(group, ZN_TROUBLE_INSTALL, job->rc == 0 ? NULL : &job->fault);
     if (job->rc == 0) {

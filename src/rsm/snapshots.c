@@ -42,6 +42,7 @@ struct compaction_job {
 static void compact_step(struct zn_job *job)
 {
     struct zmqnet_raft *group = job->arg;
+    assert(zn_group_is_in_file_worker(group));
     struct zn_compaction *compaction = &((struct compaction_job *)job)->compaction;
     job->rc = zn_compact(&group->dir, compaction, &job->fault);
     zn_group_measure_disk(group);
@@ -123,6 +124,7 @@ void zn_snapshots_hold_for_backup(struct zn_snapshots *snapshots, uint64_t index
 static void read_chunk(struct zn_job *job)
 {
     const struct zmqnet_raft *group = job->arg;
+    assert(zn_group_is_in_file_worker(group));
     struct zn_chunk_read *read = (struct zn_chunk_read *)job;
     struct zn_snapshot_reader reader;
     const uint8_t *chunk;

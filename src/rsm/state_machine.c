@@ -143,6 +143,8 @@ bool zn_state_machine_find_result(const struct zmqnet_raft *group,
         zn_sessions_find(group->state_machine.sessions, command->id, command->since, &cached);
     if (verdict == ZN_SESSION_NEW)
         return false;
+    ZN_SOMETIMES(verdict == ZN_SESSION_APPLIED, "a retry gets its result from the session");
+    ZN_SOMETIMES(verdict == ZN_SESSION_EXPIRED, "a retry comes after its session has expired");
     *result = verdict == ZN_SESSION_APPLIED ? result_of(command->id, &cached) : expired(command);
     return true;
 }
@@ -159,6 +161,7 @@ static int apply_command(struct zmqnet_raft *group, uint64_t index,
         *result = expired(command);
         return 0;
     }
+    ZN_SOMETIMES(index <= machine->on_disk_index, "a state on disk has an entry already");
     struct zn_session_result cached = {.index = index, .is_lost = true};
     int rc = index > machine->on_disk_index ? call_apply(group, index, entry, &cached) : 0;
     if (rc == 0)
@@ -209,6 +212,7 @@ static int apply_configuration(struct zmqnet_raft *group, struct zn_raft_command
 static int apply_entry(struct zmqnet_raft *group, uint64_t index, const struct zn_raft_entry *entry,
                        zmqnet_result *result)
 {
+    assert(zn_group_is_in_applier(group));
     if (zn_raft_is_configuration(entry->command))
         return apply_configuration(group, entry->command);
     return entry->command ? apply_command(group, index, entry, result) : 0;
@@ -361,6 +365,7 @@ static int load_own_part(struct zmqnet_raft *group, struct zn_fault *fault)
 int zn_state_machine_open_snapshot(struct zmqnet_raft *group, uint64_t index,
                                    struct zn_fault *fault)
 {
+    assert(zn_group_is_in_file_worker(group));
     struct zn_state_machine *machine = &group->state_machine;
     assert(index > 0);
     assert(!machine->has_open_snapshot);
@@ -389,6 +394,7 @@ static void finish_load(struct zmqnet_raft *group, const struct zn_raft_snapshot
 int zn_state_machine_load(struct zmqnet_raft *group, const struct zn_raft_snapshot *snapshot,
                           bool must_replace, struct zn_fault *fault)
 {
+    assert(zn_worker_is_this_thread(&group->applier.worker));
     struct zn_state_machine *machine = &group->state_machine;
     struct zn_snapshot_reader *reader = &machine->reader;
     assert(machine->has_open_snapshot);
@@ -433,6 +439,7 @@ int zn_state_machine_apply_tail(struct zmqnet_raft *group, struct zn_fault *faul
     }
     tail->applied_bytes = (size_t)(in.at - records);
     if (zn_reader_left(&in) == 0) {
+        ZN_SOMETIMES(true, "the tail of a backup is applied");
         finish_load(group, &tail->snapshot, tail->configuration);
         free_tail(tail);
     }

@@ -25,6 +25,7 @@ static void back_off(struct zmqnet_raft *group, uint64_t *retry_us, const struct
 static void preallocate(struct zn_job *job)
 {
     struct zmqnet_raft *group = job->arg;
+    assert(zn_group_is_in_file_worker(group));
     job->rc = zn_wal_preallocate(&group->dir, &group->wal_writer.preallocation.plan, &job->fault);
     zn_group_measure_disk(group);
 }
@@ -58,6 +59,7 @@ static void preallocate_if_due(struct zmqnet_raft *group)
 static void write_in_thread(struct zn_job *job)
 {
     struct zmqnet_raft *group = job->arg;
+    assert(zn_worker_is_this_thread(&group->wal_writer.worker));
     const struct zn_wal_write *write = &group->wal_writer.write;
     int rc = zn_io_write(write->fd, write->data, write->bytes, write->offset);
     group->wal_writer.error = rc == 0 ? 0 : errno;
@@ -72,6 +74,7 @@ static void written_in_thread(struct zn_job *job)
 
 void zn_wal_writer_completed(struct zmqnet_raft *group, int result)
 {
+    assert(zn_group_is_in_loop(group));
     struct zn_wal_writer *writer = &group->wal_writer;
     assert(writer->state == ZN_WRITER_WRITING);
     if (result < 0)
@@ -86,6 +89,7 @@ void zn_wal_writer_completed(struct zmqnet_raft *group, int result)
 
 void zn_wal_writer_start(struct zmqnet_raft *group)
 {
+    assert(zn_group_is_in_loop(group));
     struct zn_wal_writer *writer = &group->wal_writer;
     struct zn_raft_record record;
     if (zn_group_is_running(group) && zn_raft_next_record(group->raft, &record)) {
@@ -136,6 +140,7 @@ static void finish_write(struct zmqnet_raft *group)
         back_off(group, &writer->retry_us, &fault);
         return;
     }
+    ZN_SOMETIMES(writer->retry_us != 0, "a record is written again after a failure");
     writer->retry_us = 0;
     if (writer->last_error != 0 && writer->preallocation.retry_us == 0) {
         writer->last_error = 0;

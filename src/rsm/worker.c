@@ -14,7 +14,10 @@ static void *run(void *arg)
             continue;
         }
         zn_mutex_unlock(&worker->lock);
+        const void *outer = zn_this_thread.worker; /* see zn_worker_close() */
+        zn_this_thread.worker = worker;
         job->work(job);
+        zn_this_thread.worker = outer;
         zn_mutex_lock(&worker->lock);
         worker->next = job->next;
         worker->wake(worker->arg);
@@ -76,6 +79,11 @@ void zn_worker_poll(struct zn_worker *worker)
         start_thread(worker);
     if (worker->is_started)
         finish_ended(worker);
+}
+
+bool zn_worker_is_this_thread(const struct zn_worker *worker)
+{
+    return zn_this_thread.worker == worker;
 }
 
 bool zn_worker_is_idle(const struct zn_worker *worker) { return worker->first == NULL; }

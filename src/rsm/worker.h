@@ -44,6 +44,8 @@ void zn_worker_submit(struct zn_worker *worker, struct zn_job *job, zn_job_fn *w
                       zn_job_fn *done);
 /* From the loop: calls `done` of the jobs that have ended. */
 void zn_worker_poll(struct zn_worker *worker);
+/* Whether the caller is the `work` of one of its jobs. */
+bool zn_worker_is_this_thread(const struct zn_worker *worker);
 /* Whether every job has had its `done`. In the loop. */
 bool zn_worker_is_idle(const struct zn_worker *worker);
 /* After the end of the loop: waits for all jobs, and calls `done` of each. */

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/errors.h"
+#include "base/simulation.h"
 #include "os/clock.h"
 #include "os/entropy.h"
 #include "os/file.h"
@@ -145,6 +146,7 @@ int zn_datadir_update(struct zn_datadir *dir, struct zn_manifest next, struct zn
     int rc = zn_manifest_write(dir->fd, &next, &dir->other_copy, fault);
     if (rc != 0 && fault->error == ENOENT)
         rc = zn_manifest_create(dir->fd, &next, fault);
+    ZN_SOMETIMES(rc != 0, "an update of the manifest fails");
     dir->is_unsure = rc != 0;
     if (rc != 0)
         return rc;

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/simulation.h"
 #include "raft/configuration.h"
 #include "storage/header.h"
 #include "storage/io.h"
@@ -174,6 +175,10 @@ int zn_manifest_read(int dir, struct zn_manifest *manifest, int *other, struct z
         *fault = faults[chosen];
         return fault->code;
     }
+    ZN_SOMETIMES(faults[*other].code == ZMQNET_EPROTO,
+                 "one copy of the manifest is torn or corrupt");
+    ZN_SOMETIMES(faults[*other].code == 0 && copies[0].sequence != copies[1].sequence,
+                 "one copy of the manifest is older");
     *manifest = copies[chosen];
     *fault = faults[*other];
     return 0;

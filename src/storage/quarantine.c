@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "base/simulation.h"
 #include "os/fs.h"
 #include "storage/segment.h"
 #include "storage/snapshot_file.h"
@@ -51,6 +52,8 @@ int zn_quarantine(struct zn_datadir *dir, const char *name, struct zn_fault *fau
     bool is_ours = zn_datafile_parse(name, &bad);
     assert(is_ours && (bad.kind == ZN_DATAFILE_SEGMENT || bad.kind == ZN_DATAFILE_SNAPSHOT));
 
+    ZN_SOMETIMES(bad.kind == ZN_DATAFILE_SEGMENT, "a segment is quarantined");
+    ZN_SOMETIMES(bad.kind == ZN_DATAFILE_SNAPSHOT, "a snapshot is quarantined");
     struct zn_manifest next = dir->manifest;
     next.loss = zn_datadir_new_id(next.loss > next.storage_id ? next.loss : next.storage_id);
     int rc = zn_datadir_update(dir, next, fault);

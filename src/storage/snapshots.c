@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <inttypes.h>
 
+#include "base/simulation.h"
 #include "os/file.h"
 
 static const struct zn_datafile own = {ZN_DATAFILE_UNFINISHED, 0, ZN_NEW_SNAPSHOT_NAME};
@@ -84,6 +85,8 @@ static int commit(struct zn_datadir *dir, const struct zn_datafile *file,
                   struct zn_fault *fault)
 {
     int rc = rename_to(dir, file, header->of.index, fault);
+    ZN_SOMETIMES(header->of.index < next.snapshot_index,
+                 "a leader's snapshot overtakes the replica's own");
     /* A later snapshot of the leader may have overtaken the replica's own. */
     if (rc != 0 || header->of.index < next.snapshot_index)
         return rc;
@@ -180,6 +183,7 @@ struct zn_raft_partial_snapshot zn_snapshot_resume(struct zn_datadir *dir)
     else if (input.fd >= 0 && (rc == 0 || rc == ZMQNET_EPROTO))
         zn_fs_unlink(dir->fd, incoming.name);
     zn_input_close(&input);
+    ZN_SOMETIMES(partial.received_bytes > 0, "a start finds a part of a snapshot");
     return partial;
 }
 

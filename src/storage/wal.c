@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/simulation.h"
+
 /* After a start each segment is twice as long as the one before, up to a fraction of the disk. Only
  * a segment for one long record is longer. */
 #define CAPACITY_MIN (256u << 10)
@@ -112,6 +114,7 @@ struct zn_checkpoint zn_wal_checkpoint(const struct zn_wal *wal)
 static int add_recovered(struct zn_wal *wal, const struct zn_segment_reader *reader,
                          struct zn_fault *fault)
 {
+    ZN_SOMETIMES(reader->is_torn, "a start finds a torn record");
     if (reader->is_torn)
         wal->torn = reader->segment.number;
     if (!zn_segment_has_records(&reader->segment))
@@ -151,6 +154,8 @@ static int replay_segments(struct zn_wal *wal, const struct zn_datadir *dir,
     int rc = 0;
     for (uint64_t number = manifest->checkpoint.first; rc == 0; number++) {
         struct zn_segment_reader reader;
+        ZN_SOMETIMES(number > manifest->last_segment + 1,
+                     "a start finds a segment that the manifest does not name");
         rc = zn_segment_open(&reader, dir->fd, wal->storage_id, number, ZN_IO_CACHED, fault);
         /* The manifest says what must exist. Segments of ours that follow count, too. */
         if (rc == ZMQNET_EPROTO && number > manifest->last_segment) {
@@ -267,6 +272,8 @@ bool zn_wal_place(struct zn_wal *wal, struct zn_record *record, struct zn_wal_wr
         advance(wal, wal->next);
         wal->next.fd = -1;
     }
+    ZN_SOMETIMES(wal->retired != 0 && wal->current.segment.number == wal->retired + 1,
+                 "a record goes behind a bad segment");
     uint64_t previous_bytes = wal->closed_n > 0 ? wal->closed[wal->closed_n - 1].bytes : 0;
     assert(wal->current.segment.bytes % ZN_BLOCK_BYTES == 0);
     zn_record_seal(record, &wal->current.segment, previous_bytes);
@@ -308,6 +315,8 @@ bool zn_wal_plan_segment(struct zn_wal *wal, size_t record_bytes, struct zn_prea
     uint64_t capacity = wal->current.fd < 0 ? CAPACITY_MIN : 2 * current->capacity;
     if (capacity > capacity_max(wal))
         capacity = capacity_max(wal);
+    if (ZN_BUGGIFY(SHORT_SEGMENT))
+        capacity = 8 * ZN_BLOCK_BYTES;
     if (capacity < ZN_SEGMENT_HEADER_BYTES + bytes)
         capacity = ZN_SEGMENT_HEADER_BYTES + bytes;
     *plan = (struct zn_preallocation){
@@ -317,8 +326,10 @@ bool zn_wal_plan_segment(struct zn_wal *wal, size_t record_bytes, struct zn_prea
     };
     if (is_long)
         plan->zeros_bytes = bytes < ZEROS_BYTES_MAX ? (size_t)bytes : ZEROS_BYTES_MAX;
+    ZN_SOMETIMES(wal->next.fd >= 0, "a record is too long for the next segment");
     zn_fs_close(&wal->next.fd); /* too short for this record, and replaced under the same name */
     if (wal->recyclable_n > 0 && wal->closed[0].capacity == capacity) {
+        ZN_SOMETIMES(true, "a segment is recycled");
         plan->recycled = wal->closed[0].number;
         drop_oldest(wal, 1);
     }
@@ -476,6 +487,8 @@ bool zn_wal_find(const struct zn_wal *wal, uint64_t index, uint64_t last, struct
     uint64_t end = last + 1;
     for (size_t i = wal->closed_n + 1; i > wal->recyclable_n; i--) {
         *found = *segment_at(wal, i - 1);
+        ZN_SOMETIMES(found->end > end && end <= last && found->first <= index,
+                     "a follower is served from a segment whose end a later one replaces");
         if (found->end > end)
             found->end = end;
         if (found->first <= index && index < found->end)
@@ -489,6 +502,8 @@ bool zn_wal_find(const struct zn_wal *wal, uint64_t index, uint64_t last, struct
 static void truncate_entries(struct zn_wal_entries *read, uint64_t end)
 {
     struct zn_entries *entries = &read->entries;
+    ZN_SOMETIMES(end > 0 && entries->n > 0 && read->first + entries->n > end,
+                 "a follower is served from a segment with replaced entries");
     while (entries->n > 0 && read->first + entries->n > end)
         zn_raft_command_drop(&entries->at[--entries->n].command);
 }

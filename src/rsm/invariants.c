@@ -1,0 +1,57 @@
+/* SPDX-License-Identifier: MIT */
+#include "rsm/invariants.h"
+
+#include <assert.h>
+
+#include "rsm/group.h"
+
+void zn_invariants_assert(const struct zmqnet_raft *group)
+{
+    assert(zn_group_is_in_loop(group));
+
+    /* Calls: each one is counted, and a stopped group takes no more. */
+    assert(group->proposals.open_n <= atomic_load(&group->shared.calls_n));
+    assert(!zn_group_is_stopped(group) || atomic_load(&group->shared.is_closed));
+    assert(group->state != ZN_GROUP_STARTING || !group->raft);
+    if (!zn_group_is_running(group))
+        return;
+    struct zn_raft_status raft;
+    zn_raft_status(group->raft, &raft);
+
+    /* Only committed entries are applied, in order. Raft hears of a leader's snapshot only after it
+     * is loaded, so a run in the thread may be ahead. */
+    const struct zn_applier *applier = &group->applier;
+    uint64_t applied_index = zn_group_applied_index(group);
+    assert(applier->is_running || applied_index <= raft.commit_index);
+    assert(applier->stopped_index == 0 || applied_index < applier->stopped_index);
+    if (applier->queued_n > 0) {
+        assert(applier->first_index + applier->queued_n - 1 <= raft.commit_index);
+        assert(applier->is_running || applied_index < applier->first_index);
+    }
+
+    /* Compaction goes by the snapshot that Raft knows. None is written while another is opened. */
+    assert(group->snapshots.latest_index == raft.snapshot_index);
+    assert(group->snapshots.full.index <= group->snapshots.latest_index);
+    assert(applier->load_state == ZN_LOAD_IDLE ||
+           !zn_snapshot_take_has_captured(&group->snapshot_take));
+
+    /* A write has a record, and goes to the end of the current segment. */
+    const struct zn_wal_writer *writer = &group->wal_writer;
+    const struct zn_wal *wal = &group->wal;
+    assert(wal->recyclable_n <= wal->covered_n && wal->covered_n <= wal->closed_n);
+    assert(wal->next.fd < 0 || wal->next.segment.number == wal->current.segment.number + 1);
+    if (writer->state != ZN_WRITER_IDLE) {
+        assert(writer->record.bytes.n > 0);
+        assert(writer->write.fd == wal->current.fd);
+        assert(writer->write.offset == wal->current.segment.bytes);
+    }
+
+    /* The program leads only in Raft's term, and not with a state that serves nobody. */
+    uint64_t leader_term = atomic_load(&group->shared.leader_term);
+    assert(leader_term == 0 || (leader_term == raft.term && raft.leader_id == raft.member_id));
+    assert(leader_term == 0 || zn_group_state_error(group) == 0);
+
+    const struct zn_admission_queue *queue = &group->intake.queue;
+    assert(queue->first <= queue->admitted && queue->admitted <= queue->end);
+    assert(queue->term <= raft.term);
+}
