@@ -27,6 +27,7 @@ struct tally {
     uint64_t virtual_us;
     uint32_t failed_seed; /* the lowest one */
     struct sim_outcome failure;
+    struct sim_sometimes sometimes;
 };
 
 /* ---- the command line ---- */
@@ -84,13 +85,36 @@ static struct sim_plan plan_of(const struct campaign *c, uint32_t seed)
     return plan;
 }
 
+static void print_replicas(const struct sim_outcome *outcome)
+{
+    printf("\n      as of  replica   log  role      state               term  snapshot   applied  "
+           "committed   on disk      last\n");
+    for (unsigned log = 0; log < SIM_LOGS_MAX; log++) {
+        for (unsigned host = 0; host < SIM_REPLICAS_MAX; host++) {
+            const struct sim_replica_report *r = &outcome->replicas[log][host];
+            if (!r->state)
+                continue;
+            printf("%11.6f  %-8s  %3u  %-8s  %-12s", (double)r->seen_us / ZN_SECOND,
+                   sim_target_names[host], log, zmqnet_role_name(r->role), r->state);
+            printf("%12" PRIu64 "%10" PRIu64 "%10" PRIu64 "%11" PRIu64 "%10" PRIu64 "%10" PRIu64
+                   "\n",
+                   r->term, r->snapshot_index, r->applied_index, r->commit_index,
+                   r->persisted_index, r->last_index);
+        }
+    }
+    putchar('\n');
+}
+
 static struct sim_outcome run_aloud(const struct campaign *c, const struct sim_plan *plan)
 {
     struct sim_run_options options = c->run;
     options.verbosity = c->verbose ? SIM_DETAIL : SIM_STORY;
     sim_plan_write(plan, stdout);
     putchar('\n');
-    return sim_runner_run(plan, &options);
+    const struct sim_outcome outcome = sim_runner_run(plan, &options);
+    if (outcome.failed != SIM_CHECK_NONE && sim_world.subject->is_built_in)
+        print_replicas(&outcome);
+    return outcome;
 }
 
 /* Without the timeline. */
@@ -121,6 +145,7 @@ static void count(const struct campaign *c, struct tally *t, uint32_t seed,
     if (c->verbose || c->seeds == 0)
         printf("seed %u: trace %016" PRIx64 "\n", seed, outcome.hash);
     t->virtual_us += outcome.virtual_us;
+    sim_sometimes_add(&t->sometimes, &outcome.sometimes);
     if (outcome.failed == SIM_CHECK_NONE) {
         t->passed++;
         return;
@@ -177,6 +202,19 @@ static void print_speed(const struct campaign *c, const struct tally *t)
            virtual_s / cpu_s);
 }
 
+/* Returns how many of the plan's goals no seed has reached. */
+static uint32_t print_goals(const struct sim_plan *plan, const struct tally *t)
+{
+    uint32_t missed_n = 0;
+    for (size_t i = 0; i < plan->goals_n; i++) {
+        uint32_t runs = t->sometimes.runs[plan->goals[i]];
+        printf("%u of %u seeds reach: %s\n", runs, t->passed + t->failed,
+               sim_sometimes_text(plan->goals[i]));
+        missed_n += runs == 0;
+    }
+    return missed_n;
+}
+
 static void shrink_and_save(const struct campaign *c, const struct tally *t)
 {
     struct sim_plan plan = plan_of(c, t->failed_seed);
@@ -224,6 +262,10 @@ int sim_campaign_main(int argc, char **argv, const struct sim_subject *subject)
         const struct sim_plan plan = plan_of(&c, c.seed);
         count(&c, &tally, c.seed, run_aloud(&c, &plan));
     }
+    bool is_cut_short = c.first && tally.failed > 0;
+    if (subject->is_built_in && !c.file && c.seeds > 1 && !is_cut_short)
+        sim_sometimes_print(&tally.sometimes);
+    uint32_t missed_n = print_goals(&c.script, &tally);
     if (subject->is_built_in)
         print_speed(&c, &tally);
     if (tally.failed > 0)
@@ -231,6 +273,8 @@ int sim_campaign_main(int argc, char **argv, const struct sim_subject *subject)
     if (tally.failed > 0 && c.out && tally.failure.failed != SIM_CHECK_DETERMINISM &&
         !tally.failure.is_endless)
         shrink_and_save(&c, &tally);
+    if (c.run.is_strict)
+        tally.failed += missed_n;
     printf("%u passed, %u failed\n", tally.passed, tally.failed);
     return tally.failed > 0;
 }

@@ -9,6 +9,8 @@
 struct position {
     struct sim_append *append;
     struct sim_state after;
+    const struct sim_host *applied_by; /* first */
+    uint64_t applied_us;
 };
 
 struct history {
@@ -63,9 +65,14 @@ void sim_history_applied(const struct sim_host_log *at, struct sim_append *appen
     uint64_t position = at->state.length;
     if (append->never)
         SIM_FAIL(NEVER, at->host, "applies call %" PRIu64 " after \"never applied\"", append->id);
-    if (append->position != 0 && append->position < position)
-        SIM_FAIL(AT_MOST_ONCE, at->host, "applies call %" PRIu64 " again, as entry %" PRIu64,
-                 append->id, at->state.index);
+    if (append->position != 0 && append->position < position) {
+        const struct position *earlier = &history->list[append->position - 1];
+        SIM_FAIL(AT_MOST_ONCE, at->host,
+                 "log %u: applies call %" PRIu64 " again, as entry %" PRIu64
+                 "; %s applied it as entry %" PRIu64 ", at %.6f",
+                 at->number, append->id, at->state.index, earlier->applied_by->name,
+                 earlier->after.index, (double)earlier->applied_us / ZN_SECOND);
+    }
     if (position == history->restored.length && at->state.hash != history->restored.hash)
         SIM_FAIL(LINEARIZABLE, at->host,
                  "log %u: the backup lacks some of the %" PRIu64 " appends that were acknowledged",
@@ -73,7 +80,8 @@ void sim_history_applied(const struct sim_host_log *at, struct sim_append *appen
     if (position > history->length) {
         history->list =
             sim_grow(history->list, &history->capacity, history->length + 1, sizeof *history->list);
-        history->list[history->length++] = (struct position){append, at->state};
+        history->list[history->length++] =
+            (struct position){append, at->state, at->host, sim_now_us()};
         append->position = position;
     }
     const struct position *first = &history->list[position - 1];

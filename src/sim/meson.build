@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-# The parts of zmqnet-system-sim and of libzmqnet-test: the very objects of libzmqnet, with kernel/ in the place of those
+# The parts of zmqnet-system-sim and of libzmqnet-test: the objects of libzmqnet, with kernel/ in the place of those
 # that call the system.
 
 system_sim_link_args = []
@@ -23,6 +23,7 @@ simulator_sources = files(
   'runner.c',
   'service.c',
   'shrink.c',
+  'sometimes.c',
   'swarm.c',
   'thief.c',
   'verdict.c',
@@ -48,21 +49,35 @@ simulator_sources = files(
   'kernel/uring.c',
 )
 
-# These two are built on the rest of os/.
-system_sim_objects = [layers['os'].extract_objects('os/address.c', 'os/file.c')]
+system_sim_deps = [crypto_dep, jansson_dep, sodium_dep, threads_dep, xxhash_dep, dependency('dl')]
+simulator_lib = static_library('simulator', simulator_sources,
+  c_args: ['-DZN_SIMULATION', get_option('b_coverage') ? '-DSIM_COVERAGE' : []],
+  dependencies: system_sim_deps,
+  kwargs: hidden)
+
+# These two files are built on the rest of os/.
+system_sim_objects = [layers['os'].extract_objects('os/address.c', 'os/file.c'),
+                      simulator_lib.extract_all_objects(recursive: false)]
+
+# zmqnet-system-sim alone has whitebox/, and compiles the layers that use base/simulation.h anew.
+raft_checker_source = files('whitebox/raft_checker.c')
+system_sim_sources = [raft_checker_source,
+                      files('main.c', 'whitebox/old_messages.c', 'whitebox/raft_hooks.c', 'whitebox/storage_hooks.c')]
+plain_objects = []
 foreach name : library_layers
-  if name != 'os'
+  if name in ['mesh', 'raft', 'cluster', 'storage', 'rsm']
+    system_sim_sources += layer_sources[name]
+    plain_objects += layers[name].extract_all_objects(recursive: true)
+  elif name != 'os'
     system_sim_objects += layers[name].extract_all_objects(recursive: true)
   endif
 endforeach
 
-system_sim_deps = [crypto_dep, jansson_dep, sodium_dep, threads_dep, xxhash_dep, dependency('dl')]
-simulator_lib = static_library('simulator', simulator_sources,
-  c_args: get_option('b_coverage') ? ['-DSIM_COVERAGE'] : [],
-  dependencies: system_sim_deps,
-  kwargs: hidden)
-system_sim_objects += simulator_lib.extract_all_objects(recursive: false)
-system_sim_sources = files('main.c')
+whitebox_link_args = []
+foreach function : ['zn_driver_receive', 'zn_manifest_write', 'zn_raft_next', 'zn_raft_next_record', 'zn_raft_persisted',
+                    'zn_raft_propose_configuration', 'zn_raft_receive', 'zn_wal_recover', 'zn_wal_written']
+  whitebox_link_args += '-Wl,--wrap=' + function
+endforeach
 
 # Its calls of its own functions stay inside, even if libzmqnet is loaded, too.
 zmqnet_test_so = shared_library('zmqnet-test',
@@ -73,7 +88,7 @@ zmqnet_test_so = shared_library('zmqnet-test',
   'user/log.c',
   'user/replica.c',
   'user/test.c',
-  objects: system_sim_objects,
+  objects: [system_sim_objects, plain_objects],
   include_directories: inc,
   gnu_symbol_visibility: 'hidden',
   dependencies: system_sim_deps,

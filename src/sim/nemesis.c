@@ -2,6 +2,7 @@
 #include "sim/nemesis.h"
 
 #include <assert.h>
+#include <string.h>
 
 #include "sim/kernel/tcp.h"
 #include "sim/service.h"
@@ -68,8 +69,9 @@ static void spring(void *arg)
     strike(&ambush->step);
 }
 
-/* The crash comes after `amount` more files have been created, renamed or removed. */
-static void lay_ambush(struct sim_host *host, const struct sim_step *step, enum sim_action crash)
+/* The crash comes with the `amount`th call of this kind. */
+static void lay_ambush(struct sim_host *host, const struct sim_step *step,
+                       enum sim_tripwire_kind kind, enum sim_action crash)
 {
     struct ambush *ambush = &ambushes[host->number];
     ambush->step = *step;
@@ -77,8 +79,20 @@ static void lay_ambush(struct sim_host *host, const struct sim_step *step, enum 
     ambush->step.amount = 0;
     if (step->target != SIM_TARGET_ALL)
         ambush->step.target = host->number;
-    host->machine->faults.tripwire = &ambush->event;
-    host->machine->faults.tripwire_changes = (uint32_t)sim_max(step->amount, 1);
+    host->machine->faults.tripwire =
+        (struct sim_tripwire){kind, (uint32_t)sim_max(step->amount, 1), &ambush->event};
+}
+
+/* ---- rare but legal paths ---- */
+
+bool sim_buggify(enum zn_buggify kind)
+{
+    const struct sim_host *host = sim_this_host();
+    if (!host || sim_now_us() >= host->buggify[kind].until_us ||
+        !sim_one_in(host->buggify[kind].one_in))
+        return false;
+    sim_note(SIM_DETAIL, host->name, "buggify: %s", sim_actions[SIM_DO_BUGGIFY + (int)kind].text);
+    return true;
 }
 
 /* ---- steps ---- */
@@ -107,6 +121,12 @@ static enum sim_fault fault_of(enum sim_action action)
 
 static void strike_host(struct sim_host *host, const struct sim_step *step, uint64_t until_us)
 {
+    if (step->action >= SIM_DO_BUGGIFY) {
+        unsigned kind = step->action - SIM_DO_BUGGIFY;
+        host->buggify[kind].until_us = sim_max(host->buggify[kind].until_us, until_us);
+        host->buggify[kind].one_in = (uint32_t)sim_max(step->amount, 1);
+        return;
+    }
     struct sim_machine *machine = host->machine;
     enum sim_fault fault = fault_of(step->action);
     int64_t clock_error_us = (int64_t)(step->amount * ZN_SECOND);
@@ -122,8 +142,13 @@ static void strike_host(struct sim_host *host, const struct sim_step *step, uint
     case SIM_DO_KILL: sim_process_kill(host->now.process); break;
     case SIM_DO_TERMINATE: sim_service_terminate(host); break;
     case SIM_DO_POWER_LOSS: sim_power_off(machine, until_us); break;
-    case SIM_DO_KILL_AT_DISK: lay_ambush(host, step, SIM_DO_KILL); break;
-    case SIM_DO_POWER_LOSS_AT_DISK: lay_ambush(host, step, SIM_DO_POWER_LOSS); break;
+    case SIM_DO_KILL_AT_DISK: lay_ambush(host, step, SIM_TRIP_NAME, SIM_DO_KILL); break;
+    case SIM_DO_POWER_LOSS_AT_DISK: lay_ambush(host, step, SIM_TRIP_NAME, SIM_DO_POWER_LOSS); break;
+    case SIM_DO_KILL_IN_WRITE: lay_ambush(host, step, SIM_TRIP_WRITE, SIM_DO_KILL); break;
+    case SIM_DO_POWER_LOSS_IN_WRITE:
+        lay_ambush(host, step, SIM_TRIP_WRITE, SIM_DO_POWER_LOSS);
+        break;
+    case SIM_DO_KILL_AFTER_FAILED_SYNC: lay_ambush(host, step, SIM_TRIP_SYNC, SIM_DO_KILL); break;
     /* For good: clocks need not agree. */
     case SIM_DO_CLOCK_AHEAD: machine->realtime_error_us = clock_error_us; break;
     case SIM_DO_CLOCK_BEHIND: machine->realtime_error_us = -clock_error_us; break;
@@ -153,6 +178,8 @@ static void strike(const struct sim_step *step)
     if (step->target != SIM_TARGET_ALL || step->action == SIM_DO_SPLIT)
         aimed.target = sim_host_of_target(step->target)->number;
     sim_note(SIM_STORY, "NEMESIS", "%s", sim_step_text(&aimed, text));
+    ZN_SOMETIMES(sim_world.in_recipe && sim_world.recipe.action == SIM_DO_UPGRADE,
+                 "a fault strikes during an upgrade");
     sim_world.faults_until_us = sim_max(sim_world.faults_until_us, until_us);
     SIM_EACH_HOST (host)
         if (aimed.target == host->number || (aimed.target == SIM_TARGET_ALL && host->is_replica))
@@ -168,7 +195,8 @@ static void end_faults(void)
             faults->until_us[i] = sim_min(faults->until_us[i], now_us);
         for (size_t i = 0; i < SIM_MACHINES_MAX; i++)
             faults->partitioned_until_us[i] = 0;
-        faults->tripwire_changes = 0;
+        faults->tripwire.calls_left = 0;
+        memset(host->buggify, 0, sizeof host->buggify);
         host->refuses_until_us = 0;
         sim_event_set(&ambushes[host->number].event, SIM_NEVER);
     }
@@ -198,7 +226,9 @@ void sim_nemesis_strike(const struct sim_step *step)
 {
     while (suspended)
         sim_wait(&suspended, SIM_NEVER);
-    if (step->target < SIM_HOSTS_MAX && !sim_host_was_listed(&sim_world.hosts[step->target]))
+    bool has_no_host =
+        step->target < SIM_HOSTS_MAX && !sim_host_was_listed(&sim_world.hosts[step->target]);
+    if (has_no_host || (step->action >= SIM_DO_BUGGIFY && !sim_world.subject->is_built_in))
         sim_verdict_skip(step);
     else
         strike(step);
@@ -208,7 +238,7 @@ void sim_nemesis_ambush(struct sim_host *host, uint32_t changes)
 {
     const struct sim_step step = {
         .target = host->number, .amount = changes, .role = ZMQNET_ROLE_MEMBER};
-    lay_ambush(host, &step, sim_one_in(2) ? SIM_DO_KILL : SIM_DO_POWER_LOSS);
+    lay_ambush(host, &step, SIM_TRIP_NAME, sim_one_in(2) ? SIM_DO_KILL : SIM_DO_POWER_LOSS);
 }
 
 void sim_nemesis_finish(void)

@@ -93,6 +93,7 @@ static bool is_allowed(const struct sim_step *step, const struct sim_host *host)
     case SIM_DO_FOREIGN_STATE:
         return sim_host_has_state(host) && can_be_lost(host) && sim_world.plan->state_on_disk;
     case SIM_DO_LOSE_DISK:
+    case SIM_DO_STALE_DISK:
     case SIM_DO_FLIP_BIT:
     case SIM_DO_LOSE_FILE: return is_replica && can_be_lost(host);
     default: return true;
@@ -330,12 +331,16 @@ static bool do_all_members_announce(uint32_t version)
     return true;
 }
 
+/* A member that is down holds up the version, even if it is the last one. */
 static void announce_next_version(struct sim_host *host)
 {
+    sim_service_stop(host);
+    get_distracted();
     host->announced_version = host->version;
     if (do_all_members_announce(host->version))
         sim_world.version_max = host->version;
-    restart_and_wait(host);
+    start(host);
+    sim_command_wait();
 }
 
 /* First every replica supports the next version, and then they announce it. */
@@ -693,6 +698,7 @@ static void corrupt_any_file(struct sim_host *host, bool is_one_bit)
 static void corrupt(struct sim_host *host, bool is_one_bit)
 {
     wait_for_calm();
+    host->has_lost_files = true;
     bool while_it_runs = sim_one_in(3);
     if (while_it_runs) {
         host->may_give_up = true; /* if it was about to load that snapshot */
@@ -710,6 +716,38 @@ static void corrupt(struct sim_host *host, bool is_one_bit)
         sim_nemesis_ambush(host, 1 + sim_random_below(8));
     start(host);
     sim_command_wait();
+    host->has_lost_files = false;
+}
+
+/* The guide forbids it. But the others "notice that for certain if all of them run and are
+ * connected, and the members have not changed since". Faults go on while the image gets old. */
+static void put_back_image(struct sim_host *host)
+{
+    struct sim_disk *disk = host->machine->disk;
+    struct sim_disk *image = sim_disk_new();
+    struct sim_inode *copy = sim_disk_find(image, "/data");
+    struct sim_state states[SIM_LOGS_MAX];
+    if (sim_one_in(2))
+        sim_service_stop(host);
+    sim_note(SIM_STORY, host->name, "has an image taken of its disk");
+    sim_directory_copy(image, sim_disk_find(disk, "/data"), copy);
+    for (unsigned log = 0; log < SIM_LOGS_MAX; log++)
+        states[log] = host->logs[log].durable;
+    start(host);
+    sim_sleep(sim_world.recipe.for_ms * ZN_MS);
+
+    wait_for_calm();
+    sim_service_kill(host);
+    sim_deploy_empty_disk(host);
+    sim_note(SIM_STORY, host->name, "gets the image back");
+    sim_directory_copy(disk, copy, sim_disk_find(disk, "/data"));
+    for (unsigned log = 0; log < SIM_LOGS_MAX; log++) {
+        host->logs[log].durable = states[log];
+        host->logs[log].state = states[log];
+    }
+    start(host);
+    sim_command_wait();
+    sim_nemesis_resume();
 }
 
 /* ---- one recipe at a time ---- */
@@ -746,6 +784,7 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
         lose_machine(host);
         start(host);
         break;
+    case SIM_DO_STALE_DISK: put_back_image(host); break;
     case SIM_DO_FLIP_BIT:
     case SIM_DO_LOSE_FILE:
         for (uint64_t i = 0; i < sim_max(step->amount, 1); i++)

@@ -6,8 +6,10 @@
 #include <string.h>
 
 #include "base/parse.h"
+#include "sim/sometimes.h"
 
 #define SPACE " \t\r\n"
+#define REACH "reach "
 #define MS_MAX 86400000
 
 const struct sim_setting sim_settings[] = {
@@ -21,6 +23,9 @@ const size_t sim_settings_n = sizeof sim_settings / sizeof *sim_settings;
 const struct sim_action_info sim_actions[] = {
 #define X(name, text, actor, amount_max) {text, SIM_##actor, amount_max},
     SIM_ACTIONS(X)
+#undef X
+#define X(name, text, one_in_max) {text, SIM_BUGGIFY, one_in_max},
+        ZN_BUGGIFY_KINDS(X)
 #undef X
 };
 const size_t sim_actions_n = sizeof sim_actions / sizeof *sim_actions;
@@ -143,12 +148,30 @@ static bool read_argument(struct sim_step *step, const char *word)
            read_number(value_of(word, "amount"), 0, MS_MAX, &step->amount);
 }
 
+/* Returns what is wrong with the text, or NULL. */
+static const char *read_goal(struct sim_plan *plan, char *text)
+{
+    for (size_t n = strlen(text); n > 0 && strchr(SPACE, text[n - 1]); n--)
+        text[n - 1] = '\0';
+    int state = sim_sometimes_find(text);
+    if (state < 0)
+        return "no ZN_SOMETIMES() has this text";
+    if (plan->goals_n == SIM_GOALS_MAX)
+        return "too many states to reach";
+    plan->goals[plan->goals_n++] = state;
+    return NULL;
+}
+
 /* Returns what is wrong with *word, or NULL. */
 static const char *read_line(struct sim_plan *plan, char *line, const char **word)
 {
     struct sim_step step = {.role = ZMQNET_ROLE_MEMBER};
     char *rest;
     line[strcspn(line, "#")] = '\0';
+    if (strncmp(line, REACH, strlen(REACH)) == 0) {
+        *word = line + strlen(REACH);
+        return read_goal(plan, line + strlen(REACH));
+    }
     *word = strtok_r(line, SPACE, &rest);
     if (!read_number(*word, 0, MS_MAX, &step.at_ms)) {
         for (; *word; *word = strtok_r(NULL, SPACE, &rest)) {

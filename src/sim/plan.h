@@ -7,6 +7,7 @@
  *     seed=7 members=3 keys=1                       settings; the others have their defaults
  *     1500 partition leader for=4000                at 1 500 ms, for 4 000 ms
  *     2000 set-role charlie role=witness
+ *     reach a start finds a torn record             what the plan is for: a ZN_SOMETIMES()
  *
  * Any list of steps is a valid plan: the operator skips a step that the docs forbid in the
  * situation at hand. So the shrinker may take any of them out.
@@ -18,6 +19,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "base/simulation.h"
 #include "zmqnet.h"
 
 #define SIM_REPLICAS_MAX 10 /* ever: a name is not used again */
@@ -25,6 +27,7 @@
 #define SIM_HOSTS_MAX (SIM_REPLICAS_MAX + SIM_CLIENTS_MAX)
 #define SIM_LOGS_MAX 3
 #define SIM_STEPS_MAX 128
+#define SIM_GOALS_MAX 4
 
 /* Name, default, least, most. */
 #define SIM_SETTINGS(X)                                                                            \
@@ -63,7 +66,7 @@
     X(direct_io, 0, 0, 1)                                                                          \
     X(uring, 0, 0, 1)
 
-enum sim_actor { SIM_NEMESIS, SIM_OPERATOR };
+enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
 
 /* Name, text, who does it, the largest `amount` that a seed draws. The comments say what the
  * amount is; nemesis.c and operator.c what each action does. */
@@ -71,8 +74,11 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR };
     X(KILL, "kill", NEMESIS, 0)                                                                    \
     X(TERMINATE, "terminate", NEMESIS, 0)                                                          \
     X(POWER_LOSS, "power-loss", NEMESIS, 0)                                                        \
-    X(KILL_AT_DISK, "kill-at-disk", NEMESIS, 8)             /* changes of names before it */       \
-    X(POWER_LOSS_AT_DISK, "power-loss-at-disk", NEMESIS, 8) /* changes of names before it */       \
+    X(KILL_AT_DISK, "kill-at-disk", NEMESIS, 8)                /* changes of names before it */    \
+    X(POWER_LOSS_AT_DISK, "power-loss-at-disk", NEMESIS, 8)    /* changes of names before it */    \
+    X(KILL_IN_WRITE, "kill-in-write", NEMESIS, 20)             /* which write, from now on */      \
+    X(POWER_LOSS_IN_WRITE, "power-loss-in-write", NEMESIS, 20) /* likewise */                      \
+    X(KILL_AFTER_FAILED_SYNC, "kill-after-failed-sync", NEMESIS, 20) /* which sync */              \
     X(PAUSE, "pause", NEMESIS, 0)                                                                  \
     X(CLOCK_AHEAD, "clock-ahead", NEMESIS, 100000)    /* seconds */                                \
     X(CLOCK_BEHIND, "clock-behind", NEMESIS, 100000)  /* seconds */                                \
@@ -119,6 +125,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR };
     X(SOLE_MEMBER, "sole-member", OPERATOR, 0)                                                     \
     X(DIVERGE, "diverge", OPERATOR, 0)                                                             \
     X(LOSE_DISK, "lose-disk", OPERATOR, 0)                                                         \
+    X(STALE_DISK, "stale-disk", OPERATOR, 0)                                                       \
     X(LOSE_FILE, "lose-file", OPERATOR, 4) /* so many times: unreadable, truncated, gone */        \
     X(FLIP_BIT, "flip-bit", OPERATOR, 12)  /* so many times */
 
@@ -126,7 +133,11 @@ enum sim_action {
 #define X(name, text, actor, amount_max) SIM_DO_##name,
     SIM_ACTIONS(X)
 #undef X
+    /* Plus an enum zn_buggify: ZN_BUGGIFY() of that kind is true in one of `amount` calls. */
+    SIM_DO_BUGGIFY,
 };
+
+#define SIM_DO_BUGGIFY_KIND(kind) ((enum sim_action)(SIM_DO_BUGGIFY + (int)ZN_BUGGIFY_##kind))
 
 struct sim_action_info {
     const char *text;
@@ -153,6 +164,8 @@ struct sim_plan {
 #undef X
     struct sim_step steps[SIM_STEPS_MAX];
     size_t steps_n;
+    int goals[SIM_GOALS_MAX]; /* as of sim_sometimes_find() */
+    size_t goals_n;
 };
 
 struct sim_setting {

@@ -11,7 +11,9 @@ void sim_receipts_handled(const struct sim_host *at, struct sim_message *message
     if (message->never_sent[at->number])
         SIM_FAIL(NEVER, at, "handles call %" PRIu64 " after \"never sent\"", message->id);
     if (before == at->now.process || (before && !message->idempotent))
-        SIM_FAIL(AT_MOST_ONCE, at, "handles call %" PRIu64 " again", message->id);
+        SIM_FAIL(AT_MOST_ONCE, at, "handles call %" PRIu64 " again, as it did at %.6f", message->id,
+                 (double)message->handled_us[at->number] / ZN_SECOND);
+    message->handled_us[at->number] = sim_now_us();
     message->handled_by[at->number] = at->now.process;
 }
 

@@ -9,6 +9,7 @@ struct sim_message {
     uint64_t id;
     bool idempotent, by_majority;
     const struct sim_process *handled_by[SIM_REPLICAS_MAX]; /* the last time; NULL: never */
+    uint64_t handled_us[SIM_REPLICAS_MAX];
     bool never_sent[SIM_REPLICAS_MAX];
 };
 

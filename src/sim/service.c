@@ -129,7 +129,8 @@ static void poll_status(struct sim_host_log *log)
              ", applied %" PRIu64 "%s%s",
              log->number, status.term, status.leader, status.last, status.committed, status.applied,
              status.ready ? ", ready" : "", status.recovering ? ", healing" : "");
-    if (leads && status.term != log->leads_term)
+    /* For the built-in subject, whitebox/ notes each change at once. */
+    if (leads && status.term != log->leads_term && !sim_world.subject->is_built_in)
         sim_note(SIM_STORY, log->host->name, "log %u: leads in term %" PRIu64 ", at entry %" PRIu64,
                  log->number, status.term, status.last);
     log->leads_term = leads ? status.term : 0;

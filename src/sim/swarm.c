@@ -5,6 +5,7 @@
 
 #define FAULTS_MS 30000 /* steps begin within this time */
 #define USER_FAULTS_MS 5000
+#define RESTART_MS 1500 /* about what one replica takes in a rolling restart */
 
 static uint32_t below(struct zn_rand *r, size_t n) { return (uint32_t)zn_rand_below(r, n); }
 
@@ -146,6 +147,82 @@ static void draw_overload(struct sim_plan *plan, struct zn_rand *r)
     }
 }
 
+/* A crash that is aimed at the disk is about what the next start finds, which mostly comes at once.
+ * A power loss after that start shows whether it has trusted the page cache. */
+static void draw_crashes_in_writes(struct sim_plan *plan, struct zn_rand *r)
+{
+    for (uint32_t n = PICK(r, 2, 4, 8); n > 0; n--) {
+        struct sim_step step = draw_step(plan, r,
+                                         PICK(r, SIM_DO_KILL_IN_WRITE, SIM_DO_POWER_LOSS_IN_WRITE,
+                                              SIM_DO_KILL_AFTER_FAILED_SYNC));
+        step.for_ms = any_magnitude(r, 100);
+        sim_plan_add(plan, &step);
+        step.at_ms += any_magnitude(r, 4000);
+        step.action = PICK(r, SIM_DO_POWER_LOSS, SIM_DO_POWER_LOSS_IN_WRITE);
+        if (one_in(r, 2))
+            sim_plan_add(plan, &step);
+    }
+}
+
+/* A few kinds, each at all replicas and for long: it is together with faults that they matter. */
+static void draw_buggify(struct sim_plan *plan, struct zn_rand *r)
+{
+    uint32_t kinds_one_in = PICK(r, 2, 3, 6);
+    for (enum sim_action action = SIM_DO_BUGGIFY; action < sim_actions_n; action++) {
+        if (!one_in(r, kinds_one_in))
+            continue;
+        struct sim_step step = draw_step(plan, r, action);
+        step.target = SIM_TARGET_ALL;
+        step.at_ms = below(r, FAULTS_MS / 2);
+        step.for_ms = 1 + below(r, FAULTS_MS - step.at_ms);
+        sim_plan_add(plan, &step);
+    }
+}
+
+/* Leaders come and go while a replica is away. Then it has to catch up from a WAL in which later
+ * records have replaced entries. */
+static void draw_churn(struct sim_plan *plan, struct zn_rand *r)
+{
+    struct sim_step away = draw_step(plan, r, PICK(r, SIM_DO_KILL, SIM_DO_PARTITION, SIM_DO_PAUSE));
+    away.target = plan->observers ? plan->members + plan->witnesses : below(r, plan->members);
+    away.at_ms = below(r, FAULTS_MS / 2);
+    away.for_ms = FAULTS_MS / 6 + below(r, FAULTS_MS / 3);
+    sim_plan_add(plan, &away);
+    const enum sim_action actions[] = {
+        SIM_DO_BUGGIFY_KIND(STEP_DOWN_AFTER_APPEND),
+        SIM_DO_BUGGIFY_KIND(NEEDLESS_ELECTION),
+        SIM_DO_BUGGIFY_KIND(EARLY_EVICTION),
+    };
+    for (size_t i = 0; i < sizeof actions / sizeof *actions; i++) {
+        struct sim_step step = draw_step(plan, r, actions[i]);
+        step.target = SIM_TARGET_ALL;
+        step.at_ms = away.at_ms;
+        step.for_ms = away.for_ms;
+        sim_plan_add(plan, &step);
+    }
+}
+
+/* A membership change is over in a moment, and an upgrade outlasts most plans. Steps at random
+ * times would miss the one, and the end of the other. */
+static void draw_faults_in_recipe(struct sim_plan *plan, struct zn_rand *r, struct sim_step recipe)
+{
+    bool is_upgrade = recipe.action == SIM_DO_UPGRADE;
+    uint32_t span_ms = is_upgrade ? 2 * plan->members * (RESTART_MS + recipe.for_ms / 3)
+                                  : recipe.for_ms + RESTART_MS;
+    for (uint32_t n = is_upgrade ? 2 * plan->members : 1; n > 0; n--) {
+        struct sim_step fault = draw_step(
+            plan, r, PICK(r, SIM_DO_KILL, SIM_DO_POWER_LOSS, SIM_DO_PARTITION, SIM_DO_RESET));
+        fault.at_ms = recipe.at_ms + below(r, span_ms);
+        fault.for_ms = any_magnitude(r, 3000);
+        sim_plan_add(plan, &fault);
+    }
+    struct sim_step step = draw_step(plan, r, SIM_DO_BUGGIFY_KIND(STEP_DOWN_AFTER_CHANGE));
+    step.target = SIM_TARGET_ALL;
+    step.at_ms = recipe.at_ms;
+    step.for_ms = span_ms;
+    sim_plan_add(plan, &step);
+}
+
 void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
 {
     struct zn_rand r;
@@ -156,9 +233,19 @@ void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
     draw_program(plan, &r);
     draw_hardware(plan, &r);
     draw_steps(plan, &r, SIM_OPERATOR, PICK(&r, 0, 0, 1, 2, 4, 6));
+    const struct sim_plan recipes = *plan;
+    for (size_t i = 0; i < recipes.steps_n; i++)
+        if (one_in(&r, 2))
+            draw_faults_in_recipe(plan, &r, recipes.steps[i]);
     draw_steps(plan, &r, SIM_NEMESIS, PICK(&r, 2, 6, 12, 12, 24, 40));
     if (one_in(&r, 16))
         draw_overload(plan, &r);
+    if (one_in(&r, 4))
+        draw_crashes_in_writes(plan, &r);
+    if (one_in(&r, 4))
+        draw_churn(plan, &r);
+    if (one_in(&r, 2))
+        draw_buggify(plan, &r);
 }
 
 void sim_swarm_draw_for_user(struct sim_plan *plan, uint32_t seed, struct sim_traits traits)

@@ -26,6 +26,7 @@ void sim_verdict_open(struct sim_outcome *shared, bool is_strict)
 {
     outcome = shared;
     fails_skipped_steps = is_strict;
+    sim_sometimes_open(&outcome->sometimes);
 }
 
 /* Not by exit(), which would flush the streams of killed processes. */
@@ -45,6 +46,11 @@ static _Noreturn void end_run(void)
 void sim_verdict_blame(const char *activity)
 {
     snprintf(outcome->activity, sizeof outcome->activity, "%s", activity);
+}
+
+struct sim_replica_report *sim_verdict_replica(const struct sim_host_log *at)
+{
+    return &outcome->replicas[at->number][at->host->number];
 }
 
 void sim_verdict_pass(void) { end_run(); }

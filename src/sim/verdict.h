@@ -3,11 +3,14 @@
 #ifndef ZN_SIM_VERDICT_H
 #define ZN_SIM_VERDICT_H
 
+#include "sim/sometimes.h"
 #include "sim/world.h"
 
 #define SIM_CHECKS(X)                                                                              \
     X(NONE, "none")                                                                                \
     X(CRASH, "crash")               /* an assertion, a signal, a sanitizer, an endless loop */     \
+    X(RAFT, "raft")                 /* whitebox/raft_checker.h */                                  \
+    X(DURABILITY, "durability")     /* whitebox/storage_hooks.c */                                 \
     X(LINEARIZABLE, "linearizable") /* which includes that nothing acknowledged is lost */         \
     X(AT_MOST_ONCE, "at-most-once") /* entries, handlers and completions */                        \
     X(NEVER, "never")               /* "never applied" and "never sent" are true */                \
@@ -36,6 +39,14 @@ enum sim_check {
 
 #define SIM_TEXT_MAX 768
 
+/* A Raft instance after its last step. */
+struct sim_replica_report {
+    uint64_t seen_us;
+    const char *state; /* a literal; NULL: there has been none */
+    enum zmqnet_role role;
+    uint64_t term, snapshot_index, applied_index, commit_index, persisted_index, last_index;
+};
+
 /* In memory that the runner shares, so it outlives a crash. */
 struct sim_outcome {
     enum sim_check failed;
@@ -44,6 +55,8 @@ struct sim_outcome {
     bool is_endless;  /* it has used up its CPU time, as each try to shrink it would */
     char activity[SIM_TEXT_MAX / 2]; /* what a crash at this moment is blamed on; or "" */
     uint64_t hash, virtual_us;
+    struct sim_replica_report replicas[SIM_LOGS_MAX][SIM_REPLICAS_MAX];
+    struct sim_sometimes sometimes;
 };
 
 const char *sim_check_name(enum sim_check check);
@@ -53,6 +66,8 @@ void sim_verdict_open(struct sim_outcome *outcome, bool is_strict);
 _Noreturn void sim_verdict_pass(void);
 /* Until the next call, a crash or an exit happens "while ...". */
 void sim_verdict_blame(const char *activity);
+/* What a failure will say of this replica. */
+struct sim_replica_report *sim_verdict_replica(const struct sim_host_log *at);
 /* The step does not apply to the cluster as it is. */
 void sim_verdict_skip(const struct sim_step *step);
 

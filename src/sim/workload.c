@@ -25,6 +25,7 @@ static const char *const kind_names[] = {"append", "read",      "submit",
 /* Stays valid, so that a second completion is noticed. */
 struct call {
     struct call *next; /* of all, the newest first */
+    struct call *next_of_host;
     enum kind kind;
     struct sim_host_log *at;
     const struct sim_process *process;
@@ -43,7 +44,7 @@ struct window {
     uint64_t term, begun_us, last_index;
 };
 
-static struct call *calls;
+static struct call *calls, *calls_of_host[SIM_HOSTS_MAX];
 static struct window windows[SIM_LOGS_MAX];
 static uint64_t probe_since_us = SIM_NEVER;
 static bool proved[SIM_HOSTS_MAX][SIM_LOGS_MAX][KINDS];
@@ -103,15 +104,15 @@ static void call_end(struct call *call, int status)
 
 void sim_workload_check_open(const struct sim_host *host)
 {
-    for (const struct call *call = calls; call && call->made_us + RECENT_US > sim_now_us();
-         call = call->next)
+    for (const struct call *call = calls_of_host[host->number];
+         call && call->made_us + RECENT_US > sim_now_us(); call = call->next_of_host)
         if (call->open && call->process == host->now.process)
             check_deadline(call);
 }
 
 void sim_workload_check_closed(const struct sim_host *host)
 {
-    for (const struct call *call = calls; call; call = call->next)
+    for (const struct call *call = calls_of_host[host->number]; call; call = call->next_of_host)
         if (call->open && call->process == host->now.process)
             SIM_FAIL(DEADLINE, host, "call %" PRIu64 " (%s) never ends", call->body->id,
                      kind_names[call->kind]);
@@ -317,6 +318,7 @@ static void make_call(struct sim_host_log *at, enum kind kind, uint32_t timeout_
     struct call *call = sim_alloc(sizeof *call);
     *call = (struct call){
         .next = calls,
+        .next_of_host = calls_of_host[at->host->number],
         .kind = kind,
         .at = at,
         .process = at->host->now.process,
@@ -327,6 +329,7 @@ static void make_call(struct sim_host_log *at, enum kind kind, uint32_t timeout_
         .made_us = sim_now_us(),
     };
     calls = call;
+    calls_of_host[at->host->number] = call;
     call->body->append.floor = call->floor;
 
     void *data = sim_body_encode(call->body);

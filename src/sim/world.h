@@ -2,7 +2,7 @@
 /*
  * The whole-system simulator: real replicas and clients on simulated machines.
  * docs/internals/simulator.md says how to use it. kernel/ takes the place of src/os, and knows
- * nothing of zmqnet. The files here use the public API. Each calls only files further down; `make
+ * nothing of zmqnet. The files here use the public API, and whitebox/ looks inside. Each calls only files further down; `make
  * tidy` checks the order.
  *
  *   main.c        the built-in subject (subject.h); user/ is the other one
@@ -25,6 +25,7 @@
  *   world.c       the hosts
  *   swarm.c       the plan of a seed
  *   plan.c        settings and steps, and their text
+ *   sometimes.c   counts the rare states that runs reach
  *
  * A real process holds one run, so all state is static, and nothing is freed at the end.
  */
@@ -110,6 +111,11 @@ struct sim_host {
     bool misses_files;         /* the operator forgets to copy the peers file there */
     uint64_t refuses_until_us; /* its `apply` cannot apply entries */
     bool may_give_up;          /* the operator knows that its key or its data is bad */
+    bool has_lost_files;       /* to corruption that it has yet to repair */
+    struct {
+        uint64_t until_us;
+        uint32_t one_in;
+    } buggify[ZN_BUGGIFY_KINDS_N];
     int gave_up; /* the error with which it last refused to start or stopped; else 0 */
     struct sim_incarnation now;
     struct sim_host_log logs[SIM_LOGS_MAX];
@@ -143,6 +149,13 @@ struct sim_host *sim_host_named(const char *name);
 struct sim_host *sim_host_of_target(unsigned target);
 /* Of the replicas in the operator's peers file. */
 unsigned sim_count_role(enum zmqnet_role role);
+
+/* Of the running thread; NULL: it is the operator's. */
+static inline struct sim_host *sim_this_host(void)
+{
+    const struct sim_machine *machine = sim_this_machine();
+    return machine == sim_world.console ? NULL : &sim_world.hosts[machine->number];
+}
 
 static inline bool sim_host_was_listed(const struct sim_host *host)
 {

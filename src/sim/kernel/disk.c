@@ -14,6 +14,7 @@
  * After the end of the file, `cached` is all zero. */
 struct sim_sector {
     uint8_t *cached, *durable;
+    bool is_dropped; /* they differ after a failed sync, and the kernel takes it for clean */
 };
 
 static const uint8_t zeros[SIM_SECTOR_BYTES];
@@ -30,6 +31,7 @@ static size_t sectors_for(uint64_t bytes)
 static void sector_write(struct sim_sector *sector, size_t at, const uint8_t *data, size_t bytes)
 {
     const uint8_t *before = sector->cached ? sector->cached : zeros;
+    sector->is_dropped = false;
     if (memcmp(before + at, data, bytes) == 0)
         return;
     if (!sector->cached || sector->cached == sector->durable)
@@ -37,22 +39,35 @@ static void sector_write(struct sim_sector *sector, size_t at, const uint8_t *da
     memcpy(sector->cached + at, data, bytes);
 }
 
-/* Each dirty sector that touches [from, to) becomes durable, or falls back to what is. */
+static void sector_settle(struct sim_sector *sector, bool becomes_durable)
+{
+    assert(sector->cached != sector->durable);
+    if (becomes_durable) {
+        sim_free(sector->durable);
+        sector->durable = sector->cached;
+    } else {
+        sim_free(sector->cached);
+        sector->cached = sector->durable;
+    }
+    sector->is_dropped = false;
+}
+
+static bool is_dirty(const struct sim_sector *sector)
+{
+    return sector->cached != sector->durable && !sector->is_dropped;
+}
+
+/* The numbers of those that touch [from, to). */
+#define EACH_SECTOR(i, file, from, to)                                                             \
+    for (size_t i = (size_t)((from) / SIM_SECTOR_BYTES);                                           \
+         i < (file)->sectors_n && (uint64_t)i * SIM_SECTOR_BYTES < (to); i++)
+
+/* Each dirty sector becomes durable, or falls back to what is. */
 static void settle(struct sim_inode *file, uint64_t from, uint64_t to, uint32_t survival_percent)
 {
-    size_t end = sectors_for(sim_min(to, (uint64_t)file->sectors_n * SIM_SECTOR_BYTES));
-    for (size_t i = (size_t)(from / SIM_SECTOR_BYTES); i < end; i++) {
-        struct sim_sector *sector = &file->sectors[i];
-        if (sector->cached == sector->durable)
-            continue;
-        if (survives(survival_percent)) {
-            sim_free(sector->durable);
-            sector->durable = sector->cached;
-        } else {
-            sim_free(sector->cached);
-            sector->cached = sector->durable;
-        }
-    }
+    EACH_SECTOR (i, file, from, to)
+        if (is_dirty(&file->sectors[i]))
+            sector_settle(&file->sectors[i], survives(survival_percent));
 }
 
 static void zero_past_end(struct sim_inode *file)
@@ -65,6 +80,7 @@ static void zero_past_end(struct sim_inode *file)
         if (file->sectors[i].cached != file->sectors[i].durable)
             sim_free(file->sectors[i].cached);
         file->sectors[i].cached = NULL;
+        file->sectors[i].is_dropped = false;
     }
 }
 
@@ -115,12 +131,41 @@ void sim_file_sync(struct sim_inode *file, uint64_t from, uint64_t to)
 
 void sim_file_fail_sync(struct sim_inode *file, uint64_t from, uint64_t to)
 {
-    settle(file, from, sim_min(to, file->bytes), 50);
-    zero_past_end(file);
+    EACH_SECTOR (i, file, from, sim_min(to, file->bytes)) {
+        if (!is_dirty(&file->sectors[i]))
+            continue;
+        if (sim_one_in(2))
+            sector_settle(&file->sectors[i], true);
+        else
+            file->sectors[i].is_dropped = true;
+    }
+    if (sim_one_in(3))
+        sim_file_evict(file, from, to);
+}
+
+void sim_file_evict(struct sim_inode *file, uint64_t from, uint64_t to)
+{
+    EACH_SECTOR (i, file, from, to) {
+        if (!file->sectors[i].is_dropped)
+            continue;
+        sector_settle(&file->sectors[i], false);
+        if (i + 1 == sectors_for(file->bytes))
+            zero_past_end(file);
+    }
+}
+
+bool sim_file_is_durable(const struct sim_inode *file, uint64_t from, uint64_t to)
+{
+    to = sim_min(to, file->bytes);
+    EACH_SECTOR (i, file, from, to)
+        if (file->sectors[i].cached != file->sectors[i].durable)
+            return false;
+    return to <= file->durable_bytes;
 }
 
 static void file_lose_power(struct sim_inode *file, uint32_t survival_percent)
 {
+    sim_file_evict(file, 0, UINT64_MAX);
     if (file->bytes != file->durable_bytes && !survives(survival_percent)) {
         if (file->bytes < file->durable_bytes)
             settle(file, file->bytes, UINT64_MAX, 0); /* a lost truncation has freed nothing */
@@ -243,6 +288,36 @@ uint64_t sim_directory_bytes(const struct sim_inode *directory)
         bytes += inode->is_directory ? sim_directory_bytes(inode) : inode->bytes;
     }
     return bytes;
+}
+
+bool sim_inode_has_durable_path(const struct sim_inode *inode)
+{
+    const struct sim_inode *directory = inode->parent;
+    if (directory == inode)
+        return true;
+    for (size_t i = 0; i < directory->changes.n; i++)
+        if (directory->changes.at[i].inode == inode)
+            return false;
+    return sim_inode_has_durable_path(directory);
+}
+
+void sim_directory_copy(struct sim_disk *disk, const struct sim_inode *from, struct sim_inode *to)
+{
+    for (size_t i = 0; i < from->links.n; i++) {
+        const struct sim_inode *original = from->links.at[i].inode;
+        struct sim_inode *copy =
+            sim_directory_create(disk, to, from->links.at[i].name, original->is_directory);
+        if (original->is_directory) {
+            sim_directory_copy(disk, original, copy);
+            continue;
+        }
+        sim_file_truncate(copy, original->bytes);
+        EACH_SECTOR (k, original, 0, original->bytes)
+            if (original->sectors[k].cached)
+                sector_write(&copy->sectors[k], 0, original->sectors[k].cached, SIM_SECTOR_BYTES);
+        sim_file_sync(copy, 0, UINT64_MAX);
+    }
+    sim_directory_sync(to);
 }
 
 /* ---- the disk ---- */

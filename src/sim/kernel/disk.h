@@ -72,6 +72,10 @@ struct sim_inode *sim_directory_create(struct sim_disk *disk, struct sim_inode *
 /* `from` exists. `to` "": unlinks it. */
 void sim_directory_rename(struct sim_inode *directory, const char *from, const char *to);
 void sim_directory_sync(struct sim_inode *directory);
+/* Whether a power loss would leave its name as it is, and those of the directories above. */
+bool sim_inode_has_durable_path(const struct sim_inode *inode);
+/* All that is in and below `from`, at one moment; the copy is durable. `to` is on `disk`. */
+void sim_directory_copy(struct sim_disk *disk, const struct sim_inode *from, struct sim_inode *to);
 /* Of all files in and below it. */
 uint64_t sim_directory_bytes(const struct sim_inode *directory);
 
@@ -80,9 +84,14 @@ void sim_file_write(struct sim_inode *file, const void *data, size_t bytes, uint
 void sim_file_truncate(struct sim_inode *file, uint64_t bytes);
 /* Makes the size durable, and the bytes in [from, to). */
 void sim_file_sync(struct sim_inode *file, uint64_t from, uint64_t to);
-/* A sync that fails: some sectors fall back to what is durable, and no later sync will write them
- * (Rebello et al., "Can Applications Recover from fsync Failures?", ATC 2020). */
+/* A sync that fails: some sectors do not reach the device, and no later sync writes them unless they
+ * are written again. The page cache may go on showing them, also to the next process (Rebello et
+ * al., "Can Applications Recover from fsync Failures?", ATC 2020). */
 void sim_file_fail_sync(struct sim_inode *file, uint64_t from, uint64_t to);
+/* Such sectors leave the cache, and show what is durable. */
+void sim_file_evict(struct sim_inode *file, uint64_t from, uint64_t to);
+/* Whether a power loss would leave these bytes as they are. */
+bool sim_file_is_durable(const struct sim_inode *file, uint64_t from, uint64_t to);
 /* Flips a bit of a file that is not empty, mostly near its beginning or in a sector that is not all
  * zero. Returns the offset. */
 uint64_t sim_file_flip_bit(struct sim_inode *file);

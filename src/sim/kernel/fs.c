@@ -9,9 +9,13 @@
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
+#include <string.h>
 
+#include "base/simulation.h"
+#include "os/thread.h"
 #include "sim/kernel/descriptor.h"
 #include "sim/kernel/disk.h"
+#include "sim/kernel/fs.h"
 #include "sim/kernel/memory.h"
 #include "sim/kernel/trace.h"
 
@@ -19,6 +23,7 @@
 #define CALL_US 30
 #define SLOW_CALLS_PER_SYNC 16 /* on a slow disk, so many other calls take as long as a sync */
 #define BLOCK_BYTES 4096
+#define LATE_US (100 * ZN_MS) /* about the time of a restart */
 
 struct open_file {
     struct sim_descriptor descriptor;
@@ -39,6 +44,7 @@ static bool access_disk(const struct sim_inode *inode, enum access access)
     const struct sim_machine *machine = sim_this_machine();
     if (inode->is_reliable)
         return true;
+    assert(!zn_this_thread.node && "the loop of a node never waits for a disk");
     uint64_t typical_us = access == SYNCS ? machine->hardware.sync_us : CALL_US;
     if (sim_machine_has(machine, SIM_FAULT_SLOW_DISK)) {
         uint64_t sync_us = machine->faults.amount[SIM_FAULT_SLOW_DISK] * ZN_MS;
@@ -51,14 +57,21 @@ static bool access_disk(const struct sim_inode *inode, enum access access)
     return !sim_inject(access == READS ? SIM_FAULT_READ_ERRORS : SIM_FAULT_WRITE_ERRORS, EIO);
 }
 
+/* Counts a call. Returns whether that has set off a crash, within this time. */
+static bool trips(enum sim_tripwire_kind kind, uint32_t within_us)
+{
+    struct sim_tripwire *wire = &sim_this_machine()->faults.tripwire;
+    if (wire->kind != kind || wire->calls_left == 0 || --wire->calls_left > 0)
+        return false;
+    sim_event_set(wire->crash, sim_now_us() + sim_random_below(within_us + 1));
+    return true;
+}
+
 static void name_changed(const char *how, const char *name, const char *new_name)
 {
-    struct sim_machine *machine = sim_this_machine();
-    struct sim_faults *faults = &machine->faults;
+    const struct sim_machine *machine = sim_this_machine();
     sim_note(SIM_DETAIL, machine->name, "disk: %s %s %s", how, name, new_name);
-    if (faults->tripwire_changes > 0 && --faults->tripwire_changes == 0)
-        sim_event_set(faults->tripwire,
-                      sim_now_us() + sim_random_below(4 * machine->hardware.sync_us + 1));
+    (void)trips(SIM_TRIP_NAME, 4 * machine->hardware.sync_us);
 }
 
 /* ---- names ---- */
@@ -66,7 +79,7 @@ static void name_changed(const char *how, const char *name, const char *new_name
 static void file_close(void *object)
 {
     struct open_file *file = object;
-    if (file->syncing > 0) /* the kernel finishes the write of a killed process */
+    if (file->syncing > 0 && sim_one_in(2)) /* the kernel may finish that of a killed process */
         sim_file_sync(file->inode, 0, UINT64_MAX);
     if (file->inode->lock == file)
         file->inode->lock = NULL;
@@ -76,6 +89,8 @@ static void file_close(void *object)
 static const struct sim_descriptor_type file_type = {.close = file_close};
 
 static struct open_file *file_of(int fd) { return sim_descriptor_get(fd, &file_type); }
+
+struct sim_inode *sim_fs_inode(int fd) { return file_of(fd)->inode; }
 
 struct lookup {
     struct sim_inode *directory;
@@ -224,6 +239,8 @@ ssize_t zn_fs_pread(int fd, void *data, size_t bytes, uint64_t offset)
         return -1;
     if (file->inode->is_unreadable)
         return sim_errno(EIO);
+    if (file->flags & O_DIRECT)
+        sim_file_evict(file->inode, offset, offset + bytes);
     return (ssize_t)sim_file_read(file->inode, data, bytes, offset);
 }
 
@@ -239,7 +256,13 @@ ssize_t zn_fs_read(int fd, void *data, size_t bytes)
 static int sync_range(int fd, uint64_t from, uint64_t to)
 {
     const struct open_file *file = file_of(fd);
-    if (!access_file(fd, SYNCS)) {
+    bool works = access_file(fd, SYNCS);
+    if (works && trips(SIM_TRIP_SYNC, 4 * sim_this_machine()->hardware.sync_us)) {
+        sim_this_process()->injected_errors++;
+        errno = EIO;
+        works = false;
+    }
+    if (!works) {
         if (!file->inode->is_directory)
             sim_file_fail_sync(file->inode, from, to);
         return -1;
@@ -250,6 +273,46 @@ static int sync_range(int fd, uint64_t from, uint64_t to)
         sim_file_sync(file->inode, from, to);
     sim_note(SIM_DETAIL, sim_this_machine()->name, "disk: synced %s", file->name);
     return 0;
+}
+
+/* A write of io_uring that has outlived its process. */
+struct late_write {
+    struct sim_event event;
+    struct sim_inode *inode;
+    uint64_t offset;
+    size_t bytes;
+    uint8_t data[];
+};
+
+static void land(void *arg)
+{
+    struct late_write *write = arg;
+    const struct sim_links *files = &write->inode->parent->links;
+    for (size_t i = 0; i < files->n; i++)
+        ZN_SOMETIMES(files->at[i].inode->lock != NULL, "a killed write lands after the next start");
+    sim_file_write(write->inode, write->data, write->bytes, write->offset);
+    sim_file_sync(write->inode, write->offset, write->offset + write->bytes);
+    sim_free(write);
+}
+
+/* What a crash leaves of a write: its first sectors, or all of it, not synced; or nothing yet. */
+static void interrupt_write(const struct open_file *file, const void *data, size_t bytes,
+                            uint64_t offset)
+{
+    bool is_in_ring =
+        sim_this_machine()->hardware.uring && (file->flags & O_DIRECT) && (file->flags & O_DSYNC);
+    if (is_in_ring && sim_one_in(2)) {
+        struct late_write *write = sim_alloc(sizeof *write + bytes);
+        *write = (struct late_write){.inode = file->inode, .offset = offset, .bytes = bytes};
+        memcpy(write->data, data, bytes);
+        sim_event_init(&write->event, land, write);
+        sim_event_set(&write->event, sim_now_us() + sim_random_below(LATE_US));
+        return;
+    }
+    size_t done = bytes;
+    while (done > SIM_SECTOR_BYTES && !sim_one_in(4))
+        done = SIM_SECTOR_BYTES * (1 + sim_random_below((done - 1) / SIM_SECTOR_BYTES));
+    sim_file_write(file->inode, data, done, offset);
 }
 
 ssize_t zn_fs_pwrite(int fd, const void *data, size_t bytes, uint64_t offset)
@@ -266,6 +329,10 @@ ssize_t zn_fs_pwrite(int fd, const void *data, size_t bytes, uint64_t offset)
     sim_note(SIM_DETAIL, sim_this_machine()->name, "disk: write %s, %zu bytes at %" PRIu64,
              file->name, bytes, offset);
     sim_trace_add(data, bytes);
+    if (trips(SIM_TRIP_WRITE, 0)) {
+        interrupt_write(file, data, bytes, offset);
+        sim_sleep(1); /* the crash comes now */
+    }
     sim_file_write(file->inode, data, bytes, offset);
     if (!(file->flags & O_DSYNC))
         return (ssize_t)bytes;
@@ -288,7 +355,7 @@ int zn_fs_ftruncate(int fd, uint64_t bytes)
 }
 
 /* A flipped bit is in the cache at once. */
-void zn_fs_drop_cache(int fd) { (void)file_of(fd); }
+void zn_fs_drop_cache(int fd) { sim_file_evict(file_of(fd)->inode, 0, UINT64_MAX); }
 
 /* ---- attributes: one user owns everything, and there are no symbolic links ---- */
 

@@ -27,15 +27,24 @@ enum sim_fault {
     SIM_FAULTS
 };
 
+/* Aims a crash at a call to the disk. */
+struct sim_tripwire {
+    enum sim_tripwire_kind {
+        SIM_TRIP_NAME,  /* soon after a file is created, renamed or removed */
+        SIM_TRIP_WRITE, /* in the middle of a write */
+        SIM_TRIP_SYNC,  /* soon after a sync, which fails */
+    } kind;
+    uint32_t calls_left; /* 0: it is not set */
+    struct sim_event *crash;
+};
+
 /* Each fault is a time until which it lasts. So all zero is a sound machine. */
 struct sim_faults {
     uint64_t until_us[SIM_FAULTS];
     uint32_t amount[SIM_FAULTS];
     uint64_t earlier_slow_callbacks_until_us;        /* those that began under an earlier amount */
     uint64_t partitioned_until_us[SIM_MACHINES_MAX]; /* packets to that machine are lost */
-    /* Fires right after so many more changes to names on the disk, to aim a crash at them. */
-    struct sim_event *tripwire;
-    uint32_t tripwire_changes;
+    struct sim_tripwire tripwire;
 };
 
 struct sim_hardware {

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The rules: one leader for each term, which has everything that was committed before; logs that
- * agree up to the commit index; equal states at equal entries; and, with a majority that is
- * connected, a leader. Two more rules stand in replica.c: nothing is applied twice, and a read
- * misses nothing that was acknowledged.
+ * The rules beyond those of sim/whitebox/raft_checker.h: one history of writes; equal states at equal
+ * entries; no refusal of a correct message; and, with a majority that is connected, a leader. Two more
+ * stand in replica.c: nothing is applied twice, and a read misses nothing that was acknowledged.
  */
 #include "sim.h"
 
@@ -28,6 +27,16 @@ void log_fail(struct sim *s, const char *format, ...)
     va_end(args);
     s->failed = true;
     sim_trace(s, "FAILED: %s", s->failure);
+}
+
+struct sim_raft_replica *sim_watched(struct sim *s, int node)
+{
+    if (s->betrayed)
+        return NULL;
+    sim_raft_check(&s->nodes[node].watched, s->now_us);
+    if (s->checker.failure[0] != '\0')
+        log_fail(s, "%s %s", sim_names[node], s->checker.failure);
+    return &s->nodes[node].watched;
 }
 
 /* A configuration is like a write with a number of its own. */
@@ -90,6 +99,9 @@ static void check_committed(struct sim *s, int node)
 void sim_check_record(struct sim *s, int node, const struct zn_raft_record *record)
 {
     const struct zn_raft *r = s->nodes[node].raft;
+    struct sim_raft_replica *watched = sim_watched(s, node);
+    if (watched)
+        sim_raft_check_record(watched, record);
     for (uint64_t i = 0, index = record->first_index; i < record->entries_n; i++, index++)
         if (index > r->log.wal_base && index <= s->nodes[node].checked &&
             (truth_at(s, index)->term != record->entries[i].term ||
@@ -98,39 +110,19 @@ void sim_check_record(struct sim *s, int node, const struct zn_raft_record *reco
                      sim_names[node], (unsigned long)index);
 }
 
-/* The first one that led this term; this node if it is the first. */
-static const struct sim_leader *leader_of(struct sim *s, int node, uint64_t term)
+static void note_leader(struct sim *s, int node)
 {
-    uint64_t i = s->leaders_n;
-    while (i > 0 && s->leaders[i - 1].term >= term)
-        i--;
-    if (i < s->leaders_n && s->leaders[i].term == term)
-        return &s->leaders[i];
-    s->leaders = play_grow(s->leaders, (size_t)s->leaders_n, sizeof *s->leaders);
-    memmove(s->leaders + i + 1, s->leaders + i, (size_t)(s->leaders_n++ - i) * sizeof *s->leaders);
-    s->leaders[i] = (struct sim_leader){term, node, s->nodes[node].incarnation};
-    sim_trace(s, "%s leads term %lu", sim_names[node], (unsigned long)term);
-    return &s->leaders[i];
-}
-
-static void check_leader(struct sim *s, int node)
-{
-    const struct sim_node *n = &s->nodes[node];
-    const struct zn_raft *r = n->raft;
+    const struct zn_raft *r = s->nodes[node].raft;
     uint64_t term = r->state.term;
-    if (r->role != ZN_RAFT_ROLE_LEADER)
+    if (r->role != ZN_RAFT_ROLE_LEADER || s->nodes[node].led_term == term)
         return;
-    const struct sim_leader *leader = leader_of(s, node, term);
-    if (leader->node != node || leader->incarnation != n->incarnation)
-        log_fail(s, "%s and %s lead term %lu", sim_names[leader->node], sim_names[node],
-                 (unsigned long)term);
-    if (r->commit_index > s->truth_n && zn_raft_log_term(&r->log, r->commit_index) != term)
-        log_fail(s, "%s is the first to commit an entry of an earlier term", sim_names[node]);
-    const struct sim_truth *last = truth_at(s, s->truth_n);
-    if (s->truth_n && last->term <= term && r->log.base < s->truth_n &&
-        !zn_raft_log_has(&r->log, s->truth_n, last->term))
-        log_fail(s, "%s leads term %lu without entry %lu, which was committed", sim_names[node],
-                 (unsigned long)term, (unsigned long)s->truth_n);
+    s->nodes[node].led_term = term;
+    if (term > s->latest_leader.term)
+        s->latest_leader = (struct sim_leader){term, node};
+    sim_trace(s, "%s leads term %lu", sim_names[node], (unsigned long)term);
+    if (r->lease.commit_after_us &&
+        r->lease.commit_after_us < log_clock(s, node) + 4 * ZN_RAFT_LEASE_US)
+        log_fail(s, "%s waits too little for a lease on a slow clock", sim_names[node]);
 }
 
 /* No message of a correct replica is refused. But after forged messages the terms may be as high as
@@ -142,38 +134,6 @@ static void check_refused(struct sim *s, int node)
         !(s->liars && refused->why == ZN_RAFT_REFUSED_TERM))
         log_fail(s, "%s refuses a message of %s, reason %d", sim_names[node],
                  sim_names[log_find(s, refused->from)], (int)refused->why);
-}
-
-/* The others refuse everything from a replica with such a term. */
-static void check_term(struct sim *s, int node)
-{
-    const struct zn_raft *r = s->nodes[node].raft;
-    if (r->state.term < zn_raft_log_term(&r->log, r->log.last))
-        log_fail(s, "%s has an entry of a later term than its own", sim_names[node]);
-}
-
-/* No leader may commit before the leases of earlier ones end. A lease counts even if its leader has
- * crashed or knows of a successor, since that one cannot tell. But it is of no use before its
- * leader has committed an entry of its term. */
-static void check_lease(struct sim *s, int node)
-{
-    struct sim_node *n = &s->nodes[node];
-    const struct zn_raft *r = n->raft;
-    if (r->role != ZN_RAFT_ROLE_LEADER)
-        return;
-    if (n->lease_term != r->state.term && r->lease.commit_after_us &&
-        r->lease.commit_after_us < log_clock(s, node) + 4 * ZN_RAFT_LEASE_US)
-        log_fail(s, "%s waits too little for a lease on a slow clock", sim_names[node]);
-    if (r->lease.expires_us && !zn_raft_has(r->tracker.voters, ZN_RAFT_SELF))
-        log_fail(s, "%s has a lease without a vote: a sole voter would not wait", sim_names[node]);
-    n->lease_term = r->state.term;
-    bool has_committed = zn_raft_log_term(&r->log, r->commit_index) == r->state.term;
-    n->lease_us = has_committed ? sim_when(s, node, r->lease.expires_us) : 0;
-    for (const struct sim_node *a = s->nodes; a < s->nodes + s->n; a++)
-        if (a->lease_term < n->lease_term && a->lease_us > s->now_us &&
-            a->lease_us > sim_when(s, node, r->lease.commit_after_us))
-            log_fail(s, "%s may commit, but %s still has a lease", sim_names[node],
-                     sim_names[a - s->nodes]);
 }
 
 /* A vote that a candidate has counted stays. A forgotten one seldom costs an entry, so this is
@@ -193,15 +153,14 @@ static void check_vote(struct sim *s, int node, int other)
 
 void sim_check(struct sim *s, int node)
 {
-    if (s->betrayed)
+    if (!sim_watched(s, node))
         return;
-    check_term(s, node);
     check_refused(s, node);
-    check_leader(s, node);
+    note_leader(s, node);
     check_committed(s, node);
     for (int i = 0; i < s->n; i++)
         if (s->nodes[i].up)
-            check_lease(s, i), check_vote(s, node, i), check_vote(s, i, node);
+            check_vote(s, node, i), check_vote(s, i, node);
 }
 
 /* ---- the state ---- */

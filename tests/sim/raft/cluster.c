@@ -358,6 +358,7 @@ static struct sim *new_sim(FILE *trace)
     struct sim *s = calloc(1, sizeof *s);
     assert(s);
     s->out = trace;
+    s->checker.reallocate = realloc;
     return s;
 }
 
@@ -379,7 +380,7 @@ static void free_sim(struct sim *s)
     free(s->queue.at);
     free(s->writes);
     free(s->truth);
-    free(s->leaders);
+    sim_raft_checker_close(&s->checker);
     free(s->member_ids);
     free(s);
 }

@@ -70,7 +70,7 @@ static bool read_time(const char *text, uint64_t *us)
 static int find_replica(const struct sim *s, const char *name)
 {
     if (name && strcmp(name, "leader") == 0)
-        return s->leaders_n ? s->leaders[s->leaders_n - 1].node : 0;
+        return s->latest_leader.node;
     for (int i = 0; name && i < s->n; i++)
         if (strcmp(name, sim_names[i]) == 0)
             return i;
@@ -254,10 +254,7 @@ static void end(struct sim *s)
     log_check_end(s);
 }
 
-static uint64_t last_term(const struct sim *s)
-{
-    return s->leaders_n ? s->leaders[s->leaders_n - 1].term : 0;
-}
+static uint64_t last_term(const struct sim *s) { return s->latest_leader.term; }
 
 /* Runs until a leader has a higher term than all leaders before. */
 static void lead(struct sim *s)

@@ -176,8 +176,9 @@ static void lie(struct sim *s, int from, enum zn_raft_message_type kind, bool be
     bool believed = is_believed(node->raft, &m) || needs_fast_clock(s, to, &m);
     if (betray || !believed) {
         s->liars |= 1ull << from;
+        s->checker.has_forgeries = true;
         s->betrayed = s->betrayed || believed;
-        sim_receive(node, log_clock(s, to), &m, chunk);
+        sim_receive(s, to, log_clock(s, to), &m, chunk);
         if (zn_rand_below(&s->rand, 4)) /* else with the next event */
             sim_act(s, to);
     }

@@ -179,6 +179,7 @@ void sim_change(struct sim *s, int node)
         return;
     struct zn_raft_command *c = zn_raft_configuration_encode(&conf);
     assert(c);
+    (void)sim_watched(s, node);
     int rc = zn_raft_propose_configuration(n->raft, log_clock(s, node), c);
     if (rc == ZMQNET_EINVAL && !hurries)
         log_fail(s, "%s may not take the next step", sim_names[node]);

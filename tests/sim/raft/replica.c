@@ -170,6 +170,12 @@ void log_start(struct sim *s, int node)
     n->stays = !n->was_stale && n->raft->state.member_id == n->member_id &&
                zn_raft_configuration_has(s->members, n->member_id);
     zn_raft_data_lost(n->raft, n->loss);
+    n->watched = (struct sim_raft_replica){
+        .checker = &s->checker,
+        .raft = n->raft,
+        .clock_permille = 500 * n->speed,
+        .may_be_stale = n->was_stale,
+    };
     sim_act(s, node);
 }
 
@@ -257,11 +263,18 @@ static bool is_readable(struct sim_bytes *saved)
     return readable;
 }
 
-void sim_receive(struct sim_node *n, uint64_t now_us, const struct zn_raft_frame *m,
+void sim_receive(struct sim *s, int node, uint64_t now_us, const struct zn_raft_frame *m,
                  const struct sim_bytes *chunk)
 {
     const struct zn_raft_message message = zn_raft_frame_unpack(m);
-    if (!zn_raft_receive(n->raft, now_us, &message))
+    struct sim_node *n = &s->nodes[node];
+    struct sim_raft_replica *watched = sim_watched(s, node);
+    if (watched)
+        sim_raft_check_arrival(watched, &message);
+    bool must_store_chunk = zn_raft_receive(n->raft, now_us, &message);
+    if (watched)
+        sim_raft_check_received(watched, &message, s->now_us);
+    if (!must_store_chunk)
         return;
     if (m->offset == 0) {
         sim_bytes_drop(&n->incoming);
@@ -307,13 +320,14 @@ void sim_happen(struct sim *s, const struct sim_event *e)
     case SIM_MESSAGE:
         m.entries = e->entries;
         zn_raft_set_rtt(n->raft, m.from, s->far_us * n->speed); /* by its own clock */
-        sim_receive(n, now_us, &m, e->bytes);
+        sim_receive(s, e->node, now_us, &m, e->bytes);
         break;
     case SIM_SYNC:
         n->syncing = false;
         if (n->hangs)
             break;
         n->synced_n = n->records_n;
+        sim_raft_note_persisted(&n->watched);
         zn_raft_persisted(n->raft, now_us);
         break;
     case SIM_SNAPSHOT:
@@ -354,6 +368,7 @@ void sim_happen(struct sim *s, const struct sim_event *e)
     case SIM_TURN:
     case SIM_RETRY: break;
     }
+    (void)sim_watched(s, e->node);
 }
 
 /* ---- actions ---- */
@@ -446,6 +461,8 @@ void sim_act(struct sim *s, int node)
         struct sim_bytes *chunk;
         sim_note_member_id(s, node, n->raft->state.member_id);
         sim_check(s, node);
+        if (!s->betrayed)
+            sim_raft_check_action(&n->watched, &a);
         switch (a.type) {
         case ZN_RAFT_ACT_SEND:
             if (s->on_disk && needs_state(n, &frame)) {

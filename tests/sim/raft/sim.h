@@ -28,6 +28,7 @@
 #include "raft/raft.h"
 #include "rsm/sessions.h"
 #include "sim/harness/play.h"
+#include "sim/whitebox/raft_checker.h"
 #include "zmqnet_raft.h"
 
 #define SIM_REPLICAS_MAX 7
@@ -106,8 +107,9 @@ struct sim_node {
     struct zn_raft_partial_snapshot partial; /* how much of it has come */
     /* The last incarnation of each other process that sent something. */
     uint32_t heard[SIM_REPLICAS_MAX];
-    uint64_t checked;              /* committed entries that check.c has seen */
-    uint64_t lease_term, lease_us; /* its last lease, and when that ends by the true time */
+    uint64_t checked;  /* committed entries that check.c has seen */
+    uint64_t led_term; /* in which check.c has last seen it lead */
+    struct sim_raft_replica watched;
 
     /* disk */
     struct zn_raft_hard_state kept; /* before the records */
@@ -150,7 +152,6 @@ struct sim_truth { /* an entry that was committed */
 struct sim_leader {
     uint64_t term;
     int node;
-    uint32_t incarnation;
 };
 
 struct sim {
@@ -187,11 +188,11 @@ struct sim {
 
     struct sim_write *writes; /* from 1 */
     uint64_t writes_n;
-    uint64_t acked;          /* the highest index of an acknowledged write */
+    uint64_t acked; /* the highest index of an acknowledged write */
+    struct sim_raft_checker checker;
     struct sim_truth *truth; /* by index */
     uint64_t truth_n, truth_max;
-    struct sim_leader *leaders; /* in the order of their terms */
-    uint64_t leaders_n;
+    struct sim_leader latest_leader;
     uint64_t liars; /* a set of replicas in whose names forged messages have come */
     bool betrayed;  /* Raft had to believe one of them: only its assertions count */
 
@@ -257,7 +258,7 @@ uint64_t sim_when(const struct sim *s, int node, uint64_t clock_us);
 /* Carries out all actions. */
 void sim_act(struct sim *s, int node);
 void sim_happen(struct sim *s, const struct sim_event *e);
-void sim_receive(struct sim_node *node, uint64_t now_us, const struct zn_raft_frame *m,
+void sim_receive(struct sim *s, int node, uint64_t now_us, const struct zn_raft_frame *m,
                  const struct sim_bytes *chunk);
 
 /* ---- state.c ---- */
@@ -297,6 +298,8 @@ bool sim_is_configuration_final(const struct sim *s);
 
 void log_fail(struct sim *s, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void sim_check(struct sim *s, int node);
+/* For a call of raft_checker.h, which has then seen all earlier steps. NULL: nothing counts any more. */
+struct sim_raft_replica *sim_watched(struct sim *s, int node);
 void sim_check_record(struct sim *s, int node, const struct zn_raft_record *record);
 void sim_check_answer(struct sim *s, int node, struct sim_write *w,
                       const struct zn_session_result *a);

@@ -1,0 +1,183 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Shows raft_checker.h each step of each Raft instance. The linker sends the driver's calls here
+ * (--wrap): those that bring or send a message, write a record or change the configuration. What any
+ * other call has changed shows at the next of these.
+ */
+#include <assert.h>
+#include <inttypes.h>
+
+#include "raft/internal.h"
+#include "rsm/group.h"
+#include "sim/kernel/memory.h"
+#include "sim/verdict.h"
+#include "sim/whitebox/raft_checker.h"
+#include "sim/whitebox/wrap.h"
+
+/* A restore begins another log, with another id. */
+struct known_log {
+    struct known_log *next;
+    uint64_t log_id;
+    struct sim_raft_checker checker;
+};
+
+struct watched {
+    const struct sim_host_log *at;
+    const struct sim_process *process;
+    uint64_t leads_term; /* 0: it does not */
+    struct sim_raft_replica replica;
+};
+
+static struct known_log *known_logs;
+static struct watched all_watched[SIM_REPLICAS_MAX][SIM_LOGS_MAX];
+
+void *__real_realloc(void *block, size_t bytes);
+
+static struct sim_raft_checker *checker_of(uint64_t log_id)
+{
+    assert(log_id != 0);
+    for (struct known_log *log = known_logs; log; log = log->next)
+        if (log->log_id == log_id)
+            return &log->checker;
+    struct known_log *log = sim_alloc(sizeof *log);
+    *log = (struct known_log){known_logs, log_id, {.reallocate = __real_realloc}};
+    known_logs = log;
+    return &log->checker;
+}
+
+/* ---- for the report ---- */
+
+static const char *role_name(const struct zn_raft *r)
+{
+    static const char *const names[] = {
+        [ZN_RAFT_ROLE_FOLLOWER] = "follower",
+        [ZN_RAFT_ROLE_PRECANDIDATE] = "precandidate",
+        [ZN_RAFT_ROLE_CANDIDATE] = "candidate",
+        [ZN_RAFT_ROLE_LEADER] = "leader",
+    };
+    return zn_raft_is_recovering(r) ? "recovering" : names[r->role];
+}
+
+static void note_leadership(struct watched *watched)
+{
+    const struct zn_raft *r = watched->replica.raft;
+    const struct sim_host_log *at = watched->at;
+    uint64_t term = r->role == ZN_RAFT_ROLE_LEADER ? r->state.term : 0;
+    if (term == watched->leads_term)
+        return;
+    if (term != 0)
+        sim_note(SIM_STORY, at->host->name, "log %u: leads in term %" PRIu64 ", at entry %" PRIu64,
+                 at->number, term, r->log.last);
+    else
+        sim_note(SIM_STORY, at->host->name, "log %u: steps down from term %" PRIu64, at->number,
+                 watched->leads_term);
+    watched->leads_term = term;
+}
+
+/* After each call of the checker. */
+static void conclude(struct watched *watched)
+{
+    const struct zn_raft *r = watched->replica.raft;
+    bool is_member = zn_raft_has(r->tracker.members, ZN_RAFT_SELF);
+    note_leadership(watched);
+    *sim_verdict_replica(watched->at) = (struct sim_replica_report){
+        .seen_us = sim_now_us(),
+        .state = role_name(r),
+        .role = is_member ? r->tracker.peers[ZN_RAFT_SELF].role : ZMQNET_ROLE_NONE,
+        .term = r->state.term,
+        .snapshot_index = r->snapshot.index,
+        .applied_index = r->last_applied,
+        .commit_index = r->commit_index,
+        .persisted_index = r->log.persisted,
+        .last_index = r->log.last,
+    };
+    const char *failure = watched->replica.checker->failure;
+    if (*failure)
+        SIM_FAIL(RAFT, watched->at->host, "log %u: %s", watched->at->number, failure);
+}
+
+/* ---- steps ---- */
+
+static void check(struct watched *watched)
+{
+    sim_raft_check(&watched->replica, sim_now_us());
+    conclude(watched);
+}
+
+static struct watched *watch(const struct zn_raft *r)
+{
+    const struct sim_host *host = sim_this_host();
+    struct watched *of_host = all_watched[host->number];
+    for (unsigned log = 0; log < SIM_LOGS_MAX; log++)
+        if (of_host[log].replica.raft == r && of_host[log].process == host->now.process)
+            return &of_host[log];
+
+    const struct sim_host_log *at = host->logs;
+    while (!at->raft || at->raft->raft != r) {
+        at++;
+        assert(at < host->logs + SIM_LOGS_MAX);
+    }
+    of_host[at->number] = (struct watched){
+        .at = at,
+        .process = host->now.process,
+        .replica.checker = checker_of(at->raft->recover.origin.log_id),
+        .replica.raft = r,
+        .replica.clock_offset_us = host->machine->monotonic_offset_us,
+        .replica.clock_permille = host->machine->hardware.clock_permille,
+    };
+    check(&of_host[at->number]);
+    return &of_host[at->number];
+}
+
+SIM_WRAP(bool, zn_raft_next, (struct zn_raft * r, uint64_t now_us, struct zn_raft_action *action))
+{
+    struct watched *watched = watch(r);
+    bool has_action = __real_zn_raft_next(r, now_us, action);
+    sim_raft_check(&watched->replica, sim_now_us());
+    if (has_action)
+        sim_raft_check_action(&watched->replica, action);
+    conclude(watched);
+    return has_action;
+}
+
+SIM_WRAP(bool, zn_raft_next_record, (struct zn_raft * r, struct zn_raft_record *record))
+{
+    struct watched *watched = watch(r);
+    if (!__real_zn_raft_next_record(r, record))
+        return false;
+    sim_raft_check(&watched->replica, sim_now_us());
+    sim_raft_check_record(&watched->replica, record);
+    conclude(watched);
+    return true;
+}
+
+SIM_WRAP(void, zn_raft_persisted, (struct zn_raft * r, uint64_t now_us))
+{
+    struct watched *watched = watch(r);
+    sim_raft_note_persisted(&watched->replica);
+    __real_zn_raft_persisted(r, now_us);
+    check(watched);
+}
+
+SIM_WRAP(bool, zn_raft_receive,
+         (struct zn_raft * r, uint64_t now_us, const struct zn_raft_message *m))
+{
+    struct watched *watched = watch(r);
+    sim_raft_check(&watched->replica, sim_now_us());
+    sim_raft_check_arrival(&watched->replica, m);
+    conclude(watched);
+    bool must_store_chunk = __real_zn_raft_receive(r, now_us, m);
+    sim_raft_check_received(&watched->replica, m, sim_now_us());
+    conclude(watched);
+    return must_store_chunk;
+}
+
+SIM_WRAP(int, zn_raft_propose_configuration,
+         (struct zn_raft * r, uint64_t now_us, struct zn_raft_command *configuration))
+{
+    struct watched *watched = watch(r);
+    check(watched);
+    int rc = __real_zn_raft_propose_configuration(r, now_us, configuration);
+    check(watched);
+    return rc;
+}

@@ -1,0 +1,108 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The three rules of order in docs/internals/storage.md, held against the simulated device at the
+ * moment when storage relies on them. So a missing sync fails without a power loss.
+ */
+#include <assert.h>
+
+#include "sim/deployment.h"
+#include "sim/kernel/disk.h"
+#include "sim/kernel/fs.h"
+#include "sim/verdict.h"
+#include "sim/whitebox/wrap.h"
+#include "storage/wal.h"
+
+#define WHOLE UINT64_MAX
+
+/* The last one that the running process has written to a data directory. */
+static struct written {
+    const struct sim_process *process;
+    struct zn_manifest manifest;
+} all_written[SIM_REPLICAS_MAX][SIM_LOGS_MAX];
+
+static unsigned log_of(const struct sim_inode *directory)
+{
+    unsigned log = 0;
+    while (sim_disk_find(sim_this_machine()->disk, sim_path_of_data(log).text) != directory) {
+        log++;
+        assert(log < SIM_LOGS_MAX);
+    }
+    return log;
+}
+
+static void check_file(struct sim_inode *directory, const char *name, uint64_t from, uint64_t to,
+                       const char *when)
+{
+    const struct sim_inode *file = sim_directory_find(directory, name);
+    const char *problem = NULL;
+    if (!file && sim_this_host()->has_lost_files)
+        return;
+    if (!file)
+        problem = "is missing";
+    else if (!sim_inode_has_durable_path(file))
+        problem = "has no durable name";
+    else if (!sim_file_is_durable(file, from, to))
+        problem = "has bytes that the device lacks";
+    if (problem)
+        SIM_FAIL(DURABILITY, sim_this_host(), "log %u: %s %s when %s", log_of(directory), name,
+                 problem, when);
+}
+
+static void check_named_files(struct sim_inode *directory, const struct zn_manifest *manifest,
+                              const char *when)
+{
+    const struct zn_checkpoint *checkpoint = &manifest->checkpoint;
+    if (manifest->snapshot_index != 0)
+        check_file(directory, zn_datafile_snapshot(manifest->snapshot_index).name, 0, WHOLE, when);
+    for (uint64_t number = checkpoint->first; number <= manifest->last_segment; number++) {
+        uint64_t bytes =
+            number == checkpoint->segment ? checkpoint->bytes : ZN_SEGMENT_HEADER_BYTES;
+        check_file(directory, zn_datafile_segment(number).name, 0, bytes, when);
+    }
+}
+
+/* Rules 1 and 3. */
+SIM_WRAP(int, zn_manifest_write,
+         (int dir, const struct zn_manifest *manifest, int *other, struct zn_fault *fault))
+{
+    struct sim_inode *directory = sim_fs_inode(dir);
+    struct written *written = &all_written[sim_this_host()->number][log_of(directory)];
+    check_named_files(directory, manifest, "the manifest comes to name it");
+    if (written->process == sim_this_process())
+        check_named_files(directory, &written->manifest, "the manifest still names it");
+    int rc = __real_zn_manifest_write(dir, manifest, other, fault);
+    if (rc == 0) {
+        check_file(directory, ZN_MANIFEST_NAME, 0, WHOLE, "its update has succeeded");
+        *written = (struct written){sim_this_process(), *manifest};
+    }
+    return rc;
+}
+
+/* Rule 2. */
+SIM_WRAP(void, zn_wal_written, (struct zn_wal * wal, const struct zn_record *record))
+{
+    const struct zn_segment *segment = &wal->current.segment;
+    const struct zn_datafile file = zn_datafile_segment(segment->number);
+    struct sim_inode *directory = sim_fs_inode(wal->current.fd)->parent;
+    const struct sim_host *host = sim_this_host();
+    unsigned log = log_of(directory);
+    check_file(directory, file.name, segment->bytes, segment->bytes + record->bytes.n,
+               "a record counts as written");
+    if (all_written[host->number][log].manifest.last_segment < segment->number)
+        SIM_FAIL(DURABILITY, host, "log %u: %s takes a record before the manifest names it", log,
+                 file.name);
+    __real_zn_wal_written(wal, record);
+}
+
+/* The page cache outlives a process. */
+SIM_WRAP(int, zn_wal_recover,
+         (struct zn_wal * wal, struct zn_datadir *dir, const struct zn_replay *replay,
+          struct zn_fault *fault))
+{
+    int rc = __real_zn_wal_recover(wal, dir, replay, fault);
+    struct zn_segment segment = {0};
+    while (rc == 0 && zn_wal_segment_from(wal, segment.number + 1, &segment))
+        check_file(sim_fs_inode(dir->fd), zn_datafile_segment(segment.number).name, 0,
+                   segment.bytes, "a start has replayed it");
+    return rc;
+}
