@@ -24,14 +24,15 @@
     X(NEEDLESS_SNAPSHOT, "needless-snapshots", 200)                                                \
     X(NEEDLESS_ELECTION, "needless-elections", 200)                                                \
     X(NEEDLESS_TRANSFER, "needless-transfers", 200)                                                \
-    X(NEEDLESS_RETRY, "needless-retries", 100)                                                     \
+    X(NEEDLESS_RETRY, "needless-retries", 20)                                                      \
     X(NEEDLESS_REFUSAL, "needless-refusals", 20)                                                   \
-    X(STEP_DOWN_AFTER_APPEND, "step-downs", 60)                                                    \
+    X(STEP_DOWN_AFTER_APPEND, "step-downs", 30)                                                    \
     X(STEP_DOWN_AFTER_CHANGE, "step-downs-in-changes", 3)                                          \
     X(REPEATED_MESSAGE, "repeated-messages", 20)                                                   \
     X(LOST_MESSAGE, "lost-messages", 40)                                                           \
     X(SMALLEST_BATCH, "smallest-batches", 3)                                                       \
     X(EARLY_EVICTION, "early-evictions", 8)                                                        \
+    X(DEEP_PROBE, "deep-probes", 3)                                                                \
     X(SHORT_SEGMENT, "short-segments", 3)
 
 enum zn_buggify {

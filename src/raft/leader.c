@@ -15,6 +15,9 @@ void zn_raft_init_follower(struct zn_raft *r, int slot)
         zn_raft_progress_reset(&peer->progress, ZN_RAFT_PROGRESS_REPLICATE, 1, r->now_us);
     else
         zn_raft_progress_reset(&peer->progress, ZN_RAFT_PROGRESS_PROBE, r->log.last + 1, r->now_us);
+    /* Any other guess is as safe, and may have to be read from the WAL. */
+    if (peer->progress.state == ZN_RAFT_PROGRESS_PROBE && ZN_BUGGIFY(DEEP_PROBE))
+        peer->progress.next_index -= zn_rand_below(&r->rand, r->log.last - r->snapshot.index + 1);
 }
 
 void zn_raft_become_leader(struct zn_raft *r)

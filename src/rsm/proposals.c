@@ -300,8 +300,7 @@ static bool has_reason_to_resend_all(struct zmqnet_raft *group)
         end_silence(group);
         return has_reason;
     }
-    return leader != ZN_NO_SLOT &&
-           (is_silence_too_long(group, &raft) || ZN_BUGGIFY(NEEDLESS_RETRY));
+    return leader != ZN_NO_SLOT && is_silence_too_long(group, &raft);
 }
 
 /* ---- the start of a proposal ---- */
@@ -471,6 +470,8 @@ void zn_proposals_turn(struct zmqnet_raft *group)
 {
     struct zn_proposals *proposals = &group->proposals;
     bool sends_all = has_reason_to_resend_all(group);
+    if (proposals->open_n > 0 && zn_group_keeps_state(group) && ZN_BUGGIFY(NEEDLESS_RETRY))
+        send_proposal(group, proposals->open[0]);
     run_intake(group);
     bool ends_all = zn_group_is_stopped(group) || state_error(group) != 0;
     bool is_serving = zn_status_is_serving(group);

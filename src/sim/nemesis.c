@@ -91,6 +91,7 @@ bool sim_buggify(enum zn_buggify kind)
     if (!host || sim_now_us() >= host->buggify[kind].until_us ||
         !sim_one_in(host->buggify[kind].one_in))
         return false;
+    sim_world.buggified_n[kind]++;
     sim_note(SIM_DETAIL, host->name, "buggify: %s", sim_actions[SIM_DO_BUGGIFY + (int)kind].text);
     return true;
 }

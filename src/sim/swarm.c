@@ -114,6 +114,17 @@ static struct sim_step draw_step(const struct sim_plan *plan, struct zn_rand *r,
     return step;
 }
 
+/* Draws only the amount. */
+static void add_step(struct sim_plan *plan, struct zn_rand *r, enum sim_action action,
+                     unsigned target, uint32_t at_ms, uint32_t for_ms)
+{
+    struct sim_step step = draw_step(plan, r, action);
+    step.target = target;
+    step.at_ms = at_ms;
+    step.for_ms = for_ms;
+    sim_plan_add(plan, &step);
+}
+
 static void draw_steps(struct sim_plan *plan, struct zn_rand *r, enum sim_actor actor, uint32_t n)
 {
     enum sim_action enabled[8];
@@ -171,11 +182,8 @@ static void draw_buggify(struct sim_plan *plan, struct zn_rand *r)
     for (enum sim_action action = SIM_DO_BUGGIFY; action < sim_actions_n; action++) {
         if (!one_in(r, kinds_one_in))
             continue;
-        struct sim_step step = draw_step(plan, r, action);
-        step.target = SIM_TARGET_ALL;
-        step.at_ms = below(r, FAULTS_MS / 2);
-        step.for_ms = 1 + below(r, FAULTS_MS - step.at_ms);
-        sim_plan_add(plan, &step);
+        uint32_t at_ms = below(r, FAULTS_MS / 2);
+        add_step(plan, r, action, SIM_TARGET_ALL, at_ms, 1 + below(r, FAULTS_MS - at_ms));
     }
 }
 
@@ -187,19 +195,37 @@ static void draw_churn(struct sim_plan *plan, struct zn_rand *r)
     away.target = plan->observers ? plan->members + plan->witnesses : below(r, plan->members);
     away.at_ms = below(r, FAULTS_MS / 2);
     away.for_ms = FAULTS_MS / 6 + below(r, FAULTS_MS / 3);
-    sim_plan_add(plan, &away);
+    /* Of two members that remain, the one with the longer log always wins. */
+    if (plan->observers || plan->members > 3 || one_in(r, 4))
+        sim_plan_add(plan, &away);
     const enum sim_action actions[] = {
         SIM_DO_BUGGIFY_KIND(STEP_DOWN_AFTER_APPEND),
         SIM_DO_BUGGIFY_KIND(NEEDLESS_ELECTION),
         SIM_DO_BUGGIFY_KIND(EARLY_EVICTION),
+        SIM_DO_BUGGIFY_KIND(DEEP_PROBE),
     };
-    for (size_t i = 0; i < sizeof actions / sizeof *actions; i++) {
-        struct sim_step step = draw_step(plan, r, actions[i]);
-        step.target = SIM_TARGET_ALL;
-        step.at_ms = away.at_ms;
-        step.for_ms = away.for_ms;
-        sim_plan_add(plan, &step);
-    }
+    for (size_t i = 0; i < sizeof actions / sizeof *actions; i++)
+        add_step(plan, r, actions[i], SIM_TARGET_ALL, away.at_ms, away.for_ms);
+}
+
+/* A replica comes back too late for the WAL, and its snapshot is still on its way when it or the
+ * leader has the next fault. */
+static void draw_interrupted_transfer(struct sim_plan *plan, struct zn_rand *r)
+{
+    plan->log_entries = 32;
+    plan->state_bytes = PICK(r, 9000, 70000);
+    plan->message_bytes = 2048;
+    unsigned host = below(r, plan->members);
+    uint32_t away_ms = FAULTS_MS / 4;
+    uint32_t back_ms = away_ms + below(r, FAULTS_MS / 2);
+    add_step(plan, r, SIM_DO_PAUSE, host, back_ms - away_ms, away_ms);
+    add_step(plan, r, SIM_DO_BUGGIFY_KIND(SHORT_SEGMENT), SIM_TARGET_ALL, 0, back_ms);
+    add_step(plan, r, PICK(r, SIM_DO_SLOW_DISK, SIM_DO_DELAY, SIM_DO_SLOW_CALLBACKS), host, back_ms,
+             3000);
+    add_step(plan, r, SIM_DO_BUGGIFY_KIND(NEEDLESS_ELECTION), SIM_TARGET_ALL, back_ms, 3000);
+    enum sim_action crash = PICK(r, SIM_DO_KILL_IN_WRITE, SIM_DO_POWER_LOSS_IN_WRITE,
+                                 SIM_DO_KILL_AT_DISK, SIM_DO_KILL_AFTER_FAILED_SYNC);
+    add_step(plan, r, crash, host, back_ms + below(r, 3000), 0);
 }
 
 /* A membership change is over in a moment, and an upgrade outlasts most plans. Steps at random
@@ -216,11 +242,8 @@ static void draw_faults_in_recipe(struct sim_plan *plan, struct zn_rand *r, stru
         fault.for_ms = any_magnitude(r, 3000);
         sim_plan_add(plan, &fault);
     }
-    struct sim_step step = draw_step(plan, r, SIM_DO_BUGGIFY_KIND(STEP_DOWN_AFTER_CHANGE));
-    step.target = SIM_TARGET_ALL;
-    step.at_ms = recipe.at_ms;
-    step.for_ms = span_ms;
-    sim_plan_add(plan, &step);
+    add_step(plan, r, SIM_DO_BUGGIFY_KIND(STEP_DOWN_AFTER_CHANGE), SIM_TARGET_ALL, recipe.at_ms,
+             span_ms);
 }
 
 void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
@@ -233,6 +256,10 @@ void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
     draw_program(plan, &r);
     draw_hardware(plan, &r);
     draw_steps(plan, &r, SIM_OPERATOR, PICK(&r, 0, 0, 1, 2, 4, 6));
+    if (one_in(&r, 10)) { /* the one recipe that is followed daily */
+        const struct sim_step upgrade = draw_step(plan, &r, SIM_DO_UPGRADE);
+        sim_plan_add(plan, &upgrade);
+    }
     const struct sim_plan recipes = *plan;
     for (size_t i = 0; i < recipes.steps_n; i++)
         if (one_in(&r, 2))
@@ -244,6 +271,8 @@ void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
         draw_crashes_in_writes(plan, &r);
     if (one_in(&r, 4))
         draw_churn(plan, &r);
+    if (one_in(&r, 8))
+        draw_interrupted_transfer(plan, &r);
     if (one_in(&r, 2))
         draw_buggify(plan, &r);
 }

@@ -130,6 +130,7 @@ struct sim_world {
     bool may_differ;             /* a state was spoiled, and is not cured yet */
     uint64_t banned_index;       /* no replica may get a state that was spoiled there; or 0 */
     uint32_t version_max;        /* the highest that all full members have been set to announce */
+    uint64_t buggified_n[ZN_BUGGIFY_KINDS_N];
     bool was_restored;
     bool in_recipe;
     struct sim_step recipe; /* that the operator follows, with a host as its target */
