@@ -217,8 +217,10 @@ foreach layer : [
     'service/client.c',
     'service/local.c',
     'service/open.c',
+    'service/reload.c',
     'service/result.c',
     'service/server.c',
+    'service/survey.c',
   )],
 ]
   below = []

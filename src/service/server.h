@@ -11,6 +11,11 @@
  *   server.c   a replica's handler for those (wire/log_protocol.h)
  *   backup.c   a replica's handler for `zmqnet backup`
  *   result.c   a call's arguments; how its result reaches a waiting thread, or zmqnet_take()
+ *
+ * The operator's protocols, which the command and the simulator share:
+ *
+ *   reload.c         has a replica read its peers file again
+ *   survey.c         whether a change is complete, by the statuses of all replicas
  */
 #ifndef ZN_SERVICE_SERVER_H
 #define ZN_SERVICE_SERVER_H

@@ -8,6 +8,8 @@
 #include <string.h>
 
 #include "cluster/survivors.h"
+#include "service/reload.h"
+#include "service/survey.h"
 #include "sim/deployment.h"
 #include "sim/history.h"
 #include "sim/kernel/disk.h"
@@ -46,16 +48,14 @@ void sim_command_reload(const struct sim_host *replica)
     struct client client = client_open(replica);
     struct sim_wait wait = sim_wait_for(replica);
     for (;;) {
-        zmqnet_status *status = NULL;
-        enum zmqnet_cause cause = ZMQNET_CAUSE_NONE;
-        struct zmqnet_diag diag = {0};
-        int rc =
-            zmqnet_reload(client.node, replica->name, false, TIMEOUT_MS, &status, &cause, &diag);
-        bool done = rc == 0 && status->peers_hash == client.peers_hash;
-        zmqnet_status_free(&status);
+        struct zn_reload_result result = zn_reload_replica(client.node, replica->name, false);
+        /* The command prints the hash, and leaves it to the operator to compare. */
+        bool done = result.code == 0 && result.status->peers_hash == client.peers_hash;
+        zmqnet_status_free(&result.status);
         if (done)
             break;
-        sim_keep_waiting(&wait, "does not reload: %s %s", zmqnet_cause_text(cause), diag.text);
+        sim_keep_waiting(&wait, "does not reload: %s %s", zmqnet_cause_text(result.cause),
+                         result.diag.text);
     }
     sim_note(SIM_STORY, replica->name, "has reloaded");
     zmqnet_close(&client.node);
@@ -65,7 +65,9 @@ void sim_command_reload(const struct sim_host *replica)
 
 /* What the replicas say in one round of queries, and the first thing that is wrong with it. */
 struct survey {
-    zmqnet_status *of[SIM_REPLICAS_MAX]; /* NULL: not listed */
+    zmqnet_status *of[SIM_REPLICAS_MAX]; /* NULL: not listed, or no answer */
+    struct zn_survey answers;            /* the same */
+    struct zn_survey_log leaders[ZN_RAFT_LOGS_MAX];
     struct sim_wait wait;
     char problem[SIM_TEXT_MAX];
     /* The last entry of each leader when it first called the change complete; term 0: not yet. */
@@ -100,57 +102,80 @@ static void check_complete(const struct sim_host *host, const zmqnet_status *sta
     }
 }
 
-static bool ask_all(struct survey *survey, const struct client *client)
+static void ask_all(struct survey *survey, const struct client *client)
 {
+    struct zn_survey *answers = &survey->answers;
+    answers->n = 0;
     SIM_EACH_REPLICA (host) {
         zmqnet_status **status = &survey->of[host->number];
-        enum zmqnet_cause cause = ZMQNET_CAUSE_NONE;
         if (!host->listing.listed)
             continue;
         uint64_t asked_us = sim_now_us();
-        if (zmqnet_status_get(client->node, host->name, TIMEOUT_MS, status, &cause) != 0)
-            return lacks(survey, host, "does not answer: %s", zmqnet_cause_text(cause));
-        check_complete(host, *status, asked_us);
-        if ((*status)->peers_hash != client->peers_hash)
+        if (zmqnet_status_get(client->node, host->name, TIMEOUT_MS, status, NULL) == 0)
+            check_complete(host, *status, asked_us);
+        answers->asked[answers->n++] = (struct zn_survey_answer){host->name, *status};
+    }
+}
+
+/* Once the command calls a change complete, an operator switches the old machines off. */
+static void check_members(const struct zmqnet_raft_status *log)
+{
+    SIM_EACH_REPLICA (host) {
+        enum zmqnet_role wanted = host->listing.listed ? host->listing.role : ZMQNET_ROLE_NONE;
+        enum zmqnet_role role = ZMQNET_ROLE_NONE;
+        for (size_t i = 0; i < log->members_n; i++)
+            if (strcmp(log->members[i].name, host->name) == 0)
+                role = log->members[i].role;
+        if (role != wanted)
+            SIM_FAIL(INTEGRITY, host, "the change is called complete, but it is %s and not %s",
+                     zmqnet_role_name(role), zmqnet_role_name(wanted));
+    }
+}
+
+/* The verdict of `zmqnet wait --log`. */
+static bool is_complete(struct survey *survey)
+{
+    char why[ZN_SURVEY_TEXT_MAX];
+    size_t ready;
+    if (!zn_survey_is_complete(&survey->answers, why))
+        return lacks(survey, NULL, "the change of members waits: %s", why);
+    size_t logs_n = zn_survey_logs(&survey->answers, survey->leaders);
+    for (size_t i = 0; i < logs_n; i++)
+        check_members(survey->leaders[i].log);
+    if (!zn_survey_tolerates_failure(&survey->answers, &ready))
+        return lacks(survey, NULL, "a log cannot spare a member: %zu are ready", ready);
+    return true;
+}
+
+/* From here on: more than the command waits for, but all of it has to come true without faults. */
+static bool mesh_is_healthy(struct survey *survey, const struct client *client)
+{
+    SIM_EACH_REPLICA (host) {
+        const zmqnet_status *status = survey->of[host->number];
+        if (!host->listing.listed)
+            continue;
+        if (!status)
+            return lacks(survey, host, "does not answer");
+        if (status->peers_hash != client->peers_hash)
             return lacks(survey, host, "has another peers file");
-        if ((*status)->guests[0] != '\0')
-            return lacks(survey, host, "still accepts %s", (*status)->guests);
-        for (size_t i = 0; i < (*status)->peers_n; i++) {
-            const struct zmqnet_peer_status *peer = &(*status)->peers[i];
+        if (status->guests[0] != '\0')
+            return lacks(survey, host, "still accepts %s", status->guests);
+        for (size_t i = 0; i < status->peers_n; i++) {
+            const struct zmqnet_peer_status *peer = &status->peers[i];
             bool is_up = peer->state == ZMQNET_STATE_UP || peer->state == ZMQNET_STATE_SELF;
             if (!is_up && sim_host_named(peer->name)->listing.listed)
                 return lacks(survey, host, "does not reach %s: %s", peer->name,
                              zmqnet_cause_text(peer->cause));
         }
-        if ((*status)->logs_n != sim_world.plan->logs)
+        if (status->logs_n != sim_world.plan->logs)
             return lacks(survey, host, "has closed a log");
     }
     return true;
 }
 
-static const struct zmqnet_raft_status *find_leader(const struct survey *survey, unsigned log)
-{
-    const struct zmqnet_raft_status *leader = NULL;
-    SIM_EACH_REPLICA (host) {
-        if (!host->listing.listed)
-            continue;
-        const struct zmqnet_raft_status *status = &survey->of[host->number]->logs[log];
-        if (strcmp(status->leader, host->name) == 0 && (!leader || status->term > leader->term))
-            leader = status;
-    }
-    return leader;
-}
-
 static bool log_is_healthy(struct survey *survey, unsigned log)
 {
-    const struct zmqnet_raft_status *leader = find_leader(survey, log);
-    if (!leader)
-        return lacks(survey, NULL, "log %u has no leader", log);
-    if (leader->change != ZMQNET_CHANGE_COMPLETE) {
-        const struct sim_host *host = *leader->changing ? sim_host_named(leader->changing) : NULL;
-        return lacks(survey, host, "log %u: the change of members waits: \"%s %s\"", log,
-                     leader->changing, zmqnet_change_text(leader->change));
-    }
+    const struct zmqnet_raft_status *leader = survey->leaders[log].log;
     SIM_EACH_REPLICA (host) {
         if (!host->listing.listed)
             continue;
@@ -182,7 +207,8 @@ static bool log_has_caught_up(struct survey *survey, unsigned log)
 
 static bool cluster_is_healthy(struct survey *survey, const struct client *client)
 {
-    bool is_healthy = ask_all(survey, client);
+    ask_all(survey, client);
+    bool is_healthy = is_complete(survey) && mesh_is_healthy(survey, client);
     for (unsigned log = 0; log < sim_world.plan->logs; log++)
         is_healthy = is_healthy && log_is_healthy(survey, log);
     if (!is_healthy)
@@ -197,10 +223,12 @@ static bool cluster_is_healthy(struct survey *survey, const struct client *clien
 void sim_command_wait(void)
 {
     struct client client = client_open(NULL);
-    struct survey survey = {.wait = sim_wait_for(NULL)};
+    zmqnet_peers *peers = zmqnet_node_peers(client.node);
+    struct survey survey = {.answers.peers = peers, .wait = sim_wait_for(NULL)};
     while (!cluster_is_healthy(&survey, &client))
         sim_keep_waiting(&survey.wait, "%s", survey.problem);
     sim_note(SIM_STORY, "OPERATOR", "sees that all is well");
+    zmqnet_peers_free(&peers);
     zmqnet_close(&client.node);
 }
 

@@ -4,9 +4,10 @@
  * after the other. A replica that refuses the new files changes nothing. Replicas that do not
  * answer are named, and left out. Exit code 0 says that all have read the keys of our file.
  */
+#include "service/reload.h"
 #include "cli/output.h"
 #include "cli/verbs/verbs.h"
-#include "cli/views/log.h"
+#include "cli/views/views.h"
 #include "os/clock.h"
 
 #define TIMEOUT_MS 5000
@@ -18,26 +19,24 @@ static int reload(const struct zn_views *v, const struct zn_view *view)
 {
     const char *name = view->replica->name;
     struct zn_text out = {0};
-    enum zmqnet_cause cause;
-    struct zmqnet_diag diag;
-    zmqnet_status *status;
     if (view->status == NULL)
         return zn_view_report(v, view);
-    int rc = zmqnet_reload(v->node, name, v->o->force, TIMEOUT_MS, &status, &cause, &diag);
-    if (rc != 0) {
-        if (cause == ZMQNET_CAUSE_REJECTED)
-            return zn_command_problem(v->o, ZN_PROBLEM_CONFIG, "", "%s: %s", name, diag.text);
-        const char *why = ZN_CAUSE(view->replica->endpoint, cause);
-        if (cause == ZMQNET_CAUSE_NONE)
-            why = zmqnet_error_text(rc);
-        return zn_command_problem(v->o, zn_problem_kind_for(rc, cause), "", "%s: %s", name, why);
-    }
-    if (status->keys_hash != zmqnet_peers_keys_hash(v->peers)) {
-        zmqnet_status_free(&status);
+    struct zn_reload_result result = zn_reload_replica(v->node, name, v->o->force);
+    if (result.has_other_keys)
         return zn_command_problem(
             v->o, ZN_PROBLEM_CONFIG, "copy this file to its machine, and reload again",
             "%s: has read a peers file with other keys than %s", name, v->o->peers);
+    if (result.code != 0) {
+        if (result.cause == ZMQNET_CAUSE_REJECTED)
+            return zn_command_problem(v->o, ZN_PROBLEM_CONFIG, "", "%s: %s", name,
+                                      result.diag.text);
+        const char *why = ZN_CAUSE(view->replica->endpoint, result.cause);
+        if (result.cause == ZMQNET_CAUSE_NONE)
+            why = zmqnet_error_text(result.code);
+        return zn_command_problem(v->o, zn_problem_kind_for(result.code, result.cause), "",
+                                  "%s: %s", name, why);
     }
+    zmqnet_status *status = result.status;
     if (v->o->json)
         zn_json_add(&out, "{'v':1,'ok':true,'name':%s,'peers_hash':%s,'replicas':%zu}\n", name,
                     ZN_HASH(status->peers_hash), status->peers_n);
@@ -56,7 +55,7 @@ static int reload(const struct zn_views *v, const struct zn_view *view)
 static void report_configuration(struct zn_views *v)
 {
     uint64_t end_us = zn_clock_us() + LOG_US;
-    struct zn_text why = {0};
+    char why[ZN_SURVEY_TEXT_MAX];
     struct zn_text out = {0};
     bool has_log = false;
     bool is_complete;
@@ -64,18 +63,16 @@ static void report_configuration(struct zn_views *v)
         zn_views_query(v, TIMEOUT_MS, UINT64_MAX);
         for (size_t i = 0; i < v->n; i++)
             has_log = has_log || (v->views[i].status != NULL && v->views[i].status->logs_n > 0);
-        zn_text_free(&why);
-        is_complete = zn_log_is_complete(v, &why);
+        is_complete = zn_survey_is_complete(&v->survey, why);
     } while (has_log && !is_complete && zn_clock_us() < end_us && zn_command_signal(POLL_MS) == 0);
     if (has_log && v->o->json && is_complete)
         zn_json_add(&out, "{'v':1,'log_complete':true}\n");
     else if (has_log && v->o->json)
-        zn_json_add(&out, "{'v':1,'log_complete':false,'cause':%s}\n", zn_text_string(&why));
+        zn_json_add(&out, "{'v':1,'log_complete':false,'cause':%s}\n", why);
     else if (has_log)
         zn_text_printf(&out, "replicated log: %s\n",
-                       is_complete ? "has the members of the peers file" : zn_text_string(&why));
+                       is_complete ? "has the members of the peers file" : why);
     zn_output_text(&out);
-    zn_text_free(&why);
 }
 
 /* Returns the highest exit code. */

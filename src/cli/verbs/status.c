@@ -29,9 +29,10 @@
  * there is none. */
 static bool check_keys(const struct zn_views *v, struct zn_text *lines)
 {
-    for (size_t i = 0; i < v->n; i++)
-        if (zn_view_has_other_keys(v, &v->views[i], lines))
-            zn_text_add(lines, "\n");
+    char why[ZN_SURVEY_TEXT_MAX];
+    for (size_t i = 0; i < v->survey.n; i++)
+        if (zn_survey_has_other_keys(&v->survey, i, why))
+            zn_text_printf(lines, "%s\n", why);
     return lines->n == 0;
 }
 
@@ -110,7 +111,7 @@ static int status_of_one(const struct zn_views *v)
         zn_json_add(&out, "}\n");
     } else {
         view_text(view, &out);
-        zn_log_text(v, &out);
+        zn_log_text(&v->survey, &out);
         zn_text_add(&out, zn_text_string(&keys));
     }
     zn_text_free(&keys);
@@ -206,7 +207,7 @@ static int status_of_all(const struct zn_views *v)
         zn_text_printf(&out, "%zu/%zu replicas answer\n", v->answered, v->n);
         zn_connectivity_text(&m, &out);
         findings_text(v, &m, &out);
-        zn_log_text(v, &out);
+        zn_log_text(&v->survey, &out);
         zn_text_add(&out, zn_text_string(&keys));
     }
     zn_text_free(&keys);
@@ -214,7 +215,7 @@ static int status_of_all(const struct zn_views *v)
     if (zn_set_is_empty(&m.majority))
         return ZN_EXIT_NO_QUORUM;
     bool is_healthy = zn_connectivity_is_full(&m) && sees_all == v->n && has_our_keys &&
-                      !has_alarm(v) && zn_log_tolerates_failure(v, &ready);
+                      !has_alarm(v) && zn_survey_tolerates_failure(&v->survey, &ready);
     return is_healthy ? 0 : ZN_EXIT_DEGRADED;
 }
 

@@ -11,7 +11,6 @@
  */
 #include "cli/output.h"
 #include "cli/verbs/verbs.h"
-#include "cli/views/log.h"
 #include "cli/views/views.h"
 #include "os/clock.h"
 
@@ -25,7 +24,7 @@ struct waiting {
     size_t of, need;
     bool reached[ZN_REPLICAS_MAX]; /* per view: whether the line is printed */
     size_t log_ready;              /* ready replicas, while the log tolerates no failure */
-    struct zn_text log;            /* with --log, what its members wait for */
+    char log[ZN_SURVEY_TEXT_MAX];  /* with --log, what its members wait for */
 };
 
 static void print_view(const struct waiting *w, const struct zn_view *view, bool ok)
@@ -77,11 +76,11 @@ static void give_up(struct waiting *w)
             best = w->views->views[i].up;
     enum zn_problem_kind kind = best * 2 > w->of ? ZN_PROBLEM_DEGRADED : ZN_PROBLEM_NO_QUORUM;
     const char *hint = "zmqnet status shows why; --timeout waits longer";
-    if (w->log.n > 0)
+    if (w->log[0] != '\0')
         zn_command_fail(
             o, kind, "--timeout waits longer",
             "after %s, the replicated log does not have the members of the peers file: %s",
-            ZN_DURATION(o->timeout_us), zn_text_string(&w->log));
+            ZN_DURATION(o->timeout_us), w->log);
     if (reached >= wanted(w))
         zn_command_fail(
             o, kind, hint,
@@ -104,9 +103,8 @@ static bool log_is_healthy(struct waiting *w, uint64_t end_us)
         v->n = v->all;
         zn_views_query(v, QUERY_MS, end_us);
     }
-    zn_text_free(&w->log);
-    bool is_healthy = (!v->o->log || zn_log_is_complete(v, &w->log)) &&
-                      zn_log_tolerates_failure(v, &w->log_ready);
+    bool is_healthy = (!v->o->log || zn_survey_is_complete(&v->survey, w->log)) &&
+                      zn_survey_tolerates_failure(&v->survey, &w->log_ready);
     v->n = asked;
     return is_healthy;
 }

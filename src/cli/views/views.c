@@ -11,7 +11,6 @@
 #include "cli/views/views.h"
 
 #include <assert.h>
-#include <string.h>
 
 #include "format/status.h"
 #include "os/clock.h"
@@ -115,39 +114,6 @@ static void classify(const struct zn_views *v, struct zn_view *view, bool timed_
     view->differs = s != NULL && s->peers_hash != zmqnet_peers_hash(v->peers);
 }
 
-static bool is_reached_by_another(const struct zn_views *v, const char *name)
-{
-    for (size_t i = 0; i < v->n; i++) {
-        const zmqnet_status *s = v->views[i].status;
-        for (size_t k = 0; s != NULL && k < s->peers_n; k++)
-            if (strcmp(s->peers[k].name, name) == 0 && zn_status_is_up(s->peers[k].state))
-                return true;
-    }
-    return false;
-}
-
-bool zn_view_has_other_keys(const struct zn_views *v, const struct zn_view *view,
-                            struct zn_text *why)
-{
-    const zmqnet_status *s = view->status;
-    const char *name = view->replica->name;
-    uint64_t keys_hash = zmqnet_peers_keys_hash(v->peers);
-    if (s == NULL) {
-        if (keys_hash == 0 || !is_reached_by_another(v, name))
-            return false;
-        zn_text_printf(why, "%s runs, and does not say which keys it accepts", name);
-    } else if (s->keys_hash != keys_hash) {
-        zn_text_printf(
-            why, "%s has other keys than this peers file: copy the file there, and reload", name);
-    } else if (keys_hash != 0 && s->guests[0] != '\0') {
-        zn_text_printf(why, "%s still accepts the key of %s, until the removal is committed there",
-                       name, s->guests);
-    } else {
-        return false;
-    }
-    return true;
-}
-
 int zn_view_report(const struct zn_views *v, const struct zn_view *view)
 {
     const char *name = view->replica->name;
@@ -173,6 +139,8 @@ void zn_views_query(struct zn_views *v, uint32_t timeout_ms, uint64_t end_us)
     bool timed_out[ZN_REPLICAS_MAX]; /* not connected in time, and not known to be down */
     v->network_us = 0;
     v->answered = 0;
+    v->survey.peers = v->peers;
+    v->survey.n = v->n;
     for (size_t i = 0; i < v->n; i++) {
         zmqnet_status_free(&v->views[i].status);
         v->views[i].asked = false;
@@ -189,6 +157,8 @@ void zn_views_query(struct zn_views *v, uint32_t timeout_ms, uint64_t end_us)
         zn_latch_wait(&v->views[i].settled);
         classify(v, &v->views[i], timed_out[i]);
         v->answered += v->views[i].status != NULL;
+        v->survey.asked[i] =
+            (struct zn_survey_answer){v->views[i].replica->name, v->views[i].status};
     }
     if (v->answered == 0 && zn_command_signal(0) == 0)
         exit_if_refused(v);

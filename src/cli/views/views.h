@@ -4,6 +4,7 @@
 
 #include "cli/command.h"
 #include "os/latch.h"
+#include "service/survey.h"
 
 /* The view of one replica. */
 struct zn_view {
@@ -38,6 +39,7 @@ struct zn_views {
     struct zn_view views[ZN_REPLICAS_MAX]; /* of the replicas that are asked, first options->name */
     size_t n, all;                         /* asked; all of the peers file */
     size_t answered;                       /* of those that were asked last */
+    struct zn_survey survey;               /* their answers */
 };
 
 /* Load the peers file and open the client. Each replica is asked, or options->name only, until the
@@ -48,11 +50,6 @@ struct zn_views *zn_views_open(const struct zn_options *o);
  * or at end_us. A replica has timeout_ms to answer, plus its network delay. Exits if nobody answers
  * and one refuses our key. */
 void zn_views_query(struct zn_views *v, uint32_t timeout_ms, uint64_t end_us);
-
-/* Whether the replica may accept a key that our peers file does not have. If so, adds a sentence
- * that says why. */
-bool zn_view_has_other_keys(const struct zn_views *v, const struct zn_view *view,
-                            struct zn_text *why);
 
 /* Report why a replica has not answered, and the remedy. Returns the exit code. */
 int zn_view_report(const struct zn_views *v, const struct zn_view *view);

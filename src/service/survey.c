@@ -1,0 +1,260 @@
+/* SPDX-License-Identifier: MIT */
+#include "service/survey.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+__attribute__((format(printf, 2, 3))) static void add(char text[ZN_SURVEY_TEXT_MAX],
+                                                      const char *format, ...)
+{
+    size_t n = strlen(text);
+    va_list args;
+    va_start(args, format);
+    vsnprintf(text + n, ZN_SURVEY_TEXT_MAX - n, format, args);
+    va_end(args);
+}
+
+static struct zmqnet_raft_member find_member(const struct zmqnet_raft_status *log, const char *name)
+{
+    for (size_t i = 0; i < log->members_n; i++)
+        if (strcmp(log->members[i].name, name) == 0)
+            return log->members[i];
+    return (struct zmqnet_raft_member){.name = name, .role = ZMQNET_ROLE_NONE};
+}
+
+/* NULL: there is no status, or it has no such log. */
+static const struct zmqnet_raft_status *find_log(const zmqnet_status *s, const char *name)
+{
+    for (size_t i = 0; s != NULL && i < s->logs_n; i++)
+        if (strcmp(s->logs[i].name, name) == 0)
+            return &s->logs[i];
+    return NULL;
+}
+
+/* The most authoritative report: the leader's own, else that of a replica which knows a leader. The
+ * highest term breaks ties. */
+static struct zn_survey_log best_report(const struct zn_survey *survey, const char *name)
+{
+    struct zn_survey_log best = {.survey = survey};
+    int best_rank = 0;
+    for (size_t i = 0; i < survey->n; i++) {
+        const zmqnet_status *s = survey->asked[i].status;
+        const struct zmqnet_raft_status *log = find_log(s, name);
+        if (log == NULL)
+            continue;
+        bool has_leader = log->leader[0] != '\0';
+        bool is_leader = strcmp(log->leader, s->name) == 0;
+        int rank = has_leader + is_leader;
+        if (best.log == NULL || rank > best_rank ||
+            (rank == best_rank && log->term > best.log->term)) {
+            best.status = s;
+            best.log = log;
+            best_rank = rank;
+        }
+    }
+    return best;
+}
+
+size_t zn_survey_logs(const struct zn_survey *survey,
+                      struct zn_survey_log reports[ZN_RAFT_LOGS_MAX])
+{
+    size_t n = 0;
+    for (size_t i = 0; i < survey->n; i++) {
+        const zmqnet_status *s = survey->asked[i].status;
+        for (size_t k = 0; s != NULL && k < s->logs_n && n < ZN_RAFT_LOGS_MAX; k++) {
+            size_t known = 0;
+            while (known < n && strcmp(reports[known].log->name, s->logs[k].name) != 0)
+                known++;
+            if (known == n)
+                reports[n++] = best_report(survey, s->logs[k].name);
+        }
+    }
+    return n;
+}
+
+const zmqnet_status *zn_survey_status(const struct zn_survey *survey, const char *name)
+{
+    for (size_t i = 0; i < survey->n; i++)
+        if (survey->asked[i].status != NULL && strcmp(survey->asked[i].status->name, name) == 0)
+            return survey->asked[i].status;
+    return NULL;
+}
+
+bool zn_survey_has_asked(const struct zn_survey *survey, const char *name)
+{
+    for (size_t i = 0; i < survey->n; i++)
+        if (strcmp(survey->asked[i].name, name) == 0)
+            return true;
+    return false;
+}
+
+const struct zmqnet_raft_status *zn_survey_log_at(const struct zn_survey_log *r, const char *name)
+{
+    return find_log(zn_survey_status(r->survey, name), r->log->name);
+}
+
+/* The leader cannot tell a replica without a log from one that is down. */
+const char *zn_survey_change_text(const struct zn_survey_log *r)
+{
+    const struct zmqnet_raft_status *log = r->log;
+    const zmqnet_status *s = zn_survey_status(r->survey, log->changing);
+    const char *text = zmqnet_change_text(log->change);
+    if (log->change == ZMQNET_CHANGE_BEGUN)
+        text = zmqnet_peers_role(r->survey->peers, log->name, log->changing) == ZMQNET_ROLE_NONE
+                   ? "is leaving"
+                   : "is joining";
+    if (log->change == ZMQNET_CHANGE_AWAY && s != NULL)
+        text = find_log(s, log->name) ? "runs, and has not joined yet"
+                                      : "runs without a replicated log: start it with --data DIR";
+    return text;
+}
+
+size_t zn_survey_voters_n(const struct zn_survey_log *r)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < r->log->members_n; i++)
+        n += zn_survey_is_voter(r->log->members[i].role);
+    const char *absent = r->log->absent;
+    n += absent[0] != '\0';
+    for (const char *at = absent; *at != '\0'; at++)
+        n += *at == ',';
+    return n > 0 ? n : zmqnet_peers_count(r->survey->peers);
+}
+
+static bool tolerates_failure(const struct zn_survey_log *r, size_t *ready)
+{
+    const struct zmqnet_raft_status *log = r->log;
+    *ready = 0;
+    for (size_t i = 0; i < log->members_n && log->leader[0] != '\0'; i++) {
+        const struct zmqnet_raft_status *own = zn_survey_log_at(r, log->members[i].name);
+        if (own == NULL || !own->ready)
+            continue;
+        enum zmqnet_role role = log->members[i].role;
+        bool same_leader = strcmp(own->leader, log->leader) == 0;
+        if (role == ZMQNET_ROLE_WITNESS || (role == ZMQNET_ROLE_MEMBER && same_leader))
+            *ready += 1;
+    }
+    size_t voters = zn_survey_voters_n(r);
+    if (log->one_disk)
+        return false;
+    if (*ready > voters / 2 + 1)
+        return true;
+    /* Fewer than three members can never tolerate a failure, so all being ready is enough; unless a
+     * third one is rejoining after the loss of its data directory. */
+    return voters < 3 && *ready == voters && log->change == ZMQNET_CHANGE_COMPLETE;
+}
+
+bool zn_survey_tolerates_failure(const struct zn_survey *survey, size_t *ready)
+{
+    struct zn_survey_log reports[ZN_RAFT_LOGS_MAX];
+    size_t n = zn_survey_logs(survey, reports);
+    *ready = 0;
+    for (size_t i = 0; i < n; i++)
+        if (!tolerates_failure(&reports[i], ready))
+            return false;
+    return true;
+}
+
+void zn_survey_add_progress(struct zmqnet_raft_member member, char text[ZN_SURVEY_TEXT_MAX])
+{
+    if (member.learned_percent > 0)
+        add(text, ", %" PRIu32 " %%", member.learned_percent);
+    if (member.learns_s > 0)
+        add(text, ", about %" PRIu32 " s", member.learns_s);
+}
+
+/* Adds nothing if the replica is ready in the role that the leader has given it, not in its former
+ * one. */
+static void put_unready(const struct zn_survey_log *r, struct zmqnet_raft_member member,
+                        char why[ZN_SURVEY_TEXT_MAX])
+{
+    const char *name = member.name;
+    const struct zmqnet_raft_status *own = zn_survey_log_at(r, name);
+    if (own != NULL && own->ready && find_member(own, name).role == member.role)
+        return;
+    if (own != NULL && own->diverged)
+        add(why, "%s differs since entry %" PRIu64, name, own->differs_since);
+    else if (own != NULL && own->stopped_at != 0)
+        add(why, "%s cannot apply entry %" PRIu64, name, own->stopped_at);
+    else if (own != NULL && own->stuck[0] != '\0')
+        add(why, "%s is stuck in `%s`", name, own->stuck);
+    else if (own == NULL && zn_survey_has_asked(r->survey, name))
+        add(why, "%s does not answer, or keeps no log", name);
+    else if (own != NULL && own->leader[0] == '\0' && member.role != ZMQNET_ROLE_WITNESS)
+        add(why, "%s does not hear the leader", name);
+    else
+        add(why, "%s has not caught up", name);
+}
+
+/* `why` is empty, and stays so if the log is complete. Only the leader knows that. */
+static void put_incomplete(const struct zn_survey_log *r, char why[ZN_SURVEY_TEXT_MAX])
+{
+    const struct zmqnet_raft_status *log = r->log;
+    if (strcmp(log->leader, r->status->name) != 0) {
+        add(why, "its leader does not answer");
+        if (log->absent[0] != '\0')
+            add(why, "; voters outside the peers file are down: %s", log->absent);
+    } else if (r->status->peers_hash != zmqnet_peers_hash(r->survey->peers)) {
+        add(why, "%s leads, and has a different peers file than this one", log->leader);
+    } else if (log->change != ZMQNET_CHANGE_COMPLETE) {
+        add(why, "%s %s", log->changing, zn_survey_change_text(r));
+        if (log->change == ZMQNET_CHANGE_LEARNS)
+            zn_survey_add_progress(find_member(log, log->changing), why);
+    }
+    for (size_t i = 0; why[0] == '\0' && i < log->members_n; i++)
+        put_unready(r, log->members[i], why);
+}
+
+static bool is_reached_by_another(const struct zn_survey *survey, const char *name)
+{
+    for (size_t i = 0; i < survey->n; i++) {
+        const zmqnet_status *s = survey->asked[i].status;
+        for (size_t k = 0; s != NULL && k < s->peers_n; k++)
+            if (strcmp(s->peers[k].name, name) == 0 && s->peers[k].state == ZMQNET_STATE_UP)
+                return true;
+    }
+    return false;
+}
+
+bool zn_survey_has_other_keys(const struct zn_survey *survey, size_t i,
+                              char why[ZN_SURVEY_TEXT_MAX])
+{
+    const zmqnet_status *s = survey->asked[i].status;
+    const char *name = survey->asked[i].name;
+    uint64_t keys_hash = zmqnet_peers_keys_hash(survey->peers);
+    why[0] = '\0';
+    if (s == NULL) {
+        if (keys_hash == 0 || !is_reached_by_another(survey, name))
+            return false;
+        add(why, "%s runs, and does not say which keys it accepts", name);
+    } else if (s->keys_hash != keys_hash) {
+        add(why, "%s has other keys than this peers file: copy the file there, and reload", name);
+    } else if (keys_hash != 0 && s->guests[0] != '\0') {
+        add(why, "%s still accepts the key of %s, until the removal is committed there", name,
+            s->guests);
+    } else {
+        return false;
+    }
+    return true;
+}
+
+bool zn_survey_is_complete(const struct zn_survey *survey, char why[ZN_SURVEY_TEXT_MAX])
+{
+    struct zn_survey_log reports[ZN_RAFT_LOGS_MAX];
+    size_t n = zn_survey_logs(survey, reports);
+    why[0] = '\0';
+    if (n == 0)
+        add(why, "no replica that answers keeps one");
+    for (size_t i = 0; why[0] == '\0' && i < n; i++) {
+        char reason[ZN_SURVEY_TEXT_MAX] = "";
+        put_incomplete(&reports[i], reason);
+        if (reason[0] != '\0' && reports[i].log->name[0] != '\0')
+            add(why, "in log %s, ", reports[i].log->name);
+        add(why, "%s", reason);
+    }
+    for (size_t i = 0; why[0] == '\0' && i < survey->n; i++)
+        zn_survey_has_other_keys(survey, i, why);
+    return why[0] == '\0';
+}
