@@ -45,6 +45,10 @@ struct zn_module {
 int zn_node_open_unlisted(zmqnet_node **node, const zmqnet_peers *peers,
                           const struct zn_contact *contact, const struct zmqnet_options *options,
                           struct zmqnet_diag *diag);
+/* As zmqnet_open(), for another client with the present peers file and key of `client`; and with
+ * its `via`, unless the options have one. Any thread. */
+int zn_node_open_sibling(zmqnet_node **node, zmqnet_node *client, struct zmqnet_options options,
+                         struct zmqnet_diag *diag);
 /* From the last file that listed this replica. */
 struct zn_contact zn_node_own_contact(const zmqnet_node *node);
 
@@ -127,6 +131,13 @@ void zn_node_set_log_hint(zmqnet_node *node, uint64_t key, uint64_t index, const
 /* May this thread wait for the loop? Any thread. Returns 0, ZMQNET_EDEADLK (from a callback),
  * ZMQNET_ESTATE (no thread drives the node). */
 int zn_node_may_block(const zmqnet_node *node);
+
+/* For a blocking function that uses the node more than once: zmqnet_close() frees it only after the
+ * release, so the holder has to give up once the node is stopping. Any thread. Returns 0; in a
+ * child of fork(), the error that any call would have. */
+int zn_node_hold(zmqnet_node *node);
+void zn_node_release(zmqnet_node *node);
+bool zn_node_is_stopping(zmqnet_node *node);
 
 /* A piece of work for the loop. */
 struct zn_task {

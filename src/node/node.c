@@ -184,6 +184,7 @@ static int options_read(zmqnet_node *node, const struct zmqnet_options *o, struc
     if (rc != 0)
         return rc;
     snprintf(node->name, sizeof node->name, "%s", o->name ? o->name : "");
+    snprintf(node->via_name, sizeof node->via_name, "%s", o->via ? o->via : "");
     if (o->name && o->via)
         return zn_error_set(diag, ZMQNET_EINVAL, "options.via: only a client has one");
     if (o->message_max > ZN_MESSAGE_MAX_MAX)
@@ -208,6 +209,8 @@ static int options_read(zmqnet_node *node, const struct zmqnet_options *o, struc
 static void shared_open(zmqnet_node *node)
 {
     pthread_mutex_init(&node->lock, NULL);
+    zn_cond_init(&node->released);
+    node->holds_n = 0;
     node->left = (struct zn_latch)ZN_LATCH_INITIALIZER;
     for (int i = 0; i < ZN_QUEUES; i++)
         zn_queue_open(&node->queues[i]);
@@ -231,13 +234,17 @@ static int pin_self(zmqnet_node *node, const struct zn_contact *contact, struct 
     return node->peers ? 0 : zn_error_set(diag, ZMQNET_ENOMEM, "opening the node: out of memory");
 }
 
-/* contact NULL: a client, or a replica of the file. */
+/* contact NULL: a client, or a replica of the file. Takes over `keys`; NULL: those of o->key. */
 static int open_node(zmqnet_node **out, const zmqnet_peers *peers, const struct zn_contact *contact,
-                     const struct zmqnet_options *o, struct zmqnet_diag *diag)
+                     struct zn_key_pair *keys, const struct zmqnet_options *o,
+                     struct zmqnet_diag *diag)
 {
     zmqnet_node *node = calloc(1, sizeof *node);
-    if (!node)
+    if (!node) {
+        zn_key_pair_free(&keys);
         return zn_error_set(diag, ZMQNET_ENOMEM, "opening the node: out of memory");
+    }
+    node->keys = keys;
     node->epoll_fd = -1;
     node->timer_fd = -1;
     node->commands.wake_fd = -1;
@@ -248,7 +255,7 @@ static int open_node(zmqnet_node **out, const zmqnet_peers *peers, const struct 
     int rc = contact ? pin_self(node, contact, diag) : 0;
     if (rc == 0)
         rc = options_read(node, o, diag);
-    if (rc == 0)
+    if (rc == 0 && !keys)
         rc = zn_node_read_keys(node, node->file, o->key, &node->keys, diag);
     if (rc == 0)
         rc = components_open(node, o->listen, diag);
@@ -265,14 +272,36 @@ static int open_node(zmqnet_node **out, const zmqnet_peers *peers, const struct 
 int zn_node_open(zmqnet_node **out, const zmqnet_peers *peers, const struct zmqnet_options *o,
                  struct zmqnet_diag *diag)
 {
-    return open_node(out, peers, NULL, o, diag);
+    return open_node(out, peers, NULL, NULL, o, diag);
+}
+
+int zn_node_open_sibling(zmqnet_node **out, zmqnet_node *client, struct zmqnet_options options,
+                         struct zmqnet_diag *diag)
+{
+    assert(client->self < 0);
+    if (!options.via && client->via >= 0)
+        options.via = client->via_name;
+    zn_mutex_lock(&client->lock);
+    const zmqnet_peers *file = zn_peers_ref(client->file);
+    bool has_keys = client->keys != NULL;
+    struct zn_key_pair *keys = has_keys ? zn_key_pair_new() : NULL;
+    if (keys)
+        *keys = *client->keys;
+    zn_mutex_unlock(&client->lock);
+    int rc;
+    if (has_keys && !keys)
+        rc = zn_error_set(diag, ZMQNET_ENOMEM, "opening the node: out of memory");
+    else
+        rc = open_node(out, file, NULL, keys, &options, diag);
+    zn_peers_drop(&file);
+    return rc;
 }
 
 int zn_node_open_unlisted(zmqnet_node **out, const zmqnet_peers *peers,
                           const struct zn_contact *contact, const struct zmqnet_options *o,
                           struct zmqnet_diag *diag)
 {
-    int rc = open_node(out, peers, contact, o, diag);
+    int rc = open_node(out, peers, contact, NULL, o, diag);
     if (rc == 0)
         zn_log_write(&(*out)->log, ZMQNET_LEVEL_INFO, "peers.removed", "hash=%08x",
                      (unsigned)(peers->hash >> 32));
@@ -468,9 +497,35 @@ int zn_node_enter(zmqnet_node *node)
     return rc;
 }
 
+int zn_node_hold(zmqnet_node *node)
+{
+    int rc = zn_node_enter(node);
+    if (rc != 0)
+        return rc;
+    zn_mutex_lock(&node->lock);
+    node->holds_n++;
+    zn_mutex_unlock(&node->lock);
+    return 0;
+}
+
+void zn_node_release(zmqnet_node *node)
+{
+    zn_mutex_lock(&node->lock);
+    assert(node->holds_n > 0);
+    node->holds_n--;
+    zn_cond_broadcast(&node->released);
+    zn_mutex_unlock(&node->lock);
+}
+
+bool zn_node_is_stopping(zmqnet_node *node) { return zn_commands_stopping(&node->commands); }
+
 void zn_node_free(zmqnet_node **handle)
 {
     zmqnet_node *node = *handle;
+    zn_mutex_lock(&node->lock);
+    while (node->holds_n > 0)
+        zn_cond_wait(&node->released, &node->lock);
+    zn_mutex_unlock(&node->lock);
     if (atomic_load(&node->threaded))
         zn_thread_join(node->thread);
     components_close(node);
@@ -481,6 +536,7 @@ void zn_node_free(zmqnet_node **handle)
     zn_peers_drop(&node->peers);
     zn_peers_drop(&node->file);
     zn_peers_drop(&node->pinned);
+    pthread_cond_destroy(&node->released);
     pthread_mutex_destroy(&node->lock);
     free(node);
     *handle = NULL;

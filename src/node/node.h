@@ -85,6 +85,7 @@ struct zmqnet_node {
     int self;                   /* -1: a client */
     uint64_t incarnation;
     int via;
+    char via_name[ZN_NAME_MAX + 1]; /* "": any */
     size_t message_max;
     struct zmqnet_options options; /* the functions and their arguments; its texts may be gone */
     struct zn_log log;
@@ -96,7 +97,9 @@ struct zmqnet_node {
     /* Any thread. */
     struct zn_commands commands;
     struct zn_queue queues[ZN_QUEUES];
-    pthread_mutex_t lock; /* of `file` and `heard`, and of the beginning of the loop */
+    pthread_mutex_t lock; /* of `file`, `keys`, `heard`, `holds_n`, and the beginning of the loop */
+    unsigned holds_n;     /* zn_node_hold() */
+    pthread_cond_t released;
     struct zn_heard_hint {
         uint64_t key, at_us;
         struct zn_log_hint hint;

@@ -71,9 +71,9 @@ static void install(zmqnet_node *node, struct zn_update_request *r, const zmqnet
     const zmqnet_peers *last_file = node->file;
     struct zn_key_pair *last_keys = r->keys ? node->keys : NULL;
     node->peers = zn_peers_ref(placed);
+    zn_mutex_lock(&node->lock);
     if (r->keys)
         node->keys = r->keys;
-    zn_mutex_lock(&node->lock);
     node->file = zn_peers_ref(r->file);
     zn_mutex_unlock(&node->lock);
     zn_peers_drop(&last_file);
