@@ -224,12 +224,17 @@ zmqnet_node *zn_command_client(const struct zn_options *o, const zmqnet_peers *p
     return node;
 }
 
-struct zn_log_request zn_command_log_request(const struct zn_options *o,
-                                             enum zn_log_operation operation)
+void zn_command_check_log_name(const struct zn_options *o)
 {
     if (o->log_name != NULL && !zn_name_is_valid(o->log_name))
         zn_command_fail(o, ZN_PROBLEM_USAGE, "zmqnet status shows the logs",
                         "--log-name: a name has at most 64 of A-Z a-z 0-9 . _ -");
+}
+
+struct zn_log_request zn_command_log_request(const struct zn_options *o,
+                                             enum zn_log_operation operation)
+{
+    zn_command_check_log_name(o);
     struct zn_log_request request = {.operation = operation};
     zn_log_request_set_name(&request, o->log_name);
     return request;

@@ -44,6 +44,8 @@ struct zmqnet_call zn_command_call(const struct zn_options *o);
  * closes it. */
 zmqnet_node *zn_command_client(const struct zn_options *o, const zmqnet_peers *peers,
                                const char *via, bool starts);
+/* Exits if --log-name is no valid name. */
+void zn_command_check_log_name(const struct zn_options *o);
 /* A request to the replicated log that --log-name names. */
 struct zn_log_request zn_command_log_request(const struct zn_options *o,
                                              enum zn_log_operation operation);

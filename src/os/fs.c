@@ -40,6 +40,8 @@ int zn_fs_fsync(int fd) { return fsync(fd); }
 
 int zn_fs_fdatasync(int fd) { return fdatasync(fd); }
 
+int zn_fs_syncfs(int fd) { return syncfs(fd); }
+
 int zn_fs_ftruncate(int fd, uint64_t bytes) { return ftruncate(fd, (off_t)bytes); }
 
 int zn_fs_fstat(int fd, struct stat *attributes) { return fstat(fd, attributes); }
@@ -53,6 +55,11 @@ int zn_fs_mkdir(const char *path) { return mkdir(path, 0700); }
 int zn_fs_lstat(int dir, const char *name, struct stat *attributes)
 {
     return fstatat(dir, name, attributes, AT_SYMLINK_NOFOLLOW);
+}
+
+ssize_t zn_fs_readlink(int fd, char *target, size_t bytes)
+{
+    return readlinkat(fd, "", target, bytes);
 }
 
 int zn_fs_rename(int dir, const char *from, const char *to) { return renameat(dir, from, dir, to); }

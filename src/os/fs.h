@@ -24,6 +24,7 @@ ssize_t zn_fs_pread(int fd, void *data, size_t bytes, uint64_t offset);
 ssize_t zn_fs_pwrite(int fd, const void *data, size_t bytes, uint64_t offset);
 int zn_fs_fsync(int fd);
 int zn_fs_fdatasync(int fd);
+int zn_fs_syncfs(int fd);
 int zn_fs_ftruncate(int fd, uint64_t bytes);
 int zn_fs_fstat(int fd, struct stat *attributes);
 /* flock() with LOCK_EX and LOCK_NB. */
@@ -35,6 +36,8 @@ void zn_fs_drop_cache(int fd);
 int zn_fs_mkdir(const char *path);
 /* fstatat() with AT_SYMLINK_NOFOLLOW. */
 int zn_fs_lstat(int dir, const char *name, struct stat *attributes);
+/* readlinkat() of a link that is open with O_PATH. */
+ssize_t zn_fs_readlink(int fd, char *target, size_t bytes);
 /* renameat() within one directory. */
 int zn_fs_rename(int dir, const char *from, const char *to);
 /* unlinkat() of a file. */

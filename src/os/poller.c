@@ -28,6 +28,12 @@ int zn_poll_readable(int fd, int timeout_ms)
     return poll(&watched, 1, timeout_ms);
 }
 
+int zn_poll_writable(int fd)
+{
+    struct pollfd watched = {.fd = fd, .events = POLLOUT};
+    return poll(&watched, 1, -1);
+}
+
 int zn_alarm_open(void) { return timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC); }
 
 int zn_alarm_set(int fd, uint64_t at_us)

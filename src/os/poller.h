@@ -17,6 +17,8 @@ int zn_poller_control(int poller, int operation, int fd, struct epoll_event *eve
 int zn_poller_wait(int poller, struct epoll_event *events, int max, int timeout_ms);
 /* poll() of one descriptor for POLLIN. With a negative descriptor it only waits. */
 int zn_poll_readable(int fd, int timeout_ms);
+/* poll() of one descriptor for POLLOUT, without a timeout. */
+int zn_poll_writable(int fd);
 
 /* timerfd_create(); timerfd_settime() to a time of zn_clock_us(), which is not 0. */
 int zn_alarm_open(void);

@@ -14,6 +14,8 @@
  *
  * The operator's protocols, which the command and the simulator share:
  *
+ *   backup_client.c  takes a backup: from which replica, and the transfer
+ *   destination.c    the file or stream that gets it
  *   reload.c         has a replica read its peers file again
  *   survey.c         whether a change is complete, by the statuses of all replicas
  */

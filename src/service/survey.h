@@ -58,7 +58,8 @@ bool zn_survey_tolerates_failure(const struct zn_survey *survey, size_t *ready);
 /* Whether asked[i] may accept a key that the peers file does not have. Sets `why`, to "" if not. */
 bool zn_survey_has_other_keys(const struct zn_survey *survey, size_t i,
                               char why[ZN_SURVEY_TEXT_MAX]);
-/* Whether every log has followed the peers file, and is up to date everywhere. Sets `why`, to "" if so. */
+/* Whether every log has followed the peers file, and is up to date everywhere. Sets `why`, to ""
+ * if so. */
 bool zn_survey_is_complete(const struct zn_survey *survey, char why[ZN_SURVEY_TEXT_MAX]);
 
 #endif

@@ -7,7 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/survivors.h"
+#include "os/clock.h"
+#include "service/backup_client.h"
 #include "service/reload.h"
 #include "service/survey.h"
 #include "sim/deployment.h"
@@ -17,6 +18,8 @@
 #include "storage/snapshot_file.h"
 
 #define TIMEOUT_MS 3000
+#define BACKUP_MS 50000            /* then the check of liveness gets its turn */
+#define BACKUP_PATH "/data/backup" /* unlike /etc, it has faults */
 #define GREEDY_CHUNKS 500
 
 struct client {
@@ -272,50 +275,61 @@ static zmqnet_receipt *ask_log(const struct client *client, unsigned log,
     return receipt;
 }
 
-/* An entry that is at or after all that were acknowledged. 0: the replica does not say. */
-static uint64_t ask_read_index(const struct client *client, unsigned log)
+/* `zmqnet backup -n`. Returns the last entry of the backup, or 0. */
+static uint64_t back_up_by_name(const struct client *client, const struct sim_host *replica,
+                                unsigned log, bool has_leader, struct zmqnet_diag *why)
 {
-    const struct zn_log_request request = {
-        .operation = ZN_LOG_READ_INDEX,
-        .timeout_ms = TIMEOUT_MS / 2,
+    struct zn_backup b = {
+        .options.node = client->node,
+        .options.log = sim_log_name(log),
+        .options.from = replica->name,
+        .options.deadline_us = zn_clock_us() + BACKUP_MS * ZN_MS,
+        .diag.text = "no leader confirms it, or the file has failed",
     };
-    struct zn_log_response response;
-    zmqnet_receipt *receipt = ask_log(client, log, request, &response);
-    zmqnet_receipt_free(&receipt);
-    return response.index;
+    struct zn_destination to;
+    bool is_made = zn_destination_find(&to, BACKUP_PATH) == 0 && zn_destination_open(&to) == 0 &&
+                   zn_backup_choose(&b) == 0 && (b.is_confirmed || !has_leader) &&
+                   zn_backup_fetch(&b, &to) == 0 && zn_destination_publish(&to) == 0;
+    zn_backup_close(&b);
+    zn_destination_close(&to);
+    *why = b.diag;
+    return is_made ? b.check.header.of.index : 0;
 }
 
-/* index 0: all that the replica has. Returns the last entry of the verified file, or 0. */
-static uint64_t copy_snapshot(const struct client *client, unsigned log, uint64_t index,
-                              const struct sim_wait *wait)
+/* The last entry of the backup at the console, which has to be whole; 0: there is none. */
+static uint64_t inspect_backup(void)
 {
-    struct sim_inode *file =
-        sim_disk_replace(sim_world.console->disk, sim_path_of_backup(log).text, false);
-    struct zn_snapshot_check check = {0};
+    struct zn_snapshot_reader reader;
     struct zn_fault fault;
-    while (file->bytes == 0 || file->bytes < check.header.of.bytes) {
-        const struct zn_log_request request = {
-            .operation = ZN_LOG_BACKUP_CHUNK,
-            .index = index,
-            .offset = file->bytes,
-        };
-        struct zn_log_response response;
-        zmqnet_receipt *receipt = ask_log(client, log, request, &response);
-        if (!receipt)
-            return 0;
-        const uint8_t *chunk = response.reply;
-        size_t bytes = response.reply_bytes;
-        bool fits = bytes == 0 || zn_snapshot_check_chunk(&check, chunk, bytes, "", &fault) == 0;
-        sim_file_write(file, chunk, bytes, file->bytes);
-        zmqnet_receipt_free(&receipt);
-        if (!fits)
-            return 0; /* the replica has made another snapshot meanwhile */
-        if (bytes == 0)
-            sim_keep_waiting(wait, "log %u: makes no snapshot for a backup", log);
-        else if (index != 0)
-            index = check.header.of.index;
+    if (!sim_disk_find(sim_world.console->disk, BACKUP_PATH))
+        return 0;
+    if (zn_snapshot_open_backup(&reader, BACKUP_PATH, &fault) != 0 ||
+        zn_snapshot_verify(&reader, &fault) != 0)
+        SIM_FAIL(INTEGRITY, NULL, "the backup cannot be restored: %s", fault.what);
+    uint64_t last = reader.header.of.index;
+    zn_snapshot_close(&reader);
+    return last;
+}
+
+/* One try, after which the console's disk loses power. Returns as back_up_by_name(). */
+static uint64_t try_backup(const struct client *client, const struct sim_host *replica,
+                           unsigned log, bool has_leader, struct zmqnet_diag *why)
+{
+    struct sim_machine *console = sim_world.console;
+    bool had_backup = sim_disk_find(console->disk, BACKUP_PATH) != NULL;
+    if (sim_one_in(4)) {
+        console->faults.until_us[SIM_FAULT_WRITE_ERRORS] = sim_world.faults_until_us;
+        console->faults.amount[SIM_FAULT_WRITE_ERRORS] = 4;
     }
-    return check.header.of.index;
+    uint64_t last = back_up_by_name(client, replica, log, has_leader, why);
+    console->faults.until_us[SIM_FAULT_WRITE_ERRORS] = 0;
+    sim_disk_lose_power(console->disk);
+    uint64_t found = inspect_backup();
+    if (last != 0 && found != last)
+        SIM_FAIL(INTEGRITY, NULL, "log %u: a backup that was reported is not on the disk", log);
+    if (had_backup && found == 0)
+        SIM_FAIL(INTEGRITY, NULL, "log %u: a failed backup has destroyed the last one", log);
+    return last;
 }
 
 static void ignore_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *arg)
@@ -338,7 +352,11 @@ static void ask_greedily(const struct client *client, unsigned log, uint64_t ind
         (void)!zmqnet_request_async(client->node, NULL, message, bytes, &call, ignore_receipt,
                                     NULL);
     }
-    (void)ask_read_index(client, log); /* behind them */
+    const struct zn_log_request behind_them = {.operation = ZN_LOG_READ_INDEX,
+                                               .timeout_ms = TIMEOUT_MS / 2};
+    struct zn_log_response response;
+    zmqnet_receipt *receipt = ask_log(client, log, behind_them, &response);
+    zmqnet_receipt_free(&receipt);
 }
 
 uint64_t sim_command_backup(const struct sim_host *replica, unsigned log, bool has_leader)
@@ -347,15 +365,11 @@ uint64_t sim_command_backup(const struct sim_host *replica, unsigned log, bool h
     struct sim_wait wait = sim_wait_for(replica);
     const struct sim_process *process = replica->now.process;
     uint64_t floor = has_leader ? sim_history_floor(log) : replica->logs[log].state.length;
-    uint64_t last = 0;
-    for (;;) {
-        uint64_t index = has_leader ? ask_read_index(&client, log) : 0;
-        if (index != 0 || !has_leader)
-            last = copy_snapshot(&client, log, index, &wait);
-        if (last != 0)
-            break;
-        sim_keep_waiting(&wait, "log %u: gives no backup", log);
-    }
+    struct zmqnet_diag why;
+    uint64_t last;
+    while ((last = try_backup(&client, replica, log, has_leader, &why)) == 0)
+        sim_keep_waiting(&wait, "log %u: gives no backup: %s", log, why.text);
+    sim_deploy_copy(BACKUP_PATH, sim_world.console, sim_path_of_backup(log).text);
     /* A replica may apply what only the disks of others have, and then forgets it in a crash. */
     if (!has_leader && replica->now.process != process)
         floor = 0;
@@ -380,39 +394,39 @@ void sim_command_diff(const struct sim_host *replica, unsigned log)
     zmqnet_close(&client.node);
 }
 
-/* The response has only its numbers. */
-static struct zn_log_response ask_until_answered(const struct sim_host *replica, unsigned log,
-                                                 struct zn_log_request request)
+/* The operator reads which replicas the command has skipped, and tries again if it needs one. */
+static const struct sim_host *find_skipped(const struct zn_backup *b,
+                                           struct sim_host *const *survivors, int n)
 {
-    struct client client = client_open(replica);
-    struct sim_wait wait = sim_wait_for(replica);
-    struct zn_log_response response;
-    zmqnet_receipt *receipt;
-    while ((receipt = ask_log(&client, log, request, &response)) == NULL)
-        sim_keep_waiting(&wait, "log %u: does not answer operation %d", log, request.operation);
-    zmqnet_receipt_free(&receipt);
-    zmqnet_close(&client.node);
-    return response;
+    const struct sim_host *skipped = NULL;
+    zmqnet_peers *peers = zmqnet_node_peers(b->options.node);
+    for (int i = 0; i < n && !b->is_confirmed; i++) {
+        int at = zmqnet_peers_find(peers, survivors[i]->name);
+        assert(at >= 0);
+        if (b->survivors.positions[at].holds == ZN_LOG_HOLDS_NOTHING)
+            skipped = survivors[i];
+    }
+    zmqnet_peers_free(&peers);
+    return skipped;
 }
 
 const struct sim_host *sim_command_choose_survivor(struct sim_host *const *survivors, int n,
                                                    unsigned log)
 {
-    struct zn_log_position positions[SIM_REPLICAS_MAX];
-    for (int i = 0; i < n; i++) {
-        struct sim_wait wait = sim_wait_for(survivors[i]);
-        for (;;) {
-            const struct zn_log_request request = {.operation = ZN_LOG_POSITION};
-            const struct zn_log_response response = ask_until_answered(survivors[i], log, request);
-            positions[i] = zn_log_position_of(&response);
-            if (positions[i].holds != ZN_LOG_HOLDS_NOTHING)
-                break;
-            sim_keep_waiting(&wait, "log %u: has no entries", log);
+    struct client client = client_open(NULL);
+    struct sim_wait wait = sim_wait_for(NULL);
+    for (;;) {
+        struct zn_backup b = {
+            .options = {.node = client.node, .log = sim_log_name(log), .survivors = true}};
+        int rc = zn_backup_choose(&b);
+        zn_backup_close(&b);
+        wait.host = find_skipped(&b, survivors, n);
+        if (rc == 0 && !wait.host) {
+            zmqnet_close(&client.node);
+            return sim_host_named(b.via);
         }
+        sim_keep_waiting(&wait, "log %u: %s", log, wait.host ? "shows no entries" : b.diag.text);
     }
-    int chosen = zn_survivors_choose(positions, n);
-    assert(chosen >= 0);
-    return survivors[chosen];
 }
 
 void sim_command_accept(const struct sim_host *replica)
@@ -422,5 +436,12 @@ void sim_command_accept(const struct sim_host *replica)
         .index = 1,
         .last_index = UINT64_MAX,
     };
-    (void)ask_until_answered(replica, 0, request);
+    struct client client = client_open(replica);
+    struct sim_wait wait = sim_wait_for(replica);
+    struct zn_log_response response;
+    zmqnet_receipt *receipt;
+    while ((receipt = ask_log(&client, 0, request, &response)) == NULL)
+        sim_keep_waiting(&wait, "does not accept its state");
+    zmqnet_receipt_free(&receipt);
+    zmqnet_close(&client.node);
 }

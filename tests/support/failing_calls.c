@@ -41,12 +41,12 @@ int openat64(int dir, const char *name, int flags, ...)
     return fails_on(call, dir) ? -1 : REAL(openat64)(dir, name, flags, 0600);
 }
 
-ssize_t write(int fd, const void *data, size_t bytes)
+ssize_t pwrite64(int fd, const void *data, size_t bytes, off64_t offset)
 {
     if (!fails_on("write", fd))
-        return REAL(write)(fd, data, bytes);
+        return REAL(pwrite64)(fd, data, bytes, offset);
     char other = (char)~*(const char *)data;
-    return getenv("FAIL_SILENTLY") ? REAL(write)(fd, &other, 1) : -1;
+    return getenv("FAIL_SILENTLY") ? REAL(pwrite64)(fd, &other, 1, offset) : -1;
 }
 
 ssize_t pread64(int fd, void *data, size_t bytes, off64_t offset)

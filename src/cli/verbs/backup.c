@@ -1,52 +1,37 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * `zmqnet backup FILE`: an online backup of the replicated state.
- *
- * The backup contains every entry acknowledged before the command began. A replica named with -n
- * also serves a backup while there is no leader: after a permanent loss of quorum, that is the best
- * that is left. --survivors finds the replica that has most (cluster/survivors.h).
- *
- * Each chunk is verified before it is written, and a file is read back before it replaces the last
- * backup. docs/reference/log-protocol.md describes the protocol.
+ * service/backup_client.h takes it; here are the messages, the signals and the timeout.
  */
 #include <errno.h>
 #include <inttypes.h>
 #include <signal.h>
-#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/time.h>
 #include <unistd.h>
 
 #include "cli/command.h"
-#include "cli/destination.h"
 #include "cli/output.h"
 #include "cli/verbs/verbs.h"
 #include "cluster/survivors.h"
 #include "format/receipt.h"
 #include "os/clock.h"
-#include "storage/snapshot_file.h"
+#include "service/backup_client.h"
 #include "zmqnet_raft.h"
 
-#define LEADER_MS 3000 /* for a replica that confirms what is acknowledged */
-#define SURVIVOR_MS 2000
-#define CHUNK_MS 30000 /* for a chunk, over a slow link */
-#define RETRY_US 50000 /* while the replica takes a snapshot */
 #define PROGRESS_US (5 * ZN_SECOND)
-#define TRIES 3 /* a replica replaces a snapshot that has turned out bad */
 
-struct backup {
+/* Static, for the handlers of signals and of exit(). */
+static struct backup {
     struct zn_options o;
     const zmqnet_peers *peers;
-    char via[ZN_NAME_MAX + 1]; /* the replica that serves the backup */
+    struct zn_backup job;
     struct zn_destination to;
-    bool is_confirmed;              /* a leader has confirmed that the backup is up to date */
-    bool is_diverged;               /* the replica says that its state is */
-    uint64_t index;                 /* that the backup has to reach */
-    struct zn_snapshot_check check; /* of what has been written */
-    int failures_n;
-    uint64_t asked_us;    /* for the first chunk */
-    uint64_t progress_us; /* when the progress was last shown */
-};
+    bool is_stdout, is_stderr; /* the backup goes there, so nothing else may */
+    uint64_t asked_us;         /* for the first chunk */
+    uint64_t progress_us;      /* when the progress was last shown */
+} backup;
 
 static _Noreturn void file_failed(const struct backup *b)
 {
@@ -60,12 +45,12 @@ static _Noreturn void file_failed(const struct backup *b)
 
 /* ---- messages ---- */
 
-static _Noreturn void report(const struct backup *b, const struct zn_log_answer *answer)
+static int report_answer(const struct backup *b, const struct zn_log_answer *answer)
 {
     struct zn_problem problem;
     const char *via = b->o.name != NULL ? b->o.name : answer->receipt->via;
     int result = answer->response.status;
-    if (result == ZMQNET_ENOLEADER || (result == ZMQNET_EUNKNOWN && b->via[0] == '\0'))
+    if (result == ZMQNET_ENOLEADER || (result == ZMQNET_EUNKNOWN && b->job.via[0] == '\0'))
         zn_problem_set(&problem, ZN_PROBLEM_NO_QUORUM,
                        "--survivors takes the most up-to-date log that is left, and -n NAME that "
                        "of one replica",
@@ -82,24 +67,65 @@ static _Noreturn void report(const struct backup *b, const struct zn_log_answer 
                        "%s: no backup was made, since the replica did not answer in time", via);
     else
         zn_command_log_problem(answer, via, b->peers, &problem);
-    zn_command_exit(zn_command_report(&b->o, &problem));
+    return zn_command_report(&b->o, &problem);
+}
+
+/* Returns the exit code. */
+static int report_failure(const struct backup *b)
+{
+    const struct zn_options *o = &b->o;
+    const struct zn_backup *job = &b->job;
+    const char *why = job->diag.text;
+    const char *hint = "run the command again";
+    switch (job->failure) {
+    case ZN_BACKUP_LOCAL:
+        return zn_command_problem(o, zn_problem_kind_of(job->diag.code), "", "%s", why);
+    case ZN_BACKUP_REQUEST:
+        return report_answer(b, &(struct zn_log_answer){job->receipt, job->response});
+    case ZN_BACKUP_NO_SURVIVOR:
+        return zn_command_problem(o, ZN_PROBLEM_NO_QUORUM,
+                                  "start the survivors with their data directories",
+                                  "no backup was made, since %s", why);
+    case ZN_BACKUP_SURVIVORS_TIE:
+        return zn_command_problem(o, ZN_PROBLEM_FAILED,
+                                  "stop those with the wrong one, or name one with -n",
+                                  "no backup was made, since %s", why);
+    case ZN_BACKUP_WRITE:
+        return zn_command_problem(o, ZN_PROBLEM_FAILED, "", "%s: %s", o->args[0], why);
+    case ZN_BACKUP_OTHER_BYTES:
+        return zn_command_problem(o, ZN_PROBLEM_FAILED, "redirect with >, or name the file",
+                                  "%s: %s", o->args[0], why);
+    case ZN_BACKUP_READ_BACK:
+        return zn_command_problem(o, ZN_PROBLEM_FAILED, zn_fault_remedy(job->error),
+                                  "%s: no backup was made, since %s", o->args[0], why);
+    case ZN_BACKUP_BAD_SNAPSHOT:
+        hint = "run the command again, or ask another replica with -n";
+        break;
+    case ZN_BACKUP_BAD_HEADER:
+        hint = "if the replica runs zmqnet 0.1.0, use the command of that version";
+        break;
+    case ZN_BACKUP_BAD_CHUNK: break;
+    }
+    return zn_command_problem(o, ZN_PROBLEM_FAILED, hint, "%s: no backup was made: %s", job->via,
+                              why);
 }
 
 /* Not into a backup that goes to standard error. */
-#define WARN(b, ...) ((b)->to.is_stderr ? (void)0 : zn_output_warn(__VA_ARGS__))
+#define WARN(b, ...) ((b)->is_stderr ? (void)0 : zn_output_warn(__VA_ARGS__))
 
-static void show_progress(struct backup *b)
+static void show_progress(void)
 {
+    struct backup *b = &backup;
     uint64_t now_us = zn_clock_us();
     if (b->o.quiet || b->o.json || now_us < b->progress_us + PROGRESS_US)
         return;
     b->progress_us = now_us;
-    if (b->check.offset == 0)
-        WARN(b, "%s is taking a snapshot, for %" PRIu64 " s now", b->via,
+    if (b->job.check.offset == 0)
+        WARN(b, "%s is taking a snapshot, for %" PRIu64 " s now", b->job.via,
              (uint64_t)((now_us - b->asked_us) / ZN_SECOND));
     else
-        WARN(b, "%s has sent %.1f of %.1f MiB", b->via, (double)b->check.offset / (1 << 20),
-             (double)b->check.header.of.bytes / (1 << 20));
+        WARN(b, "%s has sent %.1f of %.1f MiB", b->job.via, (double)b->job.check.offset / (1 << 20),
+             (double)b->job.check.header.of.bytes / (1 << 20));
 }
 
 /* ---- the timeout ---- */
@@ -111,7 +137,7 @@ static struct zn_text timeout_object, timeout_line;
 static void on_timeout(int signal)
 {
     (void)signal;
-    zn_destination_discard();
+    zn_destination_discard(&backup.to);
     (void)!write(STDOUT_FILENO, timeout_object.bytes, timeout_object.n);
     (void)!write(STDERR_FILENO, timeout_line.bytes, timeout_line.n);
     _exit(ZN_EXIT_UNKNOWN);
@@ -138,40 +164,14 @@ static void begin_timeout(const struct zn_options *o)
     set_timer(o->timeout_us);
 }
 
-/* ---- survivors ---- */
-
-struct survivors {
-    int n;
-    bool has_answered[ZN_REPLICAS_MAX];
-    struct zn_log_position positions[ZN_REPLICAS_MAX];
-};
-
-static const char *name_of(const struct backup *b, int i)
-{
-    return zmqnet_peers_get(b->peers, (size_t)i)->name;
-}
-
-/* Each one directly, since they may not reach each other. */
-static void ask_survivors(const struct backup *b, struct survivors *all)
-{
-    all->n = (int)zmqnet_peers_count(b->peers);
-    const struct zn_log_request request = zn_command_log_request(&b->o, ZN_LOG_POSITION);
-    for (int i = 0; i < all->n; i++) {
-        zn_command_client(&b->o, b->peers, name_of(b, i), true);
-        struct zn_log_answer answer = zn_command_ask_log(&b->o, NULL, &request, SURVIVOR_MS);
-        all->has_answered[i] = answer.response.status == 0;
-        if (all->has_answered[i])
-            all->positions[i] = zn_log_position_of(&answer.response);
-        zmqnet_receipt_free(&answer.receipt);
-    }
-}
+/* ---- what the backup has ---- */
 
 /* chosen NULL: there is none. */
-static void explain_survivor(const struct backup *b, const struct survivors *all, int i,
+static void explain_survivor(const struct backup *b, const struct zn_backup_survivors *all, int i,
                              const struct zn_log_position *chosen)
 {
     const struct zn_log_position *position = &all->positions[i];
-    const char *name = name_of(b, i);
+    const char *name = zmqnet_peers_get(b->peers, (size_t)i)->name;
     if (!all->has_answered[i])
         WARN(b, "%s is skipped: it does not answer, or runs without a log", name);
     else if (position->holds == ZN_LOG_HOLDS_NOTHING)
@@ -191,204 +191,115 @@ static void explain_survivor(const struct backup *b, const struct survivors *all
              name, position->index, position->term);
 }
 
-static const char *choose_survivor(const struct backup *b)
+static void explain_choice(const struct backup *b)
 {
-    static struct survivors all;
-    ask_survivors(b, &all);
-    int chosen = zn_survivors_choose(all.positions, all.n);
-    for (int i = 0; i < all.n; i++)
-        explain_survivor(b, &all, i, chosen < 0 ? NULL : &all.positions[chosen]);
-    if (chosen == ZN_SURVIVORS_TIE)
-        zn_command_fail(&b->o, ZN_PROBLEM_FAILED,
-                        "stop those with the wrong one, or name one with -n",
-                        "no backup was made, since the survivors have different logs");
-    if (chosen == ZN_SURVIVORS_NONE)
-        zn_command_fail(&b->o, ZN_PROBLEM_NO_QUORUM,
-                        "start the survivors with their data directories",
-                        "no backup was made, since no replica that answers has a usable state");
-    return name_of(b, chosen);
-}
-
-/* ---- the transfer ---- */
-
-/* The replica runs and has the log, but cannot confirm that it is up to date. */
-static bool is_unconfirmed(const struct zn_log_answer *answer)
-{
-    int status = answer->response.status;
-    return answer->receipt->status == ZMQNET_EREFUSED && status != ZMQNET_ENOLOG &&
-           status != ZMQNET_ESECURITY;
-}
-
-static bool is_disputed(const struct backup *b)
-{
-    const struct zn_log_request request = zn_command_log_request(&b->o, ZN_LOG_POSITION);
-    struct zn_log_answer answer = zn_command_ask_log(&b->o, NULL, &request, SURVIVOR_MS);
-    zmqnet_receipt_free(&answer.receipt);
-    return answer.response.holds == ZN_LOG_HOLDS_DISPUTED_STATE;
-}
-
-/* Chooses a replica, and gets the read index that the backup must reach. */
-static void choose_source(struct backup *b)
-{
-    struct zn_log_request request = zn_command_log_request(&b->o, ZN_LOG_READ_INDEX);
-    request.timeout_ms = LEADER_MS - LEADER_MS / 8; /* it gives up first, and can say why */
-    zn_command_client(&b->o, b->peers, b->o.name, true);
-    struct zn_log_answer answer = zn_command_ask_log(&b->o, NULL, &request, LEADER_MS);
-    const struct zn_log_response *response = &answer.response;
-    b->is_confirmed = response->status == 0;
-    b->index = response->index;
-    bool is_bad_name = response->status == ZMQNET_ENOLOG && response->text_bytes > 0;
-    const char *via = b->o.name;
-    if (b->is_confirmed)
-        via = answer.receipt->via;
-    else if (b->o.survivors && !is_bad_name)
-        via = choose_survivor(b);
-    else if (b->o.name == NULL || !is_unconfirmed(&answer))
-        report(b, &answer);
-    b->is_diverged = b->o.name != NULL && response->status == ZMQNET_EDIFFERS;
-    snprintf(b->via, sizeof b->via, "%s", via);
-    zmqnet_receipt_free(&answer.receipt);
-    zn_command_client(&b->o, b->peers, b->via, true);
-    if (is_disputed(b))
+    const struct zn_backup_survivors *all = &b->job.survivors;
+    for (int i = 0; i < all->n; i++)
+        explain_survivor(b, all, i, all->chosen < 0 ? NULL : &all->positions[all->chosen]);
+    if (b->job.is_disputed)
         WARN(b,
              "the state of %s differs from that of another member, and no majority says who is "
              "right: -n NAME takes the one that you trust",
-             b->via);
-}
-
-/* Only a file can be rewound: a stream fails once anything has been written. */
-static void restart_transfer(struct backup *b, const char *hint, const char *why, size_t why_bytes)
-{
-    b->failures_n++;
-    if (b->failures_n == TRIES || (b->check.offset > 0 && !b->to.temporary))
-        zn_command_fail(&b->o, ZN_PROBLEM_FAILED, hint, "%s: no backup was made: %.*s", b->via,
-                        (int)why_bytes, why);
-    if (b->to.temporary && zn_destination_rewind(&b->to) != 0)
-        file_failed(b);
-    b->check = (struct zn_snapshot_check){0};
-}
-
-static void store_chunk(struct backup *b, const uint8_t *chunk, size_t bytes)
-{
-    struct zn_fault fault;
-    bool is_first = b->check.offset == 0;
-    if (zn_snapshot_check_chunk(&b->check, chunk, bytes, "", &fault) != 0) {
-        const char *hint = "run the command again";
-        if (is_first)
-            hint = "if the replica runs zmqnet 0.1.0, use the command of that version";
-        restart_transfer(b, hint, fault.what, strlen(fault.what));
-    } else if (zn_destination_write(&b->to, chunk, bytes) != 0) {
-        file_failed(b);
-    }
-}
-
-static void fetch_chunk(struct backup *b)
-{
-    struct zn_log_request request = zn_command_log_request(&b->o, ZN_LOG_BACKUP_CHUNK);
-    request.offset = b->check.offset;
-    if (b->is_confirmed)
-        request.index = b->check.offset == 0 ? b->index : b->check.header.of.index;
-    struct zn_log_answer answer = zn_command_ask_log(&b->o, NULL, &request, CHUNK_MS);
-    const struct zn_log_response *response = &answer.response;
-    if (response->status != 0 && response->may_retry && response->text_bytes > 0)
-        restart_transfer(b, "run the command again, or ask another replica with -n", response->text,
-                         response->text_bytes);
-    else if (response->status != 0)
-        report(b, &answer);
-    else if (response->reply_bytes == 0)
-        usleep(RETRY_US);
-    else
-        store_chunk(b, response->reply, response->reply_bytes);
-    zmqnet_receipt_free(&answer.receipt);
+             b->job.via);
 }
 
 static void report_done(const struct backup *b, uint64_t elapsed_us)
 {
-    const struct zn_raft_snapshot *made = &b->check.header.of;
+    const struct zn_raft_snapshot *made = &b->job.check.header.of;
     struct zn_text out = {0};
     if (b->o.json)
         zn_json_add(&out,
                     "{'v':1,'ok':true,'via':%s,'index':%ju,'bytes':%ju,'complete':%hhd,"
                     "'elapsed_us':%ju}\n",
-                    b->via, made->index, made->bytes, b->is_confirmed, elapsed_us);
-    else if (!b->to.is_stdout)
-        zn_text_printf(&out, "%s  entry %ju, %ju bytes in %s\n", b->via, made->index, made->bytes,
-                       ZN_DURATION(elapsed_us));
+                    b->job.via, made->index, made->bytes, b->job.is_confirmed, elapsed_us);
+    else if (!b->is_stdout)
+        zn_text_printf(&out, "%s  entry %ju, %ju bytes in %s\n", b->job.via, made->index,
+                       made->bytes, ZN_DURATION(elapsed_us));
     zn_output_text(&out);
-    if (b->is_diverged)
+    if (b->job.is_diverged)
         WARN(b,
              "the state of %s differs from that of most members: this backup has that state, and "
              "may end with entries that were never acknowledged",
-             b->via);
-    else if (!b->is_confirmed)
+             b->job.via);
+    else if (!b->job.is_confirmed)
         WARN(b,
              "no leader has confirmed this backup (`zmqnet status` says why): it has "
              "what %s has, except for quarantined files, and its last entries may "
              "never have been acknowledged",
-             b->via);
+             b->job.via);
 }
 
 /* ---- the file ---- */
 
-static void read_back(const struct backup *b)
+static void exit_by_signal(int signal)
 {
-    struct zn_snapshot_reader reader;
-    struct zn_fault fault;
-    struct zn_datafile file = {.kind = ZN_DATAFILE_UNFINISHED};
-    snprintf(file.name, sizeof file.name, "%s", b->to.temporary);
-    int rc = zn_snapshot_open(&reader, b->to.directory_fd, file, ZN_IO_DIRECT, &fault);
-    reader.input.ahead_bytes = ZN_SNAPSHOT_SYNC_BYTES;
-    if (rc == 0)
-        rc = zn_snapshot_verify(&reader, &fault);
-    zn_snapshot_close(&reader);
-    if (rc != 0)
-        zn_command_fail(&b->o, ZN_PROBLEM_FAILED, zn_fault_remedy(fault.error),
-                        "%s: no backup was made, since the new file cannot be read back: %s",
-                        b->o.args[0], fault.what);
+    zn_destination_discard(&backup.to);
+    _exit(zn_command_signal_exit(signal));
 }
 
-static void finish_file(struct backup *b)
+static void discard(void) { zn_destination_discard(&backup.to); }
+
+static void open_destination(struct backup *b)
 {
-    if (zn_destination_sync(&b->to) != 0)
+    if (strcmp(b->o.args[0], "-") == 0)
+        zn_destination_inherit(&b->to, STDOUT_FILENO);
+    else if (zn_destination_find(&b->to, b->o.args[0]) != 0)
         file_failed(b);
-    struct stat file;
-    if (fstat(b->to.fd, &file) == 0 && S_ISREG(file.st_mode) &&
-        (uint64_t)file.st_size != b->check.offset)
-        zn_command_fail(&b->o, ZN_PROBLEM_FAILED, "redirect with >, or name the file",
-                        "%s: the file has other bytes beside the backup, and cannot be restored",
-                        b->o.args[0]);
-    if (b->to.temporary)
-        read_back(b);
-    set_timer(0); /* the backup is whole */
-    if (b->to.temporary && zn_destination_publish(&b->to) != 0)
+    if (!b->to.is_stream) {
+        signal(SIGINT, exit_by_signal);
+        signal(SIGTERM, exit_by_signal);
+        if (signal(SIGHUP, exit_by_signal) == SIG_IGN)
+            signal(SIGHUP, SIG_IGN); /* nohup(1) */
+        signal(SIGXFSZ, SIG_IGN);
+    }
+    atexit(discard);
+    if (zn_destination_open(&b->to) != 0)
         file_failed(b);
+    if (isatty(b->to.fd))
+        zn_command_fail(&b->o, ZN_PROBLEM_USAGE, "name a file, or redirect",
+                        "a backup is not written to a terminal");
+    b->is_stdout = zn_destination_is_behind(&b->to, STDOUT_FILENO);
+    b->is_stderr = zn_destination_is_behind(&b->to, STDERR_FILENO);
+    if (b->is_stdout)
+        b->o.json = false;
 }
 
 int zn_cmd_backup(const struct zn_options *o)
 {
     uint64_t begun_us = zn_clock_us();
-    struct backup b = {.o = *o, .peers = zn_command_peers(o, false)};
+    struct backup *b = &backup;
+    b->o = *o;
+    b->peers = zn_command_peers(o, false);
     if (o->survivors && o->name != NULL)
         zn_command_fail(o, ZN_PROBLEM_USAGE, "leave one of them out",
                         "--survivors chooses the replica, and -n names one");
     if (o->timeout_us != 0)
         begin_timeout(o);
-    /* Before the client has descriptors, which /dev/fd/N could name. */
-    if (zn_destination_open(&b.to, o->args[0]) != 0)
-        file_failed(&b);
-    if (isatty(b.to.fd))
-        zn_command_fail(o, ZN_PROBLEM_USAGE, "name a file, or redirect",
-                        "a backup is not written to a terminal");
-    if (b.to.is_stdout)
-        b.o.json = false; /* stdout carries nothing but the backup */
-    choose_source(&b);
-    b.asked_us = zn_clock_us();
-    b.progress_us = b.asked_us;
-    while (b.check.offset == 0 || b.check.offset < b.check.header.of.bytes) {
-        show_progress(&b);
-        fetch_chunk(&b);
-    }
-    finish_file(&b);
-    report_done(&b, zn_clock_us() - begun_us);
+    open_destination(b); /* before the client has descriptors, which /dev/fd/N could name */
+    zn_command_check_log_name(&b->o);
+    b->job.options = (struct zn_backup_options){
+        .node = zn_command_client(&b->o, b->peers, NULL, false),
+        .log = o->log_name,
+        .from = o->name,
+        .survivors = o->survivors,
+        .shares_logger = true,
+        .on_progress = show_progress,
+    };
+    int rc = zn_backup_choose(&b->job);
+    explain_choice(b);
+    b->asked_us = zn_clock_us();
+    b->progress_us = b->asked_us;
+    if (rc == 0)
+        rc = zn_backup_fetch(&b->job, &b->to);
+    set_timer(0); /* the backup is whole, or has failed */
+    if (rc != 0)
+        rc = report_failure(b);
+    zn_backup_close(&b->job);
+    zmqnet_close(&b->job.options.node);
+    if (rc != 0)
+        return rc;
+    if (!b->to.is_stream && zn_destination_publish(&b->to) != 0)
+        file_failed(b);
+    report_done(b, zn_clock_us() - begun_us);
     return 0;
 }

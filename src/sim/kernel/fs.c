@@ -388,6 +388,21 @@ int zn_fs_lstat(int dir, const char *name, struct stat *attributes)
     return look_up(dir, name, READS, &found) ? describe(found.inode, attributes) : -1;
 }
 
+ssize_t zn_fs_readlink(int fd, char *target, size_t bytes)
+{
+    (void)file_of(fd);
+    (void)target;
+    (void)bytes;
+    return sim_errno(EINVAL);
+}
+
+/* Only needed for a directory that its user may not read. */
+int zn_fs_syncfs(int fd)
+{
+    (void)file_of(fd);
+    return sim_errno(ENOSYS);
+}
+
 int zn_fs_access(const char *path)
 {
     struct stat attributes;

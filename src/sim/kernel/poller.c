@@ -109,6 +109,14 @@ int zn_poller_wait(int poller_fd, struct epoll_event *events, int max, int timeo
     return n;
 }
 
+/* Its caller tries again in any case. */
+int zn_poll_writable(int fd)
+{
+    (void)sim_descriptor_get(fd, NULL);
+    sim_sleep(ZN_MS);
+    return 1;
+}
+
 /* ---- timerfd and eventfd: the library never reads them, so each is a flag ---- */
 
 struct flag {

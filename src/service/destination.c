@@ -1,39 +1,18 @@
 /* SPDX-License-Identifier: MIT */
-#include "cli/destination.h"
+#include "service/destination.h"
 
 #include <assert.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
-#include <poll.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
-#include "cli/command.h"
 #include "os/entropy.h"
 #include "os/file.h"
-#include "os/fs.h"
+#include "os/poller.h"
 
 #define LINKS_MAX 40 /* as in the kernel */
-
-static char temporary[48];
-static volatile sig_atomic_t temporary_directory = -1; /* -1: there is no such file */
-
-void zn_destination_discard(void)
-{
-    if (temporary_directory != -1)
-        unlinkat(temporary_directory, temporary, 0);
-}
-
-static void exit_by_signal(int signal)
-{
-    zn_destination_discard();
-    _exit(zn_command_signal_exit(signal));
-}
 
 static int fail(int error)
 {
@@ -44,7 +23,7 @@ static int fail(int error)
 static bool is_open_as(int fd, const struct stat *file)
 {
     struct stat opened;
-    return fstat(fd, &opened) == 0 && opened.st_dev == file->st_dev &&
+    return zn_fs_fstat(fd, &opened) == 0 && opened.st_dev == file->st_dev &&
            opened.st_ino == file->st_ino && opened.st_uid == file->st_uid;
 }
 
@@ -93,12 +72,12 @@ static int follow(struct zn_destination *to, int link_fd, const struct stat *lin
 {
     struct stat descriptors;
     char target[PATH_MAX] = "";
-    if (rest[0] == '\0' && stat("/proc/self/fd", &descriptors) == 0 &&
+    if (rest[0] == '\0' && zn_fs_lstat(AT_FDCWD, "/proc/self/fd", &descriptors) == 0 &&
         is_open_as(to->directory_fd, &descriptors)) {
         to->fd = (int)strtol(to->name, NULL, 10);
         return 0;
     }
-    if (check_owner(to, link) != 0 || readlinkat(link_fd, "", target, sizeof target - 1) < 0)
+    if (check_owner(to, link) != 0 || zn_fs_readlink(link_fd, target, sizeof target - 1) < 0)
         return -1;
     size_t n = strlen(target);
     if (n + 1 + strlen(rest) >= sizeof target)
@@ -125,7 +104,7 @@ static int resolve(struct zn_destination *to, const char *path, struct stat *fil
         int fd = zn_fs_open(to->directory_fd, to->name, O_PATH | O_NOFOLLOW);
         if (fd < 0)
             return errno == ENOENT && rest[0] == '\0' ? 0 : -1;
-        rc = fstat(fd, file);
+        rc = zn_fs_fstat(fd, file);
         if (rc == 0 && S_ISLNK(file->st_mode)) {
             links_n++;
             if (links_n > LINKS_MAX)
@@ -141,94 +120,109 @@ static int resolve(struct zn_destination *to, const char *path, struct stat *fil
     return rc;
 }
 
-static int open_stream(struct zn_destination *to, const struct stat *seen)
+int zn_destination_find(struct zn_destination *to, const char *path)
 {
-    if (S_ISFIFO(seen->st_mode) && check_owner(to, seen) != 0)
-        return -1;
-    to->fd = zn_fs_open(to->directory_fd, to->name, O_WRONLY | O_NOFOLLOW);
-    if (to->fd < 0)
-        return -1;
-    to->is_untrusted = !is_open_as(to->fd, seen);
-    return to->is_untrusted ? fail(EACCES) : 0;
-}
-
-static int open_temporary(struct zn_destination *to)
-{
-    signal(SIGINT, exit_by_signal);
-    signal(SIGTERM, exit_by_signal);
-    if (signal(SIGHUP, exit_by_signal) == SIG_IGN)
-        signal(SIGHUP, SIG_IGN); /* nohup(1) */
-    signal(SIGXFSZ, SIG_IGN);
-    atexit(zn_destination_discard);
-    snprintf(temporary, sizeof temporary, ".zmqnet-backup-%016" PRIx64, zn_rand_incarnation());
-    to->fd = zn_fs_open(to->directory_fd, temporary, O_CREAT | O_EXCL | O_WRONLY);
-    if (to->fd < 0)
-        return -1;
-    temporary_directory = to->directory_fd;
-    to->temporary = temporary;
-    return 0;
-}
-
-int zn_destination_open(struct zn_destination *to, const char *path)
-{
-    struct stat file = {0};
     *to = (struct zn_destination){.fd = -1, .directory_fd = AT_FDCWD};
-    if (strcmp(path, "-") == 0)
-        to->fd = STDOUT_FILENO;
-    else if (resolve(to, path, &file) != 0)
+    if (resolve(to, path, &to->file) != 0)
         return -1;
-    if (to->fd < 0 && (file.st_mode == 0 || S_ISREG(file.st_mode)))
-        return open_temporary(to);
-    if ((to->fd < 0 && open_stream(to, &file) != 0) || fstat(to->fd, &file) != 0)
-        return -1;
-    to->is_stdout = is_open_as(STDOUT_FILENO, &file);
-    to->is_stderr = is_open_as(STDERR_FILENO, &file);
+    if (S_ISDIR(to->file.st_mode))
+        return fail(EISDIR);
+    to->is_inherited = to->fd >= 0;
+    to->is_stream = to->file.st_mode != 0 && !S_ISREG(to->file.st_mode);
+    /* Another thread may change the working directory before the rename. */
+    if (to->directory_fd == AT_FDCWD)
+        return enter(to, zn_fs_open(AT_FDCWD, ".", O_PATH));
     return 0;
+}
+
+void zn_destination_inherit(struct zn_destination *to, int fd)
+{
+    *to = (struct zn_destination){
+        .fd = fd, .directory_fd = -1, .is_stream = true, .is_inherited = true};
 }
 
 /* ---- writing ---- */
 
-int zn_destination_write(struct zn_destination *to, const void *data, size_t bytes)
+static int open_stream(struct zn_destination *to)
+{
+    if (S_ISFIFO(to->file.st_mode) && check_owner(to, &to->file) != 0)
+        return -1;
+    to->fd = zn_fs_open(to->directory_fd, to->name, O_WRONLY | O_NOFOLLOW);
+    if (to->fd < 0)
+        return -1;
+    to->is_untrusted = !is_open_as(to->fd, &to->file);
+    return to->is_untrusted ? fail(EACCES) : 0;
+}
+
+int zn_destination_open(struct zn_destination *to)
+{
+    if (to->is_inherited)
+        return zn_fs_fstat(to->fd, &to->file);
+    if (to->is_stream)
+        return open_stream(to);
+    snprintf(to->temporary, sizeof to->temporary, ".zmqnet-backup-%016" PRIx64,
+             zn_rand_incarnation());
+    to->has_temporary = true; /* first, since a signal may come during the call */
+    to->fd = zn_fs_open(to->directory_fd, to->temporary, O_CREAT | O_EXCL | O_WRONLY);
+    to->has_temporary = to->fd >= 0;
+    return to->fd >= 0 ? 0 : -1;
+}
+
+bool zn_destination_is_behind(const struct zn_destination *to, int fd)
+{
+    return to->is_stream && is_open_as(fd, &to->file);
+}
+
+int zn_destination_write(struct zn_destination *to, const void *data, size_t bytes, uint64_t offset)
 {
     for (size_t done = 0; done < bytes;) {
-        ssize_t n = write(to->fd, (const char *)data + done, bytes - done);
+        const char *rest = (const char *)data + done;
+        ssize_t n = to->is_stream ? zn_pipe_write(to->fd, rest, bytes - done)
+                                  : zn_fs_pwrite(to->fd, rest, bytes - done, offset + done);
         if (n > 0)
             done += (size_t)n;
         else if (n == 0)
             return fail(ENOSPC);
         else if (errno == EAGAIN) /* an inherited descriptor may be non-blocking */
-            poll(&(struct pollfd){.fd = to->fd, .events = POLLOUT}, 1, -1);
+            zn_poll_writable(to->fd);
         else if (errno != EINTR)
             return -1;
     }
     return 0;
 }
 
-int zn_destination_rewind(struct zn_destination *to)
-{
-    assert(to->temporary);
-    if (lseek(to->fd, 0, SEEK_SET) < 0)
-        return -1;
-    return ftruncate(to->fd, 0);
-}
-
 int zn_destination_sync(struct zn_destination *to)
 {
-    if (fsync(to->fd) != 0 && (to->temporary || errno != EINVAL)) /* a pipe has nothing to sync */
-        return -1;
-    return 0;
+    if (zn_fs_fsync(to->fd) == 0)
+        return 0;
+    return to->is_stream && errno == EINVAL ? 0 : -1; /* a pipe has nothing to sync */
 }
 
 int zn_destination_publish(struct zn_destination *to)
 {
-    assert(to->temporary);
+    assert(to->has_temporary);
     if (zn_fs_rename(to->directory_fd, to->temporary, to->name) != 0)
         return -1;
-    temporary_directory = -1;
+    to->has_temporary = false;
     int fd = zn_fs_open(to->directory_fd, ".", O_RDONLY | O_DIRECTORY);
     if (fd < 0) /* a drop box can be written, but not read */
-        return errno == EACCES ? syncfs(to->fd) : -1;
-    int rc = fsync(fd);
+        return errno == EACCES ? zn_fs_syncfs(to->fd) : -1;
+    int rc = zn_fs_fsync(fd);
     zn_fs_close(&fd);
     return rc;
+}
+
+void zn_destination_discard(struct zn_destination *to)
+{
+    if (to->has_temporary)
+        zn_fs_unlink(to->directory_fd, to->temporary);
+    to->has_temporary = false;
+}
+
+void zn_destination_close(struct zn_destination *to)
+{
+    zn_destination_discard(to);
+    if (!to->is_inherited)
+        zn_fs_close(&to->fd);
+    zn_fs_close(&to->directory_fd);
 }

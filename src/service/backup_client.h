@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Takes a backup: the other side of backup.c (docs/reference/log-protocol.md, "Backups").
+ *
+ *     zn_backup_choose()         the replica, and the entry that the backup has to reach
+ *     zn_backup_fetch()          verifies each chunk, writes it; syncs the file, and reads it back
+ *     zn_destination_publish()   only now is the last backup replaced
+ *
+ * A confirmed backup has every entry that was acknowledged before it began. A replica that is named
+ * also serves one while there is no leader: after a permanent loss of quorum, that is the best that
+ * is left. `survivors` finds the replica that has most (cluster/survivors.h).
+ *
+ * The functions block. They return 0, or the code of `diag`.
+ */
+#ifndef ZN_SERVICE_BACKUP_CLIENT_H
+#define ZN_SERVICE_BACKUP_CLIENT_H
+
+#include "service/destination.h"
+#include "storage/snapshot_file.h"
+#include "wire/log_protocol.h"
+
+struct zn_backup_options {
+    /* A replica asks itself. A client only lends its peers file, its key and its `via`, and need
+     * not run. */
+    zmqnet_node *node;
+    const char *log;           /* a valid name; NULL: the only one */
+    const char *from;          /* of a client: this replica, even without a leader; may be NULL */
+    bool survivors;            /* of a client, without `from` */
+    bool shares_logger;        /* that of the client may be called outside of its loop */
+    uint64_t deadline_us;      /* 0: none */
+    void (*on_progress)(void); /* before each chunk; may be NULL */
+};
+
+enum zn_backup_failure {
+    ZN_BACKUP_LOCAL,   /* no memory, a closed node, the deadline */
+    ZN_BACKUP_REQUEST, /* see `receipt` and `response` */
+    ZN_BACKUP_NO_SURVIVOR,
+    ZN_BACKUP_SURVIVORS_TIE,
+    ZN_BACKUP_BAD_SNAPSHOT, /* the replica has lost it, or cannot read it */
+    ZN_BACKUP_BAD_HEADER,
+    ZN_BACKUP_BAD_CHUNK,
+    ZN_BACKUP_WRITE,       /* see `error` */
+    ZN_BACKUP_OTHER_BYTES, /* a stream has led to a file that was not empty */
+    ZN_BACKUP_READ_BACK,   /* see `error` */
+};
+
+/* In the order of the peers file. */
+struct zn_backup_survivors {
+    int n;      /* 0: they were not asked */
+    int chosen; /* as from zn_survivors_choose() */
+    bool has_answered[ZN_REPLICAS_MAX];
+    struct zn_log_position positions[ZN_REPLICAS_MAX];
+};
+
+/* The caller sets the options, and all else to zero. */
+struct zn_backup {
+    struct zn_backup_options options;
+    zmqnet_node *client;             /* our own; NULL at a replica */
+    zmqnet_receipt *receipt;         /* of the last request */
+    struct zn_log_response response; /* points into it */
+
+    char via[ZN_NAME_MAX + 1]; /* the replica that serves the backup; "": none yet */
+    uint64_t index;            /* that a confirmed backup has to reach */
+    bool is_confirmed;         /* by a leader, as up to date */
+    bool is_diverged;          /* the state differs from that of a majority */
+    bool is_disputed;          /* from that of another member, and no majority says who is right */
+    struct zn_backup_survivors survivors;
+
+    struct zn_snapshot_check check; /* of what has been written */
+    int restarts_n;
+
+    enum zn_backup_failure failure;
+    struct zmqnet_diag diag; /* the reason, without the name of the replica or file */
+    int error;               /* an errno, or 0 */
+};
+
+int zn_backup_choose(struct zn_backup *b);
+/* `to` is open. */
+int zn_backup_fetch(struct zn_backup *b, struct zn_destination *to);
+/* In any case. All but `receipt` and `response` can still be read. */
+void zn_backup_close(struct zn_backup *b);
+
+#endif
