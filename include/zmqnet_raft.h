@@ -412,6 +412,34 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_read_async(zmqnet_raft *raft,
                                                      const struct zmqnet_raft_call *call,
                                                      zmqnet_raft_reader *reader, void *arg);
 
+/* ---- backups -------------------------------------------------------------------------------- */
+
+/* Write a backup for options.restore, as `zmqnet backup` does, while all replicas go on. It has
+ * every entry that was acknowledged before this call, which takes a leader. The file is synced and
+ * read back before it gets its name, so `path` never holds a part of a backup. After an error it is
+ * as before; or has the new backup, if only the sync of its directory has failed.
+ * node       a client takes the state of options.via, or else of any replica where the log works,
+ *            over connections of its own. A replica takes its own state, and needs zmqnet_start().
+ * log        the name of the log. NULL: the only one of the replicas.
+ * path       of a regular file, which is replaced, or of a new one; it gets the mode 0600. Symbolic
+ *            links of this user and of root are followed.
+ * timeout_ms for the whole backup, also above ZMQNET_TIMEOUT_MAX_MS; 0: none. In any case the call
+ *            waits 3 s for a leader, and 30 s for each answer.
+ * index      on success: the last entry of the backup; may be NULL.
+ * diag       on failure: the problem; may be NULL.
+ * Returns 0, ZMQNET_EINVAL (also for a pipe or device), ZMQNET_ESYSTEM (the file cannot be written
+ * or read back), ZMQNET_ENOLEADER (also from a replica without a state), ZMQNET_ENOLOG,
+ * ZMQNET_ENEVERSENT (the replica is not reached), ZMQNET_EUNKNOWN (a timeout), ZMQNET_EDIFFERS (the
+ * state has diverged, or is disputed), ZMQNET_EAPPLY, ZMQNET_EPROTO (the snapshot is corrupt or
+ * gone, three times), ZMQNET_ESTATE (the replica cannot save, or has not started),
+ * ZMQNET_ESECURITY (see options.clients), ZMQNET_ECLOSED, ZMQNET_EDEADLK (from a callback),
+ * ZMQNET_EFULL, ZMQNET_ENOFILE, ZMQNET_ENOMEM.
+ * Any thread, also several at once. Blocks for at most the timeout, and for the disk. zmqnet_stop()
+ * and zmqnet_close() in another thread end the transfer; the latter waits for this call. */
+ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_backup(zmqnet_node *node, const char *log,
+                                                 const char *path, uint32_t timeout_ms,
+                                                 uint64_t *index, struct zmqnet_diag *diag);
+
 /* ---- status, and the end -------------------------------------------------------------------- */
 
 /* The log at this replica. `leader` is valid until zmqnet_raft_close(). zmqnet_status_get() has the

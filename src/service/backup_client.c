@@ -6,10 +6,12 @@
 #include <string.h>
 
 #include "base/errors.h"
+#include "base/names.h"
 #include "cluster/survivors.h"
 #include "node/module.h"
 #include "os/clock.h"
 #include "os/poller.h"
+#include "zmqnet_raft.h"
 
 #define LEADER_MS 3000 /* for a replica that confirms what is acknowledged */
 #define SURVIVOR_MS 2000
@@ -289,4 +291,64 @@ void zn_backup_close(struct zn_backup *b)
 {
     zmqnet_receipt_free(&b->receipt);
     zmqnet_close(&b->client);
+}
+
+/* ---- for programs ---- */
+
+static int back_up_to_file(struct zn_backup *b, struct zn_destination *to, const char *path)
+{
+    int rc = zn_destination_find(to, path);
+    if (to->is_untrusted)
+        return fail(b, ZN_BACKUP_WRITE, ZMQNET_ESYSTEM, "a link in this path is another user's");
+    if (to->is_stream) /* it could block for ever, or raise SIGPIPE */
+        return fail(b, ZN_BACKUP_LOCAL, ZMQNET_EINVAL, "it is no regular file");
+    if (rc != 0 || zn_destination_open(to) != 0)
+        return fail_to_write(b);
+    rc = zn_backup_choose(b);
+    if (rc != 0)
+        return rc;
+    /* The command warns. Here nobody would read that, and a good backup would be replaced. */
+    if (b->is_disputed)
+        return fail(b, ZN_BACKUP_REQUEST, ZMQNET_EDIFFERS,
+                    "its state differs from that of another member; `zmqnet backup -n NAME` takes "
+                    "the one that you trust");
+    rc = zn_backup_fetch(b, to);
+    if (rc == 0 && zn_destination_publish(to) != 0)
+        rc = fail_to_write(b);
+    return rc;
+}
+
+int zmqnet_raft_backup(zmqnet_node *node, const char *log, const char *path, uint32_t timeout_ms,
+                       uint64_t *index, struct zmqnet_diag *diag)
+{
+    struct zmqnet_diag unread;
+    if (!diag)
+        diag = &unread;
+    *diag = (struct zmqnet_diag){0};
+    if (!path)
+        return zn_error_set(diag, ZMQNET_EINVAL, "zmqnet_raft_backup: path must not be NULL");
+    if (log && !zn_name_is_valid(log))
+        return zn_error_set(diag, ZMQNET_EINVAL,
+                            "the name of a log has at most 64 of A-Z a-z 0-9 . _ -");
+    /* The replica takes its snapshot between two callbacks. */
+    if (zn_this_thread.node || zn_this_thread.log)
+        return zn_error_set(diag, ZMQNET_EDEADLK, "a callback must not wait for a backup");
+    int rc = zn_node_hold(node);
+    if (rc != 0)
+        return zn_error_set(diag, rc, "%s", zmqnet_error_text(rc));
+
+    struct zn_backup b = {.options = {.node = node, .log = log}};
+    if (timeout_ms != 0)
+        b.options.deadline_us = zn_clock_us() + timeout_ms * ZN_MS;
+    struct zn_destination to;
+    rc = back_up_to_file(&b, &to, path);
+    if (rc == 0 && index)
+        *index = b.check.header.of.index;
+    if (rc != 0)
+        zn_error_set(diag, rc, "%.200s: the backup%s%s has failed: %s", path,
+                     b.via[0] ? " from " : "", b.via, b.diag.text);
+    zn_backup_close(&b);
+    zn_destination_close(&to);
+    zn_node_release(node);
+    return rc;
 }

@@ -18,6 +18,7 @@ struct incoming {
     struct zn_log_request request;
     uint64_t token;
     bool was_forwarded;
+    bool is_own; /* of this replica's program */
 };
 
 static int refuse(const struct incoming *in, int status, const char *why)
@@ -255,7 +256,8 @@ static int authorize_and_serve(const struct incoming *in)
     bool is_of_operator = request->operation >= ZN_LOG_READ_INDEX;
     if (!is_of_operator && request->is_for_client && !takes_clients)
         return refuse(in, ZMQNET_ENOLOG, "the log takes no clients");
-    bool needs_right = request->operation == ZN_LOG_ACCEPT || (is_of_operator && !takes_clients);
+    bool is_guarded = is_of_operator && !takes_clients && !in->is_own;
+    bool needs_right = request->operation == ZN_LOG_ACCEPT || is_guarded;
     if (needs_right && !zn_node_may_operate(in->group->node, in->token))
         return refuse(in, ZMQNET_ESECURITY, NULL);
     return serve(in);
@@ -325,6 +327,9 @@ int zn_server_handle(zmqnet_node *node, const struct zmqnet_message *m, void *ar
         if (request->id.seq == 0)
             request->id.seq = m->id.seq;
     }
+    /* Not by the sender's name, which a peer could claim. */
+    in.is_own =
+        m->sender == ZMQNET_SENDER_REPLICA && zn_node_budget_us(node, m->token) == UINT64_MAX;
     shorten_timeout(node, &in);
     in.group = request->has_name ? zn_groups_find(groups, request->name) : only_group(groups);
     return in.group ? authorize_and_serve(&in) : refuse_name(node, groups, &in);

@@ -321,7 +321,12 @@ static uint64_t try_backup(const struct client *client, const struct sim_host *r
         console->faults.until_us[SIM_FAULT_WRITE_ERRORS] = sim_world.faults_until_us;
         console->faults.amount[SIM_FAULT_WRITE_ERRORS] = 4;
     }
-    uint64_t last = back_up_by_name(client, replica, log, has_leader, why);
+    uint64_t last = 0;
+    if (has_leader && sim_one_in(2))
+        (void)!zmqnet_raft_backup(client->node, sim_log_name(log), BACKUP_PATH, BACKUP_MS, &last,
+                                  why);
+    else
+        last = back_up_by_name(client, replica, log, has_leader, why);
     console->faults.until_us[SIM_FAULT_WRITE_ERRORS] = 0;
     sim_disk_lose_power(console->disk);
     uint64_t found = inspect_backup();

@@ -4,11 +4,12 @@
 import itertools
 import os
 import shutil
+import signal
 import subprocess
 
 import pytest
 
-from support import env, kv
+from support import build, env, kv
 from support.disks import flip
 from support.mesh import Mesh
 from support.log import Log
@@ -195,3 +196,51 @@ def test_state_on_disk_that_is_ahead_of_the_wal():
         log.kill("alpha")
         (log.dir / "copy").chmod(0o600)
         run("INSERT INTO t VALUES (5)", args=lambda name: [f"new-{name}", "copy"])
+
+
+# ---- zmqnet_raft_backup() ----
+
+
+def start_call(log, name, key="", timeout_ms=0):
+    return log.spawn(build.program("backup.c"), log.path, key, log.dir / name, timeout_ms)
+
+
+def result_of(call):
+    assert call.wait(30) == 0, call.err.text()
+    return call.out.text()
+
+
+def temporaries(log):
+    return list(log.dir.glob(".zmqnet-backup-*"))
+
+
+def test_call_with_keys_and_without_a_leader():
+    with Log(keyed=True) as log:
+        log.begin(*log.names)
+        log.wait_complete()
+        index = log.append("one").json["index"]
+        key = log.key_of("client")
+        code, last = result_of(start_call(log, "copy", key)).split()
+        assert code == "OK" and int(last) >= index and is_sound(log, "copy")
+        good = (log.dir / "copy").read_bytes()
+        log.kill("bravo")
+        log.kill("charlie")
+        assert result_of(start_call(log, "copy", key)).startswith(("ENOLEADER", "EUNKNOWN"))
+        assert (log.dir / "copy").read_bytes() == good and not temporaries(log)
+
+
+def test_call_that_fails_keeps_the_last_backup(log):
+    assert result_of(start_call(log, "copy")).startswith("OK") and is_sound(log, "copy")
+    good = (log.dir / "copy").read_bytes()
+    os.mkfifo(log.dir / "pipe")
+    assert result_of(start_call(log, "pipe")).startswith("EINVAL")
+    assert "Is a directory" in result_of(start_call(log, "alpha"))
+    assert "no/copy: the backup has failed: No such file" in result_of(start_call(log, "no/copy"))
+
+    os.kill(log.procs["alpha"].pid, signal.SIGSTOP)
+    assert result_of(start_call(log, "copy", timeout_ms=100)).startswith(("ENEVERSENT", "EUNKNOWN"))
+    call = start_call(log, "copy")
+    wait_until(lambda: temporaries(log), 20, "the call has begun")
+    os.kill(call.pid, signal.SIGUSR1)
+    assert result_of(call).startswith("ECLOSED")
+    assert (log.dir / "copy").read_bytes() == good and not temporaries(log)
