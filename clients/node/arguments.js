@@ -80,8 +80,11 @@ const RULES = {
     grace: whole(0, 60000, "milliseconds"),
 };
 
-function check(name, value) {
-    const [isRight, what] = RULES[name];
+/* A backup may take longer than any call. */
+export const BACKUP_RULES = { ...RULES, timeout: whole(1, 2 ** 32 - 1, "milliseconds") };
+
+function check(name, value, rules = RULES) {
+    const [isRight, what] = rules[name];
     if (!isRight(value)) throw new TypeError(`\`${name}\` has to be ${what}`);
 }
 
@@ -91,13 +94,13 @@ export function checkRequired(values) {
 }
 
 /* Returns the options, which may have those of `names`. One that is misspelt would do nothing. */
-export function checkOptions(options = {}, names) {
+export function checkOptions(options = {}, names, rules = RULES) {
     if (typeof options !== "object" || options === null)
         throw new TypeError(`the options have to be an object: { ${names.join(", ")} }`);
     for (const name of Object.keys(options))
         if (!names.includes(name))
             throw new TypeError(`\`${name}\` is no option here; there are ${names.join(", ")}`);
-    for (const name of names) if (options[name] !== undefined) check(name, options[name]);
+    for (const name of names) if (options[name] !== undefined) check(name, options[name], rules);
     return options;
 }
 

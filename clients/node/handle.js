@@ -43,6 +43,7 @@ export class Handle {
         log: new Window(WINDOW_CALLS, WINDOW_BYTES),
         status: new Window(WINDOW_CALLS),
         errand: new Window(1),
+        backup: new Window(1),
     };
     #inFlight = new Map();
     #lastNumber = 0;

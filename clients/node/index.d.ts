@@ -353,6 +353,11 @@ export interface ReadOptions extends CallOptions {
     log?: string;
 }
 
+export interface BackupOptions extends ReadOptions {
+    /** Milliseconds for the whole backup, from its turn on, also above 300000; by default none. */
+    timeout?: number;
+}
+
 export interface AppendOptions extends ReadOptions {
     /** The error of an earlier try with the same entry. All tries are applied once at most. */
     retry?: Unknown;
@@ -398,6 +403,14 @@ declare class MeshNode<
      * @throws {Refused | NoLeader | NeverSent | ReplyLost}
      */
     read(query: Body, options?: ReadOptions): Promise<Result>;
+    /**
+     * As `zmqnet backup`: write a file for `restore`, with every entry that was acknowledged
+     * before. A replica takes its own state. Backups of one node run one at a time.
+     * @param path a regular file, which only a whole and verified backup replaces
+     * @returns the index of its last entry
+     * @throws {NoLeader | NeverSent | Unknown | MeshError} Unknown: a timeout
+     */
+    backup(path: string, options?: BackupOptions): Promise<number>;
     /**
      * The view of this node; or, at a client, that of the replica `name`.
      * @throws {Unknown | NeverSent}

@@ -2,9 +2,17 @@
 /* Clients and replicas of a zmqnet mesh. index.d.ts documents all that is public here. */
 import { EventEmitter } from "node:events";
 import { existsSync } from "node:fs";
-import { dirname, join, resolve } from "node:path";
+import { dirname, isAbsolute, join, resolve } from "node:path";
 import { addon } from "./addon.js";
-import { LEVELS, QUORUMS, checkOptions, checkRequired, toBytes, toPeers } from "./arguments.js";
+import {
+    BACKUP_RULES,
+    LEVELS,
+    QUORUMS,
+    checkOptions,
+    checkRequired,
+    toBytes,
+    toPeers,
+} from "./arguments.js";
 import {
     STATUS,
     errorOf,
@@ -87,6 +95,11 @@ function settleStatus(value, status) {
     if (!value) throw errorOf(status);
     if (status !== 0) throw errorOfStatus(status, value);
     return value;
+}
+
+function settleBackup(indexOrText, status) {
+    if (status !== 0) throw errorOf(status, indexOrText);
+    return indexOrText;
 }
 
 /* ---- what clients and replicas have in common ---- */
@@ -189,6 +202,16 @@ class MeshNode extends EventEmitter {
         options.bytes = body.length;
         const start = (native, call) => addon.query(native, call, options, body, options.log);
         return this.#handle.call("log", options, start, settleResult);
+    }
+
+    async backup(path, given) {
+        checkRequired({ path });
+        // The program may change its directory. resolve() would be wrong about "link/..".
+        if (!isAbsolute(path)) return this.backup(`${process.cwd()}/${path}`, given);
+        const options = checkOptions(given, READ_OPTIONS, BACKUP_RULES);
+        const { log = this.#logName, signal, timeout } = options;
+        const start = (native, call) => addon.backup(native, call, timeout, path, log);
+        return this.#handle.call("backup", { signal, timeout: Infinity }, start, settleBackup);
     }
 
     async status(name, given) {

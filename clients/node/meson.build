@@ -17,6 +17,7 @@ addon_deps = [jansson_dep, sodium_dep, threads_dep, uring_dep, microhttpd_dep]
 
 shared_module('zmqnet',
   'addon/addon.c',
+  'addon/backup.c',
   'addon/calls.c',
   'addon/errands.c',
   'addon/handle.c',

@@ -14,6 +14,7 @@ try {
 } catch (error) {
     if (error instanceof Unknown) await client.append("x", { retry: error });
 }
+(await client.backup("last.copy", { log: "jobs", timeout: 3600000 })).toFixed();
 
 // @ts-expect-error: misspelt
 replica.apend("x");

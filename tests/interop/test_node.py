@@ -76,7 +76,7 @@ CALLS = {
     "raft_query_async": "read", "raft_answer": "query", "raft_read_async": "barrier",
     "raft_status_get": "logStatus", "raft_timings_get": "timings", "raft_transfer_leadership": "transferLeadership",
     "http_open": "http", "http_close": "close", "http_ready": "setReady", "http_number": "number",
-    "http_log": "record",
+    "http_log": "record", "raft_backup": "backup",
 }
 # The counterparts of options and of members of results that are not simply the name in camel case.
 RENAMED = {
@@ -492,3 +492,41 @@ def test_the_job_of_the_readme():
         assert mesh.end(first) == 0
         wait_until(lambda: [token for name in mesh.running() for token in tokens(name) if token > tokens(first)[-1]],
                    20, "it runs elsewhere")
+
+
+# ---- backups ----
+
+
+def test_backup_and_restore():
+    """`save` runs in the event loop, so a backup that blocked it would never end."""
+    run_alone("""
+const last = (text = "") => state({
+    apply(entry) { text = String(entry.body); }, query: () => text, save: () => text, load(bytes) { text = String(bytes); },
+});
+const replica = alpha({ state: last(), dataDir: "data" });
+const asker = client();
+const { index } = await replica.append("kept");
+const indexes = await Promise.all([replica.backup("a"), asker.backup("b"), asker.backup("b", { timeout: 3600000 })]);
+assert(indexes.every((each) => each >= index));
+await assert.rejects(asker.backup("b", { log: "other" }), { kind: "ENOLOG" });
+await assert.rejects(replica.backup("no/file"), { kind: "ESYSTEM", message: /No such file/ });
+await assert.rejects(replica.backup(7), TypeError);
+await replica.close();
+
+const ended = ["a", "b"].map((path) => assert.rejects(asker.backup(path), { kind: /ECLOSED|ENEVERSENT/ }));
+await Promise.all([asker.close(), ...ended]);
+for (const restore of ["a", "b"]) {
+    const restored = alpha({ state: last(), dataDir: `from-${restore}`, restore });
+    assert.equal(String((await restored.read("")).reply), "kept");
+    await restored.close();
+}""")
+
+
+@pytest.mark.parametrize("node", ["replica", "client()"])
+def test_exit_during_a_backup(node):
+    with Mesh(1, run=0) as mesh:
+        run(mesh, """
+const replica = alpha({ state: state({ save: () => process.exit(7) }), dataDir: "data" });
+await replica.append("one");
+await %s.backup("copy");""" % node, code=7)
+        assert not [*mesh.dir.glob(".zmqnet-backup-*"), *mesh.dir.glob("copy")]

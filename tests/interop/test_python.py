@@ -604,3 +604,64 @@ def test_a_replacement_founds_no_log():
     alone("""
 with replica(state=Sum(), replace=True) as alpha:
     assert isinstance(raised(alpha.append, "1", timeout=1), zmqnet.NoLeader) and alpha.log_status().term == 0""")
+
+
+# ---- backups ----
+
+
+def test_backup_and_restore():
+    """The log takes no clients, which must not keep its own program from a backup."""
+    alone("""
+async def back_up(node, path):
+    return await node.backup_async(path, timeout=3600)
+with replica(state=Sum(), data_dir="data", clients=False) as alpha:
+    index = alpha.append("5").index
+    assert alpha.backup("5") >= index
+    alpha.append("1")
+    assert asyncio.run(back_up(alpha, "6")) > index
+    assert "No such file" in str(raised(asyncio.run, back_up(alpha, "no/file")))
+    assert isinstance(raised(alpha.backup, "a\\0b"), ValueError)
+with replica(state=Sum(), data_dir="second", restore="6") as alpha:
+    alpha.append("1")
+    client.backup("7")
+    assert raised(client.backup, "7", log="other").name == "ENOLOG"
+assert isinstance(raised(client.backup, "7", timeout=0.1), (zmqnet.NeverSent, zmqnet.Unknown))
+for n in "57":
+    with replica(state=Sum(), data_dir="from" + n, restore=n) as alpha:
+        assert alpha.read("").reply == n.encode()
+""")
+
+
+def test_a_backup_ends_with_its_timeout_or_its_node():
+    alone("""
+saving, may_save = threading.Event(), threading.Event()
+class Slow(Sum):
+    def save(self):
+        saving.set()
+        may_save.wait()
+        return "0"
+async def main():
+    backup = client.backup_async("copy")
+    await asyncio.to_thread(saving.wait)
+    assert isinstance(raised(alpha.backup, "copy", timeout=0.1), zmqnet.Error)
+    client.close()
+    await backup
+with replica(state=Slow(), data_dir="data") as alpha:
+    alpha.append("1")
+    error = raised(asyncio.run, main())
+    may_save.set()
+assert error.name == "ECLOSED", error
+assert not [name for name in os.listdir() if name == "copy" or name.startswith(".zmqnet-backup")]
+""")
+
+
+def test_a_disputed_state_gives_no_backup():
+    with Mesh(2, run=0) as mesh:
+        passes(mesh, """
+wrong = Sum()
+with replica(state=Sum(), data_dir="a") as alpha, replica("bravo", state=wrong, data_dir="b"):
+    wrong.n = 100
+    until(lambda: alpha.append("1") and alpha.log_status().differs_since)
+    error = raised(alpha.backup, "copy")
+assert error.name == "EDIFFERS" and "that you trust" in str(error) and not os.path.exists("copy"), error
+""")

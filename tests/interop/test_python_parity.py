@@ -54,6 +54,7 @@ COUNTERPARTS = {
     "Node.append_async": "raft_append_async raft_submit_async",
     "Node.read": "raft_query",
     "Node.read_async": "raft_query_async",
+    "Node.backup": "raft_backup",
     "Node.status": "status_get status_free",
     "Node.status_async": "status_async",
     "Receipt": "receipt_copy receipt_free",

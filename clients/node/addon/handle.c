@@ -26,6 +26,13 @@ void handle_join_errand(struct handle *handle)
     handle->has_errand = false;
 }
 
+void handle_join_backup(struct handle *handle)
+{
+    if (handle->has_backup)
+        pthread_join(handle->backup, NULL);
+    handle->has_backup = false;
+}
+
 void handle_close_library(struct handle *handle)
 {
     while (handle->logs) {
@@ -36,6 +43,9 @@ void handle_close_library(struct handle *handle)
         free(log->saved.reply);
         free(log);
     }
+    if (handle->has_backup) /* its thread may not have reached the library yet */
+        zmqnet_stop(handle->node, 0);
+    handle_join_backup(handle);
     zmqnet_close(&handle->node);
     zmqnet_http_close(&handle->http);
 }

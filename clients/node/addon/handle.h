@@ -30,6 +30,8 @@ struct handle {
     zmqnet_node *node;
     zmqnet_http *http; /* may be NULL */
     struct log *logs;
+    pthread_t backup; /* see backup.c */
+    bool has_backup;
     struct channel channels[ZMQNET_CHANNEL_MAX + 1];
     char *peers_path; /* for reloads; NULL: the peers are no file */
     char *key_path;   /* for reloads; NULL: the key lies beside the peers file, if anywhere */
@@ -37,7 +39,7 @@ struct handle {
     /* Only for the JavaScript thread. */
     pthread_t errand; /* see errands.c */
     bool has_errand;
-    bool is_closed;    /* `node`, `http` and `logs` are gone, or belong to the errand */
+    bool is_closed;    /* `node`, `http`, `logs` and `backup` are gone, or belong to the errand */
     unsigned owners_n; /* the JavaScript value, and the mailbox */
 };
 
@@ -51,6 +53,7 @@ struct handle *handle_of(napi_env env, napi_value value);
 zmqnet_raft *handle_find_log(const struct handle *handle, napi_value number);
 
 void handle_join_errand(struct handle *handle);
+void handle_join_backup(struct handle *handle);
 
 /* Closes the logs, the node and the HTTP server. Blocks, and needs the JavaScript thread to answer,
  * unless the mailbox is shut. */

@@ -432,6 +432,7 @@ BLOCKING: Prototypes = {
     "take": (c_int, NODE, c_int, c_void_p, c_size_t, c_int),
     "raft_open_node": (c_int, OUT, PEERS, POINTER(Options), c_char_p, DIAG),
     "raft_open": (c_int, OUT, NODE, POINTER(LogOptions), DIAG),
+    "raft_backup": (c_int, NODE, c_char_p, c_char_p, c_uint32, POINTER(c_uint64), DIAG),
     "raft_transfer_leadership": (None, RAFT),
     "raft_close": (None, OUT),
 }

@@ -40,20 +40,19 @@ AnyClient = typing.TypeVar("AnyClient", bound="Client")
 
 QUORUMS: dict[object, int] = {"all": lib.QUORUM_ALL, "majority": lib.QUORUM_MAJORITY}
 TIMEOUT_MAX_S = lib.TIMEOUT_MAX_MS // 1000
+BACKUP_TIMEOUT_MAX_S = (1 << 32) // 1000
 MESSAGE_MAX_MAX = 1 << 30
 NO_RECORDS = lib.LEVEL_ERROR + 1
 
 nodes: weakref.WeakSet[Node] = weakref.WeakSet()
 
 
-def to_ms(seconds: float | None) -> int:
+def to_ms(seconds: float | None, max_s: int = TIMEOUT_MAX_S) -> int:
     """None is 0, the library's default."""
     if seconds is None:
         return 0
-    if not isinstance(seconds, (int, float)) or not 0 < seconds <= TIMEOUT_MAX_S:
-        raise ValueError(
-            f"`timeout` is in seconds, above 0 and at most {TIMEOUT_MAX_S}, not {seconds!r}"
-        )
+    if not isinstance(seconds, (int, float)) or not 0 < seconds <= max_s:
+        raise ValueError(f"`timeout` is in seconds, above 0 and at most {max_s}, not {seconds!r}")
     return max(1, int(1000 * seconds))
 
 
@@ -89,6 +88,11 @@ def call_options(
 
 def encode(name: str | None) -> bytes | None:
     return None if name is None else name.encode()
+
+
+def check_may_wait() -> None:
+    if in_callback():
+        raise Error("a callback of the log must not wait for a call", lib.EDEADLK)
 
 
 class Node:
@@ -246,6 +250,25 @@ class Node:
         """As read()."""
         return self._calls.future(self._query(query, log, timeout))
 
+    def backup(self, path: Path, *, log: str | None = None, timeout: float | None = None) -> int:
+        """As `zmqnet backup`: write a file for `restore=`, with every entry that was acknowledged
+        before. Returns the index of its last entry. A replica takes its own state.
+
+        path     a regular file, which only a whole and verified backup replaces.
+        timeout  seconds for the whole backup, also above 300; None: no limit.
+
+        Raises NoLeader, NeverSent, Unknown (a timeout), or another Error. After Ctrl-C the backup
+        goes on, until this node is closed."""
+        check_may_wait()
+        return self._backup(path, log, timeout).result()
+
+    def backup_async(
+        self, path: Path, *, log: str | None = None, timeout: float | None = None
+    ) -> asyncio.Future[int]:
+        """As backup(). If it is cancelled, the backup goes on."""
+        loop = asyncio.get_running_loop()
+        return asyncio.wrap_future(self._backup(path, log, timeout), loop=loop)
+
     # ---- operation ----
 
     def status(self, name: str | None = None, *, timeout: float | None = None) -> Status:
@@ -320,18 +343,46 @@ class Node:
     def _or_default(self, timeout: float | None) -> float | None:
         return self._timeout if timeout is None else timeout
 
-    def _block(self, function: typing.Any, *arguments: object) -> int:
+    def _in_thread(self, function: typing.Callable[[], int]) -> concurrent.futures.Future[int]:
         """For the functions that have no _async twin: another thread waits in C, where Ctrl-C would
         not act."""
-        if in_callback():
-            raise Error("a callback of the log must not wait for a call", lib.EDEADLK)
-        handle = self._handle
         done: concurrent.futures.Future[int] = concurrent.futures.Future()
-        with handle.lock:
-            handle.check()
+        done.set_running_or_notify_cancel()
+
+        def run() -> None:
+            try:
+                done.set_result(function())
+            except Exception as error:
+                done.set_exception(error)
+
+        with self._handle.lock:
+            self._handle.check()
             self._calls.start_collector()
-            handle.spawn("call", lambda: done.set_result(function(handle.node, *arguments)))
-        return done.result()
+            self._handle.spawn("call", run)
+        return done
+
+    def _block(self, function: typing.Callable[..., int], *arguments: object) -> int:
+        check_may_wait()
+        return self._in_thread(lambda: function(self._handle.node, *arguments)).result()
+
+    def _backup(
+        self, path: Path, log: str | None, timeout: float | None
+    ) -> concurrent.futures.Future[int]:
+        file = os.fsencode(path)
+        if b"\0" in file:
+            raise ValueError("`path` has a NUL")
+        if not os.path.isabs(file):
+            file = os.path.join(os.getcwdb(), file)  # the program may change its directory
+        name = encode(self._log_name(log))
+        timeout_ms = to_ms(timeout, BACKUP_TIMEOUT_MAX_S)
+
+        def back_up() -> int:
+            index, diag = ctypes.c_uint64(), lib.Diag()
+            code = lib.blocking.raft_backup(self._handle.node, name, file, timeout_ms, index, diag)
+            check(code, diag)
+            return index.value
+
+        return self._in_thread(back_up)
 
     def _broadcast(self, message: Body, options: lib.Call, progress: Progress | None) -> Call:
         if not self.name and (options.follow_up or progress):

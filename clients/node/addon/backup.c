@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * A backup blocks, as the functions of errands.c do. It has a thread apart from theirs, since it
+ * may take hours, and is ended by one of them: `stop`.
+ */
+#include <stdlib.h>
+
+#include "addon.h"
+#include "calls.h"
+
+struct backup {
+    zmqnet_node *node;
+    struct event *completion; /* which frees this */
+    uint32_t timeout_ms;
+    bool has_log;
+    char log[PATH_MAX];
+    char path[PATH_MAX];
+    uint64_t index;
+    struct zmqnet_diag diag;
+};
+
+/* The index, or the text of the error. */
+static napi_value backup_to_js(napi_env env, const void *data)
+{
+    const struct backup *b = data;
+    return b->diag.code == 0 ? js_count(env, b->index) : js_text(env, b->diag.text);
+}
+
+static void *run_backup(void *arg)
+{
+    struct backup *b = arg;
+    struct event *completion = b->completion;
+    const char *log = b->has_log ? b->log : NULL;
+    completion->status =
+        zmqnet_raft_backup(b->node, log, b->path, b->timeout_ms, &b->index, &b->diag);
+    completion->data = b;
+    completion->to_js = backup_to_js;
+    completion->free_data = free;
+    event_post(completion);
+    return NULL;
+}
+
+/* JavaScript starts a backup only after the completion of the one before. */
+napi_value addon_backup(napi_env env, napi_callback_info info)
+{
+    struct call call;
+    if (!call_begin(env, info, &call))
+        return NULL;
+    struct handle *handle = call.handle;
+    struct backup *b = calloc(1, sizeof *b);
+    if (!b)
+        return call_started(&call, ZMQNET_ENOMEM);
+    b->node = handle->node;
+    b->completion = call.completion;
+    b->timeout_ms = js_to_uint32(env, call.arguments.at[2]);
+    js_to_text(env, call.arguments.at[3], b->path);
+    b->has_log = js_to_text(env, call.arguments.at[4], b->log) != NULL;
+
+    handle_join_backup(handle);
+    handle->has_backup = pthread_create(&handle->backup, NULL, run_backup, b) == 0;
+    if (!handle->has_backup)
+        free(b);
+    return call_started(&call, handle->has_backup ? 0 : ZMQNET_ESYSTEM);
+}
