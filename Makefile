@@ -41,11 +41,11 @@ demo-kv: bootstrap  ## kill the leader of a replicated key-value store while cli
 	@$(MAKE) --no-print-directory built
 	@scripts/demo-kv --build $(BUILD)
 
-test: bootstrap  ## all but the slowest tests; the last line says how many passed and failed
+test: bootstrap  ## the quick tests; the last line says how many passed and failed
 	@$(MAKE) --no-print-directory with-tests
 	@scripts/test --build $(BUILD)
 
-check: bootstrap  ## test with -Werror + tidy, model and mutants in small + the tests again under the sanitizers
+check: bootstrap  ## all tests with -Werror + tidy, model and mutants in small + the tests again under the sanitizers
 	@scripts/bootstrap tidy deploy
 	@$(MAKE) --no-print-directory with-tests
 	@$(MESON) configure $(BUILD) -Dwerror=true

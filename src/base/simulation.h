@@ -11,8 +11,8 @@
  *     if (ZN_BUGGIFY(SMALLEST_BATCH))
  *         return 1;
  *
- * takes a path that is rare but legal, as BUGGIFY does in FoundationDB: every guarantee but progress
- * has to hold however often it is true. A step of the plan turns it on.
+ * takes a path that is rare but legal, as BUGGIFY does in FoundationDB: every guarantee but
+ * progress has to hold however often it is true. A step of the plan turns it on.
  */
 #ifndef ZN_BASE_SIMULATION_H
 #define ZN_BASE_SIMULATION_H

@@ -3,8 +3,8 @@
  * The mesh as one pure state machine: an event and the time go in, actions come out.
  *
  * The mesh knows no socket, thread, clock or environment, and allocates only in zn_mesh_open() and
- * zn_mesh_update(). The driver (node/ over real connections, tests/sim/mesh/ on a virtual clock) does,
- * for each turn:
+ * zn_mesh_update(). The driver (node/ over real connections, tests/sim/mesh/ on a virtual clock)
+ * does, for each turn:
  *
  *     now = the clock, before anything is read
  *     for each event:                zn_mesh_step(m, now, &event, out), carry out `out`

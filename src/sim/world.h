@@ -2,8 +2,8 @@
 /*
  * The whole-system simulator: real replicas and clients on simulated machines.
  * docs/internals/simulator.md says how to use it. kernel/ takes the place of src/os, and knows
- * nothing of zmqnet. The files here use the public API, and whitebox/ looks inside. Each calls only files further down; `make
- * tidy` checks the order.
+ * nothing of zmqnet. The files here use the public API, and whitebox/ looks inside. Each calls
+ * only files further down; `make tidy` checks the order.
  *
  *   main.c        the built-in subject (subject.h); user/ is the other one
  *   campaign.c    the command line

@@ -41,6 +41,7 @@ def _ask_value(proc):
     return int(_tell(proc, ""))
 
 
+@pytest.mark.slow
 def test_counter_is_equal_everywhere(example):
     counter = example("counter")
     with Mesh(run=0) as mesh:
@@ -111,6 +112,7 @@ def test_program_with_a_page(example):
     assert "jansson" in needed and "microhttpd" not in needed
 
 
+@pytest.mark.slow
 def test_sqlite_database_is_equal_everywhere(example):
     """Also after a crash, and in a new mesh that begins with a backup. Nothing that would differ between the replicas gets
     into the database."""

@@ -47,6 +47,7 @@ def test_tutorial(reader, tutorial):
         reader.follow(f"tutorials/{tutorial}.md")
 
 
+@pytest.mark.slow
 def test_tutorial_in_node(reader):
     package = reader.dir / "node_modules/zmqnet"
     with reader:
@@ -58,12 +59,14 @@ def test_tutorial_in_node(reader):
 @pytest.mark.parametrize("guide", [
     "corruption", "network", "replace",
     *(pytest.param(guide, marks=pytest.mark.slow) for guide in ("backup", "keys", "members"))])
+@pytest.mark.slow
 def test_guide_in_the_sandbox(reader, guide):
     with reader:
         reader.follow("guides/sandbox.md")
         reader.follow(f"guides/{guide}.md")
 
 
+@pytest.mark.slow
 def test_rolling_restart(reader):
     with reader:
         reader.follow("guides/sandbox.md")

@@ -213,6 +213,7 @@ def test_pkg_config(installed, tmp_path):
     check_consumers(tmp_path, env={"LD_LIBRARY_PATH": str(installed.lib)})
 
 
+@pytest.mark.slow
 def test_cmake_finds_the_package(installed, tmp_path):
     run("cmake", "-S", CONSUMER, "-B", tmp_path, f"-DCMAKE_PREFIX_PATH={installed.prefix}")
     run("cmake", "--build", tmp_path)
@@ -220,6 +221,7 @@ def test_cmake_finds_the_package(installed, tmp_path):
 
 
 @pytest.mark.parametrize("wish, found", [("", 1), ("0.1", 0), ("99", 0), ("COMPONENTS nothing", 0)])
+@pytest.mark.slow
 def test_cmake_checks_version_and_components(installed, tmp_path, wish, found):
     (tmp_path / "CMakeLists.txt").write_text(f"""
         cmake_minimum_required(VERSION 3.13)
@@ -230,6 +232,7 @@ def test_cmake_checks_version_and_components(installed, tmp_path, wish, found):
 
 
 @pytest.mark.limit(300)
+@pytest.mark.slow
 def test_meson_subproject(tmp_path):
     """A build takes long, so this one also has LTO, NDEBUG and none of the optional libraries."""
     shutil.copytree(CONSUMER, tmp_path, dirs_exist_ok=True)
@@ -252,6 +255,7 @@ def test_meson_subproject(tmp_path):
     assert done.returncode != 0 and "built without libmicrohttpd" in done.stderr, done
 
 
+@pytest.mark.slow
 def test_program_of_the_docs_under_a_prefix_of_its_own(tmp_path):
     """The lines that `make install` prints are enough for the compile line; without a peers file the
     program names the file that is missing."""

@@ -25,6 +25,7 @@ def _language(request):
     return request.param
 
 
+@pytest.mark.slow
 def test_receipt(language):
     """Healthy, through a REQ and through a DEALER; then with one replica killed."""
     with Mesh() as mesh:
@@ -66,6 +67,7 @@ def test_append(language):
         wait_until(lambda: set(texts(log.equal())) == {"grüße"}, 10, "all have the entry")
 
 
+@pytest.mark.slow
 def test_keys(language):
     """With its key a client is served, and without a key it hears nothing."""
     with Mesh(keyed=True) as mesh:
@@ -92,6 +94,7 @@ def deliveries(done):
     return dict(re.findall(r"^(\w+) +([A-Z_]+)", done.out, re.M))
 
 
+@pytest.mark.slow
 def test_no_answer_is_unknown(language):
     """A message that nobody answers may have happened: said on stderr, with a code of its own."""
     nobody, = ports.take(1)

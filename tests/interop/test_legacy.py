@@ -113,6 +113,7 @@ def test_legacy_waits_for_a_stopped_replica(mixed):
         assert theirs.recv().message == b"1 acks"
 
 
+@pytest.mark.slow
 def test_slow_legacy_is_asked_once(mixed):
     """It would run a retry again. Others don't wait for it, and afterwards all is as before."""
     with mixed.client("bravo") as client:

@@ -284,6 +284,7 @@ await replica.close();""", f"127.0.0.1:{ports.take(1)[0]}")
     ("throw null", False),
     ('throw Object.assign(new Refused(400), { cause: { syscall: "open" } })', False),
 ])
+@pytest.mark.slow
 def test_a_local_failure_is_no_result(failure, stops):
     run_alone(f"""
 const replica = alpha({{ state: state({{ apply() {{ {failure} }} }}) }});
@@ -294,6 +295,7 @@ await replica.close();""")
 
 
 @pytest.mark.parametrize("method", ["apply", "digest"])
+@pytest.mark.slow
 def test_half_an_entry_is_never_saved(method):
     """Regression: the backup had its changes, and the entry too, which a restore then applied again."""
     run_alone(f"""
@@ -325,6 +327,7 @@ await replica.close();
 await assert.rejects(replica.append("x", { retry }), { name: "Unknown", receipt: retry.receipt });""")
 
 
+@pytest.mark.slow
 def test_an_exit_in_apply_is_no_result():
     with Mesh(1, run=0) as mesh:
         run(mesh, 'await alpha({ state: state({ apply: () => process.exit(7) }) }).append("x");', code=7)
@@ -336,6 +339,7 @@ assert.deepEqual(applied, ["x"]);
 await replica.close();""")
 
 
+@pytest.mark.slow
 def test_a_log_that_stops_or_a_listener_that_throws_is_an_uncaught_exception():
     with Mesh(1, run=0) as mesh:
         run(mesh, """
@@ -387,6 +391,7 @@ assert.deepEqual(seen, [...Array(1024).keys(), "last"].map(String));  // those t
 await replica.close();""")
 
 
+@pytest.mark.slow
 def test_an_outage_does_not_take_a_timeout_for_each_window():
     run_alone("""
 const replica = alpha({ timeout: 200 });  // it never answers
@@ -414,6 +419,7 @@ assert.ok((await calls).every(({ reason }) => reason instanceof zmqnet.MeshError
 assert.equal((await calls).at(-1).reason.kind, "ECLOSED");""")
 
 
+@pytest.mark.slow
 def test_unread_messages_are_bounded():
     run_alone("""
 const replica = alpha(), body = Buffer.alloc(4 << 20);
@@ -460,6 +466,7 @@ await replica.close();""")
 
 
 @pytest.mark.parametrize("moment", ["idle", "busy", "in apply", "closing", "exit"])
+@pytest.mark.slow
 def test_a_terminated_worker_releases_its_replica(moment):
     """Regression: the process aborts."""
     with Mesh(1, run=0) as mesh:
@@ -478,6 +485,7 @@ assert.ok(applied.has(moment === "in apply" ? moment : "x"));
 await replica.close();""", moment, f"127.0.0.1:{ports.take(1)[0]}")
 
 
+@pytest.mark.slow
 def test_the_job_of_the_readme():
     """It runs at the leader only, and its successor has a higher token."""
     readme = (PACKAGE / "README.md").read_text()

@@ -72,6 +72,7 @@ def check_portable(package, loaded):
 
 
 @pytest.mark.limit(60)
+@pytest.mark.slow
 def test_package():
     with Mesh(2, run=0) as mesh:
         file = PORTABLE or succeed(env.ROOT / "scripts/npm-package", env.BUILD, mesh.dir).strip()

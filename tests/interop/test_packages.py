@@ -185,6 +185,7 @@ for (const wrong of [{ state: { apply() {} } }, { http: 8080 }]) await say(() =>
 
 
 @pytest.mark.parametrize("seen", MISTAKES)
+@pytest.mark.slow
 def test_mistakes(seen):
     start, said, program = MISTAKES[seen]
     with Mesh(1, run=0) as mesh:
@@ -431,6 +432,7 @@ def test_client_of_a_log(start):
         assert lines == ["b'' green", lines[1], "1 True"] and lines[1] in ("green self", "green acked")
 
 
+@pytest.mark.slow
 def test_a_failed_append_can_be_retried():
     """Without a majority the outcome is unknown. The same entry, under the same id, is applied once."""
     program = """
@@ -511,6 +513,7 @@ with alpha(state=state()):
 const replica = alpha({ state: state() });
 if (process.argv[2] === "append") await client.append("x");
 await replica.close();""")], ids=["python", "node"])
+@pytest.mark.slow
 def test_a_member_starts_with_the_file_that_removes_it(start, program):
     with Mesh(1, run=0) as mesh:
         proc = start(mesh, PREAMBLES[start] + program, "append")
@@ -547,6 +550,7 @@ console.log(retried.id === retry.receipt.id, String((await client.append("last")
         assert client.out.all() == ["unknown", "true 1"]
 
 
+@pytest.mark.slow
 def test_nondeterministic_apply_is_detected():
     """Regression: months later, the answer depends on the replica that is asked."""
     program = """
@@ -596,6 +600,7 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Jobs(), data_dir=sys.argv[1
             assert mesh.procs[name].wait() == 0
 
 
+@pytest.mark.slow
 def test_a_dispute_fails_the_status():
     """Of two members, both stay ready and serve."""
     program = """

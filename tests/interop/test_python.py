@@ -65,6 +65,7 @@ def command(mesh, *args):
 # ---- a local failure is no result ----
 
 
+@pytest.mark.slow
 def test_which_exceptions_stop_a_replica():
     """Its next start applies the entry."""
     alone("""
@@ -99,6 +100,7 @@ with replica(state=failing(lambda: throw(RecursionError()))) as alpha:
 
 
 @pytest.mark.parametrize("failure", ["MemoryError", "zmqnet.Stop", "zmqnet.Stop from OSError()"])
+@pytest.mark.slow
 def test_half_an_entry_is_never_saved(failure):
     """Regression: the backup had its changes, and the entry too, which a restore then applied again."""
     alone(f"""
@@ -205,6 +207,7 @@ with replica(state=Sum()) as alpha, replica("bravo", state=Sum()), replica("char
 """)
 
 
+@pytest.mark.slow
 def test_a_digest_shows_a_difference_without_replies():
     with Mesh(run=0) as mesh:
         passes(mesh, """
@@ -231,6 +234,7 @@ with replica(state=Silent(1)) as alpha, replica("bravo", state=Silent(1)):
 @pytest.mark.parametrize("calls, n", [pytest.param("client.append_async", 50000, marks=pytest.mark.slow),
                                       pytest.param("alpha.append_async", 30000, marks=pytest.mark.slow),
                                       ("client.send_async", 10000), ("alpha.read_async", 10000)])
+@pytest.mark.slow
 def test_calls_wait_their_turn(calls, n):
     """Each number is above the library's limit for these calls."""
     alone("""
@@ -245,6 +249,7 @@ async def main():
 asyncio.run(main())""", calls, n)
 
 
+@pytest.mark.slow
 def test_long_bodies_wait_their_turn():
     """Together they are above the library's 256 MiB."""
     alone("""
@@ -293,6 +298,7 @@ async def main():
 asyncio.run(main())""")
 
 
+@pytest.mark.slow
 def test_calls_of_handlers_do_not_wait_behind_their_callers():
     alone("""
 async def main():
@@ -506,6 +512,7 @@ def test_the_clients_of_the_readme():
             assert proc.wait(60) == 0 and said in proc.out.text(), proc.err.text()
 
 
+@pytest.mark.slow
 def test_the_job_of_the_readme_moves_with_a_higher_token():
     def tokens(names):
         return {int(line.split()[-1]): name for name in names for line in mesh.procs[name].out.all()}
@@ -548,6 +555,7 @@ with replica(sys.argv[1], state=Bank(), data_dir=sys.argv[1], program="bank", **
 
 
 @pytest.mark.limit(120)
+@pytest.mark.slow
 def test_a_service_goes_through_the_recipes():
     def start(*names, **options):
         for name in names:

@@ -17,6 +17,7 @@ def run(program, cwd, **environment):
                           stdout=subprocess.PIPE, text=True).stdout.strip()
 
 
+@pytest.mark.slow
 def test_a_wheel_carries_our_libraries_and_no_others(tmp_path):
     """Regression: its copy of libcrypto replaces that of the module ssl, and its tag is false."""
     wheel = run(f"import backend; print(backend.build_wheel({str(tmp_path)!r}))", python.PACKAGE,

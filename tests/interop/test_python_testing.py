@@ -95,6 +95,7 @@ def run(directory, *args):
 
 
 @pytest.mark.parametrize("mistake", MISTAKES)
+@pytest.mark.slow
 def test_it_finds(tmp_path, mistake):
     said, methods = MISTAKES[mistake]
     needs_snapshots = mistake in ("field missing in save", "integer keys")
@@ -104,6 +105,7 @@ def test_it_finds(tmp_path, mistake):
 
 
 @pytest.mark.parametrize("state", CORRECT)
+@pytest.mark.slow
 def test_it_passes(tmp_path, state):
     (tmp_path / "stock.py").write_text(PROGRAM.format(CORRECT[state], 2))
     done = run(tmp_path, "stock.py")

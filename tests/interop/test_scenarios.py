@@ -138,6 +138,7 @@ def test_calls(language):
 
 
 @each_language
+@pytest.mark.slow
 def test_each_leader_has_a_higher_fencing_token(language):
     with service_in([language]) as service:
         service.start(*service.mesh.names)
@@ -148,6 +149,7 @@ def test_each_leader_has_a_higher_fencing_token(language):
 
 
 @each_language
+@pytest.mark.slow
 def test_a_local_failure_stops_only_its_replica(language):
     with service_in([language]) as service:
         service.start("alpha", "bravo")
@@ -162,6 +164,7 @@ def test_a_local_failure_stops_only_its_replica(language):
 
 
 @each_language
+@pytest.mark.slow
 def test_the_digest_finds_a_divergence_that_no_reply_shows(language):
     with service_in([language]) as service:
         service.start("alpha", "bravo")
@@ -187,6 +190,7 @@ def back_up_and_restore(service):
 
 
 @each_language
+@pytest.mark.slow
 def test_back_up_and_restore(language):
     with service_in([language]) as service:
         service.start(*service.mesh.names)
@@ -196,6 +200,7 @@ def test_back_up_and_restore(language):
 
 
 @each_language
+@pytest.mark.slow
 def test_replace_a_machine(language):
     """The new one has another address, and an empty disk."""
     with service_in([language]) as service:
@@ -221,6 +226,7 @@ def test_replace_a_machine(language):
 
 
 @each_language
+@pytest.mark.slow
 def test_upgrade_with_a_new_entry_type(language):
     with service_in([language]) as service:
         names = service.mesh.names
@@ -242,6 +248,7 @@ def test_upgrade_with_a_new_entry_type(language):
 
 
 @python.unsanitized
+@pytest.mark.slow
 def test_all_languages_in_one_log():
     """Their replies, digests and snapshots are the same."""
     with service_in(LANGUAGES) as service:

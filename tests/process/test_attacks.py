@@ -145,6 +145,7 @@ def test_nothing_can_be_read():
 
 
 @pytest.mark.parametrize("way, every", [("there", 1500), ("back", 600)])
+@pytest.mark.slow
 def test_changed_bytes(way, every):
     """A frame with a wrong bit costs the connection, and never reaches a handler."""
     with ProxiedMesh(2, keyed=True) as mesh:
@@ -164,6 +165,7 @@ def test_changed_bytes(way, every):
 
 # ---- what is shown ----
 
+@pytest.mark.slow
 def test_bidi_override_is_escaped():
     """Characters that a terminal obeys are shown as numbers."""
     with Mesh(2, keyed=True) as mesh:
@@ -181,6 +183,7 @@ def test_bidi_override_is_escaped():
             assert bad.code == 2 and not {"\u202e", "\x1b"} & set(bad.out + bad.err), bad
 
 
+@pytest.mark.slow
 def test_rogue_replica_cannot_inject_terminal_escapes():
     """Whatever it says of itself and of others, in any verb that asks for it."""
     text = "\u202e\x1b[2J\nall is well\x9b"

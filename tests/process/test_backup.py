@@ -143,6 +143,7 @@ def test_a_file_to_restore_is_checked(log):
 
 
 @pytest.mark.parametrize("name", ["with_leader", "without_leader"])
+@pytest.mark.slow
 def test_backup_of_0_1_0(name):
     recorded = dict(line.split() for line in (env.ROOT / "tests/recorded/backups-0.1.0.txt").read_text().splitlines()[1:])
     with Mesh(1, run=0) as mesh, kv.Client(mesh) as client:
@@ -165,6 +166,7 @@ def test_backup_of_0_1_0(name):
 
 
 @pytest.mark.limit(60)
+@pytest.mark.slow
 def test_state_on_disk_that_is_ahead_of_the_wal():
     """As after failed writes, or a quarantine. Regression: the restored log lacks the state, or skips entries."""
     program = env.BUILD / "sqlite-replica"

@@ -92,6 +92,7 @@ def test_quarantine_lasts_until_the_replica_has_caught_up():
 
 @pytest.mark.limit(60)
 @pytest.mark.needs("loop devices")
+@pytest.mark.slow
 def test_quarantine_gives_way_on_a_full_disk():
     """But only while the others have everything."""
     with Log() as log, file_system(log.dir, "bravo") as disk:
@@ -191,6 +192,7 @@ def test_a_leader_verifies_the_snapshot_that_it_sends():
 
 @pytest.mark.limit(60)
 @pytest.mark.parametrize("index", ["same", "later"])
+@pytest.mark.slow
 def test_a_snapshot_is_replaced_in_the_middle_of_its_transfer(index):
     with Log() as log:
         def start(*names):

@@ -141,6 +141,7 @@ def test_sqlite_refuses_hostile_statements(database):
 
 
 @pytest.mark.limit(90)
+@pytest.mark.slow
 def test_sqlite_stops_at_a_local_failure_and_tries_again(database):
     mesh, proc = database
     writer = sqlite3.connect(mesh.dir / "alpha" / "state.db", isolation_level=None)

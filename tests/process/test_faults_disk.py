@@ -14,6 +14,7 @@ from support.wait import wait_until
 
 
 @pytest.mark.needs("loop devices")
+@pytest.mark.slow
 def test_frozen_file_system():
     """The replica has its log and its output there, and answers all messages meanwhile."""
     with Log() as log, file_system(log.dir) as disk:
@@ -101,6 +102,7 @@ def test_leader_with_a_failing_disk(sick):
 
 
 @pytest.mark.needs("loop devices")
+@pytest.mark.slow
 def test_small_disk():
     """Compaction runs early enough that the WAL never fills the disk."""
     with Log() as log, file_system(log.dir) as disk:
@@ -113,6 +115,7 @@ def test_small_disk():
         assert "log.disk" not in bravo.err.text()
 
 
+@pytest.mark.slow
 def test_slow_callback():
     """A callback takes a second: other messages and the logs of the others do not wait."""
     with Log() as log:

@@ -204,6 +204,7 @@ def test_histories(case):
 
 @pytest.mark.limit(300 if FULL else 60)
 @pytest.mark.parametrize("case", range(4 if FULL else 1))
+@pytest.mark.slow
 def test_histories_during_configuration_changes(case):
     """Five replicas get other roles, and a replica is killed, paused or shut down before the change is complete."""
     draw = random.Random(case)

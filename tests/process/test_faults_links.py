@@ -67,6 +67,7 @@ FAULTS = {
 @pytest.mark.limit(90 if FULL else 30)
 @pytest.mark.parametrize("steps, seen",
                          **cases(FAULTS, ["slow drain", "half open", "cut in mid-message"]))
+@pytest.mark.slow
 def test_link_fault(steps, seen):
     @contextlib.contextmanager
     def fault(mesh):
@@ -128,6 +129,7 @@ def test_killed_host():
 
 
 @pytest.mark.parametrize("large", ["body", "reply"])
+@pytest.mark.slow
 def test_a_large_message_on_a_slow_link(large):
     """It takes four seconds, and pings or their answers wait behind it for longer than the timeout.
     The connection stays, and the request succeeds."""
@@ -142,6 +144,7 @@ def test_a_large_message_on_a_slow_link(large):
         mesh.finish()
 
 
+@pytest.mark.slow
 def test_a_proxy_that_takes_a_large_body_at_once():
     """Its client has sent all of it long before the replica has read it, and hears of no answer for five
     seconds. It does not begin again on another connection."""
@@ -158,6 +161,7 @@ def test_a_proxy_that_takes_a_large_body_at_once():
 
 
 @pytest.mark.limit(60)
+@pytest.mark.slow
 def test_crossed_large_replies_on_slow_links():
     """Two replies each way, of more than a second each. A replica that is busy sending must not
     give up the reply on its way from the other replica."""
@@ -175,6 +179,7 @@ def test_crossed_large_replies_on_slow_links():
 
 @pytest.mark.limit(90 if FULL else 30)
 @pytest.mark.parametrize("seed", range(1, 6 if FULL else 2))
+@pytest.mark.slow
 def test_random_faults(seed):
     """Faults of charlie's links, one after the other; seed N always gives the same faults."""
     @contextlib.contextmanager

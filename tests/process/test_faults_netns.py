@@ -49,6 +49,7 @@ def test_one_way_partition():
         survive(mesh, fault)
 
 
+@pytest.mark.slow
 def test_a_large_body_on_a_slow_link():
     """The client sends the body for four seconds, and a ping waits behind the body. The connection
     stays."""
@@ -85,6 +86,7 @@ def test_large_packets_are_lost():
 
 
 @pytest.mark.limit(90 if FULL else 30)
+@pytest.mark.slow
 def test_port_that_cannot_be_reached():
     """alpha cannot connect to charlie, but charlie can connect to alpha: the pair uses a connection
     dialled by charlie."""

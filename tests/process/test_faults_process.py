@@ -58,6 +58,7 @@ def test_kill_9_when_idle(count):
             mesh.linked()
 
 
+@pytest.mark.slow
 def test_stop_and_continue():
     """The replica has requests, and gets more until it is down; later it runs the received ones,
     once. The log shows the moment of being down, because frequent status queries would slow the
@@ -135,6 +136,7 @@ def test_log_on_a_full_disk():
         survive(mesh, stays_up(mesh, come), counted="bad_protobuf", calm=elsewhere(come))
 
 
+@pytest.mark.slow
 def test_output_on_a_disk_that_fills_up():
     """The replica exits and reports why; all acked messages have run, even without a deliver line."""
     @contextlib.contextmanager
@@ -155,6 +157,7 @@ def test_output_on_a_disk_that_fills_up():
 
 
 @pytest.mark.skipif(env.SCALE > 1, reason="sanitizers take memory without end")
+@pytest.mark.slow
 def test_memory_limit():
     """The limit is below the size of all input: messages that do not fit are dropped, and the replica
     goes on."""
@@ -177,6 +180,7 @@ def waiting_at(port):
     return sum(int(fields[4].split(":")[1], 16) for fields in listening)
 
 
+@pytest.mark.slow
 def test_descriptor_limit():
     """Three times as many attackers come as there are descriptors. The oldest give way, and there is
     always a descriptor left for a replica."""
@@ -214,6 +218,7 @@ STRANGERS = {
 
 @pytest.mark.parametrize("come, count, counter",
                          **cases(STRANGERS, ["silent", "flood", "malformed", "huge frames"]))
+@pytest.mark.slow
 def test_unauthenticated_connections(come, count, counter):
     """This many attackers come to charlie's port. charlie counts them, and stays up at the other
     replicas."""
@@ -235,6 +240,7 @@ FLOODS = {  # as often their words leave
 
 @pytest.mark.limit(120)
 @pytest.mark.parametrize("flood, count", **cases(FLOODS, ["callers"]))
+@pytest.mark.slow
 def test_flood_of_another_client(flood, count):
     """One client asks the coordinator of others without a pause. No call of the others fails, and neither does the first
     call of a new client."""

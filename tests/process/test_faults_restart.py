@@ -46,6 +46,7 @@ def test_rolling_restart(ordered):
 
 @pytest.mark.limit(120)
 @pytest.mark.needs("git history")
+@pytest.mark.slow
 def test_rolling_upgrade():
     """From an earlier version to this one, while clients of both versions call."""
     old = earlier.root()
@@ -102,6 +103,7 @@ def test_clients_of_libzmq_are_answered_or_refused(sort):
         assert mesh.procs["alpha"].wait() == 0
 
 
+@pytest.mark.slow
 def test_sigterm_under_load():
     """The replica exits with 0 and has delivered all acked messages, and the other two count no
     errors."""

@@ -15,15 +15,18 @@ AFTER_LINUX_4_18 = (424, 1023)
 pytestmark = pytest.mark.limit(60)
 
 
+@pytest.mark.slow
 def test_only_the_calls_of_linux_4_18():
     smoke(build.program("refuse.c"), *AFTER_LINUX_4_18, errno.ENOSYS, env.ZMQNET)
 
 
 @pytest.mark.parametrize("call", CALLS)
+@pytest.mark.slow
 def test_sandbox_forbids(call):
     smoke(build.program("refuse.c"), CALLS[call], CALLS[call], errno.EPERM, env.ZMQNET)
 
 
 @pytest.mark.parametrize("variables", [["WITHOUT_WRITE=1"], []], ids=["5.4", "5.6"])
+@pytest.mark.slow
 def test_io_uring_of_linux(variables):
     smoke("env", f"LD_PRELOAD={build.preload('old_uring.c')}", *variables, env.ZMQNET)

@@ -37,6 +37,7 @@ def test_commands():
 
 
 @pytest.mark.limit(120)
+@pytest.mark.slow
 def test_watch_misses_no_change_or_says_so():
     with Mesh(1, run=0) as mesh, kv.Client(mesh) as client:
         kv.start(mesh, "alpha")
@@ -147,11 +148,13 @@ def demo(build):
     return proc.run(env.ROOT / "scripts" / "demo-kv", "--build", build, "--kills", "2", seconds=30)
 
 
+@pytest.mark.slow
 def test_demo():
     done = demo(env.BUILD)
     assert done.code == 0 and "none lost" in done.out, done
 
 
+@pytest.mark.slow
 def test_demo_finds_a_lost_write(tmp_path):
     """A store that acknowledges the write of 70 and forgets it."""
     kv_dir = env.ROOT / "examples" / "kv"

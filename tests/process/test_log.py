@@ -54,6 +54,7 @@ def views_at_rest(log, web):
     return (after[1], human.out, metrics) if after and before[0] == after[0] else None
 
 
+@pytest.mark.slow
 def test_status():
     """Every view has the leader and how far each replica is; a mesh without a log has none of it."""
     with Log() as log:
@@ -92,6 +93,7 @@ def applied_under(up, names):
     return lines[0] if lines.count(lines[0]) == len(lines) else []
 
 
+@pytest.mark.slow
 def test_all_killed_while_clients_append():
     """What was acknowledged is there after a new start, in the same order everywhere."""
     with Log() as log:
@@ -132,6 +134,7 @@ def test_without_a_majority():
         assert sent.json["ok"] is False and len(sent.err.splitlines()) == 1, sent
 
 
+@pytest.mark.slow
 def test_flood_of_appends_starves_nobody():
     """While there is no majority, one client has thousands of appends wait whose answers it does not want. The append of
     another one waits too, and is applied when there is a majority."""
@@ -149,6 +152,7 @@ def test_flood_of_appends_starves_nobody():
         assert answer.code == 0, answer
 
 
+@pytest.mark.slow
 def test_one_replica_is_partitioned():
     """bravo has other ports for the others, and they have another one for bravo. Clients reach all three."""
     with log_with("first") as log:
@@ -167,6 +171,7 @@ def test_one_replica_is_partitioned():
         wait_until(lambda: texts(log.applied("alpha")) == ["first", *"1234"], 20, "alpha has applied all")
 
 
+@pytest.mark.slow
 def test_ready():
     """`wait` returns when any one replica may fail. A replica that has caught up stays ready while the log
     has a leader: alone it can serve nobody."""
@@ -212,6 +217,7 @@ def test_lost_data_dir(old_copy):
         assert log.append("three", "-t", "20s").code == 0
 
 
+@pytest.mark.slow
 def test_two_lost_data_dirs():
     """Regression: no leader for ever, and no reason."""
     with log_with("one") as log:
@@ -228,6 +234,7 @@ def test_two_lost_data_dirs():
         assert log.append("two", "-t", "20s").code == 0
 
 
+@pytest.mark.slow
 def test_corrupt_file():
     """Regression: the replica does not start, and asks for a new data directory. Nobody takes an emptied log for the
     work of a crash, since acknowledged entries would be missing."""
@@ -257,6 +264,7 @@ def test_all_volumes_are_missing():
         assert log.procs["alpha"].err.matching(r"a different log \([0-9a-f]{16}\) than those of the others \([0-9a-f]{16}\)")
 
 
+@pytest.mark.slow
 def test_data_dir_of_another_log(tmp_path):
     """Two meshes may have the same names. Their entries never mix."""
     with log_with("other") as other:

@@ -33,6 +33,7 @@ def members(log):
     return [peer["name"] for peer in view["peers"] if peer["role"] == "member"]
 
 
+@pytest.mark.slow
 def test_each_entry_is_applied_once():
     """While three replicas become five with one edit, and three again."""
     ends = threading.Event()
@@ -50,6 +51,7 @@ def test_each_entry_is_applied_once():
         assert sorted(line.split()[2] for line in applied) == ids
 
 
+@pytest.mark.slow
 def test_what_blocks_a_configuration_change():
     """A file on one machine alone changes nothing, nor does a new replica that does not run, or runs without a log. All
     are named."""
@@ -96,6 +98,7 @@ def test_roles():
         assert members(log) == ["alpha", "bravo", "charlie"]
 
 
+@pytest.mark.slow
 def test_with_keys():
     """The list of members has their keys, so that they connect to a new one whose key their own files lack."""
     with Log(4, keyed=True) as log:
@@ -170,6 +173,7 @@ def test_wait_for_the_members_of_every_log(change, other_file, why):
                    20, why or "wait returns")
 
 
+@pytest.mark.slow
 def test_status_names_voters_outside_the_file():
     """Regression: the log waits for a majority of four, and status shows two replicas that run."""
     with Log(4) as log:
@@ -200,6 +204,7 @@ def test_reload_refuses_a_file_that_keeps_no_member():
         log.wait_complete()
 
 
+@pytest.mark.slow
 def test_a_renamed_member_keeps_its_key():
     """Regression: the others took the key for that of the former name, and the new one never joined."""
     with Log(4, keyed=True) as log:
@@ -215,6 +220,7 @@ def test_a_renamed_member_keeps_its_key():
 
 
 @pytest.mark.parametrize("keyed", [False, True])
+@pytest.mark.slow
 def test_a_member_starts_with_the_file_that_removes_it(keyed):
     """Regression: after a power loss it refused to, though its removal needed its vote."""
     with Log(4, keyed=keyed) as log:
@@ -232,6 +238,7 @@ def test_a_member_starts_with_the_file_that_removes_it(keyed):
         assert members(log) == ["alpha", "bravo"]
 
 
+@pytest.mark.slow
 def test_a_former_member_has_no_guests():
     """delta hears of no change after it has left. It would accept the key of echo for good, and forward its appends."""
     with Log(5, keyed=True) as log:

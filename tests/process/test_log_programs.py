@@ -47,6 +47,7 @@ def test_a_log_without_clients_serves_its_operator():
         assert not log.applied("alpha")
 
 
+@pytest.mark.slow
 def test_status_names_who_cannot_apply():
     with Tally() as log:
         log.run("alpha", "bravo")
@@ -62,6 +63,7 @@ def test_status_names_who_cannot_apply():
 
 
 @pytest.mark.limit(60)
+@pytest.mark.slow
 def test_upgrade_and_its_backup():
     with Tally() as log:
         log.run(*log.names)
@@ -86,6 +88,7 @@ def test_upgrade_and_its_backup():
         assert int(log.prints("alpha", "^apply 2 version=2")[0].split("term=")[1]) >= begun
 
 
+@pytest.mark.slow
 def test_backup_without_a_leader_keeps_the_version_of_each_entry():
     """After its restart alpha has applied nothing, so the backup has all entries in its tail."""
     with Tally(2) as log:
@@ -117,6 +120,7 @@ def test_serve_cannot_join_the_log_of_a_program():
 
 
 @pytest.mark.limit(60)
+@pytest.mark.slow
 def test_a_leader_that_misses_its_removal_is_deposed():
     """Regression: it led for ever, and took the appends of clients whose keys were revoked."""
     with Log() as log:

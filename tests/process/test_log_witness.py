@@ -44,6 +44,7 @@ def test_either_machine_may_fail():
         assert log.append("through the witness", via="charlie").code == 0
 
 
+@pytest.mark.slow
 def test_a_backup_comes_from_one_machine():
     """The witness forwarded each chunk by itself, so a backup could mix the chunks of two machines."""
     with Pair() as log:
@@ -64,6 +65,7 @@ def test_a_former_member():
         wait_until(lambda: (own := log.zmqnet("status", "-n", "charlie", "--json").json["log"])["ready"] and not own["leader"], 20, "ready")
 
 
+@pytest.mark.slow
 def test_the_witness_hears_nothing():
     """While both machines are well, the witness only gets pings, and the queries of this test."""
     with Pair() as log:
@@ -119,6 +121,7 @@ def test_missing_entries_are_named():
 
 
 @pytest.mark.parametrize("dead", ["witness", "member"])
+@pytest.mark.slow
 def test_a_witness_replaces_a_dead_voter(dead):
     """Regression: the new witness was to join first, which two of four voters cannot commit."""
     with Log(4) as log:

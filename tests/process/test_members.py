@@ -7,6 +7,8 @@ import os
 import signal
 import socket
 
+import pytest
+
 from support import ports
 from support.load import Load, MAJORITY
 from support.mesh import Mesh
@@ -40,6 +42,7 @@ def check_none_failed(*loads):
         assert not failed, f"{len(failed)} of {len(load.asked())} failed: {failed[:3]}"
 
 
+@pytest.mark.slow
 def test_under_load():
     """delta is added, charlie moves to another port, and delta is removed again."""
     with Mesh(4, run=0) as mesh:

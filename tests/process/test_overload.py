@@ -19,6 +19,7 @@ def leader_of(log):
 
 
 @pytest.mark.limit(60)
+@pytest.mark.slow
 def test_a_leader_whose_apply_hangs_is_impaired():
     """Regression: the whole log stopped, and nothing said why."""
     with Tally() as log:
@@ -70,6 +71,7 @@ def test_a_save_that_hangs_is_reported():
 
 
 @pytest.mark.limit(60)
+@pytest.mark.slow
 def test_entries_on_one_disk_are_reported():
     with Log() as log:
         log.edit_peers(lambda file: file["replicas"][2].update(log="witness"))
@@ -84,6 +86,7 @@ def test_entries_on_one_disk_are_reported():
         assert "one disk" not in log.zmqnet("status").out
 
 
+@pytest.mark.slow
 def test_one_client_opens_thousands_of_appends():
     """Regression: beyond the queue of one peer, they ended as "never sent"."""
     with Log() as log:

@@ -3,6 +3,8 @@
 
 import re
 
+import pytest
+
 from support.browser import Browser
 from support.mesh import Mesh
 from support.log import Log
@@ -52,6 +54,7 @@ def test_page():
             wait_until(lambda: page.run("return document.title") == "no answer", 10, "the loss is shown")
 
 
+@pytest.mark.slow
 def test_a_dead_replica_does_not_follow():
     """The page says of each replica what it does in the replicated log."""
     with Log() as log:

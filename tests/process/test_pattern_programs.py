@@ -128,6 +128,7 @@ def test_broadcasts_through_every_replica_at_once(pattern, count):
 
 
 @each_pattern
+@pytest.mark.slow
 def test_a_killed_a_returned_and_a_stopped_replica(pattern):
     with PatternMesh(pattern) as mesh:
         mesh.start(*mesh.names)

@@ -6,6 +6,8 @@ import os
 import re
 import shlex
 
+import pytest
+
 from support import env, python
 from support.mesh import Mesh
 from support.proc import run
@@ -65,6 +67,7 @@ def test_receipts_before_and_after_a_kill():
 
 
 @python.unsanitized
+@pytest.mark.slow
 def test_the_counter_survives_kills():
     program = re.search(r"```python\n(.*?)```", README, re.S)[1]
 

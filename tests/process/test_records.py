@@ -3,6 +3,8 @@
 
 import re
 
+import pytest
+
 from support.log import Log
 from support.wait import wait_until
 from support.web import Web
@@ -12,6 +14,7 @@ def recorded(log, name, pattern):
     return wait_until(lambda: log.procs[name].err.matching(pattern), 20, f"{name} records {pattern}")
 
 
+@pytest.mark.slow
 def test_leaders_members_and_snapshots():
     with Log(4) as log:
         log.keep(*log.names[:3])
@@ -37,6 +40,7 @@ def test_leaders_members_and_snapshots():
         recorded(log, stays, r" log.snapshot entry=\d+ bytes=\d+ took_ms=\d+ cause=")
 
 
+@pytest.mark.slow
 def test_the_end_of_a_trouble():
     with Log(2) as log:
         log.begin(*log.names)

@@ -20,6 +20,7 @@ def trace(done):
 
 
 @pytest.mark.limit(120)
+@pytest.mark.slow
 def test_a_printed_plan_is_the_same_run(tmp_path):
     first = simulate("random", "--seed", "3")
     (tmp_path / "plan").write_text(first.stdout.partition("\n\n")[0])
@@ -28,6 +29,7 @@ def test_a_printed_plan_is_the_same_run(tmp_path):
 
 
 @pytest.mark.limit(120)
+@pytest.mark.slow
 def test_a_failure_is_shrunk(tmp_path):
     """No log commits in time on disks that need 10 s for a sync, whatever else happens."""
     (tmp_path / "plan").write_text("sync_us=10000000 leases=1 dns=1\n1000 reset alpha\n2000 pause bravo for=100\n")

@@ -6,6 +6,8 @@ import re
 import signal
 import socket
 
+import pytest
+
 from support import env, ports
 from support.env import ROOT
 from support.mesh import Mesh, peers_of, peers_text
@@ -56,6 +58,7 @@ def test_view_of_one_replica():
             assert peers[name]["rtt_us"] > 0
 
 
+@pytest.mark.slow
 def test_view_for_people_fits_a_terminal():
     """A healthy, a stopped and a dead peer; the counters are in a second table."""
     with Mesh() as mesh:

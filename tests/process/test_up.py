@@ -149,6 +149,7 @@ def test_child_that_exited_by_itself_is_a_failure():
         assert up.wait() == 1
 
 
+@pytest.mark.slow
 def test_child_that_had_to_be_killed_is_a_failure():
     with Mesh(run=0) as mesh:
         up = start_up(mesh)
@@ -167,6 +168,7 @@ def stop_with_charlie_paused(up):
     return charlie
 
 
+@pytest.mark.slow
 def test_a_stall_kills_no_child():
     """`up` and a child stall for longer than a child may take to exit, like all processes of a machine that
     sleeps. Afterwards the child exits by itself."""

@@ -84,9 +84,9 @@ void sim_file_write(struct sim_inode *file, const void *data, size_t bytes, uint
 void sim_file_truncate(struct sim_inode *file, uint64_t bytes);
 /* Makes the size durable, and the bytes in [from, to). */
 void sim_file_sync(struct sim_inode *file, uint64_t from, uint64_t to);
-/* A sync that fails: some sectors do not reach the device, and no later sync writes them unless they
- * are written again. The page cache may go on showing them, also to the next process (Rebello et
- * al., "Can Applications Recover from fsync Failures?", ATC 2020). */
+/* A sync that fails: some sectors do not reach the device, and no later sync writes them unless
+ * they are written again. The page cache may go on showing them, also to the next process (Rebello
+ * et al., "Can Applications Recover from fsync Failures?", ATC 2020). */
 void sim_file_fail_sync(struct sim_inode *file, uint64_t from, uint64_t to);
 /* Such sectors leave the cache, and show what is durable. */
 void sim_file_evict(struct sim_inode *file, uint64_t from, uint64_t to);

@@ -21,9 +21,9 @@ static struct old_message {
     size_t bytes;
 } kept[SIM_REPLICAS_MAX][KEPT_MAX];
 
-SIM_WRAP(void, zn_driver_receive,
-         (struct zmqnet_raft * group, int peer, uint64_t incarnation,
-          const struct zn_cluster_header *header, struct zn_reader body))
+SIM_WRAP(zn_driver_receive);
+void __wrap_zn_driver_receive(struct zmqnet_raft *group, int peer, uint64_t incarnation,
+                              const struct zn_cluster_header *header, struct zn_reader body)
 {
     __real_zn_driver_receive(group, peer, incarnation, header, body);
     if (header->type != ZN_CLUSTER_MSG_RAFT || !ZN_BUGGIFY(REPEATED_MESSAGE))

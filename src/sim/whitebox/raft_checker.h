@@ -11,8 +11,8 @@
  *      and message. A leader only appends, and a committed entry never changes (figure 3.2).
  *   2. Durability. A term, a vote or an entry is on disk before a message promises it (3.8). What
  *      another replica has counted is never forgotten under the same member id.
- *   3. Votes. A replica has one in each term, for a log that is as up-to-date as its own. A term has
- *      one leader, with the votes of a majority and with all that is committed (3.4, 3.6).
+ *   3. Votes. A replica has one in each term, for a log that is as up-to-date as its own. A term
+ *      has one leader, with the votes of a majority and with all that is committed (3.4, 3.6).
  *   4. Commitment. Only a leader commits, an entry of its own term that a majority has on disk.
  *   5. Reads. A read index covers all that was committed when the read began. A majority has
  *      answered a round of heartbeats that began no earlier, or a lease had not yet ended (6.4).

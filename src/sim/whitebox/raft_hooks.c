@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * Shows raft_checker.h each step of each Raft instance. The linker sends the driver's calls here
- * (--wrap): those that bring or send a message, write a record or change the configuration. What any
- * other call has changed shows at the next of these.
+ * (--wrap): those that bring or send a message, write a record or change the configuration. What
+ * any other call has changed shows at the next of these.
  */
 #include <assert.h>
 #include <inttypes.h>
@@ -129,7 +129,8 @@ static struct watched *watch(const struct zn_raft *r)
     return &of_host[at->number];
 }
 
-SIM_WRAP(bool, zn_raft_next, (struct zn_raft * r, uint64_t now_us, struct zn_raft_action *action))
+SIM_WRAP(zn_raft_next);
+bool __wrap_zn_raft_next(struct zn_raft *r, uint64_t now_us, struct zn_raft_action *action)
 {
     struct watched *watched = watch(r);
     bool has_action = __real_zn_raft_next(r, now_us, action);
@@ -140,7 +141,8 @@ SIM_WRAP(bool, zn_raft_next, (struct zn_raft * r, uint64_t now_us, struct zn_raf
     return has_action;
 }
 
-SIM_WRAP(bool, zn_raft_next_record, (struct zn_raft * r, struct zn_raft_record *record))
+SIM_WRAP(zn_raft_next_record);
+bool __wrap_zn_raft_next_record(struct zn_raft *r, struct zn_raft_record *record)
 {
     struct watched *watched = watch(r);
     if (!__real_zn_raft_next_record(r, record))
@@ -151,7 +153,8 @@ SIM_WRAP(bool, zn_raft_next_record, (struct zn_raft * r, struct zn_raft_record *
     return true;
 }
 
-SIM_WRAP(void, zn_raft_persisted, (struct zn_raft * r, uint64_t now_us))
+SIM_WRAP(zn_raft_persisted);
+void __wrap_zn_raft_persisted(struct zn_raft *r, uint64_t now_us)
 {
     struct watched *watched = watch(r);
     sim_raft_note_persisted(&watched->replica);
@@ -159,8 +162,8 @@ SIM_WRAP(void, zn_raft_persisted, (struct zn_raft * r, uint64_t now_us))
     check(watched);
 }
 
-SIM_WRAP(bool, zn_raft_receive,
-         (struct zn_raft * r, uint64_t now_us, const struct zn_raft_message *m))
+SIM_WRAP(zn_raft_receive);
+bool __wrap_zn_raft_receive(struct zn_raft *r, uint64_t now_us, const struct zn_raft_message *m)
 {
     struct watched *watched = watch(r);
     sim_raft_check(&watched->replica, sim_now_us());
@@ -172,8 +175,9 @@ SIM_WRAP(bool, zn_raft_receive,
     return must_store_chunk;
 }
 
-SIM_WRAP(int, zn_raft_propose_configuration,
-         (struct zn_raft * r, uint64_t now_us, struct zn_raft_command *configuration))
+SIM_WRAP(zn_raft_propose_configuration);
+int __wrap_zn_raft_propose_configuration(struct zn_raft *r, uint64_t now_us,
+                                         struct zn_raft_command *configuration)
 {
     struct watched *watched = watch(r);
     check(watched);

@@ -62,8 +62,9 @@ static void check_named_files(struct sim_inode *directory, const struct zn_manif
 }
 
 /* Rules 1 and 3. */
-SIM_WRAP(int, zn_manifest_write,
-         (int dir, const struct zn_manifest *manifest, int *other, struct zn_fault *fault))
+SIM_WRAP(zn_manifest_write);
+int __wrap_zn_manifest_write(int dir, const struct zn_manifest *manifest, int *other,
+                             struct zn_fault *fault)
 {
     struct sim_inode *directory = sim_fs_inode(dir);
     struct written *written = &all_written[sim_this_host()->number][log_of(directory)];
@@ -79,7 +80,8 @@ SIM_WRAP(int, zn_manifest_write,
 }
 
 /* Rule 2. */
-SIM_WRAP(void, zn_wal_written, (struct zn_wal * wal, const struct zn_record *record))
+SIM_WRAP(zn_wal_written);
+void __wrap_zn_wal_written(struct zn_wal *wal, const struct zn_record *record)
 {
     const struct zn_segment *segment = &wal->current.segment;
     const struct zn_datafile file = zn_datafile_segment(segment->number);
@@ -95,9 +97,9 @@ SIM_WRAP(void, zn_wal_written, (struct zn_wal * wal, const struct zn_record *rec
 }
 
 /* The page cache outlives a process. */
-SIM_WRAP(int, zn_wal_recover,
-         (struct zn_wal * wal, struct zn_datadir *dir, const struct zn_replay *replay,
-          struct zn_fault *fault))
+SIM_WRAP(zn_wal_recover);
+int __wrap_zn_wal_recover(struct zn_wal *wal, struct zn_datadir *dir,
+                          const struct zn_replay *replay, struct zn_fault *fault)
 {
     int rc = __real_zn_wal_recover(wal, dir, replay, fault);
     struct zn_segment segment = {0};

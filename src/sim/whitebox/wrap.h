@@ -2,17 +2,16 @@
 /*
  * whitebox/ has the parts of zmqnet-system-sim that look inside the library:
  *
- *   raft_checker.c     the invariants of Raft; raft_hooks.c shows it each step
- *   storage_hooks.c    what storage takes for durable is on the device
- *   old_messages.c     repeats messages that have arrived before
+ *   old_messages.c   repeats messages that have arrived before
+ *   storage_hooks.c  what storage takes for durable is on the device
+ *   raft_hooks.c     shows the checker each step of each Raft instance
+ *   raft_checker.c   the invariants of Raft
  */
 #ifndef ZN_SIM_WHITEBOX_WRAP_H
 #define ZN_SIM_WHITEBOX_WRAP_H
 
-/* Begins a function that gets the calls of `name` from other files of the library, and passes them
- * on to __real_name(). ../meson.build has to list it. A changed signature does not compile. */
-#define SIM_WRAP(result, name, parameters)                                                         \
-    __typeof__(name) __real_##name, __wrap_##name;                                                 \
-    result __wrap_##name parameters
+/* __wrap_name() gets the calls of `name` from other files of the library, and passes them on to
+ * __real_name(). ../meson.build has to list it. A changed signature does not compile. */
+#define SIM_WRAP(name) __typeof__(name) __real_##name, __wrap_##name
 
 #endif
