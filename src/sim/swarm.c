@@ -187,25 +187,24 @@ static void draw_buggify(struct sim_plan *plan, struct zn_rand *r)
     }
 }
 
-/* Leaders come and go while a replica is away. Then it has to catch up from a WAL in which later
- * records have replaced entries. */
+/* Leaders come and go, and leave entries behind that others replace. Followers then catch up from
+ * WALs that have both versions, unless a snapshot has covered them. */
 static void draw_churn(struct sim_plan *plan, struct zn_rand *r)
 {
-    struct sim_step away = draw_step(plan, r, PICK(r, SIM_DO_KILL, SIM_DO_PARTITION, SIM_DO_PAUSE));
-    away.target = plan->observers ? plan->members + plan->witnesses : below(r, plan->members);
-    away.at_ms = below(r, FAULTS_MS / 2);
-    away.for_ms = FAULTS_MS / 6 + below(r, FAULTS_MS / 3);
-    /* Of two members that remain, the one with the longer log always wins. */
-    if (plan->observers || plan->members > 3 || one_in(r, 4))
-        sim_plan_add(plan, &away);
+    uint32_t at_ms = below(r, FAULTS_MS / 2);
+    uint32_t for_ms = FAULTS_MS / 3 + below(r, FAULTS_MS / 6);
+    if (!one_in(r, 4))
+        plan->log_entries = PICK(r, 0, 1024);
     const enum sim_action actions[] = {
-        SIM_DO_BUGGIFY_KIND(STEP_DOWN_AFTER_APPEND),
+        PICK(r, SIM_DO_BUGGIFY_KIND(STEP_DOWN_AFTER_APPEND), SIM_DO_BUGGIFY_KIND(LOST_MESSAGE)),
         SIM_DO_BUGGIFY_KIND(NEEDLESS_ELECTION),
         SIM_DO_BUGGIFY_KIND(EARLY_EVICTION),
         SIM_DO_BUGGIFY_KIND(DEEP_PROBE),
     };
     for (size_t i = 0; i < sizeof actions / sizeof *actions; i++)
-        add_step(plan, r, actions[i], SIM_TARGET_ALL, away.at_ms, away.for_ms);
+        add_step(plan, r, actions[i], SIM_TARGET_ALL, at_ms, for_ms);
+    for (uint32_t n = PICK(r, 1, 2); n > 0; n--)
+        add_step(plan, r, SIM_DO_PARTITION, SIM_TARGET_LEADER, at_ms + below(r, for_ms / 2), 2000);
 }
 
 /* A replica comes back too late for the WAL, and its snapshot is still on its way when it or the
@@ -218,14 +217,14 @@ static void draw_interrupted_transfer(struct sim_plan *plan, struct zn_rand *r)
     unsigned host = below(r, plan->members);
     uint32_t away_ms = FAULTS_MS / 4;
     uint32_t back_ms = away_ms + below(r, FAULTS_MS / 2);
-    add_step(plan, r, SIM_DO_PAUSE, host, back_ms - away_ms, away_ms);
+    add_step(plan, r, SIM_DO_KILL, host, back_ms - away_ms, away_ms);
     add_step(plan, r, SIM_DO_BUGGIFY_KIND(SHORT_SEGMENT), SIM_TARGET_ALL, 0, back_ms);
-    add_step(plan, r, PICK(r, SIM_DO_SLOW_DISK, SIM_DO_DELAY, SIM_DO_SLOW_CALLBACKS), host, back_ms,
+    add_step(plan, r, PICK(r, SIM_DO_SLOW_LINK, SIM_DO_DELAY, SIM_DO_SLOW_CALLBACKS), host, back_ms,
              3000);
     add_step(plan, r, SIM_DO_BUGGIFY_KIND(NEEDLESS_ELECTION), SIM_TARGET_ALL, back_ms, 3000);
     enum sim_action crash = PICK(r, SIM_DO_KILL_IN_WRITE, SIM_DO_POWER_LOSS_IN_WRITE,
                                  SIM_DO_KILL_AT_DISK, SIM_DO_KILL_AFTER_FAILED_SYNC);
-    add_step(plan, r, crash, host, back_ms + below(r, 3000), 0);
+    add_step(plan, r, crash, host, back_ms + any_magnitude(r, 1000), 0);
 }
 
 /* A membership change is over in a moment, and an upgrade outlasts most plans. Steps at random
@@ -271,7 +270,7 @@ void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
         draw_crashes_in_writes(plan, &r);
     if (one_in(&r, 4))
         draw_churn(plan, &r);
-    if (one_in(&r, 8))
+    else if (one_in(&r, 6))
         draw_interrupted_transfer(plan, &r);
     if (one_in(&r, 2))
         draw_buggify(plan, &r);
