@@ -76,6 +76,7 @@ static void record_if_due(struct zmqnet_raft *group)
 static void persist(struct zn_job *job)
 {
     struct zmqnet_raft *group = job->arg;
+    assert(zn_group_is_in_file_worker(group));
     job->rc = 0;
     if (group->dir.manifest.origin.backup_id != group->recover.origin.backup_id)
         job->rc = zn_snapshot_undo_restore(&group->dir, &job->fault);

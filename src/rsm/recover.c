@@ -256,6 +256,28 @@ static int restore(struct zmqnet_raft *group, struct zmqnet_diag *diag)
     return 0;
 }
 
+/* A replica that keeps no log was started with --restore like the others, but never loads its copy
+ * of the backup. If it gets another role, it can join without. */
+static int drop_bad_backup(struct zmqnet_raft *group, struct zn_fault *fault)
+{
+    struct zn_snapshot_reader copy = {.input.fd = -1};
+    int rc = zn_snapshot_recover(&copy, group->dir.fd, &group->dir.manifest, fault);
+    zn_snapshot_close(&copy);
+    if (rc == 0 || (rc != ZMQNET_EPROTO && !fault->is_unreadable))
+        return rc;
+    ZN_SOMETIMES(true, "a replica without a log drops a bad copy of the backup");
+    zn_events_report_fault(group, ZN_CONTINUE, fault,
+                           "this replica keeps no log, and goes on without it; check the disk");
+    return zn_snapshot_undo_restore(&group->dir, fault);
+}
+
+static bool has_unused_backup(const struct zmqnet_raft *group)
+{
+    const struct zn_manifest *manifest = &group->dir.manifest;
+    return manifest->origin.log_id == 0 && manifest->snapshot_index > 0 &&
+           !group->options.restore && zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_NONE;
+}
+
 int zn_recover_open(struct zmqnet_raft *group, struct zmqnet_diag *diag)
 {
     static const char alone[] = "no other member has the log: keep this directory, and restore a "
@@ -272,6 +294,8 @@ int zn_recover_open(struct zmqnet_raft *group, struct zmqnet_diag *diag)
                                "its other copy is sound, and replaces this one");
     if (group->options.restore && restore(group, diag) != 0)
         return diag->code;
+    if (has_unused_backup(group) && drop_bad_backup(group, &fault) != 0)
+        return refuse(group, &fault, NULL, diag);
     recover->origin = group->dir.manifest.origin;
     zn_raft_command_ref(recover->origin.members);
 
