@@ -211,7 +211,8 @@ static bool log_has_caught_up(struct survey *survey, unsigned log)
 static bool cluster_is_healthy(struct survey *survey, const struct client *client)
 {
     ask_all(survey, client);
-    bool is_healthy = is_complete(survey) && mesh_is_healthy(survey, client);
+    bool has_log = sim_world.plan->logs > 0; /* a user's program may have only a handler */
+    bool is_healthy = (!has_log || is_complete(survey)) && mesh_is_healthy(survey, client);
     for (unsigned log = 0; log < sim_world.plan->logs; log++)
         is_healthy = is_healthy && log_is_healthy(survey, log);
     if (!is_healthy)
