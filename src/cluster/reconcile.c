@@ -212,6 +212,10 @@ struct zn_reconcile_actions zn_reconcile_step(struct zn_reconcile *reconcile,
         reconcile->learner_since_us[step.slot] = facts->now_us;
     if (step.what != ZMQNET_CHANGE_BEGUN)
         actions.configuration = zn_upgrade_next_configuration(roster);
+    if (!actions.configuration && ZN_BUGGIFY(NEEDLESS_CHANGE)) {
+        const struct zn_raft_command *same = roster->configuration;
+        actions.configuration = zn_raft_command_new(same->id, 0, same->body, same->bytes);
+    }
     return actions;
 }
 

@@ -13,6 +13,7 @@
 #include "sim/shrink.h"
 
 #define JOBS_MAX 256
+#define GOAL_SEEDS_MAX 100
 
 struct campaign {
     const char *program, *file, *out;
@@ -157,6 +158,23 @@ static void count(const struct campaign *c, struct tally *t, uint32_t seed,
     }
 }
 
+static uint32_t count_missed_goals(const struct sim_plan *plan, const struct tally *t)
+{
+    uint32_t missed_n = 0;
+    for (size_t i = 0; i < plan->goals_n; i++)
+        missed_n += t->sometimes.runs[plan->goals[i]] == 0;
+    return missed_n;
+}
+
+/* Any change of the library shifts which seeds reach a goal, so a strict campaign tries more. */
+static bool needs_seed(const struct campaign *c, const struct tally *t, uint32_t started)
+{
+    if (started < c->seeds)
+        return !(c->first && t->failed > 0);
+    return c->run.is_strict && t->failed == 0 && started < GOAL_SEEDS_MAX &&
+           count_missed_goals(&c->script, t) > 0;
+}
+
 static void run_many(const struct campaign *c, struct tally *t)
 {
     struct job {
@@ -165,7 +183,7 @@ static void run_many(const struct campaign *c, struct tally *t)
     } jobs[JOBS_MAX];
     uint32_t started = 0, running = 0;
     for (;;) {
-        while (running < c->jobs && started < c->seeds && !(c->first && t->failed > 0)) {
+        while (running < c->jobs && needs_seed(c, t, started)) {
             const struct sim_plan plan = plan_of(c, c->seed + started++);
             jobs[running++] = (struct job){sim_runner_start(&plan, &c->run), plan.seed};
         }
@@ -202,17 +220,13 @@ static void print_speed(const struct campaign *c, const struct tally *t)
            virtual_s / cpu_s);
 }
 
-/* Returns how many of the plan's goals no seed has reached. */
-static uint32_t print_goals(const struct sim_plan *plan, const struct tally *t)
+static void print_goals(const struct campaign *c, const struct tally *t)
 {
-    uint32_t missed_n = 0;
-    for (size_t i = 0; i < plan->goals_n; i++) {
-        uint32_t runs = t->sometimes.runs[plan->goals[i]];
-        printf("%u of %u seeds reach: %s\n", runs, t->passed + t->failed,
-               sim_sometimes_text(plan->goals[i]));
-        missed_n += runs == 0;
+    for (size_t i = 0; i < c->script.goals_n; i++) {
+        uint32_t runs = t->sometimes.runs[c->script.goals[i]];
+        printf("%s%u of %u seeds reach: %s\n", runs == 0 && c->run.is_strict ? "FAILED: " : "",
+               runs, t->passed + t->failed, sim_sometimes_text(c->script.goals[i]));
     }
-    return missed_n;
 }
 
 static void shrink_and_save(const struct campaign *c, const struct tally *t)
@@ -263,9 +277,9 @@ int sim_campaign_main(int argc, char **argv, const struct sim_subject *subject)
         count(&c, &tally, c.seed, run_aloud(&c, &plan));
     }
     bool is_cut_short = c.first && tally.failed > 0;
-    if (subject->is_built_in && !c.file && c.seeds > 1 && !is_cut_short)
+    if (subject->is_built_in && c.seeds > 1 && (!c.file || c.verbose) && !is_cut_short)
         sim_sometimes_print(&tally.sometimes);
-    uint32_t missed_n = print_goals(&c.script, &tally);
+    print_goals(&c, &tally);
     if (subject->is_built_in)
         print_speed(&c, &tally);
     if (tally.failed > 0)
@@ -273,8 +287,8 @@ int sim_campaign_main(int argc, char **argv, const struct sim_subject *subject)
     if (tally.failed > 0 && c.out && tally.failure.failed != SIM_CHECK_DETERMINISM &&
         !tally.failure.is_endless)
         shrink_and_save(&c, &tally);
-    if (c.run.is_strict)
-        tally.failed += missed_n;
+    if (c.run.is_strict && tally.failed == 0)
+        tally.failed += count_missed_goals(&c.script, &tally);
     printf("%u passed, %u failed\n", tally.passed, tally.failed);
     return tally.failed > 0;
 }

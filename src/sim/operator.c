@@ -613,6 +613,15 @@ static void tempt_to_outvote(struct sim_host *host, uint64_t spoiled_index)
     }
 }
 
+/* If the others compact meanwhile, the leader's snapshot cures it before the operator does. */
+static void let_fall_behind(struct sim_host *host)
+{
+    sim_service_stop(host);
+    sim_sleep(3 * SETTLE_US);
+    start(host);
+    sim_sleep(SETTLE_US);
+}
+
 static void diverge(struct sim_host *host)
 {
     unsigned members = sim_count_role(ZMQNET_ROLE_MEMBER);
@@ -643,6 +652,8 @@ static void diverge(struct sim_host *host)
             if (sim_host_has_state(other))
                 sim_command_accept(other);
     } else if (is_marked) {
+        if (sim_one_in(2))
+            let_fall_behind(host);
         sim_service_kill(host);
         sim_deploy_empty_disk(host);
         start(host);

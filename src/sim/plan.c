@@ -132,7 +132,7 @@ static const char *read_setting(struct sim_plan *plan, const char *word)
         sim_plan_set(plan, s, value);
         return NULL;
     }
-    return "no setting";
+    return "unknown setting, and a step begins with its time";
 }
 
 static bool read_argument(struct sim_step *step, const char *word)
@@ -155,7 +155,7 @@ static const char *read_goal(struct sim_plan *plan, char *text)
         text[n - 1] = '\0';
     int state = sim_sometimes_find(text);
     if (state < 0)
-        return "no ZN_SOMETIMES() has this text";
+        return "no ZN_SOMETIMES() has this text (`random --seeds 2` lists them)";
     if (plan->goals_n == SIM_GOALS_MAX)
         return "too many states to reach";
     plan->goals[plan->goals_n++] = state;
@@ -189,15 +189,17 @@ static const char *read_line(struct sim_plan *plan, char *line, const char **wor
     *word = action;
     while (strcmp(action, sim_actions[step.action].text) != 0)
         if (++step.action == sim_actions_n)
-            return "no action";
+            return "unknown action";
     *word = target;
     while (strcmp(target, sim_target_names[step.target]) != 0)
         if (++step.target == SIM_TARGETS)
-            return "no target";
+            return "unknown target";
     while ((*word = strtok_r(NULL, SPACE, &rest)) != NULL)
         if (!read_argument(&step, *word))
             return "none of for=MS, amount=N, role=ROLE";
     *word = action;
+    if (step.action >= SIM_DO_BUGGIFY && step.for_ms == 0)
+        return "does nothing without for=MS";
     return sim_plan_add(plan, &step) ? NULL : "too many steps";
 }
 

@@ -196,7 +196,9 @@ static void draw_churn(struct sim_plan *plan, struct zn_rand *r)
     if (!one_in(r, 4))
         plan->log_entries = PICK(r, 0, 1024);
     const enum sim_action actions[] = {
-        PICK(r, SIM_DO_BUGGIFY_KIND(STEP_DOWN_AFTER_APPEND), SIM_DO_BUGGIFY_KIND(LOST_MESSAGE)),
+        PICK(r, SIM_DO_BUGGIFY_KIND(STEP_DOWN_AFTER_APPEND),
+             SIM_DO_BUGGIFY_KIND(STEP_DOWN_AFTER_CHANGE), SIM_DO_BUGGIFY_KIND(LOST_MESSAGE)),
+        SIM_DO_BUGGIFY_KIND(NEEDLESS_CHANGE),
         SIM_DO_BUGGIFY_KIND(NEEDLESS_ELECTION),
         SIM_DO_BUGGIFY_KIND(EARLY_EVICTION),
         SIM_DO_BUGGIFY_KIND(DEEP_PROBE),

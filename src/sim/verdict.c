@@ -74,7 +74,10 @@ void sim_verdict_skip(const struct sim_step *step)
     char text[SIM_STEP_TEXT_MAX];
     sim_note(SIM_STORY, "plan", "skips %s", sim_step_text(step, text));
     if (fails_skipped_steps)
-        SIM_FAIL(PLAN, NULL, "the step \"%s\" does not apply", text);
+        SIM_FAIL(PLAN, NULL,
+                 "the step \"%s\" does not apply: its host is not in the cluster, or the docs "
+                 "forbid it now",
+                 text);
 }
 
 void sim_keep_waiting(const struct sim_wait *wait, const char *format, ...)

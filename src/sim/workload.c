@@ -42,7 +42,7 @@ struct call {
 /* A stretch of time within one term. */
 struct window {
     uint64_t term, begun_us, last_index;
-    uint64_t forced_retries_n; /* before it */
+    uint64_t forced_n; /* entries that BUGGIFY had asked for before it */
 };
 
 static struct call *calls, *calls_of_host[SIM_HOSTS_MAX];
@@ -125,17 +125,18 @@ void sim_workload_check_amplification(const struct sim_host_log *at,
                                       const struct zmqnet_raft_status *status)
 {
     struct window *window = &windows[at->number];
-    uint64_t forced_retries_n = sim_world.buggified_n[ZN_BUGGIFY_NEEDLESS_RETRY];
+    uint64_t forced_n = sim_world.buggified_n[ZN_BUGGIFY_NEEDLESS_RETRY] +
+                        sim_world.buggified_n[ZN_BUGGIFY_NEEDLESS_CHANGE];
     if (status->term != window->term || status->last < window->last_index ||
         sim_now_us() > window->begun_us + WINDOW_US)
-        *window = (struct window){status->term, sim_now_us(), status->last, forced_retries_n};
+        *window = (struct window){status->term, sim_now_us(), status->last, forced_n};
     uint64_t entries = status->last - window->last_index;
     if (entries <= OWN_ENTRIES_MAX)
         return;
 
     /* The tries that may have reached this leader in the window. One that has timed out may have
      * been held up on its way. */
-    uint64_t tries = forced_retries_n - window->forced_retries_n;
+    uint64_t tries = forced_n - window->forced_n;
     for (const struct call *call = calls; call; call = call->next) {
         if ((call->kind != APPEND && call->kind != SUBMIT) || call->at->number != at->number)
             continue;

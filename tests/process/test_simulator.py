@@ -2,6 +2,7 @@
 """The command line of the whole-system simulator. scripts/test runs its seeds and plans."""
 
 import pathlib
+import re
 import subprocess
 
 import pytest
@@ -41,8 +42,36 @@ def test_a_failure_is_shrunk(tmp_path):
 
 
 @pytest.mark.parametrize("line, word", [("members=0", "members=0"), ("5 kil alpha", "kil"), ("5 kill zulu", "zulu"),
-                                        ("5 kill alpha for=x", "for=x"), ("5 kill", "5")])
+                                        ("5 kill alpha for=x", "for=x"), ("5 kill", "5"), ("reach the moon", "the moon"),
+                                        ("5 step-downs all", "step-downs")])
 def test_a_bad_plan_is_refused(tmp_path, line, word):
     (tmp_path / "plan").write_text(f"# a comment\n{line}\n")
     done = simulate("run", tmp_path / "plan")
     assert done.returncode == 2 and f"plan:2: {word}: " in done.stderr
+
+
+@pytest.mark.limit(120)
+def test_a_failure_shows_each_replica_and_each_leader(tmp_path):
+    """Terms follow each other within milliseconds here. There is no delta, which fails the run."""
+    (tmp_path / "plan").write_text("3000 needless-transfers all for=1000 amount=5\n8000 kill delta\n")
+    done = simulate("run", tmp_path / "plan", "--strict")
+    rows = re.findall(r"(?m)^ +[\d.]+  (\w+) +0  member +(\w+) +(\d+)(?: +\d+){5}$", done.stdout)
+    assert done.returncode == 1 and [name for name, _, _ in rows] == ["alpha", "bravo", "charlie"]
+    [last_term] = [term for _, state, term in rows if state == "leader"]
+    led = re.findall(r"leads in term (\d+)", done.stdout)
+    assert len(led) > 2 and led == re.findall(r"steps down from term (\d+)", done.stdout) + [last_term]
+
+
+@pytest.mark.limit(120)
+def test_a_campaign_counts_rare_states(tmp_path):
+    (tmp_path / "plan").write_text("members=2 witnesses=1\n3000 kill bravo for=4000\n")
+    done = simulate("run", tmp_path / "plan", "--seeds", "2", "--verbose")
+    assert re.search(r"(?m)^ +2  raft/witness.c +a witness stands in for a member$", done.stdout)
+    assert re.search(r"(?m)^ +NONE  storage/quarantine.c +a segment is quarantined$", done.stdout)
+
+
+@pytest.mark.limit(120)
+def test_a_plan_that_misses_its_goal_fails(tmp_path):
+    (tmp_path / "plan").write_text("members=1 clients=0 calls_per_s=1\nreach a segment is quarantined\n")
+    done = simulate("run", tmp_path / "plan", "--strict", "--seeds", "1")
+    assert done.returncode == 1 and "FAILED: 0 of 100 seeds reach: a segment is quarantined" in done.stdout

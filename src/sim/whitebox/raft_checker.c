@@ -652,11 +652,13 @@ static void check_configuration(struct sim_raft_replica *replica)
 {
     const struct zn_raft *r = replica->raft;
     uint64_t hash = hash_of(r->tracker.configuration);
-    if (hash != replica->configuration_hash) {
+    uint64_t index = r->tracker.configuration_index;
+    if (hash != replica->configuration_hash || index != replica->configuration_index) {
         const struct sim_raft_voters voters = voters_of(r->tracker.configuration);
         if (replica->leads)
             check_change(replica, &voters);
         replica->configuration_hash = hash;
+        replica->configuration_index = index;
         replica->voters = voters;
     }
     if (__builtin_popcountll(r->tracker.voters) != replica->voters.n)
@@ -667,7 +669,8 @@ static void check_configuration(struct sim_raft_replica *replica)
         return;
     /* A witness is given its configuration without an entry, and may have another role by now. */
     bool may_be_given = r->state.witnessed_index != 0 && last->configuration_index <= r->log.base;
-    if (last->configuration_hash != hash && !may_be_given)
+    bool is_elsewhere = index > r->log.base && index != last->configuration_index;
+    if (is_elsewhere || (last->configuration_hash != hash && !may_be_given))
         fail(replica, "goes by another configuration than the last one in its log, entry %" PRIu64,
              last->configuration_index);
 }

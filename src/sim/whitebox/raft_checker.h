@@ -61,7 +61,7 @@ struct sim_raft_replica {
     bool was_seen, leads;
     struct zn_raft_hard_state state;
     uint64_t last_index, last_term, commit_index;
-    uint64_t configuration_hash;
+    uint64_t configuration_hash, configuration_index;
     struct sim_raft_voters voters;
 
     /* What its WAL has, and will have after the write in flight. */
