@@ -47,7 +47,9 @@ static int fail_by_response(struct zn_backup *b)
         return zn_error_set(&b->diag, code, "%.*s", (int)response->text_bytes, response->text);
     const char *why = zmqnet_error_text(code);
     if (code == ZMQNET_ENOLEADER)
-        why = "the replica knows no leader, or keeps no state";
+        why = "the replica knows no leader, keeps no state, or is impaired: see `zmqnet status`";
+    else if (code == ZMQNET_EFULL)
+        why = "the replica is overloaded, or a callback of its program hangs";
     else if (code == ZMQNET_EUNKNOWN)
         why = "the replica did not answer in time";
     else if (code == ZMQNET_ESECURITY && b->receipt->status == ZMQNET_EREFUSED)
