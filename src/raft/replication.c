@@ -152,6 +152,9 @@ void zn_raft_retransmit(struct zn_raft *r, int slot)
     } else if (p->state == ZN_RAFT_PROGRESS_REPLICATE && !zn_raft_has(r->tracker.witnesses, slot)) {
         zn_raft_progress_to_probe(p, p->match_index + 1);
     }
+    /* As if a transfer had been held up: the follower may have all of it, and entries beyond. */
+    if (p->state == ZN_RAFT_PROGRESS_PROBE && r->snapshot.index > 0 && ZN_BUGGIFY(DEEP_PROBE))
+        zn_raft_progress_to_snapshot(p, &r->snapshot, r->now_us);
 }
 
 /* ---- responses ---- */

@@ -198,6 +198,9 @@ bool zn_raft_next_install_action(struct zn_raft *r, struct zn_raft_action *a)
         return false;
     }
     in->phase = ZN_RAFT_INCOMING_INSTALLING;
+    ZN_SOMETIMES(r->log.last > in->snapshot.index &&
+                     zn_raft_log_has(&r->log, in->snapshot.index, in->snapshot.term),
+                 "entries beyond an installed snapshot stay");
     a->type = ZN_RAFT_ACT_INSTALL_SNAPSHOT;
     a->snapshot = in->snapshot;
     return true;

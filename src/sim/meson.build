@@ -62,7 +62,8 @@ system_sim_objects = [layers['os'].extract_objects('os/address.c', 'os/file.c'),
 # zmqnet-system-sim alone has whitebox/, and compiles the layers that use base/simulation.h anew.
 raft_checker_source = files('whitebox/raft_checker.c')
 system_sim_sources = [raft_checker_source,
-                      files('main.c', 'whitebox/old_messages.c', 'whitebox/raft_hooks.c', 'whitebox/storage_hooks.c')]
+                      files('main.c', 'whitebox/old_messages.c', 'whitebox/raft_hooks.c',
+                            'whitebox/session_hooks.c', 'whitebox/storage_hooks.c')]
 plain_objects = []
 foreach name : library_layers
   if name in ['mesh', 'raft', 'cluster', 'storage', 'rsm']
@@ -75,7 +76,8 @@ endforeach
 
 whitebox_link_args = []
 foreach function : ['zn_driver_receive', 'zn_manifest_write', 'zn_raft_next', 'zn_raft_next_record', 'zn_raft_persisted',
-                    'zn_raft_propose_configuration', 'zn_raft_receive', 'zn_wal_recover', 'zn_wal_written']
+                    'zn_raft_propose_configuration', 'zn_raft_receive', 'zn_sessions_load', 'zn_wal_recover',
+                    'zn_wal_written']
   whitebox_link_args += '-Wl,--wrap=' + function
 endforeach
 

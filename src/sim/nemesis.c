@@ -116,6 +116,7 @@ static enum sim_fault fault_of(enum sim_action action)
     case SIM_DO_FULL_DISK: return SIM_FAULT_FULL_DISK;
     case SIM_DO_READ_ERRORS: return SIM_FAULT_READ_ERRORS;
     case SIM_DO_WRITE_ERRORS: return SIM_FAULT_WRITE_ERRORS;
+    case SIM_DO_SHORT_WRITES: return SIM_FAULT_SHORT_WRITES;
     default: return SIM_FAULTS;
     }
 }

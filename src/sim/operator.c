@@ -668,9 +668,15 @@ static void diverge(struct sim_host *host)
 
 /* ---- docs/guides/replace.md ---- */
 
-/* NULL: there is none. Snapshots are few beside the segments, and get more than their share. */
+/* NULL: there is none. Snapshots and the end of the WAL get more than their share. */
 static const struct sim_link *choose_file(const struct sim_links *files)
 {
+    const struct sim_link *newest = NULL;
+    for (size_t i = 0; i < files->n; i++)
+        if (!newest || files->at[i].inode->appended_us > newest->inode->appended_us)
+            newest = &files->at[i];
+    if (sim_one_in(3))
+        return newest;
     for (size_t i = 0; i < files->n; i++)
         if (strstr(files->at[i].name, "snapshot") == files->at[i].name && sim_one_in(2))
             return &files->at[i];

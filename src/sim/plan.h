@@ -101,6 +101,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(FULL_DISK, "full-disk", NEMESIS, 0)                                                          \
     X(READ_ERRORS, "read-errors", NEMESIS, 40)   /* one in so many calls fails */                  \
     X(WRITE_ERRORS, "write-errors", NEMESIS, 20) /* one in so many calls fails */                  \
+    X(SHORT_WRITES, "short-writes", NEMESIS, 8)  /* one in so many */                              \
     X(BURST, "burst", NEMESIS, 300)              /* appends at once */                             \
     X(ADD, "add", OPERATOR, 0)                                                                     \
     X(REMOVE, "remove", OPERATOR, 0)                                                               \

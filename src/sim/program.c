@@ -126,7 +126,7 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
     sim_program_check_state(log, "applies an entry");
     check_version(log, entry->version);
     sim_leadership_applying(log, entry);
-    bool is_of_backup = entry->index <= log->now.loaded_index;
+    bool is_of_backup = entry->index <= log->loaded_index;
     if (sim_now_us() < log->host->refuses_until_us && !is_of_backup) {
         log->now.refused_index = entry->index;
         return ZMQNET_CANNOT_APPLY;
@@ -207,7 +207,7 @@ static int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg)
     uint8_t chunk[CHUNK_BYTES], saved[CHUNK_BYTES];
     check_fit(log, "loads a snapshot");
     check_version(log, snapshot->version);
-    log->now.loaded_index = snapshot->index;
+    log->loaded_index = snapshot->index;
     log->host->now.loaded_us = SIM_NEVER / 2;
     take_time();
     bool read = fread(&state, sizeof state, 1, from) == 1;

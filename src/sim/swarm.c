@@ -125,6 +125,22 @@ static void add_step(struct sim_plan *plan, struct zn_rand *r, enum sim_action a
     sim_plan_add(plan, &step);
 }
 
+/* The operator would skip most of these recipes in a cluster that was drawn without them in mind. */
+static void make_possible(struct sim_plan *plan, struct sim_step *step)
+{
+    switch (step->action) {
+    case SIM_DO_ROTATE_KEY:
+    case SIM_DO_REVOKE_KEY:
+    case SIM_DO_REPLACE_STOLEN: plan->keys = 1; break;
+    case SIM_DO_FOREIGN_STATE: plan->state_on_disk = 1; break;
+    case SIM_DO_SOLE_MEMBER:
+        plan->relays = 1;
+        step->target = plan->members + plan->witnesses + plan->observers;
+        break;
+    default: break;
+    }
+}
+
 static void draw_steps(struct sim_plan *plan, struct zn_rand *r, enum sim_actor actor, uint32_t n)
 {
     enum sim_action enabled[8];
@@ -140,7 +156,8 @@ static void draw_steps(struct sim_plan *plan, struct zn_rand *r, enum sim_actor 
         enabled[1] = PICK(r, SIM_DO_REMOVE, SIM_DO_REPLACE, SIM_DO_REPLACE_DEAD);
     }
     for (uint32_t i = 0; i < n; i++) {
-        const struct sim_step step = draw_step(plan, r, enabled[below(r, enabled_n)]);
+        struct sim_step step = draw_step(plan, r, enabled[below(r, enabled_n)]);
+        make_possible(plan, &step);
         sim_plan_add(plan, &step);
     }
 }
@@ -162,6 +179,8 @@ static void draw_overload(struct sim_plan *plan, struct zn_rand *r)
  * A power loss after that start shows whether it has trusted the page cache. */
 static void draw_crashes_in_writes(struct sim_plan *plan, struct zn_rand *r)
 {
+    const struct sim_step short_writes = draw_step(plan, r, SIM_DO_SHORT_WRITES);
+    sim_plan_add(plan, &short_writes);
     for (uint32_t n = PICK(r, 2, 4, 8); n > 0; n--) {
         struct sim_step step = draw_step(plan, r,
                                          PICK(r, SIM_DO_KILL_IN_WRITE, SIM_DO_POWER_LOSS_IN_WRITE,
@@ -224,6 +243,7 @@ static void draw_interrupted_transfer(struct sim_plan *plan, struct zn_rand *r)
     add_step(plan, r, PICK(r, SIM_DO_SLOW_LINK, SIM_DO_DELAY, SIM_DO_SLOW_CALLBACKS), host, back_ms,
              3000);
     add_step(plan, r, SIM_DO_BUGGIFY_KIND(NEEDLESS_ELECTION), SIM_TARGET_ALL, back_ms, 3000);
+    add_step(plan, r, SIM_DO_BUGGIFY_KIND(DEEP_PROBE), SIM_TARGET_ALL, 0, FAULTS_MS);
     enum sim_action crash = PICK(r, SIM_DO_KILL_IN_WRITE, SIM_DO_POWER_LOSS_IN_WRITE,
                                  SIM_DO_KILL_AT_DISK, SIM_DO_KILL_AFTER_FAILED_SYNC);
     add_step(plan, r, crash, host, back_ms + any_magnitude(r, 1000), 0);
@@ -257,9 +277,10 @@ void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
     draw_program(plan, &r);
     draw_hardware(plan, &r);
     draw_steps(plan, &r, SIM_OPERATOR, PICK(&r, 0, 0, 1, 2, 4, 6));
-    if (one_in(&r, 10)) { /* the one recipe that is followed daily */
-        const struct sim_step upgrade = draw_step(plan, &r, SIM_DO_UPGRADE);
-        sim_plan_add(plan, &upgrade);
+    if (one_in(&r, 6)) { /* the recipe that is followed daily, and the one with the most cases */
+        const struct sim_step step =
+            draw_step(plan, &r, PICK(&r, SIM_DO_UPGRADE, SIM_DO_UPGRADE, SIM_DO_FLIP_BIT));
+        sim_plan_add(plan, &step);
     }
     const struct sim_plan recipes = *plan;
     for (size_t i = 0; i < recipes.steps_n; i++)

@@ -69,15 +69,15 @@ struct sim_host_log {
     uint64_t last_index;      /* as of that poll */
     struct {
         uint64_t index, recorded_us;
-    } configuration;  /* as its last record log.members has it */
-    bool spoils_next; /* the next entry is applied wrongly */
-    bool is_diverged; /* the library has said so, and nothing has cured it */
-    bool is_foreign;  /* the state on disk is that of another log */
+    } configuration;       /* as its last record log.members has it */
+    bool spoils_next;      /* the next entry is applied wrongly */
+    bool is_diverged;      /* the library has said so, and nothing has cured it */
+    bool is_foreign;       /* the state on disk is that of another log */
+    uint64_t loaded_index; /* of the last snapshot; a state on disk is not given it again */
     struct sim_log_run {
         uint64_t told_term;     /* by on_leadership */
         uint64_t deposed_us;    /* when `apply` first saw that term to be over; or 0 */
         unsigned deposed_n;     /* how often it has since */
-        uint64_t loaded_index;  /* of the last snapshot */
         uint64_t refused_index; /* `apply` has said that it cannot; or 0 */
         bool has_stopped;       /* the library has reported that, or a version that is too high */
     } now;                      /* of the running process */

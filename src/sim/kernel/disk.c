@@ -179,7 +179,11 @@ static void file_lose_power(struct sim_inode *file, uint32_t survival_percent)
 uint64_t sim_file_flip_bit(struct sim_inode *file)
 {
     uint64_t offset = sim_random_below((size_t)sim_min(file->bytes, HEADER_BYTES));
-    if (sim_one_in(2)) {
+    if (file->appended_us != 0 && sim_one_in(2)) {
+        uint64_t back = sim_min(sim_random_below(4) * SIM_BLOCK_BYTES, file->appended_offset);
+        offset = file->appended_offset - back + sim_random_below(4 * HEADER_BYTES);
+        offset = sim_min(offset, file->bytes - 1);
+    } else if (sim_one_in(2)) {
         for (int tries = 0; tries < 1000; tries++) {
             offset = sim_random_below((size_t)file->bytes);
             if (file->sectors[offset / SIM_SECTOR_BYTES].cached)

@@ -18,6 +18,7 @@
 #include <stdint.h>
 
 #define SIM_SECTOR_BYTES 512
+#define SIM_BLOCK_BYTES 4096
 #define SIM_FILE_NAME_MAX 95
 
 struct sim_link {
@@ -42,6 +43,7 @@ struct sim_inode {
     /* A file. */
     bool is_unreadable; /* for good: EIO */
     uint64_t bytes, durable_bytes;
+    uint64_t appended_us, appended_offset; /* of the last write with O_DSYNC; 0: none */
     struct sim_sector *sectors;
     size_t sectors_n;
 
@@ -92,8 +94,8 @@ void sim_file_fail_sync(struct sim_inode *file, uint64_t from, uint64_t to);
 void sim_file_evict(struct sim_inode *file, uint64_t from, uint64_t to);
 /* Whether a power loss would leave these bytes as they are. */
 bool sim_file_is_durable(const struct sim_inode *file, uint64_t from, uint64_t to);
-/* Flips a bit of a file that is not empty, mostly near its beginning or in a sector that is not all
- * zero. Returns the offset. */
+/* Flips a bit of a file that is not empty: mostly near its beginning, near that of the last few
+ * appends, or in a sector that is not all zero. Returns the offset. */
 uint64_t sim_file_flip_bit(struct sim_inode *file);
 
 #endif

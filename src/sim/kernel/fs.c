@@ -22,8 +22,7 @@
 #define USER 1000
 #define CALL_US 30
 #define SLOW_CALLS_PER_SYNC 16 /* on a slow disk, so many other calls take as long as a sync */
-#define BLOCK_BYTES 4096
-#define LATE_US (100 * ZN_MS) /* about the time of a restart */
+#define LATE_US (100 * ZN_MS)  /* about the time of a restart */
 
 struct open_file {
     struct sim_descriptor descriptor;
@@ -295,6 +294,14 @@ static void land(void *arg)
     sim_free(write);
 }
 
+/* All of the bytes, or their first sectors; mostly few, since what follows may be only padding. */
+static size_t some_sectors(size_t bytes)
+{
+    while (bytes > SIM_SECTOR_BYTES && !sim_one_in(4))
+        bytes = SIM_SECTOR_BYTES * (1 + sim_random_below((bytes - 1) / SIM_SECTOR_BYTES));
+    return bytes;
+}
+
 /* What a crash leaves of a write: its first sectors, or all of it, not synced; or nothing yet. */
 static void interrupt_write(const struct open_file *file, const void *data, size_t bytes,
                             uint64_t offset)
@@ -309,10 +316,7 @@ static void interrupt_write(const struct open_file *file, const void *data, size
         sim_event_set(&write->event, sim_now_us() + sim_random_below(LATE_US));
         return;
     }
-    size_t done = bytes;
-    while (done > SIM_SECTOR_BYTES && !sim_one_in(4))
-        done = SIM_SECTOR_BYTES * (1 + sim_random_below((done - 1) / SIM_SECTOR_BYTES));
-    sim_file_write(file->inode, data, done, offset);
+    sim_file_write(file->inode, data, some_sectors(bytes), offset);
 }
 
 ssize_t zn_fs_pwrite(int fd, const void *data, size_t bytes, uint64_t offset)
@@ -322,9 +326,11 @@ ssize_t zn_fs_pwrite(int fd, const void *data, size_t bytes, uint64_t offset)
     assert(is_aligned(file, data, bytes, offset));
     if (!access_file(fd, ALLOCATES)) {
         /* The error may strike midway: then the write is short. */
-        bytes = sim_random_below(bytes + 1) / BLOCK_BYTES * BLOCK_BYTES;
+        bytes = sim_random_below(bytes + 1) / SIM_BLOCK_BYTES * SIM_BLOCK_BYTES;
         if (bytes == 0)
             return -1;
+    } else if (sim_inject(SIM_FAULT_SHORT_WRITES, ENOSPC)) {
+        bytes = some_sectors(bytes);
     }
     sim_note(SIM_DETAIL, sim_this_machine()->name, "disk: write %s, %zu bytes at %" PRIu64,
              file->name, bytes, offset);
@@ -336,6 +342,8 @@ ssize_t zn_fs_pwrite(int fd, const void *data, size_t bytes, uint64_t offset)
     sim_file_write(file->inode, data, bytes, offset);
     if (!(file->flags & O_DSYNC))
         return (ssize_t)bytes;
+    file->inode->appended_us = sim_now_us();
+    file->inode->appended_offset = offset;
     file->syncing++;
     int rc = sync_range(fd, offset, offset + bytes);
     file->syncing--;
@@ -369,7 +377,7 @@ static int describe(const struct sim_inode *inode, struct stat *attributes)
         .st_nlink = 1,
         .st_uid = USER,
         .st_size = (off_t)inode->bytes,
-        .st_blksize = BLOCK_BYTES,
+        .st_blksize = SIM_BLOCK_BYTES,
         .st_blocks = (blkcnt_t)((inode->bytes + 511) / 512),
     };
     return 0;

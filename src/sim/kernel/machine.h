@@ -24,6 +24,7 @@ enum sim_fault {
     SIM_FAULT_FULL_DISK,
     SIM_FAULT_READ_ERRORS,  /* one in so many calls fail with EIO */
     SIM_FAULT_WRITE_ERRORS, /* likewise */
+    SIM_FAULT_SHORT_WRITES, /* one in so many */
     SIM_FAULTS
 };
 

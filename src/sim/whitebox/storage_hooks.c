@@ -14,10 +14,14 @@
 
 #define WHOLE UINT64_MAX
 
-/* The last one that the running process has written to a data directory. */
+/* What was last written to a data directory. */
 static struct written {
-    const struct sim_process *process;
+    const struct sim_process *process; /* that wrote the manifest */
     struct zn_manifest manifest;
+    struct written_record {
+        const struct sim_inode *directory; /* NULL: there was none since the last start */
+        uint64_t loss, segment, offset;
+    } record;
 } all_written[SIM_REPLICAS_MAX][SIM_LOGS_MAX];
 
 static unsigned log_of(const struct sim_inode *directory)
@@ -74,7 +78,8 @@ int __wrap_zn_manifest_write(int dir, const struct zn_manifest *manifest, int *o
     int rc = __real_zn_manifest_write(dir, manifest, other, fault);
     if (rc == 0) {
         check_file(directory, ZN_MANIFEST_NAME, 0, WHOLE, "its update has succeeded");
-        *written = (struct written){sim_this_process(), *manifest};
+        written->process = sim_this_process();
+        written->manifest = *manifest;
     }
     return rc;
 }
@@ -90,10 +95,31 @@ void __wrap_zn_wal_written(struct zn_wal *wal, const struct zn_record *record)
     unsigned log = log_of(directory);
     check_file(directory, file.name, segment->bytes, segment->bytes + record->bytes.n,
                "a record counts as written");
-    if (all_written[host->number][log].manifest.last_segment < segment->number)
+    struct written *written = &all_written[host->number][log];
+    if (written->manifest.last_segment < segment->number)
         SIM_FAIL(DURABILITY, host, "log %u: %s takes a record before the manifest names it", log,
                  file.name);
+    written->record =
+        (struct written_record){directory, written->manifest.loss, segment->number, segment->bytes};
     __real_zn_wal_written(wal, record);
+}
+
+/* Only a quarantine may take records away. But a corrupt last one looks torn. */
+static void check_end_of_wal(const struct zn_wal *wal, const struct zn_datadir *dir)
+{
+    const struct sim_host *host = sim_this_host();
+    const struct sim_inode *directory = sim_fs_inode(dir->fd);
+    struct written *written = &all_written[host->number][log_of(directory)];
+    const struct written_record last = written->record;
+    written->record.directory = NULL;
+    if (last.directory != directory || last.loss != dir->manifest.loss)
+        return;
+    const struct zn_segment *found = &wal->current.segment;
+    uint64_t end = found->number == last.segment ? found->bytes : ZN_SEGMENT_HEADER_BYTES;
+    bool has_last = found->number > last.segment || end > last.offset;
+    if (!has_last && !(host->has_lost_files && end == last.offset))
+        SIM_FAIL(DURABILITY, host, "log %u: a start drops written records of %s", log_of(directory),
+                 zn_datafile_segment(last.segment).name);
 }
 
 /* The page cache outlives a process. */
@@ -102,6 +128,8 @@ int __wrap_zn_wal_recover(struct zn_wal *wal, struct zn_datadir *dir,
                           const struct zn_replay *replay, struct zn_fault *fault)
 {
     int rc = __real_zn_wal_recover(wal, dir, replay, fault);
+    if (rc == 0)
+        check_end_of_wal(wal, dir);
     struct zn_segment segment = {0};
     while (rc == 0 && zn_wal_segment_from(wal, segment.number + 1, &segment))
         check_file(sim_fs_inode(dir->fd), zn_datafile_segment(segment.number).name, 0,
