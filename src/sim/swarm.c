@@ -179,8 +179,7 @@ static void draw_overload(struct sim_plan *plan, struct zn_rand *r)
  * A power loss after that start shows whether it has trusted the page cache. */
 static void draw_crashes_in_writes(struct sim_plan *plan, struct zn_rand *r)
 {
-    const struct sim_step short_writes = draw_step(plan, r, SIM_DO_SHORT_WRITES);
-    sim_plan_add(plan, &short_writes);
+    add_step(plan, r, SIM_DO_SHORT_WRITES, SIM_TARGET_ALL, below(r, FAULTS_MS), 4000);
     for (uint32_t n = PICK(r, 2, 4, 8); n > 0; n--) {
         struct sim_step step = draw_step(plan, r,
                                          PICK(r, SIM_DO_KILL_IN_WRITE, SIM_DO_POWER_LOSS_IN_WRITE,

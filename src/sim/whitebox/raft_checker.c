@@ -670,7 +670,7 @@ static void check_configuration(struct sim_raft_replica *replica)
     /* A witness is given its configuration without an entry, and may have another role by now. */
     bool may_be_given = r->state.witnessed_index != 0 && last->configuration_index <= r->log.base;
     bool is_elsewhere = index > r->log.base && index != last->configuration_index;
-    if (is_elsewhere || (last->configuration_hash != hash && !may_be_given))
+    if ((is_elsewhere || last->configuration_hash != hash) && !may_be_given)
         fail(replica, "goes by another configuration than the last one in its log, entry %" PRIu64,
              last->configuration_index);
 }
