@@ -412,21 +412,22 @@ static void done(struct zn_job *job)
         end_run(group);
 }
 
-/* `entries_n` and the deadlines do not change while the run is under way. */
-static void watch_run(struct zmqnet_raft *group)
+/* Fails the run's direct calls that are due by this time. `entries_n` and the deadlines do not
+ * change while the run is under way. */
+static void watch_run(struct zmqnet_raft *group, uint64_t due_us)
 {
     struct zn_applier *applier = &group->applier;
     if (applier->next_deadline_us == UINT64_MAX)
         return;
     bool is_stuck = zn_group_stuck_us(group) != 0; /* then clients go elsewhere */
-    if (!is_stuck && group->now_us < applier->next_deadline_us)
+    if (!is_stuck && due_us < applier->next_deadline_us)
         return;
     applier->next_deadline_us = UINT64_MAX;
     for (uint32_t i = 0; i < applier->run.entries_n; i++) {
         struct zn_committed_entry *entry = &applier->queue[i];
         if (entry->deadline_us == UINT64_MAX)
             continue;
-        if (entry->deadline_us > group->now_us && !(is_stuck && entry->needs_serving)) {
+        if (entry->deadline_us > due_us && !(is_stuck && entry->needs_serving)) {
             applier->next_deadline_us = zn_earlier(applier->next_deadline_us, entry->deadline_us);
             continue;
         }
@@ -446,7 +447,7 @@ bool zn_applier_turn(struct zmqnet_raft *group)
     struct zn_applier *applier = &group->applier;
     zn_reads_expire(group);
     if (applier->is_running)
-        watch_run(group);
+        watch_run(group, group->now_us);
     if (applier->is_running || !prepare_run(group))
         return false;
     if (!applier->run.is_in_thread) {
@@ -476,6 +477,11 @@ static void drain(struct zn_job *job)
 
 void zn_applier_end(struct zmqnet_raft *group)
 {
+    /* A callback may hang, and no turn is left in which direct calls could time out. */
+    zn_proposals_end_all(group);
+    zn_reads_expire(group);
+    if (group->applier.is_running)
+        watch_run(group, UINT64_MAX);
     zn_worker_submit(&group->applier.worker, &group->applier.last_job, drain, done);
 }
 

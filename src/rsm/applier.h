@@ -90,7 +90,7 @@ static inline uint64_t zn_applier_next_us(const struct zn_applier *applier)
 {
     return applier->is_running ? applier->next_deadline_us : UINT64_MAX;
 }
-/* The loop ends. The thread takes its place, and ends all open calls. */
+/* The loop ends, and with it the direct calls. The thread takes its place, and ends the others. */
 void zn_applier_end(struct zmqnet_raft *group);
 /* After the end of the loop. Waits for the thread. */
 void zn_applier_close(struct zmqnet_raft *group);

@@ -489,10 +489,16 @@ uint64_t zn_proposals_next_us(const struct zmqnet_raft *group)
     return zn_earlier(group->proposals.next_us, zn_intake_next_us(group));
 }
 
+void zn_proposals_end_all(struct zmqnet_raft *group)
+{
+    assert(zn_group_is_stopped(group));
+    end_overdue(group, true, false);
+}
+
 struct zn_proposal *zn_proposals_take_ended(struct zmqnet_raft *group)
 {
     if (zn_group_is_stopped(group)) /* there may be no further turn */
-        end_overdue(group, true, false);
+        zn_proposals_end_all(group);
     struct zn_proposal *ended = group->proposals.ended;
     group->proposals.ended = NULL;
     return ended;

@@ -82,6 +82,8 @@ void zn_proposals_find_results(struct zmqnet_raft *group);
 struct zn_proposal *zn_proposals_take(struct zmqnet_raft *group, struct zmqnet_id id);
 /* The run has not got to its entry. */
 void zn_proposals_put_back(struct zn_proposal *proposal);
+/* After a stop. */
+void zn_proposals_end_all(struct zmqnet_raft *group);
 /* Takes the list of those that have ended without an entry; after a stop, of all. */
 struct zn_proposal *zn_proposals_take_ended(struct zmqnet_raft *group);
 
