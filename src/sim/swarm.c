@@ -296,6 +296,9 @@ void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
         draw_interrupted_transfer(plan, &r);
     if (one_in(&r, 2))
         draw_buggify(plan, &r);
+    /* Each snapshot has all results so far: thousands of both would take minutes of CPU. */
+    if (plan->calls_per_s >= 200 && plan->log_entries != 0 && plan->sessions == 0)
+        plan->sessions = 512;
 }
 
 void sim_swarm_draw_for_user(struct sim_plan *plan, uint32_t seed, struct sim_traits traits)
