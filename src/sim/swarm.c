@@ -125,7 +125,7 @@ static void add_step(struct sim_plan *plan, struct zn_rand *r, enum sim_action a
     sim_plan_add(plan, &step);
 }
 
-/* The operator would skip most of these recipes in a cluster that was drawn without them in mind. */
+/* The operator would skip most of these recipes in a cluster that was not drawn for them. */
 static void make_possible(struct sim_plan *plan, struct sim_step *step)
 {
     switch (step->action) {

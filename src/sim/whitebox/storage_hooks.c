@@ -4,10 +4,12 @@
  * moment when storage relies on them. So a missing sync fails without a power loss.
  */
 #include <assert.h>
+#include <string.h>
 
 #include "sim/deployment.h"
 #include "sim/kernel/disk.h"
 #include "sim/kernel/fs.h"
+#include "sim/kernel/memory.h"
 #include "sim/verdict.h"
 #include "sim/whitebox/wrap.h"
 #include "storage/wal.h"
@@ -84,6 +86,15 @@ int __wrap_zn_manifest_write(int dir, const struct zn_manifest *manifest, int *o
     return rc;
 }
 
+static bool file_has(const struct sim_inode *file, const struct zn_bytes *bytes, uint64_t offset)
+{
+    void *found = sim_alloc(bytes->n);
+    bool is_equal = sim_file_read(file, found, bytes->n, offset) == bytes->n &&
+                    memcmp(found, bytes->data, bytes->n) == 0;
+    sim_free(found);
+    return is_equal;
+}
+
 /* Rule 2. */
 SIM_WRAP(zn_wal_written);
 void __wrap_zn_wal_written(struct zn_wal *wal, const struct zn_record *record)
@@ -95,6 +106,10 @@ void __wrap_zn_wal_written(struct zn_wal *wal, const struct zn_record *record)
     unsigned log = log_of(directory);
     check_file(directory, file.name, segment->bytes, segment->bytes + record->bytes.n,
                "a record counts as written");
+    if (!host->has_lost_files &&
+        !file_has(sim_fs_inode(wal->current.fd), &record->bytes, segment->bytes))
+        SIM_FAIL(DURABILITY, host, "log %u: %s lacks a part of a record that counts as written",
+                 log, file.name);
     struct written *written = &all_written[host->number][log];
     if (written->manifest.last_segment < segment->number)
         SIM_FAIL(DURABILITY, host, "log %u: %s takes a record before the manifest names it", log,
