@@ -393,12 +393,18 @@ await replica.close();""")
 
 @pytest.mark.slow
 def test_an_outage_does_not_take_a_timeout_for_each_window():
+    """The first window times out, and the second stays in flight. If it ended too, a call whose
+    patience has not yet run out would rightly take its place."""
     run_alone("""
-const replica = alpha({ timeout: 200 });  // it never answers
-const all = await Promise.allSettled(Array.from({ length: 20000 }, () => replica.send("x")));
-assert.ok(all.every(({ status }) => status === "rejected"));
-assert.ok(all.at(-1).reason instanceof zmqnet.Full);
-await replica.close({ grace: 0 });""")
+performance.now = () => 0;  // if a timeout counted as an answer, the others would wait for ever
+const replica = alpha();  // it never answers
+const send = (length, timeout) => Promise.allSettled(Array.from({ length }, () => replica.send("x", { timeout })));
+const failures = async (calls) => [...new Set((await calls).map(({ reason }) => reason?.name))];
+const first = send(1024, 200), second = send(1024, 300000);
+assert.deepEqual(await failures(first), ["NoQuorum"]);
+assert.deepEqual(await failures(send(18000, 200)), ["Full"]);
+await replica.close({ grace: 0 });
+await second;""")
 
 
 def test_a_waiting_call_does_not_wait_for_the_timeouts_of_others():
