@@ -200,22 +200,37 @@ static void arrive(void *socket)
     receive(s, segment);
 }
 
+static uint64_t transmission_us(uint64_t bytes, uint64_t kib_s)
+{
+    return bytes * ZN_SECOND / (sim_max(1, kib_s) << 10);
+}
+
+/* What is still queued when a slow link recovers goes at full speed. Otherwise the fault would
+ * outlast its end, by minutes. */
+static uint64_t transmitted_at_us(const struct sim_machine *machine, uint64_t begins_us,
+                                  uint64_t bytes)
+{
+    uint64_t recovers_us = machine->faults.until_us[SIM_FAULT_SLOW_LINK];
+    uint64_t usual_us = transmission_us(bytes, machine->hardware.link_kib_s);
+    if (begins_us >= recovers_us)
+        return begins_us + usual_us;
+    uint64_t slow_us = transmission_us(bytes, machine->faults.amount[SIM_FAULT_SLOW_LINK]);
+    return sim_min(begins_us + slow_us, recovers_us + usual_us);
+}
+
 static void transmit(void *socket)
 {
     struct sim_socket *s = socket;
     struct sim_machine *machine = s->machine;
     if (!s->unsent.first)
         return;
-    uint64_t kib_s = machine->hardware.link_kib_s;
-    if (sim_machine_has(machine, SIM_FAULT_SLOW_LINK))
-        kib_s = sim_max(1, machine->faults.amount[SIM_FAULT_SLOW_LINK]);
     uint64_t latency_us = machine->hardware.latency_us;
     if (sim_machine_has(machine, SIM_FAULT_DELAY))
         latency_us += machine->faults.amount[SIM_FAULT_DELAY] * ZN_MS;
 
     struct sim_segment *segment = pop(&s->unsent);
     uint64_t begins_us = sim_max(machine->link_busy_until_us, sim_now_us());
-    uint64_t ends_us = begins_us + (HEADER_BYTES + segment->bytes) * ZN_SECOND / (kib_s << 10);
+    uint64_t ends_us = transmitted_at_us(machine, begins_us, HEADER_BYTES + segment->bytes);
     machine->link_busy_until_us = ends_us;
     segment->arrives_us = ends_us + sim_latency_us(latency_us);
     s->stats.rtt_us =
