@@ -137,6 +137,17 @@ static int ask(struct zn_backup *b, struct zn_log_request request, uint32_t time
 
 /* ---- the source ---- */
 
+/* A refusal is retried until the time is almost over, so a short pause at the end turns it into no
+ * answer. For a named replica the difference matters: one that refuses still gives its backup. */
+static int ask_read_index(struct zn_backup *b)
+{
+    const struct zn_log_request request = {.operation = ZN_LOG_READ_INDEX};
+    int rc = ask(b, request, LEADER_MS);
+    if (rc == 0 && b->options.from && b->receipt->status == ZMQNET_EUNKNOWN)
+        rc = ask(b, request, LEADER_MS);
+    return rc;
+}
+
 static int ask_position(struct zn_backup *b, const char *name)
 {
     int rc = connect_to(b, name);
@@ -182,7 +193,7 @@ int zn_backup_choose(struct zn_backup *b)
     const struct zn_log_response *response = &b->response;
     int rc = connect_to(b, b->options.from);
     if (rc == 0)
-        rc = ask(b, (struct zn_log_request){.operation = ZN_LOG_READ_INDEX}, LEADER_MS);
+        rc = ask_read_index(b);
     if (rc != 0)
         return rc;
 

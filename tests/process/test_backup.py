@@ -11,6 +11,7 @@ import pytest
 
 from support import build, env, kv
 from support.disks import flip
+from support.fake import FakeReplica
 from support.mesh import Mesh
 from support.log import Log
 from support.wait import wait_until
@@ -64,6 +65,16 @@ def test_each_call_fails_once(log):
             assert file.read_bytes() == b"the last backup"
     done, _ = backup(calls.index("write") + 1, FAIL_SILENTLY="1")
     assert done.code == 1 and "cannot be read back" in done.err and file.read_bytes() == b"the last backup", done
+
+
+@pytest.mark.slow
+def test_named_replica_that_does_not_answer():
+    """Regression: one late answer failed the backup, with the advice to use -n."""
+    with Mesh(1, run=0) as mesh, FakeReplica(mesh, "alpha") as fake:
+        fake.on_request = lambda _: []
+        done = mesh.zmqnet("backup", "-n", "alpha", "copy")
+        assert done.code == 5 and "did not answer in time" in done.err, done
+        wait_until(lambda: len({request.seq for request in fake.requests}) == 2, 5, "it was asked twice")
 
 
 def test_corrupt_snapshot(log):
@@ -239,7 +250,7 @@ def test_call_that_fails_keeps_the_last_backup(log):
     assert "Is a directory" in result_of(start_call(log, "alpha"))
     assert "no/copy: the backup has failed: No such file" in result_of(start_call(log, "no/copy"))
 
-    os.kill(log.procs["alpha"].pid, signal.SIGSTOP)
+    log.pause("alpha")
     assert result_of(start_call(log, "copy", timeout_ms=100)).startswith(("ENEVERSENT", "EUNKNOWN"))
     call = start_call(log, "copy")
     wait_until(lambda: temporaries(log), 20, "the call has begun")

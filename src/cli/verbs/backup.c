@@ -50,7 +50,8 @@ static int report_answer(const struct backup *b, const struct zn_log_answer *ans
     struct zn_problem problem;
     const char *via = b->o.name != NULL ? b->o.name : answer->receipt->via;
     int result = answer->response.status;
-    if (result == ZMQNET_ENOLEADER || (result == ZMQNET_EUNKNOWN && b->job.via[0] == '\0'))
+    bool has_source = b->o.name != NULL || b->job.via[0] != '\0';
+    if (result == ZMQNET_ENOLEADER || (result == ZMQNET_EUNKNOWN && !has_source))
         zn_problem_set(&problem, ZN_PROBLEM_NO_QUORUM,
                        "--survivors takes the most up-to-date log that is left, and -n NAME that "
                        "of one replica",
