@@ -81,8 +81,12 @@ def test_keys(language):
 
 
 def answered(client):
-    """The result of client(), which runs again if the machine stood still until its time was over."""
-    return wait_until(lambda: (done := client()).code != 5 and done, 5, "an answer in time")
+    """The result of client(), which runs again if the machine stood still: until its time was over, or for the
+    moment that a coordinator without a quorum waits for alpha's ack."""
+    def in_time():
+        done = client()
+        return done.code != 5 and (done.code, deliveries(done).get("alpha")) != (4, "UNKNOWN") and done
+    return wait_until(in_time, 5, "an answer in time")
 
 
 def ask(mesh, language, sort, text, *keys):

@@ -130,8 +130,10 @@ def test_slow_legacy_is_asked_once(mixed):
 def test_legacy_dies_between_request_and_reply(mixed):
     """Nobody can know whether it has run, and the next incarnation of it does not get the message."""
     with mixed.client("bravo") as client:
+        acked = mixed.peer("bravo", "alpha")["acked"]
         client.send(client.submit_body("hold"))
         mixed.wait_delivered(LEGACY, "hold")
+        wait_until(lambda: mixed.peer("bravo", "alpha")["acked"] > acked, 5, "alpha acks")
         mixed.kill(LEGACY)
         answer = client.recv()
         assert deliveries(answer) == {"alpha": "acked", "bravo": "self", LEGACY: "unknown"}, answer
@@ -145,7 +147,10 @@ def test_legacy_dies_between_request_and_reply(mixed):
 
 def test_only_text_is_sent_to_it(mixed):
     with mixed.client("bravo") as client:
-        answer = client.submit("", message=b"\xff\xfe")
+        def submit():  # without a quorum, bravo waits only a moment for alpha
+            answer = client.submit("", message=b"\xff\xfe")
+            return deliveries(answer)["alpha"] != "unknown" and answer
+        answer = wait_until(submit, 5, "alpha answers in time")
         assert deliveries(answer) == {"alpha": "acked", "bravo": "self", LEGACY: "never_sent"}, answer
         assert [wire.cause(delivery) for delivery in answer.deliveries
                 if delivery.name == LEGACY] == ["NOT_TEXT"]

@@ -578,7 +578,8 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Jobs(), data_dir=sys.argv[1
         wait_until(lambda: web.get("alpha", "/readyz").code == 200, 20, "the others are")
         assert f"\nzmqnet_log_differs_entry {index}\n" in web.get("charlie", "/metrics").text
         assert re.search(rf"charlie .* differs since entry {index}\n", mesh.zmqnet("status").out)
-        assert re.search(rf"since entry {index} the state is not that of most members: ", mesh.procs["charlie"].err.text())
+        wait_until(lambda: mesh.procs["charlie"].err.matching(f"since entry {index} the state is not that of most members: "),
+                   20, "charlie says so")
         shown = mesh.zmqnet("diff", f"{index}..{index}")
         assert re.fullmatch(rf"{index}  [0-9a-f]+-\d+  when\?\n  alpha    (\w+)  15:00:00\n  bravo    \1  15:00:00\n"
                             r"  charlie  (?!\1)\w+  14:59:59\n", shown.out), shown

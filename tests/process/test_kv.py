@@ -46,7 +46,7 @@ def test_watch_misses_no_change_or_says_so():
         wait_until(lambda: watcher.out.all() == ["(none)"], 20, "the watch begins")
 
         def put_while_the_watcher_is_paused(values):
-            os.kill(watcher.pid, signal.SIGSTOP)
+            watcher.pause()
             for value in values:
                 assert client.ask(f"put n {value}") == "ok"
             os.kill(watcher.pid, signal.SIGCONT)
@@ -70,6 +70,8 @@ def test_backup():
         assert "entry" in mesh.zmqnet("backup", copy).out
         saved = copy.read_bytes()
         assert client.ask("put colour green") == "ok"
+        with kv.Client(mesh, "charlie") as survivor:
+            wait_until(lambda: survivor.ask("get colour") == "green", 20, "charlie has it")
         mesh.kill("alpha")
         mesh.kill("bravo")
         lost = mesh.zmqnet("backup", "--json", copy)
@@ -114,6 +116,8 @@ def test_backup_after_a_power_failure():
         kv.start(mesh, *mesh.names)
         for colour in ("red", "green"):  # without a snapshot, and with an older one
             assert client.ask(f"put colour {colour}") == "ok"
+            index = mesh.view("charlie")["log"]["committed"]  # the disks of the other two were enough for the "ok"
+            wait_until(lambda: mesh.peer("charlie", "charlie")["synced"] >= index, 20, "it is on charlie's disk")
             for name in mesh.names:
                 mesh.kill(name)
             kv.start(mesh, "charlie")

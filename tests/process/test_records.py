@@ -29,11 +29,12 @@ def test_leaders_members_and_snapshots():
         log.begin(old)
         recorded(log, old, ' log.role role=member was=none cause="this replica has started"')
 
+        leader = log.append("two").json["leader"]  # a follower may see both changes at once
         log.keep(*log.names)
         log.begin("delta")
         log.reload()
-        assert len(recorded(log, stays, ' log.members replica=delta role=learner was=none .*"the peers file has added it"')) == 1
-        assert len(recorded(log, stays, ' log.members replica=delta role=member was=learner .*"it has caught up"')) == 1
+        assert len(recorded(log, leader, ' log.members replica=delta role=learner was=none .*"the peers file has added it"')) == 1
+        assert len(recorded(log, leader, ' log.members replica=delta role=member was=learner .*"it has caught up"')) == 1
         recorded(log, "delta", " log.role role=member ")
 
         assert log.zmqnet("backup", "-n", stays, log.dir / "copy").code == 0
