@@ -18,6 +18,8 @@ void zn_bootstrap_init(struct zn_bootstrap *bootstrap, const struct zn_bootstrap
     assert(own->backup_id != 0 || !options.restores);
     bootstrap->own = *own;
     bootstrap->options = options;
+    bootstrap->durable_pledge = own->pledge;
+    zn_rand_seed(&bootstrap->rand, options.seed);
     bootstrap->state = own->log_id != 0 ? ZN_BOOTSTRAP_DONE : ZN_BOOTSTRAP_DISCOVERING;
 }
 
@@ -39,12 +41,92 @@ static bool consents(const struct zn_bootstrap *bootstrap)
     return bootstrap->options.restores || !bootstrap->own.knows_of_log;
 }
 
+/* ---- agreement and pledges: rules 7 and 8 ---- */
+
+void zn_bootstrap_follow_file(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                              uint64_t now_us)
+{
+    uint64_t hash = 0; /* a sum, since the order of a file means nothing */
+    for (int slot = 0; slot < roster->n; slot++)
+        if (is_to_keep_log(roster, slot))
+            hash += zn_name_hash(roster->replicas[slot].name, roster->replicas[slot].wanted);
+    if (hash == bootstrap->members_hash)
+        return;
+    bootstrap->members_hash = hash;
+    bootstrap->attempt = 0;
+    for (int slot = 0; slot < roster->n; slot++)
+        bootstrap->replicas[slot].has_responded = false;
+    if (bootstrap->first_discover_us != 0)
+        bootstrap->first_discover_us = now_us;
+    bootstrap->news_us = now_us;
+}
+
+static uint64_t founder_id(const struct zn_roster *roster, int slot)
+{
+    return zn_name_hash(roster->replicas[slot].name, 0);
+}
+
+/* Also while a pledge is on its way to the disk, or off it. */
+static bool is_pledged(const struct zn_bootstrap *bootstrap)
+{
+    return bootstrap->state != ZN_BOOTSTRAP_DONE &&
+           (bootstrap->own.pledge.attempt != 0 || bootstrap->durable_pledge.attempt != 0);
+}
+
+void zn_bootstrap_recorded(struct zn_bootstrap *bootstrap, struct zn_pledge pledge)
+{
+    bootstrap->durable_pledge = pledge;
+    bootstrap->next_discover_us = 0;
+}
+
+static enum zn_agreement agreement_with(const struct zn_bootstrap *bootstrap,
+                                        const struct zn_roster *roster, int asker,
+                                        uint64_t members_hash)
+{
+    /* Its file has changed under a founding, which may still succeed. */
+    if (is_pledged(bootstrap) && !is_to_keep_log(roster, roster->self))
+        return ZN_AGREEMENT_RIVAL;
+    if (members_hash == bootstrap->members_hash)
+        return ZN_AGREEMENT_SAME;
+    bool is_rival = is_to_keep_log(roster, roster->self) && !is_to_keep_log(roster, asker);
+    return is_rival ? ZN_AGREEMENT_RIVAL : ZN_AGREEMENT_OTHER;
+}
+
+/* It goes by the disk: a write of the log id that has failed may have reached it all the same, and
+ * only the next write of the manifest undoes that. */
+static bool has_aborted(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                        struct zn_pledge pledge)
+{
+    return pledge.founder == founder_id(roster, roster->self) &&
+           pledge.attempt != bootstrap->durable_pledge.attempt;
+}
+
+static void receive_pledge(struct zn_bootstrap *bootstrap, const struct zn_roster *roster, int from,
+                           const struct zn_discover *request)
+{
+    struct zn_discovered *sender = &bootstrap->replicas[from];
+    if (request->member_id == sender->storage_id)
+        sender->attempt = request->pledge.attempt;
+    bool is_asked = request->pledge.attempt != 0 &&
+                    request->pledge.founder == founder_id(roster, from) &&
+                    request->members_hash == bootstrap->members_hash;
+    if (!is_asked || !consents(bootstrap) || !is_to_keep_log(roster, roster->self))
+        return;
+    ZN_SOMETIMES(bootstrap->own.pledge.attempt != 0 &&
+                     bootstrap->own.pledge.founder != request->pledge.founder,
+                 "two founders ask for one pledge");
+    if (bootstrap->own.pledge.attempt == 0)
+        bootstrap->own.pledge = request->pledge;
+}
+
 /* ---- Discover ---- */
 
 bool zn_bootstrap_is_discover_due(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
                                   bool is_unlisted, uint64_t now_us)
 {
-    if (now_us < bootstrap->next_discover_us || zn_roster_self(roster)->wanted == ZMQNET_ROLE_NONE)
+    if (now_us < bootstrap->next_discover_us)
+        return false;
+    if (!is_to_keep_log(roster, roster->self) && !is_pledged(bootstrap))
         return false;
     if (bootstrap->state == ZN_BOOTSTRAP_DONE) {
         bootstrap->next_discover_us = now_us + ZN_RAFT_ELECTION_US;
@@ -58,7 +140,8 @@ bool zn_bootstrap_is_discover_due(struct zn_bootstrap *bootstrap, const struct z
     return true;
 }
 
-struct zn_discover_response zn_bootstrap_respond(const struct zn_bootstrap *bootstrap,
+struct zn_discover_response zn_bootstrap_respond(struct zn_bootstrap *bootstrap,
+                                                 const struct zn_roster *roster, int from,
                                                  const struct zn_raft_status *raft, bool is_removed,
                                                  const struct zn_discover *request)
 {
@@ -69,8 +152,14 @@ struct zn_discover_response zn_bootstrap_respond(const struct zn_bootstrap *boot
         .backup_index = bootstrap->own.backup_index,
         .admission = ZN_ADMISSION_NONE,
         .is_removed = is_removed,
+        .members_hash = request->members_hash,
+        .agreement = agreement_with(bootstrap, roster, from, request->members_hash),
         .program = bootstrap->options.program,
     };
+    if (bootstrap->state == ZN_BOOTSTRAP_DISCOVERING)
+        receive_pledge(bootstrap, roster, from, request);
+    if (has_aborted(bootstrap, roster, request->pledge))
+        response.aborted_attempt = request->pledge.attempt;
     bool is_first_configuration = raft->configuration_index == bootstrap->own.backup_index + 1;
     if (is_first_configuration &&
         zn_raft_configuration_has(raft->configuration, request->member_id))
@@ -119,13 +208,19 @@ static enum zn_obstacle_kind peer_obstacle(const struct zn_bootstrap *bootstrap,
     const struct zn_discovered *peer = &bootstrap->replicas[slot];
     assert(slot != roster->self);
     if (!is_to_keep_log(roster, slot)) {
-        bool runs_log = peer->log_id != 0 && roster->replicas[slot].is_up;
-        return runs_log ? ZN_OBSTACLE_PEER_HAS_LOG : ZN_OBSTACLE_NONE;
+        if (!roster->replicas[slot].is_up)
+            return ZN_OBSTACLE_NONE;
+        if (peer->log_id != 0)
+            return ZN_OBSTACLE_PEER_HAS_LOG;
+        bool is_rival = peer->has_responded && peer->agreement == ZN_AGREEMENT_RIVAL;
+        return is_rival ? ZN_OBSTACLE_PEER_OTHER_MEMBERS : ZN_OBSTACLE_NONE;
     }
     if (!peer->has_responded)
         return ZN_OBSTACLE_PEER_SILENT;
     if (peer->log_id != 0)
         return ZN_OBSTACLE_PEER_HAS_LOG;
+    if (peer->agreement != ZN_AGREEMENT_SAME)
+        return ZN_OBSTACLE_PEER_OTHER_MEMBERS;
     if (peer->backup_id != bootstrap->own.backup_id)
         return ZN_OBSTACLE_PEER_OTHER_BACKUP;
     bool both_keep_state = is_to_keep_state(roster, slot) && is_to_keep_state(roster, roster->self);
@@ -148,16 +243,48 @@ static bool may_found(const struct zn_bootstrap *bootstrap, const struct zn_rost
             return false;
         if (!bootstrap->replicas[slot].has_responded && !has_waited)
             return false;
-        if (is_to_keep_log(roster, slot) && !is_storage_id_unique(bootstrap, roster, slot))
+        if (!is_to_keep_log(roster, slot))
+            continue;
+        /* Nobody stays pledged for as long as one of them is down. */
+        if (!roster->replicas[slot].is_up || !is_storage_id_unique(bootstrap, roster, slot))
             return false;
     }
     return true;
 }
 
+/* Begins an attempt, or aborts one. A pledge to another founder comes first. */
+static void update_attempt(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                           uint64_t now_us)
+{
+    struct zn_pledge *pledge = &bootstrap->own.pledge;
+    uint64_t self = founder_id(roster, roster->self);
+    if (pledge->attempt != 0 && pledge->founder != self)
+        return;
+    if (!may_found(bootstrap, roster, now_us)) {
+        bootstrap->attempt = 0;
+        *pledge = (struct zn_pledge){0};
+    } else if (bootstrap->attempt == 0) {
+        bootstrap->attempt = zn_rand_u64(&bootstrap->rand) | 1;
+        *pledge = (struct zn_pledge){.founder = self, .attempt = bootstrap->attempt};
+    }
+}
+
+static bool have_all_pledged(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
+{
+    for (int slot = 0; slot < roster->n; slot++)
+        if (slot != roster->self && is_to_keep_log(roster, slot) &&
+            bootstrap->replicas[slot].attempt != bootstrap->attempt)
+            return false;
+    return bootstrap->durable_pledge.attempt == bootstrap->attempt;
+}
+
 enum zn_bootstrap_action zn_bootstrap_try_found(struct zn_bootstrap *bootstrap,
                                                 const struct zn_roster *roster, uint64_t now_us)
 {
-    if (bootstrap->state != ZN_BOOTSTRAP_DISCOVERING || !may_found(bootstrap, roster, now_us))
+    if (bootstrap->state != ZN_BOOTSTRAP_DISCOVERING)
+        return ZN_BOOTSTRAP_WAIT;
+    update_attempt(bootstrap, roster, now_us);
+    if (bootstrap->attempt == 0 || !have_all_pledged(bootstrap, roster))
         return ZN_BOOTSTRAP_WAIT;
     bootstrap->state = ZN_BOOTSTRAP_PERSISTING;
     bootstrap->is_founder = true;
@@ -248,12 +375,16 @@ static bool record(struct zn_discovered *discovered, uint64_t log_id,
     bool is_news = !discovered->has_responded || discovered->log_id != log_id ||
                    discovered->storage_id != response->storage_id ||
                    discovered->backup_id != response->backup_id ||
-                   discovered->admission != response->admission;
+                   discovered->admission != response->admission ||
+                   discovered->agreement != response->agreement;
+    if (discovered->storage_id != response->storage_id)
+        discovered->attempt = 0;
     discovered->has_responded = true;
     discovered->storage_id = response->storage_id;
     discovered->log_id = log_id;
     discovered->backup_id = response->backup_id;
     discovered->admission = response->admission;
+    discovered->agreement = response->agreement;
     discovered->program = response->program;
     return is_news;
 }
@@ -264,11 +395,21 @@ zn_bootstrap_receive(struct zn_bootstrap *bootstrap, const struct zn_roster *ros
 {
     assert(0 <= from && from < roster->n && from != roster->self);
     struct zn_bootstrap_identity *own = &bootstrap->own;
-    if (bootstrap->state != ZN_BOOTSTRAP_DISCOVERING ||
-        zn_roster_self(roster)->wanted == ZMQNET_ROLE_NONE)
+    if (bootstrap->state != ZN_BOOTSTRAP_DISCOVERING)
         return ZN_BOOTSTRAP_WAIT;
-    if (response->asker_id != own->storage_id)
-        return ZN_BOOTSTRAP_WAIT; /* for an earlier data directory */
+    if (response->asker_id != own->storage_id || response->members_hash != bootstrap->members_hash)
+        return ZN_BOOTSTRAP_WAIT; /* for an earlier data directory, or peers file */
+    if (own->pledge.founder == founder_id(roster, from) &&
+        own->pledge.attempt == response->aborted_attempt) {
+        ZN_SOMETIMES(true, "a founder releases a replica from its pledge");
+        own->pledge = (struct zn_pledge){0};
+    }
+    /* A log that was founded with it may need its vote, whatever its file says by now. */
+    if (!is_to_keep_log(roster, roster->self) && response->admission != ZN_ADMISSION_AS_FOUNDER) {
+        if (response->admission == ZN_ADMISSION_BY_LEADER)
+            own->pledge = (struct zn_pledge){0}; /* rule 5 binds it from now on */
+        return ZN_BOOTSTRAP_WAIT;
+    }
 
     bool restores = bootstrap->options.restores;
     if (restores && response->is_removed && !is_to_keep_log(roster, from))
@@ -321,6 +462,21 @@ static bool is_admitted(const struct zn_bootstrap *bootstrap, const struct zn_ro
     return false;
 }
 
+static struct zn_obstacle find_absent_founder(const struct zn_bootstrap *bootstrap,
+                                              const struct zn_roster *roster)
+{
+    struct zn_obstacle found = {ZN_OBSTACLE_PLEDGED, ZN_NO_SLOT};
+    for (int slot = 0; slot < roster->n; slot++)
+        if (founder_id(roster, slot) == bootstrap->own.pledge.founder &&
+            roster->replicas[slot].is_listed)
+            found.slot = slot;
+    bool is_there = found.slot == roster->self ||
+                    (found.slot != ZN_NO_SLOT && roster->replicas[found.slot].is_up);
+    if (bootstrap->own.pledge.attempt == 0 || is_there)
+        return (struct zn_obstacle){ZN_OBSTACLE_NONE, ZN_NO_SLOT};
+    return found;
+}
+
 /* A silent peer may have the log. Until it has responded, nothing is said that would make the
  * operator give that log up. */
 static struct zn_obstacle find_obstacle(const struct zn_bootstrap *bootstrap,
@@ -330,7 +486,13 @@ static struct zn_obstacle find_obstacle(const struct zn_bootstrap *bootstrap,
     bool restores = bootstrap->options.restores;
     if (is_admitted(bootstrap, roster))
         return none;
-    struct zn_obstacle found = find_peer_with(bootstrap, roster, ZN_OBSTACLE_PEER_SILENT);
+    struct zn_obstacle found = find_absent_founder(bootstrap, roster);
+    if (found.kind != ZN_OBSTACLE_NONE)
+        return found;
+    found = find_peer_with(bootstrap, roster, ZN_OBSTACLE_PEER_OTHER_MEMBERS);
+    if (found.kind != ZN_OBSTACLE_NONE && consents(bootstrap))
+        return found;
+    found = find_peer_with(bootstrap, roster, ZN_OBSTACLE_PEER_SILENT);
     if (found.kind != ZN_OBSTACLE_NONE)
         return restores ? found : none;
 

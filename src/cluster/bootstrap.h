@@ -27,6 +27,13 @@
  *      From then on no log is founded with it, except by a restore.
  *   6. A former member, which knows that its removal is committed and is to keep no log, holds up
  *      no restore. Neither does it stop when the others have another log.
+ *   7. The peers files of all that are to keep the log must give it the same names and roles. No
+ *      other replica that runs may have a file by which it would keep a log without the founder.
+ *   8. A replica takes part in one founding at a time, since its file may change right after its
+ *      response. So founding is a two-phase commit. While rules 1 and 7 hold, the founder pledges
+ *      itself to an attempt, the others pledge themselves to that, and then it founds. A pledge
+ *      counts once it is durable. It binds until the founder says that it has aborted the attempt,
+ *      which it does when a rule ceases to hold, or after a restart.
  *
  * When DONE, messages of another log are ignored, and a replica stops if most of those that are to
  * keep the log have another one.
@@ -34,6 +41,7 @@
 #ifndef ZN_CLUSTER_BOOTSTRAP_H
 #define ZN_CLUSTER_BOOTSTRAP_H
 
+#include "base/rand.h"
 #include "cluster/message.h"
 #include "cluster/roster.h"
 #include "raft/raft.h"
@@ -51,6 +59,8 @@ struct zn_discovered {
     uint64_t log_id;     /* 0: it belongs to no log */
     uint64_t backup_id;
     enum zn_admission admission;
+    enum zn_agreement agreement;
+    uint64_t attempt; /* to which the directory with that storage id is pledged */
     struct zn_program program;
     bool has_wrong_log; /* by its last message of any type */
 };
@@ -62,6 +72,7 @@ struct zn_bootstrap_identity {
     uint64_t backup_id;               /* of the backup with which the log begins; 0: with none */
     uint64_t backup_index;            /* the last entry of that backup */
     bool knows_of_log;                /* rule 5; the driver makes it durable */
+    struct zn_pledge pledge;          /* rule 8; likewise */
     struct zn_program backup_program; /* not known for a backup of zmqnet 0.1.0 */
 };
 
@@ -70,6 +81,7 @@ struct zn_bootstrap_options {
     bool restores;             /* the data directory has the backup */
     bool only_joins;           /* no log is founded with this replica, not even by a restore */
     struct zn_program program; /* as announced */
+    uint64_t seed;             /* for attempts; must differ between starts */
 };
 
 /* Why a replica neither founds a log nor joins one. */
@@ -78,9 +90,11 @@ enum zn_obstacle_kind {
     ZN_OBSTACLE_LOST_MAJORITY, /* some replicas have a log, but too few to go on with it */
     ZN_OBSTACLE_ONLY_JOINS,    /* nobody has a log, and the options forbid one */
     ZN_OBSTACLE_KNOWS_OF_LOG,  /* nobody has a log, and rule 5 forbids one */
+    ZN_OBSTACLE_PLEDGED,       /* to the founder in `slot`, which is down; or which no file lists */
     /* The rest is about the peer in `slot`. */
-    ZN_OBSTACLE_PEER_HAS_LOG,      /* without a leader, from an earlier restore of this backup */
-    ZN_OBSTACLE_PEER_OTHER_BACKUP, /* or only one of the two has any */
+    ZN_OBSTACLE_PEER_HAS_LOG,       /* without a leader, from an earlier restore of this backup */
+    ZN_OBSTACLE_PEER_OTHER_BACKUP,  /* or only one of the two has any */
+    ZN_OBSTACLE_PEER_OTHER_MEMBERS, /* rule 7 */
     ZN_OBSTACLE_PEER_OTHER_PROGRAM,
     ZN_OBSTACLE_PEER_REFUSES, /* no log may be founded with it */
     ZN_OBSTACLE_PEER_SILENT,  /* a restore waits for it */
@@ -95,7 +109,11 @@ struct zn_bootstrap {
     enum zn_bootstrap_state state;
     struct zn_bootstrap_identity own;
     struct zn_bootstrap_options options;
-    bool is_founder; /* in the first configuration; valid from PERSISTING on */
+    bool is_founder;                 /* in the first configuration; valid from PERSISTING on */
+    uint64_t members_hash;           /* by the peers file to which `replicas` have responded */
+    struct zn_pledge durable_pledge; /* own.pledge, once the driver has recorded that */
+    uint64_t attempt;                /* of this replica as the founder; 0: none is under way */
+    struct zn_rand rand;
     uint64_t next_discover_us;
     uint64_t first_discover_us; /* 0: none was sent */
     uint64_t news_us;           /* when a response last said anything new */
@@ -115,12 +133,19 @@ enum zn_bootstrap_action {
 void zn_bootstrap_init(struct zn_bootstrap *bootstrap, const struct zn_bootstrap_identity *own,
                        struct zn_bootstrap_options options);
 
+/* After each change of the peers file, and once after zn_bootstrap_init(). */
+void zn_bootstrap_follow_file(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                              uint64_t now_us);
+
+/* This value of own.pledge is durable. */
+void zn_bootstrap_recorded(struct zn_bootstrap *bootstrap, struct zn_pledge pledge);
+
 /* Whether to send Discover to all now. It goes on when DONE while the configuration lacks this
  * replica (`is_unlisted`): the leader needs the id that Discover announces. */
 bool zn_bootstrap_is_discover_due(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
                                   bool is_unlisted, uint64_t now_us);
 
-/* Rule 1, which needs no response where there are no others. Returns FOUND or WAIT. */
+/* Rules 1, 7 and 8 at the founder. It may change own.pledge. Returns FOUND or WAIT. */
 enum zn_bootstrap_action zn_bootstrap_try_found(struct zn_bootstrap *bootstrap,
                                                 const struct zn_roster *roster, uint64_t now_us);
 
@@ -128,8 +153,9 @@ enum zn_bootstrap_action zn_bootstrap_try_found(struct zn_bootstrap *bootstrap,
 struct zn_obstacle zn_bootstrap_take_obstacle(struct zn_bootstrap *bootstrap,
                                               const struct zn_roster *roster, uint64_t now_us);
 
-/* is_removed: this replica knows that its removal is committed. */
-struct zn_discover_response zn_bootstrap_respond(const struct zn_bootstrap *bootstrap,
+/* It may change own.pledge. is_removed: this replica knows that its removal is committed. */
+struct zn_discover_response zn_bootstrap_respond(struct zn_bootstrap *bootstrap,
+                                                 const struct zn_roster *roster, int from,
                                                  const struct zn_raft_status *raft, bool is_removed,
                                                  const struct zn_discover *request);
 

@@ -51,8 +51,8 @@ bool zn_cluster_header_decode(struct zn_reader *in, struct zn_cluster_header *he
 static size_t fixed_bytes(enum zn_cluster_message_type type)
 {
     switch (type) {
-    case ZN_CLUSTER_MSG_DISCOVER: return 1 * WORD_BYTES;
-    case ZN_CLUSTER_MSG_DISCOVER_RESPONSE: return 7 * WORD_BYTES + ZN_NAME_MAX;
+    case ZN_CLUSTER_MSG_DISCOVER: return 4 * WORD_BYTES;
+    case ZN_CLUSTER_MSG_DISCOVER_RESPONSE: return 10 * WORD_BYTES + ZN_NAME_MAX;
     case ZN_CLUSTER_MSG_PROPOSE: return 4 * WORD_BYTES;
     case ZN_CLUSTER_MSG_PROPOSE_REFUSED: return 3 * WORD_BYTES;
     case ZN_CLUSTER_MSG_CHECKSUM: return 4 * WORD_BYTES;
@@ -109,7 +109,12 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
     assert(m->type != ZN_CLUSTER_MSG_RAFT);
     const uint8_t *end = at + zn_cluster_message_bytes(m);
     switch (m->type) {
-    case ZN_CLUSTER_MSG_DISCOVER: put(&at, m->discover.member_id); break;
+    case ZN_CLUSTER_MSG_DISCOVER:
+        put(&at, m->discover.member_id);
+        put(&at, m->discover.members_hash);
+        put(&at, m->discover.pledge.founder);
+        put(&at, m->discover.pledge.attempt);
+        break;
     case ZN_CLUSTER_MSG_DISCOVER_RESPONSE:
         put(&at, m->discover_response.asker_id);
         put(&at, m->discover_response.storage_id);
@@ -117,6 +122,9 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
         put(&at, m->discover_response.backup_index);
         put(&at, m->discover_response.admission);
         put(&at, m->discover_response.is_removed);
+        put(&at, m->discover_response.members_hash);
+        put(&at, m->discover_response.agreement);
+        put(&at, m->discover_response.aborted_attempt);
         put_program(&at, &m->discover_response.program);
         break;
     case ZN_CLUSTER_MSG_PROPOSE:
@@ -170,9 +178,14 @@ static bool decode_discover_response(struct zn_reader *in, struct zn_discover_re
     response->backup_index = get(in);
     uint64_t admission = get(in);
     response->is_removed = get(in) != 0;
-    if (!get_program(in, &response->program) || admission > ZN_ADMISSION_AS_FOUNDER)
+    response->members_hash = get(in);
+    uint64_t agreement = get(in);
+    response->aborted_attempt = get(in);
+    if (!get_program(in, &response->program) || admission > ZN_ADMISSION_AS_FOUNDER ||
+        agreement > ZN_AGREEMENT_RIVAL)
         return false;
     response->admission = (enum zn_admission)admission;
+    response->agreement = (enum zn_agreement)agreement;
     return true;
 }
 
@@ -211,7 +224,12 @@ bool zn_cluster_message_decode(struct zn_reader in, enum zn_cluster_message_type
         return false;
     m->type = type;
     switch (type) {
-    case ZN_CLUSTER_MSG_DISCOVER: m->discover.member_id = get(&in); return true;
+    case ZN_CLUSTER_MSG_DISCOVER:
+        m->discover.member_id = get(&in);
+        m->discover.members_hash = get(&in);
+        m->discover.pledge.founder = get(&in);
+        m->discover.pledge.attempt = get(&in);
+        return true;
     case ZN_CLUSTER_MSG_DISCOVER_RESPONSE:
         return decode_discover_response(&in, &m->discover_response);
     case ZN_CLUSTER_MSG_PROPOSE: return decode_propose(&in, &m->propose);

@@ -11,6 +11,7 @@
 
 #include "base/buffer.h"
 #include "base/limits.h"
+#include "base/pledge.h"
 #include "base/program.h"
 #include "zmqnet.h"
 
@@ -42,7 +43,9 @@ struct zn_cluster_header {
 
 /* Discover (bootstrap.h): is there a log? It also announces the sender's id to the leader. */
 struct zn_discover {
-    uint64_t member_id; /* of a new data directory: its storage id */
+    uint64_t member_id;      /* of a new data directory: its storage id */
+    uint64_t members_hash;   /* of the names and roles that its peers file gives the log */
+    struct zn_pledge pledge; /* durable; a founder's own asks the receiver for the same */
 };
 
 /* How the sender of a Discover could join the responder's log. */
@@ -52,13 +55,23 @@ enum zn_admission {
     ZN_ADMISSION_AS_FOUNDER, /* the first configuration has its id */
 };
 
+/* What the responder's peers file makes of the asker's members. */
+enum zn_agreement {
+    ZN_AGREEMENT_SAME,
+    ZN_AGREEMENT_OTHER,
+    ZN_AGREEMENT_RIVAL, /* other, and the responder might found a log without the asker */
+};
+
 struct zn_discover_response {
     uint64_t asker_id;     /* echoed */
     uint64_t storage_id;   /* of the responder; 0: no log may be founded with it */
     uint64_t backup_id;    /* of the backup with which its log begins; 0: with none */
     uint64_t backup_index; /* the last entry of that backup */
     enum zn_admission admission;
-    bool is_removed;           /* it knows that its removal from its log is committed */
+    bool is_removed;       /* it knows that its removal from its log is committed */
+    uint64_t members_hash; /* echoed */
+    enum zn_agreement agreement;
+    uint64_t aborted_attempt;  /* the asker's, if the responder began it and gave it up; or 0 */
     struct zn_program program; /* its version, then its name in ZN_NAME_MAX bytes, padded with 0 */
 };
 

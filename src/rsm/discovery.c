@@ -18,15 +18,19 @@ void zn_discovery_init(struct zmqnet_raft *group)
         .backup_id = origin->backup_id,
         .backup_index = origin->backup_index,
         .knows_of_log = group->dir.manifest.knows_of_log,
+        .pledge = group->dir.manifest.pledge,
         .backup_program = group->recover.snapshot_program,
     };
     const struct zn_bootstrap_options options = {
         .restores = group->options.restore != NULL,
         .only_joins = group->options.replace,
         .program = zn_roster_self(&group->roster)->announced,
+        .seed = zn_rand_incarnation(),
     };
     zn_bootstrap_init(&group->bootstrap, &own, options);
-    group->discovery.record_us = own.knows_of_log ? UINT64_MAX : 0;
+    zn_bootstrap_follow_file(&group->bootstrap, &group->roster, group->now_us);
+    group->discovery.knows_of_log = own.knows_of_log;
+    group->discovery.pledge = own.pledge;
 }
 
 /* A replica that hears of its committed removal takes a new member id (raft/recovery.c), and keeps
@@ -40,20 +44,26 @@ static bool is_removed(const struct zmqnet_raft *group)
     return self->member.id != 0 || status.configuration_index <= status.commit_index;
 }
 
-/* ---- recording that there is a log ---- */
+/* ---- recording that there is a log, or a pledge ---- */
 
 static void record(struct zn_job *job)
 {
     struct zmqnet_raft *group = job->arg;
     assert(zn_group_is_in_file_worker(group));
-    job->rc = zn_datadir_set_knows_of_log(&group->dir, &job->fault);
+    struct zn_manifest next = group->dir.manifest;
+    next.knows_of_log = group->discovery.knows_of_log;
+    next.pledge = group->discovery.pledge;
+    job->rc = zn_datadir_update(&group->dir, next, &job->fault);
 }
 
 static void recorded(struct zn_job *job)
 {
     struct zmqnet_raft *group = job->arg;
-    if (job->rc == 0)
+    if (job->rc == 0) {
+        group->discovery.record_us = 0;
+        zn_bootstrap_recorded(&group->bootstrap, group->discovery.pledge);
         return;
+    }
     if (!group->discovery.has_failed)
         zn_events_report_fault(group, ZN_CONTINUE, &job->fault, NULL);
     group->discovery.has_failed = true;
@@ -62,13 +72,18 @@ static void recorded(struct zn_job *job)
 
 static void record_if_due(struct zmqnet_raft *group)
 {
-    const struct zn_bootstrap *bootstrap = &group->bootstrap;
-    if (bootstrap->state != ZN_BOOTSTRAP_DISCOVERING || !bootstrap->own.knows_of_log)
+    const struct zn_bootstrap_identity *own = &group->bootstrap.own;
+    struct zn_discovery *discovery = &group->discovery;
+    if (group->bootstrap.state != ZN_BOOTSTRAP_DISCOVERING || group->now_us < discovery->record_us)
         return;
-    if (group->now_us < group->discovery.record_us)
+    bool is_recorded = discovery->record_us == 0 && discovery->knows_of_log == own->knows_of_log &&
+                       discovery->pledge.attempt == own->pledge.attempt;
+    if (is_recorded)
         return;
-    group->discovery.record_us = UINT64_MAX;
-    zn_worker_submit(&group->file_worker, &group->discovery.record_job, record, recorded);
+    discovery->knows_of_log = own->knows_of_log;
+    discovery->pledge = own->pledge;
+    discovery->record_us = UINT64_MAX;
+    zn_worker_submit(&group->file_worker, &discovery->record_job, record, recorded);
 }
 
 /* ---- making the log id durable ---- */
@@ -182,6 +197,19 @@ static void report_obstacle(struct zmqnet_raft *group, struct zn_obstacle obstac
                          "no empty one: start the members of that log, or start with --restore; "
                          "for an empty log, name a new directory");
         break;
+    case ZN_OBSTACLE_PLEDGED:
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
+                         "%s has begun to found the log with this replica, and only it knows "
+                         "whether it has: list it in the peers file, and start it; if it is lost, "
+                         "start this replica with a new data directory",
+                         *peer ? peer : "a replica of an earlier peers file");
+        break;
+    case ZN_OBSTACLE_PEER_OTHER_MEMBERS:
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
+                         "%s would found the log with other members or roles: give all replicas "
+                         "the same peers file, and run `zmqnet reload`",
+                         peer);
+        break;
     case ZN_OBSTACLE_PEER_HAS_LOG:
         zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
                          "%s has a log that began with this backup, and may have gone on: start "
@@ -222,8 +250,11 @@ void zn_discovery_send(struct zmqnet_raft *group, int to)
 {
     struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_DISCOVER};
     m.discover.member_id = group->bootstrap.own.storage_id;
+    m.discover.members_hash = group->bootstrap.members_hash;
     if (group->raft)
         m.discover.member_id = zn_group_raft_status(group).member_id;
+    else
+        m.discover.pledge = group->bootstrap.durable_pledge;
     if (to != group->roster.self)
         zn_outbox_send(group, to, &m);
 }
@@ -256,6 +287,7 @@ void zn_discovery_tick(struct zmqnet_raft *group)
     struct zn_bootstrap *bootstrap = &group->bootstrap;
     if (zn_bootstrap_try_found(bootstrap, &group->roster, group->now_us) == ZN_BOOTSTRAP_FOUND)
         found(group);
+    record_if_due(group);
     report_obstacle(group, zn_bootstrap_take_obstacle(bootstrap, &group->roster, group->now_us));
 }
 
@@ -278,11 +310,14 @@ void zn_discovery_receive(struct zmqnet_raft *group, int from, const struct zn_d
     const struct zn_raft_status status = zn_group_raft_status(group);
     const struct zn_cluster_message response = {
         .type = ZN_CLUSTER_MSG_DISCOVER_RESPONSE,
-        .discover_response =
-            zn_bootstrap_respond(&group->bootstrap, &status, is_removed(group), request),
+        .discover_response = zn_bootstrap_respond(&group->bootstrap, &group->roster, from, &status,
+                                                  is_removed(group), request),
     };
     zn_outbox_send(group, from, &response);
     (void)zn_roster_announce(&group->roster, from, request->member_id, group->now_us);
+    if (zn_bootstrap_try_found(&group->bootstrap, &group->roster, group->now_us) ==
+        ZN_BOOTSTRAP_FOUND)
+        found(group); /* it had the last pledge */
 }
 
 void zn_discovery_receive_response(struct zmqnet_raft *group, int from, uint64_t log_id,

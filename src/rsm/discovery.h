@@ -9,12 +9,14 @@
 struct zmqnet_raft;
 
 struct zn_discovery {
-    struct zn_job job;                /* while PERSISTING; owns recover.origin and recover.raft */
-    struct zn_job record_job;         /* makes bootstrap.own.knows_of_log durable */
-    uint64_t record_us;               /* when that may start; UINT64_MAX: it runs, or is done */
-    uint64_t ask_programs_us;         /* when a leader next asks for announcements */
-    bool has_failed;                  /* either job, and it was reported */
-    uint64_t member_id;               /* of this replica in the last turn; 0: it had none */
+    struct zn_job job;        /* while PERSISTING; owns recover.origin and recover.raft */
+    struct zn_job record_job; /* makes the next two durable */
+    bool knows_of_log;        /* of bootstrap.own, as of the last such job */
+    struct zn_pledge pledge;
+    uint64_t record_us;       /* when it is retried; 0: it has succeeded; UINT64_MAX: it runs */
+    uint64_t ask_programs_us; /* when a leader next asks for announcements */
+    bool has_failed;          /* either job, and it was reported */
+    uint64_t member_id;       /* of this replica in the last turn; 0: it had none */
     bool runs_0_1_0[ZN_REPLICAS_MAX]; /* and that was reported */
 };
 

@@ -110,6 +110,7 @@ void zn_membership_file_changed(struct zmqnet_raft *group)
         return;
     for (int slot = 0; slot < group->roster.n; slot++)
         remind_if_removed(group, slot);
+    zn_bootstrap_follow_file(&group->bootstrap, &group->roster, group->now_us);
     zn_reconcile_file_changed(&group->reconcile);
 }
 

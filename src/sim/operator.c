@@ -18,6 +18,7 @@
 #define SETTLE_US (3 * ZN_SECOND)  /* replicas record each other's progress within a second */
 #define MISTAKE_US (4 * ZN_SECOND) /* until the operator notices one */
 #define ROT_MS 20000               /* at most, between a corruption and the next start */
+#define RIVAL_ROUNDS 8
 
 static uintptr_t recipe_thread;
 
@@ -496,6 +497,7 @@ static void restore_backups(const uint64_t floors[SIM_LOGS_MAX],
     for (unsigned log = 0; log < sim_world.plan->logs; log++)
         sim_history_rewind(log, floors[log]);
     sim_leadership_restored();
+    memset(sim_world.log_ids, 0, sizeof sim_world.log_ids);
     SIM_EACH_HOST (host)
         if (!host->is_replica && host->listing.listed)
             start(host);
@@ -830,13 +832,47 @@ static void *recipe_main(void *host)
     return finish_recipe(NULL);
 }
 
+/* ---- the first start ---- */
+
+/* In the rival file the first member keeps no log, so the second one is the founder. */
+static void copy_either_file(struct sim_host *host, bool is_rival)
+{
+    struct sim_listing *first = &sim_world.hosts[0].listing;
+    sim_note(SIM_STORY, host->name, "gets the %s peers file", is_rival ? "rival" : "first");
+    first->role = is_rival ? ZMQNET_ROLE_NONE : ZMQNET_ROLE_MEMBER;
+    sim_deploy_peers(host->machine);
+    first->role = ZMQNET_ROLE_MEMBER;
+    sim_service_hang_up(host);
+}
+
+/* The first member keeps its file, and the others change theirs back and forth. */
+static void *start_with_rival_file(void *unused)
+{
+    bool is_rival = sim_one_in(2);
+    for (unsigned n = 0; n < RIVAL_ROUNDS && sim_world.log_ids[0] == 0; n++) {
+        SIM_EACH_REPLICA (host) {
+            if (host->number == 0 || !host->listing.listed || sim_one_in(8))
+                continue;
+            copy_either_file(host, is_rival);
+            if (sim_one_in(8))
+                sim_process_kill(host->now.process);
+        }
+        sim_sleep(sim_random_below(MISTAKE_US >> sim_random_below(6)));
+        is_rival = !is_rival;
+    }
+    sim_sleep(MISTAKE_US);
+    publish_edit();
+    return finish_recipe(unused);
+}
+
 void sim_operator_start_cluster(void)
 {
     sim_deploy_first();
     SIM_EACH_HOST (host)
         if (host->listing.listed)
             start(host);
-    recipe_thread = sim_thread_start(finish_recipe, NULL);
+    bool has_rival = sim_world.plan->rival_file && sim_world.plan->members >= 3;
+    recipe_thread = sim_thread_start(has_rival ? start_with_rival_file : finish_recipe, NULL);
 }
 
 void sim_operator_finish(void) { sim_thread_join(recipe_thread); }

@@ -38,6 +38,7 @@
     X(observers, 0, 0, 1)                                                                          \
     X(relays, 0, 0, 1) /* "log": "none" */                                                         \
     X(preferred_leader, 0, 0, 1)                                                                   \
+    X(rival_file, 0, 0, 1) /* while they start, another file comes and goes */                     \
     X(keys, 0, 0, 1)                                                                               \
     X(dns, 0, 0, 1)                                                                                \
     /* The program. */                                                                             \

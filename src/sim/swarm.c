@@ -248,6 +248,15 @@ static void draw_interrupted_transfer(struct sim_plan *plan, struct zn_rand *r)
     add_step(plan, r, crash, host, back_ms + any_magnitude(r, 1000), 0);
 }
 
+/* Each of two founders may have asked the others before they hear of its log. */
+static void draw_rival_founders(struct sim_plan *plan, struct zn_rand *r)
+{
+    plan->rival_file = 1;
+    add_step(plan, r, PICK(r, SIM_DO_SLOW_DISK, SIM_DO_DELAY, SIM_DO_WRITE_ERRORS), 0, 0, 5000);
+    add_step(plan, r, PICK(r, SIM_DO_PARTITION, SIM_DO_KILL, SIM_DO_POWER_LOSS_IN_WRITE), 0,
+             any_magnitude(r, 4000), 6000);
+}
+
 /* A membership change is over in a moment, and an upgrade outlasts most plans. Steps at random
  * times would miss the one, and the end of the other. */
 static void draw_faults_in_recipe(struct sim_plan *plan, struct zn_rand *r, struct sim_step recipe)
@@ -296,6 +305,8 @@ void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
         draw_interrupted_transfer(plan, &r);
     if (one_in(&r, 2))
         draw_buggify(plan, &r);
+    if (one_in(&r, 8))
+        draw_rival_founders(plan, &r);
     /* Each snapshot has all results so far: thousands of both would take minutes of CPU. */
     if (plan->calls_per_s >= 200 && plan->log_entries != 0 && plan->sessions == 0)
         plan->sessions = 512;

@@ -132,6 +132,7 @@ struct sim_world {
     uint32_t version_max;        /* the highest that all full members have been set to announce */
     uint64_t buggified_n[ZN_BUGGIFY_KINDS_N];
     bool was_restored;
+    uint64_t log_ids[SIM_LOGS_MAX]; /* 0: none was founded since the last restore */
     bool in_recipe;
     struct sim_step recipe; /* that the operator follows, with a host as its target */
 };

@@ -15,7 +15,9 @@
 #define COPY_BYTES ZN_MANIFEST_COPY_BYTES
 #define ALARM_BYTES ((2 + ZN_RAFT_MEMBERS_MAX) * 8)
 #define FIELDS_BYTES (14 * 8 + ZN_NAME_MAX + ALARM_BYTES)
-#define CONFIGURATION_BYTES_MAX (COPY_BYTES - ZN_STAMP_BYTES - FIELDS_BYTES - ZN_CHECKSUM_BYTES)
+/* At the end, where zmqnet 0.2.0 has left zeros. */
+#define PLEDGE_OFFSET (COPY_BYTES - ZN_CHECKSUM_BYTES - 2 * 8)
+#define CONFIGURATION_BYTES_MAX (PLEDGE_OFFSET - ZN_STAMP_BYTES - FIELDS_BYTES)
 
 /* ---- one copy ---- */
 
@@ -68,6 +70,9 @@ static uint8_t *encode(const struct zn_manifest *m)
     assert(at == copy + ZN_STAMP_BYTES + FIELDS_BYTES);
     if (configuration_bytes > 0)
         memcpy(at, m->origin.members->body, configuration_bytes);
+    at = copy + PLEDGE_OFFSET;
+    zn_field_put(&at, m->pledge.founder);
+    zn_field_put(&at, m->pledge.attempt);
     zn_header_seal(copy, COPY_BYTES, ZN_MAGIC_MANIFEST);
     return copy;
 }
@@ -82,7 +87,10 @@ static bool is_consistent(const struct zn_manifest *m)
 
 static int decode(const uint8_t *copy, struct zn_manifest *m, struct zn_fault *fault)
 {
-    const uint8_t *at = copy + ZN_STAMP_BYTES;
+    const uint8_t *at = copy + PLEDGE_OFFSET;
+    m->pledge.founder = zn_field_get(&at);
+    m->pledge.attempt = zn_field_get(&at);
+    at = copy + ZN_STAMP_BYTES;
     m->sequence = zn_field_get(&at);
     m->storage_id = zn_field_get(&at);
     m->loss = zn_field_get(&at);

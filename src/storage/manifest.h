@@ -12,6 +12,7 @@
 
 #include "base/alarm.h"
 #include "base/limits.h"
+#include "base/pledge.h"
 #include "raft/entry.h"
 #include "storage/fault.h"
 
@@ -38,6 +39,7 @@ struct zn_manifest {
     uint64_t storage_id; /* in every WAL record; also the replica's first member id */
     uint64_t loss;       /* names the last quarantine, for zn_raft_data_lost(); 0: there was none */
     bool knows_of_log;   /* from a peer, or by a backup: cluster/bootstrap.h, rule 5 */
+    struct zn_pledge pledge; /* rule 8 there */
     struct zn_origin origin;
     uint64_t snapshot_index;  /* 0: there is no snapshot */
     uint64_t snapshot_log_id; /* in its header: after a restore, that of the former log */

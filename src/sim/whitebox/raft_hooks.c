@@ -104,6 +104,14 @@ static void check(struct watched *watched)
     conclude(watched);
 }
 
+static void check_one_log(const struct sim_host_log *at)
+{
+    uint64_t *log_id = &sim_world.log_ids[at->number];
+    if (*log_id != 0 && *log_id != at->raft->recover.origin.log_id)
+        SIM_FAIL(ONE_LOG, at->host, "log %u: has another one of this name", at->number);
+    *log_id = at->raft->recover.origin.log_id;
+}
+
 static struct watched *watch(const struct zn_raft *r)
 {
     const struct sim_host *host = sim_this_host();
@@ -117,6 +125,7 @@ static struct watched *watch(const struct zn_raft *r)
         at++;
         assert(at < host->logs + SIM_LOGS_MAX);
     }
+    check_one_log(at);
     of_host[at->number] = (struct watched){
         .at = at,
         .process = host->now.process,

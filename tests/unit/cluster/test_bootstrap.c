@@ -10,6 +10,7 @@ enum { OWN_ID = 10, BACKUP = 20, OTHER_BACKUP, LOG = 30, OTHER_LOG };
 static struct zn_roster roster;
 static struct zn_bootstrap b;
 static uint64_t now_us;
+static bool do_peers_pledge; /* at once */
 
 static void start_as(struct zn_bootstrap_identity own, struct zn_bootstrap_options options)
 {
@@ -21,10 +22,14 @@ static void start_as(struct zn_bootstrap_identity own, struct zn_bootstrap_optio
                      {.name = "charlie", .is_up = true, .wanted = ZMQNET_ROLE_MEMBER},
                      {.name = "delta", .is_up = true, .wanted = ZMQNET_ROLE_NONE}},
     };
+    for (int slot = 0; slot < N; slot++)
+        roster.replicas[slot].is_listed = true;
+    do_peers_pledge = true;
     b = (struct zn_bootstrap){0};
     now_us = ZN_SECOND;
     own.storage_id = OWN_ID;
     zn_bootstrap_init(&b, &own, options);
+    zn_bootstrap_follow_file(&b, &roster, now_us);
     zn_bootstrap_is_discover_due(&b, &roster, false, now_us);
 }
 
@@ -39,13 +44,30 @@ static void start_restore(bool only_joins)
              (struct zn_bootstrap_options){.restores = true, .only_joins = only_joins});
 }
 
+static struct zn_discover_response hear_pledge(int from, struct zn_pledge pledge)
+{
+    const struct zn_discover request = {b.replicas[from].storage_id, b.members_hash, pledge};
+    return zn_bootstrap_respond(&b, &roster, from, &(struct zn_raft_status){0}, false, &request);
+}
+
+static enum zn_bootstrap_action after_pledges(enum zn_bootstrap_action action)
+{
+    if (action != ZN_BOOTSTRAP_WAIT || !do_peers_pledge)
+        return action;
+    zn_bootstrap_recorded(&b, b.own.pledge);
+    hear_pledge(BRAVO, b.own.pledge);
+    hear_pledge(CHARLIE, b.own.pledge);
+    return zn_bootstrap_try_found(&b, &roster, now_us);
+}
+
 static enum zn_bootstrap_action hear(int from, uint64_t log_id,
                                      struct zn_discover_response response)
 {
     response.asker_id = OWN_ID;
+    response.members_hash = b.members_hash;
     response.storage_id = OWN_ID + (uint64_t)from;
     zn_bootstrap_check_log_id(&b, &roster, from, log_id, false);
-    return zn_bootstrap_receive(&b, &roster, from, log_id, &response, now_us);
+    return after_pledges(zn_bootstrap_receive(&b, &roster, from, log_id, &response, now_us));
 }
 
 static enum zn_bootstrap_action hear_of(int from, uint64_t log_id, uint64_t backup_id)
@@ -62,7 +84,7 @@ static enum zn_bootstrap_action hear_new_members(uint64_t backup_id)
 static enum zn_bootstrap_action wait_a_while(void)
 {
     now_us += 2 * ZN_RAFT_ELECTION_US;
-    return zn_bootstrap_try_found(&b, &roster, now_us);
+    return after_pledges(zn_bootstrap_try_found(&b, &roster, now_us));
 }
 
 static void assert_obstacle(enum zn_obstacle_kind kind, int slot)
@@ -76,8 +98,7 @@ static void assert_obstacle(enum zn_obstacle_kind kind, int slot)
 
 static uint64_t offered_storage_id(void)
 {
-    const struct zn_raft_status none = {0};
-    return zn_bootstrap_respond(&b, &none, false, &(struct zn_discover){1}).storage_id;
+    return hear_pledge(DELTA, (struct zn_pledge){0}).storage_id;
 }
 
 TEST(a_replica_without_a_role_gets_time_to_respond)
@@ -100,8 +121,9 @@ TEST(no_log_is_founded_beside_an_existing_one)
 
 static enum zn_bootstrap_action hear_storage_id(int from, uint64_t storage_id)
 {
-    const struct zn_discover_response response = {.asker_id = OWN_ID, .storage_id = storage_id};
-    return zn_bootstrap_receive(&b, &roster, from, 0, &response, now_us);
+    const struct zn_discover_response response = {
+        .asker_id = OWN_ID, .members_hash = b.members_hash, .storage_id = storage_id};
+    return after_pledges(zn_bootstrap_receive(&b, &roster, from, 0, &response, now_us));
 }
 
 /* The founder would abort at its own first configuration. */
@@ -175,7 +197,8 @@ TEST(whoever_holds_up_a_restore_is_named)
     assert_obstacle(ZN_OBSTACLE_PEER_SILENT, CHARLIE);
     hear_of(CHARLIE, 0, BACKUP);
     assert_obstacle(ZN_OBSTACLE_PEER_OTHER_BACKUP, BRAVO);
-    const struct zn_discover_response refusal = {.asker_id = OWN_ID, .backup_id = BACKUP};
+    const struct zn_discover_response refusal = {
+        .asker_id = OWN_ID, .members_hash = b.members_hash, .backup_id = BACKUP};
     zn_bootstrap_receive(&b, &roster, BRAVO, 0, &refusal, now_us);
     assert_obstacle(ZN_OBSTACLE_PEER_REFUSES, BRAVO);
     hear_of(DELTA, LOG, BACKUP);
@@ -217,4 +240,106 @@ TEST(former_members_neither_outvote_nor_are_outvoted)
     roster.replicas[BRAVO].wanted = ZMQNET_ROLE_MEMBER;
     assert_int_equal(hear_other_log(BRAVO, true), ZN_LOG_ID_WRONG);
     assert_int_equal(hear_other_log(BRAVO, false), ZN_LOG_ID_OUTVOTED);
+}
+
+/* ---- rules 7 and 8 ---- */
+
+static void set_role(int slot, enum zmqnet_role role)
+{
+    roster.replicas[slot].wanted = role;
+    zn_bootstrap_follow_file(&b, &roster, now_us);
+}
+
+static enum zn_bootstrap_action hear_agreement(int from, enum zn_agreement agreement)
+{
+    return hear(from, 0, (struct zn_discover_response){.agreement = agreement});
+}
+
+TEST(only_replicas_that_agree_on_the_members_found_a_log)
+{
+    start_new();
+    hear_agreement(BRAVO, ZN_AGREEMENT_SAME);
+    hear_agreement(CHARLIE, ZN_AGREEMENT_OTHER);
+    assert_obstacle(ZN_OBSTACLE_PEER_OTHER_MEMBERS, CHARLIE);
+    hear_agreement(DELTA, ZN_AGREEMENT_RIVAL);
+    hear_agreement(CHARLIE, ZN_AGREEMENT_SAME);
+    assert_obstacle(ZN_OBSTACLE_PEER_OTHER_MEMBERS, DELTA);
+    assert_int_equal(hear_agreement(DELTA, ZN_AGREEMENT_OTHER), ZN_BOOTSTRAP_FOUND);
+}
+
+TEST(a_role_is_part_of_the_agreement)
+{
+    const struct zn_raft_status none = {0};
+    start_new();
+    const struct zn_discover request = {.members_hash = b.members_hash};
+    set_role(CHARLIE, ZMQNET_ROLE_WITNESS);
+    assert_int_equal(zn_bootstrap_respond(&b, &roster, BRAVO, &none, false, &request).agreement,
+                     ZN_AGREEMENT_OTHER);
+    assert_int_equal(zn_bootstrap_respond(&b, &roster, DELTA, &none, false, &request).agreement,
+                     ZN_AGREEMENT_RIVAL);
+}
+
+TEST(responses_to_an_earlier_file_do_not_count)
+{
+    start_new();
+    hear_new_members(0);
+    const struct zn_discover_response late = {
+        .asker_id = OWN_ID, .storage_id = 1, .members_hash = b.members_hash};
+    set_role(CHARLIE, ZMQNET_ROLE_NONE);
+    zn_bootstrap_receive(&b, &roster, BRAVO, 0, &late, now_us);
+    assert_int_equal(wait_a_while(), ZN_BOOTSTRAP_WAIT);
+    assert_int_equal(hear_of(BRAVO, 0, 0), ZN_BOOTSTRAP_FOUND);
+}
+
+static struct zn_pledge begin_attempt(void)
+{
+    do_peers_pledge = false;
+    hear_new_members(0);
+    assert_int_equal(wait_a_while(), ZN_BOOTSTRAP_WAIT);
+    assert_int_not_equal(b.own.pledge.attempt, 0);
+    zn_bootstrap_recorded(&b, b.own.pledge);
+    return b.own.pledge;
+}
+
+TEST(the_founder_needs_the_pledge_of_each_data_directory)
+{
+    start_new();
+    const struct zn_pledge pledge = begin_attempt();
+    hear_pledge(BRAVO, pledge);
+    assert_int_equal(hear_storage_id(BRAVO, 1), ZN_BOOTSTRAP_WAIT);
+    hear_pledge(CHARLIE, pledge);
+    assert_int_equal(wait_a_while(), ZN_BOOTSTRAP_WAIT);
+    hear_pledge(BRAVO, pledge);
+    assert_int_equal(wait_a_while(), ZN_BOOTSTRAP_FOUND);
+}
+
+TEST(an_attempt_is_aborted_once_the_disk_says_so)
+{
+    start_new();
+    const struct zn_pledge pledge = begin_attempt();
+    roster.replicas[CHARLIE].is_up = false;
+    wait_a_while();
+    assert_int_equal(hear_pledge(BRAVO, pledge).aborted_attempt, 0);
+    zn_bootstrap_recorded(&b, b.own.pledge);
+    assert_int_equal(hear_pledge(BRAVO, pledge).aborted_attempt, pledge.attempt);
+
+    roster.replicas[CHARLIE].is_up = true;
+    begin_attempt();
+    hear_pledge(CHARLIE, pledge);
+    assert_int_equal(wait_a_while(), ZN_BOOTSTRAP_WAIT);
+}
+
+TEST(only_its_founder_releases_a_replica_from_a_pledge)
+{
+    const struct zn_pledge to_delta = {zn_name_hash("delta", 0), 7};
+    const struct zn_discover_response release = {.aborted_attempt = 7};
+    start_as((struct zn_bootstrap_identity){.pledge = to_delta}, (struct zn_bootstrap_options){0});
+    roster.replicas[DELTA].is_up = false;
+    hear_new_members(0);
+    hear_pledge(BRAVO, (struct zn_pledge){zn_name_hash("bravo", 0), 9});
+    hear(BRAVO, 0, release);
+    assert_obstacle(ZN_OBSTACLE_PLEDGED, DELTA);
+    assert_int_equal(hear(DELTA, 0, (struct zn_discover_response){.aborted_attempt = 5}),
+                     ZN_BOOTSTRAP_WAIT);
+    assert_int_equal(hear(DELTA, 0, release), ZN_BOOTSTRAP_FOUND);
 }
