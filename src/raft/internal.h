@@ -227,7 +227,8 @@ struct zn_raft {
     /* The state machine. */
     uint64_t commit_index;
     uint64_t last_applied;
-    uint64_t applying; /* the number of entries in the outstanding APPLY */
+    uint64_t applying;     /* the number of entries in the outstanding APPLY */
+    bool is_apply_covered; /* it is outstanding, but counts as 0: a snapshot has overtaken it */
     bool taking_snapshot;
 
     enum zn_raft_role role;

@@ -281,7 +281,7 @@ void zn_raft_set_rtt(struct zn_raft *r, uint64_t member_id, uint64_t rtt_us)
 /* Committed entries are applied in log order (3.5). */
 static bool next_apply(struct zn_raft *r, struct zn_raft_action *a)
 {
-    if (r->applying > 0 || r->incoming.phase == ZN_RAFT_INCOMING_INSTALLING)
+    if (r->applying > 0 || r->is_apply_covered || r->incoming.phase == ZN_RAFT_INCOMING_INSTALLING)
         return false;
     if (r->last_applied == r->commit_index)
         return false;
@@ -299,10 +299,13 @@ void zn_raft_applied(struct zn_raft *r)
 {
     r->last_applied += r->applying;
     r->applying = 0;
+    r->is_apply_covered = false;
 }
 
 void zn_raft_applied_part(struct zn_raft *r, uint32_t applied_n)
 {
+    if (r->is_apply_covered)
+        return;
     assert(applied_n < r->applying);
     r->last_applied += applied_n;
     r->applying -= applied_n;

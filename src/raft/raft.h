@@ -140,7 +140,7 @@ enum zn_raft_action_type {
     ZN_RAFT_ACT_READ,
     /* Take a snapshot that includes at least `index`; then zn_raft_snapshot_taken(). */
     ZN_RAFT_ACT_TAKE_SNAPSHOT,
-    /* Sync the received chunks of `snapshot` and load it; then zn_raft_snapshot_installed(). */
+    /* Sync and validate the received chunks of `snapshot`; then zn_raft_snapshot_installed(). */
     ZN_RAFT_ACT_INSTALL_SNAPSHOT,
 };
 
@@ -230,8 +230,9 @@ void zn_raft_snapshot_replaced(struct zn_raft *r, uint64_t index);
  * credit only for the rest. */
 void zn_raft_set_unwritten_chunks(struct zn_raft *r, uint64_t bytes);
 
-/* Completes INSTALL_SNAPSHOT, with the snapshot's configuration. NULL: it could not be written or
- * loaded, the old state remains, and the leader sends it again. */
+/* Completes INSTALL_SNAPSHOT, with the snapshot's configuration. The state machine has to load it
+ * before the entries of the next APPLY, and may skip those of an outstanding one, which it still
+ * completes. NULL: it could not be written or is invalid, and the leader sends it again. */
 void zn_raft_snapshot_installed(struct zn_raft *r, uint64_t now_us,
                                 struct zn_raft_command *configuration);
 

@@ -209,10 +209,12 @@ bool zn_raft_next_install_action(struct zn_raft *r, struct zn_raft_action *a)
 static void restore(struct zn_raft *r, struct zn_raft_command *configuration)
 {
     struct zn_raft_follower *f = &r->follower;
-    assert(r->applying == 0);
     assert(r->incoming.snapshot.index > r->commit_index);
     ZN_SOMETIMES(r->log.last > r->commit_index, "a snapshot is installed over uncommitted entries");
     ZN_SOMETIMES(r->incoming.inherited, "the term changes while a snapshot is installed");
+    ZN_SOMETIMES(r->applying > 0, "a snapshot overtakes entries that wait for `apply`");
+    r->is_apply_covered = r->is_apply_covered || r->applying > 0;
+    r->applying = 0;
     r->snapshot = r->incoming.snapshot;
     r->commit_index = r->snapshot.index;
     r->last_applied = r->snapshot.index;

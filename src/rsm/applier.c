@@ -165,7 +165,7 @@ static void stop_before(struct zmqnet_raft *group, uint64_t index, const char *w
 {
     group->applier.stopped_index = index;
     zn_leadership_publish(group);
-    /* A snapshot may be the first to name the program, since Raft hears of it only once loaded. */
+    /* Also at a replica that is to keep no state, but is still a member. */
     const struct zn_program *other = &group->state_machine.other_program;
     if (zn_program_is_other(other, group->options.program)) {
         zn_events_report(group, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH, ZN_OTHER_PROGRAM_TEXT,
@@ -187,10 +187,13 @@ static void snapshot_loaded(struct zmqnet_raft *group, const struct zn_fault *fa
 {
     const struct zn_applier_run *run = &group->applier.run;
     const struct zn_state_machine *machine = &group->state_machine;
+    if (run->kind == ZN_RUN_LOAD_SNAPSHOT)
+        zn_snapshots_end_load(group);
     if (run->rc == ZMQNET_EAPPLY) {
         stop_before(group, run->snapshot.index, "the snapshot at entry");
         ZN_SOMETIMES(true, "the program cannot load a snapshot");
-        zn_snapshots_request_load(&group->snapshots, &run->snapshot); /* for good */
+        if (!group->snapshots.is_load_due)
+            zn_snapshots_request_load(&group->snapshots, &run->snapshot); /* for good */
         return;
     }
     if (run->rc != 0) {
@@ -211,8 +214,6 @@ static void snapshot_loaded(struct zmqnet_raft *group, const struct zn_fault *fa
     if (machine->was_replaced)
         zn_divergence_clear(&group->divergence, zn_rand_incarnation(), ZN_ALARM_END_STATE_REPLACED);
     zn_records_installed(group, &run->snapshot);
-    zn_raft_snapshot_installed(group->raft, group->now_us, machine->configuration);
-    zn_snapshots_add(group, &run->snapshot);
     zn_proposals_find_results(group);
 }
 
@@ -299,15 +300,38 @@ void zn_applier_enqueue(struct zn_applier *applier, uint64_t first_index,
     }
 }
 
+static void clear_queue(struct zn_applier *applier)
+{
+    for (uint32_t i = 0; i < applier->queued_n; i++)
+        zn_raft_command_drop(&applier->queue[i].command);
+    applier->queued_n = 0;
+}
+
+/* Their callers get the results from the snapshot's client sessions. */
+static void skip_covered_entries(struct zmqnet_raft *group)
+{
+    struct zn_applier *applier = &group->applier;
+    if (applier->queued_n == 0 || applier->first_index > group->snapshots.latest_index)
+        return;
+    clear_queue(applier);
+    zn_raft_applied(group->raft);
+}
+
+/* A role without a state has a snapshot from a restore or an earlier role, and may run another
+ * program. If it gets entries, the configuration has not followed its peers file yet. */
+static bool needs_state(const struct zmqnet_raft *group)
+{
+    return zn_group_keeps_state(group) || group->applier.queued_n > 0;
+}
+
 static bool may_load(const struct zmqnet_raft *group)
 {
     const struct zn_applier *applier = &group->applier;
     if (applier->stopped_index != 0)
         return false;
-    /* Entries that the snapshot covers were committed before it came, and are applied first. */
-    if (applier->queued_n > 0 && applier->first_index <= group->snapshots.to_load.index)
+    if (!needs_state(group))
         return false;
-    /* So that snapshots get their names in order. */
+    /* `save` may still be reading the state. */
     return !zn_snapshot_take_has_captured(&group->snapshot_take);
 }
 
@@ -336,6 +360,7 @@ static void open_due_snapshot(struct zmqnet_raft *group)
     struct zn_applier *applier = &group->applier;
     if (!group->snapshots.is_load_due || !zn_group_is_running(group))
         return;
+    skip_covered_entries(group);
     if (is_loading(group) || !may_load(group))
         return;
     applier->run.snapshot = zn_snapshots_take_due_load(&group->snapshots);
@@ -367,8 +392,8 @@ static bool gather_callbacks(struct zmqnet_raft *group)
     run->reads = zn_reads_gather(group, run->is_state_whole);
     /* Then even an empty run is due, since the tail goes on after it. */
     bool has_tail = zn_group_is_running(group) && zn_state_machine_has_tail(&group->state_machine);
-    bool may_apply =
-        !zn_group_is_stopped(group) && applier->stopped_index == 0 && run->is_state_whole;
+    bool may_apply = !zn_group_is_stopped(group) && applier->stopped_index == 0 &&
+                     run->is_state_whole && !group->snapshots.is_load_due;
     run->entries_n = may_apply ? applier->queued_n : 0;
     run->applied_n = 0;
     for (uint32_t i = 0; i < run->entries_n; i++) {
@@ -489,7 +514,5 @@ void zn_applier_close(struct zmqnet_raft *group)
 {
     struct zn_applier *applier = &group->applier;
     zn_worker_close(&applier->worker);
-    for (uint32_t i = 0; i < applier->queued_n; i++)
-        zn_raft_command_drop(&applier->queue[i].command);
-    applier->queued_n = 0;
+    clear_queue(applier);
 }

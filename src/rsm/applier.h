@@ -7,6 +7,9 @@
  * the thread. What becomes due meanwhile waits for the next run. So a run in the thread ends after
  * the callback with which it has used up its time slice, and leaves the rest to the next one.
  *
+ * Storing never waits for the applier. A leader's snapshot counts once it is durable, and is loaded
+ * before the next entry; a later one takes its place if it comes first.
+ *
  * The file worker opens a snapshot before it is loaded, so that only `load` itself can hold the
  * thread at a slow disk. Meanwhile runs complete the calls that fail, and leave the state alone.
  *

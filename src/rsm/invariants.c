@@ -18,11 +18,10 @@ void zn_invariants_assert(const struct zmqnet_raft *group)
     struct zn_raft_status raft;
     zn_raft_status(group->raft, &raft);
 
-    /* Only committed entries are applied, in order. Raft hears of a leader's snapshot only after it
-     * is loaded, so a run in the thread may be ahead. */
+    /* Only committed entries are applied, in order. */
     const struct zn_applier *applier = &group->applier;
     uint64_t applied_index = zn_group_applied_index(group);
-    assert(applier->is_running || applied_index <= raft.commit_index);
+    assert(applied_index <= raft.commit_index);
     assert(applier->stopped_index == 0 || applied_index < applier->stopped_index);
     if (applier->queued_n > 0) {
         assert(applier->first_index + applier->queued_n - 1 <= raft.commit_index);

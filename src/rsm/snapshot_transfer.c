@@ -100,7 +100,21 @@ static void install(struct zn_job *job)
 {
     struct zmqnet_raft *group = job->arg;
     assert(zn_group_is_in_file_worker(group));
-    job->rc = zn_snapshot_install(&group->dir, &group->snapshot_transfer.snapshot, &job->fault);
+    struct zn_snapshot_transfer *transfer = &group->snapshot_transfer;
+    job->rc = zn_snapshot_install(&group->dir, &transfer->snapshot, &transfer->configuration,
+                                  &job->fault);
+}
+
+/* From here on the replica stores entries again, even if its program never loads the snapshot. */
+static void adopt(struct zmqnet_raft *group)
+{
+    const struct zn_snapshot_transfer *transfer = &group->snapshot_transfer;
+    zn_raft_snapshot_installed(group->raft, group->now_us, transfer->configuration);
+    zn_snapshots_request_load(&group->snapshots, &transfer->snapshot);
+    /* As the leader it could take no full snapshot of its own before it has loaded this one. */
+    if (group->options.sync)
+        zn_snapshots_set_full(&group->snapshots, &transfer->snapshot, true, group->now_us);
+    zn_snapshots_add(group, &transfer->snapshot);
 }
 
 static void installed(struct zn_job *job)
@@ -109,10 +123,11 @@ static void installed(struct zn_job *job)
     ZN_SOMETIMES(job->rc != 0, "a received snapshot cannot be installed");
     if (job->rc != ZMQNET_EPROTO)
         zn_events_track(group, ZN_TROUBLE_INSTALL, job->rc == 0 ? NULL : &job->fault);
-    if (job->rc == 0) {
-        zn_snapshots_request_load(&group->snapshots, &group->snapshot_transfer.snapshot);
+    if (job->rc == 0 && !zn_group_is_stopped(group))
+        adopt(group);
+    zn_raft_command_drop(&group->snapshot_transfer.configuration);
+    if (job->rc == 0)
         return;
-    }
     if (job->rc == ZMQNET_EPROTO)
         zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DISK_ERROR,
                          "the snapshot from the leader did not arrive whole (%s), and comes again",

@@ -12,6 +12,7 @@ struct zmqnet_raft;
 struct zn_snapshot_transfer {
     struct zn_job job; /* verifies what was received, and gives it its name */
     struct zn_raft_snapshot snapshot;
+    struct zn_raft_command *configuration; /* of that, from the job */
     uint64_t retry_us;        /* when Raft hears that the job has failed; UINT64_MAX: it has not */
     uint64_t unwritten_bytes; /* of chunks that wait for the file worker */
 };
@@ -22,7 +23,7 @@ void zn_snapshot_transfer_send_chunk(struct zmqnet_raft *group, const struct zn_
 /* At the follower. A chunk that cannot be stored shows when the snapshot is installed. */
 void zn_snapshot_transfer_store_chunk(struct zmqnet_raft *group,
                                       const struct zn_raft_install_snapshot *m, const void *chunk);
-/* For ZN_RAFT_ACT_INSTALL_SNAPSHOT. The applier completes it, by loading the snapshot. */
+/* For ZN_RAFT_ACT_INSTALL_SNAPSHOT. It waits for the disk only: the applier loads when it can. */
 void zn_snapshot_transfer_install(struct zmqnet_raft *group,
                                   const struct zn_raft_snapshot *snapshot);
 void zn_snapshot_transfer_tick(struct zmqnet_raft *group);

@@ -29,7 +29,18 @@ struct zn_raft_snapshot zn_snapshots_take_due_load(struct zn_snapshots *snapshot
 {
     assert(snapshots->is_load_due);
     snapshots->is_load_due = false;
+    snapshots->loading_index = snapshots->to_load.index;
     return snapshots->to_load;
+}
+
+void zn_snapshots_end_load(struct zmqnet_raft *group)
+{
+    struct zn_snapshots *snapshots = &group->snapshots;
+    bool is_overtaken = snapshots->loading_index < snapshots->latest_index;
+    ZN_SOMETIMES(is_overtaken, "a snapshot overtakes one that is being loaded");
+    snapshots->loading_index = 0;
+    if (is_overtaken)
+        zn_snapshots_compact(group);
 }
 
 /* ---- compaction ---- */
@@ -83,6 +94,8 @@ static void compact(struct zmqnet_raft *group, uint64_t latest_bytes)
     compaction->bad_snapshot = group->bad_files.last_snapshot_index;
     zn_raft_snapshots_in_use(group->raft, compaction->in_use);
     compaction->in_use_n = ZN_RAFT_PEERS_MAX;
+    if (snapshots->loading_index != 0)
+        compaction->in_use[compaction->in_use_n++] = snapshots->loading_index;
     if (group->now_us < snapshots->backup_read_us + ZN_RAFT_BACKUP_IDLE_US)
         compaction->in_use[compaction->in_use_n++] = snapshots->backup_index;
     compaction->in_use[compaction->in_use_n++] = zn_snapshots_recent_full(snapshots, group->now_us);
@@ -95,8 +108,10 @@ void zn_snapshots_compact(struct zmqnet_raft *group) { compact(group, 0); }
 
 void zn_snapshots_add(struct zmqnet_raft *group, const struct zn_raft_snapshot *latest)
 {
-    zn_bad_files_snapshot_taken(group);
-    group->snapshots.latest_index = latest->index;
+    if (latest->index >= group->snapshots.latest_index) {
+        zn_bad_files_snapshot_taken(group);
+        group->snapshots.latest_index = latest->index;
+    }
     compact(group, latest->bytes);
 }
 
@@ -105,6 +120,8 @@ void zn_snapshots_add(struct zmqnet_raft *group, const struct zn_raft_snapshot *
 void zn_snapshots_set_full(struct zn_snapshots *snapshots, const struct zn_raft_snapshot *taken,
                            bool is_full, uint64_t now_us)
 {
+    if (taken->index < snapshots->latest_index)
+        return; /* overtaken by one from the leader */
     if (is_full) {
         snapshots->full = *taken;
         snapshots->full_us = now_us;

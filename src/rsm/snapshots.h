@@ -30,6 +30,7 @@ struct zn_snapshots {
     uint64_t backup_read_us; /* when it last asked for a chunk */
     bool is_load_due;
     struct zn_raft_snapshot to_load;
+    uint64_t loading_index; /* of the file that is being loaded; or 0 */
     unsigned compactions_n; /* jobs that have not ended */
 };
 
@@ -38,13 +39,15 @@ void zn_snapshots_recovered(struct zn_snapshots *snapshots, const struct zn_raft
 void zn_snapshots_request_load(struct zn_snapshots *snapshots,
                                const struct zn_raft_snapshot *which);
 struct zn_raft_snapshot zn_snapshots_take_due_load(struct zn_snapshots *snapshots);
+/* That one's file is closed again. */
+void zn_snapshots_end_load(struct zmqnet_raft *group);
 
-/* A new snapshot is durable, and Raft knows it. Compacts. */
+/* A new snapshot is durable, and Raft knows it, or a later one from the leader. Compacts. */
 void zn_snapshots_add(struct zmqnet_raft *group, const struct zn_raft_snapshot *latest);
 /* Deletes the WAL segments and the snapshots that nobody needs any more. */
 void zn_snapshots_compact(struct zmqnet_raft *group);
 
-/* Whether a snapshot that was just taken here has the program's state. */
+/* Whether a snapshot that was just taken or received has the program's state. */
 void zn_snapshots_set_full(struct zn_snapshots *snapshots, const struct zn_raft_snapshot *taken,
                            bool is_full, uint64_t now_us);
 /* That one's index, while its file is certain to be there; else 0. */

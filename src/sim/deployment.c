@@ -125,6 +125,7 @@ void sim_deploy_peers(struct sim_machine *machine)
     SIM_EACH_REPLICA (host) {
         if (!host->listing.listed)
             continue;
+        host->was_given_state |= sim_host_has_state(host);
         fputs(before, to);
         write_replica(to, host);
         before = ",";

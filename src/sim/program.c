@@ -206,6 +206,9 @@ static int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg)
     struct sim_state state;
     uint8_t chunk[CHUNK_BYTES], saved[CHUNK_BYTES];
     check_fit(log, "loads a snapshot");
+    if (!log->host->was_given_state)
+        SIM_FAIL(UNFIT, log->host, "log %u: loads a snapshot in a role without a state",
+                 log->number);
     check_version(log, snapshot->version);
     log->loaded_index = snapshot->index;
     log->host->now.loaded_us = SIM_NEVER / 2;

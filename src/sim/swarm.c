@@ -239,8 +239,9 @@ static void draw_interrupted_transfer(struct sim_plan *plan, struct zn_rand *r)
     uint32_t back_ms = away_ms + below(r, FAULTS_MS / 2);
     add_step(plan, r, SIM_DO_KILL, host, back_ms - away_ms, away_ms);
     add_step(plan, r, SIM_DO_BUGGIFY_KIND(SHORT_SEGMENT), SIM_TARGET_ALL, 0, back_ms);
-    add_step(plan, r, PICK(r, SIM_DO_SLOW_LINK, SIM_DO_DELAY, SIM_DO_SLOW_CALLBACKS), host, back_ms,
-             3000);
+    add_step(plan, r,
+             PICK(r, SIM_DO_SLOW_LINK, SIM_DO_DELAY, SIM_DO_SLOW_CALLBACKS, SIM_DO_HUNG_CALLBACKS),
+             host, back_ms, 3000);
     add_step(plan, r, SIM_DO_BUGGIFY_KIND(NEEDLESS_ELECTION), SIM_TARGET_ALL, back_ms, 3000);
     add_step(plan, r, SIM_DO_BUGGIFY_KIND(DEEP_PROBE), SIM_TARGET_ALL, 0, FAULTS_MS);
     enum sim_action crash = PICK(r, SIM_DO_KILL_IN_WRITE, SIM_DO_POWER_LOSS_IN_WRITE,

@@ -20,7 +20,8 @@
     X(FALSE_ALARM, "false-alarm")                                                                  \
     X(DIVERGENCE, "divergence") /* a true alarm lasts, and a diverged state goes nowhere */        \
     X(LEADERSHIP, "leadership") /* the rules of on_leadership */                                   \
-    X(UNFIT, "unfit") /* a stopped, outdated or other program, or a foreign state, is used */      \
+    X(UNFIT, "unfit")     /* a stopped, outdated or other program, or a foreign state, is used */  \
+    X(STORING, "storing") /* it never waits for the program */                                     \
     X(GIVES_UP, "gives-up") /* a replica does not start, or stops, without a cause */              \
     X(DEADLINE, "deadline")                                                                        \
     X(RESOURCES, "resources")         /* bounds of memory; leaks */                                \

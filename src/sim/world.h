@@ -108,6 +108,7 @@ struct sim_host {
     bool replace, restore;               /* its options */
     uint32_t version, announced_version; /* of the program that is installed */
     bool has_other_program;
+    bool was_given_state;      /* by any peers file so far */
     bool misses_files;         /* the operator forgets to copy the peers file there */
     uint64_t refuses_until_us; /* its `apply` cannot apply entries */
     bool may_give_up;          /* the operator knows that its key or its data is bad */

@@ -55,9 +55,10 @@ static int sync_unfinished(const struct zn_datadir *dir, const struct zn_datafil
     return rc;
 }
 
-/* Verifies what the disk has of a file that is synced, and not what the page cache has. */
+/* Verifies what the disk has of a file that is synced, and not what the page cache has. Sets
+ * *configuration to a reference, unless that is NULL. */
 static int read_back(const struct zn_datadir *dir, const struct zn_datafile *file,
-                     struct zn_fault *fault)
+                     struct zn_raft_command **configuration, struct zn_fault *fault)
 {
     struct zn_snapshot_reader reader;
     int rc = zn_snapshot_open(&reader, dir->fd, *file, ZN_IO_DIRECT, fault);
@@ -66,6 +67,8 @@ static int read_back(const struct zn_datadir *dir, const struct zn_datafile *fil
         rc = zn_snapshot_verify(&reader, fault);
     if (rc == 0)
         rc = zn_snapshot_begin_payload(&reader, fault);
+    if (rc == 0 && configuration)
+        *configuration = zn_raft_command_ref(reader.members);
     zn_snapshot_close(&reader);
     return rc;
 }
@@ -106,7 +109,7 @@ static int publish(struct zn_datadir *dir, enum zn_snapshot_purpose purpose,
         return zn_fault_refused(fault, "",
                                 "the state is not saved: `save` has failed, or was killed");
     if (rc == 0 && purpose == ZN_SNAPSHOT_FOR_REPAIR)
-        rc = read_back(dir, &own, fault);
+        rc = read_back(dir, &own, NULL, fault);
     if (rc != 0)
         return rc;
     *snapshot = header.of;
@@ -150,14 +153,14 @@ void zn_snapshot_receive(struct zn_datadir *dir, uint64_t offset, const void *ch
 }
 
 int zn_snapshot_install(struct zn_datadir *dir, const struct zn_raft_snapshot *snapshot,
-                        struct zn_fault *fault)
+                        struct zn_raft_command **configuration, struct zn_fault *fault)
 {
     struct zn_snapshot_header header;
     if (dir->incoming_error != 0)
         return zn_fault_io(fault, incoming.name, dir->incoming_error);
     int rc = sync_unfinished(dir, &incoming, snapshot, &header, fault);
     if (rc == 0)
-        rc = read_back(dir, &incoming, fault);
+        rc = read_back(dir, &incoming, configuration, fault);
     if (rc == 0)
         rc = commit(dir, &incoming, &header, dir->manifest, fault);
     if (rc != 0)

@@ -32,8 +32,9 @@ int zn_snapshot_publish(struct zn_datadir *dir, enum zn_snapshot_purpose purpose
 
 /* Chunks come in order, and offset 0 starts over. zn_snapshot_install() reports any failure. */
 void zn_snapshot_receive(struct zn_datadir *dir, uint64_t offset, const void *chunk, size_t bytes);
+/* May set *configuration, unless that is NULL, to a reference that the caller drops. */
 int zn_snapshot_install(struct zn_datadir *dir, const struct zn_raft_snapshot *snapshot,
-                        struct zn_fault *fault);
+                        struct zn_raft_command **configuration, struct zn_fault *fault);
 /* What an earlier process has received; all zero: nothing of use, and then the file is deleted.
  * After a power loss there may be holes, which zn_snapshot_install() finds. */
 struct zn_raft_partial_snapshot zn_snapshot_resume(struct zn_datadir *dir);

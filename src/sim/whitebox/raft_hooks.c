@@ -96,6 +96,19 @@ static void conclude(struct watched *watched)
         SIM_FAIL(RAFT, watched->at->host, "log %u: %s", watched->at->number, failure);
 }
 
+/* ---- the program holds up nobody ---- */
+
+/* While it installs a snapshot, Raft ignores entries. Only the disk may make it wait. */
+static void check_storing(const struct watched *watched)
+{
+    const struct zmqnet_raft *group = watched->at->raft;
+    if (!group || group->raft->incoming.phase != ZN_RAFT_INCOMING_INSTALLING)
+        return;
+    if (zn_worker_is_idle(&group->file_worker) && group->snapshot_transfer.retry_us == UINT64_MAX)
+        SIM_FAIL(STORING, watched->at->host, "log %u: has stored a snapshot, and ignores entries",
+                 watched->at->number);
+}
+
 /* ---- steps ---- */
 
 static void check(struct watched *watched)
@@ -147,6 +160,8 @@ bool __wrap_zn_raft_next(struct zn_raft *r, uint64_t now_us, struct zn_raft_acti
     if (has_action)
         sim_raft_check_action(&watched->replica, action);
     conclude(watched);
+    if (!has_action)
+        check_storing(watched);
     return has_action;
 }
 

@@ -470,7 +470,7 @@ CASE(a_snapshot_travels_in_chunks)
         }
         if (is_corrupt)
             flip(ZN_INCOMING_NAME, 150000);
-        assert_int_equal(zn_snapshot_install(&s.dir, &snapshot, &s.fault),
+        assert_int_equal(zn_snapshot_install(&s.dir, &snapshot, NULL, &s.fault),
                          is_corrupt ? ZMQNET_EPROTO : 0);
     }
     zn_snapshot_close(&reader);

@@ -320,7 +320,7 @@ static void try_install(void)
     begin_failing();
     zn_snapshot_receive(&s.dir, 0, file->data, 1000);
     zn_snapshot_receive(&s.dir, 1000, file->data + 1000, file->n - 1000);
-    int rc = zn_snapshot_install(&s.dir, &snapshot, &s.fault);
+    int rc = zn_snapshot_install(&s.dir, &snapshot, NULL, &s.fault);
     end_failing(rc == 0 ? store_compact(&s, LEADERS_SNAPSHOT) : rc);
     check_next_start(rc == 0 ? LEADERS_SNAPSHOT : SNAPSHOT, LAST);
 }
