@@ -262,6 +262,10 @@
 #define ZN_RAFT_RETRY_US ZN_SECOND
 /* Between the leader's reports about all replicas. */
 #define ZN_RAFT_REPORT_US (200 * ZN_MS)
+/* An apply backlog up to this is not reported, and not told apart from none. */
+#define ZN_BACKLOG_NOISE_US (100 * ZN_MS)
+/* A member is far behind another if its apply backlog is more than so many times as long. */
+#define ZN_BACKLOG_FACTOR 4
 /* Samples of sync latency. */
 #define ZN_RAFT_SYNCS_KEPT 1000
 /* Chunks of backups that wait for the disk. */

@@ -2,7 +2,10 @@
 #include "cluster/health.h"
 
 #define ROUND_US (2 * ZN_RAFT_ELECTION_US)
-#define IMPAIRED_LASTS_US (2 * ZN_RAFT_ELECTION_US) /* after the last word of it */
+#define REPORT_LASTS_US (2 * ZN_RAFT_ELECTION_US)
+#define PACE_WINDOW_US (4 * ZN_SECOND)
+/* A replica that starts cannot know yet how much it has to replay. This is just enough to count. */
+#define STARTING_BACKLOG_US ((ZN_BACKLOG_FACTOR + 1) * ZN_BACKLOG_NOISE_US)
 #define LEADERLESS_GRACE_US (2 * ZN_RAFT_ELECTION_US)
 
 void zn_health_init(struct zn_health *health)
@@ -10,9 +13,59 @@ void zn_health_init(struct zn_health *health)
     *health = (struct zn_health){.state = ZN_HEALTH_STARTING, .round_index = UINT64_MAX};
 }
 
-void zn_health_update(struct zn_health *health, const struct zn_raft_status *raft,
-                      uint64_t applied_index, uint64_t now_us)
+static void measure_backlog(struct zn_backlog *backlog, const struct zn_raft_status *raft,
+                            uint64_t applied_index, uint64_t now_us)
 {
+    if (applied_index >= raft->commit_index) {
+        *backlog = (struct zn_backlog){0};
+        return;
+    }
+    if (backlog->began_us == 0)
+        *backlog = (struct zn_backlog){
+            .began_us = now_us, .since_us = now_us, .since_index = applied_index};
+    if (applied_index < raft->snapshot_index) { /* loading that counts as one entry */
+        applied_index = raft->snapshot_index - 1;
+        backlog->since_index = applied_index;
+    }
+    uint64_t elapsed_us = now_us - backlog->since_us;
+    uint64_t done_n = applied_index - backlog->since_index;
+    uint64_t estimate_us = (raft->commit_index - applied_index) * elapsed_us / (done_n + 1);
+    /* One hiccup before a large batch says little. */
+    uint64_t credible_us = ZN_BACKLOG_FACTOR * (now_us - backlog->began_us);
+    backlog->estimate_us = estimate_us < credible_us ? estimate_us : credible_us;
+    if (elapsed_us > PACE_WINDOW_US) {
+        backlog->since_us += elapsed_us / 2;
+        backlog->since_index += done_n / 2;
+    }
+}
+
+static bool is_any_member_fitter(const struct zn_health *health, const struct zn_roster *roster,
+                                 uint64_t now_us)
+{
+    const struct zn_fitness own = {.backlog_us = health->backlog.estimate_us};
+    for (int slot = 0; slot < roster->n; slot++)
+        if (slot != roster->self && roster->replicas[slot].member.role == ZMQNET_ROLE_MEMBER &&
+            zn_fitness_is_less(own, zn_health_peer_fitness(health, roster, slot, now_us)))
+            return true;
+    return false;
+}
+
+static bool has_kept_up(const struct zn_health *health, const struct zn_roster *roster,
+                        const struct zn_raft_status *raft, uint64_t applied_index, uint64_t now_us)
+{
+    /* The first round may have begun before any leader knew how much is committed. */
+    if (health->state == ZN_HEALTH_STARTING)
+        return applied_index >= health->round_index && health->backlog.estimate_us < ROUND_US;
+    if (applied_index >= health->round_index)
+        return true;
+    return raft->commit_index >= health->round_index &&
+           !is_any_member_fitter(health, roster, now_us);
+}
+
+void zn_health_update(struct zn_health *health, const struct zn_roster *roster,
+                      const struct zn_raft_status *raft, uint64_t applied_index, uint64_t now_us)
+{
+    measure_backlog(&health->backlog, raft, applied_index, now_us);
     if (raft->leader_id == 0)
         return;
     health->leader_seen_us = now_us;
@@ -20,7 +73,7 @@ void zn_health_update(struct zn_health *health, const struct zn_raft_status *raf
     if (!has_all && now_us < health->round_started_us + ROUND_US)
         return;
 
-    if (has_all || applied_index >= health->round_index)
+    if (has_all || has_kept_up(health, roster, raft, applied_index, now_us))
         health->state = ZN_HEALTH_CAUGHT_UP;
     else if (health->state == ZN_HEALTH_CAUGHT_UP)
         health->state = ZN_HEALTH_LAGGING;
@@ -81,30 +134,47 @@ bool zn_health_is_serving(const struct zn_health *health, const struct zn_health
            knows_leader(health, facts->now_us) && !facts->is_left_behind && !facts->is_stuck;
 }
 
-/* ---- impaired replicas ---- */
+/* ---- fitness ---- */
 
-bool zn_health_is_impaired(const struct zn_health_facts *facts)
+struct zn_fitness zn_health_fitness(const struct zn_health *health,
+                                    const struct zn_health_facts *facts)
 {
-    return facts->is_diverged || facts->cannot_apply || facts->is_stuck ||
-           (facts->is_disk_failing && !facts->is_disk_slow);
+    struct zn_fitness fitness = {.backlog_us = health->backlog.estimate_us};
+    fitness.is_impaired = facts->is_diverged || facts->cannot_apply || facts->is_stuck ||
+                          (facts->is_disk_failing && !facts->is_disk_slow);
+    if (health->state == ZN_HEALTH_STARTING && fitness.backlog_us < STARTING_BACKLOG_US)
+        fitness.backlog_us = STARTING_BACKLOG_US;
+    return fitness;
 }
 
-bool zn_health_is_impaired_due(struct zn_health *health, const struct zn_health_facts *facts)
+bool zn_health_is_report_due(struct zn_health *health, struct zn_fitness own, uint64_t now_us)
 {
-    if (!zn_health_is_impaired(facts) || facts->now_us < health->next_impaired_us)
+    bool is_unfit = own.is_impaired || own.backlog_us > ZN_BACKLOG_NOISE_US;
+    /* Good news goes at once: the leader may be the next one to restart. */
+    bool is_due = is_unfit ? now_us >= health->next_report_us : health->was_unfit;
+    if (!is_due)
         return false;
-    health->next_impaired_us = facts->now_us + ZN_RAFT_REPORT_US;
+    health->was_unfit = is_unfit;
+    health->next_report_us = now_us + ZN_RAFT_REPORT_US;
     return true;
 }
 
-void zn_health_receive_impaired(struct zn_health *health, int from, uint64_t now_us)
+void zn_health_receive(struct zn_health *health, int from, struct zn_fitness fitness,
+                       uint64_t now_us)
 {
-    health->impaired_until_us[from] = now_us + IMPAIRED_LASTS_US;
+    health->reports[from].fitness = fitness;
+    health->reports[from].until_us = now_us + REPORT_LASTS_US;
 }
 
-bool zn_health_is_peer_impaired(const struct zn_health *health, int slot, uint64_t now_us)
+struct zn_fitness zn_health_peer_fitness(const struct zn_health *health,
+                                         const struct zn_roster *roster, int slot, uint64_t now_us)
 {
-    return now_us < health->impaired_until_us[slot];
+    struct zn_fitness fitness = {0};
+    if (now_us < health->reports[slot].until_us)
+        fitness = health->reports[slot].fitness;
+    if (!roster->replicas[slot].is_up)
+        fitness.backlog_us = UINT64_MAX;
+    return fitness;
 }
 
-void zn_health_forget(struct zn_health *health, int slot) { health->impaired_until_us[slot] = 0; }
+void zn_health_forget(struct zn_health *health, int slot) { health->reports[slot].until_us = 0; }

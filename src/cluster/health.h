@@ -13,10 +13,13 @@
  *   serving  for clients, which otherwise try another replica. It is weaker: a replica that is only
  *            slow refuses nobody, since all may be slow.
  *   impaired it should not lead: its state has diverged, `apply` has stopped, a callback is stuck,
- *            or its disk is full or fails. It keeps telling the members, so that any leader knows.
- *            It still votes and stores entries.
+ *            or its disk is full or fails. It still votes and stores entries.
  *
  * An election alone changes none of these: a leader counts as known for two election timeouts.
+ *
+ * A member that is impaired or has an apply backlog keeps reporting its fitness (base/fitness.h), so
+ * that any leader or candidate knows; silence means that all is well. A round that is missed for
+ * `apply` alone counts only if some member is fitter.
  */
 #ifndef ZN_CLUSTER_HEALTH_H
 #define ZN_CLUSTER_HEALTH_H
@@ -30,13 +33,26 @@ enum zn_health_state {
     ZN_HEALTH_LAGGING,
 };
 
+/* The pace of `apply` since it last had nothing to do. */
+struct zn_backlog {
+    uint64_t began_us;    /* 0: there is none */
+    uint64_t since_us;    /* the start of a decaying window */
+    uint64_t since_index; /* was applied by then */
+    uint64_t estimate_us;
+};
+
 struct zn_health {
     enum zn_health_state state;
     uint64_t round_index; /* the last entry of the round */
     uint64_t round_started_us;
     uint64_t leader_seen_us;
-    uint64_t next_impaired_us;                   /* when it says that again */
-    uint64_t impaired_until_us[ZN_REPLICAS_MAX]; /* of the others, by their own word */
+    struct zn_backlog backlog;
+    uint64_t next_report_us;
+    bool was_unfit; /* by its last report */
+    struct {
+        struct zn_fitness fitness;
+        uint64_t until_us;
+    } reports[ZN_REPLICAS_MAX]; /* of the others */
 };
 
 /* What the driver knows of this replica now. */
@@ -55,8 +71,8 @@ struct zn_health_facts {
 void zn_health_init(struct zn_health *health);
 
 /* In each turn. */
-void zn_health_update(struct zn_health *health, const struct zn_raft_status *raft,
-                      uint64_t applied_index, uint64_t now_us);
+void zn_health_update(struct zn_health *health, const struct zn_roster *roster,
+                      const struct zn_raft_status *raft, uint64_t applied_index, uint64_t now_us);
 
 /* Why a replica is not ready: name, text. */
 #define ZN_UNREADY(X)                                                                              \
@@ -81,11 +97,17 @@ enum zn_unready zn_health_readiness(const struct zn_health *health, const struct
                                     const struct zn_health_facts *facts);
 bool zn_health_is_serving(const struct zn_health *health, const struct zn_health_facts *facts);
 
-bool zn_health_is_impaired(const struct zn_health_facts *facts);
-/* Whether to send Impaired to the members now. */
-bool zn_health_is_impaired_due(struct zn_health *health, const struct zn_health_facts *facts);
-void zn_health_receive_impaired(struct zn_health *health, int from, uint64_t now_us);
-bool zn_health_is_peer_impaired(const struct zn_health *health, int slot, uint64_t now_us);
+struct zn_fitness zn_health_fitness(const struct zn_health *health,
+                                    const struct zn_health_facts *facts);
+/* Whether to send that to the others now. */
+bool zn_health_is_report_due(struct zn_health *health, struct zn_fitness own, uint64_t now_us);
+/* There is a new connection, on which silence must not be taken for a report. */
+static inline void zn_health_report_again(struct zn_health *health) { health->next_report_us = 0; }
+void zn_health_receive(struct zn_health *health, int from, struct zn_fitness fitness,
+                       uint64_t now_us);
+/* One that is down has an endless backlog. */
+struct zn_fitness zn_health_peer_fitness(const struct zn_health *health,
+                                         const struct zn_roster *roster, int slot, uint64_t now_us);
 /* The slot has a new name. */
 void zn_health_forget(struct zn_health *health, int slot);
 

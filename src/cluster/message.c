@@ -59,6 +59,7 @@ static size_t fixed_bytes(enum zn_cluster_message_type type)
     case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE: return 6 * WORD_BYTES;
     case ZN_CLUSTER_MSG_QUORUM: return 1 * WORD_BYTES;
     case ZN_CLUSTER_MSG_QUORUM_RESPONSE: return 3 * WORD_BYTES;
+    case ZN_CLUSTER_MSG_FITNESS: return 2 * WORD_BYTES;
     default: return 0;
     }
 }
@@ -162,8 +163,11 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
         put(&at, m->quorum_response.has_majority);
         put(&at, m->quorum_response.has_copies);
         break;
+    case ZN_CLUSTER_MSG_FITNESS:
+        put(&at, m->fitness.is_impaired);
+        put(&at, m->fitness.backlog_us);
+        break;
     case ZN_CLUSTER_MSG_RAFT:
-    case ZN_CLUSTER_MSG_IMPAIRED:
     case ZN_CLUSTER_MSG_WRONG_LOG:
     case ZN_CLUSTER_MSG_REMOVED: break;
     }
@@ -255,7 +259,10 @@ bool zn_cluster_message_decode(struct zn_reader in, enum zn_cluster_message_type
         m->quorum_response.has_majority = get(&in) != 0;
         m->quorum_response.has_copies = get(&in) != 0;
         return true;
-    case ZN_CLUSTER_MSG_IMPAIRED:
+    case ZN_CLUSTER_MSG_FITNESS:
+        m->fitness.is_impaired = get(&in) != 0;
+        m->fitness.backlog_us = get(&in);
+        return true;
     case ZN_CLUSTER_MSG_WRONG_LOG:
     case ZN_CLUSTER_MSG_REMOVED: return true;
     case ZN_CLUSTER_MSG_RAFT: return false;

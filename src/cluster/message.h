@@ -10,6 +10,7 @@
 #define ZN_CLUSTER_MESSAGE_H
 
 #include "base/buffer.h"
+#include "base/fitness.h"
 #include "base/limits.h"
 #include "base/pledge.h"
 #include "base/program.h"
@@ -30,7 +31,7 @@ enum zn_cluster_message_type {
     ZN_CLUSTER_MSG_CHECKSUM_RESPONSE,
     ZN_CLUSTER_MSG_QUORUM,
     ZN_CLUSTER_MSG_QUORUM_RESPONSE,
-    ZN_CLUSTER_MSG_IMPAIRED, /* no body: the sender should not lead (health.h) */
+    ZN_CLUSTER_MSG_FITNESS, /* of the sender (health.h) */
     ZN_CLUSTER_MSG_PROPOSE_REFUSED,
 };
 #define ZN_CLUSTER_MSG_LAST ZN_CLUSTER_MSG_PROPOSE_REFUSED
@@ -140,6 +141,7 @@ struct zn_cluster_message {
         struct zn_propose propose;
         struct zn_propose_refused propose_refused;
         struct zn_progress progress;
+        struct zn_fitness fitness;
         struct zn_checksum_request checksum;
         struct zn_checksum_response checksum_response;
         struct zn_quorum_request quorum;

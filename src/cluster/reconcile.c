@@ -165,6 +165,9 @@ static int find_preferred_leader(const struct zn_reconcile_facts *facts)
         const struct zn_plan_replica replica = describe(facts, slot, false);
         bool is_eligible =
             replica.role == ZMQNET_ROLE_MEMBER && replica.is_up && replica.is_caught_up;
+        /* A dropped leader cannot wait for a backlog, which may never end. */
+        if (facts->progress[slot].is_less_fit && zn_roster_self(roster)->is_listed)
+            continue;
         if (is_eligible && !facts->progress[slot].is_impaired &&
             leader_priority(facts, slot) > leader_priority(facts, best))
             best = slot;

@@ -234,18 +234,22 @@ static int succession_rank(const struct zn_raft *r, int slot)
     return (distance + ZN_RAFT_MEMBERS_MAX) % ZN_RAFT_MEMBERS_MAX;
 }
 
+static bool campaigns_earlier(const struct zn_raft *r, int slot)
+{
+    if (zn_raft_is_less_fit(r, slot, ZN_RAFT_SELF))
+        return false;
+    return zn_raft_is_less_fit(r, ZN_RAFT_SELF, slot) ||
+           succession_rank(r, slot) < succession_rank(r, ZN_RAFT_SELF);
+}
+
 /* Nobody waits for the election timeout. To avoid split votes, members campaign in turn. */
 void zn_raft_leader_lost(struct zn_raft *r)
 {
     assert(r->leader_slot != ZN_RAFT_NO_SLOT);
-    uint64_t full_members = r->tracker.voters & ~r->tracker.witnesses;
     r->election_us = r->now_us;
-    for (int slot = 1; slot < r->tracker.n; slot++) {
-        if (!zn_raft_has(full_members, slot) || r->tracker.peers[slot].disconnected)
-            continue;
-        if (succession_rank(r, slot) < succession_rank(r, ZN_RAFT_SELF))
+    for (int slot = 1; slot < r->tracker.n; slot++)
+        if (zn_raft_may_succeed(r, slot) && campaigns_earlier(r, slot))
             r->election_us += head_start_us(r, slot);
-    }
     grant_eligible_pre_votes(r);
     forget_leader(r, ZN_RAFT_LEADER_CHANGE_DISCONNECTED);
 }

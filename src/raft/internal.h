@@ -71,7 +71,7 @@ struct zn_raft_peer {
 
     bool disconnected;
     bool backpressure;
-    bool impaired;
+    struct zn_fitness fitness;
     uint64_t rtt_us;     /* 0: unknown */
     uint64_t contact_us; /* its last message as our leader or follower */
 
@@ -270,6 +270,18 @@ static inline uint64_t zn_raft_member_id(const struct zn_raft *r, int slot)
     return r->tracker.promises[slot].member_id;
 }
 
+static inline bool zn_raft_is_less_fit(const struct zn_raft *r, int slot, int than)
+{
+    return zn_fitness_is_less(r->tracker.peers[slot].fitness, r->tracker.peers[than].fitness);
+}
+
+/* Whether another replica may campaign if the present leader fails. */
+static inline bool zn_raft_may_succeed(const struct zn_raft *r, int slot)
+{
+    return zn_raft_has(r->tracker.voters & ~r->tracker.witnesses, slot) &&
+           !r->tracker.peers[slot].disconnected && slot != r->leader_slot;
+}
+
 static inline bool zn_raft_is_recovering(const struct zn_raft *r) { return r->recovery.nonce != 0; }
 
 /* Whether the current term, vote and member id are on disk. */
@@ -364,7 +376,7 @@ bool zn_raft_next_install_action(struct zn_raft *r, struct zn_raft_action *a);
 /* Transfers leadership to the best voter, if there is one. */
 void zn_raft_resign(struct zn_raft *r, enum zn_raft_leader_change cause);
 void zn_raft_resign_if_disk_is_slow(struct zn_raft *r);
-void zn_raft_resign_if_impaired(struct zn_raft *r);
+void zn_raft_resign_if_unfit(struct zn_raft *r);
 bool zn_raft_next_timeout_now(struct zn_raft *r, int to, struct zn_raft_message *m);
 
 /* read_index.c */

@@ -109,7 +109,7 @@ void zn_raft_heartbeat(struct zn_raft *r)
         zn_raft_become_follower(r, r->state.term, ZN_RAFT_NO_SLOT);
         return;
     }
-    zn_raft_resign_if_impaired(r);
+    zn_raft_resign_if_unfit(r);
     if (zn_raft_has(r->tracker.voters, ZN_RAFT_SELF))
         zn_raft_resign_if_disk_is_slow(r);
     else if (leader->transferee == ZN_RAFT_NO_SLOT) /* a non-voter leads only until a voter can */

@@ -25,6 +25,7 @@
 
 #include <stdbool.h>
 
+#include "base/fitness.h"
 #include "raft/configuration.h"
 #include "raft/message.h"
 
@@ -188,9 +189,8 @@ void zn_raft_set_rtt(struct zn_raft *r, uint64_t member_id, uint64_t rtt_us);
  * there, and none are presumed lost. */
 void zn_raft_set_backpressure(struct zn_raft *r, uint64_t now_us, uint64_t member_id, bool on);
 
-/* Whether a member, which may be this replica, should not lead (ours, transfer.c). No leadership is
- * transferred to it, and as the leader it transfers its own. It votes and campaigns as before. */
-void zn_raft_set_impaired(struct zn_raft *r, uint64_t member_id, bool is_impaired);
+/* How well a member, which may be this replica, could lead. It votes as before. */
+void zn_raft_set_fitness(struct zn_raft *r, uint64_t member_id, struct zn_fitness fitness);
 
 /* ---- events: storage and state machine ---- */
 
@@ -274,8 +274,9 @@ void zn_raft_expect_removal(struct zn_raft *r);
 /* Starts a linearizable read, at any replica (6.4). Returns its read id; ids ascend. */
 uint64_t zn_raft_read_index(struct zn_raft *r, uint64_t now_us);
 
-/* Transfers leadership to a voter (3.10); 0: to the most up-to-date one. Aborted after an election
- * timeout. Returns 0, ZMQNET_ESTATE (not the leader) or ZMQNET_ENOPEER (no eligible target). */
+/* Transfers leadership to a voter (3.10); 0: to the most up-to-date one of the fittest. Aborted
+ * after an election timeout. Returns 0, ZMQNET_ESTATE (not the leader) or ZMQNET_ENOPEER (no
+ * eligible target). */
 int zn_raft_transfer_leadership(struct zn_raft *r, uint64_t now_us, uint64_t member_id);
 
 /* ---- status ---- */
@@ -289,6 +290,7 @@ int zn_raft_transfer_leadership(struct zn_raft *r, uint64_t now_us, uint64_t mem
     X(HIGHER_TERM, "another replica has begun an election")                                        \
     X(TRANSFER, "leadership was transferred")                                                      \
     X(IMPAIRED, "this replica is impaired, and has transferred leadership")                        \
+    X(BACKLOG, "this replica has much to apply, and has transferred leadership")                   \
     X(SLOW_DISK, "this replica has a slow disk, and has transferred leadership")                   \
     X(REMOVAL, "this replica is no longer to vote, and has transferred leadership")
 
@@ -329,7 +331,8 @@ struct zn_raft_member_status {
     uint64_t snapshot_offset, snapshot_bytes; /* of a snapshot transfer; 0: there is none */
     bool is_active;                           /* has responded within an election timeout */
     bool is_impaired;
-    bool caught_up; /* may be promoted to voter */
+    bool is_less_fit; /* than the leader */
+    bool caught_up;   /* may be promoted to voter */
 };
 /* The leader's view of a member. Other replicas know only themselves, and otherwise return 0s. */
 struct zn_raft_member_status zn_raft_member_status(const struct zn_raft *r, uint64_t member_id);

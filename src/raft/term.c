@@ -22,7 +22,16 @@ bool zn_raft_has_caught_up(const struct zn_raft *r, int slot)
     return r->tracker.peers[slot].progress.catch_up.took_us < zn_raft_timeout_us(r, slot);
 }
 
-/* Randomized between one and two timeouts, to avoid split votes (3.4). */
+static bool has_fitter_successor(const struct zn_raft *r)
+{
+    for (int slot = 1; slot < r->tracker.n; slot++)
+        if (zn_raft_is_less_fit(r, ZN_RAFT_SELF, slot) && zn_raft_may_succeed(r, slot))
+            return true;
+    return false;
+}
+
+/* Randomized between one and two timeouts, to avoid split votes (3.4). Ours: when a leader falls
+ * silent, fitter members have the first try. */
 void zn_raft_reset_election_timer(struct zn_raft *r)
 {
     uint64_t timeout_us = 0;
@@ -34,6 +43,8 @@ void zn_raft_reset_election_timer(struct zn_raft *r)
             timeout_us = zn_raft_max(timeout_us, zn_raft_timeout_us(r, slot));
     }
     r->election_us = r->now_us + timeout_us + zn_rand_below(&r->rand, timeout_us);
+    if (r->leader_slot != ZN_RAFT_NO_SLOT && has_fitter_successor(r))
+        r->election_us += timeout_us;
 }
 
 void zn_raft_note_leader_change(struct zn_raft *r, enum zn_raft_leader_change cause)

@@ -13,16 +13,26 @@
 #define SLOW_US (ZN_RAFT_ELECTION_US / 2)
 #define STALLED_US (8 * ZN_RAFT_ELECTION_US)
 #define RESIGN_INTERVAL_US (10 * ZN_SECOND) /* each attempt blocks proposals for a moment */
-#define IMPAIRED_INTERVAL_US (3 * ZN_RAFT_ELECTION_US)
+#define UNFIT_INTERVAL_US (3 * ZN_RAFT_ELECTION_US)
 
 static bool is_eligible(const struct zn_raft *r, int slot)
 {
     if (zn_raft_has(r->tracker.witnesses, slot) || zn_raft_persisted_index(r, slot) == 0)
         return false;
-    if (r->tracker.peers[slot].impaired)
+    if (r->tracker.peers[slot].fitness.is_impaired)
         return false;
     /* Repeated transfers to an unreachable voter would block proposals for good. */
     return !r->tracker.peers[slot].disconnected && zn_raft_in_contact(r, slot);
+}
+
+/* Whether a member could take over at once, and is fitter than this one. */
+static bool has_fitter(const struct zn_raft *r, int than)
+{
+    for (int slot = 1; slot < r->tracker.n; slot++)
+        if (zn_raft_is_less_fit(r, than, slot) && is_eligible(r, slot) &&
+            zn_raft_has_caught_up(r, slot))
+            return true;
+    return false;
 }
 
 int zn_raft_transfer_leadership(struct zn_raft *r, uint64_t now_us, uint64_t member_id)
@@ -34,6 +44,8 @@ int zn_raft_transfer_leadership(struct zn_raft *r, uint64_t now_us, uint64_t mem
     uint64_t best_index = 0;
     for (int slot = 1; slot < r->tracker.n; slot++) {
         if (member_id != 0 && member_id != zn_raft_member_id(r, slot))
+            continue;
+        if (member_id == 0 && has_fitter(r, slot))
             continue;
         uint64_t index = zn_raft_persisted_index(r, slot);
         if (is_eligible(r, slot) && index > best_index) {
@@ -61,34 +73,42 @@ void zn_raft_resign(struct zn_raft *r, enum zn_raft_leader_change cause)
         r->leader.transfer_cause = cause;
 }
 
-void zn_raft_set_impaired(struct zn_raft *r, uint64_t member_id, bool is_impaired)
+void zn_raft_set_fitness(struct zn_raft *r, uint64_t member_id, struct zn_fitness fitness)
 {
     int slot = zn_raft_find(r, member_id);
     if (slot != ZN_RAFT_NO_SLOT)
-        r->tracker.peers[slot].impaired = is_impaired;
+        r->tracker.peers[slot].fitness = fitness;
 }
 
-/* Ours. It leads until a healthy member has caught up: it may have entries without which nobody
+/* Until that is worked off, no append completes. A later backlog is bounded by the leader's own
+ * admission control, and no reason to resign. */
+static bool has_inherited_backlog(const struct zn_raft *r)
+{
+    return zn_raft_committed_in_term(r) &&
+           zn_raft_log_term(&r->log, r->last_applied) < r->state.term;
+}
+
+/* Ours. It leads until a fitter member has caught up: it may have entries without which nobody
  * else can win. */
-void zn_raft_resign_if_impaired(struct zn_raft *r)
+void zn_raft_resign_if_unfit(struct zn_raft *r)
 {
     assert(r->role == ZN_RAFT_ROLE_LEADER);
-    if (!r->tracker.peers[ZN_RAFT_SELF].impaired || r->now_us < r->leader.resign_after_us)
+    bool is_impaired = r->tracker.peers[ZN_RAFT_SELF].fitness.is_impaired;
+    if (!is_impaired && !has_inherited_backlog(r))
         return;
-    for (int slot = 1; slot < r->tracker.n; slot++) {
-        if (is_eligible(r, slot) && zn_raft_has_caught_up(r, slot)) {
-            r->leader.resign_after_us = r->now_us + IMPAIRED_INTERVAL_US;
-            ZN_SOMETIMES(true, "an impaired leader resigns");
-            zn_raft_resign(r, ZN_RAFT_LEADER_CHANGE_IMPAIRED);
-            return;
-        }
-    }
+    if (r->now_us < r->leader.resign_after_us || !has_fitter(r, ZN_RAFT_SELF))
+        return;
+    r->leader.resign_after_us = r->now_us + UNFIT_INTERVAL_US;
+    ZN_SOMETIMES(is_impaired, "an impaired leader resigns");
+    ZN_SOMETIMES(!is_impaired, "a leader resigns for its apply backlog");
+    zn_raft_resign(r, is_impaired ? ZN_RAFT_LEADER_CHANGE_IMPAIRED : ZN_RAFT_LEADER_CHANGE_BACKLOG);
 }
 
-static bool any_follower_has(const struct zn_raft *r, uint64_t index)
+static bool any_fit_follower_has(const struct zn_raft *r, uint64_t index)
 {
     for (int slot = 1; slot < r->tracker.n; slot++)
-        if (zn_raft_persisted_index(r, slot) >= index)
+        if (zn_raft_persisted_index(r, slot) >= index &&
+            !zn_raft_is_less_fit(r, slot, ZN_RAFT_SELF))
             return true;
     return false;
 }
@@ -107,7 +127,7 @@ void zn_raft_resign_if_disk_is_slow(struct zn_raft *r)
         return;
     }
     uint64_t elapsed_us = r->now_us - probe->start_us;
-    if (probe->follower_took_us == 0 && any_follower_has(r, probe->index))
+    if (probe->follower_took_us == 0 && any_fit_follower_has(r, probe->index))
         probe->follower_took_us = elapsed_us;
     if (probe->follower_took_us == 0)
         return;

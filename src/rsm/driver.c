@@ -102,8 +102,8 @@ void zn_driver_receive(struct zmqnet_raft *group, int peer, uint64_t incarnation
         zn_discovery_receive_response(group, from, header->log_id, &m.discover_response);
         break;
     case ZN_CLUSTER_MSG_PROGRESS: zn_status_receive_progress(group, from, &m.progress); break;
-    case ZN_CLUSTER_MSG_IMPAIRED:
-        zn_health_receive_impaired(&group->health, from, group->now_us);
+    case ZN_CLUSTER_MSG_FITNESS:
+        zn_health_receive(&group->health, from, m.fitness, group->now_us);
         break;
     case ZN_CLUSTER_MSG_CHECKSUM:
         zn_divergence_receive_request(&group->divergence, from, &m.checksum);
@@ -214,7 +214,7 @@ static void tick_running(struct zmqnet_raft *group)
         uint32_t rtt_us = zn_node_rtt_us(group->node, replica->node_index);
         zn_raft_set_rtt(group->raft, replica->member_id, rtt_us);
     }
-    zn_status_share_impairment(group);
+    zn_status_share_fitness(group);
     zn_snapshot_take_tick(group);
     zn_snapshot_transfer_tick(group);
     compact_if_due(group);

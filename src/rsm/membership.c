@@ -147,6 +147,8 @@ void zn_membership_tick(struct zmqnet_raft *group, int slot)
     bool is_reminder_due = peer->remind_us != 0 && group->now_us >= peer->remind_us;
     if (peer->has_new_connection || is_reminder_due)
         remind_if_removed(group, slot);
+    if (peer->has_new_connection)
+        zn_health_report_again(&group->health);
     peer->has_new_connection = false;
 }
 

@@ -124,24 +124,32 @@ bool zn_status_is_serving(const struct zmqnet_raft *group)
     return zn_health_is_serving(&group->health, &facts);
 }
 
-void zn_status_share_impairment(struct zmqnet_raft *group)
+static void report_fitness(struct zmqnet_raft *group, struct zn_fitness own)
+{
+    const struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_FITNESS, .fitness = own};
+    for (int slot = 0; slot < group->roster.n; slot++) {
+        enum zmqnet_role role = group->roster.replicas[slot].member.role;
+        if (slot != group->roster.self && role != ZMQNET_ROLE_NONE && role != ZMQNET_ROLE_WITNESS)
+            zn_outbox_send(group, slot, &m);
+    }
+}
+
+void zn_status_share_fitness(struct zmqnet_raft *group)
 {
     const struct zn_roster *roster = &group->roster;
-    const struct zn_health_facts facts = health_facts(group, zn_roster_self(roster)->member.role);
-    bool is_due = zn_health_is_impaired_due(&group->health, &facts);
-    bool is_leader = group->leader == roster->self;
-    for (int slot = 0; (is_due || is_leader) && slot < roster->n; slot++) {
-        const struct zn_raft_member *member = &roster->replicas[slot].member;
-        if (slot == roster->self) {
-            zn_raft_set_impaired(group->raft, member->id, zn_health_is_impaired(&facts));
-        } else if (member->role == ZMQNET_ROLE_MEMBER) {
-            zn_raft_set_impaired(group->raft, member->id,
-                                 zn_health_is_peer_impaired(&group->health, slot, group->now_us));
-            if (is_due)
-                zn_outbox_send(group, slot,
-                               &(struct zn_cluster_message){.type = ZN_CLUSTER_MSG_IMPAIRED});
-        }
-    }
+    const struct zn_raft_member *self = &zn_roster_self(roster)->member;
+    const struct zn_health_facts facts = health_facts(group, self->role);
+    const struct zn_fitness own = zn_health_fitness(&group->health, &facts);
+    zn_raft_set_fitness(group->raft, self->id, own);
+    for (int slot = 0; slot < roster->n; slot++)
+        if (slot != roster->self)
+            zn_raft_set_fitness(
+                group->raft, roster->replicas[slot].member.id,
+                zn_health_peer_fitness(&group->health, roster, slot, group->now_us));
+    bool may_lead = self->role == ZMQNET_ROLE_MEMBER || self->role == ZMQNET_ROLE_LEARNER;
+    if (may_lead && !zn_group_has_left(group) &&
+        zn_health_is_report_due(&group->health, own, group->now_us))
+        report_fitness(group, own);
 }
 
 /* The replica should keep the log, but nobody relies on it yet: its data directory is new, or has
@@ -255,7 +263,8 @@ void zn_status_publish(struct zmqnet_raft *group)
 {
     struct zn_shared *shared = &group->shared;
     const struct zn_raft_status raft = zn_group_raft_status(group);
-    zn_health_update(&group->health, &raft, zn_group_applied_index(group), group->now_us);
+    zn_health_update(&group->health, &group->roster, &raft, zn_group_applied_index(group),
+                     group->now_us);
 
     const struct zn_health_facts facts = health_facts(group, raft.role);
     int leader = zn_roster_find_id(&group->roster, raft.leader_id);

@@ -52,8 +52,8 @@ void zn_status_receive_progress(struct zmqnet_raft *group, int from,
 /* The last entry on that replica's disk; 0: unknown. */
 uint64_t zn_status_match_index(const struct zmqnet_raft *group, int slot);
 
-/* In each turn: tells the members if this replica is impaired, and Raft which members are. */
-void zn_status_share_impairment(struct zmqnet_raft *group);
+/* In each turn: tells the others if this member is unfit to lead, and Raft which members are. */
+void zn_status_share_fitness(struct zmqnet_raft *group);
 /* Whether clients should use this replica. */
 bool zn_status_is_serving(const struct zmqnet_raft *group);
 

@@ -137,7 +137,9 @@ static bool tolerates_failure(const struct zn_survey_log *r, size_t *ready)
             *ready += 1;
     }
     size_t voters = zn_survey_voters_n(r);
-    if (log->one_disk)
+    /* Every append goes through the leader, however many others are ready. */
+    const struct zmqnet_raft_status *at_leader = zn_survey_log_at(r, log->leader);
+    if (log->one_disk || (at_leader != NULL && !at_leader->ready))
         return false;
     if (*ready > voters / 2 + 1)
         return true;

@@ -249,6 +249,17 @@ static void draw_interrupted_transfer(struct sim_plan *plan, struct zn_rand *r)
     add_step(plan, r, crash, host, back_ms + any_magnitude(r, 1000), 0);
 }
 
+/* A member still replays its WAL when the leader goes. */
+static void draw_slow_replay(struct sim_plan *plan, struct zn_rand *r)
+{
+    unsigned host = below(r, plan->members);
+    uint32_t at_ms = FAULTS_MS / 3 + below(r, FAULTS_MS / 3);
+    add_step(plan, r, SIM_DO_KILL, host, at_ms, 100);
+    add_step(plan, r, SIM_DO_SLOW_CALLBACKS, host, at_ms, FAULTS_MS / 3);
+    add_step(plan, r, PICK(r, SIM_DO_KILL, SIM_DO_TERMINATE, SIM_DO_PARTITION), SIM_TARGET_LEADER,
+             at_ms + any_magnitude(r, 3000), 3000);
+}
+
 /* Each of two founders may have asked the others before they hear of its log. */
 static void draw_rival_founders(struct sim_plan *plan, struct zn_rand *r)
 {
@@ -308,6 +319,8 @@ void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
         draw_buggify(plan, &r);
     if (one_in(&r, 8))
         draw_rival_founders(plan, &r);
+    if (one_in(&r, 10))
+        draw_slow_replay(plan, &r);
     /* Each snapshot has all results so far: thousands of both would take minutes of CPU. */
     if (plan->calls_per_s >= 200 && plan->log_entries != 0 && plan->sessions == 0)
         plan->sessions = 512;

@@ -22,6 +22,7 @@
     X(LEADERSHIP, "leadership") /* the rules of on_leadership */                                   \
     X(UNFIT, "unfit")     /* a stopped, outdated or other program, or a foreign state, is used */  \
     X(STORING, "storing") /* it never waits for the program */                                     \
+    X(BACKLOG, "backlog") /* a leader does not replay beside a member that can serve */            \
     X(GIVES_UP, "gives-up") /* a replica does not start, or stops, without a cause */              \
     X(DEADLINE, "deadline")                                                                        \
     X(RESOURCES, "resources")         /* bounds of memory; leaks */                                \

@@ -14,6 +14,9 @@
 #include "sim/whitebox/raft_checker.h"
 #include "sim/whitebox/wrap.h"
 
+#define REPLAYING_LEADER_US (4 * ZN_SECOND) /* outlasts any stale report of fitness */
+#define RECENT_US (ZN_SECOND / 2)
+
 /* A restore begins another log, with another id. */
 struct known_log {
     struct known_log *next;
@@ -25,6 +28,8 @@ struct watched {
     const struct sim_host_log *at;
     const struct sim_process *process;
     uint64_t leads_term; /* 0: it does not */
+    uint64_t checked_us;
+    uint64_t excused_us; /* when check_backlog() last had no objection */
     struct sim_raft_replica replica;
 };
 
@@ -109,6 +114,47 @@ static void check_storing(const struct watched *watched)
                  watched->at->number);
 }
 
+/* By what that replica has applied, not by what it has told the leader. */
+static bool could_take_over(const struct watched *leader, const struct sim_host *host)
+{
+    const struct zn_raft *r = leader->replica.raft;
+    const struct watched *other = &all_watched[host->number][leader->at->number];
+    const struct zmqnet_raft *group = host->logs[leader->at->number].raft;
+    if (other == leader || !sim_process_runs(host->now.process) || host->now.terminate ||
+        other->process != host->now.process || sim_now_us() > other->checked_us + RECENT_US)
+        return false;
+    if (!group->shared.status.ready || zn_group_applied_index(group) < r->commit_index)
+        return false;
+    int slot = zn_raft_find(r, group->raft->state.member_id);
+    return slot != ZN_RAFT_NO_SLOT && zn_raft_may_succeed(r, slot) && zn_raft_in_contact(r, slot) &&
+           zn_raft_has_caught_up(r, slot) && !r->tracker.peers[slot].fitness.is_impaired;
+}
+
+static bool should_resign(const struct watched *watched)
+{
+    const struct zn_raft *r = watched->replica.raft;
+    if (r->role != ZN_RAFT_ROLE_LEADER || r->now_us < r->leader.resign_after_us)
+        return false;
+    if (!zn_raft_committed_in_term(r) ||
+        zn_raft_log_term(&r->log, r->last_applied) == r->state.term)
+        return false;
+    SIM_EACH_REPLICA (host)
+        if (could_take_over(watched, host))
+            return true;
+    return false;
+}
+
+static void check_backlog(struct watched *watched)
+{
+    bool was_paused = sim_now_us() > watched->checked_us + RECENT_US;
+    watched->checked_us = sim_now_us();
+    if (was_paused || !should_resign(watched))
+        watched->excused_us = sim_now_us();
+    if (sim_now_us() > watched->excused_us + REPLAYING_LEADER_US)
+        SIM_FAIL(BACKLOG, watched->at->host,
+                 "log %u: leads while it replays, beside a ready member", watched->at->number);
+}
+
 /* ---- steps ---- */
 
 static void check(struct watched *watched)
@@ -160,8 +206,10 @@ bool __wrap_zn_raft_next(struct zn_raft *r, uint64_t now_us, struct zn_raft_acti
     if (has_action)
         sim_raft_check_action(&watched->replica, action);
     conclude(watched);
-    if (!has_action)
+    if (!has_action) {
         check_storing(watched);
+        check_backlog(watched);
+    }
     return has_action;
 }
 

@@ -28,6 +28,7 @@
  *                                  others run, or restart
  *     pause REPLICA TIME           the process is paused
  *     disk REPLICA TIME            how long a sync takes
+ *     backlog REPLICA TIME         those that run hear how long it needs to apply its entries
  *     hang REPLICA                 its disk is full, or hangs
  *     cut FROM TO, join FROM TO    a one-way partition, and its end
  *     gone REPLICA                 the others take its process for dead, right or wrong: their
@@ -295,6 +296,13 @@ static const char *obey_replica(struct sim *s, char **words, int node)
         sim_notify_peers(s, node, SIM_DISCONNECTED);
     } else if (strcmp(verb, "lie") == 0 || strcmp(verb, "betray") == 0) {
         log_lie(s, node, words[2] ? strtoull(words[2], NULL, 10) : 1, verb[0] == 'b');
+    } else if (strcmp(verb, "backlog") == 0) {
+        if (!read_time(words[2], &us))
+            return "how long?";
+        for (int i = 0; i < s->n; i++)
+            if (s->nodes[i].up)
+                zn_raft_set_fitness(s->nodes[i].raft, n->member_id,
+                                    (struct zn_fitness){.backlog_us = us});
     } else if (strcmp(verb, "hang") == 0) {
         n->hangs = true;
     } else if (strcmp(verb, "lose") == 0 || strcmp(verb, "damage") == 0) {
