@@ -134,3 +134,33 @@ def test_a_leader_that_misses_its_removal_is_deposed():
         log.zmqnet("reload")
         log.wait_complete()
         assert re.search("(alpha|bravo) leads", log.zmqnet("status").out)
+
+
+@pytest.mark.slow
+def test_a_witness_that_runs_serve_takes_part_in_a_restore():
+    with Tally() as log:
+        log.edit_peers(lambda file: file["replicas"][2].update(log="witness"))
+        log.run("alpha", "bravo")
+        log.begin("charlie")
+        log.wait_complete()
+        assert log.zmqnet("backup", "copy").code == 0
+        log.wipe(*log.names)
+        log.run("alpha", "bravo", restore="copy")
+        log.begin("charlie", args=("--restore", "copy"))
+        log.wait_complete()
+        assert log.end("charlie") == 0
+        log.begin("charlie")
+        log.wait_complete()
+
+
+@pytest.mark.slow
+def test_no_log_is_founded_while_peers_files_differ():
+    with Log() as log:
+        log.begin("alpha")
+        log.edit_peers(lambda file: file["replicas"][0].update(log="none"))
+        log.begin("bravo")
+        wait_until(lambda: "bravo would found the log with other members" in log.procs["alpha"].err.text(), 20,
+                   "alpha says what it waits for")
+        log.begin("charlie")
+        log.reload()
+        assert not any("different log" in log.procs[name].err.text() for name in log.names)
