@@ -342,22 +342,24 @@ void zn_discovery_receive_response(struct zmqnet_raft *group, int from, uint64_t
 
 /* ---- another log ---- */
 
-static bool is_from_0_1_0(struct zmqnet_raft *group, int from, enum zn_cluster_message_type type)
+static bool is_from_old_version(struct zmqnet_raft *group, int from,
+                                enum zn_cluster_message_type type)
 {
     bool is_old = type < ZN_CLUSTER_MSG_RAFT;
-    if (is_old && !group->discovery.runs_0_1_0[from])
+    if (is_old && !group->discovery.runs_old_version[from])
         zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_MISMATCH,
-                         "%s runs the log of zmqnet 0.1.0, and is ignored: take a backup with that "
+                         "%s runs the log of zmqnet %s, and is ignored: take a backup with that "
                          "version, and restore it with this one at all replicas",
-                         group->roster.replicas[from].name);
-    group->discovery.runs_0_1_0[from] = is_old;
+                         group->roster.replicas[from].name,
+                         type < ZN_CLUSTER_MSG_FIRST_OF_0_2 ? "0.1.0" : "0.2.0");
+    group->discovery.runs_old_version[from] = is_old;
     return is_old;
 }
 
 bool zn_discovery_is_same_log(struct zmqnet_raft *group, int from,
                               const struct zn_cluster_header *header)
 {
-    if (is_from_0_1_0(group, from, header->type))
+    if (is_from_old_version(group, from, header->type))
         return false;
     enum zn_log_id_verdict verdict = zn_bootstrap_check_log_id(
         &group->bootstrap, &group->roster, from, header->log_id, is_removed(group));

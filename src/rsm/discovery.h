@@ -17,7 +17,7 @@ struct zn_discovery {
     uint64_t ask_programs_us; /* when a leader next asks for announcements */
     bool has_failed;          /* either job, and it was reported */
     uint64_t member_id;       /* of this replica in the last turn; 0: it had none */
-    bool runs_0_1_0[ZN_REPLICAS_MAX]; /* and that was reported */
+    bool runs_old_version[ZN_REPLICAS_MAX]; /* and that was reported */
 };
 
 /* After zn_recover_open(). */
@@ -39,7 +39,7 @@ void zn_discovery_receive_response(struct zmqnet_raft *group, int from, uint64_t
 /* The slot has a new name. */
 static inline void zn_discovery_forget(struct zn_discovery *discovery, int slot)
 {
-    discovery->runs_0_1_0[slot] = false;
+    discovery->runs_old_version[slot] = false;
 }
 
 #endif

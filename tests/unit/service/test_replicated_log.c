@@ -1865,9 +1865,11 @@ ON_DISK(a_running_replica_replaces_an_unreadable_file)
     assert_true(has(ALPHA, "one two") && manifest_of(ALPHA).loss == 0);
 }
 
-static void post_as_0_1_0(struct zn_task *task)
+static uint8_t old_discover_type;
+
+static void post_old_discover(struct zn_task *task)
 {
-    const uint8_t ask[17 + 8] = {[8] = 2, [17] = 1};
+    const uint8_t ask[17 + 8] = {[8] = old_discover_type, [17] = 1};
     zmqnet_node *node = seats[CHARLIE].node;
     uint8_t *to = zn_node_post(node, zn_node_find(node, names[ALPHA]), sizeof ask);
     (void)task;
@@ -1877,12 +1879,23 @@ static void post_as_0_1_0(struct zn_task *task)
     }
 }
 
-LOG(a_log_of_0_1_0_is_refused_by_name)
+static void assert_refused_by_name(uint8_t discover_type, const char *text)
 {
-    struct zn_task task = {post_as_0_1_0};
+    old_discover_type = discover_type;
+    struct zn_task task = {post_old_discover};
     start(ALPHA);
     seat_start(CHARLIE);
     AWAIT(sees(&seats[CHARLIE], ALPHA, ZMQNET_STATE_UP));
     assert_int_equal(zn_node_run(seats[CHARLIE].node, &task), 0);
-    AWAIT(strstr(members[ALPHA].why, "charlie runs the log of zmqnet 0.1.0"));
+    AWAIT(strstr(members[ALPHA].why, text));
+}
+
+LOG(a_log_of_0_1_0_is_refused_by_name)
+{
+    assert_refused_by_name(2, "charlie runs the log of zmqnet 0.1.0");
+}
+
+LOG(a_log_of_0_2_0_is_refused_by_name)
+{
+    assert_refused_by_name(17, "charlie runs the log of zmqnet 0.2.0");
 }
