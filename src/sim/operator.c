@@ -857,9 +857,17 @@ static void *start_with_rival_file(void *unused)
             if (sim_one_in(8))
                 sim_process_kill(host->now.process);
         }
-        sim_sleep(sim_random_below(MISTAKE_US >> sim_random_below(6)));
+        uint64_t until_us = sim_now_us() + sim_random_below(MISTAKE_US >> sim_random_below(6));
+        while (sim_now_us() < until_us && sim_world.log_ids[0] == 0)
+            sim_sleep(ZN_MS);
         is_rival = !is_rival;
     }
+    /* At the worst moment: there is a log, and only its founder knows. */
+    sim_nemesis_strike(&(struct sim_step){
+        .action = SIM_DO_PARTITION, .for_ms = MISTAKE_US / ZN_MS, .role = ZMQNET_ROLE_MEMBER});
+    SIM_EACH_REPLICA (host)
+        if (host->number != 0 && host->listing.listed)
+            copy_either_file(host, true);
     sim_sleep(MISTAKE_US);
     publish_edit();
     return finish_recipe(unused);

@@ -1387,7 +1387,7 @@ static struct zn_manifest manifest_of(int i)
 
 static void post_vote(struct zn_task *task)
 {
-    uint8_t vote[17 + 16 * 8] = {[8] = 16, [17] = 2, [17 + 4 * 8] = 1}; /* as in raft/codec.c */
+    uint8_t vote[17 + 16 * 8] = {[8] = 32, [17] = 2, [17 + 4 * 8] = 1}; /* as in raft/codec.c */
     uint64_t number = manifest_of(ALPHA).storage_id;
     zmqnet_node *node = seats[CHARLIE].node;
     uint8_t *to = zn_node_post(node, zn_node_find(node, names[ALPHA]), sizeof vote);
