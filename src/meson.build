@@ -150,6 +150,7 @@ foreach layer : [
     'transport/envelope.c',
     'transport/flow.c',
     'transport/listener.c',
+    'transport/mtu_probe.c',
     'transport/output.c',
     'transport/receive.c',
     'transport/security.c',

@@ -155,6 +155,8 @@
 #define ZN_SMALL_SEGMENT_BYTES 1200
 /* Such paths that are remembered. */
 #define ZN_SMALL_PATHS_MAX 64
+/* The pause between two probes of such a path. */
+#define ZN_MTU_PROBE_US (5 * ZN_SECOND)
 /* When dialling: for TCP, and again for the handshake. */
 #define ZN_CONNECT_US (2 * ZN_SECOND)
 /* A timer that is later than this means that the machine has stalled. */

@@ -292,6 +292,7 @@ static void dispatch(struct zn_mesh *m, const struct zn_event *in)
         m->peers[in->peer].rtt_us = in->rtt_us;
         m->peers[in->peer].path = in->cause;
         return;
+    case ZN_EV_MTU_OK: zn_peer_mtu_ok(m, in->peer); return;
     case ZN_EV_DIALLED: zn_link_dialled(m, in->peer, in->connection); return;
     case ZN_EV_DIAL_FAILED: zn_link_dial_failed(m, in->peer, in->cause); return;
     case ZN_EV_CLOSED:

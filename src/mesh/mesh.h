@@ -88,6 +88,7 @@ enum zn_event_type {
     ZN_EV_TICK = 1,
     ZN_EV_FLUSH,
     ZN_EV_REACHED, /* peer, rtt_us of the TCP handshake, cause: a problem of the path, or NONE */
+    ZN_EV_MTU_OK,  /* peer: that problem has ended */
     ZN_EV_DIALLED, /* peer, connection: after DIAL; dialling has ended */
     ZN_EV_DIAL_FAILED,   /* peer, cause: no address of the peer answered; the next round follows */
     ZN_EV_CLOSED,        /* connection: lost, or closed by the other side */
@@ -148,6 +149,7 @@ enum zn_action_type {
     X(PEER_CLOSING, "peer.closing", ZMQNET_LEVEL_INFO)                                             \
     X(PEER_DOWN, "peer.down", ZMQNET_LEVEL_WARN)                                                   \
     X(PEER_RESTARTED, "peer.restarted", ZMQNET_LEVEL_WARN)                                         \
+    X(PEER_MTU_OK, "peer.mtu_ok", ZMQNET_LEVEL_INFO)                                               \
     X(CONFIG_DIFFERS, "config.differs", ZMQNET_LEVEL_WARN)                                         \
     X(HELLO_REFUSED, "hello.refused", ZMQNET_LEVEL_WARN)                                           \
     X(NAME_CLASH, "name.clash", ZMQNET_LEVEL_ERROR)                                                \

@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "base/id.h"
+#include "base/simulation.h"
 #include "mesh/actions.h"
 #include "mesh/delivery.h"
 #include "mesh/internal.h"
@@ -97,4 +98,15 @@ void zn_peer_up(struct zn_mesh *m, int peer, uint64_t incarnation, bool closing)
     zn_peer_change(m, peer, ZMQNET_STATE_UP, restarted ? ZMQNET_CAUSE_RESTARTED : p->path);
     if (closing)
         zn_peer_change(m, peer, ZMQNET_STATE_CLOSING, ZMQNET_CAUSE_CLOSING);
+}
+
+void zn_peer_mtu_ok(struct zn_mesh *m, int peer)
+{
+    struct zn_peer *p = &m->peers[peer];
+    p->path = ZMQNET_CAUSE_NONE;
+    ZN_SOMETIMES(p->cause == ZMQNET_CAUSE_LARGE_LOST, "a probe refutes an MTU black hole");
+    if (p->cause != ZMQNET_CAUSE_LARGE_LOST)
+        return;
+    p->cause = ZMQNET_CAUSE_NONE;
+    zn_actions_note_peer(m, ZN_NOTE_PEER_MTU_OK, peer, ZMQNET_CAUSE_NONE);
 }

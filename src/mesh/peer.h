@@ -82,5 +82,7 @@ void zn_peer_set_state(struct zn_mesh *m, int peer, enum zmqnet_state to, enum z
 /* Changes the state, and updates the deliveries to the peer. */
 void zn_peer_change(struct zn_mesh *m, int peer, enum zmqnet_state to, enum zmqnet_cause cause);
 void zn_peer_up(struct zn_mesh *m, int peer, uint64_t incarnation, bool closing);
+/* The path to the peer does not lose large packets, or no longer. */
+void zn_peer_mtu_ok(struct zn_mesh *m, int peer);
 
 #endif

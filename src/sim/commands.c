@@ -169,6 +169,8 @@ static bool mesh_is_healthy(struct survey *survey, const struct client *client)
             if (!is_up && sim_host_named(peer->name)->listing.listed)
                 return lacks(survey, host, "does not reach %s: %s", peer->name,
                              zmqnet_cause_text(peer->cause));
+            if (peer->cause == ZMQNET_CAUSE_LARGE_LOST)
+                return lacks(survey, host, "says that large packets to %s are lost", peer->name);
         }
         if (status->logs_n != sim_world.plan->logs)
             return lacks(survey, host, "has closed a log");

@@ -32,10 +32,20 @@ uint64_t *zn_conn_find_black_hole(struct zn_transport *t, const union zn_address
     return NULL;
 }
 
+void zn_conn_forget_black_hole(struct zn_transport *t, const union zn_address *to)
+{
+    uint64_t *entry = zn_conn_find_black_hole(t, to);
+    if (entry)
+        *entry = 0;
+    for (uint32_t i = 0; i < t->slots_used; i++)
+        if (zn_address_owner(&t->conns[i].address) == zn_address_owner(to))
+            t->conns[i].output.small = false;
+}
+
 /* A tunnel or firewall may silently drop large packets (a path MTU black hole, RFC 2923). TCP then
  * retransmits the first large segment forever, while small ones arrive, or at least the other side
- * is heard. A partition looks the same if nothing small was in flight: the next dial then shows
- * whether anything arrives. Returns whether this connection is affected, and remembers the path.
+ * is heard. A partition may look the same: the next dial, or mtu_probe.h, then shows the
+ * difference. Returns whether this connection is affected, and remembers the path.
  * `closing`: the connection is being closed anyway. */
 static bool detect_black_hole(struct zn_transport *t, const struct zn_conn *c, bool closing)
 {

@@ -72,6 +72,8 @@ static inline bool zn_conn_is_dial_attempt(const struct zn_conn *c)
 void zn_conn_options(int fd);
 /* The entry of this address if its path drops large packets, or NULL. Set it to 0 to forget it. */
 uint64_t *zn_conn_find_black_hole(struct zn_transport *t, const union zn_address *to);
+/* Large packets do arrive there. A connection that was dialled with a small MSS keeps it. */
+void zn_conn_forget_black_hole(struct zn_transport *t, const union zn_address *to);
 /* Resets the connection if its path drops large packets. */
 void zn_conn_check_black_hole(struct zn_transport *t, struct zn_conn *c);
 

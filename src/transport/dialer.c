@@ -257,6 +257,10 @@ bool zn_dialer_connected(struct zn_transport *t, struct zn_conn *c)
     t->dialers[c->peer].silent = false;
     zn_timer_set(&t->timers, &c->timer, t->now_us + ZN_CONNECT_US);
     bool small = zn_conn_find_black_hole(t, &c->address);
+    if (small)
+        zn_mtu_probe_start(t, c->peer, &c->address);
+    else
+        zn_mtu_probe_stop(t, c->peer);
     zn_sink_emit(t,
                  (struct zn_event){.type = ZN_EV_REACHED,
                                    .peer = c->peer,
@@ -288,10 +292,13 @@ void zn_dialer_relocated(struct zn_transport *t, int peer)
     cancel_attempts(t, d, peer);
     d->backoff_us = 0;
     d->good_us = 0;
-    if (!t->config.peers->replicas[peer].shown.name)
-        zn_transport_undial(t, peer); /* removed from the peers file */
-    else if (d->state != ZN_DIALER_IDLE)
+    d->probe.has_moved = true;
+    if (!t->config.peers->replicas[peer].shown.name) { /* removed from the peers file */
+        zn_transport_undial(t, peer);
+        zn_mtu_probe_stop(t, peer);
+    } else if (d->state != ZN_DIALER_IDLE) {
         back_off(t, d);
+    }
 }
 
 /* ---- public ---- */

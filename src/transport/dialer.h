@@ -4,6 +4,7 @@
 #define ZN_TRANSPORT_DIALER_H
 
 #include "transport/connection.h"
+#include "transport/mtu_probe.h"
 
 /* Dialling one peer. */
 enum zn_dialer_state {
@@ -26,6 +27,7 @@ struct zn_dialer {
     enum zmqnet_cause cause; /* of the last failed address */
     int lookup_fd;           /* may outlast a round; -1: none */
     char address[ZN_HOST_MAX + 8];
+    struct zn_mtu_probe probe;
 };
 
 void zn_dialer_timer(struct zn_transport *t, int peer);

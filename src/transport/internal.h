@@ -9,6 +9,7 @@
  *   send.c        from a message to the bytes of a connection; backpressure
  *   listener.c    listening sockets; accepting
  *   dialer.c      connecting to peers
+ *   mtu_probe.c   whether a path still loses large packets
  *   security.c    which connections use keys, and whose
  *   connection.c  the life cycle, role and memory of a connection
  *   chunks.c      splits and reassembles long messages

@@ -33,7 +33,8 @@ static void refuse(struct zn_transport *t, struct zn_conn *c, enum zn_refusal wh
     bool notified = c->state == ZN_CONN_HANDSHAKE && zn_zmtp_refuse(&c->zmtp, &t->input);
     if (notified)
         zn_conn_answer(t, c);
-    zn_conn_refused(t, c, why);
+    if (!c->zmtp.is_mtu_probe)
+        zn_conn_refused(t, c, why);
     zn_conn_linger(t, c, !notified && why != ZN_REFUSED_clients_full);
     if (open)
         zn_sink_emit(t, (struct zn_event){.type = ZN_EV_CLOSED, .connection = c->number});

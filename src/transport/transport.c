@@ -45,10 +45,12 @@ static int tables_open(struct zn_transport *t, const struct zn_transport_config 
     for (int i = 0; i < ZN_REPLICAS_MAX; i++) {
         zn_timer_init(&t->dialers[i].timer, zn_token_dial(t, i));
         t->dialers[i].lookup_fd = -1;
+        zn_timer_init(&t->dialers[i].probe.timer, zn_token_dial(t, i));
+        t->dialers[i].probe.fd = -1;
     }
     if (!t->conns || !t->dirty)
         return ZMQNET_ENOMEM;
-    return zn_heap_init(&t->timers, t->slots_max + ZN_REPLICAS_MAX + 1);
+    return zn_heap_init(&t->timers, t->slots_max + 2 * ZN_REPLICAS_MAX + 1);
 }
 
 void zn_transport_close(struct zn_transport **out)
@@ -69,8 +71,10 @@ void zn_transport_close(struct zn_transport **out)
                 break;
         zn_conn_close(t, c);
     }
-    for (int i = 0; i < ZN_REPLICAS_MAX; i++)
+    for (int i = 0; i < ZN_REPLICAS_MAX; i++) {
         zn_dialer_end_lookup(t, &t->dialers[i]);
+        zn_mtu_probe_close(&t->dialers[i].probe);
+    }
     zn_listener_close(t);
     zn_heap_free(&t->timers);
     free(t->conns);
@@ -86,8 +90,10 @@ void zn_transport_forget(struct zn_transport **out)
     for (uint32_t i = 0; i < t->slots_used; i++)
         if (t->conns[i].state != ZN_CONN_FREE)
             zn_socket_close(t->conns[i].fd);
-    for (int i = 0; i < ZN_REPLICAS_MAX; i++)
+    for (int i = 0; i < ZN_REPLICAS_MAX; i++) {
         zn_fd_close(&t->dialers[i].lookup_fd);
+        zn_mtu_probe_close(&t->dialers[i].probe);
+    }
     while (t->listeners.n > 0)
         zn_socket_close(t->listeners.fds[--t->listeners.n]);
     *out = NULL;
@@ -180,6 +186,15 @@ static void conn_timer(struct zn_transport *t, struct zn_conn *c)
     zn_conn_lost(t, c);
 }
 
+static void peer_timer(struct zn_transport *t, const struct zn_timer *timer)
+{
+    int peer = (int)(timer->tag - zn_token_dial(t, 0));
+    if (timer == &t->dialers[peer].probe.timer)
+        zn_mtu_probe_timer(t, peer);
+    else
+        zn_dialer_timer(t, peer);
+}
+
 static void timers_run(struct zn_transport *t)
 {
     const struct zn_timer *timer;
@@ -189,7 +204,7 @@ static void timers_run(struct zn_transport *t)
         else if (timer == &t->listen_timer)
             zn_listener_watch(t, true);
         else
-            zn_dialer_timer(t, (int)(timer->tag - zn_token_dial(t, 0)));
+            peer_timer(t, timer);
     }
 }
 

@@ -44,6 +44,16 @@ static void greeting_write(uint8_t *out, const struct zn_mechanism *mechanism)
     memcpy(out + MECHANISM, mechanism->name, ZN_MECHANISM_NAME_BYTES);
 }
 
+/* Only a name, which nobody accepts. */
+static const struct zn_mechanism mtu_probe = {.name = "MTU-PROBE"};
+
+void zn_zmtp_write_mtu_probe(uint8_t *out, size_t bytes)
+{
+    assert(bytes >= ZN_GREETING_BYTES);
+    memset(out, 0, bytes);
+    greeting_write(out, &mtu_probe);
+}
+
 /* Returns ZN_REFUSED_NOT while the bytes may still become a greeting of ZMTP 3. */
 static enum zn_refusal greeting_check(const uint8_t *in, size_t n)
 {
@@ -89,6 +99,7 @@ static enum zn_zmtp_event greeting_next(struct zn_zmtp *z, struct zn_zmtp_input 
         return more(in, ZN_GREETING_BYTES);
 
     z->wants_error = !z->dialer && in->at[WANTS_ERROR] == 1;
+    z->is_mtu_probe = memcmp(mtu_probe.name, in->at + MECHANISM, ZN_MECHANISM_NAME_BYTES) == 0;
     for (int i = 0; i < 2 && z->accepted[i]; i++)
         if (memcmp(z->accepted[i]->name, in->at + MECHANISM, ZN_MECHANISM_NAME_BYTES) == 0)
             z->mechanism = z->accepted[i];

@@ -12,6 +12,7 @@ import pytest
 from support import netns
 from support.mesh import DOWN, NEVER, SUSPECT, UP
 from support.survive import FULL, survive
+from support.wait import wait_until
 
 pytestmark = pytest.mark.needs("network namespaces")
 
@@ -83,6 +84,28 @@ def test_large_packets_are_lost():
         causes = {peer["name"]: peer.get("cause") for peer in mesh.view("alpha")["peers"]}
         assert all("large packets are lost" in causes[name] for name in ("bravo", "charlie")), causes
         assert "from alpha to bravo: large packets are lost" in mesh.zmqnet("status", at="alpha").out
+
+
+@pytest.mark.slow
+@pytest.mark.limit(90)
+def test_the_advice_about_the_mtu_lasts_as_long_as_its_cause():
+    with netns.NetnsMesh(2) as mesh:
+        mesh.lose_above("alpha", 1400)
+        sent = mesh.zmqnet("send", "-n", "alpha", "-t", "20s", "-r", "1", "-", stdin=bytes(100_000), seconds=25)
+        assert sent.code == 0, sent
+        probes = set()
+
+        def second_probe():
+            lines = mesh.run_at("alpha", "ss", "-Htn", "state", "established", "dst", mesh.address["bravo"]).out
+            probes.update(local for _, unacked, local, _ in map(str.split, lines.splitlines()) if int(unacked) > 1400)
+            return len(probes) >= 2
+        wait_until(second_probe, 40, "a probe is lost, and another one follows")
+        wait_until(lambda: "lower the MTU" in mesh.zmqnet("status").out, 20, "the advice")
+        assert not mesh.procs["alpha"].err.matching("peer.mtu_ok")
+
+        mesh.lose_above("alpha", 1500)
+        wait_until(lambda: (done := mesh.zmqnet("status")).code == 0 and "MTU" not in done.out, 30, "its end")
+        assert not mesh.procs["bravo"].err.matching("input.bad.*other_mechanism")
 
 
 @pytest.mark.limit(90 if FULL else 30)
