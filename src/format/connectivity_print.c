@@ -145,13 +145,18 @@ static void put_fix(const struct zn_connectivity *m, struct zn_text *out)
     if (m->fix_from == m->fix_to)
         return;
     if (zn_set_has(&m->lost, m->fix_to)) {
+        /* Behind a proxy, no refusal follows the end of the last connection. */
+        bool has_exited = cell->cause == ZMQNET_CAUSE_REFUSED || cell->cause == ZMQNET_CAUSE_LEFT;
         /* With a log, `zmqnet serve` is bad advice: it cannot load another program's state. */
-        const char *remedy = ZN_REMEDY(to, cell->cause);
+        const char *remedy = ZN_REMEDY(to, has_exited ? ZMQNET_CAUSE_REFUSED : cell->cause);
         if (cell->differs)
-            remedy = "its peers file differs; give all replicas the same file, and start it again";
-        else if (m->has_log && cell->cause == ZMQNET_CAUSE_REFUSED)
+            remedy = "its peers file differs; give all replicas the same file, and start it if it "
+                     "is down";
+        else if (m->has_log && has_exited)
             remedy = "start it with its program and data directory; if it exits again, its log "
                      "messages say why";
+        else if (cell->cause == ZMQNET_CAUSE_RESET || cell->cause == ZMQNET_CAUSE_UNREACHABLE)
+            remedy = "check its machine and the network, and start it if it is down";
         zn_text_printf(out, "fix first: %s%s%s\n", to, remedy[0] != '\0' ? ": " : "", remedy);
         return;
     }

@@ -4,15 +4,17 @@
 #include <stdio.h>
 #include <string.h>
 
-/* A stopped process still accepts TCP connections, like a host behind a firewall. */
+/* A stopped process still accepts TCP connections, like a host behind a firewall. So does a proxy
+ * with nobody behind it. */
 #define NO_ANSWER                                                                                  \
     "is %s stopped (kill -CONT), another program at its address (ss -ltnp), or a firewall "        \
-    "between?"
+    "between? If it is down behind a proxy, start it"
 
 static const char *const remedies[] = {
     [ZMQNET_CAUSE_CONNECTING] = NO_ANSWER,
     [ZMQNET_CAUSE_TIMEOUT] = NO_ANSWER,
     [ZMQNET_CAUSE_HANDSHAKE] = NO_ANSWER,
+    [ZMQNET_CAUSE_NO_HELLO] = NO_ANSWER,
     [ZMQNET_CAUSE_SILENT] = NO_ANSWER,
     [ZMQNET_CAUSE_REFUSED] = "start it with zmqnet serve -n %s and its usual options",
     [ZMQNET_CAUSE_UNRESOLVED] = "check the address in the peers file",

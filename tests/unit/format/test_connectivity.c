@@ -202,6 +202,22 @@ TEST(the_outsider_that_lacks_least_is_fixed_first)
 
 /* ---- missing answers ---- */
 
+/* A proxy accepts the connection, and then closes or holds it. */
+TEST(a_replica_that_is_down_behind_a_proxy_is_to_be_started)
+{
+    static const enum zmqnet_cause causes[] = {
+        ZMQNET_CAUSE_HANDSHAKE, ZMQNET_CAUSE_NO_HELLO, ZMQNET_CAUSE_RESET,      ZMQNET_CAUSE_SILENT,
+        ZMQNET_CAUSE_TIMEOUT,   ZMQNET_CAUSE_LEFT,     ZMQNET_CAUSE_UNREACHABLE};
+    for (size_t i = 0; i < sizeof causes / sizeof *causes; i++) {
+        open_mesh(2);
+        answered(0, "sd");
+        mesh.m.cells[0][1].cause = causes[i];
+        zn_connectivity_analyze(&mesh.m);
+        zn_connectivity_text(&mesh.m, &mesh.out);
+        assert_non_null(strstr(zn_text_string(&mesh.out), "start it"));
+    }
+}
+
 TEST(a_replica_that_nobody_reaches)
 {
     open_mesh(3);
