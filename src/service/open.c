@@ -80,6 +80,10 @@ int zmqnet_raft_open(zmqnet_raft **raft, zmqnet_node *node,
     const char *problem = check_options(node, &own);
     if (problem)
         return zn_error_set(diag, ZMQNET_EINVAL, "%s", problem);
+    /* Before anything is read: the loop of a running node may replace its peers at any moment. */
+    if (zn_node_runs(node))
+        return zn_error_set(diag, ZMQNET_ESTATE, "%.200s: open each log before zmqnet_start()",
+                            own.data_dir);
 
     struct zmqnet_raft *group;
     int rc = zn_group_open(&group, node, &own, diag);

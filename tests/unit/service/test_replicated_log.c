@@ -780,6 +780,19 @@ LOG(a_failed_open_leaves_the_node_unchanged)
     assert_int_equal(zmqnet_raft_open(&members[ALPHA].raft, node, &o, &diag), 0);
 }
 
+/* Regression: it was refused only after it had read the node's peers, which a reload frees. */
+LOG(a_running_node_is_refused_before_anything_is_opened)
+{
+    char path[128];
+    zmqnet_raft *raft;
+    snprintf(path, sizeof path, "%s/alpha-late", base_dir);
+    const struct zmqnet_raft_options o = {
+        .name = "late", .data_dir = path, .apply = apply, .save = save, .load = load};
+    start(ALPHA);
+    assert_int_equal(zmqnet_raft_open(&raft, seats[ALPHA].node, &o, NULL), ZMQNET_ESTATE);
+    assert_int_equal(access(path, F_OK), -1);
+}
+
 LOG(a_node_without_a_thread_can_start_later)
 {
     for (int i = 0; i < SEATS; i++) {
