@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* Generates a single key, or the keys of a whole mesh, whose peers file is replaced atomically. */
+#include "api/keys.h"
+
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
@@ -33,7 +35,8 @@ int zmqnet_key_new(const char *path, char public_key[ZMQNET_KEY_TEXT_MAX], struc
 
 /* Gives the owner a key unless it has one, reusing an existing key file. The file is named after
  * the owner, so the name must be valid. */
-static int add_key(json_t *owner, const char *dir, struct zmqnet_diag *diag)
+static int add_key(json_t *owner, const char *dir, const struct zn_keys_observer *observer,
+                   struct zmqnet_diag *diag)
 {
     const char *name = json_string_value(json_object_get(owner, "name"));
     char path[PATH_MAX], text[ZMQNET_KEY_TEXT_MAX];
@@ -41,8 +44,9 @@ static int add_key(json_t *owner, const char *dir, struct zmqnet_diag *diag)
     if (json_object_get(owner, "key") || !zn_name_valid(name))
         return 0;
     snprintf(path, sizeof path, "%s/%s.key", dir, name);
+    bool is_reused = zn_fs_access(path) == 0;
     int rc;
-    if (zn_fs_access(path) == 0)
+    if (is_reused)
         rc = zn_key_file_read(path, &keys, diag);
     else
         rc = zn_key_file_make(path, &keys, diag);
@@ -51,11 +55,14 @@ static int add_key(json_t *owner, const char *dir, struct zmqnet_diag *diag)
     zn_secret_wipe(&keys, sizeof keys);
     if (rc == 0 && json_object_set_new(owner, "key", json_string(text)) != 0)
         rc = ZMQNET_ENOMEM;
+    if (rc == 0 && observer)
+        observer->added(name, path, is_reused, observer->arg);
     return rc;
 }
 
 /* Preserves the order of the file, and fields that only other programs know. */
-static int add_keys(json_t *root, const char *dir, struct zmqnet_diag *diag)
+static int add_keys(json_t *root, const char *dir, const struct zn_keys_observer *observer,
+                    struct zmqnet_diag *diag)
 {
     static const char *const lists[] = {"replicas", "clients"};
     int rc = 0;
@@ -66,7 +73,7 @@ static int add_keys(json_t *root, const char *dir, struct zmqnet_diag *diag)
     for (int k = 0; k < 2; k++) {
         const json_t *list = json_object_get(root, lists[k]);
         for (size_t i = 0; rc == 0 && i < json_array_size(list); i++)
-            rc = add_key(json_array_get(list, i), dir, diag);
+            rc = add_key(json_array_get(list, i), dir, observer, diag);
     }
     return rc;
 }
@@ -107,7 +114,8 @@ static int check(const char *path, const char *text, struct zmqnet_diag *diag)
     return rc;
 }
 
-int zmqnet_keys_init(const char *peers_path, const char *dir, struct zmqnet_diag *diag)
+int zn_keys_init(const char *peers_path, const char *dir, const struct zn_keys_observer *observer,
+                 struct zmqnet_diag *diag)
 {
     struct zmqnet_diag unread;
     if (!diag)
@@ -125,7 +133,7 @@ int zmqnet_keys_init(const char *peers_path, const char *dir, struct zmqnet_diag
     if (rc == 0)
         rc = zn_peers_json(text, n, &diags, &root);
     if (rc == 0)
-        rc = add_keys(root, dir, diag);
+        rc = add_keys(root, dir, observer, diag);
     if (rc == 0) {
         with_keys = json_dumps(root, JSON_INDENT(2));
         if (!with_keys)
@@ -139,4 +147,9 @@ int zmqnet_keys_init(const char *peers_path, const char *dir, struct zmqnet_diag
     free(with_keys);
     free(text);
     return rc;
+}
+
+int zmqnet_keys_init(const char *peers_path, const char *dir, struct zmqnet_diag *diag)
+{
+    return zn_keys_init(peers_path, dir, NULL, diag);
 }

@@ -35,8 +35,25 @@ def test_init(tmp_path):
     assert made["info"]["num_replicas"] == 2 and made["replicas"][0]["host"] == "apollo"
     assert stat.S_IMODE(peers.stat().st_mode) == 0o644
     again = zmqnet("-p", peers, "keys", "init", "--json")
-    assert again.json == first.json
-    assert zmqnet("-p", peers, "keys", "show", "--json").json == first.json
+    assert [key["name"] for key in first.json["new"]] == list(owners)
+    assert again.json == {**first.json, "new": []}
+    assert {**zmqnet("-p", peers, "keys", "show", "--json").json, "new": []} == again.json
+
+
+def test_init_says_which_key_is_new(tmp_path):
+    peers = tmp_path / "peers.json"
+    peers.write_text(json.dumps({"replicas": [{"name": "alpha", "address": "localhost:3264"}]}))
+
+    def news():
+        return [line for line in zmqnet("-p", peers, "keys", "init").out.splitlines() if line.startswith("n")]
+    assert len(news()) == 2
+    assert news() == ["no key is new: everyone has one"]
+    file = json.loads(peers.read_text())
+    del file["clients"][0]["key"]
+    file["replicas"].append({"name": "bravo", "address": "localhost:3265"})
+    peers.write_text(json.dumps(file))
+    assert news() == [f"new: the key of bravo, in {tmp_path}/keys/bravo.key",
+                      f"new in the peers file: the key of client, from the existing {tmp_path}/keys/client.key"]
 
 
 def test_new(tmp_path):

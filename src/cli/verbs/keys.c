@@ -8,6 +8,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "api/keys.h"
 #include "cli/command.h"
 #include "cli/keys.h"
 #include "cli/output.h"
@@ -20,7 +21,8 @@ static void check(const struct zn_options *o, int rc, const struct zmqnet_diag *
         zn_command_fail(o, zn_problem_kind_of(rc), "", "%s", zn_diag_text(diag, rc));
 }
 
-static int show(const struct zn_options *o)
+/* added: what `init` has to say, as lines or as the elements of a JSON array; or NULL. */
+static int show(const struct zn_options *o, const char *added)
 {
     struct zn_text out = {0};
     struct zmqnet_key_owner owner;
@@ -43,22 +45,45 @@ static int show(const struct zn_options *o)
             zn_json_add(&out, "]}");
     }
     if (o->json) {
-        zn_json_add(&out, "]}\n");
+        zn_json_add(&out, "]");
+        if (added != NULL)
+            zn_text_printf(&out, ",\"new\":[%s]", added);
+        zn_json_add(&out, "}\n");
     } else {
         zn_text_columns(&out, 0);
         zn_keys_explain(o, peers, &out);
+        if (added != NULL)
+            zn_text_add(&out, added[0] != '\0' ? added : "no key is new: everyone has one\n");
     }
     zn_output_text(&out);
     return 0;
+}
+
+static void put_added(const char *owner, const char *path, bool is_reused, void *out)
+{
+    if (is_reused)
+        zn_text_printf(out, "new in the peers file: the key of %s, from the existing %s\n", owner,
+                       path);
+    else
+        zn_text_printf(out, "new: the key of %s, in %s\n", owner, path);
+}
+
+static void put_added_json(const char *owner, const char *path, bool is_reused, void *out)
+{
+    zn_json_add(out, "{'name':%s,'file':%s,'reused':%hhd}", owner, path, is_reused);
 }
 
 static int init(const struct zn_options *o)
 {
     char dir[ZN_KEY_PATH_MAX];
     struct zmqnet_diag diag;
+    struct zn_text added = {0};
+    const struct zn_keys_observer observer = {o->json ? put_added_json : put_added, &added};
     zn_keys_dir(o, dir);
-    check(o, zmqnet_keys_init(o->peers, dir, &diag), &diag);
-    return show(o);
+    check(o, zn_keys_init(o->peers, dir, &observer, &diag), &diag);
+    int code = show(o, zn_text_string(&added));
+    zn_text_free(&added);
+    return code;
 }
 
 static int make(const struct zn_options *o, const char *name)
@@ -96,7 +121,7 @@ int zn_cmd_keys(const struct zn_options *o)
     if (o->args_n == 1 && strcmp(what, "init") == 0)
         return init(o);
     if (o->args_n == 1 && strcmp(what, "show") == 0)
-        return show(o);
+        return show(o, NULL);
     if (o->args_n == 2 && strcmp(what, "new") == 0 && is_name(o->args[1]))
         return make(o, o->args[1]);
     zn_command_fail(o, ZN_PROBLEM_USAGE, "zmqnet help keys shows the options",
