@@ -181,7 +181,9 @@ void zn_node_reload(zmqnet_node *node, const struct zn_command *c)
     if (node->options.on_reload)
         rc = node->options.on_reload(node, c->force, diag, node->options.reload_arg);
     else
-        zn_error_set(diag, rc, "this replica cannot read its configuration again: restart it");
+        zn_error_set(diag, rc,
+                     "this replica cannot read its configuration again: its program sets no "
+                     "on_reload, so a change counts from its next start");
     node->reloading = false;
     if (!c->pending && c->token == 0)
         return; /* from zn_node_request_reload() */

@@ -24,6 +24,8 @@ void zn_fs_close(int *fd)
     errno = error;
 }
 
+int zn_fs_dup(int fd, int to) { return dup3(fd, to, O_CLOEXEC); }
+
 ssize_t zn_fs_read(int fd, void *data, size_t bytes) { return read(fd, data, bytes); }
 
 ssize_t zn_fs_pread(int fd, void *data, size_t bytes, uint64_t offset)

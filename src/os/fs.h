@@ -18,6 +18,8 @@
 int zn_fs_open(int dir, const char *name, int flags);
 /* Closes *fd unless it is -1, and sets it to -1. Keeps errno. */
 void zn_fs_close(int *fd);
+/* dup3() with O_CLOEXEC. */
+int zn_fs_dup(int fd, int to);
 
 ssize_t zn_fs_read(int fd, void *data, size_t bytes);
 ssize_t zn_fs_pread(int fd, void *data, size_t bytes, uint64_t offset);

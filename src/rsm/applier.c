@@ -172,10 +172,15 @@ static void stop_before(struct zmqnet_raft *group, uint64_t index, const char *w
                          zn_program_text(other->name), zn_program_text(group->options.program));
         return;
     }
+    /* The scrubber may not have found a bad file yet. */
+    const char *remedy =
+        "remove the cause, and if `zmqnet inspect` finds its files sound, start it again";
+    if (zn_bad_files_any(&group->bad_files))
+        remedy = "its files are damaged, too, so keep it running until you have a backup";
     zn_events_report_entry(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_CANNOT_APPLY, index,
                            "%s %" PRIu64 " cannot be applied: %s. The replica still votes, but "
-                           "serves nobody: remove the cause, and start it again",
-                           what, index, group->state_machine.refusal);
+                           "serves nobody: %s",
+                           what, index, group->state_machine.refusal, remedy);
 }
 
 static bool is_from_leader(const struct zmqnet_raft *group, const struct zn_raft_snapshot *snapshot)

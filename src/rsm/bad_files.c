@@ -61,10 +61,11 @@ bool zn_bad_files_read_failed(struct zmqnet_raft *group, const struct zn_fault *
     if (fault->error != 0 && !stays_unreadable(group, &file, fault))
         return false;
     bad->failures[file.kind] = (struct zn_read_failures){0};
-    const char *remedy = "the replica repairs it from memory; check the disk";
+    const char *remedy = "the replica repairs it from memory: keep it running until `zmqnet "
+                         "inspect` finds every file sound, and check the disk";
     if (file.kind == ZN_DATAFILE_SNAPSHOT && file.number > zn_group_applied_index(group))
         remedy = "the replica has not loaded it, so cannot repair it: check the disk, and start "
-                 "the replica again while the others run";
+                 "the replica again only if a majority is ready without it";
     zn_events_report_fault(group, ZN_CONTINUE, fault, remedy);
     if (file.kind == ZN_DATAFILE_MANIFEST) {
         bad->manifest = true;

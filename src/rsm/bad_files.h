@@ -27,6 +27,12 @@ struct zn_bad_files {
 /* A read of a file that has to exist has failed. Returns whether the file is given up. */
 bool zn_bad_files_read_failed(struct zmqnet_raft *group, const struct zn_fault *fault);
 
+/* Then memory may hold the last copy of something, and nobody may be told to restart. */
+static inline bool zn_bad_files_any(const struct zn_bad_files *bad)
+{
+    return bad->manifest || bad->snapshot_index != 0 || bad->segment != 0;
+}
+
 /* What ends a repair. Raft knows of the snapshot already. */
 void zn_bad_files_manifest_written(struct zmqnet_raft *group);
 void zn_bad_files_snapshot_taken(struct zmqnet_raft *group);

@@ -245,6 +245,8 @@ static void tick(struct zmqnet_raft *group)
     }
     if (group->raft)
         tick_running(group);
+    else if (!zn_recover_is_waiting(&group->recover))
+        zn_repair_tick(group);
 }
 
 /* A turn for each heartbeat is enough for all that is retried. */

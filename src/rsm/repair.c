@@ -2,6 +2,7 @@
 #include "rsm/repair.h"
 
 #include <assert.h>
+#include <errno.h>
 
 #include "rsm/group.h"
 #include "rsm/groups.h"
@@ -13,6 +14,16 @@ static void scrub(struct zn_job *job)
     struct zmqnet_raft *group = job->arg;
     assert(zn_group_is_in_file_worker(group));
     job->rc = zn_scrub_step(&group->repair.scrub, &group->dir, &job->fault);
+}
+
+/* Then there is no WAL, and only the manifest knows whether there is the copy of a backup. */
+static void scrub_without_log(struct zn_job *job)
+{
+    struct zmqnet_raft *group = job->arg;
+    assert(zn_group_is_in_file_worker(group));
+    job->rc = 0;
+    if (zn_scrub_plan(&group->repair.scrub, &ZN_WAL_CLOSED, group->dir.manifest.snapshot_index))
+        scrub(job);
 }
 
 static void scrubbed(struct zn_job *job)
@@ -31,12 +42,34 @@ static void scrubbed(struct zn_job *job)
         repair->next_scrub_us = group->now_us + ZN_RAFT_RETRY_US;
 }
 
+static void scrubbed_without_log(struct zn_job *job)
+{
+    struct zmqnet_raft *group = job->arg;
+    struct zn_repair *repair = &group->repair;
+    /* The copy was never loaded, so memory cannot repair it, and a restart loses nothing. */
+    if (job->rc != 0 && repair->scrub.kind == ZN_DATAFILE_SNAPSHOT) {
+        bool is_bad = job->fault.error == 0 || job->fault.is_unreadable;
+        if (is_bad && !group->raft && !repair->has_bad_backup)
+            zn_events_report_fault(group, ZN_CONTINUE, &job->fault,
+                                   "this copy of the backup is not in use: check the disk, and "
+                                   "start the replica again, with --restore if it keeps the log");
+        repair->has_bad_backup |= is_bad;
+        zn_scrub_skip(&repair->scrub);
+        job->rc = 0;
+    }
+    scrubbed(job);
+    if (job->rc == 0 && repair->scrub.kind == ZN_DATAFILE_MANIFEST) /* the pass is over */
+        repair->next_scrub_us = group->now_us + ZN_SCRUB_PAUSE_US;
+}
+
 static void write_checkpoint(struct zn_job *job)
 {
     struct zmqnet_raft *group = job->arg;
     assert(zn_group_is_in_file_worker(group));
     if (group->repair.rewrites_manifest)
         group->dir.is_unsure = true;
+    if (group->repair.checkpoint.first == 0)
+        group->repair.checkpoint = group->dir.manifest.checkpoint;
     job->rc = zn_datadir_checkpoint(&group->dir, &group->repair.checkpoint, &job->fault);
 }
 
@@ -46,6 +79,8 @@ static void checkpoint_written(struct zn_job *job)
     struct zn_repair *repair = &group->repair;
     repair->is_busy = false;
     repair->next_checkpoint_us = group->now_us + ZN_CHECKPOINT_US;
+    if (job->rc != 0 && job->fault.error == ENOENT) /* the directory may be back any moment */
+        repair->next_checkpoint_us = group->now_us + ZN_RAFT_RETRY_US;
     if (job->rc == 0 && repair->rewrites_manifest)
         zn_bad_files_manifest_written(group);
     zn_events_track(group, ZN_TROUBLE_MANIFEST, job->rc == 0 ? NULL : &job->fault);
@@ -62,10 +97,15 @@ static void start_job(struct zmqnet_raft *group)
     }
     bool is_urgent = group->bad_files.manifest && !repair->has_checkpoint_failed;
     if (is_urgent || group->now_us >= repair->next_checkpoint_us) {
-        repair->checkpoint = zn_wal_checkpoint(&group->wal);
+        repair->checkpoint =
+            group->raft ? zn_wal_checkpoint(&group->wal) : (struct zn_checkpoint){0};
         repair->rewrites_manifest = group->bad_files.manifest;
         repair->is_busy = true;
         zn_worker_submit(&group->file_worker, &repair->job, write_checkpoint, checkpoint_written);
+    } else if (group->now_us >= repair->next_scrub_us && !group->raft) {
+        repair->is_busy = true;
+        zn_worker_submit(&group->file_worker, &repair->job, scrub_without_log,
+                         scrubbed_without_log);
     } else if (group->now_us >= repair->next_scrub_us) {
         repair->is_busy = zn_scrub_plan(&repair->scrub, &group->wal, group->snapshots.latest_index);
         if (repair->is_busy)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "service/backup.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -84,9 +85,12 @@ static int refuse(struct zmqnet_raft *group, uint64_t token, const char *why)
 
 static const char *why_unsaved(const struct zmqnet_raft *group)
 {
-    if (group->applier.stopped_index != 0)
+    if (group->events.troubles[ZN_TROUBLE_SNAPSHOT].error == ENOENT)
+        return "its data directory was removed: keep the replica running, make the directory "
+               "again, and try again in a few seconds";
+    if (group->applier.stopped_index != 0 && !zn_bad_files_any(&group->bad_files))
         return "the state cannot be saved, since `apply` has stopped: remove the cause and restart "
-               "this replica, or ask another one";
+               "this replica if `zmqnet inspect` finds its files sound, or ask another one";
     return "the state cannot be saved: see the replica's log";
 }
 

@@ -178,6 +178,8 @@ static void put_unready(const struct zn_survey_log *r, struct zmqnet_raft_member
         return;
     if (own != NULL && own->diverged)
         add(why, "%s differs since entry %" PRIu64, name, own->differs_since);
+    else if (own != NULL && own->disk_error != 0)
+        add(why, "%s has a disk error: %s", name, strerror((int)own->disk_error));
     else if (own != NULL && own->stopped_at != 0)
         add(why, "%s cannot apply entry %" PRIu64, name, own->stopped_at);
     else if (own != NULL && own->stuck[0] != '\0')

@@ -30,8 +30,6 @@ static int open_directory(struct zn_datadir *dir, struct zn_fault *fault)
 {
     struct stat attributes;
     char distrust[ZN_FILE_FAULT_MAX];
-    if (zn_fs_mkdir(dir->path) != 0 && errno != EEXIST)
-        return zn_fault_io(fault, "", errno);
     dir->fd = zn_fs_open(AT_FDCWD, dir->path, O_RDONLY | O_DIRECTORY);
     if (dir->fd < 0 || zn_fs_fstat(dir->fd, &attributes) != 0)
         return zn_fault_io(fault, "", errno);
@@ -87,11 +85,18 @@ static int sync_by_name(const struct zn_datadir *dir, const char *name, int flag
     return rc;
 }
 
-static int create_manifest(struct zn_datadir *dir, const char *replica, struct zn_fault *fault)
+/* For a new directory. If this user cannot read its parent, another one has made both. */
+static int sync_parent(const struct zn_datadir *dir, struct zn_fault *fault)
 {
-    /* The directory may be new. If this user cannot read its parent, another one has made both. */
     if (sync_by_name(dir, "..", O_DIRECTORY) != 0 && errno != EACCES)
         return zn_fault_io(fault, "..", errno);
+    return 0;
+}
+
+static int create_manifest(struct zn_datadir *dir, const char *replica, struct zn_fault *fault)
+{
+    if (sync_parent(dir, fault) != 0)
+        return fault->code;
     dir->manifest.storage_id = zn_datadir_new_id(0);
     dir->manifest.checkpoint.first = 1;
     snprintf(dir->manifest.replica, sizeof dir->manifest.replica, "%s", replica);
@@ -103,6 +108,10 @@ int zn_datadir_open(struct zn_datadir *dir, const char *path, const char *replic
 {
     *dir = ZN_DATADIR_CLOSED;
     dir->path = path;
+    if (zn_fs_mkdir(path) != 0 && errno != EEXIST)
+        return zn_fault_io(fault, "", errno);
+    if (!zn_fs_realpath(path, dir->real_path))
+        dir->real_path[0] = '\0';
     int rc = open_directory(dir, fault);
     /* Once before the lock, so that a directory that is refused does not even get that file. */
     if (rc == 0)
@@ -138,6 +147,33 @@ void zn_datadir_close(struct zn_datadir *dir)
 
 /* ---- the manifest ---- */
 
+/* No file can be made in a directory that was removed. Making another one is left to the operator:
+ * the removal may be meant, or the path may now lead to another disk. */
+static int adopt_new_directory(struct zn_datadir *dir, struct zn_fault *fault)
+{
+    struct zn_datadir fresh = ZN_DATADIR_CLOSED;
+    struct zn_listing listing = {0};
+    fresh.path = dir->real_path[0] != '\0' ? dir->real_path : dir->path;
+    int rc = open_directory(&fresh, fault);
+    if (rc == 0)
+        rc = zn_listing_read(&listing, fresh.fd, fault);
+    if (rc == 0 && listing.n > 0)
+        rc = zn_fault_refused(fault, "",
+                              "the directory was replaced by one with other files, such as %s: "
+                              "keep the replica running, and put an empty one in its place",
+                              listing.files[0].name);
+    if (rc == 0)
+        rc = lock(&fresh, fault);
+    if (rc == 0)
+        rc = sync_parent(&fresh, fault);
+    /* The numbers stay, since other threads use them. */
+    if (rc == 0 && (zn_fs_dup(fresh.lock_fd, dir->lock_fd) < 0 || zn_fs_dup(fresh.fd, dir->fd) < 0))
+        rc = zn_fault_io(fault, "", errno);
+    zn_listing_free(&listing);
+    zn_datadir_close(&fresh);
+    return rc;
+}
+
 int zn_datadir_update(struct zn_datadir *dir, struct zn_manifest next, struct zn_fault *fault)
 {
     /* A failed update may have reached the disk, so its sequence number is not used again. */
@@ -146,6 +182,11 @@ int zn_datadir_update(struct zn_datadir *dir, struct zn_manifest next, struct zn
     int rc = zn_manifest_write(dir->fd, &next, &dir->other_copy, fault);
     if (rc != 0 && fault->error == ENOENT)
         rc = zn_manifest_create(dir->fd, &next, fault);
+    if (rc != 0 && fault->error == ENOENT) {
+        rc = adopt_new_directory(dir, fault);
+        if (rc == 0)
+            rc = zn_manifest_create(dir->fd, &next, fault);
+    }
     ZN_SOMETIMES(rc != 0, "an update of the manifest fails");
     dir->is_unsure = rc != 0;
     if (rc != 0)
@@ -222,7 +263,10 @@ int zn_datadir_explain(const struct zn_datadir *dir, const struct zn_fault *faul
 {
     assert(fault->code != 0);
     if (!then && fault->error == ENOENT && dir->fd >= 0)
-        then = "the file or its directory was removed while the replica ran: restart the replica";
+        then = "it was removed while the replica ran, whose memory may now hold the last copy: "
+               "keep the replica running; if the directory is gone, make it again (mkdir -m 700, "
+               "as the "
+               "replica's user), and the replica writes its files anew";
     if (!then && fault->error != 0)
         then = zn_fault_remedy(fault->error);
     int code = fault->code;

@@ -28,10 +28,13 @@
 #ifndef ZN_STORAGE_DATADIR_H
 #define ZN_STORAGE_DATADIR_H
 
+#include <limits.h>
+
 #include "storage/manifest.h"
 
 struct zn_datadir {
     const char *path;
+    char real_path[PATH_MAX]; /* a daemon leaves its working directory; "": not known */
     int fd, lock_fd;
     struct zn_manifest manifest; /* as of the last update that succeeded */
     int other_copy;              /* for zn_manifest_write() */
@@ -52,7 +55,8 @@ void zn_datadir_close(struct zn_datadir *dir);
 /* In a child of fork(): closes the descriptors, one of which holds the lock, and nothing else. */
 void zn_datadir_forget(struct zn_datadir *dir);
 
-/* Makes a changed copy of dir->manifest durable. After an error, dir->manifest is as before. */
+/* Makes a changed copy of dir->manifest durable. After an error, dir->manifest is as before.
+ * If the directory was removed, and an empty one has taken its place, `fd` becomes that one. */
 int zn_datadir_update(struct zn_datadir *dir, struct zn_manifest next, struct zn_fault *fault);
 /* Updates of single fields. An unchanged checkpoint writes nothing. */
 int zn_datadir_set_origin(struct zn_datadir *dir, const struct zn_origin *origin,

@@ -233,6 +233,9 @@ static bool inspect_segment(struct zn_inspection *x, int dir, uint64_t number)
         rc = zn_segment_read_all(&reader, dir, &manifest->checkpoint, &replay, &fault);
     if (rc == 0)
         judge_segment(x, &reader);
+    else if (number < manifest->checkpoint.first) /* recovery never reads it */
+        judge(x, reader.file.name, ZN_VERDICT_UNUSED, "obsolete, so this does no harm: %s: %s",
+              fault.file, fault.what);
     else if (strcmp(fault.file, reader.file.name) != 0)
         judge(x, reader.file.name, ZN_VERDICT_UNCHECKED, "because of %s: %s", fault.file,
               fault.what);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "storage/scrub.h"
 
-#include "storage/snapshot_file.h"
+#include "storage/snapshots.h"
 
 void zn_scrub_skip(struct zn_scrub *scrub)
 {
@@ -54,13 +54,16 @@ static int scrub_manifest(struct zn_datadir *dir, struct zn_fault *fault)
     return fault->code;
 }
 
-static int scrub_snapshot(struct zn_scrub *scrub, int dir, bool *is_done, struct zn_fault *fault)
+static int scrub_snapshot(struct zn_scrub *scrub, const struct zn_datadir *dir, bool *is_done,
+                          struct zn_fault *fault)
 {
     struct zn_snapshot_reader reader;
     size_t bytes = ZN_SCRUB_STEP_BYTES;
     const uint8_t *data;
-    int rc =
-        zn_snapshot_open(&reader, dir, zn_datafile_snapshot(scrub->number), ZN_IO_DIRECT, fault);
+    int rc = zn_snapshot_open(&reader, dir->fd, zn_datafile_snapshot(scrub->number), ZN_IO_DIRECT,
+                              fault);
+    if (rc == 0 && scrub->number == dir->manifest.snapshot_index)
+        rc = zn_snapshot_check_log(&reader, &dir->manifest, fault);
     if (rc == 0)
         rc = zn_snapshot_read_chunk(&reader, scrub->offset, &bytes, &data, fault);
     if (rc == 0)
@@ -94,7 +97,7 @@ int zn_scrub_step(struct zn_scrub *scrub, struct zn_datadir *dir, struct zn_faul
     if (scrub->kind == ZN_DATAFILE_MANIFEST)
         rc = scrub_manifest(dir, fault);
     else if (scrub->kind == ZN_DATAFILE_SNAPSHOT)
-        rc = scrub_snapshot(scrub, dir->fd, &is_done, fault);
+        rc = scrub_snapshot(scrub, dir, &is_done, fault);
     else
         rc = scrub_segment(scrub, dir->fd, &is_done, fault);
     if (rc == 0 && is_done)

@@ -11,18 +11,25 @@
 static const struct zn_datafile own = {ZN_DATAFILE_UNFINISHED, 0, ZN_NEW_SNAPSHOT_NAME};
 static const struct zn_datafile incoming = {ZN_DATAFILE_UNFINISHED, 0, ZN_INCOMING_NAME};
 
+int zn_snapshot_check_log(const struct zn_snapshot_reader *reader,
+                          const struct zn_manifest *manifest, struct zn_fault *fault)
+{
+    uint64_t log_id = reader->header.log_id;
+    if (log_id == manifest->origin.log_id || log_id == manifest->snapshot_log_id)
+        return 0;
+    return zn_fault_corrupt(fault, reader->file.name, "it belongs to the log %016" PRIx64, log_id);
+}
+
 int zn_snapshot_recover(struct zn_snapshot_reader *reader, int dir,
                         const struct zn_manifest *manifest, struct zn_fault *fault)
 {
     assert(manifest->snapshot_index > 0);
     const struct zn_datafile file = zn_datafile_snapshot(manifest->snapshot_index);
     int rc = zn_snapshot_open(reader, dir, file, ZN_IO_CACHED, fault);
-    if (rc != 0)
-        return rc;
-    uint64_t log_id = reader->header.log_id;
-    if (log_id != manifest->origin.log_id && log_id != manifest->snapshot_log_id)
-        return zn_fault_corrupt(fault, file.name, "it belongs to the log %016" PRIx64, log_id);
-    rc = zn_snapshot_verify(reader, fault);
+    if (rc == 0)
+        rc = zn_snapshot_check_log(reader, manifest, fault);
+    if (rc == 0)
+        rc = zn_snapshot_verify(reader, fault);
     if (rc == 0)
         rc = zn_snapshot_begin_payload(reader, fault);
     return rc;

@@ -14,6 +14,9 @@
  * zn_snapshot_close() in any case. */
 int zn_snapshot_recover(struct zn_snapshot_reader *reader, int dir,
                         const struct zn_manifest *manifest, struct zn_fault *fault);
+/* A part of that: the snapshot that the manifest names has to be of its log. */
+int zn_snapshot_check_log(const struct zn_snapshot_reader *reader,
+                          const struct zn_manifest *manifest, struct zn_fault *fault);
 
 /* ---- the replica's own ---- */
 

@@ -220,9 +220,15 @@ int zn_wal_recover(struct zn_wal *wal, struct zn_datadir *dir, const struct zn_r
     const struct zn_checkpoint found = zn_wal_checkpoint(wal);
     if (found.segment != 0 && (found.segment != known.segment || found.bytes != known.bytes))
         rc = rewrite_last_record(dir, &wal->current.segment, last_offset, fault);
-    if (rc == 0)
-        rc = zn_datadir_checkpoint(dir, &found, fault);
-    return rc;
+    if (rc != 0)
+        return rc;
+    /* What the last process has preallocated is neither used nor scrubbed, so it need not last. */
+    struct zn_manifest next = dir->manifest;
+    next.checkpoint = found;
+    next.last_segment = wal->current.segment.number;
+    if (next.last_segment < dir->manifest.last_segment)
+        return zn_datadir_update(dir, next, fault);
+    return zn_datadir_checkpoint(dir, &found, fault);
 }
 
 int zn_wal_finish(const struct zn_wal *wal, struct zn_datadir *dir, struct zn_fault *fault)

@@ -215,3 +215,23 @@ def test_a_snapshot_is_replaced_in_the_middle_of_its_transfer(index):
         start("charlie")
         wait_until(lambda: list((log.dir / "charlie").glob("snapshot-*")), 20, "charlie has a snapshot")
         log.wait_complete()
+
+
+@pytest.mark.slow
+@pytest.mark.limit(90)
+def test_a_replica_without_a_log_scrubs_too():
+    """Regression: `inspect` said for ever that the replica repairs its manifest."""
+    with Log(2) as log:
+        log.edit_peers(lambda file: file["replicas"][1].update(log="none"))
+        log.begin("alpha")
+        assert log.append("one").code == 0 and log.zmqnet("backup", "-n", "alpha", "copy").code == 0
+        log.kill("alpha")
+        log.begin("bravo", args=("--restore", log.dir / "copy"))
+        snapshot, = (log.dir / "bravo").glob("snapshot-*")
+        flip(snapshot, 100)
+        flip(log.dir / "bravo" / "owner", 100)
+        says(log, "bravo", f"{snapshot.name} is corrupt.*start the replica again")
+        wait_until(lambda: verdicts(log, "bravo")["owner"] == "sound", 30, "the manifest is repaired")
+        log.kill("bravo")
+        log.begin("bravo")
+        assert verdicts(log, "bravo") == {"owner": "sound"}

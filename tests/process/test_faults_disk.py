@@ -9,7 +9,7 @@ import pytest
 
 from support import build, env
 from support.disks import SICK, file_system, frozen, full
-from support.log import Log, texts
+from support.log import Log, Tally, texts
 from support.wait import wait_until
 
 
@@ -65,16 +65,52 @@ def test_full_disk():
         wait_until(lambda: len(log.applied("bravo")) > len(entries), 20, "bravo applies all")
 
 
-def test_removed_data_dir():
-    """Regression: "make the folder above it", which changes nothing."""
-    with Log() as log:
+@pytest.mark.slow
+@pytest.mark.limit(120)
+@pytest.mark.parametrize("count", (1, 3))
+def test_removed_data_dir(count):
+    """Regression: "restart the replica", which destroyed the last copy."""
+    with Log(count) as log:
         log.begin(*log.names)
-        shutil.rmtree(log.dir / "bravo")
-        wait_until(lambda: log.append("x" * 100_000).code == 0 and
-                   "was removed while the replica ran: restart" in log.procs["bravo"].err.text(), 20, "the remedy")
-        log.kill("bravo")
-        log.begin("bravo")
-        assert log.zmqnet("wait", "-t", "60s").code == 0
+        log.wait_complete()
+        assert log.append("one").code == 0 and log.zmqnet("backup", "-n", "alpha", "copy").code == 0
+        index = log.append("two").json["index"]
+        for name in log.names:
+            shutil.rmtree(log.dir / name)
+        for name in log.names:
+            advice = f"the data directory of {name} was removed: keep it running"
+            wait_until(lambda text=advice: text in log.zmqnet("status").out, 60, advice)
+            wait_until(lambda n=name: log.procs[n].err.matching("make it again"), 20, "the remedy")
+            assert not log.procs[name].err.matching(r"\brestart\b")
+        for name in log.names:
+            (log.dir / name).mkdir(0o700)
+        for name in log.names:
+            wait_until(lambda n=name: log.zmqnet("inspect", n).code == 0, 60, f"{name} is sound")
+        assert log.zmqnet("backup", "copy").code == 0
+        for name in log.names:
+            log.kill(name)
+        log.begin(*log.names)
+        log.wait_complete()
+        assert log.append("three").json["index"] > index
+        assert not any(log.procs[name].err.matching("quarantined|is stale") for name in log.names)
+
+
+@pytest.mark.slow
+@pytest.mark.limit(120)
+def test_apply_stops_while_memory_holds_the_last_copy():
+    with Tally(1) as log:
+        log.run("alpha", full=1)
+        log.wait_complete()
+        assert log.append("one").code == 0 and log.append("grow").code != 0
+        log.status_says("cannot apply entry")
+        shutil.rmtree(log.dir / "alpha")
+        wait_until(lambda: "was removed" in log.zmqnet("status").out, 60, "the remedy")
+        done = log.zmqnet("backup", "--survivors", "copy")
+        assert done.code != 0 and "keep the replica running" in done.err, done
+        (log.dir / "alpha").mkdir(0o700)
+        wait_until(lambda: log.zmqnet("backup", "--survivors", "copy").code == 0, 30, "a backup")
+        assert b"1 entries of" in (log.dir / "copy").read_bytes()
+        assert "grow" in log.zmqnet("inspect", "--entries", "1..99", "copy").out
 
 
 @pytest.mark.needs("loop devices")

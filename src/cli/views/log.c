@@ -5,6 +5,7 @@
  */
 #include "cli/views/log.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <string.h>
 
@@ -122,6 +123,11 @@ static void put_reasons(const struct zn_survey_log *r, struct zn_text *out)
         if (own != NULL) {
             writable += zn_survey_is_voter(role) && own->disk_error == 0;
             recovering += own->recovering && role != ZMQNET_ROLE_OBSERVER;
+            if (own->disk_error == ENOENT)
+                zn_text_printf(out,
+                               "  the data directory of %s was removed: keep it running, and "
+                               "make the directory again, empty\n",
+                               name);
         } else if (!has_leader && zn_survey_has_asked(r->survey, name) &&
                    (role == ZMQNET_ROLE_MEMBER || role == ZMQNET_ROLE_WITNESS)) {
             zn_text_printf(out, "  %s votes, and does not answer: start it\n", name);

@@ -157,6 +157,14 @@ void zn_fs_close(int *fd)
     *fd = -1;
 }
 
+/* Only needed for a directory that is removed while it is open. */
+int zn_fs_dup(int fd, int to)
+{
+    (void)file_of(fd);
+    (void)file_of(to);
+    return sim_errno(ENOSYS);
+}
+
 int zn_fs_mkdir(const char *path)
 {
     struct lookup found;

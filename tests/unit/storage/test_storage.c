@@ -9,6 +9,7 @@
 
 #include "storage/compaction.h"
 #include "storage/header.h"
+#include "storage/inspect.h"
 #include "storage/quarantine.h"
 #include "storage/scrub.h"
 #include "unit/files.h"
@@ -554,6 +555,115 @@ CASE(a_pass_reads_all_that_is_durable_and_no_more)
         flip(places[i].name, places[i].offset);
     }
     store_close(&s);
+}
+
+static bool inspects_as_sound(void)
+{
+    struct zn_inspection inspection = {0};
+    OK(zn_inspect(&inspection, directory, &s.fault));
+    bool is_sound = inspection.is_sound;
+    zn_inspection_free(&inspection);
+    return is_sound;
+}
+
+/* Damages each file in several ways. Returns how many of the files matter. */
+static int compare_inspect_with_scrubber(void)
+{
+    struct zn_listing listing;
+    int needed_n = 0;
+    OK(zn_listing_read(&listing, s.dir.fd, &s.fault));
+    for (size_t i = 0; i < listing.n; i++) {
+        const char *name = listing.files[i].name;
+        struct zn_bytes before = get_file(name);
+        off_t bytes = (off_t)before.n;
+        bool is_needed = false;
+        for (int damage = 0; damage < 7; damage++) {
+            switch (damage) {
+            case 0: flip(name, 30); break;
+            case 1: flip(name, (RECORD + 60) % bytes); break;
+            case 2: flip(name, bytes - 1); break;
+            case 3: zero(name, 0); break;
+            case 4: cut(name, bytes / 2); break;
+            case 5: cut(name, bytes + 1); break;
+            default: OK(unlink(path_of(name)));
+            }
+            bool is_noticed = scrub_pass() != 0;
+            if (inspects_as_sound() == is_noticed)
+                fail_msg("%s, damage %d: only %s notices it", name, damage,
+                         is_noticed ? "the scrubber" : "inspect");
+            is_needed |= is_noticed;
+            put_file(name, before.data, before.n);
+        }
+        needed_n += is_needed;
+        zn_bytes_free(&before);
+    }
+    zn_listing_free(&listing);
+    return needed_n;
+}
+
+CASE(inspect_and_the_scrubber_agree_about_every_file)
+{
+    static const char *const unfinished[] = {ZN_NEW_MANIFEST_NAME, ZN_NEW_SEGMENT_NAME,
+                                             ZN_NEW_SNAPSHOT_NAME, ZN_INCOMING_NAME, "snapshot-0"};
+    write_and_close(1, 2);
+    write_and_close(3, 4);
+    store_open(&s);
+    OK(store_append(&s, 5, 200000));
+    take_snapshot(2);
+    s.wal.free_bytes = 0; /* then short segments are recycled */
+    OK(store_compact(&s, 2));
+    take_snapshot(3);
+    assert_true(s.wal.recyclable_n == 1 && s.wal.next.fd >= 0 && size_of("snapshot-2") > 0);
+    for (size_t i = 0; i < sizeof unfinished / sizeof *unfinished; i++)
+        put_file(unfinished[i], (char[100]){1}, 100);
+    assert_int_equal(compare_inspect_with_scrubber(), 5); /* owner, snapshot-3, log-2 to log-4 */
+    store_close(&s);
+}
+
+CASE(what_a_crashed_process_has_preallocated_is_unused)
+{
+    store_open(&s);
+    OK(store_append(&s, 1, 200000));
+    assert_true(size_of("log-2") > 0);
+    store_crash(&s);
+    store_open(&s);
+    assert_int_equal(compare_inspect_with_scrubber(), 2); /* owner, log-1 */
+    store_crash(&s);
+    flip("log-2", 30);
+    assert_last_entry(1);
+}
+
+CASE(the_scrubber_notices_the_snapshot_of_another_log)
+{
+    store_open(&s);
+    take_snapshot(1);
+    struct zn_manifest next = s.dir.manifest;
+    next.snapshot_log_id++;
+    OK(zn_datadir_update(&s.dir, next, &s.fault));
+    assert_false(inspects_as_sound());
+    assert_int_equal(scrub_pass(), ZMQNET_EPROTO);
+    store_close(&s);
+}
+
+CASE(only_an_empty_directory_replaces_a_removed_one)
+{
+    store_open(&s);
+    OK(files_remove_folder(directory));
+    assert_int_equal(zn_datadir_set_knows_of_log(&s.dir, &s.fault), ZMQNET_ESYSTEM);
+    assert_says(&s, "keep the replica running");
+
+    OK(mkdir(directory, 0700));
+    put_file("log-1", "stale", 5);
+    uint64_t before = directory_hash();
+    assert_int_equal(zn_datadir_set_knows_of_log(&s.dir, &s.fault), ZMQNET_ECONFIG);
+    assert_int_equal(directory_hash(), before);
+
+    OK(unlink(path_of("log-1")));
+    OK(zn_datadir_set_knows_of_log(&s.dir, &s.fault));
+    assert_open_fails("alpha", ZMQNET_ECONFIG, "another process uses the directory");
+    OK(store_append(&s, 1, 0));
+    store_close(&s);
+    assert_last_entry(1);
 }
 
 CASE(a_retired_segment_stays_until_others_have_its_contents)
