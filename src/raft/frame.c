@@ -15,7 +15,7 @@ struct mapping {
 #define MAP(word, argument) \
     {offsetof(struct zn_raft_frame, word), offsetof(struct zn_raft_message, argument)}
 
-static const struct mapping layouts[][8] = {
+static const struct mapping layouts[][9] = {
     [ZN_RAFT_MSG_PRE_VOTE] = {
         MAP(index,      pre_vote.last_log_index),
         MAP(log_term,   pre_vote.last_log_term),
@@ -72,6 +72,7 @@ static const struct mapping layouts[][8] = {
         MAP(commit,     recovery_response.commit_index),
         MAP(round,      recovery_response.promised_term),
         MAP(request_id, recovery_response.nonce),
+        MAP(offset,     recovery_response.log_term),
         MAP(total,      recovery_response.configuration_index),
     },
     [ZN_RAFT_MSG_WITNESS] = {

@@ -202,6 +202,7 @@ struct zn_raft_recovery_state {
     uint64_t retry_us;
     uint64_t deadline_us;   /* from then on a majority of responses suffices; 0: not set yet */
     uint64_t adopted_index; /* how far the peer had got whose configuration is in effect */
+    uint64_t adopted_term;  /* of that entry */
     bool removed;           /* according to a peer */
     bool expects_removal;   /* see zn_raft_expect_removal() */
     bool demoted;           /* as is_demoted in struct zn_raft_status */

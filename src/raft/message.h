@@ -119,6 +119,7 @@ struct zn_raft_recovery_response {
     /* The sender's own state. */
     uint64_t commit_index;
     uint64_t configuration_index;
+    uint64_t log_term;                         /* of the later of these two entries */
     const struct zn_raft_entry *configuration; /* NULL: it knows none */
 };
 

@@ -235,6 +235,21 @@ static bool shows_new_witness(const struct zn_raft *r,
     return false;
 }
 
+/* Terms count before indexes, as in an election (3.6.1): a deposed leader's entries may lie at
+ * indexes that an idle log never reaches. */
+static bool is_news(const struct zn_raft *r, const struct zn_raft_recovery_response *response,
+                    uint64_t peer_index)
+{
+    if (peer_index < r->log.configuration_index &&
+        response->log_term <= zn_raft_log_last_term(&r->log))
+        return false;
+    if (response->log_term != r->recovery.adopted_term)
+        return response->log_term > r->recovery.adopted_term;
+    if (peer_index != r->recovery.adopted_index)
+        return peer_index > r->recovery.adopted_index;
+    return shows_removal(r, response); /* the same configuration, but committed by now */
+}
+
 /*
  * A later configuration says whom else to ask: most of the members in this replica's log may be
  * gone. A removal is acted on only at the end of recovery, since a still later configuration may
@@ -243,11 +258,11 @@ static bool shows_new_witness(const struct zn_raft *r,
 static void learn_configuration(struct zn_raft *r, const struct zn_raft_recovery_response *response)
 {
     uint64_t peer_index = zn_raft_max(response->commit_index, response->configuration_index);
-    if (peer_index <= r->recovery.adopted_index || peer_index < r->log.configuration_index)
+    if (peer_index == 0 || !is_news(r, response, peer_index))
         return;
     /* A witness that is ahead of the peer has a later configuration, unless the log of an earlier
      * role has kept it from storing that. */
-    if (peer_index >= r->state.witnessed_index)
+    if (peer_index >= r->state.witnessed_index || response->log_term > r->state.witnessed_term)
         r->recovery.removed = shows_removal(r, response);
     else if (zn_raft_is_empty_witness(r))
         return;
@@ -259,6 +274,7 @@ static void learn_configuration(struct zn_raft *r, const struct zn_raft_recovery
     if (r->tracker.voters == 0) /* only now can all members be asked */
         r->recovery.deadline_us = r->now_us + WAIT_FOR_ALL_US;
     r->recovery.adopted_index = peer_index;
+    r->recovery.adopted_term = response->log_term;
     zn_raft_set_configuration(r, response->configuration->command, 0);
 }
 
@@ -303,6 +319,7 @@ bool zn_raft_next_recovery_message(struct zn_raft *r, int to, struct zn_raft_mes
     const struct zn_raft_promise *promise = &r->tracker.promises[to];
     assert(to != ZN_RAFT_SELF);
     if (peer->recovery_nonce != 0) {
+        uint64_t index = zn_raft_max(r->commit_index, r->log.configuration_index);
         m->type = ZN_RAFT_MSG_RECOVERY_RESPONSE;
         m->recovery_response = (struct zn_raft_recovery_response){
             .nonce = peer->recovery_nonce,
@@ -312,6 +329,7 @@ bool zn_raft_next_recovery_message(struct zn_raft *r, int to, struct zn_raft_mes
             .promised_log_term = promise->log_term,
             .commit_index = r->commit_index,
             .configuration_index = r->log.configuration_index,
+            .log_term = zn_raft_log_term(&r->log, index),
         };
         /* That of a restored backup is empty, and says as little as none. */
         if (r->log.configuration && r->log.configuration->bytes > 0) {

@@ -149,7 +149,7 @@ TEST(recovery)
 
 TEST(recovery_response)
 {
-    const struct zn_raft_message m = decode(11, false, 7);
+    const struct zn_raft_message m = decode(11, false, 8);
     assert_int_equal(m.type, ZN_RAFT_MSG_RECOVERY_RESPONSE);
     assert_int_equal(m.recovery_response.nonce, ID);
     assert_int_equal(m.recovery_response.promised_term, ROUND);
@@ -158,6 +158,7 @@ TEST(recovery_response)
     assert_int_equal(m.recovery_response.promised_log_term, LOG_TERM);
     assert_int_equal(m.recovery_response.commit_index, COMMIT);
     assert_int_equal(m.recovery_response.configuration_index, TOTAL);
+    assert_int_equal(m.recovery_response.log_term, OFFSET);
 }
 
 TEST(witness)
