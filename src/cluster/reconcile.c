@@ -260,12 +260,33 @@ bool zn_reconcile_is_restart_due(const struct zn_roster *roster, const struct zn
     return raft->is_demoted && (wanted == ZMQNET_ROLE_WITNESS || wanted == ZMQNET_ROLE_NONE);
 }
 
-int zn_reconcile_check_file(const struct zn_roster *roster, const zmqnet_peers *file)
+/* Our present file may be old, too. It counts only while one of its members runs with it. */
+static int check_against_file(const struct zn_roster *roster, const zmqnet_peers *file,
+                              const bool has_same_file[ZN_REPLICAS_MAX])
 {
-    /* A replica that has left hears of no further change, so its configuration proves nothing. */
+    int dropped = ZN_NO_SLOT;
+    for (int slot = roster->n - 1; slot >= 0; slot--) {
+        const struct zn_replica *replica = &roster->replicas[slot];
+        if (slot == roster->self || replica->wanted != ZMQNET_ROLE_MEMBER)
+            continue;
+        if (zmqnet_peers_role(file, roster->log_name, replica->name) == ZMQNET_ROLE_MEMBER)
+            return ZN_NO_SLOT;
+        if (has_same_file[slot])
+            dropped = slot;
+    }
+    return dropped;
+}
+
+int zn_reconcile_check_file(const struct zn_roster *roster, const zmqnet_peers *file,
+                            const bool has_same_file[ZN_REPLICAS_MAX], bool knows_of_log)
+{
+    /* A replica outside the log hears of no change, so its configuration proves nothing. One that
+     * is to stay outside need not even hear of the bootstrap. */
     const struct zn_replica *self = zn_roster_self(roster);
-    if (self->wanted == ZMQNET_ROLE_NONE || self->member.id != self->member_id)
-        return ZN_NO_SLOT;
+    if (self->wanted == ZMQNET_ROLE_NONE)
+        return check_against_file(roster, file, has_same_file);
+    if (self->member.id == 0 || self->member.id != self->member_id)
+        return knows_of_log ? check_against_file(roster, file, has_same_file) : ZN_NO_SLOT;
     int dropped = ZN_NO_SLOT;
     for (int slot = roster->n - 1; slot >= 0; slot--) {
         const struct zn_replica *replica = &roster->replicas[slot];

@@ -25,7 +25,7 @@
  *      file agrees, it restarts Raft, and so takes its role as it would at a start. The peer alone
  *      would not do: a faulty one could make all others discard their logs.
  *   6. A new file has to keep a member. The replicas of one that keeps none could not tell it from
- *      the file of a new log.
+ *      the file of a new log. A replica outside the log goes by the members of its present file.
  *   7. A leader that has missed the file which drops it would lead for ever, with its old keys. If
  *      the full members that have this file are a majority, they ignore it for a while, and elect
  *      one of their own. To Raft that is a loss of messages.
@@ -82,7 +82,8 @@ static inline bool zn_reconcile_ignores(const struct zn_reconcile *reconcile, in
     return now_us < reconcile->ignored_until_us[slot];
 }
 /* Rule 6. Returns ZN_NO_SLOT if the file may be used, and otherwise a member that it could keep. */
-int zn_reconcile_check_file(const struct zn_roster *roster, const zmqnet_peers *file);
+int zn_reconcile_check_file(const struct zn_roster *roster, const zmqnet_peers *file,
+                            const bool has_same_file[ZN_REPLICAS_MAX], bool knows_of_log);
 
 /* For the status: the state, and the replica that it is about. */
 struct zn_plan_step zn_reconcile_state(const struct zn_reconcile_facts *facts);

@@ -80,10 +80,21 @@ static void remind_if_removed(struct zmqnet_raft *group, int slot)
     group->membership.peers[slot].remind_us = group->now_us + REMIND_US;
 }
 
+static void compare_files(const struct zmqnet_raft *group, bool has_same_file[ZN_REPLICAS_MAX])
+{
+    for (int slot = 0; slot < group->roster.n; slot++) {
+        const struct zn_replica *replica = &group->roster.replicas[slot];
+        has_same_file[slot] = zn_node_config_matches(group->node, replica->node_index);
+    }
+}
+
 int zn_membership_check_file(const struct zmqnet_raft *group, const zmqnet_peers *file,
                              struct zmqnet_diag *diag)
 {
-    int member = zn_reconcile_check_file(&group->roster, file);
+    bool has_same_file[ZN_REPLICAS_MAX];
+    compare_files(group, has_same_file);
+    int member = zn_reconcile_check_file(&group->roster, file, has_same_file,
+                                         group->bootstrap.own.knows_of_log);
     if (member == ZN_NO_SLOT)
         return 0;
     const char *name = group->options.name;
@@ -210,10 +221,7 @@ static void gather_facts(const struct zmqnet_raft *group, struct zn_reconcile_fa
         facts->uncommitted_index = status.last_index;
     else if (status.configuration_index > status.commit_index)
         facts->uncommitted_index = status.configuration_index;
-    for (int slot = 0; slot < group->roster.n; slot++) {
-        const struct zn_replica *replica = &group->roster.replicas[slot];
-        facts->has_same_file[slot] = zn_node_config_matches(group->node, replica->node_index);
-    }
+    compare_files(group, facts->has_same_file);
     zn_group_progress(group, facts->progress);
 }
 

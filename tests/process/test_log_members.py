@@ -190,16 +190,16 @@ def test_status_names_voters_outside_the_file():
 
 def test_reload_refuses_a_file_that_keeps_no_member():
     """Regression: the new members began an empty log beside the first."""
-    with Log(2) as log:
+    with Log(3) as log:
         def give(*roles):
             log.edit_peers(lambda file: [replica.update(log=role) for replica, role in zip(file["replicas"], roles)])
-        give("member", "observer")
+        give("member", "observer", "none")
         log.begin(*log.names)
         log.wait_complete()
         before = log.path.read_text()
-        give("none", "member")
+        give("none", "member", "member")
         done = log.zmqnet("reload")
-        assert done.code != 0 and done.err.count("keeps no member of the log: keep alpha a member") == 2, done
+        assert done.code != 0 and done.err.count("keeps no member of the log: keep alpha a member") == 3, done
         log.path.write_text(before)
         log.wait_complete()
 

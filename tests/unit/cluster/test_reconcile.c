@@ -111,10 +111,13 @@ TEST(a_demoted_replica_restarts_only_if_its_file_agrees)
     zn_roster_close(&roster);
 }
 
+static bool has_same_file[ZN_REPLICAS_MAX], knows_of_log;
+
 static bool accepts(const char *roles)
 {
     zmqnet_peers *file = file_of(roles);
-    bool is_accepted = zn_reconcile_check_file(&roster, file) == ZN_NO_SLOT;
+    bool is_accepted =
+        zn_reconcile_check_file(&roster, file, has_same_file, knows_of_log) == ZN_NO_SLOT;
     zmqnet_peers_free(&file);
     return is_accepted;
 }
@@ -134,6 +137,26 @@ TEST(a_new_file_keeps_a_member)
 
     /* a has left, and its configuration may be old. */
     edit(".M--");
+    assert_true(accepts("...M"));
+    zn_roster_close(&roster);
+}
+
+TEST(a_replica_outside_the_log_refuses_what_members_refuse)
+{
+    begin(".MM.");
+    has_same_file[2] = true;
+    assert_true(accepts("MM.."));
+    assert_false(accepts("M..."));
+    assert_false(accepts(".O-M"));
+
+    /* a is to join. Before the bootstrap, any file will do. */
+    edit("MMM.");
+    assert_true(accepts("M..."));
+    knows_of_log = true;
+    assert_false(accepts("M..."));
+
+    /* a has missed an edit, or the members are gone. */
+    has_same_file[2] = false;
     assert_true(accepts("...M"));
     zn_roster_close(&roster);
 }
