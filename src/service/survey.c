@@ -168,16 +168,18 @@ void zn_survey_add_progress(struct zmqnet_raft_member member, char text[ZN_SURVE
 }
 
 /* Adds nothing if the replica is ready in the role that the leader has given it, not in its former
- * one. */
+ * one. A disputed replica is ready, but may have the wrong state. */
 static void put_unready(const struct zn_survey_log *r, struct zmqnet_raft_member member,
                         char why[ZN_SURVEY_TEXT_MAX])
 {
     const char *name = member.name;
     const struct zmqnet_raft_status *own = zn_survey_log_at(r, name);
-    if (own != NULL && own->ready && find_member(own, name).role == member.role)
+    bool is_sound = own != NULL && own->ready && own->differs_since == 0;
+    if (is_sound && find_member(own, name).role == member.role)
         return;
-    if (own != NULL && own->diverged)
-        add(why, "%s differs since entry %" PRIu64, name, own->differs_since);
+    if (own != NULL && own->differs_since != 0)
+        add(why, "%s differs since entry %" PRIu64 "%s", name, own->differs_since,
+            own->diverged ? "" : ", disputed");
     else if (own != NULL && own->disk_error != 0)
         add(why, "%s has a disk error: %s", name, strerror((int)own->disk_error));
     else if (own != NULL && own->stopped_at != 0)
