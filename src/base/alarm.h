@@ -8,13 +8,27 @@
 
 #include "base/limits.h"
 
+/* A member has applied the entries first_index..last_index with another checksum than this replica.
+ * Bisection narrows that down to one entry. All zero: there is no contradiction. */
+struct zn_contradiction {
+    uint64_t member_id;
+    uint64_t first_index, last_index;
+    uint64_t own_sum, their_sum; /* of these entries alone */
+};
+
+static inline bool zn_contradiction_is_valid(const struct zn_contradiction *c)
+{
+    return c->member_id != 0 && 0 < c->first_index && c->first_index <= c->last_index &&
+           c->own_sum != c->their_sum;
+}
+
 /* All zero: there is none. */
 struct zn_alarm {
     uint64_t index;   /* the first entry that is known to have diverged */
     bool is_diverged; /* a majority contradicts this replica */
     /* Otherwise these members do, and nobody knows who is right. */
     uint32_t opponents_n;
-    uint64_t opponents[ZN_RAFT_MEMBERS_MAX];
+    struct zn_contradiction opponents[ZN_RAFT_MEMBERS_MAX];
 };
 
 #endif

@@ -11,16 +11,19 @@
  *
  *   1. A replica sums a hash of each entry that it applies, with the reply and the program's
  *      digest. This chain of sums begins anew whenever it gets a state in any other way.
- *   2. Each second it asks every full member for its sum at one index. The first answer gives the
- *      offset between the two chains. If the offset ever changes, the two have applied some entry
- *      differently, and bisection finds it. So only entries that both have applied themselves are
- *      compared, and a deterministic program raises no alarm. Nor are replicas compared that run
- *      different versions of the program, which may word a reply differently.
+ *   2. Each second it asks every full member for its sum at one index. The oldest index that both
+ *      have gives the offset between the two chains. If the offset ever changes, the two have
+ *      applied some entry differently, and bisection finds it: a contradiction. So only entries
+ *      that both have applied themselves are compared, and a deterministic program raises no alarm.
+ *      Nor are replicas compared that run different versions of the program, which may word a reply
+ *      differently.
  *   3. It is DIVERGED if a majority of all full members, none of them DIVERGED, agree with each
- *      other and not with it.
+ *      other and not with it. Chains begin and end at any time, so it asks all members to testify
+ *      how they have applied the entry of a contradiction. That also tells the opponent of the
+ *      contradiction, if it has restarted too soon to find it.
  *   4. Otherwise it is DISPUTED when a member has contradicted it, and is not DIVERGED after a
- *      while. That ends when each such opponent is DIVERGED, or has left the configuration, as it
- *      does when it gets a new data directory.
+ *      while. That ends when each such opponent is DIVERGED; or has left the configuration, as it
+ *      does when it gets a new data directory; or has been corrected, see is_withdrawn().
  *   5. Both are durable before anybody hears of them. Both end when the replica gets the state of
  *      another one, or when the operator accepts the difference.
  *   6. A state that is DIVERGED, or that a member contradicts, goes to no other replica. The copy
@@ -49,45 +52,52 @@ enum zn_alarm_end {
 struct zn_checksum_chain {
     uint64_t id;
     uint64_t first_index, last_index;
-    uint64_t sums[ZN_RAFT_CHECKSUMS_KEPT]; /* a ring */
+    uint64_t sums[ZN_RAFT_CHECKSUMS_KEPT + 1]; /* a ring; an entry's hash takes two sums */
 };
 
 /* Of our chain with that of a member. All zero: it has not begun. */
 struct zn_chain_comparison {
     bool has_offset;
-    uint64_t offset;       /* our sum minus theirs, at the first common index */
+    uint64_t base_index;   /* the first common one */
+    uint64_t offset;       /* our sum minus theirs, at that index */
     uint64_t index;        /* of their latest answer */
     uint64_t drift;        /* how far the offset has changed by then */
     uint64_t recent_drift; /* and how far since the answer before */
     /* The first divergent entry lies in (last_equal, first_divergent]. */
     uint64_t last_equal;
-    uint64_t first_divergent; /* 0: there is none */
+    uint64_t first_divergent;                     /* 0: there is none */
+    uint64_t last_equal_sum, first_divergent_sum; /* ours; the ring may drop them */
+    uint64_t first_drift;                         /* at first_divergent */
     uint64_t their_first_index;
 };
 
 struct zn_divergence_peer {
     struct zn_checksum_sender sender; /* as of its last message */
+    uint64_t incarnation;             /* as of its last response */
     struct zn_chain_comparison comparison;
-    /* Rule 4. It outlives the comparison, which a restart of the member ends. */
-    struct zn_contradiction {
-        uint64_t index; /* 0: there is none */
-        uint64_t member_id;
-        uint64_t since_us;
-    } contradiction;
+    /* The earliest one. It outlives the comparison, which a restart of either side ends. */
+    struct zn_contradiction contradiction;
+    uint64_t dispute_us;           /* when that becomes a dispute */
+    struct zn_testimony testimony; /* of its last response */
 
     bool is_request_due;
+    bool has_retried; /* to get the offset, in this round */
     uint64_t request_index;
     bool is_response_due; /* as soon as this replica has applied response_index */
     uint64_t response_index;
+    struct zn_contradiction question; /* of its last request */
 };
 
 struct zn_divergence {
-    uint32_t version;      /* of this replica's program; the driver sets it */
-    struct zn_alarm alarm; /* as concluded */
-    struct zn_alarm saved; /* as the data directory has it, and as others are told */
-    enum zn_alarm_end end; /* of the last one */
+    uint32_t version;       /* of this replica's program; the driver sets it */
+    struct zn_alarm alarm;  /* as concluded */
+    struct zn_alarm saved;  /* as the data directory has it, and as others are told */
+    enum zn_alarm_end end;  /* of the last one */
+    uint64_t cleared_index; /* rule 5 has made void how it applied the entries up to here */
     struct zn_checksum_chain chain;
     uint64_t round_index;
+    struct zn_contradiction question; /* that this round asks about; or all zero */
+    int question_slot;                /* whose it is */
     uint64_t next_round_us;
     uint64_t keep_index; /* see zn_divergence_take_keep_index() */
     struct zn_divergence_peer peers[ZN_REPLICAS_MAX];
@@ -121,8 +131,9 @@ void zn_divergence_saved(struct zn_divergence *divergence, const struct zn_alarm
 
 void zn_divergence_tick(struct zn_divergence *divergence, const struct zn_roster *roster,
                         uint64_t now_us);
-void zn_divergence_receive_request(struct zn_divergence *divergence, int from,
-                                   const struct zn_checksum_request *request);
+void zn_divergence_receive_request(struct zn_divergence *divergence, const struct zn_roster *roster,
+                                   int from, const struct zn_checksum_request *request,
+                                   uint64_t now_us);
 void zn_divergence_receive_response(struct zn_divergence *divergence,
                                     const struct zn_roster *roster, int from,
                                     const struct zn_checksum_response *response, uint64_t now_us);

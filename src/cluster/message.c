@@ -55,8 +55,8 @@ static size_t fixed_bytes(enum zn_cluster_message_type type)
     case ZN_CLUSTER_MSG_DISCOVER_RESPONSE: return 10 * WORD_BYTES + ZN_NAME_MAX;
     case ZN_CLUSTER_MSG_PROPOSE: return 4 * WORD_BYTES;
     case ZN_CLUSTER_MSG_PROPOSE_REFUSED: return 3 * WORD_BYTES;
-    case ZN_CLUSTER_MSG_CHECKSUM: return 4 * WORD_BYTES;
-    case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE: return 6 * WORD_BYTES;
+    case ZN_CLUSTER_MSG_CHECKSUM: return 10 * WORD_BYTES;
+    case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE: return 10 * WORD_BYTES;
     case ZN_CLUSTER_MSG_QUORUM: return 1 * WORD_BYTES;
     case ZN_CLUSTER_MSG_QUORUM_RESPONSE: return 3 * WORD_BYTES;
     case ZN_CLUSTER_MSG_FITNESS: return 2 * WORD_BYTES;
@@ -79,6 +79,7 @@ static void put_checksum_sender(uint8_t **at, const struct zn_checksum_sender *s
     put(at, sender->chain_id);
     put(at, sender->is_diverged);
     put(at, sender->version);
+    put(at, sender->cleared_index);
 }
 
 static void get_checksum_sender(struct zn_reader *in, struct zn_checksum_sender *sender)
@@ -86,6 +87,7 @@ static void get_checksum_sender(struct zn_reader *in, struct zn_checksum_sender 
     sender->chain_id = get(in);
     sender->is_diverged = get(in) != 0;
     sender->version = (uint32_t)get(in);
+    sender->cleared_index = get(in);
 }
 
 static void put_program(uint8_t **at, const struct zn_program *program)
@@ -150,12 +152,20 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
     case ZN_CLUSTER_MSG_CHECKSUM:
         put_checksum_sender(&at, &m->checksum.sender);
         put(&at, m->checksum.index);
+        put(&at, m->checksum.question.member_id);
+        put(&at, m->checksum.question.first_index);
+        put(&at, m->checksum.question.last_index);
+        put(&at, m->checksum.question.own_sum);
+        put(&at, m->checksum.question.their_sum);
         break;
     case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE:
         put_checksum_sender(&at, &m->checksum_response.sender);
         put(&at, m->checksum_response.first_index);
         put(&at, m->checksum_response.index);
         put(&at, m->checksum_response.sum);
+        put(&at, m->checksum_response.testimony.first_index);
+        put(&at, m->checksum_response.testimony.last_index);
+        put(&at, m->checksum_response.testimony.sum);
         break;
     case ZN_CLUSTER_MSG_QUORUM: put(&at, m->quorum.sent_us); break;
     case ZN_CLUSTER_MSG_QUORUM_RESPONSE:
@@ -209,6 +219,18 @@ static bool decode_propose(struct zn_reader *in, struct zn_propose *propose)
     return true;
 }
 
+static bool decode_checksum(struct zn_reader *in, struct zn_checksum_request *request)
+{
+    get_checksum_sender(in, &request->sender);
+    request->index = get(in);
+    request->question.member_id = get(in);
+    request->question.first_index = get(in);
+    request->question.last_index = get(in);
+    request->question.own_sum = get(in);
+    request->question.their_sum = get(in);
+    return request->question.member_id == 0 || zn_contradiction_is_valid(&request->question);
+}
+
 static void decode_progress(struct zn_reader *in, struct zn_progress *progress,
                             struct zn_match matches[ZN_RAFT_MEMBERS_MAX])
 {
@@ -243,15 +265,15 @@ bool zn_cluster_message_decode(struct zn_reader in, enum zn_cluster_message_type
         m->propose_refused.is_full = get(&in) != 0;
         return true;
     case ZN_CLUSTER_MSG_PROGRESS: decode_progress(&in, &m->progress, matches); return true;
-    case ZN_CLUSTER_MSG_CHECKSUM:
-        get_checksum_sender(&in, &m->checksum.sender);
-        m->checksum.index = get(&in);
-        return true;
+    case ZN_CLUSTER_MSG_CHECKSUM: return decode_checksum(&in, &m->checksum);
     case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE:
         get_checksum_sender(&in, &m->checksum_response.sender);
         m->checksum_response.first_index = get(&in);
         m->checksum_response.index = get(&in);
         m->checksum_response.sum = get(&in);
+        m->checksum_response.testimony.first_index = get(&in);
+        m->checksum_response.testimony.last_index = get(&in);
+        m->checksum_response.testimony.sum = get(&in);
         return true;
     case ZN_CLUSTER_MSG_QUORUM: m->quorum.sent_us = get(&in); return true;
     case ZN_CLUSTER_MSG_QUORUM_RESPONSE:

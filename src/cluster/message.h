@@ -9,6 +9,7 @@
 #ifndef ZN_CLUSTER_MESSAGE_H
 #define ZN_CLUSTER_MESSAGE_H
 
+#include "base/alarm.h"
 #include "base/buffer.h"
 #include "base/fitness.h"
 #include "base/limits.h"
@@ -108,19 +109,28 @@ struct zn_progress {
 struct zn_checksum_sender {
     uint64_t chain_id;
     bool is_diverged;
-    uint32_t version; /* the highest that its program supports */
+    uint32_t version;       /* the highest that its program supports */
+    uint64_t cleared_index; /* as in struct zn_divergence */
 };
 
 struct zn_checksum_request {
     struct zn_checksum_sender sender;
     uint64_t index;
+    struct zn_contradiction question; /* one of the sender's, for a testimony; or all zero */
+};
+
+/* The checksum with which a member has applied these entries. All zero: it does not know. */
+struct zn_testimony {
+    uint64_t first_index, last_index;
+    uint64_t sum;
 };
 
 struct zn_checksum_response {
     struct zn_checksum_sender sender;
     uint64_t first_index; /* the oldest sum that it has */
-    uint64_t index;       /* that of the request, unless that is older */
+    uint64_t index;       /* that of the request, or the nearest that it has */
     uint64_t sum;
+    struct zn_testimony testimony;
 };
 
 /* Quorum (redundancy.h): can the log do without the sender's files? Only a leader responds. */

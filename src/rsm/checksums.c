@@ -25,7 +25,7 @@ static void report_dispute(struct zmqnet_raft *group, const struct zn_alarm *ala
     char names[ZN_NAME_LIST_MAX + 1] = "";
     for (uint32_t i = 0; i < alarm->opponents_n; i++)
         for (int slot = 0; slot < group->roster.n; slot++)
-            if (group->roster.replicas[slot].member.id == alarm->opponents[i])
+            if (group->roster.replicas[slot].member.id == alarm->opponents[i].member_id)
                 zn_names_add(names, group->roster.replicas[slot].name);
     zn_events_report_entry(
         group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DIVERGENCE, alarm->index,

@@ -106,7 +106,8 @@ void zn_driver_receive(struct zmqnet_raft *group, int peer, uint64_t incarnation
         zn_health_receive(&group->health, from, m.fitness, group->now_us);
         break;
     case ZN_CLUSTER_MSG_CHECKSUM:
-        zn_divergence_receive_request(&group->divergence, from, &m.checksum);
+        zn_divergence_receive_request(&group->divergence, &group->roster, from, &m.checksum,
+                                      group->now_us);
         break;
     case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE:
         zn_divergence_receive_response(&group->divergence, &group->roster, from,

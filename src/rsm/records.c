@@ -235,7 +235,7 @@ void zn_records_installed(struct zmqnet_raft *group, const struct zn_raft_snapsh
 void zn_records_agrees(struct zmqnet_raft *group, uint64_t index, enum zn_alarm_end end)
 {
     static const char *const causes[] = {
-        [ZN_ALARM_END_OPPONENTS_GONE] = "those that contradicted it have diverged, or left",
+        [ZN_ALARM_END_OPPONENTS_GONE] = "those that contradicted it have diverged, left, or agree",
         [ZN_ALARM_END_STATE_REPLACED] = "it has got the state of the leader",
         [ZN_ALARM_END_ACCEPTED] = "the operator has accepted the difference",
     };

@@ -13,7 +13,7 @@
 
 #define COPIES 2
 #define COPY_BYTES ZN_MANIFEST_COPY_BYTES
-#define ALARM_BYTES ((2 + ZN_RAFT_MEMBERS_MAX) * 8)
+#define ALARM_BYTES ((2 + 5 * ZN_RAFT_MEMBERS_MAX) * 8)
 #define FIELDS_BYTES (14 * 8 + ZN_NAME_MAX + ALARM_BYTES)
 /* At the end, where zmqnet 0.2.0 has left zeros. */
 #define PLEDGE_OFFSET (COPY_BYTES - ZN_CHECKSUM_BYTES - 2 * 8)
@@ -26,8 +26,15 @@ static void put_alarm(uint8_t **at, const struct zn_alarm *alarm)
 {
     zn_field_put(at, alarm->index);
     zn_field_put(at, alarm->is_diverged);
-    for (uint32_t i = 0; i < ZN_RAFT_MEMBERS_MAX; i++)
-        zn_field_put(at, i < alarm->opponents_n ? alarm->opponents[i] : 0);
+    for (uint32_t i = 0; i < ZN_RAFT_MEMBERS_MAX; i++) {
+        static const struct zn_contradiction none;
+        const struct zn_contradiction *c = i < alarm->opponents_n ? &alarm->opponents[i] : &none;
+        zn_field_put(at, c->member_id);
+        zn_field_put(at, c->first_index);
+        zn_field_put(at, c->last_index);
+        zn_field_put(at, c->own_sum);
+        zn_field_put(at, c->their_sum);
+    }
 }
 
 static void get_alarm(const uint8_t **at, struct zn_alarm *alarm)
@@ -35,9 +42,14 @@ static void get_alarm(const uint8_t **at, struct zn_alarm *alarm)
     alarm->index = zn_field_get(at);
     alarm->is_diverged = zn_field_get(at) != 0;
     for (uint32_t i = 0; i < ZN_RAFT_MEMBERS_MAX; i++) {
-        uint64_t member_id = zn_field_get(at);
-        if (member_id != 0)
-            alarm->opponents[alarm->opponents_n++] = member_id;
+        struct zn_contradiction c;
+        c.member_id = zn_field_get(at);
+        c.first_index = zn_field_get(at);
+        c.last_index = zn_field_get(at);
+        c.own_sum = zn_field_get(at);
+        c.their_sum = zn_field_get(at);
+        if (c.member_id != 0)
+            alarm->opponents[alarm->opponents_n++] = c;
     }
 }
 
@@ -80,6 +92,9 @@ static uint8_t *encode(const struct zn_manifest *m)
 static bool is_consistent(const struct zn_manifest *m)
 {
     const struct zn_checkpoint *c = &m->checkpoint;
+    for (uint32_t i = 0; i < m->alarm.opponents_n; i++)
+        if (!zn_contradiction_is_valid(&m->alarm.opponents[i]))
+            return false;
     return m->storage_id != 0 && c->first != 0 && c->first - 1 <= m->last_segment &&
            m->last_segment - (c->first - 1) <= ZN_WAL_SEGMENTS_MAX &&
            m->last_segment < UINT64_MAX / 2 && c->segment <= m->last_segment;

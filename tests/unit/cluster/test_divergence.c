@@ -15,6 +15,7 @@ static struct replica {
     uint64_t sum;
 } replicas[N];
 static uint64_t now_us, last_chain_id, messages_n;
+static bool is_loaded; /* all apply an entry while a message is on its way */
 
 /* With a state that has all up to this index. */
 static void restart(int i, uint64_t index)
@@ -26,17 +27,23 @@ static void restart(int i, uint64_t index)
     r->sum = 0;
     zn_divergence_init(&r->divergence, &saved);
     zn_divergence_begin_chain(&r->divergence, ++last_chain_id, index, 0, 0);
+    for (int k = 0; k < N; k++)
+        replicas[k].roster.replicas[i].incarnation = last_chain_id;
 }
 
 static void begin(void)
 {
     memset(replicas, 0, sizeof replicas);
+    is_loaded = false;
     for (int i = 0; i < N; i++) {
         replicas[i].roster.self = i;
         replicas[i].roster.n = N;
         for (int k = 0; k < N; k++)
-            replicas[i].roster.replicas[k].member =
-                (struct zn_raft_member){.id = 1 + (uint64_t)k, .role = ZMQNET_ROLE_MEMBER};
+            replicas[i].roster.replicas[k] = (struct zn_replica){
+                .member = {.id = 1 + (uint64_t)k, .role = ZMQNET_ROLE_MEMBER},
+                .member_id = 1 + (uint64_t)k,
+                .is_up = true,
+            };
         restart(i, 0);
     }
 }
@@ -61,8 +68,10 @@ static bool deliver(int from, int to)
     if (replicas[from].is_down || !zn_divergence_next_message(&replicas[from].divergence, to, &m))
         return false;
     messages_n++;
+    for (int i = 0; i < N && is_loaded; i++)
+        apply(i, replicas[i].divergence.chain.last_index + 1);
     if (!r->is_down && m.type == ZN_CLUSTER_MSG_CHECKSUM)
-        zn_divergence_receive_request(&r->divergence, from, &m.checksum);
+        zn_divergence_receive_request(&r->divergence, &r->roster, from, &m.checksum, now_us);
     else if (!r->is_down)
         zn_divergence_receive_response(&r->divergence, &r->roster, from, &m.checksum_response,
                                        now_us);
@@ -244,4 +253,144 @@ TEST(only_replicas_of_one_version_are_compared)
     apply(CHARLIE, 100);
     run(20);
     assert_states("...");
+}
+
+static void assert_alpha_marked_at(uint64_t index)
+{
+    run(10);
+    assert_states("!..");
+    assert_int_equal(replicas[ALPHA].divergence.saved.index, index);
+}
+
+/* The replica starts no round for so long, and only responds. */
+static void delay_round(int i, unsigned seconds)
+{
+    replicas[i].divergence.next_round_us = now_us + seconds * ZN_SECOND;
+}
+
+TEST(entries_before_the_first_exchange_are_compared)
+{
+    begin();
+    run(2);
+    apply_wrongly(ALPHA, 10, 5, 5, 1);
+    for (int i = BRAVO; i <= CHARLIE; i++) {
+        restart(i, 0);
+        apply(i, 10);
+        delay_round(i, 100);
+    }
+    assert_alpha_marked_at(5);
+}
+
+TEST(so_is_the_oldest_entry_of_the_ring)
+{
+    begin();
+    for (int i = 0; i < N; i++)
+        apply_wrongly(i, 100 + ZN_RAFT_CHECKSUMS_KEPT, 101, 101, i == ALPHA);
+    assert_alpha_marked_at(101);
+}
+
+TEST(full_rings_that_keep_moving_are_compared)
+{
+    begin();
+    for (int i = 0; i < N; i++)
+        apply_wrongly(i, 100 + ZN_RAFT_CHECKSUMS_KEPT, 2000, 2000, i == ALPHA);
+    is_loaded = true;
+    assert_alpha_marked_at(2000);
+}
+
+TEST(chains_that_begin_at_different_entries_decide_on_an_idle_log)
+{
+    begin();
+    restart(CHARLIE, 10);
+    for (int i = 0; i < N; i++)
+        apply_wrongly(i, 20, 5, UINT64_MAX, i == ALPHA);
+    assert_alpha_marked_at(5);
+}
+
+TEST(a_dispute_is_decided_after_both_sides_have_lost_their_chains)
+{
+    dispute(5);
+    restart(ALPHA, 10);
+    restart(BRAVO, 10);
+    restart(CHARLIE, 0);
+    apply(CHARLIE, 10);
+    assert_alpha_marked_at(5);
+}
+
+static void all_but_alpha_notice(void)
+{
+    begin();
+    delay_round(ALPHA, 100);
+    for (int i = 0; i < N; i++)
+        apply_wrongly(i, 10, 5, 5, i == ALPHA);
+    run(10);
+    assert_states(".??");
+}
+
+TEST(a_replica_that_restarts_before_it_notices_is_told)
+{
+    all_but_alpha_notice();
+    restart(ALPHA, 10);
+    assert_alpha_marked_at(5);
+}
+
+TEST(unless_it_replays_the_entry_as_the_others_did)
+{
+    all_but_alpha_notice();
+    restart(ALPHA, 0);
+    apply(ALPHA, 10);
+    run(10);
+    assert_states("...");
+}
+
+TEST(or_gets_another_state)
+{
+    all_but_alpha_notice();
+    restart(ALPHA, 10);
+    zn_divergence_clear(&replicas[ALPHA].divergence, ++last_chain_id, ZN_ALARM_END_STATE_REPLACED);
+    run(10);
+    assert_states("...");
+}
+
+TEST(without_a_majority_a_new_state_of_the_opponent_proves_nothing)
+{
+    dispute(5);
+    zn_divergence_clear(&replicas[BRAVO].divergence, ++last_chain_id, ZN_ALARM_END_STATE_REPLACED);
+    run(10);
+    assert_states("?..");
+}
+
+TEST(members_that_differ_from_each_other_are_no_majority)
+{
+    begin();
+    apply_wrongly(ALPHA, 20, 5, 5, 1);
+    apply_wrongly(BRAVO, 20, 15, 15, 2);
+    apply(CHARLIE, 20);
+    delay_round(ALPHA, 10);
+    run(20);
+    assert_states("!??");
+}
+
+TEST(an_observer_of_an_idle_log_notices_a_different_replay)
+{
+    begin();
+    for (int i = 0; i < N; i++) {
+        replicas[i].roster.replicas[ALPHA].member.role = ZMQNET_ROLE_OBSERVER;
+        apply_wrongly(i, 10, 5, 5, 1);
+    }
+    run(5);
+    for (int i = BRAVO; i <= CHARLIE; i++) {
+        restart(i, 0);
+        apply(i, 10);
+    }
+    assert_alpha_marked_at(5);
+}
+
+TEST(a_member_that_never_catches_up_counts)
+{
+    begin();
+    apply_wrongly(ALPHA, 20, 5, 5, 1);
+    apply(BRAVO, 20);
+    apply(CHARLIE, 10);
+    assert_alpha_marked_at(5);
 }
