@@ -188,6 +188,8 @@ static bool log_is_healthy(struct survey *survey, unsigned log)
         uint32_t version = sim_world.subject->version_of(sim_world.version_max);
         if (sim_host_has_state(host) && status->version != version)
             return lacks(survey, host, "log %u: has version %u", log, status->version);
+        if (host->listing.role == ZMQNET_ROLE_NONE && status->members_n != 0)
+            return lacks(survey, host, "log %u: does not learn of its removal", log);
         if (status->differs_since != 0)
             return lacks(survey, host, "log %u: has an alarm", log);
         if (!status->ready || status->recovering)
@@ -236,6 +238,20 @@ void sim_command_wait(void)
     sim_note(SIM_STORY, "OPERATOR", "sees that all is well");
     zmqnet_peers_free(&peers);
     zmqnet_close(&client.node);
+}
+
+bool sim_command_is_complete(void)
+{
+    struct client client = client_open(NULL);
+    zmqnet_peers *peers = zmqnet_node_peers(client.node);
+    struct survey survey = {.answers.peers = peers};
+    ask_all(&survey, &client);
+    bool would_return = is_complete(&survey);
+    for (size_t i = 0; i < SIM_REPLICAS_MAX; i++)
+        zmqnet_status_free(&survey.of[i]);
+    zmqnet_peers_free(&peers);
+    zmqnet_close(&client.node);
+    return would_return;
 }
 
 struct zmqnet_raft_status sim_command_status(const struct sim_host *replica, bool *leads)

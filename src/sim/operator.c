@@ -64,6 +64,12 @@ static struct sim_host *other_member(const struct sim_host *than)
     return NULL;
 }
 
+static bool can_be_outvoted(const struct sim_host *host)
+{
+    unsigned members = sim_count_role(ZMQNET_ROLE_MEMBER);
+    return members - (host->listing.role == ZMQNET_ROLE_MEMBER) > members / 2;
+}
+
 static bool is_allowed(const struct sim_step *step, const struct sim_host *host)
 {
     enum zmqnet_role role = host->listing.role;
@@ -87,6 +93,9 @@ static bool is_allowed(const struct sim_step *step, const struct sim_host *host)
     case SIM_DO_RESTORE_SURVIVOR:
     case SIM_DO_RESTORE_SURVIVORS: return sim_host_has_state(host);
     case SIM_DO_DIVERGE: return sim_host_has_state(host) && other_member(host);
+    case SIM_DO_OUTVOTE: return sim_host_has_state(host) && can_be_outvoted(host);
+    case SIM_DO_RETIRE:
+        return is_replica && role != ZMQNET_ROLE_NONE && may_exchange(role, ZMQNET_ROLE_NONE);
     case SIM_DO_SOLE_MEMBER: return is_replica && role == ZMQNET_ROLE_NONE;
     case SIM_DO_UPGRADE: return sim_world.version_max < sim_world.subject->releases;
     case SIM_DO_ROLL_BACK: return sim_host_has_state(host) && sim_world.version_max > 1;
@@ -249,6 +258,28 @@ static void set_role(struct sim_host *host, enum zmqnet_role role)
 {
     host->listing.role = role;
     publish_edit();
+}
+
+/* The replica restarts while its removal is on the way to slow disks, and no entry follows. */
+static void retire(struct sim_host *host)
+{
+    sim_world.is_idle = true;
+    wait_for_calm();
+    host->listing.role = ZMQNET_ROLE_NONE;
+    for_each_replica(copy_file);
+    sim_service_stop(host);
+    sim_nemesis_resume();
+    SIM_EACH_REPLICA (other) {
+        if (other == host || !other->listing.listed)
+            continue;
+        const struct sim_step slow = {
+            .action = SIM_DO_SLOW_DISK, .target = other->number, .for_ms = 3000, .amount = 600};
+        sim_nemesis_strike(&slow);
+        sim_service_hang_up(other);
+    }
+    sim_sleep(sim_random_below(300) * ZN_MS);
+    start(host);
+    reload_all();
 }
 
 static void perhaps_copy_and_reload(struct sim_host *host)
@@ -563,7 +594,8 @@ static bool wait_for_alarm(const struct sim_host *host, bool must_be_marked)
         if (status.differs_since != 0 && (status.diverged || !must_be_marked) &&
             !(status.diverged && leads))
             return status.diverged;
-        sim_keep_waiting(&wait, "has another state, and %s", leads ? "leads" : "no alarm");
+        sim_keep_waiting(&wait, "has another state, and %s",
+                         status.diverged ? "leads" : "no verdict");
     }
 }
 
@@ -626,11 +658,11 @@ static void let_fall_behind(struct sim_host *host)
 
 static void diverge(struct sim_host *host)
 {
-    unsigned members = sim_count_role(ZMQNET_ROLE_MEMBER);
-    bool has_majority = members - (host->listing.role == ZMQNET_ROLE_MEMBER) > members / 2;
+    bool has_majority = can_be_outvoted(host);
     struct sim_host_log *log = &host->logs[0];
     wait_for_calm();
     sim_world.may_differ = true;
+    sim_world.is_idle = false;
     log->spoils_next = true;
     bool is_marked = wait_for_alarm(host, has_majority);
     uint64_t spoiled_index = log->state.spoiled_index;
@@ -641,6 +673,8 @@ static void diverge(struct sim_host *host)
         log->is_diverged = true;
         sim_world.banned_index = spoiled_index;
     }
+    if (!is_marked && sim_command_is_complete())
+        SIM_FAIL(DIVERGENCE, host, "is disputed, and `wait --log` returns");
     check_that_alarm_lasts(host);
     if (is_marked)
         tempt_to_spread(host);
@@ -665,6 +699,42 @@ static void diverge(struct sim_host *host)
     sim_command_wait();
     sim_world.may_differ = false;
     sim_world.banned_index = 0;
+    sim_nemesis_resume();
+}
+
+/* One entry of an idle log is applied wrongly. At most one other member applies it then; the
+ * rest store it, and apply it right after a restart. */
+static void outvote(struct sim_host *host)
+{
+    struct sim_host *opponent = sim_one_in(2) ? other_member(host) : NULL;
+    sim_world.is_idle = true;
+    wait_for_calm();
+    SIM_EACH_REPLICA (other)
+        if (other != host && other != opponent && other->listing.role == ZMQNET_ROLE_MEMBER)
+            other->refuses_until_us = SIM_NEVER;
+    sim_world.may_differ = true;
+    host->logs[0].spoils_next = true;
+    struct sim_wait wait = sim_wait_for(host);
+    while (host->logs[0].spoils_next) {
+        host->now.burst = 1;
+        sim_sleep(SETTLE_US);
+        sim_keep_waiting(&wait, "applies no entry");
+    }
+    if (opponent) {
+        wait_for_alarm(host, false);
+        restart(host);
+        if (sim_one_in(2))
+            restart(opponent);
+    }
+    SIM_EACH_REPLICA (other)
+        other->refuses_until_us = 0;
+    wait_for_alarm(host, true);
+
+    sim_service_kill(host);
+    sim_deploy_empty_disk(host);
+    start(host);
+    sim_command_wait();
+    sim_world.may_differ = false;
     sim_nemesis_resume();
 }
 
@@ -798,6 +868,8 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
     case SIM_DO_RESTORE_SURVIVOR: restore(host, step->action); break;
     case SIM_DO_RESTORE_SURVIVORS: restore_survivors(host); break;
     case SIM_DO_DIVERGE: diverge(host); break;
+    case SIM_DO_OUTVOTE: outvote(host); break;
+    case SIM_DO_RETIRE: retire(host); break;
     case SIM_DO_SOLE_MEMBER: make_sole_member(host); break;
     case SIM_DO_LOSE_DISK:
         lose_machine(host);
@@ -823,6 +895,7 @@ static void *finish_recipe(void *unused)
         host->replace = true;
     }
     sim_world.in_recipe = false;
+    sim_world.is_idle = false;
     return unused;
 }
 
@@ -897,6 +970,7 @@ void sim_operator_begin(const struct sim_step *step)
     sim_world.recipe = *step;
     sim_world.recipe.target = host->number;
     sim_world.in_recipe = true;
+    sim_world.is_idle = sim_world.plan->idle_recipes;
     sim_note(SIM_STORY, "OPERATOR", "%s", sim_step_text(&sim_world.recipe, text));
     recipe_thread = sim_thread_start(recipe_main, host);
 }

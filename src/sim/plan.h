@@ -54,6 +54,7 @@
     /* The load. */                                                                                \
     X(clients, 1, 0, SIM_CLIENTS_MAX)                                                              \
     X(calls_per_s, 20, 1, 100000)                                                                  \
+    X(idle_recipes, 0, 0, 1)      /* nobody appends while the operator is at work */               \
     X(body_bytes, 64, 8, 1 << 20) /* at most */                                                    \
     /* The machines: struct sim_hardware. */                                                       \
     X(drift_percent, 0, 0, 50)                                                                     \
@@ -126,6 +127,8 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(RESTORE_MISTYPED, "restore-mistyped", OPERATOR, 0)                                           \
     X(SOLE_MEMBER, "sole-member", OPERATOR, 0)                                                     \
     X(DIVERGE, "diverge", OPERATOR, 0)                                                             \
+    X(OUTVOTE, "outvote", OPERATOR, 0)                                                             \
+    X(RETIRE, "retire", OPERATOR, 0)                                                               \
     X(LOSE_DISK, "lose-disk", OPERATOR, 0)                                                         \
     X(STALE_DISK, "stale-disk", OPERATOR, 0)                                                       \
     X(LOSE_FILE, "lose-file", OPERATOR, 4) /* so many times: unreadable, truncated, gone */        \

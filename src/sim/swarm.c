@@ -321,6 +321,7 @@ void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
         draw_rival_founders(plan, &r);
     if (one_in(&r, 10))
         draw_slow_replay(plan, &r);
+    plan->idle_recipes = one_in(&r, 5);
     /* Each snapshot has all results so far: thousands of both would take minutes of CPU. */
     if (plan->calls_per_s >= 200 && plan->log_entries != 0 && plan->sessions == 0)
         plan->sessions = 512;

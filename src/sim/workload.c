@@ -359,6 +359,8 @@ static void make_random_call(struct sim_host *host)
     static const uint32_t timeouts_ms[] = {20, 300, 1500, 1500, 5000};
     enum kind kind = host->is_replica ? of_replica[sim_random_below(SIM_COUNT(of_replica))]
                                       : of_client[sim_random_below(SIM_COUNT(of_client))];
+    if (sim_world.is_idle && (kind == APPEND || kind == SUBMIT))
+        return;
     uint32_t timeout_ms = timeouts_ms[sim_random_below(SIM_COUNT(timeouts_ms))];
     bool blocking = timeout_ms <= 300 && sim_one_in(4);
     make_call(&host->logs[sim_random_below(sim_world.plan->logs)], kind, timeout_ms, blocking);

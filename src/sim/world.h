@@ -135,6 +135,7 @@ struct sim_world {
     bool was_restored;
     uint64_t log_ids[SIM_LOGS_MAX]; /* 0: none was founded since the last restore */
     bool in_recipe;
+    bool is_idle;           /* programs append only in bursts */
     struct sim_step recipe; /* that the operator follows, with a host as its target */
 };
 
