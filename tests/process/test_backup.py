@@ -6,6 +6,7 @@ import os
 import shutil
 import signal
 import subprocess
+import zlib
 
 import pytest
 
@@ -153,14 +154,32 @@ def test_a_file_to_restore_is_checked(log):
     assert "copy is corrupt" in refusal("copy")
 
 
+def recorded_backup(version, name):
+    lines = (env.ROOT / f"tests/recorded/backups-{version}.txt").read_text().splitlines()[1:]
+    return bytes.fromhex(dict(line.split() for line in lines)[name])
+
+
 @pytest.mark.parametrize("name", ["with_leader", "without_leader"])
-@pytest.mark.slow
-def test_backup_of_0_1_0(name):
-    recorded = dict(line.split() for line in (env.ROOT / "tests/recorded/backups-0.1.0.txt").read_text().splitlines()[1:])
+def test_backup_of_0_2_0(name):
     with Mesh(1, run=0) as mesh, kv.Client(mesh) as client:
         copy = mesh.dir / "copy"
         copy.touch(0o600)
-        copy.write_bytes(bytes.fromhex(recorded[name]))
+        copy.write_bytes(zlib.decompress(recorded_backup("0.2.0", name)))
+        shown = mesh.zmqnet("inspect", "--json", copy).json
+        assert shown["ok"] and "log" not in shown
+        for _ in range(2):
+            kv.start(mesh, "alpha", restore=[copy])
+            wait_until(lambda: client.ask("get colour") == name, 20, "the new log has the old state")
+            mesh.kill("alpha")
+
+
+@pytest.mark.parametrize("name", ["with_leader", "without_leader"])
+@pytest.mark.slow
+def test_backup_of_0_1_0(name):
+    with Mesh(1, run=0) as mesh, kv.Client(mesh) as client:
+        copy = mesh.dir / "copy"
+        copy.touch(0o600)
+        copy.write_bytes(recorded_backup("0.1.0", name))
         done = mesh.zmqnet("inspect", copy)
         assert done.code == 0 and "of zmqnet 0.1.0" in done.out, done
         kv.start(mesh, "alpha", restore=[copy])
