@@ -182,8 +182,8 @@ struct zmqnet_raft_options {
      * it was after an entry, while `apply` goes on. As after every fork() there is no other thread:
      * take no lock that another thread may have held. malloc() and stdio of glibc work. Only
      * descriptors 0..2 are open, and `to` has none: fileno() fails. The program gets SIGCHLD when
-     * the child exits. Every replica that supports the version in force has to be able to load
-     * it. */
+     * the child exits. Every replica that supports zmqnet_raft_save_version() has to be able to
+     * load it. */
     int (*save)(FILE *to, void *arg);
     /* For programs that cannot take a snapshot in a child, for example because the state is behind
      * locks: hold the state as it is now, with a read transaction or a copy. Runs in order with
@@ -241,7 +241,16 @@ struct zmqnet_raft_options {
     /* Stop the log at this replica if its state diverges from that of a majority. It then stops at
      * each start, too. */
     bool stop_on_difference;
+    /* `restore` may be the backup of a log with another name. Otherwise that is refused, as a
+     * mix-up of files. Backups from before zmqnet 0.3.0 name no log, and fit any. */
+    bool restore_other_log;
 };
+
+/* In `save_begin` and `save`: the version of the program that is in force in the state to be saved.
+ * `load` will be told the same, and only replicas that support it load the snapshot. So it says
+ * which format `save` may write.
+ * Returns 1..options.version; 0 outside of these callbacks. In their thread. Does not block. */
+ZMQNET_API uint32_t zmqnet_raft_save_version(void);
 
 /* As zmqnet_open(), for a replica with a log. A member that the peers file removes still counts
  * until that change is committed, and the change may need its vote. So if `peers` does not list
@@ -419,7 +428,8 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_read_async(zmqnet_raft *raft,
  * read back before it gets its name, so `path` never holds a part of a backup. After an error it is
  * as before; or has the new backup, if only the sync of its directory has failed.
  * node       a client takes the state of options.via, or else of any replica where the log works,
- *            over connections of its own. A replica takes its own state, and needs zmqnet_start().
+ *            over connections of its own; if that one fails or stalls, of another one. A replica
+ *            takes its own state, and needs zmqnet_start().
  * log        the name of the log. NULL: the only one of the replicas.
  * path       of a regular file, which is replaced, or of a new one; it gets the mode 0600. Symbolic
  *            links of this user and of root are followed.
@@ -439,6 +449,14 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_read_async(zmqnet_raft *raft,
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_backup(zmqnet_node *node, const char *log,
                                                  const char *path, uint32_t timeout_ms,
                                                  uint64_t *index, struct zmqnet_diag *diag);
+
+/* The same, but gives up with ZMQNET_ECLOSED, and leaves `path` as it was, once is_cancelled(arg)
+ * returns true. That is called in this thread: for each chunk, every 50 ms while a client waits, and
+ * before the file gets its name. NULL: never. */
+ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_backup_until(zmqnet_node *node, const char *log,
+                                                       const char *path, uint32_t timeout_ms,
+                                                       bool (*is_cancelled)(void *arg), void *arg,
+                                                       uint64_t *index, struct zmqnet_diag *diag);
 
 /* ---- status, and the end -------------------------------------------------------------------- */
 

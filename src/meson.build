@@ -195,6 +195,7 @@ foreach layer : [
     'rsm/leadership.c',
     'rsm/membership.c',
     'rsm/outbox.c',
+    'rsm/pins.c',
     'rsm/proposals.c',
     'rsm/reads.c',
     'rsm/records.c',

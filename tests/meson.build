@@ -15,7 +15,7 @@ unit_tests = {
   'cluster': ['admission', 'bootstrap', 'contact', 'divergence', 'health', 'plan', 'reconcile', 'survivors',
               'throttle', 'upgrade'],
   'storage': ['storage', 'storage_sweeps'],
-  'rsm': ['sessions'],
+  'rsm': ['pins', 'sessions'],
   'service': ['log_rules', 'replicated_log'],
   'zmtp': ['zmtp'],
   'keys': ['curve'],

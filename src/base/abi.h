@@ -21,7 +21,7 @@
 #define ZN_SERVICE_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_service, arg)
 #define ZN_OBSERVER_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_observer, arg)
 #define ZN_CALL_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_call, follow_up)
-#define ZN_RAFT_OPTIONS_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_raft_options, stop_on_difference)
+#define ZN_RAFT_OPTIONS_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_raft_options, restore_other_log)
 #define ZN_RAFT_CALL_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_raft_call, retry)
 
 /* For a diagnostic, after the name of the function. */

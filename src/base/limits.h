@@ -270,6 +270,8 @@
 #define ZN_BACKLOG_FACTOR 4
 /* Samples of sync latency. */
 #define ZN_RAFT_SYNCS_KEPT 1000
+/* Backups that a replica sends at a time, for each log. Further ones wait. */
+#define ZN_RAFT_BACKUPS_MAX 16
 /* Chunks of backups that wait for the disk. */
 #define ZN_RAFT_BACKUP_CHUNKS_MAX 16
 /* A backup is abandoned if its next chunk is not requested for this long. */

@@ -4,6 +4,7 @@
 #define ZN_BASE_NAMES_H
 
 #include <stdbool.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "base/limits.h"
@@ -45,6 +46,21 @@ static inline void zn_names_add(char list[ZN_NAME_LIST_MAX + 1], const char *nam
     if (bytes > 0)
         list[bytes++] = ',';
     memcpy(list + bytes, name, strlen(name) + 1);
+}
+
+/* For messages: `the log "jobs"`, or `the log without a name`. */
+struct zn_name_phrase {
+    char text[ZN_NAME_MAX + 32];
+};
+
+static inline struct zn_name_phrase zn_name_phrase(const char *noun, const char *name)
+{
+    struct zn_name_phrase phrase;
+    if (*name)
+        snprintf(phrase.text, sizeof phrase.text, "the %s \"%s\"", noun, name);
+    else
+        snprintf(phrase.text, sizeof phrase.text, "the %s without a name", noun);
+    return phrase;
 }
 
 #endif

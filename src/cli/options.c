@@ -83,6 +83,8 @@ const struct zn_option zn_option_rows[] = {
      "join an existing log: never bootstrap from an empty data directory", 0, 0},
     {"restore", 0, TEXT, ON(serve), AT(restore), "FILE", NULL,
      "bootstrap a new log from this backup, in an empty data directory", 0, 0},
+    {"restore-other-log", 0, FLAG, ON(serve), AT(restore_other_log), NULL, NULL,
+     "accept the backup of a log with another name", 0, 0},
     {"log-name", 0, TEXT, ON(send) | ON(backup) | ON(diff), AT(log_name), "NAME", NULL,
      "which replicated log, if the replicas have several", 0, 0},
     {"survivors", 0, FLAG, ON(backup), AT(survivors), NULL, NULL,

@@ -97,7 +97,7 @@ struct zn_options {
     const char *peers, *name, *to, *listen, *key, *dir, *http, *http_token, *entries;
     const char *log_name;       /* NULL: the only log */
     const char *data, *restore; /* the data directory; a backup to bootstrap from */
-    bool replace, ordered, force, log, survivors, accept;
+    bool replace, restore_other_log, ordered, force, log, survivors, accept;
     bool json, quiet, no_color, help, version, restart;
     bool quorum_given;  /* on the command line */
     uint64_t verbose;   /* how often -v was given; already subtracted from verbosity */

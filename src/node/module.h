@@ -49,6 +49,8 @@ int zn_node_open_unlisted(zmqnet_node **node, const zmqnet_peers *peers,
  * its `via`, unless the options have one. Any thread. */
 int zn_node_open_sibling(zmqnet_node **node, zmqnet_node *client, struct zmqnet_options options,
                          struct zmqnet_diag *diag);
+/* Whether a client is tied to one replica by options.via. Any thread. */
+bool zn_node_has_via(const zmqnet_node *client);
 /* From the last file that listed this replica. */
 struct zn_contact zn_node_own_contact(const zmqnet_node *node);
 

@@ -275,6 +275,8 @@ int zn_node_open(zmqnet_node **out, const zmqnet_peers *peers, const struct zmqn
     return open_node(out, peers, NULL, NULL, o, diag);
 }
 
+bool zn_node_has_via(const zmqnet_node *client) { return client->via_name[0] != '\0'; }
+
 int zn_node_open_sibling(zmqnet_node **out, zmqnet_node *client, struct zmqnet_options options,
                          struct zmqnet_diag *diag)
 {

@@ -4,6 +4,7 @@
 
 #include <pthread.h>
 #include <stdbool.h>
+#include <stdint.h>
 
 /* The least stack of our threads, which run the user's callbacks: as much as a main thread usually
  * has. The default is 128 KiB with musl, and depends on `ulimit -s` with glibc. */
@@ -28,9 +29,10 @@ void zn_cond_broadcast(pthread_cond_t *cond);
 
 /* All thread-local variables of the library, so that the simulator can switch them. */
 struct zn_thread_locals {
-    const void *node;   /* whose turn this thread is running, callbacks included */
-    const void *log;    /* whose callbacks this thread is running */
-    const void *worker; /* whose jobs this thread is running */
+    const void *node;      /* whose turn this thread is running, callbacks included */
+    const void *log;       /* whose callbacks this thread is running */
+    const void *worker;    /* whose jobs this thread is running */
+    uint32_t save_version; /* of the state that this thread is saving; 0: none */
 };
 extern _Thread_local struct zn_thread_locals zn_this_thread;
 

@@ -426,6 +426,8 @@ static bool prepare_run(struct zmqnet_raft *group)
     run->rc = 0;
     run->is_in_thread = !group->options.apply_in_loop || run->kind != ZN_RUN_CALLBACKS;
     group->applier.next_deadline_us = UINT64_MAX;
+    if (run->kind == ZN_RUN_TAKE_SNAPSHOT)
+        zn_snapshot_take_prepare(group);
     if (run->kind == ZN_RUN_LOAD_SNAPSHOT) {
         group->applier.load_state = ZN_LOAD_IDLE;
         run->must_replace = zn_group_is_diverged(group) && is_from_leader(group, &run->snapshot);

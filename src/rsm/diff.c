@@ -77,7 +77,8 @@ static void on_read(int status, void *arg)
     free(lookup);
 }
 
-static bool look_up(struct zmqnet_raft *group, uint64_t token, uint64_t index)
+static bool look_up(struct zmqnet_raft *group, uint64_t token, uint64_t index,
+                    struct zn_charge charge)
 {
     struct lookup *lookup = malloc(sizeof *lookup);
     if (!lookup)
@@ -88,20 +89,27 @@ static bool look_up(struct zmqnet_raft *group, uint64_t token, uint64_t index)
         lookup->command = zn_raft_command_ref(zn_raft_next_command(group->raft, &lookup->index));
     if (lookup->index > zn_group_applied_index(group))
         zn_raft_command_drop(&lookup->command);
-    if (zn_reads_start(group, LEADER_WAIT_MS, on_read, lookup, ZN_COMPLETION_CALLBACK,
-                       ZN_NO_CHARGE) == 0)
+    if (token != 0 && lookup->command)
+        charge.bytes += lookup->command->bytes; /* which compaction cannot free meanwhile */
+    if (zn_reads_start(group, LEADER_WAIT_MS, on_read, lookup, ZN_COMPLETION_CALLBACK, charge) == 0)
         return true;
     zn_raft_command_drop(&lookup->command);
     free(lookup);
     return false;
 }
 
-void zn_diff_keep(struct zmqnet_raft *group, uint64_t index) { (void)look_up(group, 0, index); }
+void zn_diff_keep(struct zmqnet_raft *group, uint64_t index)
+{
+    (void)look_up(group, 0, index, ZN_NO_CHARGE);
+}
 
-bool zn_diff_answer(struct zmqnet_raft *group, uint64_t token, uint64_t index)
+bool zn_diff_answer(struct zmqnet_raft *group, uint64_t token, uint64_t index,
+                    struct zn_charge charge)
 {
     assert(token != 0);
-    return look_up(group, token, index);
+    if (!zn_quota_allows(&group->client_quotas, charge.bucket, ZN_RAFT_CLIENT_BYTES_MAX))
+        return false;
+    return look_up(group, token, index, charge);
 }
 
 void zn_diff_close(struct zn_diff *diff) { zn_bytes_free(&diff->kept); }

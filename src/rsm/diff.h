@@ -4,6 +4,7 @@
 #define ZN_RSM_DIFF_H
 
 #include "base/buffer.h"
+#include "rsm/requests.h"
 
 struct zmqnet_raft;
 
@@ -20,7 +21,8 @@ void zn_diff_close(struct zn_diff *diff);
 void zn_diff_keep(struct zmqnet_raft *group, uint64_t index);
 
 /* Answers the client's message, later, with the first applied entry from `index` on. Returns false
- * if it cannot. */
-bool zn_diff_answer(struct zmqnet_raft *group, uint64_t token, uint64_t index);
+ * if it cannot, as above the owner's quota of open calls. */
+bool zn_diff_answer(struct zmqnet_raft *group, uint64_t token, uint64_t index,
+                    struct zn_charge charge);
 
 #endif

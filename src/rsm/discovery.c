@@ -187,15 +187,17 @@ static void report_obstacle(struct zmqnet_raft *group, struct zn_obstacle obstac
                          "too: start them with the directories that they had, or restore a backup");
         break;
     case ZN_OBSTACLE_ONLY_JOINS:
-        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
-                         "no replica has a log, and this one may only join one: start them with "
-                         "the directories that they had, or restore a backup without --replace");
+        zn_events_report(
+            group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
+            "no replica has a log, and this one may only join one: start them with "
+            "the directories that they had, or restore a backup without the option `replace`");
         break;
     case ZN_OBSTACLE_KNOWS_OF_LOG:
-        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
-                         "this replica has heard of a log, or has begun to restore one, and begins "
-                         "no empty one: start the members of that log, or start with --restore; "
-                         "for an empty log, name a new directory");
+        zn_events_report(
+            group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
+            "this replica has heard of a log, or has begun to restore one, and begins "
+            "no empty one: start the members of that log, or start with the option `restore`; "
+            "for an empty log, name a new directory");
         break;
     case ZN_OBSTACLE_PLEDGED:
         zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
@@ -219,8 +221,8 @@ static void report_obstacle(struct zmqnet_raft *group, struct zn_obstacle obstac
         break;
     case ZN_OBSTACLE_PEER_OTHER_BACKUP:
         zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
-                         "%s %s: start all replicas with --restore and the same backup", peer,
-                         backup_mismatch(&group->bootstrap, obstacle.slot));
+                         "%s %s: start all replicas with the option `restore` and the same backup",
+                         peer, backup_mismatch(&group->bootstrap, obstacle.slot));
         break;
     case ZN_OBSTACLE_PEER_OTHER_PROGRAM:
         zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
@@ -331,11 +333,12 @@ void zn_discovery_receive_response(struct zmqnet_raft *group, int from, uint64_t
     case ZN_BOOTSTRAP_FOUND: found(group); break;
     case ZN_BOOTSTRAP_JOIN: start_persisting(group, log_id, NULL); break;
     case ZN_BOOTSTRAP_STOP_LOG_EXISTS:
-        zn_events_report(group, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH,
-                         "%s still has a log, which did not begin with this backup, so nothing is "
-                         "restored: to join that log, start without --restore; to give it up, stop "
-                         "that replica first, and keep its directory",
-                         group->roster.replicas[from].name);
+        zn_events_report(
+            group, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH,
+            "%s still has a log, which did not begin with this backup, so nothing is "
+            "restored: to join that log, start without the option `restore`; to give it up, stop "
+            "that replica first, and keep its directory",
+            group->roster.replicas[from].name);
         break;
     }
 }

@@ -217,6 +217,7 @@ static void tick_running(struct zmqnet_raft *group)
     }
     zn_status_share_fitness(group);
     zn_snapshot_take_tick(group);
+    zn_snapshots_tick(group);
     zn_snapshot_transfer_tick(group);
     compact_if_due(group);
     if (zn_raft_next_us(group->raft) <= group->now_us)

@@ -25,6 +25,7 @@
  *   snapshot_take.c      takes a snapshot while entries are applied
  *   snapshot_transfer.c  InstallSnapshot: chunks from and to the disk
  *   snapshots.c          which snapshots there are; log compaction
+ *   pins.c               the snapshots that backups are reading
  *   catchup.c            entries from the WAL, for lagging followers
  *   bad_files.c          which files have turned out corrupt or unreadable
  *   wal_writer.c         appends Raft's records to the WAL

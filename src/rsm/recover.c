@@ -220,10 +220,11 @@ void zn_recover_report_leftover_restore(struct zmqnet_raft *group)
 {
     const char *remedy = "";
     if (!group->options.replace)
-        remedy = ": add --replace, or machines that all boot without their disks restore it again";
-    zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_MISMATCH,
-                     "the log has already begun with the backup of --restore, and goes on%s",
-                     remedy);
+        remedy = ": add the option `replace`, or machines that all boot without their disks "
+                 "restore it again";
+    zn_events_report(
+        group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_MISMATCH,
+        "the log has already begun with the backup of the option `restore`, and goes on%s", remedy);
 }
 
 static int restore(struct zmqnet_raft *group, struct zmqnet_diag *diag)
@@ -234,14 +235,19 @@ static int restore(struct zmqnet_raft *group, struct zmqnet_diag *diag)
     bool has_log = group->dir.manifest.origin.log_id != 0;
     struct zn_program own = zn_roster_self(&group->roster)->announced;
     own.version = group->options.version;
-    const struct zn_program *restorer = zn_group_keeps_state(group) ? &own : NULL;
-    if (zn_snapshot_restore(&group->dir, path, restorer, &is_format_1, &fault) != 0) {
+    const struct zn_restorer restorer = {
+        .log = group->options.name,
+        .takes_other_log = group->options.restore_other_log,
+        .program = zn_group_keeps_state(group) ? &own : NULL,
+    };
+    if (zn_snapshot_restore(&group->dir, path, &restorer, &is_format_1, &fault) != 0) {
         bool is_of_backup = strncmp(fault.file, path, sizeof fault.file - 1) == 0;
         if (is_of_backup && has_log)
             return zn_datadir_explain(&group->dir, &fault,
-                                      "the directory has a log: start without --restore", diag);
+                                      "the directory has a log: start without the option `restore`",
+                                      diag);
         if (!is_of_backup || (fault.error != ENOENT && fault.error != EACCES))
-            return refuse(group, &fault, "restore another backup", diag);
+            return refuse(group, &fault, "restore a file that `zmqnet inspect` finds sound", diag);
         fault.code = ZMQNET_ECONFIG;
         return zn_datadir_explain(&group->dir, &fault,
                                   "name a file of `zmqnet backup` that this user can read", diag);
@@ -282,8 +288,9 @@ int zn_recover_open(struct zmqnet_raft *group, struct zmqnet_diag *diag)
 {
     static const char alone[] = "no other member has the log: keep this directory, and restore a "
                                 "backup into a new one";
-    static const char rejoin[] = "keep this directory, and start with a new one and --replace: "
-                                 "the other replicas send the log";
+    static const char rejoin[] =
+        "keep this directory, and start with a new one and the option `replace`: "
+        "the other replicas send the log";
     struct zn_recover *recover = &group->recover;
     const char *name = zn_roster_self(&group->roster)->name;
     struct zn_fault fault;
@@ -306,7 +313,8 @@ int zn_recover_open(struct zmqnet_raft *group, struct zmqnet_diag *diag)
     if (rc != 0 && fault.is_unreadable && recover->has_other_members)
         wait_for_file(group, &fault);
     else if (rc != 0)
-        return refuse(group, &fault, has_log ? alone : "start with --restore again", diag);
+        return refuse(group, &fault, has_log ? alone : "start with the option `restore` again",
+                      diag);
     else if (has_log)
         zn_recover_start_raft(group);
     else

@@ -9,6 +9,8 @@
 #include "raft/codec.h"
 #include "rsm/group.h"
 
+static uint64_t larger(uint64_t a, uint64_t b) { return a > b ? a : b; }
+
 /* Raft would ask again at once, so it hears of the failure only after a pause. */
 static void back_off(struct zmqnet_raft *group, struct zn_fault *fault)
 {
@@ -118,6 +120,8 @@ static bool is_sendable(const struct zmqnet_raft *group, uint64_t index)
     const struct zn_snapshots *snapshots = &group->snapshots;
     if (index != ZN_LEADERLESS_BACKUP_INDEX)
         return !group->options.sync || index == snapshots->full.index;
+    if (group->snapshot_take.is_leaderless_backup)
+        return false; /* its file is about to be replaced */
     if (group->now_us < snapshots->leaderless_awaited_us)
         return true;
     const struct zn_raft_status status = zn_group_raft_status(group);
@@ -132,6 +136,9 @@ bool zn_snapshot_take_ensure_full(struct zmqnet_raft *group, uint64_t index)
         return false; /* repair.c replaces it */
     if (is_sendable(group, index))
         return true;
+    if (index == ZN_LEADERLESS_BACKUP_INDEX &&
+        zn_pins_has(&group->snapshots.pins, index, group->now_us))
+        return false; /* a new one would replace the file under its readers */
     if (can_start(take)) {
         take->is_full = true;
         take->is_leaderless_backup = index == ZN_LEADERLESS_BACKUP_INDEX;
@@ -228,6 +235,8 @@ static bool includes_program_state(const struct zmqnet_raft *group)
     return !group->options.sync || group->snapshot_take.is_full;
 }
 
+uint32_t zmqnet_raft_save_version(void) { return zn_this_thread.save_version; }
+
 static int write_payload(FILE *to, void *arg)
 {
     struct zmqnet_raft *group = arg;
@@ -237,8 +246,10 @@ static int write_payload(FILE *to, void *arg)
         rc = write_stream(take->sessions, take->sessions_bytes, to);
     else
         rc = zn_sessions_save(group->state_machine.sessions, write_stream, to);
+    zn_this_thread.save_version = take->saved.version;
     if (rc == 0 && includes_program_state(group))
         rc = group->options.save(to, group->options.arg);
+    zn_this_thread.save_version = 0;
     return rc;
 }
 
@@ -247,7 +258,7 @@ static int write_file(void *arg)
 {
     struct zmqnet_raft *group = arg;
     struct zn_snapshot_take *take = &group->snapshot_take;
-    const struct zn_snapshot_contents contents = {
+    struct zn_snapshot_contents contents = {
         .index = take->snapshot.index,
         .term = take->snapshot.term,
         .log_id = group->bootstrap.own.log_id,
@@ -256,6 +267,9 @@ static int write_file(void *arg)
         .save = write_payload,
         .arg = group,
     };
+    memcpy(contents.label.log, group->options.name, strlen(group->options.name));
+    if (take->saved.version > 1)
+        contents.label.state = take->saved;
     return zn_snapshot_write(&take->writer, &contents);
 }
 
@@ -343,6 +357,28 @@ bool zn_snapshot_take_is_due(const struct zmqnet_raft *group)
     return is_of_use && (applied_index >= take->snapshot.index || is_last);
 }
 
+/* Until the replay has caught up with it, a state on disk is ahead of the applied entries, and so
+ * perhaps of their version. Waiting for that will not do: there may be no majority to commit. */
+void zn_snapshot_take_prepare(struct zmqnet_raft *group)
+{
+    const struct zn_state_machine *machine = &group->state_machine;
+    const struct zn_raft_status status = zn_group_raft_status(group);
+    uint64_t applied_index = zn_group_applied_index(group);
+    /* An empty state has the version of the first entry, with which the log was founded. */
+    uint64_t state_index = larger(larger(applied_index, machine->on_disk_index), 1);
+    uint64_t version = larger(machine->version, 1);
+    if (machine->saved.index <= state_index)
+        version = larger(version, machine->saved.version);
+    uint64_t index = larger(applied_index, status.snapshot_index) + 1;
+    for (; index <= state_index && index <= status.last_index; index++) {
+        const struct zn_raft_entry entry = zn_raft_unapplied_entry(group->raft, index);
+        if (zn_raft_is_configuration(entry.command))
+            version = larger(version, zn_raft_configuration_program(entry.command).version);
+    }
+    ZN_SOMETIMES(version > larger(machine->version, 1), "a saved state is a version ahead");
+    group->snapshot_take.saved = (struct zn_version_at){state_index, (uint32_t)version};
+}
+
 /* The child is killed when this thread exits, which lives as long as the group. */
 static int capture_by_fork(struct zmqnet_raft *group)
 {
@@ -373,7 +409,12 @@ static bool hold_program_state(struct zmqnet_raft *group)
             durable.index < zn_sessions_last_index(group->state_machine.sessions))
             return false;
     }
-    return !includes_program_state(group) || options->save_begin(options->arg) == 0;
+    if (!includes_program_state(group))
+        return true;
+    zn_this_thread.save_version = group->snapshot_take.saved.version;
+    int rc = options->save_begin(options->arg);
+    zn_this_thread.save_version = 0;
+    return rc == 0;
 }
 
 static int capture_for_thread(struct zmqnet_raft *group)
@@ -423,10 +464,12 @@ void zn_snapshot_take_capture(struct zmqnet_raft *group)
             (struct zn_raft_snapshot){.index = applied_index, .term = machine->applied_term};
         take->configuration = zn_raft_command_ref(machine->configuration);
     }
-    if (!begin_tail_with_configuration(group)) {
+    /* After a rollback that came too late, the program does not understand its state. */
+    bool is_too_new = includes_program_state(group) && take->saved.version > group->options.version;
+    if (is_too_new || !begin_tail_with_configuration(group)) {
         zn_snapshot_writer_close(&take->writer);
         take->is_held = false;
-        take->error = ENOMEM;
+        take->error = is_too_new ? 0 : ENOMEM;
         return;
     }
     take->error = group->options.save_begin ? capture_for_thread(group) : capture_by_fork(group);

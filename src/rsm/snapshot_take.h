@@ -41,7 +41,8 @@ struct zn_snapshot_take {
     struct zn_process *child; /* NULL: none writes */
     bool is_held;             /* by `save_begin` or `sync`, for the thread */
     struct zn_raft_command *configuration;
-    char *sessions; /* a copy, for the thread */
+    struct zn_version_at saved; /* of the program's state */
+    char *sessions;             /* a copy, for the thread */
     size_t sessions_bytes;
     struct zn_bytes log_tail; /* of a leaderless backup: WAL records */
 
@@ -59,8 +60,9 @@ void zn_snapshot_take_for_repair(struct zmqnet_raft *group, uint64_t index);
  * can is taken: ask again. */
 bool zn_snapshot_take_ensure_full(struct zmqnet_raft *group, uint64_t index);
 
-/* For the applier: whether to capture; in its run; and after that, in the loop. */
+/* For the applier: whether to capture; before its run; in that run; and after that, in the loop. */
 bool zn_snapshot_take_is_due(const struct zmqnet_raft *group);
+void zn_snapshot_take_prepare(struct zmqnet_raft *group);
 void zn_snapshot_take_capture(struct zmqnet_raft *group);
 void zn_snapshot_take_captured(struct zmqnet_raft *group);
 

@@ -76,6 +76,15 @@ static void compact_step_done(struct zn_job *job)
     free(job);
 }
 
+static size_t count_old_pins(const struct zn_snapshots *snapshots, uint64_t now_us)
+{
+    uint64_t indexes[ZN_RAFT_BACKUPS_MAX];
+    size_t old_n = 0;
+    for (size_t i = zn_pins_list(&snapshots->pins, now_us, indexes); i-- > 0;)
+        old_n += indexes[i] != ZN_LEADERLESS_BACKUP_INDEX && indexes[i] < snapshots->latest_index;
+    return old_n;
+}
+
 static void compact(struct zmqnet_raft *group, uint64_t latest_bytes)
 {
     struct zn_snapshots *snapshots = &group->snapshots;
@@ -96,15 +105,26 @@ static void compact(struct zmqnet_raft *group, uint64_t latest_bytes)
     compaction->in_use_n = ZN_RAFT_PEERS_MAX;
     if (snapshots->loading_index != 0)
         compaction->in_use[compaction->in_use_n++] = snapshots->loading_index;
-    if (group->now_us < snapshots->backup_read_us + ZN_RAFT_BACKUP_IDLE_US)
-        compaction->in_use[compaction->in_use_n++] = snapshots->backup_index;
+    compaction->in_use_n +=
+        zn_pins_list(&snapshots->pins, group->now_us, compaction->in_use + compaction->in_use_n);
     compaction->in_use[compaction->in_use_n++] = zn_snapshots_recent_full(snapshots, group->now_us);
     zn_snapshots_forget_leaderless_backup(snapshots); /* no further client begins with it */
+    snapshots->old_pins_n = count_old_pins(snapshots, group->now_us);
+    snapshots->kept_bytes = kept_bytes;
     snapshots->compactions_n++;
     zn_worker_submit(&group->file_worker, &job->job, compact_step, compact_step_done);
 }
 
 void zn_snapshots_compact(struct zmqnet_raft *group) { compact(group, 0); }
+
+void zn_snapshots_tick(struct zmqnet_raft *group)
+{
+    const struct zn_snapshots *snapshots = &group->snapshots;
+    if (snapshots->old_pins_n == 0 || snapshots->compactions_n > 0)
+        return;
+    if (count_old_pins(snapshots, group->now_us) < snapshots->old_pins_n)
+        compact(group, snapshots->kept_bytes);
+}
 
 void zn_snapshots_add(struct zmqnet_raft *group, const struct zn_raft_snapshot *latest)
 {
@@ -130,10 +150,10 @@ void zn_snapshots_set_full(struct zn_snapshots *snapshots, const struct zn_raft_
     }
 }
 
-void zn_snapshots_hold_for_backup(struct zn_snapshots *snapshots, uint64_t index, uint64_t now_us)
+void zn_snapshots_hold_for_backup(struct zn_snapshots *snapshots, struct zn_pin_holder holder,
+                                  uint64_t index, uint64_t now_us)
 {
-    snapshots->backup_index = index;
-    snapshots->backup_read_us = now_us;
+    zn_pins_set(&snapshots->pins, holder, index, now_us);
     if (index == ZN_LEADERLESS_BACKUP_INDEX)
         snapshots->leaderless_awaited_us = 0;
 }
@@ -151,6 +171,7 @@ static void read_chunk(struct zn_job *job)
         job->rc = zn_snapshot_read_chunk(&reader, read->offset, &read->bytes, &chunk, &job->fault);
     if (job->rc != 0)
         read->bytes = 0;
+    read->has_more = read->bytes > 0 && read->offset + read->bytes < reader.header.of.bytes;
     if (read->bytes > 0)
         memcpy(read->data, chunk, read->bytes);
     zn_snapshot_close(&reader);

@@ -10,6 +10,7 @@
 #define ZN_RSM_SNAPSHOTS_H
 
 #include "raft/raft.h"
+#include "rsm/pins.h"
 #include "rsm/worker.h"
 
 struct zmqnet_raft;
@@ -26,8 +27,9 @@ struct zn_snapshots {
     struct zn_raft_snapshot leaderless_backup;
     /* Until then it is for the client that has asked for it, even if the log has grown since. */
     uint64_t leaderless_awaited_us;
-    uint64_t backup_index;   /* of the one that a client is reading */
-    uint64_t backup_read_us; /* when it last asked for a chunk */
+    struct zn_pins pins;
+    size_t old_pins_n;   /* at the last compaction: those of other snapshots than the latest */
+    uint64_t kept_bytes; /* of the WAL, by that compaction */
     bool is_load_due;
     struct zn_raft_snapshot to_load;
     uint64_t loading_index; /* of the file that is being loaded; or 0 */
@@ -46,6 +48,8 @@ void zn_snapshots_end_load(struct zmqnet_raft *group);
 void zn_snapshots_add(struct zmqnet_raft *group, const struct zn_raft_snapshot *latest);
 /* Deletes the WAL segments and the snapshots that nobody needs any more. */
 void zn_snapshots_compact(struct zmqnet_raft *group);
+/* Compacts once a backup has let go of an old snapshot: the next one may need the space. */
+void zn_snapshots_tick(struct zmqnet_raft *group);
 
 /* Whether a snapshot that was just taken or received has the program's state. */
 void zn_snapshots_set_full(struct zn_snapshots *snapshots, const struct zn_raft_snapshot *taken,
@@ -57,7 +61,8 @@ static inline uint64_t zn_snapshots_recent_full(const struct zn_snapshots *snaps
     return now_us < snapshots->full_us + ZN_RAFT_BACKUP_IDLE_US ? snapshots->full.index : 0;
 }
 /* A client reads this snapshot as a backup, so compaction leaves it alone for a while. */
-void zn_snapshots_hold_for_backup(struct zn_snapshots *snapshots, uint64_t index, uint64_t now_us);
+void zn_snapshots_hold_for_backup(struct zn_snapshots *snapshots, struct zn_pin_holder holder,
+                                  uint64_t index, uint64_t now_us);
 
 static inline void zn_snapshots_set_leaderless_backup(struct zn_snapshots *snapshots,
                                                       const struct zn_raft_snapshot *taken,
@@ -78,7 +83,8 @@ struct zn_chunk_read {
     uint64_t index;    /* of the snapshot */
     uint64_t offset;
     uint8_t *data;
-    size_t bytes; /* wanted; then those verified: fewer at the end, and none after a fault */
+    size_t bytes;  /* wanted; then those verified: fewer at the end, and none after a fault */
+    bool has_more; /* the result: the file goes on behind them */
 };
 
 /* Reads a chunk of a snapshot's file in the file worker. */

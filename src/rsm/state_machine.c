@@ -243,11 +243,13 @@ static int read_stream(void *data, size_t bytes, void *stream)
 
 static int call_load(struct zmqnet_raft *group, struct zn_snapshot_reader *reader)
 {
-    const struct zmqnet_snapshot snapshot = {
+    struct zmqnet_snapshot snapshot = {
         .index = reader->header.of.index,
         .log_id = group->bootstrap.own.log_id,
         .version = group->state_machine.version,
     };
+    if (snapshot.version < reader->label.state.version)
+        snapshot.version = reader->label.state.version;
     group->state_machine.was_replaced = true;
     int rc = group->options.load(reader->stream, &snapshot, group->options.arg);
     return rc == 0 && !ferror(reader->stream) ? 0 : ZMQNET_EINVAL;
@@ -347,11 +349,12 @@ static int load_own_part(struct zmqnet_raft *group, struct zn_fault *fault)
 {
     struct zn_state_machine *machine = &group->state_machine;
     struct zn_snapshot_reader *reader = &machine->reader;
-    const struct zn_program program = zn_raft_configuration_program(reader->members);
+    const struct zn_program program = zn_snapshot_program(reader);
     int rc = check_program(group, &program);
     if (rc != 0)
         return rc;
-    rc = set_saved_version(group, reader, program.version);
+    machine->saved = reader->label.state;
+    rc = set_saved_version(group, reader, zn_raft_configuration_program(reader->members).version);
     if (rc == 0)
         rc = zn_sessions_load(machine->sessions, read_stream, reader->stream);
     if (rc == 0 && group->options.sync) {

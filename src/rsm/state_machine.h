@@ -29,6 +29,7 @@ struct zn_state_machine {
     uint64_t checksum; /* the running sum since the process began (cluster/divergence.h) */
     /* A state on disk had the entries up to here when it was opened or loaded. */
     uint64_t on_disk_index;
+    struct zn_version_at saved; /* from the label of the last snapshot that was opened */
     bool is_foreign;   /* a state on disk that belongs to another log, until it is replaced */
     uint32_t version;  /* of the program, in force as of the last applied entry */
     char refusal[256]; /* why the last result was ZMQNET_EAPPLY */

@@ -11,7 +11,7 @@
 struct backup_chunk {
     struct zn_chunk_read read; /* first */
     uint64_t token;
-    uint32_t bucket; /* of its owner's quota */
+    struct zn_pin_holder holder;
     uint8_t data[ZN_RAFT_MESSAGE_BYTES_MAX];
 };
 
@@ -45,7 +45,9 @@ static void on_chunk_read(struct zn_job *job)
         response.text_bytes = strlen(diag.text);
     }
     zn_respond(group->node, chunk->token, &response);
-    zn_quota_release(&group->backup_quotas, chunk->bucket, 1);
+    if (!chunk->read.has_more)
+        zn_pins_release(&group->snapshots.pins, chunk->holder);
+    zn_quota_release(&group->backup_quotas, chunk->holder.bucket, 1);
     free(chunk);
 }
 
@@ -55,18 +57,19 @@ static int not_yet(struct zmqnet_raft *group, uint64_t token)
     return zn_respond(group->node, token, &empty);
 }
 
-static int send_chunk(struct zmqnet_raft *group, uint64_t token, uint64_t index, uint64_t offset)
+static int send_chunk(struct zmqnet_raft *group, uint64_t token, struct zn_pin_holder holder,
+                      uint64_t index, uint64_t offset)
 {
-    zn_snapshots_hold_for_backup(&group->snapshots, index, group->now_us);
+    zn_snapshots_hold_for_backup(&group->snapshots, holder, index, group->now_us);
     /* Few at a time: the preallocation of the WAL waits behind them in the file worker. */
-    uint32_t bucket = zn_node_quota_bucket(group->node, token);
+    uint32_t bucket = holder.bucket;
     if (!zn_quota_allows(&group->backup_quotas, bucket, ZN_RAFT_BACKUP_CHUNKS_MAX))
         return not_yet(group, token);
     struct backup_chunk *chunk = malloc(sizeof *chunk);
     if (!chunk)
         return not_yet(group, token);
     zn_quota_charge(&group->backup_quotas, bucket, 1);
-    chunk->bucket = bucket;
+    chunk->holder = holder;
     chunk->token = token;
     chunk->read = (struct zn_chunk_read){
         .index = index,
@@ -94,8 +97,10 @@ static const char *why_unsaved(const struct zmqnet_raft *group)
     return "the state cannot be saved: see the replica's log";
 }
 
-static int send_first_chunk(struct zmqnet_raft *group, uint64_t token, uint64_t least_index)
+static int send_first_chunk(struct zmqnet_raft *group, uint64_t token, struct zn_pin_holder holder,
+                            uint64_t least_index)
 {
+    zn_pins_release(&group->snapshots.pins, holder); /* it may be starting over */
     uint64_t index = group->snapshots.latest_index;
     /* Under load, an ordinary snapshot of a state on disk follows the full one at once. */
     uint64_t full_index = zn_snapshots_recent_full(&group->snapshots, group->now_us);
@@ -105,8 +110,10 @@ static int send_first_chunk(struct zmqnet_raft *group, uint64_t token, uint64_t 
         index = ZN_LEADERLESS_BACKUP_INDEX;
     bool is_too_old = index < least_index;
     if (!is_too_old && zn_snapshot_take_ensure_full(group, index))
-        return send_chunk(group, token, index, 0);
-    if (zn_snapshot_take_has_failed(&group->snapshot_take))
+        return send_chunk(group, token, holder, index, 0);
+    uint64_t stopped_index = group->applier.stopped_index;
+    bool is_out_of_reach = stopped_index != 0 && least_index >= stopped_index;
+    if (is_out_of_reach || zn_snapshot_take_has_failed(&group->snapshot_take))
         return refuse(group, token, why_unsaved(group));
     if (is_too_old && least_index <= zn_group_applied_index(group))
         zn_snapshot_take_request(group, least_index);
@@ -119,9 +126,10 @@ static bool cannot_load(const struct zmqnet_raft *group)
     return group->applier.stopped_index != 0 && group->snapshots.is_load_due;
 }
 
-int zn_backup_serve_chunk(struct zmqnet_raft *group, uint64_t token, uint64_t index,
-                          uint64_t offset)
+int zn_backup_serve_chunk(struct zmqnet_raft *group, uint64_t token,
+                          const struct zn_log_request *request)
 {
+    uint64_t index = request->index;
     if (zn_recover_is_waiting(&group->recover))
         return refuse(group, token, "this replica cannot read its files: see its log");
     if (zn_group_is_stopped(group))
@@ -134,9 +142,15 @@ int zn_backup_serve_chunk(struct zmqnet_raft *group, uint64_t token, uint64_t in
         return refuse(group, token, "the state of this replica has diverged: ask another one");
     if (cannot_load(group))
         return refuse(group, token, "this replica cannot load its snapshot: see its messages");
-    if (offset == 0)
-        return send_first_chunk(group, token, index);
-    return send_chunk(group, token, index, offset);
+    const struct zn_pin_holder holder = {
+        .bucket = zn_node_quota_bucket(group->node, token),
+        .backup_id = request->backup_id != 0 ? request->backup_id : request->id.origin,
+    };
+    if (!zn_pins_admit(&group->snapshots.pins, holder, group->now_us))
+        return not_yet(group, token);
+    if (request->offset == 0)
+        return send_first_chunk(group, token, holder, index);
+    return send_chunk(group, token, holder, index, request->offset);
 }
 
 static enum zn_log_holding holding(const struct zmqnet_raft *group,

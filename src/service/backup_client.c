@@ -10,6 +10,7 @@
 #include "cluster/survivors.h"
 #include "node/module.h"
 #include "os/clock.h"
+#include "os/entropy.h"
 #include "os/poller.h"
 #include "zmqnet_raft.h"
 
@@ -18,6 +19,12 @@
 #define CHUNK_MS 30000 /* for a chunk, over a slow link */
 #define POLL_MS 50     /* for the replica's snapshot, and for the end of the caller's node */
 #define TRIES 3        /* a replica replaces a snapshot that has turned out bad */
+
+/* While another source is left. */
+#define FIRST_ROUND_MS 5000 /* instead of CHUNK_MS, in the first round */
+#define SNAPSHOT_MS 10000   /* for a source without a chunk; doubles with each round */
+#define DOUBLINGS_MAX 16
+#define LAST_PROBE_MS 10000 /* for a replica that has had its chance in the first round */
 
 static int fail(struct zn_backup *b, enum zn_backup_failure failure, int code, const char *why)
 {
@@ -34,6 +41,13 @@ static int fail_to_write(struct zn_backup *b)
 {
     b->error = errno;
     return fail(b, ZN_BACKUP_WRITE, ZMQNET_ESYSTEM, strerror(b->error));
+}
+
+static bool is_called_off(const struct zn_backup *b)
+{
+    const struct zn_backup_options *options = &b->options;
+    return zn_node_is_stopping(options->node) ||
+           (options->is_cancelled && options->is_cancelled(options->arg));
 }
 
 /* ---- requests ---- */
@@ -75,6 +89,7 @@ static int connect_to(struct zn_backup *b, const char *name)
         options.log_level = logger->level;
     }
     zmqnet_close(&b->client);
+    b->failure = ZN_BACKUP_LOCAL;
     int rc = zn_node_open_sibling(&b->client, node, options, &b->diag);
     if (rc != 0)
         return rc;
@@ -82,14 +97,14 @@ static int connect_to(struct zn_backup *b, const char *name)
     return rc == 0 ? 0 : fail_locally(b, rc);
 }
 
-/* As zmqnet_request(), but ends as soon as the caller's node does. */
+/* As zmqnet_request(), but ends as soon as the backup is called off. */
 static int request_as_client(struct zn_backup *b, const void *message, size_t bytes,
                              const struct zmqnet_call *call)
 {
     struct zmqnet_item item = {0};
     int rc = zmqnet_request_async(b->client, NULL, message, bytes, call, NULL, NULL);
     while (rc == 0) {
-        if (zn_node_is_stopping(b->options.node))
+        if (is_called_off(b))
             return ZMQNET_ECLOSED;
         rc = zmqnet_take(b->client, ZMQNET_QUEUE_RESULTS, &item, 1, POLL_MS);
     }
@@ -127,7 +142,7 @@ static int ask(struct zn_backup *b, struct zn_log_request request, uint32_t time
         rc = request_as_client(b, message, bytes, &call);
     else
         rc = zmqnet_request(node, zmqnet_node_name(node), message, bytes, &call, &b->receipt);
-    if (zn_node_is_stopping(node))
+    if (is_called_off(b))
         return fail_locally(b, ZMQNET_ECLOSED);
     if (!b->receipt)
         return fail_locally(b, rc);
@@ -148,11 +163,11 @@ static int ask_read_index(struct zn_backup *b)
     return rc;
 }
 
-static int ask_position(struct zn_backup *b, const char *name)
+static int ask_position(struct zn_backup *b, const char *name, uint32_t timeout_ms)
 {
     int rc = connect_to(b, name);
     if (rc == 0)
-        rc = ask(b, (struct zn_log_request){.operation = ZN_LOG_POSITION}, SURVIVOR_MS);
+        rc = ask(b, (struct zn_log_request){.operation = ZN_LOG_POSITION}, timeout_ms);
     return rc;
 }
 
@@ -162,7 +177,7 @@ static int choose_survivor(struct zn_backup *b, const zmqnet_peers *peers)
     struct zn_backup_survivors *all = &b->survivors;
     size_t n = zmqnet_peers_count(peers);
     for (size_t i = 0; i < n; i++) {
-        int rc = ask_position(b, zmqnet_peers_get(peers, i)->name);
+        int rc = ask_position(b, zmqnet_peers_get(peers, i)->name, SURVIVOR_MS);
         if (rc != 0)
             return rc;
         all->has_answered[i] = b->response.status == 0;
@@ -180,6 +195,99 @@ static int choose_survivor(struct zn_backup *b, const zmqnet_peers *peers)
     return 0;
 }
 
+/* Among survivors, only one with the same entries may stand in: any other would lose some. */
+static bool may_stand_in(const struct zn_backup *b, size_t i)
+{
+    const struct zn_backup_survivors *all = &b->survivors;
+    if (!b->client || b->options.from || zn_node_has_via(b->options.node))
+        return false;
+    if (all->n == 0)
+        return true;
+    const struct zn_log_position *chosen = &all->positions[all->chosen];
+    return all->positions[i].log_id == chosen->log_id &&
+           !zn_survivors_is_ahead(chosen, &all->positions[i]);
+}
+
+static void list_sources(struct zn_backup *b, const char *first)
+{
+    struct zn_backup_sources *sources = &b->sources;
+    for (size_t i = 0; i < zmqnet_peers_count(sources->peers); i++) {
+        sources->is_left[i] = may_stand_in(b, i);
+        if (strcmp(zmqnet_peers_get(sources->peers, i)->name, first) == 0)
+            sources->current = i;
+    }
+}
+
+static size_t round_of(const struct zn_backup_sources *sources)
+{
+    return sources->steps_n / zmqnet_peers_count(sources->peers);
+}
+
+static bool has_other_source(const struct zn_backup_sources *sources)
+{
+    for (size_t i = 0; i < zmqnet_peers_count(sources->peers); i++)
+        if (i != sources->current && sources->is_left[i])
+            return true;
+    return false;
+}
+
+/* Whether the same request may well succeed later. */
+static bool is_transient(int status)
+{
+    return status == ZMQNET_EUNKNOWN || status == ZMQNET_ENEVERSENT || status == ZMQNET_ENOLEADER ||
+           status == ZMQNET_EFULL;
+}
+
+/* Connects `probe` to a replica. Returns 0 if that is as good a source as the first one was. */
+static int probe_source(struct zn_backup *probe, const struct zn_backup *b, const char *name)
+{
+    const struct zn_log_response *response = &probe->response;
+    uint32_t timeout_ms = round_of(&b->sources) == 0 ? LEADER_MS : LAST_PROBE_MS;
+    int rc = ask_position(probe, name, timeout_ms);
+    if (rc != 0 || response->status != 0)
+        return rc != 0 ? rc : response->status;
+    bool has_state = response->holds == ZN_LOG_HOLDS_STATE ||
+                     (response->holds == ZN_LOG_HOLDS_DISPUTED_STATE && b->is_disputed) ||
+                     (response->holds == ZN_LOG_HOLDS_STOPPED_STATE && !b->is_confirmed);
+    if (!has_state)
+        return ZMQNET_ESTATE;
+    if (!b->is_confirmed)
+        return 0;
+    rc = ask(probe, (struct zn_log_request){.operation = ZN_LOG_READ_INDEX}, timeout_ms);
+    return rc != 0 ? rc : response->status;
+}
+
+/* After a failure of the source: goes on to the next one. If there is none, that failure stands,
+ * since it says more than those of the probes. */
+static int fail_over(struct zn_backup *b)
+{
+    struct zn_backup_sources *sources = &b->sources;
+    while (sources->is_left[sources->current] || has_other_source(sources)) {
+        sources->current = (sources->current + 1) % zmqnet_peers_count(sources->peers);
+        sources->steps_n++;
+        if (!sources->is_left[sources->current])
+            continue;
+        const char *name = zmqnet_peers_get(sources->peers, sources->current)->name;
+        struct zn_backup probe = {.options = b->options};
+        int rc = probe_source(&probe, b, name);
+        if (b->index == 0 && b->is_confirmed && rc == 0)
+            b->index = probe.response.index;
+        zn_backup_close(&probe);
+        if (rc == ZMQNET_ECLOSED)
+            return fail_locally(b, rc);
+        if (rc == 0) {
+            if (b->options.on_failover && b->via[0] != '\0' && strcmp(b->via, name) != 0)
+                b->options.on_failover(name);
+            snprintf(b->via, sizeof b->via, "%s", name);
+            return connect_to(b, name);
+        }
+        /* Without any source so far, the name of the log is probably wrong: no second round. */
+        sources->is_left[sources->current] =
+            is_transient(rc) && round_of(sources) == 0 && b->via[0] != '\0';
+    }
+    return b->diag.code;
+}
+
 /* The replica runs and has the log, but cannot confirm that it is up to date. */
 static bool is_unconfirmed(const struct zn_backup *b)
 {
@@ -191,6 +299,8 @@ static bool is_unconfirmed(const struct zn_backup *b)
 int zn_backup_choose(struct zn_backup *b)
 {
     const struct zn_log_response *response = &b->response;
+    b->id = zn_rand_incarnation();
+    b->sources.peers = zmqnet_node_peers(b->options.node);
     int rc = connect_to(b, b->options.from);
     if (rc == 0)
         rc = ask_read_index(b);
@@ -202,64 +312,120 @@ int zn_backup_choose(struct zn_backup *b)
         b->is_confirmed = true;
         b->index = response->index;
         snprintf(b->via, sizeof b->via, "%s", b->receipt->via);
+    } else if (is_bad_name && b->options.log) { /* the others may have this log */
+        b->is_confirmed = true;
+        fail_by_response(b);
+        list_sources(b, b->receipt->via);
+        return fail_over(b);
     } else if (b->options.survivors && !is_bad_name) {
-        zmqnet_peers *peers = zmqnet_node_peers(b->options.node);
-        rc = choose_survivor(b, peers);
-        zmqnet_peers_free(&peers);
+        rc = choose_survivor(b, b->sources.peers);
     } else if (b->options.from && is_unconfirmed(b)) {
         b->is_diverged = response->status == ZMQNET_EDIFFERS;
         snprintf(b->via, sizeof b->via, "%s", b->options.from);
     } else {
         rc = fail_by_response(b);
     }
-    if (rc == 0)
-        rc = ask_position(b, b->via);
+    if (rc != 0)
+        return rc;
+    list_sources(b, b->via);
+    rc = ask_position(b, b->via, SURVIVOR_MS);
     b->is_disputed = rc == 0 && response->holds == ZN_LOG_HOLDS_DISPUTED_STATE;
     return rc;
 }
 
 /* ---- the transfer ---- */
 
-/* Only a file can be rewound: a stream fails once anything has been written. */
-static int restart_transfer(struct zn_backup *b, struct zn_destination *to,
-                            enum zn_backup_failure failure, const char *why, size_t why_bytes)
+/* Asks until `response` has the chunk. Gives up sooner if another source can take over. */
+static int ask_chunk(struct zn_backup *b, const struct zn_destination *to, uint64_t offset)
 {
-    b->restarts_n++;
-    if (b->restarts_n == TRIES || (b->check.offset > 0 && to->is_stream)) {
-        b->failure = failure;
-        return zn_error_set(&b->diag, ZMQNET_EPROTO, "%.*s", (int)why_bytes, why);
+    const struct zn_log_response *response = &b->response;
+    struct zn_log_request request = {
+        .operation = ZN_LOG_BACKUP_CHUNK, .offset = offset, .backup_id = b->id};
+    if (b->is_confirmed)
+        request.index = offset == 0 ? b->index : b->check.header.of.index;
+    bool may_leave = has_other_source(&b->sources) && !(to->is_stream && offset > 0);
+    size_t round = round_of(&b->sources);
+    uint64_t wait_us = SNAPSHOT_MS * ZN_MS << (round < DOUBLINGS_MAX ? round : DOUBLINGS_MAX);
+    uint64_t stalled_us = may_leave ? zn_clock_us() + wait_us : UINT64_MAX;
+    for (;;) {
+        if (b->options.on_progress)
+            b->options.on_progress();
+        int rc = ask(b, request, may_leave && round == 0 ? FIRST_ROUND_MS : CHUNK_MS);
+        if (rc != 0)
+            return rc;
+        if (response->status != 0 && response->may_retry && response->text_bytes > 0) {
+            b->failure = ZN_BACKUP_BAD_SNAPSHOT;
+            return zn_error_set(&b->diag, ZMQNET_EPROTO, "%.*s", (int)response->text_bytes,
+                                response->text);
+        }
+        if (response->status != 0)
+            return fail_by_response(b);
+        if (response->reply_bytes > 0)
+            return 0;
+        if (zn_clock_us() >= stalled_us)
+            return fail(b, ZN_BACKUP_STALLED, ZMQNET_EUNKNOWN, "its snapshot is not ready");
+        zn_poll_readable(-1, POLL_MS);
     }
-    if (!to->is_stream && zn_fs_ftruncate(to->fd, 0) != 0)
-        return fail_to_write(b);
-    b->check = (struct zn_snapshot_check){0};
+}
+
+/* The last checksum covers the whole payload. */
+static bool is_same_file(const struct zn_snapshot_header *a, const struct zn_snapshot_header *b)
+{
+    return a->of.index == b->of.index && a->of.bytes == b->of.bytes &&
+           a->last_checksum == b->last_checksum;
+}
+
+/* One try at one source. Its first chunk tells whether what has been written is of any use. */
+static int transfer(struct zn_backup *b, struct zn_destination *to)
+{
+    const struct zn_log_response *response = &b->response;
+    struct zn_snapshot_check check = {0};
+    do {
+        uint64_t offset = check.offset;
+        struct zn_fault fault;
+        int rc = ask_chunk(b, to, offset);
+        if (rc != 0)
+            return rc;
+        if (zn_snapshot_check_chunk(&check, response->reply, response->reply_bytes, "", &fault) !=
+            0)
+            return fail(b, offset == 0 ? ZN_BACKUP_BAD_HEADER : ZN_BACKUP_BAD_CHUNK, ZMQNET_EPROTO,
+                        fault.what);
+        if (offset < b->check.offset) {
+            if (is_same_file(&check.header, &b->check.header)) {
+                check = b->check;
+                continue;
+            }
+            if (to->is_stream)
+                return fail(b, ZN_BACKUP_BAD_SNAPSHOT, ZMQNET_ESTATE,
+                            "the transfer was interrupted, and a stream cannot start over");
+            if (zn_fs_ftruncate(to->fd, 0) != 0)
+                return fail_to_write(b);
+        }
+        if (zn_destination_write(to, response->reply, response->reply_bytes, offset) != 0)
+            return fail_to_write(b);
+        b->check = check;
+    } while (check.offset < check.header.of.bytes);
     return 0;
 }
 
-static int fetch_chunk(struct zn_backup *b, struct zn_destination *to)
+static int transfer_from_any(struct zn_backup *b, struct zn_destination *to)
 {
-    const struct zn_log_response *response = &b->response;
-    uint64_t offset = b->check.offset;
-    struct zn_log_request request = {.operation = ZN_LOG_BACKUP_CHUNK, .offset = offset};
-    if (b->is_confirmed)
-        request.index = offset == 0 ? b->index : b->check.header.of.index;
-    int rc = ask(b, request, CHUNK_MS);
-    if (rc != 0)
-        return rc;
-    if (response->status != 0 && response->may_retry && response->text_bytes > 0)
-        return restart_transfer(b, to, ZN_BACKUP_BAD_SNAPSHOT, response->text,
-                                response->text_bytes);
-    if (response->status != 0)
-        return fail_by_response(b);
-    size_t bytes = response->reply_bytes;
-    if (bytes == 0) {
-        zn_poll_readable(-1, POLL_MS);
-        return 0;
+    struct zn_backup_sources *sources = &b->sources;
+    for (;;) {
+        int rc = transfer(b, to);
+        if (rc == 0 || b->failure == ZN_BACKUP_LOCAL || b->failure == ZN_BACKUP_WRITE)
+            return rc;
+        if (rc == ZMQNET_EPROTO && ++b->restarts_n < TRIES)
+            continue;
+        bool may_be_slow =
+            b->failure == ZN_BACKUP_STALLED || (is_transient(rc) && round_of(sources) == 0);
+        if (!may_be_slow || !has_other_source(sources))
+            sources->is_left[sources->current] = false;
+        rc = fail_over(b);
+        if (rc != 0)
+            return rc;
+        b->restarts_n = 0;
     }
-    struct zn_fault fault;
-    if (zn_snapshot_check_chunk(&b->check, response->reply, bytes, "", &fault) != 0)
-        return restart_transfer(b, to, offset == 0 ? ZN_BACKUP_BAD_HEADER : ZN_BACKUP_BAD_CHUNK,
-                                fault.what, strlen(fault.what));
-    return zn_destination_write(to, response->reply, bytes, offset) == 0 ? 0 : fail_to_write(b);
 }
 
 static int read_back(struct zn_backup *b, const struct zn_destination *to)
@@ -283,13 +449,9 @@ static int read_back(struct zn_backup *b, const struct zn_destination *to)
 
 int zn_backup_fetch(struct zn_backup *b, struct zn_destination *to)
 {
-    while (b->check.offset == 0 || b->check.offset < b->check.header.of.bytes) {
-        if (b->options.on_progress)
-            b->options.on_progress();
-        int rc = fetch_chunk(b, to);
-        if (rc != 0)
-            return rc;
-    }
+    int rc = transfer_from_any(b, to);
+    if (rc != 0)
+        return rc;
     if (zn_destination_sync(to) != 0)
         return fail_to_write(b);
     struct stat file;
@@ -303,6 +465,7 @@ int zn_backup_fetch(struct zn_backup *b, struct zn_destination *to)
 void zn_backup_close(struct zn_backup *b)
 {
     zmqnet_receipt_free(&b->receipt);
+    zmqnet_peers_free(&b->sources.peers);
     zmqnet_close(&b->client);
 }
 
@@ -326,6 +489,8 @@ static int back_up_to_file(struct zn_backup *b, struct zn_destination *to, const
                     "its state differs from that of another member; `zmqnet backup -n NAME` takes "
                     "the one that you trust");
     rc = zn_backup_fetch(b, to);
+    if (rc == 0 && is_called_off(b))
+        rc = fail_locally(b, ZMQNET_ECLOSED);
     if (rc == 0 && zn_destination_publish(to) != 0)
         rc = fail_to_write(b);
     return rc;
@@ -333,6 +498,13 @@ static int back_up_to_file(struct zn_backup *b, struct zn_destination *to, const
 
 int zmqnet_raft_backup(zmqnet_node *node, const char *log, const char *path, uint32_t timeout_ms,
                        uint64_t *index, struct zmqnet_diag *diag)
+{
+    return zmqnet_raft_backup_until(node, log, path, timeout_ms, NULL, NULL, index, diag);
+}
+
+int zmqnet_raft_backup_until(zmqnet_node *node, const char *log, const char *path,
+                             uint32_t timeout_ms, bool (*is_cancelled)(void *arg), void *arg,
+                             uint64_t *index, struct zmqnet_diag *diag)
 {
     struct zmqnet_diag unread;
     if (!diag)
@@ -350,7 +522,8 @@ int zmqnet_raft_backup(zmqnet_node *node, const char *log, const char *path, uin
     if (rc != 0)
         return zn_error_set(diag, rc, "%s", zmqnet_error_text(rc));
 
-    struct zn_backup b = {.options = {.node = node, .log = log}};
+    struct zn_backup b = {
+        .options = {.node = node, .log = log, .is_cancelled = is_cancelled, .arg = arg}};
     if (timeout_ms != 0)
         b.options.deadline_us = zn_clock_us() + timeout_ms * ZN_MS;
     struct zn_destination to;

@@ -10,6 +10,11 @@
  * also serves one while there is no leader: after a permanent loss of quorum, that is the best that
  * is left. `survivors` finds the replica that has most (cluster/survivors.h).
  *
+ * Unless the caller has named the source, the backup fails over to the other replicas in turn. One
+ * that refuses is given up. One that stalls may only be slow, so it gets more time in the next
+ * round. The transfer goes on where it was if the next source has the same file, and else starts
+ * over, which a stream cannot.
+ *
  * The functions block. They return 0, or the code of `diag`.
  */
 #ifndef ZN_SERVICE_BACKUP_CLIENT_H
@@ -29,11 +34,15 @@ struct zn_backup_options {
     bool shares_logger;        /* that of the client may be called outside of its loop */
     uint64_t deadline_us;      /* 0: none */
     void (*on_progress)(void); /* before each chunk; may be NULL */
+    void (*on_failover)(const char *to); /* `via` and `diag` say from whom, and why; may be NULL */
+    bool (*is_cancelled)(void *arg);     /* may be NULL */
+    void *arg;
 };
 
 enum zn_backup_failure {
     ZN_BACKUP_LOCAL,   /* no memory, a closed node, the deadline */
     ZN_BACKUP_REQUEST, /* see `receipt` and `response` */
+    ZN_BACKUP_STALLED, /* the replica answers, but has no chunk */
     ZN_BACKUP_NO_SURVIVOR,
     ZN_BACKUP_SURVIVORS_TIE,
     ZN_BACKUP_BAD_SNAPSHOT, /* the replica has lost it, or cannot read it */
@@ -52,6 +61,13 @@ struct zn_backup_survivors {
     struct zn_log_position positions[ZN_REPLICAS_MAX];
 };
 
+struct zn_backup_sources {
+    zmqnet_peers *peers;
+    bool is_left[ZN_REPLICAS_MAX]; /* it may still give the backup */
+    size_t current;
+    size_t steps_n; /* from one replica to the next; once around is a round */
+};
+
 /* The caller sets the options, and all else to zero. */
 struct zn_backup {
     struct zn_backup_options options;
@@ -65,9 +81,11 @@ struct zn_backup {
     bool is_diverged;          /* the state differs from that of a majority */
     bool is_disputed;          /* from that of another member, and no majority says who is right */
     struct zn_backup_survivors survivors;
+    struct zn_backup_sources sources;
 
+    uint64_t id;
     struct zn_snapshot_check check; /* of what has been written */
-    int restarts_n;
+    int restarts_n;                 /* at this source */
 
     enum zn_backup_failure failure;
     struct zmqnet_diag diag; /* the reason, without the name of the replica or file */
@@ -77,7 +95,7 @@ struct zn_backup {
 int zn_backup_choose(struct zn_backup *b);
 /* `to` is open. */
 int zn_backup_fetch(struct zn_backup *b, struct zn_destination *to);
-/* In any case. All but `receipt` and `response` can still be read. */
+/* In any case. All but `receipt`, `response` and `sources` can still be read. */
 void zn_backup_close(struct zn_backup *b);
 
 #endif

@@ -232,13 +232,12 @@ static int serve(const struct incoming *in)
     struct zmqnet_raft *group = in->group;
     const struct zn_log_request *request = &in->request;
     switch (request->operation) {
-    case ZN_LOG_BACKUP_CHUNK:
-        return zn_backup_serve_chunk(group, in->token, request->index, request->offset);
+    case ZN_LOG_BACKUP_CHUNK: return zn_backup_serve_chunk(group, in->token, request);
     case ZN_LOG_POSITION: return zn_backup_serve_position(group, in->token);
     case ZN_LOG_ACCEPT:
         return zn_checksums_accept(group, in->token, request->index, request->last_index);
     case ZN_LOG_ENTRY:
-        if (zn_diff_answer(group, in->token, request->index))
+        if (zn_diff_answer(group, in->token, request->index, charge_for(in)))
             return ZMQNET_LATER;
         if (zn_group_is_stopped(group))
             return refuse(in, ZMQNET_ESTATE, "the log has stopped there: see its messages");
@@ -289,12 +288,14 @@ static int refuse_name(zmqnet_node *node, const struct zn_groups *groups, const 
         if (is_meant) /* and closed: the other replicas go on */
             return ZMQNET_CODE_TRY_ANOTHER;
         if (!groups->all[i]->is_detached)
-            zn_names_add(names, *name ? name : "\"\"");
+            zn_names_add(names, *name ? name : "one without a name");
     }
     char why[ZN_LOG_TEXT_MAX];
     if (names[0] == '\0')
         return ZMQNET_CODE_TRY_ANOTHER;
-    if (request->has_name)
+    if (request->has_name && request->name[0] == '\0')
+        snprintf(why, sizeof why, "it has no log without a name, but %.400s", names);
+    else if (request->has_name)
         snprintf(why, sizeof why, "it has no log \"%s\", but %.400s", request->name, names);
     else
         snprintf(why, sizeof why, "it has several logs: %.400s", names);

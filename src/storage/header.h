@@ -13,7 +13,8 @@
 #include "base/le64.h"
 #include "storage/fault.h"
 
-#define ZN_FORMAT_VERSION 2 /* 1 was that of zmqnet 0.1.0, without stamps */
+#define ZN_FORMAT_VERSION 3
+#define ZN_FORMAT_OF_0_2 2 /* only its snapshots are read. Format 1, of 0.1.0, had no stamps */
 #define ZN_MAGIC_BYTES 8u
 #define ZN_CHECKSUM_BYTES 8u
 #define ZN_STAMP_BYTES 24u
@@ -32,6 +33,11 @@ int zn_stamp_check(const uint8_t *header, const char *magic, const char *file,
                    struct zn_fault *fault);
 int zn_header_check(const uint8_t *header, size_t bytes, const char *magic, const char *file,
                     struct zn_fault *fault);
+
+static inline uint64_t zn_stamp_format(const uint8_t *header)
+{
+    return zn_le64_get(header + ZN_MAGIC_BYTES);
+}
 
 /* One field after the other. */
 static inline void zn_field_put(uint8_t **at, uint64_t value)

@@ -145,6 +145,8 @@ static void judge_snapshot(struct zn_inspection *x, const struct zn_snapshot_rea
 {
     x->snapshot = reader->header.of;
     x->term = x->snapshot.term;
+    x->names_log = reader->names_log;
+    memcpy(x->log, reader->label.log, sizeof x->log);
     set_configuration(x, reader->members);
     judge(x, reader->input.name, ZN_VERDICT_SOUND, "%" PRIu64 " bytes%s", x->snapshot.bytes,
           reader->is_format_1 ? "; of zmqnet 0.1.0, so its index and term are unchecked" : "");

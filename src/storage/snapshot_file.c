@@ -9,6 +9,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
+#include "base/names.h"
 #include "storage/header.h"
 #include "zmqnet_raft.h"
 
@@ -17,8 +18,11 @@
 #define BLOCK_DATA_BYTES (BLOCK_BYTES - ZN_CHECKSUM_BYTES)
 #define STREAM_BUFFER_BYTES 8192u
 
-/* After the configuration there may be this, plus the length of the unapplied entries. */
+/* The sections after the configuration begin with their mark plus their length. One that is empty,
+ * or all zero, is left out. */
+#define LABEL_MARK (UINT64_C(1) << 62)
 #define UNAPPLIED_MARK (UINT64_C(1) << 63)
+#define LABEL_NUMBERS_BYTES 16u /* before the name */
 
 /* Index, term, the length of the file, and a checksum of the payload, which follows as it is. */
 #define FORMAT_1_HEADER_BYTES 32u
@@ -154,9 +158,23 @@ static void write_section(struct zn_snapshot_writer *w, uint64_t mark, const voi
     stream_write(w, data, bytes);
 }
 
+static void write_label(struct zn_snapshot_writer *w, const struct zn_snapshot_label *label)
+{
+    size_t name_bytes = strlen(label->log);
+    if (name_bytes == 0 && label->state.version == 0)
+        return;
+    uint8_t data[LABEL_NUMBERS_BYTES + ZN_NAME_MAX];
+    uint8_t *at = data;
+    zn_field_put(&at, label->state.index);
+    zn_field_put(&at, label->state.version);
+    memcpy(at, label->log, name_bytes);
+    write_section(w, LABEL_MARK, data, LABEL_NUMBERS_BYTES + name_bytes);
+}
+
 int zn_snapshot_write(struct zn_snapshot_writer *w, const struct zn_snapshot_contents *contents)
 {
     write_section(w, 0, contents->members->body, contents->members->bytes);
+    write_label(w, &contents->label);
     if (contents->unapplied && contents->unapplied->n > 0)
         write_section(w, UNAPPLIED_MARK, contents->unapplied->data, contents->unapplied->n);
     bool is_saved = contents->save(w->stream, contents->arg) == 0;
@@ -223,8 +241,11 @@ static int read_header(struct zn_snapshot_reader *r, bool is_backup, struct zn_f
         return 0;
     if (is_backup && bytes >= ZN_MAGIC_BYTES &&
         memcmp(data, ZN_MAGIC_SNAPSHOT, ZN_MAGIC_BYTES) != 0)
-        return zn_fault_corrupt(fault, name, "it has no header of a backup (is it compressed?)");
+        return zn_fault_corrupt(fault, name,
+                                "it does not begin as a backup does (if it is compressed or "
+                                "encrypted, unpack it first)");
     rc = zn_snapshot_header_decode(data, bytes, &r->header, name, fault);
+    r->names_log = rc == 0 && zn_stamp_format(data) != ZN_FORMAT_OF_0_2;
     if (rc == 0 && r->header.of.bytes != r->input.bytes)
         return zn_fault_corrupt(fault, name, "it has %" PRIu64 " bytes instead of %" PRIu64,
                                 r->input.bytes, r->header.of.bytes);
@@ -408,7 +429,7 @@ static bool read_exactly(struct zn_snapshot_reader *r, void *to, size_t bytes)
     return stream_read(r, to, bytes) == (ssize_t)bytes;
 }
 
-/* Both return 0, ZMQNET_ENOMEM or ZMQNET_EPROTO. r->failed may know better. */
+/* These three return 0, ZMQNET_ENOMEM or ZMQNET_EPROTO. r->failed may know better. */
 static int read_configuration(struct zn_snapshot_reader *r)
 {
     uint8_t length[8];
@@ -421,6 +442,30 @@ static int read_configuration(struct zn_snapshot_reader *r)
     if (!read_exactly(r, r->members->body, r->members->bytes) ||
         !zn_raft_configuration_decode(r->members, &members))
         return ZMQNET_EPROTO;
+    return 0;
+}
+
+static int read_label(struct zn_snapshot_reader *r)
+{
+    uint8_t mark[8];
+    uint64_t before = r->position;
+    if (!read_exactly(r, mark, sizeof mark) || zn_le64_get(mark) - LABEL_MARK > UINT32_MAX) {
+        r->position = before; /* there is none */
+        return 0;
+    }
+    uint64_t bytes = zn_le64_get(mark) - LABEL_MARK;
+    uint8_t data[LABEL_NUMBERS_BYTES + ZN_NAME_MAX];
+    if (bytes < LABEL_NUMBERS_BYTES || bytes > sizeof data || !read_exactly(r, data, (size_t)bytes))
+        return ZMQNET_EPROTO;
+    const uint8_t *at = data;
+    struct zn_snapshot_label label = {.state.index = zn_field_get(&at)};
+    uint64_t version = zn_field_get(&at);
+    size_t name_bytes = (size_t)bytes - LABEL_NUMBERS_BYTES;
+    memcpy(label.log, at, name_bytes);
+    if (version > UINT32_MAX || strlen(label.log) != name_bytes || !zn_name_is_valid(label.log))
+        return ZMQNET_EPROTO;
+    label.state.version = (uint32_t)version;
+    r->label = label;
     return 0;
 }
 
@@ -444,6 +489,8 @@ int zn_snapshot_begin_payload(struct zn_snapshot_reader *r, struct zn_fault *fau
 {
     assert(!r->stream && r->position == 0);
     int rc = read_configuration(r);
+    if (rc == 0 && r->names_log)
+        rc = read_label(r);
     if (rc == 0)
         rc = read_unapplied(r);
     if (r->failed.code != 0) {
@@ -456,4 +503,12 @@ int zn_snapshot_begin_payload(struct zn_snapshot_reader *r, struct zn_fault *fau
         r->stream =
             fopencookie(r, "r", (cookie_io_functions_t){.read = stream_read, .seek = stream_seek});
     return r->stream ? 0 : zn_fault_io(fault, r->input.name, ENOMEM);
+}
+
+struct zn_program zn_snapshot_program(const struct zn_snapshot_reader *r)
+{
+    struct zn_program program = zn_raft_configuration_program(r->members);
+    if (program.version < r->label.state.version)
+        program.version = r->label.state.version;
+    return program;
 }

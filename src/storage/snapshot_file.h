@@ -7,7 +7,8 @@
  *
  * Each block has a checksum, so that no reader passes on a byte before it is verified. The
  * checksum of one block is the seed of the next, and the header has the last one: so blocks of
- * different files do not fit together. The payload is the configuration, then the caller's bytes.
+ * different files do not fit together. The payload is the configuration, the label, and then the
+ * caller's bytes.
  */
 #ifndef ZN_STORAGE_SNAPSHOT_FILE_H
 #define ZN_STORAGE_SNAPSHOT_FILE_H
@@ -34,6 +35,20 @@ void zn_snapshot_header_encode(const struct zn_snapshot_header *header,
 /* From the first bytes of a file. */
 int zn_snapshot_header_decode(const uint8_t *data, size_t bytes, struct zn_snapshot_header *header,
                               const char *file, struct zn_fault *fault);
+
+/* This version of the program is in force at this entry. All zero: nothing is known. */
+struct zn_version_at {
+    uint64_t index;
+    uint32_t version;
+};
+
+/* What the configuration does not say about a snapshot. */
+struct zn_snapshot_label {
+    char log[ZN_NAME_MAX + 1]; /* its name */
+    /* Of the program's state, if that is above version 1. A state on disk may be ahead of the
+     * snapshot, and so of its configuration. */
+    struct zn_version_at state;
+};
 
 /* ---- a file that arrives in chunks ---- */
 
@@ -66,6 +81,7 @@ int zn_snapshot_writer_open(struct zn_snapshot_writer *writer, int dir, struct z
 struct zn_snapshot_contents {
     uint64_t index, term, log_id;
     const struct zn_raft_command *members;
+    struct zn_snapshot_label label;
     const struct zn_bytes *unapplied; /* of a backup without a leader: WAL records; may be NULL */
     int (*save)(FILE *to, void *arg); /* writes the rest; returns 0 on success */
     void *arg;
@@ -87,9 +103,11 @@ struct zn_snapshot_reader {
     struct zn_snapshot_header header;
     uint64_t id;      /* a hash of the header, which tells backups apart */
     bool is_format_1; /* a backup of zmqnet 0.1.0: index and term have no checksum */
+    bool names_log;   /* not before format 3 */
 
     /* After zn_snapshot_begin_payload(). */
     struct zn_raft_command *members;
+    struct zn_snapshot_label label;
     struct zn_bytes unapplied;
     FILE *stream;           /* the rest of the payload, verified as it is read; seekable */
     struct zn_fault failed; /* why a read of the stream has failed; code 0: none has */
@@ -115,5 +133,7 @@ int zn_snapshot_read_chunk(struct zn_snapshot_reader *reader, uint64_t offset, s
 /* Verifies the whole file. For format 1 this is the only check. */
 int zn_snapshot_verify(struct zn_snapshot_reader *reader, struct zn_fault *fault);
 int zn_snapshot_begin_payload(struct zn_snapshot_reader *reader, struct zn_fault *fault);
+/* After that: the program, and the version of it that the snapshot needs. */
+struct zn_program zn_snapshot_program(const struct zn_snapshot_reader *reader);
 
 #endif

@@ -4,7 +4,9 @@
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <string.h>
 
+#include "base/names.h"
 #include "base/simulation.h"
 #include "os/file.h"
 
@@ -222,6 +224,7 @@ static int write_copy(const struct zn_datadir *dir, struct zn_snapshot_reader *b
                                                   .term = backup->header.of.term,
                                                   .log_id = backup->header.log_id,
                                                   .members = no_members,
+                                                  .label = backup->label,
                                                   .unapplied = &backup->unapplied,
                                                   .save = copy_stream,
                                                   .arg = backup->stream};
@@ -238,7 +241,7 @@ static int copy_backup(const struct zn_datadir *dir, struct zn_snapshot_reader *
                        struct zn_fault *fault)
 {
     const struct zn_raft_configuration conf = {
-        .program = zn_raft_configuration_program(backup->members),
+        .program = zn_snapshot_program(backup),
     };
     struct zn_raft_command *no_members = zn_raft_configuration_encode(&conf);
     if (!no_members)
@@ -249,22 +252,35 @@ static int copy_backup(const struct zn_datadir *dir, struct zn_snapshot_reader *
 }
 
 static int check_backup(struct zn_snapshot_reader *backup, const char *path,
-                        const struct zn_program *restorer, struct zn_fault *fault)
+                        const struct zn_restorer *restorer, struct zn_fault *fault)
 {
     int rc = zn_snapshot_verify(backup, fault);
     if (rc == 0)
         rc = zn_snapshot_begin_payload(backup, fault);
-    if (rc != 0 || !restorer)
+    if (rc != 0)
         return rc;
-    const struct zn_program program = zn_raft_configuration_program(backup->members);
-    if (zn_program_is_other(&program, restorer->name))
-        return zn_fault_refused(fault, path, "a backup of the program %s: restore it with that one",
-                                zn_program_text(program.name));
-    if (program.version > restorer->version)
+    bool is_other_log = backup->names_log && strcmp(backup->label.log, restorer->log) != 0;
+    if (is_other_log && !restorer->takes_other_log)
+        return zn_fault_refused(fault, path,
+                                "it is a backup of %s, and this is %s: restore the right file; or, "
+                                "to rename the log, set the option `restore_other_log`",
+                                zn_name_phrase("log", backup->label.log).text,
+                                zn_name_phrase("log", restorer->log).text);
+    const struct zn_program *loader = restorer->program;
+    if (!loader)
+        return 0;
+    const struct zn_program program = zn_snapshot_program(backup);
+    if (zn_program_is_other(&program, loader->name))
+        return zn_fault_refused(
+            fault, path,
+            "it is a backup of %s, and this is %s: restore it with the program that made it",
+            zn_name_phrase("program", program.name).text,
+            zn_name_phrase("program", loader->name).text);
+    if (program.version > loader->version)
         return zn_fault_refused(fault, path,
                                 "a backup of version %u of the program, and this is version %u: "
                                 "restore it with a later one",
-                                program.version, restorer->version);
+                                program.version, loader->version);
     return 0;
 }
 
@@ -286,13 +302,14 @@ int zn_snapshot_undo_restore(struct zn_datadir *dir, struct zn_fault *fault)
 
 /* The storage id stays: the first configuration may have it from an earlier start. */
 static int restore(struct zn_datadir *dir, struct zn_snapshot_reader *backup, const char *path,
-                   const struct zn_program *restorer, struct zn_fault *fault)
+                   const struct zn_restorer *restorer, struct zn_fault *fault)
 {
     struct zn_snapshot_header header;
     /* First, so that what an interruption leaves does not pass for a new directory. */
     int rc = zn_datadir_set_knows_of_log(dir, fault);
     if (rc == 0)
         rc = check_backup(backup, path, restorer, fault);
+    snprintf(backup->label.log, sizeof backup->label.log, "%s", restorer->log); /* of the copy */
     if (rc == 0)
         rc = copy_backup(dir, backup, fault);
     if (rc == 0)
@@ -311,8 +328,9 @@ static int restore(struct zn_datadir *dir, struct zn_snapshot_reader *backup, co
     return rc;
 }
 
-int zn_snapshot_restore(struct zn_datadir *dir, const char *path, const struct zn_program *restorer,
-                        bool *is_format_1, struct zn_fault *fault)
+int zn_snapshot_restore(struct zn_datadir *dir, const char *path,
+                        const struct zn_restorer *restorer, bool *is_format_1,
+                        struct zn_fault *fault)
 {
     const struct zn_manifest *manifest = &dir->manifest;
     struct zn_snapshot_reader backup;
@@ -325,9 +343,10 @@ int zn_snapshot_restore(struct zn_datadir *dir, const char *path, const struct z
         *is_format_1 = backup.is_format_1;
         rc = restore(dir, &backup, path, restorer, fault);
     } else if (rc == 0 && manifest->origin.backup_id != backup.id) {
-        rc = zn_fault_refused(fault, "",
-                              "the directory has a log already, which has not begun with this "
-                              "backup: start without --restore, or keep it and name a new one");
+        rc = zn_fault_refused(
+            fault, "",
+            "the directory has a log already, which has not begun with this "
+            "backup: start without the option `restore`, or keep the directory and name a new one");
     }
     zn_snapshot_close(&backup);
     return rc;

@@ -44,11 +44,18 @@ struct zn_raft_partial_snapshot zn_snapshot_resume(struct zn_datadir *dir);
 
 /* ---- from a backup ---- */
 
+struct zn_restorer {
+    const char *log;      /* the name of the new log */
+    bool takes_other_log; /* that of the backup may differ */
+    /* That has to load the backup, with its highest version; NULL: none has to. */
+    const struct zn_program *program;
+};
+
 /* Makes the backup the snapshot of a directory that belongs to no log yet. Does nothing if the log
- * has begun with this backup. Sets *is_format_1 if it has restored a backup of zmqnet 0.1.0.
- * restorer: the program that has to load it, with its highest version; NULL: none has to. */
-int zn_snapshot_restore(struct zn_datadir *dir, const char *path, const struct zn_program *restorer,
-                        bool *is_format_1, struct zn_fault *fault);
+ * has begun with this backup. Sets *is_format_1 if it has restored a backup of zmqnet 0.1.0. */
+int zn_snapshot_restore(struct zn_datadir *dir, const char *path,
+                        const struct zn_restorer *restorer, bool *is_format_1,
+                        struct zn_fault *fault);
 /* Takes the backup, if any, out of a directory that belongs to no log yet. */
 int zn_snapshot_undo_restore(struct zn_datadir *dir, struct zn_fault *fault);
 

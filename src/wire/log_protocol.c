@@ -59,7 +59,8 @@ enum {
     REQUEST_LAST_INDEX,
     REQUEST_OFFSET,
     REQUEST_BODY,
-    REQUEST_FIELDS = REQUEST_BODY,
+    REQUEST_BACKUP_ID = 15,
+    REQUEST_FIELDS = REQUEST_BACKUP_ID,
 };
 
 void zn_log_request_set_name(struct zn_log_request *request, const char *name)
@@ -96,6 +97,7 @@ size_t zn_log_request_encode(const struct zn_log_request *request, uint8_t *to)
     zn_proto_put_number(&out, REQUEST_LAST_INDEX, request->last_index);
     zn_proto_put_number(&out, REQUEST_OFFSET, request->offset);
     zn_proto_put_bytes(&out, REQUEST_BODY, request->body, request->body_bytes);
+    zn_proto_put_number(&out, REQUEST_BACKUP_ID, request->backup_id);
     return (size_t)(out.at - to);
 }
 
@@ -117,6 +119,7 @@ static void take_request_field(struct zn_span *in, struct zn_log_request *r)
     case VARINT(REQUEST_INDEX): r->index = zn_proto_take_number(in); break;
     case VARINT(REQUEST_LAST_INDEX): r->last_index = zn_proto_take_number(in); break;
     case VARINT(REQUEST_OFFSET): r->offset = zn_proto_take_number(in); break;
+    case VARINT(REQUEST_BACKUP_ID): r->backup_id = zn_proto_take_number(in); break;
     case BYTES(REQUEST_BODY): take_bytes(in, &r->body, &r->body_bytes); break;
     default: *in = zn_proto_skip(*in, tag);
     }

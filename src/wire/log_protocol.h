@@ -49,6 +49,7 @@ struct zn_log_request {
     uint64_t index;
     uint64_t last_index; /* of the range that is accepted */
     uint64_t offset;     /* of the chunk */
+    uint64_t backup_id;  /* tells the backups of one client apart */
 };
 
 /* How far the log of a replica goes. */

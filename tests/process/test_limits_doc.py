@@ -34,6 +34,7 @@ ROWS = {
     "open appends and reads of clients; minimum charged for each":
         "ZN_RAFT_CLIENT_BYTES_MAX B, ZN_RAFT_CLIENT_APPEND_BYTES B",
     "replies in client sessions; their bytes": "ZN_RAFT_ANSWERS_MAX, ZN_RAFT_ANSWER_BYTES_MAX B",
+    "backups that a replica sends at a time": "ZN_RAFT_BACKUPS_MAX",
     "chunks of backups that wait for the disk": "ZN_RAFT_BACKUP_CHUNKS_MAX",
     "WAL segments": "ZN_WAL_SEGMENTS_MAX",
     "Raft messages that wait to be sent to one replica": "ZN_QUEUE_BYTES_MAX B",

@@ -79,7 +79,7 @@ def test_upgrade_and_its_backup():
 
         log.wipe(*log.names)
         assert "a backup of version 2" in log.refusal("alpha", restore="copy")
-        assert "a backup of the program tally" in log.refusal("alpha", restore="copy", program="other", version=2)
+        assert 'a backup of the program "tally"' in log.refusal("alpha", restore="copy", program="other", version=2)
         begun = int(time.time())
         log.run(*log.names, restore="copy", version=2)
         log.wait_complete()

@@ -105,6 +105,7 @@ static int report_failure(const struct backup *b)
     case ZN_BACKUP_BAD_HEADER:
         hint = "if the replica runs zmqnet 0.1.0, use the command of that version";
         break;
+    case ZN_BACKUP_STALLED:
     case ZN_BACKUP_BAD_CHUNK: break;
     }
     return zn_command_problem(o, ZN_PROBLEM_FAILED, hint, "%s: no backup was made: %s", job->via,
@@ -127,6 +128,13 @@ static void show_progress(void)
     else
         WARN(b, "%s has sent %.1f of %.1f MiB", b->job.via, (double)b->job.check.offset / (1 << 20),
              (double)b->job.check.header.of.bytes / (1 << 20));
+}
+
+static void show_failover(const char *to)
+{
+    struct backup *b = &backup;
+    WARN(b, "%s takes over from %s: %s", to, b->job.via, b->job.diag.text);
+    b->asked_us = zn_clock_us();
 }
 
 /* ---- the timeout ---- */
@@ -285,6 +293,7 @@ int zn_cmd_backup(const struct zn_options *o)
         .survivors = o->survivors,
         .shares_logger = true,
         .on_progress = show_progress,
+        .on_failover = show_failover,
     };
     int rc = zn_backup_choose(&b->job);
     explain_choice(b);

@@ -70,6 +70,8 @@ static void put_summary(const struct zn_inspection *x, struct zn_text *out)
     zn_text_printf(out, "kind\t%s\n", kinds[x->kind]);
     if (x->manifest.storage_id != 0)
         zn_text_printf(out, "replica\t%s\n", x->manifest.replica);
+    if (x->log[0] != '\0')
+        zn_text_printf(out, "log\t%s\n", x->log);
     if (x->log_id != 0)
         zn_text_printf(out, "log id\t%016" PRIx64 "\n", x->log_id);
     else if (x->manifest.storage_id != 0)
@@ -107,6 +109,8 @@ static void put_summary_json(const struct zn_inspection *x, struct zn_text *out)
         snprintf(log_id, sizeof log_id, "%016" PRIx64, x->log_id);
     zn_json_add(out, "{'v':1,'ok':%hhd,'kind':%s,'replica':%s,'log_id':%s", x->is_sound,
                 kinds[x->kind], x->manifest.replica, log_id);
+    if (x->names_log)
+        zn_json_add(out, "'log':%s", x->log);
     put_members(x->members, true, out);
     const struct zn_program program = zn_raft_configuration_program(x->members);
     if (program.version != 0)

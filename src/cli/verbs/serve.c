@@ -238,6 +238,7 @@ static int open_log(struct server *s, struct zmqnet_diag *diag)
         .program = "zmqnet-serve",
         .replace = s->o->replace,
         .restore = s->o->restore,
+        .restore_other_log = s->o->restore_other_log,
         .apply = on_apply,
         .save = save_nothing,
         .load = load_nothing,

@@ -4,6 +4,7 @@
  * `load` get streams in memory: it is never interrupted, and its `close` finds a whole state.
  */
 #include "sim/user/log.h"
+#include "os/thread.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -76,8 +77,11 @@ static struct sim_observation observe_state(struct sim_replica *replica)
         int n = snprintf(text, sizeof text, "%016" PRIx64, digest(&replica->host->logs[0]));
         state.bytes = sim_bytes_copy(text, (size_t)n);
     } else if (are_snapshots_comparable(program) && !replica->is_saving) {
+        const struct sim_record *record = sim_record_find(replica->index);
+        zn_this_thread.save_version = record ? record->version : 1;
         hold_state(replica);
         state.bytes = save_held_state(replica);
+        zn_this_thread.save_version = 0;
     }
     return state;
 }
@@ -246,7 +250,8 @@ static int save(FILE *to, void *log)
         sim_sleep(sim_random_below(SAVE_DELAY_MS_MAX) * ZN_MS);
         replica->snapshot = save_held_state(replica);
         struct sim_record *record = sim_record_find(replica->saving_index);
-        if (record && are_snapshots_comparable(&replica->release->log))
+        if (record && record->version == zmqnet_raft_save_version() &&
+            are_snapshots_comparable(&replica->release->log))
             sim_compare(replica, record, SIM_ASPECT_STATE,
                         (struct sim_observation){.bytes = replica->snapshot});
         replica->is_saving = false;

@@ -214,8 +214,12 @@ int store_snapshot(struct store *store, struct zn_raft_snapshot *snapshot)
     if (zn_snapshot_writer_open(&writer, store->dir.fd, &store->fault) != 0)
         return store->fault.code;
     struct zn_raft_command *members = one_member();
-    const struct zn_snapshot_contents contents = {
-        snapshot->index, snapshot->term, LOG_ID, members, NULL, save_state, &snapshot->index};
+    const struct zn_snapshot_contents contents = {.index = snapshot->index,
+                                                  .term = snapshot->term,
+                                                  .log_id = LOG_ID,
+                                                  .members = members,
+                                                  .save = save_state,
+                                                  .arg = &snapshot->index};
     /* The result is lost, as that of a child in a program that ignores SIGCHLD. */
     (void)zn_snapshot_write(&writer, &contents);
     zn_snapshot_writer_close(&writer);

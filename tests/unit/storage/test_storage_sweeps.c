@@ -108,7 +108,8 @@ static int restore(void)
     bool is_format_1;
     int rc = store_try_open(&s, "alpha");
     if (rc == 0)
-        rc = zn_snapshot_restore(&s.dir, path_of("backup"), NULL, &is_format_1, &s.fault);
+        rc = zn_snapshot_restore(&s.dir, path_of("backup"), &(struct zn_restorer){.log = ""},
+                                 &is_format_1, &s.fault);
     return rc;
 }
 
