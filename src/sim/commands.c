@@ -14,12 +14,15 @@
 #include "sim/deployment.h"
 #include "sim/history.h"
 #include "sim/kernel/disk.h"
+#include "sim/nemesis.h"
 #include "sim/verdict.h"
 #include "storage/snapshot_file.h"
 
 #define TIMEOUT_MS 3000
-#define BACKUP_MS 50000            /* then the check of liveness gets its turn */
-#define BACKUP_PATH "/data/backup" /* unlike /etc, it has faults */
+#define BACKUP_MS 50000              /* then the check of liveness gets its turn */
+#define BACKUP_PATH "/data/backup"   /* unlike /etc, it has faults */
+#define FAILOVER_MS 28000            /* less than a client waits for its only source */
+#define AFTERMATH_US (5 * ZN_SECOND) /* of a fault: restarts, and pauses between retries */
 #define GREEDY_CHUNKS 500
 
 struct client {
@@ -341,12 +344,19 @@ static uint64_t try_backup(const struct client *client, const struct sim_host *r
         console->faults.amount[SIM_FAULT_WRITE_ERRORS] = 4;
     }
     uint64_t last = 0;
+    uint64_t begun_us = sim_now_us();
     if (has_leader && sim_one_in(2))
         (void)!zmqnet_raft_backup(client->node, sim_log_name(log), BACKUP_PATH, BACKUP_MS, &last,
                                   why);
     else
         last = back_up_by_name(client, replica, log, has_leader, why);
     console->faults.until_us[SIM_FAULT_WRITE_ERRORS] = 0;
+    /* Elections and overload need no fault. But no snapshot may then be lost, or be refused. */
+    bool is_calm =
+        sim_world.faults_until_us == 0 || sim_world.faults_until_us + AFTERMATH_US < begun_us;
+    bool is_refused = why->code == ZMQNET_EPROTO || (has_leader && why->code == ZMQNET_ESTATE);
+    if (last == 0 && is_calm && is_refused)
+        SIM_FAIL(LIVENESS, replica, "log %u: a backup fails without a fault: %s", log, why->text);
     sim_disk_lose_power(console->disk);
     uint64_t found = inspect_backup();
     if (last != 0 && found != last)
@@ -403,6 +413,106 @@ uint64_t sim_command_backup(const struct sim_host *replica, unsigned log, bool h
     sim_note(SIM_STORY, replica->name, "log %u: has given a backup", log);
     zmqnet_close(&client.node);
     return floor;
+}
+
+/* The backup that `disturb` interrupts, once. */
+static struct {
+    struct zn_backup backup;
+    uint64_t at_offset;
+    void (*disturb)(void);
+} disturbed;
+
+static void disturb_if_due(void)
+{
+    void (*disturb)(void) = disturbed.disturb;
+    if (!disturb || disturbed.backup.check.offset < disturbed.at_offset)
+        return;
+    disturbed.disturb = NULL;
+    disturb();
+}
+
+/* Once it has a source, the backup has to succeed. */
+static void back_up_once(struct zn_backup *b, uint32_t timeout_ms, bool has_leader)
+{
+    const struct zn_backup_options options = b->options;
+    struct sim_wait wait = sim_wait_for(NULL);
+    uint64_t floor = sim_history_floor(0);
+    while (zn_backup_choose(b) != 0 || !b->is_confirmed) {
+        sim_keep_waiting(&wait, "a backup finds no source: %s", b->diag.text);
+        zn_backup_close(b);
+        *b = (struct zn_backup){.options = options};
+    }
+    b->is_confirmed = has_leader;
+    b->options.deadline_us = zn_clock_us() + timeout_ms * ZN_MS;
+    struct zn_destination to;
+    bool is_open = zn_destination_find(&to, BACKUP_PATH) == 0 && zn_destination_open(&to) == 0;
+    assert(is_open);
+    if (zn_backup_fetch(b, &to) != 0)
+        SIM_FAIL(LIVENESS, sim_host_named(b->via), "a backup fails: %s", b->diag.text);
+    if (has_leader)
+        sim_history_backup(&sim_host_named(b->via)->logs[0], floor, b->check.header.of.index);
+    zn_destination_close(&to);
+    zn_backup_close(b);
+}
+
+static void back_up_disturbed(const struct sim_host *via, uint32_t timeout_ms, bool has_leader,
+                              void (*disturb)(void))
+{
+    struct client client = client_open(via);
+    bool has_chunks = sim_world.plan->state_bytes > ZN_RAFT_MESSAGE_BYTES_MAX;
+    disturbed.at_offset = has_chunks && !sim_one_in(3);
+    disturbed.disturb = disturb;
+    disturbed.backup = (struct zn_backup){
+        .options = {.node = client.node, .log = sim_log_name(0), .on_progress = disturb_if_due}};
+    back_up_once(&disturbed.backup, timeout_ms, has_leader);
+    zmqnet_close(&client.node);
+}
+
+/* The log grows meanwhile, so each takes a snapshot, which compaction follows. */
+static void overtake(void)
+{
+    ZN_SOMETIMES(disturbed.at_offset > 0, "backups overtake one in mid-transfer");
+    const struct client client = {.node = disturbed.backup.options.node};
+    for (int i = 0; i < 3; i++) {
+        sim_sleep(500 * ZN_MS);
+        if (disturbed.backup.is_confirmed) {
+            struct zn_backup b = {.options = {.node = client.node, .log = sim_log_name(0)}};
+            back_up_once(&b, BACKUP_MS, true);
+        } else if (disturbed.at_offset > 0) { /* it has to wait, so it only asks */
+            const struct zn_log_request request = {.operation = ZN_LOG_BACKUP_CHUNK};
+            struct zn_log_response response;
+            zmqnet_receipt *receipt = ask_log(&client, 0, request, &response);
+            zmqnet_receipt_free(&receipt);
+        }
+    }
+}
+
+void sim_command_overlapping_backups(const struct sim_host *replica)
+{
+    back_up_disturbed(replica, BACKUP_MS, !sim_one_in(3), overtake);
+    if (disturbed.backup.restarts_n > 0)
+        SIM_FAIL(LIVENESS, replica, "backups make another one start over: %s",
+                 disturbed.backup.diag.text);
+}
+
+static void strike_source(void)
+{
+    static const enum sim_action faults[] = {
+        SIM_DO_KILL, SIM_DO_PAUSE, SIM_DO_FULL_DISK, SIM_DO_HUNG_DISK, SIM_DO_HUNG_CALLBACKS,
+    };
+    const struct sim_step step = {
+        .action = faults[sim_random_below(sizeof faults / sizeof *faults)],
+        .target = sim_host_named(disturbed.backup.via)->number,
+        .for_ms = FAILOVER_MS,
+    };
+    sim_nemesis_strike_now(&step);
+}
+
+void sim_command_backup_failover(void)
+{
+    back_up_disturbed(NULL, FAILOVER_MS, true, strike_source);
+    ZN_SOMETIMES(disturbed.backup.sources.steps_n > 0, "a backup fails over");
+    sim_nemesis_suspend(); /* ends the fault */
 }
 
 void sim_command_diff(const struct sim_host *replica, unsigned log)

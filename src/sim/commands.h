@@ -19,6 +19,10 @@ bool sim_command_is_complete(void);
 /* `zmqnet backup -n`, to sim_path_of_backup() at the console. Returns how many appends it must
  * have. */
 uint64_t sim_command_backup(const struct sim_host *replica, unsigned log, bool has_leader);
+/* These two need a suspended nemesis, and have to succeed at the first try. Other backups overtake
+ * one from this replica; and the source of one fails, while a majority is left. */
+void sim_command_overlapping_backups(const struct sim_host *replica);
+void sim_command_backup_failover(void);
 /* `zmqnet diff`, once: of the entry that the replica has applied last. */
 void sim_command_diff(const struct sim_host *replica, unsigned log);
 /* `zmqnet backup --survivors`, up to its choice. Waits until these replicas answer. */

@@ -17,7 +17,7 @@ struct ambush {
 static struct ambush ambushes[SIM_HOSTS_MAX];
 static bool suspended;
 
-static void strike(const struct sim_step *step);
+void sim_nemesis_strike_now(const struct sim_step *step);
 
 /* ---- partitions ---- */
 
@@ -66,7 +66,7 @@ static void split(const struct sim_host *host, uint64_t until_us)
 static void spring(void *arg)
 {
     const struct ambush *ambush = arg;
-    strike(&ambush->step);
+    sim_nemesis_strike_now(&ambush->step);
 }
 
 /* The crash comes with the `amount`th call of this kind. */
@@ -188,7 +188,7 @@ static void strike_host(struct sim_host *host, const struct sim_step *step, uint
     }
 }
 
-static void strike(const struct sim_step *step)
+void sim_nemesis_strike_now(const struct sim_step *step)
 {
     char text[SIM_STEP_TEXT_MAX];
     struct sim_step aimed = *step;
@@ -249,7 +249,7 @@ void sim_nemesis_strike(const struct sim_step *step)
     if (has_no_host || (step->action >= SIM_DO_BUGGIFY && !sim_world.subject->is_built_in))
         sim_verdict_skip(step);
     else
-        strike(step);
+        sim_nemesis_strike_now(step);
 }
 
 void sim_nemesis_ambush(struct sim_host *host, uint32_t changes)

@@ -18,6 +18,8 @@ void sim_nemesis_finish(void);
 /* Ends all faults now, and has sim_nemesis_strike() wait until sim_nemesis_resume(). */
 void sim_nemesis_suspend(void);
 void sim_nemesis_resume(void);
+/* Also while suspended. */
+void sim_nemesis_strike_now(const struct sim_step *step);
 /* Also while suspended: a short crash after so many more changes to the host's directories. */
 void sim_nemesis_ambush(struct sim_host *host, uint32_t changes);
 

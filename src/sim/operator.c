@@ -87,7 +87,9 @@ static bool is_allowed(const struct sim_step *step, const struct sim_host *host)
     case SIM_DO_MOVE: return is_replica;
     case SIM_DO_ROTATE_KEY:
     case SIM_DO_REVOKE_KEY: return host->listing.listed && sim_world.plan->keys;
+    case SIM_DO_BACKUP_FAILOVER: return sim_count_role(ZMQNET_ROLE_MEMBER) >= 3;
     case SIM_DO_BACKUP:
+    case SIM_DO_OVERLAPPING_BACKUPS:
     case SIM_DO_RESTORE:
     case SIM_DO_RESTORE_MISTYPED:
     case SIM_DO_RESTORE_SURVIVOR:
@@ -863,6 +865,16 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
     case SIM_DO_OTHER_PROGRAM: start_other_program(host); break;
     case SIM_DO_FOREIGN_STATE: start_with_foreign_state(host); break;
     case SIM_DO_BACKUP: back_up(host); break;
+    case SIM_DO_OVERLAPPING_BACKUPS:
+        wait_for_calm();
+        sim_command_overlapping_backups(host);
+        sim_nemesis_resume();
+        break;
+    case SIM_DO_BACKUP_FAILOVER:
+        wait_for_calm();
+        sim_command_backup_failover();
+        sim_nemesis_resume();
+        break;
     case SIM_DO_RESTORE:
     case SIM_DO_RESTORE_MISTYPED:
     case SIM_DO_RESTORE_SURVIVOR: restore(host, step->action); break;

@@ -121,6 +121,8 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(OTHER_PROGRAM, "other-program", OPERATOR, 0)                                                 \
     X(FOREIGN_STATE, "foreign-state", OPERATOR, 0)                                                 \
     X(BACKUP, "backup", OPERATOR, 0)                                                               \
+    X(OVERLAPPING_BACKUPS, "overlapping-backups", OPERATOR, 0)                                     \
+    X(BACKUP_FAILOVER, "backup-failover", OPERATOR, 0)                                             \
     X(RESTORE, "restore", OPERATOR, 0)                                                             \
     X(RESTORE_SURVIVOR, "restore-survivor", OPERATOR, 0)                                           \
     X(RESTORE_SURVIVORS, "restore-survivors", OPERATOR, 0)                                         \

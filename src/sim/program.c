@@ -137,6 +137,7 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
     log->state.hash = (log->state.hash + body->id + (entry->term << 32) + entry->version) * ODD;
     log->state.log_id = entry->log_id;
     log->state.index = entry->index;
+    log->state.version = entry->version;
     if (log->spoils_next)
         log->state.spoiled_index = entry->index;
     log->spoils_next = false;
@@ -185,7 +186,15 @@ static size_t ballast(const struct sim_state *state, size_t offset, uint8_t chun
 static int save_begin(void *arg)
 {
     struct sim_host_log *log = arg;
+    uint32_t version = zmqnet_raft_save_version();
+    check_version(log, version);
+    /* The library cannot know the version of entries that its WAL has lost. */
+    struct zmqnet_raft_status status;
+    zmqnet_raft_status_get(log->raft, &status, sizeof status);
+    if (version < log->state.version && status.last >= log->state.index)
+        SIM_FAIL(INTEGRITY, log->host, "is to save a later state as version %u", version);
     log->held = log->state;
+    log->held.version = version;
     return 0;
 }
 
@@ -194,6 +203,8 @@ static int save(FILE *to, void *arg)
     const struct sim_host_log *log = arg;
     uint8_t chunk[CHUNK_BYTES];
     take_time();
+    if (zmqnet_raft_save_version() != log->held.version)
+        SIM_FAIL(INTEGRITY, log->host, "`save` is told another version than `save_begin`");
     bool written = fwrite(&log->held, sizeof log->held, 1, to) == 1;
     for (size_t at = 0; written && at < sim_world.plan->state_bytes; at += CHUNK_BYTES)
         written = fwrite(chunk, ballast(&log->held, at, chunk), 1, to) == 1;
@@ -225,6 +236,9 @@ static int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg)
         return -1;
     sim_note(SIM_STORY, log->host->name, "log %u: loads the state after entry %" PRIu64,
              log->number, state.index);
+    if (snapshot->version != state.version)
+        SIM_FAIL(INTEGRITY, log->host, "`load` is told another version than `save` was");
+    state.version = 0; /* it may have come in force after the last append */
     sim_history_state(log, &state);
     bool is_banned = state.spoiled_index != 0 && state.spoiled_index == sim_world.banned_index;
     if (log->number == 0 && is_banned && log->host->number != sim_world.recipe.target)

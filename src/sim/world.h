@@ -53,6 +53,7 @@ struct sim_state {
      * that entry shows it; otherwise all later ones do, too. */
     uint64_t spoiled_index;
     uint64_t log_id;
+    uint64_t version; /* of the last entry; in a snapshot, what `save` was told */
 };
 
 #define SIM_REPLY_BYTES offsetof(struct sim_state, spoiled_index)
