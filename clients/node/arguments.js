@@ -57,6 +57,7 @@ const RULES = {
     announcedVersion: whole(1, 2 ** 32 - 1),
     replace: FLAG,
     restore: TEXT,
+    restoreOtherLog: FLAG,
     clients: FLAG,
     leases: FLAG,
     stopOnDifference: FLAG,

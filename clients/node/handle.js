@@ -67,12 +67,14 @@ export class Handle {
     /*
      * start(native, number) starts the call in the addon.
      * settle(value, status) makes the promise's value of its completion, or throws.
+     * cancel(native) ends a call that is aborted after its start.
      */
-    call(kind, { bytes = 0, timeout = TIMEOUT_MS, signal, onProgress }, start, settle) {
+    call(kind, { bytes = 0, timeout = TIMEOUT_MS, signal, onProgress, cancel }, start, settle) {
         return new Promise((resolve, reject) => {
             signal?.throwIfAborted();
             const window = this.#windows[kind];
             let isSettled = false;
+            let hasStarted = false;
             const end = (report, outcome) => {
                 if (isSettled) return;
                 isSettled = true;
@@ -91,11 +93,13 @@ export class Handle {
                     const number = ++this.#lastNumber;
                     start(this.native, number);
                     this.#inFlight.set(number, call);
+                    hasStarted = true;
                 },
                 resolve: (value) => end(resolve, value),
                 reject: (error) => end(reject, error),
                 abort: (reason) => {
                     window.cancel(call);
+                    if (hasStarted && !this.#closed && unclosed.has(this)) cancel?.(this.native);
                     call.reject(reason);
                 },
             };

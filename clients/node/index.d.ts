@@ -405,7 +405,8 @@ declare class MeshNode<
     read(query: Body, options?: ReadOptions): Promise<Result>;
     /**
      * As `zmqnet backup`: write a file for `restore`, with every entry that was acknowledged
-     * before. A replica takes its own state. Backups of one node run one at a time.
+     * before. A replica takes its own state. Backups of one node run one at a time; aborting one
+     * ends it.
      * @param path a regular file, which only a whole and verified backup replaces
      * @returns the index of its last entry
      * @throws {NoLeader | NeverSent | Unknown | MeshError} Unknown: a timeout
@@ -502,8 +503,9 @@ export interface State {
      * except these, which stop the replica: Stop, an error of a system call, and out of memory.
      */
     apply(entry: Entry): Body | void;
-    /** The whole state. After an exception the log tries again later. */
-    save(): Body;
+    /** The whole state, in a format that this version of the program can load: `load` is told the
+     * same. After an exception the log tries again later. */
+    save(snapshot: { version: number }): Body;
     /** Replace the whole state. An exception stops the log. */
     load(saved: Buffer, snapshot: Snapshot): void;
     /** Answer read(), and change nothing. May throw Refused. An exception that would stop the
@@ -533,6 +535,8 @@ export interface LogOptions {
     replace?: boolean;
     /** A file from `zmqnet backup`, with which a new log begins. */
     restore?: string;
+    /** That may be the backup of a log with another name. */
+    restoreOtherLog?: boolean;
     /** Whether clients may append and read; true by default. */
     clients?: boolean;
     /** Leader leases: faster reads, which depend on clocks. */

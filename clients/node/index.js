@@ -211,7 +211,8 @@ class MeshNode extends EventEmitter {
         const options = checkOptions(given, READ_OPTIONS, BACKUP_RULES);
         const { log = this.#logName, signal, timeout } = options;
         const start = (native, call) => addon.backup(native, call, timeout, path, log);
-        return this.#handle.call("backup", { signal, timeout: Infinity }, start, settleBackup);
+        const call = { signal, timeout: Infinity, cancel: addon.cancelBackup };
+        return this.#handle.call("backup", call, start, settleBackup);
     }
 
     async status(name, given) {

@@ -15,6 +15,7 @@ export const LOG_OPTIONS = [
     "announcedVersion",
     "replace",
     "restore",
+    "restoreOtherLog",
     "clients",
     "leases",
     "stopOnDifference",
@@ -182,10 +183,10 @@ export class Log {
         }
     }
 
-    save() {
+    save(version) {
         return attempt("save", () => ({
             code: 0,
-            reply: toBytes(this.#state.save(), "the result of `save`"),
+            reply: toBytes(this.#state.save({ version }), "the result of `save`"),
         }));
     }
 

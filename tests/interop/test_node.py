@@ -76,7 +76,7 @@ CALLS = {
     "raft_query_async": "read", "raft_answer": "query", "raft_read_async": "barrier",
     "raft_status_get": "logStatus", "raft_timings_get": "timings", "raft_transfer_leadership": "transferLeadership",
     "http_open": "http", "http_close": "close", "http_ready": "setReady", "http_number": "number",
-    "http_log": "record", "raft_backup": "backup",
+    "http_log": "record", "raft_backup_until": "backup", "raft_save_version": "save",
 }
 # The counterparts of options and of members of results that are not simply the name in camel case.
 RENAMED = {
@@ -88,6 +88,7 @@ RENAMED = {
     "event.peer": "name", "event.code": "error",
 }
 LEFT_OUT = {
+    "a backup can always be aborted": ["raft_backup"],
     "it blocks, and the package uses the asynchronous form": [
         "broadcast", "request", "status_get", "raft_append", "raft_submit", "raft_query", "raft_read"],
     "the garbage collector owns all results": [
@@ -534,6 +535,36 @@ for (const restore of ["a", "b"]) {
     assert.equal(String((await restored.read("")).reply), "kept");
     await restored.close();
 }""")
+
+
+def test_a_backup_has_the_name_of_its_log_and_the_version_of_its_state():
+    run_alone("""
+let loaded;
+const versioned = () => state({
+    save: ({ version }) => String(version), load(saved, { version }) { loaded = `${saved} ${version}`; },
+});
+const replica = alpha({ state: versioned(), dataDir: "data", log: "jobs", version: 3, announcedVersion: 2 });
+await replica.append("x");
+await replica.backup("copy");
+await replica.close();
+const options = { dataDir: "new", log: "config", version: 3, restore: "copy" };
+assert.throws(() => alpha({ state: versioned(), ...options }), /a backup of the log "jobs"/);
+const restored = alpha({ state: versioned(), ...options, restoreOtherLog: true });
+await until(() => loaded === "2 2");
+await restored.close();""")
+
+
+def test_an_aborted_backup_ends():
+    """Regression: it went on, and the next one had to wait for it."""
+    run_alone("""
+const { existsSync } = await import("node:fs");
+const controller = new AbortController();
+const replica = alpha({ state: state({ save() { controller.abort(); return ""; } }), dataDir: "data" });
+await replica.append("x");
+await assert.rejects(replica.backup("aborted", { signal: controller.signal }), { name: "AbortError" });
+await replica.backup("next");
+assert(!existsSync("aborted"));
+await replica.close();""")
 
 
 @pytest.mark.parametrize("node", ["replica", "client()"])

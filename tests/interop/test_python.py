@@ -640,6 +640,51 @@ for n in "57":
 """)
 
 
+def test_a_backup_has_the_name_of_its_log_and_the_version_of_its_state():
+    alone("""
+loaded = []
+class Versioned(Sum):
+    def save(self):
+        held = zmqnet.save_version()
+        return lambda file: file.write(b"%d %d" % (held, zmqnet.save_version()))
+    def load(self, file):
+        loaded.append((file.read(), file.version))
+with replica(state=Versioned(), data_dir="data", log="jobs", version=3, announced_version=2) as alpha:
+    alpha.append("1")
+    alpha.backup("copy")
+def restore(**options):
+    with replica(state=Versioned(), version=3, **options) as alpha:
+        alpha.append("1")
+        alpha.backup("again")
+assert 'of the log "jobs", and this is the log without a name' in str(raised(restore, data_dir="a", restore="copy"))
+restore(data_dir="a", restore="copy", restore_other_log=True)
+assert loaded == [(b"2 2", 2)] and zmqnet.save_version() == 0
+assert "of the log without a name" in str(raised(restore, data_dir="b", restore="again", log="jobs"))
+assert "of the program without a name" in str(raised(restore, data_dir="b", restore="again", program="shop"))
+""")
+
+
+def test_a_cancelled_backup_ends():
+    alone("""
+saving, may_save = threading.Event(), threading.Event()
+class Slow(Sum):
+    def save(self):
+        saving.set()
+        may_save.wait()
+        return "0"
+async def main():
+    backup = client.backup_async("copy")
+    await asyncio.to_thread(saving.wait)
+    backup.cancel()
+    await asyncio.to_thread(until, lambda: not any(name.startswith(".zmqnet-backup") for name in os.listdir()))
+with replica(state=Slow(), data_dir="data") as alpha:
+    alpha.append("1")
+    asyncio.run(main())
+    may_save.set()
+assert not os.path.exists("copy")
+""")
+
+
 def test_a_backup_ends_with_its_timeout_or_its_node():
     alone("""
 saving, may_save = threading.Event(), threading.Event()

@@ -54,7 +54,8 @@ COUNTERPARTS = {
     "Node.append_async": "raft_append_async raft_submit_async",
     "Node.read": "raft_query",
     "Node.read_async": "raft_query_async",
-    "Node.backup": "raft_backup",
+    "Node.backup": "raft_backup raft_backup_until",
+    "save_version": "raft_save_version",
     "Node.status": "status_get status_free",
     "Node.status_async": "status_async",
     "Receipt": "receipt_copy receipt_free",
@@ -84,7 +85,7 @@ COUNTERPARTS = {
 
     "Log": "raft_open",
     **{f"Log({name})": f"raft_options.{name}" for name in """data_dir name program version announced_version replace
-       restore clients leases stop_on_difference on_leadership""".split()},
+       restore restore_other_log clients leases stop_on_difference on_leadership""".split()},
     "State": "raft_options.sync raft_options.digest",
     "State.apply": "raft_options.apply",
     "State.save": "raft_options.save raft_options.save_begin",

@@ -36,7 +36,8 @@
     X(barrier, barrier) /* handle, call, options, log */                                           \
     X(status, status)   /* handle, call, options, peer, id */                                      \
     /* backup.c */                                                                                 \
-    X(backup, backup) /* handle, call, timeout, path, logName */                                   \
+    X(cancel_backup, cancelBackup) /* handle */                                                    \
+    X(backup, backup)              /* handle, call, timeout, path, logName */                      \
     /* errands.c */                                                                                \
     X(reload, reload)                          /* handle, call, options, peer */                   \
     X(transfer_leadership, transferLeadership) /* handle, call, log */                             \

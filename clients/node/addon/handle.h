@@ -3,6 +3,8 @@
 #ifndef ZN_ADDON_HANDLE_H
 #define ZN_ADDON_HANDLE_H
 
+#include <stdatomic.h>
+
 #include <zmqnet_http.h>
 
 #include "mailbox.h"
@@ -32,6 +34,7 @@ struct handle {
     struct log *logs;
     pthread_t backup; /* see backup.c */
     bool has_backup;
+    atomic_bool is_backup_cancelled;
     struct channel channels[ZMQNET_CHANNEL_MAX + 1];
     char *peers_path; /* for reloads; NULL: the peers are no file */
     char *key_path;   /* for reloads; NULL: the key lies beside the peers file, if anywhere */

@@ -61,6 +61,11 @@ static int on_query(const struct zmqnet_query *query, const void **reply, size_t
 
 /* ---- snapshots ---- */
 
+static napi_value version_to_js(napi_env env, const void *version)
+{
+    return js_number(env, *(const uint32_t *)version);
+}
+
 /* V8 does not survive fork(), so JavaScript serializes the state, and a thread writes that. */
 static int on_save_begin(void *arg)
 {
@@ -68,7 +73,9 @@ static int on_save_begin(void *arg)
     if (log->is_torn)
         return -1;
     forget(&log->saved);
-    bool is_answered = mailbox_ask(log->mailbox, "save", log->number, NULL, NULL, &log->saved);
+    uint32_t version = zmqnet_raft_save_version();
+    bool is_answered =
+        mailbox_ask(log->mailbox, "save", log->number, version_to_js, &version, &log->saved);
     return is_answered ? log->saved.code : -1;
 }
 
@@ -176,6 +183,7 @@ napi_value addon_open_log(napi_env env, napi_callback_info info)
         .announced_version = js_to_uint32(env, js_get(env, given, "announcedVersion")),
         .replace = js_to_bool(env, js_get(env, given, "replace")),
         .restore = JS_TO_TEXT(env, js_get(env, given, "restore")),
+        .restore_other_log = js_to_bool(env, js_get(env, given, "restoreOtherLog")),
         .apply = on_apply,
         .query = js_to_bool(env, js_get(env, given, "hasQuery")) ? on_query : NULL,
         .save = on_save,

@@ -24,7 +24,7 @@ from .results import (
     Result,
     Unknown,
 )
-from .state import Entry, Query, Snapshot, State, Stop
+from .state import Entry, Query, Snapshot, State, Stop, save_version
 from .status import (
     Connection,
     Heard,
@@ -79,4 +79,5 @@ __all__ = [
     "init_keys",
     "library_version",
     "new_key",
+    "save_version",
 ]

@@ -197,6 +197,7 @@ class LogOptions(Sized):
         ("apply_in_loop", c_bool),
         ("leases", c_bool),
         ("stop_on_difference", c_bool),
+        ("restore_other_log", c_bool),
     ]
 
 
@@ -405,6 +406,7 @@ GOT_STATUS = ctypes.CFUNCTYPE(None, NODE, c_int, c_void_p, c_int, ARG)
 APPLY = ctypes.CFUNCTYPE(c_int, POINTER(Entry), *REPLY, ARG)
 QUERY = ctypes.CFUNCTYPE(c_int, POINTER(Query), *REPLY, ARG)
 SAVE = ctypes.CFUNCTYPE(c_int, FILE, ARG)
+IS_CANCELLED = ctypes.CFUNCTYPE(c_bool, ARG)
 SAVE_BEGIN = ctypes.CFUNCTYPE(c_int, ARG)
 SYNC = ctypes.CFUNCTYPE(c_int, POINTER(Position), ARG)
 LOAD = ctypes.CFUNCTYPE(c_int, FILE, POINTER(Snapshot), ARG)
@@ -432,7 +434,17 @@ BLOCKING: Prototypes = {
     "take": (c_int, NODE, c_int, c_void_p, c_size_t, c_int),
     "raft_open_node": (c_int, OUT, PEERS, POINTER(Options), c_char_p, DIAG),
     "raft_open": (c_int, OUT, NODE, POINTER(LogOptions), DIAG),
-    "raft_backup": (c_int, NODE, c_char_p, c_char_p, c_uint32, POINTER(c_uint64), DIAG),
+    "raft_backup_until": (
+        c_int,
+        NODE,
+        c_char_p,
+        c_char_p,
+        c_uint32,
+        IS_CANCELLED,
+        ARG,
+        POINTER(c_uint64),
+        DIAG,
+    ),
     "raft_transfer_leadership": (None, RAFT),
     "raft_close": (None, OUT),
 }
@@ -475,6 +487,7 @@ QUICK: Prototypes = {
     "raft_query_async": (c_int, NODE, c_char_p, *LOG_CALL),
     "raft_read_async": (c_int, RAFT, POINTER(LogCall), READER, ARG),
     "raft_answer": (c_int, RAFT, c_uint64, c_int, *BODY),
+    "raft_save_version": (c_uint32,),
     "raft_status_get": (None, RAFT, POINTER(LogStatus), c_size_t),
     "raft_status_member": (POINTER(LogMember), POINTER(LogStatus), c_size_t),
     "raft_timings_get": (c_int, NODE, c_char_p, POINTER(LogTimings), c_size_t),

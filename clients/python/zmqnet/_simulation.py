@@ -74,6 +74,7 @@ GENERATOR = ctypes.CFUNCTYPE(c_size_t, c_void_p, c_size_t)
 PROTOTYPES: lib.Prototypes = {
     "test_main": (c_int, c_int, ctypes.POINTER(c_char_p), ctypes.POINTER(Test)),
     "test_random": (c_uint32, c_uint32),
+    "raft_save_version": lib.QUICK["raft_save_version"],
     "test_data_dir": (c_char_p,),
 }
 
@@ -205,6 +206,8 @@ class Simulation:
         """`sample` shows which methods the states have."""
         global find_data_dir
         find_data_dir = lambda: os.fsdecode(self._library.test_data_dir())
+        # The simulator has its own copy of the library, and that one calls `save`.
+        setattr(lib.quick, "raft_save_version", self._library.raft_save_version)
 
         def method(prototype: typing.Any, name: str) -> int | None:
             def call(*arguments: typing.Any) -> object:

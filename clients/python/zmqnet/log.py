@@ -40,6 +40,7 @@ class Log:
     announced_version   1..version; None: `version`. A lower one keeps a rollback possible.
     replace             this replica joins an existing log, and never founds one.
     restore             a file from `zmqnet backup`, from which a new log begins.
+    restore_other_log   that may be the backup of a log with another name.
     clients             clients of the mesh may append and read.
     leases              faster reads, which rely on clocks running at similar rates.
     stop_on_difference  stop the log here if the state diverges from that of a majority.
@@ -57,6 +58,7 @@ class Log:
         announced_version: int | None = None,
         replace: bool = False,
         restore: Path | None = None,
+        restore_other_log: bool = False,
         clients: bool = True,
         leases: bool = False,
         stop_on_difference: bool = False,
@@ -79,6 +81,7 @@ class Log:
             announced_version=announced_version,
             replace=replace,
             restore=os.fsencode(restore) if restore else None,
+            restore_other_log=restore_other_log,
             clients=clients,
             leases=leases,
             stop_on_difference=stop_on_difference,

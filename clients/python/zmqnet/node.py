@@ -257,17 +257,24 @@ class Node:
         path     a regular file, which only a whole and verified backup replaces.
         timeout  seconds for the whole backup, also above 300; None: no limit.
 
-        Raises NoLeader, NeverSent, Unknown (a timeout), or another Error. After Ctrl-C the backup
-        goes on, until this node is closed."""
+        Raises NoLeader, NeverSent, Unknown (a timeout), or another Error. Ctrl-C ends the backup.
+        """
         check_may_wait()
-        return self._backup(path, log, timeout).result()
+        cancelled = threading.Event()
+        try:
+            return self._backup(path, log, timeout, cancelled).result()
+        finally:
+            cancelled.set()
 
     def backup_async(
         self, path: Path, *, log: str | None = None, timeout: float | None = None
     ) -> asyncio.Future[int]:
-        """As backup(). If it is cancelled, the backup goes on."""
+        """As backup(). Cancelling it ends the backup."""
         loop = asyncio.get_running_loop()
-        return asyncio.wrap_future(self._backup(path, log, timeout), loop=loop)
+        cancelled = threading.Event()
+        future = asyncio.wrap_future(self._backup(path, log, timeout, cancelled), loop=loop)
+        future.add_done_callback(lambda _: cancelled.set())
+        return future
 
     # ---- operation ----
 
@@ -366,7 +373,7 @@ class Node:
         return self._in_thread(lambda: function(self._handle.node, *arguments)).result()
 
     def _backup(
-        self, path: Path, log: str | None, timeout: float | None
+        self, path: Path, log: str | None, timeout: float | None, cancelled: threading.Event
     ) -> concurrent.futures.Future[int]:
         file = os.fsencode(path)
         if b"\0" in file:
@@ -378,7 +385,10 @@ class Node:
 
         def back_up() -> int:
             index, diag = ctypes.c_uint64(), lib.Diag()
-            code = lib.blocking.raft_backup(self._handle.node, name, file, timeout_ms, index, diag)
+            is_cancelled = lib.IS_CANCELLED(lambda _arg: cancelled.is_set())
+            code = lib.blocking.raft_backup_until(
+                self._handle.node, name, file, timeout_ms, is_cancelled, None, index, diag
+            )
             check(code, diag)
             return index.value
 

@@ -77,10 +77,17 @@ class State(typing.Protocol):
 
     def save(self) -> Body | Writer:
         """Return a snapshot of the state. For a large state, return a function that writes a copy
-        to the file it is given, concurrently with `apply`."""
+        to the file it is given, concurrently with `apply`. See also save_version()."""
 
     def load(self, __file: Snapshot) -> None:
         """Replace the whole state by a snapshot. An exception stops the log."""
+
+
+def save_version() -> int:
+    """In `save`, and in the function that it returns: the version of the program that is in force
+    in the state, which says what format it may write. `load` gets it as Snapshot.version.
+    Elsewhere 0."""
+    return int(lib.quick.raft_save_version())
 
 
 def check_state(state: object) -> None:
