@@ -89,8 +89,22 @@ def test_corrupt_snapshot(log):
         assert (log.dir / "second").read_bytes() == (log.dir / "first").read_bytes()
     flip(snapshot, 700_000)
     code, said = shell(log, '"$@" - > streamed')
-    assert is_sound(log, "streamed") if code == 0 else "is corrupt" in said  # the scrubber may have been first
-    assert (log.dir / "first").read_bytes().startswith((log.dir / "streamed").read_bytes())
+    assert code == 0, said  # the stream goes on where it was, since the repaired file is the same
+    assert (log.dir / "streamed").read_bytes() == (log.dir / "first").read_bytes()
+
+
+@pytest.mark.limit(90)
+@pytest.mark.slow
+def test_an_equal_survivor_takes_over():
+    with Log(4) as log:
+        log.begin(*log.names)
+        log.wait_complete()
+        log.kill("charlie")
+        log.kill("delta")
+        wait_until(lambda: log.peer("alpha", "alpha")["synced"] == log.peer("bravo", "bravo")["synced"], 20, "equal logs")
+        (log.dir / "alpha" / "snapshot.new").mkdir()
+        done = log.zmqnet("backup", "--survivors", "--json", "copy")
+        assert done.code == 0 and done.json["via"] == "bravo" and is_sound(log, "copy"), done
 
 
 def test_several_at_once(log):

@@ -40,6 +40,25 @@ def test_a_leader_whose_apply_hangs_is_impaired():
         log.wait_complete()
 
 
+def test_diff_has_a_quota():
+    """Regression: one owner's lookups could take all open calls of the log."""
+    with Tally(1) as log:
+        log.run("alpha")
+        log.wait_complete()
+        index = log.append("x" * 100_000).json["index"]
+        (log.dir / "alpha.apply").touch()
+        protocol = wire.proto("zmqnet_log")
+        request = protocol.Request(operation=protocol.ENTRY, index=index).SerializeToString()
+        with log.client("alpha", sort="dealer") as client:
+            client.send(client.append_body("hangs", 60000, target="alpha"))
+            wait_until(lambda: log.zmqnet("status", "-n", "alpha", "--json").json["log"]["committed"] > index, 20, "`apply`")
+            for _ in range(400):
+                client.send(client.submit_body("", message=request, channel=wire.LOG_CHANNEL, target="alpha", budget_ms=60000))
+            wait_until(lambda: (answer := client.recv(1)) and (response := wire.log_response(answer)).status != 0 and
+                       response.operation == protocol.ENTRY, 10, "a refusal")
+        (log.dir / "alpha.apply").unlink()
+
+
 def test_backup_gives_up_in_time_and_leaves_nothing():
     with Tally(1) as log:
         log.run("alpha")

@@ -59,9 +59,18 @@ TEST(a_request_with_every_field)
     theirs.last_index = 10;
     theirs.offset = 11;
     theirs.body = BYTES("hi");
-    assert_int_equal(zmqnet__log__request__descriptor.n_fields, 12);
+    assert_int_equal(zmqnet__log__request__descriptor.n_fields, 13);
     assert_request(&ours, &theirs,
                    "080212026b7618d00f20642805300639010203040506070840014809500a580b62026869");
+}
+
+TEST(the_id_of_a_backup)
+{
+    const struct zn_log_request ours = {.operation = ZN_LOG_BACKUP_CHUNK, .backup_id = 7};
+    Zmqnet__Log__Request theirs = ZMQNET__LOG__REQUEST__INIT;
+    theirs.operation = ZMQNET__LOG__OPERATION__BACKUP_CHUNK;
+    theirs.backup_id = 7;
+    assert_request(&ours, &theirs, "08057807");
 }
 
 TEST(the_empty_name_is_not_the_absent_one)
