@@ -451,8 +451,8 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_backup(zmqnet_node *node, const char *
                                                  uint64_t *index, struct zmqnet_diag *diag);
 
 /* The same, but gives up with ZMQNET_ECLOSED, and leaves `path` as it was, once is_cancelled(arg)
- * returns true. That is called in this thread: for each chunk, every 50 ms while a client waits, and
- * before the file gets its name. NULL: never. */
+ * returns true. That is called in this thread: for each chunk, every 50 ms while a client waits,
+ * and before the file gets its name. NULL: never. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_backup_until(zmqnet_node *node, const char *log,
                                                        const char *path, uint32_t timeout_ms,
                                                        bool (*is_cancelled)(void *arg), void *arg,

@@ -133,6 +133,11 @@ static void make_possible(struct sim_plan *plan, struct sim_step *step)
     case SIM_DO_REVOKE_KEY:
     case SIM_DO_REPLACE_STOLEN: plan->keys = 1; break;
     case SIM_DO_FOREIGN_STATE: plan->state_on_disk = 1; break;
+    case SIM_DO_OVERLAPPING_BACKUPS:
+    case SIM_DO_BACKUP_FAILOVER:
+        if (plan->log_entries == 0 && plan->message_bytes == 0)
+            plan->state_bytes = 600000; /* several chunks */
+        break;
     case SIM_DO_SOLE_MEMBER:
         plan->relays = 1;
         step->target = plan->members + plan->witnesses + plan->observers;
@@ -285,6 +290,12 @@ static void draw_faults_in_recipe(struct sim_plan *plan, struct zn_rand *r, stru
     }
     add_step(plan, r, SIM_DO_BUGGIFY_KIND(STEP_DOWN_AFTER_CHANGE), SIM_TARGET_ALL, recipe.at_ms,
              span_ms);
+    /* Until its replay, the survivor's state is a version ahead. */
+    if (is_upgrade && plan->state_on_disk && one_in(r, 2)) {
+        uint32_t end_ms = recipe.at_ms + span_ms;
+        add_step(plan, r, SIM_DO_KILL, SIM_TARGET_ALL, end_ms, 1000);
+        add_step(plan, r, SIM_DO_RESTORE_SURVIVOR, 0, end_ms + 100, 0);
+    }
 }
 
 void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
