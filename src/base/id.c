@@ -31,6 +31,8 @@ bool zn_id_parse(const void *text, size_t n, struct zmqnet_id *id)
 
 /* Separates the two id spaces: a client without proof cannot reach the ids of one with proof. */
 #define PROVED (1ull << 63)
+/* Among the origins without proof: the client has chosen it. */
+#define CHOSEN 1ull
 
 /* The first eight bytes of SHA-256. */
 static uint64_t hash(const uint64_t *numbers, size_t n)
@@ -50,5 +52,12 @@ bool zn_id_needs_proof(uint64_t origin) { return (origin & PROVED) != 0; }
 uint64_t zn_id_unproved(uint64_t owner, uint64_t origin)
 {
     const uint64_t both[] = {owner, origin};
-    return (hash(both, 2) & ~PROVED) | 1;
+    return (hash(both, 2) & ~PROVED) | CHOSEN;
 }
+
+uint64_t zn_id_lent(uint64_t secret, uint64_t incarnation)
+{
+    return (zn_id_unproved(secret, incarnation) & ~CHOSEN) | 2; /* never 0 */
+}
+
+bool zn_id_is_lent(uint64_t origin) { return (origin & (PROVED | CHOSEN)) == 0; }

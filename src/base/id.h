@@ -27,5 +27,9 @@ bool zn_id_needs_proof(uint64_t origin);
 /* The origin by which replicas know the ids of a client without proof. Another owner that uses the
  * same `origin` has other ids, and none of a client with proof. */
 uint64_t zn_id_unproved(uint64_t owner, uint64_t origin);
+/* The origin of the ids that a coordinator lends to messages without one. Many clients share it. */
+uint64_t zn_id_lent(uint64_t secret, uint64_t incarnation);
+/* Of a client's origin, as replicas know it: whether zn_id_lent() made it, at any replica. */
+bool zn_id_is_lent(uint64_t origin);
 
 #endif

@@ -119,7 +119,7 @@ int zn_mesh_open(const struct zn_mesh_config *config, uint64_t now_us, struct zn
     lists_open(m);
     zn_rand_seed(&m->rand, config->seed);
     m->dedup.secret = zn_rand_u64(&m->rand);
-    m->dedup.anonymous.origin = zn_id_unproved(m->dedup.secret, m->incarnation);
+    m->dedup.anonymous.origin = zn_id_lent(m->dedup.secret, m->incarnation);
     struct zn_rand rand = {{0}};
     zn_rand_seed(&rand, m->dedup.secret);
     m->quota_hash = zn_hash_new(&rand);

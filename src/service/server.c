@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/id.h"
 #include "base/names.h"
 #include "os/clock.h"
 #include "rsm/forward.h"
@@ -322,6 +323,11 @@ int zn_server_handle(zmqnet_node *node, const struct zmqnet_message *m, void *ar
     if (!is_valid || m->id.origin == 0 || (in.was_forwarded && m->sender != ZMQNET_SENDER_REPLICA))
         return zn_respond_failure(node, m->token, ZN_LOG_NONE, ZMQNET_EPROTO,
                                   "the request is malformed: see proto/zmqnet_log.proto");
+    /* Every other `seq` of a lent origin is that of some other client. */
+    bool has_lent_id = m->sender != ZMQNET_SENDER_REPLICA && zn_id_is_lent(m->id.origin);
+    if (has_lent_id && request->operation == ZN_LOG_APPEND && request->id.seq != 0)
+        return zn_respond_failure(node, m->token, ZN_LOG_APPEND, ZMQNET_EPROTO,
+                                  "only a client whose SUBMITs have ids can retry with `seq`");
     if (!in.was_forwarded) {
         request->is_for_client = m->sender != ZMQNET_SENDER_REPLICA;
         request->id.origin = m->id.origin;

@@ -14,6 +14,7 @@ simulator_sources = files(
   'deployment.c',
   'history.c',
   'leadership.c',
+  'neighbours.c',
   'nemesis.c',
   'operator.c',
   'plan.c',

@@ -10,6 +10,7 @@
 #include "sim/history.h"
 #include "sim/kernel/disk.h"
 #include "sim/leadership.h"
+#include "sim/neighbours.h"
 #include "sim/nemesis.h"
 #include "sim/service.h"
 #include "sim/thief.h"
@@ -85,6 +86,7 @@ static bool is_allowed(const struct sim_step *step, const struct sim_host *host)
     case SIM_DO_TAKE_BACK:
         return is_replica && role != step->role && may_exchange(role, step->role);
     case SIM_DO_MOVE: return is_replica;
+    case SIM_DO_CLAIM_ID: return is_replica && sim_world.subject->is_built_in;
     case SIM_DO_ROTATE_KEY:
     case SIM_DO_REVOKE_KEY: return host->listing.listed && sim_world.plan->keys;
     case SIM_DO_BACKUP_FAILOVER: return sim_count_role(ZMQNET_ROLE_MEMBER) >= 3;
@@ -859,6 +861,7 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
     case SIM_DO_MOVE: move(host); break;
     case SIM_DO_ROTATE_KEY: rotate_key(host); break;
     case SIM_DO_REVOKE_KEY: revoke_key(host); break;
+    case SIM_DO_CLAIM_ID: sim_neighbours_claim_id(host); break;
     case SIM_DO_ROLLING_RESTART: for_each_replica(restart_and_wait); break;
     case SIM_DO_UPGRADE: upgrade(); break;
     case SIM_DO_ROLL_BACK: roll_back(host); break;

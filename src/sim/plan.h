@@ -115,6 +115,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(MOVE, "move", OPERATOR, 0)                                                                   \
     X(ROTATE_KEY, "rotate-key", OPERATOR, 0)                                                       \
     X(REVOKE_KEY, "revoke-key", OPERATOR, 0)                                                       \
+    X(CLAIM_ID, "claim-id", OPERATOR, 0)                                                           \
     X(ROLLING_RESTART, "rolling-restart", OPERATOR, 0)                                             \
     X(UPGRADE, "upgrade", OPERATOR, 0)                                                             \
     X(ROLL_BACK, "roll-back", OPERATOR, 0)                                                         \

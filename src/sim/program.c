@@ -141,6 +141,7 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
     if (log->spoils_next)
         log->state.spoiled_index = entry->index;
     log->spoils_next = false;
+    body->entry_id = entry->id;
     sim_history_applied(log, &body->append);
     *reply = &log->state;
     *reply_bytes = SIM_REPLY_BYTES;

@@ -14,6 +14,7 @@ struct sim_body {
     uint64_t id;
     size_t bytes;
     const struct sim_host *stolen_from; /* it is sent with a revoked key of this host, or NULL */
+    struct zmqnet_id entry_id;          /* under which it was applied */
     struct sim_append append;
     struct sim_message message;
 };

@@ -11,6 +11,7 @@
  *   runner.c      runs plans, each in a real process of its own
  *   run.c         one run: set-up, faults, then the check of liveness
  *   operator.c    the recipes of the docs
+ *   neighbours.c  clients that compete with the others
  *   thief.c       uses keys that were revoked
  *   commands.c    what `zmqnet reload`, `wait` and `backup` do
  *   nemesis.c     faults
