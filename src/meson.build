@@ -18,6 +18,7 @@ foreach layer : [
     'base/blob.c',
     'base/buffer.c',
     'base/errors.c',
+    'base/fair_queue.c',
     'base/heap.c',
     'base/histogram.c',
     'base/id.c',
@@ -48,6 +49,7 @@ foreach layer : [
     'config/load.c',
     'config/parse.c',
     'config/peers.c',
+    'config/revoked.c',
   )],
   ['wire', ['base'], [], files(
     'wire/codec.c',

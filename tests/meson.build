@@ -6,9 +6,9 @@ cmocka_dep = dependency('cmocka')
 test_inc = [inc, include_directories('.', 'unit')]
 
 unit_tests = {
-  'base': ['abi', 'blob', 'errors', 'heap', 'histogram', 'id', 'index', 'key', 'list', 'nearest', 'parse'],
+  'base': ['abi', 'blob', 'errors', 'fair_queue', 'heap', 'histogram', 'id', 'index', 'key', 'list', 'nearest', 'parse'],
   'os': ['address', 'file', 'rand', 'process', 'thread'],
-  'config': ['peers'],
+  'config': ['peers', 'revoked'],
   'wire': ['wire', 'wire_bad', 'wire_limits'],
   'mesh': ['failure_detector', 'mesh_calls', 'mesh_many', 'mesh_members', 'mesh_rare', 'mesh_rights', 'mesh_serve'],
   'raft': ['progress', 'raft_frame', 'record', 'snapshot'],

@@ -12,6 +12,7 @@
 #include "base/abi.h"
 #include "node/node.h"
 #include "os/latch.h"
+#include "wire/log_protocol.h"
 
 /* Whom a call is for. */
 struct addressee {
@@ -63,6 +64,7 @@ static int ask(zmqnet_node *node, struct addressee to, const void *body, size_t 
         .call.ask = to.ask,
         .call.preferred = to.preferred,
         .call.is_patient = to.is_patient,
+        .call.is_declined = to.is_patient ? zn_log_is_shed : NULL,
         .done = done,
         .arg = arg,
     };

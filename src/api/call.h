@@ -4,7 +4,7 @@
 
 #include "zmqnet.h"
 
-/* As zmqnet_request_async() from a client to any replica. It goes to the one with the index
+/* As zmqnet_request_async() from a log's client to any replica. It goes to the one with the index
  * `preferred`, unless another answers sooner; -1: none is preferred. It is not retried at another
  * replica while that one answers other calls: under overload, that would only add to the load. */
 int zn_request_any_async(zmqnet_node *client, int preferred, const void *body, size_t body_bytes,

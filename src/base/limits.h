@@ -25,6 +25,8 @@
 #define ZN_PEERS_FILE_MAX (1u << 20)
 /* Clients with a key of their own in the peers file. */
 #define ZN_KEYED_CLIENTS_MAX 256
+/* Revoked keys that a replica remembers: all those of one peers file. */
+#define ZN_REVOKED_KEYS_MAX (2 * (ZN_REPLICAS_MAX + ZN_KEYED_CLIENTS_MAX))
 
 /* ---- Messages ---- */
 
@@ -235,6 +237,16 @@
 #define ZN_RAFT_CLIENT_BYTES_MAX (64u << 20)
 /* The least that one of them is charged. */
 #define ZN_RAFT_CLIENT_APPEND_BYTES (8u << 10)
+/* Those of clients also fit beside a program that has taken all of ZN_RAFT_APPENDS_MAX. */
+#define ZN_RAFT_CALLS_MAX                                                                          \
+    (ZN_RAFT_APPENDS_MAX + ZN_RAFT_CLIENT_BYTES_MAX / ZN_RAFT_CLIENT_APPEND_BYTES)
+/* Owners that take turns in one queue. Further ones share the turn of another. */
+#define ZN_FAIR_OWNERS_MAX 1024
+/* Calls that a replica without a state has open at the members, and their bodies. */
+#define ZN_FORWARDED_MAX 1400
+#define ZN_FORWARDED_BYTES_MAX (32u << 20)
+/* A scan of all waiting calls takes time, so what falls due this close together shares one. */
+#define ZN_CALLS_SCAN_US (2 * ZN_MS)
 /* Replies that client sessions cache for retries. */
 #define ZN_RAFT_ANSWERS_MAX 65536
 #define ZN_RAFT_ANSWER_BYTES_MAX (64u << 20)
@@ -245,12 +257,16 @@
 #define ZN_DIFF_REPLY_BYTES 256
 /* The bodies of pending appends. */
 #define ZN_RAFT_APPEND_BYTES_MAX (256u << 20)
-/* Commands that the leader remembers until they are applied, or that wait for room there. */
+/* Commands that the leader remembers until they are applied; and those that wait for room. */
 #define ZN_ADMISSION_ITEMS_MAX 32768
 /* The bodies of those that wait. */
 #define ZN_ADMISSION_BYTES_MAX (256u << 20)
+/* Replicas through which one of them waits. A further one is refused, and tries again. */
+#define ZN_ADMISSION_PROPOSERS_MAX 4
 /* How much work for `apply` and the disk the leader lets into its log. */
 #define ZN_ADMISSION_BACKLOG_US (250 * ZN_MS)
+/* The entries of a burst that it lets in before it has seen their pace. */
+#define ZN_ADMISSION_WINDOW_MIN 64
 /* Silence before proposals go to the leader again; it doubles up to the second. */
 #define ZN_PROPOSE_SILENCE_US ZN_SECOND
 #define ZN_PROPOSE_SILENCE_MAX_US (8 * ZN_SECOND)
@@ -334,6 +350,7 @@ static_assert(ZN_ORIGINS_MAX >= ZN_SERVED_MAX, "each served request has an origi
 static_assert(ZN_ORIGIN_KEEP_US > 300 * ZN_SECOND, "longer than the longest request");
 static_assert(ZN_QUEUE_MESSAGES_MAX + ZN_INFLIGHT_MESSAGES_MAX < ZN_CALLS_MAX,
               "one stuck peer does not fill the request table");
+static_assert(ZN_FORWARDED_MAX < ZN_INFLIGHT_MESSAGES_MAX / 4, "none waits in a peer's FIFO queue");
 static_assert(ZN_MESSAGE_HEAD_MAX > 2 * ZN_REPLICAS_MAX + 3 * ZN_NAME_MAX + 192, "head");
 static_assert(ZN_DELIVERY_HEAD_MAX > ZN_NAME_MAX + 32, "delivery");
 static_assert(ZN_STEPS_MAX > ZN_REPLICAS_MAX, "an outcome at each replica, and the receipt");

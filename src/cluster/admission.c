@@ -12,22 +12,33 @@
 /* The time of a shorter WAL record is that of the sync, not of its bytes. */
 #define LONG_RECORD_BYTES (128u << 10)
 #define DISK_WINDOW_US (2 * ZN_SECOND)
+/* A burst is over when it has not needed a larger window for so long. */
+#define BURST_PAUSE_US (2 * ZN_SECOND)
+/* Rule 2. So all the appends that one replica's program may have open fit. */
+#define HELD_PER_FREE 3
 
 int zn_admission_open(struct zn_admission_queue *queue, uint64_t seed)
 {
+    queue->window.entries_n = ZN_ADMISSION_WINDOW_MIN;
     queue->items = calloc(ZN_ADMISSION_ITEMS_MAX, sizeof *queue->items);
-    if (!queue->items)
+    queue->entries = calloc(ZN_ADMISSION_ITEMS_MAX, sizeof *queue->entries);
+    if (!queue->items || !queue->entries ||
+        zn_index_init(&queue->items_by_id, ZN_ADMISSION_ITEMS_MAX, seed) != 0 ||
+        zn_index_init(&queue->entries_by_id, ZN_ADMISSION_ITEMS_MAX, seed) != 0)
         return ZMQNET_ENOMEM;
-    return zn_index_init(&queue->by_id, ZN_ADMISSION_ITEMS_MAX, seed);
+    return zn_fair_queue_open(&queue->waiting, seed);
 }
 
 void zn_admission_close(struct zn_admission_queue *queue)
 {
     while (zn_admission_has_waiting(queue))
-        zn_admission_pop(queue, 0);
-    zn_index_free(&queue->by_id);
+        zn_admission_remove(queue, zn_admission_head(queue));
+    zn_fair_queue_close(&queue->waiting);
+    zn_index_free(&queue->entries_by_id);
+    zn_index_free(&queue->items_by_id);
+    free(queue->entries);
     free(queue->items);
-    queue->items = NULL;
+    *queue = (struct zn_admission_queue){0};
 }
 
 static uint32_t slot_of(uint64_t number) { return (uint32_t)(number % ZN_ADMISSION_ITEMS_MAX); }
@@ -53,42 +64,54 @@ static bool is_too_late(uint64_t wait_us, uint64_t deadline_us, uint64_t now_us)
     return deadline_us <= now_us + needed_us;
 }
 
-/* ---- the front: entries ---- */
+/* Before an owner's next command come the log, its own, and for each of these one of every other
+ * owner that has so many. */
+static uint64_t work_ahead_us(const struct zn_admission_queue *queue, struct zn_fair_flow own)
+{
+    const struct zn_fair_queue *waiting = &queue->waiting;
+    uint64_t others_n = waiting->items_n - own.items_n;
+    uint64_t others_bytes = waiting->bytes - own.bytes;
+    uint64_t other_owners_n = waiting->flows_n - (own.items_n > 0);
+    uint64_t turns_n = other_owners_n * (own.items_n + 1);
+    if (turns_n < others_n) {
+        others_bytes = others_bytes * turns_n / others_n;
+        others_n = turns_n;
+    }
+    return work_us(queue, queue->end - queue->first + own.items_n + others_n,
+                   queue->unapplied_bytes + own.bytes + others_bytes);
+}
+
+/* ---- entries ---- */
 
 static void forget_first(struct zn_admission_queue *queue)
 {
-    assert(queue->first < queue->admitted);
-    const struct zn_admission_item *item = &queue->items[slot_of(queue->first)];
-    if (item->index != 0) {
-        zn_index_del(&queue->by_id, slot_of(queue->first));
-        queue->unapplied_bytes -= item->bytes;
-    }
-    queue->first++;
+    assert(queue->first < queue->end);
+    uint32_t slot = slot_of(queue->first++);
+    zn_index_del(&queue->entries_by_id, slot);
+    queue->unapplied_bytes -= queue->entries[slot].bytes;
 }
 
 void zn_admission_applied(struct zn_admission_queue *queue, uint64_t index)
 {
-    while (queue->first < queue->admitted && queue->items[slot_of(queue->first)].index <= index)
+    while (queue->first < queue->end && queue->entries[slot_of(queue->first)].index <= index)
         forget_first(queue);
     if (queue->first == queue->end) { /* so a light load stays within a few cache lines */
         queue->first = 0;
-        queue->admitted = 0;
         queue->end = 0;
     }
 }
 
-/* ---- the back: commands that arrive ---- */
-
 /* A full ring forgets its oldest entry, whose retry is then appended again. */
-static struct zn_admission_item *push(struct zn_admission_queue *queue,
-                                      const struct zn_raft_command *command)
+static void add_entry(struct zn_admission_queue *queue, const struct zn_raft_command *command,
+                      uint64_t index)
 {
+    assert(index != 0);
     if (queue->end - queue->first == ZN_ADMISSION_ITEMS_MAX)
         forget_first(queue);
     uint32_t slot = slot_of(queue->end++);
-    zn_index_put(&queue->by_id, slot, command->id.origin, command->id.seq);
-    queue->items[slot] = (struct zn_admission_item){.bytes = command->bytes};
-    return &queue->items[slot];
+    zn_index_put(&queue->entries_by_id, slot, command->id.origin, command->id.seq);
+    queue->entries[slot] = (struct zn_admission_entry){index, command->bytes};
+    queue->unapplied_bytes += command->bytes;
 }
 
 void zn_admission_adopt(struct zn_admission_queue *queue, const struct zn_raft_command *command,
@@ -96,73 +119,113 @@ void zn_admission_adopt(struct zn_admission_queue *queue, const struct zn_raft_c
 {
     assert(!zn_admission_has_waiting(queue));
     ZN_SOMETIMES(true, "a new leader adopts an unapplied command");
-    push(queue, command)->index = index;
-    queue->admitted++;
-    queue->unapplied_bytes += command->bytes;
+    add_entry(queue, command, index);
 }
 
-bool zn_admission_offer(struct zn_admission_queue *queue, struct zn_raft_command *command, int from,
-                        uint64_t deadline_us, uint64_t now_us)
+/* ---- commands that arrive ---- */
+
+static bool add_try(struct zn_admission_item *item, const struct zn_admission_offer *offer)
 {
-    if (queue->term == 0)
-        return false;
-    uint32_t slot = zn_index_find(&queue->by_id, command->id.origin, command->id.seq);
-    if (slot != ZN_INDEX_NONE) {
-        struct zn_admission_item *known = &queue->items[slot];
-        ZN_SOMETIMES(known->from != from, "one command reaches the leader through two replicas");
-        known->is_shared = known->is_shared || known->from != from;
-        if (known->deadline_us < deadline_us)
-            known->deadline_us = deadline_us;
+    for (int i = 0; i < ZN_ADMISSION_PROPOSERS_MAX; i++) {
+        struct zn_admission_proposer *proposer = &item->proposers[i];
+        if (proposer->tries_n > 0 && proposer->slot != offer->from)
+            continue;
+        ZN_SOMETIMES(i > 0, "one command reaches the leader through two replicas");
+        if (proposer->tries_n == UINT16_MAX)
+            return false;
+        proposer->slot = (int16_t)offer->from;
+        proposer->tries_n++;
+        if (offer->deadline_us < item->deadline_us)
+            item->deadline_us = offer->deadline_us;
         return true;
     }
-    if (queue->end - queue->admitted == ZN_ADMISSION_ITEMS_MAX ||
-        queue->waiting_bytes + command->bytes > ZN_ADMISSION_BYTES_MAX)
+    return false;
+}
+
+static bool may_wait(const struct zn_admission_queue *queue, const struct zn_admission_offer *offer,
+                     uint64_t now_us)
+{
+    if (!zn_admission_has_waiting(queue))
+        return true;
+    const struct zn_fair_flow own = zn_fair_queue_flow(&queue->waiting, offer->caller.owner);
+    uint64_t free_n = ZN_ADMISSION_ITEMS_MAX - queue->waiting.items_n;
+    uint64_t free_bytes = ZN_ADMISSION_BYTES_MAX - queue->waiting.bytes;
+    if (own.items_n >= HELD_PER_FREE * free_n || own.bytes >= HELD_PER_FREE * free_bytes)
         return false;
-    if (ZN_BUGGIFY(NEEDLESS_REFUSAL))
+    return offer->command->bytes <= free_bytes &&
+           !is_too_late(work_ahead_us(queue, own), offer->deadline_us, now_us);
+}
+
+bool zn_admission_offer(struct zn_admission_queue *queue, const struct zn_admission_offer *offer,
+                        uint64_t now_us)
+{
+    const struct zmqnet_id id = offer->command->id;
+    if (queue->term == 0)
         return false;
-    if (zn_admission_has_waiting(queue)) {
-        uint64_t ahead_bytes = queue->unapplied_bytes + queue->waiting_bytes;
-        if (is_too_late(work_us(queue, queue->end - queue->first, ahead_bytes), deadline_us,
-                        now_us))
-            return false;
-    }
-    struct zn_admission_item *item = push(queue, command);
-    item->command = zn_raft_command_ref(command);
-    item->deadline_us = deadline_us;
-    item->from = (int16_t)from;
-    queue->waiting_bytes += command->bytes;
+    if (zn_index_find(&queue->entries_by_id, id.origin, id.seq) != ZN_INDEX_NONE)
+        return true;
+    uint32_t slot = zn_index_find(&queue->items_by_id, id.origin, id.seq);
+    if (slot != ZN_INDEX_NONE)
+        return add_try(&queue->items[slot], offer);
+    if (!may_wait(queue, offer, now_us) || ZN_BUGGIFY(NEEDLESS_REFUSAL))
+        return false;
+
+    struct zn_admission_item *item = (struct zn_admission_item *)queue->free;
+    if (item)
+        queue->free = item->in_queue.next;
+    else
+        item = &queue->items[queue->fresh++];
+    *item = (struct zn_admission_item){
+        .command = zn_raft_command_ref(offer->command),
+        .caller = offer->caller,
+        .deadline_us = offer->deadline_us,
+        .proposers[0] = {.slot = (int16_t)offer->from, .tries_n = 1},
+    };
+    zn_index_put(&queue->items_by_id, (uint32_t)(item - queue->items), id.origin, id.seq);
+    zn_fair_queue_push(&queue->waiting, &item->in_queue, item->caller.owner, item->command->bytes);
     return true;
 }
 
-/* ---- the first one that waits ---- */
+/* ---- commands that leave ---- */
 
-enum zn_admission_verdict zn_admission_judge(const struct zn_admission_queue *queue,
-                                             uint64_t unapplied_n, uint64_t now_us)
+enum zn_admission_verdict zn_admission_judge(struct zn_admission_queue *queue, uint64_t unapplied_n,
+                                             uint64_t now_us)
 {
+    struct zn_admission_window *window = &queue->window;
+    window->is_full = false;
+    if (unapplied_n >= ZN_ADMISSION_WINDOW_MIN)
+        window->needed_us = now_us;
+    else if (now_us > window->needed_us + BURST_PAUSE_US)
+        window->entries_n = ZN_ADMISSION_WINDOW_MIN;
     if (!zn_admission_has_waiting(queue))
         return ZN_ADMISSION_WAIT;
-    const struct zn_admission_item *head = zn_admission_head(queue);
+
     uint64_t wait_us = work_us(queue, unapplied_n, queue->unapplied_bytes);
     if (wait_us > ZN_ADMISSION_BACKLOG_US + ZN_SECOND)
         wait_us = ZN_ADMISSION_BACKLOG_US + ZN_SECOND; /* one hang spoils the average for a while */
-    if (queue->term == 0 || (is_too_late(wait_us, head->deadline_us, now_us) && !head->is_shared))
+    if (queue->term == 0 || is_too_late(wait_us, zn_admission_head(queue)->deadline_us, now_us))
         return ZN_ADMISSION_REFUSE;
     ZN_SOMETIMES(wait_us >= ZN_ADMISSION_BACKLOG_US, "a command waits for the backlog");
-    return wait_us < ZN_ADMISSION_BACKLOG_US ? ZN_ADMISSION_APPEND : ZN_ADMISSION_WAIT;
+    if (wait_us >= ZN_ADMISSION_BACKLOG_US)
+        return ZN_ADMISSION_WAIT;
+    window->is_full = unapplied_n >= window->entries_n;
+    return window->is_full ? ZN_ADMISSION_WAIT : ZN_ADMISSION_APPEND;
+}
+
+void zn_admission_remove(struct zn_admission_queue *queue, struct zn_admission_item *item)
+{
+    zn_fair_queue_remove(&queue->waiting, &item->in_queue);
+    zn_index_del(&queue->items_by_id, (uint32_t)(item - queue->items));
+    zn_raft_command_drop(&item->command);
+    item->in_queue.next = queue->free;
+    queue->free = &item->in_queue;
 }
 
 void zn_admission_pop(struct zn_admission_queue *queue, uint64_t index)
 {
-    assert(zn_admission_has_waiting(queue));
-    uint32_t slot = slot_of(queue->admitted++);
-    struct zn_admission_item *item = &queue->items[slot];
-    zn_raft_command_drop(&item->command);
-    queue->waiting_bytes -= item->bytes;
-    item->index = index;
-    if (index != 0)
-        queue->unapplied_bytes += item->bytes;
-    else
-        zn_index_del(&queue->by_id, slot);
+    struct zn_admission_item *head = zn_admission_head(queue);
+    add_entry(queue, head->command, index);
+    zn_admission_remove(queue, head);
 }
 
 /* ---- the pace ---- */
@@ -176,6 +239,8 @@ void zn_admission_time_apply(struct zn_admission_queue *queue, uint32_t entries_
 {
     assert(entries_n > 0);
     average(&queue->apply_ns, took_us * 1000 / entries_n);
+    if (queue->window.is_full)
+        queue->window.entries_n += entries_n;
 }
 
 /* Sums, since an average of rates would all but ignore the one write in many that stalls. */

@@ -2,45 +2,76 @@
 /*
  * Admission control at the leader: which command is appended when. The rules are ours.
  *
- *     first                admitted              end
- *       | in the log, unapplied | waiting for room |      one ring, in the order of arrival
+ *     offer --> waiting for room (a fair queue) --> in the log, unapplied (a ring)
  *
  *   1. A command that is here already is not taken again. So a retry costs no second entry.
- *   2. Commands wait in one FIFO queue, wherever they come from. It is bounded in number and in
- *      bytes; beyond that, a command is refused.
+ *   2. Owners take turns, through whichever replicas their commands come. The queue is bounded in
+ *      number and in bytes, and an owner that holds three times as much as is free is refused.
  *   3. There is room while `apply` and the disk can work off what is in the log within
- *      ZN_ADMISSION_BACKLOG_US, at their recent pace. A longer backlog would only add latency.
+ *      ZN_ADMISSION_BACKLOG_US, at their recent pace. A longer backlog would only add latency. That
+ *      pace says nothing about a new burst, so this begins with a small window of entries, which
+ *      doubles as they are applied (slow start, RFC 5681).
  *   4. A command whose caller would give up before all that is ahead of it is worked off is
  *      refused: when it arrives, and again when it is first in the queue. So under overload, the
  *      work goes to callers that still wait (load shedding).
  *   5. A new term refuses all that wait.
+ *   6. A refusal answers every try of the command, of every replica, while all of them still wait.
+ *      So each can tell its caller "never applied".
  */
 #ifndef ZN_CLUSTER_ADMISSION_H
 #define ZN_CLUSTER_ADMISSION_H
 
+#include "base/caller.h"
+#include "base/fair_queue.h"
 #include "base/index.h"
 #include "base/limits.h"
 #include "raft/entry.h"
 
+struct zn_admission_offer {
+    struct zn_raft_command *command;
+    struct zn_caller caller;
+    int from; /* the slot of the replica that proposes it */
+    uint64_t deadline_us;
+};
+
+/* A command that waits. */
 struct zn_admission_item {
-    struct zn_raft_command *command; /* a reference, while it waits */
-    uint64_t index;                  /* of its entry; 0: it has none */
-    uint64_t deadline_us;            /* the latest of its callers */
+    struct zn_fair_item in_queue;    /* first; `next` also links the free ones */
+    struct zn_raft_command *command; /* a reference */
+    struct zn_caller caller;
+    uint64_t deadline_us; /* the earliest of its tries */
+    struct zn_admission_proposer {
+        int16_t slot;
+        uint16_t tries_n; /* 0: there is none */
+    } proposers[ZN_ADMISSION_PROPOSERS_MAX];
+};
+
+struct zn_admission_entry {
+    uint64_t index;
     uint32_t bytes;
-    int16_t from;   /* the slot of the replica that has proposed it */
-    bool is_shared; /* another replica has proposed it since, and relies on it */
 };
 
 struct zn_admission_queue {
-    struct zn_admission_item *items; /* number i is at i % ZN_ADMISSION_ITEMS_MAX */
-    uint64_t first, admitted, end;   /* numbers */
-    struct zn_index by_id;           /* of those that wait or have an entry */
-    uint64_t waiting_bytes;
+    struct zn_fair_queue waiting;
+    struct zn_admission_item *items; /* ZN_ADMISSION_ITEMS_MAX */
+    struct zn_fair_item *free;
+    uint32_t fresh; /* the first item never used */
+    struct zn_index items_by_id;
+
+    struct zn_admission_entry *entries; /* number i is at i % ZN_ADMISSION_ITEMS_MAX */
+    uint64_t first, end;                /* numbers */
+    struct zn_index entries_by_id;
     uint64_t unapplied_bytes;
+
     uint64_t term; /* in which this replica leads; 0: it does not */
     /* The recent pace; 0: not known. */
     uint64_t apply_ns;                  /* a moving average, for an entry */
     uint64_t written_bytes, written_us; /* decaying sums, of long WAL records */
+    struct zn_admission_window {
+        uint64_t entries_n;
+        uint64_t needed_us; /* when the smallest window would last have been full */
+        bool is_full;       /* nothing else holds the first command back */
+    } window;
 };
 
 /* Returns 0 or ZMQNET_ENOMEM. The seed is secret. An all-zero queue may be closed. */
@@ -48,8 +79,8 @@ int zn_admission_open(struct zn_admission_queue *queue, uint64_t seed);
 void zn_admission_close(struct zn_admission_queue *queue);
 
 /* Rules 1, 2 and 4. Takes a reference. Returns false if the command is refused. */
-bool zn_admission_offer(struct zn_admission_queue *queue, struct zn_raft_command *command, int from,
-                        uint64_t deadline_us, uint64_t now_us);
+bool zn_admission_offer(struct zn_admission_queue *queue, const struct zn_admission_offer *offer,
+                        uint64_t now_us);
 
 enum zn_admission_verdict {
     ZN_ADMISSION_WAIT, /* or nothing waits */
@@ -58,19 +89,27 @@ enum zn_admission_verdict {
 };
 
 /* Rules 3 to 5, for the first command that waits. `unapplied_n`: entries in the log. */
-enum zn_admission_verdict zn_admission_judge(const struct zn_admission_queue *queue,
-                                             uint64_t unapplied_n, uint64_t now_us);
-static inline const struct zn_admission_item *
-zn_admission_head(const struct zn_admission_queue *queue)
+enum zn_admission_verdict zn_admission_judge(struct zn_admission_queue *queue, uint64_t unapplied_n,
+                                             uint64_t now_us);
+/* NULL: there is none. */
+static inline struct zn_admission_item *zn_admission_head(const struct zn_admission_queue *queue)
 {
-    return &queue->items[queue->admitted % ZN_ADMISSION_ITEMS_MAX];
+    return (struct zn_admission_item *)queue->waiting.head;
 }
-/* It has become this entry; 0: it is refused. */
+
+static inline struct zn_admission_item *zn_admission_next(const struct zn_admission_item *item)
+{
+    return (struct zn_admission_item *)item->in_queue.next;
+}
+
+/* The first one has become this entry. */
 void zn_admission_pop(struct zn_admission_queue *queue, uint64_t index);
+/* Any one is refused. */
+void zn_admission_remove(struct zn_admission_queue *queue, struct zn_admission_item *item);
 
 static inline bool zn_admission_has_waiting(const struct zn_admission_queue *queue)
 {
-    return queue->admitted < queue->end;
+    return queue->waiting.head != NULL;
 }
 
 /* Forgets the entries up to this one. */

@@ -53,8 +53,8 @@ static size_t fixed_bytes(enum zn_cluster_message_type type)
     switch (type) {
     case ZN_CLUSTER_MSG_DISCOVER: return 4 * WORD_BYTES;
     case ZN_CLUSTER_MSG_DISCOVER_RESPONSE: return 10 * WORD_BYTES + ZN_NAME_MAX;
-    case ZN_CLUSTER_MSG_PROPOSE: return 4 * WORD_BYTES;
-    case ZN_CLUSTER_MSG_PROPOSE_REFUSED: return 3 * WORD_BYTES;
+    case ZN_CLUSTER_MSG_PROPOSE: return 6 * WORD_BYTES;
+    case ZN_CLUSTER_MSG_PROPOSE_REFUSED: return 4 * WORD_BYTES;
     case ZN_CLUSTER_MSG_CHECKSUM: return 10 * WORD_BYTES;
     case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE: return 10 * WORD_BYTES;
     case ZN_CLUSTER_MSG_QUORUM: return 1 * WORD_BYTES;
@@ -135,6 +135,8 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
         put(&at, m->propose.id.seq);
         put(&at, m->propose.since);
         put(&at, m->propose.budget_us);
+        put(&at, m->propose.caller.owner);
+        put(&at, m->propose.caller.key);
         memcpy(at, m->propose.body, m->propose.body_bytes);
         at += m->propose.body_bytes;
         break;
@@ -142,6 +144,7 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
         put(&at, m->propose_refused.id.origin);
         put(&at, m->propose_refused.id.seq);
         put(&at, m->propose_refused.is_full);
+        put(&at, m->propose_refused.tries_n);
         break;
     case ZN_CLUSTER_MSG_PROGRESS:
         for (size_t i = 0; i < m->progress.matches_n; i++) {
@@ -209,6 +212,8 @@ static bool decode_propose(struct zn_reader *in, struct zn_propose *propose)
     propose->id.seq = get(in);
     propose->since = get(in);
     propose->budget_us = get(in);
+    propose->caller.owner = get(in);
+    propose->caller.key = get(in);
     if (propose->since == 0 || propose->budget_us > ZMQNET_TIMEOUT_MAX_MS * ZN_MS)
         return false;
     /* An origin of 0 would make it a configuration, which only a leader may propose. */
@@ -263,6 +268,7 @@ bool zn_cluster_message_decode(struct zn_reader in, enum zn_cluster_message_type
         m->propose_refused.id.origin = get(&in);
         m->propose_refused.id.seq = get(&in);
         m->propose_refused.is_full = get(&in) != 0;
+        m->propose_refused.tries_n = get(&in);
         return true;
     case ZN_CLUSTER_MSG_PROGRESS: decode_progress(&in, &m->progress, matches); return true;
     case ZN_CLUSTER_MSG_CHECKSUM: return decode_checksum(&in, &m->checksum);

@@ -11,6 +11,7 @@
 
 #include "base/alarm.h"
 #include "base/buffer.h"
+#include "base/caller.h"
 #include "base/fitness.h"
 #include "base/limits.h"
 #include "base/pledge.h"
@@ -84,14 +85,16 @@ struct zn_discover_response {
 struct zn_propose {
     struct zmqnet_id id;
     uint64_t since;
-    uint64_t budget_us; /* the rest of the caller's time */
-    const void *body;   /* the rest of the message */
+    uint64_t budget_us; /* the rest of the caller's time, less what a refusal needs to reach it */
+    struct zn_caller caller;
+    const void *body; /* the rest of the message */
     uint32_t body_bytes;
 };
 
 struct zn_propose_refused {
     struct zmqnet_id id;
-    bool is_full; /* otherwise the responder does not lead */
+    bool is_full;     /* otherwise the responder does not lead, or has revoked the key */
+    uint64_t tries_n; /* how many Proposes it answers */
 };
 
 struct zn_match {

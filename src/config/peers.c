@@ -281,6 +281,7 @@ bool zn_peers_owner(const zmqnet_peers *peers, const uint8_t key[ZN_KEY_BYTES],
     *owner = (struct zn_principal){.proof = is_replica ? ZN_PROOF_REPLICA : ZN_PROOF_CLIENT,
                                    .index = is_replica ? found : found - (int)peers->n,
                                    .may = o->may,
+                                   .key = zn_le64_get(key),
                                    .owner = zn_le64_get(o->keys.bytes[0]) & ~ZN_OWNER_LOCAL};
     return true;
 }

@@ -6,6 +6,7 @@
  *
  *   load.c         from a path or a text to a zmqnet_peers
  *   contact.c      one replica's name, address and keys, without a file
+ *   revoked.c      the keys that reloads have taken away
  *   parse.c        parses and validates the JSON
  *   peers.c        derived fields, lookups, reference counting
  *   diagnostics.c  collects errors and warnings
@@ -64,6 +65,7 @@ struct zn_principal {
     int index;             /* of the replica or of the client, in the peers file */
     enum zmqnet_right may; /* of a client */
     uint64_t owner;        /* who the connection belongs to: its key, without keys its address */
+    uint64_t key;          /* as in struct zn_caller */
     uint64_t origin;       /* of its ids, as the client's HELLO has proved; 0: no proof */
 };
 

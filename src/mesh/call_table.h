@@ -41,8 +41,9 @@ struct zn_call {
     uint32_t of, need, have, pending; /* deliveries: all, the quorum, acked, not settled */
     uint64_t peers_hash;              /* of the peers file with these replicas */
     bool refused_by_self;
-    bool ran;     /* client only: a handler has refused the message temporarily */
-    bool follows; /* the user gets another receipt when all deliveries are settled */
+    bool ran;         /* client only: a handler has refused the message temporarily */
+    bool is_in_doubt; /* client only: a handler may have acted, whatever its replica says later */
+    bool follows;     /* the user gets another receipt when all deliveries are settled */
     /* Whether steps are recorded. Not on clients, and not for replica-only channels such as Raft's,
      * which would flood the trace ring. */
     bool traced;

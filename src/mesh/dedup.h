@@ -29,6 +29,7 @@ struct zn_dedup_entry {
     uint32_t rerun; /* from the message that was given to the handler */
     uint32_t bucket;
     uint32_t origin; /* slot in zn_origins */
+    struct zn_caller client;
     struct zmqnet_id id;
     uint64_t client_origin;           /* of the id, as the client of a SUBMIT knows it */
     int from;                         /* the last peer to ask, -1: a client */

@@ -26,6 +26,7 @@ struct zn_sending {
     bool not_run;      /* refused before the handler ran: ask again soon */
     bool unfit;        /* client only: the replica said that it cannot coordinate the call */
     bool unfit_permanently;
+    bool is_declined; /* client only: since the last send, its handler said that it did nothing */
     enum zmqnet_outcome left; /* the outcome counted at failover to another coordinator */
     bool maybe_ran;       /* idempotent calls: another incarnation or coordinator had the request */
     uint64_t incarnation; /* of the first sending, to which the delivery is pinned; 0: not sent */

@@ -28,6 +28,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/caller.h"
 #include "config/peers.h"
 #include "mesh/counters.h"
 #include "wire/message.h"
@@ -76,6 +77,9 @@ struct zn_call_spec {
     uint32_t preferred;
     /* Such a call stays with a replica that is slow, as long as that answers other calls. */
     bool is_patient;
+    /* For such a call; or NULL. Whether a final refusal promises that the handler has done nothing,
+     * as ZMQNET_CODE_TRY_ANOTHER does. */
+    bool (*is_declined)(const struct zmqnet_delivery *answer);
     bool progress;  /* PROGRESS actions wanted */
     bool follow_up; /* ASK_ALL: a second DONE with the final outcomes, if there are stragglers */
     enum zn_reload reload; /* ASK_STATUS: the replica reads its configuration again first */
@@ -279,6 +283,8 @@ int zn_mesh_step(struct zn_mesh *m, uint64_t now_us, const struct zn_event *in,
 
 /* Is the peer UP or SUSPECT? */
 bool zn_mesh_is_up(const struct zn_mesh *m, int peer);
+uint64_t zn_mesh_peer_incarnation(const struct zn_mesh *m, int peer);
+zn_connection zn_mesh_peer_connection(const struct zn_mesh *m, int peer);
 /* Is the peer connected, and has it the same peers file? */
 bool zn_mesh_agrees(const struct zn_mesh *m, int peer);
 /* Returns the connection for a one-way message (a REQUEST without a seq), which the driver sends
@@ -305,6 +311,9 @@ const char *zn_counter_name(enum zn_counter counter);
 
 /* The quota bucket (base/quota.h) of a message whose handler is running. */
 uint32_t zn_mesh_share(struct zn_mesh *m, uint64_t token);
+/* Its client; all zero if it is a replica's own. */
+struct zn_caller zn_mesh_client(struct zn_mesh *m, uint64_t token);
+uint32_t zn_mesh_owner_bucket(const struct zn_mesh *m, uint64_t owner);
 /* How much longer its sender waits; UINT64_MAX for a call of our own user. */
 uint64_t zn_mesh_budget_us(struct zn_mesh *m, uint64_t token);
 /* Whether that message has come straight from a client with the right to operate. */

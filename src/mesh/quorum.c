@@ -187,6 +187,21 @@ bool zn_quorum_may_find_another(struct zn_mesh *m, const struct zn_call *c)
     return false;
 }
 
+int zn_quorum_find_holder(struct zn_mesh *m, const struct zn_call *c)
+{
+    for (int p = 0; p < (int)m->n; p++) {
+        const struct zn_sending *t = zn_call_sending(m, c, p);
+        if (t->sends > t->refusals && !t->is_declined)
+            return p;
+    }
+    return -1;
+}
+
+bool zn_quorum_is_declined(struct zn_mesh *m, const struct zn_call *c)
+{
+    return c->spec.is_declined && !c->is_in_doubt && zn_quorum_find_holder(m, c) < 0;
+}
+
 bool zn_quorum_redirect(struct zn_mesh *m, struct zn_call *c)
 {
     assert(c->via >= 0);
@@ -278,6 +293,10 @@ static void client_decide(struct zn_mesh *m, struct zn_call *c)
         return;
     enum zmqnet_outcome outcome =
         c->via < 0 ? ZMQNET_OUTCOME_NEVER_SENT : zn_call_delivery(m, c, c->via)->outcome;
+    if (c->via >= 0 && zn_quorum_is_declined(m, c)) {
+        outcome = ZMQNET_OUTCOME_NEVER_SENT;
+        zn_call_delivery(m, c, c->via)->outcome = outcome;
+    }
     deliveries_without_receipt(m, c, outcome);
     zn_quorum_complete(m, c, statuses[outcome], NULL);
 }

@@ -18,6 +18,10 @@ bool zn_quorum_try_another(struct zn_mesh *m, struct zn_call *c, int code);
 /* Is a replica still connecting? Just after a client starts, the one that refused may be the only
  * one up so far. */
 bool zn_quorum_may_find_another(struct zn_mesh *m, const struct zn_call *c);
+/* A replica that was sent a client's call, and has not said that it did nothing; -1: none. */
+int zn_quorum_find_holder(struct zn_mesh *m, const struct zn_call *c);
+/* Of a call with `is_declined`: it has had no effect, at however many replicas it has been. */
+bool zn_quorum_is_declined(struct zn_mesh *m, const struct zn_call *c);
 /* The one completion of every call. `receipt`: the coordinator's answer to a client, or NULL. */
 void zn_quorum_complete(struct zn_mesh *m, struct zn_call *c, int status,
                         const struct zn_msg *receipt);

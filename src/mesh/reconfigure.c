@@ -39,6 +39,16 @@ void zn_reconfigure_dial(struct zn_mesh *m)
 
 bool zn_mesh_is_up(const struct zn_mesh *m, int peer) { return zn_peer_is_up(&m->peers[peer]); }
 
+uint64_t zn_mesh_peer_incarnation(const struct zn_mesh *m, int peer)
+{
+    return m->peers[peer].incarnation;
+}
+
+zn_connection zn_mesh_peer_connection(const struct zn_mesh *m, int peer)
+{
+    return m->link_connections[peer];
+}
+
 bool zn_mesh_agrees(const struct zn_mesh *m, int peer)
 {
     return zn_peer_is_up(&m->peers[peer]) && m->peers[peer].peers_hash == m->peer_file->hash;

@@ -148,7 +148,7 @@ static void client_answered(struct zn_mesh *m, struct zn_call *c, int peer, stru
     ZN_SOMETIMES(peer != c->via, "an earlier coordinator answers first");
     if (peer != c->via) /* an earlier coordinator has answered first */
         zn_delivery_fail_over(m, c, peer, ZMQNET_OUTCOME_UNKNOWN);
-    if (zn_call_sending(m, c, peer)->maybe_ran)
+    if (zn_call_sending(m, c, peer)->maybe_ran && !zn_quorum_is_declined(m, c))
         receipt_mark_uncertain(msg);
     if (c->spec.ask != ZN_ASK_STATUS)
         zn_coordinator_answered(m, c, peer, msg->code);
@@ -210,6 +210,33 @@ static bool retries_refusal(struct zn_mesh *m, struct zn_call *c, int peer,
     return true;
 }
 
+/* A call that has left a slow replica is at two. If one declines it, only the other can tell "not
+ * done" from "unknown". Returns whether the call waits for that one. */
+static bool awaits_holder(struct zn_mesh *m, struct zn_call *c, int peer)
+{
+    if (!c->spec.is_declined || c->is_in_doubt)
+        return false;
+    int holder = zn_quorum_find_holder(m, c);
+    if (holder < 0 || m->peers[holder].state != ZMQNET_STATE_UP)
+        return false;
+    ZN_SOMETIMES(true, "a declined call waits for another replica that has it");
+    if (peer == c->via)
+        zn_delivery_fail_over(m, c, holder, ZMQNET_OUTCOME_ACKED);
+    return true;
+}
+
+static void receive_receipt(struct zn_mesh *m, struct zn_call *c, int peer, struct zn_msg *msg)
+{
+    if (c->spec.is_declined) {
+        const struct zmqnet_delivery *answer = msg->deliveries;
+        bool is_declined = answer->code == ZMQNET_CODE_TRY_ANOTHER || c->spec.is_declined(answer);
+        zn_call_sending(m, c, peer)->is_declined = is_declined;
+        c->is_in_doubt |= !is_declined;
+    }
+    if (!retries_refusal(m, c, peer, msg) && !awaits_holder(m, c, peer))
+        client_answered(m, c, peer, msg);
+}
+
 /* Does the reply have the shape that the call expects? A receipt lists the replicas of the
  * coordinator's peers file. */
 static bool is_receipt(const struct zn_call *c, const struct zn_msg *msg)
@@ -229,8 +256,8 @@ static void delivery_answered(struct zn_mesh *m, struct zn_call *c, int peer, st
     if (zn_is_client(m) && is_receipt(c, msg)) {
         if (msg->rerun < zn_call_sending(m, c, peer)->rerun)
             zn_count(m, ZN_COUNT_late_reply); /* a duplicate of an earlier refusal */
-        else if (!retries_refusal(m, c, peer, msg))
-            client_answered(m, c, peer, msg);
+        else
+            receive_receipt(m, c, peer, msg);
     } else if (zn_call_sending(m, c, peer)->state == ZN_DELIVERY_IDLE) {
         late(m, peer, msg); /* the call has left this coordinator */
     } else if (msg->code < 0) {

@@ -49,6 +49,17 @@ uint32_t zn_mesh_share(struct zn_mesh *m, uint64_t token)
     return s ? s->bucket : (uint32_t)m->self; /* otherwise a call of our own user */
 }
 
+struct zn_caller zn_mesh_client(struct zn_mesh *m, uint64_t token)
+{
+    const struct zn_dedup_entry *s = served_by_token(m, token);
+    return s ? s->client : (struct zn_caller){0};
+}
+
+uint32_t zn_mesh_owner_bucket(const struct zn_mesh *m, uint64_t owner)
+{
+    return zn_quota_bucket(&m->quota_hash, owner);
+}
+
 uint64_t zn_mesh_budget_us(struct zn_mesh *m, uint64_t token)
 {
     const struct zn_dedup_entry *s = served_by_token(m, token);
@@ -169,6 +180,7 @@ static void serve_run(struct zn_mesh *m, zn_return_address from, struct zn_msg *
     if (!s)
         return;
     ZN_SOMETIMES(s->handler == ZN_HANDLER_DONE, "a retried request gets the stored answer");
+    s->client = (struct zn_caller){msg->owner, msg->key};
     s->from = peer;
     s->request_return = from;
     if (s->handler == ZN_HANDLER_NONE)
@@ -238,6 +250,7 @@ static void coordinate(struct zn_mesh *m, zn_return_address from, struct zn_msg 
     if (who->owner & ZN_OWNER_LOCAL) /* other machines have clients at the same address */
         c->owner ^= m->incarnation;
     c->low_watermark = zn_dedup_low_watermark(m, s, msg->low_watermark);
+    s->client = (struct zn_caller){c->owner, who->key};
     s->call = c->slot;
     s->submit_return = from;
     s->may_operate = may_operate(who);

@@ -9,6 +9,7 @@
 #ifndef ZN_NODE_MODULE_H
 #define ZN_NODE_MODULE_H
 
+#include "base/caller.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "config/contact.h"
@@ -89,6 +90,17 @@ uint32_t zn_node_quota_bucket(zmqnet_node *node, uint64_t token);
 uint64_t zn_node_budget_us(zmqnet_node *node, uint64_t token);
 /* Whether that sender is a client of this replica with the right to operate. */
 bool zn_node_may_operate(zmqnet_node *node, uint64_t token);
+
+/* That sender; and the program of a peer whose message is being handled. */
+struct zn_caller zn_node_caller(zmqnet_node *node, uint64_t token);
+struct zn_caller zn_node_peer_caller(const zmqnet_node *node, int peer);
+/* Never that of a replica, which may take all. */
+uint32_t zn_node_owner_bucket(const zmqnet_node *node, uint64_t owner);
+/* Whether a reload has taken the caller's key away, or its right to send. */
+bool zn_node_is_revoked(const zmqnet_node *node, struct zn_caller caller);
+
+/* When this turn of the loop began. */
+uint64_t zn_node_now_us(const zmqnet_node *node);
 
 /* For the node's records (docs/reference/events.md). */
 const struct zn_log *zn_node_log(const zmqnet_node *node);

@@ -348,6 +348,32 @@ bool zn_node_may_operate(zmqnet_node *node, uint64_t token)
     return zn_mesh_may_operate(node->mesh, token);
 }
 
+struct zn_caller zn_node_peer_caller(const zmqnet_node *node, int peer)
+{
+    zn_connection link = zn_mesh_peer_connection(node->mesh, peer);
+    return (struct zn_caller){.owner = zn_mesh_peer_incarnation(node->mesh, peer),
+                              .key = zn_transport_principal(node->transport, link).key};
+}
+
+struct zn_caller zn_node_caller(zmqnet_node *node, uint64_t token)
+{
+    int bucket = (int)zn_mesh_share(node->mesh, token);
+    bool is_of_peer = bucket < ZN_REPLICAS_MAX && bucket != node->self;
+    return is_of_peer ? zn_node_peer_caller(node, bucket) : zn_mesh_client(node->mesh, token);
+}
+
+uint32_t zn_node_owner_bucket(const zmqnet_node *node, uint64_t owner)
+{
+    return zn_mesh_owner_bucket(node->mesh, owner);
+}
+
+bool zn_node_is_revoked(const zmqnet_node *node, struct zn_caller caller)
+{
+    return zn_revoked_has(&node->revoked, caller.key);
+}
+
+uint64_t zn_node_now_us(const zmqnet_node *node) { return node->now_us; }
+
 const struct zn_log *zn_node_log(const zmqnet_node *node) { return &node->log; }
 
 int zn_node_watch(zmqnet_node *node, int fd)

@@ -28,6 +28,7 @@
 #include <stddef.h>
 
 #include "base/log.h"
+#include "config/revoked.h"
 #include "mesh/mesh.h"
 #include "node/commands.h"
 #include "node/module.h"
@@ -131,6 +132,7 @@ struct zmqnet_node {
     const zmqnet_peers *pinned;     /* the replicas of zn_node_pin_peers(); NULL: none */
     bool pinned_due;                /* the mesh does not know them yet */
     struct zn_post post;
+    struct zn_revoked revoked;
     struct {
         zmqnet_status status;
         struct zmqnet_raft_status logs[ZN_RAFT_LOGS_MAX];

@@ -76,6 +76,7 @@ static void install(zmqnet_node *node, struct zn_update_request *r, const zmqnet
         node->keys = r->keys;
     node->file = zn_peers_ref(r->file);
     zn_mutex_unlock(&node->lock);
+    zn_revoked_update(&node->revoked, last_file, r->file);
     zn_peers_drop(&last_file);
     zn_transport_update(node->transport, node->peers, node->keys);
     log_change(node, last);

@@ -5,111 +5,329 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "os/clock.h"
 #include "rsm/group.h"
+#include "rsm/groups.h"
 
-#define ATTEMPT_MS 1000 /* then the next member is asked */
-
+/* It is freed when it has ended, and all its tries have their receipts. */
 struct forward {
+    struct zn_fair_item in_queue; /* first */
+    enum { WAITING, UNDER_WAY, ENDED } state;
     struct zmqnet_raft *group;
     struct zn_log_request request;
+    uint32_t bucket;
     uint64_t token;
     zn_forwarded_fn *done;
-    uint64_t deadline_us;
-    int next_slot;
+
+    uint64_t start_us;
+    uint64_t next_us;    /* when to think of another try */
+    struct zn_set open;  /* the members that have a try */
+    struct zn_set asked; /* those that have had one in this round */
     bool may_be_applied; /* a member has had it, and could not say what became of it */
+    bool was_too_many;   /* a member has had no room */
+    bool is_shed;        /* nor will any other */
     uint8_t body[];
 };
 
-static void on_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *arg);
+struct attempt {
+    struct forward *forward;
+    int slot;
+};
 
-static bool ask(struct forward *forward, const char *member, uint64_t left_ms)
+static struct zn_forwarder *forwarder_of(const struct zmqnet_raft *group)
 {
-    /* A long body may need all the time there is. */
-    bool is_last_attempt = left_ms < ATTEMPT_MS || forward->request.body_bytes > ZN_LONG_BYTES;
-    const struct zmqnet_call call = {
-        .idempotent = true,
-        .channel = ZMQNET_CHANNEL_LOG,
-        .timeout_ms = is_last_attempt ? (uint32_t)left_ms : ATTEMPT_MS,
-        .attempts = 1,
-    };
-    /* The member gives up before we give up on it. */
-    struct zn_log_request request = forward->request;
-    request.timeout_ms = call.timeout_ms - call.timeout_ms / 8;
-    request.leader_wait_ms = 0;
-    uint8_t *message = malloc(zn_log_request_bytes_max(&request));
-    if (!message)
-        return false;
-    size_t bytes = zn_log_request_encode(&request, message);
-    int rc = zmqnet_request_async(forward->group->node, member, message, bytes, &call, on_receipt,
-                                  forward);
-    free(message);
-    return rc == 0;
+    return &group->groups->forwarder;
 }
 
-/* Returns false if there is no further member that is up, or no time. */
-static bool ask_next_member(struct forward *forward)
+static void schedule(struct zn_forwarder *forwarder, uint64_t at_us, uint64_t now_us)
+{
+    uint64_t soonest_us = now_us + ZN_CALLS_SCAN_US;
+    forwarder->next_us = zn_earlier(forwarder->next_us, at_us > soonest_us ? at_us : soonest_us);
+}
+
+/* ---- quotas and times ---- */
+
+/* The calls of our own program are limited where they begin. */
+static uint64_t held_bytes(const struct zn_log_request *request)
+{
+    return request->caller.owner == 0 ? 0 : ZN_RAFT_CLIENT_APPEND_BYTES + request->body_bytes;
+}
+
+static uint64_t under_way_bytes(const struct forward *forward)
+{
+    return ZN_FORWARDED_BYTES_MAX / ZN_FORWARDED_MAX + forward->request.body_bytes;
+}
+
+static uint64_t timeout_us(const struct forward *forward)
+{
+    return forward->request.timeout_ms * ZN_MS;
+}
+
+/* A later try would hardly be answered in time, and so make the outcome unknown. */
+static uint64_t last_try_us(const struct forward *forward)
+{
+    return forward->start_us + timeout_us(forward) - timeout_us(forward) / 8;
+}
+
+/* How long a member may serve nothing. If a callback takes longer, the member is impaired. */
+static uint64_t hedge_us(const struct forward *forward)
+{
+    uint64_t part_us = timeout_us(forward) / ZMQNET_ATTEMPTS;
+    return part_us < ZN_SECOND ? ZN_SECOND : zn_earlier(part_us, ZN_CALLBACK_STUCK_US);
+}
+
+/* ---- the end ---- */
+
+static void free_if_unused(struct forward *forward)
+{
+    if (forward->state == ENDED && zn_set_is_empty(&forward->open))
+        free(forward);
+}
+
+static void end(struct forward *forward, struct zn_log_response response)
+{
+    struct zn_forwarder *forwarder = forwarder_of(forward->group);
+    assert(forward->state != ENDED);
+    zn_fair_queue_remove(&forwarder->calls, &forward->in_queue);
+    zn_quota_release(&forwarder->held, forward->bucket, held_bytes(&forward->request));
+    if (forward->state == UNDER_WAY)
+        zn_quota_release(&forwarder->under_way, forward->bucket, under_way_bytes(forward));
+    else
+        forwarder->waiting_n--;
+    forward->state = ENDED;
+    if (forwarder->waiting_n > 0)
+        schedule(forwarder, 0, zn_node_now_us(forward->group->node));
+
+    response.operation = forward->request.operation;
+    bool is_in_doubt = forward->may_be_applied || !zn_set_is_empty(&forward->open);
+    if (response.operation == ZN_LOG_APPEND && is_in_doubt && !zn_log_is_done(response.status))
+        response.status = ZMQNET_EUNKNOWN;
+    forward->done(forward->group, forward->request.id, forward->token, &response);
+    free_if_unused(forward);
+}
+
+static void give_up(struct forward *forward)
+{
+    bool is_late = zn_node_now_us(forward->group->node) >= last_try_us(forward);
+    bool is_shed = forward->is_shed || (forward->state == WAITING && is_late);
+    int status = is_shed || forward->was_too_many ? ZMQNET_EFULL : ZMQNET_ENOLEADER;
+    end(forward, (struct zn_log_response){.status = status, .is_shed = is_shed});
+}
+
+/* ---- tries ---- */
+
+static void on_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *arg);
+
+static bool ask(struct forward *forward, int slot, uint64_t now_us)
 {
     const struct zmqnet_raft *group = forward->group;
-    uint64_t now_us = zn_clock_us();
-    if (zn_group_is_stopped(group) || now_us + ZN_MS > forward->deadline_us)
+    struct zn_log_request request = forward->request;
+    request.timeout_ms -= (uint32_t)((now_us - forward->start_us) / ZN_MS);
+    request.leader_wait_ms = 0;
+    /* Not idempotent, so that it ends with the member's process. */
+    const struct zmqnet_call call = {
+        .channel = ZMQNET_CHANNEL_LOG,
+        .timeout_ms = request.timeout_ms,
+    };
+    struct attempt *attempt = malloc(sizeof *attempt);
+    uint8_t *message = malloc(zn_log_request_bytes_max(&request));
+    int rc = ZMQNET_ENOMEM;
+    if (attempt && message) {
+        *attempt = (struct attempt){forward, slot};
+        size_t bytes = zn_log_request_encode(&request, message);
+        rc = zmqnet_request_async(group->node, group->roster.replicas[slot].name, message, bytes,
+                                  &call, on_receipt, attempt);
+    }
+    free(message);
+    if (rc != 0) {
+        forward->was_too_many |= rc == ZMQNET_EFULL;
+        free(attempt);
         return false;
-    while (forward->next_slot < group->roster.n) {
-        const struct zn_replica *replica = &group->roster.replicas[forward->next_slot];
-        forward->next_slot++;
-        if (replica->wanted == ZMQNET_ROLE_MEMBER && replica->is_up)
-            return ask(forward, replica->name, (forward->deadline_us - now_us) / ZN_MS);
+    }
+    ZN_SOMETIMES(!zn_set_is_empty(&forward->open), "a forwarded call is at two members");
+    zn_set_add(&forward->open, slot);
+    zn_set_add(&forward->asked, slot);
+    return true;
+}
+
+static bool ask_next_member(struct forward *forward, uint64_t now_us)
+{
+    const struct zmqnet_raft *group = forward->group;
+    for (int i = 0; i < group->roster.n; i++) {
+        int slot = (group->routes.first + i) % group->roster.n;
+        const struct zn_replica *replica = &group->roster.replicas[slot];
+        if (replica->wanted == ZMQNET_ROLE_MEMBER && replica->is_up &&
+            !zn_set_has(&forward->asked, slot))
+            return ask(forward, slot, now_us);
     }
     return false;
 }
 
-static bool is_final(int status)
+/* Whether a member that is up has a try, and has served some call since then. */
+static bool is_at_member(const struct forward *forward, uint64_t since_us)
 {
-    return zn_log_is_done(status) || status == ZMQNET_ENOLOG || status == ZMQNET_EPROTO ||
-           status == ZMQNET_ETOOBIG;
+    const struct zmqnet_raft *group = forward->group;
+    ZN_SET_EACH (slot, &forward->open)
+        if (group->roster.replicas[slot].is_up && group->routes.served_us[slot] >= since_us)
+            return true;
+    return false;
+}
+
+/* Rule 2. Returns when to come again; 0: the call has failed. */
+static uint64_t try_further(struct forward *forward, uint64_t now_us)
+{
+    bool is_held = is_at_member(forward, 0);
+    if (forward->is_shed || now_us >= last_try_us(forward))
+        return is_held ? UINT64_MAX : 0;
+    /* A long body may need all the time there is. */
+    if (is_held && forward->request.body_bytes > ZN_LONG_BYTES)
+        return UINT64_MAX;
+    uint64_t lately_us = now_us - zn_earlier(hedge_us(forward), now_us);
+    if (is_at_member(forward, lately_us) || ask_next_member(forward, now_us))
+        return now_us + hedge_us(forward);
+
+    /* All have been asked. A caller that can turn to another replica does so now. */
+    if (!is_held && now_us >= forward->start_us + forward->request.leader_wait_ms * ZN_MS)
+        return 0;
+    forward->asked = forward->open;
+    return zn_earlier(now_us + ZN_RAFT_HEARTBEAT_US, last_try_us(forward));
+}
+
+/* Rule 3. */
+static void start_if_allowed(struct forward *forward, uint64_t now_us)
+{
+    struct zn_forwarder *forwarder = forwarder_of(forward->group);
+    if (!zn_quota_allows(&forwarder->under_way, forward->bucket, ZN_FORWARDED_BYTES_MAX))
+        return;
+    zn_quota_charge(&forwarder->under_way, forward->bucket, under_way_bytes(forward));
+    forwarder->waiting_n--;
+    forward->state = UNDER_WAY;
+    forward->next_us = try_further(forward, now_us);
+}
+
+static void advance(struct forward *forward, uint64_t now_us)
+{
+    bool has_lost_members = !zn_set_is_empty(&forward->open) && !is_at_member(forward, 0);
+    if (zn_group_is_stopped(forward->group))
+        forward->next_us = 0;
+    else if (now_us >= forward->next_us || has_lost_members)
+        forward->next_us = try_further(forward, now_us);
+    else if (forward->state == WAITING)
+        start_if_allowed(forward, now_us);
+    if (forward->next_us == 0)
+        give_up(forward);
+    else
+        schedule(forwarder_of(forward->group), forward->next_us, now_us);
+}
+
+static bool is_final(const struct zn_log_response *response)
+{
+    int status = response->status;
+    return zn_log_is_done(status) || response->is_expired || status == ZMQNET_ENOLOG ||
+           status == ZMQNET_EPROTO || status == ZMQNET_ETOOBIG || status == ZMQNET_ESECURITY;
+}
+
+static void note_route(struct zmqnet_raft *group, int slot, const struct zn_log_response *response)
+{
+    struct zn_forward_routes *routes = &group->routes;
+    if (zn_log_is_done(response->status)) {
+        int leader =
+            *response->leader ? zn_roster_find_name(&group->roster, response->leader) : slot;
+        routes->first = leader == ZN_NO_SLOT ? slot : leader;
+        routes->served_us[slot] = zn_node_now_us(group->node);
+    } else if (!response->is_shed) {
+        routes->first = slot + 1;
+    }
 }
 
 static void on_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *arg)
 {
-    (void)node;
-    struct forward *forward = arg;
-    enum zn_log_operation operation = forward->request.operation;
-    struct zn_log_response response = zn_log_response_of(receipt, operation);
-    if (response.status == ZMQNET_EUNKNOWN && operation == ZN_LOG_APPEND)
-        forward->may_be_applied = true;
-    if (!is_final(response.status) && !response.is_expired) {
-        if (ask_next_member(forward))
-            return;
-        response = (struct zn_log_response){.operation = operation, .status = ZMQNET_ENOLEADER};
+    const struct attempt attempt = *(struct attempt *)arg;
+    struct forward *forward = attempt.forward;
+    free(arg);
+    zn_set_remove(&forward->open, attempt.slot);
+    if (forward->state == ENDED) {
+        free_if_unused(forward);
+        return;
     }
-    if (forward->may_be_applied && !zn_log_is_done(response.status))
-        response.status = ZMQNET_EUNKNOWN;
-    forward->done(forward->group, forward->request.id, forward->token, &response);
-    free(forward);
+    const struct zn_log_response response = zn_log_response_of(receipt, forward->request.operation);
+    note_route(forward->group, attempt.slot, &response);
+    if (is_final(&response)) {
+        end(forward, response);
+        return;
+    }
+    forward->may_be_applied |= response.status == ZMQNET_EUNKNOWN;
+    forward->was_too_many |= response.status == ZMQNET_EFULL;
+    forward->is_shed |= response.is_shed;
+    forward->next_us = 0;
+    advance(forward, zn_node_now_us(node));
 }
 
-bool zn_forward(struct zmqnet_raft *group, const struct zn_log_request *request, uint64_t token,
-                zn_forwarded_fn *done)
+int zn_forward(struct zmqnet_raft *group, const struct zn_log_request *request, uint64_t token,
+               zn_forwarded_fn *done)
 {
     assert(request->id.origin != 0);
-    if (!zn_roster_self(&group->roster)->is_listed)
-        return false; /* the members would refuse it */
+    struct zn_forwarder *forwarder = forwarder_of(group);
+    /* The members would refuse one that is not listed. */
+    if (zn_group_is_stopped(group) || !zn_roster_self(&group->roster)->is_listed)
+        return ZMQNET_ENOLEADER;
+    uint32_t bucket = zn_node_owner_bucket(group->node, request->caller.owner);
+    if (held_bytes(request) > 0 &&
+        !zn_quota_allows(&forwarder->held, bucket, ZN_RAFT_CLIENT_BYTES_MAX))
+        return ZMQNET_EFULL;
     struct forward *forward = malloc(sizeof *forward + request->body_bytes);
     if (!forward)
-        return false;
+        return ZMQNET_ENOMEM;
+    uint64_t now_us = zn_node_now_us(group->node);
     *forward = (struct forward){
+        .state = WAITING,
         .group = group,
         .request = *request,
+        .bucket = bucket,
         .token = token,
         .done = done,
-        .deadline_us = zn_clock_us() + request->timeout_ms * ZN_MS,
+        .start_us = now_us,
     };
+    forward->next_us = last_try_us(forward);
     if (request->body_bytes > 0)
         memcpy(forward->body, request->body, request->body_bytes);
     forward->request.body = forward->body;
     zn_log_request_set_name(&forward->request, group->options.name);
-    if (ask_next_member(forward))
-        return true;
-    free(forward);
-    return false;
+    zn_fair_queue_push(&forwarder->calls, &forward->in_queue, request->caller.owner, 0);
+    zn_quota_charge(&forwarder->held, bucket, held_bytes(request));
+
+    forwarder->waiting_n++;
+    if (forwarder->waiting_n == 1) /* it overtakes none */
+        start_if_allowed(forward, now_us);
+    ZN_SOMETIMES(forward->state == WAITING, "a call waits to be forwarded");
+    schedule(forwarder, forward->state == WAITING ? 0 : forward->next_us, now_us);
+    return 0;
+}
+
+/* ---- all calls ---- */
+
+void zn_forwarder_turn(struct zn_forwarder *forwarder, uint64_t now_us)
+{
+    if (now_us < forwarder->next_us)
+        return;
+    forwarder->next_us = UINT64_MAX;
+    for (struct zn_fair_item *item = forwarder->calls.head, *next; item; item = next) {
+        next = item->next;
+        advance((struct forward *)item, now_us);
+    }
+}
+
+void zn_forwarder_drop_revoked(struct zn_forwarder *forwarder)
+{
+    for (struct zn_fair_item *item = forwarder->calls.head, *next; item; item = next) {
+        struct forward *forward = (struct forward *)item;
+        next = item->next;
+        if (zn_node_is_revoked(forward->group->node, forward->request.caller))
+            end(forward, (struct zn_log_response){.status = ZMQNET_ESECURITY});
+    }
+}
+
+void zn_forwarder_end(struct zn_forwarder *forwarder)
+{
+    while (forwarder->calls.head)
+        give_up((struct forward *)forwarder->calls.head);
 }

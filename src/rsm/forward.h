@@ -1,24 +1,53 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A replica without a state forwards appends and queries, its own and those of its clients. It asks
- * the members one after the other, until one can answer.
+ * A replica without a state forwards appends and queries, its own and those of its clients.
  *
- * The request keeps its original id and `since`. So an entry is applied once, however many members
- * have had it.
+ *   1. A request keeps its id and `since`, so an entry is applied once, however many members have
+ *      had it. It also keeps its caller, and all the time that is left.
+ *   2. It goes to the leader, or to the member that has last served one. The next member is asked
+ *      if that one refuses, is not up, or has served nothing for a while. The earlier try stays
+ *      open, and the first result counts (hedged requests, Dean and Barroso 2013).
+ *   3. The mesh's queue for a member is FIFO, and knows no owners. So only so many requests are
+ *      under way that none waits there, and each owner has a quota of them. The rest wait here.
  */
 #ifndef ZN_RSM_FORWARD_H
 #define ZN_RSM_FORWARD_H
 
+#include "base/fair_queue.h"
+#include "base/quota.h"
 #include "wire/log_protocol.h"
 #include "zmqnet_raft.h"
 
-/* Gets a member's response, or a failure that says whether any member may have acted. */
+/* Of a node, since its logs share the connections. */
+struct zn_forwarder {
+    struct zn_fair_queue calls; /* all that have not ended */
+    uint32_t waiting_n;         /* of those, by rule 3 */
+    struct zn_quotas held;      /* by the calls of clients, as at a member */
+    struct zn_quotas under_way;
+    uint64_t next_us; /* when the calls have to be looked at again */
+};
+
+/* Of a log, for rule 2; by slot. */
+struct zn_forward_routes {
+    int first;
+    uint64_t served_us[ZN_REPLICAS_MAX];
+};
+
+/* Gets a member's response, or a failure that says whether any member may have acted. It forwards
+ * nothing after a failure. */
 typedef void zn_forwarded_fn(struct zmqnet_raft *group, struct zmqnet_id id, uint64_t token,
                              const struct zn_log_response *response);
 
-/* Forwards a request that has the caller's whole id, until its timeout. `token` is for `done`.
- * Returns false if no member is up, or memory is short: then `done` does not run. */
-bool zn_forward(struct zmqnet_raft *group, const struct zn_log_request *request, uint64_t token,
-                zn_forwarded_fn *done);
+/* Forwards a request that has the caller's whole id, until its timeout. `token` is for `done`,
+ * which runs later. Returns 0; or ZMQNET_ENOLEADER, ZMQNET_EFULL, ZMQNET_ENOMEM: then it never
+ * does. */
+int zn_forward(struct zmqnet_raft *group, const struct zn_log_request *request, uint64_t token,
+               zn_forwarded_fn *done);
+
+/* In each turn of the loop, before those of the groups. */
+void zn_forwarder_turn(struct zn_forwarder *forwarder, uint64_t now_us);
+/* These fail the calls whose key is revoked, after a reload; and all, when the loop ends. */
+void zn_forwarder_drop_revoked(struct zn_forwarder *forwarder);
+void zn_forwarder_end(struct zn_forwarder *forwarder);
 
 #endif

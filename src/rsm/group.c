@@ -108,6 +108,8 @@ static int open_modules(struct zmqnet_raft *group, struct zmqnet_diag *diag)
     zn_checksums_init(group);
     rc = zn_proposals_open(&group->proposals);
     if (rc == 0)
+        rc = zn_fair_queue_open(&group->reads.open, zn_rand_incarnation());
+    if (rc == 0)
         rc = zn_admission_open(&group->intake.queue, zn_rand_incarnation());
     if (rc == 0)
         rc = zn_state_machine_open(&group->state_machine);

@@ -67,6 +67,7 @@
 #include "rsm/diff.h"
 #include "rsm/discovery.h"
 #include "rsm/events.h"
+#include "rsm/forward.h"
 #include "rsm/intake.h"
 #include "rsm/leadership.h"
 #include "rsm/membership.h"
@@ -171,6 +172,7 @@ struct zmqnet_raft {
     struct zn_proposals proposals;
     struct zn_intake intake;
     struct zn_reads reads;
+    struct zn_forward_routes routes;
     struct zn_quotas client_quotas; /* bytes of open appends and queries, by owner */
     struct zn_quotas backup_quotas; /* chunks that are being read, by owner */
     struct zn_diff diff;

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "os/entropy.h"
 #include "os/thread.h"
 #include "rsm/driver.h"
 #include "rsm/group.h"
@@ -27,7 +28,8 @@ static void on_message(void *arg, int peer, uint64_t incarnation, const uint8_t 
 
 static void on_event(void *arg, const struct zmqnet_event *event)
 {
-    const struct zn_groups *groups = arg;
+    struct zn_groups *groups = arg;
+    groups->forwarder.next_us = 0;
     for (int i = 0; i < groups->n; i++)
         if (!groups->all[i]->is_detached)
             zn_driver_peer_changed(groups->all[i], event);
@@ -55,14 +57,27 @@ static void warn_of_unknown_logs(const struct zn_groups *groups)
     zmqnet_peers_free(&file);
 }
 
+static void drop_revoked(struct zn_groups *groups)
+{
+    zn_forwarder_drop_revoked(&groups->forwarder);
+    for (int i = 0; i < groups->n; i++) {
+        struct zmqnet_raft *group = groups->all[i];
+        if (group->is_detached || zn_group_is_stopped(group))
+            continue;
+        zn_proposals_drop_revoked(group);
+        zn_reads_drop_revoked(group);
+    }
+}
+
 static void on_file(void *arg)
 {
-    const struct zn_groups *groups = arg;
+    struct zn_groups *groups = arg;
     if (groups->n > 0)
         warn_of_unknown_logs(groups);
     for (int i = 0; i < groups->n; i++)
         if (!groups->all[i]->is_detached)
             zn_membership_file_changed(groups->all[i]);
+    drop_revoked(groups);
 }
 
 static uint64_t on_turn(void *arg, uint64_t now_us)
@@ -75,6 +90,7 @@ static uint64_t on_turn(void *arg, uint64_t now_us)
             break;
         zn_wal_writer_completed(writer, result);
     }
+    zn_forwarder_turn(&groups->forwarder, now_us);
     uint64_t next_us = UINT64_MAX;
     for (int i = 0; i < groups->n; i++) {
         struct zmqnet_raft *group = groups->all[i];
@@ -85,7 +101,7 @@ static uint64_t on_turn(void *arg, uint64_t now_us)
             zn_driver_turn(group);
         next_us = zn_earlier(next_us, group->next_turn_us);
     }
-    return next_us;
+    return zn_earlier(next_us, groups->forwarder.next_us);
 }
 
 /* The leader's entries have left, so its followers write while it does (Raft dissertation, 10.2.1).
@@ -126,7 +142,8 @@ static size_t on_status(void *arg, struct zmqnet_raft_status *logs,
 
 static void on_end(void *arg)
 {
-    const struct zn_groups *groups = arg;
+    struct zn_groups *groups = arg;
+    zn_forwarder_end(&groups->forwarder);
     for (int i = 0; i < groups->n; i++)
         if (!groups->all[i]->is_detached)
             zn_driver_end(groups->all[i]);
@@ -165,6 +182,7 @@ void zn_groups_free_group(struct zmqnet_raft *group)
     assert(group->has_no_threads);
     zn_diff_close(&group->diff);
     zn_proposals_close(&group->proposals);
+    zn_fair_queue_close(&group->reads.open);
     zn_admission_close(&group->intake.queue);
     zn_catchup_release(group);
     zn_raft_close(&group->raft);
@@ -198,6 +216,7 @@ static void on_free(void *arg)
     for (int i = 0; i < groups->n; i++)
         if (atomic_fetch_sub(&groups->all[i]->owners_n, 1) == 1)
             zn_groups_free_group(groups->all[i]);
+    zn_fair_queue_close(&groups->forwarder.calls);
     pthread_mutex_destroy(&groups->release_lock);
     free(groups);
 }
@@ -232,8 +251,11 @@ static int open_module(zmqnet_node *node, zmqnet_handler on_request)
     if (!groups)
         return ZMQNET_ENOMEM;
     const struct zmqnet_service service = {.handler = on_request, .arg = groups};
-    int rc = zmqnet_open_channel(node, ZMQNET_CHANNEL_LOG, &service);
+    int rc = zn_fair_queue_open(&groups->forwarder.calls, zn_rand_incarnation());
+    if (rc == 0)
+        rc = zmqnet_open_channel(node, ZMQNET_CHANNEL_LOG, &service);
     if (rc != 0) {
+        zn_fair_queue_close(&groups->forwarder.calls);
         free(groups);
         return rc;
     }

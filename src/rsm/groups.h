@@ -11,6 +11,7 @@
 #include <pthread.h>
 
 #include "node/module.h"
+#include "rsm/forward.h"
 #include "rsm/wal_ring.h"
 
 struct zmqnet_raft;
@@ -22,6 +23,7 @@ struct zn_groups {
     pthread_mutex_t release_lock; /* threads may close groups at the same time */
     struct zn_wal_ring wal_ring;
     int next_writer; /* the group that writes first in the next batch */
+    struct zn_forwarder forwarder;
 };
 
 /* NULL: the node has never had a log. */

@@ -36,11 +36,20 @@ static void follow_term(struct zmqnet_raft *group, const struct zn_raft_status *
 
 /* ---- commands ---- */
 
-bool zn_intake_offer(struct zmqnet_raft *group, struct zn_raft_command *command,
-                     uint64_t deadline_us)
+static bool take_offer(struct zmqnet_raft *group, const struct zn_admission_offer *offer)
 {
-    return zn_admission_offer(&group->intake.queue, command, group->roster.self, deadline_us,
-                              group->now_us);
+    struct zn_intake *intake = &group->intake;
+    if (!zn_admission_offer(&intake->queue, offer, zn_node_now_us(group->node)))
+        return false;
+    intake->scan_us = zn_earlier(intake->scan_us, offer->deadline_us);
+    return true;
+}
+
+bool zn_intake_offer(struct zmqnet_raft *group, struct zn_raft_command *command,
+                     struct zn_caller caller, uint64_t deadline_us)
+{
+    const struct zn_admission_offer offer = {command, caller, group->roster.self, deadline_us};
+    return take_offer(group, &offer);
 }
 
 static void send_refusal(struct zmqnet_raft *group, int to, struct zn_propose_refused refusal)
@@ -54,16 +63,69 @@ static void send_refusal(struct zmqnet_raft *group, int to, struct zn_propose_re
 
 void zn_intake_receive(struct zmqnet_raft *group, int from, const struct zn_propose *propose)
 {
-    struct zn_admission_queue *queue = &group->intake.queue;
-    struct zn_raft_command *command =
-        zn_raft_command_new(propose->id, propose->since, propose->body, propose->body_bytes);
-    uint64_t deadline_us = group->now_us + propose->budget_us;
-    if (!command || !zn_admission_offer(queue, command, from, deadline_us, group->now_us))
-        send_refusal(group, from, (struct zn_propose_refused){propose->id, queue->term != 0});
-    zn_raft_command_drop(&command);
+    struct zn_admission_offer offer = {
+        .command =
+            zn_raft_command_new(propose->id, propose->since, propose->body, propose->body_bytes),
+        .caller = propose->caller,
+        .from = from,
+        .deadline_us = zn_node_now_us(group->node) + propose->budget_us,
+    };
+    if (offer.caller.owner == 0)
+        offer.caller = zn_node_peer_caller(group->node, group->roster.replicas[from].node_index);
+    bool is_revoked = zn_node_is_revoked(group->node, offer.caller);
+    ZN_SOMETIMES(is_revoked, "a follower proposes for a key that the leader has revoked");
+    if (!offer.command || is_revoked || !take_offer(group, &offer)) {
+        bool is_full = group->intake.queue.term != 0 && !is_revoked;
+        send_refusal(group, from, (struct zn_propose_refused){propose->id, is_full, 1});
+    }
+    zn_raft_command_drop(&offer.command);
 }
 
-bool zn_intake_run(struct zmqnet_raft *group, struct zn_propose_refused *own_refusal)
+static void refuse(struct zmqnet_raft *group, struct zn_admission_item *item, bool is_full,
+                   zn_refused_fn *refused)
+{
+    for (int i = 0; i < ZN_ADMISSION_PROPOSERS_MAX && item->proposers[i].tries_n > 0; i++) {
+        const struct zn_admission_proposer *proposer = &item->proposers[i];
+        const struct zn_propose_refused refusal = {item->command->id, is_full, proposer->tries_n};
+        if (proposer->slot == group->roster.self)
+            refused(group, &refusal);
+        else
+            send_refusal(group, proposer->slot, refusal);
+    }
+    zn_admission_remove(&group->intake.queue, item);
+}
+
+void zn_intake_drop_revoked(struct zmqnet_raft *group, zn_refused_fn *refused)
+{
+    struct zn_admission_item *next = zn_admission_head(&group->intake.queue);
+    while (next) {
+        struct zn_admission_item *item = next;
+        next = zn_admission_next(item);
+        if (zn_node_is_revoked(group->node, item->caller))
+            refuse(group, item, false, refused);
+    }
+}
+
+/* Wherever they are in the queue: a caller that hears nothing cannot know that it is not in the
+ * log. */
+static void refuse_overdue(struct zmqnet_raft *group, zn_refused_fn *refused)
+{
+    struct zn_intake *intake = &group->intake;
+    if (group->now_us < intake->scan_us)
+        return;
+    intake->scan_us = UINT64_MAX;
+    struct zn_admission_item *next = zn_admission_head(&intake->queue);
+    while (next) {
+        struct zn_admission_item *item = next;
+        next = zn_admission_next(item);
+        if (item->deadline_us < group->now_us + ZN_CALLS_SCAN_US)
+            refuse(group, item, true, refused);
+        else
+            intake->scan_us = zn_earlier(intake->scan_us, item->deadline_us);
+    }
+}
+
+void zn_intake_run(struct zmqnet_raft *group, zn_refused_fn *refused)
 {
     struct zn_intake *intake = &group->intake;
     struct zn_admission_queue *queue = &intake->queue;
@@ -77,7 +139,7 @@ bool zn_intake_run(struct zmqnet_raft *group, struct zn_propose_refused *own_ref
         enum zn_admission_verdict verdict = zn_admission_judge(queue, unapplied_n, group->now_us);
         if (verdict == ZN_ADMISSION_WAIT)
             break;
-        const struct zn_admission_item *head = zn_admission_head(queue);
+        struct zn_admission_item *head = zn_admission_head(queue);
         if (verdict == ZN_ADMISSION_APPEND) {
             /* Raft has no room until more is committed, or is transferring leadership. */
             if (group->now_us < zn_throttle_next_us(&intake->throttle) ||
@@ -85,26 +147,21 @@ bool zn_intake_run(struct zmqnet_raft *group, struct zn_propose_refused *own_ref
                 break;
             zn_throttle_appended(&intake->throttle, group->now_us);
             zn_admission_pop(queue, ++last_index);
-            continue;
+        } else {
+            refuse(group, head, queue->term != 0, refused);
         }
-        const struct zn_propose_refused refusal = {head->command->id, queue->term != 0};
-        int from = head->from;
-        zn_admission_pop(queue, 0);
-        if (from == group->roster.self) {
-            *own_refusal = refusal;
-            return true;
-        }
-        send_refusal(group, from, refusal);
     }
+    refuse_overdue(group, refused);
     follow_term(group, &raft);
-    return false;
 }
 
 uint64_t zn_intake_next_us(const struct zmqnet_raft *group)
 {
-    uint64_t next_us = zn_throttle_next_us(&group->intake.throttle);
-    bool waits = zn_admission_has_waiting(&group->intake.queue) && next_us > group->now_us;
-    return waits ? next_us : UINT64_MAX;
+    const struct zn_intake *intake = &group->intake;
+    if (!zn_admission_has_waiting(&intake->queue))
+        return UINT64_MAX;
+    uint64_t throttle_us = zn_throttle_next_us(&intake->throttle);
+    return zn_earlier(intake->scan_us, throttle_us > group->now_us ? throttle_us : UINT64_MAX);
 }
 
 /* ---- lagging followers ---- */

@@ -12,21 +12,26 @@ struct zmqnet_raft;
 struct zn_intake {
     struct zn_admission_queue queue;
     struct zn_throttle throttle;
+    uint64_t scan_us;           /* no command that waits has an earlier deadline */
     uint64_t one_disk_since_us; /* acknowledged entries are on this disk alone; 0: they are not */
 };
 
 /* A command of this replica. Returns false if it is refused. */
 bool zn_intake_offer(struct zmqnet_raft *group, struct zn_raft_command *command,
-                     uint64_t deadline_us);
+                     struct zn_caller caller, uint64_t deadline_us);
 /* A follower's. */
 void zn_intake_receive(struct zmqnet_raft *group, int from, const struct zn_propose *propose);
 
-/* Appends what there is room for, and refuses what is late. Stops at a refusal that is for this
- * replica, and returns true: call it again. */
-bool zn_intake_run(struct zmqnet_raft *group, struct zn_propose_refused *own_refusal);
+/* Gets the refusals that are for this replica. It offers nothing. */
+typedef void zn_refused_fn(struct zmqnet_raft *group, const struct zn_propose_refused *refusal);
+
+/* Appends what there is room for, and refuses what is late. */
+void zn_intake_run(struct zmqnet_raft *group, zn_refused_fn *refused);
+/* After a reload. */
+void zn_intake_drop_revoked(struct zmqnet_raft *group, zn_refused_fn *refused);
 /* In each turn. */
 void zn_intake_tick(struct zmqnet_raft *group);
-/* When the throttle lets the next command in; UINT64_MAX: nothing waits for that. */
+/* When the throttle lets the next command in, or one is overdue; UINT64_MAX: nothing waits. */
 uint64_t zn_intake_next_us(const struct zmqnet_raft *group);
 
 /* For a second or longer. */

@@ -51,6 +51,6 @@ void zn_invariants_assert(const struct zmqnet_raft *group)
     assert(leader_term == 0 || zn_group_state_error(group) == 0);
 
     const struct zn_admission_queue *queue = &group->intake.queue;
-    assert(queue->first <= queue->admitted && queue->admitted <= queue->end);
+    assert(queue->first <= queue->end && queue->waiting.items_n <= queue->fresh);
     assert(queue->term <= raft.term);
 }

@@ -8,8 +8,8 @@
 #include "rsm/forward.h"
 #include "rsm/group.h"
 
-/* A scan of all proposals takes time, so what falls due this close together shares one. */
-#define SCAN_US (2 * ZN_MS)
+/* For a busy leader to refuse a proposal, beside the round trips. */
+#define REFUSAL_US (50 * ZN_MS)
 
 /* ---- the table ---- */
 
@@ -18,10 +18,10 @@ int zn_proposals_open(struct zn_proposals *proposals)
     proposals->origin = zn_rand_incarnation();
     proposals->next_us = UINT64_MAX;
     proposals->silence.limit_us = ZN_PROPOSE_SILENCE_US;
-    proposals->open = calloc(ZN_RAFT_APPENDS_MAX, sizeof *proposals->open);
+    proposals->open = calloc(ZN_RAFT_CALLS_MAX, sizeof *proposals->open);
     if (!proposals->open)
         return ZMQNET_ENOMEM;
-    return zn_index_init(&proposals->by_id, ZN_RAFT_APPENDS_MAX, zn_rand_incarnation());
+    return zn_index_init(&proposals->by_id, ZN_RAFT_CALLS_MAX, zn_rand_incarnation());
 }
 
 void zn_proposals_close(struct zn_proposals *proposals)
@@ -37,7 +37,7 @@ static uint32_t find(const struct zn_proposals *proposals, struct zmqnet_id id)
 
 static void put(struct zn_proposals *proposals, uint32_t slot, struct zn_proposal *proposal)
 {
-    assert(slot < ZN_RAFT_APPENDS_MAX);
+    assert(slot < ZN_RAFT_CALLS_MAX);
     const struct zmqnet_id id = proposal->command->id;
     proposals->open[slot] = proposal;
     zn_index_put(&proposals->by_id, slot, id.origin, id.seq);
@@ -64,6 +64,12 @@ static uint64_t timeout_us(const struct zn_proposal *proposal)
     if (proposal->tries_n > 0 || proposal->was_too_many)
         return proposal->deadline_us;
     return zn_earlier(proposal->leader_deadline_us, proposal->deadline_us);
+}
+
+static uint64_t time_left_us(const struct zn_proposal *proposal)
+{
+    uint64_t now_us = zn_node_now_us(proposal->group->node);
+    return proposal->deadline_us - zn_earlier(now_us, proposal->deadline_us);
 }
 
 static void schedule(struct zn_proposals *proposals, uint64_t at_us)
@@ -134,8 +140,15 @@ static void on_forwarded(struct zmqnet_raft *group, struct zmqnet_id id, uint64_
     if (is_answered) /* an index of 0 says that ours was too old */
         zn_node_set_log_hint(group->node, group->name_hash, response->index, "");
 
-    if (!is_answered && (status == ZMQNET_ENOLEADER || status == ZMQNET_EUNKNOWN)) {
+    bool is_refused = !is_answered && status != ZMQNET_EUNKNOWN;
+    if (is_refused && response->operation == ZN_LOG_APPEND && proposal->tries_n > 0)
+        proposal->tries_n--;
+
+    bool is_transient =
+        status == ZMQNET_ENOLEADER || status == ZMQNET_EUNKNOWN || status == ZMQNET_EFULL;
+    if (!is_answered && is_transient && !response->is_shed) {
         /* All are asked again. */
+        proposal->was_too_many = status == ZMQNET_EFULL;
         proposal->resend_us = group->now_us + ZN_RAFT_HEARTBEAT_US;
         schedule(proposals, proposal->resend_us);
     } else if (!is_answered) {
@@ -164,7 +177,9 @@ static void send_to_member(struct zmqnet_raft *group, struct zn_proposal *propos
     struct zn_raft_command *command = proposal->command;
     if (command->since == 0)
         command->since = zn_node_log_hint(group->node, group->name_hash).index;
-    uint64_t left_us = proposal->deadline_us - zn_earlier(group->now_us, proposal->deadline_us);
+    uint64_t left_us = time_left_us(proposal);
+    if (proposal->was_too_many && left_us < 2 * REFUSAL_US)
+        return; /* as in send_proposal() */
     struct zn_log_request request = {
         .operation = ZN_LOG_COMMIT_INDEX,
         .timeout_ms = (uint32_t)(left_us / ZN_MS),
@@ -176,7 +191,7 @@ static void send_to_member(struct zmqnet_raft *group, struct zn_proposal *propos
         request.body = command->body;
         request.body_bytes = command->bytes;
     }
-    if (zn_forward(group, &request, 0, on_forwarded)) {
+    if (zn_forward(group, &request, 0, on_forwarded) == 0) {
         proposal->tries_n += request.operation == ZN_LOG_APPEND;
         proposal->resend_us = UINT64_MAX;
     } else {
@@ -205,21 +220,32 @@ void zn_proposals_refused(struct zmqnet_raft *group, const struct zn_propose_ref
     if (slot == ZN_INDEX_NONE)
         return;
     struct zn_proposal *proposal = group->proposals.open[slot];
-    if (proposal->tries_n > 0)
-        proposal->tries_n--;
+    if (refusal->tries_n < proposal->tries_n)
+        proposal->tries_n -= (uint32_t)refusal->tries_n;
+    else
+        proposal->tries_n = 0;
     proposal->was_too_many = refusal->is_full;
     pause_after_refusal(proposal);
+}
+
+/* How long it may take until the leader's refusal is here. */
+static uint64_t refusal_us(const struct zmqnet_raft *group)
+{
+    int peer = group->roster.replicas[group->leader].node_index;
+    return REFUSAL_US + 2 * (uint64_t)zn_node_rtt_us(group->node, peer);
 }
 
 static bool send_to_leader(struct zmqnet_raft *group, const struct zn_proposal *proposal)
 {
     const struct zn_raft_command *command = proposal->command;
-    uint64_t left_us = proposal->deadline_us - zn_earlier(group->now_us, proposal->deadline_us);
+    uint64_t left_us = time_left_us(proposal);
+    left_us -= zn_earlier(refusal_us(group), left_us / 2);
     const struct zn_cluster_message m = {
         .type = ZN_CLUSTER_MSG_PROPOSE,
         .propose.id = command->id,
         .propose.since = command->since,
         .propose.budget_us = zn_earlier(left_us, ZMQNET_TIMEOUT_MAX_MS * ZN_MS),
+        .propose.caller = proposal->charge.caller,
         .propose.body = command->body,
         .propose.body_bytes = command->bytes,
     };
@@ -246,12 +272,18 @@ static void send_proposal(struct zmqnet_raft *group, struct zn_proposal *proposa
     if (proposal->command->since == 0) /* as late as can be, and nobody else has the command yet */
         proposal->command->since = zn_group_committed_index(group);
     bool is_here = group->leader == group->roster.self;
-    if (is_here ? zn_intake_offer(group, proposal->command, proposal->deadline_us)
+    /* A last try, whose refusal comes too late, would only turn "full" into "unknown". */
+    if (!is_here && proposal->was_too_many && time_left_us(proposal) < 2 * refusal_us(group))
+        return;
+    if (is_here ? zn_intake_offer(group, proposal->command, proposal->charge.caller,
+                                  proposal->deadline_us)
                 : send_to_leader(group, proposal)) {
         proposal->tries_n++;
         return;
     }
-    proposal->was_too_many = is_here && group->intake.queue.term != 0;
+    /* The queue is full, or the link. */
+    proposal->was_too_many =
+        is_here ? group->intake.queue.term != 0 : group->roster.replicas[group->leader].is_up;
     pause_after_refusal(proposal);
 }
 
@@ -354,7 +386,7 @@ int zn_proposal_start_own(struct zn_proposal *proposal)
 {
     struct zmqnet_raft *group = proposal->group;
     uint32_t bytes = proposal->command->bytes;
-    int rc = zn_requests_admit(group, bytes);
+    int rc = zn_requests_admit(group, bytes, ZN_NO_CHARGE);
     if (rc != 0)
         return rc;
     proposal->task.run = open_own;
@@ -377,7 +409,7 @@ int zn_proposal_start_client(struct zn_proposal *proposal)
         return ZMQNET_ESTATE;
     if (!zn_quota_allows(&group->client_quotas, proposal->charge.bucket, ZN_RAFT_CLIENT_BYTES_MAX))
         return ZMQNET_EFULL;
-    int rc = zn_requests_admit(group, proposal->command->bytes);
+    int rc = zn_requests_admit(group, proposal->command->bytes, proposal->charge);
     if (rc == 0)
         open_proposal(proposal);
     return rc;
@@ -455,15 +487,20 @@ static void send_due(struct zmqnet_raft *group, bool sends_all)
             send_proposal(group, proposal);
         schedule(proposals, zn_earlier(proposal->resend_us, timeout_us(proposal)));
     }
-    if (proposals->next_us < group->now_us + SCAN_US)
-        proposals->next_us = group->now_us + SCAN_US;
+    if (proposals->next_us < group->now_us + ZN_CALLS_SCAN_US)
+        proposals->next_us = group->now_us + ZN_CALLS_SCAN_US;
 }
 
-static void run_intake(struct zmqnet_raft *group)
+void zn_proposals_drop_revoked(struct zmqnet_raft *group)
 {
-    struct zn_propose_refused refusal;
-    while (zn_intake_run(group, &refusal))
-        zn_proposals_refused(group, &refusal);
+    struct zn_proposals *proposals = &group->proposals;
+    zn_intake_drop_revoked(group, zn_proposals_refused);
+    for (uint32_t slot = proposals->open_n; slot-- > 0;) {
+        const struct zn_proposal *proposal = proposals->open[slot];
+        int status = proposal->tries_n > 0 ? ZMQNET_EUNKNOWN : ZMQNET_ESECURITY;
+        if (zn_node_is_revoked(group->node, proposal->charge.caller))
+            end_early(take(group, slot), status);
+    }
 }
 
 void zn_proposals_turn(struct zmqnet_raft *group)
@@ -472,7 +509,7 @@ void zn_proposals_turn(struct zmqnet_raft *group)
     bool sends_all = has_reason_to_resend_all(group);
     if (proposals->open_n > 0 && zn_group_keeps_state(group) && ZN_BUGGIFY(NEEDLESS_RETRY))
         send_proposal(group, proposals->open[0]);
-    run_intake(group);
+    zn_intake_run(group, zn_proposals_refused);
     bool ends_all = zn_group_is_stopped(group) || state_error(group) != 0;
     bool is_serving = zn_status_is_serving(group);
     bool has_ceased_serving = proposals->was_serving && !is_serving;
@@ -481,7 +518,7 @@ void zn_proposals_turn(struct zmqnet_raft *group)
         return;
     end_overdue(group, ends_all, has_ceased_serving);
     send_due(group, sends_all);
-    run_intake(group);
+    zn_intake_run(group, zn_proposals_refused);
 }
 
 uint64_t zn_proposals_next_us(const struct zmqnet_raft *group)

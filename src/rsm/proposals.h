@@ -42,7 +42,7 @@ struct zn_proposal {
 };
 
 struct zn_proposals {
-    struct zn_proposal **open; /* ZN_RAFT_APPENDS_MAX, in no order */
+    struct zn_proposal **open; /* ZN_RAFT_CALLS_MAX, in no order */
     uint32_t open_n;
     struct zn_index by_id;
     struct zn_proposal *ended; /* a list: no longer open, and waiting for the applier */
@@ -75,6 +75,8 @@ void zn_proposals_turn(struct zmqnet_raft *group);
 uint64_t zn_proposals_next_us(const struct zmqnet_raft *group);
 /* A message has brought this refusal. */
 void zn_proposals_refused(struct zmqnet_raft *group, const struct zn_propose_refused *refusal);
+/* After a reload: ends those whose key is revoked, also in the intake. */
+void zn_proposals_drop_revoked(struct zmqnet_raft *group);
 /* Between runs of the applier, after a snapshot from the leader: that may have their results. */
 void zn_proposals_find_results(struct zmqnet_raft *group);
 

@@ -12,9 +12,10 @@
 struct zn_read {
     struct zn_task task; /* first */
     struct zmqnet_raft *group;
-    struct zn_read *next;
+    struct zn_fair_item in_queue;
     struct zn_read *next_in_run;
     atomic_bool is_claimed; /* by the loop or by the applier, whichever calls back */
+    bool is_revoked;
     enum zn_completion_kind kind;
     uint64_t read_id;    /* 0: it began without a Raft instance, and any later id will do */
     uint64_t read_index; /* or UNCONFIRMED */
@@ -25,16 +26,22 @@ struct zn_read {
     int status; /* for the run */
 };
 
+static struct zn_read *read_of(struct zn_fair_item *item)
+{
+    return item ? (void *)((char *)item - offsetof(struct zn_read, in_queue)) : NULL;
+}
+
+static struct zn_read *first_of(const struct zn_reads *reads) { return read_of(reads->open.head); }
+
+static struct zn_read *next_of(const struct zn_read *read) { return read_of(read->in_queue.next); }
+
 static void open_read(struct zn_task *task)
 {
     struct zn_read *read = (struct zn_read *)task;
     struct zmqnet_raft *group = read->group;
     assert(zn_group_is_in_loop(group));
-    if (group->reads.open)
-        group->reads.last->next = read;
-    else
-        group->reads.open = read;
-    group->reads.last = read;
+    zn_fair_queue_push(&group->reads.open, &read->in_queue, read->charge.caller.owner, 0);
+    read->is_revoked = zn_node_is_revoked(group->node, read->charge.caller);
     group->next_turn_us = 0;
     if (zn_group_is_running(group))
         read->read_id = zn_raft_read_index(group->raft, group->now_us);
@@ -57,7 +64,7 @@ int zn_reads_start(struct zmqnet_raft *group, uint32_t timeout_ms, zmqnet_raft_r
         .callback = callback,
         .arg = arg,
     };
-    int rc = zn_requests_admit(group, 0);
+    int rc = zn_requests_admit(group, 0, charge);
     if (rc != 0) {
         free(read);
         return rc;
@@ -80,7 +87,7 @@ void zn_reads_restart(struct zmqnet_raft *group)
 
 void zn_reads_confirm(struct zn_reads *reads, uint64_t read_id, uint64_t read_index)
 {
-    for (struct zn_read *read = reads->open; read; read = read->next)
+    for (struct zn_read *read = first_of(reads); read; read = next_of(read))
         if (read->read_id <= read_id && read->read_index == UNCONFIRMED)
             read->read_index = read_index;
 }
@@ -88,7 +95,7 @@ void zn_reads_confirm(struct zn_reads *reads, uint64_t read_id, uint64_t read_in
 uint64_t zn_reads_next_us(const struct zn_reads *reads, uint64_t now_us)
 {
     uint64_t next_us = UINT64_MAX;
-    for (const struct zn_read *read = reads->open; read; read = read->next)
+    for (const struct zn_read *read = first_of(reads); read; read = next_of(read))
         if (read->deadline_us > now_us)
             next_us = zn_earlier(next_us, read->deadline_us);
     return next_us;
@@ -107,6 +114,8 @@ static int failure_of(const struct zmqnet_raft *group, const struct zn_read *rea
 {
     if (zn_group_is_stopped(group))
         return ZMQNET_ECLOSED;
+    if (read->is_revoked)
+        return ZMQNET_ESECURITY;
     if (zn_group_state_error(group) != 0)
         return zn_group_state_error(group);
     if (read->deadline_us > group->now_us)
@@ -119,7 +128,7 @@ void zn_reads_expire(struct zmqnet_raft *group)
 {
     /* A client's query should go to another replica. */
     bool is_stuck = zn_group_stuck_us(group) != 0;
-    for (struct zn_read *read = group->reads.open; read; read = read->next) {
+    for (struct zn_read *read = first_of(&group->reads); read; read = next_of(read)) {
         int status = failure_of(group, read);
         if (status == 0 && is_stuck && read->charge.bytes > 0)
             status = ZMQNET_EFULL;
@@ -128,18 +137,23 @@ void zn_reads_expire(struct zmqnet_raft *group)
     }
 }
 
+void zn_reads_drop_revoked(struct zmqnet_raft *group)
+{
+    for (struct zn_read *read = first_of(&group->reads); read; read = next_of(read))
+        read->is_revoked = zn_node_is_revoked(group->node, read->charge.caller);
+    zn_reads_expire(group);
+}
+
 static void free_claimed(struct zmqnet_raft *group)
 {
-    struct zn_read **link = &group->reads.open;
-    while (*link) {
-        struct zn_read *read = *link;
-        if (!atomic_load(&read->is_claimed)) {
-            group->reads.last = read;
-            link = &read->next;
+    struct zn_read *next = first_of(&group->reads);
+    while (next) {
+        struct zn_read *read = next;
+        next = next_of(read);
+        if (!atomic_load(&read->is_claimed))
             continue;
-        }
         zn_quota_release(&group->client_quotas, read->charge.bucket, read->charge.bytes);
-        *link = read->next;
+        zn_fair_queue_remove(&group->reads.open, &read->in_queue);
         free(read);
     }
 }
@@ -153,7 +167,7 @@ struct zn_read *zn_reads_gather(struct zmqnet_raft *group, bool is_state_whole)
     struct zn_read **failed_end = &failed;
     struct zn_read **ready_end = &ready;
     free_claimed(group);
-    for (struct zn_read *read = group->reads.open; read; read = read->next) {
+    for (struct zn_read *read = first_of(&group->reads); read; read = next_of(read)) {
         read->status = failure_of(group, read);
         if (read->status != 0) {
             *failed_end = read;

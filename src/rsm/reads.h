@@ -8,11 +8,13 @@
 #ifndef ZN_RSM_READS_H
 #define ZN_RSM_READS_H
 
+#include "base/fair_queue.h"
 #include "rsm/requests.h"
 
+struct zn_read;
+
 struct zn_reads {
-    struct zn_read *open; /* a list, the oldest first */
-    struct zn_read *last;
+    struct zn_fair_queue open; /* in the order in which they run */
 };
 
 /* As zmqnet_raft_read_async(). Any thread, but only the loop may pass a charge. */
@@ -27,6 +29,8 @@ uint64_t zn_reads_next_us(const struct zn_reads *reads, uint64_t now_us);
 
 /* In each turn: fails the direct reads that are overdue, also those of a running run. */
 void zn_reads_expire(struct zmqnet_raft *group);
+/* After a reload: fails those whose key is revoked. */
+void zn_reads_drop_revoked(struct zmqnet_raft *group);
 
 /* For the applier, between runs. Frees the reads that have ended, and chains up those that can run
  * or have failed; after a stop, all. They stay open, so a run need not get to all of them. None

@@ -10,14 +10,19 @@
 
 /* ---- the limit of open calls ---- */
 
-int zn_requests_admit(struct zmqnet_raft *group, uint32_t body_bytes)
+int zn_requests_admit(struct zmqnet_raft *group, uint32_t body_bytes, struct zn_charge charge)
 {
+    /* A flood of the program leaves the clients their room. */
+    bool is_of_client = charge.bytes > 0;
+    unsigned calls_max = is_of_client ? ZN_RAFT_CALLS_MAX : ZN_RAFT_APPENDS_MAX;
+    uint64_t bytes_max = ZN_RAFT_APPEND_BYTES_MAX + (is_of_client ? ZN_RAFT_CLIENT_BYTES_MAX : 0);
+
     /* Counted first: whoever has closed the group, and then sees no call, will never see one. */
     unsigned before = atomic_fetch_add(&group->shared.calls_n, 1);
     bool is_closed = atomic_load(&group->shared.is_closed);
     uint64_t bytes = atomic_fetch_add(&group->shared.call_bytes, body_bytes) + body_bytes;
-    bool fits = body_bytes == 0 || bytes <= ZN_RAFT_APPEND_BYTES_MAX;
-    if (!is_closed && before < ZN_RAFT_APPENDS_MAX && fits)
+    bool fits = body_bytes == 0 || bytes <= bytes_max;
+    if (!is_closed && before < calls_max && fits)
         return 0;
     zn_requests_release(group, body_bytes);
     return is_closed ? ZMQNET_ECLOSED : ZMQNET_EFULL;

@@ -7,17 +7,18 @@
 #include "wire/log_protocol.h"
 #include "zmqnet_raft.h"
 
-/* What an open call of a client holds of its owner's quota (base/quota.h). */
+/* Whose an open call is, and what it holds of its owner's quota (base/quota.h). */
 struct zn_charge {
     uint32_t bucket;
     uint32_t bytes;
+    struct zn_caller caller;
 };
 
 /* For the calls of this replica's own program. */
 #define ZN_NO_CHARGE ((struct zn_charge){0})
 
 /* Counts an open call, until zn_requests_release(). Returns 0, ZMQNET_ECLOSED, ZMQNET_EFULL. */
-int zn_requests_admit(struct zmqnet_raft *group, uint32_t body_bytes);
+int zn_requests_admit(struct zmqnet_raft *group, uint32_t body_bytes, struct zn_charge charge);
 void zn_requests_release(struct zmqnet_raft *group, uint32_t body_bytes);
 
 /* Where the completion of a call may run. */

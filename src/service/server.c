@@ -13,7 +13,7 @@
 #include "rsm/respond.h"
 #include "service/backup.h"
 
-/* A request that is being handled. Its `id` is whole. */
+/* A request that is being handled. Its `id` is whole, and it has its `caller`. */
 struct incoming {
     struct zmqnet_raft *group;
     struct zn_log_request request;
@@ -35,9 +35,12 @@ static int status_for_client(int status)
 
 static struct zn_charge charge_for(const struct incoming *in)
 {
+    zmqnet_node *node = in->group->node;
     return (struct zn_charge){
-        .bucket = zn_node_quota_bucket(in->group->node, in->token),
+        .bucket = in->is_own ? zn_node_quota_bucket(node, in->token)
+                             : zn_node_owner_bucket(node, in->request.caller.owner),
         .bytes = ZN_RAFT_CLIENT_APPEND_BYTES + (uint32_t)in->request.body_bytes,
+        .caller = in->request.caller,
     };
 }
 
@@ -90,7 +93,8 @@ static int append(const struct incoming *in)
         return ZMQNET_LATER;
     zn_raft_command_drop(&command);
     free(proposal);
-    return refuse(in, rc == ZMQNET_ESTATE ? ZMQNET_EUNKNOWN : status_for_client(rc), NULL);
+    /* This try is not appended. What becomes of an earlier one, the answer to that one says. */
+    return refuse(in, rc == ZMQNET_ESTATE ? ZMQNET_ENOLEADER : status_for_client(rc), NULL);
 }
 
 /* ---- what needs a read ---- */
@@ -196,9 +200,10 @@ static int forward(const struct incoming *in)
 {
     /* After a READ_INDEX, a backup would go on to ask this replica. */
     bool may_forward = !in->was_forwarded && in->request.operation != ZN_LOG_READ_INDEX;
-    if (may_forward && zn_forward(in->group, &in->request, in->token, on_forwarded))
-        return ZMQNET_LATER;
-    return refuse(in, ZMQNET_ENOLEADER, NULL);
+    if (!may_forward)
+        return refuse(in, ZMQNET_ENOLEADER, NULL);
+    int rc = zn_forward(in->group, &in->request, in->token, on_forwarded);
+    return rc == 0 ? ZMQNET_LATER : refuse(in, status_for_client(rc), NULL);
 }
 
 /* ---- operations ---- */
@@ -252,6 +257,8 @@ static int serve(const struct incoming *in)
 static int authorize_and_serve(const struct incoming *in)
 {
     const struct zn_log_request *request = &in->request;
+    if (zn_node_is_revoked(in->group->node, request->caller))
+        return refuse(in, ZMQNET_ESECURITY, NULL); /* through a replica that has yet to reload */
     bool takes_clients = in->group->options.clients;
     bool is_of_operator = request->operation >= ZN_LOG_READ_INDEX;
     if (!is_of_operator && request->is_for_client && !takes_clients)
@@ -334,6 +341,8 @@ int zn_server_handle(zmqnet_node *node, const struct zmqnet_message *m, void *ar
         if (request->id.seq == 0)
             request->id.seq = m->id.seq;
     }
+    if (!in.was_forwarded || request->caller.owner == 0)
+        request->caller = zn_node_caller(node, m->token);
     /* Not by the sender's name, which a peer could claim. */
     in.is_own =
         m->sender == ZMQNET_SENDER_REPLICA && zn_node_budget_us(node, m->token) == UINT64_MAX;

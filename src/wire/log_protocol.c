@@ -59,7 +59,9 @@ enum {
     REQUEST_LAST_INDEX,
     REQUEST_OFFSET,
     REQUEST_BODY,
-    REQUEST_BACKUP_ID = 15,
+    REQUEST_OWNER,
+    REQUEST_KEY,
+    REQUEST_BACKUP_ID,
     REQUEST_FIELDS = REQUEST_BACKUP_ID,
 };
 
@@ -97,6 +99,8 @@ size_t zn_log_request_encode(const struct zn_log_request *request, uint8_t *to)
     zn_proto_put_number(&out, REQUEST_LAST_INDEX, request->last_index);
     zn_proto_put_number(&out, REQUEST_OFFSET, request->offset);
     zn_proto_put_bytes(&out, REQUEST_BODY, request->body, request->body_bytes);
+    zn_proto_put_fixed64(&out, REQUEST_OWNER, request->caller.owner);
+    zn_proto_put_fixed64(&out, REQUEST_KEY, request->caller.key);
     zn_proto_put_number(&out, REQUEST_BACKUP_ID, request->backup_id);
     return (size_t)(out.at - to);
 }
@@ -121,6 +125,8 @@ static void take_request_field(struct zn_span *in, struct zn_log_request *r)
     case VARINT(REQUEST_OFFSET): r->offset = zn_proto_take_number(in); break;
     case VARINT(REQUEST_BACKUP_ID): r->backup_id = zn_proto_take_number(in); break;
     case BYTES(REQUEST_BODY): take_bytes(in, &r->body, &r->body_bytes); break;
+    case FIXED64(REQUEST_OWNER): r->caller.owner = zn_proto_take_fixed64(in); break;
+    case FIXED64(REQUEST_KEY): r->caller.key = zn_proto_take_fixed64(in); break;
     default: *in = zn_proto_skip(*in, tag);
     }
 }
@@ -246,6 +252,14 @@ bool zn_log_response_decode(const void *message, size_t bytes, struct zn_log_res
 
 /* ---- receipts ---- */
 
+bool zn_log_is_shed(const struct zmqnet_delivery *answer)
+{
+    struct zn_log_response response;
+    return answer->code == ZN_LOG_REFUSED &&
+           zn_log_response_decode(answer->reply, answer->reply_bytes, &response) &&
+           response.status == ZMQNET_EFULL;
+}
+
 static int status_of_answer(const struct zmqnet_delivery *answer, enum zn_log_operation operation,
                             struct zn_log_response *response)
 {
@@ -273,7 +287,12 @@ struct zn_log_response zn_log_response_of(const zmqnet_receipt *receipt,
         status = status_of_answer(receipt->deliveries, operation, &response);
         /* A replica that had the message earlier may have given it to a leader. */
         may_have_run = receipt->deliveries->cause == ZMQNET_CAUSE_EARLIER;
+        response.is_shed = zn_log_is_shed(receipt->deliveries);
     }
+    bool had_no_room =
+        receipt->cause == ZMQNET_CAUSE_PEER_FULL || receipt->cause == ZMQNET_CAUSE_NO_TURN;
+    if (status == ZMQNET_ENEVERSENT && had_no_room && operation <= ZN_LOG_QUERY)
+        status = ZMQNET_EFULL;
     if (operation == ZN_LOG_APPEND && may_have_run && !zn_log_is_done(status))
         status = ZMQNET_EUNKNOWN;
     response.operation = operation;

@@ -8,6 +8,7 @@
 #ifndef ZN_WIRE_LOG_PROTOCOL_H
 #define ZN_WIRE_LOG_PROTOCOL_H
 
+#include "base/caller.h"
 #include "base/limits.h"
 #include "zmqnet.h"
 
@@ -41,7 +42,8 @@ struct zn_log_request {
     /* The caller's id, where that is not the message's: a retry has the `seq` of the first try, and
      * a replica that forwards gives both parts. */
     struct zmqnet_id id;
-    bool is_for_client; /* of a forwarded one */
+    bool is_for_client;      /* of a forwarded one */
+    struct zn_caller caller; /* likewise */
 
     uint64_t since; /* APPEND: as in struct zn_raft_command */
 
@@ -79,7 +81,7 @@ struct zn_log_response {
     size_t reply_bytes;
     char leader[ZN_NAME_MAX + 1]; /* APPEND */
     bool is_expired;              /* APPEND, with ZMQNET_EUNKNOWN: no further try can tell more */
-    bool is_shed;                 /* APPEND: the leader has no room. Not on the wire */
+    bool is_shed;                 /* APPEND: the leader has no room. In the handler's code */
     bool may_retry;               /* BACKUP_CHUNK */
 
     /* POSITION */
@@ -117,6 +119,9 @@ bool zn_log_response_decode(const void *message, size_t bytes, struct zn_log_res
  * status is ZMQNET_EUNKNOWN unless the entry is certainly applied, or certainly never will be. */
 struct zn_log_response zn_log_response_of(const zmqnet_receipt *receipt,
                                           enum zn_log_operation operation);
+
+/* Whether a replica says by this answer that it has shed an APPEND, which is not in the log. */
+bool zn_log_is_shed(const struct zmqnet_delivery *answer);
 
 /* The operation was carried out. */
 static inline bool zn_log_is_done(int status) { return status == 0 || status == ZMQNET_EREPLY; }

@@ -73,6 +73,7 @@ struct zn_msg {
     enum zn_reload reload; /* of STATUS */
     uint32_t abilities;    /* of HELLO: ZN_ABILITY_... */
     uint64_t owner;        /* of a client's REQUEST: of the connection to the coordinator */
+    uint64_t key;          /* beside it, as in struct zn_caller */
     uint32_t rerun; /* of SUBMIT and its REPLY: temporary refusals that the client has seen */
     /* Of HELLO and PING: the sender is shutting down and takes no new requests. PONG repeats it. */
     bool closing;

@@ -47,7 +47,8 @@
     FIELD(NUMBER,      30, abilities)       \
     FIELD(NUMBER,      31, closing)         \
     FIELD(FIXED64,     32, owner)           \
-    FIELD(NUMBER,      33, rerun)
+    FIELD(NUMBER,      33, rerun)           \
+    FIELD(FIXED64,     34, key)
 
 #define ZN_DELIVERY_FIELDS(FIELD)           \
     FIELD(NAME,         1, name)            \

@@ -40,6 +40,7 @@ TEST(a_request_with_every_field)
                                         .since = 5,
                                         .id = {0x0807060504030201, 6},
                                         .is_for_client = true,
+                                        .caller = {13, 14},
                                         .index = 9,
                                         .last_index = 10,
                                         .offset = 11,
@@ -55,13 +56,16 @@ TEST(a_request_with_every_field)
     theirs.seq = 6;
     theirs.origin = 0x0807060504030201;
     theirs.for_client = true;
+    theirs.owner = 13;
+    theirs.key = 14;
     theirs.index = 9;
     theirs.last_index = 10;
     theirs.offset = 11;
     theirs.body = BYTES("hi");
-    assert_int_equal(zmqnet__log__request__descriptor.n_fields, 13);
+    assert_int_equal(zmqnet__log__request__descriptor.n_fields, 15);
     assert_request(&ours, &theirs,
-                   "080212026b7618d00f20642805300639010203040506070840014809500a580b62026869");
+                   "080212026b7618d00f20642805300639010203040506070840014809500a580b62026869"
+                   "690d00000000000000710e00000000000000");
 }
 
 TEST(the_id_of_a_backup)

@@ -395,6 +395,7 @@ static const Body *fill_body(const struct zn_msg *msg)
     to->abilities = msg->abilities;
     to->closing = msg->closing;
     to->owner = msg->owner;
+    to->key = msg->key;
     to->rerun = msg->rerun;
     return to;
 }
@@ -744,6 +745,7 @@ static void some_msg(struct zn_msg *msg)
         .abilities = (uint32_t)number(),
         .closing = one_in(2),
         .owner = number(),
+        .key = number(),
         .rerun = (uint32_t)number(),
     };
     for (size_t i = 0; i < ZN_REPLICAS_MAX; i++)

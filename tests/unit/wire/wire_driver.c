@@ -386,6 +386,12 @@ const struct golden goldens[GOLDENS] = {
      {.type = ZN_BOUNCE, .kind = ZN_REQUEST, .id = {0xdcd06162b3a25ba8, 1}, .budget_ms = 2000,
       .owner = 0xc0000201},
      "08011a0178200429a85ba2b36261d0dc300140d00f8102010200c000000000"},
+    /* type:BOUNCE message:"x" kind:REQUEST origin:0xdcd06162b3a25ba8 seq:1 channel:127 owner:1
+     * key:2 */
+    {"x",
+     {.type = ZN_BOUNCE, .kind = ZN_REQUEST, .id = {0xdcd06162b3a25ba8, 1}, .channel = 127,
+      .owner = 1, .key = 2},
+     "08011a0178200429a85ba2b36261d0dc3001487f8102010000000000000091020200000000000000"},
     /* message:"x" kind:SUBMIT origin:0xdcd06162b3a25ba8 seq:1 idempotent:true rerun:1 */
     {"x",
      {.kind = ZN_SUBMIT, .id = {0xdcd06162b3a25ba8, 1}, .idempotent = true, .rerun = 1},
@@ -551,6 +557,7 @@ void widest(struct zn_msg *msg, enum zn_type type, enum zn_kind kind, struct zn_
         .abilities = UINT32_MAX,
         .closing = true,
         .owner = UINT64_MAX,
+        .key = UINT64_MAX,
         .rerun = UINT32_MAX,
     };
 }

@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * A queue in which owners take turns (fair queueing, Nagle 1987). Each round has at most one item
+ * of an owner, and the list is sorted by round. An owner without items joins the next round:
+ *
+ *     a1 | a2 | a3 | a4      and then b1, b2:      a1 | a2 b1 | a3 b2 | a4
+ *
+ * So an owner's items stay in their order, and how long they wait does not depend on how many the
+ * others have. Items are embedded in their users' structs, and may leave from anywhere.
+ */
+#ifndef ZN_BASE_FAIR_QUEUE_H
+#define ZN_BASE_FAIR_QUEUE_H
+
+#include "base/index.h"
+#include "base/limits.h"
+
+struct zn_fair_item {
+    struct zn_fair_item *prev, *next;
+    uint64_t round;
+    uint32_t flow;
+    uint32_t bytes;
+};
+
+/* The items of one owner. */
+struct zn_fair_flow {
+    struct zn_fair_item *last;
+    uint64_t bytes;
+    uint32_t items_n;
+    uint32_t next_free;
+};
+
+struct zn_fair_queue {
+    struct zn_fair_item *head, *tail;
+    uint64_t bytes;
+    uint32_t items_n;
+    struct zn_fair_flow *flows; /* ZN_FAIR_OWNERS_MAX */
+    uint32_t flows_n;           /* that have items */
+    uint32_t fresh, free;       /* the first flow never used; the free list */
+    struct zn_index by_owner;
+};
+
+/* Returns 0 or ZMQNET_ENOMEM. The seed is secret. An all-zero queue may be closed. */
+int zn_fair_queue_open(struct zn_fair_queue *queue, uint64_t seed);
+void zn_fair_queue_close(struct zn_fair_queue *queue);
+
+/* Takes at most two steps for each other owner. `bytes` is only added up. */
+void zn_fair_queue_push(struct zn_fair_queue *queue, struct zn_fair_item *item, uint64_t owner,
+                        uint32_t bytes);
+void zn_fair_queue_remove(struct zn_fair_queue *queue, struct zn_fair_item *item);
+/* All zero if the owner has no items. */
+struct zn_fair_flow zn_fair_queue_flow(const struct zn_fair_queue *queue, uint64_t owner);
+
+#endif
