@@ -10,7 +10,7 @@
 #define FIRST_PORT 3264
 
 static char public_keys[2 + SIM_HOSTS_MAX + SIM_STEPS_MAX][ZMQNET_KEY_TEXT_MAX];
-static unsigned last_key, operator_key;
+static unsigned last_key, operator_key, batch_key;
 
 /* ---- files ---- */
 
@@ -77,6 +77,12 @@ void sim_deploy_key(struct sim_machine *to, const char *owner, unsigned key)
     sim_deploy_copy(numbered("/etc/key", key).text, to, sim_path_of_key(owner).text);
 }
 
+void sim_deploy_batch_key(unsigned key)
+{
+    batch_key = key;
+    sim_deploy_key(sim_world.console, "batch", key);
+}
+
 /* ---- the peers file ---- */
 
 static void write_keys(FILE *to, const unsigned keys[ZMQNET_KEYS_MAX])
@@ -105,6 +111,9 @@ static void write_clients(FILE *to)
 {
     fprintf(to, ",\"clients\":[{\"name\":\"operator\",\"may\":\"operate\",\"key\":\"%s\"}",
             public_keys[operator_key]);
+    if (batch_key != 0)
+        fprintf(to, ",{\"name\":\"batch\",\"may\":\"send\",\"key\":\"%s\"}",
+                public_keys[batch_key]);
     SIM_EACH_HOST (host) {
         if (host->is_replica || !host->listing.listed)
             continue;

@@ -29,6 +29,8 @@ void sim_deploy_list(struct sim_host *host, enum zmqnet_role role);
 unsigned sim_deploy_new_key(void);
 /* The secret key, to sim_path_of_key(owner). */
 void sim_deploy_key(struct sim_machine *to, const char *owner, unsigned key);
+/* Lists the client "batch" with this key, which the console gets; 0: no longer. */
+void sim_deploy_batch_key(unsigned key);
 void sim_deploy_peers(struct sim_machine *to);
 /* A file of the console. */
 void sim_deploy_copy(const char *from, struct sim_machine *to, const char *path);

@@ -9,9 +9,16 @@
 #include "sim/kernel/memory.h"
 #include "sim/program.h"
 #include "sim/verdict.h"
+#include "sim/workload.h"
 #include "wire/log_protocol.h"
 
 #define PLAIN_MS 700 /* for a plain client to connect, and for each of its appends */
+#define SLOW_QUERY_MS 1200
+#define FLOOD_CALLS 1000
+#define FLOOD_COST_MS 25
+#define OVERLOAD_TIMEOUT_MS 5000
+#define LONE_CLIENTS 4
+#define SETTLE_US (3 * ZN_SECOND)
 
 /* via NULL: any replica. */
 static zmqnet_node *client_open(const char *owner, const struct sim_host *via)
@@ -102,4 +109,160 @@ void sim_neighbours_claim_id(const struct sim_host *via)
     if (claim->entry_id.origin == next.origin && claim->entry_id.seq == next.seq)
         SIM_FAIL(SESSION, via, "call %" PRIu64 " has taken the id of call %" PRIu64, claim->id,
                  honest->id);
+}
+
+/* ---- floods ---- */
+
+static struct flood {
+    zmqnet_node *client;
+    const struct sim_host *via;
+    struct flood_call {
+        struct sim_body *body;
+        int status;
+    } calls[FLOOD_CALLS];
+    unsigned calls_n, ended_n;
+} flood;
+
+static void call_until_done(const struct sim_host *via, bool is_query, uint32_t cost_ms)
+{
+    zmqnet_node *client = client_open("operator", via);
+    struct sim_wait wait = sim_wait_for(via);
+    for (;;) {
+        struct sim_body *body = sim_body_new(0);
+        void *data = sim_body_encode(body);
+        body->cost_ms = cost_ms;
+        int rc = is_query ? zmqnet_raft_query(client, "", data, body->bytes, NULL, NULL)
+                          : zmqnet_raft_submit(client, "", data, body->bytes, NULL, NULL);
+        sim_free(data);
+        if (rc == 0 || (!is_query && body->has_run))
+            break;
+        sim_keep_waiting(&wait, "a call that takes %u ms ends as %s", cost_ms,
+                         zmqnet_error_name(rc));
+    }
+    zmqnet_close(&client);
+}
+
+void sim_neighbours_slow_query(const struct sim_host *via)
+{
+    sim_world.has_costs = true;
+    call_until_done(via, true, SLOW_QUERY_MS);
+    sim_world.has_costs = false;
+}
+
+static void flood_open(const char *owner, const struct sim_host *via)
+{
+    flood = (struct flood){.client = client_open(owner, via), .via = via};
+    sim_world.has_costs = true;
+    sim_world.flood_until_us = SIM_NEVER;
+}
+
+static void flood_close(void)
+{
+    sim_world.has_costs = false;
+    struct sim_wait wait = sim_wait_for(flood.via);
+    while (!sim_world.plan->keys && flood.ended_n < flood.calls_n)
+        sim_keep_waiting(&wait, "a flood does not end");
+    sim_sleep(SETTLE_US);
+    zmqnet_close(&flood.client);
+    sim_world.flood_until_us = sim_now_us();
+}
+
+static void on_result(const zmqnet_result *result, void *arg)
+{
+    struct flood_call *call = arg;
+    call->status = result->status;
+    flood.ended_n++;
+    if (result->status == ZMQNET_EFULL)
+        sim_history_never(&flood.via->logs[0], &call->body->append);
+}
+
+static void flood_call(zmqnet_node *client, bool is_query, uint32_t timeout_ms)
+{
+    const struct zmqnet_raft_call options = {.timeout_ms = timeout_ms};
+    struct flood_call *call = &flood.calls[flood.calls_n++];
+    call->body = sim_body_new(0);
+    call->body->cost_ms = FLOOD_COST_MS;
+    sim_world.flood_appends_n += !is_query;
+    void *data = sim_body_encode(call->body);
+    size_t bytes = call->body->bytes;
+    int rc = is_query
+                 ? zmqnet_raft_query_async(client, "", data, bytes, &options, on_result, call)
+                 : zmqnet_raft_submit_async(client, "", data, bytes, &options, on_result, call);
+    assert(rc == 0);
+    sim_free(data);
+}
+
+static unsigned count_run(void)
+{
+    unsigned n = 0;
+    for (unsigned i = 0; i < flood.calls_n; i++)
+        n += flood.calls[i].body->has_run;
+    return n;
+}
+
+void sim_neighbours_begin_flood(const struct sim_host *via, bool has_queries)
+{
+    flood_open("batch", via);
+    while (flood.calls_n < FLOOD_CALLS)
+        flood_call(flood.client, has_queries, ZMQNET_TIMEOUT_MAX_MS);
+    sim_sleep(ZN_SECOND);
+    sim_workload_probe();
+    SIM_EACH_HOST (host) {
+        struct sim_wait wait = sim_wait_for(host);
+        const char *kind;
+        while (host->listing.listed && (kind = sim_workload_unproved(&host->logs[0])) != NULL) {
+            if (count_run() > FLOOD_CALLS / 2)
+                SIM_FAIL(OVERLOAD, host, "no %s succeeds while %u calls of a flood through %s do",
+                         kind, count_run(), via->name);
+            sim_keep_waiting(&wait, "no %s succeeds beside a flood", kind);
+        }
+    }
+}
+
+void sim_neighbours_end_flood(void)
+{
+    call_until_done(NULL, false, 0); /* behind all that the log has already */
+    unsigned run_n = count_run();
+    flood_close();
+    if (!sim_world.plan->keys)
+        return;
+    ZN_SOMETIMES(run_n < FLOOD_CALLS, "a key is revoked while its calls wait");
+    if (count_run() > run_n)
+        SIM_FAIL(REVOKED_KEY, flood.via, "%u calls have waited, and run after their key is revoked",
+                 count_run() - run_n);
+}
+
+void sim_neighbours_overload(const struct sim_host *via)
+{
+    uint64_t term = sim_host_of_target(SIM_TARGET_LEADER)->logs[0].leads_term;
+    flood_open("operator", via);
+    while (flood.calls_n < FLOOD_CALLS - LONE_CLIENTS)
+        flood_call(flood.client, false, OVERLOAD_TIMEOUT_MS);
+    /* A client that has no other call answered goes from replica to replica. */
+    zmqnet_node *lone[LONE_CLIENTS];
+    for (int i = 0; i < LONE_CLIENTS; i++) {
+        sim_sleep(100 * ZN_MS);
+        lone[i] = client_open("operator", NULL);
+        flood_call(lone[i], false, OVERLOAD_TIMEOUT_MS / 2);
+    }
+    struct sim_wait wait = sim_wait_for(via);
+    while (flood.ended_n < flood.calls_n)
+        sim_keep_waiting(&wait, "a flood does not end");
+    for (int i = 0; i < LONE_CLIENTS; i++)
+        zmqnet_close(&lone[i]);
+    flood_close();
+
+    /* A refusal comes in time only from the same leader, with a like clock, and over a link that
+     * has room. And an entry whose session has expired is in the log without having run. */
+    const struct sim_plan *plan = sim_world.plan;
+    if (sim_host_of_target(SIM_TARGET_LEADER)->logs[0].leads_term != term ||
+        plan->drift_percent > 0 || plan->latency_us > ZN_MS || plan->sessions != 0)
+        return;
+    for (unsigned i = 0; i < flood.calls_n; i++) {
+        const struct flood_call *call = &flood.calls[i];
+        ZN_SOMETIMES(call->status == ZMQNET_EFULL, "an overloaded log sheds an append");
+        if (!call->body->has_run && call->status != ZMQNET_EFULL)
+            SIM_FAIL(OVERLOAD, via, "append %u of a flood is shed, and ends as %s", i,
+                     zmqnet_error_name(call->status));
+    }
 }

@@ -10,4 +10,17 @@
  * that the other will be lent next. */
 void sim_neighbours_claim_id(const struct sim_host *via);
 
+/* The others need a time without faults, and callbacks that run outside the loop. */
+
+/* A query of more than a second succeeds through this replica. */
+void sim_neighbours_slow_query(const struct sim_host *via);
+/* The client "batch" opens many slow calls with a long timeout. Returns when calls of every kind
+ * have succeeded at every host, which has to be well before the end of the flood. */
+void sim_neighbours_begin_flood(const struct sim_host *via, bool has_queries);
+/* If there are keys, that of "batch" has been revoked: none of its calls that wait may run. */
+void sim_neighbours_end_flood(void);
+/* Clients of one owner append more than can be applied in time. What is not applied must not end
+ * as unknown. */
+void sim_neighbours_overload(const struct sim_host *via);
+
 #endif

@@ -86,6 +86,10 @@ static bool is_allowed(const struct sim_step *step, const struct sim_host *host)
     case SIM_DO_TAKE_BACK:
         return is_replica && role != step->role && may_exchange(role, step->role);
     case SIM_DO_MOVE: return is_replica;
+    case SIM_DO_FLOOD:
+    case SIM_DO_FLOOD_QUERIES:
+    case SIM_DO_OVERLOAD:
+        return is_replica && sim_world.subject->is_built_in && !sim_world.plan->apply_in_loop;
     case SIM_DO_CLAIM_ID: return is_replica && sim_world.subject->is_built_in;
     case SIM_DO_ROTATE_KEY:
     case SIM_DO_REVOKE_KEY: return host->listing.listed && sim_world.plan->keys;
@@ -470,6 +474,20 @@ static void revoke_key(struct sim_host *host)
     sim_deploy_key(host->machine, host->name, host->listing.keys[0]);
     host->may_give_up = false;
     start(host);
+}
+
+/* A batch job gets a key, floods the log, and loses the key for it. */
+static void flood(const struct sim_host *via, bool has_queries)
+{
+    sim_deploy_batch_key(sim_deploy_new_key());
+    publish_edit();
+    wait_for_calm();
+    sim_neighbours_slow_query(via);
+    sim_neighbours_begin_flood(via, has_queries);
+    sim_deploy_batch_key(0);
+    publish_edit();
+    sim_neighbours_end_flood();
+    sim_nemesis_resume();
 }
 
 /* ---- docs/guides/backup.md ---- */
@@ -862,6 +880,13 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
     case SIM_DO_ROTATE_KEY: rotate_key(host); break;
     case SIM_DO_REVOKE_KEY: revoke_key(host); break;
     case SIM_DO_CLAIM_ID: sim_neighbours_claim_id(host); break;
+    case SIM_DO_FLOOD:
+    case SIM_DO_FLOOD_QUERIES: flood(host, step->action == SIM_DO_FLOOD_QUERIES); break;
+    case SIM_DO_OVERLOAD:
+        wait_for_calm();
+        sim_neighbours_overload(host);
+        sim_nemesis_resume();
+        break;
     case SIM_DO_ROLLING_RESTART: for_each_replica(restart_and_wait); break;
     case SIM_DO_UPGRADE: upgrade(); break;
     case SIM_DO_ROLL_BACK: roll_back(host); break;

@@ -88,6 +88,16 @@ static void take_time(void)
     sim_hang(SIM_FAULT_HUNG_CALLBACKS);
 }
 
+static void work_on(struct sim_body *body)
+{
+    body->has_run = true;
+    if (body->cost_ms == 0 || !sim_world.has_costs)
+        return;
+    struct sim_incarnation *now = &sim_this_host()->now;
+    now->cost_max_ms = (uint32_t)sim_max(now->cost_max_ms, body->cost_ms);
+    sim_sleep(body->cost_ms * ZN_MS);
+}
+
 static void check_fit(const struct sim_host_log *log, const char *use)
 {
     if (log->now.refused_index != 0 || log->now.has_stopped)
@@ -118,6 +128,7 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
     if (!sim_world.plan->apply_in_loop)
         take_time();
     struct sim_body *body = body_receive(log->host, entry->body, entry->body_bytes);
+    work_on(body);
     sim_note(SIM_DETAIL, log->host->name, "log %u: applies entry %" PRIu64 ", call %" PRIu64,
              log->number, entry->index, body->id);
     if (entry->index <= log->state.index)
@@ -158,7 +169,7 @@ static int answer(const struct zmqnet_query *query, const void **reply, size_t *
         SIM_FAIL(DIVERGENCE, log->host, "answers a query from a state that has diverged");
     sim_program_check_state(log, "answers a query");
     check_version(log, query->version);
-    body_receive(log->host, query->body, query->body_bytes);
+    work_on(body_receive(log->host, query->body, query->body_bytes));
     *reply = &log->state;
     *reply_bytes = SIM_REPLY_BYTES;
     return 0;

@@ -138,6 +138,9 @@ static void make_possible(struct sim_plan *plan, struct sim_step *step)
         if (plan->log_entries == 0 && plan->message_bytes == 0)
             plan->state_bytes = 600000; /* several chunks */
         break;
+    case SIM_DO_FLOOD:
+    case SIM_DO_FLOOD_QUERIES:
+    case SIM_DO_OVERLOAD: plan->apply_in_loop = 0; break;
     case SIM_DO_SOLE_MEMBER:
         plan->relays = 1;
         step->target = plan->members + plan->witnesses + plan->observers;

@@ -75,7 +75,7 @@ static uint64_t deadline_us(const struct call *call)
         from_us = sim_max(from_us, faults->until_us[SIM_FAULT_HUNG_CALLBACKS]);
         from_us = sim_max(from_us, faults->earlier_slow_callbacks_until_us);
         from_us = sim_max(from_us, host->now.loaded_us);
-        timeout_us += faults->amount[SIM_FAULT_SLOW_CALLBACKS] * ZN_MS;
+        timeout_us += (faults->amount[SIM_FAULT_SLOW_CALLBACKS] + host->now.cost_max_ms) * ZN_MS;
     }
     return from_us + timeout_us + SLACK_US;
 }
@@ -137,6 +137,8 @@ void sim_workload_check_amplification(const struct sim_host_log *at,
     /* The tries that may have reached this leader in the window. One that has timed out may have
      * been held up on its way. */
     uint64_t tries = forced_n - window->forced_n;
+    if (sim_world.flood_until_us > window->begun_us)
+        tries += sim_world.flood_appends_n;
     for (const struct call *call = calls; call; call = call->next) {
         if ((call->kind != APPEND && call->kind != SUBMIT) || call->at->number != at->number)
             continue;
@@ -366,7 +368,11 @@ static void make_random_call(struct sim_host *host)
     make_call(&host->logs[sim_random_below(sim_world.plan->logs)], kind, timeout_ms, blocking);
 }
 
-void sim_workload_probe(void) { probe_since_us = sim_now_us(); }
+void sim_workload_probe(void)
+{
+    probe_since_us = sim_now_us();
+    memset(proved, 0, sizeof proved);
+}
 
 static bool is_unproved(const struct sim_host_log *at, enum kind kind)
 {

@@ -94,6 +94,7 @@ struct sim_incarnation {
     zmqnet_node *node;
     bool terminate, hang_up; /* SIGTERM, SIGHUP */
     uint32_t burst;          /* appends to make at once */
+    uint32_t cost_max_ms;    /* of the bodies that its callbacks have had */
     uint64_t loaded_us;      /* when `load` last returned; later than now while it runs */
 };
 
@@ -134,6 +135,8 @@ struct sim_world {
     uint64_t banned_index;       /* no replica may get a state that was spoiled there; or 0 */
     uint32_t version_max;        /* the highest that all full members have been set to announce */
     uint64_t buggified_n[ZN_BUGGIFY_KINDS_N];
+    bool has_costs;                           /* of struct sim_body */
+    uint64_t flood_appends_n, flood_until_us; /* of all floods; and when the last one ends */
     bool was_restored;
     uint64_t log_ids[SIM_LOGS_MAX]; /* 0: none was founded since the last restore */
     bool in_recipe;
