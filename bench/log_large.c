@@ -145,8 +145,10 @@ int main(int argc, char **argv)
         log_fail(argv[2], "out of memory");
     memset(state, 1, state_bytes);
     setvbuf(stdout, NULL, _IOLBF, 0);
-    const struct zmqnet_options options = {
-        .name = argv[2], .on_reload = zmqnet_reload_file, .reload_arg = argv[1]};
+    const struct zmqnet_options options = {.name = argv[2],
+                                           .key = getenv("KEY"),
+                                           .on_reload = zmqnet_reload_file,
+                                           .reload_arg = argv[1]};
     const struct zmqnet_raft_options log = {
         .data_dir = argv[3], .apply = apply, .save = save, .load = restore, .clients = true};
     if (zmqnet_peers_load(argv[1], &peers, &diag, 1, NULL) != 0 ||

@@ -57,7 +57,6 @@ static void keep(struct zn_diff *diff, const struct zn_log_response *response)
 /* As a read, for the sake of the sessions. A stale state will do. */
 static void on_read(int status, void *arg)
 {
-    (void)status;
     struct lookup *lookup = arg;
     struct zn_diff *diff = &lookup->group->diff;
     struct zn_log_response response = {.operation = ZN_LOG_ENTRY};
@@ -66,6 +65,8 @@ static void on_read(int status, void *arg)
 
     if (lookup->token == 0) {
         keep(diff, &response);
+    } else if (status == ZMQNET_ESECURITY) { /* its key was revoked meanwhile */
+        zn_respond_failure(lookup->group->node, lookup->token, ZN_LOG_ENTRY, status, NULL);
     } else {
         bool is_kept_first = diff->kept_index != 0 && diff->kept_index >= lookup->wanted_index &&
                              (!lookup->command || diff->kept_index < lookup->index);

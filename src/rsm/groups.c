@@ -66,6 +66,7 @@ static void drop_revoked(struct zn_groups *groups)
             continue;
         zn_proposals_drop_revoked(group);
         zn_reads_drop_revoked(group);
+        zn_snapshots_drop_revoked(group);
     }
 }
 

@@ -11,11 +11,13 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/caller.h"
 #include "base/limits.h"
 
 struct zn_pin_holder {
     uint32_t bucket;    /* of its owner's quota */
     uint64_t backup_id; /* which that owner has chosen */
+    struct zn_caller caller;
 };
 
 /* All zero: empty. */

@@ -158,6 +158,14 @@ void zn_snapshots_hold_for_backup(struct zn_snapshots *snapshots, struct zn_pin_
         snapshots->leaderless_awaited_us = 0;
 }
 
+void zn_snapshots_drop_revoked(struct zmqnet_raft *group)
+{
+    struct zn_pins *pins = &group->snapshots.pins;
+    for (size_t i = 0; i < ZN_RAFT_BACKUPS_MAX; i++)
+        if (zn_node_is_revoked(group->node, pins->at[i].holder.caller))
+            zn_pins_release(pins, pins->at[i].holder);
+}
+
 static void read_chunk(struct zn_job *job)
 {
     const struct zmqnet_raft *group = job->arg;

@@ -63,6 +63,8 @@ static inline uint64_t zn_snapshots_recent_full(const struct zn_snapshots *snaps
 /* A client reads this snapshot as a backup, so compaction leaves it alone for a while. */
 void zn_snapshots_hold_for_backup(struct zn_snapshots *snapshots, struct zn_pin_holder holder,
                                   uint64_t index, uint64_t now_us);
+/* After a reload: unpins those whose reader's key is revoked. */
+void zn_snapshots_drop_revoked(struct zmqnet_raft *group);
 
 static inline void zn_snapshots_set_leaderless_backup(struct zn_snapshots *snapshots,
                                                       const struct zn_raft_snapshot *taken,

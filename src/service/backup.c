@@ -44,6 +44,9 @@ static void on_chunk_read(struct zn_job *job)
         response.text = diag.text;
         response.text_bytes = strlen(diag.text);
     }
+    if (zn_node_is_revoked(group->node, chunk->holder.caller))
+        response =
+            (struct zn_log_response){.operation = ZN_LOG_BACKUP_CHUNK, .status = ZMQNET_ESECURITY};
     zn_respond(group->node, chunk->token, &response);
     if (!chunk->read.has_more)
         zn_pins_release(&group->snapshots.pins, chunk->holder);
@@ -143,7 +146,8 @@ int zn_backup_serve_chunk(struct zmqnet_raft *group, uint64_t token,
     if (cannot_load(group))
         return refuse(group, token, "this replica cannot load its snapshot: see its messages");
     const struct zn_pin_holder holder = {
-        .bucket = zn_node_quota_bucket(group->node, token),
+        .bucket = zn_node_owner_bucket(group->node, request->caller.owner),
+        .caller = request->caller,
         .backup_id = request->backup_id != 0 ? request->backup_id : request->id.origin,
     };
     if (!zn_pins_admit(&group->snapshots.pins, holder, group->now_us))

@@ -10,7 +10,7 @@ import zlib
 
 import pytest
 
-from support import build, env, kv
+from support import build, env, kv, wire
 from support.disks import flip
 from support.fake import FakeReplica
 from support.mesh import Mesh
@@ -111,6 +111,28 @@ def test_several_at_once(log):
     backups = [log.spawn_zmqnet("backup", log.dir / "nightly") for _ in range(4)]
     assert [backup.wait(20) for backup in backups] == [0] * 4
     assert is_sound(log, "nightly")
+
+
+def test_a_revoked_key_keeps_no_snapshot():
+    with Log(1, keyed=True) as log:
+        key = log.zmqnet("keys", "new", "thief", "--json").json["key"]
+        log.edit_peers(lambda file: file["clients"].append({"name": "thief", "key": key, "may": "send"}))
+        log.adopt("alpha", log.spawn("env", f"KEY={log.key_of('alpha')}", env.BUILD / "bench" / "log_large",
+                                     log.path, "alpha", log.dir / "alpha", 1, 0))
+        wait_until(lambda: log.zmqnet("backup", "copy").code == 0, 20, "the log works")
+        pinned, = (log.dir / "alpha").glob("snapshot-*")
+        protocol = wire.proto("zmqnet_log")
+        request = protocol.Request(operation=protocol.BACKUP_CHUNK, index=1).SerializeToString()
+        with log.client("alpha", key="thief") as thief:
+            assert wire.log_response(thief.submit("", message=request, channel=wire.LOG_CHANNEL, target="alpha")).reply
+        for _ in range(2):
+            assert log.append("more").code == 0 and log.zmqnet("backup", "copy").code == 0
+        assert pinned.exists()
+        log.edit_peers(lambda file: file["clients"].pop())
+        assert log.zmqnet("reload").code == 0
+        assert log.append("more").code == 0 and log.zmqnet("backup", "copy").code == 0  # is read after a compaction
+        assert not pinned.exists()
+        log.kill("alpha")
 
 
 def test_pipes_and_devices(log):
