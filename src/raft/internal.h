@@ -26,6 +26,7 @@
  *   codec.c          frames and WAL records <-> bytes
  *   configuration.c  configurations <-> bytes
  *   frame.c          messages <-> frames, their flat form on the wire
+ *   sessions.c       client sessions, for the state machine and its snapshots (6.3)
  *   entry.c          reference-counted commands
  *
  * There is no message queue. The state records which messages are due, and zn_raft_next() builds

@@ -30,7 +30,6 @@
  *   bad_files.c          which files have turned out corrupt or unreadable
  *   wal_writer.c         appends Raft's records to the WAL
  *   state_machine.c      applies an entry once; loads a snapshot
- *   sessions.c           client sessions
  *   requests.c           what appends and reads have in common
  *   respond.c            answers a request of a client
  *   status.c             runs cluster/health.h, and publishes the status

@@ -8,7 +8,7 @@
 
 #include "base/buffer.h"
 #include "raft/raft.h"
-#include "rsm/sessions.h"
+#include "raft/sessions.h"
 #include "storage/fault.h"
 #include "storage/snapshot_file.h"
 #include "zmqnet_raft.h"

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "raft/raft.h"
-#include "rsm/sessions.h"
+#include "raft/sessions.h"
 #include "sim/deployment.h"
 #include "sim/leadership.h"
 #include "sim/program.h"

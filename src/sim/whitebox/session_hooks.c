@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* Client sessions that were loaded from a snapshot save as the same bytes. A field that is lost on
  * the way would otherwise show only if a retry came for that very session. */
-#include "rsm/sessions.h"
+#include "raft/sessions.h"
 #include "sim/verdict.h"
 #include "sim/whitebox/wrap.h"
 

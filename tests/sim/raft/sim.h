@@ -26,7 +26,7 @@
 #include "base/rand.h"
 #include "raft/frame.h"
 #include "raft/raft.h"
-#include "rsm/sessions.h"
+#include "raft/sessions.h"
 #include "sim/harness/play.h"
 #include "sim/whitebox/raft_checker.h"
 #include "zmqnet_raft.h"

@@ -7,8 +7,8 @@
  * at any replica and after any change of leaders. A session begins with the client's first command,
  * and expires when the table needs its place.
  */
-#ifndef ZN_RSM_SESSIONS_H
-#define ZN_RSM_SESSIONS_H
+#ifndef ZN_RAFT_SESSIONS_H
+#define ZN_RAFT_SESSIONS_H
 
 #include <stdbool.h>
 #include <stddef.h>

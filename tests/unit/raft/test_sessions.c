@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "rsm/sessions.h"
+#include "raft/sessions.h"
 
 #define ANSWERS_MAX 4
 #define REPLY_BYTES_MAX 100

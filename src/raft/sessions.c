@@ -5,7 +5,7 @@
  * sessions as for results, so a session that is evicted has no results left. `horizon` covers all
  * evicted sessions: a call that began after the horizon was not applied before it.
  */
-#include "rsm/sessions.h"
+#include "raft/sessions.h"
 
 #include <assert.h>
 #include <stdlib.h>
