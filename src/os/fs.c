@@ -50,6 +50,18 @@ int zn_fs_fstat(int fd, struct stat *attributes) { return fstat(fd, attributes);
 
 int zn_fs_lock(int fd) { return flock(fd, LOCK_EX | LOCK_NB); }
 
+int zn_fs_clear_direct(int fd)
+{
+    int flags = fcntl(fd, F_GETFL);
+    if (flags < 0)
+        return -1;
+    if (!(flags & O_DIRECT)) {
+        errno = EINVAL;
+        return -1;
+    }
+    return fcntl(fd, F_SETFL, flags & ~O_DIRECT);
+}
+
 void zn_fs_drop_cache(int fd) { (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED); }
 
 int zn_fs_mkdir(const char *path) { return mkdir(path, 0700); }

@@ -31,6 +31,8 @@ int zn_fs_ftruncate(int fd, uint64_t bytes);
 int zn_fs_fstat(int fd, struct stat *attributes);
 /* flock() with LOCK_EX and LOCK_NB. */
 int zn_fs_lock(int fd);
+/* fcntl() that clears O_DIRECT. Fails with EINVAL if that is not set. */
+int zn_fs_clear_direct(int fd);
 /* posix_fadvise() with POSIX_FADV_DONTNEED, for the whole file. Only a hint. */
 void zn_fs_drop_cache(int fd);
 

@@ -77,6 +77,12 @@ void zn_wal_writer_completed(struct zmqnet_raft *group, int result)
     assert(zn_group_is_in_loop(group));
     struct zn_wal_writer *writer = &group->wal_writer;
     assert(writer->state == ZN_WRITER_WRITING);
+    if (result == -EINVAL) {
+        ZN_SOMETIMES(true, "the file system refuses a direct write of the ring");
+        group->wal.current.is_direct = false; /* by zn_io_write() */
+        zn_worker_submit(&writer->worker, &writer->job, write_in_thread, written_in_thread);
+        return;
+    }
     if (result < 0)
         writer->error = -result;
     else if ((size_t)result < writer->write.bytes)

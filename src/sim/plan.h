@@ -66,6 +66,7 @@
     X(sync_us, 500, 1, 10000000)                                                                   \
     X(disk_mib, 16, 4, 1 << 20)                                                                    \
     X(direct_io, 0, 0, 1)                                                                          \
+    X(direct_io_fails, 0, 0, 1)                                                                    \
     X(uring, 0, 0, 1)
 
 enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };

@@ -65,6 +65,7 @@ static void draw_hardware(struct sim_plan *plan, struct zn_rand *r)
     plan->disk_mib = PICK(r, 4, 4, 16, 16, 64);
     plan->direct_io = one_in(r, 2);
     plan->uring = plan->direct_io && one_in(r, 2);
+    plan->direct_io_fails = plan->direct_io && one_in(r, 8);
 }
 
 static unsigned draw_target(const struct sim_plan *plan, struct zn_rand *r, enum sim_actor actor)

@@ -19,6 +19,7 @@ static struct sim_machine *machine_new(const char *name, const struct sim_plan *
         .disk_bytes = (uint64_t)plan->disk_mib << 20,
         .short_io = plan->short_io,
         .direct_io = plan->direct_io,
+        .direct_io_fails = plan->direct_io_fails,
         .uring = plan->uring,
     };
     return sim_machine_new(name, &hardware);

@@ -7,6 +7,10 @@
 
 #define READ_TRIES 3 /* at once, before an error is reported */
 
+/* After a failed read or write: whether to repeat it, now through the page cache. A file system may
+ * accept O_DIRECT in open() and refuse it here, as when its blocks are longer than ours. */
+static bool falls_back_to_cache(int fd) { return errno == EINVAL && zn_fs_clear_direct(fd) == 0; }
+
 /* ---- writing ---- */
 
 int zn_io_open_direct(int dir, const char *name, int flags, bool *is_direct)
@@ -29,7 +33,7 @@ int zn_io_write(int fd, const void *data, size_t bytes, uint64_t offset)
 {
     for (size_t done = 0; done < bytes;) {
         ssize_t n = zn_fs_pwrite(fd, (const uint8_t *)data + done, bytes - done, offset + done);
-        if (n < 0 && errno == EINTR)
+        if (n < 0 && (errno == EINTR || falls_back_to_cache(fd)))
             continue;
         if (n == 0)
             errno = ENOSPC;
@@ -97,6 +101,8 @@ static int fill_window(struct zn_input *input, uint64_t begin, uint64_t end, str
             done += (size_t)n;
         else if (n == 0)
             return truncated(input, begin + done, fault);
+        else if (falls_back_to_cache(input->fd))
+            zn_fs_drop_cache(input->fd);
         else if (errno != EINTR && ++failures == READ_TRIES)
             return zn_fault_read(fault, input->name, errno);
     }

@@ -24,6 +24,7 @@ int zn_io_open_direct(int dir, const char *name, int flags, bool *is_direct);
 /* A new, empty file in the place of whatever had this name. So no link is followed, and no writer
  * of an earlier process reaches the file. */
 int zn_io_create(int dir, const char *name);
+/* If the file system refuses a direct write, the descriptor loses O_DIRECT. */
 int zn_io_write(int fd, const void *data, size_t bytes, uint64_t offset);
 /* Renames a file that is synced, and syncs the directory. */
 int zn_io_publish(int dir, const char *from, const char *to);

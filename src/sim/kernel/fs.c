@@ -228,6 +228,20 @@ static bool is_aligned(const struct open_file *file, const void *data, size_t by
     return !(file->flags & O_DIRECT) || ((uintptr_t)data | bytes | offset) % SIM_SECTOR_BYTES == 0;
 }
 
+static bool refuses_direct(const struct open_file *file)
+{
+    return (file->flags & O_DIRECT) && sim_this_machine()->hardware.direct_io_fails;
+}
+
+int zn_fs_clear_direct(int fd)
+{
+    struct open_file *file = file_of(fd);
+    if (!(file->flags & O_DIRECT))
+        return sim_errno(EINVAL);
+    file->flags &= ~O_DIRECT;
+    return 0;
+}
+
 /* The descriptor of a call that has waited must not have been closed meanwhile. */
 static bool access_file(int fd, enum access access)
 {
@@ -242,6 +256,8 @@ ssize_t zn_fs_pread(int fd, void *data, size_t bytes, uint64_t offset)
     const struct open_file *file = file_of(fd);
     assert((file->flags & O_ACCMODE) != O_WRONLY);
     assert(is_aligned(file, data, bytes, offset));
+    if (refuses_direct(file))
+        return sim_errno(EINVAL);
     if (!access_file(fd, READS))
         return -1;
     if (file->inode->is_unreadable)
@@ -332,6 +348,8 @@ ssize_t zn_fs_pwrite(int fd, const void *data, size_t bytes, uint64_t offset)
     struct open_file *file = file_of(fd);
     assert((file->flags & O_ACCMODE) != O_RDONLY);
     assert(is_aligned(file, data, bytes, offset));
+    if (refuses_direct(file))
+        return sim_errno(EINVAL);
     if (!access_file(fd, ALLOCATES)) {
         /* The error may strike midway: then the write is short. */
         bytes = sim_random_below(bytes + 1) / SIM_BLOCK_BYTES * SIM_BLOCK_BYTES;

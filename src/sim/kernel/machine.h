@@ -56,8 +56,9 @@ struct sim_hardware {
     uint32_t socket_bytes;   /* that one direction of a connection buffers */
     uint32_t sync_us;
     uint64_t disk_bytes;
-    bool short_io;  /* sockets may take and give fewer bytes than they could */
-    bool direct_io; /* the file system has O_DIRECT */
+    bool short_io;        /* sockets may take and give fewer bytes than they could */
+    bool direct_io;       /* the file system has O_DIRECT */
+    bool direct_io_fails; /* but only in open(): reads and writes get EINVAL */
     bool uring;
 };
 
