@@ -658,7 +658,8 @@ ZMQNET_API int zmqnet_stop(zmqnet_node *node, uint32_t grace_ms);
 /* Stop the node with a grace of 0 unless it has stopped, free everything, and set *node to NULL.
  * All completion callbacks have run before the return. *node may be NULL. Not from a callback.
  * A node that has had a replicated log takes a grace of 100 ms, for the last answers. Logs that are
- * still open stop without a leadership transfer; zmqnet_raft_close() is all that they take then. */
+ * still open stop without a leadership transfer; zmqnet_raft_close() is all that they take then.
+ * Blocks for their disk calls in flight. */
 ZMQNET_API void zmqnet_close(zmqnet_node **node);
 
 /* ---- requests and broadcasts ---------------------------------------------------------------- */

@@ -245,12 +245,23 @@ static void end_unused(zmqnet_node *node)
     zn_this_thread.node = outer;
 }
 
+static void drain_module(zmqnet_node *node)
+{
+    if (node->module)
+        node->module->drain(node->module->arg);
+}
+
 void zn_node_finish(zmqnet_node *node)
 {
     if (!zn_node_runs(node) && node->state == ZN_NODE_RUNNING)
         end_unused(node);
-    while (!atomic_load(&node->threaded) && zn_node_turn(node, true) == 0) {
+    if (atomic_load(&node->threaded)) {
+        zn_latch_wait(&node->drained);
+        return;
     }
+    while (zn_node_turn(node, true) == 0) {
+    }
+    drain_module(node);
 }
 
 /* ---- the thread ---- */
@@ -261,6 +272,8 @@ static void *run(void *arg)
     while (zn_node_turn(node, true) == 0) {
     }
     zn_latch_open(&node->left);
+    drain_module(node);
+    zn_latch_open(&node->drained);
     return NULL;
 }
 

@@ -33,6 +33,9 @@ struct zn_module {
     size_t (*status)(void *arg, struct zmqnet_raft_status logs[ZN_RAFT_LOGS_MAX],
                      const struct zmqnet_peer_status *peers, size_t peers_n);
     void (*end)(void *arg); /* the loop's last call, before the final replies are sent */
+    /* When the loop has ended, in its thread if it has one; perhaps more than once. May block:
+     * zmqnet_stop() does not wait for it, zn_node_finish() does. */
+    void (*drain)(void *arg);
 
     /* In zmqnet_close(), which may block: when the loop has ended; and when no observer is left.
      * In a child of fork(), `forget` takes the place of both. */
@@ -113,8 +116,8 @@ int zn_node_watch(zmqnet_node *node, int fd);
 bool zn_node_runs(zmqnet_node *node);
 bool zn_node_is_inherited(zmqnet_node *node);
 
-/* After zmqnet_stop(): ends a loop that has no thread. Any thread, as long as it is the only
- * one. */
+/* After zmqnet_stop(): ends a loop that has no thread, and waits for the module's `drain`. Any
+ * thread, as long as it is the only one. */
 void zn_node_finish(zmqnet_node *node);
 
 /* Wakes the loop. Any thread. */

@@ -212,6 +212,7 @@ static void shared_open(zmqnet_node *node)
     zn_cond_init(&node->released);
     node->holds_n = 0;
     node->left = (struct zn_latch)ZN_LATCH_INITIALIZER;
+    node->drained = (struct zn_latch)ZN_LATCH_INITIALIZER;
     for (int i = 0; i < ZN_QUEUES; i++)
         zn_queue_open(&node->queues[i]);
 }

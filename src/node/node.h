@@ -108,9 +108,10 @@ struct zmqnet_node {
     const zmqnet_peers *file;  /* the peers file as read */
     pthread_t thread;          /* of the loop, if `threaded` */
     atomic_bool threaded;
-    struct zn_latch left; /* open when this thread has left the loop */
-    atomic_uint opened;   /* the generation of the process that has opened the node */
-    atomic_uint owner;    /* that of the process that runs it (node.c); 0: not running */
+    struct zn_latch left;    /* open when this thread has left the loop */
+    struct zn_latch drained; /* and when the module's `drain` has returned */
+    atomic_uint opened;      /* the generation of the process that has opened the node */
+    atomic_uint owner;       /* that of the process that runs it (node.c); 0: not running */
 
     /* Of the loop. */
     struct zn_transport *transport;

@@ -86,6 +86,16 @@ void *zn_uring_take(struct zn_uring *r, int *result)
     return tag;
 }
 
+bool zn_uring_wait(struct zn_uring *r)
+{
+    while (io_uring_cq_ready(&r->uring) < r->in_flight) {
+        int rc = io_uring_submit_and_wait(&r->uring, r->in_flight);
+        if (rc < 0 && rc != -EINTR)
+            return false;
+    }
+    return true;
+}
+
 void zn_uring_close(struct zn_uring **ring)
 {
     struct zn_uring *r = *ring;

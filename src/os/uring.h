@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Asynchronous writes through io_uring. No function blocks, even on a frozen file system, where
- * write() and io_submit() do. A ring belongs to the thread that opened it.
+ * Asynchronous writes through io_uring. Only zn_uring_wait() blocks, even on a frozen file system,
+ * where write() and io_submit() do. A ring belongs to the thread that opened it.
  */
 #ifndef ZN_OS_URING_H
 #define ZN_OS_URING_H
@@ -29,7 +29,12 @@ bool zn_uring_write(struct zn_uring *ring, int fd, const void *data, size_t byte
  * *result: the bytes written, or a negative errno. */
 void *zn_uring_take(struct zn_uring *ring, int *result);
 
-/* Sets *ring to NULL, which it may be. Any thread once the owner is done, or a child of fork(). */
+/* Blocks until all writes in flight have completed. Returns false if the kernel refuses, as it may
+ * to any thread but the owner. */
+bool zn_uring_wait(struct zn_uring *ring);
+
+/* Sets *ring to NULL, which it may be. Any thread once the owner is done, or a child of fork().
+ * Writes in flight go on, and read their data. */
 void zn_uring_close(struct zn_uring **ring);
 
 #endif

@@ -152,6 +152,12 @@ static void on_end(void *arg)
 
 /* ---- the end ---- */
 
+static void on_drain(void *arg)
+{
+    struct zn_groups *groups = arg;
+    zn_wal_ring_drain(&groups->wal_ring);
+}
+
 static void release(struct zmqnet_raft *group)
 {
     if (group->has_no_threads)
@@ -159,9 +165,7 @@ static void release(struct zmqnet_raft *group)
     zn_applier_close(group);
     zn_snapshot_take_close(group);
     zn_worker_close(&group->file_worker);
-    if (group->groups && !group->is_detached) /* the loop has ended, perhaps during a write */
-        zn_wal_ring_close(&group->groups->wal_ring);
-    zn_wal_writer_close(&group->wal_writer);
+    zn_wal_writer_close(group);
     zn_state_machine_close(&group->state_machine);
     zn_recover_close(group);
     group->has_no_threads = true;
@@ -271,6 +275,7 @@ static int open_module(zmqnet_node *node, zmqnet_handler on_request)
         .after_flush = on_flushed,
         .status = on_status,
         .end = on_end,
+        .drain = on_drain,
         .close = on_close,
         .free = on_free,
         .forget = on_forget,

@@ -4,6 +4,7 @@
 #include <assert.h>
 
 #include "base/limits.h"
+#include "base/simulation.h"
 #include "node/module.h"
 #include "os/clock.h"
 
@@ -41,6 +42,13 @@ void *zn_wal_ring_take_completed(struct zn_wal_ring *ring, int *result)
     if (tag)
         ring->writes_n--;
     return tag;
+}
+
+void zn_wal_ring_drain(struct zn_wal_ring *ring)
+{
+    ZN_SOMETIMES(ring->writes_n > 0, "the loop ends during a write of the ring");
+    if (ring->writes_n > 0 && zn_uring_wait(ring->uring))
+        ring->writes_n = 0;
 }
 
 void zn_wal_ring_close(struct zn_wal_ring *ring) { zn_uring_close(&ring->uring); }

@@ -39,6 +39,6 @@ void zn_wal_writer_start(struct zmqnet_raft *group);
 void zn_wal_writer_completed(struct zmqnet_raft *group, int result);
 /* In each turn: tells Raft what is durable. */
 void zn_wal_writer_poll(struct zmqnet_raft *group);
-void zn_wal_writer_close(struct zn_wal_writer *writer);
+void zn_wal_writer_close(struct zmqnet_raft *group);
 
 #endif

@@ -71,12 +71,18 @@ void *zn_uring_take(struct zn_uring *ring, int *result)
     return write->tag;
 }
 
+bool zn_uring_wait(struct zn_uring *ring)
+{
+    while (ring->running > 0)
+        sim_wait(ring, SIM_NEVER);
+    return true;
+}
+
 void zn_uring_close(struct zn_uring **ring)
 {
     if (!*ring)
         return;
-    while ((*ring)->running > 0)
-        sim_wait(*ring, SIM_NEVER);
+    assert((*ring)->running == 0); /* Linux would not wait, and write from freed memory */
     zn_fd_close(&(*ring)->fd);
     sim_free(*ring);
     *ring = NULL;

@@ -110,6 +110,24 @@ int io_uring_queue_init(unsigned entries, struct io_uring *ring, unsigned flags)
     return ring_refused ? -EPERM : init(entries, ring, flags);
 }
 
+/* A slow disk: a write of the ring begins only when somebody waits for it. */
+static _Atomic bool ring_stalls;
+static atomic_int ring_submits, ring_stalled_submits;
+
+int io_uring_submit(struct io_uring *ring);
+int io_uring_submit(struct io_uring *ring)
+{
+    int (*submit)(struct io_uring *);
+    *(void **)&submit = dlsym(RTLD_NEXT, "io_uring_submit");
+    if (ring_stalls) {
+        ring_stalled_submits++;
+        return 1;
+    }
+    int n = submit(ring);
+    ring_submits += n > 0;
+    return n;
+}
+
 /* ---- threads ---- */
 
 static _Atomic int threads_left = -1; /* how many can be made until one fails; -1: all */
@@ -1876,6 +1894,27 @@ ON_DISK(a_running_replica_replaces_an_unreadable_file)
     start(ALPHA);
     append(ALPHA, "two");
     assert_true(has(ALPHA, "one two") && manifest_of(ALPHA).loss == 0);
+}
+
+/* The kernel reads a record's memory until its write has completed, so closing has to wait. */
+LOG(closing_a_node_waits_for_the_write_in_its_ring)
+{
+    ring_submits = 0;
+    only_alpha();
+    start(ALPHA);
+    append(ALPHA, "one ");
+    if (ring_submits == 0)
+        skip(); /* no io_uring, or no direct I/O */
+    ring_stalls = true;
+    int rc = zmqnet_raft_append_async(members[ALPHA].raft, "two ", 4, WITHIN(20000), ignore, NULL);
+    assert_int_equal(rc, 0);
+    POLL(ring_stalled_submits > 0);
+    zmqnet_close(&seats[ALPHA].node);
+    zmqnet_raft_close(&members[ALPHA].raft);
+    ring_stalls = false;
+    start(ALPHA);
+    append(ALPHA, "three");
+    assert_true(has(ALPHA, "one two three"));
 }
 
 static uint8_t old_discover_type;
