@@ -220,6 +220,8 @@
 /* One AppendEntries. A single entry may be longer. */
 #define ZN_RAFT_MESSAGE_ENTRIES_MAX 1024
 #define ZN_RAFT_MESSAGE_BYTES_MAX (256u << 10)
+/* Chunks of a leader's snapshot that wait for the disk: twice what a correct leader sends ahead. */
+#define ZN_RAFT_UNWRITTEN_CHUNKS_MAX 64
 /* Logs of one node. */
 #define ZN_RAFT_LOGS_MAX 64
 /* The heartbeat interval. */

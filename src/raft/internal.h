@@ -171,6 +171,7 @@ struct zn_raft_incoming {
     struct zn_raft_snapshot snapshot;
     uint64_t received_bytes;
     uint64_t unwritten_bytes; /* by the driver; perhaps of an earlier transfer */
+    uint32_t unwritten_n;     /* chunks with those bytes */
     bool inherited;           /* from an earlier term or incarnation */
 };
 

@@ -227,8 +227,8 @@ void zn_raft_first_chunk_dropped(struct zn_raft *r, uint64_t member_id);
 void zn_raft_snapshot_replaced(struct zn_raft *r, uint64_t index);
 
 /* How much of the chunks that zn_raft_receive() has accepted is not written yet. The leader gets
- * credit only for the rest. */
-void zn_raft_set_unwritten_chunks(struct zn_raft *r, uint64_t bytes);
+ * credit only for the rest; and at ZN_RAFT_UNWRITTEN_CHUNKS_MAX, further chunks are dropped. */
+void zn_raft_set_unwritten_chunks(struct zn_raft *r, uint32_t n, uint64_t bytes);
 
 /* Completes INSTALL_SNAPSHOT, with the snapshot's configuration. The state machine has to load it
  * before the entries of the next APPLY, and may skip those of an outstanding one, which it still

@@ -154,6 +154,9 @@ bool zn_raft_recv_install_snapshot(struct zn_raft *r,
         request->last_index == in->snapshot.index && request->offset == in->received_bytes;
     if (!is_next || request->chunk_bytes == 0)
         return false;
+    /* A faulty leader ignores its window, and each new transfer has a new one. */
+    if (in->unwritten_n >= ZN_RAFT_UNWRITTEN_CHUNKS_MAX)
+        return false;
     in->received_bytes += request->chunk_bytes;
     assert(in->received_bytes <= in->snapshot.bytes); /* by validate.c */
     if (in->received_bytes == request->total_bytes)
@@ -161,12 +164,13 @@ bool zn_raft_recv_install_snapshot(struct zn_raft *r,
     return true;
 }
 
-void zn_raft_set_unwritten_chunks(struct zn_raft *r, uint64_t bytes)
+void zn_raft_set_unwritten_chunks(struct zn_raft *r, uint32_t n, uint64_t bytes)
 {
     struct zn_raft_incoming *in = &r->incoming;
     bool is_of_this_leader = in->snapshot.index != 0 && !in->inherited;
     if (bytes < in->unwritten_bytes && is_of_this_leader && r->role == ZN_RAFT_ROLE_FOLLOWER)
         r->follower.snapshot_response_due = true;
+    in->unwritten_n = n;
     in->unwritten_bytes = bytes;
 }
 

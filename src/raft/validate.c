@@ -119,6 +119,8 @@ static enum zn_raft_refusal validate_install_snapshot(const struct zn_raft *r,
         return ZN_RAFT_REFUSED_SNAPSHOT;
     if (request->chunk_bytes > request->total_bytes - request->offset)
         return ZN_RAFT_REFUSED_SNAPSHOT;
+    if (request->chunk_bytes > ZN_RAFT_MESSAGE_BYTES_MAX)
+        return ZN_RAFT_REFUSED_SNAPSHOT;
     if (m->term == r->state.term && changes_incoming(&r->incoming, request))
         return ZN_RAFT_REFUSED_SNAPSHOT;
     if (contradicts(r, m->term, request->last_index, request->last_term))

@@ -76,8 +76,10 @@ static void chunk_written(struct zn_job *job)
 {
     struct zmqnet_raft *group = job->arg;
     struct incoming_chunk *chunk = (struct incoming_chunk *)job;
-    group->snapshot_transfer.unwritten_bytes -= chunk->bytes;
-    zn_raft_set_unwritten_chunks(group->raft, group->snapshot_transfer.unwritten_bytes);
+    struct zn_snapshot_transfer *transfer = &group->snapshot_transfer;
+    transfer->unwritten_n--;
+    transfer->unwritten_bytes -= chunk->bytes;
+    zn_raft_set_unwritten_chunks(group->raft, transfer->unwritten_n, transfer->unwritten_bytes);
     free(chunk);
 }
 
@@ -91,8 +93,10 @@ void zn_snapshot_transfer_store_chunk(struct zmqnet_raft *group,
     *chunk = (struct incoming_chunk){.offset = m->offset, .bytes = bytes};
     if (bytes > 0)
         memcpy(chunk->data, data, bytes);
-    group->snapshot_transfer.unwritten_bytes += bytes;
-    zn_raft_set_unwritten_chunks(group->raft, group->snapshot_transfer.unwritten_bytes);
+    struct zn_snapshot_transfer *transfer = &group->snapshot_transfer;
+    transfer->unwritten_n++;
+    transfer->unwritten_bytes += bytes;
+    zn_raft_set_unwritten_chunks(group->raft, transfer->unwritten_n, transfer->unwritten_bytes);
     zn_worker_submit(&group->file_worker, &chunk->job, write_chunk, chunk_written);
 }
 

@@ -15,6 +15,7 @@ struct zn_snapshot_transfer {
     struct zn_raft_command *configuration; /* of that, from the job */
     uint64_t retry_us;        /* when Raft hears that the job has failed; UINT64_MAX: it has not */
     uint64_t unwritten_bytes; /* of chunks that wait for the file worker */
+    uint32_t unwritten_n;     /* such chunks */
 };
 
 /* At the leader: reads the chunk that the message names, then sends both. */

@@ -22,6 +22,7 @@ ROWS = {
     "fields in one incoming message": "ZN_MESSAGE_FIELDS_MAX",
     "`size` of a struct that a program passes": "ZN_STRUCT_BYTES_MAX B",
     "open channels of a node, beside channel 0": "ZN_CHANNELS_MAX",
+    "chunks of a leader's snapshot that wait for the disk": "ZN_RAFT_UNWRITTEN_CHUNKS_MAX",
     "logs of a node": "ZN_RAFT_LOGS_MAX",
     "replicas that keep a log": "ZN_RAFT_MEMBERS_MAX",
     "an entry; its reply": "ZMQNET_ENTRY_MAX B",
