@@ -14,7 +14,7 @@ unit_tests = {
   'raft': ['progress', 'raft_frame', 'record', 'sessions', 'snapshot'],
   'cluster': ['admission', 'bootstrap', 'contact', 'divergence', 'health', 'plan', 'reconcile', 'survivors',
               'throttle', 'upgrade'],
-  'storage': ['storage', 'storage_sweeps'],
+  'storage': ['storage', 'storage_forged', 'storage_sweeps'],
   'rsm': ['pins'],
   'service': ['log_rules', 'replicated_log'],
   'zmtp': ['zmtp'],
@@ -155,6 +155,7 @@ fuzz_targets = {
   'peers': [[layers['config']], []],
   'raft': [[layers['raft']], []],
   'receipt': [[format_lib, zmqnet_a], []],
+  'replica': [[layers['service'], ports_lib], []],
   'storage': [[layers['storage']], []],
   'wire': [[layers['wire'], wire_proto_lib], [messages, wire_proto[1]]],
   'zmtp': [[layers['zmtp'], zmtp_driver], []],
@@ -165,6 +166,7 @@ foreach target, needs : fuzz_targets
     get_option('fuzz') ? [] : files('fuzz/replay.c'),
     include_directories: test_inc,
     link_with: needs[0],
-    link_args: get_option('fuzz') ? ['-fsanitize=fuzzer'] : [],
+    link_args: [get_option('fuzz') ? ['-fsanitize=fuzzer'] : [],
+                target == 'replica' ? ['-Wl,--wrap=zn_clock_us'] : []],
     dependencies: [jansson_dep, protobuf_c_dep, sodium_dep])
 endforeach

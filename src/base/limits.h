@@ -222,6 +222,14 @@
 #define ZN_RAFT_MESSAGE_BYTES_MAX (256u << 10)
 /* Chunks of a leader's snapshot that wait for the disk: twice what a correct leader sends ahead. */
 #define ZN_RAFT_UNWRITTEN_CHUNKS_MAX 64
+/* An index in a file. No log gets so far, and sums of indexes do not overflow. */
+#define ZN_RAFT_INDEX_MAX (UINT64_C(1) << 62)
+/* The index of a backup or of a leader's snapshot, which has to leave the log room to grow. */
+#define ZN_RAFT_START_INDEX_MAX (ZN_RAFT_INDEX_MAX / 2)
+/* A term in a file. Unlike zn_raft_term_max() it is fixed: no clock makes a file corrupt. */
+#define ZN_RAFT_TERM_MAX (UINT64_C(1) << 48)
+/* A replica's own member id in a file. The next one is higher, and must not overflow. */
+#define ZN_RAFT_MEMBER_ID_MAX (UINT64_MAX - (1u << 24))
 /* Logs of one node. */
 #define ZN_RAFT_LOGS_MAX 64
 /* The heartbeat interval. */

@@ -141,7 +141,31 @@ int zn_raft_record_encode(struct zn_bytes *b, const struct zn_raft_record *recor
     return 0;
 }
 
-/* A checksum says that the disk has kept a record, not that a correct program wrote it. */
+/* The indexes of promises and of a witness are a peer's word, and are only ever compared. */
+static bool is_state_valid(const struct zn_raft_record *record)
+{
+    const struct zn_raft_hard_state *state = &record->state;
+    if (state->member_id == 0 || state->member_id > ZN_RAFT_MEMBER_ID_MAX || state->leases > 1)
+        return false;
+    for (uint32_t i = 0; i < record->promises_n; i++)
+        if (record->promises[i].term > state->term || record->promises[i].log_term > state->term)
+            return false;
+    return state->term <= ZN_RAFT_TERM_MAX && state->witnessed_term <= state->term;
+}
+
+static bool is_position_valid(const struct zn_raft_record *record)
+{
+    bool begins_with_configuration =
+        record->entries_n > 0 && zn_raft_is_configuration(record->entries[0].command);
+    if (record->first_index > ZN_RAFT_INDEX_MAX)
+        return false;
+    if (record->prev_term == ZN_RAFT_NO_TERM) /* of a witness */
+        return record->entries_n == 1 && begins_with_configuration;
+    if (record->first_index == 1 && record->entries_n > 0 && !begins_with_configuration)
+        return false; /* every log starts with one */
+    return record->first_index > 0;
+}
+
 static bool are_entries_valid(const struct zn_raft_record *record)
 {
     uint64_t term = record->prev_term == ZN_RAFT_NO_TERM ? 0 : record->prev_term;
@@ -154,7 +178,13 @@ static bool are_entries_valid(const struct zn_raft_record *record)
             return false;
         term = entry->term;
     }
-    return true;
+    return term <= record->state.term;
+}
+
+/* A checksum says that the disk has kept a record, not that a correct program wrote it. */
+static bool is_record_valid(const struct zn_raft_record *record)
+{
+    return is_state_valid(record) && is_position_valid(record) && are_entries_valid(record);
 }
 
 int zn_raft_record_decode(struct zn_reader *r, struct zn_raft_record *record,
@@ -175,8 +205,6 @@ int zn_raft_record_decode(struct zn_reader *r, struct zn_raft_record *record,
     uint64_t counts = get_word(r);
     uint32_t promises_n = (uint32_t)(counts >> 32);
     uint32_t entries_n = (uint32_t)counts;
-    if (record->state.member_id == 0 || record->state.leases > 1)
-        return ZMQNET_EPROTO;
     if (promises_n > ZN_RAFT_PEERS_MAX || zn_reader_left(r) < promises_n * PROMISE_BYTES)
         return ZMQNET_EPROTO;
     for (uint32_t i = 0; i < promises_n; i++) {
@@ -190,7 +218,7 @@ int zn_raft_record_decode(struct zn_reader *r, struct zn_raft_record *record,
     int rc = get_entries(r, entries_n, entries);
     record->entries = entries->at;
     record->entries_n = entries->n;
-    if (rc == 0 && !are_entries_valid(record))
+    if (rc == 0 && !is_record_valid(record))
         return ZMQNET_EPROTO;
     return rc;
 }

@@ -21,7 +21,7 @@ void zn_entries_free(struct zn_entries *e);
 
 /* Appends to the buffer. Returns 0, or ZMQNET_ENOMEM with the buffer unchanged. */
 int zn_raft_record_encode(struct zn_bytes *b, const struct zn_raft_record *record);
-/* Advances the reader past one record. `promises` holds ZN_RAFT_PEERS_MAX. */
+/* Advances the reader past one record, and validates it. `promises` holds ZN_RAFT_PEERS_MAX. */
 int zn_raft_record_decode(struct zn_reader *r, struct zn_raft_record *record,
                           struct zn_entries *entries, struct zn_raft_promise *promises);
 

@@ -45,6 +45,8 @@ static bool can_campaign(struct zn_raft *r)
         return false;
     if (zn_raft_has(r->tracker.witnesses, ZN_RAFT_SELF))
         return false;
+    if (r->log.last == 0)
+        return false; /* the first entry has to be a configuration, not a no-op */
     /* A former witness must first get the entries that it has acknowledged. */
     const struct zn_raft_request_vote own = own_log(r);
     if (!is_up_to_date(r, &own))

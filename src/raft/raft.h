@@ -349,6 +349,9 @@ bool zn_raft_is_snapshot_due(const struct zn_raft *r, uint64_t snapshot_index);
  * may delete any other older snapshot. */
 void zn_raft_snapshots_in_use(const struct zn_raft *r, uint64_t used[ZN_RAFT_PEERS_MAX]);
 
+/* The highest term that a message may have at this wall-clock time. */
+uint64_t zn_raft_term_max(uint64_t unix_us);
+
 /* Why a message was refused as invalid (validate.c): name, text. No correct replica sends one, so
  * the sender is faulty or its key is compromised. */
 /* clang-format off */

@@ -14,6 +14,7 @@
 #include "base/index.h"
 #include "base/le64.h"
 #include "base/list.h"
+#include "zmqnet_raft.h"
 
 struct session {
     uint64_t origin;
@@ -271,17 +272,42 @@ int zn_sessions_save(const struct zn_sessions *table, zn_sessions_write_fn *writ
     return rc;
 }
 
+static bool has_session(const struct zn_sessions *table, uint64_t origin)
+{
+    return zn_index_find(&table->by_origin, origin, 0) != ZN_INDEX_NONE;
+}
+
 static int load_session(struct zn_sessions *table, zn_sessions_read_fn *read, void *arg)
 {
     uint64_t words[SESSION_WORDS];
     int rc = read_words(read, arg, words, SESSION_WORDS);
     if (rc != 0)
         return rc;
+    if (words[SESSION_ORIGIN] == 0 || has_session(table, words[SESSION_ORIGIN]))
+        return ZMQNET_EINVAL;
     struct session *session = touch_session(table, words[SESSION_ORIGIN]);
     session->evicted_seq = words[SESSION_EVICTED_SEQ];
     session->horizon = words[SESSION_HORIZON];
     session->last_index = words[SESSION_LAST_INDEX];
     return 0;
+}
+
+static bool is_result_valid(const struct zn_sessions *table, const uint64_t words[RESULT_WORDS])
+{
+    uint64_t origin = words[RESULT_ORIGIN];
+    uint64_t bytes = words[RESULT_BYTES];
+    uint64_t is_lost = words[RESULT_CODE] >> LOST_SHIFT;
+    int32_t code = (int32_t)words[RESULT_CODE];
+    if (!has_session(table, origin) ||
+        zn_index_find(&table->by_id, origin, words[RESULT_SEQ]) != ZN_INDEX_NONE)
+        return false;
+    if (words[RESULT_INDEX] == 0 || is_lost > 1)
+        return false;
+    if (code != ZN_SESSION_REPLY_TOO_LONG && (code < 0 || code > ZMQNET_CODE_MAX))
+        return false;
+    if (is_lost || code == ZN_SESSION_REPLY_TOO_LONG)
+        return bytes == 0;
+    return bytes <= ZMQNET_ENTRY_MAX && bytes <= table->reply_bytes_max - table->reply_bytes;
 }
 
 static int load_result(struct zn_sessions *table, zn_sessions_read_fn *read, void *arg)
@@ -290,7 +316,7 @@ static int load_result(struct zn_sessions *table, zn_sessions_read_fn *read, voi
     int rc = read_words(read, arg, words, RESULT_WORDS);
     if (rc != 0)
         return rc;
-    if (words[RESULT_BYTES] > table->reply_bytes_max)
+    if (!is_result_valid(table, words))
         return ZMQNET_EINVAL;
     size_t reply_bytes = (size_t)words[RESULT_BYTES];
     void *reply = malloc(reply_bytes + 1);
@@ -333,4 +359,16 @@ int zn_sessions_load(struct zn_sessions *table, zn_sessions_read_fn *read, void 
     }
     table->horizon = header[HEADER_HORIZON];
     return 0;
+}
+
+static uint64_t max(uint64_t a, uint64_t b) { return a > b ? a : b; }
+
+uint64_t zn_sessions_highest_index(const struct zn_sessions *table)
+{
+    uint64_t highest = table->horizon;
+    for (uint32_t i = 0; i < table->sessions_n; i++)
+        highest = max(highest, max(table->sessions[i].horizon, table->sessions[i].last_index));
+    for (uint64_t i = table->first; i < table->end; i++)
+        highest = max(highest, table->results[i % table->capacity].result.index);
+    return highest;
 }

@@ -57,8 +57,10 @@ typedef int zn_sessions_write_fn(const void *data, size_t bytes, void *arg);
 typedef int zn_sessions_read_fn(void *data, size_t bytes, void *arg);
 
 int zn_sessions_save(const struct zn_sessions *sessions, zn_sessions_write_fn *write, void *arg);
-/* Replaces everything. Also returns ZMQNET_EINVAL (no table of these limits) or ZMQNET_ENOMEM.
- * After an error the table is empty. */
+/* Replaces everything. Also returns ZMQNET_EINVAL (no table of these limits saves such bytes) or
+ * ZMQNET_ENOMEM. After an error the table is empty. */
 int zn_sessions_load(struct zn_sessions *sessions, zn_sessions_read_fn *read, void *arg);
+/* Of all that the table names. That of a valid snapshot is not beyond its last entry. */
+uint64_t zn_sessions_highest_index(const struct zn_sessions *sessions);
 
 #endif

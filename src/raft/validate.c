@@ -19,10 +19,7 @@
 /* How far a snapshot may be ahead of the log; keeps an attacker from exhausting the indexes. */
 #define ENTRIES_BEHIND_MAX (1ull << 48)
 
-static uint64_t term_max(const struct zn_raft *r)
-{
-    return TERMS_FREE + (r->unix_offset_us + r->now_us) / ZN_MS;
-}
+uint64_t zn_raft_term_max(uint64_t unix_us) { return TERMS_FREE + unix_us / ZN_MS; }
 
 /* The term of the log position that the message names; 0: it names none. */
 static uint64_t named_log_term(const struct zn_raft_message *m)
@@ -115,6 +112,8 @@ static enum zn_raft_refusal validate_install_snapshot(const struct zn_raft *r,
     const struct zn_raft_install_snapshot *request = &m->install_snapshot;
     if (request->last_index == 0 || request->last_index > r->log.last + ENTRIES_BEHIND_MAX)
         return ZN_RAFT_REFUSED_SNAPSHOT;
+    if (request->last_index > ZN_RAFT_START_INDEX_MAX)
+        return ZN_RAFT_REFUSED_SNAPSHOT;
     if (request->total_bytes == 0 || request->offset > request->total_bytes)
         return ZN_RAFT_REFUSED_SNAPSHOT;
     if (request->chunk_bytes > request->total_bytes - request->offset)
@@ -159,7 +158,7 @@ static bool is_second_leader(const struct zn_raft *r, int from, const struct zn_
 enum zn_raft_refusal zn_raft_validate(const struct zn_raft *r, int from,
                                       const struct zn_raft_message *m)
 {
-    if (m->term > term_max(r))
+    if (m->term > zn_raft_term_max(r->unix_offset_us + r->now_us))
         return ZN_RAFT_REFUSED_TERM;
     if (named_log_term(m) > m->term)
         return ZN_RAFT_REFUSED_ORDER;

@@ -51,6 +51,7 @@ static int replay_wal(struct zmqnet_raft *group, struct zn_raft_command *configu
     struct zn_raft_status status;
     zn_raft_status(recover->raft, &status);
     bool is_untouched = manifest->loss == 0 && status.last_index == recover->origin.backup_index &&
+                        status.last_index == status.snapshot_index &&
                         status.term == options.snapshot.term;
     if (recover->origin.members && is_untouched)
         zn_raft_bootstrap(recover->raft, recover->origin.members);

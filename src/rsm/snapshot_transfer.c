@@ -132,7 +132,13 @@ static void installed(struct zn_job *job)
     zn_raft_command_drop(&group->snapshot_transfer.configuration);
     if (job->rc == 0)
         return;
-    if (job->rc == ZMQNET_EPROTO)
+    if (job->fault.is_invalid)
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_BAD_MESSAGE,
+                         "refused a snapshot that no correct leader sends: %s. Run `zmqnet "
+                         "inspect` on the leader's data directory; if that is sound, somebody else "
+                         "has its key: give it a new one",
+                         job->fault.what);
+    else if (job->rc == ZMQNET_EPROTO)
         zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DISK_ERROR,
                          "the snapshot from the leader did not arrive whole (%s), and comes again",
                          job->fault.what);

@@ -236,11 +236,6 @@ int zn_state_machine_apply(struct zmqnet_raft *group, uint64_t index,
 
 /* ---- snapshots ---- */
 
-static int read_stream(void *data, size_t bytes, void *stream)
-{
-    return fread(data, bytes, 1, stream) == 1 ? 0 : ZMQNET_EINVAL;
-}
-
 static int call_load(struct zmqnet_raft *group, struct zn_snapshot_reader *reader)
 {
     struct zmqnet_snapshot snapshot = {
@@ -283,17 +278,6 @@ static int load_state_on_disk(struct zmqnet_raft *group, struct zn_snapshot_read
     return position.index >= needed_index ? 0 : ZMQNET_EINVAL;
 }
 
-static int take_tail_entry(struct zn_reader *in, uint64_t *index, struct zn_entries *entries)
-{
-    struct zn_raft_promise promises[ZN_RAFT_PEERS_MAX];
-    struct zn_raft_record record;
-    int rc = zn_raft_record_decode(in, &record, entries, promises);
-    if (rc != 0)
-        return rc;
-    *index = record.first_index;
-    return entries->n == 1 && entries->at[0].command ? 0 : ZMQNET_EINVAL;
-}
-
 /* A tail begins with the configuration of the saved state, whose version may be a lower one
  * than the snapshot's. */
 static int set_saved_version(struct zmqnet_raft *group, const struct zn_snapshot_reader *reader,
@@ -305,7 +289,7 @@ static int set_saved_version(struct zmqnet_raft *group, const struct zn_snapshot
         struct zn_reader in = {records->data, records->data + records->n};
         struct zn_entries entries = {0};
         uint64_t index;
-        rc = take_tail_entry(&in, &index, &entries);
+        rc = zn_snapshot_take_unapplied(&in, &index, &entries);
         if (rc == 0 && zn_raft_is_configuration(entries.at[0].command))
             version = zn_raft_configuration_program(entries.at[0].command).version;
         zn_entries_free(&entries);
@@ -349,14 +333,14 @@ static int load_own_part(struct zmqnet_raft *group, struct zn_fault *fault)
 {
     struct zn_state_machine *machine = &group->state_machine;
     struct zn_snapshot_reader *reader = &machine->reader;
-    const struct zn_program program = zn_snapshot_program(reader);
-    int rc = check_program(group, &program);
+    const struct zn_program program = zn_raft_configuration_program(reader->members);
+    int rc = check_program(group, &reader->needed);
     if (rc != 0)
         return rc;
     machine->saved = reader->label.state;
-    rc = set_saved_version(group, reader, zn_raft_configuration_program(reader->members).version);
-    if (rc == 0)
-        rc = zn_sessions_load(machine->sessions, read_stream, reader->stream);
+    rc = set_saved_version(group, reader, program.version);
+    if (rc == 0 && zn_snapshot_load_sessions(reader, machine->sessions, fault) != 0)
+        return fault->code;
     if (rc == 0 && group->options.sync) {
         /* load_state_on_disk() looks at the next byte, and must not wait for it. */
         int next = fgetc(reader->stream);
@@ -432,7 +416,7 @@ int zn_state_machine_apply_tail(struct zmqnet_raft *group, struct zn_fault *faul
     struct zn_entries entries = {0};
     uint64_t index;
     zmqnet_result result;
-    int rc = take_tail_entry(&in, &index, &entries);
+    int rc = zn_snapshot_take_unapplied(&in, &index, &entries);
     if (rc == 0)
         rc = apply_entry(group, index, &entries.at[0], &result);
     zn_entries_free(&entries);

@@ -438,9 +438,13 @@ static int read_back(struct zn_backup *b, const struct zn_destination *to)
     reader.input.ahead_bytes = ZN_SNAPSHOT_SYNC_BYTES;
     if (rc == 0)
         rc = zn_snapshot_verify(&reader, &fault);
+    if (rc == 0)
+        rc = zn_snapshot_validate(&reader, &fault);
     zn_snapshot_close(&reader);
     if (rc == 0)
         return 0;
+    if (fault.is_invalid)
+        return fail(b, ZN_BACKUP_BAD_CHUNK, ZMQNET_EPROTO, fault.what);
     b->failure = ZN_BACKUP_READ_BACK;
     b->error = fault.error;
     return zn_error_set(&b->diag, ZMQNET_ESYSTEM, "the new file cannot be read back: %s",

@@ -42,6 +42,8 @@ struct zn_datadir {
      * The next checkpoint is written, changed or not. */
     bool is_unsure;
     int incoming_error; /* the errno that has spoiled the snapshot that is being received; or 0 */
+    /* The last checksum of a snapshot that this process wrote or validated; for scrubbing. */
+    uint64_t trusted_snapshot;
 };
 
 #define ZN_DATADIR_CLOSED ((struct zn_datadir){.fd = -1, .lock_fd = -1})

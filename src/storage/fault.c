@@ -42,6 +42,13 @@ int zn_fault_corrupt(struct zn_fault *fault, const char *file, const char *forma
     return fault->code;
 }
 
+int zn_fault_invalid(struct zn_fault *fault, const char *file, const char *part)
+{
+    zn_fault_corrupt(fault, file, "impossible values in its %s", part);
+    fault->is_invalid = true;
+    return fault->code;
+}
+
 int zn_fault_refused(struct zn_fault *fault, const char *file, const char *format, ...)
 {
     va_list args;

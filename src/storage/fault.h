@@ -22,6 +22,7 @@ struct zn_fault {
     int code;
     int error;          /* the errno of a call that has failed; else 0 */
     bool is_unreadable; /* the device could not deliver this file, as opposed to EMFILE, say */
+    bool is_invalid;    /* corruption behind valid checksums: the writer's fault, not the disk's */
     char file[200];     /* "": the directory itself */
     char what[400];     /* for a person */
 };
@@ -32,6 +33,8 @@ int zn_fault_read(struct zn_fault *fault, const char *file, int error);
 
 int zn_fault_corrupt(struct zn_fault *fault, const char *file, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+/* `part` of the file has values that no correct replica writes. */
+int zn_fault_invalid(struct zn_fault *fault, const char *file, const char *part);
 int zn_fault_refused(struct zn_fault *fault, const char *file, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 

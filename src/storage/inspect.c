@@ -103,7 +103,7 @@ static int replay_record(const struct zn_raft_record *record, void *arg)
     bool is_from_witness = record->prev_term == UINT64_MAX;
     if (is_from_witness) {
         truncate_entries(x, 0);
-        if (record->entries_n == 1 && record->first_index >= x->snapshot.index)
+        if (record->first_index >= x->snapshot.index)
             set_configuration(x, record->entries[0].command);
         return 0;
     }
@@ -179,8 +179,8 @@ static void inspect_backup(struct zn_inspection *x, const char *path)
     struct zn_fault fault;
     x->kind = ZN_INSPECTED_BACKUP;
     if (zn_snapshot_open_backup(&reader, path, &fault) == 0 &&
-        zn_snapshot_verify(&reader, &fault) == 0 &&
-        zn_snapshot_begin_payload(&reader, &fault) == 0 && add_unapplied(x, &reader, &fault) == 0)
+        zn_snapshot_verify(&reader, &fault) == 0 && zn_snapshot_validate(&reader, &fault) == 0 &&
+        add_unapplied(x, &reader, &fault) == 0)
         judge_snapshot(x, &reader);
     else
         judge_fault(x, &fault);
@@ -220,8 +220,50 @@ static void inspect_snapshot(struct zn_inspection *x, int dir)
     zn_snapshot_close(&reader);
 }
 
+/* Of the segments with records that a recovery would read. */
+struct wal_extent {
+    uint64_t next_segment; /* the first one that is not among them */
+    bool has_gap;          /* a later one is */
+    uint64_t first_index;  /* as in struct zn_segment */
+};
+
+static void extend(struct wal_extent *extent, const struct zn_segment *segment)
+{
+    if (segment->number < extent->next_segment || !zn_segment_has_records(segment))
+        return;
+    if (segment->number == extent->next_segment)
+        extent->next_segment++;
+    else
+        extent->has_gap = true;
+    if (extent->first_index > segment->first)
+        extent->first_index = segment->first;
+}
+
+static void overrule(struct zn_inspection *x, uint64_t segment, const char *why)
+{
+    x->is_sound = false;
+    for (size_t i = 0; i < x->files_n; i++) {
+        struct zn_inspected_file *file = &x->files[i];
+        if (strcmp(file->name, zn_datafile_segment(segment).name) == 0) {
+            file->verdict = ZN_VERDICT_CORRUPT;
+            snprintf(file->detail, sizeof file->detail, "%s", why);
+        }
+    }
+}
+
+/* As zn_wal_recover(): files that are sound one by one also have to fit together. */
+static void judge_extent(struct zn_inspection *x, const struct wal_extent *extent)
+{
+    if (extent->has_gap)
+        overrule(x, extent->next_segment, "its records are gone");
+    else if (extent->first_index != UINT64_MAX &&
+             extent->first_index > x->manifest.snapshot_index + 1)
+        overrule(x, x->manifest.checkpoint.first, "no snapshot has the entries before it");
+}
+
 /* Returns whether another segment may follow. */
-static bool inspect_segment(struct zn_inspection *x, int dir, uint64_t number)
+static bool inspect_segment(struct zn_inspection *x, int dir, uint64_t number,
+                            struct wal_extent *extent)
 {
     const struct zn_manifest *manifest = &x->manifest;
     const struct zn_replay replay = {replay_record, x};
@@ -245,6 +287,7 @@ static bool inspect_segment(struct zn_inspection *x, int dir, uint64_t number)
         judge_fault(x, &fault);
     if (is_open && rc == ZMQNET_EPROTO)
         zn_segment_salvage(&reader, &replay);
+    extend(extent, &reader.segment);
     zn_segment_close(&reader);
     return !is_last;
 }
@@ -258,8 +301,12 @@ static void inspect_wal(struct zn_inspection *x, int dir, const struct zn_listin
         if (file->kind == ZN_DATAFILE_SEGMENT && file->number == number - 1)
             number--;
     }
-    while (inspect_segment(x, dir, number))
+    struct wal_extent extent = {.next_segment = x->manifest.checkpoint.first,
+                                .first_index = UINT64_MAX};
+    while (inspect_segment(x, dir, number, &extent))
         number++;
+    if (x->is_sound)
+        judge_extent(x, &extent);
     settle_entries(x);
 }
 

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/names.h"
 #include "base/simulation.h"
 #include "raft/configuration.h"
 #include "storage/header.h"
@@ -12,6 +13,7 @@
 #include "storage/names.h"
 
 #define COPIES 2
+#define COUNTER_MAX (UINT64_C(1) << 62)
 #define COPY_BYTES ZN_MANIFEST_COPY_BYTES
 #define ALARM_BYTES ((2 + 5 * ZN_RAFT_MEMBERS_MAX) * 8)
 #define FIELDS_BYTES (14 * 8 + ZN_NAME_MAX + ALARM_BYTES)
@@ -96,8 +98,20 @@ static bool is_consistent(const struct zn_manifest *m)
         if (!zn_contradiction_is_valid(&m->alarm.opponents[i]))
             return false;
     return m->storage_id != 0 && c->first != 0 && c->first - 1 <= m->last_segment &&
-           m->last_segment - (c->first - 1) <= ZN_WAL_SEGMENTS_MAX &&
-           m->last_segment < UINT64_MAX / 2 && c->segment <= m->last_segment;
+           m->last_segment - (c->first - 1) <= ZN_WAL_SEGMENTS_MAX && c->segment <= m->last_segment;
+}
+
+/* Every number that grows has room to. Not asserted on writing: it may have been at its limit. */
+static bool is_in_range(const struct zn_manifest *m)
+{
+    const struct zn_alarm *alarm = &m->alarm;
+    if (m->storage_id > ZN_RAFT_MEMBER_ID_MAX || m->loss > ZN_RAFT_MEMBER_ID_MAX)
+        return false;
+    if (m->snapshot_index > ZN_RAFT_INDEX_MAX || alarm->index > ZN_RAFT_INDEX_MAX)
+        return false;
+    if (alarm->index == 0 && (alarm->is_diverged || alarm->opponents_n > 0))
+        return false;
+    return m->sequence <= COUNTER_MAX && m->last_segment <= COUNTER_MAX;
 }
 
 static int decode(const uint8_t *copy, struct zn_manifest *m, struct zn_fault *fault)
@@ -125,6 +139,8 @@ static int decode(const uint8_t *copy, struct zn_manifest *m, struct zn_fault *f
     get_alarm(&at, &m->alarm);
     if (configuration_bytes > CONFIGURATION_BYTES_MAX || !is_consistent(m))
         return zn_fault_corrupt(fault, ZN_MANIFEST_NAME, "its fields contradict each other");
+    if (!is_in_range(m) || !zn_name_is_valid(m->replica))
+        return zn_fault_invalid(fault, ZN_MANIFEST_NAME, "fields");
     if (configuration_bytes == 0)
         return 0;
 

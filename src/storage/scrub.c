@@ -54,7 +54,19 @@ static int scrub_manifest(struct zn_datadir *dir, struct zn_fault *fault)
     return fault->code;
 }
 
-static int scrub_snapshot(struct zn_scrub *scrub, const struct zn_datadir *dir, bool *is_done,
+/* This reads more than a step, so it is done once: afterwards the checksums vouch for it. */
+static int validate_once(struct zn_datadir *dir, struct zn_snapshot_reader *reader,
+                         struct zn_fault *fault)
+{
+    if (reader->header.last_checksum == dir->trusted_snapshot)
+        return 0;
+    int rc = zn_snapshot_validate(reader, fault);
+    if (rc == 0)
+        dir->trusted_snapshot = reader->header.last_checksum;
+    return rc;
+}
+
+static int scrub_snapshot(struct zn_scrub *scrub, struct zn_datadir *dir, bool *is_done,
                           struct zn_fault *fault)
 {
     struct zn_snapshot_reader reader;
@@ -64,6 +76,8 @@ static int scrub_snapshot(struct zn_scrub *scrub, const struct zn_datadir *dir, 
                               fault);
     if (rc == 0 && scrub->number == dir->manifest.snapshot_index)
         rc = zn_snapshot_check_log(&reader, &dir->manifest, fault);
+    if (rc == 0)
+        rc = validate_once(dir, &reader, fault);
     if (rc == 0)
         rc = zn_snapshot_read_chunk(&reader, scrub->offset, &bytes, &data, fault);
     if (rc == 0)

@@ -187,7 +187,7 @@ static int replay_payload(struct zn_segment_reader *reader, struct zn_reader pay
     int rc = zn_raft_record_decode(&payload, &record, &entries, promises);
     if (rc == 0 && zn_reader_left(&payload) != 0)
         rc = ZMQNET_EPROTO;
-    if (rc == 0) {
+    if (rc == 0 && replay) {
         add_entries(&reader->segment, record.first_index, record.first_index + record.entries_n);
         rc = replay->take(&record, replay->arg);
     }
@@ -217,8 +217,7 @@ static int read_record(struct zn_segment_reader *reader, const struct zn_replay 
     reader->is_torn = zn_checksum(payload, bytes, 0) != header.payload_checksum;
     if (reader->is_torn)
         return 0;
-    if (replay)
-        rc = replay_payload(reader, (struct zn_reader){payload, payload + bytes}, replay, fault);
+    rc = replay_payload(reader, (struct zn_reader){payload, payload + bytes}, replay, fault);
     if (rc != 0)
         return rc;
     *is_there = true;

@@ -81,7 +81,7 @@ void zn_segment_close(struct zn_segment_reader *reader);
 bool zn_segment_is_ours(int dir, uint64_t storage_id, const struct zn_datafile *file);
 
 /* Reads the records that begin before `until`, of those that are known to end at `end`, and no
- * byte after `end`. replay NULL: only verifies them. */
+ * byte after `end`. replay NULL: only verifies and validates them. */
 int zn_segment_read_known(struct zn_segment_reader *reader, uint64_t until, uint64_t end,
                           const struct zn_replay *replay, struct zn_fault *fault);
 /* Reads the remaining records, where nobody knows their end. */

@@ -10,6 +10,8 @@
 #include <xxhash.h>
 
 #include "base/names.h"
+#include "os/clock.h"
+#include "os/entropy.h"
 #include "storage/header.h"
 #include "zmqnet_raft.h"
 
@@ -66,7 +68,9 @@ int zn_snapshot_header_decode(const uint8_t *data, size_t bytes, struct zn_snaps
     uint64_t last_block_bytes = (header->of.bytes - 1) % BLOCK_BYTES + 1;
     if (header->of.index == 0 || header->of.bytes <= HEADER_BYTES + ZN_CHECKSUM_BYTES ||
         last_block_bytes <= ZN_CHECKSUM_BYTES)
-        return zn_fault_corrupt(fault, file, "its header has impossible values");
+        return zn_fault_invalid(fault, file, "header");
+    if (header->of.index > ZN_RAFT_INDEX_MAX || header->of.term > ZN_RAFT_TERM_MAX)
+        return zn_fault_invalid(fault, file, "header");
     return 0;
 }
 
@@ -264,6 +268,19 @@ int zn_snapshot_open(struct zn_snapshot_reader *r, int dir, struct zn_datafile f
     return rc;
 }
 
+/* Otherwise the replicas of the restored log would refuse each other's messages. */
+static int check_start(const struct zn_raft_snapshot *backup, const char *path,
+                       struct zn_fault *fault)
+{
+    if (backup->index > ZN_RAFT_START_INDEX_MAX)
+        return zn_fault_invalid(fault, path, "header");
+    if (backup->term > zn_raft_term_max(zn_clock_read_us(CLOCK_REALTIME)))
+        return zn_fault_refused(fault, path,
+                                "its term is higher than elections can explain: check this "
+                                "machine's clock, or restore another backup");
+    return 0;
+}
+
 int zn_snapshot_open_backup(struct zn_snapshot_reader *r, const char *path, struct zn_fault *fault)
 {
     *r = (struct zn_snapshot_reader){0};
@@ -272,6 +289,8 @@ int zn_snapshot_open_backup(struct zn_snapshot_reader *r, const char *path, stru
         return zn_fault_io(fault, path, ENOENT); /* a wrong path, not a lost file */
     if (rc == 0)
         rc = read_header(r, true, fault);
+    if (rc == 0)
+        rc = check_start(&r->header.of, path, fault);
     return rc;
 }
 
@@ -429,7 +448,9 @@ static bool read_exactly(struct zn_snapshot_reader *r, void *to, size_t bytes)
     return stream_read(r, to, bytes) == (ssize_t)bytes;
 }
 
-/* These three return 0, ZMQNET_ENOMEM or ZMQNET_EPROTO. r->failed may know better. */
+/* ---- the library's part of the payload ---- */
+
+/* These return 0, ZMQNET_ENOMEM or ZMQNET_EPROTO. r->failed may know better. */
 static int read_configuration(struct zn_snapshot_reader *r)
 {
     uint8_t length[8];
@@ -442,6 +463,7 @@ static int read_configuration(struct zn_snapshot_reader *r)
     if (!read_exactly(r, r->members->body, r->members->bytes) ||
         !zn_raft_configuration_decode(r->members, &members))
         return ZMQNET_EPROTO;
+    r->needed = members.program;
     return 0;
 }
 
@@ -466,7 +488,52 @@ static int read_label(struct zn_snapshot_reader *r)
         return ZMQNET_EPROTO;
     label.state.version = (uint32_t)version;
     r->label = label;
+    if (r->needed.version < label.state.version)
+        r->needed.version = label.state.version;
     return 0;
+}
+
+int zn_snapshot_take_unapplied(struct zn_reader *in, uint64_t *index, struct zn_entries *entries)
+{
+    struct zn_raft_promise promises[ZN_RAFT_PEERS_MAX];
+    struct zn_raft_record record;
+    int rc = zn_raft_record_decode(in, &record, entries, promises);
+    if (rc != 0)
+        return rc;
+    *index = record.first_index;
+    return entries->n == 1 && entries->at[0].command ? 0 : ZMQNET_EPROTO;
+}
+
+static int add_needed(struct zn_program *needed, const struct zn_raft_command *configuration)
+{
+    const struct zn_program program = zn_raft_configuration_program(configuration);
+    if (program.version != 0 && zn_program_is_other(needed, program.name))
+        return ZMQNET_EPROTO;
+    if (program.version > needed->version)
+        *needed = program;
+    return 0;
+}
+
+/* Commands have ascending indexes. A configuration may be ahead of them: that of the saved state,
+ * which has gone on since they were copied. */
+static int validate_unapplied(struct zn_snapshot_reader *r)
+{
+    struct zn_reader in = {r->unapplied.data, r->unapplied.data + r->unapplied.n};
+    uint64_t last_index = 0;
+    int rc = 0;
+    while (rc == 0 && zn_reader_left(&in) > 0) {
+        struct zn_entries entries = {0};
+        uint64_t index = 0;
+        rc = zn_snapshot_take_unapplied(&in, &index, &entries);
+        if (rc == 0 && (index <= last_index || index > r->header.of.index))
+            rc = ZMQNET_EPROTO;
+        if (rc == 0 && zn_raft_is_configuration(entries.at[0].command))
+            rc = add_needed(&r->needed, entries.at[0].command);
+        else
+            last_index = index;
+        zn_entries_free(&entries);
+    }
+    return rc;
 }
 
 static int read_unapplied(struct zn_snapshot_reader *r)
@@ -482,33 +549,70 @@ static int read_unapplied(struct zn_snapshot_reader *r)
         return ZMQNET_EPROTO;
     if (bytes > SIZE_MAX / 2 || !zn_bytes_add(&r->unapplied, (size_t)bytes))
         return ZMQNET_ENOMEM;
-    return read_exactly(r, r->unapplied.data, r->unapplied.n) ? 0 : ZMQNET_EPROTO;
+    if (!read_exactly(r, r->unapplied.data, r->unapplied.n))
+        return ZMQNET_EPROTO;
+    return validate_unapplied(r);
+}
+
+static int read_for_sessions(void *data, size_t bytes, void *reader)
+{
+    return read_exactly(reader, data, bytes) ? 0 : ZMQNET_EINVAL;
+}
+
+static int read_sessions(struct zn_snapshot_reader *r, struct zn_sessions *sessions)
+{
+    int rc = zn_sessions_load(sessions, read_for_sessions, r);
+    if (rc == ZMQNET_EINVAL || zn_sessions_highest_index(sessions) > r->header.of.index)
+        return ZMQNET_EPROTO;
+    return rc;
+}
+
+static int explain(const struct zn_snapshot_reader *r, int rc, const char *part,
+                   struct zn_fault *fault)
+{
+    if (r->failed.code != 0) {
+        *fault = r->failed;
+        return fault->code;
+    }
+    if (rc == ZMQNET_ENOMEM)
+        return zn_fault_io(fault, r->input.name, ENOMEM);
+    return rc == 0 ? 0 : zn_fault_invalid(fault, r->input.name, part);
 }
 
 int zn_snapshot_begin_payload(struct zn_snapshot_reader *r, struct zn_fault *fault)
 {
     assert(!r->stream && r->position == 0);
-    int rc = read_configuration(r);
+    int rc = explain(r, read_configuration(r), "configuration", fault);
     if (rc == 0 && r->names_log)
-        rc = read_label(r);
+        rc = explain(r, read_label(r), "label", fault);
     if (rc == 0)
-        rc = read_unapplied(r);
-    if (r->failed.code != 0) {
-        *fault = r->failed;
-        return fault->code;
-    }
-    if (rc == ZMQNET_EPROTO)
-        return zn_fault_corrupt(fault, r->input.name, "its payload is malformed");
-    if (rc == 0)
-        r->stream =
-            fopencookie(r, "r", (cookie_io_functions_t){.read = stream_read, .seek = stream_seek});
+        rc = explain(r, read_unapplied(r), "entries", fault);
+    if (rc != 0)
+        return rc;
+    r->stream =
+        fopencookie(r, "r", (cookie_io_functions_t){.read = stream_read, .seek = stream_seek});
     return r->stream ? 0 : zn_fault_io(fault, r->input.name, ENOMEM);
 }
 
-struct zn_program zn_snapshot_program(const struct zn_snapshot_reader *r)
+int zn_snapshot_load_sessions(struct zn_snapshot_reader *r, struct zn_sessions *sessions,
+                              struct zn_fault *fault)
 {
-    struct zn_program program = zn_raft_configuration_program(r->members);
-    if (program.version < r->label.state.version)
-        program.version = r->label.state.version;
-    return program;
+    assert(r->stream);
+    return explain(r, read_sessions(r, sessions), "client sessions", fault);
+}
+
+int zn_snapshot_validate(struct zn_snapshot_reader *r, struct zn_fault *fault)
+{
+    struct zn_sessions *scratch;
+    int rc = zn_snapshot_begin_payload(r, fault);
+    if (rc != 0)
+        return rc;
+    if (zn_sessions_open(&scratch, ZN_RAFT_ANSWERS_MAX, ZN_RAFT_ANSWER_BYTES_MAX,
+                         zn_rand_incarnation()) != 0)
+        return zn_fault_io(fault, r->input.name, ENOMEM);
+    uint64_t position = r->position;
+    rc = zn_snapshot_load_sessions(r, scratch, fault);
+    r->position = position;
+    zn_sessions_close(&scratch);
+    return rc;
 }

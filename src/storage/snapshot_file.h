@@ -7,15 +7,17 @@
  *
  * Each block has a checksum, so that no reader passes on a byte before it is verified. The
  * checksum of one block is the seed of the next, and the header has the last one: so blocks of
- * different files do not fit together. The payload is the configuration, the label, and then the
- * caller's bytes.
+ * different files do not fit together. The payload is the library's part (configuration, label,
+ * unapplied entries, client sessions), then the program's. Anybody can compute a checksum, so the
+ * library's part is also validated, like a message.
  */
 #ifndef ZN_STORAGE_SNAPSHOT_FILE_H
 #define ZN_STORAGE_SNAPSHOT_FILE_H
 
 #include <stdio.h>
 
-#include "raft/raft.h"
+#include "raft/codec.h"
+#include "raft/sessions.h"
 #include "storage/io.h"
 #include "storage/names.h"
 
@@ -109,10 +111,11 @@ struct zn_snapshot_reader {
     struct zn_raft_command *members;
     struct zn_snapshot_label label;
     struct zn_bytes unapplied;
-    FILE *stream;           /* the rest of the payload, verified as it is read; seekable */
-    struct zn_fault failed; /* why a read of the stream has failed; code 0: none has */
-    uint64_t position;      /* of the stream, in the payload */
-    const uint8_t *block;   /* the verified one at block_offset; NULL: none */
+    struct zn_program needed; /* to load it: with the highest version that either names */
+    FILE *stream;             /* the rest of the payload, verified as it is read; seekable */
+    struct zn_fault failed;   /* why a read of the stream has failed; code 0: none has */
+    uint64_t position;        /* of the stream, in the payload */
+    const uint8_t *block;     /* the verified one at block_offset; NULL: none */
     uint64_t block_offset;
 };
 
@@ -132,8 +135,14 @@ int zn_snapshot_read_chunk(struct zn_snapshot_reader *reader, uint64_t offset, s
                            const uint8_t **data, struct zn_fault *fault);
 /* Verifies the whole file. For format 1 this is the only check. */
 int zn_snapshot_verify(struct zn_snapshot_reader *reader, struct zn_fault *fault);
+/* Reads and validates what comes before the client sessions. */
 int zn_snapshot_begin_payload(struct zn_snapshot_reader *reader, struct zn_fault *fault);
-/* After that: the program, and the version of it that the snapshot needs. */
-struct zn_program zn_snapshot_program(const struct zn_snapshot_reader *reader);
+/* After that, and before the stream is used: the same for the sessions, which it replaces. */
+int zn_snapshot_load_sessions(struct zn_snapshot_reader *reader, struct zn_sessions *sessions,
+                              struct zn_fault *fault);
+/* As zn_snapshot_begin_payload(), and makes sure that the sessions can be loaded. */
+int zn_snapshot_validate(struct zn_snapshot_reader *reader, struct zn_fault *fault);
+/* Decodes the next one of `unapplied`: one entry with a command. Returns as in raft/codec.h. */
+int zn_snapshot_take_unapplied(struct zn_reader *in, uint64_t *index, struct zn_entries *entries);
 
 #endif

@@ -33,7 +33,7 @@ int zn_snapshot_recover(struct zn_snapshot_reader *reader, int dir,
     if (rc == 0)
         rc = zn_snapshot_verify(reader, fault);
     if (rc == 0)
-        rc = zn_snapshot_begin_payload(reader, fault);
+        rc = zn_snapshot_validate(reader, fault);
     return rc;
 }
 
@@ -64,6 +64,14 @@ static int sync_unfinished(const struct zn_datadir *dir, const struct zn_datafil
     return rc;
 }
 
+/* Only the copy of a backup has the id of another log, and that has no members: write_copy(). */
+static bool is_of_this_log(const struct zn_datadir *dir, const struct zn_snapshot_reader *reader)
+{
+    struct zn_raft_configuration conf;
+    zn_raft_configuration_decode(reader->members, &conf);
+    return reader->header.log_id == dir->manifest.origin.log_id || conf.n == 0;
+}
+
 /* Verifies what the disk has of a file that is synced, and not what the page cache has. Sets
  * *configuration to a reference, unless that is NULL. */
 static int read_back(const struct zn_datadir *dir, const struct zn_datafile *file,
@@ -75,7 +83,9 @@ static int read_back(const struct zn_datadir *dir, const struct zn_datafile *fil
     if (rc == 0)
         rc = zn_snapshot_verify(&reader, fault);
     if (rc == 0)
-        rc = zn_snapshot_begin_payload(&reader, fault);
+        rc = zn_snapshot_validate(&reader, fault);
+    if (rc == 0 && !is_of_this_log(dir, &reader))
+        rc = zn_fault_invalid(fault, file->name, "log id");
     if (rc == 0 && configuration)
         *configuration = zn_raft_command_ref(reader.members);
     zn_snapshot_close(&reader);
@@ -102,6 +112,7 @@ static int commit(struct zn_datadir *dir, const struct zn_datafile *file,
     /* A later snapshot of the leader may have overtaken the replica's own. */
     if (rc != 0 || header->of.index < next.snapshot_index)
         return rc;
+    dir->trusted_snapshot = header->last_checksum;
     next.snapshot_index = header->of.index;
     next.snapshot_log_id = header->log_id;
     return zn_datadir_update(dir, next, fault);
@@ -256,7 +267,7 @@ static int check_backup(struct zn_snapshot_reader *backup, const char *path,
 {
     int rc = zn_snapshot_verify(backup, fault);
     if (rc == 0)
-        rc = zn_snapshot_begin_payload(backup, fault);
+        rc = zn_snapshot_validate(backup, fault);
     if (rc != 0)
         return rc;
     bool is_other_log = backup->names_log && strcmp(backup->label.log, restorer->log) != 0;
@@ -269,7 +280,7 @@ static int check_backup(struct zn_snapshot_reader *backup, const char *path,
     const struct zn_program *loader = restorer->program;
     if (!loader)
         return 0;
-    const struct zn_program program = zn_snapshot_program(backup);
+    const struct zn_program program = backup->needed;
     if (zn_program_is_other(&program, loader->name))
         return zn_fault_refused(
             fault, path,

@@ -10,7 +10,7 @@
 #include "storage/datadir.h"
 #include "storage/snapshot_file.h"
 
-/* Opens the snapshot that the manifest names, verifies all of it, and begins its payload.
+/* Opens the snapshot that the manifest names, verifies and validates it, and begins its payload.
  * zn_snapshot_close() in any case. */
 int zn_snapshot_recover(struct zn_snapshot_reader *reader, int dir,
                         const struct zn_manifest *manifest, struct zn_fault *fault);
@@ -35,7 +35,8 @@ int zn_snapshot_publish(struct zn_datadir *dir, enum zn_snapshot_purpose purpose
 
 /* Chunks come in order, and offset 0 starts over. zn_snapshot_install() reports any failure. */
 void zn_snapshot_receive(struct zn_datadir *dir, uint64_t offset, const void *chunk, size_t bytes);
-/* May set *configuration, unless that is NULL, to a reference that the caller drops. */
+/* Verifies and validates the file before it gets its name. A bad one is deleted.
+ * May set *configuration, unless that is NULL, to a reference that the caller drops. */
 int zn_snapshot_install(struct zn_datadir *dir, const struct zn_raft_snapshot *snapshot,
                         struct zn_raft_command **configuration, struct zn_fault *fault);
 /* What an earlier process has received; all zero: nothing of use, and then the file is deleted.

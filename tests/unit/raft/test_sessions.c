@@ -130,7 +130,7 @@ TEST(snapshot_has_everything)
     struct zn_sessions *c = make(), *copy = make();
     struct file f = {.n = 0}, again = {.n = 0};
     for (uint64_t i = 1; i <= 3 * ANSWERS_MAX; i++)
-        add(c, i % 6, i, 10 + i, i % 2 ? "reply" : "one of thirty-seven bytes, and so lost");
+        add(c, 1 + i % 6, i, 10 + i, i % 2 ? "reply" : "one of thirty-seven bytes, and so lost");
     add(copy, 77, 1, 1, "is replaced");
     assert_int_equal(zn_sessions_save(c, write_file, &f), 0);
     assert_int_equal(zn_sessions_load(copy, read_file, &f), 0);

@@ -27,6 +27,7 @@
 #include "files.h"
 #include "node/module.h"
 #include "os/clock.h"
+#include "rsm/group.h"
 #include "small_log.h"
 #include "storage/wal.h"
 #include "unit.h"
@@ -1915,6 +1916,45 @@ LOG(closing_a_node_waits_for_the_write_in_its_ring)
     start(ALPHA);
     append(ALPHA, "three");
     assert_true(has(ALPHA, "one two three"));
+}
+
+/* In the applier, whose sessions these are. */
+static void add_impossible_result(const zmqnet_result *result, void *raft)
+{
+    const struct zn_session_result impossible = {.index = 1, .code = -2};
+    struct zn_sessions *sessions = ((zmqnet_raft *)raft)->state_machine.sessions;
+    (void)result;
+    (void)zn_sessions_add(sessions, (struct zmqnet_id){77, 1}, &impossible);
+}
+
+static bool has_first_segment(int i)
+{
+    char path[128];
+    snprintf(path, sizeof path, "%s/%s/%s", base_dir, names[i], zn_datafile_segment(1).name);
+    return access(path, F_OK) == 0;
+}
+
+/* A user would have seen: the follower aborts when that append is retried. */
+LOG(a_follower_refuses_the_snapshot_of_a_faulty_leader)
+{
+    static const char padding[PADDING_BYTES];
+    start_all();
+    for (int i = 0; i < SEATS; i++)
+        await_ready(i);
+    stop(CHARLIE);
+    for (int i = ALPHA; i <= BRAVO; i++) {
+        zmqnet_raft *raft = members[i].raft;
+        assert_int_equal(
+            zmqnet_raft_append_async(raft, NULL, 0, WITHIN(20000), add_impossible_result, raft), 0);
+        assert_int_equal(zmqnet_raft_append(raft, padding, sizeof padding, WITHIN(20000), NULL), 0);
+    }
+    append_empty(SMALL_LOG_ENTRIES);
+    POLL(!has_first_segment(ALPHA) && !has_first_segment(BRAVO));
+    start(CHARLIE);
+    AWAIT(strstr(members[CHARLIE].why, "no correct leader sends: impossible values in its client"));
+    assert_int_equal(manifest_of(CHARLIE).snapshot_index, 0);
+    stop(CHARLIE);
+    assert_true(members[CHARLIE].fatal == 0 && members[CHARLIE].loads == 0);
 }
 
 static uint8_t old_discover_type;

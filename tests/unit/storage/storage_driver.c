@@ -53,6 +53,12 @@ void record_of(struct zn_record *record, const struct store *store, uint64_t ind
     snprintf(body, sizeof body, "entry %" PRIu64, index);
     struct zn_raft_entry entry = {
         index, zn_raft_command_new((struct zmqnet_id){7, index}, 3, body, 32 + padding_bytes)};
+    if (index == 1) { /* every log starts with a configuration; this one is as long */
+        const struct zn_raft_configuration conf = {
+            .n = 1, .members = {{7, ZMQNET_ROLE_MEMBER, 8 + padding_bytes, body}}};
+        zn_raft_command_drop(&entry.command);
+        entry.command = zn_raft_configuration_encode(&conf);
+    }
     const struct zn_raft_record save = {
         .state = {.term = index, .voted_for = 2, .member_id = store->dir.manifest.storage_id},
         .first_index = index,
@@ -76,9 +82,15 @@ static int check_record(const struct zn_raft_record *save, void *arg)
     assert_int_equal(save->state.term, save->first_index);
     assert_int_equal(save->state.voted_for, 2);
     assert_int_equal(save->state.member_id, store->dir.manifest.storage_id);
-    assert_string_equal((const char *)command->body, body);
-    assert_int_equal(command->id.seq, save->first_index);
-    assert_int_equal(command->since, 3);
+    if (save->first_index == 1) {
+        struct zn_raft_configuration conf;
+        assert_true(zn_raft_configuration_decode(command, &conf));
+        assert_string_equal(conf.members[0].context, body);
+    } else {
+        assert_string_equal((const char *)command->body, body);
+        assert_int_equal(command->id.seq, save->first_index);
+        assert_int_equal(command->since, 3);
+    }
     if (store->first == 0)
         store->first = save->first_index;
     store->last = save->first_index;
@@ -90,6 +102,8 @@ uint8_t state_byte(uint64_t index, size_t at) { return (uint8_t)((index + at) % 
 
 static int save_state(FILE *to, void *index)
 {
+    static const uint8_t no_sessions[NO_SESSIONS_BYTES];
+    fwrite(no_sessions, sizeof no_sessions, 1, to);
     for (size_t at = 0; at < state_bytes; at++)
         fputc(state_byte(*(uint64_t *)index, at), to);
     return 0; /* as a careless program: the library has to notice a failed write */
@@ -100,6 +114,8 @@ static int check_snapshot(struct store *store)
     struct zn_snapshot_reader reader;
     size_t at = 0;
     int rc = zn_snapshot_recover(&reader, store->dir.fd, &store->dir.manifest, &store->fault);
+    if (rc == 0)
+        (void)fseek(reader.stream, NO_SESSIONS_BYTES, SEEK_CUR); /* reader.failed tells */
     for (int byte; rc == 0 && (byte = fgetc(reader.stream)) != EOF; at++)
         if (byte != state_byte(reader.header.of.index, at))
             fail_msg("another byte at %zu of the state", at);

@@ -12,6 +12,7 @@
 
 #define RECORD ((off_t)ZN_BLOCK_BYTES) /* of one short entry; the header of a segment is as long */
 #define LOG_ID 21
+#define NO_SESSIONS_BYTES 24 /* in a snapshot, before the state */
 
 struct store {
     struct zn_datadir dir;

@@ -435,7 +435,8 @@ CASE(a_write_that_failed_is_repeated)
 
 CASE(a_state_has_any_length_and_can_be_sought)
 {
-    const size_t fills_a_block = ZN_SNAPSHOT_BLOCK_BYTES - ZN_SNAPSHOT_HEADER_BYTES - 8 - 8 - 55;
+    const size_t fills_a_block =
+        ZN_SNAPSHOT_BLOCK_BYTES - ZN_SNAPSHOT_HEADER_BYTES - 8 - 8 - 55 - NO_SESSIONS_BYTES;
     const size_t lengths[] = {0, fills_a_block - 1, fills_a_block, fills_a_block + 1, 2200000};
     struct zn_snapshot_reader reader;
     store_open(&s);
@@ -446,7 +447,7 @@ CASE(a_state_has_any_length_and_can_be_sought)
         assert_int_equal(s.snapshot.bytes == ZN_SNAPSHOT_BLOCK_BYTES, state_bytes == fills_a_block);
     }
     OK(zn_snapshot_recover(&reader, s.dir.fd, &s.dir.manifest, &s.fault));
-    long begin = ftell(reader.stream);
+    long begin = ftell(reader.stream) + NO_SESSIONS_BYTES;
     OK(fseek(reader.stream, 0, SEEK_END));
     assert_int_equal(ftell(reader.stream) - begin, state_bytes);
     OK(fseek(reader.stream, begin + 200000, SEEK_SET));
@@ -467,6 +468,7 @@ CASE(a_snapshot_travels_in_chunks)
     struct zn_snapshot_reader reader;
     state_bytes = 200000;
     store_open(&s);
+    OK(zn_datadir_set_origin(&s.dir, &(struct zn_origin){.log_id = LOG_ID}, &s.fault));
     OK(store_snapshot(&s, &snapshot));
     OK(zn_snapshot_open(&reader, s.dir.fd, zn_datafile_snapshot(9), ZN_IO_CACHED, &s.fault));
     for (int is_corrupt = 1; is_corrupt >= 0; is_corrupt--) {

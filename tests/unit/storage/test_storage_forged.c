@@ -1,0 +1,187 @@
+/* SPDX-License-Identifier: MIT */
+/* Snapshots with valid checksums and impossible contents: every reader comes to the same verdict. */
+#include <unistd.h>
+
+#include "storage/header.h"
+#include "storage/inspect.h"
+#include "storage/scrub.h"
+#include "unit/storage/storage_driver.h"
+#include "zmqnet_raft.h"
+
+#define OK(call) assert_int_equal(call, 0)
+#define INDEX 9
+#define LOST (UINT64_C(1) << 32)
+
+static struct store s;
+
+static struct forgery {
+    uint64_t term, log_id;
+    struct zn_program tail_program;
+    uint64_t tail_indexes[3]; /* a configuration, and two commands */
+    struct {
+        uint64_t sessions_n, results_n, horizon;
+        struct {
+            uint64_t origin, evicted_seq, horizon, last_index;
+        } sessions[2];
+        struct {
+            uint64_t origin, seq, index, code, bytes;
+        } results[2];
+    } table;
+} f;
+
+static const struct forgery sound = {
+    .term = 4,
+    .log_id = LOG_ID,
+    .tail_program = {"kv", 1},
+    .tail_indexes = {7, 6, INDEX},
+    .table = {2,
+              2,
+              2,
+              {{5, 1, 2, 3}, {6, 0, 2, 5}},
+              {{6, 1, 4, UINT32_MAX, 0}, {6, 2, 5, ZMQNET_CODE_MAX, ZMQNET_ENTRY_MAX}}},
+};
+
+static int save(FILE *to, void *arg)
+{
+    static uint8_t payload[sizeof f.table + ZMQNET_ENTRY_MAX + 1];
+    uint64_t words[sizeof f.table / 8];
+    uint8_t *at = payload;
+    (void)arg;
+    memcpy(words, &f.table, sizeof words);
+    zn_put_all(&at, words, sizeof words / 8);
+    return fwrite(payload, sizeof payload, 1, to) != 1;
+}
+
+static void forge(const char *name)
+{
+    struct zn_bytes tail = {0};
+    for (uint64_t i = 0; i < 3; i++) {
+        const struct zn_raft_configuration conf = {.program = f.tail_program};
+        struct zn_raft_entry entry = {
+            0, i == 0 ? zn_raft_configuration_encode(&conf)
+                      : zn_raft_command_new((struct zmqnet_id){8, i}, 1, "", 0)};
+        const struct zn_raft_record record = {.state.member_id = 1,
+                                              .first_index = f.tail_indexes[i],
+                                              .entries = &entry,
+                                              .entries_n = 1};
+        OK(zn_raft_record_encode(&tail, &record));
+        zn_raft_command_drop(&entry.command);
+    }
+    struct zn_raft_command *members = one_member();
+    const struct zn_snapshot_contents contents = {.index = INDEX,
+                                                  .term = f.term,
+                                                  .log_id = f.log_id,
+                                                  .members = members,
+                                                  .unapplied = &tail,
+                                                  .save = save};
+    struct zn_snapshot_writer writer;
+    OK(zn_snapshot_writer_open(&writer, s.dir.fd, &s.fault));
+    OK(zn_snapshot_write(&writer, &contents));
+    zn_snapshot_writer_close(&writer);
+    OK(zn_fs_rename(s.dir.fd, ZN_NEW_SNAPSHOT_NAME, name));
+    zn_raft_command_drop(&members);
+    zn_bytes_free(&tail);
+}
+
+static bool inspects_as_sound(const char *path)
+{
+    struct zn_inspection inspection = {0};
+    OK(zn_inspect(&inspection, path, &s.fault));
+    bool is_sound = inspection.is_sound;
+    zn_inspection_free(&inspection);
+    return is_sound;
+}
+
+static int restore(void)
+{
+    bool is_format_1;
+    forge("backup");
+    return zn_snapshot_restore(&s.dir, path_of("backup"), &(struct zn_program){"kv", 2},
+                               &is_format_1, &s.fault);
+}
+
+static int install(void)
+{
+    OK(zn_datadir_set_origin(&s.dir, &(struct zn_origin){.log_id = LOG_ID}, &s.fault));
+    forge(ZN_INCOMING_NAME);
+    return zn_snapshot_install(&s.dir, &(struct zn_raft_snapshot){INDEX, f.term, 0}, NULL,
+                               &s.fault);
+}
+
+static void all_readers_return(int rc)
+{
+    store_open(&s);
+    assert_int_equal(restore(), rc);
+    assert_int_equal(inspects_as_sound(path_of("backup")), rc == 0);
+    assert_int_equal(install(), rc);
+    assert_int_equal(size_of("snapshot-9") > 0, rc == 0);
+    assert_int_equal(s.dir.manifest.snapshot_index, rc == 0 ? INDEX : 0);
+
+    struct zn_snapshot_reader reader;
+    struct zn_scrub scrub = {.kind = ZN_DATAFILE_SNAPSHOT, .number = INDEX};
+    OK(store_snapshot(&s, &(struct zn_raft_snapshot){.index = INDEX}));
+    forge("snapshot-9");
+    assert_int_equal(zn_scrub_step(&scrub, &s.dir, &s.fault), rc);
+    assert_int_equal(zn_snapshot_recover(&reader, s.dir.fd, &s.dir.manifest, &s.fault), rc);
+    zn_snapshot_close(&reader);
+    assert_int_equal(inspects_as_sound(directory), rc == 0);
+    store_close(&s);
+}
+
+CASE(values_at_their_limits_are_sound)
+{
+    f = sound;
+    all_readers_return(0);
+}
+
+#define CORRUPT(name, edit)                                                                        \
+    CASE(name)                                                                                     \
+    {                                                                                              \
+        f = sound;                                                                                 \
+        edit;                                                                                      \
+        all_readers_return(ZMQNET_EPROTO);                                                         \
+    }
+
+CORRUPT(a_term_that_overflows, f.term = UINT64_MAX)
+CORRUPT(a_tail_of_another_program, f.tail_program.name[0] = 'x')
+CORRUPT(a_tail_out_of_order, f.tail_indexes[2] = 6)
+CORRUPT(a_tail_beyond_the_snapshot, f.tail_indexes[2] = INDEX + 1)
+CORRUPT(too_many_sessions, f.table.sessions_n = ZN_RAFT_ANSWERS_MAX + 1)
+CORRUPT(a_truncated_table, f.table.results_n = 3)
+CORRUPT(a_horizon_in_the_future, f.table.horizon = INDEX + 1)
+CORRUPT(a_session_of_nobody, f.table.sessions[0].origin = 0)
+CORRUPT(a_session_twice, f.table.sessions[0].origin = 6)
+CORRUPT(a_session_that_begins_in_the_future, f.table.sessions[0].horizon = INDEX + 1)
+CORRUPT(a_session_that_ends_in_the_future, f.table.sessions[0].last_index = INDEX + 1)
+CORRUPT(a_result_without_a_session, f.table.results[0].origin = 7)
+CORRUPT(a_result_twice, f.table.results[0].seq = 2)
+CORRUPT(a_result_of_no_entry, f.table.results[0].index = 0)
+CORRUPT(a_result_in_the_future, f.table.results[0].index = INDEX + 1)
+CORRUPT(a_negative_code, f.table.results[0].code = (uint32_t)-2)
+CORRUPT(too_high_a_code, f.table.results[1].code++)
+CORRUPT(an_unknown_flag, f.table.results[0].code = 2 * LOST)
+CORRUPT(a_lost_result_with_a_reply, f.table.results[1].code = LOST)
+CORRUPT(too_long_a_reply, f.table.results[1].bytes++)
+
+CASE(a_backup_that_this_replica_could_not_go_on_with_is_refused)
+{
+    store_open(&s);
+    f = sound;
+    f.tail_program.version = 3;
+    assert_int_equal(restore(), ZMQNET_ECONFIG);
+    assert_says(&s, "version 3");
+    f = sound;
+    f.term = ZN_RAFT_TERM_MAX;
+    assert_int_equal(restore(), ZMQNET_ECONFIG);
+    assert_says(&s, "its term is higher");
+    store_close(&s);
+}
+
+CASE(a_leader_cannot_send_the_snapshot_of_another_log)
+{
+    store_open(&s);
+    f = sound;
+    f.log_id++;
+    assert_int_equal(install(), ZMQNET_EPROTO);
+    store_close(&s);
+}
