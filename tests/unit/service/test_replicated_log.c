@@ -22,12 +22,13 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "rsm/group.h" /* before the globals of the driver, which it would shadow */
+
 #include "api/api_driver.h"
 #include "base/limits.h"
 #include "files.h"
 #include "node/module.h"
 #include "os/clock.h"
-#include "rsm/group.h"
 #include "small_log.h"
 #include "storage/wal.h"
 #include "unit.h"
@@ -1927,11 +1928,23 @@ static void add_impossible_result(const zmqnet_result *result, void *raft)
     (void)zn_sessions_add(sessions, (struct zmqnet_id){77, 1}, &impossible);
 }
 
-static bool has_first_segment(int i)
+/* The first entries have left the disk, and the memory. */
+static bool needs_snapshot_to_send(int i)
 {
     char path[128];
-    snprintf(path, sizeof path, "%s/%s/%s", base_dir, names[i], zn_datafile_segment(1).name);
-    return access(path, F_OK) == 0;
+    struct zn_listing listing;
+    struct zn_fault fault;
+    bool has_first_segment = false, has_late_snapshot = false;
+    snprintf(path, sizeof path, "%s/%s", base_dir, names[i]);
+    int dir = open(path, O_RDONLY | O_DIRECTORY);
+    assert_int_equal(zn_listing_read(&listing, dir, &fault), 0);
+    for (const struct zn_datafile *f = listing.files; f < listing.files + listing.n; f++) {
+        has_first_segment |= f->kind == ZN_DATAFILE_SEGMENT && f->number == 1;
+        has_late_snapshot |= f->kind == ZN_DATAFILE_SNAPSHOT && f->number > SMALL_LOG_ENTRIES / 2;
+    }
+    zn_listing_free(&listing);
+    close(dir);
+    return has_late_snapshot && !has_first_segment;
 }
 
 /* A user would have seen: the follower aborts when that append is retried. */
@@ -1946,14 +1959,16 @@ LOG(a_follower_refuses_the_snapshot_of_a_faulty_leader)
         zmqnet_raft *raft = members[i].raft;
         assert_int_equal(
             zmqnet_raft_append_async(raft, NULL, 0, WITHIN(20000), add_impossible_result, raft), 0);
-        assert_int_equal(zmqnet_raft_append(raft, padding, sizeof padding, WITHIN(20000), NULL), 0);
+        for (int k = 0; k < 4; k++) /* more than compaction keeps for followers */
+            assert_int_equal(zmqnet_raft_append(raft, padding, sizeof padding, WITHIN(20000), NULL),
+                             0);
     }
-    append_empty(SMALL_LOG_ENTRIES);
-    POLL(!has_first_segment(ALPHA) && !has_first_segment(BRAVO));
+    append_empty(SMALL_LOG_ENTRIES / 4 * 3); /* too few to evict that result */
+    POLL(needs_snapshot_to_send(ALPHA) && needs_snapshot_to_send(BRAVO));
     start(CHARLIE);
     AWAIT(strstr(members[CHARLIE].why, "no correct leader sends: impossible values in its client"));
-    assert_int_equal(manifest_of(CHARLIE).snapshot_index, 0);
     stop(CHARLIE);
+    assert_int_equal(manifest_of(CHARLIE).snapshot_index, 0);
     assert_true(members[CHARLIE].fatal == 0 && members[CHARLIE].loads == 0);
 }
 
