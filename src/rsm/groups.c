@@ -212,7 +212,6 @@ static void on_close(void *arg)
     struct zn_groups *groups = arg;
     for (int i = 0; i < groups->n; i++)
         zn_groups_release(groups->all[i]);
-    zn_wal_ring_close(&groups->wal_ring);
 }
 
 static void on_free(void *arg)

@@ -47,8 +47,9 @@ void *zn_wal_ring_take_completed(struct zn_wal_ring *ring, int *result)
 void zn_wal_ring_drain(struct zn_wal_ring *ring)
 {
     ZN_SOMETIMES(ring->writes_n > 0, "the loop ends during a write of the ring");
-    if (ring->writes_n > 0 && zn_uring_wait(ring->uring))
+    if (ring->uring && zn_uring_wait(ring->uring))
         ring->writes_n = 0;
+    zn_wal_ring_close(ring);
 }
 
 void zn_wal_ring_close(struct zn_wal_ring *ring) { zn_uring_close(&ring->uring); }

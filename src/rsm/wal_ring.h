@@ -29,10 +29,10 @@ bool zn_wal_ring_write(struct zn_wal_ring *ring, zmqnet_node *node,
 /* The tag of a completed write; NULL: there is none, or others of its batch are still in flight.
  * *result: as of pwrite(), with a negative errno. */
 void *zn_wal_ring_take_completed(struct zn_wal_ring *ring, int *result);
-/* In the loop's thread, after its end: waits for the writes in flight, and discards their results.
- * If that fails, writes_n stays as it is. */
+/* In the loop's thread, after its end: waits for the writes in flight, discards their results,
+ * and closes the ring. If waiting fails, writes_n stays as it is. */
 void zn_wal_ring_drain(struct zn_wal_ring *ring);
-/* After the end of the loop; or in a child of fork(), whose parent goes on writing. */
+/* In a child of fork(), whose parent goes on writing. */
 void zn_wal_ring_close(struct zn_wal_ring *ring);
 
 #endif
