@@ -17,8 +17,8 @@
  *
  * An election alone changes none of these: a leader counts as known for two election timeouts.
  *
- * A member that is impaired or has an apply backlog keeps reporting its fitness (base/fitness.h), so
- * that any leader or candidate knows; silence means that all is well. A round that is missed for
+ * A member that is impaired or has an apply backlog keeps reporting its fitness (base/fitness.h),
+ * so that any leader or candidate knows; silence means that all is well. A round that is missed for
  * `apply` alone counts only if some member is fitter.
  */
 #ifndef ZN_CLUSTER_HEALTH_H

@@ -252,7 +252,7 @@ static int copy_backup(const struct zn_datadir *dir, struct zn_snapshot_reader *
                        struct zn_fault *fault)
 {
     const struct zn_raft_configuration conf = {
-        .program = zn_snapshot_program(backup),
+        .program = backup->needed,
     };
     struct zn_raft_command *no_members = zn_raft_configuration_encode(&conf);
     if (!no_members)

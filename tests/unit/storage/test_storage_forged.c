@@ -96,8 +96,10 @@ static int restore(void)
 {
     bool is_format_1;
     forge("backup");
-    return zn_snapshot_restore(&s.dir, path_of("backup"), &(struct zn_program){"kv", 2},
-                               &is_format_1, &s.fault);
+    return zn_snapshot_restore(
+        &s.dir, path_of("backup"),
+        &(struct zn_restorer){.log = "", .program = &(struct zn_program){"kv", 2}}, &is_format_1,
+        &s.fault);
 }
 
 static int install(void)
