@@ -41,7 +41,7 @@ def test_inspect():
         done = log.zmqnet("inspect", "--json", "--entries", "1..99", "alpha")
         summary, *entries = map(json.loads, done.out.splitlines())
         assert done.code == 0 and contents(log.dir / "alpha") == before
-        assert list(summary) == "v ok kind replica log_id members program version term snapshot first last files".split()
+        assert list(summary) == "v ok kind replica log_id log members program version term snapshot first last files".split()
         assert summary["members"] == entries[0]["members"] == [{"name": "alpha", "role": "member"}]
         assert (summary["first"], summary["last"], summary["term"]) == (1, entries[-1]["index"], entries[-1]["term"])
         entry = entries[last["index"] - 1]

@@ -34,6 +34,10 @@ ROWS = {
         "ZN_ADMISSION_ITEMS_MAX, ZN_ADMISSION_BYTES_MAX B",
     "open appends and reads of clients; minimum charged for each":
         "ZN_RAFT_CLIENT_BYTES_MAX B, ZN_RAFT_CLIENT_APPEND_BYTES B",
+    "calls that a replica without a state has open at the members; their bodies":
+        "ZN_FORWARDED_MAX, ZN_FORWARDED_BYTES_MAX B",
+    "owners that take turns in one queue": "ZN_FAIR_OWNERS_MAX",
+    "revoked keys that a replica remembers": "ZN_REVOKED_KEYS_MAX",
     "replies in client sessions; their bytes": "ZN_RAFT_ANSWERS_MAX, ZN_RAFT_ANSWER_BYTES_MAX B",
     "backups that a replica sends at a time": "ZN_RAFT_BACKUPS_MAX",
     "chunks of backups that wait for the disk": "ZN_RAFT_BACKUP_CHUNKS_MAX",
@@ -75,7 +79,7 @@ UNTOLD = {"ZN_RAFT_INDEX_MAX", "ZN_RAFT_START_INDEX_MAX", "ZN_RAFT_TERM_MAX", "Z
           "ZN_ENDPOINT_MAX", "ZN_MESSAGE_HEAD_MAX", "ZN_DELIVERY_HEAD_MAX", "ZN_STATUS_COUNTERS_MAX",
           "ZN_SEARCH_MAX", "ZN_EXPECTED_MAX", "ZN_FILES_MAX", "ZN_FLUSH_BYTES_MAX", "ZN_HTTP_EVENTS_MAX",
           "ZN_HTTP_ARGUMENTS_MAX", "ZN_CHUNK_BYTES_MAX", "ZN_TIMEOUTS_MAX", "ZN_RAFT_PEERS_MAX",
-          "ZN_NAME_LIST_MAX", "ZN_LOG_HINTS_MAX"}
+          "ZN_NAME_LIST_MAX", "ZN_LOG_HINTS_MAX", "ZN_RAFT_CALLS_MAX", "ZN_ADMISSION_PROPOSERS_MAX"}
 
 
 def defined():
