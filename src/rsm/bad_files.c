@@ -78,6 +78,25 @@ bool zn_bad_files_read_failed(struct zmqnet_raft *group, const struct zn_fault *
     return true;
 }
 
+/* The open segment would go on taking records, until the scrubber came to it. */
+void zn_bad_files_check_directory(struct zmqnet_raft *group)
+{
+    struct zn_bad_files *bad = &group->bad_files;
+    struct zn_wal *wal = &group->wal;
+    bad->directory = bad->directory && zn_bad_files_any(bad);
+    if (!group->raft || !atomic_load(&group->dir.was_removed))
+        return;
+    atomic_store(&group->dir.was_removed, false);
+    if (bad->directory)
+        return;
+    bad->directory = true;
+    bad->manifest = true;
+    if (group->snapshots.latest_index != 0)
+        give_up_snapshot(group, group->snapshots.latest_index);
+    bad->segment = wal->next.fd >= 0 ? wal->next.segment.number : wal->current.segment.number;
+    zn_wal_retire(wal, bad->segment);
+}
+
 void zn_bad_files_manifest_written(struct zmqnet_raft *group)
 {
     if (!group->bad_files.manifest)

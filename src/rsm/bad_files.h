@@ -17,6 +17,7 @@ struct zn_read_failures {
 };
 
 struct zn_bad_files {
+    bool directory; /* it was removed, and some of the files below are still missing */
     bool manifest;
     uint64_t snapshot_index;      /* of the latest snapshot; 0: that is sound */
     uint64_t last_snapshot_index; /* of the last one that was bad, for compaction */
@@ -26,6 +27,9 @@ struct zn_bad_files {
 
 /* A read of a file that has to exist has failed. Returns whether the file is given up. */
 bool zn_bad_files_read_failed(struct zmqnet_raft *group, const struct zn_fault *fault);
+
+/* In each turn: gives up all files at once if the data directory was removed. */
+void zn_bad_files_check_directory(struct zmqnet_raft *group);
 
 /* Then memory may hold the last copy of something, and nobody may be told to restart. */
 static inline bool zn_bad_files_any(const struct zn_bad_files *bad)

@@ -295,7 +295,8 @@ int zn_recover_open(struct zmqnet_raft *group, struct zmqnet_diag *diag)
     struct zn_recover *recover = &group->recover;
     const char *name = zn_roster_self(&group->roster)->name;
     struct zn_fault fault;
-    if (zn_datadir_open(&group->dir, group->options.data_dir, name, &fault) != 0)
+    if (zn_datadir_open(&group->dir, group->options.data_dir, name, group->options.name, &fault) !=
+        0)
         return refuse(group, &fault, wants_other_member(&group->roster) ? rejoin : alone, diag);
     if (fault.code != 0)
         zn_events_report_fault(group, ZN_CONTINUE, &fault,

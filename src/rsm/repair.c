@@ -135,6 +135,7 @@ void zn_repair_tick(struct zmqnet_raft *group)
 {
     struct zn_repair *repair = &group->repair;
     const struct zn_bad_files *bad = &group->bad_files;
+    zn_bad_files_check_directory(group);
     if (!repair->is_busy)
         start_job(group);
     if (bad->snapshot_index != 0)

@@ -17,6 +17,8 @@ static void back_off(struct zmqnet_raft *group, struct zn_fault *fault)
     ZN_SOMETIMES(true, "taking a snapshot fails");
     fault->code = ZMQNET_ESYSTEM; /* whatever it was, it is retried */
     zn_events_track(group, ZN_TROUBLE_SNAPSHOT, fault);
+    if (fault->error == ENOENT)
+        group->bad_files.manifest = true; /* rewriting it shows whether the directory is gone */
     group->snapshot_take.is_leaderless_backup = false; /* its client asks again */
     group->snapshot_take.retry_us = group->now_us + ZN_RAFT_RETRY_US;
 }

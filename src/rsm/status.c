@@ -82,6 +82,8 @@ static int disk_error(const struct zmqnet_raft *group)
     const struct zn_wal_ring *ring = &group->groups->wal_ring;
     if (zn_recover_is_waiting(&group->recover))
         return group->recover.unreadable.error;
+    if (group->bad_files.directory)
+        return ENOENT;
     if (writer->record.bytes.n > 0 && group->now_us >= writer->record_us + ZN_RAFT_ELECTION_US)
         return writer->last_error != 0 ? writer->last_error : ETIMEDOUT;
     /* The write of another group holds up the next batch. */

@@ -125,6 +125,8 @@ void zn_wal_writer_start(struct zmqnet_raft *group)
 static void report_if_too_slow(struct zmqnet_raft *group)
 {
     struct zn_wal_writer *writer = &group->wal_writer;
+    if (writer->last_error == ENOENT)
+        return; /* the record has waited for a directory */
     if (writer->was_too_slow || group->now_us < writer->record_us + TOO_SLOW_US)
         return;
     writer->was_too_slow = true;

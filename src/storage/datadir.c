@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/errors.h"
+#include "base/names.h"
 #include "base/simulation.h"
 #include "os/clock.h"
 #include "os/entropy.h"
@@ -39,7 +40,8 @@ static int open_directory(struct zn_datadir *dir, struct zn_fault *fault)
 }
 
 /* Reads dir->manifest, which stays all zero if the directory is new. */
-static int identify(struct zn_datadir *dir, const char *replica, struct zn_fault *fault)
+static int identify(struct zn_datadir *dir, const char *replica, const char *log,
+                    struct zn_fault *fault)
 {
     struct zn_listing listing;
     zn_raft_command_drop(&dir->manifest.origin.members);
@@ -52,6 +54,12 @@ static int identify(struct zn_datadir *dir, const char *replica, struct zn_fault
             rc = zn_fault_refused(fault, "",
                                   "the directory belongs to the replica %s: give %s one of its own",
                                   dir->manifest.replica, replica);
+        else if (rc == 0 && strcmp(dir->manifest.log, log) != 0)
+            rc = zn_fault_refused(fault, "",
+                                  "the directory belongs to %s: give %s its own; a log is renamed "
+                                  "by a backup and a restore",
+                                  zn_name_phrase("log", dir->manifest.log).text,
+                                  zn_name_phrase("log", log).text);
     } else {
         for (size_t i = 0; rc == 0 && i < listing.n; i++)
             if (strcmp(listing.files[i].name, ZN_NEW_MANIFEST_NAME) != 0)
@@ -93,17 +101,19 @@ static int sync_parent(const struct zn_datadir *dir, struct zn_fault *fault)
     return 0;
 }
 
-static int create_manifest(struct zn_datadir *dir, const char *replica, struct zn_fault *fault)
+static int create_manifest(struct zn_datadir *dir, const char *replica, const char *log,
+                           struct zn_fault *fault)
 {
     if (sync_parent(dir, fault) != 0)
         return fault->code;
     dir->manifest.storage_id = zn_datadir_new_id(0);
     dir->manifest.checkpoint.first = 1;
     snprintf(dir->manifest.replica, sizeof dir->manifest.replica, "%s", replica);
+    snprintf(dir->manifest.log, sizeof dir->manifest.log, "%s", log);
     return zn_manifest_create(dir->fd, &dir->manifest, fault);
 }
 
-int zn_datadir_open(struct zn_datadir *dir, const char *path, const char *replica,
+int zn_datadir_open(struct zn_datadir *dir, const char *path, const char *replica, const char *log,
                     struct zn_fault *fault)
 {
     *dir = ZN_DATADIR_CLOSED;
@@ -115,15 +125,15 @@ int zn_datadir_open(struct zn_datadir *dir, const char *path, const char *replic
     int rc = open_directory(dir, fault);
     /* Once before the lock, so that a directory that is refused does not even get that file. */
     if (rc == 0)
-        rc = identify(dir, replica, fault);
+        rc = identify(dir, replica, log, fault);
     if (rc == 0)
         rc = lock(dir, fault);
     if (rc == 0)
-        rc = identify(dir, replica, fault);
+        rc = identify(dir, replica, log, fault);
     if (rc != 0)
         return rc;
     if (dir->manifest.storage_id == 0)
-        return create_manifest(dir, replica, fault);
+        return create_manifest(dir, replica, log, fault);
 
     /* The last process may have been killed before a sync. What this one has seen has to be
      * durable before it builds on that, or overwrites the other copy of the manifest. */
@@ -183,6 +193,7 @@ int zn_datadir_update(struct zn_datadir *dir, struct zn_manifest next, struct zn
     if (rc != 0 && fault->error == ENOENT)
         rc = zn_manifest_create(dir->fd, &next, fault);
     if (rc != 0 && fault->error == ENOENT) {
+        atomic_store(&dir->was_removed, true);
         rc = adopt_new_directory(dir, fault);
         if (rc == 0)
             rc = zn_manifest_create(dir->fd, &next, fault);
@@ -264,9 +275,8 @@ int zn_datadir_explain(const struct zn_datadir *dir, const struct zn_fault *faul
     assert(fault->code != 0);
     if (!then && fault->error == ENOENT && dir->fd >= 0)
         then = "it was removed while the replica ran, whose memory may now hold the last copy: "
-               "keep the replica running; if the directory is gone, make it again (mkdir -m 700, "
-               "as the "
-               "replica's user), and the replica writes its files anew";
+               "keep the replica running until `zmqnet inspect` finds every file sound; if the "
+               "directory is gone, make it again (mkdir -m 700, as the replica's user)";
     if (!then && fault->error != 0)
         then = zn_fault_remedy(fault->error);
     int code = fault->code;

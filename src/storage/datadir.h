@@ -28,6 +28,8 @@
 #ifndef ZN_STORAGE_DATADIR_H
 #define ZN_STORAGE_DATADIR_H
 
+#include <stdatomic.h>
+
 #include <limits.h>
 
 #include "storage/manifest.h"
@@ -44,6 +46,7 @@ struct zn_datadir {
     int incoming_error; /* the errno that has spoiled the snapshot that is being received; or 0 */
     /* The last checksum of a snapshot that this process wrote or validated; for scrubbing. */
     uint64_t trusted_snapshot;
+    atomic_bool was_removed; /* an update has found it gone; any thread may read and clear this */
 };
 
 #define ZN_DATADIR_CLOSED ((struct zn_datadir){.fd = -1, .lock_fd = -1})
@@ -51,7 +54,7 @@ struct zn_datadir {
 /* Locks the directory and reads its manifest; makes both if they are missing. `path` is kept. On
  * success, `fault` has code 0, or is about one copy of the manifest, which the next update repairs.
  * zn_datadir_close() in any case. */
-int zn_datadir_open(struct zn_datadir *dir, const char *path, const char *replica,
+int zn_datadir_open(struct zn_datadir *dir, const char *path, const char *replica, const char *log,
                     struct zn_fault *fault);
 void zn_datadir_close(struct zn_datadir *dir);
 /* In a child of fork(): closes the descriptors, one of which holds the lock, and nothing else. */

@@ -334,6 +334,8 @@ static void inspect_datadir(struct zn_inspection *x, int dir, const struct zn_li
     set_configuration(x, x->manifest.origin.members);
     if (x->manifest.snapshot_index > 0)
         inspect_snapshot(x, dir);
+    x->names_log = has_manifest;
+    memcpy(x->log, x->manifest.log, sizeof x->log);
     if (has_manifest)
         inspect_wal(x, dir, listing);
 

@@ -16,10 +16,8 @@
 #define COUNTER_MAX (UINT64_C(1) << 62)
 #define COPY_BYTES ZN_MANIFEST_COPY_BYTES
 #define ALARM_BYTES ((2 + 5 * ZN_RAFT_MEMBERS_MAX) * 8)
-#define FIELDS_BYTES (14 * 8 + ZN_NAME_MAX + ALARM_BYTES)
-/* At the end, where zmqnet 0.2.0 has left zeros. */
-#define PLEDGE_OFFSET (COPY_BYTES - ZN_CHECKSUM_BYTES - 2 * 8)
-#define CONFIGURATION_BYTES_MAX (PLEDGE_OFFSET - ZN_STAMP_BYTES - FIELDS_BYTES)
+#define FIELDS_BYTES (16 * 8 + 2 * ZN_NAME_MAX + ALARM_BYTES)
+#define CONFIGURATION_BYTES_MAX (COPY_BYTES - ZN_STAMP_BYTES - FIELDS_BYTES - ZN_CHECKSUM_BYTES)
 
 /* ---- one copy ---- */
 
@@ -81,12 +79,13 @@ static uint8_t *encode(const struct zn_manifest *m)
     memcpy(at, m->replica, strlen(m->replica));
     at += ZN_NAME_MAX;
     put_alarm(&at, &m->alarm);
+    zn_field_put(&at, m->pledge.founder);
+    zn_field_put(&at, m->pledge.attempt);
+    memcpy(at, m->log, strlen(m->log));
+    at += ZN_NAME_MAX;
     assert(at == copy + ZN_STAMP_BYTES + FIELDS_BYTES);
     if (configuration_bytes > 0)
         memcpy(at, m->origin.members->body, configuration_bytes);
-    at = copy + PLEDGE_OFFSET;
-    zn_field_put(&at, m->pledge.founder);
-    zn_field_put(&at, m->pledge.attempt);
     zn_header_seal(copy, COPY_BYTES, ZN_MAGIC_MANIFEST);
     return copy;
 }
@@ -116,10 +115,7 @@ static bool is_in_range(const struct zn_manifest *m)
 
 static int decode(const uint8_t *copy, struct zn_manifest *m, struct zn_fault *fault)
 {
-    const uint8_t *at = copy + PLEDGE_OFFSET;
-    m->pledge.founder = zn_field_get(&at);
-    m->pledge.attempt = zn_field_get(&at);
-    at = copy + ZN_STAMP_BYTES;
+    const uint8_t *at = copy + ZN_STAMP_BYTES;
     m->sequence = zn_field_get(&at);
     m->storage_id = zn_field_get(&at);
     m->loss = zn_field_get(&at);
@@ -137,9 +133,13 @@ static int decode(const uint8_t *copy, struct zn_manifest *m, struct zn_fault *f
     memcpy(m->replica, at, ZN_NAME_MAX);
     at += ZN_NAME_MAX;
     get_alarm(&at, &m->alarm);
+    m->pledge.founder = zn_field_get(&at);
+    m->pledge.attempt = zn_field_get(&at);
+    memcpy(m->log, at, ZN_NAME_MAX);
+    at += ZN_NAME_MAX;
     if (configuration_bytes > CONFIGURATION_BYTES_MAX || !is_consistent(m))
         return zn_fault_corrupt(fault, ZN_MANIFEST_NAME, "its fields contradict each other");
-    if (!is_in_range(m) || !zn_name_is_valid(m->replica))
+    if (!is_in_range(m) || !zn_name_is_valid(m->replica) || !zn_name_is_valid(m->log))
         return zn_fault_invalid(fault, ZN_MANIFEST_NAME, "fields");
     if (configuration_bytes == 0)
         return 0;

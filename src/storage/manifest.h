@@ -36,9 +36,10 @@ struct zn_checkpoint {
 struct zn_manifest {
     uint64_t sequence; /* counts updates */
     char replica[ZN_NAME_MAX + 1];
-    uint64_t storage_id; /* in every WAL record; also the replica's first member id */
-    uint64_t loss;       /* names the last quarantine, for zn_raft_data_lost(); 0: there was none */
-    bool knows_of_log;   /* from a peer, or by a backup: cluster/bootstrap.h, rule 5 */
+    char log[ZN_NAME_MAX + 1]; /* its name; "": it has none */
+    uint64_t storage_id;       /* in every WAL record; also the replica's first member id */
+    uint64_t loss;     /* names the last quarantine, for zn_raft_data_lost(); 0: there was none */
+    bool knows_of_log; /* from a peer, or by a backup: cluster/bootstrap.h, rule 5 */
     struct zn_pledge pledge; /* rule 8 there */
     struct zn_origin origin;
     uint64_t snapshot_index;  /* 0: there is no snapshot */

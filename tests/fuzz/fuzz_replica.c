@@ -202,7 +202,7 @@ static void forge_directory(enum way way)
 {
     struct zn_datadir dir;
     struct zn_fault fault;
-    assert(zn_datadir_open(&dir, directory, "ann", &fault) == 0);
+    assert(zn_datadir_open(&dir, directory, "ann", "", &fault) == 0);
     dir.manifest.storage_id = MEMBER_ID;
     dir.manifest.origin = (struct zn_origin){.log_id = LOG_ID, .members = configuration()};
     const struct zn_raft_snapshot snapshot = forge_snapshot(dir.fd);

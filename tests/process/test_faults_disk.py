@@ -168,3 +168,20 @@ def test_slow_callback():
         assert slow.code == 0
         for name in log.names:
             wait_until(lambda n=name: log.applied(n) == ["apply slow"] * 2, 20, f"{name} applies both")
+
+
+@pytest.mark.slow
+@pytest.mark.limit(120)
+def test_ready_again_only_when_a_removed_data_dir_is_whole():
+    with Log(1) as log:
+        log.begin("alpha")
+        log.wait_complete()
+        assert log.append("one").code == 0
+        shutil.rmtree(log.dir / "alpha")
+        assert log.zmqnet("backup", "copy").code != 0
+        wait_until(lambda: log.procs["alpha"].err.matching("owner.*make it again|alpha: No such.*make it again"), 60, "it knows")
+        assert log.zmqnet("send", "--ordered", "-t", "1s", "two").code != 0
+        (log.dir / "alpha").mkdir(0o700)
+        log.wait_complete()
+        log.kill("alpha")
+        assert log.zmqnet("inspect", "alpha").code == 0

@@ -164,3 +164,12 @@ def test_no_log_is_founded_while_peers_files_differ():
         log.begin("charlie")
         log.reload()
         assert not any("different log" in log.procs[name].err.text() for name in log.names)
+
+
+def test_a_data_directory_names_its_log():
+    with Tally(1) as log:
+        log.run("alpha", log="users")
+        assert log.end("alpha") == 0
+        assert log.zmqnet("inspect", "--json", "alphausers").json["log"] == "users"
+        (log.dir / "alphausers").rename(log.dir / "alphajobs")
+        assert 'belongs to the log "users"' in log.refusal("alpha", log="jobs")

@@ -864,7 +864,7 @@ static void make_folder_with_low_number(int i)
     snprintf(path, sizeof path, "%s/%s", base_dir, names[i]);
     struct zn_datadir dir;
     struct zn_fault fault;
-    assert_int_equal(zn_datadir_open(&dir, path, names[i], &fault), 0);
+    assert_int_equal(zn_datadir_open(&dir, path, names[i], "", &fault), 0);
     dir.manifest.storage_id = 5;
     assert_int_equal(zn_datadir_update(&dir, dir.manifest, &fault), 0);
     zn_datadir_close(&dir);
@@ -1333,7 +1333,7 @@ static void save_and_end(const char *path)
     struct zn_record record = {0};
     struct zn_wal_write w;
     struct zn_preallocation plan;
-    assert_int_equal(zn_datadir_open(&dir, path, "alpha", &fault), 0);
+    assert_int_equal(zn_datadir_open(&dir, path, "alpha", "", &fault), 0);
     assert_int_equal(zn_wal_recover(&wal, &dir, &(struct zn_replay){take_last, &last}, &fault), 0);
     last.first_index += last.entries_n;
     last.entries_n = last.promises_n = 0;

@@ -156,7 +156,7 @@ int store_recover(struct store *store)
 int store_try_open(struct store *store, const char *replica)
 {
     *store = (struct store){.wal = ZN_WAL_CLOSED};
-    int rc = zn_datadir_open(&store->dir, directory, replica, &store->fault);
+    int rc = zn_datadir_open(&store->dir, directory, replica, "", &store->fault);
     return rc != 0 ? rc : store_recover(store);
 }
 

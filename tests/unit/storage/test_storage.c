@@ -149,7 +149,7 @@ CASE(a_new_directory_is_synced_in_its_parent)
     OK(stat(directory, &parent));
     watched = parent.st_ino;
     watched_sync = false;
-    OK(zn_datadir_open(&s.dir, path_of("data"), "alpha", &s.fault));
+    OK(zn_datadir_open(&s.dir, path_of("data"), "alpha", "", &s.fault));
     zn_datadir_close(&s.dir);
     assert_true(watched_sync);
     files_remove_folder(path_of("data"));
@@ -218,7 +218,7 @@ CASE(one_copy_of_the_manifest_is_enough)
     write_and_close(1, 3);
     for (off_t copy = 0; copy < 2; copy++) { /* each start repairs it */
         flip("owner", copy * ZN_MANIFEST_COPY_BYTES + 40);
-        OK(zn_datadir_open(&s.dir, directory, "alpha", &s.fault));
+        OK(zn_datadir_open(&s.dir, directory, "alpha", "", &s.fault));
         assert_says(&s, "owner is corrupt");
         zn_datadir_close(&s.dir);
         assert_last_entry(3);
