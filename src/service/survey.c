@@ -198,7 +198,9 @@ static void put_unready(const struct zn_survey_log *r, struct zmqnet_raft_member
 static void put_incomplete(const struct zn_survey_log *r, char why[ZN_SURVEY_TEXT_MAX])
 {
     const struct zmqnet_raft_status *log = r->log;
-    if (strcmp(log->leader, r->status->name) != 0) {
+    if (log->term == 0 && !log->ready) {
+        add(why, "it is not bootstrapped yet, or its members do not answer");
+    } else if (strcmp(log->leader, r->status->name) != 0) {
         add(why, "its leader does not answer");
         if (log->absent[0] != '\0')
             add(why, "; voters outside the peers file are down: %s", log->absent);

@@ -79,7 +79,7 @@ static void give_up(struct waiting *w)
     if (w->log[0] != '\0')
         zn_command_fail(
             o, kind, "--timeout waits longer",
-            "after %s, the replicated log does not have the members of the peers file: %s",
+            "after %s, the replicated log is not ready with the members of the peers file: %s",
             ZN_DURATION(o->timeout_us), w->log);
     if (reached >= wanted(w))
         zn_command_fail(

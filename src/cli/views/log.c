@@ -98,9 +98,10 @@ static void put_leader(const struct zmqnet_raft_status *log, struct zn_text *out
     if (log->term == 0 && log->ready)
         zn_text_add(out, "kept by other replicas\n");
     else if (log->term == 0)
-        zn_text_add(out,
-                    "not bootstrapped yet: all members have to start with --data, and with the "
-                    "same --restore if any has one; their log messages name who has not\n");
+        zn_text_add(
+            out,
+            "not bootstrapped yet: all members have to start with --data, the same peers file, and "
+            "the same --restore if any has one; their log messages name who has not\n");
     else if (log->leader[0] == '\0')
         zn_text_printf(out, "no leader in term %" PRIu64 "\n", log->term);
     else
