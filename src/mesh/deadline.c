@@ -85,3 +85,16 @@ void zn_deadline_expire_all(struct zn_mesh *m)
             call_expire(m, c, ZMQNET_CAUSE_INTERRUPTED);
     }
 }
+
+void zn_deadline_expire_revoked(struct zn_mesh *m, const struct zn_revoked *revoked)
+{
+    for (uint32_t i = 0; i < m->calls.fresh; i++) {
+        struct zn_call *c = &m->calls.at[i];
+        if (c->state == ZN_CALL_FREE || c->pending == 0 || c->served == ZN_NONE)
+            continue;
+        /* Our own handler has that one, and knows better what has become of it. */
+        bool is_for_self = c->spec.ask == ZN_ASK_ONE && zn_call_has_member(m, c, m->self);
+        if (!is_for_self && zn_revoked_has(revoked, m->dedup.at[c->served].client.key))
+            call_expire(m, c, ZMQNET_CAUSE_NO_RIGHT);
+    }
+}

@@ -12,5 +12,7 @@ void zn_deadline_tick(struct zn_mesh *m, struct zn_call *c);
 void zn_deadline_extend(struct zn_mesh *m, struct zmqnet_id id, zn_connection link);
 /* Settles all open calls. */
 void zn_deadline_expire_all(struct zn_mesh *m);
+/* Settles those that this replica coordinates for one of these keys. */
+void zn_deadline_expire_revoked(struct zn_mesh *m, const struct zn_revoked *revoked);
 
 #endif

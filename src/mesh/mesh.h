@@ -30,6 +30,7 @@
 
 #include "base/caller.h"
 #include "config/peers.h"
+#include "config/revoked.h"
 #include "mesh/counters.h"
 #include "wire/message.h"
 
@@ -103,6 +104,7 @@ enum zn_event_type {
     ZN_EV_BAD,           /* from, counter, code: a message could not be read; msg: only its body */
     ZN_EV_CALL,          /* call */
     ZN_EV_ANSWER,        /* token, code, body: the handler's */
+    ZN_EV_REVOKED,       /* revoked: pass on nothing more for these keys */
     ZN_EV_DRAIN,         /* announce the shutdown, accept nothing new, finish what is open */
     ZN_EV_CLOSE,         /* settle all open calls now */
     ZN_EV_BYE,           /* send BYE to the peers */
@@ -119,6 +121,7 @@ struct zn_event {
     struct zn_principal principal; /* MSG: the sender, as far as a key proves its name */
     struct zmqnet_id id;
     const struct zn_call_spec *call;
+    const struct zn_revoked *revoked; /* borrowed */
     uint64_t token;
     int code;
     struct zn_blob *body; /* borrowed; the mesh takes its own reference */

@@ -108,6 +108,9 @@ int zn_node_update(zmqnet_node *node, struct zn_update_request *r)
         install(node, r, update.placed);
     else
         zn_transport_cancel_rebind(node->transport);
+    if (node->revoked.n > 0)
+        zn_node_step(
+            node, &(struct zn_event){.type = ZN_EV_REVOKED, .peer = -1, .revoked = &node->revoked});
     node->reloading = reloading;
     node->flush_due = true;
     return describe_fault(node, fault, update.name, r->diag);
