@@ -22,13 +22,15 @@ static inline bool zn_contradiction_is_valid(const struct zn_contradiction *c)
            c->own_sum != c->their_sum;
 }
 
-/* All zero: there is none. */
+/* index 0: there is none. */
 struct zn_alarm {
     uint64_t index;   /* the first entry that is known to have diverged */
     bool is_diverged; /* a majority contradicts this replica */
     /* Otherwise these members do, and nobody knows who is right. */
     uint32_t opponents_n;
     struct zn_contradiction opponents[ZN_RAFT_MEMBERS_MAX];
+    /* How the entries up to here were applied is void: it was accepted, or the state replaced. */
+    uint64_t cleared_index;
 };
 
 #endif

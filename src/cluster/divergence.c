@@ -11,6 +11,10 @@
 /* Rule 4: time for the opponent to have a round of its own, and to tell us the result. */
 #define DISPUTE_AFTER_US (3 * ROUND_US)
 
+static uint64_t max(uint64_t a, uint64_t b) { return a > b ? a : b; }
+
+static uint64_t min(uint64_t a, uint64_t b) { return a < b ? a : b; }
+
 enum zn_divergence_state zn_alarm_state(const struct zn_alarm *alarm)
 {
     if (alarm->is_diverged)
@@ -61,7 +65,7 @@ void zn_divergence_begin_chain(struct zn_divergence *divergence, uint64_t chain_
                                uint64_t on_disk_index, uint64_t sum)
 {
     restart_comparisons(divergence, chain_id);
-    divergence->chain.first_index = on_disk_index > index ? on_disk_index : index;
+    divergence->chain.first_index = max(max(index, on_disk_index), divergence->alarm.cleared_index);
     zn_divergence_applied(divergence, index, sum);
 }
 
@@ -77,10 +81,6 @@ static uint64_t sum_at(const struct zn_checksum_chain *chain, uint64_t index)
 }
 
 /* ---- comparing two chains: rule 2 ---- */
-
-static uint64_t max(uint64_t a, uint64_t b) { return a > b ? a : b; }
-
-static uint64_t min(uint64_t a, uint64_t b) { return a < b ? a : b; }
 
 /* As early as possible, but the ring must not have dropped it when the answer comes. The first try
  * of a round shows how far the ring moves meanwhile. */
@@ -328,7 +328,8 @@ static void judge(struct zn_divergence *divergence, const struct zn_roster *rost
         index = min(index, divergence->alarm.index);
     ZN_SOMETIMES(true, "a majority marks a replica as diverged");
     ZN_SOMETIMES(index <= divergence->chain.first_index, "a verdict outlives the chain of sums");
-    divergence->alarm = (struct zn_alarm){.index = index, .is_diverged = true};
+    divergence->alarm = (struct zn_alarm){
+        .index = index, .is_diverged = true, .cleared_index = divergence->alarm.cleared_index};
 }
 
 /* ---- DISPUTED: rule 4 ---- */
@@ -376,7 +377,7 @@ static void update_dispute(struct zn_divergence *divergence, const struct zn_ros
      * dispute. */
     if (before->is_diverged || divergence->chain.last_index < before->index)
         return;
-    struct zn_alarm alarm = {0};
+    struct zn_alarm alarm = {.cleared_index = before->cleared_index};
     for (int slot = 0; slot < roster->n; slot++) {
         struct zn_divergence_peer *peer = &divergence->peers[slot];
         for (uint32_t i = 0; i < before->opponents_n; i++) /* it may be from before a restart */
@@ -398,14 +399,13 @@ void zn_divergence_clear(struct zn_divergence *divergence, uint64_t chain_id, en
 {
     struct zn_checksum_chain *chain = &divergence->chain;
     chain->first_index = max(chain->first_index, chain->last_index);
-    divergence->cleared_index = chain->first_index;
     divergence->question = (struct zn_contradiction){0};
     restart_comparisons(divergence, chain_id);
     for (int slot = 0; slot < ZN_REPLICAS_MAX; slot++)
         divergence->peers[slot].contradiction = (struct zn_contradiction){0};
     ZN_SOMETIMES(divergence->alarm.index != 0 && end == ZN_ALARM_END_STATE_REPLACED,
                  "a leader's snapshot ends an alarm");
-    divergence->alarm = (struct zn_alarm){0};
+    divergence->alarm = (struct zn_alarm){.cleared_index = chain->first_index};
     divergence->end = end;
 }
 
@@ -414,7 +414,7 @@ bool zn_divergence_must_save(const struct zn_divergence *divergence)
     const struct zn_alarm *a = &divergence->alarm;
     const struct zn_alarm *b = &divergence->saved;
     if (a->index != b->index || a->is_diverged != b->is_diverged ||
-        a->opponents_n != b->opponents_n)
+        a->opponents_n != b->opponents_n || a->cleared_index != b->cleared_index)
         return true;
     return memcmp(a->opponents, b->opponents, a->opponents_n * sizeof *a->opponents) != 0;
 }
@@ -451,7 +451,7 @@ static void hear(struct zn_divergence_peer *peer, const struct zn_checksum_sende
 static void hear_accusation(struct zn_divergence *divergence, const struct zn_roster *roster,
                             int from, const struct zn_contradiction *theirs, uint64_t now_us)
 {
-    if (theirs->first_index <= divergence->cleared_index ||
+    if (theirs->first_index <= divergence->alarm.cleared_index ||
         theirs->last_index > divergence->chain.last_index)
         return;
     if (is_same(testify(divergence, theirs), own_side(theirs)))
@@ -554,7 +554,7 @@ bool zn_divergence_next_message(struct zn_divergence *divergence, int to,
     const struct zn_checksum_chain *chain = &divergence->chain;
     struct zn_divergence_peer *peer = &divergence->peers[to];
     const struct zn_checksum_sender self = {chain->id, divergence->saved.is_diverged,
-                                            divergence->version, divergence->cleared_index};
+                                            divergence->version, divergence->alarm.cleared_index};
     if (peer->is_request_due) {
         peer->is_request_due = false;
         m->type = ZN_CLUSTER_MSG_CHECKSUM;

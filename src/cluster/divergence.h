@@ -89,11 +89,10 @@ struct zn_divergence_peer {
 };
 
 struct zn_divergence {
-    uint32_t version;       /* of this replica's program; the driver sets it */
-    struct zn_alarm alarm;  /* as concluded */
-    struct zn_alarm saved;  /* as the data directory has it, and as others are told */
-    enum zn_alarm_end end;  /* of the last one */
-    uint64_t cleared_index; /* rule 5 has made void how it applied the entries up to here */
+    uint32_t version;      /* of this replica's program; the driver sets it */
+    struct zn_alarm alarm; /* as concluded */
+    struct zn_alarm saved; /* as the data directory has it, and as others are told */
+    enum zn_alarm_end end; /* of the last one */
     struct zn_checksum_chain chain;
     uint64_t round_index;
     struct zn_contradiction question; /* that this round asks about; or all zero */

@@ -15,7 +15,7 @@
 #define COPIES 2
 #define COUNTER_MAX (UINT64_C(1) << 62)
 #define COPY_BYTES ZN_MANIFEST_COPY_BYTES
-#define ALARM_BYTES ((2 + 5 * ZN_RAFT_MEMBERS_MAX) * 8)
+#define ALARM_BYTES ((3 + 5 * ZN_RAFT_MEMBERS_MAX) * 8)
 #define FIELDS_BYTES (16 * 8 + 2 * ZN_NAME_MAX + ALARM_BYTES)
 #define CONFIGURATION_BYTES_MAX (COPY_BYTES - ZN_STAMP_BYTES - FIELDS_BYTES - ZN_CHECKSUM_BYTES)
 
@@ -35,6 +35,7 @@ static void put_alarm(uint8_t **at, const struct zn_alarm *alarm)
         zn_field_put(at, c->own_sum);
         zn_field_put(at, c->their_sum);
     }
+    zn_field_put(at, alarm->cleared_index);
 }
 
 static void get_alarm(const uint8_t **at, struct zn_alarm *alarm)
@@ -51,6 +52,7 @@ static void get_alarm(const uint8_t **at, struct zn_alarm *alarm)
         if (c.member_id != 0)
             alarm->opponents[alarm->opponents_n++] = c;
     }
+    alarm->cleared_index = zn_field_get(at);
 }
 
 /* NULL: out of memory. */
@@ -106,7 +108,8 @@ static bool is_in_range(const struct zn_manifest *m)
     const struct zn_alarm *alarm = &m->alarm;
     if (m->storage_id > ZN_RAFT_MEMBER_ID_MAX || m->loss > ZN_RAFT_MEMBER_ID_MAX)
         return false;
-    if (m->snapshot_index > ZN_RAFT_INDEX_MAX || alarm->index > ZN_RAFT_INDEX_MAX)
+    if (m->snapshot_index > ZN_RAFT_INDEX_MAX || alarm->index > ZN_RAFT_INDEX_MAX ||
+        alarm->cleared_index > ZN_RAFT_INDEX_MAX)
         return false;
     if (alarm->index == 0 && (alarm->is_diverged || alarm->opponents_n > 0))
         return false;

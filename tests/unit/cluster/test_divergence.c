@@ -394,3 +394,25 @@ TEST(a_member_that_never_catches_up_counts)
     apply(CHARLIE, 10);
     assert_alpha_marked_at(5);
 }
+
+TEST(an_accepted_difference_stays_accepted_when_it_is_replayed)
+{
+    begin();
+    for (int i = 0; i < N; i++)
+        apply_wrongly(i, 100, 50, 50, i == ALPHA);
+    run(10);
+    assert_states("!..");
+    for (int i = 0; i < N; i++)
+        zn_divergence_clear(&replicas[i].divergence, ++last_chain_id, ZN_ALARM_END_ACCEPTED);
+    run(1);
+    for (int i = 0; i < N; i++) {
+        restart(i, 0);
+        apply_wrongly(i, 100, 50, 50, i == ALPHA);
+        run(10);
+    }
+    assert_states("...");
+    for (int i = 0; i < N; i++)
+        apply_wrongly(i, 101, 101, 101, i == BRAVO);
+    run(10);
+    assert_states(".!.");
+}
