@@ -22,8 +22,8 @@
 
 /* While another source is left. */
 #define FIRST_ROUND_MS 5000 /* instead of CHUNK_MS, in the first round */
-#define SNAPSHOT_MS 10000   /* for a source without a chunk; doubles with each round */
-#define DOUBLINGS_MAX 16
+#define SNAPSHOT_MS 10000   /* for the first source without a chunk */
+#define TURN_MS 2000        /* for each from then on: any of them may be the first to have saved */
 #define LAST_PROBE_MS 10000 /* for a replica that has had its chance in the first round */
 
 static int fail(struct zn_backup *b, enum zn_backup_failure failure, int code, const char *why)
@@ -276,7 +276,8 @@ static int fail_over(struct zn_backup *b)
         if (rc == ZMQNET_ECLOSED)
             return fail_locally(b, rc);
         if (rc == 0) {
-            if (b->options.on_failover && b->via[0] != '\0' && strcmp(b->via, name) != 0)
+            bool is_news = b->failure != ZN_BACKUP_STALLED || round_of(sources) == 0;
+            if (b->options.on_failover && is_news && b->via[0] != '\0' && strcmp(b->via, name) != 0)
                 b->options.on_failover(name);
             snprintf(b->via, sizeof b->via, "%s", name);
             return connect_to(b, name);
@@ -345,7 +346,7 @@ static int ask_chunk(struct zn_backup *b, const struct zn_destination *to, uint6
         request.index = offset == 0 ? b->index : b->check.header.of.index;
     bool may_leave = has_other_source(&b->sources) && !(to->is_stream && offset > 0);
     size_t round = round_of(&b->sources);
-    uint64_t wait_us = SNAPSHOT_MS * ZN_MS << (round < DOUBLINGS_MAX ? round : DOUBLINGS_MAX);
+    uint64_t wait_us = (b->sources.has_stalled && offset == 0 ? TURN_MS : SNAPSHOT_MS) * ZN_MS;
     uint64_t stalled_us = may_leave ? zn_clock_us() + wait_us : UINT64_MAX;
     for (;;) {
         if (b->options.on_progress)
@@ -417,6 +418,7 @@ static int transfer_from_any(struct zn_backup *b, struct zn_destination *to)
             return rc;
         if (rc == ZMQNET_EPROTO && ++b->restarts_n < TRIES)
             continue;
+        sources->has_stalled |= b->failure == ZN_BACKUP_STALLED;
         bool may_be_slow =
             b->failure == ZN_BACKUP_STALLED || (is_transient(rc) && round_of(sources) == 0);
         if (!may_be_slow || !has_other_source(sources))

@@ -65,7 +65,8 @@ struct zn_backup_sources {
     zmqnet_peers *peers;
     bool is_left[ZN_REPLICAS_MAX]; /* it may still give the backup */
     size_t current;
-    size_t steps_n; /* from one replica to the next; once around is a round */
+    size_t steps_n;   /* from one replica to the next; once around is a round */
+    bool has_stalled; /* one of them is still taking its snapshot */
 };
 
 /* The caller sets the options, and all else to zero. */

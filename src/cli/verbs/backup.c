@@ -164,7 +164,8 @@ static void begin_timeout(const struct zn_options *o)
 {
     struct zn_problem problem;
     zn_problem_set(&problem, ZN_PROBLEM_UNKNOWN,
-                   "`zmqnet status` shows a `save` that hangs; otherwise give more time",
+                   "`zmqnet status` shows a `save` that hangs; otherwise give more time: it may "
+                   "wait for another backup",
                    "no backup was made within %s", ZN_DURATION(o->timeout_us));
     if (o->json && strcmp(o->args[0], "-") != 0)
         zn_problem_object(&problem, &timeout_object);
