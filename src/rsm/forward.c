@@ -52,6 +52,13 @@ static uint64_t held_bytes(const struct zn_log_request *request)
     return request->caller.owner == 0 ? 0 : ZN_RAFT_CLIENT_APPEND_BYTES + request->body_bytes;
 }
 
+/* For each log, so that a slow one holds up no other. */
+static uint32_t under_way_bucket(const struct forward *forward)
+{
+    const struct zmqnet_raft *group = forward->group;
+    return zn_node_owner_bucket(group->node, forward->request.caller.owner ^ group->name_hash);
+}
+
 static uint64_t under_way_bytes(const struct forward *forward)
 {
     return ZN_FORWARDED_BYTES_MAX / ZN_FORWARDED_MAX + forward->request.body_bytes;
@@ -90,7 +97,8 @@ static void end(struct forward *forward, struct zn_log_response response)
     zn_fair_queue_remove(&forwarder->calls, &forward->in_queue);
     zn_quota_release(&forwarder->held, forward->bucket, held_bytes(&forward->request));
     if (forward->state == UNDER_WAY)
-        zn_quota_release(&forwarder->under_way, forward->bucket, under_way_bytes(forward));
+        zn_quota_release(&forwarder->under_way, under_way_bucket(forward),
+                         under_way_bytes(forward));
     else
         forwarder->waiting_n--;
     forward->state = ENDED;
@@ -196,9 +204,9 @@ static uint64_t try_further(struct forward *forward, uint64_t now_us)
 static void start_if_allowed(struct forward *forward, uint64_t now_us)
 {
     struct zn_forwarder *forwarder = forwarder_of(forward->group);
-    if (!zn_quota_allows(&forwarder->under_way, forward->bucket, ZN_FORWARDED_BYTES_MAX))
+    if (!zn_quota_allows(&forwarder->under_way, under_way_bucket(forward), ZN_FORWARDED_BYTES_MAX))
         return;
-    zn_quota_charge(&forwarder->under_way, forward->bucket, under_way_bytes(forward));
+    zn_quota_charge(&forwarder->under_way, under_way_bucket(forward), under_way_bytes(forward));
     forwarder->waiting_n--;
     forward->state = UNDER_WAY;
     forward->next_us = try_further(forward, now_us);
