@@ -69,6 +69,7 @@ int zn_recover_load_raft(struct zmqnet_raft *group, struct zn_fault *fault)
     if (group->dir.manifest.snapshot_index > 0)
         rc = zn_snapshot_recover(&snapshot, group->dir.fd, &group->dir.manifest, fault);
     recover->snapshot = snapshot.header.of;
+    recover->is_snapshot_full = snapshot.has_program_state;
     recover->snapshot_program = zn_raft_configuration_program(rc == 0 ? snapshot.members : NULL);
     if (rc == 0)
         rc = replay_wal(group, snapshot.members, fault);
@@ -145,6 +146,10 @@ void zn_recover_start_raft(struct zmqnet_raft *group)
     if (!zn_group_is_stopped(group))
         group->state = ZN_GROUP_RUNNING;
     zn_snapshots_recovered(&group->snapshots, &recover->snapshot);
+    /* A program that cannot load it could take no other one for a follower. */
+    if (group->options.sync && recover->snapshot.index > recover->origin.backup_index)
+        zn_snapshots_set_full(&group->snapshots, &recover->snapshot, recover->is_snapshot_full,
+                              group->now_us);
     if (group->wal.torn != 0)
         zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_CORRUPTION,
                          "%s: the last record is torn, as after a power loss, and is left out",

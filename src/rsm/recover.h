@@ -36,6 +36,7 @@ struct zn_recover {
     struct zn_raft *raft;             /* until zn_recover_start_raft() */
     struct zn_raft_snapshot snapshot; /* with which that instance begins */
     struct zn_program snapshot_program;
+    bool is_snapshot_full;
     struct zn_fault quarantine_cause; /* until it is reported; code 0: there is none */
     bool has_quarantine;
     size_t released_n; /* files that the last release has deleted */

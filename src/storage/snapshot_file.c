@@ -612,6 +612,7 @@ int zn_snapshot_validate(struct zn_snapshot_reader *r, struct zn_fault *fault)
         return zn_fault_io(fault, r->input.name, ENOMEM);
     uint64_t position = r->position;
     rc = zn_snapshot_load_sessions(r, scratch, fault);
+    r->has_program_state = rc == 0 && read_exactly(r, &(uint8_t){0}, 1);
     r->position = position;
     zn_sessions_close(&scratch);
     return rc;

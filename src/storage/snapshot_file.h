@@ -103,9 +103,10 @@ struct zn_snapshot_reader {
     struct zn_datafile file;
     struct zn_input input;
     struct zn_snapshot_header header;
-    uint64_t id;      /* a hash of the header, which tells backups apart */
-    bool is_format_1; /* a backup of zmqnet 0.1.0: index and term have no checksum */
-    bool names_log;   /* not before format 3 */
+    uint64_t id;            /* a hash of the header, which tells backups apart */
+    bool is_format_1;       /* a backup of zmqnet 0.1.0: index and term have no checksum */
+    bool names_log;         /* not before format 3 */
+    bool has_program_state; /* after zn_snapshot_validate() */
 
     /* After zn_snapshot_begin_payload(). */
     struct zn_raft_command *members;
