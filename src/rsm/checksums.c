@@ -10,6 +10,8 @@
 #include "rsm/group.h"
 #include "rsm/respond.h"
 
+#define TRANSFER_INTERVAL_US (10 * ZN_SECOND)
+
 void zn_checksums_init(struct zmqnet_raft *group)
 {
     zn_divergence_init(&group->divergence, &group->dir.manifest.alarm);
@@ -124,6 +126,19 @@ static void save_if_due(struct zmqnet_raft *group)
 }
 
 /* ---- the turn ---- */
+
+/* A member could decide the dispute by applying the entries, which another leader may have. */
+void zn_checksums_withheld(struct zmqnet_raft *group, uint64_t member_id)
+{
+    int slot = zn_roster_find_id(&group->roster, member_id);
+    if (slot == ZN_NO_SLOT || group->roster.replicas[slot].wanted != ZMQNET_ROLE_MEMBER)
+        return;
+    if (zn_alarm_state(&group->divergence.saved) != ZN_DIVERGENCE_DISPUTED ||
+        group->now_us < group->checksums.next_transfer_us)
+        return;
+    group->checksums.next_transfer_us = group->now_us + TRANSFER_INTERVAL_US;
+    (void)!zn_raft_transfer_leadership(group->raft, group->now_us, 0);
+}
 
 void zn_checksums_tick(struct zmqnet_raft *group)
 {

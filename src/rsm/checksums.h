@@ -12,9 +12,10 @@ struct zn_checksums {
     struct zn_job job;
     bool is_saving; /* the job runs, and owns `to_save` */
     struct zn_alarm to_save;
-    uint64_t retry_us;        /* of a job that has failed; 0: none has */
-    struct zn_alarm reported; /* to the operator */
-    uint64_t accept_token;    /* of a client that waits for the job; 0: none does */
+    uint64_t retry_us;         /* of a job that has failed; 0: none has */
+    struct zn_alarm reported;  /* to the operator */
+    uint64_t accept_token;     /* of a client that waits for the job; 0: none does */
+    uint64_t next_transfer_us; /* see zn_checksums_withheld() */
 };
 
 /* After zn_recover_open(), when the state on disk is known. */
@@ -25,5 +26,7 @@ void zn_checksums_tick(struct zmqnet_raft *group);
 /* For `zmqnet diff --accept`: ends an alarm at an entry of first..last, and answers the message
  * when that is durable. Returns as a handler. */
 int zn_checksums_accept(struct zmqnet_raft *group, uint64_t token, uint64_t first, uint64_t last);
+/* At the leader: this replica needs a snapshot, which rule 6 of cluster/divergence.h forbids. */
+void zn_checksums_withheld(struct zmqnet_raft *group, uint64_t member_id);
 
 #endif

@@ -152,7 +152,7 @@ static void send_raft(struct zmqnet_raft *group, const struct zn_raft_message *m
     if (m->type != ZN_RAFT_MSG_INSTALL_SNAPSHOT || install->chunk_bytes == 0)
         zn_outbox_send_raft(group, m, NULL);
     else if (!zn_divergence_may_share(&group->divergence, &group->roster, install->last_index))
-        return; /* the follower has to wait for a healthy leader, or for the operator */
+        zn_checksums_withheld(group, m->to);
     else if (install->offset > 0 || zn_snapshot_take_ensure_full(group, install->last_index))
         zn_snapshot_transfer_send_chunk(group, m);
     else
