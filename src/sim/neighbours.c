@@ -111,6 +111,29 @@ void sim_neighbours_claim_id(const struct sim_host *via)
                  honest->id);
 }
 
+/* ---- a request that outlives its key ---- */
+
+static void ignore_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *arg)
+{
+    (void)node;
+    (void)receipt;
+    (void)arg;
+}
+
+zmqnet_node *sim_neighbours_doomed_request(const struct sim_host *via, const struct sim_host *to)
+{
+    static const struct sim_host batch = {.name = "batch"};
+    const struct zmqnet_call call = {.timeout_ms = ZMQNET_TIMEOUT_MAX_MS, .idempotent = true};
+    zmqnet_node *client = client_open(batch.name, via);
+    struct sim_body *body = sim_body_new(0);
+    body->stolen_from = &batch;
+    void *data = sim_body_encode(body);
+    int rc = zmqnet_request_async(client, to->name, data, body->bytes, &call, ignore_receipt, NULL);
+    assert(rc == 0);
+    sim_free(data);
+    return client;
+}
+
 /* ---- floods ---- */
 
 static struct flood {

@@ -12,6 +12,8 @@ void sim_neighbours_claim_id(const struct sim_host *via);
 
 /* The others need a time without faults, and callbacks that run outside the loop. */
 
+/* The client "batch" sends an idempotent request that must never run. Returns it, to be closed. */
+zmqnet_node *sim_neighbours_doomed_request(const struct sim_host *via, const struct sim_host *to);
 /* A query of more than a second succeeds through this replica. */
 void sim_neighbours_slow_query(const struct sim_host *via);
 /* The client "batch" opens many slow calls with a long timeout. Returns when calls of every kind

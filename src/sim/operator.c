@@ -476,6 +476,29 @@ static void revoke_key(struct sim_host *host)
     start(host);
 }
 
+/* A coordinator has a request for this replica, whose next process has never known the key. */
+static void revoke_while_down(struct sim_host *host)
+{
+    sim_deploy_batch_key(sim_deploy_new_key());
+    publish_edit();
+    wait_for_calm();
+    sim_nemesis_strike_now(
+        &(struct sim_step){.action = SIM_DO_PAUSE, .target = host->number, .for_ms = 2000});
+    sim_sleep(ZN_MS);
+    zmqnet_node *client = sim_neighbours_doomed_request(other_member(host), host);
+    sim_sleep(ZN_SECOND);
+    sim_service_kill(host);
+
+    host->may_give_up = true; /* so it is not asked to reload */
+    sim_deploy_batch_key(0);
+    publish_edit();
+    host->may_give_up = false;
+    start(host);
+    sim_command_wait();
+    zmqnet_close(&client);
+    sim_nemesis_resume();
+}
+
 /* A batch job gets a key, floods the log, and loses the key for it. */
 static void flood(const struct sim_host *via, bool has_queries)
 {
@@ -878,7 +901,12 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
     case SIM_DO_TAKE_BACK: take_back(host, step->role); break;
     case SIM_DO_MOVE: move(host); break;
     case SIM_DO_ROTATE_KEY: rotate_key(host); break;
-    case SIM_DO_REVOKE_KEY: revoke_key(host); break;
+    case SIM_DO_REVOKE_KEY:
+        if (step->amount == 1 && host->is_replica && other_member(host))
+            revoke_while_down(host);
+        else
+            revoke_key(host);
+        break;
     case SIM_DO_CLAIM_ID: sim_neighbours_claim_id(host); break;
     case SIM_DO_FLOOD:
     case SIM_DO_FLOOD_QUERIES: flood(host, step->action == SIM_DO_FLOOD_QUERIES); break;

@@ -115,7 +115,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(TAKE_BACK, "take-back", OPERATOR, 0)                                                         \
     X(MOVE, "move", OPERATOR, 0)                                                                   \
     X(ROTATE_KEY, "rotate-key", OPERATOR, 0)                                                       \
-    X(REVOKE_KEY, "revoke-key", OPERATOR, 0)                                                       \
+    X(REVOKE_KEY, "revoke-key", OPERATOR, 0) /* 1: of a client whose call waits for it */          \
     X(CLAIM_ID, "claim-id", OPERATOR, 0)                                                           \
     X(FLOOD, "flood", OPERATOR, 0)                                                                 \
     X(FLOOD_QUERIES, "flood-queries", OPERATOR, 0)                                                 \
