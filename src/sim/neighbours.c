@@ -289,3 +289,20 @@ void sim_neighbours_overload(const struct sim_host *via)
                      zmqnet_error_name(call->status));
     }
 }
+
+void sim_neighbours_overload_one_log(const struct sim_host *via)
+{
+    static_assert(FLOOD_CALLS * 3 / 4 > ZN_FORWARDED_MAX / 2, "a quarter waits at a forwarder");
+    flood_open("operator", via);
+    while (flood.calls_n < FLOOD_CALLS)
+        flood_call(flood.client, false, ZMQNET_TIMEOUT_MAX_MS);
+    sim_sleep(ZN_SECOND);
+    const struct sim_body *body = sim_body_new(0);
+    void *data = sim_body_encode(body);
+    int rc = zmqnet_raft_submit(flood.client, sim_log_name(1), data, body->bytes, NULL, NULL);
+    sim_free(data);
+    if (rc != 0 || count_run() > FLOOD_CALLS / 4)
+        SIM_FAIL(OVERLOAD, via, "an append to an idle log ends as %s, behind %u of a flood",
+                 zmqnet_error_name(rc), count_run());
+    flood_close();
+}

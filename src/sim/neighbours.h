@@ -24,5 +24,7 @@ void sim_neighbours_end_flood(void);
 /* Clients of one owner append more than can be applied in time. What is not applied must not end
  * as unknown. */
 void sim_neighbours_overload(const struct sim_host *via);
+/* A client's append to the second log does not wait for its flood of the first. */
+void sim_neighbours_overload_one_log(const struct sim_host *via);
 
 #endif

@@ -912,7 +912,10 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
     case SIM_DO_FLOOD_QUERIES: flood(host, step->action == SIM_DO_FLOOD_QUERIES); break;
     case SIM_DO_OVERLOAD:
         wait_for_calm();
-        sim_neighbours_overload(host);
+        if (step->amount == 1 && sim_world.plan->logs > 1)
+            sim_neighbours_overload_one_log(host);
+        else
+            sim_neighbours_overload(host);
         sim_nemesis_resume();
         break;
     case SIM_DO_ROLLING_RESTART: for_each_replica(restart_and_wait); break;

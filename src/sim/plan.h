@@ -119,7 +119,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(CLAIM_ID, "claim-id", OPERATOR, 0)                                                           \
     X(FLOOD, "flood", OPERATOR, 0)                                                                 \
     X(FLOOD_QUERIES, "flood-queries", OPERATOR, 0)                                                 \
-    X(OVERLOAD, "overload", OPERATOR, 0)                                                           \
+    X(OVERLOAD, "overload", OPERATOR, 0) /* 1: beside an idle log */                               \
     X(ROLLING_RESTART, "rolling-restart", OPERATOR, 0)                                             \
     X(UPGRADE, "upgrade", OPERATOR, 0)                                                             \
     X(ROLL_BACK, "roll-back", OPERATOR, 0)                                                         \
