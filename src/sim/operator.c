@@ -71,6 +71,12 @@ static bool can_be_outvoted(const struct sim_host *host)
     return members - (host->listing.role == ZMQNET_ROLE_MEMBER) > members / 2;
 }
 
+static bool is_one_of_three_members(const struct sim_host *host)
+{
+    return host->listing.role == ZMQNET_ROLE_MEMBER && sim_count_role(ZMQNET_ROLE_MEMBER) == 3 &&
+           sim_count_role(ZMQNET_ROLE_WITNESS) == 0;
+}
+
 static bool is_allowed(const struct sim_step *step, const struct sim_host *host)
 {
     enum zmqnet_role role = host->listing.role;
@@ -409,6 +415,33 @@ static void roll_back(struct sim_host *host)
     host->version++;
     host->announced_version++;
     start(host);
+}
+
+/* Of three members, it is the only one that can lead, and another needs the snapshot that it can
+ * neither load nor take again. */
+static void roll_back_and_lead(struct sim_host *host)
+{
+    struct sim_host *lagging = other_member(host);
+    wait_for_calm();
+    sim_service_kill(lagging);
+    sim_world.is_idle = false;
+    sim_sleep(SETTLE_US);
+    sim_command_backup(host, 0, true); /* for a full snapshot */
+    for_each_replica(sim_service_kill);
+    host->version--;
+    host->announced_version--;
+    uint64_t loaded_index = lagging->logs[0].loaded_index;
+    start(host);
+    start(lagging);
+    struct sim_wait wait = sim_wait_for(lagging);
+    while (lagging->logs[0].loaded_index == loaded_index)
+        sim_keep_waiting(&wait, "gets no snapshot from an older program");
+
+    sim_service_stop(host);
+    host->version++;
+    host->announced_version++;
+    for_each_replica(start);
+    sim_nemesis_resume();
 }
 
 /* ---- mistakes with a new machine ---- */
@@ -920,7 +953,12 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
         break;
     case SIM_DO_ROLLING_RESTART: for_each_replica(restart_and_wait); break;
     case SIM_DO_UPGRADE: upgrade(); break;
-    case SIM_DO_ROLL_BACK: roll_back(host); break;
+    case SIM_DO_ROLL_BACK:
+        if (step->amount == 1 && is_one_of_three_members(host))
+            roll_back_and_lead(host);
+        else
+            roll_back(host);
+        break;
     case SIM_DO_OTHER_PROGRAM: start_other_program(host); break;
     case SIM_DO_FOREIGN_STATE: start_with_foreign_state(host); break;
     case SIM_DO_BACKUP: back_up(host); break;

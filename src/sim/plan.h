@@ -122,7 +122,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(OVERLOAD, "overload", OPERATOR, 0) /* 1: beside an idle log */                               \
     X(ROLLING_RESTART, "rolling-restart", OPERATOR, 0)                                             \
     X(UPGRADE, "upgrade", OPERATOR, 0)                                                             \
-    X(ROLL_BACK, "roll-back", OPERATOR, 0)                                                         \
+    X(ROLL_BACK, "roll-back", OPERATOR, 0) /* 1: and a member needs its snapshot */                \
     X(OTHER_PROGRAM, "other-program", OPERATOR, 0)                                                 \
     X(FOREIGN_STATE, "foreign-state", OPERATOR, 0)                                                 \
     X(BACKUP, "backup", OPERATOR, 0)                                                               \
