@@ -780,6 +780,17 @@ static void diverge(struct sim_host *host)
     sim_nemesis_resume();
 }
 
+static void cure_when_outvoted(struct sim_host *host)
+{
+    wait_for_alarm(host, true);
+    sim_service_kill(host);
+    sim_deploy_empty_disk(host);
+    start(host);
+    sim_command_wait();
+    sim_world.may_differ = false;
+    sim_nemesis_resume();
+}
+
 /* One entry of an idle log is applied wrongly. At most one other member applies it then; the
  * rest store it, and apply it right after a restart. */
 static void outvote(struct sim_host *host)
@@ -806,14 +817,30 @@ static void outvote(struct sim_host *host)
     }
     SIM_EACH_REPLICA (other)
         other->refuses_until_us = 0;
-    wait_for_alarm(host, true);
+    cure_when_outvoted(host);
+}
 
-    sim_service_kill(host);
-    sim_deploy_empty_disk(host);
-    start(host);
-    sim_command_wait();
-    sim_world.may_differ = false;
-    sim_nemesis_resume();
+/* The third member returns to a dispute, whose entries only the leader's opponent still has. */
+static void outvote_compacted_leader(struct sim_host *host)
+{
+    struct sim_host *absent = other_member(host);
+    wait_for_calm();
+    sim_service_kill(absent);
+    sim_sleep(SETTLE_US);
+    sim_world.may_differ = true;
+    sim_world.is_idle = false;
+    host->logs[0].spoils_next = true;
+    wait_for_alarm(host, false);
+    sim_command_backup(host, 0, true); /* for a snapshot, with which its next start begins */
+    for (bool leads = false; !leads; sim_command_status(host, &leads)) {
+        for_each_replica(sim_service_kill);
+        SIM_EACH_REPLICA (other)
+            if (other != absent && other->listing.listed)
+                start(other);
+        sim_sleep(SETTLE_US);
+    }
+    start(absent);
+    cure_when_outvoted(host);
 }
 
 /* ---- docs/guides/replace.md ---- */
@@ -977,7 +1004,12 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
     case SIM_DO_RESTORE_SURVIVOR: restore(host, step->action); break;
     case SIM_DO_RESTORE_SURVIVORS: restore_survivors(host); break;
     case SIM_DO_DIVERGE: diverge(host); break;
-    case SIM_DO_OUTVOTE: outvote(host); break;
+    case SIM_DO_OUTVOTE:
+        if (step->amount == 1 && is_one_of_three_members(host))
+            outvote_compacted_leader(host);
+        else
+            outvote(host);
+        break;
     case SIM_DO_RETIRE: retire(host); break;
     case SIM_DO_SOLE_MEMBER: make_sole_member(host); break;
     case SIM_DO_LOSE_DISK:

@@ -134,7 +134,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(RESTORE_MISTYPED, "restore-mistyped", OPERATOR, 0)                                           \
     X(SOLE_MEMBER, "sole-member", OPERATOR, 0)                                                     \
     X(DIVERGE, "diverge", OPERATOR, 0)                                                             \
-    X(OUTVOTE, "outvote", OPERATOR, 0)                                                             \
+    X(OUTVOTE, "outvote", OPERATOR, 0) /* 1: while it leads, and has compacted */                  \
     X(RETIRE, "retire", OPERATOR, 0)                                                               \
     X(LOSE_DISK, "lose-disk", OPERATOR, 0)                                                         \
     X(STALE_DISK, "stale-disk", OPERATOR, 0)                                                       \
