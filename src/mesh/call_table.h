@@ -51,6 +51,7 @@ struct zn_call {
     size_t reply_bytes;     /* of all deliveries */
     uint64_t low_watermark; /* of a client's id: the client has finished these */
     uint64_t owner;         /* of a client's connection; 0: a call of our own user */
+    uint64_t key;           /* of that connection; other coordinators overwrite that of `served` */
     struct zn_call_clock clock;
     bool listed;           /* in zn_call_table.reported */
     struct zn_links links; /* in that list, or in the free list (by next) */

@@ -79,8 +79,8 @@ static void emit_request(struct zn_mesh *m, struct zn_call *c, int peer)
     else
         a->msg.low_watermark = c->low_watermark;
     a->msg.owner = c->owner;
-    if (c->spec.channel == ZMQNET_CHANNEL_LOG && c->served != ZN_NONE)
-        a->msg.key = m->dedup.at[c->served].client.key;
+    if (c->spec.channel == ZMQNET_CHANNEL_LOG)
+        a->msg.key = c->key;
     if (p->link.legacy) /* whose handler sees the name */
         a->msg.sender = m->self_name;
 }

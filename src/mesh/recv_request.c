@@ -246,6 +246,7 @@ static void coordinate(struct zn_mesh *m, zn_return_address from, struct zn_msg 
         return;
     }
     c->served = (uint32_t)(s - m->dedup.at);
+    c->key = who->key;
     c->owner = who->owner;
     if (who->owner & ZN_OWNER_LOCAL) /* other machines have clients at the same address */
         c->owner ^= m->incarnation;

@@ -213,3 +213,59 @@ TEST(secrets_need_more_than_the_seed)
     drive_close(&one);
     drive_close(&two);
 }
+
+/* ---- revoked keys ---- */
+
+/* We coordinate one idempotent message of key 7, which our handler has not answered. */
+static struct driver *open_with_call(const char *target)
+{
+    struct driver *d = drive_open_greeted(3, 0, (struct zn_mesh_config){0});
+    struct zn_principal who = client(ZMQNET_RIGHT_SEND);
+    who.key = 7;
+    who.origin = INCARNATION_OF_CLIENT;
+    struct zn_msg msg = submit(1);
+    msg.target = target;
+    msg.idempotent = true;
+    says(d, who, msg);
+    return d;
+}
+
+static void revoke_key(struct driver *d, uint64_t key)
+{
+    const struct zn_revoked revoked = {.keys = {key}, .n = 1};
+    drive(d, (struct zn_event){.type = ZN_EV_REVOKED, .peer = -1, .revoked = &revoked});
+}
+
+TEST(a_broadcast_ends_with_its_key_and_no_other)
+{
+    for (uint64_t key = 7; key <= 8; key++) {
+        struct driver *d = open_with_call("");
+        revoke_key(d, key);
+        drive_answer(d, 0, NULL);
+        drive_flush(d);
+        assert_int_equal(d->requests_to[1], key == 7 ? 0 : 1);
+        drive_close(&d);
+    }
+}
+
+/* The request of a second coordinator has the same id, and names no key. */
+TEST(a_second_coordinator_hides_no_revoked_key)
+{
+    struct driver *d = open_with_call("r1");
+    drive_request(d, 2, submit(1).id);
+    revoke_key(d, 7);
+    drive_flush(d);
+    assert_int_equal(d->requests_to[1], 0);
+    drive_close(&d);
+}
+
+TEST(our_handler_decides_what_it_has_of_a_revoked_key)
+{
+    struct driver *d = open_with_call("r0");
+    revoke_key(d, 7);
+    drive_answer(d, 0, NULL);
+    drive_flush(d);
+    assert_int_equal(d->replies, 1);
+    assert_int_equal(d->reply.have, 1);
+    drive_close(&d);
+}
