@@ -39,6 +39,13 @@ static int open_directory(struct zn_datadir *dir, struct zn_fault *fault)
     return 0;
 }
 
+/* As after a start that has failed, perhaps for a wrong name. */
+static bool is_unused(const struct zn_manifest *manifest)
+{
+    return manifest->origin.log_id == 0 && manifest->snapshot_index == 0 &&
+           manifest->pledge.attempt == 0;
+}
+
 /* Reads dir->manifest, which stays all zero if the directory is new. */
 static int identify(struct zn_datadir *dir, const char *replica, const char *log,
                     struct zn_fault *fault)
@@ -54,6 +61,8 @@ static int identify(struct zn_datadir *dir, const char *replica, const char *log
             rc = zn_fault_refused(fault, "",
                                   "the directory belongs to the replica %s: give %s one of its own",
                                   dir->manifest.replica, replica);
+        else if (rc == 0 && is_unused(&dir->manifest))
+            snprintf(dir->manifest.log, sizeof dir->manifest.log, "%s", log);
         else if (rc == 0 && strcmp(dir->manifest.log, log) != 0)
             rc = zn_fault_refused(fault, "",
                                   "the directory belongs to %s: give %s its own; a log is renamed "

@@ -169,6 +169,7 @@ def test_no_log_is_founded_while_peers_files_differ():
 def test_a_data_directory_names_its_log():
     with Tally(1) as log:
         log.run("alpha", log="users")
+        log.wait_complete()
         assert log.end("alpha") == 0
         assert log.zmqnet("inspect", "--json", "alphausers").json["log"] == "users"
         (log.dir / "alphausers").rename(log.dir / "alphajobs")
