@@ -52,7 +52,8 @@ static void scrubbed_without_log(struct zn_job *job)
         if (is_bad && !group->raft && !repair->has_bad_backup)
             zn_events_report_fault(group, ZN_CONTINUE, &job->fault,
                                    "this copy of the backup is not in use: check the disk, and "
-                                   "start the replica again, with --restore if it keeps the log");
+                                   "start the replica again, with the option `restore` if it "
+                                   "keeps the log");
         repair->has_bad_backup |= is_bad;
         zn_scrub_skip(&repair->scrub);
         job->rc = 0;

@@ -29,8 +29,9 @@ def token(engine):
 
 
 def wait_refuses_to_bootstrap(engine):
+    refusal = "log.folder.*may only join one.*without the option `replace`"
     for name in engine.replicas:
-        wait_until(lambda: engine.procs[name].err.matching("log.folder.*--replace"), 20, f"{name} waits for a log")
+        wait_until(lambda: engine.procs[name].err.matching(refusal), 20, f"{name} waits for a log")
 
 
 def test_compose():
