@@ -11,8 +11,8 @@
  *     zmqnet_http_close(&http);                        last, so that open requests are answered
  *
  * This is a library of its own, `pkg-config --libs zmqnet-http`, which needs libmicrohttpd, and
- * libzmqnet of the very same release. It answers in threads of its own, in which all signals are
- * blocked. The node needs its own thread (zmqnet_start()).
+ * libzmqnet of the very same release. It answers in threads of its own, which block all signals
+ * but those of a crash. The node needs its own thread (zmqnet_start()).
  */
 #ifndef ZMQNET_HTTP_H
 #define ZMQNET_HTTP_H

@@ -39,6 +39,7 @@ foreach layer : [
     'os/poller.c',
     'os/process.c',
     'os/resolver.c',
+    'os/signals.c',
     'os/socket.c',
     'os/thread.c',
     uring_dep.found() ? 'os/uring.c' : 'os/uring_absent.c',

@@ -9,7 +9,6 @@
 #include <errno.h>
 #include <microhttpd.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -29,6 +28,7 @@
 #include "os/clock.h"
 #include "os/file.h"
 #include "os/poller.h"
+#include "os/signals.h"
 #include "os/thread.h"
 
 #define TOKEN_MIN 16
@@ -262,7 +262,7 @@ static int listen_at(struct zmqnet_http *h, const char *address, struct zmqnet_d
                         address, strerror(errno));
 }
 
-/* The program's own threads get the signals. */
+/* These threads run no callback of the program, so they take none of its signals. */
 static bool start(struct zmqnet_http *h)
 {
     struct rlimit files = {0};
@@ -281,14 +281,13 @@ static bool start(struct zmqnet_http *h)
         {MHD_OPTION_NOTIFY_CONNECTION, (intptr_t)on_connection, h},
         {MHD_OPTION_END, 0, NULL},
     };
-    sigset_t all, before;
+    sigset_t before;
     zn_http_slots_init(&h->slots, capacity);
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
+    zn_signals_block_all(&before);
     h->daemon =
         MHD_start_daemon(MHD_USE_AUTO_INTERNAL_THREAD | MHD_USE_THREAD_PER_CONNECTION, 0, NULL,
                          NULL, on_request, h, MHD_OPTION_ARRAY, options, MHD_OPTION_END);
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    zn_signals_set_mask(&before);
     if (h->daemon != NULL)
         h->fd = -1;
     return h->daemon != NULL;

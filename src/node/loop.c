@@ -216,6 +216,9 @@ int zn_node_turn(zmqnet_node *node, bool wait)
     int n = 1;
     if (wait || !zn_transport_expect(node->transport, events))
         n = zn_poller_wait(node->epoll_fd, events, EVENTS_MAX, wait ? -1 : 0);
+    /* A signal handler may have taken long. What has arrived meanwhile comes before the timers. */
+    if (n < 0 && errno == EINTR)
+        n = zn_poller_wait(node->epoll_fd, events, EVENTS_MAX, 0);
     assert(n >= 0 || errno == EINTR);
     node->now_us = zn_clock_us();
     zn_this_thread.node = node;
@@ -269,6 +272,7 @@ void zn_node_finish(zmqnet_node *node)
 static void *run(void *arg)
 {
     zmqnet_node *node = arg;
+    zn_signals_set_mask(&node->signal_mask);
     while (zn_node_turn(node, true) == 0) {
     }
     zn_latch_open(&node->left);
@@ -279,6 +283,7 @@ static void *run(void *arg)
 
 int zn_node_start(zmqnet_node *node)
 {
+    zn_signals_get_mask(&node->signal_mask);
     atomic_store(&node->threaded, true);
     bool started = zn_thread_start(&node->thread, run, node);
     atomic_store(&node->threaded, started);

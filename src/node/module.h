@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "config/contact.h"
 #include "os/latch.h"
+#include "os/signals.h"
 #include "zmqnet.h"
 
 struct zn_module {
@@ -111,6 +112,10 @@ const struct zn_log *zn_node_log(const zmqnet_node *node);
 /* Wakes the loop when the descriptor becomes readable. Edge-triggered, so it need not be read.
  * Returns 0, ZMQNET_ESYSTEM. */
 int zn_node_watch(zmqnet_node *node, int fd);
+
+/* The mask for a thread that runs the program's callbacks, whose children inherit it: that of the
+ * thread that has started the node. The pointer is valid as long as the node. */
+const sigset_t *zn_node_signal_mask(const zmqnet_node *node);
 
 /* Whether the loop has started; whether the node was inherited through fork(). Any thread. */
 bool zn_node_runs(zmqnet_node *node);

@@ -250,6 +250,7 @@ static int open_node(zmqnet_node **out, const zmqnet_peers *peers, const struct 
     node->timer_fd = -1;
     node->commands.wake_fd = -1;
     node->module_us = UINT64_MAX;
+    zn_signals_get_mask(&node->signal_mask); /* for callbacks of a node that never starts */
     shared_open(node);
     node->peers = zn_peers_ref(peers);
     node->file = zn_peers_ref(peers);
@@ -377,6 +378,8 @@ uint64_t zn_node_now_us(const zmqnet_node *node) { return node->now_us; }
 
 const struct zn_log *zn_node_log(const zmqnet_node *node) { return &node->log; }
 
+const sigset_t *zn_node_signal_mask(const zmqnet_node *node) { return &node->signal_mask; }
+
 int zn_node_watch(zmqnet_node *node, int fd)
 {
     /* The transport skips events with data of 1 << 32 and above. */
@@ -434,6 +437,7 @@ uint64_t zn_node_origin(zmqnet_node *node)
 
 static int loop_open(zmqnet_node *node)
 {
+    zn_signals_get_mask(&node->signal_mask);
     int rc = zn_commands_begin(&node->commands);
     for (int i = 0; i < ZN_QUEUES && rc == 0 && node->options.queued; i++)
         rc = zn_queue_begin(&node->queues[i]);

@@ -107,6 +107,7 @@ struct zmqnet_node {
     } heard[ZN_LOG_HINTS_MAX]; /* a cache: logs may displace each other */
     const zmqnet_peers *file;  /* the peers file as read */
     pthread_t thread;          /* of the loop, if `threaded` */
+    sigset_t signal_mask;      /* see zn_node_signal_mask() */
     atomic_bool threaded;
     struct zn_latch left;    /* open when this thread has left the loop */
     struct zn_latch drained; /* and when the module's `drain` has returned */

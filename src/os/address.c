@@ -72,7 +72,7 @@ struct found {
     union zn_address at[ZN_ADDRESSES_MAX];
 };
 
-/* The reader may have closed the pipe. SIGPIPE is blocked in this thread, like all signals. */
+/* The reader may have closed the pipe. SIGPIPE is blocked in this thread. */
 static void *lookup_main(void *arg)
 {
     struct lookup *l = arg;

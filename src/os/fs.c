@@ -10,9 +10,15 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "os/signals.h"
+
 int zn_fs_open(int dir, const char *name, int flags)
 {
-    return openat(dir, name, flags | O_CLOEXEC | O_NOCTTY, 0600);
+    int fd;
+    do
+        fd = openat(dir, name, flags | O_CLOEXEC | O_NOCTTY, 0600);
+    while (fd < 0 && errno == EINTR);
+    return fd;
 }
 
 void zn_fs_close(int *fd)
@@ -26,7 +32,14 @@ void zn_fs_close(int *fd)
 
 int zn_fs_dup(int fd, int to) { return dup3(fd, to, O_CLOEXEC); }
 
-ssize_t zn_fs_read(int fd, void *data, size_t bytes) { return read(fd, data, bytes); }
+ssize_t zn_fs_read(int fd, void *data, size_t bytes)
+{
+    ssize_t n;
+    do
+        n = read(fd, data, bytes);
+    while (n < 0 && errno == EINTR);
+    return n;
+}
 
 ssize_t zn_fs_pread(int fd, void *data, size_t bytes, uint64_t offset)
 {
@@ -35,16 +48,39 @@ ssize_t zn_fs_pread(int fd, void *data, size_t bytes, uint64_t offset)
 
 ssize_t zn_fs_pwrite(int fd, const void *data, size_t bytes, uint64_t offset)
 {
-    return pwrite(fd, data, bytes, (off_t)offset);
+    bool was_blocked = zn_signals_block_xfsz();
+    ssize_t n = pwrite(fd, data, bytes, (off_t)offset);
+    zn_signals_discard_xfsz(was_blocked);
+    return n;
 }
 
-int zn_fs_fsync(int fd) { return fsync(fd); }
+int zn_fs_fsync(int fd)
+{
+    int rc;
+    do
+        rc = fsync(fd);
+    while (rc < 0 && errno == EINTR);
+    return rc;
+}
 
-int zn_fs_fdatasync(int fd) { return fdatasync(fd); }
+int zn_fs_fdatasync(int fd)
+{
+    int rc;
+    do
+        rc = fdatasync(fd);
+    while (rc < 0 && errno == EINTR);
+    return rc;
+}
 
 int zn_fs_syncfs(int fd) { return syncfs(fd); }
 
-int zn_fs_ftruncate(int fd, uint64_t bytes) { return ftruncate(fd, (off_t)bytes); }
+int zn_fs_ftruncate(int fd, uint64_t bytes)
+{
+    bool was_blocked = zn_signals_block_xfsz();
+    int rc = ftruncate(fd, (off_t)bytes);
+    zn_signals_discard_xfsz(was_blocked);
+    return rc;
+}
 
 int zn_fs_fstat(int fd, struct stat *attributes) { return fstat(fd, attributes); }
 

@@ -2,7 +2,8 @@
 /*
  * The file system. Each function is the system call that its comment names, with that call's
  * arguments, result and errno. So whoever replaces this file at link time sees, and can fail,
- * every access to a file. Any thread; every call may block.
+ * every access to a file. Any thread; every call may block. None raises SIGXFSZ. Opening, read()
+ * and syncing a file are retried after EINTR, which pipes and network file systems report.
  *
  * `dir` is the descriptor of a directory, or AT_FDCWD.
  */

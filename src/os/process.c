@@ -24,6 +24,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "os/signals.h"
 #include "os/thread.h"
 
 #define FIRST_FD (STDERR_FILENO + 1)
@@ -97,9 +98,7 @@ static void offer_to_oom_killer(void)
 static void prepare_child(const struct zn_process *p, pid_t parent, int keep_fd)
 {
     /* A signal for the whole process group is the parent's business. */
-    sigset_t all;
-    sigfillset(&all);
-    sigprocmask(SIG_SETMASK, &all, NULL);
+    zn_signals_disarm_handlers();
 
     if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0)
         _exit(errno);
@@ -167,16 +166,20 @@ int zn_process_start(struct zn_process **process, int (*run)(void *arg), void *a
         return ENOMEM;
     *p = (struct zn_process){.pid = -1, .control = {-1, -1}};
 
+    sigset_t mask;
+    zn_signals_block_all(&mask); /* until the child has disarmed the handlers */
     pid_t parent = getpid();
     p->exited_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     if (p->exited_fd >= 0 && pipe2(p->control, O_CLOEXEC) == 0)
         p->pid = fork();
     if (p->pid == 0) {
         prepare_child(p, parent, keep_fd);
+        zn_signals_set_mask(&mask);
         _exit(run(arg));
     }
 
     int error = p->pid < 0 ? errno : supervise(p);
+    zn_signals_set_mask(&mask);
     if (error == 0) {
         *process = p;
         return 0;

@@ -3,8 +3,9 @@
 
 #include <assert.h>
 #include <sched.h>
-#include <signal.h>
 #include <time.h>
+
+#include "os/signals.h"
 
 _Thread_local struct zn_thread_locals zn_this_thread;
 
@@ -18,11 +19,10 @@ bool zn_thread_start(pthread_t *thread, void *(*run)(void *arg), void *arg)
     if (stack_bytes < ZN_THREAD_STACK_BYTES)
         pthread_attr_setstacksize(&attributes, ZN_THREAD_STACK_BYTES);
 
-    sigset_t all, before;
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
+    sigset_t before;
+    zn_signals_block_all(&before);
     int rc = pthread_create(thread, &attributes, run, arg);
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    zn_signals_set_mask(&before);
     pthread_attr_destroy(&attributes);
     return rc == 0;
 }

@@ -10,8 +10,8 @@
  * has. The default is 128 KiB with musl, and depends on `ulimit -s` with glibc. */
 #define ZN_THREAD_STACK_BYTES (8u << 20)
 
-/* Starts a thread that blocks every signal, because the program's own threads get the signals.
- * Returns false if no thread can be made. */
+/* Starts a thread that blocks all signals but those of a crash. One that runs the program's
+ * callbacks then sets its own mask. Returns false if no thread can be made. */
 bool zn_thread_start(pthread_t *thread, void *(*run)(void *arg), void *arg);
 void zn_thread_join(pthread_t thread);
 void zn_thread_detach(pthread_t thread);

@@ -9,6 +9,8 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "os/signals.h"
+
 struct zn_uring {
     struct io_uring uring;
     int completed_fd;   /* an eventfd */
@@ -51,6 +53,15 @@ struct zn_uring *zn_uring_open(unsigned writes_max)
 
 int zn_uring_fd(const struct zn_uring *r) { return r->completed_fd; }
 
+/* The kernel checks RLIMIT_FSIZE in the submitting thread. */
+static int submit(struct zn_uring *r)
+{
+    bool was_blocked = zn_signals_block_xfsz();
+    int n = io_uring_submit(&r->uring);
+    zn_signals_discard_xfsz(was_blocked);
+    return n;
+}
+
 bool zn_uring_write(struct zn_uring *r, int fd, const void *data, size_t bytes, uint64_t offset,
                     void *tag)
 {
@@ -61,7 +72,7 @@ bool zn_uring_write(struct zn_uring *r, int fd, const void *data, size_t bytes, 
     io_uring_prep_write(sqe, fd, data, (unsigned)bytes, offset);
     io_uring_sqe_set_data(sqe, tag);
     /* If others are in flight, their completion leads to zn_uring_take(), which submits again. */
-    if (io_uring_submit(&r->uring) <= 0 && r->in_flight == 0)
+    if (submit(r) <= 0 && r->in_flight == 0)
         return false;
     r->in_flight++;
     return true;
@@ -71,7 +82,7 @@ void *zn_uring_take(struct zn_uring *r, int *result)
 {
     struct io_uring_cqe *cqe;
     if (io_uring_sq_ready(&r->uring) > 0)
-        io_uring_submit(&r->uring);
+        submit(r);
     if (io_uring_peek_cqe(&r->uring, &cqe) != 0)
         return NULL;
     if (io_uring_cq_ready(&r->uring) < r->in_flight)
@@ -89,7 +100,9 @@ void *zn_uring_take(struct zn_uring *r, int *result)
 bool zn_uring_wait(struct zn_uring *r)
 {
     while (io_uring_cq_ready(&r->uring) < r->in_flight) {
+        bool was_blocked = zn_signals_block_xfsz();
         int rc = io_uring_submit_and_wait(&r->uring, r->in_flight);
+        zn_signals_discard_xfsz(was_blocked);
         if (rc < 0 && rc != -EINTR)
             return false;
     }

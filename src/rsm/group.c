@@ -60,10 +60,10 @@ static void init(struct zmqnet_raft *group, zmqnet_node *node)
     group->snapshot_transfer.retry_us = UINT64_MAX;
     pthread_mutex_init(&group->shared.lock, NULL);
     zn_status_init(group);
-    zn_worker_open(&group->file_worker, on_job_ended, group);
-    zn_worker_open(&group->wal_writer.worker, on_job_ended, group);
-    zn_worker_open(&group->applier.worker, on_job_ended, group);
-    zn_worker_open(&group->snapshot_take.worker, on_job_ended, group);
+    zn_worker_open(&group->file_worker, NULL, on_job_ended, group);
+    zn_worker_open(&group->wal_writer.worker, NULL, on_job_ended, group);
+    zn_worker_open(&group->applier.worker, zn_node_signal_mask(node), on_job_ended, group);
+    zn_worker_open(&group->snapshot_take.worker, zn_node_signal_mask(node), on_job_ended, group);
 }
 
 /* Beside a new data directory, nothing says which log a state belongs to, or whether it was marked

@@ -3,9 +3,8 @@
 
 #include "os/thread.h"
 
-static void *run(void *arg)
+static void run(struct zn_worker *worker)
 {
-    struct zn_worker *worker = arg;
     zn_mutex_lock(&worker->lock);
     while (worker->next || !worker->is_closing) {
         struct zn_job *job = worker->next;
@@ -23,12 +22,21 @@ static void *run(void *arg)
         worker->wake(worker->arg);
     }
     zn_mutex_unlock(&worker->lock);
+}
+
+static void *thread_main(void *arg)
+{
+    struct zn_worker *worker = arg;
+    if (worker->wanted_mask)
+        zn_signals_set_mask(&worker->mask);
+    run(worker);
     return NULL;
 }
 
-void zn_worker_open(struct zn_worker *worker, void (*wake)(void *arg), void *arg)
+void zn_worker_open(struct zn_worker *worker, const sigset_t *mask, void (*wake)(void *arg),
+                    void *arg)
 {
-    *worker = (struct zn_worker){.wake = wake, .arg = arg};
+    *worker = (struct zn_worker){.wake = wake, .arg = arg, .wanted_mask = mask};
     pthread_mutex_init(&worker->lock, NULL);
     pthread_cond_init(&worker->has_work, NULL);
 }
@@ -36,8 +44,11 @@ void zn_worker_open(struct zn_worker *worker, void (*wake)(void *arg), void *arg
 /* Without memory for a thread, the next job or poll tries again. */
 static void start_thread(struct zn_worker *worker)
 {
-    if (!worker->is_started)
-        worker->is_started = zn_thread_start(&worker->thread, run, worker);
+    if (worker->is_started)
+        return;
+    if (worker->wanted_mask)
+        worker->mask = *worker->wanted_mask;
+    worker->is_started = zn_thread_start(&worker->thread, thread_main, worker);
 }
 
 void zn_worker_submit(struct zn_worker *worker, struct zn_job *job, zn_job_fn *work,
@@ -97,7 +108,7 @@ void zn_worker_close(struct zn_worker *worker)
     if (worker->is_started)
         zn_thread_join(worker->thread);
     else
-        (void)run(worker);
+        run(worker);
     finish_ended(worker);
     pthread_cond_destroy(&worker->has_work);
     pthread_mutex_destroy(&worker->lock);

@@ -9,6 +9,7 @@
 #include <pthread.h>
 #include <stdbool.h>
 
+#include "os/signals.h"
 #include "storage/fault.h"
 
 struct zn_job;
@@ -30,6 +31,8 @@ struct zn_worker {
     /* The loop's. */
     bool is_started;
     pthread_t thread;
+    const sigset_t *wanted_mask;
+    sigset_t mask; /* its copy for the starting thread */
 
     pthread_mutex_t lock; /* for the rest */
     pthread_cond_t has_work;
@@ -38,7 +41,10 @@ struct zn_worker {
     bool is_closing;
 };
 
-void zn_worker_open(struct zn_worker *worker, void (*wake)(void *arg), void *arg);
+/* `mask`: the signal mask, if jobs run the program's callbacks; it is read when the thread starts.
+ * NULL: the thread takes no signals. */
+void zn_worker_open(struct zn_worker *worker, const sigset_t *mask, void (*wake)(void *arg),
+                    void *arg);
 /* From the loop. The first job starts the thread. */
 void zn_worker_submit(struct zn_worker *worker, struct zn_job *job, zn_job_fn *work,
                       zn_job_fn *done);

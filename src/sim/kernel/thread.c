@@ -4,6 +4,7 @@
 
 #include <errno.h>
 
+#include "os/signals.h"
 #include "sim/kernel/process.h"
 
 _Thread_local struct zn_thread_locals zn_this_thread;
@@ -50,3 +51,9 @@ void zn_cond_wait(pthread_cond_t *cond, pthread_mutex_t *mutex)
 void zn_cond_signal(pthread_cond_t *cond) { zn_cond_broadcast(cond); }
 
 void zn_cond_broadcast(pthread_cond_t *cond) { sim_wake(sim_this_process(), cond); }
+
+/* os/signals.h. Simulated threads get no signals. */
+
+void zn_signals_get_mask(sigset_t *mask) { sigemptyset(mask); }
+
+void zn_signals_set_mask(const sigset_t *mask) { (void)mask; }
