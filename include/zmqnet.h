@@ -551,8 +551,9 @@ struct zmqnet_options {
  * fork(): a client works in the child too, as another client: its first use makes new connections,
  * and a thread if the parent's client has one. Calls that were open complete in the parent alone. A
  * replica belongs to the first process that drives it, so a program may become a daemon between
- * zmqnet_open() and zmqnet_start(). In a child forked after that, zmqnet_close() closes the child's
- * descriptors, and every other function returns ZMQNET_ESTATE at once.
+ * zmqnet_open() and zmqnet_start(). A child forked after that holds none of its descriptors: there
+ * zmqnet_close() only sets the handle to NULL, and every other function returns ZMQNET_ESTATE at
+ * once. A child that is forked in a callback must not return from it.
  * Returns 0, ZMQNET_EINVAL, ZMQNET_ENOPEER (options.name or .via is not in the file),
  * ZMQNET_EADDRINUSE, ZMQNET_EADDR, ZMQNET_ESECURITY (options.key is unusable, or the peers file has
  * a different key for this replica), ZMQNET_ENOFILE, ZMQNET_ESYSTEM, ZMQNET_ENOMEM.

@@ -62,7 +62,7 @@ ZMQNET_API void zmqnet_http_log(zmqnet_http *http, enum zmqnet_level level, cons
                                 const char *text);
 
 /* Send the last answers, for a second at most, and free *http, which may be NULL. The node has to
- * be closed. Not in a child of fork(). */
+ * be closed. A child of fork() has none of the sockets; there it only sets *http to NULL. */
 ZMQNET_API void zmqnet_http_close(zmqnet_http **http);
 
 #ifdef __cplusplus

@@ -30,7 +30,8 @@
  * beside the others. Any thread may call the functions. Functions that block must not be called
  * from callbacks of the log or of the node, and need a thread that drives the node
  * (zmqnet_start()). The log has no thread before the node runs, so a program may become a daemon in
- * between. If the program forks while the log runs, the child may only call zmqnet_raft_close().
+ * between. If the program forks while the log runs, the child holds neither its files nor its lock,
+ * and may only call zmqnet_raft_close().
  */
 #ifndef ZMQNET_RAFT_H
 #define ZMQNET_RAFT_H
@@ -183,7 +184,10 @@ struct zmqnet_raft_options {
      * take no lock that another thread may have held. malloc() and stdio of glibc work. Only
      * descriptors 0..2 are open, and `to` has none: fileno() fails. The program gets SIGCHLD when
      * the child exits. Every replica that supports zmqnet_raft_save_version() has to be able to
-     * load it. */
+     * load it.
+     * fork() does not copy shared memory (MAP_SHARED, shmat()) or files: there the child would see
+     * later entries, and write a wrong snapshot without any error. Such a state needs `save_begin`,
+     * as does one under MADV_DONTFORK or MADV_WIPEONFORK. */
     int (*save)(FILE *to, void *arg);
     /* For programs that cannot take a snapshot in a child, for example because the state is behind
      * locks: hold the state as it is now, with a read transaction or a copy. Runs in order with
@@ -500,7 +504,7 @@ ZMQNET_API void zmqnet_raft_transfer_leadership(zmqnet_raft *raft);
 /* Transfer leadership, stop the log, release its data directory, and set *raft to NULL; *raft may
  * be NULL. The node and its other logs go on. Open appends end as EUNKNOWN, or as ECLOSED if no
  * leader has had them. No callback runs afterwards, except for calls on a node that has yet to
- * start: they end when it starts or closes. In a child of fork(), close only the child's copy.
+ * start: they end when it starts or closes. In a child of fork(), it only sets *raft to NULL.
  * Not from a callback. Blocks for half a second at most, and for the running callback, a `save` in
  * a thread, the disk calls in flight, and one completion of each open call; not for entries that
  * wait to be applied. */

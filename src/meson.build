@@ -35,6 +35,7 @@ foreach layer : [
     'os/clock.c',
     'os/entropy.c',
     'os/file.c',
+    'os/fork.c',
     'os/fs.c',
     'os/poller.c',
     'os/process.c',

@@ -123,10 +123,7 @@ void zmqnet_close(zmqnet_node **handle)
     if (!node)
         return;
     if (zn_node_is_inherited(node)) {
-        if (node->module)
-            node->module->forget(node->module->arg);
-        zn_node_forget(node);
-        *handle = NULL;
+        *handle = NULL; /* fork() has closed the descriptors, and the memory may be inconsistent */
         return;
     }
     assert(!zn_node_in_callback(node));

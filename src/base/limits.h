@@ -316,6 +316,13 @@
 /* Failed reads, a second apart, after which a file counts as permanently unreadable. */
 #define ZN_UNREADABLE_TRIES 5
 
+/* ---- fork() ---- */
+
+/* Descriptors that can be closed on fork: 16 times Linux's default for fs.nr_open. */
+#define ZN_FDS_MAX (1 << 24)
+/* How long fork() waits for another thread to open or close a file. */
+#define ZN_FORK_WAIT_MS 1000
+
 /* ---- Command line ---- */
 
 /* Output that waits for a slow reader. */

@@ -11,6 +11,7 @@
 #include "format/text.h"
 #include "http/events.h"
 #include "http/slots.h"
+#include "os/fork.h"
 #include "zmqnet_http.h"
 
 /* Shared by server.c, which receives requests, and the handlers in routes.c and send.c. */
@@ -26,6 +27,8 @@ struct zmqnet_http {
     atomic_bool ready; /* zmqnet_http_ready() */
     int fd;            /* listens until the daemon owns it; then -1 */
     struct MHD_Daemon *daemon;
+    struct zn_clofork_port port;
+    unsigned generation; /* of the process that has opened it */
     struct zn_http_events events;
 
     /* Held for reading while the node is asked, so that nobody frees it meanwhile. */

@@ -256,8 +256,11 @@ static int listen_at(struct zmqnet_http *h, const char *address, struct zmqnet_d
     if (h->fd >= 0)
         setsockopt(h->fd, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof yes);
     if (h->fd >= 0 && bind(h->fd, &at->any, zn_address_bytes(at)) == 0 &&
-        listen(h->fd, BACKLOG) == 0)
+        listen(h->fd, BACKLOG) == 0) {
+        h->port.address = *at;
+        zn_clofork_port_add(&h->port);
         return 0;
+    }
     return zn_error_set(diag, errno == EADDRINUSE ? ZMQNET_EADDRINUSE : ZMQNET_EADDR, "%s: %s",
                         address, strerror(errno));
 }
@@ -341,6 +344,7 @@ int zmqnet_http_open(zmqnet_http **out, zmqnet_node *node, zmqnet_raft *log, con
     zn_cond_init(&h->changed);
     zn_http_events_open(&h->events);
     h->fd = -1;
+    h->generation = zn_fork_generation();
     h->ready = true;
     h->locale = newlocale(LC_NUMERIC_MASK, "C", (locale_t)0);
     snprintf(h->name, sizeof h->name, "%s", name);
@@ -417,7 +421,7 @@ void zmqnet_http_close(zmqnet_http **http)
 {
     struct zmqnet_http *h = *http;
     *http = NULL;
-    if (h == NULL)
+    if (h == NULL || h->generation != zn_fork_generation())
         return;
     assert(h->node == NULL); /* so the open requests have their results */
     zn_http_events_end(&h->events);
@@ -430,6 +434,7 @@ void zmqnet_http_close(zmqnet_http **http)
         MHD_stop_daemon(h->daemon);
     }
     zn_fd_close(&h->fd);
+    zn_clofork_port_remove(&h->port);
     zn_http_events_close(&h->events);
     if (h->locale != (locale_t)0)
         freelocale(h->locale);

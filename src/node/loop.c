@@ -18,6 +18,7 @@
 #include <string.h>
 
 #include "os/clock.h"
+#include "os/fork.h"
 #include "os/poller.h"
 #include "os/thread.h"
 
@@ -236,6 +237,12 @@ int zn_node_turn(zmqnet_node *node, bool wait)
 
 bool zn_node_runs(zmqnet_node *node) { return atomic_load(&node->owner) != 0; }
 
+bool zn_node_is_inherited(zmqnet_node *node)
+{
+    unsigned home = node->self < 0 ? atomic_load(&node->opened) : atomic_load(&node->owner);
+    return home != 0 && home != zn_fork_generation();
+}
+
 /* Completes all calls of a node that has never run. */
 static void end_unused(zmqnet_node *node)
 {
@@ -328,6 +335,8 @@ int zn_node_call(zmqnet_node *node, struct zn_command command, const struct zn_p
 int zn_node_run(zmqnet_node *node, struct zn_task *task)
 {
     const struct zn_command command = {.type = ZN_CMD_TASK, .task = task};
+    if (zn_node_is_inherited(node))
+        return ZMQNET_ESTATE; /* the number of the eventfd may be that of another file */
     return zn_commands_push(&node->commands, &command, zn_node_in_callback(node));
 }
 

@@ -38,11 +38,12 @@ struct zn_module {
      * zmqnet_stop() does not wait for it, zn_node_finish() does. */
     void (*drain)(void *arg);
 
-    /* In zmqnet_close(), which may block: when the loop has ended; and when no observer is left.
-     * In a child of fork(), `forget` takes the place of both. */
+    /* In zmqnet_close(), which may block: when the loop has ended; and when no observer is left. */
     void (*close)(void *arg);
     void (*free)(void *arg);
-    void (*forget)(void *arg);
+
+    /* Before the first turn: a child of fork() is no longer to inherit any descriptor. */
+    void (*close_on_fork)(void *arg);
 };
 
 /* As zmqnet_open(), for a replica that the peers file does not list. `contact` is its entry from an
@@ -166,7 +167,7 @@ struct zn_task {
     void (*run)(struct zn_task *task);
 };
 /* Any thread; also in the loop, where the task runs later. Returns 0, ZMQNET_EFULL, ZMQNET_ECLOSED:
- * the task never runs. */
+ * the task never runs. Likewise ZMQNET_ESTATE in a child of fork(). */
 int zn_node_run(zmqnet_node *node, struct zn_task *task);
 /* Outside of the loop: waits for a free slot in the command ring, and then until the task has
  * opened the latch. If the program drives the node itself, this function runs the turns. Returns 0

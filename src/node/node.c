@@ -4,9 +4,10 @@
  * and the mesh. epoll, timer and eventfds follow when the node begins to run, because these
  * descriptors belong to the process that made them. The order of releasing is the reverse.
  *
- * A child of fork() has a copy of the memory, but no thread that runs the loop, and another thread
- * may have been in the middle of a change. So a client in a child reopens all components, and leaks
- * the old ones.
+ * A child of fork() has a copy of the memory, but neither the descriptors (os/fork.h) nor a thread
+ * that runs the loop, and another thread may have been in the middle of a change. So a client in a
+ * child reopens all components, and leaks the memory of the old ones. Only a replica that has yet
+ * to run leaves its descriptors to a child, which may be the daemon that runs it.
  */
 #include "node/node.h"
 
@@ -20,11 +21,10 @@
 #include "keys/pair.h"
 #include "os/clock.h"
 #include "os/entropy.h"
+#include "os/fork.h"
 #include "os/poller.h"
 #include "os/thread.h"
 
-/* Counts the calls of fork(). getpid() would cost a system call for each call of the user. */
-static atomic_uint generation = 1;
 /* Held while a client is reopened, and during fork(), so that a grandchild never inherits a
  * half-opened client. */
 static pthread_mutex_t reopen_lock = PTHREAD_MUTEX_INITIALIZER;
@@ -33,23 +33,14 @@ static void before_fork(void) { zn_mutex_lock(&reopen_lock); }
 
 static void after_fork(void) { zn_mutex_unlock(&reopen_lock); }
 
-static void after_fork_in_child(void)
-{
-    atomic_fetch_add(&generation, 1);
-    after_fork();
-}
-
-static void register_fork_handlers(void)
-{
-    pthread_atfork(before_fork, after_fork, after_fork_in_child);
-}
+static void register_fork_handlers(void) { pthread_atfork(before_fork, after_fork, after_fork); }
 
 /* A number of this process, which a child of fork() does not have. */
 static unsigned this_generation(void)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     pthread_once(&once, register_fork_handlers);
-    return atomic_load(&generation);
+    return zn_fork_generation();
 }
 
 /* Clients get half of the descriptors and unauthenticated connections a quarter. Replicas and the
@@ -393,7 +384,7 @@ static void loop_close(zmqnet_node *node)
     zn_fd_close(&node->epoll_fd);
     zn_fd_close(&node->commands.wake_fd);
     for (int i = 0; i < ZN_QUEUES; i++)
-        zn_queue_forget(&node->queues[i]);
+        zn_queue_close_pipe(&node->queues[i]);
 }
 
 int zn_node_reserve_completion(zmqnet_node *node, void *arg, struct zn_completion **completion)
@@ -460,30 +451,28 @@ static int loop_open(zmqnet_node *node)
     return rc;
 }
 
+/* From now on the node belongs to this process, and a child gets nothing of it. */
+static void take_ownership(zmqnet_node *node)
+{
+    atomic_store(&node->owner, this_generation());
+    zn_transport_close_on_fork(node->transport);
+    if (node->module)
+        node->module->close_on_fork(node->module->arg);
+}
+
 int zn_node_begin(zmqnet_node *node, bool thread)
 {
     zn_mutex_lock(&node->lock);
     int rc = 0;
-    if (atomic_load(&node->owner) == 0)
+    if (atomic_load(&node->owner) == 0) {
         rc = loop_open(node);
-    if (rc == 0)
-        atomic_store(&node->owner, this_generation());
+        if (rc == 0)
+            take_ownership(node);
+    }
     if (rc == 0 && thread)
         rc = atomic_load(&node->threaded) ? ZMQNET_ESTATE : zn_node_start(node);
     zn_mutex_unlock(&node->lock);
     return rc;
-}
-
-bool zn_node_is_inherited(zmqnet_node *node)
-{
-    unsigned home = node->self < 0 ? atomic_load(&node->opened) : atomic_load(&node->owner);
-    return home != 0 && home != atomic_load(&generation);
-}
-
-void zn_node_forget(zmqnet_node *node)
-{
-    zn_transport_forget(&node->transport);
-    loop_close(node);
 }
 
 /* With new ids and secrets, since the parent goes on with the old ones. Other threads of the child
@@ -495,7 +484,11 @@ static int reopen_after_fork(zmqnet_node *node)
     assert(node->self < 0);
     if (node->commands.stopping)
         return ZMQNET_ECLOSED;
-    zn_node_forget(node);
+    /* fork() has closed the descriptors. */
+    node->transport = NULL;
+    node->epoll_fd = -1;
+    node->timer_fd = -1;
+    node->commands = (struct zn_commands){.wake_fd = -1};
     shared_open(node);
     atomic_store(&node->in_turn, false);
     node->reloading = false;
@@ -514,7 +507,7 @@ static int reopen_after_fork(zmqnet_node *node)
         components_close(node);
         return rc;
     }
-    atomic_store(&node->opened, atomic_load(&generation));
+    atomic_store(&node->opened, zn_fork_generation());
     return 0;
 }
 

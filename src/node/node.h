@@ -150,9 +150,6 @@ void zn_node_free(zmqnet_node **node);
  * that will run the loop. Returns 0, ZMQNET_ENOFILE, ZMQNET_ESYSTEM, ZMQNET_ESTATE (there is a
  * thread). */
 int zn_node_begin(zmqnet_node *node, bool thread);
-/* For such a child: closes the descriptors, but does not free the memory: another thread may have
- * been changing the memory during fork(). */
-void zn_node_forget(zmqnet_node *node);
 /* Before each use of a node: a client that was inherited from the parent process is reopened. Any
  * thread. Returns 0, ZMQNET_ESTATE (an inherited replica), ZMQNET_ECLOSED (the parent had stopped
  * the client), ZMQNET_ENOFILE, ZMQNET_ESYSTEM, ZMQNET_ENOMEM. */

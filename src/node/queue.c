@@ -43,7 +43,7 @@ int zn_queue_begin(struct zn_queue *q)
     return rc == 0 ? 0 : ZMQNET_ESYSTEM;
 }
 
-void zn_queue_forget(struct zn_queue *q)
+void zn_queue_close_pipe(struct zn_queue *q)
 {
     zn_fd_close(&q->fds[0]);
     zn_fd_close(&q->fds[1]);

@@ -33,8 +33,7 @@ void zn_queue_open(struct zn_queue *q);
 /* Makes the pipe, in the process that runs the loop. Returns 0, ZMQNET_ESYSTEM. */
 int zn_queue_begin(struct zn_queue *q);
 void zn_queue_end(struct zn_queue *q);
-/* Closes the pipe. */
-void zn_queue_forget(struct zn_queue *q);
+void zn_queue_close_pipe(struct zn_queue *q);
 /* Frees what nobody has taken. */
 void zn_queue_close(struct zn_queue *q);
 

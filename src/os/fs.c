@@ -10,22 +10,30 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "os/fork.h"
 #include "os/signals.h"
 
 int zn_fs_open(int dir, const char *name, int flags)
 {
+    zn_fork_delay();
     int fd;
     do
         fd = openat(dir, name, flags | O_CLOEXEC | O_NOCTTY, 0600);
     while (fd < 0 && errno == EINTR);
+    zn_fd_set_clofork(fd, true);
+    zn_fork_resume();
     return fd;
 }
 
 void zn_fs_close(int *fd)
 {
+    if (*fd < 0)
+        return;
     int error = errno;
-    if (*fd >= 0)
-        close(*fd);
+    zn_fork_delay();
+    zn_fd_set_clofork(*fd, false);
+    close(*fd);
+    zn_fork_resume();
     *fd = -1;
     errno = error;
 }
@@ -119,7 +127,7 @@ int zn_fs_unlink(int dir, const char *name) { return unlinkat(dir, name, 0); }
 int zn_fs_list(int dir, void (*visit)(const char *name, void *arg), void *arg)
 {
     /* A descriptor of its own, since the position in a directory is shared by all users of one. */
-    int fd = openat(dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = zn_fs_open(dir, ".", O_RDONLY | O_DIRECTORY);
     if (fd < 0)
         return -1;
     DIR *stream = fdopendir(fd);
@@ -136,7 +144,10 @@ int zn_fs_list(int dir, void (*visit)(const char *name, void *arg), void *arg)
             visit(entry->d_name, arg);
     }
     int error = errno;
+    zn_fork_delay();
+    zn_fd_set_clofork(fd, false);
     closedir(stream);
+    zn_fork_resume();
     errno = error;
     return error == 0 ? 0 : -1;
 }

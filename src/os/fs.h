@@ -15,7 +15,7 @@
 #include <sys/stat.h>
 #include <sys/types.h>
 
-/* openat() with O_CLOEXEC and O_NOCTTY. A new file gets the mode 0600. */
+/* openat() with O_CLOEXEC and O_NOCTTY, closed on fork. A new file gets the mode 0600. */
 int zn_fs_open(int dir, const char *name, int flags);
 /* Closes *fd unless it is -1, and sets it to -1. Keeps errno. */
 void zn_fs_close(int *fd);

@@ -9,8 +9,16 @@
 #include <unistd.h>
 
 #include "os/clock.h"
+#include "os/fork.h"
 
-int zn_poller_open(void) { return epoll_create1(EPOLL_CLOEXEC); }
+int zn_poller_open(void)
+{
+    zn_fork_lock();
+    int fd = epoll_create1(EPOLL_CLOEXEC);
+    zn_fd_set_clofork(fd, true);
+    zn_fork_unlock();
+    return fd;
+}
 
 int zn_poller_control(int poller, int operation, int fd, struct epoll_event *event)
 {
@@ -34,7 +42,14 @@ int zn_poll_writable(int fd)
     return poll(&watched, 1, -1);
 }
 
-int zn_alarm_open(void) { return timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC); }
+int zn_alarm_open(void)
+{
+    zn_fork_lock();
+    int fd = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
+    zn_fd_set_clofork(fd, true);
+    zn_fork_unlock();
+    return fd;
+}
 
 int zn_alarm_set(int fd, uint64_t at_us)
 {
@@ -42,11 +57,28 @@ int zn_alarm_set(int fd, uint64_t at_us)
     return timerfd_settime(fd, TFD_TIMER_ABSTIME, &at, NULL);
 }
 
-int zn_wakeup_open(void) { return eventfd(1, EFD_NONBLOCK | EFD_CLOEXEC); }
+int zn_wakeup_open(void)
+{
+    zn_fork_lock();
+    int fd = eventfd(1, EFD_NONBLOCK | EFD_CLOEXEC);
+    zn_fd_set_clofork(fd, true);
+    zn_fork_unlock();
+    return fd;
+}
 
 int zn_wakeup_send(int fd) { return eventfd_write(fd, 1); }
 
-int zn_pipe_open(int fds[2]) { return pipe2(fds, O_NONBLOCK | O_CLOEXEC); }
+int zn_pipe_open(int fds[2])
+{
+    zn_fork_lock();
+    int rc = pipe2(fds, O_NONBLOCK | O_CLOEXEC);
+    if (rc == 0) {
+        zn_fd_set_clofork(fds[0], true);
+        zn_fd_set_clofork(fds[1], true);
+    }
+    zn_fork_unlock();
+    return rc;
+}
 
 ssize_t zn_pipe_read(int fd, void *data, size_t bytes) { return read(fd, data, bytes); }
 
@@ -54,8 +86,12 @@ ssize_t zn_pipe_write(int fd, const void *data, size_t bytes) { return write(fd,
 
 void zn_fd_close(int *fd)
 {
-    if (*fd >= 0)
-        close(*fd);
+    if (*fd < 0)
+        return;
+    zn_fork_lock();
+    zn_fd_set_clofork(*fd, false);
+    close(*fd);
+    zn_fork_unlock();
     *fd = -1;
 }
 

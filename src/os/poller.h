@@ -2,7 +2,7 @@
 /*
  * epoll, and the descriptors that exist to wake it. Each function is the system call that its
  * comment names, with that call's result and errno. New descriptors do not block, and close on
- * exec.
+ * exec and on fork.
  */
 #ifndef ZN_OS_POLLER_H
 #define ZN_OS_POLLER_H

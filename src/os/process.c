@@ -11,7 +11,6 @@
 #include "os/process.h"
 
 #include <assert.h>
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -24,6 +23,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "os/fork.h"
+#include "os/poller.h"
 #include "os/signals.h"
 #include "os/thread.h"
 
@@ -54,35 +55,17 @@ static bool close_by_range(int keep_fd)
 #endif
 }
 
-static bool close_by_listing(int keep_fd)
+static void close_unless_kept(int fd, void *keep_fd)
 {
-    DIR *dir = opendir("/proc/self/fd");
-    if (!dir)
-        return false;
-    for (;;) {
-        errno = 0;
-        const struct dirent *entry = readdir(dir);
-        if (!entry)
-            break;
-        int fd = (int)strtol(entry->d_name, NULL, 10);
-        if (fd >= FIRST_FD && fd != keep_fd && fd != dirfd(dir))
-            close(fd);
-    }
-    bool is_complete = errno == 0;
-    closedir(dir);
-    return is_complete;
+    if (fd >= FIRST_FD && fd != *(int *)keep_fd)
+        close(fd);
 }
 
-/* The child would otherwise hold the ports and file locks of a parent that was killed. */
+/* The child would otherwise hold the program's own ports and file locks. */
 static void close_descriptors(int keep_fd)
 {
-    if (close_by_range(keep_fd) || close_by_listing(keep_fd))
-        return;
-    /* The last resort, since containers set this limit as high as 2^30. */
-    long limit = sysconf(_SC_OPEN_MAX);
-    for (int fd = FIRST_FD; fd < limit; fd++)
-        if (fd != keep_fd)
-            close(fd);
+    if (!close_by_range(keep_fd))
+        zn_fd_for_each(close_unless_kept, &keep_fd);
 }
 
 /* When memory is short, the kernel kills the child first: copied pages may be the reason. */
@@ -149,12 +132,23 @@ static int supervise(struct zn_process *p)
     return zn_thread_start(&p->reaper, reap, p) ? 0 : EAGAIN;
 }
 
+static bool open_descriptors(struct zn_process *p)
+{
+    zn_fork_lock();
+    p->exited_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
+    bool has_all = p->exited_fd >= 0 && pipe2(p->control, O_CLOEXEC) == 0;
+    zn_fd_set_clofork(p->exited_fd, true);
+    zn_fd_set_clofork(p->control[0], true);
+    zn_fd_set_clofork(p->control[1], true);
+    zn_fork_unlock();
+    return has_all;
+}
+
 static void free_process(struct zn_process *p)
 {
-    const int fds[] = {p->control[0], p->control[1], p->exited_fd};
-    for (size_t i = 0; i < sizeof fds / sizeof *fds; i++)
-        if (fds[i] >= 0)
-            close(fds[i]);
+    zn_fd_close(&p->control[0]);
+    zn_fd_close(&p->control[1]);
+    zn_fd_close(&p->exited_fd);
     free(p);
 }
 
@@ -169,9 +163,8 @@ int zn_process_start(struct zn_process **process, int (*run)(void *arg), void *a
     sigset_t mask;
     zn_signals_block_all(&mask); /* until the child has disarmed the handlers */
     pid_t parent = getpid();
-    p->exited_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
-    if (p->exited_fd >= 0 && pipe2(p->control, O_CLOEXEC) == 0)
-        p->pid = fork();
+    if (open_descriptors(p))
+        p->pid = zn_fork_keeping(p->control[0], keep_fd);
     if (p->pid == 0) {
         prepare_child(p, parent, keep_fd);
         zn_signals_set_mask(&mask);

@@ -13,9 +13,9 @@
 struct zn_process;
 
 /* Forks a child that exits with the result of run(arg), 0 to 255. The child keeps `keep_fd` and the
- * standard streams and no other descriptor, and is killed when the calling thread exits. It has that
- * thread's signal mask, and of the program's handlers only those of a crash. Returns 0, or an errno
- * with *process NULL. */
+ * standard streams and no other descriptor, and is killed when the calling thread exits. It has
+ * that thread's signal mask, and of the program's handlers only those of a crash. Returns 0, or an
+ * errno with *process NULL. */
 int zn_process_start(struct zn_process **process, int (*run)(void *arg), void *arg, int keep_fd);
 
 /* Becomes readable when the child has exited. For epoll only: do not read or close it. */

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stddef.h>
 #include <time.h>
+#include <unistd.h>
 
 static void remove_crash_signals(sigset_t *set)
 {
@@ -61,18 +62,30 @@ void zn_signals_discard_xfsz(bool was_blocked)
     errno = error;
 }
 
-static void do_nothing(int number) { (void)number; }
+static pid_t disarmed_pid;
 
-/* Not SIG_IGN, which a program that the child starts would inherit. */
+/* Not SIG_IGN, which the children of this process would inherit. */
+static void ignore_in_this_process(int number)
+{
+    if (getpid() == disarmed_pid)
+        return;
+    signal(number, SIG_DFL);
+    raise(number);
+}
+
 void zn_signals_disarm_handlers(void)
 {
-    const struct sigaction disarmed = {.sa_handler = do_nothing, .sa_flags = SA_RESTART};
+    disarmed_pid = getpid();
+    const struct sigaction disarmed = {.sa_handler = ignore_in_this_process,
+                                       .sa_flags = SA_RESTART};
     const sigset_t all = all_but_crashes();
     for (int number = 1; number < NSIG; number++) {
         struct sigaction action;
         if (sigismember(&all, number) != 1 || sigaction(number, NULL, &action) != 0)
             continue;
-        if (action.sa_handler != SIG_DFL && action.sa_handler != SIG_IGN)
+        bool asks_to_exit =
+            number == SIGHUP || number == SIGINT || number == SIGQUIT || number == SIGTERM;
+        if (action.sa_handler != SIG_IGN && (action.sa_handler != SIG_DFL || asks_to_exit))
             sigaction(number, &disarmed, NULL);
     }
 }

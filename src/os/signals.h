@@ -21,7 +21,8 @@ void zn_signals_block_all(sigset_t *before);
 bool zn_signals_block_xfsz(void);
 void zn_signals_discard_xfsz(bool was_blocked);
 
-/* For a child of the library: the program's handlers no longer run, except those of a crash. */
+/* For a child of the library. It ignores the signals that ask a process group to exit, and those
+ * that the program handles, except for a crash. */
 void zn_signals_disarm_handlers(void);
 
 #endif

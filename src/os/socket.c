@@ -3,14 +3,20 @@
 
 #include <linux/tcp.h>
 #include <sys/ioctl.h>
-#include <unistd.h>
+
+#include "os/fork.h"
+#include "os/poller.h"
 
 int zn_socket_open(int family)
 {
-    return socket(family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    zn_fork_lock();
+    int fd = socket(family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    zn_fd_set_clofork(fd, true);
+    zn_fork_unlock();
+    return fd;
 }
 
-void zn_socket_close(int fd) { close(fd); }
+void zn_socket_close(int fd) { zn_fd_close(&fd); }
 
 void zn_socket_option(int fd, int level, int name, int value)
 {
@@ -27,7 +33,11 @@ int zn_socket_listen(int fd, const union zn_address *at, int backlog)
 int zn_socket_accept(int fd, union zn_address *from)
 {
     socklen_t bytes = sizeof *from;
-    return accept4(fd, &from->any, &bytes, SOCK_NONBLOCK | SOCK_CLOEXEC);
+    zn_fork_lock();
+    int accepted = accept4(fd, &from->any, &bytes, SOCK_NONBLOCK | SOCK_CLOEXEC);
+    zn_fd_set_clofork(accepted, true);
+    zn_fork_unlock();
+    return accepted;
 }
 
 int zn_socket_connect(int fd, const union zn_address *to)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * TCP sockets. Each function is the system call that its name or comment says, with that call's
- * result and errno. No socket blocks, raises SIGPIPE, or survives exec.
+ * result and errno. No socket blocks, raises SIGPIPE, or survives exec or fork.
  */
 #ifndef ZN_OS_SOCKET_H
 #define ZN_OS_SOCKET_H

@@ -7,8 +7,9 @@
 #include <limits.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
-#include <unistd.h>
 
+#include "os/fork.h"
+#include "os/poller.h"
 #include "os/signals.h"
 
 struct zn_uring {
@@ -37,14 +38,28 @@ static bool can_write(struct io_uring *uring)
     return is_supported;
 }
 
+/* A mapping would keep the ring alive in a child, like a descriptor. */
+static bool open_descriptors(struct zn_uring *r, unsigned entries)
+{
+    zn_fork_lock();
+    bool has_ring = init(&r->uring, entries) == 0;
+    if (has_ring) {
+        io_uring_ring_dontfork(&r->uring);
+        zn_fd_set_clofork(r->uring.ring_fd, true);
+        r->completed_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
+        zn_fd_set_clofork(r->completed_fd, true);
+    }
+    zn_fork_unlock();
+    return has_ring;
+}
+
 struct zn_uring *zn_uring_open(unsigned writes_max)
 {
     struct zn_uring *r = calloc(1, sizeof *r);
-    if (!r || init(&r->uring, writes_max) != 0) {
+    if (!r || !open_descriptors(r, writes_max)) {
         free(r);
         return NULL;
     }
-    r->completed_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     if (r->completed_fd < 0 || !can_write(&r->uring) ||
         io_uring_register_eventfd(&r->uring, r->completed_fd) != 0)
         zn_uring_close(&r);
@@ -115,8 +130,10 @@ void zn_uring_close(struct zn_uring **ring)
     if (!r)
         return;
     *ring = NULL;
+    zn_fork_delay();
+    zn_fd_set_clofork(r->uring.ring_fd, false);
     io_uring_queue_exit(&r->uring);
-    if (r->completed_fd >= 0)
-        close(r->completed_fd);
+    zn_fork_resume();
+    zn_fd_close(&r->completed_fd);
     free(r);
 }

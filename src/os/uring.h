@@ -33,7 +33,7 @@ void *zn_uring_take(struct zn_uring *ring, int *result);
  * to any thread but the owner. */
 bool zn_uring_wait(struct zn_uring *ring);
 
-/* Sets *ring to NULL, which it may be. Any thread once the owner is done, or a child of fork().
+/* Sets *ring to NULL, which it may be. Any thread once the owner is done.
  * Writes in flight go on, and read their data. */
 void zn_uring_close(struct zn_uring **ring);
 

@@ -167,10 +167,8 @@ static bool detach(struct zmqnet_raft *group)
 void zn_group_close(struct zmqnet_raft *group)
 {
     assert(group->groups);
-    if (!group->has_no_threads && zn_node_is_inherited(group->node)) {
-        zn_groups_forget_group(group);
-        return;
-    }
+    if (!group->has_no_threads && zn_node_is_inherited(group->node))
+        return; /* as in zmqnet_close() */
     if (!group->has_no_threads && detach(group))
         zn_groups_release(group);
     if (atomic_fetch_sub(&group->owners_n, 1) == 1)

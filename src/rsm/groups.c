@@ -2,7 +2,6 @@
 #include "rsm/groups.h"
 
 #include <assert.h>
-#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -199,14 +198,6 @@ void zn_groups_free_group(struct zmqnet_raft *group)
     free(group);
 }
 
-void zn_groups_forget_group(struct zmqnet_raft *group)
-{
-    zn_wal_forget(&group->wal);
-    zn_datadir_forget(&group->dir);
-    group->has_no_threads = true;
-    group->owners_n = INT_MAX;
-}
-
 static void on_close(void *arg)
 {
     struct zn_groups *groups = arg;
@@ -225,15 +216,21 @@ static void on_free(void *arg)
     free(groups);
 }
 
-static void on_forget(void *arg)
+/* ---- the beginning ---- */
+
+/* These are all the descriptors of a log that has yet to run. */
+static void set_clofork(const struct zmqnet_raft *group, bool clofork)
 {
-    struct zn_groups *groups = arg;
-    for (int i = 0; i < groups->n; i++)
-        zn_groups_forget_group(groups->all[i]);
-    zn_wal_ring_close(&groups->wal_ring);
+    zn_datadir_set_clofork(&group->dir, clofork);
+    zn_wal_set_clofork(&group->wal, clofork);
 }
 
-/* ---- the beginning ---- */
+static void on_close_on_fork(void *arg)
+{
+    const struct zn_groups *groups = arg;
+    for (int i = 0; i < groups->n; i++)
+        set_clofork(groups->all[i], true);
+}
 
 struct zn_groups *zn_groups_of(zmqnet_node *node)
 {
@@ -277,7 +274,7 @@ static int open_module(zmqnet_node *node, zmqnet_handler on_request)
         .drain = on_drain,
         .close = on_close,
         .free = on_free,
-        .forget = on_forget,
+        .close_on_fork = on_close_on_fork,
     };
     *zn_node_module(node) = &groups->module;
     return 0;
@@ -298,5 +295,6 @@ int zn_groups_add(struct zmqnet_raft *group, zmqnet_handler on_request)
         return ZMQNET_EFULL;
     group->groups = groups;
     groups->all[groups->n++] = group;
+    set_clofork(group, false); /* the program may yet become a daemon */
     return 0;
 }

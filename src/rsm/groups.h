@@ -35,9 +35,6 @@ struct zmqnet_raft *zn_groups_find(const struct zn_groups *groups, const char *n
 void zn_groups_release(struct zmqnet_raft *group);
 /* After that. */
 void zn_groups_free_group(struct zmqnet_raft *group);
-/* Instead of both, in a child of fork(): closes descriptors. The memory stays, since another thread
- * of the parent may have been changing it. */
-void zn_groups_forget_group(struct zmqnet_raft *group);
 
 /* Before the node runs: the group gets its turns from now on. The first one opens the channel of
  * clients, whose handler gets the struct zn_groups. Returns 0, ZMQNET_ESTATE (the node runs, or has

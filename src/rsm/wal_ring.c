@@ -49,7 +49,5 @@ void zn_wal_ring_drain(struct zn_wal_ring *ring)
     ZN_SOMETIMES(ring->writes_n > 0, "the loop ends during a write of the ring");
     if (ring->uring && zn_uring_wait(ring->uring))
         ring->writes_n = 0;
-    zn_wal_ring_close(ring);
+    zn_uring_close(&ring->uring);
 }
-
-void zn_wal_ring_close(struct zn_wal_ring *ring) { zn_uring_close(&ring->uring); }

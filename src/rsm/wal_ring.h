@@ -32,7 +32,5 @@ void *zn_wal_ring_take_completed(struct zn_wal_ring *ring, int *result);
 /* In the loop's thread, after its end: waits for the writes in flight, discards their results,
  * and closes the ring. If waiting fails, writes_n stays as it is. */
 void zn_wal_ring_drain(struct zn_wal_ring *ring);
-/* In a child of fork(), whose parent goes on writing. */
-void zn_wal_ring_close(struct zn_wal_ring *ring);
 
 #endif

@@ -12,6 +12,7 @@
 #include "os/clock.h"
 #include "os/entropy.h"
 #include "os/file.h"
+#include "os/fork.h"
 #include "os/fs.h"
 #include "storage/names.h"
 
@@ -152,15 +153,16 @@ int zn_datadir_open(struct zn_datadir *dir, const char *path, const char *replic
     return 0;
 }
 
-void zn_datadir_forget(struct zn_datadir *dir)
+void zn_datadir_set_clofork(const struct zn_datadir *dir, bool clofork)
 {
-    zn_fs_close(&dir->lock_fd);
-    zn_fs_close(&dir->fd);
+    zn_fd_set_clofork(dir->lock_fd, clofork);
+    zn_fd_set_clofork(dir->fd, clofork);
 }
 
 void zn_datadir_close(struct zn_datadir *dir)
 {
-    zn_datadir_forget(dir);
+    zn_fs_close(&dir->lock_fd);
+    zn_fs_close(&dir->fd);
     zn_raft_command_drop(&dir->manifest.origin.members);
 }
 

@@ -57,8 +57,8 @@ struct zn_datadir {
 int zn_datadir_open(struct zn_datadir *dir, const char *path, const char *replica, const char *log,
                     struct zn_fault *fault);
 void zn_datadir_close(struct zn_datadir *dir);
-/* In a child of fork(): closes the descriptors, one of which holds the lock, and nothing else. */
-void zn_datadir_forget(struct zn_datadir *dir);
+/* Whether a child of fork() closes the descriptors, as by default. One of them holds the lock. */
+void zn_datadir_set_clofork(const struct zn_datadir *dir, bool clofork);
 
 /* Makes a changed copy of dir->manifest durable. After an error, dir->manifest is as before.
  * If the directory was removed, and an empty one has taken its place, `fd` becomes that one. */

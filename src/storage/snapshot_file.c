@@ -12,6 +12,7 @@
 #include "base/names.h"
 #include "os/clock.h"
 #include "os/entropy.h"
+#include "os/fork.h"
 #include "storage/header.h"
 #include "zmqnet_raft.h"
 
@@ -121,6 +122,9 @@ static void write_block(struct zn_snapshot_writer *w)
 static ssize_t stream_write(void *arg, const char *data, size_t bytes)
 {
     struct zn_snapshot_writer *w = arg;
+    /* exit() flushes the stream in a child of the program, where `fd` may be another file. */
+    if (w->generation != zn_fork_generation())
+        w->error = EBADF;
     for (size_t done = 0; done < bytes && w->error == 0;) {
         if (w->block_n == BLOCK_DATA_BYTES)
             write_block(w);
@@ -177,6 +181,7 @@ static void write_label(struct zn_snapshot_writer *w, const struct zn_snapshot_l
 
 int zn_snapshot_write(struct zn_snapshot_writer *w, const struct zn_snapshot_contents *contents)
 {
+    w->generation = zn_fork_generation();
     write_section(w, 0, contents->members->body, contents->members->bytes);
     write_label(w, &contents->label);
     if (contents->unapplied && contents->unapplied->n > 0)

@@ -69,12 +69,13 @@ int zn_snapshot_check_chunk(struct zn_snapshot_check *check, const uint8_t *chun
 
 struct zn_snapshot_writer {
     int fd;
-    FILE *stream;      /* takes the payload; NULL: the writer is closed */
-    uint8_t *block;    /* the one at `offset`, and after it the buffer of the stream */
-    size_t block_n;    /* bytes in it */
-    uint64_t offset;   /* all before is written */
-    uint64_t checksum; /* of the block before */
-    int error;         /* the errno of the first failure; nothing is written after it */
+    FILE *stream;        /* takes the payload; NULL: the writer is closed */
+    uint8_t *block;      /* the one at `offset`, and after it the buffer of the stream */
+    size_t block_n;      /* bytes in it */
+    uint64_t offset;     /* all before is written */
+    uint64_t checksum;   /* of the block before */
+    int error;           /* the errno of the first failure; nothing is written after it */
+    unsigned generation; /* of the process that writes */
 };
 
 /* Creates the unfinished snapshot in a directory. The writer must not move. */

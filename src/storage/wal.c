@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/simulation.h"
+#include "os/fork.h"
 
 /* After a start each segment is twice as long as the one before, up to a fraction of the disk. Only
  * a segment for one long record is longer. */
@@ -245,15 +246,16 @@ int zn_wal_finish(const struct zn_wal *wal, struct zn_datadir *dir, struct zn_fa
     return rc;
 }
 
-void zn_wal_forget(struct zn_wal *wal)
+void zn_wal_set_clofork(const struct zn_wal *wal, bool clofork)
 {
-    zn_fs_close(&wal->current.fd);
-    zn_fs_close(&wal->next.fd);
+    zn_fd_set_clofork(wal->current.fd, clofork);
+    zn_fd_set_clofork(wal->next.fd, clofork);
 }
 
 void zn_wal_close(struct zn_wal *wal)
 {
-    zn_wal_forget(wal);
+    zn_fs_close(&wal->current.fd);
+    zn_fs_close(&wal->next.fd);
     free(wal->closed);
     *wal = ZN_WAL_CLOSED;
 }

@@ -49,8 +49,8 @@ int zn_wal_recover(struct zn_wal *wal, struct zn_datadir *dir, const struct zn_r
  * corrupt record for a torn one. No append may follow. */
 int zn_wal_finish(const struct zn_wal *wal, struct zn_datadir *dir, struct zn_fault *fault);
 void zn_wal_close(struct zn_wal *wal);
-/* In a child of fork(): closes the descriptors, and nothing else. */
-void zn_wal_forget(struct zn_wal *wal);
+/* Whether a child of fork() closes the descriptors that are open now, as by default. */
+void zn_wal_set_clofork(const struct zn_wal *wal, bool clofork);
 
 /* ---- appending ---- */
 

@@ -173,7 +173,7 @@ void zn_conn_clear_readable(struct zn_transport *t, struct zn_conn *c)
 void zn_conn_close(struct zn_transport *t, struct zn_conn *c)
 {
     assert(c->state != ZN_CONN_FREE);
-    /* close() is not enough: a child of fork() may hold the connection open. */
+    /* close() is not enough: a child that has just been forked may still hold the connection. */
     zn_poller_control(t->epoll_fd, EPOLL_CTL_DEL, c->fd, NULL);
     zn_socket_close(c->fd);
     zn_timer_clear(&t->timers, &c->timer);

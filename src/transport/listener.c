@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/errors.h"
+#include "os/fork.h"
 #include "os/poller.h"
 #include "os/socket.h"
 #include "transport/connection.h"
@@ -131,8 +132,13 @@ void zn_listener_change(struct zn_transport *t)
     zn_listener_close(t);
     t->listeners = t->next;
     t->next = (struct zn_listeners){0};
-    if (t->epoll_fd >= 0)
+    if (t->epoll_fd >= 0) {
         zn_listener_watch(t, true);
+        return;
+    }
+    /* The program may yet become a daemon. */
+    for (int i = 0; i < t->listeners.n; i++)
+        zn_fd_set_clofork(t->listeners.fds[i], false);
 }
 
 /* The port is shared only here: otherwise a second replica could start at the port of a running

@@ -8,6 +8,7 @@
 
 #include "base/errors.h"
 #include "os/clock.h"
+#include "os/fork.h"
 #include "os/poller.h"
 #include "os/socket.h"
 #include "transport/connection.h"
@@ -82,21 +83,10 @@ void zn_transport_close(struct zn_transport **out)
     free(t);
 }
 
-void zn_transport_forget(struct zn_transport **out)
+void zn_transport_close_on_fork(struct zn_transport *t)
 {
-    struct zn_transport *t = *out;
-    if (!t)
-        return;
-    for (uint32_t i = 0; i < t->slots_used; i++)
-        if (t->conns[i].state != ZN_CONN_FREE)
-            zn_socket_close(t->conns[i].fd);
-    for (int i = 0; i < ZN_REPLICAS_MAX; i++) {
-        zn_fd_close(&t->dialers[i].lookup_fd);
-        zn_mtu_probe_close(&t->dialers[i].probe);
-    }
-    while (t->listeners.n > 0)
-        zn_socket_close(t->listeners.fds[--t->listeners.n]);
-    *out = NULL;
+    for (int i = 0; i < t->listeners.n; i++)
+        zn_fd_set_clofork(t->listeners.fds[i], true);
 }
 
 int zn_transport_open(const struct zn_transport_config *config, struct zn_transport **out,

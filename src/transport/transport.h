@@ -65,9 +65,8 @@ bool zn_transport_is_local(const struct zn_transport *t);
 int zn_transport_begin(struct zn_transport *t, int epoll_fd);
 /* Sends as much as the kernel takes at once, closes all connections, and frees everything. */
 void zn_transport_close(struct zn_transport **t);
-/* For a child of fork(), which shares connections and epoll with its parent: only closes the
- * descriptors. */
-void zn_transport_forget(struct zn_transport **t);
+/* Until this call, a child of fork() inherits the listeners. */
+void zn_transport_close_on_fork(struct zn_transport *t);
 
 /* Dial this peer, repeatedly until the event DIALLED. `at_once`: begin a new round now,
  * unless the last round is less than 100 ms old. Otherwise the call has no effect during

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: MIT */
-/* os/process.h. Simulated processes share one address space, so none can fork: a simulated program
- * saves its state with `save_begin`. */
+/* os/process.h and os/fork.h. Simulated processes share one address space, so none can fork: a
+ * simulated program saves its state with `save_begin`. */
 #include <assert.h>
 #include <errno.h>
 #include <stddef.h>
 
+#include "os/fork.h"
 #include "os/process.h"
 
 int zn_process_start(struct zn_process **process, int (*run)(void *arg), void *arg, int keep_fd)
@@ -30,3 +31,11 @@ bool zn_process_has_exited(const struct zn_process *process, int *status)
 }
 
 void zn_process_close(struct zn_process **process) { assert(!*process); }
+
+unsigned zn_fork_generation(void) { return 1; }
+
+void zn_fd_set_clofork(int fd, bool clofork)
+{
+    (void)fd;
+    (void)clofork;
+}
