@@ -7,7 +7,7 @@ test_inc = [inc, include_directories('.', 'unit')]
 
 unit_tests = {
   'base': ['abi', 'blob', 'errors', 'fair_queue', 'heap', 'histogram', 'id', 'index', 'key', 'list', 'nearest', 'parse'],
-  'os': ['address', 'file', 'rand', 'process', 'thread'],
+  'os': ['address', 'file', 'fork', 'rand', 'process', 'thread'],
   'config': ['peers', 'revoked'],
   'wire': ['wire', 'wire_bad', 'wire_limits'],
   'mesh': ['failure_detector', 'mesh_calls', 'mesh_many', 'mesh_members', 'mesh_rare', 'mesh_rights', 'mesh_serve'],

@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: MIT
 """clients/python and clients/node: programs as users write them, with the library of this build."""
 
+import contextlib
 import json
 import re
 import shlex
+import signal
 import sys
 
 import built
@@ -193,6 +195,52 @@ def test_mistakes(seen):
         assert proc.wait() == 0, proc.err.text()
         proc.out.finish(), proc.err.finish()
         assert re.search(said, proc.out.text() + proc.err.text(), re.S), proc.out.text() + proc.err.text()
+
+
+JOBS = {python: """
+import queue, subprocess
+jobs = queue.Queue()
+with alpha(state=state(), on_leadership=lambda term: term and jobs.put(subprocess.Popen("cat", stdin=subprocess.PIPE))):
+    job = jobs.get()
+    job.terminate(), job.stdin.close()
+    print(job.wait() == -15)
+""", node: """
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+const replica = alpha({ state: state() });
+await once(replica, "leadership");
+const job = spawn("cat");
+job.kill(), job.stdin.end();
+console.log((await once(job, "exit"))[1] === "SIGTERM");
+await replica.close();
+"""}
+
+
+@pytest.mark.parametrize("start", JOBS)
+def test_a_job_of_the_leader_can_be_terminated(start):
+    with Mesh(1, run=0) as mesh:
+        proc = start(mesh, PREAMBLES[start] + JOBS[start])
+        assert proc.wait(30) == 0 and proc.out.text().lower() == "true"
+
+
+def test_a_replica_restarts_beside_the_workers_of_its_predecessor():
+    program = PREAMBLES[python] + """
+with alpha(state=state(), http=sys.argv[1]) as replica:
+    replica.append("x", timeout=20)
+    if os.fork() == 0:
+        print("worker", flush=True)
+    os.read(0, 1)
+    os._exit(0)
+"""
+    address = f"127.0.0.1:{ports.take(1)[0]}"
+    with Mesh(1, run=0) as mesh, contextlib.ExitStack() as workers:
+        for _ in range(2):
+            proc = python(mesh, program, address)
+            workers.callback(proc.close_stdin)
+            wait_until(lambda: proc.out.all() or proc.code is not None, 30, "the worker")
+            assert proc.code is None, proc.err.text()
+            proc.signal(signal.SIGKILL)
+            wait_until(lambda: proc.code is not None, 10, "the end of the replica")
 
 
 def test_threads_loops_and_processes_share_a_client():

@@ -12,7 +12,7 @@ _scratch = tempfile.TemporaryDirectory(prefix="zmqnet-test-bin-")
 
 
 @functools.cache
-def program(source, root=env.ROOT, build=env.BUILD):
+def program(source, root=env.ROOT, build=env.BUILD, libraries=()):
     """Compile tests/support/SOURCE once per session; returns the path of the program. root, build: the
     directories of the library."""
     source = pathlib.Path(__file__).parent / source
@@ -20,7 +20,7 @@ def program(source, root=env.ROOT, build=env.BUILD):
     flags = [f"-fsanitize={env.sanitizers()}"] if env.sanitizers() else []
     subprocess.run(["cc", "-std=gnu11", *env.warnings(), "-g", *flags,
                     f"-I{root / 'include'}", source, "-o", out, f"-L{build}", f"-L{build / 'src'}",
-                    f"-Wl,-rpath,{build}:{build / 'src'}", "-lzmqnet"], check=True)
+                    f"-Wl,-rpath,{build}:{build / 'src'}", *libraries, "-lzmqnet"], check=True)
     return out
 
 

@@ -2,6 +2,10 @@
 /* Nodes and fork(): a replica belongs to the process that starts it, and a client works in every process. */
 #include "unit.h"
 
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
 #include "api_driver.h"
 
 static void broadcast_is_acked(int i)
@@ -108,6 +112,29 @@ MESH(test_client_works_in_each_process)
         assert_int_equal(in_child(use_client), 0);
     assert_int_equal(use_client(), 0);
     AWAIT(seats[ALPHA].handled == 12 && seats[BRAVO].handled == 12 && seats[CHARLIE].handled == 12);
+}
+
+#define REUSED_END 200
+
+static int use_client_beside_own_files(void)
+{
+    for (int fd = 3; fd < REUSED_END; fd++)
+        close(fd);
+    for (int fd = 3; fd < REUSED_END; fd++)
+        if (open("/", O_RDONLY) != fd)
+            return 1;
+    int wrong = use_client();
+    struct stat file;
+    for (int fd = 3; fd < REUSED_END; fd++)
+        wrong += fstat(fd, &file) != 0 || !S_ISDIR(file.st_mode);
+    return wrong;
+}
+
+MESH(test_client_in_a_child_spares_reused_numbers)
+{
+    skip_if_sanitized();
+    client_start(NULL);
+    assert_int_equal(in_child(use_client_beside_own_files), 0);
 }
 
 static int start_client(void) { return zmqnet_start(outsider.node) == 0 ? use_client() : 1; }

@@ -85,6 +85,33 @@ TEST(signals_for_the_group_spare_the_child)
     assert_int_equal(status_of(raise_signal, &(int){SIGTERM}, -1), 0);
 }
 
+static void exit_with_number(int number) { _exit(number); }
+
+TEST(only_the_handlers_of_a_crash_run_in_the_child)
+{
+    signal(SIGUSR1, exit_with_number);
+    signal(SIGTRAP, exit_with_number);
+    assert_int_equal(status_of(raise_signal, &(int){SIGUSR1}, -1), 0);
+    assert_int_equal(status_of(raise_signal, &(int){SIGTRAP}, -1), SIGTRAP);
+    signal(SIGUSR1, SIG_DFL);
+    signal(SIGTRAP, SIG_DFL);
+}
+
+static int raise_in_own_child(void *number)
+{
+    int status = 0;
+    pid_t pid = fork();
+    if (pid == 0)
+        _exit(raise_signal(number));
+    waitpid(pid, &status, 0);
+    return WTERMSIG(status);
+}
+
+TEST(the_child_can_terminate_its_own_children)
+{
+    assert_int_equal(status_of(raise_in_own_child, &(int){SIGTERM}, -1), SIGTERM);
+}
+
 TEST(close_kills_and_reaps)
 {
     alarm(DEADLINE_S);

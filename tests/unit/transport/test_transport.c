@@ -502,17 +502,14 @@ CASE(test_listen_fails)
 
 /* ---- the process ---- */
 
-/* A child that closes what it has inherited does the parent no harm. */
+/* A child, in which fork() closes the connections, does the parent no harm. */
 CASE(test_fork)
 {
     struct host *a = pair(), *b = a + 1;
     int status;
     pid_t pid = fork();
-    if (pid == 0) {
-        zn_transport_forget(&a->t);
-        zn_transport_forget(&b->t);
+    if (pid == 0)
         _exit(0);
-    }
     assert_int_equal(waitpid(pid, &status, 0), pid);
     assert_int_equal(status, 0);
     say(a, a->last, "still here");
