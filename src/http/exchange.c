@@ -33,7 +33,9 @@ static enum MHD_Result respond(struct zn_http_exchange *x, unsigned status, cons
     MHD_add_response_header(r, "X-Content-Type-Options", "nosniff");
     if (status == MHD_HTTP_UNAUTHORIZED)
         MHD_add_response_header(r, "WWW-Authenticate", "Basic realm=\"zmqnet\", charset=\"UTF-8\"");
-    if (status == MHD_HTTP_METHOD_NOT_ALLOWED)
+    if (x->route != NULL && x->route->is_public)
+        MHD_add_response_header(r, "Allow", "GET, HEAD, OPTIONS");
+    else if (x->route != NULL && status == MHD_HTTP_METHOD_NOT_ALLOWED)
         MHD_add_response_header(r, "Allow", x->route->method);
     if (status == MHD_HTTP_SERVICE_UNAVAILABLE)
         MHD_add_response_header(r, "Retry-After", "1");

@@ -62,13 +62,14 @@ struct zn_http_exchange {
 
 struct zn_http_route {
     const char *path, *method;
-    bool is_public;    /* exempt from the token and from origin checks */
+    bool is_public;    /* a health check: exempt from the token and from origin checks */
     bool needs_status; /* the handler reads x->status */
     enum MHD_Result (*handler)(struct zn_http_exchange *x);
 };
 
 /* NULL: there is nothing at this path. */
-const struct zn_http_route *zn_http_route_find(const char *path);
+const struct zn_http_route *zn_http_route_find(const char *method, const char *path);
+bool zn_http_route_allows(const struct zn_http_route *route, const char *method);
 /* Run the handler of a fully received request. */
 enum MHD_Result zn_http_dispatch(struct zn_http_exchange *x);
 /* The value of a header of the request; NULL: missing. */

@@ -113,12 +113,22 @@ static const struct zn_http_route routes[] = {
     {"/readyz", "GET", .handler = handle_readyz, .needs_status = true, .is_public = true},
 };
 
-const struct zn_http_route *zn_http_route_find(const char *path)
+const struct zn_http_route *zn_http_route_find(const char *method, const char *path)
 {
+    /* A health check without a path of its own, like HAProxy's bare `option httpchk`. */
+    if (strcmp(method, "OPTIONS") == 0 && (strcmp(path, "/") == 0 || strcmp(path, "*") == 0))
+        path = "/readyz";
     for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++)
         if (strcmp(routes[i].path, path) == 0)
             return &routes[i];
     return NULL;
+}
+
+bool zn_http_route_allows(const struct zn_http_route *route, const char *method)
+{
+    if (strcmp(method, "OPTIONS") == 0)
+        return route->is_public;
+    return strcmp(route->method, strcmp(method, "HEAD") == 0 ? "GET" : method) == 0;
 }
 
 enum MHD_Result zn_http_dispatch(struct zn_http_exchange *x)

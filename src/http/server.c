@@ -61,7 +61,7 @@ static enum MHD_Result on_headers(struct zmqnet_http *h, struct zn_http_exchange
                                   const char *path, const char *method)
 {
     uint64_t bytes = 0;
-    x->route = zn_http_route_find(path);
+    x->route = zn_http_route_find(method, path);
     if (x->route == NULL)
         return zn_http_respond_line(
             x, MHD_HTTP_NOT_FOUND,
@@ -78,8 +78,7 @@ static enum MHD_Result on_headers(struct zmqnet_http *h, struct zn_http_exchange
                 x, MHD_HTTP_UNAUTHORIZED,
                 "this needs the token of the replica: Authorization: Bearer TOKEN");
     }
-    bool head = strcmp(method, "HEAD") == 0 && strcmp(x->route->method, "GET") == 0;
-    if (strcmp(method, x->route->method) != 0 && !head)
+    if (!zn_http_route_allows(x->route, method))
         return zn_http_respond_line(x, MHD_HTTP_METHOD_NOT_ALLOWED,
                                     "another method is needed: see Allow");
     const char *length = zn_http_header(x, "Content-Length");

@@ -125,6 +125,24 @@ def test_send_with_wrong_arguments():
         assert not mesh.deliveries("alpha")
 
 
+def test_health_checks_of_haproxy(token):
+    """`option httpchk [PATH]` sends OPTIONS in HTTP/1.0, without a header."""
+    def check(path):
+        with socket.create_connection(("localhost", web.port["alpha"])) as connection:
+            connection.sendall(f"OPTIONS {path} HTTP/1.0\r\n\r\n".encode())
+            return int(connection.makefile().read().split()[1])
+
+    with Mesh(2, run=0) as mesh:
+        web = Web(mesh)
+        web.start("alpha", args=("--http-token", token))
+        assert [check(path) for path in ("/livez", "/readyz", "/", "*")] == [200, 503, 503, 503]
+        mesh.start("bravo")
+        wait_until(lambda: {check(path) for path in ("/readyz", "/", "*")} == {200}, 20, "alpha is ready")
+        assert [check(path) for path in ("/send", "/status", "/nothing")] == [401, 401, 404]
+        assert web.open("alpha", "OPTIONS", "/send", headers={"Authorization": f"Bearer {TOKEN}"}).status == 405
+        assert web.post("alpha", "/readyz", "").headers["Allow"] == "GET, HEAD, OPTIONS"
+
+
 def test_streaming_receipt():
     """With this Accept there is a line for each delivery as soon as it is settled."""
     with mesh_with_web("alpha", obedient=("bravo",)) as (mesh, web):
