@@ -10,6 +10,7 @@
  * a retry adds nothing twice. A replica that is down misses numbers for good. The receipt names
  * such replicas, and a real service would repair them.
  */
+#include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -59,6 +60,7 @@ int main(int argc, char **argv)
         fprintf(stderr, "use: counter PEERS NAME\n");
         return 2;
     }
+    signal(SIGPIPE, SIG_IGN); /* a replica outlives the reader of its output */
     struct zmqnet_options options = {.name = argv[2], .handler = add};
     int rc = zmqnet_peers_load(argv[1], &peers, &diag, 1, NULL);
     if (rc == 0)

@@ -10,6 +10,7 @@
  * once. At the end of the input the node finishes all open broadcasts, and the program exits.
  */
 #include <errno.h>
+#include <signal.h>
 #include <stdio.h>
 #include <sys/epoll.h>
 #include <unistd.h>
@@ -89,6 +90,7 @@ int main(int argc, char **argv)
         fprintf(stderr, "use: embed PEERS NAME\n");
         return 2;
     }
+    signal(SIGPIPE, SIG_IGN); /* a replica outlives the reader of its output */
     setvbuf(stdout, NULL, _IOLBF, 0);
     int loop = epoll_create1(EPOLL_CLOEXEC);
     struct zmqnet_options options = {.name = argv[2], .handler = deliver};

@@ -8,6 +8,7 @@
  * The program adds each number from its input, and prints the sum. An empty line only reads it.
  */
 #include <errno.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -111,6 +112,7 @@ int main(int argc, char **argv)
         fprintf(stderr, "use: log_counter PEERS NAME DATA_DIR\n");
         return 2;
     }
+    signal(SIGPIPE, SIG_IGN); /* a replica outlives the reader of its output */
     struct counter counter = {0};
     const struct zmqnet_options options = {.name = argv[2]};
     const struct zmqnet_raft_options log = {

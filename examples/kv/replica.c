@@ -25,6 +25,7 @@ int main(int argc, char **argv)
         fprintf(stderr, "use: kv-replica PEERS NAME DATA_DIR [BACKUP]\n");
         return 2;
     }
+    signal(SIGPIPE, SIG_IGN); /* a replica outlives the reader of its output */
     struct store *store = store_new(HISTORY_MAX);
     /* After `zmqnet reload` the replica reads the peers file again, and the members of the log
      * follow it. */

@@ -27,6 +27,7 @@ int main(int argc, char **argv)
         fprintf(stderr, "use: locks-replica PEERS NAME DATA_DIR\n");
         return 2;
     }
+    signal(SIGPIPE, SIG_IGN); /* a replica outlives the reader of its output */
     /* Before there are threads; sigtimedwait() takes them. */
     sigset_t stop_signals;
     sigemptyset(&stop_signals);

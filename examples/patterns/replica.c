@@ -3,6 +3,7 @@
 #include "patterns.h"
 
 #include <errno.h>
+#include <signal.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,6 +21,7 @@ int64_t clock_us(void)
 
 void say_ready(const struct mesh *mesh)
 {
+    signal(SIGPIPE, SIG_IGN);         /* a replica outlives the reader of its output */
     setvbuf(stdout, NULL, _IOLBF, 0); /* Flush each line, also into a pipe. */
     printf("ready %s\n", mesh->replicas[mesh->self].name);
 }

@@ -6,6 +6,7 @@
  * reads the database of this replica, once it has everything that was acknowledged before,
  * anywhere.
  */
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -70,6 +71,7 @@ int main(int argc, char **argv)
         fprintf(stderr, "use: sqlite-replica PEERS NAME DATA_DIR [BACKUP]\n");
         return 2;
     }
+    signal(SIGPIPE, SIG_IGN); /* a replica outlives the reader of its output */
     mkdir(argv[3], 0700);
     snprintf(log_dir, sizeof log_dir, "%s/log", argv[3]);
     struct database *database = database_open(argv[3]);

@@ -6,6 +6,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "os/poller.h"
+
 static int output_error; /* an errno; 0: everything was written */
 
 void zn_output_init(void)
@@ -14,6 +16,7 @@ void zn_output_init(void)
         if (fcntl(fd, F_GETFD) < 0)
             (void)!open("/dev/null", fd == 0 ? O_WRONLY : O_RDONLY);
     signal(SIGPIPE, SIG_IGN);
+    signal(SIGXFSZ, SIG_IGN);
 }
 
 void zn_output_failed(int error)
@@ -43,6 +46,8 @@ static void write_all(const struct zn_text *t)
         ssize_t n = write(STDOUT_FILENO, t->bytes + done, t->n - done);
         if (n >= 0)
             done += (size_t)n;
+        else if (errno == EAGAIN) /* whoever shares the pipe can make it non-blocking */
+            zn_poll_writable(STDOUT_FILENO);
         else if (errno != EINTR)
             zn_output_failed(errno);
     }
@@ -88,8 +93,13 @@ void zn_output_line(struct zn_text *out, const char *format, va_list args)
 
 void zn_output_stderr(struct zn_text *t)
 {
-    if (t->n > 0)
-        (void)!write(STDERR_FILENO, t->bytes, t->n);
+    for (size_t done = 0; done < t->n;) {
+        ssize_t n = write(STDERR_FILENO, t->bytes + done, t->n - done);
+        if (n > 0)
+            done += (size_t)n;
+        else if (n == 0 || errno != EINTR)
+            break;
+    }
     zn_text_free(t);
 }
 

@@ -9,7 +9,7 @@
 #include "format/text.h"
 
 /* Open descriptors 0, 1 and 2 if they are closed, so that no socket takes their numbers. Reading or
- * writing such a descriptor still fails with EBADF. Ignores SIGPIPE. */
+ * writing such a descriptor still fails with EBADF. Ignores SIGPIPE and SIGXFSZ. */
 void zn_output_init(void);
 /* Write the text to standard output and free the text. Writes nothing after a failure. */
 void zn_output_text(struct zn_text *t);

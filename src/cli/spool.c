@@ -2,10 +2,11 @@
 /*
  * Output that never waits for the reader: a bounded buffer, and a thread that writes it.
  *
- * A slow reader loses whole lines beyond ZN_SPOOL_MAX, and lost lines are counted. After a write
- * error all output is dropped. At the end a slow reader gets the whole buffer, so no speed of the
- * reader or of the machine decides which lines are printed. Only a reader that takes nothing at all
- * ends the wait, or a signal.
+ * A slow reader loses whole lines beyond ZN_SPOOL_MAX, and lost lines are counted. A failed write
+ * is retried, so a full disk, or a FIFO between two readers, is just a slow reader. Only a hang-up
+ * is final. At the end a slow reader gets the whole buffer, so no speed of the reader or of the
+ * machine decides which lines are printed. Only a reader that takes nothing at all ends the wait,
+ * or a signal.
  */
 #include "cli/spool.h"
 
@@ -14,19 +15,27 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
+#include <poll.h>
+#include <string.h>
 #include <sys/eventfd.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/vfs.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "cli/output.h"
 #include "os/clock.h"
+#include "os/poller.h"
 #include "os/thread.h"
 
 /* Closing gives up after this many consecutive waits without progress. A pause of the whole machine
  * uses up only one. */
 #define STALLS_MAX 10
 #define STALL_US (100 * ZN_MS)
+#define RETRY_MS 50 /* no event says that a disk has space again, or a FIFO a reader */
+
+#define PIPEFS_MAGIC 0x50495045 /* statfs(2): the file system of unnamed pipes */
 
 static void fail(struct zn_spool *s, int error)
 {
@@ -34,23 +43,64 @@ static void fail(struct zn_spool *s, int error)
     eventfd_write(s->wake_fd, 1);
 }
 
-/* Writes in chunks, so that zn_spool_close() sees progress. Called with the lock, which it releases
- * during the write. */
-static void write_chunk(struct zn_spool *s)
+/* Small, so that zn_spool_close() sees progress. A pipe takes it atomically, so it ends with a line
+ * if it can: other writers may share the pipe. */
+static size_t chunk_bytes(const struct zn_spool *s)
 {
     assert(s->done < s->batch.n);
-    size_t bytes = s->batch.n - s->done;
-    if (!s->is_file && bytes > PIPE_BUF)
-        bytes = PIPE_BUF;
+    const char *next = s->batch.bytes + s->done;
+    size_t left = s->batch.n - s->done;
+    if (s->is_file || left <= PIPE_BUF)
+        return left;
+    const char *newline = memrchr(next, '\n', PIPE_BUF);
+    return newline != NULL ? (size_t)(newline + 1 - next) : PIPE_BUF;
+}
+
+/* Returns the bytes written, or a negative errno. Only here can the thread be cancelled. */
+static ssize_t write_or_wait(const struct zn_spool *s)
+{
+    pthread_setcancelstate(PTHREAD_CANCEL_ENABLE, NULL);
+    if (s->write_error != 0)
+        poll(NULL, 0, RETRY_MS);
+    ssize_t n = write(s->fd, s->batch.bytes + s->done, chunk_bytes(s));
+    if (n < 0 && (errno == EAGAIN || errno == EINTR)) {
+        zn_poll_writable(s->fd);
+        n = write(s->fd, s->batch.bytes + s->done, chunk_bytes(s));
+    }
+    int error = n == 0 || errno == EINTR ? EAGAIN : errno;
+    pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, NULL);
+    return n > 0 ? n : -error;
+}
+
+static void report_error(struct zn_spool *s, int error)
+{
+    if (s->warnings == NULL || error == 0 || error == EAGAIN || error == s->write_error)
+        return;
+    uint64_t now_us = zn_clock_us();
+    if (now_us - s->error_warned_us < ZN_SECOND)
+        return;
+    s->error_warned_us = now_us;
+    zn_spool_warn(s->warnings, "writing to standard output fails, and is retried: %s",
+                  strerror(error));
+}
+
+/* Called with the lock, which it releases during the write. */
+static void write_chunk(struct zn_spool *s)
+{
     pthread_mutex_unlock(&s->lock);
-    ssize_t n = write(s->fd, s->batch.bytes + s->done, bytes);
-    int error = errno;
+    ssize_t n = write_or_wait(s);
+    int error = n < 0 ? (int)-n : 0;
+    bool has_hung_up = s->hangup_fd >= 0 && (error == EPIPE || error == ECONNRESET);
+    if (!has_hung_up)
+        report_error(s, error);
     pthread_mutex_lock(&s->lock);
     if (n > 0)
         s->done += (size_t)n;
-    else if (n < 0 && error != EINTR)
+    if (has_hung_up)
         fail(s, error);
-    pthread_cond_broadcast(&s->changed);
+    if (n > 0 || error != s->write_error)
+        pthread_cond_broadcast(&s->changed);
+    s->write_error = error;
 }
 
 static void *run(void *arg)
@@ -75,10 +125,23 @@ static void *run(void *arg)
     return NULL;
 }
 
+/* Whether a reader that leaves is the last one. A FIFO has a name, at which another one can open
+ * it, and datagrams have an address. */
+static bool can_hang_up(int fd)
+{
+    struct statfs fs;
+    int type;
+    socklen_t bytes = sizeof type;
+    if (getsockopt(fd, SOL_SOCKET, SO_TYPE, &type, &bytes) == 0)
+        return type != SOCK_DGRAM;
+    return isatty(fd) || (fstatfs(fd, &fs) == 0 && fs.f_type == PIPEFS_MAGIC);
+}
+
 void zn_spool_open(struct zn_spool *s, int fd, struct zn_spool *warnings)
 {
     struct stat file;
     *s = (struct zn_spool){.fd = fd, .warnings = warnings};
+    s->hangup_fd = can_hang_up(fd) ? fd : -1;
     s->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     pthread_mutex_init(&s->lock, NULL);
     zn_cond_init(&s->changed);
@@ -119,15 +182,17 @@ static void report_dropped(struct zn_spool *s, bool last)
     }
     pthread_mutex_unlock(&s->lock);
     if (dropped > 0)
-        zn_spool_warn(s->warnings,
-                      "the reader of standard output is too slow: %" PRIu64 " line%s dropped",
+        zn_spool_warn(s->warnings, "%s: %" PRIu64 " line%s dropped",
+                      s->is_file ? "standard output has failed"
+                                 : "the reader of standard output is too slow",
                       dropped, zn_text_s(dropped));
 }
 
 void zn_spool_put(struct zn_spool *s, struct zn_text *line)
 {
     pthread_mutex_lock(&s->lock);
-    while (s->is_file && unwritten(s) > 0 && unwritten(s) + line->n > ZN_SPOOL_MAX)
+    while (s->is_file && s->write_error == 0 && unwritten(s) > 0 &&
+           unwritten(s) + line->n > ZN_SPOOL_MAX)
         pthread_cond_wait(&s->changed, &s->lock);
     bool fits =
         atomic_load(&s->error) == 0 && !line->failed && unwritten(s) + line->n <= ZN_SPOOL_MAX;
@@ -182,7 +247,7 @@ void zn_spool_close(struct zn_spool *s)
     s->closing = true;
     pthread_cond_broadcast(&s->changed);
     if (!written)
-        pthread_cancel(s->thread); /* it is blocked in write(), a cancellation point */
+        pthread_cancel(s->thread);
     pthread_mutex_unlock(&s->lock);
     if (s->has_thread)
         pthread_join(s->thread, NULL);
@@ -192,4 +257,6 @@ void zn_spool_close(struct zn_spool *s)
     zn_text_free(&s->lines);
     s->fd = -1;
     report_dropped(s, true);
+    if (s->write_error != 0 && s->write_error != EAGAIN)
+        fail(s, s->write_error);
 }

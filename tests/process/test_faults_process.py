@@ -138,17 +138,19 @@ def test_log_on_a_full_disk():
 
 @pytest.mark.slow
 def test_output_on_a_disk_that_fills_up():
-    """The replica exits and reports why; all acked messages have run, even without a deliver line."""
+    """The replica reports it and goes on; all acked messages have run, even without a deliver line."""
     @contextlib.contextmanager
     def fault(mesh):
         charlie = mesh.procs["charlie"]
-        assert charlie.wait(10) == 1
-        assert len(charlie.err.matching("^zmqnet: standard output")) == 1, charlie.err.text()
+        wait_until(lambda: charlie.err.matching("output fails, and is retried"), 10, "a warning")
+        mesh.linked()
+        assert mesh.end("charlie") == 1
+        assert len(charlie.err.matching("^zmqnet: standard output cannot")) == 1, charlie.err.text()
         yield always
         mesh.start("charlie")
     with Mesh(run=2) as mesh:
         size = 60 << 10  # largest file size: enough for the ready line, and reached soon after
-        script = f'trap "" XFSZ; ulimit -f {size // 512}; exec "$@" > charlie.out'
+        script = f'ulimit -f {size // 512}; exec "$@" > charlie.out'
         mesh.procs["charlie"] = mesh.spawn("sh", "-c", script, "sh", env.ZMQNET, "-p", mesh.path,
                                            "serve", "-n", "charlie")
         mesh.kills["charlie"] = 1000  # nobody reads this file

@@ -97,7 +97,7 @@ def test_no_descriptor_left_to_accept():
 # ---- output ----
 
 @pytest.mark.parametrize("args", [
-    ["serve", "-n", "alpha"], ["send", "-n", "bravo", "hello"], ["status"],
+    ["serve", "-n", "alpha", "-u", "1ms"], ["send", "-n", "bravo", "hello"], ["status"],
     ["status", "-n", "bravo", "--json"], ["wait", "-n", "bravo", "-q", "2"], ["check"],
     ["version"], ["help"], ["completion", "bash"],
 ], ids=" ".join)
@@ -107,7 +107,7 @@ def test_output_that_cannot_be_written(args):
         mesh.linked()
         with open("/dev/full", "wb") as full:
             proc = mesh.spawn_zmqnet(*args, stdout=full)
-            assert proc.wait(5) == 1
+            assert proc.wait() == 1
             assert len(proc.err.matching("^zmqnet: standard output")) == 1, proc.err.text()
 
 

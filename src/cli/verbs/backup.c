@@ -260,7 +260,6 @@ static void open_destination(struct backup *b)
         signal(SIGTERM, exit_by_signal);
         if (signal(SIGHUP, exit_by_signal) == SIG_IGN)
             signal(SIGHUP, SIG_IGN); /* nohup(1) */
-        signal(SIGXFSZ, SIG_IGN);
     }
     atexit(discard);
     if (zn_destination_open(&b->to) != 0)

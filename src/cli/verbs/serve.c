@@ -10,9 +10,9 @@
  *
  * It prints the ready line, then a line per message. On SIGTERM, SIGINT or the end of --uptime it
  * drains open requests for a second, flushes its output, and exits with 0. A second signal exits at
- * once. If the reader closes standard output, it exits quietly.
+ * once. If the reader of standard output leaves for good, it exits quietly.
  *
- * Exit 1: the port is taken, too few descriptors, the output cannot be written.
+ * Exit 1: the port is taken, too few descriptors, the output is closed or fails to the end.
  * Exit 2: the name does not exist, or another replica runs under this name.
  */
 #include <poll.h>
@@ -359,7 +359,7 @@ static void wait_for_stop(struct server *s, int signal_fd)
         struct pollfd fds[] = {
             {s->out.wake_fd, POLLIN, 0},
             {signal_fd, POLLIN, 0},
-            {s->out.fd, 0, 0}, /* the reader hangs up */
+            {s->out.hangup_fd, 0, 0},
         };
         if (poll(fds, sizeof fds / sizeof fds[0], zn_clock_left_ms(end_us)) < 0)
             continue;

@@ -301,7 +301,7 @@ static bool run_once(struct up *u)
     struct pollfd fds[3 + 2 * ZN_REPLICAS_MAX] = {
         {u->signal_fd, POLLIN, 0},
         {u->stop_us == 0 ? u->out.wake_fd : -1, POLLIN, 0},
-        {u->stop_us == 0 ? u->out.fd : -1, 0, 0}, /* the reader hangs up */
+        {u->stop_us == 0 ? u->out.hangup_fd : -1, 0, 0},
     };
     struct pollfd *streams = fds + 3;
     uint64_t next_us = u->kill_us;
