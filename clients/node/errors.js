@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: MIT
-/* The library's errors as exceptions. */
+/* The library's errors as exceptions, and as lines on standard error. */
+import { writeSync } from "node:fs";
+import { format } from "node:util";
+import { isMainThread } from "node:worker_threads";
 import { addon } from "./addon.js";
 
 /* STATUS.EINVAL is -1, and so on. */
@@ -104,4 +107,29 @@ export function errorOfRetry(error, earlier) {
 /* Of a call for a status. */
 export function errorOfStatus(status, { text, why }) {
     return errorOf(status, text || textOf(status) + (why && `: ${why}`));
+}
+
+let linesPending = 0;
+const ignore = () => {};
+
+/* console.error() survives only the first failed write: a later one is an unhandled "error" of
+ * process.stderr, which ends the process. The stream is the program's, so we listen only while a
+ * line of ours is on its way. */
+export function printError(...values) {
+    if (!isMainThread) return printErrorOfWorker(values);
+    if (linesPending++ === 0) process.stderr.on("error", ignore);
+    console.error(...values);
+    const release = () => {
+        if (--linesPending === 0) process.stderr.off("error", ignore);
+    };
+    process.stderr.write("", () => setImmediate(release)); // the event follows the callback
+}
+
+/* A worker's console fails in the main thread, where we cannot listen. */
+function printErrorOfWorker(values) {
+    try {
+        writeSync(2, format(...values) + "\n");
+    } catch {
+        // The line is lost.
+    }
 }

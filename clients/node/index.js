@@ -20,6 +20,7 @@ import {
     errorOfResult,
     errorOfRetry,
     errorOfStatus,
+    printError,
 } from "./errors.js";
 import { Handle, checkStatus } from "./handle.js";
 import { LOG_OPTIONS, Log } from "./log.js";
@@ -139,7 +140,7 @@ class MeshNode extends EventEmitter {
         this.#logs = logs;
         handle.handlers.record = (level, { id, text }) => {
             const isHeard = this.emit("record", { level: LEVELS[level], id, text });
-            if (!isHeard) console.error(`${id} ${text}`);
+            if (!isHeard) printError(`${id} ${text}`);
         };
         handle.handlers.peer = (_, change, status) => {
             if (status === 0) this.emit("peer", change);
@@ -326,7 +327,7 @@ export class Replica extends MeshNode {
         handlers.logEvent = (number, event) => {
             const isHeard = this.emit("logEvent", { log: logOf(number).name, ...event });
             if (event.fatal) this.emit("error", errorOf(STATUS.ECLOSED, event.text));
-            else if (!isHeard) console.error(event.text);
+            else if (!isHeard) printError(event.text);
             return { code: 0 };
         };
     }

@@ -4,7 +4,7 @@
 import { types } from "node:util";
 import { addon } from "./addon.js";
 import { checkOptions, toBytes } from "./arguments.js";
-import { MeshError, Refused, STATUS, Stop, checkCode } from "./errors.js";
+import { MeshError, Refused, STATUS, Stop, checkCode, printError } from "./errors.js";
 
 export const LOG_OPTIONS = [
     "state",
@@ -65,19 +65,19 @@ function refusalOf(name, error) {
             error = wrongCode;
         }
     }
-    console.error(`\`${name}\` has failed:`, error);
+    printError(`\`${name}\` has failed:`, error);
     return { code: 1, reply: Buffer.from(typeof error?.name === "string" ? error.name : "Error") };
 }
 
 function stopAt(entry, error) {
-    console.error(`entry ${entry.index} cannot be applied:`, error);
+    printError(`entry ${entry.index} cannot be applied:`, error);
     return { code: CANNOT_APPLY, reply: Buffer.from(String(error)) };
 }
 
 /* After a local failure, a client asks another replica. */
 function failureOfQuery(error) {
     if (!isLocalFailure(error)) return refusalOf("query", error);
-    console.error("`query` has failed:", error);
+    printError("`query` has failed:", error);
     return { code: CANNOT_APPLY };
 }
 
@@ -86,7 +86,7 @@ function attempt(name, run) {
     try {
         return run();
     } catch (error) {
-        console.error(`\`${name}\` has failed:`, error);
+        printError(`\`${name}\` has failed:`, error);
         return FAILED;
     }
 }
@@ -146,7 +146,7 @@ export class Log {
             answer = refusalOf("apply", error);
         }
         if (answer.reply?.length > REPLY_MAX)
-            console.error(
+            printError(
                 `the reply of \`apply\` has ${answer.reply.length} bytes, and is lost: ` +
                     "the limit is 1 MiB",
             );
