@@ -19,7 +19,7 @@ unit_tests = {
   'service': ['log_rules', 'replicated_log'],
   'zmtp': ['zmtp'],
   'keys': ['curve'],
-  'transport': ['flow', 'transport', 'transport_keys', 'transport_limits', 'transport_zmq'],
+  'transport': ['flow', 'transport', 'transport_keys', 'transport_limits', 'transport_names', 'transport_zmq'],
   'api': ['alloc_failure', 'api', 'api_calls', 'api_channels', 'api_clients', 'api_fork', 'api_large', 'api_load', 'api_loop', 'api_queue',
           'api_update'],
   'format': ['connectivity', 'json', 'receipt', 'text'],

@@ -7,6 +7,10 @@
  * While nothing answers at all there may be a partition, and when it heals the kernel's next SYN
  * may be seconds away. So the addresses are retried twice a second. Earlier attempts continue
  * meanwhile, since the peer may be far away.
+ *
+ * If the lookup fails or is slow, the round takes the addresses that it knows (serve-stale, RFC
+ * 8767). They never expire, since the name service may itself depend on this mesh. If one has gone
+ * to another replica, the handshake finds that out.
  */
 #include "transport/dialer.h"
 
@@ -58,11 +62,18 @@ static void cancel_attempts(struct zn_transport *t, struct zn_dialer *d, int pee
     }
 }
 
-static void report_failure(struct zn_transport *t, const struct zn_dialer *d, int peer)
+/* If no machine answers at stale addresses, the peer may have moved: the name is what to fix. */
+static void report_failure(struct zn_transport *t, struct zn_dialer *d, int peer)
 {
+    const struct zmqnet_replica *r = &t->config.peers->replicas[peer].shown;
+    enum zmqnet_cause cause = d->cause;
+    if (d->is_stale && (cause == ZMQNET_CAUSE_TIMEOUT || cause == ZMQNET_CAUSE_UNREACHABLE))
+        cause = ZMQNET_CAUSE_UNRESOLVED;
+    if (cause == ZMQNET_CAUSE_UNRESOLVED)
+        snprintf(d->address, sizeof d->address, "%s:%u", r->host, (unsigned)r->port);
     zn_sink_emit(
         t, (struct zn_event){
-               .type = ZN_EV_DIAL_FAILED, .peer = peer, .cause = d->cause, .address = d->address});
+               .type = ZN_EV_DIAL_FAILED, .peer = peer, .cause = cause, .address = d->address});
 }
 
 static void round_failed(struct zn_transport *t, struct zn_dialer *d, int peer)
@@ -140,6 +151,55 @@ static void try_next(struct zn_transport *t, struct zn_dialer *d, int peer)
     }
 }
 
+/* ---- the addresses of a peer ---- */
+
+static bool is_known(const struct zn_dialer *d, const union zn_address *a)
+{
+    for (int i = 0; i < d->addresses_n; i++)
+        if (memcmp(&d->addresses[i], a, zn_address_bytes(a)) == 0)
+            return true;
+    return false;
+}
+
+static void set_addresses(struct zn_dialer *d, const union zn_address *found, int n)
+{
+    memcpy(d->addresses, found, (size_t)n * sizeof *found);
+    d->addresses_n = n;
+    d->is_stale = false;
+}
+
+static void set_port(union zn_address *a, uint16_t port)
+{
+    if (a->any.sa_family == AF_INET6)
+        a->v6.sin6_port = htons(port);
+    else
+        a->v4.sin_port = htons(port);
+}
+
+/* Returns true if the host is numeric. Otherwise a lookup runs, if the system allows one. */
+static bool resolve(struct zn_transport *t, struct zn_dialer *d, int peer)
+{
+    const struct zmqnet_replica *r = &t->config.peers->replicas[peer].shown;
+    struct epoll_event event = {.events = EPOLLIN, .data.u64 = zn_token_dial(t, peer)};
+    union zn_address found[ZN_ADDRESSES_MAX];
+    int n = zn_address_find(r->host, r->port, true, found);
+    if (n > 0) {
+        set_addresses(d, found, n);
+    } else if (d->lookup_fd < 0) { /* a second lookup would be no faster */
+        d->lookup_fd = zn_lookup_begin(r->host, r->port);
+        if (d->lookup_fd >= 0)
+            zn_poller_control(t->epoll_fd, EPOLL_CTL_ADD, d->lookup_fd, &event);
+    }
+    return n > 0;
+}
+
+void zn_dialer_prefetch(struct zn_transport *t, int peer)
+{
+    struct zn_dialer *d = &t->dialers[peer];
+    if (d->state == ZN_DIALER_IDLE && t->config.peers->replicas[peer].shown.name)
+        resolve(t, d, peer);
+}
+
 /* ---- a round ---- */
 
 static void begin_attempts(struct zn_transport *t, struct zn_dialer *d, int peer)
@@ -153,32 +213,33 @@ static void begin_attempts(struct zn_transport *t, struct zn_dialer *d, int peer
 
 static void unresolved(struct zn_transport *t, struct zn_dialer *d, int peer)
 {
-    const struct zmqnet_replica *r = &t->config.peers->replicas[peer].shown;
-    d->cause = ZMQNET_CAUSE_UNRESOLVED;
-    snprintf(d->address, sizeof d->address, "%s:%u", r->host, (unsigned)r->port);
-    round_failed(t, d, peer);
+    if (d->addresses_n == 0) {
+        d->cause = ZMQNET_CAUSE_UNRESOLVED;
+        round_failed(t, d, peer);
+        return;
+    }
+    /* The last answer of a failing name service may have been wrong. */
+    if (d->worked.any.sa_family != AF_UNSPEC && !is_known(d, &d->worked)) {
+        if (d->addresses_n < ZN_ADDRESSES_MAX)
+            d->addresses_n++;
+        d->addresses[d->addresses_n - 1] = d->worked;
+    }
+    d->is_stale = true;
+    begin_attempts(t, d, peer);
 }
 
 static void begin_round(struct zn_transport *t, struct zn_dialer *d, int peer)
 {
-    const struct zmqnet_replica *r = &t->config.peers->replicas[peer].shown;
-    struct epoll_event event = {.events = EPOLLIN, .data.u64 = zn_token_dial(t, peer)};
+    bool is_overdue = d->lookup_fd >= 0; /* it began before this round */
     d->round_us = t->now_us;
-    d->addresses_n = zn_address_find(r->host, r->port, true, d->addresses);
-    if (d->addresses_n > 0) {
+    if (resolve(t, d, peer)) {
         begin_attempts(t, d, peer);
-        return;
-    }
-    d->state = ZN_DIALER_LOOKUP;
-    arm(t, d, ZN_LOOKUP_US);
-    /* The lookup of an earlier round may still be running. A new lookup would be no faster. */
-    if (d->lookup_fd >= 0)
-        return;
-    d->lookup_fd = zn_lookup_begin(r->host, r->port);
-    if (d->lookup_fd >= 0)
-        zn_poller_control(t->epoll_fd, EPOLL_CTL_ADD, d->lookup_fd, &event);
-    else
+    } else if (d->lookup_fd < 0 || (is_overdue && d->addresses_n > 0)) {
         unresolved(t, d, peer);
+    } else {
+        d->state = ZN_DIALER_LOOKUP;
+        arm(t, d, d->addresses_n > 0 ? ZN_NEXT_ADDRESS_US : ZN_LOOKUP_US);
+    }
 }
 
 void zn_dialer_end_lookup(struct zn_transport *t, struct zn_dialer *d)
@@ -197,13 +258,12 @@ void zn_dialer_resolved(struct zn_transport *t, int peer)
     if (n < 0)
         return;
     zn_dialer_end_lookup(t, d);
-    if (n > 0 && (d->state == ZN_DIALER_LOOKUP || d->state == ZN_DIALER_BACKOFF)) {
-        memcpy(d->addresses, found, sizeof found);
-        d->addresses_n = n;
-        begin_attempts(t, d, peer);
-    } else if (d->state == ZN_DIALER_LOOKUP) {
+    if (n > 0)
+        set_addresses(d, found, n);
+    if (n > 0 && d->state != ZN_DIALER_IDLE)
+        begin_attempts(t, d, peer); /* those at stale addresses continue */
+    else if (d->state == ZN_DIALER_LOOKUP)
         unresolved(t, d, peer);
-    }
 }
 
 void zn_dialer_timer(struct zn_transport *t, int peer)
@@ -280,24 +340,36 @@ void zn_dialer_opened(struct zn_transport *t, struct zn_conn *c)
     struct zn_dialer *d = &t->dialers[c->peer];
     assert(d->attempts > 0);
     d->attempts--;
+    d->worked = c->address;
     zn_transport_undial(t, c->peer);
     zn_sink_emit(
         t, (struct zn_event){.type = ZN_EV_DIALLED, .peer = c->peer, .connection = c->number});
 }
 
-void zn_dialer_relocated(struct zn_transport *t, int peer)
+void zn_dialer_relocated(struct zn_transport *t, int peer, const struct zmqnet_replica *before)
 {
+    const struct zmqnet_replica *r = &t->config.peers->replicas[peer].shown;
     struct zn_dialer *d = &t->dialers[peer];
+    if (r->name && before->name && strcmp(r->host, before->host) == 0) {
+        for (int i = 0; i < d->addresses_n; i++)
+            set_port(&d->addresses[i], r->port);
+        set_port(&d->worked, r->port);
+    } else {
+        d->addresses_n = 0;
+        d->worked.any.sa_family = AF_UNSPEC;
+    }
     zn_dialer_end_lookup(t, d);
     cancel_attempts(t, d, peer);
     d->backoff_us = 0;
     d->good_us = 0;
     d->probe.has_moved = true;
-    if (!t->config.peers->replicas[peer].shown.name) { /* removed from the peers file */
+    if (!r->name) { /* removed from the peers file */
         zn_transport_undial(t, peer);
         zn_mtu_probe_stop(t, peer);
     } else if (d->state != ZN_DIALER_IDLE) {
         back_off(t, d);
+    } else if (t->epoll_fd >= 0 && peer != t->config.self) {
+        zn_dialer_prefetch(t, peer);
     }
 }
 

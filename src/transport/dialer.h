@@ -20,7 +20,9 @@ struct zn_dialer {
     uint64_t round_us;     /* when the round began */
     uint64_t backoff_us;   /* before the next round; 0: at once */
     uint64_t good_us;      /* when the peer was last authenticated; 0: never */
-    union zn_address addresses[ZN_ADDRESSES_MAX];
+    union zn_address addresses[ZN_ADDRESSES_MAX]; /* kept until a lookup finds others */
+    union zn_address worked; /* of the last dial that succeeded; AF_UNSPEC: none */
+    bool is_stale;           /* this round goes without an answer of the name service */
     int addresses_n, next;   /* all addresses with the first key, then with the next */
     int attempts;            /* pending connections, some perhaps of an earlier round */
     bool silent;             /* no address has answered in this round */
@@ -32,9 +34,11 @@ struct zn_dialer {
 
 void zn_dialer_timer(struct zn_transport *t, int peer);
 void zn_dialer_resolved(struct zn_transport *t, int peer);
+/* Looks up a peer that need not be dialled now, in case the name service fails before it does. */
+void zn_dialer_prefetch(struct zn_transport *t, int peer);
 void zn_dialer_end_lookup(struct zn_transport *t, struct zn_dialer *d);
 /* The peers file has another address for this peer, another peer, or none. */
-void zn_dialer_relocated(struct zn_transport *t, int peer);
+void zn_dialer_relocated(struct zn_transport *t, int peer, const struct zmqnet_replica *before);
 /* A dialled connection is open. Cancels the other attempts for the same peer. */
 void zn_dialer_opened(struct zn_transport *t, struct zn_conn *c);
 /* TCP is connected. False: not yet, or the connection has failed and is gone. */

@@ -123,7 +123,7 @@ void zn_transport_update(struct zn_transport *t, const zmqnet_peers *peers,
     t->config.keys = keys;
     for (int i = 0; i < ZN_REPLICAS_MAX; i++)
         if (strcmp(before->replicas[i].endpoint, peers->replicas[i].endpoint) != 0)
-            zn_dialer_relocated(t, i);
+            zn_dialer_relocated(t, i, &before->replicas[i].shown);
     zn_listener_change(t);
     for (uint32_t i = 0; i < t->slots_used; i++) {
         struct zn_conn *c = &t->conns[i];
@@ -153,6 +153,8 @@ void zn_transport_prove(struct zn_transport *t, int peer, zn_connection number, 
     c->is_link = t->config.self >= 0;
     if (t->dialers[peer].good_us == 0)
         t->dialers[peer].good_us = t->now_us;
+    if (c->peer < 0) /* it has dialled us, perhaps from a new address */
+        zn_dialer_prefetch(t, peer);
 }
 
 /* ---- the turn ---- */
