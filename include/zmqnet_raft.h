@@ -240,7 +240,8 @@ struct zmqnet_raft_options {
     /* Leader leases (Raft dissertation, 6.4.1): the leader serves reads without a round of
      * messages, and a follower asks only the leader. After a leader crashes, writes wait a second
      * longer. Reads may be stale if one monotonic clock runs more than four times as fast as
-     * another. With false, reads use ReadIndex (6.4) and depend on no clock. */
+     * another; it is CLOCK_BOOTTIME, which counts a suspend. With false, reads use ReadIndex (6.4)
+     * and depend on no clock. */
     bool leases;
     /* Stop the log at this replica if its state diverges from that of a majority. It then stops at
      * each start, too. */

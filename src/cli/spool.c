@@ -225,7 +225,7 @@ static bool wait_for_reader(struct zn_spool *s)
     size_t left = unwritten(s);
     int stalls = 0;
     while (left > 0 && stalls < STALLS_MAX) {
-        const struct timespec until = zn_timespec(zn_clock_us() + STALL_US);
+        const struct timespec until = zn_cond_deadline(STALL_US);
         pthread_cond_timedwait(&s->changed, &s->lock, &until);
         if (unwritten(s) < left)
             stalls = 0;

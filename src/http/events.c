@@ -95,7 +95,7 @@ static void next_event(void *stream, struct zn_text *chunk)
 {
     struct reader *r = stream;
     struct zn_http_events *e = r->e;
-    const struct timespec until = zn_timespec(zn_clock_us() + ZN_SECOND);
+    const struct timespec until = zn_cond_deadline(ZN_SECOND);
     size_t i = 0;
     int rc = 0;
     pthread_mutex_lock(&e->lock);

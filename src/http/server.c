@@ -425,7 +425,7 @@ void zmqnet_http_close(zmqnet_http **http)
     assert(h->node == NULL); /* so the open requests have their results */
     zn_http_events_end(&h->events);
     if (h->daemon != NULL) {
-        const struct timespec until = zn_timespec(zn_clock_us() + LINGER_US);
+        const struct timespec until = zn_cond_deadline(LINGER_US);
         pthread_mutex_lock(&h->lock);
         while (h->open > 0 && pthread_cond_timedwait(&h->changed, &h->lock, &until) == 0) {
         }

@@ -11,4 +11,4 @@ uint64_t zn_clock_read_us(clockid_t clock)
     return (uint64_t)t.tv_sec * 1000000u + (uint64_t)t.tv_nsec / 1000u;
 }
 
-uint64_t zn_clock_us(void) { return zn_clock_read_us(CLOCK_MONOTONIC); }
+uint64_t zn_clock_us(void) { return zn_clock_read_us(ZN_CLOCK); }

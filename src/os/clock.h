@@ -6,7 +6,11 @@
 #include <stdint.h>
 #include <time.h>
 
-/* Monotonic microseconds since an unspecified start. Any thread. */
+/* Of all deadlines. CLOCK_MONOTONIC stands still while the machine is suspended, so a leader would
+ * wake up with a lease that its successor has waited out. */
+#define ZN_CLOCK CLOCK_BOOTTIME
+
+/* Microseconds of ZN_CLOCK since an unspecified start. They never decrease. Any thread. */
 uint64_t zn_clock_us(void);
 /* Microseconds of any clock, like CLOCK_REALTIME. */
 uint64_t zn_clock_read_us(clockid_t clock);
@@ -25,6 +29,12 @@ static inline struct timespec zn_timespec(uint64_t us)
 {
     return (struct timespec){.tv_sec = (time_t)(us / 1000000),
                              .tv_nsec = (long)(us % 1000000 * 1000)};
+}
+
+/* For pthread_cond_timedwait() after zn_cond_init(). Condition variables cannot use ZN_CLOCK. */
+static inline struct timespec zn_cond_deadline(uint64_t in_us)
+{
+    return zn_timespec(zn_clock_read_us(CLOCK_MONOTONIC) + in_us);
 }
 
 #endif

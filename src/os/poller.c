@@ -45,7 +45,7 @@ int zn_poll_writable(int fd)
 int zn_alarm_open(void)
 {
     zn_fork_lock();
-    int fd = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
+    int fd = timerfd_create(ZN_CLOCK, TFD_NONBLOCK | TFD_CLOEXEC);
     zn_fd_set_clofork(fd, true);
     zn_fork_unlock();
     return fd;

@@ -17,7 +17,7 @@ void zn_thread_join(pthread_t thread);
 void zn_thread_detach(pthread_t thread);
 void zn_thread_yield(void);
 
-/* A condition variable whose pthread_cond_timedwait() takes times of CLOCK_MONOTONIC. */
+/* A condition variable whose pthread_cond_timedwait() takes a zn_cond_deadline(). */
 void zn_cond_init(pthread_cond_t *cond);
 
 /* As their namesakes in pthread.h: all that makes one thread wait for another. */

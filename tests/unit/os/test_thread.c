@@ -37,7 +37,7 @@ TEST(a_timed_wait_takes_monotonic_time)
     pthread_cond_t never;
     zn_cond_init(&never);
     uint64_t until_us = zn_clock_us() + 20000;
-    const struct timespec until = zn_timespec(until_us);
+    const struct timespec until = zn_cond_deadline(20000);
     pthread_mutex_lock(&lock);
     while (pthread_cond_timedwait(&never, &lock, &until) != ETIMEDOUT) {
     }
