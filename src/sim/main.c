@@ -36,12 +36,7 @@ static void check_that_calls_succeed(void)
 {
     sim_workload_probe();
     sim_sleep(HOLD_US);
-    SIM_EACH_HOST (host) {
-        struct sim_wait wait = sim_wait_for(host);
-        for (unsigned log = 0; host->listing.listed && log < sim_world.plan->logs; log++)
-            for (const char *kind; (kind = sim_workload_unproved(&host->logs[log])) != NULL;)
-                sim_keep_waiting(&wait, "log %u: no %s succeeds here", log, kind);
-    }
+    sim_workload_await_probes();
 }
 
 static void check_that_states_converge(unsigned log)

@@ -8,6 +8,8 @@
 #include "sim/service.h"
 #include "sim/verdict.h"
 
+#define LINK_UP_US (300 * ZN_MS)
+
 /* A crash that waits for a host's disk. */
 struct ambush {
     struct sim_event event;
@@ -59,6 +61,15 @@ static void split(const struct sim_host *host, uint64_t until_us)
         SIM_EACH_HOST (to)
             if (with_host[from->number] != with_host[to->number])
                 partition(from->machine, to->machine, until_us);
+}
+
+/* Unlike in a pause, the kernel sleeps too. The link is back a little later than the processes. */
+static void suspend_machine(struct sim_host *host, uint64_t until_us)
+{
+    uint64_t link_us = sim_min(LINK_UP_US, (until_us - sim_now_us()) / 2);
+    sim_machine_suspend(host->machine, until_us - link_us);
+    isolate(host, SIM_DO_DEAF, until_us);
+    isolate(host, SIM_DO_MUTE, until_us);
 }
 
 /* ---- crashes at the worst moment ---- */
@@ -160,6 +171,7 @@ static void strike_host(struct sim_host *host, const struct sim_step *step, uint
     case SIM_DO_KILL: sim_process_kill(host->now.process); break;
     case SIM_DO_TERMINATE: sim_service_terminate(host); break;
     case SIM_DO_POWER_LOSS: sim_power_off(machine, until_us); break;
+    case SIM_DO_SUSPEND: suspend_machine(host, until_us); break;
     case SIM_DO_KILL_AT_DISK: lay_ambush(host, step, SIM_TRIP_NAME, SIM_DO_KILL); break;
     case SIM_DO_POWER_LOSS_AT_DISK: lay_ambush(host, step, SIM_TRIP_NAME, SIM_DO_POWER_LOSS); break;
     case SIM_DO_KILL_IN_WRITE: lay_ambush(host, step, SIM_TRIP_WRITE, SIM_DO_KILL); break;

@@ -15,10 +15,12 @@
 #include "sim/service.h"
 #include "sim/thief.h"
 #include "sim/verdict.h"
+#include "sim/workload.h"
 
 #define SETTLE_US (3 * ZN_SECOND)  /* replicas record each other's progress within a second */
 #define MISTAKE_US (4 * ZN_SECOND) /* until the operator notices one */
 #define ROT_MS 20000               /* at most, between a corruption and the next start */
+#define SILENCE_MS 6000            /* after which connections are given up */
 #define RIVAL_ROUNDS 8
 
 static uintptr_t recipe_thread;
@@ -92,6 +94,7 @@ static bool is_allowed(const struct sim_step *step, const struct sim_host *host)
     case SIM_DO_TAKE_BACK:
         return is_replica && role != step->role && may_exchange(role, step->role);
     case SIM_DO_MOVE: return is_replica;
+    case SIM_DO_DNS_OUTAGE: return sim_world.plan->dns && sim_world.subject->is_built_in;
     case SIM_DO_FLOOD:
     case SIM_DO_FLOOD_QUERIES:
     case SIM_DO_OVERLOAD:
@@ -546,6 +549,30 @@ static void flood(const struct sim_host *via, bool has_queries)
     sim_nemesis_resume();
 }
 
+/* ---- docs/reference/peers-file.md ---- */
+
+/* Unlike no-dns, this outage ends only when calls succeed again over new connections. */
+static void outlast_dns_outage(void)
+{
+    wait_for_calm();
+    sim_workload_probe();
+    sim_workload_await_probes();
+
+    SIM_EACH_HOST (host)
+        host->machine->faults.until_us[SIM_FAULT_NO_DNS] = SIM_NEVER;
+    publish_edit();
+    sim_nemesis_strike_now(&(struct sim_step){.action = SIM_DO_MUTE,
+                                              .target = SIM_TARGET_ALL,
+                                              .for_ms = SILENCE_MS,
+                                              .role = ZMQNET_ROLE_MEMBER});
+    sim_sleep(SILENCE_MS * ZN_MS);
+    sim_workload_probe();
+    sim_workload_await_probes();
+
+    sim_nemesis_suspend(); /* ends the outage */
+    sim_nemesis_resume();
+}
+
 /* ---- docs/guides/backup.md ---- */
 
 static void back_up(const struct sim_host *host)
@@ -978,6 +1005,7 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
             sim_neighbours_overload(host);
         sim_nemesis_resume();
         break;
+    case SIM_DO_DNS_OUTAGE: outlast_dns_outage(); break;
     case SIM_DO_ROLLING_RESTART: for_each_replica(restart_and_wait); break;
     case SIM_DO_UPGRADE: upgrade(); break;
     case SIM_DO_ROLL_BACK:

@@ -83,6 +83,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(POWER_LOSS_IN_WRITE, "power-loss-in-write", NEMESIS, 20) /* likewise */                      \
     X(KILL_AFTER_FAILED_SYNC, "kill-after-failed-sync", NEMESIS, 20) /* which sync */              \
     X(PAUSE, "pause", NEMESIS, 0)                                                                  \
+    X(SUSPEND, "suspend", NEMESIS, 0)                                                              \
     X(CLOCK_AHEAD, "clock-ahead", NEMESIS, 100000)    /* seconds */                                \
     X(CLOCK_BEHIND, "clock-behind", NEMESIS, 100000)  /* seconds */                                \
     X(NO_MEMORY, "no-memory", NEMESIS, 200)           /* one in so many calls fails */             \
@@ -120,6 +121,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(FLOOD, "flood", OPERATOR, 0)                                                                 \
     X(FLOOD_QUERIES, "flood-queries", OPERATOR, 0)                                                 \
     X(OVERLOAD, "overload", OPERATOR, 0) /* 1: beside an idle log */                               \
+    X(DNS_OUTAGE, "dns-outage", OPERATOR, 0)                                                       \
     X(ROLLING_RESTART, "rolling-restart", OPERATOR, 0)                                             \
     X(UPGRADE, "upgrade", OPERATOR, 0)                                                             \
     X(ROLL_BACK, "roll-back", OPERATOR, 0) /* 1: and a member needs its snapshot */                \

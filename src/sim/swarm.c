@@ -133,6 +133,7 @@ static void make_possible(struct sim_plan *plan, struct sim_step *step)
     case SIM_DO_ROTATE_KEY:
     case SIM_DO_REVOKE_KEY:
     case SIM_DO_REPLACE_STOLEN: plan->keys = 1; break;
+    case SIM_DO_DNS_OUTAGE: plan->dns = 1; break;
     case SIM_DO_FOREIGN_STATE: plan->state_on_disk = 1; break;
     case SIM_DO_OVERLAPPING_BACKUPS:
     case SIM_DO_BACKUP_FAILOVER:
@@ -336,6 +337,8 @@ void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
         draw_rival_founders(plan, &r);
     if (one_in(&r, 10))
         draw_slow_replay(plan, &r);
+    if (plan->leases && one_in(&r, 4)) /* for long enough that a successor commits */
+        add_step(plan, &r, SIM_DO_SUSPEND, SIM_TARGET_LEADER, below(&r, FAULTS_MS), 5000);
     plan->idle_recipes = one_in(&r, 5);
     /* Each snapshot has all results so far: thousands of both would take minutes of CPU. */
     if (plan->calls_per_s >= 200 && plan->log_entries != 0 && plan->sessions == 0)

@@ -390,6 +390,16 @@ const char *sim_workload_unproved(const struct sim_host_log *at)
     return NULL;
 }
 
+void sim_workload_await_probes(void)
+{
+    SIM_EACH_HOST (host) {
+        struct sim_wait wait = sim_wait_for(host);
+        for (unsigned log = 0; host->listing.listed && log < sim_world.plan->logs; log++)
+            for (const char *kind; (kind = sim_workload_unproved(&host->logs[log])) != NULL;)
+                sim_keep_waiting(&wait, "log %u: no %s succeeds here", log, kind);
+    }
+}
+
 void *sim_workload_main(void *arg)
 {
     struct sim_host *host = arg;

@@ -12,6 +12,8 @@ void *sim_workload_main(void *host);
 void sim_workload_probe(void);
 /* A kind of call that has not succeeded since then; NULL: there is none. */
 const char *sim_workload_unproved(const struct sim_host_log *at);
+/* Returns when every kind has, at every host. */
+void sim_workload_await_probes(void);
 
 /* No open call of the process is overdue. It may be killed before the call ends. */
 void sim_workload_check_open(const struct sim_host *host);

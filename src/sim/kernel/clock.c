@@ -15,11 +15,13 @@ uint64_t zn_clock_read_us(clockid_t clock)
     uint64_t elapsed_us = sim_machine_to_local_us(machine, sim_now_us());
     if (clock == CLOCK_REALTIME)
         return EPOCH_US + (uint64_t)machine->realtime_error_us + elapsed_us;
-    assert(clock == CLOCK_MONOTONIC);
+    assert(clock == CLOCK_BOOTTIME || clock == CLOCK_MONOTONIC);
+    if (clock == CLOCK_MONOTONIC)
+        elapsed_us = sim_machine_to_local_us(machine, sim_machine_awake_us(machine));
     return machine->monotonic_offset_us + elapsed_us;
 }
 
-uint64_t zn_clock_us(void) { return zn_clock_read_us(CLOCK_MONOTONIC); }
+uint64_t zn_clock_us(void) { return zn_clock_read_us(ZN_CLOCK); }
 
 void zn_entropy(void *out, size_t bytes)
 {

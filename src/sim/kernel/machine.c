@@ -27,6 +27,22 @@ struct sim_machine *sim_machine_at(unsigned number)
     return number < machines_n ? &machines[number] : NULL;
 }
 
+void sim_machine_suspend(struct sim_machine *machine, uint64_t until_us)
+{
+    struct sim_faults *f = &machine->faults;
+    f->earlier_suspends_us = sim_now_us() - sim_machine_awake_us(machine);
+    f->suspended_at_us = sim_now_us();
+    f->until_us[SIM_FAULT_SUSPENDED] = sim_max(f->until_us[SIM_FAULT_SUSPENDED], until_us);
+    f->until_us[SIM_FAULT_PAUSED] = sim_max(f->until_us[SIM_FAULT_PAUSED], until_us);
+}
+
+uint64_t sim_machine_awake_us(const struct sim_machine *machine)
+{
+    const struct sim_faults *f = &machine->faults;
+    uint64_t last_us = sim_min(sim_now_us(), f->until_us[SIM_FAULT_SUSPENDED]) - f->suspended_at_us;
+    return sim_now_us() - f->earlier_suspends_us - last_us;
+}
+
 uint64_t sim_machine_to_virtual_us(const struct sim_machine *machine, uint64_t local_us)
 {
     uint32_t permille = machine->hardware.clock_permille;

@@ -12,6 +12,7 @@ enum sim_fault {
     SIM_FAULT_POWER_OFF,
     SIM_FAULT_NO_RESTART, /* of a killed service */
     SIM_FAULT_PAUSED,
+    SIM_FAULT_SUSPENDED,      /* CLOCK_MONOTONIC stands still */
     SIM_FAULT_NO_MEMORY,      /* one in so many allocations, and new threads, fail */
     SIM_FAULT_NO_DESCRIPTORS, /* one in so many fail with EMFILE */
     SIM_FAULT_SLOW_CALLBACKS, /* milliseconds for each */
@@ -45,6 +46,8 @@ struct sim_faults {
     uint32_t amount[SIM_FAULTS];
     uint64_t earlier_slow_callbacks_until_us;        /* those that began under an earlier amount */
     uint64_t partitioned_until_us[SIM_MACHINES_MAX]; /* packets to that machine are lost */
+    uint64_t suspended_at_us;                        /* when the last suspend began */
+    uint64_t earlier_suspends_us;                    /* how long those before it took */
     struct sim_tripwire tripwire;
 };
 
@@ -81,6 +84,10 @@ static inline bool sim_machine_has(const struct sim_machine *machine, enum sim_f
 {
     return sim_now_us() < machine->faults.until_us[fault];
 }
+
+void sim_machine_suspend(struct sim_machine *machine, uint64_t until_us);
+/* The virtual time so far, without that of suspends. */
+uint64_t sim_machine_awake_us(const struct sim_machine *machine);
 
 /* A time on the machine's clock in virtual time, rounded up; and the reverse. */
 uint64_t sim_machine_to_virtual_us(const struct sim_machine *machine, uint64_t local_us);

@@ -5,6 +5,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "os/clock.h"
 #include "sim/kernel/descriptor.h"
 #include "sim/kernel/memory.h"
 
@@ -163,7 +164,8 @@ int zn_alarm_set(int fd, uint64_t at_us)
 {
     const struct sim_machine *machine = sim_this_machine();
     struct flag *flag = sim_descriptor_get(fd, &flag_type);
-    uint64_t elapsed_us = at_us - sim_min(at_us, machine->monotonic_offset_us);
+    uint64_t offset_us = zn_clock_us() - sim_machine_to_local_us(machine, sim_now_us());
+    uint64_t elapsed_us = at_us - sim_min(at_us, offset_us);
     flag->raised = false;
     sim_event_set(&flag->timer, sim_machine_to_virtual_us(machine, elapsed_us));
     return 0;
