@@ -200,6 +200,12 @@ uint64_t zn_sessions_last_index(const struct zn_sessions *table)
     return table->results[(table->end - 1) % table->capacity].result.index;
 }
 
+const void *zn_sessions_last_reply(const struct zn_sessions *table)
+{
+    assert(table->first < table->end);
+    return table->results[(table->end - 1) % table->capacity].result.reply;
+}
+
 /* ---- in a snapshot: a header, the sessions, then each result with its reply ---- */
 
 /* Each is a row of little-endian 64-bit words. */

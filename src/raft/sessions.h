@@ -51,6 +51,8 @@ int zn_sessions_add(struct zn_sessions *sessions, struct zmqnet_id id,
                     const struct zn_session_result *result);
 /* The index of the last result; 0: there was none. */
 uint64_t zn_sessions_last_index(const struct zn_sessions *sessions);
+/* Right after zn_sessions_add(): the table's copy of that reply. */
+const void *zn_sessions_last_reply(const struct zn_sessions *sessions);
 
 /* Both return 0, or an error, which ends the save or load. */
 typedef int zn_sessions_write_fn(const void *data, size_t bytes, void *arg);

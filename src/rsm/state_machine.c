@@ -110,8 +110,6 @@ static int call_apply(struct zmqnet_raft *group, uint64_t index,
         result->reply = reply;
         result->bytes = (uint32_t)reply_bytes;
     }
-    uint64_t digest = options->digest ? options->digest(options->arg) : 0;
-    machine->checksum += hash_entry(command, result, digest);
     return 0;
 }
 
@@ -166,9 +164,18 @@ static int apply_command(struct zmqnet_raft *group, uint64_t index,
     int rc = index > machine->on_disk_index ? call_apply(group, index, entry, &cached) : 0;
     if (rc == 0)
         rc = zn_sessions_add(machine->sessions, command->id, &cached);
-    if (rc == 0)
-        *result = cached.is_lost ? expired(command) : result_of(command->id, &cached);
-    return rc;
+    if (rc != 0)
+        return rc;
+    if (cached.is_lost) {
+        *result = expired(command);
+        return 0;
+    }
+    /* The program's own bytes end with its next callback, be that `digest` or `done`. */
+    cached.reply = zn_sessions_last_reply(machine->sessions);
+    uint64_t digest = group->options.digest ? group->options.digest(group->options.arg) : 0;
+    machine->checksum += hash_entry(command, &cached, digest);
+    *result = result_of(command->id, &cached);
+    return 0;
 }
 
 /* Returns 0 or ZMQNET_EAPPLY. */
