@@ -206,10 +206,10 @@ struct zmqnet_raft_options {
     int (*sync)(struct zmqnet_position *position, void *arg);
     /* Replace the whole state by a snapshot. Returns 0, or -1: the log stops. A backup that was
      * taken while there was no leader also holds entries that were not applied yet: `apply` then
-     * runs for each, in the thread of `load`. `from` gives verified bytes only. It can seek, and
-     * has no descriptor: fileno() fails. After a short read, ferror() tells a failure from the end;
-     * then the log stops in any case. The copy of a state on disk may be ahead of
-     * snapshot->index. */
+     * runs for each, in the thread of `load`. `from` has exactly what `save` wrote, from offset 0,
+     * and gives verified bytes only. It can seek, and has no descriptor: fileno() fails. After a
+     * short read, ferror() tells a failure from the end; then the log stops in any case. The copy
+     * of a state on disk may be ahead of snapshot->index. */
     int (*load)(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg);
     /* The replicas compare checksums of what `apply` replies, to detect divergence. A program that
      * keeps a digest of its state, for example the sum of the hashes of all records, can have that

@@ -439,12 +439,14 @@ static int stream_seek(void *arg, off_t *offset, int whence)
         position += r->position;
     else if (whence == SEEK_END)
         position += payload_bytes(r);
-    if (position > INT64_MAX) {
+    else
+        position += r->start;
+    if (position < r->start || position > INT64_MAX) {
         errno = EINVAL;
         return -1;
     }
     r->position = position;
-    *offset = (off_t)position;
+    *offset = (off_t)(position - r->start);
     return 0;
 }
 
@@ -594,6 +596,7 @@ int zn_snapshot_begin_payload(struct zn_snapshot_reader *r, struct zn_fault *fau
         rc = explain(r, read_unapplied(r), "entries", fault);
     if (rc != 0)
         return rc;
+    r->start = r->position;
     r->stream =
         fopencookie(r, "r", (cookie_io_functions_t){.read = stream_read, .seek = stream_seek});
     return r->stream ? 0 : zn_fault_io(fault, r->input.name, ENOMEM);
@@ -603,7 +606,9 @@ int zn_snapshot_load_sessions(struct zn_snapshot_reader *r, struct zn_sessions *
                               struct zn_fault *fault)
 {
     assert(r->stream);
-    return explain(r, read_sessions(r, sessions), "client sessions", fault);
+    int rc = read_sessions(r, sessions);
+    r->start = r->position;
+    return explain(r, rc, "client sessions", fault);
 }
 
 int zn_snapshot_validate(struct zn_snapshot_reader *r, struct zn_fault *fault)
@@ -619,6 +624,7 @@ int zn_snapshot_validate(struct zn_snapshot_reader *r, struct zn_fault *fault)
     rc = zn_snapshot_load_sessions(r, scratch, fault);
     r->has_program_state = rc == 0 && read_exactly(r, &(uint8_t){0}, 1);
     r->position = position;
+    r->start = position;
     zn_sessions_close(&scratch);
     return rc;
 }

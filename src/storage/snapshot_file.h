@@ -117,6 +117,7 @@ struct zn_snapshot_reader {
     FILE *stream;             /* the rest of the payload, verified as it is read; seekable */
     struct zn_fault failed;   /* why a read of the stream has failed; code 0: none has */
     uint64_t position;        /* of the stream, in the payload */
+    uint64_t start;           /* the position that is the stream's offset 0 */
     const uint8_t *block;     /* the verified one at block_offset; NULL: none */
     uint64_t block_offset;
 };
@@ -139,7 +140,8 @@ int zn_snapshot_read_chunk(struct zn_snapshot_reader *reader, uint64_t offset, s
 int zn_snapshot_verify(struct zn_snapshot_reader *reader, struct zn_fault *fault);
 /* Reads and validates what comes before the client sessions. */
 int zn_snapshot_begin_payload(struct zn_snapshot_reader *reader, struct zn_fault *fault);
-/* After that, and before the stream is used: the same for the sessions, which it replaces. */
+/* After that, and before the stream is used: the same for the sessions, which it replaces. The
+ * stream then has only the program's state. */
 int zn_snapshot_load_sessions(struct zn_snapshot_reader *reader, struct zn_sessions *sessions,
                               struct zn_fault *fault);
 /* As zn_snapshot_begin_payload(), and makes sure that the sessions can be loaded. */

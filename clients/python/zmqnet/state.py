@@ -208,8 +208,6 @@ class File(io.RawIOBase):
         self._file = file
         self._writes = writes
         self._written = 0
-        # The library has read its own part of the snapshot.
-        self._start: int = 0 if writes else stdio.ftell(file)
 
     def readable(self) -> bool:
         return not self._writes
@@ -235,12 +233,9 @@ class File(io.RawIOBase):
         return len(data)
 
     def seek(self, offset: int, whence: int = io.SEEK_SET) -> int:
-        if whence == io.SEEK_SET:
-            offset += self._start
-        if stdio.fseek(self._file, offset, whence) != 0 or self.tell() < 0:
-            stdio.fseek(self._file, self._start, io.SEEK_SET)
+        if stdio.fseek(self._file, offset, whence) != 0:
             raise OSError(errno.EINVAL, "the snapshot has no such position")
         return self.tell()
 
     def tell(self) -> int:
-        return self._written if self._writes else int(stdio.ftell(self._file)) - self._start
+        return self._written if self._writes else int(stdio.ftell(self._file))
