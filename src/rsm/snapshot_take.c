@@ -249,8 +249,9 @@ static int write_payload(FILE *to, void *arg)
     else
         rc = zn_sessions_save(group->state_machine.sessions, write_stream, to);
     zn_this_thread.save_version = take->saved.version;
-    if (rc == 0 && includes_program_state(group))
-        rc = group->options.save(to, group->options.arg);
+    /* Even after an error: only `save` releases what `save_begin` holds. */
+    if (includes_program_state(group) && group->options.save(to, group->options.arg) != 0)
+        rc = ZMQNET_ESYSTEM;
     zn_this_thread.save_version = 0;
     return rc;
 }
