@@ -643,7 +643,8 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_start(zmqnet_node *node);
 ZMQNET_API int zmqnet_fd(zmqnet_node *node);
 
 /* Run one turn of the loop. The work of a turn is bounded; the descriptor stays readable if work is
- * left. Always call this function from the same thread. Does not block.
+ * left. One thread at a time: between two turns, another thread or zmqnet_start() may take over.
+ * Does not block.
  * Returns 0, ZMQNET_ESTATE (the node has its own thread), ZMQNET_EDEADLK (from a callback),
  * ZMQNET_ECLOSED (zmqnet_stop() is done), ZMQNET_ENOFILE, ZMQNET_ESYSTEM. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_process(zmqnet_node *node);

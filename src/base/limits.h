@@ -257,6 +257,8 @@
 #define ZN_FORWARDED_BYTES_MAX (32u << 20)
 /* A scan of all waiting calls takes time, so what falls due this close together shares one. */
 #define ZN_CALLS_SCAN_US (2 * ZN_MS)
+/* WAL writes in one batch. Meanwhile the other logs gather more entries for theirs. */
+#define ZN_WAL_BATCH_MAX 8
 /* Replies that client sessions cache for retries. */
 #define ZN_RAFT_ANSWERS_MAX 65536
 #define ZN_RAFT_ANSWER_BYTES_MAX (64u << 20)

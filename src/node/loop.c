@@ -243,6 +243,8 @@ bool zn_node_is_inherited(zmqnet_node *node)
     return home != 0 && home != zn_fork_generation();
 }
 
+bool zn_node_has_thread(const zmqnet_node *node) { return atomic_load(&node->threaded); }
+
 /* Completes all calls of a node that has never run. */
 static void end_unused(zmqnet_node *node)
 {

@@ -121,6 +121,8 @@ const sigset_t *zn_node_signal_mask(const zmqnet_node *node);
 /* Whether the loop has started; whether the node was inherited through fork(). Any thread. */
 bool zn_node_runs(zmqnet_node *node);
 bool zn_node_is_inherited(zmqnet_node *node);
+/* Whether zmqnet_start() has made the loop's thread. Any thread. */
+bool zn_node_has_thread(const zmqnet_node *node);
 
 /* After zmqnet_stop(): ends a loop that has no thread, and waits for the module's `drain`. Any
  * thread, as long as it is the only one. */

@@ -112,16 +112,14 @@ void *zn_uring_take(struct zn_uring *r, int *result)
     return tag;
 }
 
-bool zn_uring_wait(struct zn_uring *r)
+void zn_uring_wait(struct zn_uring *r)
 {
     while (io_uring_cq_ready(&r->uring) < r->in_flight) {
         bool was_blocked = zn_signals_block_xfsz();
         int rc = io_uring_submit_and_wait(&r->uring, r->in_flight);
         zn_signals_discard_xfsz(was_blocked);
-        if (rc < 0 && rc != -EINTR)
-            return false;
+        assert(rc >= 0 || rc == -EINTR || rc == -EAGAIN || rc == -ENOMEM);
     }
-    return true;
 }
 
 void zn_uring_close(struct zn_uring **ring)

@@ -29,9 +29,8 @@ bool zn_uring_write(struct zn_uring *ring, int fd, const void *data, size_t byte
  * *result: the bytes written, or a negative errno. */
 void *zn_uring_take(struct zn_uring *ring, int *result);
 
-/* Blocks until all writes in flight have completed. Returns false if the kernel refuses, as it may
- * to any thread but the owner. */
-bool zn_uring_wait(struct zn_uring *ring);
+/* Blocks until all writes in flight have completed. */
+void zn_uring_wait(struct zn_uring *ring);
 
 /* Sets *ring to NULL, which it may be. Any thread once the owner is done.
  * Writes in flight go on, and read their data. */

@@ -18,6 +18,6 @@ bool zn_uring_write(struct zn_uring *ring, int fd, const void *data, size_t byte
 
 void *zn_uring_take(struct zn_uring *ring, int *result) { return NULL; }
 
-bool zn_uring_wait(struct zn_uring *ring) { return true; }
+void zn_uring_wait(struct zn_uring *ring) {}
 
 void zn_uring_close(struct zn_uring **ring) { assert(!*ring); }

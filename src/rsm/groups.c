@@ -10,9 +10,6 @@
 #include "rsm/driver.h"
 #include "rsm/group.h"
 
-/* WAL writes in one batch. Meanwhile the other groups gather more entries for theirs. */
-#define BATCH_WRITES_MAX 8
-
 static void on_message(void *arg, int peer, uint64_t incarnation, const uint8_t *body, size_t bytes)
 {
     const struct zn_groups *groups = arg;
@@ -109,7 +106,7 @@ static uint64_t on_turn(void *arg, uint64_t now_us)
 static void on_flushed(void *arg)
 {
     struct zn_groups *groups = arg;
-    const struct zn_wal_ring *ring = &groups->wal_ring;
+    struct zn_wal_ring *ring = &groups->wal_ring;
     bool may_start_batch = ring->writes_n == 0;
     int first = groups->next_writer;
     for (int k = 0; k < groups->n; k++) {
@@ -117,12 +114,14 @@ static void on_flushed(void *arg)
         unsigned writes_n = ring->writes_n;
         if (groups->all[i]->is_detached)
             continue;
-        if (may_start_batch && writes_n < BATCH_WRITES_MAX)
+        if (may_start_batch && writes_n < ZN_WAL_BATCH_MAX)
             zn_wal_writer_start(groups->all[i]);
         if (ring->writes_n > writes_n)
             groups->next_writer = i + 1;
         zn_outbox_poll_backlogs(groups->all[i]);
     }
+    if (may_start_batch)
+        zn_wal_ring_end_batch(ring);
 }
 
 static size_t on_status(void *arg, struct zmqnet_raft_status *logs,

@@ -2,16 +2,70 @@
 #include "rsm/wal_ring.h"
 
 #include <assert.h>
+#include <errno.h>
 
-#include "base/limits.h"
 #include "base/simulation.h"
 #include "node/module.h"
 #include "os/clock.h"
+#include "storage/io.h"
 
-static void probe(struct zn_wal_ring *ring, zmqnet_node *node)
+static bool submit(struct zn_wal_ring *ring, const struct zn_wal_write *write, void *tag)
 {
-    ring->is_probed = true;
-    ring->uring = zn_uring_open(ZN_RAFT_LOGS_MAX);
+    if (ring->uring &&
+        !zn_uring_write(ring->uring, write->fd, write->data, write->bytes, write->offset, tag))
+        zn_uring_close(&ring->uring);
+    return ring->uring != NULL;
+}
+
+/* ---- in the worker ---- */
+
+static int write_without_ring(const struct zn_wal_write *write)
+{
+    int rc = zn_io_write(write->fd, write->data, write->bytes, write->offset);
+    return rc == 0 ? (int)write->bytes : -errno;
+}
+
+static void write_batch(struct zn_job *job)
+{
+    struct zn_wal_ring *ring = job->arg;
+    if (!ring->uring)
+        ring->uring = zn_uring_open(ZN_WAL_BATCH_MAX);
+    for (unsigned i = 0; i < ring->writes_n; i++)
+        if (!submit(ring, ring->batch[i].write, &ring->batch[i]))
+            ring->batch[i].result = write_without_ring(ring->batch[i].write);
+    if (!ring->uring)
+        return;
+    zn_uring_wait(ring->uring);
+    struct zn_ring_write *completed;
+    int result;
+    while ((completed = zn_uring_take(ring->uring, &result)) != NULL)
+        completed->result = result;
+}
+
+static void wake_loop(void *arg)
+{
+    const struct zn_wal_ring *ring = arg;
+    zn_node_wake(ring->node);
+}
+
+/* ---- in the loop ---- */
+
+static void batch_written(struct zn_job *job)
+{
+    struct zn_wal_ring *ring = job->arg;
+    ring->is_refused = !ring->uring;
+}
+
+static void begin(struct zn_wal_ring *ring, zmqnet_node *node)
+{
+    ring->node = node;
+    if (!zn_node_has_thread(node)) {
+        ring->mode = ZN_RING_IN_WORKER;
+        zn_worker_open(&ring->worker, NULL, wake_loop, ring);
+        return;
+    }
+    ring->mode = ZN_RING_IN_LOOP;
+    ring->uring = zn_uring_open(ZN_WAL_BATCH_MAX);
     if (ring->uring && zn_node_watch(node, zn_uring_fd(ring->uring)) != 0)
         zn_uring_close(&ring->uring);
 }
@@ -20,25 +74,41 @@ bool zn_wal_ring_write(struct zn_wal_ring *ring, zmqnet_node *node,
                        const struct zn_wal_write *write, void *tag)
 {
     assert(write->is_direct);
-    assert(ring->writes_n < ZN_RAFT_LOGS_MAX);
-    if (!ring->is_probed)
-        probe(ring, node);
-    if (!ring->uring)
+    assert(ring->writes_n < ZN_WAL_BATCH_MAX);
+    if (ring->mode == ZN_RING_UNUSED)
+        begin(ring, node);
+    if (ring->mode == ZN_RING_IN_LOOP)
+        ring->is_refused = !submit(ring, write, tag);
+    else
+        ring->batch[ring->writes_n] = (struct zn_ring_write){.write = write, .tag = tag};
+    if (ring->is_refused)
         return false;
-    if (!zn_uring_write(ring->uring, write->fd, write->data, write->bytes, write->offset, tag)) {
-        zn_uring_close(&ring->uring);
-        return false;
-    }
     ring->writes_n++;
     ring->last_write_us = zn_clock_us();
     return true;
+}
+
+void zn_wal_ring_end_batch(struct zn_wal_ring *ring)
+{
+    if (ring->mode == ZN_RING_IN_WORKER && ring->writes_n > 0)
+        zn_worker_submit(&ring->worker, &ring->job, write_batch, batch_written);
+}
+
+static void *take_from_worker(struct zn_wal_ring *ring, int *result)
+{
+    zn_worker_poll(&ring->worker);
+    if (!zn_worker_is_idle(&ring->worker))
+        return NULL;
+    *result = ring->batch[ring->writes_n - 1].result;
+    return ring->batch[ring->writes_n - 1].tag;
 }
 
 void *zn_wal_ring_take_completed(struct zn_wal_ring *ring, int *result)
 {
     if (ring->writes_n == 0)
         return NULL;
-    void *tag = zn_uring_take(ring->uring, result);
+    void *tag = ring->mode == ZN_RING_IN_LOOP ? zn_uring_take(ring->uring, result)
+                                              : take_from_worker(ring, result);
     if (tag)
         ring->writes_n--;
     return tag;
@@ -47,7 +117,11 @@ void *zn_wal_ring_take_completed(struct zn_wal_ring *ring, int *result)
 void zn_wal_ring_drain(struct zn_wal_ring *ring)
 {
     ZN_SOMETIMES(ring->writes_n > 0, "the loop ends during a write of the ring");
-    if (ring->uring && zn_uring_wait(ring->uring))
-        ring->writes_n = 0;
+    if (ring->mode == ZN_RING_IN_WORKER)
+        zn_worker_close(&ring->worker);
+    else if (ring->uring)
+        zn_uring_wait(ring->uring);
+    ring->mode = ZN_RING_UNUSED;
+    ring->writes_n = 0;
     zn_uring_close(&ring->uring);
 }

@@ -5,20 +5,40 @@
  * They go in batches, each write to its own file, and the next batch begins when the last one has
  * completed. So the disk needs one or two flushes for all of them, and their acknowledgements and
  * new entries leave together, too. Without batches, 16 groups would take half as many appends.
+ *
+ * Linux ties a write to the thread that submits it. So only a thread of our own does: the node's,
+ * or a worker if the program drives the node. The program's thread may exit or hand the node over
+ * during a write; and a ring that is open to all threads would interrupt its system calls.
  */
 #ifndef ZN_RSM_WAL_RING_H
 #define ZN_RSM_WAL_RING_H
 
 #include <stdbool.h>
 
+#include "base/limits.h"
 #include "os/uring.h"
+#include "rsm/worker.h"
 #include "storage/wal.h"
 
 struct zn_wal_ring {
-    bool is_probed;
-    struct zn_uring *uring; /* NULL once probed: io_uring cannot be used */
+    enum {
+        ZN_RING_UNUSED,
+        ZN_RING_IN_LOOP,
+        ZN_RING_IN_WORKER, /* during its job, that has `uring` and `batch` */
+    } mode;
+    zmqnet_node *node;
+    struct zn_uring *uring;
+    bool is_refused;        /* io_uring cannot be used */
     unsigned writes_n;      /* in flight */
     uint64_t last_write_us; /* when the last one began */
+
+    struct zn_worker worker;
+    struct zn_job job;
+    struct zn_ring_write {
+        const struct zn_wal_write *write;
+        void *tag;
+        int result;
+    } batch[ZN_WAL_BATCH_MAX];
 };
 
 /* From the loop, like all functions here. The first call opens the ring. Each group has one write
@@ -26,11 +46,13 @@ struct zn_wal_ring {
  * written, and nothing will be. */
 bool zn_wal_ring_write(struct zn_wal_ring *ring, zmqnet_node *node,
                        const struct zn_wal_write *write, void *tag);
+/* After the last write of a batch. */
+void zn_wal_ring_end_batch(struct zn_wal_ring *ring);
 /* The tag of a completed write; NULL: there is none, or others of its batch are still in flight.
  * *result: as of pwrite(), with a negative errno. */
 void *zn_wal_ring_take_completed(struct zn_wal_ring *ring, int *result);
 /* In the loop's thread, after its end: waits for the writes in flight, discards their results,
- * and closes the ring. If waiting fails, writes_n stays as it is. */
+ * and closes the ring. */
 void zn_wal_ring_drain(struct zn_wal_ring *ring);
 
 #endif

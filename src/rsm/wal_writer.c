@@ -176,9 +176,5 @@ void zn_wal_writer_close(struct zmqnet_raft *group)
 {
     struct zn_wal_writer *writer = &group->wal_writer;
     zn_worker_close(&writer->worker);
-    /* A node without a thread was closed by another thread than the one that drove it, which cannot
-     * wait for the ring. Better to leak the record than to write other memory to the WAL. */
-    if (writer->state == ZN_WRITER_WRITING && group->groups->wal_ring.writes_n > 0)
-        return;
     zn_bytes_free(&writer->record.bytes);
 }

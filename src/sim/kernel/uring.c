@@ -71,11 +71,10 @@ void *zn_uring_take(struct zn_uring *ring, int *result)
     return write->tag;
 }
 
-bool zn_uring_wait(struct zn_uring *ring)
+void zn_uring_wait(struct zn_uring *ring)
 {
     while (ring->running > 0)
         sim_wait(ring, SIM_NEVER);
-    return true;
 }
 
 void zn_uring_close(struct zn_uring **ring)
