@@ -235,7 +235,8 @@ struct zmqnet_raft_options {
      * backup` and `zmqnet diff` need a key that may operate. */
     bool clients;
     /* Run all callbacks in the node's loop, except those for snapshots. That saves two context
-     * switches for each entry. None of them may block then. */
+     * switches for each entry. None of them may block then. If the node stops during a callback for
+     * a snapshot, the last ones follow it: in the node's thread, or without one in the close. */
     bool apply_in_loop;
     /* Leader leases (Raft dissertation, 6.4.1): the leader serves reads without a round of
      * messages, and a follower asks only the leader. After a leader crashes, writes wait a second

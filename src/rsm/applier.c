@@ -26,7 +26,8 @@ static bool announce(struct zmqnet_raft *group, const char *callback)
 
 static void tell_leadership(struct zmqnet_raft *group)
 {
-    if (!zn_leadership_is_due(group))
+    bool has_left_loop = group->options.apply_in_loop && group->applier.run.is_in_thread;
+    if (has_left_loop || !zn_leadership_is_due(group))
         return;
     (void)announce(group, "on_leadership");
     zn_leadership_tell(group);
@@ -377,6 +378,8 @@ static enum zn_applier_run_kind next_kind(const struct zmqnet_raft *group)
 {
     if (!zn_group_is_running(group))
         return ZN_RUN_CALLBACKS;
+    if (group->options.apply_in_loop && zn_leadership_is_due(group))
+        return ZN_RUN_CALLBACKS;
     /* The tail takes turns with the calls that fail meanwhile. */
     if (zn_state_machine_has_tail(&group->state_machine))
         return group->applier.run.kind == ZN_RUN_CALLBACKS ? ZN_RUN_APPLY_TAIL : ZN_RUN_CALLBACKS;
@@ -494,10 +497,8 @@ bool zn_applier_turn(struct zmqnet_raft *group)
 
 /* ---- the end ---- */
 
-/* In the thread, behind any run that the loop had started. */
-static void drain(struct zn_job *job)
+static void run_last_callbacks(struct zmqnet_raft *group)
 {
-    struct zmqnet_raft *group = job->arg;
     assert(zn_group_is_stopped(group));
     if (group->applier.is_running)
         end_run(group);
@@ -507,6 +508,9 @@ static void drain(struct zn_job *job)
     }
 }
 
+/* In the thread, behind any run that the loop had started. */
+static void drain(struct zn_job *job) { run_last_callbacks(job->arg); }
+
 void zn_applier_end(struct zmqnet_raft *group)
 {
     /* A callback may hang, and no turn is left in which direct calls could time out. */
@@ -514,7 +518,19 @@ void zn_applier_end(struct zmqnet_raft *group)
     zn_reads_expire(group);
     if (group->applier.is_running)
         watch_run(group, UINT64_MAX);
-    zn_worker_submit(&group->applier.worker, &group->applier.last_job, drain, done);
+    if (!group->options.apply_in_loop)
+        zn_worker_submit(&group->applier.worker, &group->applier.last_job, drain, done);
+    else if (!group->applier.is_running)
+        run_last_callbacks(group);
+}
+
+void zn_applier_drain(struct zmqnet_raft *group)
+{
+    if (!group->options.apply_in_loop || !group->applier.is_running)
+        return;
+    ZN_SOMETIMES(true, "the last callbacks of the loop wait for one of a snapshot");
+    zn_worker_close(&group->applier.worker);
+    run_last_callbacks(group);
 }
 
 void zn_applier_close(struct zmqnet_raft *group)

@@ -93,8 +93,11 @@ static inline uint64_t zn_applier_next_us(const struct zn_applier *applier)
 {
     return applier->is_running ? applier->next_deadline_us : UINT64_MAX;
 }
-/* The loop ends, and with it the direct calls. The thread takes its place, and ends the others. */
+/* The loop ends, and with it the direct calls. The others end where all callbacks have run. */
 void zn_applier_end(struct zmqnet_raft *group);
+/* After that, in the loop's thread. With apply_in_loop, a snapshot may have held up the last
+ * callbacks: waits for its run, and then runs them. */
+void zn_applier_drain(struct zmqnet_raft *group);
 /* After the end of the loop. Waits for the thread. */
 void zn_applier_close(struct zmqnet_raft *group);
 

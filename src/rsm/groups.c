@@ -153,6 +153,9 @@ static void on_end(void *arg)
 static void on_drain(void *arg)
 {
     struct zn_groups *groups = arg;
+    for (int i = 0; i < groups->n; i++)
+        if (!groups->all[i]->is_detached)
+            zn_applier_drain(groups->all[i]);
     zn_wal_ring_drain(&groups->wal_ring);
 }
 

@@ -390,7 +390,7 @@ int zn_proposal_start_own(struct zn_proposal *proposal)
     if (rc != 0)
         return rc;
     proposal->task.run = open_own;
-    if (zn_requests_is_in_loop(group))
+    if (zn_requests_is_in_loop(group) && !zn_node_is_stopping(group->node))
         open_own(&proposal->task);
     else
         rc = zn_node_run(group->node, &proposal->task);

@@ -101,6 +101,8 @@ bool zn_worker_is_idle(const struct zn_worker *worker) { return worker->first ==
 
 void zn_worker_close(struct zn_worker *worker)
 {
+    if (worker->is_closing)
+        return;
     zn_mutex_lock(&worker->lock);
     worker->is_closing = true;
     zn_cond_signal(&worker->has_work);

@@ -54,7 +54,7 @@ void zn_worker_poll(struct zn_worker *worker);
 bool zn_worker_is_this_thread(const struct zn_worker *worker);
 /* Whether every job has had its `done`. In the loop. */
 bool zn_worker_is_idle(const struct zn_worker *worker);
-/* After the end of the loop: waits for all jobs, and calls `done` of each. */
+/* After the end of the loop: waits for all jobs, and calls `done` of each. Idempotent. */
 void zn_worker_close(struct zn_worker *worker);
 
 #endif
