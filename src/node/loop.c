@@ -34,7 +34,13 @@ static void transition(zmqnet_node *node, enum zn_node_state to)
             zn_queue_end(&node->queues[i]);
 }
 
-bool zn_node_in_callback(const zmqnet_node *node) { return zn_this_thread.node == node; }
+bool zn_node_in_callback(const zmqnet_node *node)
+{
+    for (const zmqnet_node *running = zn_this_thread.node; running; running = running->outer)
+        if (running == node)
+            return true;
+    return false;
+}
 
 /* ---- sending ---- */
 
@@ -208,7 +214,6 @@ static void turn(zmqnet_node *node, const struct epoll_event *events, int events
 int zn_node_turn(zmqnet_node *node, bool wait)
 {
     struct epoll_event events[EVENTS_MAX];
-    const zmqnet_node *outer = zn_this_thread.node;
     if (node->state == ZN_NODE_ENDED)
         return ZMQNET_ECLOSED;
     bool busy = atomic_exchange(&node->in_turn, true);
@@ -222,9 +227,10 @@ int zn_node_turn(zmqnet_node *node, bool wait)
         n = zn_poller_wait(node->epoll_fd, events, EVENTS_MAX, 0);
     assert(n >= 0 || errno == EINTR);
     node->now_us = zn_clock_us();
+    node->outer = zn_this_thread.node;
     zn_this_thread.node = node;
     turn(node, events, n);
-    zn_this_thread.node = outer;
+    zn_this_thread.node = node->outer;
     atomic_store(&node->in_turn, false);
     if (node->state == ZN_NODE_ENDED)
         return ZMQNET_ECLOSED;
@@ -248,13 +254,13 @@ bool zn_node_has_thread(const zmqnet_node *node) { return atomic_load(&node->thr
 /* Completes all calls of a node that has never run. */
 static void end_unused(zmqnet_node *node)
 {
-    const zmqnet_node *outer = zn_this_thread.node;
+    node->outer = zn_this_thread.node;
     zn_this_thread.node = node;
     node->now_us = zn_clock_us();
     transition(node, ZN_NODE_DRAINING);
     begin_linger(node);
     transition(node, ZN_NODE_ENDED);
-    zn_this_thread.node = outer;
+    zn_this_thread.node = node->outer;
 }
 
 static void drain_module(zmqnet_node *node)

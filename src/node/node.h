@@ -127,6 +127,7 @@ struct zmqnet_node {
     enum zn_node_state state;
     uint64_t until_us; /* of DRAINING, LINGERING */
     atomic_bool in_turn;
+    const zmqnet_node *outer;       /* in a turn: the node whose callback runs it; or NULL */
     bool reloading;                 /* on_reload is running, and may update the node */
     bool flush_due;                 /* a step of the mesh may have left messages to send */
     const struct zn_module *module; /* NULL: none */

@@ -145,7 +145,8 @@ static void do_run(struct zmqnet_raft *group, struct zn_fault *fault)
     struct zn_applier_run *run = &group->applier.run;
     if (run->is_in_thread)
         run->slice_end_us = zn_clock_us() + ZN_APPLIER_SLICE_US;
-    const void *outer = zn_requests_enter_callback(group);
+    struct zn_callback_frame frame;
+    zn_requests_enter_callback(&frame, group);
     tell_leadership(group);
     switch (run->kind) {
     case ZN_RUN_CALLBACKS: run_callbacks(group); break;
@@ -156,7 +157,7 @@ static void do_run(struct zmqnet_raft *group, struct zn_fault *fault)
     case ZN_RUN_LOAD_SNAPSHOT: load_snapshot(group, fault); break;
     case ZN_RUN_APPLY_TAIL: apply_tail(group, fault); break;
     }
-    zn_requests_leave_callback(outer);
+    zn_requests_leave_callback(&frame);
     atomic_store_explicit(&group->shared.callback_us, 0, memory_order_relaxed);
 }
 

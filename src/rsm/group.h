@@ -202,7 +202,8 @@ static inline bool zn_group_is_in_loop(const struct zmqnet_raft *group)
 /* In a run of the applier, in the loop or in its thread. */
 static inline bool zn_group_is_in_applier(const struct zmqnet_raft *group)
 {
-    return zn_this_thread.log == group && zn_this_thread.worker != &group->snapshot_take.worker;
+    const struct zn_callback_frame *frame = zn_this_thread.log;
+    return frame && frame->group == group && zn_this_thread.worker != &group->snapshot_take.worker;
 }
 
 /* zn_group_open() stands in for that worker. */

@@ -37,25 +37,28 @@ void zn_requests_release(struct zmqnet_raft *group, uint32_t body_bytes)
 
 /* ---- threads ---- */
 
-const void *zn_requests_enter_callback(const struct zmqnet_raft *group)
+void zn_requests_enter_callback(struct zn_callback_frame *frame, const struct zmqnet_raft *group)
 {
-    const void *outer = zn_this_thread.log;
-    zn_this_thread.log = group;
-    return outer;
+    *frame = (struct zn_callback_frame){group, zn_this_thread.log};
+    zn_this_thread.log = frame;
 }
 
-void zn_requests_leave_callback(const void *outer) { zn_this_thread.log = outer; }
+void zn_requests_leave_callback(const struct zn_callback_frame *frame)
+{
+    zn_this_thread.log = frame->outer;
+}
 
 bool zn_requests_is_in_loop(const struct zmqnet_raft *group)
 {
-    return zn_this_thread.log == group && zn_node_may_block(group->node) == ZMQNET_EDEADLK;
+    return zn_group_is_in_applier(group) && zn_group_is_in_loop(group);
 }
 
-int zn_requests_may_block(const struct zmqnet_raft *group)
+int zn_requests_may_block(const zmqnet_node *node, const char *log)
 {
-    if (zn_this_thread.log == group)
-        return ZMQNET_EDEADLK;
-    return zn_node_may_block(group->node);
+    for (const struct zn_callback_frame *frame = zn_this_thread.log; frame; frame = frame->outer)
+        if (frame->group->node == node && (!log || strcmp(log, frame->group->options.name) == 0))
+            return ZMQNET_EDEADLK;
+    return zn_node_may_block(node);
 }
 
 /* ---- results ---- */

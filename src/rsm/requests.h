@@ -29,14 +29,19 @@ enum zn_completion_kind {
     ZN_COMPLETION_DIRECT,
 };
 
-/* Around the program's callbacks, in the thread that runs them. They nest if a callback drives
- * another node: pass on what the first one returns. */
-const void *zn_requests_enter_callback(const struct zmqnet_raft *group);
-void zn_requests_leave_callback(const void *outer);
+/* On the stack of a thread that runs the program's callbacks. They nest if a callback drives
+ * another node. */
+struct zn_callback_frame {
+    const struct zmqnet_raft *group;
+    const struct zn_callback_frame *outer;
+};
+void zn_requests_enter_callback(struct zn_callback_frame *frame, const struct zmqnet_raft *group);
+void zn_requests_leave_callback(const struct zn_callback_frame *frame);
 /* Whether this is a callback of the group in the loop, which may use what belongs to the loop. */
 bool zn_requests_is_in_loop(const struct zmqnet_raft *group);
-/* Returns 0, ZMQNET_EDEADLK (in a callback), ZMQNET_ESTATE (no other thread drives the node). */
-int zn_requests_may_block(const struct zmqnet_raft *group);
+/* May this thread wait for a log of the node? `log` is its name, or NULL for any. Returns 0,
+ * ZMQNET_EDEADLK (in a callback), ZMQNET_ESTATE (no other thread drives the node). */
+int zn_requests_may_block(const zmqnet_node *node, const char *log);
 
 static inline struct zmqnet_ticket zn_ticket_of(const struct zn_raft_command *command)
 {

@@ -92,8 +92,18 @@ static void wait_for(struct zmqnet_raft *group, struct zn_shutdown_waiter *waite
         (void)zn_node_run_and_wait(group->node, &waiter->task, &waiter->latch);
 }
 
+/* The loop would wait for itself; another callback would drive the node beside the program. */
+static bool may_wait(const zmqnet_node *node)
+{
+    if (zn_node_has_thread(node))
+        return zn_node_may_block(node) == 0;
+    return zn_requests_may_block(node, NULL) != ZMQNET_EDEADLK;
+}
+
 void zn_shutdown_transfer_leadership(struct zmqnet_raft *group)
 {
+    if (!may_wait(group->node))
+        return;
     struct zn_shutdown_waiter waiter = {
         .purpose = FOR_TRANSFER,
         .deadline_us = zn_clock_us() + TRANSFER_TIMEOUT_US,

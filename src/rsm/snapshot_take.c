@@ -280,10 +280,11 @@ static void write_in_thread(struct zn_job *job)
 {
     struct zmqnet_raft *group = job->arg;
     assert(zn_worker_is_this_thread(&group->snapshot_take.worker));
-    const void *outer = zn_requests_enter_callback(group);
+    struct zn_callback_frame frame;
+    zn_requests_enter_callback(&frame, group);
     group->snapshot_take.error = write_file(group);
     zn_snapshot_writer_close(&group->snapshot_take.writer);
-    zn_requests_leave_callback(outer);
+    zn_requests_leave_callback(&frame);
 }
 
 static void written_in_thread(struct zn_job *job) { start_publishing(job->arg); }

@@ -201,7 +201,7 @@ static int start_and_wait(enum zn_log_operation operation, zmqnet_node *client, 
                           zmqnet_result **result)
 {
     struct zn_waiter waiter = ZN_WAITER_INITIALIZER;
-    int rc = zn_node_may_block(client);
+    int rc = zn_requests_may_block(client, log);
     if (rc == 0)
         rc = zn_result_prepare(&waiter);
     if (rc == 0)

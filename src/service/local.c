@@ -50,7 +50,7 @@ int zmqnet_raft_append(zmqnet_raft *raft, const void *body, size_t body_bytes,
                        const struct zmqnet_raft_call *call, zmqnet_result **result)
 {
     struct zn_waiter waiter = ZN_WAITER_INITIALIZER;
-    int rc = zn_requests_may_block(raft);
+    int rc = zn_requests_may_block(raft->node, raft->options.name);
     if (rc == 0)
         rc = zn_result_prepare(&waiter);
     if (rc == 0)
@@ -94,7 +94,7 @@ int zmqnet_raft_read(zmqnet_raft *raft, const struct zmqnet_raft_call *call,
                      zmqnet_raft_reader *reader, void *arg)
 {
     struct blocking_read read = {.waiter = ZN_WAITER_INITIALIZER, .reader = reader, .arg = arg};
-    int rc = zn_requests_may_block(raft);
+    int rc = zn_requests_may_block(raft->node, raft->options.name);
     if (rc == 0)
         rc = start_read(raft, call, read_and_wake, &read, ZN_COMPLETION_DIRECT);
     if (rc != 0)
