@@ -500,7 +500,8 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_timings_get(zmqnet_node *node, const c
                                                       size_t size);
 
 /* Leadership transfer (Raft dissertation, 3.10), if another replica can take over. For programs
- * that stop the node themselves before zmqnet_raft_close(). Blocks for half a second at most. */
+ * that stop the node themselves before zmqnet_raft_close(). Not from a callback. Blocks for half a
+ * second at most. */
 ZMQNET_API void zmqnet_raft_transfer_leadership(zmqnet_raft *raft);
 
 /* Transfer leadership, stop the log, release its data directory, and set *raft to NULL; *raft may
@@ -509,7 +510,8 @@ ZMQNET_API void zmqnet_raft_transfer_leadership(zmqnet_raft *raft);
  * start: they end when it starts or closes. In a child of fork(), it only sets *raft to NULL.
  * Not from a callback. Blocks for half a second at most, and for the running callback, a `save` in
  * a thread, the disk calls in flight, and one completion of each open call; not for entries that
- * wait to be applied. */
+ * wait to be applied. If the program drives the node, this function and the one above run turns of
+ * the loop, so no other thread may do so meanwhile. */
 ZMQNET_API void zmqnet_raft_close(zmqnet_raft **raft);
 
 #ifdef __cplusplus

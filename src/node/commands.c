@@ -19,6 +19,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "node/module.h"
 #include "os/poller.h"
 #include "os/thread.h"
 
@@ -64,10 +65,12 @@ int zn_commands_push(struct zn_commands *c, const struct zn_command *command, bo
 {
     size_t bytes = zn_blob_bytes(command->body);
     uint32_t max = command->type == ZN_CMD_ANSWER ? ZN_RING_MAX : ZN_COMMANDS_MAX;
+    bool is_new_work =
+        command->type == ZN_CMD_TASK ? !command->task->is_cleanup : command->type != ZN_CMD_ANSWER;
     int rc = 0;
     zn_mutex_lock(&c->lock);
     bool first = c->n == 0;
-    if (c->closed || (c->stopping && command->type != ZN_CMD_ANSWER)) {
+    if (c->closed || (c->stopping && is_new_work)) {
         rc = ZMQNET_ECLOSED;
     } else if (c->n >= max || (c->n > 0 && bytes > 0 && c->bytes + bytes > ZN_COMMAND_BYTES_MAX)) {
         rc = ZMQNET_EFULL;

@@ -39,7 +39,7 @@ struct zn_commands {
     uint32_t head;
     atomic_uint n; /* changed under the lock; the loop reads it without the lock */
     size_t bytes;
-    atomic_bool stopping; /* takes only answers, which finish open calls; read like n */
+    atomic_bool stopping; /* takes only what finishes open work; read like n */
     bool closed;          /* takes no commands: the loop has ended */
     uint32_t grace_ms;    /* of the stop, constant from then on */
     int wake_fd;          /* eventfd, closed by node.c with the loop; -1: no loop to wake */

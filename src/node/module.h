@@ -167,6 +167,8 @@ bool zn_node_is_stopping(zmqnet_node *node);
 /* A piece of work for the loop. */
 struct zn_task {
     void (*run)(struct zn_task *task);
+    /* A node that is stopping takes it, too. So it may run after the module's `end`. */
+    bool is_cleanup;
 };
 /* Any thread; also in the loop, where the task runs later. Returns 0, ZMQNET_EFULL, ZMQNET_ECLOSED:
  * the task never runs. Likewise ZMQNET_ESTATE in a child of fork(). */

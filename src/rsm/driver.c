@@ -261,6 +261,7 @@ static uint64_t next_turn_us(const struct zmqnet_raft *group)
     if (zn_group_is_stopped(group))
         return zn_earlier(next_us, group->now_us + ZN_RAFT_HEARTBEAT_US);
     next_us = zn_earlier(next_us, zn_proposals_next_us(group));
+    next_us = zn_earlier(next_us, zn_shutdown_next_us(&group->shutdown));
     if (group->raft)
         next_us = zn_earlier(next_us, zn_raft_next_us(group->raft));
     return zn_earlier(next_us, group->now_us + ZN_RAFT_HEARTBEAT_US);

@@ -59,6 +59,7 @@ static void init(struct zmqnet_raft *group, zmqnet_node *node)
     group->snapshot_take.retry_us = UINT64_MAX;
     group->snapshot_transfer.retry_us = UINT64_MAX;
     pthread_mutex_init(&group->shared.lock, NULL);
+    pthread_mutex_init(&group->release_lock, NULL);
     zn_status_init(group);
     zn_worker_open(&group->file_worker, NULL, on_job_ended, group);
     zn_worker_open(&group->wal_writer.worker, NULL, on_job_ended, group);
@@ -157,8 +158,12 @@ static bool detach(struct zmqnet_raft *group)
         return true;
     }
     zn_group_stop(group);
-    if (atomic_load(&group->shared.calls_n) > 0)
+    if (atomic_load(&group->shared.calls_n) > 0) {
+        /* Their completions need no files, and no other callback may follow. */
+        group->options.on_event = NULL;
+        zn_recover_close(group);
         return false;
+    }
     zn_driver_end(group);
     group->is_detached = true;
     return true;

@@ -127,9 +127,10 @@ struct zmqnet_raft {
     struct zn_shared shared;
 
     /* The end (group.c). */
-    bool is_detached;    /* the loop has let go of it */
-    bool has_no_threads; /* then they are joined, and the data directory is free */
-    atomic_int owners_n; /* of its memory: the program's handle, and the node */
+    bool is_detached;             /* the loop has let go of it */
+    bool has_no_threads;          /* then they are joined, and the data directory is free */
+    atomic_int owners_n;          /* of its memory: the program's handle, and the node */
+    pthread_mutex_t release_lock; /* either of them may join the threads */
 
     /* Constant after zn_group_open(). */
     struct zmqnet_raft_options options;

@@ -174,13 +174,9 @@ static void release(struct zmqnet_raft *group)
 
 void zn_groups_release(struct zmqnet_raft *group)
 {
-    struct zn_groups *groups = group->groups;
-    bool shares_ring = groups && !group->is_detached;
-    if (shares_ring)
-        zn_mutex_lock(&groups->release_lock);
+    zn_mutex_lock(&group->release_lock);
     release(group);
-    if (shares_ring)
-        zn_mutex_unlock(&groups->release_lock);
+    zn_mutex_unlock(&group->release_lock);
 }
 
 void zn_groups_free_group(struct zmqnet_raft *group)
@@ -196,6 +192,7 @@ void zn_groups_free_group(struct zmqnet_raft *group)
     zn_records_close(&group->records);
     zn_roster_close(&group->roster);
     pthread_mutex_destroy(&group->shared.lock);
+    pthread_mutex_destroy(&group->release_lock);
     free(group->option_strings);
     free(group);
 }
@@ -214,7 +211,6 @@ static void on_free(void *arg)
         if (atomic_fetch_sub(&groups->all[i]->owners_n, 1) == 1)
             zn_groups_free_group(groups->all[i]);
     zn_fair_queue_close(&groups->forwarder.calls);
-    pthread_mutex_destroy(&groups->release_lock);
     free(groups);
 }
 
@@ -262,7 +258,6 @@ static int open_module(zmqnet_node *node, zmqnet_handler on_request)
         free(groups);
         return rc;
     }
-    pthread_mutex_init(&groups->release_lock, NULL);
     groups->module = (struct zn_module){
         .arg = groups,
         .message = on_message,

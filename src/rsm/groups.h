@@ -8,8 +8,6 @@
 #ifndef ZN_RSM_GROUPS_H
 #define ZN_RSM_GROUPS_H
 
-#include <pthread.h>
-
 #include "node/module.h"
 #include "rsm/forward.h"
 #include "rsm/wal_ring.h"
@@ -20,7 +18,6 @@ struct zn_groups {
     struct zn_module module;
     struct zmqnet_raft *all[ZN_RAFT_LOGS_MAX];
     int n;
-    pthread_mutex_t release_lock; /* threads may close groups at the same time */
     struct zn_wal_ring wal_ring;
     int next_writer; /* the group that writes first in the next batch */
     struct zn_forwarder forwarder;

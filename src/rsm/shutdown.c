@@ -4,7 +4,8 @@
 #include "os/clock.h"
 #include "rsm/group.h"
 
-#define TRANSFER_TIMEOUT_US (500 * ZN_MS)
+/* Of the half second that the caller may block, some is left for its thread to wake. */
+#define TRANSFER_TIMEOUT_US (490 * ZN_MS)
 
 struct zn_shutdown_waiter {
     struct zn_task task; /* first */
@@ -21,6 +22,10 @@ static void start(struct zn_task *task)
 {
     struct zn_shutdown_waiter *waiter = (struct zn_shutdown_waiter *)task;
     struct zmqnet_raft *group = waiter->group;
+    if (group->shutdown.is_over) {
+        zn_latch_open(&waiter->latch);
+        return;
+    }
     if (waiter->purpose == FOR_STOP)
         zn_group_stop(group);
     else if (!zn_group_is_running(group) ||
@@ -76,8 +81,18 @@ void zn_shutdown_turn(struct zmqnet_raft *group)
     }
 }
 
+uint64_t zn_shutdown_next_us(const struct zn_shutdown *shutdown)
+{
+    uint64_t next_us = UINT64_MAX;
+    for (const struct zn_shutdown_waiter *w = shutdown->waiters; w; w = w->next)
+        if (w->purpose == FOR_TRANSFER)
+            next_us = zn_earlier(next_us, w->deadline_us);
+    return next_us;
+}
+
 void zn_shutdown_release_all(struct zn_shutdown *shutdown)
 {
+    shutdown->is_over = true;
     while (shutdown->waiters)
         release(&shutdown->waiters);
 }
@@ -86,7 +101,7 @@ void zn_shutdown_release_all(struct zn_shutdown *shutdown)
 
 static void wait_for(struct zmqnet_raft *group, struct zn_shutdown_waiter *waiter)
 {
-    waiter->task.run = start;
+    waiter->task = (struct zn_task){.run = start, .is_cleanup = waiter->purpose == FOR_STOP};
     waiter->group = group;
     if (zn_node_runs(group->node))
         (void)zn_node_run_and_wait(group->node, &waiter->task, &waiter->latch);

@@ -365,7 +365,8 @@ static int ask_chunk(struct zn_backup *b, const struct zn_destination *to, uint6
             return 0;
         if (zn_clock_us() >= stalled_us)
             return fail(b, ZN_BACKUP_STALLED, ZMQNET_EUNKNOWN, "its snapshot is not ready");
-        zn_poll_readable(-1, POLL_MS);
+        int left_ms = b->options.deadline_us ? zn_clock_left_ms(b->options.deadline_us) : POLL_MS;
+        zn_poll_readable(-1, left_ms < POLL_MS ? left_ms : POLL_MS);
     }
 }
 

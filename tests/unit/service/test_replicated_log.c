@@ -1436,7 +1436,7 @@ static void post_vote(struct zn_task *task)
 /* Charlie has no log any more, but its name, and votes for the last of all terms. */
 LOG(a_false_replica_is_refused_and_named)
 {
-    struct zn_task task = {post_vote};
+    struct zn_task task = {.run = post_vote};
     start_all();
     append(ALPHA, "one ");
     stop(CHARLIE);
@@ -1989,7 +1989,7 @@ static void post_old_discover(struct zn_task *task)
 static void assert_refused_by_name(uint8_t discover_type, const char *text)
 {
     old_discover_type = discover_type;
-    struct zn_task task = {post_old_discover};
+    struct zn_task task = {.run = post_old_discover};
     start(ALPHA);
     seat_start(CHARLIE);
     AWAIT(sees(&seats[CHARLIE], ALPHA, ZMQNET_STATE_UP));
