@@ -663,7 +663,8 @@ ZMQNET_API int zmqnet_stop(zmqnet_node *node, uint32_t grace_ms);
  * All completion callbacks have run before the return. *node may be NULL. Not from a callback.
  * A node that has had a replicated log takes a grace of 100 ms, for the last answers. Logs that are
  * still open stop without a leadership transfer; zmqnet_raft_close() is all that they take then.
- * Blocks for their disk calls in flight. */
+ * Blocks for their running callbacks and their disk calls in flight. Calls that block in other
+ * threads return; no thread may begin a new one. */
 ZMQNET_API void zmqnet_close(zmqnet_node **node);
 
 /* ---- requests and broadcasts ---------------------------------------------------------------- */

@@ -111,9 +111,13 @@ int zmqnet_stop(zmqnet_node *node, uint32_t grace_ms)
     zn_mutex_unlock(&node->lock);
     if (threaded && zn_node_in_callback(node))
         return ZMQNET_EDEADLK;
+    int rc = zn_node_hold(node);
+    if (rc != 0)
+        return rc;
     zn_commands_stop(&node->commands, grace_ms);
     if (threaded)
         zn_latch_wait(&node->left);
+    zn_node_release(node);
     return 0;
 }
 

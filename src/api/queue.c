@@ -20,6 +20,11 @@ int zmqnet_take(zmqnet_node *node, enum zmqnet_queue queue, struct zmqnet_item *
         rc = ZMQNET_EINVAL;
     if (rc != 0)
         return rc;
+    if (timeout_ms == 0)
+        return zn_queue_take(&node->queues[queue], items, max);
+    rc = zn_node_hold(node);
+    if (rc != 0)
+        return rc;
     uint64_t end_us = timeout_ms > 0 ? zn_clock_us() + (unsigned)timeout_ms * ZN_MS : 0;
     /* Another thread may take the item first. Before the start there is no pipe: we poll every
      * millisecond. */
@@ -33,6 +38,7 @@ int zmqnet_take(zmqnet_node *node, enum zmqnet_queue queue, struct zmqnet_item *
         if (timeout_ms > 0)
             timeout_ms = zn_clock_left_ms(end_us);
     }
+    zn_node_release(node);
     return rc;
 }
 

@@ -523,12 +523,21 @@ int zn_node_enter(zmqnet_node *node)
     return rc;
 }
 
+/* A daemon lacks the threads that waited for the node before fork(). The caller holds the lock. */
+static void drop_inherited_holds(zmqnet_node *node)
+{
+    if (node->holds_generation != this_generation())
+        node->holds_n = 0;
+    node->holds_generation = this_generation();
+}
+
 int zn_node_hold(zmqnet_node *node)
 {
     int rc = zn_node_enter(node);
     if (rc != 0)
         return rc;
     zn_mutex_lock(&node->lock);
+    drop_inherited_holds(node);
     node->holds_n++;
     zn_mutex_unlock(&node->lock);
     return 0;
@@ -549,6 +558,7 @@ void zn_node_free(zmqnet_node **handle)
 {
     zmqnet_node *node = *handle;
     zn_mutex_lock(&node->lock);
+    drop_inherited_holds(node);
     while (node->holds_n > 0)
         zn_cond_wait(&node->released, &node->lock);
     zn_mutex_unlock(&node->lock);

@@ -100,6 +100,7 @@ struct zmqnet_node {
     struct zn_queue queues[ZN_QUEUES];
     pthread_mutex_t lock; /* of `file`, `keys`, `heard`, `holds_n`, and the beginning of the loop */
     unsigned holds_n;     /* zn_node_hold() */
+    unsigned holds_generation; /* of the process whose threads these are */
     pthread_cond_t released;
     struct zn_heard_hint {
         uint64_t key, at_us;
