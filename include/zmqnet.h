@@ -1013,7 +1013,7 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_status_get(zmqnet_node *node, const char *p
  * diag        on failure: the sentence of the replica, empty if there is none; may be NULL.
  * Returns 0; ZMQNET_ENEVERSENT: the replica was not reached, or has refused and changes nothing;
  * with peer NULL the result of on_reload; otherwise as zmqnet_status_get(). Any thread except the
- * loop. Blocks for at most timeout_ms. */
+ * loop. Blocks for at most timeout_ms; after ZMQNET_EUNKNOWN the reload may still happen. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_reload(zmqnet_node *node, const char *peer, bool force,
                                             uint32_t timeout_ms, zmqnet_status **status,
                                             enum zmqnet_cause *cause, struct zmqnet_diag *diag);

@@ -2,6 +2,7 @@
 /*
  * Status queries: the loop reports the status of this node, or asks a replica for its own.
  */
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/id.h"
@@ -96,6 +97,68 @@ int zmqnet_status_get(zmqnet_node *node, const char *peer, uint32_t timeout_ms,
     return request_and_wait(node, peer, timeout_ms, (struct zn_pending){0}, status, cause);
 }
 
+/* ---- reloading ---- */
+
+/* While on_reload waits for its files, the loop times nothing out. So the caller does, and may be
+ * gone before the answer. */
+struct own_reload {
+    struct zn_waiter waiter;
+    struct zmqnet_diag diag;
+    atomic_int owners_n; /* the caller and the loop */
+};
+
+static void own_reload_drop(struct own_reload *reload)
+{
+    if (atomic_fetch_sub(&reload->owners_n, 1) > 1)
+        return;
+    free(reload->waiter.result);
+    free(reload);
+}
+
+static void reloaded(zmqnet_node *node, int rc, zmqnet_status *status, enum zmqnet_cause cause,
+                     void *arg)
+{
+    struct own_reload *reload = arg;
+    (void)node;
+    (void)cause;
+    zn_waiter_end(&reload->waiter, rc, status);
+    own_reload_drop(reload);
+}
+
+static int reload_self(zmqnet_node *node, uint32_t timeout_ms, struct zn_pending p,
+                       zmqnet_status **status)
+{
+    struct zmqnet_diag *diag = p.diag;
+    if (!status)
+        return ZMQNET_EINVAL;
+    *status = NULL;
+    struct own_reload *reload = malloc(sizeof *reload);
+    if (!reload)
+        return ZMQNET_ENOMEM;
+    *reload = (struct own_reload){.waiter = ZN_WAITER_INITIALIZER, .owners_n = 2};
+    zn_cond_init(&reload->waiter.latch.opened);
+    p.got_status = reloaded;
+    p.arg = reload;
+    p.diag = &reload->diag;
+    int rc = zn_node_may_block(node);
+    if (rc == 0)
+        rc = begin_request(node, NULL, timeout_ms, (struct zmqnet_id){0}, &p);
+    if (rc != 0) {
+        free(reload);
+        return rc;
+    }
+    rc = ZMQNET_EUNKNOWN;
+    if (zn_latch_wait_until(&reload->waiter.latch, zn_clock_us() + p.call.timeout_us)) {
+        rc = reload->waiter.rc;
+        *status = reload->waiter.result;
+        reload->waiter.result = NULL;
+        if (diag)
+            *diag = reload->diag;
+    }
+    own_reload_drop(reload);
+    return rc;
+}
+
 int zmqnet_reload(zmqnet_node *node, const char *peer, bool force, uint32_t timeout_ms,
                   zmqnet_status **status, enum zmqnet_cause *cause, struct zmqnet_diag *diag)
 {
@@ -103,5 +166,10 @@ int zmqnet_reload(zmqnet_node *node, const char *peer, bool force, uint32_t time
                                  .diag = diag};
     if (diag)
         *diag = (struct zmqnet_diag){0};
-    return request_and_wait(node, peer, timeout_ms, p, status, cause);
+    if (peer)
+        return request_and_wait(node, peer, timeout_ms, p, status, cause);
+    int rc = reload_self(node, timeout_ms, p, status);
+    if (cause)
+        *cause = rc == ZMQNET_EUNKNOWN ? ZMQNET_CAUSE_NO_ANSWER : ZMQNET_CAUSE_NONE;
+    return rc;
 }

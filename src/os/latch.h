@@ -9,6 +9,7 @@
 #include <pthread.h>
 #include <stdbool.h>
 
+#include "os/clock.h"
 #include "os/thread.h"
 
 struct zn_latch {
@@ -37,6 +38,17 @@ static inline void zn_latch_wait(struct zn_latch *l)
     while (!l->open)
         zn_cond_wait(&l->opened, &l->lock);
     zn_mutex_unlock(&l->lock);
+}
+
+/* Returns whether the latch is open. Needs zn_cond_init() of `opened`. */
+static inline bool zn_latch_wait_until(struct zn_latch *l, uint64_t until_us)
+{
+    zn_mutex_lock(&l->lock);
+    for (uint64_t now_us = zn_clock_us(); !l->open && now_us < until_us; now_us = zn_clock_us())
+        zn_cond_wait_for(&l->opened, &l->lock, until_us - now_us);
+    bool is_open = l->open;
+    zn_mutex_unlock(&l->lock);
+    return is_open;
 }
 
 /* A blocking call: its completion leaves the result here, and opens the latch. */

@@ -5,6 +5,7 @@
 #include <sched.h>
 #include <time.h>
 
+#include "os/clock.h"
 #include "os/signals.h"
 
 _Thread_local struct zn_thread_locals zn_this_thread;
@@ -51,6 +52,12 @@ void zn_cond_init(pthread_cond_t *cond)
 }
 
 void zn_cond_wait(pthread_cond_t *cond, pthread_mutex_t *mutex) { pthread_cond_wait(cond, mutex); }
+
+void zn_cond_wait_for(pthread_cond_t *cond, pthread_mutex_t *mutex, uint64_t duration_us)
+{
+    const struct timespec until = zn_timespec(zn_clock_read_us(CLOCK_MONOTONIC) + duration_us);
+    pthread_cond_timedwait(cond, mutex, &until);
+}
 
 void zn_cond_signal(pthread_cond_t *cond) { pthread_cond_signal(cond); }
 

@@ -24,6 +24,8 @@ void zn_cond_init(pthread_cond_t *cond);
 void zn_mutex_lock(pthread_mutex_t *mutex);
 void zn_mutex_unlock(pthread_mutex_t *mutex);
 void zn_cond_wait(pthread_cond_t *cond, pthread_mutex_t *mutex);
+/* For one of zn_cond_init(). */
+void zn_cond_wait_for(pthread_cond_t *cond, pthread_mutex_t *mutex, uint64_t duration_us);
 void zn_cond_signal(pthread_cond_t *cond);
 void zn_cond_broadcast(pthread_cond_t *cond);
 

@@ -47,6 +47,13 @@ void zn_cond_wait(pthread_cond_t *cond, pthread_mutex_t *mutex)
     zn_mutex_lock(mutex);
 }
 
+void zn_cond_wait_for(pthread_cond_t *cond, pthread_mutex_t *mutex, uint64_t duration_us)
+{
+    zn_mutex_unlock(mutex);
+    sim_wait(cond, sim_now_us() + sim_machine_to_virtual_us(sim_this_machine(), duration_us));
+    zn_mutex_lock(mutex);
+}
+
 /* POSIX allows it to wake more than one. */
 void zn_cond_signal(pthread_cond_t *cond) { zn_cond_broadcast(cond); }
 
