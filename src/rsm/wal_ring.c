@@ -36,7 +36,7 @@ static void write_batch(struct zn_job *job)
     if (!ring->uring)
         return;
     zn_uring_wait(ring->uring);
-    struct zn_ring_write *completed;
+    struct zn_batched_write *completed;
     int result;
     while ((completed = zn_uring_take(ring->uring, &result)) != NULL)
         completed->result = result;
@@ -80,7 +80,7 @@ bool zn_wal_ring_write(struct zn_wal_ring *ring, zmqnet_node *node,
     if (ring->mode == ZN_RING_IN_LOOP)
         ring->is_refused = !submit(ring, write, tag);
     else
-        ring->batch[ring->writes_n] = (struct zn_ring_write){.write = write, .tag = tag};
+        ring->batch[ring->writes_n] = (struct zn_batched_write){.write = write, .tag = tag};
     if (ring->is_refused)
         return false;
     ring->writes_n++;

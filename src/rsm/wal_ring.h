@@ -34,7 +34,7 @@ struct zn_wal_ring {
 
     struct zn_worker worker;
     struct zn_job job;
-    struct zn_ring_write {
+    struct zn_batched_write {
         const struct zn_wal_write *write;
         void *tag;
         int result;
