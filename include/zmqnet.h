@@ -459,7 +459,7 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_answer(zmqnet_node *node, uint64_t token, i
 enum zmqnet_level { ZMQNET_LEVEL_DEBUG, ZMQNET_LEVEL_INFO, ZMQNET_LEVEL_WARN, ZMQNET_LEVEL_ERROR };
 
 /* Receive a log record. docs/reference/events.md lists every `id` ("peer.down"). `text` is
- * "key=value ...". */
+ * "key=value ...". While a node is opened there is no loop yet, and this runs in the caller. */
 typedef void (*zmqnet_log)(enum zmqnet_level level, const char *id, const char *text, void *arg);
 
 /* The states of a peer, as a replica sees them: name, value, text. The values are part of the wire
@@ -651,7 +651,9 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_process(zmqnet_node *node);
 
 /* Stop the node: tell peers and clients, who then send new requests elsewhere, finish the open
  * requests within grace_ms or fail them, and end the loop. New calls return ZMQNET_ECLOSED. All
- * open calls complete before the loop ends. A second zmqnet_stop() changes nothing.
+ * open calls complete before the loop ends; only a completion that is a callback of a replicated
+ * log may follow later, after that log's running callback. A second zmqnet_stop() changes nothing:
+ * it waits for the grace of the first, and so does zmqnet_close().
  * grace_ms   0..60000. With 0 the node waits for nobody, and requests in flight are lost.
  * Returns 0, ZMQNET_EINVAL, ZMQNET_EDEADLK (from the node's own thread).
  * If the node has its own thread, blocks until the loop has ended: at most grace_ms, 50 ms and one
