@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "os/thread.h"
 #include "sim/kernel/memory.h"
 #include "sim/leadership.h"
 #include "sim/verdict.h"
@@ -113,6 +114,14 @@ void sim_program_check_state(const struct sim_host_log *log, const char *use)
         SIM_FAIL(UNFIT, log->host, "log %u: %s with the state of another log", log->number, use);
 }
 
+void sim_program_enter(struct sim_host_log *log, const char *callback)
+{
+    bool is_in_loop = !zn_this_thread.worker;
+    if (sim_world.subject->is_built_in && is_in_loop != (sim_world.plan->apply_in_loop != 0))
+        SIM_FAIL(CALLBACK, log->host, "runs `%s` in the wrong thread", callback);
+    log->reply = (struct sim_state){0};
+}
+
 static void check_version(const struct sim_host_log *log, uint32_t version)
 {
     if (version == 0 || version > log->host->now.version)
@@ -138,6 +147,8 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
     check_version(log, entry->version);
     sim_leadership_applying(log, entry);
     bool is_of_backup = entry->index <= log->loaded_index;
+    if (!is_of_backup)
+        sim_program_enter(log, "apply");
     if (sim_now_us() < log->host->refuses_until_us && !is_of_backup) {
         log->now.refused_index = entry->index;
         return ZMQNET_CANNOT_APPLY;
@@ -154,7 +165,8 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
     log->spoils_next = false;
     body->entry_id = entry->id;
     sim_history_applied(log, &body->append);
-    *reply = &log->state;
+    log->reply = log->state;
+    *reply = &log->reply;
     *reply_bytes = SIM_REPLY_BYTES;
     return 0;
 }
@@ -162,7 +174,8 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
 static int answer(const struct zmqnet_query *query, const void **reply, size_t *reply_bytes,
                   void *arg)
 {
-    const struct sim_host_log *log = arg;
+    struct sim_host_log *log = arg;
+    sim_program_enter(log, "query");
     if (!sim_world.plan->apply_in_loop)
         take_time();
     if (log->is_diverged)
@@ -170,21 +183,27 @@ static int answer(const struct zmqnet_query *query, const void **reply, size_t *
     sim_program_check_state(log, "answers a query");
     check_version(log, query->version);
     work_on(body_receive(log->host, query->body, query->body_bytes));
-    *reply = &log->state;
+    log->reply = log->state;
+    *reply = &log->reply;
     *reply_bytes = SIM_REPLY_BYTES;
     return 0;
 }
 
 static uint64_t digest(void *arg)
 {
-    const struct sim_host_log *log = arg;
+    struct sim_host_log *log = arg;
+    log->reply = (struct sim_state){0};
     const struct sim_state *state = &log->state;
     bool shows = state->spoiled_index == state->index || state->spoiled_index % 2 == 1;
     /* Each version has another digest, which must raise no alarm. */
     return state->hash * log->host->now.version + (shows ? state->spoiled_index : 0);
 }
 
-static void on_leadership(uint64_t term, void *log) { sim_leadership_told(log, term); }
+static void on_leadership(uint64_t term, void *log)
+{
+    sim_program_enter(log, "on_leadership");
+    sim_leadership_told(log, term);
+}
 
 /* ---- snapshots: the state, and `state_bytes` that follow from it ---- */
 
@@ -205,6 +224,9 @@ static int save_begin(void *arg)
     zmqnet_raft_status_get(log->raft, &status, sizeof status);
     if (version < log->state.version && status.last >= log->state.index)
         SIM_FAIL(INTEGRITY, log->host, "is to save a later state as version %u", version);
+    if (log->now.is_held)
+        SIM_FAIL(CALLBACK, log->host, "no `save` has followed the last `save_begin`");
+    log->now.is_held = true;
     log->held = log->state;
     log->held.version = version;
     return 0;
@@ -212,7 +234,7 @@ static int save_begin(void *arg)
 
 static int save(FILE *to, void *arg)
 {
-    const struct sim_host_log *log = arg;
+    struct sim_host_log *log = arg;
     uint8_t chunk[CHUNK_BYTES];
     take_time();
     if (zmqnet_raft_save_version() != log->held.version)
@@ -220,6 +242,7 @@ static int save(FILE *to, void *arg)
     bool written = fwrite(&log->held, sizeof log->held, 1, to) == 1;
     for (size_t at = 0; written && at < sim_world.plan->state_bytes; at += CHUNK_BYTES)
         written = fwrite(chunk, ballast(&log->held, at, chunk), 1, to) == 1;
+    log->now.is_held = false;
     return written ? 0 : -1;
 }
 
@@ -229,6 +252,10 @@ static int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg)
     struct sim_state state;
     uint8_t chunk[CHUNK_BYTES], saved[CHUNK_BYTES];
     check_fit(log, "loads a snapshot");
+    if (log->now.is_held)
+        SIM_FAIL(CALLBACK, log->host, "runs `load` beside `save`");
+    if (ftell(from) != 0)
+        SIM_FAIL(CALLBACK, log->host, "the stream of `load` does not begin with the state");
     if (!log->host->was_given_state)
         SIM_FAIL(UNFIT, log->host, "log %u: loads a snapshot in a role without a state",
                  log->number);

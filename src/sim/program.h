@@ -31,6 +31,8 @@ void *sim_body_encode(const struct sim_body *body);
 struct zmqnet_raft_options sim_program_open(struct sim_host_log *log);
 /* The library lets the program use its state in this way. */
 void sim_program_check_state(const struct sim_host_log *log, const char *use);
+/* At the start of a callback of the log, other than those for snapshots. */
+void sim_program_enter(struct sim_host_log *log, const char *callback);
 /* A zmqnet_handler, whose `arg` is the host. */
 int sim_program_handle(zmqnet_node *node, const struct zmqnet_message *message, void *host);
 

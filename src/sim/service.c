@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "node/module.h"
+#include "os/thread.h"
 #include "raft/raft.h"
 #include "raft/sessions.h"
 #include "sim/deployment.h"
@@ -20,6 +22,7 @@
 #define HEAP_SLACK_BYTES (UINT64_C(32) << 20) /* for each log: its slots, buffers, larger tables */
 #define COPIES_MAX 16 /* of a body: one for each peer, and for some retries */
 #define GRACE_MS 1000
+#define WAKE_US (30 * ZN_MS) /* for the threads of a blocking call */
 
 /* ---- small limits ---- */
 
@@ -82,6 +85,7 @@ static void on_log_event(const struct zmqnet_raft_event *event, void *arg)
 {
     struct sim_host_log *log = arg;
     struct sim_host *host = log->host;
+    sim_program_enter(log, "on_event");
     sim_note(SIM_STORY, host->name, "reports: %s", event->text);
     bool is_false_divergence = event->kind == ZMQNET_RAFT_EVENT_DIVERGENCE && !sim_world.may_differ;
     if (is_false_divergence || event->kind == ZMQNET_RAFT_EVENT_BAD_MESSAGE)
@@ -94,7 +98,8 @@ static void on_log_event(const struct zmqnet_raft_event *event, void *arg)
 
 static void on_event(zmqnet_node *node, const struct zmqnet_event *event, void *host)
 {
-    (void)node;
+    if (zn_this_thread.node != node)
+        SIM_FAIL(CALLBACK, host, "gets an event outside of the loop");
     if (event->code == ZMQNET_ECLASH)
         SIM_FAIL(FALSE_ALARM, host, "hears that another replica runs under its name");
 }
@@ -114,6 +119,8 @@ static void note_configuration(struct sim_host *host, const char *text)
 static void on_record(enum zmqnet_level level, const char *id, const char *text, void *arg)
 {
     struct sim_host *host = arg;
+    if (host->now.node && zn_node_runs(host->now.node) && zn_this_thread.node != host->now.node)
+        SIM_FAIL(CALLBACK, host, "gets the record %s outside of the loop", id);
     if (strcmp(id, "log.members") == 0)
         note_configuration(host, text);
     sim_note(level == ZMQNET_LEVEL_ERROR ? SIM_STORY : SIM_DETAIL, host->name, "%s %s", id, text);
@@ -204,6 +211,32 @@ static bool has_refused(const struct sim_host *host)
     return false;
 }
 
+static void check_duration(const struct sim_host *host, const char *function, uint64_t begun_us,
+                           uint32_t bound_ms)
+{
+    /* A turn comes on top, and only without preemption does it take no time. */
+    if (!sim_world.subject->is_built_in || sim_world.plan->preempt_one_in != 0)
+        return;
+    uint64_t from_us = sim_max(begun_us, host->machine->faults.until_us[SIM_FAULT_PAUSED]);
+    uint64_t bound_us = sim_machine_to_virtual_us(host->machine, bound_ms * ZN_MS);
+    if (sim_now_us() > from_us + bound_us + WAKE_US)
+        SIM_FAIL(DEADLINE, host, "%s() may block for %u ms, and has taken %llu ms", function,
+                 bound_ms, (sim_now_us() - begun_us) / ZN_MS);
+}
+
+/* With a grace, as `zmqnet serve` does. The bounds are those of the public headers. */
+static void stop(struct sim_host *host, uint32_t grace_ms)
+{
+    uint64_t begun_us = sim_now_us();
+    if (grace_ms > 0 && host->is_replica) {
+        zmqnet_raft_transfer_leadership(host->logs[0].raft);
+        check_duration(host, "zmqnet_raft_transfer_leadership", begun_us, 500);
+    }
+    begun_us = sim_now_us();
+    zmqnet_stop(host->now.node, grace_ms);
+    check_duration(host, "zmqnet_stop", begun_us, grace_ms + 50);
+}
+
 static void serve(struct sim_host *host)
 {
     uint64_t opened_bytes = host->now.process->heap_peak_bytes;
@@ -226,7 +259,7 @@ static void serve(struct sim_host *host)
         }
     }
     if (sim_one_in(2))
-        zmqnet_stop(host->now.node, sim_one_in(2) ? 0 : GRACE_MS);
+        stop(host, sim_one_in(2) ? 0 : GRACE_MS);
     sim_thread_join(workload);
 }
 
@@ -238,6 +271,8 @@ static void close_and_check(struct sim_host *host)
     for (unsigned log = 0; log < sim_world.plan->logs; log++) {
         zmqnet_raft_close(&host->logs[log].raft);
         sim_leadership_must_be_over(&host->logs[log]);
+        if (host->logs[log].now.is_held)
+            SIM_FAIL(CALLBACK, host, "no `save` has followed the last `save_begin`");
     }
     zmqnet_close(&host->now.node);
     sim_world.subject->closed(host);

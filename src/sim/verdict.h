@@ -30,7 +30,7 @@
     X(RESOURCES, "resources")         /* bounds of memory; leaks */                                \
     X(AMPLIFICATION, "amplification") /* an append is about one entry */                           \
     X(LIVENESS, "liveness")                                                                        \
-    X(REPLICAS_DIFFER, "replicas-differ") /* this and the next two: of a user's program */         \
+    X(REPLICAS_DIFFER, "replicas-differ") /* this and the next one: of a user's program */         \
     X(INVARIANT, "invariant")                                                                      \
     X(CALLBACK, "callback") /* one fails, or breaks its contract */                                \
     X(DETERMINISM, "determinism")                                                                  \

@@ -184,6 +184,8 @@ static void appended(const zmqnet_result *result, void *arg)
 {
     struct call *call = arg;
     int status = result->status;
+    if (call->kind == APPEND && !call->is_blocking)
+        sim_program_enter(call->at, "done");
     call_end(call, status);
     if (status == 0) {
         const struct sim_state state = state_in(call, result);
@@ -215,6 +217,8 @@ static void queried(const zmqnet_result *result, void *arg)
 static void on_read(int status, void *arg)
 {
     struct call *call = arg;
+    if (!call->is_blocking)
+        sim_program_enter(call->at, "reader");
     call_end(call, status);
     if (status != 0)
         return;

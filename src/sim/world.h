@@ -65,6 +65,7 @@ struct sim_host_log {
     unsigned number;
     zmqnet_raft *raft; /* NULL at a client */
     struct sim_state state;
+    struct sim_state reply;   /* of `apply` or `query`, until the next callback */
     struct sim_state held;    /* by save_begin */
     struct sim_state durable; /* by sync */
     uint64_t leads_term;      /* as of the last poll of its status; 0: it does not lead */
@@ -81,6 +82,7 @@ struct sim_host_log {
         uint64_t deposed_us;    /* when `apply` first saw that term to be over; or 0 */
         unsigned deposed_n;     /* how often it has since */
         uint64_t refused_index; /* `apply` has said that it cannot; or 0 */
+        bool is_held;           /* `save` has yet to follow `save_begin` */
         bool has_stopped;       /* the library has reported that, or a version that is too high */
     } now;                      /* of the running process */
 };
