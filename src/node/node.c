@@ -526,9 +526,9 @@ int zn_node_enter(zmqnet_node *node)
 /* A daemon lacks the threads that waited for the node before fork(). The caller holds the lock. */
 static void drop_inherited_holds(zmqnet_node *node)
 {
-    if (node->holds_generation != this_generation())
+    if (node->holds_generation != zn_fork_generation())
         node->holds_n = 0;
-    node->holds_generation = this_generation();
+    node->holds_generation = zn_fork_generation();
 }
 
 int zn_node_hold(zmqnet_node *node)
