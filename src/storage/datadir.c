@@ -93,9 +93,9 @@ static int lock(struct zn_datadir *dir, struct zn_fault *fault)
 }
 
 /* Returns 0, or -1 with errno. */
-static int sync_by_name(const struct zn_datadir *dir, const char *name, int flags)
+static int sync_by_name(int dir_fd, const char *name, int flags)
 {
-    int fd = zn_fs_open(dir->fd, name, O_RDONLY | flags);
+    int fd = zn_fs_open(dir_fd, name, O_RDONLY | flags);
     if (fd < 0)
         return -1;
     int rc = zn_fs_fsync(fd);
@@ -106,9 +106,48 @@ static int sync_by_name(const struct zn_datadir *dir, const char *name, int flag
 /* For a new directory. If this user cannot read its parent, another one has made both. */
 static int sync_parent(const struct zn_datadir *dir, struct zn_fault *fault)
 {
-    if (sync_by_name(dir, "..", O_DIRECTORY) != 0 && errno != EACCES)
+    if (sync_by_name(dir->fd, "..", O_DIRECTORY) != 0 && errno != EACCES)
         return zn_fault_io(fault, "..", errno);
     return 0;
+}
+
+/* Calls `visit` for each directory that the path names before its last one, from the top. Returns
+ * 0, or -1 with errno. */
+static int each_ancestor(const char *path, int (*visit)(const char *ancestor))
+{
+    char ancestor[PATH_MAX];
+    for (size_t n = 0; path[n] != '\0' && n < sizeof ancestor; n++) {
+        ancestor[n] = '\0';
+        if (n > 0 && path[n] == '/' && visit(ancestor) != 0)
+            return -1;
+        ancestor[n] = path[n];
+    }
+    return 0;
+}
+
+static int make_directory(const char *path)
+{
+    return zn_fs_mkdir(path) == 0 || errno == EEXIST ? 0 : -1;
+}
+
+static int make_with_parents(const char *path)
+{
+    if (make_directory(path) == 0)
+        return 0;
+    if (errno != ENOENT || each_ancestor(path, make_directory) != 0)
+        return -1;
+    return make_directory(path);
+}
+
+/* Makes the name of a directory durable. No replica has made one in a parent that it cannot read,
+ * or on a file system that cannot sync. */
+static int sync_name(const char *path)
+{
+    char parent[PATH_MAX + sizeof "/.."];
+    snprintf(parent, sizeof parent, "%s/..", path);
+    if (sync_by_name(AT_FDCWD, parent, O_DIRECTORY) == 0)
+        return 0;
+    return errno == EACCES || errno == EINVAL || errno == EROFS ? 0 : -1;
 }
 
 static int create_manifest(struct zn_datadir *dir, const char *replica, const char *log,
@@ -116,6 +155,9 @@ static int create_manifest(struct zn_datadir *dir, const char *replica, const ch
 {
     if (sync_parent(dir, fault) != 0)
         return fault->code;
+    /* Also those that were there: the process that made them may not have got this far. */
+    if (each_ancestor(dir->path, sync_name) != 0)
+        return zn_fault_io(fault, "..", errno);
     dir->manifest.storage_id = zn_datadir_new_id(0);
     dir->manifest.checkpoint.first = 1;
     snprintf(dir->manifest.replica, sizeof dir->manifest.replica, "%s", replica);
@@ -128,7 +170,7 @@ int zn_datadir_open(struct zn_datadir *dir, const char *path, const char *replic
 {
     *dir = ZN_DATADIR_CLOSED;
     dir->path = path;
-    if (zn_fs_mkdir(path) != 0 && errno != EEXIST)
+    if (make_with_parents(path) != 0)
         return zn_fault_io(fault, "", errno);
     if (!zn_fs_realpath(path, dir->real_path))
         dir->real_path[0] = '\0';
@@ -148,7 +190,7 @@ int zn_datadir_open(struct zn_datadir *dir, const char *path, const char *replic
     /* The last process may have been killed before a sync. What this one has seen has to be
      * durable before it builds on that, or overwrites the other copy of the manifest. */
     dir->is_unsure = true;
-    if (sync_by_name(dir, ZN_MANIFEST_NAME, 0) != 0 || zn_fs_fsync(dir->fd) != 0)
+    if (sync_by_name(dir->fd, ZN_MANIFEST_NAME, 0) != 0 || zn_fs_fsync(dir->fd) != 0)
         return zn_fault_io(fault, ZN_MANIFEST_NAME, errno);
     return 0;
 }

@@ -352,7 +352,8 @@ static void prepare_children(struct up *u)
                         "--http: %s has no port from 1 to %zu", o->http, 65536 - u->n);
     if (o->data != NULL && strlen(o->data) + ZN_NAME_MAX + 16 > ARG_MAX_BYTES)
         zn_command_fail(o, ZN_PROBLEM_USAGE, "use a shorter one", "--data: the path is too long");
-    if (o->data != NULL && mkdir(o->data, 0700) != 0 && errno != EEXIST)
+    /* The replicas make missing parents. */
+    if (o->data != NULL && mkdir(o->data, 0700) != 0 && errno != EEXIST && errno != ENOENT)
         zn_command_fail(o, ZN_PROBLEM_USAGE, "name a directory that can be created",
                         "--data: %s: %s", o->data, strerror(errno));
     for (size_t i = 0; i < u->n; i++) {

@@ -155,6 +155,24 @@ CASE(a_new_directory_is_synced_in_its_parent)
     files_remove_folder(path_of("data"));
 }
 
+/* In the later rounds "a" is there, as after a start that was killed before its syncs. */
+CASE(parents_are_made_and_synced)
+{
+    static const char *const synced[] = {".", ".", "a"};
+    for (size_t i = 0; i < sizeof synced / sizeof *synced; i++) {
+        struct stat ancestor;
+        OK(stat(path_of(synced[i]), &ancestor));
+        watched = ancestor.st_ino;
+        watched_sync = false;
+        OK(zn_datadir_open(&s.dir, path_of("a//b/data/"), "alpha", "", &s.fault));
+        zn_datadir_close(&s.dir);
+        assert_true(watched_sync);
+        files_remove_folder(path_of("a/b/data"));
+        OK(rmdir(path_of("a/b")));
+    }
+    OK(rmdir(path_of("a")));
+}
+
 CASE(files_of_the_user_stay)
 {
     static const char *const names[] = {"peers.json.new", "owner.new",        "log-007",
