@@ -31,7 +31,7 @@ struct call {
     uint64_t deadline_us;
     zmqnet_raft_done *done;
     void *arg;
-    uint8_t body[]; /* only while the call waits for its `since` */
+    uint8_t body[]; /* for a request that is sent later, or anew */
 };
 
 static uint32_t attempts_within(uint32_t timeout_ms)
@@ -40,6 +40,12 @@ static uint32_t attempts_within(uint32_t timeout_ms)
     if (attempts < ZMQNET_ATTEMPTS)
         return ZMQNET_ATTEMPTS;
     return attempts < ZMQNET_ATTEMPTS_MAX ? attempts : ZMQNET_ATTEMPTS_MAX;
+}
+
+static uint32_t time_left_ms(const struct call *call)
+{
+    uint64_t now_us = zn_clock_us();
+    return now_us < call->deadline_us ? (uint32_t)((call->deadline_us - now_us) / ZN_MS) : 0;
 }
 
 static int send_request(struct call *call, struct zn_log_request request, uint32_t timeout_ms,
@@ -84,10 +90,26 @@ static void complete(struct call *call, zmqnet_result result, const zmqnet_recei
     free(call);
 }
 
+static void on_response(zmqnet_node *client, const zmqnet_receipt *receipt, void *arg);
+
+/* A call that waits, for room or for its answer, is overtaken by later ones, until the dedup table
+ * takes its next attempt for a late duplicate. A new message does no harm: a query changes nothing,
+ * and an append keeps its id in the log. Returns whether the call goes on. */
+static bool send_anew(struct call *call, const zmqnet_receipt *receipt)
+{
+    struct zn_log_request *request = &call->request;
+    if (request->operation == ZN_LOG_APPEND && request->id.seq == 0)
+        request->id.seq = receipt->id.seq;
+    uint32_t left_ms = time_left_ms(call);
+    return left_ms > 0 && send_request(call, *request, left_ms, on_response) == 0;
+}
+
 static void on_response(zmqnet_node *client, const zmqnet_receipt *receipt, void *arg)
 {
     struct call *call = arg;
     const struct zn_log_request *request = &call->request;
+    if (receipt->cause == ZMQNET_CAUSE_TOO_OLD && send_anew(call, receipt))
+        return;
     struct zn_log_response response = zn_log_response_of(receipt, request->operation);
     struct zmqnet_ticket ticket = {0};
     if (request->operation == ZN_LOG_APPEND) {
@@ -107,16 +129,15 @@ static void on_commit_index(zmqnet_node *client, const zmqnet_receipt *receipt, 
 {
     struct call *call = arg;
     const struct zn_log_response response = zn_log_response_of(receipt, ZN_LOG_COMMIT_INDEX);
-    uint64_t now_us = zn_clock_us();
+    uint32_t left_ms = time_left_ms(call);
     int rc = response.status;
     if (rc == ZMQNET_EREPLY || (rc == 0 && response.index == 0))
         rc = ZMQNET_EPROTO;
-    if (rc == ZMQNET_EUNKNOWN || (rc == 0 && now_us + ZN_MS > call->deadline_us))
+    if (rc == ZMQNET_EUNKNOWN || (rc == 0 && left_ms == 0))
         rc = ZMQNET_ENEVERSENT; /* of the append */
     if (rc == 0) {
         zn_node_set_log_hint(client, call->log_key, response.index, response.leader);
         call->request.since = response.index;
-        uint32_t left_ms = (uint32_t)((call->deadline_us - now_us) / ZN_MS);
         rc = send_request(call, call->request, left_ms, on_response);
     }
     if (rc != 0)
@@ -131,34 +152,31 @@ static struct call *call_new(zmqnet_node *client, struct zn_log_request request,
 {
     uint64_t log_key = request.has_name ? zn_name_hash(request.name, 0) : ONLY_LOG_KEY;
     struct zn_log_hint hint = {.leader = -1}; /* a query loads the leader least at a follower */
-    size_t kept_bytes = 0;
     if (request.operation == ZN_LOG_APPEND) {
         hint = zn_node_log_hint(client, log_key);
         request.id.seq = options->retry.id.seq;
         request.since = options->retry.since;
         if (request.since == 0)
             request.since = hint.index;
-        if (request.since == 0)
-            kept_bytes = request.body_bytes;
     }
-    struct call *call = malloc(sizeof *call + kept_bytes);
+    struct call *call = malloc(sizeof *call + request.body_bytes);
     if (!call)
         return NULL;
     *call = (struct call){
         .client = client, .request = request, .log_key = log_key, .leader = hint.leader};
-    if (kept_bytes > 0)
-        call->request.body = memcpy(call->body, request.body, kept_bytes);
+    if (request.body_bytes > 0)
+        call->request.body = memcpy(call->body, request.body, request.body_bytes);
     return call;
 }
 
 static int send_first_request(struct call *call, uint32_t timeout_ms)
 {
+    call->deadline_us = zn_clock_us() + timeout_ms * ZN_MS;
     if (call->request.operation == ZN_LOG_QUERY || call->request.since != 0)
         return send_request(call, call->request, timeout_ms, on_response);
     struct zn_log_request request = call->request;
     request.operation = ZN_LOG_COMMIT_INDEX;
     request.body_bytes = 0;
-    call->deadline_us = zn_clock_us() + timeout_ms * ZN_MS;
     return send_request(call, request, timeout_ms, on_commit_index);
 }
 
