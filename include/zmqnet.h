@@ -95,7 +95,7 @@ extern "C" {
     X(ENOLEADER, -25, "there was no leader: never applied")                                        \
     X(ENOLOG, -26, "no such replicated log, or it takes no clients")                               \
     X(EAPPLY, -27, "the replica has stopped before an entry, or failed at a query")                \
-    X(EREPLY, -28, "done, but the reply is above the size limit")
+    X(EREPLY, -28, "done, but the reply is above the size limit, or could not be made")
 
 enum zmqnet_error {
     ZMQNET_OK = 0,
@@ -605,6 +605,10 @@ ZMQNET_API zmqnet_peers *zmqnet_node_peers(zmqnet_node *node);
 /* The name of this replica, "" for a client. Valid until zmqnet_close(). Any thread. Does not
  * block. */
 ZMQNET_API const char *zmqnet_node_name(const zmqnet_node *node);
+/* Whether this thread is in the loop of any node, or in a callback of any running log, and so
+ * should not wait for a call. For code that cannot know where it runs, such as a finalizer. Any
+ * thread. Does not block. */
+ZMQNET_API bool zmqnet_in_callback(void);
 
 /* Use a different peers file from now on, while calls go on. Replicas may be added or removed, and
  * may have other addresses and keys. If this replica has another address, the replica listens

@@ -132,7 +132,7 @@ struct zmqnet_raft_event {
 
 struct zmqnet_raft_options {
     size_t size; /* 0, or sizeof this struct */
-    /* Exclusive to this log and replica; created if missing, but not its parent. */
+    /* Exclusive to this log and replica; created if missing, with its parents (mode 0700). */
     const char *data_dir;
     /* Tells the logs of a mesh apart: the same at all replicas. At most 64 characters of
      * [A-Za-z0-9._-]. NULL is the same as "". */
@@ -164,7 +164,8 @@ struct zmqnet_raft_options {
      * result at every replica: no clock, no random numbers.
      * reply, reply_bytes   may be set, to at most ZMQNET_ENTRY_MAX bytes that stay valid until the
      *                      next callback. For a longer one, the caller gets ZMQNET_EREPLY.
-     * Returns 0, or a code of 1..ZMQNET_CODE_MAX, which the caller gets. Any other value counts as
+     * Returns 0, or a code of 1..ZMQNET_CODE_MAX, which the caller gets. So it does
+     * ZMQNET_EREPLY: the entry is applied, but its reply cannot be made. Any other value counts as
      * 1, except ZMQNET_CANNOT_APPLY: the entry has failed for a reason of this replica, such as a
      * full disk, and the state is as before it. The reply then says why, as text. The replica
      * applies nothing more, serves no reads, sends its callers elsewhere and gives up leadership.
@@ -306,7 +307,7 @@ struct zmqnet_raft_call {
 /* The result of an append or a query. Read only. */
 typedef struct zmqnet_result {
     /* 0           an append is on the disks of a majority, and applied; a query is answered
-     * EREPLY      the same, but the reply is missing: it was too long, or memory was short
+     * EREPLY      the same, but the reply is missing: it was too long, or could not be made
      * EUNKNOWN    an append may have been applied, or may be later: retry with `ticket`
      * After any other status, an append was not applied and never will be:
      * ENOLEADER   no replica that was asked knew a leader in time
@@ -397,7 +398,7 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_query_async(zmqnet_node *client, const
 
 /* Answer a query whose callback returned, or is going to return, ZMQNET_LATER.
  * token      from the query.
- * code       0..ZMQNET_CODE_MAX, or ZMQNET_CANNOT_APPLY as from `query`.
+ * code       0..ZMQNET_CODE_MAX, or ZMQNET_EREPLY or ZMQNET_CANNOT_APPLY as from `query`.
  * reply      reply_bytes bytes; copied; may be NULL if 0.
  * Returns 0, or ZMQNET_EINVAL: the query stays open. If the reply cannot be sent, the client gets
  * ZMQNET_EREPLY, or asks again. Any thread, also inside callbacks. Does not block. */

@@ -69,6 +69,8 @@ int zmqnet_observe(zmqnet_node *node, const struct zmqnet_observer *observer)
 
 const char *zmqnet_node_name(const zmqnet_node *node) { return node->name; }
 
+bool zmqnet_in_callback(void) { return zn_this_thread.node || zn_this_thread.log; }
+
 int zmqnet_start(zmqnet_node *node)
 {
     int rc = zn_node_enter(node);

@@ -247,12 +247,16 @@
 #define ZN_RAFT_CLIENT_BYTES_MAX (64u << 20)
 /* The least that one of them is charged. */
 #define ZN_RAFT_CLIENT_APPEND_BYTES (8u << 10)
-/* Those of clients also fit beside a program that has taken all of ZN_RAFT_APPENDS_MAX. */
+/* Unanswered queries of clients, each charged as an append. They may wait for an append, so they
+ * get only half of what they share with appends: the limit above, and the table of calls. */
+#define ZN_QUERY_BYTES_MAX (32u << 20)
+/* The calls of clients also fit beside a program that has taken all of ZN_RAFT_APPENDS_MAX. */
 #define ZN_RAFT_CALLS_MAX                                                                          \
     (ZN_RAFT_APPENDS_MAX + ZN_RAFT_CLIENT_BYTES_MAX / ZN_RAFT_CLIENT_APPEND_BYTES)
 /* Owners that take turns in one queue. Further ones share the turn of another. */
 #define ZN_FAIR_OWNERS_MAX 1024
-/* Calls that a replica without a state has open at the members, and their bodies. */
+/* Calls that a replica without a state has open at the members, and their bodies: so many queries,
+ * and so many others. */
 #define ZN_FORWARDED_MAX 1400
 #define ZN_FORWARDED_BYTES_MAX (32u << 20)
 /* A scan of all waiting calls takes time, so what falls due this close together shares one. */
@@ -369,6 +373,9 @@ static_assert(ZN_ORIGINS_MAX >= ZN_SERVED_MAX, "each served request has an origi
 static_assert(ZN_ORIGIN_KEEP_US > 300 * ZN_SECOND, "longer than the longest request");
 static_assert(ZN_QUEUE_MESSAGES_MAX + ZN_INFLIGHT_MESSAGES_MAX < ZN_CALLS_MAX,
               "one stuck peer does not fill the request table");
+static_assert(2 * ZN_QUERY_BYTES_MAX <= ZN_RAFT_CLIENT_BYTES_MAX &&
+                  2 * ZN_QUERY_BYTES_MAX / ZN_RAFT_CLIENT_APPEND_BYTES <= ZN_CALLS_MAX,
+              "queries never use up the quota of their owner");
 static_assert(ZN_FORWARDED_MAX < ZN_INFLIGHT_MESSAGES_MAX / 4, "none waits in a peer's FIFO queue");
 static_assert(ZN_MESSAGE_HEAD_MAX > 2 * ZN_REPLICAS_MAX + 3 * ZN_NAME_MAX + 192, "head");
 static_assert(ZN_DELIVERY_HEAD_MAX > ZN_NAME_MAX + 32, "delivery");

@@ -128,6 +128,7 @@ struct zn_call *zn_call_table_alloc(struct zn_mesh *m, const struct zn_call_spec
 
 void zn_call_table_release_quota(struct zn_mesh *m, const struct zn_call *c)
 {
+    zn_quota_release(&m->calls.queries, c->bucket, c->query_bytes);
     zn_quota_release(&m->calls.open, c->bucket, 1);
     zn_quota_release(&m->calls.open_bytes, c->bucket, zn_blob_bytes(c->spec.body));
 }

@@ -48,6 +48,7 @@ struct zn_call {
      * which would flood the trace ring. */
     bool traced;
     bool changed;           /* in zn_call_table.changed */
+    uint32_t query_bytes;   /* charged to zn_call_table.queries */
     size_t reply_bytes;     /* of all deliveries */
     uint64_t low_watermark; /* of a client's id: the client has finished these */
     uint64_t owner;         /* of a client's connection; 0: a call of our own user */
@@ -63,6 +64,7 @@ struct zn_call_table {
     uint32_t fresh, free;               /* the first slot never used; the free list */
     struct zn_quotas open, complete;    /* calls without and with a receipt */
     struct zn_quotas open_bytes;        /* of the bodies of open calls */
+    struct zn_quotas queries;           /* of open calls, by zn_mesh_admit_query() */
     uint64_t seq;                       /* of our last call */
     size_t bytes;                       /* of bodies and replies */
     /* Per quota bucket, the evictable calls, oldest first. They are complete, and are kept for

@@ -57,11 +57,14 @@ static inline __attribute__((always_inline)) void set_state(struct zn_mesh *m, s
     if (from == ZN_DELIVERY_SENT) {
         assert(p->inflight_n > 0);
         p->inflight_n--;
+        p->queries_n -= c->spec.is_query;
     }
-    if (to == ZN_DELIVERY_SENT)
+    if (to == ZN_DELIVERY_SENT) {
         p->inflight_n++;
-    else if (from != ZN_DELIVERY_IDLE)
+        p->queries_n += c->spec.is_query;
+    } else if (from != ZN_DELIVERY_IDLE) {
         zn_list_remove(&p->deliveries, chain, c->slot);
+    }
     if (is_queued(to)) {
         uint32_t before = from == ZN_DELIVERY_IDLE ? ZN_NONE : p->queue.head;
         zn_list_insert(&p->deliveries, chain, c->slot, before);
@@ -100,7 +103,7 @@ bool zn_delivery_is_ready(const struct zn_mesh *m, int peer)
     const struct zn_call_spec *spec = &m->calls.at[head].spec;
     if (p->state == ZMQNET_STATE_CLOSING && (spec->ask != ZN_ASK_STATUS || spec->reload))
         return false;
-    return p->inflight_n < inflight_max(m, p);
+    return p->inflight_n - p->queries_n < inflight_max(m, p);
 }
 
 /* A client waits for a replica that is down: the replica may be starting. */

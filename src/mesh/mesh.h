@@ -74,6 +74,8 @@ struct zn_call_spec {
     uint32_t channel;
     bool idempotent;
     bool is_firm; /* the caller has set the timeout, so no long body extends it */
+    /* Its answer may wait for a later call, so it does not count towards the in-flight limit. */
+    bool is_query;
     /* Of a client's call for any replica: the one to prefer, plus 1; 0: none. */
     uint32_t preferred;
     /* Such a call stays with a replica that is slow, as long as that answers other calls. */
@@ -321,6 +323,9 @@ uint32_t zn_mesh_owner_bucket(const struct zn_mesh *m, uint64_t owner);
 uint64_t zn_mesh_budget_us(struct zn_mesh *m, uint64_t token);
 /* Whether that message has come straight from a client with the right to operate. */
 bool zn_mesh_may_operate(struct zn_mesh *m, uint64_t token);
+/* Charges that message to its owner's quota of queries, until its call is complete. Returns false
+ * if that is used up. Only the coordinator of a client charges. */
+bool zn_mesh_admit_query(struct zn_mesh *m, uint64_t token);
 /* Has this call sent a request on the connection of a link, and no answer yet? */
 bool zn_mesh_waits(struct zn_mesh *m, struct zmqnet_id id, zn_connection link);
 /* The number of incomplete calls and served requests. While draining, this includes unsent

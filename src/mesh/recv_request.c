@@ -74,6 +74,20 @@ bool zn_mesh_may_operate(struct zn_mesh *m, uint64_t token)
     return s && s->may_operate;
 }
 
+bool zn_mesh_admit_query(struct zn_mesh *m, uint64_t token)
+{
+    const struct zn_dedup_entry *s = served_by_token(m, token);
+    struct zn_call *c = s && s->call != ZN_NONE ? &m->calls.at[s->call] : NULL;
+    if (!c || c->state != ZN_CALL_SELF)
+        return true;
+    assert(c->query_bytes == 0);
+    if (!zn_quota_allows(&m->calls.queries, c->bucket, ZN_QUERY_BYTES_MAX))
+        return false;
+    c->query_bytes = ZN_RAFT_CLIENT_APPEND_BYTES + (uint32_t)zn_blob_bytes(c->spec.body);
+    zn_quota_charge(&m->calls.queries, c->bucket, c->query_bytes);
+    return true;
+}
+
 void zn_recv_request_refuse(struct zn_mesh *m, zn_return_address from, const struct zn_msg *msg,
                             int code)
 {

@@ -95,6 +95,9 @@ uint32_t zn_node_quota_bucket(zmqnet_node *node, uint64_t token);
 uint64_t zn_node_budget_us(zmqnet_node *node, uint64_t token);
 /* Whether that sender is a client of this replica with the right to operate. */
 bool zn_node_may_operate(zmqnet_node *node, uint64_t token);
+/* Charges the message to that sender's quota of queries, until it is answered or has timed out.
+ * Returns false if the quota is used up. Once for a message. */
+bool zn_node_admit_query(zmqnet_node *node, uint64_t token);
 
 /* That sender; and the program of a peer whose message is being handled. */
 struct zn_caller zn_node_caller(zmqnet_node *node, uint64_t token);

@@ -336,6 +336,11 @@ uint64_t zn_node_budget_us(zmqnet_node *node, uint64_t token)
     return zn_mesh_budget_us(node->mesh, token);
 }
 
+bool zn_node_admit_query(zmqnet_node *node, uint64_t token)
+{
+    return zn_mesh_admit_query(node->mesh, token);
+}
+
 bool zn_node_may_operate(zmqnet_node *node, uint64_t token)
 {
     return zn_mesh_may_operate(node->mesh, token);

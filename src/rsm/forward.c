@@ -52,6 +52,17 @@ static uint64_t held_bytes(const struct zn_log_request *request)
     return request->caller.owner == 0 ? 0 : ZN_RAFT_CLIENT_APPEND_BYTES + request->body_bytes;
 }
 
+static bool is_query(const struct forward *forward)
+{
+    return forward->request.operation == ZN_LOG_QUERY;
+}
+
+static struct zn_quotas *under_way_quotas(const struct forward *forward)
+{
+    struct zn_forwarder *forwarder = forwarder_of(forward->group);
+    return is_query(forward) ? &forwarder->queries_under_way : &forwarder->under_way;
+}
+
 /* For each log, so that a slow one holds up no other. */
 static uint32_t under_way_bucket(const struct forward *forward)
 {
@@ -97,7 +108,7 @@ static void end(struct forward *forward, struct zn_log_response response)
     zn_fair_queue_remove(&forwarder->calls, &forward->in_queue);
     zn_quota_release(&forwarder->held, forward->bucket, held_bytes(&forward->request));
     if (forward->state == UNDER_WAY)
-        zn_quota_release(&forwarder->under_way, under_way_bucket(forward),
+        zn_quota_release(under_way_quotas(forward), under_way_bucket(forward),
                          under_way_bytes(forward));
     else
         forwarder->waiting_n--;
@@ -152,6 +163,7 @@ static bool ask(struct forward *forward, int slot, uint64_t now_us)
         return false;
     }
     ZN_SOMETIMES(!zn_set_is_empty(&forward->open), "a forwarded call is at two members");
+    forwarder_of(group)->query_tries_n += is_query(forward);
     zn_set_add(&forward->open, slot);
     zn_set_add(&forward->asked, slot);
     return true;
@@ -189,6 +201,9 @@ static uint64_t try_further(struct forward *forward, uint64_t now_us)
     /* A long body may need all the time there is. */
     if (is_held && forward->request.body_bytes > ZN_LONG_BYTES)
         return UINT64_MAX;
+    bool is_crowded = forwarder_of(forward->group)->query_tries_n >= ZN_FORWARDED_MAX;
+    if (is_held && is_query(forward) && is_crowded) /* rule 4 */
+        return now_us + hedge_us(forward);
     uint64_t lately_us = now_us - zn_earlier(hedge_us(forward), now_us);
     if (is_at_member(forward, lately_us) || ask_next_member(forward, now_us))
         return now_us + hedge_us(forward);
@@ -204,9 +219,10 @@ static uint64_t try_further(struct forward *forward, uint64_t now_us)
 static void start_if_allowed(struct forward *forward, uint64_t now_us)
 {
     struct zn_forwarder *forwarder = forwarder_of(forward->group);
-    if (!zn_quota_allows(&forwarder->under_way, under_way_bucket(forward), ZN_FORWARDED_BYTES_MAX))
+    if (!zn_quota_allows(under_way_quotas(forward), under_way_bucket(forward),
+                         ZN_FORWARDED_BYTES_MAX))
         return;
-    zn_quota_charge(&forwarder->under_way, under_way_bucket(forward), under_way_bytes(forward));
+    zn_quota_charge(under_way_quotas(forward), under_way_bucket(forward), under_way_bytes(forward));
     forwarder->waiting_n--;
     forward->state = UNDER_WAY;
     forward->next_us = try_further(forward, now_us);
@@ -252,6 +268,7 @@ static void on_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *a
     const struct attempt attempt = *(struct attempt *)arg;
     struct forward *forward = attempt.forward;
     free(arg);
+    forwarder_of(forward->group)->query_tries_n -= is_query(forward);
     zn_set_remove(&forward->open, attempt.slot);
     if (forward->state == ENDED) {
         free_if_unused(forward);

@@ -9,6 +9,8 @@
  *      open, and the first result counts (hedged requests, Dean and Barroso 2013).
  *   3. The mesh's queue for a member is FIFO, and knows no owners. So only so many requests are
  *      under way that none waits there, and each owner has a quota of them. The rest wait here.
+ *   4. A query may wait for an append. So queries have quotas of their own, and are hedged only
+ *      while their tries leave room in the mesh's table of calls.
  */
 #ifndef ZN_RSM_FORWARD_H
 #define ZN_RSM_FORWARD_H
@@ -23,8 +25,9 @@ struct zn_forwarder {
     struct zn_fair_queue calls; /* all that have not ended */
     uint32_t waiting_n;         /* of those, by rule 3 */
     struct zn_quotas held;      /* by the calls of clients, as at a member */
-    struct zn_quotas under_way;
-    uint64_t next_us; /* when the calls have to be looked at again */
+    struct zn_quotas under_way, queries_under_way;
+    uint32_t query_tries_n; /* without a receipt */
+    uint64_t next_us;       /* when the calls have to be looked at again */
 };
 
 /* Of a log, for rule 2; by slot. */

@@ -104,7 +104,7 @@ static int call_apply(struct zmqnet_raft *group, uint64_t index,
         return refuse_entry(machine, reply, reply_bytes);
 
     *result = (struct zn_session_result){.index = index, .code = zn_application_code(code)};
-    if (reply_bytes > ZMQNET_ENTRY_MAX) {
+    if (code == ZMQNET_EREPLY || reply_bytes > ZMQNET_ENTRY_MAX) {
         result->code = ZN_SESSION_REPLY_TOO_LONG;
     } else if (reply_bytes > 0) {
         result->reply = reply;

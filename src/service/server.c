@@ -110,8 +110,9 @@ struct query {
 int zmqnet_raft_answer(zmqnet_raft *raft, uint64_t token, int code, const void *reply,
                        size_t reply_bytes)
 {
-    if (code == ZMQNET_CANNOT_APPLY) {
-        zn_respond_failure(raft->node, token, ZN_LOG_QUERY, ZMQNET_EAPPLY, NULL);
+    if (code == ZMQNET_CANNOT_APPLY || code == ZMQNET_EREPLY) {
+        int status = code == ZMQNET_EREPLY ? code : ZMQNET_EAPPLY;
+        zn_respond_failure(raft->node, token, ZN_LOG_QUERY, status, NULL);
         return 0;
     }
     if (code < 0 || code > ZMQNET_CODE_MAX || (reply_bytes > 0 && !reply))
@@ -138,7 +139,7 @@ static void call_query(const struct query *query)
     const void *reply = NULL;
     size_t reply_bytes = 0;
     int code = group->options.query(&shown, &reply, &reply_bytes, group->options.arg);
-    if (code == ZMQNET_CANNOT_APPLY)
+    if (code == ZMQNET_CANNOT_APPLY || code == ZMQNET_EREPLY)
         zmqnet_raft_answer(group, query->token, code, NULL, 0);
     else if (code != ZMQNET_LATER)
         zmqnet_raft_answer(group, query->token, zn_application_code(code), reply,
@@ -215,6 +216,8 @@ static int serve_call(const struct incoming *in)
     const struct zn_log_request *request = &in->request;
     if (request->body_bytes > ZMQNET_ENTRY_MAX)
         return refuse(in, ZMQNET_ETOOBIG, NULL);
+    if (request->operation == ZN_LOG_QUERY && !zn_node_admit_query(group->node, in->token))
+        return refuse(in, ZMQNET_EFULL, NULL);
     if (!zn_group_keeps_state(group))
         return forward(in);
     if (zn_group_state_error(group) != 0)

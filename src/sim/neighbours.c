@@ -18,6 +18,8 @@
 #define FLOOD_COST_MS 25
 #define OVERLOAD_TIMEOUT_MS 5000
 #define LONE_CLIENTS 4
+#define LONG_POLLS (ZN_CALLS_MAX / 2 + 100)
+#define LONG_POLL_MS 8000
 #define SETTLE_US (3 * ZN_SECOND)
 
 /* via NULL: any replica. */
@@ -305,4 +307,46 @@ void sim_neighbours_overload_one_log(const struct sim_host *via)
         SIM_FAIL(OVERLOAD, via, "an append to an idle log ends as %s, behind %u of a flood",
                  zmqnet_error_name(rc), count_run());
     flood_close();
+}
+
+/* ---- queries that wait ---- */
+
+static void count_end(const zmqnet_result *result, void *ended_n)
+{
+    (void)result;
+    ++*(unsigned *)ended_n;
+}
+
+void sim_neighbours_long_polls(const struct sim_host *via)
+{
+    /* On a slow link, the append would wait for their bytes. */
+    if (sim_world.plan->latency_us > ZN_MS)
+        return;
+    uint64_t term = sim_host_of_target(SIM_TARGET_LEADER)->logs[0].leads_term;
+    flood_open("operator", via);
+    struct sim_body *poll = sim_body_new(0);
+    poll->is_long_poll = true;
+    void *data = sim_body_encode(poll);
+    const struct zmqnet_raft_call options = {.timeout_ms = LONG_POLL_MS};
+    unsigned ended_n = 0;
+    for (unsigned i = 0; i < LONG_POLLS; i++) {
+        int rc = zmqnet_raft_query_async(flood.client, "", data, poll->bytes, &options, count_end,
+                                         &ended_n);
+        assert(rc == 0);
+    }
+    sim_free(data);
+    sim_sleep(ZN_SECOND);
+    flood_call(flood.client, false, LONG_POLL_MS / 2);
+    struct sim_wait wait = sim_wait_for(via);
+    while (flood.ended_n == 0 || ended_n < LONG_POLLS)
+        sim_keep_waiting(&wait, "long polls do not end");
+    flood_close();
+
+    const struct flood_call *append = &flood.calls[0];
+    if (!poll->has_run || sim_host_of_target(SIM_TARGET_LEADER)->logs[0].leads_term != term)
+        return;
+    ZN_SOMETIMES(append->status == 0, "an append overtakes long polls");
+    if (append->status == ZMQNET_EFULL || append->status == ZMQNET_ENEVERSENT)
+        SIM_FAIL(OVERLOAD, via, "an append behind long polls ends as %s",
+                 zmqnet_error_name(append->status));
 }

@@ -26,5 +26,7 @@ void sim_neighbours_end_flood(void);
 void sim_neighbours_overload(const struct sim_host *via);
 /* A client's append to the second log does not wait for its flood of the first. */
 void sim_neighbours_overload_one_log(const struct sim_host *via);
+/* A client's append does not wait for its unanswered queries, which are more than any hop takes. */
+void sim_neighbours_long_polls(const struct sim_host *via);
 
 #endif

@@ -99,6 +99,7 @@ static bool is_allowed(const struct sim_step *step, const struct sim_host *host)
     case SIM_DO_FLOOD_QUERIES:
     case SIM_DO_OVERLOAD:
         return is_replica && sim_world.subject->is_built_in && !sim_world.plan->apply_in_loop;
+    case SIM_DO_LONG_POLLS:
     case SIM_DO_CLAIM_ID: return is_replica && sim_world.subject->is_built_in;
     case SIM_DO_ROTATE_KEY:
     case SIM_DO_REVOKE_KEY: return host->listing.listed && sim_world.plan->keys;
@@ -997,6 +998,11 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
     case SIM_DO_CLAIM_ID: sim_neighbours_claim_id(host); break;
     case SIM_DO_FLOOD:
     case SIM_DO_FLOOD_QUERIES: flood(host, step->action == SIM_DO_FLOOD_QUERIES); break;
+    case SIM_DO_LONG_POLLS:
+        wait_for_calm();
+        sim_neighbours_long_polls(host);
+        sim_nemesis_resume();
+        break;
     case SIM_DO_OVERLOAD:
         wait_for_calm();
         if (step->amount == 1 && sim_world.plan->logs > 1)

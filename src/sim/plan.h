@@ -120,6 +120,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(CLAIM_ID, "claim-id", OPERATOR, 0)                                                           \
     X(FLOOD, "flood", OPERATOR, 0)                                                                 \
     X(FLOOD_QUERIES, "flood-queries", OPERATOR, 0)                                                 \
+    X(LONG_POLLS, "long-polls", OPERATOR, 0)                                                       \
     X(OVERLOAD, "overload", OPERATOR, 0) /* 1: beside an idle log */                               \
     X(DNS_OUTAGE, "dns-outage", OPERATOR, 0)                                                       \
     X(ROLLING_RESTART, "rolling-restart", OPERATOR, 0)                                             \

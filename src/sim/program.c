@@ -182,7 +182,10 @@ static int answer(const struct zmqnet_query *query, const void **reply, size_t *
         SIM_FAIL(DIVERGENCE, log->host, "answers a query from a state that has diverged");
     sim_program_check_state(log, "answers a query");
     check_version(log, query->version);
-    work_on(body_receive(log->host, query->body, query->body_bytes));
+    struct sim_body *body = body_receive(log->host, query->body, query->body_bytes);
+    work_on(body);
+    if (body->is_long_poll)
+        return ZMQNET_LATER;
     log->reply = log->state;
     *reply = &log->reply;
     *reply_bytes = SIM_REPLY_BYTES;

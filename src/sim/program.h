@@ -15,8 +15,9 @@ struct sim_body {
     size_t bytes;
     const struct sim_host *stolen_from; /* it is sent with a revoked key of this host, or NULL */
     struct zmqnet_id entry_id;          /* under which it was applied */
-    uint32_t cost_ms; /* how long `apply` or `query` takes for it, while sim_world.has_costs */
-    bool has_run;     /* one of these has begun, at any replica */
+    uint32_t cost_ms;  /* how long `apply` or `query` takes for it, while sim_world.has_costs */
+    bool has_run;      /* one of these has begun, at any replica */
+    bool is_long_poll; /* `query` never answers it */
     struct sim_append append;
     struct sim_message message;
 };

@@ -36,6 +36,7 @@ ROWS = {
         "ZN_RAFT_CLIENT_BYTES_MAX B, ZN_RAFT_CLIENT_APPEND_BYTES B",
     "calls that a replica without a state has open at the members; their bodies":
         "ZN_FORWARDED_MAX, ZN_FORWARDED_BYTES_MAX B",
+    "unanswered queries of clients, charged in the same way": "ZN_QUERY_BYTES_MAX B",
     "owners that take turns in one queue": "ZN_FAIR_OWNERS_MAX",
     "revoked keys that a replica remembers": "ZN_REVOKED_KEYS_MAX",
     "replies in client sessions; their bytes": "ZN_RAFT_ANSWERS_MAX, ZN_RAFT_ANSWER_BYTES_MAX B",
