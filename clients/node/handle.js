@@ -7,7 +7,6 @@ import { Window } from "./window.js";
 /* Half of the library's send queue for a peer, which is its smallest. */
 const WINDOW_CALLS = 1024;
 const WINDOW_BYTES = 32 << 20;
-const TIMEOUT_MS = 6000; // ZMQNET_TIMEOUT_MS
 /* The results of calls that may have taken their whole timeout. */
 const UNANSWERED = ["EUNKNOWN", "ENEVERSENT", "ENOQUORUM", "ENOLEADER", "EFULL"].map(
     (name) => STATUS[name],
@@ -37,10 +36,12 @@ export class Handle {
         completed: (number, value, status) => this.#complete(number, value, status),
         progress: (number, delivery) => this.#inFlight.get(number).onProgress?.(delivery),
     };
-    /* Each kind of call has its window, so that a handler can append while messages wait. */
+    /* Each kind of call has its window, since messages and reads may wait for an append. */
     #windows = {
         mesh: new Window(WINDOW_CALLS, WINDOW_BYTES),
-        log: new Window(WINDOW_CALLS, WINDOW_BYTES),
+        append: new Window(WINDOW_CALLS, WINDOW_BYTES),
+        read: new Window(WINDOW_CALLS, WINDOW_BYTES),
+        barrier: new Window(WINDOW_CALLS),
         status: new Window(WINDOW_CALLS),
         errand: new Window(1),
         backup: new Window(1),
@@ -65,19 +66,18 @@ export class Handle {
     }
 
     /*
-     * start(native, number) starts the call in the addon.
+     * start(native, number, timeout) starts the call in the addon, with the time that is left.
      * settle(value, status) makes the promise's value of its completion, or throws.
      * cancel(native) ends a call that is aborted after its start.
      */
-    call(kind, { bytes = 0, timeout = TIMEOUT_MS, signal, onProgress, cancel }, start, settle) {
+    call(kind, { bytes = 0, timeout, signal, onProgress, cancel }, start, settle) {
         return new Promise((resolve, reject) => {
             signal?.throwIfAborted();
             const window = this.#windows[kind];
-            let isSettled = false;
             let hasStarted = false;
             const end = (report, outcome) => {
-                if (isSettled) return;
-                isSettled = true;
+                if (call.isSettled) return;
+                call.isSettled = true;
                 call.onProgress = undefined;
                 if (signal) callsOf(signal).delete(call);
                 this.release();
@@ -86,12 +86,14 @@ export class Handle {
             const call = {
                 window,
                 bytes,
-                patience: timeout,
+                timeout,
+                isSettled: false,
+                mayRestart: kind !== "errand" && kind !== "backup", // their "full" may be for good
                 onProgress,
                 settle,
-                start: () => {
+                start: (left) => {
                     const number = ++this.#lastNumber;
-                    start(this.native, number);
+                    start(this.native, number, left);
                     this.#inFlight.set(number, call);
                     hasStarted = true;
                 },
@@ -117,6 +119,7 @@ export class Handle {
     #complete(number, value, status) {
         const call = this.#inFlight.get(number);
         this.#inFlight.delete(number);
+        if (!this.#closed && call.window.pause(call, status)) return;
         try {
             call.resolve(call.settle(value, status));
         } catch (error) {

@@ -22,7 +22,7 @@ export class MeshError extends Error {
 export class NoQuorum extends MeshError {}
 /** The replicated log has no leader. The entry was not applied, and never will be. */
 export class NoLeader extends MeshError {}
-/** The entry was applied, or the query answered, but the reply was too long. */
+/** The entry was applied, or the query answered, but the reply was too long or of a wrong type. */
 export class ReplyLost extends MeshError {}
 /** It may have happened, or may still happen. */
 export class Unknown extends MeshError {}
@@ -323,7 +323,8 @@ export interface ReplicaEvents extends NodeEvents {
 /* ---- calls ---- */
 
 export interface CallOptions {
-    /** Milliseconds, 1 to 300000, from the call's turn on; by default that of the node, or 6000. */
+    /** Milliseconds, 1 to 300000, including the wait for the call's turn; by default that of the
+     * node. Without either, 6000 from its turn on. */
     timeout?: number;
     /** Rejects the call at once, with the signal's reason. If it has had its turn, it may still
      * take effect. */
@@ -354,7 +355,7 @@ export interface ReadOptions extends CallOptions {
 }
 
 export interface BackupOptions extends ReadOptions {
-    /** Milliseconds for the whole backup, from its turn on, also above 300000; by default none. */
+    /** Milliseconds for the whole backup, with any wait, also above 300000; by default none. */
     timeout?: number;
 }
 
@@ -367,7 +368,7 @@ export interface NodeOptions {
     /** The file with the secret key; by default keys/NAME.key or keys/client.key beside the peers
      * file, if it is there. */
     key?: string;
-    /** The default for calls, in milliseconds. */
+    /** As `timeout` of each call that has none. */
     timeout?: number;
     /** The name of the log that calls use; also of the log of `state`. */
     log?: string;
@@ -523,7 +524,7 @@ export interface LogOptions {
     state: State;
     /** The name of the log; it need not have one. */
     log?: string;
-    /** By default NAME.log, or NAME.LOG.log, in the current directory. */
+    /** By default NAME.log, or NAME.LOG.log, in the current directory. Made with its parents. */
     dataDir?: string;
     /** The name of the program. A replica of another one cannot hold this state. */
     program?: string;

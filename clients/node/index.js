@@ -178,7 +178,8 @@ class MeshNode extends EventEmitter {
     #send(peer, message, options) {
         const body = toBytes(message, "the message");
         options.bytes = body.length;
-        const start = (native, call) => addon.send(native, call, options, body, peer);
+        const start = (native, call, left) =>
+            addon.send(native, call, { ...options, timeout: left }, body, peer);
         return this.#handle.call("mesh", options, start, settleReceipt);
     }
 
@@ -187,11 +188,11 @@ class MeshNode extends EventEmitter {
         const body = toBytes(entry, "the entry");
         const own = this.#logs.find(({ name }) => name === options.log);
         options.bytes = body.length;
-        options.ticket = options.retry?.receipt?.ticket;
-        const start = (native, call) =>
-            addon.append(native, call, options, body, options.log, own?.number);
+        const ticket = options.retry?.receipt?.ticket;
+        const start = (native, call, left) =>
+            addon.append(native, call, { timeout: left, ticket }, body, options.log, own?.number);
         try {
-            return await this.#handle.call("log", options, start, settleResult);
+            return await this.#handle.call("append", options, start, settleResult);
         } catch (error) {
             throw options.retry ? errorOfRetry(error, options.retry) : error;
         }
@@ -201,8 +202,9 @@ class MeshNode extends EventEmitter {
         const options = this.#options(given, READ_OPTIONS);
         const body = toBytes(query, "the query");
         options.bytes = body.length;
-        const start = (native, call) => addon.query(native, call, options, body, options.log);
-        return this.#handle.call("log", options, start, settleResult);
+        const start = (native, call, left) =>
+            addon.query(native, call, { timeout: left }, body, options.log);
+        return this.#handle.call("read", options, start, settleResult);
     }
 
     async backup(path, given) {
@@ -210,23 +212,24 @@ class MeshNode extends EventEmitter {
         // The program may change its directory. resolve() would be wrong about "link/..".
         if (!isAbsolute(path)) return this.backup(`${process.cwd()}/${path}`, given);
         const options = checkOptions(given, READ_OPTIONS, BACKUP_RULES);
-        const { log = this.#logName, signal, timeout } = options;
-        const start = (native, call) => addon.backup(native, call, timeout, path, log);
-        const call = { signal, timeout: Infinity, cancel: addon.cancelBackup };
+        const { log = this.#logName, signal, timeout = Infinity } = options;
+        const start = (native, call, left) => addon.backup(native, call, left, path, log);
+        const call = { signal, timeout, cancel: addon.cancelBackup };
         return this.#handle.call("backup", call, start, settleBackup);
     }
 
     async status(name, given) {
         if (name !== undefined) checkRequired({ name });
         const options = this.#options(given, CALL_OPTIONS);
-        const start = (native, call) => addon.status(native, call, options, name);
+        const start = (native, call, left) => addon.status(native, call, { timeout: left }, name);
         return this.#handle.call("status", options, start, settleStatus);
     }
 
     async reload(name, given) {
         if (name !== undefined) checkRequired({ name });
         const options = this.#options(given, [...CALL_OPTIONS, "force"]);
-        const start = (native, call) => addon.reload(native, call, options, name);
+        const start = (native, call, left) =>
+            addon.reload(native, call, { ...options, timeout: left }, name);
         return this.#handle.call("errand", options, start, settleStatus);
     }
 
@@ -265,7 +268,8 @@ export class Client extends MeshNode {
         if (!/^(?!0{16})[0-9a-f]{16}-\d+$/.test(id))
             throw new TypeError("`id` has to be that of a receipt or a message");
         const { signal, timeout = this.#timeout } = checkOptions(given, CALL_OPTIONS);
-        const start = (native, call) => addon.status(native, call, { timeout }, name, id);
+        const start = (native, call, left) =>
+            addon.status(native, call, { timeout: left }, name, id);
         return this.#handle.call("status", { signal, timeout }, start, settleStatus);
     }
 
@@ -358,8 +362,9 @@ export class Replica extends MeshNode {
     async barrier(given) {
         const { log, signal, timeout = this.#timeout } = checkOptions(given, READ_OPTIONS);
         const { number } = this.#ownLog(log);
-        const start = (native, call) => addon.barrier(native, call, { timeout }, number);
-        return this.#handle.call("log", { signal, timeout }, start, checkStatus);
+        const start = (native, call, left) =>
+            addon.barrier(native, call, { timeout: left }, number);
+        return this.#handle.call("barrier", { signal, timeout }, start, checkStatus);
     }
 
     logStatus(log) {

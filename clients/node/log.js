@@ -50,9 +50,16 @@ function isLocalFailure(error) {
     return false;
 }
 
+/* The method has done its work, so a result that cannot be sent is no refusal. */
 function answerOf(name, result) {
     if (result === undefined) return DONE;
-    return { code: 0, reply: toBytes(result, `the result of \`${name}\``) };
+    try {
+        return { code: 0, reply: toBytes(result, "it") };
+    } catch (error) {
+        if (isLocalFailure(error)) throw error;
+        console.error(`the reply of \`${name}\` is lost: ${error.message}`);
+        return { code: STATUS.EREPLY };
+    }
 }
 
 /* The reply has to be the same at every replica, which a message or a stack is not. */

@@ -1,16 +1,24 @@
 // SPDX-License-Identifier: MIT
 /*
  * Flow control for calls. The library refuses a call at once when its queues are full, so only a
- * window of calls is in flight, and the others wait here, in order.
+ * window of calls is in flight, and the others wait here, in order. Only time limits those that
+ * wait: they are the program's, like the waiters of a semaphore.
  *
- * A call has `bytes`, `patience`, `start()` and `reject(error)`. Its timeout begins at its start.
- * So that an outage does not take one timeout for each window, a call that has waited `patience`
- * milliseconds in which no other call was answered is not started at all.
+ * A call has `bytes`, `timeout`, `isSettled`, `start(timeout)` and `reject(error)`. Its timeout
+ * includes the wait. If that is undefined, the library's default begins at its start; and so that
+ * an outage does not take one timeout for each window, it fails once it has waited that long
+ * without an answer to any other call.
  */
-import { Full, STATUS, errorOf } from "./errors.js";
+import { STATUS, errorOf } from "./errors.js";
 
-const WAITING_CALLS_MAX = 1 << 20;
-const WAITING_BYTES_MAX = 1 << 30;
+const TIMEOUT_MS = 6000; // ZMQNET_TIMEOUT_MS
+const TIMER_MAX_MS = 2 ** 31 - 1;
+const PAUSE_MS = 100; // after "full"
+const FAR_MS = 1000; // with less time left, "full" is the result
+const LATE_MS = 100; // with less, or an eighth of its timeout, a call would only end as Unknown
+
+const timeLeft = (call) => call.deadline - performance.now();
+const noTurn = () => errorOf(STATUS.EFULL, "not sent: the calls before it got no answer in time");
 
 export class Window {
     #callsMax;
@@ -19,7 +27,6 @@ export class Window {
     #inFlightBytes = 0;
     /* By position. Unlike an array, a Map gives up its first item, or any, in constant time. */
     #waiting = new Map();
-    #waitingBytes = 0;
     #first = 0;
     #end = 0;
     #answeredAt = -Infinity;
@@ -30,29 +37,38 @@ export class Window {
     }
 
     add(call) {
-        if (this.#waiting.size >= WAITING_CALLS_MAX || this.#waitingBytes >= WAITING_BYTES_MAX) {
-            call.reject(errorOf(STATUS.EFULL, "too many calls are waiting for their turn"));
+        call.deadline = performance.now() + (call.timeout ?? TIMEOUT_MS);
+        if (this.#waiting.size === 0 && this.#hasRoom()) {
+            this.#start(call, call.timeout);
             return;
         }
         call.position = this.#end++;
         this.#waiting.set(call.position, call);
-        this.#waitingBytes += call.bytes;
-        this.#advance();
-        if (this.#waiting.has(call.position) && call.patience < Infinity)
-            this.#expireAfter(call, call.patience);
+        this.#expire(call);
     }
 
     /* A call that is in flight keeps its place until it is complete. */
     cancel(call) {
         clearTimeout(call.timer);
-        if (this.#waiting.delete(call.position)) this.#waitingBytes -= call.bytes;
+        this.#waiting.delete(call.position);
     }
 
     complete(call, isAnswered) {
-        this.#inFlight--;
-        this.#inFlightBytes -= call.bytes;
+        this.#remove(call);
         if (isAnswered) this.#answeredAt = performance.now();
         this.#advance();
+    }
+
+    /* Whether the call keeps its place, and starts again later. "Full" means that it has done
+     * nothing. Others may have taken the room, so there may be no completion to wait for. */
+    pause(call, status) {
+        if (status !== STATUS.EFULL || !call.mayRestart || timeLeft(call) < FAR_MS) return false;
+        setTimeout(() => {
+            this.#remove(call);
+            if (!call.isSettled) this.#startLate(call);
+            this.#advance();
+        }, PAUSE_MS);
+        return true;
     }
 
     #hasRoom() {
@@ -61,39 +77,52 @@ export class Window {
 
     #advance() {
         while (this.#waiting.size > 0 && this.#hasRoom()) {
-            const call = this.#waiting.get(this.#first);
-            if (call && !this.#start(call)) return;
-            this.#first++;
+            const call = this.#waiting.get(this.#first++);
+            if (!call) continue;
+            this.cancel(call);
+            if (call.timeout === undefined) {
+                call.deadline = performance.now() + TIMEOUT_MS;
+                this.#start(call, undefined);
+            } else {
+                this.#startLate(call);
+            }
         }
     }
 
-    /* Returns false if the library has no room after all, and the call goes on waiting. */
-    #start(call) {
+    #startLate(call) {
+        const left = Math.floor(timeLeft(call));
+        if (left > Math.min(LATE_MS, (call.timeout ?? TIMEOUT_MS) / 8)) this.#start(call, left);
+        else call.reject(noTurn());
+    }
+
+    #start(call, timeout) {
+        this.#inFlight++;
+        this.#inFlightBytes += call.bytes;
         try {
-            call.start();
-            this.#inFlight++;
-            this.#inFlightBytes += call.bytes;
+            call.start(timeout === Infinity ? undefined : timeout);
         } catch (error) {
-            if (error instanceof Full && this.#inFlight > 0) return false;
+            if (this.pause(call, error.status)) return;
+            this.#remove(call);
             call.reject(error);
         }
-        this.cancel(call);
-        return true;
     }
 
-    /* If the event loop was blocked, the answers of that time come before the immediate. */
-    #expireAfter(call, ms) {
-        call.timer = setTimeout(setImmediate, Math.ceil(ms), () => this.#expire(call));
+    #remove(call) {
+        this.#inFlight--;
+        this.#inFlightBytes -= call.bytes;
     }
 
     #expire(call) {
         if (!this.#waiting.has(call.position)) return;
-        const left = this.#answeredAt + call.patience - performance.now();
+        if (call.timeout === undefined)
+            call.deadline = Math.max(call.deadline, this.#answeredAt + TIMEOUT_MS);
+        const left = Math.min(Math.ceil(timeLeft(call)), TIMER_MAX_MS);
         if (left > 0) {
-            this.#expireAfter(call, left);
+            // If the event loop was blocked, the answers of that time come before the immediate.
+            call.timer = setTimeout(setImmediate, left, () => this.#expire(call));
             return;
         }
         this.cancel(call);
-        call.reject(errorOf(STATUS.EFULL, "not sent: the calls before it got no answer"));
+        call.reject(noTurn());
     }
 }

@@ -91,6 +91,7 @@ LEFT_OUT = {
     "a backup can always be aborted": ["raft_backup"],
     "it blocks, and the package uses the asynchronous form": [
         "broadcast", "request", "status_get", "raft_append", "raft_submit", "raft_query", "raft_read"],
+    "JavaScript runs in no thread of the library": ["in_callback"],
     "the garbage collector owns all results": [
         "peers_free", "receipt_copy", "receipt_free", "result_copy", "result_free", "status_free"],
     "the node has its own thread, so that it stays up while JavaScript computes": [
@@ -394,18 +395,74 @@ await replica.close();""")
 
 @pytest.mark.slow
 def test_an_outage_does_not_take_a_timeout_for_each_window():
-    """The first window times out, and the second stays in flight. If it ended too, a call whose
-    patience has not yet run out would rightly take its place."""
+    """The first window times out, and the second stays in flight. The package's clock is the test's."""
     run_alone("""
-performance.now = () => 0;  // if a timeout counted as an answer, the others would wait for ever
-const replica = alpha();  // it never answers
+let now = 0;
+performance.now = () => now;
+const replica = alpha({ timeout: undefined });  // it never answers
 const send = (length, timeout) => Promise.allSettled(Array.from({ length }, () => replica.send("x", { timeout })));
 const failures = async (calls) => [...new Set((await calls).map(({ reason }) => reason?.name))];
-const first = send(1024, 200), second = send(1024, 300000);
+const first = send(1024, 200), second = send(1024, 300000), others = send(18000);
+now = 6000;  // if a timeout counted as an answer, the others would wait for ever
 assert.deepEqual(await failures(first), ["NoQuorum"]);
-assert.deepEqual(await failures(send(18000, 200)), ["Full"]);
+assert.deepEqual(await failures(others), ["Full"]);
 await replica.close({ grace: 0 });
 await second;""")
+
+
+def test_a_timeout_includes_the_wait_for_its_turn():
+    run_alone("""
+let now = 0;
+performance.now = () => now;
+const replica = alpha({ timeout: undefined });
+const first = Array.from({ length: 1024 }, () => replica.send("x", { timeout: 300000 }));
+const others = [replica.send("x", { timeout: 100000 }), replica.send("", { timeout: 150200 }), replica.send("x")];
+now = 150000;
+serve(replica, (message) => message.body.length && message.answer());
+assert.deepEqual((await Promise.allSettled(others)).map(({ reason }) => reason?.name), ["Full", "NoQuorum", undefined]);
+await Promise.all(first);
+await replica.close();""")
+
+
+@pytest.mark.parametrize("node", ["replica", "client()"])
+def test_waiting_reads_hold_up_no_append(node):
+    run_alone("""
+let change, polls = 0;
+const changed = new Promise((resolve) => (change = resolve));
+const replica = alpha({ state: state({ apply: () => change("changed"), query: () => (polls++, changed) }) }), node = %s;
+await replica.barrier();
+const reads = Array.from({ length: 1100 }, () => node.read("", { timeout: 300000 }));
+await until(() => polls >= 1024);
+await replica.barrier();
+await node.append("x");
+assert.ok((await Promise.all(reads)).every(({ reply }) => String(reply) === "changed"));
+await replica.close();""" % node)
+
+
+@pytest.mark.slow
+def test_a_call_with_time_left_is_not_full():
+    """The library turns reads away while an entry takes more than two seconds."""
+    run_alone("""
+let read;
+const replica = alpha({ state: state({ query() {}, apply() {
+    read = replica.read("");
+    while (!(replica.logStatus().stuckS > 2)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
+} }) });
+await replica.append("x");
+await read;
+await replica.close();""")
+
+
+def test_a_reply_of_the_wrong_type_is_no_refusal():
+    run_alone("""
+const wrong = state({ apply: ({ body }) => eval(String(body)), query: (body) => eval(String(body)) });
+const replica = alpha({ state: wrong, dataDir: "with/its/parents" });
+for (const node of [replica, client()])
+    for (const result of ["0", "null", "new Map()", "Promise.resolve(1)"]) {
+        await assert.rejects(node.append(result), { name: "ReplyLost" });
+        await assert.rejects(node.read(result), { name: "ReplyLost" });
+    }
+await replica.close();""")
 
 
 def test_a_waiting_call_does_not_wait_for_the_timeouts_of_others():
