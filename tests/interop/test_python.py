@@ -15,7 +15,7 @@ from support.wait import wait_until
 pytestmark = python.unsanitized
 
 PREAMBLE = """
-import asyncio, concurrent.futures, json, os, queue, signal, subprocess, sys, threading, time, zmqnet
+import _thread, asyncio, concurrent.futures, json, os, queue, signal, subprocess, sys, threading, time, zmqnet
 class Sum:
     n = 0
     def apply(self, entry):
@@ -160,10 +160,11 @@ def test_a_retry_that_fails_here_stays_unknown():
 def check(error):
     assert isinstance(error, zmqnet.Unknown) and error.receipt.ticket == first.receipt.ticket, repr(error)
 async def main():
-    zmqnet._calls.OPEN_MAX, zmqnet._calls.WAITING_MAX = 0, 2
-    late, waiting, refused = (alpha.append_async("1", retry=first, timeout=t) for t in (0.1, 60, 60))
+    zmqnet._calls.OPEN_MAX = 0
+    late, waiting = (alpha.append_async("1", retry=first, timeout=t) for t in (0.1, 60))
     await asyncio.wait([late])
-    check(late.exception()), check(refused.exception())
+    check(late.exception())
+    zmqnet._calls.Lane.has_room = lambda lane: not lane.waiting
     assert alpha.append("1", retry=late.exception()).reply == b"1"
     alpha.close()
     await asyncio.wait([waiting])
@@ -241,9 +242,9 @@ def test_calls_wait_their_turn(calls, n):
 async def main():
     async with replica(state=Sum()) as alpha:
         await alpha.read_async("")
-        threads = threading.active_count()
+        threads = _thread._count()
         futures = list(map(eval(sys.argv[1]), ["1"] * int(sys.argv[2])))
-        assert threading.active_count() == threads
+        assert _thread._count() < threads + 10
         assert all(result.ok for result in await asyncio.gather(*futures))
         assert int((await alpha.read_async("")).reply) == len(futures) * ("append" in sys.argv[1])
 asyncio.run(main())""", calls, n)
@@ -259,9 +260,8 @@ async def main():
 asyncio.run(main())""")
 
 
-def test_a_call_that_waits_can_be_cancelled_expire_or_be_refused():
+def test_a_call_that_waits_can_be_cancelled_or_expire():
     alone("""
-zmqnet._calls.WAITING_MAX = 3
 async def main():
     alpha, bodies, goes_on = replica(), [], asyncio.Event()
     @alpha.handler
@@ -271,7 +271,6 @@ async def main():
     async with alpha:
         first = [client.send_async("first") for _ in range(zmqnet._calls.OPEN_MAX)]
         cancelled, late, last = client.send_async("no"), client.send_async("no", timeout=0.1), client.send_async("last")
-        assert client.send_async("no").exception().name == "EFULL"
         cancelled.cancel(), first.pop().cancel()
         await asyncio.wait([late])
         assert isinstance(late.exception(), zmqnet.NeverSent)
@@ -287,15 +286,175 @@ async def main():
 asyncio.run(main())""")
 
 
-def test_the_bytes_of_waiting_calls_are_bounded():
+@pytest.mark.parametrize("call", ["alpha.send_async('', **options)", "asyncio.to_thread(alpha.send, '', **options)"])
+def test_a_timeout_includes_the_wait_for_its_turn(call):
+    """The package's clock is the test's."""
     alone("""
-zmqnet._calls.OPEN_MAX, zmqnet._calls.WAITING_BYTES_MAX = 1, 100
+import types
+now, timeouts, answer = 0, [], concurrent.futures.Future()
+zmqnet._calls.OPEN_MAX, zmqnet._calls.time = 1, types.SimpleNamespace(monotonic=lambda: now)
+broadcast = zmqnet._library.quick.broadcast_async
+zmqnet._library.quick.broadcast_async = lambda *a: timeouts.append(a[3].timeout_ms) or broadcast(*a)
+zmqnet._calls.DEFAULT_SECONDS = 300
 async def main():
-    async with replica():
-        for _ in range(2):  # calls that have had their turn no longer count
-            results = await asyncio.gather(*map(client.send_async, [bytes(50)] * 4), return_exceptions=True)
-            assert [getattr(result, "name", "ok") for result in results] == ["ok", "ok", "ok", "EFULL"]
+    global now
+    calls = []
+    for options in {"timeout": 300}, {"timeout": 100}, {"timeout": 200}, {}:
+        calls.append(asyncio.ensure_future(eval(sys.argv[1])))
+        while sum(lane.open + len(lane.waiting) for lane in alpha._calls._lanes.values()) < len(calls):
+            await asyncio.sleep(0)
+    now = 150
+    answer.set_result("")
+    results = await asyncio.gather(*calls, return_exceptions=True)
+    assert [type(result).__name__ for result in results] == ["Receipt", "NeverSent", "Receipt", "Receipt"]
+    assert timeouts == [300000, 50000, 0]
+with replica(timeout=None) as alpha:
+    alpha.handler(lambda message: answer)
+    asyncio.run(main())""", call)
+
+
+POLLED = """
+polls, change = [], concurrent.futures.Future()
+class Polled(Sum):
+    def query(self, query):
+        if query != b"poll":
+            return super().query(query)
+        polls.append(query)
+        return change
+    def apply(self, entry):
+        change.set_result("changed")
+"""
+
+
+@pytest.mark.parametrize("nodes, held", [("[client]", 1000), ("[alpha]", 1000), pytest.param(
+    "[zmqnet.Client('peers.json') for _ in range(5)]", 2000, marks=pytest.mark.slow)])
+def test_waiting_reads_hold_up_no_append(nodes, held):
+    alone(POLLED + f"""
+async def main(nodes):
+    reads = [node.read_async("poll", timeout=300) for node in nodes for _ in range(1100)]
+    await asyncio.to_thread(until, lambda: len(polls) >= {held})
+    await alpha.read_local_async(int)
+    await nodes[0].append_async("1", timeout=30)
+    assert all(result.reply == b"changed" for result in await asyncio.gather(*reads))
+with replica(state=Polled()) as alpha:
+    alpha.read("")
+    asyncio.run(main({nodes}))""")
+
+
+@pytest.mark.slow
+def test_a_query_may_be_overtaken_by_more_calls_than_a_replica_remembers():
+    """Regression: its next try was too old, and it ended as Unknown."""
+    alone("""
+asked = queue.Queue()
+class Late(Sum):
+    def query(self, query):
+        if query:
+            asked.put(answer := concurrent.futures.Future())
+            return answer
+async def main():
+    late = client.read_async("late")
+    first = await asyncio.to_thread(asked.get)
+    await asyncio.gather(*map(client.read_async, [""] * 9000))
+    Late.query = Sum.query
+    first.set_exception(zmqnet.Stop())
+    await late
+    assert alpha.status().counters["too_old"]
+with replica(state=Late()) as alpha:
+    asyncio.run(main())""")
+
+
+@pytest.mark.slow
+def test_a_call_with_time_left_is_not_full():
+    """The library turns reads away while an entry takes more than two seconds."""
+    alone(HELD + """
+async def main():
+    append = alpha.append_async("1")
+    begun.wait()
+    reads = [alpha.read_async(""), asyncio.get_running_loop().run_in_executor(None, alpha.read, "")]
+    until(lambda: alpha.log_status().stuck_s > 2)
+    goes_on.set()
+    assert [result.reply for result in await asyncio.gather(append, *reads)] == [b"1"] * 3
+with replica(state=Held()) as alpha:
+    asyncio.run(main())""")
+
+
+@pytest.mark.slow
+@pytest.mark.limit(120)
+def test_clients_beyond_their_quota_wait():
+    """Regression: an append that was refused for a while became too old, and ended as Unknown."""
+    alone(HELD + """
+async def main():
+    clients = [zmqnet.Client("peers.json", timeout=300) for _ in range(6)]
+    appends = [client.append_async("1") for _ in range(3000) for client in clients]
+    await asyncio.to_thread(until, lambda: alpha.status().counters["calls_full"] > 12000 or alpha.log_status().stuck)
+    goes_on.set()
+    await asyncio.gather(*appends)
+    assert int(alpha.read("").reply) == len(appends)
+with replica(state=Held()) as alpha:
+    alpha.read("")
+    asyncio.run(main())""")
+
+
+def test_calls_are_not_full_for_their_bytes():
+    alone("""
+async def main():
+    appends = list(map(client.append_async, [bytes(1 << 20)] * 1100))
+    assert all(append.cancel() for append in appends)
 asyncio.run(main())""")
+
+
+def test_a_reply_of_the_wrong_type_is_no_refusal():
+    alone("""
+class Wrong(Sum):
+    def apply(self, entry):
+        self.n += 1
+        return eval(entry.body)
+    def query(self, query):
+        return eval(query)
+state, pool = Wrong(), concurrent.futures.ThreadPoolExecutor()
+with replica(state=state, data_dir="with/its/parents") as alpha:
+    for call in alpha.append, client.append, alpha.read, client.read:
+        for result in "0", "{}", "chr(0xd800)", "pool.submit(int)":
+            assert type(raised(call, result)) is zmqnet.ReplyLost
+    assert state.n == 8 and raised(client.append, "0").receipt.index > 8""")
+
+
+def test_a_call_that_interrupts_any_line_works_or_fails_at_once():
+    """A tracer stands for a signal handler or a finalizer, at each line of a call."""
+    alone("""
+outcomes, seen = set(), set()
+def interrupt(frame, *_):
+    if "zmqnet" in frame.f_code.co_filename and (line := (frame.f_code, frame.f_lineno)) not in seen:
+        seen.add(line)
+        for node in client, alpha:
+            try:
+                outcomes.add(node.send("").ok)
+            except zmqnet.Error as error:
+                outcomes.add(error.name)
+    return interrupt
+async def read():
+    await client.read_async("")
+with replica(state=Sum()) as alpha:
+    sys.settrace(interrupt)
+    client.append("1"), asyncio.run(read()), alpha.log_status(), alpha.reload()
+    sys.settrace(None)
+assert outcomes == {True, "EDEADLK"}, outcomes""")
+
+
+def test_a_finalizer_may_call_in_any_thread():
+    """A callback of the collector runs where finalizers do: here at nearly every allocation."""
+    alone("""
+import gc
+outcomes, main = {}, threading.get_ident()
+def finalize(*_):
+    if threading.get_ident() != main:
+        outcomes[threading.get_ident()] = raised(alpha.send, "", timeout=300).name
+with replica(state=Sum()) as alpha:
+    gc.callbacks.append(finalize), gc.set_threshold(1)
+    while len(outcomes) < 4:  # the node's loop, `apply`, the handler, the results
+        alpha.status(), alpha.append("1"), alpha.send("")
+    gc.callbacks.clear()
+assert set(outcomes.values()) == {"EDEADLK"}, outcomes""")
 
 
 @pytest.mark.slow
@@ -359,10 +518,7 @@ for i in range(10):
             while True:
                 alpha.send(""), alpha.peers
         except zmqnet.Error:
-            pass
-    for thread in threading.enumerate():
-        if not thread.daemon and thread is not threading.main_thread():
-            thread.join()""")
+            pass""")
 
 
 def test_a_client_ends_with_its_last_reference():
@@ -372,11 +528,114 @@ def descriptors():
 async def send():
     assert (await zmqnet.Client("peers.json", timeout=60).send_async("")).ok
 with replica():
-    before, threads = descriptors(), threading.active_count()
+    before, threads = descriptors(), _thread._count()
     for _ in range(5):
         assert zmqnet.Client("peers.json", timeout=60).send("").ok
         asyncio.run(send())
-    until(lambda: descriptors() <= before and threading.active_count() == threads)""")
+    until(lambda: descriptors() <= before and _thread._count() <= threads)""")
+
+
+# ---- gevent ----
+
+PATCH = """
+import gevent, gevent.monkey
+gevent.monkey.patch_all()
+"""
+# As `gunicorn --preload -k gevent`: the master has used the client, and the worker patches.
+FORK = """
+client.status()
+if pid := os.fork():
+    sys.exit(os.waitpid(pid, 0)[1] != 0)
+"""
+BEGINNINGS = {"patch, import": PATCH + PREAMBLE, "import, patch": PREAMBLE + "client.status()" + PATCH,
+              "patch, fork": PATCH + PREAMBLE + FORK, "fork, patch": PREAMBLE + FORK + PATCH + "gevent.reinit()"}
+
+
+def under_gevent(program, beginning="patch, import"):
+    """The replica's callbacks are greenlets too, so a call that blocked the hub would never end."""
+    with Mesh(1, run=0) as mesh:
+        proc = python.start(mesh, BEGINNINGS[beginning] + program)
+        assert proc.wait(60) == 0, proc.err.text()
+        proc.err.finish()
+        return proc.err.text()
+
+
+@pytest.mark.parametrize("beginning", BEGINNINGS)
+def test_gevent_runs_other_greenlets(beginning):
+    assert "Traceback" not in under_gevent(POLLED + """
+with replica(state=Polled()) as alpha:
+    alpha.handler(lambda message: gevent.spawn(alpha.read, "").get().reply)
+    assert client.ask("alpha", "").reply == b"0"
+    reads = [gevent.spawn(client.read, "poll") for _ in range(1100)]
+    until(lambda: len(polls) >= 1000)
+    client.append("1")
+    assert {read.get().reply for read in reads} == {b"changed"}
+    assert client.reload("alpha").name == "alpha" and alpha.read_local(gevent.get_hub) is gevent.get_hub()
+    assert gevent.get_hub().threadpool.apply(client.read, [""]).ok
+replica().start()  # and the exit stops it""", beginning)
+
+
+def test_gevent_ends_waits():
+    assert "Traceback" not in under_gevent("""
+zmqnet._calls.OPEN_MAX = 1
+bodies, goes_on, errors = [], threading.Event(), []
+with replica() as alpha:
+    alpha.handler(lambda message: bodies.append(message.body) or goes_on.wait() and None)
+    sent, waiting = gevent.spawn(client.send, "sent"), gevent.spawn(client.send, "killed")
+    until(lambda: bodies)
+    with gevent.Timeout(0.01, False):
+        client.send("timed out")
+    gevent.killall([sent, waiting]), goes_on.set(), client.send("last")
+    assert bodies == [b"sent", b"last"]
+
+    gevent.get_hub().loop.run_callback(lambda: errors.append(raised(client.send, "in the hub")))
+    assert until(lambda: errors)[0].name == "EDEADLK"
+
+    goes_on.clear()
+    calls = [gevent.spawn(raised, client.send, "closed") for _ in range(2)]
+    until(lambda: b"closed" in bodies), client.close()
+    assert [call.get().name for call in calls] == ["EUNKNOWN", "ENEVERSENT"]
+    with gevent.Timeout(0.01, False):
+        alpha.stop(0)
+        assert False, "the handler still runs"
+    gevent.spawn(goes_on.set)
+with alpha:
+    alpha.send("the port is free")""")
+
+
+def test_gevent_runs_the_state():
+    assert "Traceback" not in under_gevent("""
+terms = queue.Queue()
+class Green(Sum):
+    def apply(self, entry):
+        assert raised(client.read, "").name == "EDEADLK"
+        return gevent.spawn(super().apply, entry).get()
+    def save(self):
+        return lambda file: file.write(b"%d" % (self.n * zmqnet.save_version()))
+def lead(term):
+    threading.Thread(target=terms.put, args=[term]).start()
+with replica(state=Green(), version=3, on_leadership=lead) as alpha:
+    assert terms.get() > 0
+    alpha.append("2"), alpha.backup("copy")
+assert terms.get() == 0
+with replica(state=Green(), version=3, data_dir="new", restore="copy") as alpha:
+    assert alpha.read("").reply == b"6"
+""")
+
+
+def test_gevent_passes_ctrl_c_in_apply_on():
+    under_gevent("""
+signal.signal(signal.SIGINT, signal.default_int_handler)
+class Interrupted(Sum):
+    def apply(self, entry):
+        signal.raise_signal(signal.SIGINT)
+try:
+    with replica(state=Interrupted()) as alpha:
+        alpha.append("1")
+except KeyboardInterrupt:
+    with replica(state=Sum()) as alpha:
+        sys.exit(alpha.read("").reply != b"1")
+assert False""")
 
 
 # ---- the rest of the library ----

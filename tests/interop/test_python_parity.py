@@ -37,7 +37,7 @@ COUNTERPARTS = {
     "Node.name": "node_name",
     "Node.update_peers": "peers_update",
     "Node.reload": "reload",
-    "Node.send": "broadcast",
+    "Node.send": "broadcast in_callback",
     "Node.send(timeout)": "call.timeout_ms",
     "Node.send(attempts)": "call.attempts",
     "Node.send(quorum)": "call.quorum",

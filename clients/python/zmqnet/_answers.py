@@ -10,6 +10,7 @@ import typing
 
 from . import _library as lib
 from ._handle import Handle
+from ._threads import lock, pass_on_exit
 from .results import Refused, failure, refusal_of, to_bytes
 
 logger = logging.getLogger("zmqnet")
@@ -35,10 +36,10 @@ class Answer:
             if isinstance(result, concurrent.futures.Future):
                 result.add_done_callback(lambda future: self.give(future.result))
                 return
-            reply = b"" if result is None else to_bytes(result, f"the result of {self._source}")
-            if status := self._send(0, reply):
+            if status := self._send(*self._encode(result)):
                 raise failure(status)
         except BaseException as error:  # also sys.exit(), which could end only this thread
+            pass_on_exit(error)
             self.refuse(error)
 
     def refuse(self, error: BaseException) -> None:
@@ -54,9 +55,12 @@ class Answer:
         if self._send(code, reply) != 0:
             self._send(code, b"")  # an answer without a reply always fits
 
+    def _encode(self, result: object) -> tuple[int, bytes]:
+        return 0, b"" if result is None else to_bytes(result, f"the result of {self._source}")
+
     def _send(self, code: int, reply: bytes) -> int:
         """After the end the sender has its outcome already, and the answer is dropped."""
-        with self._handle.lock:
+        with lock:
             if self._handle.why_closed:
                 return 0
             status: int = self._function(self._target, self._token, code, reply, len(reply))

@@ -3,6 +3,11 @@
 
 Every call uses the library's _async function, and finds its result by a number. So a thread that
 blocks waits in Python, where Ctrl-C reaches it, and a call of asyncio needs only its future.
+Both kinds take the same way:
+
+    waiting in a lane --> open in the library --> finished
+                            ^   | "full"
+                            paused
 
 A client without a thread of its own is driven by the event loop that uses it: many calls leave
 together, and nobody waits for another thread, which makes it several times as fast. As soon as a
@@ -13,24 +18,27 @@ from __future__ import annotations
 
 import asyncio
 import collections
-import contextlib
 import contextvars
 import ctypes
+import enum
+import functools
 import itertools
 import os
 import queue
 import struct
-import threading
 import time
 import typing
 
 from . import _library as lib
-from ._handle import Handle, in_callback, this_thread
+from . import _threads as threads
+from ._handle import Handle
+from ._threads import Mailbox, lock
 from .results import (
     Delivery,
     Error,
     Receipt,
     Refused,
+    ReplyLost,
     cause_text,
     error_of_receipt,
     error_of_result,
@@ -41,13 +49,17 @@ from .results import (
 )
 from .status import take_status
 
-# Of a lane. Both together stay below the send queue of a peer, the smallest limit of the library.
+# Of a lane; below the send queue of a peer, the smallest limit of the library.
 OPEN_MAX = 1000
 OPEN_BYTES_MAX = 16 << 20
-WAITING_MAX = 1 << 20
-WAITING_BYTES_MAX = 1 << 30
 
+DEFAULT_SECONDS = lib.TIMEOUT_MS / 1000
+PAUSE_SECONDS = 0.1  # after "full"
+FAR_SECONDS = 1.0  # with less time left, "full" is the result
+LATE_SECONDS = 0.1  # with less, or an eighth of its timeout, a call would only end as Unknown
 READ_GRACE_SECONDS = 0.05  # for the library to say why a read has timed out
+CLOSED = "never sent: closed before its turn"
+NO_TURN = "never sent: the calls before it were not answered in time"
 READ_EXPIRED = "a callback of the log has not returned in time"
 
 ITEMS_MAX = 256
@@ -62,66 +74,72 @@ in_handler = contextvars.ContextVar("in_handler", default=False)
 numbers = itertools.count(1)
 
 
-class Call:
-    """`function(*arguments, number)` begins it."""
+class Kind(enum.IntEnum):
+    """Calls of one kind may wait for those of another, as a read for an append. So each kind has
+    lanes of its own."""
 
+    MESSAGE = enum.auto()
+    APPEND = enum.auto()
+    READ = enum.auto()
+    READ_LOCAL = enum.auto()
+    OPERATION = enum.auto()
+
+
+class Call:
+    """`start(timeout_ms, number)` hands it to the library, and returns the status. A `timeout_ms`
+    counts from now; 0 is the library's default, which counts from the call's turn."""
+
+    lane: Lane
     future: asyncio.Future[typing.Any] | None = None  # of a call of asyncio
-    mailbox: queue.SimpleQueue[Delivery | Outcome]  # of one that blocks
-    lane: Lane | None = None
+    mailbox: Mailbox  # of one that blocks: any Delivery, and then the Outcome
     progress: typing.Callable[[Delivery], object] | None = None
     reader: typing.Callable[[], object] | None = None  # of read_local(), until it begins
     retry: Error | None = None  # of an append
+    handler: threads.Thread | None = None  # of this replica, if it has to answer
+    may_restart = True  # after "full"
+    is_given_up = False
 
     def __init__(
         self,
         owner: object,
-        function: typing.Any,
-        arguments: tuple[object, ...],
-        body_bytes: int,
+        kind: Kind,
+        start: typing.Callable[[int, int], typing.Any],
         timeout_ms: int,
+        body_bytes: int = 0,
     ) -> None:
         self.owner = owner  # a client closes with its last reference
-        self.function = function
-        self.arguments = arguments
+        self.kind = kind
+        self.start = start
+        self.timeout_ms = timeout_ms
         self.body_bytes = body_bytes
-        self.timeout_ms = timeout_ms or lib.TIMEOUT_MS
+        self.deadline = time.monotonic() + (timeout_ms / 1000 or DEFAULT_SECONDS)
         self.number = next(numbers)
 
     def failure(self, status: int, text: str = "") -> Error:
         """For an end without a result of the library."""
         return error_of_retry(failure(status, text), self.retry)
 
-    def read_seconds(self) -> float:
-        """How long the caller waits for `reader` to begin."""
-        return self.timeout_ms / 1000 + READ_GRACE_SECONDS
+    def seconds_left(self) -> float:
+        return self.deadline - time.monotonic()
+
+    def is_wanted(self) -> bool:
+        if self.future:
+            return not self.future.done() and not self.future.get_loop().is_closed()
+        return not self.is_given_up
 
 
 class Lane:
-    """Backpressure for asyncio: the library refuses calls above its limits, so they wait here."""
+    """Backpressure: the library refuses calls above its limits, so they wait here, in order. Only
+    time limits those that wait. They are the program's, like the waiters of a semaphore."""
 
     def __init__(self) -> None:
         self.open = 0
         self.open_bytes = 0
         self.waiting: collections.OrderedDict[int, Call] = collections.OrderedDict()
-        self.waiting_bytes = 0
         self.moved_at = 0.0  # the last answer while calls were waiting, by time.monotonic()
 
     def has_room(self) -> bool:
         return self.open < OPEN_MAX and self.open_bytes < OPEN_BYTES_MAX
-
-    def enqueue(self, call: Call) -> bool:
-        """False: too many wait already."""
-        if len(self.waiting) >= WAITING_MAX or self.waiting_bytes >= WAITING_BYTES_MAX:
-            return False
-        self.waiting[call.number] = call
-        self.waiting_bytes += call.body_bytes
-        return True
-
-    def dequeue(self, number: int | None = None) -> Call:
-        """None: the first."""
-        call = self.waiting.pop(next(iter(self.waiting)) if number is None else number)
-        self.waiting_bytes -= call.body_bytes
-        return call
 
 
 class Descriptor:
@@ -143,7 +161,7 @@ class Descriptor:
 
 
 class Calls:
-    """The lock of the handle guards all fields."""
+    """`lock` guards all fields."""
 
     def __init__(self, handle: Handle) -> None:
         self._handle = handle
@@ -156,8 +174,8 @@ class Calls:
     def reset(self) -> None:
         """Also for a child of fork(), which must not touch the calls and loops of its parent."""
         self._open: dict[int, Call] = {}
-        # The calls of handlers have their own lane: the open ones of the other may wait for them.
-        self._lanes = (Lane(), Lane())
+        self._paused: list[Call] = []  # of those
+        self._lanes: dict[object, Lane] = collections.defaultdict(Lane)
         self._is_collecting = False
         self._driver: tuple[Loop, Descriptor, int] | None = None  # with its thread
         self._last_loop: Loop | None = None
@@ -165,106 +183,164 @@ class Calls:
     # ---- beginning ----
 
     def wait(self, call: Call) -> typing.Any:
-        """There are no more of these than threads, so they need no lane."""
-        if in_callback():
-            raise Error("a callback of the log must not wait for a call", lib.EDEADLK)
-        call.mailbox = queue.SimpleQueue()
-        with self._handle.lock:
-            if self._handle.why_closed:
-                raise call.failure(lib.ECLOSED, self._handle.why_closed)
-            self.start_collector()
-            if error := self._begin(call):
-                raise error
-        while isinstance(news := self._receive(call), Delivery):
-            assert call.progress
-            call.progress(news)
+        if why := threads.why_not_wait():
+            raise call.failure(lib.EDEADLK, why)
+        role = threads.role()
+        if role and role is call.handler:
+            raise call.failure(lib.EDEADLK, "a handler must not wait for a message to itself")
+        call.mailbox = Mailbox()
+        try:
+            self._submit(call, None, role is not None)
+            while isinstance(news := self._receive(call), Delivery):
+                assert call.progress
+                call.progress(news)
+        finally:  # also after Ctrl-C, or in a greenlet that is killed
+            call.is_given_up = True
         result, exception = news
         if exception:
             raise exception
         return result
 
-    def _receive(self, call: Call) -> Delivery | Outcome:
-        """The library ends a read between two callbacks, and the running one may hang."""
-        if call.reader:
-            with contextlib.suppress(queue.Empty):
-                return call.mailbox.get(timeout=call.read_seconds())
-            if self._claim_reader(call):
-                return None, failure(lib.EFULL, READ_EXPIRED)
-        return call.mailbox.get()
-
-    def _expire_read(self, number: int) -> None:
-        """As _receive(), for asyncio. The call stays open until the library ends it."""
-        call = self._open.get(number)
-        if call and self._claim_reader(call):
-            settle([(call, (None, failure(lib.EFULL, READ_EXPIRED)))])
-
-    def _claim_reader(self, call: Call) -> typing.Callable[[], object] | None:
-        """Either the log's thread gets it, to run it, or the caller, to give up."""
-        with self._handle.lock:
-            reader, call.reader = call.reader, None
-        return reader
+    def _receive(self, call: Call) -> typing.Any:
+        while True:
+            try:
+                return call.mailbox.get(self._expire(call.lane, call.number))
+            except queue.Empty:
+                pass
 
     def future(self, call: Call) -> asyncio.Future[typing.Any]:
+        if threads.holds_lock():
+            raise call.failure(lib.EDEADLK, threads.INTERRUPTED)
         loop = asyncio.get_running_loop()
         future = call.future = loop.create_future()
-        lane = call.lane = self._lanes[in_handler.get()]
-        with self._handle.lock:
-            if self._handle.why_closed:
-                raise call.failure(lib.ECLOSED, self._handle.why_closed)
-            if loop is not self._last_loop:
-                self._meet(loop)
-            if not lane.waiting and lane.has_room():
-                if error := self._begin(call):
-                    future.set_exception(error)
-            elif lane.enqueue(call):
-                loop.call_later(call.timeout_ms / 1000, self._expire, lane, call.number)
-            else:
-                future.set_exception(call.failure(lib.EFULL, "too many calls wait for their turn"))
+        self._submit(call, loop, in_handler.get())
+        if call.reader or call.number not in self._open:
+            self._watch(loop, call.lane, call.number)
         return future
 
-    def _begin(self, call: Call) -> Error | None:
-        self._open[call.number] = call
-        if lane := call.lane:
-            lane.open += 1
-            lane.open_bytes += call.body_bytes
-        status = call.function(*call.arguments, call.number)
-        if status != 0:
-            self._remove(call.number)
-            return call.failure(status)
-        if call.reader and call.future:
-            loop = call.future.get_loop()
-            schedule(loop, loop.call_later, call.read_seconds(), self._expire_read, call.number)
-        return None
+    def _watch(self, loop: Loop, lane: Lane, number: int) -> None:
+        """By its number, so that the timer does not keep the call."""
+        if seconds := self._expire(lane, number):
+            loop.call_later(seconds, self._watch, loop, lane, number)
 
-    def _remove(self, number: int) -> Call | None:
-        call = self._open.pop(number, None)
-        if call and (lane := call.lane):
-            lane.open -= 1
-            lane.open_bytes -= call.body_bytes
+    def _submit(self, call: Call, loop: Loop | None, is_of_handler: bool) -> None:
+        finished: Finished = []
+        with lock:
+            if self._handle.why_closed:
+                raise call.failure(lib.ECLOSED, self._handle.why_closed)
+            if not loop:
+                self.start_collector()
+            elif loop is not self._last_loop:
+                self._meet(loop)
+            # Open calls may wait for those of a handler, or of a thread that works for one.
+            lane = call.lane = self._lanes[call.kind, is_of_handler, not loop]
+            if lane.waiting or not lane.has_room():
+                lane.waiting[call.number] = call
+            else:
+                self._begin(call, call.timeout_ms, finished)
+        if finished:
+            deliver(finished, loop)
+
+    def in_thread(self, owner: object, function: typing.Callable[[Call], object]) -> Call:
+        """For the functions that have no _async twin: another thread waits in C."""
+
+        def start(_timeout_ms: int, number: int) -> int:
+            self.start_collector()
+            bound = functools.partial(function, self._open[number])
+            self._handle.spawn(lambda: self._finish([(number, outcome_of(bound))]))
+            return 0
+
+        call = Call(owner, Kind.OPERATION, start, 0)
+        call.may_restart = False
         return call
 
-    def _admit(self, lane: Lane, finished: Finished) -> None:
-        while lane.waiting and lane.has_room() and not self._handle.why_closed:
-            call = lane.dequeue()
-            assert call.future
-            is_abandoned = call.future.cancelled() or call.future.get_loop().is_closed()
-            if not is_abandoned and (error := self._begin(call)):
-                finished.append((call, (None, error)))
+    def _begin(self, call: Call, timeout_ms: int, finished: Finished) -> None:
+        self._open[call.number] = call
+        call.lane.open += 1
+        call.lane.open_bytes += call.body_bytes
+        try:
+            status = call.start(timeout_ms, call.number)
+        except BaseException:  # of a signal handler, for example
+            self._remove(call)
+            raise
+        if status != 0 and not self._pause(call, status):
+            self._remove(call)
+            finished.append((call, (None, call.failure(status))))
 
-    def _expire(self, lane: Lane, number: int) -> None:
-        """A call waits for as long as those before it are answered."""
-        with self._handle.lock:
-            call = lane.waiting.get(number)
-            if not call:
-                return
-            assert call.future
-            left = lane.moved_at + call.timeout_ms / 1000 - time.monotonic()
-            if left > 0:
-                call.future.get_loop().call_later(left, self._expire, lane, number)
-                return
-            lane.dequeue(number)
-        text = "never sent: the calls before it were not answered in time"
-        settle([(call, (None, call.failure(lib.ENEVERSENT, text)))])
+    def _remove(self, call: Call) -> None:
+        del self._open[call.number]
+        call.lane.open -= 1
+        call.lane.open_bytes -= call.body_bytes
+
+    # ---- waiting for a turn ----
+
+    def _admit(self, finished: Finished) -> None:
+        for lane in self._lanes.values():
+            while lane.waiting and lane.has_room() and not self._handle.why_closed:
+                _, call = lane.waiting.popitem(last=False)
+                if call.timeout_ms:
+                    self._begin_late(call, finished)
+                elif call.is_wanted():
+                    call.deadline = time.monotonic() + DEFAULT_SECONDS
+                    self._begin(call, 0, finished)
+
+    def _begin_late(self, call: Call, finished: Finished) -> None:
+        left_ms = int(1000 * call.seconds_left())
+        if left_ms <= min(1000 * LATE_SECONDS, (call.timeout_ms or lib.TIMEOUT_MS) / 8):
+            finished.append((call, (None, call.failure(lib.ENEVERSENT, NO_TURN))))
+        elif call.is_wanted():
+            self._begin(call, left_ms, finished)
+
+    def _pause(self, call: Call, status: int) -> bool:
+        """Whether the call starts again later. "Full" means that it has done nothing, and the room
+        may be taken by others, so none of our results need announce that there is some again."""
+        if status != lib.EFULL or not call.may_restart or self._handle.why_closed:
+            return False
+        if call.seconds_left() < FAR_SECONDS:
+            return False
+        if not self._paused:
+            try:
+                self._handle.spawn(self._restart_paused)
+            except RuntimeError:  # the system has no thread left
+                return False
+        self._paused.append(call)
+        return True
+
+    def _restart_paused(self) -> None:
+        threads.sleep(PAUSE_SECONDS)
+        finished: Finished = []
+        with lock:
+            paused, self._paused = self._paused, []
+            for call in paused:
+                self._remove(call)
+                if self._handle.why_closed:
+                    finished.append((call, (None, call.failure(lib.ENEVERSENT, CLOSED))))
+                else:
+                    self._begin_late(call, finished)
+            self._admit(finished)
+        deliver(finished, None)
+
+    def _expire(self, lane: Lane, number: int) -> float | None:
+        """Fails an overdue call that the library would not. Returns the seconds until that may be
+        so; None: never."""
+        with lock:
+            if call := lane.waiting.get(number):
+                if not call.timeout_ms:  # it waits for as long as those before it are answered
+                    call.deadline = max(call.deadline, lane.moved_at + DEFAULT_SECONDS)
+                if (left := call.seconds_left()) > 0:
+                    return left
+                del lane.waiting[number]
+                error = call.failure(lib.ENEVERSENT, NO_TURN)
+            elif (call := self._open.get(number)) and call.reader:
+                # The library ends a read between two callbacks, and the running one may hang.
+                if (left := call.seconds_left() + READ_GRACE_SECONDS) > 0:
+                    return left
+                call.reader = None
+                error = failure(lib.EFULL, READ_EXPIRED)
+            else:
+                return None
+        deliver([(call, (None, error))], call.future.get_loop() if call.future else None)
+        return None
 
     # ---- who drives the node ----
 
@@ -272,21 +348,21 @@ class Calls:
         """Needs the lock."""
         if not self._is_collecting:
             self._handle.start()
-            self._handle.spawn("results", self._collect)
+            self._handle.spawn(self._collect)
             self._is_collecting = True
             self._dismiss_driver()
 
     def _meet(self, loop: Loop) -> None:
         if self._driver:
             driver, _, thread = self._driver
-            if driver.is_closed() and thread == threading.get_ident():
+            if driver.is_closed() and thread == threads.get_ident():
                 self._driver = None
         if self._driver or self._handle.is_threaded:
             self.start_collector()
         else:
             fd = Descriptor(lib.quick.fd(self._handle.node))
             loop.add_reader(fd, self._drive, loop, new_items())
-            self._driver = (loop, fd, threading.get_ident())
+            self._driver = (loop, fd, threads.get_ident())
         self._last_loop = loop
 
     def _dismiss_driver(self) -> None:
@@ -297,7 +373,7 @@ class Calls:
 
     def _drive(self, loop: Loop, items: ctypes.Array[ctypes.c_char]) -> None:
         node = self._handle.node
-        with self._handle.lock:
+        with lock:
             if self._handle.why_closed or not self._driver or lib.quick.process(node) != 0:
                 return
             n = ITEMS_MAX
@@ -315,29 +391,30 @@ class Calls:
 
     def _finish(self, outcomes: list[tuple[int, Outcome]], here: Loop | None = None) -> None:
         finished: Finished = []
-        with self._handle.lock:
+        with lock:
             for number, outcome in outcomes:
-                if call := self._remove(number):
-                    finished.append((call, outcome))
-                    if call.lane and call.lane.waiting and is_answer(outcome):
-                        call.lane.moved_at = time.monotonic()
-            for lane in self._lanes:
-                self._admit(lane, finished)
+                call, error = self._open.get(number), outcome[1]
+                if not call or (isinstance(error, Error) and self._pause(call, error.status)):
+                    continue
+                self._remove(call)
+                finished.append((call, outcome))
+                if call.lane.waiting and (not error or isinstance(error, (Refused, ReplyLost))):
+                    call.lane.moved_at = time.monotonic()
+            self._admit(finished)
         deliver(finished, here)
 
     def abandon(self) -> None:
         """End the calls that are left after the node has stopped."""
         finished: Finished = []
-        with self._handle.lock:
+        with lock:
             self._dismiss_driver()
             while self._open:
                 _, call = self._open.popitem()
                 finished.append((call, (None, call.failure(lib.EUNKNOWN))))
-            for lane in self._lanes:
+            for lane in self._lanes.values():
                 while lane.waiting:
-                    call = lane.dequeue()
-                    error = call.failure(lib.ENEVERSENT, "never sent: closed before its turn")
-                    finished.append((call, (None, error)))
+                    _, call = lane.waiting.popitem(last=False)
+                    finished.append((call, (None, call.failure(lib.ENEVERSENT, CLOSED))))
         deliver(finished, None)
 
     def _got_status(self, _node: int, status: int, view: int, cause: int, number: int) -> None:
@@ -358,21 +435,26 @@ class Calls:
             call.mailbox.put(read_delivery(delivery.contents))
 
     def _read(self, status: int, number: int) -> None:
-        outcome: Outcome = (None, failure(status) if status else None)
-        call = self._open.get(number)
-        reader = self._claim_reader(call) if call else None
-        if reader and status == 0:
-            this_thread.callback = True
-            try:
-                outcome = (reader(), None)
-            except BaseException as error:
-                outcome = (None, error)
+        outcome: Outcome = (None, failure(status or lib.EUNKNOWN))
+        if status == 0:
+            outcome = self._handle.dispatcher.wrap(self._run_reader, lambda: outcome)(number)
         self._finish([(number, outcome)])
 
+    def _run_reader(self, number: int) -> Outcome:
+        with lock:  # either this gets the reader, or _expire() does
+            call = self._open.get(number)
+            if not call or not call.reader or not call.is_wanted():
+                return None, failure(lib.EFULL, READ_EXPIRED)
+            reader, call.reader = call.reader, None
+            call.may_restart = False
+        return outcome_of(reader)
 
-def is_answer(outcome: Outcome) -> bool:
-    _, error = outcome
-    return error is None or isinstance(error, Refused)
+
+def outcome_of(function: typing.Callable[[], object]) -> Outcome:
+    try:
+        return function(), None
+    except BaseException as error:
+        return None, error
 
 
 def new_items() -> ctypes.Array[ctypes.c_char]:

@@ -8,32 +8,27 @@ from __future__ import annotations
 
 import ctypes
 import os
-import threading
 import typing
 
 from . import _library as lib
+from ._threads import Dispatcher, Thread, lock
 from .results import Error, check
-
-# `callback` is true while a thread of the library runs code of the program.
-this_thread = threading.local()
-
-
-def in_callback() -> bool:
-    return getattr(this_thread, "callback", False)
 
 
 class Handle:
     """A node with its logs and its HTTP server."""
+
+    dispatcher: Dispatcher  # of a replica that has been started
 
     def __init__(self) -> None:
         self.node = ctypes.c_void_p()
         self.rafts: dict[str, ctypes.c_void_p] = {}  # by the name of the log
         self.http = ctypes.c_void_p()
         self.callbacks: list[object] = []  # what the library points to
-        self.lock = threading.RLock()
         self.why_closed = ""
         self.is_threaded = False  # otherwise an event loop drives the node
-        self._threads: list[threading.Thread] = []
+        self.threads: list[Thread] = []
+        self.handlers: dict[int, Thread] = {}  # of those, by channel
         self._process = os.getpid()
 
     def check(self) -> None:
@@ -51,18 +46,11 @@ class Handle:
             check(lib.quick.start(self.node))
             self.is_threaded = True
 
-    def spawn(self, name: str, function: typing.Callable[[], object]) -> threading.Thread:
+    def spawn(self, function: typing.Callable[[], object], may_wait: bool = False) -> Thread:
         """The function has to return once the node has stopped. Needs `lock`."""
-        thread = threading.Thread(target=function, name=f"zmqnet {name}", daemon=True)
-        self._threads = [thread, *filter(threading.Thread.is_alive, self._threads)]
-        thread.start()
+        thread = Thread(function, may_wait)
+        self.threads = [thread, *(other for other in self.threads if other.is_alive)]
         return thread
-
-    def would_wait_for_itself(self) -> bool:
-        """Of stop(), join() and free() in this thread. It holds the lock if a signal handler or a
-        finalizer has interrupted a call."""
-        holds_lock = getattr(self.lock, "_is_owned")()
-        return holds_lock or in_callback() or threading.current_thread() in self._threads
 
     # ---- the end, in this order; each step may be repeated ----
 
@@ -74,13 +62,13 @@ class Handle:
             for raft in self.rafts.values():
                 lib.blocking.raft_transfer_leadership(raft)
             lib.blocking.stop(self.node, grace_ms)
-        with self.lock:
+        with lock:
             self.why_closed = self.why_closed or "it is closed"
         if self.node:
             lib.blocking.stop(self.node, 0)
 
     def join(self) -> None:
-        for thread in filter(threading.Thread.is_alive, self._threads):
+        for thread in self.threads:
             thread.join()
 
     def free(self) -> None:
@@ -90,8 +78,3 @@ class Handle:
         if self.http and self._process == os.getpid():
             lib.http().http_close(self.http)
         self.callbacks.clear()
-
-    def after_fork(self) -> None:
-        """The child has none of the other threads, of which one may have held the lock."""
-        self.lock = threading.RLock()
-        self._threads = []

@@ -9,14 +9,13 @@ import concurrent.futures
 import ctypes
 import functools
 import inspect
-import queue
-import threading
 import typing
 
 from . import _library as lib
 from ._answers import Answer, logger
 from ._calls import in_handler, schedule
 from ._handle import Handle
+from ._threads import Dispatcher, Mailbox, lock, pass_on_exit
 from .results import Body, check, id_text
 
 ITEMS_MAX = 16
@@ -47,35 +46,42 @@ class Backlog:
     def __init__(self) -> None:
         self._bytes = 0
         self._is_closed = False
-        self._changed = threading.Condition()
+        self._waiters: list[Mailbox] = []
 
     def add(self, body_bytes: int, wait: bool) -> bool:
         """False: there is no room."""
-        with self._changed:
-            while wait and self._bytes >= BACKLOG_BYTES_MAX and not self._is_closed:
-                self._changed.wait()
-            if self._is_closed or self._bytes >= BACKLOG_BYTES_MAX:
-                return False
-            self._bytes += BACKLOG_ITEM_BYTES + body_bytes
-            return True
+        while True:
+            with lock:
+                if not self._is_closed and self._bytes < BACKLOG_BYTES_MAX:
+                    self._bytes += BACKLOG_ITEM_BYTES + body_bytes
+                    return True
+                if self._is_closed or not wait:
+                    return False
+                self._waiters.append(changed := Mailbox())
+            changed.get()
 
     def remove(self, body_bytes: int) -> None:
-        with self._changed:
+        with lock:
             self._bytes -= BACKLOG_ITEM_BYTES + body_bytes
-            self._changed.notify_all()
+            self._wake_all()
 
     def close(self) -> None:
-        with self._changed:
+        with lock:
             self._is_closed = True
-            self._changed.notify_all()
+            self._wake_all()
+
+    def _wake_all(self) -> None:
+        while self._waiters:
+            self._waiters.pop().put(None)
 
 
 class Worker:
     """A bounded queue of jobs, which one thread runs in order."""
 
-    def __init__(self, name: str) -> None:
+    def __init__(self, name: str, channel: int | None = None) -> None:
         self.name = name
-        self._jobs: queue.SimpleQueue[tuple[Job, int] | None] = queue.SimpleQueue()
+        self.channel = channel
+        self._jobs = Mailbox()
         self._backlog = Backlog()
 
     def offer(self, job: Job, body_bytes: int = 0) -> bool:
@@ -85,13 +91,19 @@ class Worker:
             self._jobs.put((job, body_bytes))
         return fits
 
-    def run(self) -> None:
-        for job, body_bytes in iter(self._jobs.get, None):
-            try:
-                job()
-            except BaseException:
-                logger.exception("%s has failed", self.name)
+    def run(self, dispatcher: Dispatcher) -> None:
+        attempt = dispatcher.wrap(self._attempt)
+        while item := self._jobs.get():
+            job, body_bytes = item
+            attempt(job)
             self._backlog.remove(body_bytes)
+
+    def _attempt(self, job: Job) -> None:
+        try:
+            job()
+        except BaseException as error:
+            pass_on_exit(error)
+            logger.exception("%s has failed", self.name)
 
     def close(self) -> None:
         self._backlog.close()
@@ -135,17 +147,20 @@ class Inbox:
     def open_channels(self) -> None:
         """Only channel 0 has a queue in the library. The others take the GIL in the node's loop."""
         for channel in self._handlers.keys() - {0}:
-            worker = Worker(f"channel {channel}")
+            worker = Worker(f"channel {channel}", channel)
             self._workers.append(worker)
             callback = lib.HANDLER(functools.partial(self._on_message, channel, worker))
             service = lib.Service(handler=self._handle.keep(callback))
             check(lib.quick.open_channel(self._handle.node, channel, service))
 
     def start(self) -> None:
-        """Needs the lock of the handle."""
-        self._handle.spawn("handler", self._serve)
+        """Needs `lock`."""
+        handle = self._handle
+        handle.handlers[0] = handle.spawn(self._serve, may_wait=True)
         for worker in self._workers:
-            self._handle.spawn(worker.name, worker.run)
+            thread = handle.spawn(functools.partial(worker.run, handle.dispatcher), may_wait=True)
+            if worker.channel:
+                handle.handlers[worker.channel] = thread
 
     def close(self) -> None:
         """After the node has stopped."""
@@ -159,10 +174,11 @@ class Inbox:
 
     def _serve(self) -> None:
         items = (lib.Item * ITEMS_MAX)()
+        take = self._handle.dispatcher.wrap(self._take)
         while (n := lib.blocking.take(self._handle.node, lib.MESSAGES, items, ITEMS_MAX, -1)) >= 0:
             for item in items[:n]:
                 try:
-                    self._take(item)
+                    take(item)
                 except Exception:  # for example a MemoryError: the sender runs into its timeout
                     logger.exception("a message is lost")
                 lib.quick.item_free(item)

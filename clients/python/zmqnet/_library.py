@@ -472,6 +472,7 @@ QUICK: Prototypes = {
     "peers_free": (None, OUT),
     "node_peers": (PEERS, NODE),
     "open_channel": (c_int, NODE, c_uint, POINTER(Service)),
+    "in_callback": (c_bool,),
     "start": (c_int, NODE),
     "fd": (c_int, NODE),
     "process": (c_int, NODE),

@@ -15,7 +15,8 @@ import weakref
 from . import _library as lib
 from . import state as states
 from ._answers import Answer, logger
-from ._handle import Handle, this_thread
+from ._handle import Handle
+from ._threads import pass_on_exit
 from .results import Error, Path, Refused, check, id_text
 from .state import Entry, File, Query, State, Writer
 from .status import LogEvent, convert
@@ -32,7 +33,7 @@ class Log:
     details of each option.
 
     state               see State. Each start applies the log again, so it needs a new state.
-    data_dir            for this log and replica alone; made if it is missing.
+    data_dir            for this log and replica alone; made with its parents if it is missing.
     name                tells the logs of a mesh apart.
     program             the name of the program: no other one can hold its state or backups.
     version             the highest version of the program's entries that this replica can apply.
@@ -110,21 +111,22 @@ class Log:
     def _open(self, handle: Handle, report: typing.Callable[[LogEvent], None]) -> None:
         self._handle = handle
         self._report = report
+        wrap = handle.dispatcher.wrap
         callbacks = {
-            "apply": lib.APPLY(self._apply),
-            "save_begin": lib.SAVE_BEGIN(self._save_begin),
-            "save": lib.SAVE(self._save),
-            "load": lib.LOAD(self._load),
-            "on_event": lib.ON_LOG_EVENT(self._on_event),
+            "apply": lib.APPLY(wrap(self._apply, self._tear)),
+            "save_begin": lib.SAVE_BEGIN(wrap(self._save_begin)),
+            "save": lib.SAVE(wrap(self._save)),
+            "load": lib.LOAD(wrap(self._load)),
+            "on_event": lib.ON_LOG_EVENT(wrap(self._on_event)),
         }
         if states.has_method(self._state, "query"):
-            callbacks["query"] = lib.QUERY(self._query)
+            callbacks["query"] = lib.QUERY(wrap(self._query, lambda: lib.CANNOT_APPLY))
         if states.has_method(self._state, "sync"):
-            callbacks["sync"] = lib.SYNC(self._sync)
+            callbacks["sync"] = lib.SYNC(wrap(self._sync))
         if self._has_digest:
             callbacks["digest"] = lib.DIGEST(lambda _arg: self._digest)
         if self._on_leadership:
-            callbacks["on_leadership"] = lib.ON_LEADERSHIP(self._lead)
+            callbacks["on_leadership"] = lib.ON_LEADERSHIP(wrap(self._lead))
         for name, callback in callbacks.items():
             setattr(self._options, name, handle.keep(callback))
         diag = lib.Diag()
@@ -140,7 +142,6 @@ class Log:
 
     def _apply(self, entry: typing.Any, reply: typing.Any, reply_bytes: typing.Any, _: int) -> int:
         try:
-            this_thread.callback = True
             e = entry.contents
             body = lib.memory(e.body, e.body_bytes)
             code, data = states.apply(
@@ -153,24 +154,27 @@ class Log:
             if self._has_digest:  # here, since the library's own callback cannot fail
                 self._digest = states.digest(self._state)
         except BaseException as error:
-            self._is_torn = True
             return self._cannot_apply(error, reply, reply_bytes)
         return code
+
+    def _tear(self) -> int:
+        self._is_torn = True
+        return lib.CANNOT_APPLY
 
     def _cannot_apply(
         self, error: BaseException, reply: typing.Any, reply_bytes: typing.Any
     ) -> int:
         try:
+            pass_on_exit(error)
             why = f"{type(error).__name__}: {error}".removesuffix(": ")
             self._set_reply(why.encode(errors="replace"), reply, reply_bytes)
             logger.critical("this replica cannot apply an entry, and stops", exc_info=error)
         except BaseException:  # memory is still short
             pass
-        return lib.CANNOT_APPLY
+        return self._tear()
 
     def _query(self, query: typing.Any, reply: typing.Any, reply_bytes: typing.Any, _: int) -> int:
         try:
-            this_thread.callback = True
             q = query.contents
             question = Query(lib.memory(q.body, q.body_bytes))
             question.version = q.version
@@ -233,6 +237,9 @@ class Log:
 class QueryAnswer(Answer):
     """After a local failure, a client asks another replica."""
 
+    def _encode(self, result: object) -> tuple[int, bytes]:
+        return states.reply_of("query", result)
+
     def refuse(self, error: BaseException) -> None:
         if isinstance(error, Refused) or not states.is_local(error):
             super().refuse(error)
@@ -242,14 +249,12 @@ class QueryAnswer(Answer):
 
 
 def attempt(name: str, function: typing.Callable[[], object]) -> int:
-    """0, or -1 after an exception. `sync` also runs in a thread of the program."""
-    this_thread.callback = True
+    """0, or -1 after an exception."""
     try:
         function()
         return 0
-    except BaseException:
+    except BaseException as error:
         with contextlib.suppress(MemoryError):
+            pass_on_exit(error)
             logger.exception("`%s` has failed", name)
         return -1
-    finally:
-        this_thread.callback = False

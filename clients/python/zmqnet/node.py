@@ -4,19 +4,20 @@
 from __future__ import annotations
 
 import asyncio
-import concurrent.futures
+import atexit
 import ctypes
 import functools
 import os
 import pathlib
 import re
-import threading
 import typing
 import weakref
 
 from . import _library as lib
-from ._calls import Call, Calls
-from ._handle import Handle, in_callback
+from . import _threads as threads
+from ._calls import Call, Calls, Kind
+from ._handle import Handle
+from ._threads import Thread, lock
 from .peers import Peers
 from .results import (
     Body,
@@ -45,6 +46,7 @@ MESSAGE_MAX_MAX = 1 << 30
 NO_RECORDS = lib.LEVEL_ERROR + 1
 
 nodes: weakref.WeakSet[Node] = weakref.WeakSet()
+closers: set[Thread] = set()  # of clients
 
 
 def to_ms(seconds: float | None, max_s: int = TIMEOUT_MAX_S) -> int:
@@ -90,9 +92,11 @@ def encode(name: str | None) -> bytes | None:
     return None if name is None else name.encode()
 
 
-def check_may_wait() -> None:
-    if in_callback():
-        raise Error("a callback of the log must not wait for a call", lib.EDEADLK)
+def with_timeout(options: lib.Call, timeout_ms: int) -> lib.Call:
+    """A copy: the cache has the original."""
+    options = lib.Call.from_buffer_copy(options)
+    options.timeout_ms = timeout_ms
+    return options
 
 
 class Node:
@@ -100,10 +104,11 @@ class Node:
 
     A call returns what became of the message, or raises an Error that has it. A wrong argument
     raises TypeError or ValueError. `timeout` is in seconds, at most 300; None: that of the node.
+    It includes any wait for the call's turn. Without either, a call has 6 s from its turn on.
 
     Each function with _async is its twin for asyncio. It returns a future of the running event
-    loop, and the call begins at once, or in its turn if a thousand are open. A call that is
-    cancelled before its turn is never sent; afterwards it may still happen."""
+    loop, and the call begins at once, or in its turn if a thousand of its kind are open. A call
+    that is cancelled before its turn is never sent; afterwards it may still happen."""
 
     name = ""  # of a replica
 
@@ -259,22 +264,13 @@ class Node:
 
         Raises NoLeader, NeverSent, Unknown (a timeout), or another Error. Ctrl-C ends the backup.
         """
-        check_may_wait()
-        cancelled = threading.Event()
-        try:
-            return self._backup(path, log, timeout, cancelled).result()
-        finally:
-            cancelled.set()
+        return typing.cast(int, self._calls.wait(self._backup(path, log, timeout)))
 
     def backup_async(
         self, path: Path, *, log: str | None = None, timeout: float | None = None
     ) -> asyncio.Future[int]:
         """As backup(). Cancelling it ends the backup."""
-        loop = asyncio.get_running_loop()
-        cancelled = threading.Event()
-        future = asyncio.wrap_future(self._backup(path, log, timeout, cancelled), loop=loop)
-        future.add_done_callback(lambda _: cancelled.set())
-        return future
+        return self._calls.future(self._backup(path, log, timeout))
 
     # ---- operation ----
 
@@ -293,7 +289,7 @@ class Node:
     @property
     def peers(self) -> Peers:
         """The peers file that this node uses now. Raises Error if it is closed."""
-        with self._handle.lock:
+        with lock:
             self._handle.check()
             return Peers(ctypes.c_void_p(lib.quick.node_peers(self._handle.node)))
 
@@ -319,7 +315,7 @@ class Node:
 
         Raises Error; NeverSent if a client has changed nothing."""
         view, cause, diag = ctypes.c_void_p(), ctypes.c_int(), lib.Diag()
-        timeout_ms = to_ms(self._or_default(timeout))
+        timeout_ms = self._timeout_ms(timeout)
         code = self._block(lib.blocking.reload, encode(name), force, timeout_ms, view, cause, diag)
         if not view.value:
             raise failure(code, lib.text(diag.text) or cause_text(cause.value))
@@ -350,31 +346,14 @@ class Node:
     def _or_default(self, timeout: float | None) -> float | None:
         return self._timeout if timeout is None else timeout
 
-    def _in_thread(self, function: typing.Callable[[], int]) -> concurrent.futures.Future[int]:
-        """For the functions that have no _async twin: another thread waits in C, where Ctrl-C would
-        not act."""
-        done: concurrent.futures.Future[int] = concurrent.futures.Future()
-        done.set_running_or_notify_cancel()
-
-        def run() -> None:
-            try:
-                done.set_result(function())
-            except Exception as error:
-                done.set_exception(error)
-
-        with self._handle.lock:
-            self._handle.check()
-            self._calls.start_collector()
-            self._handle.spawn("call", run)
-        return done
+    def _timeout_ms(self, timeout: float | None) -> int:
+        return to_ms(self._or_default(timeout))
 
     def _block(self, function: typing.Callable[..., int], *arguments: object) -> int:
-        check_may_wait()
-        return self._in_thread(lambda: function(self._handle.node, *arguments)).result()
+        call = self._calls.in_thread(self, lambda _call: function(self._handle.node, *arguments))
+        return typing.cast(int, self._calls.wait(call))
 
-    def _backup(
-        self, path: Path, log: str | None, timeout: float | None, cancelled: threading.Event
-    ) -> concurrent.futures.Future[int]:
+    def _backup(self, path: Path, log: str | None, timeout: float | None) -> Call:
         file = os.fsencode(path)
         if b"\0" in file:
             raise ValueError("`path` has a NUL")
@@ -383,16 +362,16 @@ class Node:
         name = encode(self._log_name(log))
         timeout_ms = to_ms(timeout, BACKUP_TIMEOUT_MAX_S)
 
-        def back_up() -> int:
+        def back_up(call: Call) -> int:
             index, diag = ctypes.c_uint64(), lib.Diag()
-            is_cancelled = lib.IS_CANCELLED(lambda _arg: cancelled.is_set())
+            is_cancelled = lib.IS_CANCELLED(lambda _arg: not call.is_wanted())
             code = lib.blocking.raft_backup_until(
                 self._handle.node, name, file, timeout_ms, is_cancelled, None, index, diag
             )
             check(code, diag)
             return index.value
 
-        return self._in_thread(back_up)
+        return self._calls.in_thread(self, back_up)
 
     def _broadcast(self, message: Body, options: lib.Call, progress: Progress | None) -> Call:
         if not self.name and (options.follow_up or progress):
@@ -400,21 +379,31 @@ class Node:
                 f"`{'progress' if progress else 'wait_all'}` is for replicas: "
                 "a client gets the outcomes that are known when the quorum is reached"
             )
-        if progress:
-            options = lib.Call.from_buffer_copy(options)  # the cache has the original
         body = to_bytes(message, "the message")
-        arguments = (self._handle.node, body, len(body), options, None)
-        call = Call(self, lib.quick.broadcast_async, arguments, len(body), options.timeout_ms)
-        if progress:
-            call.progress = progress
-            options.progress = lib.address_of(self._calls.progress)
-            options.progress_arg = call.number
+
+        def start(timeout_ms: int, number: int) -> object:
+            own = with_timeout(options, timeout_ms)
+            if progress:
+                own.progress = lib.address_of(self._calls.progress)
+                own.progress_arg = number
+            return lib.quick.broadcast_async(self._handle.node, body, len(body), own, None, number)
+
+        call = Call(self, Kind.MESSAGE, start, options.timeout_ms, len(body))
+        call.progress = progress
+        call.handler = self._handle.handlers.get(options.channel)
         return call
 
     def _request(self, name: str | None, message: Body, options: lib.Call) -> Call:
         body = to_bytes(message, "the message")
-        arguments = (self._handle.node, encode(name), body, len(body), options, None)
-        return Call(self, lib.quick.request_async, arguments, len(body), options.timeout_ms)
+        head = (self._handle.node, encode(name), body, len(body))
+
+        def start(timeout_ms: int, number: int) -> object:
+            return lib.quick.request_async(*head, with_timeout(options, timeout_ms), None, number)
+
+        call = Call(self, Kind.MESSAGE, start, options.timeout_ms, len(body))
+        if name == self.name:
+            call.handler = self._handle.handlers.get(options.channel)
+        return call
 
     def _log_name(self, log: str | None) -> str | None:
         """Of the log that a call means. None: the only one of the replicas."""
@@ -424,41 +413,49 @@ class Node:
         self, entry: Body, log: str | None, retry: Error | None, timeout: float | None
     ) -> Call:
         body = to_bytes(entry, "the entry")
-        options = lib.LogCall(timeout_ms=to_ms(self._or_default(timeout)))
+        options = lib.LogCall(timeout_ms=self._timeout_ms(timeout))
         if retry is not None:
             options.retry = ticket_of(retry)
         try:
             name = self._log_name(log)
         except Error as error:
             raise error_of_retry(error, retry) from None
-        arguments: tuple[object, ...] = (body, len(body), options, None)
+        head: tuple[object, ...]
         if name in self._handle.rafts:
-            function = lib.quick.raft_append_async
-            arguments = (self._handle.rafts[name], *arguments)
+            function, head = lib.quick.raft_append_async, (self._handle.rafts[name],)
         else:
-            function = lib.quick.raft_submit_async
-            arguments = (self._handle.node, encode(name), *arguments)
-        call = Call(self, function, arguments, len(body), options.timeout_ms)
+            function, head = lib.quick.raft_submit_async, (self._handle.node, encode(name))
+
+        def start(timeout_ms: int, number: int) -> object:
+            options.timeout_ms = timeout_ms
+            return function(*head, body, len(body), options, None, number)
+
+        call = Call(self, Kind.APPEND, start, options.timeout_ms, len(body))
         call.retry = retry
         return call
 
     def _query(self, query: Body, log: str | None, timeout: float | None) -> Call:
-        name = encode(self._log_name(log))
         body = to_bytes(query, "the query")
-        options = lib.LogCall(timeout_ms=to_ms(self._or_default(timeout)))
-        arguments = (self._handle.node, name, body, len(body), options, None)
-        return Call(self, lib.quick.raft_query_async, arguments, len(body), options.timeout_ms)
+        head = (self._handle.node, encode(self._log_name(log)), body, len(body))
+
+        def start(timeout_ms: int, number: int) -> object:
+            options = lib.LogCall(timeout_ms=timeout_ms)
+            return lib.quick.raft_query_async(*head, options, None, number)
+
+        return Call(self, Kind.READ, start, self._timeout_ms(timeout), len(body))
 
     def _status(self, name: str | None, timeout: float | None) -> Call:
         if self.name and name not in (None, self.name):
             raise ValueError("a replica has only its own status: ask others with a Client")
-        peer = None if self.name else encode(name)
-        timeout_ms = to_ms(self._or_default(timeout))
-        arguments = (self._handle.node, peer, timeout_ms, self._calls.got_status)
-        return Call(self, lib.quick.status_async, arguments, 0, timeout_ms)
+        return self._view(lib.quick.status_async, timeout, None if self.name else encode(name))
+
+    def _view(self, function: typing.Any, timeout: float | None, *subject: object) -> Call:
+        def start(timeout_ms: int, number: int) -> object:
+            return function(self._handle.node, *subject, timeout_ms, self._calls.got_status, number)
+
+        return Call(self, Kind.OPERATION, start, self._timeout_ms(timeout))
 
     def _after_fork(self) -> None:
-        self._handle.after_fork()
         self._calls.reset()
 
 
@@ -534,9 +531,7 @@ class Client(Node):
         if not parts:
             raise ValueError(f"{id!r} is not the id of a message")
         traced = lib.Id(int(parts[1], 16), int(parts[2]))
-        timeout_ms = to_ms(self._or_default(timeout))
-        arguments = (self._handle.node, name.encode(), traced, timeout_ms, self._calls.got_status)
-        return Call(self, lib.quick.trace_async, arguments, 0, timeout_ms)
+        return self._view(lib.quick.trace_async, timeout, name.encode(), traced)
 
 
 def close_client(handle: Handle, calls: Calls) -> None:
@@ -547,8 +542,20 @@ def close_client(handle: Handle, calls: Calls) -> None:
         handle.join()
         calls.abandon()
         handle.free()
+        closers.difference_update([threads.role()])
 
-    if handle.would_wait_for_itself():
-        threading.Thread(target=close, daemon=False).start()
-    else:
-        close()
+    try:
+        with lock:
+            closers.add(closer := Thread(close))
+    except RuntimeError:  # Python 3.12 starts no thread at exit
+        if not threads.why_not_wait():
+            close()
+        return
+    if not threads.why_not_wait():
+        closer.join()
+
+
+@atexit.register
+def join_closers() -> None:
+    for closer in list(closers):
+        closer.join()

@@ -8,16 +8,17 @@ import atexit
 import ctypes
 import logging
 import os
-import threading
 import typing
 
 from . import _library as lib
+from . import _threads as threads
 from ._answers import logger
-from ._calls import Call, Calls
-from ._handle import Handle, this_thread
+from ._calls import Call, Calls, Kind, outcome_of
+from ._handle import Handle
 from ._inbox import Handler, Inbox
+from ._threads import Dispatcher, Mailbox, Thread, lock
 from .log import Log
-from .node import Node, encode, in_range, to_ms
+from .node import Node, encode, in_range
 from .peers import Peers
 from .results import Error, Path, check, failure
 from .state import State
@@ -28,6 +29,30 @@ AnyHandler = typing.TypeVar("AnyHandler", bound=Handler)
 AnyReplica = typing.TypeVar("AnyReplica", bound="Replica")
 
 GRACE_MAX_S = 60
+
+
+class Stopper:
+    """The thread that ends one run of a replica. Any code can ask for that, and a caller that is
+    interrupted leaves nothing half done."""
+
+    def __init__(self, stop: typing.Callable[[int], None]) -> None:
+        self.starter: int | None = threads.get_ident()  # while start() runs
+        self.is_asked = False
+        self._started = Mailbox()
+        self._graces_ms = Mailbox()
+        self.thread = Thread(lambda: self._run(stop))
+
+    def _run(self, stop: typing.Callable[[int], None]) -> None:
+        self._started.get()
+        stop(self._graces_ms.get())
+
+    def arm(self) -> None:
+        self._started.put(None)
+        self.starter = None
+
+    def ask(self, grace_ms: int) -> None:
+        self.is_asked = True
+        self._graces_ms.put(grace_ms)
 
 
 class Replica(Node):
@@ -117,8 +142,7 @@ class Replica(Node):
         self._on_reload = on_reload
         self._handlers: dict[int, Handler] = {0: lambda message: None}
         self._inbox: Inbox | None = None
-        self._transition = threading.RLock()  # one start or stop at a time
-        self._is_in_transition = False
+        self._stopper: Stopper | None = None
         super().__init__(peers, key, timeout, message_max)
         self._handle.why_closed = "it is not started"
 
@@ -151,24 +175,27 @@ class Replica(Node):
     def start(self) -> None:
         """Listen, read the data directories, and begin to serve. Raises Error with the problem and
         its remedy. A replica with a state starts only once."""
-        with self._transition:
-            if self._handle.node:
+        if self._stopper and self._stopper.is_asked:
+            self.stop()
+        with lock:
+            if self._handle.node or (self._stopper and self._stopper.thread.is_alive):
                 raise Error("the replica runs already", lib.ESTATE)
             for log in self._logs:
                 log._check_unused()
             handle = Handle()
             handle.why_closed = "it is not started"
-            self._inbox = Inbox(handle, self._handlers)
+            inbox = self._inbox = Inbox(handle, self._handlers)
+            handle.dispatcher = Dispatcher()
             self._handle, self._calls = handle, Calls(handle)
-            try:
-                self._is_in_transition = True
-                self._start(handle, self._inbox)
-            except BaseException:
-                self._stop(0)
-                raise
-            finally:
-                self._is_in_transition = False
+            stopper = self._stopper = Stopper(self._stop)
+        try:
+            self._start(handle, inbox)
             atexit.register(self.stop)
+            stopper.arm()
+        except BaseException:
+            stopper.arm()
+            self.stop(0)
+            raise
 
     def _start(self, handle: Handle, inbox: Inbox) -> None:
         wants_debug = logger.isEnabledFor(logging.DEBUG)
@@ -194,7 +221,7 @@ class Replica(Node):
 
         for log in self._logs:
             log._mark_used()
-        with handle.lock:
+        with lock:
             self._calls.start_collector()
             handle.why_closed = ""
             inbox.start()
@@ -217,17 +244,14 @@ class Replica(Node):
         this only begins the end."""
         if not 0 <= grace <= GRACE_MAX_S:
             raise ValueError(f"`grace` is in seconds, from 0 to {GRACE_MAX_S}, not {grace!r}")
-        if not self._handle.would_wait_for_itself():
-            with self._transition:
-                # Otherwise a signal handler has interrupted start() or stop().
-                if not self._is_in_transition:
-                    try:
-                        self._is_in_transition = True
-                        self._stop(max(1, int(1000 * grace)))
-                    finally:
-                        self._is_in_transition = False
-                    return
-        threading.Thread(target=self.stop, args=(grace,), daemon=False).start()
+        if stopper := self._stopper:
+            stopper.ask(max(1, int(1000 * grace)))
+            interrupts_start = stopper.starter == threads.get_ident()
+            is_in_handler = threads.role() in self._handle.threads
+            if not (interrupts_start or is_in_handler or threads.why_not_wait()):
+                stopper.thread.join()
+        elif self._handle.node:  # the copy in a child of fork()
+            self._stop(0)
 
     close = stop
 
@@ -238,6 +262,7 @@ class Replica(Node):
         self._handle.join()
         self._calls.abandon()
         self._handle.free()
+        self._handle.dispatcher.close()
         atexit.unregister(self.stop)
 
     def __enter__(self: AnyReplica) -> AnyReplica:
@@ -259,8 +284,7 @@ class Replica(Node):
     def _after_fork(self) -> None:
         """The child has none of the threads, so a call would wait for ever."""
         super()._after_fork()
-        self._transition = threading.RLock()
-        self._is_in_transition = False
+        self._stopper = None
         self._inbox = None
         if self._handle.node:
             why = "a replica does not work in a child of fork(): use a Client there"
@@ -268,9 +292,8 @@ class Replica(Node):
 
     def _reload(self, node: int, force: bool, diag: typing.Any, _arg: int) -> int:
         """In the node's loop. zmqnet_reload_file() would not know the path of the key."""
-        this_thread.callback = True
         try:
-            peers = self._on_reload() if self._on_reload else Peers.load(str(self._source))
+            peers = self._new_peers()
             if not isinstance(peers, Peers):
                 raise TypeError(f"the result of `on_reload` is {type(peers).__name__}, not Peers")
             return int(lib.blocking.peers_update(node, peers, self._key_path(), force, diag))
@@ -279,6 +302,15 @@ class Replica(Node):
             diag.contents.text = text[: lib.Diag.text.size - 1].decode(errors="ignore").encode()
             diag.contents.code = lib.ECONFIG
             return lib.ECONFIG
+
+    def _new_peers(self) -> object:
+        if not self._on_reload:
+            return Peers.load(str(self._source))
+        ask = self._handle.dispatcher.wrap(outcome_of, lambda: (None, Error("interrupted")))
+        peers, error = ask(self._on_reload)
+        if error:
+            raise error
+        return peers
 
     # ---- the logs of this replica ----
 
@@ -311,7 +343,7 @@ class Replica(Node):
         """A log at this replica, without waiting; also in callbacks. Only status() has `members`,
         `change`, `absent` and `outdated`. Raises Error if the replica does not run."""
         status = lib.LogStatus()
-        with self._handle.lock:
+        with lock:
             self._handle.check()
             lib.quick.raft_status_get(self._find(log)._raft, status, ctypes.sizeof(status))
             return read_log_status(status)
@@ -321,7 +353,7 @@ class Replica(Node):
         log_status()."""
         timings = lib.LogTimings()
         name = self._find(log).name.encode()
-        with self._handle.lock:
+        with lock:
             self._handle.check()
             size = ctypes.sizeof(timings)
             check(lib.quick.raft_timings_get(self._handle.node, name, timings, size))
@@ -344,9 +376,13 @@ class Replica(Node):
     def _read_local(
         self, function: typing.Callable[[], object], log: str | None, timeout: float | None
     ) -> Call:
-        options = lib.LogCall(timeout_ms=to_ms(self._or_default(timeout)))
-        arguments = (self._find(self._log_name(log))._raft, options, self._calls.reader)
-        call = Call(self, lib.quick.raft_read_async, arguments, 0, options.timeout_ms)
+        raft = self._find(self._log_name(log))._raft
+
+        def start(timeout_ms: int, number: int) -> object:
+            options = lib.LogCall(timeout_ms=timeout_ms)
+            return lib.quick.raft_read_async(raft, options, self._calls.reader, number)
+
+        call = Call(self, Kind.READ_LOCAL, start, self._timeout_ms(timeout))
         call.reader = function
         return call
 
@@ -369,7 +405,7 @@ class Replica(Node):
         self._tell_http("http_log", native_level, id.encode(), text.encode())
 
     def _tell_http(self, function: str, *arguments: object) -> int | None:
-        with self._handle.lock:
+        with lock:
             self._handle.check()
             if not self._handle.http:
                 return None

@@ -135,7 +135,7 @@ class NoLeader(Error):
 
 
 class ReplyLost(Error):
-    """The entry was applied, or the query answered, but the reply was too long."""
+    """The entry was applied, or the query answered, but the reply was too long, or no bytes."""
 
 
 class Unknown(Error):
@@ -175,7 +175,7 @@ ERRORS = {
     lib.ENOLEADER: NoLeader,
     lib.EREPLY: ReplyLost,
 }
-TURNED_DOWN = (lib.EFULL, lib.ECLOSED, lib.ENOMEM, lib.ENEVERSENT, lib.EUNKNOWN)
+TURNED_DOWN = (lib.EFULL, lib.ECLOSED, lib.ENOMEM, lib.EDEADLK, lib.ENEVERSENT, lib.EUNKNOWN)
 OF_LOG = {  # what an error means for an entry or a query
     lib.ENOLEADER: "the replicated log has no leader",
     lib.ENEVERSENT: "never sent: no replica was reached; `zmqnet status` shows why",

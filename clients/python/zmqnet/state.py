@@ -13,6 +13,7 @@ import typing
 
 from . import _library as lib
 from ._answers import logger
+from ._threads import pass_on_exit, stand_in
 from .results import CODE_MAX, Body, Refused, refusal_of, to_bytes
 
 Writer = typing.Callable[[typing.BinaryIO], object]
@@ -69,7 +70,8 @@ class State(typing.Protocol):
         `load` has stored with its changes, or (0, 0). See `sync` in include/zmqnet_raft.h."""
 
     def apply(self, __entry: Entry) -> Body | None:
-        """Change the state. The result, of 1 MiB at most, is the reply to append().
+        """Change the state. The result, of 1 MiB at most, is the reply to append(). For a
+        longer one, or one of another type, that raises ReplyLost.
 
         Refused refuses the entry, and so does any other exception, with code 1. But Stop,
         MemoryError, OSError, SystemError, SystemExit and KeyboardInterrupt are failures of this
@@ -87,7 +89,8 @@ def save_version() -> int:
     """In `save`, and in the function that it returns: the version of the program that is in force
     in the state, which says what format it may write. `load` gets it as Snapshot.version.
     Elsewhere 0."""
-    return int(lib.quick.raft_save_version())
+    greenlet = stand_in()
+    return greenlet.save_version if greenlet else int(lib.quick.raft_save_version())
 
 
 def check_state(state: object) -> None:
@@ -124,6 +127,15 @@ def is_local(error: BaseException) -> bool:
     return False
 
 
+def reply_of(method: str, result: object) -> tuple[int, bytes]:
+    """The method has done its work, so a result that cannot be sent is no refusal."""
+    try:
+        return 0, b"" if result is None else to_bytes(result, "it")
+    except (TypeError, ValueError) as error:
+        logger.error("the reply of `%s` is lost: %s", method, error)
+        return lib.EREPLY, b""
+
+
 def apply(state: State, entry: Entry) -> tuple[int, bytes]:
     """The code and the reply. Raises a failure that is local."""
     try:
@@ -132,7 +144,7 @@ def apply(state: State, entry: Entry) -> tuple[int, bytes]:
         except Refused as refused:
             code, text = refusal_of(refused)
             return code if code <= CODE_MAX else 1, text
-        return 0, b"" if result is None else to_bytes(result, "the result of `apply`")
+        return reply_of("apply", result)
     except Exception as error:
         if is_local(error):
             raise
@@ -150,8 +162,9 @@ def query(state: typing.Any, question: Query) -> tuple[int, typing.Any]:
             return refusal_of(refused)
         if isinstance(result, concurrent.futures.Future):
             return lib.LATER, result
-        return 0, b"" if result is None else to_bytes(result, "the result of `query`")
+        return reply_of("query", result)
     except BaseException as error:
+        pass_on_exit(error)
         logger.exception("`query` has failed")
         if is_local(error):
             return lib.CANNOT_APPLY, b""
