@@ -15,7 +15,7 @@ from support.wait import wait_until
 pytestmark = python.unsanitized
 
 PREAMBLE = """
-import _thread, asyncio, concurrent.futures, json, os, queue, signal, subprocess, sys, threading, time, zmqnet
+import asyncio, concurrent.futures, json, os, queue, signal, subprocess, sys, threading, time, zmqnet
 class Sum:
     n = 0
     def apply(self, entry):
@@ -242,9 +242,9 @@ def test_calls_wait_their_turn(calls, n):
 async def main():
     async with replica(state=Sum()) as alpha:
         await alpha.read_async("")
-        threads = _thread._count()
+        threads = len(zmqnet._threads.running)
         futures = list(map(eval(sys.argv[1]), ["1"] * int(sys.argv[2])))
-        assert _thread._count() < threads + 10
+        assert len(zmqnet._threads.running) < threads + 10
         assert all(result.ok for result in await asyncio.gather(*futures))
         assert int((await alpha.read_async("")).reply) == len(futures) * ("append" in sys.argv[1])
 asyncio.run(main())""", calls, n)
@@ -528,11 +528,11 @@ def descriptors():
 async def send():
     assert (await zmqnet.Client("peers.json", timeout=60).send_async("")).ok
 with replica():
-    before, threads = descriptors(), _thread._count()
+    before, threads = descriptors(), len(zmqnet._threads.running)
     for _ in range(5):
         assert zmqnet.Client("peers.json", timeout=60).send("").ok
         asyncio.run(send())
-    until(lambda: descriptors() <= before and _thread._count() <= threads)""")
+    until(lambda: descriptors() <= before and len(zmqnet._threads.running) <= threads)""")
 
 
 # ---- gevent ----
