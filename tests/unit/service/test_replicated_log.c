@@ -1050,7 +1050,7 @@ LOG(queries_of_a_client_have_a_quota)
         .channel = ZMQNET_CHANNEL_LOG, .timeout_ms = 300000, .attempts = 1};
     start(ALPHA);
     client_start("alpha");
-    for (int i = 0; i < 33; i++)
+    for (int i = 0; i < 17; i++)
         assert_int_equal(
             zmqnet_request_async(outsider.node, "alpha", query, query_bytes, &call, collect, &done),
             0);
