@@ -57,7 +57,7 @@ function answerOf(name, result) {
         return { code: 0, reply: toBytes(result, "it") };
     } catch (error) {
         if (isLocalFailure(error)) throw error;
-        console.error(`the reply of \`${name}\` is lost: ${error.message}`);
+        printError(`the reply of \`${name}\` is lost: ${error.message}`);
         return { code: STATUS.EREPLY };
     }
 }
