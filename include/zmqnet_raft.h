@@ -438,8 +438,9 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_read_async(zmqnet_raft *raft,
  *            over connections of its own; if that one fails or stalls, of another one. A replica
  *            takes its own state, and needs zmqnet_start().
  * log        the name of the log. NULL: the only one of the replicas.
- * path       of a regular file, which is replaced, or of a new one; it gets the mode 0600. Symbolic
- *            links of this user and of root are followed.
+ * path       of a regular file, which is replaced, or of a new one; it gets the mode 0600, or 0640
+ *            in the volume of a group (docs/reference/security.md). Symbolic links of this user
+ *            and of root are followed.
  * timeout_ms for the whole backup, also above ZMQNET_TIMEOUT_MAX_MS; 0: none. In any case the call
  *            waits 3 s for a leader, and 30 s for each answer.
  * index      on success: the last entry of the backup; may be NULL.

@@ -43,6 +43,7 @@ foreach layer : [
     'os/signals.c',
     'os/socket.c',
     'os/thread.c',
+    'os/volume.c',
     uring_dep.found() ? 'os/uring.c' : 'os/uring_absent.c',
   )],
   ['config', ['os'], [jansson_dep], files(

@@ -51,6 +51,11 @@ static bool is_unmapped(uid_t owner)
     return !every_user;
 }
 
+bool zn_file_is_of_root(const struct stat *file)
+{
+    return file->st_uid == 0 || is_unmapped(file->st_uid);
+}
+
 const char *zn_file_fault(const struct stat *file, const char *path, enum zn_file_use use,
                           char *text)
 {
@@ -64,7 +69,7 @@ const char *zn_file_fault(const struct stat *file, const char *path, enum zn_fil
         [ZN_FILE_DATA_DIR] = {002, 002, "every user can change this directory", "o-w"},
     };
     const uid_t self = zn_fs_user();
-    bool root = file->st_uid == 0 || is_unmapped(file->st_uid);
+    bool root = zn_file_is_of_root(file);
     if (!root && file->st_uid != self)
         snprintf(text, ZN_FILE_FAULT_MAX,
                  "it belongs to another user; run as that user, or chown %u %.256s", self, path);

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/statvfs.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "os/fork.h"
@@ -174,3 +175,17 @@ int zn_fs_fchown(int fd, uid_t owner, gid_t group) { return fchown(fd, owner, gr
 int zn_fs_fchmod(int fd, mode_t mode) { return fchmod(fd, mode); }
 
 uid_t zn_fs_user(void) { return geteuid(); }
+
+bool zn_fs_is_in_group(gid_t group)
+{
+    bool is_member = group == getegid();
+    int n = getgroups(0, NULL);
+    gid_t *groups = n > 0 ? calloc((size_t)n, sizeof *groups) : NULL;
+    n = groups ? getgroups(n, groups) : 0;
+    for (int i = 0; i < n; i++)
+        is_member |= groups[i] == group;
+    free(groups);
+    return is_member;
+}
+
+bool zn_fs_has_acl(int fd) { return fgetxattr(fd, "system.posix_acl_access", NULL, 0) > 0; }

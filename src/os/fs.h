@@ -11,6 +11,7 @@
 #define ZN_OS_FS_H
 
 #include <fcntl.h>
+#include <stdbool.h>
 #include <stdint.h>
 #include <sys/stat.h>
 #include <sys/types.h>
@@ -60,5 +61,9 @@ int zn_fs_fchown(int fd, uid_t owner, gid_t group);
 int zn_fs_fchmod(int fd, mode_t mode);
 /* geteuid(): who owns new files. */
 uid_t zn_fs_user(void);
+/* getegid() and getgroups(). */
+bool zn_fs_is_in_group(gid_t group);
+/* fgetxattr(): whether the file has a POSIX ACL beyond its mode. */
+bool zn_fs_has_acl(int fd);
 
 #endif

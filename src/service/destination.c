@@ -11,6 +11,7 @@
 #include "os/entropy.h"
 #include "os/file.h"
 #include "os/poller.h"
+#include "os/volume.h"
 
 #define LINKS_MAX 40 /* as in the kernel */
 
@@ -165,7 +166,10 @@ int zn_destination_open(struct zn_destination *to)
     to->has_temporary = true; /* first, since a signal may come during the call */
     to->fd = zn_fs_open(to->directory_fd, to->temporary, O_CREAT | O_EXCL | O_WRONLY);
     to->has_temporary = to->fd >= 0;
-    return to->fd >= 0 ? 0 : -1;
+    if (to->fd < 0)
+        return -1;
+    zn_volume_share(to->directory_fd, to->fd, S_IRGRP);
+    return 0;
 }
 
 bool zn_destination_is_behind(const struct zn_destination *to, int fd)

@@ -56,8 +56,8 @@ simulator_lib = static_library('simulator', simulator_sources,
   dependencies: system_sim_deps,
   kwargs: hidden)
 
-# These two files are built on the rest of os/.
-system_sim_objects = [layers['os'].extract_objects('os/address.c', 'os/file.c'),
+# These files are built on the rest of os/.
+system_sim_objects = [layers['os'].extract_objects('os/address.c', 'os/file.c', 'os/volume.c'),
                       simulator_lib.extract_all_objects(recursive: false)]
 
 # zmqnet-system-sim alone has whitebox/, and compiles the layers that use base/simulation.h anew.

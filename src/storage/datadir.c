@@ -14,6 +14,7 @@
 #include "os/file.h"
 #include "os/fork.h"
 #include "os/fs.h"
+#include "os/volume.h"
 #include "storage/names.h"
 
 #define ID_RANDOM_BITS 22 /* below the milliseconds since 1970, as in member ids */
@@ -35,7 +36,8 @@ static int open_directory(struct zn_datadir *dir, struct zn_fault *fault)
     dir->fd = zn_fs_open(AT_FDCWD, dir->path, O_RDONLY | O_DIRECTORY);
     if (dir->fd < 0 || zn_fs_fstat(dir->fd, &attributes) != 0)
         return zn_fault_io(fault, "", errno);
-    if (zn_file_fault(&attributes, dir->path, ZN_FILE_DATA_DIR, distrust))
+    if (zn_file_fault(&attributes, dir->path, ZN_FILE_DATA_DIR, distrust) &&
+        !zn_volume_has(dir->fd, dir->fd))
         return zn_fault_refused(fault, "", "%s", distrust);
     return 0;
 }
@@ -81,9 +83,21 @@ static int identify(struct zn_datadir *dir, const char *replica, const char *log
     return rc;
 }
 
+/* The program may have made it, under its umask. One that the group cannot enter stays private. */
+static void share_new_directory(const struct zn_datadir *dir)
+{
+    struct stat attributes;
+    if (zn_fs_fstat(dir->fd, &attributes) == 0 && (attributes.st_mode & S_IXGRP))
+        zn_volume_share(dir->fd, dir->fd, S_IRWXG);
+}
+
 static int lock(struct zn_datadir *dir, struct zn_fault *fault)
 {
     dir->lock_fd = zn_fs_open(dir->fd, ZN_LOCK_NAME, O_CREAT | O_RDWR | O_NOFOLLOW);
+    /* If it is not empty, somebody has given this name to another file. */
+    struct stat file;
+    if (dir->lock_fd >= 0 && zn_fs_fstat(dir->lock_fd, &file) == 0 && file.st_size == 0)
+        zn_volume_share(dir->fd, dir->lock_fd, S_IRGRP | S_IWGRP);
     if (dir->lock_fd >= 0 && zn_fs_lock(dir->lock_fd) == 0)
         return 0;
     if (dir->lock_fd >= 0 && errno == EWOULDBLOCK)
@@ -127,7 +141,7 @@ static int each_ancestor(const char *path, int (*visit)(const char *ancestor))
 
 static int make_directory(const char *path)
 {
-    return zn_fs_mkdir(path) == 0 || errno == EEXIST ? 0 : -1;
+    return zn_volume_mkdir(path) == 0 || errno == EEXIST ? 0 : -1;
 }
 
 static int make_with_parents(const char *path)
@@ -178,6 +192,8 @@ int zn_datadir_open(struct zn_datadir *dir, const char *path, const char *replic
     /* Once before the lock, so that a directory that is refused does not even get that file. */
     if (rc == 0)
         rc = identify(dir, replica, log, fault);
+    if (rc == 0 && dir->manifest.storage_id == 0)
+        share_new_directory(dir);
     if (rc == 0)
         rc = lock(dir, fault);
     if (rc == 0)
@@ -225,6 +241,8 @@ static int adopt_new_directory(struct zn_datadir *dir, struct zn_fault *fault)
                               "the directory was replaced by one with other files, such as %s: "
                               "keep the replica running, and put an empty one in its place",
                               listing.files[0].name);
+    if (rc == 0)
+        share_new_directory(&fresh);
     if (rc == 0)
         rc = lock(&fresh, fault);
     if (rc == 0)

@@ -5,6 +5,8 @@
 #include <errno.h>
 #include <inttypes.h>
 
+#include "os/volume.h"
+
 #define READ_TRIES 3 /* at once, before an error is reported */
 
 /* After a failed read or write: whether to repeat it, now through the page cache. A file system may
@@ -26,7 +28,10 @@ int zn_io_create(int dir, const char *name)
 {
     if (zn_fs_unlink(dir, name) != 0 && errno != ENOENT)
         return -1;
-    return zn_fs_open(dir, name, O_CREAT | O_EXCL | O_WRONLY);
+    int fd = zn_fs_open(dir, name, O_CREAT | O_EXCL | O_WRONLY);
+    if (fd >= 0)
+        zn_volume_share(dir, fd, S_IRGRP | S_IWGRP);
+    return fd;
 }
 
 int zn_io_write(int fd, const void *data, size_t bytes, uint64_t offset)

@@ -9,6 +9,7 @@
 #include "base/names.h"
 #include "base/simulation.h"
 #include "os/file.h"
+#include "os/volume.h"
 
 static const struct zn_datafile own = {ZN_DATAFILE_UNFINISHED, 0, ZN_NEW_SNAPSHOT_NAME};
 static const struct zn_datafile incoming = {ZN_DATAFILE_UNFINISHED, 0, ZN_INCOMING_NAME};
@@ -348,7 +349,8 @@ int zn_snapshot_restore(struct zn_datadir *dir, const char *path,
     char distrust[ZN_FILE_FAULT_MAX];
     *is_format_1 = false;
     int rc = zn_snapshot_open_backup(&backup, path, fault);
-    if (rc == 0 && zn_file_fault(&backup.input.attributes, path, ZN_FILE_SETTINGS, distrust))
+    if (rc == 0 && zn_file_fault(&backup.input.attributes, path, ZN_FILE_SETTINGS, distrust) &&
+        !zn_volume_has_path(path, backup.input.fd))
         rc = zn_fault_refused(fault, path, "%s", distrust);
     if (rc == 0 && manifest->origin.log_id == 0 && manifest->last_segment == 0) {
         *is_format_1 = backup.is_format_1;

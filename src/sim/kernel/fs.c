@@ -472,6 +472,18 @@ int zn_fs_free_bytes(int dir, uint64_t *bytes)
 
 uid_t zn_fs_user(void) { return USER; }
 
+bool zn_fs_is_in_group(gid_t group)
+{
+    (void)group;
+    return false;
+}
+
+bool zn_fs_has_acl(int fd)
+{
+    (void)file_of(fd);
+    return false;
+}
+
 int zn_fs_fchown(int fd, uid_t owner, gid_t group)
 {
     (void)file_of(fd);
