@@ -30,6 +30,7 @@ class Container:
     args: list
     variables: dict
     mounts: list  # source, target, "ro" or "rw"
+    path: str = "/build"  # the image has only the command
 
 
 class Engine(netns.NetnsMesh):
@@ -67,7 +68,7 @@ class Engine(netns.NetnsMesh):
         mounts = [(env.BUILD, "/build", "ro"), (self.dir / "hosts", "/etc/hosts", "ro"), *container.mounts]
         variables = [f"{name}={value}" for name, value in container.variables.items()]
         return ["unshare", "-m", CONTAIN, self.dir / "root", *itertools.chain(*mounts), "--",
-                container.user, "PATH=/build", *variables, *command]
+                container.user, f"PATH={container.path}", *variables, *command]
 
     def start_container(self, name, container):
         self.containers[name] = container
@@ -151,6 +152,7 @@ class Kubernetes(Engine):
         self.ports = {port["name"]: port["containerPort"] for port in self.spec["ports"]}
         self._group = self.pod["securityContext"].get("fsGroup", 0)
         self._versions = itertools.count()
+        self._shells = {}  # the pods of restore.yml
 
     def dns_name(self, name):
         return f"{name}.{self.set['serviceName']}"
@@ -161,23 +163,60 @@ class Kubernetes(Engine):
                 self._project("configMap", "name", name, source)
             case ["create", "secret", "generic", name, source]:
                 self._project("secret", "secretName", name, source)
-            case ["apply", "-f", "zmqnet.yml"]:
+            case ["apply", "-f", "restore.yml"]:
+                assert not self.running(), "the volumes are in use"
+                for pod in yaml.safe_load((self.files / "restore.yml").read_text())["items"]:
+                    self._shells[pod["metadata"]["name"]] = self._shell(pod["spec"])
+            case ["delete", "-f", "restore.yml"]:
+                self._shells.clear()
+            case ["wait", "--for=condition=Ready", "-f", "restore.yml", _]:
+                assert self._shells
+            case ["wait", "--for=delete", "pod", "-l", label, _]:
+                assert tuple(label.split("=")) in self.set["template"]["metadata"]["labels"].items()
+                assert not self.running()
+            case ["scale", "statefulset/zmqnet", "--replicas=0"]:
+                for name in self.running():
+                    self.stop_container(name)
+            case ["apply", "-f", "zmqnet.yml"] | ["scale", "statefulset/zmqnet", "--replicas=3"]:
+                assert not self._shells, "the volumes are in use"
                 for name in self.replicas:
                     self.start_pod(name)
-            case ["set", "env", target, variable] if target == f"statefulset/{self.name}":
-                self.spec["env"].append(dict(zip(("name", "value"), variable.split("="))))
-                for name in reversed(self.replicas):
+            case ["set", "env", target, *changes] if target == f"statefulset/{self.name}":
+                for change in changes:
+                    variable, is_set, value = change.removesuffix("-").partition("=")
+                    self.spec["env"] = [v for v in self.spec["env"] if v["name"] != variable]
+                    if is_set:
+                        self.spec["env"].append({"name": variable, "value": value})
+                for name in reversed(self.running()):
                     self.stop_container(name)
                     self.start_pod(name)
                     self.wait_probe(name, "readinessProbe")
             case ["rollout", "status", target] if target == f"statefulset/{self.name}":
                 for name in self.replicas:
                     self.wait_probe(name, "readinessProbe")
+            case ["exec", "-i", name, "--", *command, "<", file]:
+                self._redirect(self._shells[name], command, "<", file)
+            case ["exec", name, "--", *command, ">", file]:
+                self._redirect(self.containers[name], command, ">", file)
             case ["exec", name, "--", *command]:
                 done = self.run_in(self.containers[name], *command)
                 assert done.code == 0, done
             case _:
                 raise NotImplementedError(words)
+
+    def _redirect(self, container, command, operator, file):
+        done = self.run_at(self.outside, "sh", "-c", f'exec "$@" {operator} "$0"', self.files / file,
+                           *self._argv(container, command), seconds=60)
+        assert done.code == 0, done
+
+    def _shell(self, pod):
+        [volume], [container] = pod["volumes"], pod["containers"]
+        [mount] = container["volumeMounts"]
+        claim = self.volumes / volume["persistentVolumeClaim"]["claimName"]
+        assert claim.exists() and mount["name"] == volume["name"]
+        self._attach(claim, pod["securityContext"])
+        user = "{runAsUser}:{runAsGroup}".format(**pod["securityContext"])
+        return Container(user, [], {}, [(claim, mount["mountPath"], "rw")], path="/bin")
 
     def _project(self, kind, name_field, name, from_file):
         """As the kubelet writes a ConfigMap or a Secret: FILE -> ..data/FILE, and ..data -> ..VERSION."""
@@ -200,12 +239,16 @@ class Kubernetes(Engine):
         [template] = self.set["volumeClaimTemplates"]
         return self.volumes / f"{template['metadata']['name']}-{name}"
 
-    def _attach(self, claim):
-        """The worst of several provisioners: a root that everybody can write, and fsGroup applied at each mount."""
-        (claim / "lost+found").mkdir(parents=True, exist_ok=True)
-        claim.chmod(0o777)
+    def _attach(self, claim, security):
+        """The worst of several provisioners makes a root that everybody can write. The kubelet applies fsGroup."""
+        if not claim.exists():
+            (claim / "lost+found").mkdir(parents=True)
+            claim.chmod(0o777)
+        root_matches = claim.stat().st_gid == security["fsGroup"] and claim.stat().st_mode & 0o2770 == 0o2770
+        if root_matches and security.get("fsGroupChangePolicy") == "OnRootMismatch":
+            return
         for path in claim, *claim.rglob("*"):
-            os.chown(path, -1, self._group)
+            os.chown(path, -1, security["fsGroup"])
             path.chmod(path.stat().st_mode | (0o2770 if path.is_dir() else 0o660))
 
     def start_pod(self, name):
@@ -216,7 +259,7 @@ class Kubernetes(Engine):
         def expand(text):
             return re.sub(r"\$\((\w+)\)", lambda match: variables[match[1]], text)
 
-        self._attach(self.claim(name))
+        self._attach(self.claim(name), self.pod["securityContext"])
         mounts = []
         for mount in self.spec["volumeMounts"]:
             volume = self.volumes / f"{mount['name']}-{name}"

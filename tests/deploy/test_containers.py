@@ -98,6 +98,33 @@ def test_kubernetes():
         wait_refuses_to_bootstrap(cluster)
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("policy", ["OnRootMismatch", "Always"])
+def test_kubernetes_starts_and_restores_as_another_user(policy):
+    start, forbid_new_log, _ = commands("Kubernetes")
+    back_up, restore, forbid_again = commands("Restore on Kubernetes")
+    with Kubernetes() as cluster:
+        security = cluster.pod["securityContext"]
+        security["fsGroupChangePolicy"] = policy
+        cluster.follow(start)
+        security["runAsUser"] += 1
+        cluster.follow(forbid_new_log)
+        cluster.follow(back_up)
+        cluster.follow(restore)
+        for name in cluster.replicas:
+            assert list(cluster.claim(name).glob("log/snapshot-*")), "it has begun without the backup"
+        security["runAsUser"] += 1
+        cluster.follow(forbid_again)
+        cluster.follow("kubectl exec zmqnet-0 -- zmqnet send --ordered restored")
+        for name in cluster.replicas:
+            cluster.wait_applied(name, "restored")
+        cluster.finish()
+        for name in cluster.replicas:
+            claim = cluster.claim(name)
+            for path in claim / "last.backup", claim / "log", *claim.glob("log/*"):
+                assert path.stat().st_gid == security["fsGroup"] and not path.stat().st_mode & 0o007, path
+
+
 def test_a_pod_is_alive_and_unready_until_the_others_start():
     """So the pods have to start together, and have to find each other while they are unready."""
     with Kubernetes() as cluster:

@@ -42,6 +42,13 @@ def test_manifests_have_the_types_of_the_api():
         build(manifest, manifest["apiVersion"].rpartition("/")[2].upper() + kind, kind)
 
 
+def test_the_pods_of_a_restore_run_as_the_replicas_do():
+    replicas = OBJECTS["StatefulSet"]["spec"]["template"]["spec"]
+    for pod in yaml.safe_load((DEPLOY / "kubernetes/restore.yml").read_text())["items"]:
+        build(pod, "V1Pod", "Pod")
+        assert pod["spec"]["securityContext"] == replicas["securityContext"]
+
+
 def test_service_and_budget_select_the_pods():
     service, budget, pods = (OBJECTS[kind]["spec"] for kind in ("Service", "PodDisruptionBudget", "StatefulSet"))
     labels = pods["template"]["metadata"]["labels"]
