@@ -37,6 +37,7 @@ foreach layer : [
     'os/file.c',
     'os/fork.c',
     'os/fs.c',
+    'os/memory.c',
     'os/poller.c',
     'os/process.c',
     'os/resolver.c',
@@ -164,6 +165,7 @@ foreach layer : [
     'transport/transport.c',
   )],
   ['node', ['transport'], [threads_dep], files(
+    'node/burst.c',
     'node/commands.c',
     'node/inbound.c',
     'node/loop.c',

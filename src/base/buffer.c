@@ -7,6 +7,16 @@
 
 #include "base/le64.h"
 
+#define LARGE_BYTES (1u << 20)
+
+/* When glibc frees a mapped block, it lets each arena of the process keep twice that size from then
+ * on, out of reach of malloc_trim(): see M_MMAP_THRESHOLD in mallopt(3). So shrink it first. */
+static void release(const struct zn_bytes *b)
+{
+    void *rest = b->max > LARGE_BYTES ? realloc(b->data, 1) : NULL;
+    free(rest ? rest : b->data);
+}
+
 uint8_t *zn_bytes_add(struct zn_bytes *b, size_t n)
 {
     assert(b->n <= b->max);
@@ -19,7 +29,7 @@ uint8_t *zn_bytes_add(struct zn_bytes *b, size_t n)
             return NULL;
         if (b->n > 0)
             memcpy(data, b->data, b->n);
-        free(b->data);
+        release(b);
         b->data = data;
         b->max = max;
     }
@@ -29,7 +39,7 @@ uint8_t *zn_bytes_add(struct zn_bytes *b, size_t n)
 
 void zn_bytes_free(struct zn_bytes *b)
 {
-    free(b->data);
+    release(b);
     *b = (struct zn_bytes){0};
 }
 

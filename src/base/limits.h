@@ -207,6 +207,14 @@
 #define ZN_COMMAND_BYTES_MAX (256u << 20)
 /* Spent on commands in one turn. */
 #define ZN_TURN_COMMANDS_US (5 * ZN_MS)
+/* A node is idle during such a period if it handles fewer bytes than these. */
+#define ZN_IDLE_PERIOD_US (3 * ZN_SECOND)
+#define ZN_IDLE_BYTES (6u << 20)
+/* Handled while it was not idle: enough to trim the heap for. */
+#define ZN_BURST_BYTES (32u << 20)
+/* What the logs of an idle node keep in memory together: applied entries; buffers for the WAL. */
+#define ZN_IDLE_LOG_BYTES (16u << 20)
+#define ZN_IDLE_WAL_BUFFER_BYTES (1u << 20)
 
 /* ---- Replicated log ---- */
 

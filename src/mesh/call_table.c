@@ -160,7 +160,12 @@ void zn_call_table_free_finished(struct zn_mesh *m)
     for (uint32_t i = 0; i < m->calls.changed_n; i++) {
         struct zn_call *c = &m->calls.at[m->calls.changed[i]];
         c->changed = false;
-        if (c->state == ZN_CALL_REPORTED && c->pending == 0 && c->served == ZN_NONE)
+        if (c->state != ZN_CALL_REPORTED || c->pending > 0)
+            continue;
+        /* A receipt that stays for retries needs no body. */
+        m->calls.bytes -= zn_blob_bytes(c->spec.body);
+        zn_blob_drop(&c->spec.body);
+        if (c->served == ZN_NONE)
             zn_call_table_free(m, c);
     }
     m->calls.changed_n = 0;

@@ -260,6 +260,18 @@ static void expire_idle_origins(struct zn_mesh *m)
     }
 }
 
+void zn_dedup_expire(struct zn_mesh *m)
+{
+    const struct zn_list *active = &m->origins.lists[ZN_ORIGIN_ACTIVE];
+    bool has_progressed = true;
+    while (has_progressed) {
+        uint32_t oldest = active->head;
+        uint32_t last_freed = m->dedup.free;
+        expire_idle_origins(m);
+        has_progressed = active->head != oldest || m->dedup.free != last_freed;
+    }
+}
+
 /* Some slots are kept for replicas: a flood of clients must not keep a restarted replica out. */
 static bool origin_fits(const struct zn_mesh *m, uint32_t bucket)
 {

@@ -113,6 +113,9 @@ void zn_dedup_disown(struct zn_mesh *m, int peer);
 void zn_dedup_bye(struct zn_mesh *m, uint64_t origin, uint32_t linger_ms);
 /* Frees the origins of clients that have sent BYE, and notifies the other replicas. */
 void zn_dedup_free_ended(struct zn_mesh *m);
+/* Frees the entries of all origins that were silent for ZN_ORIGIN_KEEP_US. Otherwise only a new
+ * origin does that, for a few. */
+void zn_dedup_expire(struct zn_mesh *m);
 /* Caps a client's low watermark to what a coordinator may forward to its peers. */
 uint64_t zn_dedup_low_watermark(const struct zn_mesh *m, const struct zn_dedup_entry *s,
                                 uint64_t low_watermark);

@@ -342,6 +342,14 @@ static void step_begin(struct zn_mesh *m, uint64_t now_us, struct zn_actions *ou
     }
 }
 
+void zn_mesh_shrink(struct zn_mesh *m, uint64_t now_us)
+{
+    if (now_us > m->now_us)
+        m->now_us = now_us;
+    zn_call_table_free_finished(m);
+    zn_dedup_expire(m);
+}
+
 enum zn_update_fault zn_mesh_update(struct zn_mesh *m, uint64_t now_us, struct zn_update *u,
                                     struct zn_actions *out)
 {

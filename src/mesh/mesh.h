@@ -331,6 +331,9 @@ bool zn_mesh_waits(struct zn_mesh *m, struct zmqnet_id id, zn_connection link);
 /* The number of incomplete calls and served requests. While draining, this includes unsent
  * requests, and peers and clients that have not confirmed our shutdown. The drain is over at 0. */
 size_t zn_mesh_open_count(const struct zn_mesh *m);
+/* Frees the replies and receipts that no retry can ask for any more. The actions of the last step
+ * must have been executed. */
+void zn_mesh_shrink(struct zn_mesh *m, uint64_t now_us);
 /* A status report, valid until the next step. */
 const zmqnet_status *zn_mesh_status(struct zn_mesh *m, uint64_t now_us);
 

@@ -19,6 +19,7 @@
 
 #include "os/clock.h"
 #include "os/fork.h"
+#include "os/memory.h"
 #include "os/poller.h"
 #include "os/thread.h"
 
@@ -87,6 +88,7 @@ static void call(zmqnet_node *node, struct zn_pending *p)
 
 static void command_run(zmqnet_node *node, struct zn_command *c)
 {
+    node->burst.period_bytes += zn_blob_bytes(c->body);
     switch (c->type) {
     case ZN_CMD_CALL: call(node, c->pending); break;
     case ZN_CMD_ANSWER:
@@ -132,6 +134,19 @@ static void drain_if_asked(zmqnet_node *node)
     zn_node_step(node, &drain);
 }
 
+/* ---- memory ---- */
+
+static void shrink_if_idle(zmqnet_node *node)
+{
+    node->burst.period_bytes += zn_transport_take_load(node->transport);
+    if (!zn_burst_tick(&node->burst, node->now_us) || node->state != ZN_NODE_RUNNING)
+        return;
+    zn_mesh_shrink(node->mesh, node->now_us);
+    uint64_t freed_bytes = node->module ? node->module->shrink(node->module->arg) : 0;
+    if (zn_burst_should_trim(&node->burst, freed_bytes))
+        zn_memory_trim();
+}
+
 /* ---- time ---- */
 
 static void timer_arm(zmqnet_node *node)
@@ -140,6 +155,9 @@ static void timer_arm(zmqnet_node *node)
     uint64_t transport_us = zn_transport_next_us(node->transport);
     if (transport_us < next_us)
         next_us = transport_us;
+    uint64_t burst_us = zn_burst_next_us(&node->burst);
+    if (burst_us < next_us)
+        next_us = burst_us;
     if (node->module_us < next_us)
         next_us = node->module_us;
     if (node->state != ZN_NODE_RUNNING && node->until_us < next_us)
@@ -207,6 +225,7 @@ static void turn(zmqnet_node *node, const struct epoll_event *events, int events
     flush(node);
     if (node->module && node->state < ZN_NODE_LINGERING)
         node->module->after_flush(node->module->arg);
+    shrink_if_idle(node);
     advance_shutdown(node);
 }
 
@@ -308,6 +327,8 @@ int zn_node_start(zmqnet_node *node)
 /* ---- for the replicated log ---- */
 
 void zn_node_wake(zmqnet_node *node) { zn_commands_wake(node->commands.wake_fd); }
+
+void zn_node_add_load(zmqnet_node *node, size_t bytes) { node->burst.period_bytes += bytes; }
 
 int zn_node_may_block(const zmqnet_node *node)
 {

@@ -27,6 +27,8 @@ struct zn_module {
      * deadline, or UINT64_MAX if it has none. */
     uint64_t (*turn)(void *arg, uint64_t now_us);
     void (*after_flush)(void *arg); /* at the end of each turn */
+    /* After each idle period (burst.h): frees what only load needs. Returns how many bytes. */
+    uint64_t (*shrink)(void *arg);
     /* May refuse a new peers file, unless that is forced. Returns 0, or the code of `diag`. */
     int (*check_file)(void *arg, const zmqnet_peers *file, struct zmqnet_diag *diag);
     void (*file)(void *arg); /* the peers file or the indices of replicas have changed */
@@ -59,6 +61,9 @@ int zn_node_open_sibling(zmqnet_node **node, zmqnet_node *client, struct zmqnet_
 bool zn_node_has_via(const zmqnet_node *client);
 /* From the last file that listed this replica. */
 struct zn_contact zn_node_own_contact(const zmqnet_node *node);
+
+/* Load that is neither a message nor a call of the node, and keeps it from being idle. */
+void zn_node_add_load(zmqnet_node *node, size_t bytes);
 
 /* The node's module slot. NULL until it is set, which happens before the node runs. */
 const struct zn_module **zn_node_module(zmqnet_node *node);

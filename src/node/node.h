@@ -15,6 +15,7 @@
  *   results.c   completed calls and queries -> receipts and statuses for the user
  *   commands.c  commands of other threads for the loop
  *   queue.c     results and messages that the program takes itself
+ *   burst.c     when to give memory back
  *
  * All fields belong to the loop, except `commands`, the thread, and constant fields.
  */
@@ -30,6 +31,7 @@
 #include "base/log.h"
 #include "config/revoked.h"
 #include "mesh/mesh.h"
+#include "node/burst.h"
 #include "node/commands.h"
 #include "node/module.h"
 #include "node/queue.h"
@@ -136,6 +138,7 @@ struct zmqnet_node {
     const zmqnet_peers *pinned;     /* the replicas of zn_node_pin_peers(); NULL: none */
     bool pinned_due;                /* the mesh does not know them yet */
     struct zn_post post;
+    struct zn_burst burst;
     struct zn_revoked revoked;
     struct {
         zmqnet_status status;

@@ -39,6 +39,26 @@ void zn_raft_evict(struct zn_raft *r)
         zn_raft_log_compact(l, l->base + 1 + (evictable - l->base) / ZN_RAFT_LOG_QUARTERS);
 }
 
+uint64_t zn_raft_shrink(struct zn_raft *r, uint64_t kept_bytes)
+{
+    struct zn_raft_log *l = &r->log;
+    uint64_t last_evictable = zn_raft_min(r->last_applied, l->persisted);
+    uint64_t base = l->base;
+    while (zn_raft_log_bytes(l, base, last_evictable) > kept_bytes)
+        base++;
+    ZN_SOMETIMES(base > l->base, "an idle replica evicts entries");
+
+    if (r->shrunk.snapshot_index != r->snapshot.index) {
+        r->shrunk.snapshot_index = r->snapshot.index;
+        r->shrunk.bytes = 0;
+    }
+    if (base > r->snapshot.index)
+        r->shrunk.bytes += zn_raft_log_bytes(l, zn_raft_max(r->snapshot.index, l->base), base);
+    uint64_t freed_bytes = zn_raft_log_bytes(l, l->base, base);
+    zn_raft_log_compact(l, base);
+    return freed_bytes;
+}
+
 bool zn_raft_reserve_entry(struct zn_raft *r)
 {
     assert(r->role == ZN_RAFT_ROLE_LEADER);

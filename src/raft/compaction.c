@@ -18,6 +18,8 @@ bool zn_raft_is_snapshot_due(const struct zn_raft *r, uint64_t snapshot_index)
         return true;
     uint64_t from = zn_raft_max(snapshot_index, r->log.base);
     uint64_t applied_bytes = zn_raft_log_bytes(&r->log, from, r->last_applied);
+    if (snapshot_index == r->shrunk.snapshot_index)
+        applied_bytes += r->shrunk.bytes;
     return applied_bytes >= r->limits.log_bytes / ZN_RAFT_LOG_QUARTERS;
 }
 

@@ -233,6 +233,12 @@ struct zn_raft {
     uint64_t applying;     /* the number of entries in the outstanding APPLY */
     bool is_apply_covered; /* it is outstanding, but counts as 0: a snapshot has overtaken it */
     bool taking_snapshot;
+    /* Entries after this snapshot that zn_raft_shrink() has evicted. They count towards the next
+     * one all the same: a restart loads them. */
+    struct {
+        uint64_t snapshot_index;
+        uint64_t bytes;
+    } shrunk;
 
     enum zn_raft_role role;
     int leader_slot;      /* the leader, while it is believed alive; or ZN_RAFT_NO_SLOT */

@@ -218,6 +218,10 @@ void zn_raft_sent_from_wal(struct zn_raft *r, uint64_t now_us, uint64_t member_i
  * The action is then repeated at once, so the driver should back off before it reports failure. */
 void zn_raft_snapshot_taken(struct zn_raft *r, const struct zn_raft_snapshot *taken);
 
+/* Evicts the entries that are applied and durable from memory, except for the latest `kept_bytes`.
+ * Returns the bytes evicted. */
+uint64_t zn_raft_shrink(struct zn_raft *r, uint64_t kept_bytes);
+
 /* The driver has not sent the first chunk of a snapshot to this member, and takes one that it can
  * send. The transfer starts over after the next zn_raft_snapshot_taken(). */
 void zn_raft_first_chunk_dropped(struct zn_raft *r, uint64_t member_id);

@@ -10,6 +10,7 @@ struct zn_catchup_read {
     struct zn_job job; /* first */
     bool is_done;      /* until then, all this belongs to the worker */
     int to;
+    uint64_t sent_us;               /* when the follower last got some of the entries */
     struct zn_raft_message message; /* that waits for the entries */
     struct zn_segment segment;
     struct zn_wal_entries wal;
@@ -32,6 +33,15 @@ void zn_catchup_release(struct zmqnet_raft *group)
     for (int slot = 0; slot < group->roster.n; slot++)
         if (group->catchup.reads[slot] && group->catchup.reads[slot]->is_done)
             set_read(group, slot, NULL);
+}
+
+void zn_catchup_shrink(struct zmqnet_raft *group)
+{
+    for (int slot = 0; slot < group->roster.n; slot++) {
+        const struct zn_catchup_read *read = group->catchup.reads[slot];
+        if (read && read->is_done && group->now_us >= read->sent_us + ZN_IDLE_PERIOD_US)
+            set_read(group, slot, NULL);
+    }
 }
 
 static void report_sent(struct zmqnet_raft *group, const struct zn_raft_message *m,
@@ -67,6 +77,7 @@ static void send_entries(struct zmqnet_raft *group, int to, struct zn_raft_messa
     ZN_SOMETIMES(true, "a follower is served from the WAL");
     ZN_SOMETIMES(m.term != zn_group_raft_status(group).term,
                  "the term changes while the WAL is read");
+    group->catchup.reads[to]->sent_us = group->now_us;
     zn_outbox_send_raft(group, &m, NULL);
     report_sent(group, &m, append->entries_n);
     if (append->entries_n == left_n)

@@ -20,5 +20,7 @@ struct zn_catchup {
 void zn_catchup_send(struct zmqnet_raft *group, const struct zn_raft_message *m);
 /* Frees the entries that were read. */
 void zn_catchup_release(struct zmqnet_raft *group);
+/* The same for followers that have stopped taking them. */
+void zn_catchup_shrink(struct zmqnet_raft *group);
 
 #endif

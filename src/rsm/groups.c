@@ -124,6 +124,28 @@ static void on_flushed(void *arg)
         zn_wal_ring_end_batch(ring);
 }
 
+static uint64_t on_shrink(void *arg)
+{
+    const struct zn_groups *groups = arg;
+    uint64_t freed_bytes = 0;
+    for (int i = 0; i < groups->n; i++) {
+        struct zmqnet_raft *group = groups->all[i];
+        if (group->is_detached || !zn_group_is_running(group))
+            continue;
+        size_t logs_n = (size_t)groups->n;
+        size_t log_bytes = ZN_IDLE_LOG_BYTES / logs_n;
+        size_t buffer_bytes = ZN_IDLE_WAL_BUFFER_BYTES / logs_n;
+        if (ZN_BUGGIFY(EARLY_EVICTION)) {
+            log_bytes = 0;
+            buffer_bytes = 0;
+        }
+        freed_bytes += zn_raft_shrink(group->raft, log_bytes);
+        freed_bytes += zn_wal_writer_shrink(&group->wal_writer, buffer_bytes);
+        zn_catchup_shrink(group);
+    }
+    return freed_bytes;
+}
+
 static size_t on_status(void *arg, struct zmqnet_raft_status *logs,
                         const struct zmqnet_peer_status *peers, size_t peers_n)
 {
@@ -266,6 +288,7 @@ static int open_module(zmqnet_node *node, zmqnet_handler on_request)
         .file = on_file,
         .turn = on_turn,
         .after_flush = on_flushed,
+        .shrink = on_shrink,
         .status = on_status,
         .end = on_end,
         .drain = on_drain,

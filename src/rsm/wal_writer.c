@@ -157,6 +157,9 @@ static void finish_write(struct zmqnet_raft *group)
     uint64_t took_us = zn_clock_us() - writer->record_us;
     zn_status_record_sync(group, took_us);
     zn_admission_time_write(&group->intake.queue, writer->record.bytes.n, took_us);
+    /* A single block is mostly padding. */
+    if (writer->record.bytes.n > ZN_BLOCK_BYTES)
+        zn_node_add_load(group->node, writer->record.bytes.n);
     zn_wal_written(&group->wal, &writer->record);
     writer->record.bytes.n = 0;
     if (!zn_group_is_stopped(group))
@@ -170,6 +173,16 @@ void zn_wal_writer_poll(struct zmqnet_raft *group)
         report_if_too_slow(group);
     else if (group->wal_writer.state == ZN_WRITER_COMPLETED)
         finish_write(group);
+}
+
+size_t zn_wal_writer_shrink(struct zn_wal_writer *writer, size_t kept_bytes)
+{
+    size_t capacity = writer->record.bytes.max;
+    if (writer->record.bytes.n > 0 || capacity <= kept_bytes)
+        return 0;
+    assert(writer->state == ZN_WRITER_IDLE);
+    zn_bytes_free(&writer->record.bytes);
+    return capacity;
 }
 
 void zn_wal_writer_close(struct zmqnet_raft *group)

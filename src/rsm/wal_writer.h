@@ -39,6 +39,8 @@ void zn_wal_writer_start(struct zmqnet_raft *group);
 void zn_wal_writer_completed(struct zmqnet_raft *group, int result);
 /* In each turn: tells Raft what is durable. */
 void zn_wal_writer_poll(struct zmqnet_raft *group);
+/* Frees the buffer for records if it is empty, and larger than this. Returns the bytes freed. */
+size_t zn_wal_writer_shrink(struct zn_wal_writer *writer, size_t kept_bytes);
 void zn_wal_writer_close(struct zmqnet_raft *group);
 
 #endif

@@ -178,6 +178,7 @@ void zn_conn_close(struct zn_transport *t, struct zn_conn *c)
     zn_socket_close(c->fd);
     zn_timer_clear(&t->timers, &c->timer);
     zn_curve_end(&c->curve);
+    t->load_bytes += c->charged;
     free(c->held);
     free(c->envelopes.ring);
     zn_chunks_free(&c->chunks);

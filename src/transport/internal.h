@@ -43,6 +43,7 @@ struct zn_transport {
     uint32_t roles[ZN_ROLES];             /* how many connections have each role */
     struct zn_list free, unauthenticated; /* the latter oldest first */
     uint32_t *dirty, dirty_n;             /* slots with something to send */
+    uint64_t load_bytes;                  /* for zn_transport_take_load() */
     size_t client_bytes;                  /* memory of all connections but those of replicas */
     struct zn_hash quota_hash;
     struct zn_quotas clients; /* connections of clients */

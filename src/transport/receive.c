@@ -212,6 +212,7 @@ static size_t receive(struct zn_transport *t, struct zn_conn *c, uint8_t *at, si
     ssize_t n = zn_socket_recv(c->fd, at, capacity);
     if (n > 0) {
         t->last_read = c->number;
+        t->load_bytes += (size_t)n;
         *left -= (size_t)n;
         return (size_t)n;
     }

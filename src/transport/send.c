@@ -117,6 +117,7 @@ bool zn_transport_send(struct zn_transport *t, zn_return_address to, const struc
     /* This PONG promises a draining peer that no request follows, so it must not overtake any. */
     bool last = msg->kind == ZN_PONG && msg->closing;
     uint8_t *out;
+    t->load_bytes += zn_blob_bytes(msg->body);
     if (c && c->is_link && (last || zn_blob_bytes(msg->body) > ZN_LONG_BYTES))
         return enqueue(t, c, msg);
     if (!zn_transport_reserve(t, to, zn_wire_size_max(msg), &out))

@@ -265,3 +265,10 @@ void zn_transport_flush(struct zn_transport *t)
 }
 
 uint64_t zn_transport_next_us(const struct zn_transport *t) { return zn_heap_next_us(&t->timers); }
+
+uint64_t zn_transport_take_load(struct zn_transport *t)
+{
+    uint64_t bytes = t->load_bytes;
+    t->load_bytes = 0;
+    return bytes;
+}

@@ -114,6 +114,8 @@ bool zn_transport_can_post(const struct zn_transport *t, zn_connection to);
 bool zn_transport_is_backlogged(const struct zn_transport *t, zn_connection to);
 /* Are chunks still unsent or unacknowledged? If so, turn() will soon be due again. */
 bool zn_transport_is_sending(struct zn_transport *t);
+/* Bytes since the last call: those received, the bodies sent, and the buffers of closed clients. */
+uint64_t zn_transport_take_load(struct zn_transport *t);
 /* For a PART and a message with body_bytes. Returns 0: *msg is complete, with its whole body; 1:
  * more has to come, and msg->id is known; ZMQNET_ETOOBIG, ZMQNET_EFULL: refuse the message, whose
  * other chunks are skipped; ZMQNET_EPROTO. */

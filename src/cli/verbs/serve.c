@@ -15,11 +15,13 @@
  * Exit 1: the port is taken, too few descriptors, the output is closed or fails to the end.
  * Exit 2: the name does not exist, or another replica runs under this name.
  */
+#include <malloc.h>
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/eventfd.h>
 #include <sys/signalfd.h>
 #include <sys/stat.h>
@@ -415,8 +417,20 @@ static int run(struct server *s, int signal_fd)
     return s->problem.exit;
 }
 
+/* Each HTTP connection has a thread. glibc would spread them over eight arenas for each core of the
+ * machine, and malloc_trim() leaves up to 64 MiB at the top of each but the first. */
+static void limit_arenas(void)
+{
+#ifdef M_ARENA_MAX
+    if (getenv("MALLOC_ARENA_MAX") == NULL)
+        mallopt(M_ARENA_MAX, 3);
+#endif
+}
+
 int zn_cmd_serve(const struct zn_options *o)
 {
+    if (o->http != NULL)
+        limit_arenas();
     static struct server s = {.lock = PTHREAD_MUTEX_INITIALIZER};
     int rc = 0;
     if ((o->replace || o->restore != NULL) && o->data == NULL)

@@ -6,6 +6,7 @@
 #include <malloc.h>
 #include <string.h>
 
+#include "os/memory.h"
 #include "sim/kernel/process.h"
 
 #define BUCKET_BITS 14
@@ -42,6 +43,9 @@ void sim_memory_open(void)
     mallopt(M_TRIM_THRESHOLD, 64 << 20);
 #endif
 }
+
+/* A simulated process is not charged for free pages. */
+void zn_memory_trim(void) {}
 
 static struct block **bucket_of(uintptr_t address)
 {

@@ -136,6 +136,31 @@ TEST(a_crowd_of_callers_keeps_no_other_owner_out)
     drive_close(&d);
 }
 
+TEST(a_silent_client_holds_no_bodies_and_at_last_no_replies)
+{
+    struct driver *d = drive_open(1, 0, (struct zn_mesh_config){0});
+    struct zn_blob *body = drive_blob(100);
+    struct zn_blob *reply = drive_blob(100);
+    for (uint64_t seq = 1; seq <= 3 * ZN_SEARCH_MAX; seq++) {
+        struct zn_msg msg = drive_msg(ZN_SINGLE, ZN_SUBMIT, "");
+        msg.id = (struct zmqnet_id){CLIENTS, seq};
+        msg.body = body;
+        drive_msg_from(d, 5, msg);
+        drive_answer(d, 0, reply);
+        drive_flush(d);
+    }
+    uint32_t reply_refs = reply->refs;
+    assert_true(reply_refs > 3 * ZN_SEARCH_MAX);
+    zn_mesh_shrink(d->m, d->now_us + ZN_ORIGIN_KEEP_US - 1);
+    assert_int_equal(body->refs, 1);
+    assert_int_equal(reply->refs, reply_refs);
+    zn_mesh_shrink(d->m, d->now_us + ZN_ORIGIN_KEEP_US);
+    assert_int_equal(reply->refs, 1);
+    zn_blob_drop(&body);
+    zn_blob_drop(&reply);
+    drive_close(&d);
+}
+
 /* At the coordinator, and at the replicas that hear of the end from the coordinator. */
 TEST(bye_frees_the_slot_of_an_origin)
 {

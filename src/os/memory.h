@@ -1,0 +1,10 @@
+/* SPDX-License-Identifier: MIT */
+#ifndef ZN_OS_MEMORY_H
+#define ZN_OS_MEMORY_H
+
+/* malloc_trim(): returns the free pages of the process's heap to the system, and changes no setting
+ * of the allocator. In a thread of its own, since a large heap takes long. Only a hint, and only
+ * for glibc: musl returns pages in free(). */
+void zn_memory_trim(void);
+
+#endif

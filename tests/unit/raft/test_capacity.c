@@ -1,0 +1,59 @@
+/* SPDX-License-Identifier: MIT */
+/* The log of an idle replica. */
+#include "unit.h"
+
+#include <stdlib.h>
+
+#include "raft/internal.h"
+
+#define ENTRY_BYTES (1u << 20)
+#define ENTRIES_PER_SNAPSHOT (ZN_RAFT_LOG_BYTES_MAX / ZN_RAFT_LOG_QUARTERS / ENTRY_BYTES)
+
+static struct zn_raft *open_raft(void)
+{
+    struct zn_raft *r;
+    assert_int_equal(zn_raft_open(&r, &(struct zn_raft_options){.state.member_id = 1}), 0);
+    return r;
+}
+
+static void apply_entry(struct zn_raft *r)
+{
+    struct zn_raft_command *command = calloc(1, sizeof *command + ENTRY_BYTES);
+    command->refs = 1;
+    command->id = (struct zmqnet_id){1, 1};
+    command->bytes = ENTRY_BYTES;
+    zn_raft_log_append(&r->log, (struct zn_raft_entry){.term = 1, .command = command});
+    zn_raft_command_drop(&command);
+    zn_raft_log_cover(&r->log, r->log.last);
+    r->last_applied = r->log.last;
+}
+
+TEST(only_entries_that_are_applied_and_durable_leave)
+{
+    struct zn_raft *r = open_raft();
+    for (int i = 0; i < 10; i++)
+        apply_entry(r);
+    r->last_applied = 6;
+    r->log.persisted = 8;
+    assert_int_equal(zn_raft_shrink(r, 5 * ENTRY_BYTES / 2) / ENTRY_BYTES, 4);
+    r->last_applied = 10;
+    zn_raft_shrink(r, 0);
+    assert_int_equal(r->log.base, 8);
+    zn_raft_close(&r);
+}
+
+/* Otherwise a trickle of long entries would grow the WAL, and the memory of the next start. */
+TEST(evicted_entries_count_towards_the_next_snapshot)
+{
+    struct zn_raft *r = open_raft();
+    for (int round = 0; round < 2; round++) {
+        for (unsigned i = 0; i < ENTRIES_PER_SNAPSHOT; i++) {
+            assert_false(zn_raft_is_snapshot_due(r, r->snapshot.index));
+            apply_entry(r);
+            zn_raft_shrink(r, 3 * ENTRY_BYTES);
+        }
+        assert_true(zn_raft_is_snapshot_due(r, r->snapshot.index));
+        r->snapshot.index = r->last_applied;
+    }
+    zn_raft_close(&r);
+}
