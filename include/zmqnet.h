@@ -637,7 +637,7 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_peers_update(zmqnet_node *node, const zmqne
                                                   const char *key, bool force,
                                                   struct zmqnet_diag *diag);
 
-/* Start a thread that drives the node. All signals are blocked in this thread.
+/* Start a thread that drives the node. It has the caller's signal mask: see zmqnet_open().
  * Returns 0, ZMQNET_ESTATE (started or stopped already), ZMQNET_ENOFILE, ZMQNET_ESYSTEM.
  * Any thread. Does not block. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_start(zmqnet_node *node);

@@ -164,12 +164,12 @@ struct zmqnet_raft_options {
      * result at every replica: no clock, no random numbers.
      * reply, reply_bytes   may be set, to at most ZMQNET_ENTRY_MAX bytes that stay valid until the
      *                      next callback. For a longer one, the caller gets ZMQNET_EREPLY.
-     * Returns 0, or a code of 1..ZMQNET_CODE_MAX, which the caller gets. So it does
-     * ZMQNET_EREPLY: the entry is applied, but its reply cannot be made. Any other value counts as
-     * 1, except ZMQNET_CANNOT_APPLY: the entry has failed for a reason of this replica, such as a
-     * full disk, and the state is as before it. The reply then says why, as text. The replica
-     * applies nothing more, serves no reads, sends its callers elsewhere and gives up leadership.
-     * It still votes and stores entries. Its next start tries again. */
+     * Returns what the caller gets: 0, a code of 1..ZMQNET_CODE_MAX, or ZMQNET_EREPLY if the
+     * entry is applied, but its reply cannot be made. Any other value counts as 1, except
+     * ZMQNET_CANNOT_APPLY: the entry has failed for a reason of this replica, such as a full disk,
+     * and the state is as before it. The reply then says why, as text. The replica applies nothing
+     * more, serves no reads, sends its callers elsewhere and gives up leadership. It still votes
+     * and stores entries. Its next start tries again. */
     int (*apply)(const struct zmqnet_entry *entry, const void **reply, size_t *reply_bytes,
                  void *arg);
     /* Answer zmqnet_raft_query(), and change nothing. Linearizable: the state includes everything

@@ -323,8 +323,8 @@ export interface ReplicaEvents extends NodeEvents {
 /* ---- calls ---- */
 
 export interface CallOptions {
-    /** Milliseconds, 1 to 300000, including the wait for the call's turn; by default that of the
-     * node. Without either, 6000 from its turn on. */
+    /** Whole milliseconds, 1 to 300000, including the wait for the call's turn; by default that of
+     * the node. Without either, 6000 from its turn on. */
     timeout?: number;
     /** Rejects the call at once, with the signal's reason. If it has had its turn, it may still
      * take effect. */

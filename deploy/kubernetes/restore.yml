@@ -22,6 +22,9 @@ items:
         - name: shell
           image: busybox:1.37
           command: [sleep, "86400"]
+          resources:
+            requests: {cpu: 100m, memory: 64Mi}
+            limits: {memory: 256Mi}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -35,14 +35,6 @@ static void after_fork(void) { zn_mutex_unlock(&reopen_lock); }
 
 static void register_fork_handlers(void) { pthread_atfork(before_fork, after_fork, after_fork); }
 
-/* A number of this process, which a child of fork() does not have. */
-static unsigned this_generation(void)
-{
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
-    pthread_once(&once, register_fork_handlers);
-    return zn_fork_generation();
-}
-
 /* Clients get half of the descriptors and unauthenticated connections a quarter. Replicas and the
  * program itself share the rest. */
 static uint32_t connections_max(uint64_t divisor, uint32_t max)
@@ -256,7 +248,9 @@ static int open_node(zmqnet_node **out, const zmqnet_peers *peers, const struct 
         zn_node_free(&node);
         return rc;
     }
-    atomic_store(&node->opened, this_generation());
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once(&once, register_fork_handlers);
+    atomic_store(&node->opened, zn_fork_generation());
     zn_node_warn_if_open(node);
     *out = node;
     return 0;
@@ -459,7 +453,7 @@ static int loop_open(zmqnet_node *node)
 /* From now on the node belongs to this process, and a child gets nothing of it. */
 static void take_ownership(zmqnet_node *node)
 {
-    atomic_store(&node->owner, this_generation());
+    atomic_store(&node->owner, zn_fork_generation());
     zn_transport_close_on_fork(node->transport);
     if (node->module)
         node->module->close_on_fork(node->module->arg);

@@ -55,7 +55,7 @@ void zn_cond_wait(pthread_cond_t *cond, pthread_mutex_t *mutex) { pthread_cond_w
 
 void zn_cond_wait_for(pthread_cond_t *cond, pthread_mutex_t *mutex, uint64_t duration_us)
 {
-    const struct timespec until = zn_timespec(zn_clock_read_us(CLOCK_MONOTONIC) + duration_us);
+    const struct timespec until = zn_cond_deadline(duration_us);
     pthread_cond_timedwait(cond, mutex, &until);
 }
 

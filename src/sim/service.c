@@ -228,7 +228,7 @@ static void check_duration(const struct sim_host *host, const char *function, ui
 static void stop(struct sim_host *host, uint32_t grace_ms)
 {
     uint64_t begun_us = sim_now_us();
-    if (grace_ms > 0 && host->is_replica) {
+    if (grace_ms > 0 && host->logs[0].raft) {
         zmqnet_raft_transfer_leadership(host->logs[0].raft);
         check_duration(host, "zmqnet_raft_transfer_leadership", begun_us, 500);
     }

@@ -67,7 +67,7 @@ const char *zn_fault_remedy(int error)
     case EACCES:
     case EPERM:
     case EROFS: return "let this user write there";
-    case ENOENT: return "make the directory above it";
+    case ENOENT: return "check the path, and that its disk is mounted";
     case ENOTDIR: return "name a directory";
     case ENOMEM:
     case EAGAIN: return "free some memory, or use save_begin (zmqnet_raft.h)";

@@ -199,7 +199,7 @@ class Kubernetes(Engine):
             case ["exec", name, "--", *command, ">", file]:
                 self._redirect(self.containers[name], command, ">", file)
             case ["exec", name, "--", *command]:
-                done = self.run_in(self.containers[name], *command)
+                done = self.run_in((self.containers | self._shells)[name], *command)
                 assert done.code == 0, done
             case _:
                 raise NotImplementedError(words)

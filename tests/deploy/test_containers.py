@@ -102,7 +102,8 @@ def test_kubernetes():
 @pytest.mark.parametrize("policy", ["OnRootMismatch", "Always"])
 def test_kubernetes_starts_and_restores_as_another_user(policy):
     start, forbid_new_log, _ = commands("Kubernetes")
-    back_up, restore, forbid_again = commands("Restore on Kubernetes")
+    [back_up] = commands("Back up on Kubernetes")
+    copy, restore, forbid_again = commands("Restore on Kubernetes")
     with Kubernetes() as cluster:
         security = cluster.pod["securityContext"]
         security["fsGroupChangePolicy"] = policy
@@ -110,6 +111,7 @@ def test_kubernetes_starts_and_restores_as_another_user(policy):
         security["runAsUser"] += 1
         cluster.follow(forbid_new_log)
         cluster.follow(back_up)
+        cluster.follow(copy)
         cluster.follow(restore)
         for name in cluster.replicas:
             assert list(cluster.claim(name).glob("log/snapshot-*")), "it has begun without the backup"
