@@ -8,6 +8,14 @@
 #include "os/file.h"
 #include "os/fs.h"
 
+#define MEMBER_MARK (S_ISUID | S_ISGID)
+
+enum volume {
+    NO_VOLUME,
+    GROUP_ONLY,
+    WORLD_WRITABLE, /* its root is */
+};
+
 static bool is_mounted_by_root(const struct stat *directory, const struct stat *parent)
 {
     /* The device alone proves nothing: any user can make a subvolume of Btrfs in /tmp. */
@@ -16,7 +24,7 @@ static bool is_mounted_by_root(const struct stat *directory, const struct stat *
 }
 
 /* Walks up from `dir`, whose attributes are `at`. By name, since descriptors may have run out. */
-static bool reaches_root(int dir, struct stat at)
+static enum volume find_root(int dir, struct stat at)
 {
     const gid_t group = at.st_gid;
     char up[PATH_MAX];
@@ -24,33 +32,44 @@ static bool reaches_root(int dir, struct stat at)
         struct stat parent;
         end = stpcpy(end, "../");
         if (!(at.st_mode & S_ISGID) || at.st_gid != group || zn_fs_lstat(dir, up, &parent) != 0)
-            return false;
+            return NO_VOLUME;
         bool group_may_write = at.st_mode & S_IWGRP;
         if (group_may_write && is_mounted_by_root(&at, &parent))
-            return true;
+            return at.st_mode & S_IWOTH ? WORLD_WRITABLE : GROUP_ONLY;
         if (at.st_mode & S_IWOTH)
-            return false;
+            return NO_VOLUME;
         if (group_may_write && zn_file_is_of_root(&at))
-            return true;
+            return GROUP_ONLY;
         at = parent;
     }
-    return false;
+    return NO_VOLUME;
 }
 
-static bool examine(int dir, int fd, struct stat *directory, struct stat *file)
+static enum volume examine(int dir, int fd, struct stat *directory, struct stat *file)
 {
-    if (zn_fs_fstat(dir, directory) != 0 || !reaches_root(dir, *directory))
-        return false;
-    if (zn_fs_fstat(fd, file) != 0 || file->st_gid != directory->st_gid)
-        return false;
+    enum volume volume = zn_fs_fstat(dir, directory) == 0 ? find_root(dir, *directory) : NO_VOLUME;
+    if (volume == NO_VOLUME || zn_fs_fstat(fd, file) != 0 || file->st_gid != directory->st_gid)
+        return NO_VOLUME;
     /* With an ACL, the group's bits are a mask that holds for other users, too. */
-    return zn_fs_is_in_group(file->st_gid) && !(file->st_mode & S_IWOTH) && !zn_fs_has_acl(fd);
+    if (!zn_fs_is_in_group(file->st_gid) || (file->st_mode & S_IWOTH) || zn_fs_has_acl(fd))
+        return NO_VOLUME;
+    return volume;
+}
+
+static bool is_of_member(int dir, int fd, struct stat *file)
+{
+    struct stat directory;
+    enum volume volume = examine(dir, fd, &directory, file);
+    if (volume != WORLD_WRITABLE)
+        return volume == GROUP_ONLY;
+    bool is_marked = fd == dir && (file->st_mode & MEMBER_MARK) == MEMBER_MARK;
+    return is_marked || file->st_uid == zn_fs_user() || zn_file_is_of_root(file);
 }
 
 bool zn_volume_has(int dir, int fd)
 {
-    struct stat directory, file;
-    return examine(dir, fd, &directory, &file);
+    struct stat file;
+    return is_of_member(dir, fd, &file);
 }
 
 bool zn_volume_has_path(const char *path, int fd)
@@ -61,9 +80,9 @@ bool zn_volume_has_path(const char *path, int fd)
         return false;
     *slash = '\0';
     int dir = zn_fs_open(AT_FDCWD, resolved, O_PATH | O_DIRECTORY);
-    struct stat directory, file, named;
+    struct stat file, named;
     bool is_found =
-        dir >= 0 && examine(dir, fd, &directory, &file) && zn_fs_lstat(dir, slash + 1, &named) == 0;
+        dir >= 0 && is_of_member(dir, fd, &file) && zn_fs_lstat(dir, slash + 1, &named) == 0;
     zn_fs_close(&dir);
     /* The path may lead elsewhere than when the file was opened. */
     return is_found && named.st_dev == file.st_dev && named.st_ino == file.st_ino;
@@ -73,7 +92,10 @@ void zn_volume_share(int dir, int fd, mode_t rights)
 {
     struct stat directory, file;
     assert((rights & S_IRWXG) == rights);
-    if (examine(dir, fd, &directory, &file) && (fd == dir || (directory.st_mode & S_IWGRP)))
+    enum volume volume = examine(dir, fd, &directory, &file);
+    if (volume == WORLD_WRITABLE && fd == dir && file.st_uid == zn_fs_user())
+        rights |= MEMBER_MARK;
+    if (volume != NO_VOLUME && (fd == dir || (directory.st_mode & S_IWGRP)))
         (void)zn_fs_fchmod(fd, (file.st_mode & 07777) | rights);
 }
 

@@ -11,6 +11,10 @@
  * The group can write the root, and the administrator has put it there: it is root's, or is mounted
  * in a directory that only root can change. So no user can make others trust a directory.
  *
+ * Below a root that everybody can write, the files of outsiders inherit the group, too. There a
+ * member marks its directories with the setuid bit, which means nothing else for them. Only chmod()
+ * sets it, and that clears the setgid bit for an outsider. Other files of other users are not trusted.
+ *
  * Any thread; may block. What cannot be examined is in no volume.
  */
 #ifndef ZN_OS_VOLUME_H

@@ -111,6 +111,8 @@ def test_kubernetes_starts_and_restores_as_another_user(policy):
         security["runAsUser"] += 1
         cluster.follow(forbid_new_log)
         cluster.follow(back_up)
+        shells = cluster.files / "restore.yml"
+        shells.write_text(re.sub(r"runAsUser: \d+", f"runAsUser: {security['runAsUser']}", shells.read_text()))
         cluster.follow(copy)
         cluster.follow(restore)
         for name in cluster.replicas:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Volumes that belong to a group (src/os/volume.h). tests/deploy has those that are mount points."""
+"""Volumes that belong to a group (src/os/volume.h)."""
 
 import os
 import shutil
@@ -10,6 +10,7 @@ import pytest
 
 from support import env, proc
 from support.log import Log
+from support.wait import wait_until
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can run as other users")
 
@@ -32,6 +33,7 @@ class Pod(Log):
     def __init__(self):
         super().__init__(1)
         self.dir.chmod(0o755)
+        self.prefix = []
         for file in env.ZMQNET, *(env.BUILD / "src").glob("libzmqnet*.so.?"):  # others may not reach the build
             shutil.copy(file, self.dir)
         self.volume = self.dir / "volume"
@@ -41,7 +43,7 @@ class Pod(Log):
         give(self.volume, 0, GROUP, 0o2775)
 
     def command(self, user, *args):
-        return ["setpriv", f"--reuid={user}", f"--regid={user}", f"--groups={GROUP}", "--pdeathsig=keep",
+        return [*self.prefix, "setpriv", f"--reuid={user}", f"--regid={user}", f"--groups={GROUP}", "--pdeathsig=keep",
                 "env", f"LD_LIBRARY_PATH={self.dir}", self.dir / "zmqnet", "-p", self.path, *args]
 
     def works(self, user, *args):
@@ -112,6 +114,29 @@ def test_a_backup_that_outsiders_can_change_is_refused():
         assert "chmod go-w" in pod.refusal(FIRST, "--restore", pod.volume / "link")
         (pod.dir / "outside").rename(pod.backup)
         pod.works(FIRST, "--restore", pod.backup)
+
+
+@pytest.mark.needs("mounts")
+def test_outsiders_plant_nothing_in_a_mount_point_that_everybody_can_write():
+    """What they make there has the group, too."""
+    with Pod() as pod:
+        mounted = f"mount -t tmpfs -o mode=2777,gid={GROUP} none {pod.volume} && echo mounted && exec cat"
+        holder = pod.spawn("unshare", "-m", "sh", "-c", mounted)
+        wait_until(lambda: holder.out.matching("mounted"), 10, "the mount")
+        pod.prefix = ["nsenter", "-t", holder.pid, "-m"]
+        pod.works(FIRST)
+        pod.works(SECOND)
+
+        planted = pod.volume / "planted"
+        plant = f"umask 007; mkdir {planted}-1 {planted}-2; chmod 6770 {planted}-2; cat <&3 > {planted}"
+        outsider = f"setpriv --reuid=7777 --regid=7777 --clear-groups sh -ec '{plant}' 3< {pod.backup}"
+        assert proc.run(*pod.prefix, "sh", "-c", outsider).code == 0
+        for pod.data in f"{planted}-1", f"{planted}-2":
+            assert "belongs to another user" in pod.refusal(SECOND)
+        pod.data = pod.volume / "restored"
+        assert "belongs to another user" in pod.refusal(SECOND, "--restore", planted)
+        assert proc.run(*pod.prefix, "chmod", "g+w", pod.backup).code == 0  # as the kubelet does
+        pod.works(SECOND, "--restore", pod.backup)
 
 
 def test_root_does_not_trust_the_volume_of_another_group():
