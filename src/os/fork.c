@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <pthread.h>
+#include <signal.h>
 #include <stdatomic.h>
 #include <stddef.h>
 #include <stdlib.h>
@@ -14,7 +15,6 @@
 #include <unistd.h>
 
 #include "base/limits.h"
-#include "os/signals.h"
 
 #define WORD_BITS 32
 
@@ -23,7 +23,7 @@ static _Atomic uint32_t flags[ZN_FDS_MAX / WORD_BITS];
 static atomic_int flags_end; /* no descriptor from here on has had the flag */
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* also held during fork() */
-static sigset_t mask_of_holder;
+static _Thread_local volatile sig_atomic_t lock_depth;
 static struct zn_clofork_port *ports;
 static atomic_int delays_n; /* grows only under the lock */
 
@@ -34,21 +34,20 @@ unsigned zn_fork_generation(void) { return atomic_load(&generation); }
 
 /* ---- excluding fork() ---- */
 
-/* Without signals, since a handler that forks would wait for its own thread. */
+/* Reentrant, since a signal handler that forks would wait for its own thread. Its child may keep a
+ * descriptor that is just being opened or closed. */
 void zn_fork_lock(void)
 {
-    sigset_t before;
-    zn_signals_block_all(&before);
-    pthread_mutex_lock(&lock);
-    mask_of_holder = before;
+    if (lock_depth++ == 0)
+        pthread_mutex_lock(&lock);
 }
 
 void zn_fork_unlock(void)
 {
     int error = errno;
-    const sigset_t before = mask_of_holder;
-    pthread_mutex_unlock(&lock);
-    zn_signals_set_mask(&before);
+    if (lock_depth == 1)
+        pthread_mutex_unlock(&lock);
+    lock_depth--;
     errno = error;
 }
 

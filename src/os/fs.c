@@ -57,10 +57,11 @@ ssize_t zn_fs_pread(int fd, void *data, size_t bytes, uint64_t offset)
 
 ssize_t zn_fs_pwrite(int fd, const void *data, size_t bytes, uint64_t offset)
 {
-    bool was_blocked = zn_signals_block_xfsz();
-    ssize_t n = pwrite(fd, data, bytes, (off_t)offset);
-    zn_signals_discard_xfsz(was_blocked);
-    return n;
+    if (zn_signals_would_raise_xfsz(offset)) {
+        errno = EFBIG;
+        return -1;
+    }
+    return pwrite(fd, data, bytes, (off_t)offset);
 }
 
 int zn_fs_fsync(int fd)
@@ -85,10 +86,13 @@ int zn_fs_syncfs(int fd) { return syncfs(fd); }
 
 int zn_fs_ftruncate(int fd, uint64_t bytes)
 {
-    bool was_blocked = zn_signals_block_xfsz();
-    int rc = ftruncate(fd, (off_t)bytes);
-    zn_signals_discard_xfsz(was_blocked);
-    return rc;
+    struct stat file;
+    if (bytes > 0 && zn_signals_would_raise_xfsz(bytes - 1) && fstat(fd, &file) == 0 &&
+        bytes > (uint64_t)file.st_size) {
+        errno = EFBIG;
+        return -1;
+    }
+    return ftruncate(fd, (off_t)bytes);
 }
 
 int zn_fs_fstat(int fd, struct stat *attributes) { return fstat(fd, attributes); }

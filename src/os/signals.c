@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "os/signals.h"
 
-#include <errno.h>
 #include <stddef.h>
-#include <time.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 static void remove_crash_signals(sigset_t *set)
@@ -35,31 +34,11 @@ void zn_signals_block_all(sigset_t *before)
     pthread_sigmask(SIG_SETMASK, &all, before);
 }
 
-static sigset_t only_xfsz(void)
+bool zn_signals_would_raise_xfsz(uint64_t offset)
 {
-    sigset_t set;
-    sigemptyset(&set);
-    sigaddset(&set, SIGXFSZ);
-    return set;
-}
-
-bool zn_signals_block_xfsz(void)
-{
-    const sigset_t xfsz = only_xfsz();
-    sigset_t before;
-    pthread_sigmask(SIG_BLOCK, &xfsz, &before);
-    return sigismember(&before, SIGXFSZ) == 1;
-}
-
-void zn_signals_discard_xfsz(bool was_blocked)
-{
-    if (was_blocked)
-        return;
-    const sigset_t xfsz = only_xfsz();
-    int error = errno;
-    sigtimedwait(&xfsz, NULL, &(const struct timespec){0});
-    pthread_sigmask(SIG_UNBLOCK, &xfsz, NULL);
-    errno = error;
+    struct rlimit limit;
+    return getrlimit(RLIMIT_FSIZE, &limit) == 0 && limit.rlim_cur != RLIM_INFINITY &&
+           offset >= limit.rlim_cur;
 }
 
 static pid_t disarmed_pid;

@@ -68,15 +68,6 @@ struct zn_uring *zn_uring_open(unsigned writes_max)
 
 int zn_uring_fd(const struct zn_uring *r) { return r->completed_fd; }
 
-/* The kernel checks RLIMIT_FSIZE in the submitting thread. */
-static int submit(struct zn_uring *r)
-{
-    bool was_blocked = zn_signals_block_xfsz();
-    int n = io_uring_submit(&r->uring);
-    zn_signals_discard_xfsz(was_blocked);
-    return n;
-}
-
 bool zn_uring_write(struct zn_uring *r, int fd, const void *data, size_t bytes, uint64_t offset,
                     void *tag)
 {
@@ -86,8 +77,10 @@ bool zn_uring_write(struct zn_uring *r, int fd, const void *data, size_t bytes, 
     assert(sqe); /* at most writes_max are in flight */
     io_uring_prep_write(sqe, fd, data, (unsigned)bytes, offset);
     io_uring_sqe_set_data(sqe, tag);
+    if (zn_signals_would_raise_xfsz(offset))
+        io_uring_sqe_set_flags(sqe, IOSQE_ASYNC); /* fail in a thread that takes no signals */
     /* If others are in flight, their completion leads to zn_uring_take(), which submits again. */
-    if (submit(r) <= 0 && r->in_flight == 0)
+    if (io_uring_submit(&r->uring) <= 0 && r->in_flight == 0)
         return false;
     r->in_flight++;
     return true;
@@ -97,7 +90,7 @@ void *zn_uring_take(struct zn_uring *r, int *result)
 {
     struct io_uring_cqe *cqe;
     if (io_uring_sq_ready(&r->uring) > 0)
-        submit(r);
+        io_uring_submit(&r->uring);
     if (io_uring_peek_cqe(&r->uring, &cqe) != 0)
         return NULL;
     if (io_uring_cq_ready(&r->uring) < r->in_flight)
@@ -115,9 +108,7 @@ void *zn_uring_take(struct zn_uring *r, int *result)
 void zn_uring_wait(struct zn_uring *r)
 {
     while (io_uring_cq_ready(&r->uring) < r->in_flight) {
-        bool was_blocked = zn_signals_block_xfsz();
         int rc = io_uring_submit_and_wait(&r->uring, r->in_flight);
-        zn_signals_discard_xfsz(was_blocked);
         assert(rc >= 0 || rc == -EINTR || rc == -EAGAIN || rc == -ENOMEM);
     }
 }

@@ -61,6 +61,16 @@ def test_no_thread_blocks_the_signals_of_a_crash():
         wait_until(lambda: not any(blockers()), 10, "no thread that blocks them")
 
 
+def test_connections_and_writes_change_no_mask():
+    """A thread that does so takes the signal for which Linux has just woken the main thread. A user would have seen a
+    program that stays in pause() or Event.wait() after SIGTERM."""
+    with guest("plain") as (mesh, proc, _):
+        for _ in range(30):
+            succeed(mesh, "send", "--ordered", "entry")
+        wait_until(lambda: len(proc.out.matching("^mask apply")) > 30, 10, "the lines of all entries")
+        assert 0 < len(proc.out.matching("^sigmask")) < 30  # for the start of each thread
+
+
 def test_a_handler_may_interrupt_the_threads():
     with guest("plain") as (mesh, proc, _):
         for n in range(5):

@@ -5,7 +5,7 @@ import errno
 
 import pytest
 
-from support import build, env
+from support import build, env, proc
 from support.smoke import smoke
 
 # The same numbers on x86 and Arm.
@@ -24,6 +24,14 @@ def test_only_the_calls_of_linux_4_18():
 @pytest.mark.slow
 def test_sandbox_forbids(call):
     smoke(build.program("refuse.c"), CALLS[call], CALLS[call], errno.EPERM, env.ZMQNET)
+
+
+@pytest.mark.parametrize("call", ["io_uring_setup", "io_uring_enter"])
+@pytest.mark.slow
+def test_a_node_that_the_program_drives_needs_no_ring(call):
+    done = proc.run(build.program("refuse.c"), CALLS[call], CALLS[call], errno.EPERM,
+                    env.BUILD / "tests/test_contracts", "another_thread_goes_on_driving", seconds=50)
+    assert done.code == 0 and "PASSED  ] 1 test" in done.err, done
 
 
 @pytest.mark.parametrize("variables", [["WITHOUT_WRITE=1"], []], ids=["5.4", "5.6"])

@@ -4,7 +4,8 @@
  *
  * Options: save_begin, apply_in_loop, daemon (it forks between the opening and the start).
  * It starts the node with SIGUSR1 and SIGBUS blocked, and leaves SIGUSR2 to the library's threads.
- * Each callback prints its mask. For each byte of input, a child prints what is wrong with it.
+ * Each callback prints its mask, and each change of a mask a line. For each byte of input, a child
+ * prints what is wrong with it.
  */
 #define _GNU_SOURCE
 #include <fcntl.h>
@@ -12,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -24,6 +26,14 @@ static zmqnet_raft *raft;
 static zmqnet_http *http;
 static int microhttpd_fd;
 static char state[3 << 20];
+
+/* Takes the place of the function of libc. */
+int pthread_sigmask(int how, const sigset_t *mask, sigset_t *before)
+{
+    if (mask)
+        (void)!write(STDOUT_FILENO, "sigmask\n", 8);
+    return (int)syscall(SYS_rt_sigprocmask, how, mask, before, NSIG / 8);
+}
 
 static void print_mask(const char *callback)
 {

@@ -17,7 +17,7 @@ def start(mesh, *names, restore=()):
     """Start replicas, with a data directory each. A replica may reach its limit of the size of files. restore: [the file of a
     backup]."""
     for name in names:
-        mesh.adopt(name, mesh.spawn_at(name, env.BUILD / "kv-replica",
+        mesh.adopt(name, mesh.spawn_at(name, "env", "--ignore-signal=XFSZ", env.BUILD / "kv-replica",
                                        mesh.path_of(name), name, mesh.dir / name, *restore))
     for name in names:
         mesh.wait_ready(name)

@@ -114,3 +114,11 @@ TEST(a_port_covers_the_listener_and_what_it_has_accepted)
     close(caller);
     close(listener);
 }
+
+/* As a signal handler does that has interrupted the holder. */
+TEST(the_holder_of_the_lock_may_fork)
+{
+    zn_fork_lock();
+    assert_int_equal(count_in_child(), count_open());
+    zn_fork_unlock();
+}
