@@ -33,7 +33,18 @@ static void before_fork(void) { zn_mutex_lock(&reopen_lock); }
 
 static void after_fork(void) { zn_mutex_unlock(&reopen_lock); }
 
-static void register_fork_handlers(void) { pthread_atfork(before_fork, after_fork, after_fork); }
+/* A child never returns from the callback that has forked it, so it is in none. */
+static void after_fork_in_child(void)
+{
+    zn_this_thread.node = NULL;
+    zn_this_thread.log = NULL;
+    after_fork();
+}
+
+static void register_fork_handlers(void)
+{
+    pthread_atfork(before_fork, after_fork, after_fork_in_child);
+}
 
 /* Clients get half of the descriptors and unauthenticated connections a quarter. Replicas and the
  * program itself share the rest. */

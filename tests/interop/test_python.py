@@ -441,6 +441,68 @@ with replica(state=Sum()) as alpha:
 assert outcomes == {True, "EDEADLK"}, outcomes""")
 
 
+def test_a_finalizer_at_exit_waits_for_no_frozen_thread():
+    proc = alone("""
+class Lease:
+    def __init__(self, *calls):
+        self.calls, self.write = calls, os.write
+    def __del__(self):
+        for call in self.calls:
+            try:
+                call()
+            except Exception:
+                pass
+        self.write(1, b"released\\n")
+alpha = replica(state=Sum())
+alpha.start()
+lease = Lease(client.status, alpha.log_status, alpha.stop)
+asked, taken = threading.Event(), threading.Event()
+steps = [asked.wait, zmqnet._threads.lock.acquire, taken.set, threading.Event().wait]
+threading.Thread(target=eval, args=("[step() for step in steps]", {"steps": steps}), daemon=True).start()
+import atexit
+atexit._run_exitfuncs()
+asked.set(), taken.wait()""")
+    wait_until(lambda: proc.out.matching("released"), 10, "the finalizer")
+
+
+def test_an_interrupted_call_leaks_no_lock():
+    """Before Python 3.10, a signal handler that raises can skip the end of a `with` (bpo-29988)."""
+    alone("""
+def interrupted(*_):
+    del client._calls._submit
+    zmqnet._threads.lock.acquire()
+    raise TimeoutError
+client._calls._submit = interrupted
+assert isinstance(raised(client.status), TimeoutError)
+client.status()""")
+
+
+def test_a_job_that_a_callback_forks_is_an_ordinary_process():
+    alone("""
+import multiprocessing
+jobs = queue.Queue()
+def job():
+    client.append("1")
+    def outlive_main():
+        threading.main_thread().join()
+        open(f"done-{os.getpid()}", "w").close()
+    threading.Thread(target=outlive_main).start()
+def start_job(_):
+    threading.current_thread()  # as `logging` does
+    process = multiprocessing.get_context("fork").Process(target=job)
+    process.start()
+    jobs.put(process)
+def check_job():
+    process = jobs.get()
+    process.join()
+    assert process.exitcode == 0 and os.path.exists(f"done-{process.pid}")
+with replica(state=Sum(), on_leadership=lambda term: term and start_job(term)) as alpha:
+    check_job()
+    alpha.handler(start_job)
+    alpha.send("")
+    check_job()""")
+
+
 def test_a_finalizer_may_call_in_any_thread():
     """A callback of the collector runs where finalizers do: here at nearly every allocation."""
     alone("""
@@ -573,6 +635,28 @@ with replica(state=Polled()) as alpha:
     assert client.reload("alpha").name == "alpha" and alpha.read_local(gevent.get_hub) is gevent.get_hub()
     assert gevent.get_hub().threadpool.apply(client.read, [""]).ok
 replica().start()  # and the exit stops it""", beginning)
+
+
+@pytest.mark.parametrize("patch", ["patch_ssl()", "patch_all(thread=False, select=False)"])
+def test_gevent_without_its_threads_leaves_the_callbacks_alone(patch):
+    """Some libraries patch like this, in programs that never run the hub."""
+    alone(f"""
+import gevent.monkey
+gevent.monkey.{patch}
+leads = threading.Event()
+with replica(state=Sum(), on_leadership=lambda _: leads.set()):
+    leads.wait()
+    client.append("1")""")
+
+
+def test_gevent_says_that_its_hub_does_not_run():
+    under_gevent("""
+zmqnet._threads.REPOST_SECONDS = 0.01
+readable, writable = os.pipe()
+with replica(state=Sum()):
+    os.dup2(writable, 2)
+    zmqnet._threads.Thread(lambda: raised(client.append, "no number"), may_wait=True)
+    assert b"hub of gevent" in os.read(readable, 1000)""")
 
 
 def test_gevent_ends_waits():

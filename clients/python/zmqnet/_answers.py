@@ -10,7 +10,7 @@ import typing
 
 from . import _library as lib
 from ._handle import Handle
-from ._threads import lock, pass_on_exit
+from ._threads import locked, pass_on_exit
 from .results import Refused, failure, refusal_of, to_bytes
 
 logger = logging.getLogger("zmqnet")
@@ -60,7 +60,7 @@ class Answer:
 
     def _send(self, code: int, reply: bytes) -> int:
         """After the end the sender has its outcome already, and the answer is dropped."""
-        with lock:
+        with locked():
             if self._handle.why_closed:
                 return 0
             status: int = self._function(self._target, self._token, code, reply, len(reply))

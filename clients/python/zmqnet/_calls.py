@@ -32,7 +32,7 @@ import typing
 from . import _library as lib
 from . import _threads as threads
 from ._handle import Handle
-from ._threads import Mailbox, lock
+from ._threads import Mailbox, locked
 from .results import (
     Delivery,
     Error,
@@ -196,6 +196,8 @@ class Calls:
                 call.progress(news)
         finally:  # also after Ctrl-C, or in a greenlet that is killed
             call.is_given_up = True
+            if threads.holds_lock():  # before Python 3.10, Ctrl-C can skip the end of a `with`
+                threads.lock.release()
         result, exception = news
         if exception:
             raise exception
@@ -225,7 +227,7 @@ class Calls:
 
     def _submit(self, call: Call, loop: Loop | None, is_of_handler: bool) -> None:
         finished: Finished = []
-        with lock:
+        with locked():
             if self._handle.why_closed:
                 raise call.failure(lib.ECLOSED, self._handle.why_closed)
             if not loop:
@@ -309,7 +311,7 @@ class Calls:
     def _restart_paused(self) -> None:
         threads.sleep(PAUSE_SECONDS)
         finished: Finished = []
-        with lock:
+        with locked():
             paused, self._paused = self._paused, []
             for call in paused:
                 self._remove(call)
@@ -323,7 +325,7 @@ class Calls:
     def _expire(self, lane: Lane, number: int) -> float | None:
         """Fails an overdue call that the library would not. Returns the seconds until that may be
         so; None: never."""
-        with lock:
+        with locked():
             if call := lane.waiting.get(number):
                 if not call.timeout_ms:  # it waits for as long as those before it are answered
                     call.deadline = max(call.deadline, lane.moved_at + DEFAULT_SECONDS)
@@ -373,7 +375,7 @@ class Calls:
 
     def _drive(self, loop: Loop, items: ctypes.Array[ctypes.c_char]) -> None:
         node = self._handle.node
-        with lock:
+        with locked():
             if self._handle.why_closed or not self._driver or lib.quick.process(node) != 0:
                 return
             n = ITEMS_MAX
@@ -391,7 +393,7 @@ class Calls:
 
     def _finish(self, outcomes: list[tuple[int, Outcome]], here: Loop | None = None) -> None:
         finished: Finished = []
-        with lock:
+        with locked():
             for number, outcome in outcomes:
                 call, error = self._open.get(number), outcome[1]
                 if not call or (isinstance(error, Error) and self._pause(call, error.status)):
@@ -406,7 +408,7 @@ class Calls:
     def abandon(self) -> None:
         """End the calls that are left after the node has stopped."""
         finished: Finished = []
-        with lock:
+        with locked():
             self._dismiss_driver()
             while self._open:
                 _, call = self._open.popitem()
@@ -441,7 +443,7 @@ class Calls:
         self._finish([(number, outcome)])
 
     def _run_reader(self, number: int) -> Outcome:
-        with lock:  # either this gets the reader, or _expire() does
+        with locked():  # either this gets the reader, or _expire() does
             call = self._open.get(number)
             if not call or not call.reader or not call.is_wanted():
                 return None, failure(lib.EFULL, READ_EXPIRED)

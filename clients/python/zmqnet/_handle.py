@@ -11,7 +11,7 @@ import os
 import typing
 
 from . import _library as lib
-from ._threads import Dispatcher, Thread, lock
+from ._threads import Dispatcher, Thread, locked
 from .results import Error, check
 
 
@@ -62,7 +62,7 @@ class Handle:
             for raft in self.rafts.values():
                 lib.blocking.raft_transfer_leadership(raft)
             lib.blocking.stop(self.node, grace_ms)
-        with lock:
+        with locked():
             self.why_closed = self.why_closed or "it is closed"
         if self.node:
             lib.blocking.stop(self.node, 0)

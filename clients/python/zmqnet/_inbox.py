@@ -15,7 +15,7 @@ from . import _library as lib
 from ._answers import Answer, logger
 from ._calls import in_handler, schedule
 from ._handle import Handle
-from ._threads import Dispatcher, Mailbox, lock, pass_on_exit
+from ._threads import Dispatcher, Mailbox, locked, pass_on_exit
 from .results import Body, check, id_text
 
 ITEMS_MAX = 16
@@ -51,7 +51,7 @@ class Backlog:
     def add(self, body_bytes: int, wait: bool) -> bool:
         """False: there is no room."""
         while True:
-            with lock:
+            with locked():
                 if not self._is_closed and self._bytes < BACKLOG_BYTES_MAX:
                     self._bytes += BACKLOG_ITEM_BYTES + body_bytes
                     return True
@@ -61,12 +61,12 @@ class Backlog:
             changed.get()
 
     def remove(self, body_bytes: int) -> None:
-        with lock:
+        with locked():
             self._bytes -= BACKLOG_ITEM_BYTES + body_bytes
             self._wake_all()
 
     def close(self) -> None:
-        with lock:
+        with locked():
             self._is_closed = True
             self._wake_all()
 

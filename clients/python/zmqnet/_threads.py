@@ -13,6 +13,7 @@ import importlib
 import os
 import queue
 import sys
+import threading
 import typing
 
 from . import _library as lib
@@ -35,7 +36,19 @@ holds_lock = lock._is_owned
 
 IDLE_SECONDS = 3600.0
 REPOST_SECONDS = 1.0
+REPOSTS_UNTIL_WARNING = 3
+HUB_IS_BLOCKED = (
+    b"zmqnet: a callback waits for the hub of gevent: the thread that has started the replica "
+    b"has to yield, as in gevent.wait() or time.sleep()\n"
+)
 INTERRUPTED = "a finalizer or a signal handler has interrupted zmqnet, and cannot make a call now"
+
+
+def locked() -> typing.Any:
+    """The lock, for `with`. An interpreter that exits freezes other threads, even its holder."""
+    if sys.is_finalizing() and not holds_lock():
+        lock._at_fork_reinit()
+    return lock
 
 
 # ---- who runs ----
@@ -70,8 +83,13 @@ def role() -> Role | None:
         return found.role
     if lib.quick.in_callback():
         return CALLBACK
-    with lock:
+    with locked():
         return running.get(get_ident())
+
+
+def are_threads_greenlets() -> bool:
+    monkey = sys.modules.get("gevent.monkey")
+    return bool(monkey and monkey.is_module_patched("threading"))
 
 
 def gevent_hub() -> typing.Any:
@@ -130,7 +148,7 @@ class Thread(Role):
         super().__init__(may_wait)
         self.is_alive = True
         self._joiners: list[Mailbox] = []
-        with lock:  # so it has its role before any finalizer can ask
+        with locked():  # so it has its role before any finalizer can ask
             running[start_new_thread(self._run, (function,))] = self
 
     def _run(self, function: typing.Callable[[], object]) -> None:
@@ -140,7 +158,7 @@ class Thread(Role):
             self.is_alive = False
             for joiner in self._joiners:
                 joiner.put(None)
-            with lock:
+            with locked():
                 running.pop(get_ident(), None)
 
     def join(self) -> None:
@@ -158,6 +176,10 @@ def after_fork() -> None:
         thread.is_alive = False
     running.clear()
     stand_ins.clear()
+    # Before 3.11.8, Python cannot exit from a thread that `threading` has not started (gh-102512).
+    private: typing.Any = threading
+    if isinstance(threading.main_thread(), private._DummyThread) and not are_threads_greenlets():
+        private._main_thread = private._MainThread()
 
 
 os.register_at_fork(after_in_child=after_fork)
@@ -172,7 +194,7 @@ class Dispatcher:
     work only there."""
 
     def __init__(self) -> None:
-        self._hub = gevent_hub()
+        self._hub = gevent_hub() if are_threads_greenlets() else None
         self._thread = get_ident()
         self._process = os.getpid()
         if self._hub is not None:
@@ -220,9 +242,14 @@ class Dispatcher:
                 ended.put(None)
                 stand_ins.pop(gevent.getcurrent(), None)
 
+        posts = 0
         while loop := self._hub.loop:
             if not has_begun:  # Ctrl-C can end a greenlet before its first line
                 loop.run_callback_threadsafe(gevent.spawn, run)
+                if posts == REPOSTS_UNTIL_WARNING:
+                    with contextlib.suppress(OSError):
+                        os.write(2, HUB_IS_BLOCKED)  # `logging` may need the hub
+                posts += 1
             with contextlib.suppress(queue.Empty):
                 ended.get(timeout=REPOST_SECONDS)
                 break

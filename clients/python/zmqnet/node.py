@@ -17,7 +17,7 @@ from . import _library as lib
 from . import _threads as threads
 from ._calls import Call, Calls, Kind
 from ._handle import Handle
-from ._threads import Thread, lock
+from ._threads import Thread, locked
 from .peers import Peers
 from .results import (
     Body,
@@ -289,7 +289,7 @@ class Node:
     @property
     def peers(self) -> Peers:
         """The peers file that this node uses now. Raises Error if it is closed."""
-        with lock:
+        with locked():
             self._handle.check()
             return Peers(ctypes.c_void_p(lib.quick.node_peers(self._handle.node)))
 
@@ -545,7 +545,7 @@ def close_client(handle: Handle, calls: Calls) -> None:
         closers.difference_update([threads.role()])
 
     try:
-        with lock:
+        with locked():
             closers.add(closer := Thread(close))
     except RuntimeError:  # Python 3.12 starts no thread at exit
         if not threads.why_not_wait():

@@ -16,7 +16,7 @@ from ._answers import logger
 from ._calls import Call, Calls, Kind, outcome_of
 from ._handle import Handle
 from ._inbox import Handler, Inbox
-from ._threads import Dispatcher, Mailbox, Thread, lock
+from ._threads import Dispatcher, Mailbox, Thread, locked
 from .log import Log
 from .node import Node, encode, in_range
 from .peers import Peers
@@ -177,7 +177,7 @@ class Replica(Node):
         its remedy. A replica with a state starts only once."""
         if self._stopper and self._stopper.is_asked:
             self.stop()
-        with lock:
+        with locked():
             if self._handle.node or (self._stopper and self._stopper.thread.is_alive):
                 raise Error("the replica runs already", lib.ESTATE)
             for log in self._logs:
@@ -221,7 +221,7 @@ class Replica(Node):
 
         for log in self._logs:
             log._mark_used()
-        with lock:
+        with locked():
             self._calls.start_collector()
             handle.why_closed = ""
             inbox.start()
@@ -343,7 +343,7 @@ class Replica(Node):
         """A log at this replica, without waiting; also in callbacks. Only status() has `members`,
         `change`, `absent` and `outdated`. Raises Error if the replica does not run."""
         status = lib.LogStatus()
-        with lock:
+        with locked():
             self._handle.check()
             lib.quick.raft_status_get(self._find(log)._raft, status, ctypes.sizeof(status))
             return read_log_status(status)
@@ -353,7 +353,7 @@ class Replica(Node):
         log_status()."""
         timings = lib.LogTimings()
         name = self._find(log).name.encode()
-        with lock:
+        with locked():
             self._handle.check()
             size = ctypes.sizeof(timings)
             check(lib.quick.raft_timings_get(self._handle.node, name, timings, size))
@@ -405,7 +405,7 @@ class Replica(Node):
         self._tell_http("http_log", native_level, id.encode(), text.encode())
 
     def _tell_http(self, function: str, *arguments: object) -> int | None:
-        with lock:
+        with locked():
             self._handle.check()
             if not self._handle.http:
                 return None
