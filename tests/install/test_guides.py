@@ -4,6 +4,7 @@
 import os
 import re
 import shutil
+import signal
 import sys
 
 import pytest
@@ -45,6 +46,13 @@ def _reader(environment, tmp_path):
 def test_tutorial(reader, tutorial):
     with reader:
         reader.follow(f"tutorials/{tutorial}.md")
+
+
+def test_the_replica_of_the_c_tutorial_survives_sigpipe(reader):
+    with reader:
+        reader.follow(*C_SERVICE)
+        code, masks = reader.run("for pid in $(jobs -rp); do grep SigIgn /proc/$pid/status | cut -f 2; done")
+        assert code == 0 and {int(mask, 16) >> (signal.SIGPIPE - 1) & 1 for mask in masks.split()} == {1}
 
 
 @pytest.mark.slow
