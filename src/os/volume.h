@@ -13,7 +13,7 @@
  *
  * Below a root that everybody can write, the files of outsiders inherit the group, too. There a
  * member marks its directories with the setuid bit, which means nothing else for them. Only chmod()
- * sets it, and that clears the setgid bit for an outsider. Other files of other users are not trusted.
+ * sets it, and that clears the setgid bit for an outsider. Nothing else of others is trusted.
  *
  * Any thread; may block. What cannot be examined is in no volume.
  */

@@ -10,6 +10,7 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <netdb.h>
+#include <poll.h>
 #include <stdbool.h>
 #include <string.h>
 #include <sys/timerfd.h>
@@ -32,7 +33,7 @@ int getaddrinfo(const char *host, const char *service, const struct addrinfo *hi
     if (strcmp(host, "box.test") != 0 || (hints->ai_flags & AI_NUMERICHOST))
         return REAL(getaddrinfo)(host, service, hints, list);
     while (has("dns-hangs"))
-        sleep(1);
+        poll(NULL, 0, 10);
     return has("dns-fails") ? EAI_AGAIN : REAL(getaddrinfo)("127.0.0.1", service, hints, list);
 }
 

@@ -5,6 +5,7 @@
 #include <arpa/inet.h>
 #include <pthread.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "transport/internal.h"
@@ -63,7 +64,7 @@ static void relocate(struct host *a, const char *host, uint16_t port)
     next = peers;
     next.replicas[1].shown.host = host;
     next.replicas[1].shown.port = port;
-    strcpy(next.replicas[1].endpoint, "elsewhere");
+    snprintf(next.replicas[1].endpoint, sizeof next.replicas[1].endpoint, "elsewhere");
     zn_transport_update(a->t, &next, NULL);
 }
 
