@@ -653,8 +653,8 @@ def test_gevent_says_that_its_hub_does_not_run():
     under_gevent("""
 zmqnet._threads.REPOST_SECONDS = 0.01
 readable, writable = os.pipe()
+os.dup2(writable, 2)
 with replica(state=Sum()):
-    os.dup2(writable, 2)
     zmqnet._threads.Thread(lambda: raised(client.append, "no number"), may_wait=True)
     assert b"hub of gevent" in os.read(readable, 1000)""")
 
