@@ -545,9 +545,10 @@ struct zmqnet_options {
  * diag       on failure: the problem and the remedy; may be NULL.
  * Descriptors: clients may take half of the soft limit RLIMIT_NOFILE. The library never changes
  * this limit; a program may raise the limit before this call. ZMQNET_ENOFILE: the limit is too low.
- * Signals: the library installs no handler, and its writes raise neither SIGPIPE nor SIGXFSZ. Its
- * threads that run callbacks, and so their children, have the signal mask of the thread that starts
- * the node: block signals for sigwait() or signalfd() before that. None blocks those of a crash.
+ * Signals: the library installs no handler, and its writes raise neither SIGPIPE nor SIGXFSZ
+ * (unless RLIMIT_FSIZE is lowered during a write). Its threads that run callbacks, and so their
+ * children, have the signal mask of the thread that starts the node: block signals for sigwait() or
+ * signalfd() before that. None blocks those of a crash.
  * fork(): a client works in the child too, as another client: its first use makes new connections,
  * and a thread if the parent's client has one. Calls that were open complete in the parent alone. A
  * replica belongs to the first process that drives it, so a program may become a daemon between
