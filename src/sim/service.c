@@ -217,7 +217,7 @@ static void check_duration(const struct sim_host *host, const char *function, ui
     /* A turn comes on top, and only without preemption does it take no time. */
     if (!sim_world.subject->is_built_in || sim_world.plan->preempt_one_in != 0)
         return;
-    uint64_t from_us = sim_max(begun_us, host->machine->faults.until_us[SIM_FAULT_PAUSED]);
+    uint64_t from_us = sim_max(begun_us, host->machine->faults.resumed_us);
     uint64_t bound_us = sim_machine_to_virtual_us(host->machine, bound_ms * ZN_MS);
     if (sim_now_us() > from_us + bound_us + WAKE_US)
         SIM_FAIL(DEADLINE, host, "%s() may block for %u ms, and has taken %llu ms", function,

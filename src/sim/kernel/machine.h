@@ -47,7 +47,8 @@ struct sim_faults {
     uint64_t earlier_slow_callbacks_until_us;        /* those that began under an earlier amount */
     uint64_t partitioned_until_us[SIM_MACHINES_MAX]; /* packets to that machine are lost */
     uint64_t suspended_at_us;                        /* when the last suspend began */
-    uint64_t earlier_suspends_us;                    /* how long those before it took */
+    uint64_t resumed_us; /* after a pause, threads go on one by one: when the last one does */
+    uint64_t earlier_suspends_us; /* how long those before it took */
     struct sim_tripwire tripwire;
 };
 

@@ -51,7 +51,8 @@ static void thread_resume(void *arg)
     struct sim_process *process = thread->process;
     thread->channel = NULL;
     if (sim_machine_has(process->machine, SIM_FAULT_PAUSED)) {
-        sim_event_set(&thread->resume, sim_now_us() + RECHECK_US);
+        process->machine->faults.resumed_us = sim_now_us() + RECHECK_US;
+        sim_event_set(&thread->resume, process->machine->faults.resumed_us);
         return;
     }
 
