@@ -261,6 +261,14 @@
 /* The calls of clients also fit beside a program that has taken all of ZN_RAFT_APPENDS_MAX. */
 #define ZN_RAFT_CALLS_MAX                                                                          \
     (ZN_RAFT_APPENDS_MAX + ZN_RAFT_CLIENT_BYTES_MAX / ZN_RAFT_CLIENT_APPEND_BYTES)
+/* Appends of a client that share a message: a set of them is one word. */
+#define ZN_BATCH_APPENDS_MAX 64
+/* Their bodies. With the rest of the request, that is no long message. */
+#define ZN_BATCH_BYTES_MAX (15u << 10)
+/* Their results leave the replica as soon as there are so many. */
+#define ZN_BATCH_RESULT_BYTES (64u << 10)
+/* The newest commands for the loop, among which an append looks for a batch to join. */
+#define ZN_JOIN_SEARCH_MAX 16
 /* Owners that take turns in one queue. Further ones share the turn of another. */
 #define ZN_FAIR_OWNERS_MAX 1024
 /* Calls that a replica without a state has open at the members, and their bodies: so many queries,

@@ -115,9 +115,11 @@ struct zn_call *zn_call_table_alloc(struct zn_mesh *m, const struct zn_call_spec
                   .timer = c->clock.timer},
     };
     c->spec = *spec;
+    t->seq += zn_call_weight(c) - 1;
+    t->batched_n += zn_call_weight(c) - 1;
     zn_blob_ref(spec->body);
     t->bytes += zn_blob_bytes(spec->body);
-    zn_quota_charge(&t->open, bucket, 1);
+    zn_quota_charge(&t->open, bucket, zn_call_weight(c));
     zn_quota_charge(&t->open_bytes, bucket, zn_blob_bytes(spec->body));
     deliveries_reset(m, c);
     if (zn_call_is_own(m, c))
@@ -129,7 +131,7 @@ struct zn_call *zn_call_table_alloc(struct zn_mesh *m, const struct zn_call_spec
 void zn_call_table_release_quota(struct zn_mesh *m, const struct zn_call *c)
 {
     zn_quota_release(&m->calls.queries, c->bucket, c->query_bytes);
-    zn_quota_release(&m->calls.open, c->bucket, 1);
+    zn_quota_release(&m->calls.open, c->bucket, zn_call_weight(c));
     zn_quota_release(&m->calls.open_bytes, c->bucket, zn_blob_bytes(c->spec.body));
 }
 

@@ -65,7 +65,8 @@ struct zn_call_table {
     struct zn_quotas open, complete;    /* calls without and with a receipt */
     struct zn_quotas open_bytes;        /* of the bodies of open calls */
     struct zn_quotas queries;           /* of open calls, by zn_mesh_admit_query() */
-    uint64_t seq;                       /* of our last call */
+    uint64_t seq;                       /* the last id that we have taken */
+    uint64_t batched_n;                 /* of those ids, so many follow the first one of a batch */
     size_t bytes;                       /* of bodies and replies */
     /* Per quota bucket, the evictable calls, oldest first. They are complete, and are kept for
      * their stragglers or to answer retries. */
@@ -92,6 +93,12 @@ static inline void zn_call_set_state(struct zn_call *c, enum zn_call_state to)
 {
     assert(to == ZN_CALL_FREE || to == c->state + 1);
     c->state = to;
+}
+
+/* As how many calls it counts. */
+static inline uint32_t zn_call_weight(const struct zn_call *c)
+{
+    return c->spec.batch_n > 0 ? c->spec.batch_n : 1;
 }
 
 /* Computes the time of the next attempt. */

@@ -36,9 +36,12 @@ static int find_refusal(struct zn_mesh *m, const struct zn_call *c)
     return refusing;
 }
 
+/* A batch counts once, or most batches would be probes. */
+static uint64_t calls_made(const struct zn_mesh *m) { return m->calls.seq - m->calls.batched_n; }
+
 static bool is_forgotten(const struct zn_mesh *m, const struct zn_route *w)
 {
-    return w->seq == 0 || m->calls.seq - w->seq >= FORGET_CALLS * m->n;
+    return w->seq == 0 || calls_made(m) - w->seq >= FORGET_CALLS * m->n;
 }
 
 /* How long the call will take through this replica. A replica that was added after the beginning of
@@ -92,7 +95,7 @@ int zn_coordinator_choose(struct zn_mesh *m, const struct zn_call *c)
     struct zn_route *w = &m->peers[chosen].routes[c->spec.ask];
     if (is_forgotten(m, w))
         w->took_us = 0;
-    w->seq = m->calls.seq;
+    w->seq = calls_made(m);
     return chosen;
 }
 

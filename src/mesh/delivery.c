@@ -51,16 +51,16 @@ static inline __attribute__((always_inline)) void set_state(struct zn_mesh *m, s
         assert(p->queue.n > 0);
         if (p->queue.head == c->slot)
             p->queue.head = t->links.next;
-        p->queue.n--;
+        p->queue.n -= zn_call_weight(c);
         p->queue.bytes -= zn_blob_bytes(c->spec.body);
     }
     if (from == ZN_DELIVERY_SENT) {
         assert(p->inflight_n > 0);
-        p->inflight_n--;
+        p->inflight_n -= zn_call_weight(c);
         p->queries_n -= c->spec.is_query;
     }
     if (to == ZN_DELIVERY_SENT) {
-        p->inflight_n++;
+        p->inflight_n += zn_call_weight(c);
         p->queries_n += c->spec.is_query;
     } else if (from != ZN_DELIVERY_IDLE) {
         zn_list_remove(&p->deliveries, chain, c->slot);
@@ -70,7 +70,7 @@ static inline __attribute__((always_inline)) void set_state(struct zn_mesh *m, s
         zn_list_insert(&p->deliveries, chain, c->slot, before);
         if (p->queue.head == before)
             p->queue.head = c->slot;
-        p->queue.n++;
+        p->queue.n += zn_call_weight(c);
         p->queue.bytes += zn_blob_bytes(c->spec.body);
         zn_set_add(&m->queued, peer);
     }

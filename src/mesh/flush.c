@@ -88,7 +88,7 @@ static void emit_request(struct zn_mesh *m, struct zn_call *c, int peer)
 static void request_sent(struct zn_mesh *m, struct zn_call *c, int peer)
 {
     zn_delivery_sent(m, c, peer);
-    if (m->peers[peer].inflight_n == 1)
+    if (m->peers[peer].inflight_n == zn_call_weight(c))
         zn_link_expect_answer(m, peer);
 }
 

@@ -304,6 +304,7 @@ static void dispatch(struct zn_mesh *m, const struct zn_event *in)
     case ZN_EV_MSG: message(m, in->from, in->msg, &in->principal); return;
     case ZN_EV_CALL: zn_call_begin(m, in->call); return;
     case ZN_EV_ANSWER: zn_recv_request_answer(m, in->token, in->code, in->body); return;
+    case ZN_EV_INTERIM: zn_recv_request_interim(m, in->token, in->body); return;
     case ZN_EV_COUNT: zn_count_bad(m, in->counter, -1); return;
     case ZN_EV_BAD: bad_input(m, in); return;
     case ZN_EV_REVOKED: zn_deadline_expire_revoked(m, in->revoked); return;

@@ -83,6 +83,9 @@ struct zn_call_spec {
     /* For such a call; or NULL. Whether a final refusal promises that the handler has done nothing,
      * as ZMQNET_CODE_TRY_ANOTHER does. */
     bool (*is_declined)(const struct zmqnet_delivery *answer);
+    /* Such a call stands for so many calls of the user: it takes as many consecutive ids, and counts
+     * as these towards all limits. Each reply is a PROGRESS: interim ones, and the receipts of all replicas. 0: no batch. */
+    uint32_t batch_n;
     bool progress;  /* PROGRESS actions wanted */
     bool follow_up; /* ASK_ALL: a second DONE with the final outcomes, if there are stragglers */
     enum zn_reload reload; /* ASK_STATUS: the replica reads its configuration again first */
@@ -106,6 +109,7 @@ enum zn_event_type {
     ZN_EV_BAD,           /* from, counter, code: a message could not be read; msg: only its body */
     ZN_EV_CALL,          /* call */
     ZN_EV_ANSWER,        /* token, code, body: the handler's */
+    ZN_EV_INTERIM,       /* token, body: for the client, while the handler goes on */
     ZN_EV_REVOKED,       /* revoked: pass on nothing more for these keys */
     ZN_EV_DRAIN,         /* announce the shutdown, accept nothing new, finish what is open */
     ZN_EV_CLOSE,         /* settle all open calls now */
@@ -209,6 +213,7 @@ struct zn_action {
         struct {
             struct zmqnet_id id;
             const struct zmqnet_delivery *delivery;
+            struct zmqnet_delivery of_batch; /* where that points, for a batch */
         } progress;
         struct {
             /* Without elapsed_us. If deliveries_n exceeds `of`, skip the deliveries that have no

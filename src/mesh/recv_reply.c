@@ -225,8 +225,36 @@ static bool awaits_holder(struct zn_mesh *m, struct zn_call *c, int peer)
     return true;
 }
 
+static void emit_batch_reply(struct zn_mesh *m, const struct zn_call *c, int peer,
+                             const struct zmqnet_delivery *reply)
+{
+    struct zn_action *a = zn_actions_emit(m, ZN_ACT_PROGRESS);
+    a->tag = c->spec.tag;
+    a->peer = peer;
+    a->progress.id = c->id;
+    a->progress.of_batch = *reply;
+    a->progress.delivery = &a->progress.of_batch;
+}
+
+static void receive_interim(struct zn_mesh *m, struct zn_call *c, int peer,
+                            const struct zn_msg *msg)
+{
+    if (c->spec.batch_n == 0) {
+        zn_count_bad(m, ZN_COUNT_unasked_reply, peer);
+        return;
+    }
+    const struct zmqnet_delivery reply = {
+        .reply = zn_blob_data(msg->body),
+        .reply_bytes = zn_blob_bytes(msg->body),
+    };
+    m->peers[peer].answered_us = m->now_us;
+    emit_batch_reply(m, c, peer, &reply);
+}
+
 static void receive_receipt(struct zn_mesh *m, struct zn_call *c, int peer, struct zn_msg *msg)
 {
+    if (c->spec.batch_n > 0)
+        emit_batch_reply(m, c, peer, msg->deliveries);
     if (c->spec.is_declined) {
         const struct zmqnet_delivery *answer = msg->deliveries;
         bool is_declined = answer->code == ZMQNET_CODE_TRY_ANOTHER || c->spec.is_declined(answer);
@@ -296,6 +324,8 @@ void zn_recv_reply(struct zn_mesh *m, int peer, struct zn_msg *msg)
         zn_count_bad(m, ZN_COUNT_stale_reply, peer);
     } else if (t->state == ZN_DELIVERY_SETTLED) {
         late(m, peer, msg);
+    } else if (msg->interim) {
+        receive_interim(m, c, peer, msg);
     } else {
         delivery_answered(m, c, peer, msg);
     }

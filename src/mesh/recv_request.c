@@ -533,6 +533,19 @@ void zn_recv_request_unlinked(struct zn_mesh *m, zn_return_address from, struct 
 
 /* ---- answers ---- */
 
+void zn_recv_request_interim(struct zn_mesh *m, uint64_t token, struct zn_blob *reply)
+{
+    const struct zn_dedup_entry *s = served_by_token(m, token);
+    if (!s || !s->submit_return || s->call == ZN_NONE || m->calls.at[s->call].state != ZN_CALL_SELF)
+        return;
+    if (ZN_BUGGIFY(LOST_MESSAGE))
+        return;
+    struct zn_msg *msg = &zn_actions_send(m, s->submit_return, ZN_SINGLE, ZN_REPLY)->msg;
+    msg->id = (struct zmqnet_id){s->client_origin, s->id.seq};
+    msg->interim = true;
+    msg->body = reply;
+}
+
 void zn_recv_request_answer(struct zn_mesh *m, uint64_t token, int code, struct zn_blob *reply)
 {
     struct zn_dedup_entry *s = served_by_token(m, token);

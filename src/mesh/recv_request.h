@@ -14,5 +14,7 @@ void zn_recv_request_ping(struct zn_mesh *m, int peer, zn_return_address from,
 void zn_recv_request_answer(struct zn_mesh *m, uint64_t token, int code, struct zn_blob *reply);
 void zn_recv_request_refuse(struct zn_mesh *m, zn_return_address from, const struct zn_msg *msg,
                             int code);
+/* Sent once and not stored, as a 1xx response of HTTP; and only to a client of this replica. */
+void zn_recv_request_interim(struct zn_mesh *m, uint64_t token, struct zn_blob *reply);
 
 #endif

@@ -65,8 +65,8 @@ int zn_commands_push(struct zn_commands *c, const struct zn_command *command, bo
 {
     size_t bytes = zn_blob_bytes(command->body);
     uint32_t max = command->type == ZN_CMD_ANSWER ? ZN_RING_MAX : ZN_COMMANDS_MAX;
-    bool is_new_work =
-        command->type == ZN_CMD_TASK ? !command->task->is_cleanup : command->type != ZN_CMD_ANSWER;
+    bool is_reply = command->type == ZN_CMD_ANSWER || command->type == ZN_CMD_INTERIM;
+    bool is_new_work = command->type == ZN_CMD_TASK ? !command->task->is_cleanup : !is_reply;
     int rc = 0;
     zn_mutex_lock(&c->lock);
     bool first = c->n == 0;
@@ -84,6 +84,22 @@ int zn_commands_push(struct zn_commands *c, const struct zn_command *command, bo
     if (rc == 0 && first && !quiet)
         zn_commands_wake(fd);
     return rc;
+}
+
+bool zn_commands_join(struct zn_commands *c, bool (*join)(struct zn_task *, const void *),
+                      const void *arg)
+{
+    if (!zn_commands_waiting(c))
+        return false;
+    bool has_joined = false;
+    zn_mutex_lock(&c->lock);
+    uint32_t n = c->closed || c->stopping ? 0 : c->n;
+    for (uint32_t age = 1; age <= n && age <= ZN_JOIN_SEARCH_MAX && !has_joined; age++) {
+        const struct zn_command *command = &c->ring[(c->head + n - age) % ZN_RING_MAX];
+        has_joined = command->type == ZN_CMD_TASK && join(command->task, arg);
+    }
+    zn_mutex_unlock(&c->lock);
+    return has_joined;
 }
 
 size_t zn_commands_take(struct zn_commands *c, struct zn_command *out, size_t max)

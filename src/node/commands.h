@@ -14,17 +14,24 @@
 
 #include "mesh/mesh.h"
 
-enum zn_command_type { ZN_CMD_CALL = 1, ZN_CMD_ANSWER, ZN_CMD_STATUS, ZN_CMD_RELOAD, ZN_CMD_TASK };
+enum zn_command_type {
+    ZN_CMD_CALL = 1,
+    ZN_CMD_ANSWER,
+    ZN_CMD_INTERIM,
+    ZN_CMD_STATUS,
+    ZN_CMD_RELOAD,
+    ZN_CMD_TASK,
+};
 
 struct zn_command {
     enum zn_command_type type;
     int code;                    /* ANSWER */
     bool force;                  /* RELOAD */
     struct zn_pending *pending;  /* CALL, SNAPSHOT; RELOAD: NULL if a client asks */
-    uint64_t token;              /* ANSWER; RELOAD: the return address of the client */
+    uint64_t token;              /* ANSWER, INTERIM; RELOAD: the return address of the client */
     struct zmqnet_id request_id; /* RELOAD: of the client */
     struct zn_task *task;        /* TASK */
-    /* ANSWER: the reply. Other commands: the body of `pending`, if there is one. The loop takes
+    /* ANSWER, INTERIM: the reply. Other commands: the body of `pending`, if there is one. The loop takes
      * over this reference. */
     struct zn_blob *body;
 };
@@ -55,6 +62,10 @@ void zn_commands_close(struct zn_commands *c);
 /* From any thread. `quiet`: no wake-up, because the loop checks the ring before it sleeps. After an
  * error the caller keeps the references of the command. Returns 0, ZMQNET_EFULL, ZMQNET_ECLOSED. */
 int zn_commands_push(struct zn_commands *c, const struct zn_command *command, bool quiet);
+
+/* As zn_node_join(). */
+bool zn_commands_join(struct zn_commands *c, bool (*join)(struct zn_task *, const void *),
+                      const void *arg);
 
 /* From the loop. Takes the oldest commands, at most `max`, and returns how many. */
 size_t zn_commands_take(struct zn_commands *c, struct zn_command *out, size_t max);

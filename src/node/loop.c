@@ -96,6 +96,10 @@ static void command_run(zmqnet_node *node, struct zn_command *c)
             node, &(struct zn_event){
                       .type = ZN_EV_ANSWER, .token = c->token, .code = c->code, .body = c->body});
         break;
+    case ZN_CMD_INTERIM:
+        zn_node_step(node,
+                     &(struct zn_event){.type = ZN_EV_INTERIM, .token = c->token, .body = c->body});
+        break;
     case ZN_CMD_STATUS: zn_node_report_status(node, c->pending); break;
     case ZN_CMD_RELOAD: zn_node_reload(node, c); break;
     case ZN_CMD_TASK: c->task->run(c->task); break;
@@ -350,11 +354,16 @@ int zn_node_call(zmqnet_node *node, struct zn_command command, const struct zn_p
         .refs = 1, .bytes = body_bytes, .data = body_bytes > 0 ? (uint8_t *)(p + 1) : NULL};
     p->call.body = &p->body;
     p->call.tag = (uint64_t)(uintptr_t)p;
-    p->asked_us = zn_clock_us();
     assert(!target || strlen(target) < sizeof p->target);
     stpcpy(p->target, target ? target : "");
     command.pending = p;
     command.body = &p->body;
+    if (p->asked_us != 0) {
+        assert(zn_this_thread.node == node);
+        command_run(node, &command);
+        return 0;
+    }
+    p->asked_us = zn_clock_us();
     int rc = zn_commands_push(&node->commands, &command, zn_node_in_callback(node));
     if (rc != 0)
         free(p);
@@ -367,6 +376,20 @@ int zn_node_run(zmqnet_node *node, struct zn_task *task)
     if (zn_node_is_inherited(node))
         return ZMQNET_ESTATE; /* the number of the eventfd may be that of another file */
     return zn_commands_push(&node->commands, &command, zn_node_in_callback(node));
+}
+
+bool zn_node_join(zmqnet_node *node, bool (*join)(struct zn_task *, const void *), const void *arg)
+{
+    return zn_commands_join(&node->commands, join, arg);
+}
+
+void zn_node_send_interim(zmqnet_node *node, uint64_t token, const void *reply, size_t bytes)
+{
+    struct zn_command command = {.type = ZN_CMD_INTERIM, .token = token};
+    if (zn_node_is_inherited(node) || zn_blob_copy(reply, bytes, &command.body) != 0)
+        return;
+    if (zn_commands_push(&node->commands, &command, zn_node_in_callback(node)) != 0)
+        zn_blob_drop(&command.body);
 }
 
 void zn_node_request_reload(zmqnet_node *node)

@@ -104,6 +104,9 @@ bool zn_node_may_operate(zmqnet_node *node, uint64_t token);
  * Returns false if the quota is used up. Once for a message. */
 bool zn_node_admit_query(zmqnet_node *node, uint64_t token);
 
+/* Sends that sender a reply ahead of zmqnet_answer(). It may be lost. Any thread. */
+void zn_node_send_interim(zmqnet_node *node, uint64_t token, const void *reply, size_t bytes);
+
 /* That sender; and the program of a peer whose message is being handled. */
 struct zn_caller zn_node_caller(zmqnet_node *node, uint64_t token);
 struct zn_caller zn_node_peer_caller(const zmqnet_node *node, int peer);
@@ -181,6 +184,9 @@ struct zn_task {
 /* Any thread; also in the loop, where the task runs later. Returns 0, ZMQNET_EFULL, ZMQNET_ECLOSED:
  * the task never runs. Likewise ZMQNET_ESTATE in a child of fork(). */
 int zn_node_run(zmqnet_node *node, struct zn_task *task);
+/* Adds work to a task that the loop has yet to take. Offers `join` the newest ones, under the lock
+ * of the command ring, until it returns true. A node that is stopping offers none. Any thread. */
+bool zn_node_join(zmqnet_node *node, bool (*join)(struct zn_task *, const void *), const void *arg);
 /* Outside of the loop: waits for a free slot in the command ring, and then until the task has
  * opened the latch. If the program drives the node itself, this function runs the turns. Returns 0
  * or ZMQNET_ECLOSED. */

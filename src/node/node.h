@@ -167,7 +167,7 @@ int zn_node_read_keys(const zmqnet_node *node, const zmqnet_peers *peers, const 
 
 /* loop.c */
 /* Any thread. Queues a call or a status query as described by `call`, with copies of `target` (may
- * be NULL) and `body`. */
+ * be NULL) and `body`. A call that has its `asked_us` has waited as a task, and runs at once. */
 int zn_node_call(zmqnet_node *node, struct zn_command command, const struct zn_pending *call,
                  const char *target, const void *body, size_t body_bytes);
 /* Runs one turn. `wait`: sleeps until the next event. Returns 0, or ZMQNET_ECLOSED after the end of

@@ -176,7 +176,8 @@ static void execute(zmqnet_node *node, struct zn_action *a, struct zn_event *ans
         return;
     case ZN_ACT_DELIVER: deliver(node, a, answer); return;
     case ZN_ACT_PROGRESS:
-        pending->progress(node, a->progress.id, a->progress.delivery, pending->progress_arg);
+        if (pending->progress)
+            pending->progress(node, a->progress.id, a->progress.delivery, pending->progress_arg);
         return;
     case ZN_ACT_DONE: zn_node_done(node, pending, a); return;
     case ZN_ACT_RELOAD: reload(node, a); return;

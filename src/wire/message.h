@@ -77,6 +77,7 @@ struct zn_msg {
     uint32_t rerun; /* of SUBMIT and its REPLY: temporary refusals that the client has seen */
     /* Of HELLO and PING: the sender is shutting down and takes no new requests. PONG repeats it. */
     bool closing;
+    bool interim; /* of a REPLY to SUBMIT: the handler still runs, and the receipt follows */
 };
 
 #endif

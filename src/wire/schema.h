@@ -48,7 +48,8 @@
     FIELD(NUMBER,      31, closing)         \
     FIELD(FIXED64,     32, owner)           \
     FIELD(NUMBER,      33, rerun)           \
-    FIELD(FIXED64,     34, key)
+    FIELD(FIXED64,     34, key)             \
+    FIELD(NUMBER,      35, interim)
 
 #define ZN_DELIVERY_FIELDS(FIELD)           \
     FIELD(NAME,         1, name)            \

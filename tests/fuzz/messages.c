@@ -129,6 +129,7 @@ void same_msg(const struct zn_msg *a, const struct zn_msg *b)
     assert(a->mesh_hash == b->mesh_hash && a->reload == b->reload);
     assert(a->abilities == b->abilities && a->closing == b->closing);
     assert(a->owner == b->owner && a->key == b->key && a->rerun == b->rerun);
+    assert(a->interim == b->interim);
     assert(a->connections_n == b->connections_n && a->names_hash == b->names_hash);
     same_connections(a->connections, b->connections, a->connections_n);
     assert(a->deliveries_n == b->deliveries_n);

@@ -397,6 +397,7 @@ static const Body *fill_body(const struct zn_msg *msg)
     to->owner = msg->owner;
     to->key = msg->key;
     to->rerun = msg->rerun;
+    to->interim = msg->interim;
     return to;
 }
 
@@ -747,6 +748,7 @@ static void some_msg(struct zn_msg *msg)
         .owner = number(),
         .key = number(),
         .rerun = (uint32_t)number(),
+        .interim = number() % 2,
     };
     for (size_t i = 0; i < ZN_REPLICAS_MAX; i++)
         ours.connections[i] = (struct zmqnet_connection){(uint8_t)number(), (uint8_t)number()};

@@ -402,6 +402,10 @@ const struct golden goldens[GOLDENS] = {
      "08011205616c706861200829a85ba2b36261d0dc"},
     /* type:BOUNCE message:"x" kind:REQUEST channel:200, which wants no answer */
     {"x", {.type = ZN_BOUNCE, .kind = ZN_REQUEST, .channel = 200}, "08011a0178200448c801"},
+    /* message:"x" kind:REPLY origin:0xdcd06162b3a25ba8 seq:1 interim:true */
+    {"x",
+     {.kind = ZN_REPLY, .id = {0xdcd06162b3a25ba8, 1}, .interim = true},
+     "1a0178200629a85ba2b36261d0dc3001980201"},
 };
 /* clang-format on */
 
@@ -559,5 +563,6 @@ void widest(struct zn_msg *msg, enum zn_type type, enum zn_kind kind, struct zn_
         .owner = UINT64_MAX,
         .key = UINT64_MAX,
         .rerun = UINT32_MAX,
+        .interim = true,
     };
 }
