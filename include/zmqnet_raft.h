@@ -379,7 +379,8 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_submit(zmqnet_node *client, const char
                                                  zmqnet_result **result);
 
 /* The same without blocking. `done` runs in the loop of the client if, and only if, the function
- * returns 0. NULL: zmqnet_take() gives the result. Any thread, also inside callbacks. */
+ * returns 0. NULL: zmqnet_take() gives the result. Short appends that are made together share
+ * messages, and still succeed or fail one by one. Any thread, also inside callbacks. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_submit_async(zmqnet_node *client, const char *log,
                                                        const void *body, size_t body_bytes,
                                                        const struct zmqnet_raft_call *call,

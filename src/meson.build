@@ -225,6 +225,7 @@ foreach layer : [
     'service/backup.c',
     'service/backup_client.c',
     'service/client.c',
+    'service/collector.c',
     'service/destination.c',
     'service/local.c',
     'service/open.c',

@@ -20,6 +20,8 @@ struct addressee {
     const char *target; /* NULL: all, or any */
     uint32_t preferred; /* as in struct zn_call_spec */
     bool is_patient;    /* likewise */
+    uint32_t batch_n;   /* likewise */
+    uint64_t asked_us;  /* as in struct zn_any_request */
 };
 
 /* ---- queueing ---- */
@@ -71,6 +73,8 @@ static int ask(zmqnet_node *node, struct addressee to, const void *body, size_t 
         .call.preferred = to.preferred,
         .call.is_patient = to.is_patient,
         .call.is_declined = to.is_patient ? zn_log_is_shed : NULL,
+        .call.batch_n = to.batch_n,
+        .asked_us = to.asked_us,
         .done = done,
         .arg = arg,
     };
@@ -117,11 +121,17 @@ int zmqnet_request_async(zmqnet_node *node, const char *peer, const void *body, 
     return ask(node, to, body, body_bytes, call, done, arg);
 }
 
-int zn_request_any_async(zmqnet_node *client, int preferred, const void *body, size_t body_bytes,
-                         const struct zmqnet_call *call, zmqnet_done done, void *arg)
+int zn_request_any_async(zmqnet_node *client, struct zn_any_request how, const void *body,
+                         size_t body_bytes, const struct zmqnet_call *call, zmqnet_done done,
+                         void *arg)
 {
     const struct addressee to = {
-        .ask = ZN_ASK_ONE, .preferred = (uint32_t)(preferred + 1), .is_patient = true};
+        .ask = ZN_ASK_ONE,
+        .preferred = (uint32_t)(how.preferred + 1),
+        .is_patient = true,
+        .batch_n = how.batch_n,
+        .asked_us = how.asked_us,
+    };
     return ask(client, to, body, body_bytes, call, done, arg);
 }
 

@@ -8,7 +8,7 @@
 
 /* The latency of a client's calls through one coordinator. */
 struct zn_route {
-    uint64_t seq;     /* of the last call that went there; 0: none yet */
+    uint64_t seq;     /* how many calls were made when one last went there; 0: none yet */
     uint64_t took_us; /* smoothed; 0: unknown */
 };
 

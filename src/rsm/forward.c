@@ -287,6 +287,13 @@ static void on_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *a
     advance(forward, zn_node_now_us(node));
 }
 
+bool zn_forward_has_room(const struct zmqnet_raft *group, const struct zn_log_request *request)
+{
+    uint32_t bucket = zn_node_owner_bucket(group->node, request->caller.owner);
+    return held_bytes(request) == 0 ||
+           zn_quota_allows(&forwarder_of(group)->held, bucket, ZN_RAFT_CLIENT_BYTES_MAX);
+}
+
 int zn_forward(struct zmqnet_raft *group, const struct zn_log_request *request, uint64_t token,
                zn_forwarded_fn *done)
 {
@@ -296,9 +303,6 @@ int zn_forward(struct zmqnet_raft *group, const struct zn_log_request *request, 
     if (zn_group_is_stopped(group) || !zn_roster_self(&group->roster)->is_listed)
         return ZMQNET_ENOLEADER;
     uint32_t bucket = zn_node_owner_bucket(group->node, request->caller.owner);
-    if (held_bytes(request) > 0 &&
-        !zn_quota_allows(&forwarder->held, bucket, ZN_RAFT_CLIENT_BYTES_MAX))
-        return ZMQNET_EFULL;
     struct forward *forward = malloc(sizeof *forward + request->body_bytes);
     if (!forward)
         return ZMQNET_ENOMEM;

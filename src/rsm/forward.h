@@ -41,9 +41,11 @@ struct zn_forward_routes {
 typedef void zn_forwarded_fn(struct zmqnet_raft *group, struct zmqnet_id id, uint64_t token,
                              const struct zn_log_response *response);
 
+/* Whether the caller's quota admits a request. */
+bool zn_forward_has_room(const struct zmqnet_raft *group, const struct zn_log_request *request);
+
 /* Forwards a request that has the caller's whole id, until its timeout. `token` is for `done`,
- * which runs later. Returns 0; or ZMQNET_ENOLEADER, ZMQNET_EFULL, ZMQNET_ENOMEM: then it never
- * does. */
+ * which runs later. Returns 0; or ZMQNET_ENOLEADER, ZMQNET_ENOMEM: then it never does. */
 int zn_forward(struct zmqnet_raft *group, const struct zn_log_request *request, uint64_t token,
                zn_forwarded_fn *done);
 

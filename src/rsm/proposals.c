@@ -407,8 +407,6 @@ int zn_proposal_start_client(struct zn_proposal *proposal)
     if (id.origin == 0 || id.origin == group->proposals.origin ||
         find(&group->proposals, id) != ZN_INDEX_NONE)
         return ZMQNET_ESTATE;
-    if (!zn_quota_allows(&group->client_quotas, proposal->charge.bucket, ZN_RAFT_CLIENT_BYTES_MAX))
-        return ZMQNET_EFULL;
     int rc = zn_requests_admit(group, proposal->command->bytes, proposal->charge);
     if (rc == 0)
         open_proposal(proposal);

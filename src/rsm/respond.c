@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "node/module.h"
+
 #define SHORT_BYTES 1024 /* most responses need no allocation */
 
 static int handler_code(const struct zn_log_response *response)
@@ -49,6 +51,14 @@ int zn_respond(zmqnet_node *node, uint64_t token, const struct zn_log_response *
     if (rc != 0) /* an answer without a reply always fits */
         (void)!zmqnet_answer(node, token, ZMQNET_CODE_MAYBE_DONE, NULL, 0);
     return ZMQNET_LATER;
+}
+
+void zn_respond_interim(zmqnet_node *node, uint64_t token, const struct zn_log_response *response)
+{
+    uint8_t *message = malloc(zn_log_response_bytes_max(response));
+    if (message)
+        zn_node_send_interim(node, token, message, zn_log_response_encode(response, message));
+    free(message);
 }
 
 int zn_respond_failure(zmqnet_node *node, uint64_t token, enum zn_log_operation operation,

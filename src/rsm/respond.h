@@ -13,4 +13,7 @@ int zn_respond(zmqnet_node *node, uint64_t token, const struct zn_log_response *
 int zn_respond_failure(zmqnet_node *node, uint64_t token, enum zn_log_operation operation,
                        int status, const char *why);
 
+/* Ahead of those, with some results of a batch. It may be lost. */
+void zn_respond_interim(zmqnet_node *node, uint64_t token, const struct zn_log_response *response);
+
 #endif

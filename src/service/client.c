@@ -7,12 +7,17 @@
  * takes it from a recent response, and otherwise asks for it first.
  *
  * Responses name the leader. The next append goes there, unless another replica answers sooner.
+ *
+ * Short appends that wait for the loop together become a batch, which is one call of the mesh. None
+ * waits for another to come, and each ends as soon as a reply has its result (collector.h).
  */
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "api/call.h"
 #include "base/names.h"
+#include "base/simulation.h"
 #include "cluster/roster.h"
 #include "node/module.h"
 #include "os/clock.h"
@@ -23,15 +28,40 @@
 #define SHORT_BYTES 1024 /* most requests need no allocation */
 #define ONLY_LOG_KEY 1   /* for zn_node_log_hint(), beside the hashes of names */
 
+#define TIMEOUT_SLACK 64 /* to join a batch, an append gives up at most 1/64 of its timeout */
+
+/* Grows under the lock of the command ring, until the loop takes its task. */
+struct batch {
+    struct zn_task task; /* first; runs send_batch() */
+    zmqnet_node *client;
+    bool has_name;
+    char name[ZN_NAME_MAX + 1];
+    uint32_t timeout_ms; /* of the append whose deadline is the first */
+    uint64_t deadline_us;
+    uint64_t deadline_min_us; /* an earlier one would take too much from some append */
+
+    uint32_t appends_n;
+    struct caller {
+        zmqnet_raft_done *done; /* NULL: it has ended */
+        void *arg;
+    } callers[ZN_BATCH_APPENDS_MAX];
+    uint64_t maybe_applied; /* of all responses together */
+
+    size_t bytes;
+    uint8_t bodies[]; /* encoded; until the call has them */
+};
+
 struct call {
     zmqnet_node *client;
     struct zn_log_request request; /* APPEND or QUERY; a retry has the first try's `id.seq` */
     uint64_t log_key;
     int leader; /* as in struct zn_log_hint */
     uint64_t deadline_us;
+    uint64_t asked_us; /* as in struct zn_any_request, for the first message */
     zmqnet_raft_done *done;
     void *arg;
-    uint8_t body[]; /* for a request that is sent later, or anew */
+    struct batch *batch; /* in place of these two; or NULL */
+    uint8_t body[];      /* for a request that is sent later, or anew */
 };
 
 static uint32_t attempts_within(uint32_t timeout_ms)
@@ -47,6 +77,9 @@ static uint32_t time_left_ms(const struct call *call)
     uint64_t now_us = zn_clock_us();
     return now_us < call->deadline_us ? (uint32_t)((call->deadline_us - now_us) / ZN_MS) : 0;
 }
+
+static void on_batch_reply(zmqnet_node *client, struct zmqnet_id id,
+                           const struct zmqnet_delivery *reply, void *arg);
 
 static int send_request(struct call *call, struct zn_log_request request, uint32_t timeout_ms,
                         zmqnet_done on_receipt)
@@ -67,14 +100,18 @@ static int send_request(struct call *call, struct zn_log_request request, uint32
         .channel = ZMQNET_CHANNEL_LOG,
         .timeout_ms = timeout_ms,
         .attempts = attempts_within(timeout_ms),
+        .progress = request.batch_n > 0 ? on_batch_reply : NULL,
+        .progress_arg = call,
     };
+    /* A batch counts in full also while it asks for its `since`. */
+    const struct zn_any_request how = {call->leader, call->request.batch_n, call->asked_us};
+    call->asked_us = 0;
     size_t bytes = zn_log_request_encode(&request, message);
     int rc;
     if (is_replica)
         rc = zmqnet_request_async(call->client, self, message, bytes, &options, on_receipt, call);
     else
-        rc = zn_request_any_async(call->client, call->leader, message, bytes, &options, on_receipt,
-                                  call);
+        rc = zn_request_any_async(call->client, how, message, bytes, &options, on_receipt, call);
     if (message != small)
         free(message);
     return rc;
@@ -82,11 +119,88 @@ static int send_request(struct call *call, struct zn_log_request request, uint32
 
 /* ---- results ---- */
 
+static void end_append(struct batch *batch, uint32_t position, const zmqnet_result *result)
+{
+    const struct caller caller = batch->callers[position];
+    batch->callers[position].done = NULL;
+    caller.done(result, caller.arg);
+}
+
+/* Gets all that any replica says of a batch, also the response that on_response() gets next. */
+static void on_batch_reply(zmqnet_node *client, struct zmqnet_id id,
+                           const struct zmqnet_delivery *reply, void *arg)
+{
+    const struct call *call = arg;
+    struct batch *batch = call->batch;
+    struct zn_log_response response, one;
+    if (reply->cause == ZMQNET_CAUSE_REPLY_DROPPED ||
+        !zn_log_response_decode(reply->reply, reply->reply_bytes, &response))
+        response = (struct zn_log_response){.maybe_applied = UINT64_MAX};
+    batch->maybe_applied |= response.maybe_applied;
+
+    uint64_t first_seq = call->request.id.seq != 0 ? call->request.id.seq : id.seq;
+    bool has_hint = false;
+    uint32_t position;
+    while (zn_log_take_result(&response.results, &position, &one)) {
+        if (!batch->callers[position].done)
+            continue;
+        if (!has_hint || one.is_expired)
+            zn_node_set_log_hint(client, call->log_key, one.index, response.leader);
+        has_hint = true;
+        ZN_SOMETIMES(!reply->name,
+                     "an append ends while its replica works on the rest of its batch");
+        const struct zmqnet_ticket ticket = {{id.origin, first_seq + position},
+                                             call->request.since};
+        const zmqnet_result result = zn_result_of_response(ticket, &one);
+        end_append(batch, position, &result);
+    }
+}
+
+/* For an append whose result was in a reply that got lost. Returns whether it goes on. */
+static bool retry_alone(const struct call *call, struct caller caller, struct zmqnet_ticket ticket,
+                        const void *body, size_t body_bytes)
+{
+    const struct zmqnet_raft_call retry = {.timeout_ms = time_left_ms(call), .retry = ticket};
+    const char *log = call->request.has_name ? call->request.name : NULL;
+    ZN_SOMETIMES(true, "an append of a batch has lost its result, and is retried alone");
+    return retry.timeout_ms > 0 && zmqnet_raft_submit_async(call->client, log, body, body_bytes,
+                                                            &retry, caller.done, caller.arg) == 0;
+}
+
+/* Ends the appends that have had no result of their own. `whole` is that of the call. */
+static void end_batch(const struct call *call, const zmqnet_result *whole)
+{
+    struct batch *batch = call->batch;
+    struct zn_log_list bodies = call->request.batch;
+    bool is_done = zn_log_is_done(whole->status);
+    const void *body;
+    size_t body_bytes;
+    for (uint32_t i = 0; zn_log_take_body(&bodies, &body, &body_bytes); i++) {
+        struct zmqnet_ticket ticket = {whole->id, call->request.since};
+        if (ticket.id.seq != 0)
+            ticket.id.seq += i;
+        if (!batch->callers[i].done ||
+            (is_done && retry_alone(call, batch->callers[i], ticket, body, body_bytes)))
+            continue;
+        bool is_in_doubt = is_done || (batch->maybe_applied >> i & 1);
+        ZN_SOMETIMES(is_in_doubt && whole->status == ZMQNET_EFULL,
+                     "a batch is shed, but for an append in the log");
+        zmqnet_result result =
+            zn_result_failure(ticket, is_in_doubt ? ZMQNET_EUNKNOWN : whole->status);
+        result.cause = whole->cause;
+        end_append(batch, i, &result);
+    }
+    free(batch);
+}
+
 static void complete(struct call *call, zmqnet_result result, const zmqnet_receipt *receipt)
 {
     if (!zn_log_is_done(result.status) && result.cause == ZMQNET_CAUSE_NONE)
         result.cause = receipt->cause;
-    call->done(&result, call->arg);
+    if (call->batch)
+        end_batch(call, &result);
+    else
+        call->done(&result, call->arg);
     free(call);
 }
 
@@ -117,9 +231,10 @@ static void on_response(zmqnet_node *client, const zmqnet_receipt *receipt, void
         ticket = (struct zmqnet_ticket){receipt->id, request->since};
         if (is_retry)
             ticket.id = (struct zmqnet_id){zn_node_origin(client), request->id.seq};
-        if (zn_log_is_done(response.status) || response.is_expired) /* the latter with 0 */
+        bool is_answered = zn_log_is_done(response.status) || response.is_expired;
+        if (is_answered && !call->batch) /* an expired one has the index 0 */
             zn_node_set_log_hint(client, call->log_key, response.index, response.leader);
-        else if (is_retry)
+        if (!is_answered && is_retry)
             response.status = ZMQNET_EUNKNOWN; /* the first try may still be applied */
     }
     complete(call, zn_result_of_response(ticket, &response), receipt);
@@ -146,7 +261,7 @@ static void on_commit_index(zmqnet_node *client, const zmqnet_receipt *receipt, 
 
 /* ---- calls ---- */
 
-/* The request has its operation, name and body. NULL: out of memory. */
+/* The request has its operation, name, and body or batch. NULL: out of memory. */
 static struct call *call_new(zmqnet_node *client, struct zn_log_request request,
                              const struct zmqnet_raft_call *options)
 {
@@ -159,26 +274,150 @@ static struct call *call_new(zmqnet_node *client, struct zn_log_request request,
         if (request.since == 0)
             request.since = hint.index;
     }
-    struct call *call = malloc(sizeof *call + request.body_bytes);
+    struct call *call = malloc(sizeof *call + request.body_bytes + request.batch.bytes);
     if (!call)
         return NULL;
     *call = (struct call){
         .client = client, .request = request, .log_key = log_key, .leader = hint.leader};
     if (request.body_bytes > 0)
         call->request.body = memcpy(call->body, request.body, request.body_bytes);
+    if (request.batch_n > 0)
+        call->request.batch.data = memcpy(call->body, request.batch.data, request.batch.bytes);
     return call;
 }
 
 static int send_first_request(struct call *call, uint32_t timeout_ms)
 {
-    call->deadline_us = zn_clock_us() + timeout_ms * ZN_MS;
     if (call->request.operation == ZN_LOG_QUERY || call->request.since != 0)
         return send_request(call, call->request, timeout_ms, on_response);
     struct zn_log_request request = call->request;
     request.operation = ZN_LOG_COMMIT_INDEX;
     request.body_bytes = 0;
+    request.batch_n = 0;
+    request.batch.bytes = 0;
     return send_request(call, request, timeout_ms, on_commit_index);
 }
+
+/* What the user has asked for. */
+struct submission {
+    zmqnet_node *client;
+    const char *log;
+    const void *body;
+    size_t body_bytes;
+    struct zmqnet_raft_call options;
+    uint64_t deadline_us;
+    struct caller caller;
+};
+
+static int send_alone(enum zn_log_operation operation, const struct submission *sub)
+{
+    struct zn_log_request request = {
+        .operation = operation, .body = sub->body, .body_bytes = sub->body_bytes};
+    zn_log_request_set_name(&request, sub->log);
+    struct call *call = call_new(sub->client, request, &sub->options);
+    if (!call)
+        return ZMQNET_ENOMEM;
+    call->deadline_us = sub->deadline_us;
+    call->done = sub->caller.done;
+    call->arg = sub->caller.arg;
+    int rc = send_first_request(call, sub->options.timeout_ms);
+    if (rc != 0)
+        free(call);
+    return rc;
+}
+
+/* ---- gathering a batch ---- */
+
+/* A batch of one becomes an ordinary append. */
+static void send_batch(struct zn_task *task)
+{
+    struct batch *batch = (struct batch *)task;
+    struct zn_log_request request = {.operation = ZN_LOG_APPEND,
+                                     .batch = {batch->bodies, batch->bytes}};
+    zn_log_request_set_name(&request, batch->has_name ? batch->name : NULL);
+    if (batch->appends_n > 1)
+        request.batch_n = batch->appends_n;
+    else
+        zn_log_take_body(&request.batch, &request.body, &request.body_bytes);
+    struct call *call = call_new(batch->client, request, &(struct zmqnet_raft_call){0});
+    if (!call) {
+        end_batch(&(struct call){.request.batch = {batch->bodies, batch->bytes}, .batch = batch},
+                  &(zmqnet_result){.status = ZMQNET_EFULL});
+        return;
+    }
+    uint32_t timeout_ms = batch->timeout_ms;
+    call->deadline_us = batch->deadline_us;
+    call->asked_us = batch->deadline_us - timeout_ms * ZN_MS;
+    if (request.batch_n > 0) {
+        struct batch *without_bodies = realloc(batch, sizeof *batch);
+        call->batch = without_bodies ? without_bodies : batch;
+    } else {
+        call->done = batch->callers[0].done;
+        call->arg = batch->callers[0].arg;
+        free(batch);
+    }
+    if (send_first_request(call, timeout_ms) != 0) /* for lack of memory */
+        complete(call, (zmqnet_result){.status = ZMQNET_EFULL}, &(zmqnet_receipt){0});
+}
+
+static bool join_batch(struct zn_task *task, const void *arg)
+{
+    const struct submission *sub = arg;
+    if (task->run != send_batch)
+        return false;
+    struct batch *batch = (struct batch *)task;
+    uint64_t deadline_min_us = sub->deadline_us - sub->options.timeout_ms * ZN_MS / TIMEOUT_SLACK;
+    if (batch->appends_n == ZN_BATCH_APPENDS_MAX ||
+        batch->bytes + ZN_LOG_BODY_OVERHEAD + sub->body_bytes > ZN_BATCH_BYTES_MAX)
+        return false;
+    if (batch->deadline_us < deadline_min_us || sub->deadline_us < batch->deadline_min_us)
+        return false;
+    if (batch->has_name != (sub->log != NULL) || (sub->log && strcmp(batch->name, sub->log) != 0))
+        return false;
+
+    if (sub->deadline_us < batch->deadline_us) {
+        batch->deadline_us = sub->deadline_us;
+        batch->timeout_ms = sub->options.timeout_ms;
+    }
+    if (deadline_min_us > batch->deadline_min_us)
+        batch->deadline_min_us = deadline_min_us;
+    batch->callers[batch->appends_n++] = sub->caller;
+    batch->bytes += zn_log_body_encode(sub->body, sub->body_bytes, batch->bodies + batch->bytes);
+    return true;
+}
+
+static int send_in_batch(const struct submission *sub)
+{
+    if (zn_node_join(sub->client, join_batch, sub))
+        return 0;
+    struct batch *batch = malloc(sizeof *batch + ZN_BATCH_BYTES_MAX);
+    if (!batch)
+        return ZMQNET_ENOMEM;
+    *batch = (struct batch){
+        .task.run = send_batch,
+        .client = sub->client,
+        .has_name = sub->log != NULL,
+        .deadline_us = UINT64_MAX,
+    };
+    stpcpy(batch->name, sub->log ? sub->log : "");
+    bool has_joined = join_batch(&batch->task, sub);
+    assert(has_joined);
+    int rc = zn_node_run(sub->client, &batch->task);
+    if (rc != 0)
+        free(batch);
+    return rc;
+}
+
+/* A retry has its id already, and a replica that asks itself sends no message. One message has to
+ * hold the longest reply, and others before it. */
+static bool may_batch(const struct submission *sub)
+{
+    return sub->body_bytes <= ZN_BATCH_BYTES_MAX / 4 && sub->options.retry.since == 0 &&
+           zmqnet_node_name(sub->client)[0] == '\0' &&
+           zn_node_message_max(sub->client) >= 2 * ZMQNET_ENTRY_MAX;
+}
+
+/* ---- the user's side ---- */
 
 static int start(enum zn_log_operation operation, zmqnet_node *client, const char *log,
                  const void *body, size_t body_bytes, const struct zmqnet_raft_call *options,
@@ -193,24 +432,27 @@ static int start(enum zn_log_operation operation, zmqnet_node *client, const cha
         return ZMQNET_ESTATE;
     if ((log && !zn_name_is_valid(log)) || (own.retry.since != 0 && own.retry.id.origin != origin))
         return ZMQNET_EINVAL;
-    struct zn_log_request request = {
-        .operation = operation, .body = body, .body_bytes = body_bytes};
-    zn_log_request_set_name(&request, log);
-    struct call *call = call_new(client, request, &own);
-    if (!call)
-        return ZMQNET_ENOMEM;
-
     struct zn_completion *completion = NULL;
     if (!done)
         rc = zn_node_reserve_completion(client, arg, &completion);
-    call->done = done ? done : zn_result_post;
-    call->arg = done ? arg : completion;
-    if (rc == 0)
-        rc = send_first_request(call, own.timeout_ms);
-    if (rc != 0) {
+    if (rc != 0)
+        return rc;
+
+    const struct submission sub = {
+        .client = client,
+        .log = log,
+        .body = body,
+        .body_bytes = body_bytes,
+        .options = own,
+        .deadline_us = zn_clock_us() + own.timeout_ms * ZN_MS,
+        .caller = {done ? done : zn_result_post, done ? arg : completion},
+    };
+    if (operation == ZN_LOG_APPEND && may_batch(&sub))
+        rc = send_in_batch(&sub);
+    else
+        rc = send_alone(operation, &sub);
+    if (rc != 0)
         free(completion);
-        free(call);
-    }
     return rc;
 }
 

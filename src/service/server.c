@@ -6,18 +6,19 @@
 
 #include "base/id.h"
 #include "base/names.h"
-#include "os/clock.h"
 #include "rsm/forward.h"
 #include "rsm/group.h"
 #include "rsm/groups.h"
 #include "rsm/respond.h"
 #include "service/backup.h"
+#include "service/collector.h"
 
 /* A request that is being handled. Its `id` is whole, and it has its `caller`. */
 struct incoming {
     struct zmqnet_raft *group;
     struct zn_log_request request;
     uint64_t token;
+    uint32_t bucket; /* of the caller's quota */
     bool was_forwarded;
     bool is_own; /* of this replica's program */
 };
@@ -35,10 +36,8 @@ static int status_for_client(int status)
 
 static struct zn_charge charge_for(const struct incoming *in)
 {
-    zmqnet_node *node = in->group->node;
     return (struct zn_charge){
-        .bucket = in->is_own ? zn_node_quota_bucket(node, in->token)
-                             : zn_node_owner_bucket(node, in->request.caller.owner),
+        .bucket = in->bucket,
         .bytes = ZN_RAFT_CLIENT_APPEND_BYTES + (uint32_t)in->request.body_bytes,
         .caller = in->request.caller,
     };
@@ -46,10 +45,9 @@ static struct zn_charge charge_for(const struct incoming *in)
 
 /* ---- appends ---- */
 
-static void on_applied(const zmqnet_result *result, void *arg)
+static struct zn_log_response response_of(const zmqnet_result *result)
 {
-    const struct zn_proposal *proposal = arg;
-    struct zn_log_response response = {
+    return (struct zn_log_response){
         .operation = ZN_LOG_APPEND,
         .status = status_for_client(result->status),
         .is_expired = result->cause == ZMQNET_CAUSE_TOO_OLD,
@@ -59,12 +57,25 @@ static void on_applied(const zmqnet_result *result, void *arg)
         .reply = result->reply,
         .reply_bytes = result->reply_bytes,
     };
+}
+
+static void on_applied(const zmqnet_result *result, void *arg)
+{
+    const struct zn_proposal *proposal = arg;
+    struct zn_log_response response = response_of(result);
     const char *leader = zn_status_leader_name(proposal->group);
     memcpy(response.leader, leader, strlen(leader) + 1);
     zn_respond(proposal->group->node, proposal->token, &response);
 }
 
-static int append(const struct incoming *in)
+static void on_applied_in_batch(const zmqnet_result *result, void *collector)
+{
+    const struct zn_log_response response = response_of(result);
+    zn_collector_add(collector, result->id.seq, &response);
+}
+
+/* `collector` is NULL outside of a batch. Returns 0, or a status for the client. */
+static int propose(const struct incoming *in, struct zn_collector *collector)
 {
     const struct zn_log_request *request = &in->request;
     struct zn_proposal *proposal = malloc(sizeof *proposal);
@@ -72,7 +83,7 @@ static int append(const struct incoming *in)
         request->id, request->since, request->body, (uint32_t)request->body_bytes);
     int rc = ZMQNET_ENOMEM;
     if (proposal && command) {
-        uint64_t now_us = zn_clock_us();
+        uint64_t now_us = zn_node_now_us(in->group->node);
         *proposal = (struct zn_proposal){
             .group = in->group,
             .command = command,
@@ -81,20 +92,52 @@ static int append(const struct incoming *in)
             .needs_serving = request->leader_wait_ms == 0,
             .token = in->token,
             .charge = charge_for(in),
-            .done = on_applied,
+            .done = collector ? on_applied_in_batch : on_applied,
             .kind = ZN_COMPLETION_DIRECT,
-            .arg = proposal,
+            .arg = collector ? (void *)collector : proposal,
         };
         if (request->leader_wait_ms > 0)
             proposal->leader_deadline_us = now_us + request->leader_wait_ms * ZN_MS;
         rc = zn_proposal_start_client(proposal);
     }
     if (rc == 0)
-        return ZMQNET_LATER;
+        return 0;
     zn_raft_command_drop(&command);
     free(proposal);
     /* This try is not appended. What becomes of an earlier one, the answer to that one says. */
-    return refuse(in, rc == ZMQNET_ESTATE ? ZMQNET_ENOLEADER : status_for_client(rc), NULL);
+    return rc == ZMQNET_ESTATE ? ZMQNET_ENOLEADER : status_for_client(rc);
+}
+
+/* Starts each append of a batch as if it had come alone. The quota has admitted them together: a
+ * batch of which a part is refused comes again as a whole. */
+static int start_batch(const struct incoming *in,
+                       int (*start)(const struct incoming *, struct zn_collector *))
+{
+    struct zn_collector *collector = zn_collector_new(in->group, in->token, &in->request);
+    if (!collector)
+        return ZMQNET_CODE_TRY_ANOTHER;
+    struct zn_log_list rest = in->request.batch;
+    struct incoming one = *in;
+    one.request.batch = (struct zn_log_list){0};
+    one.request.batch_n = 0;
+    while (zn_log_take_body(&rest, &one.request.body, &one.request.body_bytes)) {
+        int rc = start(&one, collector);
+        if (rc != 0)
+            zn_collector_add(collector, one.request.id.seq,
+                             &(struct zn_log_response){.status = rc});
+        one.request.id.seq++;
+    }
+    return ZMQNET_LATER;
+}
+
+static int append(const struct incoming *in)
+{
+    if (!zn_quota_allows(&in->group->client_quotas, in->bucket, ZN_RAFT_CLIENT_BYTES_MAX))
+        return refuse(in, ZMQNET_EFULL, NULL);
+    if (in->request.batch_n > 0)
+        return start_batch(in, propose);
+    int rc = propose(in, NULL);
+    return rc == 0 ? ZMQNET_LATER : refuse(in, rc, NULL);
 }
 
 /* ---- what needs a read ---- */
@@ -197,12 +240,30 @@ static void on_forwarded(struct zmqnet_raft *group, struct zmqnet_id id, uint64_
     zn_respond(group->node, token, response);
 }
 
+static void on_forwarded_in_batch(struct zmqnet_raft *group, struct zmqnet_id id,
+                                  uint64_t collector, const struct zn_log_response *response)
+{
+    (void)group;
+    zn_collector_add((struct zn_collector *)(uintptr_t)collector, id.seq, response);
+}
+
+static int forward_in_batch(const struct incoming *in, struct zn_collector *collector)
+{
+    ZN_SOMETIMES(true, "a replica without a state gets a batch");
+    int rc = zn_forward(in->group, &in->request, (uintptr_t)collector, on_forwarded_in_batch);
+    return status_for_client(rc);
+}
+
 static int forward(const struct incoming *in)
 {
     /* After a READ_INDEX, a backup would go on to ask this replica. */
     bool may_forward = !in->was_forwarded && in->request.operation != ZN_LOG_READ_INDEX;
     if (!may_forward)
         return refuse(in, ZMQNET_ENOLEADER, NULL);
+    if (!zn_forward_has_room(in->group, &in->request))
+        return refuse(in, ZMQNET_EFULL, NULL);
+    if (in->request.batch_n > 0)
+        return start_batch(in, forward_in_batch);
     int rc = zn_forward(in->group, &in->request, in->token, on_forwarded);
     return rc == 0 ? ZMQNET_LATER : refuse(in, status_for_client(rc), NULL);
 }
@@ -214,7 +275,7 @@ static int serve_call(const struct incoming *in)
 {
     struct zmqnet_raft *group = in->group;
     const struct zn_log_request *request = &in->request;
-    if (request->body_bytes > ZMQNET_ENTRY_MAX)
+    if (request->body_bytes > ZMQNET_ENTRY_MAX || request->batch.bytes > ZN_BATCH_BYTES_MAX)
         return refuse(in, ZMQNET_ETOOBIG, NULL);
     if (request->operation == ZN_LOG_QUERY && !zn_node_admit_query(group->node, in->token))
         return refuse(in, ZMQNET_EFULL, NULL);
@@ -344,11 +405,16 @@ int zn_server_handle(zmqnet_node *node, const struct zmqnet_message *m, void *ar
         if (request->id.seq == 0)
             request->id.seq = m->id.seq;
     }
+    if (request->batch_n > 0 && (has_lent_id || request->id.seq > UINT64_MAX - request->batch_n))
+        return zn_respond_failure(node, m->token, ZN_LOG_APPEND, ZMQNET_EPROTO,
+                                  "a batch needs an id of the client's own for each append");
     if (!in.was_forwarded || request->caller.owner == 0)
         request->caller = zn_node_caller(node, m->token);
     /* Not by the sender's name, which a peer could claim. */
     in.is_own =
         m->sender == ZMQNET_SENDER_REPLICA && zn_node_budget_us(node, m->token) == UINT64_MAX;
+    in.bucket = in.is_own ? zn_node_quota_bucket(node, m->token)
+                          : zn_node_owner_bucket(node, request->caller.owner);
     shorten_timeout(node, &in);
     in.group = request->has_name ? zn_groups_find(groups, request->name) : only_group(groups);
     return in.group ? authorize_and_serve(&in) : refuse_name(node, groups, &in);

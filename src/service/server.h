@@ -5,12 +5,13 @@
  *
  * Each file calls only files further down; `make tidy` checks the order.
  *
- *   open.c     opens and closes a log; its status
- *   local.c    appends and reads of the replica's own program
- *   client.c   appends and queries from a client of the mesh
- *   server.c   a replica's handler for those (wire/log_protocol.h)
- *   backup.c   a replica's handler for `zmqnet backup`
- *   result.c   a call's arguments; how its result reaches a waiting thread, or zmqnet_take()
+ *   open.c       opens and closes a log; its status
+ *   local.c      appends and reads of the replica's own program
+ *   client.c     appends and queries from a client of the mesh
+ *   server.c     a replica's handler for those (wire/log_protocol.h)
+ *   collector.c  the results of a batch of appends, on their way to its client
+ *   backup.c     a replica's handler for `zmqnet backup`
+ *   result.c     a call's arguments; how its result reaches a waiting thread, or zmqnet_take()
  *
  * The operator's protocols, which the command and the simulator share:
  *

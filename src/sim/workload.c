@@ -12,6 +12,7 @@
 #define SLACK_US (150 * ZN_MS) /* beyond a deadline: for threads to wake, and a sync */
 #define PROBE_US (300 * ZN_MS)
 #define RETRIES_MAX 2
+#define BATCH_CALLS 5
 #define BURST_TIMEOUT_MS 15000
 #define RECENT_US (30 * ZN_SECOND) /* longer than a timeout, or than TCP holds a message up */
 #define WINDOW_US (10 * ZN_SECOND)
@@ -369,7 +370,10 @@ static void make_random_call(struct sim_host *host)
         return;
     uint32_t timeout_ms = timeouts_ms[sim_random_below(SIM_COUNT(timeouts_ms))];
     bool blocking = timeout_ms <= 300 && sim_one_in(4);
-    make_call(&host->logs[sim_random_below(sim_world.plan->logs)], kind, timeout_ms, blocking);
+    struct sim_host_log *at = &host->logs[sim_random_below(sim_world.plan->logs)];
+    bool is_batch = kind == SUBMIT && !host->is_replica && !blocking && sim_one_in(8);
+    for (int n = is_batch ? BATCH_CALLS : 1; n > 0; n--)
+        make_call(at, kind, timeout_ms, blocking);
 }
 
 void sim_workload_probe(void)

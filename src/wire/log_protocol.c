@@ -44,6 +44,97 @@ static uint32_t take_at_most(struct zn_span *in, uint32_t most)
     return 0;
 }
 
+/* ---- batches ---- */
+
+enum { LIST_ELEMENT = 1 };
+enum {
+    RESULT_POSITION = 1,
+    RESULT_STATUS,
+    RESULT_INDEX,
+    RESULT_CODE,
+    RESULT_EXPIRED,
+    RESULT_REPLY
+};
+
+size_t zn_log_body_encode(const void *body, size_t body_bytes, uint8_t *to)
+{
+    struct zn_out out = {to};
+    zn_proto_put_tag(&out, LIST_ELEMENT, ZN_PROTO_BYTES);
+    zn_proto_put_varint(&out, body_bytes);
+    if (body_bytes > 0)
+        memcpy(out.at, body, body_bytes);
+    return (size_t)(out.at - to) + body_bytes;
+}
+
+size_t zn_log_result_encode(uint32_t position, const struct zn_log_response *result, uint8_t *to)
+{
+    struct zn_out out = {to};
+    uint8_t *fields = zn_proto_put_begin(&out, LIST_ELEMENT);
+    zn_proto_put_number(&out, RESULT_POSITION, position);
+    zn_proto_put_sint32(&out, RESULT_STATUS, result->status);
+    zn_proto_put_number(&out, RESULT_INDEX, result->index);
+    zn_proto_put_number(&out, RESULT_CODE, (uint64_t)result->code);
+    zn_proto_put_number(&out, RESULT_EXPIRED, result->is_expired);
+    zn_proto_put_bytes(&out, RESULT_REPLY, result->reply, result->reply_bytes);
+    zn_proto_put_end(&out, fields);
+    return (size_t)(out.at - to);
+}
+
+bool zn_log_take_body(struct zn_log_list *batch, const void **body, size_t *body_bytes)
+{
+    struct zn_span in = span_of(batch->data, batch->bytes);
+    if (zn_proto_take_varint(&in, ZN_TAG_BYTES_MAX) != BYTES(LIST_ELEMENT))
+        return false;
+    take_bytes(&in, body, body_bytes);
+    if (!in.at)
+        return false;
+    *batch = (struct zn_log_list){in.at, zn_span_bytes(in)};
+    return true;
+}
+
+bool zn_log_take_result(struct zn_log_list *results, uint32_t *position,
+                        struct zn_log_response *result)
+{
+    const void *fields;
+    size_t bytes;
+    if (!zn_log_take_body(results, &fields, &bytes))
+        return false;
+    *position = 0;
+    *result = (struct zn_log_response){.operation = ZN_LOG_APPEND};
+    struct zn_span in = span_of(fields, bytes);
+    while (in.at != in.end) {
+        uint64_t tag = zn_proto_take_varint(&in, ZN_TAG_BYTES_MAX);
+        switch (tag) {
+        case VARINT(RESULT_POSITION):
+            *position = take_at_most(&in, ZN_BATCH_APPENDS_MAX - 1);
+            break;
+        case VARINT(RESULT_STATUS): result->status = zn_proto_take_sint32(&in); break;
+        case VARINT(RESULT_INDEX): result->index = zn_proto_take_number(&in); break;
+        case VARINT(RESULT_CODE): result->code = (int)take_at_most(&in, ZMQNET_CODE_MAX); break;
+        case VARINT(RESULT_EXPIRED): result->is_expired = zn_proto_take_number(&in) != 0; break;
+        case BYTES(RESULT_REPLY): take_bytes(&in, &result->reply, &result->reply_bytes); break;
+        default: in = zn_proto_skip(in, tag);
+        }
+    }
+    if (!in.at)
+        return false;
+    return result->is_expired ? result->status == ZMQNET_EUNKNOWN : zn_log_is_done(result->status);
+}
+
+/* Fails as a malformed field does. */
+static void take_batch(struct zn_span *in, struct zn_log_request *request)
+{
+    bool is_repeated = request->batch_n > 0;
+    take_bytes(in, &request->batch.data, &request->batch.bytes);
+    struct zn_log_list rest = request->batch;
+    const void *body;
+    size_t body_bytes;
+    while (request->batch_n < ZN_BATCH_APPENDS_MAX && zn_log_take_body(&rest, &body, &body_bytes))
+        request->batch_n++;
+    if (is_repeated || request->batch_n == 0 || rest.bytes > 0)
+        *in = (struct zn_span){0};
+}
+
 /* ---- requests ---- */
 
 enum {
@@ -62,7 +153,8 @@ enum {
     REQUEST_OWNER,
     REQUEST_KEY,
     REQUEST_BACKUP_ID,
-    REQUEST_FIELDS = REQUEST_BACKUP_ID,
+    REQUEST_BATCH = 18,
+    REQUEST_FIELDS = REQUEST_BATCH,
 };
 
 void zn_log_request_set_name(struct zn_log_request *request, const char *name)
@@ -76,7 +168,8 @@ void zn_log_request_set_name(struct zn_log_request *request, const char *name)
 
 size_t zn_log_request_bytes_max(const struct zn_log_request *request)
 {
-    return REQUEST_FIELDS * FIELD_BYTES_MAX + ZN_NAME_MAX + request->body_bytes;
+    return REQUEST_FIELDS * FIELD_BYTES_MAX + ZN_NAME_MAX + request->body_bytes +
+           request->batch.bytes;
 }
 
 size_t zn_log_request_encode(const struct zn_log_request *request, uint8_t *to)
@@ -102,6 +195,7 @@ size_t zn_log_request_encode(const struct zn_log_request *request, uint8_t *to)
     zn_proto_put_fixed64(&out, REQUEST_OWNER, request->caller.owner);
     zn_proto_put_fixed64(&out, REQUEST_KEY, request->caller.key);
     zn_proto_put_number(&out, REQUEST_BACKUP_ID, request->backup_id);
+    zn_proto_put_bytes(&out, REQUEST_BATCH, request->batch.data, request->batch.bytes);
     return (size_t)(out.at - to);
 }
 
@@ -125,6 +219,7 @@ static void take_request_field(struct zn_span *in, struct zn_log_request *r)
     case VARINT(REQUEST_OFFSET): r->offset = zn_proto_take_number(in); break;
     case VARINT(REQUEST_BACKUP_ID): r->backup_id = zn_proto_take_number(in); break;
     case BYTES(REQUEST_BODY): take_bytes(in, &r->body, &r->body_bytes); break;
+    case BYTES(REQUEST_BATCH): take_batch(in, r); break;
     case FIXED64(REQUEST_OWNER): r->caller.owner = zn_proto_take_fixed64(in); break;
     case FIXED64(REQUEST_KEY): r->caller.key = zn_proto_take_fixed64(in); break;
     default: *in = zn_proto_skip(*in, tag);
@@ -142,6 +237,8 @@ bool zn_log_request_decode(const void *message, size_t bytes, struct zn_log_requ
     if (request->leader_wait_ms > request->timeout_ms)
         request->leader_wait_ms = request->timeout_ms;
     if (request->operation == ZN_LOG_APPEND && request->since == 0)
+        return false;
+    if (request->batch_n > 0 && (request->operation != ZN_LOG_APPEND || request->body_bytes > 0))
         return false;
     return request->operation > ZN_LOG_READ_INDEX || request->timeout_ms > 0;
 }
@@ -168,7 +265,9 @@ enum {
     RESPONSE_REPLY_HASH,
     RESPONSE_REPLY,
     RESPONSE_EXPIRED,
-    RESPONSE_FIELDS = RESPONSE_EXPIRED,
+    RESPONSE_RESULTS,
+    RESPONSE_MAYBE_APPLIED,
+    RESPONSE_FIELDS = RESPONSE_MAYBE_APPLIED,
 };
 
 static size_t sent_text_bytes(const struct zn_log_response *response)
@@ -179,7 +278,7 @@ static size_t sent_text_bytes(const struct zn_log_response *response)
 size_t zn_log_response_bytes_max(const struct zn_log_response *response)
 {
     return RESPONSE_FIELDS * FIELD_BYTES_MAX + ZN_NAME_MAX + sent_text_bytes(response) +
-           response->entry.beginning_bytes + response->reply_bytes;
+           response->entry.beginning_bytes + response->reply_bytes + response->results.bytes;
 }
 
 size_t zn_log_response_encode(const struct zn_log_response *response, uint8_t *to)
@@ -206,6 +305,8 @@ size_t zn_log_response_encode(const struct zn_log_response *response, uint8_t *t
     zn_proto_put_fixed64(&out, RESPONSE_REPLY_HASH, entry->reply_hash);
     zn_proto_put_bytes(&out, RESPONSE_REPLY, response->reply, response->reply_bytes);
     zn_proto_put_number(&out, RESPONSE_EXPIRED, response->is_expired);
+    zn_proto_put_bytes(&out, RESPONSE_RESULTS, response->results.data, response->results.bytes);
+    zn_proto_put_fixed64(&out, RESPONSE_MAYBE_APPLIED, response->maybe_applied);
     return (size_t)(out.at - to);
 }
 
@@ -237,6 +338,8 @@ static void take_response_field(struct zn_span *in, struct zn_log_response *r)
     case FIXED64(RESPONSE_REPLY_HASH): entry->reply_hash = zn_proto_take_fixed64(in); break;
     case BYTES(RESPONSE_REPLY): take_bytes(in, &r->reply, &r->reply_bytes); break;
     case VARINT(RESPONSE_EXPIRED): r->is_expired = zn_proto_take_number(in) != 0; break;
+    case BYTES(RESPONSE_RESULTS): take_bytes(in, &r->results.data, &r->results.bytes); break;
+    case FIXED64(RESPONSE_MAYBE_APPLIED): r->maybe_applied = zn_proto_take_fixed64(in); break;
     default: *in = zn_proto_skip(*in, tag);
     }
 }

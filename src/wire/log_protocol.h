@@ -27,6 +27,12 @@ enum zn_log_operation {
 /* The handler's code for a failure that another replica would not cure. */
 #define ZN_LOG_REFUSED 1
 
+/* The encoded elements of a Batch, or of Results. */
+struct zn_log_list {
+    const void *data;
+    size_t bytes;
+};
+
 struct zn_log_request {
     enum zn_log_operation operation;
     bool has_name; /* false: for the only log of the replica */
@@ -46,6 +52,10 @@ struct zn_log_request {
     struct zn_caller caller; /* likewise */
 
     uint64_t since; /* APPEND: as in struct zn_raft_command */
+
+    /* APPEND, in place of `body`: so many appends with consecutive ids. 0: it is no batch. */
+    uint32_t batch_n;
+    struct zn_log_list batch;
 
     /* BACKUP_CHUNK, ENTRY, ACCEPT */
     uint64_t index;
@@ -84,6 +94,10 @@ struct zn_log_response {
     bool is_shed;                 /* APPEND: the leader has no room. In the handler's code */
     bool may_retry;               /* BACKUP_CHUNK */
 
+    /* APPEND of a batch, whose `status` is that of the appends without a result. */
+    struct zn_log_list results;
+    uint64_t maybe_applied; /* by position: for these, `status` does not mean "never applied" */
+
     /* POSITION */
     enum zn_log_holding holds;
     uint64_t log_id;
@@ -114,6 +128,18 @@ size_t zn_log_response_encode(const struct zn_log_response *response, uint8_t *t
  * breaks a rule of its operation. */
 bool zn_log_request_decode(const void *message, size_t bytes, struct zn_log_request *request);
 bool zn_log_response_decode(const void *message, size_t bytes, struct zn_log_response *response);
+
+/* An element of a list needs at most so many bytes more than its body, or its reply. */
+#define ZN_LOG_BODY_OVERHEAD 6
+#define ZN_LOG_RESULT_OVERHEAD 48
+size_t zn_log_body_encode(const void *body, size_t body_bytes, uint8_t *to);
+size_t zn_log_result_encode(uint32_t position, const struct zn_log_response *result, uint8_t *to);
+
+/* These take the first element off a list. They return false if there is none, or it is malformed.
+ * A result is done or expired, and its position below ZN_BATCH_APPENDS_MAX. */
+bool zn_log_take_body(struct zn_log_list *batch, const void **body, size_t *body_bytes);
+bool zn_log_take_result(struct zn_log_list *results, uint32_t *position,
+                        struct zn_log_response *result);
 
 /* What became of a request, by its receipt, into which the response points. Of an APPEND, the
  * status is ZMQNET_EUNKNOWN unless the entry is certainly applied, or certainly never will be. */

@@ -60,6 +60,11 @@ static void read_request(const uint8_t *data, size_t n)
     assert(request.leader_wait_ms <= request.timeout_ms);
     assert(request.timeout_ms <= ZMQNET_TIMEOUT_MAX_MS);
     assert(is_within(request.body, request.body_bytes, data, n));
+    struct zn_log_list rest = request.batch;
+    uint32_t bodies_n = 0;
+    for (; zn_log_take_body(&rest, &again.body, &again.body_bytes); bodies_n++)
+        assert(is_within(again.body, again.body_bytes, data, n));
+    assert(bodies_n == request.batch_n && bodies_n <= ZN_BATCH_APPENDS_MAX);
 
     uint8_t *first = malloc(zn_log_request_bytes_max(&request));
     uint8_t *second = malloc(zn_log_request_bytes_max(&request));
@@ -82,6 +87,11 @@ static void read_response(const uint8_t *data, size_t n)
     assert(is_within(response.text, response.text_bytes, data, n));
     assert(is_within(response.reply, response.reply_bytes, data, n));
     assert(is_within(response.entry.beginning, response.entry.beginning_bytes, data, n));
+    struct zn_log_list rest = response.results;
+    for (uint32_t position; zn_log_take_result(&rest, &position, &again);) {
+        assert(position < ZN_BATCH_APPENDS_MAX && again.status <= 0 && again.code >= 0);
+        assert(is_within(again.reply, again.reply_bytes, data, n));
+    }
 
     uint8_t *first = malloc(zn_log_response_bytes_max(&response));
     uint8_t *second = malloc(zn_log_response_bytes_max(&response));

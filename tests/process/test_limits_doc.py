@@ -36,6 +36,8 @@ ROWS = {
         "ZN_RAFT_CLIENT_BYTES_MAX B, ZN_RAFT_CLIENT_APPEND_BYTES B",
     "calls that a replica without a state has open at the members; their bodies":
         "ZN_FORWARDED_MAX, ZN_FORWARDED_BYTES_MAX B",
+    "appends of a client that share a message; their bodies":
+        "ZN_BATCH_APPENDS_MAX, ZN_BATCH_BYTES_MAX B",
     "unanswered queries of clients, charged in the same way": "ZN_QUERY_BYTES_MAX B",
     "owners that take turns in one queue": "ZN_FAIR_OWNERS_MAX",
     "revoked keys that a replica remembers": "ZN_REVOKED_KEYS_MAX",
@@ -78,7 +80,7 @@ ROWS = {
 # Follow from other numbers, or bound no memory that others can make a replica use.
 UNTOLD = {"ZN_RAFT_INDEX_MAX", "ZN_RAFT_START_INDEX_MAX", "ZN_RAFT_TERM_MAX", "ZN_RAFT_MEMBER_ID_MAX",
           "ZN_ENDPOINT_MAX", "ZN_MESSAGE_HEAD_MAX", "ZN_DELIVERY_HEAD_MAX", "ZN_STATUS_COUNTERS_MAX",
-          "ZN_FDS_MAX", "ZN_SEARCH_MAX", "ZN_WAL_BATCH_MAX",
+          "ZN_FDS_MAX", "ZN_SEARCH_MAX", "ZN_JOIN_SEARCH_MAX", "ZN_WAL_BATCH_MAX",
           "ZN_EXPECTED_MAX", "ZN_FILES_MAX", "ZN_FLUSH_BYTES_MAX", "ZN_HTTP_EVENTS_MAX",
           "ZN_HTTP_ARGUMENTS_MAX", "ZN_CHUNK_BYTES_MAX", "ZN_TIMEOUTS_MAX", "ZN_RAFT_PEERS_MAX",
           "ZN_NAME_LIST_MAX", "ZN_LOG_HINTS_MAX", "ZN_RAFT_CALLS_MAX", "ZN_ADMISSION_PROPOSERS_MAX"}

@@ -62,7 +62,7 @@ TEST(a_request_with_every_field)
     theirs.last_index = 10;
     theirs.offset = 11;
     theirs.body = BYTES("hi");
-    assert_int_equal(zmqnet__log__request__descriptor.n_fields, 15);
+    assert_int_equal(zmqnet__log__request__descriptor.n_fields, 16);
     assert_request(&ours, &theirs,
                    "080212026b7618d00f20642805300639010203040506070840014809500a580b62026869"
                    "690d00000000000000710e00000000000000");
@@ -129,7 +129,7 @@ TEST(a_response_with_every_field)
     theirs.reply_hash = 17;
     theirs.reply = BYTES("r");
     theirs.expired = true;
-    assert_int_equal(zmqnet__log__response__descriptor.n_fields, 19);
+    assert_int_equal(zmqnet__log__response__descriptor.n_fields, 21);
 
     uint8_t bytes[256], again[256];
     struct zn_log_response decoded;
@@ -204,4 +204,71 @@ TEST(an_append_is_unknown_unless_it_is_certain)
     assert_int_equal(status_of(another, ZN_LOG_APPEND, ZMQNET_EAPPLY, none), ZMQNET_EAPPLY);
     assert_int_equal(status_of(another, ZN_LOG_APPEND, ZMQNET_ENOLEADER, ZMQNET_CAUSE_EARLIER),
                      ZMQNET_EUNKNOWN);
+}
+
+/* ---- batches ---- */
+
+TEST(a_batch)
+{
+    uint8_t list[32];
+    size_t bytes = zn_log_body_encode("hi", 2, list);
+    bytes += zn_log_body_encode(NULL, 0, list + bytes);
+    const struct zn_log_request ours = {
+        .operation = ZN_LOG_APPEND, .timeout_ms = 1, .since = 5, .batch = {list, bytes}};
+    Zmqnet__Log__Batch batch = ZMQNET__LOG__BATCH__INIT;
+    batch.bodies = (ProtobufCBinaryData[]){BYTES("hi"), BYTES("")};
+    batch.n_bodies = 2;
+    Zmqnet__Log__Request theirs = ZMQNET__LOG__REQUEST__INIT;
+    theirs.operation = ZMQNET__LOG__OPERATION__APPEND;
+    theirs.timeout_ms = 1;
+    theirs.since = 5;
+    theirs.batch = &batch;
+    assert_request(&ours, &theirs, "0802180128059201060a0268690a00");
+}
+
+#define AN_APPEND "\x08\x02\x18\x01\x28\x05"
+#define A_BATCH "\x92\x01\x02\x0a\x00"
+
+TEST(malformed_batches)
+{
+    assert_true(IS_REQUEST(AN_APPEND A_BATCH));
+    assert_false(IS_REQUEST(AN_APPEND A_BATCH A_BATCH));
+    assert_false(IS_REQUEST(AN_APPEND A_BATCH "\x62\x01x")); /* beside a body */
+    assert_false(IS_REQUEST(AN_APPEND A_BATCH "\x08\x03"));  /* of queries */
+    assert_false(IS_REQUEST(AN_APPEND "\x92\x01\x00"));
+    assert_false(IS_REQUEST(AN_APPEND "\x92\x01\x04\x0a\x00\x0a\x01"));
+
+    uint8_t list[256], message[1024];
+    struct zn_log_request request = {
+        .operation = ZN_LOG_APPEND, .timeout_ms = 1, .since = 5, .batch.data = list};
+    for (int n = 1; n <= ZN_BATCH_APPENDS_MAX + 1; n++) {
+        request.batch.bytes += zn_log_body_encode(NULL, 0, list + request.batch.bytes);
+        size_t bytes = zn_log_request_encode(&request, message);
+        assert_int_equal(zn_log_request_decode(message, bytes, &(struct zn_log_request){0}),
+                         n <= ZN_BATCH_APPENDS_MAX);
+    }
+}
+
+TEST(the_results_of_a_batch)
+{
+    const char *golden = "a2010c0a0a083f1809200432026f6ba9010500000000000000";
+    uint8_t list[64], bytes[1024];
+    struct zn_log_response one = {.index = 9, .code = 4, .reply = "ok", .reply_bytes = 2};
+    struct zn_log_response ours = {.results = {list, zn_log_result_encode(63, &one, list)},
+                                   .maybe_applied = 5};
+    size_t n = zn_log_response_encode(&ours, bytes);
+    assert_hex(bytes, n, golden);
+
+    Zmqnet__Log__Response *theirs = zmqnet__log__response__unpack(NULL, n, bytes);
+    const Zmqnet__Log__Result *result = theirs->results->results[0];
+    assert_true(theirs->maybe_applied == 5 && result->position == 63 && result->index == 9);
+    assert_true(result->code == 4 && result->reply.len == 2);
+    zmqnet__log__response__free_unpacked(theirs, NULL);
+
+    uint32_t position;
+    assert_true(zn_log_response_decode(bytes, n, &ours));
+    assert_true(zn_log_take_result(&ours.results, &position, &one));
+    assert_true(position == 63 && one.index == 9 && one.code == 4 && one.reply_bytes == 2);
+    ours.results = (struct zn_log_list){list, zn_log_result_encode(64, &one, list)};
+    assert_false(zn_log_take_result(&ours.results, &position, &one));
 }

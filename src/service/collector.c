@@ -1,0 +1,129 @@
+/* SPDX-License-Identifier: MIT */
+#include "service/collector.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/buffer.h"
+#include "rsm/group.h"
+#include "rsm/respond.h"
+
+struct zn_collector {
+    struct zn_task task; /* first; runs flush() */
+    struct zmqnet_raft *group;
+    uint64_t token;
+    uint64_t first_seq;
+
+    pthread_mutex_t lock; /* for the rest: the applier completes appends, and the loop fails them */
+    uint32_t open_n;
+    bool is_flush_due;
+    struct zn_bytes results; /* encoded, and not sent yet */
+    /* As in the response. */
+    uint64_t maybe_applied;
+    int status;
+    bool is_shed;
+    char leader[ZN_NAME_MAX + 1]; /* of a member's response, at a replica that forwards */
+};
+
+static void send_results(struct zn_collector *collector, bool is_answer)
+{
+    zmqnet_node *node = collector->group->node;
+    struct zn_log_response response = {
+        .operation = ZN_LOG_APPEND,
+        .results = {collector->results.data, collector->results.n},
+    };
+    const char *leader =
+        *collector->leader ? collector->leader : zn_status_leader_name(collector->group);
+    memcpy(response.leader, leader, strlen(leader) + 1);
+    if (is_answer) {
+        response.status = collector->status;
+        response.is_shed = collector->is_shed;
+        response.maybe_applied = collector->maybe_applied;
+        zn_respond(node, collector->token, &response);
+    } else if (collector->results.n > 0) {
+        zn_respond_interim(node, collector->token, &response);
+    }
+    collector->results.n = 0;
+}
+
+static void flush(struct zn_task *task)
+{
+    struct zn_collector *collector = (struct zn_collector *)task;
+    zn_mutex_lock(&collector->lock);
+    bool is_complete = collector->open_n == 0;
+    collector->is_flush_due = false;
+    send_results(collector, is_complete);
+    zn_bytes_free(&collector->results);
+    zn_mutex_unlock(&collector->lock);
+    if (is_complete) {
+        pthread_mutex_destroy(&collector->lock);
+        free(collector);
+    }
+}
+
+struct zn_collector *zn_collector_new(struct zmqnet_raft *group, uint64_t token,
+                                      const struct zn_log_request *request)
+{
+    struct zn_collector *collector = malloc(sizeof *collector);
+    if (!collector)
+        return NULL;
+    *collector = (struct zn_collector){
+        .task.run = flush,
+        .group = group,
+        .token = token,
+        .first_seq = request->id.seq,
+        .open_n = request->batch_n,
+    };
+    pthread_mutex_init(&collector->lock, NULL);
+    return collector;
+}
+
+/* Without memory the result is lost, as it may be on its way. The client then retries. */
+static void keep_result(struct zn_collector *collector, uint32_t position,
+                        const struct zn_log_response *response)
+{
+    if (collector->results.n >= ZN_BATCH_RESULT_BYTES)
+        send_results(collector, false);
+    if (*response->leader)
+        memcpy(collector->leader, response->leader, sizeof collector->leader);
+    size_t bytes_max = ZN_LOG_RESULT_OVERHEAD + response->reply_bytes;
+    uint8_t *to = zn_bytes_add(&collector->results, bytes_max);
+    if (to)
+        collector->results.n -= bytes_max - zn_log_result_encode(position, response, to);
+}
+
+/* The answer has one status for all failures. A refusal outranks "unknown", which `maybe_applied`
+ * tells anyway. Shedding outranks all: the batch is not to go round an overloaded log. */
+static void keep_failure(struct zn_collector *collector, const struct zn_log_response *response)
+{
+    if (collector->is_shed || (collector->status != 0 && response->status == ZMQNET_EUNKNOWN))
+        return;
+    collector->status = response->status;
+    collector->is_shed = response->is_shed && response->status == ZMQNET_EFULL;
+}
+
+void zn_collector_add(struct zn_collector *collector, uint64_t seq,
+                      const struct zn_log_response *response)
+{
+    assert(seq - collector->first_seq < ZN_BATCH_APPENDS_MAX);
+    uint32_t position = (uint32_t)(seq - collector->first_seq);
+    bool has_result = zn_log_is_done(response->status) || response->is_expired;
+
+    zn_mutex_lock(&collector->lock);
+    if (has_result || response->status == ZMQNET_EUNKNOWN)
+        collector->maybe_applied |= UINT64_C(1) << position;
+    if (has_result)
+        keep_result(collector, position, response);
+    else
+        keep_failure(collector, response);
+    assert(collector->open_n > 0);
+    collector->open_n--;
+    bool was_flush_due = collector->is_flush_due;
+    collector->is_flush_due = true;
+    zn_mutex_unlock(&collector->lock);
+
+    /* A node that is full or stopping takes no task, but still an answer. */
+    if (!was_flush_due && zn_node_run(collector->group->node, &collector->task) != 0)
+        flush(&collector->task);
+}

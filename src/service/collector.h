@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Collects the results of a batch of appends at a replica (docs/reference/log-protocol.md).
+ *
+ * Whenever the loop gets to it, it sends the results that there are: in an interim reply, or with
+ * the last one in the answer. So a fast `apply` costs one message, and a slow one delays no result.
+ */
+#ifndef ZN_SERVICE_COLLECTOR_H
+#define ZN_SERVICE_COLLECTOR_H
+
+#include "wire/log_protocol.h"
+#include "zmqnet_raft.h"
+
+struct zn_collector;
+
+/* For the request with this token, which has its whole id. NULL: out of memory. */
+struct zn_collector *zn_collector_new(struct zmqnet_raft *group, uint64_t token,
+                                      const struct zn_log_request *request);
+
+/* Once for each append, with the response that it would get alone. After the last one the collector
+ * frees itself. Any thread. */
+void zn_collector_add(struct zn_collector *collector, uint64_t seq,
+                      const struct zn_log_response *response);
+
+#endif
