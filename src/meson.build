@@ -28,6 +28,7 @@ foreach layer : [
     'base/nearest.c',
     'base/parse.c',
     'base/rand.c',
+    'base/ranges.c',
     'base/quota.c',
   )],
   ['os', ['base'], [sodium_dep, threads_dep, uring_dep], files(

@@ -274,6 +274,8 @@
 /* Replies that client sessions cache for retries. */
 #define ZN_RAFT_ANSWERS_MAX 65536
 #define ZN_RAFT_ANSWER_BYTES_MAX (64u << 20)
+/* Ranges of confirmed sequence numbers that a client session remembers, and so does its caller. */
+#define ZN_RANGES_MAX 8
 /* Checksums of recent entries, for finding a divergence. */
 #define ZN_RAFT_CHECKSUMS_KEPT 65536
 /* What `zmqnet diff` shows of an entry, and of its reply. */
