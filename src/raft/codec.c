@@ -10,14 +10,10 @@
 
 enum {
     WORD_BYTES = 8,
-    ENTRY_HEADER_BYTES = 5 * WORD_BYTES,
     RECORD_HEADER_BYTES = 10 * WORD_BYTES,
     PROMISE_BYTES = 5 * WORD_BYTES,
     FRAME_HEADER_BYTES = 16 * WORD_BYTES,
 };
-
-/* In place of the length of a command. */
-#define NO_COMMAND UINT64_MAX
 
 static void put_word(uint8_t **at, uint64_t word)
 {
@@ -34,50 +30,145 @@ static uint64_t get_word(struct zn_reader *r)
     return word;
 }
 
-/* ---- entries ---- */
+/* ---- differences: modulo 2^64, as the zigzag varints of protobuf ---- */
 
-static size_t entries_bytes(const struct zn_raft_entry *entries, uint32_t n)
+static uint64_t zigzag(uint64_t difference) { return difference << 1 ^ -(difference >> 63); }
+
+static size_t difference_bytes(uint64_t difference)
 {
-    size_t bytes = 0;
-    for (uint32_t i = 0; i < n; i++)
-        bytes += ENTRY_HEADER_BYTES + zn_raft_entry_bytes(&entries[i]);
+    size_t bytes = 1;
+    for (uint64_t rest = zigzag(difference); rest >= 0x80; rest >>= 7)
+        bytes++;
     return bytes;
 }
 
-static void put_entries(uint8_t **at, const struct zn_raft_entry *entries, uint32_t n)
+static uint8_t *put_difference(uint8_t *at, uint64_t difference)
 {
-    static const struct zn_raft_command none = {0};
-    for (uint32_t i = 0; i < n; i++) {
-        const struct zn_raft_command *c = entries[i].command;
-        put_word(at, entries[i].term);
-        put_word(at, c ? c->bytes : NO_COMMAND);
-        if (!c)
-            c = &none;
-        put_word(at, c->id.origin);
-        put_word(at, c->id.seq);
-        put_word(at, c->since);
-        memcpy(*at, c->body, c->bytes);
-        *at += c->bytes;
-    }
+    uint64_t rest = zigzag(difference);
+    for (; rest >= 0x80; rest >>= 7)
+        *at++ = (uint8_t)(rest | 0x80);
+    *at++ = (uint8_t)rest;
+    return at;
 }
 
-static int get_entry(struct zn_reader *r, struct zn_raft_entry *entry)
+/* Returns 0, which is never written, if it is malformed or longer than it has to be. */
+static uint64_t get_difference(struct zn_reader *r)
 {
-    if (zn_reader_left(r) < ENTRY_HEADER_BYTES)
+    uint64_t value = 0;
+    for (unsigned shift = 0; r->at < r->end; shift += 7) {
+        uint64_t byte = *r->at++;
+        if (byte == 0 || (shift == 63 && byte > 1))
+            return 0;
+        value |= (byte & 0x7f) << shift;
+        if (byte < 0x80)
+            return value >> 1 ^ -(value & 1);
+    }
+    return 0;
+}
+
+/* ---- entries ---- */
+
+/* An entry's header is expected to be that of the entry before it in its record or message, with
+ * the next sequence number. One byte has a bit for each field that is not, and their differences
+ * follow. Before the first entry, all fields are 0. */
+enum { LENGTH, CONFIRMED_LAST, SINCE, SEQ, ORIGIN, CONFIRMED_FIRST, TERM, FIELDS };
+
+struct entry_header {
+    uint64_t fields[FIELDS]; /* LENGTH is that of the body plus 1. A no-op has only TERM */
+};
+
+static inline struct entry_header header_of(const struct zn_raft_entry *entry)
+{
+    const struct zn_raft_command *c = entry->command;
+    if (!c)
+        return (struct entry_header){{[TERM] = entry->term}};
+    return (struct entry_header){{
+        [LENGTH] = (uint64_t)c->bytes + 1,
+        [CONFIRMED_LAST] = c->confirmed.last,
+        [SINCE] = c->since,
+        [SEQ] = c->id.seq,
+        [ORIGIN] = c->id.origin,
+        [CONFIRMED_FIRST] = c->confirmed.first,
+        [TERM] = entry->term,
+    }};
+}
+
+static size_t entries_bytes(const struct zn_raft_entry *entries, uint32_t n)
+{
+    struct entry_header expected = {0};
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < n; i++) {
+        const struct entry_header header = header_of(&entries[i]);
+        expected.fields[SEQ]++;
+#pragma GCC unroll 8 /* keeps the headers in registers */
+        for (int f = 0; f < FIELDS; f++)
+            if (header.fields[f] != expected.fields[f])
+                bytes += difference_bytes(header.fields[f] - expected.fields[f]);
+        expected = header;
+        bytes += 1 + zn_raft_entry_bytes(&entries[i]);
+    }
+    return bytes;
+}
+
+static void put_entries(uint8_t **to, const struct zn_raft_entry *entries, uint32_t n)
+{
+    struct entry_header expected = {0};
+    uint8_t *at = *to;
+    for (uint32_t i = 0; i < n; i++) {
+        const struct zn_raft_command *c = entries[i].command;
+        const struct entry_header header = header_of(&entries[i]);
+        uint8_t *differing = at++;
+        *differing = 0;
+        expected.fields[SEQ]++;
+#pragma GCC unroll 8
+        for (int f = 0; f < FIELDS; f++) {
+            if (header.fields[f] == expected.fields[f])
+                continue;
+            *differing |= (uint8_t)(1u << f);
+            at = put_difference(at, header.fields[f] - expected.fields[f]);
+        }
+        expected = header;
+        if (c) {
+            memcpy(at, c->body, c->bytes);
+            at += c->bytes;
+        }
+    }
+    *to = at;
+}
+
+/* Turns the header of one entry into that of the next, whose body is then known to follow. */
+static bool get_header(struct zn_reader *r, struct entry_header *header)
+{
+    uint64_t *fields = header->fields;
+    if (zn_reader_left(r) == 0 || *r->at >> FIELDS != 0)
+        return false;
+    fields[SEQ]++;
+    for (unsigned differing = *r->at++; differing != 0; differing &= differing - 1) {
+        uint64_t difference = get_difference(r);
+        if (difference == 0)
+            return false;
+        fields[__builtin_ctz(differing)] += difference;
+    }
+    if (fields[LENGTH] > 0)
+        return fields[LENGTH] - 1 <= ZMQNET_ENTRY_MAX && fields[LENGTH] - 1 <= zn_reader_left(r);
+    const struct entry_header no_op = {{[TERM] = fields[TERM]}};
+    return memcmp(header, &no_op, sizeof no_op) == 0;
+}
+
+static int get_entry(struct zn_reader *r, struct entry_header *header, struct zn_raft_entry *entry)
+{
+    if (!get_header(r, header))
         return ZMQNET_EPROTO;
-    struct zmqnet_id id;
-    entry->term = get_word(r);
-    uint64_t bytes = get_word(r);
-    id.origin = get_word(r);
-    id.seq = get_word(r);
-    uint64_t since = get_word(r);
-    if (bytes == NO_COMMAND && id.origin == 0 && id.seq == 0 && since == 0)
+    const uint64_t *fields = header->fields;
+    entry->term = fields[TERM];
+    if (fields[LENGTH] == 0)
         return 0;
-    if (bytes > zn_reader_left(r) || bytes > ZMQNET_ENTRY_MAX)
-        return ZMQNET_EPROTO;
-    entry->command = zn_raft_command_new(id, since, r->at, (uint32_t)bytes);
+    const struct zmqnet_id id = {fields[ORIGIN], fields[SEQ]};
+    uint32_t bytes = (uint32_t)fields[LENGTH] - 1;
+    entry->command = zn_raft_command_new(id, fields[SINCE], r->at, bytes);
     if (!entry->command)
         return ZMQNET_ENOMEM;
+    entry->command->confirmed = (struct zn_range){fields[CONFIRMED_FIRST], fields[CONFIRMED_LAST]};
     r->at += bytes;
     return 0;
 }
@@ -87,13 +178,14 @@ static int get_entries(struct zn_reader *r, uint32_t n, struct zn_entries *entri
     assert(entries->n == 0);
     if (n == 0)
         return 0;
-    if (n > zn_reader_left(r) / ENTRY_HEADER_BYTES)
+    if (n > zn_reader_left(r) || n > ZN_RAFT_LOG_ENTRIES_MAX)
         return ZMQNET_EPROTO;
     entries->at = calloc(n, sizeof *entries->at);
     if (!entries->at)
         return ZMQNET_ENOMEM;
+    struct entry_header header = {0};
     for (; entries->n < n; entries->n++) {
-        int rc = get_entry(r, &entries->at[entries->n]);
+        int rc = get_entry(r, &header, &entries->at[entries->n]);
         if (rc != 0)
             return rc;
     }
@@ -223,6 +315,35 @@ int zn_raft_record_decode(struct zn_reader *r, struct zn_raft_record *record,
     return rc;
 }
 
+int zn_raft_record_upgrade(struct zn_reader *r, struct zn_bytes *b)
+{
+    if (zn_reader_left(r) < RECORD_HEADER_BYTES + 5 * WORD_BYTES)
+        return ZMQNET_EPROTO;
+    const uint8_t *record_header = r->at;
+    r->at += RECORD_HEADER_BYTES - WORD_BYTES;
+    uint64_t counts = get_word(r);
+    struct zn_raft_entry entry = {.term = get_word(r)};
+    uint64_t bytes = get_word(r);
+    struct zmqnet_id id;
+    id.origin = get_word(r);
+    id.seq = get_word(r);
+    uint64_t since = get_word(r);
+    if (counts != 1 || bytes > zn_reader_left(r) || bytes > ZMQNET_ENTRY_MAX)
+        return ZMQNET_EPROTO;
+    entry.command = zn_raft_command_new(id, since, r->at, (uint32_t)bytes);
+    if (!entry.command)
+        return ZMQNET_ENOMEM;
+    r->at += bytes;
+    uint8_t *at = zn_bytes_add(b, RECORD_HEADER_BYTES + entries_bytes(&entry, 1));
+    if (at) {
+        memcpy(at, record_header, RECORD_HEADER_BYTES);
+        at += RECORD_HEADER_BYTES;
+        put_entries(&at, &entry, 1);
+    }
+    zn_raft_command_drop(&entry.command);
+    return at ? 0 : ZMQNET_ENOMEM;
+}
+
 /* ---- frames ---- */
 
 size_t zn_raft_frame_bytes(const struct zn_raft_frame *f)
@@ -258,7 +379,7 @@ void zn_raft_frame_encode(uint8_t *at, const struct zn_raft_frame *f, const void
 static uint32_t entries_max(enum zn_raft_message_type type)
 {
     switch (type) {
-    case ZN_RAFT_MSG_APPEND_ENTRIES: return UINT32_MAX;
+    case ZN_RAFT_MSG_APPEND_ENTRIES: return ZN_RAFT_MESSAGE_ENTRIES_MAX;
     case ZN_RAFT_MSG_RECOVERY_RESPONSE:
     case ZN_RAFT_MSG_WITNESS: return 1; /* a configuration */
     default: return 0;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * WAL records and messages as bytes. Every number is a little-endian 64-bit word.
+ * WAL records and messages as bytes. Every number is a little-endian 64-bit word, except in the
+ * headers of entries, which are delta-encoded (docs/internals/storage.md).
  *
  * Decoders return 0, ZMQNET_EPROTO (malformed) or ZMQNET_ENOMEM. Their result points into
  * `entries`, which starts zeroed and needs zn_entries_free() in every case.
@@ -24,6 +25,9 @@ int zn_raft_record_encode(struct zn_bytes *b, const struct zn_raft_record *recor
 /* Advances the reader past one record, and validates it. `promises` holds ZN_RAFT_PEERS_MAX. */
 int zn_raft_record_decode(struct zn_reader *r, struct zn_raft_record *record,
                           struct zn_entries *entries, struct zn_raft_promise *promises);
+/* Reads a record with one command, as in a backup of 0.2.0 or earlier, where an entry's header has
+ * five words. Appends it to the buffer in the present format, and does not validate it. */
+int zn_raft_record_upgrade(struct zn_reader *r, struct zn_bytes *b);
 
 /* `chunk` is the data of an InstallSnapshot. A message takes up all of the reader. */
 size_t zn_raft_message_bytes(const struct zn_raft_message *m);

@@ -14,6 +14,7 @@ struct zn_raft_command *zn_raft_command_new(struct zmqnet_id id, uint64_t since,
     c->bytes = bytes;
     c->id = id;
     c->since = since;
+    c->confirmed = (struct zn_range){0};
     if (body)
         memcpy(c->body, body, bytes);
     return c;

@@ -6,6 +6,7 @@
 #include <stdatomic.h>
 #include <stdint.h>
 
+#include "base/ranges.h"
 #include "zmqnet.h"
 
 /* A client's command, or an encoded configuration. Immutable and reference-counted: the in-memory
@@ -15,6 +16,8 @@ struct zn_raft_command {
     uint32_t bytes;
     struct zmqnet_id id; /* client and sequence number (6.3); a retry has the same */
     uint64_t since;      /* an index that was committed before its first try */
+    /* Sequence numbers that its client will never try again. Empty, unless its maker sets it. */
+    struct zn_range confirmed;
     uint8_t body[];
 };
 

@@ -543,6 +543,18 @@ static int validate_unapplied(struct zn_snapshot_reader *r)
     return rc;
 }
 
+static int upgrade_unapplied(struct zn_snapshot_reader *r)
+{
+    struct zn_bytes old = r->unapplied;
+    struct zn_reader in = {old.data, old.data + old.n};
+    int rc = 0;
+    r->unapplied = (struct zn_bytes){0};
+    while (rc == 0 && zn_reader_left(&in) > 0)
+        rc = zn_raft_record_upgrade(&in, &r->unapplied);
+    zn_bytes_free(&old);
+    return rc;
+}
+
 static int read_unapplied(struct zn_snapshot_reader *r)
 {
     uint8_t mark[8];
@@ -558,7 +570,9 @@ static int read_unapplied(struct zn_snapshot_reader *r)
         return ZMQNET_ENOMEM;
     if (!read_exactly(r, r->unapplied.data, r->unapplied.n))
         return ZMQNET_EPROTO;
-    return validate_unapplied(r);
+    bool is_before_format_3 = !r->names_log;
+    int rc = is_before_format_3 ? upgrade_unapplied(r) : 0;
+    return rc == 0 ? validate_unapplied(r) : rc;
 }
 
 static int read_for_sessions(void *data, size_t bytes, void *reader)
