@@ -53,7 +53,7 @@ static size_t fixed_bytes(enum zn_cluster_message_type type)
     switch (type) {
     case ZN_CLUSTER_MSG_DISCOVER: return 4 * WORD_BYTES;
     case ZN_CLUSTER_MSG_DISCOVER_RESPONSE: return 10 * WORD_BYTES + ZN_NAME_MAX;
-    case ZN_CLUSTER_MSG_PROPOSE: return 6 * WORD_BYTES;
+    case ZN_CLUSTER_MSG_PROPOSE: return 8 * WORD_BYTES;
     case ZN_CLUSTER_MSG_PROPOSE_REFUSED: return 4 * WORD_BYTES;
     case ZN_CLUSTER_MSG_CHECKSUM: return 10 * WORD_BYTES;
     case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE: return 10 * WORD_BYTES;
@@ -137,6 +137,8 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
         put(&at, m->propose.budget_us);
         put(&at, m->propose.caller.owner);
         put(&at, m->propose.caller.key);
+        put(&at, m->propose.confirmed.first);
+        put(&at, m->propose.confirmed.last);
         memcpy(at, m->propose.body, m->propose.body_bytes);
         at += m->propose.body_bytes;
         break;
@@ -214,6 +216,8 @@ static bool decode_propose(struct zn_reader *in, struct zn_propose *propose)
     propose->budget_us = get(in);
     propose->caller.owner = get(in);
     propose->caller.key = get(in);
+    propose->confirmed.first = get(in);
+    propose->confirmed.last = get(in);
     if (propose->since == 0 || propose->budget_us > ZMQNET_TIMEOUT_MAX_MS * ZN_MS)
         return false;
     /* An origin of 0 would make it a configuration, which only a leader may propose. */

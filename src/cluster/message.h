@@ -16,6 +16,7 @@
 #include "base/limits.h"
 #include "base/pledge.h"
 #include "base/program.h"
+#include "base/ranges.h"
 #include "zmqnet.h"
 
 #define ZN_CLUSTER_HEADER_BYTES (8 + 1 + 8)
@@ -85,6 +86,7 @@ struct zn_discover_response {
 struct zn_propose {
     struct zmqnet_id id;
     uint64_t since;
+    struct zn_range confirmed;
     uint64_t budget_us; /* the rest of the caller's time, less what a refusal needs to reach it */
     struct zn_caller caller;
     const void *body; /* the rest of the message */

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Two tables: results in the order in which they were added, and sessions in LRU order. When a
- * result is evicted, its session remembers the sequence number. There are as many slots for
- * sessions as for results, so a session that is evicted has no results left. `horizon` covers all
- * evicted sessions: a call that began after the horizon was not applied before it.
+ * Two tables: results in the order in which they were added, and sessions in LRU order.
+ *
+ * When a result is dropped, its session remembers that: see was_dropped(). Sessions lose their last
+ * results in LRU order, and there are as many slots for sessions as for results. So a session that
+ * is evicted has no results left. `horizon` covers all evicted sessions: a call that began after
+ * the horizon was not applied before it.
  */
 #include "raft/sessions.h"
 
@@ -14,95 +16,245 @@
 #include "base/index.h"
 #include "base/le64.h"
 #include "base/list.h"
+#include "base/simulation.h"
 #include "zmqnet_raft.h"
+
+#define SHORT_REPLY_BYTES 16 /* need no allocation */
+
+struct confirmed {
+    struct zn_ranges ranges;
+    uint64_t dropped_seq; /* results in the ranges may be gone up to this sequence number */
+};
 
 struct session {
     uint64_t origin;
-    uint64_t evicted_seq; /* results up to this sequence number are gone */
-    uint64_t horizon;     /* of the table when this session began */
-    uint64_t last_index;  /* of its last entry */
+    uint64_t highest_seq;        /* it has no result above this one */
+    uint64_t evicted_seq;        /* any result up to this sequence number may be gone */
+    uint64_t horizon;            /* of the table when this session began */
+    uint64_t last_index;         /* of its last entry */
+    struct confirmed *confirmed; /* NULL: nothing yet */
     struct zn_links lru;
 };
 
 struct cached_result {
-    struct zmqnet_id id;
-    struct zn_session_result result; /* owns its reply */
+    uint64_t seq, index;
+    uint32_t session; /* its slot */
+    int32_t code;
+    uint32_t bytes;
+    bool is_lost;
+    bool is_dropped; /* only within make_room() */
+    union {
+        uint8_t short_reply[SHORT_REPLY_BYTES];
+        void *long_reply;
+    };
+};
+
+/* What the table can run out of. Replicas may differ in the replies that they know, so these must
+ * have no say in which results are kept. */
+enum resource { RESULTS, REPLY_BYTES, RESOURCES };
+
+/* Of one session, in one resource. */
+struct share {
+    uint32_t held;
+    uint32_t spared; /* of that, in the newest half of the table */
 };
 
 struct zn_sessions {
-    uint32_t capacity;
-    uint64_t reply_bytes, reply_bytes_max;
+    uint32_t used[RESOURCES], capacity[RESOURCES];
     uint64_t horizon; /* the last index of any evicted session */
 
-    struct cached_result *results; /* a ring: number i is in slot i % capacity */
-    uint64_t first, end;           /* numbers */
-    uint64_t first_with_reply;     /* earlier results have lost theirs */
+    struct cached_result *results;
+    uint32_t results_n;
     struct zn_index by_id;
+    uint32_t indexed_n; /* by_id has the first so many: it catches up only for a search */
 
     struct session *sessions;
     uint32_t sessions_n;
     struct zn_list lru; /* the head has been idle longest */
     struct zn_index by_origin;
+    struct share *shares; /* by slot; only within make_room() */
 };
 
-/* ---- eviction ---- */
+static uint64_t min(uint64_t a, uint64_t b) { return a < b ? a : b; }
+static uint64_t max(uint64_t a, uint64_t b) { return a > b ? a : b; }
 
-static void evict_reply(struct zn_sessions *table)
+static const void *reply_of(const struct cached_result *result)
 {
-    assert(table->first_with_reply < table->end);
-    struct zn_session_result *result =
-        &table->results[table->first_with_reply % table->capacity].result;
-    table->first_with_reply++;
-    if (result->bytes > 0)
-        result->is_lost = true;
-    table->reply_bytes -= result->bytes;
-    free((void *)(uintptr_t)result->reply);
-    result->reply = NULL;
+    if (result->bytes == 0)
+        return NULL;
+    return result->bytes > SHORT_REPLY_BYTES ? result->long_reply : result->short_reply;
+}
+
+/* ---- making room ---- */
+
+static uint32_t cost(const struct cached_result *result, enum resource resource)
+{
+    return resource == RESULTS ? !result->is_dropped : result->bytes;
+}
+
+/* Never the last result of a session: no later command has come to confirm it. */
+static bool is_confirmed(const struct session *session, const struct cached_result *result)
+{
+    return session->confirmed && result->index != session->last_index &&
+           zn_ranges_has(&session->confirmed->ranges, result->seq);
+}
+
+/* Whether it may have been. Dropping confirmed results says nothing about the gaps between them, so
+ * a command that they have overtaken is still known to be new. */
+static bool was_dropped(const struct session *session, uint64_t seq)
+{
+    const struct confirmed *confirmed = session->confirmed;
+    if (seq <= session->evicted_seq)
+        return true;
+    return confirmed && seq <= confirmed->dropped_seq && zn_ranges_has(&confirmed->ranges, seq);
+}
+
+static void drop_reply(struct zn_sessions *table, struct cached_result *result)
+{
+    if (result->bytes == 0)
+        return;
+    if (result->bytes > SHORT_REPLY_BYTES)
+        free(result->long_reply);
+    table->used[REPLY_BYTES] -= result->bytes;
     result->bytes = 0;
+    result->is_lost = true;
 }
 
-static void evict_result(struct zn_sessions *table)
+/* If more than the reply goes, raises the session's watermark to cover it. */
+static void drop(struct zn_sessions *table, struct cached_result *result, enum resource resource,
+                 uint64_t *watermark)
 {
-    assert(table->first < table->end);
-    if (table->first_with_reply == table->first)
-        evict_reply(table);
-    uint32_t slot = (uint32_t)(table->first % table->capacity);
-    const struct zmqnet_id id = table->results[slot].id;
-    table->first++;
-    zn_index_del(&table->by_id, slot);
-
-    /* The session is missing if a faulty leader's snapshot had them in a wrong order. */
-    uint32_t session = zn_index_find(&table->by_origin, id.origin, 0);
-    if (session != ZN_INDEX_NONE && table->sessions[session].evicted_seq < id.seq)
-        table->sessions[session].evicted_seq = id.seq;
+    drop_reply(table, result);
+    if (resource == REPLY_BYTES)
+        return;
+    *watermark = max(*watermark, result->seq);
+    result->is_dropped = true;
+    table->used[RESULTS]--;
 }
+
+static void drop_confirmed(struct zn_sessions *table, enum resource resource, uint32_t goal)
+{
+    for (uint32_t i = 0; i < table->results_n && table->used[resource] > goal; i++) {
+        struct cached_result *result = &table->results[i];
+        struct session *session = &table->sessions[result->session];
+        if (is_confirmed(session, result))
+            drop(table, result, resource, &session->confirmed->dropped_seq);
+    }
+}
+
+static void count_shares(struct zn_sessions *table, enum resource resource)
+{
+    uint32_t total = 0;
+    memset(table->shares, 0, table->sessions_n * sizeof *table->shares);
+    for (uint32_t i = table->results_n; i-- > 0;) {
+        const struct cached_result *result = &table->results[i];
+        struct share *share = &table->shares[result->session];
+        share->held += cost(result, resource);
+        total += cost(result, resource);
+        if (total <= table->capacity[resource] / 2)
+            share->spared = share->held;
+    }
+}
+
+/* The highest quota for each session with which all together meet the goal: max-min fairness. */
+static uint32_t fair_quota(const struct zn_sessions *table, uint32_t goal)
+{
+    uint32_t fits = 0, too_high = goal + 1;
+    while (too_high - fits > 1) {
+        uint32_t quota = fits + (too_high - fits) / 2;
+        uint64_t total = 0;
+        for (uint32_t i = 0; i < table->sessions_n; i++)
+            total += max(table->shares[i].spared, min(table->shares[i].held, quota));
+        if (total <= goal)
+            fits = quota;
+        else
+            too_high = quota;
+    }
+    return fits;
+}
+
+static void drop_above_quota(struct zn_sessions *table, enum resource resource, uint32_t goal,
+                             uint32_t quota)
+{
+    for (uint32_t i = 0; i < table->results_n && table->used[resource] > goal; i++) {
+        struct cached_result *result = &table->results[i];
+        struct share *share = &table->shares[result->session];
+        if (cost(result, resource) == 0 || share->held <= max(quota, share->spared))
+            continue;
+        share->held -= cost(result, resource);
+        drop(table, result, resource, &table->sessions[result->session].evicted_seq);
+    }
+}
+
+static void clear_index(struct zn_sessions *table)
+{
+    while (table->indexed_n > 0)
+        zn_index_del(&table->by_id, --table->indexed_n);
+}
+
+static void compact(struct zn_sessions *table)
+{
+    struct cached_result *results = table->results;
+    uint32_t kept_n = 0;
+    clear_index(table);
+    for (uint32_t i = 0; i < table->results_n; i++)
+        if (!results[i].is_dropped)
+            results[kept_n++] = results[i];
+    assert(kept_n == table->used[RESULTS]);
+    table->results_n = kept_n;
+}
+
+/* A few passes over the table free a quarter of it, so the cost for each command is constant. */
+static void make_room(struct zn_sessions *table, enum resource resource)
+{
+    uint32_t goal = (uint32_t)((uint64_t)table->capacity[resource] * 3 / 4);
+    drop_confirmed(table, resource, table->capacity[resource] / 2);
+    ZN_SOMETIMES(table->used[resource] <= goal, "client sessions drop only confirmed results");
+    if (table->used[resource] > goal) {
+        ZN_SOMETIMES(true, "the client session that holds most loses results");
+        count_shares(table, resource);
+        uint32_t quota = fair_quota(table, goal);
+        drop_above_quota(table, resource, goal, quota + 1);
+        drop_above_quota(table, resource, goal, quota); /* among equals, the oldest */
+    }
+    assert(table->used[resource] <= goal);
+    if (resource == RESULTS)
+        compact(table);
+}
+
+/* ---- open and close ---- */
 
 static void clear(struct zn_sessions *table)
 {
-    while (table->first < table->end)
-        evict_result(table);
-    for (uint32_t i = 0; i < table->sessions_n; i++)
+    clear_index(table);
+    for (uint32_t i = 0; i < table->results_n; i++)
+        drop_reply(table, &table->results[i]);
+    for (uint32_t i = 0; i < table->sessions_n; i++) {
+        free(table->sessions[i].confirmed);
         zn_index_del(&table->by_origin, i);
+    }
+    table->used[RESULTS] = 0;
+    table->results_n = 0;
     table->sessions_n = 0;
     table->horizon = 0;
     zn_list_init(&table->lru);
 }
 
-/* ---- open and close ---- */
-
 int zn_sessions_open(struct zn_sessions **out, uint32_t results_max, uint64_t reply_bytes_max,
                      uint64_t seed)
 {
     assert(results_max > 0);
+    assert(reply_bytes_max <= UINT32_MAX);
     struct zn_sessions *table = calloc(1, sizeof *table);
     if (!table)
         return ZMQNET_ENOMEM;
-    table->capacity = results_max;
-    table->reply_bytes_max = reply_bytes_max;
+    table->capacity[RESULTS] = results_max;
+    table->capacity[REPLY_BYTES] = (uint32_t)reply_bytes_max;
     table->results = calloc(results_max, sizeof *table->results);
     table->sessions = calloc(results_max, sizeof *table->sessions);
+    table->shares = calloc(results_max, sizeof *table->shares);
     zn_list_init(&table->lru);
-    if (!table->results || !table->sessions ||
+    if (!table->results || !table->sessions || !table->shares ||
         zn_index_init(&table->by_id, results_max, seed) != 0 ||
         zn_index_init(&table->by_origin, results_max, seed + 1) != 0) {
         zn_sessions_close(&table);
@@ -122,97 +274,187 @@ void zn_sessions_close(struct zn_sessions **sessions)
     zn_index_free(&table->by_origin);
     free(table->results);
     free(table->sessions);
+    free(table->shares);
     free(table);
     *sessions = NULL;
 }
 
+/* ---- sessions ---- */
+
+/* NULL: there is none. A run of one client's commands needs no hash. */
+static inline struct session *find_session(const struct zn_sessions *table, uint64_t origin)
+{
+    uint32_t slot = table->lru.tail;
+    if (slot != ZN_LIST_NONE && table->sessions[slot].origin == origin)
+        return &table->sessions[slot];
+    slot = zn_index_find(&table->by_origin, origin, 0);
+    return slot == ZN_INDEX_NONE ? NULL : &table->sessions[slot];
+}
+
+static uint32_t begin_session(struct zn_sessions *table, uint64_t origin)
+{
+    struct zn_chain chain = ZN_CHAIN(table->sessions, lru);
+    uint32_t slot;
+    if (table->sessions_n == table->capacity[RESULTS]) {
+        slot = table->lru.head;
+        table->horizon = table->sessions[slot].last_index;
+        free(table->sessions[slot].confirmed);
+        zn_list_remove(&table->lru, chain, slot);
+        zn_index_del(&table->by_origin, slot);
+    } else {
+        slot = table->sessions_n++;
+    }
+    table->sessions[slot] = (struct session){.origin = origin, .horizon = table->horizon};
+    zn_index_put(&table->by_origin, slot, origin, 0);
+    zn_list_append(&table->lru, chain, slot);
+    return slot;
+}
+
+/* Finds or begins the session, makes it the most recently used, and returns its slot. */
+static uint32_t touch_session(struct zn_sessions *table, uint64_t origin)
+{
+    const struct session *session = find_session(table, origin);
+    if (!session)
+        return begin_session(table, origin);
+    uint32_t slot = (uint32_t)(session - table->sessions);
+    if (slot != table->lru.tail) {
+        zn_list_remove(&table->lru, ZN_CHAIN(table->sessions, lru), slot);
+        zn_list_append(&table->lru, ZN_CHAIN(table->sessions, lru), slot);
+    }
+    return slot;
+}
+
+/* The results in it count as unconfirmed again. So this takes the lowest range if that has served
+ * its purpose, and otherwise the shortest. */
+static void forget_range(struct session *session)
+{
+    struct confirmed *confirmed = session->confirmed;
+    const struct zn_range *at = confirmed->ranges.at;
+    uint32_t chosen = 0;
+    if (at[0].last > confirmed->dropped_seq)
+        for (uint32_t i = 1; i < confirmed->ranges.n; i++)
+            if (at[i].last - at[i].first < at[chosen].last - at[chosen].first)
+                chosen = i;
+    uint64_t dropped_seq = min(at[chosen].last, confirmed->dropped_seq);
+    if (dropped_seq >= at[chosen].first)
+        session->evicted_seq = max(session->evicted_seq, dropped_seq);
+    zn_ranges_remove(&confirmed->ranges, chosen);
+}
+
+int zn_sessions_confirm(struct zn_sessions *table, uint64_t origin, struct zn_range confirmed)
+{
+    if (zn_range_is_empty(confirmed))
+        return 0;
+    struct session *session = find_session(table, origin);
+    assert(session);
+    if (!session->confirmed)
+        session->confirmed = calloc(1, sizeof *session->confirmed);
+    if (!session->confirmed)
+        return ZMQNET_ENOMEM;
+    (void)zn_ranges_add(&session->confirmed->ranges, confirmed);
+    if (session->confirmed->ranges.n > ZN_RANGES_MAX)
+        forget_range(session);
+    return 0;
+}
+
 /* ---- results ---- */
 
-enum zn_session_verdict zn_sessions_find(const struct zn_sessions *table, struct zmqnet_id id,
+/* NULL: there is none. Not only retries need the search: a first try can arrive after its retry. */
+static inline const struct cached_result *find_result(struct zn_sessions *table,
+                                                      const struct session *session, uint64_t seq)
+{
+    if (seq > session->highest_seq)
+        return NULL;
+    for (; table->indexed_n < table->results_n; table->indexed_n++) {
+        const struct cached_result *result = &table->results[table->indexed_n];
+        zn_index_put(&table->by_id, table->indexed_n, result->session, result->seq);
+    }
+    uint32_t slot = zn_index_find(&table->by_id, (uint64_t)(session - table->sessions), seq);
+    return slot == ZN_INDEX_NONE ? NULL : &table->results[slot];
+}
+
+enum zn_session_verdict zn_sessions_find(struct zn_sessions *table, struct zmqnet_id id,
                                          uint64_t since, struct zn_session_result *result)
 {
-    uint32_t slot = zn_index_find(&table->by_id, id.origin, id.seq);
-    if (slot != ZN_INDEX_NONE) {
-        *result = table->results[slot].result;
+    const struct session *session = find_session(table, id.origin);
+    const struct cached_result *cached = session ? find_result(table, session, id.seq) : NULL;
+    if (cached) {
+        *result = (struct zn_session_result){
+            .index = cached->index,
+            .code = cached->code,
+            .reply = reply_of(cached),
+            .bytes = cached->bytes,
+            .is_lost = cached->is_lost,
+        };
         return result->is_lost ? ZN_SESSION_EXPIRED : ZN_SESSION_APPLIED;
     }
-    slot = zn_index_find(&table->by_origin, id.origin, 0);
-    const struct session *session = slot == ZN_INDEX_NONE ? NULL : &table->sessions[slot];
     uint64_t horizon = session ? session->horizon : table->horizon;
-    bool is_evicted = session && id.seq <= session->evicted_seq;
+    bool is_evicted = session && was_dropped(session, id.seq);
     bool is_before_horizon = since != 0 && since < horizon;
     return is_evicted || is_before_horizon ? ZN_SESSION_EXPIRED : ZN_SESSION_NEW;
 }
 
-/* Finds or begins the session, and makes it the most recently used. */
-static struct session *touch_session(struct zn_sessions *table, uint64_t origin)
+static uint32_t room(const struct zn_sessions *table, enum resource resource)
 {
-    struct zn_chain chain = ZN_CHAIN(table->sessions, lru);
-    uint32_t slot = zn_index_find(&table->by_origin, origin, 0);
-    if (slot != ZN_INDEX_NONE) {
-        zn_list_remove(&table->lru, chain, slot);
-    } else {
-        if (table->sessions_n == table->capacity) {
-            slot = table->lru.head;
-            table->horizon = table->sessions[slot].last_index;
-            zn_list_remove(&table->lru, chain, slot);
-            zn_index_del(&table->by_origin, slot);
-        } else {
-            slot = table->sessions_n++;
-        }
-        table->sessions[slot] = (struct session){.origin = origin, .horizon = table->horizon};
-        zn_index_put(&table->by_origin, slot, origin, 0);
-    }
-    zn_list_append(&table->lru, chain, slot);
-    return &table->sessions[slot];
+    return table->capacity[resource] - table->used[resource];
 }
 
 int zn_sessions_add(struct zn_sessions *table, struct zmqnet_id id,
                     const struct zn_session_result *result)
 {
-    assert(result->bytes <= table->reply_bytes_max);
-    void *reply = NULL;
-    if (result->bytes > 0) {
-        reply = malloc(result->bytes);
-        if (!reply)
-            return ZMQNET_ENOMEM;
-        memcpy(reply, result->reply, result->bytes);
-    }
-    if (table->end - table->first == table->capacity)
-        evict_result(table);
-    while (table->reply_bytes + result->bytes > table->reply_bytes_max)
-        evict_reply(table);
-    touch_session(table, id.origin)->last_index = result->index;
+    if (room(table, RESULTS) == 0)
+        make_room(table, RESULTS);
+    if (room(table, REPLY_BYTES) < result->bytes)
+        make_room(table, REPLY_BYTES);
+    assert(result->bytes <= room(table, REPLY_BYTES));
 
-    uint32_t slot = (uint32_t)(table->end % table->capacity);
-    table->end++;
-    table->results[slot] = (struct cached_result){.id = id, .result = *result};
-    table->results[slot].result.reply = reply;
-    table->reply_bytes += result->bytes;
-    zn_index_put(&table->by_id, slot, id.origin, id.seq);
+    struct cached_result *cached = &table->results[table->results_n];
+    *cached = (struct cached_result){
+        .seq = id.seq,
+        .index = result->index,
+        .code = result->code,
+        .bytes = result->bytes,
+        .is_lost = result->is_lost,
+    };
+    if (result->bytes > SHORT_REPLY_BYTES) {
+        cached->long_reply = malloc(result->bytes);
+        if (!cached->long_reply)
+            return ZMQNET_ENOMEM;
+        memcpy(cached->long_reply, result->reply, result->bytes);
+    } else if (result->bytes > 0) {
+        memcpy(cached->short_reply, result->reply, result->bytes);
+    }
+    table->results_n++;
+    table->used[RESULTS]++;
+    table->used[REPLY_BYTES] += result->bytes;
+
+    cached->session = touch_session(table, id.origin);
+    struct session *session = &table->sessions[cached->session];
+    session->last_index = result->index;
+    session->highest_seq = max(session->highest_seq, id.seq);
     return 0;
 }
 
 uint64_t zn_sessions_last_index(const struct zn_sessions *table)
 {
-    if (table->first == table->end)
-        return 0;
-    return table->results[(table->end - 1) % table->capacity].result.index;
+    return table->results_n > 0 ? table->results[table->results_n - 1].index : 0;
 }
 
 const void *zn_sessions_last_reply(const struct zn_sessions *table)
 {
-    assert(table->first < table->end);
-    return table->results[(table->end - 1) % table->capacity].result.reply;
+    assert(table->results_n > 0);
+    return reply_of(&table->results[table->results_n - 1]);
 }
 
-/* ---- in a snapshot: a header, the sessions, then each result with its reply ---- */
+/* ---- in a snapshot: a header, the sessions, each result with its reply, the confirmed ranges ---- */
 
 /* Each is a row of little-endian 64-bit words. */
 enum { HEADER_SESSIONS_N, HEADER_RESULTS_N, HEADER_HORIZON, HEADER_WORDS };
 enum { SESSION_ORIGIN, SESSION_EVICTED_SEQ, SESSION_HORIZON, SESSION_LAST_INDEX, SESSION_WORDS };
 enum { RESULT_ORIGIN, RESULT_SEQ, RESULT_INDEX, RESULT_CODE, RESULT_BYTES, RESULT_WORDS };
-#define LOST_SHIFT 32 /* is_lost, in the word of the code */
+enum { RANGE_ORIGIN, RANGE_FIRST, RANGE_LAST, RANGE_DROPPED_SEQ, RANGE_WORDS };
+#define LOST_SHIFT 32   /* is_lost, in the word of the code */
+#define RANGES_SHIFT 32 /* their number, in that of the sessions: a backup of 0.2.0 has none */
 
 static int write_words(zn_sessions_write_fn *write, void *arg, const uint64_t *words, size_t n)
 {
@@ -246,41 +488,63 @@ static int save_session(const struct session *session, zn_sessions_write_fn *wri
     return write_words(write, arg, words, SESSION_WORDS);
 }
 
-static int save_result(const struct cached_result *cached, zn_sessions_write_fn *write, void *arg)
+static int save_result(uint64_t origin, const struct cached_result *result,
+                       zn_sessions_write_fn *write, void *arg)
 {
-    const struct zn_session_result *result = &cached->result;
     const uint64_t words[RESULT_WORDS] = {
-        [RESULT_ORIGIN] = cached->id.origin,
-        [RESULT_SEQ] = cached->id.seq,
+        [RESULT_ORIGIN] = origin,
+        [RESULT_SEQ] = result->seq,
         [RESULT_INDEX] = result->index,
         [RESULT_CODE] = (uint32_t)result->code | (uint64_t)result->is_lost << LOST_SHIFT,
         [RESULT_BYTES] = result->bytes,
     };
     int rc = write_words(write, arg, words, RESULT_WORDS);
     if (rc == 0 && result->bytes > 0)
-        rc = write(result->reply, result->bytes, arg);
+        rc = write(reply_of(result), result->bytes, arg);
+    return rc;
+}
+
+static uint32_t ranges_n(const struct session *session)
+{
+    return session->confirmed ? session->confirmed->ranges.n : 0;
+}
+
+static int save_ranges(const struct session *session, zn_sessions_write_fn *write, void *arg)
+{
+    int rc = 0;
+    for (uint32_t i = 0; rc == 0 && i < ranges_n(session); i++) {
+        const uint64_t words[RANGE_WORDS] = {
+            [RANGE_ORIGIN] = session->origin,
+            [RANGE_FIRST] = session->confirmed->ranges.at[i].first,
+            [RANGE_LAST] = session->confirmed->ranges.at[i].last,
+            [RANGE_DROPPED_SEQ] = session->confirmed->dropped_seq,
+        };
+        rc = write_words(write, arg, words, RANGE_WORDS);
+    }
     return rc;
 }
 
 int zn_sessions_save(const struct zn_sessions *table, zn_sessions_write_fn *write, void *arg)
 {
+    const struct session *sessions = table->sessions;
+    uint64_t all_ranges_n = 0;
+    for (uint32_t i = 0; i < table->sessions_n; i++)
+        all_ranges_n += ranges_n(&sessions[i]);
     const uint64_t header[HEADER_WORDS] = {
-        [HEADER_SESSIONS_N] = table->sessions_n,
-        [HEADER_RESULTS_N] = table->end - table->first,
+        [HEADER_SESSIONS_N] = table->sessions_n | all_ranges_n << RANGES_SHIFT,
+        [HEADER_RESULTS_N] = table->results_n,
         [HEADER_HORIZON] = table->horizon,
     };
     int rc = write_words(write, arg, header, HEADER_WORDS);
-    for (uint32_t i = table->lru.head; rc == 0 && i != ZN_LIST_NONE;
-         i = table->sessions[i].lru.next)
-        rc = save_session(&table->sessions[i], write, arg);
-    for (uint64_t i = table->first; rc == 0 && i < table->end; i++)
-        rc = save_result(&table->results[i % table->capacity], write, arg);
+    for (uint32_t i = table->lru.head; rc == 0 && i != ZN_LIST_NONE; i = sessions[i].lru.next)
+        rc = save_session(&sessions[i], write, arg);
+    for (uint32_t i = 0; rc == 0 && i < table->results_n; i++) {
+        const struct cached_result *result = &table->results[i];
+        rc = save_result(sessions[result->session].origin, result, write, arg);
+    }
+    for (uint32_t i = table->lru.head; rc == 0 && i != ZN_LIST_NONE; i = sessions[i].lru.next)
+        rc = save_ranges(&sessions[i], write, arg);
     return rc;
-}
-
-static bool has_session(const struct zn_sessions *table, uint64_t origin)
-{
-    return zn_index_find(&table->by_origin, origin, 0) != ZN_INDEX_NONE;
 }
 
 static int load_session(struct zn_sessions *table, zn_sessions_read_fn *read, void *arg)
@@ -289,23 +553,22 @@ static int load_session(struct zn_sessions *table, zn_sessions_read_fn *read, vo
     int rc = read_words(read, arg, words, SESSION_WORDS);
     if (rc != 0)
         return rc;
-    if (words[SESSION_ORIGIN] == 0 || has_session(table, words[SESSION_ORIGIN]))
+    if (words[SESSION_ORIGIN] == 0 || find_session(table, words[SESSION_ORIGIN]))
         return ZMQNET_EINVAL;
-    struct session *session = touch_session(table, words[SESSION_ORIGIN]);
+    struct session *session = &table->sessions[begin_session(table, words[SESSION_ORIGIN])];
     session->evicted_seq = words[SESSION_EVICTED_SEQ];
     session->horizon = words[SESSION_HORIZON];
     session->last_index = words[SESSION_LAST_INDEX];
     return 0;
 }
 
-static bool is_result_valid(const struct zn_sessions *table, const uint64_t words[RESULT_WORDS])
+static bool is_result_valid(struct zn_sessions *table, const uint64_t words[RESULT_WORDS])
 {
-    uint64_t origin = words[RESULT_ORIGIN];
+    const struct session *session = find_session(table, words[RESULT_ORIGIN]);
     uint64_t bytes = words[RESULT_BYTES];
     uint64_t is_lost = words[RESULT_CODE] >> LOST_SHIFT;
     int32_t code = (int32_t)words[RESULT_CODE];
-    if (!has_session(table, origin) ||
-        zn_index_find(&table->by_id, origin, words[RESULT_SEQ]) != ZN_INDEX_NONE)
+    if (!session || find_result(table, session, words[RESULT_SEQ]))
         return false;
     if (words[RESULT_INDEX] == 0 || is_lost > 1)
         return false;
@@ -313,7 +576,7 @@ static bool is_result_valid(const struct zn_sessions *table, const uint64_t word
         return false;
     if (is_lost || code == ZN_SESSION_REPLY_TOO_LONG)
         return bytes == 0;
-    return bytes <= ZMQNET_ENTRY_MAX && bytes <= table->reply_bytes_max - table->reply_bytes;
+    return bytes <= ZMQNET_ENTRY_MAX && bytes <= room(table, REPLY_BYTES);
 }
 
 static int load_result(struct zn_sessions *table, zn_sessions_read_fn *read, void *arg)
@@ -345,6 +608,22 @@ static int load_result(struct zn_sessions *table, zn_sessions_read_fn *read, voi
     return rc;
 }
 
+static int load_range(struct zn_sessions *table, zn_sessions_read_fn *read, void *arg)
+{
+    uint64_t words[RANGE_WORDS];
+    int rc = read_words(read, arg, words, RANGE_WORDS);
+    if (rc != 0)
+        return rc;
+    const struct zn_range range = {words[RANGE_FIRST], words[RANGE_LAST]};
+    struct session *session = find_session(table, words[RANGE_ORIGIN]);
+    if (!session || zn_range_is_empty(range) || ranges_n(session) == ZN_RANGES_MAX)
+        return ZMQNET_EINVAL;
+    rc = zn_sessions_confirm(table, session->origin, range);
+    if (rc == 0)
+        session->confirmed->dropped_seq = words[RANGE_DROPPED_SEQ];
+    return rc;
+}
+
 /* The sessions are in the order of their last results, so adding the results keeps that order. */
 int zn_sessions_load(struct zn_sessions *table, zn_sessions_read_fn *read, void *arg)
 {
@@ -353,12 +632,17 @@ int zn_sessions_load(struct zn_sessions *table, zn_sessions_read_fn *read, void 
     int rc = read_words(read, arg, header, HEADER_WORDS);
     if (rc != 0)
         return rc;
-    if (header[HEADER_SESSIONS_N] > table->capacity || header[HEADER_RESULTS_N] > table->capacity)
+    uint64_t sessions_n = (uint32_t)header[HEADER_SESSIONS_N];
+    uint64_t all_ranges_n = header[HEADER_SESSIONS_N] >> RANGES_SHIFT;
+    if (max(sessions_n, header[HEADER_RESULTS_N]) > table->capacity[RESULTS] ||
+        all_ranges_n > sessions_n * ZN_RANGES_MAX)
         return ZMQNET_EINVAL;
-    for (uint64_t i = 0; rc == 0 && i < header[HEADER_SESSIONS_N]; i++)
+    for (uint64_t i = 0; rc == 0 && i < sessions_n; i++)
         rc = load_session(table, read, arg);
     for (uint64_t i = 0; rc == 0 && i < header[HEADER_RESULTS_N]; i++)
         rc = load_result(table, read, arg);
+    for (uint64_t i = 0; rc == 0 && i < all_ranges_n; i++)
+        rc = load_range(table, read, arg);
     if (rc != 0) {
         clear(table);
         return rc;
@@ -367,14 +651,12 @@ int zn_sessions_load(struct zn_sessions *table, zn_sessions_read_fn *read, void 
     return 0;
 }
 
-static uint64_t max(uint64_t a, uint64_t b) { return a > b ? a : b; }
-
 uint64_t zn_sessions_highest_index(const struct zn_sessions *table)
 {
     uint64_t highest = table->horizon;
     for (uint32_t i = 0; i < table->sessions_n; i++)
         highest = max(highest, max(table->sessions[i].horizon, table->sessions[i].last_index));
-    for (uint64_t i = table->first; i < table->end; i++)
-        highest = max(highest, table->results[i % table->capacity].result.index);
+    for (uint32_t i = 0; i < table->results_n; i++)
+        highest = max(highest, table->results[i].index);
     return highest;
 }

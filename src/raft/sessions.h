@@ -6,6 +6,14 @@
  * order of the log, and every snapshot has it. So a retry is applied once and gets the same result,
  * at any replica and after any change of leaders. A session begins with the client's first command,
  * and expires when the table needs its place.
+ *
+ * A table that is full, of results or of the bytes of their replies, makes room for many at once:
+ *
+ * 1. It drops those that their client has confirmed, oldest first, until it is half empty.
+ * 2. Until a quarter is free, it drops the oldest one of whichever session holds most. This spares
+ *    the newest half: else the leftovers of clients that have gone would crowd out those at work.
+ *
+ * No command is applied twice, whatever a client confirms.
  */
 #ifndef ZN_RAFT_SESSIONS_H
 #define ZN_RAFT_SESSIONS_H
@@ -14,6 +22,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/ranges.h"
 #include "zmqnet.h"
 
 struct zn_sessions;
@@ -34,24 +43,26 @@ enum zn_session_verdict {
     ZN_SESSION_EXPIRED, /* perhaps a retry, whose result is gone: do not apply it */
 };
 
-/* Holds results_max results, and as many sessions; the oldest give way. All replicas have to use
- * the same number. Beyond reply_bytes_max in all, the oldest replies are lost, which does not
- * affect what is applied. The seed is secret, as that of zn_index_init(), and changes no result.
+/* Holds results_max results, and as many sessions. All replicas have to use the same number.
+ * Beyond reply_bytes_max in all, results lose only their replies, which does not affect what is
+ * applied. The seed is secret, as that of zn_index_init(), and changes no result.
  * Returns 0 or ZMQNET_ENOMEM. */
 int zn_sessions_open(struct zn_sessions **sessions, uint32_t results_max, uint64_t reply_bytes_max,
                      uint64_t seed);
 void zn_sessions_close(struct zn_sessions **sessions);
 
 /* since: as in struct zn_raft_command; 0: no session can have expired. */
-enum zn_session_verdict zn_sessions_find(const struct zn_sessions *sessions, struct zmqnet_id id,
+enum zn_session_verdict zn_sessions_find(struct zn_sessions *sessions, struct zmqnet_id id,
                                          uint64_t since, struct zn_session_result *result);
-/* After NEW. Copies the reply, of at most reply_bytes_max bytes. Returns 0, or ZMQNET_ENOMEM: then
+/* After NEW. Copies the reply, of at most reply_bytes_max / 4 bytes. Returns 0, or ZMQNET_ENOMEM: then
  * this replica has diverged, and must stop. */
 int zn_sessions_add(struct zn_sessions *sessions, struct zmqnet_id id,
                     const struct zn_session_result *result);
+/* After that, with what the command confirms. Returns likewise. */
+int zn_sessions_confirm(struct zn_sessions *sessions, uint64_t origin, struct zn_range confirmed);
 /* The index of the last result; 0: there was none. */
 uint64_t zn_sessions_last_index(const struct zn_sessions *sessions);
-/* Right after zn_sessions_add(): the table's copy of that reply. */
+/* The table's copy of the reply that was added last. */
 const void *zn_sessions_last_reply(const struct zn_sessions *sessions);
 
 /* Both return 0, or an error, which ends the save or load. */

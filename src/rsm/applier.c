@@ -43,6 +43,7 @@ static void complete_proposal(struct zmqnet_raft *group, struct zn_committed_ent
         return;
     if (proposal->kind == ZN_COMPLETION_CALLBACK)
         (void)announce(group, "done");
+    entry->is_answered = result->status != ZMQNET_EUNKNOWN;
     /* By now the status shows the entry, so its caller cannot find it missing there. */
     zn_proposal_complete(proposal, result);
     tell_leadership(group);
@@ -233,6 +234,9 @@ static void dequeue(struct zmqnet_raft *group)
     for (uint32_t i = 0; i < run->applied_n; i++) {
         struct zn_committed_entry *entry = &applier->queue[i];
         zn_divergence_applied(&group->divergence, applier->first_index + i, entry->checksum);
+        if (entry->is_answered)
+            zn_proposals_confirm(&group->proposals, entry->command->id);
+        entry->is_answered = false;
         zn_raft_command_drop(&entry->command);
     }
     for (uint32_t i = run->applied_n; i < run->entries_n; i++) {

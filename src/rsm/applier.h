@@ -34,6 +34,7 @@ struct zn_committed_entry {
     _Atomic(struct zn_proposal *) proposal;
     uint64_t deadline_us; /* of that, if its completion is direct; else UINT64_MAX */
     bool needs_serving;   /* as in that */
+    bool is_answered;     /* the run has told that caller its outcome */
     uint64_t checksum;    /* of the state machine after it */
 };
 

@@ -70,6 +70,8 @@ void zn_intake_receive(struct zmqnet_raft *group, int from, const struct zn_prop
         .from = from,
         .deadline_us = zn_node_now_us(group->node) + propose->budget_us,
     };
+    if (offer.command)
+        offer.command->confirmed = propose->confirmed;
     if (offer.caller.owner == 0)
         offer.caller = zn_node_peer_caller(group->node, group->roster.replicas[from].node_index);
     bool is_revoked = zn_node_is_revoked(group->node, offer.caller);

@@ -77,6 +77,12 @@ static void schedule(struct zn_proposals *proposals, uint64_t at_us)
     proposals->next_us = zn_earlier(proposals->next_us, at_us);
 }
 
+void zn_proposals_confirm(struct zn_proposals *proposals, struct zmqnet_id id)
+{
+    if (id.origin == proposals->origin)
+        zn_confirmations_add(&proposals->confirmations, (struct zn_range){id.seq, id.seq});
+}
+
 /* ---- the end of a proposal without an entry ---- */
 
 void zn_proposal_complete(struct zn_proposal *proposal, const zmqnet_result *result)
@@ -103,6 +109,9 @@ void zn_proposals_complete_first(struct zn_proposal **ended)
 static void end_early(struct zn_proposal *proposal, int status)
 {
     struct zmqnet_raft *group = proposal->group;
+    int outcome = proposal->forwarded_result ? proposal->forwarded_result->status : status;
+    if (outcome != ZMQNET_EUNKNOWN)
+        zn_proposals_confirm(&group->proposals, proposal->command->id);
     proposal->status = status;
     proposal->next = group->proposals.ended;
     group->proposals.ended = proposal;
@@ -188,6 +197,7 @@ static void send_to_member(struct zmqnet_raft *group, struct zn_proposal *propos
     if (command->since != 0) {
         request.operation = ZN_LOG_APPEND;
         request.since = command->since;
+        request.confirmed = command->confirmed;
         request.body = command->body;
         request.body_bytes = command->bytes;
     }
@@ -244,6 +254,7 @@ static bool send_to_leader(struct zmqnet_raft *group, const struct zn_proposal *
         .type = ZN_CLUSTER_MSG_PROPOSE,
         .propose.id = command->id,
         .propose.since = command->since,
+        .propose.confirmed = command->confirmed,
         .propose.budget_us = zn_earlier(left_us, ZMQNET_TIMEOUT_MAX_MS * ZN_MS),
         .propose.caller = proposal->charge.caller,
         .propose.body = command->body,
@@ -370,6 +381,7 @@ static void open_own(struct zn_task *task)
         command->id = (struct zmqnet_id){proposals->origin, proposals->last_seq};
     }
     assert(command->id.origin == proposals->origin);
+    command->confirmed = zn_confirmations_next(&proposals->confirmations);
     if (command->since == 0) {
         open_proposal(proposal);
         return;

@@ -45,9 +45,10 @@ struct zn_proposals {
     struct zn_proposal **open; /* ZN_RAFT_CALLS_MAX, in no order */
     uint32_t open_n;
     struct zn_index by_id;
-    struct zn_proposal *ended; /* a list: no longer open, and waiting for the applier */
-    uint64_t origin, last_seq; /* of this replica's ids; `origin` is constant */
-    uint64_t next_us;          /* when one has to be resent, or times out */
+    struct zn_proposal *ended;             /* a list: no longer open, and waiting for the applier */
+    uint64_t origin, last_seq;             /* of this replica's ids; `origin` is constant */
+    uint64_t next_us;                      /* when one has to be resent, or times out */
+    struct zn_confirmations confirmations; /* of this replica's ids */
     bool was_serving;
     uint64_t term;    /* in which all were sent to group->leader */
     bool must_resend; /* there is a new connection to that one */
@@ -82,6 +83,8 @@ void zn_proposals_find_results(struct zmqnet_raft *group);
 
 /* For the applier. Takes the open proposal with this id; NULL: there is none. */
 struct zn_proposal *zn_proposals_take(struct zmqnet_raft *group, struct zmqnet_id id);
+/* The caller has an outcome other than ZMQNET_EUNKNOWN. Clients confirm for themselves. */
+void zn_proposals_confirm(struct zn_proposals *proposals, struct zmqnet_id id);
 /* The run has not got to its entry. */
 void zn_proposals_put_back(struct zn_proposal *proposal);
 /* After a stop. */

@@ -164,6 +164,8 @@ static int apply_command(struct zmqnet_raft *group, uint64_t index,
     int rc = index > machine->on_disk_index ? call_apply(group, index, entry, &cached) : 0;
     if (rc == 0)
         rc = zn_sessions_add(machine->sessions, command->id, &cached);
+    if (rc == 0)
+        rc = zn_sessions_confirm(machine->sessions, command->id.origin, command->confirmed);
     if (rc != 0)
         return rc;
     if (cached.is_lost) {

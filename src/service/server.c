@@ -72,6 +72,7 @@ static int append(const struct incoming *in)
         request->id, request->since, request->body, (uint32_t)request->body_bytes);
     int rc = ZMQNET_ENOMEM;
     if (proposal && command) {
+        command->confirmed = request->confirmed;
         uint64_t now_us = zn_clock_us();
         *proposal = (struct zn_proposal){
             .group = in->group,
@@ -338,6 +339,8 @@ int zn_server_handle(zmqnet_node *node, const struct zmqnet_message *m, void *ar
     if (has_lent_id && request->operation == ZN_LOG_APPEND && request->id.seq != 0)
         return zn_respond_failure(node, m->token, ZN_LOG_APPEND, ZMQNET_EPROTO,
                                   "only a client whose SUBMITs have ids can retry with `seq`");
+    if (has_lent_id)
+        request->confirmed = (struct zn_range){0};
     if (!in.was_forwarded) {
         request->is_for_client = m->sender != ZMQNET_SENDER_REPLICA;
         request->id.origin = m->id.origin;

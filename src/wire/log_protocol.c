@@ -62,7 +62,9 @@ enum {
     REQUEST_OWNER,
     REQUEST_KEY,
     REQUEST_BACKUP_ID,
-    REQUEST_FIELDS = REQUEST_BACKUP_ID,
+    REQUEST_CONFIRMED_FIRST,
+    REQUEST_CONFIRMED_LAST,
+    REQUEST_FIELDS = REQUEST_CONFIRMED_LAST,
 };
 
 void zn_log_request_set_name(struct zn_log_request *request, const char *name)
@@ -102,6 +104,8 @@ size_t zn_log_request_encode(const struct zn_log_request *request, uint8_t *to)
     zn_proto_put_fixed64(&out, REQUEST_OWNER, request->caller.owner);
     zn_proto_put_fixed64(&out, REQUEST_KEY, request->caller.key);
     zn_proto_put_number(&out, REQUEST_BACKUP_ID, request->backup_id);
+    zn_proto_put_number(&out, REQUEST_CONFIRMED_FIRST, request->confirmed.first);
+    zn_proto_put_number(&out, REQUEST_CONFIRMED_LAST, request->confirmed.last);
     return (size_t)(out.at - to);
 }
 
@@ -124,6 +128,8 @@ static void take_request_field(struct zn_span *in, struct zn_log_request *r)
     case VARINT(REQUEST_LAST_INDEX): r->last_index = zn_proto_take_number(in); break;
     case VARINT(REQUEST_OFFSET): r->offset = zn_proto_take_number(in); break;
     case VARINT(REQUEST_BACKUP_ID): r->backup_id = zn_proto_take_number(in); break;
+    case VARINT(REQUEST_CONFIRMED_FIRST): r->confirmed.first = zn_proto_take_number(in); break;
+    case VARINT(REQUEST_CONFIRMED_LAST): r->confirmed.last = zn_proto_take_number(in); break;
     case BYTES(REQUEST_BODY): take_bytes(in, &r->body, &r->body_bytes); break;
     case FIXED64(REQUEST_OWNER): r->caller.owner = zn_proto_take_fixed64(in); break;
     case FIXED64(REQUEST_KEY): r->caller.key = zn_proto_take_fixed64(in); break;

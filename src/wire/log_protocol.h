@@ -10,6 +10,7 @@
 
 #include "base/caller.h"
 #include "base/limits.h"
+#include "base/ranges.h"
 #include "zmqnet.h"
 
 enum zn_log_operation {
@@ -45,7 +46,8 @@ struct zn_log_request {
     bool is_for_client;      /* of a forwarded one */
     struct zn_caller caller; /* likewise */
 
-    uint64_t since; /* APPEND: as in struct zn_raft_command */
+    uint64_t since;            /* APPEND: as in struct zn_raft_command */
+    struct zn_range confirmed; /* likewise */
 
     /* BACKUP_CHUNK, ENTRY, ACCEPT */
     uint64_t index;
