@@ -54,10 +54,13 @@ static int body_check(const zmqnet_node *node, const void *body, size_t bytes)
     return bytes > node->message_max ? ZMQNET_ETOOBIG : 0;
 }
 
-static bool is_query(const void *body, size_t bytes)
+static void classify_for_log(struct zn_pending *p, const void *body, size_t bytes)
 {
     struct zn_log_request request;
-    return zn_log_request_decode(body, bytes, &request) && request.operation == ZN_LOG_QUERY;
+    if (!zn_log_request_decode(body, bytes, &request))
+        return;
+    p->call.is_query = request.operation == ZN_LOG_QUERY;
+    p->is_append = request.operation == ZN_LOG_APPEND && request.id.seq == 0;
 }
 
 /* The loop resolves the target, since the peers file may change. If `done` is NULL, the receipt
@@ -90,7 +93,7 @@ static int ask(zmqnet_node *node, struct addressee to, const void *body, size_t 
     if (rc == 0)
         rc = body_check(node, body, body_bytes);
     if (rc == 0 && own.channel == ZMQNET_CHANNEL_LOG)
-        p.call.is_query = is_query(body, body_bytes);
+        classify_for_log(&p, body, body_bytes);
     if (rc == 0 && !done) {
         rc = zn_node_reserve_completion(node, arg, &completion);
         p.done = zn_queue_receipt;

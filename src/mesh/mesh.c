@@ -367,6 +367,8 @@ int zn_mesh_step(struct zn_mesh *m, uint64_t now_us, const struct zn_event *in,
     return in->type == ZN_EV_FLUSH && zn_flush_is_due(m);
 }
 
+uint64_t zn_mesh_last_seq(const struct zn_mesh *m) { return m->calls.seq; }
+
 uint64_t zn_mesh_next_us(const struct zn_mesh *m)
 {
     return m->phase == ZN_PHASE_OPENED ? 0 : zn_heap_next_us(&m->heap);

@@ -301,6 +301,8 @@ void zn_mesh_answer_lost(struct zn_mesh *m);
 uint32_t zn_mesh_rtt_us(const struct zn_mesh *m, int peer);
 /* When to TICK without another event; UINT64_MAX: never. */
 uint64_t zn_mesh_next_us(const struct zn_mesh *m);
+/* The highest that a call of our own has taken. */
+uint64_t zn_mesh_last_seq(const struct zn_mesh *m);
 /* No step emits more actions than this. */
 size_t zn_mesh_actions_max(const struct zn_mesh *m);
 

@@ -83,7 +83,15 @@ static void call(zmqnet_node *node, struct zn_pending *p)
         return;
     }
     deduct_queueing_time(node, p);
+    if (!p->is_append) {
+        zn_node_step(node, &event);
+        return;
+    }
+    uint64_t seq_before = zn_mesh_last_seq(node->mesh);
+    p->previous_seq = node->last_append_seq;
     zn_node_step(node, &event);
+    if (zn_mesh_last_seq(node->mesh) != seq_before) /* else it was refused without an id */
+        node->last_append_seq = zn_mesh_last_seq(node->mesh);
 }
 
 static void command_run(zmqnet_node *node, struct zn_command *c)

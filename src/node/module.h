@@ -12,6 +12,7 @@
 #include "base/caller.h"
 #include "base/limits.h"
 #include "base/log.h"
+#include "base/ranges.h"
 #include "config/contact.h"
 #include "os/latch.h"
 #include "os/signals.h"
@@ -160,6 +161,9 @@ struct zn_log_hint {
 struct zn_log_hint zn_node_log_hint(zmqnet_node *node, uint64_t key);
 /* `leader` may be "". */
 void zn_node_set_log_hint(zmqnet_node *node, uint64_t key, uint64_t index, const char *leader);
+/* As zn_confirmations_add() and zn_confirmations_next(), for its appends as a client. Any thread. */
+void zn_node_confirm(zmqnet_node *node, struct zn_range finished);
+struct zn_range zn_node_next_confirmed(zmqnet_node *node);
 
 /* May this thread wait for the loop? Any thread. Returns 0, ZMQNET_EDEADLK (from a callback),
  * ZMQNET_ESTATE (no thread drives the node). */

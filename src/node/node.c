@@ -126,6 +126,8 @@ static int mesh_open(zmqnet_node *node)
     if (client)
         config.incarnation = zn_id_proved(config.secrets[0]);
     node->incarnation = config.incarnation;
+    node->confirmations = (struct zn_confirmations){0}; /* a child of fork() counts anew */
+    node->last_append_seq = 0;
     int rc = zn_mesh_open(&config, zn_clock_us(), &node->mesh);
     if (rc != 0)
         return rc;

@@ -59,6 +59,8 @@ struct zn_pending {
     void *progress_arg;
     zmqnet_got_status got_status; /* in place of `done` */
     struct zmqnet_diag *diag;     /* with got_status: why a reload failed; may be NULL */
+    bool is_append;               /* a first try, whose id becomes that of an entry */
+    uint64_t previous_seq;        /* of such a call: that of the one before it */
 };
 static_assert(offsetof(struct zn_pending, body) == 0, "freed with the body");
 
@@ -104,6 +106,7 @@ struct zmqnet_node {
     unsigned holds_n;     /* zn_node_hold() */
     unsigned holds_generation; /* of the process whose threads these are */
     pthread_cond_t released;
+    struct zn_confirmations confirmations; /* for all logs, and under the lock, too */
     struct zn_heard_hint {
         uint64_t key, at_us;
         struct zn_log_hint hint;
@@ -123,6 +126,7 @@ struct zmqnet_node {
     struct zn_key_pair *keys;  /* our own; NULL: none */
     struct zn_mesh *mesh;
     struct zn_actions out;
+    uint64_t last_append_seq; /* see struct zn_pending */
     struct zn_decoder *decoder;
     int epoll_fd, timer_fd; /* -1: the node has not begun */
     uint64_t armed_us;      /* when timer_fd will be readable, UINT64_MAX: never */

@@ -142,7 +142,7 @@ static void drop_confirmed(struct zn_sessions *table, enum resource resource, ui
     }
 }
 
-static void count_shares(struct zn_sessions *table, enum resource resource)
+static void count_shares(struct zn_sessions *table, enum resource resource, uint32_t spared_max)
 {
     uint32_t total = 0;
     memset(table->shares, 0, table->sessions_n * sizeof *table->shares);
@@ -151,7 +151,7 @@ static void count_shares(struct zn_sessions *table, enum resource resource)
         struct share *share = &table->shares[result->session];
         share->held += cost(result, resource);
         total += cost(result, resource);
-        if (total <= table->capacity[resource] / 2)
+        if (total <= spared_max)
             share->spared = share->held;
     }
 }
@@ -205,14 +205,17 @@ static void compact(struct zn_sessions *table)
 }
 
 /* A few passes over the table free a quarter of it, so the cost for each command is constant. */
-static void make_room(struct zn_sessions *table, enum resource resource)
+static void make_room(struct zn_sessions *table, enum resource resource, uint32_t needed)
 {
-    uint32_t goal = (uint32_t)((uint64_t)table->capacity[resource] * 3 / 4);
-    drop_confirmed(table, resource, table->capacity[resource] / 2);
+    uint32_t capacity = table->capacity[resource];
+    assert(needed <= capacity);
+    uint32_t goal = capacity - (uint32_t)max(capacity / 4, needed);
+    uint32_t half = (uint32_t)min(capacity / 2, goal);
+    drop_confirmed(table, resource, half);
     ZN_SOMETIMES(table->used[resource] <= goal, "client sessions drop only confirmed results");
     if (table->used[resource] > goal) {
         ZN_SOMETIMES(true, "the client session that holds most loses results");
-        count_shares(table, resource);
+        count_shares(table, resource, half);
         uint32_t quota = fair_quota(table, goal);
         drop_above_quota(table, resource, goal, quota + 1);
         drop_above_quota(table, resource, goal, quota); /* among equals, the oldest */
@@ -403,10 +406,9 @@ int zn_sessions_add(struct zn_sessions *table, struct zmqnet_id id,
                     const struct zn_session_result *result)
 {
     if (room(table, RESULTS) == 0)
-        make_room(table, RESULTS);
+        make_room(table, RESULTS, 1);
     if (room(table, REPLY_BYTES) < result->bytes)
-        make_room(table, REPLY_BYTES);
-    assert(result->bytes <= room(table, REPLY_BYTES));
+        make_room(table, REPLY_BYTES, result->bytes);
 
     struct cached_result *cached = &table->results[table->results_n];
     *cached = (struct cached_result){

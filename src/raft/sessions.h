@@ -54,7 +54,7 @@ void zn_sessions_close(struct zn_sessions **sessions);
 /* since: as in struct zn_raft_command; 0: no session can have expired. */
 enum zn_session_verdict zn_sessions_find(struct zn_sessions *sessions, struct zmqnet_id id,
                                          uint64_t since, struct zn_session_result *result);
-/* After NEW. Copies the reply, of at most reply_bytes_max / 4 bytes. Returns 0, or ZMQNET_ENOMEM: then
+/* After NEW. Copies the reply, of at most reply_bytes_max bytes. Returns 0, or ZMQNET_ENOMEM: then
  * this replica has diverged, and must stop. */
 int zn_sessions_add(struct zn_sessions *sessions, struct zmqnet_id id,
                     const struct zn_session_result *result);

@@ -86,6 +86,8 @@ static void complete(struct call *call, zmqnet_result result, const zmqnet_recei
 {
     if (!zn_log_is_done(result.status) && result.cause == ZMQNET_CAUSE_NONE)
         result.cause = receipt->cause;
+    if (result.status != ZMQNET_EUNKNOWN) /* only an append has an id */
+        zn_node_confirm(call->client, (struct zn_range){result.id.seq, result.id.seq});
     call->done(&result, call->arg);
     free(call);
 }
@@ -154,6 +156,7 @@ static struct call *call_new(zmqnet_node *client, struct zn_log_request request,
     struct zn_log_hint hint = {.leader = -1}; /* a query loads the leader least at a follower */
     if (request.operation == ZN_LOG_APPEND) {
         hint = zn_node_log_hint(client, log_key);
+        request.confirmed = zn_node_next_confirmed(client);
         request.id.seq = options->retry.id.seq;
         request.since = options->retry.since;
         if (request.since == 0)

@@ -16,7 +16,7 @@
     X(AT_MOST_ONCE, "at-most-once") /* entries, handlers and completions */                        \
     X(NEVER, "never")               /* "never applied" and "never sent" are true */                \
     X(INTEGRITY, "integrity")       /* bodies, replies and snapshots arrive as they were */        \
-    X(SESSION, "session")           /* a client session belongs to one client */                   \
+    X(SESSION, "session")           /* only its client speaks for one, and truly */                \
     X(REVOKED_KEY, "revoked-key")                                                                  \
     X(FALSE_ALARM, "false-alarm")                                                                  \
     X(DIVERGENCE, "divergence") /* a true alarm lasts, and a diverged state goes nowhere */        \

@@ -46,6 +46,8 @@ struct window {
 };
 
 static struct call *calls, *calls_of_host[SIM_HOSTS_MAX];
+static struct zmqnet_id abandoned[64]; /* a ring: appends that stay unknown */
+static size_t abandoned_n;
 static struct window windows[SIM_LOGS_MAX];
 static uint64_t probe_since_us = SIM_NEVER;
 static bool proved[SIM_HOSTS_MAX][SIM_LOGS_MAX][KINDS];
@@ -167,6 +169,16 @@ static struct sim_state state_in(const struct call *call, const zmqnet_result *r
     return state;
 }
 
+void sim_workload_check_confirmed(uint64_t origin, struct zn_range confirmed)
+{
+    for (size_t i = 0; i < sim_min(abandoned_n, SIM_COUNT(abandoned)); i++) {
+        const struct zmqnet_id id = abandoned[i];
+        if (id.origin == origin && confirmed.first <= id.seq && id.seq <= confirmed.last)
+            SIM_FAIL(SESSION, sim_this_host(),
+                     "a caller confirms its append %" PRIu64 ", whose outcome is unknown", id.seq);
+    }
+}
+
 static int append_async(struct call *call, const zmqnet_result *unknown, const void *data);
 
 static void retry(struct call *call, const zmqnet_result *unknown)
@@ -201,6 +213,8 @@ static void appended(const zmqnet_result *result, void *arg)
     } else if (status == ZMQNET_EUNKNOWN && call->retries < RETRIES_MAX &&
                !call->at->host->now.terminate && sim_one_in(2)) {
         retry(call, result);
+    } else if (status == ZMQNET_EUNKNOWN) {
+        abandoned[abandoned_n++ % SIM_COUNT(abandoned)] = result->ticket.id;
     }
 }
 

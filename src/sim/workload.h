@@ -3,6 +3,7 @@
 #ifndef ZN_SIM_WORKLOAD_H
 #define ZN_SIM_WORKLOAD_H
 
+#include "base/ranges.h"
 #include "sim/world.h"
 
 /* A thread of the host's process: makes calls until the process is told to terminate. */
@@ -19,6 +20,8 @@ void sim_workload_await_probes(void);
 void sim_workload_check_open(const struct sim_host *host);
 /* The process has closed its node, so no call may be open. */
 void sim_workload_check_closed(const struct sim_host *host);
+/* A command confirms this range, so no caller may be left with an unknown outcome in it. */
+void sim_workload_check_confirmed(uint64_t origin, struct zn_range confirmed);
 /* Call it now and then with the status of a leader. */
 void sim_workload_check_amplification(const struct sim_host_log *at,
                                       const struct zmqnet_raft_status *status);

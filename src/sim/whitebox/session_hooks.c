@@ -4,6 +4,7 @@
 #include "raft/sessions.h"
 #include "sim/verdict.h"
 #include "sim/whitebox/wrap.h"
+#include "sim/workload.h"
 
 struct tap {
     zn_sessions_read_fn *read;
@@ -37,4 +38,13 @@ int __wrap_zn_sessions_load(struct zn_sessions *sessions, zn_sessions_read_fn *r
         saved_hash != tap.hash)
         SIM_FAIL(INTEGRITY, sim_this_host(), "loads other client sessions than its snapshot has");
     return rc;
+}
+
+/* Likewise, a false confirmation would show only if the table filled up before the retry. */
+SIM_WRAP(zn_sessions_confirm);
+int __wrap_zn_sessions_confirm(struct zn_sessions *sessions, uint64_t origin,
+                               struct zn_range confirmed)
+{
+    sim_workload_check_confirmed(origin, confirmed);
+    return __real_zn_sessions_confirm(sessions, origin, confirmed);
 }
