@@ -46,6 +46,7 @@ struct batch {
         void *arg;
     } callers[ZN_BATCH_APPENDS_MAX];
     uint64_t maybe_applied; /* of all responses together */
+    uint64_t settled;       /* those that have ended with a known outcome */
 
     size_t bytes;
     uint8_t bodies[]; /* encoded; until the call has them */
@@ -123,6 +124,8 @@ static void end_append(struct batch *batch, uint32_t position, const zmqnet_resu
 {
     const struct caller caller = batch->callers[position];
     batch->callers[position].done = NULL;
+    if (result->status != ZMQNET_EUNKNOWN)
+        batch->settled |= UINT64_C(1) << position;
     caller.done(result, caller.arg);
 }
 
@@ -167,6 +170,18 @@ static bool retry_alone(const struct call *call, struct caller caller, struct zm
                                                             &retry, caller.done, caller.arg) == 0;
 }
 
+/* Each run of settled appends is one range. */
+static void confirm_batch(const struct batch *batch, uint64_t first_seq)
+{
+    uint64_t run_seq = first_seq;
+    for (uint32_t i = 0; i <= batch->appends_n; i++) {
+        if (i < batch->appends_n && (batch->settled >> i & 1))
+            continue;
+        zn_node_confirm(batch->client, (struct zn_range){run_seq, first_seq + i - 1});
+        run_seq = first_seq + i + 1;
+    }
+}
+
 /* Ends the appends that have had no result of their own. `whole` is that of the call. */
 static void end_batch(const struct call *call, const zmqnet_result *whole)
 {
@@ -190,6 +205,8 @@ static void end_batch(const struct call *call, const zmqnet_result *whole)
         result.cause = whole->cause;
         end_append(batch, i, &result);
     }
+    if (whole->id.seq != 0)
+        confirm_batch(batch, whole->id.seq);
     free(batch);
 }
 
@@ -197,10 +214,13 @@ static void complete(struct call *call, zmqnet_result result, const zmqnet_recei
 {
     if (!zn_log_is_done(result.status) && result.cause == ZMQNET_CAUSE_NONE)
         result.cause = receipt->cause;
-    if (call->batch)
+    if (call->batch) {
         end_batch(call, &result);
-    else
+    } else {
+        if (result.status != ZMQNET_EUNKNOWN) /* only an append has an id */
+            zn_node_confirm(call->client, (struct zn_range){result.id.seq, result.id.seq});
         call->done(&result, call->arg);
+    }
     free(call);
 }
 
@@ -269,6 +289,7 @@ static struct call *call_new(zmqnet_node *client, struct zn_log_request request,
     struct zn_log_hint hint = {.leader = -1}; /* a query loads the leader least at a follower */
     if (request.operation == ZN_LOG_APPEND) {
         hint = zn_node_log_hint(client, log_key);
+        request.confirmed = zn_node_next_confirmed(client);
         request.id.seq = options->retry.id.seq;
         request.since = options->retry.since;
         if (request.since == 0)

@@ -153,7 +153,9 @@ enum {
     REQUEST_OWNER,
     REQUEST_KEY,
     REQUEST_BACKUP_ID,
-    REQUEST_BATCH = 18,
+    REQUEST_CONFIRMED_FIRST,
+    REQUEST_CONFIRMED_LAST,
+    REQUEST_BATCH,
     REQUEST_FIELDS = REQUEST_BATCH,
 };
 
@@ -195,6 +197,8 @@ size_t zn_log_request_encode(const struct zn_log_request *request, uint8_t *to)
     zn_proto_put_fixed64(&out, REQUEST_OWNER, request->caller.owner);
     zn_proto_put_fixed64(&out, REQUEST_KEY, request->caller.key);
     zn_proto_put_number(&out, REQUEST_BACKUP_ID, request->backup_id);
+    zn_proto_put_number(&out, REQUEST_CONFIRMED_FIRST, request->confirmed.first);
+    zn_proto_put_number(&out, REQUEST_CONFIRMED_LAST, request->confirmed.last);
     zn_proto_put_bytes(&out, REQUEST_BATCH, request->batch.data, request->batch.bytes);
     return (size_t)(out.at - to);
 }
@@ -218,6 +222,8 @@ static void take_request_field(struct zn_span *in, struct zn_log_request *r)
     case VARINT(REQUEST_LAST_INDEX): r->last_index = zn_proto_take_number(in); break;
     case VARINT(REQUEST_OFFSET): r->offset = zn_proto_take_number(in); break;
     case VARINT(REQUEST_BACKUP_ID): r->backup_id = zn_proto_take_number(in); break;
+    case VARINT(REQUEST_CONFIRMED_FIRST): r->confirmed.first = zn_proto_take_number(in); break;
+    case VARINT(REQUEST_CONFIRMED_LAST): r->confirmed.last = zn_proto_take_number(in); break;
     case BYTES(REQUEST_BODY): take_bytes(in, &r->body, &r->body_bytes); break;
     case BYTES(REQUEST_BATCH): take_batch(in, r); break;
     case FIXED64(REQUEST_OWNER): r->caller.owner = zn_proto_take_fixed64(in); break;

@@ -10,6 +10,7 @@
 
 #include "base/caller.h"
 #include "base/limits.h"
+#include "base/ranges.h"
 #include "zmqnet.h"
 
 enum zn_log_operation {
@@ -51,7 +52,8 @@ struct zn_log_request {
     bool is_for_client;      /* of a forwarded one */
     struct zn_caller caller; /* likewise */
 
-    uint64_t since; /* APPEND: as in struct zn_raft_command */
+    uint64_t since;            /* APPEND: as in struct zn_raft_command */
+    struct zn_range confirmed; /* likewise */
 
     /* APPEND, in place of `body`: so many appends with consecutive ids. 0: it is no batch. */
     uint32_t batch_n;

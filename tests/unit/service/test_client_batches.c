@@ -189,7 +189,7 @@ struct answer {
     struct zn_log_request request; /* that it was given to */
 };
 
-static struct answer script[2];
+static struct answer script[3];
 static unsigned answered_n;
 
 static int follow_script(zmqnet_node *node, const struct zmqnet_message *m, void *arg)
@@ -201,7 +201,7 @@ static int follow_script(zmqnet_node *node, const struct zmqnet_message *m, void
     if (!zn_log_request_decode(m->body, m->body_bytes, &request))
         return 1;
     enter();
-    if (request.operation == ZN_LOG_APPEND && answered_n < 2) {
+    if (request.operation == ZN_LOG_APPEND && answered_n < 3) {
         script[answered_n].request = request;
         answer = script[answered_n++];
     }
@@ -242,6 +242,10 @@ CLIENT(only_what_some_try_may_have_appended_is_unknown)
     assert_int_equal(results[1]->ticket.id.seq, results[0]->id.seq + 1);
     assert_int_equal(results[1]->ticket.since, SINCE);
     assert_int_equal(results[2]->status, ZMQNET_EFULL);
+
+    submit(1, NULL, PATIENT_MS);
+    AWAIT(ended_n == made_n);
+    assert_int_equal(script[2].request.confirmed.last, results[0]->id.seq);
 }
 
 CLIENT(a_lost_result_is_asked_for_under_the_same_id)
@@ -251,5 +255,6 @@ CLIENT(a_lost_result_is_asked_for_under_the_same_id)
     assert_int_equal(script[1].request.batch_n, 0);
     assert_int_equal(script[1].request.id.seq, results[0]->id.seq + 1);
     assert_int_equal(script[1].request.since, SINCE);
+    assert_true(script[1].request.confirmed.last < script[1].request.id.seq);
     assert_int_equal(results[1]->index, SINCE + 2);
 }

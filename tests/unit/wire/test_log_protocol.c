@@ -62,7 +62,7 @@ TEST(a_request_with_every_field)
     theirs.last_index = 10;
     theirs.offset = 11;
     theirs.body = BYTES("hi");
-    assert_int_equal(zmqnet__log__request__descriptor.n_fields, 16);
+    assert_int_equal(zmqnet__log__request__descriptor.n_fields, 18);
     assert_request(&ours, &theirs,
                    "080212026b7618d00f20642805300639010203040506070840014809500a580b62026869"
                    "690d00000000000000710e00000000000000");
