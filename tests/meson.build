@@ -6,17 +6,18 @@ cmocka_dep = dependency('cmocka')
 test_inc = [inc, include_directories('.', 'unit')]
 
 unit_tests = {
-  'base': ['abi', 'blob', 'errors', 'fair_queue', 'heap', 'histogram', 'id', 'index', 'key', 'list', 'nearest', 'parse'],
+  'base': ['abi', 'blob', 'errors', 'fair_queue', 'heap', 'histogram', 'id', 'index', 'key', 'list', 'nearest', 'parse',
+           'ranges'],
   'os': ['address', 'file', 'fork', 'rand', 'process', 'thread'],
   'config': ['peers', 'revoked'],
   'wire': ['wire', 'wire_bad', 'wire_limits'],
   'mesh': ['failure_detector', 'mesh_calls', 'mesh_many', 'mesh_members', 'mesh_rare', 'mesh_rights', 'mesh_serve'],
-  'raft': ['capacity', 'progress', 'raft_frame', 'record', 'sessions', 'snapshot'],
+  'raft': ['capacity', 'entry_header', 'progress', 'raft_frame', 'record', 'sessions', 'snapshot'],
   'cluster': ['admission', 'bootstrap', 'contact', 'divergence', 'health', 'plan', 'reconcile', 'survivors',
               'throttle', 'upgrade'],
   'storage': ['storage', 'storage_forged', 'storage_sweeps'],
   'rsm': ['pins'],
-  'service': ['contracts', 'log_rules', 'replicated_log'],
+  'service': ['contracts', 'log_rules', 'replicated_log', 'retries'],
   'zmtp': ['zmtp'],
   'keys': ['curve'],
   'transport': ['flow', 'transport', 'transport_keys', 'transport_limits', 'transport_names', 'transport_zmq'],

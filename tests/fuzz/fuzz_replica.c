@@ -120,6 +120,7 @@ static int save_sessions(FILE *to, void *arg)
         const struct zn_session_result result = {.index = 2 + i, .reply = "a result", .bytes = 8};
         assert(zn_sessions_add(sessions, (struct zmqnet_id){ORIGIN + i, 1}, &result) == 0);
     }
+    assert(zn_sessions_confirm(sessions, ORIGIN, (struct zn_range){1, 1}) == 0);
     assert(zn_sessions_save(sessions, add_bytes, &saved) == 0);
     edit(SESSIONS, &saved);
     fwrite(saved.data, 1, saved.n, to);

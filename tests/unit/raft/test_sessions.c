@@ -4,6 +4,8 @@
 
 #include <string.h>
 
+#include "allocs.h"
+#include "base/rand.h"
 #include "raft/sessions.h"
 
 #define ANSWERS_MAX 4
@@ -103,7 +105,7 @@ TEST(evicted_session_is_told_from_a_new_one)
 }
 
 struct file {
-    unsigned char data[4096];
+    unsigned char data[32768];
     size_t n, at;
 };
 
@@ -171,5 +173,213 @@ TEST(snapshot_in_a_false_order_does_no_harm)
     for (uint64_t origin = 5; origin < 15; origin++)
         add(c, origin, 1, 10 + origin, "");
     assert_int_equal(find(c, 14, 1, 1), ZN_SESSION_APPLIED);
+    zn_sessions_close(&c);
+}
+
+/* ---- a full table ---- */
+
+#define FULL 64
+#define FULL_BYTES 4000
+#define FLOOD (10 * FULL)
+
+enum { BUSY = 1, QUIET, OTHERS };
+
+static struct zn_sessions *table;
+static uint64_t last_index;
+static uint32_t reply_bytes;
+
+static int with_table(void **state)
+{
+    (void)state;
+    last_index = 0;
+    reply_bytes = 8;
+    return zn_sessions_open(&table, FULL, FULL_BYTES, 1);
+}
+
+/* The bytes run out before the results do. */
+static int with_long_replies(void **state)
+{
+    int rc = with_table(state);
+    reply_bytes = FULL_BYTES / 40;
+    return rc;
+}
+
+static int close_table(void **state)
+{
+    (void)state;
+    zn_sessions_close(&table);
+    return 0;
+}
+
+#define CASE(name)                                                                                 \
+    static void name(void);                                                                        \
+    TEST_WITH(name##_by_count, with_table, close_table) { name(); }                                \
+    TEST_WITH(name##_by_bytes, with_long_replies, close_table) { name(); }                         \
+    static void name(void)
+
+/* The command confirms all from `first` up to its predecessor; 0: nothing. */
+static void apply(uint64_t origin, uint64_t seq, uint64_t first)
+{
+    static const char reply[FULL_BYTES];
+    assert_int_equal(find(table, origin, seq, last_index), ZN_SESSION_NEW);
+    const struct zn_session_result result = {
+        .index = ++last_index, .reply = reply, .bytes = reply_bytes};
+    assert_int_equal(zn_sessions_add(table, (struct zmqnet_id){origin, seq}, &result), 0);
+    assert_int_equal(zn_sessions_confirm(table, origin, (struct zn_range){first, seq - 1}), 0);
+}
+
+static void apply_all(uint64_t origin, uint64_t first, uint64_t last, bool confirms)
+{
+    for (uint64_t seq = first; seq <= last; seq++)
+        apply(origin, seq, confirms ? first : 0);
+}
+
+static void assert_all(uint64_t origin, uint64_t first, uint64_t last,
+                       enum zn_session_verdict verdict)
+{
+    for (uint64_t seq = first; seq <= last; seq++)
+        assert_int_equal(find(table, origin, seq, 1), verdict);
+}
+
+CASE(confirmed_results_go_first)
+{
+    apply_all(QUIET, 1, 28, false);
+    apply_all(BUSY, 1, FLOOD, true);
+    assert_all(QUIET, 1, 28, ZN_SESSION_APPLIED);
+    assert_all(BUSY, 1, FLOOD - FULL, ZN_SESSION_EXPIRED);
+}
+
+CASE(then_the_session_that_holds_most)
+{
+    apply_all(QUIET, 1, 9, false);
+    apply(OTHERS, 1, 0);
+    apply_all(BUSY, 1, FLOOD, false);
+    assert_all(QUIET, 1, 9, ZN_SESSION_APPLIED);
+    assert_all(OTHERS, 1, 1, ZN_SESSION_APPLIED);
+    assert_all(BUSY, 1, FLOOD - FULL, ZN_SESSION_EXPIRED);
+}
+
+/* The outcomes of 11 and 12 are unknown, and only the first was applied. */
+CASE(a_gap_outlasts_its_own_session)
+{
+    apply_all(BUSY, 1, 11, true);
+    apply_all(BUSY, 13, FLOOD, true);
+    assert_all(BUSY, 1, 10, ZN_SESSION_EXPIRED);
+    assert_all(BUSY, 11, 11, ZN_SESSION_APPLIED);
+    apply(BUSY, 12, 0);
+    assert_all(BUSY, 12, 12, ZN_SESSION_APPLIED); /* its first try, after the retry */
+}
+
+CASE(results_outlast_the_ranges_around_them)
+{
+    for (uint64_t gap = 1; gap <= 2 * ZN_RANGES_MAX; gap++)
+        apply_all(BUSY, (gap - 1) * FULL + 1, gap * FULL, true);
+    for (uint64_t gap = 1; gap <= 2 * ZN_RANGES_MAX; gap++)
+        assert_all(BUSY, gap * FULL, gap * FULL, ZN_SESSION_APPLIED);
+    assert_all(BUSY, 1, FULL - 1, ZN_SESSION_EXPIRED);
+}
+
+/* Each has left one result, so a client with two open appends would be the one that holds most. */
+CASE(clients_that_have_gone_crowd_nobody_out)
+{
+    for (uint64_t i = 0; i < FLOOD; i++)
+        apply(OTHERS + i, 1, 0);
+    apply_all(BUSY, 1, 20, false);
+    for (uint64_t seq = 21; seq < FLOOD; seq++) {
+        assert_all(BUSY, seq - 20, seq - 1, ZN_SESSION_APPLIED);
+        apply(BUSY, seq, 0);
+    }
+}
+
+TEST_WITH(short_replies_need_no_allocation, with_table, close_table)
+{
+    apply_all(BUSY, 1, 2, true);
+    size_t before = allocs_calls();
+    apply_all(BUSY, 3, FLOOD, true);
+    assert_int_equal(allocs_calls(), before);
+}
+
+static void reload(struct zn_sessions *sessions)
+{
+    static struct file f;
+    f.n = f.at = 0;
+    assert_int_equal(zn_sessions_save(sessions, write_file, &f), 0);
+    assert_int_equal(zn_sessions_load(sessions, read_file, &f), 0);
+}
+
+/* Commands come in any order, repeat, and confirm anything. A second replica, which knows no
+ * replies and keeps loading snapshots, has to apply the same ones. */
+static void run_at_random(uint64_t seed)
+{
+    enum { ORIGINS = 100, SEQS = 400 };
+    static struct {
+        uint64_t since, index;
+    } calls[ORIGINS][SEQS];
+    struct zn_sessions *replicas[2];
+    struct zn_rand rand;
+    memset(calls, 0, sizeof calls);
+    zn_rand_seed(&rand, seed);
+    uint32_t capacity = 1 + (uint32_t)zn_rand_below(&rand, FULL);
+    for (uint64_t i = 0; i < 2; i++)
+        assert_int_equal(zn_sessions_open(&replicas[i], capacity, 800, seed + i), 0);
+    for (uint64_t index = 2; index < 4 * SEQS; index++) {
+        uint64_t origin = zn_rand_below(&rand, index % 4 < seed % 5 ? ORIGINS : 2);
+        uint64_t seq = index / 5 + zn_rand_below(&rand, 40);
+        if (index % 7 == 0)
+            seq = zn_rand_below(&rand, (uint32_t)seq);
+        if (calls[origin][seq].since == 0)
+            calls[origin][seq].since = index - 1;
+        uint64_t since = calls[origin][seq].since;
+        const struct zmqnet_id id = {1 + origin, seq};
+        struct zn_session_result found;
+        enum zn_session_verdict verdict = zn_sessions_find(replicas[0], id, since, &found);
+        assert_int_equal(verdict == ZN_SESSION_NEW,
+                         find(replicas[1], id.origin, seq, since) == ZN_SESSION_NEW);
+        if (verdict == ZN_SESSION_APPLIED) {
+            assert_int_equal(found.index, calls[origin][seq].index);
+            assert_memory_equal(found.reply, &found.index, sizeof found.index);
+        }
+        if (verdict != ZN_SESSION_NEW)
+            continue;
+        assert_int_equal(calls[origin][seq].index, 0);
+        calls[origin][seq].index = index;
+
+        const uint64_t reply[5] = {index};
+        const struct zn_session_result results[] = {
+            {.index = index, .reply = reply, .bytes = 8 + (uint32_t)zn_rand_below(&rand, 33)},
+            {.index = index, .is_lost = true},
+        };
+        struct zn_range confirmed = {.first = index / 5 + zn_rand_below(&rand, 40)};
+        confirmed.last = confirmed.first + zn_rand_below(&rand, 1u << seed % 7);
+        for (int i = 0; i < 2; i++) {
+            assert_int_equal(zn_sessions_add(replicas[i], id, &results[i]), 0);
+            assert_int_equal(zn_sessions_confirm(replicas[i], id.origin, confirmed), 0);
+        }
+        if (index % 16 == 0)
+            reload(replicas[1]);
+    }
+    zn_sessions_close(&replicas[0]);
+    zn_sessions_close(&replicas[1]);
+}
+
+TEST(nothing_is_applied_twice_and_replicas_agree)
+{
+    for (uint64_t seed = 0; seed < 200; seed++)
+        run_at_random(seed);
+}
+
+TEST(forged_ranges_are_refused)
+{
+    struct zn_sessions *c = make();
+    struct file sound = {.n = 0};
+    add(c, 1, 5, 10, "");
+    assert_int_equal(zn_sessions_confirm(c, 1, (struct zn_range){1, 4}), 0);
+    assert_int_equal(zn_sessions_save(c, write_file, &sound), 0);
+    const size_t offsets[] = {4, sound.n - 32, sound.n - 24}; /* their number, origin, first */
+    for (size_t i = 0; i < 3; i++) {
+        struct file f = sound;
+        f.data[offsets[i]] = 99;
+        assert_int_equal(zn_sessions_load(c, read_file, &f), ZMQNET_EINVAL);
+    }
     zn_sessions_close(&c);
 }

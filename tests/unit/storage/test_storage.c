@@ -393,7 +393,7 @@ CASE(entries_for_a_follower_are_committed_and_verified)
     OK(zn_wal_read(&s.dir, &segment, &read, &s.fault));
     assert_int_equal(read.entries.n, 2);
     zn_entries_free(&read.entries);
-    flip("log-1", 3 * RECORD + 180);
+    flip("log-1", 3 * RECORD + 160);
     assert_int_equal(zn_wal_read(&s.dir, &segment, &read, &s.fault), ZMQNET_EPROTO);
     assert_int_equal(read.entries.n, 0);
     zn_entries_free(&read.entries);

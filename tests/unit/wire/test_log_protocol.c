@@ -62,10 +62,23 @@ TEST(a_request_with_every_field)
     theirs.last_index = 10;
     theirs.offset = 11;
     theirs.body = BYTES("hi");
-    assert_int_equal(zmqnet__log__request__descriptor.n_fields, 15);
+    assert_int_equal(zmqnet__log__request__descriptor.n_fields, 17);
     assert_request(&ours, &theirs,
                    "080212026b7618d00f20642805300639010203040506070840014809500a580b62026869"
                    "690d00000000000000710e00000000000000");
+}
+
+TEST(what_an_append_confirms)
+{
+    const struct zn_log_request ours = {
+        .operation = ZN_LOG_APPEND, .timeout_ms = 1, .since = 2, .confirmed = {3, 4}};
+    Zmqnet__Log__Request theirs = ZMQNET__LOG__REQUEST__INIT;
+    theirs.operation = ZMQNET__LOG__OPERATION__APPEND;
+    theirs.timeout_ms = 1;
+    theirs.since = 2;
+    theirs.confirmed_first = 3;
+    theirs.confirmed_last = 4;
+    assert_request(&ours, &theirs, "080218012802800103880104");
 }
 
 TEST(the_id_of_a_backup)
