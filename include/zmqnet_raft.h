@@ -300,7 +300,8 @@ struct zmqnet_raft_call {
     /* Of an append: the ticket of a result with ZMQNET_EUNKNOWN, from the same log and handle, with
      * the same body. All tries together are applied once at most. A retry that fails ends as
      * ZMQNET_EUNKNOWN again; so it does for good once its client session has expired (Raft
-     * dissertation, 6.3), which takes 65536 later appends. */
+     * dissertation, 6.3), which takes 32768 later appends or 32 MiB of replies at least. Usually
+     * it takes far more: the log first forgets the results that their callers have got. */
     struct zmqnet_ticket retry;
 };
 

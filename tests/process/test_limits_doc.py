@@ -40,6 +40,7 @@ ROWS = {
     "owners that take turns in one queue": "ZN_FAIR_OWNERS_MAX",
     "revoked keys that a replica remembers": "ZN_REVOKED_KEYS_MAX",
     "replies in client sessions; their bytes": "ZN_RAFT_ANSWERS_MAX, ZN_RAFT_ANSWER_BYTES_MAX B",
+    "ranges of confirmed appends in a client session": "ZN_RANGES_MAX",
     "backups that a replica sends at a time": "ZN_RAFT_BACKUPS_MAX",
     "chunks of backups that wait for the disk": "ZN_RAFT_BACKUP_CHUNKS_MAX",
     "WAL segments": "ZN_WAL_SEGMENTS_MAX",
