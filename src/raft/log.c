@@ -7,7 +7,8 @@
 static struct zn_raft_log_cell *cell(const struct zn_raft_log *l, uint64_t index)
 {
     assert(index >= l->base && index <= l->last);
-    return &l->ring[index % (l->capacity + 1ull)];
+    uint64_t at = l->base_cell + (index - l->base);
+    return &l->ring[at <= l->capacity ? at : at - l->capacity - 1];
 }
 
 int zn_raft_log_init(struct zn_raft_log *l, uint32_t capacity)
@@ -23,10 +24,11 @@ int zn_raft_log_grow(struct zn_raft_log *l)
     if (!ring)
         return ZMQNET_ENOMEM;
     for (uint64_t i = l->base; i <= l->last; i++)
-        ring[i % (2 * l->capacity + 1ull)] = *cell(l, i);
+        ring[i - l->base] = *cell(l, i);
     free(l->ring);
     l->ring = ring;
     l->capacity *= 2;
+    l->base_cell = 0;
     return 0;
 }
 
@@ -132,6 +134,7 @@ void zn_raft_log_compact(struct zn_raft_log *l, uint64_t index)
             old_base->command = NULL;
         }
         l->base++;
+        l->base_cell = l->base_cell < l->capacity ? l->base_cell + 1 : 0;
     }
 }
 

@@ -20,10 +20,11 @@ struct zn_raft_log_cell {
  * and those in between are being written.
  */
 struct zn_raft_log {
-    /* Index i is at i % (capacity + 1). The cell of `base` keeps the term of its entry, and as its
-     * command the configuration as of that index (5.1). */
+    /* capacity + 1 cells. That of `base` keeps the term of its entry, and as its command the
+     * configuration as of that index (5.1). */
     struct zn_raft_log_cell *ring;
     uint32_t capacity;
+    uint32_t base_cell; /* where `base` is in the ring; saves a division for each access */
     uint64_t base;
     uint64_t last;
     uint64_t persisted;

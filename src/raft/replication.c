@@ -65,6 +65,8 @@ static uint64_t batch_size(const struct zn_raft *r, uint64_t prev_index)
     if (ZN_BUGGIFY(SMALLEST_BATCH))
         return 1;
     uint64_t most = zn_raft_min(r->log.last - prev_index, r->limits.message_entries);
+    if (zn_raft_log_bytes(&r->log, prev_index, prev_index + most) <= r->limits.message_bytes)
+        return most;
     uint64_t n = 1;
     while (n < most &&
            zn_raft_log_bytes(&r->log, prev_index, prev_index + n + 1) <= r->limits.message_bytes)
