@@ -24,6 +24,9 @@ void zn_fair_queue_close(struct zn_fair_queue *queue)
 
 static uint32_t find_flow(const struct zn_fair_queue *queue, uint64_t owner)
 {
+    /* An owner's items tend to come in a row. */
+    if (queue->tail && queue->flows[queue->tail->flow].owner == owner)
+        return queue->tail->flow;
     uint32_t slot = zn_index_find(&queue->by_owner, owner, 0);
     if (slot == ZN_INDEX_NONE && queue->flows_n == ZN_FAIR_OWNERS_MAX)
         return zn_hash(&queue->by_owner.hash, owner, 0) % ZN_FAIR_OWNERS_MAX;
@@ -38,6 +41,7 @@ static uint32_t add_flow(struct zn_fair_queue *queue, uint64_t owner)
     else
         queue->free = queue->flows[slot].next_free;
     zn_index_put(&queue->by_owner, slot, owner, 0);
+    queue->flows[slot].owner = owner;
     queue->flows_n++;
     return slot;
 }

@@ -24,6 +24,7 @@ struct zn_fair_item {
 /* The items of one owner. */
 struct zn_fair_flow {
     struct zn_fair_item *last;
+    uint64_t owner;
     uint64_t bytes;
     uint32_t items_n;
     uint32_t next_free;

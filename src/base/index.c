@@ -71,15 +71,28 @@ void zn_index_put(struct zn_index *x, uint32_t slot, uint64_t a, uint64_t b)
     x->heads[chain] = slot + 1;
 }
 
-void zn_index_del(struct zn_index *x, uint32_t slot)
+static inline uint32_t *link_to(struct zn_index *x, uint32_t slot)
 {
     assert(slot < x->slots_max && x->slots[slot].home != 0);
-    struct zn_index_slot *s = &x->slots[slot];
-    uint32_t *link = &x->heads[s->home - 1];
+    uint32_t *link = &x->heads[x->slots[slot].home - 1];
     while (*link != slot + 1) {
         assert(*link != 0);
         link = &x->slots[*link - 1].next;
     }
-    *link = s->next;
-    s->home = 0;
+    return link;
+}
+
+void zn_index_del(struct zn_index *x, uint32_t slot)
+{
+    uint32_t *link = link_to(x, slot);
+    *link = x->slots[slot].next;
+    x->slots[slot].home = 0;
+}
+
+void zn_index_move(struct zn_index *x, uint32_t from, uint32_t to)
+{
+    assert(to < x->slots_max && x->slots[to].home == 0);
+    *link_to(x, from) = to + 1;
+    x->slots[to] = x->slots[from];
+    x->slots[from].home = 0;
 }

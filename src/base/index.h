@@ -34,5 +34,7 @@ uint32_t zn_index_find(const struct zn_index *x, uint64_t a, uint64_t b);
 void zn_index_put(struct zn_index *x, uint32_t slot, uint64_t a, uint64_t b);
 /* The slot must be in the index. */
 void zn_index_del(struct zn_index *x, uint32_t slot);
+/* Gives the pair of a slot to one that is not in the index, without hashing it again. */
+void zn_index_move(struct zn_index *x, uint32_t from, uint32_t to);
 
 #endif

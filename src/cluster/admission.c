@@ -16,6 +16,8 @@
 #define BURST_PAUSE_US (2 * ZN_SECOND)
 /* Rule 2. So all the appends that one replica's program may have open fit. */
 #define HELD_PER_FREE 3
+/* In `by_id`. */
+#define FIRST_ENTRY_SLOT ZN_ADMISSION_ITEMS_MAX
 
 int zn_admission_open(struct zn_admission_queue *queue, uint64_t seed)
 {
@@ -23,8 +25,7 @@ int zn_admission_open(struct zn_admission_queue *queue, uint64_t seed)
     queue->items = calloc(ZN_ADMISSION_ITEMS_MAX, sizeof *queue->items);
     queue->entries = calloc(ZN_ADMISSION_ITEMS_MAX, sizeof *queue->entries);
     if (!queue->items || !queue->entries ||
-        zn_index_init(&queue->items_by_id, ZN_ADMISSION_ITEMS_MAX, seed) != 0 ||
-        zn_index_init(&queue->entries_by_id, ZN_ADMISSION_ITEMS_MAX, seed) != 0)
+        zn_index_init(&queue->by_id, 2 * ZN_ADMISSION_ITEMS_MAX, seed) != 0)
         return ZMQNET_ENOMEM;
     return zn_fair_queue_open(&queue->waiting, seed);
 }
@@ -34,8 +35,7 @@ void zn_admission_close(struct zn_admission_queue *queue)
     while (zn_admission_has_waiting(queue))
         zn_admission_remove(queue, zn_admission_head(queue));
     zn_fair_queue_close(&queue->waiting);
-    zn_index_free(&queue->entries_by_id);
-    zn_index_free(&queue->items_by_id);
+    zn_index_free(&queue->by_id);
     free(queue->entries);
     free(queue->items);
     *queue = (struct zn_admission_queue){0};
@@ -87,7 +87,7 @@ static void forget_first(struct zn_admission_queue *queue)
 {
     assert(queue->first < queue->end);
     uint32_t slot = slot_of(queue->first++);
-    zn_index_del(&queue->entries_by_id, slot);
+    zn_index_del(&queue->by_id, FIRST_ENTRY_SLOT + slot);
     queue->unapplied_bytes -= queue->entries[slot].bytes;
 }
 
@@ -101,17 +101,18 @@ void zn_admission_applied(struct zn_admission_queue *queue, uint64_t index)
     }
 }
 
-/* A full ring forgets its oldest entry, whose retry is then appended again. */
-static void add_entry(struct zn_admission_queue *queue, const struct zn_raft_command *command,
-                      uint64_t index)
+/* A full ring forgets its oldest entry, whose retry is then appended again. Returns the slot
+ * for `by_id`. */
+static uint32_t add_entry(struct zn_admission_queue *queue, const struct zn_raft_command *command,
+                          uint64_t index)
 {
     assert(index != 0);
     if (queue->end - queue->first == ZN_ADMISSION_ITEMS_MAX)
         forget_first(queue);
     uint32_t slot = slot_of(queue->end++);
-    zn_index_put(&queue->entries_by_id, slot, command->id.origin, command->id.seq);
     queue->entries[slot] = (struct zn_admission_entry){index, command->bytes};
     queue->unapplied_bytes += command->bytes;
+    return FIRST_ENTRY_SLOT + slot;
 }
 
 void zn_admission_adopt(struct zn_admission_queue *queue, const struct zn_raft_command *command,
@@ -119,7 +120,8 @@ void zn_admission_adopt(struct zn_admission_queue *queue, const struct zn_raft_c
 {
     assert(!zn_admission_has_waiting(queue));
     ZN_SOMETIMES(true, "a new leader adopts an unapplied command");
-    add_entry(queue, command, index);
+    uint32_t slot = add_entry(queue, command, index);
+    zn_index_put(&queue->by_id, slot, command->id.origin, command->id.seq);
 }
 
 /* ---- commands that arrive ---- */
@@ -162,11 +164,11 @@ bool zn_admission_offer(struct zn_admission_queue *queue, const struct zn_admiss
     const struct zmqnet_id id = offer->command->id;
     if (queue->term == 0)
         return false;
-    if (zn_index_find(&queue->entries_by_id, id.origin, id.seq) != ZN_INDEX_NONE)
-        return true;
-    uint32_t slot = zn_index_find(&queue->items_by_id, id.origin, id.seq);
-    if (slot != ZN_INDEX_NONE)
+    uint32_t slot = zn_index_find(&queue->by_id, id.origin, id.seq);
+    if (slot < FIRST_ENTRY_SLOT)
         return add_try(&queue->items[slot], offer);
+    if (slot != ZN_INDEX_NONE)
+        return true;
     if (!may_wait(queue, offer, now_us) || ZN_BUGGIFY(NEEDLESS_REFUSAL))
         return false;
 
@@ -181,7 +183,7 @@ bool zn_admission_offer(struct zn_admission_queue *queue, const struct zn_admiss
         .deadline_us = offer->deadline_us,
         .proposers[0] = {.slot = (int16_t)offer->from, .tries_n = 1},
     };
-    zn_index_put(&queue->items_by_id, (uint32_t)(item - queue->items), id.origin, id.seq);
+    zn_index_put(&queue->by_id, (uint32_t)(item - queue->items), id.origin, id.seq);
     zn_fair_queue_push(&queue->waiting, &item->in_queue, item->caller.owner, item->command->bytes);
     return true;
 }
@@ -212,20 +214,26 @@ enum zn_admission_verdict zn_admission_judge(struct zn_admission_queue *queue, u
     return window->is_full ? ZN_ADMISSION_WAIT : ZN_ADMISSION_APPEND;
 }
 
-void zn_admission_remove(struct zn_admission_queue *queue, struct zn_admission_item *item)
+static void free_item(struct zn_admission_queue *queue, struct zn_admission_item *item)
 {
     zn_fair_queue_remove(&queue->waiting, &item->in_queue);
-    zn_index_del(&queue->items_by_id, (uint32_t)(item - queue->items));
     zn_raft_command_drop(&item->command);
     item->in_queue.next = queue->free;
     queue->free = &item->in_queue;
 }
 
+void zn_admission_remove(struct zn_admission_queue *queue, struct zn_admission_item *item)
+{
+    zn_index_del(&queue->by_id, (uint32_t)(item - queue->items));
+    free_item(queue, item);
+}
+
 void zn_admission_pop(struct zn_admission_queue *queue, uint64_t index)
 {
     struct zn_admission_item *head = zn_admission_head(queue);
-    add_entry(queue, head->command, index);
-    zn_admission_remove(queue, head);
+    uint32_t slot = add_entry(queue, head->command, index);
+    zn_index_move(&queue->by_id, (uint32_t)(head - queue->items), slot);
+    free_item(queue, head);
 }
 
 /* ---- the pace ---- */

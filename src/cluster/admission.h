@@ -56,12 +56,12 @@ struct zn_admission_queue {
     struct zn_admission_item *items; /* ZN_ADMISSION_ITEMS_MAX */
     struct zn_fair_item *free;
     uint32_t fresh; /* the first item never used */
-    struct zn_index items_by_id;
 
     struct zn_admission_entry *entries; /* number i is at i % ZN_ADMISSION_ITEMS_MAX */
     uint64_t first, end;                /* numbers */
-    struct zn_index entries_by_id;
     uint64_t unapplied_bytes;
+
+    struct zn_index by_id; /* its slots are those of the items, and then those of the entries */
 
     uint64_t term; /* in which this replica leads; 0: it does not */
     /* The recent pace; 0: not known. */

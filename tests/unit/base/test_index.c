@@ -41,7 +41,11 @@ TEST(random_schedule_agrees_with_a_search)
         uint32_t found = zn_index_find(&x, a, b);
         assert_int_equal(found, search(table, a, b));
         uint32_t slot = (uint32_t)zn_rand_below(&r, SLOTS_N);
-        if (found != ZN_INDEX_NONE) {
+        if (found != ZN_INDEX_NONE && !table[slot].used && i % 2 == 0) {
+            zn_index_move(&x, found, slot);
+            table[slot] = table[found];
+            table[found].used = false;
+        } else if (found != ZN_INDEX_NONE) {
             zn_index_del(&x, found);
             table[found].used = false;
         } else if (!table[slot].used) {
