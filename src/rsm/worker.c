@@ -19,7 +19,9 @@ static void run(struct zn_worker *worker)
         zn_this_thread.worker = outer;
         zn_mutex_lock(&worker->lock);
         worker->next = job->next;
+        zn_mutex_unlock(&worker->lock); /* or the loop would wake up only to wait for it */
         worker->wake(worker->arg);
+        zn_mutex_lock(&worker->lock);
     }
     zn_mutex_unlock(&worker->lock);
 }
@@ -63,13 +65,15 @@ void zn_worker_submit(struct zn_worker *worker, struct zn_job *job, zn_job_fn *w
     worker->last = job;
     if (!worker->next)
         worker->next = job;
-    zn_cond_signal(&worker->has_work);
     zn_mutex_unlock(&worker->lock);
+    zn_cond_signal(&worker->has_work);
     start_thread(worker);
 }
 
 static struct zn_job *take_ended(struct zn_worker *worker)
 {
+    if (zn_worker_is_idle(worker))
+        return NULL;
     zn_mutex_lock(&worker->lock);
     struct zn_job *job = worker->first == worker->next ? NULL : worker->first;
     if (job)
