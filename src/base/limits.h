@@ -228,6 +228,10 @@
 /* One AppendEntries. A single entry may be longer. */
 #define ZN_RAFT_MESSAGE_ENTRIES_MAX 1024
 #define ZN_RAFT_MESSAGE_BYTES_MAX (256u << 10)
+/* Commands share blocks of memory, unless their body is longer. One of them can keep its whole
+ * block allocated, so blocks are small. */
+#define ZN_RAFT_BLOCK_BYTES_MAX 4096
+#define ZN_RAFT_SHARED_BODY_BYTES_MAX 1024
 /* Chunks of a leader's snapshot that wait for the disk: twice what a correct leader sends ahead. */
 #define ZN_RAFT_UNWRITTEN_CHUNKS_MAX 64
 /* An index in a file. No log gets so far, and sums of indexes do not overflow. */

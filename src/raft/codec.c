@@ -61,7 +61,8 @@ static void put_entries(uint8_t **at, const struct zn_raft_entry *entries, uint3
     }
 }
 
-static int get_entry(struct zn_reader *r, struct zn_raft_entry *entry)
+static int get_entry(struct zn_reader *r, struct zn_raft_arena *arena, uint32_t left_n,
+                     struct zn_raft_entry *entry)
 {
     if (zn_reader_left(r) < ENTRY_HEADER_BYTES)
         return ZMQNET_EPROTO;
@@ -75,7 +76,7 @@ static int get_entry(struct zn_reader *r, struct zn_raft_entry *entry)
         return 0;
     if (bytes > zn_reader_left(r) || bytes > ZMQNET_ENTRY_MAX)
         return ZMQNET_EPROTO;
-    entry->command = zn_raft_command_new(id, since, r->at, (uint32_t)bytes);
+    entry->command = zn_raft_arena_command(arena, left_n, id, since, r->at, (uint32_t)bytes);
     if (!entry->command)
         return ZMQNET_ENOMEM;
     r->at += bytes;
@@ -92,18 +93,20 @@ static int get_entries(struct zn_reader *r, uint32_t n, struct zn_entries *entri
     entries->at = calloc(n, sizeof *entries->at);
     if (!entries->at)
         return ZMQNET_ENOMEM;
+    struct zn_raft_arena arena = {0};
+    int rc = 0;
     for (; entries->n < n; entries->n++) {
-        int rc = get_entry(r, &entries->at[entries->n]);
+        rc = get_entry(r, &arena, n - entries->n, &entries->at[entries->n]);
         if (rc != 0)
-            return rc;
+            break;
     }
-    return 0;
+    zn_raft_arena_close(&arena);
+    return rc;
 }
 
 void zn_entries_free(struct zn_entries *e)
 {
-    for (uint32_t i = 0; i < e->n; i++)
-        zn_raft_command_drop(&e->at[i].command);
+    zn_raft_entries_drop(e->at, e->n);
     free(e->at);
     *e = (struct zn_entries){0};
 }

@@ -3,7 +3,6 @@
 #ifndef ZN_RAFT_ENTRY_H
 #define ZN_RAFT_ENTRY_H
 
-#include <stdatomic.h>
 #include <stdint.h>
 
 #include "zmqnet.h"
@@ -11,7 +10,7 @@
 /* A client's command, or an encoded configuration. Immutable and reference-counted: the in-memory
  * log, the WAL writer, the network and the state machine share it. */
 struct zn_raft_command {
-    atomic_uint refs;
+    uint32_t offset; /* in its block of memory, which counts the references to all its commands */
     uint32_t bytes;
     struct zmqnet_id id; /* client and sequence number (6.3); a retry has the same */
     uint64_t since;      /* an index that was committed before its first try */
@@ -31,6 +30,25 @@ struct zn_raft_command *zn_raft_command_new(struct zmqnet_id id, uint64_t since,
 struct zn_raft_command *zn_raft_command_ref(struct zn_raft_command *c);
 /* Drops the reference in *c and leaves NULL. *c may be NULL. */
 void zn_raft_command_drop(struct zn_raft_command **c);
+
+/* The same for the commands of entries, with one atomic operation for neighbours in a block. */
+void zn_raft_entries_ref(const struct zn_raft_entry *entries, uint32_t n);
+void zn_raft_entries_drop(const struct zn_raft_entry *entries, uint32_t n);
+
+/* A bump allocator for commands that arrive together, and so will leave the log together. A block
+ * is freed with the last of its commands. Starts zeroed; for one thread at a time. */
+struct zn_raft_arena {
+    struct zn_raft_block *block; /* that is being filled; or NULL */
+    uint32_t used_bytes, block_bytes;
+    uint32_t spare_refs; /* counted in the block ahead of time, for the commands to come */
+};
+
+/* As zn_raft_command_new(). `expected_n`: how many commands may come, this one included. */
+struct zn_raft_command *zn_raft_arena_command(struct zn_raft_arena *arena, uint32_t expected_n,
+                                              struct zmqnet_id id, uint64_t since, const void *body,
+                                              uint32_t bytes);
+/* Its commands stay valid. */
+void zn_raft_arena_close(struct zn_raft_arena *arena);
 
 static inline uint32_t zn_raft_entry_bytes(const struct zn_raft_entry *entry)
 {

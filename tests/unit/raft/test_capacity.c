@@ -18,10 +18,8 @@ static struct zn_raft *open_raft(void)
 
 static void apply_entry(struct zn_raft *r)
 {
-    struct zn_raft_command *command = calloc(1, sizeof *command + ENTRY_BYTES);
-    command->refs = 1;
-    command->id = (struct zmqnet_id){1, 1};
-    command->bytes = ENTRY_BYTES;
+    struct zn_raft_command *command =
+        zn_raft_command_new((struct zmqnet_id){1, 1}, 0, NULL, ENTRY_BYTES);
     zn_raft_log_append(&r->log, (struct zn_raft_entry){.term = 1, .command = command});
     zn_raft_command_drop(&command);
     zn_raft_log_cover(&r->log, r->log.last);
