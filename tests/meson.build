@@ -16,7 +16,7 @@ unit_tests = {
               'throttle', 'upgrade'],
   'storage': ['storage', 'storage_forged', 'storage_sweeps'],
   'rsm': ['pins'],
-  'service': ['contracts', 'log_rules', 'replicated_log'],
+  'service': ['batches', 'contracts', 'log_rules', 'replicated_log'],
   'zmtp': ['zmtp'],
   'keys': ['curve'],
   'transport': ['flow', 'transport', 'transport_keys', 'transport_limits', 'transport_names', 'transport_zmq'],

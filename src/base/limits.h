@@ -300,6 +300,10 @@
 #define ZN_PROPOSE_SILENCE_MAX_US (8 * ZN_SECOND)
 /* After this long, the applier lets the loop see what else has become due. */
 #define ZN_APPLIER_SLICE_US (5 * ZN_MS)
+/* A run of the applier is batched if it has so many entries, and recent ones took at most so long
+ * each. With fewer its timer would not pay; slower ones should overlap with replication. */
+#define ZN_APPLIER_BATCH_ENTRIES_MIN 8
+#define ZN_APPLIER_BATCH_ENTRY_NS_MAX 5000
 /* A callback that has run this long is stuck, and its replica impaired. */
 #define ZN_CALLBACK_STUCK_US (2 * ZN_SECOND)
 /* The same for `save`, which holds up nobody, and is only reported. */

@@ -421,6 +421,8 @@ void zn_raft_status(const struct zn_raft *r, struct zn_raft_status *status)
         status->role = r->tracker.peers[ZN_RAFT_SELF].role;
 }
 
+uint64_t zn_raft_commit_index(const struct zn_raft *r) { return r->commit_index; }
+
 struct zn_raft_entry zn_raft_unapplied_entry(const struct zn_raft *r, uint64_t index)
 {
     assert(r->log.base < index && index <= r->log.last);

@@ -329,6 +329,8 @@ struct zn_raft_status {
     uint64_t configuration_index;
 };
 void zn_raft_status(const struct zn_raft *r, struct zn_raft_status *status);
+/* As in the status, but cheap enough for each command. */
+uint64_t zn_raft_commit_index(const struct zn_raft *r);
 
 struct zn_raft_member_status {
     uint64_t match_index;

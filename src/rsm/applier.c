@@ -11,6 +11,11 @@
 
 /* ---- a run: in the loop or in the thread ---- */
 
+static bool is_batched(const struct zn_applier *applier)
+{
+    return atomic_load(&applier->batch_end_us) != 0;
+}
+
 /* Before each callback of a run, for a loop that wants to know what it waits for. Returns whether
  * the run has time left. */
 static bool announce(struct zmqnet_raft *group, const char *callback)
@@ -18,8 +23,10 @@ static bool announce(struct zmqnet_raft *group, const char *callback)
     const struct zn_applier_run *run = &group->applier.run;
     if (!run->is_in_thread)
         return true;
-    uint64_t now_us = zn_clock_us();
     atomic_store_explicit(&group->shared.callback, callback, memory_order_relaxed);
+    if (is_batched(&group->applier))
+        return !ZN_BUGGIFY(SMALLEST_BATCH);
+    uint64_t now_us = zn_clock_us();
     atomic_store_explicit(&group->shared.callback_us, now_us, memory_order_release);
     return now_us < run->slice_end_us && !ZN_BUGGIFY(SMALLEST_BATCH);
 }
@@ -161,6 +168,39 @@ static void do_run(struct zmqnet_raft *group, struct zn_fault *fault)
     atomic_store_explicit(&group->shared.callback_us, 0, memory_order_relaxed);
 }
 
+/* ---- in the loop: batches ---- */
+
+static void begin_batch_if_quick(struct zmqnet_raft *group)
+{
+    struct zn_applier *applier = &group->applier;
+    if (applier->run.entries_n < ZN_APPLIER_BATCH_ENTRIES_MIN ||
+        group->intake.queue.apply_ns > ZN_APPLIER_BATCH_ENTRY_NS_MAX)
+        return;
+    atomic_store(&group->shared.callback, "apply"); /* if the thread is late, too */
+    atomic_store(&applier->batch_end_us, zn_clock_us() + ZN_APPLIER_SLICE_US);
+    zn_proposals_begin_batch(group);
+}
+
+static void end_batch(struct zmqnet_raft *group)
+{
+    if (!is_batched(&group->applier))
+        return;
+    atomic_store(&group->applier.batch_end_us, 0);
+    zn_proposals_end_batch(group);
+}
+
+void zn_applier_poll(struct zmqnet_raft *group)
+{
+    struct zn_applier *applier = &group->applier;
+    zn_worker_poll(&applier->worker);
+    if (!is_batched(applier) || group->now_us < atomic_load(&applier->batch_end_us))
+        return;
+    ZN_SOMETIMES(true, "a batched run outlasts its slice");
+    /* For the running callback, which has not noted when it began. */
+    atomic_store(&group->shared.callback_us, group->now_us);
+    end_batch(group);
+}
+
 /* ---- in the loop: the results ---- */
 
 static void stop_before(struct zmqnet_raft *group, uint64_t index, const char *what)
@@ -279,6 +319,9 @@ static void end_run(struct zmqnet_raft *group)
 {
     struct zn_applier *applier = &group->applier;
     applier->is_running = false;
+    /* zn_applier_poll() may have set it just after the run. */
+    atomic_store_explicit(&group->shared.callback_us, 0, memory_order_relaxed);
+    end_batch(group);
     switch (applier->run.kind) {
     case ZN_RUN_CALLBACKS: callbacks_ended(group); break;
     case ZN_RUN_TAKE_SNAPSHOT: zn_snapshot_take_captured(group); break;
@@ -299,10 +342,11 @@ void zn_applier_enqueue(struct zn_applier *applier, uint64_t first_index,
     assert(0 < entries_n && entries_n <= ZN_RAFT_MESSAGE_ENTRIES_MAX);
     applier->first_index = first_index;
     applier->queued_n = entries_n;
+    zn_raft_entries_ref(entries, entries_n);
     for (uint32_t i = 0; i < entries_n; i++) {
         applier->queue[i] = (struct zn_committed_entry){
             .term = entries[i].term,
-            .command = zn_raft_command_ref(entries[i].command),
+            .command = entries[i].command,
         };
     }
 }
@@ -486,6 +530,7 @@ bool zn_applier_turn(struct zmqnet_raft *group)
         watch_run(group, group->now_us);
     if (applier->is_running || !prepare_run(group))
         return false;
+    begin_batch_if_quick(group);
     if (!applier->run.is_in_thread) {
         do_run(group, NULL);
         end_run(group);
@@ -494,6 +539,13 @@ bool zn_applier_turn(struct zmqnet_raft *group)
     applier->is_running = true;
     zn_worker_submit(&applier->worker, &applier->job, work, done);
     return false;
+}
+
+uint64_t zn_applier_next_us(const struct zn_applier *applier)
+{
+    if (is_batched(applier))
+        return zn_earlier(applier->next_deadline_us, atomic_load(&applier->batch_end_us));
+    return applier->is_running ? applier->next_deadline_us : UINT64_MAX;
 }
 
 /* ---- the end ---- */
@@ -514,6 +566,7 @@ static void drain(struct zn_job *job) { run_last_callbacks(job->arg); }
 
 void zn_applier_end(struct zmqnet_raft *group)
 {
+    end_batch(group);
     /* A callback may hang, and no turn is left in which direct calls could time out. */
     zn_proposals_end_all(group);
     zn_reads_expire(group);

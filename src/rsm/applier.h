@@ -7,6 +7,10 @@
  * the thread. What becomes due meanwhile waits for the next run. So a run in the thread ends after
  * the callback with which it has used up its time slice, and leaves the rest to the next one.
  *
+ * A run of many quick entries is batched: it reads no clock between its callbacks, and what they
+ * append is gathered (proposals.h). The loop keeps the time instead. If such a run outlasts its
+ * slice after all, the loop ends the batch, and the run goes on like any other.
+ *
  * Storing never waits for the applier. A leader's snapshot counts once it is durable, and is loaded
  * before the next entry; a later one takes its place if it comes first.
  *
@@ -65,6 +69,8 @@ struct zn_applier {
     struct zn_job job;
     struct zn_job last_job;
     bool is_running;
+    /* When the loop ends the run's batch; 0: there is none. Only the loop writes it. */
+    atomic_ullong batch_end_us;
     struct zn_applier_run run;
     enum zn_load_state {
         ZN_LOAD_IDLE,
@@ -85,14 +91,13 @@ struct zn_applier {
 /* For ZN_RAFT_ACT_APPLY. */
 void zn_applier_enqueue(struct zn_applier *applier, uint64_t first_index,
                         const struct zn_raft_entry *entries, uint32_t entries_n);
+/* At the start of a turn: ends a run that the thread has done, or a batch whose time is up. */
+void zn_applier_poll(struct zmqnet_raft *group);
 /* Starts a run if one is due. Returns true if it was done in the loop: then Raft may have new
  * actions. */
 bool zn_applier_turn(struct zmqnet_raft *group);
-/* While a run is under way: when a direct call of it is overdue. */
-static inline uint64_t zn_applier_next_us(const struct zn_applier *applier)
-{
-    return applier->is_running ? applier->next_deadline_us : UINT64_MAX;
-}
+/* While a run is under way: when its batch ends, or a direct call of it is overdue. */
+uint64_t zn_applier_next_us(const struct zn_applier *applier);
 /* The loop ends, and with it the direct calls. The others end where all callbacks have run. */
 void zn_applier_end(struct zmqnet_raft *group);
 /* After that, in the loop's thread. With apply_in_loop, a snapshot may have held up the last

@@ -281,7 +281,7 @@ void zn_driver_turn(struct zmqnet_raft *group)
 {
     atomic_store(&group->shared.jobs_ended, false);
     zn_worker_poll(&group->file_worker);
-    zn_worker_poll(&group->applier.worker);
+    zn_applier_poll(group);
     zn_snapshot_take_poll(group);
     zn_wal_writer_poll(group);
     if (!zn_group_is_stopped(group))

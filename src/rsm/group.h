@@ -104,7 +104,8 @@ struct zn_shared {
     atomic_ullong disk_bytes;
     atomic_ullong leader_term; /* leadership.h; 0: this replica does not lead, or should not */
     atomic_uint version;       /* of the program, as of applied_index */
-    /* The callback that runs in the applier's thread, which writes these. */
+    /* The callback that runs in the applier's thread, which writes these; in a batched run
+     * (applier.h) the loop does, too. */
     _Atomic(const char *) callback;
     atomic_ullong callback_us; /* since when; 0: none does */
     struct zn_timing timings[ZN_TIMINGS];
@@ -312,7 +313,7 @@ static inline uint64_t zn_group_stuck_us(const struct zmqnet_raft *group)
 /* For the `since` of a command. The first entry is a configuration, so 1 is always true enough. */
 static inline uint64_t zn_group_committed_index(const struct zmqnet_raft *group)
 {
-    uint64_t index = zn_group_raft_status(group).commit_index;
+    uint64_t index = group->raft ? zn_raft_commit_index(group->raft) : 0;
     return index > 0 ? index : 1;
 }
 

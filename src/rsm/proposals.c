@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "os/clock.h"
 #include "os/entropy.h"
 #include "rsm/forward.h"
 #include "rsm/group.h"
@@ -26,12 +27,16 @@ int zn_proposals_open(struct zn_proposals *proposals)
 
 void zn_proposals_close(struct zn_proposals *proposals)
 {
+    zn_raft_arena_close(&proposals->batch.arena);
+    free(proposals->batch.spare);
     zn_index_free(&proposals->by_id);
     free(proposals->open);
 }
 
 static uint32_t find(const struct zn_proposals *proposals, struct zmqnet_id id)
 {
+    if (proposals->open_n == 0) /* as at most followers, which ask for each entry */
+        return ZN_INDEX_NONE;
     return zn_index_find(&proposals->by_id, id.origin, id.seq);
 }
 
@@ -53,8 +58,8 @@ static struct zn_proposal *take(struct zmqnet_raft *group, uint32_t slot)
     zn_index_del(&proposals->by_id, slot);
     proposals->open_n--;
     if (slot != proposals->open_n) {
-        zn_index_del(&proposals->by_id, proposals->open_n);
-        put(proposals, slot, proposals->open[proposals->open_n]);
+        zn_index_move(&proposals->by_id, proposals->open_n, slot);
+        proposals->open[slot] = proposals->open[proposals->open_n];
     }
     return proposal;
 }
@@ -77,6 +82,60 @@ static void schedule(struct zn_proposals *proposals, uint64_t at_us)
     proposals->next_us = zn_earlier(proposals->next_us, at_us);
 }
 
+/* ---- memory ---- */
+
+/* Whether the caller is a callback whose appends are gathered. */
+static bool is_in_batch(const struct zmqnet_raft *group)
+{
+    return zn_group_is_in_applier(group) && atomic_load(&group->proposals.batch.top) != NULL;
+}
+
+/* NULL: out of memory. */
+static struct zn_proposal *new_own(struct zmqnet_raft *group, const struct zn_own_append *append,
+                                   bool is_batched)
+{
+    struct zn_proposal_batch *batch = &group->proposals.batch;
+    const struct zmqnet_ticket *retry = &append->retry;
+    struct zn_proposal *proposal = NULL;
+    struct zn_raft_command *command;
+    if (is_batched) {
+        command = zn_raft_arena_command(&batch->arena, UINT32_MAX, retry->id, retry->since,
+                                        append->body, append->body_bytes);
+        proposal = batch->spare;
+        batch->spare = NULL;
+    } else {
+        command = zn_raft_command_new(retry->id, retry->since, append->body, append->body_bytes);
+    }
+    if (!proposal)
+        proposal = malloc(sizeof *proposal);
+    if (!proposal || !command) {
+        zn_raft_command_drop(&command);
+        free(proposal);
+        return NULL;
+    }
+    *proposal = (struct zn_proposal){
+        .group = group,
+        .command = command,
+        .deadline_us = append->timeout_us,
+        .leader_deadline_us = UINT64_MAX,
+        .done = append->done,
+        .kind = append->kind,
+        .arg = append->arg,
+    };
+    return proposal;
+}
+
+static void free_proposal(struct zn_proposal *proposal)
+{
+    struct zn_proposal_batch *batch = &proposal->group->proposals.batch;
+    zn_raft_command_drop(&proposal->command);
+    zmqnet_result_free(&proposal->forwarded_result);
+    if (is_in_batch(proposal->group) && !batch->spare)
+        batch->spare = proposal;
+    else
+        free(proposal);
+}
+
 /* ---- the end of a proposal without an entry ---- */
 
 void zn_proposal_complete(struct zn_proposal *proposal, const zmqnet_result *result)
@@ -84,9 +143,7 @@ void zn_proposal_complete(struct zn_proposal *proposal, const zmqnet_result *res
     /* First: `done` may append again. */
     zn_requests_release(proposal->group, proposal->command->bytes);
     proposal->done(result, proposal->arg);
-    zn_raft_command_drop(&proposal->command);
-    zmqnet_result_free(&proposal->forwarded_result);
-    free(proposal);
+    free_proposal(proposal);
 }
 
 void zn_proposals_complete_first(struct zn_proposal **ended)
@@ -382,20 +439,76 @@ static void open_own(struct zn_task *task)
         end_early(proposal, ZMQNET_EUNKNOWN);
 }
 
-int zn_proposal_start_own(struct zn_proposal *proposal)
+/* The bottom of every batch's stack. Only its address is used. */
+static struct zn_proposal bottom;
+
+void zn_proposals_begin_batch(struct zmqnet_raft *group)
 {
-    struct zmqnet_raft *group = proposal->group;
-    uint32_t bytes = proposal->command->bytes;
-    int rc = zn_requests_admit(group, bytes, ZN_NO_CHARGE);
-    if (rc != 0)
-        return rc;
+    const struct zn_proposal *top = atomic_exchange(&group->proposals.batch.top, &bottom);
+    assert(!top);
+}
+
+/* Returns false if the loop has just ended the batch. */
+static bool gather(struct zn_proposal_batch *batch, struct zn_proposal *proposal)
+{
+    struct zn_proposal *top = atomic_load(&batch->top);
+    proposal->next = top;
+    return top && atomic_compare_exchange_strong(&batch->top, &top, proposal);
+}
+
+void zn_proposals_end_batch(struct zmqnet_raft *group)
+{
+    struct zn_proposal *top = atomic_exchange(&group->proposals.batch.top, NULL);
+    assert(top);
+    ZN_SOMETIMES(top != &bottom, "a batch has gathered appends");
+    struct zn_proposal *oldest = NULL;
+    while (top != &bottom) {
+        struct zn_proposal *proposal = top;
+        top = proposal->next;
+        proposal->next = oldest;
+        oldest = proposal;
+    }
+    uint64_t now_us = zn_clock_us(); /* after all of the calls, so none times out early */
+    while (oldest) {
+        struct zn_proposal *proposal = oldest;
+        oldest = proposal->next;
+        proposal->deadline_us += now_us;
+        open_own(&proposal->task);
+    }
+}
+
+/* The call was admitted. */
+static int pass_to_loop(struct zmqnet_raft *group, const struct zn_own_append *append)
+{
+    /* Otherwise zn_node_run() says why not. */
+    bool takes_calls = !zn_node_is_stopping(group->node) && !zn_node_is_inherited(group->node);
+    bool is_batched = takes_calls && is_in_batch(group);
+    struct zn_proposal *proposal = new_own(group, append, is_batched);
+    if (!proposal)
+        return ZMQNET_ENOMEM;
+    if (is_batched && gather(&group->proposals.batch, proposal))
+        return 0;
+
+    proposal->deadline_us += zn_clock_us();
     proposal->task.run = open_own;
-    if (zn_requests_is_in_loop(group) && !zn_node_is_stopping(group->node))
+    int rc = 0;
+    if (takes_calls && zn_requests_is_in_loop(group))
         open_own(&proposal->task);
     else
         rc = zn_node_run(group->node, &proposal->task);
     if (rc != 0)
-        zn_requests_release(group, bytes);
+        free_proposal(proposal);
+    return rc;
+}
+
+int zn_proposal_start_own(struct zmqnet_raft *group, const struct zn_own_append *append)
+{
+    int rc = zn_requests_admit(group, append->body_bytes, ZN_NO_CHARGE);
+    if (rc != 0)
+        return rc;
+    rc = pass_to_loop(group, append);
+    if (rc != 0)
+        zn_requests_release(group, append->body_bytes);
     return rc;
 }
 

@@ -6,9 +6,14 @@
  * is sent again only for a reason: a new term, a new connection, a refusal, or a silence in which
  * nothing makes progress. The log may still have it several times; the client sessions make sure
  * that only the first entry counts.
+ *
+ * What the callbacks of a batched run (applier.h) append is gathered, and opened together: with
+ * one reading of the clock, no wake-up of its own, and in one AppendEntries.
  */
 #ifndef ZN_RSM_PROPOSALS_H
 #define ZN_RSM_PROPOSALS_H
+
+#include <stdatomic.h>
 
 #include "base/index.h"
 #include "cluster/message.h"
@@ -21,10 +26,10 @@ struct zn_proposal {
     /* From the caller. */
     struct zmqnet_raft *group;
     struct zn_raft_command *command; /* of this replica, it gets its id and `since` if they are 0 */
-    uint64_t deadline_us;
-    uint64_t leader_deadline_us; /* it fails unless it was sent by then; UINT64_MAX: no limit */
-    bool needs_serving;          /* it fails as soon as this replica is not serving */
-    uint64_t token;              /* of a client's message */
+    uint64_t deadline_us;            /* while it is gathered: its timeout */
+    uint64_t leader_deadline_us;     /* it fails unless it was sent by then; UINT64_MAX: no limit */
+    bool needs_serving;              /* it fails as soon as this replica is not serving */
+    uint64_t token;                  /* of a client's message */
     struct zn_charge charge;
     zmqnet_raft_done *done;
     enum zn_completion_kind kind;
@@ -36,12 +41,21 @@ struct zn_proposal {
     uint64_t resend_us; /* UINT64_MAX: not without a new reason */
 
     /* When it has ended without an entry that is applied here. */
-    struct zn_proposal *next;
+    struct zn_proposal *next; /* also while it is gathered */
     int status;
     zmqnet_result *forwarded_result; /* a member's, which counts instead; or NULL */
 };
 
+struct zn_proposal_batch {
+    /* A stack, which callbacks push onto and the loop takes whole. NULL: there is no batch. */
+    _Atomic(struct zn_proposal *) top;
+    /* These belong to the runs of the applier. */
+    struct zn_raft_arena arena;
+    struct zn_proposal *spare; /* the memory of the last one that was completed; or NULL */
+};
+
 struct zn_proposals {
+    struct zn_proposal_batch batch;
     struct zn_proposal **open; /* ZN_RAFT_CALLS_MAX, in no order */
     uint32_t open_n;
     struct zn_index by_id;
@@ -63,9 +77,21 @@ struct zn_proposals {
 int zn_proposals_open(struct zn_proposals *proposals);
 void zn_proposals_close(struct zn_proposals *proposals);
 
-/* If these return 0, `done` will run, and then the proposal and its command are freed. Otherwise:
- * ZMQNET_ECLOSED, ZMQNET_EFULL, or for a client ZMQNET_ESTATE (an earlier try is open). */
-int zn_proposal_start_own(struct zn_proposal *proposal);    /* any thread */
+/* An append of this replica's program. */
+struct zn_own_append {
+    const void *body;
+    uint32_t body_bytes;
+    struct zmqnet_ticket retry;
+    uint64_t timeout_us;
+    zmqnet_raft_done *done;
+    enum zn_completion_kind kind;
+    void *arg;
+};
+
+/* Any thread. Returns 0 (`done` will run), ZMQNET_ECLOSED, ZMQNET_EFULL, ZMQNET_ENOMEM. */
+int zn_proposal_start_own(struct zmqnet_raft *group, const struct zn_own_append *append);
+/* If this returns 0, `done` will run, and then the proposal and its command are freed. Otherwise:
+ * ZMQNET_ECLOSED, ZMQNET_EFULL, or ZMQNET_ESTATE (an earlier try is open). */
 int zn_proposal_start_client(struct zn_proposal *proposal); /* in the loop */
 
 /* In each turn: sends those that are due, runs the leader's intake, and ends those that are
@@ -79,6 +105,10 @@ void zn_proposals_refused(struct zmqnet_raft *group, const struct zn_propose_ref
 void zn_proposals_drop_revoked(struct zmqnet_raft *group);
 /* Between runs of the applier, after a snapshot from the leader: that may have their results. */
 void zn_proposals_find_results(struct zmqnet_raft *group);
+
+/* In the loop. The second one opens what callbacks have appended since the first. */
+void zn_proposals_begin_batch(struct zmqnet_raft *group);
+void zn_proposals_end_batch(struct zmqnet_raft *group);
 
 /* For the applier. Takes the open proposal with this id; NULL: there is none. */
 struct zn_proposal *zn_proposals_take(struct zmqnet_raft *group, struct zmqnet_id id);

@@ -237,7 +237,7 @@ int zn_state_machine_apply(struct zmqnet_raft *group, uint64_t index,
     if (rc != 0)
         return rc;
     machine->applied_term = entry->term;
-    atomic_store(&group->shared.applied_index, index);
+    atomic_store_explicit(&group->shared.applied_index, index, memory_order_release);
     return 0;
 }
 

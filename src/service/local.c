@@ -2,7 +2,6 @@
 /* Appends and reads of a replica's own program. */
 #include <stdlib.h>
 
-#include "os/clock.h"
 #include "rsm/group.h"
 #include "service/result.h"
 
@@ -20,29 +19,22 @@ int zmqnet_raft_append_async(zmqnet_raft *raft, const void *body, size_t body_by
         return ZMQNET_EINVAL;
 
     struct zn_completion *completion = NULL;
-    struct zn_proposal *proposal = malloc(sizeof *proposal);
-    struct zn_raft_command *command =
-        zn_raft_command_new(own.retry.id, own.retry.since, body, (uint32_t)body_bytes);
-    rc = proposal && command ? 0 : ZMQNET_ENOMEM;
-    if (rc == 0 && !done)
+    if (!done)
         rc = zn_node_reserve_completion(raft->node, arg, &completion);
-    if (rc == 0) {
-        *proposal = (struct zn_proposal){
-            .group = raft,
-            .command = command,
-            .deadline_us = zn_clock_us() + own.timeout_ms * ZN_MS,
-            .leader_deadline_us = UINT64_MAX,
-            .done = done ? done : zn_result_post,
-            .kind = is_direct ? ZN_COMPLETION_DIRECT : ZN_COMPLETION_CALLBACK,
-            .arg = done ? arg : completion,
-        };
-        rc = zn_proposal_start_own(proposal);
-    }
-    if (rc != 0) {
+    if (rc != 0)
+        return rc;
+    const struct zn_own_append append = {
+        .body = body,
+        .body_bytes = (uint32_t)body_bytes,
+        .retry = own.retry,
+        .timeout_us = own.timeout_ms * ZN_MS,
+        .done = done ? done : zn_result_post,
+        .kind = is_direct ? ZN_COMPLETION_DIRECT : ZN_COMPLETION_CALLBACK,
+        .arg = done ? arg : completion,
+    };
+    rc = zn_proposal_start_own(raft, &append);
+    if (rc != 0)
         free(completion);
-        zn_raft_command_drop(&command);
-        free(proposal);
-    }
     return rc;
 }
 

@@ -180,6 +180,16 @@ static void retry(struct call *call, const zmqnet_result *unknown)
     sim_free(data);
 }
 
+static void make_call(struct sim_host_log *at, enum kind kind, uint32_t timeout_ms, bool blocking);
+
+/* As a program that keeps many appends open does. */
+static void append_from_done(const struct call *call)
+{
+    bool is_of_burst = call->kind == APPEND && call->timeout_ms == BURST_TIMEOUT_MS;
+    if (is_of_burst && !sim_world.is_idle && !call->at->host->now.terminate && sim_one_in(8))
+        make_call(call->at, APPEND, BURST_TIMEOUT_MS, false);
+}
+
 static void appended(const zmqnet_result *result, void *arg)
 {
     struct call *call = arg;
@@ -194,6 +204,7 @@ static void appended(const zmqnet_result *result, void *arg)
                      state.index, result->index);
         sim_history_acked(call->at, &call->body->append, &state);
         call->acked = true;
+        append_from_done(call);
     } else if (status != ZMQNET_EUNKNOWN && status != ZMQNET_EREPLY) {
         if (call->retries > 0)
             SIM_FAIL(NEVER, call->at->host, "a retry ends as %s", zmqnet_error_name(status));
