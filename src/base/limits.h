@@ -228,6 +228,10 @@
 /* One AppendEntries. A single entry may be longer. */
 #define ZN_RAFT_MESSAGE_ENTRIES_MAX 1024
 #define ZN_RAFT_MESSAGE_BYTES_MAX (256u << 10)
+/* Commands share blocks of memory, unless their body is longer. One of them can keep its whole
+ * block allocated, so blocks are small. */
+#define ZN_RAFT_BLOCK_BYTES_MAX 4096
+#define ZN_RAFT_SHARED_BODY_BYTES_MAX 1024
 /* Chunks of a leader's snapshot that wait for the disk: twice what a correct leader sends ahead. */
 #define ZN_RAFT_UNWRITTEN_CHUNKS_MAX 64
 /* An index in a file. No log gets so far, and sums of indexes do not overflow. */
@@ -306,6 +310,10 @@
 #define ZN_PROPOSE_SILENCE_MAX_US (8 * ZN_SECOND)
 /* After this long, the applier lets the loop see what else has become due. */
 #define ZN_APPLIER_SLICE_US (5 * ZN_MS)
+/* A run of the applier is batched if it has so many entries, and recent ones took at most so long
+ * each. With fewer its timer would not pay; slower ones should overlap with replication. */
+#define ZN_APPLIER_BATCH_ENTRIES_MIN 8
+#define ZN_APPLIER_BATCH_ENTRY_NS_MAX 5000
 /* A callback that has run this long is stuck, and its replica impaired. */
 #define ZN_CALLBACK_STUCK_US (2 * ZN_SECOND)
 /* The same for `save`, which holds up nobody, and is only reported. */

@@ -155,7 +155,8 @@ static bool get_header(struct zn_reader *r, struct entry_header *header)
     return memcmp(header, &no_op, sizeof no_op) == 0;
 }
 
-static int get_entry(struct zn_reader *r, struct entry_header *header, struct zn_raft_entry *entry)
+static int get_entry(struct zn_reader *r, struct entry_header *header, struct zn_raft_arena *arena,
+                     uint32_t left_n, struct zn_raft_entry *entry)
 {
     if (!get_header(r, header))
         return ZMQNET_EPROTO;
@@ -165,7 +166,7 @@ static int get_entry(struct zn_reader *r, struct entry_header *header, struct zn
         return 0;
     const struct zmqnet_id id = {fields[ORIGIN], fields[SEQ]};
     uint32_t bytes = (uint32_t)fields[LENGTH] - 1;
-    entry->command = zn_raft_command_new(id, fields[SINCE], r->at, bytes);
+    entry->command = zn_raft_arena_command(arena, left_n, id, fields[SINCE], r->at, bytes);
     if (!entry->command)
         return ZMQNET_ENOMEM;
     entry->command->confirmed = (struct zn_range){fields[CONFIRMED_FIRST], fields[CONFIRMED_LAST]};
@@ -184,18 +185,20 @@ static int get_entries(struct zn_reader *r, uint32_t n, struct zn_entries *entri
     if (!entries->at)
         return ZMQNET_ENOMEM;
     struct entry_header header = {0};
+    struct zn_raft_arena arena = {0};
+    int rc = 0;
     for (; entries->n < n; entries->n++) {
-        int rc = get_entry(r, &header, &entries->at[entries->n]);
+        rc = get_entry(r, &header, &arena, n - entries->n, &entries->at[entries->n]);
         if (rc != 0)
-            return rc;
+            break;
     }
-    return 0;
+    zn_raft_arena_close(&arena);
+    return rc;
 }
 
 void zn_entries_free(struct zn_entries *e)
 {
-    for (uint32_t i = 0; i < e->n; i++)
-        zn_raft_command_drop(&e->at[i].command);
+    zn_raft_entries_drop(e->at, e->n);
     free(e->at);
     *e = (struct zn_entries){0};
 }
