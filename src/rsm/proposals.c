@@ -148,8 +148,15 @@ void zn_proposal_complete(struct zn_proposal *proposal, const zmqnet_result *res
 {
     /* First: `done` may append again. */
     zn_requests_release(proposal->group, proposal->command->bytes);
+    if (!proposal->is_borrowed) {
+        proposal->done(result, proposal->arg);
+        free_proposal(proposal);
+        return;
+    }
+    zmqnet_result *forwarded_result = proposal->forwarded_result;
+    zn_raft_command_drop(&proposal->command);
     proposal->done(result, proposal->arg);
-    free_proposal(proposal);
+    zmqnet_result_free(&forwarded_result);
 }
 
 void zn_proposals_complete_first(struct zn_proposal **ended)

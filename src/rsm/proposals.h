@@ -33,6 +33,7 @@ struct zn_proposal {
     struct zn_charge charge;
     zmqnet_raft_done *done;
     enum zn_completion_kind kind;
+    bool is_borrowed; /* the caller keeps its memory, and may free that in `done` */
     void *arg;
 
     uint32_t tries_n;   /* that a leader may have; unless there is none, a failure is "unknown" */

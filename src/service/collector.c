@@ -15,7 +15,7 @@ struct zn_collector {
     uint64_t token;
     uint64_t first_seq;
 
-    pthread_mutex_t lock; /* for the rest: the applier completes appends, and the loop fails them */
+    pthread_mutex_t lock; /* for these: the applier completes appends, and the loop fails them */
     uint32_t open_n;
     bool is_flush_due;
     struct zn_bytes results; /* encoded, and not sent yet */
@@ -24,6 +24,8 @@ struct zn_collector {
     int status;
     bool is_shed;
     char leader[ZN_NAME_MAX + 1]; /* of a member's response, at a replica that forwards */
+
+    struct zn_proposal proposals[]; /* by position */
 };
 
 static void send_results(struct zn_collector *collector, bool is_answer)
@@ -65,7 +67,8 @@ static void flush(struct zn_task *task)
 struct zn_collector *zn_collector_new(struct zmqnet_raft *group, uint64_t token,
                                       const struct zn_log_request *request)
 {
-    struct zn_collector *collector = malloc(sizeof *collector);
+    struct zn_collector *collector =
+        malloc(sizeof *collector + request->batch_n * sizeof *collector->proposals);
     if (!collector)
         return NULL;
     *collector = (struct zn_collector){
@@ -77,6 +80,11 @@ struct zn_collector *zn_collector_new(struct zmqnet_raft *group, uint64_t token,
     };
     pthread_mutex_init(&collector->lock, NULL);
     return collector;
+}
+
+struct zn_proposal *zn_collector_proposal(struct zn_collector *collector, uint64_t seq)
+{
+    return &collector->proposals[seq - collector->first_seq];
 }
 
 /* Without memory the result is lost, as it may be on its way. The client then retries. */

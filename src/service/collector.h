@@ -17,6 +17,9 @@ struct zn_collector;
 struct zn_collector *zn_collector_new(struct zmqnet_raft *group, uint64_t token,
                                       const struct zn_log_request *request);
 
+/* Memory for the proposal of an append, until that has been added. */
+struct zn_proposal *zn_collector_proposal(struct zn_collector *collector, uint64_t seq);
+
 /* Once for each append, with the response that it would get alone. After the last one the collector
  * frees itself. Any thread. */
 void zn_collector_add(struct zn_collector *collector, uint64_t seq,

@@ -74,71 +74,104 @@ static void on_applied_in_batch(const zmqnet_result *result, void *collector)
     zn_collector_add(collector, result->id.seq, &response);
 }
 
-/* `collector` is NULL outside of a batch. Returns 0, or a status for the client. */
-static int propose(const struct incoming *in, struct zn_collector *collector)
+static struct zn_proposal proposal_for(const struct incoming *in)
 {
     const struct zn_log_request *request = &in->request;
-    struct zn_proposal *proposal = malloc(sizeof *proposal);
-    struct zn_raft_command *command = zn_raft_command_new(
-        request->id, request->since, request->body, (uint32_t)request->body_bytes);
-    int rc = ZMQNET_ENOMEM;
-    if (proposal && command) {
-        command->confirmed = request->confirmed;
-        uint64_t now_us = zn_node_now_us(in->group->node);
-        *proposal = (struct zn_proposal){
-            .group = in->group,
-            .command = command,
-            .deadline_us = now_us + request->timeout_ms * ZN_MS,
-            .leader_deadline_us = UINT64_MAX,
-            .needs_serving = request->leader_wait_ms == 0,
-            .token = in->token,
-            .charge = charge_for(in),
-            .done = collector ? on_applied_in_batch : on_applied,
-            .kind = ZN_COMPLETION_DIRECT,
-            .arg = collector ? (void *)collector : proposal,
-        };
-        if (request->leader_wait_ms > 0)
-            proposal->leader_deadline_us = now_us + request->leader_wait_ms * ZN_MS;
-        rc = zn_proposal_start_client(proposal);
-    }
-    if (rc == 0)
-        return 0;
-    zn_raft_command_drop(&command);
-    free(proposal);
+    uint64_t now_us = zn_node_now_us(in->group->node);
+    bool waits = request->leader_wait_ms > 0;
+    return (struct zn_proposal){
+        .group = in->group,
+        .deadline_us = now_us + request->timeout_ms * ZN_MS,
+        .leader_deadline_us = waits ? now_us + request->leader_wait_ms * ZN_MS : UINT64_MAX,
+        .needs_serving = !waits,
+        .token = in->token,
+        .charge = charge_for(in),
+        .kind = ZN_COMPLETION_DIRECT,
+    };
+}
+
+/* The command is NULL for lack of memory. Returns 0, or a status for the client. */
+static int propose(const struct incoming *in, struct zn_proposal *proposal)
+{
+    if (!proposal->command)
+        return status_for_client(ZMQNET_ENOMEM);
+    proposal->command->confirmed = in->request.confirmed;
+    int rc = zn_proposal_start_client(proposal);
+    if (rc != 0)
+        zn_raft_command_drop(&proposal->command);
     /* This try is not appended. What becomes of an earlier one, the answer to that one says. */
     return rc == ZMQNET_ESTATE ? ZMQNET_ENOLEADER : status_for_client(rc);
 }
 
-/* Starts each append of a batch as if it had come alone. The quota has admitted them together: a
- * batch of which a part is refused comes again as a whole. */
-static int start_batch(const struct incoming *in,
-                       int (*start)(const struct incoming *, struct zn_collector *))
+/* A batch that is being taken apart. */
+struct unpacking {
+    struct incoming one; /* the present append, as if it had come alone */
+    uint32_t left_n;     /* with that one */
+    struct zn_collector *collector;
+    struct zn_raft_arena arena;
+};
+
+static int propose_in_batch(struct unpacking *batch)
 {
-    struct zn_collector *collector = zn_collector_new(in->group, in->token, &in->request);
-    if (!collector)
+    const struct zn_log_request *request = &batch->one.request;
+    struct zn_proposal *proposal = zn_collector_proposal(batch->collector, request->id.seq);
+    *proposal = proposal_for(&batch->one);
+    proposal->is_borrowed = true;
+    proposal->done = on_applied_in_batch;
+    proposal->arg = batch->collector;
+    proposal->command =
+        zn_raft_arena_command(&batch->arena, batch->left_n, request->id, request->since,
+                              request->body, (uint32_t)request->body_bytes);
+    return propose(&batch->one, proposal);
+}
+
+/* The quota has admitted its appends together: a batch of which a part is refused comes again as a
+ * whole. `start` returns 0, or a status for the client. */
+static int start_batch(const struct incoming *in, int (*start)(struct unpacking *))
+{
+    struct unpacking batch = {
+        .one = *in,
+        .left_n = in->request.batch_n,
+        .collector = zn_collector_new(in->group, in->token, &in->request),
+    };
+    if (!batch.collector)
         return ZMQNET_CODE_TRY_ANOTHER;
     struct zn_log_list rest = in->request.batch;
-    struct incoming one = *in;
-    one.request.batch = (struct zn_log_list){0};
-    one.request.batch_n = 0;
-    while (zn_log_take_body(&rest, &one.request.body, &one.request.body_bytes)) {
-        int rc = start(&one, collector);
+    struct zn_log_request *request = &batch.one.request;
+    request->batch = (struct zn_log_list){0};
+    request->batch_n = 0;
+    while (zn_log_take_body(&rest, &request->body, &request->body_bytes)) {
+        int rc = start(&batch);
         if (rc != 0)
-            zn_collector_add(collector, one.request.id.seq,
+            zn_collector_add(batch.collector, request->id.seq,
                              &(struct zn_log_response){.status = rc});
-        one.request.id.seq++;
+        request->id.seq++;
+        batch.left_n--;
     }
+    zn_raft_arena_close(&batch.arena);
     return ZMQNET_LATER;
 }
 
 static int append(const struct incoming *in)
 {
+    const struct zn_log_request *request = &in->request;
     if (!zn_quota_allows(&in->group->client_quotas, in->bucket, ZN_RAFT_CLIENT_BYTES_MAX))
         return refuse(in, ZMQNET_EFULL, NULL);
-    if (in->request.batch_n > 0)
-        return start_batch(in, propose);
-    int rc = propose(in, NULL);
-    return rc == 0 ? ZMQNET_LATER : refuse(in, rc, NULL);
+    if (request->batch_n > 0)
+        return start_batch(in, propose_in_batch);
+    struct zn_proposal *proposal = malloc(sizeof *proposal);
+    if (!proposal)
+        return refuse(in, status_for_client(ZMQNET_ENOMEM), NULL);
+    *proposal = proposal_for(in);
+    proposal->done = on_applied;
+    proposal->arg = proposal;
+    proposal->command = zn_raft_command_new(request->id, request->since, request->body,
+                                            (uint32_t)request->body_bytes);
+    int rc = propose(in, proposal);
+    if (rc == 0)
+        return ZMQNET_LATER;
+    free(proposal);
+    return refuse(in, rc, NULL);
 }
 
 /* ---- what needs a read ---- */
@@ -248,10 +281,11 @@ static void on_forwarded_in_batch(struct zmqnet_raft *group, struct zmqnet_id id
     zn_collector_add((struct zn_collector *)(uintptr_t)collector, id.seq, response);
 }
 
-static int forward_in_batch(const struct incoming *in, struct zn_collector *collector)
+static int forward_in_batch(struct unpacking *batch)
 {
     ZN_SOMETIMES(true, "a replica without a state gets a batch");
-    int rc = zn_forward(in->group, &in->request, (uintptr_t)collector, on_forwarded_in_batch);
+    int rc = zn_forward(batch->one.group, &batch->one.request, (uintptr_t)batch->collector,
+                        on_forwarded_in_batch);
     return status_for_client(rc);
 }
 
