@@ -46,6 +46,7 @@ static void make_plain(Zmqnet__Wire__Body *b)
     b->idempotent = b->idempotent != 0;
     b->reload = b->reload > ZN_RELOAD_FORCED ? ZN_RELOAD_CHECKED : b->reload;
     b->closing = b->closing != 0;
+    b->interim = b->interim != 0;
     for (size_t i = 0; i < b->n_deliveries; i++)
         forget_unknown(&b->deliveries[i]->base);
     if (!v)

@@ -463,6 +463,7 @@ static void make_bools(Body *b)
     b->idempotent = b->idempotent != 0;
     b->reload = b->reload > ZN_RELOAD_FORCED ? ZN_RELOAD_CHECKED : b->reload;
     b->closing = b->closing != 0;
+    b->interim = b->interim != 0;
     for (size_t i = 0; b->status && i < b->status->n_peers; i++) {
         Zmqnet__Wire__StatusPeer *peer = b->status->peers[i];
         peer->config_differs = peer->config_differs != 0;
@@ -748,7 +749,7 @@ static void some_msg(struct zn_msg *msg)
         .owner = number(),
         .key = number(),
         .rerun = (uint32_t)number(),
-        .interim = number() % 2,
+        .interim = one_in(2),
     };
     for (size_t i = 0; i < ZN_REPLICAS_MAX; i++)
         ours.connections[i] = (struct zmqnet_connection){(uint8_t)number(), (uint8_t)number()};
