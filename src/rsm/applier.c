@@ -50,6 +50,7 @@ static void complete_proposal(struct zmqnet_raft *group, struct zn_committed_ent
         return;
     if (proposal->kind == ZN_COMPLETION_CALLBACK)
         (void)announce(group, "done");
+    entry->is_answered = result->status != ZMQNET_EUNKNOWN;
     /* By now the status shows the entry, so its caller cannot find it missing there. */
     zn_proposal_complete(proposal, result);
     tell_leadership(group);
@@ -273,6 +274,9 @@ static void dequeue(struct zmqnet_raft *group)
     for (uint32_t i = 0; i < run->applied_n; i++) {
         struct zn_committed_entry *entry = &applier->queue[i];
         zn_divergence_applied(&group->divergence, applier->first_index + i, entry->checksum);
+        if (entry->is_answered)
+            zn_proposals_confirm(&group->proposals, entry->command->id);
+        entry->is_answered = false;
         zn_raft_command_drop(&entry->command);
     }
     for (uint32_t i = run->applied_n; i < run->entries_n; i++) {
@@ -321,7 +325,6 @@ static void end_run(struct zmqnet_raft *group)
     applier->is_running = false;
     /* zn_applier_poll() may have set it just after the run. */
     atomic_store_explicit(&group->shared.callback_us, 0, memory_order_relaxed);
-    end_batch(group);
     switch (applier->run.kind) {
     case ZN_RUN_CALLBACKS: callbacks_ended(group); break;
     case ZN_RUN_TAKE_SNAPSHOT: zn_snapshot_take_captured(group); break;
@@ -331,6 +334,7 @@ static void end_run(struct zmqnet_raft *group)
             snapshot_loaded(group, &applier->job.fault);
         break;
     }
+    end_batch(group); /* last, so that its appends confirm the results of this run */
 }
 
 /* ---- in the loop: what is due ---- */
