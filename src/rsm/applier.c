@@ -325,7 +325,6 @@ static void end_run(struct zmqnet_raft *group)
     applier->is_running = false;
     /* zn_applier_poll() may have set it just after the run. */
     atomic_store_explicit(&group->shared.callback_us, 0, memory_order_relaxed);
-    end_batch(group);
     switch (applier->run.kind) {
     case ZN_RUN_CALLBACKS: callbacks_ended(group); break;
     case ZN_RUN_TAKE_SNAPSHOT: zn_snapshot_take_captured(group); break;
@@ -335,6 +334,7 @@ static void end_run(struct zmqnet_raft *group)
             snapshot_loaded(group, &applier->job.fault);
         break;
     }
+    end_batch(group); /* last, so that its appends confirm the results of this run */
 }
 
 /* ---- in the loop: what is due ---- */
