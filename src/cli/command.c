@@ -245,7 +245,7 @@ struct zn_log_answer zn_command_ask_log(const struct zn_options *o, const char *
 {
     const struct zmqnet_call call = {
         .timeout_ms = timeout_ms, .idempotent = true, .channel = ZMQNET_CHANNEL_LOG};
-    uint8_t message[256];
+    uint8_t message[ZN_LOG_REQUEST_HEAD_BYTES];
     struct zn_log_answer answer;
     assert(client != NULL);
     assert(zn_log_request_bytes_max(request) <= sizeof message);

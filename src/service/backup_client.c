@@ -130,7 +130,7 @@ static int ask(struct zn_backup *b, struct zn_log_request request, uint32_t time
         request.leader_wait_ms = b->client ? 0 : request.timeout_ms; /* as in client.c */
     }
     zn_log_request_set_name(&request, b->options.log);
-    uint8_t message[256];
+    uint8_t message[ZN_LOG_REQUEST_HEAD_BYTES];
     assert(zn_log_request_bytes_max(&request) <= sizeof message);
     size_t bytes = zn_log_request_encode(&request, message);
 

@@ -286,7 +286,7 @@ static zmqnet_receipt *ask_log(const struct client *client, unsigned log,
     const struct zmqnet_call call = {
         .timeout_ms = TIMEOUT_MS, .idempotent = true, .channel = ZMQNET_CHANNEL_LOG};
     zmqnet_receipt *receipt;
-    uint8_t message[256];
+    uint8_t message[ZN_LOG_REQUEST_HEAD_BYTES];
     zn_log_request_set_name(&request, sim_log_name(log));
     size_t bytes = zn_log_request_encode(&request, message);
     *response = (struct zn_log_response){.status = ZMQNET_EUNKNOWN};
@@ -380,7 +380,7 @@ static void ask_greedily(const struct client *client, unsigned log, uint64_t ind
     struct zn_log_request request = {.operation = ZN_LOG_BACKUP_CHUNK, .index = index};
     zn_log_request_set_name(&request, sim_log_name(log));
     for (unsigned i = 0; i < GREEDY_CHUNKS; i++) {
-        uint8_t message[256];
+        uint8_t message[ZN_LOG_REQUEST_HEAD_BYTES];
         request.offset += ZN_RAFT_MESSAGE_BYTES_MAX;
         size_t bytes = zn_log_request_encode(&request, message);
         (void)!zmqnet_request_async(client->node, NULL, message, bytes, &call, ignore_receipt,

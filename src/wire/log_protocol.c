@@ -67,6 +67,9 @@ enum {
     REQUEST_FIELDS = REQUEST_CONFIRMED_LAST,
 };
 
+static_assert(REQUEST_FIELDS * FIELD_BYTES_MAX + ZN_NAME_MAX <= ZN_LOG_REQUEST_HEAD_BYTES,
+              "callers encode into so many bytes");
+
 void zn_log_request_set_name(struct zn_log_request *request, const char *name)
 {
     request->has_name = name != NULL;

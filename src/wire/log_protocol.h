@@ -103,6 +103,9 @@ struct zn_log_response {
     } entry;
 };
 
+/* Enough for any request without a body. */
+#define ZN_LOG_REQUEST_HEAD_BYTES 384
+
 /* `name` is NULL or fits. */
 void zn_log_request_set_name(struct zn_log_request *request, const char *name);
 
