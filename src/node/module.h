@@ -161,7 +161,7 @@ struct zn_log_hint {
 struct zn_log_hint zn_node_log_hint(zmqnet_node *node, uint64_t key);
 /* `leader` may be "". */
 void zn_node_set_log_hint(zmqnet_node *node, uint64_t key, uint64_t index, const char *leader);
-/* As zn_confirmations_add() and zn_confirmations_next(), for its appends as a client. Any thread. */
+/* As zn_confirmations_add() and zn_confirmations_next(), for what it submits. Any thread. */
 void zn_node_confirm(zmqnet_node *node, struct zn_range finished);
 struct zn_range zn_node_next_confirmed(zmqnet_node *node);
 

@@ -448,7 +448,7 @@ const void *zn_sessions_last_reply(const struct zn_sessions *table)
     return reply_of(&table->results[table->results_n - 1]);
 }
 
-/* ---- in a snapshot: a header, the sessions, each result with its reply, the confirmed ranges ---- */
+/* ---- in a snapshot: a header, sessions, results with their replies, confirmed ranges ---- */
 
 /* Each is a row of little-endian 64-bit words. */
 enum { HEADER_SESSIONS_N, HEADER_RESULTS_N, HEADER_HORIZON, HEADER_WORDS };
