@@ -83,8 +83,9 @@ struct zn_call_spec {
     /* For such a call; or NULL. Whether a final refusal promises that the handler has done nothing,
      * as ZMQNET_CODE_TRY_ANOTHER does. */
     bool (*is_declined)(const struct zmqnet_delivery *answer);
-    /* Such a call stands for so many calls of the user: it takes as many consecutive ids, and counts
-     * as these towards all limits. Each reply is a PROGRESS: interim ones, and the receipts of all replicas. 0: no batch. */
+    /* Such a call stands for so many calls of the user: it takes as many consecutive ids, and
+     * counts as these towards all limits. Each reply is a PROGRESS: interim ones, and the receipts
+     * of all replicas. 0: it is no batch. */
     uint32_t batch_n;
     bool progress;  /* PROGRESS actions wanted */
     bool follow_up; /* ASK_ALL: a second DONE with the final outcomes, if there are stragglers */

@@ -31,8 +31,8 @@ struct zn_command {
     uint64_t token;              /* ANSWER, INTERIM; RELOAD: the return address of the client */
     struct zmqnet_id request_id; /* RELOAD: of the client */
     struct zn_task *task;        /* TASK */
-    /* ANSWER, INTERIM: the reply. Other commands: the body of `pending`, if there is one. The loop takes
-     * over this reference. */
+    /* ANSWER, INTERIM: the reply. Other commands: the body of `pending`, if there is one. The loop
+     * takes over this reference. */
     struct zn_blob *body;
 };
 

@@ -102,9 +102,11 @@ static int set_up(void **state)
 {
     made_n = ended_n = 0;
     reply_length = sizeof(struct zmqnet_id);
-    for (int i = 0; i < SEATS; i++)
-        if (!mkdtemp(strcpy(dirs[i], "/tmp/zmqnet-batches-XXXXXX")))
+    for (int i = 0; i < SEATS; i++) {
+        snprintf(dirs[i], sizeof dirs[i], "/tmp/zmqnet-batches-XXXXXX");
+        if (!mkdtemp(dirs[i]))
             return -1;
+    }
     if (with_peers(state) != 0)
         return -1;
     return zmqnet_open(&outsider.node, peers, &(struct zmqnet_options){.via = "alpha"}, NULL);
