@@ -43,9 +43,11 @@ static struct zn_raft_block *block_of(struct zn_raft_command *c)
 
 /* ---- commands ---- */
 
-static struct zn_raft_command *place(struct zn_raft_block *block, uint32_t offset,
-                                     struct zmqnet_id id, uint64_t since, const void *body,
-                                     uint32_t bytes)
+/* Inlined, gcc would know that a body is short, and copy it with a slow string instruction. */
+__attribute__((noinline)) static struct zn_raft_command *place(struct zn_raft_block *block,
+                                                               uint32_t offset, struct zmqnet_id id,
+                                                               uint64_t since, const void *body,
+                                                               uint32_t bytes)
 {
     struct zn_raft_command *c = (void *)((uint8_t *)block + offset);
     *c = (struct zn_raft_command){.offset = offset, .bytes = bytes, .id = id, .since = since};

@@ -113,17 +113,17 @@ static int call_apply(struct zmqnet_raft *group, uint64_t index,
     return 0;
 }
 
-static zmqnet_result result_of(struct zmqnet_id id, const struct zn_session_result *cached)
+static void set_result(zmqnet_result *result, struct zmqnet_id id,
+                       const struct zn_session_result *cached)
 {
-    if (cached->code == ZN_SESSION_REPLY_TOO_LONG)
-        return (zmqnet_result){.status = ZMQNET_EREPLY, .id = id, .index = cached->index};
-    return (zmqnet_result){
-        .id = id,
-        .index = cached->index,
-        .code = cached->code,
-        .reply = cached->reply,
-        .reply_bytes = cached->bytes,
-    };
+    *result = (zmqnet_result){.id = id, .index = cached->index};
+    if (cached->code == ZN_SESSION_REPLY_TOO_LONG) {
+        result->status = ZMQNET_EREPLY;
+        return;
+    }
+    result->code = cached->code;
+    result->reply = cached->reply;
+    result->reply_bytes = cached->bytes;
 }
 
 static zmqnet_result expired(const struct zn_raft_command *command)
@@ -143,7 +143,10 @@ bool zn_state_machine_find_result(const struct zmqnet_raft *group,
         return false;
     ZN_SOMETIMES(verdict == ZN_SESSION_APPLIED, "a retry gets its result from the session");
     ZN_SOMETIMES(verdict == ZN_SESSION_EXPIRED, "a retry comes after its session has expired");
-    *result = verdict == ZN_SESSION_APPLIED ? result_of(command->id, &cached) : expired(command);
+    if (verdict == ZN_SESSION_APPLIED)
+        set_result(result, command->id, &cached);
+    else
+        *result = expired(command);
     return true;
 }
 
@@ -176,7 +179,7 @@ static int apply_command(struct zmqnet_raft *group, uint64_t index,
     cached.reply = zn_sessions_last_reply(machine->sessions);
     uint64_t digest = group->options.digest ? group->options.digest(group->options.arg) : 0;
     machine->checksum += hash_entry(command, &cached, digest);
-    *result = result_of(command->id, &cached);
+    set_result(result, command->id, &cached);
     return 0;
 }
 

@@ -5,13 +5,13 @@
  */
 #include <poll.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #include "allocs.h"
-#include "api/api_driver.h"
 #include "files.h"
 #include "os/clock.h"
 #include "ports.h"
@@ -115,7 +115,7 @@ static struct zmqnet_raft_status status(void)
 
 static void start(bool apply_in_loop)
 {
-    alarm(4 * DEADLINE_S); /* for every wait */
+    alarm(120); /* the deadline of every wait */
     program = (struct program){0};
     snprintf(data_dir, sizeof data_dir, "/tmp/zmqnet-log-XXXXXX");
     assert_non_null(mkdtemp(data_dir));
