@@ -28,6 +28,8 @@ ROWS = {
     "an entry; its reply": "ZMQNET_ENTRY_MAX B",
     "entries in memory; their bytes": "ZN_RAFT_LOG_ENTRIES_MAX, ZN_RAFT_LOG_BYTES_MAX B",
     "entries in one AppendEntries; their bytes": "ZN_RAFT_MESSAGE_ENTRIES_MAX, ZN_RAFT_MESSAGE_BYTES_MAX B",
+    "a block of memory that entries share; the body of each":
+        "ZN_RAFT_BLOCK_BYTES_MAX B, ZN_RAFT_SHARED_BODY_BYTES_MAX B",
     "open appends and reads at one replica; the bodies of the appends":
         "ZN_RAFT_APPENDS_MAX, ZN_RAFT_APPEND_BYTES_MAX B",
     "commands that wait for admission at the leader; their bodies":
@@ -79,7 +81,7 @@ ROWS = {
 # Follow from other numbers, or bound no memory that others can make a replica use.
 UNTOLD = {"ZN_RAFT_INDEX_MAX", "ZN_RAFT_START_INDEX_MAX", "ZN_RAFT_TERM_MAX", "ZN_RAFT_MEMBER_ID_MAX",
           "ZN_ENDPOINT_MAX", "ZN_MESSAGE_HEAD_MAX", "ZN_DELIVERY_HEAD_MAX", "ZN_STATUS_COUNTERS_MAX",
-          "ZN_FDS_MAX", "ZN_SEARCH_MAX", "ZN_WAL_BATCH_MAX",
+          "ZN_FDS_MAX", "ZN_SEARCH_MAX", "ZN_WAL_BATCH_MAX", "ZN_APPLIER_BATCH_ENTRY_NS_MAX",
           "ZN_EXPECTED_MAX", "ZN_FILES_MAX", "ZN_FLUSH_BYTES_MAX", "ZN_HTTP_EVENTS_MAX",
           "ZN_HTTP_ARGUMENTS_MAX", "ZN_CHUNK_BYTES_MAX", "ZN_TIMEOUTS_MAX", "ZN_RAFT_PEERS_MAX",
           "ZN_NAME_LIST_MAX", "ZN_LOG_HINTS_MAX", "ZN_RAFT_CALLS_MAX", "ZN_ADMISSION_PROPOSERS_MAX"}
