@@ -300,7 +300,8 @@ struct zmqnet_raft_call {
     /* Of an append: the ticket of a result with ZMQNET_EUNKNOWN, from the same log and handle, with
      * the same body. All tries together are applied once at most. A retry that fails ends as
      * ZMQNET_EUNKNOWN again; so it does for good once its client session has expired (Raft
-     * dissertation, 6.3), which takes 65536 later appends. */
+     * dissertation, 6.3), which takes 32768 later appends or 32 MiB of replies at least. Usually
+     * it takes far more: the log first forgets the results that their callers have got. */
     struct zmqnet_ticket retry;
 };
 
@@ -379,7 +380,8 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_submit(zmqnet_node *client, const char
                                                  zmqnet_result **result);
 
 /* The same without blocking. `done` runs in the loop of the client if, and only if, the function
- * returns 0. NULL: zmqnet_take() gives the result. Any thread, also inside callbacks. */
+ * returns 0. NULL: zmqnet_take() gives the result. Short appends that are made together share
+ * messages, and still succeed or fail one by one. Any thread, also inside callbacks. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_submit_async(zmqnet_node *client, const char *log,
                                                        const void *body, size_t body_bytes,
                                                        const struct zmqnet_raft_call *call,

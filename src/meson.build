@@ -28,6 +28,7 @@ foreach layer : [
     'base/nearest.c',
     'base/parse.c',
     'base/rand.c',
+    'base/ranges.c',
     'base/quota.c',
   )],
   ['os', ['base'], [sodium_dep, threads_dep, uring_dep], files(
@@ -225,6 +226,7 @@ foreach layer : [
     'service/backup.c',
     'service/backup_client.c',
     'service/client.c',
+    'service/collector.c',
     'service/destination.c',
     'service/local.c',
     'service/open.c',

@@ -20,6 +20,8 @@ struct addressee {
     const char *target; /* NULL: all, or any */
     uint32_t preferred; /* as in struct zn_call_spec */
     bool is_patient;    /* likewise */
+    uint32_t batch_n;   /* likewise */
+    uint64_t asked_us;  /* as in struct zn_any_request */
 };
 
 /* ---- queueing ---- */
@@ -54,10 +56,13 @@ static int body_check(const zmqnet_node *node, const void *body, size_t bytes)
     return bytes > node->message_max ? ZMQNET_ETOOBIG : 0;
 }
 
-static bool is_query(const void *body, size_t bytes)
+static void classify_for_log(struct zn_pending *p, const void *body, size_t bytes)
 {
     struct zn_log_request request;
-    return zn_log_request_decode(body, bytes, &request) && request.operation == ZN_LOG_QUERY;
+    if (!zn_log_request_decode(body, bytes, &request))
+        return;
+    p->call.is_query = request.operation == ZN_LOG_QUERY;
+    p->is_append = request.operation == ZN_LOG_APPEND && request.id.seq == 0;
 }
 
 /* The loop resolves the target, since the peers file may change. If `done` is NULL, the receipt
@@ -71,6 +76,8 @@ static int ask(zmqnet_node *node, struct addressee to, const void *body, size_t 
         .call.preferred = to.preferred,
         .call.is_patient = to.is_patient,
         .call.is_declined = to.is_patient ? zn_log_is_shed : NULL,
+        .call.batch_n = to.batch_n,
+        .asked_us = to.asked_us,
         .done = done,
         .arg = arg,
     };
@@ -90,7 +97,7 @@ static int ask(zmqnet_node *node, struct addressee to, const void *body, size_t 
     if (rc == 0)
         rc = body_check(node, body, body_bytes);
     if (rc == 0 && own.channel == ZMQNET_CHANNEL_LOG)
-        p.call.is_query = is_query(body, body_bytes);
+        classify_for_log(&p, body, body_bytes);
     if (rc == 0 && !done) {
         rc = zn_node_reserve_completion(node, arg, &completion);
         p.done = zn_queue_receipt;
@@ -117,11 +124,17 @@ int zmqnet_request_async(zmqnet_node *node, const char *peer, const void *body, 
     return ask(node, to, body, body_bytes, call, done, arg);
 }
 
-int zn_request_any_async(zmqnet_node *client, int preferred, const void *body, size_t body_bytes,
-                         const struct zmqnet_call *call, zmqnet_done done, void *arg)
+int zn_request_any_async(zmqnet_node *client, struct zn_any_request how, const void *body,
+                         size_t body_bytes, const struct zmqnet_call *call, zmqnet_done done,
+                         void *arg)
 {
     const struct addressee to = {
-        .ask = ZN_ASK_ONE, .preferred = (uint32_t)(preferred + 1), .is_patient = true};
+        .ask = ZN_ASK_ONE,
+        .preferred = (uint32_t)(how.preferred + 1),
+        .is_patient = true,
+        .batch_n = how.batch_n,
+        .asked_us = how.asked_us,
+    };
     return ask(client, to, body, body_bytes, call, done, arg);
 }
 

@@ -228,6 +228,10 @@
 /* One AppendEntries. A single entry may be longer. */
 #define ZN_RAFT_MESSAGE_ENTRIES_MAX 1024
 #define ZN_RAFT_MESSAGE_BYTES_MAX (256u << 10)
+/* Commands share blocks of memory, unless their body is longer. One of them can keep its whole
+ * block allocated, so blocks are small. */
+#define ZN_RAFT_BLOCK_BYTES_MAX 4096
+#define ZN_RAFT_SHARED_BODY_BYTES_MAX 1024
 /* Chunks of a leader's snapshot that wait for the disk: twice what a correct leader sends ahead. */
 #define ZN_RAFT_UNWRITTEN_CHUNKS_MAX 64
 /* An index in a file. No log gets so far, and sums of indexes do not overflow. */
@@ -261,6 +265,14 @@
 /* The calls of clients also fit beside a program that has taken all of ZN_RAFT_APPENDS_MAX. */
 #define ZN_RAFT_CALLS_MAX                                                                          \
     (ZN_RAFT_APPENDS_MAX + ZN_RAFT_CLIENT_BYTES_MAX / ZN_RAFT_CLIENT_APPEND_BYTES)
+/* Appends of a client that share a message: a set of them is one word. */
+#define ZN_BATCH_APPENDS_MAX 64
+/* Their bodies. With the rest of the request, that is no long message. */
+#define ZN_BATCH_BYTES_MAX (15u << 10)
+/* Their results leave the replica as soon as there are so many. */
+#define ZN_BATCH_RESULT_BYTES (64u << 10)
+/* The newest commands for the loop, among which an append looks for a batch to join. */
+#define ZN_JOIN_SEARCH_MAX 16
 /* Owners that take turns in one queue. Further ones share the turn of another. */
 #define ZN_FAIR_OWNERS_MAX 1024
 /* Calls that a replica without a state has open at the members, and their bodies: so many queries,
@@ -274,6 +286,8 @@
 /* Replies that client sessions cache for retries. */
 #define ZN_RAFT_ANSWERS_MAX 65536
 #define ZN_RAFT_ANSWER_BYTES_MAX (64u << 20)
+/* Ranges of confirmed sequence numbers that a client session remembers, and so does its caller. */
+#define ZN_RANGES_MAX 8
 /* Checksums of recent entries, for finding a divergence. */
 #define ZN_RAFT_CHECKSUMS_KEPT 65536
 /* What `zmqnet diff` shows of an entry, and of its reply. */
@@ -296,6 +310,10 @@
 #define ZN_PROPOSE_SILENCE_MAX_US (8 * ZN_SECOND)
 /* After this long, the applier lets the loop see what else has become due. */
 #define ZN_APPLIER_SLICE_US (5 * ZN_MS)
+/* A run of the applier is batched if it has so many entries, and recent ones took at most so long
+ * each. With fewer its timer would not pay; slower ones should overlap with replication. */
+#define ZN_APPLIER_BATCH_ENTRIES_MIN 8
+#define ZN_APPLIER_BATCH_ENTRY_NS_MAX 5000
 /* A callback that has run this long is stuck, and its replica impaired. */
 #define ZN_CALLBACK_STUCK_US (2 * ZN_SECOND)
 /* The same for `save`, which holds up nobody, and is only reported. */

@@ -304,6 +304,7 @@ static void dispatch(struct zn_mesh *m, const struct zn_event *in)
     case ZN_EV_MSG: message(m, in->from, in->msg, &in->principal); return;
     case ZN_EV_CALL: zn_call_begin(m, in->call); return;
     case ZN_EV_ANSWER: zn_recv_request_answer(m, in->token, in->code, in->body); return;
+    case ZN_EV_INTERIM: zn_recv_request_interim(m, in->token, in->body); return;
     case ZN_EV_COUNT: zn_count_bad(m, in->counter, -1); return;
     case ZN_EV_BAD: bad_input(m, in); return;
     case ZN_EV_REVOKED: zn_deadline_expire_revoked(m, in->revoked); return;
@@ -366,6 +367,8 @@ int zn_mesh_step(struct zn_mesh *m, uint64_t now_us, const struct zn_event *in,
         zn_quorum_decide(m);
     return in->type == ZN_EV_FLUSH && zn_flush_is_due(m);
 }
+
+uint64_t zn_mesh_last_seq(const struct zn_mesh *m) { return m->calls.seq; }
 
 uint64_t zn_mesh_next_us(const struct zn_mesh *m)
 {

@@ -113,17 +113,17 @@ static int call_apply(struct zmqnet_raft *group, uint64_t index,
     return 0;
 }
 
-static zmqnet_result result_of(struct zmqnet_id id, const struct zn_session_result *cached)
+static void set_result(zmqnet_result *result, struct zmqnet_id id,
+                       const struct zn_session_result *cached)
 {
-    if (cached->code == ZN_SESSION_REPLY_TOO_LONG)
-        return (zmqnet_result){.status = ZMQNET_EREPLY, .id = id, .index = cached->index};
-    return (zmqnet_result){
-        .id = id,
-        .index = cached->index,
-        .code = cached->code,
-        .reply = cached->reply,
-        .reply_bytes = cached->bytes,
-    };
+    *result = (zmqnet_result){.id = id, .index = cached->index};
+    if (cached->code == ZN_SESSION_REPLY_TOO_LONG) {
+        result->status = ZMQNET_EREPLY;
+        return;
+    }
+    result->code = cached->code;
+    result->reply = cached->reply;
+    result->reply_bytes = cached->bytes;
 }
 
 static zmqnet_result expired(const struct zn_raft_command *command)
@@ -143,7 +143,10 @@ bool zn_state_machine_find_result(const struct zmqnet_raft *group,
         return false;
     ZN_SOMETIMES(verdict == ZN_SESSION_APPLIED, "a retry gets its result from the session");
     ZN_SOMETIMES(verdict == ZN_SESSION_EXPIRED, "a retry comes after its session has expired");
-    *result = verdict == ZN_SESSION_APPLIED ? result_of(command->id, &cached) : expired(command);
+    if (verdict == ZN_SESSION_APPLIED)
+        set_result(result, command->id, &cached);
+    else
+        *result = expired(command);
     return true;
 }
 
@@ -164,6 +167,8 @@ static int apply_command(struct zmqnet_raft *group, uint64_t index,
     int rc = index > machine->on_disk_index ? call_apply(group, index, entry, &cached) : 0;
     if (rc == 0)
         rc = zn_sessions_add(machine->sessions, command->id, &cached);
+    if (rc == 0)
+        rc = zn_sessions_confirm(machine->sessions, command->id.origin, command->confirmed);
     if (rc != 0)
         return rc;
     if (cached.is_lost) {
@@ -174,7 +179,7 @@ static int apply_command(struct zmqnet_raft *group, uint64_t index,
     cached.reply = zn_sessions_last_reply(machine->sessions);
     uint64_t digest = group->options.digest ? group->options.digest(group->options.arg) : 0;
     machine->checksum += hash_entry(command, &cached, digest);
-    *result = result_of(command->id, &cached);
+    set_result(result, command->id, &cached);
     return 0;
 }
 
@@ -237,7 +242,7 @@ int zn_state_machine_apply(struct zmqnet_raft *group, uint64_t index,
     if (rc != 0)
         return rc;
     machine->applied_term = entry->term;
-    atomic_store(&group->shared.applied_index, index);
+    atomic_store_explicit(&group->shared.applied_index, index, memory_order_release);
     return 0;
 }
 

@@ -6,18 +6,19 @@
 
 #include "base/id.h"
 #include "base/names.h"
-#include "os/clock.h"
 #include "rsm/forward.h"
 #include "rsm/group.h"
 #include "rsm/groups.h"
 #include "rsm/respond.h"
 #include "service/backup.h"
+#include "service/collector.h"
 
 /* A request that is being handled. Its `id` is whole, and it has its `caller`. */
 struct incoming {
     struct zmqnet_raft *group;
     struct zn_log_request request;
     uint64_t token;
+    uint32_t bucket; /* of the caller's quota */
     bool was_forwarded;
     bool is_own; /* of this replica's program */
 };
@@ -35,10 +36,8 @@ static int status_for_client(int status)
 
 static struct zn_charge charge_for(const struct incoming *in)
 {
-    zmqnet_node *node = in->group->node;
     return (struct zn_charge){
-        .bucket = in->is_own ? zn_node_quota_bucket(node, in->token)
-                             : zn_node_owner_bucket(node, in->request.caller.owner),
+        .bucket = in->bucket,
         .bytes = ZN_RAFT_CLIENT_APPEND_BYTES + (uint32_t)in->request.body_bytes,
         .caller = in->request.caller,
     };
@@ -46,10 +45,9 @@ static struct zn_charge charge_for(const struct incoming *in)
 
 /* ---- appends ---- */
 
-static void on_applied(const zmqnet_result *result, void *arg)
+static struct zn_log_response response_of(const zmqnet_result *result)
 {
-    const struct zn_proposal *proposal = arg;
-    struct zn_log_response response = {
+    return (struct zn_log_response){
         .operation = ZN_LOG_APPEND,
         .status = status_for_client(result->status),
         .is_expired = result->cause == ZMQNET_CAUSE_TOO_OLD,
@@ -59,42 +57,121 @@ static void on_applied(const zmqnet_result *result, void *arg)
         .reply = result->reply,
         .reply_bytes = result->reply_bytes,
     };
+}
+
+static void on_applied(const zmqnet_result *result, void *arg)
+{
+    const struct zn_proposal *proposal = arg;
+    struct zn_log_response response = response_of(result);
     const char *leader = zn_status_leader_name(proposal->group);
     memcpy(response.leader, leader, strlen(leader) + 1);
     zn_respond(proposal->group->node, proposal->token, &response);
 }
 
+static void on_applied_in_batch(const zmqnet_result *result, void *collector)
+{
+    const struct zn_log_response response = response_of(result);
+    zn_collector_add(collector, result->id.seq, &response);
+}
+
+static struct zn_proposal proposal_for(const struct incoming *in)
+{
+    const struct zn_log_request *request = &in->request;
+    uint64_t now_us = zn_node_now_us(in->group->node);
+    bool waits = request->leader_wait_ms > 0;
+    return (struct zn_proposal){
+        .group = in->group,
+        .deadline_us = now_us + request->timeout_ms * ZN_MS,
+        .leader_deadline_us = waits ? now_us + request->leader_wait_ms * ZN_MS : UINT64_MAX,
+        .needs_serving = !waits,
+        .token = in->token,
+        .charge = charge_for(in),
+        .kind = ZN_COMPLETION_DIRECT,
+    };
+}
+
+/* The command is NULL for lack of memory. Returns 0, or a status for the client. */
+static int propose(const struct incoming *in, struct zn_proposal *proposal)
+{
+    if (!proposal->command)
+        return status_for_client(ZMQNET_ENOMEM);
+    proposal->command->confirmed = in->request.confirmed;
+    int rc = zn_proposal_start_client(proposal);
+    if (rc != 0)
+        zn_raft_command_drop(&proposal->command);
+    /* This try is not appended. What becomes of an earlier one, the answer to that one says. */
+    return rc == ZMQNET_ESTATE ? ZMQNET_ENOLEADER : status_for_client(rc);
+}
+
+/* A batch that is being taken apart. */
+struct unpacking {
+    struct incoming one; /* the present append, as if it had come alone */
+    uint32_t left_n;     /* with that one */
+    struct zn_collector *collector;
+    struct zn_raft_arena arena;
+};
+
+static int propose_in_batch(struct unpacking *batch)
+{
+    const struct zn_log_request *request = &batch->one.request;
+    struct zn_proposal *proposal = zn_collector_proposal(batch->collector, request->id.seq);
+    *proposal = proposal_for(&batch->one);
+    proposal->is_borrowed = true;
+    proposal->done = on_applied_in_batch;
+    proposal->arg = batch->collector;
+    proposal->command =
+        zn_raft_arena_command(&batch->arena, batch->left_n, request->id, request->since,
+                              request->body, (uint32_t)request->body_bytes);
+    return propose(&batch->one, proposal);
+}
+
+/* The quota has admitted its appends together: a batch of which a part is refused comes again as a
+ * whole. `start` returns 0, or a status for the client. */
+static int start_batch(const struct incoming *in, int (*start)(struct unpacking *))
+{
+    struct unpacking batch = {
+        .one = *in,
+        .left_n = in->request.batch_n,
+        .collector = zn_collector_new(in->group, in->token, &in->request),
+    };
+    if (!batch.collector)
+        return ZMQNET_CODE_TRY_ANOTHER;
+    struct zn_log_list rest = in->request.batch;
+    struct zn_log_request *request = &batch.one.request;
+    request->batch = (struct zn_log_list){0};
+    request->batch_n = 0;
+    while (zn_log_take_body(&rest, &request->body, &request->body_bytes)) {
+        int rc = start(&batch);
+        if (rc != 0)
+            zn_collector_add(batch.collector, request->id.seq,
+                             &(struct zn_log_response){.status = rc});
+        request->id.seq++;
+        batch.left_n--;
+    }
+    zn_raft_arena_close(&batch.arena);
+    return ZMQNET_LATER;
+}
+
 static int append(const struct incoming *in)
 {
     const struct zn_log_request *request = &in->request;
+    if (!zn_quota_allows(&in->group->client_quotas, in->bucket, ZN_RAFT_CLIENT_BYTES_MAX))
+        return refuse(in, ZMQNET_EFULL, NULL);
+    if (request->batch_n > 0)
+        return start_batch(in, propose_in_batch);
     struct zn_proposal *proposal = malloc(sizeof *proposal);
-    struct zn_raft_command *command = zn_raft_command_new(
-        request->id, request->since, request->body, (uint32_t)request->body_bytes);
-    int rc = ZMQNET_ENOMEM;
-    if (proposal && command) {
-        uint64_t now_us = zn_clock_us();
-        *proposal = (struct zn_proposal){
-            .group = in->group,
-            .command = command,
-            .deadline_us = now_us + request->timeout_ms * ZN_MS,
-            .leader_deadline_us = UINT64_MAX,
-            .needs_serving = request->leader_wait_ms == 0,
-            .token = in->token,
-            .charge = charge_for(in),
-            .done = on_applied,
-            .kind = ZN_COMPLETION_DIRECT,
-            .arg = proposal,
-        };
-        if (request->leader_wait_ms > 0)
-            proposal->leader_deadline_us = now_us + request->leader_wait_ms * ZN_MS;
-        rc = zn_proposal_start_client(proposal);
-    }
+    if (!proposal)
+        return refuse(in, status_for_client(ZMQNET_ENOMEM), NULL);
+    *proposal = proposal_for(in);
+    proposal->done = on_applied;
+    proposal->arg = proposal;
+    proposal->command = zn_raft_command_new(request->id, request->since, request->body,
+                                            (uint32_t)request->body_bytes);
+    int rc = propose(in, proposal);
     if (rc == 0)
         return ZMQNET_LATER;
-    zn_raft_command_drop(&command);
     free(proposal);
-    /* This try is not appended. What becomes of an earlier one, the answer to that one says. */
-    return refuse(in, rc == ZMQNET_ESTATE ? ZMQNET_ENOLEADER : status_for_client(rc), NULL);
+    return refuse(in, rc, NULL);
 }
 
 /* ---- what needs a read ---- */
@@ -197,12 +274,31 @@ static void on_forwarded(struct zmqnet_raft *group, struct zmqnet_id id, uint64_
     zn_respond(group->node, token, response);
 }
 
+static void on_forwarded_in_batch(struct zmqnet_raft *group, struct zmqnet_id id,
+                                  uint64_t collector, const struct zn_log_response *response)
+{
+    (void)group;
+    zn_collector_add((struct zn_collector *)(uintptr_t)collector, id.seq, response);
+}
+
+static int forward_in_batch(struct unpacking *batch)
+{
+    ZN_SOMETIMES(true, "a replica without a state gets a batch");
+    int rc = zn_forward(batch->one.group, &batch->one.request, (uintptr_t)batch->collector,
+                        on_forwarded_in_batch);
+    return status_for_client(rc);
+}
+
 static int forward(const struct incoming *in)
 {
     /* After a READ_INDEX, a backup would go on to ask this replica. */
     bool may_forward = !in->was_forwarded && in->request.operation != ZN_LOG_READ_INDEX;
     if (!may_forward)
         return refuse(in, ZMQNET_ENOLEADER, NULL);
+    if (!zn_forward_has_room(in->group, &in->request))
+        return refuse(in, ZMQNET_EFULL, NULL);
+    if (in->request.batch_n > 0)
+        return start_batch(in, forward_in_batch);
     int rc = zn_forward(in->group, &in->request, in->token, on_forwarded);
     return rc == 0 ? ZMQNET_LATER : refuse(in, status_for_client(rc), NULL);
 }
@@ -214,7 +310,7 @@ static int serve_call(const struct incoming *in)
 {
     struct zmqnet_raft *group = in->group;
     const struct zn_log_request *request = &in->request;
-    if (request->body_bytes > ZMQNET_ENTRY_MAX)
+    if (request->body_bytes > ZMQNET_ENTRY_MAX || request->batch.bytes > ZN_BATCH_BYTES_MAX)
         return refuse(in, ZMQNET_ETOOBIG, NULL);
     if (request->operation == ZN_LOG_QUERY && !zn_node_admit_query(group->node, in->token))
         return refuse(in, ZMQNET_EFULL, NULL);
@@ -338,17 +434,24 @@ int zn_server_handle(zmqnet_node *node, const struct zmqnet_message *m, void *ar
     if (has_lent_id && request->operation == ZN_LOG_APPEND && request->id.seq != 0)
         return zn_respond_failure(node, m->token, ZN_LOG_APPEND, ZMQNET_EPROTO,
                                   "only a client whose SUBMITs have ids can retry with `seq`");
+    if (has_lent_id)
+        request->confirmed = (struct zn_range){0};
     if (!in.was_forwarded) {
         request->is_for_client = m->sender != ZMQNET_SENDER_REPLICA;
         request->id.origin = m->id.origin;
         if (request->id.seq == 0)
             request->id.seq = m->id.seq;
     }
+    if (request->batch_n > 0 && (has_lent_id || request->id.seq > UINT64_MAX - request->batch_n))
+        return zn_respond_failure(node, m->token, ZN_LOG_APPEND, ZMQNET_EPROTO,
+                                  "a batch needs an id of the client's own for each append");
     if (!in.was_forwarded || request->caller.owner == 0)
         request->caller = zn_node_caller(node, m->token);
     /* Not by the sender's name, which a peer could claim. */
     in.is_own =
         m->sender == ZMQNET_SENDER_REPLICA && zn_node_budget_us(node, m->token) == UINT64_MAX;
+    in.bucket = in.is_own ? zn_node_quota_bucket(node, m->token)
+                          : zn_node_owner_bucket(node, request->caller.owner);
     shorten_timeout(node, &in);
     in.group = request->has_name ? zn_groups_find(groups, request->name) : only_group(groups);
     return in.group ? authorize_and_serve(&in) : refuse_name(node, groups, &in);

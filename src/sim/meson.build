@@ -67,7 +67,7 @@ system_sim_sources = [raft_checker_source,
                             'whitebox/session_hooks.c', 'whitebox/storage_hooks.c')]
 plain_objects = []
 foreach name : library_layers
-  if name in ['mesh', 'raft', 'cluster', 'storage', 'rsm']
+  if name in ['mesh', 'raft', 'cluster', 'storage', 'rsm', 'service']
     system_sim_sources += layer_sources[name]
     plain_objects += layers[name].extract_all_objects(recursive: true)
   elif name != 'os'
@@ -78,7 +78,7 @@ endforeach
 whitebox_link_args = []
 foreach function : ['zn_driver_receive', 'zn_manifest_write', 'zn_raft_next', 'zn_raft_next_record', 'zn_raft_persisted',
                     'zn_raft_propose_configuration', 'zn_raft_receive', 'zn_sessions_load', 'zn_wal_recover',
-                    'zn_wal_written']
+                    'zn_sessions_confirm', 'zn_wal_written']
   whitebox_link_args += '-Wl,--wrap=' + function
 endforeach
 

@@ -12,6 +12,7 @@
 #define SLACK_US (150 * ZN_MS) /* beyond a deadline: for threads to wake, and a sync */
 #define PROBE_US (300 * ZN_MS)
 #define RETRIES_MAX 2
+#define BATCH_CALLS 5
 #define BURST_TIMEOUT_MS 15000
 #define RECENT_US (30 * ZN_SECOND) /* longer than a timeout, or than TCP holds a message up */
 #define WINDOW_US (10 * ZN_SECOND)
@@ -46,6 +47,8 @@ struct window {
 };
 
 static struct call *calls, *calls_of_host[SIM_HOSTS_MAX];
+static struct zmqnet_id abandoned[64]; /* a ring: appends that stay unknown */
+static size_t abandoned_n;
 static struct window windows[SIM_LOGS_MAX];
 static uint64_t probe_since_us = SIM_NEVER;
 static bool proved[SIM_HOSTS_MAX][SIM_LOGS_MAX][KINDS];
@@ -167,6 +170,16 @@ static struct sim_state state_in(const struct call *call, const zmqnet_result *r
     return state;
 }
 
+void sim_workload_check_confirmed(uint64_t origin, struct zn_range confirmed)
+{
+    for (size_t i = 0; i < sim_min(abandoned_n, SIM_COUNT(abandoned)); i++) {
+        const struct zmqnet_id id = abandoned[i];
+        if (id.origin == origin && confirmed.first <= id.seq && id.seq <= confirmed.last)
+            SIM_FAIL(SESSION, sim_this_host(),
+                     "a caller confirms its append %" PRIu64 ", whose outcome is unknown", id.seq);
+    }
+}
+
 static int append_async(struct call *call, const zmqnet_result *unknown, const void *data);
 
 static void retry(struct call *call, const zmqnet_result *unknown)
@@ -178,6 +191,16 @@ static void retry(struct call *call, const zmqnet_result *unknown)
     if (rc != 0)
         call_end(call, rc);
     sim_free(data);
+}
+
+static void make_call(struct sim_host_log *at, enum kind kind, uint32_t timeout_ms, bool blocking);
+
+/* As a program that keeps many appends open does. */
+static void append_from_done(const struct call *call)
+{
+    bool is_of_burst = call->kind == APPEND && call->timeout_ms == BURST_TIMEOUT_MS;
+    if (is_of_burst && !sim_world.is_idle && !call->at->host->now.terminate && sim_one_in(8))
+        make_call(call->at, APPEND, BURST_TIMEOUT_MS, false);
 }
 
 static void appended(const zmqnet_result *result, void *arg)
@@ -194,6 +217,7 @@ static void appended(const zmqnet_result *result, void *arg)
                      state.index, result->index);
         sim_history_acked(call->at, &call->body->append, &state);
         call->acked = true;
+        append_from_done(call);
     } else if (status != ZMQNET_EUNKNOWN && status != ZMQNET_EREPLY) {
         if (call->retries > 0)
             SIM_FAIL(NEVER, call->at->host, "a retry ends as %s", zmqnet_error_name(status));
@@ -201,6 +225,8 @@ static void appended(const zmqnet_result *result, void *arg)
     } else if (status == ZMQNET_EUNKNOWN && call->retries < RETRIES_MAX &&
                !call->at->host->now.terminate && sim_one_in(2)) {
         retry(call, result);
+    } else if (status == ZMQNET_EUNKNOWN) {
+        abandoned[abandoned_n++ % SIM_COUNT(abandoned)] = result->ticket.id;
     }
 }
 
@@ -369,7 +395,10 @@ static void make_random_call(struct sim_host *host)
         return;
     uint32_t timeout_ms = timeouts_ms[sim_random_below(SIM_COUNT(timeouts_ms))];
     bool blocking = timeout_ms <= 300 && sim_one_in(4);
-    make_call(&host->logs[sim_random_below(sim_world.plan->logs)], kind, timeout_ms, blocking);
+    struct sim_host_log *at = &host->logs[sim_random_below(sim_world.plan->logs)];
+    bool is_batch = kind == SUBMIT && !host->is_replica && !blocking && sim_one_in(8);
+    for (int n = is_batch ? BATCH_CALLS : 1; n > 0; n--)
+        make_call(at, kind, timeout_ms, blocking);
 }
 
 void sim_workload_probe(void)
