@@ -128,6 +128,14 @@ groups:
         annotations:
           summary: "A callback of {{ $labels.instance }} has not returned for {{ $value }} s"
 
+      - alert: ZmqnetSnapshotsFail
+        expr: zmqnet_log_snapshot_failures > 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} snapshots in a row have failed at {{ $labels.instance }}"
+
       # This is expected while a member beside a witness restarts.
       - alert: ZmqnetOneDisk
         expr: zmqnet_log_one_disk == 1

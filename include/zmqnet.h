@@ -899,6 +899,13 @@ struct zmqnet_raft_status {
     /* At the leader: the witness stands in for a member, so the latest acknowledged entries are on
      * this disk alone. */
     bool one_disk;
+    /* Snapshots that have failed in a row, so that the WAL grows; 0 after one has succeeded. */
+    uint32_t snapshot_failures;
+    /* Why the last of them has: an errno, or the signal that has killed the child of `save`. With
+     * neither, a callback has failed, or `on_event` was told another cause. */
+    uint32_t snapshot_error;
+    uint32_t snapshot_signal;
+    uint64_t snapshot_index; /* the last entry of the latest durable snapshot; 0: there is none */
 };
 
 /* The i-th member of a log, owned by the status; NULL from members_n on. Any thread. Does not

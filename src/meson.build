@@ -120,6 +120,7 @@ foreach layer : [
     'cluster/reconcile.c',
     'cluster/redundancy.c',
     'cluster/roster.c',
+    'cluster/snapshot_policy.c',
     'cluster/survivors.c',
     'cluster/throttle.c',
     'cluster/upgrade.c',

@@ -13,7 +13,7 @@ unit_tests = {
   'mesh': ['failure_detector', 'mesh_calls', 'mesh_many', 'mesh_members', 'mesh_rare', 'mesh_rights', 'mesh_serve'],
   'raft': ['capacity', 'progress', 'raft_frame', 'record', 'sessions', 'snapshot'],
   'cluster': ['admission', 'bootstrap', 'contact', 'divergence', 'health', 'plan', 'reconcile', 'survivors',
-              'throttle', 'upgrade'],
+              'snapshot_policy', 'throttle', 'upgrade'],
   'storage': ['storage', 'storage_forged', 'storage_sweeps'],
   'rsm': ['pins'],
   'service': ['contracts', 'log_rules', 'replicated_log'],
@@ -60,14 +60,16 @@ files_args = []
 foreach call : files_calls
   files_args += '-Wl,--wrap=zn_fs_' + call
 endforeach
-files_args += '-Wl,--wrap=zn_raft_open'
-files_lib = static_library('files', 'unit/files.c', 'unit/small_log.c', include_directories: test_inc)
+files_lib = static_library('files', 'unit/files.c', include_directories: test_inc)
+small_log_args = ['-Wl,--wrap=zn_raft_open', '-Wl,--wrap=zn_snapshot_policy_due']
+small_log_lib = static_library('small_log', 'unit/small_log.c', include_directories: test_inc)
 storage_driver = static_library('storage_driver', 'unit/storage/storage_driver.c',
   include_directories: test_inc,
   dependencies: cmocka_dep)
 unit_helpers = {
   'storage': declare_dependency(link_with: storage_driver, link_whole: files_lib, link_args: files_args),
-  'service': declare_dependency(link_with: api_driver, link_whole: files_lib, link_args: files_args),
+  'service': declare_dependency(link_with: api_driver, link_whole: [files_lib, small_log_lib],
+    link_args: files_args + small_log_args),
   'api': declare_dependency(link_with: api_driver),
   'format': declare_dependency(link_with: zmqnet_a),
   'http': declare_dependency(link_with: zmqnet_a),

@@ -300,6 +300,14 @@
 #define ZN_CALLBACK_STUCK_US (2 * ZN_SECOND)
 /* The same for `save`, which holds up nobody, and is only reported. */
 #define ZN_SNAPSHOT_SLOW_US (20 * ZN_SECOND)
+/* A snapshot is due when it saves so many times what it costs (cluster/snapshot_policy.h). */
+#define ZN_SNAPSHOT_FACTOR 4
+/* The least that it has to save: of the WAL, or of the time of a replay. */
+#define ZN_SNAPSHOT_WAL_BYTES (64u << 20)
+#define ZN_SNAPSHOT_REPLAY_US (10 * ZN_SECOND)
+/* The pause after a failed snapshot: so many times as long as the try, up to the maximum. */
+#define ZN_SNAPSHOT_PAUSE_FACTOR 10
+#define ZN_SNAPSHOT_PAUSE_MAX_US (600 * ZN_SECOND)
 /* The retry delay after a disk error. */
 #define ZN_RAFT_RETRY_US ZN_SECOND
 /* Between the leader's reports about all replicas. */

@@ -182,6 +182,7 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
         break;
     case ZN_CLUSTER_MSG_RAFT:
     case ZN_CLUSTER_MSG_WRONG_LOG:
+    case ZN_CLUSTER_MSG_SNAPSHOTTING:
     case ZN_CLUSTER_MSG_REMOVED: break;
     }
     assert(at == end);
@@ -292,6 +293,7 @@ bool zn_cluster_message_decode(struct zn_reader in, enum zn_cluster_message_type
         m->fitness.backlog_us = get(&in);
         return true;
     case ZN_CLUSTER_MSG_WRONG_LOG:
+    case ZN_CLUSTER_MSG_SNAPSHOTTING:
     case ZN_CLUSTER_MSG_REMOVED: return true;
     case ZN_CLUSTER_MSG_RAFT: return false;
     }

@@ -37,8 +37,9 @@ enum zn_cluster_message_type {
     ZN_CLUSTER_MSG_QUORUM_RESPONSE,
     ZN_CLUSTER_MSG_FITNESS, /* of the sender (health.h) */
     ZN_CLUSTER_MSG_PROPOSE_REFUSED,
+    ZN_CLUSTER_MSG_SNAPSHOTTING, /* no body: the sender is taking a snapshot (snapshot_policy.h) */
 };
-#define ZN_CLUSTER_MSG_LAST ZN_CLUSTER_MSG_PROPOSE_REFUSED
+#define ZN_CLUSTER_MSG_LAST ZN_CLUSTER_MSG_SNAPSHOTTING
 
 struct zn_cluster_header {
     uint64_t name_hash; /* 0: the log has no name */

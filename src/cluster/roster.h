@@ -20,6 +20,7 @@
  *   plan.c        the next single-server change on that way
  *   admission.c   which command the leader appends when
  *   throttle.c    slows the writers for a lagging follower
+ *   snapshot_policy.c  when to take a snapshot
  *   divergence.c  compares checksums of the state machines
  *   redundancy.c  whether the log can do without one replica's files
  *   survivors.c   whose backup to restore when the majority is lost

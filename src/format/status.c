@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "format/status.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "format/json.h"
@@ -8,6 +9,18 @@
 bool zn_status_is_up(enum zmqnet_state state)
 {
     return state == ZMQNET_STATE_UP || state == ZMQNET_STATE_SELF;
+}
+
+void zn_status_snapshot_failure(const struct zmqnet_raft_status *log,
+                                char text[ZN_SNAPSHOT_FAILURE_MAX])
+{
+    if (log->snapshot_signal != 0)
+        snprintf(text, ZN_SNAPSHOT_FAILURE_MAX, "`save` was killed by signal %u (%s)",
+                 log->snapshot_signal, strsignal((int)log->snapshot_signal));
+    else if (log->snapshot_error != 0)
+        snprintf(text, ZN_SNAPSHOT_FAILURE_MAX, "%s", strerror((int)log->snapshot_error));
+    else
+        snprintf(text, ZN_SNAPSHOT_FAILURE_MAX, "the program has not saved its state");
 }
 
 size_t zn_status_reached(const zmqnet_status *status)
@@ -77,6 +90,13 @@ static void log_json(const struct zmqnet_raft_status *log, struct zn_text *out)
         zn_json_add(out, "'lagging':%s,'throttled':%hhd", log->lagging, log->throttled);
     if (log->one_disk)
         zn_json_add(out, "'one_disk':%hhd", log->one_disk);
+    if (log->snapshot_index != 0)
+        zn_json_add(out, "'snapshot_index':%ju", log->snapshot_index);
+    if (log->snapshot_failures != 0) {
+        char why[ZN_SNAPSHOT_FAILURE_MAX];
+        zn_status_snapshot_failure(log, why);
+        zn_json_add(out, "'snapshot_failures':%u,'snapshot_error':%s", log->snapshot_failures, why);
+    }
     zn_json_add(out, "'members':[");
     for (size_t i = 0; i < log->members_n; i++) {
         zn_json_add(out, "{'name':%s", log->members[i].name);

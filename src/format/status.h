@@ -14,6 +14,11 @@ const struct zmqnet_raft_status *zn_status_unready(const zmqnet_status *status);
 /* The replica in this log; with the role NONE if it is no member. */
 struct zmqnet_raft_member zn_status_member(const struct zmqnet_raft_status *log, const char *name);
 
+/* Why the last snapshot has failed. */
+#define ZN_SNAPSHOT_FAILURE_MAX 100
+void zn_status_snapshot_failure(const struct zmqnet_raft_status *log,
+                                char text[ZN_SNAPSHOT_FAILURE_MAX]);
+
 /* Add the view of a replica to an open object. */
 void zn_status_json(const zmqnet_status *status, struct zn_text *out);
 

@@ -45,6 +45,8 @@
     X(log_stopped_entry, 1, "The entry that this replica cannot apply; 0: there is none.",         \
       log->stopped_at)                                                                             \
     X(log_stuck_seconds, 1, "For how long a callback has been stuck; 0: none is.", log->stuck_s)   \
+    X(log_snapshot_entry, 1, "The last entry of the latest snapshot.", log->snapshot_index)        \
+    X(log_snapshot_failures, 1, "Snapshots that have failed in a row.", log->snapshot_failures)    \
     X(log_throttled, 1, "Whether this leader slows the writers for a lagging follower.",           \
       log->throttled)                                                                              \
     X(log_one_disk, 1, "Whether acknowledged entries are on the disk of this leader alone.",       \

@@ -104,8 +104,8 @@ static int wait_for_status(pid_t pid)
     siginfo_t info = {0};
     while (waitid(P_PID, (id_t)pid, &info, WEXITED) != 0)
         if (errno != EINTR)
-            return -1;
-    return info.si_code == CLD_EXITED ? info.si_status : -1;
+            return 0;
+    return info.si_code == CLD_EXITED ? info.si_status : -info.si_status;
 }
 
 static void send_byte(const struct zn_process *p)

@@ -2,10 +2,10 @@
 /*
  * Bounds on the in-memory log (ours).
  *
- * Its capacity is budgeted in quarters: entries before the snapshot, for lagging followers; entries
- * since the snapshot; uncommitted entries (the pipeline); and the no-ops of new leaders. So a
- * follower can always hold what its leader needs to commit. While a snapshot is slow, the oldest
- * entries are evicted, and remain in the WAL.
+ * Its capacity is budgeted in quarters: two for committed entries, which lagging followers may
+ * need; one for uncommitted entries (the pipeline); and one for the no-ops of new leaders. So a
+ * follower can always hold what its leader needs to commit. A full log needs no snapshot: the
+ * oldest entries are evicted, and remain in the WAL.
  */
 #include "raft/internal.h"
 
@@ -48,12 +48,6 @@ uint64_t zn_raft_shrink(struct zn_raft *r, uint64_t kept_bytes)
         base++;
     ZN_SOMETIMES(base > l->base, "an idle replica evicts entries");
 
-    if (r->shrunk.snapshot_index != r->snapshot.index) {
-        r->shrunk.snapshot_index = r->snapshot.index;
-        r->shrunk.bytes = 0;
-    }
-    if (base > r->snapshot.index)
-        r->shrunk.bytes += zn_raft_log_bytes(l, zn_raft_max(r->snapshot.index, l->base), base);
     uint64_t freed_bytes = zn_raft_log_bytes(l, l->base, base);
     zn_raft_log_compact(l, base);
     return freed_bytes;

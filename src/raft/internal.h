@@ -8,7 +8,7 @@
  *   persistence.c    what goes into a WAL record, and replay after a restart (3.8)
  *   election.c       PreVote and RequestVote (3.4, 9.6)
  *   confchange.c     membership changes (chapter 4)
- *   compaction.c     log compaction: when to take a snapshot, and what to discard (5.1)
+ *   compaction.c     log compaction: what to discard after a snapshot (5.1)
  *   leader.c         heartbeats, CheckQuorum, the commit index (3.5, 6.2)
  *   replication.c    AppendEntries at the leader (3.5)
  *   follower.c       AppendEntries at the follower (3.5)
@@ -232,13 +232,6 @@ struct zn_raft {
     uint64_t last_applied;
     uint64_t applying;     /* the number of entries in the outstanding APPLY */
     bool is_apply_covered; /* it is outstanding, but counts as 0: a snapshot has overtaken it */
-    bool taking_snapshot;
-    /* Entries after this snapshot that zn_raft_shrink() has evicted. They count towards the next
-     * one all the same: a restart loads them. */
-    struct {
-        uint64_t snapshot_index;
-        uint64_t bytes;
-    } shrunk;
 
     enum zn_raft_role role;
     int leader_slot;      /* the leader, while it is believed alive; or ZN_RAFT_NO_SLOT */
@@ -340,10 +333,6 @@ void zn_raft_recv_request_vote_response(struct zn_raft *r, int from,
 /* Tells a stale leader or candidate the current term. */
 void zn_raft_reject_stale_term(struct zn_raft *r, int from);
 bool zn_raft_next_election_message(struct zn_raft *r, int to, struct zn_raft_message *m);
-
-/* compaction.c */
-
-bool zn_raft_next_take_snapshot(struct zn_raft *r, struct zn_raft_action *a);
 
 /* leader.c */
 

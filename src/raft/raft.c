@@ -346,7 +346,7 @@ static bool next_action(struct zn_raft *r, struct zn_raft_action *a)
     if (zn_raft_is_recovering(r))
         return next_send(r, a);
     return next_apply(r, a) || zn_raft_next_install_action(r, a) ||
-           zn_raft_next_take_snapshot(r, a) || zn_raft_next_read_action(r, a) || next_send(r, a);
+           zn_raft_next_read_action(r, a) || next_send(r, a);
 }
 
 static void assert_invariants(const struct zn_raft *r)

@@ -139,8 +139,6 @@ enum zn_raft_action_type {
     ZN_RAFT_ACT_APPLY,
     /* Serve all reads up to `read_id` once the state machine has applied `index`. */
     ZN_RAFT_ACT_READ,
-    /* Take a snapshot that includes at least `index`; then zn_raft_snapshot_taken(). */
-    ZN_RAFT_ACT_TAKE_SNAPSHOT,
     /* Sync and validate the received chunks of `snapshot`; then zn_raft_snapshot_installed(). */
     ZN_RAFT_ACT_INSTALL_SNAPSHOT,
 };
@@ -214,8 +212,7 @@ void zn_raft_applied_part(struct zn_raft *r, uint32_t applied_n);
 void zn_raft_sent_from_wal(struct zn_raft *r, uint64_t now_us, uint64_t member_id,
                            uint64_t prev_log_index, uint32_t entries_n);
 
-/* A snapshot is durable, which completes TAKE_SNAPSHOT if that was outstanding. Index 0: it failed.
- * The action is then repeated at once, so the driver should back off before it reports failure. */
+/* A snapshot of applied entries is durable. The driver takes one whenever it sees fit. */
 void zn_raft_snapshot_taken(struct zn_raft *r, const struct zn_raft_snapshot *taken);
 
 /* Evicts the entries that are applied and durable from memory, except for the latest `kept_bytes`.
@@ -345,9 +342,6 @@ struct zn_raft_member_status zn_raft_member_status(const struct zn_raft *r, uint
 struct zn_raft_entry zn_raft_unapplied_entry(const struct zn_raft *r, uint64_t index);
 /* The first client command in memory at or after *index, which is set to its index; or NULL. */
 struct zn_raft_command *zn_raft_next_command(const struct zn_raft *r, uint64_t *index);
-
-/* Whether enough has been applied since a snapshot at this index to take another. */
-bool zn_raft_is_snapshot_due(const struct zn_raft *r, uint64_t snapshot_index);
 
 /* used[0] is the index of the latest snapshot; the rest are those being sent to peers. The driver
  * may delete any other older snapshot. */

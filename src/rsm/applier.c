@@ -259,6 +259,7 @@ static void callbacks_ended(struct zmqnet_raft *group)
         return;
     if (run->applied_n > 0) {
         zn_status_record_time(group, ZN_TIMING_APPLY, run->apply_us);
+        zn_snapshot_policy_time_apply(&group->snapshot_policy, run->apply_us);
         zn_admission_time_apply(&group->intake.queue, run->applied_n, run->apply_us);
     }
     if (applier->queued_n == 0)

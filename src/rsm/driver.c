@@ -11,8 +11,7 @@
 
 /* For callbacks in the loop; the rest waits for the next turn. */
 #define CALLBACKS_BUDGET_US (5 * ZN_MS)
-/* WAL segments that call for compaction, however few entries they have. */
-#define SEGMENTS_MAX 32
+/* Obsolete WAL segments that call for compaction at a witness. */
 #define WITNESS_SEGMENTS_MAX 2
 
 /* ---- messages ---- */
@@ -117,6 +116,7 @@ void zn_driver_receive(struct zmqnet_raft *group, int peer, uint64_t incarnation
     case ZN_CLUSTER_MSG_QUORUM_RESPONSE:
         zn_recover_receive_response(group, &m.quorum_response);
         break;
+    case ZN_CLUSTER_MSG_SNAPSHOTTING: group->snapshot_policy.peer_us = group->now_us; break;
     case ZN_CLUSTER_MSG_REMOVED: zn_node_request_reload(group->node); break;
     case ZN_CLUSTER_MSG_WRONG_LOG: /* its header says it all */
     case ZN_CLUSTER_MSG_RAFT: break;
@@ -168,10 +168,6 @@ static void execute(struct zmqnet_raft *group, const struct zn_raft_action *acti
         zn_applier_enqueue(&group->applier, action->index, action->entries, action->entries_n);
         break;
     case ZN_RAFT_ACT_READ: zn_reads_confirm(&group->reads, action->read_id, action->index); break;
-    case ZN_RAFT_ACT_TAKE_SNAPSHOT:
-        zn_catchup_release(group);
-        zn_snapshot_take_request(group, action->index);
-        break;
     case ZN_RAFT_ACT_INSTALL_SNAPSHOT:
         zn_snapshot_transfer_install(group, &action->snapshot);
         break;
@@ -191,19 +187,16 @@ static void execute_all(struct zmqnet_raft *group)
 
 /* ---- timers ---- */
 
-/* Raft asks for a snapshot by entries and their bytes. The WAL also grows by starts and votes. */
-static void compact_if_due(struct zmqnet_raft *group)
+/* Each record of a witness replaces all before it, so it needs no snapshot. */
+static void compact_at_witness(struct zmqnet_raft *group)
 {
-    uint64_t latest_index = group->snapshots.latest_index;
-    if (!zn_snapshot_take_has_failed(&group->snapshot_take) &&
-        zn_group_applied_index(group) > latest_index &&
-        (zn_wal_wants_snapshot(&group->wal, SEGMENTS_MAX) || ZN_BUGGIFY(NEEDLESS_SNAPSHOT)))
-        zn_snapshot_take_request(group, latest_index + 1);
-
-    /* Each record of a witness replaces all before it, so it needs no snapshot. */
     const struct zn_raft_status status = zn_group_raft_status(group);
-    if (status.role == ZMQNET_ROLE_WITNESS && status.last_index == status.snapshot_index &&
-        zn_wal_wants_snapshot(&group->wal, WITNESS_SEGMENTS_MAX))
+    if (status.role != ZMQNET_ROLE_WITNESS || status.last_index != status.snapshot_index)
+        return;
+    const struct zn_wal_saving saving =
+        zn_wal_saving(&group->wal, status.snapshot_index, status.snapshot_index);
+    if (saving.segments_n >= WITNESS_SEGMENTS_MAX ||
+        saving.segments_bytes > group->wal.free_bytes / 2)
         zn_snapshots_compact(group);
 }
 
@@ -219,7 +212,7 @@ static void tick_running(struct zmqnet_raft *group)
     zn_snapshot_take_tick(group);
     zn_snapshots_tick(group);
     zn_snapshot_transfer_tick(group);
-    compact_if_due(group);
+    compact_at_witness(group);
     if (zn_raft_next_us(group->raft) <= group->now_us)
         zn_raft_tick(group->raft, group->now_us);
     if (ZN_BUGGIFY(NEEDLESS_TRANSFER))

@@ -56,7 +56,6 @@ static void init(struct zmqnet_raft *group, zmqnet_node *node)
     group->owners_n = 2;
     group->dir = ZN_DATADIR_CLOSED;
     group->wal = ZN_WAL_CLOSED;
-    group->snapshot_take.retry_us = UINT64_MAX;
     group->snapshot_transfer.retry_us = UINT64_MAX;
     pthread_mutex_init(&group->shared.lock, NULL);
     pthread_mutex_init(&group->release_lock, NULL);

@@ -22,7 +22,7 @@
  *   intake.c             runs cluster/admission.h and cluster/throttle.h
  *   forward.c            to a member, at a replica that keeps no log
  *   reads.c              linearizable reads (ReadIndex)
- *   snapshot_take.c      takes a snapshot while entries are applied
+ *   snapshot_take.c      runs cluster/snapshot_policy.h; takes a snapshot beside `apply`
  *   snapshot_transfer.c  InstallSnapshot: chunks from and to the disk
  *   snapshots.c          which snapshots there are; log compaction
  *   pins.c               the snapshots that backups are reading
@@ -101,6 +101,7 @@ struct zn_shared {
     atomic_ullong call_bytes; /* of their bodies */
     atomic_bool jobs_ended;   /* a worker has finished a job since the last turn */
     atomic_ullong applied_index;
+    atomic_bool wants_snapshot; /* the program has asked for one */
     atomic_ullong disk_bytes;
     atomic_ullong leader_term; /* leadership.h; 0: this replica does not lead, or should not */
     atomic_uint version;       /* of the program, as of applied_index */
@@ -159,6 +160,7 @@ struct zmqnet_raft {
     struct zn_wal_writer wal_writer;
     struct zn_catchup catchup;
     struct zn_snapshots snapshots;
+    struct zn_snapshot_policy snapshot_policy;
     struct zn_snapshot_take snapshot_take;
     struct zn_snapshot_transfer snapshot_transfer;
     struct zn_recover recover;

@@ -175,7 +175,7 @@ void zn_membership_follow_role(struct zmqnet_raft *group)
         return;
     if (status.snapshot_index == status.commit_index)
         (void)!zn_raft_restart(group->raft, group->now_us); /* or in a later turn */
-    else if (!zn_snapshot_take_has_failed(&group->snapshot_take))
+    else if (!zn_snapshot_take_is_paused(group))
         zn_snapshot_take_request(group, status.commit_index);
 }
 

@@ -6,29 +6,45 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "os/signals.h"
 #include "raft/codec.h"
 #include "rsm/group.h"
 
+/* The facts for the policy take a pass over the segments of the WAL. */
+#define CHECK_US (10 * ZN_MS)
+
 static uint64_t larger(uint64_t a, uint64_t b) { return a > b ? a : b; }
 
-/* Raft would ask again at once, so it hears of the failure only after a pause. */
+static void explain_signal(int signal, struct zn_fault *fault)
+{
+    const char *remedy = "look for a bug in `save`, or for a limit of the process";
+    if (signal == SIGKILL)
+        remedy = "if that was the OOM killer, add memory, or use save_begin (zmqnet_raft.h)";
+    zn_fault_refused(fault, "", "the state is not saved: `save` was killed by signal %d (%s): %s",
+                     signal, strsignal(signal), remedy);
+}
+
 static void back_off(struct zmqnet_raft *group, struct zn_fault *fault)
 {
     ZN_SOMETIMES(true, "taking a snapshot fails");
-    fault->code = ZMQNET_ESYSTEM; /* whatever it was, it is retried */
-    zn_events_track(group, ZN_TROUBLE_SNAPSHOT, fault);
+    struct zn_snapshot_take *take = &group->snapshot_take;
     if (fault->error == ENOENT)
         group->bad_files.manifest = true; /* rewriting it shows whether the directory is gone */
-    group->snapshot_take.is_leaderless_backup = false; /* its client asks again */
-    group->snapshot_take.retry_us = group->now_us + ZN_RAFT_RETRY_US;
+    if (take->signal != 0)
+        explain_signal(take->signal, fault);
+    if (take->signal != take->last_signal)
+        group->events.troubles[ZN_TROUBLE_SNAPSHOT].is_open = false; /* report the new cause */
+    take->last_signal = take->signal;
+    fault->code = ZMQNET_ESYSTEM; /* whatever it was, it is retried */
+    zn_events_track(group, ZN_TROUBLE_SNAPSHOT, fault);
+    take->is_leaderless_backup = false; /* its client asks again */
+    zn_snapshot_policy_failed(&group->snapshot_policy, group->now_us - take->started_us,
+                              group->now_us);
 }
 
-void zn_snapshot_take_tick(struct zmqnet_raft *group)
+bool zn_snapshot_take_is_paused(const struct zmqnet_raft *group)
 {
-    if (group->now_us < group->snapshot_take.retry_us)
-        return;
-    group->snapshot_take.retry_us = UINT64_MAX;
-    zn_raft_snapshot_taken(group->raft, &(struct zn_raft_snapshot){0});
+    return zn_snapshot_policy_is_paused(&group->snapshot_policy, group->now_us);
 }
 
 /* ---- CREATING ---- */
@@ -98,19 +114,22 @@ void zn_snapshot_take_request(struct zmqnet_raft *group, uint64_t index)
         return; /* it would wait for ever */
     take->state = ZN_TAKE_CREATING;
     take->was_too_slow = false;
+    take->cause = ZN_SNAPSHOT_CAUSE_NONE;
+    take->signal = 0;
+    zn_catchup_release(group);
     take->started_us = group->now_us;
     take->snapshot = (struct zn_raft_snapshot){.index = index};
     zn_worker_submit(&group->file_worker, &take->job, create, created);
 }
 
-static bool can_start(const struct zn_snapshot_take *take)
+static bool can_start(const struct zmqnet_raft *group)
 {
-    return take->state == ZN_TAKE_IDLE && !zn_snapshot_take_has_failed(take);
+    return group->snapshot_take.state == ZN_TAKE_IDLE && !zn_snapshot_take_is_paused(group);
 }
 
 void zn_snapshot_take_for_repair(struct zmqnet_raft *group, uint64_t index)
 {
-    if (!can_start(&group->snapshot_take) || zn_group_applied_index(group) < index)
+    if (!can_start(group) || zn_group_applied_index(group) < index)
         return;
     if (index == group->snapshots.full.index)
         group->snapshot_take.is_full = true; /* a follower may be waiting for it */
@@ -141,12 +160,89 @@ bool zn_snapshot_take_ensure_full(struct zmqnet_raft *group, uint64_t index)
     if (index == ZN_LEADERLESS_BACKUP_INDEX &&
         zn_pins_has(&group->snapshots.pins, index, group->now_us))
         return false; /* a new one would replace the file under its readers */
-    if (can_start(take)) {
+    if (can_start(group)) {
         take->is_full = true;
         take->is_leaderless_backup = index == ZN_LEADERLESS_BACKUP_INDEX;
         zn_snapshot_take_request(group, index);
     }
     return false;
+}
+
+/* ---- the policy ---- */
+
+static struct zn_snapshot_facts gather_facts(const struct zmqnet_raft *group)
+{
+    const struct zn_snapshots *snapshots = &group->snapshots;
+    uint64_t applied_index = zn_group_applied_index(group);
+    const struct zn_wal_saving saving =
+        zn_wal_saving(&group->wal, snapshots->latest_index, applied_index);
+    struct zn_snapshot_facts facts = {
+        .now_us = group->now_us,
+        .applied_index = applied_index,
+        .snapshot_index = snapshots->latest_index,
+        /* Of a state on disk the latest may be a full one, but the next has only the sessions. */
+        .snapshot_bytes = group->options.sync ? 0 : snapshots->latest_bytes,
+        .wal_bytes = saving.bytes,
+        .segments_n = saving.segments_n,
+        .segments_bytes = saving.segments_bytes,
+        .free_bytes = snapshots->compactions_n > 0 ? UINT64_MAX : group->wal.free_bytes,
+        .members_n = 1,
+    };
+    const struct zn_roster *roster = &group->roster;
+    for (int slot = 0; slot < roster->n; slot++) {
+        const struct zn_replica *peer = &roster->replicas[slot];
+        if (slot == roster->self || peer->member.id == 0)
+            continue;
+        facts.members_n++;
+        facts.rank += strcmp(peer->name, zn_roster_self(roster)->name) < 0;
+    }
+    return facts;
+}
+
+static void start_if_due(struct zmqnet_raft *group)
+{
+    struct zn_snapshot_take *take = &group->snapshot_take;
+    uint64_t latest_index = group->snapshots.latest_index;
+    if (group->now_us < take->next_check_us || zn_group_applied_index(group) <= latest_index)
+        return;
+    take->next_check_us = group->now_us + CHECK_US;
+    const struct zn_snapshot_facts facts = gather_facts(group);
+    enum zn_snapshot_cause cause = zn_snapshot_policy_due(&group->snapshot_policy, &facts);
+    if (cause == ZN_SNAPSHOT_CAUSE_NONE && !ZN_BUGGIFY(NEEDLESS_SNAPSHOT))
+        return;
+    ZN_SOMETIMES(cause == ZN_SNAPSHOT_CAUSE_TIME, "a slow `apply` calls for a snapshot");
+    zn_snapshot_take_request(group, latest_index + 1);
+    take->cause = cause;
+}
+
+/* Commits wait only for the disks of full members. */
+static void announce(struct zmqnet_raft *group)
+{
+    struct zn_snapshot_take *take = &group->snapshot_take;
+    const struct zn_roster *roster = &group->roster;
+    if (group->now_us < take->next_announcement_us ||
+        zn_roster_self(roster)->member.role != ZMQNET_ROLE_MEMBER)
+        return;
+    take->next_announcement_us = group->now_us + ZN_RAFT_HEARTBEAT_US;
+    const struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_SNAPSHOTTING};
+    for (int slot = 0; slot < roster->n; slot++)
+        if (slot != roster->self && roster->replicas[slot].member.role == ZMQNET_ROLE_MEMBER)
+            zn_outbox_send(group, slot, &m);
+}
+
+void zn_snapshot_take_tick(struct zmqnet_raft *group)
+{
+    /* One request at a time, or frequent ones would stay ahead of `apply` for ever. */
+    bool is_served = group->snapshot_policy.wanted_index <= group->snapshots.latest_index;
+    if (is_served && atomic_load(&group->shared.wants_snapshot)) {
+        atomic_store(&group->shared.wants_snapshot, false);
+        /* Not the applied index: the call may have come from the `apply` of the next entry. */
+        group->snapshot_policy.wanted_index = zn_group_raft_status(group).commit_index;
+    }
+    if (can_start(group))
+        start_if_due(group);
+    if (group->snapshot_take.state != ZN_TAKE_IDLE)
+        announce(group);
 }
 
 /* ---- PUBLISHING ---- */
@@ -162,11 +258,18 @@ static void publish(struct zn_job *job)
 
 static const char *cause_of(const struct zn_snapshot_take *take)
 {
+    static const char *const causes[] = {
+#define CAUSE(name, text) [ZN_SNAPSHOT_CAUSE_##name] = text,
+        ZN_SNAPSHOT_CAUSES(CAUSE)
+#undef CAUSE
+    };
     if (take->purpose == ZN_SNAPSHOT_FOR_BACKUP)
         return "a backup without a leader";
     if (take->purpose == ZN_SNAPSHOT_FOR_REPAIR)
         return "the repair of a file";
-    return take->is_full ? "a follower or a backup needs the state" : "log compaction, or a backup";
+    if (take->cause != ZN_SNAPSHOT_CAUSE_NONE)
+        return causes[take->cause];
+    return take->is_full ? "a follower or a backup needs the state" : "a backup, or a new role";
 }
 
 static void published(struct zn_job *job)
@@ -186,14 +289,14 @@ static void published(struct zn_job *job)
     zn_events_track(group, ZN_TROUBLE_SNAPSHOT, NULL);
     zn_records_snapshot(group, &take->snapshot, took_us, cause_of(take));
     zn_status_record_time(group, ZN_TIMING_SNAPSHOT, took_us);
+    zn_snapshot_policy_succeeded(&group->snapshot_policy, take->is_full ? 0 : took_us);
+    take->last_signal = 0;
 
     ZN_SOMETIMES(take->purpose == ZN_SNAPSHOT_FOR_REPAIR, "a snapshot repairs a bad file");
     bool is_full = take->is_full;
     take->is_full = false;
     if (take->purpose == ZN_SNAPSHOT_FOR_BACKUP) {
         zn_snapshots_set_leaderless_backup(&group->snapshots, &take->snapshot, group->now_us);
-        /* Raft may have asked for a snapshot meanwhile, and this is none for it. */
-        zn_raft_snapshot_taken(group->raft, &(struct zn_raft_snapshot){0});
         return;
     }
     zn_snapshots_set_full(&group->snapshots, &take->snapshot, is_full, group->now_us);
@@ -311,6 +414,7 @@ static bool reap_child(struct zn_snapshot_take *take)
     if (!zn_process_has_exited(take->child, &status))
         return false;
     take->error = status > 0 ? status : 0;
+    take->signal = status < 0 ? -status : 0;
     zn_process_close(&take->child);
     return true;
 }
@@ -319,10 +423,9 @@ static bool reap_child(struct zn_snapshot_take *take)
 static void report_if_too_slow(struct zmqnet_raft *group)
 {
     struct zn_snapshot_take *take = &group->snapshot_take;
-    bool is_next_due =
-        !take->is_leaderless_backup && zn_raft_is_snapshot_due(group->raft, take->snapshot.index);
-    if (take->was_too_slow || !(is_next_due || zn_snapshot_take_slow_us(take, group->now_us) != 0))
+    if (take->was_too_slow || zn_snapshot_take_slow_us(take, group->now_us) == 0)
         return;
+    ZN_SOMETIMES(true, "a slow `save` is reported");
     take->was_too_slow = true;
     zn_events_report(
         group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_SLOW_CALLBACK,
@@ -381,6 +484,9 @@ void zn_snapshot_take_prepare(struct zmqnet_raft *group)
     }
     ZN_SOMETIMES(version > larger(machine->version, 1), "a saved state is a version ahead");
     group->snapshot_take.saved = (struct zn_version_at){state_index, (uint32_t)version};
+    group->snapshot_take.started_us = group->now_us; /* the wait for `apply` is not its cost */
+    if (!group->snapshot_take.is_leaderless_backup)
+        zn_snapshot_policy_captured(&group->snapshot_policy);
 }
 
 /* The child is killed when this thread exits, which lives as long as the group. */

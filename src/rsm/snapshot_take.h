@@ -9,6 +9,7 @@
 #define ZN_RSM_SNAPSHOT_TAKE_H
 
 #include "base/buffer.h"
+#include "cluster/snapshot_policy.h"
 #include "os/process.h"
 #include "rsm/worker.h"
 #include "storage/snapshots.h"
@@ -26,8 +27,8 @@ enum zn_snapshot_take_state {
 
 struct zn_snapshot_take {
     enum zn_snapshot_take_state state;
-    uint64_t retry_us; /* when Raft hears of a failure; UINT64_MAX: there was none */
-    uint64_t started_us;
+    uint64_t started_us; /* when it was requested; then when the state was captured */
+    uint64_t next_check_us, next_announcement_us;
     struct zn_job job;
     struct zn_worker worker;
 
@@ -36,6 +37,7 @@ struct zn_snapshot_take {
     bool is_full; /* stays set until such a snapshot has succeeded */
     bool is_leaderless_backup;
     enum zn_snapshot_purpose purpose;
+    enum zn_snapshot_cause cause; /* NONE: not the policy has asked for it */
 
     /* What was captured. */
     struct zn_process *child; /* NULL: none writes */
@@ -48,6 +50,8 @@ struct zn_snapshot_take {
 
     struct zn_snapshot_writer writer;
     int error;         /* of the writer: 0, or an errno */
+    int signal;        /* that has killed the child; or 0 */
+    int last_signal;   /* the same of the last try that has ended */
     bool was_too_slow; /* and that was reported */
 };
 
@@ -68,14 +72,13 @@ void zn_snapshot_take_captured(struct zmqnet_raft *group);
 
 /* In each turn: has the child or the thread finished? */
 void zn_snapshot_take_poll(struct zmqnet_raft *group);
+/* Begins a snapshot if the policy says so, and announces one that is under way. */
 void zn_snapshot_take_tick(struct zmqnet_raft *group);
 /* After zn_applier_close(), and before the file worker ends. */
 void zn_snapshot_take_close(struct zmqnet_raft *group);
 
-static inline bool zn_snapshot_take_has_failed(const struct zn_snapshot_take *take)
-{
-    return take->retry_us != UINT64_MAX;
-}
+/* The last try has failed, and it is too early for another. */
+bool zn_snapshot_take_is_paused(const struct zmqnet_raft *group);
 
 /* How long the snapshot that is being written has taken, if that is too long; else 0. */
 static inline uint64_t zn_snapshot_take_slow_us(const struct zn_snapshot_take *take,

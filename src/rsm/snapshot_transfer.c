@@ -118,6 +118,7 @@ static void adopt(struct zmqnet_raft *group)
     /* As the leader it could take no full snapshot of its own before it has loaded this one. */
     if (group->options.sync)
         zn_snapshots_set_full(&group->snapshots, &transfer->snapshot, true, group->now_us);
+    zn_snapshot_policy_installed(&group->snapshot_policy);
     zn_snapshots_add(group, &transfer->snapshot);
 }
 

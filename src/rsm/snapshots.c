@@ -21,6 +21,7 @@ void zn_snapshots_request_load(struct zn_snapshots *snapshots, const struct zn_r
 void zn_snapshots_recovered(struct zn_snapshots *snapshots, const struct zn_raft_snapshot *latest)
 {
     snapshots->latest_index = latest->index;
+    snapshots->latest_bytes = latest->bytes;
     if (latest->index > 0)
         zn_snapshots_request_load(snapshots, latest);
 }
@@ -48,6 +49,7 @@ void zn_snapshots_end_load(struct zmqnet_raft *group)
 struct compaction_job {
     struct zn_job job; /* first */
     struct zn_compaction compaction;
+    uint64_t free_bytes; /* of the disk, afterwards */
 };
 
 static void compact_step(struct zn_job *job)
@@ -57,6 +59,7 @@ static void compact_step(struct zn_job *job)
     struct zn_compaction *compaction = &((struct compaction_job *)job)->compaction;
     job->rc = zn_compact(&group->dir, compaction, &job->fault);
     zn_group_measure_disk(group);
+    ((struct compaction_job *)job)->free_bytes = zn_datadir_free_bytes(&group->dir);
 }
 
 /* Between two steps, the worker can preallocate a WAL segment. */
@@ -71,6 +74,7 @@ static void compact_step_done(struct zn_job *job)
         zn_worker_submit(&group->file_worker, job, compact_step, compact_step_done);
         return;
     }
+    group->wal.free_bytes = ((struct compaction_job *)job)->free_bytes;
     assert(group->snapshots.compactions_n > 0);
     group->snapshots.compactions_n--;
     free(job);
@@ -131,6 +135,7 @@ void zn_snapshots_add(struct zmqnet_raft *group, const struct zn_raft_snapshot *
     if (latest->index >= group->snapshots.latest_index) {
         zn_bad_files_snapshot_taken(group);
         group->snapshots.latest_index = latest->index;
+        group->snapshots.latest_bytes = latest->bytes;
     }
     compact(group, latest->bytes);
 }

@@ -21,6 +21,7 @@ struct zmqnet_raft;
 
 struct zn_snapshots {
     uint64_t latest_index;        /* 0: there is none */
+    uint64_t latest_bytes;        /* of its file */
     struct zn_raft_snapshot full; /* the last one that was taken as such */
     uint64_t full_us;             /* when; it stays for a while, for whoever has asked for it */
     /* The last index of the log, and the current term, when it was taken; index 0: none. */

@@ -295,8 +295,14 @@ void zn_status_publish(struct zmqnet_raft *group)
         .diverged = has_state && alarm->is_diverged,
         .missing = raft.missing_index,
         .disk_error = (uint32_t)disk_error(group),
+        .snapshot_index = raft.snapshot_index,
     };
     describe_overload(group, &status);
+    if (has_state) {
+        status.snapshot_failures = group->snapshot_policy.failures_n;
+        status.snapshot_error = (uint32_t)group->events.troubles[ZN_TROUBLE_SNAPSHOT].error;
+        status.snapshot_signal = (uint32_t)group->snapshot_take.last_signal;
+    }
     if (zn_group_has_left(group)) { /* like a replica that never kept the log */
         status.leader = "";
         status.term = 0;

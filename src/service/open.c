@@ -121,6 +121,8 @@ int zmqnet_raft_timings_get(zmqnet_node *node, const char *log, struct zmqnet_ra
     return ZMQNET_EINVAL;
 }
 
+void zmqnet_raft_snapshot(zmqnet_raft *raft) { atomic_store(&raft->shared.wants_snapshot, true); }
+
 void zmqnet_raft_transfer_leadership(zmqnet_raft *raft) { zn_shutdown_transfer_leadership(raft); }
 
 void zmqnet_raft_close(zmqnet_raft **raft)

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/snapshot_policy.h"
 #include "node/module.h"
 #include "os/thread.h"
 #include "raft/raft.h"
@@ -30,7 +31,7 @@ int __real_zn_raft_open(struct zn_raft **raft, const struct zn_raft_options *opt
 int __wrap_zn_raft_open(struct zn_raft **raft, const struct zn_raft_options *options);
 
 /* Here the simulator reaches into the library: with the limits of production, a run would need
- * 65 536 entries for each snapshot, and as many clients for a session to expire. */
+ * 64 MiB of WAL for each snapshot, and 65 536 clients for a session to expire. */
 int __wrap_zn_raft_open(struct zn_raft **raft, const struct zn_raft_options *options)
 {
     const struct sim_plan *plan = sim_world.plan;
@@ -44,6 +45,24 @@ int __wrap_zn_raft_open(struct zn_raft **raft, const struct zn_raft_options *opt
         small.limits.message_entries = (uint32_t)sim_min(wanted, plan->log_entries);
     }
     return __real_zn_raft_open(raft, &small);
+}
+
+enum zn_snapshot_cause __real_zn_snapshot_policy_due(const struct zn_snapshot_policy *policy,
+                                                     const struct zn_snapshot_facts *facts);
+enum zn_snapshot_cause __wrap_zn_snapshot_policy_due(const struct zn_snapshot_policy *policy,
+                                                     const struct zn_snapshot_facts *facts);
+
+/* The policy stays as it is, and hears of a longer WAL: one that is due after so many entries. */
+enum zn_snapshot_cause __wrap_zn_snapshot_policy_due(const struct zn_snapshot_policy *policy,
+                                                     const struct zn_snapshot_facts *facts)
+{
+    const struct sim_plan *plan = sim_world.plan;
+    uint64_t interval = plan->snapshot_entries ? plan->snapshot_entries : plan->log_entries / 4;
+    struct zn_snapshot_facts longer = *facts;
+    if (interval > 0)
+        longer.wal_bytes +=
+            (facts->applied_index - facts->snapshot_index) * (ZN_SNAPSHOT_WAL_BYTES / interval);
+    return __real_zn_snapshot_policy_due(policy, &longer);
 }
 
 int __real_zn_sessions_open(struct zn_sessions **sessions, uint32_t results_max,

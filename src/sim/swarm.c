@@ -343,6 +343,9 @@ void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
     /* Each snapshot has all results so far: thousands of both would take minutes of CPU. */
     if (plan->calls_per_s >= 200 && plan->log_entries != 0 && plan->sessions == 0)
         plan->sessions = 512;
+    /* As in production, the WAL then has many more entries than the memory. */
+    if (one_in(&r, 4) && plan->log_entries <= 64)
+        plan->snapshot_entries = 3 * plan->log_entries;
 }
 
 void sim_swarm_draw_for_user(struct sim_plan *plan, uint32_t seed, struct sim_traits traits)

@@ -127,8 +127,8 @@ static int publish(struct zn_datadir *dir, enum zn_snapshot_purpose purpose,
     struct zn_snapshot_header header;
     int rc = sync_unfinished(dir, &own, snapshot, &header, fault);
     if (rc == ZMQNET_EPROTO)
-        return zn_fault_refused(fault, "",
-                                "the state is not saved: `save` has failed, or was killed");
+        return zn_fault_refused(
+            fault, "", "the state is not saved: `save`, `save_begin` or `sync` has failed");
     if (rc == 0 && purpose == ZN_SNAPSHOT_FOR_REPAIR)
         rc = read_back(dir, &own, NULL, fault);
     if (rc != 0)

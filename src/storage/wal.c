@@ -18,7 +18,7 @@
 /* One write of zeros. A short one holds up the records least. */
 #define ZEROS_BYTES_MIN (256u << 10)
 #define ZEROS_BYTES_MAX (4u << 20)
-#define RECYCLABLE_MAX 4
+#define SMALL_DISK_RECYCLABLE_MAX 4
 
 /* ---- the sequence of segments ---- */
 
@@ -428,20 +428,54 @@ void zn_wal_add_segment(struct zn_wal *wal, const struct zn_preallocation *plan)
 
 /* ---- compaction ---- */
 
-bool zn_wal_wants_snapshot(const struct zn_wal *wal, size_t segments_max)
+/* A record replaces the log from its first index on, and has term and vote. So the newest segment
+ * that reaches back to the snapshot makes all older ones obsolete. */
+static size_t count_covered(const struct zn_wal *wal, uint64_t snapshot_index)
 {
-    return wal->closed_n - wal->covered_n >= segments_max ||
-           capacity_from(wal, wal->covered_n) > wal->free_bytes / 2;
-}
-
-uint64_t zn_wal_compact(struct zn_wal *wal, uint64_t snapshot_index, uint64_t kept_bytes)
-{
-    /* A record replaces the log from its first index on, and has term and vote. So the newest
-     * segment that reaches back to the snapshot makes all older ones obsolete. */
     assert(wal->covered_n <= wal->closed_n);
     size_t n = wal->closed_n;
     while (n > wal->covered_n && segment_at(wal, n)->first > snapshot_index + 1)
         n--;
+    return n;
+}
+
+/* As if all entries of the segment were equally long. */
+static uint64_t bytes_up_to(const struct zn_segment *segment, uint64_t index)
+{
+    if (index < segment->first)
+        return 0;
+    if (index + 1 >= segment->end)
+        return segment->bytes;
+    return segment->bytes / (segment->end - segment->first) * (index + 1 - segment->first);
+}
+
+struct zn_wal_saving zn_wal_saving(const struct zn_wal *wal, uint64_t latest_index, uint64_t index)
+{
+    assert(latest_index <= index);
+    size_t covered_n = count_covered(wal, index);
+    struct zn_wal_saving saving = {.segments_n = covered_n - wal->covered_n};
+    for (size_t i = wal->covered_n; i <= covered_n; i++) {
+        const struct zn_segment *segment = segment_at(wal, i);
+        saving.bytes += bytes_up_to(segment, index) - bytes_up_to(segment, latest_index);
+        if (i < covered_n)
+            saving.segments_bytes += segment->capacity;
+    }
+    return saving;
+}
+
+/* A new segment is written twice, first with zeros. So a disk with room keeps as many as the WAL
+ * can need before the next snapshot, which staggering delays by less than a factor of 2. */
+static size_t recyclable_max(const struct zn_wal *wal, uint64_t snapshot_bytes)
+{
+    uint64_t bytes = 2 * ZN_SNAPSHOT_FACTOR * snapshot_bytes;
+    if (bytes < 2 * ZN_SNAPSHOT_WAL_BYTES)
+        bytes = 2 * ZN_SNAPSHOT_WAL_BYTES;
+    return bytes <= wal->free_bytes ? (size_t)(bytes / CAPACITY_MAX) : SMALL_DISK_RECYCLABLE_MAX;
+}
+
+uint64_t zn_wal_compact(struct zn_wal *wal, uint64_t snapshot_index, uint64_t kept_bytes)
+{
+    size_t n = count_covered(wal, snapshot_index);
     wal->covered_n = n;
 
     for (uint64_t bytes = 0; n > 0 && wal->closed[n - 1].number > wal->retired; n--) {
@@ -451,9 +485,8 @@ uint64_t zn_wal_compact(struct zn_wal *wal, uint64_t snapshot_index, uint64_t ke
     }
     wal->recyclable_n = n;
 
-    size_t dropped = 0;
-    if (n > RECYCLABLE_MAX)
-        dropped = n - RECYCLABLE_MAX;
+    size_t max = recyclable_max(wal, kept_bytes);
+    size_t dropped = n > max ? n - max : 0;
     while (dropped < n && (wal->closed[dropped].capacity != capacity_max(wal) ||
                            wal->closed[dropped].number <= wal->retired))
         dropped++;

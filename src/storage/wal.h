@@ -33,7 +33,7 @@ struct zn_wal {
     struct zn_open_segment current; /* capacity 0: the WAL is empty, and begins after its number */
     struct zn_open_segment next;    /* fd -1: there is none */
     uint64_t retired;               /* the segments up to this number: zn_wal_retire() */
-    uint64_t free_bytes;            /* of the disk, at the last preallocation */
+    uint64_t free_bytes;            /* of the disk, at the last preallocation or compaction */
     uint64_t torn;                  /* recovery has left out a torn record of this segment; or 0 */
 };
 
@@ -89,11 +89,15 @@ void zn_wal_add_segment(struct zn_wal *wal, const struct zn_preallocation *plan)
 
 /* ---- compaction ---- */
 
-/* Whether a snapshot is due however few entries there are: the WAL has this many live segments, or
- * takes half as much of the disk as is free. */
-bool zn_wal_wants_snapshot(const struct zn_wal *wal, size_t segments_max);
+/* What a snapshot at `index` would save, compared with the latest one. */
+struct zn_wal_saving {
+    uint64_t bytes; /* of the records between the two; within a segment, by the share of entries */
+    uint64_t segments_n, segments_bytes; /* that would become obsolete; the length of their files */
+};
+struct zn_wal_saving zn_wal_saving(const struct zn_wal *wal, uint64_t latest_index, uint64_t index);
 /* The snapshot with this index is durable. Of the segments that it covers, up to kept_bytes stay
- * for lagging followers, and a few for recycling. Returns the number of the oldest that stays. */
+ * for lagging followers, and for recycling what the WAL will need before the next snapshot.
+ * Returns the number of the oldest that stays. */
 uint64_t zn_wal_compact(struct zn_wal *wal, uint64_t snapshot_index, uint64_t kept_bytes);
 
 /* A segment is corrupt or unreadable. It takes no more records, and it and all before it are

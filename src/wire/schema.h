@@ -138,7 +138,11 @@
     FIELD(NUMBER,      25, stuck_s)         \
     FIELD(NAME,        26, lagging)         \
     FIELD(NUMBER,      27, throttled)       \
-    FIELD(NUMBER,      28, one_disk)
+    FIELD(NUMBER,      28, one_disk)        \
+    FIELD(NUMBER,      29, snapshot_failures) \
+    FIELD(NUMBER,      30, snapshot_error)  \
+    FIELD(NUMBER,      31, snapshot_signal) \
+    FIELD(NUMBER,      32, snapshot_index)
 
 #define ZN_MEMBER_FIELDS(FIELD)             \
     FIELD(NAME,         1, name)            \

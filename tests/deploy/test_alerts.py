@@ -37,6 +37,7 @@ CASES = {
     "ZmqnetStateDiffers": ({"zmqnet_log_differs_entry": "0 17"}, [0], 1),
     "ZmqnetCannotApply": ({"zmqnet_log_stopped_entry": "0 17"}, [0], 1),
     "ZmqnetCallbackStuck": ({"zmqnet_log_stuck_seconds": "0 25 85"}, [1], 2),
+    "ZmqnetSnapshotsFail": ({"zmqnet_log_snapshot_failures": "1 1 1 2 3"}, [2, 3], 4),
     "ZmqnetOneDisk": ({"zmqnet_log_one_disk": "0 1 0 1 1"}, [1, 3], 4),
     "ZmqnetWritersThrottled": ({"zmqnet_log_throttled": "1 1 0x17 1 1 0 1 1 0 1 1 0 1 1"}, [11, 29], 30),
 }

@@ -216,11 +216,10 @@ static void install(struct session *s, bool loaded)
 
 static void save_snapshot(struct session *s)
 {
-    if (!s->r->taking_snapshot)
+    if (s->applied <= s->snapshot.index)
         return;
-    if (s->applied > s->snapshot.index)
-        s->snapshot = (struct zn_raft_snapshot){
-            s->applied, zn_raft_log_term(&s->r->log, s->applied), 1 + s->applied % 64};
+    s->snapshot = (struct zn_raft_snapshot){s->applied, zn_raft_log_term(&s->r->log, s->applied),
+                                            1 + s->applied % 64};
     zn_raft_snapshot_taken(s->r, &s->snapshot);
 }
 

@@ -68,6 +68,10 @@ static void same_log(const struct zmqnet_raft_status *a, const struct zmqnet_raf
     same_text(a->stuck, b->stuck);
     same_text(a->lagging, b->lagging);
     assert(a->stuck_s == b->stuck_s && a->throttled == b->throttled && a->one_disk == b->one_disk);
+    assert(a->snapshot_failures == b->snapshot_failures);
+    assert(a->snapshot_error == b->snapshot_error);
+    assert(a->snapshot_signal == b->snapshot_signal);
+    assert(a->snapshot_index == b->snapshot_index);
     assert(a->version == b->version && a->announced_version == b->announced_version);
     assert(a->diverged == b->diverged && a->stopped_at == b->stopped_at);
     assert(a->term == b->term && a->last == b->last);

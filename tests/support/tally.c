@@ -5,6 +5,7 @@
  * The environment has its options: PROGRAM, VERSION, RESTORE, KEY, NO_CLIENTS, LOG and
  * SECOND_LOG (their names), FULL (it cannot apply "grow").
  * `apply` waits while there is a file DATA_DIR.apply, and `save` while there is DATA_DIR.save.
+ * The entry "snapshot" asks for one. `save` is killed if there is a file DATA_DIR.oom.
  * Prints "ready NAME", each entry and snapshot with its version, and on stderr each event.
  */
 #include <signal.h>
@@ -24,11 +25,16 @@ static struct tally {
 
 static const char *first_data_dir;
 
-static void wait_while_held(const char *callback)
+static bool has_file(const char *suffix)
 {
     char path[4096];
-    snprintf(path, sizeof path, "%s.%s", first_data_dir, callback);
-    while (access(path, F_OK) == 0)
+    snprintf(path, sizeof path, "%s.%s", first_data_dir, suffix);
+    return access(path, F_OK) == 0;
+}
+
+static void wait_while_held(const char *callback)
+{
+    while (has_file(callback))
         usleep(20000);
 }
 
@@ -45,6 +51,8 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
     wait_while_held("apply");
     if (getenv("FULL") && is_entry(entry, "grow"))
         return ZMQNET_CANNOT_APPLY;
+    if (is_entry(entry, "snapshot"))
+        zmqnet_raft_snapshot(tally->raft);
     printf("apply %u version=%u term=%llu\n", ++tally->count, entry->version,
            (unsigned long long)entry->term);
     return 0;
@@ -54,6 +62,8 @@ static int save(FILE *to, void *arg)
 {
     const struct tally *tally = arg;
     wait_while_held("save");
+    if (has_file("oom"))
+        raise(SIGKILL);
     return fprintf(to, "%u entries of <%s>", tally->count, tally->name) < 0 ? -1 : 0;
 }
 

@@ -160,6 +160,20 @@ static void put_redundancy(const struct zmqnet_raft_status *log, struct zn_text 
                        log->lagging);
 }
 
+static void put_failing_snapshots(const struct zn_survey_log *r, struct zn_text *out)
+{
+    for (size_t i = 0; i < r->status->peers_n; i++) {
+        const char *name = r->status->peers[i].name;
+        const struct zmqnet_raft_status *own = zn_survey_log_at(r, name);
+        if (own == NULL || own->snapshot_failures == 0)
+            continue;
+        char why[ZN_SNAPSHOT_FAILURE_MAX];
+        zn_status_snapshot_failure(own, why);
+        zn_text_printf(out, "  snapshots fail at %s (%u in a row), so its WAL grows: %s\n", name,
+                       own->snapshot_failures, why);
+    }
+}
+
 static void put_log(const struct zn_survey_log *r, struct zn_text *out)
 {
     const struct zmqnet_raft_status *log = r->log;
@@ -167,6 +181,7 @@ static void put_log(const struct zn_survey_log *r, struct zn_text *out)
     put_reasons(r, out);
     put_absent(log, out);
     put_redundancy(log, out);
+    put_failing_snapshots(r, out);
     if (log->outdated[0] != '\0')
         zn_text_printf(out, "  version %u of %s is in force; the next one waits for %s\n",
                        log->version, zn_program_text(log->program), log->outdated);

@@ -148,6 +148,7 @@ void log_start(struct sim *s, int node)
         .configuration = sim_configuration_of(n->snapshots[0].bytes),
         .partial = n->partial,
     };
+    n->is_taking_snapshot = false;
     int rc = zn_raft_open(&n->raft, &o);
     zn_raft_command_drop(&o.configuration);
     rc = rc ? rc
@@ -307,8 +308,8 @@ static void snapshot_taken(struct sim *s, struct sim_node *n, const struct sim_e
         e->bytes->refs++;
         disk_add_snapshot(s, n, (struct sim_stored){at, e->bytes});
     }
-    zn_raft_snapshot_taken(n->raft,
-                           at.index >= newest->index ? newest : &(struct zn_raft_snapshot){0});
+    if (at.index >= newest->index)
+        zn_raft_snapshot_taken(n->raft, newest);
 }
 
 void sim_happen(struct sim *s, const struct sim_event *e)
@@ -331,10 +332,9 @@ void sim_happen(struct sim *s, const struct sim_event *e)
         zn_raft_persisted(n->raft, now_us);
         break;
     case SIM_SNAPSHOT:
-        if (n->hangs || zn_rand_below(&s->rand, 16) == 0) {
-            zn_raft_snapshot_taken(n->raft, &(struct zn_raft_snapshot){0}); /* the disk was full */
-            break;
-        }
+        n->is_taking_snapshot = false;
+        if (n->hangs || zn_rand_below(&s->rand, 16) == 0)
+            break; /* the disk was full */
         snapshot_taken(s, n, e);
         break;
     case SIM_INSTALL:
@@ -398,6 +398,26 @@ static void take_snapshot(struct sim *s, int node, bool whole)
     sim_later(s, s->save_hangs ? UINT64_MAX / 4 : sim_jitter(s, 20 * ZN_MS), later);
 }
 
+/* After a quarter of the log's capacity, and at other entries in each replica. */
+static void take_snapshot_if_due(struct sim *s, int node)
+{
+    struct sim_node *n = &s->nodes[node];
+    const struct zn_raft *r = n->raft;
+    if (n->is_taking_snapshot || r->last_applied < r->commit_index || s->failed)
+        return;
+    if (zn_raft_is_recovering(r) || r->incoming.phase != ZN_RAFT_INCOMING_RECEIVING)
+        return;
+    uint64_t interval = r->limits.log_entries / 4;
+    int replicas = __builtin_popcountll(r->tracker.members | zn_raft_bit(ZN_RAFT_SELF));
+    uint64_t phase = interval * (uint64_t)r->tracker.peers[ZN_RAFT_SELF].rank / (uint64_t)replicas;
+    uint64_t from = zn_raft_max(r->snapshot.index, r->log.base);
+    n->is_taking_snapshot =
+        (r->last_applied + phase) / interval > (r->snapshot.index + phase) / interval ||
+        zn_raft_log_bytes(&r->log, from, r->last_applied) >= r->limits.log_bytes / 4;
+    if (n->is_taking_snapshot)
+        take_snapshot(s, node, !s->on_disk);
+}
+
 /* The first chunk of a snapshot without the state. */
 static bool needs_state(const struct sim_node *n, const struct zn_raft_frame *m)
 {
@@ -456,6 +476,7 @@ void sim_act(struct sim *s, int node)
     struct sim_event later = {.node = node, .incarnation = n->incarnation};
     n->cached_us = 0;
     sim_change(s, node);
+    take_snapshot_if_due(s, node);
     while (!s->failed && zn_raft_next(n->raft, log_clock(s, node), &a)) {
         struct zn_raft_frame frame = zn_raft_frame_pack(&a.message);
         struct sim_bytes *chunk;
@@ -478,9 +499,9 @@ void sim_act(struct sim *s, int node)
             for (uint32_t i = 0; i < a.entries_n && !s->failed; i++)
                 sim_apply(s, node, a.index + i, a.entries[i].command);
             zn_raft_applied(n->raft);
+            take_snapshot_if_due(s, node);
             break;
         case ZN_RAFT_ACT_READ: read_ready(s, node, a.read_id, a.index); break;
-        case ZN_RAFT_ACT_TAKE_SNAPSHOT: take_snapshot(s, node, !s->on_disk); break;
         case ZN_RAFT_ACT_INSTALL_SNAPSHOT:
             later.what = SIM_INSTALL;
             later.message.index = a.snapshot.index;

@@ -116,6 +116,7 @@ struct sim_node {
     uint64_t loss;                  /* for zn_raft_data_lost(); 0: it has never lost data */
     struct sim_record *records;
     uint32_t records_n, synced_n;
+    bool is_taking_snapshot;
     bool syncing, hangs; /* hangs: writes nothing until it is healed, as a full one */
     uint64_t sync_us;
     struct sim_stored snapshots[SIM_SNAPSHOTS_MAX]; /* the newest first */

@@ -77,7 +77,7 @@ TEST(the_result_is_the_exit_status)
 
 TEST(a_killed_child_has_no_status)
 {
-    assert_int_equal(status_of(raise_signal, &(int){SIGKILL}, -1), -1);
+    assert_int_equal(status_of(raise_signal, &(int){SIGKILL}, -1), -SIGKILL);
 }
 
 TEST(signals_for_the_group_spare_the_child)
@@ -132,14 +132,14 @@ TEST(the_program_may_ignore_sigchld)
     int status = status_of(give, &(int){3}, -1);
     zn_process_close(&other);
     signal(SIGCHLD, SIG_DFL);
-    assert_int_equal(status, -1);
+    assert_int_equal(status, 0);
 }
 
 TEST(the_program_may_reap_all_children)
 {
     struct zn_process *p = start(give, &(int){3}, -1);
     bool is_taken = wait(NULL) > 0;
-    assert_int_equal(await_status(p), is_taken ? -1 : 3);
+    assert_int_equal(await_status(p), is_taken ? 0 : 3);
     zn_process_close(&p);
 }
 

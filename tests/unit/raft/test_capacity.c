@@ -7,7 +7,6 @@
 #include "raft/internal.h"
 
 #define ENTRY_BYTES (1u << 20)
-#define ENTRIES_PER_SNAPSHOT (ZN_RAFT_LOG_BYTES_MAX / ZN_RAFT_LOG_QUARTERS / ENTRY_BYTES)
 
 static struct zn_raft *open_raft(void)
 {
@@ -39,21 +38,5 @@ TEST(only_entries_that_are_applied_and_durable_leave)
     r->last_applied = 10;
     zn_raft_shrink(r, 0);
     assert_int_equal(r->log.base, 8);
-    zn_raft_close(&r);
-}
-
-/* Otherwise a trickle of long entries would grow the WAL, and the memory of the next start. */
-TEST(evicted_entries_count_towards_the_next_snapshot)
-{
-    struct zn_raft *r = open_raft();
-    for (int round = 0; round < 2; round++) {
-        for (unsigned i = 0; i < ENTRIES_PER_SNAPSHOT; i++) {
-            assert_false(zn_raft_is_snapshot_due(r, r->snapshot.index));
-            apply_entry(r);
-            zn_raft_shrink(r, 3 * ENTRY_BYTES);
-        }
-        assert_true(zn_raft_is_snapshot_due(r, r->snapshot.index));
-        r->snapshot.index = r->last_applied;
-    }
     zn_raft_close(&r);
 }

@@ -1501,7 +1501,6 @@ LOG(entries_are_applied_during_a_snapshot)
     append(BRAVO, "two ");
     AWAIT(all_have("one two "));
     append_empty(SAVED_AFTER / 2);
-    AWAIT(somebody_says("`save` is slow"));
     shared->way = SAVE_WORKS;
     for (int i = 0; i < SEATS && save_in_thread; i++) /* a child is killed */
         sem_post(&shared->go_on);

@@ -361,6 +361,42 @@ CASE(corruption_before_the_end_is_noticed_after_a_crash)
     }
 }
 
+/* 40 closed segments of 16 MiB, each with 1024 entries. */
+static struct zn_wal long_wal(uint64_t free_bytes)
+{
+    static struct zn_segment segments[41];
+    for (uint64_t i = 0; i <= 40; i++)
+        segments[i] = (struct zn_segment){.number = i + 1,
+                                          .capacity = 16 << 20,
+                                          .bytes = 16 << 20,
+                                          .first = 1024 * i + 1,
+                                          .end = 1024 * i + 1025};
+    return (struct zn_wal){.closed = segments,
+                           .closed_n = 40,
+                           .current.segment = segments[40],
+                           .free_bytes = free_bytes};
+}
+
+/* Otherwise a replica with much to apply would take one snapshot after the other. */
+TEST(a_snapshot_saves_only_what_it_covers)
+{
+    struct zn_wal wal = long_wal(0);
+    const struct zn_wal_saving saving = zn_wal_saving(&wal, 512, 2048 + 256);
+    assert_int_equal(saving.bytes, 28 << 20);
+    assert_int_equal(saving.segments_n, 2);
+    assert_int_equal(saving.segments_bytes, 32 << 20);
+}
+
+TEST(a_long_wal_is_recycled_if_the_disk_has_room)
+{
+    struct zn_wal wal = long_wal(1000 << 20);
+    zn_wal_compact(&wal, 40 * 1024, 100 << 20);
+    assert_int_equal(wal.recyclable_n, 34);
+    wal = long_wal(300 << 20);
+    zn_wal_compact(&wal, 40 * 1024, 100 << 20);
+    assert_int_equal(wal.recyclable_n, 4);
+}
+
 /* A long log goes on in other segments, and writes old ones again. */
 CASE(segments_are_recycled)
 {

@@ -298,6 +298,10 @@ static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status 
     to->lagging = text(s->lagging);
     to->throttled = s->throttled;
     to->one_disk = s->one_disk;
+    to->snapshot_failures = s->snapshot_failures;
+    to->snapshot_error = s->snapshot_error;
+    to->snapshot_signal = s->snapshot_signal;
+    to->snapshot_index = s->snapshot_index;
     to->name = text(s->name);
 }
 
@@ -642,6 +646,10 @@ static struct zmqnet_raft_status some_log(void)
         .lagging = some_text(ZN_NAME_MAX),
         .throttled = number() % 2,
         .one_disk = number() % 2,
+        .snapshot_failures = (uint32_t)number(),
+        .snapshot_error = (uint32_t)number(),
+        .snapshot_signal = (uint32_t)number(),
+        .snapshot_index = number(),
         .term = number(),
         .last = number(),
         .committed = number(),

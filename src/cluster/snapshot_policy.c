@@ -1,0 +1,105 @@
+/* SPDX-License-Identifier: MIT */
+#include "cluster/snapshot_policy.h"
+
+#include <assert.h>
+
+#include "base/limits.h"
+#include "base/simulation.h"
+
+/* The least that a segment counts for: each start begins one, however few entries follow. */
+#define SEGMENT_BYTES_MIN (ZN_SNAPSHOT_WAL_BYTES / 32)
+/* Without an announcement for so many heartbeat intervals, a peer's snapshot has ended. */
+#define SILENT_HEARTBEATS 3
+/* The pause after a try that has cost nothing doubles so often. */
+#define DOUBLINGS_MAX 4
+
+static uint64_t larger(uint64_t a, uint64_t b) { return a > b ? a : b; }
+
+static uint64_t smaller(uint64_t a, uint64_t b) { return a < b ? a : b; }
+
+/* Of those that have waited for the same peer, the lowest rank begins, and the others hear it. */
+static bool is_peers_turn(const struct zn_snapshot_policy *policy,
+                          const struct zn_snapshot_facts *facts)
+{
+    uint64_t silence_us = (SILENT_HEARTBEATS + facts->rank) * ZN_RAFT_HEARTBEAT_US;
+    return policy->peer_us != 0 && facts->now_us < policy->peer_us + silence_us;
+}
+
+/* Rules 1 to 3, in bytes or in microseconds. */
+static bool pays(const struct zn_snapshot_policy *policy, const struct zn_snapshot_facts *facts,
+                 uint64_t saving, uint64_t saving_min, uint64_t cost)
+{
+    uint64_t base = larger(saving_min, ZN_SNAPSHOT_FACTOR * cost);
+    uint64_t threshold = base + base / 4 * facts->rank / facts->members_n;
+    if (is_peers_turn(policy, facts)) {
+        ZN_SOMETIMES(saving >= threshold, "a snapshot waits for that of a peer");
+        threshold += base / 2;
+    }
+    return saving >= threshold;
+}
+
+/* Rule 4. */
+static bool is_short_of_room(const struct zn_snapshot_facts *facts)
+{
+    uint64_t left_bytes = facts->free_bytes - smaller(facts->snapshot_bytes, facts->free_bytes);
+    return facts->segments_bytes > left_bytes / 2 || facts->segments_n >= ZN_WAL_SEGMENTS_MAX / 2;
+}
+
+enum zn_snapshot_cause zn_snapshot_policy_due(const struct zn_snapshot_policy *policy,
+                                              const struct zn_snapshot_facts *facts)
+{
+    assert(facts->rank < facts->members_n);
+    if (facts->applied_index <= facts->snapshot_index)
+        return ZN_SNAPSHOT_CAUSE_NONE;
+    if (zn_snapshot_policy_is_paused(policy, facts->now_us))
+        return ZN_SNAPSHOT_CAUSE_NONE;
+    uint64_t wanted_index = policy->wanted_index;
+    if (facts->snapshot_index < wanted_index && wanted_index <= facts->applied_index)
+        return ZN_SNAPSHOT_CAUSE_PROGRAM;
+    if (policy->failures_n > 0)
+        return facts->now_us < policy->retry_us ? ZN_SNAPSHOT_CAUSE_NONE : ZN_SNAPSHOT_CAUSE_RETRY;
+    if (is_short_of_room(facts))
+        return ZN_SNAPSHOT_CAUSE_DISK;
+    uint64_t wal_bytes = larger(facts->wal_bytes, facts->segments_n * SEGMENT_BYTES_MIN);
+    if (pays(policy, facts, wal_bytes, ZN_SNAPSHOT_WAL_BYTES, facts->snapshot_bytes))
+        return ZN_SNAPSHOT_CAUSE_SIZE;
+    if (pays(policy, facts, policy->replay_us, ZN_SNAPSHOT_REPLAY_US, policy->cost_us))
+        return ZN_SNAPSHOT_CAUSE_TIME;
+    return ZN_SNAPSHOT_CAUSE_NONE;
+}
+
+void zn_snapshot_policy_captured(struct zn_snapshot_policy *policy)
+{
+    policy->captured_us = policy->replay_us;
+}
+
+void zn_snapshot_policy_succeeded(struct zn_snapshot_policy *policy, uint64_t cost_us)
+{
+    assert(policy->captured_us <= policy->replay_us);
+    policy->replay_us -= policy->captured_us;
+    policy->captured_us = 0;
+    policy->failures_n = 0;
+    if (cost_us != 0)
+        policy->cost_us = cost_us;
+}
+
+static uint64_t pause_us(uint64_t wanted_us, uint64_t least_us)
+{
+    return smaller(larger(wanted_us, least_us), ZN_SNAPSHOT_PAUSE_MAX_US);
+}
+
+void zn_snapshot_policy_failed(struct zn_snapshot_policy *policy, uint64_t cost_us, uint64_t now_us)
+{
+    uint64_t least_us = ZN_RAFT_RETRY_US << smaller(policy->failures_n, DOUBLINGS_MAX);
+    policy->pause_end_us = now_us + pause_us(cost_us, ZN_RAFT_RETRY_US);
+    policy->retry_us = now_us + pause_us(ZN_SNAPSHOT_PAUSE_FACTOR * cost_us, least_us);
+    policy->failures_n++;
+    policy->captured_us = 0;
+    policy->wanted_index = 0; /* the retry serves the program, too */
+}
+
+void zn_snapshot_policy_installed(struct zn_snapshot_policy *policy)
+{
+    policy->replay_us = 0;
+    policy->captured_us = 0;
+}

@@ -1,0 +1,87 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * When to take a snapshot (Raft dissertation, 5.1.2). It saves disk space and the time of a replay,
+ * and is due when either saving is ZN_SNAPSHOT_FACTOR times its cost.
+ *
+ *   1. Size: the WAL has ZN_SNAPSHOT_WAL_BYTES, and has outgrown the last snapshot by that factor.
+ *   2. Time: `apply` has taken ZN_SNAPSHOT_REPLAY_US since the last snapshot, and by that factor
+ *      longer than the snapshot did.
+ *   3. Replicas take turns, so that the disks of a majority stay free for entries. Both thresholds
+ *      grow with the rank, by less than a quarter. That alone would let replicas drift into each
+ *      other, so they grow by another half while a peer announces a snapshot. A peer that hangs or
+ *      lies can do no more than that.
+ *   4. A small disk comes first: the WAL takes at most half as much as the next snapshot would
+ *      leave free.
+ *   5. A failed snapshot is retried, after ZN_SNAPSHOT_PAUSE_FACTOR times as long as the try took.
+ *      Whoever needs one (the program, a follower, a backup, a repair) waits only once as long.
+ */
+#ifndef ZN_CLUSTER_SNAPSHOT_POLICY_H
+#define ZN_CLUSTER_SNAPSHOT_POLICY_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* Name, text. */
+#define ZN_SNAPSHOT_CAUSES(X)                                                                      \
+    X(SIZE, "the size of the WAL")                                                                 \
+    X(TIME, "the time that a replay would take")                                                   \
+    X(DISK, "little room for the WAL")                                                             \
+    X(RETRY, "the last try has failed")                                                            \
+    X(PROGRAM, "the program has asked for it")
+
+enum zn_snapshot_cause {
+    ZN_SNAPSHOT_CAUSE_NONE,
+#define ZN_SNAPSHOT_CAUSE_ENUM(name, text) ZN_SNAPSHOT_CAUSE_##name,
+    ZN_SNAPSHOT_CAUSES(ZN_SNAPSHOT_CAUSE_ENUM)
+#undef ZN_SNAPSHOT_CAUSE_ENUM
+};
+
+/* Begins as all zero. */
+struct zn_snapshot_policy {
+    uint64_t replay_us;    /* what `apply` has taken since the latest snapshot */
+    uint64_t captured_us;  /* the part of that which the snapshot under way covers */
+    uint64_t cost_us;      /* of the last snapshot; 0: not measured yet */
+    uint64_t wanted_index; /* the program has asked for a snapshot that covers it */
+    uint64_t peer_us;      /* when a peer last announced a snapshot; 0: never */
+    uint32_t failures_n;   /* in a row */
+    uint64_t pause_end_us; /* no try before this time */
+    uint64_t retry_us;     /* and before this one, only for somebody who needs it */
+};
+
+struct zn_snapshot_facts {
+    uint64_t now_us;
+    uint64_t applied_index;
+    uint64_t snapshot_index; /* of the latest one */
+    uint64_t snapshot_bytes; /* to be expected */
+    uint64_t wal_bytes;      /* between the two indexes */
+    /* The segments that a snapshot would make obsolete, and the length of their files. */
+    uint64_t segments_n, segments_bytes;
+    uint64_t free_bytes;      /* of the disk; UINT64_MAX: unknown */
+    unsigned rank, members_n; /* rank < members_n */
+};
+
+/* While no snapshot is under way: why one is due, or NONE. */
+enum zn_snapshot_cause zn_snapshot_policy_due(const struct zn_snapshot_policy *policy,
+                                              const struct zn_snapshot_facts *facts);
+
+/* A try captures the state; then it succeeds or fails. cost_us 0: it says nothing of the next. */
+void zn_snapshot_policy_captured(struct zn_snapshot_policy *policy);
+void zn_snapshot_policy_succeeded(struct zn_snapshot_policy *policy, uint64_t cost_us);
+void zn_snapshot_policy_failed(struct zn_snapshot_policy *policy, uint64_t cost_us,
+                               uint64_t now_us);
+/* A snapshot from the leader covers all that was applied. */
+void zn_snapshot_policy_installed(struct zn_snapshot_policy *policy);
+
+static inline void zn_snapshot_policy_time_apply(struct zn_snapshot_policy *policy,
+                                                 uint64_t apply_us)
+{
+    policy->replay_us += apply_us;
+}
+
+static inline bool zn_snapshot_policy_is_paused(const struct zn_snapshot_policy *policy,
+                                                uint64_t now_us)
+{
+    return now_us < policy->pause_end_us;
+}
+
+#endif
