@@ -218,6 +218,10 @@ export interface LogStatus {
     lagging: string;
     throttled: boolean;
     oneDisk: boolean;
+    snapshotFailures: number;
+    snapshotError: number;
+    snapshotSignal: number;
+    snapshotIndex: number;
 }
 
 export interface Step extends Reason {
@@ -576,6 +580,8 @@ export class Replica extends MeshNode<ReplicaEvents> implements AsyncIterable<Me
     barrier(options?: ReadOptions): Promise<void>;
     /** As in status(), but at once, and without `members`, `absent` and `outdated`. */
     logStatus(log?: string): LogStatus;
+    /** Take a snapshot here now. `snapshotIndex` of logStatus() shows when it is durable. */
+    snapshot(log?: string): void;
     /** Durations since the log was opened. */
     timings(log?: string): Timings;
     /** Let another replica lead, if one can. Takes half a second at most. */

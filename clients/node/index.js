@@ -371,6 +371,10 @@ export class Replica extends MeshNode {
         return addon.logStatus(this.#handle.native, this.#ownLog(log).number);
     }
 
+    snapshot(log) {
+        addon.snapshot(this.#handle.native, this.#ownLog(log).number);
+    }
+
     timings(log) {
         return addon.timings(this.#handle.native, this.#ownLog(log).name);
     }

@@ -74,6 +74,7 @@ CALLS = {
     "status_heard": "heard", "status_log": "logs", "status_step": "steps", "raft_status_member": "members",
     "raft_open": "state", "raft_close": "close", "raft_append_async": "append", "raft_submit_async": "append",
     "raft_query_async": "read", "raft_answer": "query", "raft_read_async": "barrier",
+    "raft_snapshot": "snapshot",
     "raft_status_get": "logStatus", "raft_timings_get": "timings", "raft_transfer_leadership": "transferLeadership",
     "http_open": "http", "http_close": "close", "http_ready": "setReady", "http_number": "number",
     "http_log": "record", "raft_backup_until": "backup", "raft_save_version": "save",
@@ -238,6 +239,8 @@ for (const log of ["jobs", "own"]) {
     assert.equal(String((await replica.read("x", { log })).reply), log);
     assert.ok(replica.logStatus(log).applied >= index);
     await until(() => replica.timings(log).fsync.counts.some((count) => count > 0));
+    replica.snapshot(log);
+    await until(() => replica.logStatus(log).snapshotIndex >= index);
     await replica.transferLeadership(log);
 }
 assert.equal(String((await client().append("x", { log: "jobs" })).reply), "jobs");

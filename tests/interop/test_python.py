@@ -363,6 +363,15 @@ with replica(state=Late()) as alpha:
     asyncio.run(main())""")
 
 
+def test_a_snapshot_on_request():
+    alone(HELD + """
+goes_on.set()
+with replica(state=Held()) as alpha:
+    index = alpha.append("1").index
+    alpha.snapshot()
+    until(lambda: alpha.log_status().snapshot_index >= index)""")
+
+
 @pytest.mark.slow
 def test_a_call_with_time_left_is_not_full():
     """The library turns reads away while an entry takes more than two seconds."""

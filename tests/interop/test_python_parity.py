@@ -77,6 +77,7 @@ COUNTERPARTS = {
     "Replica.channel": "open_channel service.handler",
     "Replica.read_local": "raft_read",
     "Replica.read_local_async": "raft_read_async",
+    "Replica.snapshot": "raft_snapshot",
     "Replica.log_status": "raft_status_get",
     "Replica.timings": "raft_timings_get",
     "Replica.set_ready": "http_ready",

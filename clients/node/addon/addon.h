@@ -27,6 +27,7 @@
     /* log.c */                                                                                    \
     X(open_log, openLog)         /* handle, log, options */                                        \
     X(answer_query, answerQuery) /* handle, log, token, code, reply */                             \
+    X(snapshot, snapshot)        /* handle, log */                                                 \
     X(log_status, logStatus)     /* handle, log */                                                 \
     X(timings, timings)          /* handle, logName */                                             \
     /* calls.c */                                                                                  \

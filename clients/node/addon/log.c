@@ -222,6 +222,15 @@ napi_value addon_answer_query(napi_env env, napi_callback_info info)
     return js_check(env, zmqnet_raft_answer(raft, token, code, reply.data, reply.bytes), NULL);
 }
 
+napi_value addon_snapshot(napi_env env, napi_callback_info info)
+{
+    struct js_arguments arguments = js_arguments(env, info);
+    struct handle *handle = handle_of(env, arguments.at[0]);
+    if (handle)
+        zmqnet_raft_snapshot(handle_find_log(handle, arguments.at[1]));
+    return NULL;
+}
+
 napi_value addon_log_status(napi_env env, napi_callback_info info)
 {
     struct js_arguments arguments = js_arguments(env, info);

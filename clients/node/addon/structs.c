@@ -357,6 +357,10 @@ napi_value js_log_status(napi_env env, const struct zmqnet_raft_status *log)
     js_set(env, o, "lagging", js_text(env, log->lagging));
     js_set(env, o, "throttled", js_bool(env, log->throttled));
     js_set(env, o, "oneDisk", js_bool(env, log->one_disk));
+    js_set(env, o, "snapshotFailures", js_number(env, log->snapshot_failures));
+    js_set(env, o, "snapshotError", js_number(env, log->snapshot_error));
+    js_set(env, o, "snapshotSignal", js_number(env, log->snapshot_signal));
+    js_set(env, o, "snapshotIndex", js_count(env, log->snapshot_index));
     return o;
 }
 

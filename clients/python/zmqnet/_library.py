@@ -304,6 +304,10 @@ class LogStatus(ctypes.Structure):
         ("lagging", c_char_p),
         ("throttled", c_bool),
         ("one_disk", c_bool),
+        ("snapshot_failures", c_uint32),
+        ("snapshot_error", c_uint32),
+        ("snapshot_signal", c_uint32),
+        ("snapshot_index", c_uint64),
     ]
 
 
@@ -489,6 +493,7 @@ QUICK: Prototypes = {
     "raft_read_async": (c_int, RAFT, POINTER(LogCall), READER, ARG),
     "raft_answer": (c_int, RAFT, c_uint64, c_int, *BODY),
     "raft_save_version": (c_uint32,),
+    "raft_snapshot": (None, RAFT),
     "raft_status_get": (None, RAFT, POINTER(LogStatus), c_size_t),
     "raft_status_member": (POINTER(LogMember), POINTER(LogStatus), c_size_t),
     "raft_timings_get": (c_int, NODE, c_char_p, POINTER(LogTimings), c_size_t),

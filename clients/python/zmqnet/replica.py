@@ -348,6 +348,13 @@ class Replica(Node):
             lib.quick.raft_status_get(self._find(log)._raft, status, ctypes.sizeof(status))
             return read_log_status(status)
 
+    def snapshot(self, log: str | None = None) -> None:
+        """Take a snapshot at this replica now, of all that it has applied. Does not wait:
+        `snapshot_index` of log_status() shows when it is durable. Otherwise as log_status()."""
+        with locked():
+            self._handle.check()
+            lib.quick.raft_snapshot(self._find(log)._raft)
+
     def timings(self, log: str | None = None) -> Timings:
         """How long commits, disk syncs, `apply` and snapshots have taken. Otherwise as
         log_status()."""

@@ -102,6 +102,10 @@ class LogStatus:
     lagging: str
     throttled: bool
     one_disk: bool
+    snapshot_failures: int  # in a row; 0: the last snapshot has succeeded
+    snapshot_error: int  # of the last of them: an errno, or 0
+    snapshot_signal: int  # that has killed its process, or 0
+    snapshot_index: int  # the last entry of the latest snapshot
 
 
 @dataclasses.dataclass
