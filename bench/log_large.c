@@ -24,12 +24,14 @@
 #define PAGE_BYTES 4096
 #define LATE_US (10 * ZN_MS)
 #define SYNCS_MAX 1024
+#define SNAPSHOT_ENTRIES 65536 /* far more often than the log would, to see the pauses */
 
 static const struct zmqnet_raft_call call = {.timeout_ms = 10000};
 static zmqnet_raft *raft;
 static uint8_t *state;
 static size_t state_bytes;
-static struct { /* of a second; used by callbacks only */
+static uint64_t snapshot_phase; /* by the first letter of the name */
+static struct {                 /* of a second; used by callbacks only */
     uint64_t begin_us, last_us, pause_us;
     unsigned writes, late;
 } seen;
@@ -43,6 +45,8 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
     (void)reply, (void)reply_bytes, (void)arg;
     size_t page = entry->index * 2654435761u % (state_bytes / PAGE_BYTES);
     memcpy(state + page * PAGE_BYTES, &entry->index, sizeof entry->index);
+    if ((entry->index + snapshot_phase) % SNAPSHOT_ENTRIES == 0)
+        zmqnet_raft_snapshot(raft);
     return 0;
 }
 
@@ -140,6 +144,7 @@ int main(int argc, char **argv)
         return 2;
     unsigned rate = log_number(argv[5]);
     state_bytes = (size_t)log_number(argv[4]) << 20;
+    snapshot_phase = (uint64_t)argv[2][0] * SNAPSHOT_ENTRIES / 3;
     state = malloc(state_bytes);
     if (!state)
         log_fail(argv[2], "out of memory");

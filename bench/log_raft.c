@@ -10,7 +10,7 @@
 
 #include "log.h"
 
-#define SNAPSHOT_ENTRIES 65536 /* so that no snapshot disturbs the load, as in zmqnet */
+#define SNAPSHOT_ENTRIES 65536 /* so that no snapshot disturbs the load */
 
 static struct uv_loop_s loop;
 static struct raft_uv_transport transport;

@@ -48,6 +48,7 @@ HASHES = 1000  # bench/log.h
 COUNTERS = 6  # of the key-value store, for the pauses
 WRITES = 5000  # a second, with a large state
 LARGE_SECONDS = 120  # at most until all replicas have saved a large state
+GROWTH_SECONDS = 1800  # at most for four snapshots
 WAYS = {"kill -9": Mesh.kill, "SIGTERM": Mesh.end}
 CHANGES = {"growing from 3 replicas to 5 and back": grow_and_shrink, "replacing each of three machines": replace_each_machine,
            "two members and a witness, `kill -9` of one member at a time": kill_either_machine}
@@ -205,6 +206,15 @@ def large(mib, directory):
         wait_until(lambda: len(seconds()) > known, START_SECONDS, "the last second")
         return {"pause_ms": _longest(saving), "sync_ms": _longest(saving, "sync_us"), "late": _sum(saving, "late") / _sum(saving, "writes"),
                 "back_seconds": took, "back_pause_ms": _longest(seconds()[len(saving):])}
+
+
+def growth(mib, seconds, directory):
+    """Commits a second, and the bytes that a replica writes for each, with a state of this size."""
+    with _scratch(directory) as (procs, scratch):
+        path = _peers(scratch)
+        procs += [Proc([_program("log_growth"), path, name, scratch / name, mib, round(1000 * seconds)], extra_env=_library())
+                  for name in NAMES]
+        return _result(procs, GROWTH_SECONDS)
 
 
 def members(change, mib):

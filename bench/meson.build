@@ -34,6 +34,10 @@ executable('log_large', 'log_large.c',
   include_directories: inc,
   link_with: [zmqnet_so, layers['os']])
 
+executable('log_growth', 'log_growth.c',
+  include_directories: inc,
+  link_with: [zmqnet_so, layers['os']])
+
 executable('log_nats', 'log_nats.c', 'raw.c', 'tcp.c',
   include_directories: inc,
   link_with: layers['os'])

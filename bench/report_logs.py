@@ -131,6 +131,23 @@ def failover(results):
                    for way, goal in goals.items()])
 
 
+def growth(results):
+    runs = {r["mib"]: r for r in results.of("growth")}
+    if len(runs) < 2:
+        return Report("Fewer than two sizes could be measured.\n")
+    across = plot.Axis("state, MiB", {mib: number(mib) for mib in runs}, True)
+    charts = [(title, across, plot.linear_axis(unit, max(1, *(r[key] / scale for r in runs.values()))),
+               {CLIENT: [_point(mib, [r[key] / scale]) for mib, r in runs.items()]})
+              for title, unit, key, scale in (("Commits", "thousands a second", "rate", 1000),
+                                              ("Written to disk", "bytes a commit, at one replica", "disk_bytes", 1))]
+    rows = [[number(mib), number(r["rate"]), number(r["disk_bytes"])] for mib, r in runs.items()]
+    small, large = (runs.get(mib, {}).get("disk_bytes") for mib in (1, 100))
+    return Report("![Commits and disk bytes against the size of the state](bench-growth.svg)\n\n"
+                  + table(["state, MiB", "commits a second", "disk bytes a commit"], rows),
+                  [("disk bytes a commit with 100 MiB of state", "under", 2, large / small if small and large else None, "x those with 1 MiB")],
+                  {"bench-growth.svg": plot.curves(charts)})
+
+
 def _beside(results, apply):
     """The median time of a broadcast beside an entry that is always open, as a multiple of that without one."""
     return median(ratios(*(_rounds(results, "beside", "broadcast_us", apply=apply, open=open_) for open_ in (1, 0))))
