@@ -325,7 +325,9 @@
 #define ZN_CHECKPOINT_US (5 * ZN_SECOND)
 /* Between the steps of a node's scrubbers. */
 #define ZN_SCRUB_STEP_US (200 * ZN_MS)
-/* Between two passes over a data directory. */
+/* Between the beginnings of two passes over a data directory, unless there is cause for one. */
+#define ZN_SCRUB_PERIOD_US (24 * 3600 * ZN_SECOND)
+/* Before the first pass, and at least between two; also between two light scrubs. */
 #define ZN_SCRUB_PAUSE_US (10 * ZN_SECOND)
 /* Failed reads, a second apart, after which a file counts as permanently unreadable. */
 #define ZN_UNREADABLE_TRIES 5

@@ -58,6 +58,8 @@ bool zn_bad_files_read_failed(struct zmqnet_raft *group, const struct zn_fault *
     assert(is_ours && file.kind <= ZN_DATAFILE_SEGMENT);
     if (is_known(group, &file))
         return true;
+    /* Faults seldom come alone, and a file that could not be read has not been verified. */
+    zn_scrub_request(&group->repair.schedule);
     if (fault->error != 0 && !stays_unreadable(group, &file, fault))
         return false;
     bad->failures[file.kind] = (struct zn_read_failures){0};

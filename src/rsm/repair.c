@@ -32,14 +32,15 @@ static void scrubbed(struct zn_job *job)
     struct zn_repair *repair = &group->repair;
     repair->is_busy = false;
     /* The groups of a node share a disk, and so the rate. */
-    repair->next_scrub_us = group->now_us + ZN_SCRUB_STEP_US * (unsigned)group->groups->n;
+    repair->schedule.next_step_us = group->now_us + ZN_SCRUB_STEP_US * (unsigned)group->groups->n;
     if (job->rc == 0 || zn_group_is_stopped(group))
         return;
+    ZN_SOMETIMES(job->fault.error == 0, "a pass of the scrubber finds a corrupt file");
     bool is_given_up = zn_bad_files_read_failed(group, &job->fault);
     if (is_given_up || !job->fault.is_unreadable)
         zn_scrub_skip(&repair->scrub);
     else
-        repair->next_scrub_us = group->now_us + ZN_RAFT_RETRY_US;
+        repair->schedule.next_step_us = group->now_us + ZN_RAFT_RETRY_US;
 }
 
 static void scrubbed_without_log(struct zn_job *job)
@@ -55,12 +56,49 @@ static void scrubbed_without_log(struct zn_job *job)
                                    "start the replica again, with the option `restore` if it "
                                    "keeps the log");
         repair->has_bad_backup |= is_bad;
+        if (!is_bad)
+            zn_scrub_request(&repair->schedule);
         zn_scrub_skip(&repair->scrub);
         job->rc = 0;
     }
     scrubbed(job);
     if (job->rc == 0 && repair->scrub.kind == ZN_DATAFILE_MANIFEST) /* the pass is over */
-        repair->next_scrub_us = group->now_us + ZN_SCRUB_PAUSE_US;
+        repair->schedule.next_step_us = group->now_us + ZN_SCRUB_PAUSE_US;
+}
+
+static void start_scrub_step(struct zmqnet_raft *group)
+{
+    struct zn_repair *repair = &group->repair;
+    if (!group->raft) {
+        repair->is_busy = true;
+        zn_worker_submit(&group->file_worker, &repair->job, scrub_without_log,
+                         scrubbed_without_log);
+    } else if (zn_scrub_plan(&repair->scrub, &group->wal, group->snapshots.latest_index)) {
+        repair->is_busy = true;
+        zn_worker_submit(&group->file_worker, &repair->job, scrub, scrubbed);
+    } else {
+        repair->schedule.next_step_us = group->now_us + ZN_SCRUB_PAUSE_US;
+    }
+}
+
+static void scrub_lightly(struct zn_job *job)
+{
+    struct zmqnet_raft *group = job->arg;
+    assert(zn_group_is_in_file_worker(group));
+    job->rc = zn_light_scrub_run(&group->repair.light_scrub, &group->dir, &job->fault);
+}
+
+static void scrubbed_lightly(struct zn_job *job)
+{
+    struct zmqnet_raft *group = job->arg;
+    struct zn_repair *repair = &group->repair;
+    repair->is_busy = false;
+    repair->next_light_scrub_us = group->now_us + ZN_SCRUB_PAUSE_US;
+    if (repair->light_scrub.is_lock_touched)
+        zn_scrub_request(&repair->schedule);
+    ZN_SOMETIMES(job->rc != 0, "a light scrub finds a bad file");
+    if (job->rc != 0 && !zn_group_is_stopped(group))
+        zn_bad_files_read_failed(group, &job->fault);
 }
 
 static void write_checkpoint(struct zn_job *job)
@@ -92,8 +130,9 @@ static void start_job(struct zmqnet_raft *group)
 {
     struct zn_repair *repair = &group->repair;
     assert(!repair->is_busy);
-    if (repair->next_scrub_us == 0) { /* recovery has just read everything */
-        repair->next_scrub_us = group->now_us + ZN_SCRUB_PAUSE_US;
+    if (repair->next_light_scrub_us == 0) { /* recovery has just read everything */
+        repair->next_light_scrub_us = group->now_us + ZN_SCRUB_PAUSE_US;
+        repair->schedule.next_step_us = group->now_us + ZN_SCRUB_PAUSE_US;
         repair->next_checkpoint_us = group->now_us + ZN_CHECKPOINT_US;
     }
     bool is_urgent = group->bad_files.manifest && !repair->has_checkpoint_failed;
@@ -103,16 +142,15 @@ static void start_job(struct zmqnet_raft *group)
         repair->rewrites_manifest = group->bad_files.manifest;
         repair->is_busy = true;
         zn_worker_submit(&group->file_worker, &repair->job, write_checkpoint, checkpoint_written);
-    } else if (group->now_us >= repair->next_scrub_us && !group->raft) {
-        repair->is_busy = true;
-        zn_worker_submit(&group->file_worker, &repair->job, scrub_without_log,
-                         scrubbed_without_log);
-    } else if (group->now_us >= repair->next_scrub_us) {
-        repair->is_busy = zn_scrub_plan(&repair->scrub, &group->wal, group->snapshots.latest_index);
-        if (repair->is_busy)
-            zn_worker_submit(&group->file_worker, &repair->job, scrub, scrubbed);
+    } else if (group->now_us >= repair->next_light_scrub_us) {
+        if (group->raft)
+            zn_light_scrub_plan(&repair->light_scrub, &group->wal, group->snapshots.latest_index);
         else
-            repair->next_scrub_us = group->now_us + ZN_SCRUB_PAUSE_US;
+            zn_light_scrub_plan(&repair->light_scrub, &ZN_WAL_CLOSED, 0);
+        repair->is_busy = true;
+        zn_worker_submit(&group->file_worker, &repair->job, scrub_lightly, scrubbed_lightly);
+    } else if (zn_scrub_take_turn(&repair->schedule, &repair->scrub, group->now_us)) {
+        start_scrub_step(group);
     }
 }
 

@@ -20,14 +20,16 @@
 struct zmqnet_raft;
 
 struct zn_repair {
-    struct zn_job job; /* a step of the scrubber, or a checkpoint; owns the next two structs */
+    struct zn_job job; /* a step of the scrubber, or a checkpoint; owns the next three structs */
     struct zn_scrub scrub;
+    struct zn_light_scrub light_scrub;
     struct zn_checkpoint checkpoint; /* all zero: there is no WAL */
     bool rewrites_manifest;          /* even if the checkpoint has not moved */
     bool is_busy;                    /* the job runs */
     bool has_checkpoint_failed;      /* and that was reported */
     bool has_bad_backup;             /* likewise: the copy that a restore has made */
-    uint64_t next_scrub_us;          /* 0: before the first tick */
+    struct zn_scrub_schedule schedule;
+    uint64_t next_light_scrub_us; /* 0: before the first tick */
     uint64_t next_checkpoint_us;
     uint64_t next_wal_repair_us;
 };

@@ -914,6 +914,18 @@ static void corrupt_any_file(struct sim_host *host, bool is_one_bit)
     }
 }
 
+/* docs/guides/corruption.md: no run lasts until the next day's pass. */
+static void request_scrub(struct sim_host *host)
+{
+    for (unsigned log = 0; log < sim_world.plan->logs; log++) {
+        struct sim_inode *directory =
+            sim_disk_find(host->machine->disk, sim_path_of_data(log).text);
+        struct sim_inode *lock = directory ? sim_directory_find(directory, "lock") : NULL;
+        if (lock)
+            lock->touches_n++;
+    }
+}
+
 /* The replica has to repair itself, also if it crashes while it does. But corruption at the end of
  * the WAL looks like a torn write, which the others notice for certain "only if they are all
  * running": so they have no faults meanwhile. */
@@ -925,6 +937,7 @@ static void corrupt(struct sim_host *host, bool is_one_bit)
     if (while_it_runs) {
         host->may_give_up = true; /* if it was about to load that snapshot */
         corrupt_any_file(host, is_one_bit);
+        request_scrub(host);
         sim_sleep(sim_random_below(ROT_MS) * ZN_MS);
     }
     if (sim_one_in(2))

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 #include "storage/scrub.h"
 
+#include <errno.h>
+#include <inttypes.h>
+
 #include "storage/snapshots.h"
 
 void zn_scrub_skip(struct zn_scrub *scrub)
@@ -116,5 +119,85 @@ int zn_scrub_step(struct zn_scrub *scrub, struct zn_datadir *dir, struct zn_faul
         rc = scrub_segment(scrub, dir->fd, &is_done, fault);
     if (rc == 0 && is_done)
         zn_scrub_skip(scrub);
+    return rc;
+}
+
+/* ---- when ---- */
+
+bool zn_scrub_take_turn(struct zn_scrub_schedule *schedule, const struct zn_scrub *scrub,
+                        uint64_t now_us)
+{
+    bool begins_pass = scrub->kind == ZN_DATAFILE_MANIFEST;
+    if (now_us < schedule->next_step_us || (begins_pass && now_us < schedule->next_pass_us))
+        return false;
+    if (begins_pass)
+        schedule->next_pass_us = now_us + ZN_SCRUB_PERIOD_US;
+    return true;
+}
+
+/* ---- the light scrub ---- */
+
+void zn_light_scrub_plan(struct zn_light_scrub *light, const struct zn_wal *wal,
+                         uint64_t snapshot_index)
+{
+    *light =
+        (struct zn_light_scrub){.snapshot_index = snapshot_index, .lock_mtime = light->lock_mtime};
+    struct zn_segment oldest;
+    if (!zn_wal_segment_from(wal, wal->retired + 1, &oldest))
+        return;
+    light->closed_first = oldest.number;
+    light->closed_end = wal->current.segment.number;
+    if (wal->next.fd >= 0)
+        light->open[light->open_n++] = wal->next;
+    if (wal->current.fd < 0)
+        light->closed_end++;
+    else if (wal->current.segment.number > wal->retired)
+        light->open[light->open_n++] = wal->current;
+}
+
+/* `inode` 0: any. */
+static int check_attributes(const struct zn_datadir *dir, const char *name, uint64_t bytes_min,
+                            ino_t inode, struct zn_fault *fault)
+{
+    struct stat found;
+    if (zn_fs_lstat(dir->fd, name, &found) != 0)
+        return errno == ENOENT ? zn_fault_corrupt(fault, name, "the file is missing") : 0;
+    if (inode != 0 && found.st_ino != inode)
+        return zn_fault_corrupt(fault, name, "another file has taken its place");
+    uint64_t bytes = (uint64_t)found.st_size;
+    if (S_ISREG(found.st_mode) && bytes < bytes_min)
+        return zn_fault_corrupt(fault, name, "it is truncated to %" PRIu64 " bytes", bytes);
+    return 0;
+}
+
+static void check_lock(struct zn_light_scrub *light, const struct zn_datadir *dir)
+{
+    struct stat lock;
+    if (zn_fs_lstat(dir->fd, ZN_LOCK_NAME, &lock) != 0)
+        return;
+    light->is_lock_touched = lock.st_mtim.tv_sec != light->lock_mtime.tv_sec ||
+                             lock.st_mtim.tv_nsec != light->lock_mtime.tv_nsec;
+    light->lock_mtime = lock.st_mtim;
+}
+
+int zn_light_scrub_run(struct zn_light_scrub *light, const struct zn_datadir *dir,
+                       struct zn_fault *fault)
+{
+    check_lock(light, dir);
+    int rc = 0;
+    if (!dir->is_unsure)
+        rc = check_attributes(dir, ZN_MANIFEST_NAME, 2 * ZN_MANIFEST_COPY_BYTES, 0, fault);
+    /* The newest first, since its repair also replaces all before it. */
+    for (size_t i = 0; rc == 0 && i < light->open_n; i++) {
+        const struct zn_open_segment *open = &light->open[i];
+        rc = check_attributes(dir, zn_datafile_segment(open->segment.number).name,
+                              open->segment.capacity, open->inode, fault);
+    }
+    for (uint64_t end = light->closed_end; rc == 0 && end > light->closed_first; end--)
+        rc = check_attributes(dir, zn_datafile_segment(end - 1).name,
+                              ZN_SEGMENT_HEADER_BYTES + ZN_BLOCK_BYTES, 0, fault);
+    if (rc == 0 && light->snapshot_index != 0)
+        rc = check_attributes(dir, zn_datafile_snapshot(light->snapshot_index).name,
+                              ZN_SNAPSHOT_HEADER_BYTES, 0, fault);
     return rc;
 }

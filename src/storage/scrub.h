@@ -3,6 +3,10 @@
  * Scrubbing: a pass rereads the manifest, the snapshot and the WAL, bypassing the page cache, in
  * short steps. Without it, faults would pile up unseen until all replicas restart together.
  *
+ * Disks decay slowly, and I/O may be rationed, so there is one pass a day. But a file that somebody
+ * removes must not go on taking records for so long. A light scrub (the term is Ceph's) looks at
+ * attributes instead of contents, and so can run every few seconds.
+ *
  * The loop plans a step, and the thread that also deletes and recycles files runs it, in the order
  * of its jobs. So a step never meets a file that is going away, nor bytes that are being written.
  */
@@ -28,5 +32,40 @@ bool zn_scrub_plan(struct zn_scrub *scrub, const struct zn_wal *wal, uint64_t sn
 int zn_scrub_step(struct zn_scrub *scrub, struct zn_datadir *dir, struct zn_fault *fault);
 /* Leaves out the rest of the file. */
 void zn_scrub_skip(struct zn_scrub *scrub);
+
+/* ---- when ---- */
+
+struct zn_scrub_schedule {
+    uint64_t next_step_us;
+    uint64_t next_pass_us; /* no pass begins earlier */
+};
+
+/* Whether the caller has to take the next step now. */
+bool zn_scrub_take_turn(struct zn_scrub_schedule *schedule, const struct zn_scrub *scrub,
+                        uint64_t now_us);
+/* Asks for a whole pass, after the one that may be under way. */
+static inline void zn_scrub_request(struct zn_scrub_schedule *schedule)
+{
+    schedule->next_pass_us = 0;
+}
+
+/* ---- the light scrub ---- */
+
+/* All zero before the first one. */
+struct zn_light_scrub {
+    uint64_t snapshot_index;           /* 0: none */
+    uint64_t closed_first, closed_end; /* numbers of segments */
+    struct zn_open_segment open[2];    /* the newest first; the descriptors stay the loop's */
+    size_t open_n;
+    struct timespec lock_mtime;
+    bool is_lock_touched; /* since the last one: that is how an operator asks for a pass */
+};
+
+void zn_light_scrub_plan(struct zn_light_scrub *light, const struct zn_wal *wal,
+                         uint64_t snapshot_index);
+/* Finds a file that was removed or emptied, or replaced while it takes records. Returns 0 or
+ * ZMQNET_EPROTO: I/O errors are left to those who read and write. */
+int zn_light_scrub_run(struct zn_light_scrub *light, const struct zn_datadir *dir,
+                       struct zn_fault *fault);
 
 #endif

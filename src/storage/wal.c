@@ -413,8 +413,12 @@ int zn_wal_preallocate(struct zn_datadir *dir, struct zn_preallocation *plan,
 
     made->fd =
         zn_io_open_direct(dir->fd, file.name, O_WRONLY | O_DSYNC | O_NOFOLLOW, &made->is_direct);
-    if (made->fd < 0)
+    struct stat attributes;
+    if (made->fd < 0 || zn_fs_fstat(made->fd, &attributes) != 0) {
+        zn_fs_close(&made->fd);
         return zn_fault_io(fault, file.name, errno);
+    }
+    made->inode = attributes.st_ino;
     plan->free_bytes = zn_datadir_free_bytes(dir);
     return 0;
 }

@@ -23,6 +23,7 @@ struct zn_open_segment {
     struct zn_segment segment;
     int fd;         /* with O_DSYNC; -1: the segment takes no records */
     bool is_direct; /* and with O_DIRECT */
+    ino_t inode;    /* of `fd` */
 };
 
 struct zn_wal {

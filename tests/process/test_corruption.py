@@ -18,6 +18,12 @@ def says(log, name, pattern):
     wait_until(lambda: log.procs[name].err.matching(pattern), 60, f"{name} says: {pattern}")
 
 
+def request_scrub(log, *names):
+    """The pass that follows a start may be over."""
+    for name in names:
+        (log.dir / name / "lock").touch()
+
+
 def quarantined(folder):
     return sorted(path.name.split("-", 2)[2] for path in folder.glob("quarantine-*"))
 
@@ -133,6 +139,7 @@ def test_scrubbing_repairs_every_file_of_every_replica():
         (log.dir / "bravo" / "owner").unlink()
         (log.dir / "bravo" / "log-1").unlink()
         flip(log.dir / "charlie" / "log-1", FIRST_RECORD)
+        request_scrub(log, "alpha", "charlie")
         for name in log.names:
             says(log, name, "warn +log.folder .*log-1 is corrupt")
             says(log, name, "info +log.disk .*log-1 is repaired")
@@ -159,6 +166,7 @@ def test_a_former_member_gets_rid_of_a_corrupt_segment(found_by):
         if found_by == "scrubbing":
             log.begin("charlie")
         flip(log.dir / "charlie" / "log-1", FIRST_RECORD)
+        request_scrub(log, "charlie")
         if found_by == "start":
             log.begin("charlie")
         says(log, "charlie", "quarantined files are no longer needed" if found_by == "start" else "log-1 is repaired")
@@ -230,6 +238,7 @@ def test_a_replica_without_a_log_scrubs_too():
         snapshot, = (log.dir / "bravo").glob("snapshot-*")
         flip(snapshot, 100)
         flip(log.dir / "bravo" / "owner", 100)
+        request_scrub(log, "bravo")
         says(log, "bravo", f"{snapshot.name} is corrupt.*start the replica again")
         wait_until(lambda: verdicts(log, "bravo")["owner"] == "sound", 30, "the manifest is repaired")
         log.kill("bravo")

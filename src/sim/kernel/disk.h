@@ -44,6 +44,7 @@ struct sim_inode {
     bool is_unreadable; /* for good: EIO */
     uint64_t bytes, durable_bytes;
     uint64_t appended_us, appended_offset; /* of the last write with O_DSYNC; 0: none */
+    unsigned touches_n;                    /* by touch(1); stands in for its mtime */
     struct sim_sector *sectors;
     size_t sectors_n;
 

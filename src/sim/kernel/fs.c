@@ -403,6 +403,7 @@ static int describe(const struct sim_inode *inode, struct stat *attributes)
         .st_nlink = 1,
         .st_uid = USER,
         .st_size = (off_t)inode->bytes,
+        .st_mtim.tv_sec = (time_t)inode->touches_n,
         .st_blksize = SIM_BLOCK_BYTES,
         .st_blocks = (blkcnt_t)((inode->bytes + 511) / 512),
     };

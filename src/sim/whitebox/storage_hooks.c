@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * The three rules of order in docs/internals/storage.md, held against the simulated device at the
- * moment when storage relies on them. So a missing sync fails without a power loss.
+ * moment when storage relies on them. So a missing sync fails without a power loss. And the
+ * cost of scrubbing.
  */
 #include <assert.h>
 #include <string.h>
@@ -12,6 +13,7 @@
 #include "sim/kernel/memory.h"
 #include "sim/verdict.h"
 #include "sim/whitebox/wrap.h"
+#include "storage/scrub.h"
 #include "storage/wal.h"
 
 #define WHOLE UINT64_MAX
@@ -117,6 +119,23 @@ void __wrap_zn_wal_written(struct zn_wal *wal, const struct zn_record *record)
     written->record =
         (struct written_record){directory, written->manifest.loss, segment->number, segment->bytes};
     __real_zn_wal_written(wal, record);
+}
+
+/* No run lasts a day, and before the first step of the plan there is no cause for a second pass. */
+SIM_WRAP(zn_scrub_step);
+int __wrap_zn_scrub_step(struct zn_scrub *scrub, struct zn_datadir *dir, struct zn_fault *fault)
+{
+    static const struct sim_process *scrubbed_by[SIM_REPLICAS_MAX][SIM_LOGS_MAX];
+    const struct sim_plan *plan = sim_world.plan;
+    bool is_undisturbed = plan->steps_n == 0 || sim_now_us() < plan->steps[0].at_ms * ZN_MS;
+    if (is_undisturbed && scrub->kind == ZN_DATAFILE_MANIFEST) {
+        const struct sim_host *host = sim_this_host();
+        unsigned log = log_of(sim_fs_inode(dir->fd));
+        if (scrubbed_by[host->number][log] == sim_this_process())
+            SIM_FAIL(RESOURCES, host, "log %u: is scrubbed again without a cause", log);
+        scrubbed_by[host->number][log] = sim_this_process();
+    }
+    return __real_zn_scrub_step(scrub, dir, fault);
 }
 
 /* Only a quarantine may take records away. But a corrupt last one looks torn. */

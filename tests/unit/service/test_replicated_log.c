@@ -1890,6 +1890,9 @@ ON_DISK(a_running_replica_replaces_an_unreadable_file)
     start(ALPHA);
     append(ALPHA, "one ");
     make_unreadable(ALPHA);
+    char lock[128];
+    snprintf(lock, sizeof lock, "%s/alpha/lock", base_dir);
+    assert_int_equal(utimensat(AT_FDCWD, lock, NULL, 0), 0); /* if the first pass is over */
     AWAIT(strstr(members[ALPHA].why, "log-1 is repaired"));
     stop(ALPHA);
     lose_power(ALPHA);

@@ -584,6 +584,109 @@ CASE(a_pass_reads_all_that_is_durable_and_no_more)
     store_close(&s);
 }
 
+/* Runs the scrubber as a replica does, from one second to another. Returns the passes that end. */
+static int passes_between(struct zn_scrub_schedule *schedule, struct zn_scrub *scrub,
+                          uint64_t from_s, uint64_t to_s)
+{
+    int passes_n = 0;
+    for (uint64_t now_s = from_s; now_s < to_s; now_s++) {
+        if (!zn_scrub_take_turn(schedule, scrub, now_s * ZN_SECOND))
+            continue;
+        if (zn_scrub_plan(scrub, &s.wal, 0))
+            OK(zn_scrub_step(scrub, &s.dir, &s.fault));
+        else
+            passes_n++;
+    }
+    return passes_n;
+}
+
+CASE(there_is_a_pass_a_day_and_one_on_request)
+{
+    const uint64_t day_s = 24 * 3600;
+    struct zn_scrub_schedule schedule = {0};
+    struct zn_scrub scrub = {0};
+    write_and_close(1, 2);
+    store_open(&s);
+    assert_int_equal(passes_between(&schedule, &scrub, 0, 60), 1);
+    assert_int_equal(passes_between(&schedule, &scrub, 60, day_s), 0);
+    assert_int_equal(passes_between(&schedule, &scrub, day_s, 3 * day_s + 1), 2);
+    zn_scrub_request(&schedule); /* the pass that has just begun may be past the fault */
+    assert_int_equal(passes_between(&schedule, &scrub, 3 * day_s + 1, 4 * day_s), 2);
+    store_close(&s);
+}
+
+static int scrub_lightly(struct zn_light_scrub *light)
+{
+    zn_light_scrub_plan(light, &s.wal, s.dir.manifest.snapshot_index);
+    return zn_light_scrub_run(light, &s.dir, &s.fault);
+}
+
+static void assert_light_scrub_finds(const char *name, const char *sentence)
+{
+    assert_int_equal(scrub_lightly(&(struct zn_light_scrub){0}), ZMQNET_EPROTO);
+    assert_string_equal(s.fault.file, name);
+    assert_says(&s, sentence);
+}
+
+static void lose_and_put_back(const char *name, bool takes_records)
+{
+    struct zn_bytes contents = get_file(name);
+    OK(renameat(s.dir.fd, name, s.dir.fd, "aside"));
+    assert_light_scrub_finds(name, "missing");
+    put_file(name, contents.data, contents.n);
+    if (takes_records)
+        assert_light_scrub_finds(name, "another file");
+    else
+        OK(scrub_lightly(&(struct zn_light_scrub){0}));
+    OK(renameat(s.dir.fd, "aside", s.dir.fd, name));
+    cut(name, 0);
+    assert_light_scrub_finds(name, "truncated");
+    put_file(name, contents.data, contents.n);
+    zn_bytes_free(&contents);
+}
+
+CASE(a_light_scrub_finds_lost_files)
+{
+    write_and_close(1, 2);
+    write_and_close(3, 4);
+    store_open(&s);
+    lose_and_put_back("log-2", false);
+    OK(store_append(&s, 5, 200000));
+    take_snapshot(1);
+    lose_and_put_back("owner", false);
+    lose_and_put_back("log-1", false);
+    lose_and_put_back("log-2", false);
+    lose_and_put_back("log-3", true);
+    lose_and_put_back("log-4", true);
+    OK(unlink(path_of("log-1")));
+    OK(unlink(path_of("log-3")));
+    assert_light_scrub_finds("log-3", "missing");
+    zn_wal_retire(&s.wal, 3); /* what is known hides nothing else */
+    lose_and_put_back("snapshot-1", false);
+    store_close(&s);
+}
+
+CASE(a_light_scrub_reads_nothing_and_sees_each_request_once)
+{
+    struct zn_light_scrub light = {0};
+    store_open(&s);
+    OK(store_append(&s, 1, 0));
+    take_snapshot(1);
+    files_make_unreadable(path_of("owner"));
+    files_make_unreadable(path_of("snapshot-1"));
+    files_make_unreadable(path_of("log-1"));
+    int reads_n = files_unreadable_reads();
+    OK(scrub_lightly(&light));
+    OK(utimensat(s.dir.fd, "lock", (struct timespec[2]){{.tv_sec = 1}, {.tv_sec = 1}}, 0));
+    for (int i = 0; i < 2; i++) {
+        OK(scrub_lightly(&light));
+        assert_int_equal(light.is_lock_touched, i == 0);
+    }
+    assert_int_equal(files_unreadable_reads(), reads_n);
+    files_end();
+    store_close(&s);
+}
+
 static bool inspects_as_sound(void)
 {
     struct zn_inspection inspection = {0};
