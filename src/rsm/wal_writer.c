@@ -26,8 +26,10 @@ static void preallocate(struct zn_job *job)
 {
     struct zmqnet_raft *group = job->arg;
     assert(zn_group_is_in_file_worker(group));
-    job->rc = zn_wal_preallocate(&group->dir, &group->wal_writer.preallocation.plan, &job->fault);
-    zn_group_measure_disk(group);
+    struct zn_preallocation *plan = &group->wal_writer.preallocation.plan;
+    job->rc = zn_wal_preallocate(&group->dir, plan, &job->fault);
+    if (job->rc != 0 || plan->made.fd >= 0)
+        zn_group_measure_disk(group);
 }
 
 static void preallocated(struct zn_job *job)
@@ -40,7 +42,7 @@ static void preallocated(struct zn_job *job)
         return;
     }
     writer->preallocation.retry_us = 0;
-    zn_wal_add_segment(&group->wal, &writer->preallocation.plan);
+    zn_wal_preallocated(&group->wal, &writer->preallocation.plan);
 }
 
 static void preallocate_if_due(struct zmqnet_raft *group)
@@ -48,8 +50,10 @@ static void preallocate_if_due(struct zmqnet_raft *group)
     struct zn_wal_writer *writer = &group->wal_writer;
     if (writer->preallocation.is_running || group->now_us < writer->preallocation.retry_us)
         return;
-    if (!zn_wal_plan_segment(&group->wal, writer->record.bytes.n, &writer->preallocation.plan))
+    if (!zn_wal_plan_segment(&group->wal, writer->record.bytes.n, &writer->preallocation.plan)) {
+        writer->preallocation.retry_us = 0; /* a step that has failed is no longer needed */
         return;
+    }
     writer->preallocation.is_running = true;
     zn_worker_submit(&group->file_worker, &writer->preallocation.job, preallocate, preallocated);
 }

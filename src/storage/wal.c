@@ -9,12 +9,14 @@
 
 #include "base/simulation.h"
 #include "os/fork.h"
+#include "storage/header.h"
 
 /* After a start each segment is twice as long as the one before, up to a fraction of the disk. Only
  * a segment for one long record is longer. */
 #define CAPACITY_MIN (256u << 10)
 #define CAPACITY_MAX (16u << 20)
 #define SEGMENTS_PER_DISK 16
+#define STAGGER_UNIT_BYTES (256u << 10)
 /* One write of zeros. A short one holds up the records least. */
 #define ZEROS_BYTES_MIN (256u << 10)
 #define ZEROS_BYTES_MAX (4u << 20)
@@ -243,6 +245,8 @@ int zn_wal_finish(const struct zn_wal *wal, struct zn_datadir *dir, struct zn_fa
     int rc = zn_datadir_update(dir, next, fault);
     if (rc == 0 && wal->next.fd >= 0)
         zn_fs_unlink(dir->fd, zn_datafile_segment(wal->next.segment.number).name);
+    if (rc == 0 && wal->zeroed_bytes > 0)
+        zn_fs_unlink(dir->fd, ZN_NEW_SEGMENT_NAME);
     return rc;
 }
 
@@ -302,6 +306,8 @@ void zn_wal_written(struct zn_wal *wal, const struct zn_record *record)
 
 static uint64_t capacity_max(const struct zn_wal *wal)
 {
+    if (wal->free_bytes / SEGMENTS_PER_DISK >= CAPACITY_MAX)
+        return CAPACITY_MAX; /* spares most records the sum below */
     uint64_t disk_bytes = wal->free_bytes + capacity_from(wal, 0);
     uint64_t max = CAPACITY_MAX;
     while (max > CAPACITY_MIN && max > disk_bytes / SEGMENTS_PER_DISK)
@@ -309,34 +315,70 @@ static uint64_t capacity_max(const struct zn_wal *wal)
     return max;
 }
 
+static uint64_t next_capacity(const struct zn_wal *wal, uint64_t record_bytes)
+{
+    uint64_t capacity = wal->current.fd < 0 ? CAPACITY_MIN : 2 * wal->current.segment.capacity;
+    uint64_t max = capacity_max(wal);
+    if (capacity > max)
+        capacity = max;
+    if (capacity < ZN_SEGMENT_HEADER_BYTES + record_bytes)
+        capacity = ZN_SEGMENT_HEADER_BYTES + record_bytes;
+    return capacity;
+}
+
+/* The offset in this segment at which the next one is due: between a half and three quarters. The
+ * WALs of a log grow alike, so each takes another one, or a majority would be busy at once. */
+static uint64_t due_offset(const struct zn_segment *segment)
+{
+    uint64_t random = zn_checksum(&segment->number, sizeof segment->number, segment->storage_id);
+    uint64_t stagger = random % (segment->capacity / 4);
+    return segment->capacity / 2 + stagger - stagger % STAGGER_UNIT_BYTES;
+}
+
+/* How much of a next segment with this capacity should exist once the record is written. */
+static uint64_t bytes_due(const struct zn_wal *wal, uint64_t record_bytes, uint64_t capacity)
+{
+    if (!accepts(wal, &wal->current, 2 * record_bytes))
+        return capacity;
+    uint64_t offset = wal->current.segment.bytes + record_bytes;
+    uint64_t due = capacity * offset / due_offset(&wal->current.segment);
+    return due < capacity ? due - due % ZEROS_BYTES_MIN : capacity;
+}
+
 bool zn_wal_plan_segment(struct zn_wal *wal, size_t record_bytes, struct zn_preallocation *plan)
 {
-    const struct zn_segment *current = &wal->current.segment;
     uint64_t bytes = zn_whole_blocks(record_bytes);
-    bool stays_half_empty = accepts(wal, &wal->current, bytes + current->capacity / 2);
-    /* Long records may saturate the disk. To be done before this segment is full, the zeros then
-     * have to begin at once, and get half of the disk: in writes that are as long. */
-    bool is_long = bytes > ZEROS_BYTES_MIN;
-    if ((stays_half_empty && !is_long) || accepts(wal, &wal->next, bytes) || !reserve(wal))
+    if (accepts(wal, &wal->next, bytes))
         return false;
+    uint64_t capacity = next_capacity(wal, bytes);
+    /* One that is replaced stays in the manifest, and nobody scrubs it: that must not last. */
+    uint64_t to = wal->next.fd >= 0 ? capacity : bytes_due(wal, bytes, capacity);
+    bool recycles =
+        wal->zeroed_bytes == 0 && wal->recyclable_n > 0 && wal->closed[0].capacity == capacity;
+    if (recycles) /* there is nothing to pace, so it can be ready early */
+        to = to < capacity / 2 ? 0 : capacity;
+    if ((to < capacity && to <= wal->zeroed_bytes) || !reserve(wal))
+        return false;
+    if (bytes < 8 * ZN_BLOCK_BYTES && ZN_BUGGIFY(SHORT_SEGMENT)) {
+        to = capacity = 8 * ZN_BLOCK_BYTES;
+        recycles = false;
+    }
 
-    uint64_t capacity = wal->current.fd < 0 ? CAPACITY_MIN : 2 * current->capacity;
-    if (capacity > capacity_max(wal))
-        capacity = capacity_max(wal);
-    if (ZN_BUGGIFY(SHORT_SEGMENT))
-        capacity = 8 * ZN_BLOCK_BYTES;
-    if (capacity < ZN_SEGMENT_HEADER_BYTES + bytes)
-        capacity = ZN_SEGMENT_HEADER_BYTES + bytes;
+    uint64_t number = wal->current.segment.number + 1;
     *plan = (struct zn_preallocation){
-        .made = {zn_segment_empty(wal->storage_id, current->number + 1, capacity), .fd = -1},
+        .made = {zn_segment_empty(wal->storage_id, number, capacity), .fd = -1},
+        .from = wal->zeroed_bytes <= to ? wal->zeroed_bytes : 0,
+        .to = to,
         .checkpoint = zn_wal_checkpoint(wal),
         .zeros_bytes = ZEROS_BYTES_MIN,
     };
-    if (is_long)
-        plan->zeros_bytes = bytes < ZEROS_BYTES_MAX ? (size_t)bytes : ZEROS_BYTES_MAX;
+    /* Long records may saturate the disk. To keep ahead, the zeros then need the longer writes. */
+    while (plan->zeros_bytes < 2 * bytes && plan->zeros_bytes < ZEROS_BYTES_MAX)
+        plan->zeros_bytes *= 2;
+    wal->zeroed_bytes = 0; /* unless the step succeeds */
     ZN_SOMETIMES(wal->next.fd >= 0, "a record is too long for the next segment");
     zn_fs_close(&wal->next.fd); /* too short for this record, and replaced under the same name */
-    if (wal->recyclable_n > 0 && wal->closed[0].capacity == capacity) {
+    if (recycles) {
         ZN_SOMETIMES(true, "a segment is recycled");
         plan->recycled = wal->closed[0].number;
         drop_oldest(wal, 1);
@@ -344,53 +386,70 @@ bool zn_wal_plan_segment(struct zn_wal *wal, size_t record_bytes, struct zn_prea
     return true;
 }
 
+static bool is_last_step(const struct zn_preallocation *plan)
+{
+    return plan->to == plan->made.segment.capacity;
+}
+
+/* A second link is somebody's copy of the directory. */
+static bool is_reusable(const struct zn_datadir *dir, const char *name, uint64_t bytes)
+{
+    struct stat attributes;
+    return zn_fs_lstat(dir->fd, name, &attributes) == 0 && attributes.st_nlink == 1 &&
+           (uint64_t)attributes.st_size == bytes;
+}
+
 /* Turns an obsolete segment into the unfinished one. If not, the next compaction deletes it. */
 static bool recycle(const struct zn_datadir *dir, const struct zn_preallocation *plan)
 {
     const struct zn_datafile old = zn_datafile_segment(plan->recycled);
-    struct stat attributes;
     if (plan->recycled == 0 || plan->recycled >= dir->manifest.checkpoint.first)
         return false;
-    /* A second link is somebody's copy of the directory. */
-    return zn_fs_lstat(dir->fd, old.name, &attributes) == 0 && attributes.st_nlink == 1 &&
-           (uint64_t)attributes.st_size == plan->made.segment.capacity &&
+    return is_reusable(dir, old.name, plan->made.segment.capacity) &&
            zn_fs_rename(dir->fd, old.name, ZN_NEW_SEGMENT_NAME) == 0;
 }
 
-/* Writes the header, and zeros up to `end`. Returns 0, or -1 with errno. */
-static int format_segment(int fd, const struct zn_preallocation *plan, uint64_t end)
+/* Writes zeros from this offset on, and in the last step the header. Returns 0, or -1 with errno. */
+static int format_segment(int fd, const struct zn_preallocation *plan, uint64_t from)
 {
     /* Not const, so that it takes no space in the library's file. */
     static _Alignas(ZN_BLOCK_BYTES) uint8_t zeros[ZEROS_BYTES_MAX];
     assert(0 < plan->zeros_bytes && plan->zeros_bytes <= sizeof zeros);
-    _Alignas(ZN_BLOCK_BYTES) uint8_t header[ZN_SEGMENT_HEADER_BYTES];
-    zn_segment_encode_header(&plan->made.segment, header);
-    if (zn_io_write(fd, header, sizeof header, 0) != 0)
-        return -1;
-    for (uint64_t at = sizeof header; at < end; at += plan->zeros_bytes) {
-        size_t n = end - at < plan->zeros_bytes ? (size_t)(end - at) : plan->zeros_bytes;
+    for (uint64_t at = from; at < plan->to; at += plan->zeros_bytes) {
+        size_t n = plan->to - at < plan->zeros_bytes ? (size_t)(plan->to - at) : plan->zeros_bytes;
         if (zn_io_write(fd, zeros, n, at) != 0)
             return -1;
     }
-    return zn_fs_fdatasync(fd);
+    if (!is_last_step(plan))
+        return 0;
+    _Alignas(ZN_BLOCK_BYTES) uint8_t header[ZN_SEGMENT_HEADER_BYTES];
+    zn_segment_encode_header(&plan->made.segment, header);
+    return zn_io_write(fd, header, sizeof header, 0);
 }
 
-/* Returns 0, or -1 with errno. */
-static int make_segment(const struct zn_datadir *dir, const struct zn_preallocation *plan)
+/* Days may pass between two steps, and nothing guards the unfinished file meanwhile. So it is begun
+ * again unless it has the expected length. Returns 0, or -1 with errno. */
+static int extend_unfinished(const struct zn_datadir *dir, const struct zn_preallocation *plan)
 {
-    uint64_t end = ZN_SEGMENT_HEADER_BYTES;
-    if (!recycle(dir, plan)) {
+    uint64_t from = plan->from;
+    if (recycle(dir, plan)) {
+        from = plan->to;
+    } else if (from == 0 || !is_reusable(dir, ZN_NEW_SEGMENT_NAME, from)) {
         int created = zn_io_create(dir->fd, ZN_NEW_SEGMENT_NAME);
         if (created < 0)
             return -1;
         zn_fs_close(&created);
-        end = plan->made.segment.capacity;
+        from = 0;
     }
+    ZN_SOMETIMES(from < plan->from, "an unfinished segment is begun again");
     bool is_direct;
     int fd = zn_io_open_direct(dir->fd, ZN_NEW_SEGMENT_NAME, O_WRONLY | O_NOFOLLOW, &is_direct);
     if (fd < 0)
         return -1;
-    int rc = format_segment(fd, plan, end);
+    int rc = format_segment(fd, plan, from);
+    /* The page cache would save up the zeros of all steps for the last one. */
+    if (rc == 0 && (is_last_step(plan) || !is_direct))
+        rc = zn_fs_fdatasync(fd);
     zn_fs_close(&fd);
     return rc;
 }
@@ -400,7 +459,11 @@ int zn_wal_preallocate(struct zn_datadir *dir, struct zn_preallocation *plan,
 {
     struct zn_open_segment *made = &plan->made;
     const struct zn_datafile file = zn_datafile_segment(made->segment.number);
-    if (make_segment(dir, plan) != 0 || zn_io_publish(dir->fd, ZN_NEW_SEGMENT_NAME, file.name) != 0)
+    if (extend_unfinished(dir, plan) != 0)
+        return zn_fault_io(fault, file.name, errno);
+    if (!is_last_step(plan))
+        return 0;
+    if (zn_io_publish(dir->fd, ZN_NEW_SEGMENT_NAME, file.name) != 0)
         return zn_fault_io(fault, file.name, errno);
 
     /* Before it takes a record: then its loss cannot go unnoticed. */
@@ -423,9 +486,14 @@ int zn_wal_preallocate(struct zn_datadir *dir, struct zn_preallocation *plan,
     return 0;
 }
 
-void zn_wal_add_segment(struct zn_wal *wal, const struct zn_preallocation *plan)
+void zn_wal_preallocated(struct zn_wal *wal, const struct zn_preallocation *plan)
 {
-    assert(wal->next.fd < 0 && plan->made.fd >= 0);
+    assert(wal->next.fd < 0);
+    if (!is_last_step(plan)) {
+        wal->zeroed_bytes = plan->to;
+        return;
+    }
+    assert(plan->made.fd >= 0);
     wal->next = plan->made;
     wal->free_bytes = plan->free_bytes;
 }

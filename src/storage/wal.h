@@ -11,6 +11,9 @@
  * file system's metadata, and a full disk shows before the space is needed. Each start begins
  * another segment, since a write of the last process may still be in flight to the one before.
  *
+ * Appends wait behind the zeros that fill a new segment. So these are paced: they are written in
+ * short steps, in proportion to the records that go into the segment before it.
+ *
  * A struct zn_wal belongs to the event loop. Functions that take no directory never block.
  */
 #ifndef ZN_STORAGE_WAL_H
@@ -33,6 +36,7 @@ struct zn_wal {
     size_t recyclable_n, covered_n;
     struct zn_open_segment current; /* capacity 0: the WAL is empty, and begins after its number */
     struct zn_open_segment next;    /* fd -1: there is none */
+    uint64_t zeroed_bytes;          /* of the unfinished file that will be `next` */
     uint64_t retired;               /* the segments up to this number: zn_wal_retire() */
     uint64_t free_bytes;            /* of the disk, at the last preallocation */
     uint64_t torn;                  /* recovery has left out a torn record of this segment; or 0 */
@@ -73,20 +77,22 @@ struct zn_checkpoint zn_wal_checkpoint(const struct zn_wal *wal);
 
 /* ---- preallocation ---- */
 
+/* A step towards the next segment. */
 struct zn_preallocation {
-    struct zn_open_segment made;
+    struct zn_open_segment made; /* by the last step; until then its fd is -1 */
+    uint64_t from, to;           /* offsets of the zeros; the last step reaches the capacity */
     uint64_t recycled; /* the number of an obsolete segment that can take its place; or 0 */
     struct zn_checkpoint checkpoint;
     size_t zeros_bytes;  /* in one write */
     uint64_t free_bytes; /* afterwards */
 };
 
-/* Whether another segment is due, now that a record of this length waits or was placed. If so, the
+/* Whether another step is due, now that a record of this length waits or was placed. If so, the
  * other two functions follow before this one is called again; the third only after a success. */
 bool zn_wal_plan_segment(struct zn_wal *wal, size_t record_bytes, struct zn_preallocation *plan);
 int zn_wal_preallocate(struct zn_datadir *dir, struct zn_preallocation *plan,
                        struct zn_fault *fault);
-void zn_wal_add_segment(struct zn_wal *wal, const struct zn_preallocation *plan);
+void zn_wal_preallocated(struct zn_wal *wal, const struct zn_preallocation *plan);
 
 /* ---- compaction ---- */
 

@@ -1340,7 +1340,7 @@ static void save_and_end(const char *path)
     assert_int_equal(zn_record_encode(&record, &last), 0);
     assert_true(zn_wal_plan_segment(&wal, record.bytes.n, &plan));
     assert_int_equal(zn_wal_preallocate(&dir, &plan, &fault), 0);
-    zn_wal_add_segment(&wal, &plan);
+    zn_wal_preallocated(&wal, &plan);
     assert_true(zn_wal_place(&wal, &record, &w));
     assert_int_equal(pwrite(w.fd, w.data, w.bytes, (off_t)w.offset), w.bytes);
     zn_bytes_free(&record.bytes);

@@ -192,7 +192,7 @@ int store_preallocate(struct store *store, struct zn_preallocation *plan)
 {
     int rc = zn_wal_preallocate(&store->dir, plan, &store->fault);
     if (rc == 0)
-        zn_wal_add_segment(&store->wal, plan);
+        zn_wal_preallocated(&store->wal, plan);
     return rc;
 }
 

@@ -76,22 +76,93 @@ static void preallocate(void)
     OK(store_preallocate(&s, &plan));
 }
 
-/* ---- the directory ---- */
+/* ---- preallocation ---- */
 
-/* Otherwise a saturated disk stands still, after each segment, for as long as the next one takes. */
-CASE(preallocation_keeps_up_with_long_records)
+#define SEGMENT_BYTES (16u << 20)
+
+/* Fills a segment with such records, without a disk. Returns the longest step of zeros, and sets
+ * *ready to the offset at which the next segment was complete. */
+static uint64_t longest_step(uint64_t storage_id, size_t record_bytes, uint64_t *ready)
 {
-    struct zn_preallocation plan;
-    write_and_close(1, 1);
-    store_open(&s);
-    for (uint64_t index = 2; s.wal.current.segment.capacity < (4u << 20); index++)
-        OK(store_append(&s, index, 200u << 10));
-    assert_false(zn_wal_plan_segment(&s.wal, 1, &plan));
-    assert_true(zn_wal_plan_segment(&s.wal, 1u << 20, &plan));
-    assert_int_equal(plan.zeros_bytes, 1u << 20);
-    OK(store_preallocate(&s, &plan));
-    store_close(&s);
+    struct zn_wal wal = ZN_WAL_CLOSED;
+    struct zn_segment *current = &wal.current.segment;
+    uint64_t longest = 0, zeroed = 0;
+    wal.free_bytes = UINT64_C(1) << 40;
+    wal.current.fd = dup(STDERR_FILENO);
+    *current = zn_segment_empty(storage_id, 1, SEGMENT_BYTES);
+    for (; zeroed < SEGMENT_BYTES; current->bytes += record_bytes) {
+        struct zn_preallocation plan;
+        *ready = current->bytes;
+        if (!zn_wal_plan_segment(&wal, record_bytes, &plan))
+            continue;
+        assert_int_equal(plan.from, zeroed);
+        /* Otherwise a saturated disk stands still after each segment, until the next is ready. */
+        assert_true(plan.zeros_bytes >= 2 * record_bytes);
+        zeroed = plan.to;
+        if (longest < plan.to - plan.from)
+            longest = plan.to - plan.from;
+        if (zeroed < SEGMENT_BYTES)
+            zn_wal_preallocated(&wal, &plan);
+    }
+    zn_wal_close(&wal);
+    return longest;
 }
+
+TEST(zeros_keep_pace_with_records)
+{
+    for (size_t record_bytes = RECORD; record_bytes <= 2u << 20; record_bytes *= 2) {
+        uint64_t ready = 0;
+        assert_true(longest_step(1, record_bytes, &ready) <= 2 * record_bytes + (256u << 10));
+        assert_true(ready <= SEGMENT_BYTES / 4 * 3);
+    }
+}
+
+TEST(replicas_finish_their_segments_at_different_times)
+{
+    uint64_t ready[32] = {0};
+    int equal_n = 0;
+    for (uint64_t id = 0; id < 32; id++) {
+        longest_step(id, RECORD, &ready[id]);
+        equal_n += id > 0 && ready[id] == ready[id - 1];
+    }
+    assert_true(equal_n < 8);
+}
+
+/* Returns the last entry. */
+static uint64_t append_until_unfinished(void)
+{
+    store_open(&s);
+    uint64_t last = s.last;
+    while (size_of(ZN_NEW_SEGMENT_NAME) < 0 && s.wal.current.segment.capacity < SEGMENT_BYTES)
+        OK(store_append(&s, ++last, 20000));
+    assert_true(size_of(ZN_NEW_SEGMENT_NAME) > 0);
+    return last;
+}
+
+CASE(damage_to_an_unfinished_segment_does_no_harm)
+{
+    for (int damage = 0; damage < 4; damage++) {
+        uint64_t last = append_until_unfinished();
+        switch (damage) {
+        case 0: flip(ZN_NEW_SEGMENT_NAME, 30); break;
+        case 1: cut(ZN_NEW_SEGMENT_NAME, 100); break;
+        case 2: cut(ZN_NEW_SEGMENT_NAME, SEGMENT_BYTES); break;
+        default: OK(unlink(path_of(ZN_NEW_SEGMENT_NAME)));
+        }
+        OK(store_append(&s, ++last, 300000)); /* needs that segment */
+        store_close(&s);
+        assert_last_entry(last);
+    }
+}
+
+CASE(a_clean_stop_leaves_no_unfinished_segment)
+{
+    append_until_unfinished();
+    store_close(&s);
+    assert_int_equal(size_of(ZN_NEW_SEGMENT_NAME), -1);
+}
+
+/* ---- the directory ---- */
 
 CASE(records_come_back)
 {
