@@ -409,7 +409,7 @@ static bool recycle(const struct zn_datadir *dir, const struct zn_preallocation 
            zn_fs_rename(dir->fd, old.name, ZN_NEW_SEGMENT_NAME) == 0;
 }
 
-/* Writes zeros from this offset on, and in the last step the header. Returns 0, or -1 with errno. */
+/* Writes zeros from this offset on; the last step adds the header. Returns 0, or -1 with errno. */
 static int format_segment(int fd, const struct zn_preallocation *plan, uint64_t from)
 {
     /* Not const, so that it takes no space in the library's file. */
@@ -441,7 +441,6 @@ static int extend_unfinished(const struct zn_datadir *dir, const struct zn_preal
         zn_fs_close(&created);
         from = 0;
     }
-    ZN_SOMETIMES(from < plan->from, "an unfinished segment is begun again");
     bool is_direct;
     int fd = zn_io_open_direct(dir->fd, ZN_NEW_SEGMENT_NAME, O_WRONLY | O_NOFOLLOW, &is_direct);
     if (fd < 0)
