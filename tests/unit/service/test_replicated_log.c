@@ -1340,7 +1340,7 @@ static void save_and_end(const char *path)
     assert_int_equal(zn_record_encode(&record, &last), 0);
     assert_true(zn_wal_plan_segment(&wal, record.bytes.n, &plan));
     assert_int_equal(zn_wal_preallocate(&dir, &plan, &fault), 0);
-    zn_wal_add_segment(&wal, &plan);
+    zn_wal_preallocated(&wal, &plan);
     assert_true(zn_wal_place(&wal, &record, &w));
     assert_int_equal(pwrite(w.fd, w.data, w.bytes, (off_t)w.offset), w.bytes);
     zn_bytes_free(&record.bytes);
@@ -1889,6 +1889,9 @@ ON_DISK(a_running_replica_replaces_an_unreadable_file)
     start(ALPHA);
     append(ALPHA, "one ");
     make_unreadable(ALPHA);
+    char lock[128];
+    snprintf(lock, sizeof lock, "%s/alpha/lock", base_dir);
+    assert_int_equal(utimensat(AT_FDCWD, lock, NULL, 0), 0); /* if the first pass is over */
     AWAIT(strstr(members[ALPHA].why, "log-1 is repaired"));
     stop(ALPHA);
     lose_power(ALPHA);

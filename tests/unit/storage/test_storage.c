@@ -76,22 +76,93 @@ static void preallocate(void)
     OK(store_preallocate(&s, &plan));
 }
 
-/* ---- the directory ---- */
+/* ---- preallocation ---- */
 
-/* Otherwise a saturated disk stands still, after each segment, for as long as the next one takes. */
-CASE(preallocation_keeps_up_with_long_records)
+#define SEGMENT_BYTES (16u << 20)
+
+/* Fills a segment with such records, without a disk. Returns the longest step of zeros, and sets
+ * *ready to the offset at which the next segment was complete. */
+static uint64_t longest_step(uint64_t storage_id, size_t record_bytes, uint64_t *ready)
 {
-    struct zn_preallocation plan;
-    write_and_close(1, 1);
-    store_open(&s);
-    for (uint64_t index = 2; s.wal.current.segment.capacity < (4u << 20); index++)
-        OK(store_append(&s, index, 200u << 10));
-    assert_false(zn_wal_plan_segment(&s.wal, 1, &plan));
-    assert_true(zn_wal_plan_segment(&s.wal, 1u << 20, &plan));
-    assert_int_equal(plan.zeros_bytes, 1u << 20);
-    OK(store_preallocate(&s, &plan));
-    store_close(&s);
+    struct zn_wal wal = ZN_WAL_CLOSED;
+    struct zn_segment *current = &wal.current.segment;
+    uint64_t longest = 0, zeroed = 0;
+    wal.free_bytes = UINT64_C(1) << 40;
+    wal.current.fd = dup(STDERR_FILENO);
+    *current = zn_segment_empty(storage_id, 1, SEGMENT_BYTES);
+    for (; zeroed < SEGMENT_BYTES; current->bytes += record_bytes) {
+        struct zn_preallocation plan;
+        *ready = current->bytes;
+        if (!zn_wal_plan_segment(&wal, record_bytes, &plan))
+            continue;
+        assert_int_equal(plan.from, zeroed);
+        /* Otherwise a saturated disk stands still after each segment, until the next is ready. */
+        assert_true(plan.zeros_bytes >= 2 * record_bytes);
+        zeroed = plan.to;
+        if (longest < plan.to - plan.from)
+            longest = plan.to - plan.from;
+        if (zeroed < SEGMENT_BYTES)
+            zn_wal_preallocated(&wal, &plan);
+    }
+    zn_wal_close(&wal);
+    return longest;
 }
+
+TEST(zeros_keep_pace_with_records)
+{
+    for (size_t record_bytes = RECORD; record_bytes <= 2u << 20; record_bytes *= 2) {
+        uint64_t ready = 0;
+        assert_true(longest_step(1, record_bytes, &ready) <= 2 * record_bytes + (256u << 10));
+        assert_true(ready <= SEGMENT_BYTES / 4 * 3);
+    }
+}
+
+TEST(replicas_finish_their_segments_at_different_times)
+{
+    uint64_t ready[32] = {0};
+    int equal_n = 0;
+    for (uint64_t id = 0; id < 32; id++) {
+        longest_step(id, RECORD, &ready[id]);
+        equal_n += id > 0 && ready[id] == ready[id - 1];
+    }
+    assert_true(equal_n < 8);
+}
+
+/* Returns the last entry. */
+static uint64_t append_until_unfinished(void)
+{
+    store_open(&s);
+    uint64_t last = s.last;
+    while (size_of(ZN_NEW_SEGMENT_NAME) < 0 && s.wal.current.segment.capacity < SEGMENT_BYTES)
+        OK(store_append(&s, ++last, 20000));
+    assert_true(size_of(ZN_NEW_SEGMENT_NAME) > 0);
+    return last;
+}
+
+CASE(damage_to_an_unfinished_segment_does_no_harm)
+{
+    for (int damage = 0; damage < 4; damage++) {
+        uint64_t last = append_until_unfinished();
+        switch (damage) {
+        case 0: flip(ZN_NEW_SEGMENT_NAME, 30); break;
+        case 1: cut(ZN_NEW_SEGMENT_NAME, 100); break;
+        case 2: cut(ZN_NEW_SEGMENT_NAME, SEGMENT_BYTES); break;
+        default: OK(unlink(path_of(ZN_NEW_SEGMENT_NAME)));
+        }
+        OK(store_append(&s, ++last, 300000)); /* needs that segment */
+        store_close(&s);
+        assert_last_entry(last);
+    }
+}
+
+CASE(a_clean_stop_leaves_no_unfinished_segment)
+{
+    append_until_unfinished();
+    store_close(&s);
+    assert_int_equal(size_of(ZN_NEW_SEGMENT_NAME), -1);
+}
+
+/* ---- the directory ---- */
 
 CASE(records_come_back)
 {
@@ -617,6 +688,109 @@ CASE(a_pass_reads_all_that_is_durable_and_no_more)
         assert_string_equal(s.fault.file, places[i].name);
         flip(places[i].name, places[i].offset);
     }
+    store_close(&s);
+}
+
+/* Runs the scrubber as a replica does, from one second to another. Returns the passes that end. */
+static int passes_between(struct zn_scrub_schedule *schedule, struct zn_scrub *scrub,
+                          uint64_t from_s, uint64_t to_s)
+{
+    int passes_n = 0;
+    for (uint64_t now_s = from_s; now_s < to_s; now_s++) {
+        if (!zn_scrub_take_turn(schedule, scrub, now_s * ZN_SECOND))
+            continue;
+        if (zn_scrub_plan(scrub, &s.wal, 0))
+            OK(zn_scrub_step(scrub, &s.dir, &s.fault));
+        else
+            passes_n++;
+    }
+    return passes_n;
+}
+
+CASE(there_is_a_pass_a_day_and_one_on_request)
+{
+    const uint64_t day_s = 24 * 3600;
+    struct zn_scrub_schedule schedule = {0};
+    struct zn_scrub scrub = {0};
+    write_and_close(1, 2);
+    store_open(&s);
+    assert_int_equal(passes_between(&schedule, &scrub, 0, 60), 1);
+    assert_int_equal(passes_between(&schedule, &scrub, 60, day_s), 0);
+    assert_int_equal(passes_between(&schedule, &scrub, day_s, 3 * day_s + 1), 2);
+    zn_scrub_request(&schedule); /* the pass that has just begun may be past the fault */
+    assert_int_equal(passes_between(&schedule, &scrub, 3 * day_s + 1, 4 * day_s), 2);
+    store_close(&s);
+}
+
+static int scrub_lightly(struct zn_light_scrub *light)
+{
+    zn_light_scrub_plan(light, &s.wal, s.dir.manifest.snapshot_index);
+    return zn_light_scrub_run(light, &s.dir, &s.fault);
+}
+
+static void assert_light_scrub_finds(const char *name, const char *sentence)
+{
+    assert_int_equal(scrub_lightly(&(struct zn_light_scrub){0}), ZMQNET_EPROTO);
+    assert_string_equal(s.fault.file, name);
+    assert_says(&s, sentence);
+}
+
+static void lose_and_put_back(const char *name, bool takes_records)
+{
+    struct zn_bytes contents = get_file(name);
+    OK(renameat(s.dir.fd, name, s.dir.fd, "aside"));
+    assert_light_scrub_finds(name, "missing");
+    put_file(name, contents.data, contents.n);
+    if (takes_records)
+        assert_light_scrub_finds(name, "another file");
+    else
+        OK(scrub_lightly(&(struct zn_light_scrub){0}));
+    OK(renameat(s.dir.fd, "aside", s.dir.fd, name));
+    cut(name, 0);
+    assert_light_scrub_finds(name, "truncated");
+    put_file(name, contents.data, contents.n);
+    zn_bytes_free(&contents);
+}
+
+CASE(a_light_scrub_finds_lost_files)
+{
+    write_and_close(1, 2);
+    write_and_close(3, 4);
+    store_open(&s);
+    lose_and_put_back("log-2", false);
+    OK(store_append(&s, 5, 200000));
+    take_snapshot(1);
+    lose_and_put_back("owner", false);
+    lose_and_put_back("log-1", false);
+    lose_and_put_back("log-2", false);
+    lose_and_put_back("log-3", true);
+    lose_and_put_back("log-4", true);
+    OK(unlink(path_of("log-1")));
+    OK(unlink(path_of("log-3")));
+    assert_light_scrub_finds("log-3", "missing");
+    zn_wal_retire(&s.wal, 3); /* what is known hides nothing else */
+    lose_and_put_back("snapshot-1", false);
+    store_close(&s);
+}
+
+CASE(a_light_scrub_reads_nothing_and_sees_each_request_once)
+{
+    struct zn_light_scrub light = {0};
+    store_open(&s);
+    OK(store_append(&s, 1, 0));
+    take_snapshot(1);
+    files_make_unreadable(path_of("owner"));
+    files_make_unreadable(path_of("snapshot-1"));
+    files_make_unreadable(path_of("log-1"));
+    int reads_n = files_unreadable_reads();
+    OK(scrub_lightly(&light));
+    OK(utimensat(s.dir.fd, "lock", (struct timespec[2]){{.tv_sec = 1}, {.tv_sec = 1}}, 0));
+    for (int i = 0; i < 2; i++) {
+        OK(scrub_lightly(&light));
+        assert_int_equal(light.is_lock_touched, i == 0);
+    }
+    assert_int_equal(files_unreadable_reads(), reads_n);
+    files_end();
     store_close(&s);
 }
 
