@@ -65,6 +65,22 @@ static void truncate_entries(struct zn_inspection *x, uint64_t first)
 {
     while (x->entries_n > 0 && x->entries[x->entries_n - 1].index >= first)
         zn_raft_command_drop(&x->entries[--x->entries_n].command);
+    if (x->entries_n > 0 && x->entries[x->entries_n - 1].last_index >= first)
+        x->entries[x->entries_n - 1].last_index = first - 1;
+}
+
+static bool is_wanted(const struct zn_inspection *x, uint64_t index)
+{
+    return index >= x->wanted_first && index <= x->wanted_last;
+}
+
+static bool continues_run(const struct zn_inspection *x, const struct zn_inspected_entry *entry)
+{
+    if (x->entries_n == 0 || entry->command || is_wanted(x, entry->index))
+        return false;
+    const struct zn_inspected_entry *run = &x->entries[x->entries_n - 1];
+    return !run->command && !is_wanted(x, run->index) && run->term == entry->term &&
+           run->last_index + 1 == entry->index;
 }
 
 static int add_entries(struct zn_inspection *x, const struct zn_raft_record *record)
@@ -78,19 +94,22 @@ static int add_entries(struct zn_inspection *x, const struct zn_raft_record *rec
         x->entries_max = max;
     }
     for (uint32_t i = 0; i < record->entries_n; i++) {
-        struct zn_inspected_entry entry = {record->first_index + i, record->entries[i].term, NULL};
-        bool is_wanted = entry.index >= x->wanted_first && entry.index <= x->wanted_last;
-        if (is_wanted || zn_raft_is_configuration(record->entries[i].command))
+        uint64_t index = record->first_index + i;
+        struct zn_inspected_entry entry = {index, index, record->entries[i].term, NULL};
+        if (is_wanted(x, index) || zn_raft_is_configuration(record->entries[i].command))
             entry.command = zn_raft_command_ref(record->entries[i].command);
-        x->entries[x->entries_n++] = entry;
+        if (continues_run(x, &entry))
+            x->entries[x->entries_n - 1].last_index = index;
+        else
+            x->entries[x->entries_n++] = entry;
     }
     return 0;
 }
 
 static bool has_entry(const struct zn_inspection *x, uint64_t index, uint64_t term)
 {
-    for (size_t i = x->entries_n; i > 0 && x->entries[i - 1].index >= index; i--)
-        if (x->entries[i - 1].index == index)
+    for (size_t i = x->entries_n; i > 0 && x->entries[i - 1].last_index >= index; i--)
+        if (x->entries[i - 1].index <= index)
             return x->entries[i - 1].term == term;
     return false;
 }

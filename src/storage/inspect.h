@@ -31,8 +31,9 @@ struct zn_inspected_file {
     char detail[400];
 };
 
+/* Or a run of entries of one term, if none of them is kept: a WAL may have many millions. */
 struct zn_inspected_entry {
-    uint64_t index;
+    uint64_t index, last_index;
     uint64_t term;                   /* 0: not known */
     struct zn_raft_command *command; /* kept if it is wanted or a configuration; else NULL */
 };

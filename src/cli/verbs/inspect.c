@@ -37,7 +37,7 @@ static uint64_t first_index(const struct zn_inspection *x)
 
 static uint64_t last_index(const struct zn_inspection *x)
 {
-    uint64_t last = x->entries_n > 0 ? x->entries[x->entries_n - 1].index : 0;
+    uint64_t last = x->entries_n > 0 ? x->entries[x->entries_n - 1].last_index : 0;
     return last > x->snapshot.index ? last : x->snapshot.index;
 }
 
@@ -91,7 +91,7 @@ static void put_summary(const struct zn_inspection *x, struct zn_text *out)
         zn_text_printf(out, "snapshot\tup to entry %ju\n", x->snapshot.index);
     if (x->entries_n > 0)
         zn_text_printf(out, "entries\t%ju..%ju%s\n", first_index(x),
-                       x->entries[x->entries_n - 1].index,
+                       x->entries[x->entries_n - 1].last_index,
                        x->is_sound ? "" : ", as far as they can be read");
     zn_text_columns(out, 0);
     zn_text_add(out, "\n");

@@ -593,6 +593,38 @@ static bool inspects_as_sound(void)
     return is_sound;
 }
 
+CASE(inspect_needs_no_memory_for_entries_that_it_does_not_show)
+{
+    struct zn_raft_entry entries[100];
+    struct zn_record record = {0};
+    write_and_close(1, 1);
+    store_open(&s);
+    /* Entries 2..101 of term 1, and then 52..151 of term 2. */
+    for (uint64_t term = 1; term <= 2; term++) {
+        for (int i = 0; i < 100; i++)
+            entries[i] = (struct zn_raft_entry){.term = term};
+        const struct zn_raft_record contents = {.state = {.term = term, .member_id = 1},
+                                                .first_index = term == 1 ? 2 : 52,
+                                                .prev_term = 1,
+                                                .entries = entries,
+                                                .entries_n = 100};
+        OK(zn_record_encode(&record, &contents));
+        OK(store_write(&s, &record));
+    }
+    zn_bytes_free(&record.bytes);
+    store_close(&s);
+
+    const uint64_t runs[][2] = {{1, 1}, {2, 51}, {52, 69}, {70, 70}, {71, 71}, {72, 151}};
+    struct zn_inspection inspection = {.wanted_first = 70, .wanted_last = 71};
+    OK(zn_inspect(&inspection, directory, &s.fault));
+    assert_int_equal(inspection.entries_n, sizeof runs / sizeof *runs);
+    for (size_t i = 0; i < inspection.entries_n; i++) {
+        assert_int_equal(inspection.entries[i].index, runs[i][0]);
+        assert_int_equal(inspection.entries[i].last_index, runs[i][1]);
+    }
+    zn_inspection_free(&inspection);
+}
+
 /* Damages each file in several ways. Returns how many of the files matter. */
 static int compare_inspect_with_scrubber(void)
 {
