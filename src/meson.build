@@ -209,6 +209,7 @@ foreach layer : [
     'rsm/records.c',
     'rsm/recover.c',
     'rsm/repair.c',
+    'rsm/replayer.c',
     'rsm/requests.c',
     'rsm/respond.c',
     'rsm/shutdown.c',

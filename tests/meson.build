@@ -11,7 +11,7 @@ unit_tests = {
   'config': ['peers', 'revoked'],
   'wire': ['wire', 'wire_bad', 'wire_limits'],
   'mesh': ['failure_detector', 'mesh_calls', 'mesh_many', 'mesh_members', 'mesh_rare', 'mesh_rights', 'mesh_serve'],
-  'raft': ['capacity', 'progress', 'raft_frame', 'record', 'sessions', 'snapshot'],
+  'raft': ['capacity', 'progress', 'raft_frame', 'record', 'replay', 'sessions', 'snapshot'],
   'cluster': ['admission', 'bootstrap', 'contact', 'divergence', 'health', 'plan', 'reconcile', 'survivors',
               'throttle', 'upgrade'],
   'storage': ['storage', 'storage_forged', 'storage_sweeps'],

@@ -312,6 +312,8 @@
 #define ZN_RAFT_SYNCS_KEPT 1000
 /* Backups that a replica sends at a time, for each log. Further ones wait. */
 #define ZN_RAFT_BACKUPS_MAX 16
+/* The unapplied entries in a backup without a leader: more than a follower has in memory. */
+#define ZN_RAFT_BACKUP_TAIL_BYTES_MAX (768u << 20)
 /* Chunks of backups that wait for the disk. */
 #define ZN_RAFT_BACKUP_CHUNKS_MAX 16
 /* A backup is abandoned if its next chunk is not requested for this long. */

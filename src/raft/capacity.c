@@ -44,7 +44,7 @@ uint64_t zn_raft_shrink(struct zn_raft *r, uint64_t kept_bytes)
     struct zn_raft_log *l = &r->log;
     uint64_t last_evictable = zn_raft_min(r->last_applied, l->persisted);
     uint64_t base = l->base;
-    while (zn_raft_log_bytes(l, base, last_evictable) > kept_bytes)
+    while (base < last_evictable && zn_raft_log_bytes(l, base, last_evictable) > kept_bytes)
         base++;
     ZN_SOMETIMES(base > l->base, "an idle replica evicts entries");
 
@@ -67,7 +67,7 @@ bool zn_raft_reserve_entry(struct zn_raft *r)
 }
 
 /*
- * The commit index is not persisted (3.8). But the leader that appended the last command did not
+ * A restart sets the commit index back (3.8). But the leader that appended the last command did not
  * have a full pipeline, so everything more than a pipeline before it was committed. A restarted
  * leader needs this bound, because its followers cannot hold many more uncommitted entries.
  */
@@ -89,4 +89,38 @@ const struct zn_raft_entry *zn_raft_batch(struct zn_raft *r, uint64_t first_inde
     for (uint64_t i = 0; i < n; i++)
         r->batch[i] = zn_raft_log_entry(&r->log, first_index + i);
     return r->batch;
+}
+
+/* ---- a WAL that is longer than the log in memory ---- */
+
+/* Up to a quarter of the capacity stays, so a short WAL is read only once. This must not
+ * vary between starts: after a lost snapshot, it decides what a former witness has left. */
+void zn_raft_evict_replayed(struct zn_raft *r, uint64_t commit_index)
+{
+    struct zn_raft_log *l = &r->log;
+    uint64_t kept_n = r->limits.replay_entries;
+    uint64_t kept_bytes = r->limits.log_bytes / ZN_RAFT_LOG_QUARTERS;
+    while (l->base < commit_index &&
+           (l->last - l->base > kept_n || zn_raft_log_bytes(l, l->base, l->last) > kept_bytes))
+        zn_raft_log_compact(l, l->base + 1);
+    r->commit_index = l->base;
+}
+
+uint64_t zn_raft_replay_index(const struct zn_raft *r)
+{
+    return r->last_applied < r->log.base ? r->log.base : 0;
+}
+
+bool zn_raft_is_at_snapshot(const struct zn_raft *r)
+{
+    return r->last_applied + r->applying == r->snapshot.index &&
+           r->commit_index == zn_raft_max(r->snapshot.index, r->log.base);
+}
+
+void zn_raft_discard_log(struct zn_raft *r, struct zn_raft_command *configuration)
+{
+    assert(zn_raft_is_at_snapshot(r));
+    ZN_SOMETIMES(zn_raft_replay_index(r) != 0, "a witness discards a long WAL");
+    zn_raft_log_reset(&r->log, r->snapshot.index, r->snapshot.term, configuration);
+    r->commit_index = r->snapshot.index;
 }

@@ -122,7 +122,8 @@ int zn_raft_record_encode(struct zn_bytes *b, const struct zn_raft_record *recor
     put_word(&at, record->state.term);
     put_word(&at, record->state.voted_for);
     put_word(&at, record->state.member_id);
-    put_word(&at, record->state.leases);
+    /* One word, so that the records in backups of 0.2.0 have the same header. */
+    put_word(&at, record->commit_index << 1 | record->state.leases);
     put_word(&at, record->state.loss);
     put_word(&at, record->state.witnessed_index);
     put_word(&at, record->state.witnessed_term);
@@ -145,7 +146,7 @@ int zn_raft_record_encode(struct zn_bytes *b, const struct zn_raft_record *recor
 static bool is_state_valid(const struct zn_raft_record *record)
 {
     const struct zn_raft_hard_state *state = &record->state;
-    if (state->member_id == 0 || state->member_id > ZN_RAFT_MEMBER_ID_MAX || state->leases > 1)
+    if (state->member_id == 0 || state->member_id > ZN_RAFT_MEMBER_ID_MAX)
         return false;
     for (uint32_t i = 0; i < record->promises_n; i++)
         if (record->promises[i].term > state->term || record->promises[i].log_term > state->term)
@@ -158,6 +159,8 @@ static bool is_position_valid(const struct zn_raft_record *record)
     bool begins_with_configuration =
         record->entries_n > 0 && zn_raft_is_configuration(record->entries[0].command);
     if (record->first_index > ZN_RAFT_INDEX_MAX)
+        return false;
+    if (record->commit_index >= record->first_index + record->entries_n)
         return false;
     if (record->prev_term == ZN_RAFT_NO_TERM) /* of a witness */
         return record->entries_n == 1 && begins_with_configuration;
@@ -196,7 +199,9 @@ int zn_raft_record_decode(struct zn_reader *r, struct zn_raft_record *record,
     record->state.term = get_word(r);
     record->state.voted_for = get_word(r);
     record->state.member_id = get_word(r);
-    record->state.leases = get_word(r);
+    uint64_t commit_and_leases = get_word(r);
+    record->commit_index = commit_and_leases >> 1;
+    record->state.leases = commit_and_leases & 1;
     record->state.loss = get_word(r);
     record->state.witnessed_index = get_word(r);
     record->state.witnessed_term = get_word(r);

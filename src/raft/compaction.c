@@ -11,6 +11,8 @@
  * so that the disks of a majority stay free for entries. */
 bool zn_raft_is_snapshot_due(const struct zn_raft *r, uint64_t snapshot_index)
 {
+    if (zn_raft_replay_index(r) != 0)
+        return false;
     uint64_t interval = r->limits.log_entries / ZN_RAFT_LOG_QUARTERS;
     int replicas = __builtin_popcountll(r->tracker.members | zn_raft_bit(ZN_RAFT_SELF));
     uint64_t phase = interval * (uint64_t)r->tracker.peers[ZN_RAFT_SELF].rank / (uint64_t)replicas;

@@ -211,8 +211,9 @@ struct zn_raft_recovery_state {
 };
 
 /*
- *     log.base <= last_applied <= last_applied + applying <= commit_index <= log.last
+ *     last_applied <= last_applied + applying <= commit_index <= log.last
  *
+ * log.base is at most commit_index, and above last_applied only after the replay of a long WAL.
  * The roles are no union, because parts of each outlive a change of role.
  */
 struct zn_raft {
@@ -226,6 +227,7 @@ struct zn_raft {
     struct zn_raft_log log;
     struct zn_raft_snapshot snapshot; /* the latest on disk */
     struct zn_raft_wal wal;
+    struct zn_raft_command *start_configuration; /* of the snapshot with which replay began */
 
     /* The state machine. */
     uint64_t commit_index;
@@ -447,6 +449,10 @@ void zn_raft_evict(struct zn_raft *r);
 /* Evicts, and returns whether a leader may append another command. */
 bool zn_raft_reserve_entry(struct zn_raft *r);
 void zn_raft_infer_commit(struct zn_raft *r);
+/* In replay: drops the oldest entries up to this index, although they are not applied. */
+void zn_raft_evict_replayed(struct zn_raft *r, uint64_t commit_index);
+/* Deletes all entries behind the snapshot, including those. */
+void zn_raft_discard_log(struct zn_raft *r, struct zn_raft_command *configuration);
 /* Copies n entries into r->batch. */
 const struct zn_raft_entry *zn_raft_batch(struct zn_raft *r, uint64_t first_index, uint64_t n);
 

@@ -17,19 +17,6 @@ int zn_raft_log_init(struct zn_raft_log *l, uint32_t capacity)
     return l->ring ? 0 : ZMQNET_ENOMEM;
 }
 
-int zn_raft_log_grow(struct zn_raft_log *l)
-{
-    struct zn_raft_log_cell *ring = calloc(2 * (size_t)l->capacity + 1, sizeof *ring);
-    if (!ring)
-        return ZMQNET_ENOMEM;
-    for (uint64_t i = l->base; i <= l->last; i++)
-        ring[i % (2 * l->capacity + 1ull)] = *cell(l, i);
-    free(l->ring);
-    l->ring = ring;
-    l->capacity *= 2;
-    return 0;
-}
-
 void zn_raft_log_free(struct zn_raft_log *l)
 {
     if (l->ring)
@@ -153,12 +140,19 @@ void zn_raft_log_restore(struct zn_raft_log *l, uint64_t index, uint64_t term,
         zn_raft_log_compact(l, index);
         return;
     }
+    zn_raft_log_reset(l, index, term, configuration);
+}
+
+void zn_raft_log_reset(struct zn_raft_log *l, uint64_t index, uint64_t term,
+                       struct zn_raft_command *configuration)
+{
+    zn_raft_command_ref(configuration); /* first: an entry may hold the only reference */
     zn_raft_log_clear(l, NULL);
     l->base = index;
     l->last = index;
     l->persisted = index;
     l->wal_base = index;
     l->unstable = index + 1;
-    *cell(l, index) = (struct zn_raft_log_cell){.entry.term = term};
-    zn_raft_log_clear(l, configuration);
+    *cell(l, index) = (struct zn_raft_log_cell){.entry = {term, configuration}};
+    find_configuration(l);
 }

@@ -37,8 +37,6 @@ struct zn_raft_log {
 
 /* Returns 0 or ZMQNET_ENOMEM. */
 int zn_raft_log_init(struct zn_raft_log *l, uint32_t capacity);
-/* Doubles the capacity. Returns 0 or ZMQNET_ENOMEM. */
-int zn_raft_log_grow(struct zn_raft_log *l);
 void zn_raft_log_free(struct zn_raft_log *l);
 
 /* index: base .. last. */
@@ -70,6 +68,9 @@ void zn_raft_log_compact(struct zn_raft_log *l, uint64_t index);
 /* Continues from a snapshot. Later entries stay if the log has its last entry (figure 5.3). */
 void zn_raft_log_restore(struct zn_raft_log *l, uint64_t index, uint64_t term,
                          struct zn_raft_command *configuration);
+/* Deletes all entries, and continues behind this index, which may lie before `base`. */
+void zn_raft_log_reset(struct zn_raft_log *l, uint64_t index, uint64_t term,
+                       struct zn_raft_command *configuration);
 /* Deletes all entries, and sets the configuration as of `base`. */
 void zn_raft_log_clear(struct zn_raft_log *l, struct zn_raft_command *configuration);
 

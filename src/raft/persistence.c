@@ -31,8 +31,7 @@ bool zn_raft_next_record(struct zn_raft *r, struct zn_raft_record *record)
         return false;
     assert(l->persisted < l->unstable);
     assert(l->unstable <= l->last + 1);
-    /* Only a log that has grown during replay can exceed the batch. */
-    uint64_t n = zn_raft_min(l->last + 1 - l->unstable, r->limits.log_entries);
+    uint64_t n = l->last + 1 - l->unstable;
     *record = (struct zn_raft_record){
         .state = r->state,
         .promises = r->tracker.promises,
@@ -41,6 +40,7 @@ bool zn_raft_next_record(struct zn_raft *r, struct zn_raft_record *record)
         .prev_term = zn_raft_log_term(l, l->unstable - 1),
         .entries = zn_raft_batch(r, l->unstable, n),
         .entries_n = (uint32_t)n,
+        .commit_index = r->commit_index,
     };
     if (zn_raft_is_empty_witness(r))
         store_witness_configuration(r, record);
@@ -72,10 +72,7 @@ void zn_raft_force_record(struct zn_raft *r) { r->wal.flush_us = r->now_us; }
 void zn_raft_rewrite_uncommitted(struct zn_raft *r)
 {
     struct zn_raft_log *l = &r->log;
-    /* A record replaces the log from its first index on. If the entries took two, a crash between
-     * them would lose some that were acknowledged. */
-    bool fits_one_record = l->last - r->commit_index <= r->limits.log_entries;
-    if (r->role == ZN_RAFT_ROLE_LEADER || r->wal.writing || !fits_one_record)
+    if (r->role == ZN_RAFT_ROLE_LEADER || r->wal.writing)
         return;
     l->persisted = zn_raft_min(l->persisted, r->commit_index);
     l->unstable = l->persisted + 1;
@@ -99,6 +96,17 @@ static void replay_state(struct zn_raft *r, const struct zn_raft_record *record)
         zn_raft_refresh_member_id(r);
 }
 
+/* They were committed, so only a replica that has become the witness writes such a record. */
+static bool deletes_evicted(const struct zn_raft *r, const struct zn_raft_record *record)
+{
+    uint64_t base = r->log.base;
+    if (base == r->snapshot.index || record->first_index > base)
+        return false;
+    uint64_t offset = base - record->first_index;
+    return record->prev_term == ZN_RAFT_NO_TERM || offset >= record->entries_n ||
+           !zn_raft_log_has(&r->log, base, record->entries[offset].term);
+}
+
 /*
  * Entries pass the same consistency check as in AppendEntries. Those that fail it belong to another
  * log: a leader's snapshot was installed in between, and may have been lost since.
@@ -109,6 +117,8 @@ static int replay_entries(struct zn_raft *r, const struct zn_raft_record *record
     const struct zn_raft_entry *entries = record->entries;
     uint64_t first = record->first_index;
     uint64_t end = first + record->entries_n;
+    if (deletes_evicted(r, record))
+        zn_raft_discard_log(r, r->start_configuration);
     if (first > l->last + 1)
         return 0;
     ZN_SOMETIMES(first > l->base && first <= l->last, "a replayed record replaces entries");
@@ -125,16 +135,16 @@ static int replay_entries(struct zn_raft *r, const struct zn_raft_record *record
     /* See store_witness_configuration(). */
     if (first == l->base && record->entries_n == 1 && zn_raft_is_configuration(entries[0].command))
         zn_raft_log_clear(l, entries[0].command);
+    zn_raft_evict_replayed(r, record->commit_index);
     for (uint64_t index = first_uncovered; index < end; index++) {
-        /* Nothing can be evicted before it is known to be committed. */
-        bool is_full = zn_raft_log_available(l) <= l->capacity / ZN_RAFT_LOG_QUARTERS;
-        ZN_SOMETIMES(is_full, "a replay outgrows the log in memory");
-        if (is_full && zn_raft_log_grow(l) != 0)
-            return ZMQNET_ENOMEM;
+        /* The record's writer had all uncommitted entries in memory. */
+        if (zn_raft_log_available(l) == 0)
+            return ZMQNET_EPROTO;
         zn_raft_log_append(l, entries[index - first]);
+        l->persisted = index;
+        l->unstable = index + 1;
+        zn_raft_evict_replayed(r, record->commit_index);
     }
-    l->persisted = l->last;
-    l->unstable = l->last + 1;
     return 0;
 }
 

@@ -18,6 +18,8 @@ static struct zn_raft_limits with_defaults(struct zn_raft_limits limits)
         limits.message_entries = ZN_RAFT_MESSAGE_ENTRIES_MAX;
     if (limits.message_bytes == 0)
         limits.message_bytes = ZN_RAFT_MESSAGE_BYTES_MAX;
+    if (limits.replay_entries == 0)
+        limits.replay_entries = limits.log_entries / ZN_RAFT_LOG_QUARTERS;
     assert(limits.log_entries >= ZN_RAFT_LOG_QUARTERS);
     return limits;
 }
@@ -46,6 +48,7 @@ int zn_raft_open(struct zn_raft **out, const struct zn_raft_options *o)
     r->state = o->state;
     r->wal.state_dirty = true;
     r->snapshot = o->snapshot;
+    r->start_configuration = zn_raft_command_ref(o->configuration);
     r->commit_index = o->snapshot.index;
     r->last_applied = o->snapshot.index;
     zn_raft_log_restore(&r->log, o->snapshot.index, o->snapshot.term, o->configuration);
@@ -84,6 +87,7 @@ void zn_raft_close(struct zn_raft **r)
         return;
     zn_raft_log_free(&(*r)->log);
     zn_raft_command_drop(&(*r)->tracker.configuration);
+    zn_raft_command_drop(&(*r)->start_configuration);
     free((*r)->batch);
     free(*r);
     *r = NULL;
@@ -278,21 +282,43 @@ void zn_raft_set_rtt(struct zn_raft *r, uint64_t member_id, uint64_t rtt_us)
 
 /* ---- actions ---- */
 
-/* Committed entries are applied in log order (3.5). */
-static bool next_apply(struct zn_raft *r, struct zn_raft_action *a)
+uint64_t zn_raft_next_to_apply(const struct zn_raft *r)
 {
     if (r->applying > 0 || r->is_apply_covered || r->incoming.phase == ZN_RAFT_INCOMING_INSTALLING)
-        return false;
-    if (r->last_applied == r->commit_index)
-        return false;
-    r->applying = zn_raft_min(r->commit_index - r->last_applied, r->limits.message_entries);
+        return 0;
+    return r->last_applied + 1;
+}
+
+static void start_apply(struct zn_raft *r, uint64_t last_index, struct zn_raft_action *a)
+{
+    r->applying = zn_raft_min(last_index - r->last_applied, r->limits.message_entries);
     if (ZN_BUGGIFY(SMALLEST_BATCH))
         r->applying = 1;
     a->type = ZN_RAFT_ACT_APPLY;
     a->index = r->last_applied + 1;
-    a->entries = zn_raft_batch(r, a->index, r->applying);
     a->entries_n = (uint32_t)r->applying;
+}
+
+/* Committed entries are applied in log order (3.5). */
+static bool next_apply(struct zn_raft *r, struct zn_raft_action *a)
+{
+    uint64_t index = zn_raft_next_to_apply(r);
+    if (index <= r->log.base || index > r->commit_index)
+        return false;
+    start_apply(r, r->commit_index, a);
+    a->entries = zn_raft_batch(r, a->index, r->applying);
     return true;
+}
+
+void zn_raft_apply_from_wal(struct zn_raft *r, const struct zn_raft_entry *entries,
+                            uint32_t entries_n, struct zn_raft_action *a)
+{
+    assert(zn_raft_next_to_apply(r) != 0);
+    assert(entries_n > 0 && r->last_applied + entries_n <= r->log.base);
+    ZN_SOMETIMES(true, "entries are applied from the WAL");
+    ZN_SOMETIMES(r->role == ZN_RAFT_ROLE_LEADER, "a leader applies entries from the WAL");
+    *a = (struct zn_raft_action){.entries = entries};
+    start_apply(r, r->last_applied + entries_n, a);
 }
 
 void zn_raft_applied(struct zn_raft *r)
@@ -351,7 +377,7 @@ static bool next_action(struct zn_raft *r, struct zn_raft_action *a)
 
 static void assert_invariants(const struct zn_raft *r)
 {
-    assert(r->log.base <= r->last_applied);
+    assert(r->log.base <= r->commit_index);
     assert(r->snapshot.index <= r->last_applied);
     assert(r->last_applied + r->applying <= r->commit_index);
     assert(r->commit_index <= r->log.last);

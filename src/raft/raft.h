@@ -79,6 +79,7 @@ struct zn_raft_record {
     uint64_t prev_term; /* of the entry at first_index - 1 */
     const struct zn_raft_entry *entries;
     uint32_t entries_n;
+    uint64_t commit_index; /* when it was written; no record is written for its sake */
 };
 
 /* ---- startup and shutdown ---- */
@@ -89,6 +90,7 @@ struct zn_raft_limits {
     uint64_t log_bytes;
     uint32_t message_entries;
     uint64_t message_bytes;
+    uint32_t replay_entries; /* that replay keeps in memory; 0: a quarter of log_entries */
 };
 
 struct zn_raft_options {
@@ -109,7 +111,8 @@ struct zn_raft_options {
 int zn_raft_open(struct zn_raft **r, const struct zn_raft_options *options);
 
 /* After zn_raft_open(), for each record of the WAL in order. Records that the snapshot covers may
- * be missing. Returns 0 or ZMQNET_ENOMEM. */
+ * be missing. Of a long WAL only the tail stays in memory: see zn_raft_replay_index(). Returns 0,
+ * or ZMQNET_EPROTO: no correct replica has so many uncommitted entries. */
 int zn_raft_replay(struct zn_raft *r, const struct zn_raft_record *record);
 
 /* After replay: makes this configuration the first entry of an empty log (4.4). All founders must
@@ -163,6 +166,15 @@ bool zn_raft_next(struct zn_raft *r, uint64_t now_us, struct zn_raft_action *act
 /* Everything that the WAL lacks; false: nothing, or the previous record is still being written.
  * The later the driver asks, the larger the batch. */
 bool zn_raft_next_record(struct zn_raft *r, struct zn_raft_record *record);
+
+/* The entries up to this index are committed, but replay has left them in the WAL. zn_raft_next()
+ * has no APPLY until the driver has fetched them. 0: none of them is left to apply. */
+uint64_t zn_raft_replay_index(const struct zn_raft *r);
+/* The first index of the next APPLY; 0: that has to wait for an outstanding action. */
+uint64_t zn_raft_next_to_apply(const struct zn_raft *r);
+/* Makes an APPLY of some of these entries, which begin at that index. */
+void zn_raft_apply_from_wal(struct zn_raft *r, const struct zn_raft_entry *entries,
+                            uint32_t entries_n, struct zn_raft_action *action);
 
 /* ---- events: time and network ---- */
 
@@ -267,9 +279,11 @@ int zn_raft_propose_configuration(struct zn_raft *r, uint64_t now_us,
 /*
  * Goes through recovery again, as after a restart of the process. Only there does a replica that
  * has kept the log act on its removal, or become the witness. Returns 0, or ZMQNET_ESTATE unless a
- * restart would find all as it is: the WAL lacks nothing, and a snapshot has all that is committed.
+ * restart would find all as it is: the WAL lacks nothing, and zn_raft_is_at_snapshot().
  */
 int zn_raft_restart(struct zn_raft *r, uint64_t now_us);
+/* Whether the state machine has got no entry behind the snapshot, and zn_raft_next() has none. */
+bool zn_raft_is_at_snapshot(const struct zn_raft *r);
 
 /* A witness takes its leader's silence for normal. After this call, it asks at its next election
  * timeout whether it was removed, as other replicas always do. */
@@ -341,7 +355,7 @@ struct zn_raft_member_status {
 /* The leader's view of a member. Other replicas know only themselves, and otherwise return 0s. */
 struct zn_raft_member_status zn_raft_member_status(const struct zn_raft *r, uint64_t member_id);
 
-/* The entry at an index of snapshot_index + 1..last_index that has not been applied. */
+/* An entry that has not been applied, behind both the snapshot and zn_raft_replay_index(). */
 struct zn_raft_entry zn_raft_unapplied_entry(const struct zn_raft *r, uint64_t index);
 /* The first client command in memory at or after *index, which is set to its index; or NULL. */
 struct zn_raft_command *zn_raft_next_command(const struct zn_raft *r, uint64_t *index);

@@ -95,9 +95,11 @@ void zn_raft_recovery_finish(struct zn_raft *r)
     r->recovery.requests_due = 0;
     r->recovery.demoted = false;
     /* The leader will replicate an adopted configuration, but will not send it again to a witness
-     * that still has the log of an earlier role. */
+     * that still has the log of an earlier role. One that has begun to apply that log needs
+     * zn_raft_restart(), as if it had been running. */
     bool has_adopted = r->tracker.configuration != r->log.configuration;
-    if (has_adopted && zn_raft_has(r->tracker.witnesses, ZN_RAFT_SELF)) {
+    if (has_adopted && zn_raft_has(r->tracker.witnesses, ZN_RAFT_SELF) &&
+        zn_raft_is_at_snapshot(r)) {
         ZN_SOMETIMES(true, "recovery makes a replica the witness");
         zn_raft_become_witness(r, r->tracker.configuration);
         r->wal.state_dirty = true;
@@ -136,7 +138,7 @@ static bool is_all_on_disk(const struct zn_raft *r)
 {
     if (r->wal.writing || r->wal.state_dirty || r->wal.witnessed_dirty)
         return false;
-    return r->log.persisted == r->log.last && r->snapshot.index == r->commit_index &&
+    return r->log.persisted == r->log.last && zn_raft_is_at_snapshot(r) &&
            r->incoming.phase == ZN_RAFT_INCOMING_RECEIVING;
 }
 

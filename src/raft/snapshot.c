@@ -217,6 +217,7 @@ static void restore(struct zn_raft *r, struct zn_raft_command *configuration)
     ZN_SOMETIMES(r->log.last > r->commit_index, "a snapshot is installed over uncommitted entries");
     ZN_SOMETIMES(r->incoming.inherited, "the term changes while a snapshot is installed");
     ZN_SOMETIMES(r->applying > 0, "a snapshot overtakes entries that wait for `apply`");
+    ZN_SOMETIMES(zn_raft_replay_index(r) != 0, "a snapshot overtakes a replay from the WAL");
     r->is_apply_covered = r->is_apply_covered || r->applying > 0;
     r->applying = 0;
     r->snapshot = r->incoming.snapshot;

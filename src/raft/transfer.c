@@ -84,8 +84,8 @@ void zn_raft_set_fitness(struct zn_raft *r, uint64_t member_id, struct zn_fitnes
  * admission control, and no reason to resign. */
 static bool has_inherited_backlog(const struct zn_raft *r)
 {
-    return zn_raft_committed_in_term(r) &&
-           zn_raft_log_term(&r->log, r->last_applied) < r->state.term;
+    uint64_t index = zn_raft_max(r->last_applied, r->log.base);
+    return zn_raft_committed_in_term(r) && zn_raft_log_term(&r->log, index) < r->state.term;
 }
 
 /* Ours. It leads until a fitter member has caught up: it may have entries without which nobody

@@ -98,7 +98,7 @@ void zn_raft_become_witness(struct zn_raft *r, struct zn_raft_command *configura
         s->witnessed_index = index;
         s->witnessed_term = term;
     }
-    zn_raft_log_clear(&r->log, configuration);
+    zn_raft_discard_log(r, configuration);
     r->recovery.demoted = false;
 }
 
@@ -126,7 +126,7 @@ void zn_raft_recv_witness(struct zn_raft *r, const struct zn_raft_witness *reque
     if (f->match_index > 0)
         return;
     /* A former full member cannot discard what it has applied. */
-    if (r->commit_index != r->snapshot.index || r->log.base != r->snapshot.index)
+    if (!zn_raft_is_at_snapshot(r) || r->log.base < r->snapshot.index)
         return;
     if (request->configuration)
         zn_raft_become_witness(r, request->configuration->command);

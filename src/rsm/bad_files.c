@@ -66,6 +66,9 @@ bool zn_bad_files_read_failed(struct zmqnet_raft *group, const struct zn_fault *
     if (file.kind == ZN_DATAFILE_SNAPSHOT && file.number > zn_group_applied_index(group))
         remedy = "the replica has not loaded it, so cannot repair it: check the disk, and start "
                  "the replica again only if a majority is ready without it";
+    if (file.kind == ZN_DATAFILE_SEGMENT && zn_raft_replay_index(group->raft) != 0)
+        remedy = "the replica can repair it only if it has applied its entries: check the disk, "
+                 "and keep the replica running unless its log stops";
     zn_events_report_fault(group, ZN_CONTINUE, fault, remedy);
     if (file.kind == ZN_DATAFILE_MANIFEST) {
         bad->manifest = true;

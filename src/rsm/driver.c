@@ -185,6 +185,8 @@ static void execute_all(struct zmqnet_raft *group)
     zn_membership_follow_raft(group);
     zn_membership_stop_other_program(group);
     struct zn_raft_action action;
+    if (zn_group_is_running(group) && zn_replayer_next(group, &action))
+        execute(group, &action);
     while (zn_group_is_running(group) && zn_raft_next(group->raft, zn_clock_us(), &action))
         execute(group, &action);
 }

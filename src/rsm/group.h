@@ -27,6 +27,7 @@
  *   snapshots.c          which snapshots there are; log compaction
  *   pins.c               the snapshots that backups are reading
  *   catchup.c            entries from the WAL, for lagging followers
+ *   replayer.c           entries from the WAL, for the state machine after a start
  *   bad_files.c          which files have turned out corrupt or unreadable
  *   wal_writer.c         appends Raft's records to the WAL
  *   state_machine.c      applies an entry once; loads a snapshot
@@ -76,6 +77,7 @@
 #include "rsm/records.h"
 #include "rsm/recover.h"
 #include "rsm/repair.h"
+#include "rsm/replayer.h"
 #include "rsm/shutdown.h"
 #include "rsm/snapshot_take.h"
 #include "rsm/snapshot_transfer.h"
@@ -158,6 +160,7 @@ struct zmqnet_raft {
     struct zn_wal wal;            /* so does this, until RUNNING */
     struct zn_wal_writer wal_writer;
     struct zn_catchup catchup;
+    struct zn_replayer replayer;
     struct zn_snapshots snapshots;
     struct zn_snapshot_take snapshot_take;
     struct zn_snapshot_transfer snapshot_transfer;

@@ -209,6 +209,7 @@ void zn_groups_free_group(struct zmqnet_raft *group)
     zn_fair_queue_close(&group->reads.open);
     zn_admission_close(&group->intake.queue);
     zn_catchup_release(group);
+    zn_replayer_release(&group->replayer);
     zn_raft_close(&group->raft);
     zn_status_close(group);
     zn_records_close(&group->records);

@@ -173,7 +173,7 @@ void zn_membership_follow_role(struct zmqnet_raft *group)
         zn_raft_expect_removal(group->raft);
     if (!zn_reconcile_is_restart_due(&group->roster, &status))
         return;
-    if (status.snapshot_index == status.commit_index)
+    if (zn_raft_is_at_snapshot(group->raft))
         (void)!zn_raft_restart(group->raft, group->now_us); /* or in a later turn */
     else if (!zn_snapshot_take_has_failed(&group->snapshot_take))
         zn_snapshot_take_request(group, status.commit_index);

@@ -31,7 +31,7 @@ void zn_snapshot_take_tick(struct zmqnet_raft *group)
     zn_raft_snapshot_taken(group->raft, &(struct zn_raft_snapshot){0});
 }
 
-/* ---- CREATING ---- */
+/* ---- CREATING, COPYING ---- */
 
 static void create(struct zn_job *job)
 {
@@ -53,21 +53,48 @@ static int add_to_tail(struct zn_bytes *tail, uint64_t index, const struct zn_ra
     return zn_raft_record_encode(tail, &record);
 }
 
-/* With the configurations, for their versions of the program. */
+/* With the configurations, for their versions of the program. Returns 0, or an errno; EAGAIN:
+ * `apply` has stopped amid a replay, and the next entries are being read from the WAL. */
+static int copy_entries(struct zmqnet_raft *group, uint64_t last_index)
+{
+    struct zn_snapshot_take *take = &group->snapshot_take;
+    for (; take->copied_index < last_index; take->copied_index++) {
+        uint64_t index = take->copied_index + 1;
+        const struct zn_raft_entry *read = NULL;
+        if (index <= zn_raft_replay_index(group->raft) &&
+            zn_replayer_read(group, index, &read) == 0)
+            return EAGAIN;
+        ZN_SOMETIMES(read != NULL, "a backup takes unapplied entries from the WAL");
+        const struct zn_raft_entry entry =
+            read ? *read : zn_raft_unapplied_entry(group->raft, index);
+        if (entry.command && add_to_tail(&take->log_tail, index, &entry) != 0)
+            return ENOMEM;
+        if (take->log_tail.n > ZN_RAFT_BACKUP_TAIL_BYTES_MAX)
+            return EFBIG;
+    }
+    return 0;
+}
+
 static void copy_log_tail(struct zmqnet_raft *group)
 {
     struct zn_snapshot_take *take = &group->snapshot_take;
     const struct zn_raft_status status = zn_group_raft_status(group);
+    /* The snapshot is loaded before the state is captured. */
+    take->copied_index = larger(take->copied_index, status.snapshot_index);
+    int error = copy_entries(group, status.last_index);
+    if (error == EAGAIN)
+        return;
+    if (error != 0) {
+        take->state = ZN_TAKE_IDLE;
+        zn_bytes_free(&take->log_tail);
+        zn_snapshot_writer_close(&take->writer);
+        zn_fault_io(&take->job.fault, zn_datafile_snapshot(ZN_LEADERLESS_BACKUP_INDEX).name, error);
+        back_off(group, &take->job.fault);
+        return;
+    }
     take->snapshot = (struct zn_raft_snapshot){.index = status.last_index, .term = status.term};
     take->configuration = zn_raft_command_ref(group->roster.configuration);
-    uint64_t covered_index = zn_group_applied_index(group);
-    if (covered_index < status.snapshot_index)
-        covered_index = status.snapshot_index; /* it is loaded before the state is captured */
-    for (uint64_t index = covered_index + 1; index <= status.last_index; index++) {
-        const struct zn_raft_entry entry = zn_raft_unapplied_entry(group->raft, index);
-        if (entry.command && add_to_tail(&take->log_tail, index, &entry) != 0)
-            zn_events_out_of_memory(group);
-    }
+    take->state = ZN_TAKE_DUE;
 }
 
 static void created(struct zn_job *job)
@@ -81,18 +108,29 @@ static void created(struct zn_job *job)
             back_off(group, &job->fault);
         return;
     }
-    if (take->is_leaderless_backup && !zn_group_is_stopped(group))
-        copy_log_tail(group);
-    if (zn_group_is_stopped(group))
+    if (zn_group_is_stopped(group)) {
         zn_snapshot_writer_close(&take->writer);
-    else
+    } else if (take->is_leaderless_backup) {
+        take->state = ZN_TAKE_COPYING;
+        take->copied_index = zn_group_applied_index(group);
+        copy_log_tail(group);
+    } else {
         take->state = ZN_TAKE_DUE;
+    }
+}
+
+/* Amid a replay, a snapshot would leave the WAL long, and a backup would copy it into memory. */
+static bool awaits_replay(const struct zmqnet_raft *group)
+{
+    return zn_raft_replay_index(group->raft) != 0 && group->applier.stopped_index == 0;
 }
 
 void zn_snapshot_take_request(struct zmqnet_raft *group, uint64_t index)
 {
     struct zn_snapshot_take *take = &group->snapshot_take;
     if (take->state != ZN_TAKE_IDLE)
+        return;
+    if (awaits_replay(group))
         return;
     if (group->applier.stopped_index != 0 && index >= group->applier.stopped_index)
         return; /* it would wait for ever */
@@ -141,7 +179,7 @@ bool zn_snapshot_take_ensure_full(struct zmqnet_raft *group, uint64_t index)
     if (index == ZN_LEADERLESS_BACKUP_INDEX &&
         zn_pins_has(&group->snapshots.pins, index, group->now_us))
         return false; /* a new one would replace the file under its readers */
-    if (can_start(take)) {
+    if (can_start(take) && !awaits_replay(group)) {
         take->is_full = true;
         take->is_leaderless_backup = index == ZN_LEADERLESS_BACKUP_INDEX;
         zn_snapshot_take_request(group, index);
@@ -334,6 +372,8 @@ void zn_snapshot_take_poll(struct zmqnet_raft *group)
 {
     struct zn_snapshot_take *take = &group->snapshot_take;
     zn_worker_poll(&take->worker);
+    if (take->state == ZN_TAKE_COPYING && !zn_group_is_stopped(group))
+        copy_log_tail(group);
     if (take->state != ZN_TAKE_WRITING || zn_group_is_stopped(group))
         return;
     if (take->child && reap_child(take))
@@ -374,6 +414,14 @@ void zn_snapshot_take_prepare(struct zmqnet_raft *group)
     if (machine->saved.index <= state_index)
         version = larger(version, machine->saved.version);
     uint64_t index = larger(applied_index, status.snapshot_index) + 1;
+    uint64_t replay_index = zn_raft_replay_index(group->raft);
+    if (replay_index != 0) {
+        /* `apply` has stopped. Before the state's index, only a configuration can do that. */
+        const struct zn_raft_command *refused = group->applier.queue[0].command;
+        if (index <= state_index && zn_raft_is_configuration(refused))
+            version = larger(version, zn_raft_configuration_program(refused).version);
+        index = replay_index + 1;
+    }
     for (; index <= state_index && index <= status.last_index; index++) {
         const struct zn_raft_entry entry = zn_raft_unapplied_entry(group->raft, index);
         if (zn_raft_is_configuration(entry.command))
@@ -486,7 +534,7 @@ void zn_snapshot_take_close(struct zmqnet_raft *group)
     struct zn_snapshot_take *take = &group->snapshot_take;
     zn_worker_close(&take->worker);
     zn_process_close(&take->child);
-    if (take->state == ZN_TAKE_DUE)
+    if (take->state == ZN_TAKE_COPYING || take->state == ZN_TAKE_DUE)
         zn_snapshot_writer_close(&take->writer);
     release_captured(take);
 }

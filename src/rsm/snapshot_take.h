@@ -19,6 +19,7 @@ struct zmqnet_raft;
 enum zn_snapshot_take_state {
     ZN_TAKE_IDLE,
     ZN_TAKE_CREATING,   /* the file worker creates the file */
+    ZN_TAKE_COPYING,    /* of a leaderless backup: the loop copies the unapplied entries */
     ZN_TAKE_DUE,        /* the applier captures the state, once it has applied snapshot.index */
     ZN_TAKE_WRITING,    /* the child or `worker` */
     ZN_TAKE_PUBLISHING, /* the file worker gives it its name */
@@ -45,6 +46,7 @@ struct zn_snapshot_take {
     char *sessions;             /* a copy, for the thread */
     size_t sessions_bytes;
     struct zn_bytes log_tail; /* of a leaderless backup: WAL records */
+    uint64_t copied_index;    /* how far that reaches, while COPYING */
 
     struct zn_snapshot_writer writer;
     int error;         /* of the writer: 0, or an errno */
@@ -52,7 +54,7 @@ struct zn_snapshot_take {
 };
 
 /* Takes a snapshot once this index is applied. One that is under way will do: the caller asks
- * again if that is too old. */
+ * again if that is too old. None begins while the replayer is at work. */
 void zn_snapshot_take_request(struct zmqnet_raft *group, uint64_t index);
 /* The same, unless that would have to wait. */
 void zn_snapshot_take_for_repair(struct zmqnet_raft *group, uint64_t index);

@@ -48,6 +48,7 @@
     X(state_on_disk, 0, 0, 1)                                                                      \
     X(state_bytes, 0, 0, 64 << 20)                                                                 \
     X(log_entries, 0, 0, 1 << 18) /* limits of the Raft core; 0: as in production */               \
+    X(replay_entries, 0, 0, 4)                                                                     \
     X(message_entries, 0, 0, 1024)                                                                 \
     X(message_bytes, 0, 0, 256 << 10)                                                              \
     X(sessions, 0, 0, 1 << 16) /* client sessions that the log remembers; 0: as in production */   \

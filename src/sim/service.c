@@ -36,6 +36,7 @@ int __wrap_zn_raft_open(struct zn_raft **raft, const struct zn_raft_options *opt
     const struct sim_plan *plan = sim_world.plan;
     struct zn_raft_options small = *options;
     small.limits.log_entries = plan->log_entries;
+    small.limits.replay_entries = plan->replay_entries;
     small.limits.message_entries = plan->message_entries;
     small.limits.message_bytes = plan->message_bytes;
     if (plan->log_entries > 0) {

@@ -340,6 +340,7 @@ void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
     if (plan->leases && one_in(&r, 4)) /* for long enough that a successor commits */
         add_step(plan, &r, SIM_DO_SUSPEND, SIM_TARGET_LEADER, below(&r, FAULTS_MS), 5000);
     plan->idle_recipes = one_in(&r, 5);
+    plan->replay_entries = PICK(&r, 0, 0, 1, 4); /* so that any WAL is a long one */
     /* Each snapshot has all results so far: thousands of both would take minutes of CPU. */
     if (plan->calls_per_s >= 200 && plan->log_entries != 0 && plan->sessions == 0)
         plan->sessions = 512;

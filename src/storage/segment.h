@@ -56,7 +56,7 @@ void zn_segment_add(struct zn_segment *segment, const struct zn_record *record);
 
 /* ---- reading ---- */
 
-/* Gets each record, in order. `take` returns 0 or ZMQNET_ENOMEM. */
+/* Gets each record, in order. `take` returns 0, ZMQNET_ENOMEM or ZMQNET_EPROTO (invalid). */
 struct zn_replay {
     int (*take)(const struct zn_raft_record *record, void *arg);
     void *arg;

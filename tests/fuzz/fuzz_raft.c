@@ -105,7 +105,11 @@ static void start(struct session *s)
     if (s->r->log.last == 0)
         zn_raft_bootstrap(s->r, s->members);
     assert(s->r->state.term >= s->term);
-    s->applied = s->snapshot.index;
+    for (s->applied = s->snapshot.index; zn_raft_replay_index(s->r) != 0; s->applied++) {
+        struct zn_raft_action action;
+        zn_raft_apply_from_wal(s->r, &(struct zn_raft_entry){0}, 1, &action);
+        zn_raft_applied(s->r);
+    }
     s->recovered_bytes = zn_raft_log_bytes(&s->r->log, s->r->log.base, s->r->log.last);
 }
 
@@ -132,7 +136,7 @@ static void act(struct session *s)
         s->term = record.state.term;
         assert(zn_raft_record_encode(&s->disk, &record) == 0);
     }
-    /* Messages exceed the limit by one entry at most; a list is the longest. A start loads all entries behind the snapshot. */
+    /* Messages exceed the limit by one entry at most; a list is the longest. */
     uint64_t bytes = zn_raft_log_bytes(&s->r->log, s->r->log.base, s->r->log.last);
     assert(bytes <= 2 * LOG_BYTES + s->members->bytes || bytes <= s->recovered_bytes);
 }

@@ -41,6 +41,7 @@ ROWS = {
     "revoked keys that a replica remembers": "ZN_REVOKED_KEYS_MAX",
     "replies in client sessions; their bytes": "ZN_RAFT_ANSWERS_MAX, ZN_RAFT_ANSWER_BYTES_MAX B",
     "backups that a replica sends at a time": "ZN_RAFT_BACKUPS_MAX",
+    "entries that are not applied yet, in a backup without a leader": "ZN_RAFT_BACKUP_TAIL_BYTES_MAX B",
     "chunks of backups that wait for the disk": "ZN_RAFT_BACKUP_CHUNKS_MAX",
     "WAL segments": "ZN_WAL_SEGMENTS_MAX",
     "Raft messages that wait to be sent to one replica": "ZN_QUEUE_BYTES_MAX B",

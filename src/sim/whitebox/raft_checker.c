@@ -284,6 +284,8 @@ void sim_raft_check_record(struct sim_raft_replica *replica, const struct zn_raf
         fail(replica, "leaves a gap in its WAL, before entry %" PRIu64, record->first_index);
     check_entries(replica, "writes", record->first_index, record->prev_term, record->entries,
                   record->entries_n);
+    if (record->commit_index > replica->checker->commit_index)
+        fail(replica, "records entry %" PRIu64 " as committed", record->commit_index);
     replica->writing.index = record->first_index + record->entries_n - 1;
 }
 
@@ -719,6 +721,10 @@ void sim_raft_check(struct sim_raft_replica *replica, uint64_t now_us)
         return; /* the books may contradict each other */
     if (!replica->was_seen)
         see_first(replica);
+    /* A new witness discards what only its WAL had shown to be committed. */
+    if (replica->may_discard && r->state.witnessed_index >= replica->commit_index)
+        replica->commit_index = zn_raft_min(replica->commit_index, r->commit_index);
+    replica->may_discard = zn_raft_replay_index(r) != 0 && r->last_applied == r->snapshot.index;
     check_hard_state(replica);
     check_log(replica);
     if (r->log.persisted > durable_index(replica))

@@ -59,6 +59,7 @@ struct sim_raft_replica {
 
     /* As of the last step. */
     bool was_seen, leads;
+    bool may_discard; /* it has applied nothing of a long WAL */
     struct zn_raft_hard_state state;
     uint64_t last_index, last_term, commit_index;
     uint64_t configuration_hash, configuration_index;

@@ -136,7 +136,7 @@ static bool should_resign(const struct watched *watched)
     if (r->role != ZN_RAFT_ROLE_LEADER || r->now_us < r->leader.resign_after_us)
         return false;
     if (!zn_raft_committed_in_term(r) ||
-        zn_raft_log_term(&r->log, r->last_applied) == r->state.term)
+        zn_raft_log_term(&r->log, zn_raft_max(r->last_applied, r->log.base)) == r->state.term)
         return false;
     SIM_EACH_REPLICA (host)
         if (could_take_over(watched, host))
@@ -211,6 +211,29 @@ bool __wrap_zn_raft_next(struct zn_raft *r, uint64_t now_us, struct zn_raft_acti
         check_backlog(watched);
     }
     return has_action;
+}
+
+/* Beyond its limit, a start holds only what the last process could not evict. */
+SIM_WRAP(zn_raft_replay);
+int __wrap_zn_raft_replay(struct zn_raft *r, const struct zn_raft_record *record)
+{
+    uint64_t last_before = r->log.last;
+    int rc = __real_zn_raft_replay(r, record);
+    uint64_t held_n = r->log.last - r->log.base;
+    bool could_evict = r->log.last > last_before && r->log.base < record->commit_index;
+    if (rc != 0 || (could_evict && held_n > r->limits.replay_entries))
+        SIM_FAIL(RESOURCES, sim_this_host(), "a start holds %" PRIu64 " entries in memory", held_n);
+    return rc;
+}
+
+SIM_WRAP(zn_raft_apply_from_wal);
+void __wrap_zn_raft_apply_from_wal(struct zn_raft *r, const struct zn_raft_entry *entries,
+                                   uint32_t entries_n, struct zn_raft_action *action)
+{
+    struct watched *watched = watch(r);
+    __real_zn_raft_apply_from_wal(r, entries, entries_n, action);
+    sim_raft_check_action(&watched->replica, action);
+    conclude(watched);
 }
 
 SIM_WRAP(zn_raft_next_record);

@@ -3,6 +3,7 @@
  * Commands, a line each. REPLICA is a name, or `leader` for the last one that was elected.
  *
  *     cluster N [seed=S] [log=ENTRIES] [message=ENTRIES] [bytes=BYTES] [memory=BYTES] [answers=N]
+ *               [replay=ENTRIES]
  *               [on_disk=1] [old=ENTRIES]
  *               [leases=1]           and clocks of different speeds
  *               [members=N]          the first N replicas bootstrap the log; left out: all
@@ -81,12 +82,13 @@ static int find_replica(const struct sim *s, const char *name)
 static const char *open_cluster(struct sim *s, char **words, int n)
 {
     uint64_t seed = 1, log = 0, message = 0, answers = 0, on_disk = 0, leases = 0, members = 0,
-             witness = 0;
+             witness = 0, replay = 0;
     const struct {
         const char *name;
         uint64_t *value;
     } options[] = {{"seed", &seed},
                    {"log", &log},
+                   {"replay", &replay},
                    {"message", &message},
                    {"bytes", &s->limits.message_bytes},
                    {"memory", &s->limits.log_bytes},
@@ -112,6 +114,7 @@ static const char *open_cluster(struct sim *s, char **words, int n)
         *options[o].value = strtoull(words[i] + length + 1, NULL, 10);
     }
     s->limits.log_entries = (uint32_t)log;
+    s->limits.replay_entries = (uint32_t)replay;
     s->limits.message_entries = (uint32_t)message;
     s->answers_max = (uint32_t)answers;
     s->on_disk = on_disk;

@@ -362,11 +362,11 @@ struct schedule log_schedule(uint64_t seed, bool hour)
     int members = zn_rand_below(&r, 4) ? n : 1 + (int)zn_rand_below(&r, (uint64_t)n);
     add(l,
         "cluster %d seed=%" PRIu64 " log=%d message=%d bytes=%d answers=%d on_disk=%d old=%d "
-        "leases=%d members=%d witness=%d shared=%d memory=%d save_hangs=%d",
+        "leases=%d members=%d witness=%d shared=%d memory=%d save_hangs=%d replay=%d",
         n, seed, log, 1 << zn_rand_below(&r, 4), 64 << zn_rand_below(&r, 4),
         4 << zn_rand_below(&r, 5), zn_rand_below(&r, 4) == 0, (int)zn_rand_below(&r, 200),
         (int)(seed % 2), members, members > 1 && seed % 8 < 2, seed % 5 == 0, seed % 3 ? 0 : 32 * n,
-        seed % 7 == 0);
+        seed % 7 == 0, seed % 11 < 4);
     for (int steps = 5 + (int)zn_rand_below(&r, 25); steps > 0; steps--) {
         const char *name = any(&r, n);
         switch (zn_rand_below(&r, 8)) {

@@ -448,6 +448,19 @@ static void send_from_wal(struct sim *s, int node, struct zn_raft_frame *m)
     zn_raft_sent_from_wal(n->raft, log_clock(s, node), m->to, m->index, m->entries_n);
 }
 
+/* As if the disk took a moment: messages may come between a start and these entries. */
+static bool next_from_wal(struct sim *s, struct sim_node *n, struct zn_raft_action *a)
+{
+    uint64_t index = zn_raft_next_to_apply(n->raft);
+    if (index == 0 || index > zn_raft_replay_index(n->raft))
+        return false;
+    if (zn_raft_is_recovering(n->raft) && zn_rand_below(&s->rand, 8) != 0)
+        return false;
+    const struct sim_record *r = record_with(n, index);
+    zn_raft_apply_from_wal(n->raft, &r->entries[index - r->record.first_index], 1, a);
+    return true;
+}
+
 void sim_act(struct sim *s, int node)
 {
     struct sim_node *n = &s->nodes[node];
@@ -456,7 +469,8 @@ void sim_act(struct sim *s, int node)
     struct sim_event later = {.node = node, .incarnation = n->incarnation};
     n->cached_us = 0;
     sim_change(s, node);
-    while (!s->failed && zn_raft_next(n->raft, log_clock(s, node), &a)) {
+    while (!s->failed &&
+           (next_from_wal(s, n, &a) || zn_raft_next(n->raft, log_clock(s, node), &a))) {
         struct zn_raft_frame frame = zn_raft_frame_pack(&a.message);
         struct sim_bytes *chunk;
         sim_note_member_id(s, node, n->raft->state.member_id);

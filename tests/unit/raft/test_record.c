@@ -57,7 +57,7 @@ TEST(every_number_is_in_its_range)
 {
     struct zn_raft_entry entry = {.term = 4};
     struct zn_raft_promise promise = {.member_id = 2};
-    struct zn_raft_record record = {{.term = 4, .member_id = 1}, &promise, 1, 5, 4, &entry, 1};
+    struct zn_raft_record record = {{.term = 4, .member_id = 1}, &promise, 1, 5, 4, &entry, 1, 0};
     const struct {
         uint64_t *field, bad, good;
     } cases[] = {
@@ -67,6 +67,8 @@ TEST(every_number_is_in_its_range)
         {&record.state.witnessed_term, 5, 4},
         {&record.state.term, ZN_RAFT_TERM_MAX + 1, ZN_RAFT_TERM_MAX},
         {&record.state.member_id, UINT64_MAX, ZN_RAFT_MEMBER_ID_MAX},
+        {&record.commit_index, 6, 5},
+        {&record.commit_index, ZN_RAFT_INDEX_MAX, 0},
         {&record.first_index, 0, 2},
         {&record.first_index, 1, 2}, /* which has to be a configuration */
         {&record.first_index, ZN_RAFT_INDEX_MAX + 1, ZN_RAFT_INDEX_MAX},

@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Streams a long WAL to the state machine, after a start.
+ *
+ * Recovery reads all of the WAL, but Raft keeps only its tail (zn_raft_replay()). The entries
+ * between the snapshot and that tail are committed, so they need no leader. The file worker reads
+ * them once more, a segment at a time, while the replica already votes and stores new ones.
+ *
+ * A failed read is retried. A bad segment stops the log, since memory cannot repair it; the next
+ * start quarantines it.
+ */
+#ifndef ZN_RSM_REPLAYER_H
+#define ZN_RSM_REPLAYER_H
+
+#include "rsm/worker.h"
+#include "storage/wal.h"
+
+struct zmqnet_raft;
+
+struct zn_replayer {
+    uint64_t retry_us; /* after a failed read */
+    bool is_reading;   /* then the rest belongs to the file worker */
+    struct zn_job job;
+    struct zn_segment segment;
+    struct zn_wal_entries wal;
+};
+
+/* As zn_raft_next(), for the APPLY of entries that are only in the WAL. */
+bool zn_replayer_next(struct zmqnet_raft *group, struct zn_raft_action *action);
+/* Such entries from `index` on, valid until the next call. Returns their number; 0: they have to
+ * be read, so ask again in the next turn. */
+uint32_t zn_replayer_read(struct zmqnet_raft *group, uint64_t index,
+                          const struct zn_raft_entry **entries);
+/* Frees the entries that were read. */
+void zn_replayer_release(struct zn_replayer *replayer);
+
+#endif
