@@ -13,7 +13,7 @@
 
 static_assert(ZN_RAFT_LOG_ENTRIES_MAX / ZN_RAFT_LOG_QUARTERS == 65536 &&
                   ZN_RAFT_LOG_BYTES_MAX == 256u << 20,
-              "all versions infer commits from the size of the pipeline: keep it as it is");
+              "each version has to hold the uncommitted entries of any other: keep these");
 
 static bool is_memory_full(const struct zn_raft *r)
 {
@@ -22,11 +22,10 @@ static bool is_memory_full(const struct zn_raft *r)
            zn_raft_log_bytes(l, l->base, l->last) >= r->limits.log_bytes;
 }
 
-static bool is_pipeline_full(const struct zn_raft *r, uint64_t last_index)
+static bool is_pipeline_full(const struct zn_raft *r)
 {
-    assert(last_index >= r->commit_index);
-    return last_index - r->commit_index >= r->limits.log_entries / ZN_RAFT_LOG_QUARTERS ||
-           zn_raft_log_bytes(&r->log, r->commit_index, last_index) >= r->limits.log_bytes;
+    return r->log.last - r->commit_index >= r->limits.log_entries / ZN_RAFT_LOG_QUARTERS ||
+           zn_raft_log_bytes(&r->log, r->commit_index, r->log.last) >= r->limits.log_bytes;
 }
 
 void zn_raft_evict(struct zn_raft *r)
@@ -63,24 +62,7 @@ bool zn_raft_reserve_entry(struct zn_raft *r)
 {
     assert(r->role == ZN_RAFT_ROLE_LEADER);
     zn_raft_evict(r);
-    return !is_pipeline_full(r, r->log.last) && !is_memory_full(r);
-}
-
-/*
- * A restart sets the commit index back (3.8). But the leader that appended the last command did not
- * have a full pipeline, so everything more than a pipeline before it was committed. A restarted
- * leader needs this bound, because its followers cannot hold many more uncommitted entries.
- */
-void zn_raft_infer_commit(struct zn_raft *r)
-{
-    uint64_t index = r->log.last;
-    /* No-ops are appended even to a full pipeline. */
-    while (index > r->commit_index && !zn_raft_log_entry(&r->log, index).command)
-        index--;
-    ZN_SOMETIMES(index > r->commit_index && is_pipeline_full(r, index - 1),
-                 "a new leader infers commits from a full pipeline");
-    while (index > r->commit_index && is_pipeline_full(r, index - 1))
-        r->commit_index++;
+    return !is_pipeline_full(r) && !is_memory_full(r);
 }
 
 const struct zn_raft_entry *zn_raft_batch(struct zn_raft *r, uint64_t first_index, uint64_t n)
@@ -93,8 +75,9 @@ const struct zn_raft_entry *zn_raft_batch(struct zn_raft *r, uint64_t first_inde
 
 /* ---- a WAL that is longer than the log in memory ---- */
 
-/* Up to a quarter of the capacity stays, so a short WAL is read only once. This must not
- * vary between starts: after a lost snapshot, it decides what a former witness has left. */
+/* A short WAL stays in memory, and so is read only once. What stays counts as uncommitted, and has
+ * to fit the pipeline. The amount must not vary between starts: after a lost snapshot, it decides
+ * what a former witness has left. */
 void zn_raft_evict_replayed(struct zn_raft *r, uint64_t commit_index)
 {
     struct zn_raft_log *l = &r->log;

@@ -448,7 +448,6 @@ enum zn_raft_refusal zn_raft_validate(const struct zn_raft *r, int from,
 void zn_raft_evict(struct zn_raft *r);
 /* Evicts, and returns whether a leader may append another command. */
 bool zn_raft_reserve_entry(struct zn_raft *r);
-void zn_raft_infer_commit(struct zn_raft *r);
 /* In replay: drops the oldest entries up to this index, although they are not applied. */
 void zn_raft_evict_replayed(struct zn_raft *r, uint64_t commit_index);
 /* Deletes all entries behind the snapshot, including those. */

@@ -42,7 +42,6 @@ void zn_raft_become_leader(struct zn_raft *r)
     zn_raft_lease_on_elected(r);
     for (int slot = 0; slot < r->tracker.n; slot++)
         zn_raft_init_follower(r, slot);
-    zn_raft_infer_commit(r);
     /* A no-op, so that entries of earlier terms commit without waiting for a client (6.4). */
     zn_raft_log_append(&r->log, (struct zn_raft_entry){.term = r->state.term});
     zn_raft_heartbeat(r);

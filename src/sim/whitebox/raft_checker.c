@@ -707,7 +707,7 @@ static void check_leader(struct sim_raft_replica *replica, uint64_t now_us)
     if (!checker->has_forgeries)
         check_progress(replica);
     check_leader_completeness(replica);
-    /* At its election it only infers what others have committed. */
+    /* At its election it only knows what others have committed. */
     if (replica->leads && r->commit_index > replica->commit_index)
         check_commit(replica, majority.index, now_us);
     check_lease(replica, term, now_us);
