@@ -13,7 +13,7 @@
 
 static_assert(ZN_RAFT_LOG_ENTRIES_MAX / ZN_RAFT_LOG_QUARTERS == 65536 &&
                   ZN_RAFT_LOG_BYTES_MAX == 256u << 20,
-              "all versions infer commits from the size of the pipeline: keep it as it is");
+              "each version has to hold the uncommitted entries of any other: keep these");
 
 static bool is_memory_full(const struct zn_raft *r)
 {
@@ -22,11 +22,10 @@ static bool is_memory_full(const struct zn_raft *r)
            zn_raft_log_bytes(l, l->base, l->last) >= r->limits.log_bytes;
 }
 
-static bool is_pipeline_full(const struct zn_raft *r, uint64_t last_index)
+static bool is_pipeline_full(const struct zn_raft *r)
 {
-    assert(last_index >= r->commit_index);
-    return last_index - r->commit_index >= r->limits.log_entries / ZN_RAFT_LOG_QUARTERS ||
-           zn_raft_log_bytes(&r->log, r->commit_index, last_index) >= r->limits.log_bytes;
+    return r->log.last - r->commit_index >= r->limits.log_entries / ZN_RAFT_LOG_QUARTERS ||
+           zn_raft_log_bytes(&r->log, r->commit_index, r->log.last) >= r->limits.log_bytes;
 }
 
 void zn_raft_evict(struct zn_raft *r)
@@ -44,7 +43,7 @@ uint64_t zn_raft_shrink(struct zn_raft *r, uint64_t kept_bytes)
     struct zn_raft_log *l = &r->log;
     uint64_t last_evictable = zn_raft_min(r->last_applied, l->persisted);
     uint64_t base = l->base;
-    while (zn_raft_log_bytes(l, base, last_evictable) > kept_bytes)
+    while (base < last_evictable && zn_raft_log_bytes(l, base, last_evictable) > kept_bytes)
         base++;
     ZN_SOMETIMES(base > l->base, "an idle replica evicts entries");
 
@@ -57,24 +56,7 @@ bool zn_raft_reserve_entry(struct zn_raft *r)
 {
     assert(r->role == ZN_RAFT_ROLE_LEADER);
     zn_raft_evict(r);
-    return !is_pipeline_full(r, r->log.last) && !is_memory_full(r);
-}
-
-/*
- * The commit index is not persisted (3.8). But the leader that appended the last command did not
- * have a full pipeline, so everything more than a pipeline before it was committed. A restarted
- * leader needs this bound, because its followers cannot hold many more uncommitted entries.
- */
-void zn_raft_infer_commit(struct zn_raft *r)
-{
-    uint64_t index = r->log.last;
-    /* No-ops are appended even to a full pipeline. */
-    while (index > r->commit_index && !zn_raft_log_entry(&r->log, index).command)
-        index--;
-    ZN_SOMETIMES(index > r->commit_index && is_pipeline_full(r, index - 1),
-                 "a new leader infers commits from a full pipeline");
-    while (index > r->commit_index && is_pipeline_full(r, index - 1))
-        r->commit_index++;
+    return !is_pipeline_full(r) && !is_memory_full(r);
 }
 
 const struct zn_raft_entry *zn_raft_batch(struct zn_raft *r, uint64_t first_index, uint64_t n)
@@ -83,4 +65,39 @@ const struct zn_raft_entry *zn_raft_batch(struct zn_raft *r, uint64_t first_inde
     for (uint64_t i = 0; i < n; i++)
         r->batch[i] = zn_raft_log_entry(&r->log, first_index + i);
     return r->batch;
+}
+
+/* ---- a WAL that is longer than the log in memory ---- */
+
+/* A short WAL stays in memory, and so is read only once. What stays counts as uncommitted, and has
+ * to fit the pipeline. The amount must not vary between starts: after a lost snapshot, it decides
+ * what a former witness has left. */
+void zn_raft_evict_replayed(struct zn_raft *r, uint64_t commit_index)
+{
+    struct zn_raft_log *l = &r->log;
+    uint64_t kept_n = r->limits.replay_entries;
+    uint64_t kept_bytes = r->limits.log_bytes / ZN_RAFT_LOG_QUARTERS;
+    while (l->base < commit_index &&
+           (l->last - l->base > kept_n || zn_raft_log_bytes(l, l->base, l->last) > kept_bytes))
+        zn_raft_log_compact(l, l->base + 1);
+    r->commit_index = l->base;
+}
+
+uint64_t zn_raft_replay_index(const struct zn_raft *r)
+{
+    return r->last_applied < r->log.base ? r->log.base : 0;
+}
+
+bool zn_raft_is_at_snapshot(const struct zn_raft *r)
+{
+    return r->last_applied + r->applying == r->snapshot.index &&
+           r->commit_index == zn_raft_max(r->snapshot.index, r->log.base);
+}
+
+void zn_raft_discard_log(struct zn_raft *r, struct zn_raft_command *configuration)
+{
+    assert(zn_raft_is_at_snapshot(r));
+    ZN_SOMETIMES(zn_raft_replay_index(r) != 0, "a witness discards a long WAL");
+    zn_raft_log_reset(&r->log, r->snapshot.index, r->snapshot.term, configuration);
+    r->commit_index = r->snapshot.index;
 }
