@@ -14,6 +14,7 @@
 #include <limits.h>
 #include <unistd.h>
 
+#include "base/le64.h"
 #include "storage/header.h"
 #include "storage/inspect.h"
 #include "storage/quarantine.h"
@@ -173,6 +174,20 @@ static void remove_file(const char *name, off_t at)
     OK(unlink(path_of(name)));
 }
 
+/* Of the unit at this offset. The padding behind a record is covered by no checksum. */
+static off_t covered_bytes(const char *name, off_t begin)
+{
+    enum { PAYLOAD_BYTES_AT = 24 }; /* in a record's header */
+    if (strncmp(name, "log-", 4) != 0 || begin == 0)
+        return FIELDS_BYTES;
+    size_t i = 0;
+    while (strcmp(names[i], name) != 0)
+        i++;
+    uint64_t payload_bytes = zn_le64_get(pristine[i].data + begin + PAYLOAD_BYTES_AT);
+    assert_in_range(payload_bytes, 1, FIELDS_BYTES - ZN_RECORD_HEADER_BYTES);
+    return (off_t)(ZN_RECORD_HEADER_BYTES + payload_bytes);
+}
+
 static void sweep_file(const struct target *t)
 {
     t->reset();
@@ -180,7 +195,7 @@ static void sweep_file(const struct target *t)
     for (off_t unit = 0; unit < t->units_n; unit++) {
         off_t begin = unit * t->unit_bytes;
         for (off_t at = begin; at < begin + FIELDS_BYTES; at++)
-            CHECK(change(t, flip, "flipped", at) || at >= begin + 208); /* a record's padding */
+            CHECK(change(t, flip, "flipped", at) || at >= begin + covered_bytes(t->name, begin));
         for (off_t at = begin - 8; at > 0 && at < begin; at++)
             change(t, flip, "flipped", at);
         for (off_t at = begin; at < begin + 100; at += 11) {
