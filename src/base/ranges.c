@@ -8,6 +8,14 @@ uint32_t zn_ranges_add(struct zn_ranges *set, struct zn_range range)
 {
     assert(!zn_range_is_empty(range));
     assert(set->n <= ZN_RANGES_MAX);
+    /* Without faults, each command extends the highest range. */
+    struct zn_range *highest = &set->at[set->n > 0 ? set->n - 1 : 0];
+    if (set->n > 0 && highest->first <= range.first && range.first - 1 <= highest->last) {
+        if (range.last > highest->last)
+            highest->last = range.last;
+        return set->n - 1;
+    }
+
     /* It replaces those in [begin, end), which it overlaps or touches. */
     uint32_t end = set->n;
     while (end > 0 && set->at[end - 1].first - 1 > range.last)
