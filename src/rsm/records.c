@@ -232,6 +232,12 @@ void zn_records_installed(struct zmqnet_raft *group, const struct zn_raft_snapsh
            "the leader has compacted entries that this replica lacks");
 }
 
+void zn_records_scrubbed(struct zmqnet_raft *group, uint64_t took_us, bool is_first)
+{
+    record(group, is_first ? ZMQNET_LEVEL_DEBUG : ZMQNET_LEVEL_INFO, "log.scrubbed",
+           "took_ms=%" PRIu64, (uint64_t)(took_us / ZN_MS));
+}
+
 void zn_records_agrees(struct zmqnet_raft *group, uint64_t index, enum zn_alarm_end end)
 {
     static const char *const causes[] = {

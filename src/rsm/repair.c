@@ -43,6 +43,14 @@ static void scrubbed(struct zn_job *job)
         repair->schedule.next_step_us = group->now_us + ZN_RAFT_RETRY_US;
 }
 
+static void end_pass(struct zmqnet_raft *group)
+{
+    struct zn_repair *repair = &group->repair;
+    repair->schedule.next_step_us = group->now_us + ZN_SCRUB_PAUSE_US;
+    zn_records_scrubbed(group, group->now_us - repair->schedule.begun_us, !repair->has_scrubbed);
+    repair->has_scrubbed = true;
+}
+
 static void scrubbed_without_log(struct zn_job *job)
 {
     struct zmqnet_raft *group = job->arg;
@@ -62,8 +70,8 @@ static void scrubbed_without_log(struct zn_job *job)
         job->rc = 0;
     }
     scrubbed(job);
-    if (job->rc == 0 && repair->scrub.kind == ZN_DATAFILE_MANIFEST) /* the pass is over */
-        repair->schedule.next_step_us = group->now_us + ZN_SCRUB_PAUSE_US;
+    if (job->rc == 0 && repair->scrub.kind == ZN_DATAFILE_MANIFEST)
+        end_pass(group);
 }
 
 static void start_scrub_step(struct zmqnet_raft *group)
@@ -77,7 +85,7 @@ static void start_scrub_step(struct zmqnet_raft *group)
         repair->is_busy = true;
         zn_worker_submit(&group->file_worker, &repair->job, scrub, scrubbed);
     } else {
-        repair->schedule.next_step_us = group->now_us + ZN_SCRUB_PAUSE_US;
+        end_pass(group);
     }
 }
 

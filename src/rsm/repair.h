@@ -28,6 +28,7 @@ struct zn_repair {
     bool is_busy;                    /* the job runs */
     bool has_checkpoint_failed;      /* and that was reported */
     bool has_bad_backup;             /* likewise: the copy that a restore has made */
+    bool has_scrubbed;               /* the first pass is over */
     struct zn_scrub_schedule schedule;
     uint64_t next_light_scrub_us; /* 0: before the first tick */
     uint64_t next_checkpoint_us;

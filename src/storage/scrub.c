@@ -130,8 +130,10 @@ bool zn_scrub_take_turn(struct zn_scrub_schedule *schedule, const struct zn_scru
     bool begins_pass = scrub->kind == ZN_DATAFILE_MANIFEST;
     if (now_us < schedule->next_step_us || (begins_pass && now_us < schedule->next_pass_us))
         return false;
-    if (begins_pass)
+    if (begins_pass) {
+        schedule->begun_us = now_us;
         schedule->next_pass_us = now_us + ZN_SCRUB_PERIOD_US;
+    }
     return true;
 }
 

@@ -38,6 +38,7 @@ void zn_scrub_skip(struct zn_scrub *scrub);
 struct zn_scrub_schedule {
     uint64_t next_step_us;
     uint64_t next_pass_us; /* no pass begins earlier */
+    uint64_t begun_us;     /* of the latest pass */
 };
 
 /* Whether the caller has to take the next step now. */

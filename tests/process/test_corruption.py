@@ -244,3 +244,15 @@ def test_a_replica_without_a_log_scrubs_too():
         log.kill("bravo")
         log.begin("bravo")
         assert verdicts(log, "bravo") == {"owner": "sound"}
+
+
+@pytest.mark.slow
+def test_a_requested_scrub_of_sound_files_says_when_it_is_done():
+    with Log(1) as log:
+        log.begin("alpha")
+        log.wait_complete()
+
+        def is_done():
+            request_scrub(log, "alpha")
+            return log.procs["alpha"].err.matching(r" log.scrubbed took_ms=\d+")
+        wait_until(is_done, 120, "the end of a pass")
