@@ -272,6 +272,14 @@ bool zn_driver_is_due(const struct zmqnet_raft *group)
     return group->shutdown.waiters || group->snapshot_take.state == ZN_TAKE_WRITING;
 }
 
+/* After a run of callbacks in the loop. Messages and the WAL's record leave only behind the turn.
+ * So a full run ends it, and the peers and the disk work during the next one. */
+static bool has_run_enough(const struct zmqnet_raft *group)
+{
+    return group->applier.run.applied_n == ZN_RAFT_MESSAGE_ENTRIES_MAX ||
+           zn_clock_us() >= group->now_us + CALLBACKS_BUDGET_US;
+}
+
 void zn_driver_turn(struct zmqnet_raft *group)
 {
     atomic_store(&group->shared.jobs_ended, false);
@@ -282,15 +290,17 @@ void zn_driver_turn(struct zmqnet_raft *group)
     if (!zn_group_is_stopped(group))
         tick(group);
 
-    bool has_called_back;
+    bool has_called_back = false;
     do {
         zn_proposals_turn(group); /* first, so that they leave with a new leader's first entry */
         execute_all(group);
         zn_discovery_check_member_id(group);
         zn_status_publish(group);
         zn_leadership_publish(group);
+        if (has_called_back && has_run_enough(group))
+            break;
         has_called_back = zn_applier_turn(group);
-    } while (has_called_back && zn_clock_us() < group->now_us + CALLBACKS_BUDGET_US);
+    } while (has_called_back);
 
     group->next_turn_us = has_called_back ? group->now_us : next_turn_us(group);
     zn_invariants_assert(group);
