@@ -18,6 +18,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -34,6 +35,7 @@ struct zn_process {
     pid_t pid;
     int control[2]; /* a pipe: the first byte lets the child run, a second one kills it */
     int exited_fd;  /* an eventfd */
+    int *result;    /* of `run`, in shared memory: an exit status could be that of any exit() */
     pthread_t reaper;
     int status; /* the reaper's, until it sets has_exited */
     atomic_bool has_exited;
@@ -78,20 +80,26 @@ static void offer_to_oom_killer(void)
     }
 }
 
+static _Noreturn void end_child(const struct zn_process *p, int result)
+{
+    *p->result = result;
+    _exit(result);
+}
+
 static void prepare_child(const struct zn_process *p, pid_t parent, int keep_fd)
 {
     /* A signal for the whole process group is the parent's business. */
     zn_signals_disarm_handlers();
 
     if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0)
-        _exit(errno);
+        end_child(p, errno);
     if (getppid() != parent)
-        _exit(ESRCH);
+        end_child(p, ESRCH);
 
     /* Keeps the pid taken while the parent needs it. */
     char byte;
     if (read(p->control[0], &byte, 1) != 1)
-        _exit(errno);
+        end_child(p, errno);
 
     close_descriptors(keep_fd);
     offer_to_oom_killer();
@@ -99,13 +107,13 @@ static void prepare_child(const struct zn_process *p, pid_t parent, int keep_fd)
 
 /* ---- in the parent ---- */
 
-static int wait_for_status(pid_t pid)
+static int wait_for_status(const struct zn_process *p)
 {
     siginfo_t info = {0};
-    while (waitid(P_PID, (id_t)pid, &info, WEXITED) != 0)
+    while (waitid(P_PID, (id_t)p->pid, &info, WEXITED) != 0)
         if (errno != EINTR)
             return 0;
-    return info.si_code == CLD_EXITED ? info.si_status : -info.si_status;
+    return info.si_code == CLD_EXITED ? *p->result : -info.si_status;
 }
 
 static void send_byte(const struct zn_process *p)
@@ -118,7 +126,7 @@ static void *reap(void *arg)
 {
     struct zn_process *p = arg;
     send_byte(p);
-    p->status = wait_for_status(p->pid);
+    p->status = wait_for_status(p);
     atomic_store(&p->has_exited, true);
     eventfd_write(p->exited_fd, 1);
     return NULL;
@@ -149,6 +157,7 @@ static void free_process(struct zn_process *p)
     zn_fd_close(&p->control[0]);
     zn_fd_close(&p->control[1]);
     zn_fd_close(&p->exited_fd);
+    munmap(p->result, sizeof *p->result);
     free(p);
 }
 
@@ -159,6 +168,12 @@ int zn_process_start(struct zn_process **process, int (*run)(void *arg), void *a
     if (!p)
         return ENOMEM;
     *p = (struct zn_process){.pid = -1, .control = {-1, -1}};
+    p->result =
+        mmap(NULL, sizeof *p->result, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (p->result == MAP_FAILED) {
+        free(p);
+        return ENOMEM;
+    }
 
     sigset_t mask;
     zn_signals_block_all(&mask); /* until the child has disarmed the handlers */
@@ -168,7 +183,7 @@ int zn_process_start(struct zn_process **process, int (*run)(void *arg), void *a
     if (p->pid == 0) {
         prepare_child(p, parent, keep_fd);
         zn_signals_set_mask(&mask);
-        _exit(run(arg));
+        end_child(p, run(arg));
     }
 
     int error = p->pid < 0 ? errno : supervise(p);
@@ -179,7 +194,7 @@ int zn_process_start(struct zn_process **process, int (*run)(void *arg), void *a
     }
     if (p->pid > 0 && error != ESRCH) {
         kill(p->pid, SIGKILL); /* it still waits for its first byte */
-        wait_for_status(p->pid);
+        wait_for_status(p);
     }
     free_process(p);
     return error;

@@ -22,7 +22,7 @@ int zn_process_start(struct zn_process **process, int (*run)(void *arg), void *a
 int zn_process_fd(const struct zn_process *process);
 
 /* Never blocks. If true, *status is the result of `run`, or minus the signal that has killed the
- * child; or 0 if somebody else has reaped it. */
+ * child; or 0 if it has exited within `run`, or somebody else has reaped it. */
 bool zn_process_has_exited(const struct zn_process *process, int *status);
 
 /* Kills the child if it still runs, waits for it, and sets *process to NULL, which it may be. */

@@ -85,14 +85,23 @@ TEST(signals_for_the_group_spare_the_child)
     assert_int_equal(status_of(raise_signal, &(int){SIGTERM}, -1), 0);
 }
 
-static void exit_with_number(int number) { _exit(number); }
+static int exit_with(void *status) { _exit(*(int *)status); }
+
+/* It would pass for an errno. */
+TEST(an_exit_is_no_result) { assert_int_equal(status_of(exit_with, &(int){1}, -1), 0); }
+
+static void die(int number)
+{
+    (void)number;
+    raise(SIGKILL);
+}
 
 TEST(only_the_handlers_of_a_crash_run_in_the_child)
 {
-    signal(SIGUSR1, exit_with_number);
-    signal(SIGTRAP, exit_with_number);
+    signal(SIGUSR1, die);
+    signal(SIGTRAP, die);
     assert_int_equal(status_of(raise_signal, &(int){SIGUSR1}, -1), 0);
-    assert_int_equal(status_of(raise_signal, &(int){SIGTRAP}, -1), SIGTRAP);
+    assert_int_equal(status_of(raise_signal, &(int){SIGTRAP}, -1), -SIGKILL);
     signal(SIGUSR1, SIG_DFL);
     signal(SIGTRAP, SIG_DFL);
 }
