@@ -279,6 +279,18 @@ CASE(results_outlast_the_ranges_around_them)
     assert_all(BUSY, 1, FULL - 1, ZN_SESSION_EXPIRED);
 }
 
+/* After a failover, many of a client's open appends have not reached the log. */
+CASE(more_gaps_than_ranges_outlast_the_flood_of_another)
+{
+    enum { GAPS = ZN_RANGES_MAX + 3 };
+    for (uint64_t gap = 1; gap <= GAPS; gap++) {
+        apply_all(QUIET, 3 * gap - 2, 3 * gap - 1, true);
+        apply_all(BUSY, (gap - 1) * FLOOD + 1, gap * FLOOD, true);
+    }
+    for (uint64_t gap = 1; gap <= GAPS; gap++)
+        assert_all(QUIET, 3 * gap, 3 * gap, ZN_SESSION_NEW);
+}
+
 /* Each has left one result, so a client with two open appends would be the one that holds most. */
 CASE(clients_that_have_gone_crowd_nobody_out)
 {
