@@ -327,19 +327,34 @@ static uint32_t touch_session(struct zn_sessions *table, uint64_t origin)
     return slot;
 }
 
-/* The results in it count as unconfirmed again. So this takes the lowest range if that has served
- * its purpose, and otherwise the shortest. */
-static void forget_range(struct session *session)
+/* Which range to forget, after `added` has made one too many. Its results count as unconfirmed
+ * again. If some are dropped already, the gaps below it expire as well, and in those are appends
+ * that are being retried. That is worse, until a range has much to confirm. */
+static uint32_t choose_range(const struct zn_sessions *table, const struct session *session,
+                             uint32_t added)
+{
+    const struct confirmed *confirmed = session->confirmed;
+    const struct zn_range *at = confirmed->ranges.at;
+    bool has_gap_below = at[0].first - 1 > session->evicted_seq;
+    if (!has_gap_below && at[0].last <= max(confirmed->dropped_seq, session->evicted_seq))
+        return 0;
+    uint32_t shortest = added;
+    for (uint32_t i = 0; i < confirmed->ranges.n; i++)
+        if (at[i].first > confirmed->dropped_seq &&
+            at[i].last - at[i].first < at[shortest].last - at[shortest].first)
+            shortest = i;
+    bool is_long =
+        at[shortest].last - at[shortest].first >= table->capacity[RESULTS] / ZN_RANGES_MAX;
+    return is_long ? 0 : shortest;
+}
+
+static void forget_range(const struct zn_sessions *table, struct session *session, uint32_t added)
 {
     struct confirmed *confirmed = session->confirmed;
-    const struct zn_range *at = confirmed->ranges.at;
-    uint32_t chosen = 0;
-    if (at[0].last > confirmed->dropped_seq)
-        for (uint32_t i = 1; i < confirmed->ranges.n; i++)
-            if (at[i].last - at[i].first < at[chosen].last - at[chosen].first)
-                chosen = i;
-    uint64_t dropped_seq = min(at[chosen].last, confirmed->dropped_seq);
-    if (dropped_seq >= at[chosen].first)
+    uint32_t chosen = choose_range(table, session, added);
+    const struct zn_range range = confirmed->ranges.at[chosen];
+    uint64_t dropped_seq = min(range.last, confirmed->dropped_seq);
+    if (chosen != added && dropped_seq >= range.first)
         session->evicted_seq = max(session->evicted_seq, dropped_seq);
     zn_ranges_remove(&confirmed->ranges, chosen);
 }
@@ -354,9 +369,9 @@ int zn_sessions_confirm(struct zn_sessions *table, uint64_t origin, struct zn_ra
         session->confirmed = calloc(1, sizeof *session->confirmed);
     if (!session->confirmed)
         return ZMQNET_ENOMEM;
-    (void)zn_ranges_add(&session->confirmed->ranges, confirmed);
+    uint32_t added = zn_ranges_add(&session->confirmed->ranges, confirmed);
     if (session->confirmed->ranges.n > ZN_RANGES_MAX)
-        forget_range(session);
+        forget_range(table, session, added);
     return 0;
 }
 
