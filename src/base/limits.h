@@ -349,6 +349,8 @@
 
 /* Segments of one WAL. Without compaction for so long, appends wait as on a full disk. */
 #define ZN_WAL_SEGMENTS_MAX 65536
+/* Entries that are read from the WAL at a time. A segment can have millions. */
+#define ZN_WAL_READ_ENTRIES_MAX 65536
 /* Between checkpoints, which record the end of the WAL in the manifest. */
 #define ZN_CHECKPOINT_US (5 * ZN_SECOND)
 /* Between the steps of a node's scrubbers. */

@@ -80,7 +80,7 @@ static void send_entries(struct zmqnet_raft *group, int to, struct zn_raft_messa
     group->catchup.reads[to]->sent_us = group->now_us;
     zn_outbox_send_raft(group, &m, NULL);
     report_sent(group, &m, append->entries_n);
-    if (append->entries_n == left_n)
+    if (append->entries_n == left_n && wal->cursor.segment == 0)
         set_read(group, to, NULL);
 }
 
@@ -125,6 +125,7 @@ void zn_catchup_send(struct zmqnet_raft *group, const struct zn_raft_message *m)
         return;
     }
 
+    const struct zn_wal_cursor cursor = read ? read->wal.cursor : (struct zn_wal_cursor){0};
     set_read(group, to, NULL);
     struct zn_segment segment;
     uint64_t commit_index = zn_group_raft_status(group).commit_index;
@@ -139,6 +140,7 @@ void zn_catchup_send(struct zmqnet_raft *group, const struct zn_raft_message *m)
         .message = *m,
         .segment = segment,
         .wal.first = first_index,
+        .wal.cursor = cursor,
     };
     set_read(group, to, read);
     zn_outbox_pause_for_disk(group, to);

@@ -2,8 +2,8 @@
 /*
  * Catch-up: AppendEntries for a lagging follower, with entries that Raft no longer has in memory.
  *
- * The file worker reads a whole WAL segment. Its entries stay in memory until the follower has been
- * sent them all, or until the next snapshot. They outlive terms, so they are committed ones only.
+ * The file worker reads many at a time. They stay in memory until the follower has been sent them
+ * all, or until the next snapshot. They outlive terms, so they are committed ones only.
  */
 #ifndef ZN_RSM_CATCHUP_H
 #define ZN_RSM_CATCHUP_H

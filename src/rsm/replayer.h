@@ -4,7 +4,7 @@
  *
  * Recovery reads all of the WAL, but Raft keeps only its tail (zn_raft_replay()). The entries
  * between the snapshot and that tail are committed, so they need no leader. The file worker reads
- * them once more, a segment at a time, while the replica already votes and stores new ones.
+ * them once more, in parts, while the replica already votes and stores new ones.
  *
  * A failed read is retried. A bad segment stops the log, since memory cannot repair it; the next
  * start quarantines it.

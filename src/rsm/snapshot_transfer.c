@@ -133,6 +133,7 @@ static void installed(struct zn_job *job)
     zn_raft_command_drop(&group->snapshot_transfer.configuration);
     if (job->rc == 0)
         return;
+    zn_snapshots_write_failed(group, &job->fault);
     if (job->fault.is_invalid)
         zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_BAD_MESSAGE,
                          "refused a snapshot that no correct leader sends: %s. Run `zmqnet "

@@ -2,6 +2,7 @@
 #include "rsm/snapshots.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -124,10 +125,18 @@ void zn_snapshots_compact(struct zmqnet_raft *group) { compact(group, 0); }
 void zn_snapshots_tick(struct zmqnet_raft *group)
 {
     const struct zn_snapshots *snapshots = &group->snapshots;
-    if (snapshots->old_pins_n == 0 || snapshots->compactions_n > 0)
+    if (snapshots->compactions_n > 0)
         return;
-    if (count_old_pins(snapshots, group->now_us) < snapshots->old_pins_n)
+    bool is_unpinned = snapshots->old_pins_n > 0 &&
+                       count_old_pins(snapshots, group->now_us) < snapshots->old_pins_n;
+    if (is_unpinned || zn_wal_count_surplus(&group->wal, snapshots->kept_bytes) > 0)
         compact(group, snapshots->kept_bytes);
+}
+
+void zn_snapshots_write_failed(struct zmqnet_raft *group, const struct zn_fault *fault)
+{
+    if ((fault->error == ENOSPC || fault->error == EDQUOT) && group->wal.recyclable_n > 0)
+        group->wal.free_bytes = 0; /* until it is measured again */
 }
 
 void zn_snapshots_add(struct zmqnet_raft *group, const struct zn_raft_snapshot *latest)

@@ -544,6 +544,16 @@ static size_t recyclable_max(const struct zn_wal *wal, uint64_t snapshot_bytes)
     return bytes <= wal->free_bytes ? (size_t)(bytes / CAPACITY_MAX) : SMALL_DISK_RECYCLABLE_MAX;
 }
 
+size_t zn_wal_count_surplus(const struct zn_wal *wal, uint64_t kept_bytes)
+{
+    size_t max = recyclable_max(wal, kept_bytes);
+    size_t n = wal->recyclable_n > max ? wal->recyclable_n - max : 0;
+    while (n < wal->recyclable_n &&
+           (wal->closed[n].capacity != capacity_max(wal) || wal->closed[n].number <= wal->retired))
+        n++;
+    return n;
+}
+
 uint64_t zn_wal_compact(struct zn_wal *wal, uint64_t snapshot_index, uint64_t kept_bytes)
 {
     size_t n = count_covered(wal, snapshot_index);
@@ -555,13 +565,7 @@ uint64_t zn_wal_compact(struct zn_wal *wal, uint64_t snapshot_index, uint64_t ke
             break;
     }
     wal->recyclable_n = n;
-
-    size_t max = recyclable_max(wal, kept_bytes);
-    size_t dropped = n > max ? n - max : 0;
-    while (dropped < n && (wal->closed[dropped].capacity != capacity_max(wal) ||
-                           wal->closed[dropped].number <= wal->retired))
-        dropped++;
-    drop_oldest(wal, dropped);
+    drop_oldest(wal, zn_wal_count_surplus(wal, kept_bytes));
     return number_at(wal, 0);
 }
 
@@ -620,19 +624,30 @@ static void truncate_entries(struct zn_wal_entries *read, uint64_t end)
         zn_raft_command_drop(&entries->at[--entries->n].command);
 }
 
+struct collection {
+    struct zn_wal_entries *read;
+    uint32_t wanted_n;
+    struct zn_segment_reader reader;
+    uint64_t last_offset; /* of the record that has the last entry */
+    bool is_final;        /* all are there, and committed: no later record replaces one */
+};
+
 static int collect_entries(const struct zn_raft_record *record, void *arg)
 {
-    struct zn_wal_entries *read = arg;
+    struct collection *c = arg;
+    struct zn_wal_entries *read = c->read;
     struct zn_entries *entries = &read->entries;
     truncate_entries(read, record->first_index);
-    for (uint32_t i = 0; i < record->entries_n; i++) {
-        if (record->first_index + i != read->first + entries->n || entries->n == read->max)
+    for (uint32_t i = 0; i < record->entries_n && entries->n < c->wanted_n; i++) {
+        if (record->first_index + i != read->first + entries->n)
             continue;
         if (entries->n == 0)
             read->before_term = i > 0 ? record->entries[i - 1].term : record->prev_term;
         entries->at[entries->n++] = record->entries[i];
         zn_raft_command_ref(record->entries[i].command);
+        c->last_offset = c->reader.segment.bytes;
     }
+    c->is_final = entries->n == c->wanted_n && read->first + entries->n - 1 <= record->commit_index;
     return 0;
 }
 
@@ -640,18 +655,32 @@ int zn_wal_read(const struct zn_datadir *dir, const struct zn_segment *segment,
                 struct zn_wal_entries *read, struct zn_fault *fault)
 {
     assert(read->first < segment->end);
-    const struct zn_replay replay = {collect_entries, read};
-    struct zn_segment_reader reader;
-    read->max = (uint32_t)(segment->end - read->first);
-    read->entries.at = calloc(read->max, sizeof *read->entries.at);
-    int rc = zn_segment_open(&reader, dir->fd, segment->storage_id, segment->number, ZN_IO_CACHED,
+    struct collection c = {.read = read, .wanted_n = ZN_WAL_READ_ENTRIES_MAX};
+    if (ZN_BUGGIFY(SMALLEST_BATCH))
+        c.wanted_n = 2;
+    if (c.wanted_n > segment->end - read->first)
+        c.wanted_n = (uint32_t)(segment->end - read->first);
+    read->entries.at = calloc(c.wanted_n, sizeof *read->entries.at);
+    int rc = zn_segment_open(&c.reader, dir->fd, segment->storage_id, segment->number, ZN_IO_CACHED,
                              fault);
     if (rc == 0 && !read->entries.at)
-        rc = zn_fault_io(fault, reader.file.name, ENOMEM);
-    if (rc == 0)
-        rc = zn_segment_read_known(&reader, segment->bytes, segment->bytes, &replay, fault);
+        rc = zn_fault_io(fault, c.reader.file.name, ENOMEM);
+
+    uint64_t *offset = &c.reader.segment.bytes;
+    if (read->cursor.segment == segment->number && read->cursor.index <= read->first) {
+        ZN_SOMETIMES(true, "a read of the WAL goes on amid a segment");
+        *offset = read->cursor.offset;
+    }
+    const struct zn_replay replay = {collect_entries, &c};
+    while (rc == 0 && !c.is_final && *offset < segment->bytes)
+        rc = zn_segment_read_known(&c.reader, *offset + 1, segment->bytes, &replay, fault);
+    zn_segment_close(&c.reader);
     if (rc != 0)
         truncate_entries(read, 0);
-    zn_segment_close(&reader);
+
+    uint64_t end = read->first + read->entries.n;
+    read->cursor = (struct zn_wal_cursor){0};
+    if (read->entries.n == c.wanted_n && end < segment->end)
+        read->cursor = (struct zn_wal_cursor){segment->number, c.last_offset, end};
     return rc;
 }

@@ -106,6 +106,8 @@ struct zn_wal_saving zn_wal_saving(const struct zn_wal *wal, uint64_t latest_ind
  * for lagging followers, and for recycling what the WAL will need before the next snapshot.
  * Returns the number of the oldest that stays. */
 uint64_t zn_wal_compact(struct zn_wal *wal, uint64_t snapshot_index, uint64_t kept_bytes);
+/* The recyclable segments that another such call would drop, since the disk has less room now. */
+size_t zn_wal_count_surplus(const struct zn_wal *wal, uint64_t kept_bytes);
 
 /* A segment is corrupt or unreadable. It takes no more records, and it and all before it are
  * dropped as soon as a snapshot covers them. */
@@ -121,14 +123,21 @@ bool zn_wal_segment_from(const struct zn_wal *wal, uint64_t number, struct zn_se
  * to `last` that no later segment replaces. False: there is none. */
 bool zn_wal_find(const struct zn_wal *wal, uint64_t index, uint64_t last, struct zn_segment *found);
 
+/* No record of the segment before this offset matters for the entries from this index on. */
+struct zn_wal_cursor {
+    uint64_t segment; /* 0: nothing is known */
+    uint64_t offset, index;
+};
+
 /* Entries from the index `first` on. */
 struct zn_wal_entries {
     uint64_t first, before_term;
     struct zn_entries entries;
-    uint32_t max;
+    struct zn_wal_cursor cursor; /* which a read that ends amid its segment leaves for the next */
 };
 
-/* Reads and verifies the entries of a segment from read->first on; none after an error. */
+/* Reads and verifies the entries of a segment from read->first on, ZN_WAL_READ_ENTRIES_MAX at most;
+ * none after an error. */
 int zn_wal_read(const struct zn_datadir *dir, const struct zn_segment *segment,
                 struct zn_wal_entries *read, struct zn_fault *fault);
 

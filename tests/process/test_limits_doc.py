@@ -44,6 +44,7 @@ ROWS = {
     "owners that take turns in one queue": "ZN_FAIR_OWNERS_MAX",
     "revoked keys that a replica remembers": "ZN_REVOKED_KEYS_MAX",
     "replies in client sessions; their bytes": "ZN_RAFT_ANSWERS_MAX, ZN_RAFT_ANSWER_BYTES_MAX B",
+    "entries read from the WAL at a time, for a replay or a follower": "ZN_WAL_READ_ENTRIES_MAX",
     "ranges of confirmed appends in a client session": "ZN_RANGES_MAX",
     "backups that a replica sends at a time": "ZN_RAFT_BACKUPS_MAX",
     "entries that are not applied yet, in a backup without a leader": "ZN_RAFT_BACKUP_TAIL_BYTES_MAX B",

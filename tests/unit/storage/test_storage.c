@@ -468,6 +468,17 @@ TEST(a_long_wal_is_recycled_if_the_disk_has_room)
     assert_int_equal(wal.recyclable_n, 4);
 }
 
+TEST(a_disk_that_fills_up_gets_the_recyclable_segments_back)
+{
+    struct zn_wal wal = long_wal(1000 << 20);
+    zn_wal_compact(&wal, 40 * 1024, 100 << 20);
+    assert_int_equal(zn_wal_count_surplus(&wal, 100 << 20), 0);
+    wal.free_bytes = 300 << 20;
+    assert_int_equal(zn_wal_count_surplus(&wal, 100 << 20), 30);
+    zn_wal_compact(&wal, 40 * 1024, 100 << 20);
+    assert_int_equal(zn_wal_count_surplus(&wal, 100 << 20), 0);
+}
+
 /* A long log goes on in other segments, and writes old ones again. */
 CASE(segments_are_recycled)
 {
@@ -503,6 +514,48 @@ CASE(entries_for_a_follower_are_committed_and_verified)
     flip("log-1", 3 * RECORD + 160);
     assert_int_equal(zn_wal_read(&s.dir, &segment, &read, &s.fault), ZMQNET_EPROTO);
     assert_int_equal(read.entries.n, 0);
+    zn_entries_free(&read.entries);
+    store_close(&s);
+}
+
+/* Entries without a command, which take one byte each. */
+static void write_no_ops(uint64_t first, uint32_t n, uint64_t term, uint64_t commit_index)
+{
+    static struct zn_raft_entry entries[ZN_WAL_READ_ENTRIES_MAX + 10];
+    for (uint32_t i = 0; i < n; i++)
+        entries[i].term = term;
+    const struct zn_raft_record contents = {.state = {.term = term, .member_id = 1},
+                                            .first_index = first,
+                                            .prev_term = 1,
+                                            .entries = entries,
+                                            .entries_n = n,
+                                            .commit_index = commit_index};
+    struct zn_record record = {0};
+    OK(zn_record_encode(&record, &contents));
+    OK(store_write(&s, &record));
+    zn_bytes_free(&record.bytes);
+}
+
+CASE(a_segment_with_many_entries_is_read_in_parts)
+{
+    enum { N = ZN_WAL_READ_ENTRIES_MAX };
+    struct zn_segment segment;
+    struct zn_wal_entries read = {.first = 1};
+    store_open(&s);
+    OK(store_append(&s, 1, 0));
+    write_no_ops(2, N + 10, 1, 1);
+    write_no_ops(N, 100, 2, N + 50); /* replaces the end of the first part */
+    assert_true(zn_wal_find(&s.wal, 1, N + 50, &segment));
+    OK(zn_wal_read(&s.dir, &segment, &read, &s.fault));
+    assert_int_equal(read.entries.n, N);
+    assert_int_equal(read.entries.at[N - 1].term, 2);
+    zn_entries_free(&read.entries);
+
+    flip("log-1", RECORD + 100); /* the next part does not begin there again */
+    read.first = N + 1;
+    OK(zn_wal_read(&s.dir, &segment, &read, &s.fault));
+    assert_int_equal(read.entries.n, 50);
+    assert_int_equal(read.before_term, 2);
     zn_entries_free(&read.entries);
     store_close(&s);
 }
