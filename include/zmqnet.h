@@ -900,7 +900,8 @@ struct zmqnet_raft_status {
     /* At the leader: the witness stands in for a member, so the latest acknowledged entries are on
      * this disk alone. */
     bool one_disk;
-    /* Snapshots that have failed in a row, so that the WAL grows; 0 after one has succeeded. */
+    /* Snapshots that have failed in a row, so that the WAL grows. 0 again after one has succeeded,
+     * or when none is needed any more. */
     uint32_t snapshot_failures;
     /* Why the last of them has: an errno, or the signal that has killed the child of `save`. With
      * neither, a callback has failed, or `on_event` was told another cause. */

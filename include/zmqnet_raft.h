@@ -434,8 +434,9 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_read_async(zmqnet_raft *raft,
 
 /* Take a snapshot at this replica now, for example to shorten its next start. The log takes them
  * without being asked, too (docs/guides/large-state.md). This one begins within 0.1 s, or after one
- * that is under way or the pause behind a failed one. It covers every entry that was applied here
- * before the call, or is being applied; `snapshot_index` of the status shows when it is durable.
+ * that is under way, the pause behind a failed one, or the replay of a start. It covers every entry
+ * that was applied here before the call, or is being applied; `snapshot_index` of the status shows
+ * when it is durable.
  * Does nothing if the latest snapshot covers them, or if the replica has no state or has stopped.
  * Any thread, also inside callbacks. Does not block. */
 ZMQNET_API void zmqnet_raft_snapshot(zmqnet_raft *raft);

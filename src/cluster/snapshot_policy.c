@@ -12,6 +12,8 @@
 #define SILENT_HEARTBEATS 3
 /* The pause after a try that has cost nothing doubles so often. */
 #define DOUBLINGS_MAX 4
+/* Whoever still needs a snapshot asks again within this time. */
+#define DEMAND_US (10 * ZN_SECOND)
 
 static uint64_t larger(uint64_t a, uint64_t b) { return a > b ? a : b; }
 
@@ -56,7 +58,7 @@ enum zn_snapshot_cause zn_snapshot_policy_due(const struct zn_snapshot_policy *p
     uint64_t wanted_index = policy->wanted_index;
     if (facts->snapshot_index < wanted_index && wanted_index <= facts->applied_index)
         return ZN_SNAPSHOT_CAUSE_PROGRAM;
-    if (policy->failures_n > 0)
+    if (policy->failures_n > 0 && !policy->was_copy)
         return facts->now_us < policy->retry_us ? ZN_SNAPSHOT_CAUSE_NONE : ZN_SNAPSHOT_CAUSE_RETRY;
     if (is_short_of_room(facts))
         return ZN_SNAPSHOT_CAUSE_DISK;
@@ -88,14 +90,24 @@ static uint64_t pause_us(uint64_t wanted_us, uint64_t least_us)
     return smaller(larger(wanted_us, least_us), ZN_SNAPSHOT_PAUSE_MAX_US);
 }
 
-void zn_snapshot_policy_failed(struct zn_snapshot_policy *policy, uint64_t cost_us, uint64_t now_us)
+void zn_snapshot_policy_failed(struct zn_snapshot_policy *policy, bool is_copy, uint64_t cost_us,
+                               uint64_t now_us)
 {
     uint64_t least_us = ZN_RAFT_RETRY_US << smaller(policy->failures_n, DOUBLINGS_MAX);
     policy->pause_end_us = now_us + pause_us(cost_us, ZN_RAFT_RETRY_US);
     policy->retry_us = now_us + pause_us(ZN_SNAPSHOT_PAUSE_FACTOR * cost_us, least_us);
     policy->failures_n++;
     policy->captured_us = 0;
-    policy->wanted_index = 0; /* the retry serves the program, too */
+    policy->was_copy = is_copy;
+    if (!is_copy)
+        policy->wanted_index = 0; /* the retry serves the program, too */
+}
+
+void zn_snapshot_policy_tick(struct zn_snapshot_policy *policy, bool is_all_covered,
+                             uint64_t now_us)
+{
+    if ((policy->was_copy || is_all_covered) && now_us >= policy->retry_us + DEMAND_US)
+        policy->failures_n = 0;
 }
 
 void zn_snapshot_policy_installed(struct zn_snapshot_policy *policy)

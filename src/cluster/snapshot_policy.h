@@ -14,6 +14,8 @@
  *      leave free.
  *   5. A failed snapshot is retried, after ZN_SNAPSHOT_PAUSE_FACTOR times as long as the try took.
  *      Whoever needs one (the program, a follower, a backup, a repair) waits only once as long.
+ *   6. But a copy for somebody else (a full snapshot, rsm/snapshots.h) is retried only on demand. It
+ *      may fail where the ordinary ones would not, so these go on.
  */
 #ifndef ZN_CLUSTER_SNAPSHOT_POLICY_H
 #define ZN_CLUSTER_SNAPSHOT_POLICY_H
@@ -44,6 +46,7 @@ struct zn_snapshot_policy {
     uint64_t wanted_index; /* the program has asked for a snapshot that covers it */
     uint64_t peer_us;      /* when a peer last announced a snapshot; 0: never */
     uint32_t failures_n;   /* in a row */
+    bool was_copy;         /* the last of them */
     uint64_t pause_end_us; /* no try before this time */
     uint64_t retry_us;     /* and before this one, only for somebody who needs it */
 };
@@ -67,8 +70,12 @@ enum zn_snapshot_cause zn_snapshot_policy_due(const struct zn_snapshot_policy *p
 /* A try captures the state; then it succeeds or fails. cost_us 0: it says nothing of the next. */
 void zn_snapshot_policy_captured(struct zn_snapshot_policy *policy);
 void zn_snapshot_policy_succeeded(struct zn_snapshot_policy *policy, uint64_t cost_us);
-void zn_snapshot_policy_failed(struct zn_snapshot_policy *policy, uint64_t cost_us,
+void zn_snapshot_policy_failed(struct zn_snapshot_policy *policy, bool is_copy, uint64_t cost_us,
                                uint64_t now_us);
+/* While no snapshot is under way: forgets failures that nobody is going to retry.
+ * `is_all_covered`: the latest snapshot has all that is applied. */
+void zn_snapshot_policy_tick(struct zn_snapshot_policy *policy, bool is_all_covered,
+                             uint64_t now_us);
 /* A snapshot from the leader covers all that was applied. */
 void zn_snapshot_policy_installed(struct zn_snapshot_policy *policy);
 

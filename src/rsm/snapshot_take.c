@@ -30,6 +30,7 @@ static void back_off(struct zmqnet_raft *group, struct zn_fault *fault)
     struct zn_snapshot_take *take = &group->snapshot_take;
     if (fault->error == ENOENT)
         group->bad_files.manifest = true; /* rewriting it shows whether the directory is gone */
+    zn_snapshots_write_failed(group, fault);
     if (take->signal != 0)
         explain_signal(take->signal, fault);
     if (take->signal != take->last_signal)
@@ -37,9 +38,11 @@ static void back_off(struct zmqnet_raft *group, struct zn_fault *fault)
     take->last_signal = take->signal;
     fault->code = ZMQNET_ESYSTEM; /* whatever it was, it is retried */
     zn_events_track(group, ZN_TROUBLE_SNAPSHOT, fault);
-    take->is_leaderless_backup = false; /* its client asks again */
-    zn_snapshot_policy_failed(&group->snapshot_policy, group->now_us - take->started_us,
-                              group->now_us);
+    zn_snapshot_policy_failed(&group->snapshot_policy, take->is_full,
+                              group->now_us - take->started_us, group->now_us);
+    /* Whoever needs such a one asks again. */
+    take->is_full = false;
+    take->is_leaderless_backup = false;
 }
 
 bool zn_snapshot_take_is_paused(const struct zmqnet_raft *group)
@@ -242,7 +245,9 @@ static void start_if_due(struct zmqnet_raft *group)
 {
     struct zn_snapshot_take *take = &group->snapshot_take;
     uint64_t latest_index = group->snapshots.latest_index;
-    if (group->now_us < take->next_check_us || zn_group_applied_index(group) <= latest_index)
+    bool is_all_covered = zn_group_applied_index(group) <= latest_index;
+    zn_snapshot_policy_tick(&group->snapshot_policy, is_all_covered, group->now_us);
+    if (group->now_us < take->next_check_us || is_all_covered)
         return;
     take->next_check_us = group->now_us + CHECK_US;
     const struct zn_snapshot_facts facts = gather_facts(group);

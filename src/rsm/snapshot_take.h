@@ -35,7 +35,7 @@ struct zn_snapshot_take {
 
     /* What is wanted; snapshots.h has the terms. */
     struct zn_raft_snapshot snapshot;
-    bool is_full; /* stays set until such a snapshot has succeeded */
+    bool is_full;
     bool is_leaderless_backup;
     enum zn_snapshot_purpose purpose;
     enum zn_snapshot_cause cause; /* NONE: not the policy has asked for it */

@@ -298,7 +298,7 @@ void zn_status_publish(struct zmqnet_raft *group)
         .snapshot_index = raft.snapshot_index,
     };
     describe_overload(group, &status);
-    if (has_state) {
+    if (has_state && group->snapshot_policy.failures_n > 0) {
         status.snapshot_failures = group->snapshot_policy.failures_n;
         status.snapshot_error = (uint32_t)group->events.troubles[ZN_TROUBLE_SNAPSHOT].error;
         status.snapshot_signal = (uint32_t)group->snapshot_take.last_signal;

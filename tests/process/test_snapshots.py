@@ -1,9 +1,12 @@
 # SPDX-License-Identifier: MIT
 """What an operator sees of snapshots. unit/cluster/test_snapshot_policy.c has when they are due."""
 
+import sys
+
 import pytest
 
-from support.log import Tally
+from support import python
+from support.log import Log, Tally
 from support.wait import wait_until
 
 
@@ -38,3 +41,35 @@ def test_failing_snapshots_show_their_cause_until_one_succeeds():
         (log.dir / "alpha.oom").unlink()
         wait_until(lambda: log.procs["alpha"].err.matching("snapshots can be taken again"), 60, "a retry")
         assert has_snapshot(log) and "snapshots fail" not in log.zmqnet("status").out
+
+
+ON_DISK = """
+import threading, zmqnet
+class State:
+    position = 0, 0
+    def apply(self, entry):
+        self.position = entry.log_id, entry.index
+        if entry.body == b"snapshot":
+            replica.snapshot()
+    def sync(self): return self.position
+    def save(self): raise OSError("no room for a copy")
+    def load(self, file): pass
+with zmqnet.Replica("peers.json", "alpha", state=State()) as replica:
+    print("ready", flush=True)
+    threading.Event().wait()
+"""
+
+
+@python.unsanitized
+@pytest.mark.slow
+@pytest.mark.limit(180)
+def test_a_failed_backup_of_a_state_on_disk_leaves_no_trouble():
+    with Log(1) as log:
+        proc = log.spawn(sys.executable, "-c", ON_DISK, extra_env=python.ENVIRONMENT)
+        wait_until(proc.out.all, 60, "its start")
+        assert log.append("one").code == 0
+        assert "cannot be saved" in log.zmqnet("backup", log.dir / "copy").err
+        wait_until(lambda: "snapshots fail" not in log.zmqnet("status").out, 90, "the end of the trouble")
+        before = set(log.dir.glob("alpha.log/snapshot-*"))
+        assert log.append("snapshot").code == 0
+        wait_until(lambda: set(log.dir.glob("alpha.log/snapshot-*")) - before, 60, "a snapshot without the state")

@@ -131,7 +131,7 @@ TEST(tries_back_off_by_their_cost)
     struct zn_snapshot_facts facts = quiet;
     facts.wal_bytes = 900 * MIB;
     for (size_t i = 0; i < sizeof tries / sizeof *tries; i++) {
-        zn_snapshot_policy_failed(&policy, tries[i].cost_s * ZN_SECOND, facts.now_us);
+        zn_snapshot_policy_failed(&policy, false, tries[i].cost_s * ZN_SECOND, facts.now_us);
         facts.now_us += tries[i].pause_s * ZN_SECOND - 1;
         assert_due(NONE);
         facts.now_us++;
@@ -145,7 +145,7 @@ TEST(the_program_waits_for_its_entry_and_for_the_short_pause)
 {
     struct zn_snapshot_policy policy = {0};
     struct zn_snapshot_facts facts = quiet;
-    zn_snapshot_policy_failed(&policy, 5 * ZN_SECOND, facts.now_us);
+    zn_snapshot_policy_failed(&policy, false, 5 * ZN_SECOND, facts.now_us);
     policy.wanted_index = facts.applied_index;
     facts.now_us += 5 * ZN_SECOND - 1;
     assert_due(NONE);
@@ -153,4 +153,30 @@ TEST(the_program_waits_for_its_entry_and_for_the_short_pause)
     assert_due(PROGRAM);
     policy.wanted_index++;
     assert_due(NONE);
+}
+
+TEST(a_failed_copy_is_not_retried_and_holds_up_no_compaction)
+{
+    struct zn_snapshot_policy policy = {0};
+    struct zn_snapshot_facts facts = quiet;
+    zn_snapshot_policy_failed(&policy, true, 5 * ZN_SECOND, facts.now_us);
+    facts.now_us += 5 * ZN_SECOND;
+    facts.wal_bytes = 64 * MIB;
+    assert_due(SIZE);
+    facts.wal_bytes = 0;
+    facts.now_us = policy.retry_us;
+    assert_due(NONE);
+}
+
+TEST(a_failure_lapses_only_if_nothing_is_left_to_retry)
+{
+    for (int i = 0; i < 4; i++) {
+        bool is_copy = i & 1, is_all_covered = i & 2;
+        struct zn_snapshot_policy policy = {0};
+        zn_snapshot_policy_failed(&policy, is_copy, 0, 0);
+        zn_snapshot_policy_tick(&policy, is_all_covered, policy.retry_us);
+        assert_int_equal(policy.failures_n, 1);
+        zn_snapshot_policy_tick(&policy, is_all_covered, 60 * ZN_SECOND);
+        assert_int_equal(policy.failures_n, !is_copy && !is_all_covered);
+    }
 }
