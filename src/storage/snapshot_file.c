@@ -255,6 +255,7 @@ static int read_header(struct zn_snapshot_reader *r, bool is_backup, struct zn_f
                                 "encrypted, unpack it first)");
     rc = zn_snapshot_header_decode(data, bytes, &r->header, name, fault);
     r->names_log = rc == 0 && zn_stamp_format(data) != ZN_FORMAT_OF_0_2;
+    r->is_delta_encoded = rc == 0 && zn_stamp_format(data) >= ZN_FORMAT_DELTA_ENCODED;
     if (rc == 0 && r->header.of.bytes != r->input.bytes)
         return zn_fault_corrupt(fault, name, "it has %" PRIu64 " bytes instead of %" PRIu64,
                                 r->input.bytes, r->header.of.bytes);
@@ -570,8 +571,7 @@ static int read_unapplied(struct zn_snapshot_reader *r)
         return ZMQNET_ENOMEM;
     if (!read_exactly(r, r->unapplied.data, r->unapplied.n))
         return ZMQNET_EPROTO;
-    bool is_before_format_3 = !r->names_log;
-    int rc = is_before_format_3 ? upgrade_unapplied(r) : 0;
+    int rc = r->is_delta_encoded ? 0 : upgrade_unapplied(r);
     return rc == 0 ? validate_unapplied(r) : rc;
 }
 

@@ -107,6 +107,7 @@ struct zn_snapshot_reader {
     uint64_t id;            /* a hash of the header, which tells backups apart */
     bool is_format_1;       /* a backup of zmqnet 0.1.0: index and term have no checksum */
     bool names_log;         /* not before format 3 */
+    bool is_delta_encoded;  /* its unapplied entries */
     bool has_program_state; /* after zn_snapshot_validate() */
 
     /* After zn_snapshot_begin_payload(). */

@@ -286,11 +286,15 @@ CASE(other_formats_are_refused_by_name)
         struct zn_bytes sound = get_file(names[i]);
         uint8_t stamp[ZN_STAMP_BYTES]; /* all that a later version has to keep */
         memcpy(stamp, sound.data, 8);
-        zn_le64_put(stamp + 8, 4);
+        zn_le64_put(stamp + 8, 5);
         zn_le64_put(stamp + 16, zn_checksum(stamp, 16, 0));
         put_file(names[i], stamp, sizeof stamp);
-        assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 4");
+        assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 5");
         if (strcmp(names[i], "snapshot-1") != 0) {
+            zn_le64_put(stamp + 8, 3);
+            zn_le64_put(stamp + 16, zn_checksum(stamp, 16, 0));
+            put_file(names[i], stamp, sizeof stamp);
+            assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 3");
             zn_le64_put(stamp + 8, 2);
             zn_le64_put(stamp + 16, zn_checksum(stamp, 16, 0));
             put_file(names[i], stamp, sizeof stamp);
