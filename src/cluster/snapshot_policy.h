@@ -14,8 +14,8 @@
  *      leave free.
  *   5. A failed snapshot is retried, after ZN_SNAPSHOT_PAUSE_FACTOR times as long as the try took.
  *      Whoever needs one (the program, a follower, a backup, a repair) waits only once as long.
- *   6. But a copy for somebody else (a full snapshot, rsm/snapshots.h) is retried only on demand. It
- *      may fail where the ordinary ones would not, so these go on.
+ *   6. But a copy for somebody else (a full snapshot, rsm/snapshots.h) is retried only on demand.
+ *      It may fail where the ordinary ones would not, so these go on.
  */
 #ifndef ZN_CLUSTER_SNAPSHOT_POLICY_H
 #define ZN_CLUSTER_SNAPSHOT_POLICY_H
