@@ -347,6 +347,9 @@ void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
     /* As in production, the WAL then has many more entries than the memory. */
     if (one_in(&r, 4) && plan->log_entries <= 64)
         plan->snapshot_entries = 3 * plan->log_entries;
+    /* With a large log in memory, a run would end before its first snapshot. */
+    if (plan->log_entries == 0 || plan->log_entries > 256)
+        plan->snapshot_entries = 16 + 3 * plan->calls_per_s;
 }
 
 void sim_swarm_draw_for_user(struct sim_plan *plan, uint32_t seed, struct sim_traits traits)
