@@ -95,7 +95,8 @@ extern "C" {
     X(ENOLEADER, -25, "there was no leader: never applied")                                        \
     X(ENOLOG, -26, "no such replicated log, or it takes no clients")                               \
     X(EAPPLY, -27, "the replica has stopped before an entry, or failed at a query")                \
-    X(EREPLY, -28, "done, but the reply is above the size limit, or could not be made")
+    X(EREPLY, -28, "done, but the reply is above the size limit, or could not be made")            \
+    X(EUNCHANGED, -29, "the answer to a blocking query has not changed")
 
 enum zmqnet_error {
     ZMQNET_OK = 0,

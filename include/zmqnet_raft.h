@@ -176,6 +176,8 @@ struct zmqnet_raft_options {
      * acknowledged anywhere before the query arrived. The reply may be as long as a message.
      * Returns a code as `apply` does, or ZMQNET_LATER: zmqnet_raft_answer() gives the answer.
      * ZMQNET_CANNOT_APPLY stops nothing here, and sends this caller to another replica.
+     * A blocking query runs again after later entries, but never while a run of it is open; equal
+     * ones share these runs. So equal states should give equal bytes, at every replica.
      * NULL: queries fail with ZMQNET_ENOLOG. */
     int (*query)(const struct zmqnet_query *query, const void **reply, size_t *reply_bytes,
                  void *arg);
@@ -303,6 +305,9 @@ struct zmqnet_raft_call {
      * dissertation, 6.3), which takes 32768 later appends or 32 MiB of replies at least. Usually
      * it takes far more: the log first forgets the results that their callers have got. */
     struct zmqnet_ticket retry;
+    /* Of a query: the `hash` of the result that the caller has. It makes this a blocking query,
+     * see zmqnet_raft_query(). 0: an ordinary one. Appends and reads take only 0. */
+    uint64_t known_hash;
 };
 
 /* The result of an append or a query. Read only. */
@@ -310,6 +315,7 @@ typedef struct zmqnet_result {
     /* 0           an append is on the disks of a majority, and applied; a query is answered
      * EREPLY      the same, but the reply is missing: it was too long, or could not be made
      * EUNKNOWN    an append may have been applied, or may be later: retry with `ticket`
+     * EUNCHANGED  a blocking query has waited for its timeout, and the answer is the known one
      * After any other status, an append was not applied and never will be:
      * ENOLEADER   no replica that was asked knew a leader in time
      * ENOLOG      the replicas have no such log, or it takes no clients or no queries
@@ -329,6 +335,9 @@ typedef struct zmqnet_result {
     const void *reply;   /* NULL if reply_bytes is 0 */
     size_t reply_bytes;
     struct zmqnet_ticket ticket; /* all zero, unless an append has ended as EUNKNOWN */
+    /* Status 0 of a query: of `code` and `reply`, the same at every replica, and never 0.
+     * Otherwise 0. */
+    uint64_t hash;
 } zmqnet_result;
 
 /* Copy a result, to keep what a callback gets. Free the copy with zmqnet_result_free(). Returns
@@ -388,7 +397,15 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_submit_async(zmqnet_node *client, cons
                                                        zmqnet_raft_done *done, void *arg);
 
 /* Query the state, from a client of the mesh or from any replica: `query` of the options gives the
- * reply and the code. Otherwise as zmqnet_raft_submit() and zmqnet_raft_submit_async(). */
+ * reply and the code. Otherwise as zmqnet_raft_submit() and zmqnet_raft_submit_async().
+ *
+ * With call->known_hash it is a blocking query, as in Consul: a replica holds it, and answers once
+ * the result has another hash; at once if it has already. To watch, ask again with that hash. Each
+ * answer is linearizable, so a watcher may skip values, but never sees an older one after a newer
+ * one. Shortly before its timeout the call ends with ZMQNET_EUNCHANGED; or, if no replica can vouch
+ * for that, as a query that has failed. A client leaves a replica that is down, cut off or impaired
+ * within seconds, and the call goes on at another one. Blocking queries have limits of their own
+ * (docs/reference/limits.md), and do not delay zmqnet_stop(): they end with ZMQNET_ECLOSED. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_query(zmqnet_node *client, const char *log,
                                                 const void *body, size_t body_bytes,
                                                 const struct zmqnet_raft_call *call,

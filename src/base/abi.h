@@ -22,7 +22,7 @@
 #define ZN_OBSERVER_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_observer, arg)
 #define ZN_CALL_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_call, follow_up)
 #define ZN_RAFT_OPTIONS_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_raft_options, restore_other_log)
-#define ZN_RAFT_CALL_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_raft_call, retry)
+#define ZN_RAFT_CALL_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_raft_call, known_hash)
 
 /* For a diagnostic, after the name of the function. */
 #define ZN_ABI_PROBLEM "options.size is wrong, or an option needs a later version of the library"
