@@ -909,6 +909,7 @@ struct zmqnet_raft_status {
     uint32_t snapshot_error;
     uint32_t snapshot_signal;
     uint64_t snapshot_index; /* the last entry of the latest durable snapshot; 0: there is none */
+    uint32_t held_queries;   /* blocking queries that wait at this replica */
 };
 
 /* The i-th member of a log, owned by the status; NULL from members_n on. Any thread. Does not

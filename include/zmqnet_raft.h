@@ -402,9 +402,11 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_submit_async(zmqnet_node *client, cons
  * With call->known_hash it is a blocking query, as in Consul: a replica holds it, and answers once
  * the result has another hash; at once if it has already. To watch, ask again with that hash. Each
  * answer is linearizable, so a watcher may skip values, but never sees an older one after a newer
- * one. Shortly before its timeout the call ends with ZMQNET_EUNCHANGED; or, if no replica can vouch
- * for that, as a query that has failed. A client leaves a replica that is down, cut off or impaired
- * within seconds, and the call goes on at another one. Blocking queries have limits of their own
+ * one. At its timeout the call ends with ZMQNET_EUNCHANGED, if a replica holds it: the known answer
+ * was the right one after the call began, and no other has come since. Otherwise it fails as a
+ * query does. A client leaves a replica that is down, cut off or impaired within seconds, and the
+ * call goes on at another one. A replica, or a client with options.via, has no other: its call
+ * fails once it has been turned away for 3 s. Blocking queries have limits of their own
  * (docs/reference/limits.md), and do not delay zmqnet_stop(): they end with ZMQNET_ECLOSED. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_query(zmqnet_node *client, const char *log,
                                                 const void *body, size_t body_bytes,

@@ -170,6 +170,7 @@ foreach layer : [
     'node/burst.c',
     'node/commands.c',
     'node/inbound.c',
+    'node/long_polls.c',
     'node/loop.c',
     'node/node.c',
     'node/notes.c',
@@ -222,6 +223,7 @@ foreach layer : [
     'rsm/status.c',
     'rsm/wal_ring.c',
     'rsm/wal_writer.c',
+    'rsm/watches.c',
     'rsm/worker.c',
   )],
   ['service', ['rsm'], [threads_dep], files(

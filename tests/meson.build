@@ -17,7 +17,7 @@ unit_tests = {
               'snapshot_policy', 'throttle', 'upgrade'],
   'storage': ['storage', 'storage_forged', 'storage_sweeps'],
   'rsm': ['pins'],
-  'service': ['batches', 'client_batches', 'contracts', 'log_rules', 'replicated_log', 'retries'],
+  'service': ['batches', 'client_batches', 'contracts', 'log_rules', 'replicated_log', 'retries', 'watches'],
   'zmtp': ['zmtp'],
   'keys': ['curve'],
   'transport': ['flow', 'transport', 'transport_keys', 'transport_limits', 'transport_names', 'transport_zmq'],

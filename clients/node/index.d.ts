@@ -222,6 +222,7 @@ export interface LogStatus {
     snapshotError: number;
     snapshotSignal: number;
     snapshotIndex: number;
+    heldQueries: number;
 }
 
 export interface Step extends Reason {

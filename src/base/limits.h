@@ -262,6 +262,19 @@
 /* Unanswered queries of clients, each charged as an append. They may wait for an append, so they
  * get only half of what they share with appends: the limit above, and the table of calls. */
 #define ZN_QUERY_BYTES_MAX (32u << 20)
+/* Blocking queries that a log holds, and that a node has open; and their bodies. Each is charged
+ * at least its part of the bytes. */
+#define ZN_HELD_QUERIES_MAX 32768
+#define ZN_HELD_BYTES_MAX (128u << 20)
+/* A blocking query that has no other replica to go to fails when it was turned away for so long. */
+#define ZN_UNHELD_US (3 * ZN_SECOND)
+/* After this long, a run of the applier leaves further blocking queries to the next one. */
+#define ZN_WATCH_SLICE_US ZN_MS
+/* Their reruns get one part in so many of its time, and can save up for a burst. */
+#define ZN_RERUN_SHARE 8
+#define ZN_RERUN_BURST_US (25 * ZN_MS)
+/* The entries of such an interval share a rerun. */
+#define ZN_RERUN_INTERVAL_US (10 * ZN_MS)
 /* The calls of clients also fit beside a program that has taken all of ZN_RAFT_APPENDS_MAX. */
 #define ZN_RAFT_CALLS_MAX                                                                          \
     (ZN_RAFT_APPENDS_MAX + ZN_RAFT_CLIENT_BYTES_MAX / ZN_RAFT_CLIENT_APPEND_BYTES)

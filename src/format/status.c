@@ -88,6 +88,8 @@ static void log_json(const struct zmqnet_raft_status *log, struct zn_text *out)
         zn_json_add(out, "'stuck':%s,'stuck_s':%u", log->stuck, log->stuck_s);
     if (log->lagging[0] != '\0')
         zn_json_add(out, "'lagging':%s,'throttled':%hhd", log->lagging, log->throttled);
+    if (log->held_queries != 0)
+        zn_json_add(out, "'held_queries':%u", log->held_queries);
     if (log->one_disk)
         zn_json_add(out, "'one_disk':%hhd", log->one_disk);
     if (log->snapshot_index != 0)

@@ -51,6 +51,7 @@
       log->throttled)                                                                              \
     X(log_one_disk, 1, "Whether acknowledged entries are on the disk of this leader alone.",       \
       log->one_disk)                                                                               \
+    X(log_held_queries, 1, "Blocking queries that wait at this replica.", log->held_queries)       \
     X(log_version, 1, "The version of the program that is in force.", log->version)                \
     X(log_disk_bytes, 1, "Size of the data directory.", log->disk_bytes)                           \
     X(log_sync_p99_seconds, 1e6, "99th percentile of recent disk sync latency.", log->sync_p99_us)

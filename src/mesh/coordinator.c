@@ -36,6 +36,20 @@ static int find_refusal(struct zn_mesh *m, const struct zn_call *c)
     return refusing;
 }
 
+enum zmqnet_cause zn_mesh_rejection(const struct zn_mesh *m)
+{
+    enum zmqnet_cause cause = ZMQNET_CAUSE_NONE;
+    for (int p = 0; zn_is_client(m) && p < (int)m->n; p++) {
+        if (m->via_only >= 0 && p != m->via_only)
+            continue;
+        if (m->peers[p].state != ZMQNET_STATE_DOWN)
+            return ZMQNET_CAUSE_NONE;
+        if (zn_peer_rejects_us(&m->peers[p]))
+            cause = m->peers[p].cause;
+    }
+    return cause;
+}
+
 /* A batch counts once, or most batches would be probes. */
 static uint64_t calls_made(const struct zn_mesh *m) { return m->calls.seq - m->calls.batched_n; }
 

@@ -104,6 +104,8 @@ static uint64_t idle_us(const struct zn_mesh *m, const struct zn_peer *p)
 {
     if (p->link.legacy)
         return NEVER_US;
+    if (m->now_us < p->polled_until_us)
+        return ZN_PING_US;
     return zn_set_has(&m->watched, (int)(p - m->peers)) ? ZN_WATCH_US : zn_idle_us(m->n);
 }
 
@@ -166,6 +168,17 @@ void zn_link_expect_answer(struct zn_mesh *m, int peer)
     struct zn_peer *p = &m->peers[peer];
     zn_failure_detector_asked(&p->detector, m->now_us);
     if (!zn_timer_is_set(&p->timer) || p->timer.at_us > m->now_us + ZN_PING_US)
+        arm(m, peer);
+}
+
+void zn_mesh_await_answer(struct zn_mesh *m, int peer, uint64_t until_us)
+{
+    struct zn_peer *p = &m->peers[peer];
+    zn_count(m, ZN_COUNT_messages_out);
+    if (until_us <= p->polled_until_us)
+        return;
+    p->polled_until_us = until_us;
+    if (p->timer.at_us > m->now_us + ZN_PING_US)
         arm(m, peer);
 }
 

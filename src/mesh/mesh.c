@@ -209,7 +209,8 @@ static void first_message(struct zn_mesh *m, int peer, zn_return_address from, s
     }
 }
 
-static void link_message(struct zn_mesh *m, int peer, zn_return_address from, struct zn_msg *msg)
+static void link_message(struct zn_mesh *m, int peer, zn_return_address from, struct zn_msg *msg,
+                         const struct zn_principal *who)
 {
     zn_link_heard(m, peer);
     switch (msg->kind) {
@@ -219,6 +220,12 @@ static void link_message(struct zn_mesh *m, int peer, zn_return_address from, st
             zn_count_bad(m, ZN_COUNT_unknown_kind, peer);
         else
             zn_recv_request(m, peer, from, msg);
+        return;
+    case ZN_LONG_POLL:
+        if (zn_is_client(m))
+            zn_count_bad(m, ZN_COUNT_unknown_kind, peer);
+        else
+            zn_recv_request_long_poll(m, peer, from, msg, who);
         return;
     case ZN_PING:
         zn_link_pinged(m, peer);
@@ -259,7 +266,7 @@ static void message(struct zn_mesh *m, zn_return_address from, struct zn_msg *ms
     else if (m->peers[peer].link.state == ZN_LINK_HELLO_SENT)
         first_message(m, peer, from, msg);
     else
-        link_message(m, peer, from, msg);
+        link_message(m, peer, from, msg, who);
 }
 
 /* An unreadable message is answered to a client, never to a peer. */

@@ -152,7 +152,8 @@ enum zn_action_type {
     ZN_ACT_DONE,
     /* to, reload: reload the configuration, then resubmit the query without `reload`. */
     ZN_ACT_RELOAD,
-    ZN_ACT_NOTE, /* note: for the log and the user */
+    ZN_ACT_LONG_POLL, /* to, peer (-1: a client), long_poll: the driver serves it */
+    ZN_ACT_NOTE,      /* note: for the log and the user */
 };
 
 /* The subjects of notes, with id and level; docs/reference/events.md explains them. */
@@ -227,6 +228,11 @@ struct zn_action {
             struct zmqnet_id id; /* of the query */
             bool force;
         } reload;
+        struct {
+            uint64_t seq;
+            struct zn_caller caller;
+            const struct zn_blob *body;
+        } long_poll;
         struct zn_note note;
     };
 };
@@ -301,6 +307,11 @@ bool zn_mesh_agrees(const struct zn_mesh *m, int peer);
 /* Returns the connection for a one-way message (a REQUEST without a seq), which the driver sends
  * itself, and counts the message. Returns 0 if there is no connection: the message is lost. */
 zn_connection zn_mesh_post_to(struct zn_mesh *m, int peer);
+/* The driver sends this peer a long poll: the failure detector has to be quick until then. */
+void zn_mesh_await_answer(struct zn_mesh *m, int peer, uint64_t until_us);
+/* Why it is of no use for this client to wait: all its replicas are down, and one rejects its key
+ * or mesh. Otherwise, and at a replica, ZMQNET_CAUSE_NONE. */
+enum zmqnet_cause zn_mesh_rejection(const struct zn_mesh *m);
 /* Counts an undeliverable answer: its connection or envelope is gone. */
 void zn_mesh_answer_lost(struct zn_mesh *m);
 /* The round trip to a peer, smoothed; 0: unknown. */

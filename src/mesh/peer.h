@@ -46,8 +46,9 @@ struct zn_peer {
     /* The deliveries that are open: first those in flight, then those in the queue. */
     struct zn_list deliveries;
     uint32_t inflight_n;
-    uint32_t queries_n;   /* of those in flight */
-    uint64_t answered_us; /* when it last answered a delivery */
+    uint32_t queries_n;       /* of those in flight */
+    uint64_t answered_us;     /* when it last answered a delivery */
+    uint64_t polled_until_us; /* it may have a long poll of ours */
     struct {
         uint32_t head, n; /* ZN_NONE: the queue is empty */
         size_t bytes;     /* of the bodies */

@@ -237,6 +237,12 @@ static bool may_operate(const struct zn_principal *who)
     return who->proof != ZN_PROOF_MISSING;
 }
 
+/* As all replicas know it: other machines have clients at the same local address. */
+static uint64_t owner_of(const struct zn_mesh *m, const struct zn_principal *who)
+{
+    return who->owner & ZN_OWNER_LOCAL ? who->owner ^ m->incarnation : who->owner;
+}
+
 static void coordinate(struct zn_mesh *m, zn_return_address from, struct zn_msg *msg,
                        struct zn_dedup_entry *s, int target, const struct zn_principal *who)
 {
@@ -261,9 +267,7 @@ static void coordinate(struct zn_mesh *m, zn_return_address from, struct zn_msg 
     }
     c->served = (uint32_t)(s - m->dedup.at);
     c->key = who->key;
-    c->owner = who->owner;
-    if (who->owner & ZN_OWNER_LOCAL) /* other machines have clients at the same address */
-        c->owner ^= m->incarnation;
+    c->owner = owner_of(m, who);
     c->low_watermark = zn_dedup_low_watermark(m, s, msg->low_watermark);
     s->client = (struct zn_caller){c->owner, who->key};
     s->call = c->slot;
@@ -415,6 +419,24 @@ void zn_recv_request_ping(struct zn_mesh *m, int peer, zn_return_address from,
         zn_reachability_attach(m, pong);
 }
 
+void zn_recv_request_long_poll(struct zn_mesh *m, int peer, zn_return_address from,
+                               const struct zn_msg *msg, const struct zn_principal *who)
+{
+    if (peer >= 0 && zn_is_guest(m, peer)) {
+        zn_recv_request_refuse(m, from, msg, ZMQNET_ECONFIG);
+    } else if (m->phase >= ZN_PHASE_DRAINING) {
+        zn_recv_request_refuse(m, from, msg, ZMQNET_ECLOSED);
+    } else {
+        struct zn_action *a = zn_actions_emit(m, ZN_ACT_LONG_POLL);
+        a->peer = peer;
+        a->to = from;
+        a->long_poll.seq = msg->id.seq;
+        a->long_poll.caller.owner = peer < 0 ? owner_of(m, who) : m->peers[peer].incarnation;
+        a->long_poll.caller.key = who->key;
+        a->long_poll.body = msg->body;
+    }
+}
+
 /* ---- authorization ---- */
 
 /* On connections outside of a link. A replica may send every message, but only in its own name. A
@@ -426,6 +448,7 @@ static bool client_may(enum zmqnet_right may, const struct zn_msg *msg)
         return false;
     switch (msg->kind) {
     case ZN_LEGACY: return msg->type == ZN_SINGLE && may >= ZMQNET_RIGHT_SEND;
+    case ZN_LONG_POLL:
     case ZN_SUBMIT: return may >= ZMQNET_RIGHT_SEND;
     case ZN_STATUS:
         if (msg->reload || msg->body)
@@ -519,6 +542,7 @@ void zn_recv_request_unlinked(struct zn_mesh *m, zn_return_address from, struct 
     case ZN_PING: zn_recv_request_ping(m, -1, from, msg); return;
     case ZN_PONG: zn_drain_remove_client(m, zn_return_connection(from)); return;
     case ZN_SUBMIT: serve_submit(m, from, msg, who); return;
+    case ZN_LONG_POLL: zn_recv_request_long_poll(m, -1, from, msg, who); return;
     case ZN_STATUS: serve_status(m, from, msg); return;
     case ZN_BYE: serve_bye(m, msg, who); return;
     case ZN_LEGACY: serve_legacy(m, from, msg, who); return;

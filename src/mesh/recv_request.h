@@ -16,5 +16,8 @@ void zn_recv_request_refuse(struct zn_mesh *m, zn_return_address from, const str
                             int code);
 /* Sent once and not stored, as a 1xx response of HTTP; and only to a client of this replica. */
 void zn_recv_request_interim(struct zn_mesh *m, uint64_t token, struct zn_blob *reply);
+/* `peer` is -1 for a client. The mesh keeps nothing of the message. */
+void zn_recv_request_long_poll(struct zn_mesh *m, int peer, zn_return_address from,
+                               const struct zn_msg *msg, const struct zn_principal *who);
 
 #endif

@@ -47,6 +47,18 @@ static bool reassemble(zmqnet_node *node, struct zn_event *event)
     return rc != 1;
 }
 
+/* To the mesh, the reply to a long poll is only a sign of life. */
+static void dispatch(zmqnet_node *node, const struct zn_event *event)
+{
+    zn_connection from = zn_return_connection(event->from);
+    if (event->type == ZN_EV_BAD)
+        zn_long_polls_lose_message(node, from);
+    if (event->type == ZN_EV_MSG && zn_long_polls_receive(node, from, event->msg))
+        zn_node_step(node, &(struct zn_event){.type = ZN_EV_PROGRESS, .connection = from});
+    else
+        zn_node_step(node, event);
+}
+
 /* Returns whether the bytes are a valid message. */
 static bool message(void *arg, zn_return_address from, const uint8_t *bytes, size_t n)
 {
@@ -67,7 +79,7 @@ static bool message(void *arg, zn_return_address from, const uint8_t *bytes, siz
         };
     }
     if ((msg.kind != ZN_PART && msg.body_bytes == 0) || reassemble(node, &event))
-        zn_node_step(node, &event);
+        dispatch(node, &event);
     zn_blob_drop(&msg.body);
     return error == ZN_REFUSED_NOT;
 }

@@ -170,6 +170,9 @@ static void timer_arm(zmqnet_node *node)
     uint64_t burst_us = zn_burst_next_us(&node->burst);
     if (burst_us < next_us)
         next_us = burst_us;
+    uint64_t polls_us = zn_heap_next_us(&node->long_polls.timers);
+    if (polls_us < next_us)
+        next_us = polls_us;
     if (node->module_us < next_us)
         next_us = node->module_us;
     if (node->state != ZN_NODE_RUNNING && node->until_us < next_us)
@@ -202,6 +205,7 @@ static void begin_linger(zmqnet_node *node)
     node->module_us = UINT64_MAX;
     zn_commands_shut(&node->commands);
     commands_run_for(node, UINT64_MAX);
+    zn_long_polls_turn(node);
     zn_node_step(node, &settle);
     flush(node);
     zn_node_step(node, &bye);
@@ -230,6 +234,7 @@ static void turn(zmqnet_node *node, const struct epoll_event *events, int events
     drain_if_asked(node);
     if (zn_mesh_next_us(node->mesh) <= node->now_us)
         zn_node_step(node, &tick);
+    zn_long_polls_turn(node);
     if (node->module && node->state < ZN_NODE_LINGERING)
         node->module_us = node->module->turn(node->module->arg, node->now_us);
     if (node->pinned_due)

@@ -9,14 +9,32 @@
 #ifndef ZN_NODE_MODULE_H
 #define ZN_NODE_MODULE_H
 
+#include "base/blob.h"
 #include "base/caller.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/ranges.h"
+#include "base/set.h"
 #include "config/contact.h"
 #include "os/latch.h"
 #include "os/signals.h"
+#include "wire/log_protocol.h"
 #include "zmqnet.h"
+
+/* Where the answer to a long poll goes. */
+struct zn_poller {
+    uint64_t address; /* a return address; 0: this node */
+    uint64_t seq;
+};
+
+struct zn_long_poll_message {
+    struct zn_poller from;
+    bool is_of_replica;
+    struct zn_caller caller;
+    const struct zn_blob *body; /* NULL: the poller cancels */
+};
+typedef void zn_long_poll_handler(zmqnet_node *node, const struct zn_long_poll_message *m,
+                                  void *arg);
 
 struct zn_module {
     void *arg;
@@ -24,6 +42,7 @@ struct zn_module {
      * returns. */
     void (*message)(void *arg, int peer, uint64_t incarnation, const uint8_t *body, size_t bytes);
     void (*event)(void *arg, const struct zmqnet_event *event);
+    zn_long_poll_handler *long_poll;
     /* Called in each turn, between reading and flushing messages. Returns the module's next
      * deadline, or UINT64_MAX if it has none. */
     uint64_t (*turn)(void *arg, uint64_t now_us);
@@ -115,6 +134,31 @@ struct zn_caller zn_node_peer_caller(const zmqnet_node *node, int peer);
 uint32_t zn_node_owner_bucket(const zmqnet_node *node, uint64_t owner);
 /* Whether a reload has taken the caller's key away, or its right to send. */
 bool zn_node_is_revoked(const zmqnet_node *node, struct zn_caller caller);
+
+/* Answers a long poll, with a handler's code. ZMQNET_LATER: the interim reply that it is held. */
+void zn_node_answer_poller(zmqnet_node *node, struct zn_poller to, int code,
+                           struct zn_blob *response);
+/* Whether its connection has ended; whether much is waiting to be sent there. */
+bool zn_node_is_poller_gone(const zmqnet_node *node, struct zn_poller poller);
+bool zn_node_is_poller_slow(const zmqnet_node *node, struct zn_poller poller);
+
+/* A long poll of this node (long_polls.h). The callbacks run later, in the loop. */
+struct zn_long_poll;
+typedef void zn_long_poll_done(const struct zn_log_response *response, enum zmqnet_cause cause,
+                               void *arg);
+struct zn_long_poll_spec {
+    struct zn_log_request request; /* copied, with its body */
+    struct zn_set replicas;        /* to ask. Empty: a client's usual ones; or this replica */
+    void (*held)(void *arg);       /* a replica holds it; may be NULL */
+    zn_long_poll_done *done;
+    void *arg;
+};
+/* Any thread. Returns 0, ZMQNET_EFULL, ZMQNET_ECLOSED, ZMQNET_ENOMEM. */
+int zn_node_long_poll(zmqnet_node *node, const struct zn_long_poll_spec *spec);
+/* The same in the loop, for one that can be cancelled until its `done`. NULL: there is no room. */
+struct zn_long_poll *zn_node_begin_long_poll(zmqnet_node *node,
+                                             const struct zn_long_poll_spec *spec);
+void zn_node_cancel_long_poll(struct zn_long_poll *poll);
 
 /* When this turn of the loop began. */
 uint64_t zn_node_now_us(const zmqnet_node *node);

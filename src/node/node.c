@@ -153,6 +153,7 @@ static int components_open(zmqnet_node *node, const char *listen, struct zmqnet_
 
 static void components_close(zmqnet_node *node)
 {
+    zn_long_polls_close(&node->long_polls);
     zn_mesh_close(&node->mesh);
     free(node->out.at);
     node->out.at = NULL;
@@ -506,6 +507,7 @@ static int reopen_after_fork(zmqnet_node *node)
     node->reloading = false;
     node->flush_due = false;
     node->out = (struct zn_actions){0};
+    node->long_polls = (struct zn_long_polls){0};
     node->mesh = NULL;
     node->decoder = NULL;
     int rc = components_open(node, NULL, &diag);

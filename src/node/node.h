@@ -11,6 +11,7 @@
  *   update.c    reloading the peers file and the keys
  *   post.c      messages of the replicated log
  *   outbound.c  steps of the mesh; its actions -> bytes -> connections; running the handler
+ *   long_polls.c  blocking queries of the replicated log, beside the tables of the mesh
  *   notes.c     notes of the mesh -> log records and events
  *   results.c   completed calls and queries -> receipts and statuses for the user
  *   commands.c  commands of other threads for the loop
@@ -33,6 +34,7 @@
 #include "mesh/mesh.h"
 #include "node/burst.h"
 #include "node/commands.h"
+#include "node/long_polls.h"
 #include "node/module.h"
 #include "node/queue.h"
 #include "transport/transport.h"
@@ -142,6 +144,7 @@ struct zmqnet_node {
     const zmqnet_peers *pinned;     /* the replicas of zn_node_pin_peers(); NULL: none */
     bool pinned_due;                /* the mesh does not know them yet */
     struct zn_post post;
+    struct zn_long_polls long_polls;
     struct zn_burst burst;
     struct zn_revoked revoked;
     struct {

@@ -181,6 +181,7 @@ static void execute(zmqnet_node *node, struct zn_action *a, struct zn_event *ans
         return;
     case ZN_ACT_DONE: zn_node_done(node, pending, a); return;
     case ZN_ACT_RELOAD: reload(node, a); return;
+    case ZN_ACT_LONG_POLL: zn_long_polls_serve(node, a); return;
     case ZN_ACT_NOTE: zn_node_note(node, &a->note); return;
     }
 }

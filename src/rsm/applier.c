@@ -122,6 +122,11 @@ static void run_callbacks(struct zmqnet_raft *group)
     }
     apply_entries(group, must_progress);
     run->are_entries_first = run->entries_n > 0 && run->applied_n == 0;
+    for (struct zn_watch *watch = run->watches; watch && run->rc == 0;) {
+        (void)announce(group, "query");
+        watch = zn_watches_run(group, watch);
+        tell_leadership(group);
+    }
 }
 
 static void load_snapshot(struct zmqnet_raft *group, struct zn_fault *fault)
@@ -335,6 +340,9 @@ static void end_run(struct zmqnet_raft *group)
             snapshot_loaded(group, &applier->job.fault);
         break;
     }
+    if (applier->run.watches)
+        zn_watches_end_run(group, applier->run.watches);
+    applier->run.watches = NULL;
     end_batch(group); /* last, so that its appends confirm the results of this run */
 }
 
@@ -454,6 +462,7 @@ static bool gather_callbacks(struct zmqnet_raft *group)
                      run->is_state_whole && !group->snapshots.is_load_due;
     run->entries_n = may_apply ? applier->queued_n : 0;
     run->applied_n = 0;
+    run->watches = may_apply ? zn_watches_gather(group) : NULL;
     for (uint32_t i = 0; i < run->entries_n; i++) {
         struct zn_committed_entry *entry = &applier->queue[i];
         struct zn_proposal *proposal = NULL;
@@ -465,7 +474,7 @@ static bool gather_callbacks(struct zmqnet_raft *group)
         applier->next_deadline_us = zn_earlier(applier->next_deadline_us, entry->deadline_us);
         atomic_store_explicit(&entry->proposal, proposal, memory_order_relaxed);
     }
-    return has_event || run->ended || run->reads || run->entries_n > 0 ||
+    return has_event || run->ended || run->reads || run->entries_n > 0 || run->watches ||
            zn_leadership_is_due(group) || has_tail;
 }
 
@@ -530,6 +539,7 @@ bool zn_applier_turn(struct zmqnet_raft *group)
 {
     assert(zn_group_is_in_loop(group));
     struct zn_applier *applier = &group->applier;
+    zn_watches_turn(group);
     zn_reads_expire(group);
     if (applier->is_running)
         watch_run(group, group->now_us);
@@ -574,6 +584,7 @@ void zn_applier_end(struct zmqnet_raft *group)
     end_batch(group);
     /* A callback may hang, and no turn is left in which direct calls could time out. */
     zn_proposals_end_all(group);
+    zn_watches_turn(group);
     zn_reads_expire(group);
     if (group->applier.is_running)
         watch_run(group, UINT64_MAX);

@@ -44,7 +44,7 @@ struct zn_committed_entry {
 
 struct zn_applier_run {
     enum zn_applier_run_kind {
-        ZN_RUN_CALLBACKS, /* the next four fields, in their order */
+        ZN_RUN_CALLBACKS, /* the next five fields, in their order */
         ZN_RUN_TAKE_SNAPSHOT,
         ZN_RUN_LOAD_SNAPSHOT,
         ZN_RUN_APPLY_TAIL, /* of that snapshot (struct zn_log_tail) */
@@ -52,7 +52,8 @@ struct zn_applier_run {
     struct zn_raft_event event;
     struct zn_proposal *ended; /* without an entry that is applied here */
     struct zn_read *reads;
-    uint32_t entries_n;               /* to apply: all that are queued, or none */
+    uint32_t entries_n; /* to apply: all that are queued, or none */
+    struct zn_watch *watches;
     struct zn_raft_snapshot snapshot; /* to load */
     bool must_replace;                /* even a state on disk that has all of it */
     uint32_t applied_n;               /* fewer than entries_n if rc is not 0, or time is up */

@@ -167,7 +167,10 @@ static void execute(struct zmqnet_raft *group, const struct zn_raft_action *acti
     case ZN_RAFT_ACT_APPLY:
         zn_applier_enqueue(&group->applier, action->index, action->entries, action->entries_n);
         break;
-    case ZN_RAFT_ACT_READ: zn_reads_confirm(&group->reads, action->read_id, action->index); break;
+    case ZN_RAFT_ACT_READ:
+        zn_reads_confirm(&group->reads, action->read_id, action->index);
+        zn_watches_confirm(group, action->read_id, action->index);
+        break;
     case ZN_RAFT_ACT_INSTALL_SNAPSHOT:
         zn_snapshot_transfer_install(group, &action->snapshot);
         break;
@@ -256,6 +259,7 @@ static uint64_t next_turn_us(const struct zmqnet_raft *group)
     if (zn_group_is_stopped(group))
         return zn_earlier(next_us, group->now_us + ZN_RAFT_HEARTBEAT_US);
     next_us = zn_earlier(next_us, zn_proposals_next_us(group));
+    next_us = zn_earlier(next_us, zn_watches_next_us(group));
     next_us = zn_earlier(next_us, zn_shutdown_next_us(&group->shutdown));
     if (group->raft)
         next_us = zn_earlier(next_us, zn_raft_next_us(group->raft));

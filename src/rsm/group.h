@@ -21,6 +21,7 @@
  *   proposals.c          appends, from the call until their entry is applied
  *   intake.c             runs cluster/admission.h and cluster/throttle.h
  *   forward.c            to a member, at a replica that keeps no log
+ *   watches.c            blocking queries
  *   reads.c              linearizable reads (ReadIndex)
  *   snapshot_take.c      runs cluster/snapshot_policy.h; takes a snapshot beside `apply`
  *   snapshot_transfer.c  InstallSnapshot: chunks from and to the disk
@@ -85,6 +86,7 @@
 #include "rsm/state_machine.h"
 #include "rsm/status.h"
 #include "rsm/wal_writer.h"
+#include "rsm/watches.h"
 #include "zmqnet_raft.h"
 
 /* A group only moves down this list. */
@@ -105,6 +107,7 @@ struct zn_shared {
     atomic_ullong applied_index;
     atomic_bool wants_snapshot; /* the program has asked for one */
     atomic_ullong disk_bytes;
+    atomic_uint held_queries_n;
     atomic_ullong leader_term; /* leadership.h; 0: this replica does not lead, or should not */
     atomic_uint version;       /* of the program, as of applied_index */
     /* The callback that runs in the applier's thread, which writes these; in a batched run
@@ -178,6 +181,7 @@ struct zmqnet_raft {
     struct zn_proposals proposals;
     struct zn_intake intake;
     struct zn_reads reads;
+    struct zn_watches *watches; /* NULL until the first blocking query */
     struct zn_forward_routes routes;
     struct zn_quotas client_quotas; /* bytes of open appends and queries, by owner */
     struct zn_quotas backup_quotas; /* chunks that are being read, by owner */

@@ -62,6 +62,7 @@ static void drop_revoked(struct zn_groups *groups)
             continue;
         zn_proposals_drop_revoked(group);
         zn_reads_drop_revoked(group);
+        zn_watches_prune(group);
         zn_snapshots_drop_revoked(group);
     }
 }
@@ -205,6 +206,7 @@ void zn_groups_free_group(struct zmqnet_raft *group)
 {
     assert(group->has_no_threads);
     zn_diff_close(&group->diff);
+    zn_watches_close(group);
     zn_proposals_close(&group->proposals);
     zn_fair_queue_close(&group->reads.open);
     zn_admission_close(&group->intake.queue);
@@ -267,7 +269,8 @@ struct zmqnet_raft *zn_groups_find(const struct zn_groups *groups, const char *n
     return NULL;
 }
 
-static int open_module(zmqnet_node *node, zmqnet_handler on_request)
+static int open_module(zmqnet_node *node, zmqnet_handler on_request,
+                       zn_long_poll_handler *on_long_poll)
 {
     struct zn_groups *groups = calloc(1, sizeof *groups);
     if (!groups)
@@ -285,6 +288,7 @@ static int open_module(zmqnet_node *node, zmqnet_handler on_request)
         .arg = groups,
         .message = on_message,
         .event = on_event,
+        .long_poll = on_long_poll,
         .check_file = on_check_file,
         .file = on_file,
         .turn = on_turn,
@@ -301,12 +305,13 @@ static int open_module(zmqnet_node *node, zmqnet_handler on_request)
     return 0;
 }
 
-int zn_groups_add(struct zmqnet_raft *group, zmqnet_handler on_request)
+int zn_groups_add(struct zmqnet_raft *group, zmqnet_handler on_request,
+                  zn_long_poll_handler *on_long_poll)
 {
     assert(!group->groups);
     if (zn_node_runs(group->node))
         return ZMQNET_ESTATE;
-    int rc = zn_groups_of(group->node) ? 0 : open_module(group->node, on_request);
+    int rc = zn_groups_of(group->node) ? 0 : open_module(group->node, on_request, on_long_poll);
     if (rc != 0)
         return rc;
     struct zn_groups *groups = zn_groups_of(group->node);

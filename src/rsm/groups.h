@@ -34,8 +34,9 @@ void zn_groups_release(struct zmqnet_raft *group);
 void zn_groups_free_group(struct zmqnet_raft *group);
 
 /* Before the node runs: the group gets its turns from now on. The first one opens the channel of
- * clients, whose handler gets the struct zn_groups. Returns 0, ZMQNET_ESTATE (the node runs, or has
+ * clients, whose handlers get the struct zn_groups. Returns 0, ZMQNET_ESTATE (the node runs, or has
  * a log of this name, or that channel), ZMQNET_EFULL, ZMQNET_ENOMEM. */
-int zn_groups_add(struct zmqnet_raft *group, zmqnet_handler on_request);
+int zn_groups_add(struct zmqnet_raft *group, zmqnet_handler on_request,
+                  zn_long_poll_handler *on_long_poll);
 
 #endif

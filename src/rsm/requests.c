@@ -87,6 +87,7 @@ zmqnet_result zn_result_of_response(struct zmqnet_ticket ticket,
         .code = response->code,
         .reply = response->reply,
         .reply_bytes = response->reply_bytes,
+        .hash = response->hash,
     };
 }
 

@@ -4,7 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "node/module.h"
+#define XXH_INLINE_ALL
+#include <xxhash.h>
 
 #define SHORT_BYTES 1024 /* most responses need no allocation */
 
@@ -12,6 +13,7 @@ static int handler_code(const struct zn_log_response *response)
 {
     switch (response->status) {
     case 0:
+    case ZMQNET_EUNCHANGED:
     case ZMQNET_EREPLY: return 0;
     case ZMQNET_EUNKNOWN: return response->is_expired ? ZN_LOG_REFUSED : ZMQNET_CODE_MAYBE_DONE;
     case ZMQNET_ENOLEADER:
@@ -71,4 +73,35 @@ int zn_respond_failure(zmqnet_node *node, uint64_t token, enum zn_log_operation 
         .text_bytes = why ? strlen(why) : 0,
     };
     return zn_respond(node, token, &response);
+}
+
+uint64_t zn_respond_hash(int code, const void *reply, size_t reply_bytes)
+{
+    /* Not as the seed: for short inputs, XXH3 only adds that to their bytes. */
+    uint64_t hash = XXH3_64bits(reply, reply_bytes) + (uint64_t)code;
+    return hash != 0 ? hash : 1;
+}
+
+struct zn_blob *zn_respond_encode(const struct zn_log_response *response)
+{
+    struct zn_blob *blob;
+    if (zn_blob_make(zn_log_response_bytes_max(response), &blob) != 0)
+        return NULL;
+    blob->bytes = zn_log_response_encode(response, blob->data);
+    return blob;
+}
+
+void zn_respond_to_poller(zmqnet_node *node, struct zn_poller to, int status, const char *why)
+{
+    const struct zn_log_response response = {
+        .operation = ZN_LOG_QUERY,
+        .status = status,
+        .text = why,
+        .text_bytes = why ? strlen(why) : 0,
+    };
+    uint8_t message[SHORT_BYTES]; /* the transport copies so short a body */
+    assert(zn_log_response_bytes_max(&response) <= sizeof message);
+    struct zn_blob blob = {
+        .refs = 1, .data = message, .bytes = zn_log_response_encode(&response, message)};
+    zn_node_answer_poller(node, to, handler_code(&response), &blob);
 }

@@ -4,6 +4,7 @@
 #ifndef ZN_RSM_RESPOND_H
 #define ZN_RSM_RESPOND_H
 
+#include "node/module.h"
 #include "wire/log_protocol.h"
 
 /* The status decides whether the client asks another replica. If the response cannot be sent, the
@@ -15,5 +16,12 @@ int zn_respond_failure(zmqnet_node *node, uint64_t token, enum zn_log_operation 
 
 /* Ahead of those, with some results of a batch. It may be lost. */
 void zn_respond_interim(zmqnet_node *node, uint64_t token, const struct zn_log_response *response);
+
+/* Of the answer to a query (docs/reference/log-protocol.md). */
+uint64_t zn_respond_hash(int code, const void *reply, size_t reply_bytes);
+/* NULL: out of memory. */
+struct zn_blob *zn_respond_encode(const struct zn_log_response *response);
+/* In the loop: ends a long poll without an answer. `why` may be NULL. */
+void zn_respond_to_poller(zmqnet_node *node, struct zn_poller to, int status, const char *why);
 
 #endif

@@ -42,6 +42,8 @@ static bool is_idle(const struct zmqnet_raft *group)
     bool has_callbacks = atomic_load(&group->shared.calls_n) > 0 || group->applier.is_running ||
                          group->events.n > 0 || group->reads.open.head ||
                          zn_leadership_is_due(group);
+    if (atomic_load(&group->shared.held_queries_n) > 0)
+        return false;
     return !has_callbacks && group->wal_writer.state != ZN_WRITER_WRITING &&
            zn_worker_is_idle(&group->snapshot_take.worker) &&
            zn_worker_is_idle(&group->file_worker);

@@ -354,6 +354,7 @@ void zn_status_get(struct zmqnet_raft *group, struct zmqnet_raft_status *status)
 
     status->applied = zn_group_applied_index(group);
     status->version = atomic_load(&shared->version);
+    status->held_queries = atomic_load(&shared->held_queries_n);
     qsort(sync_us, n, sizeof *sync_us, compare_u32);
     size_t rank = (n * 99 + 99) / 100; /* nearest rank, from 1 */
     status->sync_p99_us = n == 0 ? 0 : sync_us[rank - 1];

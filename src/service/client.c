@@ -438,6 +438,43 @@ static bool may_batch(const struct submission *sub)
            zn_node_message_max(sub->client) >= 2 * ZMQNET_ENTRY_MAX;
 }
 
+/* ---- blocking queries ---- */
+
+static void on_long_poll_done(const struct zn_log_response *response, enum zmqnet_cause cause,
+                              void *arg)
+{
+    struct caller *caller = arg;
+    zmqnet_result result = zn_result_of_response((struct zmqnet_ticket){0}, response);
+    result.cause = cause;
+    caller->done(&result, caller->arg);
+    free(caller);
+}
+
+static int send_long_poll(const struct submission *sub)
+{
+    struct caller *caller = malloc(sizeof *caller);
+    if (!caller)
+        return ZMQNET_ENOMEM;
+    *caller = sub->caller;
+    /* Without a choice of replicas, the program should soon hear that it is seeing no changes. */
+    bool has_choice = zmqnet_node_name(sub->client)[0] == '\0' && !zn_node_has_via(sub->client);
+    struct zn_long_poll_spec spec = {.done = on_long_poll_done, .arg = caller};
+    spec.request = (struct zn_log_request){
+        .operation = ZN_LOG_QUERY,
+        .timeout_ms = sub->options.timeout_ms,
+        .leader_wait_ms = has_choice ? sub->options.timeout_ms : (uint32_t)(ZN_UNHELD_US / ZN_MS),
+        .body = sub->body,
+        .body_bytes = sub->body_bytes,
+        .known_hash = sub->options.known_hash,
+        .response_max = (uint32_t)zn_node_message_max(sub->client),
+    };
+    zn_log_request_set_name(&spec.request, sub->log);
+    int rc = zn_node_long_poll(sub->client, &spec);
+    if (rc != 0)
+        free(caller);
+    return rc;
+}
+
 /* ---- the user's side ---- */
 
 static int start(enum zn_log_operation operation, zmqnet_node *client, const char *log,
@@ -452,6 +489,8 @@ static int start(enum zn_log_operation operation, zmqnet_node *client, const cha
     if (origin == 0)
         return ZMQNET_ESTATE;
     if ((log && !zn_name_is_valid(log)) || (own.retry.since != 0 && own.retry.id.origin != origin))
+        return ZMQNET_EINVAL;
+    if (own.known_hash != 0 && operation != ZN_LOG_QUERY)
         return ZMQNET_EINVAL;
     struct zn_completion *completion = NULL;
     if (!done)
@@ -470,6 +509,8 @@ static int start(enum zn_log_operation operation, zmqnet_node *client, const cha
     };
     if (operation == ZN_LOG_APPEND && may_batch(&sub))
         rc = send_in_batch(&sub);
+    else if (own.known_hash != 0)
+        rc = send_long_poll(&sub);
     else
         rc = send_alone(operation, &sub);
     if (rc != 0)

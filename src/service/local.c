@@ -15,6 +15,8 @@ int zmqnet_raft_append_async(zmqnet_raft *raft, const void *body, size_t body_by
     int rc = zn_call_check(body, body_bytes, call, &own);
     if (rc != 0)
         return rc;
+    if (own.known_hash != 0)
+        return ZMQNET_EINVAL;
     if (own.retry.id.origin != 0 && own.retry.id.origin != raft->proposals.origin)
         return ZMQNET_EINVAL;
 
@@ -59,6 +61,8 @@ static int start_read(zmqnet_raft *raft, const struct zmqnet_raft_call *call,
     int rc = reader ? zn_call_check(NULL, 0, call, &own) : ZMQNET_EINVAL;
     if (rc != 0)
         return rc;
+    if (own.known_hash != 0)
+        return ZMQNET_EINVAL;
     return zn_reads_start(raft, own.timeout_ms, reader, arg, kind, ZN_NO_CHARGE);
 }
 

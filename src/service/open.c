@@ -35,7 +35,7 @@ static const char *check_options(const zmqnet_node *node, const struct zmqnet_ra
 /* After an error, the node is as before. */
 static int attach_to_node(struct zmqnet_raft *group, struct zmqnet_diag *diag)
 {
-    int rc = zn_groups_add(group, zn_server_handle);
+    int rc = zn_groups_add(group, zn_server_handle, zn_server_handle_long_poll);
     if (rc == 0)
         return 0;
     const char *why = zmqnet_error_text(rc);

@@ -187,18 +187,24 @@ struct query {
 int zmqnet_raft_answer(zmqnet_raft *raft, uint64_t token, int code, const void *reply,
                        size_t reply_bytes)
 {
-    if (code == ZMQNET_CANNOT_APPLY || code == ZMQNET_EREPLY) {
+    bool has_failed = code == ZMQNET_CANNOT_APPLY || code == ZMQNET_EREPLY;
+    if (!has_failed && (code < 0 || code > ZMQNET_CODE_MAX || (reply_bytes > 0 && !reply)))
+        return ZMQNET_EINVAL;
+    if (token & ZN_WATCH_TOKEN) {
+        zn_watches_answer(raft, token, code, reply, reply_bytes);
+        return 0;
+    }
+    if (has_failed) {
         int status = code == ZMQNET_EREPLY ? code : ZMQNET_EAPPLY;
         zn_respond_failure(raft->node, token, ZN_LOG_QUERY, status, NULL);
         return 0;
     }
-    if (code < 0 || code > ZMQNET_CODE_MAX || (reply_bytes > 0 && !reply))
-        return ZMQNET_EINVAL;
     const struct zn_log_response response = {
         .operation = ZN_LOG_QUERY,
         .code = code,
         .reply = reply,
         .reply_bytes = reply_bytes,
+        .hash = zn_respond_hash(code, reply, reply_bytes),
     };
     zn_respond(raft->node, token, &response);
     return 0;
@@ -385,28 +391,36 @@ static struct zmqnet_raft *only_group(const struct zn_groups *groups)
     return found;
 }
 
-static int refuse_name(zmqnet_node *node, const struct zn_groups *groups, const struct incoming *in)
+/* Returns false if the log is only closed at this replica. */
+static bool explain_name(const struct zn_groups *groups, const struct zn_log_request *request,
+                         char why[ZN_LOG_TEXT_MAX])
 {
-    const struct zn_log_request *request = &in->request;
     char names[ZN_NAME_LIST_MAX + 1] = "";
     for (int i = 0; i < groups->n; i++) {
         const char *name = groups->all[i]->options.name;
         bool is_meant = request->has_name ? strcmp(name, request->name) == 0 : groups->n == 1;
         if (is_meant) /* and closed: the other replicas go on */
-            return ZMQNET_CODE_TRY_ANOTHER;
+            return false;
         if (!groups->all[i]->is_detached)
             zn_names_add(names, *name ? name : "one without a name");
     }
-    char why[ZN_LOG_TEXT_MAX];
     if (names[0] == '\0')
-        return ZMQNET_CODE_TRY_ANOTHER;
+        return false;
     if (request->has_name && request->name[0] == '\0')
-        snprintf(why, sizeof why, "it has no log without a name, but %.400s", names);
+        snprintf(why, ZN_LOG_TEXT_MAX, "it has no log without a name, but %.400s", names);
     else if (request->has_name)
-        snprintf(why, sizeof why, "it has no log \"%s\", but %.400s", request->name, names);
+        snprintf(why, ZN_LOG_TEXT_MAX, "it has no log \"%s\", but %.400s", request->name, names);
     else
-        snprintf(why, sizeof why, "it has several logs: %.400s", names);
-    return zn_respond_failure(node, in->token, request->operation, ZMQNET_ENOLOG, why);
+        snprintf(why, ZN_LOG_TEXT_MAX, "it has several logs: %.400s", names);
+    return true;
+}
+
+static int refuse_name(zmqnet_node *node, const struct zn_groups *groups, const struct incoming *in)
+{
+    char why[ZN_LOG_TEXT_MAX];
+    if (!explain_name(groups, &in->request, why))
+        return ZMQNET_CODE_TRY_ANOTHER;
+    return zn_respond_failure(node, in->token, in->request.operation, ZMQNET_ENOLOG, why);
 }
 
 /* The request was encoded once, for the first attempt. The mesh knows how much time is left now. */
@@ -429,6 +443,9 @@ int zn_server_handle(zmqnet_node *node, const struct zmqnet_message *m, void *ar
     if (!is_valid || m->id.origin == 0 || (in.was_forwarded && m->sender != ZMQNET_SENDER_REPLICA))
         return zn_respond_failure(node, m->token, ZN_LOG_NONE, ZMQNET_EPROTO,
                                   "the request is malformed: see proto/zmqnet_log.proto");
+    if (request->known_hash != 0)
+        return zn_respond_failure(node, m->token, request->operation, ZMQNET_EPROTO,
+                                  "`known_hash` needs a message of the kind LONG_POLL");
     /* Every other `seq` of a lent origin is that of some other client. */
     bool has_lent_id = m->sender != ZMQNET_SENDER_REPLICA && zn_id_is_lent(m->id.origin);
     if (has_lent_id && request->operation == ZN_LOG_APPEND && request->id.seq != 0)
@@ -455,4 +472,61 @@ int zn_server_handle(zmqnet_node *node, const struct zmqnet_message *m, void *ar
     shorten_timeout(node, &in);
     in.group = request->has_name ? zn_groups_find(groups, request->name) : only_group(groups);
     return in.group ? authorize_and_serve(&in) : refuse_name(node, groups, &in);
+}
+
+/* ---- blocking queries ---- */
+
+static int explain(char why[ZN_LOG_TEXT_MAX], int status, const char *text)
+{
+    snprintf(why, ZN_LOG_TEXT_MAX, "%s", text);
+    return status;
+}
+
+/* Returns 0, or the status with which to refuse it. */
+static int watch(zmqnet_node *node, const struct zn_groups *groups,
+                 const struct zn_long_poll_message *m, char why[ZN_LOG_TEXT_MAX])
+{
+    struct zn_log_request request;
+    if (!zn_log_request_decode(m->body->data, m->body->bytes, &request) ||
+        request.operation != ZN_LOG_QUERY)
+        return explain(why, ZMQNET_EPROTO, "the request is no QUERY: see proto/zmqnet_log.proto");
+    bool is_forwarded = m->is_of_replica && m->from.address != 0;
+    if (!is_forwarded)
+        request.is_for_client = !m->is_of_replica;
+    if (!is_forwarded || request.caller.owner == 0)
+        request.caller = m->caller;
+    size_t message_max = zn_node_message_max(node);
+    if (request.is_for_client && message_max > ZN_CLIENT_MESSAGE_MAX_MAX)
+        message_max = ZN_CLIENT_MESSAGE_MAX_MAX;
+    if (request.response_max == 0 || request.response_max > message_max)
+        request.response_max = (uint32_t)message_max;
+
+    struct zmqnet_raft *group =
+        request.has_name ? zn_groups_find(groups, request.name) : only_group(groups);
+    if (!group)
+        return explain_name(groups, &request, why) ? ZMQNET_ENOLOG : ZMQNET_ENOLEADER;
+    if (zn_node_is_revoked(node, request.caller))
+        return ZMQNET_ESECURITY;
+    if (request.is_for_client && !group->options.clients)
+        return explain(why, ZMQNET_ENOLOG, "the log takes no clients");
+    if (request.body_bytes > ZMQNET_ENTRY_MAX)
+        return ZMQNET_ETOOBIG;
+    if (zn_group_keeps_state(group) && !group->options.query)
+        return explain(why, ZMQNET_ENOLOG, "the log takes no queries");
+    if (!zn_group_keeps_state(group) && is_forwarded)
+        return ZMQNET_ENOLEADER;
+    return zn_watches_add(group, m->from, &request);
+}
+
+void zn_server_handle_long_poll(zmqnet_node *node, const struct zn_long_poll_message *m, void *arg)
+{
+    const struct zn_groups *groups = arg;
+    /* A message takes the place of the one with the same `seq`. */
+    for (int i = 0; i < groups->n; i++)
+        if (!groups->all[i]->is_detached)
+            zn_watches_cancel(groups->all[i], m->from);
+    char why[ZN_LOG_TEXT_MAX] = "";
+    int status = m->body ? watch(node, groups, m, why) : 0;
+    if (status != 0)
+        zn_respond_to_poller(node, m->from, status, why);
 }

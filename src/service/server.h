@@ -23,9 +23,12 @@
 #ifndef ZN_SERVICE_SERVER_H
 #define ZN_SERVICE_SERVER_H
 
+#include "node/module.h"
 #include "zmqnet_raft.h"
 
 /* The handler of ZMQNET_CHANNEL_LOG; `groups` is the node's struct zn_groups. */
 int zn_server_handle(zmqnet_node *node, const struct zmqnet_message *m, void *groups);
+/* The same for blocking queries. */
+zn_long_poll_handler zn_server_handle_long_poll;
 
 #endif

@@ -37,6 +37,7 @@ void zn_chunks_remove(struct zn_chunks *p, struct zn_outgoing **at)
     assert(p->n > 0);
     if (zn_outgoing_is_posted(o))
         p->posted_bytes -= zn_blob_bytes(o->body);
+    p->body_bytes -= zn_blob_bytes(o->body);
     p->n--;
     *at = o->next;
     if (!o->next)
@@ -61,6 +62,7 @@ bool zn_chunks_enqueue(struct zn_chunks *p, const struct zn_msg *msg)
         o->body = zn_blob_ref(msg->body);
     if (zn_outgoing_is_posted(o))
         p->posted_bytes += zn_blob_bytes(o->body);
+    p->body_bytes += zn_blob_bytes(o->body);
     p->n++;
     *p->end = o;
     p->end = &o->next;

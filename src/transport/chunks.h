@@ -25,6 +25,7 @@ struct zn_chunks {
     struct zn_flow flow;
     struct zn_outgoing *first, **end;
     size_t n;            /* messages in this queue */
+    size_t body_bytes;   /* their bodies */
     size_t posted_bytes; /* bodies of messages without an answer */
     uint64_t left_us;    /* when the last chunk was sent */
     bool paused;         /* until the timer of the connection */

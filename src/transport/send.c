@@ -257,6 +257,19 @@ bool zn_transport_is_backlogged(const struct zn_transport *t, zn_connection to)
     return c && (c->output.waiting > ZN_LONG_BYTES || (c->chunks && c->chunks->posted_bytes > 0));
 }
 
+bool zn_transport_is_open(const struct zn_transport *t, zn_connection c)
+{
+    return zn_conn_find(t, c) != NULL;
+}
+
+size_t zn_transport_unsent_bytes(const struct zn_transport *t, zn_connection to)
+{
+    const struct zn_conn *c = zn_conn_find(t, to);
+    if (!c)
+        return 0;
+    return c->output.waiting + (c->chunks ? c->chunks->body_bytes : 0);
+}
+
 bool zn_transport_is_sending(struct zn_transport *t)
 {
     bool sending = false;

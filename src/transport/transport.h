@@ -112,6 +112,9 @@ bool zn_transport_send(struct zn_transport *t, zn_return_address to, const struc
 bool zn_transport_can_post(const struct zn_transport *t, zn_connection to);
 /* Is output backed up on this connection? A short message would then overtake long ones. */
 bool zn_transport_is_backlogged(const struct zn_transport *t, zn_connection to);
+bool zn_transport_is_open(const struct zn_transport *t, zn_connection c);
+/* What waits to be sent there, long bodies included. */
+size_t zn_transport_unsent_bytes(const struct zn_transport *t, zn_connection to);
 /* Are chunks still unsent or unacknowledged? If so, turn() will soon be due again. */
 bool zn_transport_is_sending(struct zn_transport *t);
 /* Bytes since the last call: those received, the bodies sent, and the buffers of closed clients. */

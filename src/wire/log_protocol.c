@@ -156,7 +156,10 @@ enum {
     REQUEST_CONFIRMED_FIRST,
     REQUEST_CONFIRMED_LAST,
     REQUEST_BATCH,
-    REQUEST_FIELDS = REQUEST_BATCH,
+    REQUEST_KNOWN_HASH,
+    REQUEST_INTERIM,
+    REQUEST_RESPONSE_MAX,
+    REQUEST_FIELDS = REQUEST_RESPONSE_MAX,
 };
 
 static_assert(REQUEST_FIELDS * FIELD_BYTES_MAX + ZN_NAME_MAX <= ZN_LOG_REQUEST_HEAD_BYTES,
@@ -203,6 +206,9 @@ size_t zn_log_request_encode(const struct zn_log_request *request, uint8_t *to)
     zn_proto_put_number(&out, REQUEST_CONFIRMED_FIRST, request->confirmed.first);
     zn_proto_put_number(&out, REQUEST_CONFIRMED_LAST, request->confirmed.last);
     zn_proto_put_bytes(&out, REQUEST_BATCH, request->batch.data, request->batch.bytes);
+    zn_proto_put_fixed64(&out, REQUEST_KNOWN_HASH, request->known_hash);
+    zn_proto_put_number(&out, REQUEST_INTERIM, request->wants_interim);
+    zn_proto_put_number(&out, REQUEST_RESPONSE_MAX, request->response_max);
     return (size_t)(out.at - to);
 }
 
@@ -231,6 +237,9 @@ static void take_request_field(struct zn_span *in, struct zn_log_request *r)
     case BYTES(REQUEST_BATCH): take_batch(in, r); break;
     case FIXED64(REQUEST_OWNER): r->caller.owner = zn_proto_take_fixed64(in); break;
     case FIXED64(REQUEST_KEY): r->caller.key = zn_proto_take_fixed64(in); break;
+    case FIXED64(REQUEST_KNOWN_HASH): r->known_hash = zn_proto_take_fixed64(in); break;
+    case VARINT(REQUEST_INTERIM): r->wants_interim = zn_proto_take_number(in) != 0; break;
+    case VARINT(REQUEST_RESPONSE_MAX): r->response_max = take_at_most(in, UINT32_MAX); break;
     default: *in = zn_proto_skip(*in, tag);
     }
 }
@@ -276,7 +285,8 @@ enum {
     RESPONSE_EXPIRED,
     RESPONSE_RESULTS,
     RESPONSE_MAYBE_APPLIED,
-    RESPONSE_FIELDS = RESPONSE_MAYBE_APPLIED,
+    RESPONSE_HASH,
+    RESPONSE_FIELDS = RESPONSE_HASH,
 };
 
 static size_t sent_text_bytes(const struct zn_log_response *response)
@@ -316,6 +326,7 @@ size_t zn_log_response_encode(const struct zn_log_response *response, uint8_t *t
     zn_proto_put_number(&out, RESPONSE_EXPIRED, response->is_expired);
     zn_proto_put_bytes(&out, RESPONSE_RESULTS, response->results.data, response->results.bytes);
     zn_proto_put_fixed64(&out, RESPONSE_MAYBE_APPLIED, response->maybe_applied);
+    zn_proto_put_fixed64(&out, RESPONSE_HASH, response->hash);
     return (size_t)(out.at - to);
 }
 
@@ -349,6 +360,7 @@ static void take_response_field(struct zn_span *in, struct zn_log_response *r)
     case VARINT(RESPONSE_EXPIRED): r->is_expired = zn_proto_take_number(in) != 0; break;
     case BYTES(RESPONSE_RESULTS): take_bytes(in, &r->results.data, &r->results.bytes); break;
     case FIXED64(RESPONSE_MAYBE_APPLIED): r->maybe_applied = zn_proto_take_fixed64(in); break;
+    case FIXED64(RESPONSE_HASH): r->hash = zn_proto_take_fixed64(in); break;
     default: *in = zn_proto_skip(*in, tag);
     }
 }

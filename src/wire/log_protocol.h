@@ -59,6 +59,11 @@ struct zn_log_request {
     uint32_t batch_n;
     struct zn_log_list batch;
 
+    /* QUERY in a LONG_POLL */
+    uint64_t known_hash;
+    bool wants_interim;
+    uint32_t response_max;
+
     /* BACKUP_CHUNK, ENTRY, ACCEPT */
     uint64_t index;
     uint64_t last_index; /* of the range that is accepted */
@@ -91,6 +96,7 @@ struct zn_log_response {
     int code;
     const void *reply;
     size_t reply_bytes;
+    uint64_t hash;                /* QUERY */
     char leader[ZN_NAME_MAX + 1]; /* APPEND */
     bool is_expired;              /* APPEND, with ZMQNET_EUNKNOWN: no further try can tell more */
     bool is_shed;                 /* APPEND: the leader has no room. In the handler's code */
@@ -153,6 +159,13 @@ struct zn_log_response zn_log_response_of(const zmqnet_receipt *receipt,
 
 /* Whether a replica says by this answer that it has shed an APPEND, which is not in the log. */
 bool zn_log_is_shed(const struct zmqnet_delivery *answer);
+
+/* What a blocking query takes of ZN_HELD_BYTES_MAX. */
+static inline uint32_t zn_log_held_bytes(const struct zn_log_request *request)
+{
+    uint32_t least = ZN_HELD_BYTES_MAX / ZN_HELD_QUERIES_MAX;
+    return request->body_bytes > least ? (uint32_t)request->body_bytes : least;
+}
 
 /* The operation was carried out. */
 static inline bool zn_log_is_done(int status) { return status == 0 || status == ZMQNET_EREPLY; }

@@ -34,8 +34,9 @@ enum zn_kind {
     ZN_REPLY,
     ZN_STATUS,
     ZN_BYE,
-    ZN_PART,  /* the next chunk of a long message */
-    ZN_KINDS, /* how many; not a kind */
+    ZN_PART,      /* the next chunk of a long message */
+    ZN_LONG_POLL, /* a blocking query (node/long_polls.h) */
+    ZN_KINDS,     /* how many; not a kind */
 };
 
 /* Does a STATUS request a configuration reload? Values are those of the wire. */

@@ -143,7 +143,8 @@
     FIELD(NUMBER,      29, snapshot_failures) \
     FIELD(NUMBER,      30, snapshot_error)  \
     FIELD(NUMBER,      31, snapshot_signal) \
-    FIELD(NUMBER,      32, snapshot_index)
+    FIELD(NUMBER,      32, snapshot_index) \
+    FIELD(NUMBER,      33, held_queries)
 
 #define ZN_MEMBER_FIELDS(FIELD)             \
     FIELD(NAME,         1, name)            \

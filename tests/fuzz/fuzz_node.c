@@ -266,6 +266,7 @@ static void carry(struct world *w, struct zn_action *a)
         w->open &= ~(1ull << a->connection);
         return;
     case ZN_ACT_PROVE: assert(is_open(w, a->connection)); return;
+    case ZN_ACT_LONG_POLL: return;
     case ZN_ACT_RELOAD: assert(false); return; /* nobody has a key */
     case ZN_ACT_NOTE: assert(a->note.id < ZN_NOTES_N && a->note.peer < w->n); return;
     }
@@ -383,7 +384,7 @@ static uint8_t *message_make(struct world *w, struct fuzz_in *in, bool answer, s
 {
     uint8_t what = fuzz_u8(in), changes = fuzz_u8(in);
     int peer = a_peer(w, in);
-    enum zn_kind kind = what % ZN_KINDS;
+    enum zn_kind kind = what % (ZN_PART + 1); /* as the corpus has it; a field sets any kind */
     bool client = !answer && (kind == ZN_SUBMIT || kind == ZN_STATUS || changes & 128);
     struct zmqnet_delivery deliveries[REPLICAS_MAX + 2];
     zmqnet_status status = {.name = "r0"};

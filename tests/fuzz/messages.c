@@ -72,6 +72,7 @@ static void same_log(const struct zmqnet_raft_status *a, const struct zmqnet_raf
     assert(a->snapshot_error == b->snapshot_error);
     assert(a->snapshot_signal == b->snapshot_signal);
     assert(a->snapshot_index == b->snapshot_index);
+    assert(a->held_queries == b->held_queries);
     assert(a->version == b->version && a->announced_version == b->announced_version);
     assert(a->diverged == b->diverged && a->stopped_at == b->stopped_at);
     assert(a->term == b->term && a->last == b->last);

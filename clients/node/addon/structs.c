@@ -361,6 +361,7 @@ napi_value js_log_status(napi_env env, const struct zmqnet_raft_status *log)
     js_set(env, o, "snapshotError", js_number(env, log->snapshot_error));
     js_set(env, o, "snapshotSignal", js_number(env, log->snapshot_signal));
     js_set(env, o, "snapshotIndex", js_count(env, log->snapshot_index));
+    js_set(env, o, "heldQueries", js_number(env, log->held_queries));
     return o;
 }
 

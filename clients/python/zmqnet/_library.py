@@ -308,6 +308,7 @@ class LogStatus(ctypes.Structure):
         ("snapshot_error", c_uint32),
         ("snapshot_signal", c_uint32),
         ("snapshot_index", c_uint64),
+        ("held_queries", c_uint32),
     ]
 
 

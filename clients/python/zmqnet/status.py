@@ -106,6 +106,7 @@ class LogStatus:
     snapshot_error: int  # of the last of them: an errno, or 0
     snapshot_signal: int  # that has killed its process, or 0
     snapshot_index: int  # the last entry of the latest snapshot
+    held_queries: int  # blocking queries that wait at this replica
 
 
 @dataclasses.dataclass

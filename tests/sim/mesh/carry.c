@@ -237,6 +237,7 @@ void sim_carry_out(struct sim *s, int node)
             sim_say_done(s, node, a);
             sim_ghost_done(s, node, a);
             break;
+        case ZN_ACT_LONG_POLL: break; /* of a liar */
         case ZN_ACT_RELOAD: sim_fail(s, "a reload without a key"); break;
         case ZN_ACT_NOTE:
             if (a->note.id != ZN_NOTE_DELIVERY_FAILED) /* the receipt says the same */

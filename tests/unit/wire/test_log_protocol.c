@@ -62,7 +62,7 @@ TEST(a_request_with_every_field)
     theirs.last_index = 10;
     theirs.offset = 11;
     theirs.body = BYTES("hi");
-    assert_int_equal(zmqnet__log__request__descriptor.n_fields, 18);
+    assert_int_equal(zmqnet__log__request__descriptor.n_fields, 21);
     assert_request(&ours, &theirs,
                    "080212026b7618d00f20642805300639010203040506070840014809500a580b62026869"
                    "690d00000000000000710e00000000000000");
@@ -79,6 +79,29 @@ TEST(what_an_append_confirms)
     theirs.confirmed_first = 3;
     theirs.confirmed_last = 4;
     assert_request(&ours, &theirs, "080218012802800103880104");
+}
+
+TEST(a_blocking_query_and_its_answer)
+{
+    const struct zn_log_request ours = {.operation = ZN_LOG_QUERY,
+                                        .timeout_ms = 1,
+                                        .known_hash = 2,
+                                        .wants_interim = true,
+                                        .response_max = 3};
+    Zmqnet__Log__Request theirs = ZMQNET__LOG__REQUEST__INIT;
+    theirs.operation = ZMQNET__LOG__OPERATION__QUERY;
+    theirs.timeout_ms = 1;
+    theirs.known_hash = 2;
+    theirs.interim = true;
+    theirs.response_max = 3;
+    assert_request(&ours, &theirs, "0803180199010200000000000000a00101a80103");
+
+    uint8_t bytes[256];
+    struct zn_log_response response = {.operation = ZN_LOG_QUERY, .hash = 4};
+    size_t n = zn_log_response_encode(&response, bytes);
+    assert_hex(bytes, n, "0803b1010400000000000000");
+    assert_true(zn_log_response_decode(bytes, n, &response));
+    assert_int_equal(response.hash, 4);
 }
 
 TEST(the_id_of_a_backup)
@@ -142,7 +165,7 @@ TEST(a_response_with_every_field)
     theirs.reply_hash = 17;
     theirs.reply = BYTES("r");
     theirs.expired = true;
-    assert_int_equal(zmqnet__log__response__descriptor.n_fields, 21);
+    assert_int_equal(zmqnet__log__response__descriptor.n_fields, 22);
 
     uint8_t bytes[256], again[256];
     struct zn_log_response decoded;

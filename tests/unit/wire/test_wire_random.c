@@ -174,7 +174,7 @@ static uint64_t faults_of(const Body *b)
     faults = 0;
     want(!has_field_0(&b->base), ZN_REFUSED_bad_protobuf);
     want(b->type >= 0 && b->type <= 2, ZN_REFUSED_unknown_type);
-    want(b->kind >= 0 && b->kind <= 9, ZN_REFUSED_unknown_kind);
+    want(b->kind >= 0 && b->kind <= 10, ZN_REFUSED_unknown_kind);
     for (size_t i = 0; i < b->n_deliveries && i < ZN_REPLICAS_MAX; i++) {
         want_text(b->deliveries[i]->name, ZN_NAME_MAX);
         want(b->deliveries[i]->outcome >= 1 && b->deliveries[i]->outcome <= 5,
@@ -302,6 +302,7 @@ static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status 
     to->snapshot_error = s->snapshot_error;
     to->snapshot_signal = s->snapshot_signal;
     to->snapshot_index = s->snapshot_index;
+    to->held_queries = s->held_queries;
     to->name = text(s->name);
 }
 
@@ -652,6 +653,7 @@ static struct zmqnet_raft_status some_log(void)
         .snapshot_error = (uint32_t)number(),
         .snapshot_signal = (uint32_t)number(),
         .snapshot_index = number(),
+        .held_queries = (uint32_t)number(),
         .term = number(),
         .last = number(),
         .committed = number(),

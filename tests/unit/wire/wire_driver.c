@@ -323,6 +323,8 @@ const struct golden goldens[GOLDENS] = {
      "4a8f0aef9a819d60e1013771d56d6445501c"},
     /* type:BOUNCE message:"the rest" kind:PART */
     {"the rest", {.type = ZN_BOUNCE, .kind = ZN_PART}, "08011a08746865207265737420" "09"},
+    /* message:"query" kind:LONG_POLL seq:7 */
+    {"query", {.kind = ZN_LONG_POLL, .id.seq = 7}, "1a057175657279200a3007"},
     /* type:BOUNCE kind:REQUEST origin:0x8f3c21d09ab4e671 seq:301 budget_ms:2000
      * body_bytes:100000 */
     {"",
@@ -482,6 +484,7 @@ void widest(struct zn_msg *msg, enum zn_type type, enum zn_kind kind, struct zn_
             .snapshot_error = UINT32_MAX,
             .snapshot_signal = UINT32_MAX,
             .snapshot_index = UINT64_MAX,
+            .held_queries = UINT32_MAX,
             .term = UINT64_MAX,
             .last = UINT64_MAX,
             .committed = UINT64_MAX,
