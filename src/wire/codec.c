@@ -152,7 +152,7 @@ size_t zn_wire_begin_body(size_t n, uint8_t *out)
 struct zn_decoder {
     zmqnet_status status; /* first: zn_status_copy() */
     size_t body_max;
-    /* The body of a REQUEST or PART, in the frame; one reference is the decoder's. */
+    /* A body that stays in the frame; one reference is the decoder's. */
     struct zn_blob borrowed;
 
     /* Of the current message: */
@@ -397,7 +397,8 @@ static void check_message(struct zn_decoder *d, struct zn_msg *m)
 static void take_body(struct zn_decoder *d, struct zn_msg *m)
 {
     size_t n = zn_span_bytes(d->body);
-    if (n > 0 && (m->kind == ZN_REQUEST || m->kind == ZN_PART)) {
+    /* A LONG_POLL is sent once, so it must not get lost for lack of memory. */
+    if (n > 0 && (m->kind == ZN_REQUEST || m->kind == ZN_PART || m->kind == ZN_LONG_POLL)) {
         d->borrowed = (struct zn_blob){.refs = 2, .bytes = n, .data = (uint8_t *)d->body.at};
         m->body = &d->borrowed;
     } else {

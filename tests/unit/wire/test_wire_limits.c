@@ -232,7 +232,7 @@ TEST(small_messages_cost_a_malloc_for_the_body)
         struct buf b = {0};
         put_hex(&b, goldens[i].hex);
         bool copied = goldens[i].body[0] && goldens[i].msg.kind != ZN_REQUEST &&
-                      goldens[i].msg.kind != ZN_PART;
+                      goldens[i].msg.kind != ZN_PART && goldens[i].msg.kind != ZN_LONG_POLL;
         assert_int_equal(mallocs_of(d, &b), copied);
         free(b.at);
     }
