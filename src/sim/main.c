@@ -9,6 +9,7 @@
 #include "sim/program.h"
 #include "sim/swarm.h"
 #include "sim/verdict.h"
+#include "sim/watchers.h"
 #include "sim/workload.h"
 
 /* Longer than a replica stays ready without a leader, and than two comparisons of the states. */
@@ -61,11 +62,16 @@ static void check_recovery(void)
     sim_command_wait();
     for (unsigned log = 0; log < sim_world.plan->logs; log++)
         check_that_states_converge(log);
+    sim_watchers_await_last_value();
 }
 
 static uint32_t version_of(uint32_t release) { return release; }
 
-static void check_closed(struct sim_host *host) { sim_workload_check_closed(host); }
+static void check_closed(struct sim_host *host)
+{
+    sim_workload_check_closed(host);
+    sim_watchers_check_closed(host);
+}
 
 int main(int argc, char **argv)
 {

@@ -28,6 +28,7 @@ simulator_sources = files(
   'swarm.c',
   'thief.c',
   'verdict.c',
+  'watchers.c',
   'workload.c',
   'world.c',
   'kernel/alloc.c',

@@ -26,6 +26,7 @@
 #define SIM_CLIENTS_MAX 2
 #define SIM_HOSTS_MAX (SIM_REPLICAS_MAX + SIM_CLIENTS_MAX)
 #define SIM_LOGS_MAX 3
+#define SIM_WATCHERS_MAX 4
 #define SIM_STEPS_MAX 128
 #define SIM_GOALS_MAX 4
 
@@ -55,6 +56,8 @@
     X(sessions, 0, 0, 1 << 16) /* client sessions that the log remembers; 0: as in production */   \
     /* The load. */                                                                                \
     X(clients, 1, 0, SIM_CLIENTS_MAX)                                                              \
+    X(watchers, 0, 0, SIM_WATCHERS_MAX) /* of each log at each host */                             \
+    X(rerun_ms, 0, 0, 100) /* clients also hold queries that take so long, and never change */     \
     X(calls_per_s, 20, 1, 100000)                                                                  \
     X(idle_recipes, 0, 0, 1)      /* nobody appends while the operator is at work */               \
     X(body_bytes, 64, 8, 1 << 20) /* at most */                                                    \

@@ -171,6 +171,37 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
     return 0;
 }
 
+struct sim_open_query {
+    struct sim_open_query *next;
+    uint64_t token;
+    struct sim_state state;
+};
+
+void sim_program_answer_later(struct sim_host_log *log)
+{
+    while (log->now.open_queries) {
+        struct sim_open_query *query = log->now.open_queries;
+        log->now.open_queries = query->next;
+        zmqnet_raft_answer(log->raft, query->token, 0, &query->state, SIM_REPLY_BYTES);
+        sim_free(query);
+    }
+}
+
+/* Only for plans without faults, in which such a query comes to one replica, once. */
+static int answer_constant(struct sim_host_log *log, struct sim_body *body)
+{
+    uint64_t cost_us = sim_world.plan->rerun_ms * ZN_MS;
+    uint64_t share_us = (sim_now_us() - log->host->now.started_us) / ZN_RERUN_SHARE;
+    if (log->now.reruns_us > share_us + ZN_RERUN_BURST_US + cost_us)
+        SIM_FAIL(WATCH, log->host, "reruns have taken %llu ms, and their share is %llu ms",
+                 log->now.reruns_us / ZN_MS, share_us / ZN_MS);
+    if (body->has_run)
+        log->now.reruns_us += cost_us;
+    body->has_run = true;
+    sim_sleep(cost_us);
+    return 0;
+}
+
 static int answer(const struct zmqnet_query *query, const void **reply, size_t *reply_bytes,
                   void *arg)
 {
@@ -183,9 +214,17 @@ static int answer(const struct zmqnet_query *query, const void **reply, size_t *
     sim_program_check_state(log, "answers a query");
     check_version(log, query->version);
     struct sim_body *body = body_receive(log->host, query->body, query->body_bytes);
+    if (body->is_constant)
+        return answer_constant(log, body);
     work_on(body);
     if (body->is_long_poll)
         return ZMQNET_LATER;
+    if (body->is_answered_later) {
+        struct sim_open_query *open = sim_alloc(sizeof *open);
+        *open = (struct sim_open_query){log->now.open_queries, query->token, log->state};
+        log->now.open_queries = open;
+        return ZMQNET_LATER;
+    }
     log->reply = log->state;
     *reply = &log->reply;
     *reply_bytes = SIM_REPLY_BYTES;

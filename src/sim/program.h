@@ -18,6 +18,8 @@ struct sim_body {
     uint32_t cost_ms;  /* how long `apply` or `query` takes for it, while sim_world.has_costs */
     bool has_run;      /* one of these has begun, at any replica */
     bool is_long_poll; /* `query` never answers it */
+    bool is_answered_later;
+    bool is_constant; /* `query` takes `rerun_ms`, and replies nothing */
     struct sim_append append;
     struct sim_message message;
 };
@@ -34,6 +36,8 @@ struct zmqnet_raft_options sim_program_open(struct sim_host_log *log);
 void sim_program_check_state(const struct sim_host_log *log, const char *use);
 /* At the start of a callback of the log, other than those for snapshots. */
 void sim_program_enter(struct sim_host_log *log, const char *callback);
+/* Answers the queries that have returned ZMQNET_LATER, each with the state of that moment. */
+void sim_program_answer_later(struct sim_host_log *log);
 /* A zmqnet_handler, whose `arg` is the host. */
 int sim_program_handle(zmqnet_node *node, const struct zmqnet_message *message, void *host);
 

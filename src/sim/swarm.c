@@ -350,6 +350,7 @@ void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
     /* With a large log in memory, a run would end before its first snapshot. */
     if (plan->log_entries == 0 || plan->log_entries > 256)
         plan->snapshot_entries = 16 + 3 * plan->calls_per_s;
+    plan->watchers = PICK(&r, 0, 0, 0, 1, 2, SIM_WATCHERS_MAX);
 }
 
 void sim_swarm_draw_for_user(struct sim_plan *plan, uint32_t seed, struct sim_traits traits)

@@ -25,6 +25,7 @@
     X(STORING, "storing") /* it never waits for the program */                                     \
     X(BACKLOG, "backlog") /* a leader does not replay beside a member that can serve */            \
     X(GIVES_UP, "gives-up") /* a replica does not start, or stops, without a cause */              \
+    X(WATCH, "watch")                                                                              \
     X(OVERLOAD, "overload") /* a flood keeps nobody out, and what is shed ends as "full" */        \
     X(DEADLINE, "deadline")                                                                        \
     X(RESOURCES, "resources")         /* bounds of memory; leaks */                                \

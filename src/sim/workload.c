@@ -8,6 +8,7 @@
 #include "sim/kernel/memory.h"
 #include "sim/program.h"
 #include "sim/verdict.h"
+#include "sim/watchers.h"
 
 #define SLACK_US (150 * ZN_MS) /* beyond a deadline: for threads to wake, and a sync */
 #define PROBE_US (300 * ZN_MS)
@@ -453,7 +454,7 @@ void *sim_workload_main(void *arg)
             }
         }
         if (!host->now.terminate)
-            sim_wait(host, sim_now_us() + pause_us);
+            sim_watchers_run(host, sim_now_us() + pause_us);
     }
     return NULL;
 }

@@ -18,6 +18,7 @@
  *   service.c     main() of replicas and clients, and the service manager that restarts them
  *   deployment.c  the peers file and the keys, at the operator and on each machine
  *   workload.c    the calls of programs, and their deadlines
+ *   watchers.c    their blocking queries
  *   program.c     the replicated state machine, and the handler of messages
  *   leadership.c  checks on_leadership
  *   history.c     checks that each log is linearizable
@@ -78,13 +79,15 @@ struct sim_host_log {
     bool is_foreign;       /* the state on disk is that of another log */
     uint64_t loaded_index; /* of the last snapshot; a state on disk is not given it again */
     struct sim_log_run {
-        uint64_t told_term;     /* by on_leadership */
-        uint64_t deposed_us;    /* when `apply` first saw that term to be over; or 0 */
-        unsigned deposed_n;     /* how often it has since */
-        uint64_t refused_index; /* `apply` has said that it cannot; or 0 */
-        bool is_held;           /* `save` has yet to follow `save_begin` */
-        bool has_stopped;       /* the library has reported that, or a version that is too high */
-    } now;                      /* of the running process */
+        uint64_t told_term;                  /* by on_leadership */
+        uint64_t deposed_us;                 /* when `apply` first saw that term to be over; or 0 */
+        unsigned deposed_n;                  /* how often it has since */
+        uint64_t refused_index;              /* `apply` has said that it cannot; or 0 */
+        struct sim_open_query *open_queries; /* that it will answer later */
+        uint64_t reruns_us;                  /* spent on constant queries that had run before */
+        bool is_held;                        /* `save` has yet to follow `save_begin` */
+        bool has_stopped; /* the library has reported that, or a version that is too high */
+    } now;                /* of the running process */
 };
 
 /* What the running process of a host has, and its next one has not. */

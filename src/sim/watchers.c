@@ -1,0 +1,209 @@
+/* SPDX-License-Identifier: MIT */
+#include "sim/watchers.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "sim/kernel/memory.h"
+#include "sim/program.h"
+#include "sim/verdict.h"
+
+#define TICK_US (200 * ZN_MS)  /* at most */
+#define SLACK_US (150 * ZN_MS) /* beyond a deadline */
+/* Enough for a replica, and a forwarder, to see that they are cut off. */
+#define MISSED_US (12 * ZN_SECOND)
+#define CONSTANTS 20
+#define HASH_OF_NOTHING UINT64_C(0x2d06800538d394c2)
+
+struct watcher {
+    struct sim_host_log *at;
+    const struct sim_process *process;
+    const struct sim_body *body;
+    uint64_t hash, length; /* of the answer that it has */
+
+    /* The last call. */
+    bool is_open;
+    uint64_t floor;
+    uint32_t timeout_ms;
+    uint64_t begun_us;
+    uint64_t outdated_us; /* when somebody was seen to know a later state; or SIM_NEVER */
+};
+
+static struct watcher watchers[SIM_HOSTS_MAX][SIM_LOGS_MAX * SIM_WATCHERS_MAX];
+
+static unsigned watchers_n(void) { return sim_world.plan->logs * sim_world.plan->watchers; }
+
+static uint64_t awake_since_us(const struct watcher *watcher, uint64_t from_us)
+{
+    return sim_max(from_us, watcher->at->host->machine->faults.until_us[SIM_FAULT_PAUSED]);
+}
+
+static void check_deadline(const struct watcher *watcher)
+{
+    const struct sim_host *host = watcher->at->host;
+    uint64_t timeout_us = sim_machine_to_virtual_us(host->machine, watcher->timeout_ms * ZN_MS);
+    if (sim_now_us() > awake_since_us(watcher, watcher->begun_us) + timeout_us + SLACK_US)
+        SIM_FAIL(DEADLINE, host, "a blocking query outlasts its timeout of %u ms",
+                 watcher->timeout_ms);
+}
+
+static void check_unchanged(const struct watcher *watcher)
+{
+    const struct sim_host_log *at = watcher->at;
+    if (watcher->length < watcher->floor)
+        SIM_FAIL(WATCH, at->host,
+                 "log %u: %" PRIu64 " appends are \"unchanged\", but %" PRIu64
+                 " were acknowledged before the call began",
+                 at->number, watcher->length, watcher->floor);
+    if (watcher->outdated_us != SIM_NEVER &&
+        sim_now_us() > awake_since_us(watcher, watcher->outdated_us) + MISSED_US)
+        SIM_FAIL(WATCH, at->host, "log %u: is told \"unchanged\" %llu ms after a change",
+                 at->number, (sim_now_us() - watcher->outdated_us) / ZN_MS);
+}
+
+static void take_answer(struct watcher *watcher, const zmqnet_result *result)
+{
+    const struct sim_host_log *at = watcher->at;
+    struct sim_state state = {0};
+    if (result->code != 0 || result->reply_bytes != SIM_REPLY_BYTES || result->hash == 0)
+        SIM_FAIL(INTEGRITY, at->host, "a watcher gets an answer that no replica has given");
+    memcpy(&state, result->reply, SIM_REPLY_BYTES);
+    sim_history_read(at, watcher->floor, &state);
+    if (watcher->hash != 0 && state.length <= watcher->length)
+        SIM_FAIL(WATCH, at->host, "log %u: a watcher sees %" PRIu64 " appends after %" PRIu64,
+                 at->number, state.length, watcher->length);
+    watcher->hash = result->hash;
+    watcher->length = state.length;
+}
+
+static void ask(struct watcher *watcher);
+
+static void on_result(const zmqnet_result *result, void *arg)
+{
+    struct watcher *watcher = arg;
+    const struct sim_host *host = watcher->at->host;
+    sim_note(SIM_DETAIL, host->name, "watcher %td: %s", watcher - watchers[host->number],
+             zmqnet_error_name(result->status));
+    if (!watcher->is_open)
+        SIM_FAIL(AT_MOST_ONCE, host, "a blocking query ends twice");
+    watcher->is_open = false;
+    check_deadline(watcher);
+    if (result->status == ZMQNET_EUNCHANGED)
+        check_unchanged(watcher);
+    if (result->status == 0)
+        take_answer(watcher, result);
+    if (sim_one_in(2))
+        ask(watcher);
+}
+
+static void ask(struct watcher *watcher)
+{
+    static const uint32_t timeouts_ms[] = {30, 500, 3000, 15000, ZMQNET_TIMEOUT_MAX_MS};
+    const struct sim_host_log *at = watcher->at;
+    if (at->host->now.terminate)
+        return;
+    watcher->is_open = true;
+    watcher->floor = sim_history_floor(at->number);
+    watcher->timeout_ms = timeouts_ms[sim_random_below(SIM_COUNT(timeouts_ms))];
+    if (watcher->hash == 0)
+        watcher->timeout_ms = ZMQNET_TIMEOUT_MS;
+    watcher->begun_us = sim_now_us();
+    watcher->outdated_us = SIM_NEVER;
+    const struct zmqnet_raft_call call = {.timeout_ms = watcher->timeout_ms,
+                                          .known_hash = watcher->hash};
+    void *data = sim_body_encode(watcher->body);
+    if (zmqnet_raft_query_async(at->host->now.node, sim_log_name(at->number), data,
+                                watcher->body->bytes, &call, on_result, watcher) != 0)
+        watcher->is_open = false;
+    sim_free(data);
+}
+
+static const struct sim_body *shared_body(bool is_answered_later)
+{
+    static struct sim_body *bodies[2];
+    if (!bodies[is_answered_later]) {
+        bodies[is_answered_later] = sim_body_new(0);
+        bodies[is_answered_later]->is_answered_later = is_answered_later;
+    }
+    return bodies[is_answered_later];
+}
+
+static void tick(struct sim_host *host)
+{
+    unsigned logs_n = sim_world.plan->logs;
+    for (unsigned log = 0; log < logs_n; log++)
+        sim_program_answer_later(&host->logs[log]);
+    for (unsigned i = 0; i < watchers_n(); i++) {
+        struct watcher *watcher = &watchers[host->number][i];
+        if (watcher->process != host->now.process)
+            *watcher = (struct watcher){.at = &host->logs[i % logs_n],
+                                        .process = host->now.process,
+                                        .body = shared_body(i / logs_n % 2 == 1)};
+        if (!watcher->is_open)
+            ask(watcher);
+        else if (watcher->length < sim_history_floor(watcher->at->number))
+            watcher->outdated_us = sim_min(watcher->outdated_us, sim_now_us());
+    }
+}
+
+static void on_constant_result(const zmqnet_result *result, void *host)
+{
+    if (result->status == 0)
+        SIM_FAIL(WATCH, host, "is told of a change of a constant");
+}
+
+static void watch_constants(struct sim_host *host)
+{
+    static bool has_begun[SIM_HOSTS_MAX];
+    if (sim_world.plan->rerun_ms == 0 || host->is_replica || has_begun[host->number])
+        return;
+    has_begun[host->number] = true;
+    const struct zmqnet_raft_call call = {.timeout_ms = ZMQNET_TIMEOUT_MAX_MS,
+                                          .known_hash = HASH_OF_NOTHING};
+    for (int i = 0; i < CONSTANTS; i++) {
+        struct sim_body *body = sim_body_new(0);
+        body->is_constant = true;
+        void *data = sim_body_encode(body);
+        (void)!zmqnet_raft_query_async(host->now.node, "", data, body->bytes, &call,
+                                       on_constant_result, host);
+        sim_free(data);
+    }
+}
+
+void sim_watchers_run(struct sim_host *host, uint64_t until_us)
+{
+    watch_constants(host);
+    while (watchers_n() > 0) {
+        tick(host);
+        uint64_t next_us = sim_now_us() + 1 + sim_random_below(TICK_US);
+        if (host->now.terminate || host->now.burst > 0 || sim_now_us() >= until_us)
+            return;
+        if (next_us >= until_us)
+            break;
+        sim_wait(host, next_us);
+    }
+    sim_wait(host, until_us);
+}
+
+void sim_watchers_await_last_value(void)
+{
+    if (watchers_n() == 0)
+        return;
+    sim_world.is_idle = true;
+    sim_sleep(ZN_SECOND);
+    SIM_EACH_HOST (host) {
+        struct sim_wait wait = sim_wait_for(host);
+        for (unsigned i = 0; host->listing.listed && i < watchers_n(); i++)
+            while (watchers[host->number][i].length < sim_history_floor(i % sim_world.plan->logs))
+                sim_keep_waiting(&wait, "watcher %u misses the last value", i);
+    }
+}
+
+void sim_watchers_check_closed(const struct sim_host *host)
+{
+    for (unsigned i = 0; i < watchers_n(); i++) {
+        const struct watcher *watcher = &watchers[host->number][i];
+        if (watcher->is_open && watcher->process == host->now.process)
+            SIM_FAIL(DEADLINE, host, "a blocking query never ends");
+    }
+}
