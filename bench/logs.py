@@ -39,6 +39,7 @@ OVERLOAD = 10  # times the best rate
 BEST_OPEN = 128  # appends: they keep either bottleneck busy, and none is refused
 SAMPLE_SECONDS = 0.5  # of memory
 
+WATCHERS, WATCH_OPEN = (0, 1000, 10_000), (64, 4000)
 SEVERAL = (16, 1)  # logs on one mesh
 NAMES = ("alpha", "bravo", "charlie")
 START_SECONDS = 20
@@ -215,6 +216,14 @@ def growth(mib, seconds, directory):
         procs += [Proc([_program("log_growth"), path, name, scratch / name, mib, round(1000 * seconds)], extra_env=_library())
                   for name in NAMES]
         return _result(procs, GROWTH_SECONDS)
+
+
+def watch(watchers, open_, seconds, directory):
+    """Commits a second beside so many watchers, and how long these wait for a change."""
+    with _scratch(directory) as (procs, scratch):
+        path, program = _peers(scratch), _program("log_watch")
+        procs += [Proc([program, "serve", path, name, scratch / name, open_], extra_env=_library()) for name in NAMES]
+        return _client(procs, seconds, program, "watch", path, watchers, round(1000 * seconds))
 
 
 def members(change, mib):

@@ -38,6 +38,10 @@ executable('log_growth', 'log_growth.c',
   include_directories: inc,
   link_with: [zmqnet_so, layers['os']])
 
+executable('log_watch', 'log_watch.c',
+  include_directories: inc,
+  link_with: [zmqnet_so, layers['os']])
+
 executable('log_nats', 'log_nats.c', 'raw.c', 'tcp.c',
   include_directories: inc,
   link_with: layers['os'])

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The reports of scripts/bench about the replicated log."""
 import plot
-from logs import BOTTLENECKS, CLIENT, CLIENTS, EMBEDDED, IN_LOOP, IN_THREAD, KEEPS_UP, OFFERED, OVERLOAD, WAYS
+from logs import BOTTLENECKS, CLIENT, CLIENTS, EMBEDDED, IN_LOOP, IN_THREAD, KEEPS_UP, OFFERED, OVERLOAD, WATCH_OPEN, WATCHERS, WAYS
 from report import MIB, Report, median, number, ratios, spread, table
 
 # By open appends, against libraft.
@@ -129,6 +129,21 @@ def failover(results):
                   [(f"pause of writes after {way} of the leader, {kind}", "under", goal, choose(pauses[way]) if pauses[way] else None, "ms")
                    for goals, kind, choose in ((MEDIAN_GOALS_MS, "median", median), (LONGEST_GOALS_MS, "longest", max))
                    for way, goal in goals.items()])
+
+
+def watch(results):
+    rows, goals = [], []
+    for open_ in WATCH_OPEN:
+        alone = _rounds(results, "watch", "rate", open=open_, watchers=0)
+        for watchers in WATCHERS:
+            rates, p50, p99 = (_rounds(results, "watch", key, open=open_, watchers=watchers) for key in ("rate", "p50_us", "p99_us"))
+            p50_ms, p99_ms = ([us / 1000 for us in delays.values() if watchers] for delays in (p50, p99))
+            rows.append([number(open_), number(watchers), spread(list(rates.values())), spread(p50_ms, 1), spread(p99_ms, 1)])
+            if watchers == 1000:
+                load = f"{number(watchers)} watchers, {number(open_)} open appends"
+                goals += [(f"{load}: commits", "at least", 0.8, median(ratios(rates, alone)), "x the rate without watchers"),
+                          (f"{load}: delay, 99th percentile", "under", 50, median(p99_ms), "ms")]
+    return Report(table(["open appends", "watchers", "commits a second", "median delay, ms", "99th percentile, ms"], rows), goals)
 
 
 def growth(results):
