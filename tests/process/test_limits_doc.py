@@ -41,6 +41,8 @@ ROWS = {
     "appends of a client that share a message; their bodies":
         "ZN_BATCH_APPENDS_MAX, ZN_BATCH_BYTES_MAX B",
     "unanswered queries of clients, charged in the same way": "ZN_QUERY_BYTES_MAX B",
+    "blocking queries that a log holds, or that a node has open; their bodies":
+        "ZN_HELD_QUERIES_MAX, ZN_HELD_BYTES_MAX B",
     "owners that take turns in one queue": "ZN_FAIR_OWNERS_MAX",
     "revoked keys that a replica remembers": "ZN_REVOKED_KEYS_MAX",
     "replies in client sessions; their bytes": "ZN_RAFT_ANSWERS_MAX, ZN_RAFT_ANSWER_BYTES_MAX B",
@@ -134,7 +136,7 @@ def test_the_table_lists_every_maximum():
 
 def test_the_page_states_the_memory_of_all_tables():
     once = ("CALL", "SERVED", "COMMAND", "CLIENT", "QUEUED", "RAFT_LOG", "RAFT_CLIENT", "RAFT_ANSWER",
-            "RAFT_APPEND", "ADMISSION")
+            "RAFT_APPEND", "ADMISSION", "HELD", "HELD")
     for_each_other = ("QUEUE", "UNSENT", "QUEUE")  # messages, written bytes, messages of the log
     total = sum(number(f"ZN_{table}_BYTES_MAX") for table in once + 2 * for_each_other)
     assert f"all tables full would take {round(total / (1 << 30))} GiB" in PAGE

@@ -4,6 +4,7 @@
  *
  * The environment has its options: PROGRAM, VERSION, RESTORE, KEY, NO_CLIENTS, LOG and
  * SECOND_LOG (their names), FULL (it cannot apply "grow").
+ * With QUERIES, the code of every query is the count.
  * `apply` waits while there is a file DATA_DIR.apply, and `save` while there is DATA_DIR.save.
  * The entry "snapshot" asks for one. `save` is killed if there is a file DATA_DIR.oom.
  * Prints "ready NAME", each entry and snapshot with its version, and on stderr each event.
@@ -58,6 +59,13 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
     return 0;
 }
 
+static int query(const struct zmqnet_query *q, const void **reply, size_t *reply_bytes, void *arg)
+{
+    const struct tally *tally = arg;
+    (void)q, (void)reply, (void)reply_bytes;
+    return (int)tally->count;
+}
+
 static int save(FILE *to, void *arg)
 {
     const struct tally *tally = arg;
@@ -99,6 +107,7 @@ static int open_log(zmqnet_node *node, struct tally *tally, const char *data_dir
         .version = (uint32_t)strtoul(env_or("VERSION", "1"), NULL, 10),
         .restore = getenv("RESTORE"),
         .apply = apply,
+        .query = getenv("QUERIES") ? query : NULL,
         .save = save,
         .load = load,
         .on_event = on_event,
@@ -124,7 +133,10 @@ int main(int argc, char **argv)
     first_data_dir = argv[3];
     tallies[0].name = env_or("LOG", "");
     tallies[1].name = getenv("SECOND_LOG");
-    const struct zmqnet_options options = {.name = argv[2], .key = getenv("KEY")};
+    const struct zmqnet_options options = {.name = argv[2],
+                                           .key = getenv("KEY"),
+                                           .on_reload = zmqnet_reload_file,
+                                           .reload_arg = argv[1]};
     int rc = zmqnet_peers_load(argv[1], &peers, &diag, 1, NULL);
     if (rc == 0)
         rc = zmqnet_open(&node, peers, &options, &diag);
