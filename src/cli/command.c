@@ -185,6 +185,26 @@ void zn_command_range(const struct zn_options *o, const char *text, uint64_t *fi
                         text);
 }
 
+void zn_command_read_input(const struct zn_options *o, struct zn_text *input)
+{
+    char chunk[65536];
+    ssize_t n;
+    while ((n = read(STDIN_FILENO, chunk, sizeof chunk)) != 0) {
+        if (n < 0 && errno == EINTR)
+            continue;
+        if (n < 0)
+            zn_command_fail(o, ZN_PROBLEM_USAGE, "", "standard input cannot be read: %s",
+                            strerror(errno));
+        zn_text_bytes(input, chunk, (size_t)n);
+        if (input->n > ZMQNET_MESSAGE_MAX || input->failed)
+            zn_command_fail(o, ZN_PROBLEM_USAGE, "send it in pieces",
+                            "standard input is above the limit of %u bytes", ZMQNET_MESSAGE_MAX);
+    }
+    if (input->n == 0)
+        zn_command_fail(o, ZN_PROBLEM_USAGE, "an empty message is written as \"\"",
+                        "standard input is empty: nothing was sent");
+}
+
 struct zmqnet_call zn_command_call(const struct zn_options *o)
 {
     uint64_t attempt_ms = (o->timeout_us + 999) / 1000;

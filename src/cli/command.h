@@ -36,6 +36,9 @@ void zn_command_check_name(const struct zn_options *o, const zmqnet_peers *peers
 /* Parse FIRST..LAST, or exit. */
 void zn_command_range(const struct zn_options *o, const char *text, uint64_t *first,
                       uint64_t *last);
+/* All of standard input, byte for byte: a trailing newline belongs to the message. Exits if it is
+ * empty, because cron and other programs start jobs with empty input. */
+void zn_command_read_input(const struct zn_options *o, struct zn_text *input);
 
 /* The call of --timeout, --retries and --quorum. */
 struct zmqnet_call zn_command_call(const struct zn_options *o);

@@ -9,7 +9,6 @@
  * The library tries until the time of the message is up. While no replica is reached, a line on
  * stderr says why, and how long `send` goes on trying.
  */
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -36,28 +35,6 @@ struct sender {
 
 /* ---- input ---- */
 
-/* All of standard input, byte for byte: a trailing newline belongs to the message. Empty input is
- * refused, because cron and other programs start jobs with empty input. */
-static void read_input(struct sender *s)
-{
-    char chunk[65536];
-    ssize_t n;
-    while ((n = read(STDIN_FILENO, chunk, sizeof chunk)) != 0) {
-        if (n < 0 && errno == EINTR)
-            continue;
-        if (n < 0)
-            zn_command_fail(s->o, ZN_PROBLEM_USAGE, "", "standard input cannot be read: %s",
-                            strerror(errno));
-        zn_text_bytes(&s->input, chunk, (size_t)n);
-        if (s->input.n > ZMQNET_MESSAGE_MAX || s->input.failed)
-            zn_command_fail(s->o, ZN_PROBLEM_USAGE, "send it in pieces",
-                            "standard input is above the limit of %u bytes", ZMQNET_MESSAGE_MAX);
-    }
-    if (s->input.n == 0)
-        zn_command_fail(s->o, ZN_PROBLEM_USAGE, "an empty message is written as \"\"",
-                        "standard input is empty: nothing was sent");
-}
-
 static void check_input(struct sender *s, char *const messages[], int n)
 {
     int from_stdin = 0;
@@ -71,7 +48,7 @@ static void check_input(struct sender *s, char *const messages[], int n)
         zn_command_fail(s->o, ZN_PROBLEM_USAGE, "give it once",
                         "standard input (-) can be only one message");
     if (from_stdin > 0)
-        read_input(s);
+        zn_command_read_input(s->o, &s->input);
 }
 
 /* ---- one message ---- */
