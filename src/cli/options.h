@@ -16,6 +16,7 @@
     X(serve, "", 0, 0, "run one replica until SIGTERM or SIGINT")                                  \
     X(up, "", 0, 0, "run every replica of the peers file here; Ctrl-C stops all")                  \
     X(send, "[MESSAGE...]", 0, INT_MAX, "send messages to all replicas, through one of them")      \
+    X(query, "BODY", 1, 1, "query the replicated state; with --watch print each new reply")        \
     X(wait, "", 0, 0, "return when the replicas reach their quorum")                               \
     X(status, "", 0, 0, "show which replica reaches which; with -n one view and its counters")     \
     X(top, "", 0, 0, "show how busy each replica is, every second")                                \
@@ -97,7 +98,7 @@ struct zn_options {
     const char *peers, *name, *to, *listen, *key, *dir, *http, *http_token, *entries;
     const char *log_name;       /* NULL: the only log */
     const char *data, *restore; /* the data directory; a backup to bootstrap from */
-    bool replace, restore_other_log, ordered, force, log, survivors, accept;
+    bool replace, restore_other_log, ordered, force, log, survivors, accept, watch;
     bool json, quiet, no_color, help, version, restart;
     bool quorum_given;  /* on the command line */
     uint64_t verbose;   /* how often -v was given; already subtracted from verbosity */

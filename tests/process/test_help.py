@@ -10,7 +10,7 @@ import pytest
 from support import env
 from support.proc import run, zmqnet
 
-VERBS = ["serve", "up", "send", "wait", "status", "bench", "check", "backup", "completion", "version", "help"]
+VERBS = ["serve", "up", "send", "query", "wait", "status", "bench", "check", "backup", "completion", "version", "help"]
 
 
 def header_version():
@@ -120,6 +120,7 @@ def test_completion():
     assert "--quorum" not in completed("bash", "serve", "--")
     assert completed("bash", "send", "--quorum", "=", "maj") == ["majority"]
     assert completed("bash", "send", "--quorum", "=") == ["all", "majority"]
+    assert completed("bash", "query", "--w") == ["--watch"]
     assert not completed("bash", "-p", "pe")  # a file
     for shell in "zsh", "fish":
         assert "zmqnet completion words -- " in zmqnet("completion", shell).out

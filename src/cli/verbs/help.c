@@ -53,6 +53,10 @@ static const char *const notes[ZN_VERBS_N] = {
     [ZN_VERB_send] =
         "\nA MESSAGE of -, or none when standard input is no terminal, is all of standard\n"
         "input, byte for byte.\n",
+    [ZN_VERB_query] =
+        "\nThe program's `query` gets BODY; - is all of standard input. Each reply is one\n"
+        "line. A watch may skip replies, but never goes back to an older one. It outlasts\n"
+        "refusals and outages, which it reports on standard error.\n",
     [ZN_VERB_bench] =
         "\nWithout --rate a client sends its next message after each answer. With --rate\n"
         "the clock says when a message is due, and its latency counts from then. A message\n"
