@@ -53,6 +53,7 @@ COUNTERPARTS = {
     "Node.append(retry)": "raft_call.retry",
     "Node.append_async": "raft_append_async raft_submit_async",
     "Node.read": "raft_query",
+    "Node.read(known_hash)": "raft_call.known_hash",
     "Node.read_async": "raft_query_async",
     "Node.backup": "raft_backup raft_backup_until",
     "save_version": "raft_save_version",

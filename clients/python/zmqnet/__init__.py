@@ -22,6 +22,7 @@ from .results import (
     Refused,
     ReplyLost,
     Result,
+    Unchanged,
     Unknown,
 )
 from .state import Entry, Query, Snapshot, State, Stop, save_version
@@ -39,6 +40,7 @@ from .status import (
     Timings,
     counter_text,
 )
+from .watch import Watch
 
 __all__ = [
     "Client",
@@ -74,7 +76,9 @@ __all__ = [
     "Stop",
     "Timing",
     "Timings",
+    "Unchanged",
     "Unknown",
+    "Watch",
     "counter_text",
     "init_keys",
     "library_version",

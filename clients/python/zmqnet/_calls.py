@@ -81,6 +81,7 @@ class Kind(enum.IntEnum):
     MESSAGE = enum.auto()
     APPEND = enum.auto()
     READ = enum.auto()
+    BLOCKING_QUERY = enum.auto()
     READ_LOCAL = enum.auto()
     OPERATION = enum.auto()
 
@@ -126,6 +127,12 @@ class Call:
         if self.future:
             return not self.future.done() and not self.future.get_loop().is_closed()
         return not self.is_given_up
+
+    def interrupt(self) -> None:
+        """End the wait for it, with None; or, if that has yet to begin, with an Error."""
+        self.is_given_up = True
+        if self.future or hasattr(self, "mailbox"):
+            deliver([(self, (None, None))], None)
 
 
 class Lane:
@@ -228,7 +235,7 @@ class Calls:
     def _submit(self, call: Call, loop: Loop | None, is_of_handler: bool) -> None:
         finished: Finished = []
         with locked():
-            if self._handle.why_closed:
+            if self._handle.why_closed or call.is_given_up:
                 raise call.failure(lib.ECLOSED, self._handle.why_closed)
             if not loop:
                 self.start_collector()
@@ -236,7 +243,8 @@ class Calls:
                 self._meet(loop)
             # Open calls may wait for those of a handler, or of a thread that works for one.
             lane = call.lane = self._lanes[call.kind, is_of_handler, not loop]
-            if lane.waiting or not lane.has_room():
+            # Behind blocking queries, a turn would come only with their timeouts.
+            if (lane.waiting or not lane.has_room()) and call.kind != Kind.BLOCKING_QUERY:
                 lane.waiting[call.number] = call
             else:
                 self._begin(call, call.timeout_ms, finished)

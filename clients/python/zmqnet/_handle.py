@@ -26,6 +26,7 @@ class Handle:
         self.http = ctypes.c_void_p()
         self.callbacks: list[object] = []  # what the library points to
         self.why_closed = ""
+        self.is_stopping = False  # from the beginning of the grace on
         self.is_threaded = False  # otherwise an event loop drives the node
         self.threads: list[Thread] = []
         self.handlers: dict[int, Thread] = {}  # of those, by channel
@@ -56,6 +57,7 @@ class Handle:
 
     def stop(self, grace_ms: int) -> None:
         """Calls and answers go on during the grace."""
+        self.is_stopping = True
         if grace_ms > 0 and not self.why_closed:
             if self.http:
                 lib.http().http_ready(self.http, False)

@@ -157,7 +157,12 @@ class Ticket(ctypes.Structure):
 
 
 class LogCall(Sized):
-    _fields_ = [("size", c_size_t), ("timeout_ms", c_uint32), ("retry", Ticket)]
+    _fields_ = [
+        ("size", c_size_t),
+        ("timeout_ms", c_uint32),
+        ("retry", Ticket),
+        ("known_hash", c_uint64),
+    ]
 
 
 class Result(ctypes.Structure):
@@ -170,6 +175,7 @@ class Result(ctypes.Structure):
         ("reply", c_void_p),
         ("reply_bytes", c_size_t),
         ("ticket", Ticket),
+        ("hash", c_uint64),
     ]
 
 
@@ -364,6 +370,7 @@ class LogTimings(ctypes.Structure):
 
 MESSAGES, RESULTS = 0, 1  # enum zmqnet_queue
 MESSAGE, RECORD, RECEIPT, RESULT = 1, 2, 3, 4  # enum zmqnet_item_kind
+CAUSE_MESH, CAUSE_NO_RIGHT = 36, 40  # the first and the last that is about keys
 
 # Constants of the headers, without "ZMQNET_".
 EINVAL = -1
@@ -378,9 +385,12 @@ EUNKNOWN = -15
 ENEVERSENT = -16
 EREFUSED = -17
 ECLASH = -21
+EDIFFERS = -24
 ENOLEADER = -25
 ENOLOG = -26
+EAPPLY = -27
 EREPLY = -28
+EUNCHANGED = -29
 LATER = -1000
 CANNOT_APPLY = -1001
 CODE_MAYBE_DONE = 65533

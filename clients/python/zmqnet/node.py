@@ -34,6 +34,7 @@ from .results import (
     to_bytes,
 )
 from .status import Status, take_status
+from .watch import Watch
 
 Quorum = typing.Union[int, typing.Literal["all", "majority"]]
 Progress = typing.Callable[[Delivery], object]
@@ -43,6 +44,7 @@ QUORUMS: dict[object, int] = {"all": lib.QUORUM_ALL, "majority": lib.QUORUM_MAJO
 TIMEOUT_MAX_S = lib.TIMEOUT_MAX_MS // 1000
 BACKUP_TIMEOUT_MAX_S = (1 << 32) // 1000
 MESSAGE_MAX_MAX = 1 << 30
+HASH_MAX = (1 << 64) - 1
 NO_RECORDS = lib.LEVEL_ERROR + 1
 
 nodes: weakref.WeakSet[Node] = weakref.WeakSet()
@@ -244,16 +246,54 @@ class Node:
         """As append(). Entries that are open at the same time have no certain order."""
         return self._calls.future(self._append(entry, log, retry, timeout))
 
-    def read(self, query: Body, *, log: str | None = None, timeout: float | None = None) -> Result:
+    def read(
+        self,
+        query: Body,
+        *,
+        log: str | None = None,
+        known_hash: int = 0,
+        timeout: float | None = None,
+    ) -> Result:
         """Ask `query` of a state that has every entry that was acknowledged anywhere before. A
-        replica asks its own state, or a member if it keeps none. Otherwise as append()."""
-        return typing.cast(Result, self._calls.wait(self._query(query, log, timeout)))
+        replica asks its own state, or a member if it keeps none.
+
+        known_hash  the `hash` of an earlier Result makes this a blocking query: it waits for a
+                    different answer, and raises Unchanged at the timeout.
+
+        Otherwise as append()."""
+        return typing.cast(Result, self._calls.wait(self._query(query, log, timeout, known_hash)))
 
     def read_async(
-        self, query: Body, *, log: str | None = None, timeout: float | None = None
+        self,
+        query: Body,
+        *,
+        log: str | None = None,
+        known_hash: int = 0,
+        timeout: float | None = None,
     ) -> asyncio.Future[Result]:
         """As read()."""
-        return self._calls.future(self._query(query, log, timeout))
+        return self._calls.future(self._query(query, log, timeout, known_hash))
+
+    def watch(
+        self,
+        query: Body,
+        *,
+        log: str | None = None,
+        refusals: bool = False,
+        timeout: float | None = None,
+    ) -> Watch:
+        """For `for` and `async for`: the present answer to a query, and then each different one. It
+        may skip answers, but never goes back to an older one. It ends when it or this node closes.
+
+        refusals  a refusal is a Result with its `code`, instead of raising Refused.
+        timeout   for the first answer, which fails as read() does.
+
+        After that a watch outlasts any outage. It raises what no retry would fix: ReplyLost, an
+        Error for a key that is refused or a log that is gone, or that this replica is impaired."""
+        to_ms(timeout)  # a wrong one fails here, and not in the loop
+        new_query = functools.partial(self._query, to_bytes(query, "the query"), log)
+        self._handle.check()
+        return Watch(self._handle, self._calls, new_query, timeout, refusals)
 
     def backup(self, path: Path, *, log: str | None = None, timeout: float | None = None) -> int:
         """As `zmqnet backup`: write a file for `restore=`, with every entry that was acknowledged
@@ -434,15 +474,17 @@ class Node:
         call.retry = retry
         return call
 
-    def _query(self, query: Body, log: str | None, timeout: float | None) -> Call:
+    def _query(self, query: Body, log: str | None, timeout: float | None, known_hash: int) -> Call:
+        in_range("known_hash", known_hash, 0, HASH_MAX)
         body = to_bytes(query, "the query")
         head = (self._handle.node, encode(self._log_name(log)), body, len(body))
 
         def start(timeout_ms: int, number: int) -> object:
-            options = lib.LogCall(timeout_ms=timeout_ms)
+            options = lib.LogCall(timeout_ms=timeout_ms, known_hash=known_hash)
             return lib.quick.raft_query_async(*head, options, None, number)
 
-        return Call(self, Kind.READ, start, self._timeout_ms(timeout), len(body))
+        kind = Kind.BLOCKING_QUERY if known_hash else Kind.READ
+        return Call(self, kind, start, self._timeout_ms(timeout), len(body))
 
     def _status(self, name: str | None, timeout: float | None) -> Call:
         if self.name and name not in (None, self.name):

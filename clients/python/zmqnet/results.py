@@ -100,6 +100,7 @@ class Result:
     reply: bytes  # of `apply`
     why: str  # of a failure, if known
     ticket: bytes  # of an append that is Unknown: what its retry needs; opaque
+    hash: int  # of the code and the reply of a query, for `known_hash`; otherwise 0
 
     @property
     def ok(self) -> bool:
@@ -146,6 +147,10 @@ class NeverSent(Error):
     """It has not happened, and never will."""
 
 
+class Unchanged(Error):
+    """At the timeout of a read with `known_hash`, the answer was still the same."""
+
+
 class Refused(Error):
     """A handler raises this to refuse a message, or `apply` an entry, and the caller gets it with
     the same code, 1 to 65532, and text.
@@ -174,6 +179,7 @@ ERRORS = {
     lib.ENEVERSENT: NeverSent,
     lib.ENOLEADER: NoLeader,
     lib.EREPLY: ReplyLost,
+    lib.EUNCHANGED: Unchanged,
 }
 TURNED_DOWN = (lib.EFULL, lib.ECLOSED, lib.ENOMEM, lib.EDEADLK, lib.ENEVERSENT, lib.EUNKNOWN)
 OF_LOG = {  # what an error means for an entry or a query
@@ -288,7 +294,8 @@ def take_result(address: int) -> Result:
     try:
         ticket = bytes(r.ticket) if r.status == lib.EUNKNOWN and r.ticket.since else b""
         reply = lib.memory(r.reply, r.reply_bytes)
-        return Result(r.status, id_text(r.id), r.index, r.code, reply, cause_text(r.cause), ticket)
+        why = cause_text(r.cause)
+        return Result(r.status, id_text(r.id), r.index, r.code, reply, why, ticket, r.hash)
     finally:
         lib.quick.result_free(ctypes.c_void_p(address))
 
