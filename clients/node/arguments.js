@@ -77,6 +77,8 @@ const RULES = {
         (value) => !value || (value instanceof MeshError && value.receipt?.ticket !== undefined),
         "the Unknown of an append",
     ],
+    knownHash: [(value) => isText(value) && /^[0-9a-f]{16}$/.test(value), "the `hash` of a result"],
+    refusals: FLAG,
     force: FLAG,
     grace: whole(0, 60000, "milliseconds"),
 };

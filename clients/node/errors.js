@@ -30,6 +30,7 @@ export class ReplyLost extends MeshError {}
 export class Unknown extends MeshError {}
 export class NeverSent extends MeshError {}
 export class Full extends MeshError {}
+export class Unchanged extends MeshError {}
 
 export function checkCode(code) {
     if (!Number.isInteger(code))
@@ -59,6 +60,7 @@ const CLASSES = {
     [STATUS.EUNKNOWN]: Unknown,
     [STATUS.ENEVERSENT]: NeverSent,
     [STATUS.EFULL]: Full,
+    [STATUS.EUNCHANGED]: Unchanged,
 };
 
 const FOREIGN_TICKET =

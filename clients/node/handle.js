@@ -19,7 +19,7 @@ process.on("exit", () => unclosed.forEach((handle) => handle.destroy()));
 /* One listener for each signal: adding one takes time in proportion to those that are there. */
 const callsOfSignals = new WeakMap();
 
-function callsOf(signal) {
+export function callsOf(signal) {
     if (!callsOfSignals.has(signal)) {
         const calls = new Set();
         callsOfSignals.set(signal, calls);
@@ -41,6 +41,7 @@ export class Handle {
         mesh: new Window(WINDOW_CALLS, WINDOW_BYTES),
         append: new Window(WINDOW_CALLS, WINDOW_BYTES),
         read: new Window(WINDOW_CALLS, WINDOW_BYTES),
+        blockingQuery: new Window(Infinity), // a turn would come only with the timeouts of others
         barrier: new Window(WINDOW_CALLS),
         status: new Window(WINDOW_CALLS),
         errand: new Window(1),
@@ -57,6 +58,10 @@ export class Handle {
         unclosed.add(this);
     }
 
+    get isClosing() {
+        return this.#closed !== undefined;
+    }
+
     hold() {
         if (this.#holds++ === 0) addon.keepAlive(this.native, true);
     }
@@ -69,8 +74,10 @@ export class Handle {
      * start(native, number, timeout) starts the call in the addon, with the time that is left.
      * settle(value, status) makes the promise's value of its completion, or throws.
      * cancel(native) ends a call that is aborted after its start.
+     * mayRestart: whether it starts again after "full".
      */
-    call(kind, { bytes = 0, timeout, signal, onProgress, cancel }, start, settle) {
+    call(kind, { bytes = 0, timeout, signal, onProgress, cancel, mayRestart }, start, settle) {
+        mayRestart ??= kind !== "errand" && kind !== "backup"; // their "full" may be for good
         return new Promise((resolve, reject) => {
             signal?.throwIfAborted();
             const window = this.#windows[kind];
@@ -88,7 +95,7 @@ export class Handle {
                 bytes,
                 timeout,
                 isSettled: false,
-                mayRestart: kind !== "errand" && kind !== "backup", // their "full" may be for good
+                mayRestart,
                 onProgress,
                 settle,
                 start: (left) => {

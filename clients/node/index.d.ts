@@ -30,6 +30,8 @@ export class Unknown extends MeshError {}
 export class NeverSent extends MeshError {}
 /** There was no room for the call in time, here or in the log. It has done nothing. */
 export class Full extends MeshError {}
+/** At the timeout of a read with `knownHash`, the answer was still the same. */
+export class Unchanged extends MeshError {}
 /** `apply` or `query` throws this to refuse. The caller gets it, as after Message.refuse(). */
 export class Refused extends MeshError {
     /** @param code 1 to 65532; 1 by default */
@@ -148,6 +150,19 @@ export interface Result extends Reason {
     reply: Buffer;
     /** Of an append that is Unknown: what its retry needs. Opaque. */
     ticket?: string;
+    /** Of the code and the reply of a query, for `knownHash`. 16 hex digits. */
+    hash?: string;
+}
+
+/** The result of a query that was answered. */
+export interface Answer extends Result {
+    hash: string;
+}
+
+/** Asks only while the program waits for the next answer, so it has no backlog. */
+export interface Watch extends AsyncIterableIterator<Answer> {
+    /** End it, as `break` does; also while a next() waits. */
+    return(): Promise<IteratorResult<Answer>>;
 }
 
 /* ---- status: zmqnet.h explains the members. Lists of names read "charlie,delta". ---- */
@@ -359,6 +374,21 @@ export interface ReadOptions extends CallOptions {
     log?: string;
 }
 
+export interface QueryOptions extends ReadOptions {
+    /** The `hash` of an earlier answer makes this a blocking query: it waits for a different
+     * answer, and rejects with Unchanged at the timeout. */
+    knownHash?: string;
+}
+
+export interface WatchOptions extends ReadOptions {
+    /** Milliseconds for the first answer. */
+    timeout?: number;
+    /** The loop throws the signal's reason. */
+    signal?: AbortSignal;
+    /** A refusal is an answer with its `code`, instead of ending the watch with Refused. */
+    refusals?: boolean;
+}
+
 export interface BackupOptions extends ReadOptions {
     /** Milliseconds for the whole backup, with any wait, also above 300000; by default none. */
     timeout?: number;
@@ -406,9 +436,18 @@ declare class MeshNode<
     append(entry: Body, options?: AppendOptions): Promise<Result>;
     /**
      * Ask `query` of a state that has every entry that was acknowledged before.
-     * @throws {Refused | NoLeader | NeverSent | ReplyLost}
+     * @throws {Refused | NoLeader | NeverSent | ReplyLost | Unchanged}
      */
-    read(query: Body, options?: ReadOptions): Promise<Result>;
+    read(query: Body, options?: QueryOptions): Promise<Answer>;
+    /**
+     * For `for await`: the present answer to a query, and then each different one. It may skip
+     * answers, but never goes back to an older one. Ends with close().
+     *
+     * The first answer fails as read() does. After that a watch outlasts any outage.
+     * @throws {Refused | ReplyLost | MeshError} what no retry would fix: a key that is refused, a
+     * log that is gone, or that this replica is impaired
+     */
+    watch(query: Body, options?: WatchOptions): Watch;
     /**
      * As `zmqnet backup`: write a file for `restore`, with every entry that was acknowledged
      * before. A replica takes its own state. Backups of one node run one at a time; aborting one

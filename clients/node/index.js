@@ -25,6 +25,7 @@ import {
 import { Handle, checkStatus } from "./handle.js";
 import { LOG_OPTIONS, Log } from "./log.js";
 import { Inbox, Message } from "./messages.js";
+import { Watch } from "./watch.js";
 
 export {
     Full,
@@ -37,6 +38,7 @@ export {
     ReplyLost,
     Stop,
     TRY_ANOTHER,
+    Unchanged,
     Unknown,
 } from "./errors.js";
 
@@ -48,6 +50,8 @@ const ASK_OPTIONS = [...CALL_OPTIONS, "attempts", "idempotent", "channel"];
 const SEND_OPTIONS = [...ASK_OPTIONS, "quorum", "waitAll", "onProgress"];
 const READ_OPTIONS = [...CALL_OPTIONS, "log"];
 const APPEND_OPTIONS = [...READ_OPTIONS, "retry"];
+const QUERY_OPTIONS = [...READ_OPTIONS, "knownHash"];
+const WATCH_OPTIONS = [...READ_OPTIONS, "refusals"];
 const GRACE_MS = 1000;
 
 export const version = addon.version;
@@ -199,12 +203,25 @@ class MeshNode extends EventEmitter {
     }
 
     async read(query, given) {
-        const options = this.#options(given, READ_OPTIONS);
+        const options = this.#options(given, QUERY_OPTIONS);
+        return this.#query(toBytes(query, "the query"), options);
+    }
+
+    watch(query, given) {
+        const options = this.#options(given, WATCH_OPTIONS);
         const body = toBytes(query, "the query");
+        if (this.#handle.isClosing) throw errorOf(STATUS.ECLOSED);
+        const ask = (more) => this.#query(body, { log: options.log, ...more });
+        return new Watch(this.#handle, this.#name !== undefined, ask, options);
+    }
+
+    #query(body, options) {
+        const knownHash = options.knownHash && BigInt(`0x${options.knownHash}`);
         options.bytes = body.length;
         const start = (native, call, left) =>
-            addon.query(native, call, { timeout: left }, body, options.log);
-        return this.#handle.call("read", options, start, settleResult);
+            addon.query(native, call, { timeout: left, knownHash }, body, options.log);
+        const kind = knownHash ? "blockingQuery" : "read";
+        return this.#handle.call(kind, options, start, settleResult);
     }
 
     async backup(path, given) {

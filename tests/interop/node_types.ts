@@ -15,7 +15,12 @@ try {
     if (error instanceof Unknown) await client.append("x", { retry: error });
 }
 (await client.backup("last.copy", { log: "jobs", timeout: 3600000 })).toFixed();
+for await (const { hash } of client.watch("x", { refusals: true }))
+    (await replica.read(hash, { knownHash: hash })).hash.length;
+await replica.watch("x").return();
 
+// @ts-expect-error: only a query can block
+client.append("x", { knownHash: "" });
 // @ts-expect-error: misspelt
 replica.apend("x");
 // @ts-expect-error: no such quorum

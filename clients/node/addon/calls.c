@@ -157,7 +157,8 @@ napi_value addon_query(napi_env env, napi_callback_info info)
     struct call call;
     if (!call_begin(env, info, &call))
         return NULL;
-    const struct zmqnet_raft_call options = log_options(env, call.arguments.at[2]);
+    struct zmqnet_raft_call options = log_options(env, call.arguments.at[2]);
+    options.known_hash = js_to_uint64(env, js_get(env, call.arguments.at[2], "knownHash"));
     struct js_span body = js_to_span(env, call.arguments.at[3]);
     const char *name = JS_TO_TEXT(env, call.arguments.at[4]);
     int rc = zmqnet_raft_query_async(call.handle->node, name, body.data, body.bytes, &options,

@@ -177,6 +177,8 @@ napi_value js_result(napi_env env, const zmqnet_result *result)
     js_set(env, o, "reply", js_bytes(env, result->reply, result->reply_bytes));
     if (result->ticket.id.origin != 0)
         js_set(env, o, "ticket", js_ticket(env, result->ticket));
+    if (result->hash != 0)
+        js_set(env, o, "hash", js_hex(env, result->hash));
     return o;
 }
 
