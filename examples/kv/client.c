@@ -44,19 +44,27 @@ static const char *change(zmqnet_node *node, const char *line)
     return "unknown";
 }
 
-/* Returns the code of the store, or a negative one of zmqnet. */
-static int ask(zmqnet_node *node, const char *query, uint32_t timeout_ms, char reply[REPLY_MAX])
+struct answer {
+    int code; /* of the store, or a negative one of zmqnet */
+    char reply[REPLY_MAX];
+    uint64_t hash;
+};
+
+/* With a `known_hash` that is not 0, this waits for an answer that has another one. */
+static struct answer ask(zmqnet_node *node, const char *query, uint32_t timeout_ms,
+                         uint64_t known_hash)
 {
-    const struct zmqnet_raft_call call = {.timeout_ms = timeout_ms};
+    const struct zmqnet_raft_call call = {.timeout_ms = timeout_ms, .known_hash = known_hash};
     zmqnet_result *result = NULL;
     int rc = zmqnet_raft_query(node, NULL, query, strlen(query), &call, &result);
-    reply[0] = '\0';
-    if (rc == 0 && result->reply_bytes > 0)
-        snprintf(reply, REPLY_MAX, "%.*s", (int)result->reply_bytes, (const char *)result->reply);
+    struct answer answer = {.code = rc};
     if (rc == 0)
-        rc = result->code;
+        answer = (struct answer){.code = result->code, .hash = result->hash};
+    if (rc == 0 && result->reply_bytes > 0)
+        snprintf(answer.reply, REPLY_MAX, "%.*s", (int)result->reply_bytes,
+                 (const char *)result->reply);
     zmqnet_result_free(&result);
-    return rc;
+    return answer;
 }
 
 static void show(const char *value)
@@ -67,9 +75,9 @@ static void show(const char *value)
 
 static void get(zmqnet_node *node, const char *line)
 {
-    char value[REPLY_MAX];
-    if (ask(node, line, QUERY_MS, value) == STORE_OK)
-        show(value);
+    const struct answer answer = ask(node, line, QUERY_MS, 0);
+    if (answer.code == STORE_OK)
+        show(answer.reply);
     else
         puts("not done");
 }
@@ -78,18 +86,25 @@ static void get(zmqnet_node *node, const char *line)
 static void watch(zmqnet_node *node, const char *name)
 {
     char cursor[48] = "";
+    uint64_t no_change_hash = 0; /* that answer is the same for every cursor */
     for (;;) {
-        char query[REPLY_MAX], reply[REPLY_MAX], value[WORD_MAX] = "";
+        char query[REPLY_MAX], value[WORD_MAX] = "";
         snprintf(query, sizeof query, "watch %s %s", name, cursor);
-        int code = ask(node, query, WATCH_MS, reply);
-        if (sscanf(reply, "%47s %31s", cursor, value) < 1) {
-            sleep(1); /* no replica has answered */
-            continue;
-        }
-        if (code == STORE_COMPACTED)
+        const struct answer answer = ask(node, query, WATCH_MS, no_change_hash);
+        sscanf(answer.reply, "%47s %31s", cursor, value);
+        switch (answer.code) {
+        case STORE_OK: show(value); break;
+        case STORE_COMPACTED:
             puts("compacted");
-        if (code != STORE_UNCHANGED)
             show(value);
+            break;
+        case STORE_UNCHANGED:
+            if (answer.reply[0] == '\0')
+                no_change_hash = answer.hash;
+            break;
+        case ZMQNET_EUNCHANGED: break;
+        default: sleep(1); /* no replica has answered */
+        }
     }
 }
 

@@ -49,10 +49,8 @@ int main(int argc, char **argv)
         rc = zmqnet_raft_open_node(&node, peers, &options, log.data_dir, &diag);
     if (rc == 0)
         rc = zmqnet_raft_open(&raft, node, &log, &diag);
-    if (rc == 0) {
-        store_attach(store, raft);
+    if (rc == 0)
         rc = zmqnet_start(node);
-    }
     if (rc == 0) {
         printf("ready %s\n", argv[2]);
         fflush(stdout);

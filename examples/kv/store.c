@@ -7,18 +7,14 @@
 #include <string.h>
 
 #define ROWS_MAX 1000
-#define WATCHERS_MAX 256
 #define LINE_MAX_BYTES 128
 
 struct row {
     char name[WORD_MAX], value[WORD_MAX];
 };
 
-struct watcher {
-    bool waits;
-    uint64_t token; /* for the answer */
-    char name[WORD_MAX];
-    uint64_t log_id, revision; /* its cursor */
+struct cursor {
+    uint64_t log_id, revision;
 };
 
 struct store {
@@ -31,11 +27,6 @@ struct store {
     uint64_t log_id;
     uint64_t rows_digest; /* the sum of their hashes */
     unsigned history_max;
-
-    /* Of this replica alone. */
-    zmqnet_raft *raft;
-    struct watcher watchers[WATCHERS_MAX];
-    unsigned next_watcher;
     char reply[LINE_MAX_BYTES];
 };
 
@@ -46,8 +37,6 @@ struct store *store_new(unsigned history_max)
         s->history_max = history_max;
     return s;
 }
-
-void store_attach(struct store *s, zmqnet_raft *raft) { s->raft = raft; }
 
 /* ---- the table ---- */
 
@@ -104,50 +93,22 @@ static int reply_with_cursor(struct store *s, int code, uint64_t revision, const
 }
 
 /* Returns a code, and sets s->reply. */
-static int next_change(struct store *s, const struct watcher *w)
+static int next_change(struct store *s, const char *name, struct cursor after)
 {
-    bool is_of_this_log = w->log_id == s->log_id || w->revision == 0;
-    if (!is_of_this_log || w->revision > s->revision || s->revision - w->revision > s->history_max)
-        return reply_with_cursor(s, STORE_COMPACTED, s->revision, value_of(s, w->name));
-    for (uint64_t revision = w->revision + 1; revision <= s->revision; revision++) {
+    bool is_of_this_log = after.log_id == s->log_id || after.revision == 0;
+    uint64_t behind = s->revision - after.revision;
+    if (!is_of_this_log || after.revision > s->revision || behind > s->history_max)
+        return reply_with_cursor(s, STORE_COMPACTED, s->revision, value_of(s, name));
+    for (uint64_t revision = after.revision + 1; revision <= s->revision; revision++) {
         const struct row *change = &s->history[revision % s->history_max];
-        if (strcmp(change->name, w->name) == 0)
+        if (strcmp(change->name, name) == 0)
             return reply_with_cursor(s, STORE_OK, revision, change->value);
     }
-    return reply_with_cursor(s, STORE_UNCHANGED, s->revision, "");
-}
-
-static void notify(struct store *s, struct watcher *w)
-{
-    int code = next_change(s, w);
-    zmqnet_raft_answer(s->raft, w->token, code, s->reply, strlen(s->reply));
-    w->waits = false;
-}
-
-/* The watcher of a quiet name gets a later cursor before the history has left its own behind. */
-static bool is_falling_behind(const struct store *s, const struct watcher *w)
-{
-    return s->revision - w->revision >= s->history_max / 2;
-}
-
-/* `name` has changed; NULL: any may have. */
-static void notify_watchers(struct store *s, const char *name)
-{
-    for (struct watcher *w = s->watchers; w < s->watchers + WATCHERS_MAX; w++)
-        if (w->waits && (!name || strcmp(w->name, name) == 0 || is_falling_behind(s, w)))
-            notify(s, w);
-}
-
-static int watch(struct store *s, const struct watcher *w)
-{
-    int code = next_change(s, w);
-    if (code != STORE_UNCHANGED || is_falling_behind(s, w))
-        return code;
-    struct watcher *slot = &s->watchers[s->next_watcher++ % WATCHERS_MAX];
-    if (slot->waits)
-        notify(s, slot); /* evicts the oldest watcher, whose client asks again */
-    *slot = *w;
-    return ZMQNET_LATER;
+    /* The watcher of a quiet name gets a later cursor before the history leaves its own behind. */
+    if (behind >= s->history_max / 2)
+        return reply_with_cursor(s, STORE_UNCHANGED, s->revision, "");
+    s->reply[0] = '\0'; /* always the same answer, so that changes of other names wake nobody */
+    return STORE_UNCHANGED;
 }
 
 /* ---- the callbacks of the log ---- */
@@ -182,7 +143,6 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
         set(s, i, name, "");
     else
         return strcmp(verb, "delete") == 0 && words == 2 ? STORE_OK : STORE_REFUSED;
-    notify_watchers(s, name);
     return STORE_OK;
 }
 
@@ -190,18 +150,19 @@ static int query(const struct zmqnet_query *asked, const void **reply, size_t *r
                  void *store)
 {
     struct store *s = store;
-    struct watcher w = {.waits = true, .token = asked->token};
+    struct cursor cursor = {0};
     char line[LINE_MAX_BYTES];
-    char verb[8] = "";
+    char verb[8] = "", name[WORD_MAX] = "";
     int code = STORE_OK;
     copy_line(line, asked->body, asked->body_bytes);
-    int words = sscanf(line, "%7s %31s %" SCNx64 ":%" SCNu64, verb, w.name, &w.log_id, &w.revision);
+    int words =
+        sscanf(line, "%7s %31s %" SCNx64 ":%" SCNu64, verb, name, &cursor.log_id, &cursor.revision);
     if (strcmp(verb, "get") == 0 && words == 2)
-        snprintf(s->reply, sizeof s->reply, "%s", value_of(s, w.name));
+        snprintf(s->reply, sizeof s->reply, "%s", value_of(s, name));
     else if (strcmp(verb, "watch") == 0 && words == 2)
-        code = reply_with_cursor(s, STORE_OK, s->revision, value_of(s, w.name));
+        code = reply_with_cursor(s, STORE_OK, s->revision, value_of(s, name));
     else if (strcmp(verb, "watch") == 0 && words == 4)
-        code = watch(s, &w);
+        code = next_change(s, name, cursor);
     else
         return STORE_REFUSED;
     *reply = s->reply;
@@ -243,7 +204,6 @@ static int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *store)
     s->rows_digest = 0;
     for (int i = 0; i < s->rows_n; i++)
         s->rows_digest += hash(&s->rows[i]);
-    notify_watchers(s, NULL);
     return 0;
 }
 

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The table of a replica, its recent changes, and its watchers. Clients send lines:
+ * The table of a replica, and its recent changes. Clients send lines:
  *
  *     entries    put NAME VALUE      swap NAME OLD NEW      delete NAME
  *     queries    get NAME            replies VALUE
  *                watch NAME          replies CURSOR VALUE
- *                watch NAME CURSOR   the same, for the first change after CURSOR; waits for one
+ *                watch NAME CURSOR   the same, for the first change after CURSOR
  *
  * Each change has the next revision, as in etcd. A cursor is the id of the log and a revision, as
  * in "9f3c:41": a log that is restored from a backup uses revisions again.
@@ -22,7 +22,7 @@ enum store_code {
     STORE_OK,
     STORE_REFUSED,
     STORE_COMPACTED, /* of a watch: the changes after its cursor are not known any more */
-    STORE_UNCHANGED, /* of a watch: ask again, with the later cursor in the reply */
+    STORE_UNCHANGED, /* of a watch: there is no such change. Replies nothing, or a later cursor */
 };
 
 /* Their `arg` is the store. */
@@ -31,7 +31,5 @@ extern const struct zmqnet_raft_options store_callbacks;
 /* It remembers so many changes: 2..HISTORY_MAX, the same at all replicas. Free it with free().
  * NULL: no memory. */
 struct store *store_new(unsigned history_max);
-/* Before the node starts. */
-void store_attach(struct store *s, zmqnet_raft *raft);
 
 #endif

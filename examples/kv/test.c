@@ -25,12 +25,6 @@ static struct {
 
 static void *open_store(void) { return store_new(SHORT_HISTORY); }
 
-static void start(void *store, zmqnet_node *node, zmqnet_raft *raft)
-{
-    (void)node;
-    store_attach(store, raft);
-}
-
 static void remember(const char *line)
 {
     struct change change = {0};
@@ -77,8 +71,9 @@ static size_t random_query(char *body, size_t capacity)
     uint64_t behind = zmqnet_test_random(2) ? 0 : zmqnet_test_random(SHORT_HISTORY + 4);
     if (behind > model.revision || zmqnet_test_random(4) == 0)
         return (size_t)snprintf(body, capacity, "get n%u", name);
-    return (size_t)snprintf(body, capacity, "watch n%u %" PRIx64 ":%" PRIu64, name, model.log_id,
-                            model.revision - behind);
+    /* The store ignores the last word: a revision that the answer has to know of. */
+    return (size_t)snprintf(body, capacity, "watch n%u %" PRIx64 ":%" PRIu64 " %" PRIu64, name,
+                            model.log_id, model.revision - behind, model.revision);
 }
 
 static const char *check_watch(const void *body, size_t body_bytes, const zmqnet_result *result)
@@ -87,11 +82,14 @@ static const char *check_watch(const void *body, size_t body_bytes, const zmqnet
     unsigned name;
     uint64_t from, to;
     snprintf(line, sizeof line, "%.*s", (int)body_bytes, (const char *)body);
-    if (result->status != 0 || sscanf(line, "watch n%u %*[^:]:%" SCNu64, &name, &from) != 2)
+    int words = sscanf(line, "watch n%u %*[^:]:%" SCNu64 " %" SCNu64, &name, &from, &to);
+    if (result->status != 0 || words != 3)
         return NULL;
-    snprintf(line, sizeof line, "%.*s", (int)result->reply_bytes, (const char *)result->reply);
-    if (sscanf(line, "%*[^:]:%" SCNu64 " %31s", &to, value) < 1 || to > model.revision)
-        return "the reply has no cursor";
+    if (result->code != STORE_UNCHANGED || result->reply_bytes > 0) {
+        snprintf(line, sizeof line, "%.*s", (int)result->reply_bytes, (const char *)result->reply);
+        if (sscanf(line, "%*[^:]:%" SCNu64 " %31s", &to, value) < 1 || to > model.revision)
+            return "the reply has no cursor";
+    }
     if (result->code == STORE_COMPACTED)
         return to > from + SHORT_HISTORY ? NULL : "the history should still have that revision";
 
@@ -111,7 +109,6 @@ int main(int argc, char **argv)
     log.apply = apply;
     const struct zmqnet_test test = {
         .open = open_store,
-        .start = start,
         .close = free,
         .log = &log,
         .entry = random_entry,

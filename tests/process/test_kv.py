@@ -60,6 +60,20 @@ def test_watch_misses_no_change_or_says_so():
 
 
 @pytest.mark.slow
+def test_watch_of_a_quiet_name():
+    """Its answer stays the same while others change, until it needs a later cursor."""
+    with Mesh(1, run=0) as mesh, kv.Client(mesh) as client:
+        kv.start(mesh, "alpha")
+        wait_until(lambda: client.ask("put quiet yes") == "ok", 20, "the first change")
+        cursor = mesh.zmqnet("query", "watch quiet").out.split()[0]
+        log_id, revision = cursor.split(":")
+        for changes, reply in (511, ""), (1, f"{log_id}:{int(revision) + 512} "):
+            for n in range(changes):
+                assert client.ask(f"put other {n}") == "ok"
+            assert mesh.zmqnet("query", "--json", f"watch quiet {cursor}").json["reply"] == reply
+
+
+@pytest.mark.slow
 def test_backup():
     """Two of three machines burn down. The last replica gives its backup, without a leader, and a new mesh begins with it
     once all replicas have it. The data directory of the old log has no say there."""
