@@ -55,13 +55,25 @@ def test_the_replica_of_the_c_tutorial_survives_sigpipe(reader):
         assert code == 0 and {int(mask, 16) >> (signal.SIGPIPE - 1) & 1 for mask in masks.split()} == {1}
 
 
+def install_node_package(reader):
+    package = reader.dir / "node_modules/zmqnet"
+    shutil.copytree(env.ROOT / "clients/node", package, ignore=shutil.ignore_patterns("node_modules"))
+    shutil.copy(env.BUILD / "clients/node/zmqnet.node", package)
+
+
 @pytest.mark.slow
 def test_tutorial_in_node(reader):
-    package = reader.dir / "node_modules/zmqnet"
     with reader:
-        shutil.copytree(env.ROOT / "clients/node", package, ignore=shutil.ignore_patterns("node_modules"))
-        shutil.copy(env.BUILD / "clients/node/zmqnet.node", package)
+        install_node_package(reader)
         reader.follow("tutorials/node.md")
+
+
+@pytest.mark.slow
+def test_watch(reader):
+    with reader:
+        install_node_package(reader)
+        reader.follow("tutorials/python.md", "The state machine", "The replica", "A client")
+        reader.follow("guides/watch.md")
 
 
 @pytest.mark.parametrize("guide", [
