@@ -21,8 +21,8 @@ int zn_decoder_new(size_t body_max, struct zn_decoder **out);
 
 /* Returns the first error. *msg points into `bytes` and into the decoder, and is valid until the
  * next call with this decoder. The caller drops msg->body, and may keep references to the body,
- * except to that of a REQUEST, PART or LONG_POLL, which stays in `bytes`. After an error *msg is empty. The
- * caller checks the length of a body that comes with `body_bytes`. */
+ * except to that of a REQUEST, PART or LONG_POLL, which stays in `bytes`. After an error *msg is
+ * empty. The caller checks the length of a body that comes with `body_bytes`. */
 enum zn_refusal zn_wire_read(struct zn_decoder *d, const void *bytes, size_t n, struct zn_msg *msg);
 
 /* ---- messages -> bytes ---- */
