@@ -12,7 +12,7 @@ from support import env, python
 pytestmark = [python.unsanitized, pytest.mark.limit(120)]
 
 PROGRAM = """
-import collections, dataclasses, datetime, decimal, json, pickle, random, sqlite3, threading, time, zmqnet.testing
+import collections, concurrent.futures, dataclasses, datetime, decimal, json, pickle, random, sqlite3, threading, time, zmqnet.testing
 class Stock:
     def __init__(self):
         self.goods, self.sales = {{}}, 0
@@ -49,9 +49,27 @@ MISTAKES = {
     "order of a set": ("the reply is .* PYTHONHASHSEED .* the order of a set", """
     def more(self, name):
         return " ".join(set(sorted(self.goods)))"""),
-    "misspelt name": ("refuses every entry.*AttributeError", """
+    "misspelt name": (r"`apply` raises AttributeError for the entry b'7'.*\nTraceback(?s:.*)self\.god", """
     def more(self, name):
-        self.god"""),
+        if name == "7":
+            self.god"""),
+    "exception in query": ("`query` raises KeyError for the query b", """
+    def query(self, query):
+        return str(self.goods[query.decode()])"""),
+    "exception in a later answer": ("`query` raises KeyError", """
+    def query(self, query):
+        answer = concurrent.futures.Future()
+        answer.set_exception(KeyError())
+        return answer"""),
+    "exception in digest": ("`digest` raises TypeError", """
+    def digest(self):
+        return hash(self.goods)"""),
+    "exception in save": ("`save` raises TypeError", """
+    def save(self):
+        return lambda file: json.dump(self.goods, file)"""),
+    "only refusals": ("refuses every entry.*closed", """
+    def more(self, name):
+        raise zmqnet.Refused(1, "closed")"""),
 }
 
 CORRECT = {
@@ -62,6 +80,8 @@ CORRECT = {
     def more(self, name):
         self.names.add((name, "x"))
         self.cache, self.price = time.time(), self.price + 1
+        if name == "0":
+            raise zmqnet.Refused(400, "no such article")
         return str(10 // int(name))
     def query(self, query):
         return str(sorted(self.names))
@@ -98,7 +118,7 @@ def run(directory, *args):
 @pytest.mark.slow
 def test_it_finds(tmp_path, mistake):
     said, methods = MISTAKES[mistake]
-    needs_snapshots = mistake in ("field missing in save", "integer keys")
+    needs_snapshots = mistake in ("field missing in save", "integer keys", "exception in save")
     (tmp_path / "stock.py").write_text(PROGRAM.format(methods, 10 if needs_snapshots else 1))
     done = run(tmp_path, "stock.py")
     assert done.returncode == 1 and re.search(f"Failure: .*{said}", done.stdout), done.stdout

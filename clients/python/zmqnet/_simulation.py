@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import bisect
 import collections
+import concurrent.futures
 import ctypes
 import dataclasses
 import enum
@@ -20,18 +21,20 @@ import pickle
 import random
 import sys
 import tempfile
+import traceback
 import types
 import typing
 from ctypes import c_bool, c_char_p, c_int, c_size_t, c_uint32, c_void_p
 
 from . import _library as lib
 from . import state as states
-from ._answers import logger
 from .log import Log
+from .results import Refused
 from .state import Entry, Query, State
 
 REPLAYED = 300  # entries
 SHOWN_MAX = 60  # characters of a value
+RAISED = "\0raised\0"  # on standard error, before and after the report of an exception
 
 Observation = dict[str, str]  # {"state.stock['tea']": "3", ...}
 
@@ -87,6 +90,55 @@ def data_dir() -> pathlib.Path:
     if not find_data_dir:
         raise RuntimeError("data_dir() is for the state that check() makes")
     return pathlib.Path(find_data_dir())
+
+
+# ---- exceptions ----
+
+
+class Strict:
+    """A state whose exceptions end the process, unless they are refusals. A replica would go on
+    with half an entry, and so would all others: no comparison shows that."""
+
+    def __init__(self, state: State) -> None:
+        self.inner = state
+
+    def __getattr__(self, name: str) -> typing.Any:
+        value = getattr(self.inner, name)
+        return functools.partial(call_strictly, name, value) if callable(value) else value
+
+
+def call_strictly(name: str, method: typing.Any, *arguments: typing.Any) -> object:
+    try:
+        result = method(*arguments)
+        if name == "query" and isinstance(result, concurrent.futures.Future):
+            result.add_done_callback(functools.partial(check_answer, arguments[0]))
+        if name == "save" and callable(result):
+            return functools.partial(call_strictly, name, result)
+        return result
+    except BaseException as error:
+        if isinstance(error, Refused) and name in ("apply", "query"):
+            raise
+        exit_for(error, name, *arguments)
+
+
+def check_answer(query: Query, future: concurrent.futures.Future[object]) -> None:
+    error = None if future.cancelled() else future.exception()
+    if error is not None and not isinstance(error, Refused):
+        exit_for(error, "query", query)
+
+
+def exit_for(error: BaseException, name: str, argument: object = None) -> typing.NoReturn:
+    text = f"`{name}` raises {type(error).__name__}"
+    if isinstance(argument, Entry):
+        text += f" for the entry {argument.body[:SHOWN_MAX]!r}. To refuse it, raise zmqnet.Refused"
+    elif isinstance(argument, Query):
+        text += (
+            f" for the query {argument[:SHOWN_MAX]!r}. To refuse it, raise zmqnet.Refused; "
+            "for other queries, give check() a `query`"
+        )
+    trace = "".join(traceback.format_exception(type(error), error, error.__traceback__))
+    os.write(2, f"{RAISED}{text}\n{trace}{RAISED}".encode(errors="replace"))
+    os._exit(1)
 
 
 # ---- comparing states ----
@@ -246,7 +298,7 @@ class Simulation:
     def _open(self) -> int:
         random.seed(self._library.test_random(1 << 31))  # a run that uses it fails again alike
         number = next(self._numbers)
-        self._logs[number] = SimulatedLog(self._factory(), "", version=self._job.version)
+        self._logs[number] = SimulatedLog(Strict(self._factory()), "", version=self._job.version)
         return number
 
     def _close(self, number: int) -> None:
@@ -266,7 +318,7 @@ class Simulation:
         log = self._logs[number]
         if log.index == 0:
             return None
-        mine = observe(log._state, self._job.ignore)
+        mine = observe(log._state.inner, self._job.ignore)
         # A snapshot may end with an entry of the log's own, which no state sees.
         position = bisect.bisect_right(self._indexes, log.index)
         if log.is_after_entry and log.index not in self._first:
@@ -294,13 +346,13 @@ def close(state: typing.Any) -> None:
 # ---- a replay ----
 
 
-def replay(job: Job, state: typing.Any) -> list[Observation]:
+def replay(job: Job, state: Strict) -> list[Observation]:
     observations = []
     for index, body in enumerate(job.entries[:REPLAYED], 1):
         code, reply = states.apply(
             state, Entry(index, f"{1:016x}-{index}", body, 1, 1, job.version)
         )
-        seen = {"the code": str(code), "the reply": repr(reply), **observe(state, job.ignore)}
+        seen = {"the code": str(code), "the reply": repr(reply), **observe(state.inner, job.ignore)}
         if states.has_method(state, "digest"):
             seen["the digest"] = str(states.digest(state))
         if states.has_method(state, "query"):
@@ -341,24 +393,18 @@ class Unpickler(pickle.Unpickler):
         return functools.reduce(getattr, name.split("."), sys.modules[alias])
 
 
-def is_news(record: logging.LogRecord) -> bool:
-    """An exception in `apply` or `query` is a refusal like any other."""
-    return record.msg not in ("`apply` has failed", "`query` has failed")
-
-
 def main() -> None:
     global find_data_dir
     job: Job = pickle.load(sys.stdin.buffer)
     sys.path[:] = job.path
     os.environ.pop("LD_PRELOAD", None)
-    logger.addFilter(is_news)
     factory = Unpickler(job).load()
     with tempfile.TemporaryDirectory() as directory:
         find_data_dir = lambda: directory
         state = factory()
         states.check_state(state)
         if sys.argv[1] == "replay":
-            observations = replay(job, state)
+            observations = replay(job, Strict(state))
             pathlib.Path(sys.argv[2], "observations").write_bytes(pickle.dumps(observations))
         close(state)
     if sys.argv[1] != "replay":

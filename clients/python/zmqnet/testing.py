@@ -23,7 +23,7 @@ import tempfile
 import typing
 
 from . import _library as lib
-from ._simulation import Job, Observation, data_dir, difference
+from ._simulation import RAISED, Job, Observation, data_dir, difference
 from .results import Body, Error, to_bytes
 from .state import State
 
@@ -37,8 +37,8 @@ STDERR_SHOWN = 3000  # characters
 
 
 class Failure(AssertionError):
-    """The replicas do not stay equal. The text has the entry, the difference, and its likely
-    cause."""
+    """The replicas do not stay equal: the text has the entry, the difference, and its likely
+    cause. Or a method of the state has raised an exception: the text has its traceback."""
 
 
 def check(
@@ -52,7 +52,8 @@ def check(
     seed: int = 1,
 ) -> None:
     """After each entry, compare the replies, the answers to a query, `digest`, and all attributes
-    and items of the states.
+    and items of the states. Any exception in a method of the state is a failure, except Refused in
+    `apply` and `query`.
 
     state    makes an empty state. Other interpreters import it, so it is a class or a function at
              the top level of a module, or a functools.partial of one.
@@ -108,6 +109,11 @@ def run(job: Job, arguments: list[str], **environment: str) -> subprocess.Comple
         )
 
 
+def exception_in(stderr: str) -> str:
+    """The report of the first one, or ""."""
+    return stderr.split(RAISED)[1].strip() if RAISED in stderr else ""
+
+
 def simulate(job: Job, seed: int, seeds: int) -> str:
     """What is wrong, or ""."""
     library = pathlib.Path(lib.path_of("zmqnet-test"))
@@ -126,6 +132,8 @@ def simulate(job: Job, seed: int, seeds: int) -> str:
         LD_LIBRARY_PATH=":".join(filter(None, directories)),
         PYTHONHASHSEED=str(HASH_SEEDS[0]),
     )
+    if raised := exception_in(done.stderr):
+        return raised
     if done.returncode == 0:
         return ""
     found = [line for line in done.stdout.splitlines() if " FAILED: " in line]
@@ -146,6 +154,8 @@ def compare_hash_seeds(job: Job) -> str:
     for hash_seed in HASH_SEEDS:
         with tempfile.TemporaryDirectory() as scratch:
             done = run(job, ["replay", scratch], PYTHONHASHSEED=str(hash_seed))
+            if raised := exception_in(done.stderr):
+                return raised
             if done.returncode != 0:
                 return f"the replay has failed:\n{done.stderr[-STDERR_SHOWN:]}"
             observations = pickle.loads(pathlib.Path(scratch, "observations").read_bytes())
