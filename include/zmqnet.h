@@ -853,6 +853,9 @@ struct zmqnet_raft_member {
     /* Of a learner, at the leader: how much of the log it has, and about how long the rest takes;
      * 0: not known. */
     uint32_t learned_percent, learns_s;
+    /* At the leader: how far its wall clock is from those of a majority of the voters; 0: within
+     * 5 s, or not known. If no majority agrees, all clocks are off. */
+    uint32_t clock_skew_s;
 };
 
 /* A replicated log of a replica (zmqnet_raft.h), as this replica knows it. */
@@ -910,6 +913,9 @@ struct zmqnet_raft_status {
     uint32_t snapshot_signal;
     uint64_t snapshot_index; /* the last entry of the latest durable snapshot; 0: there is none */
     uint32_t held_queries;   /* blocking queries that wait at this replica */
+    /* At the leader: how far the time of the last entry is ahead of the clocks of a majority. The
+     * time of new entries stands still for so long. 0: by 5 s at most. */
+    uint32_t time_ahead_s;
 };
 
 /* The i-th member of a log, owned by the status; NULL from members_n on. Any thread. Does not

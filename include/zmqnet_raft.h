@@ -60,6 +60,11 @@ struct zmqnet_entry {
     uint64_t term;
     uint64_t log_id;  /* random and not 0; new for each log, also for a restored one */
     uint32_t version; /* of the program: the one in force at this entry */
+    /* When the leader appended it, in microseconds since 1970 (UTC): the highest time that the
+     * clocks of a majority of the voters had reached. It never decreases within a log, but entries
+     * may share it, and it stands still while those clocks are behind it. A restored log begins its
+     * time anew. Entries in a backup keep theirs, or have 0 if that is from before 0.3.0. */
+    uint64_t time_us;
 };
 
 struct zmqnet_query {
@@ -161,7 +166,7 @@ struct zmqnet_raft_options {
 
     /* Apply an entry. At each start `load` gets the last snapshot, and then all later entries are
      * applied again: so change the state, and nothing else. Must be deterministic, with the same
-     * result at every replica: no clock, no random numbers.
+     * result at every replica: no clock but `entry->time_us`, no random numbers.
      * reply, reply_bytes   may be set, to at most ZMQNET_ENTRY_MAX bytes that stay valid until the
      *                      next callback. For a longer one, the caller gets ZMQNET_EREPLY.
      * Returns what the caller gets: 0, a code of 1..ZMQNET_CODE_MAX, or ZMQNET_EREPLY if the

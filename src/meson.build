@@ -86,6 +86,7 @@ foreach layer : [
   )],
   ['raft', ['base'], [], files(
     'raft/capacity.c',
+    'raft/clock.c',
     'raft/codec.c',
     'raft/compaction.c',
     'raft/confchange.c',

@@ -227,6 +227,7 @@ export interface LogStatus {
         synced: number;
         learnedPercent: number;
         learnsS: number;
+        clockSkewS: number;
     }[];
     stuck: string;
     stuckS: number;
@@ -238,6 +239,7 @@ export interface LogStatus {
     snapshotSignal: number;
     snapshotIndex: number;
     heldQueries: number;
+    timeAheadS: number;
 }
 
 export interface Step extends Reason {
@@ -537,6 +539,9 @@ export interface Entry extends Snapshot {
     id: string;
     body: Buffer;
     term: number;
+    /** When it was appended, by the clocks of a majority: `new Date(entry.timeUs / 1000)`. It never
+     * decreases within a log. */
+    timeUs: number;
 }
 
 /** The same state and entry must give the same result at every replica. Only `query` may be

@@ -43,7 +43,7 @@
 /* Trace steps in a status. */
 #define ZN_STEPS_MAX 512
 /* Fields decoded of one message, nested messages included. */
-#define ZN_MESSAGE_FIELDS_MAX 73728
+#define ZN_MESSAGE_FIELDS_MAX 81920
 /* A message without its bodies: numbers, two names, the connections of a replica, a text. */
 #define ZN_MESSAGE_HEAD_MAX 1024
 /* A delivery without its reply. */
@@ -253,6 +253,10 @@
 #define ZN_RAFT_LEASE_US (ZN_RAFT_ELECTION_US / 4)
 /* Candidates that succeed a leader are staggered by this plus two round trips. */
 #define ZN_RAFT_STAGGER_US (50 * ZN_MS)
+/* A candidate forgets the clocks that it has not heard of for this long. */
+#define ZN_RAFT_CLOCK_STALE_US (10 * ZN_SECOND)
+/* The status names a clock, or the time of a log, that is further off than this. */
+#define ZN_RAFT_CLOCK_SKEW_US (5 * ZN_SECOND)
 /* Pending appends, of the program and of clients. */
 #define ZN_RAFT_APPENDS_MAX (8192 + ZN_SERVED_MAX)
 /* Pending appends of clients. */

@@ -53,6 +53,8 @@ static void member_json(struct zmqnet_raft_member member, struct zn_text *out)
     if (member.role == ZMQNET_ROLE_LEARNER)
         zn_json_add(out, "'learned_percent':%u,'learns_s':%u", member.learned_percent,
                     member.learns_s);
+    if (member.clock_skew_s != 0)
+        zn_json_add(out, "'clock_skew_s':%u", member.clock_skew_s);
 }
 
 static void log_json(const struct zmqnet_raft_status *log, struct zn_text *out)
@@ -92,6 +94,8 @@ static void log_json(const struct zmqnet_raft_status *log, struct zn_text *out)
         zn_json_add(out, "'held_queries':%u", log->held_queries);
     if (log->one_disk)
         zn_json_add(out, "'one_disk':%hhd", log->one_disk);
+    if (log->time_ahead_s != 0)
+        zn_json_add(out, "'time_ahead_s':%u", log->time_ahead_s);
     if (log->snapshot_index != 0)
         zn_json_add(out, "'snapshot_index':%ju", log->snapshot_index);
     if (log->snapshot_failures != 0) {

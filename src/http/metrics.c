@@ -52,6 +52,8 @@
     X(log_one_disk, 1, "Whether acknowledged entries are on the disk of this leader alone.",       \
       log->one_disk)                                                                               \
     X(log_held_queries, 1, "Blocking queries that wait at this replica.", log->held_queries)       \
+    X(log_time_ahead_seconds, 1, "At the leader: for how long the time of entries stands still.",  \
+      log->time_ahead_s)                                                                           \
     X(log_version, 1, "The version of the program that is in force.", log->version)                \
     X(log_disk_bytes, 1, "Size of the data directory.", log->disk_bytes)                           \
     X(log_sync_p99_seconds, 1e6, "99th percentile of recent disk sync latency.", log->sync_p99_us)
@@ -112,6 +114,14 @@ static void member_metrics(const zmqnet_status *s, struct zn_text *out)
         for (size_t i = 0; i < log->members_n; i++) {
             member_labels(out, "log_member_entry", log->name, log->members[i].name);
             zn_text_printf(out, "} %" PRIu64 "\n", log->members[i].synced);
+        }
+    }
+    metadata(out, "log_member_clock_skew_seconds", "gauge",
+             "At the leader: how far a clock is from a majority's; 0: not far.");
+    for (const struct zmqnet_raft_status *log = s->logs; log < end; log++) {
+        for (size_t i = 0; i < log->members_n; i++) {
+            member_labels(out, "log_member_clock_skew_seconds", log->name, log->members[i].name);
+            zn_text_printf(out, "} %" PRIu32 "\n", log->members[i].clock_skew_s);
         }
     }
     metadata(out, "log_member_role", "gauge", "What a member does in a log, as a label.");

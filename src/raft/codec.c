@@ -71,7 +71,8 @@ static uint64_t get_difference(struct zn_reader *r)
 /* An entry's header is expected to be that of the entry before it in its record or message, with
  * the next sequence number. One byte has a bit for each field that is not, and their differences
  * follow. Before the first entry, all fields are 0. */
-enum { LENGTH, CONFIRMED_LAST, SINCE, SEQ, ORIGIN, CONFIRMED_FIRST, TERM, FIELDS };
+enum { LENGTH, CONFIRMED_LAST, SINCE, SEQ, ORIGIN, CONFIRMED_FIRST, TERM, TIME, FIELDS };
+static_assert(FIELDS == 8, "each bit of the first byte stands for a field");
 
 struct entry_header {
     uint64_t fields[FIELDS]; /* LENGTH is that of the body plus 1. A no-op has only TERM */
@@ -90,6 +91,7 @@ static inline struct entry_header header_of(const struct zn_raft_entry *entry)
         [ORIGIN] = c->id.origin,
         [CONFIRMED_FIRST] = c->confirmed.first,
         [TERM] = entry->term,
+        [TIME] = entry->time_us,
     }};
 }
 
@@ -140,7 +142,7 @@ static void put_entries(uint8_t **to, const struct zn_raft_entry *entries, uint3
 static bool get_header(struct zn_reader *r, struct entry_header *header)
 {
     uint64_t *fields = header->fields;
-    if (zn_reader_left(r) == 0 || *r->at >> FIELDS != 0)
+    if (zn_reader_left(r) == 0)
         return false;
     fields[SEQ]++;
     for (unsigned differing = *r->at++; differing != 0; differing &= differing - 1) {
@@ -162,6 +164,7 @@ static int get_entry(struct zn_reader *r, struct entry_header *header, struct zn
         return ZMQNET_EPROTO;
     const uint64_t *fields = header->fields;
     entry->term = fields[TERM];
+    entry->time_us = fields[TIME];
     if (fields[LENGTH] == 0)
         return 0;
     const struct zmqnet_id id = {fields[ORIGIN], fields[SEQ]};
@@ -402,7 +405,7 @@ static bool get_frame_header(struct zn_reader *r, struct zn_raft_frame *f)
     uint64_t reject = get_word(r);
     uint64_t leases = get_word(r);
     uint64_t entries_n = get_word(r);
-    if (type > ZN_RAFT_MSG_TIMEOUT_NOW || reject > 1 || leases > 1)
+    if (type > ZN_RAFT_MSG_CLOCK || reject > 1 || leases > 1)
         return false;
     f->type = (enum zn_raft_message_type)type;
     if (entries_n > entries_max(f->type))

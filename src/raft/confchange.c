@@ -113,7 +113,7 @@ int zn_raft_propose_configuration(struct zn_raft *r, uint64_t now_us,
         return ZMQNET_EFULL;
 
     uint64_t old_members = r->tracker.members;
-    zn_raft_log_append(&r->log, (struct zn_raft_entry){r->state.term, configuration});
+    zn_raft_log_append(&r->log, (struct zn_raft_entry){r->state.term, configuration, 0});
     zn_raft_refresh_configuration(r);
     for (int slot = 1; slot < r->tracker.n; slot++)
         if (zn_raft_has(r->tracker.members & ~old_members, slot))

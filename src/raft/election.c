@@ -80,6 +80,7 @@ void zn_raft_election_timeout(struct zn_raft *r)
     if (!zn_raft_has(r->tracker.witnesses, ZN_RAFT_SELF) || r->recovery.expects_removal)
         zn_raft_recovery_ask_all(r);
     r->recovery.expects_removal = false;
+    zn_raft_share_clock(r);
     forget_leader(r, ZN_RAFT_LEADER_CHANGE_TIMEOUT);
     if (can_campaign(r) && zn_raft_state_is_persisted(r)) {
         r->candidate.pre_votes = zn_raft_bit(ZN_RAFT_SELF);
@@ -99,6 +100,9 @@ void zn_raft_campaign(struct zn_raft *r)
     r->state.voted_for = r->state.member_id;
     r->candidate.votes = zn_raft_bit(ZN_RAFT_SELF);
     r->lease.predecessor_released = false;
+    /* Followers do not hear each other, and a clock may have been corrected long ago. The last
+     * leader's is recent, and outvotes a wrong one among the survivors. */
+    zn_raft_clock_forget_stale(&r->clock);
     request_votes(r, ZN_RAFT_ROLE_CANDIDATE);
 }
 

@@ -23,6 +23,9 @@ struct zn_raft_command {
 struct zn_raft_entry {
     uint64_t term;
     struct zn_raft_command *command; /* NULL: the no-op with which a leader starts its term */
+    /* The majority clock (clock.h) when a client's command was appended; otherwise 0. It may go
+     * back: the state machine makes it monotonic. No rule of Raft reads it. */
+    uint64_t time_us;
 };
 
 /* Copies the body, or leaves it uninitialized if that is NULL. Returns one reference, or NULL if

@@ -22,6 +22,7 @@ static const struct mapping layouts[][9] = {
     },
     [ZN_RAFT_MSG_PRE_VOTE_RESPONSE] = {
         MAP(index,      pre_vote_response.witnessed_index),
+        MAP(request_id, unix_us),
     },
     [ZN_RAFT_MSG_REQUEST_VOTE] = {
         MAP(index,      request_vote.last_log_index),
@@ -30,6 +31,7 @@ static const struct mapping layouts[][9] = {
     [ZN_RAFT_MSG_REQUEST_VOTE_RESPONSE] = {
         MAP(index,      request_vote_response.request.last_log_index),
         MAP(log_term,   request_vote_response.request.last_log_term),
+        MAP(request_id, unix_us),
     },
     [ZN_RAFT_MSG_APPEND_ENTRIES] = {
         MAP(index,      append_entries.prev_log_index),
@@ -37,10 +39,12 @@ static const struct mapping layouts[][9] = {
         MAP(hint,       append_entries.leader_persisted),
         MAP(commit,     append_entries.leader_commit),
         MAP(round,      append_entries.round),
+        MAP(request_id, unix_us),
     },
     [ZN_RAFT_MSG_APPEND_ENTRIES_RESPONSE] = {
         MAP(index,      append_entries_response.match_index),
         MAP(round,      append_entries_response.round),
+        MAP(request_id, unix_us),
     },
     [ZN_RAFT_MSG_INSTALL_SNAPSHOT] = {
         MAP(index,      install_snapshot.last_index),
@@ -53,6 +57,7 @@ static const struct mapping layouts[][9] = {
     [ZN_RAFT_MSG_INSTALL_SNAPSHOT_RESPONSE] = {
         MAP(index,      install_snapshot_response.last_index),
         MAP(round,      install_snapshot_response.round),
+        MAP(request_id, unix_us),
         MAP(offset,     install_snapshot_response.next_offset),
     },
     [ZN_RAFT_MSG_READ_INDEX] = {
@@ -82,8 +87,12 @@ static const struct mapping layouts[][9] = {
     [ZN_RAFT_MSG_WITNESS_RESPONSE] = {
         MAP(index,      witness_response.match_index),
         MAP(round,      witness_response.round),
+        MAP(request_id, unix_us),
     },
     [ZN_RAFT_MSG_TIMEOUT_NOW] = {{0}},
+    [ZN_RAFT_MSG_CLOCK] = {
+        MAP(request_id, unix_us),
+    },
 };
 
 static const struct mapping rejection_layout[] = {
@@ -92,6 +101,7 @@ static const struct mapping rejection_layout[] = {
     MAP(hint,     append_entries_response.rejection.hint_index),
     MAP(commit,   append_entries_response.rejection.commit_index),
     MAP(round,    append_entries_response.round),
+    MAP(request_id, unix_us),
     {0},
 };
 /* clang-format on */

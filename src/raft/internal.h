@@ -22,6 +22,7 @@
  *   term.c           stepping down, election timeouts (3.3, 3.4)
  *   tracker.c        the known replicas, the configuration in effect, quorums
  *   progress.c       a leader's view of one follower
+ *   clock.c          the time that a majority's clocks show (ours)
  *   log.c            the in-memory tail of the log
  *   codec.c          frames and WAL records <-> bytes
  *   configuration.c  configurations <-> bytes
@@ -38,6 +39,7 @@
 #include "base/limits.h"
 #include "base/rand.h"
 #include "base/simulation.h"
+#include "raft/clock.h"
 #include "raft/log.h"
 #include "raft/progress.h"
 #include "raft/raft.h"
@@ -88,6 +90,7 @@ struct zn_raft_peer {
         struct zn_raft_request_vote request;
     } vote;
     uint64_t recovery_nonce; /* 0: no response is due */
+    bool clock_due;          /* from a witness */
 
     /* While this replica leads. */
     struct zn_raft_progress progress;
@@ -147,6 +150,7 @@ struct zn_raft_leader {
     uint64_t transfer_deadline_us;
     struct zn_raft_disk_probe disk_probe;
     uint64_t resign_after_us; /* rate limit for transfers that the leader itself wants */
+    uint64_t time_us;         /* of new entries, as of the last zn_raft_set_clock() */
 };
 
 /* ---- in any role ---- */
@@ -220,7 +224,7 @@ struct zn_raft {
     struct zn_raft_limits limits;
     struct zn_rand rand;
     uint64_t now_us;
-    uint64_t unix_offset_us; /* wall-clock time minus now_us */
+    uint64_t unix_offset_us; /* wall-clock time minus now_us, at startup */
 
     /* Persistent state (figure 3.1). */
     struct zn_raft_hard_state state;
@@ -245,6 +249,7 @@ struct zn_raft {
     struct zn_raft_leader leader;
 
     struct zn_raft_tracker tracker;
+    struct zn_raft_clock clock;
     struct zn_raft_incoming incoming;
     struct zn_raft_reads reads;
     struct zn_raft_lease lease;
@@ -425,6 +430,9 @@ bool zn_raft_is_empty_witness(const struct zn_raft *r);
 void zn_raft_become_witness(struct zn_raft *r, struct zn_raft_command *configuration);
 void zn_raft_recv_witness(struct zn_raft *r, const struct zn_raft_witness *request);
 bool zn_raft_next_witness_response(struct zn_raft *r, struct zn_raft_message *m);
+/* At each election timeout. Does nothing unless this replica is a witness. */
+void zn_raft_share_clock(struct zn_raft *r);
+bool zn_raft_next_clock(struct zn_raft *r, int to, struct zn_raft_message *m);
 
 /* validate.c */
 

@@ -55,7 +55,7 @@ int zn_raft_propose(struct zn_raft *r, struct zn_raft_command *command)
         return ZMQNET_ESTATE;
     if (!zn_raft_reserve_entry(r))
         return ZMQNET_EFULL;
-    zn_raft_log_append(&r->log, (struct zn_raft_entry){r->state.term, command});
+    zn_raft_log_append(&r->log, (struct zn_raft_entry){r->state.term, command, r->leader.time_us});
     if (ZN_BUGGIFY(STEP_DOWN_AFTER_APPEND))
         zn_raft_become_follower(r, r->state.term, ZN_RAFT_NO_SLOT);
     return 0;

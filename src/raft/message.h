@@ -28,7 +28,8 @@
     X(RECOVERY_RESPONSE, "RecoveryResponse")                                                       \
     X(WITNESS, "Witness")                                                                          \
     X(WITNESS_RESPONSE, "WitnessResponse")                                                         \
-    X(TIMEOUT_NOW, "TimeoutNow")
+    X(TIMEOUT_NOW, "TimeoutNow")                                                                   \
+    X(CLOCK, "Clock")
 
 enum zn_raft_message_type {
 #define ZN_RAFT_MESSAGE_ENUM(name, text) ZN_RAFT_MSG_##name,
@@ -142,7 +143,10 @@ struct zn_raft_message {
      * election in a PreVote and in the response that grants it. */
     uint64_t term;
     bool leases; /* as far as the sender knows, a leader may hold a lease */
-    /* TimeoutNow (3.10) has no arguments. */
+    /* The sender's wall clock (clock.h); 0: unknown. On the wire only in votes, AppendEntries,
+     * responses to a leader, and Clock. */
+    uint64_t unix_us;
+    /* TimeoutNow (3.10) and Clock (ours, witness.c) have no arguments. */
     union {
         struct zn_raft_request_vote pre_vote;
         struct zn_raft_pre_vote_response pre_vote_response;

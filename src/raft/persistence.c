@@ -17,7 +17,7 @@ static bool is_record_due(const struct zn_raft *r)
  * neither for a lagging follower, nor in a replay after the snapshot was lost. */
 static void store_witness_configuration(struct zn_raft *r, struct zn_raft_record *record)
 {
-    r->batch[0] = (struct zn_raft_entry){r->snapshot.term, r->log.configuration};
+    r->batch[0] = (struct zn_raft_entry){r->snapshot.term, r->log.configuration, 0};
     r->log.wal_base = r->snapshot.index;
     record->first_index = r->snapshot.index;
     record->prev_term = ZN_RAFT_NO_TERM;

@@ -77,7 +77,7 @@ void zn_raft_bootstrap(struct zn_raft *r, struct zn_raft_command *configuration)
         uint64_t unix_s = (r->unix_offset_us + r->now_us) / ZN_SECOND;
         r->state.term = zn_raft_max(r->state.term, unix_s);
     }
-    zn_raft_log_append(&r->log, (struct zn_raft_entry){r->state.term, configuration});
+    zn_raft_log_append(&r->log, (struct zn_raft_entry){r->state.term, configuration, 0});
     zn_raft_refresh_configuration(r);
 }
 
@@ -106,6 +106,15 @@ void zn_raft_tick(struct zn_raft *r, uint64_t now_us)
     } else if (now_us >= r->election_us) {
         zn_raft_election_timeout(r);
     }
+}
+
+void zn_raft_set_clock(struct zn_raft *r, uint64_t now_us, uint64_t unix_us)
+{
+    zn_raft_clock_report(&r->clock, ZN_RAFT_SELF, unix_us);
+    zn_raft_clock_advance(&r->clock, now_us);
+    r->leader.time_us = 0;
+    if (r->role == ZN_RAFT_ROLE_LEADER)
+        r->leader.time_us = zn_raft_clock_majority_us(&r->clock, r->tracker.voters);
 }
 
 uint64_t zn_raft_next_us(const struct zn_raft *r)
@@ -194,9 +203,19 @@ static bool step_current_term(struct zn_raft *r, int from, const struct zn_raft_
     return false;
 }
 
+static void note_clock(struct zn_raft *r, int from, const struct zn_raft_message *m)
+{
+    if (from != ZN_RAFT_NO_SLOT && from != ZN_RAFT_SELF && m->unix_us != 0)
+        zn_raft_clock_report(&r->clock, from, m->unix_us);
+}
+
 bool zn_raft_receive(struct zn_raft *r, uint64_t now_us, const struct zn_raft_message *m)
 {
     r->now_us = now_us;
+    if (m->type == ZN_RAFT_MSG_CLOCK) { /* no part of consensus */
+        note_clock(r, zn_raft_find(r, m->from), m);
+        return false;
+    }
     if (m->to != r->state.member_id || m->from == 0) {
         zn_raft_misaddressed(r, m->to);
         return false;
@@ -209,6 +228,7 @@ bool zn_raft_receive(struct zn_raft *r, uint64_t now_us, const struct zn_raft_me
         r->refusals.why = why;
         return false;
     }
+    note_clock(r, from, m);
     r->tracker.peers[from].disconnected = false;
     zn_raft_recovery_saw(r, from);
     if (step_any_term(r, from, m) || zn_raft_is_recovering(r))
@@ -345,6 +365,8 @@ static bool next_message_to(struct zn_raft *r, int to, struct zn_raft_message *m
         return false;
     if (to != ZN_RAFT_SELF && zn_raft_next_election_message(r, to, m))
         return true;
+    if (zn_raft_next_clock(r, to, m))
+        return true;
     if (r->role == ZN_RAFT_ROLE_LEADER)
         return zn_raft_next_leader_message(r, to, m);
     return to == r->leader_slot && zn_raft_next_follower_response(r, m);
@@ -395,6 +417,7 @@ bool zn_raft_next(struct zn_raft *r, uint64_t now_us, struct zn_raft_action *a)
             return true;
         struct zn_raft_message *m = &a->message;
         m->from = r->state.member_id;
+        m->unix_us = zn_raft_clock_read_us(&r->clock, ZN_RAFT_SELF);
         m->leases = zn_raft_lease_may_exist(r, m->type);
         if (m->term == 0) /* PreVote and its response set their own */
             m->term = r->state.term;
@@ -448,6 +471,16 @@ void zn_raft_status(const struct zn_raft *r, struct zn_raft_status *status)
 }
 
 uint64_t zn_raft_commit_index(const struct zn_raft *r) { return r->commit_index; }
+
+uint64_t zn_raft_time_us(const struct zn_raft *r) { return r->leader.time_us; }
+
+uint64_t zn_raft_skew_us(const struct zn_raft *r, uint64_t member_id)
+{
+    int slot = zn_raft_find(r, member_id);
+    if (r->role != ZN_RAFT_ROLE_LEADER || slot == ZN_RAFT_NO_SLOT)
+        return 0;
+    return zn_raft_clock_skew_us(&r->clock, r->tracker.voters, slot);
+}
 
 struct zn_raft_entry zn_raft_unapplied_entry(const struct zn_raft *r, uint64_t index)
 {

@@ -180,6 +180,10 @@ void zn_raft_apply_from_wal(struct zn_raft *r, const struct zn_raft_entry *entri
 uint64_t zn_raft_next_us(const struct zn_raft *r);
 void zn_raft_tick(struct zn_raft *r, uint64_t now_us);
 
+/* A reading of the wall clock, for the messages and proposals that follow. As for zn_raft_next(),
+ * now_us must be read after all events. */
+void zn_raft_set_clock(struct zn_raft *r, uint64_t now_us, uint64_t unix_us);
+
 /* A message has arrived, and the driver has checked that m->from sent it. The log takes its own
  * references to commands. Returns true if the driver has to write the chunk of an InstallSnapshot
  * at its offset; offset 0 starts a new file. */
@@ -342,6 +346,9 @@ struct zn_raft_status {
 void zn_raft_status(const struct zn_raft *r, struct zn_raft_status *status);
 /* As in the status, but cheap enough for each command. */
 uint64_t zn_raft_commit_index(const struct zn_raft *r);
+/* At a leader: the time for a new entry, and a member's skew (clock.h). 0: unknown. */
+uint64_t zn_raft_time_us(const struct zn_raft *r);
+uint64_t zn_raft_skew_us(const struct zn_raft *r, uint64_t member_id);
 
 struct zn_raft_member_status {
     uint64_t match_index;

@@ -42,6 +42,7 @@ int zn_raft_find_or_add(struct zn_raft *r, uint64_t member_id)
         t->n++;
     t->peers[slot] = (struct zn_raft_peer){0};
     t->promises[slot] = (struct zn_raft_promise){.member_id = member_id};
+    zn_raft_clock_report(&r->clock, slot, 0);
     /* The candidate's sets need no update: only voters count there, and they keep their slots. */
     r->recovery.responded &= ~zn_raft_bit(slot);
     r->recovery.seen &= ~zn_raft_bit(slot);

@@ -76,7 +76,7 @@ bool zn_raft_next_witness(struct zn_raft *r, int to, struct zn_raft_message *m)
     m->type = ZN_RAFT_MSG_WITNESS;
     m->witness = (struct zn_raft_witness){.index = index, .round = r->leader.round};
     if (lacks_configuration && index >= r->tracker.configuration_index) {
-        r->batch[0] = (struct zn_raft_entry){r->state.term, r->tracker.configuration};
+        r->batch[0] = (struct zn_raft_entry){r->state.term, r->tracker.configuration, 0};
         m->witness.configuration = r->batch;
     }
     return true;
@@ -144,5 +144,26 @@ bool zn_raft_next_witness_response(struct zn_raft *r, struct zn_raft_message *m)
     m->witness_response = (struct zn_raft_witness_response){.round = r->follower.round};
     if (!r->wal.witnessed_dirty && !r->wal.witnessed_writing)
         m->witness_response.match_index = witnessed_in_term(r);
+    return true;
+}
+
+/* An idle witness has nothing to respond to, but its clock decides between those of two members.
+ * It does not know who leads. */
+void zn_raft_share_clock(struct zn_raft *r)
+{
+    struct zn_raft_tracker *t = &r->tracker;
+    if (!zn_raft_has(t->witnesses, ZN_RAFT_SELF) ||
+        zn_raft_clock_read_us(&r->clock, ZN_RAFT_SELF) == 0)
+        return;
+    for (int slot = 1; slot < t->n; slot++)
+        t->peers[slot].clock_due = zn_raft_has(t->voters & ~t->witnesses, slot);
+}
+
+bool zn_raft_next_clock(struct zn_raft *r, int to, struct zn_raft_message *m)
+{
+    if (!r->tracker.peers[to].clock_due)
+        return false;
+    r->tracker.peers[to].clock_due = false;
+    m->type = ZN_RAFT_MSG_CLOCK;
     return true;
 }

@@ -66,7 +66,7 @@ static void apply_entries(struct zmqnet_raft *group, bool must_progress)
     uint64_t start_us = zn_clock_us();
     while (run->applied_n < run->entries_n && (announce(group, "apply") || must_progress)) {
         struct zn_committed_entry *entry = &applier->queue[run->applied_n];
-        const struct zn_raft_entry committed = {entry->term, entry->command};
+        const struct zn_raft_entry committed = {entry->term, entry->command, entry->time_us};
         zmqnet_result result;
         must_progress = false;
         run->rc = zn_state_machine_apply(group, applier->first_index + run->applied_n, &committed,
@@ -291,6 +291,7 @@ static void dequeue(struct zmqnet_raft *group)
             zn_proposals_put_back(proposal);
         applier->queue[i - run->applied_n].term = entry->term;
         applier->queue[i - run->applied_n].command = entry->command;
+        applier->queue[i - run->applied_n].time_us = entry->time_us;
     }
     applier->first_index += run->applied_n;
     applier->queued_n -= run->applied_n;
@@ -360,6 +361,7 @@ void zn_applier_enqueue(struct zn_applier *applier, uint64_t first_index,
         applier->queue[i] = (struct zn_committed_entry){
             .term = entries[i].term,
             .command = entries[i].command,
+            .time_us = entries[i].time_us,
         };
     }
 }

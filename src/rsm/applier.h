@@ -34,6 +34,7 @@ struct zmqnet_raft;
 struct zn_committed_entry {
     uint64_t term;
     struct zn_raft_command *command; /* a reference; NULL: a no-op */
+    uint64_t time_us;
     /* Of a caller that waits at this replica; or NULL. Whoever takes it out completes it. */
     _Atomic(struct zn_proposal *) proposal;
     uint64_t deadline_us; /* of that, if its completion is direct; else UINT64_MAX */

@@ -296,6 +296,8 @@ void zn_driver_turn(struct zmqnet_raft *group)
 
     bool has_called_back = false;
     do {
+        if (group->raft) /* one reading for all the entries and messages of this pass */
+            zn_raft_set_clock(group->raft, zn_clock_us(), zn_clock_read_us(CLOCK_REALTIME));
         zn_proposals_turn(group); /* first, so that they leave with a new leader's first entry */
         execute_all(group);
         zn_discovery_check_member_id(group);

@@ -278,6 +278,7 @@ void zn_membership_status(struct zmqnet_raft *group, struct zmqnet_raft_status *
             .name = peers[i].name,
             .role = roster->replicas[slot].member.role,
             .synced = zn_status_match_index(group, slot),
+            .clock_skew_s = zn_status_clock_skew_s(group, slot),
         };
         if (is_leader && member->role == ZMQNET_ROLE_LEARNER)
             zn_reconcile_estimate_learner(&group->reconcile, &facts, slot, member);

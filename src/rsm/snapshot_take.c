@@ -413,6 +413,7 @@ static int write_file(void *arg)
         .term = take->snapshot.term,
         .log_id = group->bootstrap.own.log_id,
         .members = take->configuration,
+        .label.time_us = take->time_us,
         .unapplied = &take->log_tail,
         .save = write_payload,
         .arg = group,
@@ -596,7 +597,7 @@ static bool begin_tail_with_configuration(struct zmqnet_raft *group)
 {
     struct zn_snapshot_take *take = &group->snapshot_take;
     const struct zn_state_machine *machine = &group->state_machine;
-    const struct zn_raft_entry first = {machine->applied_term, machine->configuration};
+    const struct zn_raft_entry first = {machine->applied_term, machine->configuration, 0};
     if (take->log_tail.n == 0 || !first.command)
         return true;
     struct zn_bytes tail = {0};
@@ -616,6 +617,7 @@ void zn_snapshot_take_capture(struct zmqnet_raft *group)
     struct zn_snapshot_take *take = &group->snapshot_take;
     const struct zn_state_machine *machine = &group->state_machine;
     uint64_t applied_index = zn_group_applied_index(group);
+    take->time_us = atomic_load(&machine->time_us);
     if (take->is_leaderless_backup) {
         /* The state may be ahead of the WAL. A restored log has to go on behind both, or a state
          * on disk would take new entries for those that it has. */

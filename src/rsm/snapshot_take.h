@@ -45,6 +45,7 @@ struct zn_snapshot_take {
     bool is_held;             /* by `save_begin` or `sync`, for the thread */
     struct zn_raft_command *configuration;
     struct zn_version_at saved; /* of the program's state */
+    uint64_t time_us;           /* of the log */
     char *sessions;             /* a copy, for the thread */
     size_t sessions_bytes;
     struct zn_bytes log_tail; /* of a leaderless backup: WAL records */

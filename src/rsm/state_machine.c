@@ -81,6 +81,18 @@ static int refuse_entry(struct zn_state_machine *machine, const char *why, size_
     return ZMQNET_EAPPLY;
 }
 
+/* Clocks go back, and leaders differ. The time of the log then stands still. */
+static uint64_t time_at(const struct zn_state_machine *machine, const struct zn_raft_entry *entry)
+{
+    uint64_t before_us = atomic_load_explicit(&machine->time_us, memory_order_relaxed);
+    return entry->time_us > before_us ? entry->time_us : before_us;
+}
+
+static void set_time(struct zn_state_machine *machine, uint64_t time_us)
+{
+    atomic_store_explicit(&machine->time_us, time_us, memory_order_relaxed);
+}
+
 /* Returns 0 or ZMQNET_EAPPLY. */
 static int call_apply(struct zmqnet_raft *group, uint64_t index,
                       const struct zn_raft_entry *committed, struct zn_session_result *result)
@@ -96,6 +108,7 @@ static int call_apply(struct zmqnet_raft *group, uint64_t index,
         .term = committed->term,
         .log_id = group->bootstrap.own.log_id,
         .version = machine->version,
+        .time_us = time_at(machine, committed),
     };
     const void *reply = NULL;
     size_t reply_bytes = 0;
@@ -227,7 +240,10 @@ static int apply_entry(struct zmqnet_raft *group, uint64_t index, const struct z
     assert(zn_group_is_in_applier(group));
     if (zn_raft_is_configuration(entry->command))
         return apply_configuration(group, entry->command);
-    return entry->command ? apply_command(group, index, entry, result) : 0;
+    int rc = entry->command ? apply_command(group, index, entry, result) : 0;
+    if (rc == 0)
+        set_time(&group->state_machine, time_at(&group->state_machine, entry));
+    return rc;
 }
 
 int zn_state_machine_apply(struct zmqnet_raft *group, uint64_t index,
@@ -350,6 +366,7 @@ static int load_own_part(struct zmqnet_raft *group, struct zn_fault *fault)
     if (rc != 0)
         return rc;
     machine->saved = reader->label.state;
+    set_time(machine, reader->label.time_us);
     rc = set_saved_version(group, reader, program.version);
     if (rc == 0 && zn_snapshot_load_sessions(reader, machine->sessions, fault) != 0)
         return fault->code;
@@ -387,6 +404,9 @@ static void finish_load(struct zmqnet_raft *group, const struct zn_raft_snapshot
     raise_version(group, zn_raft_configuration_program(configuration).version);
     set_configuration(&group->state_machine, configuration);
     group->state_machine.applied_term = snapshot->term;
+    /* A restored log begins its time anew: that is the way back from a time in the future. */
+    if (snapshot->index == group->recover.origin.backup_index)
+        set_time(&group->state_machine, 0);
     atomic_store(&group->shared.applied_index, snapshot->index);
 }
 

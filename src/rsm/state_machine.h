@@ -6,6 +6,8 @@
 #ifndef ZN_RSM_STATE_MACHINE_H
 #define ZN_RSM_STATE_MACHINE_H
 
+#include <stdatomic.h>
+
 #include "base/buffer.h"
 #include "raft/raft.h"
 #include "raft/sessions.h"
@@ -26,6 +28,8 @@ struct zn_state_machine {
     struct zn_sessions *sessions;
     struct zn_raft_command *configuration; /* as of the last applied entry, for snapshots */
     uint64_t applied_term;                 /* zn_shared has the index */
+    /* The time of the log: the highest of its applied entries. The loop may read it, too. */
+    atomic_ullong time_us;
     uint64_t checksum; /* the running sum since the process began (cluster/divergence.h) */
     /* A state on disk had the entries up to here when it was opened or loaded. */
     uint64_t on_disk_index;

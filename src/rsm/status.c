@@ -165,6 +165,31 @@ static bool is_rejoining(const struct zmqnet_raft *group, enum zmqnet_role role)
     return role == ZMQNET_ROLE_NONE || role == ZMQNET_ROLE_LEARNER;
 }
 
+/* ---- clocks ---- */
+
+/* Less may be the delay of a message. */
+static uint32_t notable_s(uint64_t difference_us)
+{
+    if (difference_us <= ZN_RAFT_CLOCK_SKEW_US)
+        return 0;
+    uint64_t seconds = difference_us / ZN_SECOND;
+    return seconds < UINT32_MAX ? (uint32_t)seconds : UINT32_MAX;
+}
+
+uint32_t zn_status_clock_skew_s(const struct zmqnet_raft *group, int slot)
+{
+    if (!zn_group_is_running(group))
+        return 0;
+    return notable_s(zn_raft_skew_us(group->raft, group->roster.replicas[slot].member.id));
+}
+
+static uint32_t time_ahead_s(const struct zmqnet_raft *group)
+{
+    uint64_t clock_us = zn_group_is_running(group) ? zn_raft_time_us(group->raft) : 0;
+    uint64_t log_us = atomic_load_explicit(&group->state_machine.time_us, memory_order_relaxed);
+    return clock_us != 0 && log_us > clock_us ? notable_s(log_us - clock_us) : 0;
+}
+
 /* ---- timings ---- */
 
 /* There is one writer, so this needs no locked instruction. */
@@ -296,6 +321,7 @@ void zn_status_publish(struct zmqnet_raft *group)
         .missing = raft.missing_index,
         .disk_error = (uint32_t)disk_error(group),
         .snapshot_index = raft.snapshot_index,
+        .time_ahead_s = time_ahead_s(group),
     };
     describe_overload(group, &status);
     if (has_state && group->snapshot_policy.failures_n > 0) {

@@ -51,6 +51,8 @@ void zn_status_receive_progress(struct zmqnet_raft *group, int from,
                                 const struct zn_progress *progress);
 /* The last entry on that replica's disk; 0: unknown. */
 uint64_t zn_status_match_index(const struct zmqnet_raft *group, int slot);
+/* As in struct zmqnet_raft_member. */
+uint32_t zn_status_clock_skew_s(const struct zmqnet_raft *group, int slot);
 
 /* In each turn: tells the others if this member is unfit to lead, and Raft which members are. */
 void zn_status_share_fitness(struct zmqnet_raft *group);

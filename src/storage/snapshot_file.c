@@ -25,7 +25,8 @@
  * or all zero, is left out. */
 #define LABEL_MARK (UINT64_C(1) << 62)
 #define UNAPPLIED_MARK (UINT64_C(1) << 63)
-#define LABEL_NUMBERS_BYTES 16u /* before the name */
+#define LABEL_NUMBERS_BYTES 24u /* before the name */
+#define UNTIMED_LABEL_NUMBERS_BYTES 16u
 
 /* Index, term, the length of the file, and a checksum of the payload, which follows as it is. */
 #define FORMAT_1_HEADER_BYTES 32u
@@ -169,12 +170,13 @@ static void write_section(struct zn_snapshot_writer *w, uint64_t mark, const voi
 static void write_label(struct zn_snapshot_writer *w, const struct zn_snapshot_label *label)
 {
     size_t name_bytes = strlen(label->log);
-    if (name_bytes == 0 && label->state.version == 0)
+    if (name_bytes == 0 && label->state.version == 0 && label->time_us == 0)
         return;
     uint8_t data[LABEL_NUMBERS_BYTES + ZN_NAME_MAX];
     uint8_t *at = data;
     zn_field_put(&at, label->state.index);
     zn_field_put(&at, label->state.version);
+    zn_field_put(&at, label->time_us);
     memcpy(at, label->log, name_bytes);
     write_section(w, LABEL_MARK, data, LABEL_NUMBERS_BYTES + name_bytes);
 }
@@ -256,6 +258,7 @@ static int read_header(struct zn_snapshot_reader *r, bool is_backup, struct zn_f
     rc = zn_snapshot_header_decode(data, bytes, &r->header, name, fault);
     r->names_log = rc == 0 && zn_stamp_format(data) != ZN_FORMAT_OF_0_2;
     r->is_delta_encoded = rc == 0 && zn_stamp_format(data) >= ZN_FORMAT_DELTA_ENCODED;
+    r->is_timed = rc == 0 && zn_stamp_format(data) >= ZN_FORMAT_TIMED;
     if (rc == 0 && r->header.of.bytes != r->input.bytes)
         return zn_fault_corrupt(fault, name, "it has %" PRIu64 " bytes instead of %" PRIu64,
                                 r->input.bytes, r->header.of.bytes);
@@ -485,12 +488,16 @@ static int read_label(struct zn_snapshot_reader *r)
     }
     uint64_t bytes = zn_le64_get(mark) - LABEL_MARK;
     uint8_t data[LABEL_NUMBERS_BYTES + ZN_NAME_MAX];
-    if (bytes < LABEL_NUMBERS_BYTES || bytes > sizeof data || !read_exactly(r, data, (size_t)bytes))
+    size_t numbers_bytes = r->is_timed ? LABEL_NUMBERS_BYTES : UNTIMED_LABEL_NUMBERS_BYTES;
+    if (bytes < numbers_bytes || bytes > numbers_bytes + ZN_NAME_MAX ||
+        !read_exactly(r, data, (size_t)bytes))
         return ZMQNET_EPROTO;
     const uint8_t *at = data;
     struct zn_snapshot_label label = {.state.index = zn_field_get(&at)};
     uint64_t version = zn_field_get(&at);
-    size_t name_bytes = (size_t)bytes - LABEL_NUMBERS_BYTES;
+    if (r->is_timed)
+        label.time_us = zn_field_get(&at);
+    size_t name_bytes = (size_t)bytes - numbers_bytes;
     memcpy(label.log, at, name_bytes);
     if (version > UINT32_MAX || strlen(label.log) != name_bytes || !zn_name_is_valid(label.log))
         return ZMQNET_EPROTO;

@@ -50,6 +50,7 @@ struct zn_snapshot_label {
     /* Of the program's state, if that is above version 1. A state on disk may be ahead of the
      * snapshot, and so of its configuration. */
     struct zn_version_at state;
+    uint64_t time_us; /* of the log, before any unapplied entries; 0 before format 5 */
 };
 
 /* ---- a file that arrives in chunks ---- */
@@ -108,6 +109,7 @@ struct zn_snapshot_reader {
     bool is_format_1;       /* a backup of zmqnet 0.1.0: index and term have no checksum */
     bool names_log;         /* not before format 3 */
     bool is_delta_encoded;  /* its unapplied entries */
+    bool is_timed;          /* its label */
     bool has_program_state; /* after zn_snapshot_validate() */
 
     /* After zn_snapshot_begin_payload(). */

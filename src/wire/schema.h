@@ -143,15 +143,17 @@
     FIELD(NUMBER,      29, snapshot_failures) \
     FIELD(NUMBER,      30, snapshot_error)  \
     FIELD(NUMBER,      31, snapshot_signal) \
-    FIELD(NUMBER,      32, snapshot_index) \
-    FIELD(NUMBER,      33, held_queries)
+    FIELD(NUMBER,      32, snapshot_index)  \
+    FIELD(NUMBER,      33, held_queries)    \
+    FIELD(NUMBER,      34, time_ahead_s)
 
 #define ZN_MEMBER_FIELDS(FIELD)             \
     FIELD(NAME,         1, name)            \
     FIELD(NUMBER,       2, role)            \
     FIELD(NUMBER,       3, synced)          \
     FIELD(NUMBER,       4, learned_percent) \
-    FIELD(NUMBER,       5, learns_s)
+    FIELD(NUMBER,       5, learns_s)        \
+    FIELD(NUMBER,       6, clock_skew_s)
 /* clang-format on */
 
 #endif

@@ -176,13 +176,16 @@ static void receive(struct session *s, uint64_t from)
     uint64_t *const others[] = {&m.hint, &m.commit, &m.round, &m.request_id, &m.offset, &m.total};
     for (size_t i = 0; i < sizeof others / sizeof others[0]; i++)
         *others[i] = near(s);
+    if (m.type == ZN_RAFT_MSG_TIMEOUT_NOW && m.reject) /* neither has a use for that flag */
+        m.type = ZN_RAFT_MSG_CLOCK;
     if (m.type == ZN_RAFT_MSG_INSTALL_SNAPSHOT)
         m.bytes = bytes;
     unsigned entries_n =
         m.type == ZN_RAFT_MSG_APPEND_ENTRIES ? n & 3 : m.type == ZN_RAFT_MSG_RECOVERY_RESPONSE;
     for (; m.entries_n < entries_n; m.entries_n++) {
         entries[m.entries_n] = (struct zn_raft_entry){
-            near(s), zn_raft_command_new((struct zmqnet_id){1, n}, 1, body, (uint32_t)bytes)};
+            near(s), zn_raft_command_new((struct zmqnet_id){1, n}, 1, body, (uint32_t)bytes),
+            m.hint};
         assert(entries[m.entries_n].command);
     }
     if (m.entries_n > 0 && n & 0x40) { /* a list of members, or garbage */
@@ -231,6 +234,7 @@ static void append(struct session *s)
 {
     struct zn_raft_command *c = zn_raft_command_new((struct zmqnet_id){2, 1}, 1, NULL, 0);
     assert(c);
+    zn_raft_set_clock(s->r, s->now_us, s->now_us);
     (void)!zn_raft_propose(s->r, c);
     zn_raft_command_drop(&c);
 }

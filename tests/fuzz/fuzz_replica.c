@@ -103,7 +103,7 @@ static void add_record(struct zn_bytes *to, uint64_t index, struct zn_raft_comma
         .promises_n = 2,
         .first_index = index,
         .prev_term = TERM,
-        .entries = &(struct zn_raft_entry){TERM, taken},
+        .entries = &(struct zn_raft_entry){TERM, taken, 0},
         .entries_n = 1,
     };
     assert(zn_raft_record_encode(to, &record) == 0);

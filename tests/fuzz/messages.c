@@ -52,6 +52,7 @@ static void same_member(const struct zmqnet_raft_member *a, const struct zmqnet_
     same_text(a->name, b->name);
     assert(a->synced == b->synced && a->role == b->role);
     assert(a->learned_percent == b->learned_percent && a->learns_s == b->learns_s);
+    assert(a->clock_skew_s == b->clock_skew_s);
 }
 
 static void same_log(const struct zmqnet_raft_status *a, const struct zmqnet_raft_status *b)
@@ -73,6 +74,7 @@ static void same_log(const struct zmqnet_raft_status *a, const struct zmqnet_raf
     assert(a->snapshot_signal == b->snapshot_signal);
     assert(a->snapshot_index == b->snapshot_index);
     assert(a->held_queries == b->held_queries);
+    assert(a->time_ahead_s == b->time_ahead_s);
     assert(a->version == b->version && a->announced_version == b->announced_version);
     assert(a->diverged == b->diverged && a->stopped_at == b->stopped_at);
     assert(a->term == b->term && a->last == b->last);

@@ -266,6 +266,15 @@ for (const entry of ["one", "two"]) {
 assert.deepEqual(applied, ["one", "two"]);""")
 
 
+def test_an_entry_has_a_time():
+    run_alone("""
+let timeUs;
+const replica = alpha({ state: state({ apply(entry) { timeUs = entry.timeUs; } }) });
+await replica.append("now");
+assert(Number.isSafeInteger(timeUs) && new Date(timeUs / 1000).getFullYear() > 2020);
+await replica.close();""")
+
+
 def test_readiness():
     run_alone("""
 const replica = alpha({ http: process.argv[2] });

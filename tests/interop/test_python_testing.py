@@ -90,6 +90,11 @@ CORRECT = {
         return lambda file: file.write(copy)
     def load(self, file):
         self.goods, self.sales, self.names, self.price = pickle.load(file)""",
+    "the time of entries": """
+    def apply(self, entry):
+        assert entry.time_us >= max(self.sales, 1_700_000_000_000_000)
+        self.goods[entry.body.decode()] = self.sales = entry.time_us
+        return str(entry.time_us)""",
     "on disk": """
     def __init__(self):
         self.db = sqlite3.connect(zmqnet.testing.data_dir() / "db", isolation_level=None)

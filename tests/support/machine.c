@@ -4,6 +4,7 @@
  *
  *   dns-fails, dns-hangs   otherwise the name box.test is 127.0.0.1
  *   resumed                the machine has been suspended for an hour
+ *   $CLOCK_FILE            the wall clock is off by as many seconds as this symbolic link says
  *   flaky-output           most writes to standard output and error fail, and the others are short
  */
 #define _GNU_SOURCE
@@ -12,6 +13,7 @@
 #include <netdb.h>
 #include <poll.h>
 #include <stdbool.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
@@ -37,11 +39,23 @@ int getaddrinfo(const char *host, const char *service, const struct addrinfo *hi
     return has("dns-fails") ? EAI_AGAIN : REAL(getaddrinfo)("127.0.0.1", service, hints, list);
 }
 
+static time_t clock_error_s(void)
+{
+    const char *path = getenv("CLOCK_FILE");
+    char text[32] = "";
+    int error = errno;
+    bool is_set = path && readlink(path, text, sizeof text - 1) > 0;
+    errno = error;
+    return is_set ? (time_t)strtoll(text, NULL, 10) : 0;
+}
+
 int clock_gettime(clockid_t clock, struct timespec *t)
 {
     int rc = REAL(clock_gettime)(clock, t);
     if (clock == CLOCK_BOOTTIME && has("resumed"))
         t->tv_sec += SUSPENDED_S;
+    if (clock == CLOCK_REALTIME)
+        t->tv_sec += clock_error_s();
     return rc;
 }
 

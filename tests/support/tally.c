@@ -3,7 +3,7 @@
  * A replica that counts entries: tally PEERS NAME DATA_DIR
  *
  * The environment has its options: PROGRAM, VERSION, RESTORE, KEY, NO_CLIENTS, LOG and
- * SECOND_LOG (their names), FULL (it cannot apply "grow").
+ * SECOND_LOG (their names), FULL (it cannot apply "grow"), TIMES (it prints those of entries).
  * With QUERIES, the code of every query is the count.
  * `apply` waits while there is a file DATA_DIR.apply, and `save` while there is DATA_DIR.save.
  * The entry "snapshot" asks for one. `save` is killed if there is a file DATA_DIR.oom.
@@ -54,6 +54,9 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
         return ZMQNET_CANNOT_APPLY;
     if (is_entry(entry, "snapshot"))
         zmqnet_raft_snapshot(tally->raft);
+    if (getenv("TIMES"))
+        printf("time %llu %llu\n", (unsigned long long)entry->index,
+               (unsigned long long)entry->time_us);
     printf("apply %u version=%u term=%llu\n", ++tally->count, entry->version,
            (unsigned long long)entry->term);
     return 0;

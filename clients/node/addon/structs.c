@@ -214,6 +214,7 @@ napi_value js_entry(napi_env env, const struct zmqnet_entry *entry)
     js_set(env, o, "term", js_count(env, entry->term));
     js_set(env, o, "logId", js_hex(env, entry->log_id));
     js_set(env, o, "version", js_number(env, entry->version));
+    js_set(env, o, "timeUs", js_count(env, entry->time_us));
     return o;
 }
 
@@ -321,6 +322,7 @@ static napi_value js_member(napi_env env, const struct zmqnet_raft_member *membe
     js_set(env, o, "synced", js_count(env, member->synced));
     js_set(env, o, "learnedPercent", js_number(env, member->learned_percent));
     js_set(env, o, "learnsS", js_number(env, member->learns_s));
+    js_set(env, o, "clockSkewS", js_number(env, member->clock_skew_s));
     return o;
 }
 
@@ -364,6 +366,7 @@ napi_value js_log_status(napi_env env, const struct zmqnet_raft_status *log)
     js_set(env, o, "snapshotSignal", js_number(env, log->snapshot_signal));
     js_set(env, o, "snapshotIndex", js_count(env, log->snapshot_index));
     js_set(env, o, "heldQueries", js_number(env, log->held_queries));
+    js_set(env, o, "timeAheadS", js_number(env, log->time_ahead_s));
     return o;
 }
 

@@ -136,6 +136,7 @@ class Entry(ctypes.Structure):
         ("term", c_uint64),
         ("log_id", c_uint64),
         ("version", c_uint32),
+        ("time_us", c_uint64),
     ]
 
 
@@ -276,6 +277,7 @@ class LogMember(ctypes.Structure):
         ("synced", c_uint64),
         ("learned_percent", c_uint32),
         ("learns_s", c_uint32),
+        ("clock_skew_s", c_uint32),
     ]
 
 
@@ -315,6 +317,7 @@ class LogStatus(ctypes.Structure):
         ("snapshot_signal", c_uint32),
         ("snapshot_index", c_uint64),
         ("held_queries", c_uint32),
+        ("time_ahead_s", c_uint32),
     ]
 
 

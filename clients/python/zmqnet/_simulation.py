@@ -33,6 +33,7 @@ from .results import Refused
 from .state import Entry, Query, State
 
 REPLAYED = 300  # entries
+REPLAY_UNIX_S = 1_800_000_000  # when they begin, as the runs of the simulator do
 SHOWN_MAX = 60  # characters of a value
 RAISED = "\0raised\0"  # on standard error, before and after the report of an exception
 
@@ -349,8 +350,9 @@ def close(state: typing.Any) -> None:
 def replay(job: Job, state: Strict) -> list[Observation]:
     observations = []
     for index, body in enumerate(job.entries[:REPLAYED], 1):
+        time_us = (REPLAY_UNIX_S + index) * 1_000_000
         code, reply = states.apply(
-            state, Entry(index, f"{1:016x}-{index}", body, 1, 1, job.version)
+            state, Entry(index, f"{1:016x}-{index}", body, 1, 1, job.version, time_us)
         )
         seen = {"the code": str(code), "the reply": repr(reply), **observe(state.inner, job.ignore)}
         if states.has_method(state, "digest"):

@@ -145,7 +145,8 @@ class Log:
             e = entry.contents
             body = lib.memory(e.body, e.body_bytes)
             code, data = states.apply(
-                self._state, Entry(e.index, id_text(e.id), body, e.term, e.log_id, e.version)
+                self._state,
+                Entry(e.index, id_text(e.id), body, e.term, e.log_id, e.version, e.time_us),
             )
             if len(data) > lib.ENTRY_MAX:
                 text = "the reply of `apply` has %d bytes, and is lost: the limit is 1 MiB"

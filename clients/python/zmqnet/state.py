@@ -29,6 +29,9 @@ class Entry:
     term: int  # (term, index) is a fencing token: it grows from entry to entry
     log_id: int  # new for each log, also for a restored one
     version: int  # of the program: the one in force at this entry
+    # When it was appended, in microseconds since 1970, by the clocks of a majority. It never
+    # decreases within a log.
+    time_us: int = 0
 
 
 class Query(bytes):
@@ -53,8 +56,9 @@ class Stop(Exception):
 
 class State(typing.Protocol):
     """What a program replicates. All replicas apply the same entries in the same order, so the
-    same state and entry must give the same result everywhere: no clock, no random numbers, no
-    order of a set. The methods run one at a time, in a thread of the library, and may block.
+    same state and entry must give the same result everywhere: no clock but Entry.time_us, no
+    random numbers, no order of a set. The methods run one at a time, in a thread of the library,
+    and may block.
 
     A state may also have:
 

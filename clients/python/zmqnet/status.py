@@ -68,6 +68,7 @@ class Member:
     synced: int  # the last entry on its disk; 0: not known
     learned_percent: int
     learns_s: int
+    clock_skew_s: int  # at the leader: how far its clock is off, if that is far
 
 
 @dataclasses.dataclass
@@ -107,6 +108,7 @@ class LogStatus:
     snapshot_signal: int  # that has killed its process, or 0
     snapshot_index: int  # the last entry of the latest snapshot
     held_queries: int  # blocking queries that wait at this replica
+    time_ahead_s: int  # at the leader: for how long the time of entries stands still
 
 
 @dataclasses.dataclass

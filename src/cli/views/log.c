@@ -174,6 +174,36 @@ static void put_failing_snapshots(const struct zn_survey_log *r, struct zn_text 
     }
 }
 
+/* Clocks are off by seconds, or by decades. */
+static void put_span(uint32_t seconds, struct zn_text *out)
+{
+    uint32_t days = seconds / (24 * 3600);
+    if (days >= 2 * 365)
+        zn_text_printf(out, "%" PRIu32 " years", days / 365);
+    else if (days >= 2)
+        zn_text_printf(out, "%" PRIu32 " days", days);
+    else
+        zn_text_add(out, ZN_DURATION(seconds * ZN_SECOND));
+}
+
+static void put_clocks(const struct zmqnet_raft_status *log, struct zn_text *out)
+{
+    for (size_t i = 0; i < log->members_n; i++) {
+        const struct zmqnet_raft_member *member = &log->members[i];
+        if (member->clock_skew_s == 0)
+            continue;
+        zn_text_printf(out, "  the clock of %s differs from the others by ", member->name);
+        put_span(member->clock_skew_s, out);
+        zn_text_add(out, ": check its time service\n");
+    }
+    if (log->time_ahead_s == 0)
+        return;
+    zn_text_add(out, "  the time of entries stands still, ");
+    put_span(log->time_ahead_s, out);
+    zn_text_add(out, " ahead of the clocks:\n  correct them; if they are right, wait, or take a "
+                     "backup and restore it\n");
+}
+
 static void put_log(const struct zn_survey_log *r, struct zn_text *out)
 {
     const struct zmqnet_raft_status *log = r->log;
@@ -181,6 +211,7 @@ static void put_log(const struct zn_survey_log *r, struct zn_text *out)
     put_reasons(r, out);
     put_absent(log, out);
     put_redundancy(log, out);
+    put_clocks(log, out);
     put_failing_snapshots(r, out);
     if (log->outdated[0] != '\0')
         zn_text_printf(out, "  version %u of %s is in force; the next one waits for %s\n",

@@ -70,7 +70,7 @@ static size_t decode_record(uint32_t entries_n)
 {
     struct zn_raft_arena arena = {0};
     for (uint32_t i = 0; i < entries_n; i++)
-        entries[i] = (struct zn_raft_entry){1, add(&arena, 1, i + 1, 32)};
+        entries[i] = (struct zn_raft_entry){1, add(&arena, 1, i + 1, 32), 0};
     zn_raft_arena_close(&arena);
     struct zn_raft_record record = {
         .state = {.term = 1, .member_id = 1},

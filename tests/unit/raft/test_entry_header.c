@@ -35,6 +35,7 @@ static size_t round_trip(struct zn_raft_entry entries[N])
     for (int i = 0; i < N; i++) {
         const struct zn_raft_command *a = entries[i].command, *b = decoded.at[i].command;
         assert_int_equal(entries[i].term, decoded.at[i].term);
+        assert_int_equal(entries[i].time_us, decoded.at[i].time_us);
         assert_int_equal(a == NULL, b == NULL);
         if (!a)
             continue;
@@ -54,10 +55,11 @@ TEST(a_run_of_one_caller_has_short_headers)
     struct zn_raft_entry entries[N];
     for (uint64_t i = 0; i < N; i++) {
         const struct zmqnet_id id = {UINT64_MAX / 3, 1000000 + i};
-        entries[i] = (struct zn_raft_entry){7, zn_raft_command_new(id, 5000000, NULL, 0)};
+        entries[i] = (struct zn_raft_entry){7, zn_raft_command_new(id, 5000000, NULL, 0),
+                                            1800000000 * ZN_SECOND};
         entries[i].command->confirmed = (struct zn_range){1, id.seq - 4000};
     }
-    assert_int_equal(round_trip(entries), 24 + 2 * (N - 1));
+    assert_int_equal(round_trip(entries), 32 + 2 * (N - 1));
 }
 
 TEST(any_numbers_come_back)
@@ -67,14 +69,15 @@ TEST(any_numbers_come_back)
     struct zn_rand rand;
     zn_rand_seed(&rand, 1);
     for (uint32_t i = 0; i < N; i++) {
-        uint64_t n[6];
-        for (int k = 0; k < 6; k++)
+        uint64_t n[7];
+        for (int k = 0; k < 7; k++)
             n[k] = edges[zn_rand_below(&rand, 8)];
         entries[i] = (struct zn_raft_entry){.term = n[0]};
         if (i % 10 < 2)
             continue;
         entries[i].command = zn_raft_command_new((struct zmqnet_id){n[1], n[2]}, n[3], "ab", i % 3);
         entries[i].command->confirmed = (struct zn_range){n[4], n[5]};
+        entries[i].time_us = n[6];
     }
     (void)round_trip(entries);
 }
@@ -96,7 +99,7 @@ static int decode_entries(uint64_t n, const void *data, size_t bytes)
 TEST(malformed_headers_are_refused)
 {
     assert_int_equal(decode_entries(1, "\x01\x02", 2), 0);
-    REFUSED("\x81\x02\x02");                                     /* an unknown field */
+    REFUSED("\x88\x01\x02");                                     /* a no-op with a time */
     REFUSED("\x03\x02\x00");                                     /* no difference */
     REFUSED("\x01\x82\x00");                                     /* padded */
     REFUSED("\x01\x01");                                         /* a negative length */

@@ -47,8 +47,9 @@ TEST(pre_vote)
 
 TEST(pre_vote_response_rejecting)
 {
-    const struct zn_raft_message m = decode(1, true, 1);
+    const struct zn_raft_message m = decode(1, true, 2);
     assert_int_equal(m.type, ZN_RAFT_MSG_PRE_VOTE_RESPONSE);
+    assert_int_equal(m.unix_us, ID);
     assert_false(m.pre_vote_response.vote_granted);
     assert_int_equal(m.pre_vote_response.witnessed_index, INDEX);
 }
@@ -63,8 +64,9 @@ TEST(request_vote)
 
 TEST(request_vote_response)
 {
-    const struct zn_raft_message m = decode(3, false, 2);
+    const struct zn_raft_message m = decode(3, false, 3);
     assert_int_equal(m.type, ZN_RAFT_MSG_REQUEST_VOTE_RESPONSE);
+    assert_int_equal(m.unix_us, ID);
     assert_true(m.request_vote_response.vote_granted);
     assert_int_equal(m.request_vote_response.request.last_log_index, INDEX);
     assert_int_equal(m.request_vote_response.request.last_log_term, LOG_TERM);
@@ -72,8 +74,9 @@ TEST(request_vote_response)
 
 TEST(append_entries)
 {
-    const struct zn_raft_message m = decode(4, false, 5);
+    const struct zn_raft_message m = decode(4, false, 6);
     assert_int_equal(m.type, ZN_RAFT_MSG_APPEND_ENTRIES);
+    assert_int_equal(m.unix_us, ID);
     assert_int_equal(m.append_entries.prev_log_index, INDEX);
     assert_int_equal(m.append_entries.prev_log_term, LOG_TERM);
     assert_int_equal(m.append_entries.leader_persisted, HINT);
@@ -83,8 +86,9 @@ TEST(append_entries)
 
 TEST(append_entries_response)
 {
-    const struct zn_raft_message m = decode(5, false, 2);
+    const struct zn_raft_message m = decode(5, false, 3);
     assert_int_equal(m.type, ZN_RAFT_MSG_APPEND_ENTRIES_RESPONSE);
+    assert_int_equal(m.unix_us, ID);
     assert_true(m.append_entries_response.success);
     assert_int_equal(m.append_entries_response.match_index, INDEX);
     assert_int_equal(m.append_entries_response.rejection.hint_term, 0);
@@ -93,8 +97,9 @@ TEST(append_entries_response)
 
 TEST(append_entries_response_rejecting)
 {
-    const struct zn_raft_message m = decode(5, true, 5);
+    const struct zn_raft_message m = decode(5, true, 6);
     assert_int_equal(m.type, ZN_RAFT_MSG_APPEND_ENTRIES_RESPONSE);
+    assert_int_equal(m.unix_us, ID);
     assert_false(m.append_entries_response.success);
     assert_int_equal(m.append_entries_response.match_index, 0);
     assert_int_equal(m.append_entries_response.rejection.prev_log_index, INDEX);
@@ -118,8 +123,9 @@ TEST(install_snapshot)
 
 TEST(install_snapshot_response)
 {
-    const struct zn_raft_message m = decode(7, false, 3);
+    const struct zn_raft_message m = decode(7, false, 4);
     assert_int_equal(m.type, ZN_RAFT_MSG_INSTALL_SNAPSHOT_RESPONSE);
+    assert_int_equal(m.unix_us, ID);
     assert_int_equal(m.install_snapshot_response.last_index, INDEX);
     assert_int_equal(m.install_snapshot_response.round, ROUND);
     assert_int_equal(m.install_snapshot_response.next_offset, OFFSET);
@@ -171,8 +177,9 @@ TEST(witness)
 
 TEST(witness_response)
 {
-    const struct zn_raft_message m = decode(13, false, 2);
+    const struct zn_raft_message m = decode(13, false, 3);
     assert_int_equal(m.type, ZN_RAFT_MSG_WITNESS_RESPONSE);
+    assert_int_equal(m.unix_us, ID);
     assert_int_equal(m.witness_response.match_index, INDEX);
     assert_int_equal(m.witness_response.round, ROUND);
 }
@@ -181,4 +188,11 @@ TEST(timeout_now)
 {
     const struct zn_raft_message m = decode(14, false, 0);
     assert_int_equal(m.type, ZN_RAFT_MSG_TIMEOUT_NOW);
+}
+
+TEST(clock_of_a_witness)
+{
+    const struct zn_raft_message m = decode(15, false, 1);
+    assert_int_equal(m.type, ZN_RAFT_MSG_CLOCK);
+    assert_int_equal(m.unix_us, ID);
 }

@@ -38,7 +38,7 @@ TEST(terms_do_not_descend)
 
 TEST(a_configuration_is_well_formed)
 {
-    struct zn_raft_entry entry = {1, zn_raft_command_new((struct zmqnet_id){0}, 0, "junk", 4)};
+    struct zn_raft_entry entry = {1, zn_raft_command_new((struct zmqnet_id){0}, 0, "junk", 4), 0};
     assert_int_equal(decode(1, &entry, 1), ZMQNET_EPROTO);
     zn_raft_command_drop(&entry.command);
 }
@@ -46,7 +46,7 @@ TEST(a_configuration_is_well_formed)
 TEST(a_witness_stores_one_configuration)
 {
     struct zn_raft_entry entries[] = {
-        {3, zn_raft_configuration_encode(&(struct zn_raft_configuration){0})}, {.term = 3}};
+        {3, zn_raft_configuration_encode(&(struct zn_raft_configuration){0}), 0}, {.term = 3}};
     assert_int_equal(decode(ZN_RAFT_NO_TERM, entries, 1), 0);
     assert_int_equal(decode(ZN_RAFT_NO_TERM, entries, 2), ZMQNET_EPROTO);
     assert_int_equal(decode(ZN_RAFT_NO_TERM, entries + 1, 1), ZMQNET_EPROTO);

@@ -34,7 +34,7 @@ static int replay(struct zn_raft *r, uint64_t first, uint32_t n, uint32_t bytes,
     struct zn_raft_command *command = zn_raft_command_new((struct zmqnet_id){1, 1}, 1, NULL, bytes);
     struct zn_raft_entry entries[CAPACITY];
     for (uint32_t i = 0; i < n; i++)
-        entries[i] = (struct zn_raft_entry){1, command};
+        entries[i] = (struct zn_raft_entry){1, command, 0};
     const struct zn_raft_record record = {
         .state = {.term = 1, .member_id = 1},
         .first_index = first,

@@ -52,7 +52,7 @@ void record_of(struct zn_record *record, const struct store *store, uint64_t ind
     static char body[ZMQNET_ENTRY_MAX];
     snprintf(body, sizeof body, "entry %" PRIu64, index);
     struct zn_raft_entry entry = {
-        index, zn_raft_command_new((struct zmqnet_id){7, index}, 3, body, 32 + padding_bytes)};
+        index, zn_raft_command_new((struct zmqnet_id){7, index}, 3, body, 32 + padding_bytes), 0};
     if (index == 1) { /* every log starts with a configuration; this one is as long */
         const struct zn_raft_configuration conf = {
             .n = 1, .members = {{7, ZMQNET_ROLE_MEMBER, 8 + padding_bytes, body}}};

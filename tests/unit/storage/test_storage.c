@@ -286,15 +286,15 @@ CASE(other_formats_are_refused_by_name)
         struct zn_bytes sound = get_file(names[i]);
         uint8_t stamp[ZN_STAMP_BYTES]; /* all that a later version has to keep */
         memcpy(stamp, sound.data, 8);
-        zn_le64_put(stamp + 8, 5);
+        zn_le64_put(stamp + 8, 6);
         zn_le64_put(stamp + 16, zn_checksum(stamp, 16, 0));
         put_file(names[i], stamp, sizeof stamp);
-        assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 5");
+        assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 6");
         if (strcmp(names[i], "snapshot-1") != 0) {
-            zn_le64_put(stamp + 8, 3);
+            zn_le64_put(stamp + 8, 4);
             zn_le64_put(stamp + 16, zn_checksum(stamp, 16, 0));
             put_file(names[i], stamp, sizeof stamp);
-            assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 3");
+            assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 4");
             zn_le64_put(stamp + 8, 2);
             zn_le64_put(stamp + 16, zn_checksum(stamp, 16, 0));
             put_file(names[i], stamp, sizeof stamp);
@@ -1091,7 +1091,7 @@ CASE(bytes_are_those_recorded)
 {
     struct zn_raft_command *members = one_member();
     struct zn_raft_command *c = zn_raft_command_new((struct zmqnet_id){1, 2}, 3, "body", 4);
-    const struct zn_raft_entry entries[] = {{5, NULL}, {6, c}};
+    const struct zn_raft_entry entries[] = {{5, NULL, 0}, {6, c, 37}};
     const struct zn_raft_promise promise = {7, 8, 9, 10, 11};
     const struct zn_raft_record save = {
         {13, 14, 15, true, 16, 17, 18}, &promise, 1, 19, 20, entries, 2, 12};

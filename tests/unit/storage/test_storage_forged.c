@@ -57,9 +57,11 @@ static void forge(const char *name)
     struct zn_bytes tail = {0};
     for (uint64_t i = 0; i < 3; i++) {
         const struct zn_raft_configuration conf = {.program = f.tail_program};
-        struct zn_raft_entry entry = {
-            0, i == 0 ? zn_raft_configuration_encode(&conf)
-                      : zn_raft_command_new((struct zmqnet_id){8, i}, 1, "", 0)};
+        struct zn_raft_entry entry = {0,
+                                      i == 0
+                                          ? zn_raft_configuration_encode(&conf)
+                                          : zn_raft_command_new((struct zmqnet_id){8, i}, 1, "", 0),
+                                      0};
         const struct zn_raft_record record = {.state.member_id = 1,
                                               .first_index = f.tail_indexes[i],
                                               .entries = &entry,

@@ -263,6 +263,7 @@ static void fill_member(Zmqnet__Wire__LogMember *to, const struct zmqnet_raft_me
     to->synced = s->synced;
     to->learned_percent = s->learned_percent;
     to->learns_s = s->learns_s;
+    to->clock_skew_s = s->clock_skew_s;
 }
 
 static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status *s)
@@ -303,6 +304,7 @@ static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status 
     to->snapshot_signal = s->snapshot_signal;
     to->snapshot_index = s->snapshot_index;
     to->held_queries = s->held_queries;
+    to->time_ahead_s = s->time_ahead_s;
     to->name = text(s->name);
 }
 
@@ -654,6 +656,7 @@ static struct zmqnet_raft_status some_log(void)
         .snapshot_signal = (uint32_t)number(),
         .snapshot_index = number(),
         .held_queries = (uint32_t)number(),
+        .time_ahead_s = (uint32_t)number(),
         .term = number(),
         .last = number(),
         .committed = number(),
@@ -698,6 +701,7 @@ static const zmqnet_status *some_status(void)
             .synced = number(),
             .learned_percent = (uint32_t)number(),
             .learns_s = (uint32_t)number(),
+            .clock_skew_s = (uint32_t)number(),
         };
     for (size_t i = 0; i < s->logs_n; i++)
         ours.logs[i] = some_log();

@@ -172,12 +172,14 @@ static const zmqnet_status golden_steps_status = {
 static const struct zmqnet_raft_member golden_members[] = {
     {.name = "alpha", .role = ZMQNET_ROLE_MEMBER, .synced = 300},
     {.name = "bravo", .role = ZMQNET_ROLE_MEMBER, .synced = 300},
-    {.name = "charlie", .role = ZMQNET_ROLE_LEARNER, .synced = 299, .learned_percent = 99, .learns_s = 1},
+    {.name = "charlie", .role = ZMQNET_ROLE_LEARNER, .synced = 299, .learned_percent = 99, .learns_s = 1,
+     .clock_skew_s = 7},
 };
 static const struct zmqnet_raft_status golden_log = {
     .members_n = 3, .members = golden_members,
     .leader = "alpha", .term = 2, .last = 300, .committed = 300, .applied = 299, .disk_bytes = 65536,
     .sync_p99_us = 1500, .ready = true, .recovering = true, .differs_since = 299, .disk_error = 28,
+    .time_ahead_s = 8,
 };
 static const zmqnet_status golden_log_status = {
     .name = "bravo", .incarnation = INCARNATION_B, .uptime_us = 1500000,
@@ -367,14 +369,15 @@ const struct golden goldens[GOLDENS] = {
      *   peers{name:"charlie" state:3} log{leader:"alpha" term:2 last:300 committed:300
      *   applied:299 disk_bytes:65536 sync_p99_us:1500 ready:true recovering:true differs_since:299
      *   disk_error:28 members{name:"alpha" role:1 synced:300} members{name:"bravo" role:1 synced:300}
-     *   members{name:"charlie" role:3 synced:299 learned_percent:99 learns_s:1}}
+     *   members{name:"charlie" role:3 synced:299 learned_percent:99 learns_s:1 clock_skew_s:7} time_ahead_s:8}
      *   keys_hash:0x807060504030201 guests:"delta"} */
     {"",
      {.kind = ZN_REPLY, .id = {INCARNATION_C, 4}, .status = &golden_log_status},
-     "200629eeffc000eeffc0003004ba019e010a05627261766f11a6d2ae2816157e2b18e0c65b22090a05616c70"
-     "6861180222090a05627261766f1804220b0a07636861726c696518034a550a05616c706861100218ac0220ac"
+     "200629eeffc000eeffc0003004ba01a3010a05627261766f11a6d2ae2816157e2b18e0c65b22090a05616c70"
+     "6861180222090a05627261766f1804220b0a07636861726c696518034a5a0a05616c706861100218ac0220ac"
      "0228ab023080800438dc0b4001480168ab02781cba010c0a05616c706861100118ac02ba010c0a0562726176"
-     "6f100118ac02ba01120a07636861726c6965100318ab0220632801590102030405060708620564656c7461"},
+     "6f100118ac02ba01140a07636861726c6965100318ab02206328013007880208"
+     "590102030405060708620564656c7461"},
     /* type:BOUNCE kind:HELLO seq:1 secret:0x0123456789abcdef target:"bravo"
      * incarnation:0xdcd06162b3a25ba8 version:1 peers_hash:0x609d819aef0a8f4a abilities:1 */
     {"",
@@ -485,6 +488,7 @@ void widest(struct zn_msg *msg, enum zn_type type, enum zn_kind kind, struct zn_
             .snapshot_signal = UINT32_MAX,
             .snapshot_index = UINT64_MAX,
             .held_queries = UINT32_MAX,
+            .time_ahead_s = UINT32_MAX,
             .term = UINT64_MAX,
             .last = UINT64_MAX,
             .committed = UINT64_MAX,
@@ -505,8 +509,8 @@ void widest(struct zn_msg *msg, enum zn_type type, enum zn_kind kind, struct zn_
             .members = members,
         };
     for (size_t i = 0; i < ZN_RAFT_MEMBERS_MAX; i++)
-        members[i] =
-            (struct zmqnet_raft_member){long_name, ZMQNET_ROLE_LEARNER, UINT64_MAX, 99, UINT32_MAX};
+        members[i] = (struct zmqnet_raft_member){long_name, ZMQNET_ROLE_LEARNER, UINT64_MAX,
+                                                 99,        UINT32_MAX,          UINT32_MAX};
     for (size_t i = 0; i < ZN_STEPS_MAX; i++)
         steps[i] = (struct zmqnet_step){
             .kind = (enum zmqnet_step_kind)INT32_MAX,
