@@ -11,6 +11,7 @@ struct position {
     struct sim_state after;
     const struct sim_host *applied_by; /* first */
     uint64_t applied_us;
+    uint64_t time_us; /* of its entry; 0 if that was last applied from a backup */
 };
 
 struct history {
@@ -81,13 +82,13 @@ void sim_history_applied(const struct sim_host_log *at, struct sim_append *appen
         history->list =
             sim_grow(history->list, &history->capacity, history->length + 1, sizeof *history->list);
         history->list[history->length++] =
-            (struct position){append, at->state, at->host, sim_now_us()};
+            (struct position){append, at->state, at->host, sim_now_us(), 0};
         append->position = position;
     }
     const struct position *first = &history->list[position - 1];
     if (first->append == append && first->after.hash != at->state.hash)
         SIM_FAIL(LINEARIZABLE, at->host,
-                 "log %u: applies entry %" PRIu64 " with another term or version than before",
+                 "log %u: applies entry %" PRIu64 " with another term, version or time than before",
                  at->number, at->state.index);
     if (first->append != append || first->after.index != at->state.index)
         SIM_FAIL(LINEARIZABLE, at->host,
@@ -95,6 +96,19 @@ void sim_history_applied(const struct sim_host_log *at, struct sim_append *appen
                  " (entry %" PRIu64 ") was applied%s",
                  at->number, append->id, at->state.index, first->append->id, first->after.index,
                  position <= history->floor ? " and acknowledged" : "");
+}
+
+void sim_history_time(const struct sim_host_log *at, const struct zmqnet_entry *entry)
+{
+    struct position *list = histories[at->number].list;
+    uint64_t i = at->state.length - 1;
+    list[i].time_us = entry->time_us;
+    if (i > 0 && list[i - 1].after.log_id == entry->log_id && entry->time_us < list[i - 1].time_us)
+        SIM_FAIL(TIME, at->host, "log %u: the time goes back at entry %" PRIu64, at->number,
+                 entry->index);
+    if (entry->time_us > sim_world.highest_times_us[at->number])
+        SIM_FAIL(TIME, at->host, "log %u: entry %" PRIu64 " has a time that no leader has given",
+                 at->number, entry->index);
 }
 
 void sim_history_read(const struct sim_host_log *at, uint64_t floor, const struct sim_state *result)

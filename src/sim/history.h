@@ -29,6 +29,8 @@ uint64_t sim_history_floor(unsigned log);
 void sim_history_state(const struct sim_host_log *at, const struct sim_state *state);
 /* The replica has applied the append to a state that was checked, and now has `at->state`. */
 void sim_history_applied(const struct sim_host_log *at, struct sim_append *append);
+/* After that, unless the entry is from a backup. */
+void sim_history_time(const struct sim_host_log *at, const struct zmqnet_entry *entry);
 
 /* What clients are told. */
 void sim_history_acked(const struct sim_host_log *at, const struct sim_append *append,

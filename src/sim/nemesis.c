@@ -8,6 +8,8 @@
 #include "sim/service.h"
 #include "sim/verdict.h"
 
+#define YEAR_US (31557600 * ZN_SECOND)
+
 #define LINK_UP_US (300 * ZN_MS)
 
 /* A crash that waits for a host's disk. */
@@ -180,8 +182,11 @@ static void strike_host(struct sim_host *host, const struct sim_step *step, uint
         break;
     case SIM_DO_KILL_AFTER_FAILED_SYNC: lay_ambush(host, step, SIM_TRIP_SYNC, SIM_DO_KILL); break;
     /* For good: clocks need not agree. */
-    case SIM_DO_CLOCK_AHEAD: machine->realtime_error_us = clock_error_us; break;
-    case SIM_DO_CLOCK_BEHIND: machine->realtime_error_us = -clock_error_us; break;
+    case SIM_DO_CLOCK_AHEAD: sim_machine_set_clock(machine, clock_error_us); break;
+    case SIM_DO_CLOCK_BEHIND: sim_machine_set_clock(machine, -clock_error_us); break;
+    case SIM_DO_CLOCK_YEAR:
+        sim_machine_set_clock(machine, (int64_t)(step->amount * YEAR_US - SIM_EPOCH_US));
+        break;
     case SIM_DO_PARTITION:
     case SIM_DO_CUT_LINKS:
     case SIM_DO_DEAF:

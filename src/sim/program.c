@@ -155,7 +155,8 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
     }
     sim_history_state(log, &log->state);
     log->state.length++;
-    /* So all replicas have to agree on the term and the version, also on replay. */
+    /* So all replicas have to agree on the term, the version and the time, also on replay. */
+    log->state.hash += entry->time_us * ODD;
     log->state.hash = (log->state.hash + body->id + (entry->term << 32) + entry->version) * ODD;
     log->state.log_id = entry->log_id;
     log->state.index = entry->index;
@@ -165,6 +166,8 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
     log->spoils_next = false;
     body->entry_id = entry->id;
     sim_history_applied(log, &body->append);
+    if (!is_of_backup)
+        sim_history_time(log, entry);
     log->reply = log->state;
     *reply = &log->reply;
     *reply_bytes = SIM_REPLY_BYTES;

@@ -270,6 +270,18 @@ static void draw_slow_replay(struct sim_plan *plan, struct zn_rand *r)
              at_ms + any_magnitude(r, 3000), 3000);
 }
 
+/* One clock jumps between 1970, 2100 and about the right time, often from the start. */
+static void draw_wrong_clock(struct sim_plan *plan, struct zn_rand *r)
+{
+    struct sim_step step = draw_step(plan, r, SIM_DO_CLOCK_YEAR);
+    step.at_ms = one_in(r, 2) ? 0 : step.at_ms;
+    for (uint32_t n = PICK(r, 1, 1, 2, 4); n > 0; n--) {
+        step.amount = PICK(r, 0, 0, 57, 130, 130);
+        sim_plan_add(plan, &step);
+        step.at_ms = below(r, FAULTS_MS);
+    }
+}
+
 /* Each of two founders may have asked the others before they hear of its log. */
 static void draw_rival_founders(struct sim_plan *plan, struct zn_rand *r)
 {
@@ -339,6 +351,8 @@ void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
         draw_slow_replay(plan, &r);
     if (plan->leases && one_in(&r, 4)) /* for long enough that a successor commits */
         add_step(plan, &r, SIM_DO_SUSPEND, SIM_TARGET_LEADER, below(&r, FAULTS_MS), 5000);
+    if (one_in(&r, 5))
+        draw_wrong_clock(plan, &r);
     plan->idle_recipes = one_in(&r, 5);
     plan->replay_entries = PICK(&r, 0, 0, 1, 4); /* so that any WAL is a long one */
     /* Each snapshot has all results so far: thousands of both would take minutes of CPU. */

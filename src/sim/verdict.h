@@ -17,6 +17,7 @@
     X(NEVER, "never")               /* "never applied" and "never sent" are true */                \
     X(INTEGRITY, "integrity")       /* bodies, replies and snapshots arrive as they were */        \
     X(SESSION, "session")           /* only its client speaks for one, and truly */                \
+    X(TIME, "time")                 /* of entries: monotonic, and that of a majority */            \
     X(REVOKED_KEY, "revoked-key")                                                                  \
     X(FALSE_ALARM, "false-alarm")                                                                  \
     X(DIVERGENCE, "divergence") /* a true alarm lasts, and a diverged state goes nowhere */        \

@@ -143,7 +143,8 @@ struct sim_world {
     bool has_costs;                           /* of struct sim_body */
     uint64_t flood_appends_n, flood_until_us; /* of all floods; and when the last one ends */
     bool was_restored;
-    uint64_t log_ids[SIM_LOGS_MAX]; /* 0: none was founded since the last restore */
+    uint64_t log_ids[SIM_LOGS_MAX];          /* 0: none was founded since the last restore */
+    uint64_t highest_times_us[SIM_LOGS_MAX]; /* that its leaders have given to an entry */
     bool in_recipe;
     bool is_idle;           /* programs append only in bursts */
     struct sim_step recipe; /* that the operator follows, with a host as its target */

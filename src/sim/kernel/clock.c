@@ -7,14 +7,12 @@
 #include "os/entropy.h"
 #include "sim/kernel/process.h"
 
-#define EPOCH_US (1800000000 * ZN_SECOND) /* each run begins in January 2027 */
-
 uint64_t zn_clock_read_us(clockid_t clock)
 {
     const struct sim_machine *machine = sim_this_machine();
     uint64_t elapsed_us = sim_machine_to_local_us(machine, sim_now_us());
     if (clock == CLOCK_REALTIME)
-        return EPOCH_US + (uint64_t)machine->realtime_error_us + elapsed_us;
+        return SIM_EPOCH_US + (uint64_t)machine->realtime_error_us + elapsed_us;
     assert(clock == CLOCK_BOOTTIME || clock == CLOCK_MONOTONIC);
     if (clock == CLOCK_MONOTONIC)
         elapsed_us = sim_machine_to_local_us(machine, sim_machine_awake_us(machine));

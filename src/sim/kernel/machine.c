@@ -27,6 +27,16 @@ struct sim_machine *sim_machine_at(unsigned number)
     return number < machines_n ? &machines[number] : NULL;
 }
 
+void sim_machine_set_clock(struct sim_machine *machine, int64_t error_us)
+{
+    machine->realtime_error_us = error_us;
+    machine->realtime_set_us = sim_now_us();
+    if (error_us < machine->realtime_error_min_us)
+        machine->realtime_error_min_us = error_us;
+    if (error_us > machine->realtime_error_max_us)
+        machine->realtime_error_max_us = error_us;
+}
+
 void sim_machine_suspend(struct sim_machine *machine, uint64_t until_us)
 {
     struct sim_faults *f = &machine->faults;

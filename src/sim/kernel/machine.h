@@ -6,6 +6,7 @@
 #include "sim/kernel/event.h"
 
 #define SIM_MACHINES_MAX 16
+#define SIM_EPOCH_US (1800000000 * ZN_SECOND) /* each run begins in January 2027 */
 
 /* The comments say what the `amount` of a fault means. */
 enum sim_fault {
@@ -74,6 +75,8 @@ struct sim_machine {
     struct sim_disk *disk;
     uint64_t monotonic_offset_us;
     int64_t realtime_error_us;
+    int64_t realtime_error_min_us, realtime_error_max_us; /* so far */
+    uint64_t realtime_set_us;                             /* when it last changed */
     uint64_t link_busy_until_us;
 };
 
@@ -86,6 +89,7 @@ static inline bool sim_machine_has(const struct sim_machine *machine, enum sim_f
     return sim_now_us() < machine->faults.until_us[fault];
 }
 
+void sim_machine_set_clock(struct sim_machine *machine, int64_t error_us);
 void sim_machine_suspend(struct sim_machine *machine, uint64_t until_us);
 /* The virtual time so far, without that of suspends. */
 uint64_t sim_machine_awake_us(const struct sim_machine *machine);

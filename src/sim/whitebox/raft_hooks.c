@@ -16,6 +16,7 @@
 
 #define REPLAYING_LEADER_US (4 * ZN_SECOND) /* outlasts any stale report of fitness */
 #define RECENT_US (ZN_SECOND / 2)
+#define CLOCK_REPORT_US (4 * ZN_SECOND) /* without faults, a leader knows each clock after this */
 
 /* A restore begins another log, with another id. */
 struct known_log {
@@ -155,6 +156,64 @@ static void check_backlog(struct watched *watched)
                  "log %u: leads while it replays, beside a ready member", watched->at->number);
 }
 
+/* ---- the time of entries ---- */
+
+static bool has_only_clock_faults(const struct sim_plan *plan)
+{
+    for (size_t i = 0; i < plan->steps_n; i++) {
+        enum sim_action action = plan->steps[i].action;
+        if (action != SIM_DO_CLOCK_AHEAD && action != SIM_DO_CLOCK_BEHIND &&
+            action != SIM_DO_CLOCK_YEAR)
+            return false;
+    }
+    return plan->drift_percent == 0;
+}
+
+/* What a leader that has heard from this machine may take its clock to show. Under faults a report
+ * may be of any age; but none may run ahead, whoever has paused. */
+static struct zn_range plausible_times_us(const struct sim_machine *machine)
+{
+    uint64_t now_us = sim_now_us();
+    if (has_only_clock_faults(sim_world.plan) &&
+        now_us > machine->realtime_set_us + CLOCK_REPORT_US) {
+        uint64_t shown_us = SIM_EPOCH_US + (uint64_t)machine->realtime_error_us + now_us;
+        return (struct zn_range){shown_us - CLOCK_REPORT_US, shown_us};
+    }
+    uint64_t fastest_us = now_us + now_us * sim_world.plan->drift_percent / 100 + ZN_MS;
+    return (struct zn_range){SIM_EPOCH_US + (uint64_t)machine->realtime_error_min_us,
+                             SIM_EPOCH_US + (uint64_t)machine->realtime_error_max_us + fastest_us};
+}
+
+/* A majority has reached the time of a new entry, and none is known to be past it. So it lies
+ * between the right clocks, if those are a majority. */
+static void check_time(const struct watched *leader, uint64_t time_us)
+{
+    const struct zn_raft *r = leader->replica.raft;
+    const struct zn_roster *roster = &leader->at->raft->roster;
+    uint64_t *highest_us = &sim_world.highest_times_us[leader->at->number];
+    *highest_us = sim_max(*highest_us, time_us);
+    if (roster->configuration != r->tracker.configuration)
+        return; /* it learns the names later in this turn */
+    uint64_t reached = 0;
+    uint64_t past = 0;
+    for (int i = 0; i < roster->n; i++) {
+        const struct zn_replica *voter = &roster->replicas[i];
+        if (!zn_raft_is_voter(voter->member.role))
+            continue;
+        const struct zn_range times_us = plausible_times_us(sim_host_named(voter->name)->machine);
+        int slot = zn_raft_find(r, voter->member.id);
+        bool was_heard = slot == ZN_RAFT_SELF || r->tracker.peers[slot].progress.acked_round > 0;
+        if (times_us.last >= time_us)
+            reached |= zn_raft_bit(slot);
+        if (was_heard && times_us.first > time_us)
+            past |= zn_raft_bit(slot);
+    }
+    bool is_ahead = !zn_raft_majority(r->tracker.voters, reached);
+    if (is_ahead || zn_raft_majority(r->tracker.voters, past))
+        SIM_FAIL(TIME, leader->at->host, "log %u: entry %" PRIu64 " is %s a majority's clocks",
+                 leader->at->number, r->log.last, is_ahead ? "ahead of" : "behind");
+}
+
 /* ---- steps ---- */
 
 static void check(struct watched *watched)
@@ -168,6 +227,8 @@ static void check_one_log(const struct sim_host_log *at)
     uint64_t *log_id = &sim_world.log_ids[at->number];
     if (*log_id != 0 && *log_id != at->raft->recover.origin.log_id)
         SIM_FAIL(ONE_LOG, at->host, "log %u: has another one of this name", at->number);
+    if (*log_id == 0)
+        sim_world.highest_times_us[at->number] = 0;
     *log_id = at->raft->recover.origin.log_id;
 }
 
@@ -268,6 +329,16 @@ bool __wrap_zn_raft_receive(struct zn_raft *r, uint64_t now_us, const struct zn_
     sim_raft_check_received(&watched->replica, m, sim_now_us());
     conclude(watched);
     return must_store_chunk;
+}
+
+SIM_WRAP(zn_raft_propose);
+int __wrap_zn_raft_propose(struct zn_raft *r, struct zn_raft_command *command)
+{
+    const struct watched *watched = watch(r);
+    int rc = __real_zn_raft_propose(r, command);
+    if (rc == 0)
+        check_time(watched, zn_raft_log_entry(&r->log, r->log.last).time_us);
+    return rc;
 }
 
 SIM_WRAP(zn_raft_propose_configuration);
