@@ -536,7 +536,13 @@ struct zmqnet_options {
     /* The program uses zmqnet_take(): messages without `handler` and log records without `log` wait
      * there, and so do the results of calls without `done`. */
     bool queued;
+    /* How long the snapshots of a clean stop (zmqnet_raft_close()) may take, for all replicated
+     * logs together. 0: ZMQNET_STOP_SNAPSHOT_MS; ZMQNET_NO_SNAPSHOT: take none. */
+    uint32_t stop_snapshot_ms;
 };
+
+#define ZMQNET_STOP_SNAPSHOT_MS 10000
+#define ZMQNET_NO_SNAPSHOT UINT32_MAX
 
 /* Open a node. A replica listens from now on. The node accepts and makes connections after
  * zmqnet_start(), or during zmqnet_process().
@@ -664,13 +670,15 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_process(zmqnet_node *node);
  * Returns 0, ZMQNET_EINVAL, ZMQNET_EDEADLK (from the node's own thread).
  * If the node has its own thread, blocks until the loop has ended: at most grace_ms, 50 ms and one
  * turn. Otherwise returns at once, also from callbacks; zmqnet_process() returns ZMQNET_ECLOSED
- * when the node has stopped. */
+ * when the node has stopped.
+ * Replicated logs stop cleanly between the grace and the end, as in zmqnet_raft_close(). That adds
+ * at most options.stop_snapshot_ms and half a second. */
 ZMQNET_API int zmqnet_stop(zmqnet_node *node, uint32_t grace_ms);
 
 /* Stop the node with a grace of 0 unless it has stopped, free everything, and set *node to NULL.
  * All completion callbacks have run before the return. *node may be NULL. Not from a callback.
  * A node that has had a replicated log takes a grace of 100 ms, for the last answers. Logs that are
- * still open stop without a leadership transfer; zmqnet_raft_close() is all that they take then.
+ * still open stop as in zmqnet_stop(); zmqnet_raft_close() is all that they take then.
  * Blocks for their running callbacks and their disk calls in flight. Calls that block in other
  * threads return; no thread may begin a new one. */
 ZMQNET_API void zmqnet_close(zmqnet_node **node);
@@ -916,6 +924,9 @@ struct zmqnet_raft_status {
     /* At the leader: how far the time of the last entry is ahead of the clocks of a majority. The
      * time of new entries stands still for so long. 0: by 5 s at most. */
     uint32_t time_ahead_s;
+    /* Not 0: it is this replica's own record that contradicts it. Its replay of the entries from
+     * `differs_since` to this one has given other results than before. `diverged` is set. */
+    uint64_t replay_differs_to;
 };
 
 /* The i-th member of a log, owned by the status; NULL from members_n on. Any thread. Does not

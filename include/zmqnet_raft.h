@@ -98,7 +98,8 @@ struct zmqnet_position {
  * DISK_ERROR     the log cannot read or write a file, and retries
  * RECOVERED      an error of the disk has ended, or a file was repaired
  * BAD_MESSAGE    a peer has sent what no correct replica sends
- * DIVERGENCE     the states of replicas differ since the entry `index`
+ * DIVERGENCE     the states of replicas differ since the entry `index`, or the replay of that entry
+ *                has given another result than before the restart
  * CANNOT_APPLY   the replica has stopped before the entry `index`
  * SLOW_CALLBACK  a callback of the program holds up the log
  * NO_MEMORY      always fatal */
@@ -221,8 +222,8 @@ struct zmqnet_raft_options {
     int (*load)(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg);
     /* The replicas compare checksums of what `apply` replies, to detect divergence. A program that
      * keeps a digest of its state, for example the sum of the hashes of all records, can have that
-     * compared, too. Runs after each `apply`, and returns at once. Only replicas with the same
-     * `version` compare. NULL: there is none. */
+     * compared, too. Runs after each `apply`, and returns at once. Programs of different
+     * versions have to agree only in the codes. NULL: there is none. */
     uint64_t (*digest)(void *arg);
 
     /* This replica leads in `term`, and has applied all entries of earlier terms. With 0: it has
@@ -253,7 +254,7 @@ struct zmqnet_raft_options {
      * and depend on no clock. */
     bool leases;
     /* Stop the log at this replica if its state diverges from that of a majority. It then stops at
-     * each start, too. */
+     * each start, too, unless its replay agrees with a majority. */
     bool stop_on_difference;
     /* `restore` may be the backup of a log with another name. Otherwise that is refused, as a
      * mix-up of files. Backups from before zmqnet 0.3.0 name no log, and fit any. */
@@ -324,7 +325,7 @@ typedef struct zmqnet_result {
      * After any other status, an append was not applied and never will be:
      * ENOLEADER   no replica that was asked knew a leader in time
      * ENOLOG      the replicas have no such log, or it takes no clients or no queries
-     * EDIFFERS    the state of the replica has diverged
+     * EDIFFERS    the state of the replica has diverged, or its replay contradicts its record
      * EAPPLY      the replica has stopped before an entry that it cannot apply, or its `query`
      *             has returned ZMQNET_CANNOT_APPLY
      * ENEVERSENT  no replica was reached
@@ -545,9 +546,14 @@ ZMQNET_API void zmqnet_raft_transfer_leadership(zmqnet_raft *raft);
  * be NULL. The node and its other logs go on. Open appends end as EUNKNOWN, or as ECLOSED if no
  * leader has had them. No callback runs afterwards, except for calls on a node that has yet to
  * start: they end when it starts or closes. In a child of fork(), it only sets *raft to NULL.
- * Not from a callback. Blocks for half a second at most, and for the running callback, a `save` in
- * a thread, the disk calls in flight, and one completion of each open call; not for entries that
- * wait to be applied. If the program drives the node, this function and the one above run turns of
+ * First it takes a snapshot, so that a changed program starts from the state, and not from its
+ * history: keep the state usable, and hold no lock that `save_begin` needs. It takes none if
+ * nothing was applied since the last one, nor of a state that is on disk, has stopped, or differs
+ * from a member's. At the node's options.stop_snapshot_ms a child is killed, and a `save` in a
+ * thread sees its writes fail. Without that snapshot the next start checks its replay.
+ * Not from a callback. Blocks for that limit and a second at most; and for the running callback, a
+ * `save` in a thread, the disk calls in flight, and one completion of each open call; not for a
+ * backlog of entries. If the program drives the node, this function and the one above run turns of
  * the loop, so no other thread may do so meanwhile. */
 ZMQNET_API void zmqnet_raft_close(zmqnet_raft **raft);
 

@@ -17,6 +17,7 @@ foreach layer : [
   ['base', [], [sodium_dep], files(
     'base/blob.c',
     'base/buffer.c',
+    'base/checksums.c',
     'base/errors.c',
     'base/fair_queue.c',
     'base/heap.c',
@@ -114,6 +115,8 @@ foreach layer : [
   ['cluster', ['config', 'raft'], [xxhash_dep], files(
     'cluster/admission.c',
     'cluster/bootstrap.c',
+    'cluster/chain.c',
+    'cluster/comparison.c',
     'cluster/contact.c',
     'cluster/divergence.c',
     'cluster/health.c',
@@ -121,6 +124,7 @@ foreach layer : [
     'cluster/plan.c',
     'cluster/reconcile.c',
     'cluster/redundancy.c',
+    'cluster/replay_check.c',
     'cluster/roster.c',
     'cluster/snapshot_policy.c',
     'cluster/survivors.c',

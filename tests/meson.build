@@ -14,7 +14,7 @@ unit_tests = {
   'mesh': ['failure_detector', 'mesh_calls', 'mesh_many', 'mesh_members', 'mesh_rare', 'mesh_rights', 'mesh_serve'],
   'raft': ['capacity', 'entry', 'entry_header', 'majority_clock', 'progress', 'raft_frame', 'record', 'replay', 'sessions', 'snapshot'],
   'cluster': ['admission', 'bootstrap', 'contact', 'divergence', 'health', 'plan', 'reconcile', 'survivors',
-              'snapshot_policy', 'throttle', 'upgrade'],
+              'replay_check', 'snapshot_policy', 'throttle', 'upgrade'],
   'storage': ['storage', 'storage_forged', 'storage_sweeps'],
   'rsm': ['pins'],
   'service': ['batches', 'client_batches', 'contracts', 'log_rules', 'replicated_log', 'retries', 'watches'],

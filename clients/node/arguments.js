@@ -36,6 +36,7 @@ const RULES = {
     via: TEXT,
     key: TEXT,
     listen: TEXT,
+    stopSnapshotTimeout: whole(0, 86400000, "milliseconds"),
     messageMax: whole(1, 2 ** 30, "bytes"),
     logLevel: LEVEL,
     channels: [

@@ -240,6 +240,8 @@ export interface LogStatus {
     snapshotIndex: number;
     heldQueries: number;
     timeAheadS: number;
+    /** Its replay from `differsSince` to this entry contradicts its own record; or 0. */
+    replayDiffersTo: number;
 }
 
 export interface Step extends Reason {
@@ -598,6 +600,9 @@ export interface LogOptions {
 export interface ReplicaOptions extends NodeOptions, Partial<LogOptions> {
     /** "ADDRESS[:PORT]"; by default the address in the peers file. */
     listen?: string;
+    /** How long close() may take for the snapshots of all logs, from which a changed program can
+     * start. In milliseconds; by default 10 000. With 0 it takes none. */
+    stopSnapshotTimeout?: number;
     /** Take the messages of these channels, 1 to 255, beside those of 0. From 128 on only replicas
      * can send. Logs use 127 and 255. */
     channels?: number[];

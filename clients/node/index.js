@@ -44,7 +44,15 @@ export {
 
 const NODE_OPTIONS = ["key", "timeout", "log", "messageMax", "logLevel"];
 const CLIENT_OPTIONS = [...NODE_OPTIONS, "via"];
-const REPLICA_OPTIONS = [...NODE_OPTIONS, "listen", "channels", "http", "httpToken", "logs"];
+const REPLICA_OPTIONS = [
+    ...NODE_OPTIONS,
+    "listen",
+    "channels",
+    "http",
+    "httpToken",
+    "logs",
+    "stopSnapshotTimeout",
+];
 const CALL_OPTIONS = ["timeout", "signal"];
 const ASK_OPTIONS = [...CALL_OPTIONS, "attempts", "idempotent", "channel"];
 const SEND_OPTIONS = [...ASK_OPTIONS, "quorum", "waitAll", "onProgress"];
@@ -53,6 +61,7 @@ const APPEND_OPTIONS = [...READ_OPTIONS, "retry"];
 const QUERY_OPTIONS = [...READ_OPTIONS, "knownHash"];
 const WATCH_OPTIONS = [...READ_OPTIONS, "refusals"];
 const GRACE_MS = 1000;
+const NO_SNAPSHOT = 0xffffffff; // ZMQNET_NO_SNAPSHOT
 
 export const version = addon.version;
 
@@ -110,7 +119,8 @@ function settleBackup(indexOrText, status) {
 /* ---- what clients and replicas have in common ---- */
 
 /* A node that has yet to start. `name` is undefined for a client. */
-function open(peers, name, { key, via, listen, messageMax, logLevel }, dataDir) {
+function open(peers, name, options, dataDir) {
+    const { key, via, listen, messageMax, logLevel, stopSnapshotTimeout } = options;
     const reloads = name !== undefined && typeof peers === "string";
     return new Handle(toPeers(peers), {
         name,
@@ -118,6 +128,7 @@ function open(peers, name, { key, via, listen, messageMax, logLevel }, dataDir) 
         key: key ?? keyBeside(peers, name ?? "client"),
         listen,
         messageMax,
+        stopSnapshotMs: stopSnapshotTimeout === 0 ? NO_SNAPSHOT : stopSnapshotTimeout,
         logLevel: logLevel === undefined ? LEVELS.length : LEVELS.indexOf(logLevel),
         dataDir,
         // Absolute, since the program may change its directory.

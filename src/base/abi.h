@@ -17,7 +17,7 @@
      ~(_Alignof(size_t) - 1))
 
 /* What a `size` of 0 means to the functions of the symbol version ZMQNET_0.2. */
-#define ZN_OPTIONS_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_options, queued)
+#define ZN_OPTIONS_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_options, stop_snapshot_ms)
 #define ZN_SERVICE_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_service, arg)
 #define ZN_OBSERVER_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_observer, arg)
 #define ZN_CALL_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_call, follow_up)

@@ -307,6 +307,10 @@
 #define ZN_RANGES_MAX 8
 /* Checksums of recent entries, for finding a divergence. */
 #define ZN_RAFT_CHECKSUMS_KEPT 65536
+/* Checksums in a WAL record, and in memory for the check of a replay. Beyond these, entries share
+ * one, and a contradiction names them together. */
+#define ZN_RECORD_CHECKSUMS_MAX 256
+#define ZN_REPLAY_CHECKSUMS_MAX (1u << 17)
 /* What `zmqnet diff` shows of an entry, and of its reply. */
 #define ZN_DIFF_ENTRY_BYTES 1024
 #define ZN_DIFF_REPLY_BYTES 256

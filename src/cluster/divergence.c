@@ -6,8 +6,8 @@
 
 #include "base/simulation.h"
 
-#define RING_SUMS (ZN_RAFT_CHECKSUMS_KEPT + 1)
 #define ROUND_US ZN_SECOND
+#define HURRIED_ROUND_US (20 * ZN_MS)
 /* Rule 4: time for the opponent to have a round of its own, and to tell us the result. */
 #define DISPUTE_AFTER_US (3 * ROUND_US)
 
@@ -17,15 +17,42 @@ static uint64_t min(uint64_t a, uint64_t b) { return a < b ? a : b; }
 
 enum zn_divergence_state zn_alarm_state(const struct zn_alarm *alarm)
 {
+    if (alarm->replay.member_id != 0)
+        return ZN_DIVERGENCE_CONTRADICTED;
     if (alarm->is_diverged)
         return ZN_DIVERGENCE_DIVERGED;
     return alarm->index != 0 ? ZN_DIVERGENCE_DISPUTED : ZN_DIVERGENCE_CONSISTENT;
 }
 
-void zn_divergence_init(struct zn_divergence *divergence, const struct zn_alarm *saved)
+static void open_retrial(struct zn_retrial *retrial, const struct zn_alarm *alarm,
+                         uint64_t state_index)
 {
+    *retrial = (struct zn_retrial){.n = alarm->opponents_n, .first_index = alarm->index};
+    for (uint32_t i = 0; i < retrial->n; i++) {
+        retrial->before[i] = alarm->opponents[i];
+        retrial->first_index = min(retrial->first_index, alarm->opponents[i].first_index);
+        retrial->last_index = max(retrial->last_index, alarm->opponents[i].last_index);
+    }
+    if (retrial->first_index <= state_index)
+        *retrial = (struct zn_retrial){0};
+}
+
+bool zn_divergence_init(struct zn_divergence *divergence, uint32_t version,
+                        const struct zn_alarm *saved, uint64_t state_index)
+{
+    bool is_checked_again = saved->replay.first_index > state_index;
+    divergence->chain.version = version;
     divergence->alarm = *saved;
-    divergence->saved = *saved;
+    if (is_checked_again)
+        divergence->alarm.replay = (struct zn_contradiction){0};
+    divergence->saved = divergence->alarm;
+    open_retrial(&divergence->retrial, saved, state_index);
+    return is_checked_again;
+}
+
+void zn_divergence_close(struct zn_divergence *divergence)
+{
+    zn_recorded_free(&divergence->replay.recorded);
 }
 
 void zn_divergence_forget(struct zn_divergence *divergence, int slot)
@@ -43,41 +70,61 @@ static bool has_state(const struct zn_replica *replica)
     return replica->member.role != ZMQNET_ROLE_NONE && replica->member.role != ZMQNET_ROLE_WITNESS;
 }
 
-/* ---- the chain: rule 1 ---- */
+static bool is_contradicted(const struct zn_divergence *divergence)
+{
+    return divergence->alarm.replay.member_id != 0;
+}
 
-void zn_divergence_applied(struct zn_divergence *divergence, uint64_t index, uint64_t sum)
+static enum zn_replay_verdict replay_verdict(const struct zn_divergence *divergence)
+{
+    const struct zn_retrial *retrial = &divergence->retrial;
+    if (!is_contradicted(divergence))
+        return ZN_REPLAY_SOUND;
+    bool was_in_doubt =
+        retrial->n > 0 && retrial->first_index <= divergence->alarm.replay.last_index;
+    return was_in_doubt ? ZN_REPLAY_CORRECTING : ZN_REPLAY_CONTRADICTED;
+}
+
+/* ---- the chain: rules 1 and 7 ---- */
+
+void zn_divergence_applied(struct zn_divergence *divergence, uint64_t checksum)
 {
     struct zn_checksum_chain *chain = &divergence->chain;
-    chain->sums[index % RING_SUMS] = sum;
-    chain->last_index = index;
-    if (index > chain->first_index + ZN_RAFT_CHECKSUMS_KEPT)
-        chain->first_index = index - ZN_RAFT_CHECKSUMS_KEPT;
+    struct zn_retrial *retrial = &divergence->retrial;
+    uint64_t index = chain->last_index + 1;
+    for (uint32_t i = 0; index <= retrial->last_index && i < retrial->n; i++)
+        if (retrial->before[i].first_index <= index && index <= retrial->before[i].last_index)
+            retrial->sums[i] += checksum;
+    if (index > divergence->replay.end.index) {
+        zn_chain_add(chain, checksum);
+        return;
+    }
+    struct zn_contradiction found = zn_replay_check_step(&divergence->replay, chain, checksum);
+    if (found.member_id == 0 || is_contradicted(divergence))
+        return;
+    ZN_SOMETIMES(true, "a replay contradicts its record");
+    divergence->alarm.replay = found;
+    divergence->keep_index = found.first_index;
 }
 
 static void restart_comparisons(struct zn_divergence *divergence, uint64_t chain_id)
 {
-    divergence->chain.id = chain_id;
+    divergence->chain_id = chain_id;
     for (int slot = 0; slot < ZN_REPLICAS_MAX; slot++)
         divergence->peers[slot].comparison = (struct zn_chain_comparison){0};
 }
 
-void zn_divergence_begin_chain(struct zn_divergence *divergence, uint64_t chain_id, uint64_t index,
-                               uint64_t on_disk_index, uint64_t sum)
+void zn_divergence_begin(struct zn_divergence *divergence, uint64_t chain_id,
+                         uint64_t on_disk_index)
 {
+    struct zn_checksum_chain *chain = &divergence->chain;
+    uint64_t cleared_index = divergence->alarm.cleared_index;
+    uint64_t start_index = max(max(chain->last_index, on_disk_index), cleared_index);
     restart_comparisons(divergence, chain_id);
-    divergence->chain.first_index = max(max(index, on_disk_index), divergence->alarm.cleared_index);
-    zn_divergence_applied(divergence, index, sum);
-}
-
-static bool covers(const struct zn_checksum_chain *chain, uint64_t index)
-{
-    return chain->first_index <= index && index <= chain->last_index;
-}
-
-static uint64_t sum_at(const struct zn_checksum_chain *chain, uint64_t index)
-{
-    assert(covers(chain, index));
-    return chain->sums[index % RING_SUMS];
+    zn_chain_forget(chain, cleared_index);
+    zn_replay_check_begin(&divergence->replay, chain, start_index);
+    if (divergence->retrial.first_index <= start_index)
+        divergence->retrial = (struct zn_retrial){0};
 }
 
 /* ---- comparing two chains: rule 2 ---- */
@@ -92,22 +139,20 @@ static uint64_t index_for_offset(const struct zn_divergence *divergence)
     return max(chain->first_index, chain->last_index - min(reach, chain->last_index));
 }
 
-/* The next index of the bisection; 0: it has ended, or a ring has dropped what it needs. */
-static uint64_t index_to_probe(const struct zn_checksum_chain *chain,
-                               const struct zn_chain_comparison *comparison)
-{
-    if (comparison->first_divergent <= comparison->last_equal + 1)
-        return 0;
-    uint64_t span = comparison->first_divergent - comparison->last_equal;
-    uint64_t oldest = max(chain->first_index, comparison->their_first_index);
-    uint64_t index = max(comparison->last_equal + span / 2, oldest);
-    return index < comparison->first_divergent ? index : 0;
-}
-
 static void request(struct zn_divergence_peer *peer, uint64_t index)
 {
     peer->is_request_due = true;
     peer->request_index = index;
+}
+
+/* A comparison of codes halts at that index, where it takes the offset for all the rest. */
+static void request_next(struct zn_divergence *divergence, struct zn_divergence_peer *peer)
+{
+    uint64_t halt = UINT64_MAX;
+    if (peer->comparison.codes_only && peer->comparison.first_divergent == 0)
+        halt = max(zn_comparison_same_version_index(&divergence->chain, &peer->sender),
+                   index_for_offset(divergence));
+    request(peer, min(divergence->round_index, halt));
 }
 
 /* The response may be to a request for the member's former chain. An offset from that late an index
@@ -118,58 +163,15 @@ static void begin_comparison(struct zn_divergence *divergence, struct zn_diverge
     const struct zn_checksum_chain *chain = &divergence->chain;
     uint64_t index = response->index;
     uint64_t wanted_index = index_for_offset(divergence);
-    if (!covers(chain, index) || index > max(wanted_index, response->first_index)) {
+    if (!zn_chain_covers(chain, index) || index > max(wanted_index, response->first_index)) {
         if (!peer->has_retried)
             request(peer, wanted_index);
         peer->has_retried = true;
         return;
     }
-    peer->comparison = (struct zn_chain_comparison){
-        .has_offset = true,
-        .base_index = index,
-        .offset = sum_at(chain, index) - response->sum,
-        .index = index,
-        .last_equal = index,
-        .last_equal_sum = sum_at(chain, index),
-    };
+    zn_comparison_begin(&peer->comparison, chain, response);
     if (divergence->round_index > index)
-        request(peer, divergence->round_index);
-}
-
-static void compare(struct zn_chain_comparison *comparison, uint64_t index, uint64_t own_sum,
-                    uint64_t their_sum)
-{
-    uint64_t drift = own_sum - their_sum - comparison->offset;
-    if (index > comparison->index) {
-        comparison->index = index;
-        comparison->recent_drift = drift - comparison->drift;
-        comparison->drift = drift;
-    }
-    bool is_known = index <= comparison->last_equal ||
-                    (comparison->first_divergent != 0 && index >= comparison->first_divergent);
-    if (is_known)
-        return;
-    if (drift == 0) {
-        comparison->last_equal = index;
-        comparison->last_equal_sum = own_sum;
-    } else {
-        comparison->first_divergent = index;
-        comparison->first_divergent_sum = own_sum;
-        comparison->first_drift = drift;
-    }
-}
-
-static struct zn_contradiction contradiction_of(const struct zn_chain_comparison *comparison,
-                                                uint64_t member_id)
-{
-    uint64_t own_sum = comparison->first_divergent_sum - comparison->last_equal_sum;
-    return (struct zn_contradiction){
-        .member_id = member_id,
-        .first_index = comparison->last_equal + 1,
-        .last_index = comparison->first_divergent,
-        .own_sum = own_sum,
-        .their_sum = own_sum - comparison->first_drift,
-    };
+        request_next(divergence, peer);
 }
 
 /* Keeps the earlier one, or else the narrower one. */
@@ -190,13 +192,20 @@ static bool is_bisecting(const struct zn_divergence *divergence, const struct zn
                          int slot)
 {
     return roster->replicas[slot].is_up &&
-           index_to_probe(&divergence->chain, &divergence->peers[slot].comparison) != 0;
+           zn_comparison_next_probe(&divergence->chain, &divergence->peers[slot].comparison) != 0;
 }
 
 /* Contradictions take turns. */
 static struct zn_contradiction next_question(struct zn_divergence *divergence,
                                              const struct zn_roster *roster)
 {
+    if (replay_verdict(divergence) == ZN_REPLAY_CONTRADICTED)
+        return divergence->alarm.replay;
+    if (replay_verdict(divergence) == ZN_REPLAY_CORRECTING) {
+        struct zn_contradiction question = divergence->retrial.before[0];
+        question.member_id = ZN_OWN_RECORD;
+        return question;
+    }
     for (int i = 0; i < roster->n; i++) {
         int slot = (divergence->question_slot + 1) % roster->n;
         divergence->question_slot = slot;
@@ -217,18 +226,22 @@ static void start_round(struct zn_divergence *divergence, const struct zn_roster
     for (int slot = 0; slot < roster->n; slot++) {
         struct zn_divergence_peer *peer = &divergence->peers[slot];
         const struct zn_chain_comparison *comparison = &peer->comparison;
-        if (slot == roster->self || !is_full_member(roster, slot))
+        /* Any other replica is asked only for rule 7, or to hear when its difference has ended. */
+        bool has_difference = peer->sender.has_difference || is_contradicted(divergence);
+        bool is_asked =
+            is_full_member(roster, slot) || (has_difference && has_state(&roster->replicas[slot]));
+        if (slot == roster->self || !is_asked)
             continue;
         /* So an idle log sends nothing. Otherwise the messages also say who is DIVERGED. */
-        bool is_settled =
-            comparison->last_equal >= chain->last_index && !has_alarm && !has_question;
+        bool is_settled = comparison->last_equal >= chain->last_index && !has_alarm &&
+                          !has_question && !has_difference;
         /* Nobody asks an observer, so no request would tell it of the new chain. */
         bool has_restarted = peer->incarnation != roster->replicas[slot].incarnation;
         peer->has_retried = false;
         if (!comparison->has_offset)
             request(peer, index_for_offset(divergence));
         else if (!is_settled || has_restarted)
-            request(peer, divergence->round_index);
+            request_next(divergence, peer);
     }
 }
 
@@ -237,8 +250,9 @@ static void start_round(struct zn_divergence *divergence, const struct zn_roster
 static bool may_testify(const struct zn_divergence *divergence, const struct zn_roster *roster,
                         int slot)
 {
-    return slot != roster->self && is_full_member(roster, slot) &&
-           !divergence->peers[slot].sender.is_diverged;
+    const struct zn_checksum_sender *sender = &divergence->peers[slot].sender;
+    return slot != roster->self && is_full_member(roster, slot) && !sender->is_diverged &&
+           sender->replay == ZN_REPLAY_SOUND;
 }
 
 static bool is_majority(const struct zn_roster *roster, int n)
@@ -259,44 +273,44 @@ static struct zn_testimony their_side(const struct zn_contradiction *c)
     return (struct zn_testimony){c->first_index, c->last_index, c->their_sum};
 }
 
-static bool is_same(struct zn_testimony a, struct zn_testimony b)
+static bool is_alike(struct zn_testimony a, struct zn_testimony b, bool codes_only)
 {
-    return a.first_index == b.first_index && a.last_index == b.last_index && a.sum == b.sum;
+    return a.first_index == b.first_index && a.last_index == b.last_index &&
+           zn_checksum_difference(a.sum, b.sum, codes_only) == 0;
 }
 
-/* The alarm comes first: a restart may have lost the entries, or have replayed them otherwise. */
+static bool is_same(struct zn_testimony a, struct zn_testimony b) { return is_alike(a, b, false); }
+
+/* The alarm comes first: a restart may have lost the entries, or have replayed them otherwise.
+ * But who asks about a replay wants to know how they are applied now. */
 static struct zn_testimony testify(const struct zn_divergence *divergence,
                                    const struct zn_contradiction *question)
 {
     const struct zn_checksum_chain *chain = &divergence->chain;
     uint64_t first = question->first_index;
     uint64_t last = question->last_index;
-    for (uint32_t i = 0; i < divergence->alarm.opponents_n; i++) {
+    bool is_of_replay = question->member_id == ZN_OWN_RECORD;
+    for (uint32_t i = 0; i < divergence->alarm.opponents_n && !is_of_replay; i++) {
         const struct zn_contradiction *recorded = &divergence->alarm.opponents[i];
         if (recorded->first_index == first && recorded->last_index == last)
             return own_side(recorded);
     }
-    if (question->member_id == 0 || !covers(chain, first - 1) || !covers(chain, last))
+    const struct zn_retrial *retrial = &divergence->retrial;
+    for (uint32_t i = 0; i < retrial->n; i++)
+        if (retrial->before[i].first_index == first && retrial->before[i].last_index == last)
+            return (struct zn_testimony){first, last, retrial->sums[i]};
+    if (question->member_id == 0 || !zn_chain_covers(chain, first - 1) ||
+        !zn_chain_covers(chain, last))
         return (struct zn_testimony){0};
-    return (struct zn_testimony){first, last, sum_at(chain, last) - sum_at(chain, first - 1)};
-}
-
-/* For a load under which the rings drop an entry before anybody can testify. The drift is equal if
- * both comparisons began before the divergence; the recent drift if entries go on diverging. */
-static bool drift_alike(const struct zn_chain_comparison *a, const struct zn_chain_comparison *b)
-{
-    if (a->index != b->index)
-        return false;
-    if (a->drift != 0 && a->drift == b->drift)
-        return true;
-    return a->recent_drift != 0 && a->recent_drift == b->recent_drift;
+    return (struct zn_testimony){first, last,
+                                 zn_chain_sum_at(chain, last) - zn_chain_sum_at(chain, first - 1)};
 }
 
 /* Whether the peer contradicts us in the same way as the opponent. */
 static bool sides_with(const struct zn_divergence_peer *peer,
                        const struct zn_divergence_peer *opponent)
 {
-    if (drift_alike(&peer->comparison, &opponent->comparison))
+    if (zn_comparison_drifts_alike(&peer->comparison, &opponent->comparison))
         return true;
     const struct zn_testimony claim = their_side(&opponent->contradiction);
     if (is_same(their_side(&peer->contradiction), claim))
@@ -307,9 +321,26 @@ static bool sides_with(const struct zn_divergence_peer *peer,
     return is_same(peer->testimony, claim) && !has_third_state;
 }
 
+static void mark(struct zn_divergence *divergence, uint64_t index, struct zn_contradiction proof)
+{
+    if (divergence->alarm.index != 0)
+        index = min(index, divergence->alarm.index);
+    ZN_SOMETIMES(true, "a majority marks a replica as diverged");
+    ZN_SOMETIMES(index <= divergence->replay.start.index, "a verdict is about an earlier process");
+    divergence->alarm = (struct zn_alarm){
+        .index = index,
+        .is_diverged = true,
+        .opponents_n = 1,
+        .opponents = {proof},
+        .cleared_index = divergence->alarm.cleared_index,
+    };
+}
+
 static void judge(struct zn_divergence *divergence, const struct zn_roster *roster,
                   const struct zn_divergence_peer *opponent)
 {
+    if (opponent->contradiction.codes_only)
+        return;
     uint64_t index = opponent->contradiction.last_index;
     int agreeing_n = 0;
     for (int slot = 0; slot < roster->n; slot++) {
@@ -322,14 +353,35 @@ static void judge(struct zn_divergence *divergence, const struct zn_roster *rost
         if (peer->contradiction.member_id != 0)
             index = min(index, peer->contradiction.last_index);
     }
-    if (!is_majority(roster, agreeing_n))
-        return;
-    if (divergence->alarm.index != 0)
-        index = min(index, divergence->alarm.index);
-    ZN_SOMETIMES(true, "a majority marks a replica as diverged");
-    ZN_SOMETIMES(index <= divergence->chain.first_index, "a verdict outlives the chain of sums");
-    divergence->alarm = (struct zn_alarm){
-        .index = index, .is_diverged = true, .cleared_index = divergence->alarm.cleared_index};
+    if (is_majority(roster, agreeing_n))
+        mark(divergence, index, opponent->contradiction);
+}
+
+/* Rule 7: whether we have the results that this member's record contradicts. */
+static bool shares_false_replay(const struct zn_divergence *divergence,
+                                const struct zn_roster *roster, int slot)
+{
+    const struct zn_divergence_peer *peer = &divergence->peers[slot];
+    const struct zn_contradiction *replay = &peer->question;
+    return is_full_member(roster, slot) && peer->sender.replay == ZN_REPLAY_CONTRADICTED &&
+           replay->member_id == ZN_OWN_RECORD &&
+           is_alike(testify(divergence, replay), own_side(replay), replay->codes_only);
+}
+
+static void judge_by_records(struct zn_divergence *divergence, const struct zn_roster *roster)
+{
+    struct zn_contradiction proof = {0};
+    int records_n = 0;
+    for (int slot = 0; slot < roster->n; slot++) {
+        if (!shares_false_replay(divergence, roster, slot))
+            continue;
+        records_n++;
+        proof = divergence->peers[slot].question;
+        proof.member_id = roster->replicas[slot].member.id;
+    }
+    ZN_SOMETIMES(is_majority(roster, records_n), "the records of a majority mark a replica");
+    if (is_majority(roster, records_n))
+        mark(divergence, proof.last_index, proof);
 }
 
 /* ---- DISPUTED: rule 4 ---- */
@@ -342,12 +394,15 @@ static bool is_withdrawn(const struct zn_divergence *divergence, const struct zn
     const struct zn_testimony own = own_side(&opponent->contradiction);
     if (opponent->comparison.first_divergent != 0)
         return false;
-    if (is_same(opponent->testimony, own))
+    bool codes_only = opponent->contradiction.codes_only;
+    bool has_changed = !is_same(opponent->testimony, their_side(&opponent->contradiction));
+    bool is_other_version = opponent->sender.version != divergence->chain.version;
+    if (is_alike(opponent->testimony, own, codes_only || (has_changed && is_other_version)))
         return true;
     int agreeing_n = is_full_member(roster, roster->self);
     for (int slot = 0; slot < roster->n; slot++)
         agreeing_n += may_testify(divergence, roster, slot) &&
-                      is_same(divergence->peers[slot].testimony, own);
+                      is_alike(divergence->peers[slot].testimony, own, codes_only);
     return opponent->sender.cleared_index >= own.first_index && is_majority(roster, agreeing_n);
 }
 
@@ -366,6 +421,7 @@ static void add_opponent(struct zn_alarm *alarm, const struct zn_contradiction *
         alarm->index = contradiction->last_index;
     assert(alarm->opponents_n < ZN_RAFT_MEMBERS_MAX); /* all are in the configuration */
     ZN_SOMETIMES(true, "a divergence is disputed");
+    ZN_SOMETIMES(contradiction->codes_only, "two versions dispute a code");
     alarm->opponents[alarm->opponents_n++] = *contradiction;
 }
 
@@ -376,6 +432,8 @@ static void update_dispute(struct zn_divergence *divergence, const struct zn_ros
     /* Until the replica has got that far again, its configuration may be from before the
      * dispute. */
     if (before->is_diverged || divergence->chain.last_index < before->index)
+        return;
+    if (is_contradicted(divergence))
         return;
     struct zn_alarm alarm = {.cleared_index = before->cleared_index};
     for (int slot = 0; slot < roster->n; slot++) {
@@ -393,21 +451,107 @@ static void update_dispute(struct zn_divergence *divergence, const struct zn_ros
     divergence->alarm = alarm;
 }
 
-/* ---- the alarm on disk: rule 5 ---- */
+void zn_divergence_conclude(struct zn_divergence *divergence, const struct zn_roster *roster)
+{
+    if (!zn_divergence_is_replaying(divergence) && has_state(zn_roster_self(roster)))
+        update_dispute(divergence, roster, UINT64_MAX);
+}
+
+/* ---- the end of an alarm: rules 5 and 8 ---- */
+
+static void end_alarm(struct zn_divergence *divergence, enum zn_alarm_end end)
+{
+    divergence->question = (struct zn_contradiction){0};
+    for (int slot = 0; slot < ZN_REPLICAS_MAX; slot++)
+        divergence->peers[slot].contradiction = (struct zn_contradiction){0};
+    divergence->alarm = (struct zn_alarm){.cleared_index = divergence->alarm.cleared_index};
+    divergence->end = end;
+}
 
 void zn_divergence_clear(struct zn_divergence *divergence, uint64_t chain_id, enum zn_alarm_end end)
 {
-    struct zn_checksum_chain *chain = &divergence->chain;
-    chain->first_index = max(chain->first_index, chain->last_index);
-    divergence->question = (struct zn_contradiction){0};
-    restart_comparisons(divergence, chain_id);
-    for (int slot = 0; slot < ZN_REPLICAS_MAX; slot++)
-        divergence->peers[slot].contradiction = (struct zn_contradiction){0};
     ZN_SOMETIMES(divergence->alarm.index != 0 && end == ZN_ALARM_END_STATE_REPLACED,
                  "a leader's snapshot ends an alarm");
-    divergence->alarm = (struct zn_alarm){.cleared_index = chain->first_index};
-    divergence->end = end;
+    end_alarm(divergence, end);
+    divergence->alarm.cleared_index =
+        max(divergence->replay.start.index, divergence->chain.last_index);
+    divergence->retrial = (struct zn_retrial){0};
+    zn_recorded_free(&divergence->replay.recorded);
+    zn_divergence_begin(divergence, chain_id, 0);
 }
+
+bool zn_divergence_may_be_corrected(const struct zn_divergence *divergence)
+{
+    const struct zn_retrial *retrial = &divergence->retrial;
+    if (divergence->alarm.index == 0 || retrial->is_over)
+        return false;
+    for (uint32_t i = 0; i < retrial->n; i++)
+        if (retrial->sums[i] != retrial->before[i].own_sum)
+            return true;
+    return false;
+}
+
+/* The first entry that a majority has to confirm; 0: this replay can end no alarm. */
+static uint64_t index_to_confirm(const struct zn_divergence *divergence)
+{
+    const struct zn_alarm *alarm = &divergence->alarm;
+    uint64_t index = alarm->replay.first_index;
+    if (alarm->index != 0 && !zn_divergence_may_be_corrected(divergence))
+        return 0;
+    if (alarm->index != 0 && (index == 0 || divergence->retrial.first_index < index))
+        index = divergence->retrial.first_index;
+    return index > divergence->replay.start.index ? index : 0;
+}
+
+static bool confirms(const struct zn_divergence *divergence, const struct zn_divergence_peer *peer,
+                     uint64_t index)
+{
+    if (peer->sender.is_diverged || peer->sender.replay == ZN_REPLAY_CONTRADICTED)
+        return false;
+    if (!zn_comparison_agrees(&peer->comparison))
+        return false;
+    if (peer->comparison.base_index < index)
+        return true;
+    if (replay_verdict(divergence) == ZN_REPLAY_CONTRADICTED)
+        return false;
+
+    /* The chains no longer have the entry. But the peer may have replayed it under an alarm, too;
+     * and ours has what the opponents made of it. */
+    const struct zn_retrial *retrial = &divergence->retrial;
+    bool is_other_version = peer->sender.version != divergence->chain.version;
+    struct zn_testimony replayed = own_side(&retrial->before[0]);
+    replayed.sum = retrial->sums[0];
+    if (is_alike(peer->testimony, replayed, is_other_version))
+        return true;
+    for (uint32_t i = 0; i < retrial->n; i++) {
+        const struct zn_contradiction *c = &retrial->before[i];
+        if (zn_checksum_difference(retrial->sums[i], c->their_sum,
+                                   c->codes_only || is_other_version) != 0)
+            return false;
+    }
+    return true;
+}
+
+static void end_alarm_if_corrected(struct zn_divergence *divergence, const struct zn_roster *roster)
+{
+    uint64_t index = index_to_confirm(divergence);
+    if (index == 0)
+        return;
+    int agreeing_n = is_full_member(roster, roster->self) &&
+                     replay_verdict(divergence) != ZN_REPLAY_CONTRADICTED;
+    for (int slot = 0; slot < roster->n; slot++)
+        if (slot != roster->self && is_full_member(roster, slot))
+            agreeing_n += confirms(divergence, &divergence->peers[slot], index);
+    if (!is_majority(roster, agreeing_n))
+        return;
+    ZN_SOMETIMES(true, "a replay that a majority confirms ends an alarm");
+    if (is_contradicted(divergence))
+        zn_replay_check_give_way(&divergence->replay);
+    divergence->retrial.is_over = true;
+    end_alarm(divergence, ZN_ALARM_END_CORRECTED);
+}
+
+/* ---- the alarm on disk: rule 5 ---- */
 
 bool zn_divergence_must_save(const struct zn_divergence *divergence)
 {
@@ -416,7 +560,8 @@ bool zn_divergence_must_save(const struct zn_divergence *divergence)
     if (a->index != b->index || a->is_diverged != b->is_diverged ||
         a->opponents_n != b->opponents_n || a->cleared_index != b->cleared_index)
         return true;
-    return memcmp(a->opponents, b->opponents, a->opponents_n * sizeof *a->opponents) != 0;
+    return memcmp(&a->replay, &b->replay, sizeof a->replay) != 0 ||
+           memcmp(a->opponents, b->opponents, a->opponents_n * sizeof *a->opponents) != 0;
 }
 
 void zn_divergence_saved(struct zn_divergence *divergence, const struct zn_alarm *alarm)
@@ -432,9 +577,18 @@ void zn_divergence_tick(struct zn_divergence *divergence, const struct zn_roster
 {
     if (now_us < divergence->next_round_us || !has_state(zn_roster_self(roster)))
         return;
+    if (zn_divergence_is_replaying(divergence))
+        return;
+    divergence->round_us = now_us;
     divergence->next_round_us = now_us + ROUND_US;
     update_dispute(divergence, roster, now_us);
     start_round(divergence, roster);
+}
+
+void zn_divergence_hurry(struct zn_divergence *divergence)
+{
+    divergence->next_round_us =
+        min(divergence->next_round_us, divergence->round_us + HURRIED_ROUND_US);
 }
 
 static void hear(struct zn_divergence_peer *peer, const struct zn_checksum_sender *sender)
@@ -454,7 +608,8 @@ static void hear_accusation(struct zn_divergence *divergence, const struct zn_ro
     if (theirs->first_index <= divergence->alarm.cleared_index ||
         theirs->last_index > divergence->chain.last_index)
         return;
-    if (is_same(testify(divergence, theirs), own_side(theirs)))
+    const struct zn_testimony known = testify(divergence, theirs);
+    if (known.last_index != 0 && !is_alike(known, their_side(theirs), theirs->codes_only))
         return;
     const struct zn_contradiction ours = {
         .member_id = roster->replicas[from].member.id,
@@ -462,6 +617,7 @@ static void hear_accusation(struct zn_divergence *divergence, const struct zn_ro
         .last_index = theirs->last_index,
         .own_sum = theirs->their_sum,
         .their_sum = theirs->own_sum,
+        .codes_only = theirs->codes_only,
     };
     note_contradiction(&divergence->peers[from], ours, now_us + DISPUTE_AFTER_US);
 }
@@ -478,7 +634,11 @@ void zn_divergence_receive_request(struct zn_divergence *divergence, const struc
         peer->response_index = min(request->index, divergence->chain.last_index);
     peer->is_response_due = true;
     peer->question = request->question;
+    if (zn_divergence_is_replaying(divergence) || is_contradicted(divergence))
+        return;
     uint64_t accused_id = request->question.member_id;
+    if (accused_id == ZN_OWN_RECORD && !divergence->alarm.is_diverged)
+        judge_by_records(divergence, roster);
     if (accused_id != 0 && accused_id == zn_roster_self(roster)->member_id &&
         may_testify(divergence, roster, from))
         hear_accusation(divergence, roster, from, &request->question, now_us);
@@ -491,18 +651,22 @@ static void continue_comparison(struct zn_divergence *divergence, const struct z
     const struct zn_checksum_chain *chain = &divergence->chain;
     struct zn_divergence_peer *peer = &divergence->peers[from];
     struct zn_chain_comparison *comparison = &peer->comparison;
-    if (!covers(chain, response->index))
+    if (!zn_chain_covers(chain, response->index))
         return;
-    bool was_found = comparison->first_divergent != 0 && index_to_probe(chain, comparison) == 0;
-    comparison->their_first_index = response->first_index;
-    compare(comparison, response->index, sum_at(chain, response->index), response->sum);
+    bool was_found =
+        comparison->first_divergent != 0 && zn_comparison_next_probe(chain, comparison) == 0;
+    bool was_of_codes = comparison->codes_only;
+    zn_comparison_continue(comparison, chain, response);
+    if (was_of_codes && !comparison->codes_only)
+        request_next(divergence, peer);
     if (comparison->first_divergent == 0)
         return;
 
-    if (may_testify(divergence, roster, from))
-        note_contradiction(peer, contradiction_of(comparison, roster->replicas[from].member.id),
-                           now_us + DISPUTE_AFTER_US);
-    uint64_t probe = index_to_probe(chain, comparison);
+    if (may_testify(divergence, roster, from) && !is_contradicted(divergence))
+        note_contradiction(
+            peer, zn_comparison_contradiction(comparison, roster->replicas[from].member.id),
+            now_us + DISPUTE_AFTER_US);
+    uint64_t probe = zn_comparison_next_probe(chain, comparison);
     if (probe != 0)
         request(peer, probe);
     else if (!was_found && divergence->alarm.index == 0)
@@ -516,45 +680,109 @@ void zn_divergence_receive_response(struct zn_divergence *divergence,
     assert(0 <= from && from < roster->n && from != roster->self);
     struct zn_divergence_peer *peer = &divergence->peers[from];
     hear(peer, &response->sender);
-    if (!is_full_member(roster, from))
+    if (!is_full_member(roster, from) || zn_divergence_is_replaying(divergence))
         return;
     peer->incarnation = roster->replicas[from].incarnation;
     /* Of any version: it counts only if it equals one side's sum. */
     peer->testimony = response->testimony;
     if (peer->comparison.has_offset)
         continue_comparison(divergence, roster, from, response, now_us);
-    else if (response->sender.version == divergence->version)
+    else
         begin_comparison(divergence, peer, response);
+    end_alarm_if_corrected(divergence, roster);
+    if (is_contradicted(divergence))
+        return;
     for (int slot = 0; slot < roster->n && !divergence->alarm.is_diverged; slot++)
         if (divergence->peers[slot].contradiction.member_id != 0)
             judge(divergence, roster, &divergence->peers[slot]);
 }
 
-/* ---- actions ---- */
+/* ---- questions of the driver ---- */
+
+static bool has_difference(const struct zn_divergence *divergence, const struct zn_roster *roster)
+{
+    for (int slot = 0; slot < roster->n; slot++) {
+        uint64_t member_id = divergence->peers[slot].contradiction.member_id;
+        if (member_id != 0 && member_id == roster->replicas[slot].member.id)
+            return true;
+    }
+    return zn_alarm_state(&divergence->alarm) != ZN_DIVERGENCE_CONSISTENT;
+}
 
 bool zn_divergence_may_share(const struct zn_divergence *divergence, const struct zn_roster *roster,
                              uint64_t index)
 {
     if (divergence->alarm.is_diverged || divergence->saved.is_diverged)
         return false;
+    /* A state on disk may be ahead of its snapshot. */
+    uint64_t state_index = max(index, divergence->replay.start.index);
+    if (is_contradicted(divergence) && state_index >= divergence->alarm.replay.first_index)
+        return false;
     if (divergence->alarm.index != 0)
         return index < divergence->alarm.index;
-    for (int slot = 0; slot < roster->n; slot++) {
-        const struct zn_contradiction *contradiction = &divergence->peers[slot].contradiction;
-        if (contradiction->member_id != 0 &&
-            contradiction->member_id == roster->replicas[slot].member.id)
-            return false;
-    }
-    return true;
+    return is_contradicted(divergence) || !has_difference(divergence, roster);
 }
 
-bool zn_divergence_next_message(struct zn_divergence *divergence, int to,
-                                struct zn_cluster_message *m)
+bool zn_divergence_is_comparing(const struct zn_divergence *divergence,
+                                const struct zn_roster *roster)
+{
+    for (int slot = 0; slot < roster->n; slot++) {
+        const struct zn_chain_comparison *comparison = &divergence->peers[slot].comparison;
+        if (!roster->replicas[slot].is_up || !may_testify(divergence, roster, slot))
+            continue;
+        bool is_behind = comparison->first_divergent == 0 &&
+                         comparison->last_equal < divergence->chain.last_index;
+        if (is_behind || is_bisecting(divergence, roster, slot))
+            return true;
+    }
+    return false;
+}
+
+bool zn_divergence_is_suspect(const struct zn_divergence *divergence,
+                              const struct zn_roster *roster)
+{
+    for (int slot = 0; slot < roster->n; slot++)
+        if (shares_false_replay(divergence, roster, slot))
+            return true;
+    return has_difference(divergence, roster);
+}
+
+bool zn_divergence_is_unanimous(const struct zn_divergence *divergence,
+                                const struct zn_roster *roster)
+{
+    for (int slot = 0; slot < roster->n; slot++) {
+        const struct zn_replica *replica = &roster->replicas[slot];
+        const struct zn_divergence_peer *peer = &divergence->peers[slot];
+        if (slot == roster->self || !has_state(replica))
+            continue;
+        if (replica->is_up && peer->sender.has_difference)
+            return false;
+        bool is_compared =
+            peer->incarnation == replica->incarnation && zn_comparison_agrees(&peer->comparison);
+        if (is_full_member(roster, slot) && !is_compared)
+            return false;
+    }
+    return !zn_divergence_is_replaying(divergence) && !has_difference(divergence, roster);
+}
+
+/* ---- actions ---- */
+
+bool zn_divergence_next_message(struct zn_divergence *divergence, const struct zn_roster *roster,
+                                int to, struct zn_cluster_message *m)
 {
     const struct zn_checksum_chain *chain = &divergence->chain;
     struct zn_divergence_peer *peer = &divergence->peers[to];
-    const struct zn_checksum_sender self = {chain->id, divergence->saved.is_diverged,
-                                            divergence->version, divergence->alarm.cleared_index};
+    if (!(peer->is_request_due || peer->is_response_due) || zn_divergence_is_replaying(divergence))
+        return false;
+    const struct zn_checksum_sender self = {
+        .chain_id = divergence->chain_id,
+        .is_diverged = divergence->saved.is_diverged,
+        .version = chain->version,
+        .cleared_index = divergence->alarm.cleared_index,
+        .version_index = chain->version_index,
+        .has_difference = has_difference(divergence, roster) || divergence->saved.is_diverged,
+        .replay = replay_verdict(divergence),
+    };
     if (peer->is_request_due) {
         peer->is_request_due = false;
         m->type = ZN_CLUSTER_MSG_CHECKSUM;
@@ -566,7 +794,7 @@ bool zn_divergence_next_message(struct zn_divergence *divergence, int to,
         return true;
     }
     uint64_t index = max(peer->response_index, chain->first_index);
-    if (!peer->is_response_due || !covers(chain, index))
+    if (!peer->is_response_due || !zn_chain_covers(chain, index))
         return false;
     peer->is_response_due = false;
     m->type = ZN_CLUSTER_MSG_CHECKSUM_RESPONSE;
@@ -574,7 +802,7 @@ bool zn_divergence_next_message(struct zn_divergence *divergence, int to,
         .sender = self,
         .first_index = chain->first_index,
         .index = index,
-        .sum = sum_at(chain, index),
+        .sum = zn_chain_sum_at(chain, index),
         .testimony = testify(divergence, &peer->question),
     };
     return true;

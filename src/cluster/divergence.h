@@ -9,18 +9,18 @@
  *        |   +-------------- DIVERGED <-----------+
  *        +----------------------^  a majority contradicts it
  *
- *   1. A replica sums a hash of each entry that it applies, with the reply and the program's
- *      digest. This chain of sums begins anew whenever it gets a state in any other way.
+ *   1. A replica sums a checksum of each entry that it applies, with the reply and the program's
+ *      digest (chain.h).
  *   2. Each second it asks every full member for its sum at one index. The oldest index that both
  *      have gives the offset between the two chains. If the offset ever changes, the two have
  *      applied some entry differently, and bisection finds it: a contradiction. So only entries
  *      that both have applied themselves are compared, and a deterministic program raises no alarm.
- *      Nor are replicas compared that run different versions of the program, which may word a reply
- *      differently.
+ *      Of entries that two versions of the program have applied, only the codes are compared.
  *   3. It is DIVERGED if a majority of all full members, none of them DIVERGED, agree with each
  *      other and not with it. Chains begin and end at any time, so it asks all members to testify
  *      how they have applied the entry of a contradiction. That also tells the opponent of the
- *      contradiction, if it has restarted too soon to find it.
+ *      contradiction, if it has restarted too soon to find it. A contradiction between versions
+ *      marks nobody: the majority only shows how far the upgrade is.
  *   4. Otherwise it is DISPUTED when a member has contradicted it, and is not DIVERGED after a
  *      while. That ends when each such opponent is DIVERGED; or has left the configuration, as it
  *      does when it gets a new data directory; or has been corrected, see is_withdrawn().
@@ -28,47 +28,36 @@
  *      another one, or when the operator accepts the difference.
  *   6. A state that is DIVERGED, or that a member contradicts, goes to no other replica. The copy
  *      would testify for it, and could outvote the right one.
+ *   7. A replica is silent until its replay is checked (replay_check.h). If that contradicts its
+ *      record, it is CONTRADICTED, whatever else it is, and rules 5 and 6 hold as well. It goes on
+ *      comparing, but no verdict follows, neither here nor elsewhere; with one exception. A replica
+ *      that was down has no record, and is DIVERGED if it has the very results that the records of
+ *      a majority contradict.
+ *   8. A fix or a rollback ends any of these states: a replay from before the entry that has
+ *      changed its result, and with which a majority agrees. The record gives way. A CONTRADICTED
+ *      member counts only if its record was under an alarm; or else a changed program that is
+ *      started everywhere would confirm itself.
  */
 #ifndef ZN_CLUSTER_DIVERGENCE_H
 #define ZN_CLUSTER_DIVERGENCE_H
 
 #include "base/alarm.h"
-#include "cluster/message.h"
+#include "cluster/comparison.h"
+#include "cluster/replay_check.h"
 #include "cluster/roster.h"
 
 enum zn_divergence_state {
     ZN_DIVERGENCE_CONSISTENT,
     ZN_DIVERGENCE_DISPUTED,
     ZN_DIVERGENCE_DIVERGED,
+    ZN_DIVERGENCE_CONTRADICTED,
 };
 
 enum zn_alarm_end {
     ZN_ALARM_END_OPPONENTS_GONE,
     ZN_ALARM_END_STATE_REPLACED,
     ZN_ALARM_END_ACCEPTED,
-};
-
-/* The sum after each entry of first_index..last_index. */
-struct zn_checksum_chain {
-    uint64_t id;
-    uint64_t first_index, last_index;
-    uint64_t sums[ZN_RAFT_CHECKSUMS_KEPT + 1]; /* a ring; an entry's hash takes two sums */
-};
-
-/* Of our chain with that of a member. All zero: it has not begun. */
-struct zn_chain_comparison {
-    bool has_offset;
-    uint64_t base_index;   /* the first common one */
-    uint64_t offset;       /* our sum minus theirs, at that index */
-    uint64_t index;        /* of their latest answer */
-    uint64_t drift;        /* how far the offset has changed by then */
-    uint64_t recent_drift; /* and how far since the answer before */
-    /* The first divergent entry lies in (last_equal, first_divergent]. */
-    uint64_t last_equal;
-    uint64_t first_divergent;                     /* 0: there is none */
-    uint64_t last_equal_sum, first_divergent_sum; /* ours; the ring may drop them */
-    uint64_t first_drift;                         /* at first_divergent */
-    uint64_t their_first_index;
+    ZN_ALARM_END_CORRECTED,
 };
 
 struct zn_divergence_peer {
@@ -88,33 +77,74 @@ struct zn_divergence_peer {
     struct zn_contradiction question; /* of its last request */
 };
 
+/* Rule 8: the contradictions with which this process has started, and what its replay makes of
+ * their entries. */
+struct zn_retrial {
+    uint32_t n;
+    struct zn_contradiction before[ZN_RAFT_MEMBERS_MAX];
+    uint64_t sums[ZN_RAFT_MEMBERS_MAX];
+    uint64_t first_index, last_index; /* of all of them */
+    bool is_over;
+};
+
 struct zn_divergence {
-    uint32_t version;      /* of this replica's program; the driver sets it */
     struct zn_alarm alarm; /* as concluded */
     struct zn_alarm saved; /* as the data directory has it, and as others are told */
     enum zn_alarm_end end; /* of the last one */
+    uint64_t chain_id;     /* another one voids all comparisons with this replica */
     struct zn_checksum_chain chain;
+    struct zn_replay_check replay;
+    struct zn_retrial retrial;
     uint64_t round_index;
     struct zn_contradiction question; /* that this round asks about; or all zero */
     int question_slot;                /* whose it is */
-    uint64_t next_round_us;
+    uint64_t round_us, next_round_us;
     uint64_t keep_index; /* see zn_divergence_take_keep_index() */
     struct zn_divergence_peer peers[ZN_REPLICAS_MAX];
 };
 
 enum zn_divergence_state zn_alarm_state(const struct zn_alarm *alarm);
 
-/* `saved` is from the data directory. zn_divergence_begin_chain() has to follow. */
-void zn_divergence_init(struct zn_divergence *divergence, const struct zn_alarm *saved);
+/* `saved` is from the data directory, whose state has the entries up to state_index. The driver
+ * also sets replay.recorded, before zn_divergence_begin(). Returns whether the alarm has to be
+ * saved anew: the verdict on the last replay is void if this process replays those entries. */
+bool zn_divergence_init(struct zn_divergence *divergence, uint32_t version,
+                        const struct zn_alarm *saved, uint64_t state_index);
+void zn_divergence_close(struct zn_divergence *divergence);
 /* The slot has a new name. */
 void zn_divergence_forget(struct zn_divergence *divergence, int slot);
 
-/* The state machine has been set to `index`, where the running sum is `sum`. A state on disk may
- * have more, up to on_disk_index: those entries are not applied again. chain_id is random. */
-void zn_divergence_begin_chain(struct zn_divergence *divergence, uint64_t chain_id, uint64_t index,
-                               uint64_t on_disk_index, uint64_t sum);
-/* The next entry has been applied. */
-void zn_divergence_applied(struct zn_divergence *divergence, uint64_t index, uint64_t sum);
+/* The driver has set the state machine, and the chain with it. A state on disk may have more, up to
+ * on_disk_index: those entries are not applied again. chain_id is random. */
+void zn_divergence_begin(struct zn_divergence *divergence, uint64_t chain_id,
+                         uint64_t on_disk_index);
+/* The next entry has been applied. checksum 0: the program was not given it. */
+void zn_divergence_applied(struct zn_divergence *divergence, uint64_t checksum);
+
+/* Rule 7: whether entries whose earlier results are known have yet to be applied again. */
+static inline bool zn_divergence_is_replaying(const struct zn_divergence *divergence)
+{
+    return divergence->replay.recorded.n > 0 ||
+           divergence->chain.last_index < divergence->retrial.last_index;
+}
+
+/* Rule 8: whether the alarm may be about to end. */
+bool zn_divergence_may_be_corrected(const struct zn_divergence *divergence);
+
+/* Before a snapshot would make the state final: whether a member that runs has yet to be compared
+ * up to the last entry; and whether any result is in doubt. */
+bool zn_divergence_is_comparing(const struct zn_divergence *divergence,
+                                const struct zn_roster *roster);
+bool zn_divergence_is_suspect(const struct zn_divergence *divergence,
+                              const struct zn_roster *roster);
+/* Before a new version would make the program final: whether the present process of every full
+ * member was compared with this one, and nobody knows of a difference. */
+bool zn_divergence_is_unanimous(const struct zn_divergence *divergence,
+                                const struct zn_roster *roster);
+/* For who waits for either: the next round comes sooner. */
+void zn_divergence_hurry(struct zn_divergence *divergence);
+/* Before a stop: each contradiction becomes a dispute at once, and so durable. */
+void zn_divergence_conclude(struct zn_divergence *divergence, const struct zn_roster *roster);
 
 /* Rule 5. What was applied so far is never compared again. */
 void zn_divergence_clear(struct zn_divergence *divergence, uint64_t chain_id,
@@ -138,8 +168,8 @@ void zn_divergence_receive_response(struct zn_divergence *divergence,
                                     const struct zn_checksum_response *response, uint64_t now_us);
 
 /* The next message for this replica; false: none is due. */
-bool zn_divergence_next_message(struct zn_divergence *divergence, int to,
-                                struct zn_cluster_message *m);
+bool zn_divergence_next_message(struct zn_divergence *divergence, const struct zn_roster *roster,
+                                int to, struct zn_cluster_message *m);
 /* An entry that was found to diverge, and that `zmqnet diff` needs after compaction; 0: none. */
 uint64_t zn_divergence_take_keep_index(struct zn_divergence *divergence);
 

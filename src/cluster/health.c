@@ -125,13 +125,16 @@ enum zn_unready zn_health_readiness(const struct zn_health *health, const struct
         return ZN_UNREADY_NO_ROLE;
     if (!knows_leader(health, facts->now_us))
         return ZN_UNREADY_NO_LEADER;
+    if (facts->is_replaying)
+        return ZN_UNREADY_BEHIND;
     return health->state == ZN_HEALTH_CAUGHT_UP ? ZN_READY : ZN_UNREADY_BEHIND;
 }
 
 bool zn_health_is_serving(const struct zn_health *health, const struct zn_health_facts *facts)
 {
     return has_usable_state(facts) && health->state != ZN_HEALTH_STARTING &&
-           knows_leader(health, facts->now_us) && !facts->is_left_behind && !facts->is_stuck;
+           knows_leader(health, facts->now_us) && !facts->is_left_behind && !facts->is_stuck &&
+           !facts->is_replaying;
 }
 
 /* ---- fitness ---- */
@@ -140,8 +143,8 @@ struct zn_fitness zn_health_fitness(const struct zn_health *health,
                                     const struct zn_health_facts *facts)
 {
     struct zn_fitness fitness = {.backlog_us = health->backlog.estimate_us};
-    fitness.is_impaired = facts->is_diverged || facts->cannot_apply || facts->is_stuck ||
-                          (facts->is_disk_failing && !facts->is_disk_slow);
+    fitness.is_impaired = facts->is_stopped || facts->is_diverged || facts->cannot_apply ||
+                          facts->is_stuck || (facts->is_disk_failing && !facts->is_disk_slow);
     if (health->state == ZN_HEALTH_STARTING && fitness.backlog_us < STARTING_BACKLOG_US)
         fitness.backlog_us = STARTING_BACKLOG_US;
     return fitness;

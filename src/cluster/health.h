@@ -59,8 +59,9 @@ struct zn_health {
 struct zn_health_facts {
     uint64_t now_us;
     enum zmqnet_role role; /* in the configuration */
-    bool is_stopped;
-    bool is_diverged;
+    bool is_stopped;       /* or about to */
+    bool is_diverged;      /* from a majority, or from its own record */
+    bool is_replaying;     /* and its results are not checked yet */
     bool cannot_apply;
     bool is_stuck;        /* in a callback */
     bool is_disk_failing; /* it is full, fails or hangs */

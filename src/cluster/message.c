@@ -55,8 +55,8 @@ static size_t fixed_bytes(enum zn_cluster_message_type type)
     case ZN_CLUSTER_MSG_DISCOVER_RESPONSE: return 10 * WORD_BYTES + ZN_NAME_MAX;
     case ZN_CLUSTER_MSG_PROPOSE: return 8 * WORD_BYTES;
     case ZN_CLUSTER_MSG_PROPOSE_REFUSED: return 4 * WORD_BYTES;
-    case ZN_CLUSTER_MSG_CHECKSUM: return 10 * WORD_BYTES;
-    case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE: return 10 * WORD_BYTES;
+    case ZN_CLUSTER_MSG_CHECKSUM: return 14 * WORD_BYTES;
+    case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE: return 13 * WORD_BYTES;
     case ZN_CLUSTER_MSG_QUORUM: return 1 * WORD_BYTES;
     case ZN_CLUSTER_MSG_QUORUM_RESPONSE: return 3 * WORD_BYTES;
     case ZN_CLUSTER_MSG_FITNESS: return 2 * WORD_BYTES;
@@ -80,14 +80,22 @@ static void put_checksum_sender(uint8_t **at, const struct zn_checksum_sender *s
     put(at, sender->is_diverged);
     put(at, sender->version);
     put(at, sender->cleared_index);
+    put(at, sender->version_index);
+    put(at, sender->has_difference);
+    put(at, sender->replay);
 }
 
-static void get_checksum_sender(struct zn_reader *in, struct zn_checksum_sender *sender)
+static bool get_checksum_sender(struct zn_reader *in, struct zn_checksum_sender *sender)
 {
     sender->chain_id = get(in);
     sender->is_diverged = get(in) != 0;
     sender->version = (uint32_t)get(in);
     sender->cleared_index = get(in);
+    sender->version_index = get(in);
+    sender->has_difference = get(in) != 0;
+    uint64_t replay = get(in);
+    sender->replay = (enum zn_replay_verdict)replay;
+    return replay <= ZN_REPLAY_CORRECTING;
 }
 
 static void put_program(uint8_t **at, const struct zn_program *program)
@@ -162,6 +170,7 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
         put(&at, m->checksum.question.last_index);
         put(&at, m->checksum.question.own_sum);
         put(&at, m->checksum.question.their_sum);
+        put(&at, m->checksum.question.codes_only);
         break;
     case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE:
         put_checksum_sender(&at, &m->checksum_response.sender);
@@ -231,13 +240,15 @@ static bool decode_propose(struct zn_reader *in, struct zn_propose *propose)
 
 static bool decode_checksum(struct zn_reader *in, struct zn_checksum_request *request)
 {
-    get_checksum_sender(in, &request->sender);
+    if (!get_checksum_sender(in, &request->sender))
+        return false;
     request->index = get(in);
     request->question.member_id = get(in);
     request->question.first_index = get(in);
     request->question.last_index = get(in);
     request->question.own_sum = get(in);
     request->question.their_sum = get(in);
+    request->question.codes_only = get(in);
     return request->question.member_id == 0 || zn_contradiction_is_valid(&request->question);
 }
 
@@ -278,7 +289,8 @@ bool zn_cluster_message_decode(struct zn_reader in, enum zn_cluster_message_type
     case ZN_CLUSTER_MSG_PROGRESS: decode_progress(&in, &m->progress, matches); return true;
     case ZN_CLUSTER_MSG_CHECKSUM: return decode_checksum(&in, &m->checksum);
     case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE:
-        get_checksum_sender(&in, &m->checksum_response.sender);
+        if (!get_checksum_sender(&in, &m->checksum_response.sender))
+            return false;
         m->checksum_response.first_index = get(&in);
         m->checksum_response.index = get(&in);
         m->checksum_response.sum = get(&in);

@@ -111,12 +111,22 @@ struct zn_progress {
     size_t matches_n; /* up to ZN_RAFT_MEMBERS_MAX */
 };
 
+/* What a replica's own record says of its replay. */
+enum zn_replay_verdict {
+    ZN_REPLAY_SOUND,
+    ZN_REPLAY_CONTRADICTED,
+    ZN_REPLAY_CORRECTING, /* contradicted, too, but where the record itself was under an alarm */
+};
+
 /* Checksum (divergence.h): any replica with a state asks a full member for its running sum. */
 struct zn_checksum_sender {
     uint64_t chain_id;
     bool is_diverged;
     uint32_t version;       /* the highest that its program supports */
-    uint64_t cleared_index; /* as in struct zn_divergence */
+    uint64_t cleared_index; /* as in struct zn_alarm */
+    uint64_t version_index; /* as in struct zn_checksum_chain */
+    bool has_difference;    /* of any kind, even one that is no alarm yet */
+    enum zn_replay_verdict replay;
 };
 
 struct zn_checksum_request {

@@ -213,7 +213,7 @@ struct zn_reconcile_actions zn_reconcile_step(struct zn_reconcile *reconcile,
         actions.configuration = next_configuration(facts, &step, follows_file);
     if (actions.configuration && step.role == ZMQNET_ROLE_LEARNER)
         reconcile->learner_since_us[step.slot] = facts->now_us;
-    if (step.what != ZMQNET_CHANGE_BEGUN)
+    if (step.what != ZMQNET_CHANGE_BEGUN && !facts->may_need_rollback)
         actions.configuration = zn_upgrade_next_configuration(roster);
     if (!actions.configuration && ZN_BUGGIFY(NEEDLESS_CHANGE)) {
         const struct zn_raft_command *same = roster->configuration;

@@ -53,6 +53,7 @@ struct zn_reconcile_facts {
     uint64_t last_index;
     /* An entry that has to be committed before the configuration is certain; 0: it is. */
     uint64_t uncommitted_index;
+    bool may_need_rollback; /* upgrade.h, rule 6 */
     bool has_same_file[ZN_REPLICAS_MAX];
     struct zn_raft_member_status progress[ZN_REPLICAS_MAX];
 };

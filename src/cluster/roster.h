@@ -22,6 +22,9 @@
  *   throttle.c    slows the writers for a lagging follower
  *   snapshot_policy.c  when to take a snapshot
  *   divergence.c  compares checksums of the state machines
+ *   comparison.c  finds the first entry at which one member differs
+ *   replay_check.c  records checksums with the WAL, and holds a replay against them
+ *   chain.c       the checksums of recent entries
  *   redundancy.c  whether the log can do without one replica's files
  *   survivors.c   whose backup to restore when the majority is lost
  *   health.c      whether a replica is ready, and whether it serves clients

@@ -29,6 +29,7 @@
     X(TIME, "the time that a replay would take")                                                   \
     X(DISK, "little room for the WAL")                                                             \
     X(RETRY, "the last try has failed")                                                            \
+    X(STOP, "a clean stop")                                                                        \
     X(PROGRAM, "the program has asked for it")
 
 enum zn_snapshot_cause {

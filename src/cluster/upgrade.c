@@ -27,7 +27,7 @@ bool zn_upgrade_must_ask(const struct zn_roster *roster, int slot)
            replica->announced.version == 0;
 }
 
-struct zn_raft_command *zn_upgrade_next_configuration(const struct zn_roster *roster)
+uint32_t zn_upgrade_next_version(const struct zn_roster *roster)
 {
     uint32_t lowest = announced_version(roster, zn_roster_self(roster));
     for (int slot = 0; slot < roster->n; slot++) {
@@ -35,11 +35,17 @@ struct zn_raft_command *zn_upgrade_next_configuration(const struct zn_roster *ro
         if (has_say(replica) && announced_version(roster, replica) < lowest)
             lowest = announced_version(roster, replica);
     }
-    if (lowest <= roster->program.version)
+    return lowest > roster->program.version ? lowest : 0;
+}
+
+struct zn_raft_command *zn_upgrade_next_configuration(const struct zn_roster *roster)
+{
+    uint32_t version = zn_upgrade_next_version(roster);
+    if (version == 0)
         return NULL;
     struct zn_raft_configuration conf;
     zn_raft_configuration_decode(roster->configuration, &conf);
-    conf.program.version = lowest;
+    conf.program.version = version;
     return zn_raft_configuration_encode(&conf);
 }
 

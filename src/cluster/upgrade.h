@@ -11,6 +11,8 @@
  *   4. The leader proposes a higher version once every full member announces it, or a still higher
  *      one. Learners count, since they are about to be members; observers and witnesses do not.
  *   5. The version never goes down.
+ *   6. So it waits while a rollback may be needed: until every member has checked its replay and
+ *      was compared with the leader, and while any replica knows of a difference (divergence.h).
  */
 #ifndef ZN_CLUSTER_UPGRADE_H
 #define ZN_CLUSTER_UPGRADE_H
@@ -20,7 +22,9 @@
 /* Rule 3: whether the leader has to ask this replica. */
 bool zn_upgrade_must_ask(const struct zn_roster *roster, int slot);
 
-/* Rule 4: the configuration to propose and drop. NULL: none is due, or memory is short. */
+/* Rule 4: the version to propose; 0: none. */
+uint32_t zn_upgrade_next_version(const struct zn_roster *roster);
+/* The configuration with it, to propose and drop. NULL: none is due, or memory is short. */
 struct zn_raft_command *zn_upgrade_next_configuration(const struct zn_roster *roster);
 
 /* The full members that hold up a version which another one announces: as many names as fit, with

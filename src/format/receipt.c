@@ -182,9 +182,11 @@ void zn_append_problem(const char *via, int status, struct zn_problem *problem)
                        "%s: no majority has elected a leader in time; the message was not appended",
                        via);
     else if (status == ZMQNET_EDIFFERS)
-        zn_problem_set(
-            problem, ZN_PROBLEM_FAILED, "use another replica; zmqnet status shows the entry",
-            "%s: its state differs from that of most members, so it takes no messages", via);
+        zn_problem_set(problem, ZN_PROBLEM_FAILED,
+                       "use another replica; zmqnet status shows the entry",
+                       "%s: its state differs from that of most members or from its own past, so "
+                       "it takes no messages",
+                       via);
     else if (status == ZMQNET_EAPPLY)
         zn_problem_set(problem, ZN_PROBLEM_FAILED, "use another replica; its messages say why",
                        "%s: it cannot apply an entry, so it takes no messages", via);

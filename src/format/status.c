@@ -76,6 +76,8 @@ static void log_json(const struct zmqnet_raft_status *log, struct zn_text *out)
         zn_json_add(out, "'absent':%s", log->absent);
     if (log->differs_since != 0)
         zn_json_add(out, "'differs_since':%ju,'diverged':%hhd", log->differs_since, log->diverged);
+    if (log->replay_differs_to != 0)
+        zn_json_add(out, "'replay_differs_to':%ju", log->replay_differs_to);
     if (log->disk_error != 0)
         zn_json_add(out, "'disk_error':%s", strerror((int)log->disk_error));
     if (log->missing > 0)

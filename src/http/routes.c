@@ -29,6 +29,9 @@ static enum MHD_Result handle_readyz(struct zn_http_exchange *x)
         zn_text_add(&line, "the replica is starting or stopping\n");
     else if (log && log->disk_error != 0)
         zn_text_printf(&line, "disk error: %s\n", strerror((int)log->disk_error));
+    else if (log && log->replay_differs_to != 0)
+        zn_text_printf(&line, "its replay differs in entries %ju..%ju\n", log->differs_since,
+                       log->replay_differs_to);
     else if (log && log->differs_since != 0)
         zn_text_printf(&line, "a different state than the others since entry %ju\n",
                        log->differs_since);

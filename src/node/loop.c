@@ -218,7 +218,11 @@ static void advance_shutdown(zmqnet_node *node)
 {
     if (node->state == ZN_NODE_DRAINING &&
         (node->now_us >= node->until_us ||
-         (zn_mesh_open_count(node->mesh) == 0 && !zn_transport_is_sending(node->transport))))
+         (zn_mesh_open_count(node->mesh) == 0 && !zn_transport_is_sending(node->transport)))) {
+        transition(node, ZN_NODE_STOPPING);
+        node->until_us = UINT64_MAX;
+    }
+    if (node->state == ZN_NODE_STOPPING && (!node->module || node->module->stop(node->module->arg)))
         begin_linger(node);
     if (node->state == ZN_NODE_LINGERING && node->now_us >= node->until_us)
         transition(node, ZN_NODE_ENDED);
@@ -294,6 +298,7 @@ static void end_unused(zmqnet_node *node)
     zn_this_thread.node = node;
     node->now_us = zn_clock_us();
     transition(node, ZN_NODE_DRAINING);
+    transition(node, ZN_NODE_STOPPING);
     begin_linger(node);
     transition(node, ZN_NODE_ENDED);
     zn_this_thread.node = node->outer;

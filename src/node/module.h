@@ -55,6 +55,8 @@ struct zn_module {
     /* Returns how many logs there are. */
     size_t (*status)(void *arg, struct zmqnet_raft_status logs[ZN_RAFT_LOGS_MAX],
                      const struct zmqnet_peer_status *peers, size_t peers_n);
+    /* In each turn after the grace of zmqnet_stop(), until it returns true. */
+    bool (*stop)(void *arg);
     void (*end)(void *arg); /* the loop's last call, before the final replies are sent */
     /* When the loop has ended, in its thread if it has one; perhaps more than once. May block:
      * zmqnet_stop() does not wait for it, zn_node_finish() does. */
@@ -106,6 +108,8 @@ uint8_t *zn_node_post(zmqnet_node *node, int peer, size_t n);
 uint64_t zn_node_post_end(zmqnet_node *node);
 /* The longest body that the node takes. Any thread. */
 size_t zn_node_message_max(const zmqnet_node *node);
+/* options.stop_snapshot_ms; 0: no snapshot. Any thread. */
+uint64_t zn_node_stop_snapshot_us(const zmqnet_node *node);
 /* The round trip to a peer, smoothed; 0: not known. */
 uint32_t zn_node_rtt_us(const zmqnet_node *node, int peer);
 /* Whether messages are queued on this connection. A short one would then overtake long ones. */

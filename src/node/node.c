@@ -190,6 +190,8 @@ static int options_read(zmqnet_node *node, const struct zmqnet_options *o, struc
         return zn_error_set(diag, ZMQNET_EINVAL,
                             "options.message_max: at most 64 MiB for a client");
     node->message_max = o->message_max ? o->message_max : ZMQNET_MESSAGE_MAX;
+    uint32_t snapshot_ms = o->stop_snapshot_ms ? o->stop_snapshot_ms : ZMQNET_STOP_SNAPSHOT_MS;
+    node->stop_snapshot_us = snapshot_ms == ZMQNET_NO_SNAPSHOT ? 0 : snapshot_ms * ZN_MS;
     node->options = *o;
     node->log = (struct zn_log){o->log, o->log_arg, o->log_level, NULL};
     if (o->queued && !o->handler) {

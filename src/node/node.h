@@ -44,6 +44,7 @@
 enum zn_node_state {
     ZN_NODE_RUNNING,
     ZN_NODE_DRAINING,  /* takes nothing new, finishes what is open */
+    ZN_NODE_STOPPING,  /* its module stops, and still needs the peers */
     ZN_NODE_LINGERING, /* has sent everything; the other sides are still reading */
     ZN_NODE_ENDED,
 };
@@ -94,6 +95,7 @@ struct zmqnet_node {
     int via;
     char via_name[ZN_NAME_MAX + 1]; /* "": any */
     size_t message_max;
+    uint64_t stop_snapshot_us;
     struct zmqnet_options options; /* the functions and their arguments; its texts may be gone */
     struct zn_log log;
     struct zmqnet_observer observer;

@@ -47,6 +47,8 @@ uint64_t zn_node_post_end(zmqnet_node *node)
 
 size_t zn_node_message_max(const zmqnet_node *node) { return node->message_max; }
 
+uint64_t zn_node_stop_snapshot_us(const zmqnet_node *node) { return node->stop_snapshot_us; }
+
 uint32_t zn_node_rtt_us(const zmqnet_node *node, int peer)
 {
     return peer < 0 ? 0 : zn_mesh_rtt_us(node->mesh, peer);

@@ -25,6 +25,7 @@
 
 #include <stdbool.h>
 
+#include "base/checksums.h"
 #include "base/fitness.h"
 #include "raft/configuration.h"
 #include "raft/message.h"
@@ -80,6 +81,8 @@ struct zn_raft_record {
     const struct zn_raft_entry *entries;
     uint32_t entries_n;
     uint64_t commit_index; /* when it was written; no record is written for its sake */
+    /* Of entries up to that index. The driver's: neither Raft nor its codec looks at them. */
+    struct zn_checksum_list checksums;
 };
 
 /* ---- startup and shutdown ---- */

@@ -236,6 +236,28 @@ static bool is_from_leader(const struct zmqnet_raft *group, const struct zn_raft
     return snapshot->index > group->recover.snapshot.index;
 }
 
+static void resume_checksums(struct zmqnet_raft *group)
+{
+    struct zn_state_machine *machine = &group->state_machine;
+    struct zn_divergence *divergence = &group->divergence;
+    const struct zn_raft_snapshot *snapshot = &group->applier.run.snapshot;
+    const struct zn_snapshot_results *results = &machine->results;
+    bool is_own = results->checksums.n > 0;
+    if (is_own)
+        zn_chain_restore(&divergence->chain, &results->checksums, results->version_index);
+    else
+        zn_chain_reset(&divergence->chain, snapshot->index);
+    zn_bytes_free(&machine->results_section);
+    zn_divergence_begin(divergence, zn_rand_incarnation(), machine->on_disk_index);
+
+    /* The last process may have stored a leader's snapshot, and never loaded it. */
+    uint64_t alarm_index = zn_alarm_index(&divergence->alarm);
+    bool was_stored =
+        !is_own && results->storage_id != 0 && 0 < alarm_index && alarm_index <= snapshot->index;
+    if (machine->was_replaced && (is_from_leader(group, snapshot) || was_stored))
+        zn_divergence_clear(divergence, zn_rand_incarnation(), ZN_ALARM_END_STATE_REPLACED);
+}
+
 static void snapshot_loaded(struct zmqnet_raft *group, const struct zn_fault *fault)
 {
     const struct zn_applier_run *run = &group->applier.run;
@@ -260,12 +282,12 @@ static void snapshot_loaded(struct zmqnet_raft *group, const struct zn_fault *fa
     }
     if (zn_state_machine_has_tail(machine))
         return;
-    zn_divergence_begin_chain(&group->divergence, zn_rand_incarnation(), run->snapshot.index,
-                              machine->on_disk_index, machine->checksum);
+    resume_checksums(group);
+    /* The tail has no record, so only a snapshot keeps a changed program from rewriting it. */
+    if (run->kind == ZN_RUN_APPLY_TAIL && !group->options.sync)
+        group->snapshot_policy.wanted_index = run->snapshot.index + 1;
     if (!is_from_leader(group, &run->snapshot))
         return;
-    if (machine->was_replaced)
-        zn_divergence_clear(&group->divergence, zn_rand_incarnation(), ZN_ALARM_END_STATE_REPLACED);
     zn_records_installed(group, &run->snapshot);
     zn_proposals_find_results(group);
 }
@@ -276,9 +298,10 @@ static void dequeue(struct zmqnet_raft *group)
     struct zn_applier *applier = &group->applier;
     const struct zn_applier_run *run = &applier->run;
     assert(run->entries_n == applier->queued_n);
+    assert(applier->first_index == group->divergence.chain.last_index + 1);
     for (uint32_t i = 0; i < run->applied_n; i++) {
         struct zn_committed_entry *entry = &applier->queue[i];
-        zn_divergence_applied(&group->divergence, applier->first_index + i, entry->checksum);
+        zn_divergence_applied(&group->divergence, entry->checksum);
         if (entry->is_answered)
             zn_proposals_confirm(&group->proposals, entry->command->id);
         entry->is_answered = false;
@@ -393,7 +416,7 @@ static bool needs_state(const struct zmqnet_raft *group)
 static bool may_load(const struct zmqnet_raft *group)
 {
     const struct zn_applier *applier = &group->applier;
-    if (applier->stopped_index != 0)
+    if (applier->stopped_index != 0 || zn_group_is_frozen(group))
         return false;
     if (!needs_state(group))
         return false;
@@ -461,14 +484,18 @@ static bool gather_callbacks(struct zmqnet_raft *group)
     /* Then even an empty run is due, since the tail goes on after it. */
     bool has_tail = zn_group_is_running(group) && zn_state_machine_has_tail(&group->state_machine);
     bool may_apply = !zn_group_is_stopped(group) && applier->stopped_index == 0 &&
-                     run->is_state_whole && !group->snapshots.is_load_due;
+                     run->is_state_whole && !group->snapshots.is_load_due &&
+                     !zn_group_is_frozen(group);
+    /* A retry of an old entry goes to the leader once the replay is checked. */
+    bool may_answer =
+        !zn_divergence_is_replaying(&group->divergence) && !zn_group_is_diverged(group);
     run->entries_n = may_apply ? applier->queued_n : 0;
     run->applied_n = 0;
     run->watches = may_apply ? zn_watches_gather(group) : NULL;
     for (uint32_t i = 0; i < run->entries_n; i++) {
         struct zn_committed_entry *entry = &applier->queue[i];
         struct zn_proposal *proposal = NULL;
-        if (entry->command && !zn_raft_is_configuration(entry->command))
+        if (may_answer && entry->command && !zn_raft_is_configuration(entry->command))
             proposal = zn_proposals_take(group, entry->command->id);
         bool is_direct = proposal && proposal->kind == ZN_COMPLETION_DIRECT;
         entry->deadline_us = is_direct ? proposal->deadline_us : UINT64_MAX;

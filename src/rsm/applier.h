@@ -40,7 +40,7 @@ struct zn_committed_entry {
     uint64_t deadline_us; /* of that, if its completion is direct; else UINT64_MAX */
     bool needs_serving;   /* as in that */
     bool is_answered;     /* the run has told that caller its outcome */
-    uint64_t checksum;    /* of the state machine after it */
+    uint64_t checksum;    /* of its result */
 };
 
 struct zn_applier_run {

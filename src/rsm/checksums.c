@@ -11,13 +11,19 @@
 #include "rsm/respond.h"
 
 #define TRANSFER_INTERVAL_US (10 * ZN_SECOND)
+/* For a majority to confirm a fix, before its alarm is reported, and perhaps stops the log. */
+#define CONFIRMATION_US (3 * ZN_SECOND)
 
 void zn_checksums_init(struct zmqnet_raft *group)
 {
-    zn_divergence_init(&group->divergence, &group->dir.manifest.alarm);
-    group->divergence.version = group->options.version;
-    zn_divergence_begin_chain(&group->divergence, zn_rand_incarnation(), 0,
-                              group->state_machine.on_disk_index, 0);
+    const struct zn_manifest *manifest = &group->dir.manifest;
+    uint64_t on_disk_index = group->state_machine.on_disk_index;
+    uint64_t state_index =
+        on_disk_index > manifest->snapshot_index ? on_disk_index : manifest->snapshot_index;
+    if (zn_divergence_init(&group->divergence, group->options.version, &manifest->alarm,
+                           state_index))
+        group->checksums.retry_us = 1;
+    zn_divergence_begin(&group->divergence, zn_rand_incarnation(), on_disk_index);
 }
 
 /* ---- the operator ---- */
@@ -29,6 +35,14 @@ static void report_dispute(struct zmqnet_raft *group, const struct zn_alarm *ala
         for (int slot = 0; slot < group->roster.n; slot++)
             if (group->roster.replicas[slot].member.id == alarm->opponents[i].member_id)
                 zn_names_add(names, group->roster.replicas[slot].name);
+    if (alarm->opponents[0].codes_only) {
+        zn_events_report_entry(
+            group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DIVERGENCE, alarm->index,
+            "entry %" PRIu64 " has got another code than at %.100s, from another version of the "
+            "program: roll back the new one. zmqnet diff %" PRIu64 "..%" PRIu64 " shows the entry",
+            alarm->index, *names ? names : "other members", alarm->index, alarm->index);
+        return;
+    }
     zn_events_report_entry(
         group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DIVERGENCE, alarm->index,
         "since entry %" PRIu64 " the state is not that of %.100s, and no majority says "
@@ -36,17 +50,50 @@ static void report_dispute(struct zmqnet_raft *group, const struct zn_alarm *ala
         alarm->index, *names ? names : "other members", alarm->index, alarm->index);
 }
 
+static void report_replay(struct zmqnet_raft *group, const struct zn_contradiction *replay)
+{
+    /* A state on disk has kept the new results, and so has a snapshot for a repair. */
+    bool can_replay = !group->options.sync && group->snapshots.latest_index < replay->first_index;
+    zn_events_report_entry(
+        group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DIVERGENCE, replay->first_index,
+        "the replay of the entries %" PRIu64 "..%" PRIu64 " gives other results than callers were "
+        "told, so this replica serves nobody: start the earlier program%s; or keep the new results "
+        "with zmqnet diff --accept %" PRIu64 "..%" PRIu64,
+        replay->first_index, replay->last_index,
+        can_replay ? "" : " with a healthy replica's state", replay->first_index,
+        replay->last_index);
+}
+
+static bool awaits_confirmation(struct zmqnet_raft *group)
+{
+    struct zn_checksums *checksums = &group->checksums;
+    if (!zn_divergence_may_be_corrected(&group->divergence))
+        return false;
+    if (checksums->report_us == 0 || zn_divergence_is_replaying(&group->divergence))
+        checksums->report_us = group->now_us + CONFIRMATION_US;
+    if (group->now_us >= checksums->report_us)
+        return false;
+    zn_divergence_hurry(&group->divergence);
+    return true;
+}
+
 static void report(struct zmqnet_raft *group)
 {
     struct zn_checksums *checksums = &group->checksums;
     const struct zn_alarm *alarm = &group->divergence.saved;
     enum zn_divergence_state state = zn_alarm_state(alarm);
-    if (state == zn_alarm_state(&checksums->reported) || !zn_group_keeps_state(group))
+    if (!zn_group_keeps_state(group))
+        return;
+    if (state == ZN_DIVERGENCE_CONSISTENT && checksums->alarm_index != 0)
+        zn_records_agrees(group, checksums->alarm_index, group->divergence.end);
+    checksums->alarm_index = zn_alarm_index(alarm);
+    /* An alarm whose end is on its way to the disk must not stop the log. */
+    if (state == checksums->reported || state != zn_alarm_state(&group->divergence.alarm) ||
+        awaits_confirmation(group))
         return;
     switch (state) {
-    case ZN_DIVERGENCE_CONSISTENT:
-        zn_records_agrees(group, checksums->reported.index, group->divergence.end);
-        break;
+    case ZN_DIVERGENCE_CONSISTENT: break;
+    case ZN_DIVERGENCE_CONTRADICTED: report_replay(group, &alarm->replay); break;
     case ZN_DIVERGENCE_DISPUTED: report_dispute(group, alarm); break;
     case ZN_DIVERGENCE_DIVERGED:
         zn_events_report_entry(group, group->options.stop_on_difference ? ZN_STOP : ZN_CONTINUE,
@@ -57,7 +104,7 @@ static void report(struct zmqnet_raft *group)
                                alarm->index, alarm->index, alarm->index);
         break;
     }
-    checksums->reported = *alarm;
+    checksums->reported = state;
 }
 
 /* why NULL: it has succeeded. */
@@ -73,11 +120,18 @@ static void answer_accept(struct zmqnet_raft *group, const char *why)
 
 int zn_checksums_accept(struct zmqnet_raft *group, uint64_t token, uint64_t first, uint64_t last)
 {
-    uint64_t index = group->divergence.alarm.index;
+    const struct zn_alarm *alarm = &group->divergence.alarm;
+    uint64_t index = zn_alarm_index(alarm);
+    /* Each replica may name other entries around the one that its replay has changed. */
+    uint64_t last_index = alarm->replay.member_id != 0 ? alarm->replay.last_index : index;
     if (!zn_group_is_running(group) || group->checksums.accept_token != 0)
         return ZMQNET_CODE_TRY_ANOTHER;
     group->checksums.accept_token = token;
-    if (index != 0 && (index < first || index > last)) {
+    if (zn_divergence_is_replaying(&group->divergence)) {
+        answer_accept(group, "its replay has not ended: try again when it has applied all entries");
+        return ZMQNET_LATER;
+    }
+    if (index != 0 && (last_index < first || index > last)) {
         char text[128];
         snprintf(text, sizeof text, "its state differs since entry %" PRIu64 ", outside the range",
                  index);
@@ -85,6 +139,7 @@ int zn_checksums_accept(struct zmqnet_raft *group, uint64_t token, uint64_t firs
         return ZMQNET_LATER;
     }
     zn_divergence_clear(&group->divergence, zn_rand_incarnation(), ZN_ALARM_END_ACCEPTED);
+    atomic_store(&group->shared.wants_snapshot, true); /* no record guards these entries now */
     group->next_turn_us = 0;
     return ZMQNET_LATER;
 }
@@ -121,6 +176,9 @@ static void save_if_due(struct zmqnet_raft *group)
     } else if (group->now_us >= checksums->retry_us) {
         checksums->is_saving = true;
         checksums->to_save = group->divergence.alarm;
+        /* A record that has given way should not outlast the alarm that allowed it. */
+        if (zn_wal_writer_has_unrecorded(group))
+            zn_raft_force_record(group->raft);
         zn_worker_submit(&group->file_worker, &checksums->job, save, saved);
     }
 }
@@ -146,7 +204,7 @@ void zn_checksums_tick(struct zmqnet_raft *group)
     zn_divergence_tick(divergence, &group->roster, group->now_us);
     struct zn_cluster_message m;
     for (int slot = 0; slot < group->roster.n; slot++)
-        while (zn_divergence_next_message(divergence, slot, &m))
+        while (zn_divergence_next_message(divergence, &group->roster, slot, &m))
             zn_outbox_send(group, slot, &m);
     uint64_t keep_index = zn_divergence_take_keep_index(divergence);
     if (keep_index != 0)

@@ -3,7 +3,7 @@
 #ifndef ZN_RSM_CHECKSUMS_H
 #define ZN_RSM_CHECKSUMS_H
 
-#include "base/alarm.h"
+#include "cluster/divergence.h"
 #include "rsm/worker.h"
 
 struct zmqnet_raft;
@@ -12,10 +12,12 @@ struct zn_checksums {
     struct zn_job job;
     bool is_saving; /* the job runs, and owns `to_save` */
     struct zn_alarm to_save;
-    uint64_t retry_us;         /* of a job that has failed; 0: none has */
-    struct zn_alarm reported;  /* to the operator */
-    uint64_t accept_token;     /* of a client that waits for the job; 0: none does */
-    uint64_t next_transfer_us; /* see zn_checksums_withheld() */
+    uint64_t retry_us;                 /* the disk lacks what counts as saved; or 0 */
+    uint64_t alarm_index;              /* as of the last turn */
+    enum zn_divergence_state reported; /* to the operator */
+    uint64_t report_us;                /* not before, if a majority may yet end the alarm */
+    uint64_t accept_token;             /* of a client that waits for the job; 0: none does */
+    uint64_t next_transfer_us;         /* see zn_checksums_withheld() */
 };
 
 /* After zn_recover_open(), when the state on disk is known. */

@@ -291,6 +291,7 @@ void zn_driver_turn(struct zmqnet_raft *group)
     zn_applier_poll(group);
     zn_snapshot_take_poll(group);
     zn_wal_writer_poll(group);
+    zn_shutdown_advance(group);
     if (!zn_group_is_stopped(group))
         tick(group);
 

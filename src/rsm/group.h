@@ -9,7 +9,7 @@
  *   groups.c             the groups of a node, as a module of its loop
  *   driver.c             the turn of a group: messages and time in, Raft's actions out
  *   invariants.c         what holds after each turn
- *   shutdown.c           threads that wait for a leadership transfer, or for the end
+ *   shutdown.c           a clean stop, with its snapshot; the threads that wait for it
  *   discovery.c          runs cluster/bootstrap.h
  *   membership.c         runs cluster/roster.h and cluster/reconcile.h
  *   checksums.c          runs cluster/divergence.h
@@ -106,6 +106,7 @@ struct zn_shared {
     atomic_bool jobs_ended;   /* a worker has finished a job since the last turn */
     atomic_ullong applied_index;
     atomic_bool wants_snapshot; /* the program has asked for one */
+    atomic_bool cancels_save;   /* the writes of a snapshot in a thread are to fail */
     atomic_ullong disk_bytes;
     atomic_uint held_queries_n;
     atomic_ullong leader_term; /* leadership.h; 0: this replica does not lead, or should not */
@@ -238,6 +239,7 @@ static inline void zn_group_stop(struct zmqnet_raft *group)
 {
     group->state = ZN_GROUP_STOPPED;
     atomic_store(&group->shared.is_closed, true);
+    atomic_store(&group->shared.cancels_save, true);
     atomic_store(&group->shared.leader_term, 0);
 }
 
@@ -300,15 +302,33 @@ static inline bool zn_group_has_left(const struct zmqnet_raft *group)
  * durable, and ends after. */
 static inline bool zn_group_is_diverged(const struct zmqnet_raft *group)
 {
-    return group->divergence.alarm.is_diverged || group->divergence.saved.is_diverged;
+    const struct zn_alarm *alarm = &group->divergence.alarm;
+    const struct zn_alarm *saved = &group->divergence.saved;
+    return alarm->is_diverged || alarm->replay.member_id != 0 || saved->is_diverged ||
+           saved->replay.member_id != 0;
 }
 
-/* Why the state serves no caller: ZMQNET_EDIFFERS or ZMQNET_EAPPLY; or 0. */
+/* Whether the earlier program may yet need the WAL, which is then not compacted. */
+static inline bool zn_group_has_unproven_replay(const struct zmqnet_raft *group)
+{
+    return zn_divergence_is_replaying(&group->divergence) ||
+           group->divergence.alarm.replay.member_id != 0;
+}
+
+/* For a clean stop: no further entry is applied. */
+static inline bool zn_group_is_frozen(const struct zmqnet_raft *group)
+{
+    return group->shutdown.phase > ZN_SHUTDOWN_CATCHING_UP;
+}
+
+/* Why the state serves no caller: ZMQNET_EDIFFERS, ZMQNET_EAPPLY or ZMQNET_ECLOSED; or 0. */
 static inline int zn_group_state_error(const struct zmqnet_raft *group)
 {
     if (zn_group_is_diverged(group))
         return ZMQNET_EDIFFERS;
-    return group->applier.stopped_index != 0 ? ZMQNET_EAPPLY : 0;
+    if (group->applier.stopped_index != 0)
+        return ZMQNET_EAPPLY;
+    return zn_group_is_frozen(group) ? ZMQNET_ECLOSED : 0;
 }
 
 /* How long the running callback has taken, if that is too long; else 0. */

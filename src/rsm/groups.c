@@ -162,6 +162,16 @@ static size_t on_status(void *arg, struct zmqnet_raft_status *logs,
     return logs_n;
 }
 
+static bool on_stop(void *arg)
+{
+    struct zn_groups *groups = arg;
+    bool is_done = true;
+    for (int i = 0; i < groups->n; i++)
+        if (!groups->all[i]->is_detached && !zn_shutdown_begin(groups->all[i]))
+            is_done = false;
+    return is_done;
+}
+
 static void on_end(void *arg)
 {
     struct zn_groups *groups = arg;
@@ -207,6 +217,7 @@ void zn_groups_free_group(struct zmqnet_raft *group)
     assert(group->has_no_threads);
     zn_diff_close(&group->diff);
     zn_watches_close(group);
+    zn_divergence_close(&group->divergence);
     zn_proposals_close(&group->proposals);
     zn_fair_queue_close(&group->reads.open);
     zn_admission_close(&group->intake.queue);
@@ -284,6 +295,7 @@ static int open_module(zmqnet_node *node, zmqnet_handler on_request,
         free(groups);
         return rc;
     }
+    groups->stop_left_us = zn_node_stop_snapshot_us(node);
     groups->module = (struct zn_module){
         .arg = groups,
         .message = on_message,
@@ -295,6 +307,7 @@ static int open_module(zmqnet_node *node, zmqnet_handler on_request,
         .after_flush = on_flushed,
         .shrink = on_shrink,
         .status = on_status,
+        .stop = on_stop,
         .end = on_end,
         .drain = on_drain,
         .close = on_close,

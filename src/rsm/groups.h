@@ -21,6 +21,7 @@ struct zn_groups {
     struct zn_wal_ring wal_ring;
     int next_writer; /* the group that writes first in the next batch */
     struct zn_forwarder forwarder;
+    uint64_t stop_left_us; /* of the time for snapshots at a clean stop, for all groups */
 };
 
 /* NULL: the node has never had a log. */

@@ -11,7 +11,8 @@ void zn_leadership_publish(struct zmqnet_raft *group)
         return;
     const struct zn_raft_status raft = zn_group_raft_status(group);
     bool leads = raft.leader_id != 0 && raft.leader_id == raft.member_id;
-    bool is_fit = zn_group_state_error(group) == 0;
+    bool is_fit =
+        zn_group_state_error(group) == 0 && !zn_divergence_is_replaying(&group->divergence);
     atomic_store(&group->shared.leader_term, leads && is_fit ? raft.term : 0);
 }
 

@@ -221,6 +221,7 @@ static void gather_facts(const struct zmqnet_raft *group, struct zn_reconcile_fa
         facts->uncommitted_index = status.last_index;
     else if (status.configuration_index > status.commit_index)
         facts->uncommitted_index = status.configuration_index;
+    facts->may_need_rollback = !zn_divergence_is_unanimous(&group->divergence, &group->roster);
     compare_files(group, facts->has_same_file);
     zn_group_progress(group, facts->progress);
 }
@@ -237,6 +238,8 @@ void zn_membership_reconcile(struct zmqnet_raft *group)
     if (!zn_reconcile_is_due(&group->reconcile, leader == group->roster.self, group->now_us))
         return;
     gather_facts(group, &facts);
+    if (zn_upgrade_next_version(&group->roster) != 0)
+        zn_divergence_hurry(&group->divergence);
     struct zn_reconcile_actions actions = zn_reconcile_step(&group->reconcile, &facts);
     if (actions.transfer_to != ZN_NO_SLOT) {
         uint64_t member_id = group->roster.replicas[actions.transfer_to].member_id;

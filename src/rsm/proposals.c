@@ -342,7 +342,7 @@ static void send_proposal(struct zmqnet_raft *group, struct zn_proposal *proposa
         send_to_member(group, proposal);
         return;
     }
-    if (group->leader == ZN_NO_SLOT)
+    if (group->leader == ZN_NO_SLOT || zn_divergence_is_replaying(&group->divergence))
         return;
     if (proposal->command->since == 0) /* as late as can be, and nobody else has the command yet */
         proposal->command->since = zn_group_committed_index(group);
@@ -398,7 +398,10 @@ static bool has_reason_to_resend_all(struct zmqnet_raft *group)
     int leader = zn_roster_find_id(&group->roster, raft.leader_id);
     /* One that is stuck or left behind cannot tell which of its commands the log has already. */
     bool has_reconnected = proposals->must_resend && zn_status_is_serving(group);
-    bool has_reason = leader != group->leader || raft.term != proposals->term || has_reconnected;
+    bool is_replaying = zn_divergence_is_replaying(&group->divergence);
+    bool has_reason = leader != group->leader || raft.term != proposals->term || has_reconnected ||
+                      (proposals->was_replaying && !is_replaying);
+    proposals->was_replaying = is_replaying;
     group->leader = leader;
     proposals->term = raft.term;
     if (has_reason)

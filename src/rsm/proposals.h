@@ -65,8 +65,9 @@ struct zn_proposals {
     uint64_t next_us;                      /* when one has to be resent, or times out */
     struct zn_confirmations confirmations; /* of this replica's ids */
     bool was_serving;
-    uint64_t term;    /* in which all were sent to group->leader */
-    bool must_resend; /* there is a new connection to that one */
+    bool was_replaying; /* then none is sent */
+    uint64_t term;      /* in which all were sent to group->leader */
+    bool must_resend;   /* there is a new connection to that one */
     struct zn_silence {
         uint64_t since_us; /* when one was last applied, or all were sent */
         uint64_t limit_us;

@@ -210,7 +210,8 @@ void zn_records_update(struct zmqnet_raft *group, const struct zn_raft_status *r
         update_role(group, raft);
     }
     update_leader(group, raft);
-    update_readiness(group, readiness);
+    if (!zn_group_is_frozen(group))
+        update_readiness(group, readiness);
 }
 
 void zn_records_close(struct zn_records *records) { zn_raft_command_drop(&records->configuration); }
@@ -223,6 +224,12 @@ void zn_records_snapshot(struct zmqnet_raft *group, const struct zn_raft_snapsho
     record(group, ZMQNET_LEVEL_INFO, "log.snapshot",
            "entry=%" PRIu64 " bytes=%" PRIu64 " took_ms=%" PRIu64 " cause=\"%s\"", taken->index,
            taken->bytes, (uint64_t)(took_us / ZN_MS), cause);
+}
+
+void zn_records_no_snapshot(struct zmqnet_raft *group, const char *cause)
+{
+    record(group, ZMQNET_LEVEL_WARN, "log.no_snapshot", "replays_from=%" PRIu64 " cause=\"%s\"",
+           group->snapshots.latest_index + 1, cause);
 }
 
 void zn_records_installed(struct zmqnet_raft *group, const struct zn_raft_snapshot *installed)
@@ -244,6 +251,7 @@ void zn_records_agrees(struct zmqnet_raft *group, uint64_t index, enum zn_alarm_
         [ZN_ALARM_END_OPPONENTS_GONE] = "those that contradicted it have diverged, left, or agree",
         [ZN_ALARM_END_STATE_REPLACED] = "it has got the state of the leader",
         [ZN_ALARM_END_ACCEPTED] = "the operator has accepted the difference",
+        [ZN_ALARM_END_CORRECTED] = "its replay agrees with a majority",
     };
     record(group, ZMQNET_LEVEL_INFO, "log.agrees", "entry=%" PRIu64 " cause=\"%s\"", index,
            causes[end]);

@@ -17,9 +17,13 @@
 
 /* ---- in zn_recover_open(), or in the file worker ---- */
 
-static int replay_record(const struct zn_raft_record *record, void *raft)
+static int replay_record(const struct zn_raft_record *record, void *arg)
 {
-    return zn_raft_replay(raft, record);
+    struct zmqnet_raft *group = arg;
+    struct zn_recover *recover = &group->recover;
+    int rc = zn_recorded_add(&recover->recorded, &record->checksums, recover->snapshot.index,
+                             group->dir.manifest.alarm.cleared_index);
+    return rc != 0 ? rc : zn_raft_replay(recover->raft, record);
 }
 
 static int replay_wal(struct zmqnet_raft *group, struct zn_raft_command *configuration,
@@ -41,7 +45,8 @@ static int replay_wal(struct zmqnet_raft *group, struct zn_raft_command *configu
         return zn_fault_io(fault, "", ENOMEM);
     /* A directory without records may be stale, too. After this empty one, Raft asks the others. */
     (void)!zn_raft_replay(recover->raft, &(struct zn_raft_record){.state = options.state});
-    const struct zn_replay replay = {replay_record, recover->raft};
+    zn_recorded_free(&recover->recorded); /* of an earlier try */
+    const struct zn_replay replay = {replay_record, group};
     int rc = zn_wal_recover(&group->wal, &group->dir, &replay, fault);
     if (rc != 0)
         return rc;
@@ -143,6 +148,8 @@ void zn_recover_start_raft(struct zmqnet_raft *group)
     assert(!group->raft);
     group->raft = recover->raft;
     recover->raft = NULL;
+    group->divergence.replay.recorded = recover->recorded;
+    recover->recorded = (struct zn_recorded){0};
     if (!zn_group_is_stopped(group))
         group->state = ZN_GROUP_RUNNING;
     zn_snapshots_recovered(&group->snapshots, &recover->snapshot);
@@ -337,6 +344,7 @@ void zn_recover_close(struct zmqnet_raft *group)
     zn_wal_close(&group->wal);
     zn_datadir_close(&group->dir);
     zn_raft_close(&group->recover.raft);
+    zn_recorded_free(&group->recover.recorded);
     zn_raft_command_drop(&group->recover.origin.members);
 }
 
@@ -359,6 +367,8 @@ static void retried(struct zn_job *job)
     } else {
         group->recover.unreadable = (struct zn_fault){0};
         zn_recover_start_raft(group);
+        zn_divergence_begin(&group->divergence, zn_rand_incarnation(),
+                            group->state_machine.on_disk_index);
         zn_reads_restart(group);
         if (!has_quarantined)
             zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_RECOVERED,

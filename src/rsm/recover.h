@@ -16,6 +16,7 @@
 
 #include "cluster/contact.h"
 #include "cluster/message.h"
+#include "cluster/replay_check.h"
 #include "raft/raft.h"
 #include "rsm/worker.h"
 #include "storage/manifest.h"
@@ -34,6 +35,7 @@ struct zn_recover {
     /* While this job or that of discovery.h runs, the rest belongs to the file worker. */
     struct zn_origin origin;          /* as in the manifest, or about to be */
     struct zn_raft *raft;             /* until zn_recover_start_raft() */
+    struct zn_recorded recorded;      /* likewise */
     struct zn_raft_snapshot snapshot; /* with which that instance begins */
     struct zn_program snapshot_program;
     bool is_snapshot_full;

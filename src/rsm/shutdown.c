@@ -3,9 +3,14 @@
 
 #include "os/clock.h"
 #include "rsm/group.h"
+#include "rsm/groups.h"
 
 /* Of the half second that the caller may block, some is left for its thread to wake. */
 #define TRANSFER_TIMEOUT_US (490 * ZN_MS)
+#define CATCH_UP_US (100 * ZN_MS)
+#define COMPARE_US ZN_SECOND
+/* Even if there is no time for a snapshot: for the applier's run, and for the last WAL record. */
+#define LAST_RECORD_US (250 * ZN_MS)
 
 struct zn_shutdown_waiter {
     struct zn_task task; /* first */
@@ -16,7 +21,157 @@ struct zn_shutdown_waiter {
     struct zn_latch latch;
 };
 
-/* ---- in the loop ---- */
+/* ---- the phases ---- */
+
+static uint64_t time_left_us(const struct zmqnet_raft *group)
+{
+    return group->shutdown.limit_us - zn_earlier(group->now_us, group->shutdown.limit_us);
+}
+
+static void enter(struct zmqnet_raft *group, enum zn_shutdown_phase phase, uint64_t longest_us)
+{
+    assert(phase > group->shutdown.phase);
+    group->shutdown.phase = phase;
+    group->shutdown.phase_end_us = group->now_us + longest_us;
+}
+
+static void do_without_snapshot(struct zmqnet_raft *group, const char *cause)
+{
+    if (group->shutdown.wants_snapshot)
+        zn_records_no_snapshot(group, cause);
+    group->shutdown.wants_snapshot = false;
+}
+
+bool zn_shutdown_begin(struct zmqnet_raft *group)
+{
+    struct zn_shutdown *shutdown = &group->shutdown;
+    if (!zn_group_is_running(group) || !zn_group_keeps_state(group))
+        shutdown->phase = ZN_SHUTDOWN_DONE;
+    if (shutdown->phase != ZN_SHUTDOWN_NONE)
+        return shutdown->phase == ZN_SHUTDOWN_DONE;
+
+    uint64_t allowed_us = zn_node_stop_snapshot_us(group->node);
+    const struct zn_raft_status raft = zn_group_raft_status(group);
+    group->now_us = zn_node_now_us(group->node);
+    shutdown->limit_us = group->now_us + group->groups->stop_left_us;
+    shutdown->wants_snapshot = allowed_us > 0 && !group->options.sync;
+    if (shutdown->wants_snapshot && zn_group_state_error(group) == 0)
+        shutdown->catch_up_index = raft.leader_id != 0 ? raft.last_index : raft.commit_index;
+    enter(group, ZN_SHUTDOWN_CATCHING_UP, zn_earlier(CATCH_UP_US, time_left_us(group) / 8));
+    group->next_turn_us = 0;
+    zn_node_wake(group->node);
+    return false;
+}
+
+static void catch_up(struct zmqnet_raft *group, bool is_overdue)
+{
+    const struct zn_shutdown *shutdown = &group->shutdown;
+    if (zn_group_applied_index(group) < shutdown->catch_up_index && !is_overdue)
+        return;
+    uint64_t left_us = shutdown->wants_snapshot ? time_left_us(group) : 0;
+    enter(group, ZN_SHUTDOWN_FREEZING, left_us + LAST_RECORD_US);
+}
+
+static bool has_unsaved_results(const struct zmqnet_raft *group)
+{
+    const struct zn_checksum_chain *chain = &group->divergence.chain;
+    uint64_t index = group->snapshots.latest_index;
+    if (chain->last_index <= index)
+        return false;
+    return group->snapshot_policy.wanted_index > index || !zn_chain_covers(chain, index) ||
+           zn_chain_sum_at(chain, index) != chain->sum;
+}
+
+static void freeze(struct zmqnet_raft *group, bool is_overdue)
+{
+    const struct zn_applier *applier = &group->applier;
+    bool is_applying = applier->is_running && applier->run.kind == ZN_RUN_CALLBACKS;
+    if (is_applying && zn_group_stuck_us(group) == 0 && !is_overdue)
+        return;
+    if (is_applying)
+        do_without_snapshot(group, "a callback does not return");
+    else if (zn_divergence_is_replaying(&group->divergence))
+        do_without_snapshot(group, "its replay has not ended");
+    else if (!has_unsaved_results(group))
+        group->shutdown.wants_snapshot = false;
+    else if (applier->stopped_index != 0)
+        do_without_snapshot(group, "it cannot apply an entry");
+    /* A member that does not answer must leave time for the snapshots of all logs. */
+    enter(group, ZN_SHUTDOWN_COMPARING, zn_earlier(COMPARE_US, time_left_us(group) / 8));
+}
+
+static void compare(struct zmqnet_raft *group, bool is_overdue)
+{
+    struct zn_divergence *divergence = &group->divergence;
+    if (group->shutdown.wants_snapshot && !is_overdue &&
+        zn_divergence_is_comparing(divergence, &group->roster)) {
+        zn_divergence_hurry(divergence);
+        return;
+    }
+    bool differs = zn_divergence_is_suspect(divergence, &group->roster);
+    ZN_SOMETIMES(differs && divergence->saved.index == 0, "a clean stop finds a difference");
+    if (differs)
+        do_without_snapshot(group, "its results differ from a member's, or from its record");
+    zn_divergence_conclude(divergence, &group->roster);
+    enter(group, ZN_SHUTDOWN_RECORDING, LAST_RECORD_US);
+}
+
+static void record(struct zmqnet_raft *group, bool is_overdue)
+{
+    bool is_durable = group->wal_writer.record.bytes.n == 0 || !group->wal_writer.has_checksums;
+    if (zn_wal_writer_has_unrecorded(group)) {
+        zn_raft_force_record(group->raft);
+        is_durable = false;
+    }
+    if (is_overdue || (is_durable && !zn_divergence_must_save(&group->divergence)))
+        enter(group, ZN_SHUTDOWN_SAVING, time_left_us(group));
+}
+
+/* A snapshot that is under way ends first, and may be all that is needed. */
+static void save(struct zmqnet_raft *group, bool is_overdue)
+{
+    struct zn_shutdown *shutdown = &group->shutdown;
+    bool is_free = group->snapshot_take.state == ZN_TAKE_IDLE;
+    if (!has_unsaved_results(group))
+        shutdown->wants_snapshot = false;
+    ZN_SOMETIMES(shutdown->wants_snapshot && is_overdue, "a clean stop reaches its time limit");
+    if (is_overdue)
+        do_without_snapshot(group, "the time limit has passed");
+    if (is_free && shutdown->has_requested)
+        do_without_snapshot(group, "it has failed");
+
+    if (!shutdown->wants_snapshot) {
+        group->groups->stop_left_us = zn_earlier(group->groups->stop_left_us, time_left_us(group));
+        enter(group, ZN_SHUTDOWN_DONE, 0);
+    } else if (is_free) {
+        shutdown->has_requested = true;
+        zn_snapshot_take_request(group, zn_group_applied_index(group));
+        group->snapshot_take.cause = ZN_SNAPSHOT_CAUSE_STOP;
+    }
+}
+
+void zn_shutdown_advance(struct zmqnet_raft *group)
+{
+    struct zn_shutdown *shutdown = &group->shutdown;
+    enum zn_shutdown_phase before = ZN_SHUTDOWN_NONE;
+    while (shutdown->phase != before && zn_group_is_running(group)) {
+        bool is_overdue = group->now_us >= shutdown->phase_end_us;
+        before = shutdown->phase;
+        switch (before) {
+        case ZN_SHUTDOWN_CATCHING_UP: catch_up(group, is_overdue); break;
+        case ZN_SHUTDOWN_FREEZING: freeze(group, is_overdue); break;
+        case ZN_SHUTDOWN_COMPARING: compare(group, is_overdue); break;
+        case ZN_SHUTDOWN_RECORDING: record(group, is_overdue); break;
+        case ZN_SHUTDOWN_SAVING: save(group, is_overdue); break;
+        case ZN_SHUTDOWN_NONE:
+        case ZN_SHUTDOWN_DONE: break;
+        }
+    }
+    if (shutdown->is_closing && shutdown->phase == ZN_SHUTDOWN_DONE)
+        zn_group_stop(group);
+}
+
+/* ---- waiters, in the loop ---- */
 
 static void start(struct zn_task *task)
 {
@@ -26,11 +181,13 @@ static void start(struct zn_task *task)
         zn_latch_open(&waiter->latch);
         return;
     }
-    if (waiter->purpose == FOR_STOP)
-        zn_group_stop(group);
-    else if (!zn_group_is_running(group) ||
-             zn_raft_transfer_leadership(group->raft, group->now_us, 0) != 0)
+    if (waiter->purpose == FOR_STOP) {
+        group->shutdown.is_closing = true;
+        (void)zn_shutdown_begin(group);
+    } else if (!zn_group_is_running(group) ||
+               zn_raft_transfer_leadership(group->raft, group->now_us, 0) != 0) {
         waiter->deadline_us = 0;
+    }
     waiter->next = group->shutdown.waiters;
     group->shutdown.waiters = waiter;
     group->next_turn_us = 0;
@@ -52,7 +209,7 @@ static bool is_idle(const struct zmqnet_raft *group)
 static bool is_over(const struct zmqnet_raft *group, const struct zn_shutdown_waiter *waiter)
 {
     if (waiter->purpose == FOR_STOP)
-        return is_idle(group);
+        return zn_group_is_stopped(group) && is_idle(group);
     if (zn_group_is_stopped(group) || group->now_us >= waiter->deadline_us)
         return true;
     int leader = zn_group_find_leader(group);
@@ -86,6 +243,8 @@ void zn_shutdown_turn(struct zmqnet_raft *group)
 uint64_t zn_shutdown_next_us(const struct zn_shutdown *shutdown)
 {
     uint64_t next_us = UINT64_MAX;
+    if (ZN_SHUTDOWN_NONE < shutdown->phase && shutdown->phase < ZN_SHUTDOWN_DONE)
+        next_us = shutdown->phase_end_us;
     for (const struct zn_shutdown_waiter *w = shutdown->waiters; w; w = w->next)
         if (w->purpose == FOR_TRANSFER)
             next_us = zn_earlier(next_us, w->deadline_us);

@@ -1,5 +1,11 @@
 /* SPDX-License-Identifier: MIT */
-/* Threads of the program that wait while a group shuts down. */
+/*
+ * A clean stop, and the threads of the program that wait for it.
+ *
+ * It ends with a snapshot, so that the next program starts from the state, and not from its
+ * history. But a snapshot also makes a divergence final, so checksums are compared first. Nothing
+ * else depends on it: after a kill, or at the time limit, the next start checks its replay.
+ */
 #ifndef ZN_RSM_SHUTDOWN_H
 #define ZN_RSM_SHUTDOWN_H
 
@@ -8,7 +14,25 @@
 
 struct zmqnet_raft;
 
+/* A straight line. Raft runs throughout. */
+enum zn_shutdown_phase {
+    ZN_SHUTDOWN_NONE,
+    ZN_SHUTDOWN_CATCHING_UP, /* what the others have applied should not be left to new code */
+    ZN_SHUTDOWN_FREEZING,    /* the applier ends its run */
+    ZN_SHUTDOWN_COMPARING,
+    ZN_SHUTDOWN_RECORDING, /* the last checksums, and any alarm */
+    ZN_SHUTDOWN_SAVING,
+    ZN_SHUTDOWN_DONE,
+};
+
 struct zn_shutdown {
+    enum zn_shutdown_phase phase;
+    uint64_t phase_end_us; /* then the next one begins in any case */
+    uint64_t limit_us;     /* when the time for a snapshot is up */
+    uint64_t catch_up_index;
+    bool wants_snapshot;
+    bool has_requested;                 /* that */
+    bool is_closing;                    /* the group ends before its node */
     struct zn_shutdown_waiter *waiters; /* each on the stack of its thread */
     bool is_over;                       /* the group gets no more turns */
 };
@@ -16,13 +40,18 @@ struct zn_shutdown {
 /* Any thread but the loop's. Both block, and do nothing if the loop does not run. */
 /* Leadership transfer (Raft dissertation, 3.10); waits half a second at most. */
 void zn_shutdown_transfer_leadership(struct zmqnet_raft *group);
-/* Stops the group, and waits until its calls and jobs have ended. The loop then detaches it, unless
+/* Stops the group cleanly, and waits until its calls and jobs have ended. The loop then detaches it, unless
  * the loop itself ends first. */
 void zn_shutdown_stop(struct zmqnet_raft *group);
 
+/* Begins a clean stop, unless that has begun. Returns whether it is done. */
+bool zn_shutdown_begin(struct zmqnet_raft *group);
+/* In each turn, before the timers. */
+void zn_shutdown_advance(struct zmqnet_raft *group);
+
 /* Wakes the threads whose wait is over. */
 void zn_shutdown_turn(struct zmqnet_raft *group);
-/* When the first transfer is overdue; or UINT64_MAX. */
+/* When a phase or the first transfer is overdue; or UINT64_MAX. */
 uint64_t zn_shutdown_next_us(const struct zn_shutdown *shutdown);
 /* When the loop ends. */
 void zn_shutdown_release_all(struct zn_shutdown *shutdown);

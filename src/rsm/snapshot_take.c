@@ -283,7 +283,7 @@ void zn_snapshot_take_tick(struct zmqnet_raft *group)
         /* Not the applied index: the call may have come from the `apply` of the next entry. */
         group->snapshot_policy.wanted_index = zn_group_raft_status(group).commit_index;
     }
-    if (can_start(group))
+    if (can_start(group) && !zn_group_has_unproven_replay(group) && !zn_group_is_frozen(group))
         start_if_due(group);
     if (group->snapshot_take.state != ZN_TAKE_IDLE)
         announce(group);
@@ -352,6 +352,9 @@ static void release_captured(struct zn_snapshot_take *take)
 {
     free(take->sessions);
     take->sessions = NULL;
+    free(take->checksum_words);
+    take->checksum_words = NULL;
+    take->results = (struct zn_snapshot_results){0};
     zn_raft_command_drop(&take->configuration);
     zn_bytes_free(&take->log_tail);
 }
@@ -415,6 +418,8 @@ static int write_file(void *arg)
         .members = take->configuration,
         .label.time_us = take->time_us,
         .unapplied = &take->log_tail,
+        .results = take->results,
+        .is_cancelled = &group->shared.cancels_save,
         .save = write_payload,
         .arg = group,
     };
@@ -507,8 +512,25 @@ bool zn_snapshot_take_is_due(const struct zmqnet_raft *group)
     uint64_t applied_index = zn_group_applied_index(group);
     bool is_of_use =
         applied_index > group->snapshots.latest_index || group->bad_files.snapshot_index != 0;
-    bool is_last = group->applier.stopped_index != 0; /* state that this process will have */
+    /* The last state that this process will have. */
+    bool is_last = group->applier.stopped_index != 0 || zn_group_is_frozen(group);
     return is_of_use && (applied_index >= take->snapshot.index || is_last);
+}
+
+/* Without memory for them, the state is worth more than its checksums. */
+static void copy_results(struct zmqnet_raft *group)
+{
+    struct zn_snapshot_take *take = &group->snapshot_take;
+    const struct zn_checksum_chain *chain = &group->divergence.chain;
+    assert(chain->last_index == zn_group_applied_index(group));
+    uint32_t n = zn_chain_length(chain);
+    take->checksum_words = n > 0 ? malloc(8 * (size_t)n) : NULL;
+    if (take->checksum_words)
+        take->results = (struct zn_snapshot_results){
+            .storage_id = group->wal.storage_id,
+            .version_index = chain->version_index,
+            .checksums = zn_chain_list(chain, n, take->checksum_words),
+        };
 }
 
 /* Until the replay has caught up with it, a state on disk is ahead of the applied entries, and so
@@ -540,8 +562,10 @@ void zn_snapshot_take_prepare(struct zmqnet_raft *group)
     ZN_SOMETIMES(version > larger(machine->version, 1), "a saved state is a version ahead");
     group->snapshot_take.saved = (struct zn_version_at){state_index, (uint32_t)version};
     group->snapshot_take.started_us = group->now_us; /* the wait for `apply` is not its cost */
-    if (!group->snapshot_take.is_leaderless_backup)
-        zn_snapshot_policy_captured(&group->snapshot_policy);
+    if (group->snapshot_take.is_leaderless_backup)
+        return;
+    zn_snapshot_policy_captured(&group->snapshot_policy);
+    copy_results(group);
 }
 
 /* The child is killed when this thread exits, which lives as long as the group. */

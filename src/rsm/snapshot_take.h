@@ -48,6 +48,8 @@ struct zn_snapshot_take {
     uint64_t time_us;           /* of the log */
     char *sessions;             /* a copy, for the thread */
     size_t sessions_bytes;
+    struct zn_snapshot_results results;
+    uint8_t *checksum_words;  /* of these */
     struct zn_bytes log_tail; /* of a leaderless backup: WAL records */
     uint64_t copied_index;    /* how far that reaches, while COPYING */
 

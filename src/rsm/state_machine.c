@@ -41,6 +41,7 @@ void zn_state_machine_close(struct zn_state_machine *machine)
 {
     close_snapshot(machine);
     free_tail(&machine->tail);
+    zn_bytes_free(&machine->results_section);
     zn_sessions_close(&machine->sessions);
     zn_raft_command_drop(&machine->configuration);
 }
@@ -58,11 +59,15 @@ static uint64_t hash_entry(const struct zn_raft_command *command,
                            const struct zn_session_result *result, uint64_t digest)
 {
     uint64_t seed = result->index + command->id.origin + command->id.seq + digest;
-    seed += (uint64_t)result->code << 48;
     if (result->bytes > 0)
         seed += XXH3_64bits(result->reply, result->bytes);
     size_t bytes = command->bytes < HASHED_BYTES_MAX ? command->bytes : HASHED_BYTES_MAX;
-    return XXH3_64bits_withSeed(command->body, bytes, seed);
+    uint64_t of_all = XXH3_64bits_withSeed(command->body, bytes, seed);
+    /* With the index, or two entries that swap their codes would have the same sum. */
+    uint8_t word[8];
+    zn_le64_put(word, result->index + ((uint64_t)result->code << 44));
+    uint64_t of_code = XXH3_64bits(word, sizeof word);
+    return (of_all & ~ZN_CHECKSUM_CODES) | (of_code & ZN_CHECKSUM_CODES);
 }
 
 /* The reply of `apply` is the reason, which goes to the operator's terminal. */
@@ -191,7 +196,7 @@ static int apply_command(struct zmqnet_raft *group, uint64_t index,
     /* The program's own bytes end with its next callback, be that `digest` or `done`. */
     cached.reply = zn_sessions_last_reply(machine->sessions);
     uint64_t digest = group->options.digest ? group->options.digest(group->options.arg) : 0;
-    machine->checksum += hash_entry(command, &cached, digest);
+    machine->checksum = hash_entry(command, &cached, digest);
     set_result(result, command->id, &cached);
     return 0;
 }
@@ -254,6 +259,7 @@ int zn_state_machine_apply(struct zmqnet_raft *group, uint64_t index,
     assert(!zn_state_machine_has_tail(machine));
     if (machine->is_foreign)
         return ZMQNET_ECONFIG;
+    machine->checksum = 0;
     int rc = apply_entry(group, index, entry, result);
     if (rc != 0)
         return rc;
@@ -357,6 +363,18 @@ static int explain_read(struct zmqnet_raft *group, int rc, struct zn_fault *faul
     return explain(group, rc, reader->file.name, fault);
 }
 
+static void take_own_results(struct zmqnet_raft *group)
+{
+    struct zn_state_machine *machine = &group->state_machine;
+    struct zn_snapshot_reader *reader = &machine->reader;
+    machine->results = reader->results;
+    if (reader->results.storage_id != group->dir.manifest.storage_id)
+        machine->results.checksums = (struct zn_checksum_list){0};
+    zn_bytes_free(&machine->results_section);
+    machine->results_section = reader->results_section;
+    reader->results_section = (struct zn_bytes){0};
+}
+
 static int load_own_part(struct zmqnet_raft *group, struct zn_fault *fault)
 {
     struct zn_state_machine *machine = &group->state_machine;
@@ -367,6 +385,7 @@ static int load_own_part(struct zmqnet_raft *group, struct zn_fault *fault)
         return rc;
     machine->saved = reader->label.state;
     set_time(machine, reader->label.time_us);
+    take_own_results(group);
     rc = set_saved_version(group, reader, program.version);
     if (rc == 0 && zn_snapshot_load_sessions(reader, machine->sessions, fault) != 0)
         return fault->code;

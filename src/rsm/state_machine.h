@@ -30,7 +30,7 @@ struct zn_state_machine {
     uint64_t applied_term;                 /* zn_shared has the index */
     /* The time of the log: the highest of its applied entries. The loop may read it, too. */
     atomic_ullong time_us;
-    uint64_t checksum; /* the running sum since the process began (cluster/divergence.h) */
+    uint64_t checksum; /* of the last entry (base/checksums.h); 0: the program was not given it */
     /* A state on disk had the entries up to here when it was opened or loaded. */
     uint64_t on_disk_index;
     struct zn_version_at saved; /* from the label of the last snapshot that was opened */
@@ -41,6 +41,9 @@ struct zn_state_machine {
     struct zn_program other_program; /* if that was the reason for the refusal; else all zero */
     bool has_open_snapshot;
     struct zn_snapshot_reader reader; /* of that, where the program's state begins */
+    /* Of the last snapshot, without checksums unless this replica took it; and their memory. */
+    struct zn_snapshot_results results;
+    struct zn_bytes results_section;
     struct zn_log_tail tail;
 };
 

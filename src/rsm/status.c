@@ -109,7 +109,8 @@ static struct zn_health_facts health_facts(const struct zmqnet_raft *group, enum
     return (struct zn_health_facts){
         .now_us = group->now_us,
         .role = role,
-        .is_stopped = zn_group_is_stopped(group),
+        .is_stopped = zn_group_is_stopped(group) || zn_group_is_frozen(group),
+        .is_replaying = zn_divergence_is_replaying(&group->divergence),
         .is_diverged = zn_group_is_diverged(group),
         .cannot_apply = group->applier.stopped_index != 0,
         .is_stuck = zn_group_stuck_us(group) != 0,
@@ -323,6 +324,11 @@ void zn_status_publish(struct zmqnet_raft *group)
         .snapshot_index = raft.snapshot_index,
         .time_ahead_s = time_ahead_s(group),
     };
+    if (has_state && alarm->replay.member_id != 0) {
+        status.differs_since = alarm->replay.first_index;
+        status.replay_differs_to = alarm->replay.last_index;
+        status.diverged = true;
+    }
     describe_overload(group, &status);
     if (has_state && group->snapshot_policy.failures_n > 0) {
         status.snapshot_failures = group->snapshot_policy.failures_n;

@@ -10,6 +10,8 @@
 #include "storage/io.h"
 
 #define TOO_SLOW_US (5 * ZN_SECOND)
+/* For a record that takes checksums along. A heartbeat and the write make it less than a second. */
+#define CHECKSUMS_WAIT_US (700 * ZN_MS)
 
 /* The first failure of a kind is reported. */
 static void back_off(struct zmqnet_raft *group, uint64_t *retry_us, const struct zn_fault *fault)
@@ -97,17 +99,47 @@ void zn_wal_writer_completed(struct zmqnet_raft *group, int result)
     group->next_turn_us = 0;
 }
 
+bool zn_wal_writer_has_unrecorded(const struct zmqnet_raft *group)
+{
+    const struct zn_divergence *divergence = &group->divergence;
+    return zn_replay_check_has_unrecorded(&divergence->replay, &divergence->chain) &&
+           !zn_group_has_unproven_replay(group);
+}
+
+static void encode(struct zmqnet_raft *group, struct zn_raft_record *record)
+{
+    struct zn_divergence *divergence = &group->divergence;
+    uint8_t words[8 * ZN_RECORD_CHECKSUMS_MAX];
+    if (zn_wal_writer_has_unrecorded(group))
+        record->checksums = zn_replay_check_record(&divergence->replay, &divergence->chain, words);
+    group->wal_writer.has_checksums = record->checksums.n > 0;
+    group->wal_writer.checksums_due_us = 0;
+    if (zn_record_encode(&group->wal_writer.record, record) != 0)
+        zn_events_out_of_memory(group);
+}
+
+static void record_checksums_if_idle(struct zmqnet_raft *group)
+{
+    struct zn_wal_writer *writer = &group->wal_writer;
+    if (!zn_group_is_running(group) || !zn_wal_writer_has_unrecorded(group))
+        return;
+    if (writer->checksums_due_us == 0)
+        writer->checksums_due_us = group->now_us + CHECKSUMS_WAIT_US;
+    if (group->now_us >= writer->checksums_due_us)
+        zn_raft_force_record(group->raft);
+}
+
 void zn_wal_writer_start(struct zmqnet_raft *group)
 {
     assert(zn_group_is_in_loop(group));
     struct zn_wal_writer *writer = &group->wal_writer;
     struct zn_raft_record record;
+    record_checksums_if_idle(group);
     if (zn_group_is_running(group) && zn_raft_next_record(group->raft, &record)) {
         assert(writer->state == ZN_WRITER_IDLE);
         assert(writer->record.bytes.n == 0);
         writer->record_us = zn_clock_us();
-        if (zn_record_encode(&writer->record, &record) != 0)
-            zn_events_out_of_memory(group);
+        encode(group, &record);
     }
     if (!zn_group_is_running(group) || writer->state != ZN_WRITER_IDLE)
         return;

@@ -273,7 +273,7 @@ static void hold(void *arg)
 /* Rule 4: the status with which to refuse, or 0. */
 static int refusal(const struct zmqnet_raft *group)
 {
-    if (zn_group_is_stopped(group) || zn_node_is_stopping(group->node))
+    if (atomic_load(&group->shared.is_closed) || zn_node_is_stopping(group->node))
         return ZMQNET_ENOLEADER;
     if (!zn_group_keeps_state(group)) /* the members would refuse one that is not listed */
         return zn_roster_self(&group->roster)->is_listed ? 0 : ZMQNET_ENOLEADER;

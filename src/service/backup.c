@@ -118,7 +118,8 @@ static int send_first_chunk(struct zmqnet_raft *group, uint64_t token, struct zn
     bool is_out_of_reach = stopped_index != 0 && least_index >= stopped_index;
     if (is_out_of_reach || zn_snapshot_take_is_paused(group))
         return refuse(group, token, why_unsaved(group));
-    if (is_too_old && least_index <= zn_group_applied_index(group))
+    if (is_too_old && least_index <= zn_group_applied_index(group) &&
+        !zn_group_has_unproven_replay(group))
         zn_snapshot_take_request(group, least_index);
     return not_yet(group, token);
 }

@@ -323,7 +323,7 @@ static int serve_call(const struct incoming *in)
     if (!zn_group_keeps_state(group))
         return forward(in);
     if (zn_group_state_error(group) != 0)
-        return refuse(in, zn_group_state_error(group), NULL);
+        return refuse(in, status_for_client(zn_group_state_error(group)), NULL);
     bool is_serving = zn_status_is_serving(group);
     if (request->leader_wait_ms == 0 && !is_serving)
         return refuse(in, ZMQNET_ENOLEADER, NULL);

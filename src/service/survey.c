@@ -177,7 +177,10 @@ static void put_unready(const struct zn_survey_log *r, struct zmqnet_raft_member
     bool is_sound = own != NULL && own->ready && own->differs_since == 0;
     if (is_sound && find_member(own, name).role == member.role)
         return;
-    if (own != NULL && own->differs_since != 0)
+    if (own != NULL && own->replay_differs_to != 0)
+        add(why, "the replay of %s differs in entries %" PRIu64 "..%" PRIu64, name,
+            own->differs_since, own->replay_differs_to);
+    else if (own != NULL && own->differs_since != 0)
         add(why, "%s differs since entry %" PRIu64 "%s", name, own->differs_since,
             own->diverged ? "" : ", disputed");
     else if (own != NULL && own->disk_error != 0)

@@ -270,6 +270,7 @@ struct zmqnet_raft_status sim_command_status(const struct sim_host *replica, boo
     const struct zmqnet_raft_status log = {
         .differs_since = status->logs[0].differs_since,
         .diverged = status->logs[0].diverged,
+        .replay_differs_to = status->logs[0].replay_differs_to,
     };
     *leads = strcmp(status->logs[0].leader, replica->name) == 0;
     zmqnet_status_free(&status);

@@ -51,6 +51,7 @@ void sim_deploy_empty_disk(struct sim_host *host)
         host->logs[log].state = (struct sim_state){0};
         host->logs[log].durable = (struct sim_state){0};
         host->logs[log].is_diverged = false;
+        host->logs[log].spoils_index = 0;
         host->logs[log].is_foreign = false;
     }
 }

@@ -20,6 +20,7 @@ simulator_sources = files(
   'plan.c',
   'program.c',
   'receipts.c',
+  'redeploy.c',
   'run.c',
   'runner.c',
   'service.c',

@@ -12,6 +12,7 @@
 #include "sim/leadership.h"
 #include "sim/neighbours.h"
 #include "sim/nemesis.h"
+#include "sim/redeploy.h"
 #include "sim/service.h"
 #include "sim/thief.h"
 #include "sim/verdict.h"
@@ -117,6 +118,7 @@ static bool is_allowed(const struct sim_step *step, const struct sim_host *host)
     case SIM_DO_SOLE_MEMBER: return is_replica && role == ZMQNET_ROLE_NONE;
     case SIM_DO_UPGRADE: return sim_world.version_max < sim_world.subject->releases;
     case SIM_DO_ROLL_BACK: return sim_host_has_state(host) && sim_world.version_max > 1;
+    case SIM_DO_REDEPLOY: return sim_redeploy_is_possible(host, step->amount);
     case SIM_DO_OTHER_PROGRAM: return sim_host_has_state(host) && can_be_lost(host);
     case SIM_DO_FOREIGN_STATE:
         return sim_host_has_state(host) && can_be_lost(host) && sim_world.plan->state_on_disk;
@@ -1033,6 +1035,7 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
         else
             roll_back(host);
         break;
+    case SIM_DO_REDEPLOY: sim_redeploy(host, step->amount); break;
     case SIM_DO_OTHER_PROGRAM: start_other_program(host); break;
     case SIM_DO_FOREIGN_STATE: start_with_foreign_state(host); break;
     case SIM_DO_BACKUP: back_up(host); break;

@@ -132,6 +132,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(ROLLING_RESTART, "rolling-restart", OPERATOR, 0)                                             \
     X(UPGRADE, "upgrade", OPERATOR, 0)                                                             \
     X(ROLL_BACK, "roll-back", OPERATOR, 0) /* 1: and a member needs its snapshot */                \
+    X(REDEPLOY, "redeploy", OPERATOR, 0)   /* an enum sim_redeploy; 0: any */                      \
     X(OTHER_PROGRAM, "other-program", OPERATOR, 0)                                                 \
     X(FOREIGN_STATE, "foreign-state", OPERATOR, 0)                                                 \
     X(BACKUP, "backup", OPERATOR, 0)                                                               \

@@ -130,6 +130,15 @@ static void check_version(const struct sim_host_log *log, uint32_t version)
         SIM_FAIL(UNFIT, log->host, "gets version %u before all members announce it", version);
 }
 
+/* One that no caller may get is not linearizable. */
+static struct sim_state reply_of(const struct sim_host_log *log)
+{
+    struct sim_state reply = log->state;
+    if (log->change.is_forbidden && reply.changed_index == log->change.index)
+        reply.hash++;
+    return reply;
+}
+
 static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *reply_bytes,
                  void *arg)
 {
@@ -162,16 +171,24 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
     log->state.index = entry->index;
     log->state.version = entry->version;
     if (log->spoils_next)
+        log->spoils_index = entry->index;
+    if (log->spoils_index == entry->index)
         log->state.spoiled_index = entry->index;
     log->spoils_next = false;
+    if (log->change.index == SIM_NEXT_ENTRY)
+        log->change.index = entry->index;
+    bool is_changed = log->change.index == entry->index;
+    body->was_changed |= is_changed;
+    if (is_changed)
+        log->state.changed_index = entry->index;
     body->entry_id = entry->id;
     sim_history_applied(log, &body->append);
     if (!is_of_backup)
         sim_history_time(log, entry);
-    log->reply = log->state;
+    log->reply = reply_of(log);
     *reply = &log->reply;
     *reply_bytes = SIM_REPLY_BYTES;
-    return 0;
+    return is_changed && log->change.is_of_code ? SIM_CHANGED_CODE : 0;
 }
 
 struct sim_open_query {
@@ -224,11 +241,11 @@ static int answer(const struct zmqnet_query *query, const void **reply, size_t *
         return ZMQNET_LATER;
     if (body->is_answered_later) {
         struct sim_open_query *open = sim_alloc(sizeof *open);
-        *open = (struct sim_open_query){log->now.open_queries, query->token, log->state};
+        *open = (struct sim_open_query){log->now.open_queries, query->token, reply_of(log)};
         log->now.open_queries = open;
         return ZMQNET_LATER;
     }
-    log->reply = log->state;
+    log->reply = reply_of(log);
     *reply = &log->reply;
     *reply_bytes = SIM_REPLY_BYTES;
     return 0;
@@ -241,7 +258,8 @@ static uint64_t digest(void *arg)
     const struct sim_state *state = &log->state;
     bool shows = state->spoiled_index == state->index || state->spoiled_index % 2 == 1;
     /* Each version has another digest, which must raise no alarm. */
-    return state->hash * log->host->now.version + (shows ? state->spoiled_index : 0);
+    return state->hash * log->host->now.version + (shows ? state->spoiled_index : 0) +
+           (state->changed_index == state->index);
 }
 
 static void on_leadership(uint64_t term, void *log)

@@ -17,6 +17,7 @@ struct sim_body {
     struct zmqnet_id entry_id;          /* under which it was applied */
     uint32_t cost_ms;  /* how long `apply` or `query` takes for it, while sim_world.has_costs */
     bool has_run;      /* one of these has begun, at any replica */
+    bool was_changed;  /* a changed program has applied it (struct sim_change) */
     bool is_long_poll; /* `query` never answers it */
     bool is_answered_later;
     bool is_constant; /* `query` takes `rerun_ms`, and replies nothing */

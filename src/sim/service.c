@@ -143,6 +143,8 @@ static void on_record(enum zmqnet_level level, const char *id, const char *text,
         SIM_FAIL(CALLBACK, host, "gets the record %s outside of the loop", id);
     if (strcmp(id, "log.members") == 0)
         note_configuration(host, text);
+    if (strcmp(id, "log.snapshot") == 0 && !strstr(text, "log=") && strstr(text, "clean stop"))
+        host->now.has_stop_snapshot = true;
     sim_note(level == ZMQNET_LEVEL_ERROR ? SIM_STORY : SIM_DETAIL, host->name, "%s %s", id, text);
 }
 
@@ -185,6 +187,7 @@ static int read_configuration(struct sim_host *host, struct zmqnet_diag *diag)
         .event_arg = host,
         .on_reload = zmqnet_reload_file,
         .reload_arg = SIM_PEERS_PATH,
+        .stop_snapshot_ms = host->now.stop_snapshot_ms,
     };
     zmqnet_peers *peers = NULL;
     int rc = zmqnet_peers_load(SIM_PEERS_PATH, &peers, diag, 1, NULL);
@@ -254,7 +257,10 @@ static void stop(struct sim_host *host, uint32_t grace_ms)
     }
     begun_us = sim_now_us();
     zmqnet_stop(host->now.node, grace_ms);
-    check_duration(host, "zmqnet_stop", begun_us, grace_ms + 50);
+    uint32_t logs_ms = host->is_replica ? 500 : 0;
+    if (host->is_replica && host->now.stop_snapshot_ms != ZMQNET_NO_SNAPSHOT)
+        logs_ms += host->now.stop_snapshot_ms;
+    check_duration(host, "zmqnet_stop", begun_us, grace_ms + 50 + logs_ms);
 }
 
 static void serve(struct sim_host *host)
@@ -342,6 +348,14 @@ static bool is_due(const struct sim_host *host)
            !sim_machine_has(host->machine, SIM_FAULT_NO_RESTART);
 }
 
+/* Without a snapshot, a clean stop leaves a WAL to replay; a short limit cuts into any phase. */
+static uint32_t draw_stop_snapshot_ms(void)
+{
+    if (sim_world.needs_stop_snapshots || sim_one_in(2))
+        return ZMQNET_STOP_SNAPSHOT_MS;
+    return sim_one_in(2) ? ZMQNET_NO_SNAPSHOT : 1 + sim_random_below(200);
+}
+
 static void start(struct sim_host *host)
 {
     for (unsigned log = 0; log < SIM_LOGS_MAX; log++) {
@@ -353,6 +367,7 @@ static void start(struct sim_host *host)
     host->now = (struct sim_incarnation){
         .process = sim_process_start(host->machine, service_main, host),
         .started_us = sim_now_us(),
+        .stop_snapshot_ms = draw_stop_snapshot_ms(),
         .is_other_program = host->has_other_program,
     };
 }

@@ -330,6 +330,10 @@ void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
             draw_step(plan, &r, PICK(&r, SIM_DO_UPGRADE, SIM_DO_UPGRADE, SIM_DO_FLIP_BIT));
         sim_plan_add(plan, &step);
     }
+    if (!plan->state_on_disk && one_in(&r, 8)) {
+        const struct sim_step step = draw_step(plan, &r, SIM_DO_REDEPLOY);
+        sim_plan_add(plan, &step);
+    }
     const struct sim_plan recipes = *plan;
     for (size_t i = 0; i < recipes.steps_n; i++)
         if (one_in(&r, 2))

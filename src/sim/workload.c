@@ -162,7 +162,8 @@ void sim_workload_check_amplification(const struct sim_host_log *at,
 static struct sim_state state_in(const struct call *call, const zmqnet_result *result)
 {
     struct sim_state state = {0};
-    if (result->code != 0 || result->reply_bytes != SIM_REPLY_BYTES)
+    bool is_changed = call->body->was_changed && result->code == SIM_CHANGED_CODE;
+    if ((result->code != 0 && !is_changed) || result->reply_bytes != SIM_REPLY_BYTES)
         SIM_FAIL(INTEGRITY, call->at->host,
                  "call %" PRIu64 " (%s) succeeds with the code %d and %zu bytes, which no replica "
                  "has replied",

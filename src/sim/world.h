@@ -11,6 +11,7 @@
  *   runner.c      runs plans, each in a real process of its own
  *   run.c         one run: set-up, faults, then the check of liveness
  *   operator.c    the recipes of the docs
+ *   redeploy.c    those of them in which the program changes
  *   neighbours.c  clients that compete with the others
  *   thief.c       uses keys that were revoked
  *   commands.c    what `zmqnet reload`, `wait` and `backup` do
@@ -54,11 +55,22 @@ struct sim_state {
     /* The entry that this state has applied wrongly; 0: none. If it is even, only the digest after
      * that entry shows it; otherwise all later ones do, too. */
     uint64_t spoiled_index;
+    uint64_t changed_index; /* the entry to which a changed program has given another result */
     uint64_t log_id;
     uint64_t version; /* of the last entry; in a snapshot, what `save` was told */
 };
 
 #define SIM_REPLY_BYTES offsetof(struct sim_state, spoiled_index)
+
+/* How the installed program differs from the first one. All zero: it does not. */
+struct sim_change {
+    uint64_t index;  /* of the one entry that gets another result; SIM_NEXT_ENTRY: not known yet */
+    bool is_of_code; /* which is then SIM_CHANGED_CODE; otherwise only the digest shows it */
+    bool is_forbidden; /* no caller may get a result from the state that follows */
+};
+
+#define SIM_NEXT_ENTRY UINT64_MAX
+#define SIM_CHANGED_CODE 7
 
 /* A log at one host. */
 struct sim_host_log {
@@ -75,6 +87,8 @@ struct sim_host_log {
         uint64_t index, recorded_us;
     } configuration;       /* as its last record log.members has it */
     bool spoils_next;      /* the next entry is applied wrongly */
+    uint64_t spoils_index; /* and so it is in each replay, until the disk is emptied */
+    struct sim_change change;
     bool is_diverged;      /* the library has said so, and nothing has cured it */
     bool is_foreign;       /* the state on disk is that of another log */
     uint64_t loaded_index; /* of the last snapshot; a state on disk is not given it again */
@@ -97,10 +111,12 @@ struct sim_incarnation {
     uint32_t version; /* as it was installed then */
     bool is_other_program;
     zmqnet_node *node;
-    bool terminate, hang_up; /* SIGTERM, SIGHUP */
-    uint32_t burst;          /* appends to make at once */
-    uint32_t cost_max_ms;    /* of the bodies that its callbacks have had */
-    uint64_t loaded_us;      /* when `load` last returned; later than now while it runs */
+    bool terminate, hang_up;   /* SIGTERM, SIGHUP */
+    uint32_t stop_snapshot_ms; /* its option */
+    bool has_stop_snapshot;    /* of log 0 */
+    uint32_t burst;            /* appends to make at once */
+    uint32_t cost_max_ms;      /* of the bodies that its callbacks have had */
+    uint64_t loaded_us;        /* when `load` last returned; later than now while it runs */
 };
 
 /* A machine that runs a replica or a client, as a service. */
@@ -146,8 +162,9 @@ struct sim_world {
     uint64_t log_ids[SIM_LOGS_MAX];          /* 0: none was founded since the last restore */
     uint64_t highest_times_us[SIM_LOGS_MAX]; /* that its leaders have given to an entry */
     bool in_recipe;
-    bool is_idle;           /* programs append only in bursts */
-    struct sim_step recipe; /* that the operator follows, with a host as its target */
+    bool needs_stop_snapshots; /* processes that start have the default limit for them */
+    bool is_idle;              /* programs append only in bursts */
+    struct sim_step recipe;    /* that the operator follows, with a host as its target */
 };
 
 extern struct sim_world sim_world;

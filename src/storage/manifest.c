@@ -15,26 +15,43 @@
 #define COPIES 2
 #define COUNTER_MAX (UINT64_C(1) << 62)
 #define COPY_BYTES ZN_MANIFEST_COPY_BYTES
-#define ALARM_BYTES ((3 + 5 * ZN_RAFT_MEMBERS_MAX) * 8)
+#define ALARM_BYTES ((3 + 6 * (ZN_RAFT_MEMBERS_MAX + 1)) * 8)
 #define FIELDS_BYTES (16 * 8 + 2 * ZN_NAME_MAX + ALARM_BYTES)
 #define CONFIGURATION_BYTES_MAX (COPY_BYTES - ZN_STAMP_BYTES - FIELDS_BYTES - ZN_CHECKSUM_BYTES)
 
 /* ---- one copy ---- */
 
+static void put_contradiction(uint8_t **at, const struct zn_contradiction *c)
+{
+    zn_field_put(at, c->member_id);
+    zn_field_put(at, c->first_index);
+    zn_field_put(at, c->last_index);
+    zn_field_put(at, c->own_sum);
+    zn_field_put(at, c->their_sum);
+    zn_field_put(at, c->codes_only);
+}
+
+static struct zn_contradiction get_contradiction(const uint8_t **at)
+{
+    struct zn_contradiction c;
+    c.member_id = zn_field_get(at);
+    c.first_index = zn_field_get(at);
+    c.last_index = zn_field_get(at);
+    c.own_sum = zn_field_get(at);
+    c.their_sum = zn_field_get(at);
+    c.codes_only = zn_field_get(at);
+    return c.member_id != 0 ? c : (struct zn_contradiction){0};
+}
+
 /* No member id is 0, so that fills the list of opponents. */
 static void put_alarm(uint8_t **at, const struct zn_alarm *alarm)
 {
+    static const struct zn_contradiction none;
     zn_field_put(at, alarm->index);
     zn_field_put(at, alarm->is_diverged);
-    for (uint32_t i = 0; i < ZN_RAFT_MEMBERS_MAX; i++) {
-        static const struct zn_contradiction none;
-        const struct zn_contradiction *c = i < alarm->opponents_n ? &alarm->opponents[i] : &none;
-        zn_field_put(at, c->member_id);
-        zn_field_put(at, c->first_index);
-        zn_field_put(at, c->last_index);
-        zn_field_put(at, c->own_sum);
-        zn_field_put(at, c->their_sum);
-    }
+    for (uint32_t i = 0; i < ZN_RAFT_MEMBERS_MAX; i++)
+        put_contradiction(at, i < alarm->opponents_n ? &alarm->opponents[i] : &none);
+    put_contradiction(at, &alarm->replay);
     zn_field_put(at, alarm->cleared_index);
 }
 
@@ -43,15 +60,11 @@ static void get_alarm(const uint8_t **at, struct zn_alarm *alarm)
     alarm->index = zn_field_get(at);
     alarm->is_diverged = zn_field_get(at) != 0;
     for (uint32_t i = 0; i < ZN_RAFT_MEMBERS_MAX; i++) {
-        struct zn_contradiction c;
-        c.member_id = zn_field_get(at);
-        c.first_index = zn_field_get(at);
-        c.last_index = zn_field_get(at);
-        c.own_sum = zn_field_get(at);
-        c.their_sum = zn_field_get(at);
+        const struct zn_contradiction c = get_contradiction(at);
         if (c.member_id != 0)
             alarm->opponents[alarm->opponents_n++] = c;
     }
+    alarm->replay = get_contradiction(at);
     alarm->cleared_index = zn_field_get(at);
 }
 
@@ -98,6 +111,10 @@ static bool is_consistent(const struct zn_manifest *m)
     for (uint32_t i = 0; i < m->alarm.opponents_n; i++)
         if (!zn_contradiction_is_valid(&m->alarm.opponents[i]))
             return false;
+    const struct zn_contradiction *replay = &m->alarm.replay;
+    if (replay->member_id != 0 &&
+        (replay->member_id != ZN_OWN_RECORD || !zn_contradiction_is_valid(replay)))
+        return false;
     return m->storage_id != 0 && c->first != 0 && c->first - 1 <= m->last_segment &&
            m->last_segment - (c->first - 1) <= ZN_WAL_SEGMENTS_MAX && c->segment <= m->last_segment;
 }

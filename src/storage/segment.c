@@ -50,7 +50,18 @@ int zn_record_encode(struct zn_record *record, const struct zn_raft_record *cont
     record->end = contents->first_index + contents->entries_n;
     if (!zn_bytes_add(&record->bytes, ZN_RECORD_HEADER_BYTES))
         return ZMQNET_ENOMEM;
-    return zn_raft_record_encode(&record->bytes, contents);
+    int rc = zn_raft_record_encode(&record->bytes, contents);
+    const struct zn_checksum_list *checksums = &contents->checksums;
+    if (rc != 0 || checksums->n == 0)
+        return rc;
+
+    assert(checksums->last_index <= contents->commit_index);
+    uint8_t *at = zn_bytes_add(&record->bytes, ZN_CHECKSUM_LIST_HEADER_BYTES + 8 * checksums->n);
+    if (!at)
+        return ZMQNET_ENOMEM;
+    zn_checksum_list_encode_header(checksums, at);
+    memcpy(at + ZN_CHECKSUM_LIST_HEADER_BYTES, checksums->words, 8 * checksums->n);
+    return 0;
 }
 
 void zn_record_seal(struct zn_record *record, const struct zn_segment *segment,
@@ -178,6 +189,12 @@ static int read_record_header(struct zn_segment_reader *reader, uint64_t offset,
     return 0;
 }
 
+static bool decode_checksums(struct zn_reader rest, struct zn_raft_record *record)
+{
+    return zn_checksum_list_decode(rest, ZN_RECORD_CHECKSUMS_MAX, &record->checksums) &&
+           record->checksums.last_index <= record->commit_index;
+}
+
 static int replay_payload(struct zn_segment_reader *reader, struct zn_reader payload,
                           const struct zn_replay *replay, struct zn_fault *fault)
 {
@@ -185,7 +202,7 @@ static int replay_payload(struct zn_segment_reader *reader, struct zn_reader pay
     struct zn_entries entries = {0};
     struct zn_raft_promise promises[ZN_RAFT_PEERS_MAX];
     int rc = zn_raft_record_decode(&payload, &record, &entries, promises);
-    if (rc == 0 && zn_reader_left(&payload) != 0)
+    if (rc == 0 && zn_reader_left(&payload) != 0 && !decode_checksums(payload, &record))
         rc = ZMQNET_EPROTO;
     if (rc == 0 && replay) {
         add_entries(&reader->segment, record.first_index, record.first_index + record.entries_n);

@@ -23,10 +23,12 @@
 
 /* The sections after the configuration begin with their mark plus their length. One that is empty,
  * or all zero, is left out. */
+#define RESULTS_MARK (UINT64_C(1) << 61)
 #define LABEL_MARK (UINT64_C(1) << 62)
 #define UNAPPLIED_MARK (UINT64_C(1) << 63)
 #define LABEL_NUMBERS_BYTES 24u /* before the name */
 #define UNTIMED_LABEL_NUMBERS_BYTES 16u
+#define RESULTS_HEADER_BYTES (16 + ZN_CHECKSUM_LIST_HEADER_BYTES)
 
 /* Index, term, the length of the file, and a checksum of the payload, which follows as it is. */
 #define FORMAT_1_HEADER_BYTES 32u
@@ -127,6 +129,10 @@ static ssize_t stream_write(void *arg, const char *data, size_t bytes)
     if (w->generation != zn_fork_generation())
         w->error = EBADF;
     for (size_t done = 0; done < bytes && w->error == 0;) {
+        if (w->is_cancelled && atomic_load(w->is_cancelled)) {
+            w->error = ECANCELED;
+            break;
+        }
         if (w->block_n == BLOCK_DATA_BYTES)
             write_block(w);
         size_t n = at_most(bytes - done, BLOCK_DATA_BYTES - w->block_n);
@@ -181,11 +187,27 @@ static void write_label(struct zn_snapshot_writer *w, const struct zn_snapshot_l
     write_section(w, LABEL_MARK, data, LABEL_NUMBERS_BYTES + name_bytes);
 }
 
+static void write_results(struct zn_snapshot_writer *w, const struct zn_snapshot_results *results)
+{
+    size_t words_bytes = 8 * (size_t)results->checksums.n;
+    if (words_bytes == 0)
+        return;
+    uint8_t header[RESULTS_HEADER_BYTES];
+    uint8_t *at = header;
+    zn_field_put(&at, results->storage_id);
+    zn_field_put(&at, results->version_index);
+    zn_checksum_list_encode_header(&results->checksums, at);
+    write_section(w, RESULTS_MARK + words_bytes, header, sizeof header);
+    stream_write(w, (const char *)results->checksums.words, words_bytes);
+}
+
 int zn_snapshot_write(struct zn_snapshot_writer *w, const struct zn_snapshot_contents *contents)
 {
     w->generation = zn_fork_generation();
+    w->is_cancelled = contents->is_cancelled;
     write_section(w, 0, contents->members->body, contents->members->bytes);
     write_label(w, &contents->label);
+    write_results(w, &contents->results);
     if (contents->unapplied && contents->unapplied->n > 0)
         write_section(w, UNAPPLIED_MARK, contents->unapplied->data, contents->unapplied->n);
     bool is_saved = contents->save(w->stream, contents->arg) == 0;
@@ -308,6 +330,7 @@ void zn_snapshot_close(struct zn_snapshot_reader *r)
     if (r->stream)
         fclose(r->stream);
     r->stream = NULL;
+    zn_bytes_free(&r->results_section);
     zn_bytes_free(&r->unapplied);
     zn_raft_command_drop(&r->members);
     zn_input_close(&r->input);
@@ -478,15 +501,24 @@ static int read_configuration(struct zn_snapshot_reader *r)
     return 0;
 }
 
+/* Returns false, and reads nothing, unless a section with this mark comes next. */
+static bool begin_section(struct zn_snapshot_reader *r, uint64_t mark, uint64_t *bytes)
+{
+    uint8_t word[8];
+    uint64_t before = r->position;
+    if (!read_exactly(r, word, sizeof word) || zn_le64_get(word) - mark > UINT32_MAX) {
+        r->position = before;
+        return false;
+    }
+    *bytes = zn_le64_get(word) - mark;
+    return true;
+}
+
 static int read_label(struct zn_snapshot_reader *r)
 {
-    uint8_t mark[8];
-    uint64_t before = r->position;
-    if (!read_exactly(r, mark, sizeof mark) || zn_le64_get(mark) - LABEL_MARK > UINT32_MAX) {
-        r->position = before; /* there is none */
+    uint64_t bytes;
+    if (!begin_section(r, LABEL_MARK, &bytes))
         return 0;
-    }
-    uint64_t bytes = zn_le64_get(mark) - LABEL_MARK;
     uint8_t data[LABEL_NUMBERS_BYTES + ZN_NAME_MAX];
     size_t numbers_bytes = r->is_timed ? LABEL_NUMBERS_BYTES : UNTIMED_LABEL_NUMBERS_BYTES;
     if (bytes < numbers_bytes || bytes > numbers_bytes + ZN_NAME_MAX ||
@@ -506,6 +538,30 @@ static int read_label(struct zn_snapshot_reader *r)
     if (r->needed.version < label.state.version)
         r->needed.version = label.state.version;
     return 0;
+}
+
+static int read_results(struct zn_snapshot_reader *r)
+{
+    uint64_t bytes;
+    if (!begin_section(r, RESULTS_MARK, &bytes))
+        return 0;
+    if (bytes < RESULTS_HEADER_BYTES || bytes > RESULTS_HEADER_BYTES + 8 * ZN_RAFT_CHECKSUMS_KEPT)
+        return ZMQNET_EPROTO;
+    uint8_t *data = zn_bytes_add(&r->results_section, (size_t)bytes);
+    if (!data)
+        return ZMQNET_ENOMEM;
+    if (!read_exactly(r, data, (size_t)bytes))
+        return ZMQNET_EPROTO;
+    struct zn_reader in = {data, data + bytes};
+    r->results.storage_id = zn_field_get(&in.at);
+    r->results.version_index = zn_field_get(&in.at);
+    struct zn_checksum_list *list = &r->results.checksums;
+    if (!zn_checksum_list_decode(in, ZN_RAFT_CHECKSUMS_KEPT, list))
+        return ZMQNET_EPROTO;
+    uint64_t index = r->header.of.index;
+    bool is_valid = list->last_index == index && list->n == index - list->first_index + 1 &&
+                    r->results.version_index <= index;
+    return is_valid ? 0 : ZMQNET_EPROTO;
 }
 
 int zn_snapshot_take_unapplied(struct zn_reader *in, uint64_t *index, struct zn_entries *entries)
@@ -565,13 +621,9 @@ static int upgrade_unapplied(struct zn_snapshot_reader *r)
 
 static int read_unapplied(struct zn_snapshot_reader *r)
 {
-    uint8_t mark[8];
-    uint64_t before = r->position;
-    if (!read_exactly(r, mark, sizeof mark) || zn_le64_get(mark) - UNAPPLIED_MARK > UINT32_MAX) {
-        r->position = before; /* there are none */
+    uint64_t bytes;
+    if (!begin_section(r, UNAPPLIED_MARK, &bytes))
         return 0;
-    }
-    uint64_t bytes = zn_le64_get(mark) - UNAPPLIED_MARK;
     if (bytes == 0 || bytes > payload_bytes(r) - r->position)
         return ZMQNET_EPROTO;
     if (bytes > SIZE_MAX / 2 || !zn_bytes_add(&r->unapplied, (size_t)bytes))
@@ -613,6 +665,8 @@ int zn_snapshot_begin_payload(struct zn_snapshot_reader *r, struct zn_fault *fau
     int rc = explain(r, read_configuration(r), "configuration", fault);
     if (rc == 0 && r->names_log)
         rc = explain(r, read_label(r), "label", fault);
+    if (rc == 0)
+        rc = explain(r, read_results(r), "results", fault);
     if (rc == 0)
         rc = explain(r, read_unapplied(r), "entries", fault);
     if (rc != 0)

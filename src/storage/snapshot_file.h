@@ -8,12 +8,13 @@
  * Each block has a checksum, so that no reader passes on a byte before it is verified. The
  * checksum of one block is the seed of the next, and the header has the last one: so blocks of
  * different files do not fit together. The payload is the library's part (configuration, label,
- * unapplied entries, client sessions), then the program's. Anybody can compute a checksum, so the
- * library's part is also validated, like a message.
+ * results, unapplied entries, client sessions), then the program's. Anybody can compute a checksum,
+ * so the library's part is also validated, like a message.
  */
 #ifndef ZN_STORAGE_SNAPSHOT_FILE_H
 #define ZN_STORAGE_SNAPSHOT_FILE_H
 
+#include <stdatomic.h>
 #include <stdio.h>
 
 #include "raft/codec.h"
@@ -53,6 +54,13 @@ struct zn_snapshot_label {
     uint64_t time_us; /* of the log, before any unapplied entries; 0 before format 5 */
 };
 
+/* How the replica that took a snapshot has applied its last entries (cluster/chain.h). */
+struct zn_snapshot_results {
+    uint64_t storage_id; /* of that replica, for which alone they speak; 0: there are none */
+    uint64_t version_index;
+    struct zn_checksum_list checksums; /* one for each entry, up to the snapshot's last */
+};
+
 /* ---- a file that arrives in chunks ---- */
 
 /* All zero: at the beginning. The file is whole when `offset` has reached header.of.bytes. */
@@ -77,6 +85,7 @@ struct zn_snapshot_writer {
     uint64_t checksum;   /* of the block before */
     int error;           /* the errno of the first failure; nothing is written after it */
     unsigned generation; /* of the process that writes */
+    const atomic_bool *is_cancelled;
 };
 
 /* Creates the unfinished snapshot in a directory. The writer must not move. */
@@ -86,9 +95,11 @@ struct zn_snapshot_contents {
     uint64_t index, term, log_id;
     const struct zn_raft_command *members;
     struct zn_snapshot_label label;
+    struct zn_snapshot_results results;
     const struct zn_bytes *unapplied; /* of a backup without a leader: WAL records; may be NULL */
     int (*save)(FILE *to, void *arg); /* writes the rest; returns 0 on success */
     void *arg;
+    const atomic_bool *is_cancelled; /* once set, writes fail with ECANCELED; may be NULL */
 };
 
 /* Writes and syncs the blocks, and only then the header: so a header proves that the file is
@@ -115,6 +126,8 @@ struct zn_snapshot_reader {
     /* After zn_snapshot_begin_payload(). */
     struct zn_raft_command *members;
     struct zn_snapshot_label label;
+    struct zn_snapshot_results results;
+    struct zn_bytes results_section; /* into which they point */
     struct zn_bytes unapplied;
     struct zn_program needed; /* to load it: with the highest version that either names */
     FILE *stream;             /* the rest of the payload, verified as it is read; seekable */

@@ -145,7 +145,8 @@
     FIELD(NUMBER,      31, snapshot_signal) \
     FIELD(NUMBER,      32, snapshot_index)  \
     FIELD(NUMBER,      33, held_queries)    \
-    FIELD(NUMBER,      34, time_ahead_s)
+    FIELD(NUMBER,      34, time_ahead_s)    \
+    FIELD(NUMBER,      35, replay_differs_to)
 
 #define ZN_MEMBER_FIELDS(FIELD)             \
     FIELD(NAME,         1, name)            \

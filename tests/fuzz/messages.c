@@ -72,6 +72,7 @@ static void same_log(const struct zmqnet_raft_status *a, const struct zmqnet_raf
     assert(a->snapshot_failures == b->snapshot_failures);
     assert(a->snapshot_error == b->snapshot_error);
     assert(a->snapshot_signal == b->snapshot_signal);
+    assert(a->replay_differs_to == b->replay_differs_to);
     assert(a->snapshot_index == b->snapshot_index);
     assert(a->held_queries == b->held_queries);
     assert(a->time_ahead_s == b->time_ahead_s);

@@ -175,6 +175,7 @@ static int open_node(struct handle *handle, const zmqnet_peers *peers, napi_valu
         .key = JS_TO_TEXT(env, js_get(env, given, "key")),
         .listen = JS_TO_TEXT(env, js_get(env, given, "listen")),
         .message_max = js_to_uint32(env, js_get(env, given, "messageMax")),
+        .stop_snapshot_ms = js_to_uint32(env, js_get(env, given, "stopSnapshotMs")),
         .handler = on_message,
         .handler_arg = &handle->channels[0],
         .log = on_record,

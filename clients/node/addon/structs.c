@@ -367,6 +367,7 @@ napi_value js_log_status(napi_env env, const struct zmqnet_raft_status *log)
     js_set(env, o, "snapshotIndex", js_count(env, log->snapshot_index));
     js_set(env, o, "heldQueries", js_number(env, log->held_queries));
     js_set(env, o, "timeAheadS", js_number(env, log->time_ahead_s));
+    js_set(env, o, "replayDiffersTo", js_count(env, log->replay_differs_to));
     return o;
 }
 

@@ -120,6 +120,7 @@ class Options(Sized):
         ("on_reload", c_void_p),
         ("reload_arg", c_void_p),
         ("queued", c_bool),
+        ("stop_snapshot_ms", c_uint32),
     ]
 
 
@@ -318,6 +319,7 @@ class LogStatus(ctypes.Structure):
         ("snapshot_index", c_uint64),
         ("held_queries", c_uint32),
         ("time_ahead_s", c_uint32),
+        ("replay_differs_to", c_uint64),
     ]
 
 
@@ -408,6 +410,7 @@ QUORUM_MAJORITY = -1
 TIMEOUT_MS = 6000
 TIMEOUT_MAX_MS = 300000
 ATTEMPTS_MAX = 100
+NO_SNAPSHOT = 2**32 - 1
 CHANNEL_MAX = 255
 
 NODE = RAFT = PEERS = FILE = ARG = c_void_p

@@ -7,6 +7,7 @@ import asyncio
 import atexit
 import ctypes
 import logging
+import math
 import os
 import typing
 
@@ -28,6 +29,7 @@ T = typing.TypeVar("T")
 AnyHandler = typing.TypeVar("AnyHandler", bound=Handler)
 AnyReplica = typing.TypeVar("AnyReplica", bound="Replica")
 
+STOP_SNAPSHOT_MAX_S = 86400
 GRACE_MAX_S = 60
 
 
@@ -77,6 +79,8 @@ class Replica(Node):
     on_log_event    the same for each LogEvent, which also goes to the logger "zmqnet".
     on_reload       returns the peers for `zmqnet reload`; None: the file is read again. It holds up
                     the replica, and so must not block.
+    stop_snapshot_timeout  seconds that stop() may take for the snapshots of all logs, from which a
+                    changed program can start. With 0 it takes none.
 
     With `state` the replica keeps a replicated log. `data_dir` is NAME.log by default, `log` is its
     name, and the options from `program` to `on_leadership` are those of Log. `logs` has further
@@ -96,6 +100,7 @@ class Replica(Node):
         on_event: typing.Callable[[PeerEvent], object] | None = None,
         on_log_event: typing.Callable[[LogEvent], object] | None = None,
         on_reload: typing.Callable[[], Peers] | None = None,
+        stop_snapshot_timeout: float = 10,
         state: State | None = None,
         data_dir: Path | None = None,
         log: str = "",
@@ -113,6 +118,12 @@ class Replica(Node):
     ) -> None:
         if not name:
             raise ValueError("a replica needs a name of the peers file")
+        if not 0 <= stop_snapshot_timeout <= STOP_SNAPSHOT_MAX_S:
+            raise ValueError(
+                f"`stop_snapshot_timeout` is in seconds, from 0 to {STOP_SNAPSHOT_MAX_S}, "
+                f"not {stop_snapshot_timeout!r}"
+            )
+        self._stop_snapshot_ms = math.ceil(1000 * stop_snapshot_timeout) or lib.NO_SNAPSHOT
         self.name = name
         self._logs = list(logs)
         if state is not None:
@@ -202,6 +213,7 @@ class Replica(Node):
         options = lib.Options(
             name=self.name.encode(),
             listen=encode(self._listen),
+            stop_snapshot_ms=self._stop_snapshot_ms,
             log_level=lib.LEVEL_DEBUG if wants_debug else lib.LEVEL_INFO,
         )
         if self._on_reload or not isinstance(self._source, Peers):
@@ -239,9 +251,9 @@ class Replica(Node):
         check(http_open(handle.http, handle.node, raft, address.encode(), token, diag), diag)
 
     def stop(self, grace: float = 1.0) -> None:
-        """Transfer leadership, finish what is open within `grace` seconds, 0..60, and end. A
-        handler that runs is waited for; an async one is cancelled. In a plain handler or a callback
-        this only begins the end."""
+        """Transfer leadership, finish what is open within `grace` seconds, 0..60, take a snapshot
+        of each log, and end. A handler that runs is waited for; an async one is cancelled. In a
+        plain handler or a callback this only begins the end."""
         if not 0 <= grace <= GRACE_MAX_S:
             raise ValueError(f"`grace` is in seconds, from 0 to {GRACE_MAX_S}, not {grace!r}")
         if stopper := self._stopper:

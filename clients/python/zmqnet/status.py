@@ -109,6 +109,7 @@ class LogStatus:
     snapshot_index: int  # the last entry of the latest snapshot
     held_queries: int  # blocking queries that wait at this replica
     time_ahead_s: int  # at the leader: for how long the time of entries stands still
+    replay_differs_to: int  # its replay from differs_since to here contradicts its record; or 0
 
 
 @dataclasses.dataclass

@@ -75,6 +75,9 @@ static void put_row(const struct zn_survey_log *r, struct zmqnet_raft_member mem
             zn_text_printf(out, "cannot apply entry %" PRIu64, own->stopped_at);
         else if (own->stuck[0] != '\0')
             zn_text_printf(out, "stuck in `%s` for %" PRIu32 " s", own->stuck, own->stuck_s);
+        else if (own->replay_differs_to != 0)
+            zn_text_printf(out, "replay differs in entries %" PRIu64 "..%" PRIu64,
+                           own->differs_since, own->replay_differs_to);
         else if (own->differs_since != 0)
             zn_text_printf(out, "differs since entry %" PRIu64 "%s", own->differs_since,
                            own->diverged ? "" : ", disputed");
@@ -204,6 +207,40 @@ static void put_clocks(const struct zmqnet_raft_status *log, struct zn_text *out
                      "backup and restore it\n");
 }
 
+/* Once for all replicas: after a redeploy, each may have the same to say. */
+static void put_differences(const struct zn_survey_log *r, struct zn_text *out)
+{
+    uint64_t first = UINT64_MAX;
+    uint64_t last = 0;
+    bool has_alarm = false;
+    bool has_healthy = false;
+    bool has_next_version = false;
+    for (size_t i = 0; i < r->status->peers_n; i++) {
+        const struct zmqnet_raft_status *own = zn_survey_log_at(r, r->status->peers[i].name);
+        if (own == NULL)
+            continue;
+        has_alarm |= own->differs_since != 0;
+        has_healthy |= own->ready && own->differs_since == 0 &&
+                       zn_status_member(own, r->status->peers[i].name).role == ZMQNET_ROLE_MEMBER;
+        has_next_version |= own->version != 0 && own->announced_version > own->version;
+        if (own->differs_since != 0 && own->differs_since < first)
+            first = own->differs_since;
+        if (own->replay_differs_to > last)
+            last = own->replay_differs_to;
+    }
+    if (last != 0)
+        zn_text_printf(out,
+                       "  a replay gives other results than callers were told: start the earlier "
+                       "program,\n  or keep the new results: zmqnet diff%s%s --accept %" PRIu64
+                       "..%" PRIu64 "\n",
+                       r->log->name[0] ? " --log-name " : "", r->log->name, first, last);
+    if (last != 0 && has_healthy)
+        zn_text_add(out, "  but the ready members keep the old results; an empty data directory "
+                         "gets their state\n");
+    if (has_alarm && has_next_version)
+        zn_text_add(out, "  no new version takes effect while results differ\n");
+}
+
 static void put_log(const struct zn_survey_log *r, struct zn_text *out)
 {
     const struct zmqnet_raft_status *log = r->log;
@@ -213,6 +250,7 @@ static void put_log(const struct zn_survey_log *r, struct zn_text *out)
     put_redundancy(log, out);
     put_clocks(log, out);
     put_failing_snapshots(r, out);
+    put_differences(r, out);
     if (log->outdated[0] != '\0')
         zn_text_printf(out, "  version %u of %s is in force; the next one waits for %s\n",
                        log->version, zn_program_text(log->program), log->outdated);

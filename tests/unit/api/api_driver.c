@@ -23,6 +23,7 @@ const char *const names[SEATS] = {"alpha", "bravo", "charlie"};
 
 uint16_t ports[SEATS];
 size_t message_max;
+uint32_t stop_snapshot_ms;
 zmqnet_peers *peers;
 struct seat seats[SEATS], outsider;
 
@@ -135,6 +136,7 @@ struct zmqnet_options options_of(struct seat *s, const char *name)
     return (struct zmqnet_options){
         .name = name,
         .message_max = message_max,
+        .stop_snapshot_ms = stop_snapshot_ms,
         .handler = handle,
         .handler_arg = s,
         .log = see_log,
@@ -224,6 +226,7 @@ int with_peers(void **state)
     memset(&progress, 0, sizeof progress);
     done = none = (struct result){0};
     message_max = 0;
+    stop_snapshot_ms = 0;
     size_t n = peers_text(text, sizeof text);
     return zmqnet_peers_parse(text, n, &peers, NULL, 0, NULL);
 }

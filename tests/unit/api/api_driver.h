@@ -97,7 +97,8 @@ struct seat {
 };
 
 extern uint16_t ports[SEATS];
-extern size_t message_max; /* of nodes that are opened; 0: the default */
+extern size_t message_max;        /* of nodes that are opened; 0: the default */
+extern uint32_t stop_snapshot_ms; /* likewise */
 extern zmqnet_peers *peers;
 extern struct seat seats[SEATS], outsider; /* outsider: a client */
 

@@ -2,41 +2,57 @@
 /* The rules of cluster/divergence.h, among three members with a perfect network and disk. */
 #include "unit.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "cluster/divergence.h"
 
 enum { ALPHA, BRAVO, CHARLIE, N };
 
+#define IN_CODE UINT64_C(1)
+#define IN_REPLY (UINT64_C(1) << 32)
+
 static struct replica {
     struct zn_roster roster;
     struct zn_divergence divergence;
     bool is_down;
-    uint64_t sum;
+    uint32_t version;
+    struct zn_recorded wal; /* as far as record() was called */
 } replicas[N];
 static uint64_t now_us, last_chain_id, messages_n;
 static bool is_loaded; /* all apply an entry while a message is on its way */
 
-/* With a state that has all up to this index. */
+/* With a state that has all up to this index, and without its checksums. */
 static void restart(int i, uint64_t index)
 {
     struct replica *r = &replicas[i];
     const struct zn_alarm saved = r->divergence.saved;
+    zn_divergence_close(&r->divergence);
     memset(&r->divergence, 0, sizeof r->divergence);
     r->is_down = false;
-    r->sum = 0;
-    zn_divergence_init(&r->divergence, &saved);
-    zn_divergence_begin_chain(&r->divergence, ++last_chain_id, index, 0, 0);
+    (void)zn_divergence_init(&r->divergence, r->version, &saved, index);
+    if (r->wal.n > 0) {
+        size_t bytes = r->wal.n * sizeof *r->wal.ranges;
+        r->divergence.replay.recorded = r->wal;
+        r->divergence.replay.recorded.ranges = memcpy(malloc(bytes), r->wal.ranges, bytes);
+    }
+    zn_chain_reset(&r->divergence.chain, index);
+    zn_divergence_begin(&r->divergence, ++last_chain_id, 0);
     for (int k = 0; k < N; k++)
         replicas[k].roster.replicas[i].incarnation = last_chain_id;
 }
 
 static void begin(void)
 {
+    for (int i = 0; i < N; i++) {
+        zn_divergence_close(&replicas[i].divergence);
+        zn_recorded_free(&replicas[i].wal);
+    }
     memset(replicas, 0, sizeof replicas);
     is_loaded = false;
     for (int i = 0; i < N; i++) {
         replicas[i].roster.self = i;
+        replicas[i].version = 1;
         replicas[i].roster.n = N;
         for (int k = 0; k < N; k++)
             replicas[i].roster.replicas[k] = (struct zn_replica){
@@ -54,8 +70,9 @@ static void apply_wrongly(int i, uint64_t last, uint64_t first_wrong, uint64_t l
 {
     struct replica *r = &replicas[i];
     for (uint64_t index = r->divergence.chain.last_index + 1; index <= last; index++) {
-        r->sum += index * index + (first_wrong <= index && index <= last_wrong ? error : 0);
-        zn_divergence_applied(&r->divergence, index, r->sum);
+        bool is_wrong = first_wrong <= index && index <= last_wrong;
+        uint64_t wording = r->version * IN_REPLY * 1000;
+        zn_divergence_applied(&r->divergence, index * index + wording + (is_wrong ? error : 0));
     }
 }
 
@@ -65,7 +82,8 @@ static bool deliver(int from, int to)
 {
     struct replica *r = &replicas[to];
     struct zn_cluster_message m;
-    if (replicas[from].is_down || !zn_divergence_next_message(&replicas[from].divergence, to, &m))
+    if (replicas[from].is_down ||
+        !zn_divergence_next_message(&replicas[from].divergence, &replicas[from].roster, to, &m))
         return false;
     messages_n++;
     for (int i = 0; i < N && is_loaded; i++)
@@ -97,12 +115,12 @@ static void run(unsigned seconds)
     }
 }
 
-/* A letter for each replica: . consistent, ? disputed, ! diverged. */
+/* A letter for each replica: . consistent, ? disputed, ! diverged, R contradicted by its record. */
 static void assert_states(const char *expected)
 {
     char states[N + 1] = "";
     for (int i = 0; i < N; i++)
-        states[i] = ".?!"[zn_alarm_state(&replicas[i].divergence.saved)];
+        states[i] = ".?!R"[zn_alarm_state(&replicas[i].divergence.saved)];
     assert_string_equal(states, expected);
 }
 
@@ -242,17 +260,6 @@ TEST(a_contradicted_state_goes_to_nobody)
     assert_states("!..");
     assert_false(may_share(ALPHA, 49));
     assert_true(may_share(BRAVO, 100) && may_share(CHARLIE, 100));
-}
-
-TEST(only_replicas_of_one_version_are_compared)
-{
-    begin();
-    replicas[ALPHA].divergence.version = 2;
-    apply_wrongly(ALPHA, 100, 50, 50, 1);
-    apply(BRAVO, 100);
-    apply(CHARLIE, 100);
-    run(20);
-    assert_states("...");
 }
 
 static void assert_alpha_marked_at(uint64_t index)
@@ -415,4 +422,214 @@ TEST(an_accepted_difference_stays_accepted_when_it_is_replayed)
         apply_wrongly(i, 101, 101, 101, i == BRAVO);
     run(10);
     assert_states(".!.");
+}
+
+/* ---- redeploys ---- */
+
+static void record(int i)
+{
+    struct zn_divergence *d = &replicas[i].divergence;
+    uint8_t words[8 * ZN_RECORD_CHECKSUMS_MAX];
+    if (!zn_replay_check_has_unrecorded(&d->replay, &d->chain) || d->alarm.replay.member_id != 0)
+        return;
+    const struct zn_checksum_list list = zn_replay_check_record(&d->replay, &d->chain, words);
+    assert_int_equal(zn_recorded_add(&replicas[i].wal, &list, 0, 0), 0);
+}
+
+/* After a crash: replays all, and entry 5 with this error. */
+static void redeploy(int i, uint32_t version, uint64_t error)
+{
+    uint64_t last = replicas[i].divergence.chain.last_index;
+    record(i);
+    replicas[i].version = version;
+    restart(i, 0);
+    apply_wrongly(i, last > 10 ? last : 10, 5, 5, error);
+}
+
+static void redeploy_from_snapshot(int i, uint32_t version)
+{
+    static uint8_t words[8 * ZN_RAFT_CHECKSUMS_KEPT];
+    struct zn_divergence *d = &replicas[i].divergence;
+    const struct zn_checksum_list list =
+        zn_chain_list(&d->chain, zn_chain_length(&d->chain), words);
+    uint64_t version_index = d->chain.version_index;
+    replicas[i].version = version;
+    restart(i, list.last_index);
+    zn_chain_restore(&d->chain, &list, version_index);
+    zn_divergence_begin(d, ++last_chain_id, 0);
+}
+
+static void begin_with_errors(uint64_t alpha, uint64_t bravo, uint64_t charlie)
+{
+    begin();
+    apply_wrongly(ALPHA, 10, 5, 5, alpha);
+    apply_wrongly(BRAVO, 10, 5, 5, bravo);
+    apply_wrongly(CHARLIE, 10, 5, 5, charlie);
+}
+
+static void assert_settles_as(const char *expected)
+{
+    run(10);
+    for (int i = 0; i < 10; i++) {
+        assert_states(expected);
+        run(1);
+    }
+}
+
+static bool is_unanimous(int i)
+{
+    return zn_divergence_is_unanimous(&replicas[i].divergence, &replicas[i].roster);
+}
+
+TEST(checksums_outlive_snapshots_and_restarts)
+{
+    begin_with_errors(IN_REPLY, 0, 0);
+    for (int i = 0; i < 2 * N; i++)
+        redeploy_from_snapshot(i % N, 1);
+    assert_alpha_marked_at(5);
+}
+
+TEST(versions_are_free_in_all_but_the_codes)
+{
+    begin_with_errors(0, 0, 0);
+    for (int i = 0; i < N; i++) {
+        if (i == BRAVO)
+            redeploy(i, 2, IN_REPLY);
+        else
+            redeploy_from_snapshot(i, 2);
+        assert_false(is_unanimous(ALPHA));
+        for (int k = 0; k < N; k++)
+            apply(k, 20 + 10 * (uint64_t)i);
+        assert_settles_as("...");
+        assert_true(is_unanimous(ALPHA));
+    }
+}
+
+TEST(the_first_entry_after_an_upgrade_is_compared_whole)
+{
+    begin_with_errors(0, 0, 0);
+    for (int i = 0; i < N; i++) {
+        redeploy_from_snapshot(i, 2);
+        apply_wrongly(i, 20, 11, 11, i == ALPHA ? IN_REPLY : 0);
+    }
+    assert_alpha_marked_at(11);
+}
+
+TEST(another_code_of_another_version_is_disputed_until_the_rollback)
+{
+    for (int upgraded_n = 1; upgraded_n < N; upgraded_n++) {
+        begin();
+        for (int i = 0; i < N; i++)
+            redeploy(i, i < upgraded_n ? 2 : 1, i < upgraded_n ? IN_CODE : 0);
+        assert_settles_as("???");
+        for (int i = 0; i < upgraded_n; i++) {
+            assert_false(is_unanimous(CHARLIE));
+            redeploy(i, 1, 0);
+            run(10);
+        }
+        assert_settles_as("...");
+        assert_true(is_unanimous(CHARLIE));
+    }
+}
+
+TEST(a_changed_program_does_not_confirm_itself)
+{
+    begin_with_errors(0, 0, 0);
+    for (int i = 0; i < 2 * N; i++) {
+        redeploy(i % N, 1, IN_REPLY);
+        run(10);
+    }
+    assert_settles_as("RRR");
+    assert_true(may_share(ALPHA, 4) && !may_share(ALPHA, 5));
+    for (int i = 0; i < N; i++)
+        redeploy(i, 1, 0);
+    assert_settles_as("...");
+}
+
+TEST(nor_does_a_member_that_has_no_record)
+{
+    begin();
+    apply(ALPHA, 10);
+    apply(BRAVO, 10);
+    for (int i = 0; i < N; i++)
+        redeploy(i, 1, IN_CODE);
+    assert_settles_as("RR!");
+    for (int i = 0; i < N; i++)
+        redeploy(i, 1, 0);
+    assert_settles_as("...");
+}
+
+TEST(a_contradiction_that_cannot_be_replayed_stays)
+{
+    begin_with_errors(0, 0, 0);
+    redeploy(ALPHA, 1, IN_CODE);
+    assert_settles_as("R..");
+    restart(ALPHA, 10);
+    assert_settles_as("R..");
+}
+
+TEST(a_fix_ends_a_mark_of_any_age_under_any_version)
+{
+    for (unsigned variant = 0; variant < 4; variant++) {
+        uint32_t version = 1 + variant % 2;
+        begin_with_errors(IN_CODE, 0, 0);
+        assert_alpha_marked_at(5);
+        record(ALPHA);
+        for (int i = 0; i < N && variant >= 2; i++)
+            apply(i, 2 * ZN_RAFT_CHECKSUMS_KEPT);
+        redeploy(ALPHA, 1, IN_CODE);
+        assert_settles_as("!..");
+        redeploy(ALPHA, version, 2 * IN_CODE);
+        assert_settles_as("R..");
+        redeploy(ALPHA, version, 0);
+        assert_settles_as("...");
+        redeploy(ALPHA, version, 0); /* the record has given way */
+        assert_int_equal(zn_alarm_index(&replicas[ALPHA].divergence.alarm), 0);
+    }
+}
+
+TEST(an_upgrade_of_the_others_ends_no_mark)
+{
+    begin_with_errors(IN_REPLY, 0, 0);
+    assert_alpha_marked_at(5);
+    redeploy_from_snapshot(BRAVO, 2);
+    redeploy(CHARLIE, 2, 0);
+    redeploy(ALPHA, 1, IN_REPLY);
+    assert_settles_as("!..");
+    redeploy_from_snapshot(ALPHA, 2);
+    assert_settles_as("!..");
+}
+
+TEST(a_fix_ends_a_dispute_of_two)
+{
+    dispute(5);
+    redeploy(ALPHA, 1, 0);
+    assert_settles_as("...");
+}
+
+TEST(a_fix_ends_a_dispute_in_which_all_were_wrong)
+{
+    for (unsigned variant = 0; variant < 4; variant++) {
+        begin_with_errors(IN_REPLY, 2 * IN_REPLY, 3 * IN_REPLY);
+        assert_settles_as("???");
+        for (int i = 0; i < N && variant >= 2; i++) {
+            record(i);
+            apply(i, 2 * ZN_RAFT_CHECKSUMS_KEPT);
+        }
+        for (int i = 0; i < N; i++) {
+            redeploy(i, 1, 0);
+            run(10 * (variant % 2));
+        }
+        assert_settles_as("...");
+    }
+}
+
+TEST(a_wrong_record_gives_way_to_all_others)
+{
+    begin_with_errors(IN_CODE, 0, 0);
+    redeploy(ALPHA, 1, 0);
+    replicas[CHARLIE].is_down = true;
+    assert_settles_as("R..");
+    replicas[CHARLIE].is_down = false;
+    assert_settles_as("...");
 }

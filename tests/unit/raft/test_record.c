@@ -57,7 +57,8 @@ TEST(every_number_is_in_its_range)
 {
     struct zn_raft_entry entry = {.term = 4};
     struct zn_raft_promise promise = {.member_id = 2};
-    struct zn_raft_record record = {{.term = 4, .member_id = 1}, &promise, 1, 5, 4, &entry, 1, 0};
+    struct zn_raft_record record = {
+        {.term = 4, .member_id = 1}, &promise, 1, 5, 4, &entry, 1, 0, {0}};
     const struct {
         uint64_t *field, bad, good;
     } cases[] = {

@@ -125,7 +125,9 @@ static void start(bool apply_in_loop)
              "{\"replicas\": [{\"name\": \"alpha\", \"address\": \"127.0.0.1:%u\"}]}",
              ports_take());
     OK(zmqnet_peers_parse(text, strlen(text), &file, NULL, 0, NULL));
-    OK(zmqnet_open(&node, file, &(struct zmqnet_options){.name = "alpha", .queued = true}, NULL));
+    const struct zmqnet_options own = {
+        .name = "alpha", .queued = true, .stop_snapshot_ms = ZMQNET_NO_SNAPSHOT};
+    OK(zmqnet_open(&node, file, &own, NULL));
     zmqnet_peers_free(&file);
     const struct zmqnet_raft_options options = {
         .data_dir = data_dir,

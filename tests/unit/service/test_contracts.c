@@ -272,6 +272,8 @@ static int on_reload(zmqnet_node *node, bool force, struct zmqnet_diag *diag, vo
 
 /* ---- its replica ---- */
 
+static uint32_t stop_snapshot_ms;
+
 static zmqnet_node *open_node(void)
 {
     char text[128], name[] = "alpha";
@@ -282,8 +284,11 @@ static zmqnet_node *open_node(void)
              ports_take());
     OK(zmqnet_peers_parse(text, strlen(text), &file, NULL, 0, NULL));
     explicit_bzero(text, sizeof text);
-    const struct zmqnet_options o = {
-        .name = name, .handler = handle, .on_reload = on_reload, .queued = true};
+    const struct zmqnet_options o = {.name = name,
+                                     .handler = handle,
+                                     .on_reload = on_reload,
+                                     .queued = true,
+                                     .stop_snapshot_ms = stop_snapshot_ms};
     OK(zmqnet_open(&node, file, &o, NULL));
     explicit_bzero(name, sizeof name);
     zmqnet_peers_free(&file);
@@ -697,7 +702,9 @@ IN_LOOP(another_thread_closes_the_log)
 /* LeakSanitizer sees whether the record is freed. */
 IN_LOOP(another_thread_closes_the_node)
 {
+    stop_snapshot_ms = ZMQNET_NO_SNAPSHOT; /* the entry has to be in the WAL */
     open_log();
+    stop_snapshot_ms = 0;
     OK(join(spawn(begin_write)));
     zmqnet_close(&alpha);
     zmqnet_raft_close(&raft);

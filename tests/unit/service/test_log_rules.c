@@ -502,6 +502,7 @@ static bool leader_waits_for(const char *outdated)
 
 LOG(a_version_takes_force_once_all_announce_it)
 {
+    stop_snapshot_ms = ZMQNET_NO_SNAPSHOT; /* each replay has to see the same versions */
     start_all();
     append(ALPHA, "one");
     restart_as(ALPHA, 2, 0);

@@ -176,7 +176,7 @@ static uint64_t digest(void *arg) { return ((struct member *)arg)->wrong; }
 
 /* Shared with the processes that save. */
 static struct {
-    _Atomic enum { SAVE_WORKS, SAVE_FAILS, SAVE_WAITS, SAVE_WAYS } way;
+    _Atomic enum { SAVE_WORKS, SAVE_FAILS, SAVE_WAITS, SAVE_IS_ENDLESS, SAVE_WAYS } way;
     sem_t begun[SAVE_WAYS], go_on;
     _Atomic pid_t saver;
 } * shared;
@@ -219,6 +219,8 @@ static int save(FILE *to, void *arg)
         return save_in_thread ? -1 : raise(SIGKILL);
     if (way == SAVE_WAITS)
         sem_wait(&shared->go_on);
+    while (way == SAVE_IS_ENDLESS && fputc(0, to) != EOF && fflush(to) == 0)
+        poll(NULL, 0, 1);
     return fwrite(&m->index, sizeof m->index, 1, to) == 1 &&
                    fwrite(&m->n, sizeof m->n, 1, to) == 1 && fwrite(m->text, m->n + 1, 1, to) == 1
                ? 0
@@ -345,6 +347,7 @@ static int with_folder(void **state)
     ring_refused = false;
     disk_is_full = false;
     tester = getpid();
+    stop_snapshot_ms = ZMQNET_NO_SNAPSHOT; /* most tests stop a replica to have it replay */
     shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     sem_init(&shared->go_on, 1, 0);
     for (int way = 0; way < SAVE_WAYS; way++)
@@ -1830,6 +1833,90 @@ __attribute__((constructor)) static void add_again(void)
     IN_LOOP(a_replica_with_another_state_is_named);
     AGAIN(a_lagging_follower_gets_a_snapshot, " (state on disk)", with_state_on_disk);
     AGAIN(entries_are_applied_during_a_snapshot, " (in a thread)", with_folder_and_thread);
+}
+
+/* ---- the snapshot of a clean stop ---- */
+
+LOG(a_clean_stop_takes_a_snapshot_in_any_order_of_closing)
+{
+    stop_snapshot_ms = 60000;
+    start_all();
+    append(ALPHA, "one ");
+    AWAIT(all_have("one "));
+    stop(ALPHA);
+    assert_int_equal(zmqnet_stop(seats[BRAVO].node, 0), 0);
+    zmqnet_close(&seats[CHARLIE].node);
+    stop_all();
+    start_all();
+    AWAIT(all_have("one "));
+    for (int i = 0; i < SEATS; i++)
+        assert_true(members[i].loads == 1 && members[i].applies == 0);
+}
+
+/* A stalled machine may use up the limit before `save` begins. */
+static void stop_with_endless_save(void)
+{
+    stop_snapshot_ms = 300;
+    shared->way = SAVE_IS_ENDLESS;
+    start_all();
+    append(ALPHA, "one ");
+    do {
+        AWAIT(has(CHARLIE, "one "));
+        stop(CHARLIE);
+        start(CHARLIE);
+    } while (sem_trywait(&shared->begun[SAVE_IS_ENDLESS]) != 0);
+    AWAIT(has(CHARLIE, "one "));
+    assert_int_equal(members[CHARLIE].loads, 0);
+}
+
+LOG(a_clean_stop_gives_up_a_child_at_its_limit)
+{
+    stop_with_endless_save();
+    assert_int_equal(kill(shared->saver, 0), -1);
+}
+
+TEST_WITH(a_clean_stop_fails_the_writes_of_a_thread_at_its_limit, with_folder_and_thread, end_all)
+{
+    stop_with_endless_save();
+}
+
+LOG(the_limit_of_a_clean_stop_is_for_all_logs_together)
+{
+    stop_snapshot_ms = 300;
+    for (int i = 0; i < SEATS; i++) {
+        open_log(i);
+        open_log(SECOND + i);
+        assert_int_equal(zmqnet_start(seats[i].node), 0);
+    }
+    append(CHARLIE, "one ");
+    append(SECOND + CHARLIE, "two ");
+    shared->way = SAVE_IS_ENDLESS;
+    stop(CHARLIE);
+    shared->way = SAVE_WORKS;
+    stop(SECOND + CHARLIE);
+    assert_int_equal(sem_trywait(&shared->begun[SAVE_WORKS]), -1);
+}
+
+/* It has kept the new results, so no later replay can find them again. */
+ON_DISK(a_state_on_disk_takes_no_snapshot_and_stays_contradicted)
+{
+    stop_snapshot_ms = 60000;
+    start_all();
+    append(CHARLIE, FAULT);
+    append(CHARLIE, "one ");
+    append(CHARLIE, "two "); /* two records later, the first result is on its way to the disk */
+    stop(CHARLIE);
+    lose_power(CHARLIE);
+    members[CHARLIE].is_faulty = true;
+    for (int i = 0; i < 2; i++) {
+        start(CHARLIE);
+        POLL(status_of(CHARLIE).replay_differs_to != 0);
+        assert_int_equal(zmqnet_raft_read(members[CHARLIE].raft, NULL, NULL, NULL),
+                         ZMQNET_EDIFFERS);
+        assert_int_equal(status_of(CHARLIE).snapshot_index, 0);
+        stop(CHARLIE);
+        members[CHARLIE].is_faulty = false;
+    }
 }
 
 /* ---- files that cannot be read ---- */

@@ -1093,8 +1093,15 @@ CASE(bytes_are_those_recorded)
     struct zn_raft_command *c = zn_raft_command_new((struct zmqnet_id){1, 2}, 3, "body", 4);
     const struct zn_raft_entry entries[] = {{5, NULL, 0}, {6, c, 37}};
     const struct zn_raft_promise promise = {7, 8, 9, 10, 11};
-    const struct zn_raft_record save = {
-        {13, 14, 15, true, 16, 17, 18}, &promise, 1, 19, 20, entries, 2, 12};
+    const struct zn_raft_record save = {{13, 14, 15, true, 16, 17, 18},
+                                        &promise,
+                                        1,
+                                        19,
+                                        20,
+                                        entries,
+                                        2,
+                                        12,
+                                        {10, 12, 3, 1, (const uint8_t *)"checksum"}};
     const struct zn_origin origin = {LOG_ID, 22, 23, members};
     const struct zn_raft_frame m = {ZN_RAFT_MSG_APPEND_ENTRIES,
                                     false,

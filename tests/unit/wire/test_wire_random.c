@@ -305,6 +305,7 @@ static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status 
     to->snapshot_index = s->snapshot_index;
     to->held_queries = s->held_queries;
     to->time_ahead_s = s->time_ahead_s;
+    to->replay_differs_to = s->replay_differs_to;
     to->name = text(s->name);
 }
 
@@ -657,6 +658,7 @@ static struct zmqnet_raft_status some_log(void)
         .snapshot_index = number(),
         .held_queries = (uint32_t)number(),
         .time_ahead_s = (uint32_t)number(),
+        .replay_differs_to = number(),
         .term = number(),
         .last = number(),
         .committed = number(),

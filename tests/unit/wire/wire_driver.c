@@ -489,6 +489,7 @@ void widest(struct zn_msg *msg, enum zn_type type, enum zn_kind kind, struct zn_
             .snapshot_index = UINT64_MAX,
             .held_queries = UINT32_MAX,
             .time_ahead_s = UINT32_MAX,
+            .replay_differs_to = UINT64_MAX,
             .term = UINT64_MAX,
             .last = UINT64_MAX,
             .committed = UINT64_MAX,
