@@ -95,12 +95,21 @@ def test_rolling_restart(reader):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("guide", [["production.md"], ["divergence.md"], ["upgrades.md", "Upgrade your program"]],
-                         ids=lambda guide: guide[0])
+@pytest.mark.parametrize("guide", ["production.md", "divergence.md"])
 def test_guide_with_the_service_in_c(reader, guide):
     with reader:
         reader.follow(*C_SERVICE)
-        reader.follow(f"guides/{guide[0]}", *guide[1:])
+        reader.follow(f"guides/{guide}")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("language, tutorial", [("C", "c"), ("Python", "python"), ("Node.js", "node")])
+def test_upgrade_your_program(reader, language, tutorial):
+    with reader:
+        if tutorial == "node":
+            install_node_package(reader)
+        reader.follow(f"tutorials/{tutorial}.md", *(part for part in C_SERVICE[1:] if tutorial == "c" or part != "Snapshots"))
+        reader.follow("guides/upgrades.md", f"Version 2 in {language}", "Roll it out")
 
 
 @pytest.mark.slow

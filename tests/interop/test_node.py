@@ -86,7 +86,7 @@ RENAMED = {
     "call.progress": "onProgress", "call.follow_up": "waitAll", "raft_options.name": "log",
     "raft_options.save_begin": "save", "raft_options.on_leadership": "leadership",
     "raft_options.on_event": "logEvent", "raft_call.timeout_ms": "timeout", "message.from": "origin",
-    "event.peer": "name", "event.code": "error",
+    "event.peer": "name", "event.code": "error", "options.stop_snapshot_ms": "stopSnapshotTimeout",
 }
 LEFT_OUT = {
     "a backup can always be aborted": ["raft_backup"],

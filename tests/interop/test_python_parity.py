@@ -68,6 +68,7 @@ COUNTERPARTS = {
     "Replica": "raft_open_node options.log options.log_level",  # records go to `logging`
     "Replica(name)": "options.name",
     "Replica(listen)": "options.listen",
+    "Replica(stop_snapshot_timeout)": "options.stop_snapshot_ms",
     "Replica(on_event)": "options.on_event",
     "Replica(on_reload)": "options.on_reload reload_file",
     "Replica(on_log_event)": "raft_options.on_event",

@@ -6,6 +6,7 @@ state is a number. The entry "increment" adds 1, and from version 2 on "double" 
 
 environment   KEY, VERSION, ANNOUNCED, REPLACE, RESTORE: the options of these names
               FAILS: "increment" fails for a reason of this replica; SKEW: it adds that much more
+              REFUSES: it is refused; NO_SNAPSHOT: a clean stop takes none
 input         append ENTRY | read QUERY | send MESSAGE | ask MESSAGE PEER | status
 output        "= ..." for each line of input; "peer NAME STATE", "leads TERM", "event KIND TEXT"
 """
@@ -174,6 +175,75 @@ def test_the_digest_finds_a_divergence_that_no_reply_shows(language):
         service.wait_printed("charlie", "^event divergence")
         service.wait_answer("charlie", "status", "version 1 stopped 0 diverged 1")
         assert service.append("charlie", "increment") == "EDIFFERS"
+
+        service.restart("charlie")  # with the fix
+        service.wait_answer("charlie", "read now", "0 1")
+        service.run("wait", "--log", "-t", "60s")
+
+
+def increment_everywhere(service, **environment):
+    service.start(*service.mesh.names, **environment)
+    service.run("wait", "-t", "60s")
+    service.increment("alpha")
+    for name in service.mesh.names:
+        service.wait_answer(name, "read now", "0 1")
+
+
+@each_language
+@pytest.mark.slow
+def test_a_clean_redeploy_starts_from_the_state(language):
+    with service_in([language]) as service:
+        names = service.mesh.names
+        increment_everywhere(service)
+        service.stop(*names)
+        service.start(*names, REFUSES="1")
+        assert service.append("alpha", "increment") == "403 no more"
+        for name in names:
+            service.wait_answer(name, "read now", "0 1")
+        service.run("wait", "--log", "-t", "60s")
+
+
+@each_language
+@pytest.mark.parametrize("remedy", ["rollback", "accept"])
+@pytest.mark.slow
+def test_a_replay_with_other_results_serves_nobody(language, remedy):
+    with service_in([language]) as service:
+        names = service.mesh.names
+        increment_everywhere(service, NO_SNAPSHOT="1")
+        service.stop(*names)
+        service.start(*names, REFUSES="1", VERSION="2")
+        for name in names:
+            assert service.append(name, "nonsense") == "EDIFFERS"
+            event = service.wait_printed(name, "^event divergence .*start the earlier program.* --accept ")[0]
+            assert service.say(name, "read now") == "EDIFFERS"
+            assert not service.terms(name)
+        entries = event.split()[-1]
+        status = service.mesh.zmqnet("status")
+        assert status.code == 3 and f"zmqnet diff --accept {entries}" in status.out, status
+
+        if remedy == "accept":
+            service.run("diff", "--accept", entries)
+            service.wait_answer("alpha", "status", "version 2 stopped 0 diverged 0")
+        else:
+            service.stop(*names)
+            service.start(*names)
+        for name in names:
+            service.wait_answer(name, "read now", "0 0" if remedy == "accept" else "0 1")
+        service.run("wait", "--log", "-t", "60s")
+
+
+@pytest.mark.slow
+def test_versions_that_differ_in_a_code_dispute_until_the_rollback():
+    with service_in(["c"]) as service:
+        increment_everywhere(service)
+        service.restart("charlie", VERSION="2", REFUSES="1")
+        service.increment("alpha")
+        for name in service.mesh.names:
+            service.wait_printed(name, "^event divergence .*another version")
+            service.wait_answer(name, "status", "version 1 stopped 0 diverged 0")
+        service.restart("charlie")
+        service.run("wait", "--log", "-t", "60s")
+        service.wait_answer("charlie", "read now", "0 2")
 
 
 def back_up_and_restore(service):

@@ -41,7 +41,7 @@ def test_inspect():
         assert log.append("one").code == 0 and log.zmqnet("backup", "copy").code == 0
         last = log.append(long).json
         assert log.append("three").code == 0
-        log.end("alpha")
+        log.kill("alpha")  # so that the backup stays its last snapshot
         log.path.unlink()
         before = contents(log.dir / "alpha")
         done = log.zmqnet("inspect", "--json", "--entries", "1..99", "alpha")
@@ -83,7 +83,8 @@ def test_the_only_member_changes_nothing():
 def test_quarantine_lasts_until_the_replica_has_caught_up():
     with log_with("one") as log:
         log.wait_complete()
-        log.finish()
+        for name in log.names:  # a clean stop would leave no entry to send
+            log.kill(name)
         flip(log.dir / "bravo" / "log-1", FIRST_RECORD)
         for _ in range(2):
             log.begin("bravo")
@@ -106,9 +107,10 @@ def test_quarantine_gives_way_on_a_full_disk():
         for _ in range(2):  # two segments, which is more than it takes to catch up
             assert log.append("one").code == 0
             log.wait_complete()
-            log.end("bravo")
+            log.kill("bravo")
             log.begin("bravo")
-        log.finish()
+        for name in log.names:
+            log.kill(name)
         flip(disk / "log-1", FIRST_RECORD)
         with full(disk):
             log.begin("alpha", "bravo")
@@ -158,7 +160,7 @@ def test_a_former_member_gets_rid_of_a_corrupt_segment(found_by):
     """Regression: it waited for commits of which it no longer hears."""
     with log_with("one") as log:
         log.wait_equal(1)
-        log.end("charlie")
+        log.kill("charlie")
         log.edit_peers(lambda file: file["replicas"][2].update(log="none"))
         for name in "alpha", "bravo":
             assert log.zmqnet("reload", "-n", name).code == 0

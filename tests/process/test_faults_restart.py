@@ -80,9 +80,14 @@ def test_rolling_upgrade_of_a_log():
             for name in log.names:
                 sent.append(f"before {name} runs {command}")
                 assert log.append(sent[-1]).code == 0
-                assert log.end(name) == 0
+                log.kill(name)
                 start(command, name)
         assert texts(log.wait_equal(len(sent))) == sent
+        for command in (env.ZMQNET, old):  # and with the snapshots of clean stops
+            for name in log.names:
+                assert log.append("more").code == 0 and log.end(name) == 0
+                start(command, name)
+                log.wait_complete()
 
 
 @pytest.mark.parametrize("sort", ["req", "dealer"])

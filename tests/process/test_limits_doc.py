@@ -46,6 +46,7 @@ ROWS = {
     "owners that take turns in one queue": "ZN_FAIR_OWNERS_MAX",
     "revoked keys that a replica remembers": "ZN_REVOKED_KEYS_MAX",
     "replies in client sessions; their bytes": "ZN_RAFT_ANSWERS_MAX, ZN_RAFT_ANSWER_BYTES_MAX B",
+    "checksums of results in a WAL record; in the check of a replay": "ZN_RECORD_CHECKSUMS_MAX, ZN_REPLAY_CHECKSUMS_MAX",
     "entries read from the WAL at a time, for a replay or a follower": "ZN_WAL_READ_ENTRIES_MAX",
     "ranges of confirmed appends in a client session": "ZN_RANGES_MAX",
     "backups that a replica sends at a time": "ZN_RAFT_BACKUPS_MAX",

@@ -271,7 +271,7 @@ def test_data_dir_of_another_log(tmp_path):
         other.end("alpha")
         shutil.copytree(other.dir / "alpha", tmp_path / "alpha")
     with log_with("one") as log:
-        log.end("alpha")
+        log.kill("alpha")
         (log.dir / "alpha").rename(log.dir / "own")
         shutil.copytree(tmp_path / "alpha", log.dir / "alpha")
         log.adopt("alpha", log.spawn_zmqnet("serve", "-n", "alpha", "--data", log.dir / "alpha"))

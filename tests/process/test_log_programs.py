@@ -95,11 +95,13 @@ def test_backup_without_a_leader_keeps_the_version_of_each_entry():
         log.run(*log.names)
         log.wait_complete()
         assert log.append("one").code == 0
+        log.kill("alpha")
         log.run(*log.names, version=2)
         wait_until(lambda: "tally, version 2" in log.zmqnet("inspect", "alpha").out, 20, "the new version")
         log.wait_complete()
         assert log.append("two").code == 0
         log.kill("bravo")
+        log.kill("alpha")
         log.run("alpha", version=2)
         wait_until(lambda: log.zmqnet("backup", "-n", "alpha", "copy").code == 0, 20, "a backup")
         log.wipe(*log.names)

@@ -36,6 +36,8 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
     if (is(entry->body, entry->body_bytes, "increment")) {
         if (number_of("FAILS"))
             return give(ZMQNET_CANNOT_APPLY, "the disk is full", reply, reply_bytes);
+        if (number_of("REFUSES"))
+            return give(403, "no more", reply, reply_bytes);
         sum += 1 + number_of("SKEW");
     } else if (is(entry->body, entry->body_bytes, "double") && entry->version >= 2) {
         sum *= 2;
@@ -184,6 +186,7 @@ int main(int argc, char **argv)
         .handler = handle,
         .on_event = on_peer,
         .on_reload = on_reload,
+        .stop_snapshot_ms = number_of("NO_SNAPSHOT") ? ZMQNET_NO_SNAPSHOT : 0,
     };
     const struct zmqnet_raft_options log = {
         .data_dir = argv[2],

@@ -12,6 +12,7 @@ class Sum {
     apply({ body, version }) {
         if (String(body) === "increment") {
             if (env.FAILS) throw new Stop("the disk is full");
+            if (env.REFUSES) throw new Refused(403, "no more");
             this.sum += 1 + (numberOf("SKEW") ?? 0);
         } else if (String(body) === "double" && version >= 2) {
             this.sum *= 2;
@@ -49,6 +50,7 @@ const replica = new Replica("peers.json", name, {
     announcedVersion: numberOf("ANNOUNCED"),
     replace: Boolean(env.REPLACE),
     restore: env.RESTORE,
+    stopSnapshotTimeout: env.NO_SNAPSHOT ? 0 : undefined,
 });
 replica.on("peer", ({ name, state }) => console.log("peer", name, state));
 replica.on("logEvent", ({ kind, text }) => console.log("event", kind, text));

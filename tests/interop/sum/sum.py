@@ -26,6 +26,8 @@ class Sum:
         if entry.body == b"increment":
             if number_of("FAILS"):
                 raise zmqnet.Stop("the disk is full")
+            if number_of("REFUSES"):
+                raise zmqnet.Refused(403, "no more")
             self.sum += 1 + number_of("SKEW", 0)
         elif entry.body == b"double" and entry.version >= 2:
             self.sum *= 2
@@ -58,6 +60,7 @@ replica = zmqnet.Replica(
     announced_version=number_of("ANNOUNCED"),
     replace=bool(number_of("REPLACE")),
     restore=os.environ.get("RESTORE"),
+    stop_snapshot_timeout=0 if number_of("NO_SNAPSHOT") else 10,
     on_event=lambda event: say("peer", event.peer, event.state),
     on_log_event=lambda event: say("event", event.kind, event.text),
     on_leadership=lambda term: say("leads", term),
