@@ -40,8 +40,8 @@ struct zn_shutdown {
 /* Any thread but the loop's. Both block, and do nothing if the loop does not run. */
 /* Leadership transfer (Raft dissertation, 3.10); waits half a second at most. */
 void zn_shutdown_transfer_leadership(struct zmqnet_raft *group);
-/* Stops the group cleanly, and waits until its calls and jobs have ended. The loop then detaches it, unless
- * the loop itself ends first. */
+/* Stops the group cleanly, and waits until its calls and jobs have ended. The loop then detaches
+ * it, unless the loop itself ends first. */
 void zn_shutdown_stop(struct zmqnet_raft *group);
 
 /* Begins a clean stop, unless that has begun. Returns whether it is done. */

@@ -272,8 +272,6 @@ static int on_reload(zmqnet_node *node, bool force, struct zmqnet_diag *diag, vo
 
 /* ---- its replica ---- */
 
-static uint32_t stop_snapshot_ms;
-
 static zmqnet_node *open_node(void)
 {
     char text[128], name[] = "alpha";
