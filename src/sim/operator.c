@@ -821,6 +821,20 @@ static void cure_when_outvoted(struct sim_host *host)
     sim_nemesis_resume();
 }
 
+/* A state on disk that has an entry without a record loses all earlier checksums. */
+static void crash_before_record(struct sim_host *host)
+{
+    struct sim_host_log *log = &host->logs[0];
+    uint64_t index = log->state.index;
+    host->now.burst = 1;
+    for (uint64_t us = 0; us < SETTLE_US && log->state.index == index; us += ZN_MS)
+        sim_sleep(ZN_MS);
+    sim_service_kill(host);
+    if (sim_world.plan->state_on_disk)
+        log->durable = log->state;
+    start(host);
+}
+
 /* One entry of an idle log is applied wrongly. At most one other member applies it then; the
  * rest store it, and apply it right after a restart. */
 static void outvote(struct sim_host *host)
@@ -841,7 +855,10 @@ static void outvote(struct sim_host *host)
     }
     if (opponent) {
         wait_for_alarm(host, false);
-        restart(host);
+        if (sim_one_in(2))
+            restart(host);
+        else
+            crash_before_record(host);
         if (sim_one_in(2))
             restart(opponent);
     }
