@@ -107,9 +107,10 @@ static void run_callbacks(struct zmqnet_raft *group)
         zn_proposals_complete_first(&run->ended);
         tell_leadership(group);
     }
-    /* When time is short, reads and entries take turns. */
+    /* When time is short, reads and entries take turns, and watches get a run of their own. */
+    bool is_for_watches = run->were_watches_skipped && run->watches;
     bool must_progress = true;
-    bool skips_reads = run->are_entries_first && run->entries_n > 0;
+    bool skips_reads = is_for_watches || (run->are_entries_first && run->entries_n > 0);
     while (run->reads) {
         bool has_time = announce(group, "query");
         if (zn_reads_is_success(run->reads)) {
@@ -120,8 +121,13 @@ static void run_callbacks(struct zmqnet_raft *group)
         zn_reads_complete_first(&run->reads);
         tell_leadership(group);
     }
-    apply_entries(group, must_progress);
-    run->are_entries_first = run->entries_n > 0 && run->applied_n == 0;
+    if (!is_for_watches) {
+        apply_entries(group, must_progress);
+        run->are_entries_first = run->entries_n > 0 && run->applied_n == 0;
+    }
+    run->were_watches_skipped = run->watches && !is_for_watches && !announce(group, "query");
+    if (run->were_watches_skipped)
+        return;
     for (struct zn_watch *watch = run->watches; watch && run->rc == 0;) {
         (void)announce(group, "query");
         watch = zn_watches_run(group, watch);

@@ -60,9 +60,10 @@ struct zn_applier_run {
     uint32_t applied_n;               /* fewer than entries_n if rc is not 0, or time is up */
     uint64_t slice_end_us;
     bool is_in_thread;
-    bool is_state_whole;    /* if not, the callbacks of this run must leave the state alone */
-    bool are_entries_first; /* the last run has used up its time on reads */
-    uint64_t apply_us;      /* how long the entries took */
+    bool is_state_whole;       /* if not, the callbacks of this run must leave the state alone */
+    bool are_entries_first;    /* the last run has used up its time on reads */
+    bool were_watches_skipped; /* or has left none for them */
+    uint64_t apply_us;         /* how long the entries took */
     int rc;
 };
 

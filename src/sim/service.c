@@ -21,6 +21,7 @@
 #define STATUS_US (500 * ZN_MS)
 #define HEAP_BYTES_MAX (UINT64_C(2) << 30)    /* for each log: docs/reference/limits.md */
 #define HEAP_SLACK_BYTES (UINT64_C(32) << 20) /* for each log: its slots, buffers, larger tables */
+#define WATCH_TABLES_BYTES (UINT64_C(13) << 20) /* for each log, with its first blocking query */
 #define COPIES_MAX 16 /* of a body: one for each peer, and for some retries */
 #define GRACE_MS 1000
 #define WAKE_US (30 * ZN_MS) /* for the threads of a blocking call */
@@ -219,6 +220,8 @@ static void check_heap(const struct sim_host *host, uint64_t opened_bytes)
     const struct sim_plan *plan = sim_world.plan;
     uint64_t data_bytes = sim_bodies_bytes() + (uint64_t)plan->logs * plan->state_bytes;
     uint64_t bound = opened_bytes + plan->logs * HEAP_SLACK_BYTES + COPIES_MAX * data_bytes;
+    if (plan->watchers > 0)
+        bound += plan->logs * WATCH_TABLES_BYTES;
     uint64_t peak = host->now.process->heap_peak_bytes;
     if (peak > sim_min(bound, plan->logs * HEAP_BYTES_MAX))
         SIM_FAIL(RESOURCES, host,
