@@ -91,7 +91,7 @@ extern "C" {
     X(ECLASH, -21, "another replica runs under this name")                                         \
     X(EPROTO, -22, "the message cannot be understood")                                             \
     X(ESECURITY, -23, "refused for security")                                                      \
-    X(EDIFFERS, -24, "the states of replicas differ")                                              \
+    X(EDIFFERS, -24, "the state differs from that of other replicas, or from its own past")        \
     X(ENOLEADER, -25, "there was no leader: never applied")                                        \
     X(ENOLOG, -26, "no such replicated log, or it takes no clients")                               \
     X(EAPPLY, -27, "the replica has stopped before an entry, or failed at a query")                \

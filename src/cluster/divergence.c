@@ -667,6 +667,10 @@ static void continue_comparison(struct zn_divergence *divergence, const struct z
             peer, zn_comparison_contradiction(comparison, roster->replicas[from].member.id),
             now_us + DISPUTE_AFTER_US);
     uint64_t probe = zn_comparison_next_probe(chain, comparison);
+    if (comparison->codes_only && probe == 0 && !was_found) { /* no verdict is to be waited for */
+        peer->dispute_us = now_us;
+        zn_divergence_hurry(divergence);
+    }
     if (probe != 0)
         request(peer, probe);
     else if (!was_found && divergence->alarm.index == 0)

@@ -251,8 +251,9 @@ void zn_records_agrees(struct zmqnet_raft *group, uint64_t index, enum zn_alarm_
         [ZN_ALARM_END_OPPONENTS_GONE] = "those that contradicted it have diverged, left, or agree",
         [ZN_ALARM_END_STATE_REPLACED] = "it has got the state of the leader",
         [ZN_ALARM_END_ACCEPTED] = "the operator has accepted the difference",
-        [ZN_ALARM_END_CORRECTED] = "its replay agrees with a majority",
+        [ZN_ALARM_END_CORRECTED] =
+            "its replay agrees with a majority, and the results that it gave before are void",
     };
-    record(group, ZMQNET_LEVEL_INFO, "log.agrees", "entry=%" PRIu64 " cause=\"%s\"", index,
-           causes[end]);
+    enum zmqnet_level level = end == ZN_ALARM_END_CORRECTED ? ZMQNET_LEVEL_WARN : ZMQNET_LEVEL_INFO;
+    record(group, level, "log.agrees", "entry=%" PRIu64 " cause=\"%s\"", index, causes[end]);
 }

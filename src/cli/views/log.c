@@ -210,6 +210,7 @@ static void put_clocks(const struct zmqnet_raft_status *log, struct zn_text *out
 /* Once for all replicas: after a redeploy, each may have the same to say. */
 static void put_differences(const struct zn_survey_log *r, struct zn_text *out)
 {
+    const char *option = r->log->name[0] ? " --log-name " : "";
     uint64_t first = UINT64_MAX;
     uint64_t last = 0;
     bool has_alarm = false;
@@ -228,15 +229,21 @@ static void put_differences(const struct zn_survey_log *r, struct zn_text *out)
         if (own->replay_differs_to > last)
             last = own->replay_differs_to;
     }
-    if (last != 0)
+    if (last != 0) {
+        zn_text_add(out, "  a replay gives other results than callers were told: start the earlier "
+                         "program,\n  or ");
+        zn_text_add(out, has_healthy
+                             ? "start with an empty data directory, to get the state of the "
+                               "ready members;\n  only if no more than replies differ"
+                             : "keep the new results");
+        zn_text_printf(out, ": zmqnet diff%s%s --accept %" PRIu64 "..%" PRIu64 "\n", option,
+                       r->log->name, first, last);
+    } else if (has_alarm) {
         zn_text_printf(out,
-                       "  a replay gives other results than callers were told: start the earlier "
-                       "program,\n  or keep the new results: zmqnet diff%s%s --accept %" PRIu64
-                       "..%" PRIu64 "\n",
-                       r->log->name[0] ? " --log-name " : "", r->log->name, first, last);
-    if (last != 0 && has_healthy)
-        zn_text_add(out, "  but the ready members keep the old results; an empty data directory "
-                         "gets their state\n");
+                       "  replicas give different results: restart no further one before you have "
+                       "seen\n  zmqnet diff%s%s %" PRIu64 "..%" PRIu64 "\n",
+                       option, r->log->name, first, first);
+    }
     if (has_alarm && has_next_version)
         zn_text_add(out, "  no new version takes effect while results differ\n");
 }

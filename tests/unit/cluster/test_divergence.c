@@ -521,6 +521,8 @@ TEST(another_code_of_another_version_is_disputed_until_the_rollback)
         begin();
         for (int i = 0; i < N; i++)
             redeploy(i, i < upgraded_n ? 2 : 1, i < upgraded_n ? IN_CODE : 0);
+        run(2);
+        assert_states("???");
         assert_settles_as("???");
         for (int i = 0; i < upgraded_n; i++) {
             assert_false(is_unanimous(CHARLIE));
