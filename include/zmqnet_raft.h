@@ -546,14 +546,15 @@ ZMQNET_API void zmqnet_raft_transfer_leadership(zmqnet_raft *raft);
  * be NULL. The node and its other logs go on. Open appends end as EUNKNOWN, or as ECLOSED if no
  * leader has had them. No callback runs afterwards, except for calls on a node that has yet to
  * start: they end when it starts or closes. In a child of fork(), it only sets *raft to NULL.
- * First it takes a snapshot, so that a changed program starts from the state, and not from its
- * history: keep the state usable, and hold no lock that `save_begin` needs. It takes none if
- * nothing was applied since the last one, nor of a state that is on disk, has stopped, or differs
- * from a member's. At the node's options.stop_snapshot_ms a child is killed, and a `save` in a
- * thread sees its writes fail. Without that snapshot the next start checks its replay.
+ * First it applies what is committed, and takes a snapshot; a state on disk gets `sync` instead.
+ * So a changed program starts from the state, and not from its history. Keep the state usable, and
+ * hold no lock that a callback needs. There is no snapshot if nothing was applied since the last
+ * one, nor of a state that has stopped, or differs from a member's. At the node's
+ * options.stop_snapshot_ms, of which `apply` gets half, a child is killed, and a `save` in a thread
+ * sees its writes fail as they leave the stream's buffer. The next start then checks its replay.
  * Not from a callback. Blocks for that limit and a second at most; and for the running callback, a
- * `save` in a thread, the disk calls in flight, and one completion of each open call; not for a
- * backlog of entries. If the program drives the node, this function and the one above run turns of
+ * `save` in a thread, the disk calls in flight, and one completion of each open call.
+ * If the program drives the node, this function and the one above run turns of
  * the loop, so no other thread may do so meanwhile. */
 ZMQNET_API void zmqnet_raft_close(zmqnet_raft **raft);
 

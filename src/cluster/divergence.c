@@ -65,6 +65,12 @@ static bool is_full_member(const struct zn_roster *roster, int slot)
     return roster->replicas[slot].member.role == ZMQNET_ROLE_MEMBER;
 }
 
+/* Replicas that stop together still compare. */
+static bool runs(const struct zn_roster *roster, int slot)
+{
+    return roster->replicas[slot].is_up || roster->replicas[slot].is_closing;
+}
+
 static bool has_state(const struct zn_replica *replica)
 {
     return replica->member.role != ZMQNET_ROLE_NONE && replica->member.role != ZMQNET_ROLE_WITNESS;
@@ -100,6 +106,7 @@ void zn_divergence_applied(struct zn_divergence *divergence, uint64_t checksum)
         return;
     }
     struct zn_contradiction found = zn_replay_check_step(&divergence->replay, chain, checksum);
+    retrial->has_changed_code |= zn_checksum_difference(found.own_sum, found.their_sum, true) != 0;
     if (found.member_id == 0 || is_contradicted(divergence))
         return;
     ZN_SOMETIMES(true, "a replay contradicts its record");
@@ -123,6 +130,7 @@ void zn_divergence_begin(struct zn_divergence *divergence, uint64_t chain_id,
     restart_comparisons(divergence, chain_id);
     zn_chain_forget(chain, cleared_index);
     zn_replay_check_begin(&divergence->replay, chain, start_index);
+    divergence->unproven.first = divergence->replay.end.index + 1;
     if (divergence->retrial.first_index <= start_index)
         divergence->retrial = (struct zn_retrial){0};
 }
@@ -191,7 +199,7 @@ static void note_contradiction(struct zn_divergence_peer *peer, struct zn_contra
 static bool is_bisecting(const struct zn_divergence *divergence, const struct zn_roster *roster,
                          int slot)
 {
-    return roster->replicas[slot].is_up &&
+    return runs(roster, slot) &&
            zn_comparison_next_probe(&divergence->chain, &divergence->peers[slot].comparison) != 0;
 }
 
@@ -379,8 +387,10 @@ static void judge_by_records(struct zn_divergence *divergence, const struct zn_r
         proof = divergence->peers[slot].question;
         proof.member_id = roster->replicas[slot].member.id;
     }
-    ZN_SOMETIMES(is_majority(roster, records_n), "the records of a majority mark a replica");
-    if (is_majority(roster, records_n))
+    bool is_unproven = records_n > 0 && proof.last_index >= divergence->unproven.first &&
+                       proof.first_index <= divergence->unproven.last;
+    ZN_SOMETIMES(is_unproven, "a member's record marks a replica that has none");
+    if (is_unproven || is_majority(roster, records_n))
         mark(divergence, proof.last_index, proof);
 }
 
@@ -488,7 +498,7 @@ bool zn_divergence_may_be_corrected(const struct zn_divergence *divergence)
     for (uint32_t i = 0; i < retrial->n; i++)
         if (retrial->sums[i] != retrial->before[i].own_sum)
             return true;
-    return false;
+    return replay_verdict(divergence) == ZN_REPLAY_CORRECTING;
 }
 
 /* The first entry that a majority has to confirm; 0: this replay can end no alarm. */
@@ -510,10 +520,11 @@ static bool confirms(const struct zn_divergence *divergence, const struct zn_div
         return false;
     if (!zn_comparison_agrees(&peer->comparison))
         return false;
-    if (peer->comparison.base_index < index)
-        return true;
+    bool has_entry = peer->comparison.base_index < index;
     if (replay_verdict(divergence) == ZN_REPLAY_CONTRADICTED)
-        return false;
+        return has_entry && !peer->sender.has_difference; /* our record may just have marked it */
+    if (has_entry)
+        return true;
 
     /* The chains no longer have the entry. But the peer may have replayed it under an alarm, too;
      * and ours has what the opponents made of it. */
@@ -539,10 +550,16 @@ static void end_alarm_if_corrected(struct zn_divergence *divergence, const struc
         return;
     int agreeing_n = is_full_member(roster, roster->self) &&
                      replay_verdict(divergence) != ZN_REPLAY_CONTRADICTED;
-    for (int slot = 0; slot < roster->n; slot++)
-        if (slot != roster->self && is_full_member(roster, slot))
-            agreeing_n += confirms(divergence, &divergence->peers[slot], index);
-    if (!is_majority(roster, agreeing_n))
+    bool has_sound_codes = !divergence->retrial.has_changed_code;
+    for (int slot = 0; slot < roster->n; slot++) {
+        const struct zn_divergence_peer *peer = &divergence->peers[slot];
+        if (slot == roster->self || !is_full_member(roster, slot) ||
+            !confirms(divergence, peer, index))
+            continue;
+        agreeing_n++;
+        has_sound_codes |= peer->sender.replay == ZN_REPLAY_SOUND;
+    }
+    if (!is_majority(roster, agreeing_n) || !has_sound_codes)
         return;
     ZN_SOMETIMES(true, "a replay that a majority confirms ends an alarm");
     if (is_contradicted(divergence))
@@ -637,8 +654,6 @@ void zn_divergence_receive_request(struct zn_divergence *divergence, const struc
     if (zn_divergence_is_replaying(divergence) || is_contradicted(divergence))
         return;
     uint64_t accused_id = request->question.member_id;
-    if (accused_id == ZN_OWN_RECORD && !divergence->alarm.is_diverged)
-        judge_by_records(divergence, roster);
     if (accused_id != 0 && accused_id == zn_roster_self(roster)->member_id &&
         may_testify(divergence, roster, from))
         hear_accusation(divergence, roster, from, &request->question, now_us);
@@ -732,7 +747,7 @@ bool zn_divergence_is_comparing(const struct zn_divergence *divergence,
 {
     for (int slot = 0; slot < roster->n; slot++) {
         const struct zn_chain_comparison *comparison = &divergence->peers[slot].comparison;
-        if (!roster->replicas[slot].is_up || !may_testify(divergence, roster, slot))
+        if (!runs(roster, slot) || !may_testify(divergence, roster, slot))
             continue;
         bool is_behind = comparison->first_divergent == 0 &&
                          comparison->last_equal < divergence->chain.last_index;
@@ -745,9 +760,13 @@ bool zn_divergence_is_comparing(const struct zn_divergence *divergence,
 bool zn_divergence_is_suspect(const struct zn_divergence *divergence,
                               const struct zn_roster *roster)
 {
-    for (int slot = 0; slot < roster->n; slot++)
-        if (shares_false_replay(divergence, roster, slot))
+    for (int slot = 0; slot < roster->n; slot++) {
+        /* It is outvoted, but the majority may be that of a bad release. */
+        bool is_outvoted = is_full_member(roster, slot) && runs(roster, slot) &&
+                           divergence->peers[slot].sender.is_diverged;
+        if (is_outvoted || shares_false_replay(divergence, roster, slot))
             return true;
+    }
     return has_difference(divergence, roster);
 }
 
@@ -778,6 +797,10 @@ bool zn_divergence_next_message(struct zn_divergence *divergence, const struct z
     struct zn_divergence_peer *peer = &divergence->peers[to];
     if (!(peer->is_request_due || peer->is_response_due) || zn_divergence_is_replaying(divergence))
         return false;
+    /* Only now: the entries may have been applied since the request. */
+    if (peer->question.member_id == ZN_OWN_RECORD && !divergence->alarm.is_diverged &&
+        !is_contradicted(divergence))
+        judge_by_records(divergence, roster);
     const struct zn_checksum_sender self = {
         .chain_id = divergence->chain_id,
         .is_diverged = divergence->saved.is_diverged,

@@ -31,12 +31,13 @@
  *   7. A replica is silent until its replay is checked (replay_check.h). If that contradicts its
  *      record, it is CONTRADICTED, whatever else it is, and rules 5 and 6 hold as well. It goes on
  *      comparing, but no verdict follows, neither here nor elsewhere; with one exception. A replica
- *      that was down has no record, and is DIVERGED if it has the very results that the records of
- *      a majority contradict.
+ *      that was down or behind has no record. It is DIVERGED if it has the very results that a
+ *      member's record contradicts; and any replica is if the records of a majority do.
  *   8. A fix or a rollback ends any of these states: a replay from before the entry that has
  *      changed its result, and with which a majority agrees. The record gives way. A CONTRADICTED
  *      member counts only if its record was under an alarm; or else a changed program that is
- *      started everywhere would confirm itself.
+ *      started everywhere would confirm itself. And codes change only to those of a sound member:
+ *      an alarm about one reply must not let all replicas undo a refusal.
  */
 #ifndef ZN_CLUSTER_DIVERGENCE_H
 #define ZN_CLUSTER_DIVERGENCE_H
@@ -84,6 +85,7 @@ struct zn_retrial {
     struct zn_contradiction before[ZN_RAFT_MEMBERS_MAX];
     uint64_t sums[ZN_RAFT_MEMBERS_MAX];
     uint64_t first_index, last_index; /* of all of them */
+    bool has_changed_code;            /* of any recorded entry */
     bool is_over;
 };
 
@@ -95,6 +97,9 @@ struct zn_divergence {
     struct zn_checksum_chain chain;
     struct zn_replay_check replay;
     struct zn_retrial retrial;
+    /* Rule 7: entries that were committed before this process began, and of which it has no record.
+     * The driver sets the last one. */
+    struct zn_range unproven;
     uint64_t round_index;
     struct zn_contradiction question; /* that this round asks about; or all zero */
     int question_slot;                /* whose it is */

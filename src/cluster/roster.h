@@ -46,6 +46,7 @@ struct zn_replica {
     char name[ZN_NAME_MAX + 1];
     int node_index;               /* for node/module.h; -1: the node does not know it */
     bool is_up;                   /* connected */
+    bool is_closing;              /* not up, but its logs still answer */
     bool is_pinned;               /* a job refers to the slot, so it must not be reused */
     bool is_listed;               /* in the peers file */
     enum zmqnet_role wanted;      /* by the peers file; NONE also if it is not there */

@@ -175,6 +175,10 @@ static void do_run(struct zmqnet_raft *group, struct zn_fault *fault)
         break;
     case ZN_RUN_LOAD_SNAPSHOT: load_snapshot(group, fault); break;
     case ZN_RUN_APPLY_TAIL: apply_tail(group, fault); break;
+    case ZN_RUN_LAST_SYNC:
+        (void)announce(group, "sync");
+        run->rc = group->options.sync(&(struct zmqnet_position){0}, group->options.arg);
+        break;
     }
     zn_requests_leave_callback(&frame);
     atomic_store_explicit(&group->shared.callback_us, 0, memory_order_relaxed);
@@ -364,6 +368,9 @@ static void end_run(struct zmqnet_raft *group)
     switch (applier->run.kind) {
     case ZN_RUN_CALLBACKS: callbacks_ended(group); break;
     case ZN_RUN_TAKE_SNAPSHOT: zn_snapshot_take_captured(group); break;
+    case ZN_RUN_LAST_SYNC:
+        applier->last_sync = applier->run.rc == 0 ? ZN_LAST_SYNC_DONE : ZN_LAST_SYNC_NONE;
+        break;
     case ZN_RUN_LOAD_SNAPSHOT:
     case ZN_RUN_APPLY_TAIL:
         if (!zn_group_is_stopped(group))
@@ -476,6 +483,8 @@ static enum zn_applier_run_kind next_kind(const struct zmqnet_raft *group)
         return ZN_RUN_LOAD_SNAPSHOT;
     if (group->applier.load_state == ZN_LOAD_OPENING || group->snapshots.is_load_due)
         return ZN_RUN_CALLBACKS;
+    if (group->applier.last_sync == ZN_LAST_SYNC_DUE)
+        return ZN_RUN_LAST_SYNC;
     return zn_snapshot_take_is_due(group) ? ZN_RUN_TAKE_SNAPSHOT : ZN_RUN_CALLBACKS;
 }
 

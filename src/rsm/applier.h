@@ -49,6 +49,7 @@ struct zn_applier_run {
         ZN_RUN_TAKE_SNAPSHOT,
         ZN_RUN_LOAD_SNAPSHOT,
         ZN_RUN_APPLY_TAIL, /* of that snapshot (struct zn_log_tail) */
+        ZN_RUN_LAST_SYNC,
     } kind;
     struct zn_raft_event event;
     struct zn_proposal *ended; /* without an entry that is applied here */
@@ -82,6 +83,8 @@ struct zn_applier {
         ZN_LOAD_OPENED,  /* or open_job has failed; ZN_RUN_LOAD_SNAPSHOT is due */
     } load_state;
     struct zn_job open_job;
+    /* Of a state on disk, at a clean stop. After a failure it is NONE again. */
+    enum { ZN_LAST_SYNC_NONE, ZN_LAST_SYNC_DUE, ZN_LAST_SYNC_DONE } last_sync;
     /* From Raft, which gives no more until these are applied. */
     struct zn_committed_entry queue[ZN_RAFT_MESSAGE_ENTRIES_MAX];
     uint64_t first_index;

@@ -23,6 +23,7 @@ void zn_checksums_init(struct zmqnet_raft *group)
     if (zn_divergence_init(&group->divergence, group->options.version, &manifest->alarm,
                            state_index))
         group->checksums.retry_us = 1;
+    group->divergence.unproven.last = UINT64_MAX;
     zn_divergence_begin(&group->divergence, zn_rand_incarnation(), on_disk_index);
 }
 
@@ -202,6 +203,11 @@ void zn_checksums_withheld(struct zmqnet_raft *group, uint64_t member_id)
 void zn_checksums_tick(struct zmqnet_raft *group)
 {
     struct zn_divergence *divergence = &group->divergence;
+    if (divergence->unproven.last == UINT64_MAX) {
+        const struct zn_raft_status raft = zn_group_raft_status(group);
+        if (raft.leader_id != 0 && raft.commit_index >= raft.catch_up_index)
+            divergence->unproven.last = raft.commit_index;
+    }
     zn_divergence_tick(divergence, &group->roster, group->now_us);
     struct zn_cluster_message m;
     for (int slot = 0; slot < group->roster.n; slot++)

@@ -145,6 +145,7 @@ void zn_membership_follow_raft(struct zmqnet_raft *group)
 void zn_membership_peer_changed(struct zmqnet_raft *group, int slot, enum zmqnet_state state)
 {
     group->roster.replicas[slot].is_up = state == ZMQNET_STATE_UP || state == ZMQNET_STATE_SUSPECT;
+    group->roster.replicas[slot].is_closing = state == ZMQNET_STATE_CLOSING;
     if (state != ZMQNET_STATE_SUSPECT)
         group->roster.replicas[slot].announced = (struct zn_program){0};
     /* Nothing is sent before the tick: the mesh's handshake has to leave first. */

@@ -226,10 +226,10 @@ void zn_records_snapshot(struct zmqnet_raft *group, const struct zn_raft_snapsho
            taken->bytes, (uint64_t)(took_us / ZN_MS), cause);
 }
 
-void zn_records_no_snapshot(struct zmqnet_raft *group, const char *cause)
+void zn_records_no_snapshot(struct zmqnet_raft *group, uint64_t index, const char *cause)
 {
     record(group, ZMQNET_LEVEL_WARN, "log.no_snapshot", "replays_from=%" PRIu64 " cause=\"%s\"",
-           group->snapshots.latest_index + 1, cause);
+           index, cause);
 }
 
 void zn_records_installed(struct zmqnet_raft *group, const struct zn_raft_snapshot *installed)

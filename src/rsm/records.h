@@ -34,8 +34,8 @@ void zn_records_close(struct zn_records *records);
 
 void zn_records_snapshot(struct zmqnet_raft *group, const struct zn_raft_snapshot *taken,
                          uint64_t took_us, const char *cause);
-/* A clean stop goes without the snapshot that it should have taken. */
-void zn_records_no_snapshot(struct zmqnet_raft *group, const char *cause);
+/* A clean stop leaves the entries from this index on to the next program. */
+void zn_records_no_snapshot(struct zmqnet_raft *group, uint64_t index, const char *cause);
 void zn_records_installed(struct zmqnet_raft *group, const struct zn_raft_snapshot *installed);
 /* A pass of the scrubber has ended. */
 void zn_records_scrubbed(struct zmqnet_raft *group, uint64_t took_us, bool is_first);

@@ -7,7 +7,7 @@
 
 /* Of the half second that the caller may block, some is left for its thread to wake. */
 #define TRANSFER_TIMEOUT_US (490 * ZN_MS)
-#define CATCH_UP_US (100 * ZN_MS)
+#define COMMIT_US (100 * ZN_MS) /* to hear that the last entries are committed */
 #define COMPARE_US ZN_SECOND
 /* Even if there is no time for a snapshot: for the applier's run, and for the last WAL record. */
 #define LAST_RECORD_US (250 * ZN_MS)
@@ -38,7 +38,7 @@ static void enter(struct zmqnet_raft *group, enum zn_shutdown_phase phase, uint6
 static void do_without_snapshot(struct zmqnet_raft *group, const char *cause)
 {
     if (group->shutdown.wants_snapshot)
-        zn_records_no_snapshot(group, cause);
+        zn_records_no_snapshot(group, group->snapshots.latest_index + 1, cause);
     group->shutdown.wants_snapshot = false;
 }
 
@@ -54,19 +54,30 @@ bool zn_shutdown_begin(struct zmqnet_raft *group)
     const struct zn_raft_status raft = zn_group_raft_status(group);
     group->now_us = zn_node_now_us(group->node);
     shutdown->limit_us = group->now_us + group->groups->stop_left_us;
-    shutdown->wants_snapshot = allowed_us > 0 && !group->options.sync;
-    if (shutdown->wants_snapshot && zn_group_state_error(group) == 0)
-        shutdown->catch_up_index = raft.leader_id != 0 ? raft.last_index : raft.commit_index;
-    enter(group, ZN_SHUTDOWN_CATCHING_UP, zn_earlier(CATCH_UP_US, time_left_us(group) / 8));
+    shutdown->wants_snapshot = allowed_us > 0;
+    shutdown->catch_up_index = raft.leader_id != 0 ? raft.last_index : raft.commit_index;
+    enter(group, ZN_SHUTDOWN_COMMITTING, zn_earlier(COMMIT_US, time_left_us(group) / 8));
     group->next_turn_us = 0;
     zn_node_wake(group->node);
     return false;
 }
 
+static void await_commit(struct zmqnet_raft *group, bool is_overdue)
+{
+    struct zn_shutdown *shutdown = &group->shutdown;
+    uint64_t commit_index = zn_raft_commit_index(group->raft);
+    if (commit_index < shutdown->catch_up_index && !is_overdue)
+        return;
+    if (commit_index < shutdown->catch_up_index)
+        shutdown->catch_up_index = commit_index;
+    enter(group, ZN_SHUTDOWN_CATCHING_UP, time_left_us(group) / 2);
+}
+
 static void catch_up(struct zmqnet_raft *group, bool is_overdue)
 {
     const struct zn_shutdown *shutdown = &group->shutdown;
-    if (zn_group_applied_index(group) < shutdown->catch_up_index && !is_overdue)
+    bool is_impaired = zn_group_state_error(group) != 0 || zn_group_stuck_us(group) != 0;
+    if (zn_group_applied_index(group) < shutdown->catch_up_index && !is_impaired && !is_overdue)
         return;
     uint64_t left_us = shutdown->wants_snapshot ? time_left_us(group) : 0;
     enter(group, ZN_SHUTDOWN_FREEZING, left_us + LAST_RECORD_US);
@@ -92,10 +103,14 @@ static void freeze(struct zmqnet_raft *group, bool is_overdue)
         do_without_snapshot(group, "a callback does not return");
     else if (zn_divergence_is_replaying(&group->divergence))
         do_without_snapshot(group, "its replay has not ended");
-    else if (!has_unsaved_results(group))
-        group->shutdown.wants_snapshot = false;
     else if (applier->stopped_index != 0)
         do_without_snapshot(group, "it cannot apply an entry");
+    uint64_t applied_index = zn_group_applied_index(group);
+    if (group->shutdown.wants_snapshot && applied_index < group->shutdown.catch_up_index)
+        zn_records_no_snapshot(group, applied_index + 1,
+                               "it has not applied all committed entries");
+    if (!has_unsaved_results(group))
+        group->shutdown.wants_snapshot = false;
     /* A member that does not answer must leave time for the snapshots of all logs. */
     enter(group, ZN_SHUTDOWN_COMPARING, zn_earlier(COMPARE_US, time_left_us(group) / 8));
 }
@@ -127,12 +142,15 @@ static void record(struct zmqnet_raft *group, bool is_overdue)
         enter(group, ZN_SHUTDOWN_SAVING, time_left_us(group));
 }
 
-/* A snapshot that is under way ends first, and may be all that is needed. */
+/* A snapshot that is under way ends first, and may be all that is needed. A state on disk is only
+ * synced. */
 static void save(struct zmqnet_raft *group, bool is_overdue)
 {
     struct zn_shutdown *shutdown = &group->shutdown;
-    bool is_free = group->snapshot_take.state == ZN_TAKE_IDLE;
-    if (!has_unsaved_results(group))
+    struct zn_applier *applier = &group->applier;
+    bool is_free = group->options.sync ? applier->last_sync != ZN_LAST_SYNC_DUE
+                                       : group->snapshot_take.state == ZN_TAKE_IDLE;
+    if (!has_unsaved_results(group) || applier->last_sync == ZN_LAST_SYNC_DONE)
         shutdown->wants_snapshot = false;
     ZN_SOMETIMES(shutdown->wants_snapshot && is_overdue, "a clean stop reaches its time limit");
     if (is_overdue)
@@ -143,6 +161,9 @@ static void save(struct zmqnet_raft *group, bool is_overdue)
     if (!shutdown->wants_snapshot) {
         group->groups->stop_left_us = zn_earlier(group->groups->stop_left_us, time_left_us(group));
         enter(group, ZN_SHUTDOWN_DONE, 0);
+    } else if (is_free && group->options.sync) {
+        shutdown->has_requested = true;
+        applier->last_sync = ZN_LAST_SYNC_DUE;
     } else if (is_free) {
         shutdown->has_requested = true;
         zn_snapshot_take_request(group, zn_group_applied_index(group));
@@ -158,6 +179,7 @@ void zn_shutdown_advance(struct zmqnet_raft *group)
         bool is_overdue = group->now_us >= shutdown->phase_end_us;
         before = shutdown->phase;
         switch (before) {
+        case ZN_SHUTDOWN_COMMITTING: await_commit(group, is_overdue); break;
         case ZN_SHUTDOWN_CATCHING_UP: catch_up(group, is_overdue); break;
         case ZN_SHUTDOWN_FREEZING: freeze(group, is_overdue); break;
         case ZN_SHUTDOWN_COMPARING: compare(group, is_overdue); break;

@@ -17,6 +17,7 @@ struct zmqnet_raft;
 /* A straight line. Raft runs throughout. */
 enum zn_shutdown_phase {
     ZN_SHUTDOWN_NONE,
+    ZN_SHUTDOWN_COMMITTING,
     ZN_SHUTDOWN_CATCHING_UP, /* what the others have applied should not be left to new code */
     ZN_SHUTDOWN_FREEZING,    /* the applier ends its run */
     ZN_SHUTDOWN_COMPARING,

@@ -128,9 +128,23 @@ static void accept_unless_replayed(const struct sim_host *host, uint64_t index)
 
 /* ---- docs/guides/upgrades.md ---- */
 
+/* The others may have yet to apply the entry. */
 static void redeploy_cleanly(struct sim_host *host)
 {
-    const struct sim_change change = {append_to_all_wals(host), sim_one_in(2), true};
+    bool has_backlog = sim_one_in(2);
+    EACH_WITH_STATE (other)
+        if (other != host && has_backlog)
+            sim_nemesis_strike_now(&(struct sim_step){.action = SIM_DO_SLOW_CALLBACKS,
+                                                      .target = other->number,
+                                                      .for_ms = 3000,
+                                                      .amount = 400});
+    append_at(host);
+    append_at(host);
+    const struct sim_change change = {append_at(host), sim_one_in(2), true};
+    struct sim_wait wait = sim_wait_for(host);
+    EACH_WITH_STATE (other)
+        while (sim_verdict_replica(&other->logs[0])->commit_index < change.index)
+            sim_keep_waiting(&wait, "has an entry that %s lacks", other->name);
     stop_all();
     install_everywhere(change, sim_world.version_max);
 }
@@ -255,7 +269,8 @@ bool sim_redeploy_is_possible(const struct sim_host *host, enum sim_redeploy how
         !sim_host_has_state(host))
         return false;
     switch (how) {
-    case SIM_REDEPLOY_AFTER_ABSENCE: return members_n >= 3 || !is_member;
+    case SIM_REDEPLOY_AFTER_ABSENCE:
+        return members_n + sim_count_role(ZMQNET_ROLE_WITNESS) >= 3 || !is_member;
     case SIM_REDEPLOY_FIX:
     case SIM_REDEPLOY_UNCOMPARED: return members_n >= 2 || !is_member;
     case SIM_REDEPLOY_VERSION: return members_n >= 2 && is_member && may_raise_version();

@@ -58,7 +58,8 @@ static int report_answer(const struct backup *b, const struct zn_log_answer *ans
                        "%s: no backup was made, since no majority has a leader", via);
     else if (result == ZMQNET_EDIFFERS)
         zn_problem_set(&problem, ZN_PROBLEM_FAILED, "start the other members, or name it with -n",
-                       "%s: no backup was made, since its state differs from that of most members",
+                       "%s: no backup was made, since its state differs from that of most members, "
+                       "or from its own past",
                        via);
     else if (result == ZMQNET_EAPPLY)
         zn_problem_set(&problem, ZN_PROBLEM_FAILED, "start the other members, or name it with -n",
@@ -187,7 +188,8 @@ static void explain_survivor(const struct backup *b, const struct zn_backup_surv
     else if (position->holds == ZN_LOG_HOLDS_NOTHING)
         WARN(b, "%s is skipped: it keeps no entries, or has lost them", name);
     else if (position->holds == ZN_LOG_HOLDS_DIVERGED_STATE)
-        WARN(b, "%s is skipped: its state differs from that of most members", name);
+        WARN(b, "%s is skipped: its state differs from that of most members, or from its own past",
+             name);
     else if (!chosen || position->log_id != chosen->log_id)
         WARN(b, "%s is skipped: it has the log %016" PRIx64, name, position->log_id);
     else if (zn_survivors_is_ahead(position, chosen))

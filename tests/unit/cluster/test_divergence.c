@@ -635,3 +635,45 @@ TEST(a_wrong_record_gives_way_to_all_others)
     replicas[CHARLIE].is_down = false;
     assert_settles_as("...");
 }
+
+TEST(one_record_outweighs_any_members_that_have_none)
+{
+    begin();
+    apply(ALPHA, 10);
+    for (int i = 0; i < N; i++) {
+        redeploy(i, 1, IN_CODE);
+        replicas[i].divergence.unproven.last = 10;
+    }
+    assert_settles_as("R!!");
+    for (int i = 0; i < N; i++)
+        redeploy(i, 1, 0);
+    assert_settles_as("...");
+}
+
+TEST(the_fix_of_a_reply_does_not_change_a_code_that_all_agreed_in)
+{
+    begin_with_errors(0, IN_REPLY, 2 * IN_REPLY);
+    assert_settles_as("???");
+    for (int i = 0; i < N; i++) {
+        record(i);
+        restart(i, 0);
+        apply_wrongly(i, 10, 6, 6, IN_CODE);
+    }
+    assert_settles_as("RRR");
+    for (int i = 0; i < N; i++)
+        redeploy(i, 1, 0);
+    assert_settles_as("...");
+}
+
+TEST(a_majority_is_suspect_while_the_outvoted_member_runs)
+{
+    begin_with_errors(IN_CODE, 0, 0);
+    assert_alpha_marked_at(5);
+    struct replica *bravo = &replicas[BRAVO];
+    assert_true(zn_divergence_is_suspect(&bravo->divergence, &bravo->roster));
+    bravo->roster.replicas[ALPHA].is_up = false;
+    bravo->roster.replicas[ALPHA].is_closing = true;
+    assert_true(zn_divergence_is_suspect(&bravo->divergence, &bravo->roster));
+    bravo->roster.replicas[ALPHA].is_closing = false;
+    assert_false(zn_divergence_is_suspect(&bravo->divergence, &bravo->roster));
+}

@@ -347,12 +347,13 @@ static int with_folder(void **state)
     ring_refused = false;
     disk_is_full = false;
     tester = getpid();
-    stop_snapshot_ms = ZMQNET_NO_SNAPSHOT; /* most tests stop a replica to have it replay */
     shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     sem_init(&shared->go_on, 1, 0);
     for (int way = 0; way < SAVE_WAYS; way++)
         sem_init(&shared->begun[way], 1, 0);
-    return mkdtemp(base_dir) ? with_peers(state) : -1;
+    int rc = mkdtemp(base_dir) ? with_peers(state) : -1;
+    stop_snapshot_ms = ZMQNET_NO_SNAPSHOT; /* most tests stop a replica to have it replay */
+    return rc;
 }
 
 /* The same with the callbacks in the loop. */
@@ -1897,10 +1898,22 @@ LOG(the_limit_of_a_clean_stop_is_for_all_logs_together)
     assert_int_equal(sem_trywait(&shared->begun[SAVE_WORKS]), -1);
 }
 
-/* It has kept the new results, so no later replay can find them again. */
-ON_DISK(a_state_on_disk_takes_no_snapshot_and_stays_contradicted)
+ON_DISK(a_clean_stop_syncs_a_state_on_disk)
 {
     stop_snapshot_ms = 60000;
+    start_all();
+    append(CHARLIE, "one ");
+    stop(CHARLIE);
+    lose_power(CHARLIE);
+    start(CHARLIE);
+    append(CHARLIE, "two");
+    assert_true(has(CHARLIE, "one two") && members[CHARLIE].applies == 1);
+    assert_int_equal(status_of(CHARLIE).snapshot_index, 0);
+}
+
+/* It has kept the new results, so no later replay can find them again. */
+ON_DISK(a_state_on_disk_stays_contradicted)
+{
     start_all();
     append(CHARLIE, FAULT);
     append(CHARLIE, "one ");
