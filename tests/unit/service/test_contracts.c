@@ -934,7 +934,9 @@ static void finish_close(struct caller *closer)
 
 LOG(a_close_waits_for_apply_and_not_for_later_entries)
 {
+    stop_snapshot_ms = ZMQNET_NO_SNAPSHOT; /* which would include them */
     start();
+    stop_snapshot_ms = 0;
     block_in_apply();
     uint64_t last = status_of(raft).last;
     OK(append_async());
