@@ -119,16 +119,17 @@ static void put_entries(uint8_t **to, const struct zn_raft_entry *entries, uint3
     for (uint32_t i = 0; i < n; i++) {
         const struct zn_raft_command *c = entries[i].command;
         const struct entry_header header = header_of(&entries[i]);
-        uint8_t *differing = at++;
-        *differing = 0;
+        uint8_t *first = at++;
+        unsigned differing = 0;
         expected.fields[SEQ]++;
 #pragma GCC unroll 8
         for (int f = 0; f < FIELDS; f++) {
             if (header.fields[f] == expected.fields[f])
                 continue;
-            *differing |= (uint8_t)(1u << f);
+            differing |= 1u << f;
             at = put_difference(at, header.fields[f] - expected.fields[f]);
         }
+        *first = (uint8_t)differing;
         expected = header;
         if (c) {
             memcpy(at, c->body, c->bytes);
