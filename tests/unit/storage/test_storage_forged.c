@@ -18,6 +18,7 @@ static struct forgery {
     uint64_t term, log_id;
     struct zn_program tail_program;
     uint64_t tail_indexes[3]; /* a configuration, and two commands */
+    struct zn_snapshot_results results;
     struct {
         uint64_t sessions_n, results_n, horizon;
         struct {
@@ -29,11 +30,16 @@ static struct forgery {
     } table;
 } f;
 
+static const uint8_t checksums[8 * INDEX];
+
 static const struct forgery sound = {
     .term = 4,
     .log_id = LOG_ID,
     .tail_program = {"kv", 1},
     .tail_indexes = {7, 6, INDEX},
+    .results = {.storage_id = 1,
+                .version_index = INDEX,
+                .checksums = {1, INDEX, 1, INDEX, checksums}},
     .table = {2,
               2,
               2,
@@ -74,6 +80,7 @@ static void forge(const char *name)
                                                   .term = f.term,
                                                   .log_id = f.log_id,
                                                   .members = members,
+                                                  .results = f.results,
                                                   .unapplied = &tail,
                                                   .save = save};
     struct zn_snapshot_writer writer;
@@ -150,6 +157,11 @@ CORRUPT(a_term_that_overflows, f.term = UINT64_MAX)
 CORRUPT(a_tail_of_another_program, f.tail_program.name[0] = 'x')
 CORRUPT(a_tail_out_of_order, f.tail_indexes[2] = 6)
 CORRUPT(a_tail_beyond_the_snapshot, f.tail_indexes[2] = INDEX + 1)
+CORRUPT(checksums_that_end_early, f.results.checksums.last_index = --f.results.checksums.n)
+CORRUPT(an_entry_without_a_checksum, f.results.checksums.n--)
+CORRUPT(more_checksums_than_entries, f.results.checksums.first_index++)
+CORRUPT(checksums_of_no_version, f.results.checksums.version = 0)
+CORRUPT(a_version_that_begins_in_the_future, f.results.version_index++)
 CORRUPT(too_many_sessions, f.table.sessions_n = ZN_RAFT_ANSWERS_MAX + 1)
 CORRUPT(a_truncated_table, f.table.results_n = 3)
 CORRUPT(a_horizon_in_the_future, f.table.horizon = INDEX + 1)
