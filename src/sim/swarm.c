@@ -402,4 +402,9 @@ void sim_swarm_draw_for_user(struct sim_plan *plan, uint32_t seed, struct sim_tr
         step.at_ms %= USER_FAULTS_MS;
         sim_plan_add(plan, &step);
     }
+    /* `load` meets an old state only at a replica that runs on while it misses a whole log. */
+    uint32_t log_ms = 1000 * plan->log_entries / plan->calls_per_s;
+    if (traits.has_log && 2 * log_ms <= USER_FAULTS_MS)
+        add_step(plan, &r, SIM_DO_PARTITION, SIM_TARGET_LEADER, USER_FAULTS_MS / 2,
+                 1000 + 2 * log_ms);
 }
