@@ -564,7 +564,7 @@ const struct sim_host *sim_command_choose_survivor(struct sim_host *const *survi
     }
 }
 
-void sim_command_accept(const struct sim_host *replica)
+static bool accept_at(const struct sim_host *replica)
 {
     const struct zn_log_request request = {
         .operation = ZN_LOG_ACCEPT,
@@ -572,11 +572,26 @@ void sim_command_accept(const struct sim_host *replica)
         .last_index = UINT64_MAX,
     };
     struct client client = client_open(replica);
-    struct sim_wait wait = sim_wait_for(replica);
     struct zn_log_response response;
-    zmqnet_receipt *receipt;
-    while ((receipt = ask_log(&client, 0, request, &response)) == NULL)
-        sim_keep_waiting(&wait, "does not accept its state");
+    zmqnet_receipt *receipt = ask_log(&client, 0, request, &response);
+    bool has_accepted = receipt != NULL;
     zmqnet_receipt_free(&receipt);
     zmqnet_close(&client.node);
+    return has_accepted;
+}
+
+/* The command goes on after a refusal: one replica's replay may wait for a snapshot, which the
+ * leader withholds until it has accepted. */
+void sim_command_accept(void)
+{
+    struct sim_wait wait = sim_wait_for(NULL);
+    for (;;) {
+        wait.host = NULL;
+        SIM_EACH_REPLICA (host)
+            if (sim_host_has_state(host) && !accept_at(host))
+                wait.host = host;
+        if (!wait.host)
+            return;
+        sim_keep_waiting(&wait, "does not accept its state");
+    }
 }

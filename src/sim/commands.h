@@ -28,8 +28,8 @@ void sim_command_diff(const struct sim_host *replica, unsigned log);
 /* `zmqnet backup --survivors`, up to its choice. Waits until these replicas answer. */
 const struct sim_host *sim_command_choose_survivor(struct sim_host *const *survivors, int n,
                                                    unsigned log);
-/* `zmqnet diff --accept`, at one replica, for the first log. */
-void sim_command_accept(const struct sim_host *replica);
+/* `zmqnet diff --accept`, for the first log, until it succeeds. */
+void sim_command_accept(void);
 /* `zmqnet status -n`, of the first log: once the replica answers, and has a Raft instance. Without
  * its texts. */
 struct zmqnet_raft_status sim_command_status(const struct sim_host *replica, bool *leads);

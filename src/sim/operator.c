@@ -792,9 +792,7 @@ static void diverge(struct sim_host *host)
     if (spoiled_index % 2 == 0 && sim_one_in(2)) {
         log->is_diverged = false;
         sim_world.banned_index = 0;
-        SIM_EACH_REPLICA (other)
-            if (sim_host_has_state(other))
-                sim_command_accept(other);
+        sim_command_accept();
     } else if (is_marked) {
         if (sim_one_in(2))
             let_fall_behind(host);

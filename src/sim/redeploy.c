@@ -110,12 +110,6 @@ static struct zmqnet_raft_status wait_for_alarm(const struct sim_host *host)
     }
 }
 
-static void accept_everywhere(void)
-{
-    EACH_WITH_STATE (host)
-        sim_command_accept(host);
-}
-
 /* An ordinary snapshot may have come between the entry and its fix. */
 static void accept_unless_replayed(const struct sim_host *host, uint64_t index)
 {
@@ -123,7 +117,7 @@ static void accept_unless_replayed(const struct sim_host *host, uint64_t index)
     if (host->logs[0].state.changed_index != index)
         return;
     wait_for_alarm(host);
-    accept_everywhere();
+    sim_command_accept();
 }
 
 /* ---- docs/guides/upgrades.md ---- */
@@ -181,7 +175,7 @@ static void redeploy_after_crash(struct sim_host *at, struct sim_host *absent)
         start(at);
     }
     if (is_accepted) {
-        accept_everywhere();
+        sim_command_accept();
         kill_all();
         install_everywhere(change, sim_world.version_max);
         return;
@@ -231,7 +225,7 @@ static void redeploy_uncompared(struct sim_host *host)
         accept_unless_replayed(host, index);
     } else {
         sim_sleep(MISTAKE_US);
-        accept_everywhere();
+        sim_command_accept();
     }
 }
 
