@@ -34,6 +34,21 @@ def wait_refuses_to_bootstrap(engine):
         wait_until(lambda: engine.procs[name].err.matching(refusal), 20, f"{name} waits for a log")
 
 
+def restart_keeps_the_log(engine, restart, start):
+    """A clean stop takes a snapshot, so "hello" is not printed again: the next entry has to follow it."""
+    def index_of(name, text):
+        engine.wait_applied(name, text)
+        return int(engine.procs[name].out.matching(f"^apply .* {text}$")[0].split()[1])
+
+    before = {name: index_of(name, "hello") for name in engine.replicas}
+    engine.follow(restart)
+    [zmqnet] = re.findall(r"^(.*) send --ordered hello", start, re.M)
+    engine.follow(f"{zmqnet} wait --log -t 60s\n{zmqnet} send --ordered next")
+    for name in engine.replicas:
+        assert index_of(name, "next") > before[name]
+        assert not engine.procs[name].err.matching("log.formed")
+
+
 def test_compose():
     start, forbid_new_log = commands("Compose")
     with Compose() as compose:
@@ -43,9 +58,7 @@ def test_compose():
             [published] = compose.file["services"][name]["ports"]
             assert compose.get(name, published.rpartition(":")[2], "/", *token(compose)) == 200
 
-        compose.follow(forbid_new_log)
-        for name in compose.replicas:
-            compose.wait_applied(name, "hello")
+        restart_keeps_the_log(compose, forbid_new_log, start)
 
         for name in compose.replicas:
             compose.stop_container(name)
@@ -69,9 +82,7 @@ def test_kubernetes():
         for name in cluster.replicas:
             cluster.wait_applied(name, "hello")
 
-        cluster.follow(forbid_new_log)
-        for name in cluster.replicas:
-            cluster.wait_applied(name, "hello")
+        restart_keeps_the_log(cluster, forbid_new_log, start)
 
         peers = json.loads((cluster.files / "peers.json").read_text())
         made = cluster.zmqnet("keys", "new", "monitor", "--json", "--dir", cluster.dir)
