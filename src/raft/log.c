@@ -155,6 +155,6 @@ void zn_raft_log_reset(struct zn_raft_log *l, uint64_t index, uint64_t term,
     l->persisted = index;
     l->wal_base = index;
     l->unstable = index + 1;
-    *cell(l, index) = (struct zn_raft_log_cell){.entry = {term, configuration}};
+    *cell(l, index) = (struct zn_raft_log_cell){.entry = {.term = term, .command = configuration}};
     find_configuration(l);
 }
