@@ -1341,6 +1341,7 @@ static void save_and_end(const char *path)
     assert_int_equal(zn_wal_recover(&wal, &dir, &(struct zn_replay){take_last, &last}, &fault), 0);
     last.first_index += last.entries_n;
     last.entries_n = last.promises_n = 0;
+    last.checksums = (struct zn_checksum_list){0};
     assert_int_equal(zn_record_encode(&record, &last), 0);
     assert_true(zn_wal_plan_segment(&wal, record.bytes.n, &plan));
     assert_int_equal(zn_wal_preallocate(&dir, &plan, &fault), 0);
