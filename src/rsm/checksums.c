@@ -59,8 +59,7 @@ static void report_replay(struct zmqnet_raft *group, const struct zn_contradicti
         group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DIVERGENCE, replay->first_index,
         "the replay of the entries %" PRIu64 "..%" PRIu64 " gives other results than callers were "
         "told, so this replica serves nobody: start the earlier program%s; or, if all replicas "
-        "have "
-        "the new results, keep them with zmqnet diff --accept %" PRIu64 "..%" PRIu64,
+        "have the new results, keep them with zmqnet diff --accept %" PRIu64 "..%" PRIu64,
         replay->first_index, replay->last_index,
         can_replay ? "" : " with a healthy replica's state", replay->first_index,
         replay->last_index);
