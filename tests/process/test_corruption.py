@@ -104,13 +104,15 @@ def test_quarantine_gives_way_on_a_full_disk():
     """But only while the others have everything."""
     with Log() as log, file_system(log.dir, "bravo") as disk:
         log.begin(*log.names)
-        for _ in range(2):  # two segments, which is more than it takes to catch up
+        for segment in "log-1", "log-2":  # which is more than it takes to catch up
             assert log.append("one").code == 0
             log.wait_complete()
+            wait_until((disk / segment).exists, 30, f"bravo has {segment}")
             log.kill("bravo")
             log.begin("bravo")
         for name in log.names:
             log.kill(name)
+        (disk / "log.new").unlink(missing_ok=True)  # or the start would, and have room for a segment
         flip(disk / "log-1", FIRST_RECORD)
         with full(disk):
             log.begin("alpha", "bravo")
