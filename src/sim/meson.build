@@ -81,7 +81,7 @@ whitebox_link_args = []
 foreach function : ['zn_driver_receive', 'zn_manifest_write', 'zn_raft_next', 'zn_raft_next_record', 'zn_raft_persisted',
                     'zn_raft_apply_from_wal', 'zn_raft_replay', 'zn_raft_propose',
                     'zn_raft_propose_configuration', 'zn_raft_receive', 'zn_sessions_load', 'zn_wal_recover',
-                    'zn_scrub_step', 'zn_sessions_confirm', 'zn_wal_written']
+                    'zn_quarantine', 'zn_scrub_step', 'zn_sessions_confirm', 'zn_wal_written']
   whitebox_link_args += '-Wl,--wrap=' + function
 endforeach
 

@@ -41,7 +41,8 @@ struct sim_inode {
     const void *lock; /* who holds flock(), or NULL */
 
     /* A file. */
-    bool is_unreadable; /* for good: EIO */
+    bool is_unreadable;     /* for good: EIO */
+    unsigned read_errors_n; /* passing ones, also of open() and stat() */
     uint64_t bytes, durable_bytes;
     uint64_t appended_us, appended_offset; /* of the last write with O_DSYNC; 0: none */
     unsigned touches_n;                    /* by touch(1); stands in for its mtime */

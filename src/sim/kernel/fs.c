@@ -109,10 +109,11 @@ static bool look_up(int dir, const char *path, enum access access, struct lookup
     }
     if (access == ALLOCATES && sim_directory_find(found->directory, found->name))
         access = READS;
-    if (!access_disk(found->directory, access))
-        return false;
+    bool works = access_disk(found->directory, access);
     found->inode = sim_directory_find(found->directory, found->name);
-    return true;
+    if (!works && access == READS && found->inode)
+        found->inode->read_errors_n++;
+    return works;
 }
 
 static void create(struct lookup *at, bool is_directory)
@@ -245,9 +246,11 @@ int zn_fs_clear_direct(int fd)
 /* The descriptor of a call that has waited must not have been closed meanwhile. */
 static bool access_file(int fd, enum access access)
 {
-    const struct sim_inode *inode = file_of(fd)->inode;
+    struct sim_inode *inode = file_of(fd)->inode;
     bool works = access_disk(inode, access);
     assert(file_of(fd)->inode == inode);
+    if (!works && access == READS)
+        inode->read_errors_n++;
     return works;
 }
 

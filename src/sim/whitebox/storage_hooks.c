@@ -13,6 +13,7 @@
 #include "sim/kernel/memory.h"
 #include "sim/verdict.h"
 #include "sim/whitebox/wrap.h"
+#include "storage/quarantine.h"
 #include "storage/scrub.h"
 #include "storage/wal.h"
 
@@ -22,6 +23,7 @@
 static struct written {
     const struct sim_process *process; /* that wrote the manifest */
     struct zn_manifest manifest;
+    bool gives_up_file; /* a sound one that it could not read; until recovery has succeeded */
     struct written_record {
         const struct sim_inode *directory; /* NULL: there was none since the last start */
         uint64_t loss, segment, offset;
@@ -38,12 +40,27 @@ static unsigned log_of(const struct sim_inode *directory)
     return log;
 }
 
+/* A quarantine renames files first, and then takes them out of the manifest. */
+static bool is_given_up(const struct sim_inode *directory, const char *name)
+{
+    struct zn_datafile file, aside;
+    if (!all_written[sim_this_host()->number][log_of(directory)].gives_up_file ||
+        !zn_datafile_parse(name, &file))
+        return false;
+    for (size_t i = 0; i < directory->links.n; i++)
+        if (zn_datafile_parse(directory->links.at[i].name, &aside) &&
+            aside.kind == ZN_DATAFILE_QUARANTINED &&
+            strcmp(aside.name, zn_datafile_quarantined(&file, aside.number).name) == 0)
+            return true;
+    return false;
+}
+
 static void check_file(struct sim_inode *directory, const char *name, uint64_t from, uint64_t to,
                        const char *when)
 {
     const struct sim_inode *file = sim_directory_find(directory, name);
     const char *problem = NULL;
-    if (!file && sim_this_host()->has_lost_files)
+    if (!file && (sim_this_host()->has_lost_files || is_given_up(directory, name)))
         return;
     if (!file)
         problem = "is missing";
@@ -86,6 +103,22 @@ int __wrap_zn_manifest_write(int dir, const struct zn_manifest *manifest, int *o
         written->manifest = *manifest;
     }
     return rc;
+}
+
+/* A quarantine needs a cause. The WAL may follow its snapshot there without one of its own. */
+SIM_WRAP(zn_quarantine);
+int __wrap_zn_quarantine(struct zn_datadir *dir, const char *name, struct zn_fault *fault)
+{
+    const struct sim_host *host = sim_this_host();
+    struct sim_inode *directory = sim_fs_inode(dir->fd);
+    struct written *written = &all_written[host->number][log_of(directory)];
+    const struct sim_inode *file = sim_directory_find(directory, name);
+    if (file && file->read_errors_n >= ZN_UNREADABLE_TRIES)
+        written->gives_up_file = true;
+    if (!written->gives_up_file && !host->has_lost_files)
+        SIM_FAIL(DURABILITY, host, "log %u: %s is quarantined without a cause", log_of(directory),
+                 name);
+    return __real_zn_quarantine(dir, name, fault);
 }
 
 static bool file_has(const struct sim_inode *file, const struct zn_bytes *bytes, uint64_t offset)
@@ -146,6 +179,7 @@ static void check_end_of_wal(const struct zn_wal *wal, const struct zn_datadir *
     struct written *written = &all_written[host->number][log_of(directory)];
     const struct written_record last = written->record;
     written->record.directory = NULL;
+    written->gives_up_file = false;
     if (last.directory != directory || last.loss != dir->manifest.loss)
         return;
     const struct zn_segment *found = &wal->current.segment;
