@@ -42,7 +42,7 @@ struct sim_inode {
 
     /* A file. */
     bool is_unreadable;     /* for good: EIO */
-    unsigned read_errors_n; /* passing ones, also of open() and stat() */
+    unsigned read_errors_n; /* transient ones, also of open() and stat() */
     uint64_t bytes, durable_bytes;
     uint64_t appended_us, appended_offset; /* of the last write with O_DSYNC; 0: none */
     unsigned touches_n;                    /* by touch(1); stands in for its mtime */
