@@ -130,9 +130,9 @@ deb:  ## Debian packages in build/deb, tried in a fresh Debian
 image: deb  ## a container image of the Debian package, in build/
 	@scripts/image $(BUILD)
 
-record: built  ## wire, files and API as they are now become what a release promises: CONTRIBUTING.md
+record: bootstrap built  ## wire, files and API as they are now become what a release promises: CONTRIBUTING.md
 	@ZMQNET_RECORD=1 $(BUILD)/tests/test_storage 'bytes_are*' > /dev/null
-	@ZMQNET_RECORD=1 /usr/bin/python3 -m pytest -q tests/install/test_install.py -k declarations
+	@ZMQNET_RECORD=1 .venv/bin/python -m pytest -q tests/install/test_install.py -k declarations
 
 install: $(RELEASE)/build.ninja  ## prefix (default /usr/local) and DESTDIR are honoured
 	@echo "$(call absolute,$(prefix))" | cmp -s - $(RELEASE)/prefix || { \
