@@ -48,6 +48,13 @@ def test_tutorial(reader, tutorial):
         reader.follow(f"tutorials/{tutorial}.md")
 
 
+@pytest.mark.slow
+@pytest.mark.limit(120)
+def test_state_machine_in_python(reader):
+    with reader:
+        reader.follow("guides/state-machine-python.md")
+
+
 def test_the_replica_of_the_c_tutorial_survives_sigpipe(reader):
     with reader:
         reader.follow(*C_SERVICE)
@@ -62,17 +69,17 @@ def install_node_package(reader):
 
 
 @pytest.mark.slow
-def test_tutorial_in_node(reader):
+def test_state_machine_in_node(reader):
     with reader:
         install_node_package(reader)
-        reader.follow("tutorials/node.md")
+        reader.follow("guides/state-machine-node.md")
 
 
 @pytest.mark.slow
 def test_watch(reader):
     with reader:
         install_node_package(reader)
-        reader.follow("tutorials/python.md", "The state machine", "The replica", "A client")
+        reader.follow("guides/state-machine-python.md", "The state machine", "The replica", "A client")
         reader.follow("guides/watch.md")
 
 
@@ -103,19 +110,23 @@ def test_guide_with_the_service_in_c(reader, guide):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("language, tutorial", [("C", "c"), ("Python", "python"), ("Node.js", "node")])
-def test_upgrade_your_program(reader, language, tutorial):
+@pytest.mark.parametrize("language, page", [
+    ("C", "tutorials/c.md"),
+    ("Python", "guides/state-machine-python.md"),
+    ("Node.js", "tutorials/node.md"),
+])
+def test_upgrade_your_program(reader, language, page):
     with reader:
-        if tutorial == "node":
+        if language == "Node.js":
             install_node_package(reader)
-        reader.follow(f"tutorials/{tutorial}.md", *(part for part in C_SERVICE[1:] if tutorial == "c" or part != "Snapshots"))
+        reader.follow(page, *(part for part in C_SERVICE[1:] if language == "C" or part != "Snapshots"))
         reader.follow("guides/upgrades.md", f"Version 2 in {language}", "Roll it out")
 
 
 @pytest.mark.slow
 def test_leader_jobs(reader):
     with reader:
-        reader.follow("tutorials/python.md", "The state machine", "The replica")
+        reader.follow("guides/state-machine-python.md", "The state machine", "The replica")
         reader.follow("guides/leader-jobs.md")
 
 
