@@ -517,7 +517,8 @@ struct zmqnet_options {
     size_t size;      /* 0, or sizeof this struct */
     const char *name; /* the name of this replica; NULL: a client */
     const char *via;  /* client: the only replica to use as coordinator; NULL: any */
-    /* File with the node's own key; NULL: none. Required if the peers file requires keys. */
+    /* File with the node's own key; NULL: none. Required if the peers file requires keys. A client
+     * may use the file of a replica, also while that one runs, and then has ZMQNET_RIGHT_SEND. */
     const char *key;
     /* Where to listen: "ADDRESS[:PORT]", numeric, or "localhost"; NULL: the address in the peers
      * file. */

@@ -530,9 +530,24 @@ static void serve_bye(struct zn_mesh *m, const struct zn_msg *msg, const struct 
         zn_dedup_bye(m, origin_of(who, msg->incarnation), msg->budget_ms);
 }
 
+/* A replica names itself in all but REQUEST and REPLY. So this message is from another process that
+ * has its key, such as a worker of the same server. A guest's key may be a stolen one. */
+static bool is_client_with_replica_key(const struct zn_mesh *m, const struct zn_principal *who,
+                                       const struct zn_msg *msg)
+{
+    return who->proof == ZN_PROOF_REPLICA && !zn_is_guest(m, who->index) &&
+           msg->sender[0] == '\0' && msg->kind != ZN_REQUEST && msg->kind != ZN_REPLY;
+}
+
 void zn_recv_request_unlinked(struct zn_mesh *m, zn_return_address from, struct zn_msg *msg,
                               const struct zn_principal *who)
 {
+    struct zn_principal client = *who;
+    if (is_client_with_replica_key(m, who, msg)) {
+        client.proof = ZN_PROOF_CLIENT;
+        client.may = ZMQNET_RIGHT_SEND;
+        who = &client;
+    }
     if (!is_authorized(m, who, msg)) {
         refuse_right(m, from, msg, who);
         return;

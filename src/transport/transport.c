@@ -145,10 +145,16 @@ void zn_transport_drop(struct zn_transport *t, zn_connection number)
 void zn_transport_prove(struct zn_transport *t, int peer, zn_connection number, uint64_t origin)
 {
     struct zn_conn *c = zn_conn_find(t, number);
-    if (c)
-        c->principal.origin = origin;
-    if (!c || peer < 0)
+    if (!c)
         return;
+    c->principal.origin = origin;
+    if (peer < 0) {
+        /* It has a replica's key, and gets the limits of a client all the same. */
+        bool fits = t->roles[ZN_ROLE_CLIENT] < t->config.clients_max;
+        if (c->role == ZN_ROLE_REPLICA)
+            zn_conn_set_role(t, c, fits ? ZN_ROLE_CLIENT : ZN_ROLE_UNAUTHENTICATED);
+        return;
+    }
     zn_conn_set_role(t, c, ZN_ROLE_REPLICA);
     c->is_link = t->config.self >= 0;
     if (t->dialers[peer].good_us == 0)

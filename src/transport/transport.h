@@ -95,7 +95,7 @@ void zn_transport_cancel_rebind(struct zn_transport *t);
 void zn_transport_drop(struct zn_transport *t, zn_connection c);
 /* Marks the other side as this peer: the connection is always read and never evicted, and the next
  * dial starts with the shortest back-off. peer -1: it is a client whose ids have this origin, which
- * zn_transport_principal() reports from now on. */
+ * zn_transport_principal() reports from now on. It counts as a client whatever its key. */
 void zn_transport_prove(struct zn_transport *t, int peer, zn_connection c, uint64_t origin);
 
 /* Reserves space for a message of at most `bytes_max` bytes. The caller writes it at *out, and

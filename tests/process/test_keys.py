@@ -5,14 +5,18 @@ import json
 import os
 import stat
 
+import pytest
 import zmq
 import zmq.auth
 from zmq.auth.thread import ThreadAuthenticator
 
 from support import wire
+from support.log import Tally
 from support.mesh import Mesh, peers_text
 from support.proc import zmqnet
 from support.wait import wait_until
+
+ESECURITY = -23
 
 # ---- making and showing them ----
 
@@ -171,6 +175,36 @@ def test_key_that_does_not_fit():
             assert refused.code == 7 and "does not know the key" in refused.err, refused
         wrong = mesh.zmqnet("serve", "-n", "alpha", "--key", mesh.key_of("bravo"))
         assert wrong.code == 7 and "a different key for this replica" in wrong.err, wrong
+
+
+@pytest.mark.slow
+def test_clients_with_the_key_of_a_replica():
+    """As the workers of a server have it: they may send at every replica, and are never taken for alpha."""
+    with Tally(3, keyed=True) as log:
+        log.run(*log.names, queries=1)
+        log.wait_complete()
+        key = ("--key", log.key_of("alpha"))
+        watchers = [log.spawn_zmqnet("query", "--watch", "-t", "60s", *key, "-n", name, "count") for name in log.names]
+        for name in log.names:
+            done = log.append(name, *key, "-t", "60s", via=name)
+            assert done.code == 0, done
+        for watcher in watchers:  # the code of an answer is the count
+            wait_until(lambda: watcher.err.matching("refused with code 3"), 20, "the watcher sees all three")
+            watcher.kill()
+        assert log.zmqnet("backup", *key, log.dir / "backup").code == 0
+        assert "replicas" in log.zmqnet("status", "--json", *key).json
+        assert "does not allow" in (done := log.zmqnet("reload", *key)).out + done.err, done
+        log.wait_complete()
+
+        # Without alpha's vote the log cannot remove it, so its key stays that of a guest.
+        with log.client("bravo", key="alpha") as worker:
+            assert worker.status().peers
+            log.kill("alpha")
+            log.kill("charlie")
+            log.edit_peers(lambda file: (file["replicas"].pop(0), file.pop("info")))
+            wait_until(lambda: log.zmqnet("reload", "-n", "bravo").code == 0, 20, "bravo has the new file")
+            assert "alpha" in log.view("bravo")["guests"]
+            assert worker.submit("revoked").code == ESECURITY
 
 
 def test_two_meshes_never_mix():

@@ -139,6 +139,33 @@ TEST(replicas_speak_in_their_own_name)
     drive_close(&d);
 }
 
+TEST(a_client_may_send_with_the_key_of_a_replica)
+{
+    struct driver *d = drive_open_greeted(3, 0, (struct zn_mesh_config){0});
+    for (int owner = 0; owner < 2; owner++) { /* our own key, and a peer's */
+        struct zn_principal who = {.proof = ZN_PROOF_REPLICA, .index = owner};
+        struct zn_msg greeting = hello("", zn_id_proved(7 + (uint64_t)owner));
+        greeting.secret = 7 + (uint64_t)owner;
+        says(d, who, greeting);
+        assert_true(d->proved == greeting.incarnation);
+
+        struct zn_msg msg = submit(1);
+        who.origin = msg.id.origin = greeting.incarnation;
+        says(d, who, msg);
+        assert_int_equal(d->deliveries, owner + 1);
+        assert_int_equal(d->sender, ZMQNET_SENDER_CLIENT);
+
+        msg = drive_msg(ZN_BOUNCE, ZN_STATUS, "");
+        msg.reload = true;
+        assert_refused(d, who, msg);
+        assert_refused(d, who, drive_msg(ZN_BOUNCE, ZN_LEGACY, ""));
+        says(d, who, drive_msg(ZN_BOUNCE, ZN_BYE, ""));
+    }
+    assert_int_equal(d->m->peers[1].state, ZMQNET_STATE_UP);
+    assert_true(d->m->peers[1].incarnation == incarnation_of(1));
+    drive_close(&d);
+}
+
 TEST(handlers_learn_who_has_asked)
 {
     struct driver *d = drive_open_greeted(3, 0, (struct zn_mesh_config){0});

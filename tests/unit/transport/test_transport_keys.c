@@ -70,6 +70,18 @@ CASE(test_keys_authenticate)
     UNTIL(server->t->roles[ZN_ROLE_CLIENT] == 2);
 }
 
+CASE(test_client_with_the_key_of_a_replica)
+{
+    struct host *server = open_as(0, SERVER), *client = open_as(-1, SERVER);
+    zn_transport_dial(client->t, 0, false);
+    UNTIL(client->dialled);
+    principal_of_sender(server, client);
+    assert_int_equal(server->t->roles[ZN_ROLE_REPLICA], 1);
+    zn_transport_prove(server->t, -1, server->last, 7);
+    assert_int_equal(server->t->roles[ZN_ROLE_REPLICA], 0);
+    assert_int_equal(server->t->roles[ZN_ROLE_CLIENT], 1);
+}
+
 /* Dials replica 0, which refuses for that reason; the dialer understands it. */
 static void assert_refused(struct host *dialer, enum zn_refusal why, enum zmqnet_cause cause)
 {
