@@ -113,7 +113,7 @@ def test_guide_with_the_service_in_c(reader, guide):
 @pytest.mark.parametrize("language, page", [
     ("C", "tutorials/c.md"),
     ("Python", "guides/state-machine-python.md"),
-    ("Node.js", "tutorials/node.md"),
+    ("Node.js", "guides/state-machine-node.md"),
 ])
 def test_upgrade_your_program(reader, language, page):
     with reader:
