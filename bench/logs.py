@@ -66,7 +66,7 @@ def missing(log):
     if log == "NATS" and not shutil.which("nats-server"):
         return "not measured: apt-get install nats-server"
     if log == "PySyncObj" and not importlib.util.find_spec("pysyncobj"):
-        return "not measured: apt-get install python3-pysyncobj"
+        return "not measured: scripts/bootstrap bench"
     return None
 
 
