@@ -1,15 +1,17 @@
 # SPDX-License-Identifier: MIT
-"""The build backend of the package (PEP 517). It compiles the C libraries with Meson, from the
-checkout around this file or from the copy in an sdist, and puts them into the wheel. With
-ZMQNET_BUILD_DIR it takes those of a build directory that exists.
+"""The build backend of the package (PEP 517). It compiles the C libraries and the command with
+Meson, from the checkout around this file or from the copy in an sdist, and puts them into the
+wheel. With ZMQNET_BUILD_DIR it takes those of a build directory that exists.
 
 Such a wheel uses jansson, libsodium and OpenSSL of the machine, as its tag says. `make platforms
 ONLY=python` has auditwheel make a portable one of it."""
 
 import base64
 import calendar
+import configparser
 import hashlib
 import io
+import json
 import os
 import pathlib
 import re
@@ -25,6 +27,8 @@ SOURCES = HERE / "native" if (HERE / "native").is_dir() else HERE.parents[1]
 # What Meson reads of a subproject.
 SOURCE_PATHS = ("LICENSE", "meson.build", "meson_options.txt", "include", "src", "scripts/embed")
 LIBRARIES = ("zmqnet", "zmqnet-http", "zmqnet-test")
+MODULES = ("zmqnet", "_zmqnet_command.py")
+COMMAND = "zmqnet/bin/zmqnet"  # in the wheel
 DATE = (2020, 1, 1, 0, 0, 0)  # of all files in the archives
 NEEDS = (
     "zmqnet cannot be compiled. It needs a C compiler, pkg-config, and the headers of jansson, "
@@ -33,21 +37,34 @@ NEEDS = (
 )
 
 
-def _project():
-    """The lines `name = "value"` of pyproject.toml, for which older versions of Python have no
-    parser."""
-    text = (HERE / "pyproject.toml").read_text(encoding="utf-8")
-    return dict(re.findall(r'^([\w-]+) = "(.*)"$', text, re.M))
+def _table(name="project"):
+    """A table of pyproject.toml. Python 3.9 has no parser for TOML, so that file keeps to what is
+    also an INI file whose values are JSON."""
+    tables = configparser.ConfigParser(interpolation=None)
+    tables.read(HERE / "pyproject.toml", encoding="utf-8")
+    return {key: json.loads(value) for key, value in tables[name].items()}
 
 
 def _metadata(project):
-    text = (
-        f"Metadata-Version: 2.1\nName: {project['name']}\nVersion: {project['version']}\n"
-        f"Summary: {project['description']}\nLicense: MIT\n"
-        f"Requires-Python: {project['requires-python']}\n"
-        "Description-Content-Type: text/markdown\n\n"
-    )
-    return text.encode() + (HERE / "README.md").read_bytes()
+    lines = [
+        "Metadata-Version: 2.1",
+        f"Name: {project['name']}",
+        f"Version: {project['version']}",
+        f"Summary: {project['description']}",
+        "License: MIT",
+        f"Requires-Python: {project['requires-python']}",
+        "Description-Content-Type: text/markdown",
+    ]
+    lines += [f"Requires-Dist: {requirement}" for requirement in project["dependencies"]]
+    for extra, requirements in _table("project.optional-dependencies").items():
+        lines.append(f"Provides-Extra: {extra}")
+        lines += [f'Requires-Dist: {each}; extra == "{extra}"' for each in requirements]
+    return "\n".join(lines).encode() + b"\n\n" + (HERE / "README.md").read_bytes()
+
+
+def _entry_points():
+    lines = [f"{name} = {function}\n" for name, function in _table("project.scripts").items()]
+    return "".join(["[console_scripts]\n", *lines]).encode()
 
 
 def _files(root, *paths):
@@ -60,7 +77,7 @@ def _files(root, *paths):
     }
 
 
-# ---- the libraries ----
+# ---- the libraries and the command ----
 
 
 def _run(tool, *arguments):
@@ -81,30 +98,33 @@ def _configure(scratch):
     (scratch / "subprojects/zmqnet").symlink_to(SOURCES)
     build = scratch / "build"
     _run("meson", "setup", "--buildtype=release", build, scratch)
-    # Meson has made the link to each library that it can build.
-    links = (path for name in LIBRARIES for path in build.rglob(f"lib{name}.so.1"))
-    return build, [path.resolve().relative_to(build.resolve()) for path in links]
+    # Meson has made the link to each library that it can build. These lead nowhere yet, so only a
+    # pattern with a wildcard finds them.
+    links = build.rglob("libzmqnet*.so.1")
+    libraries = [path.resolve().relative_to(build.resolve()) for path in links]
+    return build, [*libraries, "subprojects/zmqnet/zmqnet"]
 
 
-def _read_libraries(build):
+def _read_binaries(build):
     found = {}
     for name in LIBRARIES:
         file = f"lib{name}.so.1"
         for directory in "src", "src/sim":
             if (build / directory / file).exists():
                 found[f"zmqnet/lib/{file}"] = (build / directory / file).read_bytes()
-    if "zmqnet/lib/libzmqnet.so.1" not in found:
-        raise SystemExit(f"{build} has no libzmqnet.so.1")
+    if "zmqnet/lib/libzmqnet.so.1" not in found or not (build / "zmqnet").exists():
+        raise SystemExit(f"{build} lacks libzmqnet.so.1 or the command: run `ninja -C {build}`")
+    found[COMMAND] = (build / "zmqnet").read_bytes()
     return found
 
 
-def _libraries():
+def _binaries():
     if "ZMQNET_BUILD_DIR" in os.environ:
-        return _read_libraries(pathlib.Path(os.environ["ZMQNET_BUILD_DIR"]))
+        return _read_binaries(pathlib.Path(os.environ["ZMQNET_BUILD_DIR"]))
     with tempfile.TemporaryDirectory() as scratch:
         build, targets = _configure(pathlib.Path(scratch))
         _run("ninja", "-C", build, *targets)
-        return _read_libraries(build / "subprojects/zmqnet")
+        return _read_binaries(build / "subprojects/zmqnet")
 
 
 # ---- the hooks of PEP 517 ----
@@ -121,17 +141,18 @@ def _record_line(name, data):
 
 
 def build_wheel(wheel_directory, config_settings=None, metadata_directory=None):
-    project = _project()
+    project = _table()
     release = f"{project['name']}-{project['version']}"
     tag = "py3-none-" + re.sub(r"\W", "_", sysconfig.get_platform())
     info = f"{release}.dist-info"
     header = f"Wheel-Version: 1.0\nGenerator: zmqnet\nRoot-Is-Purelib: false\nTag: {tag}\n"
 
-    files = {name: path.read_bytes() for name, path in _files(HERE, "zmqnet").items()}
-    files |= _libraries()
+    files = {name: path.read_bytes() for name, path in _files(HERE, *MODULES).items()}
+    files |= _binaries()
     files[f"{info}/licenses/LICENSE"] = (SOURCES / "LICENSE").read_bytes()
     files[f"{info}/METADATA"] = _metadata(project)
     files[f"{info}/WHEEL"] = header.encode()
+    files[f"{info}/entry_points.txt"] = _entry_points()
     record = "".join(_record_line(name, data) for name, data in files.items())
     files[f"{info}/RECORD"] = f"{record}{info}/RECORD,,\n".encode()
 
@@ -139,15 +160,15 @@ def build_wheel(wheel_directory, config_settings=None, metadata_directory=None):
     with zipfile.ZipFile(pathlib.Path(wheel_directory) / wheel, "w") as out:
         for name, data in files.items():
             member = zipfile.ZipInfo(name, DATE)
-            member.external_attr = 0o100644 << 16
+            member.external_attr = (0o100755 if name == COMMAND else 0o100644) << 16
             out.writestr(member, data, zipfile.ZIP_DEFLATED)
     return wheel
 
 
 def build_sdist(sdist_directory, config_settings=None):
-    project = _project()
+    project = _table()
     release = f"{project['name']}-{project['version']}"
-    paths = _files(HERE, "README.md", "backend.py", "pyproject.toml", "zmqnet")
+    paths = _files(HERE, "README.md", "backend.py", "pyproject.toml", *MODULES)
     paths |= {f"native/{name}": path for name, path in _files(SOURCES, *SOURCE_PATHS).items()}
     paths["LICENSE"] = SOURCES / "LICENSE"
 

@@ -106,6 +106,14 @@ def test_the_simulator():
         zmqnet.testing.check(Dated, lambda random: "1")
 
 
+def test_the_command():
+    command = pathlib.Path(sys.prefix, "bin/zmqnet")
+    assert zmqnet.library_version in subprocess.check_output([command, "version"], env={}, text=True)
+    loaded = subprocess.check_output(["ldd", PACKAGE / "bin/zmqnet"], text=True)
+    if PACKAGE.with_suffix(".libs").exists():
+        assert re.search(rf"libsodium\S* => {re.escape(str(PACKAGE))}", loaded), loaded
+
+
 def test_types_and_licences():
     files = [str(file) for file in importlib.metadata.files("zmqnet")]
     assert "zmqnet/py.typed" in files
