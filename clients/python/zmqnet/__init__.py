@@ -1,10 +1,18 @@
 # SPDX-License-Identifier: MIT
-"""A mesh of replicas, each of which asks every other one.
+"""A replicated service is one class: see open(), command() and query().
+
+    shop = zmqnet.open(Shop)
+    shop.call(Shop.sell, "tea", 2)
+
+Below it is a mesh of replicas, each of which asks every other one: see Client and Replica.
 
     mesh = zmqnet.Client("peers.json")
     receipt = mesh.send("this is a test message")
     print(receipt.deliveries["alpha"].outcome)
 """
+
+import importlib
+import typing
 
 from ._library import version as library_version
 from ._inbox import Message
@@ -42,19 +50,56 @@ from .status import (
 )
 from .watch import Watch
 
+if typing.TYPE_CHECKING:
+    from .service import (
+        AsyncService,
+        AsyncServiceWatch,
+        CommandMethod,
+        Context,
+        Failed,
+        Leadership,
+        Method,
+        QueryMethod,
+        Service,
+        ServiceWatch,
+        command,
+        context,
+        migration,
+        open,
+        query,
+    )
+else:
+
+    def __getattr__(name):
+        """Only services need pydantic, whose import takes longer than all the rest."""
+        if name not in __all__:
+            raise AttributeError(f"module 'zmqnet' has no attribute {name!r}")
+        value = globals()[name] = getattr(importlib.import_module(".service", __name__), name)
+        return value
+
+
+__version__ = "0.3.0.dev0"
+
 __all__ = [
+    "AsyncService",
+    "AsyncServiceWatch",
     "Client",
+    "CommandMethod",
     "Connection",
+    "Context",
     "Delivery",
     "Entry",
     "Error",
+    "Failed",
     "Heard",
     "KeyOwner",
+    "Leadership",
     "Log",
     "LogEvent",
     "LogStatus",
     "Member",
     "Message",
+    "Method",
     "NeverSent",
     "NoLeader",
     "NoQuorum",
@@ -64,11 +109,14 @@ __all__ = [
     "PeerStatus",
     "Peers",
     "Query",
+    "QueryMethod",
     "Receipt",
     "Refused",
     "Replica",
     "ReplyLost",
     "Result",
+    "Service",
+    "ServiceWatch",
     "Snapshot",
     "State",
     "Status",
@@ -79,9 +127,14 @@ __all__ = [
     "Unchanged",
     "Unknown",
     "Watch",
+    "command",
+    "context",
     "counter_text",
     "init_keys",
     "library_version",
+    "migration",
     "new_key",
+    "open",
+    "query",
     "save_version",
 ]

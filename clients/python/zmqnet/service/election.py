@@ -1,0 +1,246 @@
+# SPDX-License-Identifier: MIT
+"""Which of the processes that have opened a service's directory runs its replica.
+
+The kernel is the arbiter: each fact is a lock on one byte of a file, and ends with its process.
+
+  1. The replica is whoever holds REPLICA. The others try again and again.
+  2. Only the latest code is eligible. Each process that opens claims that for its own code, if that
+     was loaded later. The claim outlasts the process, so old code never takes the replica back.
+  3. A process is not eligible while a child of it is, nor for a while afterwards. So the master of
+     a server, and the parent of a reloader, leave the replica to their workers.
+  4. While a dedicated process is there, only that is eligible."""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import fcntl
+import json
+import os
+import pathlib
+import random
+import socket
+import struct
+import time
+import typing
+
+from .. import _library as lib
+from ..peers import Peers, init_keys
+from ..results import Error
+from .methods import Code
+from .schema import Json, Schema
+
+SOLO = "solo"  # the name of a replica without a peers file
+SOLO_PORTS = range(10000, 20000)  # in the ephemeral range, a client could connect to itself
+RESPAWN_SECONDS = 3.0  # rule 3: a server replaces a worker sooner
+
+# The bytes of the lock file.
+REPLICA = 0
+READY = 1  # it serves, and replica.json is its own
+OPEN = 2  # shared by all who have the directory open
+DEDICATED = 3  # shared
+SET_UP = 4  # for a moment, while claim.json or peers.json is written
+PARENTS = 16  # plus a pid: shared by its eligible children
+
+FLOCK = struct.Struct("hhqqi4x")  # struct flock64
+
+
+class Locks:
+    """Open file description locks (fcntl(2)). Unlike those of POSIX they also work between two
+    handles of one process. A child of fork() shares them, and has to close() its copy."""
+
+    def __init__(self, path: pathlib.Path) -> None:
+        self._fd = os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
+
+    def take(self, byte: int) -> bool:
+        try:
+            self._control(fcntl.F_OFD_SETLK, fcntl.F_WRLCK, byte)
+        except (BlockingIOError, PermissionError):
+            return False
+        return True
+
+    def share(self, byte: int) -> None:
+        self._control(fcntl.F_OFD_SETLK, fcntl.F_RDLCK, byte)
+
+    def release(self, byte: int) -> None:
+        self._control(fcntl.F_OFD_SETLK, fcntl.F_UNLCK, byte)
+
+    def is_held_by_other(self, byte: int) -> bool:
+        return self._control(fcntl.F_OFD_GETLK, fcntl.F_WRLCK, byte) != fcntl.F_UNLCK
+
+    @contextlib.contextmanager
+    def holding(self, byte: int) -> typing.Iterator[None]:
+        self._control(fcntl.F_OFD_SETLKW, fcntl.F_WRLCK, byte)
+        try:
+            yield
+        finally:
+            self.release(byte)
+
+    def close(self) -> None:
+        fd, self._fd = self._fd, -1
+        if fd >= 0:
+            os.close(fd)
+
+    def _control(self, command: int, kind: int, byte: int) -> int:
+        answer = fcntl.fcntl(self._fd, command, FLOCK.pack(kind, os.SEEK_SET, byte, 1, 0))
+        return int(FLOCK.unpack(answer)[0])
+
+
+class Election:
+    """One process's part. `directory` has:
+
+    log/           the data directory of the log
+    workers.lock   the locks
+    claim.json     rule 2: the latest code, and the replica that the directory is open for
+    replica.json   the code of the replica when it was last ready, and the schema in force
+    peers.json     without a peers file of the program: that of the one replica, beside keys/"""
+
+    def __init__(self, directory: pathlib.Path, code: Code, is_dedicated: bool) -> None:
+        self.directory = directory
+        self.why_not = ""  # this process was not eligible, when it last looked
+        self._code = code
+        self._is_dedicated = is_dedicated
+        self._overruled: Json = None  # the claim before ours
+        directory.mkdir(0o700, parents=True, exist_ok=True)
+        self._begin()
+
+    def _begin(self) -> None:
+        self._locks = Locks(self.directory / "workers.lock")
+        self._parent = PARENTS + os.getppid()
+        self._child_seen_at = -RESPAWN_SECONDS
+
+    def after_fork(self, is_worker: bool) -> None:
+        """A worker has the code, and so the claim, of its parent."""
+        self._locks.close()
+        if is_worker and not self._is_dedicated:
+            self._begin()
+            self._locks.share(OPEN)
+
+    def leave(self) -> None:
+        self._locks.close()
+
+    # ---- who is eligible ----
+
+    def enter(self, replica: str) -> None:
+        """Raises Error if the directory is open for another `replica`."""
+        with self._locks.holding(SET_UP):
+            claim = self._read("claim.json") if self._locks.is_held_by_other(OPEN) else None
+            if claim and claim["replica"] != replica:
+                raise Error(
+                    f"{self.directory} is in use for {claim['replica']}, so it cannot serve "
+                    f"{replica}: give each replica its own `data_dir`, or stop the other program",
+                    lib.ECONFIG,
+                )
+            self._locks.share(OPEN)
+            if self._is_dedicated:
+                self._locks.share(DEDICATED)
+            if not claim or claim["loaded_ns"] < self._code.loaded_ns:
+                self._overruled = claim
+                self._write("claim.json", {"replica": replica, **self._code._asdict()})
+
+    def withdraw(self) -> None:
+        """Our code has failed to start, so the code that it has displaced may go on."""
+        with self._locks.holding(SET_UP):
+            if self._overruled and self._is_latest():
+                self._write("claim.json", self._overruled)
+
+    def is_eligible(self) -> bool:
+        self.why_not = "" if self._is_dedicated else self._obstacle()
+        if self.why_not:
+            self._locks.release(self._parent)
+        else:
+            self._locks.share(self._parent)
+        return not self.why_not
+
+    def _obstacle(self) -> str:
+        if self._locks.is_held_by_other(PARENTS + os.getpid()):
+            self._child_seen_at = time.monotonic()
+        if self._locks.is_held_by_other(DEDICATED):
+            return "`python -m zmqnet serve` runs it"
+        if not self._is_latest():
+            return "a process with newer code has opened the service; reload this one"
+        if time.monotonic() - self._child_seen_at < RESPAWN_SECONDS:
+            return "this process leaves it to its children"
+        return ""
+
+    def _is_latest(self) -> bool:
+        claim = self._read("claim.json")
+        return not claim or claim["hash"] == self._code.hash
+
+    # ---- the replica ----
+
+    def win(self) -> bool:
+        return self._locks.take(REPLICA)
+
+    def announce(self, in_force: Schema) -> None:
+        """The replica in this process is ready."""
+        self._write("replica.json", {"code": self._code.hash, "schema": in_force.data})
+        self._locks.take(READY)
+
+    def resign(self) -> None:
+        self._locks.release(READY)
+        self._locks.release(REPLICA)
+
+    def is_other_ready(self, runs_any_code: bool) -> bool:
+        if not self._locks.is_held_by_other(READY):
+            return False
+        record = self._read("replica.json")
+        return bool(record) and (runs_any_code or record["code"] == self._code.hash)
+
+    def last_schema(self) -> Schema | None:
+        """The one in force when the replica was last ready, unless its log has been removed."""
+        record = self._read("replica.json")
+        has_log = any(self.directory.glob("log/*"))
+        return Schema(record["schema"]) if record and has_log else None
+
+    # ---- a replica without a peers file ----
+
+    def make_peers(self, needs_port: bool) -> None:
+        """Unless they exist. `needs_port`: the replica is about to listen."""
+        path, draft = self.directory / "peers.json", self.directory / "peers.new"
+        with self._locks.holding(SET_UP):
+            peers = self._read(path.name)
+            if peers and (not needs_port or is_free(Peers.load(path).replicas[SOLO].port)):
+                return
+            peers = peers or {"replicas": [{"name": SOLO}]}
+            peers["replicas"][0]["address"] = f"127.0.0.1:{free_port()}"
+            draft.write_text(json.dumps(peers, indent=4) + "\n")
+            draft.chmod(0o600)
+            if "key" not in peers["replicas"][0]:
+                for stale in self.directory.glob("keys/*.key"):  # of a try that was killed
+                    stale.unlink()
+                init_keys(draft, self.directory / "keys")
+            draft.replace(path)
+
+    # ---- files ----
+
+    def _read(self, name: str) -> Json:
+        """None if it is missing, or torn by a loss of power. Nothing here is needed after that."""
+        try:
+            return json.loads((self.directory / name).read_bytes())
+        except (FileNotFoundError, ValueError):
+            return None
+
+    def _write(self, name: str, value: Json) -> None:
+        draft = self.directory / f"{name}.new"
+        draft.write_text(json.dumps(value))
+        draft.replace(self.directory / name)
+
+
+def is_free(port: int) -> bool:
+    with socket.socket() as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind(("127.0.0.1", port))
+        except OSError as error:
+            if error.errno != errno.EADDRINUSE:
+                raise
+            return False
+    return True
+
+
+def free_port() -> int:
+    for port in random.SystemRandom().sample(SOLO_PORTS, 100):
+        if is_free(port):
+            return port
+    raise Error(f"no port from {SOLO_PORTS[0]} to {SOLO_PORTS[-1]} is free: give a peers file")

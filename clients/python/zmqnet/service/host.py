@@ -1,0 +1,443 @@
+# SPDX-License-Identifier: MIT
+"""A service in one process: its client, and a thread that runs its replica while it is elected.
+
+All calls go through the client, also in the process that is the replica. So their retries, with
+the tickets that make them count once, outlast any number of takeovers."""
+
+from __future__ import annotations
+
+import asyncio
+import atexit
+import contextlib
+import dataclasses
+import inspect
+import os
+import pathlib
+import queue
+import sys
+import time
+import typing
+
+from pydantic_core import from_json, to_json
+
+from .. import _library as lib
+from .._answers import logger
+from .._threads import Mailbox, Thread, locked
+from ..node import Client
+from ..peers import Peers
+from ..replica import Replica
+from ..results import Error, Refused
+from ..status import LogEvent
+from . import snapshot
+from .definition import Definition
+from .election import Election
+from .machine import SCHEMA_QUERY, Machine
+from .schema import FAILED, Schema, changes, is_same, objection
+
+POLL_SECONDS = 0.1
+OPENING_POLL_SECONDS = 0.01
+ASK_SECONDS = 1.0  # of the host's own calls: it also has to notice that it is no longer wanted
+RETRY_SECONDS = 2.0  # after a failure
+FORKED_SECONDS = 0.5  # a child that exits or calls exec() sooner is no worker
+FIRST_REPORT_SECONDS = 2.0  # of what open() waits for
+REPORT_SECONDS = 5.0
+
+POOLS = ("multiprocessing.pool", "concurrent.futures.process")
+FORKS_NO_WORKER = ("multiprocessing", "subprocess", snapshot.__name__)
+
+hosts: set[Host] = set()  # the open ones
+
+
+@dataclasses.dataclass
+class Settings:
+    """The arguments of open(), with absolute paths."""
+
+    peers: pathlib.Path
+    name: str  # of the replica; "": none
+    key_file: pathlib.Path | None
+    directory: pathlib.Path
+    is_solo: bool  # the peers file is ours, in the directory
+    is_candidate: bool  # for running the replica
+    is_dedicated: bool  # and it does nothing else
+    program: str
+    options: dict[str, typing.Any]  # further ones of Replica
+
+    # This is `python -m zmqnet serve`, and the module of the class may call open() on import.
+    is_served: typing.ClassVar[bool] = False
+
+
+class Leadership:
+    """The time in which the replica in this process leads. That is no mutual exclusion: a replica
+    that is paused or partitioned hears late that another one leads. So hand `token` to whatever the
+    task writes to, and have that refuse a lower one than it has seen."""
+
+    def __init__(self, token: int) -> None:
+        self.token = token  #: The fencing token: Raft's term, which grows with each new leader.
+        self.has_ended = False
+        self._callbacks: list[typing.Callable[[], object]] = []
+
+    def wait(self, seconds: float | None = None) -> bool:
+        """Blocks until the leadership has ended, or for `seconds`. Returns `has_ended`."""
+        ended = Mailbox()
+        with self._on_end(lambda: ended.put(None)), contextlib.suppress(queue.Empty):
+            ended.get(seconds)
+        return self.has_ended
+
+    @contextlib.contextmanager
+    def _on_end(self, callback: typing.Callable[[], object]) -> typing.Iterator[None]:
+        """The callback may run twice, and must not block."""
+        self._callbacks.append(callback)
+        try:
+            if self.has_ended:
+                callback()
+            yield
+        finally:
+            self._callbacks.remove(callback)
+
+    def _end(self) -> None:
+        self.has_ended = True
+        for callback in list(self._callbacks):
+            callback()
+
+
+Starter = typing.Callable[[Leadership], object]  # begins a task, and returns at once
+
+
+class Tenure:
+    """The replica, from its start in this process to its stop."""
+
+    def __init__(self, definition: Definition, settings: Settings) -> None:
+        self.machine = Machine(definition)
+        self.leadership: Leadership | None = None
+        self.trouble: LogEvent | None = None  # the last event that needs an operator
+        self.announced: Schema | None = None  # None: it has not been ready yet
+        self.replica = Replica(
+            settings.peers,
+            settings.name,
+            key=settings.key_file,
+            state=self.machine,
+            data_dir=settings.directory / "log",
+            program=settings.program,
+            version=definition.version,
+            on_leadership=self._lead,
+            on_log_event=self._hear,
+            **settings.options,
+        )
+        self.replica.start()
+        atexit.unregister(self.replica.stop)  # close_all() does it, and keeps the lock until then
+
+    def _lead(self, term: int) -> None:
+        ended, self.leadership = self.leadership, Leadership(term) if term else None
+        if ended:
+            ended._end()
+
+    def _hear(self, event: LogEvent) -> None:
+        if event.fatal or event.kind in ("waiting", "mismatch", "divergence", "cannot_apply"):
+            self.trouble = event
+
+    def stop(self) -> None:
+        if self.leadership:
+            self.leadership._end()
+        self.replica.stop()
+
+    def is_sole(self) -> bool:
+        members = self.replica.status(timeout=ASK_SECONDS).logs[""].members
+        return len(members) == 1 and has_one_member(self.replica.peers)
+
+    def why_not_ready(self) -> str:
+        if self.trouble:
+            return self.trouble.text
+        peers = self.replica.status(timeout=ASK_SECONDS).peers.values()
+        if down := [f"{peer.name} ({peer.why})" for peer in peers if peer.why]:
+            return (
+                f"it does not reach {', '.join(down)}. "
+                "A new service begins once all its replicas run, and then needs a majority"
+            )
+        return "its replica is catching up; `zmqnet status` shows how far it is"
+
+
+class Host:
+    """Raises Error for what is wrong at once; later failures of the start go to `failure`."""
+
+    def __init__(self, definition: Definition, settings: Settings) -> None:
+        self.definition = definition
+        self.is_ready = False  # it has been, and then stays so
+        self.is_closed = False
+        self.failure: Exception | None = None
+        self.waits_for = "its replica is starting"
+        self.in_force: Schema | None = None  # when it became ready
+        self.tenure: Tenure | None = None
+        self.tasks: list[Starter] = []
+        self.running_tasks: set[asyncio.Task[None]] = set()  # a loop keeps only weak references
+        self._settings = settings
+        self._election: Election | None = None
+        self._peers_stamp: object = None
+        self._retry_at = 0.0
+        self._report_at = time.monotonic() + FIRST_REPORT_SECONDS
+        self._started: tuple[Leadership | None, int] = (None, 0)  # for it, so many tasks
+        self._thread: Thread | None = None
+        self._closing = Mailbox()
+
+        snapshot.save(definition, snapshot.Contents(definition.build({})), True, False)
+        try:
+            self._enter()
+        except BaseException:
+            if self._election:
+                self._election.leave()
+            raise
+        with locked():
+            hosts.add(self)
+            self._thread = Thread(self._run, may_wait=True)
+
+    def _enter(self) -> None:
+        settings = self._settings
+        if not settings.is_solo:  # before anything is created
+            peers = Peers.load(settings.peers)
+            if settings.name and settings.name not in peers.replicas:
+                names = ", ".join(peers.replicas)
+                text = f"{settings.peers} has no replica {settings.name!r}, only {names}"
+                raise Error(text, lib.ECONFIG)
+        if settings.is_solo or settings.is_candidate:
+            code = self.definition.code
+            self._election = Election(settings.directory, code, settings.is_dedicated)
+        if self._election and settings.is_solo:
+            self._election.make_peers(needs_port=False)
+        self._peers_stamp = stamp_of(settings.peers)
+        self.client = Client(settings.peers, key=settings.key_file)
+
+        if self._election and not settings.is_candidate:
+            self._election.leave()
+            self._election = None
+        elif self._election:
+            # Before the claim, which would stop a replica that runs.
+            if last := self._election.last_schema():
+                self._check(last, has_one_member(self.client.peers))
+            self._election.enter(f"the replica {settings.name} of {settings.program}")
+
+    def close(self) -> None:
+        """Blocks while the replica stops."""
+        self.is_closed = True
+        self._closing.put(None)
+        if self._thread:
+            self._thread.join()
+        self.client.close()
+        hosts.discard(self)
+
+    def why_no_replica(self) -> str:
+        return self._election.why_not if self._election else ""
+
+    def after_fork(self, is_worker: bool) -> None:
+        self.tenure = None
+        self._thread = None
+        self._closing = Mailbox()
+        if self._election:
+            self._election.after_fork(is_worker)
+        if not is_worker or self._settings.is_dedicated:
+            self._election = None
+            self.is_ready = True  # its calls wait for the service by themselves
+        if is_worker:
+            self._thread = Thread(lambda: self._run(FORKED_SECONDS), may_wait=True)
+
+    # ---- the thread ----
+
+    def _run(self, seconds: float = 0) -> None:
+        while not self._is_closing_within(seconds):
+            try:
+                self._turn()
+            except Exception as error:
+                self._resign()
+                if not self.is_ready:
+                    if self._election:
+                        self._election.withdraw()
+                    self.failure = error
+                    break
+                trace = None if isinstance(error, Error) else error
+                logger.error("%s: %s", self.definition.name, error, exc_info=trace)
+                self._retry_at = time.monotonic() + RETRY_SECONDS
+            seconds = POLL_SECONDS if self.is_ready else OPENING_POLL_SECONDS
+        self._resign()
+        if self._election:
+            self._election.leave()
+
+    def _is_closing_within(self, seconds: float) -> bool:
+        try:
+            self._closing.get(seconds)
+        except queue.Empty:
+            return False
+        return True
+
+    def _turn(self) -> None:
+        if is_unborn():
+            return
+        if self._election and is_in_pool():
+            self._election.leave()
+            self._election = None
+        self._follow_peers()
+        if self._election:
+            self._take_part(self._election)
+        elif not self.is_ready:
+            self._ask_service()
+        if not self.is_ready and time.monotonic() > self._report_at:
+            logger.warning("%s is not ready: %s", self.definition.name, self.waits_for)
+            self._report_at = time.monotonic() + REPORT_SECONDS
+
+    def _follow_peers(self) -> None:
+        """`zmqnet reload` reaches only replicas."""
+        stamp = stamp_of(self._settings.peers)
+        if stamp != self._peers_stamp:
+            self._peers_stamp = stamp
+            with contextlib.suppress(Error):  # half written; the replica reports a wrong one
+                self.client.update_peers(self._settings.peers, force=True)
+
+    def _ask_service(self) -> None:
+        """By a client of its own: a blocking call would take ours from the program's event loop."""
+        with Client(self._settings.peers, key=self._settings.key_file) as client:
+            try:
+                data = from_json(client.read(SCHEMA_QUERY, timeout=ASK_SECONDS).reply)
+            except Error as error:
+                self.waits_for = f"it is only a client of {self._settings.peers}: {error}"
+                return
+        self.in_force = data and Schema(data)
+        self.is_ready = bool(data)
+
+    def _take_part(self, election: Election) -> None:
+        is_eligible = election.is_eligible()
+        if self.tenure and not is_eligible:
+            self._resign()
+        elif not self.tenure and is_eligible and time.monotonic() > self._retry_at:
+            if election.win():
+                if self._settings.is_solo:
+                    election.make_peers(needs_port=True)
+                    self._follow_peers()
+                self.tenure = Tenure(self.definition, self._settings)
+
+        if self.tenure:
+            self._tend(self.tenure, election)
+        elif not self.is_ready:
+            why = election.why_not or f"another process has {election.directory}"
+            self.waits_for = f"it waits for its replica, since {why}"
+            if election.is_other_ready(runs_any_code=not is_eligible):
+                self.in_force = election.last_schema()
+                self.is_ready = True
+
+    def _resign(self) -> None:
+        tenure, self.tenure = self.tenure, None
+        if tenure:
+            tenure.stop()
+        if self._election:
+            self._election.resign()
+
+    # ---- while this process is the replica ----
+
+    def _tend(self, tenure: Tenure, election: Election) -> None:
+        if tenure.trouble and tenure.trouble.fatal:
+            text = tenure.trouble.text
+            if tenure.machine.load_error:
+                text += f". It does not fit the class: {tenure.machine.load_error}"
+            raise Error(text, lib.ECONFIG)
+        own = self.definition.schema
+        is_due = tenure.replica.log_status().version >= own.version
+        if not tenure.announced or (is_due and tenure.announced.version < own.version):
+            self._settle(tenure, election, is_due)
+        if tenure.announced and (leadership := tenure.leadership):
+            started = self._started[1] if self._started[0] is leadership else 0
+            for start in (tasks := list(self.tasks))[started:]:
+                start(leadership)
+            self._started = (leadership, len(tasks))
+
+    def _settle(self, tenure: Tenure, election: Election, is_due: bool) -> None:
+        """Learn the schema in force, and append ours if the log has reached its version."""
+        own, replica = self.definition.schema, tenure.replica
+        try:
+            is_sole = tenure.is_sole()
+            self.waits_for = tenure.why_not_ready()
+            data = from_json(replica.read(SCHEMA_QUERY, timeout=ASK_SECONDS).reply)
+        except Error as error:
+            # Others would repair a member. A dedicated one stays, for `zmqnet diff --accept`.
+            is_hopeless = error.status in (lib.EDIFFERS, lib.EAPPLY) and tenure.trouble
+            if is_hopeless and has_one_member(replica.peers) and not self._settings.is_dedicated:
+                raise Error(tenure.why_not_ready(), error.status) from None
+            return
+
+        in_force = data and Schema(data)
+        if in_force:
+            try:
+                self._check(in_force, is_sole)
+            except Error as error:
+                tenure.machine.objection = str(error)
+                raise
+        is_behind = not in_force or not is_same(in_force, own)
+        if is_behind and is_due:
+            self._append_schema(replica, in_force)
+        elif in_force and not (is_behind and is_sole):
+            election.announce(in_force)
+            tenure.announced = in_force
+            self.in_force = self.in_force or in_force
+            self.is_ready = True
+
+    def _append_schema(self, replica: Replica, in_force: Schema | None) -> None:
+        own = self.definition.schema
+        try:
+            replica.append(to_json({"schema": own.data}), timeout=ASK_SECONDS)
+        except Refused as refused:  # another replica was first, or a migration has failed
+            if refused.code == FAILED:
+                logger.error("version %d of %s: %s", own.version, self.definition.name, refused)
+        except Error:
+            pass
+        if in_force and in_force.version == own.version:
+            replica.snapshot()  # the next class could not replay that entry
+        for change in changes(in_force, own) if in_force else ():
+            if change.is_breaking:
+                logger.warning("%s: %s", self.definition.name, change.text)
+
+    def _check(self, in_force: Schema, is_sole: bool) -> None:
+        if why := objection(self.definition.name, in_force, self.definition.schema, is_sole):
+            raise Error(why, lib.ECONFIG)
+
+
+def has_one_member(peers: Peers) -> bool:
+    return sum(peers.role(name) != "none" for name in peers.replicas) == 1
+
+
+def stamp_of(path: pathlib.Path) -> object:
+    try:
+        status = path.stat()
+    except OSError:
+        return None
+    return status.st_ino, status.st_mtime_ns, status.st_size
+
+
+# ---- processes ----
+
+
+def own_process() -> typing.Any:
+    """What `multiprocessing` knows of this process, or None."""
+    module = sys.modules.get("multiprocessing.process")
+    return module and module.current_process()
+
+
+def is_unborn() -> bool:
+    """`multiprocessing` is importing the main module in a new process, and has yet to read what
+    that is for."""
+    return getattr(own_process(), "_inheriting", False)
+
+
+def is_in_pool() -> bool:
+    return getattr(getattr(own_process(), "_target", None), "__module__", "") in POOLS
+
+
+def after_fork() -> None:
+    frame, is_worker = inspect.currentframe(), True
+    while frame := frame and frame.f_back:
+        is_worker &= not frame.f_globals.get("__name__", "").startswith(FORKS_NO_WORKER)
+    for host in hosts:
+        host.after_fork(is_worker)
+
+
+os.register_at_fork(after_in_child=after_fork)
+
+
+@atexit.register
+def close_all() -> None:
+    for host in list(hosts):
+        host.close()

@@ -1,0 +1,257 @@
+# SPDX-License-Identifier: MIT
+"""The State behind the log of a service.
+
+  1. The schema in force decides which calls there are, their defaults, and the fields of results
+     and snapshots. So a replica with a newer class does as the older ones do.
+  2. A version begins at the entry with its schema. There its new fields get their defaults,
+     whatever a newer class has put into them so far, and then the migrations run.
+  3. A reply has no words of Python or pydantic, which differ between their releases: the replicas
+     compare their replies."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import typing
+
+import pydantic
+from pydantic_core import from_json, to_json
+
+from .._answers import logger
+from ..results import Refused, refusal_of
+from ..state import Entry, Stop, Writer
+from . import snapshot
+from .definition import Definition, Signature
+from .keys import KEY_MAX
+from .methods import Context, current
+from .schema import FAILED, KEY_REUSED, MALFORMED, NOT_IN_FORCE, SHOWN_MAX
+from .schema import Comparison, Defaults, Json, Mismatch, Schema, is_same
+from .snapshot import Contents
+
+SCHEMA_QUERY = b'{"schema":null}'
+QUERY_MEMBERS = frozenset({"call", "args"})
+COMMAND_MEMBERS = QUERY_MEMBERS | {"key"}
+FORM = 'a call is JSON of the form {"call": "name", "args": {...}}'
+LOCAL = (Stop, MemoryError)
+
+
+class Route:
+    """A method of the class, under the schema in force."""
+
+    def __init__(self, signature: Signature, schema: Schema, is_current: bool) -> None:
+        types = (schema.commands if signature.is_command else schema.queries)[signature.name]
+        self.signature = signature
+        self._schema = schema
+        self._args = types["args"]
+        self._result = types["result"]
+        self._has_defaults = schema.mentions(self._args, "default")
+        self._projects = not is_current or schema.mentions(self._result, "uniqueItems")
+
+    def decode(self, args: Json) -> dict[str, object]:
+        """Raises Refused."""
+        name = self.signature.name
+        try:
+            self._schema.check(args, self._args)
+            if self._has_defaults:
+                args = self._schema.project(args, self._args, Defaults.FILL)
+            values: dict[str, object] = self.signature.args.decode(to_json(args))
+            return values
+        except Mismatch as mismatch:
+            text = f"{name}{mismatch.path} {mismatch.what}"
+            if mismatch.code == NOT_IN_FORCE:
+                text += f" in version {self._schema.version}, which is in force"
+            raise Refused(mismatch.code, text) from None
+        except pydantic.ValidationError as error:
+            first = error.errors()[0]
+            path = "".join(f".{str(part)[:SHOWN_MAX]}" for part in first["loc"][1:2])
+            raise Refused(MALFORMED, f"{name}{path} is not valid: {first['type']}") from None
+
+    def hash(self, args: Json) -> str:
+        call = [self.signature.name, self._schema.project(args, self._args, Defaults.DROP)]
+        return hashlib.sha256(json.dumps(call, sort_keys=True).encode()).hexdigest()[:32]
+
+    def encode(self, result: object) -> bytes:
+        text = self.signature.result.encode(result)
+        if self._projects:
+            return to_json(self._schema.project(from_json(text), self._result))
+        return text
+
+
+class Machine:
+    """`is_strict` is for tests: an unexpected exception is raised, and there is no fork()."""
+
+    def __init__(self, definition: Definition, is_strict: bool = False) -> None:
+        self.definition = definition
+        self.objection = ""  # to this class; then its state must not get into a snapshot
+        self.load_error = ""
+        self._is_strict = is_strict
+        self._adopt(Contents(definition.build({})))
+
+    def _adopt(self, contents: Contents) -> None:
+        own, schema = self.definition, contents.schema
+        self._is_current = schema is not None and is_same(schema, own.schema)
+        self._commands: dict[str, Route] = {}
+        self._queries: dict[str, Route] = {}
+        self._early_fields: list[str] = []  # of the class, but not yet in force
+        if schema:
+            for name in own.commands.keys() & schema.commands.keys():
+                self._commands[name] = Route(own.commands[name], schema, self._is_current)
+            for name in own.queries.keys() & schema.queries.keys():
+                self._queries[name] = Route(own.queries[name], schema, self._is_current)
+            self._early_fields = [name for name in own.fields if name not in schema.fields]
+        self.contents = contents
+
+    # ---- calls ----
+
+    def apply(self, entry: Entry) -> bytes:
+        message = parse(entry.body)
+        schema = self.contents.schema
+        token = current.set(Context(entry, schema.version if schema else 0))
+        try:
+            if "schema" in message:
+                return self._begin_version(message, entry)
+            route, args = self._route(message, self._commands, COMMAND_MEMBERS)
+            key = message.get("key")
+            if key is None:
+                return self._run(route, route.decode(args))
+            return self._run_once(route, args, key, entry.time_us)
+        except BaseException as error:
+            raise self._outcome_of(error, "the call") from None
+        finally:
+            current.reset(token)
+
+    def query(self, body: bytes) -> bytes:
+        message = parse(body)
+        if message == {"schema": None}:
+            return to_json(self.contents.schema and self.contents.schema.data)
+        try:
+            route, args = self._route(message, self._queries, QUERY_MEMBERS)
+            return self._run(route, route.decode(args))
+        except BaseException as error:
+            raise self._outcome_of(error, "the call") from None
+
+    def _route(
+        self, message: dict[str, Json], routes: dict[str, Route], members: frozenset[str]
+    ) -> tuple[Route, Json]:
+        name, args = message.get("call"), message.get("args", {})
+        if type(name) is not str or type(args) is not dict or not members.issuperset(message):
+            raise Refused(MALFORMED, FORM)
+        if route := routes.get(name):
+            return route, args
+        schema = self.contents.schema
+        if not schema:
+            raise Refused(NOT_IN_FORCE, "the service has no schema yet")
+        kind = "command" if routes is self._commands else "query"
+        where = f"in version {schema.version}, which is in force"
+        raise Refused(NOT_IN_FORCE, f"there is no {kind} {name[:SHOWN_MAX]!a} {where}")
+
+    def _run(self, route: Route, args: dict[str, object]) -> bytes:
+        try:
+            return route.encode(route.signature.function(self.contents.state, **args))
+        except BaseException as error:
+            raise self._outcome_of(error, route.signature.name) from None
+        finally:
+            # They differ with the time at which each replica was upgraded.
+            for name in self._early_fields:
+                object.__setattr__(self.contents.state, name, self._own_default(name))
+
+    def _run_once(self, route: Route, args: Json, key: object, time_us: int) -> bytes:
+        if type(key) is not str or not 1 <= len(key) <= KEY_MAX:
+            raise Refused(MALFORMED, f"a key is a string of 1 to {KEY_MAX} characters")
+        values, call = route.decode(args), route.hash(args)
+        keys = self.contents.keys
+        keys.expire(time_us)
+        if not (outcome := keys.outcomes.get(key)):
+            try:
+                outcome = (time_us, call, 0, self._run(route, values))
+            except Refused as refused:
+                outcome = (time_us, call, *refusal_of(refused))
+            keys.add(key, outcome)
+        _, first_call, code, reply = outcome
+        if first_call != call:
+            raise Refused(KEY_REUSED, "this key was used for another command or other arguments")
+        if code:
+            raise Refused(code, reply.decode())
+        return reply
+
+    def _outcome_of(self, error: BaseException, name: str) -> BaseException:
+        """A plain Refused, or what stops the replica."""
+        if isinstance(error, Refused):
+            try:
+                code, text = refusal_of(error)
+                return Refused(min(code, FAILED), text.decode())
+            except Exception as invalid:  # a subclass may have set anything
+                error = invalid
+        if isinstance(error, LOCAL) or self._is_strict:
+            return error
+        logger.error("%s has failed", name, exc_info=error)
+        what = f"{name} has failed with {type(error).__name__}"
+        return Refused(FAILED, f"{what}; the log of a replica has the traceback")
+
+    # ---- versions ----
+
+    def _begin_version(self, message: dict[str, Json], entry: Entry) -> bytes:
+        contents = self.contents
+        previous = contents.schema.version if contents.schema else 0
+        try:
+            schema = Schema(message["schema"])
+        except ValueError as error:
+            raise Refused(MALFORMED, error) from None
+        follows = previous < schema.version <= entry.version
+        # Only a sole member changes its class within a version, and it has that class.
+        if schema.version == previous and not self._is_current:
+            follows = is_same(schema, self.definition.schema)
+        if not follows:
+            raise Refused(MALFORMED, "this schema does not follow the one in force")
+
+        current.set(Context(entry, schema.version))
+        values = {name: self._carry_over(name, schema) for name in self.definition.fields}
+        self._adopt(Contents(self.definition.build(values), schema, contents.keys))
+        for version, migrate in self.definition.migrations:
+            if 0 < previous < version <= schema.version:
+                try:
+                    migrate(self.contents.state)
+                except BaseException as error:
+                    raise self._outcome_of(error, migrate.__name__) from None
+        return b"null"
+
+    def _carry_over(self, name: str, new: Schema) -> object:
+        """The value of a field under the new schema."""
+        old, codec = self.contents.schema, self.definition.codecs[name]
+        if name not in new.fields:
+            return self._own_default(name)
+        if not old or name not in old.fields:
+            return codec.decode(to_json(new.fields[name]["default"]))
+        value = getattr(self.contents.state, name)
+        if not Comparison(old, new).types(name, old.fields[name], new.fields[name]):
+            return value
+        kept = old.project(from_json(codec.encode(value, "none")), old.fields[name])
+        return codec.decode(to_json(new.project(kept, new.fields[name], Defaults.FILL)))
+
+    def _own_default(self, name: str) -> object:
+        default = self.definition.schema.fields[name]["default"]
+        return self.definition.codecs[name].decode(to_json(default))
+
+    # ---- snapshots ----
+
+    def save(self) -> bytes | Writer:
+        if self.objection:
+            raise TypeError(self.objection)
+        return snapshot.save(self.definition, self.contents, self._is_current, not self._is_strict)
+
+    def load(self, file: typing.BinaryIO) -> None:
+        try:
+            self._adopt(snapshot.load(self.definition, iter(file)))
+        except (snapshot.Unrestorable, ValueError) as error:
+            self.load_error = str(error)
+            raise
+
+
+def parse(body: bytes) -> dict[str, Json]:
+    try:
+        message = from_json(body, allow_inf_nan=False)
+    except ValueError:
+        message = None
+    if type(message) is not dict:
+        raise Refused(MALFORMED, FORM)
+    return message
