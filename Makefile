@@ -92,7 +92,7 @@ analyse: all  ## gcc -fanalyzer, clang-tidy, cppcheck; no byte on the wire that 
 	@scripts/analyse --build $(BUILD)
 
 cov:  ## lines that the simulator alone runs (ONLY=sim: no more), then all tests; src/mesh needs 95 %
-	@scripts/bootstrap test cov
+	@scripts/bootstrap test tidy cov
 	@scripts/cov $(ONLY)
 
 tidy: $(BUILD)/build.ninja  ## layers, circles, banned calls, retired names, plain code, formatting; lists size outliers

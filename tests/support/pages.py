@@ -44,6 +44,12 @@ class Block:
     language: str
     text: str
 
+    @property
+    def edit(self):
+        """The verb and the file, if the block is for the editor."""
+        said = re.search(r"(create|append to|change) `([\w./]+)`:$", self.lead, re.I)
+        return said and (said[1].lower(), said[2])
+
 
 def blocks(page):
     """The fenced blocks of a page, whose path is relative to docs/."""
@@ -53,6 +59,19 @@ def blocks(page):
         section = [section, *re.findall(r"^## (.*)", lead, re.M)][-1]
         found.append(Block(section, " ".join(lead.split()), language, body))
     return found
+
+
+def edited(verb, before, text):
+    """What a file has after an edit."""
+    if verb == "create":
+        return text
+    if verb == "append to":
+        return before + "\n" + text
+    for hunk in text.split("@@\n"):
+        old, new = ("".join(line[1:] + "\n" for line in hunk.splitlines() if line[:1] != other) for other in "+-")
+        assert before.count(old) == 1, f"the file does not have this once:\n{old}"
+        before = before.replace(old, new)
+    return before
 
 
 def commands(block):
@@ -101,22 +120,13 @@ class Reader(contextlib.AbstractContextManager):
 
     def _take(self, block):
         text = self.with_ports(block.text)
-        if edit := re.search(r"(create|append to|change) `([\w./]+)`:$", block.lead, re.I):
-            self._edit(edit[1].lower(), self.dir / edit[2], text)
+        if block.edit:
+            verb, file = block.edit
+            path = self.dir / file
+            path.write_text(edited(verb, path.read_text() if path.exists() else None, text))
         elif block.language == "console":
             for command, shown in commands(dataclasses.replace(block, text=text)):
                 self._check(command, shown)
-
-    def _edit(self, verb, path, text):
-        if verb == "append to":
-            text = path.read_text() + "\n" + text
-        elif verb == "change":
-            hunks, text = text.split("@@\n"), path.read_text()
-            for hunk in hunks:
-                old, new = ("".join(line[1:] + "\n" for line in hunk.splitlines() if line[:1] != other) for other in "+-")
-                assert text.count(old) == 1, f"{path.name} does not have this once:\n{old}"
-                text = text.replace(old, new)
-        path.write_text(text)
 
     def run(self, command):
         """The exit code and the output."""
