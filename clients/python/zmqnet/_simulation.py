@@ -186,7 +186,8 @@ def observe(state: object, ignore: frozenset[str]) -> Observation:
         for name in attributes.keys() - ignore:
             visit(attributes[name], f"{path}.{name}", parents, out)
 
-    visit(state, "state", (), found)
+    view = getattr(type(state), "__zmqnet_observed__", None)  # of a service
+    visit(view(state) if view else state, "state", (), found)
     return found
 
 

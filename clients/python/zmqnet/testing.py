@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: MIT
 """Find out before deployment whether the replicas of a state stay equal.
 
+    def test_shop():
+        zmqnet.testing.check(Shop)
+
     def test_colours():
         zmqnet.testing.check(Colours, lambda random: f"{random.choice('abc')}={random.random()}")
 
@@ -12,6 +15,8 @@ several hash seeds."""
 from __future__ import annotations
 
 import ctypes
+import functools
+import itertools
 import os
 import pathlib
 import pickle
@@ -25,7 +30,7 @@ import typing
 from . import _library as lib
 from ._simulation import RAISED, Job, Observation, data_dir, difference
 from .results import Body, Error, to_bytes
-from .state import State
+from .state import State, has_method
 
 __all__ = ["Failure", "check", "data_dir"]
 
@@ -42,8 +47,8 @@ class Failure(AssertionError):
 
 
 def check(
-    state: typing.Callable[[], State],
-    entry: Generator,
+    state: type | typing.Callable[[], State],
+    entry: Generator | None = None,
     query: Generator | None = None,
     *,
     ignore: typing.Iterable[str] = (),
@@ -51,9 +56,14 @@ def check(
     seeds: int = 10,
     seed: int = 1,
 ) -> None:
-    """After each entry, compare the replies, the answers to a query, `digest`, and all attributes
-    and items of the states. Any exception in a method of the state is a failure, except Refused in
-    `apply` and `query`.
+    """For the class of a service, that is all it needs: Hypothesis makes calls from its types,
+    with numbers up to 1000 unless a constraint says more. It is a failure if a method raises
+    anything but Refused, if a query or a snapshot changes the state, if the state has one object in
+    two places, or if two replicas differ. Of the options, only `seeds` and `seed` apply.
+
+    For a State: after each entry, compare the replies, the answers to a query, `digest`, and all
+    attributes and items of the states. Any exception in a method of the state is a failure, except
+    Refused in `apply` and `query`.
 
     state    makes an empty state. Other interpreters import it, so it is a class or a function at
              the top level of a module, or a functools.partial of one.
@@ -73,13 +83,27 @@ def check(
         factory = pickle.dumps(state)
     except (pickle.PicklingError, AttributeError) as error:
         raise TypeError(f"`state` has to be at the top level of a module: {error}") from None
-    source = random.Random(seed)
+    if entry:
+        source = random.Random(seed)
+        entries = generate(entry, source, "entry")
+        queries = generate(query, source, "query") if query else []
+    elif has_method(state, "apply") and has_method(state, "load"):
+        raise TypeError("a State needs `entry`, which makes its entries")
+    else:
+        from .service.testing import Search, Subject  # they need pydantic and Hypothesis
+
+        search = Search(typing.cast(type, state), seed, seeds)
+        if search.problem:
+            raise Failure(search.problem)
+        factory = pickle.dumps(functools.partial(Subject, search.definition.cls))
+        entries, queries = repeated(search.entries), repeated(search.queries)
+        version = search.definition.version
     job = Job(
         factory=factory,
         path=[os.path.abspath(directory) for directory in sys.path],
         files={name: getattr(module, "__file__", None) for name, module in [*sys.modules.items()]},
-        entries=generate(entry, source, "entry"),
-        queries=generate(query, source, "query") if query else [],
+        entries=entries,
+        queries=queries,
         ignore=frozenset([ignore] if isinstance(ignore, str) else ignore),
         version=version,
     )
@@ -89,6 +113,11 @@ def check(
 
 def generate(generator: Generator, source: random.Random, name: str) -> list[bytes]:
     return [to_bytes(generator(source), f"the result of `{name}`") for _ in range(BODIES)]
+
+
+def repeated(bodies: list[bytes]) -> list[bytes]:
+    """From the last examples of Hypothesis, since its first ones are the simplest."""
+    return list(itertools.islice(itertools.cycle(bodies[-BODIES:]), BODIES))
 
 
 def run(job: Job, arguments: list[str], **environment: str) -> subprocess.CompletedProcess[str]:

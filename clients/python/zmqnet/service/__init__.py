@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """A replicated service as one class, on top of Client and Replica. A module uses only later ones:
 
+    testing     for zmqnet.testing: calls from the types
     handle      open(), and calls with their retries
     host        the thread that runs the replica while this worker is elected; the leader's tasks
     election    which worker that is: the locks and files in the service's directory

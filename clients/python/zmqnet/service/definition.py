@@ -93,7 +93,9 @@ class Definition:
             raise TypeError(f"{self.name} has no command: mark a method with @zmqnet.command")
         self.migrations = self._find_migrations(members.values())
 
-        self.schema = self._describe()
+        describer = Describer()
+        self.schema = self._describe(describer)
+        self.classes = describer.classes
         self.codecs = {name: Codec(field.annotation) for name, field in self.fields.items()}
         for signature in self.signatures.values():
             signature.compile()
@@ -127,9 +129,7 @@ class Definition:
                 found.append((version, function))
         return sorted(found, key=lambda migration: migration[0])
 
-    def _describe(self) -> Schema:
-        describer = Describer()
-
+    def _describe(self, describer: Describer) -> Schema:
         def method(signature: Signature) -> object:
             place = Place(signature.title, is_state=False)
             return {

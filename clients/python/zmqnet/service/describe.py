@@ -167,6 +167,7 @@ class Describer:
 
     def __init__(self) -> None:
         self.defs: dict[str, Type] = {}
+        self.classes: dict[str, type] = {}  # by their "format", beside FORMATS
         self._names: dict[object, str] = {}
         self._unions: list[tuple[Type, Place]] = []
         empty: dict[str, Json] = {"fields": {}, "commands": {}, "queries": {}}
@@ -292,6 +293,7 @@ class Describer:
             Codec(cls)
         except pydantic.PydanticUserError:
             raise place.refuse(f"pydantic cannot write {cls.__name__}: add @dataclass") from None
+        self.classes[cls.__name__] = cls
         return {"format": cls.__name__}  # a Path, an address: pydantic knows it
 
     def _dict(self, key: Annotation, value: Annotation, place: Place) -> Type:

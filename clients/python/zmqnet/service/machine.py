@@ -116,7 +116,7 @@ class Machine:
                 return self._run(route, route.decode(args))
             return self._run_once(route, args, key, entry.time_us)
         except BaseException as error:
-            raise self._outcome_of(error, "the call") from None
+            self._raise_outcome(error, "the call")
         finally:
             current.reset(token)
 
@@ -128,7 +128,7 @@ class Machine:
             route, args = self._route(message, self._queries, QUERY_MEMBERS)
             return self._run(route, route.decode(args))
         except BaseException as error:
-            raise self._outcome_of(error, "the call") from None
+            self._raise_outcome(error, "the call")
 
     def _route(
         self, message: dict[str, Json], routes: dict[str, Route], members: frozenset[str]
@@ -149,7 +149,7 @@ class Machine:
         try:
             return route.encode(route.signature.function(self.contents.state, **args))
         except BaseException as error:
-            raise self._outcome_of(error, route.signature.name) from None
+            self._raise_outcome(error, route.signature.name)
         finally:
             # They differ with the time at which each replica was upgraded.
             for name in self._early_fields:
@@ -174,19 +174,20 @@ class Machine:
             raise Refused(code, reply.decode())
         return reply
 
-    def _outcome_of(self, error: BaseException, name: str) -> BaseException:
+    def _raise_outcome(self, error: BaseException, name: str) -> typing.NoReturn:
         """A plain Refused, or what stops the replica."""
         if isinstance(error, Refused):
             try:
                 code, text = refusal_of(error)
-                return Refused(min(code, FAILED), text.decode())
             except Exception as invalid:  # a subclass may have set anything
                 error = invalid
+            else:
+                raise Refused(min(code, FAILED), text.decode())
         if isinstance(error, LOCAL) or self._is_strict:
-            return error
+            raise error
         logger.error("%s has failed", name, exc_info=error)
         what = f"{name} has failed with {type(error).__name__}"
-        return Refused(FAILED, f"{what}; the log of a replica has the traceback")
+        raise Refused(FAILED, f"{what}; the log of a replica has the traceback")
 
     # ---- versions ----
 
@@ -212,7 +213,7 @@ class Machine:
                 try:
                     migrate(self.contents.state)
                 except BaseException as error:
-                    raise self._outcome_of(error, migrate.__name__) from None
+                    self._raise_outcome(error, migrate.__name__)
         return b"null"
 
     def _carry_over(self, name: str, new: Schema) -> object:
