@@ -113,8 +113,10 @@ npm: $(RELEASE)/build.ninja  ## the package for Node.js on this machine, in buil
 	@mkdir -p $(BUILD)
 	@scripts/npm-package $(RELEASE) $(BUILD)
 
-docs:  ## the documentation and the API reference as a searchable site, in build/site; fails on a broken link
+docs:  ## the documentation and the API references as a searchable site, in build/site; fails on a broken link
 	@scripts/bootstrap docs
+	@$(MAKE) --no-print-directory SETUP=-Dtests=false $(BUILD)/build.ninja
+	@$(call build_in,$(BUILD))
 	@scripts/docs $(BUILD)
 
 dist:  ## a tarball in build/, which passes `make test` without git and without a network
