@@ -12,6 +12,7 @@ const isText = (value) =>
     Buffer.byteLength(value) <= TEXT_BYTES_MAX;
 const isBetween = (value, min, max) => Number.isInteger(value) && min <= value && value <= max;
 const isFunction = (value) => typeof value === "function";
+export const isKey = (value) => typeof value === "string" && /^.{1,255}$/su.test(value);
 
 /* A rule is a test, and what it wants. */
 const TEXT = [isText, `a string of at most ${TEXT_BYTES_MAX} bytes, without NUL`];
@@ -86,6 +87,22 @@ const RULES = {
 
 /* A backup may take longer than any call. */
 export const BACKUP_RULES = { ...RULES, timeout: whole(1, 2 ** 32 - 1, "milliseconds") };
+
+const FUNCTIONS = [(value) => typeof value === "object" && value, "an object with functions"];
+
+/* Of service(), open() and using(). */
+export const SERVICE_RULES = {
+    ...RULES,
+    state: [isFunction, "a function that returns the initial state"],
+    commands: FUNCTIONS,
+    queries: FUNCTIONS,
+    migrations: FUNCTIONS,
+    peers: TEXT,
+    keyFile: TEXT,
+    replica: FLAG,
+    readyTimeout: whole(1, 2 ** 31 - 1, "milliseconds"),
+    key: [isKey, "a string of 1 to 255 characters"],
+};
 
 function check(name, value, rules = RULES) {
     const [isRight, what] = rules[name];

@@ -13,6 +13,7 @@ export const STATUS = Object.fromEntries(
 export const MAYBE_DONE = 65533; // ZMQNET_CODE_MAYBE_DONE
 export const TRY_ANOTHER = 65534; // ZMQNET_CODE_TRY_ANOTHER
 const CODE_MAX = 65532; // of those that are free for programs
+export const CODE_FAILED = CODE_MAX; // a service has taken this one
 
 export class MeshError extends Error {
     constructor(text, status = STATUS.EINVAL, receipt = undefined) {
@@ -48,6 +49,8 @@ export class Refused extends MeshError {
         this.text = text;
     }
 }
+
+export class Failed extends MeshError {}
 
 export class Stop extends Error {
     name = "Stop";

@@ -2,6 +2,8 @@
 /// <reference types="node" />
 import { EventEmitter } from "node:events";
 
+export * from "./service/index.js";
+
 /** A string goes as UTF-8. */
 export type Body = string | Uint8Array;
 

@@ -13,8 +13,11 @@ const HOLD_MS = 30000; // of a blocking query; an abandoned one keeps its room f
 const RETRY_MS = 500;
 
 const OUTAGES = ["ENOLEADER", "ENEVERSENT", "EUNKNOWN", "EFULL"];
-const IMPAIRMENTS = ["EDIFFERS", "EAPPLY"];
+export const IMPAIRMENTS = ["EDIFFERS", "EAPPLY"];
 const WRONG_KEYS = ["MESH", "SECURITY", "ITS_KEY", "OUR_KEY", "NO_RIGHT"];
+
+export const isOutage = ({ kind, receipt }) =>
+    OUTAGES.includes(kind) && !WRONG_KEYS.includes(receipt?.cause);
 
 /* Not just a generator, whose return() would wait behind a next() until the answer changes. */
 export class Watch {
@@ -96,8 +99,8 @@ export class Watch {
         return this.#end.signal.aborted || this.#handle.isClosing;
     }
 
-    #isTransient({ kind, receipt }) {
-        if (IMPAIRMENTS.includes(kind)) return !this.#isOfReplica; // it has no other one to turn to
-        return OUTAGES.includes(kind) && !WRONG_KEYS.includes(receipt?.cause);
+    #isTransient(error) {
+        // A replica has no other one to turn to.
+        return IMPAIRMENTS.includes(error.kind) ? !this.#isOfReplica : isOutage(error);
     }
 }

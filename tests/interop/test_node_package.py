@@ -80,7 +80,7 @@ def test_package():
         succeed("npm", "install", "--offline", "--no-audit", "--no-fund", file, cwd=mesh.dir)
         package = mesh.dir.resolve() / "node_modules/zmqnet"
         assert (package / "LICENSE").read_text() == (env.ROOT / "LICENSE").read_text()
-        assert (package / "index.d.ts").exists()
+        assert (package / "index.d.ts").exists() and (package / "service/index.d.ts").exists()
 
         (mesh.dir / "program.js").write_text(PROGRAM)
         loaded = json.loads(succeed("node", "program.js", f"127.0.0.1:{ports.take(1)[0]}", cwd=mesh.dir))

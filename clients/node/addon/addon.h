@@ -39,6 +39,9 @@
     /* backup.c */                                                                                 \
     X(cancel_backup, cancelBackup) /* handle */                                                    \
     X(backup, backup)              /* handle, call, timeout, path, logName */                      \
+    /* locks.c */                                                                                  \
+    X(set_lock, setLock)   /* fd, byte, kind */                                                    \
+    X(is_locked, isLocked) /* fd, byte */                                                          \
     /* errands.c */                                                                                \
     X(reload, reload)                          /* handle, call, options, peer */                   \
     X(transfer_leadership, transferLeadership) /* handle, call, log */                             \

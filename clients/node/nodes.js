@@ -1,0 +1,423 @@
+// SPDX-License-Identifier: MIT
+/* Clients and replicas of a zmqnet mesh. index.d.ts documents all that is public here. */
+import { EventEmitter } from "node:events";
+import { existsSync } from "node:fs";
+import { dirname, isAbsolute, join, resolve } from "node:path";
+import { addon } from "./addon.js";
+import {
+    BACKUP_RULES,
+    LEVELS,
+    QUORUMS,
+    checkOptions,
+    checkRequired,
+    toBytes,
+    toPeers,
+} from "./arguments.js";
+import {
+    STATUS,
+    errorOf,
+    errorOfReceipt,
+    errorOfResult,
+    errorOfRetry,
+    errorOfStatus,
+    printError,
+} from "./errors.js";
+import { Handle, checkStatus } from "./handle.js";
+import { LOG_OPTIONS, Log } from "./log.js";
+import { Inbox, Message } from "./messages.js";
+import { Watch } from "./watch.js";
+
+const NODE_OPTIONS = ["key", "timeout", "log", "messageMax", "logLevel"];
+const CLIENT_OPTIONS = [...NODE_OPTIONS, "via"];
+const REPLICA_OPTIONS = [
+    ...NODE_OPTIONS,
+    "listen",
+    "channels",
+    "http",
+    "httpToken",
+    "logs",
+    "stopSnapshotTimeout",
+];
+const CALL_OPTIONS = ["timeout", "signal"];
+const ASK_OPTIONS = [...CALL_OPTIONS, "attempts", "idempotent", "channel"];
+const SEND_OPTIONS = [...ASK_OPTIONS, "quorum", "waitAll", "onProgress"];
+const READ_OPTIONS = [...CALL_OPTIONS, "log"];
+const APPEND_OPTIONS = [...READ_OPTIONS, "retry"];
+const QUERY_OPTIONS = [...READ_OPTIONS, "knownHash"];
+const WATCH_OPTIONS = [...READ_OPTIONS, "refusals"];
+const GRACE_MS = 1000;
+const NO_SNAPSHOT = 0xffffffff; // ZMQNET_NO_SNAPSHOT
+
+export const version = addon.version;
+
+/* ---- peers and keys ---- */
+
+export function readPeers(peers, options) {
+    return addon.readPeers(toPeers(peers), checkOptions(options, ["log"]).log);
+}
+
+export function initKeys(path, dir = join(dirname(path), "keys")) {
+    checkRequired({ path, dir });
+    addon.initKeys(path, dir);
+}
+
+export function newKey(path) {
+    checkRequired({ path });
+    return addon.newKey(path);
+}
+
+/* Where `zmqnet keys init` has put the key; undefined if it is not there. */
+function keyBeside(peers, owner) {
+    if (typeof peers !== "string") return undefined;
+    const path = join(dirname(peers), "keys", `${owner}.key`);
+    return existsSync(path) ? path : undefined;
+}
+
+/* ---- completions. Without a value, memory was short, and the status says Unknown. ---- */
+
+function settleReceipt(receipt, status) {
+    if (!receipt) throw errorOf(status);
+    const all = receipt.deliveries;
+    receipt.deliveries = Object.fromEntries(all.map((delivery) => [delivery.name, delivery]));
+    receipt.reply = all.length === 1 ? all[0].reply : Buffer.alloc(0);
+    if (status !== 0) throw errorOfReceipt(receipt);
+    return receipt;
+}
+
+function settleResult(result, status) {
+    if (!result) throw errorOf(status);
+    if (status !== 0 || result.code !== 0) throw errorOfResult(result);
+    return result;
+}
+
+function settleStatus(value, status) {
+    if (!value) throw errorOf(status);
+    if (status !== 0) throw errorOfStatus(status, value);
+    return value;
+}
+
+function settleBackup(indexOrText, status) {
+    if (status !== 0) throw errorOf(status, indexOrText);
+    return indexOrText;
+}
+
+/* ---- what clients and replicas have in common ---- */
+
+/* A node that has yet to start. `name` is undefined for a client. */
+function open(peers, name, options, dataDir) {
+    const { key, via, listen, messageMax, logLevel, stopSnapshotTimeout } = options;
+    const reloads = name !== undefined && typeof peers === "string";
+    return new Handle(toPeers(peers), {
+        name,
+        via,
+        key: key ?? keyBeside(peers, name ?? "client"),
+        listen,
+        messageMax,
+        stopSnapshotMs: stopSnapshotTimeout === 0 ? NO_SNAPSHOT : stopSnapshotTimeout,
+        logLevel: logLevel === undefined ? LEVELS.length : LEVELS.indexOf(logLevel),
+        dataDir,
+        // Absolute, since the program may change its directory.
+        reloadPeers: reloads ? resolve(peers) : undefined,
+        reloadKey: reloads && key !== undefined ? resolve(key) : undefined,
+    });
+}
+
+class MeshNode extends EventEmitter {
+    #handle;
+    #name;
+    #key;
+    #timeout;
+    #logName;
+    #logs;
+
+    constructor(handle, name, { key, timeout, log }, logs) {
+        super();
+        this.#handle = handle;
+        this.#name = name;
+        this.#key = key === undefined ? undefined : resolve(key);
+        this.#timeout = timeout;
+        this.#logName = log;
+        this.#logs = logs;
+        handle.handlers.record = (level, { id, text }) => {
+            const isHeard = this.emit("record", { level: LEVELS[level], id, text });
+            if (!isHeard) printError(`${id} ${text}`);
+        };
+        handle.handlers.peer = (_, change, status) => {
+            if (status === 0) this.emit("peer", change);
+            else this.emit("error", errorOf(status));
+        };
+    }
+
+    /* With the defaults of this node. */
+    #options(given, names) {
+        const options = { ...checkOptions(given, names) };
+        options.timeout ??= this.#timeout;
+        options.log ??= this.#logName;
+        return options;
+    }
+
+    async send(message, given) {
+        const options = this.#options(given, SEND_OPTIONS);
+        for (const name of ["waitAll", "onProgress"])
+            if (options[name] && this.#name === undefined)
+                throw new TypeError(
+                    `\`${name}\` is for replicas: a client gets the outcomes that are known ` +
+                        "when the quorum is reached",
+                );
+        options.isBroadcast = true;
+        options.quorum = QUORUMS[options.quorum] ?? options.quorum;
+        options.hasProgress = options.onProgress !== undefined;
+        return this.#send(undefined, message, options);
+    }
+
+    async ask(name, message, given) {
+        if (name !== null || this.#name !== undefined) checkRequired({ name });
+        return this.#send(name, message, this.#options(given, ASK_OPTIONS));
+    }
+
+    #send(peer, message, options) {
+        const body = toBytes(message, "the message");
+        options.bytes = body.length;
+        const start = (native, call, left) =>
+            addon.send(native, call, { ...options, timeout: left }, body, peer);
+        return this.#handle.call("mesh", options, start, settleReceipt);
+    }
+
+    async append(entry, given) {
+        const options = this.#options(given, APPEND_OPTIONS);
+        const body = toBytes(entry, "the entry");
+        const own = this.#logs.find(({ name }) => name === options.log);
+        options.bytes = body.length;
+        const ticket = options.retry?.receipt?.ticket;
+        const start = (native, call, left) =>
+            addon.append(native, call, { timeout: left, ticket }, body, options.log, own?.number);
+        try {
+            return await this.#handle.call("append", options, start, settleResult);
+        } catch (error) {
+            throw options.retry ? errorOfRetry(error, options.retry) : error;
+        }
+    }
+
+    async read(query, given) {
+        const options = this.#options(given, QUERY_OPTIONS);
+        return this.#query(toBytes(query, "the query"), options);
+    }
+
+    watch(query, given) {
+        const options = this.#options(given, WATCH_OPTIONS);
+        const body = toBytes(query, "the query");
+        if (this.#handle.isClosing) throw errorOf(STATUS.ECLOSED);
+        const ask = (more) => this.#query(body, { log: options.log, ...more });
+        return new Watch(this.#handle, this.#name !== undefined, ask, options);
+    }
+
+    #query(body, options) {
+        const knownHash = options.knownHash && BigInt(`0x${options.knownHash}`);
+        options.bytes = body.length;
+        const start = (native, call, left) =>
+            addon.query(native, call, { timeout: left, knownHash }, body, options.log);
+        const kind = knownHash ? "blockingQuery" : "read";
+        return this.#handle.call(kind, options, start, settleResult);
+    }
+
+    async backup(path, given) {
+        checkRequired({ path });
+        // The program may change its directory. resolve() would be wrong about "link/..".
+        if (!isAbsolute(path)) return this.backup(`${process.cwd()}/${path}`, given);
+        const options = checkOptions(given, READ_OPTIONS, BACKUP_RULES);
+        const { log = this.#logName, signal, timeout = Infinity } = options;
+        const start = (native, call, left) => addon.backup(native, call, left, path, log);
+        const call = { signal, timeout, cancel: addon.cancelBackup };
+        return this.#handle.call("backup", call, start, settleBackup);
+    }
+
+    async status(name, given) {
+        if (name !== undefined) checkRequired({ name });
+        const options = this.#options(given, CALL_OPTIONS);
+        const start = (native, call, left) => addon.status(native, call, { timeout: left }, name);
+        return this.#handle.call("status", options, start, settleStatus);
+    }
+
+    async reload(name, given) {
+        if (name !== undefined) checkRequired({ name });
+        const options = this.#options(given, [...CALL_OPTIONS, "force"]);
+        const start = (native, call, left) =>
+            addon.reload(native, call, { ...options, timeout: left }, name);
+        return this.#handle.call("errand", options, start, settleStatus);
+    }
+
+    peers(options) {
+        return addon.peers(this.#handle.native, checkOptions(options, ["log"]).log);
+    }
+
+    updatePeers(peers, options) {
+        const { force, key = this.#key } = checkOptions(options, ["force", "key"]);
+        const keyPath = key ?? keyBeside(peers, this.#name ?? "client");
+        addon.updatePeers(this.#handle.native, toPeers(peers), keyPath, force);
+    }
+}
+
+export class Client extends MeshNode {
+    #handle;
+    #timeout;
+
+    constructor(peers, given) {
+        const options = checkOptions(given, CLIENT_OPTIONS);
+        const handle = open(peers, undefined, options);
+        super(handle, undefined, options, []);
+        this.#handle = handle;
+        this.#timeout = options.timeout;
+        try {
+            addon.start(handle.native);
+        } catch (error) {
+            handle.destroy();
+            throw error;
+        }
+        handle.release(); // a program without open calls may exit
+    }
+
+    async trace(name, id, given) {
+        checkRequired({ name, id });
+        if (!/^(?!0{16})[0-9a-f]{16}-\d+$/.test(id))
+            throw new TypeError("`id` has to be that of a receipt or a message");
+        const { signal, timeout = this.#timeout } = checkOptions(given, CALL_OPTIONS);
+        const start = (native, call, left) =>
+            addon.status(native, call, { timeout: left }, name, id);
+        return this.#handle.call("status", { signal, timeout }, start, settleStatus);
+    }
+
+    close(options) {
+        return this.#handle.close(checkOptions(options, ["grace"]).grace ?? 0);
+    }
+}
+
+/* The log whose options stand among those of the replica, if any, and those of `logs`. */
+function logsOf(replicaName, options) {
+    const given = LOG_OPTIONS.filter((name) => options[name] !== undefined);
+    const first = Object.fromEntries(given.map((name) => [name, options[name]]));
+    const hasFirst = given.some((name) => name !== "log"); // `log` alone is the default of calls
+    const all = [...(hasFirst ? [first] : []), ...(options.logs ?? [])];
+    return all.map((log, i) => new Log(i + 1, replicaName, log));
+}
+
+export class Replica extends MeshNode {
+    #handle;
+    #timeout;
+    #logName;
+    #logs;
+    #inbox = new Inbox();
+
+    constructor(peers, name, given) {
+        checkRequired({ name });
+        const options = { ...checkOptions(given, [...REPLICA_OPTIONS, ...LOG_OPTIONS]) };
+        const logs = logsOf(name, options);
+        options.logLevel ??= "info";
+        if (options.state || logs.length === 1) options.log ??= logs[0].name;
+        const handle = open(peers, name, options, logs[0]?.dataDir);
+        super(handle, name, options, logs);
+        this.name = name;
+        this.#handle = handle;
+        this.#timeout = options.timeout;
+        this.#logName = options.log;
+        this.#logs = logs;
+        this.#addHandlers();
+        try {
+            this.#start(options);
+        } catch (error) {
+            handle.destroy(); // the program may try again, and needs the ports and the directory
+            throw error;
+        }
+    }
+
+    #addHandlers() {
+        const { handlers, native } = this.#handle;
+        const logOf = (number) => this.#logs[number - 1];
+        for (const callback of ["apply", "query", "save", "load", "sync"])
+            handlers[callback] = (number, value) => logOf(number)[callback](value);
+        handlers.message = (channel, message) =>
+            this.#inbox.add(new Message(native, channel, message));
+        handlers.leadership = (number, term) => {
+            const leadership = logOf(number).changeLeadership(term);
+            if (leadership) this.emit("leadership", leadership);
+            return { code: 0 };
+        };
+        handlers.logEvent = (number, event) => {
+            const isHeard = this.emit("logEvent", { log: logOf(number).name, ...event });
+            if (event.fatal) this.emit("error", errorOf(STATUS.ECLOSED, event.text));
+            else if (!isHeard) printError(event.text);
+            return { code: 0 };
+        };
+    }
+
+    #start({ channels = [], http, httpToken }) {
+        const { native } = this.#handle;
+        for (const channel of channels) addon.openChannel(native, channel);
+        for (const log of this.#logs) log.open(native);
+        const appendedTo = this.#logs.find(({ name }) => name === this.#logName);
+        if (http !== undefined) addon.openHttp(native, appendedTo?.number, http, httpToken);
+        addon.start(native);
+        for (const log of this.#logs) log.markUsed();
+    }
+
+    [Symbol.asyncIterator]() {
+        return { next: () => this.#inbox.next() };
+    }
+
+    /* ---- its own logs ---- */
+
+    #ownLog(wanted = this.#logName) {
+        const log = this.#logs.find(({ name }) => name === wanted);
+        if (!log)
+            throw errorOf(STATUS.ENOLOG, "this replica keeps no such log: see `state` and `log`");
+        return log;
+    }
+
+    async barrier(given) {
+        const { log, signal, timeout = this.#timeout } = checkOptions(given, READ_OPTIONS);
+        const { number } = this.#ownLog(log);
+        const start = (native, call, left) =>
+            addon.barrier(native, call, { timeout: left }, number);
+        return this.#handle.call("barrier", { signal, timeout }, start, checkStatus);
+    }
+
+    logStatus(log) {
+        return addon.logStatus(this.#handle.native, this.#ownLog(log).number);
+    }
+
+    snapshot(log) {
+        addon.snapshot(this.#handle.native, this.#ownLog(log).number);
+    }
+
+    timings(log) {
+        return addon.timings(this.#handle.native, this.#ownLog(log).name);
+    }
+
+    async transferLeadership(log) {
+        const { number } = this.#ownLog(log);
+        return this.#handle.errand((native, call) =>
+            addon.transferLeadership(native, call, number),
+        );
+    }
+
+    /* ---- HTTP ---- */
+
+    setReady(ready) {
+        checkRequired({ ready });
+        addon.httpReady(this.#handle.native, ready);
+    }
+
+    number(name, value, help = "") {
+        checkRequired({ name, value, help });
+        addon.httpNumber(this.#handle.native, name, help, value);
+    }
+
+    record(level, id, text = "") {
+        checkRequired({ level, id, text });
+        addon.httpRecord(this.#handle.native, LEVELS.indexOf(level), id, text);
+    }
+
+    close(options) {
+        const { grace = GRACE_MS } = checkOptions(options, ["grace"]);
+        return this.#handle.close(grace).finally(() => this.#inbox.end());
+    }
+}

@@ -1,0 +1,113 @@
+// SPDX-License-Identifier: MIT
+/* Commands, queries and watches as functions, on one Client that outlives any replica. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { SERVICE_RULES, checkOptions } from "../arguments.js";
+import { CODE_FAILED, Failed, Refused, Unknown } from "../errors.js";
+import { IMPAIRMENTS, isOutage } from "../watch.js";
+import { checkArguments } from "./values.js";
+
+const RETRY_MS = 50;
+
+const isTransient = (error) => isOutage(error) || IMPAIRMENTS.includes(error.kind);
+
+/* Calls attempt(timeout) until it succeeds, fails for good, or the time is up. */
+async function persist({ timeout, signal }, attempt, mayRetry = () => true) {
+    const deadline = performance.now() + timeout;
+    for (;;) {
+        try {
+            return await attempt(Math.max(1, Math.floor(deadline - performance.now())));
+        } catch (error) {
+            signal?.throwIfAborted();
+            const hasTime = deadline - performance.now() > 2 * RETRY_MS;
+            if (!hasTime || !isTransient(error) || !mayRetry(error)) throw error;
+        }
+        await sleep(RETRY_MS);
+    }
+}
+
+/* After Unknown, only its ticket keeps the next try from being applied too. */
+function append(client, body, options) {
+    let retry;
+    const attempt = (timeout) => client.append(body, { timeout, signal: options.signal, retry });
+    return persist(options, attempt, (error) => {
+        if (!(error instanceof Unknown)) return true;
+        retry = error;
+        return error.receipt?.ticket !== undefined && error.receipt.cause !== "TOO_OLD";
+    });
+}
+
+function read(client, body, options) {
+    return persist(options, (timeout) => client.read(body, { timeout, signal: options.signal }));
+}
+
+function bodyOf(call, args = {}, key = undefined) {
+    checkArguments(args);
+    return JSON.stringify({ call, args, key });
+}
+
+function translate(error) {
+    const hasFailed = error instanceof Refused && error.code === CODE_FAILED;
+    return hasFailed ? new Failed(error.text, error.status, error.receipt) : error;
+}
+
+async function resultOf(answer) {
+    try {
+        return JSON.parse((await answer).reply);
+    } catch (error) {
+        throw translate(error);
+    }
+}
+
+/* Not just a generator, for the same reason as Watch. */
+function watch(client, body, options) {
+    let answers;
+    let hasEnded = false;
+
+    function begin(timeout) {
+        if (hasEnded) return { done: true };
+        answers = client.watch(body, { timeout, signal: options.signal });
+        return answers.next();
+    }
+
+    async function* generate() {
+        try {
+            for (let step = await persist(options, begin); !step.done; step = await answers.next())
+                yield JSON.parse(step.value.reply);
+        } catch (error) {
+            throw translate(error);
+        }
+    }
+
+    const results = generate();
+    return {
+        [Symbol.asyncIterator]() {
+            return this;
+        },
+        next: () => results.next(),
+        async return(value) {
+            hasEnded = true;
+            await answers?.return();
+            return results.return(value);
+        },
+    };
+}
+
+/* `options` are those of using(), with a timeout. */
+export function makeCaller(definition, client, options) {
+    const caller = {
+        watch: {},
+        using(given) {
+            const more = checkOptions(given, ["key", "timeout", "signal"], SERVICE_RULES);
+            const { key = options.key, timeout = options.timeout, signal = options.signal } = more;
+            return makeCaller(definition, client, { key, timeout, signal });
+        },
+    };
+    for (const name of definition.commands.keys())
+        caller[name] = async (args) =>
+            resultOf(append(client, bodyOf(name, args, options.key), options));
+    for (const name of definition.queries.keys()) {
+        caller[name] = async (args) => resultOf(read(client, bodyOf(name, args), options));
+        caller.watch[name] = (args) => watch(client, bodyOf(name, args), options);
+    }
+    return caller;
+}

@@ -1,0 +1,214 @@
+// SPDX-License-Identifier: MIT
+/*
+ * Which of the processes that have opened a service's directory runs its replica. The kernel is the
+ * arbiter: each fact is a lock on one byte of a file, and ends with its process.
+ *
+ *  1. The replica is whoever holds REPLICA. The others try again and again.
+ *  2. Only the latest code is eligible. Each process that opens claims that for its own code, if
+ *     that was loaded later. The claim outlasts the process, so old code never takes the replica
+ *     back.
+ *  3. The primary of a cluster is not eligible while a worker of it is, nor for a while afterwards.
+ *
+ * The directory is that of the package for Python:
+ *
+ *     log/           the data directory of the log
+ *     workers.lock   the locks
+ *     claim.json     rule 2: the latest code, and the replica that the directory is open for
+ *     replica.json   the code of the replica when it was last ready, and the schema in force
+ *     peers.json     without a peers file of the program: that of the one replica, beside keys/
+ */
+import cluster from "node:cluster";
+import { randomInt } from "node:crypto";
+import * as fs from "node:fs";
+import { createServer } from "node:net";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { addon } from "../addon.js";
+import { STATUS, errorOf } from "../errors.js";
+import { initKeys, readPeers } from "../nodes.js";
+
+export const SOLO = "solo"; // the name of a replica without a peers file
+const SOLO_PORTS = [10000, 20000]; // in the ephemeral range, a client could connect to itself
+const PORT_TRIES = 100;
+const RESPAWN_MS = 3000; // rule 3: a server replaces a worker sooner
+const SET_UP_POLL_MS = 5;
+
+/* The bytes of the lock file. */
+const REPLICA = 0;
+const READY = 1; // it serves, and replica.json is its own
+const OPEN = 2; // shared by all who have the directory open
+const SET_UP = 4; // for a moment, while claim.json or peers.json is written
+const PARENTS = 16; // plus a pid: shared by its eligible workers
+
+export class Election {
+    /* Why this process was not eligible when it last looked; "" if it was. */
+    whyNot = "";
+    #directory;
+    #code;
+    #fd;
+    #overruled; // the claim before ours
+    #parent = PARENTS + process.ppid;
+    #workerSeenAt = -Infinity;
+
+    constructor(directory, code) {
+        this.#directory = directory;
+        this.#code = code;
+        fs.mkdirSync(directory, { recursive: true, mode: 0o700 });
+        this.#fd = fs.openSync(this.#path("workers.lock"), "a+", 0o600);
+    }
+
+    leave() {
+        fs.closeSync(this.#fd);
+    }
+
+    /* ---- who is eligible ---- */
+
+    /* Throws if the directory is open for another `replica`. */
+    enter(replica) {
+        return this.#setUp(() => {
+            const claim = addon.isLocked(this.#fd, OPEN) ? this.#read("claim.json") : undefined;
+            if (claim && claim.replica !== replica)
+                throw errorOf(
+                    STATUS.ECONFIG,
+                    `${this.#directory} is in use for ${claim.replica}, so it cannot serve ` +
+                        `${replica}: give each replica its own \`dataDir\`, or stop the other ` +
+                        "program",
+                );
+            addon.setLock(this.#fd, OPEN, "shared");
+            const { hash, loadedNs } = this.#code;
+            if (claim && claim.loaded_ns >= loadedNs) return;
+            this.#overruled = claim;
+            this.#write("claim.json", { replica, hash, loaded_ns: loadedNs });
+        });
+    }
+
+    /* Our code has failed to start, so the code that it has displaced may go on. */
+    withdraw() {
+        return this.#setUp(() => {
+            if (this.#overruled && this.#isLatest()) this.#write("claim.json", this.#overruled);
+        });
+    }
+
+    isEligible() {
+        this.whyNot = this.#obstacle();
+        if (cluster.isWorker)
+            addon.setLock(this.#fd, this.#parent, this.whyNot ? "none" : "shared");
+        return !this.whyNot;
+    }
+
+    #obstacle() {
+        if (addon.isLocked(this.#fd, PARENTS + process.pid)) this.#workerSeenAt = performance.now();
+        if (!this.#isLatest())
+            return "a process with newer code has opened the service; reload this one";
+        if (performance.now() - this.#workerSeenAt < RESPAWN_MS)
+            return "this process leaves it to its workers";
+        return "";
+    }
+
+    #isLatest() {
+        const claim = this.#read("claim.json");
+        return !claim || claim.hash === this.#code.hash;
+    }
+
+    /* ---- the replica ---- */
+
+    win() {
+        return addon.setLock(this.#fd, REPLICA, "exclusive");
+    }
+
+    /* The replica in this process is ready. */
+    announce(schema) {
+        this.#write("replica.json", { code: this.#code.hash, schema });
+        addon.setLock(this.#fd, READY, "exclusive");
+    }
+
+    resign() {
+        addon.setLock(this.#fd, READY, "none");
+        addon.setLock(this.#fd, REPLICA, "none");
+    }
+
+    isOtherReady(runsAnyCode) {
+        if (!addon.isLocked(this.#fd, READY)) return false;
+        return runsAnyCode || this.#read("replica.json")?.code === this.#code.hash;
+    }
+
+    /* The one in force when the replica was last ready, unless its log has been removed. */
+    lastSchema() {
+        const log = this.#path("log");
+        const hasLog = fs.existsSync(log) && fs.readdirSync(log).length > 0;
+        return hasLog ? this.#read("replica.json")?.schema : undefined;
+    }
+
+    /* ---- a replica without a peers file ---- */
+
+    /* Unless they exist. `needsPort`: the replica is about to listen. */
+    makePeers({ needsPort }) {
+        return this.#setUp(async () => {
+            const existing = this.#read("peers.json");
+            if (existing && (!needsPort || (await isFree(readPeers(existing).replicas[0].port))))
+                return;
+            const peers = existing ?? { replicas: [{ name: SOLO }] };
+            peers.replicas[0].address = `127.0.0.1:${await freePort()}`;
+            this.#write("peers.json", peers, (draft) => {
+                if (existing) return;
+                // Those of a try that was killed.
+                fs.rmSync(this.#path("keys"), { recursive: true, force: true });
+                initKeys(draft, this.#path("keys"));
+            });
+        });
+    }
+
+    /* ---- files ---- */
+
+    async #setUp(change) {
+        while (!addon.setLock(this.#fd, SET_UP, "exclusive")) await sleep(SET_UP_POLL_MS);
+        try {
+            await change();
+        } finally {
+            addon.setLock(this.#fd, SET_UP, "none");
+        }
+    }
+
+    #path(name) {
+        return join(this.#directory, name);
+    }
+
+    /* Undefined if it is missing, or torn by a loss of power. Nothing here is needed after that. */
+    #read(name) {
+        try {
+            return JSON.parse(fs.readFileSync(this.#path(name), "utf8"));
+        } catch (error) {
+            if (error.code === "ENOENT" || error instanceof SyntaxError) return undefined;
+            throw error;
+        }
+    }
+
+    #write(name, value, complete = undefined) {
+        const draft = this.#path(`${name}.new`);
+        fs.writeFileSync(draft, JSON.stringify(value, null, 4) + "\n", { mode: 0o600 });
+        complete?.(draft);
+        fs.renameSync(draft, this.#path(name));
+    }
+}
+
+function isFree(port) {
+    return new Promise((resolve, reject) => {
+        const probe = createServer((socket) => socket.destroy()); // of a client that dials already
+        probe.on("error", (error) =>
+            error.code === "EADDRINUSE" ? resolve(false) : reject(error),
+        );
+        // A worker of a cluster would otherwise have its primary listen.
+        probe.listen({ host: "127.0.0.1", port, exclusive: true }, () =>
+            probe.close(() => resolve(true)),
+        );
+    });
+}
+
+async function freePort() {
+    for (let i = 0; i < PORT_TRIES; i++) {
+        const port = randomInt(...SOLO_PORTS);
+        if (await isFree(port)) return port;
+    }
+    const text = `no port from ${SOLO_PORTS.join(" to ")} is free: give a peers file`;
+    throw errorOf(STATUS.EADDRINUSE, text);
+}

@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: MIT
+/* The replica of a service, from its start in this process to its stop. */
+import { join } from "node:path";
+import { MeshError, STATUS, errorOf, printError } from "../errors.js";
+import { Replica } from "../nodes.js";
+import { Machine, SCHEMA_QUERY } from "./machine.js";
+import { checkFit, isSame } from "./schema.js";
+
+/* Of the host's own calls: it also has to notice that it is no longer wanted. */
+export const ASK_MS = 1000;
+const TROUBLES = ["waiting", "mismatch", "divergence", "cannot_apply"];
+
+export const hasOneMember = (peers) =>
+    peers.replicas.filter(({ role }) => role !== "none").length === 1;
+
+export class Tenure {
+    /* The latest; its signal says whether it has ended. */
+    leadership;
+    /* The schema in force when it was last ready; undefined until it is. */
+    settled;
+    waitsFor = "its replica is starting";
+    #definition;
+    #machine;
+    #replica;
+    #trouble; // the text of the last event that needs an operator
+    #failure;
+
+    constructor(definition, settings) {
+        this.#definition = definition;
+        this.#machine = new Machine(definition);
+        this.#replica = new Replica(settings.peers, settings.name, {
+            ...settings.ofReplica,
+            key: settings.keyFile,
+            state: this.#machine,
+            dataDir: join(settings.directory, "log"),
+            program: definition.name,
+            version: definition.version,
+        });
+        this.#replica.on("leadership", (leadership) => (this.leadership = leadership));
+        this.#replica.on("error", (error) => (this.#failure = error));
+        this.#replica.on("logEvent", ({ kind, fatal, text }) => {
+            if (TROUBLES.includes(kind)) this.#trouble = text;
+            if (!fatal) printError(text);
+        });
+    }
+
+    stop() {
+        return this.#replica.close();
+    }
+
+    /* One step towards the schema of this program. Throws if the replica cannot go on. */
+    async tend() {
+        if (this.#failure) throw this.#failure;
+        const { version, schema } = this.#definition;
+        const isDue = this.#replica.logStatus().version >= version;
+        if (this.settled && !(isDue && this.settled.version < version)) return;
+
+        const view = await this.#look();
+        if (!view) return;
+        const { inForce, isSole } = view;
+        if (inForce) this.#checkFit(inForce, isSole);
+        const isBehind = !inForce || !isSame(inForce, schema);
+        if (isBehind && isDue) await this.#appendSchema(inForce);
+        else if (inForce && !(isBehind && isSole)) this.settled = inForce;
+        else this.waitsFor = `version ${version} is not in force: see \`announcedVersion\``;
+    }
+
+    /* By a query, which is linearizable, and works at a witness too. Undefined: no answer. */
+    async #look() {
+        const isAlone = hasOneMember(this.#replica.peers());
+        try {
+            const status = await this.#replica.status(undefined, { timeout: ASK_MS });
+            this.waitsFor = this.#trouble ?? whyNotReady(status);
+            const { reply } = await this.#replica.read(SCHEMA_QUERY, { timeout: ASK_MS });
+            const isSole = isAlone && status.logs[0].members.length <= 1;
+            return { inForce: JSON.parse(reply), isSole };
+        } catch (error) {
+            if (!(error instanceof MeshError)) throw error;
+            // An impaired member of several still votes, and the others may repair it.
+            const isImpaired = [STATUS.EDIFFERS, STATUS.EAPPLY].includes(error.status);
+            if (isImpaired && isAlone && this.#trouble) throw errorOf(error.status, this.#trouble);
+            return undefined;
+        }
+    }
+
+    #checkFit(inForce, isSole) {
+        try {
+            checkFit(this.#definition, inForce, isSole);
+        } catch (error) {
+            this.#machine.objection = error;
+            throw error;
+        }
+    }
+
+    async #appendSchema(inForce) {
+        const { schema } = this.#definition;
+        try {
+            await this.#replica.append(JSON.stringify({ schema }), { timeout: ASK_MS });
+        } catch (error) {
+            // Another replica may have been first. The next look shows what has become of it.
+            if (!(error instanceof MeshError)) throw error;
+        }
+        // The next program could not replay that entry.
+        if (inForce?.version === schema.version) this.#replica.snapshot();
+    }
+}
+
+function whyNotReady(status) {
+    const down = status.peers.filter(({ why }) => why).map(({ name, why }) => `${name} (${why})`);
+    if (down.length === 0) return "its replica is catching up; `zmqnet status` shows how far it is";
+    return (
+        `it does not reach ${down.join(", ")}. ` +
+        "A new service begins once all its replicas run, and then needs a majority"
+    );
+}
