@@ -69,6 +69,14 @@ def install_node_package(reader):
 
 
 @pytest.mark.slow
+@pytest.mark.limit(120)
+def test_tutorial_in_node(reader):
+    with reader:
+        install_node_package(reader)
+        reader.follow("tutorials/node.md")
+
+
+@pytest.mark.slow
 def test_state_machine_in_node(reader):
     with reader:
         install_node_package(reader)

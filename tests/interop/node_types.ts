@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-/* Never runs: test_node.py has `tsc --strict` accept it, which needs an error at each marked line. */
+/* Never runs: `tsc --strict` has to accept it, which needs an error at each marked line. */
 import { Client, MeshError, Replica, State, Unknown } from "zmqnet";
 
 const state: State = { apply: ({ term }) => String(term), save: () => "", load() {} };

@@ -136,7 +136,7 @@ def test_parity():
 
 
 def test_constants_are_those_of_the_headers(tmp_path):
-    text = "".join(path.read_text() for path in PACKAGE.glob("*.js"))
+    text = "".join(path.read_text() for path in [*PACKAGE.glob("*.js"), *PACKAGE.glob("service/*.js")])
     constants = re.findall(r"const \w+ = ([^;{]+); // (ZMQNET_\w+)$", text, re.M)
     assert len(constants) >= 6
     checks = "".join(f'_Static_assert({name} == ({value}), "{name}");\n' for value, name in constants)
@@ -158,24 +158,6 @@ def test_the_addon_shares_no_symbols_and_brings_no_openssl():
     exported = proc.run("nm", "--dynamic", "--defined-only", addon).out
     assert "napi_register_module" in exported and "zmqnet_" not in exported
     assert "libcrypto" not in proc.run("readelf", "--dynamic", addon).out
-
-
-@pytest.mark.slow
-@pytest.mark.limit(120)
-def test_types(tmp_path):
-    """The programs of the README and node_types.ts pass `tsc --strict`."""
-    modules = shutil.copytree(built.package_node().parent, tmp_path / "node_modules", symlinks=True)
-    for name in "@types", "undici-types":
-        shutil.copytree(built.node_types() / name, modules / name)
-    programs = re.findall(r"^```js\n(.*?)^```", (PACKAGE / "README.md").read_text(), re.S | re.M)
-    assert len(programs) >= 3
-    for i, text in enumerate(programs):
-        (tmp_path / f"readme{i}.mjs").write_text(text)
-    shutil.copy(env.ROOT / "tests/interop/node_types.ts", tmp_path / "types.mts")
-    done = proc.run(built.node_types() / ".bin/tsc", "--strict", "--noEmit", "--allowJs", "--checkJs",
-                    "--module", "node16", "--target", "es2022", "--lib", "es2022", *tmp_path.glob("*.m?s"),
-                    cwd=tmp_path, seconds=100)
-    assert done.code == 0, done
 
 
 # ---- the rest of the library ----
