@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: MIT
 """Programs that use the package of clients/python, with the libraries of this build."""
 
+import ctypes
+import importlib
 import re
 import sys
 
@@ -24,3 +26,12 @@ def readme(title):
     """The program below a heading."""
     text = (PACKAGE / "README.md").read_text()
     return re.search(f"^#+ {title}\n.*?```python\n(.*?)```", text, re.S | re.M)[1]
+
+
+def import_package():
+    """Into the process of the tests, for the parts that need no replica. Skips the module if that cannot be."""
+    if env.sanitizers():
+        pytest.skip(unsanitized.kwargs["reason"], allow_module_level=True)
+    ctypes.CDLL(env.BUILD / "src/libzmqnet.so.1")  # the package then finds it by its name
+    sys.path.insert(0, str(PACKAGE))
+    return importlib.import_module("zmqnet")

@@ -201,10 +201,10 @@ class Describer:
         for _ in range(2):
             with blank_context():
                 value = field.default()
-            try:
-                text = codec.encode(value)
-            except ValueError:
-                raise place.refuse(f"the default {value!r} is not of this type") from None
+                try:  # a parameter for a list may have () as its default
+                    text = codec.encode(codec.decode(codec.encode(value, "none")))
+                except ValueError:
+                    raise place.refuse(f"the default {value!r} is not of this type") from None
             values.append(self._schema.project(pydantic_core.from_json(text), type_))
         if values[0] != values[1]:
             raise place.refuse(
