@@ -119,7 +119,7 @@ docs:  ## the documentation and the API references as a searchable site, in buil
 	@$(call build_in,$(BUILD))
 	@scripts/docs $(BUILD)
 
-dist:  ## a tarball in build/, which passes `make test` without git and without a network
+dist:  ## a tarball in build/, which passes `make test` without git and, once bootstrapped, without a network
 	@scripts/bootstrap
 	@mkdir -p $(BUILD)
 	@scripts/dist --test $(BUILD)

@@ -1,10 +1,12 @@
 # SPDX-License-Identifier: MIT
-"""scripts/bootstrap on a system without apt. scripts/platforms tries it on fresh Debians."""
+"""scripts/bootstrap on a system without apt, and its virtual environment. scripts/platforms tries it on fresh Debians."""
 
 import shutil
 
+import pytest
+
 from support import env
-from support.proc import run
+from support.proc import Proc, run
 
 TOOLS = "bash dirname sed sort grep cc make meson ninja pkg-config".split()
 
@@ -34,3 +36,27 @@ def test_goes_on_without_optional_libraries(tmp_path):
     done = bootstrap(tmp_path, without=["liburing", "libmicrohttpd"])
     assert done.code == 0, done
     assert "liburing" in done.err and "libmicrohttpd" in done.err, done
+
+
+@pytest.mark.slow
+@pytest.mark.limit(180)
+def test_the_virtual_environment_follows_the_lists(tmp_path):
+    for directory in "scripts", "packaging":
+        (tmp_path / directory).mkdir()
+    command = [shutil.copy(env.ROOT / "scripts/venv", tmp_path / "scripts"), "test"]
+    requirements = tmp_path / "packaging/requirements-test.txt"
+    offline = {"PIP_NO_INDEX": "1"}
+
+    requirements.write_text("pip\n")
+    with Proc(command, extra_env=offline) as first, Proc(command, extra_env=offline) as second:
+        assert [first.wait(120), second.wait(120)] == [0, 0]
+        first.err.finish()
+        second.err.finish()
+        assert (first.err.text() + second.err.text()).count("installing") == 1
+    again = run(*command, extra_env=offline)
+    assert (again.code, again.out, again.err) == (0, "", ""), again
+
+    requirements.write_text("absent==1\n")
+    for _ in range(2):  # a failure does not count as installed
+        done = run(*command, extra_env=offline, seconds=60)
+        assert done.code == 1 and "could not install packaging/requirements-test.txt" in done.err, done
