@@ -9,14 +9,16 @@ import logging
 import os
 import signal
 import sys
+import typing
 
+from . import _library as lib
 from .results import Error
-from .service.definition import Definition
-from .service.handle import pause, settings_of
-from .service.host import POLL_SECONDS, Host, Settings
+from .service import handle
+from .service.host import POLL_SECONDS, Host, hosts
 
 EXIT_FAILURE = 1
 EXIT_USAGE = 2
+SIGNALS = (signal.SIGTERM, signal.SIGINT)
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -25,7 +27,8 @@ def parse_arguments() -> argparse.Namespace:
         "serve",
         help="run the replica of a service until SIGTERM or SIGINT",
         description="Runs the replica of a service until SIGTERM or SIGINT. The options are those "
-        "of zmqnet.open(), and may come from the same variables of the environment.",
+        "of zmqnet.open(), and may come from the same variables of the environment. If the module "
+        "opens the service on import, the arguments of that call are their defaults.",
     )
     serve.add_argument("service", metavar="MODULE:CLASS")
     serve.add_argument("-p", "--peers", metavar="FILE")
@@ -39,52 +42,61 @@ def parse_arguments() -> argparse.Namespace:
     serve.add_argument("--replace", action="store_true", default=None)
     serve.add_argument("--restore", metavar="FILE")
     serve.add_argument("--announced-version", type=int, metavar="N")
-    serve.add_argument("--stop-snapshot-timeout", type=float, default=10, metavar="SECONDS")
+    serve.add_argument("--stop-snapshot-timeout", type=float, metavar="SECONDS")
     return parser.parse_args()
 
 
-def find_class(name: str) -> object:
-    module, _, attribute = name.partition(":")
-    if not module or not attribute:
-        raise TypeError(f"{name!r} names no class: write MODULE:CLASS, as in app:Shop")
+def find_class(module: str, name: str) -> typing.Any:
     try:
-        found = getattr(importlib.import_module(module), attribute, None)
+        found = getattr(importlib.import_module(module), name, None)
     except ModuleNotFoundError as error:
-        raise TypeError(f"{error}, in {os.getcwd()} or among the packages") from None
-    if found is None:
-        raise TypeError(f"the module {module} has no {attribute}")
+        if not f"{module}.".startswith(f"{error.name}."):  # the module's own mistake
+            raise
+        raise Error(f"{error}, in {os.getcwd()} or among the packages", lib.ECONFIG) from None
+    if not isinstance(found, type):
+        raise Error(f"the module {module} has no class {name}", lib.ECONFIG)
     return found
 
 
-def serve(host: Host, name: str) -> None:
-    signals: list[int] = []
-    for number in signal.SIGTERM, signal.SIGINT:
-        signal.signal(number, lambda number, _frame: signals.append(number))
-    has_said = False
-    while not signals:
-        if host.failure:
-            raise host.failure
-        if not has_said and host.tenure and host.tenure.announced:
-            print("ready", name, host.client.peers.replicas[name].endpoint, flush=True)
-            has_said = True
-        pause(POLL_SECONDS)
+def start(service: str, options: dict[str, typing.Any]) -> Host:
+    """Blocks until the replica is ready."""
+    module, _, name = service.partition(":")
+    if not module or not name:
+        raise Error(f"{service!r} names no class: write MODULE:CLASS, as in app:Shop", lib.ECONFIG)
+    handle.served[name] = options
+    cls = find_class(module, name)
+    for host in list(hosts):
+        if host.settings.is_dedicated:
+            return host
+    handle.served[cls.__name__] = options
+    try:
+        return handle.open(cls)._host
+    except (TypeError, ValueError) as error:
+        raise Error(str(error), lib.ECONFIG) from None
+
+
+def exit_once(_number: int, _frame: object) -> None:
+    """The replica stops at exit, and a second signal must not cut that short."""
+    for number in SIGNALS:
+        signal.signal(number, signal.SIG_IGN)
+    sys.exit()
 
 
 def main() -> int:
-    options = vars(parse_arguments())
+    options = {key: value for key, value in vars(parse_arguments()).items() if value is not None}
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
-    Settings.is_served = True
+    for number in SIGNALS:
+        signal.signal(number, exit_once)
     try:
-        definition = Definition(find_class(options.pop("service")))
-        settings = settings_of(definition, **options)
-        if not settings.name:
-            raise TypeError(f"which replica of {settings.peers} is this? Give -n NAME")
-        settings.is_dedicated = True
-        serve(Host(definition, settings), settings.name)
-    except (TypeError, Error) as error:
+        host = start(options.pop("service"), options)
+        name = host.settings.name
+        print("ready", name, host.client.peers.replicas[name].endpoint, flush=True)
+        while not host.failure:
+            handle.pause(POLL_SECONDS)
+        raise host.failure
+    except Error as error:
         print(f"zmqnet: {error}", file=sys.stderr)
-        return EXIT_USAGE if getattr(error, "name", "ECONFIG") == "ECONFIG" else EXIT_FAILURE
-    return 0
+        return EXIT_USAGE if error.status == lib.ECONFIG else EXIT_FAILURE
 
 
 if __name__ == "__main__":

@@ -5,7 +5,8 @@ The kernel is the arbiter: each fact is a lock on one byte of a file, and ends w
 
   1. The replica is whoever holds REPLICA. The others try again and again.
   2. Only the latest code is eligible. Each process that opens claims that for its own code, if that
-     was loaded later. The claim outlasts the process, so old code never takes the replica back.
+     was loaded later. The claim outlasts the process, so old code never takes the replica back,
+     unless the new code gives up before it has ever been ready.
   3. A process is not eligible while a child of it is, nor for a while afterwards. So the master of
      a server, and the parent of a reloader, leave the replica to their workers.
   4. While a dedicated process is there, only that is eligible."""
@@ -98,9 +99,9 @@ class Election:
     def __init__(self, directory: pathlib.Path, code: Code, is_dedicated: bool) -> None:
         self.directory = directory
         self.why_not = ""  # this process was not eligible, when it last looked
+        self.has_entered = False
         self._code = code
         self._is_dedicated = is_dedicated
-        self._overruled: Json = None  # the claim before ours
         directory.mkdir(0o700, parents=True, exist_ok=True)
         self._begin()
 
@@ -114,7 +115,8 @@ class Election:
         self._locks.close()
         if is_worker and not self._is_dedicated:
             self._begin()
-            self._locks.share(OPEN)
+            if self.has_entered:
+                self._locks.share(OPEN)
 
     def leave(self) -> None:
         self._locks.close()
@@ -122,9 +124,11 @@ class Election:
     # ---- who is eligible ----
 
     def enter(self, replica: str) -> None:
-        """Raises Error if the directory is open for another `replica`."""
+        """To be repeated until the service is ready, since a process with the same code may
+        withdraw. Raises Error if the directory is open for another `replica`."""
         with self._locks.holding(SET_UP):
-            claim = self._read("claim.json") if self._locks.is_held_by_other(OPEN) else None
+            is_open = self.has_entered or self._locks.is_held_by_other(OPEN)
+            claim = self._read("claim.json") if is_open else None
             if claim and claim["replica"] != replica:
                 raise Error(
                     f"{self.directory} is in use for {claim['replica']}, so it cannot serve "
@@ -132,17 +136,19 @@ class Election:
                     lib.ECONFIG,
                 )
             self._locks.share(OPEN)
+            self.has_entered = True
             if self._is_dedicated:
                 self._locks.share(DEDICATED)
             if not claim or claim["loaded_ns"] < self._code.loaded_ns:
-                self._overruled = claim
                 self._write("claim.json", {"replica": replica, **self._code._asdict()})
 
     def withdraw(self) -> None:
-        """Our code has failed to start, so the code that it has displaced may go on."""
+        """This process gives up before it was ready. The code that was last ready may go on."""
         with self._locks.holding(SET_UP):
-            if self._overruled and self._is_latest():
-                self._write("claim.json", self._overruled)
+            claim = self._read("claim.json")
+            last_ready = (self._read("replica.json") or {}).get("code")
+            if claim and claim["hash"] == self._code.hash != last_ready:
+                self._write("claim.json", {**claim, "hash": last_ready, "loaded_ns": 0})
 
     def is_eligible(self) -> bool:
         self.why_not = "" if self._is_dedicated else self._obstacle()

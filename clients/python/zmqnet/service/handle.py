@@ -24,9 +24,10 @@ from .._threads import Mailbox, Thread
 from ..node import Client, to_ms
 from ..results import Error, Path, Refused, ReplyLost, Result, Unknown
 from ..watch import IMPAIRMENTS, OUTAGES, WRONG_KEYS, Watch
+from . import process
 from .definition import Definition, Signature
 from .election import SOLO
-from .host import OPENING_POLL_SECONDS, Host, Leadership, Settings, is_in_pool, is_unborn
+from .host import OPENING_POLL_SECONDS, Host, Leadership, Settings
 from .keys import KEY_MAX
 from .methods import Method, P, QueryMethod, R, S
 from .schema import FAILED, NOT_IN_FORCE, Defaults
@@ -36,6 +37,10 @@ PAUSE_SECONDS = 0.05  # between two tries
 TASK_RETRY_SECONDS = 1.0
 TRANSIENT = (*OUTAGES, *IMPAIRMENTS, lib.ECLOSED)
 NAME_MAX = 64
+
+# The options of `python -m zmqnet serve`, by the name of the class. The first open() of that class
+# takes them, and is the dedicated one. It may be that of the class's module, on import.
+served: dict[str, dict[str, typing.Any]] = {}
 
 
 class Failed(Error):
@@ -88,13 +93,12 @@ def open(
     without its `__version__`, if the replica cannot start, or at `ready_timeout`."""
     definition = Definition(service)
     to_ms(timeout)
-    settings = settings_of(
-        definition,
-        peers,
-        name,
-        data_dir,
-        key_file,
-        program,
+    options: dict[str, typing.Any] = dict(
+        peers=peers,
+        name=name,
+        data_dir=data_dir,
+        key_file=key_file,
+        program=program,
         listen=listen,
         http=http,
         http_token=http_token,
@@ -103,9 +107,15 @@ def open(
         announced_version=announced_version,
         stop_snapshot_timeout=stop_snapshot_timeout,
     )
-    settings.is_candidate &= replica and not Settings.is_served and not is_in_pool()
+    is_dedicated = definition.name in served
+    settings = settings_of(definition, **options | served.pop(definition.name, {}))
+    if is_dedicated and not settings.name:
+        raise Error(f"which replica of {settings.peers} is this? Give -n NAME", lib.ECONFIG)
+    settings.is_dedicated = is_dedicated
+    settings.is_candidate &= is_dedicated or (replica and not process.is_in_pool())
     handle: Service[S] = Service(Host(definition, settings), None, timeout, ready_timeout)
-    if not (Settings.is_served or is_unborn() or will_await()):
+    if not (process.is_unborn() or will_await()):
+        process.let_uvicorn_exit()
         handle.__enter__()
     return handle
 

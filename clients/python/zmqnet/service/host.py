@@ -10,11 +10,9 @@ import asyncio
 import atexit
 import contextlib
 import dataclasses
-import inspect
 import os
 import pathlib
 import queue
-import sys
 import time
 import typing
 
@@ -28,7 +26,7 @@ from ..peers import Peers
 from ..replica import Replica
 from ..results import Error, Refused
 from ..status import LogEvent
-from . import snapshot
+from . import process, snapshot
 from .definition import Definition
 from .election import Election
 from .machine import SCHEMA_QUERY, Machine
@@ -41,9 +39,6 @@ RETRY_SECONDS = 2.0  # after a failure
 FORKED_SECONDS = 0.5  # a child that exits or calls exec() sooner is no worker
 FIRST_REPORT_SECONDS = 2.0  # of what open() waits for
 REPORT_SECONDS = 5.0
-
-POOLS = ("multiprocessing.pool", "concurrent.futures.process")
-FORKS_NO_WORKER = ("multiprocessing", "subprocess", snapshot.__name__)
 
 hosts: set[Host] = set()  # the open ones
 
@@ -62,9 +57,6 @@ class Settings:
     program: str
     options: dict[str, typing.Any]  # further ones of Replica
 
-    # This is `python -m zmqnet serve`, and the module of the class may call open() on import.
-    is_served: typing.ClassVar[bool] = False
-
 
 class Leadership:
     """The time in which the replica in this process leads. That is no mutual exclusion: a replica
@@ -74,7 +66,7 @@ class Leadership:
     def __init__(self, token: int) -> None:
         self.token = token  #: The fencing token: Raft's term, which grows with each new leader.
         self.has_ended = False
-        self._callbacks: list[typing.Callable[[], object]] = []
+        self._callbacks: set[typing.Callable[[], object]] = set()
 
     def wait(self, seconds: float | None = None) -> bool:
         """Blocks until the leadership has ended, or for `seconds`. Returns `has_ended`."""
@@ -85,19 +77,20 @@ class Leadership:
 
     @contextlib.contextmanager
     def _on_end(self, callback: typing.Callable[[], object]) -> typing.Iterator[None]:
-        """The callback may run twice, and must not block."""
-        self._callbacks.append(callback)
+        """The callback runs once at most, and must not block."""
+        self._callbacks.add(callback)
         try:
             if self.has_ended:
-                callback()
+                self._end()
             yield
         finally:
-            self._callbacks.remove(callback)
+            self._callbacks.discard(callback)
 
     def _end(self) -> None:
         self.has_ended = True
-        for callback in list(self._callbacks):
-            callback()
+        with contextlib.suppress(KeyError):  # several threads may be here
+            while True:
+                self._callbacks.pop()()
 
 
 Starter = typing.Callable[[Leadership], object]  # begins a task, and returns at once
@@ -165,11 +158,13 @@ class Host:
         self.is_closed = False
         self.failure: Exception | None = None
         self.waits_for = "its replica is starting"
+        if not settings.is_candidate:
+            self.waits_for = f"it is only a client of {settings.peers}, and no replica has answered"
         self.in_force: Schema | None = None  # when it became ready
         self.tenure: Tenure | None = None
         self.tasks: list[Starter] = []
         self.running_tasks: set[asyncio.Task[None]] = set()  # a loop keeps only weak references
-        self._settings = settings
+        self.settings = settings
         self._election: Election | None = None
         self._peers_stamp: object = None
         self._retry_at = 0.0
@@ -178,19 +173,24 @@ class Host:
         self._thread: Thread | None = None
         self._closing = Mailbox()
 
-        snapshot.save(definition, snapshot.Contents(definition.build({})), True, False)
+        snapshot.check_initial_state(definition)
         try:
             self._enter()
         except BaseException:
             if self._election:
                 self._election.leave()
             raise
+        if process.is_importing_script():  # so the program goes on with this handle
+            for other in list(hosts):
+                other.settings.is_candidate &= other.settings.directory != settings.directory
+        if settings.is_candidate:
+            process.stop_at_sigterm(stop_all)
         with locked():
             hosts.add(self)
             self._thread = Thread(self._run, may_wait=True)
 
     def _enter(self) -> None:
-        settings = self._settings
+        settings = self.settings
         if not settings.is_solo:  # before anything is created
             peers = Peers.load(settings.peers)
             if settings.name and settings.name not in peers.replicas:
@@ -205,26 +205,21 @@ class Host:
         self._peers_stamp = stamp_of(settings.peers)
         self.client = Client(settings.peers, key=settings.key_file)
 
-        if self._election and not settings.is_candidate:
-            self._election.leave()
-            self._election = None
-        elif self._election:
-            # Before the claim, which would stop a replica that runs.
-            if last := self._election.last_schema():
-                self._check(last, has_one_member(self.client.peers))
-            self._election.enter(f"the replica {settings.name} of {settings.program}")
-
-    def close(self) -> None:
-        """Blocks while the replica stops."""
-        self.is_closed = True
+    def stop(self) -> None:
+        """Leave the replica to other processes. Blocks while it stops."""
         self._closing.put(None)
         if self._thread:
             self._thread.join()
+
+    def close(self) -> None:
+        self.is_closed = True
+        self.stop()
         self.client.close()
         hosts.discard(self)
 
     def why_no_replica(self) -> str:
-        return self._election.why_not if self._election else ""
+        election = self._election
+        return election.why_not if election else ""
 
     def after_fork(self, is_worker: bool) -> None:
         self.tenure = None
@@ -232,7 +227,7 @@ class Host:
         self._closing = Mailbox()
         if self._election:
             self._election.after_fork(is_worker)
-        if not is_worker or self._settings.is_dedicated:
+        if not is_worker or self.settings.is_dedicated:
             self._election = None
             self.is_ready = True  # its calls wait for the service by themselves
         if is_worker:
@@ -245,19 +240,15 @@ class Host:
             try:
                 self._turn()
             except Exception as error:
-                self._resign()
-                if not self.is_ready:
-                    if self._election:
-                        self._election.withdraw()
+                if not self.is_ready or self.settings.is_dedicated:  # its supervisor tries again
                     self.failure = error
                     break
+                self._resign()
                 trace = None if isinstance(error, Error) else error
                 logger.error("%s: %s", self.definition.name, error, exc_info=trace)
                 self._retry_at = time.monotonic() + RETRY_SECONDS
             seconds = POLL_SECONDS if self.is_ready else OPENING_POLL_SECONDS
-        self._resign()
-        if self._election:
-            self._election.leave()
+        self._leave()
 
     def _is_closing_within(self, seconds: float) -> bool:
         try:
@@ -267,11 +258,10 @@ class Host:
         return True
 
     def _turn(self) -> None:
-        if is_unborn():
+        if process.is_unborn():
             return
-        if self._election and is_in_pool():
-            self._election.leave()
-            self._election = None
+        if self._election and (not self.settings.is_candidate or process.is_in_pool()):
+            self._leave()
         self._follow_peers()
         if self._election:
             self._take_part(self._election)
@@ -283,40 +273,46 @@ class Host:
 
     def _follow_peers(self) -> None:
         """`zmqnet reload` reaches only replicas."""
-        stamp = stamp_of(self._settings.peers)
+        stamp = stamp_of(self.settings.peers)
         if stamp != self._peers_stamp:
             self._peers_stamp = stamp
             with contextlib.suppress(Error):  # half written; the replica reports a wrong one
-                self.client.update_peers(self._settings.peers, force=True)
+                self.client.update_peers(self.settings.peers, force=True)
 
     def _ask_service(self) -> None:
         """By a client of its own: a blocking call would take ours from the program's event loop."""
-        with Client(self._settings.peers, key=self._settings.key_file) as client:
+        with Client(self.settings.peers, key=self.settings.key_file) as client:
             try:
                 data = from_json(client.read(SCHEMA_QUERY, timeout=ASK_SECONDS).reply)
             except Error as error:
-                self.waits_for = f"it is only a client of {self._settings.peers}: {error}"
+                self.waits_for = f"it is only a client of {self.settings.peers}: {error}"
                 return
         self.in_force = data and Schema(data)
         self.is_ready = bool(data)
 
     def _take_part(self, election: Election) -> None:
+        # Before the claim, which would stop a replica that runs.
+        if not election.has_entered and (last := election.last_schema()):
+            self._check(last, has_one_member(self.client.peers))
+        if not self.is_ready:
+            election.enter(f"the replica {self.settings.name} of {self.settings.program}")
+
         is_eligible = election.is_eligible()
         if self.tenure and not is_eligible:
             self._resign()
         elif not self.tenure and is_eligible and time.monotonic() > self._retry_at:
             if election.win():
-                if self._settings.is_solo:
+                if self.settings.is_solo:
                     election.make_peers(needs_port=True)
                     self._follow_peers()
-                self.tenure = Tenure(self.definition, self._settings)
+                self.tenure = Tenure(self.definition, self.settings)
 
         if self.tenure:
             self._tend(self.tenure, election)
         elif not self.is_ready:
             why = election.why_not or f"another process has {election.directory}"
             self.waits_for = f"it waits for its replica, since {why}"
-            if election.is_other_ready(runs_any_code=not is_eligible):
+            if not self.settings.is_dedicated and election.is_other_ready(not is_eligible):
                 self.in_force = election.last_schema()
                 self.is_ready = True
 
@@ -326,6 +322,15 @@ class Host:
             tenure.stop()
         if self._election:
             self._election.resign()
+
+    def _leave(self) -> None:
+        self._resign()
+        election, self._election = self._election, None
+        if election:
+            if election.has_entered and not self.is_ready:
+                with contextlib.suppress(OSError):  # perhaps what has failed
+                    election.withdraw()
+            election.leave()
 
     # ---- while this process is the replica ----
 
@@ -349,13 +354,13 @@ class Host:
         """Learn the schema in force, and append ours if the log has reached its version."""
         own, replica = self.definition.schema, tenure.replica
         try:
-            is_sole = tenure.is_sole()
             self.waits_for = tenure.why_not_ready()
             data = from_json(replica.read(SCHEMA_QUERY, timeout=ASK_SECONDS).reply)
+            is_sole = tenure.is_sole()  # after the read, so the configuration is the latest
         except Error as error:
             # Others would repair a member. A dedicated one stays, for `zmqnet diff --accept`.
             is_hopeless = error.status in (lib.EDIFFERS, lib.EAPPLY) and tenure.trouble
-            if is_hopeless and has_one_member(replica.peers) and not self._settings.is_dedicated:
+            if is_hopeless and has_one_member(replica.peers) and not self.settings.is_dedicated:
                 raise Error(tenure.why_not_ready(), error.status) from None
             return
 
@@ -363,8 +368,8 @@ class Host:
         if in_force:
             try:
                 self._check(in_force, is_sole)
-            except Error as error:
-                tenure.machine.objection = str(error)
+            except Error:
+                replica._find(None)._tear()  # no snapshot may keep what this class has applied
                 raise
         is_behind = not in_force or not is_same(in_force, own)
         if is_behind and is_due:
@@ -410,31 +415,20 @@ def stamp_of(path: pathlib.Path) -> object:
 # ---- processes ----
 
 
-def own_process() -> typing.Any:
-    """What `multiprocessing` knows of this process, or None."""
-    module = sys.modules.get("multiprocessing.process")
-    return module and module.current_process()
-
-
-def is_unborn() -> bool:
-    """`multiprocessing` is importing the main module in a new process, and has yet to read what
-    that is for."""
-    return getattr(own_process(), "_inheriting", False)
-
-
-def is_in_pool() -> bool:
-    return getattr(getattr(own_process(), "_target", None), "__module__", "") in POOLS
-
-
 def after_fork() -> None:
-    frame, is_worker = inspect.currentframe(), True
-    while frame := frame and frame.f_back:
-        is_worker &= not frame.f_globals.get("__name__", "").startswith(FORKS_NO_WORKER)
+    is_worker = process.is_forking_worker()
+    if not is_worker:
+        process.forget_sigterm()
     for host in hosts:
         host.after_fork(is_worker)
 
 
 os.register_at_fork(after_in_child=after_fork)
+
+
+def stop_all() -> None:
+    for host in list(hosts):
+        host.stop()
 
 
 @atexit.register
