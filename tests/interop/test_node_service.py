@@ -166,6 +166,9 @@ assert.equal(new Set([...a.numbers, ...b.numbers].filter((x) => x >= 0 && x < 1)
 assert.match(a.id, /^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/);
 assert.ok(a.id !== b.id && a.token[1] < b.token[1] && a.version === 1 && a.time > 1e12);
 
+let runs = 0;
+await new Promise((resolve) => s.whileLeading(() => (++runs === 1 ? Promise.reject(new Error()) : resolve())));
+
 const keyed = (key) => s.using({ key }).using({ timeout: 60000 });
 assert.equal(await keyed("a").add(oneTea), 100);
 await assert.rejects(keyed("b").add({ item: "tea", n: -101 }), { code: 409 });
@@ -418,6 +421,17 @@ def test_calls_watches_and_the_leaders_task_survive_a_takeover():
         second.wait(f"watched.at(-1) === {len(results)}")
         assert second("watched") == sorted(set(second("watched")))
         assert second("s.close().then(() => leaderships.map(({ signal }) => signal.aborted))") == [True]
+
+
+@pytest.mark.slow
+def test_a_call_without_an_answer_ends_at_its_timeout_or_at_close():
+    with Mesh(1, run=0) as mesh:
+        replica, caller = Worker(mesh).opened(), Worker(mesh, replica=False).opened()
+        caller("s.add(oneTea)")
+        replica.proc.pause()
+        caller("void (load = s.using({ timeout: 300000 }).add(oneTea).catch((error) => error.name))")
+        assert caller.attempt("s.using({ timeout: 300 }).add(oneTea)")["error"].startswith(("Unknown", "NeverSent"))
+        assert caller("s.close().then(() => load)") in ("Unknown", "NeverSent", "MeshError")
 
 
 @pytest.mark.slow

@@ -8,10 +8,11 @@ import { checkArguments } from "./values.js";
 
 const RETRY_MS = 50;
 
-const isTransient = (error) => isOutage(error) || IMPAIRMENTS.includes(error.kind);
+/* ECLOSED may be that of a replica. */
+const isTransient = (error) => isOutage(error) || [...IMPAIRMENTS, "ECLOSED"].includes(error.kind);
 
 /* Calls attempt(timeout) until it succeeds, fails for good, or the time is up. */
-async function persist({ timeout, signal }, attempt, mayRetry = () => true) {
+async function persist(host, { timeout, signal }, attempt, mayRetry = () => true) {
     const deadline = performance.now() + timeout;
     for (;;) {
         try {
@@ -19,25 +20,28 @@ async function persist({ timeout, signal }, attempt, mayRetry = () => true) {
         } catch (error) {
             signal?.throwIfAborted();
             const hasTime = deadline - performance.now() > 2 * RETRY_MS;
-            if (!hasTime || !isTransient(error) || !mayRetry(error)) throw error;
+            if (!hasTime || host.isClosed || !isTransient(error) || !mayRetry(error)) throw error;
         }
         await sleep(RETRY_MS);
     }
 }
 
 /* After Unknown, only its ticket keeps the next try from being applied too. */
-function append(client, body, options) {
+function append(host, body, options) {
     let retry;
-    const attempt = (timeout) => client.append(body, { timeout, signal: options.signal, retry });
-    return persist(options, attempt, (error) => {
+    const attempt = (timeout) =>
+        host.client.append(body, { timeout, signal: options.signal, retry });
+    return persist(host, options, attempt, (error) => {
         if (!(error instanceof Unknown)) return true;
         retry = error;
         return error.receipt?.ticket !== undefined && error.receipt.cause !== "TOO_OLD";
     });
 }
 
-function read(client, body, options) {
-    return persist(options, (timeout) => client.read(body, { timeout, signal: options.signal }));
+function read(host, body, options) {
+    return persist(host, options, (timeout) =>
+        host.client.read(body, { timeout, signal: options.signal }),
+    );
 }
 
 function bodyOf(call, args = {}, key = undefined) {
@@ -59,20 +63,22 @@ async function resultOf(answer) {
 }
 
 /* Not just a generator, for the same reason as Watch. */
-function watch(client, body, options) {
+function watch(host, body, options) {
     let answers;
     let hasEnded = false;
 
     function begin(timeout) {
-        if (hasEnded) return { done: true };
-        answers = client.watch(body, { timeout, signal: options.signal });
+        if (hasEnded || host.isClosed) return { done: true };
+        answers = host.client.watch(body, { timeout, signal: options.signal });
         return answers.next();
     }
 
     async function* generate() {
         try {
-            for (let step = await persist(options, begin); !step.done; step = await answers.next())
-                yield JSON.parse(step.value.reply);
+            const first = await persist(host, options, begin);
+            if (first.done) return;
+            yield JSON.parse(first.value.reply);
+            for await (const { reply } of answers) yield JSON.parse(reply);
         } catch (error) {
             throw translate(error);
         }
@@ -93,21 +99,21 @@ function watch(client, body, options) {
 }
 
 /* `options` are those of using(), with a timeout. */
-export function makeCaller(definition, client, options) {
+export function makeCaller(definition, host, options) {
     const caller = {
         watch: {},
         using(given) {
             const more = checkOptions(given, ["key", "timeout", "signal"], SERVICE_RULES);
             const { key = options.key, timeout = options.timeout, signal = options.signal } = more;
-            return makeCaller(definition, client, { key, timeout, signal });
+            return makeCaller(definition, host, { key, timeout, signal });
         },
     };
     for (const name of definition.commands.keys())
         caller[name] = async (args) =>
-            resultOf(append(client, bodyOf(name, args, options.key), options));
+            resultOf(append(host, bodyOf(name, args, options.key), options));
     for (const name of definition.queries.keys()) {
-        caller[name] = async (args) => resultOf(read(client, bodyOf(name, args), options));
-        caller.watch[name] = (args) => watch(client, bodyOf(name, args), options);
+        caller[name] = async (args) => resultOf(read(host, bodyOf(name, args), options));
+        caller.watch[name] = (args) => watch(host, bodyOf(name, args), options);
     }
     return caller;
 }

@@ -46,6 +46,10 @@ export class Host {
         return this.#tenure !== undefined;
     }
 
+    get isClosed() {
+        return this.#closing.signal.aborted;
+    }
+
     async open() {
         try {
             await this.#enter();

@@ -95,7 +95,7 @@ export async function open(definition, given) {
     const host = new Host(definition, settingsOf(definition, options));
     await host.open();
     return {
-        ...makeCaller(definition, host.client, { timeout: options.timeout ?? TIMEOUT_MS }),
+        ...makeCaller(definition, host, { timeout: options.timeout ?? TIMEOUT_MS }),
         client: host.client,
         get isReplica() {
             return host.isReplica;

@@ -63,7 +63,7 @@ function outcomeOf(what, run) {
         return { code: 0, reply: writeResult(result) };
     } catch (error) {
         // Anything can be thrown, and `instanceof` itself throws for a revoked proxy.
-        const isError = types.isNativeError(error);
+        const isError = !types.isProxy(error) && error instanceof Error;
         if (isError && error instanceof Stop) throw error;
         if (isError && isRefusal(error)) return { code: error.code, reply: String(error.text) };
         printError(`${what} has failed:`, error);
