@@ -138,7 +138,9 @@ struct zmqnet_raft_event {
 
 struct zmqnet_raft_options {
     size_t size; /* 0, or sizeof this struct */
-    /* Exclusive to this log and replica; created if missing, with its parents (mode 0700). */
+    /* Exclusive to this log and replica; created if missing, with its parents (mode 0700). If it
+     * is that of a log's sole member, without learners or observers, a member of another name takes
+     * it over: the member is renamed, and keeps all data (docs/guides/members.md). */
     const char *data_dir;
     /* Tells the logs of a mesh apart: the same at all replicas. At most 64 characters of
      * [A-Za-z0-9._-]. NULL is the same as "". */

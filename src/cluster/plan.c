@@ -98,6 +98,9 @@ struct zn_plan_step zn_plan_next(const struct zn_plan_replica *replicas, int n, 
     if (!keeps_any(replicas, n))
         return step(ZMQNET_CHANGE_NONE_STAYS, 0, ZMQNET_ROLE_NONE);
     const struct census census = take_census(replicas, n);
+    /* It may have a new name, which has to be in the configuration before anybody else is. */
+    if (census.members_n == 1 && replicas[leader].has_new_contact)
+        return step(ZMQNET_CHANGE_BEGUN, leader, replicas[leader].role);
 
     /* Repairs, and changes that leave the quorum as it is, are done at once. Of the others, the
      * loop picks one voter to remove and one to add. */

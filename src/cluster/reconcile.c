@@ -109,7 +109,7 @@ static struct zn_raft_command *next_configuration(const struct zn_reconcile_fact
     const struct zn_replica *replica = &roster->replicas[step->slot];
     struct zn_raft_configuration conf;
     zn_raft_configuration_decode(roster->configuration, &conf);
-    int position = zn_contact_find(&conf, replica->name);
+    int position = zn_roster_position(roster, &conf, step->slot);
 
     if (step->role == ZMQNET_ROLE_NONE) {
         assert(position >= 0);

@@ -69,11 +69,32 @@ bool zn_roster_is_wanted_majority(const struct zn_roster *roster, const struct z
     return included_n > voters_n / 2;
 }
 
+int zn_roster_position(const struct zn_roster *roster, const struct zn_raft_configuration *conf,
+                       int slot)
+{
+    if (zn_raft_is_sole_member(conf, zn_roster_self(roster)->member_id))
+        return slot == roster->self ? 0 : -1;
+    return zn_contact_find(conf, roster->replicas[slot].name);
+}
+
+static bool is_in_configuration(const struct zn_replica *replica)
+{
+    return replica->member.id != 0 && replica->member.id == replica->member_id;
+}
+
+static bool has_other_member(const struct zn_roster *roster)
+{
+    for (int slot = 0; slot < roster->n; slot++)
+        if (slot != roster->self && roster->replicas[slot].member.id != 0)
+            return true;
+    return false;
+}
+
 bool zn_roster_needs_guests(const struct zn_roster *roster)
 {
     const struct zn_replica *self = zn_roster_self(roster);
-    if (self->member.id != 0)
-        return self->member.id == self->member_id;
+    if (self->member.id != 0) /* a sole member's former name is no guest */
+        return is_in_configuration(self) && has_other_member(roster);
     return self->wanted != ZMQNET_ROLE_NONE; /* it joins, with the configuration of a leader */
 }
 
@@ -135,7 +156,7 @@ static void refresh(struct zn_roster *roster, bool is_new[ZN_REPLICAS_MAX])
 
     for (int slot = 0; slot < roster->n; slot++) {
         struct zn_replica *replica = &roster->replicas[slot];
-        int position = zn_contact_find(&conf, replica->name);
+        int position = zn_roster_position(roster, &conf, slot);
         replica->is_listed = zn_roster_file_index(roster, slot) >= 0;
         replica->wanted = zmqnet_peers_role(roster->file, roster->log_name, replica->name);
         replica->member = position < 0 ? (struct zn_raft_member){0} : conf.members[position];
@@ -149,6 +170,22 @@ void zn_roster_set_file(struct zn_roster *roster, zmqnet_peers *file, bool is_ne
     refresh(roster, is_new);
 }
 
+/* Whether a replica that announces a member id is believed, although another name has that. A
+ * replica that joins passes through old configurations, and the leader may have been renamed. */
+static bool trusts_announcements(const struct zn_roster *roster)
+{
+    return !is_in_configuration(zn_roster_self(roster));
+}
+
+/* Takes the id from any other replica that has it. */
+static void assign_id(struct zn_roster *roster, int slot, uint64_t member_id)
+{
+    int holder = zn_roster_find_id(roster, member_id);
+    if (holder != ZN_NO_SLOT)
+        roster->replicas[holder].member_id = 0;
+    roster->replicas[slot].member_id = member_id;
+}
+
 void zn_roster_set_configuration(struct zn_roster *roster, struct zn_raft_command *configuration,
                                  bool is_new[ZN_REPLICAS_MAX])
 {
@@ -159,8 +196,11 @@ void zn_roster_set_configuration(struct zn_roster *roster, struct zn_raft_comman
     for (int slot = 0; slot < roster->n; slot++) {
         struct zn_replica *replica = &roster->replicas[slot];
         /* A replica's later ids are higher, and its own announcement may be the newer one. */
-        if (slot != roster->self && replica->member_id < replica->member.id)
-            replica->member_id = replica->member.id;
+        if (slot == roster->self || replica->member_id >= replica->member.id)
+            continue;
+        int holder = zn_roster_find_id(roster, replica->member.id);
+        if (holder == ZN_NO_SLOT || (holder != roster->self && !trusts_announcements(roster)))
+            assign_id(roster, slot, replica->member.id);
     }
 }
 
@@ -177,12 +217,14 @@ void zn_roster_set_self(struct zn_roster *roster, const char *name, bool is_new[
 
 void zn_roster_set_own_id(struct zn_roster *roster, uint64_t member_id)
 {
-    if (zn_roster_self(roster)->member_id == member_id)
-        return;
-    int claimant = zn_roster_find_id(roster, member_id);
-    if (claimant != ZN_NO_SLOT)
-        roster->replicas[claimant].member_id = 0;
-    roster->replicas[roster->self].member_id = member_id;
+    assign_id(roster, roster->self, member_id);
+}
+
+/* Only an id that the configuration has given, and only for a replica of the peers file. */
+static bool may_take_id(const struct zn_roster *roster, int slot, int owner)
+{
+    return trusts_announcements(roster) && roster->replicas[slot].is_listed &&
+           is_in_configuration(&roster->replicas[owner]);
 }
 
 bool zn_roster_announce(struct zn_roster *roster, int slot, uint64_t member_id, uint64_t now_us)
@@ -192,11 +234,21 @@ bool zn_roster_announce(struct zn_roster *roster, int slot, uint64_t member_id, 
     if (member_id == 0)
         return false;
     int owner = zn_roster_find_id(roster, member_id);
-    if (owner != ZN_NO_SLOT)
-        return owner == slot;
-    roster->replicas[slot].member_id = member_id;
+    if (owner == slot)
+        return true;
+    if (owner != ZN_NO_SLOT && !may_take_id(roster, slot, owner))
+        return false;
+    assign_id(roster, slot, member_id);
     roster->replicas[slot].announced_us = now_us;
     return true;
+}
+
+bool zn_roster_is_copied(const struct zn_roster *roster, uint64_t member_id)
+{
+    for (int slot = 0; slot < roster->n; slot++)
+        if (zn_raft_is_voter(roster->replicas[slot].member.role) != (slot == roster->self))
+            return false;
+    return member_id == zn_roster_self(roster)->member_id;
 }
 
 bool zn_roster_may_send(const struct zn_roster *roster, int slot, enum zn_cluster_message_type type)

@@ -5,7 +5,8 @@
  *
  * A replica has three handles:
  *
- *   name       what the operator knows. It outlives disks and machines.
+ *   name       what the operator knows. It outlives disks and machines. Only a sole member can
+ *              take another one (docs/internals/membership.md).
  *   member id  what Raft knows. A replica that has lost data takes a higher one, and announces it
  *              in each message until the leader has replaced the old one.
  *   slot       its index in the roster, and in the arrays of all other modules. A slot is reused
@@ -82,6 +83,11 @@ int zn_roster_find_node_index(const struct zn_roster *roster, int node_index);
 /* The replica's index in the peers file; -1: the file does not list it. */
 int zn_roster_file_index(const struct zn_roster *roster, int slot);
 
+/* The replica's position in the configuration; -1: it is not there. It goes by the name, except
+ * that a sole member finds itself by its member id: it may have been renamed. */
+int zn_roster_position(const struct zn_roster *roster, const struct zn_raft_configuration *conf,
+                       int slot);
+
 /* Whether these slots are a majority of the voters that the peers file wants. */
 bool zn_roster_is_wanted_majority(const struct zn_roster *roster, const struct zn_set *slots);
 
@@ -109,6 +115,10 @@ void zn_roster_set_own_id(struct zn_roster *roster, uint64_t member_id);
 
 /* The replica says that this is its member id. Returns false if that cannot be true. */
 bool zn_roster_announce(struct zn_roster *roster, int slot, uint64_t member_id, uint64_t now_us);
+
+/* Whether a peer that announces this member id runs on a copy of this replica's data directory, and
+ * so could commit entries beside it: this replica is the only voter, and has that id. */
+bool zn_roster_is_copied(const struct zn_roster *roster, uint64_t member_id);
 
 /* A replica that the peers file does not list may vote and replicate while the configuration has
  * it, and no more: its key may be a stolen one. */

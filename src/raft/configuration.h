@@ -46,6 +46,14 @@ static inline bool zn_raft_is_voter(enum zmqnet_role role)
     return role == ZMQNET_ROLE_MEMBER || role == ZMQNET_ROLE_WITNESS;
 }
 
+/* Whether the configuration has this voter and nobody else, not even a learner or an observer. */
+static inline bool zn_raft_is_sole_member(const struct zn_raft_configuration *conf,
+                                          uint64_t member_id)
+{
+    return conf->n == 1 && conf->members[0].id == member_id &&
+           conf->members[0].role == ZMQNET_ROLE_MEMBER;
+}
+
 /* Only client commands have an id. */
 static inline bool zn_raft_is_configuration(const struct zn_raft_command *c)
 {

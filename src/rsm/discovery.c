@@ -316,6 +316,14 @@ void zn_discovery_receive(struct zmqnet_raft *group, int from, const struct zn_d
                                                   is_removed(group), request),
     };
     zn_outbox_send(group, from, &response);
+    if (zn_roster_is_copied(&group->roster, request->member_id)) {
+        zn_events_report(group, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH,
+                         "%s runs on a copy of this data directory, and each may have entries that "
+                         "the other lacks: choose one, and start all other replicas with empty "
+                         "directories",
+                         group->roster.replicas[from].name);
+        return;
+    }
     (void)zn_roster_announce(&group->roster, from, request->member_id, group->now_us);
     if (zn_bootstrap_try_found(&group->bootstrap, &group->roster, group->now_us) ==
         ZN_BOOTSTRAP_FOUND)

@@ -102,6 +102,8 @@ static int open_modules(struct zmqnet_raft *group, struct zmqnet_diag *diag)
         rc = zn_membership_check_program(group, diag);
     if (rc == 0)
         rc = open_state_on_disk(group, diag);
+    if (rc == 0)
+        rc = zn_recover_rename(group, diag);
     if (rc != 0)
         return rc;
     zn_discovery_init(group);

@@ -93,6 +93,24 @@ static void record_member(struct zmqnet_raft *group, const char *name,
            zmqnet_role_name(before ? before->role : ZMQNET_ROLE_NONE), index, cause);
 }
 
+/* Returns whether that is what has happened between the two. */
+static bool record_rename(struct zmqnet_raft *group, const struct zn_raft_configuration *before,
+                          const struct zn_raft_configuration *now, uint64_t index)
+{
+    if (before->n != 1 || !zn_raft_is_sole_member(now, before->members[0].id))
+        return false;
+    const struct zn_contact old = zn_contact_of_member(&before->members[0]);
+    const struct zn_contact new = zn_contact_of_member(&now->members[0]);
+    if (strcmp(old.name, new.name) == 0)
+        return false;
+    ZN_SOMETIMES(true, "a sole member is renamed");
+    record(group, ZMQNET_LEVEL_WARN, "log.renamed",
+           "replica=%s was=%s entry=%" PRIu64
+           " cause=\"the sole member was started under another name\"",
+           new.name, old.name, index);
+    return true;
+}
+
 /* A change of one voter gives one record. A replica that catches up sees several at once. */
 static void update_configuration(struct zmqnet_raft *group, uint64_t index)
 {
@@ -103,7 +121,8 @@ static void update_configuration(struct zmqnet_raft *group, uint64_t index)
     struct zn_raft_configuration now;
     zn_raft_configuration_decode(records->configuration, &before);
     zn_raft_configuration_decode(group->roster.configuration, &now);
-    for (int i = 0; i < before.n; i++) {
+    bool is_rename = record_rename(group, &before, &now, index);
+    for (int i = 0; !is_rename && i < before.n; i++) {
         const struct zn_contact contact = zn_contact_of_member(&before.members[i]);
         record_member(group, contact.name, &before.members[i], find_member(&now, contact.name),
                       index);
@@ -113,7 +132,7 @@ static void update_configuration(struct zmqnet_raft *group, uint64_t index)
                "version=%u was=%u entry=%" PRIu64 " cause=\"every full member has announced it\"",
                now.program.version, before.program.version, index);
     /* The first configuration that a process knows is no change. */
-    for (int i = 0; before.n > 0 && i < now.n; i++) {
+    for (int i = 0; !is_rename && before.n > 0 && i < now.n; i++) {
         const struct zn_contact contact = zn_contact_of_member(&now.members[i]);
         if (!find_member(&before, contact.name))
             record_member(group, contact.name, NULL, &now.members[i], index);

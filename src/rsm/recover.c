@@ -297,6 +297,62 @@ static bool has_unused_backup(const struct zmqnet_raft *group)
            !group->options.restore && zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_NONE;
 }
 
+static bool has_other_name(const struct zmqnet_raft *group)
+{
+    const char *owner = group->dir.manifest.replica;
+    return *owner && strcmp(owner, zn_roster_self(&group->roster)->name) != 0;
+}
+
+static bool may_rename(const struct zmqnet_raft *group, const struct zn_raft_command *configuration,
+                       uint64_t member_id)
+{
+    struct zn_raft_configuration conf;
+    zn_raft_configuration_decode(configuration, &conf);
+    return zn_raft_is_sole_member(&conf, member_id) &&
+           zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_MEMBER;
+}
+
+/* A sole member's directory is opened under its former name, until zn_recover_rename(). Recovery
+ * writes, so an inspection decides that: any other directory stays untouched. */
+static int open_directory(struct zmqnet_raft *group, struct zn_fault *fault)
+{
+    const struct zmqnet_raft_options *options = &group->options;
+    const char *name = zn_roster_self(&group->roster)->name;
+    int rc = zn_datadir_open(&group->dir, options->data_dir, name, options->name, fault);
+    if (rc != ZMQNET_ECONFIG || !has_other_name(group))
+        return rc;
+
+    struct zn_inspection found = {0};
+    struct zn_fault unread;
+    if (zn_inspect(&found, options->data_dir, &unread) == 0 &&
+        may_rename(group, found.members, found.member_id)) {
+        zn_datadir_close(&group->dir);
+        rc = zn_datadir_open(&group->dir, options->data_dir, found.manifest.replica, options->name,
+                             fault);
+    }
+    zn_inspection_free(&found);
+    return rc;
+}
+
+int zn_recover_rename(struct zmqnet_raft *group, struct zmqnet_diag *diag)
+{
+    if (!has_other_name(group))
+        return 0;
+    const char *name = zn_roster_self(&group->roster)->name;
+    const struct zn_raft_status status = zn_group_raft_status(group);
+    struct zn_manifest next = group->dir.manifest;
+    struct zn_fault fault;
+    /* The inspection had no lock, and knows nothing of a new member id after a quarantine. */
+    if (!may_rename(group, status.configuration, status.member_id)) {
+        zn_datadir_refuse_replica(&group->dir, name, &fault);
+        return refuse(group, &fault, NULL, diag);
+    }
+    snprintf(next.replica, sizeof next.replica, "%s", name);
+    if (zn_datadir_update(&group->dir, next, &fault) != 0)
+        return refuse(group, &fault, NULL, diag);
+    return 0;
+}
+
 int zn_recover_open(struct zmqnet_raft *group, struct zmqnet_diag *diag)
 {
     static const char alone[] = "no other member has the log: keep this directory, and restore a "
@@ -305,10 +361,8 @@ int zn_recover_open(struct zmqnet_raft *group, struct zmqnet_diag *diag)
         "keep this directory, and start with a new one and the option `replace`: "
         "the other replicas send the log";
     struct zn_recover *recover = &group->recover;
-    const char *name = zn_roster_self(&group->roster)->name;
     struct zn_fault fault;
-    if (zn_datadir_open(&group->dir, group->options.data_dir, name, group->options.name, &fault) !=
-        0)
+    if (open_directory(group, &fault) != 0)
         return refuse(group, &fault, wants_other_member(&group->roster) ? rejoin : alone, diag);
     if (fault.code != 0)
         zn_events_report_fault(group, ZN_CONTINUE, &fault,
@@ -321,7 +375,8 @@ int zn_recover_open(struct zmqnet_raft *group, struct zmqnet_diag *diag)
     zn_raft_command_ref(recover->origin.members);
 
     bool has_log = recover->origin.log_id != 0;
-    recover->has_other_members = has_log && wants_other_member(&group->roster);
+    recover->has_other_members =
+        has_log && wants_other_member(&group->roster) && !has_other_name(group);
     int rc = load_or_quarantine(group, &fault);
     report_quarantine(group);
     if (rc != 0 && fault.is_unreadable && recover->has_other_members)

@@ -51,6 +51,9 @@ bool zn_recover_find_contact(const char *path, const char *name, struct zn_conta
 /* Opens the data directory, and blocks. The group stays STARTING if that belongs to no log yet, or
  * has an unreadable file. */
 int zn_recover_open(struct zmqnet_raft *group, struct zmqnet_diag *diag);
+/* Gives the directory of a sole member this replica's name, if it has another. Comes after all that
+ * may refuse the start, and blocks. The leader then changes the configuration. */
+int zn_recover_rename(struct zmqnet_raft *group, struct zmqnet_diag *diag);
 /* Warns that options.restore has no effect. */
 void zn_recover_report_leftover_restore(struct zmqnet_raft *group);
 /* After the end of the loop and of the workers. */

@@ -80,6 +80,17 @@ static bool is_one_of_three_members(const struct sim_host *host)
            sim_count_role(ZMQNET_ROLE_WITNESS) == 0;
 }
 
+static bool can_be_renamed(const struct sim_host *host)
+{
+    unsigned spare_n = 0;
+    SIM_EACH_REPLICA (other) {
+        if (other != host && other->listing.listed)
+            return false;
+        spare_n += !sim_host_was_listed(other);
+    }
+    return spare_n >= 3 && sim_world.subject->is_built_in;
+}
+
 static bool is_allowed(const struct sim_step *step, const struct sim_host *host)
 {
     enum zmqnet_role role = host->listing.role;
@@ -335,6 +346,48 @@ static void move(struct sim_host *host)
     reload_all();
 }
 
+static void copy_data(const struct sim_host *from, struct sim_host *to)
+{
+    struct sim_disk *disk = to->machine->disk;
+    sim_note(SIM_STORY, to->name, "gets the data directories of %s", from->name);
+    sim_directory_copy(disk, sim_disk_find(from->machine->disk, "/data"),
+                       sim_disk_find(disk, "/data"));
+}
+
+/* Its data moves to a machine with another name, address and key, in a file with three members. One
+ * of the empty ones may have its former name. */
+static void rename_sole_member(struct sim_host *host)
+{
+    if (sim_one_in(2))
+        sim_service_stop(host);
+    else
+        sim_service_kill(host);
+    struct sim_host *renamed = spare_machine();
+    sim_deploy_list(renamed, ZMQNET_ROLE_MEMBER);
+    copy_data(host, renamed);
+    for (unsigned log = 0; log < SIM_LOGS_MAX; log++) {
+        renamed->logs[log].durable = host->logs[log].durable;
+        renamed->logs[log].state = host->logs[log].durable;
+    }
+    sim_deploy_empty_disk(host);
+    host->restore = false;
+    host->listing.listed = sim_one_in(2);
+    while (sim_count_role(ZMQNET_ROLE_MEMBER) < 3)
+        sim_deploy_list(spare_machine(), ZMQNET_ROLE_MEMBER);
+
+    SIM_EACH_HOST (each) {
+        if (!each->listing.listed)
+            continue;
+        each->replace = false; /* all the same, they must not found another log */
+        sim_deploy_peers(each->machine);
+        if (!each->is_replica)
+            sim_service_terminate(each);
+    }
+    if (sim_one_in(2))
+        sim_nemesis_ambush(renamed, 1 + sim_random_below(4));
+    for_each_replica(start);
+}
+
 /* While all others are down, a replica that keeps no log gets a file in which only it does. */
 static void make_sole_member(struct sim_host *host)
 {
@@ -463,6 +516,20 @@ static void start_other_program(struct sim_host *host)
     host->has_other_program = false;
     host->may_give_up = false;
     start(host);
+}
+
+/* Under two names, one member would have two votes. */
+static void try_data_of_other_member(struct sim_host *host)
+{
+    copy_data(other_member(host), host);
+    host->may_give_up = true;
+    start(host);
+    sim_sleep(MISTAKE_US);
+    if (host->gave_up == 0 && host->logs[0].raft)
+        SIM_FAIL(INTEGRITY, host, "runs with the data directory of another member");
+    sim_service_kill(host);
+    sim_deploy_empty_disk(host);
+    host->may_give_up = false;
 }
 
 static void start_with_foreign_state(struct sim_host *host)
@@ -1017,7 +1084,12 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
     case SIM_DO_REPLACE_STOLEN: replace_stolen(host); break;
     case SIM_DO_SET_ROLE: set_role(host, step->role); break;
     case SIM_DO_TAKE_BACK: take_back(host, step->role); break;
-    case SIM_DO_MOVE: move(host); break;
+    case SIM_DO_MOVE:
+        if (can_be_renamed(host) && (step->amount == 1 || sim_one_in(2)))
+            rename_sole_member(host);
+        else
+            move(host);
+        break;
     case SIM_DO_ROTATE_KEY: rotate_key(host); break;
     case SIM_DO_REVOKE_KEY:
         if (step->amount == 1 && host->is_replica && other_member(host))
@@ -1079,6 +1151,8 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
     case SIM_DO_SOLE_MEMBER: make_sole_member(host); break;
     case SIM_DO_LOSE_DISK:
         lose_machine(host);
+        if (step->amount == 1 && is_one_of_three_members(host))
+            try_data_of_other_member(host);
         start(host);
         break;
     case SIM_DO_STALE_DISK: put_back_image(host); break;

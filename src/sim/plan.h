@@ -120,7 +120,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(REPLACE_STOLEN, "replace-stolen", OPERATOR, 0)                                               \
     X(SET_ROLE, "set-role", OPERATOR, 0)                                                           \
     X(TAKE_BACK, "take-back", OPERATOR, 0)                                                         \
-    X(MOVE, "move", OPERATOR, 0)                                                                   \
+    X(MOVE, "move", OPERATOR, 0) /* 1: a sole member gets another name, and two peers */           \
     X(ROTATE_KEY, "rotate-key", OPERATOR, 0)                                                       \
     X(REVOKE_KEY, "revoke-key", OPERATOR, 0) /* 1: of a client whose call waits for it */          \
     X(CLAIM_ID, "claim-id", OPERATOR, 0)                                                           \
@@ -146,7 +146,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(DIVERGE, "diverge", OPERATOR, 0)                                                             \
     X(OUTVOTE, "outvote", OPERATOR, 0) /* 1: while it leads, and has compacted */                  \
     X(RETIRE, "retire", OPERATOR, 0)                                                               \
-    X(LOSE_DISK, "lose-disk", OPERATOR, 0)                                                         \
+    X(LOSE_DISK, "lose-disk", OPERATOR, 0) /* 1: and first tries another member's data */          \
     X(STALE_DISK, "stale-disk", OPERATOR, 0)                                                       \
     X(LOSE_FILE, "lose-file", OPERATOR, 4) /* so many times: unreadable, truncated, gone */        \
     X(FLIP_BIT, "flip-bit", OPERATOR, 12)  /* so many times */

@@ -49,6 +49,15 @@ static bool is_unused(const struct zn_manifest *manifest)
            manifest->pledge.attempt == 0;
 }
 
+int zn_datadir_refuse_replica(const struct zn_datadir *dir, const char *replica,
+                              struct zn_fault *fault)
+{
+    return zn_fault_refused(fault, "",
+                            "the directory belongs to the replica %s: give %s one of its own; only "
+                            "a log's sole member can be renamed",
+                            dir->manifest.replica, replica);
+}
+
 /* Reads dir->manifest, which stays all zero if the directory is new. */
 static int identify(struct zn_datadir *dir, const char *replica, const char *log,
                     struct zn_fault *fault)
@@ -61,9 +70,7 @@ static int identify(struct zn_datadir *dir, const char *replica, const char *log
     if (listing.n > 0 && listing.files[0].kind == ZN_DATAFILE_MANIFEST) {
         rc = zn_manifest_read(dir->fd, &dir->manifest, &dir->other_copy, fault);
         if (rc == 0 && strcmp(dir->manifest.replica, replica) != 0)
-            rc = zn_fault_refused(fault, "",
-                                  "the directory belongs to the replica %s: give %s one of its own",
-                                  dir->manifest.replica, replica);
+            rc = zn_datadir_refuse_replica(dir, replica, fault);
         else if (rc == 0 && is_unused(&dir->manifest))
             snprintf(dir->manifest.log, sizeof dir->manifest.log, "%s", log);
         else if (rc == 0 && strcmp(dir->manifest.log, log) != 0)

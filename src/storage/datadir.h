@@ -57,6 +57,9 @@ struct zn_datadir {
 int zn_datadir_open(struct zn_datadir *dir, const char *path, const char *replica, const char *log,
                     struct zn_fault *fault);
 void zn_datadir_close(struct zn_datadir *dir);
+/* The fault of zn_datadir_open() for a replica that is not the one in dir->manifest. */
+int zn_datadir_refuse_replica(const struct zn_datadir *dir, const char *replica,
+                              struct zn_fault *fault);
 /* Whether a child of fork() closes the descriptors, as by default. One of them holds the lock. */
 void zn_datadir_set_clofork(const struct zn_datadir *dir, bool clofork);
 

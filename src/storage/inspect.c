@@ -119,6 +119,7 @@ static int replay_record(const struct zn_raft_record *record, void *arg)
     struct zn_inspection *x = arg;
     if (x->term < record->state.term)
         x->term = record->state.term;
+    x->member_id = record->state.member_id;
     bool is_from_witness = record->prev_term == UINT64_MAX;
     if (is_from_witness) {
         truncate_entries(x, 0);
@@ -350,6 +351,7 @@ static void inspect_datadir(struct zn_inspection *x, int dir, const struct zn_li
     else
         judge(x, ZN_MANIFEST_NAME, ZN_VERDICT_SOUND, "the manifest");
     x->log_id = x->manifest.origin.log_id;
+    x->member_id = x->manifest.storage_id;
     set_configuration(x, x->manifest.origin.members);
     if (x->manifest.snapshot_index > 0)
         inspect_snapshot(x, dir);

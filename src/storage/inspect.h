@@ -45,6 +45,7 @@ struct zn_inspection {
     bool is_sound;
     struct zn_manifest manifest; /* all zero: there is none */
     uint64_t log_id, term;       /* 0: not known */
+    uint64_t member_id;          /* of the replica, by its last record; 0: not known */
     bool names_log;              /* no snapshot before format 3 does */
     char log[ZN_NAME_MAX + 1];
     struct zn_raft_snapshot snapshot;

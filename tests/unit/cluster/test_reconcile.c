@@ -77,6 +77,51 @@ TEST(a_change_is_complete_when_it_is_committed)
     zn_roster_close(&roster);
 }
 
+/* The only member has this id, and the name of that slot. */
+static void set_sole_member(int slot, uint64_t member_id)
+{
+    uint8_t contact[ZN_CONTACT_BYTES_MAX];
+    bool is_new[ZN_REPLICAS_MAX];
+    const struct zn_raft_configuration conf = {
+        .n = 1,
+        .members = {{member_id, ZMQNET_ROLE_MEMBER, zn_contact_encode(roster.file, slot, contact),
+                     contact}},
+    };
+    zn_roster_set_configuration(&roster, zn_raft_configuration_encode(&conf), is_new);
+}
+
+TEST(a_renamed_member_takes_its_name_before_it_adds_anybody)
+{
+    struct zn_reconcile_facts facts = begin("MMM");
+    roster.self = 2;
+    set_sole_member(1, 3);
+    assert_int_equal(roster.replicas[1].member.id, 0);
+    assert_false(zn_roster_needs_guests(&roster));
+
+    struct zn_raft_command *next =
+        zn_reconcile_step(&(struct zn_reconcile){0}, &facts).configuration;
+    struct zn_raft_configuration conf;
+    zn_raft_configuration_decode(next, &conf);
+    assert_true(zn_raft_is_sole_member(&conf, 3));
+    assert_string_equal(zn_contact_of_member(&conf.members[0]).name, "c");
+    zn_raft_command_drop(&next);
+    zn_roster_close(&roster);
+}
+
+TEST(only_a_replica_that_joins_believes_in_a_rename)
+{
+    begin("MMM");
+    assert_false(zn_roster_announce(&roster, 2, 2, 1));
+
+    set_sole_member(1, 9); /* b, whose name is c by now */
+    assert_true(zn_roster_announce(&roster, 2, 9, 1));
+    assert_int_equal(zn_roster_find_id(&roster, 9), 2);
+    set_sole_member(1, 9);
+    assert_int_equal(zn_roster_find_id(&roster, 9), 2);
+    assert_false(zn_roster_announce(&roster, 1, 9, 2));
+    zn_roster_close(&roster);
+}
+
 TEST(only_voters_that_are_down_and_not_listed_are_absent)
 {
     char names[ZN_NAME_LIST_MAX + 1];

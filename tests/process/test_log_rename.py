@@ -1,0 +1,116 @@
+# SPDX-License-Identifier: MIT
+"""The sole member of a log can be renamed, and then grows like any other."""
+
+import shutil
+
+import pytest
+
+from support.log import Log, Tally
+from support.wait import wait_until
+
+
+def keep_only(log, name):
+    log.edit_peers(lambda file: file.update(info={}, replicas=[r for r in file["replicas"] if r["name"] == name]))
+
+
+def append(log, text):
+    done = log.append(text, "-t", "60s")
+    assert done.code == 0, done
+
+
+def contents(directory):
+    return {file.name: (file.stat().st_mtime_ns, file.read_bytes()) for file in directory.iterdir()}
+
+
+def wait_renamed(log, name, was):
+    wait_until(lambda: log.procs[name].err.matching(f"log.renamed replica={name} was={was} "), 20, "it says so")
+
+
+@pytest.mark.parametrize("former, order", [("delta", ("alpha", "bravo", "charlie")),
+                                           ("alpha", ("charlie", "alpha", "bravo"))])
+@pytest.mark.slow
+def test_a_renamed_member_grows_to_three(former, order):
+    """The others get the snapshot of its clean stop, whose configuration has the former name, and no entry before it."""
+    with Tally(4, keyed=True) as solo, Tally(3, keyed=True) as log:
+        keep_only(solo, former)
+        solo.edit_peers(lambda file: file.update(mesh="solo"))
+        solo.run(former)
+        append(solo, "one")
+        append(solo, "two")
+        assert solo.end(former) == 0
+
+        shutil.move(solo.dir / former, log.dir / "charlie")
+        log.run(*order)
+        log.wait_complete()
+        log.kill("charlie")
+        append(log, "three")
+        for name in "alpha", "bravo":
+            log.prints(name, "^apply 3 ")
+            assert [line.split()[:2] for line in log.procs[name].out.matching("^(load|apply) ")] == [
+                ["load", "2"], ["apply", "3"]]
+
+
+@pytest.mark.slow
+def test_a_sole_member_changes_its_name_and_port_after_crashes():
+    with Log(3) as log:
+        last = None
+        for count, (name, port_of) in enumerate([("alpha", "alpha"), ("bravo", "bravo"), ("alpha", "alpha"),
+                                                 ("alpha", "charlie")], 1):
+            log.port[name] = log.port[port_of]
+            log.keep(name)
+            if last:
+                (log.dir / last).rename(log.dir / name)
+            log.begin(name)
+            log.wait_complete()
+            if last not in (None, name):
+                wait_renamed(log, name, last)
+            append(log, "entry")
+            wait_until(lambda: len(log.applied(name)) == count, 20, "it has all entries")
+            log.kill(name)
+            last = name
+
+
+@pytest.mark.parametrize("role", ["member", "observer"])
+@pytest.mark.slow
+def test_no_other_directory_is_renamed(role):
+    with Tally(3) as log:
+        log.keep("alpha", "bravo")
+        log.edit_peers(lambda file: file["replicas"][1].update(log=role))
+        log.run("alpha", "bravo")
+        log.wait_complete()
+        log.finish()
+        log.keep("charlie")
+        for name in "alpha", "bravo":
+            (log.dir / name).rename(log.dir / "charlie")
+            before = contents(log.dir / "charlie")
+            assert f"belongs to the replica {name}" in log.refusal("charlie")
+            assert contents(log.dir / "charlie") == before
+            shutil.rmtree(log.dir / "charlie")
+
+
+def test_a_sole_member_is_renamed_only_to_a_member_of_the_same_program():
+    with Tally(2) as log:
+        log.keep("alpha")
+        log.run("alpha")
+        append(log, "one")
+        log.finish()
+        (log.dir / "alpha").rename(log.dir / "bravo")
+        log.keep("alpha", "bravo")
+        assert "other" in log.refusal("bravo", program="other")
+        log.edit_peers(lambda file: file["replicas"][1].update(log="observer"))
+        assert "belongs to the replica alpha" in log.refusal("bravo")
+
+
+def test_copies_of_a_sole_member_do_not_run_side_by_side():
+    """Each of them would lead, and commit entries of its own."""
+    with Log(2) as log:
+        log.keep("alpha")
+        log.begin("alpha")
+        append(log, "one")
+        log.finish()
+        shutil.copytree(log.dir / "alpha", log.dir / "bravo")
+        log.keep("alpha", "bravo")
+        copies = [log.spawn_zmqnet("serve", "-n", name, "--data", log.dir / name) for name in log.names]
+        stopped = wait_until(lambda: [copy for copy in copies if copy.code is not None], 20, "one stops")[0]
+        assert stopped.code != 0
+        wait_until(lambda: stopped.err.matching("runs on a copy of this data directory"), 20, "it says why")
