@@ -22,15 +22,15 @@ def _environment(tmp_path_factory):
     for pc in installed.pc.parent.glob("*.pc"):
         pc.write_text(re.sub("^prefix=.*", f"prefix={installed.prefix}", pc.read_text(), flags=re.M))
     programs = installed.prefix / "bin"
-    (programs / "python3").symlink_to(sys.executable)
     (programs / "cc").write_text(f'#!/bin/sh\nexec {shutil.which("cc")} {" ".join(env.warnings())} "$@"\n')
     (programs / "cc").chmod(0o755)
     return {
-        "PATH": f"{programs}{os.pathsep}{os.environ['PATH']}",
+        "PATH": os.pathsep.join([str(programs), os.path.dirname(sys.executable), os.environ["PATH"]]),
         "PKG_CONFIG_PATH": str(installed.pc.parent),
         "LD_LIBRARY_PATH": str(installed.lib),
         "PYTHONPATH": str(env.ROOT / "clients/python"),
         "PYTHONDONTWRITEBYTECODE": "1",
+        "XDG_RUNTIME_DIR": str(tmp_path_factory.mktemp("run")),  # for gunicorn's control socket
         "ZMQNET_TIMEOUT": "60s",  # the machine may be busy
     }
 
@@ -53,6 +53,13 @@ def test_tutorial(reader, tutorial):
 def test_state_machine_in_python(reader):
     with reader:
         reader.follow("guides/state-machine-python.md")
+
+
+@pytest.mark.slow
+@pytest.mark.limit(120)
+def test_workers(reader):
+    with reader:
+        reader.follow("guides/workers.md")
 
 
 def test_the_replica_of_the_c_tutorial_survives_sigpipe(reader):

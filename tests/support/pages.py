@@ -116,7 +116,7 @@ class Reader(contextlib.AbstractContextManager):
             self._take(block)
 
     def with_ports(self, text):
-        return re.sub(r"(?<=:)\d{4}\b", lambda port: str(self._ports.get(int(port[0]), port[0])), text)
+        return re.sub(r"(?:(?<=:)|(?<=--port ))\d{4}\b", lambda port: str(self._ports.get(int(port[0]), port[0])), text)
 
     def _take(self, block):
         text = self.with_ports(block.text)
