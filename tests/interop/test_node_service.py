@@ -532,6 +532,11 @@ def test_rolling_deploy():
 @pytest.mark.limit(120)
 def test_growth_from_one_to_three():
     with Mesh(3, run=0, keyed=True) as mesh:
+        # The new members cannot replay what earlier programs have done.
+        for earlier in "shop(1, { commands: { old() {} } })", "shop(1, { commands: { old: () => 1 }, fields: { a: 1 } })":
+            solo = Worker(mesh, earlier).opened()
+            solo("s.old()")
+            solo.stop()
         solo = Worker(mesh).opened()
         solo("s.using({ key: 'first' }).add(oneTea)")
         solo.stop()
@@ -541,6 +546,7 @@ def test_growth_from_one_to_three():
             worker.opened()
         wait_until(lambda: [m["role"] for m in log_of(mesh, "alpha")["members"]] == ["member"] * 3, 30, "three members")
         assert mesh.zmqnet("wait", "-t", "60s", seconds=60).code == 0
+        assert not any("differs_since" in log_of(mesh, name) for name in mesh.names)
         alpha.proc.kill()
         assert others[0]("s.using({ key: 'first' }).add(oneTea)") == 1
         assert others[1]("s.add(oneTea)") == 2
