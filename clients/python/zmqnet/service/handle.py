@@ -86,8 +86,11 @@ def open(
     ZMQNET_PEERS, ZMQNET_NAME, ZMQNET_DATA, ZMQNET_KEY, ZMQNET_LISTEN, ZMQNET_HTTP,
     ZMQNET_HTTP_TOKEN, ZMQNET_REPLACE and ZMQNET_RESTORE.
 
+    If SIGTERM has no handler, this sets one: it stops the replica, and the process then dies of it.
+
     Blocks until the service is ready, and meanwhile tells the logger "zmqnet" what it waits for. In
-    a function of a running event loop, `async with` or `await` waits instead.
+    a function of a running event loop, `async with` or `await` waits instead. A SIGINT or SIGTERM
+    that the program handles ends the wait early, so that a server can shut down.
 
     Raises TypeError for a class that cannot be a service. Raises Error if the class has changed
     without its `__version__`, if the replica cannot start, or at `ready_timeout`."""
@@ -364,8 +367,9 @@ class Service(Handle[S]):
     def __enter__(self) -> Self:
         since = time.monotonic()
         try:
-            while not self._is_ready(since):
-                pause(OPENING_POLL_SECONDS)
+            with process.noting_stop_signals() as signals:
+                while not self._is_ready(since) and not signals:
+                    pause(OPENING_POLL_SECONDS)
         except BaseException:
             self.close()
             raise
@@ -380,8 +384,9 @@ class Service(Handle[S]):
     async def __aenter__(self) -> AsyncService[S]:
         since = time.monotonic()
         try:
-            while not self._is_ready(since):
-                await asyncio.sleep(OPENING_POLL_SECONDS)
+            with process.noting_stop_signals() as signals:
+                while not self._is_ready(since) and not signals:
+                    await asyncio.sleep(OPENING_POLL_SECONDS)
         except BaseException:
             await self.aio.close()
             raise
