@@ -113,3 +113,28 @@ def let_uvicorn_exit() -> None:
     if getattr(handler, "__module__", "") == "uvicorn.server":
         with contextlib.suppress(ValueError):
             signal.signal(signal.SIGTERM, block)
+
+
+@contextlib.contextmanager
+def noting_stop_signals() -> typing.Iterator[list[int]]:
+    """Lists each SIGINT and SIGTERM that a handler of the program gets meanwhile. The handler of a
+    server only sets a flag, at which it looks once its application has started."""
+    noted: list[int] = []
+    handlers: dict[int, typing.Callable[..., object]] = {}
+
+    def note(number: int, frame: types.FrameType | None) -> None:
+        noted.append(number)
+        handlers[number](number, frame)
+
+    for number in signal.SIGINT, signal.SIGTERM:
+        handler = signal.getsignal(number)
+        if callable(handler) and not isinstance(handler, Terminator):
+            handlers[number] = handler
+            with contextlib.suppress(ValueError):  # only the main thread can set one
+                signal.signal(number, note)
+    try:
+        yield noted
+    finally:
+        for each, previous in handlers.items():
+            if signal.getsignal(each) is note:
+                signal.signal(each, previous)
