@@ -2,6 +2,7 @@
 """The installed package for Python, as its user has it. `scripts/platforms python` copies this file
 into an empty project, so it has nothing of tests/support."""
 
+import dataclasses
 import datetime
 import importlib.metadata
 import json
@@ -58,6 +59,20 @@ class Dated(Sum):
         return str(datetime.date.today())
 
 
+@dataclasses.dataclass
+class Shop:
+    stock: dict[str, int] = dataclasses.field(default_factory=dict)
+
+    @zmqnet.command
+    def add(self, item: str, n: int) -> int:
+        self.stock[item] = self.stock.get(item, 0) + n
+        return self.stock[item]
+
+    @zmqnet.query
+    def left(self, item: str) -> int:
+        return self.stock.get(item, 0)
+
+
 @pytest.fixture(autouse=True)
 def certificate(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
@@ -104,6 +119,14 @@ def test_the_simulator():
     zmqnet.testing.check(Sum, lambda random: str(random.randrange(9)), seeds=2)
     with pytest.raises(zmqnet.testing.Failure, match="a clock"):
         zmqnet.testing.check(Dated, lambda random: "1")
+
+
+def test_a_typed_service():
+    with zmqnet.open(Shop, timeout=60) as shop:
+        assert shop.call(Shop.add, "tea", 2) == 2
+    with zmqnet.open(Shop, timeout=60) as shop:
+        assert shop.call(Shop.left, "tea") == 2
+    zmqnet.testing.check(Shop, seeds=1)
 
 
 def test_the_command():
