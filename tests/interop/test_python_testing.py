@@ -143,3 +143,73 @@ def test_the_test_of_the_readme(tmp_path):
     (tmp_path / "test_colours.py").write_text(python.readme("Test your state"))
     done = run(tmp_path, "-m", "pytest", "-q", "-p", "no:cacheprovider")
     assert done.returncode == 0 and "1 passed" in done.stdout, done.stdout
+
+
+SERVICE = """
+import datetime, decimal, time, typing, uuid, pydantic, zmqnet, zmqnet.testing
+from dataclasses import dataclass, field
+@dataclass
+class Order:
+    at: datetime.datetime
+    tags: set[str]
+    price: float = 0
+@dataclass
+class Orders:
+    orders: dict[uuid.UUID, Order] = field(default_factory=dict)
+    names: list[str] = field(default_factory=list)
+    pinned: Order | None = None
+    @zmqnet.command
+    def add(self, tags: set[str], n: typing.Annotated[int, pydantic.Field(gt=0)]) -> uuid.UUID:
+        self.orders[id := zmqnet.context().uuid()] = Order(zmqnet.context().time, tags, 1 // n)
+        if len(self.orders) > 5:
+            del self.orders[next(iter(self.orders))]
+        return id
+    @zmqnet.query
+    def find(self, id: uuid.UUID) -> Order:
+        if id not in self.orders:
+            raise zmqnet.Refused(404)
+        return self.orders[id]
+    @zmqnet.{}
+if __name__ == "__main__":
+    zmqnet.testing.check(Orders, seeds={})
+"""
+
+MISTAKES_OF_A_SERVICE = {
+    "exception": (r"`f` fails(.|\n)*KeyError.*\nThe calls:\n    f\(id='[-\w]+'\)\n", """command
+    def f(self, id: uuid.UUID) -> None:
+        del self.orders[id]"""),
+    "changed by a snapshot": (r"a snapshot would change the state: Orders.names.0 is written as None", """command
+    def f(self) -> None:
+        self.names.append(None)"""),
+    # It takes an id that an earlier call has returned.
+    "object in two places": (r"Orders.pinned is an object that the state also has .*\nThe calls:\n    add.*\n    f\(", """command
+    def f(self, id: uuid.UUID) -> None:
+        self.pinned = self.orders.get(id)"""),
+    "order of a set": ("the order of a set", """command
+    def f(self, names: list[str]) -> None:
+        self.names = list({"a", "b", "c", *names})"""),
+    "clock": ("two replicas differ: .*a clock", """command
+    def f(self) -> int:
+        return time.perf_counter_ns()"""),
+    "query that changes the state": ("the query `f` changes the state", """query
+    def f(self) -> None:
+        self.names.append("asked")"""),
+}
+
+
+@pytest.mark.parametrize("mistake", MISTAKES_OF_A_SERVICE)
+@pytest.mark.slow
+def test_it_finds_from_the_class_alone(tmp_path, mistake):
+    said, method = MISTAKES_OF_A_SERVICE[mistake]
+    (tmp_path / "orders.py").write_text(SERVICE.format(method, 10 if mistake == "object in two places" else 1))
+    done = run(tmp_path, "orders.py")
+    assert done.returncode == 1 and re.search(f"Failure: .*{said}", done.stdout), done.stdout
+
+
+@pytest.mark.slow
+def test_it_passes_a_service(tmp_path):
+    (tmp_path / "orders.py").write_text(SERVICE.format("""command
+    def f(self, price: decimal.Decimal, data: bytes, when: datetime.date | None, counts: dict[int, bool]) -> set[str]:
+        return {"a", "b", str(price)}""", 2))
+    done = run(tmp_path, "orders.py")
+    assert done.returncode == 0, done.stdout

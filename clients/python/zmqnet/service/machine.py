@@ -82,7 +82,6 @@ class Machine:
 
     def __init__(self, definition: Definition, is_strict: bool = False) -> None:
         self.definition = definition
-        self.objection = ""  # to this class; then its state must not get into a snapshot
         self.load_error = ""
         self._is_strict = is_strict
         self._adopt(Contents(definition.build({})))
@@ -236,8 +235,6 @@ class Machine:
     # ---- snapshots ----
 
     def save(self) -> bytes | Writer:
-        if self.objection:
-            raise TypeError(self.objection)
         return snapshot.save(self.definition, self.contents, self._is_current, not self._is_strict)
 
     def load(self, file: typing.BinaryIO) -> None:

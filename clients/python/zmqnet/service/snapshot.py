@@ -89,6 +89,13 @@ def save(
     return b"".join(lines)
 
 
+def check_initial_state(definition: Definition) -> None:
+    try:
+        save(definition, Contents(definition.build({})), is_current=True, may_fork=False)
+    except Unrestorable as error:
+        raise TypeError(f"a snapshot cannot restore even the initial state: {error}") from None
+
+
 def verified_lines(
     definition: Definition, contents: Contents, is_current: bool
 ) -> typing.Iterator[bytes]:

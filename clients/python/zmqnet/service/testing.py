@@ -31,6 +31,7 @@ except ImportError:
     raise ImportError("check() of a service needs Hypothesis: pip install hypothesis") from None
 
 EXAMPLES = 10  # for each of the `seeds` of check()
+SHRINKS_MAX = 300  # examples after the first that fails; Hypothesis alone may take minutes
 CALLS_MAX = 25  # of an example
 ITEMS_MAX = 4
 NUMBER_MAX = 1000  # unless a constraint says more: a command may loop that often
@@ -171,6 +172,10 @@ def numbers(type_: Type) -> st.SearchStrategy[Json]:
     return multiples if type_["type"] == "integer" else multiples | st.floats(low, high)
 
 
+class Enough(BaseException):
+    """Hypothesis lets this pass."""
+
+
 class Search:
     """Afterwards `problem` says what is wrong, or the calls are in `entries` and `queries`."""
 
@@ -179,6 +184,7 @@ class Search:
         self.problem = ""
         self.entries: list[bytes] = []
         self.queries: list[bytes] = []
+        self._shrinks = 0
         self._arguments = Arguments(definition)
         methods = {**definition.schema.commands, **definition.schema.queries}
         self._calls = st.one_of(
@@ -200,11 +206,14 @@ class Search:
 
         try:
             search()
-        except Exception:  # also Flaky: a class that reads a clock need not fail twice
+        except (Exception, Enough):  # also Flaky: a class that reads a clock need not fail twice
             if not self.problem:
                 raise
 
     def _example(self, data: st.DataObject) -> None:
+        self._shrinks += bool(self.problem)
+        if self._shrinks > SHRINKS_MAX:
+            raise Enough
         steady, restored = Subject(self.definition.cls), Subject(self.definition.cls)
         self._arguments.returned.clear()
         calls: list[str] = []
@@ -215,7 +224,8 @@ class Search:
             body = to_json({"call": name, "args": args})
             (self.entries if name in self.definition.commands else self.queries).append(body)
             if problem := self._step(steady, restored, name, body, len(calls)):
-                self.problem = "\n    ".join([f"{problem}\nThe calls:", *calls])
+                text = "\n    ".join([f"{problem}\nThe calls:", *calls])
+                self.problem = min(text, self.problem or text, key=len)
                 raise AssertionError(problem)
 
     def _step(self, steady: Subject, restored: Subject, name: str, body: bytes, index: int) -> str:
