@@ -57,6 +57,13 @@ def test_state_machine_in_python(reader):
 
 @pytest.mark.slow
 @pytest.mark.limit(120)
+def test_services(reader):
+    with reader:
+        reader.follow("guides/services.md")
+
+
+@pytest.mark.slow
+@pytest.mark.limit(120)
 def test_workers(reader):
     with reader:
         reader.follow("guides/workers.md")

@@ -78,11 +78,14 @@ def test_the_counter_survives_kills():
         return int(replica.out.all()[-1])
 
     def start():
-        replicas = [python.start(mesh, program, name) for name in mesh.names]
-        assert mesh.zmqnet("wait", "--log", "-t", "20s").code == 0
+        replicas = [python.start(mesh, program, ZMQNET_NAME=name, ZMQNET_DATA=f"{name}.data") for name in mesh.names]
+        assert mesh.zmqnet("wait", "--log", "-t", "60s").code == 0
         return replicas
 
     with Mesh(run=0) as mesh:
+        for total in 4, 8:
+            with python.start(mesh, program) as alone:
+                assert add(alone, 4) == total
         alpha, bravo, charlie = start()
         assert (add(alpha, 5), add(bravo, 2)) == (5, 7)
         alpha.kill()
