@@ -40,6 +40,9 @@ BEST_OPEN = 128  # appends: they keep either bottleneck busy, and none is refuse
 SAMPLE_SECONDS = 0.5  # of memory
 
 WATCHERS, WATCH_OPEN = (0, 1000, 10_000), (64, 4000)
+SERVICE = pathlib.Path(__file__).parent / "log_service.py"
+SERVICE_LOADS = ((1, 1), (1, 64), (3, 1), (3, 64))  # replicas, open calls
+SERVICE_RECORDS = 250_000
 SEVERAL = (16, 1)  # logs on one mesh
 NAMES = ("alpha", "bravo", "charlie")
 START_SECONDS = 20
@@ -226,6 +229,26 @@ def watch(watchers, open_, seconds, directory):
         return _client(procs, seconds, program, "watch", path, watchers, round(1000 * seconds))
 
 
+def service(kind, replicas, open_, seconds, directory):
+    """Calls a second in Python. A sole replica is in the caller's process; three are in others."""
+    with _scratch(directory) as (procs, scratch):
+        path = _peers(scratch, NAMES[:replicas])
+        if replicas > 1:
+            procs += [_python(kind, path, scratch / name, name) for name in NAMES]
+        procs.append(_python(kind, path, scratch / "own", "" if replicas > 1 else NAMES[0], open_, seconds))
+        return _result(procs, START_SECONDS + seconds)
+
+
+def service_snapshot(directory):
+    with _scratch(directory) as (procs, scratch):
+        procs.append(_python("snapshot", _peers(scratch, NAMES[:1]), scratch / "own", NAMES[0], SERVICE_RECORDS))
+        return _result(procs, LARGE_SECONDS)
+
+
+def _python(*arguments):
+    return Proc([sys.executable, "-B", SERVICE, *arguments], extra_env={**_library(), "PYTHONPATH": str(env.ROOT / "clients/python")})
+
+
 def members(change, mib):
     """The longest pause of 16 clients meanwhile."""
     with BusyLog(mib, witness=CHANGES[change] is kill_either_machine) as log:
@@ -246,9 +269,9 @@ def _library():
     return {"LD_LIBRARY_PATH": str(env.ZMQNET.parent / "src")}  # the optimised one
 
 
-def _peers(scratch):
+def _peers(scratch, names=NAMES):
     path = scratch / "peers.json"
-    path.write_text(peers_text(dict(zip(NAMES, ports.take(3)))))
+    path.write_text(peers_text(dict(zip(names, ports.take(len(names))))))
     return path
 
 

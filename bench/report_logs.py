@@ -2,6 +2,7 @@
 """The reports of scripts/bench about the replicated log."""
 import plot
 from logs import BOTTLENECKS, CLIENT, CLIENTS, EMBEDDED, IN_LOOP, IN_THREAD, KEEPS_UP, OFFERED, OVERLOAD, WATCH_OPEN, WATCHERS, WAYS
+from logs import SERVICE_LOADS, SERVICE_RECORDS
 from report import MIB, Report, median, number, ratios, spread, table
 
 # By open appends, against libraft.
@@ -144,6 +145,20 @@ def watch(results):
                 goals += [(f"{load}: commits", "at least", 0.8, median(ratios(rates, alone)), "x the rate without watchers"),
                           (f"{load}: delay, 99th percentile", "under", 50, median(p99_ms), "ms")]
     return Report(table(["open appends", "watchers", "commits a second", "median delay, ms", "99th percentile, ms"], rows), goals)
+
+
+def service(results):
+    rows, goals = [], []
+    for replicas, open_ in SERVICE_LOADS:
+        typed, raw = (_rounds(results, "service", "rate", system=kind, replicas=replicas, open=open_) for kind in ("typed", "raw"))
+        route = "one replica, in the caller's process" if replicas == 1 else "three replicas, in other processes"
+        rows.append([route, number(open_), spread(list(typed.values())), spread(list(raw.values())), spread(ratios(typed, raw), 2)])
+        goals.append((f"typed calls; {route}; {open_} open", "at least", 0.7, median(ratios(typed, raw)), "x the rate of raw appends"))
+    longest, seconds = ([r[key] for r in results.of("snapshot")] for key in ("longest_ms", "seconds"))
+    records = f"{number(SERVICE_RECORDS)} records"
+    goals.append((f"the longest call during a snapshot of {records}", "under", 250, max(longest, default=None), "ms"))
+    return Report(table(["route", "open calls", "typed calls a second", "raw appends a second", "ratio"], rows)
+                  + f"\nA snapshot of {records} takes {spread(seconds, 1)} s, and the longest call meanwhile {spread(longest)} ms.\n", goals)
 
 
 def growth(results):
