@@ -55,7 +55,8 @@ def blocks(page):
     """The fenced blocks of a page, whose path is relative to docs/."""
     section, found = "", []
     text = (env.ROOT / "docs" / page).read_text()
-    for lead, language, body in re.findall(r"(.*?)^```(\w*)\n(.*?)^```$", text, re.M | re.S):
+    # A match begins only behind a fence. Otherwise the text after the last block takes quadratic time.
+    for lead, language, body in re.findall(r"(?:\A|(?<=```))(.*?)^```(\w*)\n(.*?)^```$", text, re.M | re.S):
         section = [section, *re.findall(r"^## (.*)", lead, re.M)][-1]
         found.append(Block(section, " ".join(lead.split()), language, body))
     return found
