@@ -380,6 +380,18 @@ def test_only_two_exceptions_stop_the_replica(error):
         Member(Shop).call("fail", how=f"throw({error}())")
 
 
+def test_an_argument_cannot_be_too_deep_for_a_snapshot():
+    member = Member(holder(pydantic.JsonValue, list))
+    codes = [member.apply(b'{"call":"put","args":{"value":%s%s}}' % (b"[" * n, b"]" * n))[0] for n in (64, 65)]
+    assert codes == [0, 400] and member.save()
+
+
+def test_plain_arguments_are_checked_too():
+    member = Member(holder(int, int))
+    codes = [member.call("put", **args)[0] for args in ({"value": 1}, {"value": True}, {"value": 1.0}, {}, {"value": 1, "x": 1})]
+    assert codes == [0, 400, 400, 400, 501]
+
+
 def test_a_refusal_keeps_its_code():
     assert Member(Shop).call("fail", how="throw(zmqnet.Refused(409, 'sold out'))") == (409, "sold out")
 

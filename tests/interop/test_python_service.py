@@ -301,13 +301,14 @@ def test_a_changed_class_cannot_join_with_an_empty_directory():
 @pytest.mark.slow
 def test_a_sole_member_needs_no_version():
     with Mesh(run=0) as mesh:
-        def run(source, line):
-            program = Program(mesh, source)
+        def run(source, line, options=""):
+            program = Program(mesh, source, options)
             answer = program(line)
             program.end()
             return answer
         assert run(V1, "shop.call(Shop.add, 'tea')") == "1"
         assert run(CHANGED, "shop.call(Shop.add, 'tea', by='me'), shop.call(Shop.count)") == "(2, 1)"
+        assert run(V2, "shop.call(Shop.count)", "announced_version=1") == "1"
         assert run(V2, "shop.call(Shop.count)") == "101"
         refused = Program(mesh, V2.replace("dict[str, int]", "dict[str, str]")).answer()
         assert "Shop.stock.tea is written as 2, and cannot be read" in refused, refused

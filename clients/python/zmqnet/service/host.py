@@ -104,6 +104,7 @@ class Tenure:
         self.leadership: Leadership | None = None
         self.trouble: LogEvent | None = None  # the last event that needs an operator
         self.announced: Schema | None = None  # None: it has not been ready yet
+        self.append_at = 0.0  # its schema, after a try that has failed
         self.replica = Replica(
             settings.peers,
             settings.name,
@@ -372,31 +373,39 @@ class Host:
                 replica._find(None)._tear()  # no snapshot may keep what this class has applied
                 raise
         is_behind = not in_force or not is_same(in_force, own)
-        if is_behind and is_due:
-            self._append_schema(replica, in_force)
-        elif in_force and not (is_behind and is_sole):
+        if is_behind and is_due and time.monotonic() > tenure.append_at:
+            self._append_schema(tenure, in_force)
+        elif not in_force or (is_behind and is_sole and self._announces_own_version()):
+            self.waits_for = f"its version {own.version} is not in force; see `zmqnet status`"
+        elif not tenure.announced or tenure.announced.version != in_force.version:
             election.announce(in_force)
             tenure.announced = in_force
             self.in_force = self.in_force or in_force
             self.is_ready = True
 
-    def _append_schema(self, replica: Replica, in_force: Schema | None) -> None:
-        own = self.definition.schema
+    def _append_schema(self, tenure: Tenure, in_force: Schema | None) -> None:
+        own, name = self.definition.schema, self.definition.name
         try:
-            replica.append(to_json({"schema": own.data}), timeout=ASK_SECONDS)
-        except Refused as refused:  # another replica was first, or a migration has failed
+            tenure.replica.append(to_json({"schema": own.data}), timeout=ASK_SECONDS)
+        except Refused as refused:  # usually another replica was first
             if refused.code == FAILED:
-                logger.error("version %d of %s: %s", own.version, self.definition.name, refused)
+                logger.error("the start of version %d of %s: %s", own.version, name, refused)
+                tenure.append_at = time.monotonic() + REPORT_SECONDS
         except Error:
             pass
         if in_force and in_force.version == own.version:
-            replica.snapshot()  # the next class could not replay that entry
+            tenure.replica.snapshot()  # the next class could not replay that entry
         for change in changes(in_force, own) if in_force else ():
             if change.is_breaking:
-                logger.warning("%s: %s", self.definition.name, change.text)
+                logger.warning("%s: %s", name, change.text)
+
+    def _announces_own_version(self) -> bool:
+        return self.settings.options["announced_version"] in (None, self.definition.version)
 
     def _check(self, in_force: Schema, is_sole: bool) -> None:
-        if why := objection(self.definition.name, in_force, self.definition.schema, is_sole):
+        """A sole member that holds its version back has to follow the old schema, as others do."""
+        is_free = is_sole and self._announces_own_version()
+        if why := objection(self.definition.name, in_force, self.definition.schema, is_free):
             raise Error(why, lib.ECONFIG)
 
 

@@ -46,9 +46,15 @@ class Route:
         self._result = types["result"]
         self._has_defaults = schema.mentions(self._args, "default")
         self._projects = not is_current or schema.mentions(self._result, "uniqueItems")
+        # Most calls have only such arguments, which need no check beyond their classes.
+        classes = {name: field.annotation for name, field in signature.parameters.items()}
+        is_plain = is_current and all(cls in (str, int, bool) for cls in classes.values())
+        self._plain = classes if is_plain else None
 
-    def decode(self, args: Json) -> dict[str, object]:
+    def decode(self, args: dict[str, Json]) -> dict[str, object]:
         """Raises Refused."""
+        if self._plain == {name: type(value) for name, value in args.items()}:
+            return args
         name = self.signature.name
         try:
             self._schema.check(args, self._args)

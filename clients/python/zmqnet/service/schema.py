@@ -42,6 +42,7 @@ BOUNDS = {  # how a value, or its length, compares with the bound
 }
 BOUND_NAMES = frozenset(BOUNDS)
 FIXED = ("format", "pattern", "multipleOf", "uniqueItems")  # left to pydantic, so they cannot widen
+DEPTH_MAX = 64  # of arguments. pydantic reads 200 levels, and a snapshot adds those of the state
 SHOWN_MAX = 40  # characters of a name from outside
 
 
@@ -111,8 +112,10 @@ class Schema:
 
     # ---- values ----
 
-    def check(self, value: Json, type_: Type) -> None:
+    def check(self, value: Json, type_: Type, depth: int = 0) -> None:
         """Raises Mismatch. What this lets pass, pydantic checks alike in every version."""
+        if depth > DEPTH_MAX:
+            raise Mismatch(MALFORMED, f"is nested more than {DEPTH_MAX} levels deep")
         kind = KINDS[type(value)]
         if "$ref" in type_ or "anyOf" in type_:
             type_ = self._branch_for(value, type_)
@@ -126,30 +129,30 @@ class Schema:
         if not BOUND_NAMES.isdisjoint(type_):
             check_bounds(value, type_)
         if kind == "object":
-            self._check_object(value, type_)
+            self._check_object(value, type_, depth)
         elif kind == "array":
             for i, item in enumerate(value):
-                self._check_part(i, item, item_type(type_, i))
+                self._check_part(i, item, item_type(type_, i), depth)
 
-    def _check_object(self, value: dict[str, Json], type_: Type) -> None:
+    def _check_object(self, value: dict[str, Json], type_: Type, depth: int) -> None:
         properties = type_.get("properties")
         if properties is None:
             for name, item in value.items():
-                self._check_part(name, name, type_.get("propertyNames", ANY))
-                self._check_part(name, item, type_.get("additionalProperties", ANY))
+                self._check_part(name, name, type_.get("propertyNames", ANY), depth)
+                self._check_part(name, item, type_.get("additionalProperties", ANY), depth)
             return
         for name, item in value.items():
             if name not in properties:
                 raise Mismatch(NOT_IN_FORCE, f"has no {name[:SHOWN_MAX]!a}")
-            self._check_part(name, item, properties[name])
+            self._check_part(name, item, properties[name], depth)
         if len(value) < len(properties):
             for name in type_["required"]:
                 if name not in value:
                     raise Mismatch(MALFORMED, f"lacks {name!a}")
 
-    def _check_part(self, name: str | int, value: Json, type_: Type) -> None:
+    def _check_part(self, name: str | int, value: Json, type_: Type, depth: int) -> None:
         try:
-            self.check(value, type_)
+            self.check(value, type_, depth + 1)
         except Mismatch as mismatch:
             mismatch.path = f".{str(name)[:SHOWN_MAX]}{mismatch.path}"
             raise
