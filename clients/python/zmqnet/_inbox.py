@@ -138,7 +138,6 @@ class Inbox:
         self._workers.append(worker)
 
         def offer(event: object) -> None:
-            assert function
             if not worker.offer(functools.partial(function, event)) and not self._handle.why_closed:
                 logger.error("`%s` is too slow, and misses %s", name, event)
 

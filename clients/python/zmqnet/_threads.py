@@ -242,6 +242,7 @@ class Dispatcher:
                 ended.put(None)
                 stand_ins.pop(gevent.getcurrent(), None)
 
+        assert self._hub is not None
         posts = 0
         while loop := self._hub.loop:
             if not has_begun:  # Ctrl-C can end a greenlet before its first line
