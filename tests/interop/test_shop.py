@@ -224,7 +224,7 @@ class Shops(Mesh):
         for name in self.names:
             assert "differs_since" not in self.view(name)["log"]
         for server in self.all_servers:  # also none that has come and gone
-            assert not server.proc.err.matching("Traceback|log.differs")
+            assert not server.proc.err.matching("Traceback|diverged|zmqnet diff")
 
 
 @pytest.mark.parametrize("workers, number", [(1, signal.SIGINT), (2, signal.SIGTERM)])
