@@ -207,5 +207,7 @@ void zn_append_json(const struct zn_appended *append, const struct zn_problem *p
     if (problem == NULL)
         zn_json_add(out, "'leader':%s,'index':%ju", append->leader, append->index);
     zn_json_add(out, "'elapsed_us':%ju", append->elapsed_us);
+    if (append->reply_bytes > 0)
+        zn_json_body(out, "reply", append->reply, append->reply_bytes);
     zn_problem_json_end(problem, out);
 }

@@ -23,6 +23,8 @@ struct zn_appended {
     const char *via;    /* the replica that was asked */
     const char *leader; /* on success only, like `index` */
     uint64_t index, elapsed_us;
+    const void *reply; /* of `apply`; shown unless it is empty */
+    size_t reply_bytes;
 };
 /* The problem of an append with this status of a zmqnet_result. */
 void zn_append_problem(const char *via, int status, struct zn_problem *problem);

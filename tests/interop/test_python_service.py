@@ -151,8 +151,9 @@ def test_a_service_begins_with_no_set_up():
         assert stat.S_IMODE(directory.stat().st_mode) == 0o700
         assert peers["replicas"][0]["address"].startswith("127.0.0.1:") and peers["replicas"][0]["key"]
         command = ("-p", directory / "peers.json", "-t", "60s")
-        assert zmqnet("send", *command, "--ordered", '{"call": "add", "args": {"item": "tea"}, "key": "k"}').code == 0
-        assert zmqnet("send", *command, "--ordered", "nonsense").code == 8
+        assert zmqnet("send", *command, "--ordered", '{"call": "add", "args": {"item": "tea"}, "key": "k"}', "--json").json["reply"] == "4"
+        refused = zmqnet("send", *command, "--ordered", "nonsense")
+        assert refused.code == 8 and "with code 400: a call is JSON" in refused.err
         assert zmqnet("query", *command, '{"call": "left", "args": {"item": "tea"}}').out == "4\n"
 
         program.proc.kill()

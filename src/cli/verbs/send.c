@@ -172,12 +172,28 @@ static int report_not_sent(const struct sender *s, int number, int rc)
 
 /* ---- --ordered: as service/client.c, but with the options and the receipts of the command ---- */
 
+static void set_refusal(struct zn_problem *problem, const struct zn_appended *appended, int code)
+{
+    struct zn_text why = {0};
+    zn_text_escaped(&why, appended->reply, appended->reply_bytes);
+    zn_problem_set(problem, ZN_PROBLEM_REFUSED, "", "%s refused entry %ju with code %d%s%s",
+                   appended->via, (uintmax_t)appended->index, code, why.n > 0 ? ": " : "",
+                   zn_text_string(&why));
+    zn_text_free(&why);
+}
+
 static int report_append(struct sender *s, const struct zn_log_response *response,
                          uint64_t elapsed_us)
 {
     const struct zn_log_answer answer = {s->receipt, *response};
     const struct zn_appended appended = {
-        s->receipt->id, via_of(s), response->leader, response->index, elapsed_us,
+        .id = s->receipt->id,
+        .via = via_of(s),
+        .leader = response->leader,
+        .index = response->index,
+        .elapsed_us = elapsed_us,
+        .reply = response->reply,
+        .reply_bytes = zn_log_is_done(response->status) ? response->reply_bytes : 0,
     };
     struct zn_problem problem = {.exit = 0};
     struct zn_text out = {0};
@@ -187,8 +203,7 @@ static int report_append(struct sender *s, const struct zn_log_response *respons
     else if (!zn_log_is_done(response->status))
         zn_command_log_problem(&answer, appended.via, s->peers, &problem);
     else if (response->code != 0)
-        zn_problem_set(&problem, ZN_PROBLEM_REFUSED, "", "%s refused entry %ju with code %d",
-                       appended.via, (uintmax_t)response->index, response->code);
+        set_refusal(&problem, &appended, response->code);
     note_signal(&problem);
     if (s->o->json)
         zn_append_json(&appended, problem.exit == 0 ? NULL : &problem, &out);
