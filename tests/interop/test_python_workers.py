@@ -482,7 +482,7 @@ def test_new_code_that_gives_up_waiting_gives_the_replica_back(project):
         old.process.pause()
         project.edit(2)
         new = project.start_console().process
-        wait_until(lambda: new.err.matching("not ready: .* another process has"), 30, "the new code says what it waits for")
+        wait_until(lambda: new.err.matching("not ready: .* another worker runs it"), 30, "the new code says what it waits for")
         assert stop(new) == -signal.SIGTERM
         old.process.signal(signal.SIGCONT)
         holds_for(lambda: old("shop.is_replica"), POLLS_SECONDS, "the old code is the replica")

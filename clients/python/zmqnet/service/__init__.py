@@ -5,6 +5,7 @@
     handle      open(), and calls with their retries
     host        the thread that runs the replica while this worker is elected; the leader's tasks
     election    which worker that is: the locks and files in the service's directory
+    process     what kind of process this is; its signals
     machine     the State behind the log: entries, queries, and the start of a version
     snapshot    its snapshots, which are read back before they count
     keys        idempotency keys

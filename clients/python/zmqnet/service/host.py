@@ -311,7 +311,7 @@ class Host:
         if self.tenure:
             self._tend(self.tenure, election)
         elif not self.is_ready:
-            why = election.why_not or f"another process has {election.directory}"
+            why = election.why_not or "another worker runs it, whose log says more"
             self.waits_for = f"it waits for its replica, since {why}"
             if not self.settings.is_dedicated and election.is_other_ready(not is_eligible):
                 self.in_force = election.last_schema()
