@@ -451,6 +451,22 @@ def test_new_code_takes_over_and_old_code_does_not_take_it_back():
 
 
 @pytest.mark.slow
+def test_new_code_that_is_gone_before_it_was_ready_leaves_the_replica_to_the_old():
+    with Mesh(1, run=0) as mesh:
+        code = "shop(1, {{ queries: {{ code: () => '{}' }} }})".format
+        old = Worker(mesh, code("old")).opened()
+        old.proc.pause()
+        claim = (mesh.dir / "shop.data/claim.json").read_text
+        of_old = claim()
+        killed = Worker(mesh, code("new"))
+        wait_until(lambda: claim() != of_old, 30, "the claim of the new code")
+        killed.proc.kill()
+        assert "not ready" in Worker(mesh, code("new"), readyTimeout=100).refusal()
+        old.proc.signal(signal.SIGCONT)
+        holds_for(lambda: old("s.isReplica"), 1, "the old code is the replica")
+
+
+@pytest.mark.slow
 @pytest.mark.limit(120)
 def test_cluster():
     """The primary opens first, and calls throughout. Each worker that becomes the replica is killed."""

@@ -6,7 +6,7 @@
  *  1. The replica is whoever holds REPLICA. The others try again and again.
  *  2. Only the latest code is eligible. Each process that opens claims that for its own code, if
  *     that was loaded later. The claim outlasts the process, so old code never takes the replica
- *     back.
+ *     back, unless the new code is gone before it has been ready.
  *  3. The primary of a cluster is not eligible while a worker of it is, nor for a while afterwards.
  *
  * The directory is that of the package for Python:
@@ -39,6 +39,9 @@ const READY = 1; // it serves, and replica.json is its own
 const OPEN = 2; // shared by all who have the directory open
 const SET_UP = 4; // for a moment, while claim.json or peers.json is written
 const PARENTS = 16; // plus a pid: shared by its eligible workers
+const CODES = 2 ** 32; // plus the beginning of a hash: shared by the processes with that code
+
+const byteOf = (hash) => CODES + parseInt(hash.slice(0, 12), 16);
 
 export class Election {
     /* Why this process was not eligible when it last looked; "" if it was. */
@@ -46,7 +49,6 @@ export class Election {
     #directory;
     #code;
     #fd;
-    #overruled; // the claim before ours
     #parent = PARENTS + process.ppid;
     #workerSeenAt = -Infinity;
 
@@ -76,16 +78,9 @@ export class Election {
                 );
             addon.setLock(this.#fd, OPEN, "shared");
             const { hash, loadedNs } = this.#code;
+            addon.setLock(this.#fd, byteOf(hash), "shared");
             if (claim && claim.loaded_ns >= loadedNs) return;
-            this.#overruled = claim;
             this.#write("claim.json", { replica, hash, loaded_ns: loadedNs });
-        });
-    }
-
-    /* Our code has failed to start, so the code that it has displaced may go on. */
-    withdraw() {
-        return this.#setUp(() => {
-            if (this.#overruled && this.#isLatest()) this.#write("claim.json", this.#overruled);
         });
     }
 
@@ -107,7 +102,12 @@ export class Election {
 
     #isLatest() {
         const claim = this.#read("claim.json");
-        return !claim || claim.hash === this.#code.hash;
+        const { hash, loadedNs } = this.#code;
+        if (!claim || claim.hash === hash) return true;
+        if (addon.isLocked(this.#fd, byteOf(claim.hash))) return false;
+        const ready = this.#read("replica.json") ?? { hash: "", loaded_ns: 0 };
+        const isRecent = ready.hash === hash || ready.loaded_ns < loadedNs;
+        return isRecent && ready.hash !== claim.hash;
     }
 
     /* ---- the replica ---- */
@@ -118,7 +118,8 @@ export class Election {
 
     /* The replica in this process is ready. */
     announce(schema) {
-        this.#write("replica.json", { code: this.#code.hash, schema });
+        const { hash, loadedNs } = this.#code;
+        this.#write("replica.json", { hash, loaded_ns: loadedNs, schema });
         addon.setLock(this.#fd, READY, "exclusive");
     }
 
@@ -129,7 +130,7 @@ export class Election {
 
     isOtherReady(runsAnyCode) {
         if (!addon.isLocked(this.#fd, READY)) return false;
-        return runsAnyCode || this.#read("replica.json")?.code === this.#code.hash;
+        return runsAnyCode || this.#read("replica.json")?.hash === this.#code.hash;
     }
 
     /* The one in force when the replica was last ready, unless its log has been removed. */

@@ -56,7 +56,6 @@ export class Host {
             await this.#becomeReady();
         } catch (error) {
             await this.#resign();
-            await this.#election?.withdraw();
             await this.#leave();
             throw error;
         }
