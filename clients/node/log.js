@@ -98,6 +98,27 @@ function attempt(name, run) {
     }
 }
 
+/* A result of `save`, for services only: an iterator of Buffers, which runs between later entries.
+ * So it must not read the state, only a copy. If it throws, the snapshot does not count. */
+export class Chunks {
+    #iterator;
+    #isLoopDue = false;
+
+    constructor(iterator) {
+        this.#iterator = iterator;
+    }
+
+    /* Node.js delivers up to 1000 of the addon's events in a row, before any timer or socket. */
+    nextAnswer() {
+        if (this.#isLoopDue) return { code: LATER };
+        const { done, value } = this.#iterator.next();
+        if (done) return DONE;
+        this.#isLoopDue = true;
+        setImmediate(() => (this.#isLoopDue = false));
+        return { code: LATER, reply: value };
+    }
+}
+
 export class Log {
     /* For the addon: from 1. */
     number;
@@ -107,6 +128,7 @@ export class Log {
     #state;
     #native;
     #leadership; // an AbortController, while this replica leads
+    #chunks; // of the snapshot that is being written
 
     constructor(number, replicaName, options) {
         const { state, log = "", dataDir } = checkOptions(options, LOG_OPTIONS);
@@ -191,10 +213,19 @@ export class Log {
     }
 
     save(version) {
-        return attempt("save", () => ({
-            code: 0,
-            reply: toBytes(this.#state.save({ version }), "the result of `save`"),
-        }));
+        return attempt("save", () => {
+            const saved = this.#state.save({ version });
+            if (!(saved instanceof Chunks))
+                return { code: 0, reply: toBytes(saved, "the result of `save`") };
+            this.#chunks = saved;
+            return { code: LATER };
+        });
+    }
+
+    saveMore() {
+        const answer = attempt("save", () => this.#chunks.nextAnswer());
+        if (answer.code !== LATER) this.#chunks = undefined;
+        return answer;
     }
 
     load({ saved, ...snapshot }) {

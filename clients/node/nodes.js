@@ -332,7 +332,7 @@ export class Replica extends MeshNode {
     #addHandlers() {
         const { handlers, native } = this.#handle;
         const logOf = (number) => this.#logs[number - 1];
-        for (const callback of ["apply", "query", "save", "load", "sync"])
+        for (const callback of ["apply", "query", "save", "saveMore", "load", "sync"])
             handlers[callback] = (number, value) => logOf(number)[callback](value);
         handlers.message = (channel, message) =>
             this.#inbox.add(new Message(native, channel, message));

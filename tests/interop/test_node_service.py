@@ -229,6 +229,10 @@ await assert.rejects(s.client.read('{"call": "add"}'), { code: 501 });
 
 for (const name of ["__proto__", "constructor", "\ud800\n"])
     assert.equal(await s.using({ key: name }).add({ item: name, n: 1 }), 1);
+const nested = (levels) => `{"item": "deep", "n": 1, "a": ${"[".repeat(levels - 1)}0${"]".repeat(levels - 1)}}`;
+await assert.rejects(s.client.append(add(nested(65))), { code: 400 });
+await assert.rejects(s.add(JSON.parse(nested(65))), /TypeError: args has a circle, or more than 64 levels/);
+assert.equal(await s.add(JSON.parse(nested(64))), 1);
 assert.equal(await s.add(oneTea), 2);
 await s.client.backup("last.backup");
 await s.close();
@@ -274,6 +278,11 @@ for (const [a, text] of [
     [[1, , 3], /a would be different after a snapshot/],
     [{ [Symbol()]: 1 }, /a would be different/],
     [Object.assign(new Map(), { tea: 1 }), /a would be different/],
+    [{ b: [1, , 3] }, /a would be different/],
+    [[{ [Symbol()]: 1 }], /a would be different/],
+    [{ b: Object.defineProperty({}, "c", { value: 1 }) }, /a.b.c is a getter, or hidden/],
+    ...[[1], new Set(), new Date(0), Buffer.alloc(1)].map((b) => [{ b: Object.assign(b, { tea: 1 }) }, /a.b would be different/]),
+    [{ b: Object.assign([], { [Symbol()]: 1 }) }, /a.b would be different/],
     [JSON.parse("[".repeat(5000) + "]".repeat(5000)), /a has more than 400 levels/],
 ])
     refuses({ state: () => ({ a }) }, text);
@@ -307,6 +316,43 @@ await s.share();
 await s.close();
 """)
     assert program.err.matching("odd is an object that the state has in another place")
+
+
+@pytest.mark.slow
+def test_calls_go_on_during_a_snapshot_and_do_not_get_into_it():
+    program = run_alone(SHOP + r"""
+const Shop = shop(1, {
+    fields: { rows: [] },
+    commands: {
+        fill() { this.rows = Array.from({ length: 20000 }, () => ({ n: [0] })); },
+        count() { return [++this.rows[0].n[0], ++this.rows.at(-1).n[0]]; },
+        spoil() { delete this.rows[19000]; },
+    },
+});
+let s = await open(Shop, { timeout: 60000 });
+await s.fill();
+
+// Only the writer of a snapshot gives JSON.stringify() an array of rows.
+const { stringify } = JSON, countsByLine = [];
+let counts = 0, isOn = true;
+JSON.stringify = (value, ...more) => (value?.[0]?.n && countsByLine.push(counts), stringify(value, ...more));
+const load = (async () => { while (isOn) [counts] = await s.count(); })();
+while (new Set(countsByLine).size < 3) { // on a busy machine, one snapshot may be over sooner than a call
+    countsByLine.length = 0;
+    await s.client.backup("last.backup");
+}
+isOn = false;
+await load;
+await s.spoil();
+await assert.rejects(s.client.backup("spoilt.backup"), /cannot be saved/);
+await s.close();
+
+s = await open(Shop, { timeout: 60000, dataDir: "restored", restore: "last.backup" });
+const [first, last] = await s.count();
+assert.equal(first, last);
+await s.close();
+""")
+    assert program.err.matching("rows would be different after a snapshot")
 
 
 def test_keys_are_kept_for_a_time_and_a_number():

@@ -15,7 +15,7 @@ struct log {
     uint64_t number; /* JavaScript's name for it, from 1 */
     zmqnet_raft *raft;
     struct answer last;  /* of `apply` or `query`, whose reply the library may still use */
-    struct answer saved; /* from save_begin until save */
+    struct answer saved; /* from save_begin until save returns */
     bool is_torn; /* `apply` has stopped, perhaps halfway: a snapshot would make that permanent */
 };
 

@@ -76,16 +76,23 @@ static int on_save_begin(void *arg)
     uint32_t version = zmqnet_raft_save_version();
     bool is_answered =
         mailbox_ask(log->mailbox, "save", log->number, version_to_js, &version, &log->saved);
-    return is_answered ? log->saved.code : -1;
+    return is_answered && log->saved.code != -1 ? 0 : -1;
 }
 
+/* After an answer with ZMQNET_LATER, JavaScript has more to write. */
 static int on_save(FILE *to, void *arg)
 {
     struct log *log = arg;
-    size_t bytes = log->saved.reply_bytes;
-    bool is_written = bytes == 0 || fwrite(log->saved.reply, bytes, 1, to) == 1;
-    forget(&log->saved);
-    return is_written ? 0 : -1;
+    for (;;) {
+        size_t bytes = log->saved.reply_bytes;
+        bool is_written = bytes == 0 || fwrite(log->saved.reply, bytes, 1, to) == 1;
+        int code = is_written ? log->saved.code : -1;
+        forget(&log->saved);
+        if (code != ZMQNET_LATER)
+            return code;
+        if (!mailbox_ask(log->mailbox, "saveMore", log->number, NULL, NULL, &log->saved))
+            return -1;
+    }
 }
 
 struct loaded {

@@ -6,7 +6,7 @@ import { types } from "node:util";
 import { SERVICE_RULES, checkOptions } from "../arguments.js";
 import { isName, makeSchema } from "./schema.js";
 import { writeSnapshot } from "./snapshot.js";
-import { checkArguments, encodeField, isPlainObject } from "./values.js";
+import { checkArguments, encode, isPlainObject } from "./values.js";
 
 const OPTIONS = ["name", "version", "state", "commands", "queries", "migrations"];
 const ENTRY_MAX = 1 << 20; // ZMQNET_ENTRY_MAX
@@ -56,9 +56,8 @@ function defaultsOf(state) {
         throw new TypeError("`state` has to return a plain object, as in `() => ({ total: 0 })`");
     const fields = new Map(Object.entries(state));
     for (const name of fields.keys()) checkName(name, "field");
-    writeSnapshot({}, fields);
-    const encode = ([name, value]) => [name, encodeField(name, value, new Set())];
-    return new Map(Array.from(fields, encode));
+    Array.from(writeSnapshot({}, fields)); // only for its checks
+    return new Map(Array.from(fields, ([name, value]) => [name, encode(value)]));
 }
 
 /* The schema is an entry, and has to pass as one. */

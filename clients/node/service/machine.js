@@ -9,6 +9,7 @@ import { createHash } from "node:crypto";
 import { types } from "node:util";
 import { isKey } from "../arguments.js";
 import { CODE_FAILED, Refused, Stop, printError } from "../errors.js";
+import { Chunks } from "../log.js";
 import { withContext } from "./context.js";
 import { Keys } from "./keys.js";
 import { isSame, isSchema } from "./schema.js";
@@ -202,7 +203,7 @@ export class Machine {
     save() {
         if (this.objection) throw this.objection;
         const values = this.#values().set(KEYS, this.#keys.toRows());
-        return writeSnapshot({ schema: this.#schema }, values);
+        return new Chunks(writeSnapshot({ schema: this.#schema }, values));
     }
 
     load(saved) {

@@ -2,7 +2,7 @@
 /* A schema, as in docs/reference/service-protocol.md: all that is known of a service without
  * types. That is its version, the names of its commands and queries, and its fields' defaults. */
 import { STATUS, errorOf } from "../errors.js";
-import { canonicalJson, decode, encodeField, isPlainObject } from "./values.js";
+import { canonicalJson, copyField, decode, isPlainObject } from "./values.js";
 
 const PARTS = { fields: "field", commands: "command", queries: "query" };
 
@@ -23,7 +23,7 @@ export function makeSchema({ version, defaults, commands, queries }) {
 
 function hasDefault([name, field]) {
     try {
-        encodeField(name, decode(field.default), new Set());
+        copyField(name, decode(field.default), new Set());
         return Object.hasOwn(field, "default");
     } catch {
         return false;

@@ -1,30 +1,46 @@
 // SPDX-License-Identifier: MIT
 /* The lines of a snapshot: docs/reference/service-protocol.md. */
 import { isDeepStrictEqual } from "node:util";
-import { decode, encodeField, isPlainObject } from "./values.js";
+import { WOULD_DIFFER, copyField, decode, encode, isPlainObject } from "./values.js";
 
 const FORMAT = 1;
-const ITEMS_PER_LINE = 2000; // a string has at most 512 MiB, and a state may have more
+const ITEMS_PER_LINE = 250; // writing a line blocks the event loop
 
-function* slices(items) {
-    for (let i = 0; i === 0 || i < items.length; i += ITEMS_PER_LINE)
-        yield items.slice(i, i + ITEMS_PER_LINE);
+function* batches(items) {
+    let batch = [];
+    for (const item of items) {
+        if (batch.length === ITEMS_PER_LINE) {
+            yield batch;
+            batch = [];
+        }
+        batch.push(item);
+    }
+    yield batch;
 }
 
-function split(value, encoded) {
-    if (Array.isArray(value)) return slices(encoded);
-    if (value instanceof Map) return Array.from(slices(encoded.$map), ($map) => ({ $map }));
-    if (value instanceof Set) return Array.from(slices(encoded.$set), ($set) => ({ $set }));
-    if (!isPlainObject(value)) return [encoded];
-    return Array.from(slices(Object.entries(encoded)), Object.fromEntries);
+function* split(value) {
+    if (Array.isArray(value))
+        // Not by batches(), which would fill holes.
+        for (let i = 0; i === 0 || i < value.length; i += ITEMS_PER_LINE)
+            yield value.slice(i, i + ITEMS_PER_LINE);
+    else if (value instanceof Map) for (const entries of batches(value)) yield new Map(entries);
+    else if (value instanceof Set) for (const items of batches(value)) yield new Set(items);
+    else if (!isPlainObject(value)) yield value;
+    else
+        for (const keys of batches(Reflect.ownKeys(value)))
+            yield Object.fromEntries(keys.map((key) => [key, value[key]]));
+}
+
+function* concat(iterables) {
+    for (const iterable of iterables) yield* iterable;
 }
 
 function join(chunks) {
     const [first] = chunks;
     if (chunks.length === 1) return first;
     if (Array.isArray(first)) return chunks.flat();
-    if (first instanceof Map) return new Map(chunks.flatMap((chunk) => [...chunk]));
-    if (first instanceof Set) return new Set(chunks.flatMap((chunk) => [...chunk]));
+    if (first instanceof Map) return new Map(concat(chunks));
+    if (first instanceof Set) return new Set(concat(chunks));
     return Object.fromEntries(chunks.flatMap(Object.entries));
 }
 
@@ -37,6 +53,11 @@ function* linesOf(bytes) {
     }
 }
 
+function readLine(line) {
+    const name = line.slice(0, line.indexOf(" "));
+    return { name, chunk: decode(JSON.parse(line.slice(name.length))) };
+}
+
 /* Returns the header, and a Map with the value of each name. */
 export function readSnapshot(bytes) {
     const lines = linesOf(bytes);
@@ -45,28 +66,29 @@ export function readSnapshot(bytes) {
         throw new Error("the snapshot is not that of a service, or needs a newer zmqnet");
     const chunks = new Map();
     for (const line of lines) {
-        const name = line.slice(0, line.indexOf(" "));
+        const { name, chunk } = readLine(line);
         if (!chunks.has(name)) chunks.set(name, []);
-        chunks.get(name).push(decode(JSON.parse(line.slice(name.length))));
+        chunks.get(name).push(chunk);
     }
     return { header, values: new Map(Array.from(chunks, ([name, all]) => [name, join(all)])) };
 }
 
-/* The log deletes the entries before a snapshot, so one that loads differently would lose data:
- * throws a TypeError unless it has been read back equal. */
-export function writeSnapshot(header, values) {
-    const lines = [Buffer.from(JSON.stringify({ format: FORMAT, ...header }) + "\n")];
-    const seen = new Set();
-    for (const [name, value] of values)
-        for (const chunk of split(value, encodeField(name, value, seen)))
-            lines.push(Buffer.from(`${name} ${JSON.stringify(chunk)}\n`));
-    const bytes = Buffer.concat(lines);
+/* The log deletes the entries before a snapshot, so one that loads differently would lose data. */
+function* writeLines(header, copies) {
+    yield Buffer.from(header + "\n");
+    for (const [name, copy] of copies)
+        for (const chunk of split(copy)) {
+            const line = Buffer.from(`${name} ${JSON.stringify(encode(chunk))}\n`);
+            if (!isDeepStrictEqual(readLine(String(line)), { name, chunk }))
+                throw new TypeError(`${name} ${WOULD_DIFFER}`);
+            yield line;
+        }
+}
 
-    for (const [name, value] of readSnapshot(bytes).values)
-        if (!isDeepStrictEqual(value, values.get(name)))
-            throw new TypeError(
-                `${name} would be different after a snapshot: leave no holes in arrays, use no ` +
-                    "symbols as keys, and put properties only on plain objects",
-            );
-    return bytes;
+/* Copies `values` at once, and returns an iterator of the lines, each of which has been read back
+ * equal. Both throw a TypeError for what a snapshot cannot restore. */
+export function writeSnapshot(header, values) {
+    const seen = new Set();
+    const copies = Array.from(values, ([name, value]) => [name, copyField(name, value, seen)]);
+    return writeLines(JSON.stringify({ format: FORMAT, ...header }), copies);
 }

@@ -5,10 +5,12 @@
  *
  * JSON.stringify() alone would change or drop in silence what is refused here.
  */
+import { isDeepStrictEqual } from "node:util";
 
 /* Far below the limit of any stack, which differs between replicas. A command may nest its
  * arguments further, so the state may be deeper. */
-const JSON_DEPTH_MAX = 200;
+const ARGUMENTS = { depthMax: 64, mayHaveProto: false }; // as deep as in Python
+const RESULT = { depthMax: 200, mayHaveProto: true };
 const STATE_DEPTH_MAX = 400;
 const PATH_CHARACTERS_MAX = 200;
 
@@ -37,11 +39,11 @@ function describe(value) {
 
 /* ---- arguments and results ---- */
 
-function checkJson(value, path, mayHaveProto) {
+function checkJson(value, path, rules) {
+    if (path.length - 1 > rules.depthMax)
+        throw misfit([path[0]], `has a circle, or more than ${rules.depthMax} levels`);
     if (value === null || ["string", "boolean"].includes(typeof value) || Number.isFinite(value))
         return;
-    if (path.length > JSON_DEPTH_MAX)
-        throw misfit([path[0]], `has a circle, or more than ${JSON_DEPTH_MAX} levels`);
 
     const isArray = Array.isArray(value);
     const isObject =
@@ -54,8 +56,9 @@ function checkJson(value, path, mayHaveProto) {
         );
     for (const key of isArray ? value.keys() : Object.keys(value)) {
         path.push(key);
-        if (key === "__proto__" && !mayHaveProto) throw misfit(path, "is not allowed as a key");
-        if (isArray || value[key] !== undefined) checkJson(value[key], path, mayHaveProto);
+        if (key === "__proto__" && !rules.mayHaveProto)
+            throw misfit(path, "is not allowed as a key");
+        if (isArray || value[key] !== undefined) checkJson(value[key], path, rules);
         path.pop();
     }
 }
@@ -64,11 +67,11 @@ function checkJson(value, path, mayHaveProto) {
 export function checkArguments(args) {
     if (typeof args !== "object" || args === null || Array.isArray(args))
         throw new TypeError("args has to be one object, with the arguments by name");
-    checkJson(args, ["args"], false);
+    checkJson(args, ["args"], ARGUMENTS);
 }
 
 export function writeResult(result = null) {
-    checkJson(result, ["result"], true);
+    checkJson(result, ["result"], RESULT);
     return JSON.stringify(result);
 }
 
@@ -82,82 +85,106 @@ export function canonicalJson(value) {
 
 /* ---- the state ---- */
 
-/* Gives what JSON.stringify() can write. `seen` has the objects of the fields before this one. */
-export function encodeField(name, field, seen) {
+export const WOULD_DIFFER =
+    "would be different after a snapshot: leave no holes in arrays, use no symbols as keys, and " +
+    "put properties only on plain objects";
+
+/*
+ * An exact copy, or a TypeError with the path. Holes in arrays and the symbols of plain objects are
+ * copied too, and left to the read back. `seen` has the objects of the fields before this one.
+ *
+ * All calls wait for this pass, so it does nothing that can be done later with the copy.
+ */
+export function copyField(name, field, seen) {
     const path = [name];
 
-    function encodeAt(key, value) {
+    function copyAt(key, value) {
         path.push(key);
-        const encoded = encode(value);
+        const copied = copy(value);
         path.pop();
-        return encoded;
+        return copied;
     }
 
     /* An object as a key counts by its identity, which no snapshot has. */
-    function encodeKey(key) {
+    function copyKey(key) {
         if (typeof key === "object" && key !== null)
             throw misfit(path, "has an object as a key: use a string or number, such as its id");
-        return encode(key);
+        return copy(key);
     }
 
-    function encodeProperty(object, key) {
-        const property = Object.getOwnPropertyDescriptor(object, key);
-        if (!("value" in property) || !property.enumerable)
-            throw misfit([...path, key], "is a getter, or hidden: use a plain property");
-        return [key.startsWith("$") ? `$${key}` : key, encodeAt(key, property.value)];
+    function copyPlainObject(object) {
+        const keys = Object.getOwnPropertyNames(object);
+        for (const key of keys) {
+            const property = Object.getOwnPropertyDescriptor(object, key);
+            if (!("value" in property) || !property.enumerable)
+                throw misfit([...path, key], "is a getter, or hidden: use a plain property");
+        }
+        const copied = { ...object };
+        for (const key of keys) copied[key] = copyAt(key, copied[key]);
+        return copied;
     }
 
-    function encodeObject(value) {
-        if (seen.has(value))
+    function copyArray(array) {
+        let itemsN = 0;
+        const copied = array.map((item, i) => {
+            itemsN++;
+            return copyAt(i, item);
+        });
+        // Reflect.ownKeys() would make a string of each index.
+        if (Object.values(array).length > itemsN || Object.getOwnPropertySymbols(array).length > 0)
+            throw misfit(path, WOULD_DIFFER);
+        return copied;
+    }
+
+    function copyBuffer(buffer) {
+        const copied = Buffer.from(buffer);
+        if (!isDeepStrictEqual(buffer, copied)) throw misfit(path, WOULD_DIFFER);
+        return copied;
+    }
+
+    function checkBare(value) {
+        if (Reflect.ownKeys(value).length > 0) throw misfit(path, WOULD_DIFFER);
+    }
+
+    function copyObject(value) {
+        const seenN = seen.size;
+        if (seen.add(value).size === seenN)
             throw misfit(
                 path,
                 "is an object that the state has in another place too: store a copy, or its id",
             );
-        seen.add(value);
         if (path.length > STATE_DEPTH_MAX)
             throw misfit([name], `has more than ${STATE_DEPTH_MAX} levels: use a Map of ids`);
 
         switch (Object.getPrototypeOf(value)) {
             case Object.prototype:
-                return Object.fromEntries(
-                    Object.getOwnPropertyNames(value).map((key) => encodeProperty(value, key)),
-                );
+                return copyPlainObject(value);
             case Array.prototype:
-                return value.map((item, i) => encodeAt(i, item));
-            case Map.prototype:
-                return {
-                    $map: Array.from(value, ([k, item]) => [encodeKey(k), encodeAt(k, item)]),
-                };
+                return copyArray(value);
+            case Map.prototype: {
+                checkBare(value);
+                const copied = new Map();
+                value.forEach((item, key) => copied.set(copyKey(key), copyAt(key, item)));
+                return copied;
+            }
             case Set.prototype:
-                return { $set: Array.from(value, encodeKey) };
+                checkBare(value);
+                return new Set(Array.from(value, copyKey));
             case Date.prototype:
+                checkBare(value);
                 if (Number.isNaN(value.getTime()))
                     throw misfit(path, "is an invalid Date: check it before you store it");
-                return { $date: value.toISOString() };
+                return new Date(value);
             case Buffer.prototype:
-                return { $bytes: value.toString("base64") };
+                return copyBuffer(value);
             default:
                 throw unsupported(value);
         }
     }
 
-    function encode(value) {
-        switch (typeof value) {
-            case "string":
-            case "boolean":
-                return value;
-            case "number":
-                if (Object.is(value, -0)) return { $number: "-0" };
-                return Number.isFinite(value) ? value : { $number: String(value) };
-            case "bigint":
-                return { $bigint: String(value) };
-            case "undefined":
-                return { $undefined: null };
-            case "object":
-                return value && encodeObject(value);
-            default:
-                throw unsupported(value);
-        }
+    function copy(value) {
+        if (typeof value === "function" || typeof value === "symbol") throw unsupported(value);
+        return typeof value === "object" && value !== null ? copyObject(value) : value;
     }
 
     function unsupported(value) {
@@ -168,7 +195,36 @@ export function encodeField(name, field, seen) {
         );
     }
 
-    return encode(field);
+    return copy(field);
+}
+
+const hasDollar = (key) => key.startsWith("$");
+
+/* `rename` is for the keys with a "$". Without any, a spread is several times as fast. */
+function mapObject(object, keys, rename, convert) {
+    if (keys.some(hasDollar))
+        return Object.fromEntries(
+            keys.map((key) => [hasDollar(key) ? rename(key) : key, convert(object[key])]),
+        );
+    const mapped = { ...object };
+    for (const key of keys) mapped[key] = convert(mapped[key]);
+    return mapped;
+}
+
+/* Turns what copyField() accepts into what JSON.stringify() can write. */
+export function encode(value) {
+    if (value === undefined) return { $undefined: null };
+    if (typeof value === "bigint") return { $bigint: String(value) };
+    if (Object.is(value, -0)) return { $number: "-0" };
+    if (typeof value === "number" && !Number.isFinite(value)) return { $number: String(value) };
+    if (typeof value !== "object" || value === null) return value;
+
+    if (Array.isArray(value)) return value.map(encode);
+    if (value instanceof Map) return { $map: Array.from(value, encode) };
+    if (value instanceof Set) return { $set: Array.from(value, encode) };
+    if (value instanceof Date) return { $date: value.toISOString() };
+    if (value instanceof Buffer) return { $bytes: value.toString("base64") };
+    return mapObject(value, Object.keys(value), (key) => `$${key}`, encode);
 }
 
 const DECODERS = new Map([
@@ -185,10 +241,8 @@ const DECODERS = new Map([
 export function decode(encoded) {
     if (typeof encoded !== "object" || encoded === null) return encoded;
     if (Array.isArray(encoded)) return encoded.map(decode);
-    const entries = Object.entries(encoded);
-    const [tag, content] = entries[0] ?? [];
-    if (DECODERS.has(tag)) return DECODERS.get(tag)(content);
-    return Object.fromEntries(
-        entries.map(([key, item]) => [key.startsWith("$") ? key.slice(1) : key, decode(item)]),
-    );
+    const keys = Object.keys(encoded);
+    const [tag] = keys;
+    if (DECODERS.has(tag)) return DECODERS.get(tag)(encoded[tag]);
+    return mapObject(encoded, keys, (key) => key.slice(1), decode);
 }
