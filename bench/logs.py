@@ -40,7 +40,8 @@ BEST_OPEN = 128  # appends: they keep either bottleneck busy, and none is refuse
 SAMPLE_SECONDS = 0.5  # of memory
 
 WATCHERS, WATCH_OPEN = (0, 1000, 10_000), (64, 4000)
-SERVICE = pathlib.Path(__file__).parent / "log_service.py"
+SERVICES = {"Python": env.ROOT / "bench/log_service.py", "Node.js": env.ROOT / "bench/log_service.mjs"}
+NODE_ADDON = env.BUILD / "clients/node/zmqnet.node"
 SERVICE_LOADS = ((1, 1), (1, 64), (3, 1), (3, 64))  # replicas, open calls
 SERVICE_RECORDS = 250_000
 SEVERAL = (16, 1)  # logs on one mesh
@@ -70,6 +71,8 @@ def missing(log):
         return "not measured: apt-get install nats-server"
     if log == "PySyncObj" and not importlib.util.find_spec("pysyncobj"):
         return "not measured: scripts/bootstrap bench"
+    if log == "Node.js" and not NODE_ADDON.exists():
+        return f"not measured: scripts/bootstrap, and meson setup --reconfigure {env.BUILD.name}"
     return None
 
 
@@ -229,24 +232,33 @@ def watch(watchers, open_, seconds, directory):
         return _client(procs, seconds, program, "watch", path, watchers, round(1000 * seconds))
 
 
-def service(kind, replicas, open_, seconds, directory):
-    """Calls a second in Python. A sole replica is in the caller's process; three are in others."""
+def service(language, kind, replicas, open_, seconds, directory):
+    """Calls a second. A sole replica is in the caller's process; three are in others."""
     with _scratch(directory) as (procs, scratch):
-        path = _peers(scratch, NAMES[:replicas])
+        path, start = _peers(scratch, NAMES[:replicas]), _service_starter(language, scratch)
         if replicas > 1:
-            procs += [_python(kind, path, scratch / name, name) for name in NAMES]
-        procs.append(_python(kind, path, scratch / "own", "" if replicas > 1 else NAMES[0], open_, seconds))
+            procs += [start(kind, path, scratch / name, name) for name in NAMES]
+        procs.append(start(kind, path, scratch / "own", "" if replicas > 1 else NAMES[0], open_, seconds))
         return _result(procs, START_SECONDS + seconds)
 
 
-def service_snapshot(directory):
+def service_snapshot(language, directory):
     with _scratch(directory) as (procs, scratch):
-        procs.append(_python("snapshot", _peers(scratch, NAMES[:1]), scratch / "own", NAMES[0], SERVICE_RECORDS))
+        start = _service_starter(language, scratch)
+        procs.append(start("snapshot", _peers(scratch, NAMES[:1]), scratch / "own", NAMES[0], SERVICE_RECORDS))
         return _result(procs, LARGE_SECONDS)
 
 
-def _python(*arguments):
-    return Proc([sys.executable, "-B", SERVICE, *arguments], extra_env={**_library(), "PYTHONPATH": str(env.ROOT / "clients/python")})
+def _service_starter(language, scratch):
+    """A function that starts the program of this language with its arguments."""
+    if language == "Python":
+        command = [sys.executable, "-B", SERVICES[language]]
+        variables = {**_library(), "PYTHONPATH": str(env.ROOT / "clients/python")}
+    else:  # Node.js looks for a package beside the program, and the package for the addon in itself
+        package = shutil.copytree(env.ROOT / "clients/node", scratch / "node_modules/zmqnet", ignore=shutil.ignore_patterns("node_modules"))
+        (package / NODE_ADDON.name).symlink_to(NODE_ADDON)
+        command, variables = ["node", shutil.copy(SERVICES[language], scratch)], {}
+    return lambda *arguments: Proc([*command, *arguments], extra_env=variables)
 
 
 def members(change, mib):

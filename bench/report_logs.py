@@ -2,7 +2,7 @@
 """The reports of scripts/bench about the replicated log."""
 import plot
 from logs import BOTTLENECKS, CLIENT, CLIENTS, EMBEDDED, IN_LOOP, IN_THREAD, KEEPS_UP, OFFERED, OVERLOAD, WATCH_OPEN, WATCHERS, WAYS
-from logs import SERVICE_LOADS, SERVICE_RECORDS
+from logs import SERVICE_LOADS, SERVICE_RECORDS, SERVICES
 from report import MIB, Report, median, number, ratios, spread, table
 
 # By open appends, against libraft.
@@ -148,17 +148,23 @@ def watch(results):
 
 
 def service(results):
-    rows, goals = [], []
-    for replicas, open_ in SERVICE_LOADS:
-        typed, raw = (_rounds(results, "service", "rate", system=kind, replicas=replicas, open=open_) for kind in ("typed", "raw"))
-        route = "one replica, in the caller's process" if replicas == 1 else "three replicas, in other processes"
-        rows.append([route, number(open_), spread(list(typed.values())), spread(list(raw.values())), spread(ratios(typed, raw), 2)])
-        goals.append((f"typed calls; {route}; {open_} open", "at least", 0.7, median(ratios(typed, raw)), "x the rate of raw appends"))
-    longest, seconds = ([r[key] for r in results.of("snapshot")] for key in ("longest_ms", "seconds"))
+    rows, snapshots, goals = [], [], []
     records = f"{number(SERVICE_RECORDS)} records"
-    goals.append((f"the longest call during a snapshot of {records}", "under", 250, max(longest, default=None), "ms"))
-    return Report(table(["route", "open calls", "typed calls a second", "raw appends a second", "ratio"], rows)
-                  + f"\nA snapshot of {records} takes {spread(seconds, 1)} s, and the longest call meanwhile {spread(longest)} ms.\n", goals)
+    for language in SERVICES:
+        for replicas, open_ in SERVICE_LOADS:
+            typed, raw = (_rounds(results, "service", "rate", system=language, kind=kind, replicas=replicas, open=open_)
+                          for kind in ("typed", "raw"))
+            route = "one replica, in the caller's process" if replicas == 1 else "three replicas, in other processes"
+            rows.append([language, route, number(open_), spread(list(typed.values())), spread(list(raw.values())),
+                         spread(ratios(typed, raw), 2)])
+            goals.append((f"{language}: typed calls; {route}; {open_} open", "at least", 0.7, median(ratios(typed, raw)),
+                          "x the rate of raw appends"))
+        longest, seconds = ([r[key] for r in results.of("snapshot", system=language)] for key in ("longest_ms", "seconds"))
+        snapshots.append([language, spread(seconds, 1), spread(longest)])
+        goals.append((f"{language}: the longest call during a snapshot of {records}", "under", 250, max(longest, default=None), "ms"))
+    return Report(table(["language", "route", "open calls", "typed calls a second", "raw appends a second", "ratio"], rows) + "\n"
+                  + table(["language", f"a snapshot of {records}, s", "the longest call meanwhile, ms"], snapshots)
+                  + _left_out(results), goals)
 
 
 def growth(results):
