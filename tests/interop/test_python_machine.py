@@ -22,6 +22,7 @@ from typing import Annotated, Any, Literal
 import hypothesis
 import pydantic
 import pytest
+import typing_extensions
 from hypothesis import strategies as st
 
 from support import python
@@ -165,6 +166,21 @@ class Late:
     n: int = field(default=0, init=False)
 
 
+class Row(typing_extensions.TypedDict):
+    a: int
+    b: int
+
+
+class Riap(typing.NamedTuple):
+    right: int
+    left: str = "r"
+
+
+class Sizes(enum.IntEnum):
+    SMALL = 1
+    LARGE = 2
+
+
 class Plain:
     pass
 
@@ -186,6 +202,7 @@ KEPT = [
     (collections.Counter[str], collections.Counter("aab")),
     (collections.defaultdict[str, list[int]], collections.defaultdict(list, a=[1])),
     (list[Cat | Dog], [Dog(), Cat(firstName="tom")]),
+    (Annotated[Cat | Dog, pydantic.Field(discriminator="kind")], Cat()),
     (list[int | float | str], [1, 1.0, "1"]),
     (Frozen, Frozen(b"\xff\0")),
     (Pair, Pair(1)),
@@ -196,6 +213,9 @@ KEPT = [
     (pathlib.Path, pathlib.Path("a/b")),
     (pydantic.JsonValue, {"a": [1, None, 1.5]}),
     (Annotated[int, pydantic.Field(gt=0)], 10**30),
+    (Annotated[float, pydantic.Field(lt=math.inf)], 1.5),
+    (dict[typing_extensions.TypeAliasType("Name", str), int], {"a": 1}),
+    (list[Row], [{"b": 1, "a": 2}]),
     (pydantic.RootModel[list[int]], pydantic.RootModel[list[int]]([1])),
 ]
 
@@ -231,6 +251,12 @@ def test_a_type_survives_a_call_and_a_snapshot(annotation, value):
     (list[Late], list, "Late.n: .*init=False"),
     (list[Stamped], list, "Stamped.id: the default is another one each time"),
     (list[Plain], list, "add @dataclass"),
+    (list[pydantic.FutureDatetime], list, "depends on the clock or the machine"),
+    (list[pydantic.FilePath], list, "depends on the clock or the machine"),
+    (list[Literal[Colour.RED]], list, "give the enum the base str or int"),
+    (collections.defaultdict[str, decimal.Decimal], dict, "Holder: .*default factory"),
+    (datetime.date, datetime.date.today, "the default is another one each time"),
+    (str, lambda: "x" * (1 << 20), "the schema has .* bytes"),
     (int, lambda: None, "the default None is not of this type"),
 ], ids=lambda _: "")
 def test_a_type_that_would_not_come_back_is_refused(annotation, make, why):
@@ -242,12 +268,15 @@ def test_a_type_that_would_not_come_back_is_refused(annotation, make, why):
     ("class S:\n @command\n def f(self) -> None: ...", "add @dataclass"),
     ("@dataclass\nclass S:\n n: int = 0", "has no command"),
     ("@dataclass\nclass S:\n n: int\n @command\n def f(self) -> None: ...", "S.n needs a default"),
-    ("@dataclass\nclass S:\n @command\n def f(self, n): ...", "give `n` a type"),
-    ("@dataclass\nclass S:\n @command\n def f(self, *n: int): ...", "sent by name"),
+    ("@dataclass\nclass S:\n @command\n def f(self, n) -> None: ...", "give `n` a type"),
+    ("@dataclass\nclass S:\n @command\n def f(self): ...", "give its result a type"),
+    ("@dataclass\nclass S:\n orders = []\n @command\n def f(self) -> None: ...", "S.orders is no field"),
+    ("@dataclass\nclass B: ...\nclass S(B):\n n: int = 0\n @command\n def f(self) -> None: ...", "add @dataclass"),
+    ("@dataclass\nclass S:\n @command\n def f(self, *n: int) -> None: ...", "sent by name"),
     ("@dataclass\nclass S:\n @command\n def f(self, n: 'Missing'): ...", "S.f: name 'Missing' is not defined"),
     ("@dataclass\nclass S:\n @command\n async def f(self): ...", "is async"),
     ("@dataclass\nclass S:\n __version__ = '2'\n @command\n def f(self): ...", "whole number"),
-    ("@dataclass\nclass S:\n @command\n def f(self): ...\n @migration(2)\n def m(self): ...", "__version__ = 2"),
+    ("@dataclass\nclass S:\n @command\n def f(self) -> None: ...\n @migration(2)\n def m(self): ...", "__version__ = 2"),
 ])
 def test_a_mistake_in_the_class_is_named(source, why):
     names = {"__name__": __name__, "dataclass": dataclass, "command": zmqnet.command, "migration": zmqnet.migration}
@@ -324,7 +353,8 @@ def throw(error):
     (b'{"call": "add"}', 400, "add lacks 'item'"),
     (b'{"call": "add", "args": {"item": "tea", "n": "1"}}', 400, "add.n has to be of the type integer, not string"),
     (b'{"call": "add", "args": {"item": "tea", "n": true}}', 400, "not boolean"),
-    (b'{"call": "add", "args": {"item": "tea", "n": -1}}', 400, "add.n is beyond its minimum of 0"),
+    (b'{"call": "add", "args": {"item": "tea", "n": -1}}', 400, "add.n has to be at least 0"),
+    (b'{"call": "add", "args": {"item": "tea", "n": %s}}' % (b"9" * 400), 400, "add.n is too large"),
     (b'{"call": "mark", "args": {"point": {"x": 1, "y": 1e999}}}', 400, "mark.point.y is too large"),
     (b'{"call": "mark", "args": {"point": {"x": 1, "y": 1%s}}}' % (b"0" * 400), 400, "mark.point.y is too large"),
     (b'{"call": "mark", "args": {"point": {"x": 1, "y": NaN}}}', 400, "a call is JSON"),
@@ -388,8 +418,52 @@ def test_an_argument_cannot_be_too_deep_for_a_snapshot():
 
 def test_plain_arguments_are_checked_too():
     member = Member(holder(int, int))
-    codes = [member.call("put", **args)[0] for args in ({"value": 1}, {"value": True}, {"value": 1.0}, {}, {"value": 1, "x": 1})]
+    codes = [member.call("put", **args)[0] for args in ({"value": 1}, {"value": True}, {"value": 9**400}, {}, {"value": 1, "x": 1})]
     assert codes == [0, 400, 400, 400, 501]
+
+
+class Patch(pydantic.BaseModel):
+    name: str | None = None
+    mail: str | None = None
+    tags: list[str] = []
+
+
+@dataclass
+class Made:
+    id: uuid.UUID = field(default_factory=lambda: zmqnet.context().uuid())
+
+
+@dataclass
+class Users:
+    LIMITS = {"a constant": 1}
+
+    @zmqnet.command
+    def patch(self, patch: Patch) -> tuple[set[str], list[str]]:
+        return patch.model_fields_set, patch.tags
+
+    @zmqnet.command
+    def make(self, made: Made) -> uuid.UUID:
+        return made.id
+
+
+@dataclass
+class LaterUsers(Users):
+    __version__ = 2
+    more: int = 0
+
+
+@pytest.mark.parametrize("cls", [Users, LaterUsers])
+def test_a_model_arrives_with_the_fields_that_were_set(cls):
+    member = Member(cls, first=Users)
+    patch = member.machine.definition.commands["patch"]
+
+    def send(value):
+        return json.loads(member.apply(patch.head + patch.encode_args((value,), {}) + b"}")[1])
+    assert send(Patch(name=None)) == [["name"], []]
+    changed = Patch()
+    changed.tags.append("in place")
+    assert send(changed)[1] == ["in place"]
+    assert member.call("make", made={}) != member.call("make", made={})
 
 
 def test_a_refusal_keeps_its_code():
@@ -568,6 +642,75 @@ def test_a_migration_that_fails_stops_nothing():
     assert member.call("clear") == (0, "null")
 
 
+def test_a_forged_schema_takes_no_effect():
+    for member in Member(V2, first=V1), Member(V3, first=V1):
+        member.version = 2
+        assert member.apply({"schema": {"version": 2, "fields": {}, "commands": {}, "queries": {}, "$defs": {}}})[0] == 400
+    member = Member(V2, first=V1)
+    member.version = 2
+    assert member.apply({"schema": {**Definition(V1).schema.data, "version": 2}})[0] == 400
+    assert member.begin(V2)[0] == 0
+
+
+def test_a_class_that_was_second_at_the_founding_does_not_take_its_own_schema():
+    member, schema = Member(Users, first=V1), Definition(Users).schema.data
+    assert member.apply({"schema": schema})[0] == 400
+    assert member.apply({"schema": schema, "sole": True})[0] == 0
+
+
+@dataclass
+class OrderV4(OrderV2):
+    id: uuid.UUID = field(default_factory=lambda: zmqnet.context().uuid())
+
+
+class RowV2(Row):
+    c: typing_extensions.NotRequired[int]
+
+
+def test_a_version_begins_in_place():
+    """So it neither changes a state that no snapshot could restore, nor fails for it."""
+    old = holder(dict[str, tuple[OrderV2 | Point | None, Row]], dict)
+    new = holder(dict[str, tuple[OrderV4 | Point | None, RowV2]], dict)
+    new.__version__ = 2
+    member, row = Member(new, first=old), {"a": None, "b": 1, "c": 1}
+    orders = [OrderV4("tea", None, uuid.UUID(int=0)) for _ in range(2)]
+    member.state.value = {"a": (orders[0], row), "b": (orders[1], row), "c": (None, row), "d": (Point(1), row)}
+    assert member.begin(new)[0] == 0
+    assert member.state.value["a"] == (orders[0], {"a": None, "b": 1}) and orders[0].seen is None
+    assert len({uuid.UUID(int=0), orders[0].id, orders[1].id}) == 3
+
+
+def test_all_migrations_run():
+    @dataclass
+    class Refusing(V3):
+        @zmqnet.migration(2)
+        def to_2(self) -> None:
+            raise zmqnet.Refused
+    member = Member(Refusing, first=V1)
+    assert member.begin(Refusing)[0] == FAILED and member.state.migrated == ["3"]
+
+
+def test_a_key_outlasts_the_change_of_a_default():
+    member = Member(V2, first=V1)
+    first = member.call("order", "k", order=TEA, n=1)
+    member.begin(V2)
+    assert member.call("order", "k", order=TEA, n=1) == first
+
+
+@dataclass
+class Tniop:
+    y: float = 0
+    x: int = field(kw_only=True)
+
+
+def test_replies_do_not_depend_on_the_order_of_fields():
+    old, new = holder(Point | None, lambda: None), holder(Tniop | None, lambda: None)
+    assert Member(new, first=old).call("put", value={"x": 1}) == Member(old).call("put", value={"x": 1})
+    member = Member(holder(Row | None, lambda: None))
+    member.machine.definition.commands["put"].function = lambda state, value: {"b": 1, "a": 2}
+    assert member.call("put", value=None) == (0, '{"a":2,"b":1}')
+
+
 def service(version=1, fields="n: int = 0", signature="a: int", result="int", more=""):
     names = {**globals()}
     exec(f"@dataclass\nclass S:\n __version__ = {version}\n {fields}\n"
@@ -591,6 +734,9 @@ COMMAND = "@zmqnet.command\n def c(self) -> int: ..."
     ({"signature": "a: Literal[1]"}, {"signature": "a: Literal[1, 2]"}, "the values of the parameter f.a", False),
     ({"signature": "a: Dog"}, {"signature": "a: Cat | Dog"}, "the type of the parameter f.a is wider", False),
     ({"signature": "a: pydantic.PositiveInt"}, {}, "the exclusiveMinimum of the parameter f.a", False),
+    ({"signature": "a: dict[Size, int]"}, {"signature": "a: dict[Sizes, int]"}, "the values of the parameter f.a", False),
+    ({"signature": "a: pydantic.condecimal(le=1)"}, {"signature": "a: pydantic.condecimal(le=2)"}, "the constraints of", True),
+    ({"signature": "a: pydantic.conbytes(max_length=1) | None"}, {"signature": "a: bytes | None"}, "the constraints of", True),
     ({}, {"signature": "a: pydantic.PositiveInt"}, "the exclusiveMinimum of the parameter f.a", True),
     ({"signature": "a: Literal[1, 2]"}, {"signature": "a: Literal[1, 3]"}, "the values of the parameter f.a", True),
     ({"signature": "a: list[int]"}, {"signature": "a: set[int]"}, "uniqueItems", True),
@@ -612,6 +758,11 @@ def test_a_change_needs_a_version_and_has_to_add(old, new, change, is_breaking):
 def test_names_of_classes_and_the_order_of_fields_are_no_change():
     old = service(fields="a: Tree | None = None; b: Point | None = None")
     assert objection("S", old, service(fields="b: None | Twin = None; a: Tree | None = None"), is_sole=False) == ""
+
+
+def test_not_even_a_sole_member_may_reorder_a_named_tuple():
+    old, new = (service(fields=f"a: {name} | None = None") for name in ("Pair", "Riap"))
+    assert "the fields of the NamedTuple in the field a have changed" in objection("S", old, new, is_sole=True)
 
 
 def test_an_older_class_is_refused():

@@ -140,7 +140,10 @@ def test_a_service_begins_with_no_set_up():
         assert program("shop.call(Shop.add, 'tea', -4)") == "Refused 409 sold out"
         assert program("shop.call(Shop.fail)").startswith("Failed fail has failed with IsADirectoryError")
         assert program("issubclass(zmqnet.Failed, zmqnet.Refused)") == "False"
-        assert program("shop.call(Shop.add, 'tea', '1')").startswith("TypeError Shop.add: ")
+        assert program("shop.call(Shop.add, 'tea', '1')") == "TypeError Shop.add takes (item: str, n: int), not {'item': 'tea', 'n': '1'}"
+        assert program("shop.add('tea')").endswith("write .call(Shop.add, ...)")
+        assert program("shop.call(Shop.add, 'tea', key='k')").endswith("options go to using()")
+        wait_until(lambda: program.proc.err.matching("ignores ./peers.json"), 10, "a warning")
         assert program("shop.call(Shop.add)").startswith("TypeError Shop.add: missing a required argument: 'item'")
         assert program("shop.call(Shop.__init__)").endswith("is not a command or a query of Shop")
         assert program("shop.watch(Shop.add, 'tea')") == "TypeError Shop.add is a command, and only a query can be watched"
@@ -201,6 +204,13 @@ def test_an_initial_state_that_a_snapshot_changes_is_refused():
         assert re.match("TypeError .*Shop.stock.tea is written as None", Program(mesh, source).answer())
 
 
+def test_a_factory_of_uvicorn_waits_for_the_start():
+    with Mesh(run=0) as mesh:
+        (mesh.dir / "app.py").write_text(HEAD + V1 + "def make():\n    zmqnet.open(Shop, restore='missing.backup')\n    return print")
+        server = mesh.spawn(sys.executable, "-m", "uvicorn", "--factory", "app:make", "--port", "0", extra_env=python.ENVIRONMENT)
+        assert server.wait(30) != 0 and server.err.matching("missing.backup")
+
+
 @pytest.mark.slow
 def test_open_says_what_it_waits_for():
     with Mesh(run=0) as mesh:
@@ -217,7 +227,7 @@ def test_open_says_what_it_waits_for():
 def test_calls_count_once_through_crashes():
     with Mesh(run=0) as mesh:
         programs = three(mesh, V1)
-        client = Program(mesh, V1, "peers='peers.json'")
+        client = Program(mesh, V1, "replica=False")
         assert programs["alpha"]("shop.using(key='k').call(Shop.add, 'tea', 5)") == "5"
         client("load.start()")
         for name in mesh.names:
@@ -285,7 +295,10 @@ def test_a_rolling_deploy():
         assert not [line for program in programs.values() for line in program.proc.err.matching("differ")]
 
         programs["alpha"].end()
+        assert replica(mesh, V2, "alpha")("shop.close()") == "None"
         assert replica(mesh, V1, "alpha").answer().startswith("Error Shop has the version 1, but 2 is in force")
+        (mesh.dir / "alpha/replica.json").unlink()  # it may lag, so the log has the last word
+        assert re.match("Error .*needs version 2 of the program", replica(mesh, V1, "alpha").answer())
 
 
 @pytest.mark.slow

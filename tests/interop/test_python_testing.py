@@ -185,6 +185,9 @@ MISTAKES_OF_A_SERVICE = {
     "object in two places": (r"Orders.pinned is an object that the state also has .*\nThe calls:\n    add.*\n    f\(", """command
     def f(self, id: uuid.UUID) -> None:
         self.pinned = self.orders.get(id)"""),
+    "behind two arguments of an earlier call": ("`f` fails(.|\\n)*ZeroDivisionError", """command
+    def f(self, tags: set[str], id: uuid.UUID) -> float:
+        return 1 / (id not in self.orders or self.orders[id].tags != tags or not tags)"""),
     "order of a set": ("the order of a set", """command
     def f(self, names: list[str]) -> None:
         self.names = list({"a", "b", "c", *names})"""),
@@ -201,7 +204,7 @@ MISTAKES_OF_A_SERVICE = {
 @pytest.mark.slow
 def test_it_finds_from_the_class_alone(tmp_path, mistake):
     said, method = MISTAKES_OF_A_SERVICE[mistake]
-    (tmp_path / "orders.py").write_text(SERVICE.format(method, 10 if mistake == "object in two places" else 1))
+    (tmp_path / "orders.py").write_text(SERVICE.format(method, 10 if "id: uuid" in method else 2))
     done = run(tmp_path, "orders.py")
     assert done.returncode == 1 and re.search(f"Failure: .*{said}", done.stdout), done.stdout
 
@@ -210,6 +213,12 @@ def test_it_finds_from_the_class_alone(tmp_path, mistake):
 def test_it_passes_a_service(tmp_path):
     (tmp_path / "orders.py").write_text(SERVICE.format("""command
     def f(self, price: decimal.Decimal, data: bytes, when: datetime.date | None, counts: dict[int, bool]) -> set[str]:
-        return {"a", "b", str(price)}""", 2))
+        return {"a", "b", str(price)}
+    @zmqnet.command
+    def never(self) -> None:
+        self.names = ["changed"]
+        raise zmqnet.Refused""", 2))
     done = run(tmp_path, "orders.py")
     assert done.returncode == 0, done.stdout
+    assert re.findall(r"Warning: (.*)", done.stdout) == [
+        "`never` has accepted no call, so it is hardly tested", "`never` refuses after a change, which stays"], done.stdout

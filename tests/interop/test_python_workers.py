@@ -476,14 +476,16 @@ def test_new_code_that_fails_to_start_gives_the_replica_back(project):
 
 
 @slow
-def test_new_code_that_gives_up_waiting_gives_the_replica_back(project):
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL])
+def test_new_code_that_gives_up_waiting_gives_the_replica_back(project, number):
     with project:
         old = project.console()
         old.process.pause()
         project.edit(2)
         new = project.start_console().process
         wait_until(lambda: new.err.matching("not ready: .* another worker runs it"), 30, "the new code says what it waits for")
-        assert stop(new) == -signal.SIGTERM
+        new.signal(number)
+        assert new.wait(30) == -number
         old.process.signal(signal.SIGCONT)
         holds_for(lambda: old("shop.is_replica"), POLLS_SECONDS, "the old code is the replica")
 

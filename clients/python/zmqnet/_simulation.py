@@ -145,7 +145,7 @@ def exit_for(error: BaseException, name: str, argument: object = None) -> typing
 # ---- comparing states ----
 
 
-def observe(state: object, ignore: frozenset[str]) -> Observation:
+def observe(state: object, ignore: frozenset[str], root: str = "state") -> Observation:
     """Every value that the state refers to, by its path. What `save` writes would not do: it lacks
     what `save` forgets, and pickle writes equal states in different ways."""
     found: Observation = {}
@@ -187,7 +187,7 @@ def observe(state: object, ignore: frozenset[str]) -> Observation:
             visit(attributes[name], f"{path}.{name}", parents, out)
 
     view = getattr(type(state), "__zmqnet_observed__", None)  # of a service
-    visit(view(state) if view else state, "state", (), found)
+    visit(view(state) if view else state, root, (), found)
     return found
 
 

@@ -59,7 +59,8 @@ def check(
     """For the class of a service, that is all it needs: Hypothesis makes calls from its types,
     with numbers up to 1000 unless a constraint says more. It is a failure if a method raises
     anything but Refused, if a query or a snapshot changes the state, if the state has one object in
-    two places, or if two replicas differ. Of the options, only `seeds` and `seed` apply.
+    two places, or if two replicas differ. It warns of a method that has accepted no call, or that
+    refuses after a change. Of the options, only `seeds` and `seed` apply.
 
     For a State: after each entry, compare the replies, the answers to a query, `digest`, and all
     attributes and items of the states. Any exception in a method of the state is a failure, except

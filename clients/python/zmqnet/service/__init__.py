@@ -7,6 +7,7 @@
     election    which worker that is: the locks and files in the service's directory
     process     what kind of process this is; its signals
     machine     the State behind the log: entries, queries, and the start of a version
+    upgrade     the defaults of a version's new fields
     snapshot    its snapshots, which are read back before they count
     keys        idempotency keys
     definition  a class, as a schema and the codecs of its fields and methods

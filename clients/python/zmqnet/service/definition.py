@@ -3,6 +3,8 @@
 
 from __future__ import annotations
 
+import collections
+import contextlib
 import dataclasses
 import hashlib
 import inspect
@@ -11,12 +13,14 @@ import typing
 
 import pydantic
 import typing_extensions
+from pydantic_core import to_json
 
+from .. import _library as lib
 from ..log import VERSION_MAX
 from .describe import Annotation, Codec, Describer, Field, Place
-from .describe import fields_of, is_subclass, type_hints, with_default
+from .describe import fields_of, is_subclass, origin_of, type_hints, with_default
 from .methods import Code, CommandMethod, Method, blank_context
-from .schema import Schema
+from .schema import Defaults, Json, Schema
 
 
 class Signature:
@@ -29,7 +33,9 @@ class Signature:
         self.function = method.function
         self.is_command = isinstance(method, CommandMethod)
         hints = type_hints(self.function, cls)
-        self.returns: Annotation = hints.get("return", typing.Any)
+        if "return" not in hints:
+            raise TypeError(f"{self.title}: give its result a type, as in `-> int` or `-> None`")
+        self.returns: Annotation = hints["return"]
         self.parameters: dict[str, Field] = {}
         parameters = list(inspect.signature(self.function).parameters.values())[1:]
         for p in parameters:
@@ -44,8 +50,12 @@ class Signature:
         self._has_keyword_only = len(self._positional) < len(parameters)
         self._signature = inspect.Signature(parameters)
 
-    def compile(self) -> None:
+    def compile(self, schema: Schema, has_models: bool) -> None:
         """After describe.py has had its say, whose errors are clearer than those of pydantic."""
+        self.types = (schema.commands if self.is_command else schema.queries)[self.name]
+        self._schema = schema
+        records = (schema.mentions(t, "$ref") for t in self.types["args"]["properties"].values())
+        self._may_have_models = has_models and any(records)
         annotations = {name: field.annotation for name, field in self.parameters.items()}
         typed_dict: typing.Any = typing_extensions.TypedDict
         self.args = Codec(typed_dict(self.name, annotations, total=False))
@@ -55,10 +65,32 @@ class Signature:
         """Those that the caller has given: the schema in force has the defaults of the others."""
         try:
             if kwargs or len(args) != len(self._positional) or self._has_keyword_only:
-                return self.args.encode(self._signature.bind(*args, **kwargs).arguments)
-            return self.args.encode(dict(zip(self._positional, args)))
-        except (TypeError, ValueError) as error:
-            raise TypeError(f"{self.title}: {error}") from None
+                given = self._signature.bind(*args, **kwargs).arguments
+            else:
+                given = dict(zip(self._positional, args))
+        except TypeError as error:
+            hint = "; options go to using()" if {"key", "timeout"} & kwargs.keys() else ""
+            raise TypeError(f"{self.title}: {error}{hint}") from None
+        try:
+            text = self.args.encode(given)
+        except ValueError as error:
+            expected = ", ".join(f"{name}: {self._name_of_type(name)}" for name in given)
+            raise TypeError(f"{self.title} takes ({expected}), not {given!r:.200}") from error
+        if self._may_have_models:
+            # For `exclude_unset` in the command. But a default may have been changed in place, or
+            # be the tag of a union.
+            with contextlib.suppress(ValueError, RuntimeError):
+                short = self.args.encode_set_fields(given)
+                if self.args.encode(self.args.decode(short)) == text:
+                    return short
+        return text
+
+    def _name_of_type(self, name: str) -> str:
+        return inspect.formatannotation(self.parameters[name].annotation)
+
+    def filled(self, args: Json) -> Json:
+        """With the defaults of the class."""
+        return self._schema.project(args, self.types["args"], Defaults.FILL)
 
 
 class Definition:
@@ -82,6 +114,7 @@ class Definition:
             if not field.default:
                 raise TypeError(f"{self.name}.{name} needs a default: a service begins with those")
         members = {name: m for base in reversed(cls.__mro__) for name, m in vars(base).items()}
+        self._check_attributes(members)
         self.signatures = {
             method: Signature(cls, name, method)
             for name, method in members.items()
@@ -93,12 +126,10 @@ class Definition:
             raise TypeError(f"{self.name} has no command: mark a method with @zmqnet.command")
         self.migrations = self._find_migrations(members.values())
 
-        describer = Describer()
-        self.schema = self._describe(describer)
-        self.classes = describer.classes
-        self.codecs = {name: Codec(field.annotation) for name, field in self.fields.items()}
-        for signature in self.signatures.values():
-            signature.compile()
+        try:
+            self._compile()
+        except pydantic.PydanticUserError as error:
+            raise TypeError(f"{self.name}: {error.message}") from None
         source: Code = getattr(cls, "__zmqnet_code__")
         text = source.hash + json.dumps(self.schema.data, sort_keys=True)
         self.code = source._replace(hash=hashlib.sha256(text.encode()).hexdigest())
@@ -113,6 +144,36 @@ class Definition:
         for name in values.keys() & late:
             object.__setattr__(state, name, values[name])
         return state
+
+    def _check_attributes(self, members: dict[str, object]) -> None:
+        """What looks like a field and is none would be in no snapshot."""
+        hints = {} if is_subclass(self.cls, pydantic.BaseModel) else type_hints(self.cls, self.cls)
+        for name in members.keys() - self.fields.keys():
+            is_constant = name.isupper() or name.startswith(("__", "model_", "_abc_"))
+            if is_constant or typing.ClassVar in (hints.get(name), origin_of(hints.get(name))):
+                continue
+            if name in hints and "__dataclass_fields__" not in vars(self.cls):
+                raise TypeError(f"{self.name} has fields of its own: add @dataclass")
+            if isinstance(members[name], (list, dict, set, collections.deque)):
+                raise TypeError(
+                    f"{self.name}.{name} is no field, so no snapshot would have it: give it a type "
+                    "and a default_factory. Write a constant in capitals, or as a ClassVar"
+                )
+
+    def _compile(self) -> None:
+        describer = Describer()
+        self.schema = self._describe(describer)
+        if (size := len(to_json({"schema": self.schema.data, "sole": True}))) > lib.ENTRY_MAX:
+            raise TypeError(
+                f"{self.name}: the schema has {size} bytes with its defaults, and an entry at most "
+                f"{lib.ENTRY_MAX}: let a command fill the state"
+            )
+        self.classes, self.records = describer.classes, describer.records
+        self.has_typed_dicts = any(record.is_typed_dict for record in self.records.values())
+        has_models = any(is_subclass(r.cls, pydantic.BaseModel) for r in self.records.values())
+        self.codecs = {name: Codec(field.annotation) for name, field in self.fields.items()}
+        for signature in self.signatures.values():
+            signature.compile(self.schema, has_models)
 
     def _find_migrations(
         self, members: typing.Iterable[object]

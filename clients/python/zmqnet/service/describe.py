@@ -12,8 +12,8 @@ import dataclasses
 import datetime
 import decimal
 import enum
-import functools
 import itertools
+import math
 import types
 import typing
 import uuid
@@ -44,7 +44,12 @@ LISTS = (list, collections.deque)
 SETS = (set, frozenset)
 DICTS = (dict, collections.OrderedDict, collections.defaultdict, collections.Counter)
 UNIONS = (typing.Union, getattr(types, "UnionType", typing.Union))
-WRAPPERS = (typing.Final, typing_extensions.Required, typing_extensions.NotRequired)
+WRAPPERS = (
+    typing.Final,
+    typing_extensions.Required,
+    typing_extensions.NotRequired,
+    typing_extensions.ReadOnly,
+)
 NUMBER_BOUNDS = {
     "ge": "minimum",
     "le": "maximum",
@@ -53,6 +58,10 @@ NUMBER_BOUNDS = {
     "multiple_of": "multipleOf",
 }
 LENGTH_BOUNDS = {"min_length": "minLength", "max_length": "maxLength"}
+CONSTRAINTS = (*NUMBER_BOUNDS, *LENGTH_BOUNDS, "pattern", "max_digits", "decimal_places")
+UNSTEADY = ("FutureDate", "FutureDatetime", "PastDate", "PastDatetime", "PathType", "ImportString")
+INFINITIES = (math.inf, -math.inf)
+CLOCKS = ("date.today", "datetime.today", "datetime.now", "datetime.utcnow")
 SERIALIZERS = (pydantic.PlainSerializer, pydantic.WrapSerializer)
 SECRETS = (pydantic.Secret, pydantic.SecretStr, pydantic.SecretBytes)
 
@@ -71,6 +80,10 @@ class Codec:
         """Raises ValueError for a value of another type, unless `warnings` is "none"."""
         return self._serialize((value,), by_alias=False, round_trip=True, warnings=warnings)[1:-1]
 
+    def encode_set_fields(self, value: object) -> bytes:
+        """Without the fields of models that have not been set."""
+        return self._serialize((value,), by_alias=False, round_trip=True, exclude_unset=True)[1:-1]
+
     def decode(self, text: bytes) -> typing.Any:
         """Raises pydantic.ValidationError."""
         return self._validate(b"[%b]" % text, by_name=True, by_alias=False)[0]
@@ -82,6 +95,15 @@ class Field(typing.NamedTuple):
     annotation: Annotation
     default: typing.Callable[[], object] | None = None
     is_required: bool = True
+
+
+class Record(typing.NamedTuple):
+    """A class that is an object in JSON."""
+
+    cls: type
+    fields: dict[str, Field]
+    type: Type
+    is_typed_dict: bool
 
 
 def with_default(annotation: Annotation, default: object) -> Field:
@@ -100,7 +122,8 @@ def is_subclass(annotation: Annotation, base: type | tuple[type, ...]) -> bool:
 
 def type_hints(owner: typing.Any, cls: type) -> dict[str, Annotation]:
     try:
-        return typing.get_type_hints(owner, None, {cls.__name__: cls}, include_extras=True)
+        names = {name: value for name, value in vars(cls).items() if isinstance(value, type)}
+        return typing.get_type_hints(owner, None, {cls.__name__: cls, **names}, True)
     except NameError as error:
         raise TypeError(
             f"{owner.__qualname__}: {error}; define its types at the top level of their module"
@@ -139,7 +162,12 @@ def field_of(info: FieldInfo) -> Field:
         annotation = typing.Annotated[annotation, pydantic.Field(exclude=True)]
     if info.is_required() or info.default_factory_takes_validated_data:
         return Field(annotation, None, info.is_required())
-    return Field(annotation, functools.partial(info.get_default, call_default_factory=True), False)
+    factory: typing.Any = info.default_factory or info.get_default
+    return Field(annotation, factory, False)
+
+
+def is_alias(annotation: Annotation) -> bool:
+    return type(annotation).__name__ == "TypeAliasType"
 
 
 def is_record(cls: Annotation) -> bool:
@@ -168,6 +196,7 @@ class Describer:
     def __init__(self) -> None:
         self.defs: dict[str, Type] = {}
         self.classes: dict[str, type] = {}  # by their "format", beside FORMATS
+        self.records: dict[int, Record] = {}  # by the id() of their type
         self._names: dict[object, str] = {}
         self._unions: list[tuple[Type, Place]] = []
         empty: dict[str, Json] = {"fields": {}, "commands": {}, "queries": {}}
@@ -206,10 +235,10 @@ class Describer:
                 except ValueError:
                     raise place.refuse(f"the default {value!r} is not of this type") from None
             values.append(self._schema.project(pydantic_core.from_json(text), type_))
-        if values[0] != values[1]:
+        if values[0] != values[1] or getattr(field.default, "__qualname__", "") in CLOCKS:
             raise place.refuse(
                 "the default is another one each time, and so at each replica. "
-                "Take times and random numbers from zmqnet.context()"
+                "Use zmqnet.context(), as in default_factory=lambda: zmqnet.context().uuid()"
             )
         return values[0]
 
@@ -236,12 +265,14 @@ class Describer:
             self._unions.append((union, place))
             return union
         if origin in (typing.Literal, typing_extensions.Literal):
+            if any(isinstance(arg, enum.Enum) and not isinstance(arg, (str, int)) for arg in args):
+                raise place.refuse("pydantic cannot read this: give the enum the base str or int")
             return enumeration(args, place)
         if is_subclass(annotation, enum.Enum) and not is_subclass(annotation, enum.Flag):
             return enumeration(list(annotation), place)
         if hasattr(annotation, "__supertype__"):  # a NewType
             return self.type(annotation.__supertype__, place)
-        if is_record(annotation) or type(annotation).__name__ == "TypeAliasType":
+        if is_record(annotation) or is_alias(annotation):
             return self._reference(annotation, place)
         if isinstance(origin or annotation, type):
             return self._class(origin or annotation, args, place)
@@ -253,14 +284,17 @@ class Describer:
             if isinstance(note, FieldInfo) and note.exclude:
                 raise place.refuse("a field with exclude=True would be lost")
             notes += note.metadata if isinstance(note, FieldInfo) else [note]
+        for note in notes:
+            check_steady(note if isinstance(note, type) else type(note), place)
         if any(isinstance(note, SERIALIZERS) for note in notes):
             return {}  # its JSON may be anything
         type_ = dict(self.type(inner, place))
         if "anyOf" in type_:
-            type_["anyOf"] = [bounded(member, notes) for member in type_["anyOf"]]
+            return {"anyOf": [bounded(member, notes) for member in type_["anyOf"]]}
         return bounded(type_, notes)
 
     def _class(self, cls: typing.Any, args: tuple[Annotation, ...], place: Place) -> Type:
+        check_steady(cls, place)
         if cls is bytes and not place.has_base64:
             raise place.refuse(
                 "a BaseModel writes bytes as text. Give it model_config = ConfigDict("
@@ -294,9 +328,13 @@ class Describer:
         except pydantic.PydanticUserError:
             raise place.refuse(f"pydantic cannot write {cls.__name__}: add @dataclass") from None
         self.classes[cls.__name__] = cls
+        if issubclass(cls, enum.Flag):
+            return {"format": cls.__name__, "$comment": str(sorted(flag.value for flag in cls))}
         return {"format": cls.__name__}  # a Path, an address: pydantic knows it
 
     def _dict(self, key: Annotation, value: Annotation, place: Place) -> Type:
+        while is_alias(key):
+            key = key.__value__
         names = self.type(key, place)
         is_text = names.get("type") == "string"
         is_number = names.get("type") in ("integer", "number", "boolean")
@@ -305,11 +343,14 @@ class Describer:
         if not (is_text or is_parsed or set(names) == {"format"}):
             raise place.refuse(
                 f"the keys of JSON are strings, from which {key} does not come back. "
-                "Use str, int, a UUID or an enum as the key, or nest two dicts"
+                "Use str, int, a UUID, an IntEnum or an enum of strings, or nest two dicts"
             )
         type_ = {"type": "object", "additionalProperties": self.type(value, place.at("[]"))}
-        if not is_text:
-            return {**type_, "propertyNames": {"format": names.get("type") or names["format"]}}
+        if is_number and "enum" in names:
+            names = {"type": "string", "enum": [str(number) for number in names["enum"]]}
+        elif is_number:
+            bounds = " ".join(f"{name}={names[name]}" for name in sorted(names) if name != "type")
+            names = {"format": names["type"], **({"$comment": bounds} if bounds else {})}
         return type_ if key is str else {**type_, "propertyNames": names}
 
     def _reference(self, cls: typing.Any, place: Place) -> Type:
@@ -342,8 +383,18 @@ class Describer:
         if is_subclass(cls, pydantic.RootModel):
             return {"anyOf": [record["properties"]["root"]]}
         if is_subclass(cls, tuple):
-            return {"type": "array", "prefixItems": list(record["properties"].values())}
+            items = list(record["properties"].values())
+            return {"type": "array", "prefixItems": items, "title": " ".join(fields)}
+        self.records[id(record)] = Record(cls, fields, record, typing_extensions.is_typeddict(cls))
         return record
+
+
+def check_steady(cls: type, place: Place) -> None:
+    if cls.__module__ == "pydantic.types" and cls.__name__ in UNSTEADY:
+        raise place.refuse(
+            "whether a value of this type is valid depends on the clock or the machine. "
+            "Use the plain type, and check it in the command, with zmqnet.context().time"
+        )
 
 
 def check_dataclass(cls: typing.Any, place: Place) -> None:
@@ -366,19 +417,23 @@ def enumeration(members: typing.Iterable[object], place: Place) -> Type:
 
 
 def bounded(type_: Type, notes: list[object]) -> Type:
-    """With the constraints of Field() and annotated_types that JSON shows."""
+    """With the constraints of Field() and annotated_types. Those that JSON Schema has no word for
+    become a comment, so that a change of them is noticed."""
     keywords: dict[str, str] = {}
     if type_.get("type") in ("integer", "number"):
         keywords = NUMBER_BOUNDS
     elif type_.get("type") in ("string", "array", "object") and "format" not in type_:
         keywords = {**LENGTH_BOUNDS, "pattern": "pattern"}
-    found = {
-        keywords[name]: getattr(note, name, None)
-        for note in notes
-        for name in keywords
-        if type(getattr(note, name, None)) in (int, float, str)
-    }
-    return {**type_, **found}
+    type_, others = dict(type_), type_.get("$comment", "").split()
+    for note, name in itertools.product(notes, CONSTRAINTS):
+        value = getattr(note, name, None)
+        if value is None or type_.get("type") == "null":
+            continue
+        if name in keywords and type(value) in (int, float, str) and value not in INFINITIES:
+            type_[keywords[name]] = value
+        else:
+            others.append(f"{name}={getattr(value, 'pattern', value)}")
+    return {**type_, "$comment": " ".join(sorted(others))} if others else type_
 
 
 def look_alike(one: Type, other: Type) -> bool:

@@ -6,7 +6,7 @@ The kernel is the arbiter: each fact is a lock on one byte of a file, and ends w
   1. The replica is whoever holds REPLICA. The others try again and again.
   2. Only the latest code is eligible. Each process that opens claims that for its own code, if that
      was loaded later. The claim outlasts the process, so old code never takes the replica back,
-     unless the new code gives up before it has ever been ready.
+     unless the new code is gone before it has been ready.
   3. A process is not eligible while a child of it is, nor for a while afterwards. So the master of
      a server, and the parent of a reloader, leave the replica to their workers.
   4. While a dedicated process is there, only that is eligible."""
@@ -42,6 +42,7 @@ OPEN = 2  # shared by all who have the directory open
 DEDICATED = 3  # shared
 SET_UP = 4  # for a moment, while claim.json or peers.json is written
 PARENTS = 16  # plus a pid: shared by its eligible children
+CODES = 1 << 32  # plus the beginning of a hash: shared by the processes with that code
 
 FLOCK = struct.Struct("hhqqi4x")  # struct flock64
 
@@ -116,7 +117,12 @@ class Election:
         if is_worker and not self._is_dedicated:
             self._begin()
             if self.has_entered:
-                self._locks.share(OPEN)
+                self._show_presence()
+
+    def _show_presence(self) -> None:
+        self._locks.share(OPEN)
+        self._locks.share(byte_of(self._code.hash))
+        self.has_entered = True
 
     def leave(self) -> None:
         self._locks.close()
@@ -124,31 +130,20 @@ class Election:
     # ---- who is eligible ----
 
     def enter(self, replica: str) -> None:
-        """To be repeated until the service is ready, since a process with the same code may
-        withdraw. Raises Error if the directory is open for another `replica`."""
+        """Raises Error if the directory is open for another `replica`."""
         with self._locks.holding(SET_UP):
-            is_open = self.has_entered or self._locks.is_held_by_other(OPEN)
-            claim = self._read("claim.json") if is_open else None
+            claim = self._read("claim.json") if self._locks.is_held_by_other(OPEN) else None
             if claim and claim["replica"] != replica:
                 raise Error(
                     f"{self.directory} is in use for {claim['replica']}, so it cannot serve "
                     f"{replica}: give each replica its own `data_dir`, or stop the other program",
                     lib.ECONFIG,
                 )
-            self._locks.share(OPEN)
-            self.has_entered = True
+            self._show_presence()
             if self._is_dedicated:
                 self._locks.share(DEDICATED)
             if not claim or claim["loaded_ns"] < self._code.loaded_ns:
                 self._write("claim.json", {"replica": replica, **self._code._asdict()})
-
-    def withdraw(self) -> None:
-        """This process gives up before it was ready. The code that was last ready may go on."""
-        with self._locks.holding(SET_UP):
-            claim = self._read("claim.json")
-            last_ready = (self._read("replica.json") or {}).get("code")
-            if claim and claim["hash"] == self._code.hash != last_ready:
-                self._write("claim.json", {**claim, "hash": last_ready, "loaded_ns": 0})
 
     def is_eligible(self) -> bool:
         self.why_not = "" if self._is_dedicated else self._obstacle()
@@ -171,7 +166,13 @@ class Election:
 
     def _is_latest(self) -> bool:
         claim = self._read("claim.json")
-        return not claim or claim["hash"] == self._code.hash
+        if not claim or claim["hash"] == self._code.hash:
+            return True
+        if self._locks.is_held_by_other(byte_of(claim["hash"])):
+            return False
+        ready = self._read("replica.json") or {"hash": "", "loaded_ns": 0}
+        is_recent = ready["hash"] == self._code.hash or ready["loaded_ns"] < self._code.loaded_ns
+        return bool(is_recent and ready["hash"] != claim["hash"])
 
     # ---- the replica ----
 
@@ -180,7 +181,7 @@ class Election:
 
     def announce(self, in_force: Schema) -> None:
         """The replica in this process is ready."""
-        self._write("replica.json", {"code": self._code.hash, "schema": in_force.data})
+        self._write("replica.json", {**self._code._asdict(), "schema": in_force.data})
         self._locks.take(READY)
 
     def resign(self) -> None:
@@ -191,7 +192,7 @@ class Election:
         if not self._locks.is_held_by_other(READY):
             return False
         record = self._read("replica.json")
-        return bool(record) and (runs_any_code or record["code"] == self._code.hash)
+        return bool(record) and (runs_any_code or record["hash"] == self._code.hash)
 
     def last_schema(self) -> Schema | None:
         """The one in force when the replica was last ready, unless its log has been removed."""
@@ -231,6 +232,10 @@ class Election:
         draft = self.directory / f"{name}.new"
         draft.write_text(json.dumps(value))
         draft.replace(self.directory / name)
+
+
+def byte_of(code_hash: str) -> int:
+    return CODES + int(code_hash[:12], 16)
 
 
 def is_free(port: int) -> bool:

@@ -37,6 +37,10 @@ PAUSE_SECONDS = 0.05  # between two tries
 TASK_RETRY_SECONDS = 1.0
 TRANSIENT = (*OUTAGES, *IMPAIRMENTS, lib.ECLOSED)
 NAME_MAX = 64
+NO_NAME = (
+    "%s begins as a new service in %s, and ignores ./peers.json. To run a replica of that file, "
+    "give `name` or ZMQNET_NAME; to call those, replica=False"
+)
 
 # The options of `python -m zmqnet serve`, by the name of the class. The first open() of that class
 # takes them, and is the dedicated one. It may be that of the class's module, on import.
@@ -111,11 +115,13 @@ def open(
         stop_snapshot_timeout=stop_snapshot_timeout,
     )
     is_dedicated = definition.name in served
-    settings = settings_of(definition, **options | served.pop(definition.name, {}))
+    settings = settings_of(
+        definition, replica or is_dedicated, **options | served.pop(definition.name, {})
+    )
     if is_dedicated and not settings.name:
         raise Error(f"which replica of {settings.peers} is this? Give -n NAME", lib.ECONFIG)
     settings.is_dedicated = is_dedicated
-    settings.is_candidate &= is_dedicated or (replica and not process.is_in_pool())
+    settings.is_candidate &= is_dedicated or not process.is_in_pool()
     handle: Service[S] = Service(Host(definition, settings), None, timeout, ready_timeout)
     if not (process.is_unborn() or will_await()):
         process.let_uvicorn_exit()
@@ -125,6 +131,7 @@ def open(
 
 def settings_of(
     definition: Definition,
+    replica: bool,
     peers: Path | None = None,
     name: str | None = None,
     data_dir: Path | None = None,
@@ -150,24 +157,31 @@ def settings_of(
     directory = directory.absolute()
     key = path(key_file, "ZMQNET_KEY")
     is_solo = not file and not name
+    if is_solo and os.path.exists("peers.json") and not (directory / "peers.json").exists():
+        is_solo = replica  # a client has no other service to mean
+        if is_solo:
+            logger.warning(NO_NAME, definition.name, directory)
     if is_solo:
         name, file, key = SOLO, directory / "peers.json", directory / "keys" / f"{SOLO}.key"
     file = file or pathlib.Path("peers.json").absolute()
     if name and not key and (beside := file.parent / "keys" / f"{name}.key").exists():
         key = beside
     program = program or re.sub(r"[^\w.-]", "_", definition.name, flags=re.ASCII)[:NAME_MAX]
-    return Settings(file, name, key, directory, is_solo, bool(name), False, program, options)
+    is_candidate = replica and bool(name)
+    return Settings(file, name, key, directory, is_solo, is_candidate, False, program, options)
 
 
 def will_await() -> bool:
-    """Of the caller of open(). uvicorn imports its application in a running loop, and the top level
-    of a module awaits nothing."""
+    """Of the caller of open(). uvicorn loads its application in a running loop, and neither the top
+    level of a module nor a factory awaits anything."""
     try:
         asyncio.get_running_loop()
     except RuntimeError:
         return False
     caller = inspect.stack(0)[2].frame.f_code
-    return caller.co_name != "<module>" or bool(caller.co_flags & inspect.CO_COROUTINE)
+    is_loading = any(names.get("__name__") == "uvicorn.config" for names in process.callers())
+    is_plain = is_loading or caller.co_name == "<module>"
+    return not is_plain or bool(caller.co_flags & inspect.CO_COROUTINE)
 
 
 def pause(seconds: float) -> None:
@@ -266,6 +280,15 @@ class Handle(typing.Generic[S]):
         return type(self)(
             self._host, key or self._key, timeout or self._timeout, self._ready_timeout
         )
+
+    if not typing.TYPE_CHECKING:  # a type checker would accept every misspelt name
+
+        def __getattr__(self, name):
+            text = f"'{type(self).__name__}' object has no attribute {name!r}"
+            definition = vars(self).get("_host") and self._host.definition
+            if definition and name in {**definition.commands, **definition.queries}:
+                text += f": write .call({definition.name}.{name}, ...)"
+            raise AttributeError(text)
 
     @property
     def is_replica(self) -> bool:

@@ -134,6 +134,12 @@ class Tenure:
             self.leadership._end()
         self.replica.stop()
 
+    def is_of_wrong_program(self) -> bool:
+        """The log has stopped before an entry, and not for a command: it needs a later version, or
+        another program. replica.json usually tells that before the start, but it may lag."""
+        has_stopped = self.trouble is not None and self.trouble.kind == "cannot_apply"
+        return has_stopped and not self.replica._find(None)._is_torn
+
     def is_sole(self) -> bool:
         members = self.replica.status(timeout=ASK_SECONDS).logs[""].members
         return len(members) == 1 and has_one_member(self.replica.peers)
@@ -145,7 +151,7 @@ class Tenure:
         if down := [f"{peer.name} ({peer.why})" for peer in peers if peer.why]:
             return (
                 f"it does not reach {', '.join(down)}. "
-                "A new service begins once all its replicas run, and then needs a majority"
+                "It needs a majority of the replicas, and all of them for its very first start"
             )
         return "its replica is catching up; `zmqnet status` shows how far it is"
 
@@ -293,9 +299,9 @@ class Host:
 
     def _take_part(self, election: Election) -> None:
         # Before the claim, which would stop a replica that runs.
-        if not election.has_entered and (last := election.last_schema()):
-            self._check(last, has_one_member(self.client.peers))
-        if not self.is_ready:
+        if not election.has_entered:
+            if last := election.last_schema():
+                self._check(last, has_one_member(self.client.peers))
             election.enter(f"the replica {self.settings.name} of {self.settings.program}")
 
         is_eligible = election.is_eligible()
@@ -306,7 +312,7 @@ class Host:
                 if self.settings.is_solo:
                     election.make_peers(needs_port=True)
                     self._follow_peers()
-                self.tenure = Tenure(self.definition, self.settings)
+                self.tenure = self._start()
 
         if self.tenure:
             self._tend(self.tenure, election)
@@ -316,6 +322,14 @@ class Host:
             if not self.settings.is_dedicated and election.is_other_ready(not is_eligible):
                 self.in_force = election.last_schema()
                 self.is_ready = True
+
+    def _start(self) -> Tenure:
+        try:
+            return Tenure(self.definition, self.settings)
+        except Error as error:
+            if self.settings.is_solo and error.status == lib.ECONFIG:
+                error.args = (f"{error}. Without `name` or ZMQNET_NAME, a replica is called solo",)
+            raise
 
     def _resign(self) -> None:
         tenure, self.tenure = self.tenure, None
@@ -328,9 +342,6 @@ class Host:
         self._resign()
         election, self._election = self._election, None
         if election:
-            if election.has_entered and not self.is_ready:
-                with contextlib.suppress(OSError):  # perhaps what has failed
-                    election.withdraw()
             election.leave()
 
     # ---- while this process is the replica ----
@@ -341,6 +352,8 @@ class Host:
             if tenure.machine.load_error:
                 text += f". It does not fit the class: {tenure.machine.load_error}"
             raise Error(text, lib.ECONFIG)
+        if tenure.trouble and tenure.is_of_wrong_program():
+            raise Error(tenure.trouble.text, lib.ECONFIG)
         own = self.definition.schema
         is_due = tenure.replica.log_status().version >= own.version
         if not tenure.announced or (is_due and tenure.announced.version < own.version):
@@ -374,7 +387,7 @@ class Host:
                 raise
         is_behind = not in_force or not is_same(in_force, own)
         if is_behind and is_due and time.monotonic() > tenure.append_at:
-            self._append_schema(tenure, in_force)
+            self._append_schema(tenure, in_force, is_sole)
         elif not in_force or (is_behind and is_sole and self._announces_own_version()):
             self.waits_for = f"its version {own.version} is not in force; see `zmqnet status`"
         elif not tenure.announced or tenure.announced.version != in_force.version:
@@ -383,21 +396,23 @@ class Host:
             self.in_force = self.in_force or in_force
             self.is_ready = True
 
-    def _append_schema(self, tenure: Tenure, in_force: Schema | None) -> None:
+    def _append_schema(self, tenure: Tenure, in_force: Schema | None, is_sole: bool) -> None:
         own, name = self.definition.schema, self.definition.name
+        entry = {"schema": own.data, **({"sole": True} if is_sole else {})}
         try:
-            tenure.replica.append(to_json({"schema": own.data}), timeout=ASK_SECONDS)
+            tenure.replica.append(to_json(entry), timeout=ASK_SECONDS)
         except Refused as refused:  # usually another replica was first
             if refused.code == FAILED:
                 logger.error("the start of version %d of %s: %s", own.version, name, refused)
                 tenure.append_at = time.monotonic() + REPORT_SECONDS
         except Error:
             pass
-        if in_force and in_force.version == own.version:
+        if in_force and is_sole:
             tenure.replica.snapshot()  # the next class could not replay that entry
-        for change in changes(in_force, own) if in_force else ():
-            if change.is_breaking:
-                logger.warning("%s: %s", name, change.text)
+            for change in changes(in_force, own):
+                if change.is_breaking:
+                    text = "%s has changed, and discards any data that goes with it: %s"
+                    logger.warning(text, name, change.text)
 
     def _announces_own_version(self) -> bool:
         return self.settings.options["announced_version"] in (None, self.definition.version)

@@ -6,7 +6,9 @@
   2. A version begins at the entry with its schema. There its new fields get their defaults,
      whatever a newer class has put into them so far, and then the migrations run.
   3. A reply has no words of Python or pydantic, which differ between their releases: the replicas
-     compare their replies."""
+     compare their replies.
+  4. Any client can append a schema, and a wrong one would reset fields. So after the first, one
+     counts only if it is that of the class; for a later class in a replay, if it only adds."""
 
 from __future__ import annotations
 
@@ -25,42 +27,50 @@ from .definition import Definition, Signature
 from .keys import KEY_MAX
 from .methods import Context, current
 from .schema import FAILED, KEY_REUSED, MALFORMED, NOT_IN_FORCE, SHOWN_MAX
-from .schema import Comparison, Defaults, Json, Mismatch, Schema, is_same
+from .schema import NUMBER_MAX, Defaults, Json, Mismatch, Schema, changes, is_same
 from .snapshot import Contents
+from .upgrade import Upgrade
 
 SCHEMA_QUERY = b'{"schema":null}'
 QUERY_MEMBERS = frozenset({"call", "args"})
 COMMAND_MEMBERS = QUERY_MEMBERS | {"key"}
 FORM = 'a call is JSON of the form {"call": "name", "args": {...}}'
+HASH_DIGITS = 16
+HALVES = (slice(HASH_DIGITS), slice(HASH_DIGITS, None))
 LOCAL = (Stop, MemoryError)
 
 
 class Route:
     """A method of the class, under the schema in force."""
 
-    def __init__(self, signature: Signature, schema: Schema, is_current: bool) -> None:
+    def __init__(self, definition: Definition, signature: Signature, schema: Schema) -> None:
         types = (schema.commands if signature.is_command else schema.queries)[signature.name]
         self.signature = signature
         self._schema = schema
         self._args = types["args"]
         self._result = types["result"]
-        self._has_defaults = schema.mentions(self._args, "default")
-        self._projects = not is_current or schema.mentions(self._result, "uniqueItems")
-        # Most calls have only such arguments, which need no check beyond their classes.
+        # To the letter, since the order of fields shows in a reply.
+        self._is_own = to_json(schema.data) == to_json(definition.schema.data)
+        has_sets = schema.mentions(self._result, "uniqueItems")
+        self._projects = not self._is_own or has_sets or definition.has_typed_dicts
+        # Most calls have only such arguments, which need next to no check.
         classes = {name: field.annotation for name, field in signature.parameters.items()}
-        is_plain = is_current and all(cls in (str, int, bool) for cls in classes.values())
+        is_plain = self._is_own and all(cls in (str, int, bool) for cls in classes.values())
         self._plain = classes if is_plain else None
 
     def decode(self, args: dict[str, Json]) -> dict[str, object]:
         """Raises Refused."""
-        if self._plain == {name: type(value) for name, value in args.items()}:
-            return args
+        if self._plain is not None and len(args) == len(self._plain):
+            for name, value in args.items():
+                cls = type(value)
+                if cls is not self._plain.get(name) or (cls is int and abs(value) > NUMBER_MAX):
+                    break
+            else:
+                return args
         name = self.signature.name
         try:
             self._schema.check(args, self._args)
-            if self._has_defaults:
-                args = self._schema.project(args, self._args, Defaults.FILL)
-            values: dict[str, object] = self.signature.args.decode(to_json(args))
+            values: dict[str, object] = self.signature.args.decode(to_json(self._complete(args)))
             return values
         except Mismatch as mismatch:
             text = f"{name}{mismatch.path} {mismatch.what}"
@@ -72,9 +82,28 @@ class Route:
             path = "".join(f".{str(part)[:SHOWN_MAX]}" for part in first["loc"][1:2])
             raise Refused(MALFORMED, f"{name}{path} is not valid: {first['type']}") from None
 
-    def hash(self, args: Json) -> str:
-        call = [self.signature.name, self._schema.project(args, self._args, Defaults.DROP)]
-        return hashlib.sha256(json.dumps(call, sort_keys=True).encode()).hexdigest()[:32]
+    def _complete(self, args: dict[str, Json]) -> Json:
+        """With the defaults of the schema. Those of records are left to their classes where that
+        gives the same, so that a model knows what was set, and a factory can use context()."""
+        fields = self._args["properties"].items()
+        args = {**{name: type_["default"] for name, type_ in fields if "default" in type_}, **args}
+        if self._is_own:
+            return args
+        filled = self._schema.project(args, self._args, Defaults.FILL)
+        is_alike = filled == self._schema.project(self.signature.filled(args), self._args)
+        return args if is_alike else filled
+
+    def hashes(self, args: Json) -> str:
+        """Two halves: of the call as it is, and without what are defaults now. If either is equal,
+        it is the same call, also after a default has changed."""
+        texts = (
+            json.dumps(
+                [self.signature.name, self._schema.project(args, self._args, defaults)],
+                sort_keys=True,
+            )
+            for defaults in (Defaults.KEEP, Defaults.DROP)
+        )
+        return "".join(hashlib.sha256(text.encode()).hexdigest()[:HASH_DIGITS] for text in texts)
 
     def encode(self, result: object) -> bytes:
         text = self.signature.result.encode(result)
@@ -100,9 +129,9 @@ class Machine:
         self._early_fields: list[str] = []  # of the class, but not yet in force
         if schema:
             for name in own.commands.keys() & schema.commands.keys():
-                self._commands[name] = Route(own.commands[name], schema, self._is_current)
+                self._commands[name] = Route(own, own.commands[name], schema)
             for name in own.queries.keys() & schema.queries.keys():
-                self._queries[name] = Route(own.queries[name], schema, self._is_current)
+                self._queries[name] = Route(own, own.queries[name], schema)
             self._early_fields = [name for name in own.fields if name not in schema.fields]
         self.contents = contents
 
@@ -121,7 +150,7 @@ class Machine:
                 return self._run(route, route.decode(args))
             return self._run_once(route, args, key, entry.time_us)
         except BaseException as error:
-            self._raise_outcome(error, "the call")
+            self._raise_outcome(error, "apply")
         finally:
             current.reset(token)
 
@@ -133,7 +162,7 @@ class Machine:
             route, args = self._route(message, self._queries, QUERY_MEMBERS)
             return self._run(route, route.decode(args))
         except BaseException as error:
-            self._raise_outcome(error, "the call")
+            self._raise_outcome(error, "query")
 
     def _route(
         self, message: dict[str, Json], routes: dict[str, Route], members: frozenset[str]
@@ -147,6 +176,8 @@ class Machine:
         if not schema:
             raise Refused(NOT_IN_FORCE, "the service has no schema yet")
         kind = "command" if routes is self._commands else "query"
+        if name in schema.commands and kind == "query":
+            raise Refused(NOT_IN_FORCE, f"{name} is a command: append it, as by `send --ordered`")
         where = f"in version {schema.version}, which is in force"
         raise Refused(NOT_IN_FORCE, f"there is no {kind} {name[:SHOWN_MAX]!a} {where}")
 
@@ -163,7 +194,7 @@ class Machine:
     def _run_once(self, route: Route, args: Json, key: object, time_us: int) -> bytes:
         if type(key) is not str or not 1 <= len(key) <= KEY_MAX:
             raise Refused(MALFORMED, f"a key is a string of 1 to {KEY_MAX} characters")
-        values, call = route.decode(args), route.hash(args)
+        values, call = route.decode(args), route.hashes(args)
         keys = self.contents.keys
         keys.expire(time_us)
         if not (outcome := keys.outcomes.get(key)):
@@ -173,7 +204,7 @@ class Machine:
                 outcome = (time_us, call, *refusal_of(refused))
             keys.add(key, outcome)
         _, first_call, code, reply = outcome
-        if first_call != call:
+        if not any(first_call[half] == call[half] for half in HALVES):
             raise Refused(KEY_REUSED, "this key was used for another command or other arguments")
         if code:
             raise Refused(code, reply.decode())
@@ -190,49 +221,49 @@ class Machine:
                 raise Refused(min(code, FAILED), text.decode())
         if isinstance(error, LOCAL) or self._is_strict:
             raise error
-        logger.error("%s has failed", name, exc_info=error)
+        logger.error("%s.%s has failed", self.definition.name, name, exc_info=error)
         what = f"{name} has failed with {type(error).__name__}"
         raise Refused(FAILED, f"{what}; the log of a replica has the traceback")
 
     # ---- versions ----
 
     def _begin_version(self, message: dict[str, Json], entry: Entry) -> bytes:
-        contents = self.contents
-        previous = contents.schema.version if contents.schema else 0
+        old = self.contents
         try:
             schema = Schema(message["schema"])
         except ValueError as error:
             raise Refused(MALFORMED, error) from None
-        follows = previous < schema.version <= entry.version
-        # Only a sole member changes its class within a version, and it has that class.
-        if schema.version == previous and not self._is_current:
-            follows = is_same(schema, self.definition.schema)
-        if not follows:
+        if schema.version > entry.version or not self._follows(schema, message.get("sole") is True):
             raise Refused(MALFORMED, "this schema does not follow the one in force")
 
         current.set(Context(entry, schema.version))
-        values = {name: self._carry_over(name, schema) for name in self.definition.fields}
-        self._adopt(Contents(self.definition.build(values), schema, contents.keys))
+        values = Upgrade(self.definition, old.schema, schema).values(old.state)
+        self._adopt(Contents(self.definition.build(values), schema, old.keys))
+        failed = []
         for version, migrate in self.definition.migrations:
-            if 0 < previous < version <= schema.version:
+            if old.schema and old.schema.version < version <= schema.version:
                 try:
                     migrate(self.contents.state)
-                except BaseException as error:
-                    self._raise_outcome(error, migrate.__name__)
+                except LOCAL:
+                    raise
+                except BaseException:
+                    logger.exception("the migration %s has failed", migrate.__name__)
+                    failed.append(migrate.__name__)
+        if failed:
+            raise Refused(FAILED, f"the migration {', '.join(failed)} has failed")
         return b"null"
 
-    def _carry_over(self, name: str, new: Schema) -> object:
-        """The value of a field under the new schema."""
-        old, codec = self.contents.schema, self.definition.codecs[name]
-        if name not in new.fields:
-            return self._own_default(name)
-        if not old or name not in old.fields:
-            return codec.decode(to_json(new.fields[name]["default"]))
-        value = getattr(self.contents.state, name)
-        if not Comparison(old, new).types(name, old.fields[name], new.fields[name]):
-            return value
-        kept = old.project(from_json(codec.encode(value, "none")), old.fields[name])
-        return codec.decode(to_json(new.project(kept, new.fields[name], Defaults.FILL)))
+    def _follows(self, schema: Schema, is_of_sole_member: bool) -> bool:
+        """Rule 4."""
+        in_force, own = self.contents.schema, self.definition.schema
+        if not in_force:
+            return schema.version > 0
+        if schema.version == in_force.version:
+            return is_of_sole_member and not self._is_current and is_same(schema, own)
+        if schema.version == own.version:
+            return is_same(schema, own)
+        is_between = in_force.version < schema.version < own.version
+        return is_between and not any(change.is_breaking for change in changes(in_force, schema))
 
     def _own_default(self, name: str) -> object:
         default = self.definition.schema.fields[name]["default"]

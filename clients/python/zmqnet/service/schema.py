@@ -40,9 +40,18 @@ BOUNDS = {  # how a value, or its length, compares with the bound
     "minLength": operator.ge,
     "maxLength": operator.le,
 }
+BOUND_TEXTS = {
+    "minimum": "has to be at least",
+    "maximum": "has to be at most",
+    "exclusiveMinimum": "has to be greater than",
+    "exclusiveMaximum": "has to be less than",
+    "minLength": "has to have a length of at least",
+    "maxLength": "has to have a length of at most",
+}
 BOUND_NAMES = frozenset(BOUNDS)
 FIXED = ("format", "pattern", "multipleOf", "uniqueItems")  # left to pydantic, so they cannot widen
 DEPTH_MAX = 64  # of arguments. pydantic reads 200 levels, and a snapshot adds those of the state
+NUMBER_MAX = sys.float_info.max  # also of an integer: Python reads none of more than 4300 digits
 SHOWN_MAX = 40  # characters of a name from outside
 
 
@@ -56,10 +65,9 @@ class Mismatch(Exception):
 
 
 class Change(typing.NamedTuple):
-    """`is_breaking`: the new program could not stand in for the old one."""
-
     text: str
-    is_breaking: bool
+    is_breaking: bool  # the new program could not stand in for the old one
+    misreads: bool = False  # and it would read the old one's data wrongly, without an error
 
 
 class Defaults(enum.Enum):
@@ -122,7 +130,7 @@ class Schema:
         wanted = type_.get("type", kind)
         if wanted != kind and (wanted, kind) != ("number", "integer"):
             raise Mismatch(MALFORMED, f"has to be of the type {wanted}, not {kind}")
-        if wanted == "number" and not abs(value) <= sys.float_info.max:
+        if kind in ("integer", "number") and not abs(value) <= NUMBER_MAX:
             raise Mismatch(MALFORMED, "is too large")
         if "enum" in type_ and value not in type_["enum"]:
             raise Mismatch(MALFORMED, f"has to be one of {json.dumps(type_['enum'])}")
@@ -185,11 +193,12 @@ class Schema:
         branches = self.branches(type_)
         if len(branches) > 1:
             for branch in branches:
-                if self._belongs(value, branch):
+                if self.belongs(value, branch):
                     return branch
         return branches[0]
 
-    def _belongs(self, value: Json, type_: Type) -> bool:
+    def belongs(self, value: Json, type_: Type) -> bool:
+        """Enough to tell the members of a union apart."""
         kind = KINDS[type(value)]
         if "enum" in type_:
             return value in type_["enum"]
@@ -219,7 +228,7 @@ def check_bounds(value: Json, type_: Type) -> None:
     measure = len(value) if isinstance(value, (str, list, dict)) else value
     for name, holds in BOUNDS.items():
         if name in type_ and not holds(measure, type_[name]):
-            raise Mismatch(MALFORMED, f"is beyond its {name} of {type_[name]}")
+            raise Mismatch(MALFORMED, f"{BOUND_TEXTS[name]} {type_[name]}")
 
 
 # ---- two schemas ----
@@ -230,18 +239,17 @@ class Comparison:
 
     def __init__(self, old: Schema, new: Schema) -> None:
         self.changes: list[Change] = []
+        self.records: dict[int, Type] = {}  # by the id() of a new one, the old one
         self._old = old
         self._new = new
         self._seen: set[tuple[int, int]] = set()
-
-    def schemas(self) -> list[Change]:
-        old, new = self._old, self._new
         self._record("the field ", {"properties": old.fields}, {"properties": new.fields})
         self._methods("command", old.commands, new.commands)
         self._methods("query", old.queries, new.queries)
-        return self.changes
 
-    def types(self, path: str, old: Type, new: Type) -> list[Change]:
+    def _types(self, path: str, old: Type, new: Type) -> None:
+        if self._notes(self._old, old) != self._notes(self._new, new):
+            self._note(f"the constraints of {path} have changed", True)
         if old.get("default", ...) != new.get("default", ...):
             self._note(f"the default of {path} has changed", "default" not in new)
         unmatched = self._new.branches(new)
@@ -249,14 +257,19 @@ class Comparison:
             match = max(unmatched, key=lambda other: likeness(branch, other), default=None)
             if match is None or not likeness(branch, match)[0]:
                 self._note(f"the type of {path} has changed", True)
-                return self.changes
+                return
             unmatched = [other for other in unmatched if other is not match]
             if (id(branch), id(match)) not in self._seen:  # a type may contain itself
                 self._seen.add((id(branch), id(match)))
                 self._branch(path, branch, match)
         if unmatched:
             self._note(f"the type of {path} is wider", False)
-        return self.changes
+
+    def _notes(self, schema: Schema, type_: Type) -> set[str]:
+        """The constraints that only pydantic checks."""
+        own = {type_["$comment"]} if "$comment" in type_ else set()
+        members = [schema.resolve(type_)] if "$ref" in type_ else type_.get("anyOf", ())
+        return own.union(*(self._notes(schema, member) for member in members))
 
     def _note(self, text: str, is_breaking: bool) -> None:
         self.changes.append(Change(text, is_breaking))
@@ -269,7 +282,7 @@ class Comparison:
                 self._note(f"the {kind} {name} is new", False)
             else:
                 self._record(f"the parameter {name}.", old[name]["args"], new[name]["args"])
-                self.types(f"the result of {name}", old[name]["result"], new[name]["result"])
+                self._types(f"the result of {name}", old[name]["result"], new[name]["result"])
 
     def _record(self, prefix: str, old: Type, new: Type) -> None:
         before, after = old.get("properties", {}), new.get("properties", {})
@@ -283,7 +296,7 @@ class Comparison:
             elif is_required and name not in old.get("required", ()):
                 self._note(f"{path} has lost its default", True)
             else:
-                self.types(path, before[name], after[name])
+                self._types(path, before[name], after[name])
 
     def _branch(self, path: str, old: Type, new: Type) -> None:
         if "enum" in old:
@@ -298,13 +311,17 @@ class Comparison:
                 is_wider = name in BOUNDS and name in old
                 is_wider = is_wider and (name not in new or BOUNDS[name](old[name], new[name]))
                 self._note(f"the {name} of {path} has changed", not is_wider)
+        if old.get("title") != new.get("title"):
+            text = f"the fields of the NamedTuple in {path} have changed"
+            self.changes.append(Change(text, True, path.startswith("the field ")))
         if "properties" in old:
+            self.records.setdefault(id(new), old)
             self._record(f"{path}.", old, new)
         for i, item in enumerate(old.get("prefixItems", ())):
-            self.types(f"{path}[{i}]", item, new["prefixItems"][i])
+            self._types(f"{path}[{i}]", item, new["prefixItems"][i])
         for part in "items", "additionalProperties", "propertyNames":
             if part in old or part in new:
-                self.types(f"{path}[]", old.get(part, ANY), new.get(part, ANY))
+                self._types(f"{path}[]", old.get(part, ANY), new.get(part, ANY))
 
 
 def likeness(old: Type, new: Type) -> tuple[bool, int, int]:
@@ -322,7 +339,7 @@ def likeness(old: Type, new: Type) -> tuple[bool, int, int]:
 
 
 def changes(old: Schema, new: Schema) -> list[Change]:
-    return Comparison(old, new).schemas()
+    return Comparison(old, new).changes
 
 
 def is_same(old: Schema, new: Schema) -> bool:
@@ -336,7 +353,7 @@ def objection(name: str, in_force: Schema, own: Schema, is_sole: bool) -> str:
             f"{name} has the version {own.version}, but {in_force.version} is in force: "
             "start the newer program, or restore a backup from before it"
         )
-    found = [] if is_sole else changes(in_force, own)
+    found = [change for change in changes(in_force, own) if change.misreads or not is_sole]
     if breaking := [change.text for change in found if change.is_breaking]:
         return (
             f"{name} cannot follow version {in_force.version}, which is in force: "

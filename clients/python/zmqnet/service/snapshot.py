@@ -325,6 +325,8 @@ def pairs(
         return zip(itertools.count(), old, new)
     if isinstance(old, collections.defaultdict) and old.default_factory != new.default_factory:
         raise Unrestorable("would lose its default_factory: use a dict, and setdefault()")
+    if list(old) != list(new) and old.keys() == new.keys():
+        new = {key: new[key] for key in old}  # a TypedDict comes back in the order of its class
     return itertools.chain(zip(old, old, new), zip(old, old.values(), new.values()))
 
 

@@ -7,11 +7,13 @@ simulator and the other hash seeds, as the entries of any State would."""
 
 from __future__ import annotations
 
+import contextlib
 import datetime
 import functools
 import io
 import math
 import traceback
+import warnings
 
 from pydantic_core import from_json, to_json
 
@@ -21,7 +23,7 @@ from ..state import Entry
 from .definition import Definition
 from .describe import FORMATS, Codec
 from .machine import Machine
-from .schema import Json, Type
+from .schema import Json, Mismatch, Type
 from .snapshot import Unrestorable
 
 try:
@@ -35,6 +37,7 @@ SHRINKS_MAX = 300  # examples after the first that fails; Hypothesis alone may t
 CALLS_MAX = 25  # of an example
 ITEMS_MAX = 4
 NUMBER_MAX = 1000  # unless a constraint says more: a command may loop that often
+STEPS_S = [1, 1, 1, 1, 100, 10_000, 1_000_000]  # of the time between two calls
 WORDS = ["a", "b", "c"]  # calls find more if they often meet
 TIMES = {
     datetime.datetime: st.datetimes(
@@ -68,15 +71,15 @@ class Subject(Machine):
             for name, codec in self.definition.codecs.items()
         }
 
-    def run(self, name: str, body: bytes, index: int) -> dict[str, str]:
-        """The reply, and the state afterwards."""
-        entry = Entry(index, f"1-{index}", body, 1, 1, 1, (REPLAY_UNIX_S + index) * 1_000_000)
+    def run(self, name: str, entry: Entry) -> Json:
+        """{"result": ...} or {"refusal": ...}"""
         try:
-            reply = self.apply(entry) if name in self.definition.commands else self.query(body)
-            outcome = {"the result": reply.decode()}
+            is_command = name in self.definition.commands
+            return {
+                "result": from_json(self.apply(entry) if is_command else self.query(entry.body))
+            }
         except Refused as refused:
-            outcome = {"the refusal": f"{refused.code} {refused.text}"}
-        return {**outcome, **self.observe()}
+            return {"refusal": f"{refused.code} {refused.text}"}
 
     def observe(self) -> dict[str, str]:
         return observe(self, frozenset())
@@ -86,8 +89,8 @@ class Arguments:
     """Strategies for JSON of the schema's types."""
 
     def __init__(self, definition: Definition) -> None:
-        self.returned: list[str] = []  # in this example: ids that the service has made
         self._schema = definition.schema
+        self._signatures = {**definition.commands, **definition.queries}
         self._classes = {**{name: cls for cls, name in FORMATS.items()}, **definition.classes}
         self._made: dict[str, st.SearchStrategy[Json]] = {}
 
@@ -123,7 +126,7 @@ class Arguments:
         if kind == "string":
             words = st.sampled_from(WORDS).map(lambda word: word * max(least, 1))
             text = st.text(min_size=least, max_size=most)
-            return self._or_returned(st.integers(0, 3).flatmap(lambda i: words if i < 3 else text))
+            return st.integers(0, 3).flatmap(lambda i: words if i < 3 else text)
         if kind in ("integer", "number"):
             return numbers(type_)
         if kind in ("null", "boolean"):
@@ -138,20 +141,29 @@ class Arguments:
             return st.decimals(-NUMBER_MAX, NUMBER_MAX, places=2).map(str)
         cls = self._classes[name]
         codec, values = Codec(cls), TIMES[cls] if cls in TIMES else st.from_type(cls)
-        return self._or_returned(values.map(lambda value: from_json(codec.encode(value))))
+        return values.map(lambda value: from_json(codec.encode(value)))
 
-    def _or_returned(self, fresh: st.SearchStrategy[Json]) -> st.SearchStrategy[Json]:
-        def choose(back: int, value: Json) -> Json:
-            return self.returned[-back] if 0 < back <= len(self.returned) else value
+    def echo(self, name: str, args: Json, earlier: Json, result: Json) -> Json:
+        """The arguments, with what an earlier call has got or returned, wherever that fits. So
+        confirm(seat, id) can follow hold(seat), which has returned the id."""
+        named = {**earlier, **(result if isinstance(result, dict) else {})}
+        methods = {**self._schema.commands, **self._schema.queries}
+        echoed = dict(args)
+        for parameter, type_ in methods[name]["args"]["properties"].items():
+            for value in [named[parameter]] if parameter in named else leaves(result):
+                with contextlib.suppress(Mismatch, ValueError):
+                    self._schema.check(value, type_)
+                    self._signatures[name].args.decode(to_json({parameter: value}))
+                    echoed[parameter] = value
+                    break
+        return echoed
 
-        return st.builds(choose, st.sampled_from([0, 0, 0, 1, 1, 2, 3]), fresh)
 
-    def remember(self, result: Json) -> None:
-        if isinstance(result, str) and result not in (*WORDS, *self.returned):
-            self.returned.append(result)
-        elif isinstance(result, (list, dict)):
-            for item in result.values() if isinstance(result, dict) else result:
-                self.remember(item)
+def leaves(value: Json) -> list[Json]:
+    if isinstance(value, (list, dict)):
+        items = value.values() if isinstance(value, dict) else value
+        return [leaf for item in items for leaf in leaves(item)]
+    return [] if value is None else [value]
 
 
 def numbers(type_: Type) -> st.SearchStrategy[Json]:
@@ -172,6 +184,10 @@ def numbers(type_: Type) -> st.SearchStrategy[Json]:
     return multiples if type_["type"] == "integer" else multiples | st.floats(low, high)
 
 
+class Found(Exception):
+    """What is wrong with the class."""
+
+
 class Enough(BaseException):
     """Hypothesis lets this pass."""
 
@@ -185,6 +201,8 @@ class Search:
         self.entries: list[bytes] = []
         self.queries: list[bytes] = []
         self._shrinks = 0
+        self._unreached = {*definition.commands, *definition.queries}  # they have only refused
+        self._change_and_refuse: set[str] = set()
         self._arguments = Arguments(definition)
         methods = {**definition.schema.commands, **definition.schema.queries}
         self._calls = st.one_of(
@@ -209,47 +227,69 @@ class Search:
         except (Exception, Enough):  # also Flaky: a class that reads a clock need not fail twice
             if not self.problem:
                 raise
+            return
+        for name in sorted(self._unreached):
+            warnings.warn(f"`{name}` has accepted no call, so it is hardly tested", stacklevel=3)
+        for name in sorted(self._change_and_refuse):
+            warnings.warn(f"`{name}` refuses after a change, which stays", stacklevel=3)
 
     def _example(self, data: st.DataObject) -> None:
         self._shrinks += bool(self.problem)
         if self._shrinks > SHRINKS_MAX:
             raise Enough
         steady, restored = Subject(self.definition.cls), Subject(self.definition.cls)
-        self._arguments.returned.clear()
         calls: list[str] = []
+        accepted: list[tuple[Json, Json]] = []  # arguments and results
+        time_s = REPLAY_UNIX_S
         # A flag before each call, unlike a count, lets Hypothesis drop one from the middle.
         while len(calls) < CALLS_MAX and data.draw(st.integers(0, CALLS_MAX)):
             name, args = data.draw(self._calls)
+            back = data.draw(st.sampled_from([0, 0, 0, 1, 1, 2, 3]))
+            if 0 < back <= len(accepted):
+                args = self._arguments.echo(name, args, *accepted[-back])
             calls.append(f"{name}({', '.join(f'{key}={value!r}' for key, value in args.items())})")
             body = to_json({"call": name, "args": args})
             (self.entries if name in self.definition.commands else self.queries).append(body)
-            if problem := self._step(steady, restored, name, body, len(calls)):
-                text = "\n    ".join([f"{problem}\nThe calls:", *calls])
+            time_s += data.draw(st.sampled_from(STEPS_S))
+            entry = Entry(len(calls), f"1-{len(calls)}", body, 1, 1, 1, time_s * 1_000_000)
+            try:
+                outcome = self._step(steady, restored, name, entry)
+            except Found as found:
+                text = "\n    ".join([f"{found}\nThe calls:", *calls])
                 self.problem = min(text, self.problem or text, key=len)
-                raise AssertionError(problem)
+                raise
+            if "result" in outcome:
+                self._unreached.discard(name)
+                accepted.append((args, outcome["result"]))
 
-    def _step(self, steady: Subject, restored: Subject, name: str, body: bytes, index: int) -> str:
+    def _step(self, steady: Subject, restored: Subject, name: str, entry: Entry) -> Json:
+        """Returns the outcome of the call. Raises Found."""
         before = steady.observe()
         try:
-            one, other = steady.run(name, body, index), restored.run(name, body, index)
+            outcome, other = steady.run(name, entry), restored.run(name, entry)
         except Exception as error:
             frames = error.__traceback__
             while frames and frames.tb_frame.f_globals.get("__package__") == __package__:
                 frames = frames.tb_next
-            trace = "".join(traceback.format_exception(type(error), error, frames))
-            return f"`{name}` fails. To refuse a call, raise zmqnet.Refused\n{trace}".rstrip()
+            trace = "".join(traceback.format_exception(type(error), error, frames)).rstrip()
+            raise Found(f"`{name}` fails. To refuse a call, raise zmqnet.Refused\n{trace}")
         try:
             snapshot = steady.save()
         except Unrestorable as error:
-            return f"a snapshot would change the state: {error}"
-        assert isinstance(snapshot, bytes)
-        restored.load(io.BytesIO(snapshot))
-        if name in self.definition.queries and before != (after := steady.observe()):
-            return f"the query `{name}` changes the state: {difference(before, after)}"
-        if one != other:
-            return (
-                f"two replicas differ: {difference(one, other)}. Likely cause: a clock, a random "
+            raise Found(f"a snapshot would change the state: {error}")
+
+        after = steady.observe()
+        if before != after and name in self.definition.queries:
+            raise Found(f"the query `{name}` changes the state: {difference(before, after)}")
+        if before != after and "refusal" in outcome:
+            self._change_and_refuse.add(name)
+        ours = {**observe(outcome, frozenset(), "the call"), **after}
+        theirs = {**observe(other, frozenset(), "the call"), **restored.observe()}
+        if ours != theirs:
+            raise Found(
+                f"two replicas differ: {difference(ours, theirs)}. Likely cause: a clock, a random "
                 "number, a global variable, or the order of a set"
             )
-        self._arguments.remember(from_json(one.get("the result", "null")))
-        return ""
+        assert isinstance(snapshot, bytes)
+        restored.load(io.BytesIO(snapshot))
+        return outcome
