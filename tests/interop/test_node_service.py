@@ -669,3 +669,31 @@ def test_calls_across_languages(server):
         assert mesh.zmqnet("send", "--ordered", '{"call": "add", "args": {"item": "té", "n": 2}}').code == 0
         assert mesh.zmqnet("query", '{"call": "left", "args": {"item": "té"}}').json == 5
         assert node("s.watch.left({ item: 'té' }).next()")["value"] == 5
+
+
+@pytest.mark.slow
+def test_an_older_program_is_refused_without_the_record_of_the_schema():
+    with Mesh(3, run=0) as mesh:
+        workers = [member(mesh, name, "shop(2)") for name in mesh.names]
+        [worker.opened() for worker in workers][0].stop()
+        (mesh.dir / "alpha/replica.json").unlink()
+        assert "needs version 2 of the program" in member(mesh, "alpha").refusal()
+
+
+def test_only_the_schema_of_the_program_takes_effect():
+    run_alone(SHOP + """
+const { Machine } = await import("./node_modules/zmqnet/service/machine.js");
+const begin = (machine, message) => machine.apply({ body: Buffer.from(JSON.stringify(message)), version: 2 });
+const refuses = (machine, message) => assert.throws(() => begin(machine, message), { code: 400 });
+for (const own of [shop(2), shop(2, { as: 3 })]) {
+    const machine = new Machine(own);
+    begin(machine, { schema: shop().schema });
+    refuses(machine, { schema: { ...shop(2).schema, fields: {} } });
+    begin(machine, { schema: shop(2).schema });
+}
+const changed = shop(2, { as: 1 }), second = new Machine(changed);
+begin(second, { schema: shop().schema });
+refuses(second, { schema: changed.schema });
+begin(second, { schema: changed.schema, sole: true });
+assert.throws(() => service({ name: "S", state: () => ({ since: new Date() }) }), /field since is another one each time/);
+""")

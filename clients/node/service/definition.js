@@ -60,10 +60,22 @@ function defaultsOf(state) {
     return new Map(Array.from(fields, ([name, value]) => [name, encode(value)]));
 }
 
+function steadyDefaultsOf(state) {
+    const first = defaultsOf(state());
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2); // 2 ms, so that a time shows
+    for (const [name, encoded] of defaultsOf(state()))
+        if (JSON.stringify(encoded) !== JSON.stringify(first.get(name)))
+            throw new TypeError(
+                `the default of the field ${name} is another one each time, and so at each ` +
+                    "replica: set it in a command, from context()",
+            );
+    return first;
+}
+
 /* The schema is an entry, and has to pass as one. */
 function checkSize(schema) {
     checkArguments({ schema });
-    if (Buffer.byteLength(JSON.stringify({ schema })) > ENTRY_MAX)
+    if (Buffer.byteLength(JSON.stringify({ schema, sole: true })) > ENTRY_MAX)
         throw new TypeError("the initial state has more than 1 MiB: fill it by commands");
 }
 
@@ -98,7 +110,7 @@ export class Definition {
     constructor({ name, version = 1, state, commands, queries, migrations }, source) {
         this.name = name;
         this.version = version;
-        this.defaults = defaultsOf(state());
+        this.defaults = steadyDefaultsOf(state);
         this.commands = methodsOf(commands, "command", RESERVED);
         this.queries = methodsOf(queries, "query", [...RESERVED, ...this.commands.keys()]);
         this.migrations = migrationsOf(migrations, version);

@@ -162,7 +162,7 @@ export class Host {
         if (this.#tenure) {
             await this.#tend(this.#tenure);
         } else if (!this.#isReady) {
-            const why = election.whyNot || `another process has ${this.#settings.directory}`;
+            const why = election.whyNot || "another worker runs it, whose log says more";
             this.#waitsFor = `it waits for its replica, since ${why}`;
             this.#isReady = election.isOtherReady(!isEligible);
         }

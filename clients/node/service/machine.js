@@ -12,7 +12,7 @@ import { CODE_FAILED, Refused, Stop, printError } from "../errors.js";
 import { Chunks } from "../log.js";
 import { withContext } from "./context.js";
 import { Keys } from "./keys.js";
-import { isSame, isSchema } from "./schema.js";
+import { isSame, isSchema, removals } from "./schema.js";
 import { readSnapshot, writeSnapshot } from "./snapshot.js";
 import { canonicalJson, checkArguments, decode, isPlainObject, writeResult } from "./values.js";
 
@@ -82,6 +82,8 @@ function replyOf({ code, reply }) {
 export class Machine {
     /* An error, if this program does not fit the log. Its state must then get into no snapshot. */
     objection;
+    /* A command or a migration has thrown Stop. */
+    hasStopped = false;
     #definition;
     #schema = null; // the one in force
     /* `this` of commands: the fields of the schema in force, and #newFields. */
@@ -147,25 +149,32 @@ export class Machine {
     }
 
     #change(what, entry, run) {
+        this.hasStopped = true; // unless it returns
         const outcome = withContext(entry, this.#schema.version, () => outcomeOf(what, run));
+        this.hasStopped = false;
         for (const name of this.#newFields)
             this.#state[name] = decode(this.#definition.defaults.get(name));
         return outcome;
     }
 
-    #follows(schema, entry) {
-        if (schema.version !== this.#schema?.version)
-            return (this.#schema?.version ?? 0) < schema.version && schema.version <= entry.version;
-        // Only a sole member changes its service within a version, and it has that service.
-        return isSame(schema, this.#definition.schema) && !isSame(schema, this.#schema);
+    /* Any client can append a schema, and a wrong one would drop fields. So after the first, one
+     * counts only if it is this program's; for a later program in a replay, if it only adds. */
+    #follows(schema, isOfSoleMember) {
+        const [inForce, own] = [this.#schema, this.#definition.schema];
+        if (!inForce) return true;
+        if (schema.version === inForce.version)
+            return isOfSoleMember && isSame(schema, own) && !isSame(schema, inForce);
+        if (schema.version === own.version) return isSame(schema, own);
+        const isBetween = inForce.version < schema.version && schema.version < own.version;
+        return isBetween && removals(inForce, schema).length === 0;
     }
 
     #applySchema(message, entry) {
-        checkMembers(message, ["schema"]);
+        checkMembers(message, ["schema", "sole"]);
         checkValues(message);
         const { schema } = message;
         if (!isSchema(schema)) throw new Refused(MALFORMED, "the schema is malformed");
-        if (!this.#follows(schema, entry))
+        if (schema.version > entry.version || !this.#follows(schema, message.sole === true))
             throw new Refused(MALFORMED, "this schema does not follow the one in force");
 
         const previous = this.#schema;

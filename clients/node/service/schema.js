@@ -61,19 +61,23 @@ function differences(before, after) {
 
 export const isSame = (a, b) => a.version === b.version && differences(a, b).length === 0;
 
+export const removals = (before, after) =>
+    differences(before, after).filter(({ isRemoval }) => isRemoval);
+
 function objection({ name, version, schema }, inForce, isSole) {
     if (version < inForce.version)
         return (
             `${name} has the version ${version}, but ${inForce.version} is in force: ` +
             "start the newer program, or restore a backup from before it"
         );
-    const changes = isSole ? [] : differences(inForce, schema);
-    const removals = changes.filter(({ isRemoval }) => isRemoval);
+    if (isSole) return undefined;
+    const changes = differences(inForce, schema);
+    const gone = removals(inForce, schema);
     const list = (some) => some.map(({ text }) => text).join("; ");
-    if (removals.length > 0)
+    if (gone.length > 0)
         return (
             `${name} cannot follow version ${inForce.version}, which is in force: ` +
-            `${list(removals)}. Keep what that version has, and add to it`
+            `${list(gone)}. Keep what that version has, and add to it`
         );
     if (changes.length > 0 && version === inForce.version)
         return (

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { MeshError, STATUS, errorOf, printError } from "../errors.js";
 import { Replica } from "../nodes.js";
 import { Machine, SCHEMA_QUERY } from "./machine.js";
-import { checkFit, isSame } from "./schema.js";
+import { checkFit, isSame, removals } from "./schema.js";
 
 /* Of the host's own calls: it also has to notice that it is no longer wanted. */
 export const ASK_MS = 1000;
@@ -40,7 +40,10 @@ export class Tenure {
         this.#replica.on("error", (error) => (this.#failure = error));
         this.#replica.on("logEvent", ({ kind, fatal, text }) => {
             if (TROUBLES.includes(kind)) this.#trouble = text;
-            if (!fatal) printError(text);
+            // It needs a later version, or another program. replica.json may lag behind that.
+            if (kind === "cannot_apply" && !this.#machine.hasStopped)
+                this.#failure = errorOf(STATUS.ECONFIG, text);
+            else if (!fatal) printError(text);
         });
     }
 
@@ -60,7 +63,7 @@ export class Tenure {
         const { inForce, isSole } = view;
         if (inForce) this.#checkFit(inForce, isSole);
         const isBehind = !inForce || !isSame(inForce, schema);
-        if (isBehind && isDue) await this.#appendSchema(inForce);
+        if (isBehind && isDue) await this.#appendSchema(inForce, isSole);
         else if (inForce && !(isBehind && isSole)) this.settled = inForce;
         else this.waitsFor = `version ${version} is not in force: see \`announcedVersion\``;
     }
@@ -69,10 +72,11 @@ export class Tenure {
     async #look() {
         const isAlone = hasOneMember(this.#replica.peers());
         try {
-            const status = await this.#replica.status(undefined, { timeout: ASK_MS });
-            this.waitsFor = this.#trouble ?? whyNotReady(status);
+            const status = () => this.#replica.status(undefined, { timeout: ASK_MS });
+            this.waitsFor = this.#trouble ?? whyNotReady(await status());
             const { reply } = await this.#replica.read(SCHEMA_QUERY, { timeout: ASK_MS });
-            const isSole = isAlone && status.logs[0].members.length <= 1;
+            // After the read, so the configuration is the latest.
+            const isSole = isAlone && (await status()).logs[0].members.length === 1;
             return { inForce: JSON.parse(reply), isSole };
         } catch (error) {
             if (!(error instanceof MeshError)) throw error;
@@ -92,16 +96,19 @@ export class Tenure {
         }
     }
 
-    async #appendSchema(inForce) {
-        const { schema } = this.#definition;
+    async #appendSchema(inForce, isSole) {
+        const { name, schema } = this.#definition;
+        const entry = isSole ? { schema, sole: true } : { schema };
         try {
-            await this.#replica.append(JSON.stringify({ schema }), { timeout: ASK_MS });
+            await this.#replica.append(JSON.stringify(entry), { timeout: ASK_MS });
         } catch (error) {
             // Another replica may have been first. The next look shows what has become of it.
             if (!(error instanceof MeshError)) throw error;
         }
-        // The next program could not replay that entry.
-        if (inForce?.version === schema.version) this.#replica.snapshot();
+        if (!inForce || !isSole) return;
+        this.#replica.snapshot(); // the next program could not replay that entry
+        for (const { text } of removals(inForce, schema))
+            printError(`${name} has changed, and discards any data that goes with it: ${text}`);
     }
 }
 
@@ -110,6 +117,6 @@ function whyNotReady(status) {
     if (down.length === 0) return "its replica is catching up; `zmqnet status` shows how far it is";
     return (
         `it does not reach ${down.join(", ")}. ` +
-        "A new service begins once all its replicas run, and then needs a majority"
+        "It needs a majority of the replicas, and all of them for its very first start"
     );
 }
