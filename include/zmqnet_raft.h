@@ -92,7 +92,8 @@ struct zmqnet_position {
 /* What an operator has to hear of: name, value, text.
  * BOOTSTRAPPED   a new log begins, empty or with a backup
  * JOINING        the data directory is new or stale, and the others send the log
- * WAITING        the replica can neither found a log nor join one, until the operator acts
+ * WAITING        the replica can neither found a log nor join one, or as a renamed sole member
+ *                cannot lead, until the operator acts
  * MISMATCH       a data directory, a backup, a state or a peer belongs to another log or program
  * CORRUPTION     a file is corrupt or torn
  * DISK_ERROR     the log cannot read or write a file, and retries
@@ -140,7 +141,8 @@ struct zmqnet_raft_options {
     size_t size; /* 0, or sizeof this struct */
     /* Exclusive to this log and replica; created if missing, with its parents (mode 0700). If it
      * is that of a log's sole member, without learners or observers, a member of another name takes
-     * it over: the member is renamed, and keeps all data (docs/guides/members.md). */
+     * it over: the member is renamed, and keeps all data. It leads only once all others that are to
+     * keep the log have said that they have no other one (docs/guides/members.md). */
     const char *data_dir;
     /* Tells the logs of a mesh apart: the same at all replicas. At most 64 characters of
      * [A-Za-z0-9._-]. NULL is the same as "". */

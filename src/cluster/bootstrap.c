@@ -119,6 +119,28 @@ static void receive_pledge(struct zn_bootstrap *bootstrap, const struct zn_roste
         bootstrap->own.pledge = request->pledge;
 }
 
+/* ---- a renamed sole member: rule 9 ---- */
+
+static struct zn_obstacle find_rename_obstacle(const struct zn_bootstrap *bootstrap,
+                                               const struct zn_roster *roster)
+{
+    struct zn_obstacle found = {ZN_OBSTACLE_NONE, ZN_NO_SLOT};
+    for (int slot = 0; roster->has_former_name && slot < roster->n; slot++) {
+        if (slot == roster->self || !is_to_keep_log(roster, slot))
+            continue;
+        if (bootstrap->replicas[slot].has_wrong_log)
+            return (struct zn_obstacle){ZN_OBSTACLE_RENAME_OTHER_LOG, slot};
+        if (!bootstrap->replicas[slot].has_responded && found.kind == ZN_OBSTACLE_NONE)
+            found = (struct zn_obstacle){ZN_OBSTACLE_RENAME_SILENT, slot};
+    }
+    return found;
+}
+
+bool zn_bootstrap_is_held(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
+{
+    return find_rename_obstacle(bootstrap, roster).kind != ZN_OBSTACLE_NONE;
+}
+
 /* ---- Discover ---- */
 
 bool zn_bootstrap_is_discover_due(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
@@ -128,15 +150,15 @@ bool zn_bootstrap_is_discover_due(struct zn_bootstrap *bootstrap, const struct z
         return false;
     if (!is_to_keep_log(roster, roster->self) && !is_pledged(bootstrap))
         return false;
-    if (bootstrap->state == ZN_BOOTSTRAP_DONE) {
-        bootstrap->next_discover_us = now_us + ZN_RAFT_ELECTION_US;
-        return is_unlisted;
-    }
-    bootstrap->next_discover_us = now_us + DISCOVER_INTERVAL_US;
     if (bootstrap->first_discover_us == 0) {
         bootstrap->first_discover_us = now_us;
         bootstrap->news_us = now_us;
     }
+    if (bootstrap->state == ZN_BOOTSTRAP_DONE) {
+        bootstrap->next_discover_us = now_us + ZN_RAFT_ELECTION_US;
+        return is_unlisted || zn_bootstrap_is_held(bootstrap, roster);
+    }
+    bootstrap->next_discover_us = now_us + DISCOVER_INTERVAL_US;
     return true;
 }
 
@@ -395,6 +417,8 @@ zn_bootstrap_receive(struct zn_bootstrap *bootstrap, const struct zn_roster *ros
 {
     assert(0 <= from && from < roster->n && from != roster->self);
     struct zn_bootstrap_identity *own = &bootstrap->own;
+    if (roster->has_former_name && response->asker_id == zn_roster_self(roster)->member_id)
+        bootstrap->replicas[from].has_responded = true; /* one of another log was dropped */
     if (bootstrap->state != ZN_BOOTSTRAP_DISCOVERING)
         return ZN_BOOTSTRAP_WAIT;
     if (response->asker_id != own->storage_id || response->members_hash != bootstrap->members_hash)
@@ -477,6 +501,18 @@ static struct zn_obstacle find_absent_founder(const struct zn_bootstrap *bootstr
     return found;
 }
 
+static bool has_other_log_than(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                               int than)
+{
+    for (int slot = 0; slot < roster->n; slot++) {
+        uint64_t log_id = bootstrap->replicas[slot].log_id;
+        if (is_to_keep_log(roster, slot) && log_id != 0 &&
+            log_id != bootstrap->replicas[than].log_id)
+            return true;
+    }
+    return false;
+}
+
 /* A silent peer may have the log. Until it has responded, nothing is said that would make the
  * operator give that log up. */
 static struct zn_obstacle find_obstacle(const struct zn_bootstrap *bootstrap,
@@ -497,6 +533,9 @@ static struct zn_obstacle find_obstacle(const struct zn_bootstrap *bootstrap,
         return restores ? found : none;
 
     found = find_peer_with(bootstrap, roster, ZN_OBSTACLE_PEER_HAS_LOG);
+    if (found.kind != ZN_OBSTACLE_NONE && !restores &&
+        has_other_log_than(bootstrap, roster, found.slot))
+        return (struct zn_obstacle){ZN_OBSTACLE_SEVERAL_LOGS, ZN_NO_SLOT};
     if (found.kind != ZN_OBSTACLE_NONE)
         return restores ? found : (struct zn_obstacle){ZN_OBSTACLE_LOST_MAJORITY, ZN_NO_SLOT};
     if (bootstrap->options.only_joins)
@@ -517,11 +556,13 @@ struct zn_obstacle zn_bootstrap_take_obstacle(struct zn_bootstrap *bootstrap,
                                               const struct zn_roster *roster, uint64_t now_us)
 {
     const struct zn_obstacle none = {ZN_OBSTACLE_NONE, ZN_NO_SLOT};
+    const struct zn_obstacle found = bootstrap->state == ZN_BOOTSTRAP_DISCOVERING
+                                         ? find_obstacle(bootstrap, roster)
+                                         : find_rename_obstacle(bootstrap, roster);
     /* A log that is just being founded looks like any of them for a moment. */
-    if (bootstrap->state != ZN_BOOTSTRAP_DISCOVERING ||
+    if (bootstrap->state == ZN_BOOTSTRAP_PERSISTING ||
         now_us < bootstrap->news_us + CHECK_QUORUM_WAIT_US)
         return none;
-    const struct zn_obstacle found = find_obstacle(bootstrap, roster);
     if (found.kind == bootstrap->reported.kind && found.slot == bootstrap->reported.slot)
         return none;
     ZN_SOMETIMES(found.kind == ZN_OBSTACLE_KNOWS_OF_LOG, "a replica refuses to found a second log");
@@ -557,6 +598,8 @@ enum zn_log_id_verdict zn_bootstrap_check_log_id(struct zn_bootstrap *bootstrap,
     sender->has_wrong_log = log_id != 0 && own_id != 0 && log_id != own_id;
     if (!sender->has_wrong_log)
         return ZN_LOG_ID_OURS;
+    if (roster->has_former_name && is_to_keep_log(roster, from))
+        return ZN_LOG_ID_WRONG; /* rule 9 reports it */
 
     bool is_former_member = is_removed && !is_to_keep_log(roster, roster->self);
     if (!is_former_member && is_outvoted(bootstrap, roster))

@@ -37,6 +37,12 @@
  *
  * When DONE, messages of another log are ignored, and a replica stops if most of those that are to
  * keep the log have another one.
+ *
+ *   9. A renamed sole member brings a log to replicas that have never agreed to it, as a founder
+ *      does. So while the configuration has its former name, it campaigns only when all others that
+ *      are to keep the log have responded with none, or with this one. Each of two such members has
+ *      its log before it asks, so they cannot both pass. Until then it stops for no other log, and
+ *      rule 3 lets nobody join it, unless it is to be the only voter.
  */
 #ifndef ZN_CLUSTER_BOOTSTRAP_H
 #define ZN_CLUSTER_BOOTSTRAP_H
@@ -84,10 +90,11 @@ struct zn_bootstrap_options {
     uint64_t seed;             /* for attempts; must differ between starts */
 };
 
-/* Why a replica neither founds a log nor joins one. */
+/* Why a replica neither founds a log nor joins one, or is held by rule 9. */
 enum zn_obstacle_kind {
     ZN_OBSTACLE_NONE,          /* or none that time will not remove */
     ZN_OBSTACLE_LOST_MAJORITY, /* some replicas have a log, but too few to go on with it */
+    ZN_OBSTACLE_SEVERAL_LOGS,  /* the others have different ones, and none has a leader */
     ZN_OBSTACLE_ONLY_JOINS,    /* nobody has a log, and the options forbid one */
     ZN_OBSTACLE_KNOWS_OF_LOG,  /* nobody has a log, and rule 5 forbids one */
     ZN_OBSTACLE_PLEDGED,       /* to the founder in `slot`, which is down; or which no file lists */
@@ -98,6 +105,8 @@ enum zn_obstacle_kind {
     ZN_OBSTACLE_PEER_OTHER_PROGRAM,
     ZN_OBSTACLE_PEER_REFUSES, /* no log may be founded with it */
     ZN_OBSTACLE_PEER_SILENT,  /* a restore waits for it */
+    ZN_OBSTACLE_RENAME_OTHER_LOG,
+    ZN_OBSTACLE_RENAME_SILENT,
 };
 
 struct zn_obstacle {
@@ -140,8 +149,11 @@ void zn_bootstrap_follow_file(struct zn_bootstrap *bootstrap, const struct zn_ro
 /* This value of own.pledge is durable. */
 void zn_bootstrap_recorded(struct zn_bootstrap *bootstrap, struct zn_pledge pledge);
 
-/* Whether to send Discover to all now. It goes on when DONE while the configuration lacks this
- * replica (`is_unlisted`): the leader needs the id that Discover announces. */
+/* Whether rule 9 keeps this replica from campaigning. */
+bool zn_bootstrap_is_held(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster);
+
+/* Whether to send Discover to all now. It goes on when DONE for rule 9, and while the configuration
+ * lacks this replica (`is_unlisted`): the leader needs the id that Discover announces. */
 bool zn_bootstrap_is_discover_due(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
                                   bool is_unlisted, uint64_t now_us);
 

@@ -160,6 +160,8 @@ static void refresh(struct zn_roster *roster, bool is_new[ZN_REPLICAS_MAX])
         replica->is_listed = zn_roster_file_index(roster, slot) >= 0;
         replica->wanted = zmqnet_peers_role(roster->file, roster->log_name, replica->name);
         replica->member = position < 0 ? (struct zn_raft_member){0} : conf.members[position];
+        if (slot == roster->self)
+            roster->has_former_name = position >= 0 && zn_contact_find(&conf, replica->name) < 0;
     }
 }
 

@@ -65,6 +65,7 @@ struct zn_roster {
     zmqnet_peers *file;                    /* a reference */
     struct zn_raft_command *configuration; /* a reference; NULL: unknown */
     struct zn_program program;             /* of that configuration */
+    bool has_former_name;                  /* that configuration, for this sole member */
     const char *log_name;                  /* "": the log has none */
 };
 

@@ -38,6 +38,8 @@ static bool is_up_to_date(const struct zn_raft *r, const struct zn_raft_request_
 
 static bool can_campaign(struct zn_raft *r)
 {
+    if (r->candidate.is_held)
+        return false;
     zn_raft_evict(r);
     if (zn_raft_log_available(&r->log) == 0)
         return false; /* the no-op would not fit */
@@ -54,6 +56,13 @@ static bool can_campaign(struct zn_raft *r)
     /* During a membership change, a non-voter may be the only replica that can win (as in 4.2.2).
      * Its own vote does not count, and it transfers leadership as soon as it can. */
     return zn_raft_has(r->tracker.voters, ZN_RAFT_SELF) || r->candidate.drafted;
+}
+
+void zn_raft_hold_campaign(struct zn_raft *r, uint64_t now_us, bool on)
+{
+    if (r->candidate.is_held && !on)
+        r->election_us = now_us;
+    r->candidate.is_held = on;
 }
 
 static void request_votes(struct zn_raft *r, enum zn_raft_role role)

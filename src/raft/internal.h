@@ -131,6 +131,7 @@ struct zn_raft_candidate {
     uint64_t pre_votes;     /* set, for the next term */
     uint64_t requests_due;  /* set */
     bool drafted;           /* may campaign although it is no voter: see can_campaign() */
+    bool is_held;           /* by zn_raft_hold_campaign() */
     uint64_t missing_index; /* as in struct zn_raft_status */
 };
 

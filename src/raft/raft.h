@@ -206,6 +206,9 @@ void zn_raft_set_rtt(struct zn_raft *r, uint64_t member_id, uint64_t rtt_us);
  * there, and none are presumed lost. */
 void zn_raft_set_backpressure(struct zn_raft *r, uint64_t now_us, uint64_t member_id, bool on);
 
+/* While on, this replica begins no election. Afterwards, its election timeout is due at once. */
+void zn_raft_hold_campaign(struct zn_raft *r, uint64_t now_us, bool on);
+
 /* How well a member, which may be this replica, could lead. It votes as before. */
 void zn_raft_set_fitness(struct zn_raft *r, uint64_t member_id, struct zn_fitness fitness);
 

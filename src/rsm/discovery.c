@@ -186,6 +186,11 @@ static void report_obstacle(struct zmqnet_raft *group, struct zn_obstacle obstac
                          "the data directory is new, and most other replicas have lost theirs, "
                          "too: start them with the directories that they had, or restore a backup");
         break;
+    case ZN_OBSTACLE_SEVERAL_LOGS:
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
+                         "the data directory is new, and the others have different logs: choose "
+                         "one log, and start the replicas of any other with empty directories");
+        break;
     case ZN_OBSTACLE_ONLY_JOINS:
         zn_events_report(
             group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
@@ -243,6 +248,20 @@ static void report_obstacle(struct zmqnet_raft *group, struct zn_obstacle obstac
                          "from all peers files",
                          peer);
         break;
+    case ZN_OBSTACLE_RENAME_OTHER_LOG:
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
+                         "this replica brings the log of a sole member, and %s has a different "
+                         "log: only one replica may bring a data directory, so choose one, and "
+                         "start the others with empty ones",
+                         peer);
+        break;
+    case ZN_OBSTACLE_RENAME_SILENT:
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
+                         "this replica brings the log of a sole member, and waits for %s to say "
+                         "that it has no other: start all other replicas of the peers file, with "
+                         "empty data directories",
+                         peer);
+        break;
     }
 }
 
@@ -281,6 +300,10 @@ void zn_discovery_tick(struct zmqnet_raft *group)
 {
     record_if_due(group);
     ask_for_programs(group);
+    /* Raft's first tick only recovers, and before its second the roster has its configuration. */
+    if (group->raft)
+        zn_raft_hold_campaign(group->raft, group->now_us,
+                              zn_bootstrap_is_held(&group->bootstrap, &group->roster));
     bool is_unlisted = group->raft && zn_group_raft_status(group).role == ZMQNET_ROLE_NONE;
     if (!zn_bootstrap_is_discover_due(&group->bootstrap, &group->roster, is_unlisted,
                                       group->now_us))

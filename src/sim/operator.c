@@ -356,7 +356,7 @@ static void copy_data(const struct sim_host *from, struct sim_host *to)
 
 /* Its data moves to a machine with another name, address and key, in a file with three members. One
  * of the empty ones may have its former name. */
-static void rename_sole_member(struct sim_host *host)
+static void rename_sole_member(struct sim_host *host, bool starts_alone)
 {
     if (sim_one_in(2))
         sim_service_stop(host);
@@ -385,6 +385,12 @@ static void rename_sole_member(struct sim_host *host)
     }
     if (sim_one_in(2))
         sim_nemesis_ambush(renamed, 1 + sim_random_below(4));
+    if (starts_alone) {
+        start(renamed);
+        sim_sleep(MISTAKE_US);
+        if (renamed->logs[0].leads_term != 0)
+            SIM_FAIL(INTEGRITY, renamed, "leads, although the others may have another log");
+    }
     for_each_replica(start);
 }
 
@@ -1085,8 +1091,8 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
     case SIM_DO_SET_ROLE: set_role(host, step->role); break;
     case SIM_DO_TAKE_BACK: take_back(host, step->role); break;
     case SIM_DO_MOVE:
-        if (can_be_renamed(host) && (step->amount == 1 || sim_one_in(2)))
-            rename_sole_member(host);
+        if (can_be_renamed(host) && (step->amount > 0 || sim_one_in(2)))
+            rename_sole_member(host, step->amount == 2 || sim_one_in(4));
         else
             move(host);
         break;

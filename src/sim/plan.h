@@ -120,7 +120,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(REPLACE_STOLEN, "replace-stolen", OPERATOR, 0)                                               \
     X(SET_ROLE, "set-role", OPERATOR, 0)                                                           \
     X(TAKE_BACK, "take-back", OPERATOR, 0)                                                         \
-    X(MOVE, "move", OPERATOR, 0) /* 1: a sole member gets another name, and two peers */           \
+    X(MOVE, "move", OPERATOR, 0) /* 1: a sole member is renamed; 2: and starts before its peers */ \
     X(ROTATE_KEY, "rotate-key", OPERATOR, 0)                                                       \
     X(REVOKE_KEY, "revoke-key", OPERATOR, 0) /* 1: of a client whose call waits for it */          \
     X(CLAIM_ID, "claim-id", OPERATOR, 0)                                                           \

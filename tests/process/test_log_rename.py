@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from support.log import Log, Tally
+from support.log import Log, Tally, texts
 from support.wait import wait_until
 
 
@@ -68,6 +68,58 @@ def test_a_sole_member_changes_its_name_and_port_after_crashes():
             wait_until(lambda: len(log.applied(name)) == count, 20, "it has all entries")
             log.kill(name)
             last = name
+
+
+def run_alone(log, directory, text):
+    """The directory gets a log of its own, whose sole member is delta."""
+    log.keep("delta")
+    log.begin("delta")
+    append(log, text)
+    log.kill("delta")
+    (log.dir / "delta").rename(log.dir / directory)
+
+
+def wait_says(log, name, text):
+    wait_until(lambda: log.procs[name].err.matching(text), 20, f"{name} says: {text}")
+
+
+def assert_nobody_has_led(log):
+    assert not [line for name in log.running() for line in log.procs[name].err.matching("log.leader ")]
+
+
+@pytest.mark.parametrize("strays", [("bravo",), ("bravo", "charlie")], ids=len)
+@pytest.mark.slow
+def test_only_one_replica_may_bring_a_directory(strays):
+    """A stray one neither leads its own log, nor recruits the empty replica, nor makes the right one stop."""
+    with Log(4) as log:
+        run_alone(log, "alpha", "real")
+        for name in strays:
+            run_alone(log, name, "stray")
+        log.keep("alpha", "bravo", "charlie")
+        log.begin("bravo", "charlie")
+        wait_says(log, "bravo", "charlie has a different log" if "charlie" in strays else "waits for alpha")
+        assert_nobody_has_led(log)
+        log.begin("alpha")
+        wait_says(log, "bravo", "alpha has a different log: only one replica may bring")
+        if "charlie" not in strays:
+            wait_says(log, "charlie", "the others have different logs")
+
+        for name in strays:
+            wait_says(log, "alpha", f"{name} has a different log: only one replica may bring")
+            assert_nobody_has_led(log)
+            log.kill(name)
+            (log.dir / name).rename(log.dir / f"{name}.stray")
+            log.begin(name)
+        log.wait_complete()
+        append(log, "more")
+        for name in "alpha", "bravo", "charlie":
+            wait_until(lambda: texts(log.applied(name)) == ["real", "more"], 20, f"{name} has both entries")
+        log.finish()
+
+        (log.dir / "bravo.stray").rename(log.dir / "delta")
+        log.keep("delta")
+        log.begin("delta")
+        wait_until(lambda: texts(log.applied("delta")) == ["stray"], 20, "the stray log goes on under its former name")
 
 
 @pytest.mark.parametrize("role", ["member", "observer"])

@@ -343,3 +343,37 @@ TEST(only_its_founder_releases_a_replica_from_a_pledge)
                      ZN_BOOTSTRAP_WAIT);
     assert_int_equal(hear(DELTA, 0, release), ZN_BOOTSTRAP_FOUND);
 }
+
+static void start_renamed(void)
+{
+    start_as((struct zn_bootstrap_identity){.log_id = LOG}, (struct zn_bootstrap_options){0});
+    roster.has_former_name = true;
+    roster.replicas[ALPHA].member_id = OWN_ID;
+}
+
+TEST(a_renamed_member_waits_for_all_that_are_to_keep_the_log)
+{
+    start_renamed();
+    assert_obstacle(ZN_OBSTACLE_RENAME_SILENT, BRAVO);
+    hear_of(BRAVO, LOG, 0);
+    assert_obstacle(ZN_OBSTACLE_RENAME_SILENT, CHARLIE);
+    const struct zn_discover_response for_another_directory = {.asker_id = OWN_ID + 1};
+    zn_bootstrap_receive(&b, &roster, CHARLIE, 0, &for_another_directory, now_us);
+    assert_true(zn_bootstrap_is_held(&b, &roster));
+    assert_true(zn_bootstrap_is_discover_due(&b, &roster, false, now_us));
+    hear_of(CHARLIE, 0, 0);
+    assert_false(zn_bootstrap_is_held(&b, &roster));
+}
+
+TEST(a_renamed_member_outlasts_other_logs)
+{
+    start_renamed();
+    for (int slot = BRAVO; slot <= CHARLIE; slot++)
+        assert_int_equal(zn_bootstrap_check_log_id(&b, &roster, slot, OTHER_LOG, false),
+                         ZN_LOG_ID_WRONG);
+    for (int slot = BRAVO; slot <= CHARLIE; slot++) {
+        assert_obstacle(ZN_OBSTACLE_RENAME_OTHER_LOG, slot);
+        hear_of(slot, 0, 0);
+    }
+    assert_false(zn_bootstrap_is_held(&b, &roster));
+}
