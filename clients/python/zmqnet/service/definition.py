@@ -17,7 +17,7 @@ from pydantic_core import to_json
 
 from .. import _library as lib
 from ..log import VERSION_MAX
-from .describe import Annotation, Codec, Describer, Field, Place
+from .describe import PLAIN, Annotation, Codec, Describer, Field, Place
 from .describe import fields_of, is_subclass, origin_of, type_hints, with_default
 from .methods import Code, CommandMethod, Method, blank_context
 from .schema import Defaults, Json, Schema
@@ -47,8 +47,11 @@ class Signature:
             if p.default is not p.empty:
                 self.parameters[p.name] = with_default(hints[p.name], p.default)
         self._positional = [p.name for p in parameters if p.kind == p.POSITIONAL_OR_KEYWORD]
-        self._has_keyword_only = len(self._positional) < len(parameters)
         self._signature = inspect.Signature(parameters)
+        classes = {name: field.annotation for name, field in self.parameters.items()}
+        self.plain = classes if all(cls in PLAIN for cls in classes.values()) else None
+        is_simple = self.plain is not None and len(self._positional) == len(parameters)
+        self._plain_args = list(classes.values()) if is_simple else None
 
     def compile(self, schema: Schema, has_models: bool) -> None:
         """After describe.py has had its say, whose errors are clearer than those of pydantic."""
@@ -63,11 +66,13 @@ class Signature:
 
     def encode_args(self, args: tuple[object, ...], kwargs: dict[str, object]) -> bytes:
         """Those that the caller has given: the schema in force has the defaults of the others."""
+        if [*map(type, args)] == self._plain_args and not kwargs:
+            try:
+                return to_json(dict(zip(self._positional, args)))
+            except ValueError:  # a str with a surrogate, which gets its error below
+                pass
         try:
-            if kwargs or len(args) != len(self._positional) or self._has_keyword_only:
-                given = self._signature.bind(*args, **kwargs).arguments
-            else:
-                given = dict(zip(self._positional, args))
+            given = self._signature.bind(*args, **kwargs).arguments
         except TypeError as error:
             hint = "; options go to using()" if {"key", "timeout"} & kwargs.keys() else ""
             raise TypeError(f"{self.title}: {error}{hint}") from None

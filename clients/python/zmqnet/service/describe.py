@@ -40,6 +40,7 @@ FORMATS = {
     datetime.timedelta: "duration",
     uuid.UUID: "uuid",
 }
+PLAIN = (str, int, bool, type(None))  # most values; they need no more than a look at their class
 LISTS = (list, collections.deque)
 SETS = (set, frozenset)
 DICTS = (dict, collections.OrderedDict, collections.defaultdict, collections.Counter)
@@ -73,11 +74,14 @@ class Codec:
         wrapped: Annotation = tuple[annotation]
         adapter: pydantic.TypeAdapter[typing.Any] = pydantic.TypeAdapter(wrapped, config=CONFIG)
         adapter.rebuild()  # raises for a name that is not defined
+        self._plain = annotation if annotation in PLAIN else None
         self._serialize = adapter.serializer.to_json
         self._validate = adapter.validator.validate_json
 
     def encode(self, value: object, warnings: typing.Literal["error", "none"] = "error") -> bytes:
         """Raises ValueError for a value of another type, unless `warnings` is "none"."""
+        if type(value) is self._plain:
+            return pydantic_core.to_json(value)
         return self._serialize((value,), by_alias=False, round_trip=True, warnings=warnings)[1:-1]
 
     def encode_set_fields(self, value: object) -> bytes:

@@ -351,7 +351,8 @@ class Service(Handle[S]):
             except Error as error:
                 pause(call.pause_after(error))
             else:
-                return typing.cast(R, call.value_of(result))
+                value: R = call.value_of(result)
+                return value
 
     def watch(
         self, query: QueryMethod[S, P, R], /, *args: P.args, **kwargs: P.kwargs
@@ -436,7 +437,8 @@ class AsyncService(Handle[S]):
             except Error as error:
                 await asyncio.sleep(call.pause_after(error))
             else:
-                return typing.cast(R, call.value_of(result))
+                value: R = call.value_of(result)
+                return value
 
     def watch(
         self, query: QueryMethod[S, P, R], /, *args: P.args, **kwargs: P.kwargs

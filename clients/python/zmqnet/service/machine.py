@@ -53,10 +53,7 @@ class Route:
         self._is_own = to_json(schema.data) == to_json(definition.schema.data)
         has_sets = schema.mentions(self._result, "uniqueItems")
         self._projects = not self._is_own or has_sets or definition.has_typed_dicts
-        # Most calls have only such arguments, which need next to no check.
-        classes = {name: field.annotation for name, field in signature.parameters.items()}
-        is_plain = self._is_own and all(cls in (str, int, bool) for cls in classes.values())
-        self._plain = classes if is_plain else None
+        self._plain = signature.plain if self._is_own else None
 
     def decode(self, args: dict[str, Json]) -> dict[str, object]:
         """Raises Refused."""
