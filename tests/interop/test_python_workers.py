@@ -273,6 +273,7 @@ def test_calls_and_watches_survive_kill_9_of_the_worker_with_the_replica(project
         others = set(proc.children(master.pid)) - {first}
         assert len(others) == 2
         wait_until_all_order(others)
+        project.wait_for_leader(lambda pid: pid == first)  # a replica serves before its task has begun
 
         project.write("crash", "")
         second = project.wait_for_leader(lambda pid: pid != first)
