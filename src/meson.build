@@ -47,6 +47,7 @@ foreach layer : [
     'os/socket.c',
     'os/thread.c',
     'os/volume.c',
+    'os/worker.c',
     uring_dep.found() ? 'os/uring.c' : 'os/uring_absent.c',
   )],
   ['config', ['os'], [jansson_dep], files(
@@ -147,6 +148,18 @@ foreach layer : [
     'storage/snapshots.c',
     'storage/wal.c',
   )],
+  ['store', ['storage'], [threads_dep], files(
+    'store/append.c',
+    'store/bad_files.c',
+    'store/jobs.c',
+    'store/manifest.c',
+    'store/open.c',
+    'store/read.c',
+    'store/scrubber.c',
+    'store/snapshots.c',
+    'store/store.c',
+    'store/wal_ring.c',
+  )],
   ['zmtp', ['base'], [], files(
     'zmtp/command.c',
     'zmtp/null.c',
@@ -194,9 +207,8 @@ foreach layer : [
     'api/status.c',
     'api/update.c',
   )],
-  ['rsm', ['cluster', 'storage', 'api'], [threads_dep, xxhash_dep], files(
+  ['rsm', ['cluster', 'store', 'api'], [threads_dep, xxhash_dep], files(
     'rsm/applier.c',
-    'rsm/bad_files.c',
     'rsm/catchup.c',
     'rsm/checksums.c',
     'rsm/diff.c',
@@ -226,10 +238,8 @@ foreach layer : [
     'rsm/snapshots.c',
     'rsm/state_machine.c',
     'rsm/status.c',
-    'rsm/wal_ring.c',
     'rsm/wal_writer.c',
     'rsm/watches.c',
-    'rsm/worker.c',
   )],
   ['service', ['rsm'], [threads_dep], files(
     'service/backup.c',

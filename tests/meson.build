@@ -8,7 +8,7 @@ test_inc = [inc, include_directories('.', 'unit')]
 unit_tests = {
   'base': ['abi', 'blob', 'errors', 'fair_queue', 'heap', 'histogram', 'id', 'index', 'key', 'list', 'nearest', 'parse',
            'ranges'],
-  'os': ['address', 'file', 'fork', 'rand', 'process', 'thread'],
+  'os': ['address', 'file', 'fork', 'rand', 'process', 'thread', 'worker'],
   'config': ['peers', 'revoked'],
   'wire': ['wire', 'wire_bad', 'wire_limits'],
   'mesh': ['failure_detector', 'mesh_calls', 'mesh_many', 'mesh_members', 'mesh_rare', 'mesh_rights', 'mesh_serve'],
@@ -16,6 +16,7 @@ unit_tests = {
   'cluster': ['admission', 'bootstrap', 'contact', 'divergence', 'health', 'plan', 'reconcile', 'survivors',
               'replay_check', 'snapshot_policy', 'throttle', 'upgrade'],
   'storage': ['storage', 'storage_forged', 'storage_sweeps'],
+  'store': ['store'],
   'rsm': ['pins'],
   'service': ['batches', 'client_batches', 'contracts', 'log_rules', 'replicated_log', 'retries', 'watches'],
   'zmtp': ['zmtp'],
@@ -69,6 +70,8 @@ storage_driver = static_library('storage_driver', 'unit/storage/storage_driver.c
   dependencies: cmocka_dep)
 unit_helpers = {
   'storage': declare_dependency(link_with: storage_driver, link_whole: files_lib, link_args: files_args),
+  'store': declare_dependency(link_with: storage_driver, link_whole: files_lib,
+    link_args: [files_args, '-Wl,--wrap=zn_clock_us']),
   'service': declare_dependency(link_with: api_driver, link_whole: [files_lib, small_log_lib],
     link_args: files_args + small_log_args),
   'api': declare_dependency(link_with: api_driver),

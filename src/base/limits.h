@@ -372,6 +372,12 @@
 #define ZN_WAL_SEGMENTS_MAX 65536
 /* Entries that are read from the WAL at a time. A segment can have millions. */
 #define ZN_WAL_READ_ENTRIES_MAX 65536
+/* A record that has waited this long for the disk is reported. */
+#define ZN_SLOW_WRITE_US (5 * ZN_SECOND)
+/* Old snapshots that compaction has to keep: for followers, backups, `load`, and a full one. */
+#define ZN_SNAPSHOTS_IN_USE_MAX (ZN_RAFT_PEERS_MAX + ZN_RAFT_BACKUPS_MAX + 2)
+/* Completions of a store that wait: those of one job, and those that taking them causes. */
+#define ZN_STORE_COMPLETIONS_MAX 8
 /* Between checkpoints, which record the end of the WAL in the manifest. */
 #define ZN_CHECKPOINT_US (5 * ZN_SECOND)
 /* Between the steps of a node's scrubbers. */

@@ -135,31 +135,28 @@ static void run_callbacks(struct zmqnet_raft *group)
     }
 }
 
-static void load_snapshot(struct zmqnet_raft *group, struct zn_fault *fault)
+static void load_snapshot(struct zmqnet_raft *group)
 {
     struct zn_applier_run *run = &group->applier.run;
-    const struct zn_job *opened = &group->applier.open_job;
-    assert(fault);
-    if (opened->rc != 0) {
-        run->rc = opened->rc;
-        *fault = opened->fault;
+    run->rc = group->applier.open_rc;
+    if (run->rc != 0)
         return;
-    }
     (void)announce(group, "load");
-    run->rc = zn_state_machine_load(group, &run->snapshot, run->must_replace, fault);
+    run->rc =
+        zn_state_machine_load(group, &run->snapshot, run->must_replace, &group->applier.fault);
 }
 
-static void apply_tail(struct zmqnet_raft *group, struct zn_fault *fault)
+static void apply_tail(struct zmqnet_raft *group)
 {
     struct zn_applier_run *run = &group->applier.run;
     (void)announce(group, "apply");
     do {
-        run->rc = zn_state_machine_apply_tail(group, fault);
+        run->rc = zn_state_machine_apply_tail(group, &group->applier.fault);
     } while (run->rc == 0 && zn_state_machine_has_tail(&group->state_machine) &&
              announce(group, "apply"));
 }
 
-static void do_run(struct zmqnet_raft *group, struct zn_fault *fault)
+static void do_run(struct zmqnet_raft *group)
 {
     struct zn_applier_run *run = &group->applier.run;
     if (run->is_in_thread)
@@ -173,8 +170,8 @@ static void do_run(struct zmqnet_raft *group, struct zn_fault *fault)
         (void)announce(group, group->options.sync ? "sync" : "save_begin");
         zn_snapshot_take_capture(group);
         break;
-    case ZN_RUN_LOAD_SNAPSHOT: load_snapshot(group, fault); break;
-    case ZN_RUN_APPLY_TAIL: apply_tail(group, fault); break;
+    case ZN_RUN_LOAD_SNAPSHOT: load_snapshot(group); break;
+    case ZN_RUN_APPLY_TAIL: apply_tail(group); break;
     case ZN_RUN_LAST_SYNC:
         (void)announce(group, "sync");
         run->rc = group->options.sync(&(struct zmqnet_position){0}, group->options.arg);
@@ -205,18 +202,6 @@ static void end_batch(struct zmqnet_raft *group)
     zn_proposals_end_batch(group);
 }
 
-void zn_applier_poll(struct zmqnet_raft *group)
-{
-    struct zn_applier *applier = &group->applier;
-    zn_worker_poll(&applier->worker);
-    if (!is_batched(applier) || group->now_us < atomic_load(&applier->batch_end_us))
-        return;
-    ZN_SOMETIMES(true, "a batched run outlasts its slice");
-    /* For the running callback, which has not noted when it began. */
-    atomic_store(&group->shared.callback_us, group->now_us);
-    end_batch(group);
-}
-
 /* ---- in the loop: the results ---- */
 
 static void stop_before(struct zmqnet_raft *group, uint64_t index, const char *what)
@@ -233,7 +218,7 @@ static void stop_before(struct zmqnet_raft *group, uint64_t index, const char *w
     /* The scrubber may not have found a bad file yet. */
     const char *remedy =
         "remove the cause, and if `zmqnet inspect` finds its files sound, start it again";
-    if (zn_bad_files_any(&group->bad_files))
+    if (zn_bad_files_any(zn_store_bad_files(group->store)))
         remedy = "its files are damaged, too, so keep it running until you have a backup";
     zn_events_report_entry(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_CANNOT_APPLY, index,
                            "%s %" PRIu64 " cannot be applied: %s. The replica still votes, but "
@@ -243,7 +228,7 @@ static void stop_before(struct zmqnet_raft *group, uint64_t index, const char *w
 
 static bool is_from_leader(const struct zmqnet_raft *group, const struct zn_raft_snapshot *snapshot)
 {
-    return snapshot->index > group->recover.snapshot.index;
+    return snapshot->index > group->recover.found.snapshot.index;
 }
 
 static void resume_checksums(struct zmqnet_raft *group)
@@ -374,13 +359,32 @@ static void end_run(struct zmqnet_raft *group)
     case ZN_RUN_LOAD_SNAPSHOT:
     case ZN_RUN_APPLY_TAIL:
         if (!zn_group_is_stopped(group))
-            snapshot_loaded(group, &applier->job.fault);
+            snapshot_loaded(group, &applier->fault);
         break;
     }
     if (applier->run.watches)
         zn_watches_end_run(group, applier->run.watches);
     applier->run.watches = NULL;
     end_batch(group); /* last, so that its appends confirm the results of this run */
+}
+
+static void end_finished_run(struct zmqnet_raft *group)
+{
+    while (zn_worker_take(&group->applier.worker))
+        if (group->applier.is_running) /* otherwise drain() has ended the run */
+            end_run(group);
+}
+
+void zn_applier_poll(struct zmqnet_raft *group)
+{
+    struct zn_applier *applier = &group->applier;
+    end_finished_run(group);
+    if (!is_batched(applier) || group->now_us < atomic_load(&applier->batch_end_us))
+        return;
+    ZN_SOMETIMES(true, "a batched run outlasts its slice");
+    /* For the running callback, which has not noted when it began. */
+    atomic_store(&group->shared.callback_us, group->now_us);
+    end_batch(group);
 }
 
 /* ---- in the loop: what is due ---- */
@@ -413,7 +417,7 @@ static void clear_queue(struct zn_applier *applier)
 static void skip_covered_entries(struct zmqnet_raft *group)
 {
     struct zn_applier *applier = &group->applier;
-    if (applier->queued_n == 0 || applier->first_index > group->snapshots.latest_index)
+    if (applier->queued_n == 0 || applier->first_index > zn_store_snapshot_index(group->store))
         return;
     clear_queue(applier);
     zn_raft_applied(group->raft);
@@ -437,17 +441,13 @@ static bool may_load(const struct zmqnet_raft *group)
     return !zn_snapshot_take_has_captured(&group->snapshot_take);
 }
 
-static void open_snapshot(struct zn_job *job)
+void zn_applier_snapshot_opened(struct zmqnet_raft *group, const struct zn_store_completion *opened)
 {
-    struct zmqnet_raft *group = job->arg;
-    job->rc = zn_state_machine_open_snapshot(group, group->applier.run.snapshot.index, &job->fault);
-}
-
-static void snapshot_opened(struct zn_job *job)
-{
-    struct zmqnet_raft *group = job->arg;
-    assert(group->applier.load_state == ZN_LOAD_OPENING);
-    group->applier.load_state = ZN_LOAD_OPENED;
+    struct zn_applier *applier = &group->applier;
+    assert(applier->load_state == ZN_LOAD_OPENING);
+    applier->load_state = ZN_LOAD_OPENED;
+    applier->open_rc = opened->rc;
+    applier->fault = opened->fault;
 }
 
 /* Between two runs: whether the state is in part that of a snapshot. */
@@ -467,7 +467,8 @@ static void open_due_snapshot(struct zmqnet_raft *group)
         return;
     applier->run.snapshot = zn_snapshots_take_due_load(&group->snapshots);
     applier->load_state = ZN_LOAD_OPENING;
-    zn_worker_submit(&group->file_worker, &applier->open_job, open_snapshot, snapshot_opened);
+    zn_state_machine_open_snapshot(&group->state_machine, group->store,
+                                   applier->run.snapshot.index);
 }
 
 static enum zn_applier_run_kind next_kind(const struct zmqnet_raft *group)
@@ -541,14 +542,7 @@ static bool prepare_run(struct zmqnet_raft *group)
     return run->kind != ZN_RUN_CALLBACKS || gather_callbacks(group);
 }
 
-static void work(struct zn_job *job) { do_run(job->arg, &job->fault); }
-
-static void done(struct zn_job *job)
-{
-    struct zmqnet_raft *group = job->arg;
-    if (group->applier.is_running) /* otherwise drain() has ended the run */
-        end_run(group);
-}
+static void work(void *group) { do_run(group); }
 
 /* Fails the run's direct calls that are due by this time. `entries_n` and the deadlines do not
  * change while the run is under way. */
@@ -591,12 +585,12 @@ bool zn_applier_turn(struct zmqnet_raft *group)
         return false;
     begin_batch_if_quick(group);
     if (!applier->run.is_in_thread) {
-        do_run(group, NULL);
+        do_run(group);
         end_run(group);
         return true;
     }
     applier->is_running = true;
-    zn_worker_submit(&applier->worker, &applier->job, work, done);
+    zn_worker_submit(&applier->worker, &applier->job, work, group);
     return false;
 }
 
@@ -615,13 +609,13 @@ static void run_last_callbacks(struct zmqnet_raft *group)
     if (group->applier.is_running)
         end_run(group);
     while (prepare_run(group)) {
-        do_run(group, NULL);
+        do_run(group);
         end_run(group);
     }
 }
 
 /* In the thread, behind any run that the loop had started. */
-static void drain(struct zn_job *job) { run_last_callbacks(job->arg); }
+static void drain(void *group) { run_last_callbacks(group); }
 
 void zn_applier_end(struct zmqnet_raft *group)
 {
@@ -633,7 +627,7 @@ void zn_applier_end(struct zmqnet_raft *group)
     if (group->applier.is_running)
         watch_run(group, UINT64_MAX);
     if (!group->options.apply_in_loop)
-        zn_worker_submit(&group->applier.worker, &group->applier.last_job, drain, done);
+        zn_worker_submit(&group->applier.worker, &group->applier.last_job, drain, group);
     else if (!group->applier.is_running)
         run_last_callbacks(group);
 }
@@ -643,13 +637,16 @@ void zn_applier_drain(struct zmqnet_raft *group)
     if (!group->options.apply_in_loop || !group->applier.is_running)
         return;
     ZN_SOMETIMES(true, "the last callbacks of the loop wait for one of a snapshot");
-    zn_worker_close(&group->applier.worker);
+    zn_worker_join(&group->applier.worker);
+    end_finished_run(group);
     run_last_callbacks(group);
 }
 
 void zn_applier_close(struct zmqnet_raft *group)
 {
     struct zn_applier *applier = &group->applier;
+    zn_worker_join(&applier->worker);
+    end_finished_run(group);
     zn_worker_close(&applier->worker);
     clear_queue(applier);
 }

@@ -14,7 +14,7 @@
  * Storing never waits for the applier. A leader's snapshot counts once it is durable, and is loaded
  * before the next entry; a later one takes its place if it comes first.
  *
- * The file worker opens a snapshot before it is loaded, so that only `load` itself can hold the
+ * The store opens a snapshot before it is loaded, so that only `load` itself can hold the
  * thread at a slow disk. Meanwhile runs complete the calls that fail, and leave the state alone.
  *
  * While a callback hangs, the loop fails the overdue calls whose completion is direct (requests.h).
@@ -25,9 +25,10 @@
 #include <stdatomic.h>
 
 #include "base/limits.h"
+#include "os/worker.h"
 #include "raft/raft.h"
 #include "rsm/events.h"
-#include "rsm/worker.h"
+#include "store/store.h"
 
 struct zmqnet_raft;
 
@@ -79,10 +80,11 @@ struct zn_applier {
     struct zn_applier_run run;
     enum zn_load_state {
         ZN_LOAD_IDLE,
-        ZN_LOAD_OPENING, /* run.snapshot, by open_job, which has the state machine */
-        ZN_LOAD_OPENED,  /* or open_job has failed; ZN_RUN_LOAD_SNAPSHOT is due */
+        ZN_LOAD_OPENING, /* run.snapshot, by the store, which has the state machine */
+        ZN_LOAD_OPENED,  /* or that has failed; ZN_RUN_LOAD_SNAPSHOT is due */
     } load_state;
-    struct zn_job open_job;
+    int open_rc;           /* OPENED: the result */
+    struct zn_fault fault; /* why opening or loading has failed */
     /* Of a state on disk, at a clean stop. After a failure it is NONE again. */
     enum { ZN_LAST_SYNC_NONE, ZN_LAST_SYNC_DUE, ZN_LAST_SYNC_DONE } last_sync;
     /* From Raft, which gives no more until these are applied. */
@@ -98,6 +100,9 @@ struct zn_applier {
 /* For ZN_RAFT_ACT_APPLY. */
 void zn_applier_enqueue(struct zn_applier *applier, uint64_t first_index,
                         const struct zn_raft_entry *entries, uint32_t entries_n);
+/* For ZN_STORE_SNAPSHOT_OPENED. */
+void zn_applier_snapshot_opened(struct zmqnet_raft *group,
+                                const struct zn_store_completion *opened);
 /* At the start of a turn: ends a run that the thread has done, or a batch whose time is up. */
 void zn_applier_poll(struct zmqnet_raft *group);
 /* Starts a run if one is due. Returns true if it was done in the loop: then Raft may have new

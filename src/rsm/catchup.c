@@ -7,13 +7,11 @@
 #include "rsm/group.h"
 
 struct zn_catchup_read {
-    struct zn_job job; /* first */
-    bool is_done;      /* until then, all this belongs to the worker */
+    struct zn_entries_read entries; /* first */
+    bool is_done;                   /* until then, the store has that */
     int to;
     uint64_t sent_us;               /* when the follower last got some of the entries */
     struct zn_raft_message message; /* that waits for the entries */
-    struct zn_segment segment;
-    struct zn_wal_entries wal;
 };
 
 static void set_read(struct zmqnet_raft *group, int to, struct zn_catchup_read *read)
@@ -21,7 +19,7 @@ static void set_read(struct zmqnet_raft *group, int to, struct zn_catchup_read *
     struct zn_catchup_read *former = group->catchup.reads[to];
     if (former) {
         assert(former->is_done);
-        zn_entries_free(&former->wal.entries);
+        zn_entries_free(&former->entries.wal.entries);
         free(former);
     }
     group->catchup.reads[to] = read;
@@ -59,7 +57,7 @@ static bool has_entry(const struct zn_wal_entries *wal, uint64_t index)
 /* Fills in as many entries as a message may have. */
 static void send_entries(struct zmqnet_raft *group, int to, struct zn_raft_message m)
 {
-    const struct zn_wal_entries *wal = &group->catchup.reads[to]->wal;
+    const struct zn_wal_entries *wal = &group->catchup.reads[to]->entries.wal;
     struct zn_raft_append_entries *append = &m.append_entries;
     assert(has_entry(wal, append->prev_log_index + 1));
     assert(append->entries_n == 0);
@@ -84,25 +82,14 @@ static void send_entries(struct zmqnet_raft *group, int to, struct zn_raft_messa
         set_read(group, to, NULL);
 }
 
-static void read_segment(struct zn_job *job)
+void zn_catchup_entries_read(struct zmqnet_raft *group, struct zn_entries_read *entries)
 {
-    const struct zmqnet_raft *group = job->arg;
-    assert(zn_group_is_in_file_worker(group));
-    struct zn_catchup_read *read = (struct zn_catchup_read *)job;
-    job->rc = zn_wal_read(&group->dir, &read->segment, &read->wal, &job->fault);
-}
-
-static void segment_read(struct zn_job *job)
-{
-    struct zmqnet_raft *group = job->arg;
-    struct zn_catchup_read *read = (struct zn_catchup_read *)job;
+    struct zn_catchup_read *read = (struct zn_catchup_read *)entries;
     read->is_done = true;
     if (zn_group_is_stopped(group))
         return;
     zn_outbox_resume(group, read->to);
-    if (job->rc != 0)
-        zn_bad_files_read_failed(group, &job->fault);
-    if (read->wal.entries.n > 0) {
+    if (entries->wal.entries.n > 0) {
         send_entries(group, read->to, read->message);
     } else {
         report_sent(group, &read->message, 0);
@@ -120,16 +107,16 @@ void zn_catchup_send(struct zmqnet_raft *group, const struct zn_raft_message *m)
     if (read && !read->is_done)
         return; /* so is this */
     uint64_t first_index = m->append_entries.prev_log_index + 1;
-    if (read && has_entry(&read->wal, first_index)) {
+    if (read && has_entry(&read->entries.wal, first_index)) {
         send_entries(group, to, *m);
         return;
     }
 
-    const struct zn_wal_cursor cursor = read ? read->wal.cursor : (struct zn_wal_cursor){0};
+    const struct zn_wal_cursor cursor = read ? read->entries.wal.cursor : (struct zn_wal_cursor){0};
     set_read(group, to, NULL);
     struct zn_segment segment;
     uint64_t commit_index = zn_group_raft_status(group).commit_index;
-    bool is_in_wal = zn_wal_find(&group->wal, first_index, commit_index, &segment);
+    bool is_in_wal = zn_store_find_entries(group->store, first_index, commit_index, &segment);
     read = is_in_wal && !ZN_BUGGIFY(NEEDLESS_SNAPSHOT) ? malloc(sizeof *read) : NULL;
     if (!read) {
         report_sent(group, m, 0); /* Raft sends a snapshot instead */
@@ -138,11 +125,9 @@ void zn_catchup_send(struct zmqnet_raft *group, const struct zn_raft_message *m)
     *read = (struct zn_catchup_read){
         .to = to,
         .message = *m,
-        .segment = segment,
-        .wal.first = first_index,
-        .wal.cursor = cursor,
+        .entries = {.segment = segment, .wal.first = first_index, .wal.cursor = cursor},
     };
     set_read(group, to, read);
     zn_outbox_pause_for_disk(group, to);
-    zn_worker_submit(&group->file_worker, &read->job, read_segment, segment_read);
+    zn_store_read_entries(group->store, &read->entries);
 }

@@ -2,13 +2,14 @@
 /*
  * Catch-up: AppendEntries for a lagging follower, with entries that Raft no longer has in memory.
  *
- * The file worker reads many at a time. They stay in memory until the follower has been sent them
+ * The store reads many at a time. They stay in memory until the follower has been sent them
  * all, or until the next snapshot. They outlive terms, so they are committed ones only.
  */
 #ifndef ZN_RSM_CATCHUP_H
 #define ZN_RSM_CATCHUP_H
 
 #include "raft/raft.h"
+#include "store/store.h"
 
 struct zmqnet_raft;
 
@@ -18,6 +19,8 @@ struct zn_catchup {
 
 /* For ZN_RAFT_ACT_SEND_FROM_WAL. */
 void zn_catchup_send(struct zmqnet_raft *group, const struct zn_raft_message *m);
+/* For a ZN_STORE_ENTRIES_READ that follows from it. */
+void zn_catchup_entries_read(struct zmqnet_raft *group, struct zn_entries_read *entries);
 /* Frees the entries that were read. */
 void zn_catchup_release(struct zmqnet_raft *group);
 /* The same for followers that have stopped taking them. */

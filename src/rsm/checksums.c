@@ -16,13 +16,13 @@
 
 void zn_checksums_init(struct zmqnet_raft *group)
 {
-    const struct zn_manifest *manifest = &group->dir.manifest;
+    const struct zn_manifest *manifest = zn_store_manifest(group->store);
     uint64_t on_disk_index = group->state_machine.on_disk_index;
     uint64_t state_index =
         on_disk_index > manifest->snapshot_index ? on_disk_index : manifest->snapshot_index;
     if (zn_divergence_init(&group->divergence, group->options.version, &manifest->alarm,
                            state_index))
-        group->checksums.retry_us = 1;
+        group->checksums.is_unsaved = true;
     group->divergence.unproven.last = UINT64_MAX;
     zn_divergence_begin(&group->divergence, zn_rand_incarnation(), on_disk_index);
 }
@@ -54,7 +54,8 @@ static void report_dispute(struct zmqnet_raft *group, const struct zn_alarm *ala
 static void report_replay(struct zmqnet_raft *group, const struct zn_contradiction *replay)
 {
     /* A state on disk has kept the new results, and so has a snapshot for a repair. */
-    bool can_replay = !group->options.sync && group->snapshots.latest_index < replay->first_index;
+    bool can_replay =
+        !group->options.sync && zn_store_snapshot_index(group->store) < replay->first_index;
     zn_events_report_entry(
         group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DIVERGENCE, replay->first_index,
         "the replay of the entries %" PRIu64 "..%" PRIu64 " gives other results than callers were "
@@ -147,23 +148,14 @@ int zn_checksums_accept(struct zmqnet_raft *group, uint64_t token, uint64_t firs
 
 /* ---- the disk ---- */
 
-static void save(struct zn_job *job)
-{
-    struct zmqnet_raft *group = job->arg;
-    assert(zn_group_is_in_file_worker(group));
-    job->rc = zn_datadir_set_alarm(&group->dir, &group->checksums.to_save, &job->fault);
-}
-
 /* A failing disk must not keep an alarm quiet, so it counts as saved, and is written again. */
-static void saved(struct zn_job *job)
+void zn_checksums_saved(struct zmqnet_raft *group, const struct zn_store_completion *saved)
 {
-    struct zmqnet_raft *group = job->arg;
     struct zn_checksums *checksums = &group->checksums;
     checksums->is_saving = false;
     zn_divergence_saved(&group->divergence, &checksums->to_save);
-    checksums->retry_us = job->rc == 0 ? 0 : group->now_us + ZN_RAFT_RETRY_US;
-    zn_events_track(group, ZN_TROUBLE_MANIFEST, job->rc == 0 ? NULL : &job->fault);
-    if (job->rc != 0)
+    checksums->is_unsaved = saved->rc != 0;
+    if (saved->rc != 0)
         answer_accept(group, "it cannot write to its disk: see its log");
 }
 
@@ -172,15 +164,16 @@ static void save_if_due(struct zmqnet_raft *group)
     struct zn_checksums *checksums = &group->checksums;
     if (checksums->is_saving)
         return;
-    if (checksums->retry_us == 0 && !zn_divergence_must_save(&group->divergence)) {
+    if (!checksums->is_unsaved && !zn_divergence_must_save(&group->divergence)) {
         answer_accept(group, NULL);
-    } else if (group->now_us >= checksums->retry_us) {
+    } else if (!checksums->is_unsaved ||
+               !zn_store_backs_off(group->store, ZN_WORK_MANIFEST, group->now_us)) {
         checksums->is_saving = true;
         checksums->to_save = group->divergence.alarm;
         /* A record that has given way should not outlast the alarm that allowed it. */
         if (zn_wal_writer_has_unrecorded(group))
             zn_raft_force_record(group->raft);
-        zn_worker_submit(&group->file_worker, &checksums->job, save, saved);
+        zn_store_save_alarm(group->store, &checksums->to_save);
     }
 }
 

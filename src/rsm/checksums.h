@@ -4,19 +4,18 @@
 #define ZN_RSM_CHECKSUMS_H
 
 #include "cluster/divergence.h"
-#include "rsm/worker.h"
+#include "store/store.h"
 
 struct zmqnet_raft;
 
 struct zn_checksums {
-    struct zn_job job;
-    bool is_saving; /* the job runs, and owns `to_save` */
+    bool is_saving; /* the store is at it */
     struct zn_alarm to_save;
-    uint64_t retry_us;                 /* the disk lacks what counts as saved; or 0 */
+    bool is_unsaved;                   /* the disk lacks what counts as saved */
     uint64_t alarm_index;              /* as of the last turn */
     enum zn_divergence_state reported; /* to the operator */
     uint64_t report_us;                /* not before, if a majority may yet end the alarm */
-    uint64_t accept_token;             /* of a client that waits for the job; 0: none does */
+    uint64_t accept_token;             /* of a client that waits for the disk; 0: none does */
     uint64_t next_transfer_us;         /* see zn_checksums_withheld() */
 };
 
@@ -24,6 +23,8 @@ struct zn_checksums {
 void zn_checksums_init(struct zmqnet_raft *group);
 /* In each turn. */
 void zn_checksums_tick(struct zmqnet_raft *group);
+/* For ZN_STORE_ALARM_SAVED. */
+void zn_checksums_saved(struct zmqnet_raft *group, const struct zn_store_completion *saved);
 
 /* For `zmqnet diff --accept`: ends an alarm at an entry of first..last, and answers the message
  * when that is durable. Returns as a handler. */

@@ -7,19 +7,19 @@
 #include "cluster/upgrade.h"
 #include "os/entropy.h"
 #include "rsm/group.h"
-#include "storage/snapshots.h"
 
 void zn_discovery_init(struct zmqnet_raft *group)
 {
     const struct zn_origin *origin = &group->recover.origin;
+    const struct zn_manifest *manifest = zn_store_manifest(group->store);
     const struct zn_bootstrap_identity own = {
-        .storage_id = group->dir.manifest.storage_id,
+        .storage_id = manifest->storage_id,
         .log_id = origin->log_id,
         .backup_id = origin->backup_id,
         .backup_index = origin->backup_index,
-        .knows_of_log = group->dir.manifest.knows_of_log,
-        .pledge = group->dir.manifest.pledge,
-        .backup_program = group->recover.snapshot_program,
+        .knows_of_log = manifest->knows_of_log,
+        .pledge = manifest->pledge,
+        .backup_program = group->recover.found.snapshot_program,
     };
     const struct zn_bootstrap_options options = {
         .restores = group->options.restore != NULL,
@@ -46,60 +46,32 @@ static bool is_removed(const struct zmqnet_raft *group)
 
 /* ---- recording that there is a log, or a pledge ---- */
 
-static void record(struct zn_job *job)
+void zn_discovery_recorded(struct zmqnet_raft *group, const struct zn_store_completion *saved)
 {
-    struct zmqnet_raft *group = job->arg;
-    assert(zn_group_is_in_file_worker(group));
-    struct zn_manifest next = group->dir.manifest;
-    next.knows_of_log = group->discovery.knows_of_log;
-    next.pledge = group->discovery.pledge;
-    job->rc = zn_datadir_update(&group->dir, next, &job->fault);
-}
-
-static void recorded(struct zn_job *job)
-{
-    struct zmqnet_raft *group = job->arg;
-    if (job->rc == 0) {
-        group->discovery.record_us = 0;
+    group->discovery.record = saved->rc == 0 ? ZN_RECORD_DURABLE : ZN_RECORD_FAILED;
+    if (saved->rc == 0)
         zn_bootstrap_recorded(&group->bootstrap, group->discovery.pledge);
-        return;
-    }
-    if (!group->discovery.has_failed)
-        zn_events_report_fault(group, ZN_CONTINUE, &job->fault, NULL);
-    group->discovery.has_failed = true;
-    group->discovery.record_us = group->now_us + ZN_RAFT_RETRY_US;
 }
 
 static void record_if_due(struct zmqnet_raft *group)
 {
     const struct zn_bootstrap_identity *own = &group->bootstrap.own;
     struct zn_discovery *discovery = &group->discovery;
-    if (group->bootstrap.state != ZN_BOOTSTRAP_DISCOVERING || group->now_us < discovery->record_us)
+    if (group->bootstrap.state != ZN_BOOTSTRAP_DISCOVERING || discovery->record == ZN_RECORD_SAVING)
         return;
-    bool is_recorded = discovery->record_us == 0 && discovery->knows_of_log == own->knows_of_log &&
-                       discovery->pledge.attempt == own->pledge.attempt;
-    if (is_recorded)
+    bool is_due = discovery->knows_of_log != own->knows_of_log ||
+                  discovery->pledge.attempt != own->pledge.attempt;
+    if (discovery->record == ZN_RECORD_FAILED)
+        is_due = !zn_store_backs_off(group->store, ZN_WORK_MANIFEST, group->now_us);
+    if (!is_due)
         return;
     discovery->knows_of_log = own->knows_of_log;
     discovery->pledge = own->pledge;
-    discovery->record_us = UINT64_MAX;
-    zn_worker_submit(&group->file_worker, &discovery->record_job, record, recorded);
+    discovery->record = ZN_RECORD_SAVING;
+    zn_store_save_bootstrap(group->store, discovery->knows_of_log, discovery->pledge);
 }
 
 /* ---- making the log id durable ---- */
-
-static void persist(struct zn_job *job)
-{
-    struct zmqnet_raft *group = job->arg;
-    assert(zn_group_is_in_file_worker(group));
-    job->rc = 0;
-    if (group->dir.manifest.origin.backup_id != group->recover.origin.backup_id)
-        job->rc = zn_snapshot_undo_restore(&group->dir, &job->fault);
-    if (job->rc == 0)
-        job->rc = zn_recover_load_raft(group, &job->fault);
-    if (job->rc == 0)
-        job->rc = zn_datadir_set_origin(&group->dir, &group->recover.origin, &job->fault);
-}
 
 /* After a full or failing disk, the next response tries again. */
 static void persist_failed(struct zmqnet_raft *group, const struct zn_fault *fault, int rc)
@@ -109,19 +81,17 @@ static void persist_failed(struct zmqnet_raft *group, const struct zn_fault *fau
     else if (!group->discovery.has_failed)
         zn_events_report_fault(group, ZN_CONTINUE, fault, NULL);
     group->discovery.has_failed = true;
-    zn_raft_close(&group->recover.raft);
     zn_bootstrap_persisted(&group->bootstrap, 0);
 }
 
-static void persisted(struct zn_job *job)
+void zn_discovery_persisted(struct zmqnet_raft *group, const struct zn_store_completion *begun)
 {
-    struct zmqnet_raft *group = job->arg;
-    if (job->rc != 0) {
-        persist_failed(group, &job->fault, job->rc);
+    if (begun->rc != 0) {
+        persist_failed(group, &begun->fault, begun->rc);
         return;
     }
     zn_bootstrap_persisted(&group->bootstrap, group->recover.origin.log_id);
-    zn_recover_start_raft(group);
+    zn_recover_start_raft(group, &begun->recovered);
     zn_reads_restart(group);
     if (!group->bootstrap.is_founder && group->bootstrap.options.restores)
         zn_recover_report_leftover_restore(group);
@@ -149,7 +119,7 @@ static void start_persisting(struct zmqnet_raft *group, uint64_t log_id,
     origin->backup_index = group->bootstrap.own.backup_index;
     zn_raft_command_drop(&origin->members);
     origin->members = first_configuration;
-    zn_worker_submit(&group->file_worker, &group->discovery.job, persist, persisted);
+    zn_store_begin_log(group->store, origin);
 }
 
 static void found(struct zmqnet_raft *group)

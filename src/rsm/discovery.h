@@ -4,19 +4,17 @@
 #define ZN_RSM_DISCOVERY_H
 
 #include "cluster/message.h"
-#include "rsm/worker.h"
+#include "store/store.h"
 
 struct zmqnet_raft;
 
 struct zn_discovery {
-    struct zn_job job;        /* while PERSISTING; owns recover.origin and recover.raft */
-    struct zn_job record_job; /* makes the next two durable */
-    bool knows_of_log;        /* of bootstrap.own, as of the last such job */
+    bool knows_of_log; /* of bootstrap.own, as last given to the store */
     struct zn_pledge pledge;
-    uint64_t record_us;       /* when it is retried; 0: it has succeeded; UINT64_MAX: it runs */
-    uint64_t ask_programs_us; /* when a leader next asks for announcements */
-    bool has_failed;          /* either job, and it was reported */
-    uint64_t member_id;       /* of this replica in the last turn; 0: it had none */
+    enum { ZN_RECORD_DURABLE, ZN_RECORD_SAVING, ZN_RECORD_FAILED } record; /* of these two */
+    uint64_t ask_programs_us;               /* when a leader next asks for announcements */
+    bool has_failed;                        /* to begin the log, and that was reported */
+    uint64_t member_id;                     /* of this replica in the last turn; 0: it had none */
     bool runs_old_version[ZN_REPLICAS_MAX]; /* and that was reported */
 };
 
@@ -26,6 +24,9 @@ void zn_discovery_init(struct zmqnet_raft *group);
 /* Sends Discover to one replica. */
 void zn_discovery_send(struct zmqnet_raft *group, int to);
 void zn_discovery_tick(struct zmqnet_raft *group);
+/* For ZN_STORE_BOOTSTRAP_SAVED and ZN_STORE_LOG_BEGUN. */
+void zn_discovery_recorded(struct zmqnet_raft *group, const struct zn_store_completion *saved);
+void zn_discovery_persisted(struct zmqnet_raft *group, const struct zn_store_completion *begun);
 /* Raft takes a new member id when it finds its data directory stale. The leader has to hear it. */
 void zn_discovery_check_member_id(struct zmqnet_raft *group);
 

@@ -190,7 +190,65 @@ static void execute_all(struct zmqnet_raft *group)
         execute(group, &action);
 }
 
+/* ---- the store's completions ---- */
+
+static void complete(struct zmqnet_raft *group, const struct zn_store_completion *c)
+{
+    switch (c->type) {
+    case ZN_STORE_APPENDED: zn_wal_writer_appended(group, &c->appended); break;
+    case ZN_STORE_BOOTSTRAP_SAVED: zn_discovery_recorded(group, c); break;
+    case ZN_STORE_ALARM_SAVED: zn_checksums_saved(group, c); break;
+    case ZN_STORE_LOG_BEGUN: zn_discovery_persisted(group, c); break;
+    case ZN_STORE_RECOVERED: zn_recover_resume(group, c); break;
+    case ZN_STORE_ENTRIES_READ:
+        if (c->entries->is_replay)
+            zn_replayer_entries_read(group, c);
+        else
+            zn_catchup_entries_read(group, c->entries);
+        break;
+    case ZN_STORE_SNAPSHOT_CREATED: zn_snapshot_take_created(group, c); break;
+    case ZN_STORE_SNAPSHOT_PUBLISHED: zn_snapshot_take_published(group, c); break;
+    case ZN_STORE_SNAPSHOT_OPENED: zn_applier_snapshot_opened(group, c); break;
+    case ZN_STORE_CHUNK_READ: zn_snapshots_chunk_read(group, c); break;
+    case ZN_STORE_CHUNK_WRITTEN: zn_snapshot_transfer_chunk_written(group, c->chunk_bytes); break;
+    case ZN_STORE_SNAPSHOT_INSTALLED: zn_snapshot_transfer_installed(group, c); break;
+
+    case ZN_STORE_FAILING: zn_events_report_failing(group, c->work, &c->fault); break;
+    case ZN_STORE_WORKING: zn_events_report_working(group, c->work); break;
+    case ZN_STORE_SLOW:
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DISK_ERROR,
+                         "a write takes longer than 5 s: check the disk");
+        break;
+    case ZN_STORE_READ_FAILING: zn_events_report_fault(group, ZN_CONTINUE, &c->fault, NULL); break;
+    case ZN_STORE_BAD_FILE: zn_repair_begin(group, &c->file, &c->fault); break;
+    case ZN_STORE_REPAIRED: zn_repair_end(group, &c->file); break;
+    case ZN_STORE_SCRUBBED:
+        zn_records_scrubbed(group, c->scrubbed.took_us, c->scrubbed.is_first);
+        break;
+    case ZN_STORE_UNREADABLE: zn_recover_ask_for_quorum(group); break;
+    case ZN_STORE_BAD_BACKUP:
+    case ZN_STORE_TORN:
+    case ZN_STORE_QUARANTINED:
+    case ZN_STORE_RELEASED: zn_recover_report(group, c); break;
+    }
+}
+
+void zn_driver_complete(struct zmqnet_raft *group)
+{
+    const struct zn_store_completion *completion;
+    while ((completion = zn_store_next(group->store, group->now_us)) != NULL)
+        complete(group, completion);
+}
+
 /* ---- timers ---- */
+
+static void tick_store(struct zmqnet_raft *group)
+{
+    zn_store_tick(group->store, group->now_us);
+    if (zn_store_is_due(group->store))
+        zn_driver_complete(group);
+    zn_repair_tick(group);
+}
 
 /* Each record of a witness replaces all before it, so it needs no snapshot. */
 static void compact_at_witness(struct zmqnet_raft *group)
@@ -198,10 +256,9 @@ static void compact_at_witness(struct zmqnet_raft *group)
     const struct zn_raft_status status = zn_group_raft_status(group);
     if (status.role != ZMQNET_ROLE_WITNESS || status.last_index != status.snapshot_index)
         return;
-    const struct zn_wal_saving saving =
-        zn_wal_saving(&group->wal, status.snapshot_index, status.snapshot_index);
+    const struct zn_wal_saving saving = zn_store_saving(group->store, status.snapshot_index);
     if (saving.segments_n >= WITNESS_SEGMENTS_MAX ||
-        saving.segments_bytes > group->wal.free_bytes / 2)
+        saving.segments_bytes > zn_store_status(group->store).free_bytes / 2)
         zn_snapshots_compact(group);
 }
 
@@ -226,7 +283,7 @@ static void tick_running(struct zmqnet_raft *group)
     zn_membership_reconcile(group);
     zn_intake_tick(group);
     zn_status_send_progress(group);
-    zn_repair_tick(group);
+    tick_store(group);
     zn_checksums_tick(group);
 }
 
@@ -234,7 +291,7 @@ static void tick(struct zmqnet_raft *group)
 {
     zn_membership_pin(group);
     zn_recover_tick(group);
-    if (!zn_recover_is_waiting(&group->recover)) {
+    if (!zn_store_is_waiting(group->store)) {
         for (int slot = 0; slot < group->roster.n; slot++) {
             /* So a replica with the wrong data directory learns that at once. */
             if (zn_membership_has_new_connection(&group->membership, slot))
@@ -245,8 +302,8 @@ static void tick(struct zmqnet_raft *group)
     }
     if (group->raft)
         tick_running(group);
-    else if (!zn_recover_is_waiting(&group->recover))
-        zn_repair_tick(group);
+    else
+        tick_store(group);
 }
 
 /* A turn for each heartbeat is enough for all that is retried. */
@@ -272,6 +329,8 @@ bool zn_driver_is_due(const struct zmqnet_raft *group)
 {
     if (group->next_turn_us <= group->now_us || atomic_load(&group->shared.jobs_ended))
         return true;
+    if (zn_store_is_due(group->store))
+        return true;
     /* These two are polled: for calls that other threads have given up, and for a child's exit. */
     return group->shutdown.waiters || group->snapshot_take.state == ZN_TAKE_WRITING;
 }
@@ -287,10 +346,9 @@ static bool has_run_enough(const struct zmqnet_raft *group)
 void zn_driver_turn(struct zmqnet_raft *group)
 {
     atomic_store(&group->shared.jobs_ended, false);
-    zn_worker_poll(&group->file_worker);
+    zn_driver_complete(group);
     zn_applier_poll(group);
     zn_snapshot_take_poll(group);
-    zn_wal_writer_poll(group);
     zn_shutdown_advance(group);
     if (!zn_group_is_stopped(group))
         tick(group);

@@ -2,9 +2,9 @@
 /*
  * The driver of Raft (raft/raft.h): it feeds in messages and time, and carries out the actions.
  *
- * Messages and calls only change state. Then comes the group's turn: finished jobs, timers, Raft's
- * actions, and the program's callbacks, which may append more. The WAL write follows when the
- * loop has flushed the messages (groups.c).
+ * Messages and calls only change state. Then comes the group's turn: the store's completions,
+ * timers, Raft's actions, and the program's callbacks, which may append more. The WAL write
+ * follows when the loop has flushed the messages (groups.c).
  */
 #ifndef ZN_RSM_DRIVER_H
 #define ZN_RSM_DRIVER_H
@@ -17,6 +17,9 @@ struct zmqnet_raft;
 void zn_driver_receive(struct zmqnet_raft *group, int peer, uint64_t incarnation,
                        const struct zn_cluster_header *header, struct zn_reader body);
 void zn_driver_peer_changed(struct zmqnet_raft *group, const struct zmqnet_event *event);
+
+/* Takes the store's completions. A turn does; so do opening and closing, which have none. */
+void zn_driver_complete(struct zmqnet_raft *group);
 
 bool zn_driver_is_due(const struct zmqnet_raft *group);
 void zn_driver_turn(struct zmqnet_raft *group);

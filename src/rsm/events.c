@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "rsm/events.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -67,26 +68,31 @@ void zn_events_report_fault(struct zmqnet_raft *group, enum zn_consequence conse
         group->events.was_disk_full = true;
     struct zmqnet_diag diag;
     struct zn_raft_event event = {.kind = kind_of(fault)};
-    zn_datadir_explain(&group->dir, fault, remedy, &diag);
+    zn_store_explain(group->store, fault, remedy, &diag);
     snprintf(event.text, sizeof event.text, "%s", diag.text);
     enqueue(group, consequence, &event);
 }
 
-void zn_events_track(struct zmqnet_raft *group, enum zn_trouble trouble,
-                     const struct zn_fault *fault)
+void zn_events_report_failing(struct zmqnet_raft *group, enum zn_store_work work,
+                              const struct zn_fault *fault)
 {
-    static const char *const ends[] = {
-#define END(name, text) [ZN_TROUBLE_##name] = text,
-        ZN_TROUBLES(END)
-#undef END
+    const char *remedy = NULL;
+    if (work == ZN_WORK_RECOVERY && fault->is_unreadable)
+        remedy = "check the disk; the replica tries again";
+    zn_events_report_fault(group, ZN_CONTINUE, fault, remedy);
+}
+
+void zn_events_report_working(struct zmqnet_raft *group, enum zn_store_work work)
+{
+    static const char *const texts[ZN_WORKS_N] = {
+        [ZN_WORK_APPEND] = "the disk works again",
+        [ZN_WORK_MANIFEST] = "the manifest can be written again",
+        [ZN_WORK_INSTALL] = "the snapshot from the leader is stored",
+        [ZN_WORK_COMPACTION] = "old files can be deleted again",
+        [ZN_WORK_RECOVERY] = "the disk works again",
     };
-    struct zn_open_trouble *open = &group->events.troubles[trouble];
-    if (!fault && open->is_open)
-        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_RECOVERED, "%s", ends[trouble]);
-    else if (fault && (!open->is_open || open->error != fault->error))
-        zn_events_report_fault(group, ZN_CONTINUE, fault, NULL);
-    open->is_open = fault != NULL;
-    open->error = fault ? fault->error : 0;
+    assert(texts[work]);
+    zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_RECOVERED, "%s", texts[work]);
 }
 
 void zn_events_out_of_memory(struct zmqnet_raft *group)

@@ -3,26 +3,12 @@
 #ifndef ZN_RSM_EVENTS_H
 #define ZN_RSM_EVENTS_H
 
-#include "storage/fault.h"
+#include "store/store.h"
 #include "zmqnet_raft.h"
 
 struct zmqnet_raft;
 
 #define ZN_EVENTS_MAX 8 /* one more replaces the newest */
-
-/* Work on the disk that is retried until it succeeds: name, the sentence for that. */
-#define ZN_TROUBLES(X)                                                                             \
-    X(MANIFEST, "the manifest can be written again")                                               \
-    X(SNAPSHOT, "snapshots can be taken again")                                                    \
-    X(INSTALL, "the snapshot from the leader is stored")                                           \
-    X(COMPACTION, "old files can be deleted again")
-
-enum zn_trouble {
-#define ZN_TROUBLE_ENUM(name, text) ZN_TROUBLE_##name,
-    ZN_TROUBLES(ZN_TROUBLE_ENUM)
-#undef ZN_TROUBLE_ENUM
-        ZN_TROUBLES_N
-};
 
 struct zn_raft_event {
     enum zmqnet_raft_event_kind kind; /* 0: there is none */
@@ -35,10 +21,6 @@ struct zn_events {
     struct zn_raft_event queue[ZN_EVENTS_MAX];
     size_t n;
     bool was_disk_full; /* ever */
-    struct zn_open_trouble {
-        bool is_open;
-        int error; /* the errno that was reported, or 0 */
-    } troubles[ZN_TROUBLES_N];
 };
 
 enum zn_consequence {
@@ -57,9 +39,10 @@ void zn_events_report_entry(struct zmqnet_raft *group, enum zn_consequence conse
 /* remedy NULL: that for the fault's errno. */
 void zn_events_report_fault(struct zmqnet_raft *group, enum zn_consequence consequence,
                             const struct zn_fault *fault, const char *remedy);
-/* After each attempt; fault NULL: it has succeeded. Reports a failure once, and then its end. */
-void zn_events_track(struct zmqnet_raft *group, enum zn_trouble trouble,
-                     const struct zn_fault *fault);
+/* For ZN_STORE_FAILING and ZN_STORE_WORKING. */
+void zn_events_report_failing(struct zmqnet_raft *group, enum zn_store_work work,
+                              const struct zn_fault *fault);
+void zn_events_report_working(struct zmqnet_raft *group, enum zn_store_work work);
 /* Stops the group. */
 void zn_events_out_of_memory(struct zmqnet_raft *group);
 

@@ -47,6 +47,18 @@ static void on_job_ended(void *arg)
         zn_node_wake(group->node);
 }
 
+static bool open_store(struct zmqnet_raft *group)
+{
+    const struct zn_store_options options = {
+        .path = group->options.data_dir,
+        .log = group->options.name,
+        .wake = on_job_ended,
+        .arg = group,
+    };
+    group->store = zn_store_open(&options);
+    return group->store != NULL;
+}
+
 /* Cannot fail. From here on, the group can be freed. */
 static void init(struct zmqnet_raft *group, zmqnet_node *node)
 {
@@ -54,14 +66,9 @@ static void init(struct zmqnet_raft *group, zmqnet_node *node)
     group->leader = ZN_NO_SLOT;
     group->node = node;
     group->owners_n = 2;
-    group->dir = ZN_DATADIR_CLOSED;
-    group->wal = ZN_WAL_CLOSED;
-    group->snapshot_transfer.retry_us = UINT64_MAX;
     pthread_mutex_init(&group->shared.lock, NULL);
     pthread_mutex_init(&group->release_lock, NULL);
     zn_status_init(group);
-    zn_worker_open(&group->file_worker, NULL, on_job_ended, group);
-    zn_worker_open(&group->wal_writer.worker, NULL, on_job_ended, group);
     zn_worker_open(&group->applier.worker, zn_node_signal_mask(node), on_job_ended, group);
     zn_worker_open(&group->snapshot_take.worker, zn_node_signal_mask(node), on_job_ended, group);
 }
@@ -89,7 +96,7 @@ static int open_state_on_disk(struct zmqnet_raft *group, struct zmqnet_diag *dia
                       "other members send theirs");
     machine->is_foreign = position.log_id != origin->log_id;
     machine->on_disk_index = machine->is_foreign ? 0 : position.index;
-    if (machine->is_foreign && group->dir.manifest.snapshot_index == 0)
+    if (machine->is_foreign && zn_store_manifest(group->store)->snapshot_index == 0)
         return refuse(group, diag, ZMQNET_ECONFIG, ZN_FOREIGN_STATE_TEXT);
     return 0;
 }
@@ -98,6 +105,7 @@ static int open_modules(struct zmqnet_raft *group, struct zmqnet_diag *diag)
 {
     zn_membership_file_changed(group);
     int rc = zn_recover_open(group, diag);
+    zn_driver_complete(group);
     if (rc == 0)
         rc = zn_membership_check_program(group, diag);
     if (rc == 0)
@@ -114,7 +122,8 @@ static int open_modules(struct zmqnet_raft *group, struct zmqnet_diag *diag)
     if (rc == 0)
         rc = zn_admission_open(&group->intake.queue, zn_rand_incarnation());
     if (rc == 0)
-        rc = zn_state_machine_open(&group->state_machine);
+        rc = zn_state_machine_open(&group->state_machine, &group->options,
+                                   group->bootstrap.own.storage_id);
     return rc == 0 ? 0 : refuse(group, diag, rc, zmqnet_error_text(rc));
 }
 
@@ -123,6 +132,11 @@ int zn_group_open(struct zmqnet_raft **out, zmqnet_node *node,
 {
     struct zmqnet_raft *group = calloc(1, sizeof *group);
     if (!group || !copy_options(group, options)) {
+        free(group);
+        return zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
+    }
+    if (!open_store(group)) {
+        free(group->option_strings);
         free(group);
         return zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
     }
@@ -162,7 +176,7 @@ static bool detach(struct zmqnet_raft *group)
     if (atomic_load(&group->shared.calls_n) > 0) {
         /* Their completions need no files, and no other callback may follow. */
         group->options.on_event = NULL;
-        zn_recover_close(group);
+        zn_store_finish(group->store);
         return false;
     }
     zn_driver_end(group);

@@ -1,21 +1,22 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * The replicated state machine: one replica of one log (a Raft group), run in the node's loop.
- * src/raft and src/cluster decide; this layer does the I/O, and calls the program.
+ * src/raft and src/cluster decide, and src/store has the disk. This layer connects them with each
+ * other and with the network, and calls the program.
  *
  * Each file calls only files further down; `make tidy` checks the order.
  *
  *   group.c              opens and closes a group
  *   groups.c             the groups of a node, as a module of its loop
- *   driver.c             the turn of a group: messages and time in, Raft's actions out
+ *   driver.c             a turn: messages, time and the store's completions in, Raft's actions out
  *   invariants.c         what holds after each turn
  *   shutdown.c           a clean stop, with its snapshot; the threads that wait for it
  *   discovery.c          runs cluster/bootstrap.h
  *   membership.c         runs cluster/roster.h and cluster/reconcile.h
  *   checksums.c          runs cluster/divergence.h
  *   diff.c               entries and their replies, for `zmqnet diff`
- *   recover.c            from the data directory to a Raft instance; quarantine
- *   repair.c             scrubbing, and the repair of bad files
+ *   recover.c            from the store to a Raft instance; when a quarantine may begin and end
+ *   repair.c             replaces bad files from memory
  *   applier.c            schedules the program's callbacks
  *   leadership.c         tells the program when this replica leads
  *   proposals.c          appends, from the call until their entry is applied
@@ -25,12 +26,11 @@
  *   reads.c              linearizable reads (ReadIndex)
  *   snapshot_take.c      runs cluster/snapshot_policy.h; takes a snapshot beside `apply`
  *   snapshot_transfer.c  InstallSnapshot: chunks from and to the disk
- *   snapshots.c          which snapshots there are; log compaction
+ *   snapshots.c          who needs which snapshot; when to compact
  *   pins.c               the snapshots that backups are reading
  *   catchup.c            entries from the WAL, for lagging followers
  *   replayer.c           entries from the WAL, for the state machine after a start
- *   bad_files.c          which files have turned out corrupt or unreadable
- *   wal_writer.c         appends Raft's records to the WAL
+ *   wal_writer.c         gives Raft's records to the store
  *   state_machine.c      applies an entry once; loads a snapshot
  *   requests.c           what appends and reads have in common
  *   respond.c            answers a request of a client
@@ -38,13 +38,11 @@
  *   records.c            what has happened, as records of the node
  *   events.c             what the operator has to hear of
  *   outbox.c             messages to other replicas; backpressure
- *   wal_ring.c           the WAL writes of all groups, batched through io_uring
- *   worker.c             a thread for work that may block
  *
  * Threads. Everything belongs to the loop and needs no lock, with three exceptions: struct
- * zn_shared is for any thread; a job (worker.h) owns what its module's header says until it is
- * done; and any thread may read what no longer changes, such as the options and the log id.
- * Where work passes to another thread, it asserts one of zn_group_is_in_*().
+ * zn_shared is for any thread; the threads that run the program's callbacks own what applier.h and
+ * snapshot_take.h say; and any thread may read what no longer changes, such as the options and the
+ * log id. No thread of the store gets a group.
  */
 #ifndef ZN_RSM_GROUP_H
 #define ZN_RSM_GROUP_H
@@ -62,7 +60,6 @@
 #include "node/module.h"
 #include "os/thread.h"
 #include "rsm/applier.h"
-#include "rsm/bad_files.h"
 #include "rsm/catchup.h"
 #include "rsm/checksums.h"
 #include "rsm/diff.h"
@@ -87,6 +84,7 @@
 #include "rsm/status.h"
 #include "rsm/wal_writer.h"
 #include "rsm/watches.h"
+#include "store/store.h"
 #include "zmqnet_raft.h"
 
 /* A group only moves down this list. */
@@ -107,10 +105,8 @@ struct zn_shared {
     atomic_ullong applied_index;
     atomic_bool wants_snapshot; /* the program has asked for one */
     atomic_bool cancels_save;   /* the writes of a snapshot in a thread are to fail */
-    atomic_ullong disk_bytes;
     atomic_uint held_queries_n;
     atomic_ullong leader_term; /* leadership.h; 0: this replica does not lead, or should not */
-    atomic_uint version;       /* of the program, as of applied_index */
     /* The callback that runs in the applier's thread, which writes these; in a batched run
      * (applier.h) the loop does, too. */
     _Atomic(const char *) callback;
@@ -161,9 +157,7 @@ struct zmqnet_raft {
     struct zn_outbox outbox;
 
     /* The disk. */
-    struct zn_worker file_worker; /* for all files but the open WAL segment */
-    struct zn_datadir dir;        /* belongs to that worker */
-    struct zn_wal wal;            /* so does this, until RUNNING */
+    struct zn_store *store;
     struct zn_wal_writer wal_writer;
     struct zn_catchup catchup;
     struct zn_replayer replayer;
@@ -172,8 +166,6 @@ struct zmqnet_raft {
     struct zn_snapshot_take snapshot_take;
     struct zn_snapshot_transfer snapshot_transfer;
     struct zn_recover recover;
-    struct zn_bad_files bad_files;
-    struct zn_repair repair;
 
     /* The program and its clients. */
     struct zn_state_machine state_machine;
@@ -218,12 +210,6 @@ static inline bool zn_group_is_in_applier(const struct zmqnet_raft *group)
     return frame && frame->group == group && zn_this_thread.worker != &group->snapshot_take.worker;
 }
 
-/* zn_group_open() stands in for that worker. */
-static inline bool zn_group_is_in_file_worker(const struct zmqnet_raft *group)
-{
-    return !group->groups || zn_worker_is_this_thread(&group->file_worker);
-}
-
 static inline bool zn_group_is_running(const struct zmqnet_raft *group)
 {
     return group->state == ZN_GROUP_RUNNING;
@@ -238,6 +224,7 @@ static inline bool zn_group_is_stopped(const struct zmqnet_raft *group)
 static inline void zn_group_stop(struct zmqnet_raft *group)
 {
     group->state = ZN_GROUP_STOPPED;
+    zn_store_stop(group->store);
     atomic_store(&group->shared.is_closed, true);
     atomic_store(&group->shared.cancels_save, true);
     atomic_store(&group->shared.leader_term, 0);
@@ -344,12 +331,6 @@ static inline uint64_t zn_group_committed_index(const struct zmqnet_raft *group)
 {
     uint64_t index = group->raft ? zn_raft_commit_index(group->raft) : 0;
     return index > 0 ? index : 1;
-}
-
-/* In the file worker, after files have come or gone. */
-static inline void zn_group_measure_disk(struct zmqnet_raft *group)
-{
-    atomic_store(&group->shared.disk_bytes, zn_datadir_used_bytes(&group->dir));
 }
 
 #endif

@@ -81,13 +81,7 @@ static void on_file(void *arg)
 static uint64_t on_turn(void *arg, uint64_t now_us)
 {
     struct zn_groups *groups = arg;
-    for (;;) {
-        int result;
-        struct zmqnet_raft *writer = zn_wal_ring_take_completed(&groups->wal_ring, &result);
-        if (!writer)
-            break;
-        zn_wal_writer_completed(writer, result);
-    }
+    zn_store_poll_ring(&groups->wal_ring);
     zn_forwarder_turn(&groups->forwarder, now_us);
     uint64_t next_us = UINT64_MAX;
     for (int i = 0; i < groups->n; i++) {
@@ -141,7 +135,7 @@ static uint64_t on_shrink(void *arg)
             buffer_bytes = 0;
         }
         freed_bytes += zn_raft_shrink(group->raft, log_bytes);
-        freed_bytes += zn_wal_writer_shrink(&group->wal_writer, buffer_bytes);
+        freed_bytes += zn_store_shrink(group->store, buffer_bytes);
         zn_catchup_shrink(group);
     }
     return freed_bytes;
@@ -198,10 +192,11 @@ static void release(struct zmqnet_raft *group)
         return;
     zn_applier_close(group);
     zn_snapshot_take_close(group);
-    zn_worker_close(&group->file_worker);
-    zn_wal_writer_close(group);
+    zn_store_drain(group->store);
+    zn_driver_complete(group);
     zn_state_machine_close(&group->state_machine);
-    zn_recover_close(group);
+    zn_store_finish(group->store);
+    zn_recover_close(&group->recover);
     group->has_no_threads = true;
 }
 
@@ -224,6 +219,7 @@ void zn_groups_free_group(struct zmqnet_raft *group)
     zn_catchup_release(group);
     zn_replayer_release(&group->replayer);
     zn_raft_close(&group->raft);
+    zn_store_close(&group->store);
     zn_status_close(group);
     zn_records_close(&group->records);
     zn_roster_close(&group->roster);
@@ -252,18 +248,11 @@ static void on_free(void *arg)
 
 /* ---- the beginning ---- */
 
-/* These are all the descriptors of a log that has yet to run. */
-static void set_clofork(const struct zmqnet_raft *group, bool clofork)
-{
-    zn_datadir_set_clofork(&group->dir, clofork);
-    zn_wal_set_clofork(&group->wal, clofork);
-}
-
 static void on_close_on_fork(void *arg)
 {
     const struct zn_groups *groups = arg;
     for (int i = 0; i < groups->n; i++)
-        set_clofork(groups->all[i], true);
+        zn_store_set_clofork(groups->all[i]->store, true);
 }
 
 struct zn_groups *zn_groups_of(zmqnet_node *node)
@@ -280,6 +269,10 @@ struct zmqnet_raft *zn_groups_find(const struct zn_groups *groups, const char *n
     return NULL;
 }
 
+static bool node_has_thread(void *node) { return zn_node_has_thread(node); }
+static int watch_in_node(void *node, int fd) { return zn_node_watch(node, fd); }
+static void wake_node(void *node) { zn_node_wake(node); }
+
 static int open_module(zmqnet_node *node, zmqnet_handler on_request,
                        zn_long_poll_handler *on_long_poll)
 {
@@ -295,6 +288,7 @@ static int open_module(zmqnet_node *node, zmqnet_handler on_request,
         free(groups);
         return rc;
     }
+    groups->wal_ring.loop = (struct zn_ring_loop){node_has_thread, watch_in_node, wake_node, node};
     groups->stop_left_us = zn_node_stop_snapshot_us(node);
     groups->module = (struct zn_module){
         .arg = groups,
@@ -334,6 +328,7 @@ int zn_groups_add(struct zmqnet_raft *group, zmqnet_handler on_request,
         return ZMQNET_EFULL;
     group->groups = groups;
     groups->all[groups->n++] = group;
-    set_clofork(group, false); /* the program may yet become a daemon */
+    zn_store_attach(group->store, &groups->wal_ring);
+    zn_store_set_clofork(group->store, false); /* the program may yet become a daemon */
     return 0;
 }

@@ -10,7 +10,7 @@
 
 #include "node/module.h"
 #include "rsm/forward.h"
-#include "rsm/wal_ring.h"
+#include "store/wal_ring.h"
 
 struct zmqnet_raft;
 

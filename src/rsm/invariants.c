@@ -29,21 +29,12 @@ void zn_invariants_assert(const struct zmqnet_raft *group)
     }
 
     /* Compaction goes by the snapshot that Raft knows. None is written while another is opened. */
-    assert(group->snapshots.latest_index == raft.snapshot_index);
-    assert(group->snapshots.full.index <= group->snapshots.latest_index);
+    assert(zn_store_snapshot_index(group->store) == raft.snapshot_index);
+    assert(group->snapshots.full.index <= zn_store_snapshot_index(group->store));
     assert(applier->load_state == ZN_LOAD_IDLE ||
            !zn_snapshot_take_has_captured(&group->snapshot_take));
 
-    /* A write has a record, and goes to the end of the current segment. */
-    const struct zn_wal_writer *writer = &group->wal_writer;
-    const struct zn_wal *wal = &group->wal;
-    assert(wal->recyclable_n <= wal->covered_n && wal->covered_n <= wal->closed_n);
-    assert(wal->next.fd < 0 || wal->next.segment.number == wal->current.segment.number + 1);
-    if (writer->state != ZN_WRITER_IDLE) {
-        assert(writer->record.bytes.n > 0);
-        assert(writer->write.fd == wal->current.fd);
-        assert(writer->write.offset == wal->current.segment.bytes);
-    }
+    zn_store_assert_invariants(group->store);
 
     /* The program leads only in Raft's term, and not with a state that serves nobody. */
     uint64_t leader_term = atomic_load(&group->shared.leader_term);

@@ -17,7 +17,7 @@ struct zn_outbox {
         enum zn_outbox_link_state {
             ZN_OUTBOX_IDLE,
             ZN_OUTBOX_BACKLOG, /* messages are queued on `connection` */
-            ZN_OUTBOX_READING, /* the file worker reads what comes next */
+            ZN_OUTBOX_READING, /* the store reads what comes next */
         } state;
         uint64_t connection;
     } links[ZN_REPLICAS_MAX];

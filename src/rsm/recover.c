@@ -10,189 +10,123 @@
 #include "os/clock.h"
 #include "os/entropy.h"
 #include "rsm/group.h"
-#include "storage/compaction.h"
 #include "storage/inspect.h"
-#include "storage/quarantine.h"
-#include "storage/snapshots.h"
 
-/* ---- in zn_recover_open(), or in the file worker ---- */
+#define QUARANTINE_CHECK_US ZN_SECOND
 
-static int replay_record(const struct zn_raft_record *record, void *arg)
+/* ---- the loader: in zn_recover_open(), or in the store's thread ---- */
+
+static void discard(struct zn_raft_loader *loader)
 {
-    struct zmqnet_raft *group = arg;
-    struct zn_recover *recover = &group->recover;
-    int rc = zn_recorded_add(&recover->recorded, &record->checksums, recover->snapshot.index,
-                             group->dir.manifest.alarm.cleared_index);
-    return rc != 0 ? rc : zn_raft_replay(recover->raft, record);
+    zn_raft_close(&loader->raft);
+    zn_recorded_free(&loader->recorded);
 }
 
-static int replay_wal(struct zmqnet_raft *group, struct zn_raft_command *configuration,
-                      struct zn_fault *fault)
+static int begin_replay(const struct zn_manifest *manifest,
+                        const struct zn_snapshot_reader *snapshot,
+                        const struct zn_raft_partial_snapshot *incoming, void *arg)
 {
-    struct zn_recover *recover = &group->recover;
-    const struct zn_manifest *manifest = &group->dir.manifest;
+    struct zn_raft_loader *loader = arg;
+    discard(loader);
+    loader->snapshot_index = snapshot->header.of.index;
+    loader->cleared_index = manifest->alarm.cleared_index;
     const struct zn_raft_options options = {
         .seed = zn_rand_incarnation(),
         .now_us = zn_clock_us(),
         .unix_us = zn_clock_read_us(CLOCK_REALTIME),
-        .leases = group->options.leases,
-        .state = {.term = recover->snapshot.term, .member_id = manifest->storage_id},
-        .snapshot = recover->snapshot,
-        .configuration = configuration,
-        .partial = zn_snapshot_resume(&group->dir),
+        .leases = loader->leases,
+        .state = {.term = snapshot->header.of.term, .member_id = manifest->storage_id},
+        .snapshot = snapshot->header.of,
+        .configuration = snapshot->members,
+        .partial = *incoming,
     };
-    if (zn_raft_open(&recover->raft, &options) != 0)
-        return zn_fault_io(fault, "", ENOMEM);
+    if (zn_raft_open(&loader->raft, &options) != 0)
+        return ZMQNET_ENOMEM;
     /* A directory without records may be stale, too. After this empty one, Raft asks the others. */
-    (void)!zn_raft_replay(recover->raft, &(struct zn_raft_record){.state = options.state});
-    zn_recorded_free(&recover->recorded); /* of an earlier try */
-    const struct zn_replay replay = {replay_record, group};
-    int rc = zn_wal_recover(&group->wal, &group->dir, &replay, fault);
-    if (rc != 0)
-        return rc;
-
-    /* The founder's first entry may never have reached the WAL. In a later term, a founder without
-     * entries has become the witness. */
-    struct zn_raft_status status;
-    zn_raft_status(recover->raft, &status);
-    bool is_untouched = manifest->loss == 0 && status.last_index == recover->origin.backup_index &&
-                        status.last_index == status.snapshot_index &&
-                        status.term == options.snapshot.term;
-    if (recover->origin.members && is_untouched)
-        zn_raft_bootstrap(recover->raft, recover->origin.members);
-    zn_raft_data_lost(recover->raft, manifest->loss);
+    (void)!zn_raft_replay(loader->raft, &(struct zn_raft_record){.state = options.state});
     return 0;
 }
 
-int zn_recover_load_raft(struct zmqnet_raft *group, struct zn_fault *fault)
+static int replay_record(const struct zn_raft_record *record, void *arg)
 {
-    assert(zn_group_is_in_file_worker(group));
-    struct zn_recover *recover = &group->recover;
-    assert(!recover->raft);
-    struct zn_snapshot_reader snapshot = {.input.fd = -1};
-    int rc = 0;
-    if (group->dir.manifest.snapshot_index > 0)
-        rc = zn_snapshot_recover(&snapshot, group->dir.fd, &group->dir.manifest, fault);
-    recover->snapshot = snapshot.header.of;
-    recover->is_snapshot_full = snapshot.has_program_state;
-    recover->snapshot_program = zn_raft_configuration_program(rc == 0 ? snapshot.members : NULL);
-    if (rc == 0)
-        rc = replay_wal(group, snapshot.members, fault);
-    zn_snapshot_close(&snapshot);
-    if (rc != 0)
-        zn_raft_close(&recover->raft);
-    return rc;
-}
-
-/* Each start writes a segment of its own, and without new entries no snapshot would come. */
-static void compact_at_startup(struct zmqnet_raft *group)
-{
-    struct zn_compaction compaction = {0};
-    struct zn_fault fault;
-    group->recover.has_quarantine = zn_compact_leftovers(&group->dir);
-    compaction.oldest_segment = zn_wal_compact(&group->wal, group->recover.snapshot.index, 0);
-    compaction.checkpoint = zn_wal_checkpoint(&group->wal);
-    (void)zn_compact(&group->dir, &compaction, &fault); /* or with the next snapshot */
-    zn_group_measure_disk(group);
-}
-
-static bool may_quarantine(const struct zn_recover *recover, const struct zn_fault *fault,
-                           bool may_give_up)
-{
-    if (fault->code == ZMQNET_EPROTO)
-        return recover->has_other_members;
-    return may_give_up && fault->is_unreadable &&
-           strcmp(fault->file, recover->unreadable.file) == 0;
-}
-
-/* Ends, since each quarantine leaves fewer files to read. */
-static int load_or_quarantine(struct zmqnet_raft *group, struct zn_fault *fault)
-{
-    struct zn_recover *recover = &group->recover;
-    bool may_give_up = recover->is_dispensable; /* on one unreadable file */
-    while (zn_recover_load_raft(group, fault) != 0) {
-        if (!may_quarantine(recover, fault, may_give_up))
-            return fault->code;
-        const struct zn_fault cause = *fault;
-        may_give_up = false;
-        int rc = zn_quarantine(&group->dir, cause.file, fault);
-        if (rc != 0) {
-            size_t n = strlen(fault->what);
-            snprintf(fault->what + n, sizeof fault->what - n, ", while %s was quarantined (%s)",
-                     cause.file, cause.what);
-            return rc;
-        }
-        if (recover->quarantine_cause.code == 0)
-            recover->quarantine_cause = cause;
-    }
-    compact_at_startup(group);
-    return 0;
+    struct zn_raft_loader *loader = arg;
+    int rc = zn_recorded_add(&loader->recorded, &record->checksums, loader->snapshot_index,
+                             loader->cleared_index);
+    return rc != 0 ? rc : zn_raft_replay(loader->raft, record);
 }
 
 /* ---- the result ---- */
 
-static void report_quarantine(struct zmqnet_raft *group)
+/* The founder's first entry may never have reached the WAL. In a later term, a founder without
+ * entries has become the witness. */
+static bool lacks_first_entry(const struct zn_recover *recover, const struct zn_raft *raft)
 {
-    struct zn_fault *cause = &group->recover.quarantine_cause;
-    if (cause->code != 0)
-        zn_events_report_fault(group, ZN_CONTINUE, cause,
-                               "what is left of it and of the WAL behind it is quarantined, and "
-                               "the other replicas send what is missing if a majority is intact");
-    cause->code = 0;
+    struct zn_raft_status status;
+    zn_raft_status(raft, &status);
+    return recover->origin.members && recover->found.loss == 0 &&
+           status.last_index == recover->origin.backup_index &&
+           status.last_index == status.snapshot_index &&
+           status.term == recover->found.snapshot.term;
 }
 
-void zn_recover_start_raft(struct zmqnet_raft *group)
+void zn_recover_start_raft(struct zmqnet_raft *group, const struct zn_recovered *found)
 {
     struct zn_recover *recover = &group->recover;
-    assert(recover->raft);
+    struct zn_raft_loader *loader = &recover->loader;
+    assert(loader->raft);
     assert(!group->raft);
-    group->raft = recover->raft;
-    recover->raft = NULL;
-    group->divergence.replay.recorded = recover->recorded;
-    recover->recorded = (struct zn_recorded){0};
+    recover->found = *found;
+    if (lacks_first_entry(recover, loader->raft))
+        zn_raft_bootstrap(loader->raft, recover->origin.members);
+    zn_raft_data_lost(loader->raft, found->loss);
+    group->raft = loader->raft;
+    loader->raft = NULL;
+    group->divergence.replay.recorded = loader->recorded;
+    loader->recorded = (struct zn_recorded){0};
     if (!zn_group_is_stopped(group))
         group->state = ZN_GROUP_RUNNING;
-    zn_snapshots_recovered(&group->snapshots, &recover->snapshot);
+    if (found->snapshot.index > 0)
+        zn_snapshots_request_load(&group->snapshots, &found->snapshot);
     /* A program that cannot load it could take no other one for a follower. */
-    if (group->options.sync && recover->snapshot.index > recover->origin.backup_index)
-        zn_snapshots_set_full(&group->snapshots, &recover->snapshot, recover->is_snapshot_full,
-                              group->now_us);
-    if (group->wal.torn != 0)
+    if (group->options.sync && found->snapshot.index > recover->origin.backup_index)
+        zn_snapshots_set_full(group, &found->snapshot, found->is_snapshot_full);
+}
+
+void zn_recover_resume(struct zmqnet_raft *group, const struct zn_store_completion *recovered)
+{
+    if (recovered->rc != 0) {
+        zn_events_report_fault(group, ZN_STOP, &recovered->fault, NULL);
+        return;
+    }
+    zn_recover_start_raft(group, &recovered->recovered);
+    zn_divergence_begin(&group->divergence, zn_rand_incarnation(),
+                        group->state_machine.on_disk_index);
+    zn_reads_restart(group);
+}
+
+void zn_recover_report(struct zmqnet_raft *group, const struct zn_store_completion *notice)
+{
+    switch (notice->type) {
+    case ZN_STORE_BAD_BACKUP:
+        zn_events_report_fault(group, ZN_CONTINUE, &notice->fault,
+                               "this copy of the backup is not in use: check the disk, and start "
+                               "the replica again, with the option `restore` if it keeps the log");
+        break;
+    case ZN_STORE_TORN:
         zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_CORRUPTION,
                          "%s: the last record is torn, as after a power loss, and is left out",
-                         zn_datafile_segment(group->wal.torn).name);
-}
-
-/* To all, since a replica without a Raft instance knows no leader. */
-static void ask_for_quorum(struct zmqnet_raft *group)
-{
-    const struct zn_cluster_message m = {
-        .type = ZN_CLUSTER_MSG_QUORUM,
-        .quorum.sent_us = group->now_us,
-    };
-    for (int slot = 0; slot < group->roster.n; slot++)
-        if (slot != group->roster.self)
-            zn_outbox_send(group, slot, &m);
-}
-
-static void wait_for_file(struct zmqnet_raft *group, const struct zn_fault *fault)
-{
-    struct zn_recover *recover = &group->recover;
-    bool is_same_fault = fault->error == recover->unreadable.error &&
-                         strcmp(fault->file, recover->unreadable.file) == 0;
-    if (!is_same_fault) {
-        const char *remedy =
-            fault->is_unreadable ? "check the disk; the replica tries again" : NULL;
-        recover->failures_n = 0;
-        zn_events_report_fault(group, ZN_CONTINUE, fault, remedy);
+                         notice->file.name);
+        break;
+    case ZN_STORE_QUARANTINED:
+        zn_events_report_fault(group, ZN_CONTINUE, &notice->fault,
+                               "what is left of it and of the WAL behind it is quarantined, and "
+                               "the other replicas send what is missing if a majority is intact");
+        break;
+    default:
+        assert(notice->type == ZN_STORE_RELEASED);
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_RECOVERED,
+                         "the quarantined files are no longer needed, and deleted");
     }
-    recover->unreadable = *fault;
-    recover->failures_n++;
-    recover->next_us = group->now_us + ZN_RAFT_RETRY_US;
-    /* If it has failed even with a leader's permission, asking again at once would spin. */
-    if (recover->failures_n >= ZN_UNREADABLE_TRIES && !recover->is_dispensable)
-        ask_for_quorum(group);
-    recover->is_dispensable = false;
 }
 
 /* ---- open and close ---- */
@@ -226,7 +160,7 @@ static int refuse(const struct zmqnet_raft *group, const struct zn_fault *fault,
                   const char *remedy_if_corrupt, struct zmqnet_diag *diag)
 {
     const char *remedy = fault->code == ZMQNET_EPROTO ? remedy_if_corrupt : NULL;
-    return zn_datadir_explain(&group->dir, fault, remedy, diag);
+    return zn_store_explain(group->store, fault, remedy, diag);
 }
 
 void zn_recover_report_leftover_restore(struct zmqnet_raft *group)
@@ -245,7 +179,8 @@ static int restore(struct zmqnet_raft *group, struct zmqnet_diag *diag)
     const char *path = group->options.restore;
     struct zn_fault fault;
     bool is_format_1;
-    bool has_log = group->dir.manifest.origin.log_id != 0;
+    const struct zn_manifest *manifest = zn_store_manifest(group->store);
+    bool has_log = manifest->origin.log_id != 0;
     struct zn_program own = zn_roster_self(&group->roster)->announced;
     own.version = group->options.version;
     const struct zn_restorer restorer = {
@@ -253,17 +188,17 @@ static int restore(struct zmqnet_raft *group, struct zmqnet_diag *diag)
         .takes_other_log = group->options.restore_other_log,
         .program = zn_group_keeps_state(group) ? &own : NULL,
     };
-    if (zn_snapshot_restore(&group->dir, path, &restorer, &is_format_1, &fault) != 0) {
+    if (zn_store_restore(group->store, path, &restorer, &is_format_1, &fault) != 0) {
         bool is_of_backup = strncmp(fault.file, path, sizeof fault.file - 1) == 0;
         if (is_of_backup && has_log)
-            return zn_datadir_explain(&group->dir, &fault,
-                                      "the directory has a log: start without the option `restore`",
-                                      diag);
+            return zn_store_explain(group->store, &fault,
+                                    "the directory has a log: start without the option `restore`",
+                                    diag);
         if (!is_of_backup || (fault.error != ENOENT && fault.error != EACCES))
             return refuse(group, &fault, "restore a file that `zmqnet inspect` finds sound", diag);
         fault.code = ZMQNET_ECONFIG;
-        return zn_datadir_explain(&group->dir, &fault,
-                                  "name a file of `zmqnet backup` that this user can read", diag);
+        return zn_store_explain(group->store, &fault,
+                                "name a file of `zmqnet backup` that this user can read", diag);
     }
     if (has_log)
         zn_recover_report_leftover_restore(group);
@@ -271,7 +206,7 @@ static int restore(struct zmqnet_raft *group, struct zmqnet_diag *diag)
         zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_MISMATCH,
                          "%.200s is a backup of zmqnet 0.1.0: its state is verified, but its "
                          "header is unchecked, which says that it ends with entry %" PRIu64,
-                         path, group->dir.manifest.snapshot_index);
+                         path, manifest->snapshot_index);
     return 0;
 }
 
@@ -279,27 +214,23 @@ static int restore(struct zmqnet_raft *group, struct zmqnet_diag *diag)
  * of the backup. If it gets another role, it can join without. */
 static int drop_bad_backup(struct zmqnet_raft *group, struct zn_fault *fault)
 {
-    struct zn_snapshot_reader copy = {.input.fd = -1};
-    int rc = zn_snapshot_recover(&copy, group->dir.fd, &group->dir.manifest, fault);
-    zn_snapshot_close(&copy);
-    if (rc == 0 || (rc != ZMQNET_EPROTO && !fault->is_unreadable))
-        return rc;
-    ZN_SOMETIMES(true, "a replica without a log drops a bad copy of the backup");
-    zn_events_report_fault(group, ZN_CONTINUE, fault,
-                           "this replica keeps no log, and goes on without it; check the disk");
-    return zn_snapshot_undo_restore(&group->dir, fault);
+    int rc = zn_store_drop_bad_backup(group->store, fault);
+    if (rc == 0 && fault->code != 0)
+        zn_events_report_fault(group, ZN_CONTINUE, fault,
+                               "this replica keeps no log, and goes on without it; check the disk");
+    return rc;
 }
 
 static bool has_unused_backup(const struct zmqnet_raft *group)
 {
-    const struct zn_manifest *manifest = &group->dir.manifest;
+    const struct zn_manifest *manifest = zn_store_manifest(group->store);
     return manifest->origin.log_id == 0 && manifest->snapshot_index > 0 &&
            !group->options.restore && zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_NONE;
 }
 
 static bool has_other_name(const struct zmqnet_raft *group)
 {
-    const char *owner = group->dir.manifest.replica;
+    const char *owner = zn_store_manifest(group->store)->replica;
     return *owner && strcmp(owner, zn_roster_self(&group->roster)->name) != 0;
 }
 
@@ -318,18 +249,15 @@ static int open_directory(struct zmqnet_raft *group, struct zn_fault *fault)
 {
     const struct zmqnet_raft_options *options = &group->options;
     const char *name = zn_roster_self(&group->roster)->name;
-    int rc = zn_datadir_open(&group->dir, options->data_dir, name, options->name, fault);
+    int rc = zn_store_lock(group->store, name, fault);
     if (rc != ZMQNET_ECONFIG || !has_other_name(group))
         return rc;
 
     struct zn_inspection found = {0};
     struct zn_fault unread;
     if (zn_inspect(&found, options->data_dir, &unread) == 0 &&
-        may_rename(group, found.members, found.member_id)) {
-        zn_datadir_close(&group->dir);
-        rc = zn_datadir_open(&group->dir, options->data_dir, found.manifest.replica, options->name,
-                             fault);
-    }
+        may_rename(group, found.members, found.member_id))
+        rc = zn_store_lock(group->store, found.manifest.replica, fault);
     zn_inspection_free(&found);
     return rc;
 }
@@ -340,15 +268,13 @@ int zn_recover_rename(struct zmqnet_raft *group, struct zmqnet_diag *diag)
         return 0;
     const char *name = zn_roster_self(&group->roster)->name;
     const struct zn_raft_status status = zn_group_raft_status(group);
-    struct zn_manifest next = group->dir.manifest;
     struct zn_fault fault;
     /* The inspection had no lock, and knows nothing of a new member id after a quarantine. */
     if (!may_rename(group, status.configuration, status.member_id)) {
-        zn_datadir_refuse_replica(&group->dir, name, &fault);
+        zn_manifest_refuse_replica(zn_store_manifest(group->store), name, &fault);
         return refuse(group, &fault, NULL, diag);
     }
-    snprintf(next.replica, sizeof next.replica, "%s", name);
-    if (zn_datadir_update(&group->dir, next, &fault) != 0)
+    if (zn_store_rename(group->store, name, &fault) != 0)
         return refuse(group, &fault, NULL, diag);
     return 0;
 }
@@ -371,97 +297,43 @@ int zn_recover_open(struct zmqnet_raft *group, struct zmqnet_diag *diag)
         return diag->code;
     if (has_unused_backup(group) && drop_bad_backup(group, &fault) != 0)
         return refuse(group, &fault, NULL, diag);
-    recover->origin = group->dir.manifest.origin;
+    recover->origin = zn_store_manifest(group->store)->origin;
     zn_raft_command_ref(recover->origin.members);
 
     bool has_log = recover->origin.log_id != 0;
-    recover->has_other_members =
+    bool has_other_members =
         has_log && wants_other_member(&group->roster) && !has_other_name(group);
-    int rc = load_or_quarantine(group, &fault);
-    report_quarantine(group);
-    if (rc != 0 && fault.is_unreadable && recover->has_other_members)
-        wait_for_file(group, &fault);
-    else if (rc != 0)
+    const struct zn_recovery_reader reader = {begin_replay, {replay_record, &recover->loader}};
+    recover->loader.leases = group->options.leases;
+    if (zn_store_recover(group->store, &reader, has_other_members, &recover->found, &fault) != 0)
         return refuse(group, &fault, has_log ? alone : "start with the option `restore` again",
                       diag);
-    else if (has_log)
-        zn_recover_start_raft(group);
+    if (has_log && !zn_store_is_waiting(group->store))
+        zn_recover_start_raft(group, &recover->found);
     else
-        zn_raft_close(&recover->raft); /* discovery.c makes one when the log is known */
+        discard(&recover->loader); /* a later recovery makes another one */
     return 0;
 }
 
-void zn_recover_close(struct zmqnet_raft *group)
+void zn_recover_close(struct zn_recover *recover)
 {
-    struct zn_fault fault;
-    /* If this fails, the next start is one after a crash. */
-    (void)zn_wal_finish(&group->wal, &group->dir, &fault);
-    zn_wal_close(&group->wal);
-    zn_datadir_close(&group->dir);
-    zn_raft_close(&group->recover.raft);
-    zn_recorded_free(&group->recover.recorded);
-    zn_raft_command_drop(&group->recover.origin.members);
-}
-
-/* ---- jobs ---- */
-
-static void retry(struct zn_job *job) { job->rc = load_or_quarantine(job->arg, &job->fault); }
-
-static void retried(struct zn_job *job)
-{
-    struct zmqnet_raft *group = job->arg;
-    bool has_quarantined = group->recover.quarantine_cause.code != 0;
-    group->recover.is_busy = false;
-    if (zn_group_is_stopped(group))
-        return;
-    report_quarantine(group);
-    if (job->rc != 0 && job->fault.error == 0) {
-        zn_events_report_fault(group, ZN_STOP, &job->fault, NULL);
-    } else if (job->rc != 0) {
-        wait_for_file(group, &job->fault);
-    } else {
-        group->recover.unreadable = (struct zn_fault){0};
-        zn_recover_start_raft(group);
-        zn_divergence_begin(&group->divergence, zn_rand_incarnation(),
-                            group->state_machine.on_disk_index);
-        zn_reads_restart(group);
-        if (!has_quarantined)
-            zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_RECOVERED,
-                             "the disk works again");
-    }
-}
-
-static void release(struct zn_job *job)
-{
-    struct zmqnet_raft *group = job->arg;
-    assert(zn_group_is_in_file_worker(group));
-    job->rc = zn_quarantine_release(&group->dir, &group->recover.released_n, &job->fault);
-    zn_group_measure_disk(group);
-}
-
-static void released(struct zn_job *job)
-{
-    struct zmqnet_raft *group = job->arg;
-    struct zn_recover *recover = &group->recover;
-    recover->is_busy = false;
-    recover->has_quarantine = job->rc != 0;
-    if (job->rc != 0) {
-        zn_events_report_fault(group, ZN_CONTINUE, &job->fault, NULL);
-        recover->next_us = group->now_us + ZN_SCRUB_PAUSE_US;
-    } else if (recover->released_n > 0) {
-        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_RECOVERED,
-                         "the quarantined files are no longer needed, and deleted");
-    }
-}
-
-static void start_job(struct zmqnet_raft *group, zn_job_fn *work, zn_job_fn *done)
-{
-    assert(!group->recover.is_busy);
-    group->recover.is_busy = true;
-    zn_worker_submit(&group->file_worker, &group->recover.job, work, done);
+    discard(&recover->loader);
+    zn_raft_command_drop(&recover->origin.members);
 }
 
 /* ---- whether the log can do without this replica's files ---- */
+
+/* To all, since a replica without a Raft instance knows no leader. */
+void zn_recover_ask_for_quorum(struct zmqnet_raft *group)
+{
+    const struct zn_cluster_message m = {
+        .type = ZN_CLUSTER_MSG_QUORUM,
+        .quorum.sent_us = group->now_us,
+    };
+    for (int slot = 0; slot < group->roster.n; slot++)
+        if (slot != group->roster.self)
+            zn_outbox_send(group, slot, &m);
+}
 
 void zn_recover_receive(struct zmqnet_raft *group, int from,
                         const struct zn_quorum_request *request)
@@ -483,18 +355,12 @@ static bool may_never_catch_up(const struct zmqnet_raft *group)
 void zn_recover_receive_response(struct zmqnet_raft *group,
                                  const struct zn_quorum_response *response)
 {
-    struct zn_recover *recover = &group->recover;
-    if (recover->is_busy || !zn_redundancy_is_fresh(response, group->now_us))
+    if (!zn_redundancy_is_fresh(response, group->now_us))
         return;
-    if (zn_recover_is_waiting(recover) && response->has_majority &&
-        recover->failures_n >= ZN_UNREADABLE_TRIES) {
-        ZN_SOMETIMES(true, "a leader lets a replica give up an unreadable file");
-        recover->is_dispensable = true;
-        start_job(group, retry, retried);
-    } else if (zn_group_is_running(group) && recover->has_quarantine && may_never_catch_up(group) &&
-               response->has_copies) {
-        start_job(group, release, released);
-    }
+    if (zn_store_is_waiting(group->store) && response->has_majority)
+        zn_store_give_up_file(group->store);
+    else if (zn_group_is_running(group) && may_never_catch_up(group) && response->has_copies)
+        zn_store_release_quarantine(group->store);
 }
 
 /* The configuration that has the new member id comes behind every entry that the old one has
@@ -515,15 +381,13 @@ static bool is_caught_up_member(const struct zmqnet_raft *group)
 void zn_recover_tick(struct zmqnet_raft *group)
 {
     struct zn_recover *recover = &group->recover;
-    if (recover->is_busy || group->now_us < recover->next_us)
+    if (group->now_us < recover->next_quarantine_us)
         return;
-    recover->next_us = group->now_us + ZN_RAFT_RETRY_US;
-    if (zn_recover_is_waiting(recover)) {
-        start_job(group, retry, retried);
-    } else if (zn_group_is_running(group) && recover->has_quarantine) {
-        if (is_caught_up_member(group))
-            start_job(group, release, released);
-        else if (may_never_catch_up(group))
-            ask_for_quorum(group);
-    }
+    recover->next_quarantine_us = group->now_us + QUARANTINE_CHECK_US;
+    if (!zn_group_is_running(group) || !zn_store_status(group->store).has_quarantine)
+        return;
+    if (is_caught_up_member(group))
+        zn_store_release_quarantine(group->store);
+    else if (may_never_catch_up(group))
+        zn_recover_ask_for_quorum(group);
 }

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Finds bad files while the replica runs (scrubbing), and repairs them.
+ * Repairs the files that the store has found bad while the replica runs.
  *
  * Its memory still has all that the files should have. So it needs no other replica and keeps its
  * member id: it writes the contents anew, and the bad file stays until they are durable.
  *
- *   manifest   is written again.
+ *   manifest   the store writes it again by itself.
  *   snapshot   is replaced by another one of the state.
  *   segment    takes no more records. A record in a later one has term and vote, and a snapshot
  *              has the entries before that record, once they are committed. A replica that has
@@ -14,28 +14,16 @@
 #ifndef ZN_RSM_REPAIR_H
 #define ZN_RSM_REPAIR_H
 
-#include "rsm/worker.h"
-#include "storage/scrub.h"
+#include "store/store.h"
 
 struct zmqnet_raft;
 
-struct zn_repair {
-    struct zn_job job; /* a step of the scrubber, or a checkpoint; owns the next three structs */
-    struct zn_scrub scrub;
-    struct zn_light_scrub light_scrub;
-    struct zn_checkpoint checkpoint; /* all zero: there is no WAL */
-    bool rewrites_manifest;          /* even if the checkpoint has not moved */
-    bool is_busy;                    /* the job runs */
-    bool has_checkpoint_failed;      /* and that was reported */
-    bool has_bad_backup;             /* likewise: the copy that a restore has made */
-    bool has_scrubbed;               /* the first pass is over */
-    struct zn_scrub_schedule schedule;
-    uint64_t next_light_scrub_us; /* 0: before the first tick */
-    uint64_t next_checkpoint_us;
-    uint64_t next_wal_repair_us;
-};
+/* For ZN_STORE_BAD_FILE and ZN_STORE_REPAIRED. */
+void zn_repair_begin(struct zmqnet_raft *group, const struct zn_datafile *file,
+                     const struct zn_fault *fault);
+void zn_repair_end(struct zmqnet_raft *group, const struct zn_datafile *file);
 
-/* Also without a Raft instance: a replica that keeps no log, or none yet, has a manifest. */
+/* After zn_store_tick(): takes the next step of each repair. */
 void zn_repair_tick(struct zmqnet_raft *group);
 
 #endif

@@ -7,30 +7,17 @@
 
 void zn_replayer_release(struct zn_replayer *replayer)
 {
-    if (!replayer->is_reading && replayer->wal.entries.at)
-        zn_entries_free(&replayer->wal.entries);
+    if (!replayer->is_reading && replayer->read.wal.entries.at)
+        zn_entries_free(&replayer->read.wal.entries);
 }
 
-static void read_segment(struct zn_job *job)
+void zn_replayer_entries_read(struct zmqnet_raft *group, const struct zn_store_completion *read)
 {
-    struct zmqnet_raft *group = job->arg;
-    assert(zn_group_is_in_file_worker(group));
-    struct zn_replayer *replayer = &group->replayer;
-    job->rc = zn_wal_read(&group->dir, &replayer->segment, &replayer->wal, &job->fault);
-    if (job->rc == 0 && replayer->wal.entries.n == 0)
-        job->rc = zn_fault_corrupt(&job->fault, zn_datafile_segment(replayer->segment.number).name,
-                                   "it has changed since the start");
-}
-
-static void segment_read(struct zn_job *job)
-{
-    struct zmqnet_raft *group = job->arg;
-    const struct zn_fault *fault = &job->fault;
+    const struct zn_fault *fault = &read->fault;
     group->replayer.is_reading = false;
-    if (job->rc == 0 || zn_group_is_stopped(group) || zn_raft_replay_index(group->raft) == 0)
+    if (read->rc == 0 || zn_group_is_stopped(group) || zn_raft_replay_index(group->raft) == 0)
         return;
-    group->replayer.retry_us = group->now_us + ZN_RAFT_RETRY_US;
-    bool is_given_up = zn_bad_files_read_failed(group, fault);
+    bool is_given_up = read->entries->is_given_up;
     ZN_SOMETIMES(!is_given_up, "a replay reads a segment again");
     if (is_given_up && (fault->error == 0 || fault->is_unreadable))
         zn_events_report_fault(group, ZN_STOP, fault,
@@ -42,8 +29,8 @@ uint32_t zn_replayer_read(struct zmqnet_raft *group, uint64_t index,
                           const struct zn_raft_entry **entries)
 {
     struct zn_replayer *replayer = &group->replayer;
-    struct zn_wal_entries *wal = &replayer->wal;
-    if (replayer->is_reading || group->now_us < replayer->retry_us)
+    struct zn_wal_entries *wal = &replayer->read.wal;
+    if (replayer->is_reading || zn_store_backs_off(group->store, ZN_WORK_REPLAY, group->now_us))
         return 0;
     if (wal->first <= index && index < wal->first + wal->entries.n) {
         *entries = wal->entries.at + (index - wal->first);
@@ -52,11 +39,13 @@ uint32_t zn_replayer_read(struct zmqnet_raft *group, uint64_t index,
 
     zn_replayer_release(replayer);
     uint64_t last_index = zn_raft_replay_index(group->raft);
-    bool is_in_wal = zn_wal_find(&group->wal, index, last_index, &replayer->segment);
+    bool is_in_wal =
+        zn_store_find_entries(group->store, index, last_index, &replayer->read.segment);
     assert(is_in_wal); /* recovery has seen it, and no snapshot covers it */
     wal->first = index;
     replayer->is_reading = true;
-    zn_worker_submit(&group->file_worker, &replayer->job, read_segment, segment_read);
+    replayer->read.is_replay = true;
+    zn_store_read_entries(group->store, &replayer->read);
     return 0;
 }
 
@@ -65,7 +54,7 @@ uint32_t zn_replayer_read(struct zmqnet_raft *group, uint64_t index,
 static bool needs_entries(const struct zmqnet_raft *group)
 {
     return zn_group_keeps_state(group) || !zn_raft_is_at_snapshot(group->raft) ||
-           group->bad_files.segment != 0;
+           zn_store_bad_files(group->store)->segment != 0;
 }
 
 bool zn_replayer_next(struct zmqnet_raft *group, struct zn_raft_action *action)

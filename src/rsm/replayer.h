@@ -3,7 +3,7 @@
  * Streams a long WAL to the state machine, after a start.
  *
  * Recovery reads all of the WAL, but Raft keeps only its tail (zn_raft_replay()). The entries
- * between the snapshot and that tail are committed, so they need no leader. The file worker reads
+ * between the snapshot and that tail are committed, so they need no leader. The store reads
  * them once more, in parts, while the replica already votes and stores new ones.
  *
  * A failed read is retried. A bad segment stops the log, since memory cannot repair it; the next
@@ -12,17 +12,14 @@
 #ifndef ZN_RSM_REPLAYER_H
 #define ZN_RSM_REPLAYER_H
 
-#include "rsm/worker.h"
-#include "storage/wal.h"
+#include "raft/raft.h"
+#include "store/store.h"
 
 struct zmqnet_raft;
 
 struct zn_replayer {
-    uint64_t retry_us; /* after a failed read */
-    bool is_reading;   /* then the rest belongs to the file worker */
-    struct zn_job job;
-    struct zn_segment segment;
-    struct zn_wal_entries wal;
+    bool is_reading; /* then the store has `read` */
+    struct zn_entries_read read;
 };
 
 /* As zn_raft_next(), for the APPLY of entries that are only in the WAL. */
@@ -31,6 +28,8 @@ bool zn_replayer_next(struct zmqnet_raft *group, struct zn_raft_action *action);
  * be read, so ask again in the next turn. */
 uint32_t zn_replayer_read(struct zmqnet_raft *group, uint64_t index,
                           const struct zn_raft_entry **entries);
+/* For the ZN_STORE_ENTRIES_READ of a replay. */
+void zn_replayer_entries_read(struct zmqnet_raft *group, const struct zn_store_completion *read);
 /* Frees the entries that were read. */
 void zn_replayer_release(struct zn_replayer *replayer);
 

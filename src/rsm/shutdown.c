@@ -38,7 +38,7 @@ static void enter(struct zmqnet_raft *group, enum zn_shutdown_phase phase, uint6
 static void do_without_snapshot(struct zmqnet_raft *group, const char *cause)
 {
     if (group->shutdown.wants_snapshot)
-        zn_records_no_snapshot(group, group->snapshots.latest_index + 1, cause);
+        zn_records_no_snapshot(group, zn_store_snapshot_index(group->store) + 1, cause);
     group->shutdown.wants_snapshot = false;
 }
 
@@ -86,7 +86,7 @@ static void catch_up(struct zmqnet_raft *group, bool is_overdue)
 static bool has_unsaved_results(const struct zmqnet_raft *group)
 {
     const struct zn_checksum_chain *chain = &group->divergence.chain;
-    uint64_t index = group->snapshots.latest_index;
+    uint64_t index = zn_store_snapshot_index(group->store);
     if (chain->last_index <= index)
         return false;
     return group->snapshot_policy.wanted_index > index || !zn_chain_covers(chain, index) ||
@@ -133,7 +133,7 @@ static void compare(struct zmqnet_raft *group, bool is_overdue)
 
 static void record(struct zmqnet_raft *group, bool is_overdue)
 {
-    bool is_durable = group->wal_writer.record.bytes.n == 0 || !group->wal_writer.has_checksums;
+    bool is_durable = !group->wal_writer.has_checksums;
     if (zn_wal_writer_has_unrecorded(group)) {
         zn_raft_force_record(group->raft);
         is_durable = false;
@@ -223,9 +223,8 @@ static bool is_idle(const struct zmqnet_raft *group)
                          zn_leadership_is_due(group);
     if (atomic_load(&group->shared.held_queries_n) > 0)
         return false;
-    return !has_callbacks && group->wal_writer.state != ZN_WRITER_WRITING &&
-           zn_worker_is_idle(&group->snapshot_take.worker) &&
-           zn_worker_is_idle(&group->file_worker);
+    return !has_callbacks && zn_worker_is_idle(&group->snapshot_take.worker) &&
+           zn_store_is_idle(group->store);
 }
 
 static bool is_over(const struct zmqnet_raft *group, const struct zn_shutdown_waiter *waiter)

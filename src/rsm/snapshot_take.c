@@ -24,20 +24,18 @@ static void explain_signal(int signal, struct zn_fault *fault)
                      signal, strsignal(signal), remedy);
 }
 
-static void back_off(struct zmqnet_raft *group, struct zn_fault *fault)
+/* The policy says when to try again. Each cause is reported once. */
+static void take_failed(struct zmqnet_raft *group, struct zn_fault fault)
 {
     ZN_SOMETIMES(true, "taking a snapshot fails");
     struct zn_snapshot_take *take = &group->snapshot_take;
-    if (fault->error == ENOENT)
-        group->bad_files.manifest = true; /* rewriting it shows whether the directory is gone */
-    zn_snapshots_write_failed(group, fault);
     if (take->signal != 0)
-        explain_signal(take->signal, fault);
-    if (take->signal != take->last_signal)
-        group->events.troubles[ZN_TROUBLE_SNAPSHOT].is_open = false; /* report the new cause */
-    take->last_signal = take->signal;
-    fault->code = ZMQNET_ESYSTEM; /* whatever it was, it is retried */
-    zn_events_track(group, ZN_TROUBLE_SNAPSHOT, fault);
+        explain_signal(take->signal, &fault);
+    fault.code = ZMQNET_ESYSTEM; /* whatever it was, it is retried */
+    const struct zn_snapshot_failure last = take->failure;
+    take->failure = (struct zn_snapshot_failure){true, fault.error, take->signal};
+    if (!last.is_reported || last.error != fault.error || last.signal != take->signal)
+        zn_events_report_fault(group, ZN_CONTINUE, &fault, NULL);
     zn_snapshot_policy_failed(&group->snapshot_policy, take->is_full,
                               group->now_us - take->started_us, group->now_us);
     /* Whoever needs such a one asks again. */
@@ -51,13 +49,6 @@ bool zn_snapshot_take_is_paused(const struct zmqnet_raft *group)
 }
 
 /* ---- CREATING, COPYING ---- */
-
-static void create(struct zn_job *job)
-{
-    struct zmqnet_raft *group = job->arg;
-    assert(zn_group_is_in_file_worker(group));
-    job->rc = zn_snapshot_writer_open(&group->snapshot_take.writer, group->dir.fd, &job->fault);
-}
 
 /* Returns 0 or ZMQNET_ENOMEM. */
 static int add_to_tail(struct zn_bytes *tail, uint64_t index, const struct zn_raft_entry *entry)
@@ -107,8 +98,9 @@ static void copy_log_tail(struct zmqnet_raft *group)
         take->state = ZN_TAKE_IDLE;
         zn_bytes_free(&take->log_tail);
         zn_snapshot_writer_close(&take->writer);
-        zn_fault_io(&take->job.fault, zn_datafile_snapshot(ZN_LEADERLESS_BACKUP_INDEX).name, error);
-        back_off(group, &take->job.fault);
+        struct zn_fault fault;
+        zn_fault_io(&fault, zn_datafile_snapshot(ZN_LEADERLESS_BACKUP_INDEX).name, error);
+        take_failed(group, fault);
         return;
     }
     take->snapshot = (struct zn_raft_snapshot){.index = status.last_index, .term = status.term};
@@ -116,15 +108,14 @@ static void copy_log_tail(struct zmqnet_raft *group)
     take->state = ZN_TAKE_DUE;
 }
 
-static void created(struct zn_job *job)
+void zn_snapshot_take_created(struct zmqnet_raft *group, const struct zn_store_completion *created)
 {
-    struct zmqnet_raft *group = job->arg;
     struct zn_snapshot_take *take = &group->snapshot_take;
     assert(take->state == ZN_TAKE_CREATING);
     take->state = ZN_TAKE_IDLE;
-    if (job->rc != 0) {
+    if (created->rc != 0) {
         if (!zn_group_is_stopped(group))
-            back_off(group, &job->fault);
+            take_failed(group, created->fault);
         return;
     }
     if (zn_group_is_stopped(group)) {
@@ -160,7 +151,7 @@ void zn_snapshot_take_request(struct zmqnet_raft *group, uint64_t index)
     zn_catchup_release(group);
     take->started_us = group->now_us;
     take->snapshot = (struct zn_raft_snapshot){.index = index};
-    zn_worker_submit(&group->file_worker, &take->job, create, created);
+    zn_store_create_snapshot(group->store, &take->writer);
 }
 
 static bool can_start(const struct zmqnet_raft *group)
@@ -195,7 +186,8 @@ static bool is_sendable(const struct zmqnet_raft *group, uint64_t index)
 bool zn_snapshot_take_ensure_full(struct zmqnet_raft *group, uint64_t index)
 {
     struct zn_snapshot_take *take = &group->snapshot_take;
-    if (index != ZN_LEADERLESS_BACKUP_INDEX && index == group->bad_files.snapshot_index)
+    if (index != ZN_LEADERLESS_BACKUP_INDEX &&
+        index == zn_store_bad_files(group->store)->snapshot_index)
         return false; /* repair.c replaces it */
     if (is_sendable(group, index))
         return true;
@@ -214,20 +206,19 @@ bool zn_snapshot_take_ensure_full(struct zmqnet_raft *group, uint64_t index)
 
 static struct zn_snapshot_facts gather_facts(const struct zmqnet_raft *group)
 {
-    const struct zn_snapshots *snapshots = &group->snapshots;
+    const struct zn_store_status disk = zn_store_status(group->store);
     uint64_t applied_index = zn_group_applied_index(group);
-    const struct zn_wal_saving saving =
-        zn_wal_saving(&group->wal, snapshots->latest_index, applied_index);
+    const struct zn_wal_saving saving = zn_store_saving(group->store, applied_index);
     struct zn_snapshot_facts facts = {
         .now_us = group->now_us,
         .applied_index = applied_index,
-        .snapshot_index = snapshots->latest_index,
+        .snapshot_index = zn_store_snapshot_index(group->store),
         /* Of a state on disk the latest may be a full one, but the next has only the sessions. */
-        .snapshot_bytes = group->options.sync ? 0 : snapshots->latest_bytes,
+        .snapshot_bytes = group->options.sync ? 0 : disk.snapshot_bytes,
         .wal_bytes = saving.bytes,
         .segments_n = saving.segments_n,
         .segments_bytes = saving.segments_bytes,
-        .free_bytes = snapshots->compactions_n > 0 ? UINT64_MAX : group->wal.free_bytes,
+        .free_bytes = disk.is_compacting ? UINT64_MAX : disk.free_bytes,
         .members_n = 1,
     };
     const struct zn_roster *roster = &group->roster;
@@ -244,7 +235,7 @@ static struct zn_snapshot_facts gather_facts(const struct zmqnet_raft *group)
 static void start_if_due(struct zmqnet_raft *group)
 {
     struct zn_snapshot_take *take = &group->snapshot_take;
-    uint64_t latest_index = group->snapshots.latest_index;
+    uint64_t latest_index = zn_store_snapshot_index(group->store);
     bool is_all_covered = zn_group_applied_index(group) <= latest_index;
     zn_snapshot_policy_tick(&group->snapshot_policy, is_all_covered, group->now_us);
     if (group->now_us < take->next_check_us || is_all_covered)
@@ -277,7 +268,7 @@ static void announce(struct zmqnet_raft *group)
 void zn_snapshot_take_tick(struct zmqnet_raft *group)
 {
     /* One request at a time, or frequent ones would stay ahead of `apply` for ever. */
-    bool is_served = group->snapshot_policy.wanted_index <= group->snapshots.latest_index;
+    bool is_served = group->snapshot_policy.wanted_index <= zn_store_snapshot_index(group->store);
     if (is_served && atomic_load(&group->shared.wants_snapshot)) {
         atomic_store(&group->shared.wants_snapshot, false);
         /* Not the applied index: the call may have come from the `apply` of the next entry. */
@@ -291,59 +282,54 @@ void zn_snapshot_take_tick(struct zmqnet_raft *group)
 
 /* ---- PUBLISHING ---- */
 
-static void publish(struct zn_job *job)
-{
-    struct zmqnet_raft *group = job->arg;
-    assert(zn_group_is_in_file_worker(group));
-    struct zn_snapshot_take *take = &group->snapshot_take;
-    job->rc =
-        zn_snapshot_publish(&group->dir, take->purpose, take->error, &take->snapshot, &job->fault);
-}
-
-static const char *cause_of(const struct zn_snapshot_take *take)
+static const char *cause_of(const struct zn_snapshot_take *take, enum zn_snapshot_purpose purpose)
 {
     static const char *const causes[] = {
 #define CAUSE(name, text) [ZN_SNAPSHOT_CAUSE_##name] = text,
         ZN_SNAPSHOT_CAUSES(CAUSE)
 #undef CAUSE
     };
-    if (take->purpose == ZN_SNAPSHOT_FOR_BACKUP)
+    if (purpose == ZN_SNAPSHOT_FOR_BACKUP)
         return "a backup without a leader";
-    if (take->purpose == ZN_SNAPSHOT_FOR_REPAIR)
+    if (purpose == ZN_SNAPSHOT_FOR_REPAIR)
         return "the repair of a file";
     if (take->cause != ZN_SNAPSHOT_CAUSE_NONE)
         return causes[take->cause];
     return take->is_full ? "a follower or a backup needs the state" : "a backup, or a new role";
 }
 
-static void published(struct zn_job *job)
+void zn_snapshot_take_published(struct zmqnet_raft *group,
+                                const struct zn_store_completion *published)
 {
-    struct zmqnet_raft *group = job->arg;
     struct zn_snapshot_take *take = &group->snapshot_take;
     assert(take->state == ZN_TAKE_PUBLISHING);
     take->state = ZN_TAKE_IDLE;
     take->is_leaderless_backup = false;
     if (zn_group_is_stopped(group))
         return;
-    if (job->rc != 0) {
-        back_off(group, &job->fault);
+    if (published->rc != 0) {
+        take_failed(group, published->fault);
         return;
     }
+    take->snapshot = published->published.snapshot;
+    enum zn_snapshot_purpose purpose = published->published.purpose;
     uint64_t took_us = group->now_us - take->started_us;
-    zn_events_track(group, ZN_TROUBLE_SNAPSHOT, NULL);
-    zn_records_snapshot(group, &take->snapshot, took_us, cause_of(take));
+    if (take->failure.is_reported)
+        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_RECOVERED,
+                         "snapshots can be taken again");
+    take->failure = (struct zn_snapshot_failure){0};
+    zn_records_snapshot(group, &take->snapshot, took_us, cause_of(take, purpose));
     zn_status_record_time(group, ZN_TIMING_SNAPSHOT, took_us);
     zn_snapshot_policy_succeeded(&group->snapshot_policy, take->is_full ? 0 : took_us);
-    take->last_signal = 0;
 
-    ZN_SOMETIMES(take->purpose == ZN_SNAPSHOT_FOR_REPAIR, "a snapshot repairs a bad file");
+    ZN_SOMETIMES(purpose == ZN_SNAPSHOT_FOR_REPAIR, "a snapshot repairs a bad file");
     bool is_full = take->is_full;
     take->is_full = false;
-    if (take->purpose == ZN_SNAPSHOT_FOR_BACKUP) {
+    if (purpose == ZN_SNAPSHOT_FOR_BACKUP) {
         zn_snapshots_set_leaderless_backup(&group->snapshots, &take->snapshot, group->now_us);
         return;
     }
-    zn_snapshots_set_full(&group->snapshots, &take->snapshot, is_full, group->now_us);
+    zn_snapshots_set_full(group, &take->snapshot, is_full);
     zn_raft_snapshot_taken(group->raft, &take->snapshot);
     zn_snapshots_add(group, &take->snapshot);
 }
@@ -365,14 +351,9 @@ static void start_publishing(struct zmqnet_raft *group)
     struct zn_snapshot_take *take = &group->snapshot_take;
     assert(take->state == ZN_TAKE_WRITING);
     take->state = ZN_TAKE_PUBLISHING;
-    if (take->is_leaderless_backup)
-        take->purpose = ZN_SNAPSHOT_FOR_BACKUP;
-    else if (group->bad_files.snapshot_index != 0 || group->bad_files.segment != 0)
-        take->purpose = ZN_SNAPSHOT_FOR_REPAIR;
-    else
-        take->purpose = ZN_SNAPSHOT_FOR_COMPACTION;
     release_captured(take);
-    zn_worker_submit(&group->file_worker, &take->job, publish, published);
+    zn_store_publish_snapshot(group->store, &take->snapshot, take->is_leaderless_backup,
+                              take->error);
 }
 
 /* ---- WRITING: in the child, or in the thread ---- */
@@ -429,9 +410,9 @@ static int write_file(void *arg)
     return zn_snapshot_write(&take->writer, &contents);
 }
 
-static void write_in_thread(struct zn_job *job)
+static void write_in_thread(void *arg)
 {
-    struct zmqnet_raft *group = job->arg;
+    struct zmqnet_raft *group = arg;
     assert(zn_worker_is_this_thread(&group->snapshot_take.worker));
     struct zn_callback_frame frame;
     zn_requests_enter_callback(&frame, group);
@@ -439,8 +420,6 @@ static void write_in_thread(struct zn_job *job)
     zn_snapshot_writer_close(&group->snapshot_take.writer);
     zn_requests_leave_callback(&frame);
 }
-
-static void written_in_thread(struct zn_job *job) { start_publishing(job->arg); }
 
 /* ---- WRITING: in the loop ---- */
 
@@ -450,7 +429,7 @@ void zn_snapshot_take_captured(struct zmqnet_raft *group)
     assert(take->state == ZN_TAKE_DUE);
     take->state = ZN_TAKE_WRITING;
     if (take->is_held)
-        zn_worker_submit(&take->worker, &take->job, write_in_thread, written_in_thread);
+        zn_worker_submit(&take->worker, &take->job, write_in_thread, group);
     else if (take->child) /* if this fails, the next heartbeat polls */
         (void)!zn_node_watch(group->node, zn_process_fd(take->child));
     else /* capturing has failed, and publishing reports that */
@@ -486,7 +465,8 @@ static void report_if_too_slow(struct zmqnet_raft *group)
 void zn_snapshot_take_poll(struct zmqnet_raft *group)
 {
     struct zn_snapshot_take *take = &group->snapshot_take;
-    zn_worker_poll(&take->worker);
+    if (zn_worker_take(&take->worker))
+        start_publishing(group);
     if (take->state == ZN_TAKE_COPYING && !zn_group_is_stopped(group))
         copy_log_tail(group);
     if (take->state != ZN_TAKE_WRITING || zn_group_is_stopped(group))
@@ -510,8 +490,8 @@ bool zn_snapshot_take_is_due(const struct zmqnet_raft *group)
         return true;
     /* The state of the latest snapshot needs no other one, unless that is bad. */
     uint64_t applied_index = zn_group_applied_index(group);
-    bool is_of_use =
-        applied_index > group->snapshots.latest_index || group->bad_files.snapshot_index != 0;
+    bool is_of_use = applied_index > zn_store_snapshot_index(group->store) ||
+                     zn_store_bad_files(group->store)->snapshot_index != 0;
     /* The last state that this process will have. */
     bool is_last = group->applier.stopped_index != 0 || zn_group_is_frozen(group);
     return is_of_use && (applied_index >= take->snapshot.index || is_last);
@@ -527,7 +507,7 @@ static void copy_results(struct zmqnet_raft *group)
     take->checksum_words = n > 0 ? malloc(8 * (size_t)n) : NULL;
     if (take->checksum_words)
         take->results = (struct zn_snapshot_results){
-            .storage_id = group->wal.storage_id,
+            .storage_id = group->bootstrap.own.storage_id,
             .version_index = chain->version_index,
             .checksums = zn_chain_list(chain, n, take->checksum_words),
         };
@@ -670,6 +650,9 @@ void zn_snapshot_take_capture(struct zmqnet_raft *group)
 void zn_snapshot_take_close(struct zmqnet_raft *group)
 {
     struct zn_snapshot_take *take = &group->snapshot_take;
+    zn_worker_join(&take->worker);
+    if (zn_worker_take(&take->worker))
+        start_publishing(group);
     zn_worker_close(&take->worker);
     zn_process_close(&take->child);
     if (take->state == ZN_TAKE_COPYING || take->state == ZN_TAKE_DUE)

@@ -11,19 +11,19 @@
 #include "base/buffer.h"
 #include "cluster/snapshot_policy.h"
 #include "os/process.h"
-#include "rsm/worker.h"
-#include "storage/snapshots.h"
+#include "os/worker.h"
+#include "store/store.h"
 
 struct zmqnet_raft;
 
 /* A straight line, and back to IDLE. Each state says who owns the struct. */
 enum zn_snapshot_take_state {
     ZN_TAKE_IDLE,
-    ZN_TAKE_CREATING,   /* the file worker creates the file */
+    ZN_TAKE_CREATING,   /* the store creates the file */
     ZN_TAKE_COPYING,    /* of a leaderless backup: the loop copies the unapplied entries */
     ZN_TAKE_DUE,        /* the applier captures the state, once it has applied snapshot.index */
     ZN_TAKE_WRITING,    /* the child or `worker` */
-    ZN_TAKE_PUBLISHING, /* the file worker gives it its name */
+    ZN_TAKE_PUBLISHING, /* the store gives it its name */
 };
 
 struct zn_snapshot_take {
@@ -37,7 +37,6 @@ struct zn_snapshot_take {
     struct zn_raft_snapshot snapshot;
     bool is_full;
     bool is_leaderless_backup;
-    enum zn_snapshot_purpose purpose;
     enum zn_snapshot_cause cause; /* NONE: not the policy has asked for it */
 
     /* What was captured. */
@@ -56,8 +55,13 @@ struct zn_snapshot_take {
     struct zn_snapshot_writer writer;
     int error;         /* of the writer: 0, or an errno */
     int signal;        /* that has killed the child; or 0 */
-    int last_signal;   /* the same of the last try that has ended */
     bool was_too_slow; /* and that was reported */
+
+    /* Of the last try that has ended; all zero if it has succeeded. */
+    struct zn_snapshot_failure {
+        bool is_reported;
+        int error, signal;
+    } failure;
 };
 
 /* Takes a snapshot once this index is applied. One that is under way will do: the caller asks
@@ -75,11 +79,16 @@ void zn_snapshot_take_prepare(struct zmqnet_raft *group);
 void zn_snapshot_take_capture(struct zmqnet_raft *group);
 void zn_snapshot_take_captured(struct zmqnet_raft *group);
 
+/* For ZN_STORE_SNAPSHOT_CREATED and ZN_STORE_SNAPSHOT_PUBLISHED. */
+void zn_snapshot_take_created(struct zmqnet_raft *group, const struct zn_store_completion *created);
+void zn_snapshot_take_published(struct zmqnet_raft *group,
+                                const struct zn_store_completion *published);
+
 /* In each turn: has the child or the thread finished? */
 void zn_snapshot_take_poll(struct zmqnet_raft *group);
 /* Begins a snapshot if the policy says so, and announces one that is under way. */
 void zn_snapshot_take_tick(struct zmqnet_raft *group);
-/* After zn_applier_close(), and before the file worker ends. */
+/* After zn_applier_close(), and before zn_store_drain(). */
 void zn_snapshot_take_close(struct zmqnet_raft *group);
 
 /* The last try has failed, and it is too early for another. */

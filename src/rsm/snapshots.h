@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Which snapshots this replica has, and log compaction (Raft dissertation, 5.1) behind the latest.
+ * Who needs which snapshot, and so what log compaction (Raft dissertation, 5.1) may delete.
  *
  * Of a state on disk (options.sync), an ordinary snapshot has only the client sessions. One that
  * also has the program's state is called full, and is taken when a follower or a backup needs it.
@@ -11,7 +11,7 @@
 
 #include "raft/raft.h"
 #include "rsm/pins.h"
-#include "rsm/worker.h"
+#include "store/store.h"
 
 struct zmqnet_raft;
 
@@ -20,8 +20,6 @@ struct zmqnet_raft;
 #define ZN_LEADERLESS_AWAITED_US (2 * ZN_SECOND)
 
 struct zn_snapshots {
-    uint64_t latest_index;        /* 0: there is none */
-    uint64_t latest_bytes;        /* of its file */
     struct zn_raft_snapshot full; /* the last one that was taken as such */
     uint64_t full_us;             /* when; it stays for a while, for whoever has asked for it */
     /* The last index of the log, and the current term, when it was taken; index 0: none. */
@@ -34,11 +32,8 @@ struct zn_snapshots {
     bool is_load_due;
     struct zn_raft_snapshot to_load;
     uint64_t loading_index; /* of the file that is being loaded; or 0 */
-    unsigned compactions_n; /* jobs that have not ended */
 };
 
-/* At startup: the data directory has this one, which has to be loaded; index 0: none. */
-void zn_snapshots_recovered(struct zn_snapshots *snapshots, const struct zn_raft_snapshot *latest);
 void zn_snapshots_request_load(struct zn_snapshots *snapshots,
                                const struct zn_raft_snapshot *which);
 struct zn_raft_snapshot zn_snapshots_take_due_load(struct zn_snapshots *snapshots);
@@ -52,12 +47,10 @@ void zn_snapshots_compact(struct zmqnet_raft *group);
 /* Compacts once a backup has let go of an old snapshot, or the disk has less room for the WAL: the
  * next snapshot may need the space. */
 void zn_snapshots_tick(struct zmqnet_raft *group);
-/* If a snapshot has found no room, the WAL gives up the segments that it keeps for recycling. */
-void zn_snapshots_write_failed(struct zmqnet_raft *group, const struct zn_fault *fault);
 
 /* Whether a snapshot that was just taken or received has the program's state. */
-void zn_snapshots_set_full(struct zn_snapshots *snapshots, const struct zn_raft_snapshot *taken,
-                           bool is_full, uint64_t now_us);
+void zn_snapshots_set_full(struct zmqnet_raft *group, const struct zn_raft_snapshot *taken,
+                           bool is_full);
 /* That one's index, while its file is certain to be there; else 0. */
 static inline uint64_t zn_snapshots_recent_full(const struct zn_snapshots *snapshots,
                                                 uint64_t now_us)
@@ -84,17 +77,15 @@ static inline void zn_snapshots_forget_leaderless_backup(struct zn_snapshots *sn
     snapshots->leaderless_awaited_us = 0;
 }
 
-struct zn_chunk_read {
-    struct zn_job job; /* first */
-    uint64_t index;    /* of the snapshot */
-    uint64_t offset;
-    uint8_t *data;
-    size_t bytes;  /* wanted; then those verified: fewer at the end, and none after a fault */
-    bool has_more; /* the result: the file goes on behind them */
+/* A chunk that is read for a follower, or for a backup. */
+struct zn_snapshot_chunk {
+    struct zn_chunk_read read; /* first: for zn_store_read_chunk() */
+    /* fault NULL: the read has succeeded. */
+    void (*done)(struct zmqnet_raft *group, struct zn_snapshot_chunk *chunk,
+                 const struct zn_fault *fault);
 };
 
-/* Reads a chunk of a snapshot's file in the file worker. */
-void zn_snapshots_read_chunk(struct zmqnet_raft *group, struct zn_chunk_read *read,
-                             zn_job_fn *done);
+/* For ZN_STORE_CHUNK_READ. */
+void zn_snapshots_chunk_read(struct zmqnet_raft *group, const struct zn_store_completion *read);
 
 #endif

@@ -17,8 +17,11 @@
 /* Hashing more of a long entry would cost a percent of an append. */
 #define HASHED_BYTES_MAX (16u << 10)
 
-int zn_state_machine_open(struct zn_state_machine *machine)
+int zn_state_machine_open(struct zn_state_machine *machine,
+                          const struct zmqnet_raft_options *options, uint64_t storage_id)
 {
+    machine->options = options;
+    machine->storage_id = storage_id;
     return zn_sessions_open(&machine->sessions, ZN_RAFT_ANSWERS_MAX, ZN_RAFT_ANSWER_BYTES_MAX,
                             zn_rand_incarnation());
 }
@@ -202,40 +205,39 @@ static int apply_command(struct zmqnet_raft *group, uint64_t index,
 }
 
 /* Returns 0 or ZMQNET_EAPPLY. */
-static int check_program(struct zmqnet_raft *group, const struct zn_program *program)
+static int check_program(struct zn_state_machine *machine, const struct zn_program *program)
 {
-    struct zn_state_machine *machine = &group->state_machine;
-    if (zn_program_is_other(program, group->options.program)) {
+    if (zn_program_is_other(program, machine->options->program)) {
         machine->other_program = *program;
         snprintf(machine->refusal, sizeof machine->refusal, "the log is that of the program %s",
                  zn_program_text(program->name));
         return ZMQNET_EAPPLY;
     }
-    if (program->version <= group->options.version)
+    if (program->version <= machine->options->version)
         return 0;
     snprintf(machine->refusal, sizeof machine->refusal,
              "it needs version %u of the program, and this is version %u", program->version,
-             group->options.version);
+             machine->options->version);
     return ZMQNET_EAPPLY;
 }
 
 /* A backup of zmqnet 0.1.0 has no version. */
-static void raise_version(struct zmqnet_raft *group, uint32_t version)
+static void raise_version(struct zn_state_machine *machine, uint32_t version)
 {
-    struct zn_state_machine *machine = &group->state_machine;
     if (version > machine->version)
         machine->version = version;
-    atomic_store(&group->shared.version, machine->version);
+    atomic_store(&machine->published_version, machine->version);
 }
 
-static int apply_configuration(struct zmqnet_raft *group, struct zn_raft_command *configuration)
+static int apply_configuration(struct zn_state_machine *machine,
+                               struct zn_raft_command *configuration)
 {
     const struct zn_program program = zn_raft_configuration_program(configuration);
-    int rc = check_program(group, &program);
+    int rc = check_program(machine, &program);
     if (rc != 0)
         return rc;
-    raise_version(group, program.version);
-    set_configuration(&group->state_machine, configuration);
+    raise_version(machine, program.version);
+    set_configuration(machine, configuration);
     return 0;
 }
 
@@ -244,7 +246,7 @@ static int apply_entry(struct zmqnet_raft *group, uint64_t index, const struct z
 {
     assert(zn_group_is_in_applier(group));
     if (zn_raft_is_configuration(entry->command))
-        return apply_configuration(group, entry->command);
+        return apply_configuration(&group->state_machine, entry->command);
     int rc = entry->command ? apply_command(group, index, entry, result) : 0;
     if (rc == 0)
         set_time(&group->state_machine, time_at(&group->state_machine, entry));
@@ -314,8 +316,8 @@ static int load_state_on_disk(struct zmqnet_raft *group, struct zn_snapshot_read
 
 /* A tail begins with the configuration of the saved state, whose version may be a lower one
  * than the snapshot's. */
-static int set_saved_version(struct zmqnet_raft *group, const struct zn_snapshot_reader *reader,
-                             uint32_t version)
+static int set_saved_version(struct zn_state_machine *machine,
+                             const struct zn_snapshot_reader *reader, uint32_t version)
 {
     int rc = 0;
     if (reader->unapplied.n > 0) {
@@ -328,12 +330,13 @@ static int set_saved_version(struct zmqnet_raft *group, const struct zn_snapshot
             version = zn_raft_configuration_program(entries.at[0].command).version;
         zn_entries_free(&entries);
     }
-    group->state_machine.version = 1;
-    raise_version(group, version);
+    machine->version = 1;
+    raise_version(machine, version);
     return rc;
 }
 
-static int explain(struct zmqnet_raft *group, int rc, const char *file, struct zn_fault *fault)
+static int explain(struct zn_state_machine *machine, int rc, const char *file,
+                   struct zn_fault *fault)
 {
     switch (rc) {
     case 0: return 0;
@@ -341,7 +344,7 @@ static int explain(struct zmqnet_raft *group, int rc, const char *file, struct z
     case ZMQNET_ECONFIG: return zn_fault_refused(fault, "", ZN_FOREIGN_STATE_TEXT);
     case ZMQNET_EAPPLY:
         return zn_fault_refused(fault, file, "an entry of the backup cannot be applied: %.100s",
-                                group->state_machine.refusal);
+                                machine->refusal);
     case ZMQNET_ESTATE:
         return zn_fault_refused(fault, "",
                                 "the program's state is older than the log: bring the state back; "
@@ -353,74 +356,64 @@ static int explain(struct zmqnet_raft *group, int rc, const char *file, struct z
     }
 }
 
-static int explain_read(struct zmqnet_raft *group, int rc, struct zn_fault *fault)
+static int explain_read(struct zn_state_machine *machine, int rc, struct zn_fault *fault)
 {
-    const struct zn_snapshot_reader *reader = &group->state_machine.reader;
+    const struct zn_snapshot_reader *reader = &machine->reader;
     if (reader->failed.code != 0) { /* even if `load` has taken that for the end of the file */
         *fault = reader->failed;
         return fault->code;
     }
-    return explain(group, rc, reader->file.name, fault);
+    return explain(machine, rc, reader->file.name, fault);
 }
 
-static void take_own_results(struct zmqnet_raft *group)
+static void take_own_results(struct zn_state_machine *machine)
 {
-    struct zn_state_machine *machine = &group->state_machine;
     struct zn_snapshot_reader *reader = &machine->reader;
     machine->results = reader->results;
-    if (reader->results.storage_id != group->dir.manifest.storage_id)
+    if (reader->results.storage_id != machine->storage_id)
         machine->results.checksums = (struct zn_checksum_list){0};
     zn_bytes_free(&machine->results_section);
     machine->results_section = reader->results_section;
     reader->results_section = (struct zn_bytes){0};
 }
 
-static int load_own_part(struct zmqnet_raft *group, struct zn_fault *fault)
+/* In the store's thread. */
+static int load_own_part(void *arg, struct zn_fault *fault)
 {
-    struct zn_state_machine *machine = &group->state_machine;
+    struct zn_state_machine *machine = arg;
     struct zn_snapshot_reader *reader = &machine->reader;
     const struct zn_program program = zn_raft_configuration_program(reader->members);
-    int rc = check_program(group, &reader->needed);
+    int rc = check_program(machine, &reader->needed);
     if (rc != 0)
         return rc;
     machine->saved = reader->label.state;
     set_time(machine, reader->label.time_us);
-    take_own_results(group);
-    rc = set_saved_version(group, reader, program.version);
+    take_own_results(machine);
+    rc = set_saved_version(machine, reader, program.version);
     if (rc == 0 && zn_snapshot_load_sessions(reader, machine->sessions, fault) != 0)
         return fault->code;
-    if (rc == 0 && group->options.sync) {
+    if (rc == 0 && machine->options->sync) {
         /* load_state_on_disk() looks at the next byte, and must not wait for it. */
         int next = fgetc(reader->stream);
         ungetc(next, reader->stream);
     }
-    return explain_read(group, rc, fault);
+    rc = explain_read(machine, rc, fault);
+    machine->has_open_snapshot = rc == 0;
+    return rc;
 }
 
-int zn_state_machine_open_snapshot(struct zmqnet_raft *group, uint64_t index,
-                                   struct zn_fault *fault)
+void zn_state_machine_open_snapshot(struct zn_state_machine *machine, struct zn_store *store,
+                                    uint64_t index)
 {
-    assert(zn_group_is_in_file_worker(group));
-    struct zn_state_machine *machine = &group->state_machine;
-    assert(index > 0);
     assert(!machine->has_open_snapshot);
     assert(!zn_state_machine_has_tail(machine));
-    machine->has_open_snapshot = true;
-    int rc = zn_snapshot_open(&machine->reader, group->dir.fd, zn_datafile_snapshot(index),
-                              ZN_IO_CACHED, fault);
-    if (rc == 0)
-        rc = zn_snapshot_begin_payload(&machine->reader, fault);
-    if (rc == 0)
-        rc = load_own_part(group, fault);
-    if (rc != 0)
-        close_snapshot(machine);
-    return rc;
+    zn_store_open_snapshot(store, index, &machine->reader, load_own_part, machine);
 }
 
 static void finish_load(struct zmqnet_raft *group, const struct zn_raft_snapshot *snapshot,
                         struct zn_raft_command *configuration)
 {
-    raise_version(group, zn_raft_configuration_program(configuration).version);
+    raise_version(&group->state_machine, zn_raft_configuration_program(configuration).version);
     set_configuration(&group->state_machine, configuration);
     group->state_machine.applied_term = snapshot->term;
     /* A restored log begins its time anew: that is the way back from a time in the future. */
@@ -443,7 +436,7 @@ int zn_state_machine_load(struct zmqnet_raft *group, const struct zn_raft_snapsh
         rc = load_state_on_disk(group, reader, must_replace);
     else
         rc = call_load(group, reader);
-    rc = explain_read(group, rc, fault);
+    rc = explain_read(machine, rc, fault);
     if (rc == 0 && reader->unapplied.n == 0) {
         finish_load(group, snapshot, reader->members);
     } else if (rc == 0) {
@@ -473,7 +466,7 @@ int zn_state_machine_apply_tail(struct zmqnet_raft *group, struct zn_fault *faul
     zn_entries_free(&entries);
     if (rc != 0) {
         const struct zn_datafile file = zn_datafile_snapshot(tail->snapshot.index);
-        return explain(group, rc, file.name, fault);
+        return explain(&group->state_machine, rc, file.name, fault);
     }
     tail->applied_bytes = (size_t)(in.at - records);
     if (zn_reader_left(&in) == 0) {

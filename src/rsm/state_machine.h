@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * The replicated state: the program's, behind `apply` and `load`, and the library's own part of it.
- * Only a run of the applier may use it; or, while no run does, the job that opens a snapshot.
+ * Only a run of the applier may use it; or, while no run does, the store while it opens a
+ * snapshot.
  */
 #ifndef ZN_RSM_STATE_MACHINE_H
 #define ZN_RSM_STATE_MACHINE_H
@@ -13,6 +14,7 @@
 #include "raft/sessions.h"
 #include "storage/fault.h"
 #include "storage/snapshot_file.h"
+#include "store/store.h"
 #include "zmqnet_raft.h"
 
 /* A leaderless backup ends with the entries that were not applied yet. Its state is whole only once
@@ -25,6 +27,8 @@ struct zn_log_tail {
 };
 
 struct zn_state_machine {
+    const struct zmqnet_raft_options *options;
+    uint64_t storage_id;
     struct zn_sessions *sessions;
     struct zn_raft_command *configuration; /* as of the last applied entry, for snapshots */
     uint64_t applied_term;                 /* zn_shared has the index */
@@ -34,9 +38,10 @@ struct zn_state_machine {
     /* A state on disk had the entries up to here when it was opened or loaded. */
     uint64_t on_disk_index;
     struct zn_version_at saved; /* from the label of the last snapshot that was opened */
-    bool is_foreign;   /* a state on disk that belongs to another log, until it is replaced */
-    uint32_t version;  /* of the program, in force as of the last applied entry */
-    char refusal[256]; /* why the last result was ZMQNET_EAPPLY */
+    bool is_foreign;  /* a state on disk that belongs to another log, until it is replaced */
+    uint32_t version; /* of the program, in force as of the last applied entry */
+    atomic_uint published_version; /* the same, for any thread */
+    char refusal[256];             /* why the last result was ZMQNET_EAPPLY */
     bool was_replaced; /* by the last snapshot; not so a state on disk that had all of it */
     struct zn_program other_program; /* if that was the reason for the refusal; else all zero */
     bool has_open_snapshot;
@@ -47,8 +52,9 @@ struct zn_state_machine {
     struct zn_log_tail tail;
 };
 
-/* Returns 0 or ZMQNET_ENOMEM. */
-int zn_state_machine_open(struct zn_state_machine *machine);
+/* Keeps `options`. Returns 0 or ZMQNET_ENOMEM. */
+int zn_state_machine_open(struct zn_state_machine *machine,
+                          const struct zmqnet_raft_options *options, uint64_t storage_id);
 void zn_state_machine_close(struct zn_state_machine *machine);
 
 /* Applies the next entry, unless it is a retry (Raft dissertation, 6.3). For a client's command,
@@ -64,11 +70,11 @@ int zn_state_machine_apply(struct zmqnet_raft *group, uint64_t index,
 bool zn_state_machine_find_result(const struct zmqnet_raft *group,
                                   const struct zn_raft_command *command, zmqnet_result *result);
 
-/* Opens a snapshot of the data directory, and loads the library's part. Blocks, and runs no
- * callback. Returns 0, ZMQNET_EAPPLY (the snapshot is of a later version or another program, and
- * all is as before), or the code of `fault`: then the state is undefined. */
-int zn_state_machine_open_snapshot(struct zmqnet_raft *group, uint64_t index,
-                                   struct zn_fault *fault);
+/* Has the store open a snapshot, and load the library's part, which runs no callback. The result of
+ * ZN_STORE_SNAPSHOT_OPENED is 0, ZMQNET_EAPPLY (the snapshot is of a later version or another
+ * program, and all is as before), or the code of its fault: then the state is undefined. */
+void zn_state_machine_open_snapshot(struct zn_state_machine *machine, struct zn_store *store,
+                                    uint64_t index);
 
 /* After that: replaces the program's state; one on disk that has all of the snapshot only if
  * `must_replace`. Blocks. Returns 0, or the code of `fault`: then the state is undefined. */

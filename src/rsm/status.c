@@ -8,7 +8,6 @@
 
 #include "os/thread.h"
 #include "rsm/group.h"
-#include "rsm/groups.h"
 
 void zn_status_init(struct zmqnet_raft *group)
 {
@@ -75,24 +74,6 @@ uint64_t zn_status_match_index(const struct zmqnet_raft *group, int slot)
 
 /* ---- health ---- */
 
-/* A replica whose disk is full, fails or hangs neither votes nor counts. Returns an errno, or 0. */
-static int disk_error(const struct zmqnet_raft *group)
-{
-    const struct zn_wal_writer *writer = &group->wal_writer;
-    const struct zn_wal_ring *ring = &group->groups->wal_ring;
-    if (zn_recover_is_waiting(&group->recover))
-        return group->recover.unreadable.error;
-    if (group->bad_files.directory)
-        return ENOENT;
-    if (writer->record.bytes.n > 0 && group->now_us >= writer->record_us + ZN_RAFT_ELECTION_US)
-        return writer->last_error != 0 ? writer->last_error : ETIMEDOUT;
-    /* The write of another group holds up the next batch. */
-    if (group->raft && ring->writes_n > 0 &&
-        group->now_us >= ring->last_write_us + ZN_RAFT_ELECTION_US)
-        return ETIMEDOUT;
-    return 0;
-}
-
 static bool is_another_disk_ahead(const struct zmqnet_raft *group)
 {
     uint64_t applied_index = zn_group_applied_index(group);
@@ -104,7 +85,8 @@ static bool is_another_disk_ahead(const struct zmqnet_raft *group)
 
 static struct zn_health_facts health_facts(const struct zmqnet_raft *group, enum zmqnet_role role)
 {
-    int error = disk_error(group);
+    /* A replica whose disk is full, fails or hangs neither votes nor counts. */
+    int error = zn_store_error(group->store, group->now_us);
     bool is_disk_failing = error != 0;
     return (struct zn_health_facts){
         .now_us = group->now_us,
@@ -308,7 +290,7 @@ void zn_status_publish(struct zmqnet_raft *group)
         .term = raft.term,
         .last = raft.last_index,
         .committed = raft.commit_index,
-        .disk_bytes = atomic_load(&shared->disk_bytes),
+        .disk_bytes = zn_store_status(group->store).used_bytes,
         .ready = readiness == ZN_READY,
         .recovering = is_rejoining(group, raft.role),
         .changing = "",
@@ -320,7 +302,7 @@ void zn_status_publish(struct zmqnet_raft *group)
         .differs_since = has_state ? alarm->index : 0,
         .diverged = has_state && alarm->is_diverged,
         .missing = raft.missing_index,
-        .disk_error = (uint32_t)disk_error(group),
+        .disk_error = (uint32_t)zn_store_error(group->store, group->now_us),
         .snapshot_index = raft.snapshot_index,
         .time_ahead_s = time_ahead_s(group),
     };
@@ -332,8 +314,8 @@ void zn_status_publish(struct zmqnet_raft *group)
     describe_overload(group, &status);
     if (has_state && group->snapshot_policy.failures_n > 0) {
         status.snapshot_failures = group->snapshot_policy.failures_n;
-        status.snapshot_error = (uint32_t)group->events.troubles[ZN_TROUBLE_SNAPSHOT].error;
-        status.snapshot_signal = (uint32_t)group->snapshot_take.last_signal;
+        status.snapshot_error = (uint32_t)group->snapshot_take.failure.error;
+        status.snapshot_signal = (uint32_t)group->snapshot_take.failure.signal;
     }
     if (zn_group_has_left(group)) { /* like a replica that never kept the log */
         status.leader = "";
@@ -385,7 +367,7 @@ void zn_status_get(struct zmqnet_raft *group, struct zmqnet_raft_status *status)
     zn_mutex_unlock(&shared->lock);
 
     status->applied = zn_group_applied_index(group);
-    status->version = atomic_load(&shared->version);
+    status->version = atomic_load(&group->state_machine.published_version);
     status->held_queries = atomic_load(&shared->held_queries_n);
     qsort(sync_us, n, sizeof *sync_us, compare_u32);
     size_t rank = (n * 99 + 99) / 100; /* nearest rank, from 1 */

@@ -9,36 +9,36 @@
 #include "rsm/respond.h"
 
 struct backup_chunk {
-    struct zn_chunk_read read; /* first */
+    struct zn_snapshot_chunk chunk; /* first */
     uint64_t token;
     struct zn_pin_holder holder;
     uint8_t data[ZN_RAFT_MESSAGE_BYTES_MAX];
 };
 
 /* A client may ask for any file, also for one that compaction has rightly deleted. */
-static bool has_to_exist(const struct zn_snapshots *snapshots, uint64_t index)
+static bool has_to_exist(const struct zmqnet_raft *group, uint64_t index)
 {
     if (index == ZN_LEADERLESS_BACKUP_INDEX)
-        return snapshots->leaderless_backup.index != 0;
-    return index == snapshots->latest_index;
+        return group->snapshots.leaderless_backup.index != 0;
+    return index == zn_store_snapshot_index(group->store);
 }
 
-static void on_chunk_read(struct zn_job *job)
+static void on_chunk_read(struct zmqnet_raft *group, struct zn_snapshot_chunk *done,
+                          const struct zn_fault *fault)
 {
-    struct zmqnet_raft *group = job->arg;
-    struct backup_chunk *chunk = (struct backup_chunk *)job;
+    struct backup_chunk *chunk = (struct backup_chunk *)done;
+    const struct zn_chunk_read *read = &done->read;
     struct zmqnet_diag diag = {.text = "the snapshot is gone"};
     struct zn_log_response response = {
         .operation = ZN_LOG_BACKUP_CHUNK,
         .reply = chunk->data,
-        .reply_bytes = chunk->read.bytes,
+        .reply_bytes = read->bytes,
     };
-    if (job->rc != 0 && has_to_exist(&group->snapshots, chunk->read.index) &&
-        !zn_group_is_stopped(group)) {
-        zn_bad_files_read_failed(group, &job->fault);
-        zn_datadir_explain(&group->dir, &job->fault, NULL, &diag);
+    if (fault && has_to_exist(group, read->index) && !zn_group_is_stopped(group)) {
+        zn_store_read_failed(group->store, fault);
+        zn_store_explain(group->store, fault, NULL, &diag);
     }
-    if (chunk->read.bytes == 0) {
+    if (read->bytes == 0) {
         response.status = ZMQNET_ESTATE;
         response.may_retry = true;
         response.text = diag.text;
@@ -48,7 +48,7 @@ static void on_chunk_read(struct zn_job *job)
         response =
             (struct zn_log_response){.operation = ZN_LOG_BACKUP_CHUNK, .status = ZMQNET_ESECURITY};
     zn_respond(group->node, chunk->token, &response);
-    if (!chunk->read.has_more)
+    if (!read->has_more)
         zn_pins_release(&group->snapshots.pins, chunk->holder);
     zn_quota_release(&group->backup_quotas, chunk->holder.bucket, 1);
     free(chunk);
@@ -64,7 +64,7 @@ static int send_chunk(struct zmqnet_raft *group, uint64_t token, struct zn_pin_h
                       uint64_t index, uint64_t offset)
 {
     zn_snapshots_hold_for_backup(&group->snapshots, holder, index, group->now_us);
-    /* Few at a time: the preallocation of the WAL waits behind them in the file worker. */
+    /* Few at a time: the preallocation of the WAL waits behind them in the store. */
     uint32_t bucket = holder.bucket;
     if (!zn_quota_allows(&group->backup_quotas, bucket, ZN_RAFT_BACKUP_CHUNKS_MAX))
         return not_yet(group, token);
@@ -74,13 +74,14 @@ static int send_chunk(struct zmqnet_raft *group, uint64_t token, struct zn_pin_h
     zn_quota_charge(&group->backup_quotas, bucket, 1);
     chunk->holder = holder;
     chunk->token = token;
-    chunk->read = (struct zn_chunk_read){
+    chunk->chunk.done = on_chunk_read;
+    chunk->chunk.read = (struct zn_chunk_read){
         .index = index,
         .offset = offset,
         .data = chunk->data,
         .bytes = sizeof chunk->data,
     };
-    zn_snapshots_read_chunk(group, &chunk->read, on_chunk_read);
+    zn_store_read_chunk(group->store, &chunk->chunk.read);
     return ZMQNET_LATER;
 }
 
@@ -91,10 +92,10 @@ static int refuse(struct zmqnet_raft *group, uint64_t token, const char *why)
 
 static const char *why_unsaved(const struct zmqnet_raft *group)
 {
-    if (group->events.troubles[ZN_TROUBLE_SNAPSHOT].error == ENOENT)
+    if (group->snapshot_take.failure.error == ENOENT)
         return "its data directory was removed: keep the replica running, make the directory "
                "again, and try again in a few seconds";
-    if (group->applier.stopped_index != 0 && !zn_bad_files_any(&group->bad_files))
+    if (group->applier.stopped_index != 0 && !zn_bad_files_any(zn_store_bad_files(group->store)))
         return "the state cannot be saved, since `apply` has stopped: remove the cause and restart "
                "this replica if `zmqnet inspect` finds its files sound, or ask another one";
     return "the state cannot be saved: see the replica's log";
@@ -104,10 +105,11 @@ static int send_first_chunk(struct zmqnet_raft *group, uint64_t token, struct zn
                             uint64_t least_index)
 {
     zn_pins_release(&group->snapshots.pins, holder); /* it may be starting over */
-    uint64_t index = group->snapshots.latest_index;
+    uint64_t index = zn_store_snapshot_index(group->store);
     /* Under load, an ordinary snapshot of a state on disk follows the full one at once. */
     uint64_t full_index = zn_snapshots_recent_full(&group->snapshots, group->now_us);
-    if (full_index >= least_index && full_index > group->bad_files.last_snapshot_index)
+    if (full_index >= least_index &&
+        full_index > zn_store_bad_files(group->store)->last_snapshot_index)
         index = full_index;
     if (least_index == ZN_LEADERLESS_BACKUP_INDEX)
         index = ZN_LEADERLESS_BACKUP_INDEX;
@@ -134,7 +136,7 @@ int zn_backup_serve_chunk(struct zmqnet_raft *group, uint64_t token,
                           const struct zn_log_request *request)
 {
     uint64_t index = request->index;
-    if (zn_recover_is_waiting(&group->recover))
+    if (zn_store_is_waiting(group->store))
         return refuse(group, token, "this replica cannot read its files: see its log");
     if (zn_group_is_stopped(group))
         return refuse(group, token, "the log has stopped at this replica: see its messages");

@@ -59,7 +59,7 @@ simulator_lib = static_library('simulator', simulator_sources,
   kwargs: hidden)
 
 # These files are built on the rest of os/.
-system_sim_objects = [layers['os'].extract_objects('os/address.c', 'os/file.c', 'os/volume.c'),
+system_sim_objects = [layers['os'].extract_objects('os/address.c', 'os/file.c', 'os/volume.c', 'os/worker.c'),
                       simulator_lib.extract_all_objects(recursive: false)]
 
 # zmqnet-system-sim alone has whitebox/, and compiles the layers that use base/simulation.h anew.
@@ -69,7 +69,7 @@ system_sim_sources = [raft_checker_source,
                             'whitebox/session_hooks.c', 'whitebox/storage_hooks.c')]
 plain_objects = []
 foreach name : library_layers
-  if name in ['mesh', 'raft', 'cluster', 'storage', 'rsm', 'service']
+  if name in ['mesh', 'raft', 'cluster', 'storage', 'store', 'rsm', 'service']
     system_sim_sources += layer_sources[name]
     plain_objects += layers[name].extract_all_objects(recursive: true)
   elif name != 'os'

@@ -9,8 +9,7 @@ struct zn_compaction {
     struct zn_checkpoint checkpoint;
     uint64_t oldest_segment; /* that stays: from zn_wal_compact() */
     uint64_t snapshot_index; /* older ones go, except: */
-    /* By followers, by `load`, by backups, and for the next one. */
-    uint64_t in_use[ZN_RAFT_PEERS_MAX + ZN_RAFT_BACKUPS_MAX + 2];
+    uint64_t in_use[ZN_SNAPSHOTS_IN_USE_MAX];
     size_t in_use_n;
     uint64_t bad_snapshot; /* is ours, whatever its header says by now; 0: none */
     bool has_more;         /* the result: a large file goes in steps, and the next one is due */

@@ -49,15 +49,6 @@ static bool is_unused(const struct zn_manifest *manifest)
            manifest->pledge.attempt == 0;
 }
 
-int zn_datadir_refuse_replica(const struct zn_datadir *dir, const char *replica,
-                              struct zn_fault *fault)
-{
-    return zn_fault_refused(fault, "",
-                            "the directory belongs to the replica %s: give %s one of its own; only "
-                            "a log's sole member can be renamed",
-                            dir->manifest.replica, replica);
-}
-
 /* Reads dir->manifest, which stays all zero if the directory is new. */
 static int identify(struct zn_datadir *dir, const char *replica, const char *log,
                     struct zn_fault *fault)
@@ -70,7 +61,7 @@ static int identify(struct zn_datadir *dir, const char *replica, const char *log
     if (listing.n > 0 && listing.files[0].kind == ZN_DATAFILE_MANIFEST) {
         rc = zn_manifest_read(dir->fd, &dir->manifest, &dir->other_copy, fault);
         if (rc == 0 && strcmp(dir->manifest.replica, replica) != 0)
-            rc = zn_datadir_refuse_replica(dir, replica, fault);
+            rc = zn_manifest_refuse_replica(&dir->manifest, replica, fault);
         else if (rc == 0 && is_unused(&dir->manifest))
             snprintf(dir->manifest.log, sizeof dir->manifest.log, "%s", log);
         else if (rc == 0 && strcmp(dir->manifest.log, log) != 0)
@@ -302,14 +293,6 @@ int zn_datadir_set_knows_of_log(struct zn_datadir *dir, struct zn_fault *fault)
     return zn_datadir_update(dir, next, fault);
 }
 
-int zn_datadir_set_alarm(struct zn_datadir *dir, const struct zn_alarm *alarm,
-                         struct zn_fault *fault)
-{
-    struct zn_manifest next = dir->manifest;
-    next.alarm = *alarm;
-    return zn_datadir_update(dir, next, fault);
-}
-
 int zn_datadir_checkpoint(struct zn_datadir *dir, const struct zn_checkpoint *checkpoint,
                           struct zn_fault *fault)
 {
@@ -325,7 +308,7 @@ int zn_datadir_checkpoint(struct zn_datadir *dir, const struct zn_checkpoint *ch
 
 /* ---- space ---- */
 
-uint64_t zn_datadir_used_bytes(const struct zn_datadir *dir)
+void zn_datadir_measure(struct zn_datadir *dir)
 {
     struct zn_listing listing;
     struct zn_fault fault;
@@ -336,7 +319,7 @@ uint64_t zn_datadir_used_bytes(const struct zn_datadir *dir)
         if (zn_fs_lstat(dir->fd, listing.files[i].name, &attributes) == 0)
             bytes += (uint64_t)attributes.st_blocks * 512;
     zn_listing_free(&listing);
-    return bytes;
+    atomic_store(&dir->used_bytes, bytes);
 }
 
 uint64_t zn_datadir_free_bytes(const struct zn_datadir *dir)

@@ -46,7 +46,8 @@ struct zn_datadir {
     int incoming_error; /* the errno that has spoiled the snapshot that is being received; or 0 */
     /* The last checksum of a snapshot that this process wrote or validated; for scrubbing. */
     uint64_t trusted_snapshot;
-    atomic_bool was_removed; /* an update has found it gone; any thread may read and clear this */
+    atomic_bool was_removed;  /* an update has found it gone; any thread may read and clear this */
+    atomic_ullong used_bytes; /* by our files, as of zn_datadir_measure(); for any thread */
 };
 
 #define ZN_DATADIR_CLOSED ((struct zn_datadir){.fd = -1, .lock_fd = -1})
@@ -57,9 +58,6 @@ struct zn_datadir {
 int zn_datadir_open(struct zn_datadir *dir, const char *path, const char *replica, const char *log,
                     struct zn_fault *fault);
 void zn_datadir_close(struct zn_datadir *dir);
-/* The fault of zn_datadir_open() for a replica that is not the one in dir->manifest. */
-int zn_datadir_refuse_replica(const struct zn_datadir *dir, const char *replica,
-                              struct zn_fault *fault);
 /* Whether a child of fork() closes the descriptors, as by default. One of them holds the lock. */
 void zn_datadir_set_clofork(const struct zn_datadir *dir, bool clofork);
 
@@ -70,16 +68,15 @@ int zn_datadir_update(struct zn_datadir *dir, struct zn_manifest next, struct zn
 int zn_datadir_set_origin(struct zn_datadir *dir, const struct zn_origin *origin,
                           struct zn_fault *fault);
 int zn_datadir_set_knows_of_log(struct zn_datadir *dir, struct zn_fault *fault);
-int zn_datadir_set_alarm(struct zn_datadir *dir, const struct zn_alarm *alarm,
-                         struct zn_fault *fault);
 int zn_datadir_checkpoint(struct zn_datadir *dir, const struct zn_checkpoint *checkpoint,
                           struct zn_fault *fault);
 
 /* A random id above this one. Later ones are higher, unless the clock was set back. */
 uint64_t zn_datadir_new_id(uint64_t above);
 
-/* What our files take of the disk, and what is free there; estimates. */
-uint64_t zn_datadir_used_bytes(const struct zn_datadir *dir);
+/* After files have come or gone: estimates used_bytes. */
+void zn_datadir_measure(struct zn_datadir *dir);
+/* Of the disk; an estimate. */
 uint64_t zn_datadir_free_bytes(const struct zn_datadir *dir);
 
 /* The fault as a sentence for a person, with `then` at its end; NULL: the remedy for its errno.

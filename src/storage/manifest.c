@@ -288,3 +288,12 @@ int zn_manifest_write(int dir, const struct zn_manifest *manifest, int *other,
     free(copy);
     return rc;
 }
+
+int zn_manifest_refuse_replica(const struct zn_manifest *manifest, const char *replica,
+                               struct zn_fault *fault)
+{
+    return zn_fault_refused(fault, "",
+                            "the directory belongs to the replica %s: give %s one of its own; only "
+                            "a log's sole member can be renamed",
+                            manifest->replica, replica);
+}

@@ -54,6 +54,10 @@ struct zn_manifest {
  * 0. */
 int zn_manifest_read(int dir, struct zn_manifest *manifest, int *other, struct zn_fault *fault);
 
+/* The fault for a replica that is not the one in the manifest. */
+int zn_manifest_refuse_replica(const struct zn_manifest *manifest, const char *replica,
+                               struct zn_fault *fault);
+
 /* Recreates the file, atomically. */
 int zn_manifest_create(int dir, const struct zn_manifest *manifest, struct zn_fault *fault);
 

@@ -283,7 +283,7 @@ uint64_t __wrap_zn_clock_us(void) { return now_us; }
 
 static bool is_idle(const zmqnet_raft *raft)
 {
-    return raft->wal_writer.state == ZN_WRITER_IDLE && zn_worker_is_idle(&raft->file_worker) &&
+    return zn_store_is_idle(raft->store) && !zn_store_is_due(raft->store) &&
            zn_worker_is_idle(&raft->applier.worker) &&
            zn_worker_is_idle(&raft->snapshot_take.worker);
 }

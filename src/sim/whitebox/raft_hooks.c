@@ -13,6 +13,7 @@
 #include "sim/verdict.h"
 #include "sim/whitebox/raft_checker.h"
 #include "sim/whitebox/wrap.h"
+#include "store/internal.h"
 
 #define REPLAYING_LEADER_US (4 * ZN_SECOND) /* outlasts any stale report of fitness */
 #define RECENT_US (ZN_SECOND / 2)
@@ -110,7 +111,7 @@ static void check_storing(const struct watched *watched)
     const struct zmqnet_raft *group = watched->at->raft;
     if (!group || group->raft->incoming.phase != ZN_RAFT_INCOMING_INSTALLING)
         return;
-    if (zn_worker_is_idle(&group->file_worker) && group->snapshot_transfer.retry_us == UINT64_MAX)
+    if (zn_worker_is_idle(&group->store->worker) && !group->snapshot_transfer.has_failed)
         SIM_FAIL(STORING, watched->at->host, "log %u: has stored a snapshot, and ignores entries",
                  watched->at->number);
 }

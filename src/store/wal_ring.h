@@ -1,32 +1,42 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The WAL writes of a node's groups, through one io_uring.
+ * The WAL writes of a node's stores, through one io_uring.
  *
  * They go in batches, each write to its own file, and the next batch begins when the last one has
  * completed. So the disk needs one or two flushes for all of them, and their acknowledgements and
- * new entries leave together, too. Without batches, 16 groups would take half as many appends.
+ * new entries leave together, too. Without batches, 16 logs would take half as many appends.
  *
  * Linux ties a write to the thread that submits it. So only a thread of our own does: the node's,
  * or a worker if the program drives the node. The program's thread may exit or hand the node over
  * during a write; and a ring that is open to all threads would interrupt its system calls.
  */
-#ifndef ZN_RSM_WAL_RING_H
-#define ZN_RSM_WAL_RING_H
+#ifndef ZN_STORE_WAL_RING_H
+#define ZN_STORE_WAL_RING_H
 
 #include <stdbool.h>
 
 #include "base/limits.h"
 #include "os/uring.h"
-#include "rsm/worker.h"
+#include "os/worker.h"
 #include "storage/wal.h"
 
+/* What the ring needs of the event loop. */
+struct zn_ring_loop {
+    bool (*has_thread)(void *arg);   /* of our own; asked once it runs */
+    int (*watch)(void *arg, int fd); /* the loop is to wake at each edge of it; returns 0 if so */
+    void (*wake)(void *arg);         /* from another thread */
+    void *arg;
+};
+
+/* All zero but for `loop`: ready for use. */
 struct zn_wal_ring {
+    struct zn_ring_loop loop;
+    unsigned stores_n; /* that share it */
     enum {
         ZN_RING_UNUSED,
         ZN_RING_IN_LOOP,
         ZN_RING_IN_WORKER, /* during its job, that has `uring` and `batch` */
     } mode;
-    zmqnet_node *node;
     struct zn_uring *uring;
     bool is_refused;        /* io_uring cannot be used */
     unsigned writes_n;      /* in flight */
@@ -41,11 +51,10 @@ struct zn_wal_ring {
     } batch[ZN_WAL_BATCH_MAX];
 };
 
-/* From the loop, like all functions here. The first call opens the ring. Each group has one write
+/* From the loop, like all functions here. The first call opens the ring. Each store has one write
  * at a time. Returns false where io_uring is refused, as in Docker's default profile: nothing was
  * written, and nothing will be. */
-bool zn_wal_ring_write(struct zn_wal_ring *ring, zmqnet_node *node,
-                       const struct zn_wal_write *write, void *tag);
+bool zn_wal_ring_write(struct zn_wal_ring *ring, const struct zn_wal_write *write, void *tag);
 /* After the last write of a batch. */
 void zn_wal_ring_end_batch(struct zn_wal_ring *ring);
 /* The tag of a completed write; NULL: there is none, or others of its batch are still in flight.

@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: MIT */
-#include "rsm/wal_ring.h"
+#include "store/wal_ring.h"
 
 #include <assert.h>
 #include <errno.h>
 
 #include "base/simulation.h"
-#include "node/module.h"
 #include "os/clock.h"
 #include "storage/io.h"
 
@@ -25,9 +24,9 @@ static int write_without_ring(const struct zn_wal_write *write)
     return rc == 0 ? (int)write->bytes : -errno;
 }
 
-static void write_batch(struct zn_job *job)
+static void write_batch(void *arg)
 {
-    struct zn_wal_ring *ring = job->arg;
+    struct zn_wal_ring *ring = arg;
     if (!ring->uring)
         ring->uring = zn_uring_open(ZN_WAL_BATCH_MAX);
     for (unsigned i = 0; i < ring->writes_n; i++)
@@ -42,41 +41,28 @@ static void write_batch(struct zn_job *job)
         completed->result = result;
 }
 
-static void wake_loop(void *arg)
-{
-    const struct zn_wal_ring *ring = arg;
-    zn_node_wake(ring->node);
-}
-
 /* ---- in the loop ---- */
 
-static void batch_written(struct zn_job *job)
+static void begin(struct zn_wal_ring *ring)
 {
-    struct zn_wal_ring *ring = job->arg;
-    ring->is_refused = !ring->uring;
-}
-
-static void begin(struct zn_wal_ring *ring, zmqnet_node *node)
-{
-    ring->node = node;
-    if (!zn_node_has_thread(node)) {
+    const struct zn_ring_loop *loop = &ring->loop;
+    if (!loop->has_thread(loop->arg)) {
         ring->mode = ZN_RING_IN_WORKER;
-        zn_worker_open(&ring->worker, NULL, wake_loop, ring);
+        zn_worker_open(&ring->worker, NULL, loop->wake, loop->arg);
         return;
     }
     ring->mode = ZN_RING_IN_LOOP;
     ring->uring = zn_uring_open(ZN_WAL_BATCH_MAX);
-    if (ring->uring && zn_node_watch(node, zn_uring_fd(ring->uring)) != 0)
+    if (ring->uring && loop->watch(loop->arg, zn_uring_fd(ring->uring)) != 0)
         zn_uring_close(&ring->uring);
 }
 
-bool zn_wal_ring_write(struct zn_wal_ring *ring, zmqnet_node *node,
-                       const struct zn_wal_write *write, void *tag)
+bool zn_wal_ring_write(struct zn_wal_ring *ring, const struct zn_wal_write *write, void *tag)
 {
     assert(write->is_direct);
     assert(ring->writes_n < ZN_WAL_BATCH_MAX);
     if (ring->mode == ZN_RING_UNUSED)
-        begin(ring, node);
+        begin(ring);
     if (ring->mode == ZN_RING_IN_LOOP)
         ring->is_refused = !submit(ring, write, tag);
     else
@@ -91,12 +77,13 @@ bool zn_wal_ring_write(struct zn_wal_ring *ring, zmqnet_node *node,
 void zn_wal_ring_end_batch(struct zn_wal_ring *ring)
 {
     if (ring->mode == ZN_RING_IN_WORKER && ring->writes_n > 0)
-        zn_worker_submit(&ring->worker, &ring->job, write_batch, batch_written);
+        zn_worker_submit(&ring->worker, &ring->job, write_batch, ring);
 }
 
 static void *take_from_worker(struct zn_wal_ring *ring, int *result)
 {
-    zn_worker_poll(&ring->worker);
+    if (zn_worker_take(&ring->worker))
+        ring->is_refused = !ring->uring;
     if (!zn_worker_is_idle(&ring->worker))
         return NULL;
     *result = ring->batch[ring->writes_n - 1].result;
@@ -117,10 +104,13 @@ void *zn_wal_ring_take_completed(struct zn_wal_ring *ring, int *result)
 void zn_wal_ring_drain(struct zn_wal_ring *ring)
 {
     ZN_SOMETIMES(ring->writes_n > 0, "the loop ends during a write of the ring");
-    if (ring->mode == ZN_RING_IN_WORKER)
+    if (ring->mode == ZN_RING_IN_WORKER) {
+        zn_worker_join(&ring->worker);
+        (void)zn_worker_take(&ring->worker);
         zn_worker_close(&ring->worker);
-    else if (ring->uring)
+    } else if (ring->uring) {
         zn_uring_wait(ring->uring);
+    }
     ring->mode = ZN_RING_UNUSED;
     ring->writes_n = 0;
     zn_uring_close(&ring->uring);

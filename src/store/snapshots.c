@@ -1,0 +1,243 @@
+/* SPDX-License-Identifier: MIT */
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "storage/compaction.h"
+#include "store/internal.h"
+
+uint64_t zn_store_snapshot_index(const struct zn_store *store)
+{
+    return store->snapshots.latest_index;
+}
+
+void zn_store_adopt_snapshot(struct zn_store *store, const struct zn_raft_snapshot *snapshot)
+{
+    assert(snapshot->index >= store->snapshots.latest_index);
+    zn_bad_files_snapshot_replaced(store);
+    store->snapshots.latest_index = snapshot->index;
+    store->snapshots.latest_bytes = snapshot->bytes;
+}
+
+/* If a snapshot has found no room, the WAL gives up the segments that it keeps for recycling. */
+static void make_room(struct zn_store *store, const struct zn_fault *fault)
+{
+    if ((fault->error == ENOSPC || fault->error == EDQUOT) && store->wal.recyclable_n > 0)
+        store->wal.free_bytes = 0; /* until it is measured again */
+}
+
+/* ---- the replica's own ---- */
+
+static void take_failed(struct zn_store *store, const struct zn_fault *fault)
+{
+    if (fault->error == ENOENT)
+        store->bad.manifest = true; /* rewriting it shows whether the directory is gone */
+    make_room(store, fault);
+}
+
+static int create(struct zn_datadir *dir, struct zn_file_job *job)
+{
+    return zn_snapshot_writer_open(((struct zn_take_job *)job)->writer, dir->fd, &job->fault);
+}
+
+static void created(struct zn_store *store, struct zn_file_job *job)
+{
+    if (job->rc != 0)
+        take_failed(store, &job->fault);
+    zn_jobs_complete(store, ZN_STORE_SNAPSHOT_CREATED, job);
+}
+
+void zn_store_create_snapshot(struct zn_store *store, struct zn_snapshot_writer *writer)
+{
+    store->snapshots.take.writer = writer;
+    zn_jobs_submit(store, &store->snapshots.take.job, create, created);
+}
+
+static int publish(struct zn_datadir *dir, struct zn_file_job *job)
+{
+    struct zn_take_job *take = (struct zn_take_job *)job;
+    return zn_snapshot_publish(dir, take->result.purpose, take->error, &take->result.snapshot,
+                               &job->fault);
+}
+
+static void published(struct zn_store *store, struct zn_file_job *job)
+{
+    if (job->rc != 0)
+        take_failed(store, &job->fault);
+    zn_jobs_complete(store, ZN_STORE_SNAPSHOT_PUBLISHED, job)->published =
+        store->snapshots.take.result;
+}
+
+void zn_store_publish_snapshot(struct zn_store *store, const struct zn_raft_snapshot *snapshot,
+                               bool is_backup, int error)
+{
+    struct zn_take_job *take = &store->snapshots.take;
+    take->result = (struct zn_published){*snapshot, ZN_SNAPSHOT_FOR_COMPACTION};
+    if (is_backup)
+        take->result.purpose = ZN_SNAPSHOT_FOR_BACKUP;
+    else if (store->bad.snapshot_index != 0 || store->bad.segment != 0)
+        take->result.purpose = ZN_SNAPSHOT_FOR_REPAIR;
+    take->error = error;
+    zn_jobs_submit(store, &take->job, publish, published);
+}
+
+/* ---- from the leader ---- */
+
+struct chunk_job {
+    struct zn_file_job job;
+    uint64_t offset;
+    size_t bytes;
+    uint8_t data[];
+};
+
+static int write_chunk(struct zn_datadir *dir, struct zn_file_job *job)
+{
+    const struct chunk_job *chunk = (struct chunk_job *)job;
+    zn_snapshot_receive(dir, chunk->offset, chunk->data, chunk->bytes);
+    return 0;
+}
+
+static void chunk_written(struct zn_store *store, struct zn_file_job *job)
+{
+    struct chunk_job *chunk = (struct chunk_job *)job;
+    zn_jobs_complete(store, ZN_STORE_CHUNK_WRITTEN, job)->chunk_bytes = chunk->bytes;
+    free(chunk);
+}
+
+bool zn_store_write_chunk(struct zn_store *store, uint64_t offset, const void *data, size_t bytes)
+{
+    struct chunk_job *chunk = malloc(sizeof *chunk + bytes);
+    if (!chunk)
+        return false;
+    chunk->offset = offset;
+    chunk->bytes = bytes;
+    if (bytes > 0)
+        memcpy(chunk->data, data, bytes);
+    zn_jobs_submit(store, &chunk->job, write_chunk, chunk_written);
+    return true;
+}
+
+static int install(struct zn_datadir *dir, struct zn_file_job *file_job)
+{
+    struct zn_install_job *job = (struct zn_install_job *)file_job;
+    return zn_snapshot_install(dir, &job->snapshot, &job->configuration, &file_job->fault);
+}
+
+static void installed(struct zn_store *store, struct zn_file_job *job)
+{
+    if (job->rc == ZMQNET_EPROTO) /* that says nothing about this disk */
+        zn_jobs_back_off(store, ZN_WORK_INSTALL);
+    else
+        zn_jobs_track(store, ZN_WORK_INSTALL, job);
+    if (job->rc != 0)
+        make_room(store, &job->fault);
+    zn_jobs_complete(store, ZN_STORE_SNAPSHOT_INSTALLED, job)->configuration =
+        store->snapshots.install.configuration;
+}
+
+void zn_store_install_snapshot(struct zn_store *store, const struct zn_raft_snapshot *snapshot)
+{
+    struct zn_install_job *job = &store->snapshots.install;
+    job->snapshot = *snapshot;
+    job->configuration = NULL;
+    zn_jobs_submit(store, &job->job, install, installed);
+}
+
+/* ---- loading ---- */
+
+static int open_snapshot(struct zn_datadir *dir, struct zn_file_job *file_job)
+{
+    const struct zn_open_job *job = (struct zn_open_job *)file_job;
+    struct zn_fault *fault = &file_job->fault;
+    int rc = zn_snapshot_open(job->reader, dir->fd, zn_datafile_snapshot(job->index), ZN_IO_CACHED,
+                              fault);
+    if (rc == 0)
+        rc = zn_snapshot_begin_payload(job->reader, fault);
+    if (rc == 0)
+        rc = job->read(job->arg, fault);
+    if (rc != 0)
+        zn_snapshot_close(job->reader);
+    return rc;
+}
+
+static void opened(struct zn_store *store, struct zn_file_job *job)
+{
+    zn_jobs_complete(store, ZN_STORE_SNAPSHOT_OPENED, job);
+}
+
+void zn_store_open_snapshot(struct zn_store *store, uint64_t index,
+                            struct zn_snapshot_reader *reader,
+                            int (*read)(void *arg, struct zn_fault *fault), void *arg)
+{
+    assert(index > 0);
+    struct zn_open_job *job = &store->snapshots.open;
+    *job = (struct zn_open_job){.index = index, .reader = reader, .read = read, .arg = arg};
+    zn_jobs_submit(store, &job->job, open_snapshot, opened);
+}
+
+/* ---- compaction ---- */
+
+struct compaction_job {
+    struct zn_file_job job;
+    struct zn_compaction compaction;
+    uint64_t free_bytes; /* of the disk, afterwards */
+};
+
+static int compact_step(struct zn_datadir *dir, struct zn_file_job *file_job)
+{
+    struct compaction_job *job = (struct compaction_job *)file_job;
+    int rc = zn_compact(dir, &job->compaction, &file_job->fault);
+    zn_datadir_measure(dir);
+    job->free_bytes = zn_datadir_free_bytes(dir);
+    return rc;
+}
+
+/* Between two steps, the worker can preallocate a segment. */
+static void compact_step_done(struct zn_store *store, struct zn_file_job *file_job)
+{
+    struct compaction_job *job = (struct compaction_job *)file_job;
+    zn_jobs_track(store, ZN_WORK_COMPACTION, file_job);
+    if (file_job->rc == 0)
+        zn_bad_files_compacted(store, job->compaction.oldest_segment);
+    if (job->compaction.has_more && !zn_store_is_stopped(store)) {
+        zn_jobs_submit(store, file_job, compact_step, compact_step_done);
+        return;
+    }
+    store->wal.free_bytes = job->free_bytes;
+    assert(store->snapshots.compactions_n > 0);
+    store->snapshots.compactions_n--;
+    free(job);
+}
+
+bool zn_store_compact(struct zn_store *store, uint64_t kept_bytes, const uint64_t *in_use,
+                      size_t in_use_n)
+{
+    assert(store->has_wal);
+    assert(in_use_n <= ZN_SNAPSHOTS_IN_USE_MAX);
+    struct compaction_job *job = calloc(1, sizeof *job);
+    if (!job)
+        return false;
+    struct zn_compaction *compaction = &job->compaction;
+    compaction->snapshot_index = store->snapshots.latest_index;
+    compaction->oldest_segment =
+        zn_wal_compact(&store->wal, compaction->snapshot_index, kept_bytes);
+    compaction->checkpoint = zn_wal_checkpoint(&store->wal);
+    compaction->bad_snapshot = store->bad.last_snapshot_index;
+    for (size_t i = 0; i < in_use_n; i++)
+        compaction->in_use[i] = in_use[i];
+    compaction->in_use_n = in_use_n;
+    store->snapshots.compactions_n++;
+    zn_jobs_submit(store, &job->job, compact_step, compact_step_done);
+    return true;
+}
+
+struct zn_wal_saving zn_store_saving(const struct zn_store *store, uint64_t index)
+{
+    return zn_wal_saving(&store->wal, store->snapshots.latest_index, index);
+}
+
+bool zn_store_has_surplus(const struct zn_store *store, uint64_t kept_bytes)
+{
+    return zn_wal_count_surplus(&store->wal, kept_bytes) > 0;
+}

@@ -1,0 +1,344 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The store owns a data directory while a replica runs. src/storage says what the files are, and
+ * blocks; this layer says when to touch them, and keeps all waiting away from the event loop.
+ *
+ *                  requests, zn_store_tick()               jobs
+ *     the driver  --------------------------->  store  ------------>  file worker  --> directory
+ *     (src/rsm)   <---------------------------    |    <------------
+ *                  completions: zn_store_next()   '--> io_uring, or a thread  --> the open segment
+ *
+ *   1. The store knows no group, no node and no Raft instance. It calls nothing above it but
+ *      `wake`, and the readers that a request brings along.
+ *   2. A job gets the directory and its own arguments, and nothing else. The loop leaves both alone
+ *      until it has taken the job back.
+ *   3. Jobs run in the order of their requests. So a file that a request names is still there,
+ *      whatever compaction is requested after it.
+ *   4. Every request ends in one completion. Further completions tell what the store has found or
+ *      done on its own: it preallocates, writes checkpoints, and scrubs.
+ *   5. Work that has failed backs off for ZN_RAFT_RETRY_US. The store repeats an append, and what
+ *      it has begun itself; other requests are the caller's to repeat (zn_store_backs_off()). A
+ *      failure is reported once, and then its end.
+ *   6. A bad file stays in place until other files have all its contents.
+ *
+ * All functions belong to the loop, and never block, unless their comment says otherwise.
+ * store/internal.h lists the files of this layer.
+ */
+#ifndef ZN_STORE_STORE_H
+#define ZN_STORE_STORE_H
+
+#include "os/worker.h"
+#include "storage/snapshots.h"
+#include "storage/wal.h"
+
+struct zn_store;
+struct zn_wal_ring;
+
+/* ---- completions ---- */
+
+/* What backs off by itself. */
+enum zn_store_work {
+    ZN_WORK_APPEND,
+    ZN_WORK_PREALLOCATION, /* its end is reported as that of APPEND, with the next record */
+    ZN_WORK_MANIFEST,
+    ZN_WORK_INSTALL,
+    ZN_WORK_COMPACTION,
+    ZN_WORK_RECOVERY,
+    ZN_WORK_RELEASE, /* of the quarantine */
+    /* The failures of these are reported by the file, and not by the work. */
+    ZN_WORK_REPLAY,
+    ZN_WORK_SCRUB,
+    ZN_WORK_WAL_REPAIR,
+    ZN_WORKS_N,
+};
+
+enum zn_store_completion_type {
+    /* The end of a request, with `rc` and `fault`, and the member that is named here. */
+    ZN_STORE_APPENDED, /* appended; never fails */
+    ZN_STORE_BOOTSTRAP_SAVED,
+    ZN_STORE_ALARM_SAVED,
+    ZN_STORE_LOG_BEGUN,    /* recovered */
+    ZN_STORE_RECOVERED,    /* recovered; ends the wait for an unreadable file */
+    ZN_STORE_ENTRIES_READ, /* entries */
+    ZN_STORE_SNAPSHOT_CREATED,
+    ZN_STORE_SNAPSHOT_PUBLISHED, /* published */
+    ZN_STORE_SNAPSHOT_OPENED,
+    ZN_STORE_CHUNK_READ,         /* chunk */
+    ZN_STORE_CHUNK_WRITTEN,      /* chunk_bytes; never fails */
+    ZN_STORE_SNAPSHOT_INSTALLED, /* configuration */
+
+    /* Notices. */
+    ZN_STORE_FAILING,      /* work, fault: it has begun to fail, or fails with another errno */
+    ZN_STORE_WORKING,      /* work: it has succeeded again */
+    ZN_STORE_SLOW,         /* a record has waited for ZN_SLOW_WRITE_US; WORKING follows */
+    ZN_STORE_READ_FAILING, /* fault: a file cannot be read, but is not given up yet */
+    ZN_STORE_BAD_FILE,     /* file, fault: it is given up, and needs a repair */
+    ZN_STORE_BAD_BACKUP,   /* fault: the copy that a restore has left, while there is no log */
+    ZN_STORE_REPAIRED,     /* file */
+    ZN_STORE_SCRUBBED,     /* scrubbed: a pass has ended */
+    ZN_STORE_TORN,         /* file: recovery has left out its last record */
+    ZN_STORE_QUARANTINED,  /* fault: the cause */
+    ZN_STORE_UNREADABLE,   /* recovery keeps failing: see zn_store_give_up_file() */
+    ZN_STORE_RELEASED,     /* the files in quarantine are deleted */
+};
+
+/* What a recovery has found, beside the records. */
+struct zn_recovered {
+    struct zn_raft_snapshot snapshot; /* index 0: none */
+    struct zn_program snapshot_program;
+    bool is_snapshot_full; /* it has the program's state */
+    uint64_t loss;         /* as in the manifest */
+};
+
+struct zn_store_completion {
+    enum zn_store_completion_type type;
+    int rc;
+    struct zn_fault fault; /* only where `rc` is not 0, or the type names it */
+    union {
+        struct zn_appended {
+            size_t bytes;
+            uint64_t took_us; /* since zn_store_append() */
+        } appended;
+        struct zn_recovered recovered;
+        struct zn_entries_read *entries;
+        struct zn_published {
+            struct zn_raft_snapshot snapshot;
+            enum zn_snapshot_purpose purpose;
+        } published;
+        struct zn_chunk_read *chunk;
+        size_t chunk_bytes;
+        struct zn_raft_command *configuration; /* a reference that the caller drops; or NULL */
+        enum zn_store_work work;
+        struct zn_datafile file;
+        struct {
+            uint64_t took_us;
+            bool is_first;
+        } scrubbed;
+    };
+};
+
+/* The next completion, valid until the next call; or NULL. Take all of them: at each wake-up, and
+ * whenever zn_store_is_due(). Meanwhile, any request may be made. */
+const struct zn_store_completion *zn_store_next(struct zn_store *store, uint64_t now_us);
+/* Whether there is one for which nothing calls `wake`. */
+bool zn_store_is_due(const struct zn_store *store);
+/* Starts the store's own work. At least every ZN_RAFT_HEARTBEAT_US, until zn_store_stop(). */
+void zn_store_tick(struct zn_store *store, uint64_t now_us);
+/* Whether this work has failed a moment ago. */
+bool zn_store_backs_off(const struct zn_store *store, enum zn_store_work work, uint64_t now_us);
+
+/* The store's part of a request whose memory is the caller's. */
+struct zn_file_job {
+    struct zn_job job; /* first */
+    struct zn_datadir *dir;
+    /* In the file worker; returns `rc`. */
+    int (*run)(struct zn_datadir *dir, struct zn_file_job *job);
+    /* Then in the loop; may free the job, or submit it again. */
+    void (*end)(struct zn_store *store, struct zn_file_job *job);
+    int rc;
+    struct zn_fault fault;
+};
+
+/* ---- the start: until zn_store_attach(), in any one thread, and these block ---- */
+
+struct zn_store_options {
+    const char *path; /* of the directory; both strings are kept */
+    const char *log;  /* its name */
+    /* From another thread: a job has ended, so the loop should call zn_store_next(). */
+    void (*wake)(void *arg);
+    void *arg;
+};
+
+/* Touches no file, and starts no thread. NULL: out of memory. */
+struct zn_store *zn_store_open(const struct zn_store_options *options);
+
+/* As zn_datadir_open(). After a failure it can be called again, for another replica. */
+int zn_store_lock(struct zn_store *store, const char *replica, struct zn_fault *fault);
+/* As far as it could be read. Only while no job is under way. */
+const struct zn_manifest *zn_store_manifest(const struct zn_store *store);
+/* Gives the directory to another replica. */
+int zn_store_rename(struct zn_store *store, const char *replica, struct zn_fault *fault);
+
+/* As zn_snapshot_restore(). */
+int zn_store_restore(struct zn_store *store, const char *path, const struct zn_restorer *restorer,
+                     bool *is_format_1, struct zn_fault *fault);
+/* Undoes a restore whose copy is bad. On success, `fault` says what was bad, or has code 0. */
+int zn_store_drop_bad_backup(struct zn_store *store, struct zn_fault *fault);
+
+/* Gets what a recovery reads, perhaps in the file worker. A failed attempt may be followed by
+ * another, so `begin` discards what it has. Returns 0 or ZMQNET_ENOMEM. */
+struct zn_recovery_reader {
+    int (*begin)(const struct zn_manifest *manifest, const struct zn_snapshot_reader *snapshot,
+                 const struct zn_raft_partial_snapshot *incoming, void *arg);
+    struct zn_replay records; /* whose `arg` is also that of `begin` */
+};
+
+/* Verifies the snapshot, and replays the WAL. If other members can send what is lost:
+ *
+ *   a corrupt file      is quarantined at once.
+ *   an unreadable one   may be sound. The result is 0, but zn_store_is_waiting(): the store tries
+ *                       again, with the same reader, until ZN_STORE_RECOVERED.
+ *
+ * Otherwise either is an error, and nothing changes. A directory that belongs to no log takes no
+ * records before zn_store_begin_log(). */
+int zn_store_recover(struct zn_store *store, const struct zn_recovery_reader *reader,
+                     bool has_other_members, struct zn_recovered *recovered,
+                     struct zn_fault *fault);
+
+/* From now on the store belongs to the loop, and shares the ring with the others of its node. */
+void zn_store_attach(struct zn_store *store, struct zn_wal_ring *ring);
+/* Whether a child of fork() closes the descriptors, as by default. Before the first request. */
+void zn_store_set_clofork(const struct zn_store *store, bool clofork);
+
+/* ---- recovery, while the loop runs ---- */
+
+/* Enters the log into a directory that has none, and recovers with the reader of
+ * zn_store_recover(). Undoes a restore unless the log begins with that backup. */
+void zn_store_begin_log(struct zn_store *store, const struct zn_origin *origin);
+/* For an unreadable file. */
+bool zn_store_is_waiting(const struct zn_store *store);
+/* The log can do without this replica's files. After ZN_UNREADABLE_TRIES, the store then tries once
+ * more, and quarantines the file if that fails. */
+void zn_store_give_up_file(struct zn_store *store);
+/* Deletes the files in quarantine, if there are any. */
+void zn_store_release_quarantine(struct zn_store *store);
+
+/* ---- the WAL ---- */
+
+/* Copies the record, which zn_store_flush() then writes. One at a time: what accumulates meanwhile
+ * becomes the next one (group commit). Returns 0 or ZMQNET_ENOMEM. */
+int zn_store_append(struct zn_store *store, const struct zn_raft_record *record);
+/* Starts the write of a record that waits, if the disk allows. Only while the ring takes writes. */
+void zn_store_flush(struct zn_store *store, uint64_t now_us);
+/* Before the turns of a ring's stores: hands them the writes that have ended. */
+void zn_store_poll_ring(struct zn_wal_ring *ring);
+/* Frees the buffer for records if it is empty, and larger than this. Returns the bytes freed. */
+size_t zn_store_shrink(struct zn_store *store, size_t kept_bytes);
+
+struct zn_entries_read {
+    struct zn_file_job job; /* first */
+    struct zn_segment segment;
+    struct zn_wal_entries wal; /* `first` and `cursor` go in; the caller frees the entries */
+    bool is_replay;            /* recovery has seen them, so finding none is corruption */
+    bool is_given_up;          /* the result: it has failed, and the segment is a bad file */
+};
+
+/* As zn_wal_find(). */
+bool zn_store_find_entries(const struct zn_store *store, uint64_t index, uint64_t last,
+                           struct zn_segment *segment);
+/* From that segment, as zn_wal_read(). */
+void zn_store_read_entries(struct zn_store *store, struct zn_entries_read *read);
+
+/* ---- the manifest: one request of each kind at a time; both back off as ZN_WORK_MANIFEST ---- */
+
+void zn_store_save_bootstrap(struct zn_store *store, bool knows_of_log, struct zn_pledge pledge);
+void zn_store_save_alarm(struct zn_store *store, const struct zn_alarm *alarm);
+
+/* ---- snapshots: one at a time is taken, one installed, and one opened ---- */
+
+/* Opens the writer, which the caller fills and closes in a thread or process of its own. */
+void zn_store_create_snapshot(struct zn_store *store, struct zn_snapshot_writer *writer);
+/* Gives that file its name; or deletes it, if `error` (an errno of the writer) is not 0. */
+void zn_store_publish_snapshot(struct zn_store *store, const struct zn_raft_snapshot *snapshot,
+                               bool is_backup, int error);
+
+/* Copies a chunk from the leader. One that cannot be written fails the installation. Returns
+ * false, and nothing follows, if memory is short. */
+bool zn_store_write_chunk(struct zn_store *store, uint64_t offset, const void *data, size_t bytes);
+/* Verifies what was written, and gives it its name. Backs off as ZN_WORK_INSTALL. */
+void zn_store_install_snapshot(struct zn_store *store, const struct zn_raft_snapshot *snapshot);
+
+/* Raft now goes by this snapshot, which was published or installed. So does compaction. */
+void zn_store_adopt_snapshot(struct zn_store *store, const struct zn_raft_snapshot *snapshot);
+
+/* Opens `reader` and begins its payload; then, still in the file worker, calls `read`, whose result
+ * is that of the request. On success the caller closes the reader. */
+void zn_store_open_snapshot(struct zn_store *store, uint64_t index,
+                            struct zn_snapshot_reader *reader,
+                            int (*read)(void *arg, struct zn_fault *fault), void *arg);
+
+struct zn_chunk_read {
+    struct zn_file_job job; /* first */
+    uint64_t index;         /* of the snapshot */
+    uint64_t offset;
+    uint8_t *data;
+    size_t bytes;  /* wanted; then those verified: fewer at the end, and none after a fault */
+    bool has_more; /* the result: the file goes on behind them */
+};
+
+void zn_store_read_chunk(struct zn_store *store, struct zn_chunk_read *read);
+/* In the completion of a failed chunk whose file has to exist, which only the caller knows. Returns
+ * whether the file is given up. */
+bool zn_store_read_failed(struct zn_store *store, const struct zn_fault *fault);
+
+/* ---- compaction ---- */
+
+/* What a snapshot at this index would save. */
+struct zn_wal_saving zn_store_saving(const struct zn_store *store, uint64_t index);
+/* Deletes what the latest snapshot has made obsolete, except `kept_bytes` of the WAL and the
+ * snapshots with these indexes. Has no completion. Returns false if memory is short. */
+bool zn_store_compact(struct zn_store *store, uint64_t kept_bytes, const uint64_t *in_use,
+                      size_t in_use_n);
+/* Whether such a call would give up spare segments, since the disk has less room now. */
+bool zn_store_has_surplus(const struct zn_store *store, uint64_t kept_bytes);
+
+/* ---- bad files ---- */
+
+/* Those that the running replica has to replace. The store rewrites the manifest itself. */
+struct zn_bad_files {
+    bool directory; /* it was removed, and some of the files below are still missing */
+    bool manifest;
+    uint64_t snapshot_index;      /* of the latest snapshot; 0: that is sound */
+    uint64_t last_snapshot_index; /* of the last one that was bad, for compaction */
+    uint64_t segment;             /* the number of the last bad one; 0: none is */
+};
+
+const struct zn_bad_files *zn_store_bad_files(const struct zn_store *store);
+
+/* Then memory may hold the last copy of something, and nobody may be told to restart. */
+static inline bool zn_bad_files_any(const struct zn_bad_files *bad)
+{
+    return bad->manifest || bad->snapshot_index != 0 || bad->segment != 0;
+}
+
+/* Whether the caller has to take the next step towards the repair of a segment, which goes once a
+ * snapshot at *index is compacted. UINT64_MAX: first another record has to be written. */
+bool zn_store_take_wal_repair(struct zn_store *store, uint64_t *index);
+
+/* ---- how things stand ---- */
+
+struct zn_store_status {
+    uint64_t snapshot_bytes; /* of the latest one */
+    uint64_t used_bytes;     /* by our files */
+    uint64_t free_bytes;     /* of the disk, at the last preallocation or compaction */
+    bool is_appending;       /* a record is not durable yet */
+    bool is_compacting;
+    bool has_quarantine;
+};
+
+struct zn_store_status zn_store_status(const struct zn_store *store);
+/* Of the latest one; 0: there is none. */
+uint64_t zn_store_snapshot_index(const struct zn_store *store);
+/* Why no record becomes durable: an errno, ETIMEDOUT if the disk hangs; or 0. */
+int zn_store_error(const struct zn_store *store, uint64_t now_us);
+/* As zn_datadir_explain(). Also after zn_store_finish(). */
+int zn_store_explain(const struct zn_store *store, const struct zn_fault *fault, const char *then,
+                     struct zmqnet_diag *diag);
+void zn_store_assert_invariants(const struct zn_store *store);
+
+/* ---- the end, in this order ---- */
+
+/* No long work goes on, and no further file is given up. Requests still complete. */
+void zn_store_stop(struct zn_store *store);
+/* Whether no thread and no write is at work for it. */
+bool zn_store_is_idle(const struct zn_store *store);
+
+/* The rest in any one thread, once the loop has let go of the store, and the ring has none of its
+ * writes. Blocks until all jobs have ended; take their completions afterwards. */
+void zn_store_drain(struct zn_store *store);
+/* Notes the end of the WAL, and closes the files. Blocks. Idempotent. */
+void zn_store_finish(struct zn_store *store);
+/* Sets *store to NULL. */
+void zn_store_close(struct zn_store **store);
+
+#endif

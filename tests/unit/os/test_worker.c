@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: MIT */
+#include <semaphore.h>
+
+#include "os/worker.h"
+#include "unit/unit.h"
+
+struct task {
+    struct zn_job job; /* first */
+    sem_t *gate;       /* to wait for; may be NULL */
+    int position;      /* among those that have run, from 1 */
+    bool was_in_worker;
+    pthread_t thread;
+};
+
+static struct zn_worker worker;
+static sem_t woken;
+static int run_n;
+
+static void wake(void *arg) { sem_post(arg); }
+
+static void work(void *arg)
+{
+    struct task *task = arg;
+    if (task->gate)
+        sem_wait(task->gate);
+    task->position = ++run_n;
+    task->was_in_worker = zn_worker_is_this_thread(&worker);
+    task->thread = pthread_self();
+}
+
+static void submit(struct task *task) { zn_worker_submit(&worker, &task->job, work, task); }
+
+static int open_worker(void **state)
+{
+    (void)state;
+    run_n = 0;
+    zn_worker_open(&worker, NULL, wake, &woken);
+    return sem_init(&woken, 0, 0);
+}
+
+static int close_worker(void **state)
+{
+    (void)state;
+    zn_worker_join(&worker);
+    zn_worker_close(&worker);
+    return sem_destroy(&woken);
+}
+
+#define CASE(name) TEST_WITH(name, open_worker, close_worker)
+
+CASE(jobs_run_in_order_and_come_back_only_when_they_have_ended)
+{
+    sem_t gate;
+    sem_init(&gate, 0, 0);
+    struct task first = {.gate = &gate}, second = {0};
+    submit(&first);
+    submit(&second);
+    assert_null(zn_worker_take(&worker));
+    assert_false(zn_worker_is_this_thread(&worker));
+
+    sem_post(&gate);
+    sem_wait(&woken);
+    sem_wait(&woken);
+    assert_ptr_equal(zn_worker_take(&worker), &first);
+    assert_false(zn_worker_is_idle(&worker));
+    assert_ptr_equal(zn_worker_take(&worker), &second);
+    assert_true(zn_worker_is_idle(&worker));
+    assert_null(zn_worker_take(&worker));
+    assert_true(first.position == 1 && second.position == 2);
+    assert_true(first.was_in_worker && !pthread_equal(first.thread, pthread_self()));
+    sem_destroy(&gate);
+}
+
+CASE(a_join_waits_for_all_jobs_and_later_ones_run_in_the_caller)
+{
+    struct task early = {0}, late = {0};
+    submit(&early);
+    zn_worker_join(&worker);
+    assert_int_equal(early.position, 1);
+
+    submit(&late);
+    assert_true(late.was_in_worker && pthread_equal(late.thread, pthread_self()));
+    assert_false(zn_worker_is_this_thread(&worker));
+    assert_ptr_equal(zn_worker_take(&worker), &early);
+    assert_ptr_equal(zn_worker_take(&worker), &late);
+}
