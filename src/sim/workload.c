@@ -50,7 +50,7 @@ struct window {
 static struct call *calls, *calls_of_host[SIM_HOSTS_MAX];
 static struct zmqnet_id abandoned[64]; /* a ring: appends that stay unknown */
 static size_t abandoned_n;
-static struct window windows[SIM_LOGS_MAX];
+static struct window windows[SIM_REPLICAS_MAX][SIM_LOGS_MAX];
 static uint64_t probe_since_us = SIM_NEVER;
 static bool proved[SIM_HOSTS_MAX][SIM_LOGS_MAX][KINDS];
 
@@ -125,22 +125,32 @@ void sim_workload_check_closed(const struct sim_host *host)
 
 /* ---- about one entry for each append ---- */
 
+static uint64_t count_forced(void)
+{
+    return sim_world.buggified_n[ZN_BUGGIFY_NEEDLESS_RETRY] +
+           sim_world.buggified_n[ZN_BUGGIFY_NEEDLESS_CHANGE];
+}
+
+void sim_workload_begin_window(const struct sim_host_log *at, uint64_t term, uint64_t last_index)
+{
+    windows[at->host->number][at->number] =
+        (struct window){term, sim_now_us(), last_index, count_forced()};
+}
+
 void sim_workload_check_amplification(const struct sim_host_log *at,
                                       const struct zmqnet_raft_status *status)
 {
-    struct window *window = &windows[at->number];
-    uint64_t forced_n = sim_world.buggified_n[ZN_BUGGIFY_NEEDLESS_RETRY] +
-                        sim_world.buggified_n[ZN_BUGGIFY_NEEDLESS_CHANGE];
+    const struct window *window = &windows[at->host->number][at->number];
     if (status->term != window->term || status->last < window->last_index ||
         sim_now_us() > window->begun_us + WINDOW_US)
-        *window = (struct window){status->term, sim_now_us(), status->last, forced_n};
+        sim_workload_begin_window(at, status->term, status->last);
     uint64_t entries = status->last - window->last_index;
     if (entries <= OWN_ENTRIES_MAX)
         return;
 
     /* The tries that may have reached this leader in the window. One that has timed out may have
      * been held up on its way. */
-    uint64_t tries = forced_n - window->forced_n;
+    uint64_t tries = count_forced() - window->forced_n;
     if (sim_world.flood_until_us > window->begun_us)
         tries += sim_world.flood_appends_n;
     for (const struct call *call = calls; call; call = call->next) {

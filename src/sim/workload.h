@@ -22,7 +22,9 @@ void sim_workload_check_open(const struct sim_host *host);
 void sim_workload_check_closed(const struct sim_host *host);
 /* A command confirms this range, so no caller may be left with an unknown outcome in it. */
 void sim_workload_check_confirmed(uint64_t origin, struct zn_range confirmed);
-/* Call it now and then with the status of a leader. */
+/* Call the first at an election, which all open appends follow with another try, and the second now
+ * and then with the status of a leader. */
+void sim_workload_begin_window(const struct sim_host_log *at, uint64_t term, uint64_t last_index);
 void sim_workload_check_amplification(const struct sim_host_log *at,
                                       const struct zmqnet_raft_status *status);
 

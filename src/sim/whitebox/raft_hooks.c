@@ -13,6 +13,7 @@
 #include "sim/verdict.h"
 #include "sim/whitebox/raft_checker.h"
 #include "sim/whitebox/wrap.h"
+#include "sim/workload.h"
 #include "store/internal.h"
 
 #define REPLAYING_LEADER_US (4 * ZN_SECOND) /* outlasts any stale report of fitness */
@@ -79,6 +80,8 @@ static void note_leadership(struct watched *watched)
         sim_note(SIM_STORY, at->host->name, "log %u: steps down from term %" PRIu64, at->number,
                  watched->leads_term);
     watched->leads_term = term;
+    if (term != 0)
+        sim_workload_begin_window(at, term, r->log.last);
 }
 
 /* After each call of the checker. */
