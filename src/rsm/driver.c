@@ -242,14 +242,6 @@ void zn_driver_complete(struct zmqnet_raft *group)
 
 /* ---- timers ---- */
 
-static void tick_store(struct zmqnet_raft *group)
-{
-    zn_store_tick(group->store, group->now_us);
-    if (zn_store_is_due(group->store))
-        zn_driver_complete(group);
-    zn_repair_tick(group);
-}
-
 /* Each record of a witness replaces all before it, so it needs no snapshot. */
 static void compact_at_witness(struct zmqnet_raft *group)
 {
@@ -283,7 +275,8 @@ static void tick_running(struct zmqnet_raft *group)
     zn_membership_reconcile(group);
     zn_intake_tick(group);
     zn_status_send_progress(group);
-    tick_store(group);
+    zn_store_tick(group->store, group->now_us);
+    zn_repair_tick(group);
     zn_checksums_tick(group);
 }
 
@@ -291,7 +284,7 @@ static void tick(struct zmqnet_raft *group)
 {
     zn_membership_pin(group);
     zn_recover_tick(group);
-    if (!zn_store_is_waiting(group->store)) {
+    if (!zn_store_awaits_file(group->store)) {
         for (int slot = 0; slot < group->roster.n; slot++) {
             /* So a replica with the wrong data directory learns that at once. */
             if (zn_membership_has_new_connection(&group->membership, slot))
@@ -303,7 +296,7 @@ static void tick(struct zmqnet_raft *group)
     if (group->raft)
         tick_running(group);
     else
-        tick_store(group);
+        zn_store_tick(group->store, group->now_us);
 }
 
 /* A turn for each heartbeat is enough for all that is retried. */

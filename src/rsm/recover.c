@@ -308,7 +308,7 @@ int zn_recover_open(struct zmqnet_raft *group, struct zmqnet_diag *diag)
     if (zn_store_recover(group->store, &reader, has_other_members, &recover->found, &fault) != 0)
         return refuse(group, &fault, has_log ? alone : "start with the option `restore` again",
                       diag);
-    if (has_log && !zn_store_is_waiting(group->store))
+    if (has_log && !zn_store_awaits_file(group->store))
         zn_recover_start_raft(group, &recover->found);
     else
         discard(&recover->loader); /* a later recovery makes another one */
@@ -357,7 +357,7 @@ void zn_recover_receive_response(struct zmqnet_raft *group,
 {
     if (!zn_redundancy_is_fresh(response, group->now_us))
         return;
-    if (zn_store_is_waiting(group->store) && response->has_majority)
+    if (zn_store_awaits_file(group->store) && response->has_majority)
         zn_store_give_up_file(group->store);
     else if (zn_group_is_running(group) && may_never_catch_up(group) && response->has_copies)
         zn_store_release_quarantine(group->store);

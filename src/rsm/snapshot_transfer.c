@@ -22,7 +22,7 @@ static void on_chunk_read(struct zmqnet_raft *group, struct zn_snapshot_chunk *c
     if (!zn_group_is_stopped(group)) {
         zn_outbox_resume(group, outgoing->to);
         if (fault)
-            zn_store_read_failed(group->store, fault);
+            zn_store_judge_read(group->store, fault);
         else if (chunk->read.bytes == outgoing->message.install_snapshot.chunk_bytes)
             zn_outbox_send_raft(group, &outgoing->message, outgoing->data);
     }

@@ -46,7 +46,7 @@ void zn_wal_writer_start(struct zmqnet_raft *group)
     if (zn_group_is_running(group) && zn_raft_next_record(group->raft, &record))
         append(group, &record);
     if (zn_group_is_running(group))
-        zn_store_flush(group->store, group->now_us);
+        zn_store_start_write(group->store, group->now_us);
 }
 
 void zn_wal_writer_appended(struct zmqnet_raft *group, const struct zn_appended *appended)

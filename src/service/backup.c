@@ -35,7 +35,7 @@ static void on_chunk_read(struct zmqnet_raft *group, struct zn_snapshot_chunk *d
         .reply_bytes = read->bytes,
     };
     if (fault && has_to_exist(group, read->index) && !zn_group_is_stopped(group)) {
-        zn_store_read_failed(group->store, fault);
+        zn_store_judge_read(group->store, fault);
         zn_store_explain(group->store, fault, NULL, &diag);
     }
     if (read->bytes == 0) {
@@ -136,7 +136,7 @@ int zn_backup_serve_chunk(struct zmqnet_raft *group, uint64_t token,
                           const struct zn_log_request *request)
 {
     uint64_t index = request->index;
-    if (zn_store_is_waiting(group->store))
+    if (zn_store_awaits_file(group->store))
         return refuse(group, token, "this replica cannot read its files: see its log");
     if (zn_group_is_stopped(group))
         return refuse(group, token, "the log has stopped at this replica: see its messages");

@@ -297,12 +297,9 @@ int zn_datadir_checkpoint(struct zn_datadir *dir, const struct zn_checkpoint *ch
                           struct zn_fault *fault)
 {
     struct zn_manifest next = dir->manifest;
-    assert(checkpoint->first >= next.checkpoint.first);
     if (!dir->is_unsure && memcmp(checkpoint, &next.checkpoint, sizeof *checkpoint) == 0)
         return 0;
-    next.checkpoint = *checkpoint;
-    if (next.last_segment < checkpoint->segment)
-        next.last_segment = checkpoint->segment;
+    zn_manifest_set_checkpoint(&next, checkpoint);
     return zn_datadir_update(dir, next, fault);
 }
 

@@ -289,6 +289,15 @@ int zn_manifest_write(int dir, const struct zn_manifest *manifest, int *other,
     return rc;
 }
 
+void zn_manifest_set_checkpoint(struct zn_manifest *manifest,
+                                const struct zn_checkpoint *checkpoint)
+{
+    assert(checkpoint->first >= manifest->checkpoint.first);
+    manifest->checkpoint = *checkpoint;
+    if (manifest->last_segment < checkpoint->segment)
+        manifest->last_segment = checkpoint->segment;
+}
+
 int zn_manifest_refuse_replica(const struct zn_manifest *manifest, const char *replica,
                                struct zn_fault *fault)
 {

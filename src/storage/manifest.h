@@ -54,6 +54,10 @@ struct zn_manifest {
  * 0. */
 int zn_manifest_read(int dir, struct zn_manifest *manifest, int *other, struct zn_fault *fault);
 
+/* In memory. `first` never goes back. */
+void zn_manifest_set_checkpoint(struct zn_manifest *manifest,
+                                const struct zn_checkpoint *checkpoint);
+
 /* The fault for a replica that is not the one in the manifest. */
 int zn_manifest_refuse_replica(const struct zn_manifest *manifest, const char *replica,
                                struct zn_fault *fault);

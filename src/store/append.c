@@ -79,7 +79,7 @@ static void write_in_thread(struct zn_appender *appender)
     zn_worker_submit(&appender->worker, &appender->write.job, write_record, &appender->write);
 }
 
-void zn_store_flush(struct zn_store *store, uint64_t now_us)
+void zn_store_start_write(struct zn_store *store, uint64_t now_us)
 {
     struct zn_appender *appender = &store->appender;
     struct zn_wal_write *write = &appender->write.write;

@@ -55,7 +55,7 @@ static void give_up_segment(struct zn_store *store, uint64_t number)
     zn_wal_retire(&store->wal, number);
 }
 
-bool zn_store_read_failed(struct zn_store *store, const struct zn_fault *fault)
+bool zn_store_judge_read(struct zn_store *store, const struct zn_fault *fault)
 {
     struct zn_datafile file;
     bool is_ours = zn_datafile_parse(fault->file, &file);

@@ -202,7 +202,7 @@ struct zn_opener {
     bool has_quarantine;
 };
 
-/* While zn_store_is_waiting(). */
+/* While zn_store_awaits_file(). */
 void zn_opener_retry_if_due(struct zn_store *store);
 
 /* ---- store.c ---- */

@@ -8,9 +8,11 @@
 
 #include "store/internal.h"
 
-static int write_change(struct zn_datadir *dir, const struct zn_manifest_change *change,
-                        struct zn_fault *fault)
+/* One write for all parts, so they succeed or fail together. */
+static int write_manifest(struct zn_datadir *dir, struct zn_file_job *file_job)
 {
+    const struct zn_manifest_job *job = (struct zn_manifest_job *)file_job;
+    const struct zn_manifest_change *change = &job->change;
     struct zn_manifest next = dir->manifest;
     if (change->parts & ZN_MANIFEST_BOOTSTRAP) {
         next.knows_of_log = change->knows_of_log;
@@ -18,22 +20,11 @@ static int write_change(struct zn_datadir *dir, const struct zn_manifest_change 
     }
     if (change->parts & ZN_MANIFEST_ALARM)
         next.alarm = change->alarm;
-    return zn_datadir_update(dir, next, fault);
-}
-
-static int write_manifest(struct zn_datadir *dir, struct zn_file_job *file_job)
-{
-    struct zn_manifest_job *job = (struct zn_manifest_job *)file_job;
-    int rc = 0;
-    if (job->change.parts != ZN_MANIFEST_CHECKPOINT)
-        rc = write_change(dir, &job->change, &file_job->fault);
-    if (rc != 0 || !(job->change.parts & ZN_MANIFEST_CHECKPOINT))
-        return rc;
-    if (job->rewrites)
-        dir->is_unsure = true;
-    if (job->checkpoint.first == 0)
-        job->checkpoint = dir->manifest.checkpoint;
-    return zn_datadir_checkpoint(dir, &job->checkpoint, &file_job->fault);
+    if ((change->parts & ZN_MANIFEST_CHECKPOINT) && job->checkpoint.first != 0)
+        zn_manifest_set_checkpoint(&next, &job->checkpoint);
+    if (change->parts == ZN_MANIFEST_CHECKPOINT && !job->rewrites) /* it may not have moved */
+        return zn_datadir_checkpoint(dir, &next.checkpoint, &file_job->fault);
+    return zn_datadir_update(dir, next, &file_job->fault);
 }
 
 static void start_if_wanted(struct zn_store *store);

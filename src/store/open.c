@@ -200,7 +200,7 @@ static void start(struct zn_store *store,
     zn_jobs_submit(store, &store->opener.job.job, run, end);
 }
 
-bool zn_store_is_waiting(const struct zn_store *store)
+bool zn_store_awaits_file(const struct zn_store *store)
 {
     return store->opener.unreadable.code != 0;
 }
@@ -235,7 +235,7 @@ void zn_opener_retry_if_due(struct zn_store *store)
 void zn_store_give_up_file(struct zn_store *store)
 {
     struct zn_opener *opener = &store->opener;
-    if (opener->is_busy || !zn_store_is_waiting(store) || opener->failures_n < ZN_UNREADABLE_TRIES)
+    if (opener->is_busy || !zn_store_awaits_file(store) || opener->failures_n < ZN_UNREADABLE_TRIES)
         return;
     ZN_SOMETIMES(true, "a leader lets a replica give up an unreadable file");
     opener->job.dispensable = opener->unreadable;
@@ -269,7 +269,7 @@ static void log_begun(struct zn_store *store, struct zn_file_job *job)
 
 void zn_store_begin_log(struct zn_store *store, const struct zn_origin *origin)
 {
-    assert(!store->has_wal && !zn_store_is_waiting(store));
+    assert(!store->has_wal && !zn_store_awaits_file(store));
     store->opener.job.origin = *origin;
     zn_raft_command_ref(origin->members);
     start(store, begin_log, log_begun);

@@ -24,7 +24,7 @@ static int read_entries(struct zn_datadir *dir, struct zn_file_job *job)
 static void entries_read(struct zn_store *store, struct zn_file_job *job)
 {
     struct zn_entries_read *read = (struct zn_entries_read *)job;
-    read->is_given_up = job->rc != 0 && zn_store_read_failed(store, &job->fault);
+    read->is_given_up = job->rc != 0 && zn_store_judge_read(store, &job->fault);
     if (job->rc != 0 && read->is_replay)
         zn_jobs_back_off(store, ZN_WORK_REPLAY);
     zn_jobs_complete(store, ZN_STORE_ENTRIES_READ, job)->entries = read;

@@ -26,7 +26,7 @@ static void stepped(struct zn_store *store, struct zn_file_job *job)
     scrubber->is_busy = false;
     if (job->rc != 0) {
         ZN_SOMETIMES(job->fault.error == 0, "a pass of the scrubber finds a corrupt file");
-        bool is_given_up = zn_store_read_failed(store, &job->fault);
+        bool is_given_up = zn_store_judge_read(store, &job->fault);
         if (!is_given_up && job->fault.is_unreadable) {
             zn_jobs_back_off(store, ZN_WORK_SCRUB);
             return;
@@ -90,7 +90,7 @@ static void scrubbed_lightly(struct zn_store *store, struct zn_file_job *job)
         zn_scrub_request(&scrubber->schedule);
     ZN_SOMETIMES(job->rc != 0, "a light scrub finds a bad file");
     if (job->rc != 0)
-        zn_store_read_failed(store, &job->fault);
+        zn_store_judge_read(store, &job->fault);
 }
 
 void zn_scrubber_tick(struct zn_store *store)

@@ -29,7 +29,7 @@ static void make_room(struct zn_store *store, const struct zn_fault *fault)
 
 /* ---- the replica's own ---- */
 
-static void take_failed(struct zn_store *store, const struct zn_fault *fault)
+static void note_failed_take(struct zn_store *store, const struct zn_fault *fault)
 {
     if (fault->error == ENOENT)
         store->bad.manifest = true; /* rewriting it shows whether the directory is gone */
@@ -44,7 +44,7 @@ static int create(struct zn_datadir *dir, struct zn_file_job *job)
 static void created(struct zn_store *store, struct zn_file_job *job)
 {
     if (job->rc != 0)
-        take_failed(store, &job->fault);
+        note_failed_take(store, &job->fault);
     zn_jobs_complete(store, ZN_STORE_SNAPSHOT_CREATED, job);
 }
 
@@ -64,7 +64,7 @@ static int publish(struct zn_datadir *dir, struct zn_file_job *job)
 static void published(struct zn_store *store, struct zn_file_job *job)
 {
     if (job->rc != 0)
-        take_failed(store, &job->fault);
+        note_failed_take(store, &job->fault);
     zn_jobs_complete(store, ZN_STORE_SNAPSHOT_PUBLISHED, job)->published =
         store->snapshots.take.result;
 }

@@ -62,7 +62,7 @@ void zn_store_tick(struct zn_store *store, uint64_t now_us)
 {
     struct zn_scrubber *scrubber = &store->scrubber;
     store->now_us = now_us;
-    if (zn_store_is_waiting(store)) {
+    if (zn_store_awaits_file(store)) {
         zn_opener_retry_if_due(store);
         return;
     }
@@ -99,7 +99,7 @@ int zn_store_error(const struct zn_store *store, uint64_t now_us)
 {
     const struct zn_appender *appender = &store->appender;
     const struct zn_wal_ring *ring = store->ring;
-    if (zn_store_is_waiting(store))
+    if (zn_store_awaits_file(store))
         return store->opener.unreadable.error;
     if (store->bad.directory)
         return ENOENT;
@@ -123,7 +123,7 @@ void zn_store_assert_invariants(const struct zn_store *store)
     const struct zn_wal *wal = &store->wal;
     assert(wal->recyclable_n <= wal->covered_n && wal->covered_n <= wal->closed_n);
     assert(wal->next.fd < 0 || wal->next.segment.number == wal->current.segment.number + 1);
-    assert(!store->has_wal || !zn_store_is_waiting(store));
+    assert(!store->has_wal || !zn_store_awaits_file(store));
 
     /* A write has a record, and goes to the end of the current segment. */
     if (appender->state != ZN_APPENDER_IDLE) {

@@ -13,16 +13,17 @@
  *   2. A job gets the directory and its own arguments, and nothing else. The loop leaves both alone
  *      until it has taken the job back.
  *   3. Jobs run in the order of their requests. So a file that a request names is still there,
- *      whatever compaction is requested after it.
- *   4. Every request ends in one completion. Further completions tell what the store has found or
- *      done on its own: it preallocates, writes checkpoints, and scrubs.
- *   5. Work that has failed backs off for ZN_RAFT_RETRY_US. The store repeats an append, and what
- *      it has begun itself; other requests are the caller's to repeat (zn_store_backs_off()). A
- *      failure is reported once, and then its end.
+ *      whatever compaction is requested after it. Two may be overtaken: a later step of a long
+ *      compaction, and a change of the manifest that waits for another one.
+ *   4. A request ends in one completion, unless its comment says otherwise. Notices tell what the
+ *      store has found, or done on its own: it preallocates, writes checkpoints, and scrubs.
+ *   5. Work that has failed backs off for ZN_RAFT_RETRY_US, and is reported once for each errno.
+ *      The store repeats an append, and its own work. Any other request is the caller's to repeat
+ *      (zn_store_backs_off()).
  *   6. A bad file stays in place until other files have all its contents.
  *
- * All functions belong to the loop, and never block, unless their comment says otherwise.
- * store/internal.h lists the files of this layer.
+ * Unless their comment says otherwise, functions never block, and belong to the loop; after its
+ * end, to one thread at a time. store/internal.h lists the files of this layer.
  */
 #ifndef ZN_STORE_STORE_H
 #define ZN_STORE_STORE_H
@@ -36,15 +37,15 @@ struct zn_wal_ring;
 
 /* ---- completions ---- */
 
-/* What backs off by itself. */
+/* Each kind has a back-off of its own. */
 enum zn_store_work {
     ZN_WORK_APPEND,
     ZN_WORK_PREALLOCATION, /* its end is reported as that of APPEND, with the next record */
     ZN_WORK_MANIFEST,
     ZN_WORK_INSTALL,
     ZN_WORK_COMPACTION,
-    ZN_WORK_RECOVERY,
-    ZN_WORK_RELEASE, /* of the quarantine */
+    ZN_WORK_RECOVERY, /* may also end with QUARANTINED instead of WORKING */
+    ZN_WORK_RELEASE,  /* of the quarantine; ends with RELEASED instead */
     /* The failures of these are reported by the file, and not by the work. */
     ZN_WORK_REPLAY,
     ZN_WORK_SCRUB,
@@ -127,7 +128,7 @@ void zn_store_tick(struct zn_store *store, uint64_t now_us);
 /* Whether this work has failed a moment ago. */
 bool zn_store_backs_off(const struct zn_store *store, enum zn_store_work work, uint64_t now_us);
 
-/* The store's part of a request whose memory is the caller's. */
+/* Private: the store's part of a request whose memory is the caller's. */
 struct zn_file_job {
     struct zn_job job; /* first */
     struct zn_datadir *dir;
@@ -176,7 +177,7 @@ struct zn_recovery_reader {
 /* Verifies the snapshot, and replays the WAL. If other members can send what is lost:
  *
  *   a corrupt file      is quarantined at once.
- *   an unreadable one   may be sound. The result is 0, but zn_store_is_waiting(): the store tries
+ *   an unreadable one   may be sound. The result is 0, but zn_store_awaits_file(): the store tries
  *                       again, with the same reader, until ZN_STORE_RECOVERED.
  *
  * Otherwise either is an error, and nothing changes. A directory that belongs to no log takes no
@@ -196,20 +197,21 @@ void zn_store_set_clofork(const struct zn_store *store, bool clofork);
  * zn_store_recover(). Undoes a restore unless the log begins with that backup. */
 void zn_store_begin_log(struct zn_store *store, const struct zn_origin *origin);
 /* For an unreadable file. */
-bool zn_store_is_waiting(const struct zn_store *store);
+bool zn_store_awaits_file(const struct zn_store *store);
 /* The log can do without this replica's files. After ZN_UNREADABLE_TRIES, the store then tries once
- * more, and quarantines the file if that fails. */
+ * more, and quarantines the file if that fails. Like any such try, it has no completion if the wait
+ * goes on, or the store has stopped. */
 void zn_store_give_up_file(struct zn_store *store);
-/* Deletes the files in quarantine, if there are any. */
+/* Deletes the files in quarantine, unless there are none, or that backs off. Has only notices. */
 void zn_store_release_quarantine(struct zn_store *store);
 
 /* ---- the WAL ---- */
 
-/* Copies the record, which zn_store_flush() then writes. One at a time: what accumulates meanwhile
- * becomes the next one (group commit). Returns 0 or ZMQNET_ENOMEM. */
+/* Copies the record, which zn_store_start_write() then writes. One at a time: what accumulates
+ * meanwhile becomes the next one (group commit). Returns 0 or ZMQNET_ENOMEM. */
 int zn_store_append(struct zn_store *store, const struct zn_raft_record *record);
 /* Starts the write of a record that waits, if the disk allows. Only while the ring takes writes. */
-void zn_store_flush(struct zn_store *store, uint64_t now_us);
+void zn_store_start_write(struct zn_store *store, uint64_t now_us);
 /* Before the turns of a ring's stores: hands them the writes that have ended. */
 void zn_store_poll_ring(struct zn_wal_ring *ring);
 /* Frees the buffer for records if it is empty, and larger than this. Returns the bytes freed. */
@@ -269,14 +271,14 @@ struct zn_chunk_read {
 void zn_store_read_chunk(struct zn_store *store, struct zn_chunk_read *read);
 /* In the completion of a failed chunk whose file has to exist, which only the caller knows. Returns
  * whether the file is given up. */
-bool zn_store_read_failed(struct zn_store *store, const struct zn_fault *fault);
+bool zn_store_judge_read(struct zn_store *store, const struct zn_fault *fault);
 
 /* ---- compaction ---- */
 
 /* What a snapshot at this index would save. */
 struct zn_wal_saving zn_store_saving(const struct zn_store *store, uint64_t index);
 /* Deletes what the latest snapshot has made obsolete, except `kept_bytes` of the WAL and the
- * snapshots with these indexes. Has no completion. Returns false if memory is short. */
+ * snapshots with these indexes. Has only notices. Returns false if memory is short. */
 bool zn_store_compact(struct zn_store *store, uint64_t kept_bytes, const uint64_t *in_use,
                       size_t in_use_n);
 /* Whether such a call would give up spare segments, since the disk has less room now. */
@@ -336,7 +338,8 @@ bool zn_store_is_idle(const struct zn_store *store);
 /* The rest in any one thread, once the loop has let go of the store, and the ring has none of its
  * writes. Blocks until all jobs have ended; take their completions afterwards. */
 void zn_store_drain(struct zn_store *store);
-/* Notes the end of the WAL, and closes the files. Blocks. Idempotent. */
+/* Notes the end of the WAL, and closes the files. Blocks. Idempotent. A stopped store that has
+ * never had a request needs no drain before this, and its loop may go on asking it. */
 void zn_store_finish(struct zn_store *store);
 /* Sets *store to NULL. */
 void zn_store_close(struct zn_store **store);

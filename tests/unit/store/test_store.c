@@ -75,7 +75,7 @@ static int next(struct replica *replica)
         if (type != NONE)
             return type;
         if (ring.writes_n == 0) {
-            zn_store_flush(replica->store, now_us);
+            zn_store_start_write(replica->store, now_us);
             zn_wal_ring_end_batch(&ring);
         }
         if (zn_store_is_idle(replica->store))
@@ -382,7 +382,7 @@ STORE(a_hanging_write_is_reported_and_holds_up_the_other_stores_of_its_ring)
     uses_ring = true;
 
     begin_append(&alpha);
-    zn_store_flush(alpha.store, now_us); /* and the batch does not end */
+    zn_store_start_write(alpha.store, now_us); /* and the batch does not end */
     if (ring.writes_n == 0) {
         print_message("the file system has no direct I/O\n");
         skip();
@@ -441,6 +441,23 @@ STORE(what_is_wanted_behind_a_job_shares_the_next_update)
     assert_int_equal(zn_store_manifest(alpha.store)->sequence, sequence + 1);
     restart();
     assert_both_saved();
+}
+
+/* Or a checkpoint could fail for an alarm that is durable. */
+STORE(a_checkpoint_shares_the_write_of_an_alarm)
+{
+    start_log(&alpha);
+    tick_after(0);
+    append(1);
+    uint64_t sequence = zn_store_manifest(alpha.store)->sequence;
+    zn_store_save_bootstrap(alpha.store, true, pledge);
+    zn_store_save_alarm(alpha.store, &alarm_at_5);
+    tick_after(ZN_CHECKPOINT_US);
+    EXPECT_OK(ZN_STORE_BOOTSTRAP_SAVED);
+    EXPECT_OK(ZN_STORE_ALARM_SAVED);
+    assert_both_saved();
+    assert_int_equal(zn_store_manifest(alpha.store)->checkpoint.bytes, 2 * RECORD);
+    assert_int_equal(zn_store_manifest(alpha.store)->sequence, sequence + 2);
 }
 
 STORE(what_is_wanted_at_a_stop_is_still_written)
@@ -711,7 +728,7 @@ STORE(a_corrupt_snapshot_stays_until_another_is_adopted)
     start_log(&alpha);
     append(2);
     take_snapshot(ZN_SNAPSHOT_FOR_COMPACTION);
-    flip("snapshot-2", 100);
+    flip("snapshot-2", 30); /* in its header, which no longer shows that it is ours */
     assert_int_equal(tick_for(PASS_US), ZN_STORE_BAD_FILE);
     assert_int_equal(bad_files()->snapshot_index, 2);
 
@@ -735,6 +752,7 @@ STORE(a_corrupt_segment_stays_until_other_files_have_its_contents)
     flip("log-1", RECORD + 70);
     assert_int_equal(tick_for(PASS_US), ZN_STORE_BAD_FILE);
     assert_int_equal(bad_files()->segment, 1);
+    assert_int_equal(tick_for(PASS_US), ZN_STORE_SCRUBBED); /* the pass goes on behind it */
     assert_true(zn_store_take_wal_repair(alpha.store, &index) && index == UINT64_MAX);
     assert_false(zn_store_take_wal_repair(alpha.store, &index));
 
@@ -831,7 +849,7 @@ static void start_with_unreadable_segment(void)
     write_log_and_stop();
     files_make_unreadable(path_of("log-1"));
     assert_int_equal(start(&alpha, true), 0);
-    assert_true(zn_store_is_waiting(alpha.store));
+    assert_true(zn_store_awaits_file(alpha.store));
     assert_int_equal(zn_store_error(alpha.store, now_us), EIO);
     EXPECT_FAILING(ZN_WORK_RECOVERY, EIO);
 }
@@ -846,7 +864,7 @@ STORE(a_start_waits_for_an_unreadable_file)
     assert_int_equal(tick_for(2 * ZN_RAFT_RETRY_US), ZN_STORE_WORKING);
     EXPECT_OK(ZN_STORE_RECOVERED);
     assert_true(last.recovered.loss == 0 && alpha.replayed_n == 3);
-    assert_false(zn_store_is_waiting(alpha.store));
+    assert_false(zn_store_awaits_file(alpha.store));
     append(1);
 }
 
