@@ -51,6 +51,8 @@ void zn_discovery_recorded(struct zmqnet_raft *group, const struct zn_store_comp
     group->discovery.record = saved->rc == 0 ? ZN_RECORD_DURABLE : ZN_RECORD_FAILED;
     if (saved->rc == 0)
         zn_bootstrap_recorded(&group->bootstrap, group->discovery.pledge);
+    else
+        group->discovery.has_failed = true; /* the store has told */
 }
 
 static void record_if_due(struct zmqnet_raft *group)

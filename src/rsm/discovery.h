@@ -13,7 +13,7 @@ struct zn_discovery {
     struct zn_pledge pledge;
     enum { ZN_RECORD_DURABLE, ZN_RECORD_SAVING, ZN_RECORD_FAILED } record; /* of these two */
     uint64_t ask_programs_us;               /* when a leader next asks for announcements */
-    bool has_failed;                        /* to begin the log, and that was reported */
+    bool has_failed;                        /* the disk, and that was reported */
     uint64_t member_id;                     /* of this replica in the last turn; 0: it had none */
     bool runs_old_version[ZN_REPLICAS_MAX]; /* and that was reported */
 };

@@ -105,6 +105,15 @@ static bool may_quarantine(const struct zn_recovery_job *job, const struct zn_fa
            strcmp(fault->file, job->dispensable.file) == 0;
 }
 
+/* `when`: "while" or "after". */
+static void mention_quarantine(struct zn_fault *fault, const char *when,
+                               const struct zn_fault *cause)
+{
+    size_t n = strlen(fault->what);
+    snprintf(fault->what + n, sizeof fault->what - n, ", %s %s was quarantined (%s)", when,
+             cause->file, cause->what);
+}
+
 /* Ends, since each quarantine leaves fewer files to read. */
 static int load_or_quarantine(struct zn_datadir *dir, struct zn_file_job *file_job)
 {
@@ -117,9 +126,7 @@ static int load_or_quarantine(struct zn_datadir *dir, struct zn_file_job *file_j
         const struct zn_fault cause = *fault;
         int rc = zn_quarantine(dir, cause.file, fault);
         if (rc != 0) {
-            size_t n = strlen(fault->what);
-            snprintf(fault->what + n, sizeof fault->what - n, ", while %s was quarantined (%s)",
-                     cause.file, cause.what);
+            mention_quarantine(fault, "while", &cause);
             return rc;
         }
         if (job->quarantine_cause.code == 0)
@@ -184,6 +191,8 @@ int zn_store_recover(struct zn_store *store, const struct zn_recovery_reader *re
         wait_for_file(store, fault);
         return 0;
     }
+    if (rc != 0 && job->quarantine_cause.code != 0) /* this error is all that the operator gets */
+        mention_quarantine(fault, "after", &job->quarantine_cause);
     if (rc == 0 && store->dir.manifest.origin.log_id != 0)
         adopt_wal(store);
     return rc;
@@ -248,6 +257,7 @@ static int begin_log(struct zn_datadir *dir, struct zn_file_job *file_job)
 {
     struct zn_recovery_job *job = (struct zn_recovery_job *)file_job;
     int rc = 0;
+    atomic_store(&dir->was_removed, false); /* what that has cost, this recovery finds */
     if (dir->manifest.origin.backup_id != job->origin.backup_id)
         rc = zn_snapshot_undo_restore(dir, &file_job->fault);
     if (rc == 0)

@@ -180,7 +180,7 @@ struct zn_recovery_reader {
  *   an unreadable one   may be sound. The result is 0, but zn_store_awaits_file(): the store tries
  *                       again, with the same reader, until ZN_STORE_RECOVERED.
  *
- * Otherwise either is an error, and nothing changes. A directory that belongs to no log takes no
+ * Otherwise either is an error, and changes nothing. A directory that belongs to no log takes no
  * records before zn_store_begin_log(). */
 int zn_store_recover(struct zn_store *store, const struct zn_recovery_reader *reader,
                      bool has_other_members, struct zn_recovered *recovered,

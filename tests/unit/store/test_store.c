@@ -154,17 +154,26 @@ static int replay_record(const struct zn_raft_record *record, void *arg)
     return 0;
 }
 
-static int start(struct replica *replica, bool has_other_members)
+static void lock(struct replica *replica)
 {
-    const struct zn_store_options options = {replica->path, "", wake, &woken};
-    const struct zn_recovery_reader reader = {begin_replay, {replay_record, replica}};
-    replica->store = zn_store_open(&options);
+    replica->store = zn_store_open(&(struct zn_store_options){replica->path, "", wake, &woken});
     assert_non_null(replica->store);
     assert_int_equal(zn_store_lock(replica->store, "alpha", &replica->fault), 0);
+}
+
+static int recover(struct replica *replica, bool has_other_members)
+{
+    const struct zn_recovery_reader reader = {begin_replay, {replay_record, replica}};
     int rc = zn_store_recover(replica->store, &reader, has_other_members, &replica->found,
                               &replica->fault);
     zn_store_attach(replica->store, &ring);
     return rc;
+}
+
+static int start(struct replica *replica, bool has_other_members)
+{
+    lock(replica);
+    return recover(replica, has_other_members);
 }
 
 static void stop(struct replica *replica)
@@ -790,6 +799,19 @@ STORE(a_removed_directory_loses_all_files_at_once)
     EXPECT_WORKING(ZN_WORK_MANIFEST);
 }
 
+STORE(a_log_that_begins_in_a_replaced_directory_needs_no_repair)
+{
+    assert_int_equal(start(&alpha, true), 0);
+    assert_int_equal(files_remove_folder(directory), 0);
+    assert_int_equal(mkdir(directory, 0700), 0);
+    zn_store_save_bootstrap(alpha.store, true, pledge);
+    EXPECT_OK(ZN_STORE_BOOTSTRAP_SAVED);
+    zn_store_begin_log(alpha.store, &(struct zn_origin){.log_id = LOG_ID});
+    EXPECT_OK(ZN_STORE_LOG_BEGUN);
+    tick_after(0);
+    assert_false(zn_bad_files_any(bad_files()));
+}
+
 /* ---- bad files at a start ---- */
 
 static void write_log_and_stop(void)
@@ -842,6 +864,28 @@ STORE(a_corrupt_file_stays_in_quarantine_until_it_is_released)
     EXPECT(ZN_STORE_RELEASED);
     assert_false(zn_store_status(alpha.store).has_quarantine);
     assert_int_equal(size_of(aside.name), -1);
+}
+
+/* The next start finds nothing wrong, so nobody else can tell. */
+STORE(a_start_that_fails_tells_of_its_quarantine)
+{
+    int told_n = 0;
+    for (int calls_n = 0, rc = -1; rc != 0; calls_n++) {
+        write_log_and_stop();
+        flip("log-1", RECORD + 70);
+        lock(&alpha);
+        files_fail(calls_n, FOREVER, EMFILE);
+        rc = recover(&alpha, true);
+        files_end();
+        if (rc != 0 && size_of("log-1") == -1) {
+            assert_non_null(strstr(alpha.fault.what, "log-1 was quarantined"));
+            told_n++;
+        }
+        stop(&alpha);
+        assert_int_equal(files_remove_folder(directory), 0);
+        assert_int_equal(mkdir(directory, 0700), 0);
+    }
+    assert_true(told_n > 0);
 }
 
 static void start_with_unreadable_segment(void)
