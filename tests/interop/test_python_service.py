@@ -132,6 +132,14 @@ def is_healthy(mesh):
     return mesh.zmqnet("wait", "--log", "-t", "60s", seconds=70).code == 0
 
 
+def test_a_result_of_none_for_an_int_is_lost_though_the_command_has_run():
+    forgets_to_return = V1.replace("        return self.stock[item]\n", "")
+    with Mesh(run=0) as mesh:
+        program = Program(mesh, forgets_to_return)
+        assert program("shop.call(Shop.add, 'tea')").startswith("ReplyLost Shop.add has run")
+        assert program("shop.call(Shop.left, 'tea')") == "1"
+
+
 def test_a_service_begins_with_no_set_up():
     with Mesh(run=0) as mesh:  # whose peers.json is not named, and so not used
         program = Program(mesh, V1)
