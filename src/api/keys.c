@@ -128,7 +128,7 @@ int zn_keys_init(const char *peers_path, const char *dir, const struct zn_keys_o
     char *text;
     char *with_keys = NULL;
     int rc = zn_peers_text(peers_path, &text, &n, &file, &diags);
-    if (rc == 0 && zn_fs_mkdir(dir) != 0 && errno != EEXIST)
+    if (rc == 0 && zn_fs_mkdir(AT_FDCWD, dir) != 0 && errno != EEXIST)
         rc = fail(diag, dir);
     if (rc == 0)
         rc = zn_peers_json(text, n, &diags, &root);

@@ -128,7 +128,7 @@ static struct nonce nonce_next(struct zn_curve *c, const char *purpose, uint8_t 
 
 static size_t metadata_write(uint8_t *out, bool dialer, bool aes)
 {
-    size_t n = zn_metadata_write(out, dialer);
+    size_t n = zn_properties_write(out, dialer);
     if (aes)
         n += zn_property_write(out + n, CIPHER, AES);
     assert(n <= ZN_METADATA_BYTES_MAX);
@@ -198,10 +198,10 @@ static enum zn_refusal ready_read(struct zn_curve *c, struct zn_zmtp_step *step)
     c->heard = zn_number_read(r->number, NUMBER_BYTES);
     if (crypto_box_open_easy_afternm(metadata, r->box, n + MAC, nonce.bytes, c->secret_key) != 0)
         return ZN_REFUSED_wrong_key;
-    if (!zn_metadata_has(metadata, n, CIPHER, AES))
+    if (!zn_properties_has(metadata, n, CIPHER, AES))
         zn_cipher_end(&c->aes);
     step->done = true;
-    return zn_metadata_check(metadata, n, true);
+    return zn_properties_check(metadata, n, true);
 }
 
 /* ---- listener ---- */
@@ -279,13 +279,13 @@ static enum zn_refusal ready_write(struct zn_curve *c, struct zn_zmtp_step *step
     if (!initiate_open(c, i, plain, n))
         return ZN_REFUSED_wrong_key;
     memcpy(c->their_key, who->dialer_long_term, ZN_KEY_BYTES);
-    enum zn_refusal error = zn_metadata_check(plain + sizeof *who, n - sizeof *who, false);
+    enum zn_refusal error = zn_properties_check(plain + sizeof *who, n - sizeof *who, false);
     if (error)
         return error;
 
     step->out_bytes = zn_command_write_name(step->out, "READY");
     struct ready *r = (struct ready *)(step->out + step->out_bytes);
-    bool aes = zn_metadata_has(plain + sizeof *who, n - sizeof *who, CIPHER, AES) &&
+    bool aes = zn_properties_has(plain + sizeof *who, n - sizeof *who, CIPHER, AES) &&
                zn_cipher_begin(&c->aes, c->secret_key, false);
     n = metadata_write(metadata, false, aes);
     struct nonce nonce = nonce_next(c, "CurveZMQREADY---", r->number);

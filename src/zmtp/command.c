@@ -47,7 +47,7 @@ size_t zn_property_write(uint8_t *out, const char *name, const char *value)
     return at + VALUE_LENGTH_BYTES + n;
 }
 
-size_t zn_metadata_write(uint8_t *out, bool dialer)
+size_t zn_properties_write(uint8_t *out, bool dialer)
 {
     size_t n = zn_property_write(out, TYPE, dialer ? "DEALER" : "ROUTER");
     return n + zn_property_write(out + n, "Identity", "");
@@ -70,7 +70,7 @@ static bool property_read(const uint8_t **in, size_t *n, struct zn_command *prop
 }
 
 /* Names are case-insensitive, values are case-sensitive. */
-bool zn_metadata_has(const uint8_t *in, size_t n, const char *name, const char *value)
+bool zn_properties_has(const uint8_t *in, size_t n, const char *name, const char *value)
 {
     struct zn_command p;
     while (n > 0 && property_read(&in, &n, &p))
@@ -79,7 +79,7 @@ bool zn_metadata_has(const uint8_t *in, size_t n, const char *name, const char *
     return false;
 }
 
-enum zn_refusal zn_metadata_check(const uint8_t *in, size_t n, bool dialer)
+enum zn_refusal zn_properties_check(const uint8_t *in, size_t n, bool dialer)
 {
     const uint8_t *at = in;
     size_t left = n;
@@ -87,7 +87,8 @@ enum zn_refusal zn_metadata_check(const uint8_t *in, size_t n, bool dialer)
     while (left > 0)
         if (!property_read(&at, &left, &property))
             return ZN_REFUSED_bad_command;
-    bool fits = zn_metadata_has(in, n, TYPE, "DEALER") || zn_metadata_has(in, n, TYPE, "ROUTER") ||
-                zn_metadata_has(in, n, TYPE, dialer ? "REP" : "REQ");
+    bool fits = zn_properties_has(in, n, TYPE, "DEALER") ||
+                zn_properties_has(in, n, TYPE, "ROUTER") ||
+                zn_properties_has(in, n, TYPE, dialer ? "REP" : "REQ");
     return fits ? ZN_REFUSED_NOT : ZN_REFUSED_wrong_socket;
 }

@@ -27,12 +27,12 @@ size_t zn_command_write_name(uint8_t *out, const char *name);
 
 /* The dialer's socket is a DEALER, the listener's a ROUTER. Returns the length. A mechanism may add
  * properties. */
-size_t zn_metadata_write(uint8_t *out, bool dialer);
+size_t zn_properties_write(uint8_t *out, bool dialer);
 size_t zn_property_write(uint8_t *out, const char *name, const char *value);
 /* Checks the other side's metadata: every length, and whether the two types of sockets fit.
  * `dialer`: this side is the dialer. */
-enum zn_refusal zn_metadata_check(const uint8_t *in, size_t n, bool dialer);
+enum zn_refusal zn_properties_check(const uint8_t *in, size_t n, bool dialer);
 /* Does the property have this value? */
-bool zn_metadata_has(const uint8_t *in, size_t n, const char *name, const char *value);
+bool zn_properties_has(const uint8_t *in, size_t n, const char *name, const char *value);
 
 #endif
