@@ -148,14 +148,16 @@ static bool tolerates_failure(const struct zn_survey_log *r, size_t *ready)
     return voters < 3 && *ready == voters && log->change == ZMQNET_CHANGE_COMPLETE;
 }
 
-bool zn_survey_tolerates_failure(const struct zn_survey *survey, size_t *ready)
+bool zn_survey_tolerates_failure(const struct zn_survey *survey, struct zn_fragile_log *first)
 {
     struct zn_survey_log reports[ZN_RAFT_LOGS_MAX];
     size_t n = zn_survey_logs(survey, reports);
-    *ready = 0;
-    for (size_t i = 0; i < n; i++)
-        if (!tolerates_failure(&reports[i], ready))
+    for (size_t i = 0; i < n; i++) {
+        *first = (struct zn_fragile_log){0};
+        snprintf(first->name, sizeof first->name, "%s", reports[i].log->name);
+        if (!tolerates_failure(&reports[i], &first->ready_n))
             return false;
+    }
     return true;
 }
 

@@ -51,10 +51,14 @@ const char *zn_survey_change_text(const struct zn_survey_log *r);
 /* Appends the catch-up progress of a learner to a string. */
 void zn_survey_add_progress(struct zmqnet_raft_member member, char text[ZN_SURVEY_TEXT_MAX]);
 
+struct zn_fragile_log {
+    char name[ZN_NAME_MAX + 1];
+    size_t ready_n; /* of its members */
+};
+
 /* Whether every log survives the failure of any one replica. Also true without a log, and for fewer
- * than three members that are all ready. If not, sets *ready to the number of ready members
- * of the first log that does not. */
-bool zn_survey_tolerates_failure(const struct zn_survey *survey, size_t *ready);
+ * than three members that are all ready. If not, sets *first to the first log that does not. */
+bool zn_survey_tolerates_failure(const struct zn_survey *survey, struct zn_fragile_log *first);
 /* Whether asked[i] may accept a key that the peers file does not have. Sets `why`, to "" if not. */
 bool zn_survey_has_other_keys(const struct zn_survey *survey, size_t i,
                               char why[ZN_SURVEY_TEXT_MAX]);

@@ -142,14 +142,14 @@ static void check_members(const struct zmqnet_raft_status *log)
 static bool is_complete(struct survey *survey)
 {
     char why[ZN_SURVEY_TEXT_MAX];
-    size_t ready;
+    struct zn_fragile_log fragile;
     if (!zn_survey_is_complete(&survey->answers, why))
         return lacks(survey, NULL, "the change of members waits: %s", why);
     size_t logs_n = zn_survey_logs(&survey->answers, survey->leaders);
     for (size_t i = 0; i < logs_n; i++)
         check_members(survey->leaders[i].log);
-    if (!zn_survey_tolerates_failure(&survey->answers, &ready))
-        return lacks(survey, NULL, "a log cannot spare a member: %zu are ready", ready);
+    if (!zn_survey_tolerates_failure(&survey->answers, &fragile))
+        return lacks(survey, NULL, "a log cannot spare a member: %zu are ready", fragile.ready_n);
     return true;
 }
 

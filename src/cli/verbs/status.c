@@ -187,7 +187,7 @@ static int status_of_all(const struct zn_views *v)
     struct zn_text out = {0};
     static struct zn_connectivity m; /* too large for the stack */
     size_t sees_all = 0;
-    size_t ready;
+    struct zn_fragile_log fragile;
     zn_connectivity_init(&m, v->peers);
     for (size_t i = 0; i < v->n; i++)
         if (strcmp(v->views[i].state, "unknown") == 0)
@@ -215,7 +215,7 @@ static int status_of_all(const struct zn_views *v)
     if (zn_set_is_empty(&m.majority))
         return ZN_EXIT_NO_QUORUM;
     bool is_healthy = zn_connectivity_is_full(&m) && sees_all == v->n && has_our_keys &&
-                      !has_alarm(v) && zn_survey_tolerates_failure(&v->survey, &ready);
+                      !has_alarm(v) && zn_survey_tolerates_failure(&v->survey, &fragile);
     return is_healthy ? 0 : ZN_EXIT_DEGRADED;
 }
 

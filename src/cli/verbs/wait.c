@@ -23,8 +23,8 @@ struct waiting {
     struct zn_views *views;
     size_t of, need;
     bool reached[ZN_REPLICAS_MAX]; /* per view: whether the line is printed */
-    size_t log_ready;              /* ready replicas, while the log tolerates no failure */
-    char log[ZN_SURVEY_TEXT_MAX];  /* with --log, what its members wait for */
+    struct zn_fragile_log fragile;
+    char log[ZN_SURVEY_TEXT_MAX]; /* with --log, what its members wait for */
 };
 
 static void print_view(const struct waiting *w, const struct zn_view *view, bool ok)
@@ -84,8 +84,9 @@ static void give_up(struct waiting *w)
     if (reached >= wanted(w))
         zn_command_fail(
             o, kind, hint,
-            "after %s, the replicated log cannot spare a member: %zu of %zu replicas are ready",
-            ZN_DURATION(o->timeout_us), w->log_ready, w->of);
+            "after %s, the replicated log%s%s cannot spare a member: %zu of %zu replicas are ready",
+            ZN_DURATION(o->timeout_us), w->fragile.name[0] ? " " : "", w->fragile.name,
+            w->fragile.ready_n, w->of);
     if (reached == 0)
         zn_command_fail(o, kind, hint,
                         "after %s, at most %zu/%zu replicas are up, and %zu are wanted",
@@ -104,7 +105,7 @@ static bool log_is_healthy(struct waiting *w, uint64_t end_us)
         zn_views_query(v, QUERY_MS, end_us);
     }
     bool is_healthy = (!v->o->log || zn_survey_is_complete(&v->survey, w->log)) &&
-                      zn_survey_tolerates_failure(&v->survey, &w->log_ready);
+                      zn_survey_tolerates_failure(&v->survey, &w->fragile);
     v->n = asked;
     return is_healthy;
 }

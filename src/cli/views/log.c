@@ -89,8 +89,9 @@ static void put_row(const struct zn_survey_log *r, struct zmqnet_raft_member mem
         if (member.role == ZMQNET_ROLE_OBSERVER || member.role == ZMQNET_ROLE_WITNESS)
             zn_text_printf(out, ", %s", zmqnet_role_name(member.role));
     } else if (zn_survey_has_asked(r->survey, member.name)) {
-        zn_text_add(out, zn_survey_status(r->survey, member.name) ? "\t-\t-\t-\truns without a log"
-                                                                  : "\t-\t-\t-\tdoes not answer");
+        zn_text_add(out, zn_survey_status(r->survey, member.name)
+                             ? "\t-\t-\t-\truns without this log"
+                             : "\t-\t-\t-\tdoes not answer");
     }
     zn_text_add(out, "\n");
 }
